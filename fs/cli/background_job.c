@@ -47,11 +47,12 @@ gint64 cli_number(JsonObject *status, const char *name) {
 
 /* Polls the job's status once. Returns TRUE if the command should stop waiting, because the job
  * has finished, has been blocked for too long, or its status cannot be read. */
-static gboolean poll_job(const char *root, const CliJob *run, gint64 began_us, guint *waited,
+static gboolean poll_job(const char *mountpoint, const CliJob *run, gint64 began_us, guint *waited,
                          gpointer data, int *out_status) {
   g_autoptr(JsonParser) parser = json_parser_new();
   g_autoptr(GError) error = NULL;
-  JsonObject *status = cli_read_status(root, parser, &error);
+  g_autoptr(CliStore) store = cli_store_at(mountpoint);
+  JsonObject *status = cli_read_status(store, parser, &error);
   if (status == NULL) {
     cli_erase_progress();
     cli_error("%s: %s", run->command, error->message);
@@ -78,23 +79,26 @@ int cli_run_job(const char *path, const CliJob *run, gpointer data) {
   g_autofree char *chosen = cli_choose_mount(run->command, path, run->access);
   if (chosen == NULL)
     return CLI_USAGE;
-  g_autofree char *root = cli_find_store(run->command, chosen, run->access, run->keywords);
-  if (root == NULL ||
-      (run->needs_replicas != NULL && cli_lacks_replicas(run->needs_replicas, root)))
+  g_autoptr(CliStore) store = cli_find_store(run->command, chosen, run->access, run->keywords);
+  if (store == NULL ||
+      (run->needs_replicas != NULL && cli_lacks_replicas(run->needs_replicas, store)))
     return CLI_FAILED;
   if (run->on_start != NULL)
-    run->on_start(root, data);
-  const int error = cli_write_control(root, run->command, run->word != NULL ? run->word : "now");
+    run->on_start(store, data);
+  const int error = cli_write_control(store, run->command, run->word != NULL ? run->word : "now");
   if (error != 0) {
     cli_fail(cli_code(error), "%s: %s", run->command,
              error == EOPNOTSUPP && run->word != NULL ? QFS_NO_HISTORY
                                                       : cli_control_strerror(error));
     return CLI_FAILED;
   }
+  /* Waiting for the job must not keep the mount busy. */
+  g_autofree char *mountpoint = g_strdup(store->path);
+  g_clear_pointer(&store, cli_store_free);
   int status = CLI_FAILED;
   const gint64 began_us = g_get_monotonic_time();
   guint waited = 0;
-  while (!poll_job(root, run, began_us, &waited, data, &status))
+  while (!poll_job(mountpoint, run, began_us, &waited, data, &status))
     g_usleep(POLL_US);
   return status;
 }

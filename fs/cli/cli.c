@@ -1,13 +1,10 @@
-/* cli.c - helpers shared by the subcommands: argument parsing, finding mounts and accessing
- * control files. See cli.h. */
+/* cli.c - helpers shared by the subcommands: argument parsing and access to control
+ * files. See cli.h. */
 #include "fs/cli/cli.h"
 
 #include "fs/control/control.h"
-#include "fs/daemon/mountpoint.h"
-#include "fs/daemon/remount.h"
 #include "fs/util/failure.h"
 #include "fs/util/printable.h"
-#include "fs/util/shell.h"
 #include "fs/version.h"
 #include "storage/files/process.h"
 #include "storage/replica.h"
@@ -15,17 +12,9 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <json-glib/json-glib.h>
-#include <linux/magic.h>
-#include <pwd.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <sys/vfs.h>
 #include <unistd.h>
-
-#ifndef FUSE_SUPER_MAGIC
-#define FUSE_SUPER_MAGIC 0x65735546
-#endif
 
 static guint count_arguments(char **arguments) {
   return arguments == NULL ? 0 : g_strv_length(arguments);
@@ -205,199 +194,6 @@ int cli_print_version(void) {
   return cli_print(text) ? CLI_OK : CLI_FAILED;
 }
 
-/* Returns TRUE if `dir` is the root of a FUSE file system that has a .quorumfs control
- * directory. An ordinary directory named .quorumfs does not qualify. */
-static gboolean is_mount_root(const char *dir) {
-  g_autofree char *control = g_build_filename(dir, ".quorumfs", "rpc", NULL);
-  struct stat st;
-  struct statfs fs;
-  return stat(control, &st) == 0 && S_ISREG(st.st_mode) && statfs(control, &fs) == 0 &&
-         fs.f_type == FUSE_SUPER_MAGIC;
-}
-
-/* Returns the mount that contains the path `absolute` if the daemon of that mount has crashed,
- * and otherwise NULL. */
-static QfsMount *find_dead_mount(const char *absolute) {
-  g_autofree char *real = qfs_mountpoint_resolve(absolute);
-  g_autoptr(GPtrArray) mounts = qfs_mounts_list();
-  for (guint i = mounts->len; i-- > 0;) {
-    const QfsMount *mount = g_ptr_array_index(mounts, i);
-    gsize len = strlen(mount->path);
-    if (strncmp(real, mount->path, len) == 0 && (real[len] == '/' || real[len] == '\0') &&
-        qfs_mountpoint_is_dead(mount->path))
-      return qfs_mounts_find(mount->path);
-  }
-  return NULL;
-}
-
-/* Prints a "permission denied" error. If another user mounted the store without allow_other, the
- * message names that cause, because the kernel then denies access to everyone else, including
- * root. */
-static void report_access_denied(const char *path, const char *absolute) {
-  g_autoptr(QfsMount) mount = cli_mount_of(absolute);
-  const struct passwd *user =
-      mount != NULL && mount->uid != geteuid() ? getpwuid(mount->uid) : NULL;
-  if (user == NULL || access(mount->path, F_OK) == 0) {
-    cli_fail(CLI_CODE_DENIED, "%s: %s", path, g_strerror(EACCES));
-    return;
-  }
-  g_autofree char *word = qfs_shell_word(absolute);
-  g_autofree char *command =
-      g_str_has_suffix(g_get_prgname(), " copy")
-          ? g_strdup("; unmount it and specify the store's directory instead")
-          : g_strdup_printf("; run the command as that user: sudo -u %s %s %s", user->pw_name,
-                            g_get_prgname(), word);
-  cli_fail(CLI_CODE_DENIED, "%s: %s (user %s mounted it without allow_other)%s", path,
-           g_strerror(EACCES), user->pw_name, geteuid() == 0 ? command : "");
-}
-
-static void report_not_mounted(const char *path, const char *absolute) {
-  g_autofree char *conf = g_build_filename(absolute, "store.conf", NULL);
-  cli_fail(CLI_CODE_NOT_MOUNTED, "%s: not in a mounted quorumfs store; %s", path,
-           access(conf, F_OK) == 0
-               ? "this is a store's directory, so specify its mount point instead"
-               : "to mount one, run 'quorumfs mount MOUNTPOINT'");
-}
-
-/* Prints an error and returns TRUE if `absolute` lies in a bind mount of part of a store. The command
- * does not continue through another mount, because that would evade the bind mount's options. */
-static gboolean report_partial_mount(const char *path, const char *absolute) {
-  g_autoptr(QfsMount) part = cli_mount_of(absolute);
-  if (!qfs_mount_is_ours(part) || !qfs_mount_is_partial(part))
-    return FALSE;
-  g_autoptr(GPtrArray) mounts = qfs_mounts_list();
-  g_autofree char *other = NULL;
-  for (guint i = 0; i < mounts->len && other == NULL; i++) {
-    const QfsMount *whole = g_ptr_array_index(mounts, i);
-    if (whole->minor == part->minor && !qfs_mount_is_partial(whole))
-      other = g_build_filename(whole->path, part->root, absolute + strlen(part->path), NULL);
-  }
-  cli_fail(CLI_CODE_NOT_MOUNTED,
-           "%s: %s is a bind mount of part of a store and lacks the .quorumfs directory that this "
-           "command needs; bind the store's whole mount point instead%s%s",
-           path, part->path, other != NULL ? ", or use the path " : "", other != NULL ? other : "");
-  return TRUE;
-}
-
-static void report_not_found(const char *path, const char *absolute) {
-  g_autofree char *real = qfs_mountpoint_resolve(absolute);
-  if (report_partial_mount(path, real))
-    return;
-  g_autoptr(QfsMount) dead = find_dead_mount(absolute);
-  /* Without allow_other, even root is denied access to another user's mount. */
-  if (dead == NULL && access(absolute, F_OK) != 0 && errno == EACCES) {
-    report_access_denied(path, absolute);
-    return;
-  }
-  if (dead == NULL) {
-    report_not_mounted(path, absolute);
-    return;
-  }
-  g_autofree char *command = qfs_remount_command(dead);
-  cli_fail(
-      CLI_CODE_NOT_MOUNTED,
-      "%s: the daemon that served %s is no longer running; run 'quorumfs umount' on that mount "
-      "point, or mount again with: %s",
-      path, dead->path, command);
-}
-
-static gboolean is_hidden(const char *root, const char *key) {
-  const int fd = open(root, O_PATH | O_CLOEXEC);
-  const gboolean hidden = fd >= 0 && qfs_mounts_hide(fd, key);
-  if (fd >= 0)
-    close(fd);
-  return hidden;
-}
-
-#define LINKS_MAX 40 /* Maximum number of symbolic links to follow, as in the kernel. */
-
-/* Resolves the symbolic links in the directories of `given`, and in its last component if
- * `follow_last` is set. Returns a newly allocated absolute path. */
-static char *follow_links(const char *given, gboolean follow_last) {
-  char *path = g_canonicalize_filename(given, NULL);
-  for (int i = 0; i < LINKS_MAX; i++) {
-    g_autofree char *name = g_path_get_basename(path), *above = g_path_get_dirname(path);
-    g_autofree char *dir = qfs_mountpoint_resolve(above);
-    g_free(path);
-    path = g_build_filename(dir, name, NULL);
-    g_autofree char *target = follow_last ? g_file_read_link(path, NULL) : NULL;
-    if (target == NULL)
-      break;
-    g_free(path);
-    path = g_canonicalize_filename(target, dir);
-  }
-  return path;
-}
-
-/* Returns the nearest ancestor of `absolute` that is a quorumfs mount point, newly allocated, or
- * NULL if there is none. With `include_self`, the path itself is a candidate too. */
-static char *root_of(const char *absolute, gboolean include_self) {
-  g_autofree char *root = include_self ? g_strdup(absolute) : g_path_get_dirname(absolute);
-  while (!is_mount_root(root)) {
-    if (strcmp(root, "/") == 0)
-      return NULL;
-    char *parent = g_path_get_dirname(root);
-    g_free(root);
-    root = parent;
-  }
-  return g_steal_pointer(&root);
-}
-
-gboolean cli_find_mount(const char *path, gboolean include_self, char **out_root, char **out_key) {
-  if (*path == '\0') {
-    cli_fail(CLI_CODE_USAGE, "the path is empty");
-    return FALSE;
-  }
-  if (cli_is_stopped(path))
-    return FALSE;
-  g_autofree char *absolute = g_canonicalize_filename(path, NULL);
-  if (include_self && report_partial_mount(path, absolute))
-    return FALSE;
-  g_autofree char *root = root_of(absolute, include_self);
-  if (root == NULL) { /* A symbolic link may point into the store without naming its mount point. */
-    g_autofree char *real = follow_links(path, include_self);
-    root = root_of(real, include_self);
-    if (root != NULL) {
-      g_free(absolute);
-      absolute = g_steal_pointer(&real);
-    }
-  }
-  if (root == NULL) {
-    if (!include_self && is_mount_root(absolute))
-      cli_fail(CLI_CODE_NOT_A_KEY, "%s: this is the mount point, not a key", path);
-    else
-      report_not_found(path, absolute);
-    return FALSE;
-  }
-  if (!include_self && is_hidden(root, absolute + strlen(root))) {
-    cli_fail(CLI_CODE_NOT_MOUNTED,
-             "%s: this path is on another filesystem that is mounted inside the store at %s", path,
-             root);
-    return FALSE;
-  }
-  if (out_key != NULL) {
-    const char *key = absolute + strlen(root);
-    while (*key == '/')
-      key++;
-    *out_key = g_strdup(key);
-  }
-  *out_root = g_steal_pointer(&root);
-  return TRUE;
-}
-
-gboolean cli_find_target(const char *path, gboolean include_self, gboolean follow_last,
-                         char **out_root, char **out_key) {
-  if (!cli_find_mount(path, include_self, out_root, out_key))
-    return FALSE;
-  g_autofree char *target = follow_links(path, follow_last),
-                  *named = g_build_filename(*out_root, *out_key, NULL);
-  if (strcmp(target, named) == 0)
-    return TRUE;
-  g_clear_pointer(out_root, g_free);
-  g_clear_pointer(out_key, g_free);
-  return cli_find_mount(target, include_self, out_root, out_key);
-}
-
 gboolean cli_is_reserved(const char *path, const char *key) {
   if (strcmp(key, ".quorumfs") != 0 && !g_str_has_prefix(key, ".quorumfs/"))
     return FALSE;
@@ -405,16 +201,24 @@ gboolean cli_is_reserved(const char *path, const char *key) {
   return TRUE;
 }
 
-char *cli_read_control(const char *root, const char *name, GError **error) {
-  g_autofree char *path = g_build_filename(root, ".quorumfs", name, NULL);
-  char *text = NULL;
-  return g_file_get_contents(path, &text, NULL, error) ? text : NULL;
+char *cli_read_control(const CliStore *store, const char *name, GError **error) {
+  g_auto(CliFd) fd = cli_open_control(store, name, O_RDONLY);
+  g_autoptr(GString) text = g_string_new(NULL);
+  char piece[16384];
+  gssize got = -1;
+  while (fd >= 0 && (got = TEMP_FAILURE_RETRY(read(fd, piece, sizeof piece))) > 0)
+    g_string_append_len(text, piece, got);
+  if (got == 0)
+    return g_string_free(g_steal_pointer(&text), FALSE);
+  const int code = errno;
+  g_set_error(error, G_FILE_ERROR, g_file_error_from_errno(code), "cannot read .quorumfs/%s: %s",
+              name, g_strerror(code));
+  return NULL;
 }
 
-int cli_write_control(const char *root, const char *name, const char *text) {
-  g_autofree char *path = g_build_filename(root, ".quorumfs", name, NULL);
+int cli_write_control(const CliStore *store, const char *name, const char *text) {
   g_autofree char *line = g_strconcat(text, "\n", NULL);
-  int fd = open(path, O_WRONLY | O_CLOEXEC);
+  int fd = cli_open_control(store, name, O_WRONLY);
   if (fd < 0)
     return errno;
   ssize_t put = write(fd, line, strlen(line));
@@ -434,8 +238,8 @@ const char *cli_control_strerror(int error) {
   }
 }
 
-JsonObject *cli_read_status(const char *root, JsonParser *parser, GError **error) {
-  g_autofree char *text = cli_read_control(root, "status.json", error);
+JsonObject *cli_read_status(const CliStore *store, JsonParser *parser, GError **error) {
+  g_autofree char *text = cli_read_control(store, "status.json", error);
   return text != NULL ? cli_parse_status(text, parser, error) : NULL;
 }
 
@@ -450,37 +254,30 @@ JsonObject *cli_parse_status(const char *text, JsonParser *parser, GError **erro
   return NULL;
 }
 
-/* Returns the status of the store that contains `path` if it is a multi-host store, and otherwise
- * NULL. The result belongs to `parser`. */
-static JsonObject *read_multihost_status(const char *path, JsonParser *parser) {
-  g_autoptr(QfsMount) mount = cli_mount_of(path);
-  /* Resolve symbolic links only as a fallback, because doing so can block on an unresponsive
-   * store. */
-  if (mount == NULL) {
-    g_autofree char *real = qfs_mountpoint_resolve(path);
-    mount = cli_mount_of(real);
-  }
-  JsonObject *status = mount != NULL ? cli_read_status(mount->path, parser, NULL) : NULL;
+/* Returns the status of `store` if it is a multi-host store, and otherwise NULL. The result belongs
+ * to `parser`. */
+static JsonObject *read_multihost_status(const CliStore *store, JsonParser *parser) {
+  JsonObject *status = cli_read_status(store, parser, NULL);
   return status != NULL && json_object_has_member(status, "members") ? status : NULL;
 }
 
-gboolean cli_is_multihost(const char *path) {
+gboolean cli_is_multihost(const CliStore *store) {
   g_autoptr(JsonParser) parser = json_parser_new();
-  return read_multihost_status(path, parser) != NULL;
+  return read_multihost_status(store, parser) != NULL;
 }
 
-gboolean cli_lacks_replicas(const char *command, const char *root) {
-  if (!cli_is_multihost(root))
+gboolean cli_lacks_replicas(const char *command, const CliStore *store) {
+  if (!cli_is_multihost(store))
     return FALSE;
   cli_fail(CLI_CODE_UNSUPPORTED,
            "%s: " QFS_NO_REPLICAS "; run 'quorumfs status' to see the etcd members", command);
   return TRUE;
 }
 
-const char *cli_explain(const char *path, int error) {
+const char *cli_explain(const CliStore *store, int error) {
   g_autoptr(JsonParser) parser = json_parser_new();
   JsonObject *status = qfs_failure_explain_multihost(error, FALSE) != NULL
-                           ? read_multihost_status(path, parser)
+                           ? read_multihost_status(store, parser)
                            : NULL;
   if (status == NULL)
     return qfs_control_explain(error);
@@ -488,18 +285,19 @@ const char *cli_explain(const char *path, int error) {
       error, json_object_get_string_member_with_default(status, "bucket_error", NULL) != NULL);
 }
 
-gboolean cli_read_nodes(const char *root, guint *out_nodes) {
+gboolean cli_read_nodes(const CliStore *store, guint *out_nodes) {
   g_autoptr(JsonParser) parser = json_parser_new();
-  JsonObject *object = cli_read_status(root, parser, NULL);
+  JsonObject *object = cli_read_status(store, parser, NULL);
   if (object == NULL)
     return FALSE;
   *out_nodes = (guint)json_object_get_int_member_with_default(object, "nodes", 0);
   return TRUE;
 }
 
-gboolean cli_read_daemon(const char *root, int *out_pid, char **out_store) {
+gboolean cli_read_daemon(const char *mountpoint, int *out_pid, char **out_store) {
+  g_autoptr(CliStore) store = cli_store_at(mountpoint);
   g_autoptr(JsonParser) parser = json_parser_new();
-  JsonObject *object = cli_read_status(root, parser, NULL);
+  JsonObject *object = cli_read_status(store, parser, NULL);
   if (object == NULL)
     return FALSE;
   const guint64 own = qfs_pid_namespace();

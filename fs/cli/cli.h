@@ -1,5 +1,5 @@
-/* cli.h - code shared by the subcommands: error reporting, argument parsing, finding the mount
- * that contains a path, and the client side of .quorumfs/rpc.
+/* cli.h - code shared by the subcommands: error reporting, argument parsing, control files,
+ * and the client side of .quorumfs/rpc. path.h finds the store that contains a path.
  *
  * Each subcommand is a function that receives argv, with its own name as argv[0], and returns
  * the exit status.
@@ -12,6 +12,7 @@
 #pragma once
 
 #include "cluster/settings.h"
+#include "fs/cli/path.h"
 #include "fs/daemon/mountpoint.h"
 #include "fs/daemon/options.h"
 
@@ -93,7 +94,7 @@ typedef enum {
 CliCode cli_code(int error); /* Returns the error category of the errno value `error`. */
 
 /* Prints an error to standard error as one line: "quorumfs: " and the message, with control
- * characters replaced. If cli_parse has seen --json, the line is a JSON object with the members
+ * characters escaped. If cli_parse has seen --json, the line is a JSON object with the members
  * "code" and "message" instead. */
 void cli_fail(CliCode code, const char *format, ...) G_GNUC_PRINTF(2, 3);
 /* Like cli_fail, for a failed --if-timestamp condition. The JSON object also contains
@@ -166,25 +167,8 @@ void cli_erase_progress(void);
 /* Prints the program version and the store schema version. Returns the exit status. */
 int cli_print_version(void);
 
-/* Finds the mount that contains `path`. The path is made absolute, with "." and ".." resolved
- * lexically. The search walks up from the parent of the path (from the path itself if
- * `include_self` is set) until it finds a .quorumfs control directory. If there is none, the
- * search is repeated with symbolic links resolved.
- *
- * *out_root receives the mount point, and *out_key the path relative to the mount point. Both
- * are newly allocated, and `out_key` may be NULL. On failure, prints an error and returns FALSE.
- * The function also fails if the daemon is suspended or, without `include_self`, if another file
- * system is mounted over the path.
- */
-gboolean cli_find_mount(const char *path, gboolean include_self, char **out_root, char **out_key);
-/* Like cli_find_mount, but first follows the symbolic links in the directories of `path`. If
- * `follow_last` is set, a symbolic link in the last component is followed as well. `out_key` must
- * not be NULL. */
-gboolean cli_find_target(const char *path, gboolean include_self, gboolean follow_last,
-                         char **out_root, char **out_key);
-
 /* Prints an error and returns TRUE if `key` is the reserved name .quorumfs or lies below it.
- * `key` is the result of cli_find_mount for `path`. */
+ * `key` is the result of cli_find for `path`. */
 gboolean cli_is_reserved(const char *path, const char *key);
 
 typedef enum {
@@ -207,21 +191,22 @@ gboolean cli_is_stopped(const char *path);
  * prints an error that names the daemon's process and explains how to kill it. */
 gboolean cli_check_responsive(const char *command, const char *path);
 
-/* Returns the newly allocated contents of ROOT/.quorumfs/NAME. On failure, returns NULL and sets
+/* Returns the newly allocated contents of .quorumfs/NAME. On failure, returns NULL and sets
  * *error. */
-char *cli_read_control(const char *root, const char *name, GError **error);
-/* Reads the daemon's PID and the store's directory from status.json of the mount at `root`. The
+char *cli_read_control(const CliStore *store, const char *name, GError **error);
+/* Reads the daemon's PID and the store's directory from status.json at `mountpoint`. The
  * PID is 0 if the daemon is in another PID namespace. *out_store is newly allocated. Either
  * output pointer may be NULL. Returns FALSE if status.json cannot be read. */
-gboolean cli_read_daemon(const char *root, int *out_pid, char **out_store);
+gboolean cli_read_daemon(const char *mountpoint, int *out_pid, char **out_store);
 
-/* Prints a one-line warning with upgrade instructions if the daemon of the mount `root` runs an
+/* Prints a one-line warning with upgrade instructions if the daemon of `store` runs an
  * older version of this program, or a different build of the same version. */
-void cli_warn_outdated_daemon(const char *root);
+void cli_warn_outdated_daemon(const CliStore *store);
 
 /* The effect that a command has on the store. */
 typedef enum {
-  CLI_HARMLESS, /* The command only reads, verifies or repairs data. */
+  CLI_READS,    /* The command changes nothing. */
+  CLI_HARMLESS, /* The command verifies, repairs or adds something, but discards nothing. */
   /* The command discards data or history, or makes the store or a node unavailable. */
   CLI_DISRUPTS,
 } CliAccess;
@@ -247,37 +232,38 @@ typedef struct {
   /* Text to print before and after a suggested keyword, such as "--", or "". */
   const char *prefix, *suffix;
 } CliKeywords;
-/* Returns the newly allocated mount point of the store that contains `path`, or NULL after
+/* Opens the store that contains `path`, or returns NULL after
  * printing an error. This is meant for commands that act on a whole store. `keywords` may be
  * NULL.
  *
- * Unlike cli_find_mount, this function requires the path to exist, because any mistyped word
+ * Unlike cli_find, this function requires the path to exist, because any mistyped word
  * would otherwise select the store of the working directory. If the existence of the path cannot
- * be checked, for example without a quorum, the path is accepted only for CLI_HARMLESS access.
+ * be checked, for example without a quorum, the path is refused for CLI_DISRUPTS.
  * The mount point itself is always accepted.
  */
-char *cli_find_store(const char *command, const char *path, CliAccess access,
-                     const CliKeywords *keywords);
-/* Writes `text` and a newline to ROOT/.quorumfs/NAME. Returns 0 or an errno value. */
-int cli_write_control(const char *root, const char *name, const char *text);
+CliStore *cli_find_store(const char *command, const char *path, CliAccess access,
+                         const CliKeywords *keywords);
+/* Writes `text` and a newline to .quorumfs/NAME. Returns 0 or an errno value. */
+int cli_write_control(const CliStore *store, const char *name, const char *text);
 /* Returns a static explanation of an errno value from cli_write_control. */
 const char *cli_control_strerror(int error);
-/* Reads the settings of the mount at `root` into *out. Fails for a store in etcd. */
-gboolean cli_read_settings(const char *root, QfsSettings *out, GError **error);
-/* Reads and parses status.json of the mount at `root`. Returns its top-level object, which
+/* Reads the settings of `store` into *out. Fails for a store in etcd. */
+gboolean cli_read_settings(const CliStore *store, QfsSettings *out, GError **error);
+/* Reads and parses status.json of `store`. Returns its top-level object, which
  * `parser` owns. On failure, returns NULL and sets *error. */
-JsonObject *cli_read_status(const char *root, JsonParser *parser, GError **error);
+JsonObject *cli_read_status(const CliStore *store, JsonParser *parser, GError **error);
 /* Like cli_read_status, but parses status.json text that was already read. */
 JsonObject *cli_parse_status(const char *text, JsonParser *parser, GError **error);
 /* Like cli_read_status, but first waits up to ten seconds until the history has been measured. */
-JsonObject *cli_read_measured_status(const char *root, JsonParser *parser);
+JsonObject *cli_read_measured_status(const CliStore *store, JsonParser *parser);
 /* Returns the integer member `name` of `status`, or 0 if there is no such member. */
 gint64 cli_number(JsonObject *status, const char *name);
 
 /* Says on standard error how much data `command` is about to discard by applying `changes` to the
  * settings history, history_size and size. Says nothing if no old versions are affected. Blocks
  * for up to ten seconds while the daemon measures the history. */
-void cli_announce_history_loss(const char *command, const char *root, const QfsSettings *changes);
+void cli_announce_history_loss(const char *command, const CliStore *store,
+                               const QfsSettings *changes);
 
 /* Describes a background job of the daemon (gc or scrub). A job is started by writing a
  * word, normally "now", to .quorumfs/COMMAND. See background_job.c. */
@@ -292,8 +278,8 @@ struct CliJob {
   const char *needs_replicas; /* If not NULL, the job is refused over etcd under this name. */
   CliAccess access;
   const CliKeywords *keywords; /* Words to suggest if the path does not exist; may be NULL. */
-  /* Called before the job is started, or NULL. `root` is the mount point. */
-  void (*on_start)(const char *root, gpointer data);
+  /* Called before the job is started, or NULL. */
+  void (*on_start)(const CliStore *store, gpointer data);
   /* Called when the job has finished. Prints the result and returns the exit status. */
   int (*on_finished)(const CliJob *run, JsonObject *status, gpointer data);
 };
@@ -301,16 +287,16 @@ struct CliJob {
  * several seconds. `path` is passed to cli_choose_mount and may be NULL. Returns the exit
  * status. */
 int cli_run_job(const char *path, const CliJob *run, gpointer data);
-/* Returns TRUE if `path` is in a mount of a multi-host store (etcd engine). */
-gboolean cli_is_multihost(const char *path);
-/* Prints an error and returns TRUE if the store at `root` uses the etcd engine. Such a store has
+/* Returns TRUE if `store` is a multi-host store (etcd engine). */
+gboolean cli_is_multihost(const CliStore *store);
+/* Prints an error and returns TRUE if `store` uses the etcd engine. Such a store has
  * no replicas of its own, so commands that act on replicas do not apply to it. */
-gboolean cli_lacks_replicas(const char *command, const char *root);
-/* Returns a static string that explains what the errno value `error` means for the store that
- * contains `path`, or NULL if the standard error text is sufficient. */
-const char *cli_explain(const char *path, int error);
+gboolean cli_lacks_replicas(const char *command, const CliStore *store);
+/* Returns a static string that explains what the errno value `error` means for `store`,
+ * or NULL if the standard error text is sufficient. */
+const char *cli_explain(const CliStore *store, int error);
 /* Reads the store's number of nodes from status.json. Returns FALSE if the file cannot be read. */
-gboolean cli_read_nodes(const char *root, guint *out_nodes);
+gboolean cli_read_nodes(const CliStore *store, guint *out_nodes);
 
 /* Checks that `text`, the value of --OPTION, is a decimal timestamp from 0 to 2^64-1. If not,
  * prints an error and returns FALSE. */

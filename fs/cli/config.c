@@ -7,8 +7,8 @@
 #include <errno.h>
 #include <string.h>
 
-gboolean cli_read_settings(const char *root, QfsSettings *out, GError **error) {
-  g_autofree char *text = cli_read_control(root, "config", error);
+gboolean cli_read_settings(const CliStore *store, QfsSettings *out, GError **error) {
+  g_autofree char *text = cli_read_control(store, "config", error);
   return text != NULL && qfs_options_parse_settings(out, text, error);
 }
 
@@ -67,9 +67,9 @@ static const char *explain_write_error(int error) {
 }
 
 /* Prints a message if `changes` would make writes fail, and then returns FALSE unless `force` is set. */
-static gboolean check_writes(const char *root, const QfsSettings *changes, gboolean force) {
+static gboolean check_writes(const CliStore *store, const QfsSettings *changes, gboolean force) {
   g_autoptr(JsonParser) parser = json_parser_new();
-  JsonObject *status = cli_read_status(root, parser, NULL);
+  JsonObject *status = cli_read_status(store, parser, NULL);
   const QfsEngineStatus figures = {
       .value_bytes = status != NULL ? (guint64)cli_number(status, "value_bytes") : 0};
   g_autofree char *problem = qfs_setting_effects_writes(&figures, changes);
@@ -82,29 +82,29 @@ static gboolean check_writes(const char *root, const QfsSettings *changes, gbool
 
 /* Applies the setting changes in `changes`, if there are any, and prints the resulting settings, or
  * just the setting `only` unless that is QFS_N_SETTINGS. Returns the exit status. */
-static int run(const char *root, const QfsSettings *changes, QfsSetting only, gboolean force,
+static int run(const CliStore *store, const QfsSettings *changes, QfsSetting only, gboolean force,
                gboolean json) {
   g_autofree char *list = qfs_settings_to_list(changes);
   g_autoptr(GError) error = NULL;
   QfsSettings settings = {0};
-  if (cli_is_multihost(root)) {
+  if (cli_is_multihost(store)) {
     cli_fail(CLI_CODE_UNSUPPORTED, "config: " QFS_NO_SETTINGS);
     return CLI_FAILED;
   }
-  if (!check_writes(root, changes, force))
+  if (!check_writes(store, changes, force))
     return CLI_FAILED;
-  cli_announce_history_loss("config", root, changes);
-  const int code = *list != '\0' ? cli_write_control(root, "config", list) : 0;
+  cli_announce_history_loss("config", store, changes);
+  const int code = *list != '\0' ? cli_write_control(store, "config", list) : 0;
   if (code != 0 && code != ENOENT) {
     cli_fail(cli_code(code), "config: cannot change the settings: %s", explain_write_error(code));
     return CLI_FAILED;
   }
-  if (!cli_read_settings(root, &settings, &error)) {
+  if (!cli_read_settings(store, &settings, &error)) {
     if (g_error_matches(error, G_FILE_ERROR, G_FILE_ERROR_NOENT))
       cli_fail(CLI_CODE_UNSUPPORTED,
                "config: the daemon that serves %s is too old for this command; unmount the store "
                "and mount it again",
-               root);
+               store->path);
     else
       cli_error("config: cannot read the settings: %s", error->message);
     return CLI_FAILED;
@@ -181,7 +181,7 @@ int cli_config(int argc, char **argv) {
     cli_fail(CLI_CODE_USAGE, "config: %s", error->message);
     return CLI_USAGE;
   }
-  const CliAccess access = is_query ? CLI_HARMLESS : CLI_DISRUPTS;
+  const CliAccess access = is_query ? CLI_READS : CLI_DISRUPTS;
   g_autofree char *path = cli_choose_mount("config", has_path ? arguments[0] : NULL, access);
   if (path == NULL)
     return CLI_USAGE;
@@ -190,9 +190,9 @@ int cli_config(int argc, char **argv) {
   const char *names[QFS_N_SETTINGS + 1] = {NULL};
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
     names[i] = qfs_setting_table[i].name;
-  g_autofree char *root =
+  g_autoptr(CliStore) store =
       cli_find_store("config", path, access, &(CliKeywords){names, "", "=VALUE"});
-  if (root == NULL)
+  if (store == NULL)
     return CLI_FAILED;
-  return run(root, &changes, only, force, json);
+  return run(store, &changes, only, force, json);
 }

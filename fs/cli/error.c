@@ -90,8 +90,9 @@ static void report(CliCode code, const char *timestamp, const char *format, va_l
     report_json(code, timestamp, line);
     return;
   }
-  g_strdelimit(qfs_printable(line), "\n\t", '?');
-  fprintf(stderr, "quorumfs: %s\n", line);
+  g_autoptr(GString) escaped = g_string_new(NULL);
+  qfs_printable_escape(escaped, line, "");
+  fprintf(stderr, "quorumfs: %s\n", escaped->str);
 }
 
 void cli_error(const char *format, ...) {

@@ -29,10 +29,10 @@ static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
 /* On a busy store a measurement may never be current. An earlier one is then used. */
 #define MEASURE_POLLS_MAX (10 * G_USEC_PER_SEC / MEASURE_POLL_US)
 
-JsonObject *cli_read_measured_status(const char *root, JsonParser *parser) {
-  const gboolean is_measuring = cli_write_control(root, "gc", "measure") == 0;
+JsonObject *cli_read_measured_status(const CliStore *store, JsonParser *parser) {
+  const gboolean is_measuring = cli_write_control(store, "gc", "measure") == 0;
   for (guint polls = 0;; polls++) {
-    JsonObject *status = cli_read_status(root, parser, NULL);
+    JsonObject *status = cli_read_status(store, parser, NULL);
     if (status == NULL || !is_measuring || polls == MEASURE_POLLS_MAX ||
         !json_object_get_boolean_member_with_default(status, "history_gc_running", FALSE) ||
         json_object_get_string_member_with_default(status, "history_gc_waits_for", NULL) != NULL)
@@ -55,16 +55,16 @@ static GArray *automatic_snapshots(JsonObject *status) {
   return automatic;
 }
 
-void cli_announce_history_loss(const char *command, const char *root, const QfsSettings *changes) {
+void cli_announce_history_loss(const char *command, const CliStore *store,
+                               const QfsSettings *changes) {
   if (!changes->is_set[QFS_SETTING_HISTORY] && !changes->is_set[QFS_SETTING_HISTORY_SIZE] &&
       !changes->is_set[QFS_SETTING_SIZE])
     return;
   /* The daemon will refuse the command of any other user, so nothing will be lost. */
-  g_autofree char *config = g_build_filename(root, ".quorumfs", "config", NULL);
-  if (access(config, W_OK) != 0)
+  if (faccessat(store->root, ".quorumfs/config", W_OK, 0) != 0)
     return;
   g_autoptr(JsonParser) parser = json_parser_new();
-  JsonObject *status = cli_read_measured_status(root, parser);
+  JsonObject *status = cli_read_measured_status(store, parser);
   if (status == NULL || cli_number(status, "disk_history_bytes") == 0)
     return;
   g_autoptr(GArray) snapshots = automatic_snapshots(status);
@@ -82,9 +82,9 @@ void cli_announce_history_loss(const char *command, const char *root, const QfsS
 
 /* ---- The command ---- */
 
-static void announce_history_loss(const char *root, gpointer json) {
+static void announce_history_loss(const CliStore *store, gpointer json) {
   const QfsSettings no_history = {.is_set[QFS_SETTING_HISTORY] = TRUE};
-  cli_announce_history_loss("gc", root, &no_history);
+  cli_announce_history_loss("gc", store, &no_history);
 }
 
 static int print_history_result(const CliJob *run, JsonObject *status, gpointer data) {

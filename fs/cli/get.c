@@ -18,22 +18,28 @@
 
 enum { GET_NONE = 1, GET_ERROR = 2 };
 
-static int failed(const char *path, int error) {
-  const char *explanation = cli_explain(path, error);
+/* The path as the user gave it, and its meaning. */
+typedef struct {
+  const char *given;
+  const CliPath *found;
+} Key;
+
+static int failed(const Key *key, int error) {
+  const char *path = key->given, *explanation = cli_explain(key->found->store, error);
   /* Opening the value fails with EINVAL if the path is a pipe or a device, and with ENXIO if it
    * is a socket. */
   if (error == EINVAL || error == ENXIO) {
     cli_fail(CLI_CODE_NOT_A_KEY, "%s: not a regular file", path);
     return GET_ERROR;
   }
-  if (error == EHOSTDOWN && !cli_is_multihost(path))
+  if (error == EHOSTDOWN && !cli_is_multihost(key->found->store))
     explanation = "no available replica is known to have the latest version";
   else if (error == ENODATA)
     explanation = "the file is being created and has no value yet";
   else if (error == EBUSY)
     explanation = "the file kept changing while it was being read; try again";
   else if (error == ENOTTY)
-    explanation = "the file is outside the store, or the daemon is too old to support --json";
+    explanation = "the daemon is too old to support --json";
   else if (error == EFBIG)
     explanation = "--json supports values of up to 1 GiB";
   const CliCode code = error == ENODATA ? CLI_CODE_NOT_FOUND : cli_code(error);
@@ -44,18 +50,19 @@ static int failed(const char *path, int error) {
   return code == CLI_CODE_NOT_FOUND ? GET_NONE : GET_ERROR;
 }
 
-/* Opens `path` for reading and checks that it is a regular file. On failure, returns -1 and sets
+/* Opens the key for reading and checks that it is a regular file. On failure, returns -1 and sets
  * errno. */
-static int open_value(const char *path, int flags) {
-  /* O_NONBLOCK keeps the open of a FIFO from blocking. */
-  const int fd = open(path, flags | O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-  struct stat st;
-  if (fd < 0) {
-    /* Opening a directory with O_DIRECT fails with EINVAL. */
-    if (errno == EINVAL && stat(path, &st) == 0)
-      errno = S_ISDIR(st.st_mode) ? EISDIR : EINVAL;
+static int open_value(const Key *key, int flags) {
+  const CliPath *found = key->found;
+  if (found->error != 0 || !S_ISREG(found->st.stx_mode)) {
+    errno = found->error != 0 ? found->error : S_ISDIR(found->st.stx_mode) ? EISDIR : EINVAL;
     return -1;
   }
+  /* The file may have been replaced since. O_NONBLOCK keeps the open of a FIFO from blocking. */
+  const int fd = cli_open_below(found->dir, found->rest, flags | O_RDONLY | O_NONBLOCK);
+  struct stat st;
+  if (fd < 0)
+    return -1;
   int error = fstat(fd, &st) != 0   ? errno
               : S_ISREG(st.st_mode) ? 0
               : S_ISDIR(st.st_mode) ? EISDIR
@@ -69,7 +76,7 @@ static int open_value(const char *path, int flags) {
 
 /* ---- printing the raw value ---- */
 
-static int copy_out(const char *path, int fd) {
+static int copy_out(const Key *key, int fd) {
   g_autofree char *buffer = g_malloc(PIECE_BYTES);
   for (;;) {
     ssize_t got = read(fd, buffer, PIECE_BYTES);
@@ -78,7 +85,7 @@ static int copy_out(const char *path, int fd) {
     if (got < 0 && errno == EINTR)
       continue;
     if (got < 0)
-      return failed(path, errno);
+      return failed(key, errno);
     for (ssize_t done = 0; done < got;) {
       ssize_t put = write(STDOUT_FILENO, buffer + done, (gsize)(got - done));
       if (put < 0 && errno == EINTR)
@@ -92,11 +99,11 @@ static int copy_out(const char *path, int fd) {
   }
 }
 
-static int print_bytes(const char *path) {
-  const int fd = open_value(path, 0);
+static int print_bytes(const Key *key) {
+  const int fd = open_value(key, 0);
   if (fd < 0)
-    return failed(path, errno);
-  const int status = copy_out(path, fd);
+    return failed(key, errno);
+  const int status = copy_out(key, fd);
   close(fd);
   return status;
 }
@@ -121,8 +128,8 @@ static int read_all(int fd, GByteArray *value) {
 
 /* Reads a value together with its version information. Returns 0, EAGAIN if the data came from
  * more than one version, or another errno value. */
-static int read_version(const char *path, GByteArray *value, QfsReadVersion *out_version) {
-  const int fd = open_value(path, O_DIRECT);
+static int read_version(const Key *key, GByteArray *value, QfsReadVersion *out_version) {
+  const int fd = open_value(key, O_DIRECT);
   if (fd < 0)
     return errno;
   int error = read_all(fd, value);
@@ -132,14 +139,14 @@ static int read_version(const char *path, GByteArray *value, QfsReadVersion *out
   return error == 0 && out_version->size != value->len ? EAGAIN : error;
 }
 
-static int print_version(const char *path) {
+static int print_version(const Key *key) {
   g_autoptr(GByteArray) value = g_byte_array_new();
   QfsReadVersion version;
   int error = EAGAIN;
   for (guint i = 0; i < TRIES_MAX && error == EAGAIN; i++)
-    error = read_version(path, value, &version);
+    error = read_version(key, value, &version);
   if (error != 0)
-    return failed(path, error == EAGAIN ? EBUSY : error);
+    return failed(key, error == EAGAIN ? EBUSY : error);
   /* g_utf8_validate_len also rejects NUL bytes, so a value that contains one is printed in
    * base64. */
   const char *bytes = value->len > 0 ? (const char *)value->data : "";
@@ -184,15 +191,16 @@ int cli_get(int argc, char **argv) {
   if (arguments == NULL)
     return status;
   const char *path = arguments[0];
-  g_autofree char *root = NULL, *key = NULL;
-  if (!cli_find_mount(path, FALSE, &root, &key))
+  g_autoptr(CliPath) found = cli_find_key(path, CLI_PATH_FOLLOW);
+  if (found == NULL)
     return GET_ERROR;
-  if (json && g_str_has_prefix(key, ".quorumfs/")) {
+  if (json && g_str_has_prefix(found->key, ".quorumfs/")) {
     cli_fail(CLI_CODE_NOT_A_KEY,
              "%s: files under .quorumfs have no version; omit --json to read them", path);
     return GET_ERROR;
   }
-  if (json && cli_is_reserved(path, key))
+  if (json && cli_is_reserved(path, found->key))
     return GET_ERROR;
-  return json ? print_version(path) : print_bytes(path);
+  const Key key = {path, found};
+  return json ? print_version(&key) : print_bytes(&key);
 }

@@ -12,6 +12,7 @@ program_sources += files(
   'nodes.c',
   'outdated_daemon.c',
   'partition.c',
+  'path.c',
   'probe.c',
   'put.c',
   'remount.c',

@@ -319,7 +319,8 @@ static int already_mounted(const Flags *flags, const QfsOptions *options,
     if (!flags->quiet && wants_change(flags, options, point->path))
       cli_error("the store is already mounted, so the new options were ignored; unmount it first "
                 "to apply them");
-    cli_warn_outdated_daemon(point->path);
+    g_autoptr(CliStore) mounted = cli_store_at(point->path);
+    cli_warn_outdated_daemon(mounted);
     return CLI_OK;
   }
   cli_error("mount point %s: already mounted (store %s)", point->path, known ? store : "unknown");
@@ -372,12 +373,22 @@ static gboolean parse_options(const Flags *flags, QfsOptions *options, const cha
   return qfs_options_resolve_counts(options, error);
 }
 
-static int mount_at(const Flags *flags, const char *path) {
+/* Returns the allocated path of the mount point `given`, or NULL after printing an error. A dangling
+ * link is left for qfs_mountpoint_examine to refuse. */
+static char *resolve_mountpoint(const char *given) {
+  g_autoptr(CliPath) resolved = cli_resolve(given, CLI_PATH_FOLLOW | CLI_PATH_CHANGES);
+  return resolved != NULL ? g_strdup(resolved->dangles ? given : resolved->absolute) : NULL;
+}
+
+static int mount_at(const Flags *flags, const char *given) {
   g_autoptr(QfsOptions) options = qfs_options_new();
   GError *error = NULL;
   qfs_watchdog_abort_dead_mounts();
-  g_autoptr(QfsMount) there = cli_mount_of(path);
-  if (there != NULL && !cli_check_responsive("mount", path))
+  g_autoptr(QfsMount) there = cli_mount_of(given);
+  if (there != NULL && !cli_check_responsive("mount", given))
+    return CLI_USAGE;
+  g_autofree char *path = resolve_mountpoint(given);
+  if (path == NULL)
     return CLI_USAGE;
   if (!parse_options(flags, options, path, &error))
     return usage_error(error);

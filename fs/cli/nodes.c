@@ -17,9 +17,9 @@ static char *nodes_json(const char *text, GError **error) {
   g_autoptr(JsonParser) parser = json_parser_new();
   if (!json_parser_load_from_data(parser, text, -1, error))
     return NULL;
-  JsonNode *root = json_parser_get_root(parser);
-  JsonNode *nodes = root != NULL && JSON_NODE_HOLDS_OBJECT(root)
-                        ? json_object_get_member(json_node_get_object(root), "node")
+  JsonNode *top = json_parser_get_root(parser);
+  JsonNode *nodes = top != NULL && JSON_NODE_HOLDS_OBJECT(top)
+                        ? json_object_get_member(json_node_get_object(top), "node")
                         : NULL;
   return nodes != NULL ? qfs_json_text(nodes, TRUE) : g_strdup("[]\n");
 }
@@ -36,9 +36,9 @@ static const char *table_of(char *text) {
   return table + (*table == '\n');
 }
 
-static int print_nodes(const char *root, gboolean json) {
+static int print_nodes(const CliStore *store, gboolean json) {
   g_autoptr(GError) error = NULL;
-  g_autofree char *text = cli_read_control(root, json ? "status.json" : "status", &error);
+  g_autofree char *text = cli_read_control(store, json ? "status.json" : "status", &error);
   g_autofree char *nodes = text != NULL && json ? nodes_json(text, &error) : NULL;
   if (text == NULL || (json && nodes == NULL)) {
     cli_error("nodes: cannot read the status of the store: %s", error->message);
@@ -49,16 +49,16 @@ static int print_nodes(const char *root, gboolean json) {
 
 /* Returns the failure reason from a node's state file, newly allocated, or NULL if the node has
  * not failed. */
-static char *read_failure(const char *root, const char *state_name) {
-  g_autofree char *state = cli_read_control(root, state_name, NULL);
+static char *read_failure(const CliStore *store, const char *state_name) {
+  g_autofree char *state = cli_read_control(store, state_name, NULL);
   return state != NULL && g_str_has_prefix(state, "failed: ")
              ? g_strdup(g_strchomp(state) + strlen("failed: "))
              : NULL;
 }
 
 /* Prints the node's resulting state as JSON. */
-static int print_state(const char *root, const char *name, guint64 number) {
-  g_autofree char *state = cli_read_control(root, name, NULL);
+static int print_state(const CliStore *store, const char *name, guint64 number) {
+  g_autofree char *state = cli_read_control(store, name, NULL);
   g_autofree char *word =
       g_strndup(state != NULL ? state : "", state != NULL ? strcspn(state, ":% \n") : 0);
   g_autoptr(JsonObject) object = json_object_new();
@@ -68,9 +68,9 @@ static int print_state(const char *root, const char *name, guint64 number) {
 }
 
 /* Says on standard error what the eviction of node `number` may discard, if anything. */
-static void announce_loss(const char *root, guint64 number) {
+static void announce_loss(const CliStore *store, guint64 number) {
   g_autoptr(JsonParser) parser = json_parser_new();
-  JsonObject *status = cli_read_status(root, parser, NULL);
+  JsonObject *status = cli_read_status(store, parser, NULL);
   JsonArray *nodes = status != NULL ? json_object_get_array_member(status, "node") : NULL;
   if (nodes == NULL || number > json_array_get_length(nodes))
     return;
@@ -80,7 +80,7 @@ static void announce_loss(const char *root, guint64 number) {
     cli_error("nodes: evicting node %u, which may discard %s", (guint)number, loss);
 }
 
-static int set_state(const char *root, const char *node, const char *state, gboolean force,
+static int set_state(const CliStore *store, const char *node, const char *state, gboolean force,
                      gboolean json) {
   guint64 number = 0;
   if (!g_ascii_string_to_unsigned(node, 10, 1, 64, &number, NULL)) {
@@ -93,24 +93,24 @@ static int set_state(const char *root, const char *node, const char *state, gboo
   }
   g_autofree char *name = g_strdup_printf("nodes/%" G_GUINT64_FORMAT "/state", number);
   if (force && !json)
-    announce_loss(root, number);
-  int error = cli_write_control(root, name, force ? "evict --force" : state);
+    announce_loss(store, number);
+  int error = cli_write_control(store, name, force ? "evict --force" : state);
   if (error == ENOENT) {
     cli_fail(CLI_CODE_USAGE, "nodes: the store has no node %s", node);
     return CLI_USAGE;
   }
   if (error == 0)
-    return json ? print_state(root, name, number) : CLI_OK;
+    return json ? print_state(store, name, number) : CLI_OK;
   /* The daemon's most recent warning explains why it refused the command. */
   g_autofree char *fault =
-      error == EBUSY || error == EINVAL ? cli_read_control(root, "last-error", NULL) : NULL;
+      error == EBUSY || error == EINVAL ? cli_read_control(store, "last-error", NULL) : NULL;
   /* Skip the time and the log level at the start of the warning. */
   const char *warning = fault != NULL ? strstr(g_strchomp(fault), ": ") : NULL;
   if (warning != NULL && g_str_has_prefix(warning + 2, "node ")) {
     cli_fail(cli_code(error), "nodes: %s", warning + 2);
     return CLI_FAILED;
   }
-  g_autofree char *failure = error == EIO ? read_failure(root, name) : NULL;
+  g_autofree char *failure = error == EIO ? read_failure(store, name) : NULL;
   const char *explanation = warning != NULL   ? warning + 2
                             : failure != NULL ? failure
                                               : qfs_control_explain(error);
@@ -161,15 +161,16 @@ int cli_nodes(int argc, char **argv) {
     cli_fail(CLI_CODE_USAGE, "nodes: --force applies only to 'evict'");
     return CLI_USAGE;
   }
-  const CliAccess access = change != NULL ? CLI_DISRUPTS : CLI_HARMLESS;
+  const CliAccess access = change != NULL ? CLI_DISRUPTS : CLI_READS;
   g_autofree char *path = cli_choose_mount("nodes", count == 2 ? NULL : arguments[0], access);
   if (path == NULL)
     return CLI_USAGE;
   if (!cli_check_responsive("nodes", path))
     return CLI_FAILED;
-  g_autofree char *root = cli_find_store("nodes", path, access, &(CliKeywords){states, "N ", ""});
-  if (root == NULL || cli_lacks_replicas("nodes", root))
+  g_autoptr(CliStore) store =
+      cli_find_store("nodes", path, access, &(CliKeywords){states, "N ", ""});
+  if (store == NULL || cli_lacks_replicas("nodes", store))
     return CLI_FAILED;
-  return change != NULL ? set_state(root, change[0], change[1], force, json)
-                        : print_nodes(root, json);
+  return change != NULL ? set_state(store, change[0], change[1], force, json)
+                        : print_nodes(store, json);
 }

@@ -8,9 +8,9 @@
 
 #include <string.h>
 
-void cli_warn_outdated_daemon(const char *root) {
+void cli_warn_outdated_daemon(const CliStore *store) {
   g_autoptr(JsonParser) parser = json_parser_new();
-  JsonObject *status = cli_read_status(root, parser, NULL);
+  JsonObject *status = cli_read_status(store, parser, NULL);
   if (status == NULL)
     return;
   const char *version = json_object_get_string_member_with_default(status, "version", "unknown");
@@ -19,7 +19,7 @@ void cli_warn_outdated_daemon(const char *root) {
   const int order = strverscmp(version, QFS_VERSION);
   if (order > 0 || (order == 0 && strcmp(build, own) == 0))
     return;
-  g_autofree char *program = qfs_shell_program(), *path = qfs_shell_word(root);
+  g_autofree char *program = qfs_shell_program(), *path = qfs_shell_word(store->path);
   const char *command = g_getenv("QUORUMFS_UNMOUNT");
   const gboolean is_named = command != NULL && *command != '\0';
   g_autofree char *both =

@@ -27,9 +27,9 @@ static const CliUsage usage = {
     .max = 1000,
 };
 
-static int print_groups(const char *root, gboolean json) {
+static int print_groups(const CliStore *store, gboolean json) {
   g_autoptr(GError) error = NULL;
-  g_autofree char *text = cli_read_control(root, "partition", &error);
+  g_autofree char *text = cli_read_control(store, "partition", &error);
   if (text == NULL) {
     cli_error("partition: %s", error->message);
     return CLI_FAILED;
@@ -42,11 +42,11 @@ static int print_groups(const char *root, gboolean json) {
   return cli_print(text) ? CLI_OK : CLI_FAILED;
 }
 
-static int set_groups(const char *root, const char *groups) {
+static int set_groups(const CliStore *store, const char *groups) {
   guint nodes = 0;
   g_autofree char *why = NULL;
   QfsLinkFaults links;
-  if (!cli_read_nodes(root, &nodes) || nodes < 1 || nodes > QFS_NODES_MAX) {
+  if (!cli_read_nodes(store, &nodes) || nodes < 1 || nodes > QFS_NODES_MAX) {
     cli_error("partition: cannot read the number of nodes from the store's status");
     return CLI_FAILED;
   }
@@ -55,7 +55,7 @@ static int set_groups(const char *root, const char *groups) {
     cli_fail(CLI_CODE_USAGE, "partition: %s", why);
     return CLI_USAGE;
   }
-  int error = cli_write_control(root, "partition", groups);
+  int error = cli_write_control(store, "partition", groups);
   if (error == EPERM)
     cli_fail(CLI_CODE_DENIED,
              "partition: fault injection is disabled; mount the store with '-o faults'");
@@ -82,17 +82,18 @@ int cli_partition(int argc, char **argv) {
     return status;
   const char *given = arguments[0] != NULL && !is_partition(arguments[0]) ? arguments[0] : NULL;
   char **words = given != NULL ? arguments + 1 : arguments;
-  const CliAccess access = *words != NULL ? CLI_DISRUPTS : CLI_HARMLESS;
+  const CliAccess access = *words != NULL ? CLI_DISRUPTS : CLI_READS;
   g_autofree char *path = cli_choose_mount("partition", given, access);
   if (path == NULL)
     return CLI_USAGE;
   static const char *const heal[] = {"heal", NULL};
-  g_autofree char *root = cli_find_store("partition", path, access, &(CliKeywords){heal, "", ""});
-  if (root == NULL || cli_lacks_replicas("partition", root))
+  g_autoptr(CliStore) store =
+      cli_find_store("partition", path, access, &(CliKeywords){heal, "", ""});
+  if (store == NULL || cli_lacks_replicas("partition", store))
     return CLI_FAILED;
   if (*words == NULL)
-    return print_groups(root, json);
+    return print_groups(store, json);
   g_autofree char *groups = g_strjoinv(" ", words);
-  const int result = set_groups(root, groups);
-  return result == CLI_OK && json ? print_groups(root, TRUE) : result;
+  const int result = set_groups(store, groups);
+  return result == CLI_OK && json ? print_groups(store, TRUE) : result;
 }

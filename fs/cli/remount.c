@@ -49,7 +49,8 @@ static gboolean is_in_effect(const char *item, const QfsMount *present, const st
  * store for reading, and with etcd it has not proved that it owns the bucket. */
 static gboolean check_daemon_writes(const char *path) {
   g_autoptr(JsonParser) parser = json_parser_new();
-  JsonObject *status = cli_read_status(path, parser, NULL);
+  g_autoptr(CliStore) store = cli_store_at(path);
+  JsonObject *status = cli_read_status(store, parser, NULL);
   if (status != NULL && !json_object_get_boolean_member_with_default(status, "started_ro", TRUE))
     return TRUE;
   cli_error("cannot make %s writable, because %s; unmount the store and mount it again", path,

@@ -2,7 +2,6 @@
  * control.h describes the protocol. */
 #include "fs/cli/cli.h"
 #include "fs/control/control.h"
-#include "fs/daemon/mountpoint.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -22,15 +21,15 @@ static int failed(const char *path, int error, const char *explanation) {
   return CLI_FAILED;
 }
 
-static int failed_in_store(const char *path, int error) {
-  return failed(path, error, cli_explain(path, error));
+static int failed_in_store(const CliStore *store, const char *path, int error) {
+  return failed(path, error, cli_explain(store, error));
 }
 
 /* Reports an error that the daemon returned while the request was being written. EPERM means
  * that the timestamp is too high for an unprivileged user. */
-static int refused(const char *path, int error) {
+static int refused(const CliStore *store, const char *path, int error) {
   if (error != EPERM)
-    return failed_in_store(path, error);
+    return failed_in_store(store, path, error);
   return failed(
       path, error,
       "only root and the user who mounted the store may use timestamps this close to the maximum");
@@ -51,7 +50,7 @@ static gboolean write_all(int fd, const char *data, gsize len) {
 
 /* Copies all of standard input to the descriptor `to`. Returns CLI_OK, or another exit status
  * after printing an error. */
-static int copy_value(const char *path, int to) {
+static int copy_value(const CliStore *store, const char *path, int to) {
   g_autofree char *buffer = g_malloc(PIECE_BYTES);
   for (;;) {
     ssize_t got = read(STDIN_FILENO, buffer, PIECE_BYTES);
@@ -64,7 +63,7 @@ static int copy_value(const char *path, int to) {
       return CLI_FAILED;
     }
     if (!write_all(to, buffer, (gsize)got))
-      return failed_in_store(path, errno);
+      return failed_in_store(store, path, errno);
   }
 }
 
@@ -114,6 +113,8 @@ static int print_answer(const CliChange *change, char *answer) {
   }
   if (count >= 2 && strcmp(words[0], "error") == 0 && atoi(words[1]) == EMLINK)
     return failed(path, EMLINK, "a file that has or had hard links cannot expire; delete it first");
+  if (count >= 2 && strcmp(words[0], "error") == 0 && atoi(words[1]) == ESTALE)
+    return failed(path, ENOENT, "its directory was replaced meanwhile");
   if (count >= 2 && strcmp(words[0], "error") == 0)
     return failed(path, atoi(words[1]), count == 3 ? words[2] : NULL);
   cli_error(
@@ -122,13 +123,13 @@ static int print_answer(const CliChange *change, char *answer) {
   return CLI_FAILED;
 }
 
-static int talk(const CliChange *change, int fd, const char *header) {
+/* Sends the value of a request whose header has been written, and reports the outcome. */
+static int talk(const CliStore *store, const CliChange *change, int fd) {
   const char *path = change->path;
-  if (!write_all(fd, header, strlen(header)) ||
-      (change->value != NULL && !write_all(fd, change->value, strlen(change->value))))
-    return refused(path, errno);
+  if (change->value != NULL && !write_all(fd, change->value, strlen(change->value)))
+    return refused(store, path, errno);
   if (!change->deletes && change->value == NULL) {
-    int status = copy_value(path, fd);
+    int status = copy_value(store, path, fd);
     if (status != CLI_OK)
       return status;
   }
@@ -138,7 +139,7 @@ static int talk(const CliChange *change, int fd, const char *header) {
     got = pread(fd, answer, sizeof answer - 1, 0);
   while (got < 0 && errno == EINTR);
   if (got < 0)
-    return failed_in_store(path, errno);
+    return failed_in_store(store, path, errno);
   answer[got] = '\0';
   return print_answer(change, answer);
 }
@@ -161,28 +162,56 @@ static char *make_header(const CliChange *change, const char *key) {
                               : g_strdup_printf("%sput %s %o %s\n", ttl, timestamp, mask, escaped);
 }
 
-/* Looks up the key's parent directories, and creates them if `makes` is set. This is done
- * through the mount for two reasons. New directories get the attributes that mkdir(1) would give
- * them. The directories also enter the kernel's cache, which the daemon relies on to check which
- * users may see the change in .quorumfs/events (watchers.h). */
-static gboolean look_up_parents(const char *root, const char *key, gboolean makes) {
-  g_autofree char *path = g_build_filename(root, key, NULL), *parent = g_path_get_dirname(path);
-  return access(parent, F_OK) == 0 || !makes || g_mkdir_with_parents(parent, 0777) == 0;
+/* Creates the missing parent directories of a path, and makes the last one its directory. This is
+ * done through the mount, so that they get the attributes that mkdir(1) would give them. Returns 0
+ * or an errno value. */
+static int make_parents(CliPath *found) {
+  for (const char *slash; (slash = strchr(found->rest, '/')) != NULL; found->rest = slash + 1) {
+    g_autofree char *name = g_strndup(found->rest, (gsize)(slash - found->rest));
+    if (mkdirat(found->dir, name, 0777) != 0 && errno != EEXIST)
+      return errno;
+    g_auto(CliFd) above = found->dir;
+    struct stat st;
+    found->dir = cli_open_below(above, name, O_PATH | O_DIRECTORY);
+    if (found->dir < 0 || fstat(found->dir, &st) != 0)
+      return errno;
+    found->dir_ino = st.st_ino;
+  }
+  return 0;
 }
 
-/* Returns TRUE if a component of `key` is too long. This is checked before any directory is
+/* Returns the start of a header that binds the request to the directory that was resolved. */
+static char *identify_directory(const CliPath *found) {
+  guint depth = 0;
+  for (const char *at = found->key; at < found->rest; at++)
+    depth += *at == '/';
+  return g_strdup_printf("in %u %" G_GUINT64_FORMAT " ", depth, found->dir_ino);
+}
+
+static int send_request(const CliChange *change, const CliPath *found, int fd) {
+  g_autofree char *directory = identify_directory(found), *header = make_header(change, found->key),
+                  *line = g_strconcat(directory, header, NULL);
+  if (write_all(fd, line, strlen(line)))
+    return talk(found->store, change, fd);
+  /* A daemon before version 0.8 rejects the identity. It does not follow links either. */
+  g_auto(CliFd) again = errno == EINVAL ? cli_open_control(found->store, "rpc", O_RDWR) : -1;
+  return again >= 0 && write_all(again, header, strlen(header))
+             ? talk(found->store, change, again)
+             : refused(found->store, change->path, errno);
+}
+
+/* Returns TRUE if `key` or one of its names is too long. This is checked before any directory is
  * created. */
-static gboolean has_too_long_name(const char *key) {
+static gboolean is_too_long(const char *key) {
   g_auto(GStrv) names = g_strsplit(key, "/", -1);
   for (char **name = names; *name != NULL; name++)
     if (strlen(*name) > QFS_NAME_MAX)
       return TRUE;
-  return FALSE;
+  return strlen(key) > QFS_PATH_MAX;
 }
 
 int cli_rpc(const CliChange *change) {
   const char *path = change->path;
-  g_autofree char *root = NULL, *key = NULL;
   if ((change->timestamp != NULL && !cli_parse_timestamp("timestamp", change->timestamp)) ||
       (change->if_timestamp != NULL && !cli_parse_timestamp("if-timestamp", change->if_timestamp)))
     return CLI_USAGE;
@@ -190,27 +219,32 @@ int cli_rpc(const CliChange *change) {
     cli_fail(CLI_CODE_NOT_A_KEY, "%s: a key cannot end in '/'", path);
     return CLI_FAILED;
   }
+  g_autofree char *name = g_path_get_basename(path);
+  if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
+    return failed(path, EISDIR, NULL);
   /* A put follows a final symbolic link, as the shell's '>' does. A delete removes the link
    * itself, as rm(1) does. */
-  if (!cli_find_target(path, FALSE, !change->deletes, &root, &key) || cli_is_reserved(path, key))
+  g_autoptr(CliPath) found =
+      cli_find_key(path, CLI_PATH_CHANGES | (change->deletes ? 0 : CLI_PATH_FOLLOW));
+  if (found == NULL || cli_is_reserved(path, found->key))
     return CLI_FAILED;
-  if (has_too_long_name(key))
+  if (is_too_long(found->key))
     return failed(path, ENAMETOOLONG, NULL);
-  gboolean creates = !change->deletes && (change->if_timestamp == NULL ||
-                                          strtoull(change->if_timestamp, NULL, 10) == 0);
-  g_autofree char *rpc = g_build_filename(root, ".quorumfs", "rpc", NULL);
-  int fd = open(rpc, O_RDWR | O_CLOEXEC);
+  if (!change->deletes && found->error == 0 && S_ISDIR(found->st.stx_mode))
+    return failed(path, EISDIR, NULL);
+  /* The daemon can replace or delete a file whose record is unreadable. A name that could not be
+   * looked up may also be a link, but the daemon follows none. */
+  if (found->error == ENOTDIR || found->error == EACCES)
+    return failed(path, found->error, NULL);
+  if (found->file >= 0) /* The daemon would otherwise have to keep the old file for this process. */
+    close(g_steal_fd(&found->file));
+  g_auto(CliFd) fd = cli_open_control(found->store, "rpc", O_RDWR);
   if (fd < 0)
     return failed(
         path, errno,
         errno == EBUSY ? "too many put or delete requests are in progress; try again later" : NULL);
-  if (!look_up_parents(root, key, creates)) {
-    int error = errno;
-    close(fd);
-    return failed_in_store(path, error);
-  }
-  g_autofree char *header = make_header(change, key);
-  int status = talk(change, fd, header);
-  close(fd);
-  return status;
+  const gboolean creates = !change->deletes && (change->if_timestamp == NULL ||
+                                                strtoull(change->if_timestamp, NULL, 10) == 0);
+  const int error = creates ? make_parents(found) : 0;
+  return error != 0 ? failed_in_store(found->store, path, error) : send_request(change, found, fd);
 }

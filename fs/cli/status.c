@@ -89,14 +89,14 @@ int cli_status(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status == CLI_OK ? CLI_OK : HEALTH_UNKNOWN;
-  g_autofree char *path = cli_choose_mount("status", arguments[0], CLI_HARMLESS);
+  g_autofree char *path = cli_choose_mount("status", arguments[0], CLI_READS);
   if (path == NULL || !cli_check_responsive("status", path))
     return HEALTH_UNKNOWN;
-  g_autofree char *root = cli_find_store("status", path, CLI_HARMLESS, NULL);
-  if (root == NULL)
+  g_autoptr(CliStore) store = cli_find_store("status", path, CLI_READS, NULL);
+  if (store == NULL)
     return HEALTH_UNKNOWN;
   g_autoptr(GError) error = NULL;
-  g_autofree char *text = cli_read_control(root, json ? "status.json" : "status", &error);
+  g_autofree char *text = cli_read_control(store, json ? "status.json" : "status", &error);
   if (text == NULL) {
     cli_error("status: cannot read the status of the store: %s", error->message);
     return HEALTH_UNKNOWN;
@@ -105,6 +105,6 @@ int cli_status(int argc, char **argv) {
   if (!(json ? cli_print(shown) : print_text(shown)))
     return HEALTH_UNKNOWN;
   if (!json)
-    cli_warn_outdated_daemon(root);
+    cli_warn_outdated_daemon(store);
   return exit_status(text, json);
 }

@@ -6,7 +6,6 @@
 
 #include <errno.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 static const QfsMount *mount_at(GPtrArray *mounts, guint i) {
@@ -144,24 +143,23 @@ static void report_missing(const char *command, const char *path, const CliKeywo
              command, path);
 }
 
-char *cli_find_store(const char *command, const char *path, CliAccess access,
-                     const CliKeywords *keywords) {
-  if (cli_is_stopped(path))
+CliStore *cli_find_store(const char *command, const char *path, CliAccess access,
+                         const CliKeywords *keywords) {
+  const CliPathFlags flags = CLI_PATH_FOLLOW | (access != CLI_READS ? CLI_PATH_CHANGES : 0);
+  g_autoptr(CliPath) found = cli_is_stopped(path) ? NULL : cli_resolve(path, flags);
+  if (found == NULL)
     return NULL;
-  g_autofree char *mountpoint = as_mountpoint(path), *root = NULL, *key = NULL;
-  struct stat st;
-  const int error = mountpoint != NULL || lstat(path, &st) == 0 ? 0 : errno;
-  if (error == ENOENT || error == ENOTDIR) {
+  if (found->error == ENOENT || found->error == ENOTDIR) {
     report_missing(command, path, keywords);
     return NULL;
   }
-  if (!cli_find_mount(path, TRUE, &root, &key))
+  if (!cli_path_open_store(found, path))
     return NULL;
-  if (error != 0 && *key != '\0' && access == CLI_DISRUPTS) {
-    cli_fail(cli_code(error),
+  if (found->error != 0 && *found->key != '\0' && access == CLI_DISRUPTS) {
+    cli_fail(cli_code(found->error),
              "%s: cannot check that the path '%s' exists: %s; specify the mount point instead",
-             command, path, g_strerror(error));
+             command, path, g_strerror(found->error));
     return NULL;
   }
-  return g_steal_pointer(&root);
+  return g_steal_pointer(&found->store);
 }

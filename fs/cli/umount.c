@@ -326,7 +326,11 @@ int cli_umount(int argc, char **argv) {
   g_autofree char *chosen = cli_choose_mount("umount", arguments[0], CLI_DISRUPTS);
   if (chosen == NULL)
     return CLI_USAGE;
-  g_autofree char *path = qfs_mountpoint_resolve(chosen);
+  CliPath *resolved = cli_resolve(chosen, CLI_PATH_FOLLOW | CLI_PATH_CHANGES);
+  if (resolved == NULL)
+    return CLI_FAILED;
+  g_autofree char *path = g_strdup(resolved->absolute);
+  cli_path_free(resolved); /* Its descriptors would keep the mount busy. */
   g_autoptr(QfsMount) mount = qfs_mounts_find(path);
   if (!qfs_mount_is_ours(mount)) {
     cli_error("%s: no quorumfs store is mounted there", path);

@@ -263,11 +263,10 @@ static int run(Watch *watch, int fd) {
   return CLI_OK;
 }
 
-/* Opens the events of the mount `root` at *position; see qfs_events_start_at. Returns the
+/* Opens the events of `store` at *position; see qfs_events_start_at. Returns the
  * descriptor, or -1 after printing an error. */
-static int open_events(const char *root, gboolean resumes, QfsEventsPosition *position) {
-  g_autofree char *path = g_build_filename(root, ".quorumfs", "events", NULL);
-  const int fd = open(path, O_RDONLY | O_CLOEXEC);
+static int open_events(const CliStore *store, gboolean resumes, QfsEventsPosition *position) {
+  const int fd = cli_open_control(store, "events", O_RDONLY);
   if (fd < 0) {
     cli_fail(cli_code(errno), "watch: %s",
              errno == EBUSY ? "too many processes are already watching the store"
@@ -293,10 +292,10 @@ static int open_events(const char *root, gboolean resumes, QfsEventsPosition *po
 }
 
 /* A path may be watched before it exists, but a missing parent suggests a typing error. */
-static void warn_of_missing_parent(const char *root, const char *key) {
-  g_autofree char *above = g_path_get_dirname(key);
-  g_autofree char *parent = g_build_filename(root, above, "/", NULL);
-  if (access(parent, F_OK) != 0 && (errno == ENOENT || errno == ENOTDIR))
+static void warn_of_missing_parent(const CliPath *path) {
+  g_autofree char *above = g_path_get_dirname(path->key);
+  g_autofree char *parent = g_build_filename(path->store->path, above, "/", NULL);
+  if (path->error == ENOTDIR || (path->error == ENOENT && strchr(path->rest, '/') != NULL))
     cli_fail(CLI_CODE_WARNING, "watch: warning: the directory %s does not exist yet", parent);
 }
 
@@ -357,19 +356,20 @@ int cli_watch(int argc, char **argv) {
     cli_fail(CLI_CODE_USAGE, "watch: --since %s: expected the token of a change, or 'now'", since);
     return CLI_USAGE;
   }
-  g_autofree char *watched = cli_choose_mount("watch", arguments[0], CLI_HARMLESS);
+  g_autofree char *watched = cli_choose_mount("watch", arguments[0], CLI_READS);
   if (watched == NULL)
     return CLI_USAGE;
-  g_autofree char *root = NULL, *key = NULL;
-  if (!cli_find_target(watched, TRUE, g_str_has_suffix(watched, "/"), &root, &key))
+  g_autoptr(CliPath) found = cli_find(watched, CLI_PATH_FOLLOW);
+  if (found == NULL)
     return CLI_FAILED;
-  while (g_str_has_suffix(key, "/"))
-    key[strlen(key) - 1] = '\0';
   handle_unmount_signal();
-  const int fd = open_events(root, since != NULL, &position);
+  const int fd = open_events(found->store, since != NULL, &position);
   if (fd < 0)
     return CLI_FAILED;
-  warn_of_missing_parent(root, key);
+  warn_of_missing_parent(found);
+  g_autofree char *root = g_strdup(found->store->path), *key = g_strdup(found->key);
+  /* `quorumfs umount` ends only a watch that has nothing but the events open. */
+  g_clear_pointer(&found, cli_path_free);
   Watch watch = {.root = root,
                  .command = command,
                  .key = key,

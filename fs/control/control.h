@@ -36,6 +36,10 @@
  * value. A large value is staged, which means that its chunks are stored as they arrive but stay
  * invisible until the request is executed. With `ttl`, the key expires DURATION (such as 30s) later.
  *
+ * The line may start with "in DEPTH INODE". The request then fails with ESTALE unless the first
+ * DEPTH names of KEY lead to the directory with that inode number. No symbolic link is followed, and
+ * the caller must be allowed to search every directory on the way.
+ *
  * The first read executes the request and returns one line: "applied TIMESTAMP", "superseded
  * TIMESTAMP", "conflict TIMESTAMP" or "error ERRNO MESSAGE". A request is superseded if the
  * stored version wins over it. A conflict reports the stored timestamp, or 0 if the key is

@@ -25,7 +25,7 @@
 
 /* Maximum size of the request header: the longest path with every byte escaped, plus the other
  * words. */
-#define HEADER_BYTES_MAX (3 * QFS_PATH_MAX + 96)
+#define HEADER_BYTES_MAX (3 * QFS_PATH_MAX + 160)
 #define STAGE_BYTES (16 * QFS_CHUNK_SIZE)
 
 struct ControlRpc {
@@ -45,6 +45,8 @@ struct ControlRpc {
   char *key;               /* Key of the path; NULL until it is resolved, or if that failed. */
   QfsStatus lookup_status; /* Reason why the path could not be resolved, or QFS_OK. */
   QfsRecord *dir;          /* Parent directory of the key; NULL while `key` is NULL. */
+  /* The identity of the directory after `depth` names of the path, or 0 if none was given. */
+  guint64 depth, ino;
   gboolean is_delete, has_timestamp, conditional;
   guint64 timestamp, if_timestamp;
   guint64 ttl_ms; /* 0 if the key is not to expire. */
@@ -236,13 +238,25 @@ static int parse_header_with_ttl(ControlRpc *rpc, const char *line) {
   return parse_header(rpc, words[2]);
 }
 
+/* Like parse_header_with_ttl, but also accepts "in DEPTH INODE" at the start. */
+static int parse_whole_header(ControlRpc *rpc, const char *line) {
+  if (!g_str_has_prefix(line, "in "))
+    return parse_header_with_ttl(rpc, line);
+  g_auto(GStrv) words = g_strsplit(line, " ", 4);
+  if (g_strv_length(words) != 4 ||
+      !g_ascii_string_to_unsigned(words[1], 10, 0, QFS_PATH_MAX, &rpc->depth, NULL) ||
+      !g_ascii_string_to_unsigned(words[2], 10, 1, G_MAXUINT64, &rpc->ino, NULL))
+    return EINVAL;
+  return parse_header_with_ttl(rpc, words[3]);
+}
+
 static int take_header(ControlRpc *rpc) {
   const guint8 *end = memchr(rpc->pending->data, '\n', rpc->pending->len);
   if (end == NULL)
     return rpc->pending->len > HEADER_BYTES_MAX ? EINVAL : 0;
   gsize len = (gsize)(end - rpc->pending->data);
   g_autofree char *line = g_strndup((const char *)rpc->pending->data, len);
-  int error = strlen(line) == len ? parse_header_with_ttl(rpc, line) : EINVAL;
+  int error = strlen(line) == len ? parse_whole_header(rpc, line) : EINVAL;
   g_byte_array_remove_range(rpc->pending, 0, (guint)len + 1);
   return error;
 }
@@ -397,8 +411,13 @@ void control_rpc_write(ControlRpc *rpc, GBytes *data, QfsControlWriteDone done,
   if (error != 0 || rpc->path == NULL)
     leave(rpc, error);
   else if (rpc->key == NULL && rpc->lookup_status == QFS_OK)
-    qfs_paths_find(rpc->control->engine, rpc->path,
-                   rpc->is_delete && !needs_key(rpc) ? &rpc->caller : NULL, path_found, rpc);
+    qfs_paths_find(rpc->control->engine,
+                   &(QfsPathQuery){.path = rpc->path,
+                                   .caller = &rpc->caller,
+                                   .reserves = rpc->is_delete && !needs_key(rpc),
+                                   .depth = (guint)rpc->depth,
+                                   .ino = rpc->ino},
+                   path_found, rpc);
   else
     take_bytes(rpc);
 }
@@ -490,7 +509,7 @@ static void send_request(ControlRpc *rpc, const QfsRecord *dir) {
   request->now_ns = wall_time_ns();
   request->timestamp = rpc->timestamp;
   request->if_timestamp = rpc->if_timestamp;
-  request->may = rpc->caller.uid != 0 ? may : NULL;
+  request->may = rpc->caller.uid != 0 || qfs_access_protects_files(rpc->dir) ? may : NULL;
   if (rpc->is_delete) {
     request->flags = QFS_REMOVE_ANY | (rpc->has_timestamp ? QFS_REMOVE_TIMESTAMP : 0) |
                      (rpc->conditional ? QFS_REMOVE_IF_TIMESTAMP : 0) |

@@ -143,39 +143,23 @@ QfsMount *qfs_mounts_find_overlay(const QfsMount *below) {
   return NULL;
 }
 
-/* Returns the index in `mounts` of the mount that contains the open file `fd`, or -1 if that
- * mount is detached. */
-static int index_of(GPtrArray *mounts, int fd) {
+int qfs_mount_id_of(int fd) {
   g_autofree char *file = g_strdup_printf("/proc/self/fdinfo/%d", fd);
   g_autofree char *text = NULL;
   const char *id = g_file_get_contents(file, &text, NULL, NULL) ? strstr(text, "mnt_id:") : NULL;
-  for (guint i = 0; id != NULL && i < mounts->len; i++)
-    if (((const QfsMount *)g_ptr_array_index(mounts, i))->id == atoi(id + strlen("mnt_id:")))
-      return (int)i;
-  return -1;
+  return id != NULL ? atoi(id + strlen("mnt_id:")) : -1;
+}
+
+QfsMount *qfs_mounts_find_id(const char *pid, int id) {
+  g_autoptr(GPtrArray) mounts = qfs_mounts_of_process(pid);
+  for (guint i = 0; i < mounts->len; i++)
+    if (((const QfsMount *)g_ptr_array_index(mounts, i))->id == id)
+      return g_ptr_array_steal_index(mounts, i);
+  return NULL;
 }
 
 QfsMount *qfs_mounts_find_of(int fd) {
-  g_autoptr(GPtrArray) mounts = all_mounts();
-  const int i = index_of(mounts, fd);
-  return i >= 0 ? g_ptr_array_steal_index(mounts, (guint)i) : NULL;
-}
-
-gboolean qfs_mounts_hide(int fd, const char *key) {
-  g_autoptr(GPtrArray) mounts = all_mounts();
-  const int at = index_of(mounts, fd);
-  if (at < 0)
-    return FALSE;
-  const QfsMount *own = g_ptr_array_index(mounts, at);
-  g_autofree char *path = g_build_filename(own->path, key, NULL);
-  for (guint i = 0; i < mounts->len; i++) {
-    const QfsMount *mount = g_ptr_array_index(mounts, i);
-    const gsize len = strlen(mount->path);
-    if (mount->parent == own->id && strncmp(path, mount->path, len) == 0 &&
-        (path[len] == '/' || path[len] == '\0'))
-      return TRUE;
-  }
-  return FALSE;
+  return qfs_mounts_find_id("self", qfs_mount_id_of(fd));
 }
 
 char *qfs_mountpoint_resolve(const char *path) {

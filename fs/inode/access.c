@@ -45,8 +45,17 @@ static gboolean may_change(const GPtrArray *above, const QfsCaller *caller) {
   return qfs_access_permits(above->pdata[0], caller, W_OK | X_OK);
 }
 
+gboolean qfs_access_protects_files(const QfsRecord *dir) {
+  return dir != NULL && (dir->attr.mode & S_ISVTX) != 0 &&
+         (dir->attr.mode & (S_IWGRP | S_IWOTH)) != 0;
+}
+
 QfsStatus qfs_access_permits_put(const GPtrArray *above, const QfsRecord *file,
                                  const QfsCaller *caller) {
+  const QfsRecord *dir = above->pdata[0];
+  if (file != NULL && qfs_access_protects_files(dir) && file->attr.uid != caller->uid &&
+      file->attr.uid != dir->attr.uid)
+    return QFS_DENIED;
   const QfsStatus status = search(above, caller);
   if (status != QFS_OK || caller->uid == 0)
     return status;

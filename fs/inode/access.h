@@ -26,6 +26,11 @@ typedef struct {
  * W_OK and X_OK as in access(2). */
 gboolean qfs_access_permits(const QfsRecord *record, const QfsCaller *caller, int want);
 
+/* Returns TRUE if `dir`, which may be NULL, is sticky and shared. Not even root may put a value into
+ * a third user's file there, because that user may have planted the file to read the value. This is
+ * the kernel's rule for protected_regular=2; see proc(5). */
+gboolean qfs_access_protects_files(const QfsRecord *dir);
+
 /* Permission checks for QfsRequest.may, for a put and for a delete. `above` holds the records of
  * the ancestor directories, parent first. `file` is NULL if the key does not exist. Both
  * functions return QFS_OK or QFS_DENIED. */

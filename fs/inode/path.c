@@ -3,6 +3,7 @@
 #include "fs/fuse/notify.h"
 
 #include <string.h>
+#include <unistd.h>
 
 QfsInode *qfs_paths_directory_locked(const QfsFs *fs, guint64 number) {
   return g_hash_table_lookup(fs->by_number, (gpointer)(gsize)number);
@@ -52,9 +53,9 @@ QfsRecord *qfs_paths_record(guint64 number, gpointer data) {
 
 typedef struct {
   QfsEngine *engine;
-  char *path;
-  const char *rest; /* The part of `path` that is not resolved yet. */
-  const QfsCaller *reserver;
+  QfsPathQuery query;
+  const char *rest; /* The part of the path that is not resolved yet. */
+  guint depth;      /* The number of names before `rest`. */
   /* TRUE if the directory being searched does not exist yet and only its number is reserved. */
   gboolean in_reserved;
   gint64 since_us;
@@ -66,14 +67,13 @@ static void enter(Walk *walk, guint64 number, const QfsRecord *dir);
 
 static void end(Walk *walk, QfsStatus status, const char *key, const QfsRecord *dir) {
   walk->found(status, key, dir, walk->user_data);
-  g_free(walk->path);
   g_free(walk);
 }
 
 static QfsStatus may_reserve(const GPtrArray *above, const QfsRecord *file,
                              const QfsRequest *request) {
   const Walk *walk = request->user_data;
-  return qfs_access_permits_delete(above, file, walk->reserver);
+  return qfs_access_permits_delete(above, file, walk->query.caller);
 }
 
 static void looked_up(QfsRequest *request, gpointer user_data) {
@@ -86,10 +86,10 @@ static void looked_up(QfsRequest *request, gpointer user_data) {
       (request->record->kind == QFS_KIND_DIRECTORY || request->record->kind == QFS_KIND_TOMBSTONE);
   if (is_root) { /* The root directory exists even before it has a record. */
     enter(walk, QFS_ROOT_NUMBER, request->status == QFS_OK ? request->record : NULL);
-  } else if (is_absent && walk->reserver != NULL) {
+  } else if (is_absent && walk->query.reserves && walk->depth > walk->query.depth) {
     QfsRequest *place = qfs_request_new(QFS_REQUEST_REMOVE, request->key, looked_up, walk);
     place->flags = QFS_REMOVE_RESERVE | (walk->in_reserved ? QFS_REMOVE_IN_RESERVED : 0);
-    place->may = walk->reserver->uid != 0 ? may_reserve : NULL;
+    place->may = walk->query.caller->uid != 0 ? may_reserve : NULL;
     qfs_engine_submit(walk->engine, place);
   } else if (is_place) {
     enter(walk, request->record->number, request->record);
@@ -99,7 +99,21 @@ static void looked_up(QfsRequest *request, gpointer user_data) {
   qfs_request_free(request);
 }
 
+/* `dir` is NULL for a root directory that has no record yet, which every user may search. */
+static QfsStatus check_directory(const Walk *walk, const QfsRecord *dir) {
+  const QfsPathQuery *query = &walk->query;
+  if (qfs_record_exists(dir) && !qfs_access_permits(dir, query->caller, X_OK))
+    return QFS_DENIED;
+  const guint64 ino = dir != NULL ? qfs_inode_number(dir) : QFS_ROOT_NUMBER;
+  return query->ino != 0 && walk->depth == query->depth && ino != query->ino ? QFS_STALE : QFS_OK;
+}
+
 static void enter(Walk *walk, guint64 number, const QfsRecord *dir) {
+  const QfsStatus status = check_directory(walk, dir);
+  if (status != QFS_OK) {
+    end(walk, status, NULL, NULL);
+    return;
+  }
   const char *slash = strchr(walk->rest, '/');
   g_autofree char *name =
       slash != NULL ? g_strndup(walk->rest, (gsize)(slash - walk->rest)) : g_strdup(walk->rest);
@@ -109,6 +123,7 @@ static void enter(Walk *walk, guint64 number, const QfsRecord *dir) {
     return;
   }
   walk->rest = slash + 1;
+  walk->depth++;
   walk->in_reserved = qfs_paths_is_reserved(dir);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, looked_up, walk);
   request->since_us = walk->since_us;
@@ -119,15 +134,14 @@ gboolean qfs_paths_is_reserved(const QfsRecord *dir) {
   return dir != NULL && dir->kind == QFS_KIND_TOMBSTONE;
 }
 
-void qfs_paths_find(QfsEngine *engine, const char *path, const QfsCaller *reserver,
-                    QfsPathsFound found, gpointer user_data) {
+void qfs_paths_find(QfsEngine *engine, const QfsPathQuery *query, QfsPathsFound found,
+                    gpointer user_data) {
   Walk *walk = g_new(Walk, 1);
   *walk = (Walk){.engine = engine,
-                 .path = g_strdup(path),
-                 .reserver = reserver,
+                 .query = *query,
+                 .rest = query->path,
                  .since_us = qfs_boottime_us(),
                  .found = found,
                  .user_data = user_data};
-  walk->rest = walk->path;
   qfs_engine_submit(engine, qfs_request_new(QFS_REQUEST_GET, "", looked_up, walk));
 }

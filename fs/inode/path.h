@@ -43,13 +43,22 @@ QfsRecord *qfs_paths_record(guint64 number, gpointer fs);
  * resolved. */
 typedef void (*QfsPathsFound)(QfsStatus status, const char *key, const QfsRecord *dir,
                               gpointer user_data);
-/* Finds the key of `path`, which need not exist and must not contain "//", "." or "..". If
- * `reserver` is NULL, all ancestor directories must exist. Otherwise each missing ancestor gets
- * a directory number reserved for it (QFS_REMOVE_RESERVE); the result is QFS_DENIED if the user
- * `reserver` may not create that directory. `reserver` must stay valid until `found` is called.
- * Any thread may call this function, without holding a lock. */
-void qfs_paths_find(QfsEngine *engine, const char *path, const QfsCaller *reserver,
-                    QfsPathsFound found, gpointer user_data);
+/* A path to resolve for a user. The pointers must stay valid until the result has been delivered. */
+typedef struct {
+  const char *path; /* It need not exist, and must not contain "//", "." or "..". */
+  const QfsCaller *caller;
+  /* If set, each missing ancestor gets a directory number reserved for it (QFS_REMOVE_RESERVE),
+   * provided that the caller may create it. Otherwise all ancestors must exist. */
+  gboolean reserves;
+  /* Unless `ino` is 0, it must be the inode number of the directory after `depth` names. */
+  guint depth;
+  guint64 ino;
+} QfsPathQuery;
+/* Finds the key of a path. The result is QFS_DENIED at the first directory that the caller may not
+ * search, so that it reveals nothing about the names below, and QFS_STALE if the directory at
+ * `depth` is not the expected one. Any thread may call this function, without holding a lock. */
+void qfs_paths_find(QfsEngine *engine, const QfsPathQuery *query, QfsPathsFound found,
+                    gpointer user_data);
 /* Returns TRUE if the directory `dir`, as passed to a QfsPathsFound, does not exist yet and only
  * its number is reserved. */
 gboolean qfs_paths_is_reserved(const QfsRecord *dir);

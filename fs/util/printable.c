@@ -23,3 +23,22 @@ char *qfs_printable(char *text) {
   }
   return text;
 }
+
+gboolean qfs_printable_escape(GString *out, const char *text, const char *special) {
+  static const char plain[] = "\n\t\r", letters[] = "ntr";
+  gboolean has_control = FALSE;
+  while (*text != '\0') {
+    gboolean control;
+    for (const char *end = text + qfs_printable_next(text, &control); text < end; text++) {
+      const char *known = strchr(plain, *text);
+      if (known != NULL || strchr(special, *text) != NULL)
+        g_string_append_printf(out, "\\%c", known != NULL ? letters[known - plain] : *text);
+      else if (control)
+        g_string_append_printf(out, "\\x%02x", (guchar)*text);
+      else
+        g_string_append_c(out, *text);
+    }
+    has_control |= control;
+  }
+  return has_control;
+}

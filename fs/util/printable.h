@@ -18,5 +18,8 @@ gsize qfs_printable_next(const char *at, gboolean *out_control);
 /* Replaces each byte of every control character in `text` with '?', except for newlines and
  * tabs. Modifies `text` in place and returns it. */
 char *qfs_printable(char *text);
+/* Appends `text` to `out` on one line. Control characters become \n, \t, \r or \xHH, and each
+ * character in `special` gets a backslash. Returns TRUE if there was a control character. */
+gboolean qfs_printable_escape(GString *out, const char *text, const char *special);
 
 G_END_DECLS

@@ -1,11 +1,25 @@
 /* shell.c - quotes shell words and finds the command name of the running program. */
 #include "fs/util/shell.h"
 
+#include "fs/util/printable.h"
+
+#include <string.h>
 #include <sys/stat.h>
 
+static gboolean is_plain(const char *text) {
+  const char *at = text;
+  while (g_ascii_isalnum(*at) || (*at != '\0' && strchr("_./+@%:,=-", *at) != NULL))
+    at++;
+  return at > text && *at == '\0';
+}
+
 char *qfs_shell_word(const char *text) {
-  return g_regex_match_simple("^[A-Za-z0-9_./+@%:,=-]+$", text, 0, 0) ? g_strdup(text)
-                                                                      : g_shell_quote(text);
+  if (is_plain(text))
+    return g_strdup(text);
+  g_autoptr(GString) word = g_string_new("$'");
+  if (!qfs_printable_escape(word, text, "\\'"))
+    return g_shell_quote(text);
+  return g_strconcat(word->str, "'", NULL);
 }
 
 static gpointer find_own_name(gpointer unused) {

@@ -6,7 +6,8 @@
 
 G_BEGIN_DECLS
 
-/* Returns `text` as a single shell word, quoted if necessary. The caller frees the result. */
+/* Returns `text` as a single shell word, quoted if necessary. The word is safe to print: control
+ * characters are escaped inside $'...'. The caller frees the result. */
 char *qfs_shell_word(const char *text);
 /* Returns a shell word that runs this program. It is "quorumfs" if that name finds this
  * executable in PATH, and the full path otherwise. The caller frees the result. Only the first call searches PATH. */

@@ -24,6 +24,7 @@ subjects = {
     'events': {'tier': 'full'},
     'help': {'tier': 'full'},
     'json': {'tier': 'full'},
+    'paths': {'tier': 'full'},
     'put': {'tier': 'default'},
     'setting_costs': {'tier': 'full'},
     'terminal': {'tier': 'full'},
@@ -182,6 +183,7 @@ subjects = {
     'foreign_files': {'tier': 'full'},
     'hidden_names': {'tier': 'full'},
     'planted_links': {'tier': 'full'},
+    'planted_paths': {'tier': 'full'},
     'setid': {'tier': 'full'},
     'users': {'tier': 'full'},
   },
@@ -212,7 +214,7 @@ not_over_etcd = {
   'it counts the rows that replicas keep': [
     'gc', 'reclaim', 'patches', 'work_per_operation', 'shrink'],
   'the etcd engine has no history; etcd_status tests the error message': [
-    'history', 'history_budget', 'history_model', 'history_space', 'undelete', 'backup'],
+    'history', 'history_budget', 'history_model', 'history_space', 'undelete', 'backup', 'paths', 'planted_paths'],
   'etcd_expiry runs the same model on several hosts': ['expiry_model'],
   'it copies between stores of its own': ['copy'],
   'size= is an option of the embedded engine': [

@@ -47,9 +47,8 @@ static gpointer fail(gboolean is_target, int code, GError **error) {
   return NULL;
 }
 
-CopyChannel *copy_channel_open(const char *mountpoint, gboolean is_target, GError **error) {
-  g_autofree char *path = g_build_filename(mountpoint, ".quorumfs", "copy", NULL);
-  const CopyChannel channel = {open(path, (is_target ? O_RDWR : O_RDONLY) | O_CLOEXEC | O_NOFOLLOW),
+CopyChannel *copy_channel_open(const CliStore *store, gboolean is_target, GError **error) {
+  const CopyChannel channel = {cli_open_control(store, "copy", is_target ? O_RDWR : O_RDONLY),
                                is_target};
   if (channel.fd < 0)
     return fail(is_target, errno == ENOENT ? EPROTO : errno, error);

@@ -10,6 +10,7 @@
  */
 #pragma once
 
+#include "fs/cli/path.h"
 #include "fs/util/copy_message.h"
 
 G_BEGIN_DECLS
@@ -19,9 +20,9 @@ GQuark qfs_copy_error_quark(void);
 
 typedef struct CopyChannel CopyChannel;
 
-/* Opens a channel to the store mounted at `mountpoint`. Only a channel opened with `is_target`
+/* Opens a channel to `store`. Only a channel opened with `is_target`
  * can change the store. On failure, returns NULL and sets *error. */
-CopyChannel *copy_channel_open(const char *mountpoint, gboolean is_target, GError **error);
+CopyChannel *copy_channel_open(const CliStore *store, gboolean is_target, GError **error);
 void copy_channel_close(CopyChannel *channel); /* Closes and frees a channel. Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(CopyChannel, copy_channel_close)
 

@@ -62,11 +62,11 @@ static gboolean is_same(const char *a, const char *b) {
 /* Returns TRUE if the target store's directory is inside the source mount, in which case the
  * copy would endlessly copy its own output. */
 static gboolean lies_in(const CopyEndpoint *target, const CopyEndpoint *source) {
-  if (target->store == NULL || source->mountpoint == NULL)
+  if (target->store == NULL || source->mounted == NULL)
     return FALSE;
   g_autofree char *real = qfs_mountpoint_resolve(target->store);
   g_autoptr(QfsMount) mount = cli_mount_of(real);
-  return mount != NULL && is_same(mount->path, source->mountpoint);
+  return mount != NULL && is_same(mount->path, source->mounted->path);
 }
 
 static int prepare(CopyEndpoint *source, CopyEndpoint *target, char **arguments) {
@@ -94,7 +94,7 @@ static int prepare(CopyEndpoint *source, CopyEndpoint *target, char **arguments)
 
 static void warn_about_clock(const CopyEndpoint *endpoint) {
   g_autoptr(JsonParser) parser = json_parser_new();
-  JsonObject *status = cli_read_status(endpoint->mountpoint, parser, NULL);
+  JsonObject *status = cli_read_status(endpoint->mounted, parser, NULL);
   g_autofree char *warning =
       status != NULL ? control_clock_warning((guint64)cli_number(status, "clock_lead_s")) : NULL;
   if (warning != NULL)
@@ -110,8 +110,8 @@ static int run(char **arguments, gboolean json, gboolean quiet) {
     return status;
   warn_about_clock(&source);
   warn_about_clock(&target);
-  const QfsCopyConfig config = {.source = source.mountpoint,
-                                .target = target.mountpoint,
+  const QfsCopyConfig config = {.source = source.mounted,
+                                .target = target.mounted,
                                 .progress = !quiet && isatty(STDERR_FILENO) ? draw_progress : NULL,
                                 .failed = report_failure,
                                 .left_out = quiet || json ? NULL : report_left_out};

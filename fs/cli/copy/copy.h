@@ -19,6 +19,7 @@
 #pragma once
 
 #include "fs/cli/copy/channel.h"
+#include "fs/cli/path.h"
 
 G_BEGIN_DECLS
 
@@ -38,7 +39,7 @@ typedef struct {
 } QfsCopyCounts;
 
 typedef struct {
-  const char *source, *target; /* Mount points of the two stores. */
+  const CliStore *source, *target;
   /* The callbacks may run on any thread, but never concurrently. `progress` is called five times
    * per second and may be NULL. */
   void (*progress)(const QfsCopyCounts *counts);

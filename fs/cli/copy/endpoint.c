@@ -57,18 +57,18 @@ static int examine_options(CopyEndpoint *endpoint, const char *list) {
   return CLI_OK;
 }
 
-static int examine_mount(CopyEndpoint *endpoint, const char *path) {
-  g_autofree char *key = NULL;
-  if (!cli_find_mount(path, TRUE, &endpoint->mountpoint, &key))
+static int examine_mount(CopyEndpoint *endpoint, CliPath *resolved, const char *path) {
+  if (!cli_path_open_store(resolved, path))
     return CLI_FAILED;
-  if (*key != '\0') {
+  endpoint->mounted = g_steal_pointer(&resolved->store);
+  if (*resolved->key != '\0') {
     cli_fail(CLI_CODE_USAGE, "copy: %s: cannot copy part of a store; specify its mount point, %s",
-             path, endpoint->mountpoint);
+             path, endpoint->mounted->path);
     return CLI_USAGE;
   }
   g_autoptr(GError) error = NULL;
   g_autoptr(CopyChannel) channel =
-      copy_channel_open(endpoint->mountpoint, endpoint->is_target, &error);
+      copy_channel_open(endpoint->mounted, endpoint->is_target, &error);
   if (channel != NULL)
     return CLI_OK;
   cli_fail(cli_code(error->code), "copy: %s", error->message);
@@ -83,14 +83,16 @@ int copy_endpoint_examine(CopyEndpoint *endpoint, const char *argument) {
     cli_fail(CLI_CODE_USAGE, "copy: the path is empty; see 'quorumfs copy --help'");
     return CLI_USAGE;
   }
-  if (cli_is_stopped(argument))
+  /* The source must be as trustworthy as the target, because its files end up there. */
+  g_autoptr(CliPath) resolved =
+      cli_is_stopped(argument) ? NULL : cli_resolve(argument, CLI_PATH_FOLLOW | CLI_PATH_CHANGES);
+  if (resolved == NULL)
     return CLI_FAILED;
-  g_autofree char *real = qfs_mountpoint_resolve(argument),
-                  *store = qfs_options_escape("store=", argument);
-  g_autoptr(QfsMount) mount = cli_mount_of(real);
+  g_autofree char *store = qfs_options_escape("store=", resolved->absolute);
+  g_autoptr(QfsMount) mount = cli_mount_of(resolved->absolute);
   if (mount != NULL)
-    return examine_mount(endpoint, real);
-  if (qfs_store_probe(real, NULL, &nodes, &replicas))
+    return examine_mount(endpoint, resolved, argument);
+  if (qfs_store_probe(resolved->absolute, NULL, &nodes, &replicas))
     return examine_options(endpoint, store);
   /* The path may be a mount point on which nothing is mounted at present. A store is therefore
    * created there only if the user asks for that with store=DIR. */
@@ -105,7 +107,7 @@ void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *so
   guint nodes, replicas;
   QfsSettings settings = {0};
   if (target->store == NULL || qfs_store_probe(target->store, NULL, &nodes, &replicas) ||
-      !cli_read_settings(source->mountpoint, &settings, NULL))
+      !cli_read_settings(source->mounted, &settings, NULL))
     return;
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
     settings.is_set[i] &= settings.value[i] != qfs_setting_table[i].default_value;
@@ -122,12 +124,18 @@ int copy_endpoint_mount(CopyEndpoint *endpoint) {
     cli_error("copy: %s", error->message);
     return CLI_FAILED;
   }
-  endpoint->mountpoint = g_build_filename(endpoint->temporary, QFS_TEMPORARY_MOUNTPOINT, NULL);
-  return cli_mount_for_command(endpoint->options, !endpoint->is_target, endpoint->mountpoint,
-                               &endpoint->daemon);
+  g_autofree char *mountpoint =
+      g_build_filename(endpoint->temporary, QFS_TEMPORARY_MOUNTPOINT, NULL);
+  const int status =
+      cli_mount_for_command(endpoint->options, !endpoint->is_target, mountpoint, &endpoint->daemon);
+  if (status != CLI_OK)
+    return status;
+  endpoint->mounted = cli_find_store("copy", mountpoint, CLI_READS, NULL);
+  return endpoint->mounted != NULL ? CLI_OK : CLI_FAILED;
 }
 
 void copy_endpoint_clear(CopyEndpoint *endpoint) {
+  cli_store_free(endpoint->mounted);
   if (endpoint->daemon > 0) {
     kill(endpoint->daemon, SIGTERM);
     waitpid(endpoint->daemon, NULL, 0);
@@ -135,6 +143,5 @@ void copy_endpoint_clear(CopyEndpoint *endpoint) {
   qfs_ephemeral_remove(endpoint->temporary);
   g_free(endpoint->options);
   g_free(endpoint->store);
-  g_free(endpoint->mountpoint);
   g_free(endpoint->temporary);
 }

@@ -15,11 +15,11 @@ G_BEGIN_DECLS
 
 typedef struct {
   gboolean is_target;
-  char *options;    /* Mount options of the store; NULL if the argument named an existing mount. */
-  char *store;      /* The store's directory; NULL for an existing mount or a store in etcd. */
-  char *mountpoint; /* Mount point; NULL until the store is mounted. */
-  char *temporary;  /* Temporary directory that contains the mount point created for the copy. */
-  pid_t daemon;     /* PID of the daemon started for the copy; 0 if there is none. */
+  char *options;     /* Mount options of the store; NULL if the argument named an existing mount. */
+  char *store;       /* The store's directory; NULL for an existing mount or a store in etcd. */
+  CliStore *mounted; /* NULL until the store is mounted. */
+  char *temporary;   /* Temporary directory that contains the mount point created for the copy. */
+  pid_t daemon;      /* PID of the daemon started for the copy; 0 if there is none. */
 } CopyEndpoint;
 
 /* Determines whether `argument` names a mount, a store directory or mount options, and fills in

@@ -21,7 +21,7 @@ QfsVersion qfs_version_find(int top, const char *key) {
 
 void qfs_version_clear(QfsVersion *version) {
   if (version->parent >= 0)
-    cli_fd_close(version->parent);
+    cli_fd_close(g_steal_fd(&version->parent));
 }
 
 gboolean qfs_same_time(struct timespec a, struct timespec b) {

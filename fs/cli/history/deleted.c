@@ -41,6 +41,7 @@ static QfsDeleted *child_of(QfsDeleted *parent, const char *name) {
     return node;
   node = g_new(QfsDeleted, 1);
   *node = (QfsDeleted){.parent = parent,
+                       .depth = parent != NULL ? parent->depth + 1 : 0,
                        .name = g_strdup(name),
                        .entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
                        .children = g_tree_new_full(by_name, NULL, NULL, node_free)};
@@ -183,6 +184,10 @@ static gboolean load_tree(CopyChannel *channel, QfsDeleted *node, GError **error
   g_autoptr(GPtrArray) intact = g_ptr_array_new();
   if (!load_children(channel, node, NULL, error))
     return FALSE;
+  if (node->depth > CLI_DEPTH_MAX && g_tree_nnodes(node->children) > 0) {
+    g_set_error_literal(error, QFS_COPY_ERROR, CLI_ETOODEEP, "the tree is too deep");
+    return FALSE;
+  }
   for (GTreeNode *at = g_tree_node_first(node->children); at != NULL; at = g_tree_node_next(at)) {
     QfsDeleted *child = g_tree_node_value(at);
     if (!load_tree(channel, child, error))
@@ -197,7 +202,7 @@ static gboolean load_tree(CopyChannel *channel, QfsDeleted *node, GError **error
 
 QfsDeleted *qfs_deleted_load(const CliHistory *history) {
   g_autoptr(GError) error = NULL;
-  g_autoptr(CopyChannel) channel = copy_channel_open(history->root, FALSE, &error);
+  g_autoptr(CopyChannel) channel = copy_channel_open(history->store, FALSE, &error);
   g_auto(GStrv) way = g_strsplit(history->key, "/", -1);
   g_autoptr(QfsDeleted) node = child_of(NULL, "");
   node->live = qfs_record_new("");

@@ -21,6 +21,7 @@ G_BEGIN_DECLS
 typedef struct QfsDeleted QfsDeleted;
 struct QfsDeleted {
   QfsDeleted *parent; /* NULL for the root of the store. */
+  guint depth;        /* The number of its ancestors. */
   char *name;
   QfsRecord *live;    /* The current file, or NULL. */
   GPtrArray *entries; /* Its trash entries (QfsRecord), oldest first. Their `seq` is their UNTIL. */

@@ -276,7 +276,7 @@ static void change_clear(gpointer change) {
 
 GArray *qfs_diff(const CliHistory *history, QfsDiffState from, QfsDiffState to, int *out_status) {
   g_autoptr(GError) failure = NULL;
-  g_autoptr(CopyChannel) channel = copy_channel_open(history->root, FALSE, &failure);
+  g_autoptr(CopyChannel) channel = copy_channel_open(history->store, FALSE, &failure);
   const gboolean is_forwards = to.id == 0 || (from.id != 0 && from.id <= to.id);
   const QfsCopyMessage request = {.verb = QFS_COPY_CHANGES,
                                   .offset = is_forwards ? from.id : to.id,

@@ -72,8 +72,7 @@ static int run(const CliHistory *history, const char *from, const char *to, gboo
   g_auto(CliFd) old = cli_history_open(history, from);
   if (old < 0)
     return cli_history_fail(history, from, errno);
-  g_auto(CliFd) now =
-      to != NULL ? cli_history_open(history, to) : open(history->root, CLI_OPEN_DIRECTORY);
+  g_auto(CliFd) now = cli_history_open(history, to);
   if (now < 0)
     return cli_history_fail(history, to != NULL ? to : history->root, errno);
   g_auto(QfsVersion) before = qfs_version_find(old, history->key),
@@ -103,14 +102,6 @@ static gboolean ends_with_path(int argc, char **argv, char **arguments, guint co
   return count == 3 ||
          (count == 2 && (g_str_equal(argv[argc - 2], "--") || strchr(last, '/') != NULL ||
                          g_str_equal(last, ".") || g_str_equal(last, "..")));
-}
-
-static int find_whole_store(CliHistory *history) {
-  g_autofree char *path = cli_choose_mount("diff", NULL, CLI_HARMLESS);
-  if (path == NULL)
-    return CLI_USAGE;
-  g_autofree char *root = cli_find_store("diff", path, CLI_HARMLESS, NULL);
-  return root != NULL ? cli_history_find(history, root) : CLI_FAILED;
 }
 
 int cli_diff(int argc, char **argv) {
@@ -143,12 +134,11 @@ int cli_diff(int argc, char **argv) {
   g_autofree char *path =
       ends_with_path(argc, argv, arguments, count) ? g_steal_pointer(&arguments[count - 1]) : NULL;
   g_auto(CliHistory) history = {.command = "diff"};
-  status = path != NULL ? cli_history_find(&history, path) : find_whole_store(&history);
-  if (status == CLI_OK && g_strcmp0(arguments[1], "now") == 0) {
-    g_auto(CliFd) namesake = cli_history_open(&history, "now");
-    if (namesake < 0 && errno == ENOENT)
-      g_clear_pointer(&arguments[1], g_free);
-  }
+  status = path != NULL ? cli_history_find(&history, path, 0)
+                        : cli_history_find_store(&history, NULL, CLI_READS);
+  if (status == CLI_OK && g_strcmp0(arguments[1], "now") == 0 &&
+      !cli_history_has_snapshot(&history, "now") && errno == ENOENT)
+    g_clear_pointer(&arguments[1], g_free);
   for (guint i = 0; status == CLI_OK && arguments[i] != NULL; i++)
     status = cli_history_resolve(&history, &arguments[i]);
   return status == CLI_OK ? run(&history, arguments[0], arguments[1], json) : status;

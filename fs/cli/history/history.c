@@ -8,33 +8,40 @@
 #include <string.h>
 #include <unistd.h>
 
-void cli_fd_close(CliFd fd) {
-  const int error = errno;
-  close(fd);
-  errno = error;
-}
-
 void cli_history_clear(CliHistory *history) {
   g_free(history->path);
-  g_free(history->root);
+  cli_store_free(history->store);
   g_free(history->key);
 }
 
+static const char *explain(int error) {
+  switch (error) {
+  case ESTALE:
+    return "the snapshot or trash entry was deleted while it was being read";
+  case EXDEV:
+    return "another filesystem is mounted there; unmount it first";
+  case EPROTO:
+    return "the daemon runs a different version of quorumfs; mount the store again";
+  case CLI_ETOODEEP:
+    return "the tree has more than " G_STRINGIFY(
+        CLI_DEPTH_MAX) " levels, or a path longer than "
+                       "256 KiB; move that part away, or name another directory";
+  default:
+    return g_strerror(error);
+  }
+}
+
 int cli_history_fail(const CliHistory *history, const char *what, int error) {
-  if (error == EOPNOTSUPP && cli_is_multihost(history->root))
+  if (error == EOPNOTSUPP && cli_is_multihost(history->store))
     cli_fail(CLI_CODE_UNSUPPORTED, "%s: " QFS_NO_HISTORY, history->command);
   else
-    cli_fail(cli_code(error), "%s: %s: %s", history->command, what,
-             error == ESTALE ? "the snapshot or trash entry was deleted while it was being read"
-             : error == EPROTO
-                 ? "the daemon runs a different version of quorumfs; mount the store again"
-                 : g_strerror(error));
+    cli_fail(cli_code(error), "%s: %s: %s", history->command, what, explain(error));
   return CLI_FAILED;
 }
 
 JsonObject *cli_history_status(const CliHistory *history, JsonParser *parser) {
   g_autoptr(GError) error = NULL;
-  JsonObject *status = cli_read_status(history->root, parser, &error);
+  JsonObject *status = cli_read_status(history->store, parser, &error);
   if (status == NULL)
     cli_error("%s: %s", history->command, error->message);
   return status;
@@ -45,17 +52,21 @@ JsonObject *cli_history_status(const CliHistory *history, JsonParser *parser) {
 /* Checks access to the history by listing .quorumfs/at, which fails if the engine has no
  * snapshots or this user may not read them. Returns an exit status. */
 static int check_access(const CliHistory *history) {
-  g_autofree char *path = g_build_filename(history->root, ".quorumfs", QFS_AT_NAME, NULL);
-  DIR *entries = opendir(path);
-  const int error = entries == NULL || (errno = 0, readdir(entries)) == NULL ? errno : 0;
-  if (entries != NULL)
-    closedir(entries);
+  g_auto(CliFd) at = cli_open_control(history->store, QFS_AT_NAME, CLI_OPEN_DIRECTORY);
+  char entries[1024];
+  const int error = at < 0 || getdents64(at, entries, sizeof entries) < 0 ? errno : 0;
   if (error == EACCES)
     cli_fail(CLI_CODE_DENIED, "%s: only root and the user who mounted the store may read snapshots",
              history->command);
   return error == 0        ? CLI_OK
          : error == EACCES ? CLI_FAILED
-                           : cli_history_fail(history, path, error);
+                           : cli_history_fail(history, history->root, error);
+}
+
+/* $PWD may end in a link, which is followed if the result has a trailing slash. */
+static char *canonical_directory(const char *path, const char *pwd) {
+  g_autofree char *absolute = g_canonicalize_filename(path, pwd);
+  return g_strconcat(absolute, "/", NULL);
 }
 
 /* Returns a newly allocated copy of `path`, resolved against $PWD if the working directory no
@@ -64,29 +75,68 @@ static int check_access(const CliHistory *history) {
 static char *resolve_in_deleted_cwd(const char *path) {
   g_autofree char *now = getcwd(NULL, 0);
   const char *previous = g_getenv("PWD");
-  return now == NULL && path[0] != '\0' && previous != NULL && previous[0] == '/'
-             ? g_canonicalize_filename(path, previous)
+  return now == NULL && errno == ENOENT && path[0] != '/' && previous != NULL && previous[0] == '/'
+             ? canonical_directory(path, previous)
              : g_strdup(path);
 }
 
-int cli_history_find(CliHistory *history, const char *path) {
-  history->path = resolve_in_deleted_cwd(path);
-  if (!cli_find_target(history->path, TRUE, FALSE, &history->root, &history->key) ||
-      cli_is_reserved(history->path, history->key))
-    return CLI_FAILED;
+static int adopt(CliHistory *history, CliStore *store, const char *key) {
+  history->store = store;
+  history->root = store->path;
+  history->key = g_strdup(key);
   return check_access(history);
 }
 
+int cli_history_find(CliHistory *history, const char *path, CliPathFlags flags) {
+  history->path = resolve_in_deleted_cwd(path);
+  g_autoptr(CliPath) found = cli_find(history->path, flags);
+  if (found == NULL || cli_is_reserved(history->path, found->key))
+    return CLI_FAILED;
+  return adopt(history, g_steal_pointer(&found->store), found->key);
+}
+
+int cli_history_find_store(CliHistory *history, const char *path, CliAccess access) {
+  history->path = cli_choose_mount(history->command, path, access);
+  if (history->path == NULL)
+    return CLI_USAGE;
+  CliStore *store = cli_find_store(history->command, history->path, access, NULL);
+  return store != NULL ? adopt(history, store, "") : CLI_FAILED;
+}
+
 int cli_open_parent(int top, const char *key) {
-  g_auto(GStrv) way = g_strsplit(key, "/", -1);
-  int fd = top >= 0 ? fcntl(top, F_DUPFD_CLOEXEC, 0) : -1;
-  for (guint i = 0; fd >= 0 && way[i] != NULL && way[i + 1] != NULL; i++) {
-    g_auto(CliFd) above = fd;
-    fd = openat(above, way[i], CLI_OPEN_DIRECTORY | O_NOFOLLOW);
-    if (fd < 0 && (errno == ENOTDIR || errno == ELOOP))
-      errno = ENOENT;
-  }
+  const char *slash = strrchr(key, '/');
+  g_autofree char *above = g_strndup(key, slash != NULL ? (gsize)(slash - key) : 0);
+  const int fd = top >= 0 ? cli_open_below(top, above, O_PATH | O_DIRECTORY) : -1;
+  if (fd < 0 && (errno == ENOTDIR || errno == ELOOP))
+    errno = ENOENT;
   return fd;
+}
+
+static gint by_name(gconstpointer a, gconstpointer b) {
+  return strcmp(*(char *const *)a, *(char *const *)b);
+}
+
+GPtrArray *cli_list_names(int dir) {
+  struct dirent **entries;
+  const int count = scandirat(dir, ".", &entries, NULL, NULL);
+  if (count < 0)
+    return NULL;
+  GPtrArray *names = g_ptr_array_new_with_free_func(g_free);
+  for (int i = 0; i < count; i++) {
+    if (strcmp(entries[i]->d_name, ".") != 0 && strcmp(entries[i]->d_name, "..") != 0)
+      g_ptr_array_add(names, g_strdup(entries[i]->d_name));
+    free(entries[i]);
+  }
+  free(entries);
+  g_ptr_array_sort(names, by_name);
+  return names;
+}
+
+gboolean cli_is_too_deep(const char *key) {
+  guint depth = 1;
+  for (const char *slash = key; (slash = strchr(slash, '/')) != NULL; slash++)
+    depth++;
+  return depth > CLI_DEPTH_MAX || strlen(key) > CLI_KEY_BYTES_MAX;
 }
 
 const char *cli_name_of(const char *key) {
@@ -101,16 +151,28 @@ const char *cli_history_when(JsonObject *snapshot) {
       snapshot, json_object_get_null_member(snapshot, "name") ? "time" : "name");
 }
 
-char *cli_history_snapshot_path(const CliHistory *history, const char *name) {
-  return g_build_filename(history->root, ".quorumfs", QFS_SNAPSHOTS_NAME, name, NULL);
+int cli_history_change_snapshot(const CliHistory *history, const char *name, gboolean deletes) {
+  g_auto(CliFd) dir = cli_open_control(history->store, QFS_SNAPSHOTS_NAME, O_PATH);
+  return dir < 0 || (deletes ? unlinkat(dir, name, AT_REMOVEDIR) : mkdirat(dir, name, 0700)) != 0
+             ? errno
+             : 0;
+}
+
+static int open_in(const CliHistory *history, const char *dir, const char *name, int flags) {
+  g_autofree char *path = g_build_filename(dir, name, NULL);
+  return cli_open_control(history->store, path, flags);
+}
+
+gboolean cli_history_has_snapshot(const CliHistory *history, const char *name) {
+  g_auto(CliFd) fd = open_in(history, QFS_SNAPSHOTS_NAME, name, O_PATH);
+  return fd >= 0;
 }
 
 int cli_history_open(const CliHistory *history, const char *when) {
-  g_autofree char *named = cli_history_snapshot_path(history, when);
-  g_autofree char *automatic =
-      g_build_filename(history->root, ".quorumfs", QFS_AT_NAME, when, NULL);
-  const int fd = open(named, CLI_OPEN_DIRECTORY);
-  return fd >= 0 || errno != ENOENT ? fd : open(automatic, CLI_OPEN_DIRECTORY);
+  if (when == NULL)
+    return cli_open_below(history->store->root, "", CLI_OPEN_DIRECTORY);
+  const int fd = open_in(history, QFS_SNAPSHOTS_NAME, when, CLI_OPEN_DIRECTORY);
+  return fd >= 0 || errno != ENOENT ? fd : open_in(history, QFS_AT_NAME, when, CLI_OPEN_DIRECTORY);
 }
 
 static int resolve_time(const CliHistory *history, char **when) {
@@ -125,9 +187,9 @@ static int resolve_time(const CliHistory *history, char **when) {
              history->command, *when, history->command);
     return CLI_USAGE;
   }
-  g_autofree char *link = g_build_filename(history->root, ".quorumfs", QFS_AT_NAME, time, NULL);
+  g_auto(CliFd) at = cli_open_control(history->store, QFS_AT_NAME, O_PATH);
   char target[PATH_MAX] = "";
-  const int error = readlink(link, target, sizeof target - 1) < 0 ? errno : 0;
+  const int error = at < 0 || readlinkat(at, time, target, sizeof target - 1) < 0 ? errno : 0;
   if (error == EINVAL) /* The exact time of an automatic snapshot is a directory. */
     return CLI_OK;
   if (error == ENOENT)
@@ -155,8 +217,7 @@ int cli_history_resolve(const CliHistory *history, char **when) {
              history->command);
     return CLI_USAGE;
   }
-  g_autofree char *named = cli_history_snapshot_path(history, *when);
-  if (access(named, F_OK) == 0)
+  if (cli_history_has_snapshot(history, *when))
     return CLI_OK;
   return errno == ENOENT ? resolve_time(history, when) : cli_history_fail(history, *when, errno);
 }

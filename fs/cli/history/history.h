@@ -9,6 +9,7 @@
 
 #include "fs/cli/cli.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
 #include <sys/stat.h>
@@ -20,24 +21,29 @@ G_BEGIN_DECLS
   "WHEN is the name of a snapshot, an age such as 2h, or a time such as 10:30 or\n"                \
   "2026-12-18T10:00:00Z. An age or time means the last snapshot taken by then.\n"
 
-/* A file descriptor that g_auto closes, or -1. Closing it preserves errno. */
-typedef int CliFd;
-void cli_fd_close(CliFd fd);
-G_DEFINE_AUTO_CLEANUP_FREE_FUNC(CliFd, cli_fd_close, -1)
+/* The maximum depth of a tree, and the maximum length of a path in it. They bound the stack and the
+ * memory of a walk. */
+#define CLI_DEPTH_MAX 4096
+#define CLI_KEY_BYTES_MAX (256 << 10)
+#define CLI_ETOODEEP E2BIG /* The errno value for a tree that exceeds them. */
 
 /* A path in a store that keeps history. The caller sets `command` and zeroes the rest. */
 typedef struct {
   const char *command; /* The prefix of error messages. */
   char *path;          /* The path as the user gave it. */
-  char *root, *key;    /* The mount point, and the path relative to it. */
+  CliStore *store;
+  const char *root; /* The path of the mount point, which belongs to `store`. */
+  char *key;        /* The path relative to the mount point. */
 } CliHistory;
 
-/* Frees the strings of `history`. */
+/* Frees the members of `history`. */
 void cli_history_clear(CliHistory *history);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(CliHistory, cli_history_clear)
 /* Finds the store of `path`, which need not exist, and checks that it has snapshots which this user
- * may read. Returns an exit status. */
-int cli_history_find(CliHistory *history, const char *path);
+ * may read. `flags` is 0 or CLI_PATH_CHANGES. Returns an exit status. */
+int cli_history_find(CliHistory *history, const char *path, CliPathFlags flags);
+/* Like cli_history_find, for the whole store that cli_choose_mount selects for `path`. */
+int cli_history_find_store(CliHistory *history, const char *path, CliAccess access);
 /* Prints the errno value `error` for the file `what`, and returns CLI_FAILED. */
 int cli_history_fail(const CliHistory *history, const char *what, int error);
 /* Reads status.json into `parser`, which owns the result. On failure, prints an error and returns NULL. */
@@ -47,15 +53,24 @@ JsonObject *cli_history_status(const CliHistory *history, JsonParser *parser);
 int cli_history_resolve(const CliHistory *history, char **when);
 /* Returns the name or time that selects `snapshot`, an element of "snapshots" in status.json. */
 const char *cli_history_when(JsonObject *snapshot);
-/* Returns the allocated path of the directory of the named snapshot `name`. */
-char *cli_history_snapshot_path(const CliHistory *history, const char *name);
+/* Creates the named snapshot `name`, or deletes it. Returns 0 or an errno value. */
+int cli_history_change_snapshot(const CliHistory *history, const char *name, gboolean deletes);
+/* Returns TRUE if a snapshot is named `name`. Otherwise sets errno. */
+gboolean cli_history_has_snapshot(const CliHistory *history, const char *name);
 
-/* Opens the root directory of the snapshot `when`, which then does not expire. On failure, returns
- * -1 and sets errno. */
+/* Opens the root directory of the snapshot `when`, which then does not expire, or of the live tree
+ * if `when` is NULL. On failure, returns -1 and sets errno. */
 int cli_history_open(const CliHistory *history, const char *when);
-/* Opens the parent directory of `key` below the directory `top` without following symbolic links.
- * On failure, returns -1 and sets errno. If `top` is -1, returns -1 and leaves errno unchanged. */
+/* Opens the parent directory of `key` below the directory `top` with O_PATH, as cli_open_below does.
+ * On failure, returns -1 and sets errno, which is ENOENT if the parent is not a directory. If `top`
+ * is -1, returns -1 and leaves errno unchanged. */
 int cli_open_parent(int top, const char *key);
+/* Returns a new sorted array of the names in the directory `dir`. On failure, returns NULL and sets
+ * errno. */
+GPtrArray *cli_list_names(int dir);
+/* Returns TRUE if a walk must not enter the directory `key`, because it would exceed CLI_DEPTH_MAX or
+ * CLI_KEY_BYTES_MAX. */
+gboolean cli_is_too_deep(const char *key);
 /* Returns the last component of `key`, or "." for the root. */
 const char *cli_name_of(const char *key);
 

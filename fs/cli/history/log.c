@@ -45,8 +45,7 @@ static int find_versions(const CliHistory *history, JsonArray *snapshots, GPtrAr
     cli_draw_progress("log", i * 100 / (count + 1));
     JsonObject *snapshot = i < count ? json_array_get_object_element(snapshots, i) : NULL;
     const char *where = snapshot != NULL ? cli_history_when(snapshot) : history->root;
-    g_auto(CliFd) top =
-        snapshot != NULL ? cli_history_open(history, where) : open(where, CLI_OPEN_DIRECTORY);
+    g_auto(CliFd) top = cli_history_open(history, snapshot != NULL ? where : NULL);
     g_auto(QfsVersion) version = qfs_version_find(top, history->key);
     if (version.error == ESTALE || (top < 0 && version.error == ENOENT))
       continue; /* The snapshot has expired meanwhile. */
@@ -133,6 +132,6 @@ int cli_log(int argc, char **argv) {
   if (arguments == NULL)
     return status;
   g_auto(CliHistory) history = {.command = "log"};
-  status = cli_history_find(&history, arguments[0]);
+  status = cli_history_find(&history, arguments[0], 0);
   return status == CLI_OK ? run(&history, json) : status;
 }

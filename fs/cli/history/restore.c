@@ -5,25 +5,23 @@
  * files. A new directory gets its attributes after its last entry is complete, because creating
  * an entry changes the directory's times. Until then, the topmost new directory has a temporary
  * name (it is a draft; see copy_file.h), so the files inside it need no rename of their own.
+ *
+ * Only the directory that is being worked on is open. Its ancestors are opened again by path when
+ * they are needed, and must then still be the same directories.
  */
 #include "fs/cli/history/restore.h"
 #include "fs/cli/history/compare.h"
 #include "fs/cli/history/copy_file.h"
 #include "fs/cli/history/history.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/openat2.h>
 #include <string.h>
-#include <sys/resource.h>
-#include <sys/syscall.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
 #define THREADS 4
 #define WAITING_MAX 64
-#define OPEN_DIRECTORY (CLI_OPEN_DIRECTORY | O_NOFOLLOW)
 
 typedef struct {
   const QfsRestore *what;
@@ -43,8 +41,12 @@ typedef struct Directory Directory;
 struct Directory {
   Run *run;
   Directory *parent; /* Parent directory; NULL for the top directory. */
-  int from, to;
+  int from, to;      /* Both are -1 while the directory is closed. */
+  /* The source is `source_path` below the borrowed descriptor `source_top`. */
+  int source_top;
+  char *source_path;
   char *path;
+  ino_t ino; /* The inode number of the destination. */
   /* Temporary path of a new directory until it is renamed; NULL if the directory already
    * existed. */
   char *draft_path;
@@ -63,7 +65,7 @@ typedef struct {
 
 typedef struct {
   Directory *dir;
-  QfsFileCopy spec; /* The file to copy. The job owns spec.name and spec.from. */
+  QfsFileCopy spec; /* The file to copy. The job owns spec.name and both descriptors. */
 } Job;
 
 static char *path_in(const Directory *dir, const char *name) {
@@ -92,27 +94,62 @@ static gboolean has_time_of(const struct stat *now, const struct stat *then) {
 
 /* ---- Restoring directories ---- */
 
-static void directory_unref(Directory *dir);
+static void directory_close(Directory *dir) {
+  if (dir->from >= 0)
+    cli_fd_close(g_steal_fd(&dir->from));
+  if (dir->to >= 0)
+    cli_fd_close(g_steal_fd(&dir->to));
+}
 
-static int finish_new(const Directory *dir) {
-  const int error = qfs_copy_attributes(dir->from, &dir->st, dir->to, FALSE);
+/* Opens the destination again. On failure, returns -1 and sets errno. */
+static int open_destination(const Directory *dir) {
+  g_auto(CliFd) fd =
+      cli_open_below(dir->run->what->to, dir->draft_path != NULL ? dir->draft_path : dir->path,
+                     CLI_OPEN_DIRECTORY);
+  struct stat now;
+  if (fd < 0 || fstat(fd, &now) != 0)
+    return -1;
+  errno = EBUSY;
+  return now.st_ino == dir->ino ? g_steal_fd(&fd) : -1;
+}
+
+/* Opens a directory unless it is open. Returns 0 or an errno value. */
+static int directory_open(Directory *dir) {
+  if (dir->to >= 0)
+    return 0;
+  dir->from = cli_open_below(dir->source_top, dir->source_path, CLI_OPEN_DIRECTORY);
+  dir->to = dir->from >= 0 ? open_destination(dir) : -1;
+  if (dir->to >= 0)
+    return 0;
+  directory_close(dir);
+  return errno;
+}
+
+static int finish_new(Directory *dir) {
+  int error = directory_open(dir);
+  if (error == 0)
+    error = qfs_copy_attributes(dir->from, &dir->st, dir->to, FALSE);
   if (dir->parent->draft_path != NULL)
     return error;
   g_autofree char *draft = g_path_get_basename(dir->draft_path),
                   *name = g_path_get_basename(dir->path);
-  const int failure = qfs_draft_publish(dir->parent->to, draft, name);
+  g_auto(CliFd) above = open_destination(dir->parent);
+  const int failure = above < 0 ? errno : qfs_draft_publish(above, draft, name);
   return failure == EEXIST ? EBUSY : failure != 0 ? failure : error;
 }
+
+static void directory_unref(Directory *dir);
 
 static void directory_end(gpointer data) {
   Directory *dir = data;
   struct stat now;
   if (dir->draft_path != NULL)
     count(dir->run, dir->path, finish_new(dir));
-  else if (dir->has_old_time && fstat(dir->to, &now) == 0 && !has_time_of(&now, &dir->st))
+  else if (dir->has_old_time && directory_open(dir) == 0 && fstat(dir->to, &now) == 0 &&
+           !has_time_of(&now, &dir->st))
     futimens(dir->to, (struct timespec[]){{.tv_nsec = UTIME_OMIT}, dir->st.st_mtim});
-  close(dir->from);
-  close(dir->to);
+  directory_close(dir);
+  g_free(dir->source_path);
   g_free(dir->path);
   g_free(dir->draft_path);
   g_clear_pointer(&dir->parent, directory_unref);
@@ -120,6 +157,14 @@ static void directory_end(gpointer data) {
 
 static void directory_unref(Directory *dir) {
   g_atomic_rc_box_release_full(dir, directory_end);
+}
+
+/* Ends the walking thread's use of a directory. Accepts NULL. */
+static void leave(Directory *dir) {
+  if (dir == NULL)
+    return;
+  directory_close(dir);
+  directory_unref(dir);
 }
 
 static gboolean inherits_nothing(int dir) {
@@ -132,6 +177,8 @@ static gboolean inherits_nothing(int dir) {
 static Directory *directory_new(Run *run, int from, int to, char *path) {
   Directory *dir = g_atomic_rc_box_new(Directory);
   *dir = (Directory){.run = run, .from = from, .to = to, .path = path};
+  struct stat now;
+  dir->ino = fstat(to, &now) == 0 ? now.st_ino : 0;
   dir->inherits_nothing = inherits_nothing(to);
   return dir;
 }
@@ -143,8 +190,9 @@ static int make_draft(const Directory *parent, const char *name, char **out_draf
   g_autofree char *draft = parent->draft_path != NULL ? g_strdup(name) : qfs_draft_name();
   *out_draft_path = parent->draft_path != NULL ? g_build_filename(parent->draft_path, draft, NULL)
                                                : path_in(parent, draft);
-  const int fd =
-      mkdirat(parent->to, draft, 0700) == 0 ? openat(parent->to, draft, OPEN_DIRECTORY) : -1;
+  const int fd = mkdirat(parent->to, draft, 0700) == 0
+                     ? cli_open_below(parent->to, draft, CLI_OPEN_DIRECTORY)
+                     : -1;
   if (fd < 0 || parent->draft_path != NULL)
     return fd;
   /* Verify that the opened directory is empty. The owner of the parent could have replaced the
@@ -160,13 +208,18 @@ static int make_draft(const Directory *parent, const char *name, char **out_draf
 }
 
 /* Opens the subdirectory `name` in the source and in the destination, creating it in the
- * destination if it is missing. On failure, counts and reports the error and returns NULL. */
-static Directory *enter(Directory *parent, const QfsFileCopy *spec) {
+ * destination if it is missing. `source` is as in QfsRestoreNode. On failure, counts and reports
+ * the error and returns NULL. */
+static Directory *enter(Directory *parent, const QfsFileCopy *spec, const char *source) {
   const char *name = spec->name;
   const struct stat *st = &spec->st;
   g_autofree char *path = path_in(parent, name), *draft_path = NULL;
-  const int from = openat(spec->from, name, OPEN_DIRECTORY);
-  int to = from >= 0 ? openat(parent->to, name, OPEN_DIRECTORY) : -1;
+  if (cli_is_too_deep(path)) {
+    count(parent->run, path, CLI_ETOODEEP);
+    return NULL;
+  }
+  const int from = cli_open_below(spec->from, name, CLI_OPEN_DIRECTORY);
+  int to = from >= 0 ? cli_open_below(parent->to, name, CLI_OPEN_DIRECTORY) : -1;
   if (from >= 0 && to < 0 && errno == ENOENT)
     to = make_draft(parent, name, &draft_path);
   if (to < 0) {
@@ -184,7 +237,10 @@ static Directory *enter(Directory *parent, const QfsFileCopy *spec) {
   struct stat now;
   dir->parent = g_atomic_rc_box_acquire(parent);
   dir->draft_path = g_steal_pointer(&draft_path);
+  dir->source_top = source != NULL ? parent->run->what->trash : parent->source_top;
+  dir->source_path = g_build_filename(source != NULL ? source : parent->source_path, name, NULL);
   dir->st = *st;
+  directory_close(parent);
   const gboolean is_known = fstat(to, &now) == 0;
   dir->has_old_time = is_known && now.st_ino != st->st_ino && has_time_of(&now, st);
   dir->is_private = is_known && dir->draft_path != NULL && now.st_uid == geteuid() &&
@@ -202,6 +258,7 @@ static void do_job(gpointer data, gpointer user_data) {
   directory_unref(job->dir);
   g_free((char *)job->spec.name);
   close(job->spec.from);
+  close(job->spec.to);
   g_free(job);
   g_mutex_lock(&run->lock);
   if (--run->waiting == WAITING_MAX / 2)
@@ -220,6 +277,7 @@ static void make_later(Directory *dir, const QfsFileCopy *spec) {
   *job = (Job){g_atomic_rc_box_acquire(dir), *spec};
   job->spec.name = g_strdup(spec->name);
   job->spec.from = fcntl(spec->from, F_DUPFD_CLOEXEC, 0);
+  job->spec.to = fcntl(spec->to, F_DUPFD_CLOEXEC, 0);
   g_thread_pool_push(run->pool, job, NULL);
 }
 
@@ -231,17 +289,11 @@ static void first_free(gpointer data) {
   g_free(first);
 }
 
-/* Reopens a destination directory by its path. Symbolic links are refused, because another
- * process may have inserted one into the path since the directory was first opened. */
-static int open_again(const Run *run, const char *path) {
-  struct open_how how = {.flags = O_PATH | O_CLOEXEC, .resolve = RESOLVE_NO_SYMLINKS};
-  return (int)syscall(SYS_openat2, run->what->to, path[0] != '\0' ? path : ".", &how, sizeof how);
-}
-
 static int link_to(const Run *run, const FirstLink *first, const QfsFileCopy *spec) {
-  int dir = first->draft_path != NULL ? open_again(run, first->draft_path) : -1;
+  int dir =
+      first->draft_path != NULL ? cli_open_below(run->what->to, first->draft_path, O_PATH) : -1;
   if (dir < 0)
-    dir = open_again(run, first->path);
+    dir = cli_open_below(run->what->to, first->path, O_PATH);
   const int error = dir < 0 || linkat(dir, first->name, spec->to, spec->name, 0) != 0 ? errno : 0;
   if (dir >= 0)
     close(dir);
@@ -275,9 +327,14 @@ static void make_linked(Directory *dir, const QfsFileCopy *spec, guint64 ino) {
 
 static void restore_all(Directory *dir);
 
-/* Restores the file `name` of the directory `from`, which is -1 if errno has an error. If that is a
- * directory, returns it, and the caller restores its entries. `link` is as in QfsRestoreNode. */
-static Directory *restore_one(Directory *dir, int from, const char *name, guint64 link) {
+/* Restores the file `name` of `dir`. If that is a directory, returns it, and the caller restores its
+ * entries. `source` and `link` are as in QfsRestoreNode. */
+G_NO_INLINE static Directory *restore_one(Directory *dir, const char *source, const char *name,
+                                          guint64 link) {
+  const gboolean is_open = directory_open(dir) == 0;
+  g_auto(CliFd) in_trash =
+      is_open && source != NULL ? cli_open_below(dir->run->what->trash, source, O_PATH) : -1;
+  const int from = source != NULL ? in_trash : dir->from;
   QfsFileCopy spec = {.from = from,
                       .to = dir->to,
                       .name = name,
@@ -289,7 +346,7 @@ static Directory *restore_one(Directory *dir, int from, const char *name, guint6
     g_autofree char *path = path_in(dir, name);
     count(dir->run, path, error);
   } else if (S_ISDIR(spec.st.st_mode)) {
-    return enter(dir, &spec);
+    return enter(dir, &spec, source);
   } else if (link != 0 || spec.st.st_nlink > 1) {
     make_linked(dir, &spec, link != 0 ? link : spec.st.st_ino);
   } else {
@@ -301,61 +358,43 @@ static Directory *restore_one(Directory *dir, int from, const char *name, guint6
 /* Restores the entry `name` of `dir`. If `rest` lists further path components, only that path
  * below `name` is restored. `rest` may be NULL. */
 static void restore_name(Directory *dir, const char *name, char **rest) {
-  Directory *below = restore_one(dir, dir->from, name, 0);
+  Directory *below = restore_one(dir, NULL, name, 0);
   if (below != NULL && rest != NULL && rest[0] != NULL)
     restore_name(below, rest[0], rest + 1);
   else if (below != NULL)
     restore_all(below);
-  g_clear_pointer(&below, directory_unref);
+  leave(below);
 }
 
 static void restore_nodes(Directory *dir, const GPtrArray *nodes) {
   const QfsRestore *what = dir->run->what;
   for (guint i = 0; i < nodes->len && !*what->stop; i++) {
     const QfsRestoreNode *node = nodes->pdata[i];
-    g_auto(CliFd) source =
-        node->source != NULL ? openat(what->trash, node->source, O_PATH | O_CLOEXEC) : -1;
-    Directory *below =
-        restore_one(dir, node->source != NULL ? source : dir->from, node->name, node->link);
+    Directory *below = restore_one(dir, node->source, node->name, node->link);
     if (below != NULL)
       restore_nodes(below, node->children);
-    g_clear_pointer(&below, directory_unref);
+    leave(below);
   }
 }
 
 static void restore_all(Directory *dir) {
-  const int fd = openat(dir->from, ".", OPEN_DIRECTORY);
-  DIR *entries = fd >= 0 ? fdopendir(fd) : NULL;
-  const struct dirent *entry;
-  while (entries != NULL && (errno = 0, !*dir->run->what->stop) &&
-         (entry = readdir(entries)) != NULL)
-    if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0)
-      restore_name(dir, entry->d_name, NULL);
-  if (errno != 0)
+  g_autoptr(GPtrArray) names = cli_list_names(dir->from);
+  if (names == NULL)
     count(dir->run, dir->path, errno);
-  if (entries != NULL)
-    closedir(entries);
-}
-
-/* Raises the limit on open files, because the walk keeps three descriptors open for each level
- * of the tree. */
-static void allow_all_descriptors(void) {
-  struct rlimit limit;
-  if (getrlimit(RLIMIT_NOFILE, &limit) != 0)
-    return;
-  limit.rlim_cur = limit.rlim_max;
-  setrlimit(RLIMIT_NOFILE, &limit);
+  for (guint i = 0; names != NULL && i < names->len && !*dir->run->what->stop; i++)
+    restore_name(dir, names->pdata[i], NULL);
 }
 
 QfsRestoreCounts qfs_restore(const QfsRestore *what) {
   Run run = {.what = what,
              .linked = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, first_free)};
   umask(0);
-  allow_all_descriptors();
   g_mutex_init(&run.lock);
   g_cond_init(&run.has_capacity);
   run.pool = g_thread_pool_new(do_job, &run, THREADS, FALSE, NULL);
   Directory *top = directory_new(&run, dup(what->from), dup(what->to), g_strdup(""));
+  top->source_top = what->from;
+  top->source_path = g_strdup("");
   g_auto(GStrv) way = g_strsplit(what->path, "/", -1);
   if (what->nodes != NULL)
     restore_nodes(top, what->nodes);
@@ -363,7 +402,7 @@ QfsRestoreCounts qfs_restore(const QfsRestore *what) {
     restore_name(top, way[0], way + 1);
   else
     restore_all(top);
-  directory_unref(top);
+  leave(top);
   g_thread_pool_free(run.pool, FALSE, TRUE);
   g_hash_table_unref(run.linked);
   g_cond_clear(&run.has_capacity);

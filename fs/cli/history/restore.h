@@ -49,8 +49,8 @@ typedef struct {
   guint64 restored, n_skipped, failed; /* Numbers of names restored, skipped and failed. */
 } QfsRestoreCounts;
 
-/* Performs the restore and blocks until it has finished. As side effects, sets the process's
- * umask to 0 and raises its limit on open files. */
+/* Performs the restore and blocks until it has finished. As a side effect, sets the process's
+ * umask to 0. The number of open descriptors does not depend on the depth of the tree. */
 QfsRestoreCounts qfs_restore(const QfsRestore *what);
 
 G_END_DECLS

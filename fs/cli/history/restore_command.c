@@ -94,9 +94,9 @@ static int take_undo_snapshot(Restore *r) {
     g_free(r->undo);
     r->undo =
         n == 1 ? g_strconcat(UNDO_PREFIX, now, NULL) : g_strdup_printf(UNDO_PREFIX "%s-%u", now, n);
-    g_autofree char *path = cli_history_snapshot_path(&r->history, r->undo);
-    if (mkdir(path, 0700) == 0)
-      return open(path, CLI_OPEN_DIRECTORY);
+    errno = cli_history_change_snapshot(&r->history, r->undo, FALSE);
+    if (errno == 0)
+      return cli_history_open(&r->history, r->undo);
     if (errno != EEXIST)
       return -1;
   }
@@ -141,7 +141,7 @@ static int check_path(const Restore *r, const QfsRollback *rollback) {
 
 static int run(Restore *r) {
   g_auto(CliFd) old = cli_history_open(&r->history, r->at);
-  g_auto(CliFd) live = old >= 0 ? open(r->history.root, CLI_OPEN_DIRECTORY) : -1;
+  g_auto(CliFd) live = old >= 0 ? cli_history_open(&r->history, NULL) : -1;
   if (live < 0)
     return cli_history_fail(&r->history, old < 0 ? r->at : r->history.root, errno);
   g_auto(QfsRollback) rollback = {.old = old, .live = live};
@@ -194,7 +194,7 @@ int cli_restore(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
-  status = cli_history_find(&r.history, arguments[0]);
+  status = cli_history_find(&r.history, arguments[0], CLI_PATH_CHANGES);
   if (status == CLI_OK && r.at == NULL) {
     cli_fail(CLI_CODE_USAGE, "restore: --at WHEN is required; 'quorumfs log' and 'quorumfs "
                              "snapshot list' show the choices");

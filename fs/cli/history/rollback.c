@@ -4,7 +4,6 @@
 #include "fs/cli/history/copy_file.h"
 #include "fs/cli/history/history.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <linux/limits.h>
 #include <stdio.h>
@@ -12,7 +11,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-static const QfsVersion absent = {.parent = -1, .error = ENOENT};
+static QfsVersion absent = {.parent = -1, .error = ENOENT};
 
 static int error_of(long result) {
   return result < 0 ? errno : 0;
@@ -23,7 +22,7 @@ static gboolean is_directory(const QfsVersion *version) {
 }
 
 static int open_directory(const QfsVersion *version) {
-  return openat(version->parent, version->name, CLI_OPEN_DIRECTORY | O_NOFOLLOW);
+  return cli_open_below(version->parent, version->name, CLI_OPEN_DIRECTORY);
 }
 
 /* ---- Planning ---- */
@@ -47,46 +46,36 @@ static int compare_names(gconstpointer a, gconstpointer b, gpointer unused) {
   return strcmp(a, b);
 }
 
-/* Opens a directory as *out_fd unless it is absent, and adds its entries to `names` if that is not
- * NULL. */
-static int read_directory(const QfsVersion *version, GTree *names, int *out_fd) {
+/* Adds the entries of a directory to `names`, unless it is absent. */
+static int read_directory(const QfsVersion *version, GTree *names) {
   if (version->error != 0)
     return 0;
-  *out_fd = open_directory(version);
-  if (*out_fd < 0 || names == NULL)
-    return error_of(*out_fd);
-  struct dirent **entries;
-  const int count = scandirat(*out_fd, ".", &entries, NULL, NULL);
-  if (count < 0)
-    return errno;
-  for (int i = 0; i < count; i++) {
-    if (strcmp(entries[i]->d_name, ".") != 0 && strcmp(entries[i]->d_name, "..") != 0)
-      g_tree_insert(names, g_strdup(entries[i]->d_name), NULL);
-    free(entries[i]);
-  }
-  free(entries);
-  return 0;
+  g_auto(CliFd) fd = open_directory(version);
+  g_autoptr(GPtrArray) entries = fd >= 0 ? cli_list_names(fd) : NULL;
+  for (guint i = 0; entries != NULL && i < entries->len; i++)
+    g_tree_insert(names, g_strdup(entries->pdata[i]), NULL);
+  return entries != NULL ? 0 : errno;
 }
 
-static int plan_name(QfsRollback *rollback, const char *key, int old_dir, int live_dir,
+static int plan_name(QfsRollback *rollback, const char *key, gboolean has_old, gboolean has_live,
                      char **rest);
 
 /* Plans the entries of a directory. If the NULL-terminated array `rest` is not empty, only the path
- * with those components is planned. */
-static int plan_entries(QfsRollback *rollback, const char *key, const QfsVersion *old,
-                        const QfsVersion *live, char **rest) {
+ * with those components is planned. Closes the versions, so that no level keeps a descriptor. */
+static int plan_entries(QfsRollback *rollback, const char *key, QfsVersion *old, QfsVersion *live,
+                        char **rest) {
   g_autoptr(GTree) names = g_tree_new_full(compare_names, NULL, g_free, NULL);
-  g_auto(CliFd) old_dir = -1, live_dir = -1;
-  GTree *listed = *rest == NULL ? names : NULL;
+  int error = cli_is_too_deep(key) ? CLI_ETOODEEP : 0;
   if (*rest != NULL)
     g_tree_insert(names, g_strdup(*rest++), NULL);
-  int error = read_directory(old, listed, &old_dir);
-  if (error == 0)
-    error = read_directory(live, listed, &live_dir);
+  else if (error == 0 && (error = read_directory(old, names)) == 0)
+    error = read_directory(live, names);
+  qfs_version_clear(old);
+  qfs_version_clear(live);
   for (GTreeNode *node = g_tree_node_first(names); error == 0 && node != NULL;
        node = g_tree_node_next(node)) {
     g_autofree char *below = g_build_filename(key, g_tree_node_key(node), NULL);
-    error = plan_name(rollback, below, old_dir, live_dir, rest);
+    error = plan_name(rollback, below, old->error == 0, live->error == 0, rest);
   }
   return error;
 }
@@ -97,12 +86,14 @@ static gboolean has_times(const QfsVersion *old) {
 }
 
 /* Plans a directory that exists in at least one of the trees. */
-static int plan_directory(QfsRollback *rollback, const char *key, const QfsVersion *old,
-                          const QfsVersion *live, char **rest) {
+static int plan_directory(QfsRollback *rollback, const char *key, QfsVersion *old, QfsVersion *live,
+                          char **rest) {
   if (live->error == 0 && *rest != NULL)
     return plan_entries(rollback, key, old, live, rest);
   const QfsVersion *either = live->error == 0 ? live : old;
   const guint first = rollback->steps->len;
+  const QfsDifference difference =
+      old->error == 0 && live->error == 0 ? qfs_version_compare(old, live) : QFS_CONTENT_DIFFERS;
   add_step(rollback, live->error == 0 ? QFS_STEP_ENTER : QFS_STEP_ADD, key, either);
   const int error = plan_entries(rollback, key, old, live, rest);
   if (old->error != 0 || live->error != 0) {
@@ -110,7 +101,6 @@ static int plan_directory(QfsRollback *rollback, const char *key, const QfsVersi
     return error;
   }
   const gboolean has_steps = rollback->steps->len > first + 1;
-  const QfsDifference difference = qfs_version_compare(old, live);
   if (difference > QFS_MTIME_DIFFERS ||
       (difference == QFS_MTIME_DIFFERS && !has_steps && has_times(old)))
     add_step(rollback, QFS_STEP_CHANGE, key, old);
@@ -139,8 +129,8 @@ static void plan_file(QfsRollback *rollback, const char *key, const QfsVersion *
   }
 }
 
-static int plan_versions(QfsRollback *rollback, const char *key, const QfsVersion *old,
-                         const QfsVersion *live, char **rest) {
+static int plan_versions(QfsRollback *rollback, const char *key, QfsVersion *old, QfsVersion *live,
+                         char **rest) {
   if (*rest != NULL && !is_directory(old))
     old = &absent;
   if (*rest != NULL && live->error == 0 && !is_directory(live))
@@ -156,17 +146,17 @@ static int plan_versions(QfsRollback *rollback, const char *key, const QfsVersio
   return 0;
 }
 
-static gboolean is_mount_point(const QfsVersion *live) {
+G_NO_INLINE static gboolean is_mount_point(const QfsVersion *live) {
   struct statx st;
   return live->error == 0 && statx(live->parent, live->name, AT_SYMLINK_NOFOLLOW, 0, &st) == 0 &&
          (st.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
 }
 
-/* Plans `key`, whose parents in the two trees are given as descriptors, or as -1 if absent. */
-static int plan_name(QfsRollback *rollback, const char *key, int old_dir, int live_dir,
+/* Plans `key`. `has_old` and `has_live` say in which trees its parent is a directory. */
+static int plan_name(QfsRollback *rollback, const char *key, gboolean has_old, gboolean has_live,
                      char **rest) {
-  g_auto(QfsVersion) old = old_dir >= 0 ? qfs_version_find(old_dir, cli_name_of(key)) : absent;
-  g_auto(QfsVersion) live = live_dir >= 0 ? qfs_version_find(live_dir, cli_name_of(key)) : absent;
+  g_auto(QfsVersion) old = has_old ? qfs_version_find(rollback->old, key) : absent;
+  g_auto(QfsVersion) live = has_live ? qfs_version_find(rollback->live, key) : absent;
   int error = old.error != 0 && old.error != ENOENT ? old.error : live.error;
   if (error == 0 || error == ENOENT)
     error = *key != '\0' && is_mount_point(&live) ? EXDEV
@@ -207,7 +197,7 @@ int qfs_rollback_plan(QfsRollback *rollback, const char *key) {
   g_array_set_clear_func(rollback->steps, step_clear);
   rollback->copies = g_hash_table_new(g_int64_hash, g_int64_equal);
   g_auto(GStrv) way = g_strsplit(key, "/", -1);
-  const int error = plan_name(rollback, "", rollback->old, rollback->live, way);
+  const int error = plan_name(rollback, "", TRUE, TRUE, way);
   plan_hard_links(rollback);
   return error;
 }

@@ -11,7 +11,7 @@
 
 static int list(const CliHistory *history, gboolean json) {
   g_autoptr(JsonParser) parser = json_parser_new();
-  JsonObject *status = cli_read_measured_status(history->root, parser);
+  JsonObject *status = cli_read_measured_status(history->store, parser);
   if (status == NULL)
     return cli_history_fail(history, "cannot read the status", EIO);
   JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
@@ -34,8 +34,7 @@ static int list(const CliHistory *history, gboolean json) {
 }
 
 static int change(const CliHistory *history, gboolean deletes, const char *name, gboolean json) {
-  g_autofree char *path = cli_history_snapshot_path(history, name);
-  const int error = (deletes ? rmdir(path) : mkdir(path, 0700)) != 0 ? errno : 0;
+  const int error = cli_history_change_snapshot(history, name, deletes);
   if (error == EEXIST)
     cli_fail(cli_code(error), "snapshot: '%s' already exists; choose another name", name);
   else if (error == ENOENT)
@@ -50,7 +49,8 @@ static int change(const CliHistory *history, gboolean deletes, const char *name,
   const char *done = deletes ? "deleted" : "created";
   g_autoptr(JsonObject) result = cli_json_result("snapshot");
   json_object_set_string_member(result, done, name);
-  g_autofree char *line = g_strdup_printf("%s snapshot %s\n", done, name);
+  g_autofree char *word = qfs_shell_word(name),
+                  *line = g_strdup_printf("%s snapshot %s\n", done, word);
   return (json ? cli_print_json(result) : cli_print(qfs_printable(line))) ? CLI_OK : CLI_FAILED;
 }
 
@@ -106,13 +106,12 @@ int cli_snapshot(int argc, char **argv) {
     return CLI_USAGE;
   const gboolean lists = strcmp(arguments[0], "list") == 0,
                  deletes = strcmp(arguments[0], "delete") == 0;
-  const CliAccess access = deletes ? CLI_DISRUPTS : CLI_HARMLESS;
-  g_autofree char *path = cli_choose_mount("snapshot", arguments[lists ? 1 : 2], access);
-  if (path == NULL)
-    return CLI_USAGE;
-  g_autofree char *root = cli_find_store("snapshot", path, access, NULL);
   g_auto(CliHistory) history = {.command = "snapshot"};
-  if (root == NULL || cli_history_find(&history, root) != CLI_OK)
-    return CLI_FAILED;
+  status = cli_history_find_store(&history, arguments[lists ? 1 : 2],
+                                  deletes ? CLI_DISRUPTS
+                                  : lists ? CLI_READS
+                                          : CLI_HARMLESS);
+  if (status != CLI_OK)
+    return status;
   return lists ? list(&history, json) : change(&history, deletes, arguments[1], json);
 }

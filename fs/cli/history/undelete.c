@@ -21,7 +21,7 @@ typedef struct {
   char *at;
   /* Maps a mount point to the snapshot that --at resolved to for an earlier path in that store. */
   GHashTable *snapshots;
-  const char *into;
+  const CliPath *into; /* The directory of --into, or NULL. */
   gboolean json, list, all;
   int entry;                 /* The argument of --entry, or 0. */
   const QfsRemoval *removal; /* What is restored from the trash, or NULL if `at` is used. */
@@ -52,7 +52,7 @@ static int stat_in_snapshot(const Undelete *u, const char *when, struct stat *ou
 /* Returns TRUE if the file in the snapshot `when` has the content and mtime of the current file. */
 static gboolean equals_live_file(const Undelete *u, const char *when) {
   g_auto(CliFd) snapshot = cli_history_open(&u->history, when),
-                live = open(u->history.root, CLI_OPEN_DIRECTORY);
+                live = cli_history_open(&u->history, NULL);
   g_auto(QfsVersion) then = qfs_version_find(snapshot, u->history.key),
                      now = qfs_version_find(live, u->history.key);
   return then.error == 0 && now.error == 0 && qfs_same_time(then.st.st_mtim, now.st.st_mtim) &&
@@ -199,16 +199,15 @@ static int fail_with_nothing_missing(const Undelete *u) {
 }
 
 static int restore(Undelete *u) {
-  u->target = g_strdup(u->into != NULL ? u->into : u->history.root);
-  g_auto(CliFd) to = open(u->target, CLI_OPEN_DIRECTORY);
+  u->target = g_strdup(u->into != NULL ? u->into->absolute : u->history.root);
+  g_auto(CliFd) to = cli_open_below(u->into != NULL ? u->into->file : u->history.store->root, "",
+                                    CLI_OPEN_DIRECTORY);
   if (to < 0)
     return cli_history_fail(&u->history, u->target, errno);
   const gboolean is_by_name = u->into != NULL && u->history.key[0] != '\0';
-  g_autofree char *trash_path = g_build_filename(u->history.root, ".quorumfs", QFS_AT_NAME, NULL);
   /* Keeping the snapshot's root open prevents the snapshot from expiring. */
-  g_auto(CliFd) trash = open(trash_path, O_PATH | O_CLOEXEC),
-                top = u->at != NULL ? cli_history_open(&u->history, u->at)
-                                    : open(u->history.root, CLI_OPEN_DIRECTORY),
+  g_auto(CliFd) trash = cli_open_control(u->history.store, QFS_AT_NAME, O_PATH),
+                top = cli_history_open(&u->history, u->at),
                 from = cli_open_parent(top, is_by_name ? u->history.key : "");
   if (from < 0 && u->at != NULL)
     return cli_history_fail(&u->history, u->at, errno);
@@ -315,16 +314,26 @@ static int use_trash(Undelete *u) {
   return u->list ? cli_undelete_list(&u->history, top, u->json) : restore_deleted(u, top, status);
 }
 
-static gboolean is_in_snapshot(const char *directory) {
-  g_autofree char *path = realpath(directory, NULL);
-  return path != NULL && (strstr(path, "/.quorumfs/" QFS_SNAPSHOTS_NAME) != NULL ||
-                          strstr(path, "/.quorumfs/" QFS_AT_NAME) != NULL);
+static gboolean is_in_snapshot(const char *path) {
+  return strstr(path, "/.quorumfs/" QFS_SNAPSHOTS_NAME) != NULL ||
+         strstr(path, "/.quorumfs/" QFS_AT_NAME) != NULL;
+}
+
+/* Resolves the argument of --into. On failure, prints an error and returns NULL. */
+static CliPath *resolve_into(const char *into) {
+  g_autofree char *directory = g_strconcat(into, "/", NULL);
+  g_autoptr(CliPath) found = cli_resolve(directory, CLI_PATH_CHANGES);
+  if (found == NULL)
+    return NULL;
+  const int error = *into == '\0' ? ENOENT : is_in_snapshot(found->absolute) ? EROFS : found->error;
+  if (error == 0)
+    return g_steal_pointer(&found);
+  cli_fail(cli_code(error), "undelete: %s: %s", into, g_strerror(error));
+  return NULL;
 }
 
 static int run(Undelete *u, const char *path) {
-  if (u->into != NULL && is_in_snapshot(u->into))
-    return cli_history_fail(&u->history, u->into, EROFS);
-  int status = cli_history_find(&u->history, path);
+  int status = cli_history_find(&u->history, path, u->list ? 0 : CLI_PATH_CHANGES);
   if (status == CLI_OK && u->at == NULL)
     return use_trash(u);
   if (status == CLI_OK)
@@ -380,13 +389,16 @@ int cli_undelete(int argc, char **argv) {
     cli_fail(CLI_CODE_USAGE, "undelete: --entry expects a number from 1, as --list shows it");
     return CLI_USAGE;
   }
+  g_autoptr(CliPath) destination = into != NULL ? resolve_into(into) : NULL;
+  if (into != NULL && destination == NULL)
+    return CLI_FAILED;
   status = CLI_OK;
   g_autoptr(GHashTable) snapshots = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
   for (guint i = 0; arguments[i] != NULL && cli_stopped_by == 0; i++) {
     g_auto(Undelete) u = {.history.command = "undelete",
                           .at = g_strdup(at),
                           .snapshots = snapshots,
-                          .into = into,
+                          .into = destination,
                           .json = json,
                           .list = list,
                           .all = all,

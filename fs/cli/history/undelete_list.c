@@ -9,10 +9,10 @@ static gint64 size_of(const CliHistory *history, const QfsDeleted *node, const Q
   if (!qfs_record_is_link(entry))
     return entry->kind == QFS_KIND_DIRECTORY ? -1 : (gint64)entry->attr.size;
   g_autofree char *source = qfs_deleted_source(entry),
-                  *path = g_build_filename(history->root, ".quorumfs", QFS_AT_NAME, source,
-                                           node->name, NULL);
+                  *path = g_build_filename(QFS_AT_NAME, source, node->name, NULL);
+  g_auto(CliFd) file = cli_open_control(history->store, path, O_PATH | O_NOFOLLOW);
   struct stat st;
-  return lstat(path, &st) == 0 ? st.st_size : -1;
+  return file >= 0 && fstat(file, &st) == 0 ? st.st_size : -1;
 }
 
 static JsonObject *describe(const CliHistory *history, const QfsDeleted *node, guint n) {

@@ -53,7 +53,10 @@ static JsonObject *read_status(const char *root, JsonParser *parser, GError **er
   int status = -1;
   g_spawn_sync(NULL, argv, NULL, G_SPAWN_STDERR_TO_DEV_NULL, NULL, NULL, &text, NULL, &status,
                NULL);
-  return status == 0 ? cli_parse_status(text, parser, error) : cli_read_status(root, parser, error);
+  if (status == 0)
+    return cli_parse_status(text, parser, error);
+  g_autoptr(CliStore) store = cli_store_at(root);
+  return cli_read_status(store, parser, error);
 }
 
 static gpointer reader_thread(gpointer data) {
@@ -258,13 +261,16 @@ int cli_top(int argc, char **argv) {
     cli_error("top: --count %s: expected a positive integer", count);
     return CLI_USAGE;
   }
-  g_autofree char *path = cli_choose_mount("top", arguments[0], CLI_HARMLESS);
+  g_autofree char *path = cli_choose_mount("top", arguments[0], CLI_READS);
   if (path == NULL)
     return CLI_USAGE;
   if (!cli_check_responsive("top", path))
     return CLI_FAILED;
-  g_autofree char *root = cli_find_store("top", path, CLI_HARMLESS, NULL);
-  if (root == NULL)
+  CliStore *store = cli_find_store("top", path, CLI_READS, NULL);
+  if (store == NULL)
     return CLI_FAILED;
+  /* The monitor must not keep the mount busy. */
+  g_autofree char *root = g_strdup(store->path);
+  cli_store_free(store);
   return top_of(root, delay_ms, frames, count != NULL);
 }

@@ -126,6 +126,9 @@ def compare(number, upper, lower, file, uid, gid, groups, deletes):
         expected = as_user(uid, gid, groups, lambda: write(path))
         got = as_user(uid, gid, groups, lambda: ask(b"put - 22 " + key + b"\nnew"))
     expected = errno.EACCES if expected == errno.EPERM else expected
+    # The daemon always applies protected_regular=2, whereas the kernel's setting varies.
+    if not deletes and file is not None and lower[2] & 0o1000 and lower[2] & 0o022 and file[0] not in (uid, lower[0]):
+        expected = errno.EACCES
     what = "delete" if deletes else "put"
     OUTCOMES[what, expected] = OUTCOMES.get((what, expected), 0) + 1
     changed = not os.path.exists(f"{MOUNT}/{key.decode()}") if deletes else \

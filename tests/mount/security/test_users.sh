@@ -28,31 +28,33 @@ fails_with 1 "Permission denied" "another user cannot write to a file without wr
 passes "another user can create a file in a world-writable directory" "${as_user[@]}" bash -c "echo own > '$mnt/tmp/own'"
 is "$(stat -c %u:%g "$mnt/tmp/own")" 65534:65534 "a new file belongs to the user who created it"
 fails_with 1 "Operation not permitted" "chown needs root" "${as_user[@]}" chown 0 "$mnt/tmp/own"
+mkdir -m 777 "$mnt/unprotected" # In a sticky directory, put would refuse the user's files.
 # The user keeps a descriptor of one of the user's files open, while root creates a new file with the same name.
 for way in delete put; do
-  rm -f "$mnt/tmp/name"
-  "${as_user[@]}" touch "$mnt/tmp/name"
-  exec 7>>"$mnt/tmp/name"
-  if [ $way = put ]; then "$QUORUMFS" put "$mnt/tmp/name" x && rm "$mnt/tmp/name"; else "$QUORUMFS" delete "$mnt/tmp/name"; fi >/dev/null
-  (umask 077 && echo secret >"$mnt/tmp/name")
+  rm -f "$mnt/unprotected/name"
+  "${as_user[@]}" touch "$mnt/unprotected/name"
+  exec 7>>"$mnt/unprotected/name"
+  if [ $way = put ]; then "$QUORUMFS" put "$mnt/unprotected/name" x && rm "$mnt/unprotected/name"; else "$QUORUMFS" delete "$mnt/unprotected/name"; fi >/dev/null
+  (umask 077 && echo secret >"$mnt/unprotected/name")
   "${as_user[@]}" bash -c 'echo evil >&7' 2>/dev/null
   exec 7>&-
-  is "$(cat "$mnt/tmp/name")" secret "after $way, an old descriptor cannot write to a new file with the same name"
+  is "$(cat "$mnt/unprotected/name")" secret "after $way, an old descriptor cannot write to a new file with the same name"
 done
-rm "$mnt/tmp/name"
+rm "$mnt/unprotected/name"
 # Root puts a value to a file that the user has created but not yet written. The user can still write to that file, so the user
 # must remain its owner.
 mkfifo -m 666 "$work/go"
 for i in 1 2 3 4 5; do
-  "${as_user[@]}" bash -c "exec 7>'$mnt/tmp/made'; echo >'$work/go'; read -r <'$work/go'; echo mine >&7" &
+  "${as_user[@]}" bash -c "exec 7>'$mnt/unprotected/made'; echo >'$work/go'; read -r <'$work/go'; echo mine >&7" &
   read -r <"$work/go"
-  "$QUORUMFS" put "$mnt/tmp/made" secret >/dev/null
+  "$QUORUMFS" put "$mnt/unprotected/made" secret >/dev/null
   echo >"$work/go"
   wait $!
-  stat -c %u "$mnt/tmp/made"
-  rm "$mnt/tmp/made"
+  stat -c %u "$mnt/unprotected/made"
+  rm "$mnt/unprotected/made"
 done >"$work/owners"
 is "$(sort -u "$work/owners")" 65534 "root's put to a file that a user has just created keeps that user as the owner"
+rmdir "$mnt/unprotected"
 fails_with 1 "Permission denied" "put is refused without write permission on the file" \
   "${as_user[@]}" "$QUORUMFS" put "$mnt/shared" x
 fails_with 1 "Permission denied" "put of a new key is refused without write permission on the directory" \

@@ -1,0 +1,84 @@
+/* path.h - resolves the paths that commands are given, and opens files below a mount point.
+ *
+ * A command may run as root in a tree that another user has prepared, so it follows these rules:
+ *
+ * - A path is resolved once, one name at a time and on descriptors. It means what it means to
+ *   ls(1), except that it need not exist: the names after its last existing directory are kept.
+ * - A command that changes something follows a symbolic link only if root, the caller or the owner
+ *   of the link's target owns it. Another user's dangling link is therefore never followed.
+ * - A store is identified by the mount ID of a descriptor and the kernel's mount table. No name
+ *   inside a file system is evidence of a mount point.
+ * - All later access starts from the descriptor of the mount point, and neither follows links nor
+ *   crosses mounts.
+ *
+ * Errors: a function that returns NULL has printed an error, unless its comment states otherwise.
+ *
+ * Threading: any thread may call cli_open_below and cli_open_control. Call the other functions from
+ * the main thread. They block on the file systems along the path.
+ */
+#pragma once
+
+#include <glib.h>
+#include <sys/stat.h>
+
+/* A file descriptor that g_auto closes, or -1. Closing it preserves errno. */
+typedef int CliFd;
+void cli_fd_close(CliFd fd);
+G_DEFINE_AUTO_CLEANUP_FREE_FUNC(CliFd, cli_fd_close, -1)
+
+/* A mounted store. The mount is busy until this is freed. */
+typedef struct {
+  int root;   /* An O_PATH descriptor of the mount point. */
+  char *path; /* The absolute path of the mount point, for messages. */
+} CliStore;
+
+/* Opens the store that is mounted at exactly `mountpoint`. On failure, prints nothing, returns NULL
+ * and sets errno, which is ENOTCONN if no whole store is mounted there. */
+CliStore *cli_store_at(const char *mountpoint);
+void cli_store_free(CliStore *store); /* Accepts NULL. */
+G_DEFINE_AUTOPTR_CLEANUP_FUNC(CliStore, cli_store_free)
+
+/* Opens the relative `path` below the directory `top` with the open(2) flags `flags`. The path may
+ * have any length but no "..", and "" means `top` itself. Returns a descriptor, or -1 and sets errno,
+ * which is ELOOP or ENOTDIR for a symbolic link and EXDEV for a mount point. */
+int cli_open_below(int top, const char *path, int flags);
+/* Opens .quorumfs/NAME as cli_open_below does. If `store` is NULL, fails with ENOTCONN. */
+int cli_open_control(const CliStore *store, const char *name, int flags);
+
+typedef enum {
+  CLI_PATH_FOLLOW = 1 << 0,  /* Follow a final symbolic link. A trailing slash always does. */
+  CLI_PATH_CHANGES = 1 << 1, /* The command changes something, so it trusts only some links. */
+} CliPathFlags;
+
+/* A resolved path. */
+typedef struct {
+  char *absolute; /* The path without symbolic links, "." or "..". */
+  /* 0 if the file exists. Otherwise ENOENT, ENOTDIR, or the errno value of a failed lookup. */
+  int error;
+  guint links;      /* The number of symbolic links that were followed. */
+  gboolean dangles; /* Set if the path leads through a link whose target does not exist. */
+  int file;         /* An O_PATH descriptor of the file, or -1. */
+  struct statx st;  /* The cached type, owner and inode number of the file, if it exists. */
+  /* An O_PATH descriptor of the last directory in which a name was looked up, or -1, and its inode
+   * number. Unless the file is a directory, `rest` leads from there to the file. */
+  int dir;
+  guint64 dir_ino;
+  const char *rest;
+  /* cli_find sets the following members. `key` is the path relative to the mount point. */
+  CliStore *store;
+  const char *key;
+} CliPath;
+
+/* Resolves `path`, which may be anywhere. Fails only if it has no meaning: for a loop of links, a
+ * link that must not be followed, or ".." after a name that is not a directory. */
+CliPath *cli_resolve(const char *path, CliPathFlags flags);
+/* Like cli_resolve, but also opens the store that contains the path. Fails if there is none, or if
+ * its daemon is suspended, has died or denies access. */
+CliPath *cli_find(const char *path, CliPathFlags flags);
+/* Opens the store of `resolved`, which is the result of cli_resolve for `path`. Fails as cli_find
+ * does, and then returns FALSE. */
+gboolean cli_path_open_store(CliPath *resolved, const char *path);
+/* Like cli_find, but also fails for the mount point, which cannot hold a value. */
+CliPath *cli_find_key(const char *path, CliPathFlags flags);
+void cli_path_free(CliPath *path); /* Accepts NULL. */
+G_DEFINE_AUTOPTR_CLEANUP_FUNC(CliPath, cli_path_free)

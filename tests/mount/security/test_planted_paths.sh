@@ -1,0 +1,133 @@
+#!/usr/bin/env bash
+# Goal: root can run every command that takes a path over a tree that another user has planted with links, fake control
+# directories, deep paths and odd names. Nothing outside the named path changes or is revealed.
+. "$(dirname "$0")/../../lib/tap.sh"
+needs_root "commands over another user's tree" || finish
+request_timeout_ms=30000
+chmod 755 "$work"
+mount_store allow_other,faults || exit 1
+cd "$mnt" || exit 1
+q() { "$QUORUMFS" "$@"; }
+alice() { setpriv --reuid 5001 --regid 5001 --clear-groups env PATH=/usr/bin:/bin "$@"; }
+
+mkdir -m 700 vault vault/directory "$work/outside" "$work/outside/empty"
+mkdir -m 1777 shared
+install -d -o 5001 -g 5001 alice
+for file in vault/key vault/deleted config "$work/outside/file"; do echo "top secret" >"$file"; done
+chmod 600 config
+q snapshot create monday "$mnt" >/dev/null
+rm vault/deleted && echo "top secret too" >vault/key
+
+forged=$'x\nTo undo this:      sh /tmp/hers\n'
+alice bash -ec '
+  cd alice
+  mkdir -p own .quorumfs/{at,snapshots,nodes/1} "$2" $'\''esc\e[2J'\''
+  echo hers >own/file; echo x >"$2/gone"; rm "$2/gone"; echo x >"$2/file"
+  ln -s own to-own; ln -s ../vault to-vault; ln -s ../config to-config; ln -s ../planted dangling
+  ln -s to-vault chain; ln -s own/../../vault detour; ln -s "$1/outside" to-outside; ln -s .. to-mount
+  : >.quorumfs/rpc
+  ln -s "$1/outside" .quorumfs/snapshots/monday
+  for name in scrub gc config partition status status.json events copy nodes/1/state; do ln -s "$1/outside/file" ".quorumfs/$name"; done
+  for _ in {1..30}; do mkdir "$3"; cd "$3"; done; echo x >gone; rm gone; echo x >file
+' bash "$work" "$forged" "$(printf 'n%.0s' {1..255})"
+
+# Prints everything that is not Alice's.
+state() {
+  find "$mnt" "$work/outside" -mindepth 1 \( -path "$mnt/alice" -o -path "$mnt/shared" \) -prune -o \
+    -printf '%p %y %m %U %s %T@\n' -type f -exec cat {} + | sort
+  ls .quorumfs/snapshots | grep -v ^before-restore
+  cat .quorumfs/config .quorumfs/partition .quorumfs/nodes/1/state
+}
+before=$(state)
+unchanged() { is "$(diff <(echo "$before") <(state))" "" "$1"; }
+refused() { # STATUS ARGUMENT...
+  fails_with "$1" "who does not own its target" "root's '${*:2}' is refused" q "${@:2}"
+}
+
+# ---- Links ----
+
+for link in to-vault chain detour; do
+  refused 1 put "alice/$link/key" value
+  refused 1 put "alice/$link/new/key" value
+  refused 1 delete "alice/$link/key"
+  refused 1 restore --at monday "alice/$link/"
+  refused 1 undelete "alice/$link/deleted"
+done
+refused 1 put alice/to-config value
+refused 1 put alice/dangling value
+refused 1 put alice/dangling/key value
+refused 1 delete alice/dangling/key
+refused 1 undelete --into alice/to-outside alice/own
+refused 1 snapshot create planted alice/to-mount
+refused 1 snapshot delete monday alice/to-mount
+refused 1 gc --history alice/to-mount
+refused 1 scrub alice/to-mount
+refused 1 config alice/to-mount history=0
+refused 1 nodes alice/to-mount 1 down
+refused 1 partition alice/to-mount 1,2
+refused 1 copy "$mnt" alice/to-outside
+refused 1 umount alice/to-mount
+refused 2 mount -o "store=$work/second" alice/to-outside/empty
+unchanged "no link has led a change elsewhere"
+passes "a link to its owner's own directory is followed" q put alice/to-own/file value
+is "$(cat alice/own/file)" value "and the put arrives there"
+passes "a command that only reads follows any link, as ls does" q log alice/to-vault/key
+
+alice sh -c 'echo planted >shared/password; chmod 666 shared/password'
+fails_with 1 "Permission denied" "put refuses a third user's file in a sticky directory" q put shared/password hunter2
+is "$(cat shared/password)" planted "and leaves it as it is"
+
+# The link alternates between Alice's own directory and root's.
+alice ln -s own alice/switched
+alice python3 -c '
+import os
+while not os.path.exists("shared/stop"):
+    for target in "own", "../vault":
+        os.symlink(target, "alice/next"); os.rename("alice/next", "alice/switched")' &
+switcher=$!
+for _ in {1..100}; do
+  q put alice/switched/key value
+  q delete alice/switched/key
+done >/dev/null 2>&1
+touch shared/stop
+wait "$switcher"
+is $? 0 "the link was switched until the end"
+unchanged "a link that is switched during the run redirects nothing"
+
+# ---- A fake control directory, deep paths and odd names ----
+
+said=$(
+  exec 2>&1
+  umask 077
+  q put alice/key "a value of root" && q get alice/key >/dev/null && q delete alice/key
+  for command in status nodes partition config scrub gc "snapshot list" "top -n 1" log "diff monday --" "undelete --list" \
+    "undelete --at monday" undelete "undelete --all" "undelete --all" "restore --dry-run --at monday"; do
+    # shellcheck disable=SC2086 # The command may have options.
+    limited 120 q $command alice
+  done
+  q get "alice/$forged/missing"
+  q copy alice "store=$work/copy"
+  alice find alice -type f -execdir cat {} +
+  q restore --at monday alice
+)
+is "$(grep -c "top secret\|a value of root" <<<"$said")" 0 "neither the commands nor Alice's files reveal anything"
+is "$(grep -c '^To undo this: *sh\|'$'\e' <<<"$said")" 0 "no name has forged a line or reached the terminal"
+has "$said" "\$'$mnt/alice/x\\nTo undo this:      sh /tmp/hers\\n/file'" "such a name is escaped"
+is "$(ls -A alice)" "" "restore has removed all that she planted"
+unchanged "and nothing else has changed"
+
+# ---- Names in a private directory ----
+
+answers=$(alice python3 -c '
+import os
+for verb in "put - 22", "put-if 5 - 22", "delete -", "delete-if 5 -":
+    for path in "key", "directory", "missing", "key/x", "directory/x", "missing/x":
+        fd = os.open(".quorumfs/rpc", os.O_RDWR)
+        os.write(fd, f"{verb} vault/{path}\n".encode())
+        print(*os.pread(fd, 512, 0).decode().split()[:2])
+        os.close(fd)' | sort -u)
+is "$answers" "error 13" "the daemon's answer does not depend on what a private directory holds"
+
+cd / || exit 1
+unmount_store
+finish
