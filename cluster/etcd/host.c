@@ -1,6 +1,7 @@
 /* host.c - creates the components of a host, runs their step functions in order, and dispatches
  * requests. */
 #include "cluster/etcd/requests/call.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 
@@ -214,7 +215,7 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignF
   host->subscribers = (EtcdSubscribers){listener, watcher, user_data};
   host->visibility = (EtcdVisibility){&host->session, &host->subscribers, G_QUEUE_INIT};
   host->write_queues =
-      g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_queue_free);
+      g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, (GDestroyNotify)g_queue_free);
   host->staged =
       g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, (GDestroyNotify)qfs_record_unref);
   etcd_mirror_init(&host->mirror, &host->io, follow);

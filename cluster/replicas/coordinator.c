@@ -10,6 +10,7 @@
 #include "cluster/replicas/repair/lost_directories.h"
 #include "cluster/replicas/requests/list.h"
 #include "cluster/replicas/requests/requests.h"
+#include "storage/record/hash.h"
 
 /* The functions that handle each internal event (core/listeners.h), in calling order. */
 static const QfsListenerTable listeners = {
@@ -106,7 +107,7 @@ QfsCoordinator *qfs_coordinator_new(QfsEnv *env, const QfsCoordinatorConfig *con
   for (guint i = 1; i <= QFS_NODES_MAX; i++)
     c->peer[i].index = i;
   qfs_rpc_init(c);
-  c->keys = g_hash_table_new(g_str_hash, g_str_equal);
+  c->keys = g_hash_table_new(qfs_str_hash, g_str_equal);
   qfs_record_cache_init(c);
   qfs_directory_cache_init(c);
   qfs_directories_init(c);

@@ -3,6 +3,7 @@
 #include "fs/cli/cli.h"
 #include "fs/daemon/ephemeral.h"
 #include "fs/util/suggest.h"
+#include "storage/record/hash.h"
 
 #include <errno.h>
 #include <string.h>
@@ -24,7 +25,7 @@ static char *as_mountpoint(const char *path) {
  * Unless this process runs as root, other users' mounts are removed too. Mounts whose daemon has
  * died stay in the list, so that they are reported to the user. */
 static void keep_accessible(GPtrArray *mounts) {
-  g_autoptr(GHashTable) seen = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+  g_autoptr(GHashTable) seen = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
   for (guint i = mounts->len; i-- > 0;) {
     const QfsMount *mount = mount_at(mounts, i);
     const gboolean is_accessible = geteuid() == 0 || mount->uid == geteuid();

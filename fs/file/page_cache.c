@@ -85,7 +85,7 @@ gboolean qfs_page_cache_outdated_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThe
   return TRUE;
 }
 
-/* Omits the drop if no page is cached (P6). This runs on the `pages` thread, so it also sees the
+/* Omits the drop if no page is cached (P6). This runs in the inode's queue, so it also sees the
  * pages that were filled while an earlier version's byte was being stored. */
 static void follow(gpointer data) {
   Drop *drop = data;
@@ -102,7 +102,7 @@ static void follow(gpointer data) {
 void qfs_page_cache_follow_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *version) {
   const Drop drop = {fs, qfs_inode_ref_locked(inode), .version = qfs_record_ref(version)};
   inode->dropping++;
-  qfs_notify_after_pages(fs->notify, follow, g_slice_dup(Drop, &drop));
+  qfs_notify_after_pages(fs->notify, inode->ino, follow, g_slice_dup(Drop, &drop));
 }
 
 gboolean qfs_page_cache_call_waits_locked(QfsCall *call, QfsInode *inode) {

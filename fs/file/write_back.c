@@ -22,8 +22,9 @@
 /* Shared, by reference count, between the waiting thread and the notification thread. */
 typedef struct {
   QfsFs *fs;
-  int error;    /* The errno value of syncfs(2), or 0. Valid once `is_done` is set. */
-  gint is_done; /* Atomic. */
+  GArray *files; /* The node IDs of the files whose pages are still to be invalidated. */
+  int error;     /* The errno value of syncfs(2), or 0. Valid once `is_done` is set. */
+  gint is_done;  /* Atomic. */
 } WriteBack;
 
 /* Logs the files that are open. Returns the node IDs of those that may have a writable mapping. */
@@ -56,8 +57,7 @@ static GArray *find_open_files(QfsFs *fs) {
   return mappable;
 }
 
-static void sync_mount(gpointer data) {
-  WriteBack *job = data;
+static void sync_mount(WriteBack *job) {
   const int root = qfs_own_mount_open(&job->fs->own, job->fs->mountpoint);
   if (root < 0)
     return;
@@ -69,10 +69,23 @@ static void sync_mount(gpointer data) {
   close(dir);
 }
 
-static void mark_done(gpointer data) {
+/* Invalidates one file after the other, so that they do not each occupy a thread. */
+static void write_next_file(gpointer data) {
   WriteBack *job = data;
+  if (job->files->len > 0) {
+    const fuse_ino_t ino = g_array_index(job->files, fuse_ino_t, job->files->len - 1);
+    g_array_set_size(job->files, job->files->len - 1);
+    qfs_notify_pages(job->fs->notify, ino, write_next_file, job);
+    return;
+  }
+  g_array_unref(job->files);
   g_atomic_int_set(&job->is_done, TRUE);
   g_atomic_rc_box_release(job);
+}
+
+static void write_all(gpointer job) {
+  sync_mount(job);
+  write_next_file(job);
 }
 
 /* Returns 0 or an errno value. */
@@ -125,10 +138,8 @@ gboolean qfs_fs_write_back(QfsFs *fs, gint64 patience_us) {
     return TRUE;
   WriteBack *job = g_atomic_rc_box_new0(WriteBack);
   job->fs = fs;
-  qfs_notify_after_pages(fs->notify, sync_mount, job);
-  for (guint i = 0; i < files->len; i++)
-    qfs_notify_pages(fs->notify, g_array_index(files, fuse_ino_t, i), NULL, NULL);
-  qfs_notify_after_pages(fs->notify, mark_done, g_atomic_rc_box_acquire(job));
+  job->files = g_steal_pointer(&files);
+  qfs_notify_after_pages(fs->notify, FUSE_ROOT_ID, write_all, g_atomic_rc_box_acquire(job));
   const int error = wait_for_job(job, patience_us);
   g_atomic_rc_box_release(job);
   wait_for_queued_writes(fs);

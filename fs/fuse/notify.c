@@ -1,8 +1,21 @@
-/* notify.c - the queues and threads that send cache invalidations to the kernel. Each queue has
- * its own leaf lock. */
+/* notify.c - the queues and threads that send cache invalidations to the kernel.
+ *
+ * Each of the three pools has its own leaf lock, and one queue for each inode that has jobs. The
+ * queues take turns. Normally a pool runs one job at a time, while a spare thread watches. If that
+ * job blocks, the spare thread continues with the other queues and starts a new spare.
+ */
 #include "fs/fuse/notify.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
+
+/* A job that has run for this long counts as blocked. */
+#define BLOCKED_US 1000
+/* Maximum number of threads in a pool, and so of the kernel locks that it can wait for at once. */
+#define THREADS_MAX 1024
+#define IDLE_THREADS_MAX 2
+/* Identifies the queue of the jobs that need no kernel lock. No inode has this number. */
+#define NO_INODE 0
 
 typedef enum { JOB_PAGES, JOB_ATTR, JOB_ENTRY, JOB_ENTRY_EXPIRE, JOB_FENCE, JOB_POLL } JobKind;
 
@@ -16,20 +29,32 @@ typedef struct {
   gpointer data;
 } Job;
 
+/* The jobs that need the kernel's locks of one inode. A queue exists only while it has jobs. */
+typedef struct {
+  fuse_ino_t ino;
+  GQueue jobs;         /* A job stays at the head while it runs. */
+  const Job *running;  /* The job that runs, or NULL. */
+  GHashTable *by_name; /* Maps a name to the last job for that entry. Created on demand. */
+} Queue;
+
 typedef struct {
   QfsNotify *notify;
-  GMutex lock;
-  GCond wake;
-  /* Queued jobs, protected by `lock`. A job stays at the head of the queue while it runs. */
-  GQueue jobs;
-  gboolean stop; /* Makes the thread exit when the queue is empty; protected by `lock`. */
-  GThread *thread;
-} Queue;
+  const char *name;
+  GMutex lock; /* Protects the remaining fields and the queues. */
+  GCond wake, ended;
+  GHashTable *queues; /* Maps an inode number to its Queue. */
+  GQueue ready;       /* The queues of which no job is running. */
+  /* The job that started last, or NULL if it has ended, and the time when it counts as blocked. */
+  const Job *latest;
+  gint64 blocked_at_us;
+  guint threads, busy_threads;
+  gboolean stop; /* Makes the threads exit when no queue is ready. */
+} Pool;
 
 struct QfsNotify {
   QfsFs *fs;
   gint quiet; /* Atomic: when set, no more notifications are sent to the kernel. */
-  Queue pages, names, polls;
+  Pool pages, names, polls;
 };
 
 static int expire_entry(struct fuse_session *se, const Job *job) {
@@ -69,74 +94,147 @@ static void carry_out(QfsNotify *notify, Job *job) {
     job->then(job->data);
 }
 
-static gpointer queue_main(gpointer data) {
-  Queue *queue = data;
-  g_mutex_lock(&queue->lock);
+/* --- Pools --- */
+
+static gpointer pool_main(gpointer data);
+
+/* If no thread can be started, the other queues merely wait until a job ends. */
+static void add_spare_thread_locked(Pool *pool) {
+  if (pool->threads > pool->busy_threads || pool->threads == THREADS_MAX)
+    return;
+  GThread *thread = g_thread_try_new(pool->name, pool_main, pool, NULL);
+  if (thread == NULL)
+    return;
+  pool->threads++;
+  g_thread_unref(thread);
+}
+
+/* Waits until the calling thread should run a job, and returns the job's queue. Returns NULL if the
+ * thread is no longer needed. */
+static Queue *await_turn_locked(Pool *pool) {
   for (;;) {
-    Job *job = g_queue_peek_head(&queue->jobs);
-    if (job == NULL) {
-      if (queue->stop)
-        break;
-      g_cond_wait(&queue->wake, &queue->lock);
-      continue;
-    }
-    g_mutex_unlock(&queue->lock);
-    carry_out(queue->notify, job);
-    g_mutex_lock(&queue->lock);
-    g_queue_pop_head(&queue->jobs);
-    g_free(job->name);
-    g_slice_free(Job, job);
+    const gboolean has_work = !g_queue_is_empty(&pool->ready);
+    if (has_work && (pool->latest == NULL || g_get_monotonic_time() >= pool->blocked_at_us))
+      return g_queue_pop_head(&pool->ready);
+    if (pool->threads - pool->busy_threads > IDLE_THREADS_MAX || (pool->stop && !has_work))
+      return NULL;
+    if (has_work)
+      g_cond_wait_until(&pool->wake, &pool->lock, pool->blocked_at_us);
+    else
+      g_cond_wait(&pool->wake, &pool->lock);
   }
-  g_mutex_unlock(&queue->lock);
+}
+
+static Job *begin_job_locked(Pool *pool, Queue *queue) {
+  Job *job = g_queue_peek_head(&queue->jobs);
+  pool->latest = queue->running = job;
+  pool->blocked_at_us = g_get_monotonic_time() + BLOCKED_US;
+  pool->busy_threads++;
+  add_spare_thread_locked(pool);
+  if (!g_queue_is_empty(&pool->ready))
+    g_cond_signal(&pool->wake);
+  return job;
+}
+
+static void end_job_locked(Pool *pool, Queue *queue) {
+  Job *job = g_queue_pop_head(&queue->jobs);
+  pool->busy_threads--;
+  if (pool->latest == job)
+    pool->latest = NULL;
+  queue->running = NULL;
+  if (job->name != NULL && g_hash_table_lookup(queue->by_name, job->name) == job)
+    g_hash_table_remove(queue->by_name, job->name);
+  g_free(job->name);
+  g_slice_free(Job, job);
+  if (g_queue_is_empty(&queue->jobs))
+    g_hash_table_remove(pool->queues, &queue->ino);
+  else
+    g_queue_push_tail(&pool->ready, queue);
+}
+
+static gpointer pool_main(gpointer data) {
+  Pool *pool = data;
+  g_mutex_lock(&pool->lock);
+  for (Queue *queue; (queue = await_turn_locked(pool)) != NULL;) {
+    Job *job = begin_job_locked(pool, queue);
+    g_mutex_unlock(&pool->lock);
+    carry_out(pool->notify, job);
+    g_mutex_lock(&pool->lock);
+    end_job_locked(pool, queue);
+  }
+  pool->threads--;
+  g_cond_broadcast(&pool->wake); /* Another thread may have to watch the latest job now. */
+  g_cond_signal(&pool->ended);
+  g_mutex_unlock(&pool->lock);
   return NULL;
 }
 
-static void queue_start(Queue *queue, QfsNotify *notify, const char *name) {
-  queue->notify = notify;
-  g_mutex_init(&queue->lock);
-  g_cond_init(&queue->wake);
-  g_queue_init(&queue->jobs);
-  queue->thread = g_thread_new(name, queue_main, queue);
+static void queue_free(gpointer data) {
+  Queue *queue = data;
+  g_clear_pointer(&queue->by_name, g_hash_table_unref);
+  g_slice_free(Queue, queue);
 }
 
-static void queue_end(Queue *queue) {
-  g_mutex_lock(&queue->lock);
-  queue->stop = TRUE;
-  g_cond_signal(&queue->wake);
-  g_mutex_unlock(&queue->lock);
-  g_thread_join(queue->thread);
-  g_mutex_clear(&queue->lock);
-  g_cond_clear(&queue->wake);
+static void pool_start(Pool *pool, QfsNotify *notify, const char *name) {
+  *pool = (Pool){.notify = notify, .name = name, .threads = 1};
+  pool->queues = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, queue_free);
+  g_mutex_init(&pool->lock);
+  g_cond_init(&pool->wake);
+  g_cond_init(&pool->ended);
+  g_thread_unref(g_thread_new(name, pool_main, pool));
 }
 
-static gboolean queue_is_idle(Queue *queue) {
-  g_mutex_lock(&queue->lock);
-  gboolean idle = g_queue_is_empty(&queue->jobs);
-  g_mutex_unlock(&queue->lock);
+static void pool_end(Pool *pool) {
+  g_mutex_lock(&pool->lock);
+  pool->stop = TRUE;
+  g_cond_broadcast(&pool->wake);
+  while (pool->threads > 0)
+    g_cond_wait(&pool->ended, &pool->lock);
+  g_mutex_unlock(&pool->lock);
+}
+
+static void pool_clear(Pool *pool) {
+  g_hash_table_unref(pool->queues);
+  g_mutex_clear(&pool->lock);
+  g_cond_clear(&pool->wake);
+  g_cond_clear(&pool->ended);
+}
+
+static gboolean pool_is_idle(Pool *pool) {
+  g_mutex_lock(&pool->lock);
+  const gboolean idle = g_hash_table_size(pool->queues) == 0;
+  g_mutex_unlock(&pool->lock);
   return idle;
 }
 
-static void post_job(Queue *queue, Job values) {
-  Job *job = g_slice_new(Job);
-  *job = values;
-  g_mutex_lock(&queue->lock);
-  g_queue_push_tail(&queue->jobs, job);
-  g_cond_signal(&queue->wake);
-  g_mutex_unlock(&queue->lock);
+/* Appends a job to the queue of `ino`, and returns that queue. */
+static Queue *post_locked(Pool *pool, fuse_ino_t ino, Job values) {
+  Queue *queue = g_hash_table_lookup(pool->queues, &ino);
+  if (queue == NULL) {
+    queue = g_slice_new0(Queue);
+    queue->ino = ino;
+    g_hash_table_insert(pool->queues, &queue->ino, queue);
+    g_queue_push_tail(&pool->ready, queue);
+    g_cond_signal(&pool->wake);
+  }
+  g_queue_push_tail(&queue->jobs, g_slice_dup(Job, &values));
+  return queue;
 }
 
-static void post(Queue *queue, JobKind kind, fuse_ino_t ino, const char *name, QfsNotifyThen then,
-                 gpointer data) {
-  post_job(queue,
-           (Job){.kind = kind, .ino = ino, .name = g_strdup(name), .then = then, .data = data});
+static void post(Pool *pool, fuse_ino_t ino, Job values) {
+  g_mutex_lock(&pool->lock);
+  post_locked(pool, ino, values);
+  g_mutex_unlock(&pool->lock);
 }
+
+/* --- Notifications --- */
 
 QfsNotify *qfs_notify_new(QfsFs *fs) {
   QfsNotify *notify = g_new0(QfsNotify, 1);
   notify->fs = fs;
-  queue_start(&notify->pages, notify, "qfs-pages");
-  queue_start(&notify->names, notify, "qfs-names");
-  queue_start(&notify->polls, notify, "qfs-polls");
+  pool_start(&notify->pages, notify, "qfs-pages");
+  pool_start(&notify->names, notify, "qfs-names");
+  pool_start(&notify->polls, notify, "qfs-polls");
   return notify;
 }
 
@@ -145,29 +243,32 @@ void qfs_notify_quiesce(QfsNotify *notify) {
 }
 
 gboolean qfs_notify_is_idle(QfsNotify *notify) {
-  return queue_is_idle(&notify->pages) && queue_is_idle(&notify->names);
+  return pool_is_idle(&notify->pages) && pool_is_idle(&notify->names);
 }
 
 void qfs_notify_free(QfsNotify *notify) {
   if (notify == NULL)
     return;
   qfs_notify_quiesce(notify);
-  queue_end(&notify->pages);
-  queue_end(&notify->names);
-  queue_end(&notify->polls);
+  pool_end(&notify->pages);
+  pool_end(&notify->names);
+  pool_end(&notify->polls);
+  pool_clear(&notify->pages);
+  pool_clear(&notify->names);
+  pool_clear(&notify->polls);
   g_free(notify);
 }
 
 void qfs_notify_pages(QfsNotify *notify, fuse_ino_t ino, QfsNotifyThen then, gpointer data) {
-  post(&notify->pages, JOB_PAGES, ino, NULL, then, data);
+  post(&notify->pages, ino, (Job){.kind = JOB_PAGES, .ino = ino, .then = then, .data = data});
 }
 
 void qfs_notify_range(QfsNotify *notify, fuse_ino_t ino, guint64 offset, gsize size) {
-  post_job(&notify->pages, (Job){.kind = JOB_PAGES, .ino = ino, .offset = offset, .size = size});
+  post(&notify->pages, ino, (Job){.kind = JOB_PAGES, .ino = ino, .offset = offset, .size = size});
 }
 
 void qfs_notify_attr(QfsNotify *notify, fuse_ino_t ino) {
-  post(&notify->names, JOB_ATTR, ino, NULL, NULL, NULL);
+  post(&notify->names, NO_INODE, (Job){.kind = JOB_ATTR, .ino = ino});
 }
 
 void qfs_notify_invalidate_attr_now(QfsNotify *notify, fuse_ino_t ino) {
@@ -182,27 +283,36 @@ void qfs_notify_store(QfsNotify *notify, fuse_ino_t ino, guint64 offset, guint8 
     fuse_lowlevel_notify_store(notify->fs->se, ino, (off_t)offset, &bytes, 0);
 }
 
+static Job *last_job_locked(const Queue *queue, const char *name) {
+  return queue != NULL && queue->by_name != NULL ? g_hash_table_lookup(queue->by_name, name) : NULL;
+}
+
+/* A job that has not started also serves later requests for its name. Otherwise the queue of a
+ * directory that stays locked would grow without limit. */
 void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gboolean expire_only) {
-  post(&notify->names, expire_only ? JOB_ENTRY_EXPIRE : JOB_ENTRY, dir, name, NULL, NULL);
+  Pool *pool = &notify->names;
+  g_mutex_lock(&pool->lock);
+  Queue *queue = g_hash_table_lookup(pool->queues, &dir);
+  Job *job = last_job_locked(queue, name);
+  if (job == NULL || job == queue->running) {
+    queue =
+        post_locked(pool, dir, (Job){.kind = JOB_ENTRY_EXPIRE, .ino = dir, .name = g_strdup(name)});
+    job = g_queue_peek_tail(&queue->jobs);
+    if (queue->by_name == NULL)
+      queue->by_name = g_hash_table_new(qfs_str_hash, g_str_equal);
+    g_hash_table_replace(queue->by_name, job->name, job);
+  }
+  if (!expire_only)
+    job->kind = JOB_ENTRY;
+  g_mutex_unlock(&pool->lock);
 }
 
 gboolean qfs_notify_is_dropping_entry(QfsNotify *notify, fuse_ino_t dir, const char *name) {
-  gboolean found = FALSE;
-  g_mutex_lock(&notify->names.lock);
-  for (const GList *l = notify->names.jobs.head; l != NULL && !found; l = l->next) {
-    const Job *job = l->data;
-    found = job->ino == dir && g_strcmp0(job->name, name) == 0;
-  }
-  g_mutex_unlock(&notify->names.lock);
+  Pool *pool = &notify->names;
+  g_mutex_lock(&pool->lock);
+  const gboolean found = last_job_locked(g_hash_table_lookup(pool->queues, &dir), name) != NULL;
+  g_mutex_unlock(&pool->lock);
   return found;
-}
-
-void qfs_notify_after_pages(QfsNotify *notify, QfsNotifyThen then, gpointer data) {
-  post(&notify->pages, JOB_FENCE, 0, NULL, then, data);
-}
-
-void qfs_notify_after_names(QfsNotify *notify, QfsNotifyThen then, gpointer data) {
-  post(&notify->names, JOB_FENCE, 0, NULL, then, data);
 }
 
 static void destroy_poll(gpointer data) {
@@ -210,26 +320,52 @@ static void destroy_poll(gpointer data) {
 }
 
 void qfs_notify_poll(QfsNotify *notify, struct fuse_pollhandle *ph) {
-  post(&notify->polls, JOB_POLL, 0, NULL, destroy_poll, ph);
+  post(&notify->polls, NO_INODE, (Job){.kind = JOB_POLL, .then = destroy_poll, .data = ph});
 }
 
-/* --- Fences: waiting first for all queued page invalidations, then for all name invalidations
- * --- */
+/* --- Waiting for notifications --- */
 
+void qfs_notify_after_pages(QfsNotify *notify, fuse_ino_t ino, QfsNotifyThen then, gpointer data) {
+  post(&notify->pages, ino, (Job){.kind = JOB_FENCE, .then = then, .data = data});
+}
+
+void qfs_notify_after_entries(QfsNotify *notify, fuse_ino_t dir, QfsNotifyThen then,
+                              gpointer data) {
+  post(&notify->names, dir, (Job){.kind = JOB_FENCE, .then = then, .data = data});
+}
+
+/* A g_atomic_rc_box that each awaited queue refers to. Releasing the last reference calls `then`. */
 typedef struct {
-  QfsNotify *notify;
   QfsNotifyThen then;
   gpointer data;
 } Fence;
 
-static void fence_half(gpointer data) {
-  Fence *fence = data;
-  qfs_notify_after_names(fence->notify, fence->then, fence->data);
-  g_slice_free(Fence, fence);
+static void fence_passed(gpointer data) {
+  const Fence *fence = data;
+  fence->then(fence->data);
 }
 
-void qfs_notify_fence(QfsNotify *notify, QfsNotifyThen then, gpointer data) {
-  Fence *fence = g_slice_new(Fence);
-  *fence = (Fence){.notify = notify, .then = then, .data = data};
-  post(&notify->pages, JOB_FENCE, 0, NULL, fence_half, fence);
+static void fence_release(gpointer fence) {
+  g_atomic_rc_box_release_full(fence, fence_passed);
+}
+
+static void fence_add(Fence *fence, Pool *pool, fuse_ino_t ino) {
+  g_mutex_lock(&pool->lock);
+  if (g_hash_table_contains(pool->queues, &ino))
+    post_locked(
+        pool, ino,
+        (Job){.kind = JOB_FENCE, .then = fence_release, .data = g_atomic_rc_box_acquire(fence)});
+  g_mutex_unlock(&pool->lock);
+}
+
+void qfs_notify_fence(QfsNotify *notify, const fuse_ino_t *inos, guint n, QfsNotifyThen then,
+                      gpointer data) {
+  Fence *fence = g_atomic_rc_box_new(Fence);
+  *fence = (Fence){then, data};
+  fence_add(fence, &notify->names, NO_INODE);
+  for (guint i = 0; i < n; i++) {
+    fence_add(fence, &notify->pages, inos[i]);
+    fence_add(fence, &notify->names, inos[i]);
+  }
+  fence_release(fence);
 }

@@ -1,17 +1,21 @@
 /* notify.h - invalidates the kernel's caches from dedicated threads.
  *
  * Invariants
- *   N1. There are three threads. The `pages` thread drops cached pages. It waits for locked
- *       pages, and therefore for READs and cached WRITEs in progress. The `names` thread drops
- *       directory entries and attributes. It waits for directory locks, and therefore for any
- *       namespace operation, which may in turn wait for a file's writer. The `polls` thread
- *       wakes processes that poll a control file, and never waits.
- *   N2. Only requests that lock no page may wait for the `pages` thread: WRITEs that bypass the
+ *   N1. There are three pools of threads. The `pages` threads drop cached pages. They wait for
+ *       locked pages, and therefore for READs and cached WRITEs in progress. The `names` threads
+ *       drop directory entries and attributes. They wait for directory locks, and therefore for any
+ *       namespace operation, which may in turn wait for a file's writer. The `polls` threads
+ *       wake processes that poll a control file, and never wait.
+ *   N2. Only requests that lock no page may wait for a `pages` thread: WRITEs that bypass the
  *       page cache, LSEEK, and requests that report a size (GETATTR, LOOKUP, and CREATE of an
  *       existing file; see fs/file/page_cache.h). Only the reply to an rpc request, which holds
- *       no kernel lock, waits for both `pages` and `names`. READs, cached WRITEs, truncations
- *       and namespace changes wait for neither thread, so there is no deadlock. On a multi-host
+ *       no kernel lock, waits for both `pages` and `names`. READs, cached WRITEs, truncations,
+ *       namespace changes and expiries wait for neither, so there is no deadlock. On a multi-host
  *       store, path walks also wait for `names`, for a limited time (fs/multihost/coherence.h).
+ *   N3. A user can hold a kernel lock for as long as she likes, for example by listing a directory
+ *       into a buffer whose page never arrives. Invalidations are therefore ordered only among the
+ *       pages of one file, and among the entries of one directory. One that blocks delays those of
+ *       other inodes by about a millisecond, and nothing may wait for the invalidations of all inodes.
  *
  * Threading: these functions may be called from any thread, with or without fs->lock.
  *
@@ -25,7 +29,7 @@ G_BEGIN_DECLS
 
 typedef void (*QfsNotifyThen)(gpointer data);
 
-/* Starts the three notification threads. Free the result with qfs_notify_free. */
+/* Starts the notification threads. Free the result with qfs_notify_free. */
 QfsNotify *qfs_notify_new(QfsFs *fs);
 /* Stops sending notifications to the kernel. Completion callbacks still run, without waiting for
  * the kernel. */
@@ -47,8 +51,8 @@ void qfs_notify_attr(QfsNotify *notify, fuse_ino_t ino);
  * does not wait for any request or file lock. */
 void qfs_notify_invalidate_attr_now(QfsNotify *notify, fuse_ino_t ino);
 /* Stores one byte in the kernel's page cache, which extends the kernel's file size to include
- * that byte. This function waits for the page's lock, so it may be called only on the `pages`
- * thread. */
+ * that byte. This function waits for the page's lock, so it may be called only from the callback
+ * of qfs_notify_pages or qfs_notify_after_pages for `ino`. */
 void qfs_notify_store(QfsNotify *notify, fuse_ino_t ino, guint64 offset, guint8 byte);
 /* Asynchronously drops the kernel's directory entry for `name`, even a negative entry. If
  * `expire_only` is TRUE, the entry is only marked as expired, so the kernel looks the name up
@@ -57,13 +61,18 @@ void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gbool
 /* Returns TRUE if a qfs_notify_entry for this name is queued or in progress. */
 gboolean qfs_notify_is_dropping_entry(QfsNotify *notify, fuse_ino_t dir, const char *name);
 /* Notifies the kernel that a polled file has become readable, and takes ownership of `ph`. Poll
- * notifications have their own thread, so they never wait for a kernel lock. */
+ * notifications have their own threads, so they never wait for a kernel lock. */
 void qfs_notify_poll(QfsNotify *notify, struct fuse_pollhandle *ph);
-/* Calls `then` on the `pages` thread after all page invalidations queued so far have completed. */
-void qfs_notify_after_pages(QfsNotify *notify, QfsNotifyThen then, gpointer data);
-/* Calls `then` after all entry and attribute invalidations queued so far have completed. */
-void qfs_notify_after_names(QfsNotify *notify, QfsNotifyThen then, gpointer data);
-/* Calls `then` after all page, entry and attribute invalidations queued so far have completed. */
-void qfs_notify_fence(QfsNotify *notify, QfsNotifyThen then, gpointer data);
+/* Calls `then` on a `pages` thread after the page invalidations queued so far for `ino` have
+ * completed. Later ones wait until `then` has returned. */
+void qfs_notify_after_pages(QfsNotify *notify, fuse_ino_t ino, QfsNotifyThen then, gpointer data);
+/* Calls `then` on a `names` thread after the invalidations queued so far for entries of `dir` have
+ * completed. */
+void qfs_notify_after_entries(QfsNotify *notify, fuse_ino_t dir, QfsNotifyThen then, gpointer data);
+/* Calls `then` after the invalidations queued so far have completed for the pages and entries of
+ * the `n` inodes in `inos`, and for all attributes. The calling thread may run `then` itself, so it
+ * must not hold fs->lock. */
+void qfs_notify_fence(QfsNotify *notify, const fuse_ino_t *inos, guint n, QfsNotifyThen then,
+                      gpointer data);
 
 G_END_DECLS

@@ -14,6 +14,7 @@
 #include "fs/multihost/coherence.h"
 #include "fs/multihost/moves.h"
 #include "fs/util/acl.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 
@@ -90,7 +91,7 @@ static mode_t kind_type(const QfsRecord *record) {
 void qfs_inode_table_init(QfsFs *fs) {
   fs->by_ino = g_hash_table_new(g_direct_hash, g_direct_equal);
   fs->by_number = g_hash_table_new(g_direct_hash, g_direct_equal);
-  fs->by_key = g_hash_table_new(g_str_hash, g_str_equal);
+  fs->by_key = g_hash_table_new(qfs_str_hash, g_str_equal);
   fs->by_file = g_hash_table_new(g_direct_hash, g_direct_equal);
   fs->retrying_threads = g_hash_table_new(g_direct_hash, g_direct_equal);
   qfs_names_init(fs);
@@ -283,9 +284,10 @@ QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown know
 
 QfsInode *qfs_inode_new_control_locked(QfsFs *fs, const char *key, mode_t mode) {
   QfsInode *inode = g_hash_table_lookup(fs->by_key, key);
-  /* The kernel locks an inode during a write, and a put can wait long for space in etcd. Each
-   * lookup of `rpc` therefore gets its own inode, so that such a put blocks no other command. */
-  if (inode != NULL && fs->is_multihost && g_str_equal(key, QFS_CONTROL_NAME "/rpc")) {
+  /* The kernel locks an inode during a write, which the writer can prolong at will, and a put can
+   * wait long for space in etcd. Each lookup of `rpc` therefore gets its own inode, so that such a
+   * write blocks no other command. */
+  if (inode != NULL && g_str_equal(key, QFS_CONTROL_NAME "/rpc")) {
     g_hash_table_remove(fs->by_key, inode->key);
     inode->named = FALSE;
   } else if (inode != NULL) {

@@ -1,11 +1,12 @@
 /* links.c - maintains the mapping between hard link names and inodes. */
 #include "fs/inode/links.h"
 #include "fs/multihost/coherence.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 
 void qfs_names_init(QfsFs *fs) {
-  fs->by_link = g_hash_table_new(g_str_hash, g_str_equal);
+  fs->by_link = g_hash_table_new(qfs_str_hash, g_str_equal);
 }
 
 void qfs_names_free(QfsFs *fs) {
@@ -38,7 +39,7 @@ void qfs_inode_add_link_locked(QfsFs *fs, QfsInode *inode, const char *name) {
   if (old != NULL)
     qfs_inode_lose_name_locked(fs, old, name); /* A name belongs to at most one inode. */
   if (inode->links == NULL)
-    inode->links = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+    inode->links = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
   char *own = g_strdup(name);
   g_hash_table_add(inode->links, own);
   inode->latest_link = own;

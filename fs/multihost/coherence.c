@@ -3,6 +3,7 @@
 #include "fs/multihost/coherence.h"
 #include "fs/fuse/notify.h"
 #include "fs/inode/path.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 
@@ -38,13 +39,13 @@ QfsMarks *qfs_coherence_marks_new(void) {
 
 void qfs_coherence_mark_locked(QfsFs *fs, const char *key) {
   if (key != NULL)
-    fs->marks->of_key[qfs_key_hash(key) % MARKS] = ++fs->generation;
+    fs->marks->of_key[qfs_str_hash(key) % MARKS] = ++fs->generation;
   else
     fs->marks->of_all = ++fs->generation;
 }
 
 gboolean qfs_coherence_is_marked_locked(const QfsFs *fs, const char *key, guint64 generation) {
-  return MAX(fs->marks->of_all, fs->marks->of_key[qfs_key_hash(key) % MARKS]) > generation;
+  return MAX(fs->marks->of_all, fs->marks->of_key[qfs_str_hash(key) % MARKS]) > generation;
 }
 
 /* --- Refreshing an inode before a call uses it --- */
@@ -236,7 +237,7 @@ GSList *qfs_coherence_forget_entry_locked(QfsFs *fs, const QfsInode *inode, cons
   *entry = (StaleEntry){fs, qfs_inode_ref_locked(dir)};
   dir->dropping++;
   dir->multihost.no_entry_cache_until_us = now_us + NO_ENTRY_CACHE_US;
-  qfs_notify_after_names(fs->notify, entry_gone, g_atomic_rc_box_acquire(entry));
+  qfs_notify_after_entries(fs->notify, dir->ino, entry_gone, g_atomic_rc_box_acquire(entry));
   qfs_timer_add(fs->timer, inode->multihost.entry_until_us, entry_gone, entry);
   return qfs_coherence_forget_attr_locked(dir, stale_inos);
 }

@@ -151,12 +151,14 @@ void qfs_rename_race_note_lost_name_locked(QfsFs *fs, QfsInode *inode, const cha
   if (lost == NULL || (lost->cached_until_us == 0 && !lost->had_anonymous_caller))
     return;
   begin_doubt_locked(inode, key);
-  if (g_get_monotonic_time() >= lost->cached_until_us ||
-      qfs_paths_drop_entry_locked(fs, key, TRUE) == NULL)
+  if (g_get_monotonic_time() >= lost->cached_until_us)
+    return;
+  const QfsInode *dir = qfs_paths_drop_entry_locked(fs, key, TRUE);
+  if (dir == NULL)
     return;
   Expiry *expiry = g_new(Expiry, 1);
   *expiry = (Expiry){fs, qfs_inode_ref_locked(inode), inode->multihost.entry_until_us};
-  qfs_notify_after_names(fs->notify, entry_expired, expiry);
+  qfs_notify_after_entries(fs->notify, dir->ino, entry_expired, expiry);
 }
 
 /* --- Replies to LOOKUP --- */

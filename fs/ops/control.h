@@ -42,7 +42,8 @@ gboolean qfs_rpc_read_call(QfsCall *call);
  * ownership of `key`. */
 void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key);
 /* Deletes `key` as `quorumfs delete` does, provided that it has expired (QFS_REMOVE_EXPIRED). Takes
- * ownership of `key`. Calls `done` once, on any thread, when the kernel has forgotten the name. */
+ * ownership of `key`. Calls `done` once, on any thread, without waiting for the kernel to forget
+ * the name. */
 typedef void (*QfsExpireDone)(QfsStatus status, gpointer user_data);
 void qfs_rpc_expire(QfsFs *fs, char *key, QfsExpireDone done, gpointer user_data);
 /* Updates the inodes and the kernel's caches after `request` (which may be NULL) has changed

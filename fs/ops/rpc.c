@@ -20,6 +20,40 @@ static void answer(gpointer call) {
   qfs_call_reply_data(call);
 }
 
+static void add_parent_locked(const QfsFs *fs, const char *key, GArray *inos) {
+  const QfsInode *dir = qfs_paths_parent_locked(fs, key);
+  if (dir != NULL)
+    g_array_append_val(inos, dir->ino);
+}
+
+/* Sets the `extra` of a command's call to an array with the node IDs of the file and of the
+ * directories of its hard links. They must be noted before the change detaches the inode. */
+static void note_affected_locked(QfsCall *call) {
+  GArray *inos = g_array_new(FALSE, FALSE, sizeof(fuse_ino_t));
+  call->extra = inos;
+  call->extra_free = (GDestroyNotify)g_array_unref;
+  if (call->inode == NULL)
+    return;
+  g_array_append_val(inos, call->inode->ino);
+  if (call->inode->links == NULL)
+    return;
+  GHashTableIter iter;
+  gpointer name;
+  for (g_hash_table_iter_init(&iter, call->inode->links);
+       g_hash_table_iter_next(&iter, &name, NULL);)
+    add_parent_locked(call->fs, name, inos);
+}
+
+/* Replies once the changed file has been dropped from the kernel's caches. The command waits for no
+ * directory that does not contain the file (N3 in notify.h). */
+static void answer_after_invalidation(QfsCall *call) {
+  g_autoptr(GArray) inos = g_steal_pointer(&call->extra);
+  qfs_fs_lock(call->fs);
+  add_parent_locked(call->fs, call->name, inos);
+  qfs_fs_unlock(call->fs);
+  qfs_notify_fence(call->fs->notify, (const fuse_ino_t *)inos->data, inos->len, answer, call);
+}
+
 static void carried_out(int error, GBytes *data, gpointer user_data) {
   QfsCall *call = user_data;
   QfsFs *fs = call->fs;
@@ -35,8 +69,10 @@ static void carried_out(int error, GBytes *data, gpointer user_data) {
   call->data = data;
   if (error != 0)
     qfs_call_reply_errno(call, error);
-  else /* Reply only after the changed file has been dropped from the kernel's caches. */
-    qfs_notify_fence(fs->notify, answer, call);
+  else if (call->handle == NULL) /* An expiry waits for no invalidation. */
+    answer(call);
+  else
+    answer_after_invalidation(call);
 }
 
 /* Creates an inode for the file that is about to be replaced. The kernel might look the file up
@@ -88,6 +124,8 @@ static void execute(gpointer data) {
 }
 
 static void execute_locked(QfsCall *call) {
+  if (call->handle != NULL)
+    note_affected_locked(call);
   qfs_fs_defer_locked(call->fs, execute, call);
 }
 

@@ -2,6 +2,7 @@
  * which a replica's writer and readers share it. */
 #include "storage/log/memtable.h"
 #include "storage/record/expiry.h"
+#include "storage/record/hash.h"
 
 #include <pthread.h>
 #include <string.h>
@@ -37,7 +38,7 @@ static QfsMemtable *table_new(const char *file) {
   table->file = g_strdup(file);
   pthread_mutex_init(&table->lock, NULL);
   table->records =
-      g_hash_table_new_full(g_str_hash, g_str_equal, NULL, (GDestroyNotify)qfs_record_unref);
+      g_hash_table_new_full(qfs_str_hash, g_str_equal, NULL, (GDestroyNotify)qfs_record_unref);
   table->chunks = g_tree_new_full(order_chunks, NULL, g_free, NULL);
   table->intents = g_tree_new_full(order_intents, NULL, (GDestroyNotify)qfs_intent_free, NULL);
   return table;
@@ -46,7 +47,7 @@ static QfsMemtable *table_new(const char *file) {
 QfsMemtable *qfs_memtable_get(const char *file) {
   pthread_mutex_lock(&tables_lock);
   if (tables == NULL)
-    tables = g_hash_table_new(g_str_hash, g_str_equal);
+    tables = g_hash_table_new(qfs_str_hash, g_str_equal);
   QfsMemtable *table = file != NULL ? g_hash_table_lookup(tables, file) : NULL;
   if (table == NULL) {
     table = table_new(file);

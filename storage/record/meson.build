@@ -1,6 +1,7 @@
 storage_sources += files(
   'checksum.c',
   'expiry.c',
+  'hash.c',
   'history_key.c',
   'record.c',
   'spans.c',

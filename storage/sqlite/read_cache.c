@@ -2,6 +2,7 @@
 #include "storage/sqlite/read_cache.h"
 
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 
@@ -103,7 +104,7 @@ gboolean qfs_read_cache_find(QfsReadCache *read_cache, const char *key, QfsRecor
     read_cache->is_known = log_state(read_cache, &read_cache->state);
     return FALSE;
   }
-  QfsRecord *record = read_cache->place[g_str_hash(key) % PLACES];
+  QfsRecord *record = read_cache->place[qfs_str_hash(key) % PLACES];
   const gboolean is_found = record != NULL && strcmp(record->key, key) == 0;
   if (!is_found && !(read_cache->has_gap && qfs_gap_has(&read_cache->gap, key)))
     return FALSE;
@@ -119,7 +120,7 @@ void qfs_read_cache_note(QfsReadCache *read_cache, QfsRecord *record) {
                       g_bytes_get_size(record->xattrs) + g_bytes_get_size(record->spans);
   if (!is_as_before(read_cache, &state) || bytes > RECORD_MAX_BYTES)
     return;
-  QfsRecord **place = &read_cache->place[g_str_hash(record->key) % PLACES];
+  QfsRecord **place = &read_cache->place[qfs_str_hash(record->key) % PLACES];
   qfs_record_unref(*place);
   *place = qfs_record_ref(record);
 }

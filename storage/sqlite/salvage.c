@@ -12,6 +12,7 @@
 
 #include "storage/broken.h"
 #include "storage/log/write_buffer.h"
+#include "storage/record/hash.h"
 #include "storage/sqlite/chunk.h"
 #include "storage/sqlite/intent.h"
 #include "storage/sqlite/meta.h"
@@ -156,7 +157,7 @@ static void note_root(const QfsRawRow *row, gpointer roots) {
 
 /* Returns the root pages of a new database, which are the same in every replica. */
 static GHashTable *usual_roots(Salvage *s) {
-  GHashTable *roots = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+  GHashTable *roots = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
   g_autoptr(QfsCursor) cursor = qfs_connection_statement(s->target, QFS_SQL_ROOTS, &s->error);
   gboolean has_row;
   while (cursor != NULL && qfs_connection_step(s->target, cursor, &has_row, &s->error) && has_row)
@@ -185,7 +186,7 @@ static gboolean open_source(Salvage *s, const char *dir, Source *out) {
   if (reader == NULL)
     return FALSE;
   g_autoptr(GHashTable) usual = usual_roots(s);
-  g_autoptr(GHashTable) stored = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+  g_autoptr(GHashTable) stored = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
   qfs_raw_reader_walk(reader, 1, note_root, NULL, stored);
   const gboolean believes_schema =
       qfs_raw_reader_schema(reader) == QFS_SCHEMA_OLDEST || is_permutation(stored, usual);
@@ -567,8 +568,8 @@ static void count_tombstone_entry(const QfsRawRow *row, gpointer data) {
 static gboolean take_census(Salvage *s, const Source *source, const Table *table, Census *census) {
   *census = (Census){.salvage = s,
                      .table = table,
-                     .rows = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free),
-                     .gap_dirs = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL)};
+                     .rows = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, g_free),
+                     .gap_dirs = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL)};
   const gboolean is_table_intact = walk(source, table->table, count_table_row, NULL, census);
   const gboolean is_index_intact = walk(source, table->seq_index, count_seq_entry, NULL, census);
   walk(source, table->key_index, count_key_entry, begin_key_gap, census);

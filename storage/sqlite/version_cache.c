@@ -3,6 +3,7 @@
 #include "storage/sqlite/version_cache.h"
 
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 
@@ -30,7 +31,7 @@ void qfs_version_cache_free(QfsVersionCache *versions) {
 }
 
 static guint place_of(const char *key) {
-  return g_str_hash(key) % PLACES;
+  return qfs_str_hash(key) % PLACES;
 }
 
 /* Puts `range` first. The ranges before position `vacant` move back by one. */

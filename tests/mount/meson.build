@@ -181,6 +181,7 @@ subjects = {
   'security': {
     'acl': {'tier': 'full'},
     'foreign_files': {'tier': 'full'},
+    'held_locks': {'tier': 'full'},
     'hidden_names': {'tier': 'full'},
     'planted_links': {'tier': 'full'},
     'planted_paths': {'tier': 'full'},

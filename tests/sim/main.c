@@ -7,6 +7,7 @@
  */
 #include "jobs.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 #include "tests/sim/faults/faults.h"
 #include "tests/sim/scenarios/harness.h"
 #include "trace_summary.h"
@@ -255,6 +256,7 @@ int main(int argc, char **argv) {
        "Print TAP under this name; the name \"same\" checks that runs are deterministic", "NAME"},
       {NULL},
   };
+  qfs_hash_set_key(0, 0); /* The order of a table can affect a run, which must be repeatable. */
   g_autoptr(GOptionContext) context =
       g_option_context_new("- run the store under simulated faults");
   g_autoptr(GError) error = NULL;

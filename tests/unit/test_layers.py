@@ -96,6 +96,8 @@ def main():
                                    if height.get(home.get(name), 0) > height[path])),
         ("no cycle of files has grown", large_cycles(calls)),
         ("a module's state is assigned only in its own folder", list(foreign_assignments(source))),
+        ("no table uses a string hash whose collisions a user can predict (see storage/record/hash.h)",
+         sorted(path for path, names in uses.items() if names & {"g_str_hash", "g_string_hash", "g_bytes_hash"})),
         ("there is something to look at", [] if len(home) > 100 else ["hardly any function was found"]),
     ]
     for i, (name, wrong) in enumerate(points, 1):

@@ -3,6 +3,7 @@
 #include "cluster/etcd/coherence/read_leases.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 /* Maximum number of directories on which a host holds read leases. Each read in any other
  * directory needs a round trip to etcd. */
@@ -30,7 +31,7 @@ void etcd_read_leases_init(EtcdReadLeases *leases, EtcdSession *session) {
   *leases = (EtcdReadLeases){.session = session};
   g_mutex_init(&leases->lock);
   leases->leases = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, g_free);
-  leases->writing = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
+  leases->writing = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
 }
 
 void etcd_read_leases_clear(EtcdReadLeases *leases) {

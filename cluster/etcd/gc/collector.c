@@ -5,6 +5,7 @@
 #include "cluster/etcd/gc/disposal.h"
 #include "cluster/etcd/values/blobs.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 #define SECONDS(n) ((gint64)(n) * G_USEC_PER_SEC)
 #define ROUNDS_PER_DELAY 4
@@ -26,7 +27,7 @@ typedef struct {
 } Unused;
 
 static GHashTable *unused_new(void) {
-  return g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+  return g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, g_free);
 }
 
 static EtcdIo *io_of(const EtcdCollector *collector) {

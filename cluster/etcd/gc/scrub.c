@@ -3,6 +3,7 @@
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/values/blobs.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 
@@ -446,7 +447,7 @@ static gboolean check_step(Check *check) {
 }
 
 static EtcdFindings findings_new(void) {
-  return (EtcdFindings){0, g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL)};
+  return (EtcdFindings){0, g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL)};
 }
 
 static void end_scrub(EtcdScrub *scrub) {

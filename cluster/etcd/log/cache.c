@@ -1,5 +1,6 @@
 /* cache.c - a least-recently-used cache built from a hash table and a queue. */
 #include "cluster/etcd/log/cache.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 
@@ -23,7 +24,7 @@ void etcd_slot_free(gpointer slot) {
 
 void etcd_cache_init(EtcdCache *cache, gsize bytes_max) {
   *cache = (EtcdCache){.bytes_max = bytes_max != 0 ? bytes_max : BYTES_DEFAULT};
-  cache->slots = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, etcd_slot_free);
+  cache->slots = g_hash_table_new_full(qfs_str_hash, g_str_equal, NULL, etcd_slot_free);
 }
 
 void etcd_cache_clear(EtcdCache *cache) {

@@ -1,6 +1,7 @@
 /* download.c - loads the chunk map of a large value, and reads, verifies and caches its chunks. */
 #include "cluster/etcd/values/download.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 
@@ -17,9 +18,9 @@ static void read_clear(gpointer data) {
 EtcdDownload *etcd_download_new(EtcdIo *io, EtcdCache *cache, const QfsRecord *record) {
   EtcdDownload *download = g_new(EtcdDownload, 1);
   *download = (EtcdDownload){.io = io, .cache = cache, .record = qfs_record_ref(record)};
-  download->regions = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, g_free);
+  download->regions = g_hash_table_new_full(qfs_int64_hash, g_int64_equal, NULL, g_free);
   download->chunks =
-      g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, (GDestroyNotify)g_bytes_unref);
+      g_hash_table_new_full(qfs_int64_hash, g_int64_equal, g_free, (GDestroyNotify)g_bytes_unref);
   download->reads = g_array_new(FALSE, FALSE, sizeof(Read));
   g_array_set_clear_func(download->reads, read_clear);
   return download;

@@ -2,6 +2,7 @@
  * and publishes the long-lived ones in etcd. */
 #include "cluster/etcd/values/pins.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 #define SWEEP_US (G_USEC_PER_SEC / 2)
 
@@ -14,7 +15,7 @@ typedef struct {
 
 void etcd_pins_init(EtcdPins *pins, EtcdSession *session) {
   *pins = (EtcdPins){.session = session};
-  pins->pins = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+  pins->pins = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, g_free);
   g_mutex_init(&pins->lock);
 }
 

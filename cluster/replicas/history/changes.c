@@ -13,6 +13,7 @@
 #include "cluster/replicas/history/history.h"
 #include "cluster/replicas/requests/list.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 
@@ -165,7 +166,7 @@ void qfs_op_changes(QfsCoordinator *c, QfsRequest *request) {
   Changes *changes = op->extra = g_new(Changes, 1);
   *changes = (Changes){.from = request->snapshot,
                        .to = request->offset != 0 ? request->offset : G_MAXUINT64,
-                       .seen = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL),
+                       .seen = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL),
                        .names = g_string_new(NULL),
                        .linked = g_array_new(FALSE, FALSE, sizeof(guint64))};
   op->extra_free = changes_free;

@@ -24,6 +24,7 @@
 #include "cluster/replicas/membership/evict.h"
 #include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 QfsNodeSet qfs_evicted(const QfsCoordinator *c) {
   QfsNodeSet set = 0;
@@ -152,7 +153,7 @@ static gboolean is_in_use(const QfsPeer *peer) {
 
 /* Returns how many files without a good copy have a replica of the affected data on `node`. */
 static guint count_lost_files_on(const QfsCoordinator *c, guint node) {
-  g_autoptr(GHashTable) files = g_hash_table_new(g_str_hash, g_str_equal);
+  g_autoptr(GHashTable) files = g_hash_table_new(qfs_str_hash, g_str_equal);
   const GQueue *const lists[] = {&c->repair.lost, &c->repair.queue};
   for (guint i = 0; i < G_N_ELEMENTS(lists); i++)
     for (const GList *link = lists[i]->head; link != NULL; link = link->next) {

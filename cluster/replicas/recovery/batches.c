@@ -11,6 +11,7 @@
 #include "cluster/replicas/recovery/degraded_start.h"
 #include "cluster/replicas/recovery/recovery_private.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 
@@ -39,7 +40,7 @@ static void found_intent_free(gpointer data) {
 
 void qfs_recovery_init_batches(QfsRecovery *r) {
   r->non_member_rows =
-      g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
+      g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
   r->intents = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, found_intent_free);
 }
 

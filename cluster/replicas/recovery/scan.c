@@ -3,6 +3,7 @@
 #include "cluster/replicas/recovery/recovery_private.h"
 #include "cluster/replicas/requests/requests.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 
@@ -23,7 +24,7 @@ static gboolean found_equal(gconstpointer a, gconstpointer b) {
 
 void qfs_recovery_init_rows(QfsRecovery *r) {
   r->records =
-      g_hash_table_new_full(g_str_hash, g_str_equal, NULL, (GDestroyNotify)qfs_record_unref);
+      g_hash_table_new_full(qfs_str_hash, g_str_equal, NULL, (GDestroyNotify)qfs_record_unref);
   r->winners = g_hash_table_new(qfs_object_id_hash, qfs_object_id_equal);
   r->chunks = g_hash_table_new_full(found_hash, found_equal, g_free, NULL);
 }

@@ -29,6 +29,7 @@
 #include "cluster/replicas/replication/prerequisites.h"
 #include "cluster/replicas/requests/directories.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 #include <sys/stat.h>
@@ -546,7 +547,7 @@ static void add_lost(const QfsCoordinator *c, GHashTable *seen, GPtrArray *files
 }
 
 GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c) {
-  g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
+  g_autoptr(GHashTable) seen = g_hash_table_new(qfs_str_hash, g_str_equal);
   GPtrArray *files = g_ptr_array_new_with_free_func(g_free);
   add_lost(c, seen, files, &c->repair.lost);
   add_lost(c, seen, files, &c->repair.queue);

@@ -17,6 +17,7 @@
 #include "cluster/replicas/protocol/digest.h"
 #include "cluster/replicas/repair/lost_directories.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 /* Row limit for the nodes other than the one that chose the end of the compared range. These
  * nodes may have more rows in that range. */
@@ -204,9 +205,9 @@ static void ask(QfsCoordinator *c, QfsScrubRange *s, QfsNodeSet nodes, guint lim
 /* Queues a repair for each listed key that is not identical on all of its replicas. */
 static void compare_records(QfsCoordinator *c, QfsScrubRange *s) {
   /* Maps each key to the first QfsDigest seen for it. */
-  g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
+  g_autoptr(GHashTable) seen = g_hash_table_new(qfs_str_hash, g_str_equal);
   /* Maps each key to the number of replicas that agree with the first digest. */
-  g_autoptr(GHashTable) times = g_hash_table_new(g_str_hash, g_str_equal);
+  g_autoptr(GHashTable) times = g_hash_table_new(qfs_str_hash, g_str_equal);
   const guint n = qfs_set_size(s->listing & s->nodes);
   /* The keys in the order in which they were first seen. */
   g_autoptr(GPtrArray) keys = g_ptr_array_new();

@@ -6,6 +6,7 @@
  */
 #include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 
@@ -30,7 +31,8 @@ static void directory_free(gpointer data) {
 }
 
 void qfs_directory_cache_init(QfsCoordinator *c) {
-  c->directory_cache.by_name = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, directory_free);
+  c->directory_cache.by_name =
+      g_hash_table_new_full(qfs_str_hash, g_str_equal, NULL, directory_free);
 }
 
 void qfs_directory_cache_clear(QfsCoordinator *c) {

@@ -7,6 +7,7 @@
  */
 #include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 
@@ -127,11 +128,11 @@ void qfs_key_set_base(QfsKey *key, QfsRecord *record) {
 }
 
 guint64 qfs_key_counter(QfsCoordinator *c, guint64 hash) {
-  return c->key_counters[hash % QFS_KEY_COUNTERS];
+  return c->key_counters[qfs_int64_hash(&hash) % QFS_KEY_COUNTERS];
 }
 
 void qfs_key_bump(QfsCoordinator *c, const QfsKey *key) {
-  c->key_counters[key->hash % QFS_KEY_COUNTERS]++;
+  c->key_counters[qfs_int64_hash(&key->hash) % QFS_KEY_COUNTERS]++;
   qfs_new_directories_note_key(&c->new_directories, key->key, key->hash);
   if (!BROKEN(stale_cached_record_trusted))
     qfs_record_cache_forget(c, key->key);

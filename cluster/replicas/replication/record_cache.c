@@ -13,6 +13,7 @@
  */
 #include "cluster/replicas/core/core.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 
@@ -30,7 +31,7 @@ static void cached_free(gpointer data) {
 }
 
 void qfs_record_cache_init(QfsCoordinator *c) {
-  c->record_cache.by_key = g_hash_table_new_full(g_str_hash, g_str_equal, NULL, cached_free);
+  c->record_cache.by_key = g_hash_table_new_full(qfs_str_hash, g_str_equal, NULL, cached_free);
   g_queue_init(&c->record_cache.order);
 }
 

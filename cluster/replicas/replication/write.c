@@ -13,6 +13,7 @@
 #include "cluster/replicas/replication/disk_space.h"
 #include "cluster/replicas/replication/prerequisites.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 #define FULL_RETRY_US (250 * 1000)
 
@@ -638,7 +639,7 @@ void qfs_writes_forget_peer(QfsCoordinator *c, QfsPeer *peer) {
 void qfs_writes_init(QfsCoordinator *c) {
   c->writes.intents = g_ptr_array_new();
   c->writes.intents_of =
-      g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
+      g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
 }
 
 void qfs_writes_clear(QfsCoordinator *c) {

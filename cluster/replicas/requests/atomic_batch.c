@@ -10,6 +10,7 @@
  */
 #include "cluster/replicas/requests/transaction.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 /* A transaction's intent repeats records of earlier transactions that are not yet durable, and
  * these accumulate when one file is hard-linked many times. If an intent repeats more records
@@ -98,7 +99,7 @@ static guint carrier_find(const Carrier *carrier, const QfsRecord *record) {
 
 static void carry_records(Carrier *carrier, const GPtrArray *earlier) {
   if (carrier->at == NULL) {
-    carrier->at = g_hash_table_new(g_str_hash, g_str_equal);
+    carrier->at = g_hash_table_new(qfs_str_hash, g_str_equal);
     for (guint place = 1; place <= carrier->n_own; place++)
       carrier_note(carrier, place);
   }

@@ -3,6 +3,7 @@
 #include "cluster/replicas/core/core.h"
 #include "cluster/replicas/requests/list.h"
 #include "storage/broken.h"
+#include "storage/record/hash.h"
 
 #include <string.h>
 
@@ -15,7 +16,7 @@ static gpointer by_number(guint64 number) {
 
 void qfs_directories_init(QfsCoordinator *c) {
   c->directories.places = g_hash_table_new_full(NULL, NULL, NULL, g_free);
-  c->directories.link_names = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+  c->directories.link_names = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, g_free);
   c->directories.creating = g_hash_table_new(NULL, NULL);
   c->directories.removing = g_hash_table_new(NULL, NULL);
 }

@@ -13,6 +13,7 @@
 #include "storage/files/plain_file.h"
 #include "storage/files/process.h"
 #include "storage/label.h"
+#include "storage/record/hash.h"
 #include "storage/sqlite/quarantine.h"
 #include "storage/sqlite/salvage.h"
 
@@ -91,7 +92,7 @@ static gboolean check_config(const QfsEngineConfig *config, GError **error) {
 /* Chooses each node's directory from the mount options, or else from store.conf, or else the
  * default. */
 static gboolean place_nodes(QfsStore *store, const QfsEngineConfig *config, GError **error) {
-  g_autoptr(GHashTable) seen = g_hash_table_new(g_str_hash, g_str_equal);
+  g_autoptr(GHashTable) seen = g_hash_table_new(qfs_str_hash, g_str_equal);
   for (guint i = 0; i < MAX(config->nodes, store->conf.places); i++) {
     if (config->node_dirs[i] != NULL) {
       g_free(store->conf.node_dirs[i]);

@@ -3,6 +3,7 @@
 
 #include "fs/cli/copy/channel.h"
 #include "fs/cli/history/compare.h"
+#include "storage/record/hash.h"
 
 #include <errno.h>
 #include <string.h>
@@ -57,7 +58,7 @@ static void name_free(gpointer data) {
 
 static Side side_new(QfsDiffState state) {
   return (Side){state, g_ptr_array_new_with_free_func(name_free),
-                g_hash_table_new(g_str_hash, g_str_equal),
+                g_hash_table_new(qfs_str_hash, g_str_equal),
                 g_hash_table_new(g_int64_hash, g_int64_equal)};
 }
 

@@ -7,6 +7,7 @@
 #include "fs/util/printable.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
+#include "storage/record/hash.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -393,7 +394,8 @@ int cli_undelete(int argc, char **argv) {
   if (into != NULL && destination == NULL)
     return CLI_FAILED;
   status = CLI_OK;
-  g_autoptr(GHashTable) snapshots = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, g_free);
+  g_autoptr(GHashTable) snapshots =
+      g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, g_free);
   for (guint i = 0; arguments[i] != NULL && cli_stopped_by == 0; i++) {
     g_auto(Undelete) u = {.history.command = "undelete",
                           .at = g_strdup(at),

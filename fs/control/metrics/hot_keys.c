@@ -1,6 +1,7 @@
 /* hot_keys.c - tracks the most requested keys with the Space-Saving algorithm and forward decay.
  * See hot_keys.h. */
 #include "fs/control/metrics/hot_keys.h"
+#include "storage/record/hash.h"
 
 #include <math.h>
 #include <string.h>
@@ -73,7 +74,7 @@ static Slot *find_locked(QfsHotKeys *hot_keys, const char *key, guint hash) {
 }
 
 void qfs_hot_keys_count(QfsHotKeys *hot_keys, const char *key, guint weight, gint64 now_us) {
-  const guint hash = g_str_hash(key);
+  const guint hash = qfs_str_hash(key);
   g_mutex_lock(&hot_keys->lock);
   if (growth(hot_keys, now_us) > GROWTH_MAX)
     scale_down_locked(hot_keys, now_us);

@@ -8,7 +8,12 @@
 #include <unistd.h>
 
 #define CONNECTIONS_MAX 16
-#define IDLE_SECONDS_MAX 10
+#define REQUEST_US_MAX (10 * G_USEC_PER_SEC)
+
+typedef struct {
+  int socket;
+  gint64 deadline_us; /* Monotonic time by which the next response must have been sent. */
+} Client;
 
 struct QfsMetricsHttp {
   int socket;
@@ -16,6 +21,13 @@ struct QfsMetricsHttp {
   struct MHD_Daemon *server;
   QfsMetricsText text;
   gpointer user_data;
+
+  /* libmicrohttpd limits only the time between two bytes, so this thread enforces the deadlines. */
+  GThread *watchdog;
+  GMutex lock; /* Protects the remaining fields. */
+  GCond wake;
+  GQueue clients; /* One Client for each connection. Its socket is open while it is listed here. */
+  gboolean is_stopping;
 };
 
 /* Formats a socket address, for example as "127.0.0.1:9400" or "[::1]:9400". */
@@ -61,6 +73,8 @@ QfsMetricsHttp *qfs_metrics_http_listen(const struct sockaddr *address, socklen_
   getsockname(fd, (struct sockaddr *)&taken, &taken_len);
   g_autofree char *text = address_text((struct sockaddr *)&taken, taken_len);
   QfsMetricsHttp *http = g_new0(QfsMetricsHttp, 1);
+  g_mutex_init(&http->lock);
+  g_cond_init(&http->wake);
   http->socket = fd;
   http->url = g_strdup_printf("http://%s/metrics", text);
   return http;
@@ -73,6 +87,72 @@ const char *qfs_metrics_http_url(const QfsMetricsHttp *http) {
 int qfs_metrics_http_socket(const QfsMetricsHttp *http) {
   return http != NULL ? http->socket : -1;
 }
+
+/* ---- Deadlines ---- */
+
+static void connection_changed(void *user_data, struct MHD_Connection *connection, void **context,
+                               enum MHD_ConnectionNotificationCode code) {
+  QfsMetricsHttp *http = user_data;
+  g_mutex_lock(&http->lock);
+  if (code == MHD_CONNECTION_NOTIFY_STARTED) {
+    Client *client = *context = g_new(Client, 1);
+    client->socket =
+        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD)->connect_fd;
+    client->deadline_us = g_get_monotonic_time() + REQUEST_US_MAX;
+    g_queue_push_tail(&http->clients, client);
+    g_cond_signal(&http->wake);
+  } else {
+    g_queue_remove(&http->clients, *context);
+    g_free(*context);
+  }
+  g_mutex_unlock(&http->lock);
+}
+
+/* Starts the time for the connection's next request. If all connections are in use, the deadline
+ * stays, so that clients cannot keep them for ever by repeating requests. */
+static void request_completed(void *user_data, struct MHD_Connection *connection, void **state,
+                              enum MHD_RequestTerminationCode code) {
+  QfsMetricsHttp *http = user_data;
+  Client *client =
+      MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT)->socket_context;
+  g_mutex_lock(&http->lock);
+  if (http->clients.length < CONNECTIONS_MAX)
+    client->deadline_us = g_get_monotonic_time() + REQUEST_US_MAX;
+  g_mutex_unlock(&http->lock);
+}
+
+/* Shuts down each connection at its deadline, which makes the server close it. */
+static gpointer watchdog_main(gpointer data) {
+  QfsMetricsHttp *http = data;
+  g_mutex_lock(&http->lock);
+  while (!http->is_stopping) {
+    const gint64 now_us = g_get_monotonic_time();
+    gint64 next_us = now_us + REQUEST_US_MAX;
+    for (const GList *l = http->clients.head; l != NULL; l = l->next) {
+      const Client *client = l->data;
+      if (client->deadline_us <= now_us)
+        shutdown(client->socket, SHUT_RDWR);
+      else
+        next_us = MIN(next_us, client->deadline_us);
+    }
+    if (g_queue_is_empty(&http->clients))
+      g_cond_wait(&http->wake, &http->lock);
+    else
+      g_cond_wait_until(&http->wake, &http->lock, next_us);
+  }
+  g_mutex_unlock(&http->lock);
+  return NULL;
+}
+
+static void stop_watchdog(QfsMetricsHttp *http) {
+  g_mutex_lock(&http->lock);
+  http->is_stopping = TRUE;
+  g_cond_signal(&http->wake);
+  g_mutex_unlock(&http->lock);
+  g_thread_join(http->watchdog);
+}
+
+/* ---- Requests ---- */
 
 /* Queues an HTTP response with the body `text`, and frees `text`. */
 static enum MHD_Result reply(struct MHD_Connection *connection, guint status, const char *type,
@@ -121,12 +201,15 @@ gboolean qfs_metrics_http_start(QfsMetricsHttp *http, QfsMetricsText text, gpoin
                                 GError **error) {
   http->text = text;
   http->user_data = user_data;
-  http->server = MHD_start_daemon(MHD_USE_AUTO_INTERNAL_THREAD | MHD_USE_ITC, 0, NULL, NULL, answer,
-                                  http, MHD_OPTION_LISTEN_SOCKET, http->socket,
-                                  MHD_OPTION_CONNECTION_LIMIT, CONNECTIONS_MAX,
-                                  MHD_OPTION_CONNECTION_TIMEOUT, IDLE_SECONDS_MAX, MHD_OPTION_END);
-  if (http->server != NULL) /* The server now owns the socket and closes it when it stops. */
+  http->server =
+      MHD_start_daemon(MHD_USE_AUTO_INTERNAL_THREAD | MHD_USE_ITC, 0, NULL, NULL, answer, http,
+                       MHD_OPTION_LISTEN_SOCKET, http->socket, MHD_OPTION_CONNECTION_LIMIT,
+                       CONNECTIONS_MAX, MHD_OPTION_NOTIFY_CONNECTION, connection_changed, http,
+                       MHD_OPTION_NOTIFY_COMPLETED, request_completed, http, MHD_OPTION_END);
+  if (http->server != NULL) { /* The server now owns the socket and closes it when it stops. */
+    http->watchdog = g_thread_new("qfs-metrics", watchdog_main, http);
     return TRUE;
+  }
   g_set_error(error, G_FILE_ERROR, G_FILE_ERROR_FAILED,
               "cannot serve metrics on %s: the HTTP server failed to start", http->url);
   return FALSE;
@@ -137,10 +220,14 @@ void qfs_metrics_http_free(QfsMetricsHttp *http) {
     return;
   /* Release the port even if another process also has the socket open. */
   shutdown(http->socket, SHUT_RDWR);
-  if (http->server != NULL)
+  if (http->server != NULL) {
+    stop_watchdog(http);
     MHD_stop_daemon(http->server);
-  else
+  } else {
     close(http->socket);
+  }
+  g_mutex_clear(&http->lock);
+  g_cond_clear(&http->wake);
   g_free(http->url);
   g_free(http);
 }

@@ -105,6 +105,29 @@ fails_with 2 "cannot serve metrics on 127.0.0.1:$port: Address already in use" "
   "$QUORUMFS" mount -o "store=$work/other,metrics=$port" "$work/mnt2"
 passes "a mount that fails on the metrics port creates nothing" test ! -e "$work/mnt2" -a ! -e "$work/other"
 
+# Clients take all connections and keep sending, either parts of one request or whole requests.
+cat >"$work/busy_clients.py" <<'PYTHON'
+import select, socket, sys
+address = "127.0.0.1", int(sys.argv[1])
+first, repeated = (text.replace("|", "\r\n").encode() for text in sys.argv[2:])
+clients = [socket.create_connection(address) for _ in range(16)]
+for client in clients:
+    client.sendall(first)
+scrape = socket.create_connection(address)
+scrape.sendall(b"GET /metrics HTTP/1.0\r\n\r\n")
+while not select.select([scrape], [], [], 1)[0]:
+    for client in clients:
+        try:
+            client.send(repeated)
+        except OSError:
+            pass
+print(scrape.makefile().readline().split()[1])
+PYTHON
+is "$(limited 60 python3 "$work/busy_clients.py" "$port" 'GET /metrics HTTP/1.1|X: ' a)" 200 \
+  "clients that send a request slowly lose their connections"
+is "$(limited 60 python3 "$work/busy_clients.py" "$port" '' 'GET / HTTP/1.1|Host: a||')" 200 \
+  "clients that repeat requests cannot keep all connections"
+
 # Clients that never finish their request or never read the response must not block other clients.
 for _ in 1 2 3 4 5; do
   exec {client}<>"/dev/tcp/127.0.0.1/$port"
