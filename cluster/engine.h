@@ -149,7 +149,7 @@ typedef struct {
   QfsNodeSet waited_for;
   /* Names of the nodes that the store is waiting for, or NULL if there are none. */
   char *waits_for;
-  /* Total size of all values, counting one replica of each and excluding holes. */
+  /* Total size of one replica of all values and extended attributes, excluding holes. */
   guint64 value_bytes;
   guint64 size_max; /* Configured quota for the total size of all values. 0 means no quota. */
   /* Size in bytes of a write that the quota refused, as long as the quota would still refuse it.

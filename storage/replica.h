@@ -285,7 +285,7 @@ typedef struct {
                           GPtrArray *out, gboolean *out_more, GError **error);
   /* Appends to `out` the children of directory `dir` whose names sort after `after` (all
    * children if NULL), in memcmp order, including tombstones. Inline data is omitted except for
-   * symlinks and hard links. With `whole`, all inline data is read and the result is limited to
+   * symlinks and hard links. With `whole`, all inline data is read. The result is limited to
    * about 1 MiB. The root directory is not listed as its own child. QFS_EXPIRY_DIR lists the
    * index of deadlines (record/expiry.h). */
   gboolean (*record_list)(QfsReplica *self, const char *dir, const char *after, guint limit,

@@ -17,6 +17,8 @@
 #include <unistd.h>
 
 #define COMMAND_BYTES_MAX 64
+/* An upper bound on the structs behind one open control file, including its handle and inode. */
+#define OPEN_FILE_BYTES 2048
 
 typedef enum {
   ENTRY_NONE,
@@ -56,6 +58,7 @@ struct QfsControlFile {
    * it owns `events`. */
   QfsWatcher *watcher;
   QfsRecord *record; /* Set for ENTRY_KEY only. */
+  QfsCharge charge;  /* Empty for root and the user who mounted the store. */
 };
 
 static void events_wake(gpointer token, gboolean readable, gpointer user_data) {
@@ -539,10 +542,16 @@ QfsControlFile *qfs_control_open(QfsControl *control, const char *path, int flag
       file->events =
           watcher != NULL ? qfs_watcher_reader(watcher) : qfs_events_open(control->events);
     } else {
-      char *text = qfs_printable(make_text(control, entry, node, trusted));
-      file->text = g_bytes_new_take(text, strlen(text));
+      /* The copy has none of the unused capacity of the original. */
+      g_autofree char *text = qfs_printable(make_text(control, entry, node, trusted));
+      file->text = g_bytes_new(text, strlen(text));
     }
-    return file;
+    const gsize bytes = OPEN_FILE_BYTES + caller->n_groups * sizeof *caller->groups +
+                        (file->text != NULL ? g_bytes_get_size(file->text) : 0);
+    if (trusted || qfs_charge_set(&file->charge, caller->uid, bytes, QFS_USER_BYTES_MAX))
+      return file;
+    qfs_control_close(file);
+    *out_errno = EBUSY;
   }
   return NULL;
 }
@@ -561,6 +570,7 @@ void qfs_control_close(QfsControlFile *file) {
   else
     qfs_events_close(file->events);
   qfs_record_unref(file->record);
+  qfs_charge_clear(&file->charge);
   g_free(file);
 }
 

@@ -160,7 +160,8 @@ char **qfs_control_list(QfsControl *control, const char *path);
  * generated here, once per open, so that all reads of one handle are consistent. `caller` is
  * copied; its groups are needed only if qfs_control_needs_groups returns TRUE for the path. On
  * failure, returns NULL and sets *out_errno, which is EBUSY if unprivileged users already have
- * too many handles of `rpc` or `events` open. */
+ * too many handles of `rpc` or `events` open, or if the caller's open control files use too much
+ * memory (fs/util/user_memory.h). A write to `rpc` fails with ENOMEM for the latter reason. */
 QfsControlFile *qfs_control_open(QfsControl *control, const char *path, int flags,
                                  const QfsCaller *caller, int *out_errno);
 /* Closes and frees a control file. Accepts NULL. */

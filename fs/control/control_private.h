@@ -6,6 +6,7 @@
 #include "fs/control/events.h"
 #include "fs/control/status/format.h"
 #include "fs/control/watchers.h"
+#include "fs/util/user_memory.h"
 
 G_BEGIN_DECLS
 

@@ -41,6 +41,7 @@ struct ControlRpc {
   /* Buffered input. It holds the request header until that is complete, and then the bytes of
    * the value that have not yet been sent to the engine. */
   GByteArray *pending;
+  QfsCharge charge;        /* For the memory that the handle keeps between calls. */
   char *path;              /* Path from the header; NULL until the header is complete. */
   char *key;               /* Key of the path; NULL until it is resolved, or if that failed. */
   QfsStatus lookup_status; /* Reason why the path could not be resolved, or QFS_OK. */
@@ -111,6 +112,7 @@ static void destroy(ControlRpc *rpc) {
   if (!rpc->publishing && !qfs_object_is_none(rpc->object))
     qfs_engine_discard(rpc->control->engine, rpc->object);
   g_byte_array_unref(rpc->pending);
+  qfs_charge_clear(&rpc->charge);
   g_free(rpc->path);
   g_free(rpc->key);
   qfs_record_unref(rpc->dir);
@@ -150,12 +152,36 @@ static void clear_busy(ControlRpc *rpc) {
     destroy(rpc);
 }
 
+/* Charges the caller for the memory of the handle. Returns FALSE if that exceeds `limit`. */
+static gboolean charge(ControlRpc *rpc, gsize limit) {
+  const gsize bytes = rpc->pending->len + (rpc->path != NULL ? strlen(rpc->path) : 0) +
+                      (rpc->dir != NULL ? g_bytes_get_size(rpc->dir->xattrs) : 0);
+  return control_trusts(&rpc->caller) ||
+         qfs_charge_set(&rpc->charge, rpc->caller.uid, bytes, limit);
+}
+
+/* Removes the first `len` bytes from the buffer and frees their memory, which
+ * g_byte_array_remove_range would keep. */
+static void consume(ControlRpc *rpc, gsize len) {
+  g_autoptr(GByteArray) old = rpc->pending;
+  rpc->pending = g_byte_array_new();
+  if (len < old->len)
+    g_byte_array_append(rpc->pending, old->data + len, old->len - (guint)len);
+}
+
 /* Completes the current call. The reply is sent last, because it can immediately trigger the
  * next call or the close. */
 static void leave(ControlRpc *rpc, int error) {
   QfsControlWriteDone write_done = g_steal_pointer(&rpc->write_done);
   QfsControlReadDone read_done = g_steal_pointer(&rpc->read_done);
   gpointer user_data = rpc->user_data;
+  if (error == 0 && rpc->answer == NULL && !charge(rpc, QFS_USER_BYTES_MAX))
+    error = ENOMEM;
+  if (error != 0 || rpc->answer != NULL) { /* The request has ended. */
+    consume(rpc, rpc->pending->len);
+    g_clear_pointer(&rpc->dir, qfs_record_unref);
+    charge(rpc, G_MAXSIZE);
+  }
   gsize written = error == 0 ? rpc->written : 0;
   GBytes *data = NULL;
   if (error != 0)
@@ -257,7 +283,7 @@ static int take_header(ControlRpc *rpc) {
   gsize len = (gsize)(end - rpc->pending->data);
   g_autofree char *line = g_strndup((const char *)rpc->pending->data, len);
   int error = strlen(line) == len ? parse_whole_header(rpc, line) : EINVAL;
-  g_byte_array_remove_range(rpc->pending, 0, (guint)len + 1);
+  consume(rpc, len + 1);
   return error;
 }
 
@@ -356,19 +382,23 @@ static void stage(ControlRpc *rpc, gsize len) {
   request->data = g_bytes_new(rpc->pending->data, len);
   request->now_ns = wall_time_ns();
   rpc->staged_digest = add_to_digest(rpc->staged_digest, rpc->pending->data, len);
-  g_byte_array_remove_range(rpc->pending, 0, (guint)len);
+  consume(rpc, len);
   qfs_engine_submit(rpc->control->engine, request);
 }
 
 /* Processes newly written bytes of the value. They stay in the buffer until STAGE_BYTES have
- * accumulated, and are then stored as chunks. If the key's path could not be resolved, the write
- * that fills the buffer fails; for a smaller value, the response reports the error. */
+ * accumulated, or a single chunk if the caller is short of memory, and are then stored as chunks.
+ * If the key's path could not be resolved, the write that fills the buffer fails; for a smaller
+ * value, the response reports the error. */
 static void take_bytes(ControlRpc *rpc) {
+  const gboolean is_full =
+      rpc->pending->len >= STAGE_BYTES ||
+      (rpc->pending->len >= QFS_CHUNK_SIZE && !charge(rpc, QFS_USER_SPARE_BYTES_MAX));
   if (rpc->is_delete && rpc->pending->len > 0)
     leave(rpc, EINVAL);
-  else if (rpc->lookup_status != QFS_OK && rpc->pending->len >= STAGE_BYTES)
+  else if (rpc->lookup_status != QFS_OK && is_full)
     leave(rpc, qfs_status_to_errno(rpc->lookup_status));
-  else if (rpc->pending->len >= STAGE_BYTES)
+  else if (is_full)
     stage(rpc, rpc->pending->len - rpc->pending->len % QFS_CHUNK_SIZE);
   else
     leave(rpc, 0);

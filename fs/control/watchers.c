@@ -10,7 +10,7 @@ struct QfsWatchers {
   gint has_logs; /* Set once `logs` is not empty; atomic. */
   GMutex lock;   /* Protects the following fields and UserLog.readers. */
   guint count;   /* Number of watchers. */
-  GQueue logs;   /* At most QFS_WATCHERS_MAX UserLog objects, the least recently left first. */
+  GQueue logs;   /* The UserLog objects, the least recently left first. */
 };
 
 /* The events that one set of credentials may see. */
@@ -54,21 +54,34 @@ static gboolean is_same_caller(const QfsCaller *a, const QfsCaller *b) {
          (a->n_groups == 0 || memcmp(a->groups, b->groups, a->n_groups * sizeof *a->groups) == 0);
 }
 
-/* Finds or creates the log of `caller`. There must be fewer than QFS_WATCHERS_MAX watchers, so
- * that a full set of logs has an unused one to replace. */
+/* Finds or creates the log for another watcher of `caller`, or returns NULL at a limit. A user who
+ * has too many logs replaces one of them, so that the logs of other users survive. */
 static UserLog *log_of_locked(QfsWatchers *watchers, const QfsCaller *caller) {
-  UserLog *unused = NULL;
+  UserLog *same = NULL, *unused = NULL, *own_unused = NULL;
+  guint own_logs = 0, own_watchers = 0;
   for (GList *link = watchers->logs.head; link != NULL; link = link->next) {
     UserLog *log = link->data;
-    if (is_same_caller(&log->caller, caller))
-      return log;
     if (unused == NULL && log->readers == 0)
       unused = log;
+    if (log->caller.uid != caller->uid)
+      continue;
+    own_logs++;
+    own_watchers += log->readers;
+    if (own_unused == NULL && log->readers == 0)
+      own_unused = log;
+    if (is_same_caller(&log->caller, caller))
+      same = log;
   }
-  if (watchers->logs.length == QFS_WATCHERS_MAX) {
-    g_assert(unused != NULL);
-    g_queue_remove(&watchers->logs, unused);
-    user_log_free(unused);
+  if (own_watchers == QFS_USER_WATCHERS_MAX)
+    return NULL;
+  if (same != NULL)
+    return same;
+  if (own_logs == QFS_USER_LOGS_MAX || watchers->logs.length == QFS_WATCHER_LOGS_MAX) {
+    UserLog *replaced = own_logs == QFS_USER_LOGS_MAX ? own_unused : unused;
+    if (replaced == NULL)
+      return NULL;
+    g_queue_remove(&watchers->logs, replaced);
+    user_log_free(replaced);
   }
   UserLog *log = g_new0(UserLog, 1);
   log->caller = *caller;
@@ -82,10 +95,11 @@ static UserLog *log_of_locked(QfsWatchers *watchers, const QfsCaller *caller) {
 QfsWatcher *qfs_watchers_join(QfsWatchers *watchers, const QfsCaller *caller) {
   QfsWatcher *watcher = NULL;
   g_mutex_lock(&watchers->lock);
-  if (watchers->count < QFS_WATCHERS_MAX) {
+  UserLog *log = log_of_locked(watchers, caller);
+  if (log != NULL) {
     watcher = g_new0(QfsWatcher, 1);
     watcher->watchers = watchers;
-    watcher->log = log_of_locked(watchers, caller);
+    watcher->log = log;
     watcher->reader = qfs_events_open(watcher->log->events);
     qfs_events_start_at(watcher->reader, &(QfsEventsPosition){0});
     watcher->log->readers++;

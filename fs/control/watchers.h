@@ -30,9 +30,11 @@
 
 G_BEGIN_DECLS
 
-/* Limits on the number of concurrent watchers and of logs, and on the size of each log, which
- * bound their memory use. */
-#define QFS_WATCHERS_MAX 64
+/* Limits on the watchers of one user, on the logs of all users and of one user, and on the size of
+ * each log. They bound the memory use, and keep one user from taking the places of the others. */
+#define QFS_USER_WATCHERS_MAX 64
+#define QFS_WATCHER_LOGS_MAX 64
+#define QFS_USER_LOGS_MAX 8
 #define QFS_WATCHER_BYTES_MAX (256u << 10)
 
 typedef struct QfsWatchers QfsWatchers;
@@ -52,8 +54,8 @@ typedef struct {
 QfsWatchers *qfs_watchers_new(QfsEventsWake wake, gpointer user_data);
 void qfs_watchers_free(QfsWatchers *watchers); /* Frees the set of watchers, which must be empty. */
 
-/* Adds a watcher with the credentials of `caller`, which is copied. Returns NULL if there are
- * already QFS_WATCHERS_MAX watchers. */
+/* Adds a watcher with the credentials of `caller`, which is copied. Returns NULL if that would
+ * exceed one of the limits above. */
 QfsWatcher *qfs_watchers_join(QfsWatchers *watchers, const QfsCaller *caller);
 /* Removes and frees a watcher, and closes its reader. Accepts NULL. */
 void qfs_watchers_leave(QfsWatcher *watcher);

@@ -140,8 +140,13 @@ struct QfsFs {
   GQueue dirty_dirs;
   /* Under lock: the file inodes that the kernel has cached, oldest first (fs/inode/inode_lru.h). */
   GQueue inode_lru;
-  gsize new_names_bytes; /* Under lock: memory used by fs/inode/new_names.h. */
-  guint cached_names;    /* Maximum number of files that the kernel may cache; constant. */
+  /* Under lock: the inodes with large lists of extended attributes, least recently used first, and
+   * the bytes that can be dropped from them (fs/inode/xattr_cache.h). */
+  GQueue xattr_cache;
+  gsize xattr_cache_bytes;
+  gsize xattr_fixed_bytes; /* Under lock: bytes of attributes that cannot be dropped from files. */
+  gsize new_names_bytes;   /* Under lock: memory used by fs/inode/new_names.h. */
+  guint cached_names;      /* Maximum number of files that the kernel may cache; constant. */
   /* Under lock: TRUE while a timer is set to store the times of `dirty_dirs`. */
   gboolean flush_armed;
   gboolean root_stored; /* Under lock: TRUE once the root directory has a record in the store. */

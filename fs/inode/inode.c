@@ -11,6 +11,7 @@
 #include "fs/inode/new_names.h"
 #include "fs/inode/path.h"
 #include "fs/inode/unlinked.h"
+#include "fs/inode/xattr_cache.h"
 #include "fs/multihost/coherence.h"
 #include "fs/multihost/moves.h"
 #include "fs/util/acl.h"
@@ -125,6 +126,7 @@ static void inode_free(QfsInode *inode) {
   g_assert(g_queue_is_empty(&inode->parked) && g_queue_is_empty(&inode->handles));
   g_assert(inode->parent == NULL);
   qfs_page_cache_forget_shrinks(inode);
+  qfs_charge_clear(&inode->xattr_use.charge);
   g_clear_pointer(&inode->links, g_hash_table_unref);
   qfs_record_unref(inode->record);
   qfs_record_unref(inode->kept);
@@ -166,6 +168,7 @@ void qfs_inode_unref_locked(QfsFs *fs, QfsInode *inode) {
   qfs_inode_drop_links_locked(fs, inode);
   if (fs->is_multihost)
     qfs_moves_unregister_locked(fs, inode);
+  qfs_xattr_cache_remove_locked(fs, inode);
   inode_free(inode);
 }
 
@@ -272,6 +275,7 @@ QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown know
       g_hash_table_insert(fs->by_number, number_key(record->number), inode);
     inode->record = qfs_record_ref(record);
     inode->known = generation == fs->generation ? known : QFS_KNOWN_NOTHING;
+    qfs_xattr_cache_update_locked(fs, inode);
     if (!keep)
       qfs_inode_trim_locked(inode);
     return inode;
@@ -418,9 +422,10 @@ static gboolean take_multihost_locked(QfsFs *fs, QfsInode *inode, QfsRecord *rec
   QfsRecord *own = inode->record;
   const gboolean is_later = generation >= inode->multihost.asked;
   const gboolean is_tie = own != NULL && record->timestamp == own->timestamp;
-  const gboolean is_same = is_tie && record->digest == own->digest &&
-                           memcmp(&record->attr, &own->attr, sizeof own->attr) == 0 &&
-                           g_bytes_equal(record->xattrs, own->xattrs);
+  const gboolean is_same =
+      is_tie && record->digest == own->digest &&
+      memcmp(&record->attr, &own->attr, sizeof own->attr) == 0 &&
+      (g_bytes_equal(record->xattrs, own->xattrs) || qfs_xattrs_are_partial(record->xattrs));
   inode->multihost.asked = MAX(inode->multihost.asked, generation);
   if (is_same ? known <= inode->known : is_tie ? !is_later : compare(inode, record, known) < 0)
     return FALSE;
@@ -431,12 +436,9 @@ static gboolean take_multihost_locked(QfsFs *fs, QfsInode *inode, QfsRecord *rec
   return has_other_bytes;
 }
 
-/* Caches `record` in the inode unless it is outdated. Returns TRUE if the cached version has
- * changed. */
-static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
-                            guint64 generation) {
-  if (fs->is_multihost)
-    return take_multihost_locked(fs, inode, record, known, generation);
+/* The single-host variant of take_locked. */
+static gboolean take_single_host_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record,
+                                        QfsKnown known, guint64 generation) {
   if (inode->key != NULL && strcmp(record->key, inode->key) != 0)
     return FALSE; /* This result predates a rename of the file. */
   if (is_replacement(inode, record))
@@ -465,6 +467,18 @@ static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKn
   inode->record = record;
   inode->known = certain ? known : QFS_KNOWN_NOTHING;
   return order != 0;
+}
+
+/* Caches `record` in the inode unless it is outdated. Returns TRUE if the cached version has
+ * changed. */
+static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
+                            guint64 generation) {
+  qfs_xattr_cache_complete_locked(inode, record);
+  const gboolean has_changed = fs->is_multihost
+                                   ? take_multihost_locked(fs, inode, record, known, generation)
+                                   : take_single_host_locked(fs, inode, record, known, generation);
+  qfs_xattr_cache_update_locked(fs, inode);
+  return has_changed;
 }
 
 void qfs_inode_learn_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
@@ -554,6 +568,7 @@ void qfs_inode_unname_locked(QfsFs *fs, QfsInode *inode, char *key) {
   inode->named = FALSE;
   g_free(inode->key);
   inode->key = key;
+  qfs_xattr_cache_update_locked(fs, inode);
 }
 
 void qfs_inode_rename_locked(QfsFs *fs, QfsInode *inode, const char *key) {

@@ -33,6 +33,7 @@
 #pragma once
 
 #include "fs/fuse/fs_private.h"
+#include "fs/util/user_memory.h"
 
 G_BEGIN_DECLS
 
@@ -96,6 +97,14 @@ typedef struct {
   guint64 logged;  /* A write without a lease. */
 } QfsValue;
 
+/* The memory that an inode's extended attributes use (xattr_cache.h). */
+typedef struct {
+  GList link;         /* Link in fs->xattr_cache while `cached_bytes` is positive. */
+  gsize cached_bytes; /* The inode's share of fs->xattr_cache_bytes. */
+  gsize fixed_bytes;  /* The inode's share of fs->xattr_fixed_bytes. */
+  QfsCharge charge;   /* Empty unless the inode is detached. */
+} QfsXattrUse;
+
 struct QfsInode {
   fuse_ino_t ino;   /* The FUSE node ID; constant. */
   guint64 st_ino;   /* The file's number; constant once the inode has a record. */
@@ -113,9 +122,10 @@ struct QfsInode {
   GHashTable *links; /* Set of the known names of a hard-linked file (links.h), or NULL. */
   /* The member of `links` that was looked up last, or NULL if that name is gone. */
   const char *latest_link;
-  gboolean named; /* TRUE while the inode is in fs->by_key. */
-  QfsRecord *record;
+  gboolean named;    /* TRUE while the inode is in fs->by_key. */
+  QfsRecord *record; /* Its list of extended attributes may be partial (xattr_cache.h). */
   QfsKnown known;
+  QfsXattrUse xattr_use;
   QfsValue value;
   /* A version whose chunks are protected from garbage collection, so that it stays readable
    * after the inode loses its name (unlinked.h). May be NULL. */

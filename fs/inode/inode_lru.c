@@ -3,6 +3,7 @@
 #include "fs/file/handle.h"
 #include "fs/fuse/notify.h"
 #include "fs/inode/path.h"
+#include "fs/inode/xattr_cache.h"
 
 #include <string.h>
 
@@ -27,9 +28,9 @@ void qfs_inode_lru_add_locked(QfsFs *fs, QfsInode *inode) {
     return;
   inode->lru_link.data = inode;
   g_queue_push_tail_link(&fs->inode_lru, &inode->lru_link);
+  const gsize load = fs->inode_lru.length + fs->xattr_fixed_bytes / QFS_XATTRS_SMALL_BYTES;
   guint leave = 0;
-  for (guint i = 0;
-       i < EVICT_SCAN_MAX && leave < EVICT_MAX && fs->inode_lru.length > fs->cached_names; i++) {
+  for (guint i = 0; i < EVICT_SCAN_MAX && leave < EVICT_MAX && load > fs->cached_names; i++) {
     GList *link = g_queue_pop_head_link(&fs->inode_lru);
     /* Move the inode to the back of the queue. It stays in the queue until the kernel forgets
      * it. */

@@ -4,7 +4,8 @@
  * The kernel forgets a name only under memory pressure, and until then the daemon must keep the
  * inode. Listing a million files with their attributes would cost the daemon a gigabyte. Above a
  * limit, this module therefore invalidates the kernel's oldest unused directory entries, up to
- * two for each new inode. The kernel looks them up again when it needs them.
+ * two for each new inode. The kernel looks them up again when it needs them. A file with a large
+ * ACL counts as several files (xattr_cache.h).
  *
  * The module owns the queue of inodes, in the order of their first lookup. It never evicts
  * directories, open files or files below .quorumfs.

@@ -12,4 +12,5 @@ fs_sources += files(
   'setid.c',
   'single_host.c',
   'unlinked.c',
+  'xattr_cache.c',
 )

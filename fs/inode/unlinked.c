@@ -1,6 +1,7 @@
 /* unlinked.c - preserves the last version of detached inodes, which have lost their name. */
 #include "fs/inode/unlinked.h"
 #include "fs/inode/path.h"
+#include "fs/inode/xattr_cache.h"
 #include "fs/multihost/programs.h"
 
 #include <fcntl.h>
@@ -55,7 +56,7 @@ void qfs_unlinked_prepare_locked(QfsCall *call, QfsInode *inode, QfsCallRun then
   qfs_fs_defer_locked(call->fs, pin_last, call);
 }
 
-GSList *qfs_unlinked_begin_locked(QfsInode *inode, const QfsRecord *last) {
+GSList *qfs_unlinked_begin_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last) {
   /* Stop preserving the old version now if the inode has kept its name, or if no FORGET will
    * arrive to release that version. */
   if (inode->key != NULL || inode->nlookup == 0)
@@ -65,6 +66,7 @@ GSList *qfs_unlinked_begin_locked(QfsInode *inode, const QfsRecord *last) {
   gboolean pinned = inode->kept != NULL && qfs_object_equal(inode->kept->object, last->object);
   g_autoptr(QfsRecord) outdated = inode->record;
   inode->record = qfs_record_ref(last);
+  qfs_xattr_cache_update_locked(fs, inode);
   inode->known = pinned || qfs_object_is_none(last->object) ? QFS_KNOWN_ALL : QFS_KNOWN_NOTHING;
   return NULL;
 }
@@ -93,7 +95,7 @@ GSList *qfs_unlinked_replace_locked(QfsFs *fs, QfsInode *inode, const QfsRecord 
     qfs_program_end(fs, &((QfsHandle *)l->data)->program);
   qfs_inode_clear_publish_pending_locked(fs, inode);
   qfs_inode_unname_locked(fs, inode, NULL);
-  return g_slist_concat(pins, qfs_unlinked_begin_locked(inode, last));
+  return g_slist_concat(pins, qfs_unlinked_begin_locked(fs, inode, last));
 }
 
 gboolean qfs_unlinked_may_open_locked(const QfsCall *call) {
@@ -120,7 +122,7 @@ void qfs_unlinked_open_failed_locked(const QfsCall *call) {
     dir->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
 }
 
-gboolean qfs_unlinked_change_locked(QfsInode *inode, guint mask, const QfsAttr *wish,
+gboolean qfs_unlinked_change_locked(QfsFs *fs, QfsInode *inode, guint mask, const QfsAttr *wish,
                                     GBytes *xattrs) {
   if (inode->key != NULL || inode->record == NULL ||
       ((mask & QFS_ATTR_SIZE) != 0 && !g_queue_is_empty(&inode->handles)))
@@ -133,6 +135,7 @@ gboolean qfs_unlinked_change_locked(QfsInode *inode, guint mask, const QfsAttr *
   }
   qfs_record_unref(inode->record);
   inode->record = changed;
+  qfs_xattr_cache_update_locked(fs, inode);
   if (mask & QFS_ATTR_ATIME)
     inode->atime_ns = 0;
   return TRUE;

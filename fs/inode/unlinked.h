@@ -49,7 +49,7 @@ void qfs_unlinked_prepare_locked(QfsCall *call, QfsInode *inode, QfsCallRun then
  * If the inode has lost its name and `last` is neither NULL nor a tombstone, `last` becomes the
  * inode's record. Returns a list of versions to release with qfs_fs_drop_pins after unlocking
  * fs->lock. */
-GSList *qfs_unlinked_begin_locked(QfsInode *inode, const QfsRecord *last);
+GSList *qfs_unlinked_begin_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last);
 /* Takes the names away from an inode after `quorumfs put` on any host has replaced the version
  * `last`. The inode continues to show `last`, and the names will get a new inode. `last` may be
  * NULL except on a multi-host store. Returns a list of versions to release with qfs_fs_drop_pins
@@ -71,7 +71,7 @@ void qfs_unlinked_open_succeeded_locked(const QfsCall *call);
  * replaces its extended attributes unless `xattrs` is NULL. See qfs_attr_change for `mask` and
  * `wish`. Returns FALSE if the inode is not detached, if it has no record, or if the request
  * would change the size of an open file. */
-gboolean qfs_unlinked_change_locked(QfsInode *inode, guint mask, const QfsAttr *wish,
+gboolean qfs_unlinked_change_locked(QfsFs *fs, QfsInode *inode, guint mask, const QfsAttr *wish,
                                     GBytes *xattrs);
 /* Makes the call's inode writable if it is detached, by copying its last version to a hidden key.
  * The inode must be a regular file and not be blocked. Returns TRUE if the call will run again or

@@ -7,6 +7,7 @@
  * (fs/multihost/retry.h).
  */
 #include "fs/inode/unlinked.h"
+#include "fs/inode/xattr_cache.h"
 
 #define PIECE_BYTES (16 * QFS_CHUNK_SIZE)
 
@@ -31,6 +32,7 @@ static void finish(Copy *copy, QfsStatus status, const QfsRecord *stored) {
     qfs_inode_unname_locked(fs, inode, copy->key);
     qfs_record_unref(inode->record);
     inode->record = qfs_record_ref(stored);
+    qfs_xattr_cache_update_locked(fs, inode);
   }
   char *unused = status == QFS_OK ? qfs_inode_abandoned_locked(fs, inode) : copy->key;
   inode->blocked--;
@@ -111,7 +113,7 @@ static void create_copy(Copy *copy) {
   request->number = copy->last->number;
   request->attr = copy->last->attr;
   request->attr.nlink = 0;
-  request->xattrs = g_bytes_ref(copy->last->xattrs);
+  request->xattrs = qfs_xattrs_without_marker(copy->last->xattrs);
   request->data = qfs_bytes_none();
   qfs_fs_submit(fs, request);
 }

@@ -3,6 +3,7 @@
 #include "fs/multihost/moves.h"
 #include "fs/inode/links.h"
 #include "fs/inode/path.h"
+#include "fs/inode/xattr_cache.h"
 #include "fs/multihost/coherence.h"
 
 #include <string.h>
@@ -23,6 +24,9 @@ QfsInode *qfs_moves_inode_locked(const QfsFs *fs, guint64 number) {
 static void set_last_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *last) {
   g_autoptr(QfsRecord) previous = inode->multihost.last;
   inode->multihost.last = last != NULL ? qfs_record_ref(last) : NULL;
+  if (last != NULL)
+    qfs_xattr_cache_complete_locked(inode, last);
+  qfs_xattr_cache_update_locked(fs, inode);
   if (last != NULL)
     qfs_engine_pin(fs->engine, last->object);
   if (previous != NULL)

@@ -13,6 +13,7 @@
 #include "fs/inode/links.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
+#include "fs/inode/xattr_cache.h"
 #include "fs/ops/control.h"
 #include "fs/util/acl.h"
 
@@ -418,9 +419,11 @@ static void run_setattr(QfsCall *call) {
   if (get_record_first_locked(call))
     return;
   drop_setid_locked(call);
+  if ((call->mask & QFS_ATTR_MODE) && qfs_xattr_cache_fetch_first_locked(call))
+    return;
   if (inode->key == NULL) {
     g_autoptr(GBytes) xattrs = acl_after_locked(call);
-    if (qfs_unlinked_change_locked(inode, call->mask, &call->attr, xattrs)) {
+    if (qfs_unlinked_change_locked(fs, inode, call->mask, &call->attr, xattrs)) {
       reply_known_locked(call, ESTALE);
       return;
     }

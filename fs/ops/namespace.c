@@ -165,7 +165,8 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
       qfs_inode_name_taken_locked(fs, inode, request->key, request->keep, request->record,
                                   call->generation);
     qfs_inode_mutated_locked(fs, inode, request, call->generation);
-    pins = qfs_unlinked_begin_locked(inode, fs->sharing->knows_names ? request->replaced : NULL);
+    pins =
+        qfs_unlinked_begin_locked(fs, inode, fs->sharing->knows_names ? request->replaced : NULL);
     orphan = qfs_inode_abandoned_locked(fs, inode);
     if (request->status == QFS_OK)
       count = qfs_link_count_wait_begin_locked(call, inode);
@@ -279,7 +280,8 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
     target->blocked--;
     if (request->status != QFS_OK)
       qfs_inode_invalidate_locked(fs, target);
-    pins = qfs_unlinked_begin_locked(target, fs->sharing->knows_names ? request->replaced : NULL);
+    pins =
+        qfs_unlinked_begin_locked(fs, target, fs->sharing->knows_names ? request->replaced : NULL);
     orphan = qfs_inode_abandoned_locked(fs, target);
     if (request->status == QFS_OK && !(call->flags & QFS_RENAME_EXCHANGE))
       count = qfs_link_count_wait_begin_locked(call, target);

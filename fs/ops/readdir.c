@@ -25,6 +25,7 @@
 #include "fs/inode/links.h"
 #include "fs/inode/new_names.h"
 #include "fs/inode/path.h"
+#include "fs/inode/xattr_cache.h"
 #include "fs/ops/control.h"
 
 #include <string.h>
@@ -217,6 +218,19 @@ static GPtrArray *control_entries(QfsFs *fs, QfsInode *inode) {
   }
   g_strfreev(names);
   return entries;
+}
+
+/* Returns a page whose records have no large lists of extended attributes, because a page stays in
+ * memory for as long as the user likes. Takes ownership of `entries`, which the engine may share. */
+static GPtrArray *trim_page(GPtrArray *entries) {
+  GPtrArray *page = g_ptr_array_new_full(entries->len, (GDestroyNotify)qfs_record_unref);
+  for (guint i = 0; i < entries->len; i++) {
+    QfsRecord *record = qfs_record_ref(entries->pdata[i]);
+    qfs_record_trim_xattrs(&record);
+    g_ptr_array_add(page, record);
+  }
+  g_ptr_array_unref(entries);
+  return page;
 }
 
 /* Makes `entries` the current page. It may become empty although more pages follow. The caller
@@ -434,7 +448,7 @@ static void ahead_done(QfsRequest *request, gpointer user_data) {
   QfsDirHandle *dir = ahead->dir;
   g_mutex_lock(&dir->lock);
   if (request->status == QFS_OK && request->entries->len > 0)
-    ahead->entries = g_steal_pointer(&request->entries);
+    ahead->entries = trim_page(g_steal_pointer(&request->entries));
   ahead->more = request->more;
   ahead->here = TRUE;
   GSList *calls = g_slist_reverse(g_steal_pointer(&ahead->calls));
@@ -481,6 +495,7 @@ static void list_done(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "listing", request->status);
     return;
   }
+  entries = trim_page(entries);
   add_pending(entries, pending, request->after, request->more);
   g_mutex_lock(&dir->lock);
   dir->changes = call->page_changes;

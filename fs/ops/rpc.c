@@ -60,7 +60,7 @@ static void carried_out(int error, GBytes *data, gpointer user_data) {
   if (call->inode != NULL) {
     qfs_fs_lock(fs);
     call->inode->blocked--;
-    GSList *pins = qfs_unlinked_begin_locked(call->inode, NULL);
+    GSList *pins = qfs_unlinked_begin_locked(fs, call->inode, NULL);
     GSList *woken = qfs_inode_wake_locked(call->inode);
     qfs_fs_unlock(fs);
     qfs_fs_drop_pins(fs, pins);

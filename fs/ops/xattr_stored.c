@@ -10,6 +10,7 @@
 #include "fs/ops/xattr_stored.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
+#include "fs/inode/xattr_cache.h"
 #include "fs/ops/control.h"
 #include "fs/util/acl.h"
 #include "fs/util/ttl.h"
@@ -62,6 +63,11 @@ static gboolean get_first_locked(QfsCall *call, GBytes **out) {
   return TRUE;
 }
 
+/* Like get_first_locked, but the list is never partial unless the inode is detached. */
+static gboolean get_whole_first_locked(QfsCall *call, GBytes **out) {
+  return qfs_xattr_cache_fetch_first_locked(call) || get_first_locked(call, out);
+}
+
 static gboolean is_supported(const char *name) {
   return g_str_has_prefix(name, "user.") || g_str_has_prefix(name, "trusted.") ||
          g_str_has_prefix(name, "security.") || strcmp(name, QFS_ACL_ACCESS) == 0 ||
@@ -106,7 +112,8 @@ static void run_get(QfsCall *call) {
   g_autoptr(GBytes) list = NULL;
   qfs_fs_lock(fs);
   const gboolean waits = qfs_call_publish_first_locked(call, call->inode, QFS_PUBLISH_NOTHING) ||
-                         get_first_locked(call, &list);
+                         (qfs_xattr_is_essential(call->name) ? get_first_locked(call, &list)
+                                                             : get_whole_first_locked(call, &list));
   qfs_fs_unlock(fs);
   if (waits)
     return;
@@ -133,7 +140,8 @@ void qfs_xattr_stored_get(fuse_req_t req, fuse_ino_t ino, const char *name, gsiz
       g_strcmp0(name, QFS_XATTR_CAPABILITY) == 0 ? QFS_SINCE_ANY : qfs_session_since_us();
   if (inode != NULL && inode->blocked == 0 &&
       (fs->sharing->knows_records || fs->sharing->is_validated_locked(fs, inode, since_us)) &&
-      list_locked(inode, &list)) {
+      list_locked(inode, &list) &&
+      (!qfs_xattrs_are_partial(list) || qfs_xattr_is_essential(name))) {
     qfs_inode_unref_locked(fs, inode);
     qfs_fs_unlock(fs);
     answer(req, list, name, space);
@@ -196,7 +204,7 @@ static void run_change(QfsCall *call) {
       call->data == NULL && strcmp(call->name, QFS_XATTR_CAPABILITY) == 0;
   if (qfs_call_publish_first_locked(call, inode,
                                     drops_capability ? QFS_PUBLISH_CREATION : QFS_PUBLISH_ALL) ||
-      get_first_locked(call, &list))
+      get_whole_first_locked(call, &list))
     return;
   if (inode->record == NULL) {
     qfs_call_reply_errno_locked(call, ESTALE);
@@ -216,6 +224,9 @@ static void run_change(QfsCall *call) {
     error = 0;
     request->data = list != NULL ? g_bytes_ref(list) : g_bytes_new_static("", 0);
   }
+  if (error == 0 && inode->key == NULL && value != NULL &&
+      !qfs_xattr_cache_admits_locked(inode, request->data))
+    error = ENOSPC;
   if (error != 0) {
     qfs_request_free(request);
     qfs_call_reply_errno_locked(call, error);
@@ -224,7 +235,7 @@ static void run_change(QfsCall *call) {
   request->mask |= QFS_ATTR_XATTRS | QFS_ATTR_CTIME;
   request->attr.ctime_ns = qfs_fs_now_ns();
   if (inode->key == NULL) {
-    qfs_unlinked_change_locked(inode, request->mask, &request->attr, request->data);
+    qfs_unlinked_change_locked(fs, inode, request->mask, &request->attr, request->data);
     qfs_request_free(request);
     qfs_call_reply_errno_locked(call, 0);
     return;
@@ -293,7 +304,8 @@ static void run_ttl_change(QfsCall *call) {
   QfsInode *inode = call->inode;
   g_autoptr(GBytes) list = NULL;
   QFS_LOCK_SCOPE(call->fs);
-  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) || get_first_locked(call, &list))
+  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) ||
+      get_whole_first_locked(call, &list))
     return;
   const int error = check_ttl_change_locked(inode, call->flags);
   if (error != 0) {
@@ -359,6 +371,8 @@ gboolean qfs_xattr_stored_drop_capability_locked(QfsCall *call) {
   if (inode->record == NULL || g_bytes_get_size(inode->record->xattrs) == 0 ||
       qfs_xattrs_find(inode->record->xattrs, name, &len) == NULL)
     return FALSE;
+  if (qfs_xattr_cache_fetch_first_locked(call))
+    return TRUE;
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
   qfs_xattrs_change(inode->record->xattrs, name, NULL, 0, QFS_XATTR_SET, &request->data);
   request->mask = QFS_ATTR_XATTRS | QFS_ATTR_CTIME;

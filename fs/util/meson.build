@@ -12,4 +12,5 @@ fs_sources += files(
   'snapshot_name.c',
   'suggest.c',
   'timer.c',
+  'user_memory.c',
 )

@@ -217,11 +217,13 @@ static inline gboolean qfs_record_is_dense(const QfsRecord *record) {
 }
 
 /* Returns the number of bytes that the record adds to the size of the store (QfsReplicaStats).
- * Only current versions of regular files count. Accepts NULL. */
+ * These are the data of a regular file and the extended attributes of any file. Only current
+ * versions count. Accepts NULL. */
 static inline guint64 qfs_record_value_bytes(const QfsRecord *record) {
-  return record != NULL && record->kind == QFS_KIND_VALUE && !qfs_key_is_history(record->key)
-             ? qfs_record_stored(record)
-             : 0;
+  if (!qfs_record_exists(record) || qfs_key_is_history(record->key))
+    return 0;
+  return (record->kind == QFS_KIND_VALUE ? qfs_record_stored(record) : 0) +
+         g_bytes_get_size(record->xattrs);
 }
 
 static inline gboolean qfs_record_is_link(const QfsRecord *record) {

@@ -103,7 +103,7 @@ GByteArray *qfs_xattrs_names(GBytes *list, gboolean trusted) {
   for (gsize at = 0; next(list, &at, &entry);) {
     gboolean hidden =
         entry.name_len >= strlen(prefix) && memcmp(entry.name, prefix, strlen(prefix)) == 0;
-    if ((hidden && !trusted) || order(&entry, QFS_XATTR_DEADLINE) == 0)
+    if ((hidden && !trusted) || (entry.name_len > 0 && entry.name[0] == '!'))
       continue;
     g_byte_array_append(names, entry.name, (guint)entry.name_len);
     g_byte_array_append(names, (const guint8 *)"", 1);

@@ -37,7 +37,8 @@ const guint8 *qfs_xattrs_find(GBytes *list, const char *name, gsize *out_len);
 int qfs_xattrs_change(GBytes *list, const char *name, const void *value, gsize len, QfsXattrHow how,
                       GBytes **out);
 /* Returns a new array of all attribute names, each terminated by a NUL. Names that begin with
- * "trusted." are included only if `trusted` is TRUE. */
+ * "trusted." are included only if `trusted` is TRUE. Names that begin with "!" are internal and
+ * are left out. */
 GByteArray *qfs_xattrs_names(GBytes *list, gboolean trusted);
 
 G_END_DECLS

@@ -156,6 +156,8 @@ static gboolean stored_count(QfsConnection *connection, const char *key, QfsCoun
   out_stored->seq = qfs_column_u64(cursor, 5);
   out_stored->kind = (int)QFS_ROW_KIND(MAX(sqlite3_column_int(cursor, 2), 0));
   out_stored->value_bytes = out_stored->kind == QFS_KIND_VALUE ? qfs_attr_stored(&attr) : 0;
+  if (out_stored->kind != QFS_KIND_TOMBSTONE)
+    out_stored->value_bytes += qfs_column_u64(cursor, 6);
   return TRUE;
 }
 
@@ -450,7 +452,7 @@ gboolean qfs_record_store_list(QfsReplica *replica, const char *dir, const char 
   guint start = out->len;
   Page page = {.out = out,
                .end = (gsize)start + limit,
-               .bytes_left = whole ? SCAN_BYTES : G_MAXSSIZE,
+               .bytes_left = SCAN_BYTES,
                .dir = dir,
                .whole = whole,
                /* Only the root has an empty name, so starting after "" omits the root. */

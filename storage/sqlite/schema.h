@@ -11,7 +11,7 @@
 
 G_BEGIN_DECLS
 
-#define QFS_SCHEMA_VERSION 16
+#define QFS_SCHEMA_VERSION 17
 /* The oldest version that can be converted (salvage.h). It has no page checksums. Users
  * are promised that this number never rises. */
 #define QFS_SCHEMA_OLDEST 15

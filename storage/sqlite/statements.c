@@ -84,8 +84,8 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
     [QFS_SQL_RECORD_INDEX_CHECK] =
         "SELECT " NEIGHBOURS("record", RECORD_KEY, "?1, ?2", QFS_SCHEMA_KEY),
     [QFS_SQL_RECORD_HEAD] = "SELECT " HEAD " FROM record WHERE dir = ?1 AND name = ?2",
-    [QFS_SQL_RECORD_KIND] =
-        "SELECT dir, name, kind, size, rdev, seq FROM record WHERE dir = ?1 AND name = ?2",
+    [QFS_SQL_RECORD_KIND] = "SELECT dir, name, kind, size, rdev, seq, length(xattrs) FROM record"
+                            " WHERE dir = ?1 AND name = ?2",
     /* With an upsert, an existing row keeps its rowid and its entry in the primary key index. */
     [QFS_SQL_RECORD_PUT] = "INSERT INTO record (" BODY ") VALUES (" BODY_PARAMETERS ")"
                            " ON CONFLICT (dir, name) DO UPDATE SET kind = excluded.kind, number = "

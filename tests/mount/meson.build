@@ -183,6 +183,7 @@ subjects = {
     'foreign_files': {'tier': 'full'},
     'held_locks': {'tier': 'full'},
     'hidden_names': {'tier': 'full'},
+    'memory': {'tier': 'full'},
     'planted_links': {'tier': 'full'},
     'planted_paths': {'tier': 'full'},
     'setid': {'tier': 'full'},

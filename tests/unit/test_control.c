@@ -787,6 +787,62 @@ static void test_wrong_headers(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(fake.log->len, ==, 0);
 }
 
+/* Opens `path` as `uid` until that is refused, and returns the open files. */
+static GPtrArray *open_all(Fixture *fixture, const char *path, uid_t uid) {
+  GPtrArray *files = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_control_close);
+  QfsControlFile *file;
+  int error = 0;
+  while (files->len < 20000 && (file = open_as(fixture, path, O_RDONLY, uid, &error)) != NULL)
+    g_ptr_array_add(files, file);
+  g_assert_cmpint(error, ==, EBUSY);
+  return files;
+}
+
+static void test_one_user_cannot_take_everything(Fixture *fixture, gconstpointer data) {
+  static const char *const paths[] = {"metrics", "nodes/1/state", "events"};
+  const uid_t stranger = geteuid() + 1;
+  for (gsize i = 0; i < G_N_ELEMENTS(paths); i++) {
+    g_autoptr(GPtrArray) first = open_all(fixture, paths[i], stranger);
+    g_autoptr(GPtrArray) second = open_all(fixture, paths[i], stranger + 1);
+    const guint count = first->len;
+    g_autofree char *text = read_text(first->pdata[0], 0, 1 << 20, NULL);
+    g_assert_cmpuint(count * (text != NULL ? strlen(text) : 0), <=, 32 << 20);
+    g_assert_cmpuint(second->len, >=, 64);
+    g_ptr_array_set_size(first, 0);
+    g_autoptr(GPtrArray) again = open_all(fixture, paths[i], stranger);
+    g_assert_cmpuint(again->len, >=, count * 9 / 10);
+  }
+}
+
+static void test_groups_give_no_more_event_logs(Fixture *fixture, gconstpointer data) {
+  g_autoptr(GPtrArray) files = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_control_close);
+  int error = 0;
+  for (QfsCaller caller = {.uid = geteuid() + 1}; error == 0; caller.gid++)
+    g_ptr_array_add(files, qfs_control_open(fixture->control, "events", O_RDONLY, &caller, &error));
+  g_assert_cmpint(error, ==, EBUSY);
+  g_autoptr(GPtrArray) others = open_all(fixture, "events", geteuid() + 2);
+  g_assert_cmpuint(others->len, ==, 64);
+}
+
+static void test_unfinished_puts_are_bounded(Fixture *fixture, gconstpointer data) {
+  g_autoptr(GPtrArray) files = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_control_close);
+  const gsize len = 15 * QFS_CHUNK_SIZE;
+  g_autofree char *piece = g_strnfill(len, 'x');
+  gsize buffered = 0;
+  for (guint i = 0; i < 64; i++) {
+    int error = 0;
+    QfsControlFile *file = open_as(fixture, "rpc", O_RDWR, geteuid() + 1, &error);
+    g_assert_cmpint(error, ==, 0);
+    g_ptr_array_add(files, file);
+    g_assert_cmpint(write_text(file, "put - 22 k\n"), ==, 0);
+    g_byte_array_set_size(fake.staged, 0);
+    g_assert_cmpint(write_text(file, piece), ==, 0);
+    buffered += len - fake.staged->len;
+  }
+  g_assert_cmpuint(buffered, >, 0);
+  g_assert_cmpuint(buffered, <=, 32 << 20);
+}
+
 #define ADD(path, function)                                                                        \
   g_test_add("/fs/control/" path, Fixture, NULL, set_up, function, tear_down)
 
@@ -808,6 +864,9 @@ int main(int argc, char **argv) {
   ADD("command-returns-when-it-has-finished", test_command_ends_when_done);
   ADD("other-users-have-read-only-access", test_permissions);
   ADD("rpc/other-users-get-a-permission-check", test_other_users);
+  ADD("one-user-cannot-take-all-memory-or-watchers", test_one_user_cannot_take_everything);
+  ADD("changing-groups-gives-no-more-event-logs", test_groups_give_no_more_event_logs);
+  ADD("rpc/unfinished-puts-use-bounded-memory", test_unfinished_puts_are_bounded);
   ADD("rpc/put", test_put);
   ADD("rpc/put-in-one-write", test_put_in_one_write);
   ADD("rpc/put-of-an-empty-value-at-the-maximum-timestamp", test_put_of_nothing);

@@ -1,7 +1,7 @@
 /* quota.h - accounting of the store's size, and enforcement of its size limit.
  *
- * The size counts one copy of each current value. It excludes further replicas, holes, names,
- * attributes, and replaced data whose disk space has not been freed yet.
+ * The size counts one copy of each current value and list of extended attributes. It excludes
+ * further replicas, holes, names, and replaced data whose disk space has not been freed yet.
  *
  * Invariants
  *  U1. `used` is updated at each acknowledgement. It starts from the nodes' own counts and is

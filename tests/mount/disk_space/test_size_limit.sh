@@ -50,6 +50,20 @@ fails_with 1 '{"code":"no-space",' "put --json reports a full store with the cod
 passes "mv over an existing file succeeds in a full store" mv "$mnt/n1" "$mnt/n2"
 passes "a put can use the space that mv has freed" "$QUORUMFS" put "$mnt/n4" "$(value 60000 | base64 -w0)"
 
+# Extended attributes count, on files and on directories.
+rm -r "${mnt:?}"/*
+attribute=$(head -c 65524 /dev/zero | tr '\0' x) # With its name and lengths, it takes 64 KiB.
+mkdir "$mnt"/d{1..32} && touch "$mnt"/f{1..33}
+passes "attributes fill the store" setfattr -n user.ab -v "$attribute" "$mnt"/{d,f}{1..32}
+is "$(space)" "4194304 4194304 0" "df counts the attributes"
+fails_with 1 "$full" "an attribute that exceeds the limit fails with ENOSPC" setfattr -n user.ab -v x "$mnt/f33"
+is "$(getfattr -d "$mnt/f33")" "" "the refused attribute is not set"
+unmount_store
+mount_store || exit 1
+is "$(space)" "4194304 4194304 0" "the nodes count the attributes too"
+passes "an attribute can be removed from a full store" setfattr -x user.ab "$mnt/d1"
+passes "the space of a removed attribute can be reused" setfattr -n user.ab -v "$attribute" "$mnt/f33"
+
 # The limit also applies to large puts, which use staged chunks.
 rm -r "${mnt:?}"/*
 value 3000000 >"$work/large"
