@@ -1,4 +1,4 @@
-/* xattr_cache.c - drops large lists of extended attributes from inodes, and fetches them again. */
+/* xattr_cache.c - drops large lists of extended attributes from inodes. */
 #include "fs/inode/xattr_cache.h"
 #include "fs/util/acl.h"
 #include "storage/record/xattrs.h"
@@ -6,7 +6,6 @@
 #include <string.h>
 
 #define MARKER "!partial"
-#define ATTEMPTS_MAX 32
 
 static const char *const essential[] = {QFS_XATTR_DEADLINE, QFS_XATTR_CAPABILITY, QFS_ACL_ACCESS,
                                         QFS_ACL_DEFAULT, NULL};
@@ -138,31 +137,4 @@ void qfs_xattr_cache_complete_locked(QfsInode *inode, const QfsRecord *record) {
       own->attr.ctime_ns == record->attr.ctime_ns && qfs_xattrs_are_partial(own->xattrs) &&
       !qfs_xattrs_are_partial(record->xattrs))
     replace_list(&inode->record, g_bytes_ref(record->xattrs));
-}
-
-static void fetched(QfsCall *call, QfsRequest *request) {
-  QfsFs *fs = call->fs;
-  qfs_fs_lock(fs);
-  /* The file may have been renamed or removed since the request was made. */
-  const gboolean has_moved = g_strcmp0(call->inode->key, request->key) != 0;
-  const gboolean may_move = call->inode->blocked > 0;
-  if (request->status == QFS_OK)
-    qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->generation);
-  qfs_inode_trim_locked(call->inode);
-  qfs_fs_unlock(fs);
-  if (request->status == QFS_OK || has_moved || may_move)
-    qfs_call_run(call);
-  else
-    qfs_call_reply_status(call, "getxattr", request->status);
-}
-
-gboolean qfs_xattr_cache_fetch_first_locked(QfsCall *call) {
-  const QfsInode *inode = call->inode;
-  if (inode->key == NULL || inode->record == NULL || !qfs_xattrs_are_partial(inode->record->xattrs))
-    return FALSE;
-  if (call->attempts++ < ATTEMPTS_MAX)
-    qfs_call_submit_locked(call, qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL), fetched);
-  else
-    qfs_call_reply_errno_locked(call, EIO);
-  return TRUE;
 }

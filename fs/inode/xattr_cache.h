@@ -9,7 +9,8 @@
  * Invariants
  *   X1. The complete lists of inodes that have a key share QFS_XATTR_CACHE_BYTES. The list that
  *       was fetched or changed least recently becomes partial, and is fetched again when needed.
- *   X2. A partial list is never stored. A call that rewrites the list completes it first.
+ *   X2. A partial list is never stored. A call that rewrites the list completes it first
+ *       (fs/ops/xattr_stored.h).
  *   X3. The list of a detached inode (unlinked.h) cannot be fetched, so it is charged to the file's
  *       owner (user_memory.h). Beyond the owner's limit, the list cannot grow, and a file that
  *       becomes detached keeps only its essential attributes.
@@ -19,7 +20,7 @@
  */
 #pragma once
 
-#include "fs/fuse/call.h"
+#include "fs/inode/inode.h"
 
 G_BEGIN_DECLS
 
@@ -45,8 +46,5 @@ void qfs_xattr_cache_remove_locked(QfsFs *fs, QfsInode *inode);
 void qfs_xattr_cache_complete_locked(QfsInode *inode, const QfsRecord *record);
 /* Charges `list` in place of the list of a detached inode. Returns FALSE if it does not fit. */
 gboolean qfs_xattr_cache_admits_locked(QfsInode *inode, GBytes *list);
-/* Fetches the list of the call's inode if it is partial and the inode has a key. Returns TRUE if
- * the call will run again or fail, or FALSE if the caller may proceed. */
-gboolean qfs_xattr_cache_fetch_first_locked(QfsCall *call);
 
 G_END_DECLS

@@ -13,8 +13,8 @@
 #include "fs/inode/links.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
-#include "fs/inode/xattr_cache.h"
 #include "fs/ops/control.h"
+#include "fs/ops/xattr_stored.h"
 #include "fs/util/acl.h"
 
 #include <string.h>
@@ -419,7 +419,7 @@ static void run_setattr(QfsCall *call) {
   if (get_record_first_locked(call))
     return;
   drop_setid_locked(call);
-  if ((call->mask & QFS_ATTR_MODE) && qfs_xattr_cache_fetch_first_locked(call))
+  if ((call->mask & QFS_ATTR_MODE) && qfs_xattr_stored_fetch_first_locked(call))
     return;
   if (inode->key == NULL) {
     g_autoptr(GBytes) xattrs = acl_after_locked(call);

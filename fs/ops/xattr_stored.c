@@ -63,9 +63,36 @@ static gboolean get_first_locked(QfsCall *call, GBytes **out) {
   return TRUE;
 }
 
+static void fetched(QfsCall *call, QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  qfs_fs_lock(fs);
+  /* The file may have been renamed or removed since the request was made. */
+  const gboolean has_moved = g_strcmp0(call->inode->key, request->key) != 0;
+  const gboolean may_move = call->inode->blocked > 0;
+  if (request->status == QFS_OK)
+    qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->generation);
+  qfs_inode_trim_locked(call->inode);
+  qfs_fs_unlock(fs);
+  if (request->status == QFS_OK || has_moved || may_move)
+    qfs_call_run(call);
+  else
+    qfs_call_reply_status(call, "getxattr", request->status);
+}
+
+gboolean qfs_xattr_stored_fetch_first_locked(QfsCall *call) {
+  const QfsInode *inode = call->inode;
+  if (inode->key == NULL || inode->record == NULL || !qfs_xattrs_are_partial(inode->record->xattrs))
+    return FALSE;
+  if (call->attempts++ < 2 * ATTEMPTS_MAX)
+    qfs_call_submit_locked(call, qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL), fetched);
+  else
+    qfs_call_reply_errno_locked(call, EIO);
+  return TRUE;
+}
+
 /* Like get_first_locked, but the list is never partial unless the inode is detached. */
 static gboolean get_whole_first_locked(QfsCall *call, GBytes **out) {
-  return qfs_xattr_cache_fetch_first_locked(call) || get_first_locked(call, out);
+  return qfs_xattr_stored_fetch_first_locked(call) || get_first_locked(call, out);
 }
 
 static gboolean is_supported(const char *name) {
@@ -371,7 +398,7 @@ gboolean qfs_xattr_stored_drop_capability_locked(QfsCall *call) {
   if (inode->record == NULL || g_bytes_get_size(inode->record->xattrs) == 0 ||
       qfs_xattrs_find(inode->record->xattrs, name, &len) == NULL)
     return FALSE;
-  if (qfs_xattr_cache_fetch_first_locked(call))
+  if (qfs_xattr_stored_fetch_first_locked(call))
     return TRUE;
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
   qfs_xattrs_change(inode->record->xattrs, name, NULL, 0, QFS_XATTR_SET, &request->data);

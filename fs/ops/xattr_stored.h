@@ -30,4 +30,8 @@ void qfs_xattr_stored_remove_ttl(fuse_req_t req, fuse_ino_t ino);
  * nothing to remove. */
 gboolean qfs_xattr_stored_drop_capability_locked(QfsCall *call);
 
+/* Fetches the list of the call's inode if it is partial and the inode has a key. Returns TRUE if
+ * the call will run again or fail, or FALSE if the caller may proceed. */
+gboolean qfs_xattr_stored_fetch_first_locked(QfsCall *call);
+
 G_END_DECLS
