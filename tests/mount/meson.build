@@ -186,6 +186,7 @@ subjects = {
     'memory': {'tier': 'full'},
     'planted_links': {'tier': 'full'},
     'planted_paths': {'tier': 'full'},
+    'restored_protection': {'tier': 'full'},
     'setid': {'tier': 'full'},
     'users': {'tier': 'full'},
   },
@@ -216,7 +217,8 @@ not_over_etcd = {
   'it counts the rows that replicas keep': [
     'gc', 'reclaim', 'patches', 'work_per_operation', 'shrink'],
   'the etcd engine has no history; etcd_status tests the error message': [
-    'history', 'history_budget', 'history_model', 'history_space', 'undelete', 'backup', 'paths', 'planted_paths'],
+    'history', 'history_budget', 'history_model', 'history_space', 'undelete', 'backup', 'paths', 'planted_paths',
+    'restored_protection'],
   'etcd_expiry runs the same model on several hosts': ['expiry_model'],
   'it copies between stores of its own': ['copy'],
   'size= is an option of the embedded engine': [

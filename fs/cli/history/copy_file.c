@@ -42,22 +42,45 @@ static int copy_xattrs(int from, int to, const char *from_path, const char *to_p
   return error;
 }
 
+/* Gives the file `to`, which may be an O_PATH descriptor, the owner and group of `st`, and sets
+ * *out_mode to the mode that is safe for it. Returns 0, QFS_EOWNER or an errno value. */
+static int give_owner(int to, const struct stat *st, mode_t *out_mode) {
+  *out_mode = st->st_mode & 07777;
+  if (fchownat(to, "", st->st_uid, st->st_gid, AT_EMPTY_PATH) == 0)
+    return 0;
+  if (errno != EPERM && errno != EINVAL) /* EINVAL: the user namespace does not map the ID. */
+    return errno;
+  struct stat now;
+  const gboolean has_set_group = fchownat(to, "", (uid_t)-1, st->st_gid, AT_EMPTY_PATH) == 0;
+  if (fstat(to, &now) != 0)
+    return errno;
+  const gboolean has_group = has_set_group || now.st_gid == st->st_gid;
+  if (has_group && now.st_uid == st->st_uid)
+    return 0;
+  *out_mode &= ~(mode_t)(S_ISUID | S_ISGID);
+  if (!has_group) /* The members of the new group had only the permissions of other users. */
+    *out_mode &= ~(mode_t)S_IRWXG | (*out_mode & S_IRWXO) << 3;
+  return QFS_EOWNER;
+}
+
 int qfs_copy_attributes(int from, const struct stat *st, int to, gboolean has_mode) {
   const struct timespec times[] = {st->st_atim, st->st_mtim};
-  int error = 0;
+  int owner_error = 0;
+  mode_t mode = 0;
   /* Remove the ACLs inherited from the directory, which could grant more access than the
    * original file did. */
   if (!has_mode) {
     fremovexattr(to, "system.posix_acl_access");
     if (S_ISDIR(st->st_mode))
       fremovexattr(to, "system.posix_acl_default");
-    error = unless_not_permitted(error_of(fchown(to, st->st_uid, st->st_gid)));
+    owner_error = give_owner(to, st, &mode);
   }
-  if (error == 0)
-    error = copy_xattrs(from, to, NULL, NULL);
+  int error = qfs_is_copied(owner_error) ? copy_xattrs(from, to, NULL, NULL) : owner_error;
   if (error == 0 && !has_mode)
-    error = error_of(fchmod(to, st->st_mode & 07777));
-  return error != 0 ? error : error_of(futimens(to, times));
+    error = error_of(fchmod(to, mode));
+  if (error == 0)
+    error = error_of(futimens(to, times));
+  return error != 0 ? error : owner_error;
 }
 
 /* ---- Copying file data ---- */
@@ -117,7 +140,7 @@ static int make_value(const QfsFileCopy *spec, const char *name) {
   if (to < 0)
     return errno;
   const int error = fill(spec, to, has_mode);
-  return close(to) != 0 && error == 0 ? errno : error;
+  return close(to) != 0 && qfs_is_copied(error) ? errno : error;
 }
 
 static int make_symlink(const QfsFileCopy *spec, const char *name) {
@@ -143,13 +166,14 @@ static int give_attributes(const QfsFileCopy *spec, int made) {
   g_autofree char *from = g_strdup_printf("/proc/self/fd/%d/%s", spec->from, spec->name),
                   *to = g_strdup_printf("/proc/self/fd/%d", made);
   removexattr(to, "system.posix_acl_access");
-  int error =
-      unless_not_permitted(error_of(fchownat(made, "", st->st_uid, st->st_gid, AT_EMPTY_PATH)));
-  if (error == 0)
-    error = copy_xattrs(-1, -1, from, to);
+  mode_t mode;
+  const int owner_error = give_owner(made, st, &mode);
+  int error = qfs_is_copied(owner_error) ? copy_xattrs(-1, -1, from, to) : owner_error;
   if (error == 0 && !S_ISLNK(st->st_mode))
-    error = error_of(chmod(to, st->st_mode & 07777));
-  return error != 0 ? error : error_of(utimensat(AT_FDCWD, to, times, 0));
+    error = error_of(chmod(to, mode));
+  if (error == 0)
+    error = error_of(utimensat(AT_FDCWD, to, times, 0));
+  return error != 0 ? error : owner_error;
 }
 
 static int make_other(const QfsFileCopy *spec, const char *name) {
@@ -189,14 +213,15 @@ int qfs_copy_file(const QfsFileCopy *spec) {
   if (!spec->is_in_draft && !spec->replaces && is_there(spec->to, spec->name))
     return EEXIST;
   g_autofree char *name = spec->is_in_draft ? g_strdup(spec->name) : qfs_draft_name();
-  int error = S_ISREG(spec->st.st_mode) ? make_value(spec, name) : make_other(spec, name);
-  if (error == EEXIST)
-    return error;
+  const int made = S_ISREG(spec->st.st_mode) ? make_value(spec, name) : make_other(spec, name);
+  if (made == EEXIST)
+    return made;
+  int error = qfs_is_copied(made) ? 0 : made;
   if (error == 0 && spec->replaces)
     error = error_of(renameat(spec->to, name, spec->to, spec->name));
   else if (error == 0 && !spec->is_in_draft)
     error = qfs_draft_publish(spec->to, name, spec->name);
   if (error != 0)
     unlinkat(spec->to, name, 0);
-  return error;
+  return error != 0 ? error : made;
 }

@@ -9,10 +9,20 @@
  */
 #pragma once
 
+#include <errno.h>
 #include <glib.h>
 #include <sys/stat.h>
 
 G_BEGIN_DECLS
+
+/* The errno value for a copy that is complete, except that the caller may not give it the original's
+ * owner or group. It has no set-ID bits, and another group gets no more access than other users. */
+#define QFS_EOWNER EOWNERDEAD
+
+/* Returns TRUE if the copy exists after qfs_copy_file or qfs_copy_attributes returned `error`. */
+static inline gboolean qfs_is_copied(int error) {
+  return error == 0 || error == QFS_EOWNER;
+}
 
 typedef struct {
   int from, to; /* Descriptors of the source and destination directories. */
@@ -31,12 +41,11 @@ typedef struct {
 } QfsFileCopy;
 
 /* Copies a file of any type except a directory. Returns EEXIST if the name already exists in the
- * destination, unless `replaces` is set. A failure leaves no partial file behind. */
+ * destination, unless `replaces` is set. A failure other than QFS_EOWNER leaves no file behind. */
 int qfs_copy_file(const QfsFileCopy *spec);
 /* Gives the open file `to` the owner, extended attributes, mode and times of the file `from`,
- * whose attributes are `st`. Set `has_mode` if `to` already has the right owner and mode. If the
- * caller is not permitted to change the owner, the file stays owned by the caller and no error
- * is returned. */
+ * whose attributes are `st`. Set `has_mode` if `to` already has the right owner and mode. May
+ * return QFS_EOWNER. */
 int qfs_copy_attributes(int from, const struct stat *st, int to, gboolean has_mode);
 
 /* Returns a newly allocated random name, under which a file or tree is built until it is

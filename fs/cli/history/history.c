@@ -1,5 +1,6 @@
 /* history.c - finds paths and snapshots for the history commands. See history.h. */
 #include "fs/cli/history/history.h"
+#include "fs/cli/history/copy_file.h"
 #include "fs/util/snapshot_name.h"
 #include "storage/record/record.h"
 
@@ -34,6 +35,11 @@ static const char *explain(int error) {
 int cli_history_fail(const CliHistory *history, const char *what, int error) {
   if (error == EOPNOTSUPP && cli_is_multihost(history->store))
     cli_fail(CLI_CODE_UNSUPPORTED, "%s: " QFS_NO_HISTORY, history->command);
+  else if (error == QFS_EOWNER)
+    cli_fail(CLI_CODE_DENIED,
+             "%s: %s: restored without its owner or group, and without set-ID bits; only root can "
+             "keep them",
+             history->command, what);
   else
     cli_fail(cli_code(error), "%s: %s: %s", history->command, what, explain(error));
   return CLI_FAILED;

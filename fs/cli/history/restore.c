@@ -316,7 +316,7 @@ static void make_linked(Directory *dir, const QfsFileCopy *spec, guint64 ino) {
   g_autofree char *path = path_in(dir, spec->name);
   const int error = first != NULL ? link_to(run, first, spec) : qfs_copy_file(spec);
   count(run, path, error);
-  if (first != NULL || (error != 0 && !(error == EEXIST && is_there_unchanged(spec))))
+  if (first != NULL || (!qfs_is_copied(error) && !(error == EEXIST && is_there_unchanged(spec))))
     return;
   first = g_new(FirstLink, 1);
   *first = (FirstLink){g_strdup(dir->path), g_strdup(dir->draft_path), g_strdup(spec->name)};
