@@ -104,7 +104,7 @@ static QfsStatus check_directory(const Walk *walk, const QfsRecord *dir) {
   const QfsPathQuery *query = &walk->query;
   if (qfs_record_exists(dir) && !qfs_access_permits(dir, query->caller, X_OK))
     return QFS_DENIED;
-  const guint64 ino = dir != NULL ? qfs_inode_number(dir) : QFS_ROOT_NUMBER;
+  const guint64 ino = dir != NULL && dir->number != 0 ? dir->number : QFS_ROOT_NUMBER;
   return query->ino != 0 && walk->depth == query->depth && ino != query->ino ? QFS_STALE : QFS_OK;
 }
 
