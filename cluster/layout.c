@@ -229,6 +229,7 @@ QfsLayout *qfs_layout_zero(const QfsRecord *base, guint64 offset, guint64 length
       if (BROKEN(zero_keeps_end))
         chunk->cut = QFS_CHUNK_SIZE;
     } else {
+      chunk->is_erased = TRUE;
       chunk->part[chunk->n_parts].offset = within;
       chunk->part[chunk->n_parts++].bytes = zeros((gsize)(stop - at));
     }
@@ -285,9 +286,10 @@ void qfs_layout_relayout(QfsLayout *plan, const QfsRecord *base) {
   find_needs(plan, base, base->tail_offset);
 }
 
+/* Zeros that reach the end of the stored bytes shorten the chunk instead. */
 gboolean qfs_layout_is_patch(const QfsLayoutChunk *chunk, gsize stored) {
   return chunk->need_base && chunk->n_parts == 1 && chunk->cut == QFS_CHUNK_SIZE &&
-         chunk->part[0].offset + g_bytes_get_size(chunk->part[0].bytes) <=
+         chunk->part[0].offset + g_bytes_get_size(chunk->part[0].bytes) + chunk->is_erased <=
              MIN(stored, chunk->base_max);
 }
 
@@ -310,6 +312,10 @@ guint64 qfs_layout_holes(const QfsLayout *plan) {
 
 GBytes *qfs_layout_chunk_data(const QfsLayoutChunk *chunk, GBytes *base) {
   gsize len = base && chunk->need_base ? MIN(g_bytes_get_size(base), chunk->cut) : 0;
+  if (chunk->is_erased && chunk->part[0].offset + g_bytes_get_size(chunk->part[0].bytes) >= len) {
+    len = MIN(len, chunk->part[0].offset); /* Missing bytes read as zeros. */
+    return len > 0 ? g_bytes_new_from_bytes(base, 0, len) : qfs_bytes_none();
+  }
   if (chunk->n_parts == 1 && !(len > 0) && chunk->part[0].offset == 0)
     return g_bytes_ref(chunk->part[0].bytes);
   gsize end = len;

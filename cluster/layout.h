@@ -27,6 +27,8 @@ typedef struct {
   gboolean had_base;
   guint base_max; /* Length of the old chunk, assuming that it contains no hole. */
   guint cut; /* Offset from which the chunk's old bytes are dropped. QFS_CHUNK_SIZE drops none. */
+  /* TRUE if the only part is zeros that replace old bytes. It then never lengthens the chunk. */
+  gboolean is_erased;
   guint n_parts; /* Number of entries in `part`, which are written over the old bytes in order. */
   /* The byte ranges to write into the chunk. There are at most three: new bytes in the area that
    * was already chunked, the value's old inline data, and new bytes after that area. */

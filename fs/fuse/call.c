@@ -98,8 +98,10 @@ static void interrupt_due(gpointer data) {
     return;
   }
   const gboolean parked = unpark(call);
-  if (claim(call))
+  if (claim(call)) {
+    g_atomic_int_set(&call->is_interrupted, 1);
     fuse_reply_err(call->req, EINTR);
+  }
   if (parked)
     qfs_call_end(call);
   qfs_call_unref(call);
@@ -427,6 +429,13 @@ static void on_done(QfsRequest *request, gpointer user_data) {
 static void send_request(gpointer data) {
   QfsCall *call = data;
   QfsRequest *request = call->next.request;
+  if ((request->type == QFS_REQUEST_SEEK || request->type == QFS_REQUEST_LIST) &&
+      g_atomic_int_get(&call->is_interrupted)) {
+    request->status = QFS_CANCELED;
+    call->done(call, request);
+    qfs_request_free(request);
+    return;
+  }
   request->done = on_done;
   request->user_data = call;
   request->since_us = call->since_us;

@@ -12,6 +12,8 @@
  *   C3. If an interrupt causes an early reply, the engine request still runs to completion. The
  *       data that it changed is then dropped from the kernel's caches, because the kernel
  *       believes that the call failed.
+ *   C4. An operation that takes any number of requests finds each next piece with a SEEK or a LIST.
+ *       After an interrupt or at the unmount, these fail with QFS_CANCELED, which ends the loop.
  *
  * A typical `run` function holds fs->lock throughout (QFS_LOCK_SCOPE). It begins with checks such
  * as qfs_call_publish_first_locked, each of which returns TRUE if it has ended the run, and it
@@ -59,7 +61,7 @@ struct QfsCall {
   /* TRUE if the call sets a file lock. Such a call never gets an early EINTR reply, because it
    * could still acquire the lock afterwards. */
   gboolean sets_lock;
-  gint is_interrupted; /* Atomic: set when a signal or the unmount ends the wait for a lock. */
+  gint is_interrupted; /* Atomic: set when a signal or the unmount has ended the wait. */
   guint64 generation;  /* Value of fs->generation when the last engine request was submitted. */
   guint64 validity;    /* For OPEN: value of qfs_engine_validity before the record was requested. */
 

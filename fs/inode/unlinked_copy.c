@@ -98,7 +98,10 @@ static void data_found(Copy *copy, const QfsRequest *result) {
 }
 
 static void find_data(Copy *copy, const QfsRequest *result) {
-  qfs_fs_submit(copy->call->fs, step_new(copy, QFS_REQUEST_SEEK, data_found));
+  if (g_atomic_int_get(&copy->call->is_interrupted))
+    finish(copy, QFS_CANCELED, NULL);
+  else
+    qfs_fs_submit(copy->call->fs, step_new(copy, QFS_REQUEST_SEEK, data_found));
 }
 
 static void create_copy(Copy *copy) {

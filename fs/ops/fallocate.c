@@ -174,7 +174,7 @@ static void write_piece_locked(QfsCall *call, guint64 length, guint flags) {
 }
 
 /* Handles the result of a search for data. The next piece covers the hole, which the engine
- * skips, and up to PIECE bytes after it. */
+ * skips, and up to PIECE bytes after it. It ends between two chunks, so that both are removed whole. */
 static void skipped(QfsCall *call, QfsRequest *request) {
   if (again_if_stale(call, request))
     return;
@@ -183,7 +183,8 @@ static void skipped(QfsCall *call, QfsRequest *request) {
     return;
   }
   const gboolean found = request->offset < request->record->attr.size;
-  call->attr.size = found ? MIN(call->size, request->offset - call->offset + PIECE) : call->size;
+  const guint64 end = request->offset - request->offset % QFS_CHUNK_SIZE + PIECE;
+  call->attr.size = found ? MIN(call->size, end - call->offset) : call->size;
   qfs_call_run(call);
 }
 
@@ -205,7 +206,7 @@ static void run_fallocate(QfsCall *call) {
   if (get_first_locked(call, record_got))
     return;
   if (call->attr.size > 0 || inode->record == NULL) {
-    write_piece_locked(call, MAX(call->attr.size, PIECE), call->mask);
+    write_piece_locked(call, call->attr.size > 0 ? call->attr.size : PIECE, call->mask);
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SEEK, inode->record->key, NULL, NULL);

@@ -5,7 +5,7 @@
 request_timeout_ms=30000
 
 is_over_etcd || store_options=store=$store,history=0 # History is off, because the test counts rows.
-mount_store nodes=3,replicas=3 || exit 1
+mount_store nodes=3,replicas=3,faults || exit 1
 chunk_bytes() { sql 1 "select coalesce(sum(bytes), 0) from chunks"; }
 
 cat >"$work/space.py" <<'END'
@@ -161,6 +161,24 @@ point(error_of(os.lseek, sparse, 0, os.SEEK_DATA) == "ENXIO" and os.fstat(sparse
 fallocate(sparse, ZERO, 0, 1 << 41)
 point(os.fstat(sparse).st_size == 1 << 41 and os.pread(sparse, 4, 1 << 39) == bytes(4),
       "zeroing a range of 2 TiB extends the file, which reads as zeros")
+
+# Each range starts and ends at every kind of place: in data, in a hole, and at or beside the edge of a chunk.
+places = [0, 100, 65000, 65536, 65537, 131172, 131300, 1 << 20, (256 << 20) + 65000, (1 << 40) + 5, (1 << 61) + 7]
+grown, wrong = [], []
+for start, end in ((a, b) for a in places for b in places if a < b):
+    os.ftruncate(sparse, 0)
+    os.pwrite(sparse, b"x" * 65536, 0)
+    os.pwrite(sparse, b"y" * 200, 131072)
+    os.ftruncate(sparse, 1 << 62)
+    model, blocks = bytearray(os.pread(sparse, 1 << 18, 0)), os.fstat(sparse).st_blocks
+    fallocate(sparse, KEEP | PUNCH, start, end - start)
+    model[start:end] = bytes(len(model[start:end]))
+    if os.fstat(sparse).st_blocks > blocks or error_of(os.lseek, sparse, 1 << 18, os.SEEK_DATA) != "ENXIO":
+        grown.append((start, end))
+    if os.pread(sparse, 1 << 18, 0) != model:
+        wrong.append((start, end))
+point(not grown, f"punching a hole never stores data {grown or ''}")
+point(not wrong, f"and zeroes exactly its range {wrong or ''}")
 END
 HANG_SECONDS=200 relay_points python3 "$work/space.py" "$mnt"
 
@@ -186,6 +204,23 @@ if has_nodes "punching a hole frees space in a replica"; then
   fi
 fi
 is "$(head -c 7000000 "$mnt/big" | tr -d '\0' | wc -c)" 0 "a punched hole reads as zeros"
+if has_nodes "a long punch stops when its caller is killed"; then
+  pieces=200
+  python3 -c 'import os, sys
+fd = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
+for i in range(int(sys.argv[2])): os.pwrite(fd, b"x" * 70000, i << 30)' "$mnt/pieces" $pieces
+  puts() { status_number puts; }
+  before=$(puts)
+  for node in 1 2 3; do echo 100ms >"$mnt/.quorumfs/nodes/$node/delay"; done
+  fallocate -p -o 0 -l $((pieces << 30)) "$mnt/pieces" &
+  has_begun() { [ "$(puts)" -gt $((before + 1)) ]; }
+  within 60 has_begun
+  kill -KILL $! && wait $! 2>/dev/null
+  for node in 1 2 3; do echo 0 >"$mnt/.quorumfs/nodes/$node/delay"; done
+  # Without the delay, a loop that went on would finish long before these writes do.
+  for ((i = 0; i < 5 * pieces; i++)); do echo $i >"$mnt/other"; done
+  is "$(tail -c 1 "$mnt/pieces")" x "a long punch stops when its caller is killed"
+fi
 has_nodes "fallocate fails without a quorum" || finish
 set_state 1 down && set_state 2 crash
 fails_with 1 "Host is down" "fallocate fails without a quorum" fallocate -p -o 0 -l 8000000 "$mnt/big"
