@@ -140,6 +140,11 @@ static void report_unknown(const char *word) {
     cli_fail_unknown(NULL, "command", word, names, NULL);
 }
 
+static void remove_suffix(char *text, const char *suffix) {
+  if (g_str_has_suffix(text, suffix))
+    text[strlen(text) - strlen(suffix)] = '\0';
+}
+
 int main(int argc, char **argv) {
   qfs_inherited_reset(argv);
   g_autofree char *name = argc > 0 ? g_path_get_basename(argv[0]) : NULL;
@@ -148,6 +153,10 @@ int main(int argc, char **argv) {
   const gboolean is_by_mount_fuse = argc == 5 &&
                                     (argv[1][0] == '/' || strcmp(argv[1], QFS_ETCD_SOURCE) == 0) &&
                                     strcmp(argv[3], "-o") == 0;
+  if (is_by_mount_fuse) { /* It appends these unless they are turned off, which is not safe. */
+    remove_suffix(argv[4], ",suid");
+    remove_suffix(argv[4], ",dev");
+  }
   if (is_by_mount_fuse || g_strcmp0(name, "mount.fuse.quorumfs") == 0)
     return status_for_mount8(run_for_mount8(argc, argv));
   if (g_strcmp0(name, "umount.fuse.quorumfs") == 0)

@@ -210,6 +210,10 @@ gboolean cli_check_fuse(const QfsOptions *options, const char *mountpoint) {
       cli_error("option %s requires SELinux, which is not enabled on this system", option);
       return FALSE;
     }
+    if (geteuid() != 0 && (strcmp(option, "suid") == 0 || strcmp(option, "dev") == 0)) {
+      cli_error("only root may mount with %s or allow_%s; omit the option", option, option);
+      return FALSE;
+    }
   }
   if (geteuid() == 0)
     return TRUE;

@@ -80,7 +80,7 @@ int cli_remount(const char *mountpoint, const char *list) {
   g_autoptr(GString) unapplied = g_string_new(NULL);
   for (char **item = items; *item != NULL; item++) {
     g_autoptr(GError) error = NULL;
-    if (strcmp(*item, "remount") == 0 || apply_switch(*item, &flags) ||
+    if (strcmp(*item, "remount") == 0 || apply_switch(qfs_options_kernel_name(*item), &flags) ||
         is_in_effect(*item, present, &st) || qfs_options_is_ignored(*item))
       continue;
     if (!qfs_options_add(options, *item, &error)) {

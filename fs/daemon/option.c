@@ -425,6 +425,8 @@ char *qfs_options_help(void) {
   append_options(out, FALSE, FALSE);
   append_entry(out, "allow_other, allow_root, ro, noexec, nosuid, nodev, noatime, fsname=NAME, ...",
                "as for any FUSE filesystem", NULL);
+  append_entry(out, "allow_suid, allow_dev", "let set-user-ID bits or device files take effect",
+               NULL);
   g_string_append(out,
                   "\nOptions for engine=etcd (see etcd.md). This engine has no layout options and\n"
                   "saves no settings. Its defaults include timeout=5s and noatime.\n");

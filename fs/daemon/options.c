@@ -15,10 +15,10 @@
  * guaranteed size must arrive in a single request.
  */
 static const char *const fuse_names[] = {
-    "allow_other", "allow_root", "auto_unmount", "debug",        "ro",
-    "rw",          "suid",       "nosuid",       "dev",          "nodev",
-    "exec",        "noexec",     "noatime",      "dirsync",      "fsname=",
-    "context=",    "fscontext=", "defcontext=",  "rootcontext=",
+    "allow_other",  "allow_root", "auto_unmount", "debug",    "ro",         "rw",
+    "suid",         "nosuid",     "dev",          "nodev",    "exec",       "noexec",
+    "noatime",      "dirsync",    "fsname=",      "context=", "fscontext=", "defcontext=",
+    "rootcontext=", "allow_suid", "allow_dev",
 };
 
 /* Options that are accepted for compatibility with mount(8) and fstab, but are not passed on. */
@@ -85,6 +85,11 @@ void qfs_options_free(QfsOptions *options) {
 char *qfs_options_name_of(const char *item) {
   /* "async" is mount(8)'s name for the opposite of "sync". */
   return strcmp(item, "async") == 0 ? g_strdup("nosync") : g_strndup(item, strcspn(item, "="));
+}
+
+const char *qfs_options_kernel_name(const char *item) {
+  const gboolean is_alias = strcmp(item, "allow_suid") == 0 || strcmp(item, "allow_dev") == 0;
+  return is_alias ? item + strlen("allow_") : item;
 }
 
 /* Returns what has replaced a former name, or `name` itself. */
@@ -211,7 +216,7 @@ static gboolean add_fuse_option(QfsOptions *options, const char *item, const cha
   for (guint i; strcmp(name, "rw") == 0 &&
                 g_ptr_array_find_with_equal_func(options->fuse, "ro", g_str_equal, &i);)
     g_ptr_array_remove_index(options->fuse, i);
-  g_ptr_array_add(options->fuse, g_strdup(item));
+  g_ptr_array_add(options->fuse, g_strdup(qfs_options_kernel_name(item)));
   g_ptr_array_add(options->others, g_strdup(item));
   return TRUE;
 }

@@ -100,6 +100,9 @@ gboolean qfs_options_parse_settings(QfsSettings *settings, const char *text, GEr
 
 /* Returns the newly allocated name of an option that is written as NAME or NAME=VALUE. */
 char *qfs_options_name_of(const char *item);
+/* Returns "suid" for allow_suid, "dev" for allow_dev, and otherwise `item`. mount(8) takes suid and
+ * dev for defaults and never passes them to a helper, so they need a second spelling. */
+const char *qfs_options_kernel_name(const char *item);
 /* Returns TRUE if the option `item` is accepted only for compatibility, as `defaults` is. */
 gboolean qfs_options_is_ignored(const char *item);
 /* Looks up the setting that the mount option `name` changes. Returns FALSE if there is none. */

@@ -41,4 +41,28 @@ mount_all
 kill_daemon
 within 60 dead "$daemon"
 passes "umount removes a dead mount" umount "$mnt"
+
+restrictions() { findmnt -n -o VFS-OPTIONS "$mnt" | grep -o 'nosuid\|nodev' | xargs; }
+# restricted_as HOW: checks the flags that each fstab entry and each remount results in.
+restricted_as() {
+  local entry
+  for entry in "allow_suid,allow_dev:" "allow_suid:nodev" "allow_dev:nosuid" "defaults:nosuid nodev"; do
+    echo "$store $mnt fuse.quorumfs ${entry%:*} 0 0" >"$work/fstab"
+    mount_all
+    is "$(restrictions)" "${entry#*:}" "$1, ${entry%:*} results in '${entry#*:}'"
+    [[ $entry == defaults* ]] || "$QUORUMFS" umount "$mnt" >/dev/null
+  done
+  mount -T "$work/fstab" -o remount,ro "$mnt"
+  is "$(restrictions)" "nosuid nodev" "$1, a remount keeps the restrictions"
+  mount -o remount,allow_suid,allow_dev "$mnt"
+  is "$(restrictions)" "" "$1, a remount can lift them"
+  mount -o remount,nosuid "$mnt"
+  is "$(restrictions)" nosuid "$1, and impose one again"
+  "$QUORUMFS" umount "$mnt" >/dev/null
+}
+restricted_as "with the helper"
+umount "$sbin"
+rm "$work/sbin"/* && ln -s "$QUORUMFS" "$work/sbin/quorumfs"
+mount -t overlay -o "lowerdir=$work/sbin:$sbin" overlay "$sbin"
+restricted_as "through mount.fuse"
 finish
