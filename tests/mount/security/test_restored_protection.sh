@@ -18,7 +18,8 @@ chmod 6755 tools/{directory,fifo,program,own} && chmod 2750 tools/{member,privat
 "$QUORUMFS" snapshot create tools "$mnt" >/dev/null
 safe="directory:755:0:0 fifo:755:0:0 link:777:0:0 member:750:0:5003 own:6755:0:0 private:700:0:0 program:755:0:0 second:755:0:0"
 rm -r tools
-fails_with 1 "without its owner" "undelete reports an owner that it cannot keep" without_chown undelete tools --into "$work/into"
+without_chown undelete tools --into "$work/into" >/dev/null 2>"$work/errors"
+is "$? $(grep -c 'without its owner' "$work/errors")" "1 6" "undelete reports each owner that it cannot keep"
 is "$(modes "$work/into/tools")" "$safe" "those files lose their set-ID bits, and another group gains nothing"
 is "$(stat -c %h "$work/into/tools/program")" 2 "their hard links are kept"
 fails_with 1 "without its owner" "restore reports it too" without_chown restore --at tools tools/program
