@@ -27,6 +27,9 @@ typedef struct {
 
 typedef struct {
   char *time, *timestamp, *kind, *key, *new_key, *token;
+  /* For a loss, the number of changes. If it is one change that the daemon could not report, `key`
+   * and `new_key` are paths at or below which it lies. Otherwise they are NULL. */
+  guint64 lost;
 } Line;
 
 static void line_clear(Line *line) {
@@ -46,7 +49,7 @@ static gboolean is_loss(const Line *line) {
 
 /* Returns the number of lines that this reader has skipped if `line` reports them, or else 0. */
 static guint64 lines_skipped(const Line *line) {
-  return is_loss(line) ? g_ascii_strtoull(line->key, NULL, 10) : 0;
+  return line->key == NULL ? line->lost : 0;
 }
 
 static char *key_of(const char *text, gsize len) {
@@ -57,10 +60,17 @@ static gboolean parse_line(const char *text, Line *out) {
   g_auto(GStrv) fields = g_strsplit(text, " ", 4);
   if (g_strv_length(fields) != 4)
     return FALSE;
-  const char *keys = fields[3], *tab = strchr(keys, '\t');
   out->time = g_strdup(fields[0]);
   out->timestamp = g_strdup(fields[1]);
   out->kind = g_strdup(fields[2]);
+  const char *keys = fields[3];
+  if (is_loss(out)) {
+    out->lost = g_ascii_strtoull(keys, NULL, 10);
+    keys += strcspn(keys, "\t\n");
+    if (*keys++ != '\t')
+      return TRUE;
+  }
+  const char *tab = strchr(keys, '\t');
   out->key = key_of(keys, strcspn(keys, "\t"));
   out->new_key = tab != NULL ? key_of(tab + 1, strlen(tab + 1)) : NULL;
   return TRUE;
@@ -92,14 +102,18 @@ static gboolean is_below(const char *key, const char *dir) {
   return len == 0 || (strncmp(key, dir, len) == 0 && (key[len] == '/' || key[len] == '\0'));
 }
 
+static gboolean overlaps(const char *a, const char *b) {
+  return is_below(a, b) || is_below(b, a);
+}
+
 /* Returns TRUE if the event affects the watched path: the path itself, something below it, or an
- * ancestor directory that was renamed. A notice about lost events always matches. */
+ * ancestor directory that was renamed. A loss matches unless it is known to lie elsewhere. */
 static gboolean concerns(const Watch *watch, const Line *line) {
-  if (is_loss(line) || is_below(line->key, watch->key))
+  if (line->key == NULL)
     return TRUE;
-  return line->new_key != NULL &&
-         (is_below(line->new_key, watch->key) || is_below(watch->key, line->key) ||
-          is_below(watch->key, line->new_key));
+  if (line->new_key != NULL)
+    return overlaps(line->key, watch->key) || overlaps(line->new_key, watch->key);
+  return is_loss(line) ? overlaps(line->key, watch->key) : is_below(line->key, watch->key);
 }
 
 /* Adds a key as a JSON member. Keys are arbitrary bytes but JSON is Unicode, so invalid
@@ -118,7 +132,7 @@ static char *json_of(const Line *line) {
   g_autoptr(JsonObject) object = json_object_new();
   json_object_set_string_member(object, "token", line->token);
   if (is_loss(line)) {
-    json_object_set_int_member(object, "lost", g_ascii_strtoll(line->key, NULL, 10));
+    json_object_set_int_member(object, "lost", (gint64)line->lost);
     return cli_json_line(object);
   }
   json_object_set_string_member(object, "time", line->time);
@@ -136,13 +150,17 @@ static void unblock_signals(gpointer unused) {
   sigprocmask(SIG_SETMASK, &none, NULL);
 }
 
+static char *path_of(const Watch *watch, const Line *line) {
+  return g_build_filename(watch->root, is_loss(line) ? watch->key : line->key, NULL);
+}
+
 /* Runs the command for `line` and waits for it. Names are passed only in the environment, so the
- * shell never parses them. On failure, prints an error and returns FALSE. */
-static gboolean run_command(const Watch *watch, const Line *line) {
-  g_autofree char *path =
-      g_build_filename(watch->root, is_loss(line) ? watch->key : line->key, NULL);
-  g_autofree char *new_path =
-      line->new_key != NULL ? g_build_filename(watch->root, line->new_key, NULL) : g_strdup("");
+ * shell never parses them. */
+static gboolean spawn_command(const Watch *watch, const Line *line, GError **error) {
+  g_autofree char *path = path_of(watch, line);
+  g_autofree char *new_path = line->new_key != NULL && !is_loss(line)
+                                  ? g_build_filename(watch->root, line->new_key, NULL)
+                                  : g_strdup("");
   g_auto(GStrv) env = g_get_environ();
   env = g_environ_setenv(env, "QUORUMFS_CHANGE", line->kind, TRUE);
   env = g_environ_setenv(env, "QUORUMFS_PATH", path, TRUE);
@@ -151,15 +169,46 @@ static gboolean run_command(const Watch *watch, const Line *line) {
   env = g_environ_setenv(env, "QUORUMFS_TOKEN", line->token, TRUE);
   char shell[] = "/bin/sh", option[] = "-c";
   char *argv[] = {shell, option, watch->command, NULL};
-  g_autoptr(GError) error = NULL;
   int status = 0;
   signal(SIGCHLD, SIG_DFL); /* An inherited SIG_IGN would discard the exit status. */
-  if (g_spawn_sync(NULL, argv, env, G_SPAWN_LEAVE_DESCRIPTORS_OPEN, unblock_signals, NULL, NULL,
-                   NULL, &status, &error) &&
-      g_spawn_check_wait_status(status, &error))
+  return g_spawn_sync(NULL, argv, env, G_SPAWN_LEAVE_DESCRIPTORS_OPEN, unblock_signals, NULL, NULL,
+                      NULL, &status, error) &&
+         g_spawn_check_wait_status(status, error);
+}
+
+/* Runs the command for `line`. A change whose paths do not fit in the environment counts as lost.
+ * On failure, prints an error and returns FALSE. */
+static gboolean run_command(const Watch *watch, const Line *line) {
+  g_autoptr(GError) error = NULL;
+  if (spawn_command(watch, line, &error))
     return TRUE;
+  if (g_error_matches(error, G_SPAWN_ERROR, G_SPAWN_ERROR_TOO_BIG) && !is_loss(line)) {
+    if (watch->resumes) {
+      fail_too_old("the path of a change is too long for the command's environment");
+      return FALSE;
+    }
+    char kind[] = "lost", timestamp[] = "0";
+    const Line loss = {.kind = kind, .timestamp = timestamp, .token = line->token, .lost = 1};
+    g_clear_error(&error);
+    if (spawn_command(watch, &loss, &error))
+      return TRUE;
+  }
+  g_autofree char *path = path_of(watch, line);
   cli_fail(CLI_CODE_FAILED, "watch: the command failed for %s: %s", path, error->message);
   return FALSE;
+}
+
+static const char *reason_of_loss(const Line *line) {
+  if (line->key != NULL)
+    return "the path of a change is too long to report";
+  return line->lost > 0 ? "the watch fell behind, and changes were discarded"
+                        : "this host has missed changes";
+}
+
+/* Returns the line to print for the event `text`. A loss has one form, whatever its cause. */
+static char *text_of(const Line *line, const char *text) {
+  g_autofree char *shown = g_strndup(text, strcspn(text, is_loss(line) ? "\t" : ""));
+  return g_strconcat(shown, "\n", NULL);
 }
 
 /* Reports the event `text` if it concerns the watch. Returns FALSE after printing an error. */
@@ -167,21 +216,20 @@ static gboolean take_line(Watch *watch, const char *text) {
   g_auto(Line) line = {0};
   if (watch->left == 0 || !parse_line(text, &line))
     return TRUE;
-  if (watch->resumes && is_loss(&line)) {
-    fail_too_old(lines_skipped(&line) > 0 ? "the watch fell behind, and changes were discarded"
-                                          : "this host has missed changes");
-    return FALSE;
-  }
   watch->position.lines += MAX(lines_skipped(&line), 1);
   if (!concerns(watch, &line))
     return TRUE;
+  if (watch->resumes && is_loss(&line)) {
+    fail_too_old(reason_of_loss(&line));
+    return FALSE;
+  }
   watch->left--;
   line.token = token_of(&watch->position);
   if (watch->command != NULL)
     return run_command(watch, &line);
   if (watch->resumes && !watch->json)
     g_string_append_printf(watch->out, "%s ", line.token);
-  g_autofree char *printed = watch->json ? json_of(&line) : g_strconcat(text, "\n", NULL);
+  g_autofree char *printed = watch->json ? json_of(&line) : text_of(&line, text);
   g_string_append(watch->out, printed);
   return TRUE;
 }
@@ -325,7 +373,8 @@ int cli_watch(int argc, char **argv) {
           "TIME is the time of the change in UTC, and TIMESTAMP identifies the new version.\n"
           "Keys are relative to the mount point. Backslashes and control characters in them\n"
           "are escaped, and 'printf %b' decodes them. A 'lost' line means that N changes\n"
-          "were skipped because the output was not read fast enough.\n"
+          "were skipped because the output was not read fast enough, or because a path is\n"
+          "too long to report.\n"
           "\n"
           "With --exec, COMMAND runs for one change at a time, which is described by\n"
           "$QUORUMFS_CHANGE, $QUORUMFS_PATH, $QUORUMFS_NEW_PATH and $QUORUMFS_TIMESTAMP.\n"

@@ -85,8 +85,8 @@ char *control_path_of(QfsControl *control, const char *key) {
  * change are preferred to those that the kernel knows. */
 typedef struct {
   QfsControl *control;
-  /* Directories that came with the change, or NULL. */
-  const GPtrArray *supplied;
+  /* Directories that came with the change, by number, or NULL. */
+  GHashTable *supplied;
   /* References that keep directory records alive while a path is built from their keys. */
   GPtrArray *known;
 } Above;
@@ -94,9 +94,10 @@ typedef struct {
 static QfsRecord *find_above(guint64 number, gpointer data) {
   const Above *above = data;
   const QfsControl *control = above->control;
-  for (guint i = 0; above->supplied != NULL && i < above->supplied->len; i++)
-    if (((const QfsRecord *)above->supplied->pdata[i])->number == number)
-      return qfs_record_ref(above->supplied->pdata[i]);
+  const QfsRecord *supplied =
+      above->supplied != NULL ? g_hash_table_lookup(above->supplied, &number) : NULL;
+  if (supplied != NULL)
+    return qfs_record_ref(supplied);
   return control->directory != NULL ? control->directory(number, control->user_data) : NULL;
 }
 
@@ -121,12 +122,53 @@ static char *path_below(Above above, const char *key) {
   return qfs_key_to_path(key, key_above, &above);
 }
 
+/* The number of levels below the root that locate a change whose path is too deep to build. */
+#define TOP_LEVELS 256
+
+/* Returns the place of `key`, which may be NULL. The caller frees *out_path, which is its path. */
+static QfsEventsPlace locate(Above above, const char *key, char **out_path) {
+  *out_path = path_below(above, key);
+  const QfsEventsPlace place = {.key = key, .path = *out_path};
+  if (key == NULL || *place.path != '#')
+    return place;
+  /* The path starts with an ordinary name, or with the number of the directory at which
+   * qfs_key_to_path stopped. */
+  g_autoptr(GPtrArray) known = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  above.known = known;
+  const char *top = key;
+  for (guint64 dir; top != NULL && (dir = qfs_key_dir(top)) > QFS_ROOT_NUMBER;)
+    top = known->len < QFS_WATCH_DEPTH_MAX - 1 ? key_above(dir, &above) : NULL;
+  if (known->len < QFS_DEPTH_MAX && (top != NULL || qfs_events_path_fits(place.path)))
+    return place;
+  g_free(*out_path);
+  if (top != NULL) {
+    const QfsRecord *ancestor = known->pdata[known->len - TOP_LEVELS];
+    *out_path = qfs_key_to_path(ancestor->key, key_above, &above);
+  } else {
+    *out_path = g_strdup("");
+  }
+  return (QfsEventsPlace){.key = key, .path = *out_path, .is_partial = TRUE};
+}
+
+/* Returns a table that borrows `directories`, or NULL for NULL. The first record of a number wins. */
+static GHashTable *index_by_number(const GPtrArray *directories) {
+  if (directories == NULL)
+    return NULL;
+  GHashTable *table = g_hash_table_new(g_int64_hash, g_int64_equal);
+  for (guint i = directories->len; i-- > 0;) {
+    QfsRecord *record = directories->pdata[i];
+    g_hash_table_insert(table, &record->number, record);
+  }
+  return table;
+}
+
 static void report_change(QfsControl *control, const QfsChange *change, const char *key,
                           const char *old_key) {
-  Above above = {.control = control, .supplied = change->directories};
-  g_autofree char *path = path_below(above, key), *old_path = path_below(above, old_key);
-  const QfsWatchersPlace to = {key, path}, from = {old_key, old_path};
-  qfs_events_add_as(control->events, change, path, old_path);
+  g_autoptr(GHashTable) supplied = index_by_number(change->directories);
+  Above above = {.control = control, .supplied = supplied};
+  g_autofree char *path = NULL, *old_path = NULL;
+  const QfsEventsPlace to = locate(above, key, &path), from = locate(above, old_key, &old_path);
+  qfs_events_add_as(control->events, change, &to, &from);
   qfs_watchers_notify(control->watchers, change, &to, &from, find_above, &above);
 }
 

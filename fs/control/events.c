@@ -11,6 +11,12 @@
 #include <errno.h>
 #include <string.h>
 
+/* The line of a lost change keeps at most this many bytes of each path, before escaping. It is
+ * short so that changes in a deep tree do not displace the other events. */
+#define LOST_PATH_BYTES_MAX 512
+/* The length of the longest escape sequence, \0ooo. */
+#define ESCAPE_BYTES_MAX 5
+
 struct QfsEvents {
   QfsEventsWake wake;
   gpointer user_data;
@@ -83,6 +89,15 @@ char *qfs_events_unescape(const char *text, gsize len) {
   return g_string_free(out, FALSE);
 }
 
+gboolean qfs_events_path_fits(const char *path) {
+  const gsize len = strnlen(path, QFS_EVENTS_PATH_MAX + 1);
+  if (len <= QFS_EVENTS_PATH_MAX / ESCAPE_BYTES_MAX || len > QFS_EVENTS_PATH_MAX)
+    return len <= QFS_EVENTS_PATH_MAX;
+  g_autoptr(GString) escaped = g_string_sized_new(len);
+  qfs_events_escape(escaped, path);
+  return escaped->len <= QFS_EVENTS_PATH_MAX;
+}
+
 /* Appends the current wall-clock time, which starts every event line. The time cannot be derived
  * from a version's timestamp, because users may choose timestamps freely. */
 static GString *append_time(GString *line) {
@@ -104,13 +119,40 @@ static GString *append_lost(GString *out, guint64 count) {
   return out;
 }
 
-static GString *line_of(const QfsChange *change, const char *key, const char *old_key) {
+/* Appends a tab and as many leading names of `path` as fit in LOST_PATH_BYTES_MAX. */
+static void append_ancestor(GString *line, const char *path) {
+  gsize len = strnlen(path, LOST_PATH_BYTES_MAX);
+  while (len > 0 && path[len] != '/' && path[len] != '\0')
+    len--;
+  g_autofree char *ancestor = g_strndup(path, len);
+  g_string_append_c(line, '\t');
+  qfs_events_escape(line, len > 0 ? ancestor : ".");
+}
+
+static GString *lost_line_of(const char *key, const char *old_key) {
+  GString *line = g_string_append(append_time(g_string_new(NULL)), "0 lost 1");
+  if (old_key != NULL)
+    append_ancestor(line, old_key);
+  append_ancestor(line, key);
+  return g_string_append_c(line, '\n');
+}
+
+static gboolean is_reportable(const QfsEventsPlace *place) {
+  return !place->is_partial && qfs_events_path_fits(place->path);
+}
+
+static GString *line_of(const QfsChange *change, const QfsEventsPlace *to,
+                        const QfsEventsPlace *from) {
+  const gboolean is_pair = change->kind == QFS_CHANGE_RENAME || change->kind == QFS_CHANGE_LINK;
+  const char *key = to->path, *old_key = is_pair ? from->path : NULL;
+  if (!is_reportable(to) || (is_pair && !is_reportable(from)))
+    return lost_line_of(key, old_key);
   GString *line = append_time(g_string_new(NULL));
   g_string_append(line, qfs_decimal(change->record->timestamp, &(QfsDecimal){0}));
   g_string_append_c(line, ' ');
   g_string_append(line, qfs_change_kind_name(change->kind));
   g_string_append_c(line, ' ');
-  if (change->kind == QFS_CHANGE_RENAME || change->kind == QFS_CHANGE_LINK) {
+  if (is_pair) {
     qfs_events_escape(line, old_key);
     g_string_append_c(line, '\t');
   }
@@ -189,7 +231,8 @@ static gpointer take_waiting_locked(QfsEvents *events) {
 }
 
 void qfs_events_add(QfsEvents *events, const QfsChange *change) {
-  qfs_events_add_as(events, change, change->record->key, change->old_key);
+  qfs_events_add_as(events, change, &(QfsEventsPlace){.path = change->record->key},
+                    &(QfsEventsPlace){.path = change->old_key});
 }
 
 /* Appends `line` to the ring, wakes all polling readers and frees `line`. */
@@ -214,9 +257,9 @@ static void add_line(QfsEvents *events, GString *line) {
   g_string_free(line, TRUE);
 }
 
-void qfs_events_add_as(QfsEvents *events, const QfsChange *change, const char *key,
-                       const char *old_key) {
-  add_line(events, line_of(change, key, old_key));
+void qfs_events_add_as(QfsEvents *events, const QfsChange *change, const QfsEventsPlace *to,
+                       const QfsEventsPlace *from) {
+  add_line(events, line_of(change, to, from));
 }
 
 void qfs_events_add_missed(QfsEvents *events) {

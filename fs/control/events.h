@@ -10,6 +10,11 @@
  * TIMESTAMP is the timestamp of the version that the change created. Keys are escaped by
  * qfs_events_escape so that they contain no newline. The root is written as ".".
  *
+ * A change whose path is too long or is not completely known is lost. Its line names a path at or
+ * below which the change lies, or two such paths for a rename or link:
+ *
+ *     TIME 0 lost 1<TAB>KEY[<TAB>NEW-KEY]
+ *
  * The file only grows: offset N is byte N of all lines since the mount. Only the latest complete
  * lines, up to `bytes_max` bytes, are retained. A reader that starts at offset 0 gets the
  * retained lines, beginning with the oldest, unless it has called qfs_events_start_at.
@@ -35,6 +40,18 @@
 G_BEGIN_DECLS
 
 #define QFS_EVENTS_BYTES_MAX (1u << 20)
+/* The longest path that is reported, in bytes after escaping. Every path that a system call accepts
+ * fits, even if each of its bytes is escaped. */
+#define QFS_EVENTS_PATH_MAX (20u << 10)
+/* The longest line in bytes: two paths, the time, the timestamp and the type. */
+#define QFS_EVENTS_LINE_MAX (2 * QFS_EVENTS_PATH_MAX + 128)
+
+/* The location of a change, both as an internal key and as a user-visible path. */
+typedef struct {
+  const char *key, *path;
+  /* Set if `path` is only an ancestor of the changed name. It is "" if no ancestor is known. */
+  gboolean is_partial;
+} QfsEventsPlace;
 
 /* A place between two lines of an event log. `quorumfs watch` prints it as a token. */
 typedef struct {
@@ -53,17 +70,19 @@ typedef struct QfsEventsReader QfsEventsReader;
  * read; otherwise the callback should only free the token. */
 typedef void (*QfsEventsWake)(gpointer token, gboolean readable, gpointer user_data);
 
-/* Creates an empty event log that retains at most `bytes_max` bytes. */
+/* Creates an empty event log that retains at most `bytes_max` bytes. That must be enough for any
+ * line that is added, which QFS_EVENTS_LINE_MAX always is. */
 QfsEvents *qfs_events_new(gsize bytes_max, QfsEventsWake wake, gpointer user_data);
 /* Frees the event log. All of its readers must have been closed. Accepts NULL. */
 void qfs_events_free(QfsEvents *events);
 
 /* Appends a line for `change` and wakes the readers that are polling. */
 void qfs_events_add(QfsEvents *events, const QfsChange *change);
-/* Like qfs_events_add, but prints `key` instead of the record's key, and `old_key` as the
- * source of a rename or link. */
-void qfs_events_add_as(QfsEvents *events, const QfsChange *change, const char *key,
-                       const char *old_key);
+/* Like qfs_events_add, but prints the path of `to` instead of the record's key, and that of `from`
+ * as the source of a rename or link. Other changes ignore `from`. If a path is partial or too long,
+ * the change is reported as lost. */
+void qfs_events_add_as(QfsEvents *events, const QfsChange *change, const QfsEventsPlace *to,
+                       const QfsEventsPlace *from);
 /* Appends the line "TIME 0 lost 0", which means that this host has missed an unknown number of
  * changes. */
 void qfs_events_add_missed(QfsEvents *events);
@@ -88,6 +107,8 @@ int qfs_events_read(QfsEventsReader *reader, guint64 offset, gsize size, GBytes 
  * until data arrives. A token left by the reader's previous poll is always handed back. */
 gboolean qfs_events_poll(QfsEventsReader *reader, gpointer token);
 
+/* Returns TRUE if `path` has at most QFS_EVENTS_PATH_MAX bytes after escaping. */
+gboolean qfs_events_path_fits(const char *path);
 /* Appends `key` to `out`, escaping backslashes and control characters in the notation of the
  * shell's `printf %b`: \\, \n, \t, \r and \0ooo. */
 void qfs_events_escape(GString *out, const char *key);

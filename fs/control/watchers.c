@@ -137,7 +137,7 @@ static GPtrArray *find_above(const char *key, QfsWatchersFind find, gpointer use
     if (record == NULL)
       return NULL;
     g_ptr_array_add(above, record);
-    if (above->len > QFS_DEPTH_MAX)
+    if (above->len > QFS_WATCH_DEPTH_MAX)
       return NULL;
     number = qfs_key_dir(record->key);
   }
@@ -155,8 +155,13 @@ static gboolean may_see(const UserLog *log, const GPtrArray *above) {
   return above != NULL && qfs_access_permits(above->pdata[0], &log->caller, R_OK);
 }
 
-void qfs_watchers_notify(QfsWatchers *watchers, const QfsChange *change, const QfsWatchersPlace *to,
-                         const QfsWatchersPlace *from, QfsWatchersFind find, gpointer user_data) {
+/* Returns TRUE if the line for `place` reveals no name, so that every watcher may see it. */
+static gboolean may_be_anywhere(const QfsEventsPlace *place) {
+  return place->is_partial && *place->path == '\0';
+}
+
+void qfs_watchers_notify(QfsWatchers *watchers, const QfsChange *change, const QfsEventsPlace *to,
+                         const QfsEventsPlace *from, QfsWatchersFind find, gpointer user_data) {
   if (!g_atomic_int_get(&watchers->has_logs))
     return;
   const gboolean is_pair = change->kind == QFS_CHANGE_RENAME || change->kind == QFS_CHANGE_LINK;
@@ -170,13 +175,14 @@ void qfs_watchers_notify(QfsWatchers *watchers, const QfsChange *change, const Q
   g_mutex_lock(&watchers->lock);
   for (GList *link = watchers->logs.head; link != NULL; link = link->next) {
     const UserLog *log = link->data;
-    const gboolean sees = may_see(log, above), sees_old = may_see(log, old_above);
+    const gboolean sees = may_be_anywhere(to) || may_see(log, above);
+    const gboolean sees_old = is_pair && (may_be_anywhere(from) || may_see(log, old_above));
     if (sees && (sees_old || !is_pair))
-      qfs_events_add_as(log->events, change, to->path, from->path);
+      qfs_events_add_as(log->events, change, to, from);
     else if (sees)
-      qfs_events_add_as(log->events, &appeared, to->path, NULL);
+      qfs_events_add_as(log->events, &appeared, to, NULL);
     else if (sees_old)
-      qfs_events_add_as(log->events, &left, from->path, NULL);
+      qfs_events_add_as(log->events, &left, from, NULL);
   }
   g_mutex_unlock(&watchers->lock);
 }

@@ -17,7 +17,8 @@
  * The permission check needs the records of the ancestor directories. The kernel knows the
  * ancestors of everything that is changed through it, and `quorumfs put` and `quorumfs delete`
  * look them up before they contact the daemon. In a multi-host store, each change carries its
- * directories. A change in an unknown directory is not reported to watchers.
+ * directories. A change in an unknown directory is not reported to watchers. The exception is a
+ * lost change without any known ancestor, which is reported to everyone. Its line has no name.
  *
  * Threading: any thread may call these functions. The module has one lock. While holding it, the
  * module takes the locks of events.h and may call the `wake` callback. The `find` callback is
@@ -36,6 +37,11 @@ G_BEGIN_DECLS
 #define QFS_WATCHER_LOGS_MAX 64
 #define QFS_USER_LOGS_MAX 8
 #define QFS_WATCHER_BYTES_MAX (256u << 10)
+G_STATIC_ASSERT(QFS_WATCHER_BYTES_MAX >= QFS_EVENTS_LINE_MAX);
+
+/* The most ancestors that are followed to locate a change. It bounds the time for which one change
+ * delays the others. */
+#define QFS_WATCH_DEPTH_MAX 65536
 
 typedef struct QfsWatchers QfsWatchers;
 typedef struct QfsWatcher QfsWatcher;
@@ -43,11 +49,6 @@ typedef struct QfsWatcher QfsWatcher;
 /* Callback that returns a new reference to the record of the directory with the given number, or
  * NULL if the directory is unknown. */
 typedef QfsRecord *(*QfsWatchersFind)(guint64 number, gpointer user_data);
-
-/* The location of a change, both as an internal key and as a user-visible path. */
-typedef struct {
-  const char *key, *path;
-} QfsWatchersPlace;
 
 /* Creates an empty set of watchers. The callback `wake` notifies a watcher that is polling for
  * events; see QfsEventsWake. */
@@ -65,8 +66,8 @@ QfsEventsReader *qfs_watcher_reader(QfsWatcher *watcher);
 /* Reports `change` to every watcher that may see it. `to` is the name that changed, and `from`
  * is the source name of a rename or link. For other changes the members of `from` are NULL, but
  * `from` itself must not be. `find` looks up the ancestor directories for the permission check. */
-void qfs_watchers_notify(QfsWatchers *watchers, const QfsChange *change, const QfsWatchersPlace *to,
-                         const QfsWatchersPlace *from, QfsWatchersFind find, gpointer user_data);
+void qfs_watchers_notify(QfsWatchers *watchers, const QfsChange *change, const QfsEventsPlace *to,
+                         const QfsEventsPlace *from, QfsWatchersFind find, gpointer user_data);
 /* Notifies all watchers that this host has missed changes; see qfs_events_add_missed. */
 void qfs_watchers_notify_missed(QfsWatchers *watchers);
 

@@ -56,6 +56,29 @@ static void test_lines(void) {
   qfs_events_free(events);
 }
 
+/* A path that is too long or partial yields a short line that names an ancestor. */
+static void test_lost_paths(void) {
+  set_up();
+  QfsEvents *events = qfs_events_new(QFS_EVENTS_LINE_MAX, on_wake, NULL);
+  QfsEventsReader *reader = qfs_events_open(events);
+  g_autofree char *longest = g_strnfill(QFS_EVENTS_PATH_MAX / 5, '\1');
+  g_autofree char *too_long = g_strconcat(longest, "x", NULL);
+  g_autofree char *below = g_strconcat("a/b\t/", longest, NULL);
+  add(events, QFS_CHANGE_RENAME, G_MAXUINT64, longest, longest);
+  g_assert_cmpuint(qfs_events_size(events), >, 2 * QFS_EVENTS_PATH_MAX);
+  g_assert_cmpint(qfs_events_start_at(reader, &(QfsEventsPosition){0}), ==, 0);
+  add(events, QFS_CHANGE_PUT, 1, too_long, NULL);
+  add(events, QFS_CHANGE_RENAME, 2, below, "src");
+  add(events, QFS_CHANGE_LINK, 3, "new", below);
+  qfs_events_add_as(events, &(QfsChange){.kind = QFS_CHANGE_PUT},
+                    &(QfsEventsPlace){.path = "top", .is_partial = TRUE}, NULL);
+  reads(reader, 0, 1000,
+        T "0 lost 1\t.\n" T "0 lost 1\tsrc\ta/b\\t\n" T "0 lost 1\ta/b\\t\tnew\n" T
+          "0 lost 1\ttop\n");
+  qfs_events_close(reader);
+  qfs_events_free(events);
+}
+
 static void test_escaping(void) {
   for (guint byte = 1; byte < 256; byte++) {
     char key[] = {'a', (char)byte, '0', '1', 0};
@@ -229,6 +252,7 @@ static void test_start_at(void) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_test_add_func("/fs/events/a-change-is-one-line", test_lines);
+  g_test_add_func("/fs/events/a-path-that-is-too-long-is-lost", test_lost_paths);
   g_test_add_func("/fs/events/escaping-round-trips", test_escaping);
   g_test_add_func("/fs/events/oldest-lines-are-dropped", test_drops_oldest);
   g_test_add_func("/fs/events/slow-reader-is-notified-of-lost-events", test_falls_behind);

@@ -199,6 +199,8 @@ void qfs_claims_end(QfsCoordinator *c, QfsClaims *claims) {
 typedef struct {
   char *key;
   guint64 number; /* Number of the ancestor directory to fetch next. */
+  guint depth;    /* Number of directories asked for. */
+  guint pending;  /* Calls of look_above() that have not been handled yet. */
   QfsPathDone done;
   gpointer data;
 } PathSearch;
@@ -211,10 +213,15 @@ static void directory_found(QfsCoordinator *c, QfsStatus status, QfsRecord *reco
   look_above(c, search);
 }
 
+/* A fetch of a cached directory calls this function again before it returns. The outer call then
+ * continues in its loop, so that the stack does not grow with the depth of the tree. */
 static void look_above(QfsCoordinator *c, PathSearch *search) {
-  if (search->number > QFS_ROOT_NUMBER) {
-    qfs_directory_fetch(c, search->number, directory_found, search);
+  if (search->pending++ > 0)
     return;
+  while (search->number > QFS_ROOT_NUMBER && search->depth++ < QFS_DEPTH_MAX) {
+    qfs_directory_fetch(c, search->number, directory_found, search);
+    if (--search->pending == 0)
+      return;
   }
   g_autofree char *path = qfs_key_path(c, search->key);
   if (search->done != NULL)

@@ -118,6 +118,80 @@ token=$(tail -n 1 "$work/lenient.out" | cut -d ' ' -f 2)
 put next
 has "$(watch "$mnt" --since "$token" -n 1)" "put next" "tokens are exact after a loss"
 
+# ---- paths that are too long ----
+
+# Creates LEVELS + 1 nested directories in the new directory TOP, and prints a line. For each line of
+# input, creates a directory of that name at the bottom and then in TOP. The tree grows at its top,
+# 50 levels at a time, which is much faster than changes at its bottom.
+dig() { # TOP LEVELS NAME
+  exec python3 -c '
+import os, sys
+top, levels, name = sys.argv[1], int(sys.argv[2]), sys.argv[3]
+os.umask(0o022)
+os.mkdir(top)
+os.chdir(top)
+os.mkdir(name)
+bottom = os.open(name, os.O_PATH)
+for _ in range(levels // 50):
+    os.makedirs("/".join(["new"] + ["d"] * 49))
+    os.rename(name, "/".join(["new"] + ["d"] * 49 + [name]))
+    for above in range(48, -1, -1) if name != "d" else ():
+        parent = "new/" + "d/" * above
+        os.rename(parent + "d", parent + name)
+    os.rename("new", name)
+print(flush=True)
+for line in sys.stdin:
+    os.mkdir(line.strip(), dir_fd=bottom)
+    os.mkdir(top + "/" + line.strip())
+    print(flush=True)' "$mnt/$1" "${@:2}"
+}
+start_digging() { # TOP LEVELS NAME
+  coproc digger { dig "$@"; }
+  digging=$!
+  read -r -u "${digger[0]}"
+}
+change_bottom() { echo "$1" >&"${digger[1]}" && read -r -u "${digger[0]}"; }
+stop_digging() { kill "$digging" && wait "$digging"; }
+is_polling() { grep -qs poll /proc/"$1"/wchan; }
+watch_bottom() { # NAME ARGUMENT...: sets $seen to the status and output of a watch during change_bottom.
+  "${launcher[@]}" "$QUORUMFS" watch "${@:2}" >"$work/bottom" 2>&1 &
+  watcher=$!
+  within 60 is_polling "$watcher"
+  change_bottom "$1"
+  within 60 dead "$watcher" || kill "$watcher"
+  wait "$watcher"
+  seen="$? $(sed -E 's/^[^ ]*Z [0-9]+ //' "$work/bottom" | cut -c 1-200 | paste -sd ,)"
+}
+check_lost_change() { # TOP LEVELS NAME
+  start_digging "$@"
+  launcher=()
+  watch_bottom plain "$mnt/$1" -n 2
+  is "$seen" "0 lost 1,mkdir $1/plain" "$1: a watch reports the change as lost and continues"
+  watch_bottom exec "$mnt/$1" -n 2 --exec 'echo "$QUORUMFS_CHANGE $QUORUMFS_PATH"'
+  is "$seen" "0 lost $mnt/$1,mkdir $mnt/$1/exec" "$1: so does --exec"
+  watch_bottom since "$mnt/$1" --since now
+  has "$seen" "1 quorumfs: watch: the token is too old: the path" "$1: --since ends"
+  watch_bottom other "$mnt/$1/other" --since now -n 1 --exec 'echo "$QUORUMFS_CHANGE"'
+  is "$seen" "0 mkdir" "$1: --since ignores a lost change that lies elsewhere"
+  if needs_root "$1: another user's watch reports the loss"; then
+    launcher=(setpriv --reuid 65534 --regid 65534 --clear-groups)
+    QUORUMFS=$work/quorumfs watch_bottom user "$mnt/$1" -n 2
+    is "$seen" "0 lost 1,mkdir $1/user" "$1: another user's watch reports the loss"
+  fi
+  stop_digging
+}
+check_lost_change long 250 "$(printf '\1%.0s' $(seq 255))"
+! at_full_size "a change below 4096 levels is lost" || check_lost_change deep 4100 d
+
+# With a small stack, the environment is limited to 128 KiB.
+start_digging wide 100 "$(printf '%0190d' 0)"
+launcher=(prlimit --stack=524288 env -i "PADDING=$(printf '%0120000d' 0)")
+watch_bottom exec "$mnt/wide" -n 2 --exec 'echo "$QUORUMFS_CHANGE"'
+is "$seen" "0 lost,mkdir" "a path that does not fit in the environment counts as lost"
+watch_bottom since "$mnt/wide" --since now --exec :
+has "$seen" "too long for the command's environment" "with --since, such a path ends the watch"
+stop_digging
+
 unmount_store
 mount_store "$options" || exit 1
 fails_with 1 "earlier mount" "a token does not outlive the mount" watch "$mnt" --since "${token%-*}-0"
