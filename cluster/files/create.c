@@ -9,6 +9,11 @@ gboolean qfs_choose_number(QfsTxn *txn, guint64 *out) {
   return *out != 0 || txn->ops->number(txn, out);
 }
 
+gboolean qfs_begin_lifetime(QfsTxn *txn, QfsRecord *directory, const QfsRecord *last) {
+  directory->inherited_until = last->birth;
+  return txn->ops->number(txn, &directory->attr.own_number);
+}
+
 QfsRecord *qfs_new_file(const QfsRequest *request, QfsKind kind, guint64 number,
                         guint64 timestamp) {
   QfsRecord *record = qfs_record_new(request->key);
@@ -69,8 +74,14 @@ void qfs_rule_create(QfsTxn *txn) {
       !qfs_choose_timestamp(txn, qfs_name_timestamp(&name), &timestamp))
     return;
   QfsRecord *record = qfs_new_file(request, request->kind, number, timestamp);
-  if (request->kind == QFS_KIND_DIRECTORY)
+  if (request->kind == QFS_KIND_DIRECTORY) {
     record->digest = qfs_floor_of(last);
+    record->attr.own_number = 0;
+  }
+  if (last != NULL && number == last->number && !qfs_begin_lifetime(txn, record, last)) {
+    qfs_record_unref(record);
+    return;
+  }
   if (request->data != NULL) {
     qfs_set_bytes(&record->tail, g_bytes_ref(request->data));
     record->attr.size = g_bytes_get_size(request->data);

@@ -73,6 +73,14 @@ static gboolean choose_number(QfsTxn *txn, const QfsRecord *base, guint64 *out) 
          qfs_choose_number(txn, out);
 }
 
+/* A directory's identity belongs to the store that has it, so the imported one is not used. */
+static gboolean choose_lifetime(QfsTxn *txn, const QfsRecord *base, QfsRecord *directory) {
+  directory->attr.own_number = qfs_record_own_number(base);
+  directory->inherited_until = qfs_is_directory(base) ? base->inherited_until : 0;
+  return base == NULL || qfs_record_exists(base) || base->number != directory->number ||
+         qfs_begin_lifetime(txn, directory, base);
+}
+
 static QfsRecord *imported(QfsTxn *txn, const QfsRecord *base, guint64 number) {
   const QfsRequest *request = txn->request;
   const QfsRecord *version = request->version;
@@ -127,7 +135,10 @@ void qfs_rule_import(QfsTxn *txn) {
   }
   if (unlinks && !qfs_name_drop_imported(txn, &name))
     return;
-  const QfsRecord *record = qfs_txn_put(txn, base, imported(txn, base, number));
+  g_autoptr(QfsRecord) made = imported(txn, base, number);
+  if (qfs_is_directory(made) && !choose_lifetime(txn, base, made))
+    return;
+  const QfsRecord *record = qfs_txn_put(txn, base, g_steal_pointer(&made));
   qfs_add_event(txn, event_of(record, base), record, base != name.entry ? name.key : NULL);
   qfs_txn_answer(txn, record, name.file);
 }

@@ -85,6 +85,9 @@ gboolean qfs_require_permission(QfsTxn *txn, const QfsName *name);
 
 /* Sets *out to the file number given in the request, or to a newly allocated one. */
 gboolean qfs_choose_number(QfsTxn *txn, guint64 *out);
+/* Gives the new `directory`, which inherits the number of the tombstone `last`, an identity of its
+ * own, so that it does not also inherit inode number, file handles and trash entries. */
+gboolean qfs_begin_lifetime(QfsTxn *txn, QfsRecord *directory, const QfsRecord *last);
 /* Returns a new record for an empty file at request->key with the request's attributes. The
  * caller owns the reference. */
 QfsRecord *qfs_new_file(const QfsRequest *request, QfsKind kind, guint64 number, guint64 timestamp);

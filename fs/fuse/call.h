@@ -61,9 +61,10 @@ struct QfsCall {
   /* TRUE if the call sets a file lock. Such a call never gets an early EINTR reply, because it
    * could still acquire the lock afterwards. */
   gboolean sets_lock;
-  gint is_interrupted; /* Atomic: set when a signal or the unmount has ended the wait. */
-  guint64 generation;  /* Value of fs->generation when the last engine request was submitted. */
-  guint64 validity;    /* For OPEN: value of qfs_engine_validity before the record was requested. */
+  gint is_interrupted;   /* Atomic: set when a signal or the unmount has ended the wait. */
+  fuse_ino_t handle_ino; /* For a lookup by file handle: the node ID to find, or 0. */
+  guint64 generation;    /* Value of fs->generation when the last engine request was submitted. */
+  guint64 validity; /* For OPEN: value of qfs_engine_validity before the record was requested. */
 
   /* The following fields describe a call that is waiting on an inode. fs->lock protects them. */
   QfsInode *parked_on;

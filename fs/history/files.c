@@ -1,6 +1,7 @@
 /* files.c - lookups, reads and extended attributes of files in a snapshot. An open file is
  * represented by a HistoryFile that holds the complete record. */
 #include "fs/history/history_private.h"
+#include "fs/util/snapshot_name.h"
 #include "storage/record/xattrs.h"
 
 #include <errno.h>
@@ -183,7 +184,21 @@ static void reply_xattr(fuse_req_t req, const void *bytes, gsize len, gsize spac
     fuse_reply_buf(req, bytes, len);
 }
 
+static void reply_birthtime(fuse_req_t req, fuse_ino_t ino, gsize space) {
+  HistoryFile file;
+  if (!history_file_of(req, ino, &file))
+    return;
+  g_autoptr(QfsRecord) record = file.record;
+  g_autofree char *text = qfs_birthtime_text(record->attr.btime_ns);
+  reply_xattr(req, text, strlen(text), space);
+}
+
 static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size) {
+  if (ino != HISTORY_AT_INO && ino != HISTORY_SNAPSHOTS_INO &&
+      strcmp(name, QFS_XATTR_BIRTHTIME) == 0) {
+    reply_birthtime(req, ino, size);
+    return;
+  }
   g_autoptr(GBytes) xattrs = xattrs_of(req, ino);
   gsize len;
   const guint8 *value = xattrs != NULL ? qfs_xattrs_find(xattrs, name, &len) : NULL;

@@ -26,6 +26,11 @@
 /* How long an open may reuse a fetched record without asking the engine again. */
 #define TRUST_US G_USEC_PER_SEC
 
+/* The node ID of a directory that has inherited its number consists of this flag, the low bits of
+ * its own number, and the inherited number in the lowest NUMBER_BITS. */
+#define NODE_ID_INHERITED (G_GUINT64_CONSTANT(1) << 61)
+#define NUMBER_BITS 44
+
 static gpointer number_key(guint64 number) {
   return (gpointer)(gsize)number;
 }
@@ -44,10 +49,31 @@ guint64 qfs_inode_number(const QfsRecord *record) {
                                 : control_number(record->key);
 }
 
-/* Returns a FUSE node ID for a new inode. The ID is normally the file's number. A fresh ID is
- * generated if the kernel still uses that number for the inode of a replaced version. */
-static fuse_ino_t free_ino_locked(QfsFs *fs, guint64 number) {
-  return number != 0 && !g_hash_table_contains(fs->by_ino, number_key(number)) ? number
+guint64 qfs_reported_ino(const QfsRecord *record) {
+  const guint64 own = qfs_record_own_number(record);
+  return own != 0 ? own : qfs_inode_number(record);
+}
+
+guint64 qfs_inode_reported_ino_locked(const QfsInode *inode) {
+  const guint64 own = inode->control ? 0 : qfs_record_own_number(inode->record);
+  return own != 0 ? own : inode->st_ino;
+}
+
+fuse_ino_t qfs_node_id(const QfsRecord *record) {
+  const guint64 own = qfs_record_own_number(record), number = qfs_inode_number(record);
+  if (own == 0 || number >> NUMBER_BITS != 0)
+    return number;
+  return NODE_ID_INHERITED | (own << NUMBER_BITS) % NODE_ID_INHERITED | number;
+}
+
+guint64 qfs_node_id_number(fuse_ino_t ino) {
+  return ino / NODE_ID_INHERITED == 1 ? ino % (G_GUINT64_CONSTANT(1) << NUMBER_BITS) : ino;
+}
+
+/* Returns a FUSE node ID for a new inode, which is normally `wanted`. A fresh ID is generated if
+ * the kernel still uses that one for the inode of a replaced version. */
+static fuse_ino_t free_ino_locked(QfsFs *fs, fuse_ino_t wanted) {
+  return wanted != 0 && !g_hash_table_contains(fs->by_ino, number_key(wanted)) ? wanted
                                                                                : fs->next_ino++;
 }
 
@@ -221,11 +247,21 @@ static gboolean is_replacement(const QfsInode *inode, const QfsRecord *record) {
          inode->record->number != record->number;
 }
 
+/* Returns TRUE if `record` is that of an earlier or later directory with the inode's number. */
+static gboolean is_other_lifetime(const QfsInode *inode, const QfsRecord *record) {
+  return inode->record != NULL && inode->record->number == record->number &&
+         qfs_record_own_number(inode->record) != qfs_record_own_number(record);
+}
+
+gboolean qfs_inode_is_succeeded_locked(const QfsInode *inode, const QfsRecord *record) {
+  return is_other_lifetime(inode, record) && record->timestamp > inode->record->timestamp;
+}
+
 /* Returns TRUE if `record` belongs to a different file than the inode does. A different file
  * number counts only if the record is newer than the cached one. */
 static gboolean is_another(const QfsInode *inode, const QfsRecord *record) {
   const QfsRecord *own = inode->record;
-  return inode->mode != kind_type(record) ||
+  return inode->mode != kind_type(record) || qfs_inode_is_succeeded_locked(inode, record) ||
          (own != NULL && own->number != record->number && record->timestamp > own->timestamp &&
           !is_replacement(inode, record));
 }
@@ -235,6 +271,8 @@ static gboolean is_another(const QfsInode *inode, const QfsRecord *record) {
 static QfsInode *inode_of_number_locked(QfsFs *fs, const QfsRecord *record, guint64 generation) {
   const guint64 number = qfs_inode_number(record);
   QfsInode *inode = qfs_moves_inode_locked(fs, number);
+  if (inode != NULL && qfs_inode_is_succeeded_locked(inode, record))
+    qfs_inode_unname_locked(fs, g_steal_pointer(&inode), NULL);
   QfsInode *there = g_hash_table_lookup(fs->by_key, record->key);
   if (inode == NULL && there != NULL && there->pending && record->kind == QFS_KIND_VALUE)
     /* This host has created a file of the same name but has not stored it yet. Its first write
@@ -243,7 +281,7 @@ static QfsInode *inode_of_number_locked(QfsFs *fs, const QfsRecord *record, guin
   if (inode != NULL) {
     qfs_inode_ref_locked(inode);
   } else {
-    inode = unnamed_new_locked(fs, record->key, free_ino_locked(fs, number), number);
+    inode = unnamed_new_locked(fs, record->key, free_ino_locked(fs, qfs_node_id(record)), number);
     inode->mode = kind_type(record);
     qfs_moves_register_locked(fs, inode, number);
   }
@@ -268,7 +306,7 @@ QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown know
     inode = NULL;
   }
   if (inode == NULL) {
-    inode = inode_new_locked(fs, record->key, free_ino_locked(fs, record->number),
+    inode = inode_new_locked(fs, record->key, free_ino_locked(fs, qfs_node_id(record)),
                              qfs_inode_number(record));
     inode->mode = kind_type(record);
     if (qfs_inode_is_dir(inode))
@@ -416,7 +454,7 @@ static int compare(const QfsInode *inode, const QfsRecord *record, QfsKnown know
  * have the same timestamp, the one that was requested later is newer. */
 static gboolean take_multihost_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
                                       guint64 generation) {
-  if (qfs_inode_number(record) != inode->st_ino)
+  if (qfs_inode_number(record) != inode->st_ino || is_other_lifetime(inode, record))
     return FALSE;
   qfs_inode_end_pending_locked(fs, inode);
   QfsRecord *own = inode->record;
@@ -441,7 +479,7 @@ static gboolean take_single_host_locked(QfsFs *fs, QfsInode *inode, QfsRecord *r
                                         QfsKnown known, guint64 generation) {
   if (inode->key != NULL && strcmp(record->key, inode->key) != 0)
     return FALSE; /* This result predates a rename of the file. */
-  if (is_replacement(inode, record))
+  if (is_replacement(inode, record) || is_other_lifetime(inode, record))
     return FALSE;
   /* The file existed only in memory, but the store now has a record under its name. */
   if (inode->pending) {
@@ -726,7 +764,7 @@ static void set_version(const QfsAttr *attr, struct stat *st) {
 
 gboolean qfs_inode_attr_locked(QfsFs *fs, QfsInode *inode, struct stat *st) {
   memset(st, 0, sizeof *st);
-  st->st_ino = inode->st_ino;
+  st->st_ino = qfs_inode_reported_ino_locked(inode);
   st->st_nlink = qfs_inode_nlink_locked(inode);
   st->st_blksize = QFS_MAX_WRITE;
   if (inode->control && !inode->replica) {
@@ -743,7 +781,7 @@ gboolean qfs_inode_attr_locked(QfsFs *fs, QfsInode *inode, struct stat *st) {
   st->st_mode = inode->mode | (attr->mode & 07777);
   st->st_uid = attr->uid;
   st->st_gid = attr->gid;
-  st->st_rdev = S_ISREG(inode->mode) ? 0 : attr->rdev;
+  st->st_rdev = S_ISREG(inode->mode) || S_ISDIR(inode->mode) ? 0 : attr->rdev;
   set_version(attr, st);
   const gint64 emptied_ns = qfs_inode_emptied_ns_locked(inode);
   if (inode->mode == S_IFDIR || emptied_ns != 0)
@@ -796,6 +834,8 @@ gboolean qfs_inode_entry_locked(QfsFs *fs, QfsInode *inode, struct fuse_entry_pa
   if (!qfs_inode_attr_locked(fs, inode, &out_entry->attr))
     return FALSE;
   out_entry->ino = inode->ino;
+  /* A file handle also contains the generation, which has more bits of this number than the node ID. */
+  out_entry->generation = inode->control ? 0 : (guint32)qfs_record_own_number(inode->record);
   out_entry->attr_timeout = qfs_inode_attr_timeout_locked(fs, inode);
   out_entry->entry_timeout = inode->control ? 0 : fs->sharing->entry_timeout;
   if (inode->nlookup++ == 0)

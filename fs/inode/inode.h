@@ -15,9 +15,10 @@
  *       a write quorum has stored the change. Unless `known` marks the record as doubtful, only
  *       a newer version replaces it.
  *   I3. The FUSE node ID, like st_ino, is the file's number in the store. The kernel can
- *       therefore find a file again after forgetting it (name_to_handle_at(2)). Only a second
- *       inode for the same number gets a different node ID. The key of a file contains the
- *       number of its directory.
+ *       therefore find a file again after forgetting it (name_to_handle_at(2)). A second inode
+ *       for the same number gets a different node ID. The key of a file contains the number of
+ *       its directory. A directory that has inherited its number reports attr.own_number to
+ *       programs instead, and has a node ID that combines both (qfs_node_id).
  *   I4. While `blocked` is positive, an exclusive operation is in progress, such as a change of
  *       the inode's name or the storing of a deferred truncation. Calls that look up or change
  *       the inode are parked until it finishes. A page fill never waits for it.
@@ -326,8 +327,18 @@ gboolean qfs_inode_kernel_is_current_locked(const QfsInode *inode, const char *k
 /* Fills *out_entry and increments the inode's lookup count. Returns FALSE if no attributes are
  * known. */
 gboolean qfs_inode_entry_locked(QfsFs *fs, QfsInode *inode, struct fuse_entry_param *out_entry);
-/* Returns the inode number (st_ino) of the file that `record` describes. */
+/* Returns the number (QfsInode.st_ino) of the file that `record` describes. */
 guint64 qfs_inode_number(const QfsRecord *record);
+/* These functions return the inode number that programs see in stat(2) and readdir(3). */
+guint64 qfs_reported_ino(const QfsRecord *record);
+guint64 qfs_inode_reported_ino_locked(const QfsInode *inode);
+/* Returns TRUE if `record` is that of a later directory, which has inherited the inode's number. */
+gboolean qfs_inode_is_succeeded_locked(const QfsInode *inode, const QfsRecord *record);
+/* Returns the node ID that the file of `record` gets unless it is in use. It is the same in every
+ * mount. */
+fuse_ino_t qfs_node_id(const QfsRecord *record);
+/* Returns the file number in a result of qfs_node_id. */
+guint64 qfs_node_id_number(fuse_ino_t ino);
 
 /* Stores the newly allocated key of `name` in `dir` in *out_key and returns 0. Otherwise returns
  * ENOENT (the directory was removed), ENAMETOOLONG, EPERM (a reserved name), EROFS (a directory

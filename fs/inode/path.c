@@ -104,7 +104,8 @@ static QfsStatus check_directory(const Walk *walk, const QfsRecord *dir) {
   const QfsPathQuery *query = &walk->query;
   if (qfs_record_exists(dir) && !qfs_access_permits(dir, query->caller, X_OK))
     return QFS_DENIED;
-  const guint64 ino = dir != NULL && dir->number != 0 ? dir->number : QFS_ROOT_NUMBER;
+  const guint64 number = dir != NULL && dir->number != 0 ? dir->number : QFS_ROOT_NUMBER;
+  const guint64 ino = qfs_record_own_number(dir) != 0 ? dir->attr.own_number : number;
   return query->ino != 0 && walk->depth == query->depth && ino != query->ino ? QFS_STALE : QFS_OK;
 }
 

@@ -62,6 +62,10 @@ void qfs_moves_seen_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *record,
   if (inode->key == NULL || is_orphan(inode->key) || is_orphan(record->key) ||
       inode->multihost.last != NULL || record->timestamp < inode->multihost.seen)
     return;
+  if (qfs_inode_is_succeeded_locked(inode, record)) {
+    qfs_inode_unname_locked(fs, inode, NULL);
+    return;
+  }
   inode->multihost.seen = record->timestamp;
   QfsInode *there = g_hash_table_lookup(fs->by_key, record->key);
   if (there == inode)

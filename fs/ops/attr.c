@@ -131,8 +131,13 @@ static void numbered_found(QfsCall *call, QfsRequest *request) {
                           request->status == QFS_NOT_FOUND ? QFS_STALE : request->status);
     return;
   }
+  if (call->handle_ino != 0 && qfs_node_id(request->record) != call->handle_ino) {
+    qfs_call_reply_errno(call, ESTALE); /* A later directory has inherited the number. */
+    return;
+  }
   if (call->flags) { /* The lookup is for "..", so continue with the parent directory. */
     call->flags = FALSE;
+    call->handle_ino = 0;
     find_by_number(call, MAX(qfs_key_dir(request->record->key), QFS_ROOT_NUMBER));
     return;
   }
@@ -155,7 +160,8 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name) {
   QfsCall *call = qfs_call_new(req, is_above || strcmp(name, ".") == 0 ? NULL : run_lookup);
   if (call->run == NULL) {
     call->flags = is_above;
-    find_by_number(call, parent);
+    call->handle_ino = parent;
+    find_by_number(call, qfs_node_id_number(parent));
     return;
   }
   call->dir = qfs_inode_get(call->fs, parent);

@@ -285,7 +285,8 @@ static void fill_entry(QfsFs *fs, QfsDirHandle *dir, QfsRecord *record, gboolean
   if (!fs->sharing->knows_records && known != NULL && !known->control && !known->pending) {
     if (!qfs_record_is_link(record) && record->timestamp != 0)
       qfs_inode_learn_locked(fs, known, record, QFS_KNOWN_ATTRS, dir->generation);
-    if (known->st_ino != record->number)
+    if (known->st_ino != record->number ||
+        qfs_inode_reported_ino_locked(known) != qfs_reported_ino(record))
       known = NULL;
   }
   if (known == NULL && current && link && fs->sharing->knows_names && !dir->inode->control &&
@@ -295,7 +296,8 @@ static void fill_entry(QfsFs *fs, QfsDirHandle *dir, QfsRecord *record, gboolean
       qfs_inode_add_link_locked(fs, known, record->key);
   }
   memset(entry, 0, sizeof *entry);
-  entry->attr.st_ino = known != NULL ? known->st_ino : qfs_inode_number(record);
+  entry->attr.st_ino =
+      known != NULL ? qfs_inode_reported_ino_locked(known) : qfs_reported_ino(record);
   entry->attr.st_mode = record->attr.mode;
   if (record->kind == QFS_KIND_DIRECTORY)
     entry->attr.st_mode = S_IFDIR | (record->attr.mode & 07777);
@@ -347,17 +349,20 @@ static gboolean add(Reply *reply, const char *name, const struct fuse_entry_para
 }
 
 static void add_dots(QfsFs *fs, QfsDirHandle *dir, Reply *reply, guint64 *cookie) {
-  struct fuse_entry_param entry = {.attr = {.st_mode = S_IFDIR, .st_ino = dir->inode->st_ino}};
-  if (*cookie == 0 && add(reply, ".", &entry, 1))
-    *cookie = 1;
-  if (*cookie != 1)
+  if (*cookie > 1)
     return;
   qfs_fs_lock(fs);
   const QfsInode *parent = dir->inode->named && !dir->inode->control
                                ? qfs_paths_parent_locked(fs, dir->inode->key)
                                : NULL;
-  entry.attr.st_ino = parent != NULL ? parent->st_ino : FUSE_ROOT_ID;
+  const guint64 parent_ino = parent != NULL ? qfs_inode_reported_ino_locked(parent) : FUSE_ROOT_ID;
+  struct fuse_entry_param entry = {
+      .attr = {.st_mode = S_IFDIR, .st_ino = qfs_inode_reported_ino_locked(dir->inode)}};
   qfs_fs_unlock(fs);
+  if (*cookie == 0 && !add(reply, ".", &entry, 1))
+    return;
+  *cookie = 1;
+  entry.attr.st_ino = parent_ino;
   if (add(reply, "..", &entry, FIRST_COOKIE))
     *cookie = FIRST_COOKIE;
 }

@@ -8,6 +8,7 @@
 #include "fs/ops/control.h"
 #include "fs/ops/read_version.h"
 #include "fs/ops/xattr_stored.h"
+#include "fs/util/snapshot_name.h"
 #include "storage/record/expiry.h"
 
 #include <string.h>
@@ -53,13 +54,7 @@ static char *digest_of(const QfsRecord *record) {
 }
 
 static char *birthtime_of(const QfsRecord *record) {
-  const gint64 second = G_GINT64_CONSTANT(1000000000);
-  gint64 seconds = record->attr.btime_ns / second, rest = record->attr.btime_ns % second;
-  if (rest < 0) {
-    rest += second;
-    seconds--;
-  }
-  return g_strdup_printf("%" G_GINT64_FORMAT ".%09" G_GINT64_FORMAT, seconds, rest);
+  return qfs_birthtime_text(record->attr.btime_ns);
 }
 
 static char *expires_of(const QfsRecord *record) {

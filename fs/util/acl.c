@@ -172,3 +172,67 @@ GBytes *qfs_acl_inherit(GBytes *dir, mode_t umask, mode_t *mode) {
   }
   return list;
 }
+
+/* ---- Comparing protections ---- */
+
+/* The effective permissions of a QfsProtection. */
+typedef struct {
+  GArray *entries; /* Its USER, GROUP_OBJ and GROUP entries, limited by the mask. */
+  guint other;
+  guint least, most; /* The bounds for a user without an entry, whose groups are unknown. */
+} Grants;
+
+static void grants_clear(Grants *grants) {
+  g_array_unref(grants->entries);
+}
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Grants, grants_clear)
+
+static Grants grants_of(const QfsProtection *protection) {
+  const guint mask = protection->mode >> 3 & 7, other = protection->mode & 7;
+  Grants grants = {g_array_new(FALSE, FALSE, sizeof(Entry)), other, other, other};
+  /* Linux ignores an ACL whose mask is empty. */
+  const gboolean has_acl = mask != 0 && qfs_acl_is_valid(protection->acl, protection->acl_len);
+  g_autofree Acl *acl = has_acl ? copy(protection->acl, protection->acl_len) : NULL;
+  const Entry plain = {GUINT16_TO_LE(GROUP_OBJ), GUINT16_TO_LE(7), G_MAXUINT32};
+  for (gsize i = 0; i < (has_acl ? count(protection->acl_len) : 1); i++) {
+    Entry entry = has_acl ? acl->entry[i] : plain;
+    set_perm(&entry, perm_of(&entry) & mask);
+    if ((tag_of(&entry) & (USER | GROUP_OBJ | GROUP)) != 0)
+      g_array_append_val(grants.entries, entry);
+    if ((tag_of(&entry) & (GROUP_OBJ | GROUP)) != 0) {
+      grants.least &= perm_of(&entry);
+      grants.most |= perm_of(&entry);
+    }
+  }
+  return grants;
+}
+
+/* Returns the permissions of the user or group of `wanted`, or `otherwise` if it has no entry. */
+static guint granted_to(const Grants *grants, const Entry *wanted, guint otherwise) {
+  for (guint i = 0; i < grants->entries->len; i++) {
+    const Entry *entry = &g_array_index(grants->entries, Entry, i);
+    if (entry->tag == wanted->tag && (tag_of(entry) == GROUP_OBJ || entry->id == wanted->id))
+      return perm_of(entry);
+  }
+  return otherwise;
+}
+
+gboolean qfs_protection_grants_no_more(const QfsProtection *now, const QfsProtection *before) {
+  const gboolean allows_more_removals =
+      (before->mode & ~now->mode & S_ISVTX) != 0 && (now->mode & (S_IWGRP | S_IWOTH)) != 0;
+  if (now->uid != before->uid || now->gid != before->gid || allows_more_removals)
+    return FALSE;
+  g_auto(Grants) new = grants_of(now), old = grants_of(before);
+  guint gained = new.other & ~old.other;
+  for (guint i = 0; i < new.entries->len; i++) {
+    const Entry *entry = &g_array_index(new.entries, Entry, i);
+    gained |= perm_of(entry) & ~granted_to(&old, entry, old.least);
+  }
+  /* An entry can also deny what its user or group would get without it. */
+  for (guint i = 0; i < old.entries->len; i++) {
+    const Entry *entry = &g_array_index(old.entries, Entry, i);
+    gained |=
+        granted_to(&new, entry, tag_of(entry) == USER ? new.most : new.other) & ~perm_of(entry);
+  }
+  return gained == 0;
+}

@@ -29,6 +29,17 @@ typedef gboolean (*QfsAclIsMember)(gid_t gid, gconstpointer user_data);
  * search) to user `uid`, who must not own the file. `gid` is the file's group. */
 gboolean qfs_acl_allows(const void *value, gsize len, uid_t uid, gid_t gid, guint want,
                         QfsAclIsMember is_member, gconstpointer user_data);
+/* The attributes that decide who may use a directory. */
+typedef struct {
+  uid_t uid;
+  gid_t gid;
+  mode_t mode;
+  const void *acl; /* The access ACL of `acl_len` bytes, which is 0 if there is none. */
+  gsize acl_len;
+} QfsProtection;
+/* Returns TRUE if both have the same owner and group, and `now` gives no other user a permission
+ * that `before` denies, whichever groups that user is in. */
+gboolean qfs_protection_grants_no_more(const QfsProtection *now, const QfsProtection *before);
 /* Returns a copy of the extended attributes `xattrs` whose access ACL is updated for a chmod to
  * `mode`. Returns NULL if there is no ACL to update. */
 GBytes *qfs_acl_chmod(GBytes *xattrs, mode_t mode);

@@ -87,6 +87,9 @@ typedef struct {
     /* Number of zero bytes in a regular file that are not stored, or 0 if the file has no holes.
      * If QFS_HOLES_UNCOUNTED is set, the true number may be higher. */
     guint64 holes;
+    /* The inode number of a directory that has inherited its `number`, and otherwise 0. It is a
+     * file number that nothing else has, so it distinguishes the directories of one `number`. */
+    guint64 own_number;
   };
   guint64 size; /* Size in bytes; 0 for directories and tombstones. */
   /* File times in nanoseconds since 1970. They may be negative. */
@@ -124,7 +127,8 @@ typedef struct {
   char *key;
   /* The file number, which is like an inode number but is never issued twice. A file keeps it
    * until the file is deleted. A hard link has the number of its target file. A tombstone has
-   * the number of the last directory with the same name. Other records have 0. */
+   * the number of the last directory with the same name, and the next one inherits it. Other
+   * records have 0. */
   guint64 number;
   guint64 timestamp;
   /* Sequence number of the write that stored this version. Version comparison ignores it. */
@@ -135,7 +139,12 @@ typedef struct {
   QfsKind kind;
   QfsAttr attr;
   QfsObjectId object;
-  guint64 tail_offset;
+  union { /* These fields share a column, since a directory has no data. */
+    guint64 tail_offset;
+    /* For a directory that has inherited its `number`: the sequence number up to which the trash
+     * entries under that number belong to earlier directories. Otherwise 0. */
+    guint64 inherited_until;
+  };
   GBytes *tail;   /* The inline bytes from tail_offset on. May be empty, but is never NULL. */
   GBytes *xattrs; /* Extended attributes, encoded as in xattrs.h. Never NULL. */
   /* The ranges of write numbers whose chunks belong to this version (spans.h). Never NULL, but
@@ -198,6 +207,11 @@ static inline gboolean qfs_record_is_lost(const QfsRecord *record) {
 /* Returns TRUE if `record` is neither NULL nor a tombstone. */
 static inline gboolean qfs_record_exists(const QfsRecord *record) {
   return record != NULL && record->kind != QFS_KIND_TOMBSTONE;
+}
+
+/* Returns attr.own_number for a directory, and 0 for other records and for NULL. */
+static inline guint64 qfs_record_own_number(const QfsRecord *record) {
+  return record != NULL && record->kind == QFS_KIND_DIRECTORY ? record->attr.own_number : 0;
 }
 
 /* Returns the number of bytes that a value occupies, which is its size minus its holes. The

@@ -2,7 +2,9 @@
 #include "fs/cli/history/deleted.h"
 
 #include "fs/cli/copy/channel.h"
+#include "fs/util/acl.h"
 #include "fs/util/snapshot_name.h"
+#include "storage/record/xattrs.h"
 
 #include <string.h>
 
@@ -83,6 +85,20 @@ char *qfs_deleted_source(const QfsRecord *entry) {
   return qfs_trash_name(qfs_key_dir(key), entry->seq);
 }
 
+/* Returns the directory of `parent` in which `entry` was deleted, or NULL if it has another path or
+ * has left the trash. This also ends the cycles that can result when a number moves between paths. */
+static const QfsRecord *home_of(const QfsDeleted *parent, const QfsRecord *entry) {
+  g_autofree char *key = qfs_history_key_original(entry->key, NULL);
+  const guint64 number = MAX(qfs_key_dir(key), QFS_ROOT_NUMBER);
+  for (guint i = 0; i <= parent->entries->len; i++) {
+    const QfsRecord *home = i < parent->entries->len ? parent->entries->pdata[i] : parent->live;
+    if (is_directory(home) && home->number == number &&
+        (home == parent->live || entry->seq < home->seq))
+      return entry->seq > home->inherited_until ? home : NULL;
+  }
+  return NULL;
+}
+
 /* ---- Loading ---- */
 
 /* The listing of one of the directories that have had the path `node`. */
@@ -94,14 +110,22 @@ typedef struct {
 } Listing;
 
 static void take_entry(const Listing *listing, const char *name, QfsRecord *entry) {
-  /* A directory's number can be used again, and then move to another path. This check also ends
-   * the cycles that can result. */
-  if (listing->directory != listing->node->live && entry->seq >= listing->directory->seq)
+  if (home_of(listing->node, entry) == NULL)
     return;
   GPtrArray *entries = child_of(listing->node, name)->entries;
   g_ptr_array_add(entries, qfs_record_ref(entry));
   g_ptr_array_sort(entries, by_until);
   qfs_record_unref(qfs_trash_entry_take_surplus(entries));
+}
+
+/* Returns TRUE if the tombstone is from an earlier directory than those of the listing. Tombstones
+ * arrive without a sequence number, but a wrong answer only affects the report of lost files. */
+static gboolean is_inherited(const Listing *listing, const QfsRecord *tombstone) {
+  const QfsRecord *oldest = listing->directory, *entry;
+  for (guint n = 1; (entry = qfs_deleted_entry(listing->node, n)) != NULL; n++)
+    if (is_directory(entry) && entry->number == oldest->number)
+      oldest = entry;
+  return oldest->inherited_until != 0 && qfs_trash_entry_time(tombstone) < oldest->attr.btime_ns;
 }
 
 static void take_tombstone(const Listing *listing, const char *name, const QfsRecord *tombstone) {
@@ -124,7 +148,7 @@ static gboolean take_row(const Listing *listing, QfsRecord *row) {
     if (qfs_record_is_trash_entry(row))
       take_entry(listing, name, row);
   } else if (!qfs_record_exists(row)) {
-    if (qfs_trash_entry_remover(row) != 0)
+    if (qfs_trash_entry_remover(row) != 0 && !is_inherited(listing, row))
       take_tombstone(listing, name, row);
   } else if (listing->directory == listing->node->live) {
     child_of(listing->node, name)->live = qfs_record_ref(row);
@@ -254,6 +278,7 @@ const QfsRecord *qfs_deleted_last(QfsDeleted *top) {
 typedef struct {
   const QfsRecord *first, *last; /* Its first and last deletion, or NULL to select everything. */
   guint remover;                 /* 0 if it is the work of several processes. */
+  gboolean in_place;
   QfsRemoval result;
 } Selection;
 
@@ -336,6 +361,31 @@ static const QfsRecord *choose_entry(const Selection *selection, const QfsDelete
   return NULL;
 }
 
+static QfsProtection protection_of(const QfsRecord *directory) {
+  QfsProtection protection = {directory->attr.uid, directory->attr.gid, directory->attr.mode, NULL,
+                              0};
+  protection.acl = qfs_xattrs_find(directory->xattrs, QFS_ACL_ACCESS, &protection.acl_len);
+  return protection;
+}
+
+static gboolean grants_no_more(const QfsRecord *directory, const QfsRecord *original) {
+  const QfsProtection now = protection_of(directory), before = protection_of(original);
+  return qfs_protection_grants_no_more(&now, &before);
+}
+
+/* Returns TRUE if a deleted directory above `entry` gives way to one that grants more. */
+static gboolean is_exposed(const QfsDeleted *node, const QfsRecord *entry) {
+  for (const QfsDeleted *above = node->parent; above != NULL && above->destination != NULL;
+       above = above->parent) {
+    entry = home_of(above, entry);
+    if (entry != above->destination && !grants_no_more(above->destination, entry))
+      return TRUE;
+    if (entry == above->live)
+      break;
+  }
+  return FALSE;
+}
+
 static void restore_node_free(gpointer data) {
   QfsRestoreNode *node = data;
   g_free(node->source);
@@ -343,11 +393,18 @@ static void restore_node_free(gpointer data) {
   g_free(node);
 }
 
+static guint64 ino_of(const QfsRecord *directory) {
+  return directory->attr.own_number != 0 ? directory->attr.own_number : directory->number;
+}
+
 /* Adds `entry`, or the current directory if that is NULL, and takes ownership of `children`. */
 static void add_node(GPtrArray *nodes, const QfsDeleted *node, const QfsRecord *entry,
                      GPtrArray *children) {
-  const QfsRestoreNode added = {node->name, entry != NULL ? qfs_deleted_source(entry) : NULL,
-                                qfs_record_is_link(entry) ? entry->number : 0, children};
+  const QfsRestoreNode added = {.name = node->name,
+                                .source = entry != NULL ? qfs_deleted_source(entry) : NULL,
+                                .link = qfs_record_is_link(entry) ? entry->number : 0,
+                                .ino = entry == NULL ? ino_of(node->live) : 0,
+                                .children = children};
   g_ptr_array_add(nodes, g_memdup2(&added, sizeof added));
 }
 
@@ -366,7 +423,21 @@ static void select_node(Selection *selection, QfsDeleted *node, const QfsRecord 
     g_ptr_array_add(selection->result.lost, node);
     return;
   }
-  const QfsRecord *entry = choose_entry(selection, node, directory);
+  const QfsRecord *entry = choose_entry(selection, node, directory),
+                  *newest = qfs_deleted_entry(node, 1);
+  /* --into creates the directory, and so can give it the protection of the deleted one. */
+  if (selection->last == NULL && !selection->in_place && is_directory(node->live) &&
+      is_directory(newest) && !grants_no_more(node->live, newest))
+    entry = newest;
+  if (entry != NULL && is_exposed(node, entry)) {
+    if (!selection->in_place || node->live == NULL) {
+      g_ptr_array_add(selection->result.exposed, node);
+      return;
+    }
+    entry = NULL;
+  }
+  node->destination =
+      entry == NULL || (selection->in_place && is_directory(node->live)) ? node->live : entry;
   g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func(restore_node_free);
   if (is_directory(entry != NULL ? entry : node->live))
     select_children(selection, node, entry, children);
@@ -376,28 +447,39 @@ static void select_node(Selection *selection, QfsDeleted *node, const QfsRecord 
     add_node(nodes, node, entry, g_steal_pointer(&children));
 }
 
-static void add_ancestors(QfsRemoval *removal, const QfsDeleted *top) {
-  for (const QfsDeleted *above = top->parent; above->parent != NULL; above = above->parent) {
-    const QfsRecord *entry = NULL;
+/* Chooses the current directory for each ancestor of `top`, or else the last deleted one. */
+static void choose_ancestors(QfsDeleted *top) {
+  for (QfsDeleted *above = top->parent; above != NULL; above = above->parent) {
+    above->destination = above->live;
     for (guint n = QFS_TRASH_PER_NAME; n > 0 && !is_directory(above->live); n--)
       if (is_directory(qfs_deleted_entry(above, n)))
-        entry = qfs_deleted_entry(above, n);
+        above->destination = qfs_deleted_entry(above, n);
+  }
+}
+
+static void add_ancestors(QfsRemoval *removal, const QfsDeleted *top) {
+  for (const QfsDeleted *above = top->parent; above->parent != NULL; above = above->parent) {
+    const QfsRecord *entry = above->destination != above->live ? above->destination : NULL;
     GPtrArray *children = removal->nodes;
     removal->nodes = g_ptr_array_new_with_free_func(restore_node_free);
     add_node(removal->nodes, above, entry, children);
   }
 }
 
-QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean with_ancestors) {
+QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean in_place) {
   Selection selection = {.first = last,
                          .last = last,
+                         .in_place = in_place,
                          .result = {.nodes = g_ptr_array_new_with_free_func(restore_node_free),
-                                    .lost = g_ptr_array_new()}};
+                                    .lost = g_ptr_array_new(),
+                                    .exposed = g_ptr_array_new()}};
+  if (in_place)
+    choose_ancestors(top);
   if (last != NULL)
     find_start(&selection, top);
   (top->parent != NULL ? select_node : select_children)(&selection, top, NULL,
                                                         selection.result.nodes);
-  if (with_ancestors && top->parent != NULL && selection.result.nodes->len > 0)
+  if (in_place && top->parent != NULL && selection.result.nodes->len > 0)
     add_ancestors(&selection.result, top);
   return selection.result;
 }
@@ -405,4 +487,5 @@ QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean w
 void qfs_removal_clear(QfsRemoval *removal) {
   g_ptr_array_unref(removal->nodes);
   g_ptr_array_unref(removal->lost);
+  g_ptr_array_unref(removal->exposed);
 }

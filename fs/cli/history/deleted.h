@@ -3,6 +3,9 @@
  * The store keeps each entry under the number of its directory (storage/record/trash_entry.h). This
  * module arranges the entries by path, and merges all directories that have had the same path.
  *
+ * An entry belongs to one lifetime of its directory, and appears only at the path where that directory
+ * is or was deleted. It is restored into another directory only if that protects it as well.
+ *
  * A removal is the work of one command, such as `rm -r`. It ends with a given deletion, and reaches
  * back over the deletions of the same process until they pause for a minute. If that process removed
  * only directories or a single file, the command may be a loop, and any deletion counts until a pause of ten seconds.
@@ -26,7 +29,10 @@ struct QfsDeleted {
   QfsRecord *live;    /* The current file, or NULL. */
   GPtrArray *entries; /* Its trash entries (QfsRecord), oldest first. Their `seq` is their UNTIL. */
   QfsRecord *lost;    /* The tombstone of its last deletion if that has no entry, or NULL. */
-  GTree *children;    /* Maps names to QfsDeleted. */
+  /* The directory that will contain the selected entries below this path, or NULL for one that the
+   * user has chosen. qfs_deleted_select sets it. */
+  const QfsRecord *destination;
+  GTree *children; /* Maps names to QfsDeleted. */
 };
 
 /* Loads the path `history` with its ancestors and all deletions below it, and returns the node of
@@ -48,15 +54,16 @@ char *qfs_deleted_source(const QfsRecord *entry);
 const QfsRecord *qfs_deleted_last(QfsDeleted *top);
 
 typedef struct {
-  GPtrArray *nodes; /* The QfsRestoreNodes, which borrow their names from the QfsDeleted tree. */
-  GPtrArray *lost;  /* The QfsDeleted that belong to the removal, but are not in the trash. */
-  guint count;      /* The number of selected entries. */
-  guint left;       /* The number of missing names in the trash that are not part of the removal. */
+  GPtrArray *nodes;   /* The QfsRestoreNodes, which borrow their names from the QfsDeleted tree. */
+  GPtrArray *lost;    /* The QfsDeleted that belong to the removal, but are not in the trash. */
+  GPtrArray *exposed; /* The QfsDeleted that are left out because they would be protected less. */
+  guint count;        /* The number of selected entries. */
+  guint left; /* The number of missing names in the trash that are not part of the removal. */
 } QfsRemoval;
 
 /* Selects the removal below `top` that ends with `last`, or all missing files if that is NULL. The
- * result starts at the root of the store if `with_ancestors` is set, and otherwise at `top`. */
-QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean with_ancestors);
+ * result starts at the root of the store if it is restored `in_place`, and otherwise at `top`. */
+QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean in_place);
 void qfs_removal_clear(QfsRemoval *removal);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(QfsRemoval, qfs_removal_clear)
 

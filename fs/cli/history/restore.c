@@ -13,6 +13,9 @@
 #include "fs/cli/history/compare.h"
 #include "fs/cli/history/copy_file.h"
 #include "fs/cli/history/history.h"
+#include "fs/util/acl.h"
+#include "fs/util/snapshot_name.h"
+#include "storage/record/xattrs.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -54,6 +57,7 @@ struct Directory {
   /* Set if the directory already existed with the same mtime as in the source. Adding entries
    * changes the mtime, so it is set back when the directory is complete. */
   gboolean has_old_time;
+  gboolean exposes; /* Set if the destination must not receive files (see restore.h). */
   struct stat st;
 };
 
@@ -173,6 +177,36 @@ static gboolean inherits_nothing(int dir) {
          fgetxattr(dir, "system.posix_acl_default", NULL, 0) < 0;
 }
 
+static gboolean is_same_directory(int from, int to) {
+  char a[32], b[sizeof a];
+  struct stat source, destination;
+  /* On another file system, any user could have set this attribute. */
+  if (fstat(from, &source) != 0 || fstat(to, &destination) != 0 ||
+      source.st_dev != destination.st_dev)
+    return FALSE;
+  const gssize len = fgetxattr(from, QFS_XATTR_BIRTHTIME, a, sizeof a);
+  return len > 0 && fgetxattr(to, QFS_XATTR_BIRTHTIME, b, sizeof b) == len &&
+         memcmp(a, b, (gsize)len) == 0;
+}
+
+/* `acl` is a buffer of QFS_XATTR_VALUE_MAX bytes, which *out borrows. Returns FALSE on failure. */
+static gboolean read_protection(int dir, char *acl, QfsProtection *out) {
+  struct stat st;
+  const gssize len = fgetxattr(dir, QFS_ACL_ACCESS, acl, QFS_XATTR_VALUE_MAX);
+  if ((len < 0 && errno != ENODATA && errno != EOPNOTSUPP) || fstat(dir, &st) != 0)
+    return FALSE;
+  *out = (QfsProtection){st.st_uid, st.st_gid, st.st_mode, acl, (gsize)MAX(len, 0)};
+  return TRUE;
+}
+
+static gboolean grants_no_more(int to, int from) {
+  g_autofree char *acls = g_malloc_n(2, QFS_XATTR_VALUE_MAX);
+  QfsProtection now, before;
+  return read_protection(to, acls, &now) &&
+         read_protection(from, acls + QFS_XATTR_VALUE_MAX, &before) &&
+         qfs_protection_grants_no_more(&now, &before);
+}
+
 /* Creates a Directory, which takes ownership of both descriptors and of `path`. */
 static Directory *directory_new(Run *run, int from, int to, char *path) {
   Directory *dir = g_atomic_rc_box_new(Directory);
@@ -207,10 +241,21 @@ static int make_draft(const Directory *parent, const char *name, char **out_draf
   return -1;
 }
 
-/* Opens the subdirectory `name` in the source and in the destination, creating it in the
- * destination if it is missing. `source` is as in QfsRestoreNode. On failure, counts and reports
+/* Opens the directory `node` in the source directory `parent`. On failure, returns -1 and sets errno. */
+static int open_source(int parent, const QfsRestoreNode *node) {
+  g_auto(CliFd) fd = cli_open_below(parent, node->name, CLI_OPEN_DIRECTORY);
+  struct stat st;
+  if (fd < 0 || fstat(fd, &st) != 0)
+    return -1;
+  errno = EBUSY;
+  return node->ino == 0 || node->ino == st.st_ino ? g_steal_fd(&fd) : -1;
+}
+
+/* Opens the subdirectory `node` in the source and in the destination, creating it in the
+ * destination if it is missing. On failure, counts and reports
  * the error and returns NULL. */
-static Directory *enter(Directory *parent, const QfsFileCopy *spec, const char *source) {
+static Directory *enter(Directory *parent, const QfsFileCopy *spec, const QfsRestoreNode *node) {
+  const char *source = node->source;
   const char *name = spec->name;
   const struct stat *st = &spec->st;
   g_autofree char *path = path_in(parent, name), *draft_path = NULL;
@@ -218,9 +263,11 @@ static Directory *enter(Directory *parent, const QfsFileCopy *spec, const char *
     count(parent->run, path, CLI_ETOODEEP);
     return NULL;
   }
-  const int from = cli_open_below(spec->from, name, CLI_OPEN_DIRECTORY);
+  const int from = open_source(spec->from, node);
   int to = from >= 0 ? cli_open_below(parent->to, name, CLI_OPEN_DIRECTORY) : -1;
-  if (from >= 0 && to < 0 && errno == ENOENT)
+  if (from >= 0 && to < 0 && errno == ENOENT && parent->exposes)
+    errno = QFS_EEXPOSED;
+  else if (from >= 0 && to < 0 && errno == ENOENT)
     to = make_draft(parent, name, &draft_path);
   if (to < 0) {
     const int error = errno == ELOOP ? ENOTDIR : errno;
@@ -240,6 +287,8 @@ static Directory *enter(Directory *parent, const QfsFileCopy *spec, const char *
   dir->source_top = source != NULL ? parent->run->what->trash : parent->source_top;
   dir->source_path = g_build_filename(source != NULL ? source : parent->source_path, name, NULL);
   dir->st = *st;
+  dir->exposes = dir->draft_path == NULL && !is_same_directory(from, to) &&
+                 (parent->exposes || !grants_no_more(to, from));
   directory_close(parent);
   const gboolean is_known = fstat(to, &now) == 0;
   dir->has_old_time = is_known && now.st_ino != st->st_ino && has_time_of(&now, st);
@@ -327,10 +376,10 @@ static void make_linked(Directory *dir, const QfsFileCopy *spec, guint64 ino) {
 
 static void restore_all(Directory *dir);
 
-/* Restores the file `name` of `dir`. If that is a directory, returns it, and the caller restores its
- * entries. `source` and `link` are as in QfsRestoreNode. */
-G_NO_INLINE static Directory *restore_one(Directory *dir, const char *source, const char *name,
-                                          guint64 link) {
+/* Restores the file `node` of `dir`. If that is a directory, returns it, and the caller restores its
+ * entries. */
+G_NO_INLINE static Directory *restore_one(Directory *dir, const QfsRestoreNode *node) {
+  const char *source = node->source, *name = node->name;
   const gboolean is_open = directory_open(dir) == 0;
   g_auto(CliFd) in_trash =
       is_open && source != NULL ? cli_open_below(dir->run->what->trash, source, O_PATH) : -1;
@@ -346,9 +395,13 @@ G_NO_INLINE static Directory *restore_one(Directory *dir, const char *source, co
     g_autofree char *path = path_in(dir, name);
     count(dir->run, path, error);
   } else if (S_ISDIR(spec.st.st_mode)) {
-    return enter(dir, &spec, source);
-  } else if (link != 0 || spec.st.st_nlink > 1) {
-    make_linked(dir, &spec, link != 0 ? link : spec.st.st_ino);
+    return enter(dir, &spec, node);
+  } else if (dir->exposes) {
+    g_autofree char *path = path_in(dir, name);
+    count(dir->run, path,
+          fstatat(dir->to, name, &spec.st, AT_SYMLINK_NOFOLLOW) == 0 ? EEXIST : QFS_EEXPOSED);
+  } else if (node->link != 0 || spec.st.st_nlink > 1) {
+    make_linked(dir, &spec, node->link != 0 ? node->link : spec.st.st_ino);
   } else {
     make_later(dir, &spec);
   }
@@ -358,7 +411,7 @@ G_NO_INLINE static Directory *restore_one(Directory *dir, const char *source, co
 /* Restores the entry `name` of `dir`. If `rest` lists further path components, only that path
  * below `name` is restored. `rest` may be NULL. */
 static void restore_name(Directory *dir, const char *name, char **rest) {
-  Directory *below = restore_one(dir, NULL, name, 0);
+  Directory *below = restore_one(dir, &(QfsRestoreNode){.name = name});
   if (below != NULL && rest != NULL && rest[0] != NULL)
     restore_name(below, rest[0], rest + 1);
   else if (below != NULL)
@@ -370,7 +423,7 @@ static void restore_nodes(Directory *dir, const GPtrArray *nodes) {
   const QfsRestore *what = dir->run->what;
   for (guint i = 0; i < nodes->len && !*what->stop; i++) {
     const QfsRestoreNode *node = nodes->pdata[i];
-    Directory *below = restore_one(dir, node->source, node->name, node->link);
+    Directory *below = restore_one(dir, node);
     if (below != NULL)
       restore_nodes(below, node->children);
     leave(below);

@@ -5,16 +5,24 @@
  * replaces an existing file. Each file appears completely or not at all, even if the process is
  * killed. Running an interrupted restore again gives the same result as one complete run.
  *
+ * An existing directory receives files only if it is their original directory, or if neither it nor
+ * an existing directory above it grants more than the one that it replaces. The top directory of the
+ * destination is the caller's choice, and is not checked.
+ *
  * Errors: each failure is reported through the `failed` callback, and the restore continues.
  *
  * Threading: the callbacks may run on any thread, but never concurrently.
  */
 #pragma once
 
+#include <errno.h>
 #include <glib.h>
 #include <signal.h>
 
 G_BEGIN_DECLS
+
+/* The errno value for a file that is not restored because its destination would protect it less. */
+#define QFS_EEXPOSED ENOTUNIQ
 
 /* A name in a tree that is put together from entries of the trash. */
 typedef struct {
@@ -22,6 +30,7 @@ typedef struct {
   /* The directory, below QfsRestore.trash, that has the file. NULL means its parent's source. */
   char *source;
   guint64 link;        /* Names with the same nonzero value are hard links to one file. */
+  guint64 ino;         /* The inode number that the source must have, or 0 for any. */
   GPtrArray *children; /* The QfsRestoreNodes to restore in a directory. */
 } QfsRestoreNode;
 

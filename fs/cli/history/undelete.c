@@ -122,22 +122,39 @@ static void report_skipped(const char *path, gpointer data) {
   printf("skipped (already exists): %s\n", qfs_printable(quoted));
 }
 
+static void fail_as_exposed(const Undelete *u, const char *path) {
+  cli_fail(CLI_CODE_DENIED,
+           "undelete: %s: not restored, because a directory above it was replaced by one with "
+           "another owner or group, or with wider permissions; %s",
+           path,
+           u->into == NULL ? "use --into with a private directory"
+                           : "name this file, and use --into with an empty directory");
+}
+
 static void report_failed(const char *path, int error, gpointer data) {
   Undelete *u = data;
   g_autofree char *whole = g_build_filename(u->target, path, NULL);
   u->ran_out_of_space |= error == ENOSPC;
   cli_erase_progress();
-  cli_history_fail(&u->history, whole, error);
+  if (error == QFS_EEXPOSED)
+    fail_as_exposed(u, whole);
+  else
+    cli_history_fail(&u->history, whole, error);
 }
 
-static guint report_lost(const Undelete *u) {
+/* Reports the files of the removal that were not selected, and returns their number. */
+static guint report_left_out(const Undelete *u) {
+  for (guint i = 0; i < u->removal->exposed->len; i++) {
+    g_autofree char *path = qfs_deleted_path(u->removal->exposed->pdata[i], u->history.root);
+    fail_as_exposed(u, path);
+  }
   for (guint i = 0; i < u->removal->lost->len; i++) {
     g_autofree char *path = qfs_deleted_path(u->removal->lost->pdata[i], u->history.root);
     cli_fail(CLI_CODE_NOT_FOUND,
              "undelete: %s: no longer in the trash; 'quorumfs log' shows whether a snapshot has it",
              path);
   }
-  return u->removal->lost->len;
+  return u->removal->exposed->len + u->removal->lost->len;
 }
 
 static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
@@ -228,7 +245,7 @@ static int restore(Undelete *u) {
   QfsRestoreCounts counts = qfs_restore(&what);
   cli_erase_progress();
   if (u->removal != NULL)
-    counts.failed += report_lost(u);
+    counts.failed += report_left_out(u);
   int status = print_counts(u, &counts);
   if (counts.restored + counts.failed == 0 && cli_stopped_by == 0)
     status = fail_with_nothing_missing(u);

@@ -137,6 +137,27 @@ def names(a, b):
 
 
 @case
+def created_again(a, b):
+    """a directory that the other host has created again differs from the removed one that is still open"""
+    (a / "again").mkdir()
+    for name in "xy":
+        held = os.open(b / "again", os.O_RDONLY)
+        before = os.fstat(held).st_ino
+        for path in (a / "again").iterdir():
+            path.unlink()
+        (a / "again").rmdir()
+        (a / "again").mkdir()
+        (a / "again" / name).touch()
+        now = (a / "again").stat().st_ino
+        assert now != before
+        same([entry.inode() for entry in os.scandir(b) if entry.name == "again"], [now])
+        same((b / "again").stat().st_ino, now)
+        same(os.listdir(b / "again"), [name])
+        same(os.fstat(held).st_ino, before)
+        os.close(held)
+
+
+@case
 def moved_back(a, b):
     """a directory that the other host has moved can be renamed after a stat of its new name"""
     for name in "todo", "todo/job", "done":

@@ -62,6 +62,18 @@ rm "$mnt/other/moved/f"
 mount_again
 is "$(contents)" "ESTALE two linked g c+l" "the handle of a removed file is stale"
 
+mkdir "$mnt/again"
+for lifetime in second third; do
+  save again && mv "$work/handles" "$work/removed"
+  exec 3<"$mnt/again"
+  rm -r "$mnt/again" && mkdir "$mnt/again" && touch "$mnt/again/$lifetime"
+  save again
+  exec 3<&-
+  mount_again
+  is "$(python3 "$work/handles.py" open "$work/removed" "$mnt")" ESTALE "an earlier handle does not open the $lifetime directory of a name"
+  is "$(contents)" "$lifetime" "the handle of the $lifetime directory survives a remount"
+done
+
 # put_in_use NAME: replaces an open file with hard links. The kernel still knows the previous version under the file's number,
 # so the new version gets a node ID that is valid only in this mount.
 put_in_use() {

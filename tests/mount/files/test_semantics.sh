@@ -636,10 +636,18 @@ for part in (puts, attributes, names, not_in_the_store, numbers, readers, reread
     part()
 END
 relay_points python3 "$work/semantics.py" "$mnt" "$QUORUMFS"
+mkdir "$mnt/again" && exec 3<"$mnt/again" && rmdir "$mnt/again" && mkdir -p "$mnt/again/sub"
+again=$(stat -c %i "$mnt/again")
+passes "a directory that is created again has another inode number" test "$again" != "$(stat -L -c %i /dev/fd/3)"
+exec 3<&-
+is "$(python3 -c 'import os, sys; print(*(e.inode() for e in os.scandir(sys.argv[1]) if e.name == "again"))' "$mnt")" "$again" \
+  "its parent lists that number"
+passes "put finds it by that number" "$QUORUMFS" put "$mnt/again/key" value
 inode=$(stat -c %i "$mnt/c")
 unmount_store
 mount_store || exit 1
 is "$(stat -c %i "$mnt/c")" "$inode" "a file has the same inode number after a remount"
+is "$(stat -c %i:%t:%T "$mnt/again")" "$again:0:0" "so has a directory that was created again"
 
 if has_nodes "a write becomes durable without fsync"; then
   echo settled >"$mnt/settled"

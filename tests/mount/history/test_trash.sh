@@ -63,6 +63,27 @@ is "$(names "$mnt/new/sub")" "deep deep/c" "one file returns with its directorie
 undelete "$mnt"
 is "$(names "$mnt/new")" "$tree" "undelete of the mount point completes the last removal"
 
+# --- directories that were created again ---
+for path in wide wide/sub wide/sub/deep/c; do
+  make_tree "$mnt/wide" && chmod 700 "$mnt/wide" && rm -r "$mnt/wide" && mkdir -m 755 "$mnt/wide" "$mnt/wide/sub"
+  undelete "$mnt/$path" 2>"$work/errors"
+  is "$? $(names "$mnt/wide")" "1 sub" "undelete of $path restores nothing below a directory that grants more"
+  has "$(cat "$work/errors")" --into "the error names --into"
+  chmod 700 "$mnt/wide" && chmod --reference="$mnt/t/sub" "$mnt/wide/sub"
+  passes "it succeeds once the directory is as private as before" undelete "$mnt/$path"
+  "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
+done
+make_tree "$mnt/first" && rm -r "$mnt/first" && mkdir "$mnt/first" && mv "$mnt/first" "$mnt/second"
+is "$(entries "$mnt/second" path)" "[]" "a new directory does not take the entries of the old one along"
+fails_with 1 "nothing is missing" "nor does it report them as lost" undelete "$mnt/second"
+undelete "$mnt/first"
+is "$(names "$mnt/first")" "$tree" "they return at the old path"
+chmod 700 "$mnt/first" && mkdir "$mnt/.quorumfs/snapshots/private" && rm "$mnt/first/a" && chmod 755 "$mnt/first"
+passes "chmod does not keep files out of their own directory" undelete "$mnt/first/a"
+rm "$mnt/first/a"
+passes "nor does it with --at" undelete --at private "$mnt/first"
+rmdir "$mnt/.quorumfs/snapshots/private"
+
 # --- what the trash does not have ---
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
 is "$(entries "$mnt" path) $(status_number trash_bytes)" "[] 0" "gc --history empties the trash"

@@ -25,5 +25,49 @@ is "$(stat -c %h "$work/into/tools/program")" 2 "their hard links are kept"
 fails_with 1 "without its owner" "restore reports it too" without_chown restore --at tools tools/program
 is "$(modes tools)" program:755:0:0 "restore also clears the set-ID bits"
 
+# --- directories that another user has created again ---
+as() { setpriv --reuid "$1" --regid "$1" --clear-groups env PATH=/usr/bin:/bin "${@:2}"; }
+undelete() { "$QUORUMFS" undelete "$@" >/dev/null 2>"$work/errors"; }
+mkdir -m 1777 shared "$work/public" && mkdir "$work"/{last,all}
+as 5002 sh -c 'mkdir -m 700 shared/d && mkdir shared/d/sub && echo salary | tee shared/d/secret >shared/d/sub/secret'
+"$QUORUMFS" snapshot create private "$mnt" >/dev/null
+as 5002 rm -r shared/d && as 5001 mkdir -m 700 shared/d "$work/public/d"
+for arguments in shared/d shared shared/d/secret shared/d/sub/secret "--all shared" "--entry 1 shared/d" \
+  "--at private shared/d" "--at private shared/d/sub/secret" "shared/d --into $work/public"; do
+  # shellcheck disable=SC2086
+  undelete $arguments
+  is "$? $(find shared/d "$work/public/d" -mindepth 1)" "1 " "undelete ${arguments/$work/} leaves the planted directory empty"
+  has "$(cat "$work/errors")" --into "the error names --into"
+done
+undelete shared/d --into "$work/last" && undelete --all shared/d --into "$work/all"
+is "$(stat -c %a:%u "$work"/{last,all}/d | xargs) $(cat "$work"/{last,all}/d/sub/secret | xargs)" "700:5002 700:5002 salary salary" \
+  "--into restores the files inside their own directory"
+
+# replaced OLD NEW: prints the status of undelete after a directory with the ACL OLD has given way to one with NEW.
+replaced() {
+  local d
+  d=$(mktemp -d -p .) && setfacl -m "$1" "$d" && touch "$d/f" && rm -r "$d" && mkdir -m 700 "$d" && setfacl -m "$2" "$d"
+  undelete "$d"
+  echo $?
+}
+if command -v setfacl >/dev/null; then
+  while read -r expected old new; do
+    is "$(replaced "$old" "$new")" "$expected" "undelete exits with $expected if the ACL $old has become $new"
+  done <<'END'
+0 u:5001:rx u:5001:rx
+0 u:5001:rwx u:5001:x
+0 u:5001:rx,g::rx g::-
+0 g::rx,o::rx u:5001:rx
+1 u:5001:rx u:5002:rx
+1 u:5001:rx g::rx
+1 g::rx g:5001:rx
+1 u:5001:-,g::rx,o::rx g::rx,o::rx
+1 g:5001:-,g::rx,o::rx g::rx,o::rx
+1 u:5001:rwx,m::rx u:5001:rwx
+END
+else
+  skip "directories with ACLs" "needs setfacl"
+fi
+
 cd / && unmount_store
 finish
