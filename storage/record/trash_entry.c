@@ -4,16 +4,24 @@
 #include "storage/broken.h"
 
 #define REMOVER_SHIFT 16
+#define REMOVER_OF_REPLACED G_MAXUINT16
 #define RANK_UNIT_NS (100 * 1000 * 1000)
 
-void qfs_trash_entry_mark(QfsRecord *record, guint32 process, gint64 time_ns) {
-  const guint32 remover = process % G_MAXUINT16 + 1;
+static void mark(QfsRecord *record, guint32 remover, gint64 time_ns) {
   if (qfs_record_exists(record)) {
     record->attr.mode |= remover << REMOVER_SHIFT;
     record->attr.atime_ns = time_ns;
   } else {
     record->attr.btime_ns = remover;
   }
+}
+
+void qfs_trash_entry_mark(QfsRecord *record, guint32 process, gint64 time_ns) {
+  mark(record, process % (REMOVER_OF_REPLACED - 1) + 1, time_ns);
+}
+
+void qfs_trash_entry_mark_replaced(QfsRecord *record, gint64 time_ns) {
+  mark(record, REMOVER_OF_REPLACED, time_ns);
 }
 
 void qfs_trash_entry_unmark(QfsRecord *record) {
@@ -37,22 +45,40 @@ gboolean qfs_record_is_trash_entry(const QfsRecord *record) {
          qfs_key_is_history(record->key);
 }
 
+gboolean qfs_trash_entry_is_replaced(const QfsRecord *entry) {
+  return qfs_record_exists(entry) && qfs_trash_entry_remover(entry) == REMOVER_OF_REPLACED;
+}
+
 guint qfs_trash_entry_rank(const QfsRecord *entry) {
   guint rank = 1;
   if (BROKEN(trash_ignores_lifetime))
     return rank;
-  const gint64 lifetime_ns = qfs_trash_entry_time(entry) - MAX(entry->attr.btime_ns, 0);
+  const gint64 born_ns =
+      qfs_trash_entry_is_replaced(entry) ? entry->attr.ctime_ns : entry->attr.btime_ns;
+  const gint64 lifetime_ns = qfs_trash_entry_time(entry) - MAX(born_ns, 0);
   for (gint64 left = lifetime_ns / RANK_UNIT_NS; left > 0; left = left * 3 / 4)
     rank++;
   return rank;
 }
 
+static QfsRecord *take_surplus_of_kind(GPtrArray *entries, gboolean is_replaced) {
+  guint count = 0, lowest = 0, newest = 0;
+  for (guint i = 0; i < entries->len; i++) {
+    if (qfs_trash_entry_is_replaced(entries->pdata[i]) != is_replaced)
+      continue;
+    /* An entry becomes a candidate only when a newer one follows it. */
+    if (count == 1 ||
+        qfs_trash_entry_rank(entries->pdata[newest]) < qfs_trash_entry_rank(entries->pdata[lowest]))
+      lowest = newest;
+    newest = i;
+    count++;
+  }
+  return count > QFS_TRASH_PER_NAME ? g_ptr_array_steal_index(entries, lowest) : NULL;
+}
+
 QfsRecord *qfs_trash_entry_take_surplus(GPtrArray *entries) {
   if (entries->len <= QFS_TRASH_PER_NAME || BROKEN(trash_keeps_all_entries_of_a_name))
     return NULL;
-  guint lowest = 0;
-  for (guint i = 1; i + 1 < entries->len; i++)
-    if (qfs_trash_entry_rank(entries->pdata[i]) < qfs_trash_entry_rank(entries->pdata[lowest]))
-      lowest = i;
-  return g_ptr_array_steal_index(entries, lowest);
+  QfsRecord *surplus = take_surplus_of_kind(entries, FALSE);
+  return surplus != NULL ? surplus : take_surplus_of_kind(entries, TRUE);
 }
