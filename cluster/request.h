@@ -320,6 +320,9 @@ typedef enum {
    * set if names may be missing because records were lost. Time and memory are proportional to the
    * number of records written since `snapshot`. Fails with QFS_STALE if a snapshot was removed. */
   QFS_SNAPSHOTS_CHANGES,
+  /* Sets QfsSnapshot.undo of the snapshot with the name `key` to `offset`, or fails with
+   * QFS_NOT_FOUND. The request completes when the change is on stable storage. */
+  QFS_SNAPSHOTS_SET_UNDO,
 } QfsSnapshotAction;
 
 /* With this bit, QfsRequest.snapshot selects the trash entry whose UNTIL is in the other bits

@@ -131,6 +131,8 @@ static gboolean is_valid(const ControlCopy *copy) {
     return message->records->len == 1 && is_importable(copy, message->records->pdata[0]);
   case QFS_COPY_LINK:
     return message->records->len == 1 && is_name_key(message->key) && is_name_key(message->key2);
+  case QFS_COPY_SET_UNDO:
+    return copy->may_write && message->offset <= QFS_UNDO_EXPIRING;
   default:
     return TRUE;
   }
@@ -254,6 +256,13 @@ static QfsRequest *changes_request(ControlCopy *copy, const QfsCopyMessage *mess
   return request;
 }
 
+static QfsRequest *undo_request(ControlCopy *copy, const QfsCopyMessage *message) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, message->key, answer, copy);
+  request->flags = QFS_SNAPSHOTS_SET_UNDO;
+  request->offset = message->offset;
+  return request;
+}
+
 static QfsRequest *bytes_request(ControlCopy *copy, const QfsCopyMessage *message) {
   const gboolean seeks = message->verb == QFS_COPY_SEEK;
   QfsRequest *request =
@@ -316,7 +325,7 @@ static void carry_out(ControlCopy *copy) {
       [QFS_COPY_READ] = bytes_request,      [QFS_COPY_SEEK] = bytes_request,
       [QFS_COPY_STAGE] = stage_request,     [QFS_COPY_IMPORT] = import_request,
       [QFS_COPY_LINK] = link_request,       [QFS_COPY_SYNC] = sync_request,
-      [QFS_COPY_CHANGES] = changes_request,
+      [QFS_COPY_CHANGES] = changes_request, [QFS_COPY_SET_UNDO] = undo_request,
   };
   if (copy->message->verb >= QFS_COPY_STAGE && copy->message->verb <= QFS_COPY_SYNC &&
       !copy->may_write)

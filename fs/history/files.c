@@ -1,7 +1,7 @@
 /* files.c - lookups, reads and extended attributes of files in a snapshot. An open file is
  * represented by a HistoryFile that holds the complete record. */
 #include "fs/history/history_private.h"
-#include "fs/util/snapshot_name.h"
+#include "fs/util/time_xattrs.h"
 #include "storage/record/xattrs.h"
 
 #include <errno.h>
@@ -184,19 +184,22 @@ static void reply_xattr(fuse_req_t req, const void *bytes, gsize len, gsize spac
     fuse_reply_buf(req, bytes, len);
 }
 
-static void reply_birthtime(fuse_req_t req, fuse_ino_t ino, gsize space) {
+static void reply_time(fuse_req_t req, fuse_ino_t ino, gboolean is_birth, gsize space) {
   HistoryFile file;
   if (!history_file_of(req, ino, &file))
     return;
   g_autoptr(QfsRecord) record = file.record;
-  g_autofree char *text = qfs_birthtime_text(record->attr.btime_ns);
-  reply_xattr(req, text, strlen(text), space);
+  g_autofree char *text = is_birth ? qfs_birthtime_text(record) : qfs_expires_text(record);
+  if (text != NULL)
+    reply_xattr(req, text, strlen(text), space);
+  else
+    fuse_reply_err(req, ENODATA);
 }
 
 static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size) {
-  if (ino != HISTORY_AT_INO && ino != HISTORY_SNAPSHOTS_INO &&
-      strcmp(name, QFS_XATTR_BIRTHTIME) == 0) {
-    reply_birthtime(req, ino, size);
+  const gboolean is_birth = strcmp(name, QFS_XATTR_BIRTHTIME) == 0;
+  if (!is_top(ino) && (is_birth || strcmp(name, QFS_XATTR_EXPIRES) == 0)) {
+    reply_time(req, ino, is_birth, size);
     return;
   }
   g_autoptr(GBytes) xattrs = xattrs_of(req, ino);

@@ -8,13 +8,13 @@
 #include "fs/ops/control.h"
 #include "fs/ops/read_version.h"
 #include "fs/ops/xattr_stored.h"
-#include "fs/util/snapshot_name.h"
+#include "fs/util/time_xattrs.h"
 #include "storage/record/expiry.h"
 
 #include <string.h>
 
 #define OWN_PREFIX "user.quorumfs."
-#define TTL_NAME OWN_PREFIX "ttl" /* The only virtual attribute that can be changed. */
+#define TTL_NAME OWN_PREFIX "ttl"
 
 typedef struct {
   const char *name; /* The attribute's name without OWN_PREFIX. */
@@ -51,15 +51,6 @@ static char *digest_of(const QfsRecord *record) {
   if (record->kind != QFS_KIND_VALUE)
     return NULL;
   return g_strdup_printf("%016" G_GINT64_MODIFIER "x", record->digest);
-}
-
-static char *birthtime_of(const QfsRecord *record) {
-  return qfs_birthtime_text(record->attr.btime_ns);
-}
-
-static char *expires_of(const QfsRecord *record) {
-  const gint64 ms = qfs_expiry_of(record);
-  return ms != 0 ? g_strdup_printf("%" G_GINT64_FORMAT ".%03d", ms / 1000, (int)(ms % 1000)) : NULL;
 }
 
 /* The text never grows as time passes, because a caller may have asked for its size before. */
@@ -113,9 +104,9 @@ static const Virtual table[] = {
     {"timestamp", timestamp_of, NULL},
     {"version", version_of, NULL},
     {"digest", digest_of, NULL},
-    {"birthtime", birthtime_of, NULL},
+    {"birthtime", qfs_birthtime_text, NULL},
     {"replicas", NULL, replicas_of},
-    {"expires", expires_of, NULL},
+    {"expires", qfs_expires_text, NULL},
     {"ttl", ttl_of, NULL},
 };
 
@@ -255,6 +246,8 @@ static void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const 
                         size_t size, int flags) {
   if (strcmp(name, TTL_NAME) == 0)
     qfs_xattr_stored_set_ttl(req, ino, value, size, flags);
+  else if (strcmp(name, QFS_XATTR_EXPIRES) == 0)
+    qfs_xattr_stored_set_deadline(req, ino, value, size, flags);
   else if (is_own(name))
     fuse_reply_err(req, EPERM);
   else

@@ -13,6 +13,7 @@
 #include "fs/inode/xattr_cache.h"
 #include "fs/ops/control.h"
 #include "fs/util/acl.h"
+#include "fs/util/time_xattrs.h"
 #include "fs/util/ttl.h"
 #include "storage/record/expiry.h"
 
@@ -300,7 +301,8 @@ static void change(fuse_req_t req, fuse_ino_t ino, const char *name, GBytes *val
 
 typedef struct {
   QfsCaller caller;
-  guint64 ttl_ms; /* 0 clears the deadline. */
+  guint64 ttl_ms;
+  gint64 deadline_ms; /* Applies if `ttl_ms` is 0. If both are 0, the deadline is cleared. */
 } TtlChange;
 
 static void ttl_change_free(gpointer data) {
@@ -341,7 +343,7 @@ static void run_ttl_change(QfsCall *call) {
   }
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
   request->mask = QFS_ATTR_DEADLINE;
-  request->deadline_ms = ttl->ttl_ms != 0 ? qfs_ttl_deadline_ms(ttl->ttl_ms) : 0;
+  request->deadline_ms = ttl->ttl_ms != 0 ? qfs_ttl_deadline_ms(ttl->ttl_ms) : ttl->deadline_ms;
   request->may = may_delete;
   request->may_data = &ttl->caller;
   qfs_inode_guard_xattrs_locked(call->fs, inode, request);
@@ -349,10 +351,11 @@ static void run_ttl_change(QfsCall *call) {
   qfs_call_submit_mutation_locked(call, inode, request, changed);
 }
 
-static void change_ttl(fuse_req_t req, fuse_ino_t ino, guint64 ttl_ms, QfsXattrHow how) {
+static void change_ttl(fuse_req_t req, fuse_ino_t ino, guint64 ttl_ms, gint64 deadline_ms,
+                       QfsXattrHow how) {
   QfsCall *call = qfs_call_new(req, run_ttl_change);
   TtlChange *ttl = call->extra = g_new(TtlChange, 1);
-  *ttl = (TtlChange){{.uid = call->uid, .gid = call->gid}, ttl_ms};
+  *ttl = (TtlChange){{.uid = call->uid, .gid = call->gid}, ttl_ms, deadline_ms};
   call->extra_free = ttl_change_free;
   if (call->uid == 0 || qfs_call_find_groups(call, &ttl->caller))
     start_change(call, ino, how);
@@ -365,13 +368,23 @@ void qfs_xattr_stored_set_ttl(fuse_req_t req, fuse_ino_t ino, const char *value,
   g_autofree char *text = g_strndup(len > 0 ? value : "", len);
   guint64 ttl_ms;
   if (strlen(text) == len && qfs_range_parse(QFS_TTL_RANGE, text, &ttl_ms))
-    change_ttl(req, ino, ttl_ms, how_of(flags));
+    change_ttl(req, ino, ttl_ms, 0, how_of(flags));
+  else
+    fuse_reply_err(req, EINVAL);
+}
+
+void qfs_xattr_stored_set_deadline(fuse_req_t req, fuse_ino_t ino, const char *value, gsize len,
+                                   int flags) {
+  g_autofree char *text = g_strndup(len > 0 ? value : "", len);
+  const gint64 deadline_ms = strlen(text) == len ? qfs_deadline_parse(text) : 0;
+  if (deadline_ms != 0)
+    change_ttl(req, ino, 0, deadline_ms, how_of(flags));
   else
     fuse_reply_err(req, EINVAL);
 }
 
 void qfs_xattr_stored_remove_ttl(fuse_req_t req, fuse_ino_t ino) {
-  change_ttl(req, ino, 0, QFS_XATTR_REPLACE);
+  change_ttl(req, ino, 0, 0, QFS_XATTR_REPLACE);
 }
 
 /* --- Removing file capabilities before a write --- */

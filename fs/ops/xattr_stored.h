@@ -24,6 +24,9 @@ void qfs_xattr_stored_remove(fuse_req_t req, fuse_ino_t ino, const char *name);
  * directory, EMLINK for a file with hard links, and ENOENT for a file without a name. */
 void qfs_xattr_stored_set_ttl(fuse_req_t req, fuse_ino_t ino, const char *value, gsize len,
                               int flags);
+/* Like qfs_xattr_stored_set_ttl, for a point in time in the form of qfs_deadline_text. */
+void qfs_xattr_stored_set_deadline(fuse_req_t req, fuse_ino_t ino, const char *value, gsize len,
+                                   int flags);
 void qfs_xattr_stored_remove_ttl(fuse_req_t req, fuse_ino_t ino);
 /* Removes the file's capabilities before a WRITE that bypasses the page cache, because the kernel
  * does so only for cached writes. Returns TRUE if the call will run again, or FALSE if there is

@@ -1,5 +1,5 @@
-/* copy_message.h - the messages that `quorumfs copy`, `diff` and `undelete` exchange with a daemon through
- * .quorumfs/copy.
+/* copy_message.h - the messages that `quorumfs copy` and the history commands exchange with a daemon
+ * through .quorumfs/copy.
  *
  * An open handle carries one request at a time. The client writes a request and reads the reply
  * from offset 0, and the first read executes the request. A read-only handle, as on a read-only
@@ -69,6 +69,8 @@ typedef enum {
   /* Finds the names that may differ between the snapshots with the IDs `offset` and `length`, as
    * QFS_SNAPSHOTS_CHANGES does. The reply has them in `data`, and sets `flag` if some may be missing. */
   QFS_COPY_CHANGES,
+  /* Sets the QfsUndo of the snapshot named `key` to `offset`. It needs a writable handle. */
+  QFS_COPY_SET_UNDO,
 } QfsCopyVerb;
 
 /* A request or reply. Any pointer may be NULL when the message is encoded, but none is NULL

@@ -54,13 +54,3 @@ gboolean qfs_trash_name_parse(const char *name, guint64 *out_dir, guint64 *out_u
          g_ascii_string_to_unsigned(parts[1], 10, 1, G_MAXUINT64, out_dir, NULL) &&
          g_ascii_string_to_unsigned(parts[2], 10, 0, G_MAXINT64, out_until, NULL);
 }
-
-char *qfs_birthtime_text(gint64 btime_ns) {
-  const gint64 second = G_GINT64_CONSTANT(1000000000);
-  gint64 seconds = btime_ns / second, rest = btime_ns % second;
-  if (rest < 0) {
-    rest += second;
-    seconds--;
-  }
-  return g_strdup_printf("%" G_GINT64_FORMAT ".%09" G_GINT64_FORMAT, seconds, rest);
-}

@@ -27,9 +27,4 @@ char *qfs_trash_name(guint64 dir, guint64 until);
 /* Reverses qfs_trash_name. Returns FALSE for any other name. */
 gboolean qfs_trash_name_parse(const char *name, guint64 *out_dir, guint64 *out_until);
 
-/* The virtual attribute by which a directory in a snapshot is recognized as a current one. */
-#define QFS_XATTR_BIRTHTIME "user.quorumfs.birthtime"
-/* Returns the allocated value of that attribute for a time in nanoseconds since 1970. */
-char *qfs_birthtime_text(gint64 btime_ns);
-
 G_END_DECLS

@@ -426,6 +426,7 @@ static QfsStatus serve_snapshots(KvTable *table, QfsRequest *request) {
   const QfsSnapshot *named = qfs_snapshot_list_find_by_name(table->snapshots, request->key);
   switch ((QfsSnapshotAction)request->flags) {
   case QFS_SNAPSHOTS_CHANGES:
+  case QFS_SNAPSHOTS_SET_UNDO:
     return QFS_UNSUPPORTED;
   case QFS_SNAPSHOTS_LIST:
     request->snapshots = qfs_snapshot_list_new();

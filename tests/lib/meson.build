@@ -1,6 +1,6 @@
-# Libraries that tests preload into a daemon to inject faults into its system calls.
+# Libraries that tests preload into the program to inject faults into its system calls.
 preloads = []
-foreach name : ['powerloss', 'clockjump', 'diskfault', 'slowfuse']
+foreach name : ['powerloss', 'clockjump', 'diskfault', 'slowfuse', 'stepfault']
   preloads += shared_module(name, name + '.c', name_prefix: '', dependencies: cc.find_library('dl', required: false))
 endforeach
 

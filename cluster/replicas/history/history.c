@@ -29,6 +29,8 @@
 /* A request to list the snapshots waits for an unfinished snapshot that was taken within this
  * time. */
 #define AWAITED_US (2 * G_USEC_PER_SEC)
+/* The wall clock can jump, so a time on it is checked at least this often. */
+#define WALL_CHECK_S 3600
 #define ANY_DIRECTORY "*"
 
 static gint64 now_us(const QfsCoordinator *c) {
@@ -105,6 +107,23 @@ static void expire_trash(QfsCoordinator *c) {
     }
     if (qfs_trash_expire(c->history.trash, kept->snapshot.position) && has_entries)
       qfs_sweep_want(c, FALSE);
+  }
+}
+
+/* The wall clock decides, because the uptime advances only with automatic snapshots. */
+static void expire_undo_snapshots(QfsCoordinator *c) {
+  for (guint i = 0; i < c->history.snapshots->len && !c->config.is_read_only; i++) {
+    QfsSnapshotEntry *kept = snapshot_at(c, i);
+    if (kept->snapshot.undo != QFS_UNDO_EXPIRING || kept->state != SNAPSHOT_READABLE)
+      continue;
+    const gint64 left_s = kept->snapshot.time_s + QFS_UNDO_S - c->env->wall_ms(c->env) / 1000;
+    if (left_s <= 0 && kept->op == NULL && !qfs_snapshot_is_in_use(c, kept)) {
+      qfs_log(c, G_LOG_LEVEL_MESSAGE, "the snapshot '%s' of a restore has expired",
+              kept->snapshot.name);
+      qfs_snapshot_delete(c, kept, FALSE);
+    } else {
+      qfs_wake_at(c, now_us(c) + CLAMP(left_s, 1, WALL_CHECK_S) * G_USEC_PER_SEC);
+    }
   }
 }
 
@@ -313,7 +332,9 @@ static gboolean advance(QfsCoordinator *c, QfsSnapshotEntry *kept) {
     answer(c, kept);
     return TRUE;
   }
-  if (kept->state == SNAPSHOT_READABLE && kept->seq != 0)
+  if (kept->state == SNAPSHOT_READABLE && kept->seq != 0 && c->durable_mark >= kept->seq)
+    answer(c, kept);
+  if (kept->state == SNAPSHOT_READABLE && kept->seq != 0 && kept->op == NULL)
     return FALSE;
   c->history.is_busy = TRUE;
   if (!qfs_history_may_work(c) || qfs_write_is_under_way(c, kept->seq))
@@ -426,6 +447,7 @@ void qfs_history_consider(QfsCoordinator *c) {
     return;
   delete_unneeded_loss_markers(c);
   expire_trash(c);
+  expire_undo_snapshots(c);
   qfs_sweep_consider(c);
   qfs_budget_consider(c);
   if (c->history.is_busy)
@@ -504,13 +526,36 @@ static void make_snapshot(QfsCoordinator *c, QfsOp *op) {
   await(kept, op);
 }
 
-static void end_snapshot(QfsCoordinator *c, QfsOp *op) {
+/* Returns the snapshot that a request names. Otherwise fails the request, or parks it while an
+ * earlier one is changing the snapshot. */
+static QfsSnapshotEntry *snapshot_for(QfsCoordinator *c, QfsOp *op) {
   QfsSnapshotEntry *kept = snapshot_named(c, op->request->key);
-  if (kept == NULL || kept->state != SNAPSHOT_READABLE) {
+  if (kept == NULL || kept->state != SNAPSHOT_READABLE)
     qfs_op_finish(c, op, QFS_NOT_FOUND);
+  else if (kept->op != NULL)
+    qfs_op_park(c, op);
+  else
+    return kept;
+  return NULL;
+}
+
+static void end_snapshot(QfsCoordinator *c, QfsOp *op) {
+  QfsSnapshotEntry *kept = snapshot_for(c, op);
+  if (kept == NULL)
     return;
-  }
   qfs_snapshot_delete(c, kept, TRUE);
+  await(kept, op);
+}
+
+static void set_undo(QfsCoordinator *c, QfsOp *op) {
+  QfsSnapshotEntry *kept = snapshot_for(c, op);
+  if (kept == NULL)
+    return;
+  kept->snapshot.undo = (QfsUndo)op->request->offset;
+  kept->timestamp++;
+  kept->seq = 0;
+  kept->sync_requested_state = 0;
+  c->history.is_busy = TRUE;
   await(kept, op);
 }
 
@@ -580,6 +625,8 @@ static void snapshots_step(QfsCoordinator *c, QfsOp *op) {
     make_snapshot(c, op);
   } else if (action == QFS_SNAPSHOTS_REMOVE) {
     end_snapshot(c, op);
+  } else if (action == QFS_SNAPSHOTS_SET_UNDO) {
+    set_undo(c, op);
   } else {
     end_history(c, op);
   }

@@ -4,7 +4,7 @@
  * The key consists of QFS_SNAPSHOTS_DIR and the snapshot's sequence number in hexadecimal. The
  * record is a symbolic link, because listings include link targets. The target is "automatic",
  * "snapshot NAME" or "lost DIRECTORY". The mtime holds the wall-clock time, and the atime holds
- * the store's uptime.
+ * the store's uptime. The user ID holds the QfsUndo.
  *
  * If no good copy of the record is left, a repair replaces it with the record of a lost file. That
  * record stands for a damaged snapshot (QfsSnapshot.is_damaged).
@@ -42,6 +42,7 @@ QfsRecord *qfs_snapshot_to_record(const QfsSnapshotEntry *kept, gint64 now_ns) {
                                           : g_strdup(AUTOMATIC);
   record->kind = QFS_KIND_SYMLINK;
   record->attr = (QfsAttr){.mode = S_IFLNK | 0777,
+                           .uid = snapshot->undo,
                            .size = strlen(target),
                            .atime_ns = snapshot->uptime_s * NS_PER_S,
                            .mtime_ns = snapshot->time_s * NS_PER_S};
@@ -69,6 +70,7 @@ QfsSnapshotEntry *qfs_snapshot_from_record(const QfsRecord *record) {
     kept->snapshot.time_s = record->attr.ctime_ns / NS_PER_S;
   } else if (g_str_has_prefix(target, SNAPSHOT)) {
     kept->snapshot.name = g_strdup(target + strlen(SNAPSHOT));
+    kept->snapshot.undo = record->attr.uid <= QFS_UNDO_EXPIRING ? record->attr.uid : QFS_UNDO_KEPT;
   } else if (g_str_has_prefix(target, LOST)) {
     kept->lost_in = g_strdup(target + strlen(LOST));
   }

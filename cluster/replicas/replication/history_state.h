@@ -45,7 +45,8 @@ typedef struct {
   /* Sequence number of the write that stores the snapshot's record or tombstone, or 0 if that
    * write has not been sent yet. */
   guint64 seq;
-  /* Timestamp of the snapshot's record and tombstone. It is 1 unless a record was lost. */
+  /* Timestamp of the snapshot's record and tombstone. It starts at 1, and grows when the
+   * record is changed or was lost. */
   guint64 timestamp;
   /* While the snapshot is being deleted: the first sync round that begins after all replicas
    * have the tombstone, or 0 if that round is not known yet. */
@@ -58,7 +59,7 @@ typedef struct {
   gint64 taken_us;
   gint64 read_us; /* Time of the last read of the snapshot, or 0 if never read. */
   guint holds;    /* Number of QFS_SNAPSHOTS_HOLD requests not yet released. */
-  /* The operation that waits for this snapshot to be created or deleted (a reference), or NULL. */
+  /* The operation that waits for this snapshot to be created, changed or deleted (a reference), or NULL. */
   QfsOp *op;
   /* For an automatic snapshot: the disk space that is freed by deleting it, once all older
    * automatic snapshots are deleted. In bytes for one replica, as last measured. */

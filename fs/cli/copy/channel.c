@@ -108,6 +108,7 @@ static gboolean has_its_shape(const QfsCopyMessage *request, const QfsCopyMessag
   case QFS_COPY_STAGE:
   case QFS_COPY_SYNC:
   case QFS_COPY_CHANGES:
+  case QFS_COPY_SET_UNDO:
     return TRUE;
   default:
     return answer->records->len == 1;

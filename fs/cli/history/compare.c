@@ -1,6 +1,9 @@
 /* compare.c - compares the content and the attributes of two files. See compare.h. */
 #include "fs/cli/history/compare.h"
 #include "fs/cli/history/history.h"
+#include "fs/util/acl.h"
+#include "fs/util/time_xattrs.h"
+#include "storage/record/xattrs.h"
 
 #include <errno.h>
 #include <linux/limits.h>
@@ -9,6 +12,7 @@
 #include <unistd.h>
 
 #define PIECE_BYTES (1 << 17)
+#define SMALL_XATTR_BYTES 64
 
 QfsVersion qfs_version_find(int top, const char *key) {
   QfsVersion version = {.name = cli_name_of(key)};
@@ -17,6 +21,11 @@ QfsVersion qfs_version_find(int top, const char *key) {
       fstatat(version.parent, version.name, &version.st, AT_SYMLINK_NOFOLLOW) != 0)
     version.error = errno;
   return version;
+}
+
+int qfs_version_open(const QfsVersion *version) {
+  return cli_open_below(version->parent, version->name,
+                        S_ISDIR(version->st.st_mode) ? CLI_OPEN_DIRECTORY : O_RDONLY | O_NONBLOCK);
 }
 
 void qfs_version_clear(QfsVersion *version) {
@@ -28,6 +37,46 @@ gboolean qfs_same_time(struct timespec a, struct timespec b) {
   return a.tv_sec == b.tv_sec && a.tv_nsec == b.tv_nsec;
 }
 
+gboolean qfs_version_has_times(const QfsVersion *version) {
+  return version->st.st_ctim.tv_sec != 0;
+}
+
+/* Extended attributes cannot be read through a descriptor of the directory. */
+static char *path_of(const QfsVersion *version) {
+  return g_strdup_printf("/proc/self/fd/%d/%s", version->parent, version->name);
+}
+
+/* Reads an attribute into `value`, which is all zeros and stays terminated. Returns its length, or -1. */
+static gssize read_xattr(const QfsVersion *version, const char *name, char *value) {
+  if (version->error != 0 || !(S_ISREG(version->st.st_mode) || S_ISDIR(version->st.st_mode)))
+    return -1;
+  g_autofree char *path = path_of(version);
+  return lgetxattr(path, name, value, SMALL_XATTR_BYTES - 1);
+}
+
+char *qfs_version_xattr(const QfsVersion *version, const char *name) {
+  char value[SMALL_XATTR_BYTES] = "";
+  const gssize len = read_xattr(version, name, value);
+  return len >= 0 ? g_base64_encode((const guchar *)value, (gsize)len) : NULL;
+}
+
+guint64 qfs_version_birth(const QfsVersion *version) {
+  char value[SMALL_XATTR_BYTES] = "";
+  const gssize len = read_xattr(version, QFS_XATTR_BIRTHTIME, value);
+  return len > 0 ? qfs_digest(value, (gsize)len) : 0;
+}
+
+gint64 qfs_version_deadline(const QfsVersion *version) {
+  char value[SMALL_XATTR_BYTES] = "";
+  return S_ISREG(version->st.st_mode) && read_xattr(version, QFS_XATTR_EXPIRES, value) > 0
+             ? qfs_deadline_parse(value)
+             : 0;
+}
+
+gboolean qfs_deadline_has_passed(gint64 deadline_ms) {
+  return deadline_ms != 0 && deadline_ms <= g_get_real_time() / 1000;
+}
+
 /* Returns the first offset from `at` that may hold data. */
 static off_t skip_hole(int fd, off_t at, const struct stat *st) {
   const off_t data = st->st_blocks * 512 < st->st_size ? lseek(fd, at, SEEK_DATA) : at;
@@ -35,8 +84,7 @@ static off_t skip_hole(int fd, off_t at, const struct stat *st) {
 }
 
 static gboolean have_same_bytes(const QfsVersion *a, const QfsVersion *b) {
-  const int flags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
-  g_auto(CliFd) fd_a = openat(a->parent, a->name, flags), fd_b = openat(b->parent, b->name, flags);
+  g_auto(CliFd) fd_a = qfs_version_open(a), fd_b = qfs_version_open(b);
   g_autofree char *in_a = g_malloc(PIECE_BYTES), *in_b = g_malloc(PIECE_BYTES);
   for (off_t at = 0; fd_a >= 0 && fd_b >= 0;) {
     const off_t data_a = skip_hole(fd_a, at, &a->st), data_b = skip_hole(fd_b, at, &b->st);
@@ -69,9 +117,13 @@ static gboolean have_same_xattrs(const char *a, const char *b) {
   return TRUE;
 }
 
-/* A file in a snapshot never shows an expiry. */
-static gboolean expires(const char *path) {
-  return lgetxattr(path, "user.quorumfs.expires", NULL, 0) > 0;
+static gboolean have_same_mode(const struct stat *x, const struct stat *y) {
+  return x->st_mode == y->st_mode && x->st_uid == y->st_uid && x->st_gid == y->st_gid;
+}
+
+gboolean qfs_version_has_same_access(const QfsVersion *a, const QfsVersion *b) {
+  g_autofree char *path_a = path_of(a), *path_b = path_of(b);
+  return have_same_mode(&a->st, &b->st) && have_same_xattrs(path_a, path_b);
 }
 
 QfsDifference qfs_version_compare(const QfsVersion *a, const QfsVersion *b) {
@@ -80,18 +132,48 @@ QfsDifference qfs_version_compare(const QfsVersion *a, const QfsVersion *b) {
       (!S_ISDIR(x->st_mode) && x->st_size != y->st_size))
     return QFS_CONTENT_DIFFERS;
   const gboolean same_mtime = qfs_same_time(x->st_mtim, y->st_mtim);
-  const gboolean same_access =
-      x->st_mode == y->st_mode && x->st_uid == y->st_uid && x->st_gid == y->st_gid;
   /* Anyone can set the mtime, so only the ctime shows that a file is unchanged. */
-  if (same_mtime && same_access && qfs_same_time(x->st_ctim, y->st_ctim))
+  if (same_mtime && have_same_mode(x, y) && qfs_same_time(x->st_ctim, y->st_ctim))
     return QFS_NOTHING_DIFFERS;
-  g_autofree char *path_a = g_strdup_printf("/proc/self/fd/%d/%s", a->parent, a->name),
-                  *path_b = g_strdup_printf("/proc/self/fd/%d/%s", b->parent, b->name);
+  g_autofree char *path_a = path_of(a), *path_b = path_of(b);
   if ((S_ISREG(x->st_mode) && !have_same_bytes(a, b)) ||
       (S_ISLNK(x->st_mode) && !have_same_target(path_a, path_b)))
     return QFS_CONTENT_DIFFERS;
-  if (!same_access || !have_same_xattrs(path_a, path_b) ||
-      (S_ISREG(x->st_mode) && expires(path_a) != expires(path_b)))
+  if (!qfs_version_has_same_access(a, b))
     return QFS_ATTRIBUTES_DIFFER;
   return same_mtime ? QFS_NOTHING_DIFFERS : QFS_MTIME_DIFFERS;
+}
+
+static gboolean is_same_directory(int from, int to) {
+  char a[32], b[sizeof a];
+  struct stat source, destination;
+  /* On another file system, any user could have set this attribute. */
+  if (fstat(from, &source) != 0 || fstat(to, &destination) != 0 ||
+      source.st_dev != destination.st_dev)
+    return FALSE;
+  const gssize len = fgetxattr(from, QFS_XATTR_BIRTHTIME, a, sizeof a);
+  return len > 0 && fgetxattr(to, QFS_XATTR_BIRTHTIME, b, sizeof b) == len &&
+         memcmp(a, b, (gsize)len) == 0;
+}
+
+/* `acl` is a buffer of QFS_XATTR_VALUE_MAX bytes, which *out borrows. Returns FALSE on failure. */
+static gboolean read_protection(int dir, char *acl, QfsProtection *out) {
+  struct stat st;
+  const gssize len = fgetxattr(dir, QFS_ACL_ACCESS, acl, QFS_XATTR_VALUE_MAX);
+  if ((len < 0 && errno != ENODATA && errno != EOPNOTSUPP) || fstat(dir, &st) != 0)
+    return FALSE;
+  *out = (QfsProtection){st.st_uid, st.st_gid, st.st_mode, acl, (gsize)MAX(len, 0)};
+  return TRUE;
+}
+
+static gboolean grants_no_more(int to, int from) {
+  g_autofree char *acls = g_malloc_n(2, QFS_XATTR_VALUE_MAX);
+  QfsProtection now, before;
+  return read_protection(to, acls, &now) &&
+         read_protection(from, acls + QFS_XATTR_VALUE_MAX, &before) &&
+         qfs_protection_grants_no_more(&now, &before);
+}
+
+gboolean qfs_directory_exposes(int from, int to, gboolean parent_exposes) {
+  return !is_same_directory(from, to) && (parent_exposes || !grants_no_more(to, from));
 }

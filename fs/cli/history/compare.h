@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include <errno.h>
 #include <glib.h>
 #include <sys/stat.h>
 
@@ -19,6 +20,8 @@ typedef struct {
 /* Looks up `key`, which is borrowed, below the directory `top` without following symbolic links. If
  * `top` is -1, the result's error is the current errno. */
 QfsVersion qfs_version_find(int top, const char *key);
+/* Opens an existing directory or regular file for reading. On failure, returns -1 and sets errno. */
+int qfs_version_open(const QfsVersion *version);
 /* Closes the version's descriptor. */
 void qfs_version_clear(QfsVersion *version);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(QfsVersion, qfs_version_clear)
@@ -31,9 +34,28 @@ typedef enum {
 } QfsDifference;
 
 /* Returns the greatest difference between two existing versions. Anything that cannot be read
- * counts as different. The entries of directories are not compared. */
+ * counts as different. Deadlines and the entries of directories are not compared. */
 QfsDifference qfs_version_compare(const QfsVersion *a, const QfsVersion *b);
+/* Returns TRUE if two existing versions have the same mode, owner, group and extended attributes. */
+gboolean qfs_version_has_same_access(const QfsVersion *a, const QfsVersion *b);
+/* Returns FALSE for the root directory before its first change, when it has no stored times. */
+gboolean qfs_version_has_times(const QfsVersion *version);
+
+/* Returns the allocated value of a small extended attribute in base64, or NULL. */
+char *qfs_version_xattr(const QfsVersion *version, const char *name);
+/* Returns a hash of the birth time of a regular file or directory, or 0 if that is unknown. */
+guint64 qfs_version_birth(const QfsVersion *version);
+/* Returns the deadline in milliseconds since 1970, or 0 if the file has none or does not exist. */
+gint64 qfs_version_deadline(const QfsVersion *version);
+/* Returns TRUE if `deadline_ms` is not 0 and no longer ahead. */
+gboolean qfs_deadline_has_passed(gint64 deadline_ms);
 /* Returns TRUE if two times are equal to the nanosecond. */
 gboolean qfs_same_time(struct timespec a, struct timespec b);
+
+/* The errno value for a file that is not restored because its destination would protect it less. */
+#define QFS_EEXPOSED ENOTUNIQ
+/* Returns TRUE if the open directory `to` is not the one that `from` is a version of, and either grants
+ * more than `from` or lies in a directory for which this function has returned TRUE. */
+gboolean qfs_directory_exposes(int from, int to, gboolean parent_exposes);
 
 G_END_DECLS

@@ -1,6 +1,8 @@
 /* copy_file.c - copies the data and attributes of a single file. See copy_file.h. */
 #include "fs/cli/history/copy_file.h"
 
+#include "fs/util/time_xattrs.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -122,6 +124,10 @@ static int fill(const QfsFileCopy *spec, int to, gboolean has_mode) {
   if (from < 0)
     return errno;
   int error = copy_bytes(from, to, &spec->st);
+  if (error == 0 && spec->deadline_ms != 0) {
+    g_autofree char *text = qfs_deadline_text(spec->deadline_ms);
+    error = error_of(fsetxattr(to, QFS_XATTR_EXPIRES, text, strlen(text), 0));
+  }
   if (error == 0)
     error = qfs_copy_attributes(from, &spec->st, to, has_mode);
   close(from);

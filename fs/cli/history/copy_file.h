@@ -37,7 +37,8 @@ typedef struct {
   /* Set if the destination is in a tree that still has a temporary name (`is_in_draft`) and no
    * other user can create entries in the destination. */
   gboolean is_private;
-  gboolean replaces; /* Set to replace an existing file atomically. Excludes `is_in_draft`. */
+  gboolean replaces;  /* Set to replace an existing file atomically. Excludes `is_in_draft`. */
+  gint64 deadline_ms; /* The deadline of a regular file in a store, in ms since 1970, or 0. */
 } QfsFileCopy;
 
 /* Copies a file of any type except a directory. Returns EEXIST if the name already exists in the

@@ -54,17 +54,10 @@ static gboolean print_text(const CliHistory *history, const GArray *changes) {
   return cli_print(qfs_printable(text->str));
 }
 
-/* Returns the ID of the snapshot `when`, or 0. As in cli_history_open, a name precedes a time. */
+/* Returns the ID of the snapshot `when`, or 0. */
 static guint64 id_of(JsonObject *status, const char *when) {
-  JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
-  guint64 id = 0;
-  for (guint i = 0; i < json_array_get_length(snapshots); i++) {
-    JsonObject *snapshot = json_array_get_object_element(snapshots, i);
-    if (g_strcmp0(cli_history_when(snapshot), when) == 0 &&
-        (id == 0 || !json_object_get_null_member(snapshot, "name")))
-      id = (guint64)cli_number(snapshot, "id");
-  }
-  return id;
+  JsonObject *snapshot = cli_history_snapshot(status, when);
+  return snapshot != NULL ? (guint64)cli_number(snapshot, "id") : 0;
 }
 
 /* `to` is NULL for the current state. */

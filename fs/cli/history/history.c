@@ -1,6 +1,7 @@
 /* history.c - finds paths and snapshots for the history commands. See history.h. */
 #include "fs/cli/history/history.h"
 #include "fs/cli/history/copy_file.h"
+#include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
 #include "storage/record/record.h"
 
@@ -43,6 +44,25 @@ int cli_history_fail(const CliHistory *history, const char *what, int error) {
   else
     cli_fail(cli_code(error), "%s: %s: %s", history->command, what, explain(error));
   return CLI_FAILED;
+}
+
+int cli_history_fail_expired(const CliHistory *history, const char *when) {
+  g_autofree char *path = qfs_shell_word(history->path),
+                  *at = qfs_shell_word(when != NULL ? when : "");
+  cli_fail(
+      CLI_CODE_NOT_FOUND,
+      "%s: %s: the deadline of that version has passed; to copy its bytes, run: quorumfs undelete "
+      "%s%s%s--into DIR %s",
+      history->command, history->path, when != NULL ? "--at " : "", when != NULL ? at : "",
+      when != NULL ? " " : "", path);
+  return CLI_FAILED;
+}
+
+void cli_history_append_expiring(GString *text, guint count) {
+  if (count > 0)
+    g_string_append_printf(text,
+                           "%u expiring key%s skipped; name one to restore it with its deadline\n",
+                           count, count == 1 ? "" : "s");
 }
 
 JsonObject *cli_history_status(const CliHistory *history, JsonParser *parser) {
@@ -155,6 +175,18 @@ const char *cli_name_of(const char *key) {
 const char *cli_history_when(JsonObject *snapshot) {
   return json_object_get_string_member(
       snapshot, json_object_get_null_member(snapshot, "name") ? "time" : "name");
+}
+
+JsonObject *cli_history_snapshot(JsonObject *status, const char *when) {
+  JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
+  JsonObject *found = NULL;
+  for (guint i = 0; i < json_array_get_length(snapshots); i++) {
+    JsonObject *snapshot = json_array_get_object_element(snapshots, i);
+    if (g_strcmp0(cli_history_when(snapshot), when) == 0 &&
+        (found == NULL || !json_object_get_null_member(snapshot, "name")))
+      found = snapshot;
+  }
+  return found;
 }
 
 int cli_history_change_snapshot(const CliHistory *history, const char *name, gboolean deletes) {

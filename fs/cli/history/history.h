@@ -46,6 +46,11 @@ int cli_history_find(CliHistory *history, const char *path, CliPathFlags flags);
 int cli_history_find_store(CliHistory *history, const char *path, CliAccess access);
 /* Prints the errno value `error` for the file `what`, and returns CLI_FAILED. */
 int cli_history_fail(const CliHistory *history, const char *what, int error);
+/* Reports that the version of the path in `when` (NULL for the trash) had a deadline that has passed,
+ * and returns CLI_FAILED. */
+int cli_history_fail_expired(const CliHistory *history, const char *when);
+/* Appends the line that reports `count` skipped keys with deadlines, unless `count` is 0. */
+void cli_history_append_expiring(GString *text, guint count);
 /* Reads status.json into `parser`, which owns the result. On failure, prints an error and returns NULL. */
 JsonObject *cli_history_status(const CliHistory *history, JsonParser *parser);
 /* Replaces *when, an allocated WHEN from the command line, with the name or exact time of the
@@ -53,6 +58,8 @@ JsonObject *cli_history_status(const CliHistory *history, JsonParser *parser);
 int cli_history_resolve(const CliHistory *history, char **when);
 /* Returns the name or time that selects `snapshot`, an element of "snapshots" in status.json. */
 const char *cli_history_when(JsonObject *snapshot);
+/* Returns the element of "snapshots" in `status` that cli_history_open opens for `when`, or NULL. */
+JsonObject *cli_history_snapshot(JsonObject *status, const char *when);
 /* Creates the named snapshot `name`, or deletes it. Returns 0 or an errno value. */
 int cli_history_change_snapshot(const CliHistory *history, const char *name, gboolean deletes);
 /* Returns TRUE if a snapshot is named `name`. Otherwise sets errno. */

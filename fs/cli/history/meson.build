@@ -9,6 +9,8 @@ program_sources += files(
   'restore.c',
   'restore_command.c',
   'rollback.c',
+  'rollback_order.c',
+  'rollback_plan.c',
   'snapshot.c',
   'undelete.c',
   'undelete_list.c',

@@ -13,9 +13,6 @@
 #include "fs/cli/history/compare.h"
 #include "fs/cli/history/copy_file.h"
 #include "fs/cli/history/history.h"
-#include "fs/util/acl.h"
-#include "fs/util/snapshot_name.h"
-#include "storage/record/xattrs.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -177,36 +174,6 @@ static gboolean inherits_nothing(int dir) {
          fgetxattr(dir, "system.posix_acl_default", NULL, 0) < 0;
 }
 
-static gboolean is_same_directory(int from, int to) {
-  char a[32], b[sizeof a];
-  struct stat source, destination;
-  /* On another file system, any user could have set this attribute. */
-  if (fstat(from, &source) != 0 || fstat(to, &destination) != 0 ||
-      source.st_dev != destination.st_dev)
-    return FALSE;
-  const gssize len = fgetxattr(from, QFS_XATTR_BIRTHTIME, a, sizeof a);
-  return len > 0 && fgetxattr(to, QFS_XATTR_BIRTHTIME, b, sizeof b) == len &&
-         memcmp(a, b, (gsize)len) == 0;
-}
-
-/* `acl` is a buffer of QFS_XATTR_VALUE_MAX bytes, which *out borrows. Returns FALSE on failure. */
-static gboolean read_protection(int dir, char *acl, QfsProtection *out) {
-  struct stat st;
-  const gssize len = fgetxattr(dir, QFS_ACL_ACCESS, acl, QFS_XATTR_VALUE_MAX);
-  if ((len < 0 && errno != ENODATA && errno != EOPNOTSUPP) || fstat(dir, &st) != 0)
-    return FALSE;
-  *out = (QfsProtection){st.st_uid, st.st_gid, st.st_mode, acl, (gsize)MAX(len, 0)};
-  return TRUE;
-}
-
-static gboolean grants_no_more(int to, int from) {
-  g_autofree char *acls = g_malloc_n(2, QFS_XATTR_VALUE_MAX);
-  QfsProtection now, before;
-  return read_protection(to, acls, &now) &&
-         read_protection(from, acls + QFS_XATTR_VALUE_MAX, &before) &&
-         qfs_protection_grants_no_more(&now, &before);
-}
-
 /* Creates a Directory, which takes ownership of both descriptors and of `path`. */
 static Directory *directory_new(Run *run, int from, int to, char *path) {
   Directory *dir = g_atomic_rc_box_new(Directory);
@@ -287,8 +254,7 @@ static Directory *enter(Directory *parent, const QfsFileCopy *spec, const QfsRes
   dir->source_top = source != NULL ? parent->run->what->trash : parent->source_top;
   dir->source_path = g_build_filename(source != NULL ? source : parent->source_path, name, NULL);
   dir->st = *st;
-  dir->exposes = dir->draft_path == NULL && !is_same_directory(from, to) &&
-                 (parent->exposes || !grants_no_more(to, from));
+  dir->exposes = dir->draft_path == NULL && qfs_directory_exposes(from, to, parent->exposes);
   directory_close(parent);
   const gboolean is_known = fstat(to, &now) == 0;
   dir->has_old_time = is_known && now.st_ino != st->st_ino && has_time_of(&now, st);

@@ -15,14 +15,10 @@
  */
 #pragma once
 
-#include <errno.h>
 #include <glib.h>
 #include <signal.h>
 
 G_BEGIN_DECLS
-
-/* The errno value for a file that is not restored because its destination would protect it less. */
-#define QFS_EEXPOSED ENOTUNIQ
 
 /* A name in a tree that is put together from entries of the trash. */
 typedef struct {

@@ -1,13 +1,15 @@
 /* restore_command.c - the `quorumfs restore` command, which takes a snapshot, runs a rollback
  * (rollback.h) and reports its changes. */
-#include "fs/cli/history/compare.h"
+#include "fs/cli/copy/channel.h"
+#include "fs/cli/history/copy_file.h"
 #include "fs/cli/history/history.h"
 #include "fs/cli/history/rollback.h"
-#include "fs/util/printable.h"
+#include "fs/control/status/format.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
+#include "fs/util/time_xattrs.h"
 
-#include <errno.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #define UNDO_PREFIX "before-restore-"
@@ -15,35 +17,68 @@
 typedef struct {
   CliHistory history;
   char *at;
-  char *undo; /* The name of the snapshot that was taken first, or NULL. */
+  char *undo;            /* The name of the snapshot that was taken first, or NULL. */
+  gboolean undo_expires; /* Set once the rollback has succeeded. */
   gboolean json, dry_run;
-  GPtrArray *done; /* The QfsSteps that are reported as changes. */
+  QfsRollback rollback;
   guint failed;
 } Restore;
 
 static void restore_clear(Restore *r) {
+  qfs_rollback_clear(&r->rollback);
   cli_history_clear(&r->history);
   g_free(r->at);
   g_free(r->undo);
-  g_ptr_array_unref(r->done);
 }
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Restore, restore_clear)
 
 /* ---- Reporting ---- */
 
-static const char *const change_names[QFS_STEP_KINDS] = {
-    [QFS_STEP_ADD] = "added", [QFS_STEP_CHANGE] = "changed", [QFS_STEP_REMOVE] = "removed"};
+static const char *const change_names[QFS_STEP_KINDS] = {[QFS_STEP_ADD] = "added",
+                                                         [QFS_STEP_CHANGE] = "changed",
+                                                         [QFS_STEP_REMOVE] = "removed",
+                                                         [QFS_STEP_RENAME] = "renamed"};
+
+static char *path_of(const Restore *r, const char *key) {
+  return g_build_filename(r->history.root, key, NULL);
+}
+
+static char *word_of(const Restore *r, const char *key, gboolean is_directory) {
+  g_autofree char *path = g_build_filename(r->history.root, key, is_directory ? "/" : "", NULL);
+  return qfs_shell_word(path);
+}
 
 static int fail_at(const Restore *r, const char *key, int error) {
-  g_autofree char *path = g_build_filename(r->history.root, key, NULL);
+  g_autofree char *path = path_of(r, key);
   if (error == EAGAIN)
     cli_fail(CLI_CODE_BUSY, "restore: %s: left as it is, because another program is changing it",
              path);
+  else if (error == QFS_EEXPOSED)
+    cli_fail(
+        CLI_CODE_DENIED,
+        "restore: %s: not restored, because a directory above it was replaced by one with another "
+        "owner or group, or with wider permissions; restore that directory, or use 'quorumfs "
+        "undelete --at WHEN --into DIR'",
+        path);
   else if (error == EXDEV)
     cli_fail(CLI_CODE_BUSY, "restore: %s is a mount point; unmount it first", path);
   else
     cli_history_fail(&r->history, path, error);
   return CLI_FAILED;
+}
+
+/* Counts the changes that a user sees, and that have reached at least `state`. */
+static guint count_changes(const Restore *r, QfsStepState state) {
+  guint count = 0;
+  for (guint i = 0; i < r->rollback.steps->len; i++) {
+    const QfsStep *step = r->rollback.steps->pdata[i];
+    count += step->kind >= QFS_STEP_ADD && step->state >= state;
+  }
+  return count;
+}
+
+static gboolean is_reported(const Restore *r, const QfsStep *step) {
+  return step->kind >= QFS_STEP_ADD && (r->dry_run || step->state == QFS_STEP_DONE);
 }
 
 static gboolean print_json(const Restore *r) {
@@ -54,84 +89,81 @@ static gboolean print_json(const Restore *r) {
   json_object_set_int_member(result, "failed", r->failed);
   for (QfsStepKind kind = QFS_STEP_ADD; kind < QFS_STEP_KINDS; kind++)
     json_object_set_array_member(result, change_names[kind], json_array_new());
-  for (guint i = 0; i < r->done->len; i++) {
-    const QfsStep *step = r->done->pdata[i];
-    g_autofree char *path = g_build_filename(r->history.root, step->key, NULL);
-    json_array_add_string_element(json_object_get_array_member(result, change_names[step->kind]),
-                                  path);
+  for (guint i = 0; i < r->rollback.steps->len; i++) {
+    const QfsStep *step = r->rollback.steps->pdata[i];
+    if (!is_reported(r, step))
+      continue;
+    JsonArray *list = json_object_get_array_member(result, change_names[step->kind]);
+    g_autofree char *path = path_of(r, step->key);
+    if (step->kind != QFS_STEP_RENAME) {
+      json_array_add_string_element(list, path);
+      continue;
+    }
+    g_autofree char *old_path = path_of(r, step->donor->live_key);
+    JsonObject *rename = json_object_new();
+    json_object_set_string_member(rename, "path", path);
+    json_object_set_string_member(rename, "old_path", old_path);
+    json_array_add_object_element(list, rename);
+  }
+  JsonArray *expiring = json_array_new();
+  json_object_set_array_member(result, "expiring", expiring);
+  for (guint i = 0; i < r->rollback.skipped->len; i++) {
+    g_autofree char *path = path_of(r, r->rollback.skipped->pdata[i]);
+    json_array_add_string_element(expiring, path);
   }
   return cli_print_json(result);
 }
 
+static void append_change(const Restore *r, GString *text, const QfsStep *step) {
+  g_autofree char *path = word_of(r, step->key, step->is_directory);
+  g_string_append_printf(text, "%-8s ", change_names[step->kind]);
+  if (step->kind == QFS_STEP_RENAME) {
+    g_autofree char *old_path = word_of(r, step->donor->live_key, step->is_directory);
+    g_string_append_printf(text, "%s -> ", old_path);
+  }
+  g_string_append(text, path);
+  if (step->deadline_ms != 0 && step->kind != QFS_STEP_REMOVE) {
+    g_autofree char *time = qfs_snapshot_time_text(step->deadline_ms / 1000);
+    g_string_append_printf(text, " (expires %s)", time);
+  }
+  g_string_append_c(text, '\n');
+}
+
 static gboolean print_text(const Restore *r) {
   g_autoptr(GString) text = g_string_new(NULL);
-  for (guint i = 0; i < r->done->len; i++) {
-    const QfsStep *step = r->done->pdata[i];
-    g_autofree char *path =
-        g_build_filename(r->history.root, step->key, step->is_directory ? "/" : "", NULL);
-    g_autofree char *quoted = qfs_shell_word(path);
-    g_string_append_printf(text, "%-8s %s\n", change_names[step->kind], quoted);
-  }
-  g_string_append_printf(text, "%u change%s %s to return to snapshot %s\n", r->done->len,
-                         r->done->len == 1 ? "" : "s", r->dry_run ? "would be made" : "made",
-                         r->at);
-  g_autofree char *whole = g_build_filename(r->history.root, r->history.key, NULL);
-  g_autofree char *path = qfs_shell_word(whole), *root = qfs_shell_word(r->history.root);
+  for (guint i = 0; i < r->rollback.steps->len; i++)
+    if (is_reported(r, r->rollback.steps->pdata[i]))
+      append_change(r, text, r->rollback.steps->pdata[i]);
+  const guint planned = count_changes(r, QFS_STEP_PLANNED),
+              count = r->dry_run ? planned : count_changes(r, QFS_STEP_DONE);
+  g_autofree char *at = qfs_shell_word(r->at);
+  if (count < planned)
+    g_string_append_printf(text, "%u of ", count);
+  g_string_append_printf(text, "%u change%s %s to return to snapshot %s\n", planned,
+                         planned == 1 ? "" : "s", r->dry_run ? "would be made" : "made", at);
+  cli_history_append_expiring(text, r->rollback.skipped->len);
+  g_autofree char *path = word_of(r, r->history.key, FALSE),
+                  *root = qfs_shell_word(r->history.root);
   if (r->undo != NULL)
     g_string_append_printf(text,
                            "To undo this:      quorumfs restore --at %s %s\n"
-                           "To free its space: quorumfs snapshot delete %s %s\n",
-                           r->undo, path, r->undo, root);
-  return cli_print(qfs_printable(text->str));
+                           "To free its space: quorumfs snapshot delete %s %s\n%s\n",
+                           r->undo, path, r->undo, root,
+                           r->undo_expires ? "Otherwise that snapshot expires in a week."
+                                           : "That snapshot stays until you delete it.");
+  return cli_print(text->str);
 }
 
-/* ---- Rolling back ---- */
-
-/* Takes the snapshot that undoes the rollback, and opens it. On failure, returns -1 and sets errno. */
-static int take_undo_snapshot(Restore *r) {
-  g_autofree char *now = qfs_snapshot_time_text(g_get_real_time() / G_USEC_PER_SEC);
-  for (guint n = 1;; n++) {
-    g_free(r->undo);
-    r->undo =
-        n == 1 ? g_strconcat(UNDO_PREFIX, now, NULL) : g_strdup_printf(UNDO_PREFIX "%s-%u", now, n);
-    errno = cli_history_change_snapshot(&r->history, r->undo, FALSE);
-    if (errno == 0)
-      return cli_history_open(&r->history, r->undo);
-    if (errno != EEXIST)
-      return -1;
-  }
-}
-
-static void apply(Restore *r, QfsRollback *rollback, int backup) {
-  const GArray *steps = rollback->steps;
-  g_ptr_array_set_size(r->done, 0);
-  umask(0);
-  cli_stop_at_signals();
-  for (guint i = 0; i < steps->len && cli_stopped_by == 0; i++) {
-    QfsStep *step = &g_array_index(steps, QfsStep, i);
-    if (i % (steps->len / 100 + 1) == 0)
-      cli_draw_progress("restore", (gint64)i * 100 / steps->len);
-    const int error = qfs_rollback_apply(rollback, step, backup);
-    if (error != 0) {
-      cli_erase_progress();
-      fail_at(r, step->key, error);
-      r->failed++;
-    } else if (step->kind >= QFS_STEP_ADD) {
-      g_ptr_array_add(r->done, step);
-    }
-  }
-  cli_erase_progress();
-  if (cli_stopped_by != 0)
-    cli_error("restore: interrupted; run the command again with --at %s to finish it", r->at);
-}
+/* ---- Checking the request ---- */
 
 /* Refuses a path that the snapshot lacks, since the user has probably chosen the wrong one. Undoing
  * a restore must remove the path that it has brought back, however. Returns an exit status. */
-static int check_path(const Restore *r, const QfsRollback *rollback) {
+static int check_path(const Restore *r, JsonObject *snapshot) {
   const char *key = r->history.key;
-  g_auto(QfsVersion) old = qfs_version_find(rollback->old, key),
-                     live = qfs_version_find(rollback->live, key);
-  if (old.error != ENOENT || (live.error == 0 && g_str_has_prefix(r->at, UNDO_PREFIX)))
+  g_auto(QfsVersion) old = qfs_version_find(r->rollback.old, key);
+  const gboolean is_undo =
+      snapshot != NULL && json_object_get_boolean_member_with_default(snapshot, "undo", FALSE);
+  if (old.error != ENOENT || is_undo)
     return CLI_OK;
   cli_fail(CLI_CODE_NOT_FOUND,
            "restore: %s does not exist in snapshot %s; 'quorumfs log' lists its versions",
@@ -139,32 +171,123 @@ static int check_path(const Restore *r, const QfsRollback *rollback) {
   return CLI_FAILED;
 }
 
+/* The files that are replaced stop counting against the setting `size`, but they stay on the disks, in
+ * the snapshot that undoes the rollback. Returns an exit status. */
+static int check_space(const Restore *r, JsonObject *status, JsonObject *snapshot) {
+  const QfsRollbackSpace space = qfs_rollback_space(&r->rollback);
+  struct statvfs fs;
+  if (fstatvfs(r->rollback.live, &fs) != 0)
+    return cli_history_fail(&r->history, r->history.root, errno);
+  const guint64 limit = (guint64)cli_number(status, "size_max_bytes"),
+                left = limit - MIN(limit, (guint64)cli_number(status, "value_bytes"));
+  guint64 on_disk = (guint64)fs.f_bavail * fs.f_frsize;
+  if (limit != 0 && on_disk + fs.f_frsize > left) /* The file system reports the smaller amount. */
+    on_disk = G_MAXUINT64;
+  /* Automatic snapshots count as free space, but the one that is being read cannot be discarded. */
+  if (snapshot != NULL && json_object_get_null_member(snapshot, "name"))
+    on_disk -= MIN(on_disk, (guint64)cli_number(snapshot, "bytes"));
+  const gboolean exceeds_limit = limit != 0 && space.growth > left;
+  if (!exceeds_limit && space.written <= on_disk)
+    return CLI_OK;
+  g_autofree char *needed = status_size_text(exceeds_limit ? space.growth : space.written),
+                  *available = status_size_text(exceeds_limit ? left : on_disk);
+  cli_fail(
+      CLI_CODE_NO_SPACE,
+      "restore: %s: the rollback needs %s, but %s only %s, so nothing was changed; %s, or copy "
+      "the old files elsewhere with 'quorumfs undelete --at WHEN --into DIR'",
+      g_strerror(ENOSPC), needed, exceeds_limit ? "the setting size leaves" : "the disks have",
+      available, exceeds_limit ? "raise the limit with 'quorumfs config'" : "free some space");
+  return CLI_FAILED;
+}
+
+/* ---- Rolling back ---- */
+
+static int set_undo(const Restore *r, QfsUndo undo) {
+  g_autoptr(GError) error = NULL;
+  g_autoptr(CopyChannel) channel = copy_channel_open(r->history.store, TRUE, &error);
+  const QfsCopyMessage request = {.verb = QFS_COPY_SET_UNDO, .key = r->undo, .offset = undo};
+  g_autoptr(QfsCopyMessage) answer =
+      channel != NULL ? copy_channel_call(channel, request, &error) : NULL;
+  return answer != NULL ? 0 : error->code;
+}
+
+/* Takes the snapshot that undoes the rollback, and opens it. On failure, returns -1 and sets errno. */
+static int take_undo_snapshot(Restore *r) {
+  g_autofree char *now = qfs_snapshot_time_text(g_get_real_time() / G_USEC_PER_SEC);
+  int error = EEXIST;
+  for (guint n = 1; error == EEXIST; n++) {
+    g_free(r->undo);
+    r->undo =
+        n == 1 ? g_strconcat(UNDO_PREFIX, now, NULL) : g_strdup_printf(UNDO_PREFIX "%s-%u", now, n);
+    error = cli_history_change_snapshot(&r->history, r->undo, FALSE);
+  }
+  if (error == 0 && (error = set_undo(r, QFS_UNDO_KEPT)) != 0)
+    cli_history_change_snapshot(&r->history, r->undo, TRUE);
+  errno = error;
+  return error == 0 ? cli_history_open(&r->history, r->undo) : -1;
+}
+
+static void apply(Restore *r, int backup) {
+  const GPtrArray *order = r->rollback.order;
+  gboolean is_full = FALSE;
+  umask(0);
+  cli_stop_at_signals();
+  for (guint i = 0; i < order->len; i++) {
+    QfsStep *step = order->pdata[i];
+    /* A new directory is private until it gets its attributes, so those steps always run. */
+    if ((is_full || cli_stopped_by != 0) && step->kind != QFS_STEP_LEAVE)
+      continue;
+    if (i % (order->len / 100 + 1) == 0)
+      cli_draw_progress("restore", (gint64)i * 100 / order->len);
+    const int error = qfs_rollback_apply(&r->rollback, step, backup);
+    if (error != 0 && error != ECANCELED) {
+      cli_erase_progress();
+      fail_at(r, step->key, error == ETIME ? EAGAIN : error);
+      r->failed++;
+      is_full |= error == ENOSPC;
+    }
+  }
+  cli_erase_progress();
+  g_autofree char *at = qfs_shell_word(r->at);
+  if (cli_stopped_by != 0)
+    cli_error("restore: interrupted; run the command again with --at %s to finish it", at);
+  else if (count_changes(r, QFS_STEP_DONE) + r->failed < count_changes(r, QFS_STEP_PLANNED))
+    cli_error("restore: nothing was removed after the first failure; once its cause is fixed, --at "
+              "%s finishes the rollback",
+              at);
+}
+
 static int run(Restore *r) {
   g_auto(CliFd) old = cli_history_open(&r->history, r->at);
   g_auto(CliFd) live = old >= 0 ? cli_history_open(&r->history, NULL) : -1;
   if (live < 0)
     return cli_history_fail(&r->history, old < 0 ? r->at : r->history.root, errno);
-  g_auto(QfsRollback) rollback = {.old = old, .live = live};
-  if (check_path(r, &rollback) != CLI_OK)
+  r->rollback = (QfsRollback){.old = old, .live = live};
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_history_status(&r->history, parser);
+  JsonObject *snapshot = status != NULL ? cli_history_snapshot(status, r->at) : NULL;
+  if (status == NULL || check_path(r, snapshot) != CLI_OK)
     return CLI_FAILED;
-  const int error = qfs_rollback_plan(&rollback, r->history.key);
+  const int error = qfs_rollback_plan(&r->rollback, r->history.key);
+  if (error == ETIME)
+    return cli_history_fail_expired(&r->history, r->at);
   if (error != 0)
-    return fail_at(r, rollback.failed_key, error);
-  for (guint i = 0; i < rollback.steps->len; i++)
-    if (g_array_index(rollback.steps, QfsStep, i).kind >= QFS_STEP_ADD)
-      g_ptr_array_add(r->done, &g_array_index(rollback.steps, QfsStep, i));
-  if (!r->dry_run && r->done->len > 0) {
+    return fail_at(r, r->rollback.failed_key, error);
+  if (check_space(r, status, snapshot) != CLI_OK)
+    return CLI_FAILED;
+  if (!r->dry_run && count_changes(r, QFS_STEP_PLANNED) > 0) {
     g_auto(CliFd) backup = take_undo_snapshot(r);
     if (backup < 0)
       return cli_history_fail(&r->history, "cannot take a snapshot first", errno);
-    apply(r, &rollback, backup);
+    apply(r, backup);
+    r->undo_expires = r->failed == 0 && cli_stopped_by == 0 && set_undo(r, QFS_UNDO_EXPIRING) == 0;
   }
   const gboolean is_printed = r->json ? print_json(r) : print_text(r);
   return is_printed && r->failed == 0 && cli_stopped_by == 0 ? CLI_OK : CLI_FAILED;
 }
 
 int cli_restore(int argc, char **argv) {
-  g_auto(Restore) r = {.history.command = "restore", .done = g_ptr_array_new()};
+  g_auto(Restore) r = {.history.command = "restore"};
   const GOptionEntry entries[] = {
       {"at", 0, 0, G_OPTION_ARG_FILENAME, &r.at, "return to this snapshot or point in time",
        "WHEN"},
@@ -176,16 +299,18 @@ int cli_restore(int argc, char **argv) {
       .arguments = "--at WHEN PATH",
       .summary =
           "Roll a file or directory back to a snapshot. Changed files are replaced, deleted\n"
-          "files return, and newer files are removed. The command first takes a named\n"
-          "snapshot, and prints how to undo the rollback.",
-      .description =
-          CLI_HELP_WHEN "\n"
-                        "To bring back only deleted files, use 'quorumfs undelete'.\n"
-                        "\n"
-                        "Exit status:\n"
-                        "  0  PATH is now as it was in the snapshot, or the dry run succeeded\n"
-                        "  1  the rollback failed or is incomplete\n"
-                        "  2  usage error",
+          "files return, renames are undone, and newer files are removed. The command first\n"
+          "checks the space and takes a snapshot, with which you can undo it for a week.\n"
+          "Once a step has failed, it removes nothing.",
+      .description = CLI_HELP_WHEN
+      "\n"
+      "Keys that expire are skipped. If PATH is one, it gets its original deadline.\n"
+      "To restore only deleted files, use 'quorumfs undelete'.\n"
+      "\n"
+      "Exit status:\n"
+      "  0  PATH is now as it was in the snapshot, or the dry run succeeded\n"
+      "  1  the rollback failed or is incomplete\n"
+      "  2  usage error",
       .min = 1,
       .max = 1,
       .too_many = " (give the snapshot with --at)",

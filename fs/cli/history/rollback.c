@@ -1,221 +1,24 @@
-/* rollback.c - plans and applies the steps of a rollback. See rollback.h. */
+/* rollback.c - applies the steps of a rollback. See rollback.h. */
 #include "fs/cli/history/rollback.h"
-#include "fs/cli/history/compare.h"
 #include "fs/cli/history/copy_file.h"
 #include "fs/cli/history/history.h"
+#include "storage/record/xattrs.h"
 
-#include <errno.h>
 #include <linux/limits.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
-static QfsVersion absent = {.parent = -1, .error = ENOENT};
-
 static int error_of(long result) {
   return result < 0 ? errno : 0;
 }
 
-static gboolean is_directory(const QfsVersion *version) {
-  return version->error == 0 && S_ISDIR(version->st.st_mode);
+static int move(const QfsVersion *from, const QfsVersion *to, guint flags) {
+  return error_of(renameat2(from->parent, from->name, to->parent, to->name, flags));
 }
 
-static int open_directory(const QfsVersion *version) {
-  return cli_open_below(version->parent, version->name, CLI_OPEN_DIRECTORY);
-}
-
-/* ---- Planning ---- */
-
-static void step_clear(gpointer step) {
-  g_free(((QfsStep *)step)->key);
-}
-
-static QfsStep *step_at(const QfsRollback *rollback, guint i) {
-  return &g_array_index(rollback->steps, QfsStep, i);
-}
-
-static QfsStep *add_step(QfsRollback *rollback, QfsStepKind kind, const char *key,
-                         const QfsVersion *version) {
-  const QfsStep step = {.kind = kind, .is_directory = is_directory(version), .key = g_strdup(key)};
-  g_array_append_val(rollback->steps, step);
-  return step_at(rollback, rollback->steps->len - 1);
-}
-
-static int compare_names(gconstpointer a, gconstpointer b, gpointer unused) {
-  return strcmp(a, b);
-}
-
-/* Adds the entries of a directory to `names`, unless it is absent. */
-static int read_directory(const QfsVersion *version, GTree *names) {
-  if (version->error != 0)
-    return 0;
-  g_auto(CliFd) fd = open_directory(version);
-  g_autoptr(GPtrArray) entries = fd >= 0 ? cli_list_names(fd) : NULL;
-  for (guint i = 0; entries != NULL && i < entries->len; i++)
-    g_tree_insert(names, g_strdup(entries->pdata[i]), NULL);
-  return entries != NULL ? 0 : errno;
-}
-
-static int plan_name(QfsRollback *rollback, const char *key, gboolean has_old, gboolean has_live,
-                     char **rest);
-
-/* Plans the entries of a directory. If the NULL-terminated array `rest` is not empty, only the path
- * with those components is planned. Closes the versions, so that no level keeps a descriptor. */
-static int plan_entries(QfsRollback *rollback, const char *key, QfsVersion *old, QfsVersion *live,
-                        char **rest) {
-  g_autoptr(GTree) names = g_tree_new_full(compare_names, NULL, g_free, NULL);
-  int error = cli_is_too_deep(key) ? CLI_ETOODEEP : 0;
-  if (*rest != NULL)
-    g_tree_insert(names, g_strdup(*rest++), NULL);
-  else if (error == 0 && (error = read_directory(old, names)) == 0)
-    error = read_directory(live, names);
-  qfs_version_clear(old);
-  qfs_version_clear(live);
-  for (GTreeNode *node = g_tree_node_first(names); error == 0 && node != NULL;
-       node = g_tree_node_next(node)) {
-    g_autofree char *below = g_build_filename(key, g_tree_node_key(node), NULL);
-    error = plan_name(rollback, below, old->error == 0, live->error == 0, rest);
-  }
-  return error;
-}
-
-/* The root has no stored times until it first changes. */
-static gboolean has_times(const QfsVersion *old) {
-  return old->st.st_ctim.tv_sec != 0;
-}
-
-/* Plans a directory that exists in at least one of the trees. */
-static int plan_directory(QfsRollback *rollback, const char *key, QfsVersion *old, QfsVersion *live,
-                          char **rest) {
-  if (live->error == 0 && *rest != NULL)
-    return plan_entries(rollback, key, old, live, rest);
-  const QfsVersion *either = live->error == 0 ? live : old;
-  const guint first = rollback->steps->len;
-  const QfsDifference difference =
-      old->error == 0 && live->error == 0 ? qfs_version_compare(old, live) : QFS_CONTENT_DIFFERS;
-  add_step(rollback, live->error == 0 ? QFS_STEP_ENTER : QFS_STEP_ADD, key, either);
-  const int error = plan_entries(rollback, key, old, live, rest);
-  if (old->error != 0 || live->error != 0) {
-    add_step(rollback, old->error != 0 ? QFS_STEP_REMOVE : QFS_STEP_LEAVE, key, either);
-    return error;
-  }
-  const gboolean has_steps = rollback->steps->len > first + 1;
-  if (difference > QFS_MTIME_DIFFERS ||
-      (difference == QFS_MTIME_DIFFERS && !has_steps && has_times(old)))
-    add_step(rollback, QFS_STEP_CHANGE, key, old);
-  else if (has_steps)
-    add_step(rollback, QFS_STEP_LEAVE, key, old);
-  else
-    g_array_remove_index(rollback->steps, first);
-  return error;
-}
-
-static void plan_file(QfsRollback *rollback, const char *key, const QfsVersion *old,
-                      const QfsVersion *live) {
-  if (old->error != 0) {
-    add_step(rollback, QFS_STEP_REMOVE, key, live);
-    return;
-  }
-  QfsStepKind kind = QFS_STEP_ADD;
-  if (live->error == 0)
-    kind = qfs_version_compare(old, live) == QFS_NOTHING_DIFFERS ? QFS_STEP_KEEP : QFS_STEP_CHANGE;
-  if (old->st.st_nlink > 1 || live->st.st_nlink > 1) {
-    QfsStep *step = add_step(rollback, kind, key, old);
-    step->old_ino = old->st.st_ino;
-    step->live_ino = live->st.st_ino;
-  } else if (kind != QFS_STEP_KEEP) {
-    add_step(rollback, kind, key, old);
-  }
-}
-
-static int plan_versions(QfsRollback *rollback, const char *key, QfsVersion *old, QfsVersion *live,
-                         char **rest) {
-  if (*rest != NULL && !is_directory(old))
-    old = &absent;
-  if (*rest != NULL && live->error == 0 && !is_directory(live))
-    return ENOTDIR;
-  if (old->error == 0 && live->error == 0 && is_directory(old) != is_directory(live)) {
-    const int error = plan_versions(rollback, key, &absent, live, rest);
-    return error != 0 ? error : plan_versions(rollback, key, old, &absent, rest);
-  }
-  if (is_directory(old) || is_directory(live))
-    return plan_directory(rollback, key, old, live, rest);
-  if (old->error == 0 || live->error == 0)
-    plan_file(rollback, key, old, live);
-  return 0;
-}
-
-G_NO_INLINE static gboolean is_mount_point(const QfsVersion *live) {
-  struct statx st;
-  return live->error == 0 && statx(live->parent, live->name, AT_SYMLINK_NOFOLLOW, 0, &st) == 0 &&
-         (st.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
-}
-
-/* Plans `key`. `has_old` and `has_live` say in which trees its parent is a directory. */
-static int plan_name(QfsRollback *rollback, const char *key, gboolean has_old, gboolean has_live,
-                     char **rest) {
-  g_auto(QfsVersion) old = has_old ? qfs_version_find(rollback->old, key) : absent;
-  g_auto(QfsVersion) live = has_live ? qfs_version_find(rollback->live, key) : absent;
-  int error = old.error != 0 && old.error != ENOENT ? old.error : live.error;
-  if (error == 0 || error == ENOENT)
-    error = *key != '\0' && is_mount_point(&live) ? EXDEV
-                                                  : plan_versions(rollback, key, &old, &live, rest);
-  if (error != 0 && rollback->failed_key == NULL)
-    rollback->failed_key = g_strdup(key);
-  return error;
-}
-
-/* Records that `key` belongs to `partner`, and returns FALSE if it belongs to another number. */
-static gboolean pair(GHashTable *partners, guint64 *key, guint64 *partner) {
-  const guint64 *known = g_hash_table_lookup(partners, key);
-  if (known == NULL)
-    g_hash_table_insert(partners, key, partner);
-  return known == NULL || *known == *partner;
-}
-
-/* Restores all names of a file unless they are all unchanged and linked as they were. */
-static void plan_hard_links(QfsRollback *rollback) {
-  g_autoptr(GHashTable) live_of = g_hash_table_new(g_int64_hash, g_int64_equal);
-  g_autoptr(GHashTable) old_of = g_hash_table_new(g_int64_hash, g_int64_equal);
-  g_autoptr(GHashTable) changed = g_hash_table_new(g_int64_hash, g_int64_equal);
-  for (guint i = 0; i < rollback->steps->len; i++) {
-    QfsStep *step = step_at(rollback, i);
-    if (step->kind != QFS_STEP_KEEP || !pair(live_of, &step->old_ino, &step->live_ino) ||
-        !pair(old_of, &step->live_ino, &step->old_ino))
-      g_hash_table_add(changed, &step->old_ino);
-  }
-  for (guint i = 0; i < rollback->steps->len; i++) {
-    QfsStep *step = step_at(rollback, i);
-    if (step->kind == QFS_STEP_KEEP && g_hash_table_contains(changed, &step->old_ino))
-      step->kind = QFS_STEP_CHANGE;
-  }
-}
-
-int qfs_rollback_plan(QfsRollback *rollback, const char *key) {
-  rollback->steps = g_array_new(FALSE, FALSE, sizeof(QfsStep));
-  g_array_set_clear_func(rollback->steps, step_clear);
-  rollback->copies = g_hash_table_new(g_int64_hash, g_int64_equal);
-  g_auto(GStrv) way = g_strsplit(key, "/", -1);
-  const int error = plan_name(rollback, "", TRUE, TRUE, way);
-  plan_hard_links(rollback);
-  return error;
-}
-
-void qfs_rollback_clear(QfsRollback *rollback) {
-  g_clear_pointer(&rollback->copies, g_hash_table_unref);
-  g_clear_pointer(&rollback->steps, g_array_unref);
-  g_free(rollback->failed_key);
-}
-
-/* ---- Applying steps ---- */
-
-static int make_writable(const QfsVersion *live) {
-  if (live->st.st_uid != geteuid() || (live->st.st_mode & S_IWUSR) != 0)
-    return live->error;
-  g_auto(CliFd) fd = open_directory(live);
-  return fd < 0 ? errno : error_of(fchmod(fd, (live->st.st_mode & 07777) | S_IWUSR));
-}
+/* ---- Attributes ---- */
 
 static int remove_new_xattrs(int from, int to) {
   g_autofree char *names = g_malloc(XATTR_LIST_MAX);
@@ -227,16 +30,118 @@ static int remove_new_xattrs(int from, int to) {
   return error_of(len);
 }
 
+/* Gives the open file `to` the attributes of `old`. */
+static int restore_attributes(const QfsVersion *old, int to) {
+  g_auto(CliFd) from = to >= 0 ? qfs_version_open(old) : -1;
+  struct stat st = old->st;
+  if (!qfs_version_has_times(old))
+    st.st_atim.tv_nsec = st.st_mtim.tv_nsec = UTIME_OMIT;
+  const int error = from < 0 ? errno : remove_new_xattrs(from, to);
+  return error != 0 ? error : qfs_copy_attributes(from, &st, to, FALSE);
+}
+
 static int restore_directory_attributes(const QfsVersion *old, const QfsVersion *live) {
   if (live->error != 0 || qfs_version_compare(old, live) == QFS_NOTHING_DIFFERS)
     return live->error;
-  g_auto(CliFd) from = open_directory(old), to = from >= 0 ? open_directory(live) : -1;
-  struct stat st = old->st;
-  if (!has_times(old))
-    st.st_atim.tv_nsec = st.st_mtim.tv_nsec = UTIME_OMIT;
-  const int error = to < 0 ? errno : remove_new_xattrs(from, to);
-  return error != 0 ? error : qfs_copy_attributes(from, &st, to, FALSE);
+  g_auto(CliFd) to = cli_open_below(live->parent, live->name, CLI_OPEN_DIRECTORY);
+  return restore_attributes(old, to);
 }
+
+static int enter(const QfsRollback *rollback, const QfsStep *step, const QfsVersion *live) {
+  g_auto(QfsVersion) old = qfs_version_find(rollback->old, step->key);
+  g_auto(CliFd) to = cli_open_below(live->parent, live->name, CLI_OPEN_DIRECTORY);
+  if (to < 0)
+    return errno;
+  g_auto(CliFd) from =
+      old.error == 0 && S_ISDIR(old.st.st_mode) && *step->key != '\0' ? qfs_version_open(&old) : -1;
+  const int error =
+      from >= 0 && qfs_directory_exposes(from, to, FALSE) ? restore_attributes(&old, to) : 0;
+  struct stat now;
+  if (error != 0 || fstat(to, &now) != 0)
+    return error == QFS_EOWNER ? QFS_EEXPOSED : error != 0 ? error : errno;
+  return now.st_uid == geteuid() && (now.st_mode & S_IWUSR) == 0
+             ? error_of(fchmod(to, (now.st_mode & 07777) | S_IWUSR))
+             : 0;
+}
+
+/* ---- Reusing a file ---- */
+
+gboolean qfs_rollback_may_reuse(const QfsVersion *old, const QfsVersion *live) {
+  const struct stat *then = &old->st, *now = &live->st;
+  if (old->error != 0 || live->error != 0 || !S_ISREG(then->st_mode) || !S_ISREG(now->st_mode) ||
+      then->st_nlink > 1 || now->st_nlink > 1 || then->st_uid != now->st_uid)
+    return FALSE;
+  const mode_t set_id = then->st_mode & (S_ISUID | S_ISGID);
+  g_autofree char *capability = qfs_version_xattr(old, QFS_XATTR_CAPABILITY),
+                  *present =
+                      capability != NULL ? qfs_version_xattr(live, QFS_XATTR_CAPABILITY) : NULL;
+  return (set_id & ~now->st_mode) == 0 &&
+         ((set_id & S_ISGID) == 0 || then->st_gid == now->st_gid) &&
+         g_strcmp0(capability, present) == 0;
+}
+
+/* Opens `live` if it is the `planned` file, and can still take the place of `old`. Otherwise returns -1
+ * and sets errno. */
+static int open_reusable(const QfsVersion *old, const QfsVersion *live,
+                         const QfsStepFile *planned) {
+  g_auto(CliFd) fd = live->error == 0 && S_ISREG(live->st.st_mode) ? qfs_version_open(live) : -1;
+  struct stat now;
+  if (fd >= 0 && fstat(fd, &now) == 0 && now.st_ino == planned->ino &&
+      qfs_rollback_may_reuse(old, live) &&
+      (qfs_same_time(now.st_ctim, planned->ctime) ||
+       qfs_version_compare(old, live) != QFS_CONTENT_DIFFERS))
+    return g_steal_fd(&fd);
+  if (fd >= 0 || live->error != 0 || !S_ISREG(live->st.st_mode))
+    errno = live->error != 0 && live->error != ENOENT ? live->error : EAGAIN;
+  return -1;
+}
+
+/* Leaves a file with only the permissions that both of its versions grant, so that nobody gains access
+ * while its path, group and ACL change one after the other. Its owner must be able to set attributes. */
+static int narrow(const QfsVersion *old, const QfsVersion *live, int fd) {
+  const mode_t both = old->st.st_mode & live->st.st_mode & 07777;
+  return error_of(fchmod(fd, (both & ~(mode_t)S_IRWXG) | S_IRUSR | S_IWUSR));
+}
+
+/* Checks that a rename has moved the planned file, and undoes it if a user has slipped in another. */
+static int move_planned(const QfsVersion *from, const QfsVersion *to, guint flags, guint64 ino) {
+  const int error = move(from, to, flags);
+  struct stat now;
+  if (error != 0 ||
+      (fstatat(to->parent, to->name, &now, AT_SYMLINK_NOFOLLOW) == 0 && now.st_ino == ino))
+    return error == EEXIST ? EAGAIN : error;
+  move(to, from, flags == RENAME_EXCHANGE ? flags : RENAME_NOREPLACE);
+  return EAGAIN;
+}
+
+static int reuse_file(const QfsRollback *rollback, const QfsStep *step, const QfsVersion *old,
+                      const QfsVersion *live) {
+  g_auto(QfsVersion) source =
+      qfs_version_find(rollback->live, step->from != NULL ? step->from : step->key);
+  const QfsStepFile *planned = step->donor != NULL ? &step->donor->live : &step->live;
+  g_auto(CliFd) fd = open_reusable(old, &source, planned);
+  if (fd < 0)
+    return errno;
+  const gboolean has_access = qfs_version_has_same_access(old, &source);
+  const gboolean swaps = step->donor != NULL && step->donor->donor == step && step->heir == NULL;
+  int error = has_access ? 0 : narrow(old, &source, fd);
+  if (error == 0 && step->from != NULL)
+    error = move_planned(&source, live,
+                         swaps              ? RENAME_EXCHANGE
+                         : live->error == 0 ? 0
+                                            : RENAME_NOREPLACE,
+                         planned->ino);
+  if (error != 0 && !has_access)
+    fchmod(fd, source.st.st_mode & 07777);
+  if (error != 0 || !has_access)
+    return error != 0 ? error : restore_attributes(old, fd);
+  return qfs_same_time(old->st.st_mtim, source.st.st_mtim)
+             ? 0
+             : error_of(
+                   futimens(fd, (struct timespec[]){{.tv_nsec = UTIME_OMIT}, old->st.st_mtim}));
+}
+
+/* ---- Copying a file ---- */
 
 static int link_over(const QfsRollback *rollback, const char *first_key, const QfsVersion *live) {
   g_auto(CliFd) parent = cli_open_parent(rollback->live, first_key);
@@ -249,44 +154,90 @@ static int link_over(const QfsRollback *rollback, const char *first_key, const Q
   return error;
 }
 
-static int restore_file(QfsRollback *rollback, const QfsStep *step, const QfsVersion *old,
-                        const QfsVersion *live) {
-  const char *first_key = g_hash_table_lookup(rollback->copies, &step->old_ino);
+static int copy_file(QfsRollback *rollback, const QfsStep *step, const QfsVersion *old,
+                     const QfsVersion *live) {
+  const char *first_key = g_hash_table_lookup(rollback->copies, &step->old.ino);
   if (first_key != NULL)
     return link_over(rollback, first_key, live);
   const QfsFileCopy copy = {.from = old->parent,
                             .to = live->parent,
                             .name = old->name,
                             .st = old->st,
-                            .replaces = live->error == 0};
+                            .replaces = live->error == 0,
+                            .deadline_ms = step->deadline_ms};
   const int error = qfs_copy_file(&copy);
-  if (error == 0 && step->old_ino != 0)
-    g_hash_table_insert(rollback->copies, (gpointer)&step->old_ino, step->key);
+  if (qfs_is_copied(error) && step->old.is_linked)
+    g_hash_table_insert(rollback->copies, (gpointer)&step->old.ino, step->key);
   return error;
 }
 
-static gboolean is_backed_up(const QfsVersion *live, int backup, const char *key) {
-  g_auto(QfsVersion) saved = qfs_version_find(backup, key);
-  return saved.error == 0 && qfs_version_compare(&saved, live) != QFS_CONTENT_DIFFERS;
+/* ---- Applying a step ---- */
+
+/* Checks that the file at the step's path may be discarded. */
+static int check_discarding(const QfsStep *step, const QfsVersion *live, int backup) {
+  if (step->deadline_ms == 0 && !qfs_same_time(live->st.st_ctim, step->live.ctime) &&
+      qfs_version_deadline(live) != 0)
+    return ETIME;
+  g_auto(QfsVersion) saved = qfs_version_find(backup, step->live_key);
+  return saved.error == 0 && qfs_version_compare(&saved, live) != QFS_CONTENT_DIFFERS ? 0 : EAGAIN;
 }
 
-int qfs_rollback_apply(QfsRollback *rollback, const QfsStep *step, int backup) {
-  if (step->kind == QFS_STEP_KEEP)
-    return 0;
-  g_auto(QfsVersion) live = qfs_version_find(rollback->live, step->key);
+static int move_step(const QfsRollback *rollback, const QfsStep *step, const QfsVersion *to) {
+  g_auto(QfsVersion) from = qfs_version_find(rollback->live, step->from);
+  if (from.error != 0)
+    return from.error;
+  return step->is_directory && from.st.st_ino != step->live.ino
+             ? EAGAIN
+             : move_planned(&from, to, RENAME_NOREPLACE, from.st.st_ino);
+}
+
+static int perform(QfsRollback *rollback, const QfsStep *step, int backup) {
+  g_auto(QfsVersion) live =
+      qfs_version_find(rollback->live, step->kind == QFS_STEP_ENTER ? step->live_key : step->key);
   if (live.parent < 0)
     return live.error;
   if (step->kind == QFS_STEP_ENTER)
-    return make_writable(&live);
-  if (!step->is_directory && live.error == 0 && !is_backed_up(&live, backup, step->key))
-    return EAGAIN;
-  if (step->kind == QFS_STEP_REMOVE)
-    return error_of(unlinkat(live.parent, live.name, step->is_directory ? AT_REMOVEDIR : 0));
+    return enter(rollback, step, &live);
+  if (step->kind == QFS_STEP_PARK || (step->kind == QFS_STEP_RENAME && step->is_directory))
+    return move_step(rollback, step, &live);
+  const gboolean discards =
+      !step->is_directory && live.error == 0 && (!step->reuses || step->from != NULL);
+  const int error = discards ? check_discarding(step, &live, backup) : 0;
+  if (error != 0)
+    return error;
+  if (step->kind == QFS_STEP_REMOVE || step->kind == QFS_STEP_DROP)
+    return live.error == ENOENT
+               ? 0
+               : error_of(unlinkat(live.parent, live.name, step->is_directory ? AT_REMOVEDIR : 0));
   if (step->kind == QFS_STEP_ADD && step->is_directory)
     return error_of(mkdirat(live.parent, live.name, 0700));
   g_auto(QfsVersion) old = qfs_version_find(rollback->old, step->key);
   if (old.error != 0)
     return old.error;
-  return step->is_directory ? restore_directory_attributes(&old, &live)
-                            : restore_file(rollback, step, &old, &live);
+  if (step->is_directory)
+    return restore_directory_attributes(&old, &live);
+  return step->reuses ? reuse_file(rollback, step, &old, &live)
+                      : copy_file(rollback, step, &old, &live);
+}
+
+/* A directory is entered where it is, before anything moves. */
+static gboolean may_run(const QfsRollback *rollback, const QfsStep *step) {
+  const QfsStep *const needed[] = {step->entry, step->parent, step->blocker, step->heir,
+                                   step->parking};
+  for (gsize i = 0; i < (step->kind == QFS_STEP_ENTER ? 1 : G_N_ELEMENTS(needed)); i++)
+    if (needed[i] != NULL && needed[i]->state != QFS_STEP_DONE)
+      return FALSE;
+  const gboolean removes =
+      step->kind == QFS_STEP_REMOVE || step->kind == QFS_STEP_PARK || step->kind == QFS_STEP_DROP;
+  return !(removes && rollback->has_failed);
+}
+
+int qfs_rollback_apply(QfsRollback *rollback, QfsStep *step, int backup) {
+  if (!may_run(rollback, step))
+    return ECANCELED;
+  const int error = step->kind != QFS_STEP_KEEP ? perform(rollback, step, backup) : 0;
+  if (qfs_is_copied(error))
+    step->state = QFS_STEP_DONE;
+  rollback->has_failed |= error != 0;
+  return error;
 }

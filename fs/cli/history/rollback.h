@@ -4,48 +4,131 @@
  * system calls. It follows no symbolic links, replaces each file atomically, and leaves equal files
  * alone. Planning again after an interruption gives the remaining steps.
  *
+ *   rollback_plan.c    compares the trees, and recognizes the files that were renamed
+ *   rollback_order.c   orders the steps
+ *   rollback.c         applies them
+ *
+ * A rollback never leaves less than it found:
+ *
+ * - A file is replaced or removed only after its data has returned to the path where it belongs.
+ * - Removals come last, except for a file that is in the way of one of another type. Once a step has
+ *   failed, nothing is removed.
+ * - Only if renames form a cycle, other than a swap of two files, does a file get a temporary name.
+ *
+ * A live file is reused, by renaming it or changing its attributes, only if its content is unchanged,
+ * it has one link, and it gains no other owner, set-ID bit or capability. Otherwise it is copied,
+ * because a user may still have it open for writing.
+ *
+ * No file is put into a directory that has replaced its own and grants more. Such a directory first gets
+ * the old attributes, or fails the rollback if it lies above the path.
+ *
+ * A key that has a deadline in either tree is a lease, which belongs to the program that renews it.
+ * It is skipped unless it is the very path that is rolled back, and its directory then stays too.
+ *
  * Errors: each function that returns an int returns 0 or an errno value.
  *
  * Threading: one thread uses a rollback. The functions block on file I/O.
  */
 #pragma once
 
-#include <glib.h>
+#include "fs/cli/history/compare.h"
 
 G_BEGIN_DECLS
 
 typedef enum {
-  QFS_STEP_KEEP,   /* Leaves a hard link as it is. */
-  QFS_STEP_ENTER,  /* Makes a directory writable for the steps inside it. */
+  QFS_STEP_KEEP,   /* Does nothing, but may have to wait for other steps. */
+  QFS_STEP_ENTER,  /* Prepares a directory for the steps inside it. */
   QFS_STEP_LEAVE,  /* Gives a directory its old attributes after those steps. */
+  QFS_STEP_PARK,   /* Moves a file out of the way, from `from` to the temporary name `key`. */
+  QFS_STEP_DROP,   /* Removes a parked file. */
   QFS_STEP_ADD,    /* This and the following kinds are the changes that a user sees. */
-  QFS_STEP_CHANGE, /* Replaces a file. For a directory, it acts like QFS_STEP_LEAVE. */
+  QFS_STEP_CHANGE, /* Replaces or reuses a file. For a directory, it acts like QFS_STEP_LEAVE. */
   QFS_STEP_REMOVE,
+  QFS_STEP_RENAME,
   QFS_STEP_KINDS,
 } QfsStepKind;
 
+typedef enum {
+  QFS_STEP_PLANNED,
+  QFS_STEP_WAITING, /* The steps that it needs are being put in order. */
+  QFS_STEP_ORDERED,
+  QFS_STEP_DONE,
+} QfsStepState;
+
+/* What the plan remembers of a file in one of the trees. All members are 0 if it is absent. */
 typedef struct {
+  guint64 ino;
+  guint64 birth; /* Identifies a regular file or a directory in both trees; 0 if it is unknown. */
+  guint64 bytes; /* The size without holes. */
+  struct timespec ctime;
+  gboolean is_linked;
+} QfsStepFile;
+
+/* All paths are relative to the mount point. */
+typedef struct QfsStep QfsStep;
+struct QfsStep {
   QfsStepKind kind;
+  QfsStepState state;
+  guint index; /* Its position in QfsRollback.steps. */
   gboolean is_directory;
-  char *key; /* The path relative to the mount point. */
-  /* For a file with hard links in either tree, its inode numbers. Otherwise 0. */
-  guint64 old_ino, live_ino;
-} QfsStep;
+  gboolean reuses; /* Set if the data is not copied. */
+  /* If the path or an ancestor has to change its type, the length of that path. Otherwise 0. */
+  gsize contested;
+  char *key;
+  char *
+      live_key; /* The path of `live` before the rollback, which differs below a renamed directory. */
+  char *from; /* For a rename, the file's path just before it. NULL if a swap has moved the file. */
+  QfsStepFile old, live;
+  gint64 deadline_ms; /* The deadline that the restored file gets, or 0. */
+
+  /* The steps that must succeed before this one; each may be NULL. */
+  QfsStep *parent;  /* Creates or renames the nearest ancestor that is not in place. */
+  QfsStep *entry;   /* Enters the nearest ancestor that exists. */
+  QfsStep *blocker; /* Removes a file of another type at this path. */
+  QfsStep *heir;    /* Takes the live file at this path to where it belongs, or parks it. */
+  QfsStep *parking; /* Has parked the file that this step renames. */
+  guint
+      next_entry; /* For the removal of a directory, the first of its steps that is not ordered. */
+
+  const QfsStep *donor; /* For a rename, the step at whose path the file is found. */
+};
 
 /* The caller sets the descriptors, which are borrowed, and zeroes the rest. */
 typedef struct {
   int old, live;      /* The root directories of the snapshot and of the mount. */
-  GArray *steps;      /* The plan, as QfsSteps in the order in which they must be applied. */
+  GPtrArray *steps;   /* The QfsSteps, in the order of their paths. */
+  GPtrArray *order;   /* The same steps, in the order in which they must be applied. */
+  GPtrArray *skipped; /* The paths of the keys that are left alone because they expire. */
   char *failed_key;   /* The file at which planning failed. */
-  GHashTable *copies; /* Maps an `old_ino` to the key of the file's first restored name. */
+  gboolean has_failed;
+  GHashTable *copies; /* Maps an `old.ino` to the key of the file's first restored name. */
 } QfsRollback;
 
 /* Plans the rollback of `key`, including its missing parents. Fails with EXDEV if another file
- * system is mounted in the tree. Memory grows with the number of changes and of hard links. */
+ * system is mounted in the tree, with QFS_EEXPOSED, and with ETIME if `key` itself had a deadline that has passed. Memory
+ * grows with the number of changes and of hard links. */
 int qfs_rollback_plan(QfsRollback *rollback, const char *key);
-/* Applies one step. `backup` is the root directory of a snapshot taken before the first step. Fails
- * with EAGAIN if the step would discard a version that this snapshot lacks. The umask must be 0. */
-int qfs_rollback_apply(QfsRollback *rollback, const QfsStep *step, int backup);
+/* Fills in rollback->order. This is the last part of qfs_rollback_plan. */
+void qfs_rollback_order(QfsRollback *rollback);
+/* Appends a step for `key` whose other members are zero, and returns it borrowed. */
+QfsStep *qfs_rollback_add_step(QfsRollback *rollback, QfsStepKind kind, const char *key,
+                               const char *live_key);
+
+/* The space that a rollback takes, in bytes of one replica. */
+typedef struct {
+  guint64 written; /* All data that is copied. */
+  guint64 growth;  /* The most by which the current files exceed their present size at any step. */
+} QfsRollbackSpace;
+QfsRollbackSpace qfs_rollback_space(const QfsRollback *rollback);
+
+/* Returns TRUE if `live` may take the place of `old`, provided that their contents are equal. */
+gboolean qfs_rollback_may_reuse(const QfsVersion *old, const QfsVersion *live);
+
+/* Applies one step, which is then QFS_STEP_DONE if the result is 0 or QFS_EOWNER. `backup` is the root
+ * directory of a snapshot taken before the first step. Fails with EAGAIN if the step would discard a
+ * version that this snapshot lacks, with ECANCELED if an earlier failure rules the step out, and with
+ * ETIME if the key has got a deadline meanwhile. The umask must be 0. */
+int qfs_rollback_apply(QfsRollback *rollback, QfsStep *step, int backup);
 /* Frees the plan. */
 void qfs_rollback_clear(QfsRollback *rollback);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(QfsRollback, qfs_rollback_clear)

@@ -23,9 +23,13 @@ static int list(const CliHistory *history, gboolean json) {
     g_autofree char *size = status_size_text((guint64)bytes);
     g_autofree char *shown = name != NULL ? qfs_shell_word(name) : g_strdup("(automatic)");
     json_object_set_int_member(snapshot, "disk_bytes", bytes);
-    g_string_append_printf(table, "%s  %10s  %s%s\n",
-                           json_object_get_string_member(snapshot, "time"), size, shown,
+    g_string_append_printf(table, "%s  %10s  %s%s", json_object_get_string_member(snapshot, "time"),
+                           size, shown,
                            json_object_get_boolean_member(snapshot, "damaged") ? " (damaged)" : "");
+    const char *expires = json_object_get_string_member_with_default(snapshot, "expires", NULL);
+    if (expires != NULL)
+      g_string_append_printf(table, " (expires %s)", expires);
+    g_string_append_c(table, '\n');
   }
   g_autoptr(JsonObject) result = cli_json_result("snapshot");
   json_object_set_array_member(result, "snapshots", json_array_ref(snapshots));
@@ -82,7 +86,8 @@ int cli_snapshot(int argc, char **argv) {
   static const CliUsage usage = {
       .arguments = "{create NAME | list | delete NAME} [PATH]",
       .summary = "Create, list or delete snapshots, which are read-only views of the whole store.\n"
-                 "A named snapshot stays until you delete it. Automatic snapshots expire.",
+                 "A named snapshot stays until you delete it. Automatic snapshots expire, and so\n"
+                 "do those that 'quorumfs restore' takes.",
       .description = CLI_HELP_PATH
       "\n"
       "The list shows the disk space of the replaced or deleted data that each snapshot\n"

@@ -93,6 +93,11 @@ void control_add_history(JsonBuilder *json, const QfsEngineStatus *status, gbool
     status_add_text(json, "name", snapshot->name);
     status_add_number(json, "bytes", snapshot->space);
     status_add_flag(json, "damaged", snapshot->is_damaged);
+    status_add_flag(json, "undo", snapshot->undo != QFS_UNDO_NONE);
+    g_autofree char *expires = snapshot->undo == QFS_UNDO_EXPIRING
+                                   ? qfs_snapshot_time_text(snapshot->time_s + QFS_UNDO_S)
+                                   : NULL;
+    status_add_text(json, "expires", expires);
     json_builder_end_object(json);
   }
   json_builder_end_array(json);

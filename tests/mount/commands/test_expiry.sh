@@ -102,8 +102,9 @@ if needs_root "changing the expiry needs permission to delete the key"; then
 fi
 
 # ---- history ----
-if has_nodes "history does not keep deadlines"; then
+if has_nodes "history keeps deadlines"; then
   put saved x --ttl 1h && put removed x --ttl 1h && mkdir "$mnt/.quorumfs/snapshots/before"
+  original=$(deadline saved)
   rm "$mnt/removed" && "$QUORUMFS" undelete "$mnt/removed" >/dev/null
   is "$(cat "$mnt/removed"):$(deadline removed)" x: "undelete clears the deadline"
   set_ttl saved 1ms && within 60 is_gone saved
@@ -111,9 +112,9 @@ if has_nodes "history does not keep deadlines"; then
   "$QUORUMFS" undelete "$mnt/saved" &>/dev/null
   is $? 1 "the trash does not"
   passes "restore brings it back" "$QUORUMFS" restore --at before "$mnt/saved"
-  is "$(cat "$mnt/saved"):$(deadline saved)" x: "restore clears the deadline"
-  set_ttl saved 1h && "$QUORUMFS" restore --at before "$mnt/saved" >/dev/null
-  is "$?:$(deadline saved)" 0: "it does so even if only the deadline has changed"
+  is "$(cat "$mnt/saved"):$(deadline saved)" "x:$original" "with the deadline that it had in the snapshot"
+  set_ttl saved 2h && "$QUORUMFS" restore --at before "$mnt/saved" >/dev/null
+  is "$?:$(deadline saved)" "0:$original" "it does so even if only the deadline has changed"
 fi
 
 # ---- later mounts ----

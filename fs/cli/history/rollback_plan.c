@@ -1,0 +1,416 @@
+/* rollback_plan.c - finds the steps of a rollback. See rollback.h.
+ *
+ * The trees are first compared path by path. A file is recognized in both by its birth time, so a
+ * missing file whose namesake lies elsewhere is renamed. If that holds for a directory, and all that
+ * is in it moves along with it, the trees are compared once more as if it were back in place.
+ */
+#include "fs/cli/history/history.h"
+#include "fs/cli/history/rollback.h"
+#include "storage/record/hash.h"
+
+#include <string.h>
+
+typedef struct {
+  QfsRollback *rollback;
+  const char *top;     /* The path to roll back. */
+  GHashTable *renamed; /* Maps the path of each directory that is renamed to its present path. */
+  GHashTable *vacated; /* The set of those present paths. */
+} Planner;
+
+/* One path in the two trees. */
+typedef struct {
+  const char *key, *live_key;
+  QfsVersion old, live;
+  char **rest; /* The names from here to the path that is rolled back; NULL-terminated. */
+  QfsStep *parent, *entry, *blocker;
+  gsize contested;
+  gboolean is_exposed; /* The result of qfs_directory_exposes for the parent. */
+} Place;
+
+static const QfsVersion absent = {.parent = -1, .error = ENOENT};
+
+static gboolean is_directory(const QfsVersion *version) {
+  return version->error == 0 && S_ISDIR(version->st.st_mode);
+}
+
+static void step_free(gpointer data) {
+  QfsStep *step = data;
+  g_free(step->key);
+  g_free(step->live_key);
+  g_free(step->from);
+  g_free(step);
+}
+
+static QfsStepFile remember(const QfsVersion *version) {
+  const struct stat *st = &version->st;
+  if (version->error != 0)
+    return (QfsStepFile){0};
+  return (QfsStepFile){
+      .ino = st->st_ino,
+      .birth = qfs_version_birth(version),
+      .bytes = S_ISREG(st->st_mode) ? (guint64)MIN(st->st_size, st->st_blocks * 512) : 0,
+      .ctime = st->st_ctim,
+      .is_linked = !S_ISDIR(st->st_mode) && st->st_nlink > 1};
+}
+
+static QfsStep *add_step(const Planner *planner, QfsStepKind kind, const Place *place) {
+  QfsStep *step = qfs_rollback_add_step(planner->rollback, kind, place->key, place->live_key);
+  step->is_directory = is_directory(&place->old) || is_directory(&place->live);
+  step->contested = place->contested;
+  step->parent = place->parent;
+  step->entry = place->entry;
+  step->blocker = place->blocker;
+  return step;
+}
+
+/* ---- Comparing the trees ---- */
+
+static int compare_names(gconstpointer a, gconstpointer b, gpointer unused) {
+  return strcmp(a, b);
+}
+
+/* Adds the entries of a directory to `names`, unless it is absent. */
+static int read_directory(const QfsVersion *version, GTree *names) {
+  if (version->error != 0)
+    return 0;
+  g_auto(CliFd) fd = qfs_version_open(version);
+  g_autoptr(GPtrArray) entries = fd >= 0 ? cli_list_names(fd) : NULL;
+  for (guint i = 0; entries != NULL && i < entries->len; i++)
+    g_tree_insert(names, g_strdup(entries->pdata[i]), NULL);
+  return entries != NULL ? 0 : errno;
+}
+
+static int plan_name(const Planner *planner, const Place *above, const char *name);
+
+/* Plans the entries of a directory, or only the one that leads to the path to roll back. Closes the
+ * versions, so that no level of the tree keeps a descriptor. */
+static int plan_entries(const Planner *planner, Place *place) {
+  g_autoptr(GTree) names = g_tree_new_full(compare_names, NULL, g_free, NULL);
+  int error = cli_is_too_deep(place->key) ? CLI_ETOODEEP : 0;
+  if (*place->rest != NULL)
+    g_tree_insert(names, g_strdup(*place->rest++), NULL);
+  else if (error == 0 && (error = read_directory(&place->old, names)) == 0)
+    error = read_directory(&place->live, names);
+  qfs_version_clear(&place->old);
+  qfs_version_clear(&place->live);
+  for (GTreeNode *node = g_tree_node_first(names); error == 0 && node != NULL;
+       node = g_tree_node_next(node))
+    error = plan_name(planner, place, g_tree_node_key(node));
+  return error;
+}
+
+static int plan_added_directory(const Planner *planner, Place *place) {
+  place->parent = add_step(planner, QFS_STEP_ADD, place);
+  place->parent->old = remember(&place->old);
+  place->blocker = NULL;
+  const int error = plan_entries(planner, place);
+  add_step(planner, QFS_STEP_LEAVE, place);
+  return error;
+}
+
+static int plan_removed_directory(const Planner *planner, Place *place) {
+  const guint first = add_step(planner, QFS_STEP_ENTER, place)->index;
+  const guint skipped = planner->rollback->skipped->len;
+  const QfsStepFile live = remember(&place->live);
+  const int error = plan_entries(planner, place);
+  if (planner->rollback->skipped->len == skipped) {
+    QfsStep *step = add_step(planner, QFS_STEP_REMOVE, place);
+    step->live = live;
+    step->next_entry = first;
+  }
+  return error;
+}
+
+static int plan_existing_directory(const Planner *planner, Place *place) {
+  GPtrArray *steps = planner->rollback->steps;
+  const QfsDifference difference = qfs_version_compare(&place->old, &place->live);
+  place->entry = add_step(planner, QFS_STEP_ENTER, place);
+  const guint first = place->entry->index;
+  if (g_hash_table_contains(planner->renamed, place->key)) {
+    place->parent = add_step(planner, QFS_STEP_RENAME, place);
+    place->parent->live = remember(&place->live);
+    place->parent->from = g_strdup(place->live_key);
+    place->parent->donor = place->parent;
+  }
+  const int error = plan_entries(planner, place);
+  const gboolean has_steps = steps->len > first + 1;
+  place->entry = NULL;
+  if (difference > QFS_MTIME_DIFFERS ||
+      (difference == QFS_MTIME_DIFFERS && !has_steps && qfs_version_has_times(&place->old)))
+    add_step(planner, QFS_STEP_CHANGE, place);
+  else if (has_steps)
+    add_step(planner, QFS_STEP_LEAVE, place);
+  else
+    g_ptr_array_remove_index(steps, first);
+  return error;
+}
+
+/* The step keeps the directory from being reported as changed only because the key is missing. */
+static int skip(const Planner *planner, const Place *place) {
+  g_ptr_array_add(planner->rollback->skipped, g_strdup(place->live_key));
+  add_step(planner, QFS_STEP_KEEP, place);
+  return 0;
+}
+
+G_NO_INLINE static int plan_file(const Planner *planner, const Place *place) {
+  const QfsVersion *old = &place->old, *live = &place->live;
+  const gboolean has_both = old->error == 0 && live->error == 0;
+  const gboolean is_linked = old->st.st_nlink > 1 || live->st.st_nlink > 1;
+  const gboolean is_untouched = has_both && qfs_same_time(old->st.st_ctim, live->st.st_ctim);
+  const gint64 old_ms = is_untouched ? 0 : qfs_version_deadline(old),
+               live_ms = is_untouched ? 0 : qfs_version_deadline(live);
+  if ((old_ms != 0 || live_ms != 0) && strcmp(place->key, planner->top) != 0)
+    return skip(planner, place);
+  if (qfs_deadline_has_passed(old_ms))
+    return ETIME;
+  const QfsDifference difference = has_both && (old_ms == 0 || old_ms == live_ms)
+                                       ? qfs_version_compare(old, live)
+                                       : QFS_CONTENT_DIFFERS;
+  if (difference == QFS_NOTHING_DIFFERS && !is_linked)
+    return 0;
+  QfsStep *step = add_step(planner,
+                           difference == QFS_NOTHING_DIFFERS ? QFS_STEP_KEEP
+                           : has_both                        ? QFS_STEP_CHANGE
+                           : old->error == 0                 ? QFS_STEP_ADD
+                                                             : QFS_STEP_REMOVE,
+                           place);
+  step->old = remember(old);
+  step->live = remember(live);
+  step->deadline_ms = old_ms != 0 ? old_ms : live_ms;
+  step->reuses = difference != QFS_CONTENT_DIFFERS && qfs_rollback_may_reuse(old, live);
+  return 0;
+}
+
+static int plan_place(const Planner *planner, Place *place);
+
+/* Plans a path that is a directory in only one of the trees, as a removal and an addition. */
+G_NO_INLINE static int plan_other_type(const Planner *planner, Place *place) {
+  const QfsRollback *rollback = planner->rollback;
+  const gboolean is_top = strcmp(place->key, planner->top) == 0;
+  const gint64 old_ms = qfs_version_deadline(&place->old);
+  if (!is_top && (old_ms != 0 || qfs_version_deadline(&place->live) != 0))
+    return skip(planner, place);
+  const guint skipped = rollback->skipped->len;
+  g_autofree Place *removal = g_memdup2(place, sizeof *place);
+  removal->contested = place->contested = strlen(place->key);
+  removal->old = place->live = absent;
+  qfs_version_clear(&place->old);
+  const int error = plan_place(planner, removal);
+  qfs_version_clear(&removal->live);
+  if (error != 0 || rollback->skipped->len > skipped)
+    return error;
+  place->blocker = rollback->steps->pdata[rollback->steps->len - 1];
+  place->old = qfs_version_find(rollback->old, place->key);
+  return place->old.error != 0 ? place->old.error : plan_place(planner, place);
+}
+
+G_NO_INLINE static int plan_ancestor(const Planner *planner, Place *place) {
+  if (!is_directory(&place->live))
+    return ENOTDIR;
+  if (place->old.error == 0 && *place->key != '\0') {
+    g_auto(CliFd) old = qfs_version_open(&place->old), live = qfs_version_open(&place->live);
+    place->is_exposed = qfs_directory_exposes(old, live, place->is_exposed);
+  }
+  return plan_entries(planner, place);
+}
+
+static int plan_place(const Planner *planner, Place *place) {
+  const gboolean is_above = *place->rest != NULL;
+  if (is_above && !is_directory(&place->old))
+    place->old.error = ENOENT;
+  const gboolean has_old = place->old.error == 0, has_live = place->live.error == 0;
+  if (is_above && has_live)
+    return plan_ancestor(planner, place);
+  if (has_old && place->is_exposed)
+    return QFS_EEXPOSED;
+  if (has_old && has_live && is_directory(&place->old) != is_directory(&place->live))
+    return plan_other_type(planner, place);
+  if (is_directory(&place->old))
+    return has_live ? plan_existing_directory(planner, place)
+                    : plan_added_directory(planner, place);
+  if (is_directory(&place->live))
+    return plan_removed_directory(planner, place);
+  return has_old || has_live ? plan_file(planner, place) : 0;
+}
+
+static gboolean is_mount_point(const QfsVersion *live) {
+  struct statx st;
+  return live->error == 0 && statx(live->parent, live->name, AT_SYMLINK_NOFOLLOW, 0, &st) == 0 &&
+         (st.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
+}
+
+G_NO_INLINE static int look_up(const Planner *planner, const Place *above, Place *place) {
+  const QfsRollback *rollback = planner->rollback;
+  const gboolean is_renamed = g_hash_table_contains(planner->renamed, place->key);
+  const gboolean is_vacated =
+      !is_renamed && g_hash_table_contains(planner->vacated, place->live_key);
+  if (is_vacated) /* Its parent changes, and so needs steps of its own. */
+    add_step(planner, QFS_STEP_KEEP, place);
+  if (above->old.error == 0)
+    place->old = qfs_version_find(rollback->old, place->key);
+  if (is_renamed || (above->live.error == 0 && !is_vacated))
+    place->live = qfs_version_find(rollback->live, place->live_key);
+  if (place->old.error != 0 && place->old.error != ENOENT)
+    return place->old.error;
+  if (*place->key != '\0' && is_mount_point(&place->live))
+    return EXDEV;
+  return place->live.error != ENOENT ? place->live.error : 0;
+}
+
+/* The place is on the heap, so that a deep tree needs little stack. */
+static int plan_name(const Planner *planner, const Place *above, const char *name) {
+  g_autofree char *key = g_build_filename(above->key, name, NULL);
+  const char *present = g_hash_table_lookup(planner->renamed, key);
+  g_autofree char *live_key =
+      present != NULL ? g_strdup(present) : g_build_filename(above->live_key, name, NULL);
+  g_autofree Place *place = g_memdup2(above, sizeof *above);
+  place->key = key;
+  place->live_key = live_key;
+  place->old = place->live = absent;
+  int error = look_up(planner, above, place);
+  if (error == 0)
+    error = plan_place(planner, place);
+  qfs_version_clear(&place->old);
+  qfs_version_clear(&place->live);
+  if (error != 0 && planner->rollback->failed_key == NULL)
+    planner->rollback->failed_key = g_steal_pointer(&key);
+  return error;
+}
+
+/* Records that `key` belongs to `partner`, and returns FALSE if it belongs to another number. */
+static gboolean pair(GHashTable *partners, guint64 *key, guint64 *partner) {
+  const guint64 *known = g_hash_table_lookup(partners, key);
+  if (known == NULL)
+    g_hash_table_insert(partners, key, partner);
+  return known == NULL || *known == *partner;
+}
+
+/* Restores all names of a file unless they are all unchanged and linked as they were. */
+static void plan_hard_links(const GPtrArray *steps) {
+  g_autoptr(GHashTable) live_of = g_hash_table_new(g_int64_hash, g_int64_equal);
+  g_autoptr(GHashTable) old_of = g_hash_table_new(g_int64_hash, g_int64_equal);
+  g_autoptr(GHashTable) changed = g_hash_table_new(g_int64_hash, g_int64_equal);
+  for (guint i = 0; i < steps->len; i++) {
+    QfsStep *step = steps->pdata[i];
+    if (step->old.ino != 0 && (step->old.is_linked || step->live.is_linked) &&
+        (step->kind != QFS_STEP_KEEP || !pair(live_of, &step->old.ino, &step->live.ino) ||
+         !pair(old_of, &step->live.ino, &step->old.ino)))
+      g_hash_table_add(changed, &step->old.ino);
+  }
+  for (guint i = 0; i < steps->len; i++) {
+    QfsStep *step = steps->pdata[i];
+    if (step->kind == QFS_STEP_KEEP && g_hash_table_contains(changed, &step->old.ino))
+      step->kind = QFS_STEP_CHANGE;
+  }
+}
+
+/* ---- Recognizing renamed files ---- */
+
+/* Sets the heir of each step that would discard a file or directory which belongs at another path. */
+static void find_heirs(const GPtrArray *steps) {
+  g_autoptr(GHashTable) wanted = g_hash_table_new(g_int64_hash, g_int64_equal);
+  for (guint i = steps->len; i-- > 0;) {
+    QfsStep *step = steps->pdata[i];
+    if ((step->kind == QFS_STEP_ADD || step->kind == QFS_STEP_CHANGE) && !step->reuses &&
+        step->old.birth != 0 && step->old.birth != step->live.birth)
+      g_hash_table_replace(wanted, &step->old.birth, step);
+  }
+  for (guint i = 0; i < steps->len; i++) {
+    QfsStep *step = steps->pdata[i], *heir = g_hash_table_lookup(wanted, &step->live.birth);
+    if ((step->kind == QFS_STEP_REMOVE || step->kind == QFS_STEP_CHANGE) && !step->reuses &&
+        heir != NULL && heir->is_directory == step->is_directory)
+      step->heir = heir;
+  }
+}
+
+static gboolean is_below(const char *path, const char *top) {
+  return g_str_has_prefix(path, top) && path[strlen(top)] == '/';
+}
+
+/* Returns TRUE if renaming the directory that `removal` removes takes none of its files to a path
+ * where it neither was nor belongs. */
+static gboolean moves_as_a_whole(const GPtrArray *steps, const QfsStep *removal) {
+  const QfsStep *addition = removal->heir;
+  for (guint i = removal->next_entry; i < removal->index; i++) {
+    const QfsStep *step = steps->pdata[i];
+    if (step->heir != NULL &&
+        (!is_below(step->heir->key, addition->key) ||
+         strcmp(step->heir->key + strlen(addition->key), step->key + strlen(removal->key)) != 0))
+      return FALSE;
+  }
+  return removal->contested == 0 && addition->contested == 0;
+}
+
+/* Chooses the outermost directories that can be renamed. Returns TRUE if there are any. */
+static gboolean find_renamed_directories(const Planner *planner) {
+  const GPtrArray *steps = planner->rollback->steps;
+  for (guint i = steps->len; i-- > 0;) {
+    const QfsStep *step = steps->pdata[i];
+    if (!step->is_directory || step->heir == NULL ||
+        g_hash_table_contains(planner->renamed, step->heir->key) || !moves_as_a_whole(steps, step))
+      continue;
+    g_hash_table_insert(planner->renamed, g_strdup(step->heir->key), g_strdup(step->key));
+    g_hash_table_add(planner->vacated, g_strdup(step->key));
+    i = step->next_entry;
+  }
+  return g_hash_table_size(planner->renamed) > 0;
+}
+
+/* Turns the copy of a file into a rename if the file that `donor` would discard can be reused. */
+static void try_renaming(const QfsRollback *rollback, QfsStep *donor) {
+  QfsStep *heir = donor->heir;
+  g_auto(QfsVersion) old = qfs_version_find(rollback->old, heir->key),
+                     live = qfs_version_find(rollback->live, donor->live_key);
+  if (heir->reuses || !qfs_rollback_may_reuse(&old, &live) ||
+      !qfs_same_time(live.st.st_ctim, donor->live.ctime) ||
+      qfs_version_compare(&old, &live) == QFS_CONTENT_DIFFERS)
+    return;
+  heir->kind = QFS_STEP_RENAME;
+  heir->reuses = TRUE;
+  heir->from = g_strdup(donor->key);
+  heir->donor = donor;
+  if (donor->kind == QFS_STEP_REMOVE)
+    donor->kind = QFS_STEP_KEEP;
+}
+
+static int compare_trees(const Planner *planner) {
+  QfsRollback *rollback = planner->rollback;
+  g_auto(GStrv) way = g_strsplit(planner->top, "/", -1);
+  g_ptr_array_set_size(rollback->steps, 0);
+  g_ptr_array_set_size(rollback->skipped, 0);
+  const int error = plan_name(planner, &(Place){.key = "", .live_key = "", .rest = way}, "");
+  plan_hard_links(rollback->steps);
+  find_heirs(rollback->steps);
+  return error;
+}
+
+int qfs_rollback_plan(QfsRollback *rollback, const char *key) {
+  rollback->steps = g_ptr_array_new_with_free_func(step_free);
+  rollback->skipped = g_ptr_array_new_with_free_func(g_free);
+  rollback->copies = g_hash_table_new(g_int64_hash, g_int64_equal);
+  g_autoptr(GHashTable) renamed = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, g_free),
+                        vacated = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
+  const Planner planner = {rollback, key, renamed, vacated};
+  int error = compare_trees(&planner);
+  if (error == 0 && find_renamed_directories(&planner))
+    error = compare_trees(&planner);
+  if (error != 0)
+    return error;
+  for (guint i = 0; i < rollback->steps->len; i++) {
+    QfsStep *step = rollback->steps->pdata[i];
+    if (step->is_directory)
+      step->heir = NULL;
+    else if (step->heir != NULL)
+      try_renaming(rollback, step);
+  }
+  qfs_rollback_order(rollback);
+  return 0;
+}
+
+void qfs_rollback_clear(QfsRollback *rollback) {
+  g_clear_pointer(&rollback->copies, g_hash_table_unref);
+  g_clear_pointer(&rollback->order, g_ptr_array_unref);
+  g_clear_pointer(&rollback->steps, g_ptr_array_unref);
+  g_clear_pointer(&rollback->skipped, g_ptr_array_unref);
+  g_free(rollback->failed_key);
+}

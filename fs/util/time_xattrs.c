@@ -1,0 +1,38 @@
+/* time_xattrs.c - formats the birth time and the deadline of a file. See time_xattrs.h. */
+#include "fs/util/time_xattrs.h"
+
+#include "storage/record/expiry.h"
+
+#include <string.h>
+
+#define SECONDS_MAX G_GUINT64_CONSTANT(9999999999999) /* A stored deadline has 16 digits. */
+
+char *qfs_birthtime_text(const QfsRecord *record) {
+  const gint64 second = G_GINT64_CONSTANT(1000000000);
+  gint64 seconds = record->attr.btime_ns / second, rest = record->attr.btime_ns % second;
+  if (rest < 0) {
+    rest += second;
+    seconds--;
+  }
+  return g_strdup_printf("%" G_GINT64_FORMAT ".%09" G_GINT64_FORMAT, seconds, rest);
+}
+
+char *qfs_expires_text(const QfsRecord *record) {
+  const gint64 deadline_ms = qfs_expiry_of(record);
+  return deadline_ms != 0 ? qfs_deadline_text(deadline_ms) : NULL;
+}
+
+char *qfs_deadline_text(gint64 deadline_ms) {
+  return g_strdup_printf("%" G_GINT64_FORMAT ".%03d", deadline_ms / 1000,
+                         (int)(deadline_ms % 1000));
+}
+
+gint64 qfs_deadline_parse(const char *text) {
+  g_auto(GStrv) parts = g_strsplit(text != NULL ? text : "", ".", 2);
+  guint64 seconds, rest;
+  return g_strv_length(parts) == 2 && strlen(parts[1]) == 3 &&
+                 g_ascii_string_to_unsigned(parts[0], 10, 0, SECONDS_MAX, &seconds, NULL) &&
+                 g_ascii_string_to_unsigned(parts[1], 10, 0, 999, &rest, NULL)
+             ? (gint64)(seconds * 1000 + rest)
+             : 0;
+}

@@ -1,0 +1,20 @@
+/* time_xattrs.h - the virtual extended attributes that current files share with files in snapshots.
+ *
+ * Each function returns the attribute's newly allocated text, or NULL if the file does not have it.
+ * The functions are pure and may be called from any thread.
+ */
+#pragma once
+
+#include "storage/record/record.h"
+
+#define QFS_XATTR_BIRTHTIME "user.quorumfs.birthtime"
+#define QFS_XATTR_EXPIRES "user.quorumfs.expires"
+
+/* Both times are in seconds since 1970, with nine and three decimal places. */
+char *qfs_birthtime_text(const QfsRecord *record);
+char *qfs_expires_text(const QfsRecord *record);
+
+/* Formats a positive deadline, in milliseconds since 1970, as qfs_expires_text does. */
+char *qfs_deadline_text(gint64 deadline_ms);
+/* Reverses qfs_deadline_text. Returns 0 if `text` is NULL or has another form. */
+gint64 qfs_deadline_parse(const char *text);

@@ -1,0 +1,49 @@
+/* stepfault.c - an LD_PRELOAD library that makes one change of a file system fail.
+ *
+ * $QFS_FAULT_AT is the number of the change, counting from 1. The change fails with ENOSPC or, if
+ * $QFS_FAULT_KILLS is set, the process is killed before it. Only one thread may make changes.
+ */
+#include <dlfcn.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static int fails(void) {
+  static long count;
+  const char *at = getenv("QFS_FAULT_AT");
+  if (at == NULL || ++count != atol(at))
+    return 0;
+  dprintf(STDERR_FILENO, "stepfault\n");
+  if (getenv("QFS_FAULT_KILLS") != NULL)
+    raise(SIGKILL);
+  errno = ENOSPC;
+  return 1;
+}
+
+#define WRAP(type, name, parameters, ...)                                                          \
+  type name parameters {                                                                           \
+    type(*real) parameters = (type(*) parameters)dlsym(RTLD_NEXT, #name);                          \
+    return fails() ? -1 : real(__VA_ARGS__);                                                       \
+  }
+
+typedef const char *Name;
+
+/* `restore` tries names for its snapshot until one is free, so those attempts do not count. */
+int mkdirat(int dir, Name name, mode_t mode) {
+  int (*real)(int, Name, mode_t) = (int (*)(int, Name, mode_t))dlsym(RTLD_NEXT, "mkdirat");
+  return strstr(name, "before-restore-") == NULL && fails() ? -1 : real(dir, name, mode);
+}
+
+WRAP(int, symlinkat, (Name target, int dir, Name name), target, dir, name)
+WRAP(int, linkat, (int dir, Name name, int to, Name new, int flags), dir, name, to, new, flags)
+WRAP(int, renameat, (int dir, Name name, int to, Name new), dir, name, to, new)
+WRAP(int, renameat2, (int dir, Name name, int to, Name new, unsigned flags), dir, name, to, new,
+     flags)
+WRAP(int, unlinkat, (int dir, Name name, int flags), dir, name, flags)
+WRAP(int, fchmod, (int fd, mode_t mode), fd, mode)
+WRAP(ssize_t, pwrite64, (int fd, const void *bytes, size_t len, off64_t at), fd, bytes, len, at)
