@@ -210,7 +210,7 @@ static gboolean content_differs(const Diff *diff, const Name *before, const Name
   if ((a->attr.mode & S_IFMT) != (b->attr.mode & S_IFMT) || a->attr.size != b->attr.size)
     return TRUE;
   if (a->kind == QFS_KIND_SPECIAL || a->kind == QFS_KIND_DIRECTORY)
-    return a->attr.rdev != b->attr.rdev;
+    return a->kind == QFS_KIND_SPECIAL && a->attr.rdev != b->attr.rdev;
   if (a->digest == b->digest)
     return FALSE;
   /* The digest also depends on how the bytes were written. A large file that was updated in place

@@ -52,6 +52,7 @@ for at in 2 3 4 5 6; do
   [ -z "$(ls -A private)" ] || stat -c %a private
 done >"$work/modes"
 is "$(sort -u "$work/modes")" 700 "the directory becomes private before a file appears in it"
+rmdir .quorumfs/snapshots/before-restore-*
 
 # ---- Keys that expire ----
 
