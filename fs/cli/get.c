@@ -1,6 +1,6 @@
 /* get.c - the `quorumfs get` command, which prints the bytes of a value or, with --json, an
  * object that describes one version. */
-#include "fs/cli/cli.h"
+#include "fs/cli/history/timeline.h"
 #include "fs/control/control.h"
 #include "fs/ops/read_version.h"
 
@@ -15,24 +15,26 @@
 #define JSON_BYTES_MAX (1 << 30)
 /* Maximum number of attempts to read one consistent version of a value that keeps changing. */
 #define TRIES_MAX 100
+#define LINKS_MAX 40 /* Maximum number of symbolic links to follow, as in the kernel. */
 
 enum { GET_NONE = 1, GET_ERROR = 2 };
 
-/* The path as the user gave it, and its meaning. */
+/* The file to print. */
 typedef struct {
-  const char *given;
-  const CliPath *found;
+  const char *given; /* The path as the user gave it. */
+  const CliStore *store;
+  QfsVersion file; /* Borrows its descriptor. Only the type in `st` is valid. */
 } Key;
 
 static int failed(const Key *key, int error) {
-  const char *path = key->given, *explanation = cli_explain(key->found->store, error);
+  const char *path = key->given, *explanation = cli_explain(key->store, error);
   /* Opening the value fails with EINVAL if the path is a pipe or a device, and with ENXIO if it
    * is a socket. */
   if (error == EINVAL || error == ENXIO) {
     cli_fail(CLI_CODE_NOT_A_KEY, "%s: not a regular file", path);
     return GET_ERROR;
   }
-  if (error == EHOSTDOWN && !cli_is_multihost(key->found->store))
+  if (error == EHOSTDOWN && !cli_is_multihost(key->store))
     explanation = "no available replica is known to have the latest version";
   else if (error == ENODATA)
     explanation = "the file is being created and has no value yet";
@@ -53,13 +55,13 @@ static int failed(const Key *key, int error) {
 /* Opens the key for reading and checks that it is a regular file. On failure, returns -1 and sets
  * errno. */
 static int open_value(const Key *key, int flags) {
-  const CliPath *found = key->found;
-  if (found->error != 0 || !S_ISREG(found->st.stx_mode)) {
-    errno = found->error != 0 ? found->error : S_ISDIR(found->st.stx_mode) ? EISDIR : EINVAL;
+  const QfsVersion *file = &key->file;
+  if (file->error != 0 || !S_ISREG(file->st.st_mode)) {
+    errno = file->error != 0 ? file->error : S_ISDIR(file->st.st_mode) ? EISDIR : EINVAL;
     return -1;
   }
   /* The file may have been replaced since. O_NONBLOCK keeps the open of a FIFO from blocking. */
-  const int fd = cli_open_below(found->dir, found->rest, flags | O_RDONLY | O_NONBLOCK);
+  const int fd = cli_open_below(file->parent, file->name, flags | O_RDONLY | O_NONBLOCK);
   struct stat st;
   if (fd < 0)
     return -1;
@@ -139,6 +141,22 @@ static int read_version(const Key *key, GByteArray *value, QfsReadVersion *out_v
   return error == 0 && out_version->size != value->len ? EAGAIN : error;
 }
 
+/* Returns a new object with the member "value" or "value_base64", and frees `bytes`. */
+static JsonObject *object_of(GByteArray *bytes) {
+  g_autoptr(GByteArray) value = bytes;
+  /* g_utf8_validate_len also rejects NUL bytes, so a value that contains one is printed in
+   * base64. */
+  const char *data = value->len > 0 ? (const char *)value->data : "";
+  const gboolean is_text = g_utf8_validate_len(data, value->len, NULL);
+  g_autofree char *text =
+      is_text ? g_strndup(data, value->len) : g_base64_encode(value->data, value->len);
+  /* The value can be as large as JSON_BYTES_MAX, so free its intermediate copies early. */
+  g_clear_pointer(&value, g_byte_array_unref);
+  JsonObject *object = json_object_new();
+  json_object_set_string_member(object, is_text ? "value" : "value_base64", text);
+  return object;
+}
+
 static int print_version(const Key *key) {
   g_autoptr(GByteArray) value = g_byte_array_new();
   QfsReadVersion version;
@@ -147,26 +165,66 @@ static int print_version(const Key *key) {
     error = read_version(key, value, &version);
   if (error != 0)
     return failed(key, error == EAGAIN ? EBUSY : error);
-  /* g_utf8_validate_len also rejects NUL bytes, so a value that contains one is printed in
-   * base64. */
-  const char *bytes = value->len > 0 ? (const char *)value->data : "";
-  const gboolean is_text = g_utf8_validate_len(bytes, value->len, NULL);
-  g_autofree char *text =
-      is_text ? g_strndup(bytes, value->len) : g_base64_encode(value->data, value->len);
   g_autofree char *timestamp = g_strdup_printf("%" G_GUINT64_FORMAT, version.timestamp);
-  g_autoptr(JsonObject) object = json_object_new();
-  json_object_set_string_member(object, is_text ? "value" : "value_base64", text);
-  /* The value can be as large as JSON_BYTES_MAX, so free its intermediate copies early. */
-  g_clear_pointer(&text, g_free);
-  g_clear_pointer(&value, g_byte_array_unref);
+  g_autoptr(JsonObject) object = object_of(g_steal_pointer(&value));
   json_object_set_string_member(object, "timestamp", timestamp);
   json_object_set_string_member(object, "version", version.version);
   return cli_print_json(object) ? CLI_OK : GET_ERROR;
 }
 
+/* ---- printing an earlier version ---- */
+
+static int print_earlier_json(const Key *key, const char *at) {
+  g_autoptr(GByteArray) value = g_byte_array_new();
+  g_auto(CliFd) fd = open_value(key, 0);
+  const int error = fd < 0 ? errno : read_all(fd, value);
+  if (error != 0)
+    return failed(key, error);
+  g_autoptr(JsonObject) object = object_of(g_steal_pointer(&value));
+  json_object_set_string_member(object, "at", at);
+  return cli_print_json(object) ? CLI_OK : GET_ERROR;
+}
+
+static int print_earlier(const char *path, const char *when, gboolean json, guint links);
+
+static int print_target(const CliHistory *history, const QfsVersion *link, const char *at,
+                        gboolean json, guint links) {
+  char target[PATH_MAX] = "";
+  if (links == LINKS_MAX || readlinkat(link->parent, link->name, target, sizeof target - 1) < 0)
+    return failed(&(Key){.given = history->path, .store = history->store},
+                  links == LINKS_MAX ? ELOOP : errno);
+  g_autofree char *above = g_path_get_dirname(history->key),
+                  *path = g_path_is_absolute(target)
+                              ? g_strdup(target)
+                              : g_build_filename(history->root, above, target, NULL);
+  return print_earlier(path, at, json, links + 1);
+}
+
+/* A final link is followed as it was in that version, in which the path may also have been a file.
+ * `links` counts the links that have led to `path`. */
+static int print_earlier(const char *path, const char *when, gboolean json, guint links) {
+  g_auto(CliHistory) history = {.command = "get"};
+  g_autofree char *at = g_strdup(when);
+  if (cli_history_find(&history, path, 0) != CLI_OK)
+    return GET_ERROR;
+  if (qfs_timeline_resolve(&history, &at) != CLI_OK)
+    return GET_ERROR;
+  g_auto(QfsVersion) version = qfs_timeline_find(&history, at);
+  if (version.error == ENOENT) {
+    qfs_timeline_fail_absent(&history, at);
+    return GET_NONE;
+  }
+  if (version.error == 0 && S_ISLNK(version.st.st_mode))
+    return print_target(&history, &version, at, json, links);
+  const Key key = {path, history.store, version};
+  return json ? print_earlier_json(&key, at) : print_bytes(&key);
+}
+
 int cli_get(int argc, char **argv) {
   gboolean json = FALSE;
+  g_autofree char *at = NULL;
   const GOptionEntry entries[] = {
+      {"at", 0, 0, G_OPTION_ARG_FILENAME, &at, "print the value of an earlier version", "WHEN"},
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
@@ -178,7 +236,7 @@ int cli_get(int argc, char **argv) {
           "With --json, the output is an object with the members value, timestamp and\n"
           "version, which all describe the same version of the key. A value that is not\n"
           "valid UTF-8 or contains a NUL byte is returned in value_base64 instead.\n"
-          "\n"
+          "\n" CLI_HELP_WHEN CLI_HELP_VERSION "\n"
           "Exit status:\n"
           "  0  the value was printed\n"
           "  1  the key does not exist\n"
@@ -191,6 +249,8 @@ int cli_get(int argc, char **argv) {
   if (arguments == NULL)
     return status;
   const char *path = arguments[0];
+  if (at != NULL)
+    return print_earlier(path, at, json, 0);
   g_autoptr(CliPath) found = cli_find_key(path, CLI_PATH_FOLLOW);
   if (found == NULL)
     return GET_ERROR;
@@ -201,6 +261,7 @@ int cli_get(int argc, char **argv) {
   }
   if (json && cli_is_reserved(path, found->key))
     return GET_ERROR;
-  const Key key = {path, found};
+  const Key key = {
+      path, found->store, {found->dir, found->rest, found->error, {.st_mode = found->st.stx_mode}}};
   return json ? print_version(&key) : print_bytes(&key);
 }

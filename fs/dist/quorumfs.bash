@@ -34,7 +34,8 @@ _quorumfs_options() {
   put) echo '-t --timestamp= -i --if-timestamp= --ttl= -q --quiet -j --json' ;;
   delete) echo '-t --timestamp= -i --if-timestamp= -q --quiet -j --json' ;;
   copy) echo '-q --quiet -j --json' ;;
-  get | snapshot | log | diff) echo '-j --json' ;;
+  get) echo '--at -j --json' ;;
+  snapshot | log | diff) echo '-j --json' ;;
   restore) echo '--at --dry-run -j --json' ;;
   undelete) echo '-l --list --all --entry --at --into -j --json' ;;
   gc) echo '--history -j --json' ;;

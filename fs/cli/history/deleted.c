@@ -9,11 +9,15 @@
 #include <string.h>
 
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
-#define PAUSE_OF_PROCESS_NS (60 * NS_PER_S)
-#define PAUSE_BETWEEN_PROCESSES_NS (10 * NS_PER_S)
+#define PAUSE_NS (10 * NS_PER_S)
 
 static gboolean is_directory(const QfsRecord *record) {
   return record != NULL && record->kind == QFS_KIND_DIRECTORY;
+}
+
+static gboolean expires(const QfsRecord *record) {
+  gsize len;
+  return qfs_xattrs_find(record->xattrs, QFS_XATTR_DEADLINE, &len) != NULL;
 }
 
 static gint by_until(gconstpointer a, gconstpointer b) {
@@ -31,6 +35,7 @@ static void node_free(gpointer data) {
   QfsDeleted *node = data;
   g_tree_unref(node->children);
   g_ptr_array_unref(node->entries);
+  g_ptr_array_unref(node->replaced);
   qfs_record_unref(node->live);
   qfs_record_unref(node->lost);
   g_free(node->name);
@@ -46,6 +51,7 @@ static QfsDeleted *child_of(QfsDeleted *parent, const char *name) {
                        .depth = parent != NULL ? parent->depth + 1 : 0,
                        .name = g_strdup(name),
                        .entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
+                       .replaced = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
                        .children = g_tree_new_full(by_name, NULL, NULL, node_free)};
   if (parent != NULL)
     g_tree_insert(parent->children, node->name, node);
@@ -80,7 +86,15 @@ const QfsRecord *qfs_deleted_entry(const QfsDeleted *node, guint n) {
   return n >= 1 && n <= node->entries->len ? node->entries->pdata[node->entries->len - n] : NULL;
 }
 
-char *qfs_deleted_source(const QfsRecord *entry) {
+const QfsRecord *qfs_deleted_version(const QfsDeleted *node, guint n) {
+  g_autoptr(GPtrArray) all = g_ptr_array_new();
+  g_ptr_array_extend(all, node->entries, NULL, NULL);
+  g_ptr_array_extend(all, node->replaced, NULL, NULL);
+  g_ptr_array_sort(all, by_until);
+  return n >= 1 && n <= all->len ? all->pdata[all->len - n] : NULL;
+}
+
+char *qfs_deleted_source(const QfsDeleted *node, const QfsRecord *entry) {
   g_autofree char *key = qfs_history_key_original(entry->key, NULL);
   return qfs_trash_name(qfs_key_dir(key), entry->seq);
 }
@@ -112,7 +126,8 @@ typedef struct {
 static void take_entry(const Listing *listing, const char *name, QfsRecord *entry) {
   if (home_of(listing->node, entry) == NULL)
     return;
-  GPtrArray *entries = child_of(listing->node, name)->entries;
+  const QfsDeleted *child = child_of(listing->node, name);
+  GPtrArray *entries = qfs_trash_entry_is_replaced(entry) ? child->replaced : child->entries;
   g_ptr_array_add(entries, qfs_record_ref(entry));
   g_ptr_array_sort(entries, by_until);
   qfs_record_unref(qfs_trash_entry_take_surplus(entries));
@@ -216,7 +231,8 @@ static gboolean load_tree(CopyChannel *channel, QfsDeleted *node, GError **error
     QfsDeleted *child = g_tree_node_value(at);
     if (!load_tree(channel, child, error))
       return FALSE;
-    if (child->entries->len == 0 && child->lost == NULL && g_tree_nnodes(child->children) == 0)
+    if (child->entries->len + child->replaced->len == 0 && child->lost == NULL &&
+        g_tree_nnodes(child->children) == 0)
       g_ptr_array_add(intact, child->name);
   }
   for (guint i = 0; i < intact->len; i++)
@@ -224,7 +240,7 @@ static gboolean load_tree(CopyChannel *channel, QfsDeleted *node, GError **error
   return TRUE;
 }
 
-QfsDeleted *qfs_deleted_load(const CliHistory *history) {
+QfsDeleted *qfs_deleted_load(const CliHistory *history, gboolean with_tree) {
   g_autoptr(GError) error = NULL;
   g_autoptr(CopyChannel) channel = copy_channel_open(history->store, FALSE, &error);
   g_auto(GStrv) way = g_strsplit(history->key, "/", -1);
@@ -235,7 +251,7 @@ QfsDeleted *qfs_deleted_load(const CliHistory *history) {
   for (char **name = way;
        *name != NULL && channel != NULL && load_children(channel, node, *name, &error); name++)
     node = child_of(node, *name);
-  if (error == NULL && load_tree(channel, node, &error))
+  if (error == NULL && (!with_tree || load_tree(channel, node, &error)))
     return g_steal_pointer(&node);
   cli_history_fail(history, history->path, error->code);
   return NULL;
@@ -264,83 +280,65 @@ const QfsRecord *qfs_deleted_last(QfsDeleted *top) {
   if (!is_directory(top->live))
     return last_deletion(top);
   g_autoptr(GPtrArray) all = qfs_deleted_all(top);
-  const QfsRecord *last = NULL;
+  const QfsRecord *last[2] = {NULL}; /* Among the files without and with a deadline. */
   for (guint i = 0; i < all->len; i++) {
     const QfsDeleted *node = all->pdata[i];
     const QfsRecord *deletion = last_deletion(node);
     if (deletion != NULL && (node->live == NULL || is_restored(node->live, deletion)) &&
-        (last == NULL || is_later(deletion, last)))
-      last = deletion;
+        (last[expires(deletion)] == NULL || is_later(deletion, last[expires(deletion)])))
+      last[expires(deletion)] = deletion;
   }
-  return last;
+  return last[FALSE] != NULL ? last[FALSE] : last[TRUE];
 }
 
 typedef struct {
-  const QfsRecord *first, *last; /* Its first and last deletion, or NULL to select everything. */
-  guint remover;                 /* 0 if it is the work of several processes. */
+  const QfsRecord *last; /* The last deletion of the removal, or NULL to select everything. */
+  gint64 start_ns;       /* The time of its first deletion. */
   gboolean in_place;
   QfsRemoval result;
 } Selection;
 
-/* Moves selection->first back to the start of the removal. Returns TRUE if that has deleted a file. */
-static gboolean extend(Selection *selection, const GPtrArray *entries, gint64 pause_ns) {
-  gboolean has_file = !is_directory(selection->last);
-  for (guint i = entries->len; i-- > 0;) {
-    const QfsRecord *entry = entries->pdata[i];
-    if (is_later(entry, selection->first) ||
-        (selection->remover != 0 && qfs_trash_entry_remover(entry) != selection->remover))
-      continue;
-    if (qfs_trash_entry_time(selection->first) - qfs_trash_entry_time(entry) > pause_ns)
+static gint by_time(gconstpointer a, gconstpointer b) {
+  const gint64 x = qfs_trash_entry_time(*(QfsRecord *const *)a),
+               y = qfs_trash_entry_time(*(QfsRecord *const *)b);
+  return (x > y) - (x < y);
+}
+
+/* Returns the time of the first deletion of the removal that ends with `last`. */
+static gint64 find_start(QfsDeleted *top, const QfsRecord *last) {
+  g_autoptr(GPtrArray) all = qfs_deleted_all(top), deletions = g_ptr_array_new();
+  for (guint i = 0; i < all->len; i++) {
+    const QfsDeleted *node = all->pdata[i];
+    g_ptr_array_extend(deletions, node->entries, NULL, NULL);
+    if (node->lost != NULL)
+      g_ptr_array_add(deletions, node->lost);
+  }
+  g_ptr_array_sort(deletions, by_time);
+  gint64 start_ns = qfs_trash_entry_time(last);
+  for (guint i = deletions->len; i-- > 0;) {
+    const gint64 time_ns = qfs_trash_entry_time(deletions->pdata[i]);
+    if (start_ns - time_ns >= PAUSE_NS)
       break;
-    selection->first = entry;
-    has_file |= !is_directory(entry);
+    if (!expires(deletions->pdata[i]))
+      start_ns = MIN(start_ns, time_ns);
   }
-  return has_file;
-}
-
-/* Joins the deletions of a loop that runs one process for each file. A temporary file, such as the
- * lock of the previous command, ends the loop. */
-static void extend_over_loop(Selection *selection, const GPtrArray *entries) {
-  for (guint i = entries->len; i-- > 0;) {
-    const QfsRecord *entry = entries->pdata[i];
-    if (!is_later(selection->first, entry))
-      continue;
-    if (qfs_trash_entry_time(selection->first) - qfs_trash_entry_time(entry) >
-            PAUSE_BETWEEN_PROCESSES_NS ||
-        (qfs_trash_entry_rank(entry) == 1 &&
-         qfs_trash_entry_time(selection->last) - MAX(selection->last->attr.btime_ns, 0) >
-             PAUSE_BETWEEN_PROCESSES_NS))
-      return;
-    selection->first = entry;
-  }
-}
-
-static void find_start(Selection *selection, QfsDeleted *top) {
-  g_autoptr(GPtrArray) all = qfs_deleted_all(top), entries = g_ptr_array_new();
-  for (guint i = 0; i < all->len; i++)
-    g_ptr_array_extend(entries, ((QfsDeleted *)all->pdata[i])->entries, NULL, NULL);
-  g_ptr_array_sort(entries, by_until);
-  selection->remover = qfs_trash_entry_remover(selection->last);
-  if (!extend(selection, entries, PAUSE_OF_PROCESS_NS)) {
-    selection->remover = 0;
-    extend(selection, entries, PAUSE_BETWEEN_PROCESSES_NS);
-  } else if (selection->first == selection->last && qfs_record_exists(selection->last)) {
-    extend_over_loop(selection, entries);
-  }
+  return start_ns;
 }
 
 /* ---- Selecting its files ---- */
 
+/* Keys that expire are included so that they are reported as skipped. */
+static gboolean is_in_removal(const Selection *selection, const QfsRecord *deletion) {
+  return expires(deletion) && !expires(selection->last)
+             ? qfs_trash_entry_time(deletion) > selection->start_ns - PAUSE_NS
+             : qfs_trash_entry_time(deletion) >= selection->start_ns &&
+                   !is_later(deletion, selection->last);
+}
+
 static gboolean includes_loss(const Selection *selection, const QfsDeleted *node) {
   if (node->lost == NULL || node->live != NULL)
     return FALSE;
-  if (selection->last == NULL)
-    return node->entries->len > 0;
-  const gint64 ahead_ns = qfs_trash_entry_time(selection->first) - qfs_trash_entry_time(node->lost);
-  return !is_later(node->lost, selection->last) &&
-         (selection->remover == 0 ? ahead_ns <= PAUSE_BETWEEN_PROCESSES_NS
-                                  : ahead_ns <= PAUSE_OF_PROCESS_NS &&
-                                        qfs_trash_entry_remover(node->lost) == selection->remover);
+  return selection->last == NULL ? node->entries->len > 0 : is_in_removal(selection, node->lost);
 }
 
 /* `directory` is the selected entry of the node's parent, or NULL if the parent exists. */
@@ -348,17 +346,29 @@ static const QfsRecord *choose_entry(const Selection *selection, const QfsDelete
                                      const QfsRecord *directory) {
   if (selection->last == NULL)
     return node->live == NULL ? qfs_deleted_entry(node, 1) : NULL;
+  if (qfs_trash_entry_is_replaced(selection->last))
+    return selection->last;
   const QfsRecord *entry, *earlier = NULL;
-  /* One process may have removed several directories of the same name in turn. */
+  /* Of several directories that have had this path in turn, only the selected one is restored. */
   for (guint n = 1; directory != NULL && n < QFS_TRASH_PER_NAME; n++)
     if (qfs_deleted_entry(node->parent, n) == directory)
       earlier = qfs_deleted_entry(node->parent, n + 1);
   for (guint n = 1; (entry = qfs_deleted_entry(node, n)) != NULL; n++)
-    if (!is_later(entry, selection->last))
-      return is_later(selection->first, entry) || (earlier != NULL && is_later(earlier, entry))
-                 ? NULL
-                 : entry;
+    if (is_in_removal(selection, entry))
+      return earlier != NULL && is_later(earlier, entry) ? NULL : entry;
   return NULL;
+}
+
+/* Counts what `undelete --all` would restore at and below a missing path. */
+static void count_left(QfsRemoval *removal, const QfsDeleted *node) {
+  const QfsRecord *entry = node->lost == NULL ? qfs_deleted_entry(node, 1) : NULL;
+  if (!is_directory(entry)) {
+    removal->files_left += entry != NULL && !expires(entry);
+    return;
+  }
+  removal->directories_left++;
+  for (GTreeNode *at = g_tree_node_first(node->children); at != NULL; at = g_tree_node_next(at))
+    count_left(removal, g_tree_node_value(at));
 }
 
 static QfsProtection protection_of(const QfsRecord *directory) {
@@ -401,7 +411,7 @@ static guint64 ino_of(const QfsRecord *directory) {
 static void add_node(GPtrArray *nodes, const QfsDeleted *node, const QfsRecord *entry,
                      GPtrArray *children) {
   const QfsRestoreNode added = {.name = node->name,
-                                .source = entry != NULL ? qfs_deleted_source(entry) : NULL,
+                                .source = entry != NULL ? qfs_deleted_source(node, entry) : NULL,
                                 .link = qfs_record_is_link(entry) ? entry->number : 0,
                                 .ino = entry == NULL ? ino_of(node->live) : 0,
                                 .children = children};
@@ -442,7 +452,8 @@ static void select_node(Selection *selection, QfsDeleted *node, const QfsRecord 
   if (is_directory(entry != NULL ? entry : node->live))
     select_children(selection, node, entry, children);
   selection->result.count += entry != NULL;
-  selection->result.left += entry == NULL && node->live == NULL && node->entries->len > 0;
+  if (entry == NULL && node->live == NULL)
+    count_left(&selection->result, node);
   if (entry != NULL || children->len > 0)
     add_node(nodes, node, entry, g_steal_pointer(&children));
 }
@@ -467,16 +478,14 @@ static void add_ancestors(QfsRemoval *removal, const QfsDeleted *top) {
 }
 
 QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean in_place) {
-  Selection selection = {.first = last,
-                         .last = last,
+  Selection selection = {.last = last,
+                         .start_ns = last != NULL ? find_start(top, last) : 0,
                          .in_place = in_place,
                          .result = {.nodes = g_ptr_array_new_with_free_func(restore_node_free),
                                     .lost = g_ptr_array_new(),
                                     .exposed = g_ptr_array_new()}};
   if (in_place)
     choose_ancestors(top);
-  if (last != NULL)
-    find_start(&selection, top);
   (top->parent != NULL ? select_node : select_children)(&selection, top, NULL,
                                                         selection.result.nodes);
   if (in_place && top->parent != NULL && selection.result.nodes->len > 0)

@@ -6,9 +6,9 @@
  * An entry belongs to one lifetime of its directory, and appears only at the path where that directory
  * is or was deleted. It is restored into another directory only if that protects it as well.
  *
- * A removal is the work of one command, such as `rm -r`. It ends with a given deletion, and reaches
- * back over the deletions of the same process until they pause for a minute. If that process removed
- * only directories or a single file, the command may be a loop, and any deletion counts until a pause of ten seconds.
+ * A removal ends with a given deletion, and reaches back until a pause of ten seconds, whichever
+ * processes made the deletions. Replaced values are no part of it. Keys that expire neither end nor
+ * extend it, because their programs delete them all the time.
  *
  * Threading: call these functions from one thread. Only loading blocks or fails.
  */
@@ -27,18 +27,19 @@ struct QfsDeleted {
   guint depth;        /* The number of its ancestors. */
   char *name;
   QfsRecord *live;    /* The current file, or NULL. */
-  GPtrArray *entries; /* Its trash entries (QfsRecord), oldest first. Their `seq` is their UNTIL. */
-  QfsRecord *lost;    /* The tombstone of its last deletion if that has no entry, or NULL. */
+  GPtrArray *entries; /* Its deleted files (QfsRecord), oldest first. Their `seq` is their UNTIL. */
+  GPtrArray *replaced; /* Its replaced values, likewise. */
+  QfsRecord *lost;     /* The tombstone of its last deletion if that has no entry, or NULL. */
   /* The directory that will contain the selected entries below this path, or NULL for one that the
    * user has chosen. qfs_deleted_select sets it. */
   const QfsRecord *destination;
   GTree *children; /* Maps names to QfsDeleted. */
 };
 
-/* Loads the path `history` with its ancestors and all deletions below it, and returns the node of
- * that path. Takes time in proportion to the current and deleted files there. On failure, prints an
+/* Loads the path `history` with its ancestors, and returns the node of that path. `with_tree` also
+ * loads all entries below it, in time proportional to the current and deleted files there. On failure, prints an
  * error and returns NULL. */
-QfsDeleted *qfs_deleted_load(const CliHistory *history);
+QfsDeleted *qfs_deleted_load(const CliHistory *history, gboolean with_tree);
 /* Frees the whole tree that `node` belongs to. */
 void qfs_deleted_free(QfsDeleted *node);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsDeleted, qfs_deleted_free)
@@ -46,10 +47,12 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsDeleted, qfs_deleted_free)
 GPtrArray *qfs_deleted_all(QfsDeleted *top);
 /* Returns the allocated path of `node` below the mount point `root`. */
 char *qfs_deleted_path(const QfsDeleted *node, const char *root);
-/* Returns entry `n` of a node, where 1 is the newest, or NULL. */
+/* Returns deleted file `n` of a node, where 1 is the newest, or NULL. */
 const QfsRecord *qfs_deleted_entry(const QfsDeleted *node, guint n);
-/* Returns the allocated name of the directory in .quorumfs/at that has the entry. */
-char *qfs_deleted_source(const QfsRecord *entry);
+/* Like qfs_deleted_entry, but counts the replaced values too. */
+const QfsRecord *qfs_deleted_version(const QfsDeleted *node, guint n);
+/* Returns the allocated name of the directory in .quorumfs/at that has this entry of `node`. */
+char *qfs_deleted_source(const QfsDeleted *node, const QfsRecord *entry);
 /* Returns the entry or lost tombstone that ends the last removal at or below `top`, or NULL. */
 const QfsRecord *qfs_deleted_last(QfsDeleted *top);
 
@@ -58,7 +61,8 @@ typedef struct {
   GPtrArray *lost;    /* The QfsDeleted that belong to the removal, but are not in the trash. */
   GPtrArray *exposed; /* The QfsDeleted that are left out because they would be protected less. */
   guint count;        /* The number of selected entries. */
-  guint left; /* The number of missing names in the trash that are not part of the removal. */
+  /* The numbers of missing files and directories in the trash that are not part of the removal. */
+  guint files_left, directories_left;
 } QfsRemoval;
 
 /* Selects the removal below `top` that ends with `last`, or all missing files if that is NULL. The

@@ -1,6 +1,7 @@
 /* diff_command.c - the `quorumfs diff` command, which prints the changes (diff.h) since a snapshot. */
 #include "fs/cli/history/compare.h"
 #include "fs/cli/history/diff.h"
+#include "fs/cli/history/timeline.h"
 #include "fs/util/printable.h"
 #include "fs/util/shell.h"
 
@@ -97,6 +98,17 @@ static gboolean ends_with_path(int argc, char **argv, char **arguments, guint co
                          g_str_equal(last, ".") || g_str_equal(last, "..")));
 }
 
+static int resolve(const CliHistory *history, char **when) {
+  if (qfs_timeline_where(history, *when) != QFS_IN_TRASH)
+    return cli_history_resolve(history, when);
+  cli_fail(
+      CLI_CODE_USAGE,
+      "diff: %s is a version of one file, not a snapshot; to compare its bytes, run: quorumfs get "
+      "--at %s FILE | diff - FILE",
+      *when, *when);
+  return CLI_USAGE;
+}
+
 int cli_diff(int argc, char **argv) {
   gboolean json = FALSE;
   const GOptionEntry entries[] = {
@@ -133,6 +145,6 @@ int cli_diff(int argc, char **argv) {
       !cli_history_has_snapshot(&history, "now") && errno == ENOENT)
     g_clear_pointer(&arguments[1], g_free);
   for (guint i = 0; status == CLI_OK && arguments[i] != NULL; i++)
-    status = cli_history_resolve(&history, &arguments[i]);
+    status = resolve(&history, &arguments[i]);
   return status == CLI_OK ? run(&history, arguments[0], arguments[1], json) : status;
 }

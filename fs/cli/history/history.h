@@ -20,6 +20,7 @@ G_BEGIN_DECLS
 #define CLI_HELP_WHEN                                                                              \
   "WHEN is the name of a snapshot, an age such as 2h, or a time such as 10:30 or\n"                \
   "2026-12-18T10:00:00Z. An age or time means the last snapshot taken by then.\n"
+#define CLI_HELP_VERSION "WHEN may also be any version that 'quorumfs log PATH' lists.\n"
 
 /* The maximum depth of a tree, and the maximum length of a path in it. They bound the stack and the
  * memory of a walk. */

@@ -12,6 +12,7 @@ program_sources += files(
   'rollback_order.c',
   'rollback_plan.c',
   'snapshot.c',
+  'timeline.c',
   'undelete.c',
   'undelete_list.c',
 )

@@ -342,6 +342,26 @@ static void make_linked(Directory *dir, const QfsFileCopy *spec, guint64 ino) {
 
 static void restore_all(Directory *dir);
 
+/* Returns FALSE, and counts the file, if it had a deadline and must not return. */
+static gboolean take_deadline(Directory *dir, QfsFileCopy *spec) {
+  Run *run = dir->run;
+  const QfsVersion source = {.parent = spec->from, .name = spec->name, .st = spec->st};
+  spec->deadline_ms = run->what->named != NULL ? qfs_version_deadline(&source) : 0;
+  if (spec->deadline_ms == 0)
+    return TRUE;
+  g_autofree char *path = path_in(dir, spec->name);
+  if (strcmp(path, run->what->named) != 0) {
+    g_mutex_lock(&run->lock);
+    run->counts.expiring++;
+    g_mutex_unlock(&run->lock);
+    return FALSE;
+  }
+  const gboolean has_passed = qfs_deadline_has_passed(spec->deadline_ms);
+  if (has_passed)
+    count(run, path, ETIME);
+  return !has_passed;
+}
+
 /* Restores the file `node` of `dir`. If that is a directory, returns it, and the caller restores its
  * entries. */
 G_NO_INLINE static Directory *restore_one(Directory *dir, const QfsRestoreNode *node) {
@@ -362,6 +382,8 @@ G_NO_INLINE static Directory *restore_one(Directory *dir, const QfsRestoreNode *
     count(dir->run, path, error);
   } else if (S_ISDIR(spec.st.st_mode)) {
     return enter(dir, &spec, node);
+  } else if (!take_deadline(dir, &spec)) {
+    return NULL;
   } else if (dir->exposes) {
     g_autofree char *path = path_in(dir, name);
     count(dir->run, path,

@@ -39,6 +39,9 @@ typedef struct {
   /* If not NULL, the QfsRestoreNodes to restore in place of `path`, and their top directory. */
   const GPtrArray *nodes;
   int trash;
+  /* If not NULL, a file with a deadline is restored only at this path, and then gets that deadline or
+   * fails with ETIME. Otherwise deadlines are ignored. */
+  const char *named;
   /* The paths passed to the callbacks are relative to the destination directory. */
   /* Reports a name that is skipped because it already exists in the destination. */
   void (*skipped)(const char *path, gpointer data);
@@ -52,6 +55,7 @@ typedef struct {
 
 typedef struct {
   guint64 restored, n_skipped, failed; /* Numbers of names restored, skipped and failed. */
+  guint expiring; /* The number of files that were left out because they had a deadline. */
 } QfsRestoreCounts;
 
 /* Performs the restore and blocks until it has finished. As a side effect, sets the process's

@@ -2,13 +2,14 @@
  * (rollback.h) and reports its changes. */
 #include "fs/cli/copy/channel.h"
 #include "fs/cli/history/copy_file.h"
-#include "fs/cli/history/history.h"
 #include "fs/cli/history/rollback.h"
+#include "fs/cli/history/timeline.h"
 #include "fs/control/status/format.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
-#include "fs/util/time_xattrs.h"
+#include "storage/record/hash.h"
 
+#include <string.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -16,7 +17,9 @@
 
 typedef struct {
   CliHistory history;
-  char *at;
+  const char *given; /* The argument of --at. */
+  char *at;          /* What it means. */
+  QfsWhere where;
   char *undo;            /* The name of the snapshot that was taken first, or NULL. */
   gboolean undo_expires; /* Set once the rollback has succeeded. */
   gboolean json, dry_run;
@@ -139,8 +142,9 @@ static gboolean print_text(const Restore *r) {
   g_autofree char *at = qfs_shell_word(r->at);
   if (count < planned)
     g_string_append_printf(text, "%u of ", count);
-  g_string_append_printf(text, "%u change%s %s to return to snapshot %s\n", planned,
-                         planned == 1 ? "" : "s", r->dry_run ? "would be made" : "made", at);
+  g_string_append_printf(text, "%u change%s %s to return to %s %s\n", planned,
+                         planned == 1 ? "" : "s", r->dry_run ? "would be made" : "made",
+                         r->where == QFS_IN_SNAPSHOT ? "snapshot" : "version", at);
   cli_history_append_expiring(text, r->rollback.skipped->len);
   g_autofree char *path = word_of(r, r->history.key, FALSE),
                   *root = qfs_shell_word(r->history.root);
@@ -156,19 +160,57 @@ static gboolean print_text(const Restore *r) {
 
 /* ---- Checking the request ---- */
 
-/* Refuses a path that the snapshot lacks, since the user has probably chosen the wrong one. Undoing
- * a restore must remove the path that it has brought back, however. Returns an exit status. */
+/* Returns TRUE if `log` lists the argument of --at as a removal of the path, and that is no directory. */
+static gboolean is_listed_removal(const Restore *r) {
+  int status;
+  g_auto(QfsVersion) live = qfs_version_find(r->rollback.live, r->history.key);
+  g_autoptr(GArray) rows = qfs_timeline_rows(&r->history, &status);
+  for (guint i = 0; i < rows->len && (live.error != 0 || !S_ISDIR(live.st.st_mode)); i++)
+    if (strcmp(g_array_index(rows, QfsTimelineRow, i).at, r->given) == 0)
+      return TRUE;
+  return FALSE;
+}
+
+/* Refuses a path that the version lacks, since the user has probably chosen the wrong one. Undoing a
+ * restore must remove the path that it has restored, however. Returns an exit status. */
 static int check_path(const Restore *r, JsonObject *snapshot) {
-  const char *key = r->history.key;
-  g_auto(QfsVersion) old = qfs_version_find(r->rollback.old, key);
+  g_auto(QfsVersion) old = qfs_rollback_find_old(&r->rollback, r->history.key);
   const gboolean is_undo =
       snapshot != NULL && json_object_get_boolean_member_with_default(snapshot, "undo", FALSE);
-  if (old.error != ENOENT || is_undo)
-    return CLI_OK;
-  cli_fail(CLI_CODE_NOT_FOUND,
-           "restore: %s does not exist in snapshot %s; 'quorumfs log' lists its versions",
-           r->history.path, r->at);
-  return CLI_FAILED;
+  return old.error != ENOENT || is_undo || is_listed_removal(r)
+             ? CLI_OK
+             : qfs_timeline_fail_absent(&r->history, r->at);
+}
+
+/* Selects the trash entry, and those of the path's missing ancestors. Returns an exit status. */
+static int select_entries(Restore *r) {
+  g_autoptr(QfsDeleted) top = qfs_deleted_load(&r->history, FALSE);
+  const QfsRecord *entry = top != NULL ? qfs_timeline_entry(top, r->at) : NULL;
+  if (entry == NULL)
+    return top != NULL ? qfs_timeline_fail_absent(&r->history, r->at) : CLI_FAILED;
+  if (entry->kind == QFS_KIND_DIRECTORY) {
+    g_autofree char *path = qfs_shell_word(r->history.path);
+    cli_fail(
+        CLI_CODE_NOT_A_KEY,
+        "restore: %s is a deleted directory; to restore it with its files, run: quorumfs undelete "
+        "--at %s %s",
+        r->at, r->at, path);
+    return CLI_FAILED;
+  }
+  g_auto(QfsRemoval) removal = qfs_deleted_select(top, entry, TRUE);
+  if (removal.nodes->len == 0)
+    return fail_at(r, r->history.key, QFS_EEXPOSED);
+  r->rollback.entries = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, g_free);
+  g_autoptr(GString) key = g_string_new(NULL);
+  for (const GPtrArray *nodes = removal.nodes; nodes->len > 0;) {
+    const QfsRestoreNode *node = nodes->pdata[0];
+    g_string_append_printf(key, "%s%s", key->len > 0 ? "/" : "", node->name);
+    if (node->source != NULL)
+      g_hash_table_insert(r->rollback.entries, g_strdup(key->str),
+                          g_build_filename(node->source, node->name, NULL));
+    nodes = node->children;
+  }
+  return CLI_OK;
 }
 
 /* The files that are replaced stop counting against the setting `size`, but they stay on the disks, in
@@ -258,11 +300,16 @@ static void apply(Restore *r, int backup) {
 }
 
 static int run(Restore *r) {
-  g_auto(CliFd) old = cli_history_open(&r->history, r->at);
-  g_auto(CliFd) live = old >= 0 ? cli_history_open(&r->history, NULL) : -1;
+  r->where = qfs_timeline_where(&r->history, r->at);
+  /* While a snapshot or an entry is open, it is not discarded. */
+  g_auto(CliFd) held = cli_history_open(&r->history, r->where != QFS_IN_LIVE_TREE ? r->at : NULL);
+  g_auto(CliFd) trash = held >= 0 ? cli_open_control(r->history.store, QFS_AT_NAME, O_PATH) : -1;
+  g_auto(CliFd) live = trash >= 0 ? cli_history_open(&r->history, NULL) : -1;
   if (live < 0)
-    return cli_history_fail(&r->history, old < 0 ? r->at : r->history.root, errno);
-  r->rollback = (QfsRollback){.old = old, .live = live};
+    return cli_history_fail(&r->history, held < 0 ? r->at : r->history.root, errno);
+  r->rollback = (QfsRollback){.old = r->where == QFS_IN_TRASH ? trash : held, .live = live};
+  if (r->where == QFS_IN_TRASH && select_entries(r) != CLI_OK)
+    return CLI_FAILED;
   g_autoptr(JsonParser) parser = json_parser_new();
   JsonObject *status = cli_history_status(&r->history, parser);
   JsonObject *snapshot = status != NULL ? cli_history_snapshot(status, r->at) : NULL;
@@ -289,8 +336,7 @@ static int run(Restore *r) {
 int cli_restore(int argc, char **argv) {
   g_auto(Restore) r = {.history.command = "restore"};
   const GOptionEntry entries[] = {
-      {"at", 0, 0, G_OPTION_ARG_FILENAME, &r.at, "return to this snapshot or point in time",
-       "WHEN"},
+      {"at", 0, 0, G_OPTION_ARG_FILENAME, &r.at, "return to this version or point in time", "WHEN"},
       {"dry-run", 0, 0, G_OPTION_ARG_NONE, &r.dry_run, "only list the changes", NULL},
       {"json", 'j', 0, G_OPTION_ARG_NONE, &r.json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
@@ -298,11 +344,11 @@ int cli_restore(int argc, char **argv) {
   static const CliUsage usage = {
       .arguments = "--at WHEN PATH",
       .summary =
-          "Roll a file or directory back to a snapshot. Changed files are replaced, deleted\n"
-          "files return, renames are undone, and newer files are removed. The command first\n"
-          "checks the space and takes a snapshot, with which you can undo it for a week.\n"
-          "Once a step has failed, it removes nothing.",
-      .description = CLI_HELP_WHEN
+          "Roll a file or directory back to an earlier version. Changed files are\n"
+          "replaced, deleted files return, renames are undone, and newer files are removed.\n"
+          "The command first checks the space and takes a snapshot, with which you can undo\n"
+          "it for a week. Once a step has failed, it removes nothing.",
+      .description = CLI_HELP_WHEN CLI_HELP_VERSION
       "\n"
       "Keys that expire are skipped. If PATH is one, it gets its original deadline.\n"
       "To restore only deleted files, use 'quorumfs undelete'.\n"
@@ -325,7 +371,9 @@ int cli_restore(int argc, char **argv) {
                              "snapshot list' show the choices");
     return CLI_USAGE;
   }
+  g_autofree char *given = g_strdup(r.at);
+  r.given = given;
   if (status == CLI_OK)
-    status = cli_history_resolve(&r.history, &r.at);
+    status = qfs_timeline_resolve(&r.history, &r.at);
   return status == CLI_OK ? run(&r) : status;
 }

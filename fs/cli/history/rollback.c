@@ -14,6 +14,12 @@ static int error_of(long result) {
   return result < 0 ? errno : 0;
 }
 
+QfsVersion qfs_rollback_find_old(const QfsRollback *rollback, const char *key) {
+  const char *path = rollback->entries != NULL ? g_hash_table_lookup(rollback->entries, key) : key;
+  return path != NULL ? qfs_version_find(rollback->old, path)
+                      : qfs_version_find(rollback->live, key);
+}
+
 static int move(const QfsVersion *from, const QfsVersion *to, guint flags) {
   return error_of(renameat2(from->parent, from->name, to->parent, to->name, flags));
 }
@@ -48,7 +54,7 @@ static int restore_directory_attributes(const QfsVersion *old, const QfsVersion 
 }
 
 static int enter(const QfsRollback *rollback, const QfsStep *step, const QfsVersion *live) {
-  g_auto(QfsVersion) old = qfs_version_find(rollback->old, step->key);
+  g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, step->key);
   g_auto(CliFd) to = cli_open_below(live->parent, live->name, CLI_OPEN_DIRECTORY);
   if (to < 0)
     return errno;
@@ -211,7 +217,7 @@ static int perform(QfsRollback *rollback, const QfsStep *step, int backup) {
                : error_of(unlinkat(live.parent, live.name, step->is_directory ? AT_REMOVEDIR : 0));
   if (step->kind == QFS_STEP_ADD && step->is_directory)
     return error_of(mkdirat(live.parent, live.name, 0700));
-  g_auto(QfsVersion) old = qfs_version_find(rollback->old, step->key);
+  g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, step->key);
   if (old.error != 0)
     return old.error;
   if (step->is_directory)

@@ -95,7 +95,10 @@ struct QfsStep {
 
 /* The caller sets the descriptors, which are borrowed, and zeroes the rest. */
 typedef struct {
-  int old, live;      /* The root directories of the snapshot and of the mount. */
+  int old, live; /* The root directories of the snapshot and of the mount. */
+  /* NULL, or the versions to restore from the trash: maps each key to its path below `old`, which is
+   * then .quorumfs/at. Other keys are ancestors that stay as they are. */
+  GHashTable *entries;
   GPtrArray *steps;   /* The QfsSteps, in the order of their paths. */
   GPtrArray *order;   /* The same steps, in the order in which they must be applied. */
   GPtrArray *skipped; /* The paths of the keys that are left alone because they expire. */
@@ -121,6 +124,8 @@ typedef struct {
 } QfsRollbackSpace;
 QfsRollbackSpace qfs_rollback_space(const QfsRollback *rollback);
 
+/* Looks up the version that `key`, which is borrowed, is rolled back to. */
+QfsVersion qfs_rollback_find_old(const QfsRollback *rollback, const char *key);
 /* Returns TRUE if `live` may take the place of `old`, provided that their contents are equal. */
 gboolean qfs_rollback_may_reuse(const QfsVersion *old, const QfsVersion *live);
 

@@ -200,7 +200,7 @@ G_NO_INLINE static int plan_other_type(const Planner *planner, Place *place) {
   if (error != 0 || rollback->skipped->len > skipped)
     return error;
   place->blocker = rollback->steps->pdata[rollback->steps->len - 1];
-  place->old = qfs_version_find(rollback->old, place->key);
+  place->old = qfs_rollback_find_old(rollback, place->key);
   return place->old.error != 0 ? place->old.error : plan_place(planner, place);
 }
 
@@ -247,7 +247,7 @@ G_NO_INLINE static int look_up(const Planner *planner, const Place *above, Place
   if (is_vacated) /* Its parent changes, and so needs steps of its own. */
     add_step(planner, QFS_STEP_KEEP, place);
   if (above->old.error == 0)
-    place->old = qfs_version_find(rollback->old, place->key);
+    place->old = qfs_rollback_find_old(rollback, place->key);
   if (is_renamed || (above->live.error == 0 && !is_vacated))
     place->live = qfs_version_find(rollback->live, place->live_key);
   if (place->old.error != 0 && place->old.error != ENOENT)
@@ -359,7 +359,7 @@ static gboolean find_renamed_directories(const Planner *planner) {
 /* Turns the copy of a file into a rename if the file that `donor` would discard can be reused. */
 static void try_renaming(const QfsRollback *rollback, QfsStep *donor) {
   QfsStep *heir = donor->heir;
-  g_auto(QfsVersion) old = qfs_version_find(rollback->old, heir->key),
+  g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, heir->key),
                      live = qfs_version_find(rollback->live, donor->live_key);
   if (heir->reuses || !qfs_rollback_may_reuse(&old, &live) ||
       !qfs_same_time(live.st.st_ctim, donor->live.ctime) ||
@@ -408,6 +408,7 @@ int qfs_rollback_plan(QfsRollback *rollback, const char *key) {
 }
 
 void qfs_rollback_clear(QfsRollback *rollback) {
+  g_clear_pointer(&rollback->entries, g_hash_table_unref);
   g_clear_pointer(&rollback->copies, g_hash_table_unref);
   g_clear_pointer(&rollback->order, g_ptr_array_unref);
   g_clear_pointer(&rollback->steps, g_ptr_array_unref);

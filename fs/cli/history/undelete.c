@@ -1,9 +1,6 @@
 /* undelete.c - the `quorumfs undelete` command, which selects a removal (deleted.h) or a snapshot, runs the restore
  * (restore.h) and reports the result. */
-#include "fs/cli/history/compare.h"
-#include "fs/cli/history/deleted.h"
-#include "fs/cli/history/history.h"
-#include "fs/cli/history/restore.h"
+#include "fs/cli/history/timeline.h"
 #include "fs/util/printable.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
@@ -40,39 +37,6 @@ static void undelete_clear(Undelete *u) {
 }
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Undelete, undelete_clear)
 
-/* ---- Choosing a snapshot ---- */
-
-/* Gets the attributes that the key had in the snapshot `when`. Returns 0 or an errno value. */
-static int stat_in_snapshot(const Undelete *u, const char *when, struct stat *out) {
-  g_auto(CliFd) snapshot = cli_history_open(&u->history, when);
-  g_auto(QfsVersion) version = qfs_version_find(snapshot, u->history.key);
-  *out = version.st;
-  return version.error;
-}
-
-/* Returns TRUE if the file in the snapshot `when` has the content and mtime of the current file. */
-static gboolean equals_live_file(const Undelete *u, const char *when) {
-  g_auto(CliFd) snapshot = cli_history_open(&u->history, when),
-                live = cli_history_open(&u->history, NULL);
-  g_auto(QfsVersion) then = qfs_version_find(snapshot, u->history.key),
-                     now = qfs_version_find(live, u->history.key);
-  return then.error == 0 && now.error == 0 && qfs_same_time(then.st.st_mtim, now.st.st_mtim) &&
-         qfs_version_compare(&then, &now) != QFS_CONTENT_DIFFERS;
-}
-
-/* Returns the newest snapshot in `status` that has the key in a version other than the current one,
- * or NULL. A snapshot that cannot be read counts too, so that using it reports the error. */
-static const char *find_snapshot(const Undelete *u, JsonObject *status, struct stat *out) {
-  JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
-  for (guint i = json_array_get_length(snapshots); i-- > 0;) {
-    const char *when = cli_history_when(json_array_get_object_element(snapshots, i));
-    const int error = stat_in_snapshot(u, when, out);
-    if (error != ENOENT && error != ESTALE && !equals_live_file(u, when))
-      return when;
-  }
-  return NULL;
-}
-
 /* ---- Explaining that nothing can be restored ---- */
 
 static const char *why_not_kept(const QfsDeleted *node, JsonObject *status) {
@@ -84,21 +48,47 @@ static const char *why_not_kept(const QfsDeleted *node, JsonObject *status) {
   return node->lost != NULL ? " (it has expired, or was discarded to save disk space)" : "";
 }
 
+/* Returns allocated advice on how `command` gets the last version that differs from the current one, or
+ * NULL if there is none. */
+static char *advise(const Undelete *u, const char *command) {
+  int status;
+  g_autoptr(GArray) rows = qfs_timeline_rows(&u->history, &status);
+  const QfsTimelineRow *row = qfs_timeline_previous(&u->history, rows);
+  if (row == NULL)
+    return NULL;
+  g_autofree char *path = qfs_shell_word(u->history.path), *at = qfs_shell_word(row->at);
+  return g_strdup_printf(
+      "'quorumfs log %s' lists its versions, and this restores the last earlier one: "
+      "quorumfs %s --at %s %s",
+      path, command, at, path);
+}
+
 static int fail_not_in_trash(const Undelete *u, const QfsDeleted *node, JsonObject *status) {
-  struct stat st;
-  const char *when = find_snapshot(u, status, &st);
-  g_autofree char *path = qfs_shell_word(u->history.path),
-                  *at = qfs_shell_word(when != NULL ? when : ""),
-                  *above = g_path_get_dirname(u->history.path), *dir = qfs_shell_word(above);
-  g_autofree char *hint =
-      when != NULL ? g_strdup_printf(
-                         "a snapshot has a version that may be older: quorumfs undelete --at %s %s",
-                         at, path)
-                   : g_strdup_printf("no snapshot has it either; 'quorumfs undelete --list %s' "
-                                     "shows what can be restored",
-                                     dir);
+  g_autofree char *advice = advise(u, "undelete"), *above = g_path_get_dirname(u->history.path),
+                  *dir = qfs_shell_word(above);
+  if (advice == NULL)
+    advice = g_strdup_printf(
+        "no snapshot has it either; 'quorumfs undelete --list %s' shows what can be restored", dir);
   cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s: %snot in the trash%s; %s", u->history.path,
-           node->lost != NULL ? "its last version is " : "", why_not_kept(node, status), hint);
+           node->lost != NULL ? "its last version is " : "", why_not_kept(node, status), advice);
+  return CLI_FAILED;
+}
+
+static int fail_with_nothing_missing(const Undelete *u) {
+  g_auto(QfsVersion) live = qfs_timeline_find(&u->history, QFS_WHEN_NOW);
+  g_autofree char *path = qfs_shell_word(u->history.path), *advice = NULL;
+  if (u->removal != NULL && u->removal->files_left + u->removal->directories_left > 0)
+    advice = g_strdup_printf(
+        "to restore what was deleted at other times, run: quorumfs undelete --all %s", path);
+  else if (live.error == 0 && S_ISDIR(live.st.st_mode))
+    advice = g_strdup("to undo other changes, use 'quorumfs restore' with a snapshot, or with a "
+                      "version of a file from 'quorumfs log'");
+  else
+    advice = advise(u, "restore");
+  cli_fail(cli_code(EEXIST), "undelete: %s: nothing is missing%s; %s", u->history.path,
+           u->last != NULL && live.error == 0 && S_ISDIR(live.st.st_mode) ? " from the last removal"
+                                                                          : "",
+           advice != NULL ? advice : "the store has no other version of this file");
   return CLI_FAILED;
 }
 
@@ -138,6 +128,8 @@ static void report_failed(const char *path, int error, gpointer data) {
   cli_erase_progress();
   if (error == QFS_EEXPOSED)
     fail_as_exposed(u, whole);
+  else if (error == ETIME)
+    cli_history_fail_expired(&u->history, u->at);
   else
     cli_history_fail(&u->history, whole, error);
 }
@@ -159,7 +151,9 @@ static guint report_left_out(const Undelete *u) {
 
 static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
   const int outcome = counts->failed == 0 ? CLI_OK : CLI_FAILED;
-  const guint left = u->removal != NULL ? u->removal->left : 0;
+  const guint files = u->removal != NULL ? u->removal->files_left : 0,
+              directories = u->removal != NULL ? u->removal->directories_left : 0,
+              left = files + directories;
   g_autofree char *deleted =
       u->last != NULL
           ? qfs_snapshot_time_text(qfs_trash_entry_time(u->last) / 1000 / G_USEC_PER_SEC)
@@ -169,6 +163,7 @@ static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
     json_object_set_string_member(object, "at", u->at);
     json_object_set_string_member(object, "deleted", deleted);
     json_object_set_int_member(object, "left", left);
+    json_object_set_int_member(object, "expiring", counts->expiring);
     json_object_set_int_member(object, "restored", (gint64)counts->restored);
     json_object_set_int_member(object, "failed", (gint64)counts->failed);
     json_object_set_array_member(object, "skipped", json_array_ref(u->skipped));
@@ -178,14 +173,20 @@ static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
   g_string_printf(text, "%" G_GUINT64_FORMAT " restored from %s%s", counts->restored,
                   u->at != NULL ? "snapshot " : "the trash", u->at != NULL ? u->at : "");
   if (deleted != NULL)
-    g_string_append_printf(text, " (deleted %s)", deleted);
+    g_string_append_printf(text, " (%s %s)",
+                           qfs_trash_entry_is_replaced(u->last) ? "overwritten" : "deleted",
+                           deleted);
   g_string_append_printf(text, ", %" G_GUINT64_FORMAT " skipped, %" G_GUINT64_FORMAT " failed\n",
                          counts->n_skipped, counts->failed);
-  if (left > 0)
-    g_string_append_printf(
-        text,
-        "%u deleted by other commands (often temporary files) stay in the trash; see --list\n",
-        left);
+  cli_history_append_expiring(text, counts->expiring);
+  if (left > 0) {
+    g_string_append_printf(text, "%u file%s", files, files == 1 ? "" : "s");
+    if (directories > 0)
+      g_string_append_printf(text, " and %u director%s", directories,
+                             directories == 1 ? "y" : "ies");
+    g_string_append_printf(text, " from other removals remain%s in the trash; --all restores %s\n",
+                           left == 1 && directories == 0 ? "s" : "", left == 1 ? "it" : "them");
+  }
   return cli_print(text->str) ? outcome : CLI_FAILED;
 }
 
@@ -206,16 +207,6 @@ static gboolean is_name_taken(const Undelete *u, const QfsRestore *what) {
   return TRUE;
 }
 
-static int fail_with_nothing_missing(const Undelete *u) {
-  g_autofree char *path = qfs_shell_word(u->history.path);
-  cli_fail(
-      cli_code(EEXIST),
-      "undelete: nothing is missing%s; to get an earlier version, see 'quorumfs log %s' and use "
-      "'quorumfs restore', or --into with an empty directory",
-      u->at == NULL ? " that the last command deleted" : "", path);
-  return CLI_FAILED;
-}
-
 static int restore(Undelete *u) {
   u->target = g_strdup(u->into != NULL ? u->into->absolute : u->history.root);
   g_auto(CliFd) to = cli_open_below(u->into != NULL ? u->into->file : u->history.store->root, "",
@@ -234,6 +225,7 @@ static int restore(Undelete *u) {
                            .path = is_by_name ? cli_name_of(u->history.key) : u->history.key,
                            .nodes = u->removal != NULL ? u->removal->nodes : NULL,
                            .trash = trash,
+                           .named = u->into == NULL ? u->history.key : NULL,
                            .skipped = report_skipped,
                            .failed = report_failed,
                            .restored = report_restored,
@@ -247,7 +239,7 @@ static int restore(Undelete *u) {
   if (u->removal != NULL)
     counts.failed += report_left_out(u);
   int status = print_counts(u, &counts);
-  if (counts.restored + counts.failed == 0 && cli_stopped_by == 0)
+  if (counts.restored + counts.failed + counts.expiring == 0 && cli_stopped_by == 0)
     status = fail_with_nothing_missing(u);
   if (cli_stopped_by != 0) {
     cli_fail(CLI_CODE_FAILED,
@@ -272,44 +264,48 @@ static int check_snapshot(Undelete *u) {
   if (status != CLI_OK)
     return status;
   g_hash_table_insert(u->snapshots, g_strdup(u->history.root), g_strdup(u->at));
-  struct stat st;
-  const int error = stat_in_snapshot(u, u->at, &st);
-  if (error == ENOENT)
-    cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s does not exist in snapshot %s", u->history.path,
-             u->at);
-  return error == 0        ? CLI_OK
-         : error == ENOENT ? CLI_FAILED
-                           : cli_history_fail(&u->history, u->history.path, error);
+  g_auto(QfsVersion) version = qfs_timeline_find(&u->history, u->at);
+  return version.error == 0        ? CLI_OK
+         : version.error == ENOENT ? qfs_timeline_fail_absent(&u->history, u->at)
+                                   : cli_history_fail(&u->history, u->history.path, version.error);
 }
 
-/* With --into, chooses a snapshot if it has a later version of an overwritten file than the trash. */
-static void choose_earlier_version(Undelete *u, JsonObject *status) {
-  struct stat st;
-  const char *when = find_snapshot(u, status, &st);
-  if (when == NULL || (u->last != NULL && st.st_ctim.tv_sec * 1000 + st.st_ctim.tv_nsec / 1000000 <=
-                                              qfs_trash_entry_time(u->last) / 1000000))
-    return;
-  u->at = g_strdup(when);
-  u->last = NULL;
+/* Sets u->at to the last version of an overwritten file, or leaves it NULL. Returns an exit status. */
+static int choose_earlier_version(Undelete *u) {
+  int status;
+  g_autoptr(GArray) rows = qfs_timeline_rows(&u->history, &status);
+  const QfsTimelineRow *row = qfs_timeline_previous(&u->history, rows);
+  u->at = row != NULL ? g_strdup(row->at) : NULL;
+  return status;
 }
 
 static int restore_deleted(Undelete *u, QfsDeleted *top, JsonObject *status) {
-  u->last = u->entry != 0 ? qfs_deleted_entry(top, (guint)u->entry) : qfs_deleted_last(top);
+  const gboolean is_overwritten = top->live != NULL && top->live->kind != QFS_KIND_DIRECTORY;
+  if (is_overwritten && u->into != NULL && u->entry == 0 && u->at == NULL) {
+    if (choose_earlier_version(u) != CLI_OK)
+      return CLI_FAILED;
+    if (u->at == NULL)
+      return fail_with_nothing_missing(u);
+    if (qfs_timeline_where(&u->history, u->at) == QFS_IN_SNAPSHOT)
+      return restore(u);
+  }
+  g_autofree char *at = g_steal_pointer(&u->at);
+  u->last = at != NULL      ? qfs_timeline_entry(top, at)
+            : u->entry != 0 ? qfs_deleted_version(top, (guint)u->entry)
+                            : qfs_deleted_last(top);
+  if (at != NULL && u->last == NULL)
+    return qfs_timeline_fail_absent(&u->history, at);
   if (u->entry != 0 && u->last == NULL) {
-    cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s has no entry %d; see 'quorumfs undelete --list'",
-             u->history.path, u->entry);
+    g_autofree char *path = qfs_shell_word(u->history.path);
+    cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s has no entry %d; see 'quorumfs undelete --list %s'",
+             u->history.path, u->entry, path);
     return CLI_FAILED;
   }
-  const gboolean is_overwritten = top->live != NULL && top->live->kind != QFS_KIND_DIRECTORY;
-  if (is_overwritten && u->into != NULL && u->entry == 0)
-    choose_earlier_version(u, status);
-  if (u->at != NULL)
-    return restore(u);
   if (top->live == NULL && !qfs_record_exists(u->last))
     return fail_not_in_trash(u, top, status);
   if (u->last == NULL)
     return fail_with_nothing_missing(u);
-  if (u->all)
+  if (u->all && !is_overwritten)
     u->last = NULL;
   g_auto(QfsRemoval) removal = qfs_deleted_select(top, u->last, u->into == NULL);
   u->removal = &removal;
@@ -326,7 +322,7 @@ static int use_trash(Undelete *u) {
     return cli_history_fail(&u->history, u->history.path, errno == ENOENT ? EPROTO : errno);
   g_autoptr(JsonParser) parser = json_parser_new();
   JsonObject *status = cli_history_status(&u->history, parser);
-  g_autoptr(QfsDeleted) top = status != NULL ? qfs_deleted_load(&u->history) : NULL;
+  g_autoptr(QfsDeleted) top = status != NULL ? qfs_deleted_load(&u->history, TRUE) : NULL;
   if (top == NULL)
     return CLI_FAILED;
   return u->list ? cli_undelete_list(&u->history, top, u->json) : restore_deleted(u, top, status);
@@ -352,8 +348,10 @@ static CliPath *resolve_into(const char *into) {
 
 static int run(Undelete *u, const char *path) {
   int status = cli_history_find(&u->history, path, u->list ? 0 : CLI_PATH_CHANGES);
-  if (status == CLI_OK && u->at == NULL)
-    return use_trash(u);
+  const QfsWhere where =
+      status == CLI_OK && u->at != NULL ? qfs_timeline_where(&u->history, u->at) : QFS_IN_TRASH;
+  if (status == CLI_OK && where != QFS_IN_SNAPSHOT)
+    return where == QFS_IN_TRASH ? use_trash(u) : fail_with_nothing_missing(u);
   if (status == CLI_OK)
     status = check_snapshot(u);
   return status == CLI_OK ? restore(u) : status;
@@ -381,10 +379,11 @@ int cli_undelete(int argc, char **argv) {
                  "attributes. Existing files are never overwritten; they are listed as skipped.",
       .description =
           "A file returns exactly as it was when it was deleted. For a directory, the last\n"
-          "command that deleted something in it is undone, such as 'rm -r'.\n"
+          "removal in it is undone, which is all deletions back to a pause of ten seconds.\n"
+          "Keys that expire are skipped. If PATH is one, it gets its original deadline.\n"
           "\n" CLI_HELP_WHEN "\n"
-          "To recover an overwritten file, use --into, which restores the newest version\n"
-          "that differs from the current one, or 'quorumfs log' and 'quorumfs restore'.\n"
+          "To undo '>', 'sed -i' or 'mv' over a file, use 'quorumfs log' and 'quorumfs\n"
+          "restore', or --into, which restores the newest version with other content.\n"
           "\n"
           "Exit status:\n"
           "  0  all missing files were restored\n"

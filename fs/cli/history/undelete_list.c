@@ -8,7 +8,7 @@
 static gint64 size_of(const CliHistory *history, const QfsDeleted *node, const QfsRecord *entry) {
   if (!qfs_record_is_link(entry))
     return entry->kind == QFS_KIND_DIRECTORY ? -1 : (gint64)entry->attr.size;
-  g_autofree char *source = qfs_deleted_source(entry),
+  g_autofree char *source = qfs_deleted_source(node, entry),
                   *path = g_build_filename(QFS_AT_NAME, source, node->name, NULL);
   g_auto(CliFd) file = cli_open_control(history->store, path, O_PATH | O_NOFOLLOW);
   struct stat st;
@@ -16,7 +16,7 @@ static gint64 size_of(const CliHistory *history, const QfsDeleted *node, const Q
 }
 
 static JsonObject *describe(const CliHistory *history, const QfsDeleted *node, guint n) {
-  const QfsRecord *entry = qfs_deleted_entry(node, n);
+  const QfsRecord *entry = qfs_deleted_version(node, n);
   const gint64 size = size_of(history, node, entry);
   g_autofree char *path = qfs_deleted_path(node, history->root),
                   *time =
@@ -30,6 +30,7 @@ static JsonObject *describe(const CliHistory *history, const QfsDeleted *node, g
     json_object_set_int_member(object, "size", size);
   else
     json_object_set_null_member(object, "size");
+  json_object_set_boolean_member(object, "replaced", qfs_trash_entry_is_replaced(entry));
   json_object_set_boolean_member(object, "exists", node->live != NULL);
   return object;
 }
@@ -45,7 +46,9 @@ static void append_row(GString *table, JsonObject *entry) {
                          json_object_get_string_member(entry, "deleted"), size,
                          cli_number(entry, "entry"), path,
                          json_object_get_boolean_member(entry, "directory") ? "/" : "",
-                         json_object_get_boolean_member(entry, "exists") ? "  (name in use)" : "");
+                         json_object_get_boolean_member(entry, "replaced") ? "  (overwritten)"
+                         : json_object_get_boolean_member(entry, "exists") ? "  (name in use)"
+                                                                           : "");
 }
 
 int cli_undelete_list(const CliHistory *history, QfsDeleted *top, gboolean json) {
@@ -55,7 +58,7 @@ int cli_undelete_list(const CliHistory *history, QfsDeleted *top, gboolean json)
   JsonArray *list = json_array_new();
   json_object_set_array_member(result, "entries", list);
   for (guint i = 0; i < all->len; i++)
-    for (guint n = 1; qfs_deleted_entry(all->pdata[i], n) != NULL; n++) {
+    for (guint n = 1; qfs_deleted_version(all->pdata[i], n) != NULL; n++) {
       g_autoptr(JsonObject) entry = describe(history, all->pdata[i], n);
       if (json)
         json_array_add_object_element(list, g_steal_pointer(&entry));

@@ -104,9 +104,9 @@ fi
 # ---- history ----
 if has_nodes "history keeps deadlines"; then
   put saved x --ttl 1h && put removed x --ttl 1h && mkdir "$mnt/.quorumfs/snapshots/before"
-  original=$(deadline saved)
+  original=$(deadline saved) removed=$(deadline removed)
   rm "$mnt/removed" && "$QUORUMFS" undelete "$mnt/removed" >/dev/null
-  is "$(cat "$mnt/removed"):$(deadline removed)" x: "undelete clears the deadline"
+  is "$(cat "$mnt/removed"):$(deadline removed)" "x:$removed" "undelete keeps the deadline"
   set_ttl saved 1ms && within 60 is_gone saved
   is "$(cat "$mnt/.quorumfs/snapshots/before/saved")" x "a snapshot keeps an expired key"
   "$QUORUMFS" undelete "$mnt/saved" &>/dev/null

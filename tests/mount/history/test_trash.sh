@@ -8,6 +8,12 @@ undelete() { "$QUORUMFS" undelete "$@" >"$work/said"; }
 entries() { "$QUORUMFS" undelete --list --json "$1" | jq -c "[.entries[].$2]"; }
 names() { (cd "$1" && find . -mindepth 1 -printf '%P\n' | LC_ALL=C sort | xargs); }
 
+# mount_later SECONDS: mounts the store with a clock that is ahead, in place of a pause.
+mount_later() {
+  printf '%-31d\n' "$1" >"$work/clock"
+  QFS_CLOCK=$work/clock LD_PRELOAD=$(dirname "$QUORUMFS")/tests/lib/clockjump.so mount_store snapshot_interval=1h
+}
+
 # --- one file ---
 for name in f 0 a0 $'\1' $'\xff x'; do
   echo "$name" >"$mnt/$name" && rm "$mnt/$name" && undelete "$mnt/$name"
@@ -35,12 +41,14 @@ fails_with 2 "only one of" "--all cannot be combined with --at" undelete --all -
 # --- trees ---
 make_tree() { mkdir -p "$1"/{sub/deep,empty} && touch "$1"/{a,sub/b,sub/deep/c}; }
 tree="a empty sub sub/b sub/deep sub/deep/c"
-make_tree "$mnt/t" && touch "$mnt"/t/{lock,empty/lock} && rm "$mnt"/t/{lock,empty/lock} && rm -r "$mnt/t"
+make_tree "$mnt/t" && mkdir "$mnt/t/old" && touch "$mnt"/t/{lock,empty/lock,old/x} && rm -r "$mnt"/t/{lock,empty/lock,old}
+unmount_store
+mount_later 11 && rm -r "$mnt/t"
 kill_daemon
-mount_store snapshot_interval=1h || exit 1
+mount_later 11 || exit 1
 undelete "$mnt/t"
-is "$(names "$mnt/t")" "$tree" "rm -r is undone after kill -9, without the files that were deleted before it"
-has "$(cat "$work/said")" "2 deleted by other commands" "undelete says what it has left"
+is "$(names "$mnt/t")" "$tree" "rm -r is undone after kill -9, without the files that were deleted before a pause"
+has "$(cat "$work/said")" "3 files and 1 directory from other removals remain in the trash; --all" "undelete says what it has left"
 fails_with 1 "nothing is missing" "repeating the command restores nothing more" undelete "$mnt/t"
 undelete --all "$mnt/t"
 passes "--all restores the earlier deletions" test -e "$mnt/t/lock" -a -e "$mnt/t/empty/lock"
@@ -48,13 +56,15 @@ by_glob() { rm -r "${1:?}"/*; }
 by_rmdir() { by_glob "$1" && rmdir "$1"; }
 by_one_process_each() { find "$1" -depth -exec rm -d {} \;; }
 by_loop_over_files() { find "$1" -type f -exec rm {} \;; }
+by_loop_of_trees() { for name in "$1"/*; do rm -r "$name"; done; }
+by_xargs() { find "$1" -mindepth 1 -maxdepth 1 -print0 | xargs -0 -n 1 -P 4 rm -r; }
 by_rm_and_mkdir() { rm -r "$1" && mkdir "$1"; }
 by_threads() {
   python3 -c 'import glob, os, shutil, sys, threading
 for path in glob.glob(sys.argv[1] + "/*"):
     threading.Thread(target=shutil.rmtree if os.path.isdir(path) else os.unlink, args=[path]).start()' "$1"
 }
-for way in by_loop_over_files by_glob by_rmdir by_one_process_each by_rm_and_mkdir by_threads; do
+for way in by_loop_over_files by_glob by_rmdir by_one_process_each by_loop_of_trees by_xargs by_rm_and_mkdir by_threads; do
   make_tree "$mnt/$way" && $way "$mnt/$way" && undelete "$mnt/$way"
   is "$? $(names "$mnt/$way")" "0 $tree" "a removal $way is undone"
 done

@@ -1,0 +1,192 @@
+/* timeline.c - merges the snapshots and the trash entries of a path by their sequence numbers. See
+ * timeline.h. */
+#include "fs/cli/history/timeline.h"
+
+#include "fs/util/shell.h"
+#include "fs/util/snapshot_name.h"
+
+#include <string.h>
+
+#define NS_PER_S G_GINT64_CONSTANT(1000000000)
+
+/* ---- Selecting a version ---- */
+
+QfsWhere qfs_timeline_where(const CliHistory *history, const char *when) {
+  guint64 dir, until;
+  const QfsWhere where = strcmp(when, QFS_WHEN_NOW) == 0            ? QFS_IN_LIVE_TREE
+                         : qfs_trash_name_parse(when, &dir, &until) ? QFS_IN_TRASH
+                                                                    : QFS_IN_SNAPSHOT;
+  return where != QFS_IN_SNAPSHOT && cli_history_has_snapshot(history, when) ? QFS_IN_SNAPSHOT
+                                                                             : where;
+}
+
+const QfsRecord *qfs_timeline_entry(const QfsDeleted *node, const char *when) {
+  const QfsRecord *entry;
+  for (guint n = 1; (entry = qfs_deleted_version(node, n)) != NULL; n++) {
+    g_autofree char *source = qfs_deleted_source(node, entry);
+    if (strcmp(source, when) == 0)
+      break;
+  }
+  return entry;
+}
+
+int qfs_timeline_resolve(const CliHistory *history, char **when) {
+  const QfsWhere where = qfs_timeline_where(history, *when);
+  if (where != QFS_IN_TRASH)
+    return where == QFS_IN_SNAPSHOT ? cli_history_resolve(history, when) : CLI_OK;
+  g_autoptr(QfsDeleted) node = qfs_deleted_load(history, FALSE);
+  if (node == NULL)
+    return CLI_FAILED;
+  return qfs_timeline_entry(node, *when) != NULL ? CLI_OK
+                                                 : qfs_timeline_fail_absent(history, *when);
+}
+
+static QfsVersion find_in(const CliHistory *history, QfsWhere where, const char *when) {
+  g_auto(CliFd) top = cli_history_open(history, where != QFS_IN_LIVE_TREE ? when : NULL);
+  if (top < 0 && errno == ENOENT)
+    errno = ESTALE;
+  return qfs_version_find(top, where == QFS_IN_TRASH ? cli_name_of(history->key) : history->key);
+}
+
+QfsVersion qfs_timeline_find(const CliHistory *history, const char *when) {
+  return find_in(history, qfs_timeline_where(history, when), when);
+}
+
+/* ---- Listing the versions ---- */
+
+/* A point at which the path can be looked up. */
+typedef struct {
+  QfsWhere where;
+  char *at;
+  guint64 seq;     /* A snapshot's position, or the UNTIL of an entry. */
+  gint64 time_s;   /* The time of the snapshot, the deletion or the replacement. */
+  gboolean is_end; /* Set if the file was deleted directly afterwards. */
+} State;
+
+static void state_clear(gpointer state) {
+  g_free(((State *)state)->at);
+}
+
+static gint by_seq(gconstpointer a, gconstpointer b) {
+  const State *x = a, *y = b;
+  return x->seq != y->seq ? (x->seq > y->seq) - (x->seq < y->seq) : (int)x->where - (int)y->where;
+}
+
+/* Returns a new array of the States, oldest first. */
+static GArray *list_states(JsonObject *status, const QfsDeleted *node) {
+  GArray *states = g_array_new(FALSE, FALSE, sizeof(State));
+  g_array_set_clear_func(states, state_clear);
+  const gint64 now_s = g_get_real_time() / G_USEC_PER_SEC;
+  JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
+  for (guint i = 0; i < json_array_get_length(snapshots); i++) {
+    JsonObject *snapshot = json_array_get_object_element(snapshots, i);
+    State state = {QFS_IN_SNAPSHOT, g_strdup(cli_history_when(snapshot)),
+                   (guint64)cli_number(snapshot, "id"), now_s, FALSE};
+    qfs_snapshot_time_parse(json_object_get_string_member(snapshot, "time"), now_s, &state.time_s);
+    g_array_append_val(states, state);
+  }
+  const QfsRecord *entry;
+  for (guint n = 1; (entry = qfs_deleted_version(node, n)) != NULL; n++) {
+    const State state = {QFS_IN_TRASH, qfs_deleted_source(node, entry), entry->seq,
+                         qfs_trash_entry_time(entry) / NS_PER_S,
+                         !qfs_trash_entry_is_replaced(entry)};
+    g_array_append_val(states, state);
+  }
+  const State live = {QFS_IN_LIVE_TREE, g_strdup(QFS_WHEN_NOW), G_MAXUINT64, now_s, FALSE};
+  g_array_append_val(states, live);
+  g_array_sort(states, by_seq);
+  return states;
+}
+
+/* Returns the kind of change between two versions, or NULL if there is none. */
+static const char *change_between(const QfsVersion *before, const QfsVersion *after) {
+  if (before->error != 0 || after->error != 0)
+    return before->error == after->error ? NULL : after->error == 0 ? "added" : "removed";
+  const QfsDifference difference = qfs_version_compare(before, after);
+  if (difference == QFS_CONTENT_DIFFERS ||
+      (S_ISDIR(after->st.st_mode) && !qfs_same_time(before->st.st_mtim, after->st.st_mtim)))
+    return "changed";
+  return difference != QFS_NOTHING_DIFFERS ? "attributes" : NULL;
+}
+
+static void row_clear(gpointer row) {
+  g_free(((QfsTimelineRow *)row)->at);
+}
+
+/* `previous` is the last state before `state`, or NULL. */
+static void add_row(GArray *rows, const QfsVersion *version, const char *change, const State *state,
+                    const State *previous) {
+  const gboolean exists = version->error == 0;
+  const gint64 removed_s = previous != NULL && previous->is_end ? previous->time_s : state->time_s;
+  const QfsTimelineRow row = {.change = change,
+                              .at = g_strdup(state->at),
+                              .where = state->where,
+                              .time_s = exists ? version->st.st_ctim.tv_sec : removed_s,
+                              .size = exists && !S_ISDIR(version->st.st_mode) ? version->st.st_size
+                                                                              : -1,
+                              .exists = exists};
+  g_array_prepend_val(rows, row);
+}
+
+GArray *qfs_timeline_rows(const CliHistory *history, int *out_status) {
+  GArray *rows = g_array_new(FALSE, FALSE, sizeof(QfsTimelineRow));
+  g_array_set_clear_func(rows, row_clear);
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_history_status(history, parser);
+  g_autoptr(QfsDeleted) node = status != NULL ? qfs_deleted_load(history, FALSE) : NULL;
+  *out_status = node != NULL ? CLI_OK : CLI_FAILED;
+  if (node == NULL)
+    return rows;
+  g_autoptr(GArray) states = list_states(status, node);
+  g_auto(QfsVersion) before = {.parent = -1, .error = ENOENT};
+  const State *previous = NULL;
+  for (guint i = 0; i < states->len; i++) {
+    const State *state = &g_array_index(states, State, i);
+    cli_draw_progress(history->command, i * 100 / states->len);
+    g_auto(QfsVersion) version = find_in(history, state->where, state->at);
+    if (version.error == ESTALE) /* The snapshot or entry has expired meanwhile. */
+      continue;
+    if (version.error != 0 && version.error != ENOENT) {
+      cli_erase_progress();
+      *out_status = cli_history_fail(history, state->at, version.error);
+      continue;
+    }
+    const char *change = change_between(&before, &version);
+    if (change != NULL)
+      add_row(rows, &version, change, state, previous);
+    qfs_version_clear(&before);
+    before = version;
+    version.parent = -1;
+    previous = state;
+  }
+  cli_erase_progress();
+  return rows;
+}
+
+const QfsTimelineRow *qfs_timeline_previous(const CliHistory *history, const GArray *rows) {
+  g_auto(QfsVersion) live = find_in(history, QFS_IN_LIVE_TREE, NULL);
+  for (guint i = 0; i < rows->len; i++) {
+    const QfsTimelineRow *row = &g_array_index(rows, QfsTimelineRow, i);
+    g_auto(QfsVersion) version = find_in(history, row->where, row->at);
+    if (version.error == 0 && row->where != QFS_IN_LIVE_TREE &&
+        (live.error != 0 || qfs_version_compare(&version, &live) == QFS_CONTENT_DIFFERS))
+      return row;
+  }
+  return NULL;
+}
+
+int qfs_timeline_fail_absent(const CliHistory *history, const char *when) {
+  int status;
+  g_autoptr(GArray) rows = qfs_timeline_rows(history, &status);
+  const QfsWhere where = qfs_timeline_where(history, when);
+  g_autofree char *path = qfs_shell_word(history->path);
+  g_autofree char *advice = rows->len > 0
+                                ? g_strdup_printf("'quorumfs log %s' lists its versions", path)
+                                : g_strdup("the store has no version of this path");
+  cli_fail(CLI_CODE_NOT_FOUND, "%s: %s %s%s; %s", history->command, history->path,
+           where == QFS_IN_SNAPSHOT ? "does not exist in snapshot "
+           : where == QFS_IN_TRASH  ? "has no trash entry "
+                                    : "does not exist ",
+           when, advice);
+  return CLI_FAILED;
+}

@@ -1,0 +1,47 @@
+/* timeline.h - the versions of one path in the snapshots, in the trash and now.
+ *
+ * A version is selected by a WHEN: the name or time of a snapshot, the name of a trash entry
+ * (qfs_trash_name), or "now". The name of a snapshot takes precedence over the other two.
+ *
+ * Errors: a function that returns an exit status has printed its error.
+ *
+ * Threading: call these functions from the main thread only. They block on the mount.
+ */
+#pragma once
+
+#include "fs/cli/history/compare.h"
+#include "fs/cli/history/deleted.h"
+
+G_BEGIN_DECLS
+
+#define QFS_WHEN_NOW "now"
+
+typedef enum { QFS_IN_SNAPSHOT, QFS_IN_TRASH, QFS_IN_LIVE_TREE } QfsWhere;
+
+/* Returns where the version `when` is. */
+QfsWhere qfs_timeline_where(const CliHistory *history, const char *when);
+/* Like cli_history_resolve, but also accepts "now" and the path's trash entries. */
+int qfs_timeline_resolve(const CliHistory *history, char **when);
+/* Looks the path up in the version `when`, which has been resolved. */
+QfsVersion qfs_timeline_find(const CliHistory *history, const char *when);
+/* Returns the entry of `node` that `when` names, or NULL. */
+const QfsRecord *qfs_timeline_entry(const QfsDeleted *node, const char *when);
+
+typedef struct {
+  const char *change; /* "added", "changed", "attributes" or "removed". */
+  char *at;           /* The WHEN of the first state that shows the change. */
+  QfsWhere where;
+  gint64 time_s; /* The time of the change. A removal may have happened earlier. */
+  gint64 size;   /* In bytes, or -1 for a directory or a removal. */
+  gboolean exists;
+} QfsTimelineRow;
+
+/* Returns a new array of the path's QfsTimelineRows, newest first. If a version cannot be read, prints
+ * an error, continues with the rest, and sets *out_status to CLI_FAILED. Otherwise sets it to CLI_OK. */
+GArray *qfs_timeline_rows(const CliHistory *history, int *out_status);
+/* Returns the newest row that has the path with other content than it has now, or NULL. */
+const QfsTimelineRow *qfs_timeline_previous(const CliHistory *history, const GArray *rows);
+/* Reports that the path does not exist in the version `when`, with advice, and returns CLI_FAILED. */
+int qfs_timeline_fail_absent(const CliHistory *history, const char *when);
+
+G_END_DECLS

@@ -1,0 +1,86 @@
+#!/usr/bin/env bash
+# Goal: `log` lists the versions in snapshots, in the trash and now; `get --at` and `restore --at` accept each row; and the
+# advice in an error works.
+. "$(dirname "$0")/../../lib/tap.sh"
+request_timeout_ms=30000
+mount_store snapshot_interval=1h || exit 1
+cd "$mnt" || exit 1
+q() { "$QUORUMFS" "$@"; }
+rows() { q log --json "$1" | jq -r ".versions[] | $2" | xargs; }
+deadline() { getfattr --only-values -n user.quorumfs.expires "$1" 2>/dev/null; }
+# follow_advice ARGUMENT...: runs a command that fails, and then the command with which its error ends.
+follow_advice() {
+  local error
+  error=$(q "$@" 2>&1 >/dev/null) || eval "q ${error##*: quorumfs }" >/dev/null
+}
+
+# ---- The rows ----
+
+echo one >f && q snapshot create first >/dev/null
+echo more >>f && sed -i s/more/edited/ f
+rm f && q snapshot create gone >/dev/null
+echo moved >g && echo last >f && mv g f
+is "$(rows f '"\(.change):\(.size):\(.source)"')" \
+  "changed:6:now added:5:trash removed:null:snapshot changed:11:trash changed:9:trash added:4:snapshot" \
+  "log merges the snapshots, the trash and the current version"
+expected=(moved last "" "one edited" "one more" one)
+read -ra versions <<<"$(rows f .at)"
+for i in "${!versions[@]}"; do
+  is "$(q get --at "${versions[i]}" f 2>/dev/null | xargs)" "${expected[i]}" "get --at prints row $i"
+done
+is "$(q get --json --at "${versions[1]}" f | jq -c '[.value, .at]')" "[\"last\\n\",\"${versions[1]}\"]" "get --json --at names the version"
+fails_with 1 "quorumfs log f" "get --at of a removal says that the key did not exist" q get --at gone f
+# Each restore deletes a file of this name, which can push the other entries out of the trash.
+for i in 0 4 5 2; do
+  q restore --at "${versions[i]}" f >/dev/null
+  is "$? $(xargs 2>/dev/null <f)" "0 ${expected[i]}" "restore --at accepts row $i"
+done 2>/dev/null
+echo other >other && sed -i s/o/O/ other
+fails_with 2 "has no trash entry" "the entry of another file is refused" q get --at "$(rows other .at | cut -d' ' -f2)" f
+fails_with 2 "quorumfs get --at" "diff names the command that prints an entry" q diff "${versions[4]}" -- f
+
+mkdir -p -m 750 a/b && echo deep >a/b/c && rm -r a
+q restore --at "$(rows a/b/c .at | cut -d' ' -f2)" a/b/c >/dev/null
+is "$(cat a/b/c) $(stat -c %a a/b)" "deep 750" "an entry returns with its missing parents"
+ln -s other link && q snapshot create linked >/dev/null && ln -sfn a/b/c link
+is "$(q get --at linked link)" Other "get --at follows a link as it was then"
+
+# ---- Advice ----
+
+echo good >edited && sed -i s/good/oops/ edited
+follow_advice undelete edited
+is "$(cat edited)" good "the advice of undelete for an overwritten file works"
+mkdir tree && echo leaf >tree/leaf && rm -r tree
+follow_advice restore --at "$(rows tree .at | cut -d' ' -f2)" tree
+is "$(cat tree/leaf)" leaf "so does that of restore for a deleted directory"
+echo renamed >before && q snapshot create renamed >/dev/null && mv before after
+follow_advice undelete before
+is "$(cat before)" renamed "and that of undelete for a file that only a snapshot has"
+mkdir "$work/into"
+fails_with 1 "no other version" "--into is not advised when it has just failed" q undelete --into "$work/into" after
+fails_with 1 "the store has no version" "log is not advised for a path that it does not know" q restore --at first unknown
+
+# ---- Keys that expire ----
+
+mkdir app && echo conf >app/conf && q put -q app/leader me --ttl 1h && original=$(deadline app/leader)
+q snapshot create leases >/dev/null
+for source in "" "--at leases"; do
+  rm -r app
+  # shellcheck disable=SC2086 # The source may be two words or none.
+  {
+    has "$(q undelete $source app)" "1 expiring key skipped" "undelete $source says that it skips an expiring key"
+    is "$(ls app)" conf "which stays away"
+    q undelete $source app/leader >/dev/null
+  }
+  is "$(cat app/leader) $(deadline app/leader)" "me $original" "a key that is named returns with its deadline"
+done
+rm app/leader && mkdir copies
+q undelete --into copies app/leader >/dev/null
+is "$(cat copies/leader):$(deadline copies/leader)" me: "--into copies its bytes"
+printf '%-31d\n' 7200 >"$work/clock"
+fails_with 1 "--into DIR" "a key whose deadline has passed does not return" \
+  env QFS_CLOCK="$work/clock" LD_PRELOAD="$(dirname "$QUORUMFS")/tests/lib/clockjump.so" "$QUORUMFS" undelete app/leader
+
+cd / || exit 1
+unmount_store
+finish
