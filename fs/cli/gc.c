@@ -106,10 +106,11 @@ static int print_history_result(const CliJob *run, JsonObject *status, gpointer 
 }
 
 int cli_gc(int argc, char **argv) {
-  gboolean json = FALSE, history = FALSE;
+  gboolean json = FALSE, history = FALSE, dry_run = FALSE;
   const GOptionEntry entries[] = {
       {"history", 0, 0, G_OPTION_ARG_NONE, &history,
        "delete automatic snapshots and the trash instead", NULL},
+      {"dry-run", 0, 0, G_OPTION_ARG_NONE, &dry_run, "with --history, only show what holds the space", NULL},
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
@@ -122,7 +123,8 @@ int cli_gc(int argc, char **argv) {
       "\n"
       "With --history, the command deletes all automatic snapshots and the old file\n"
       "versions that only they contain, after saying how much that is. This cannot be\n"
-      "undone. The trash is emptied too. Named snapshots are kept.\n"
+      "undone. The trash is emptied too. Named snapshots are kept. Add --dry-run to\n"
+ "see how much would go, and which paths have the most history.\n"
       "\n"
       "Exit status:\n"
       "  0  the collection finished\n"
@@ -135,6 +137,12 @@ int cli_gc(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
+  if (dry_run && !history) {
+    cli_fail(CLI_CODE_USAGE, "gc: --dry-run needs --history");
+    return CLI_USAGE;
+  }
+  if (dry_run)
+    return cli_history_usage(arguments[0], json);
   static const char *const options[] = {"history", NULL};
   static const CliKeywords keywords = {options, "--", ""};
   static const CliJob run = {.command = "gc",

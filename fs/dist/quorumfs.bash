@@ -38,7 +38,7 @@ _quorumfs_options() {
   snapshot | log | diff) echo '-j --json' ;;
   restore) echo '--at --dry-run -j --json' ;;
   undelete) echo '-l --list --all --entry --at --into -j --json' ;;
-  gc) echo '--history -j --json' ;;
+  gc) echo '--history --dry-run -j --json' ;;
   status) echo '-j --json -v --verbose' ;;
   config | nodes) echo '--force -j --json' ;;
   scrub) echo '--quick -j --json' ;;

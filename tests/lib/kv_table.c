@@ -427,6 +427,7 @@ static QfsStatus serve_snapshots(KvTable *table, QfsRequest *request) {
   switch ((QfsSnapshotAction)request->flags) {
   case QFS_SNAPSHOTS_CHANGES:
   case QFS_SNAPSHOTS_SET_UNDO:
+  case QFS_SNAPSHOTS_USAGE:
     return QFS_UNSUPPORTED;
   case QFS_SNAPSHOTS_LIST:
     request->snapshots = qfs_snapshot_list_new();

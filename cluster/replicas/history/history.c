@@ -19,6 +19,7 @@
 #include "cluster/replicas/history/object_sweep.h"
 #include "cluster/replicas/history/snapshot_record.h"
 #include "cluster/replicas/history/sweep.h"
+#include "cluster/replicas/history/usage.h"
 #include "cluster/replicas/membership/evict.h"
 #include "cluster/replicas/requests/list.h"
 #include "storage/broken.h"
@@ -426,6 +427,7 @@ void qfs_history_clear(QfsCoordinator *c) {
   qfs_object_sweep_stop(c);
   g_queue_clear_full(&c->history.sweep.objects, g_free);
   qfs_trash_free(c->history.trash);
+  qfs_usage_free(c->history.usage);
   g_ptr_array_unref(c->history.snapshots);
 }
 
@@ -608,6 +610,10 @@ static void snapshots_step(QfsCoordinator *c, QfsOp *op) {
   } else if (action == QFS_SNAPSHOTS_MEASURE) {
     if (!c->history.is_loaded || c->history.sweep.is_wanted || c->history.sweep.run != NULL)
       qfs_sweep_want(c, TRUE);
+    qfs_op_finish(c, op, QFS_OK);
+  } else if (action == QFS_SNAPSHOTS_USAGE) {
+    op->request->data = qfs_usage_encode(c->history.usage);
+    op->request->more = c->history.usage == NULL;
     qfs_op_finish(c, op, QFS_OK);
   } else if (!is_possible) {
     if (!c->history.is_loaded && c->history.load_status != QFS_OK && !qfs_quorum_is_pending(c))

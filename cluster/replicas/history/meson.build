@@ -6,4 +6,5 @@ cluster_sources += files(
   'read.c',
   'snapshot_record.c',
   'sweep.c',
+  'usage.c',
 )

@@ -125,6 +125,7 @@ typedef struct {
   /* Range of sequence numbers in which the historical versions that read this chunk row were
    * valid. `until` is 0 if no historical version reads the row. */
   guint64 birth, until;
+  const QfsRecord *newest; /* The historical version with that `until`. */
   guint rank; /* The highest rank of the trash entries that read the row, or 0 if none does. */
 } Need;
 
@@ -136,12 +137,14 @@ static void note_reader(Need *need, const QfsRecord *record) {
     return;
   }
   need->birth = need->until == 0 ? record->birth : MIN(need->birth, record->birth);
+  need->newest = until >= need->until ? record : need->newest;
   need->until = MAX(need->until, until);
   if (qfs_record_is_trash_entry(record))
     need->rank = MAX(need->rank, qfs_trash_entry_rank(record));
 }
 
 static void count_row(QfsCoordinator *c, const Need *need, guint64 bytes) {
+  qfs_sweep_attribute(c, need->newest, need->birth, need->until, bytes);
   if (need->rank == 0 || qfs_history_contains(c, need->birth, need->until))
     qfs_sweep_count(c, need->birth, need->until, bytes);
   else if (!qfs_trash_is_unswept(c->history.trash, need->until))

@@ -227,6 +227,8 @@ typedef struct {
   GTree *entries; /* The entries found so far, mapping each name to its QfsRecord. */
   guint limit;
   char *decided; /* The last key whose first version that outlived the snapshot has been seen. */
+  GPtrArray *page; /* The finished page, whose hard links are being completed. */
+  guint next;      /* The index in `page` of the next entry to examine. */
 } List;
 
 static void list_current(QfsCoordinator *c, QfsOp *op);
@@ -246,6 +248,37 @@ static void add(List *list, QfsRecord *record) {
 
 static gboolean is_behind_cut(const List *list, const char *name) {
   return list->cut != NULL && strcmp(name, list->cut) > 0;
+}
+
+static void complete_links(QfsCoordinator *c, QfsOp *op);
+
+/* A file that cannot be read is reported by its lookup, and must not fail the listing. */
+static void linked_file_found(QfsCoordinator *c, QfsStatus status, QfsRecord *file, gpointer data) {
+  QfsOp *op = data;
+  List *list = op->extra;
+  if (goes_on(c, op, QFS_OK)) {
+    g_autoptr(QfsRecord) link = list->page->pdata[list->next];
+    QfsRecord *completed = list->page->pdata[list->next++] = qfs_record_copy(link);
+    completed->birth = status == QFS_OK && file != NULL ? file->birth : link->birth;
+    qfs_op_note_progress(c, op);
+    complete_links(c, op);
+  }
+  qfs_op_unref(c, op);
+}
+
+/* Gives each hard link the `birth` of its file, which identifies the version that a GET returns, and
+ * then answers the request. */
+static void complete_links(QfsCoordinator *c, QfsOp *op) {
+  List *list = op->extra;
+  for (; list->next < list->page->len; list->next++) {
+    if (qfs_record_is_link(list->page->pdata[list->next])) {
+      g_autofree char *key = qfs_record_link_target(list->page->pdata[list->next]);
+      fetch_at_snapshot(c, op, key, linked_file_found, qfs_op_ref(op));
+      return;
+    }
+  }
+  op->request->entries = g_steal_pointer(&list->page);
+  qfs_op_finish(c, op, op->request->more && op->request->entries->len == 0 ? QFS_IO : QFS_OK);
 }
 
 /* Answers the request with one page. If entries of the directory may have been lost, the
@@ -268,8 +301,8 @@ static void end_page(QfsCoordinator *c, QfsOp *op) {
   }
   const gboolean may_lack = qfs_history_may_lack(c, request->snapshot, request->key);
   request->more = at != NULL || list->cut != NULL || may_lack;
-  request->entries = g_steal_pointer(&entries);
-  qfs_op_finish(c, op, may_lack && request->entries->len == 0 ? QFS_IO : QFS_OK);
+  list->page = g_steal_pointer(&entries);
+  complete_links(c, op);
 }
 
 /* Extends the directory listing with those historical versions in `records` that belong to the
@@ -349,6 +382,7 @@ static void list_free(gpointer data) {
   g_free(list->after);
   g_free(list->cut);
   g_free(list->decided);
+  g_clear_pointer(&list->page, g_ptr_array_unref);
   g_free(list);
 }
 

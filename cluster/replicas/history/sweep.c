@@ -18,6 +18,7 @@
 #include "cluster/replicas/history/budget.h"
 #include "cluster/replicas/history/history.h"
 #include "cluster/replicas/history/object_sweep.h"
+#include "cluster/replicas/history/usage.h"
 #include "cluster/replicas/membership/evict.h"
 #include "cluster/replicas/replication/disk_space.h"
 #include "storage/broken.h"
@@ -48,6 +49,7 @@ struct QfsSweep {
   /* The undecided trash entries of the last name, which may continue on the next page. */
   GPtrArray *namesakes;
   char *name;
+  QfsUsage *usage;
   guint64 snapshots_bytes, history_bytes;
 };
 
@@ -56,6 +58,7 @@ void qfs_sweep_stop(QfsCoordinator *c) {
   if (sweep == NULL)
     return;
   g_hash_table_unref(sweep->objects);
+  qfs_usage_free(sweep->usage);
   g_free(sweep->at);
   g_ptr_array_unref(sweep->namesakes);
   g_free(sweep->name);
@@ -89,6 +92,18 @@ void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 by
     *(is_in_snapshot ? &sweep->snapshots_bytes : &sweep->history_bytes) += bytes;
 }
 
+void qfs_sweep_attribute(QfsCoordinator *c, const QfsRecord *version, guint64 birth, guint64 until,
+                         guint64 bytes) {
+  if (c->history.sweep.run == NULL)
+    return;
+  for (guint i = 0; i < c->history.snapshots->len; i++) {
+    const QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+    if (kept->snapshot.name != NULL && qfs_snapshot_contains(kept, birth, until))
+      bytes = 0;
+  }
+  qfs_usage_add(c->history.sweep.run->usage, version, bytes);
+}
+
 /* ---- Scanning the historical versions ---- */
 
 /* Counts a historical version, or adds it to `garbage`. */
@@ -102,6 +117,7 @@ static void decide(QfsCoordinator *c, QfsSweep *sweep, const QfsRecord *record, 
     return;
   }
   const guint64 bytes = qfs_disk_use_of_record(record);
+  qfs_sweep_attribute(c, record, record->birth, until, bytes);
   if (is_in_snapshot)
     qfs_sweep_count(c, record->birth, until, bytes);
   if (qfs_record_is_trash_entry(record))
@@ -231,6 +247,7 @@ static void sweep_start(QfsCoordinator *c) {
       .epoch = c->view.epoch,
       .began_us = c->env->now_us(c->env),
       .nodes = qfs_listable(c),
+      .usage = qfs_usage_new(),
       .namesakes = qfs_records_new(),
       .objects = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL)};
   c->history.sweep.is_wanted = FALSE;
@@ -244,7 +261,7 @@ static void sweep_start(QfsCoordinator *c) {
   }
 }
 
-static void sweep_end(QfsCoordinator *c, const QfsSweep *sweep) {
+static void sweep_end(QfsCoordinator *c, QfsSweep *sweep) {
   const gint64 now_us = c->env->now_us(c->env);
   for (guint i = 0; i < c->history.snapshots->len; i++) {
     QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
@@ -252,6 +269,8 @@ static void sweep_end(QfsCoordinator *c, const QfsSweep *sweep) {
     kept->freed_bytes = kept->counted_freed;
   }
   qfs_trash_sweep_end(c->history.trash);
+  qfs_usage_free(c->history.usage);
+  c->history.usage = g_steal_pointer(&sweep->usage);
   c->history.snapshots_bytes = sweep->snapshots_bytes;
   c->history.history_bytes = sweep->history_bytes;
   c->history.sweep.at_us =

@@ -5,6 +5,7 @@
 #pragma once
 
 #include "cluster/replicas/core/types.h"
+#include "storage/record/record.h"
 
 G_BEGIN_DECLS
 
@@ -18,5 +19,9 @@ void qfs_sweep_want(QfsCoordinator *c, gboolean is_urgent);
 /* Adds `bytes` to the disk usage of each snapshot taken between the sequence numbers `birth` and
  * `until`. Does nothing unless a history sweep is running. */
 void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 bytes);
+/* Attributes `bytes` to the file of the historical version `version` (usage.h), unless a named snapshot
+ * was taken between `birth` and `until`. Does nothing unless a history sweep is running. */
+void qfs_sweep_attribute(QfsCoordinator *c, const QfsRecord *version, guint64 birth, guint64 until,
+                         guint64 bytes);
 
 G_END_DECLS

@@ -99,6 +99,7 @@ typedef struct {
 } QfsBudgetProgress;
 
 typedef struct QfsSweep QfsSweep;
+typedef struct QfsUsage QfsUsage;
 typedef struct QfsObjectSweep QfsObjectSweep;
 
 typedef struct {
@@ -128,6 +129,7 @@ typedef struct {
    * `snapshots_bytes` covers the versions that a named snapshot needs, and `history_bytes` covers
    * the rest. */
   guint64 snapshots_bytes, history_bytes;
+  QfsUsage *usage; /* The result of the last sweep, or NULL before the first. */
 
   struct {
     QfsSweep *run;

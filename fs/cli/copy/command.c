@@ -103,6 +103,21 @@ static void warn_about_clock(const CopyEndpoint *endpoint) {
              endpoint->is_target ? "target" : "source", warning);
 }
 
+static void note_history(const CliStore *source) {
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_read_status(source, parser, NULL);
+  if (status == NULL || !json_object_has_member(status, "snapshots"))
+    return;
+  JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
+  guint named = 0;
+  for (guint i = 0; i < json_array_get_length(snapshots); i++)
+    named += !json_object_get_null_member(json_array_get_object_element(snapshots, i), "name");
+  if (json_array_get_length(snapshots) > 0 || cli_number(status, "trash_bytes") > 0)
+    cli_error("copy: not copied: the source's snapshots (%u named) and its trash; to keep those, copy "
+              "the directory of the unmounted store",
+              named);
+}
+
 static int run(char **arguments, gboolean json, gboolean quiet) {
   g_auto(CopyEndpoint) source = {.is_target = FALSE}, target = {.is_target = TRUE};
   const int status = prepare(&source, &target, arguments);
@@ -120,6 +135,8 @@ static int run(char **arguments, gboolean json, gboolean quiet) {
   cli_erase_progress();
   if (!is_complete)
     return CLI_FAILED;
+  if (!quiet && !json)
+    note_history(source.mounted);
   g_autofree char *summary = json ? summary_json(&counts) : summary_text(&counts);
   return (quiet || cli_print(summary)) && counts.of[QFS_COPY_FAILED] == 0 ? CLI_OK : CLI_FAILED;
 }
@@ -134,10 +151,11 @@ int cli_copy(int argc, char **argv) {
   static const CliUsage usage = {
       .arguments = "SOURCE TARGET",
       .summary =
-          "Copy a whole store into another, including directories, links, attributes,\n"
-          "timestamps and deletions. If both stores have a version of a file, the newer one\n"
-          "wins, so a newer deletion in SOURCE removes the file from TARGET. Run the\n"
-          "command again to resume an interrupted copy or to copy later changes.",
+          "Copy all current files of a store into another, including directories, links,\n"
+          "attributes, timestamps and deletions. Snapshots and the trash are not copied.\n"
+          "If both stores have a version of a file, the newer one wins, so a newer deletion\n"
+          "in SOURCE removes the file from TARGET. Run the command again to resume an\n"
+          "interrupted copy or to copy later changes.",
       .description =
           "SOURCE and TARGET can each be:\n"
           "  MOUNTPOINT  a mounted store (only for root and the user who mounted it)\n"

@@ -15,4 +15,5 @@ program_sources += files(
   'timeline.c',
   'undelete.c',
   'undelete_list.c',
+  'usage.c',
 )

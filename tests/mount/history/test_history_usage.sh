@@ -1,0 +1,39 @@
+#!/usr/bin/env bash
+# Goal: users can see what holds the space of history, and what `copy` leaves behind.
+. "$(dirname "$0")/../../lib/tap.sh"
+request_timeout_ms=30000
+mount_store snapshot_interval=1h || exit 1
+cd "$mnt" || exit 1
+q() { "$QUORUMFS" "$@"; }
+usage() { q gc --history --dry-run --json "$mnt" | jq -r "$1"; }
+
+is "$(usage '"\(.disk_bytes) \(.paths)"')" "0 []" "a new store has no history"
+random_bytes 4M >kept && q snapshot create named >/dev/null && rm kept
+mkdir -p project/modules/{1..30} logs
+for i in {1..30}; do for k in 1 2 3 4 5; do random_bytes 6000 >"project/modules/$i/$k"; done; done
+random_bytes 6M >logs/huge && random_bytes 2M >logs/large && echo small >note
+rm -r project logs/{huge,large} note && mv logs moved
+is "$(usage '[.paths[].path | ltrimstr("'"$mnt"'/")] | join(" ")')" "moved/huge moved/large project/modules" \
+  "the largest files are listed where their directory is now, and many small ones by their deleted tree"
+is "$(usage '.paths[0].disk_bytes / 1048576 | floor')" 18 "a size counts all replicas"
+is "$(usage '.disk_bytes')" "$(status_number disk_history_bytes)" "the total agrees with status, and omits what a named snapshot keeps"
+has "$(q gc --history --dry-run "$mnt")" "MiB  $mnt/project/modules/" "the table has the sizes and the paths"
+passes "a dry run discards nothing" q undelete moved/huge
+fails_with 2 "--history" "--dry-run needs --history" q gc --dry-run "$mnt"
+
+has "$(q copy "$mnt" "store=$work/copy" 2>&1)" "not copied: the source's snapshots (1 named) and its trash" "copy says what it leaves behind"
+q gc --history "$mnt" &>/dev/null
+is "$(usage .disk_bytes)" 0 "after gc --history nothing is left"
+
+# ---- Inode numbers in a snapshot ----
+
+mkdir links && echo x >links/a && ln links/a links/b && q snapshot create linked >/dev/null && chmod 600 links/a
+q snapshot create changed >/dev/null && echo y >>links/b
+is "$(python3 -c 'import glob, os
+for top in glob.glob(".quorumfs/snapshots/*/links"):
+    for entry in list(os.scandir(top)):
+        print(entry.inode() == os.lstat(entry.path).st_ino)' | xargs)" "True True True True" "readdir and stat agree on a hard-linked file"
+
+cd / || exit 1
+unmount_store
+finish
