@@ -121,6 +121,8 @@ struct QfsTxn {
   gboolean is_durable;  /* The engine must not answer until the writes are on stable storage. */
   gboolean is_promised; /* The write may use the reserved space of a full disk. */
   gboolean skips_trash; /* An engine with a trash does not keep the deleted file there. */
+  /* The single write replaces the whole of a value that is worth keeping in a trash. */
+  gboolean replaces_value;
   /* The transaction writes nothing, but the engine must ensure that the existing `record` is
    * stored as safely as a new write would be. */
   gboolean confirms;

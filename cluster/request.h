@@ -332,7 +332,8 @@ typedef enum {
 
 /* With this bit, QfsRequest.snapshot selects the trash entry whose UNTIL is in the other bits
  * (storage/record/trash_entry.h) for GET, READ and SEEK, which fail with QFS_STALE if there is no
- * such entry. QFS_SNAPSHOTS_HOLD then protects the whole trash from a lack of disk space. */
+ * such entry. The replaced values of the hard-linked file with number N answer to every key "N/NAME".
+ * QFS_SNAPSHOTS_HOLD then protects the whole trash from a lack of disk space. */
 #define QFS_SNAPSHOT_TRASH (G_GUINT64_CONSTANT(1) << 63)
 
 enum {

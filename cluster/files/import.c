@@ -138,6 +138,7 @@ void qfs_rule_import(QfsTxn *txn) {
   g_autoptr(QfsRecord) made = imported(txn, base, number);
   if (qfs_is_directory(made) && !choose_lifetime(txn, base, made))
     return;
+  txn->replaces_value = qfs_record_exists(made) && qfs_value_is_worth_keeping(base, made);
   const QfsRecord *record = qfs_txn_put(txn, base, g_steal_pointer(&made));
   qfs_add_event(txn, event_of(record, base), record, base != name.entry ? name.key : NULL);
   qfs_txn_answer(txn, record, name.file);

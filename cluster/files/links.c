@@ -138,7 +138,7 @@ static void add_name(QfsTxn *txn, const QfsName *from, const QfsName *to, guint6
                        qfs_next_version(txn, from->file, from->file->key, file_timestamp));
     file->attr.nlink++;
   } else {
-    g_autofree char *own = g_strdup_printf(QFS_LINK_DIR "/%" G_GUINT64_FORMAT, from->file->number);
+    g_autofree char *own = qfs_link_key(from->file->number);
     file = qfs_txn_put(txn, NULL, qfs_next_version(txn, from->file, own, file_timestamp));
     file->attr.nlink = 2;
     qfs_txn_put(txn, from->entry, qfs_record_new_link(from->key, file, file_timestamp));

@@ -136,4 +136,10 @@ static inline gboolean qfs_is_expected_file(const QfsRequest *request, const Qfs
          (qfs_record_exists(file) && file->number == request->only_number);
 }
 
+/* ---- write.c ---- */
+
+/* Returns TRUE if the trash should keep `base`, which may be NULL, when `record` replaces all of it:
+ * `base` is a value that is not empty, has no deadline, and is not known to equal `record`. */
+gboolean qfs_value_is_worth_keeping(const QfsRecord *base, const QfsRecord *record);
+
 G_END_DECLS

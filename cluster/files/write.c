@@ -57,6 +57,21 @@ static void lay_out(QfsTxn *txn, QfsRecord *record, const QfsRecord *base, QfsLa
     txn->ops->name_chunks(txn, record, base);
 }
 
+/* The digest also depends on how a value was split into writes, so inline bytes are compared too. */
+static gboolean has_same_bytes(const QfsRecord *a, const QfsRecord *b) {
+  return a->kind == b->kind && a->attr.size == b->attr.size &&
+         (a->digest == b->digest ||
+          (a->tail_offset == 0 && b->tail_offset == 0 && g_bytes_equal(a->tail, b->tail)));
+}
+
+gboolean qfs_value_is_worth_keeping(const QfsRecord *base, const QfsRecord *record) {
+  if (!qfs_record_exists(base) || base->kind != QFS_KIND_VALUE)
+    return FALSE;
+  if (BROKEN(every_replaced_value_is_kept))
+    return TRUE;
+  return base->attr.size > 0 && qfs_expiry_of(base) == 0 && !has_same_bytes(base, record);
+}
+
 static void put_file(QfsTxn *txn, const QfsName *name, QfsRecord *record, QfsChangeKind event) {
   txn->is_durable = (txn->request->flags & QFS_WRITE_DURABLE) != 0;
   if (qfs_put_if_newer(txn, name->file, record) && event != QFS_CHANGE_NONE)
@@ -242,6 +257,8 @@ void qfs_rule_write(QfsTxn *txn) {
   if (number != 0 &&
       (record->timestamp != name.file->timestamp || record->digest != name.file->digest))
     record->number = number;
+  txn->replaces_value =
+      (flags & QFS_WRITE_REPLACE) && qfs_value_is_worth_keeping(name.file, record);
   txn->is_promised = (flags & QFS_WRITE_PROMISED) != 0;
   put_file(txn, &name, record, QFS_CHANGE_PUT);
 }
@@ -324,6 +341,7 @@ void qfs_rule_setattr(QfsTxn *txn) {
     lay_out(txn, record, base, qfs_layout_truncate(base, request->attr.size));
     const guint64 chain[] = {base->digest, request->attr.size};
     record->digest = qfs_digest(chain, sizeof chain);
+    txn->replaces_value = request->attr.size == 0 && qfs_value_is_worth_keeping(base, record);
   }
   QfsChangeKind event = QFS_CHANGE_NONE;
   if (!is_atime_update && !is_implied) {

@@ -142,7 +142,9 @@ static QfsRecord *without_tail(const QfsRecord *record) {
 
 void history_enter(QfsFs *fs, guint64 snapshot, const QfsRecord *record,
                    struct fuse_entry_param *out) {
-  *out = (struct fuse_entry_param){.ino = number_of(snapshot, record->number),
+  /* The trash shows a hard-linked file's replaced value in a directory with the same number. */
+  const guint64 number = record->kind == QFS_KIND_DIRECTORY ? record->number : ~record->number;
+  *out = (struct fuse_entry_param){.ino = number_of(snapshot, number),
                                    .attr_timeout = CACHE_TIMEOUT_S,
                                    .entry_timeout = CACHE_TIMEOUT_S};
   history_stat(fs, snapshot, record, &out->attr);

@@ -116,6 +116,10 @@ QfsRecord *qfs_record_new_tombstone(const char *key, guint64 timestamp) {
   return record;
 }
 
+char *qfs_link_key(guint64 number) {
+  return g_strdup_printf(QFS_LINK_DIR "/%" G_GUINT64_FORMAT, number);
+}
+
 QfsRecord *qfs_record_new_link(const char *key, const QfsRecord *file, guint64 timestamp) {
   QfsRecord *link = qfs_record_new(key);
   const gsize len = strlen(file->key);

@@ -243,6 +243,8 @@ static inline guint64 qfs_record_value_bytes(const QfsRecord *record) {
 static inline gboolean qfs_record_is_link(const QfsRecord *record) {
   return record != NULL && record->kind == QFS_KIND_LINK;
 }
+/* Returns the allocated key in QFS_LINK_DIR of the hard-linked file with this number. */
+char *qfs_link_key(guint64 number);
 /* Creates a hard link record at `key` that refers to `file`. The file must already have its key
  * below QFS_LINK_DIR. */
 QfsRecord *qfs_record_new_link(const char *key, const QfsRecord *file, guint64 timestamp);

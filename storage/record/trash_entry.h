@@ -13,7 +13,8 @@
  * An entry is of one of two kinds: a deleted file, or a value that was replaced while its file kept
  * its name. A replaced value has a reserved remover, and the time of the replacement as its atime.
  * Its entry is under the key that was written. For a file with hard links, that is the key in
- * QFS_LINK_DIR to which the records of its names refer.
+ * QFS_LINK_DIR to which the records of its names refer (qfs_link_key). Such an entry is read under
+ * any name, with the file's number in place of a directory's (QFS_SNAPSHOT_TRASH).
  *
  * The functions are pure and may be called from any thread.
  */

@@ -131,6 +131,7 @@ subjects = {
     'history_model': {'tier': 'full', 'soak': []},
     'history_space': {'tier': 'full'},
     'history_usage': {'tier': 'full'},
+    'replaced_values': {'tier': 'full'},
     'rollback': {'tier': 'full'},
     'rollback_faults': {'tier': 'full', 'soak': ['ROUNDS=500']},
     'timeline': {'tier': 'full'},
@@ -228,7 +229,7 @@ not_over_etcd = {
     'size_limit'],
   'it mounts stores by their directories; etcd_mounting is its counterpart': [
     'options', 'config', 'lifecycle', 'umount', 'with', 'remount', 'mount_sh', 'systemd', 'upgrade', 'log',
-    'earlier_store', 'default_mount', 'diff', 'trash', 'rollback', 'rollback_faults', 'timeline', 'history_usage', 'schemas', 'several_places', 'setting_costs', 'fstab', 'inherited', 'foreign_files'],
+    'earlier_store', 'default_mount', 'diff', 'trash', 'replaced_values', 'rollback', 'rollback_faults', 'timeline', 'history_usage', 'schemas', 'several_places', 'setting_costs', 'fstab', 'inherited', 'foreign_files'],
   'it expects figures of nodes; etcd_status is its counterpart': [
     'metrics', 'status', 'top'],
   'it tests what is installed or documented, with stores of its own': [

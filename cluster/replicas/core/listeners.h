@@ -56,7 +56,7 @@ typedef struct {
   QfsListeners losses_accepted;
   QfsListeners durable_mark;  /* A sync round has succeeded. */
   QfsListeners before_change; /* A record written by a user is about to be sent to the nodes. */
-  /* A file is about to lose a name, and may be offered to the trash. */
+  /* A file is about to lose a name or its value, and may be offered to the trash. */
   QfsListeners before_deletion;
   /* A write has run out of disk space. The write waits if a listener can free some space. */
   QfsListeners out_of_space;

@@ -76,6 +76,7 @@ typedef struct {
   QfsFetchDone done;
   gpointer data;
   QfsRecord *fallback; /* The current version if its age is unknown, or NULL. */
+  guint64 until;       /* The UNTIL that a search in the trash asks for. */
 } Search;
 
 static void search_end(QfsCoordinator *c, Search *search, QfsStatus status, QfsRecord *version) {
@@ -164,7 +165,7 @@ static void shown_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record
 static void fetch_at_snapshot(QfsCoordinator *c, QfsOp *op, const char *key, QfsFetchDone done,
                               gpointer data) {
   Search *search = g_new(Search, 1);
-  *search = (Search){op, g_strdup(key), done, data, NULL};
+  *search = (Search){op, g_strdup(key), done, data, NULL, 0};
   if (!search_goes_on(c, search, QFS_OK))
     return;
   const QfsRecord *shown = op->request->record;
@@ -185,13 +186,32 @@ static void entry_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record
     search_end(c, search, status == QFS_OK ? QFS_STALE : status, NULL);
 }
 
+static void linked_value_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record,
+                                 gpointer search) {
+  entry_fetched(c, status, qfs_trash_entry_is_replaced(record) ? record : NULL, search);
+}
+
+/* A key without an entry may have the number of a hard-linked file in place of a directory's. */
+static void name_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
+  Search *search = data;
+  if (status != QFS_OK || qfs_record_exists(record)) {
+    entry_fetched(c, status, record, search);
+    return;
+  }
+  g_autofree char *file = qfs_link_key(qfs_key_dir(search->key)),
+                  *entry_key = qfs_history_key(file, search->until);
+  qfs_fetch(c, entry_key, linked_value_fetched, search);
+}
+
 static void linked_file_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records,
                                gboolean more, gpointer data) {
   Search *search = data;
   for (guint i = 0; status == QFS_OK && i < records->len; i++) {
     const QfsRecord *record = records->pdata[i];
-    g_autofree char *key = qfs_history_key_original(record->key, NULL);
-    if (qfs_record_is_trash_entry(record) && g_strcmp0(key, search->key) == 0) {
+    guint64 until;
+    g_autofree char *key = qfs_history_key_original(record->key, &until);
+    if (qfs_record_is_trash_entry(record) && g_strcmp0(key, search->key) == 0 &&
+        (until == search->until || !qfs_trash_entry_is_replaced(record))) {
       qfs_fetch(c, record->key, entry_fetched, search);
       return;
     }
@@ -199,17 +219,18 @@ static void linked_file_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *r
   entry_fetched(c, status, NULL, search);
 }
 
-/* The file of a hard link gets an entry directly after that of each removed name. */
+/* The file of a hard link gets an entry directly after that of each removed name. Its replaced
+ * values are found only by their exact UNTIL. */
 static void fetch_from_trash(QfsCoordinator *c, QfsOp *op, const char *key, QfsFetchDone done,
                              gpointer data) {
   Search *search = g_new(Search, 1);
-  *search = (Search){op, g_strdup(key), done, data, NULL};
   const guint64 until = op->request->snapshot & ~QFS_SNAPSHOT_TRASH;
+  *search = (Search){op, g_strdup(key), done, data, NULL, until};
   g_autofree char *entry_key = qfs_history_key(key, until);
   if (qfs_key_is_in(key, QFS_LINK_DIR))
-    list_historical(c, op, key, until, LINKED_VERSIONS, linked_file_listed, search);
+    list_historical(c, op, key, MAX(until, 1) - 1, LINKED_VERSIONS, linked_file_listed, search);
   else
-    qfs_fetch(c, entry_key, entry_fetched, search);
+    qfs_fetch(c, entry_key, name_fetched, search);
 }
 
 void qfs_op_get_history(QfsCoordinator *c, QfsRequest *request) {
@@ -226,7 +247,7 @@ typedef struct {
   char *cut;
   GTree *entries; /* The entries found so far, mapping each name to its QfsRecord. */
   guint limit;
-  char *decided; /* The last key whose first version that outlived the snapshot has been seen. */
+  char *decided;   /* The last key whose first version that outlived the snapshot has been seen. */
   GPtrArray *page; /* The finished page, whose hard links are being completed. */
   guint next;      /* The index in `page` of the next entry to examine. */
 } List;

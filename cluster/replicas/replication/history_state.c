@@ -124,8 +124,8 @@ guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records) {
   return seq;
 }
 
-guint64 qfs_history_preserve_deleted(QfsCoordinator *c, const QfsRecord *version, guint32 process,
-                                     gint64 time_ns) {
+guint64 qfs_history_preserve_in_trash(QfsCoordinator *c, const QfsRecord *version,
+                                      QfsRecord *entry) {
   /* An intent may carry a snapshot's version to nodes that lack its chunks. A power failure that
    * loses those chunks loses the snapshot too, but a trash entry would remain. One record therefore
    * serves both purposes only if the version is durable. */
@@ -133,8 +133,6 @@ guint64 qfs_history_preserve_deleted(QfsCoordinator *c, const QfsRecord *version
   const gboolean serves_snapshot = is_needed && version->birth <= c->durable_mark;
   if (is_needed && !serves_snapshot)
     qfs_history_preserve(c, version);
-  g_autoptr(QfsRecord) entry = qfs_record_copy(version);
-  qfs_trash_entry_mark(entry, process, time_ns);
   const guint64 first_write =
       qfs_object_is_none(version->object) ? 0 : qfs_spans_get(version->spans, 0).lo;
   const gboolean shares_chunks = first_write != 0 && first_write <= qfs_history_newest_snapshot(c);

@@ -179,10 +179,11 @@ gboolean qfs_history_contains(const QfsCoordinator *c, guint64 birth, guint64 un
 /* Stores a copy of `version` as a historical version. May be called only while the store accepts
  * writes. */
 void qfs_history_preserve(QfsCoordinator *c, const QfsRecord *version);
-/* Like qfs_history_preserve, for a version that `process` is deleting at `time_ns`. Stores it only if
- * a snapshot needs it or the trash admits it. Returns the UNTIL of its trash entry, or 0. */
-guint64 qfs_history_preserve_deleted(QfsCoordinator *c, const QfsRecord *version, guint32 process,
-                                     gint64 time_ns);
+/* Like qfs_history_preserve, for a version that goes to the trash. `entry` is a private copy of it that
+ * is marked as a trash entry, and that the caller must not change afterwards. Stores the version only if a
+ * snapshot needs it or the trash admits it. Returns the UNTIL of its trash entry, or 0. */
+guint64 qfs_history_preserve_in_trash(QfsCoordinator *c, const QfsRecord *version,
+                                      QfsRecord *entry);
 /* Returns TRUE if `record` is a trash entry, being written, on which no snapshot depends. */
 gboolean qfs_history_is_only_trash(const QfsCoordinator *c, const QfsRecord *record);
 /* Writes records under the internal keys that hold snapshots and historical versions, and

@@ -6,6 +6,17 @@
 
 #include <string.h>
 
+#define SERIES_PAUSE_US G_USEC_PER_SEC
+#define SERIES_SETS 512
+#define SERIES_WAYS 8
+
+/* The replacements of one key's value since their last pause. */
+typedef struct {
+  guint64 hash;
+  gint64 last_us;
+  guint kept;
+} Series;
+
 /* A large value that entries refer to. */
 typedef struct {
   QfsObjectId id; /* First, because it is the hash table key. */
@@ -38,6 +49,8 @@ struct QfsTrash {
     guint64 bytes[QFS_TRASH_RANKS];
     GHashTable *directories;
   } sweep;
+  /* A set-associative cache. A key that drops out of it only keeps more values. */
+  Series series[SERIES_SETS][SERIES_WAYS];
 };
 
 QfsTrash *qfs_trash_new(void) {
@@ -77,6 +90,20 @@ static void share(QfsTrash *trash, const QfsRecord *entry, guint64 until) {
 
 void qfs_trash_set_room(QfsTrash *trash, guint64 bytes) {
   trash->room = bytes;
+}
+
+gboolean qfs_trash_count_replacement(QfsTrash *trash, guint64 hash, gint64 now_us) {
+  Series *set = trash->series[hash % SERIES_SETS], *series = set;
+  for (guint i = 1; i < SERIES_WAYS && series->hash != hash; i++)
+    if (set[i].hash == hash || set[i].last_us < series->last_us)
+      series = &set[i];
+  if (series->hash != hash || now_us - series->last_us >= SERIES_PAUSE_US)
+    *series = (Series){.hash = hash};
+  series->last_us = now_us;
+  if (series->kept == QFS_TRASH_PER_NAME)
+    return BROKEN(busy_key_keeps_every_value);
+  series->kept++;
+  return TRUE;
 }
 
 gboolean qfs_trash_admits(const QfsTrash *trash, const QfsRecord *entry, gboolean shares_chunks) {

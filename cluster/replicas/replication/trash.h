@@ -1,4 +1,4 @@
-/* trash.h - decides which deleted files the trash keeps, and counts their disk space.
+/* trash.h - decides which deleted files and replaced values the trash keeps, and counts their space.
  *
  * A trash entry is a historical version (storage/record/trash_entry.h) that the sweep keeps even if
  * no snapshot contains it. The entries are only on the nodes. This module holds a summary, which
@@ -33,6 +33,10 @@ guint64 qfs_trash_bytes(const QfsTrash *trash);
 
 /* Sets the size that the trash may have, which is 0 if it is disabled. */
 void qfs_trash_set_room(QfsTrash *trash, guint64 bytes);
+/* Counts a replacement of the value of the key with this `hash`, at the monotonic time `now_us`.
+ * Returns TRUE if it is one of the first QFS_TRASH_PER_NAME of a series without a pause of one
+ * second. Keeping the later values too would multiply the cost of a busy key. */
+gboolean qfs_trash_count_replacement(QfsTrash *trash, guint64 hash, gint64 now_us);
 /* Returns TRUE unless the entry would be discarded at once. `shares_chunks` means that snapshots may
  * already hold most of its data. */
 gboolean qfs_trash_admits(const QfsTrash *trash, const QfsRecord *entry, gboolean shares_chunks);

@@ -47,7 +47,26 @@ static guint64 keep_deleted(QfsTransaction *t, const QfsTxnWrite *write) {
     qfs_trash_entry_mark(write->record, process, time_ns);
   }
   QFS_ANNOUNCE(before_deletion, t->c);
-  return qfs_history_preserve_deleted(t->c, write->base, process, time_ns);
+  g_autoptr(QfsRecord) entry = qfs_record_copy(write->base);
+  qfs_trash_entry_mark(entry, process, time_ns);
+  return qfs_history_preserve_in_trash(t->c, write->base, entry);
+}
+
+/* Counts the write if it replaces a whole value. Returns TRUE if that value goes to the trash. */
+static gboolean count_replacement(const QfsTransaction *t, guint i) {
+  QfsCoordinator *c = t->c;
+  if (BROKEN(replaced_value_skips_trash))
+    return FALSE;
+  return t->txn.replaces_value && c->config.history_s != 0 &&
+         qfs_trash_count_replacement(c->history.trash, qfs_transaction_key(t, i)->hash,
+                                     c->env->now_us(c->env));
+}
+
+static guint64 keep_value(QfsTransaction *t, const QfsRecord *value) {
+  g_autoptr(QfsRecord) entry = qfs_record_copy(value);
+  qfs_trash_entry_mark_replaced(entry, t->txn.ops->wall_ns(&t->txn));
+  QFS_ANNOUNCE(before_deletion, t->c);
+  return qfs_history_preserve_in_trash(t->c, value, entry);
 }
 
 /* Stores the replaced versions that snapshots or the trash need. This must happen before the new
@@ -62,6 +81,8 @@ static void keep_replaced(QfsTransaction *t) {
       continue;
     if (!t->txn.skips_trash && goes_to_trash(t, write))
       t->trashed[i] = keep_deleted(t, write);
+    else if (count_replacement(t, i))
+      t->trashed[i] = keep_value(t, write->base);
     else if (qfs_history_needs(c, write->base))
       qfs_history_preserve(c, write->base);
     const guint64 shared =
@@ -119,6 +140,8 @@ void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq) {
   for (guint i = 0; i < txn->n_writes; i++)
     if (qfs_txn_drops_object(txn, i) && !qfs_trash_is_unswept(c->history.trash, t->trashed[i]))
       drop_object(t, seq, txn->writes[i].base);
+  if (txn->replaces_value && qfs_txn_drops_object(txn, 0) && BROKEN(replaced_value_loses_chunks))
+    qfs_garbage_add(c, seq, QFS_DISCARD_OBJECT, txn->writes[0].base->object, NULL);
   if (BROKEN(chunks_discarded_before_durable))
     qfs_garbage_collect(c);
   qfs_quota_release(c, t->op);

@@ -96,7 +96,8 @@ const QfsRecord *qfs_deleted_version(const QfsDeleted *node, guint n) {
 
 char *qfs_deleted_source(const QfsDeleted *node, const QfsRecord *entry) {
   g_autofree char *key = qfs_history_key_original(entry->key, NULL);
-  return qfs_trash_name(qfs_key_dir(key), entry->seq);
+  const gboolean is_linked_value = qfs_trash_entry_is_replaced(entry) && entry->attr.nlink > 0;
+  return qfs_trash_name(is_linked_value ? entry->number : qfs_key_dir(key), entry->seq);
 }
 
 /* Returns the directory of `parent` in which `entry` was deleted, or NULL if it has another path or
@@ -115,12 +116,25 @@ static const QfsRecord *home_of(const QfsDeleted *parent, const QfsRecord *entry
 
 /* ---- Loading ---- */
 
-/* The listing of one of the directories that have had the path `node`. */
 typedef struct {
   CopyChannel *channel;
+  /* Maps the number of each hard-linked file to an array of its replaced values. It is NULL until
+   * the first hard link is found. */
+  GHashTable *linked_values;
+} Loader;
+
+static void loader_clear(Loader *loader) {
+  g_clear_pointer(&loader->linked_values, g_hash_table_unref);
+}
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Loader, loader_clear)
+
+/* The listing of one of the directories that have had the path `node`. */
+typedef struct {
+  Loader *loader;
   QfsDeleted *node;
   const QfsRecord *directory; /* node->live, or one of its entries. */
   const char *only;           /* The only name that is wanted, or NULL. */
+  GPtrArray *links;           /* The current and deleted hard links that it has found. */
 } Listing;
 
 static void take_entry(const Listing *listing, const char *name, QfsRecord *entry) {
@@ -159,6 +173,9 @@ static gboolean take_row(const Listing *listing, QfsRecord *row) {
   const int order = listing->only != NULL ? strcmp(name, listing->only) : 0;
   if (order != 0 || !qfs_name_is_valid(name, NULL))
     return order <= 0;
+  if (qfs_record_is_link(row) && (original != NULL ? qfs_record_is_trash_entry(row)
+                                                   : listing->directory == listing->node->live))
+    g_ptr_array_add(listing->links, qfs_record_ref(row));
   if (original != NULL) {
     if (qfs_record_is_trash_entry(row))
       take_entry(listing, name, row);
@@ -171,16 +188,18 @@ static gboolean take_row(const Listing *listing, QfsRecord *row) {
   return TRUE;
 }
 
-static gboolean list_after(const Listing *listing, const char *key, GError **error) {
+typedef gboolean (*TakeRow)(const Listing *listing, QfsRecord *row);
+
+static gboolean list_after(const Listing *listing, const char *key, TakeRow take, GError **error) {
   gsize dir_len;
   const char *name;
   qfs_key_split(key, &dir_len, &name);
   g_autofree char *dir = g_strndup(key, dir_len), *after = g_strdup(name);
   for (;;) {
     const QfsCopyMessage request = {.verb = QFS_COPY_LIST, .key = dir, .key2 = after, .flag = TRUE};
-    g_autoptr(QfsCopyMessage) page = copy_channel_call(listing->channel, request, error);
+    g_autoptr(QfsCopyMessage) page = copy_channel_call(listing->loader->channel, request, error);
     for (guint i = 0; page != NULL && i < page->records->len; i++)
-      if (!take_row(listing, page->records->pdata[i]))
+      if (!take(listing, page->records->pdata[i]))
         return TRUE;
     if (page == NULL || !page->flag)
       return page != NULL;
@@ -188,6 +207,54 @@ static gboolean list_after(const Listing *listing, const char *key, GError **err
     after =
         g_strdup(qfs_key_name(((QfsRecord *)page->records->pdata[page->records->len - 1])->key));
   }
+}
+
+static gboolean take_linked_value(const Listing *listing, QfsRecord *row) {
+  if (!qfs_trash_entry_is_replaced(row))
+    return TRUE;
+  g_free(qfs_history_key_original(row->key, &row->seq));
+  GPtrArray *values = g_hash_table_lookup(listing->loader->linked_values, &row->number);
+  if (values == NULL) {
+    values = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+    g_hash_table_insert(listing->loader->linked_values, &row->number, values);
+  }
+  g_ptr_array_add(values, qfs_record_ref(row));
+  return TRUE;
+}
+
+static gboolean has_same_until(gconstpointer a, gconstpointer b) {
+  return by_until(&a, &b) == 0;
+}
+
+/* Gives the name `link` the values that its file lost before that name was deleted. */
+static void take_values_of_link(const Listing *listing, const QfsRecord *link) {
+  const GPtrArray *values = g_hash_table_lookup(listing->loader->linked_values, &link->number);
+  g_autofree char *original = qfs_history_key_original(link->key, NULL);
+  const char *key = original != NULL ? original : link->key, *name = qfs_key_name(key);
+  for (guint i = 0; values != NULL && i < values->len; i++) {
+    g_autoptr(QfsRecord) value = qfs_record_copy(values->pdata[i]);
+    g_free(value->key);
+    value->key = qfs_history_key(key, value->seq);
+    value->attr.nlink = 1; /* For qfs_deleted_source; link counts do not pass the channel. */
+    if ((original == NULL || value->seq < link->seq) &&
+        !g_ptr_array_find_with_equal_func(child_of(listing->node, name)->replaced, value,
+                                          has_same_until, NULL))
+      take_entry(listing, name, value);
+  }
+}
+
+static gboolean take_linked_values(const Listing *listing, GError **error) {
+  Loader *loader = listing->loader;
+  if (listing->links->len > 0 && loader->linked_values == NULL) {
+    loader->linked_values =
+        g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, (GDestroyNotify)g_ptr_array_unref);
+    g_autofree char *first = qfs_history_key(QFS_LINK_DIR "/", 0);
+    if (!list_after(listing, first, take_linked_value, error))
+      return FALSE;
+  }
+  for (guint i = 0; i < listing->links->len; i++)
+    take_values_of_link(listing, listing->links->pdata[i]);
+  return TRUE;
 }
 
 static gboolean list_directory(const Listing *listing, GError **error) {
@@ -198,15 +265,17 @@ static gboolean list_directory(const Listing *listing, GError **error) {
     char *last = key + strlen(key) - 1;
     *last = (char)(*last - (*last - 1 == '/' ? 2 : 1));
   }
-  return list_after(listing, history_key, error) && list_after(listing, key, error);
+  return list_after(listing, history_key, take_row, error) &&
+         list_after(listing, key, take_row, error) && take_linked_values(listing, error);
 }
 
 /* Lists each directory that has had the node's path, newest first. */
-static gboolean load_children(CopyChannel *channel, QfsDeleted *node, const char *only,
-                              GError **error) {
+static gboolean load_children(Loader *loader, QfsDeleted *node, const char *only, GError **error) {
   guint64 numbers[QFS_TRASH_PER_NAME + 1] = {0};
   for (guint n = 0; n <= node->entries->len; n++) {
-    const Listing listing = {channel, node, n == 0 ? node->live : qfs_deleted_entry(node, n), only};
+    g_autoptr(GPtrArray) links = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+    const Listing listing = {loader, node, n == 0 ? node->live : qfs_deleted_entry(node, n), only,
+                             links};
     if (!is_directory(listing.directory))
       continue;
     numbers[n] = listing.directory->number;
@@ -219,9 +288,9 @@ static gboolean load_children(CopyChannel *channel, QfsDeleted *node, const char
   return TRUE;
 }
 
-static gboolean load_tree(CopyChannel *channel, QfsDeleted *node, GError **error) {
+static gboolean load_tree(Loader *loader, QfsDeleted *node, GError **error) {
   g_autoptr(GPtrArray) intact = g_ptr_array_new();
-  if (!load_children(channel, node, NULL, error))
+  if (!load_children(loader, node, NULL, error))
     return FALSE;
   if (node->depth > CLI_DEPTH_MAX && g_tree_nnodes(node->children) > 0) {
     g_set_error_literal(error, QFS_COPY_ERROR, CLI_ETOODEEP, "the tree is too deep");
@@ -229,7 +298,7 @@ static gboolean load_tree(CopyChannel *channel, QfsDeleted *node, GError **error
   }
   for (GTreeNode *at = g_tree_node_first(node->children); at != NULL; at = g_tree_node_next(at)) {
     QfsDeleted *child = g_tree_node_value(at);
-    if (!load_tree(channel, child, error))
+    if (!load_tree(loader, child, error))
       return FALSE;
     if (child->entries->len + child->replaced->len == 0 && child->lost == NULL &&
         g_tree_nnodes(child->children) == 0)
@@ -243,15 +312,16 @@ static gboolean load_tree(CopyChannel *channel, QfsDeleted *node, GError **error
 QfsDeleted *qfs_deleted_load(const CliHistory *history, gboolean with_tree) {
   g_autoptr(GError) error = NULL;
   g_autoptr(CopyChannel) channel = copy_channel_open(history->store, FALSE, &error);
+  g_auto(Loader) loader = {channel, NULL};
   g_auto(GStrv) way = g_strsplit(history->key, "/", -1);
   g_autoptr(QfsDeleted) node = child_of(NULL, "");
   node->live = qfs_record_new("");
   node->live->kind = QFS_KIND_DIRECTORY;
   node->live->number = QFS_ROOT_NUMBER;
   for (char **name = way;
-       *name != NULL && channel != NULL && load_children(channel, node, *name, &error); name++)
+       *name != NULL && channel != NULL && load_children(&loader, node, *name, &error); name++)
     node = child_of(node, *name);
-  if (error == NULL && (!with_tree || load_tree(channel, node, &error)))
+  if (error == NULL && (!with_tree || load_tree(&loader, node, &error)))
     return g_steal_pointer(&node);
   cli_history_fail(history, history->path, error->code);
   return NULL;

@@ -1,7 +1,8 @@
 /* deleted.h - reads what the trash holds at and below a path, and selects the files to restore.
  *
  * The store keeps each entry under the number of its directory (storage/record/trash_entry.h). This
- * module arranges the entries by path, and merges all directories that have had the same path.
+ * module arranges the entries by path, and merges all directories that have had the same path. The
+ * replaced values of a hard-linked file appear under each of its names.
  *
  * An entry belongs to one lifetime of its directory, and appears only at the path where that directory
  * is or was deleted. It is restored into another directory only if that protects it as well.

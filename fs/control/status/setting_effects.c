@@ -36,7 +36,7 @@ char *qfs_setting_effects_history(const QfsEngineStatus *status, const QfsSettin
   g_autofree char *all = status_size_text(used);
   if (automatic == 0)
     return used > budget || (is_shortened && keep_s == 0)
-               ? g_strdup_printf("discarding up to %s of deleted files in the trash", all)
+               ? g_strdup_printf("discarding up to %s of files and values in the trash", all)
                : NULL;
   if (used > budget && expired < automatic) {
     g_autofree char *excess = status_size_text(used - budget);

@@ -165,7 +165,9 @@ def undo(saved):
     wrong = []
     for path, digest in trash.items():
         with tempfile.TemporaryDirectory() as into:
-            quorumfs("undelete", "--entry", "1", "--into", into, f"{MOUNT}/{path}")
+            listed = subprocess.run([QUORUMFS, "undelete", "--list", "--json", f"{MOUNT}/{path}"], stdout=subprocess.PIPE, check=True)
+            last = min(entry["entry"] for entry in json.loads(listed.stdout)["entries"] if not entry["replaced"])
+            quorumfs("undelete", "--entry", str(last), "--into", into, f"{MOUNT}/{path}")
             if read(into)[os.path.basename(path)][0] != digest:
                 wrong.append(f"undelete {path}")
     snapshot = list(saved)[-4]

@@ -207,7 +207,106 @@ static void test_expired_file_is_not_kept(void) {
   harness_free(harness);
 }
 
+static void truncate_key(Harness *harness, const char *key, guint64 size) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SETATTR, key, NULL, NULL);
+  request->mask = QFS_ATTR_SIZE;
+  request->attr.size = size;
+  g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
+}
+
+static void test_replaced_value_is_kept(void) {
+  Harness *harness = harness_with_trash();
+  g_autofree char *value = g_strnfill(SIZE, 'v'), *other = g_strnfill(SIZE, 'w');
+  put(harness, "put", value, 0);
+  put(harness, "put", other, 0);
+  put(harness, "emptied", value, 0);
+  truncate_key(harness, "emptied", 0);
+  settle(harness);
+  harness_kill(harness);
+  g_assert_true(harness_start(harness));
+  settle(harness);
+  assert_trash(harness, "put", value);
+  assert_trash(harness, "emptied", value);
+  harness_free(harness);
+}
+
+static void test_worthless_value_is_not_kept(void) {
+  Harness *harness = harness_with_trash();
+  put(harness, "key", "", 0);
+  put(harness, "key", "a", 0);
+  g_assert_cmpint(harness_wait(harness, harness_append_request("key", "bc")), ==, QFS_OK);
+  truncate_key(harness, "key", 2);
+  QfsRequest *expiring = harness_put_request("key", "ab");
+  expiring->flags |= QFS_WRITE_PUT;
+  expiring->deadline_ms = G_MAXINT64 / 1000000;
+  g_assert_cmpint(harness_wait(harness, expiring), ==, QFS_OK);
+  put(harness, "key", "new", 0);
+  g_autoptr(GPtrArray) entries = entries_of(harness, "key");
+  g_assert_cmpuint(entries->len, ==, 0);
+  harness_free(harness);
+}
+
+static void test_busy_key_keeps_first_values(void) {
+  Harness *harness = harness_with_trash();
+  for (char value[] = "a"; value[0] <= 'h'; value[0]++) {
+    put(harness, "key", value, 0);
+    harness_run(harness, HARNESS_SECOND / 2);
+  }
+  settle(harness);
+  assert_trash(harness, "key", "abc");
+  put(harness, "key", "i", 0);
+  settle(harness);
+  assert_trash(harness, "key", "bch");
+  harness_free(harness);
+}
+
+static void test_replaced_values_leave_deleted_files_alone(void) {
+  Harness *harness = harness_with_trash();
+  for (char value[] = "a"; value[0] <= 'c'; value[0]++) {
+    put(harness, "key", value, 0);
+    unlink_key(harness, "key");
+  }
+  for (char value[] = "1"; value[0] <= '6'; value[0]++) {
+    put(harness, "key", value, 0);
+    harness_run(harness, 11 * HARNESS_SECOND / 10);
+  }
+  settle(harness);
+  assert_trash(harness, "key", "abc345");
+  harness_free(harness);
+}
+
+static void test_hard_linked_value_is_kept(void) {
+  Harness *harness = harness_with_trash();
+  put(harness, "name", "old", 0);
+  g_assert_cmpint(harness_link(harness, "name", "other"), ==, QFS_OK);
+  put(harness, "other", "new", 0);
+  const guint64 number = harness_number_at(harness, "name");
+  unlink_key(harness, "name");
+  settle(harness);
+  assert_trash(harness, "name", "new");
+  QfsRequest *list =
+      ask(harness, qfs_request_new(QFS_REQUEST_LIST, QFS_HISTORY_PREFIX QFS_LINK_DIR, NULL, NULL));
+  const QfsRecord *entry = list->entries->pdata[0];
+  g_assert_true(qfs_trash_entry_is_replaced(entry));
+  g_autofree char *key = qfs_key_in(number, "any");
+  QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
+  g_free(qfs_history_key_original(entry->key, &get->snapshot));
+  get->snapshot |= QFS_SNAPSHOT_TRASH;
+  QfsRequest *read = ask(harness, read_request(ask(harness, get)->record));
+  g_assert_cmpmem(g_bytes_get_data(read->data, NULL), read->length, "old", 3);
+  qfs_request_free(read);
+  qfs_request_free(get);
+  qfs_request_free(list);
+  harness_free(harness);
+}
+
 void directed_trash_add(void) {
+  harness_add("/trash/replaced-value-is-kept", test_replaced_value_is_kept);
+  harness_add("/trash/worthless-value-is-not-kept", test_worthless_value_is_not_kept);
+  harness_add("/trash/busy-key-keeps-first-values", test_busy_key_keeps_first_values);
+  harness_add("/trash/replaced-values-leave-deleted-files-alone",
+              test_replaced_values_leave_deleted_files_alone);
+  harness_add("/trash/hard-linked-value-is-kept", test_hard_linked_value_is_kept);
   harness_add("/trash/expired-file-is-not-kept", test_expired_file_is_not_kept);
   harness_add("/trash/entry-survives-sweeps-and-restarts", test_entry_survives_sweeps_and_restarts);
   harness_add("/trash/file-changes-after-it-loses-a-name", test_file_changes_after_it_loses_a_name);

@@ -4,6 +4,7 @@
 
 #include "cluster/replicas/core/core.h"
 #include "linked.h"
+#include "storage/record/expiry.h"
 #include "sync_request.h"
 #include "tests/sim/checks/check.h"
 
@@ -500,12 +501,22 @@ static void check_changes(Sim *sim, const TrackedSnapshot *snapshot, guint64 to)
   qfs_request_free(request);
 }
 
-/* Checks that a trash entry is readable, and has the bytes of the version that it claims to be. */
+/* Checks that a trash entry is readable, and has the bytes of the version that it claims to be. This
+ * covers deleted files and the values that the clients have replaced or truncated. */
 static void check_trash_entry(Sim *sim, const QfsRecord *entry) {
   TrackedSnapshot trash = {0};
   g_autofree char *name = qfs_history_key_original(entry->key, &trash.position);
   SimKey *key = sim_history_find_key(sim->history, name);
   trash.position |= QFS_SNAPSHOT_TRASH;
+  if (qfs_trash_entry_is_replaced(entry)) {
+    SIM_CHECK(sim,
+              entry->kind == QFS_KIND_VALUE && entry->attr.size > 0 && qfs_expiry_of(entry) == 0,
+              "the trash has a replaced value of %s that is not worth keeping", name);
+    if (qfs_key_is_in(name, QFS_LINK_DIR)) {
+      g_free(name);
+      name = qfs_key_in(entry->number, "name");
+    }
+  }
   QfsRequest *get = sim_sync_request(sim, request_at(&trash, QFS_REQUEST_GET, name));
   check_readable(sim, &trash, get);
   if (get->status == QFS_OK && get->record->kind == QFS_KIND_VALUE) {
