@@ -128,6 +128,7 @@ subjects = {
     'diff': {'tier': 'full'},
     'history': {'tier': 'default'},
     'history_budget': {'tier': 'full'},
+    'history_gap': {'tier': 'default'},
     'history_model': {'tier': 'full', 'soak': []},
     'history_space': {'tier': 'full'},
     'history_usage': {'tier': 'full'},
@@ -221,7 +222,7 @@ not_over_etcd = {
   'it counts the rows that replicas keep': [
     'gc', 'reclaim', 'patches', 'work_per_operation', 'shrink'],
   'the etcd engine has no history; etcd_status tests the error message': [
-    'history', 'history_budget', 'history_model', 'history_space', 'undelete', 'backup', 'paths', 'planted_paths',
+    'history', 'history_budget', 'history_gap', 'history_model', 'history_space', 'undelete', 'backup', 'paths', 'planted_paths',
     'restored_protection'],
   'etcd_expiry runs the same model on several hosts': ['expiry_model'],
   'it copies between stores of its own': ['copy'],

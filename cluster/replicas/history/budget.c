@@ -9,7 +9,9 @@
  *   free for the largest writes instead. While a write waits for space, the disks count as having
  *   no free space, whatever they report.
  *
- * The trash gets what the snapshots leave of the budget, and is emptied when one has to be deleted.
+ * An eighth of the budget is reserved for the small entries of the trash, as far as they need it.
+ * The trash also gets what the snapshots leave of the rest. A deleted snapshot passes its entries
+ * to the trash, where they compete with the others after the next measurement.
  *
  * A budget of zero allows no automatic snapshots, so that deleting a file frees its space. Named
  * snapshots are never deleted, and the data that they contain does not count against the budget.
@@ -31,6 +33,8 @@
 /* History is shortened to 1/SLACK_PART below its budget, so that a busy store does not have to
  * shorten it again at once. */
 #define SLACK_PART 10
+/* Small trash entries may keep 1/RESERVE_PART of the budget. */
+#define RESERVE_PART 8
 /* The nodes have returned all the space of deleted snapshots when their files have not shrunk for
  * this many sync rounds. Unless its disk is nearly full, a node first keeps free space for a few
  * seconds in case writes reuse it. */
@@ -105,10 +109,20 @@ QfsBudget qfs_budget(const QfsCoordinator *c) {
   return budget;
 }
 
+/* Returns the reserve for small trash entries, in bytes of one replica. */
+static guint64 trash_reserve(const QfsCoordinator *c, const QfsBudget *budget) {
+  return budget->bytes / RESERVE_PART / qfs_replicas(c);
+}
+
+/* Returns the part of the reserve that is in use, in bytes of one replica. */
+static guint64 reserve_used(const QfsCoordinator *c, const QfsBudget *budget) {
+  return MIN(qfs_trash_small_bytes(c->history.trash), trash_reserve(c, budget));
+}
+
 /* Returns the bytes of one replica to which the trash is trimmed. */
 static guint64 trash_room(const QfsCoordinator *c, const QfsBudget *budget) {
   const guint64 left = budget->bytes - MIN(budget->bytes, budget->used - trash_bytes(c));
-  return (left - left / SLACK_PART) / qfs_replicas(c);
+  return MAX((left - left / SLACK_PART) / qfs_replicas(c), reserve_used(c, budget));
 }
 
 void qfs_budget_before_deletion(QfsCoordinator *c) {
@@ -116,11 +130,17 @@ void qfs_budget_before_deletion(QfsCoordinator *c) {
   const gboolean is_open =
       c->config.history_s != 0 && !is_write_waiting(c) && c->writes.full_retry_us == 0;
   const QfsBudget budget = is_open ? qfs_budget(c) : (QfsBudget){0};
-  qfs_trash_set_room(c->history.trash, is_open ? trash_room(c, &budget) : 0);
+  qfs_trash_set_room(c->history.trash, is_open ? trash_room(c, &budget) : 0,
+                     trash_reserve(c, &budget));
 }
 
 static gboolean may_trim_trash(const QfsCoordinator *c) {
   return trash_bytes(c) > 0 && c->history.trash_holds == 0 && !BROKEN(trash_exceeds_budget);
+}
+
+static gboolean must_trim_trash(const QfsCoordinator *c, const QfsBudget *budget) {
+  return budget->used > budget->bytes && may_trim_trash(c) &&
+         qfs_trash_bytes(c->history.trash) > trash_room(c, budget);
 }
 
 /* Returns the automatic snapshots (borrowed) that must be deleted to keep `budget`, or NULL if
@@ -131,7 +151,7 @@ static gboolean may_trim_trash(const QfsCoordinator *c) {
 static GPtrArray *find_excess(const QfsCoordinator *c, const QfsBudget *budget) {
   guint64 used = budget->used;
   if (!BROKEN(snapshots_yield_to_trash))
-    used -= trash_bytes(c);
+    used -= trash_bytes(c) - reserve_used(c, budget) * qfs_replicas(c);
   if (budget->bytes != 0 && used <= budget->bytes)
     return NULL;
   g_autoptr(GPtrArray) excess = g_ptr_array_new();
@@ -154,16 +174,19 @@ static char *size_text(guint64 bytes) {
   return g_str_to_ascii(text, "C");
 }
 
-static void shorten(QfsCoordinator *c, const QfsBudget *budget, const GPtrArray *excess) {
+/* Discards the snapshots in `excess`, and subtracts their size from budget->used. */
+static void shorten(QfsCoordinator *c, QfsBudget *budget, const GPtrArray *excess) {
   g_autofree char *used = size_text(budget->used), *allowed = size_text(budget->bytes);
   qfs_log(c, G_LOG_LEVEL_MESSAGE,
           "history shortened %s: deleting %u automatic snapshot%s, oldest first; history "
           "uses %s, and its budget is %s",
           qfs_history_limit_purpose(budget->limit), excess->len, excess->len == 1 ? "" : "s", used,
           allowed);
-  for (guint i = 0; i < excess->len; i++)
-    qfs_snapshot_delete(c, excess->pdata[i], TRUE);
-  if (c->history.trash_holds == 0)
+  for (guint i = 0; i < excess->len; i++) {
+    budget->used -= snapshot_bytes(c, excess->pdata[i]);
+    qfs_snapshot_discard(c, excess->pdata[i]);
+  }
+  if (budget->bytes == 0 && c->history.trash_holds == 0)
     qfs_trash_expire(c->history.trash, c->last_seq);
   c->history.needs_first |= budget->bytes == 0;
   c->history.shortened.snapshots += excess->len;
@@ -176,10 +199,10 @@ static void trim_trash(QfsCoordinator *c, const QfsBudget *budget) {
   g_autofree char *used = size_text(trash_bytes(c)), *allowed = size_text(room * qfs_replicas(c));
   qfs_log(c, G_LOG_LEVEL_MESSAGE, "trash reduced from %s to %s %s, shortest-lived files first",
           used, allowed, qfs_history_limit_purpose(budget->limit));
-  if (room == 0)
+  if (budget->bytes == 0)
     qfs_trash_expire(c->history.trash, c->last_seq);
   else
-    qfs_trash_trim(c->history.trash, room, c->last_seq);
+    qfs_trash_trim(c->history.trash, room, trash_reserve(c, budget), c->last_seq);
   qfs_sweep_want(c, TRUE);
 }
 
@@ -215,9 +238,12 @@ static QfsBudgetState step(QfsCoordinator *c, QfsBudgetState state) {
     return is_space_returning(c) ? BUDGET_RETURNING : BUDGET_IDLE;
   if (c->config.is_read_only && !is_write_waiting(c))
     return BUDGET_IDLE;
-  const QfsBudget budget = qfs_budget(c);
+  QfsBudget budget = qfs_budget(c);
   g_autoptr(GPtrArray) excess = find_excess(c, &budget);
-  if (excess == NULL && (budget.used <= budget.bytes || !may_trim_trash(c)))
+  /* If only held snapshots and the reserve are left, a waiting write takes the reserve. */
+  if (is_write_waiting(c) && excess == NULL && !must_trim_trash(c, &budget))
+    budget.bytes = 0;
+  if (excess == NULL && !must_trim_trash(c, &budget))
     return BUDGET_IDLE;
   if (state == BUDGET_IDLE && (c->history.sweep.is_wanted || c->history.sweep.run != NULL)) {
     qfs_sweep_want(c, TRUE);
@@ -225,7 +251,7 @@ static QfsBudgetState step(QfsCoordinator *c, QfsBudgetState state) {
   }
   if (excess != NULL)
     shorten(c, &budget, excess);
-  else
+  if (must_trim_trash(c, &budget))
     trim_trash(c, &budget);
   c->history.budget = (QfsBudgetProgress){.least_bytes = G_MAXUINT64};
   return BUDGET_DELETING;

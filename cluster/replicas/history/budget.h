@@ -14,7 +14,7 @@ QfsBudget qfs_budget(const QfsCoordinator *c);
 /* If the automatic snapshots exceed their budget, takes the next step towards deleting the oldest
  * of them. QfsBudgetState lists the steps. */
 void qfs_budget_consider(QfsCoordinator *c);
-/* Gives the trash the part of the budget that the snapshots leave. */
+/* Gives the trash the part of the budget that the snapshots leave, and its reserve. */
 void qfs_budget_before_deletion(QfsCoordinator *c);
 /* Called each time that a write lacks disk space. If deleting automatic snapshots or old versions
  * may free some space, notes that a write is waiting for it. While a write waits, the budget is

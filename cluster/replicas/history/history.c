@@ -16,6 +16,7 @@
 #include "cluster/replicas/core/core.h"
 #include "cluster/replicas/history/budget.h"
 #include "cluster/replicas/history/changes.h"
+#include "cluster/replicas/history/discarded.h"
 #include "cluster/replicas/history/object_sweep.h"
 #include "cluster/replicas/history/snapshot_record.h"
 #include "cluster/replicas/history/sweep.h"
@@ -74,30 +75,43 @@ static QfsSnapshotEntry *take(QfsCoordinator *c) {
   return kept;
 }
 
-void qfs_snapshot_delete(QfsCoordinator *c, QfsSnapshotEntry *kept, gboolean is_urgent) {
+static void delete_snapshot(QfsCoordinator *c, QfsSnapshotEntry *kept, gboolean is_urgent) {
   kept->state = SNAPSHOT_DELETING;
   kept->is_urgent = is_urgent;
   kept->seq = kept->round = 0;
   c->history.is_busy = TRUE;
 }
 
+static gint64 uptime_when_taken(const QfsCoordinator *c, const QfsSnapshotEntry *kept) {
+  return MAX(kept->taken_us - c->history.uptime_base_us, 0) / G_USEC_PER_SEC;
+}
+
+void qfs_snapshot_discard(QfsCoordinator *c, QfsSnapshotEntry *kept) {
+  if (kept->state == SNAPSHOT_TAKEN)
+    kept->snapshot.uptime_s = uptime_when_taken(c, kept);
+  delete_snapshot(c, kept, TRUE);
+  kept->is_discarded = !BROKEN(discarded_snapshot_forgotten);
+  kept->timestamp++;
+}
+
 static void end_all_automatic(QfsCoordinator *c) {
   for (guint i = 0; i < c->history.snapshots->len; i++)
     if (qfs_snapshot_is_automatic(snapshot_at(c, i)))
-      qfs_snapshot_delete(c, snapshot_at(c, i), TRUE);
+      qfs_snapshot_discard(c, snapshot_at(c, i));
   qfs_trash_expire(c->history.trash, MAX(c->last_seq, QFS_SEQ(c->first_epoch, 0)));
   if (qfs_trash_bytes(c->history.trash) > 0)
     qfs_sweep_want(c, TRUE);
 }
 
-/* Expires the trash entries that precede a snapshot which is as old as the history period. */
-static void expire_trash(QfsCoordinator *c) {
+/* Expires the trash entries that precede one of `snapshots` which is as old as the history period. */
+static void expire_trash(QfsCoordinator *c, const GPtrArray *snapshots) {
   const gboolean has_entries = qfs_trash_bytes(c->history.trash) > 0;
   if (c->config.is_read_only || c->history.trash_holds > 0)
     return;
-  for (guint i = 0; i < c->history.snapshots->len; i++) {
-    const QfsSnapshotEntry *kept = snapshot_at(c, i);
-    if (kept->state != SNAPSHOT_READABLE || kept->lost_in != NULL || kept->snapshot.is_damaged)
+  for (guint i = 0; i < snapshots->len; i++) {
+    const QfsSnapshotEntry *kept = snapshots->pdata[i];
+    if ((kept->state != SNAPSHOT_READABLE && !kept->is_discarded) || kept->lost_in != NULL ||
+        kept->snapshot.is_damaged)
       continue;
     const gint64 due_us = c->history.uptime_base_us +
                           (kept->snapshot.uptime_s + 1 + c->config.history_s) * G_USEC_PER_SEC;
@@ -121,7 +135,7 @@ static void expire_undo_snapshots(QfsCoordinator *c) {
     if (left_s <= 0 && kept->op == NULL && !qfs_snapshot_is_in_use(c, kept)) {
       qfs_log(c, G_LOG_LEVEL_MESSAGE, "the snapshot '%s' of a restore has expired",
               kept->snapshot.name);
-      qfs_snapshot_delete(c, kept, FALSE);
+      delete_snapshot(c, kept, FALSE);
     } else {
       qfs_wake_at(c, now_us(c) + CLAMP(left_s, 1, WALL_CHECK_S) * G_USEC_PER_SEC);
     }
@@ -140,8 +154,11 @@ static void end_by_age(QfsCoordinator *c, const QfsSnapshotEntry *newest) {
                                  c->config.history_s))
       next_s = kept->snapshot.uptime_s;
     else
-      qfs_snapshot_delete(c, kept, FALSE);
+      delete_snapshot(c, kept, FALSE);
   }
+  /* The trash must see each discarded snapshot that is old enough before that is forgotten. */
+  expire_trash(c, c->history.discarded);
+  qfs_discarded_expire(c, newest);
 }
 
 gboolean qfs_history_is_collecting(const QfsCoordinator *c) {
@@ -262,7 +279,7 @@ void qfs_history_keys_lost(QfsCoordinator *c) {
 static void delete_unneeded_loss_markers(QfsCoordinator *c) {
   for (guint i = 0; i < c->history.snapshots->len && snapshot_at(c, i)->lost_in != NULL; i++)
     if (snapshot_at(c, i)->state == SNAPSHOT_READABLE)
-      qfs_snapshot_delete(c, snapshot_at(c, i), FALSE);
+      delete_snapshot(c, snapshot_at(c, i), FALSE);
 }
 
 /* ---- State transitions ---- */
@@ -288,7 +305,7 @@ static gboolean is_time_taken(const QfsCoordinator *c, const QfsSnapshotEntry *k
 static void store(QfsCoordinator *c, QfsSnapshotEntry *kept) {
   if (kept->state == SNAPSHOT_TAKEN) {
     kept->state = SNAPSHOT_STORED;
-    kept->snapshot.uptime_s = MAX(kept->taken_us - c->history.uptime_base_us, 0) / G_USEC_PER_SEC;
+    kept->snapshot.uptime_s = uptime_when_taken(c, kept);
     while (qfs_snapshot_is_automatic(kept) && is_time_taken(c, kept))
       kept->snapshot.time_s++;
   }
@@ -352,17 +369,23 @@ static gboolean advance(QfsCoordinator *c, QfsSnapshotEntry *kept) {
 
 /* ---- Loading snapshots at startup ---- */
 
-static gboolean is_known(const QfsCoordinator *c, guint64 position) {
-  for (guint i = 0; i < c->history.snapshots->len; i++)
-    if (snapshot_at(c, i)->snapshot.position == position)
+static gboolean is_among(const GPtrArray *snapshots, guint64 position) {
+  for (guint i = 0; i < snapshots->len; i++)
+    if (((const QfsSnapshotEntry *)snapshots->pdata[i])->snapshot.position == position)
       return TRUE;
   return FALSE;
 }
 
-static void end_loading(QfsCoordinator *c) {
+static gint64 latest_uptime(const GPtrArray *snapshots) {
   gint64 uptime_s = 0;
-  for (guint i = 0; i < c->history.snapshots->len; i++)
-    uptime_s = MAX(uptime_s, snapshot_at(c, i)->snapshot.uptime_s);
+  for (guint i = 0; i < snapshots->len; i++)
+    uptime_s = MAX(uptime_s, ((const QfsSnapshotEntry *)snapshots->pdata[i])->snapshot.uptime_s);
+  return uptime_s;
+}
+
+static void end_loading(QfsCoordinator *c) {
+  const gint64 uptime_s =
+      MAX(latest_uptime(c->history.snapshots), latest_uptime(c->history.discarded));
   /* Each mount adds at least one snapshot interval to the uptime, so that snapshots still expire
    * when all mounts are short. */
   c->history.uptime_base_us -= (uptime_s + QFS_SNAPSHOT_INTERVAL_S) * G_USEC_PER_SEC;
@@ -382,9 +405,14 @@ static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboo
     QfsSnapshotEntry *kept = qfs_record_exists(record) || record->seq > c->durable_mark
                                  ? qfs_snapshot_from_record(record)
                                  : NULL;
-    if (kept != NULL && is_known(c, kept->snapshot.position))
+    if (kept == NULL)
+      continue;
+    if (is_among(c->history.snapshots, kept->snapshot.position) ||
+        is_among(c->history.discarded, kept->snapshot.position))
       snapshot_free(kept);
-    else if (kept != NULL)
+    else if (kept->is_discarded && record->seq <= c->durable_mark)
+      qfs_discarded_add(c, kept);
+    else
       g_ptr_array_add(c->history.snapshots, kept);
   }
   g_ptr_array_sort(c->history.snapshots, by_position);
@@ -416,6 +444,7 @@ static void load_if_due(QfsCoordinator *c) {
 
 void qfs_history_init(QfsCoordinator *c) {
   c->history.snapshots = g_ptr_array_new_with_free_func(snapshot_free);
+  c->history.discarded = g_ptr_array_new_with_free_func(snapshot_free);
   c->history.trash = qfs_trash_new();
   c->history.uptime_base_us = now_us(c);
   c->history.is_busy = c->config.has_history;
@@ -429,6 +458,7 @@ void qfs_history_clear(QfsCoordinator *c) {
   qfs_trash_free(c->history.trash);
   qfs_usage_free(c->history.usage);
   g_ptr_array_unref(c->history.snapshots);
+  g_ptr_array_unref(c->history.discarded);
 }
 
 void qfs_history_consider(QfsCoordinator *c) {
@@ -441,14 +471,18 @@ void qfs_history_consider(QfsCoordinator *c) {
     note_loss(c, ANY_DIRECTORY);
   take_automatic_if_due(c);
   for (guint i = 0; i < c->history.snapshots->len;)
-    if (advance(c, snapshot_at(c, i)))
-      g_ptr_array_remove_index(c->history.snapshots, i);
-    else
+    if (!advance(c, snapshot_at(c, i)))
       i++;
+    else if (snapshot_at(c, i)->is_discarded)
+      qfs_discarded_add(c, g_ptr_array_steal_index(c->history.snapshots, i));
+    else
+      g_ptr_array_remove_index(c->history.snapshots, i);
   if (!c->history.is_loaded)
     return;
   delete_unneeded_loss_markers(c);
-  expire_trash(c);
+  expire_trash(c, c->history.snapshots);
+  expire_trash(c, c->history.discarded);
+  qfs_discarded_prune(c);
   expire_undo_snapshots(c);
   qfs_sweep_consider(c);
   qfs_budget_consider(c);
@@ -491,6 +525,14 @@ static GArray *readable_snapshots(const QfsCoordinator *c) {
   for (guint i = 0; i < c->history.snapshots->len; i++)
     if (snapshot_at(c, i)->state == SNAPSHOT_READABLE && snapshot_at(c, i)->lost_in == NULL)
       qfs_snapshot_list_add(snapshots, &snapshot_at(c, i)->snapshot);
+  guint64 next = G_MAXUINT64;
+  for (guint i = snapshots->len; i-- > 0;) {
+    QfsSnapshot *snapshot = &g_array_index(snapshots, QfsSnapshot, i);
+    if (snapshot->is_damaged) /* A lookup by time skips it. */
+      continue;
+    snapshot->gap_s = qfs_discarded_gap(c, snapshot->position, next);
+    next = snapshot->position;
+  }
   return snapshots;
 }
 
@@ -545,7 +587,7 @@ static void end_snapshot(QfsCoordinator *c, QfsOp *op) {
   QfsSnapshotEntry *kept = snapshot_for(c, op);
   if (kept == NULL)
     return;
-  qfs_snapshot_delete(c, kept, TRUE);
+  delete_snapshot(c, kept, TRUE);
   await(kept, op);
 }
 

@@ -32,9 +32,9 @@ gboolean qfs_history_may_lack(const QfsCoordinator *c, guint64 position, const c
 /* Returns TRUE if enough nodes can be read and written to create or delete snapshots and to
  * delete unneeded historical versions. */
 gboolean qfs_history_may_work(const QfsCoordinator *c);
-/* Marks the snapshot for deletion, which then proceeds in the background. With `is_urgent`, the
- * deletion and the sweep that frees its disk space are started without the usual delays. */
-void qfs_snapshot_delete(QfsCoordinator *c, QfsSnapshotEntry *kept, gboolean is_urgent);
+/* Begins to delete an automatic snapshot before it has expired (discarded.h). The deletion and the
+ * sweep that frees its disk space proceed in the background, without the usual delays. */
+void qfs_snapshot_discard(QfsCoordinator *c, QfsSnapshotEntry *kept);
 /* Returns TRUE while disk space is being freed: a snapshot is being deleted, an urgent sweep
  * (qfs_sweep_want) has not finished, or large values are queued to be searched for unneeded
  * chunks. */

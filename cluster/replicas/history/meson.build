@@ -1,6 +1,7 @@
 cluster_sources += files(
   'budget.c',
   'changes.c',
+  'discarded.c',
   'history.c',
   'object_sweep.c',
   'read.c',

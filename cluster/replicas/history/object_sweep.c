@@ -126,7 +126,7 @@ typedef struct {
    * valid. `until` is 0 if no historical version reads the row. */
   guint64 birth, until;
   const QfsRecord *newest; /* The historical version with that `until`. */
-  guint rank; /* The highest rank of the trash entries that read the row, or 0 if none does. */
+  QfsTrashGrade grade;     /* The highest grade of the trash entries that read the row, or 0. */
 } Need;
 
 static void note_reader(Need *need, const QfsRecord *record) {
@@ -140,15 +140,15 @@ static void note_reader(Need *need, const QfsRecord *record) {
   need->newest = until >= need->until ? record : need->newest;
   need->until = MAX(need->until, until);
   if (qfs_record_is_trash_entry(record))
-    need->rank = MAX(need->rank, qfs_trash_entry_rank(record));
+    need->grade = MAX(need->grade, qfs_trash_grade(record));
 }
 
 static void count_row(QfsCoordinator *c, const Need *need, guint64 bytes) {
   qfs_sweep_attribute(c, need->newest, need->birth, need->until, bytes);
-  if (need->rank == 0 || qfs_history_contains(c, need->birth, need->until))
+  if (need->grade == 0 || qfs_history_contains(c, need->birth, need->until))
     qfs_sweep_count(c, need->birth, need->until, bytes);
   else if (!qfs_trash_is_unswept(c->history.trash, need->until))
-    qfs_trash_sweep_count(c->history.trash, need->rank, bytes);
+    qfs_trash_sweep_count(c->history.trash, need->grade, bytes);
 }
 
 /* Adds the unneeded rows among `rows` to `garbage` and, if requested, counts the size of the

@@ -3,8 +3,8 @@
  *
  * The key consists of QFS_SNAPSHOTS_DIR and the snapshot's sequence number in hexadecimal. The
  * record is a symbolic link, because listings include link targets. The target is "automatic",
- * "snapshot NAME" or "lost DIRECTORY". The mtime holds the wall-clock time, and the atime holds
- * the store's uptime. The user ID holds the QfsUndo.
+ * "discarded" (discarded.h), "snapshot NAME" or "lost DIRECTORY". The mtime holds the wall-clock
+ * time, and the atime holds the store's uptime. The user ID holds the QfsUndo.
  *
  * If no good copy of the record is left, a repair replaces it with the record of a lost file. That
  * record stands for a damaged snapshot (QfsSnapshot.is_damaged).
@@ -17,6 +17,7 @@
 
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
 #define AUTOMATIC "automatic"
+#define DISCARDED "discarded"
 #define SNAPSHOT "snapshot "
 #define LOST "lost "
 
@@ -25,7 +26,7 @@ QfsRecord *qfs_snapshot_to_record(const QfsSnapshotEntry *kept, gint64 now_ns) {
   g_autofree char *key =
       g_strdup_printf(QFS_SNAPSHOTS_DIR "/%016" G_GINT64_MODIFIER "x", snapshot->position);
   QfsRecord *record = qfs_record_new_tombstone(key, kept->timestamp);
-  if (kept->state == SNAPSHOT_DELETING) {
+  if (kept->state == SNAPSHOT_DELETING && !kept->is_discarded) {
     record->attr.ctime_ns = now_ns;
     return record;
   }
@@ -39,7 +40,7 @@ QfsRecord *qfs_snapshot_to_record(const QfsSnapshotEntry *kept, gint64 now_ns) {
   }
   char *target = kept->lost_in != NULL    ? g_strconcat(LOST, kept->lost_in, NULL)
                  : snapshot->name != NULL ? g_strconcat(SNAPSHOT, snapshot->name, NULL)
-                                          : g_strdup(AUTOMATIC);
+                                          : g_strdup(kept->is_discarded ? DISCARDED : AUTOMATIC);
   record->kind = QFS_KIND_SYMLINK;
   record->attr = (QfsAttr){.mode = S_IFLNK | 0777,
                            .uid = snapshot->undo,
@@ -73,6 +74,9 @@ QfsSnapshotEntry *qfs_snapshot_from_record(const QfsRecord *record) {
     kept->snapshot.undo = record->attr.uid <= QFS_UNDO_EXPIRING ? record->attr.uid : QFS_UNDO_KEPT;
   } else if (g_str_has_prefix(target, LOST)) {
     kept->lost_in = g_strdup(target + strlen(LOST));
+  } else if (strcmp(target, DISCARDED) == 0) {
+    kept->state = SNAPSHOT_DELETING;
+    kept->is_discarded = TRUE;
   }
   return kept;
 }

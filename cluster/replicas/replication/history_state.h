@@ -42,6 +42,9 @@ typedef enum {
 typedef struct {
   QfsSnapshot snapshot;
   QfsSnapshotState state;
+  /* In SNAPSHOT_DELETING: a record without data takes the place of the tombstone
+   * (history/discarded.h). */
+  gboolean is_discarded;
   /* Sequence number of the write that stores the snapshot's record or tombstone, or 0 if that
    * write has not been sent yet. */
   guint64 seq;
@@ -105,6 +108,7 @@ typedef struct QfsObjectSweep QfsObjectSweep;
 typedef struct {
   /* All snapshots (QfsSnapshotEntry), sorted by the sequence number at which they were taken. */
   GPtrArray *snapshots;
+  GPtrArray *discarded; /* Likewise for the snapshots of history/discarded.h. */
   gboolean is_loading, is_loaded;
   QfsStatus load_status; /* Result of the last attempt to load the snapshots. */
   gint64 load_at_us;

@@ -6,6 +6,14 @@
 
 #include <string.h>
 
+/* The largest file size of each group of small entries, in bytes. */
+static const guint64 small_sizes[] = {1 << 20, 64 << 10, 4 << 10};
+/* Group 0 holds all large entries. Each small size has one group of replaced values and one of
+ * deleted files. */
+#define LARGE 0
+#define GROUPS (1 + 2 * G_N_ELEMENTS(small_sizes))
+#define GRADES (GROUPS * QFS_TRASH_RANKS)
+
 #define SERIES_PAUSE_US G_USEC_PER_SEC
 #define SERIES_SETS 512
 #define SERIES_WAYS 8
@@ -28,25 +36,30 @@ typedef struct {
 typedef struct {
   guint64 number; /* First, because it is the hash table key. */
   guint64 parent, bytes;
-  guint rank;
+  /* For each group, a rank above that of all files below the directory, or 0 if it has none. The
+   * directory's own entry counts with its own rank. */
+  guint8 ranks[GROUPS];
 } Directory;
 
+/* The selection of a trim within one group: all entries below `rank`, and `bytes` of that rank. */
+typedef struct {
+  guint rank;
+  guint64 bytes;
+} Cut;
+
 struct QfsTrash {
-  guint64 room, total;
-  guint64 bytes[QFS_TRASH_RANKS];
+  guint64 room, reserve, total;
+  guint64 group_bytes[GROUPS], bytes[GRADES];
   guint64 expired_until;
   GHashTable *shared;      /* Set of Shared. */
   GHashTable *directories; /* Set of Directory from the last sweep, or NULL before the first. */
   guint64 measured_until;  /* The last sweep covered the entries up to this sequence number. */
-  /* The last trim selected all entries up to `until` below `rank`, and `bytes` of that rank. */
-  struct {
-    guint64 until, bytes;
-    guint rank;
-  } cut;
+  Cut cuts[GROUPS];
+  guint64 cut_until; /* The cuts apply to the entries up to this sequence number. */
   struct {
     guint id;
     guint64 until, durable_mark;
-    guint64 bytes[QFS_TRASH_RANKS];
+    guint64 bytes[GRADES];
     GHashTable *directories;
   } sweep;
   /* A set-associative cache. A key that drops out of it only keeps more values. */
@@ -70,6 +83,52 @@ guint64 qfs_trash_bytes(const QfsTrash *trash) {
   return trash->total;
 }
 
+guint64 qfs_trash_small_bytes(const QfsTrash *trash) {
+  return trash->total - trash->group_bytes[LARGE];
+}
+
+/* ---- Groups ---- */
+
+static guint group_of(const QfsRecord *entry) {
+  const guint64 size = entry->kind == QFS_KIND_DIRECTORY ? 0 : qfs_record_stored(entry);
+  guint fits = 0;
+  while (fits < G_N_ELEMENTS(small_sizes) && size <= small_sizes[fits])
+    fits++;
+  if (fits == 0 || BROKEN(trash_has_no_reserve))
+    return LARGE;
+  return qfs_trash_entry_is_replaced(entry) ? 2 * fits - 1 : 2 * fits;
+}
+
+static QfsTrashGrade grade_of(guint group, guint rank) {
+  return group * QFS_TRASH_RANKS + rank;
+}
+
+QfsTrashGrade qfs_trash_grade(const QfsRecord *entry) {
+  return grade_of(group_of(entry), qfs_trash_entry_rank(entry));
+}
+
+static void add_bytes(QfsTrash *trash, QfsTrashGrade grade, guint64 bytes) {
+  trash->bytes[grade] += bytes;
+  trash->group_bytes[grade / QFS_TRASH_RANKS] += bytes;
+  trash->total += bytes;
+}
+
+/* Returns the number of bytes that `reserve` protects in each small group (max-min fairness). */
+static guint64 group_share(const QfsTrash *trash, guint64 reserve) {
+  for (guint64 share = 0;;) {
+    guint64 left = reserve;
+    guint larger = 0;
+    for (guint group = LARGE + 1; group < GROUPS; group++)
+      if (trash->group_bytes[group] <= share)
+        left -= trash->group_bytes[group];
+      else
+        larger++;
+    if (larger == 0 || left / larger <= share)
+      return share;
+    share = left / larger;
+  }
+}
+
 /* ---- Adding entries ---- */
 
 static guint64 estimate(const QfsRecord *entry) {
@@ -88,8 +147,9 @@ static void share(QfsTrash *trash, const QfsRecord *entry, guint64 until) {
   shared->sweep = trash->sweep.id;
 }
 
-void qfs_trash_set_room(QfsTrash *trash, guint64 bytes) {
+void qfs_trash_set_room(QfsTrash *trash, guint64 bytes, guint64 reserve) {
   trash->room = bytes;
+  trash->reserve = reserve;
 }
 
 gboolean qfs_trash_count_replacement(QfsTrash *trash, guint64 hash, gint64 now_us) {
@@ -107,20 +167,23 @@ gboolean qfs_trash_count_replacement(QfsTrash *trash, guint64 hash, gint64 now_u
 }
 
 gboolean qfs_trash_admits(const QfsTrash *trash, const QfsRecord *entry, gboolean shares_chunks) {
-  if ((shares_chunks ? qfs_disk_use_of_record(entry) : estimate(entry)) > trash->room)
+  const guint64 bytes = shares_chunks ? qfs_disk_use_of_record(entry) : estimate(entry);
+  const guint group = group_of(entry);
+  if (group != LARGE && trash->group_bytes[group] + bytes <= trash->reserve)
+    return TRUE;
+  if (bytes > trash->room)
     return FALSE;
   /* Temporary files can arrive faster than sweeps discard them. */
   return trash->total / 2 <= trash->room || entry->kind == QFS_KIND_DIRECTORY ||
-         qfs_trash_entry_rank(entry) > MAX(trash->cut.rank, 1);
+         qfs_trash_entry_rank(entry) > MAX(trash->cuts[group].rank, 1);
 }
 
 gboolean qfs_trash_add(QfsTrash *trash, const QfsRecord *entry, gboolean is_in_snapshot) {
   const guint64 bytes = is_in_snapshot ? 0 : estimate(entry);
-  const guint rank = qfs_trash_entry_rank(entry);
+  const QfsTrashGrade grade = qfs_trash_grade(entry);
   share(trash, entry, entry->seq);
-  trash->bytes[rank] += bytes;
-  trash->sweep.bytes[rank] += bytes;
-  trash->total += bytes;
+  add_bytes(trash, grade, bytes);
+  trash->sweep.bytes[grade] += bytes;
   return trash->total > trash->room;
 }
 
@@ -134,6 +197,10 @@ guint64 qfs_trash_shared_until(const QfsTrash *trash, QfsObjectId object, guint6
 
 /* ---- Discarding entries ---- */
 
+gboolean qfs_trash_is_expired(const QfsTrash *trash, guint64 until) {
+  return until <= trash->expired_until;
+}
+
 gboolean qfs_trash_expire(QfsTrash *trash, guint64 until) {
   if (until <= trash->expired_until || BROKEN(trash_never_expires))
     return FALSE;
@@ -146,14 +213,25 @@ gboolean qfs_trash_has(const QfsTrash *trash, const QfsRecord *version, guint64 
          !BROKEN(trash_swept_at_once);
 }
 
-void qfs_trash_trim(QfsTrash *trash, guint64 bytes, guint64 until) {
-  guint64 excess = trash->total - MIN(trash->total, bytes);
-  guint rank = 0;
-  for (; excess > trash->bytes[rank]; rank++)
-    excess -= trash->bytes[rank];
-  trash->cut.until = until;
-  trash->cut.rank = rank;
-  trash->cut.bytes = excess;
+void qfs_trash_trim(QfsTrash *trash, guint64 bytes, guint64 reserve, guint64 until) {
+  const guint64 spared = group_share(trash, reserve);
+  guint64 excess = trash->total - MIN(trash->total, bytes), unprotected[GROUPS];
+  for (guint group = 0; group < GROUPS; group++) {
+    unprotected[group] = trash->group_bytes[group];
+    if (group != LARGE)
+      unprotected[group] -= MIN(unprotected[group], spared);
+    trash->cuts[group] = (Cut){0};
+  }
+  trash->cut_until = until;
+  for (guint rank = 0; rank < QFS_TRASH_RANKS; rank++)
+    for (guint group = 0; group < GROUPS; group++) {
+      const guint64 wanted = MIN(excess, unprotected[group]),
+                    taken = MIN(wanted, trash->bytes[grade_of(group, rank)]);
+      if (wanted > 0)
+        trash->cuts[group] = (Cut){.rank = rank, .bytes = taken};
+      excess -= taken;
+      unprotected[group] -= taken;
+    }
 }
 
 /* ---- The sweep ---- */
@@ -171,25 +249,44 @@ gboolean qfs_trash_is_unswept(const QfsTrash *trash, guint64 until) {
   return until > trash->sweep.until;
 }
 
-static guint rank_of(const QfsTrash *trash, const QfsRecord *entry, guint64 until) {
-  if (entry->kind != QFS_KIND_DIRECTORY || BROKEN(trash_discards_directory_before_files))
-    return qfs_trash_entry_rank(entry);
+/* Applies `cut` to an entry of `rank` and `bytes`. Returns TRUE if the entry stays. */
+static gboolean survives(Cut *cut, guint rank, guint64 bytes) {
+  if (rank != cut->rank || cut->bytes == 0)
+    return rank >= cut->rank;
+  cut->bytes -= MIN(cut->bytes, bytes);
+  return FALSE;
+}
+
+/* Returns the group in which a directory's bytes are counted. Any group in which it has a rank will
+ * do: if the directory survives a cut of that group, the next sweep counts it in another one. */
+static guint directory_group(const Directory *directory) {
+  guint group = 0;
+  while (group < GROUPS - 1 && directory->ranks[group] == 0)
+    group++;
+  return group;
+}
+
+static gboolean directory_survives(QfsTrash *trash, const QfsRecord *entry, guint64 until) {
   const Directory *directory = until <= trash->measured_until
                                    ? g_hash_table_lookup(trash->directories, &entry->number)
                                    : NULL;
-  return directory != NULL ? directory->rank : QFS_TRASH_RANKS;
+  if (directory == NULL)
+    return TRUE;
+  const guint counted = directory_group(directory);
+  for (guint group = counted + 1; group < GROUPS; group++)
+    if (directory->ranks[group] != 0 && directory->ranks[group] >= trash->cuts[group].rank)
+      return TRUE;
+  return survives(&trash->cuts[counted], directory->ranks[counted], estimate(entry));
 }
 
 gboolean qfs_trash_sweep_keeps(QfsTrash *trash, const QfsRecord *entry, guint64 until) {
   if (!qfs_trash_has(trash, entry, until))
     return FALSE;
-  if (until > trash->cut.until)
+  if (until > trash->cut_until)
     return TRUE;
-  const guint rank = rank_of(trash, entry, until);
-  if (rank != trash->cut.rank || trash->cut.bytes == 0)
-    return rank >= trash->cut.rank;
-  trash->cut.bytes -= MIN(trash->cut.bytes, estimate(entry));
-  return FALSE;
+  if (entry->kind == QFS_KIND_DIRECTORY && !BROKEN(trash_discards_directory_before_files))
+    return directory_survives(trash, entry, until);
+  return survives(&trash->cuts[group_of(entry)], qfs_trash_entry_rank(entry), estimate(entry));
 }
 
 static Directory *directory_of(QfsTrash *trash, guint64 number) {
@@ -201,30 +298,32 @@ static Directory *directory_of(QfsTrash *trash, guint64 number) {
   return directory;
 }
 
-static void raise_directories(QfsTrash *trash, guint64 number, guint rank) {
-  for (Directory *at; number != 0 && (at = directory_of(trash, number))->rank < rank;
+static void raise_directories(QfsTrash *trash, guint64 number, guint group, guint rank) {
+  for (Directory *at; number != 0 && (at = directory_of(trash, number))->ranks[group] < rank;
        number = at->parent)
-    at->rank = rank;
+    at->ranks[group] = (guint8)rank;
 }
 
 void qfs_trash_sweep_note(QfsTrash *trash, const QfsRecord *entry, const char *key, guint64 until,
                           guint64 bytes) {
-  const guint rank = qfs_trash_entry_rank(entry);
+  const guint group = group_of(entry), rank = qfs_trash_entry_rank(entry);
   if (entry->kind == QFS_KIND_DIRECTORY) {
     Directory *directory = directory_of(trash, entry->number);
     directory->parent = qfs_key_dir(key);
     directory->bytes += bytes;
-    directory->rank = MAX(directory->rank, rank);
-    raise_directories(trash, directory->parent, directory->rank);
+    directory->ranks[group] = (guint8)MAX(directory->ranks[group], rank);
+    for (guint each = 0; each < GROUPS; each++)
+      if (directory->ranks[each] != 0)
+        raise_directories(trash, directory->parent, each, directory->ranks[each]);
   } else {
     share(trash, entry, until);
-    qfs_trash_sweep_count(trash, rank, bytes);
-    raise_directories(trash, qfs_key_dir(key), rank + 1);
+    qfs_trash_sweep_count(trash, grade_of(group, rank), bytes);
+    raise_directories(trash, qfs_key_dir(key), group, rank + 1);
   }
 }
 
-void qfs_trash_sweep_count(QfsTrash *trash, guint rank, guint64 bytes) {
-  trash->sweep.bytes[rank] += bytes;
+void qfs_trash_sweep_count(QfsTrash *trash, QfsTrashGrade grade, guint64 bytes) {
+  trash->sweep.bytes[grade] += bytes;
 }
 
 static gboolean has_no_entry(gpointer key, gpointer value, gpointer data) {
@@ -235,7 +334,8 @@ static gboolean has_no_entry(gpointer key, gpointer value, gpointer data) {
 
 static void count_directory(gpointer key, gpointer value, gpointer trash) {
   const Directory *directory = key;
-  qfs_trash_sweep_count(trash, directory->rank, directory->bytes);
+  const guint group = directory_group(directory);
+  qfs_trash_sweep_count(trash, grade_of(group, directory->ranks[group]), directory->bytes);
 }
 
 void qfs_trash_sweep_end(QfsTrash *trash) {
@@ -245,6 +345,8 @@ void qfs_trash_sweep_end(QfsTrash *trash) {
   trash->directories = g_steal_pointer(&trash->sweep.directories);
   trash->measured_until = trash->sweep.until;
   trash->total = 0;
-  for (guint rank = 0; rank < QFS_TRASH_RANKS; rank++)
-    trash->total += trash->bytes[rank] = trash->sweep.bytes[rank];
+  memset(trash->group_bytes, 0, sizeof trash->group_bytes);
+  memset(trash->bytes, 0, sizeof trash->bytes);
+  for (QfsTrashGrade grade = 0; grade < GRADES; grade++)
+    add_bytes(trash, grade, trash->sweep.bytes[grade]);
 }

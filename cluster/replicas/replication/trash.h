@@ -9,6 +9,10 @@
  * - when history exceeds its budget (history/budget.c), in the order of rank. A directory outranks
  *   the files in it, which would be unreachable without it.
  *
+ * A part of the budget, the *reserve*, protects small entries whatever their rank. They form groups
+ * by size and by kind, which share the reserve equally, except that a group leaves to the others what
+ * it does not need. A flood of entries therefore never displaces the few of another small group.
+ *
  * A file can outlive its entry's creation: it may be open, have other names, or its deletion may
  * fail. Writes must then keep the chunk rows that the entry reads (qfs_trash_shared_until).
  *
@@ -23,16 +27,22 @@ G_BEGIN_DECLS
 
 typedef struct QfsTrash QfsTrash;
 
+/* The group and the rank of an entry, as one number that is never 0. */
+typedef guint QfsTrashGrade;
+QfsTrashGrade qfs_trash_grade(const QfsRecord *entry);
+
 /* Creates the summary of a trash whose entries are unknown until the first sweep. */
 QfsTrash *qfs_trash_new(void);
 void qfs_trash_free(QfsTrash *trash);
 /* Returns the size at the last sweep, plus an estimate for the entries since then. */
 guint64 qfs_trash_bytes(const QfsTrash *trash);
+/* Returns the part of that size that belongs to small entries. */
+guint64 qfs_trash_small_bytes(const QfsTrash *trash);
 
 /* ---- Adding entries ---- */
 
-/* Sets the size that the trash may have, which is 0 if it is disabled. */
-void qfs_trash_set_room(QfsTrash *trash, guint64 bytes);
+/* Sets the size that the trash may have, and its reserve. Both are 0 if it is disabled. */
+void qfs_trash_set_room(QfsTrash *trash, guint64 bytes, guint64 reserve);
 /* Counts a replacement of the value of the key with this `hash`, at the monotonic time `now_us`.
  * Returns TRUE if it is one of the first QFS_TRASH_PER_NAME of a series without a pause of one
  * second. Keeping the later values too would multiply the cost of a busy key. */
@@ -50,10 +60,13 @@ guint64 qfs_trash_shared_until(const QfsTrash *trash, QfsObjectId object, guint6
 
 /* Expires the entries up to the sequence number `until`. Returns FALSE if they already were. */
 gboolean qfs_trash_expire(QfsTrash *trash, guint64 until);
+/* Returns TRUE if all entries up to the sequence number `until` have expired. */
+gboolean qfs_trash_is_expired(const QfsTrash *trash, guint64 until);
 /* Returns TRUE if the historical version with this UNTIL is a trash entry that has not expired. */
 gboolean qfs_trash_has(const QfsTrash *trash, const QfsRecord *version, guint64 until);
-/* Selects entries up to `until` of the lowest ranks, so that about `bytes` remain. */
-void qfs_trash_trim(QfsTrash *trash, guint64 bytes, guint64 until);
+/* Selects entries up to `until` of the lowest ranks, so that about `bytes` remain. Spares
+ * `reserve` bytes of small entries. */
+void qfs_trash_trim(QfsTrash *trash, guint64 bytes, guint64 reserve, guint64 until);
 
 /* ---- The sweep ---- */
 
@@ -66,8 +79,8 @@ gboolean qfs_trash_sweep_keeps(QfsTrash *trash, const QfsRecord *entry, guint64 
 /* Notes an entry of `key` that stays, and whose record adds `bytes` to the trash. */
 void qfs_trash_sweep_note(QfsTrash *trash, const QfsRecord *entry, const char *key, guint64 until,
                           guint64 bytes);
-/* Counts chunk rows that only entries up to `rank` read. */
-void qfs_trash_sweep_count(QfsTrash *trash, guint rank, guint64 bytes);
+/* Counts chunk rows that only entries read, the highest of which has `grade`. */
+void qfs_trash_sweep_count(QfsTrash *trash, QfsTrashGrade grade, guint64 bytes);
 /* Replaces the summary with the result of the sweep. */
 void qfs_trash_sweep_end(QfsTrash *trash);
 

@@ -213,6 +213,32 @@ int cli_history_open(const CliHistory *history, const char *when) {
   return fd >= 0 || errno != ENOENT ? fd : open_in(history, QFS_AT_NAME, when, CLI_OPEN_DIRECTORY);
 }
 
+/* Fails if the snapshot `found` was selected for `when`, which means `time_s`, only because a later
+ * one was discarded. Returns an exit status. */
+static int check_gap(const CliHistory *history, const char *when, gint64 time_s,
+                     const char *found) {
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_history_status(history, parser);
+  if (status == NULL)
+    return CLI_FAILED;
+  JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
+  for (guint i = 0; i < json_array_get_length(snapshots); i++) {
+    JsonObject *snapshot = json_array_get_object_element(snapshots, i);
+    const char *gap = json_object_get_string_member_with_default(snapshot, "gap", NULL);
+    gint64 gap_s;
+    if (strcmp(cli_history_when(snapshot), found) != 0 || gap == NULL ||
+        !qfs_snapshot_time_parse(gap, time_s, &gap_s) || gap_s > time_s)
+      continue;
+    cli_fail(
+        CLI_CODE_NOT_FOUND,
+        "%s: the snapshot for %s was discarded; the nearest older one is '%s', taken at %s; to "
+        "use that one, give its name instead of the time",
+        history->command, when, found, json_object_get_string_member(snapshot, "time"));
+    return CLI_FAILED;
+  }
+  return CLI_OK;
+}
+
 static int resolve_time(const CliHistory *history, char **when) {
   const gint64 now_s = g_get_real_time() / G_USEC_PER_SEC;
   gint64 time_s;
@@ -244,6 +270,9 @@ static int resolve_time(const CliHistory *history, char **when) {
              history->command, *when);
     return CLI_USAGE;
   }
+  const int status = check_gap(history, *when, time_s, cli_name_of(target));
+  if (status != CLI_OK)
+    return status;
   g_free(*when);
   *when = g_strdup(cli_name_of(target));
   return CLI_OK;

@@ -55,7 +55,7 @@ void cli_history_append_expiring(GString *text, guint count);
 /* Reads status.json into `parser`, which owns the result. On failure, prints an error and returns NULL. */
 JsonObject *cli_history_status(const CliHistory *history, JsonParser *parser);
 /* Replaces *when, an allocated WHEN from the command line, with the name or exact time of the
- * snapshot that it means now. Returns an exit status. */
+ * snapshot that it means now. Refuses a time whose snapshot was discarded. Returns an exit status. */
 int cli_history_resolve(const CliHistory *history, char **when);
 /* Returns the name or time that selects `snapshot`, an element of "snapshots" in status.json. */
 const char *cli_history_when(JsonObject *snapshot);

@@ -98,6 +98,8 @@ void control_add_history(JsonBuilder *json, const QfsEngineStatus *status, gbool
                                    ? qfs_snapshot_time_text(snapshot->time_s + QFS_UNDO_S)
                                    : NULL;
     status_add_text(json, "expires", expires);
+    g_autofree char *gap = snapshot->gap_s != 0 ? qfs_snapshot_time_text(snapshot->gap_s) : NULL;
+    status_add_text(json, "gap", gap);
     json_builder_end_object(json);
   }
   json_builder_end_array(json);

@@ -300,6 +300,114 @@ static void test_hard_linked_value_is_kept(void) {
   harness_free(harness);
 }
 
+/* Files that live longer than the document, and together exceed the budget several times. */
+typedef struct {
+  guint count, size;
+  gboolean is_in_snapshot, is_replaced;
+} Flood;
+
+static void flood(Harness *harness, const Flood *files) {
+  g_autofree char *value = g_strnfill(files->size, 'v');
+  for (guint i = 0; i < files->count; i++) {
+    g_autofree char *key = g_strdup_printf("product%u", i);
+    put(harness, key, value, 1000);
+    if (files->is_in_snapshot)
+      harness_run(harness, (QFS_SNAPSHOT_INTERVAL_S + 1) * HARNESS_SECOND);
+    if (files->is_replaced) {
+      QfsRequest *request = harness_put_request(key, "new");
+      request->flags |= QFS_WRITE_PUT;
+      request->now_ns = now_ns(harness);
+      qfs_request_free(ask(harness, request));
+    } else {
+      unlink_key(harness, key);
+    }
+  }
+}
+
+static QfsEngineStatus *status_of(Harness *harness) {
+  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
+  qfs_coordinator_status(harness->coordinator, status);
+  return status;
+}
+
+static void assert_small_file_outlives(const Flood *files) {
+  Harness *harness = harness_with_trash();
+  g_autofree char *early = harness_child_key("dir", "early");
+  QfsRequest *mkdir = harness_mkdir_request("dir");
+  mkdir->attr.btime_ns = mkdir->now_ns = now_ns(harness);
+  g_assert_cmpint(harness_wait(harness, mkdir), ==, QFS_OK);
+  put(harness, early, "thesis", 0);
+  unlink_key(harness, early);
+  g_assert_cmpint(harness_rmdir(harness, "dir"), ==, QFS_OK);
+  flood(harness, files);
+  put(harness, "late", "letter", 0);
+  unlink_key(harness, "late");
+  settle(harness);
+  assert_trash(harness, early, "thesis");
+  assert_trash(harness, "late", "letter");
+  g_autoptr(GPtrArray) directories = entries_of(harness, "dir");
+  g_assert_cmpuint(directories->len, ==, 1);
+  QfsEngineStatus *status = status_of(harness);
+  g_assert_cmpuint(status->history_budget.used, <=, BUDGET);
+  qfs_engine_status_free(status);
+  harness_free(harness);
+}
+
+static void test_small_file_outlives_large_files(void) {
+  assert_small_file_outlives(&(Flood){.count = 4, .size = 17 * QFS_CHUNK_SIZE});
+}
+
+static void test_small_file_outlives_many_files(void) {
+  assert_small_file_outlives(&(Flood){.count = 300, .size = 10000});
+}
+
+static void test_small_file_outlives_replaced_values(void) {
+  assert_small_file_outlives(&(Flood){.count = 700, .size = 4000, .is_replaced = TRUE});
+}
+
+static void test_small_file_outlives_snapshots(void) {
+  assert_small_file_outlives(&(Flood){.count = 4, .size = 4 * SIZE, .is_in_snapshot = TRUE});
+}
+
+static void test_directory_stays_with_its_file(void) {
+  Harness *harness = harness_with_trash();
+  g_autofree char *value = g_strnfill(10000, 'v'), *wanted = harness_child_key("dir", "wanted");
+  QfsRequest *mkdir = harness_mkdir_request("dir");
+  mkdir->attr.btime_ns = mkdir->now_ns = now_ns(harness);
+  g_assert_cmpint(harness_wait(harness, mkdir), ==, QFS_OK);
+  put(harness, wanted, value, 0);
+  unlink_key(harness, wanted);
+  g_assert_cmpint(harness_rmdir(harness, "dir"), ==, QFS_OK);
+  settle(harness);
+  /* These files are in the group of the directory, but not in that of its file. */
+  flood(harness, &(Flood){.count = 700, .size = 4000});
+  settle(harness);
+  assert_trash(harness, wanted, value);
+  g_autoptr(GPtrArray) directories = entries_of(harness, "dir");
+  g_assert_cmpuint(directories->len, ==, 1);
+  QfsEngineStatus *status = status_of(harness);
+  g_assert_cmpuint(status->history_budget.used, <=, BUDGET);
+  g_assert_cmpuint(status->history_shortened.snapshots, ==, 0);
+  qfs_engine_status_free(status);
+  harness_free(harness);
+}
+
+static void test_entry_expires_after_its_snapshots_were_discarded(void) {
+  Harness *harness = harness_with_trash();
+  const Flood files = {.count = 4, .size = 4 * SIZE, .is_in_snapshot = TRUE};
+  put(harness, "secret", "value", 0);
+  unlink_key(harness, "secret");
+  flood(harness, &files);
+  harness_kill(harness);
+  g_assert_true(harness_start(harness));
+  flood(harness, &files);
+  assert_trash(harness, "secret", "value");
+  for (guint i = 0; i < 4; i++)
+    flood(harness, &files);
+  assert_trash(harness, "secret", "");
+  harness_free(harness);
+}
+
 void directed_trash_add(void) {
   harness_add("/trash/replaced-value-is-kept", test_replaced_value_is_kept);
   harness_add("/trash/worthless-value-is-not-kept", test_worthless_value_is_not_kept);
@@ -307,6 +415,14 @@ void directed_trash_add(void) {
   harness_add("/trash/replaced-values-leave-deleted-files-alone",
               test_replaced_values_leave_deleted_files_alone);
   harness_add("/trash/hard-linked-value-is-kept", test_hard_linked_value_is_kept);
+  harness_add("/trash/directory-stays-with-its-file", test_directory_stays_with_its_file);
+  harness_add("/trash/small-file-outlives/large-files", test_small_file_outlives_large_files);
+  harness_add("/trash/small-file-outlives/many-files", test_small_file_outlives_many_files);
+  harness_add("/trash/small-file-outlives/replaced-values",
+              test_small_file_outlives_replaced_values);
+  harness_add("/trash/small-file-outlives/snapshots", test_small_file_outlives_snapshots);
+  harness_add("/trash/entry-expires-after-its-snapshots-were-discarded",
+              test_entry_expires_after_its_snapshots_were_discarded);
   harness_add("/trash/expired-file-is-not-kept", test_expired_file_is_not_kept);
   harness_add("/trash/entry-survives-sweeps-and-restarts", test_entry_survives_sweeps_and_restarts);
   harness_add("/trash/file-changes-after-it-loses-a-name", test_file_changes_after_it_loses_a_name);

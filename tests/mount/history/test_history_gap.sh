@@ -1,0 +1,75 @@
+#!/usr/bin/env bash
+# Goal: the history commands refuse a time whose snapshot was discarded, also after a remount. Expiry by age is no reason to refuse.
+. "$(dirname "$0")/../../lib/tap.sh"
+request_timeout_ms=5000
+
+# The snapshots are only listed here, because reading one would protect it for a minute.
+newest() { jq -r '[.snapshots[] | select(.name == null) | .time][-1]' "$mnt/.quorumfs/status.json"; }
+exists() { jq -e --arg time "$1" 'any(.snapshots[]; .name == null and .time == $time)' "$mnt/.quorumfs/status.json"; }
+is_newer() { [ "$(newest)" != "$1" ]; }
+has_passed() { [ "$(date +%s)" -gt "$(date -d "$1" +%s)" ]; }
+# Waits for an automatic snapshot of the present state, and prints its time once that has passed.
+await_snapshot() {
+  local previous time
+  for _ in 1 2; do
+    previous=$(newest)
+    echo x >>"$mnt/change"
+    within 60 is_newer "$previous"
+  done
+  time=$(newest)
+  within 60 has_passed "$time"
+  echo "$time"
+}
+# Takes the named snapshot NAME, with which no automatic snapshot shares its second, and prints its time.
+take_named() {
+  local time
+  within 60 has_passed "$(newest | sed s/null/@0/)"
+  mkdir "$mnt/.quorumfs/snapshots/$1"
+  time=$(jq -r --arg name "$1" '.snapshots[] | select(.name == $name) | .time' "$mnt/.quorumfs/status.json")
+  within 60 has_passed "$time"
+  echo "$time"
+}
+refuses() { # TIME NAME REASON
+  fails_with 1 "discarded; the nearest older one is '$2'" "restore refuses $3" "$QUORUMFS" restore --at "$1" "$mnt/file"
+  fails_with 1 "'$2'" "undelete refuses $3" "$QUORUMFS" undelete --at "$1" "$mnt/file"
+  fails_with 2 "'$2'" "get refuses $3" "$QUORUMFS" get --at "$1" "$mnt/file"
+  has "$(cd "$mnt" && "$QUORUMFS" diff "$1" 2>&1)" "was discarded" "diff refuses $3"
+  is "$(cat "$mnt/file")" new "the file is unchanged"
+}
+restores_old() { "$QUORUMFS" restore --at "$1" "$mnt/file" && [ "$(cat "$mnt/file")" = old ]; }
+
+mount_store snapshot_interval=100ms,history_size=3M || exit 1
+echo old >"$mnt/file"
+await_snapshot >/dev/null
+before=$(take_named first)
+echo new >"$mnt/file"
+random_bytes $((2 << 20)) >"$mnt/large"
+lost=$(await_snapshot)
+rm "$mnt/large"
+passes "the budget discards a snapshot" within 60 not exists "$lost"
+refuses "$lost" first "a time whose snapshot the budget discarded"
+unmount_store
+mount_store snapshot_interval=100ms || exit 1
+refuses "$lost" first "that time after a remount"
+passes "a time before the first discarded snapshot is accepted" restores_old "$before"
+passes "the older snapshot is accepted by its name" restores_old first
+
+take_named second >/dev/null
+echo new >"$mnt/file"
+lost=$(await_snapshot)
+"$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
+refuses "$lost" second "a time whose snapshot gc --history discarded"
+
+echo old >"$mnt/file"
+await_snapshot >/dev/null
+take_named third >/dev/null
+echo new >"$mnt/file"
+expired=$(await_snapshot)
+export expired
+"$QUORUMFS" config "$mnt" history=1s >/dev/null 2>&1
+has_expired() { echo x >>"$mnt/change" && not exists "$expired"; }
+passes "a snapshot expires by age" within 60 has_expired
+passes "its time then selects the older snapshot" restores_old "$expired"
+passes "discarded snapshots are forgotten when they would have expired" jq -e 'all(.snapshots[]; .gap == null)' "$mnt/.quorumfs/status.json"
+unmount_store
+finish
