@@ -110,7 +110,8 @@ int cli_gc(int argc, char **argv) {
   const GOptionEntry entries[] = {
       {"history", 0, 0, G_OPTION_ARG_NONE, &history,
        "delete automatic snapshots and the trash instead", NULL},
-      {"dry-run", 0, 0, G_OPTION_ARG_NONE, &dry_run, "with --history, only show what holds the space", NULL},
+      {"dry-run", 0, 0, G_OPTION_ARG_NONE, &dry_run,
+       "with --history, only show what holds the space", NULL},
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
@@ -124,7 +125,7 @@ int cli_gc(int argc, char **argv) {
       "With --history, the command deletes all automatic snapshots and the old file\n"
       "versions that only they contain, after saying how much that is. This cannot be\n"
       "undone. The trash is emptied too. Named snapshots are kept. Add --dry-run to\n"
- "see how much would go, and which paths have the most history.\n"
+      "see how much would go, and which paths have the most history.\n"
       "\n"
       "Exit status:\n"
       "  0  the collection finished\n"

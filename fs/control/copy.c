@@ -331,7 +331,8 @@ static void carry_out(ControlCopy *copy) {
       [QFS_COPY_READ] = bytes_request,      [QFS_COPY_SEEK] = bytes_request,
       [QFS_COPY_STAGE] = stage_request,     [QFS_COPY_IMPORT] = import_request,
       [QFS_COPY_LINK] = link_request,       [QFS_COPY_SYNC] = sync_request,
-      [QFS_COPY_CHANGES] = changes_request, [QFS_COPY_SET_UNDO] = undo_request, [QFS_COPY_USAGE] = usage_request,
+      [QFS_COPY_CHANGES] = changes_request, [QFS_COPY_SET_UNDO] = undo_request,
+      [QFS_COPY_USAGE] = usage_request,
   };
   if (copy->message->verb >= QFS_COPY_STAGE && copy->message->verb <= QFS_COPY_SYNC &&
       !copy->may_write)

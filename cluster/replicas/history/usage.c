@@ -70,8 +70,8 @@ void qfs_usage_add(QfsUsage *usage, const QfsRecord *version, guint64 bytes) {
   const gboolean is_directory = version->kind == QFS_KIND_DIRECTORY;
   if (bytes == 0 && !is_directory)
     return;
-  Total *total = is_directory ? directory_of(usage, version->number)
-                              : g_hash_table_lookup(usage->files, key);
+  Total *total =
+      is_directory ? directory_of(usage, version->number) : g_hash_table_lookup(usage->files, key);
   if (total == NULL) {
     total = g_memdup2(&(Total){.key = g_steal_pointer(&key)}, sizeof(Total));
     g_hash_table_insert(usage->files, total->key, total);

@@ -113,9 +113,10 @@ static void note_history(const CliStore *source) {
   for (guint i = 0; i < json_array_get_length(snapshots); i++)
     named += !json_object_get_null_member(json_array_get_object_element(snapshots, i), "name");
   if (json_array_get_length(snapshots) > 0 || cli_number(status, "trash_bytes") > 0)
-    cli_error("copy: not copied: the source's snapshots (%u named) and its trash; to keep those, copy "
-              "the directory of the unmounted store",
-              named);
+    cli_error(
+        "copy: not copied: the source's snapshots (%u named) and its trash; to keep those, copy "
+        "the directory of the unmounted store",
+        named);
 }
 
 static int run(char **arguments, gboolean json, gboolean quiet) {

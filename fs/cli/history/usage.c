@@ -78,7 +78,8 @@ static void find_parents(Usage *usage) {
       g_free(holder->key);
       holder->key = g_strdup(((const QfsRecord *)now->records->pdata[0])->key);
     }
-    holder->parent = holder_of(usage, MAX(holder->key != NULL ? qfs_key_dir(holder->key) : 0, QFS_ROOT_NUMBER));
+    holder->parent =
+        holder_of(usage, MAX(holder->key != NULL ? qfs_key_dir(holder->key) : 0, QFS_ROOT_NUMBER));
     holder->parent->unvisited++;
   }
 }
@@ -129,7 +130,8 @@ static char *path_of(const CliHistory *history, const Usage *usage, const Holder
 
 static void append_row(GString *text, const Holder *holder, const char *path, guint64 bytes) {
   g_autofree char *size = status_size_text(bytes),
-                  *whole = g_strconcat(path != NULL ? path : "", holder->number != 0 ? "/" : "", NULL),
+                  *whole =
+                      g_strconcat(path != NULL ? path : "", holder->number != 0 ? "/" : "", NULL),
                   *word = qfs_shell_word(whole);
   const char *nameless = holder->number != 0 ? "(a deleted directory)" : "(a file with hard links)";
   g_string_append_printf(text, "%10s  %s%s\n", size, path != NULL ? word : nameless,
@@ -139,7 +141,8 @@ static void append_row(GString *text, const Holder *holder, const char *path, gu
 static gboolean print_usage(const CliHistory *history, const Usage *usage, guint64 total,
                             JsonObject *status, gboolean json) {
   const guint64 replicas = (guint64)cli_number(status, "replicas");
-  JsonArray *snapshots = json_object_get_array_member(status, "snapshots"), *paths = json_array_new();
+  JsonArray *snapshots = json_object_get_array_member(status, "snapshots"),
+            *paths = json_array_new();
   guint automatic = 0;
   for (guint i = 0; i < json_array_get_length(snapshots); i++)
     automatic += json_object_get_null_member(json_array_get_object_element(snapshots, i), "name");
@@ -152,7 +155,8 @@ static gboolean print_usage(const CliHistory *history, const Usage *usage, guint
   json_object_set_array_member(result, "paths", paths);
   g_autofree char *size = status_size_text(total * replicas);
   g_autoptr(GString) text = g_string_new(NULL);
-  g_string_printf(text, "would free %s on the disks by deleting %u automatic snapshot%s and the trash\n",
+  g_string_printf(text,
+                  "would free %s on the disks by deleting %u automatic snapshot%s and the trash\n",
                   size, automatic, automatic == 1 ? "" : "s");
   g_autoptr(GPtrArray) listed = choose(usage, total);
   if (listed->len > 0)
@@ -168,8 +172,9 @@ static gboolean print_usage(const CliHistory *history, const Usage *usage, guint
     append_row(text, holder, path, holder->bytes * replicas);
   }
   if (named > 0)
-    g_string_append_printf(text, "%u named snapshot%s would stay; 'quorumfs snapshot list' shows %s space\n",
-                           named, named == 1 ? "" : "s", named == 1 ? "its" : "their");
+    g_string_append_printf(
+        text, "%u named snapshot%s would stay; 'quorumfs snapshot list' shows %s space\n", named,
+        named == 1 ? "" : "s", named == 1 ? "its" : "their");
   return json ? cli_print_json(result) : cli_print(text->str);
 }
 
@@ -188,7 +193,8 @@ int cli_history_usage(const char *path, gboolean json) {
   if (answer == NULL || status == NULL)
     return cli_history_fail(&history, history.root, answer == NULL ? error->code : EIO);
   if (answer->flag) {
-    cli_fail(CLI_CODE_BUSY, "gc: history has not been measured since the mount; see 'quorumfs status'");
+    cli_fail(CLI_CODE_BUSY,
+             "gc: history has not been measured since the mount; see 'quorumfs status'");
     return CLI_FAILED;
   }
   g_autoptr(GPtrArray) holders = g_ptr_array_new_with_free_func(holder_free);
