@@ -137,16 +137,69 @@ static gboolean step(Walk *walk, const char *name, gboolean is_last) {
 
 static gboolean walk_names(Walk *walk, const char *path, gboolean follows, gboolean ends_walk);
 
-static gboolean check_link_owner(const Walk *walk, const char *link, uid_t owner) {
+/* Returns TRUE if `uid` stands for all the users that this user namespace does not map, including the
+ * machine's root. */
+static gboolean is_unmapped(uid_t uid) {
+  g_autofree char *overflow = NULL, *map = NULL;
+  return g_file_get_contents("/proc/sys/kernel/overflowuid", &overflow, NULL, NULL) &&
+         uid == g_ascii_strtoull(overflow, NULL, 10) &&
+         g_file_get_contents("/proc/self/uid_map", &map, NULL, NULL) &&
+         !g_str_has_suffix(map, " 4294967295\n");
+}
+
+/* How far a command that changes something trusts a link. */
+typedef enum {
+  LINK_TRUSTED,
+  LINK_TO_OWN_TARGET, /* It is followed if its owner owns the target. */
+  LINK_PLANTED,       /* It stands for a third user's file in a shared sticky directory. */
+  LINK_OF_UNKNOWN_USER,
+} LinkTrust;
+
+/* Judges the link that the walk has reached. */
+static LinkTrust trust_of(const Walk *walk, gboolean is_last) {
+  const CliPath *at = walk->at;
+  const uid_t owner = at->st.stx_uid;
+  struct stat dir;
+  if ((walk->flags & CLI_PATH_CHANGES) == 0 || owner == 0 || owner == geteuid())
+    return LINK_TRUSTED;
+  const gboolean is_shared = fstat(at->dir, &dir) != 0 || (dir.st_mode & (S_IWGRP | S_IWOTH)) != 0;
+  if (is_unmapped(owner)) {
+    /* The links of the system, such as one for /home, must keep working in a container. */
+    g_autoptr(QfsMount) mount = qfs_mounts_find_of(at->file);
+    return is_shared || qfs_mount_is_ours(mount) ? LINK_OF_UNKNOWN_USER : LINK_TRUSTED;
+  }
+  return is_last && is_shared && (dir.st_mode & S_ISVTX) != 0 && dir.st_uid != owner
+             ? LINK_PLANTED
+             : LINK_TO_OWN_TARGET;
+}
+
+/* Checks a link of user `owner` when the walk has reached its target. */
+static gboolean check_link(const Walk *walk, const char *link, uid_t owner, LinkTrust trust) {
+  static const char *const reasons[] = {[LINK_TO_OWN_TARGET] = "who does not own its target",
+                                        [LINK_PLANTED] = "who does not own its sticky directory",
+                                        [LINK_OF_UNKNOWN_USER] =
+                                            "who is unknown in this user namespace"};
   const CliPath *target = walk->at;
-  if ((walk->flags & CLI_PATH_CHANGES) == 0 || owner == 0 || owner == geteuid() ||
-      (target->error == 0 && target->st.stx_uid == owner))
+  if (trust == LINK_TRUSTED ||
+      (trust == LINK_TO_OWN_TARGET && target->error == 0 && target->st.stx_uid == owner))
     return TRUE;
-  cli_fail(CLI_CODE_DENIED,
-           "%s: %s (the symbolic link %s belongs to user %u, who does not own its target; if you "
-           "trust the link, specify the target's path instead)",
-           walk->given, g_strerror(EACCES), link, (guint)owner);
+  cli_fail(
+      CLI_CODE_DENIED,
+      "%s: %s (the symbolic link %s belongs to user %u, %s; if you trust the link, specify the "
+      "target's path instead)",
+      walk->given, g_strerror(EACCES), link, (guint)owner, reasons[trust]);
   return FALSE;
+}
+
+/* Follows a link such as /proc/PID/root, whose text does not describe where it leads. A file is then
+ * looked up by its path, because the commands need its directory. */
+static gboolean follow_in_kernel(Walk *walk, const char *name) {
+  const CliPath *at = walk->at;
+  if (!jump(walk, openat(at->dir, name, O_PATH | O_CLOEXEC), NULL))
+    return FALSE;
+  g_autofree char *path = g_strdup(walk->text->str);
+  return at->error != 0 || S_ISDIR(at->st.stx_mode) || *path != '/' ||
+         walk_names(walk, path, FALSE, TRUE);
 }
 
 /* Replaces the symbolic link `name`, which the walk has reached, with its target. */
@@ -157,10 +210,9 @@ static gboolean follow(Walk *walk, const char *name, gboolean is_last) {
   struct statfs fs;
   if (++at->links > LINKS_MAX)
     return fail(walk, ELOOP);
-  /* The text of a link such as /proc/PID/root does not describe where it leads. */
+  const LinkTrust trust = trust_of(walk, is_last);
   if (fstatfs(at->file, &fs) == 0 && fs.f_type == PROC_SUPER_MAGIC)
-    return jump(walk, openat(at->dir, name, O_PATH | O_CLOEXEC), NULL) &&
-           check_link_owner(walk, link, owner);
+    return follow_in_kernel(walk, name) && check_link(walk, link, owner, trust);
   /* The kernel may forbid following a final link; see protected_symlinks in proc(5). */
   g_auto(CliFd) followed = is_last ? openat(at->dir, name, O_PATH | O_CLOEXEC) : -1;
   if ((is_last && followed < 0 && (errno == EACCES || errno == ELOOP)) ||
@@ -171,7 +223,7 @@ static gboolean follow(Walk *walk, const char *name, gboolean is_last) {
   if (!walk_names(walk, target, TRUE, is_last))
     return FALSE;
   at->dangles |= at->error == ENOENT;
-  return check_link_owner(walk, link, owner);
+  return check_link(walk, link, owner, trust);
 }
 
 /* `follows` applies to a link at the end of `path`. `ends_walk` is set if no names follow it. */
@@ -237,13 +289,21 @@ static gboolean is_mount_point(int fd) {
          (st.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
 }
 
-/* Opens the mount point `path`, which must be that of the mount `id`. Fails with ENOTCONN if the
+/* A mount that is covered by another one of the whole store can be reached only through that. */
+static gboolean is_in_mount(int fd, const QfsMount *mount) {
+  if (qfs_mount_id_of(fd) == mount->id)
+    return TRUE;
+  g_autoptr(QfsMount) top = qfs_mounts_find_of(fd);
+  return qfs_mount_is_ours(top) && top->minor == mount->minor && !qfs_mount_is_partial(top);
+}
+
+/* Opens the mount point `path`, which must be that of `mount`. Fails with ENOTCONN if the
  * daemon has died, and with EXDEV if the path leads elsewhere. */
-static CliStore *open_store(const char *path, int id) {
+static CliStore *open_store(const char *path, const QfsMount *mount) {
   g_auto(CliFd) root = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
   if (root < 0)
     return NULL;
-  if (qfs_mount_id_of(root) != id) {
+  if (!is_in_mount(root, mount)) {
     errno = EXDEV;
     return NULL;
   }
@@ -281,7 +341,7 @@ CliStore *cli_store_at(const char *mountpoint) {
   g_autofree char *root = NULL;
   g_autoptr(QfsMount) mount = fd >= 0 ? find_mount(fd, &root) : NULL;
   if (qfs_mount_is_ours(mount) && !qfs_mount_is_partial(mount))
-    return open_store(mountpoint, mount->id);
+    return open_store(mountpoint, mount);
   errno = ENOTCONN;
   return NULL;
 }
@@ -397,7 +457,7 @@ gboolean cli_path_open_store(CliPath *resolved, const char *path) {
     report_unusable(path, resolved->absolute, mount, EXDEV);
   else if (qfs_mount_is_partial(mount))
     report_partial_mount(path, resolved->key, mount);
-  else if ((resolved->store = open_store(root, mount->id)) == NULL)
+  else if ((resolved->store = open_store(root, mount)) == NULL)
     report_unusable(path, resolved->absolute, mount, errno);
   return resolved->store != NULL;
 }

@@ -5,7 +5,8 @@
  * - A path is resolved once, one name at a time and on descriptors. It means what it means to
  *   ls(1), except that it need not exist: the names after its last existing directory are kept.
  * - A command that changes something follows a symbolic link only if root, the caller or the owner
- *   of the link's target owns it. Another user's dangling link is therefore never followed.
+ *   of the link's target owns it. Another user's dangling link is therefore never followed. Nor is
+ *   a third user's final link in a shared sticky directory.
  * - A store is identified by the mount ID of a descriptor and the kernel's mount table. No name
  *   inside a file system is evidence of a mount point.
  * - All later access starts from the descriptor of the mount point, and neither follows links nor

@@ -270,7 +270,7 @@ static void test_tree(Fixture *fixture, gconstpointer data) {
                                        "nodes/18446744073709551617"};
   for (gsize i = 0; i < G_N_ELEMENTS(absent); i++)
     g_assert_cmpuint(qfs_control_mode(fixture->control, absent[i]), ==, 0);
-  g_assert_cmpuint(qfs_control_mode(fixture->control, ""), ==, S_IFDIR | 0555);
+  g_assert_cmpuint(qfs_control_mode(fixture->control, ""), ==, S_IFDIR | 0511);
   g_assert_cmpuint(qfs_control_mode(fixture->control, "status"), ==, S_IFREG | 0644);
   g_assert_cmpuint(qfs_control_mode(fixture->control, "nodes/5/state"), ==, S_IFREG | 0644);
   g_assert_cmpuint(qfs_control_mode(fixture->control, "rpc"), ==, S_IFREG | 0666);

@@ -89,21 +89,23 @@ static int check_access(const CliHistory *history) {
                            : cli_history_fail(history, history->root, error);
 }
 
-/* $PWD may end in a link, which is followed if the result has a trailing slash. */
-static char *canonical_directory(const char *path, const char *pwd) {
-  g_autofree char *absolute = g_canonicalize_filename(path, pwd);
-  return g_strconcat(absolute, "/", NULL);
-}
-
-/* Returns a newly allocated copy of `path`, resolved against $PWD if the working directory no
- * longer exists. The user may want to restore the working directory itself, and the shell still
- * knows its path. */
+/* Returns a newly allocated copy of `path`, which is made absolute if the working directory has been
+ * deleted, since the user may want to restore that directory. The kernel still knows its path. That has
+ * no links, so a leading ".." can be applied to its text. */
 static char *resolve_in_deleted_cwd(const char *path) {
+  static const char mark[] = " (deleted)";
   g_autofree char *now = getcwd(NULL, 0);
-  const char *previous = g_getenv("PWD");
-  return now == NULL && errno == ENOENT && path[0] != '/' && previous != NULL && previous[0] == '/'
-             ? canonical_directory(path, previous)
-             : g_strdup(path);
+  g_autofree char *previous =
+      now == NULL && errno == ENOENT ? g_file_read_link("/proc/self/cwd", NULL) : NULL;
+  if (path[0] == '/' || previous == NULL || !g_str_has_suffix(previous, mark))
+    return g_strdup(path);
+  previous[strlen(previous) - strlen(mark)] = '\0';
+  const char *rest = path;
+  for (gsize dots; (dots = strspn(rest, ".")) <= 2 && dots > 0 && strcspn(rest, "/") == dots;)
+    rest += dots + strspn(rest + dots, "/");
+  g_autofree char *leading = g_strndup(path, (gsize)(rest - path)),
+                  *dir = g_canonicalize_filename(leading, previous);
+  return g_build_filename(dir, rest, NULL);
 }
 
 static int adopt(CliHistory *history, CliStore *store, const char *key) {

@@ -59,12 +59,15 @@ static int enter(const QfsRollback *rollback, const QfsStep *step, const QfsVers
   if (to < 0)
     return errno;
   g_auto(CliFd) from =
-      old.error == 0 && S_ISDIR(old.st.st_mode) && *step->key != '\0' ? qfs_version_open(&old) : -1;
-  const int error =
-      from >= 0 && qfs_directory_exposes(from, to, FALSE) ? restore_attributes(&old, to) : 0;
+      step->contested == 0 && old.error == 0 && S_ISDIR(old.st.st_mode) && *step->key != '\0'
+          ? qfs_version_open(&old)
+          : -1;
+  /* A user may have exchanged the directory since it was planned. */
+  if (from >= 0 && qfs_directory_exposes(from, to, FALSE))
+    return EAGAIN;
   struct stat now;
-  if (error != 0 || fstat(to, &now) != 0)
-    return error == QFS_EOWNER ? QFS_EEXPOSED : error != 0 ? error : errno;
+  if (fstat(to, &now) != 0)
+    return errno;
   return now.st_uid == geteuid() && (now.st_mode & S_IWUSR) == 0
              ? error_of(fchmod(to, (now.st_mode & 07777) | S_IWUSR))
              : 0;

@@ -19,8 +19,9 @@
  * it has one link, and it gains no other owner, set-ID bit or capability. Otherwise it is copied,
  * because a user may still have it open for writing.
  *
- * No file is put into a directory that has replaced its own and grants more. Such a directory first gets
- * the old attributes, or fails the rollback if it lies above the path.
+ * No file is put into a directory that has replaced its own and grants more, because another user may
+ * have it open. Such a directory is removed and created again, or fails the rollback if it lies above
+ * the path.
  *
  * A key that has a deadline in either tree is a lease, which belongs to the program that renews it.
  * It is skipped unless it is the very path that is rolled back, and its directory then stays too.
@@ -37,7 +38,7 @@ G_BEGIN_DECLS
 
 typedef enum {
   QFS_STEP_KEEP,   /* Does nothing, but may have to wait for other steps. */
-  QFS_STEP_ENTER,  /* Prepares a directory for the steps inside it. */
+  QFS_STEP_ENTER,  /* Checks a directory, and makes it writable for the steps inside it. */
   QFS_STEP_LEAVE,  /* Gives a directory its old attributes after those steps. */
   QFS_STEP_PARK,   /* Moves a file out of the way, from `from` to the temporary name `key`. */
   QFS_STEP_DROP,   /* Removes a parked file. */
@@ -72,7 +73,7 @@ struct QfsStep {
   guint index; /* Its position in QfsRollback.steps. */
   gboolean is_directory;
   gboolean reuses; /* Set if the data is not copied. */
-  /* If the path or an ancestor has to change its type, the length of that path. Otherwise 0. */
+  /* If the path or an ancestor has to be removed and added, the length of that path. Otherwise 0. */
   gsize contested;
   char *key;
   char *
@@ -84,7 +85,7 @@ struct QfsStep {
   /* The steps that must succeed before this one; each may be NULL. */
   QfsStep *parent;  /* Creates or renames the nearest ancestor that is not in place. */
   QfsStep *entry;   /* Enters the nearest ancestor that exists. */
-  QfsStep *blocker; /* Removes a file of another type at this path. */
+  QfsStep *blocker; /* Removes what is in the way at this path. */
   QfsStep *heir;    /* Takes the live file at this path to where it belongs, or parks it. */
   QfsStep *parking; /* Has parked the file that this step renames. */
   guint

@@ -183,8 +183,8 @@ G_NO_INLINE static int plan_file(const Planner *planner, const Place *place) {
 
 static int plan_place(const Planner *planner, Place *place);
 
-/* Plans a path that is a directory in only one of the trees, as a removal and an addition. */
-G_NO_INLINE static int plan_other_type(const Planner *planner, Place *place) {
+/* Plans a path at which at least one tree has a directory as a removal and an addition. */
+G_NO_INLINE static int plan_replacement(const Planner *planner, Place *place) {
   const QfsRollback *rollback = planner->rollback;
   const gboolean is_top = strcmp(place->key, planner->top) == 0;
   const gint64 old_ms = qfs_version_deadline(&place->old);
@@ -198,19 +198,23 @@ G_NO_INLINE static int plan_other_type(const Planner *planner, Place *place) {
   const int error = plan_place(planner, removal);
   qfs_version_clear(&removal->live);
   if (error != 0 || rollback->skipped->len > skipped)
-    return error;
+    return error == 0 && is_directory(&place->old) ? QFS_EEXPOSED : error;
   place->blocker = rollback->steps->pdata[rollback->steps->len - 1];
   place->old = qfs_rollback_find_old(rollback, place->key);
   return place->old.error != 0 ? place->old.error : plan_place(planner, place);
 }
 
-G_NO_INLINE static int plan_ancestor(const Planner *planner, Place *place) {
+/* Both versions are directories. */
+G_NO_INLINE static gboolean exposes(const Place *place) {
+  g_auto(CliFd) old = qfs_version_open(&place->old), live = qfs_version_open(&place->live);
+  return *place->key != '\0' && qfs_directory_exposes(old, live, place->is_exposed);
+}
+
+static int plan_ancestor(const Planner *planner, Place *place) {
   if (!is_directory(&place->live))
     return ENOTDIR;
-  if (place->old.error == 0 && *place->key != '\0') {
-    g_auto(CliFd) old = qfs_version_open(&place->old), live = qfs_version_open(&place->live);
-    place->is_exposed = qfs_directory_exposes(old, live, place->is_exposed);
-  }
+  if (place->old.error == 0)
+    place->is_exposed = exposes(place);
   return plan_entries(planner, place);
 }
 
@@ -223,8 +227,10 @@ static int plan_place(const Planner *planner, Place *place) {
     return plan_ancestor(planner, place);
   if (has_old && place->is_exposed)
     return QFS_EEXPOSED;
-  if (has_old && has_live && is_directory(&place->old) != is_directory(&place->live))
-    return plan_other_type(planner, place);
+  if (has_old && has_live &&
+      (is_directory(&place->old) != is_directory(&place->live) ||
+       (is_directory(&place->old) && exposes(place))))
+    return plan_replacement(planner, place);
   if (is_directory(&place->old))
     return has_live ? plan_existing_directory(planner, place)
                     : plan_added_directory(planner, place);

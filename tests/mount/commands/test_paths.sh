@@ -33,6 +33,12 @@ passes "and for restore" q restore --at s .
 is "$(cat f g | xargs)" "good also" "which have restored its files"
 cd "$mnt" || exit 1
 
+ln -s releases/2 gone && cd gone && rmdir "$mnt/releases/2" || exit 1
+is "$(q restore --dry-run --json --at s .. | jq -c '[.added[], .removed[] | ltrimstr("'"$mnt/"'")]')" \
+  '["releases/2","releases/f","releases/new"]' "in a deleted directory, '..' is the parent that ls shows"
+passes "and '.' can be restored" q undelete .
+cd "$mnt" && rm gone || exit 1
+
 # ---- A final link ----
 
 ln -sfn releases/2 current
@@ -55,6 +61,10 @@ is "$(cat made/by/put)" value "put follows the caller's own dangling link"
 exec 7<releases
 is "$(q get /dev/fd/7/new) $(q get /proc/self/cwd/f)" "value top" "the links in /proc lead where the kernel says"
 exec 7<&-
+is "$(q get /dev/stdin <f)" top "also to a file"
+if needs_root "a covering bind mount"; then
+  is "$(unshare -m bash -c 'mount --bind "$1" "$1" && "$2" get f' bash "$mnt" "$QUORUMFS")" top "a relative path works under a covering bind mount"
+fi
 
 # ---- A directory named .quorumfs ----
 

@@ -47,9 +47,9 @@ is "$(xargs <open/plain)" "program late" "any other file is reused"
 mkdir -m 700 private && echo secret >private/f && snap private
 rm -r private && mkdir -m 755 private
 fails_with 1 "was replaced" "a file is not restored into a directory that grants more" q restore --at private private/f
-for at in 2 3 4 5 6; do
+for at in 2 3 4 5 6 7; do
   { LD_PRELOAD=$lib/stepfault.so QFS_FAULT_AT=$at QFS_FAULT_KILLS=1 "$QUORUMFS" restore --at private private; } &>/dev/null
-  [ -z "$(ls -A private)" ] || stat -c %a private
+  [ -z "$(ls -A private 2>/dev/null)" ] || stat -c %a private
 done >"$work/modes"
 is "$(sort -u "$work/modes")" 700 "the directory becomes private before a file appears in it"
 rmdir .quorumfs/snapshots/before-restore-*

@@ -68,6 +68,14 @@ refused 1 partition alice/to-mount 1,2
 refused 1 copy "$mnt" alice/to-outside
 refused 1 umount alice/to-mount
 refused 2 mount -o "store=$work/second" alice/to-outside/empty
+for option in store=alice/to-outside/store "store=$work/second,node1=alice/to-outside/node" "store=$work/second,log=alice/to-outside/file"; do
+  refused 2 mount -o "$option" "$work/mounted"
+done
+if unshare -Ur true 2>/dev/null; then
+  fails_with 1 "unknown in this user namespace" "a link is not trusted because its owner is unmapped" unshare -Ur "$QUORUMFS" put alice/to-config value
+  ln -s "$mnt/alice" "$work/home"
+  passes "but the system's links work in a user namespace" alice unshare -Ur "$QUORUMFS" put "$work/home/own/inside" value
+fi
 unchanged "no link has led a change elsewhere"
 passes "a link to its owner's own directory is followed" q put alice/to-own/file value
 is "$(cat alice/own/file)" value "and the put arrives there"
@@ -76,6 +84,19 @@ passes "a command that only reads follows any link, as ls does" q log alice/to-v
 alice sh -c 'echo planted >shared/password; chmod 666 shared/password'
 fails_with 1 "Permission denied" "put refuses a third user's file in a sticky directory" q put shared/password hunter2
 is "$(cat shared/password)" planted "and leaves it as it is"
+
+alice ln -s ../alice/own/file shared/token
+fails_with 1 "sticky directory" "and her link there, even to her own file" q put shared/token hunter2
+fails_with 2 "Permission denied" "she cannot list .quorumfs, which would lock it" alice ls .quorumfs
+
+mkdir -p -m 700 shared/private && mkdir shared/private/sub && echo "top secret" >shared/private/sub/file
+q snapshot create before-restore-by-hand "$mnt" >/dev/null && rm -r shared/private
+mkfifo -m 666 "$work/go"
+alice sh -c 'mkdir -p shared/private/sub && cd shared/private/sub && echo >"$1" && read -r _ <"$1" && cat file' sh "$work/go" >"$work/read" 2>/dev/null &
+read -r <"$work/go"
+passes "restore replaces a directory that she has planted" q restore --at before-restore-by-hand shared/private
+echo >"$work/go" && wait $!
+is "$(cat "$work/read")" "" "so that being inside it gives her no access"
 
 # The link alternates between Alice's own directory and root's.
 alice ln -s own alice/switched
