@@ -540,6 +540,10 @@ gboolean qfs_control_is_stream(const QfsControlFile *file) {
   return file->watcher != NULL;
 }
 
+gsize qfs_control_text_length(const QfsControlFile *file) {
+  return file->text != NULL ? g_bytes_get_size(file->text) : 0;
+}
+
 QfsControlFile *qfs_control_open(QfsControl *control, const char *path, int flags,
                                  const QfsCaller *caller, int *out_errno) {
   guint node = 0;
@@ -590,8 +594,8 @@ QfsControlFile *qfs_control_open(QfsControl *control, const char *path, int flag
       g_autofree char *text = qfs_printable(make_text(control, entry, node, trusted));
       file->text = g_bytes_new(text, strlen(text));
     }
-    const gsize bytes = OPEN_FILE_BYTES + caller->n_groups * sizeof *caller->groups +
-                        (file->text != NULL ? g_bytes_get_size(file->text) : 0);
+    const gsize bytes =
+        OPEN_FILE_BYTES + caller->n_groups * sizeof *caller->groups + qfs_control_text_length(file);
     if (trusted || qfs_charge_set(&file->charge, caller->uid, bytes, QFS_USER_BYTES_MAX))
       return file;
     qfs_control_close(file);

@@ -134,8 +134,8 @@ const char *qfs_control_explain(int error);
 /* Returns the mode of a path below .quorumfs, including the file type. Returns 0 if the path
  * does not exist or lies below nodes/I/keys, where qfs_control_key_lookup applies instead. */
 mode_t qfs_control_mode(QfsControl *control, const char *path);
-/* Returns the size that stat(2) reports for the control file at `path`. This is 0 for every file
- * except `events`. */
+/* Returns the size that stat(2) reports for the control file at `path` while it is not open. This
+ * is 0 for every file except `events`. */
 guint64 qfs_control_size(QfsControl *control, const char *path);
 /* Returns TRUE if `path` is nodes/I/keys or lies below that directory. *out_node receives the
  * node number I. *out_below points to the rest of `path`, which is "" for nodes/I/keys itself. */
@@ -170,6 +170,9 @@ void qfs_control_close(QfsControlFile *file);
 gboolean qfs_control_needs_groups(const char *path);
 /* Returns TRUE if the file is not seekable and can only be read sequentially, like a pipe. */
 gboolean qfs_control_is_stream(const QfsControlFile *file);
+/* Returns the length in bytes of the text that was made when the file was opened, or 0 for a file
+ * that is read in another way. */
+gsize qfs_control_text_length(const QfsControlFile *file);
 /* Completion callback of a read. `error` is 0 or an errno value. The callback must unref `data`,
  * which may be NULL at the end of the file. */
 typedef void (*QfsControlReadDone)(int error, GBytes *data, gpointer user_data);

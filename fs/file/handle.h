@@ -67,8 +67,10 @@ struct QfsHandle {
    * kernel may still reset its cached size to 0. */
   gboolean is_opening;
   QfsControlFile *control; /* The open control file, which the handle owns; constant. */
-  guint refs;              /* Number of references from the kernel and from calls. */
-  GList link;              /* Link in inode->handles until the handle is closed. */
+  /* For a control file with a text: its length, rounded up to whole pages; constant. */
+  gsize text_size;
+  guint refs; /* Number of references from the kernel and from calls. */
+  GList link; /* Link in inode->handles until the handle is closed. */
 
   QfsWriterState writer; /* Changed only by qfs_handle_set_writer_locked. */
   /* The error of a truncation that failed when the lease expired. fsync reports it for as long as

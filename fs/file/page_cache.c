@@ -77,6 +77,21 @@ void qfs_page_cache_drop_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, 
   drop_locked((Drop){.fs = fs, .inode = inode, .then = then, .data = data});
 }
 
+static void run_again(gpointer data) {
+  qfs_call_run(data);
+}
+
+gboolean qfs_page_cache_write_back_first_locked(QfsCall *call) {
+  gboolean mappable = FALSE;
+  for (const GList *at = call->inode->handles.head; at != NULL && !mappable; at = at->next)
+    mappable = ((const QfsHandle *)at->data)->kind == QFS_HANDLE_BOTH;
+  if (!mappable || call->got)
+    return FALSE;
+  call->got = TRUE;
+  qfs_page_cache_drop_locked(call->fs, call->inode, run_again, call);
+  return TRUE;
+}
+
 gboolean qfs_page_cache_outdated_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then,
                                         gpointer data) {
   if (inode->fills == inode->clean_fills)

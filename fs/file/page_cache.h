@@ -76,6 +76,10 @@ gboolean qfs_page_cache_outdated_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThe
 /* Like qfs_page_cache_outdated_locked, but drops the pages even if none are known to be cached. The
  * kernel first writes back any modified pages of mappings. */
 void qfs_page_cache_drop_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, gpointer data);
+/* Makes the kernel write back the modified pages of the call's file, if the file may have a writable
+ * shared mapping. The kernel does not do that by itself before it asks for holes or for the block
+ * count. Does so once per call, and sets call->got. Returns TRUE if the call will run again. */
+gboolean qfs_page_cache_write_back_first_locked(QfsCall *call);
 /* Drops the inode's cached pages after another host has written `version`, and then raises the
  * kernel's file size to match that version. */
 void qfs_page_cache_follow_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *version);

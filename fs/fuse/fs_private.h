@@ -58,11 +58,11 @@ typedef struct QfsRenameRaces QfsRenameRaces;
 /* How long a change that no lease announces is expected to recur: an append, a write by another
  * host, or a removal that races with an open (QfsInode.contended_until_us). */
 #define QFS_CONTENDED_US G_USEC_PER_SEC
-/* Maximum size of a WRITE request in bytes. It is also the st_blksize of an empty file, so that a
- * program that creates or overwrites a file needs few puts. */
+/* Maximum size of a WRITE request in bytes. */
 #define QFS_MAX_WRITE 1048576
-/* The st_blksize of other files, in bytes. Python reads this much after each seek. */
-#define QFS_READ_BLOCK_SIZE 65536
+/* The st_blksize of every file, in bytes. Python reads this much after each seek, and gdbm makes it
+ * the block size of a new database. */
+#define QFS_BLOCK_SIZE 65536
 
 /* This bit is set in the FUSE node IDs of files in snapshots (fs/history/history.h). */
 #define QFS_HISTORY_INO (G_GUINT64_CONSTANT(1) << 63)

@@ -79,7 +79,7 @@ void history_stat(const QfsFs *fs, guint64 snapshot, const QfsRecord *record, st
       .st_gid = attr->gid,
       .st_rdev = record->kind == QFS_KIND_SPECIAL ? attr->rdev : 0,
       .st_size = (off_t)attr->size,
-      .st_blksize = QFS_READ_BLOCK_SIZE,
+      .st_blksize = QFS_BLOCK_SIZE,
       .st_blocks = type == S_IFREG ? (blkcnt_t)((qfs_record_stored(record) + 511) / 512) : 0,
       .st_atim = time_of(attr->mtime_ns),
       .st_mtim = time_of(attr->mtime_ns),
@@ -96,7 +96,7 @@ static void top_stat(const QfsFs *fs, fuse_ino_t ino, struct stat *out) {
                        .st_nlink = 1,
                        .st_uid = geteuid(),
                        .st_gid = getegid(),
-                       .st_blksize = QFS_READ_BLOCK_SIZE,
+                       .st_blksize = QFS_BLOCK_SIZE,
                        .st_atim = mounted,
                        .st_mtim = mounted,
                        .st_ctim = mounted};

@@ -717,6 +717,8 @@ static void fill_control(QfsFs *fs, const QfsInode *inode, struct stat *st) {
   st->st_uid = fs->uid;
   st->st_gid = fs->gid;
   st->st_size = (off_t)fs->hooks->control_size(fs->control, *path == '/' ? path + 1 : path);
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next)
+    st->st_size = MAX(st->st_size, (off_t)((const QfsHandle *)l->data)->text_size);
   st->st_blocks = (st->st_size + 511) / 512;
   st->st_mtim = st->st_atim = st->st_ctim = to_timespec(qfs_fs_now_ns());
 }
@@ -766,7 +768,7 @@ gboolean qfs_inode_attr_locked(QfsFs *fs, QfsInode *inode, struct stat *st) {
   memset(st, 0, sizeof *st);
   st->st_ino = qfs_inode_reported_ino_locked(inode);
   st->st_nlink = qfs_inode_nlink_locked(inode);
-  st->st_blksize = QFS_MAX_WRITE;
+  st->st_blksize = QFS_BLOCK_SIZE;
   if (inode->control && !inode->replica) {
     fill_control(fs, inode, st);
     return TRUE;
@@ -796,13 +798,17 @@ gboolean qfs_inode_attr_locked(QfsFs *fs, QfsInode *inode, struct stat *st) {
     st->st_mtim = to_timespec(emptied_ns);
     st->st_ctim = to_timespec(qfs_file_time_advance(attr->ctime_ns, emptied_ns, qfs_fs_now_ns()));
   }
-  if (S_ISREG(st->st_mode) && st->st_size > 0)
-    st->st_blksize = QFS_READ_BLOCK_SIZE;
   return TRUE;
 }
 
+gboolean qfs_inode_is_one_hole(const QfsInode *inode) {
+  return inode->mode == S_IFREG && inode->record != NULL && inode->record->attr.size > 0 &&
+         qfs_attr_stored(&inode->record->attr) == 0;
+}
+
 gboolean qfs_inode_may_keep_attr(const QfsInode *inode) {
-  if (inode->control || inode->pending || inode->dropping > 0 || inode->known == QFS_KNOWN_NOTHING)
+  if (inode->control || inode->pending || inode->dropping > 0 ||
+      inode->known == QFS_KNOWN_NOTHING || qfs_inode_is_one_hole(inode))
     return FALSE;
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;

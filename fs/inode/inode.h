@@ -315,6 +315,10 @@ gboolean qfs_inode_is_truncated_locked(const QfsInode *inode);
 gint64 qfs_inode_emptied_ns_locked(const QfsInode *inode);
 /* Fills *out_stat from the inode's state in memory. Returns FALSE if no attributes are known. */
 gboolean qfs_inode_attr_locked(QfsFs *fs, QfsInode *inode, struct stat *out_stat);
+/* Returns TRUE for a regular file that is not empty but has no stored data. tar -S and cp do not
+ * read such a file, so its block count must include what a mapping has written. The kernel
+ * therefore asks for its attributes every time. The caller holds fs->lock. */
+gboolean qfs_inode_is_one_hole(const QfsInode *inode);
 /* Returns TRUE if no activity on this host forbids the kernel to cache the inode's attributes.
  * The caller holds fs->lock. */
 gboolean qfs_inode_may_keep_attr(const QfsInode *inode);

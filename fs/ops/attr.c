@@ -243,6 +243,8 @@ static void run_getattr(QfsCall *call) {
     qfs_call_park_locked(call, inode, 0);
     return;
   }
+  if (qfs_inode_is_one_hole(inode) && qfs_page_cache_write_back_first_locked(call))
+    return;
   if (inode->control || inode->pending || !inode->named || inode->known >= QFS_KNOWN_ATTRS) {
     reply_attr_locked(call, fs->sharing->getattr_timeout_locked(call), ESTALE);
     return;
@@ -270,6 +272,7 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
   qfs_fs_unlock(fs);
   QfsCall *call = qfs_call_new(req, run_getattr);
   call->inode = inode;
+  call->got = fi != NULL; /* read(2) and lseek(2) need only the size, so nothing is written back. */
   if (inode == NULL)
     qfs_call_reply_errno(call, ESTALE);
   else if (inode->replica)

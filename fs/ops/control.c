@@ -6,6 +6,7 @@
 
 #include <poll.h>
 #include <string.h>
+#include <unistd.h>
 
 gboolean qfs_control_owns_child(const QfsInode *dir, const char *name) {
   return dir->control || (dir->ino == FUSE_ROOT_ID && strcmp(name, QFS_CONTROL_NAME) == 0);
@@ -65,6 +66,16 @@ gboolean qfs_call_find_groups(const QfsCall *call, QfsCaller *caller) {
   return count == 0;
 }
 
+/* sendfile(2) and splice(2) stop at the kernel's size without asking the daemon, so with size 0 they
+ * would copy nothing and succeed. While a text is open, its file therefore has a size. As in sysfs,
+ * that is a whole number of pages, which tells wc(1) and tail(1) not to rely on it. */
+static void reply_open_with_size(gpointer data) {
+  QfsCall *call = data;
+  QfsHandle *handle = g_steal_pointer(&call->extra);
+  qfs_notify_store(call->fs->notify, call->inode->ino, handle->text_size - 1, 0);
+  qfs_reply_open(call, handle);
+}
+
 void qfs_control_open_call(QfsCall *call) {
   QfsFs *fs = call->fs;
   const char *path = qfs_control_path(call->inode);
@@ -80,13 +91,21 @@ void qfs_control_open_call(QfsCall *call) {
     qfs_call_reply_errno(call, error);
     return;
   }
+  const gsize page = (gsize)sysconf(_SC_PAGESIZE);
   qfs_fs_lock(fs);
   QfsHandle *handle = qfs_handle_new_locked(fs, call->inode, QFS_HANDLE_CONTROL, call->fi.flags);
   handle->control = file;
+  if ((call->fi.flags & O_ACCMODE) != O_WRONLY)
+    handle->text_size = (qfs_control_text_length(file) + page - 1) / page * page;
   qfs_fs_unlock(fs);
   call->fi.direct_io = 1;
   call->fi.nonseekable = qfs_control_is_stream(file);
-  qfs_reply_open(call, handle);
+  if (handle->text_size == 0) {
+    qfs_reply_open(call, handle);
+    return;
+  }
+  call->extra = handle;
+  qfs_notify_after_pages(fs->notify, call->inode->ino, reply_open_with_size, call);
 }
 
 static void read_done(int error, GBytes *data, gpointer user_data) {

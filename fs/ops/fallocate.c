@@ -78,29 +78,11 @@ static void seek_done(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "seek", request->status);
 }
 
-static void seek_on(gpointer data) {
-  qfs_call_run(data);
-}
-
-/* Drops the file's cached pages before a search for holes, if the file may have a writable shared
- * mapping. Dropping forces the kernel to write back modified pages, which it does not do by itself
- * before LSEEK. Returns TRUE if the call will run again. */
-static gboolean write_back_first_locked(QfsCall *call) {
-  gboolean mappable = FALSE;
-  for (const GList *at = call->inode->handles.head; at != NULL && !mappable; at = at->next)
-    mappable = ((const QfsHandle *)at->data)->kind == QFS_HANDLE_BOTH;
-  if (!mappable || call->got)
-    return FALSE;
-  call->got = TRUE;
-  qfs_page_cache_drop_locked(call->fs, call->inode, seek_on, call);
-  return TRUE;
-}
-
 static void run_seek(QfsCall *call) {
   QfsFs *fs = call->fs;
   QFS_LOCK_SCOPE(fs);
   if (qfs_call_publish_first_locked(call, call->inode, QFS_PUBLISH_ALL) ||
-      write_back_first_locked(call) || get_first_locked(call, record_got))
+      qfs_page_cache_write_back_first_locked(call) || get_first_locked(call, record_got))
     return;
   QfsRecord *record = call->inode->record;
   guint64 size = record != NULL ? record->attr.size : 0;

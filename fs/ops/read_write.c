@@ -252,10 +252,14 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
   QfsCall *call = qfs_call_new_on_handle(req, run_read, fi);
   call->size = size;
   call->offset = (guint64)offset;
-  if (handle->kind == QFS_HANDLE_CONTROL)
-    qfs_control_read_call(call);
-  else
+  if (handle->kind != QFS_HANDLE_CONTROL)
     fs->sharing->start_read(call);
+  else if (fi->lock_owner == 0 && !handle->inode->replica)
+    /* Each descriptor has its own contents, so they must not enter the shared page cache. After this
+     * error, a caller of sendfile(2) falls back to read(2). */
+    qfs_call_reply_errno(call, EINVAL);
+  else
+    qfs_control_read_call(call);
 }
 
 /* --- WRITE --- */

@@ -129,11 +129,36 @@ def races():
     check("readers beside four writers get only whole values", seen - {half * 2 for half in halves}, set())
 
 
+def buffered_races():
+    """Python and stdio write a value that is larger than their buffers in several calls."""
+    rounds = 20 // min(int(os.environ.get("SMALLER", 1)), 4)
+    line_count = 30000
+
+    def from_python():
+        with open("f", "w") as file:
+            file.writelines("pppppppppp\n" for _ in range(line_count))
+
+    def from_stdio():
+        subprocess.run(["awk", f'BEGIN {{ for (i = 0; i < {line_count}; i++) print "ssssssssss" > "f" }}'], check=True)
+
+    from_python()
+    for name, overwrite in ("Python", from_python), ("stdio", from_stdio):
+        with ThreadPoolExecutor(1) as pool:
+            writer = pool.submit(lambda: [overwrite() for _ in range(rounds)])
+            seen = {read()}
+            while not writer.done():
+                seen.add(read())
+        writer.result()
+        check(f"a reader beside overwrites from {name} gets only whole values",
+              seen - {b"pppppppppp\n" * line_count, b"ssssssssss\n" * line_count}, set())
+
+
 def within_the_lease():
     readers_wait()
     writers_wait()
     commits()
     races()
+    buffered_races()
 
 
 def after_the_lease():

@@ -85,8 +85,7 @@ if has_nodes "copy_file_range copies from a snapshot"; then
   passes "copy_file_range copies from a snapshot" copy_range "$mnt/.quorumfs/snapshots/source/files/filled" copy wb
   rmdir "$mnt/.quorumfs/snapshots/source"
 fi
-is "$(stat -c %o copy) $(stat -c '%s %o' - 3>copy <&3)" "65536 0 1048576" \
-  "st_blksize is small for a reader and large for an overwrite"
+is "$(stat -c %o copy) $(stat -c '%s %o' - 3>copy <&3)" "65536 0 65536" "st_blksize is 64 KiB, even for an empty file"
 rm holes copy uncached
 cp --sparse=always zeroed again
 is "$(blocks again)" "$(blocks zeroed)" "cp --sparse=always preserves holes within the mount"

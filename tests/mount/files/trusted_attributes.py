@@ -1,0 +1,60 @@
+"""trusted_attributes.py MOUNTPOINT: checks st_blocks of mapped files, and sendfile(2) of control files."""
+import errno
+import json
+import mmap
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+
+
+def check(name, got, expected):
+    print("ok" if got == expected else "not ok", "-", name, flush=True)
+    if got != expected:
+        print(f"# got {got!r:.200}, expected {expected!r:.200}", flush=True)
+
+
+def mapped(name, has_blocks):
+    """Nothing here may fork or close a descriptor of the file, because that writes the mapping back."""
+    with open(name, "wb") as file:
+        file.truncate(8 << 20)
+    os.stat(name)
+    fd = os.open(name, os.O_RDWR)
+    with mmap.mmap(fd, 0) as mapping:
+        before = has_blocks(fd), mapping[0]
+        mapping[4096:4101] = b"hello"
+        check(f"{name} counts blocks as soon as a mapping has written data", (before, has_blocks(fd)), ((False, 0), True))
+    os.close(fd)
+
+
+def sendfile_without_fstat(path):
+    source = os.open(path, os.O_RDONLY)
+    try:
+        return os.sendfile(os.memfd_create("copy"), source, 0, 1 << 20) > 0
+    except OSError as error:
+        return error.errno in (errno.EINVAL, errno.ESPIPE)
+    finally:
+        os.close(source)
+
+
+def control_files():
+    names = ["status", "status.json", "metrics", "config", "gc", "log", "events"]
+    names = [name for name in names if subprocess.check_output(["cat", f".quorumfs/{name}"])]
+    check("sendfile of a control file copies it or fails",
+          [name for name in names if not sendfile_without_fstat(f".quorumfs/{name}")], [])
+    with tempfile.TemporaryDirectory() as out:
+        shutil.copyfile(".quorumfs/status.json", f"{out}/copy")
+        with open(f"{out}/copy") as copy:
+            check("shutil.copyfile copies a whole control file", "pid" in json.load(copy), True)
+    with open(".quorumfs/config", "rb") as held:
+        text = held.read()
+        check("wc and tail do not rely on the size of an open control file",
+              [subprocess.check_output(f"{tool} <.quorumfs/config", shell=True) for tool in ("wc -c", "tail -c 9", "tail -n 1")],
+              [b"%d\n" % len(text), text[-9:], text.splitlines(True)[-1]])
+
+
+os.chdir(sys.argv[1])
+mapped("stat", lambda fd: os.stat("stat").st_blocks > 0)
+mapped("fstat", lambda fd: os.fstat(fd).st_blocks > 0)
+control_files()
