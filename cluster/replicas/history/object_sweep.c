@@ -129,7 +129,7 @@ typedef struct {
   QfsTrashGrade grade;     /* The highest grade of the trash entries that read the row, or 0. */
 } Need;
 
-static void note_reader(Need *need, const QfsRecord *record) {
+static void note_reader(const QfsCoordinator *c, Need *need, const QfsRecord *record) {
   guint64 until;
   g_autofree char *key = qfs_history_key_original(record->key, &until);
   if (key == NULL) {
@@ -140,7 +140,7 @@ static void note_reader(Need *need, const QfsRecord *record) {
   need->newest = until >= need->until ? record : need->newest;
   need->until = MAX(need->until, until);
   if (qfs_record_is_trash_entry(record))
-    need->grade = MAX(need->grade, qfs_trash_grade(record));
+    need->grade = MAX(need->grade, qfs_trash_grade(c->history.trash, record));
 }
 
 static void count_row(QfsCoordinator *c, const Need *need, guint64 bytes) {
@@ -165,7 +165,7 @@ static void sweep_group(QfsCoordinator *c, const QfsObjectSweep *run, QfsChunk *
     for (guint i = n; i-- > 0;) {
       needs[i].is_owned |= qfs_record_owns(records->pdata[k], rows[i]->version);
       if (qfs_chunk_is_read_by(rows[i], records->pdata[k], &is_covered))
-        note_reader(&needs[i], records->pdata[k]);
+        note_reader(c, &needs[i], records->pdata[k]);
     }
   }
   for (guint i = 0; i < n; i++) {

@@ -103,8 +103,15 @@ static QfsTrashGrade grade_of(guint group, guint rank) {
   return group * QFS_TRASH_RANKS + rank;
 }
 
-QfsTrashGrade qfs_trash_grade(const QfsRecord *entry) {
-  return grade_of(group_of(entry), qfs_trash_entry_rank(entry));
+/* An entry that exceeds the whole room cannot stay, so nothing else is discarded before it. */
+static guint rank_of(const QfsTrash *trash, const QfsRecord *entry) {
+  return group_of(entry) == LARGE && trash->room != 0 && qfs_record_stored(entry) > trash->room
+             ? 1
+             : qfs_trash_entry_rank(entry);
+}
+
+QfsTrashGrade qfs_trash_grade(const QfsTrash *trash, const QfsRecord *entry) {
+  return grade_of(group_of(entry), rank_of(trash, entry));
 }
 
 static void add_bytes(QfsTrash *trash, QfsTrashGrade grade, guint64 bytes) {
@@ -180,7 +187,7 @@ gboolean qfs_trash_admits(const QfsTrash *trash, const QfsRecord *entry, gboolea
 
 gboolean qfs_trash_add(QfsTrash *trash, const QfsRecord *entry, gboolean is_in_snapshot) {
   const guint64 bytes = is_in_snapshot ? 0 : estimate(entry);
-  const QfsTrashGrade grade = qfs_trash_grade(entry);
+  const QfsTrashGrade grade = qfs_trash_grade(trash, entry);
   share(trash, entry, entry->seq);
   add_bytes(trash, grade, bytes);
   trash->sweep.bytes[grade] += bytes;
@@ -223,6 +230,7 @@ void qfs_trash_trim(QfsTrash *trash, guint64 bytes, guint64 reserve, guint64 unt
     trash->cuts[group] = (Cut){0};
   }
   trash->cut_until = until;
+  trash->room = bytes;
   for (guint rank = 0; rank < QFS_TRASH_RANKS; rank++)
     for (guint group = 0; group < GROUPS; group++) {
       const guint64 wanted = MIN(excess, unprotected[group]),
@@ -286,7 +294,7 @@ gboolean qfs_trash_sweep_keeps(QfsTrash *trash, const QfsRecord *entry, guint64 
     return TRUE;
   if (entry->kind == QFS_KIND_DIRECTORY && !BROKEN(trash_discards_directory_before_files))
     return directory_survives(trash, entry, until);
-  return survives(&trash->cuts[group_of(entry)], qfs_trash_entry_rank(entry), estimate(entry));
+  return survives(&trash->cuts[group_of(entry)], rank_of(trash, entry), estimate(entry));
 }
 
 static Directory *directory_of(QfsTrash *trash, guint64 number) {
@@ -306,7 +314,7 @@ static void raise_directories(QfsTrash *trash, guint64 number, guint group, guin
 
 void qfs_trash_sweep_note(QfsTrash *trash, const QfsRecord *entry, const char *key, guint64 until,
                           guint64 bytes) {
-  const guint group = group_of(entry), rank = qfs_trash_entry_rank(entry);
+  const guint group = group_of(entry), rank = rank_of(trash, entry);
   if (entry->kind == QFS_KIND_DIRECTORY) {
     Directory *directory = directory_of(trash, entry->number);
     directory->parent = qfs_key_dir(key);

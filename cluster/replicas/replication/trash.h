@@ -7,7 +7,7 @@
  * - when a later snapshot is as old as the history period, so that it ages by the snapshots' clock;
  * - when its name has too many entries;
  * - when history exceeds its budget (history/budget.c), in the order of rank. A directory outranks
- *   the files in it, which would be unreachable without it.
+ *   the files in it, which would be unreachable without it. A file that alone exceeds the room goes first.
  *
  * A part of the budget, the *reserve*, protects small entries whatever their rank. They form groups
  * by size and by kind, which share the reserve equally, except that a group leaves to the others what
@@ -29,7 +29,7 @@ typedef struct QfsTrash QfsTrash;
 
 /* The group and the rank of an entry, as one number that is never 0. */
 typedef guint QfsTrashGrade;
-QfsTrashGrade qfs_trash_grade(const QfsRecord *entry);
+QfsTrashGrade qfs_trash_grade(const QfsTrash *trash, const QfsRecord *entry);
 
 /* Creates the summary of a trash whose entries are unknown until the first sweep. */
 QfsTrash *qfs_trash_new(void);

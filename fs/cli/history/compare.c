@@ -166,7 +166,7 @@ static gboolean read_protection(int dir, char *acl, QfsProtection *out) {
   return TRUE;
 }
 
-static gboolean grants_no_more(int to, int from) {
+gboolean qfs_directory_grants_no_more(int to, int from) {
   g_autofree char *acls = g_malloc_n(2, QFS_XATTR_VALUE_MAX);
   QfsProtection now, before;
   return read_protection(to, acls, &now) &&
@@ -175,5 +175,6 @@ static gboolean grants_no_more(int to, int from) {
 }
 
 gboolean qfs_directory_exposes(int from, int to, gboolean parent_exposes) {
-  return !is_same_directory(from, to) && (parent_exposes || !grants_no_more(to, from));
+  return !is_same_directory(from, to) &&
+         (parent_exposes || !qfs_directory_grants_no_more(to, from));
 }

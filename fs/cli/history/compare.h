@@ -54,6 +54,8 @@ gboolean qfs_same_time(struct timespec a, struct timespec b);
 
 /* The errno value for a file that is not restored because its destination would protect it less. */
 #define QFS_EEXPOSED ENOTUNIQ
+/* Applies qfs_protection_grants_no_more to two open directories. Returns FALSE on failure. */
+gboolean qfs_directory_grants_no_more(int to, int from);
 /* Returns TRUE if the open directory `to` is not the one that `from` is a version of, and either grants
  * more than `from` or lies in a directory for which this function has returned TRUE. */
 gboolean qfs_directory_exposes(int from, int to, gboolean parent_exposes);

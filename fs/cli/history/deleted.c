@@ -346,6 +346,13 @@ static gboolean is_restored(const QfsRecord *live, const QfsRecord *entry) {
          (is_directory(live) || live->attr.mtime_ns == entry->attr.mtime_ns);
 }
 
+/* A file that has taken the name of a deleted directory does not replace the files that were in it. */
+static gboolean is_missing(const QfsDeleted *node) {
+  return node->live == NULL ||
+         (!is_directory(node->live) && is_directory(qfs_deleted_entry(node, 1)) &&
+          g_tree_nnodes(node->children) > 0);
+}
+
 const QfsRecord *qfs_deleted_last(QfsDeleted *top) {
   if (!is_directory(top->live))
     return last_deletion(top);
@@ -354,7 +361,7 @@ const QfsRecord *qfs_deleted_last(QfsDeleted *top) {
   for (guint i = 0; i < all->len; i++) {
     const QfsDeleted *node = all->pdata[i];
     const QfsRecord *deletion = last_deletion(node);
-    if (deletion != NULL && (node->live == NULL || is_restored(node->live, deletion)) &&
+    if (deletion != NULL && (is_missing(node) || is_restored(node->live, deletion)) &&
         (last[expires(deletion)] == NULL || is_later(deletion, last[expires(deletion)])))
       last[expires(deletion)] = deletion;
   }
@@ -411,21 +418,15 @@ static gboolean includes_loss(const Selection *selection, const QfsDeleted *node
   return selection->last == NULL ? node->entries->len > 0 : is_in_removal(selection, node->lost);
 }
 
-/* `directory` is the selected entry of the node's parent, or NULL if the parent exists. */
-static const QfsRecord *choose_entry(const Selection *selection, const QfsDeleted *node,
-                                     const QfsRecord *directory) {
+static const QfsRecord *choose_entry(const Selection *selection, const QfsDeleted *node) {
   if (selection->last == NULL)
-    return node->live == NULL ? qfs_deleted_entry(node, 1) : NULL;
+    return is_missing(node) ? qfs_deleted_entry(node, 1) : NULL;
   if (qfs_trash_entry_is_replaced(selection->last))
     return selection->last;
-  const QfsRecord *entry, *earlier = NULL;
-  /* Of several directories that have had this path in turn, only the selected one is restored. */
-  for (guint n = 1; directory != NULL && n < QFS_TRASH_PER_NAME; n++)
-    if (qfs_deleted_entry(node->parent, n) == directory)
-      earlier = qfs_deleted_entry(node->parent, n + 1);
+  const QfsRecord *entry;
   for (guint n = 1; (entry = qfs_deleted_entry(node, n)) != NULL; n++)
     if (is_in_removal(selection, entry))
-      return earlier != NULL && is_later(earlier, entry) ? NULL : entry;
+      return entry;
   return NULL;
 }
 
@@ -488,23 +489,19 @@ static void add_node(GPtrArray *nodes, const QfsDeleted *node, const QfsRecord *
   g_ptr_array_add(nodes, g_memdup2(&added, sizeof added));
 }
 
-static void select_node(Selection *selection, QfsDeleted *node, const QfsRecord *directory,
-                        GPtrArray *nodes);
+static void select_node(Selection *selection, QfsDeleted *node, GPtrArray *nodes);
 
-static void select_children(Selection *selection, QfsDeleted *node, const QfsRecord *directory,
-                            GPtrArray *nodes) {
+static void select_children(Selection *selection, QfsDeleted *node, GPtrArray *nodes) {
   for (GTreeNode *at = g_tree_node_first(node->children); at != NULL; at = g_tree_node_next(at))
-    select_node(selection, g_tree_node_value(at), directory, nodes);
+    select_node(selection, g_tree_node_value(at), nodes);
 }
 
-static void select_node(Selection *selection, QfsDeleted *node, const QfsRecord *directory,
-                        GPtrArray *nodes) {
+static void select_node(Selection *selection, QfsDeleted *node, GPtrArray *nodes) {
   if (includes_loss(selection, node)) {
     g_ptr_array_add(selection->result.lost, node);
     return;
   }
-  const QfsRecord *entry = choose_entry(selection, node, directory),
-                  *newest = qfs_deleted_entry(node, 1);
+  const QfsRecord *entry = choose_entry(selection, node), *newest = qfs_deleted_entry(node, 1);
   /* --into creates the directory, and so can give it the protection of the deleted one. */
   if (selection->last == NULL && !selection->in_place && is_directory(node->live) &&
       is_directory(newest) && !grants_no_more(node->live, newest))
@@ -520,7 +517,7 @@ static void select_node(Selection *selection, QfsDeleted *node, const QfsRecord 
       entry == NULL || (selection->in_place && is_directory(node->live)) ? node->live : entry;
   g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func(restore_node_free);
   if (is_directory(entry != NULL ? entry : node->live))
-    select_children(selection, node, entry, children);
+    select_children(selection, node, children);
   selection->result.count += entry != NULL;
   if (entry == NULL && node->live == NULL)
     count_left(&selection->result, node);
@@ -556,8 +553,7 @@ QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean i
                                     .exposed = g_ptr_array_new()}};
   if (in_place)
     choose_ancestors(top);
-  (top->parent != NULL ? select_node : select_children)(&selection, top, NULL,
-                                                        selection.result.nodes);
+  (top->parent != NULL ? select_node : select_children)(&selection, top, selection.result.nodes);
   if (in_place && top->parent != NULL && selection.result.nodes->len > 0)
     add_ancestors(&selection.result, top);
   return selection.result;

@@ -63,6 +63,13 @@ static int fail_at(const Restore *r, const char *key, int error) {
         "owner or group, or with wider permissions; restore that directory, or use 'quorumfs "
         "undelete --at WHEN --into DIR'",
         path);
+  else if (error == QFS_ELEASED)
+    cli_fail(
+        CLI_CODE_DENIED,
+        "restore: %s: not restored, because it was replaced by a directory with another owner or "
+        "group, or with wider permissions, and that holds an expiring key; wait until the key is "
+        "gone, or use 'quorumfs undelete --at WHEN --into DIR'",
+        path);
   else if (error == EXDEV)
     cli_fail(CLI_CODE_BUSY, "restore: %s is a mount point; unmount it first", path);
   else
@@ -82,6 +89,16 @@ static guint count_changes(const Restore *r, QfsStepState state) {
 
 static gboolean is_reported(const Restore *r, const QfsStep *step) {
   return step->kind >= QFS_STEP_ADD && (r->dry_run || step->state == QFS_STEP_DONE);
+}
+
+static void add_paths(const Restore *r, JsonObject *result, const char *name,
+                      const GPtrArray *keys) {
+  JsonArray *paths = json_array_new();
+  json_object_set_array_member(result, name, paths);
+  for (guint i = 0; i < keys->len; i++) {
+    g_autofree char *path = path_of(r, keys->pdata[i]);
+    json_array_add_string_element(paths, path);
+  }
 }
 
 static gboolean print_json(const Restore *r) {
@@ -108,12 +125,8 @@ static gboolean print_json(const Restore *r) {
     json_object_set_string_member(rename, "old_path", old_path);
     json_array_add_object_element(list, rename);
   }
-  JsonArray *expiring = json_array_new();
-  json_object_set_array_member(result, "expiring", expiring);
-  for (guint i = 0; i < r->rollback.skipped->len; i++) {
-    g_autofree char *path = path_of(r, r->rollback.skipped->pdata[i]);
-    json_array_add_string_element(expiring, path);
-  }
+  add_paths(r, result, "expiring", r->rollback.skipped);
+  add_paths(r, result, "kept", r->rollback.kept);
   return cli_print_json(result);
 }
 
@@ -137,6 +150,10 @@ static gboolean print_text(const Restore *r) {
   for (guint i = 0; i < r->rollback.steps->len; i++)
     if (is_reported(r, r->rollback.steps->pdata[i]))
       append_change(r, text, r->rollback.steps->pdata[i]);
+  for (guint i = 0; i < r->rollback.kept->len; i++) {
+    g_autofree char *path = word_of(r, r->rollback.kept->pdata[i], FALSE);
+    g_string_append_printf(text, "kept     %s (an expiring key blocks its way back)\n", path);
+  }
   const guint planned = count_changes(r, QFS_STEP_PLANNED),
               count = r->dry_run ? planned : count_changes(r, QFS_STEP_DONE);
   g_autofree char *at = qfs_shell_word(r->at);

@@ -53,18 +53,34 @@ static int restore_directory_attributes(const QfsVersion *old, const QfsVersion 
   return restore_attributes(old, to);
 }
 
+/* Takes from the directory `to` what its old version `from` did not grant, because files return before
+ * it gets its attributes. If the two versions serve different users, only the caller may use it. */
+static int narrow_directory(const QfsVersion *old, int from, int to) {
+  struct stat now;
+  if (qfs_directory_grants_no_more(to, from))
+    return 0;
+  if (fstat(to, &now) != 0 ||
+      fchmod(to, ((now.st_mode & old->st.st_mode) | (old->st.st_mode & S_ISVTX)) & 07777) != 0)
+    return errno;
+  if (qfs_directory_grants_no_more(to, from))
+    return 0;
+  return error_of(fchown(to, geteuid(), (gid_t)-1) != 0 ? -1 : fchmod(to, S_IRWXU));
+}
+
 static int enter(const QfsRollback *rollback, const QfsStep *step, const QfsVersion *live) {
   g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, step->key);
   g_auto(CliFd) to = cli_open_below(live->parent, live->name, CLI_OPEN_DIRECTORY);
   if (to < 0)
     return errno;
-  g_auto(CliFd) from =
-      step->contested == 0 && old.error == 0 && S_ISDIR(old.st.st_mode) && *step->key != '\0'
-          ? qfs_version_open(&old)
-          : -1;
+  g_auto(CliFd) from = step->contested == 0 && old.error == 0 && S_ISDIR(old.st.st_mode)
+                           ? qfs_version_open(&old)
+                           : -1;
   /* A user may have exchanged the directory since it was planned. */
-  if (from >= 0 && qfs_directory_exposes(from, to, FALSE))
+  if (from >= 0 && *step->key != '\0' && qfs_directory_exposes(from, to, FALSE))
     return EAGAIN;
+  const int error = from >= 0 ? narrow_directory(&old, from, to) : 0;
+  if (error != 0)
+    return error;
   struct stat now;
   if (fstat(to, &now) != 0)
     return errno;

@@ -21,10 +21,11 @@
  *
  * No file is put into a directory that has replaced its own and grants more, because another user may
  * have it open. Such a directory is removed and created again, or fails the rollback if it lies above
- * the path.
+ * the path. A directory whose permissions have widened is narrowed before a file returns to it.
  *
  * A key that has a deadline in either tree is a lease, which belongs to the program that renews it.
- * It is skipped unless it is the very path that is rolled back, and its directory then stays too.
+ * It is skipped unless it is the very path that is rolled back, and its directory then stays too. So
+ * does a renamed file whose old path a lease has taken.
  *
  * Errors: each function that returns an int returns 0 or an errno value.
  *
@@ -103,13 +104,17 @@ typedef struct {
   GPtrArray *steps;   /* The QfsSteps, in the order of their paths. */
   GPtrArray *order;   /* The same steps, in the order in which they must be applied. */
   GPtrArray *skipped; /* The paths of the keys that are left alone because they expire. */
-  char *failed_key;   /* The file at which planning failed. */
+  GPtrArray *kept;  /* The paths of the files that stay because they cannot return to their own. */
+  char *failed_key; /* The file at which planning failed. */
   gboolean has_failed;
   GHashTable *copies; /* Maps an `old.ino` to the key of the file's first restored name. */
 } QfsRollback;
 
+/* A directory must be replaced because it grants too much, but it holds a lease. */
+#define QFS_ELEASED EUSERS
+
 /* Plans the rollback of `key`, including its missing parents. Fails with EXDEV if another file
- * system is mounted in the tree, with QFS_EEXPOSED, and with ETIME if `key` itself had a deadline that has passed. Memory
+ * system is mounted in the tree, with QFS_EEXPOSED or QFS_ELEASED, and with ETIME if `key` itself had a deadline that has passed. Memory
  * grows with the number of changes and of hard links. */
 int qfs_rollback_plan(QfsRollback *rollback, const char *key);
 /* Fills in rollback->order. This is the last part of qfs_rollback_plan. */

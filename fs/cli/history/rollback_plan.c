@@ -12,9 +12,10 @@
 
 typedef struct {
   QfsRollback *rollback;
-  const char *top;     /* The path to roll back. */
-  GHashTable *renamed; /* Maps the path of each directory that is renamed to its present path. */
-  GHashTable *vacated; /* The set of those present paths. */
+  const char *top;      /* The path to roll back. */
+  GHashTable *renamed;  /* Maps the path of each directory that is renamed to its present path. */
+  GHashTable *vacated;  /* The set of those present paths. */
+  GHashTable *stranded; /* The birth times of the files whose old paths are left alone. */
 } Planner;
 
 /* One path in the two trees. */
@@ -108,12 +109,16 @@ static int plan_added_directory(const Planner *planner, Place *place) {
   return error;
 }
 
+static guint count_spared(const Planner *planner) {
+  return planner->rollback->skipped->len + planner->rollback->kept->len;
+}
+
 static int plan_removed_directory(const Planner *planner, Place *place) {
   const guint first = add_step(planner, QFS_STEP_ENTER, place)->index;
-  const guint skipped = planner->rollback->skipped->len;
+  const guint spared = count_spared(planner);
   const QfsStepFile live = remember(&place->live);
   const int error = plan_entries(planner, place);
-  if (planner->rollback->skipped->len == skipped) {
+  if (count_spared(planner) == spared) {
     QfsStep *step = add_step(planner, QFS_STEP_REMOVE, place);
     step->live = live;
     step->next_entry = first;
@@ -145,11 +150,43 @@ static int plan_existing_directory(const Planner *planner, Place *place) {
   return error;
 }
 
-/* The step keeps the directory from being reported as changed only because the key is missing. */
-static int skip(const Planner *planner, const Place *place) {
-  g_ptr_array_add(planner->rollback->skipped, g_strdup(place->live_key));
+static int plan_place(const Planner *planner, Place *place);
+
+/* Notes the files that the old tree has at and below a path which is left alone. */
+G_NO_INLINE static int strand(const Planner *planner, const Place *place) {
+  QfsRollback *rollback = planner->rollback;
+  const guint first = rollback->steps->len, skipped = rollback->skipped->len;
+  g_autofree Place *addition = g_memdup2(place, sizeof *place);
+  addition->old = qfs_rollback_find_old(rollback, place->key);
+  addition->live = absent;
+  const int error = addition->old.error == 0 && qfs_version_deadline(&addition->old) == 0
+                        ? plan_place(planner, addition)
+                        : 0;
+  qfs_version_clear(&addition->old);
+  for (guint i = first; i < rollback->steps->len; i++) {
+    const QfsStep *step = rollback->steps->pdata[i];
+    if (step->old.birth != 0 && !step->is_directory)
+      g_hash_table_add(planner->stranded, g_memdup2(&step->old.birth, sizeof step->old.birth));
+  }
+  g_ptr_array_remove_range(rollback->steps, first, rollback->steps->len - first);
+  g_ptr_array_remove_range(rollback->skipped, skipped, rollback->skipped->len - skipped);
+  return error;
+}
+
+static gboolean is_stranded(const Planner *planner, const Place *place) {
+  if (g_hash_table_size(planner->stranded) == 0 || place->live.error != 0)
+    return FALSE;
+  const guint64 birth = qfs_version_birth(&place->live);
+  return g_hash_table_contains(planner->stranded, &birth) &&
+         (place->old.error != 0 || qfs_version_birth(&place->old) != birth);
+}
+
+/* Leaves the path alone, and adds it to `paths`. The step keeps the directory from being reported as
+ * changed only because a file is missing. */
+static int spare(const Planner *planner, const Place *place, GPtrArray *paths) {
+  g_ptr_array_add(paths, g_strdup(place->live_key));
   add_step(planner, QFS_STEP_KEEP, place);
-  return 0;
+  return place->old.error == 0 ? strand(planner, place) : 0;
 }
 
 G_NO_INLINE static int plan_file(const Planner *planner, const Place *place) {
@@ -160,7 +197,9 @@ G_NO_INLINE static int plan_file(const Planner *planner, const Place *place) {
   const gint64 old_ms = is_untouched ? 0 : qfs_version_deadline(old),
                live_ms = is_untouched ? 0 : qfs_version_deadline(live);
   if ((old_ms != 0 || live_ms != 0) && strcmp(place->key, planner->top) != 0)
-    return skip(planner, place);
+    return spare(planner, place, planner->rollback->skipped);
+  if (is_stranded(planner, place))
+    return spare(planner, place, planner->rollback->kept);
   if (qfs_deadline_has_passed(old_ms))
     return ETIME;
   const QfsDifference difference = has_both && (old_ms == 0 || old_ms == live_ms)
@@ -181,24 +220,25 @@ G_NO_INLINE static int plan_file(const Planner *planner, const Place *place) {
   return 0;
 }
 
-static int plan_place(const Planner *planner, Place *place);
-
 /* Plans a path at which at least one tree has a directory as a removal and an addition. */
 G_NO_INLINE static int plan_replacement(const Planner *planner, Place *place) {
   const QfsRollback *rollback = planner->rollback;
   const gboolean is_top = strcmp(place->key, planner->top) == 0;
   const gint64 old_ms = qfs_version_deadline(&place->old);
   if (!is_top && (old_ms != 0 || qfs_version_deadline(&place->live) != 0))
-    return skip(planner, place);
-  const guint skipped = rollback->skipped->len;
+    return spare(planner, place, rollback->skipped);
+  const guint spared = count_spared(planner);
+  const gboolean is_exposing = is_directory(&place->old) && is_directory(&place->live);
   g_autofree Place *removal = g_memdup2(place, sizeof *place);
   removal->contested = place->contested = strlen(place->key);
   removal->old = place->live = absent;
   qfs_version_clear(&place->old);
   const int error = plan_place(planner, removal);
   qfs_version_clear(&removal->live);
-  if (error != 0 || rollback->skipped->len > skipped)
-    return error == 0 && is_directory(&place->old) ? QFS_EEXPOSED : error;
+  if (error != 0)
+    return error;
+  if (count_spared(planner) > spared)
+    return is_exposing ? QFS_ELEASED : strand(planner, place);
   place->blocker = rollback->steps->pdata[rollback->steps->len - 1];
   place->old = qfs_rollback_find_old(rollback, place->key);
   return place->old.error != 0 ? place->old.error : plan_place(planner, place);
@@ -382,9 +422,15 @@ static void try_renaming(const QfsRollback *rollback, QfsStep *donor) {
 static int compare_trees(const Planner *planner) {
   QfsRollback *rollback = planner->rollback;
   g_auto(GStrv) way = g_strsplit(planner->top, "/", -1);
-  g_ptr_array_set_size(rollback->steps, 0);
-  g_ptr_array_set_size(rollback->skipped, 0);
-  const int error = plan_name(planner, &(Place){.key = "", .live_key = "", .rest = way}, "");
+  guint stranded;
+  int error;
+  do { /* A stranded file may lie at a path that has been planned already. */
+    stranded = g_hash_table_size(planner->stranded);
+    g_ptr_array_set_size(rollback->steps, 0);
+    g_ptr_array_set_size(rollback->skipped, 0);
+    g_ptr_array_set_size(rollback->kept, 0);
+    error = plan_name(planner, &(Place){.key = "", .live_key = "", .rest = way}, "");
+  } while (error == 0 && g_hash_table_size(planner->stranded) > stranded);
   plan_hard_links(rollback->steps);
   find_heirs(rollback->steps);
   return error;
@@ -393,10 +439,12 @@ static int compare_trees(const Planner *planner) {
 int qfs_rollback_plan(QfsRollback *rollback, const char *key) {
   rollback->steps = g_ptr_array_new_with_free_func(step_free);
   rollback->skipped = g_ptr_array_new_with_free_func(g_free);
+  rollback->kept = g_ptr_array_new_with_free_func(g_free);
   rollback->copies = g_hash_table_new(g_int64_hash, g_int64_equal);
   g_autoptr(GHashTable) renamed = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, g_free),
                         vacated = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
-  const Planner planner = {rollback, key, renamed, vacated};
+  g_autoptr(GHashTable) stranded = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, NULL);
+  const Planner planner = {rollback, key, renamed, vacated, stranded};
   int error = compare_trees(&planner);
   if (error == 0 && find_renamed_directories(&planner))
     error = compare_trees(&planner);
@@ -419,5 +467,6 @@ void qfs_rollback_clear(QfsRollback *rollback) {
   g_clear_pointer(&rollback->order, g_ptr_array_unref);
   g_clear_pointer(&rollback->steps, g_ptr_array_unref);
   g_clear_pointer(&rollback->skipped, g_ptr_array_unref);
+  g_clear_pointer(&rollback->kept, g_ptr_array_unref);
   g_free(rollback->failed_key);
 }

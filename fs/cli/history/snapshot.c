@@ -31,6 +31,11 @@ static int list(const CliHistory *history, gboolean json) {
       g_string_append_printf(table, " (expires %s)", expires);
     g_string_append_c(table, '\n');
   }
+  g_autofree char *trash = status_size_text(
+      (guint64)(cli_number(status, "trash_bytes") * cli_number(status, "replicas")));
+  if (!json && cli_number(status, "trash_bytes") > 0 && isatty(STDOUT_FILENO))
+    g_string_append_printf(
+        table, "The trash holds %s more; see 'quorumfs gc --history --dry-run'.\n", trash);
   g_autoptr(JsonObject) result = cli_json_result("snapshot");
   json_object_set_array_member(result, "snapshots", json_array_ref(snapshots));
   return (json ? cli_print_json(result) : cli_print(qfs_printable(table->str))) ? CLI_OK

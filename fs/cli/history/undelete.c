@@ -57,10 +57,16 @@ static char *advise(const Undelete *u, const char *command) {
   if (row == NULL)
     return NULL;
   g_autofree char *path = qfs_shell_word(u->history.path), *at = qfs_shell_word(row->at);
+  g_auto(QfsVersion) version = qfs_timeline_find(&u->history, row->at);
+  if (qfs_deadline_has_passed(qfs_version_deadline(&version)))
+    return g_strdup_printf("its last version has expired; with a directory for DIR, 'quorumfs "
+                           "undelete --at %s --into DIR %s' "
+                           "copies its bytes",
+                           at, path);
   return g_strdup_printf(
       "'quorumfs log %s' lists its versions, and this restores the last earlier one: "
       "quorumfs %s --at %s %s",
-      path, command, at, path);
+      path, row->size < 0 && row->where == QFS_IN_TRASH ? "undelete" : command, at, path);
 }
 
 static int fail_not_in_trash(const Undelete *u, const QfsDeleted *node, JsonObject *status) {
@@ -363,8 +369,7 @@ int cli_undelete(int argc, char **argv) {
   int entry = G_MININT;
   const GOptionEntry entries[] = {
       {"list", 'l', 0, G_OPTION_ARG_NONE, &list, "list what the trash has at and below PATH", NULL},
-      {"all", 0, 0, G_OPTION_ARG_NONE, &all, "restore all missing files, even old lock files",
-       NULL},
+      {"all", 0, 0, G_OPTION_ARG_NONE, &all, "restore the files of earlier removals too", NULL},
       {"entry", 0, 0, G_OPTION_ARG_INT, &entry, "restore this entry of --list; 1 is the newest",
        "N"},
       {"at", 0, 0, G_OPTION_ARG_FILENAME, &at, "restore from this snapshot, not from the trash",
@@ -383,7 +388,7 @@ int cli_undelete(int argc, char **argv) {
           "Keys that expire are skipped. If PATH is one, it gets its original deadline.\n"
           "\n" CLI_HELP_WHEN "\n"
           "To undo '>', 'sed -i' or 'mv' over a file, use 'quorumfs log' and 'quorumfs\n"
-          "restore', or --into, which restores the newest version with other content.\n"
+          "restore'. 'undelete --into DIR FILE' copies the previous content of FILE.\n"
           "\n"
           "Exit status:\n"
           "  0  all missing files were restored\n"

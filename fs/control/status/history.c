@@ -47,8 +47,9 @@ void control_append_history(GString *out, const QfsEngineStatus *status, gboolea
     append_budget(out, status);
   g_autofree char *trash = status_size_text(status->trash_bytes * status->replicas);
   if (status->trash_bytes > 0)
-    g_string_append_printf(out, "           %s is for files and values that only the trash keeps\n",
-                           trash);
+    g_string_append_printf(
+        out, "           %s of this is in the trash; see 'quorumfs gc --history --dry-run'\n",
+        trash);
   g_autoptr(GString) lines = g_string_new(NULL);
   guint n = 0;
   for (guint i = 0; i < status->snapshots->len; i++) {

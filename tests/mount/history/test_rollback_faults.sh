@@ -73,6 +73,13 @@ is "$(cat app/leader) $(deadline app/leader)" "first $original" "a key that is n
 now=$(deadline app/leased) && q restore --at leases app/leased >/dev/null
 is "$(cat app/leased) $(deadline app/leased)" "plain $now" "or keeps its present one if it had none"
 
+mkdir -p way/{file,tree/x,inside,chain} && for name in file/x tree/x/f inside/x chain/{x,y}; do echo "$name" >way/$name; done
+snap way && mv way/chain/{y,z} && for dir in way/*; do mv "$dir"/{x,y}; done
+for key in file/x tree/x inside/x/lock chain/x; do q put -q way/$key lease --ttl 1h; done
+is "$(q restore --json --at way way | jq -r '.kept[]' | sed "s|^$mnt/way/||" | xargs)" "chain/y chain/z file/y inside/y tree/y/f" \
+  "a renamed file whose old path an expiring key has taken is kept"
+is "$(cat way/{chain/{y,z},file/y,inside/y,tree/y/f} | xargs)" "chain/x chain/y file/x inside/x tree/x/f" "with its data"
+
 # ---- The snapshot that undoes a rollback ----
 
 echo v3 >app/conf && succeeded=$(q restore --json --at leases app/conf | jq -r .undo)

@@ -94,6 +94,17 @@ rm "$mnt/first/a"
 passes "nor does it with --at" undelete --at private "$mnt/first"
 rmdir "$mnt/.quorumfs/snapshots/private"
 
+# --- a name that is used again ---
+mkdir -p "$mnt/again/d" && touch "$mnt/again/d/a" && rm -r "$mnt/again/d" && mkdir "$mnt/again/d" && touch "$mnt/again/d/b"
+rm -r "$mnt/again/d" && undelete "$mnt/again/d"
+is "$(names "$mnt/again")" "d d/a d/b" "a removal includes the files of a directory that was created again during it"
+mkdir -p "$mnt/taken/d" && touch "$mnt/taken/"{c,d/a} && rm -r "$mnt/taken/"* && touch "$mnt/taken/d"
+for option in -- --all; do
+  fails_with 1 "taken/d: Not a directory" "a tree whose name a file has taken is an error ($option)" undelete "$option" "$mnt/taken"
+done
+fails_with 1 "undelete --at trash-" "the advice for a deleted directory names undelete" \
+  sh -c 'mkdir "$1" && rmdir "$1" && "$0" undelete --at now "$1"' "$QUORUMFS" "$mnt/advised"
+
 # --- what the trash does not have ---
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
 is "$(entries "$mnt" path) $(status_number trash_bytes)" "[] 0" "gc --history empties the trash"

@@ -149,6 +149,20 @@ for verb in "put - 22", "put-if 5 - 22", "delete -", "delete-if 5 -":
         os.close(fd)' | sort -u)
 is "$answers" "error 13" "the daemon's answer does not depend on what a private directory holds"
 
+lib=$(dirname "$QUORUMFS")/tests/lib
+for change in "chmod 755" "chown 5001"; do
+  mkdir -m 700 widened && echo "top secret" | tee widened/{a,b} >/dev/null && q snapshot create narrow "$mnt" >/dev/null
+  seen=
+  for step in {1..12}; do
+    rm -f widened/* && $change widened
+    LD_PRELOAD=$lib/stepfault.so QFS_FAULT_AT=$step QFS_FAULT_KILLS=1 "$QUORUMFS" restore --at narrow widened &>/dev/null
+    seen+=$(alice cat widened/a 2>/dev/null)
+    q restore --at narrow widened >/dev/null
+  done 2>/dev/null
+  is "$seen$(stat -c '%a %u' widened)" "700 0" "after $change of a directory, no step of restore shows her the files that return"
+  rm -r widened && rmdir .quorumfs/snapshots/narrow
+done
+
 cd / || exit 1
 unmount_store
 finish

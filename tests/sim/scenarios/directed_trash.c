@@ -369,6 +369,26 @@ static void test_small_file_outlives_snapshots(void) {
   assert_small_file_outlives(&(Flood){.count = 4, .size = 4 * SIZE, .is_in_snapshot = TRUE});
 }
 
+/* The document is too large for the reserve, and has the lower rank. */
+static void test_oversized_file_goes_first(void) {
+  Harness *harness = harness_with_trash();
+  harness_kill(harness);
+  harness->config.history_size = 3 * BUDGET;
+  g_assert_true(harness_start(harness));
+  g_autofree char *document = g_strnfill(17 * QFS_CHUNK_SIZE, 'd'), *huge = g_strnfill(BUDGET + SIZE, 'h');
+  put(harness, "document", document, 0);
+  put(harness, "huge", huge, 1000);
+  settle(harness);
+  unlink_key(harness, "document");
+  unlink_key(harness, "huge");
+  settle(harness);
+  settle(harness);
+  assert_trash(harness, "document", document);
+  g_autoptr(GPtrArray) entries = entries_of(harness, "huge");
+  g_assert_cmpuint(entries->len, ==, 0);
+  harness_free(harness);
+}
+
 static void test_directory_stays_with_its_file(void) {
   Harness *harness = harness_with_trash();
   g_autofree char *value = g_strnfill(10000, 'v'), *wanted = harness_child_key("dir", "wanted");
@@ -416,6 +436,7 @@ void directed_trash_add(void) {
               test_replaced_values_leave_deleted_files_alone);
   harness_add("/trash/hard-linked-value-is-kept", test_hard_linked_value_is_kept);
   harness_add("/trash/directory-stays-with-its-file", test_directory_stays_with_its_file);
+  harness_add("/trash/oversized-file-goes-first", test_oversized_file_goes_first);
   harness_add("/trash/small-file-outlives/large-files", test_small_file_outlives_large_files);
   harness_add("/trash/small-file-outlives/many-files", test_small_file_outlives_many_files);
   harness_add("/trash/small-file-outlives/replaced-values",
