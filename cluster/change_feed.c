@@ -12,6 +12,7 @@ typedef struct {
   QfsRecord *record;
   char *old_key;
   GPtrArray *directories;
+  gboolean is_expiry;
   GList link;
 } Entry;
 
@@ -113,6 +114,7 @@ gboolean qfs_change_feed_push(QfsChangeFeed *feed, const QfsChange *change) {
   entry->record = qfs_record_ref(change->record);
   entry->old_key = g_strdup(change->old_key);
   entry->directories = change->directories != NULL ? g_ptr_array_ref(change->directories) : NULL;
+  entry->is_expiry = change->is_expiry;
   entry->link.data = entry;
   pthread_mutex_lock(&feed->lock);
   g_queue_push_tail_link(&feed->queue, &entry->link);
@@ -123,7 +125,8 @@ gboolean qfs_change_feed_push(QfsChangeFeed *feed, const QfsChange *change) {
 void qfs_change_feed_deliver(QfsChangeFeed *feed) {
   pthread_mutex_lock(&feed->order);
   for (Entry *entry = take(feed); entry != NULL; entry = take(feed)) {
-    const QfsChange change = {entry->kind, entry->record, entry->old_key, entry->directories};
+    const QfsChange change = {entry->kind, entry->record, entry->old_key, entry->directories,
+                              entry->is_expiry};
     if (feed->func != NULL)
       feed->func(&change, feed->user_data);
     entry_free(entry);

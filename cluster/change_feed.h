@@ -47,6 +47,7 @@ typedef struct {
    * writing host saw them. For a very deep tree only the nearest ancestors are included. In other
    * stores, NULL unless the file has expired. */
   GPtrArray *directories;
+  gboolean is_expiry; /* TRUE for the deletion of a file whose deadline has passed. */
 } QfsChange;
 
 typedef void (*QfsChangeFunc)(const QfsChange *change, gpointer user_data);

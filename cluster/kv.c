@@ -15,7 +15,8 @@ QfsRecord *qfs_txn_put(QfsTxn *txn, const QfsRecord *base, QfsRecord *record) {
 void qfs_txn_add_event(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record,
                        const char *old_key) {
   g_assert(txn->n_events < QFS_TXN_EVENTS_MAX);
-  txn->events[txn->n_events++] = (QfsChange){kind, qfs_record_ref(record), g_strdup(old_key), NULL};
+  txn->events[txn->n_events++] =
+      (QfsChange){kind, qfs_record_ref(record), g_strdup(old_key), NULL, FALSE};
 }
 
 void qfs_txn_answer(QfsTxn *txn, const QfsRecord *record, const QfsRecord *replaced) {

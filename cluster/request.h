@@ -425,7 +425,9 @@ struct QfsRequest {
   /* For QFS_WRITE_PUT and QFS_ATTR_DEADLINE, the time at which the file expires, in milliseconds
    * since 1970, or 0 for never. An import takes the deadline of its version, and other changes keep
    * the stored one. Only a regular file can have a deadline. Deadlines and hard links exclude each
-   * other (QFS_TOO_MANY_LINKS). */
+   * other (QFS_TOO_MANY_LINKS). Once the deadline has passed, a put, a change of the deadline, and the
+   * removal or renaming of the file fail with QFS_EXPIRED. Other requests still reach the file, because
+   * they may come from a process that has it open. */
   gint64 deadline_ms;
   /* Id of the chunks uploaded with QFS_WRITE_STAGE. The first request of an upload returns the
    * id here. */

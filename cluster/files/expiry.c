@@ -1,5 +1,6 @@
 /* expiry.c - decides which files may have a deadline, and contains the rule that deletes a file
- * whose deadline has passed (QFS_REMOVE_EXPIRED). No other rule compares a deadline with a clock. */
+ * whose deadline has passed (QFS_REMOVE_EXPIRED). No other file of rules compares a deadline with a
+ * clock. */
 #include "cluster/files/rules.h"
 
 static gboolean require_expirable(QfsTxn *txn, const QfsRecord *file) {
@@ -29,13 +30,22 @@ gboolean qfs_set_deadline(QfsTxn *txn, QfsRecord *record) {
   return TRUE;
 }
 
+static gboolean is_due(QfsTxn *txn, gint64 deadline_ms) {
+  return deadline_ms != 0 && qfs_expiry_is_due(deadline_ms, txn->ops->wall_ns(txn) / 1000000);
+}
+
+gboolean qfs_require_not_due(QfsTxn *txn, const QfsRecord *file) {
+  return !is_due(txn, qfs_expiry_of(file)) || BROKEN(due_file_renewed) ||
+         qfs_txn_refuse(txn, QFS_EXPIRED);
+}
+
 static gboolean require_due(QfsTxn *txn, const QfsRecord *file) {
   const gint64 deadline_ms = qfs_expiry_of(file);
   if (!qfs_record_exists(file))
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
   if (deadline_ms == 0 && !BROKEN(file_without_deadline_expires))
     return qfs_txn_refuse(txn, QFS_STALE);
-  if (deadline_ms > txn->ops->wall_ns(txn) / 1000000 && !BROKEN(file_expires_early))
+  if (deadline_ms != 0 && !is_due(txn, deadline_ms) && !BROKEN(file_expires_early))
     return qfs_txn_refuse(txn, QFS_STALE);
   return TRUE;
 }
@@ -65,6 +75,7 @@ void qfs_rule_expire(QfsTxn *txn) {
   const QfsRecord *tombstone = qfs_txn_put(txn, file, qfs_tombstone(txn, key, timestamp));
   txn->skips_trash = !BROKEN(expired_file_goes_to_trash);
   qfs_txn_add_event(txn, QFS_CHANGE_DELETE, tombstone, NULL);
+  txn->events[0].is_expiry = TRUE;
   txn->events[0].directories = g_steal_pointer(&ancestors);
   qfs_txn_answer(txn, tombstone, file);
 }

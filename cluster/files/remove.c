@@ -120,7 +120,8 @@ void qfs_rule_remove(QfsTxn *txn) {
     return;
   }
   const QfsRecord *stored = qfs_name_dangles(&name) ? name.entry : name.file;
-  if (!require_permission_to_remove(txn, &name) || !require_removable(txn, name.entry) ||
+  if (!qfs_require_not_due(txn, name.entry) || !require_permission_to_remove(txn, &name) ||
+      !require_removable(txn, name.entry) ||
       ((flags & QFS_REMOVE_IF_TIMESTAMP) && !qfs_require_timestamp(txn, stored)))
     return;
   txn->is_durable = (flags & QFS_REMOVE_DURABLE) != 0;

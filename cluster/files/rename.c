@@ -25,7 +25,9 @@ static QfsStatus check_kinds(guint flags, const QfsRecord *from, const QfsRecord
 /* Reads the source and the target, and checks that the rename is allowed. If both are names of
  * the same file, the request succeeds without a change, as rename(2) does. */
 static gboolean read_movable(QfsTxn *txn, QfsName *from, QfsName *to) {
-  if (strcmp(txn->request->key, txn->request->key2) == 0 || !qfs_names_read(txn, from, to))
+  if (strcmp(txn->request->key, txn->request->key2) == 0 || !qfs_names_read(txn, from, to) ||
+      !qfs_require_not_due(txn, from->entry) ||
+      ((txn->request->flags & QFS_RENAME_EXCHANGE) && !qfs_require_not_due(txn, to->entry)))
     return FALSE;
   const QfsStatus status = check_kinds(txn->request->flags, from->entry, to->entry);
   if (status != QFS_OK)

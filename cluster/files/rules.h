@@ -97,6 +97,8 @@ QfsRecord *qfs_new_file(const QfsRequest *request, QfsKind kind, guint64 number,
 /* Gives the new version `record` the request's deadline, or none if that is 0. Fails the request if
  * the file cannot expire, or with QFS_NO_SPACE if its extended attributes are at their limit. */
 gboolean qfs_set_deadline(QfsTxn *txn, QfsRecord *record);
+/* Fails the request with QFS_EXPIRED if the deadline of `file`, which may be NULL, has passed. */
+gboolean qfs_require_not_due(QfsTxn *txn, const QfsRecord *file);
 
 /* ---- Versions (versions.c) ---- */
 

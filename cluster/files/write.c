@@ -233,8 +233,9 @@ static gboolean replaces_file(const QfsRequest *request, const QfsName *name) {
 void qfs_rule_write(QfsTxn *txn) {
   const guint flags = txn->request->flags;
   QfsName name;
-  if (!read_file(txn, &name) || !qfs_require_permission(txn, &name) ||
-      (flags & QFS_WRITE_CHECK_ONLY) || !require_writable(txn, name.file))
+  if (!read_file(txn, &name) || ((flags & QFS_WRITE_PUT) && !qfs_require_not_due(txn, name.file)) ||
+      !qfs_require_permission(txn, &name) || (flags & QFS_WRITE_CHECK_ONLY) ||
+      !require_writable(txn, name.file))
     return;
   guint64 number = 0;
   if (replaces_file(txn->request, &name) && !qfs_choose_number(txn, &number))
@@ -273,6 +274,8 @@ static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
   if (request->number != 0 && request->number != base->number &&
       !BROKEN(setattr_changes_replacement_file))
     return finish_unchanged(txn, base, QFS_STALE);
+  if ((request->mask & QFS_ATTR_DEADLINE) && !qfs_require_not_due(txn, base))
+    return FALSE;
   if (qfs_is_atime_update(request) && base->attr.atime_ns >= request->attr.atime_ns)
     return finish_unchanged(txn, base, QFS_OK);
   if ((request->flags & QFS_SETATTR_IF_XATTRS) && !g_bytes_equal(request->xattrs, base->xattrs))

@@ -3,11 +3,13 @@
 #include "fs/cli/history/timeline.h"
 #include "fs/control/control.h"
 #include "fs/ops/read_version.h"
+#include "fs/util/time_xattrs.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #define PIECE_BYTES (1 << 20)
@@ -128,17 +130,45 @@ static int read_all(int fd, GByteArray *value) {
   }
 }
 
+/* The text of QFS_XATTR_EXPIRES, which is empty if the file has no deadline. */
+typedef struct {
+  char text[32];
+} Deadline;
+
+/* Returns 0 or an errno value. */
+static int read_deadline(int fd, Deadline *out) {
+  *out = (Deadline){""};
+  return fgetxattr(fd, QFS_XATTR_EXPIRES, out->text, sizeof out->text - 1) >= 0 ||
+                 errno == ENODATA || errno == EOPNOTSUPP
+             ? 0
+             : errno;
+}
+
+static void add_deadline(JsonObject *object, const Deadline *deadline) {
+  if (deadline->text[0] != '\0')
+    json_object_set_string_member(object, "expires", deadline->text);
+}
+
 /* Reads a value together with its version information. Returns 0, EAGAIN if the data came from
  * more than one version, or another errno value. */
-static int read_version(const Key *key, GByteArray *value, QfsReadVersion *out_version) {
+static int read_version(const Key *key, GByteArray *value, QfsReadVersion *out_version,
+                        Deadline *out_deadline) {
   const int fd = open_value(key, O_DIRECT);
   if (fd < 0)
     return errno;
-  int error = read_all(fd, value);
+  Deadline before;
+  int error = read_deadline(fd, &before);
+  if (error == 0)
+    error = read_all(fd, value);
   if (error == 0 && ioctl(fd, QFS_IOCTL_READ_VERSION, out_version) != 0)
     error = errno;
+  if (error == 0)
+    error = read_deadline(fd, out_deadline);
   close(fd);
-  return error == 0 && out_version->size != value->len ? EAGAIN : error;
+  return error == 0 &&
+                 (out_version->size != value->len || strcmp(before.text, out_deadline->text) != 0)
+             ? EAGAIN
+             : error;
 }
 
 /* Returns a new object with the member "value" or "value_base64", and frees `bytes`. */
@@ -160,15 +190,17 @@ static JsonObject *object_of(GByteArray *bytes) {
 static int print_version(const Key *key) {
   g_autoptr(GByteArray) value = g_byte_array_new();
   QfsReadVersion version;
+  Deadline deadline;
   int error = EAGAIN;
   for (guint i = 0; i < TRIES_MAX && error == EAGAIN; i++)
-    error = read_version(key, value, &version);
+    error = read_version(key, value, &version, &deadline);
   if (error != 0)
     return failed(key, error == EAGAIN ? EBUSY : error);
   g_autofree char *timestamp = g_strdup_printf("%" G_GUINT64_FORMAT, version.timestamp);
   g_autoptr(JsonObject) object = object_of(g_steal_pointer(&value));
   json_object_set_string_member(object, "timestamp", timestamp);
   json_object_set_string_member(object, "version", version.version);
+  add_deadline(object, &deadline);
   return cli_print_json(object) ? CLI_OK : GET_ERROR;
 }
 
@@ -177,11 +209,15 @@ static int print_version(const Key *key) {
 static int print_earlier_json(const Key *key, const char *at) {
   g_autoptr(GByteArray) value = g_byte_array_new();
   g_auto(CliFd) fd = open_value(key, 0);
-  const int error = fd < 0 ? errno : read_all(fd, value);
+  Deadline deadline;
+  int error = fd < 0 ? errno : read_all(fd, value);
+  if (error == 0)
+    error = read_deadline(fd, &deadline);
   if (error != 0)
     return failed(key, error);
   g_autoptr(JsonObject) object = object_of(g_steal_pointer(&value));
   json_object_set_string_member(object, "at", at);
+  add_deadline(object, &deadline);
   return cli_print_json(object) ? CLI_OK : GET_ERROR;
 }
 
@@ -236,6 +272,7 @@ int cli_get(int argc, char **argv) {
           "With --json, the output is an object with the members value, timestamp and\n"
           "version, which all describe the same version of the key. A value that is not\n"
           "valid UTF-8 or contains a NUL byte is returned in value_base64 instead.\n"
+          "If the key has a deadline, expires is that time in seconds since 1970.\n"
           "\n" CLI_HELP_WHEN CLI_HELP_VERSION "\n"
           "Exit status:\n"
           "  0  the value was printed\n"

@@ -30,6 +30,7 @@ typedef struct {
   /* For a loss, the number of changes. If it is one change that the daemon could not report, `key`
    * and `new_key` are paths at or below which it lies. Otherwise they are NULL. */
   guint64 lost;
+  gboolean is_expiry;
 } Line;
 
 static void line_clear(Line *line) {
@@ -56,13 +57,16 @@ static char *key_of(const char *text, gsize len) {
   return len == 1 && *text == '.' ? g_strdup("") : qfs_events_unescape(text, len);
 }
 
+static const char separators[] = {' ', QFS_EVENTS_EXPIRED, '\0'};
+
 static gboolean parse_line(const char *text, Line *out) {
-  g_auto(GStrv) fields = g_strsplit(text, " ", 4);
+  g_auto(GStrv) fields = g_strsplit_set(text, separators, 4);
   if (g_strv_length(fields) != 4)
     return FALSE;
   out->time = g_strdup(fields[0]);
   out->timestamp = g_strdup(fields[1]);
   out->kind = g_strdup(fields[2]);
+  out->is_expiry = strchr(text, QFS_EVENTS_EXPIRED) != NULL;
   const char *keys = fields[3];
   if (is_loss(out)) {
     out->lost = g_ascii_strtoull(keys, NULL, 10);
@@ -138,6 +142,8 @@ static char *json_of(const Line *line) {
   json_object_set_string_member(object, "time", line->time);
   json_object_set_string_member(object, "timestamp", line->timestamp);
   json_object_set_string_member(object, "change", line->kind);
+  if (line->is_expiry)
+    json_object_set_boolean_member(object, "expired", TRUE);
   add_key(object, "key", line->key);
   if (line->new_key != NULL)
     add_key(object, "new_key", line->new_key);
@@ -163,6 +169,7 @@ static gboolean spawn_command(const Watch *watch, const Line *line, GError **err
                                   : g_strdup("");
   g_auto(GStrv) env = g_get_environ();
   env = g_environ_setenv(env, "QUORUMFS_CHANGE", line->kind, TRUE);
+  env = g_environ_setenv(env, "QUORUMFS_EXPIRED", line->is_expiry ? "1" : "", TRUE);
   env = g_environ_setenv(env, "QUORUMFS_PATH", path, TRUE);
   env = g_environ_setenv(env, "QUORUMFS_NEW_PATH", new_path, TRUE);
   env = g_environ_setenv(env, "QUORUMFS_TIMESTAMP", line->timestamp, TRUE);
@@ -208,7 +215,7 @@ static const char *reason_of_loss(const Line *line) {
 /* Returns the line to print for the event `text`. A loss has one form, whatever its cause. */
 static char *text_of(const Line *line, const char *text) {
   g_autofree char *shown = g_strndup(text, strcspn(text, is_loss(line) ? "\t" : ""));
-  return g_strconcat(shown, "\n", NULL);
+  return g_strconcat(g_strdelimit(shown, separators, ' '), "\n", NULL);
 }
 
 /* Reports the event `text` if it concerns the watch. Returns FALSE after printing an error. */
@@ -378,6 +385,7 @@ int cli_watch(int argc, char **argv) {
           "\n"
           "With --exec, COMMAND runs for one change at a time, which is described by\n"
           "$QUORUMFS_CHANGE, $QUORUMFS_PATH, $QUORUMFS_NEW_PATH and $QUORUMFS_TIMESTAMP.\n"
+          "$QUORUMFS_EXPIRED is 1 if a key was deleted because it has expired.\n"
           "\n"
           "With --since, each line starts with a token, from which a watch can resume.\n"
           "Tokens are also in --json and $QUORUMFS_TOKEN. They do not outlive the mount.\n"

@@ -151,7 +151,7 @@ static GString *line_of(const QfsChange *change, const QfsEventsPlace *to,
   g_string_append(line, qfs_decimal(change->record->timestamp, &(QfsDecimal){0}));
   g_string_append_c(line, ' ');
   g_string_append(line, qfs_change_kind_name(change->kind));
-  g_string_append_c(line, ' ');
+  g_string_append_c(line, change->is_expiry ? QFS_EVENTS_EXPIRED : ' ');
   if (is_pair) {
     qfs_events_escape(line, old_key);
     g_string_append_c(line, '\t');
@@ -365,8 +365,11 @@ static GBytes *read_locked(QfsEventsReader *reader, guint64 from, gsize size) {
     reader->seen = events->dropped + count_lines_locked(events, events->start, known);
     reader->within = known > events->start && events->ring[(known - 1) % events->bytes_max] != '\n';
   }
-  for (gsize i = 0; i < len; i++)
+  for (gsize i = 0; i < len; i++) {
     reader->seen += text[i] == '\n';
+    if (text[i] == QFS_EVENTS_EXPIRED && !reader->has_start)
+      text[i] = ' ';
+  }
   if (len > 0)
     reader->within = text[len - 1] != '\n';
   reader->end = from + len;

@@ -10,6 +10,9 @@
  * TIMESTAMP is the timestamp of the version that the change created. Keys are escaped by
  * qfs_events_escape so that they contain no newline. The root is written as ".".
  *
+ * For a reader that has called qfs_events_start_at, the space after `delete` is QFS_EVENTS_EXPIRED if
+ * the key has expired. Other readers see no difference, so scripts that parse the file keep working.
+ *
  * A change whose path is too long or is not completely known is lost. Its line names a path at or
  * below which the change lies, or two such paths for a rename or link:
  *
@@ -40,6 +43,7 @@
 G_BEGIN_DECLS
 
 #define QFS_EVENTS_BYTES_MAX (1u << 20)
+#define QFS_EVENTS_EXPIRED '\v' /* In a key, this character would be escaped. */
 /* The longest path that is reported, in bytes after escaping. Every path that a system call accepts
  * fits, even if each of its bytes is escaped. */
 #define QFS_EVENTS_PATH_MAX (20u << 10)

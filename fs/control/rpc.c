@@ -487,9 +487,32 @@ char *control_rpc_path(QfsControl *control, const char *key) {
   return path;
 }
 
+/* Repeats the put or delete after the expiry of the due file that it has met. */
+static void expired(QfsRequest *request, gpointer user_data) {
+  ControlRpc *rpc = user_data;
+  QfsControl *control = rpc->control;
+  const QfsStatus status = request->status;
+  control_sent_end(control, &rpc->sent);
+  if ((status == QFS_OK || status == QFS_UNKNOWN) && control->changed != NULL)
+    control->changed(rpc->key, request, control->user_data);
+  qfs_request_free(request);
+  if (status == QFS_OK || status == QFS_NOT_FOUND || status == QFS_STALE)
+    publish(rpc);
+  else
+    answer_with(rpc, error_text(rpc, status));
+}
+
 static void published(QfsRequest *request, gpointer user_data) {
   ControlRpc *rpc = user_data;
   QfsControl *control = rpc->control;
+  if (request->status == QFS_EXPIRED) {
+    QfsRequest *expiry = qfs_request_new(QFS_REQUEST_REMOVE, rpc->key, expired, rpc);
+    expiry->flags = QFS_REMOVE_EXPIRED;
+    rpc->publishing = FALSE;
+    qfs_request_free(request);
+    qfs_engine_submit(control->engine, expiry);
+    return;
+  }
   control_sent_end(control, &rpc->sent);
   int error = qfs_status_to_errno(request->status);
   gboolean perhaps_applied = request->status == QFS_OK || request->status == QFS_UNKNOWN;

@@ -129,8 +129,9 @@ struct QfsCall {
   GDestroyNotify extra_free;
   QfsRecord *pin; /* A version whose chunks the call protects from garbage collection, or NULL. */
   gboolean got;
-  GList opener_link; /* Link in inode->openers, protected by fs->lock. */
-  gboolean queued;   /* TRUE while the call is in inode->openers; protected by fs->lock. */
+  gboolean has_swept; /* The due files of the directory to remove are deleted (fs/ops/due.h). */
+  GList opener_link;  /* Link in inode->openers, protected by fs->lock. */
+  gboolean queued;    /* TRUE while the call is in inode->openers; protected by fs->lock. */
   /* For OPEN: the file has been truncated, and O_TRUNC has been removed from `fi`. */
   gboolean has_truncated;
   /* For OPEN: `is_program_checked` is TRUE once the call has submitted its QFS_REQUEST_PROGRAM.

@@ -6,6 +6,7 @@
 #include "fs/file/page_cache.h"
 #include "fs/file/value.h"
 #include "fs/inode/atime.h"
+#include "fs/inode/deadline.h"
 #include "fs/inode/inode_lru.h"
 #include "fs/inode/links.h"
 #include "fs/inode/new_names.h"
@@ -15,6 +16,7 @@
 #include "fs/multihost/coherence.h"
 #include "fs/multihost/moves.h"
 #include "fs/util/acl.h"
+#include "storage/record/expiry.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
@@ -511,11 +513,13 @@ static gboolean take_single_host_locked(QfsFs *fs, QfsInode *inode, QfsRecord *r
  * changed. */
 static gboolean take_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKnown known,
                             guint64 generation) {
+  const gint64 deadline_ms = qfs_expiry_of(inode->record);
   qfs_xattr_cache_complete_locked(inode, record);
   const gboolean has_changed = fs->is_multihost
                                    ? take_multihost_locked(fs, inode, record, known, generation)
                                    : take_single_host_locked(fs, inode, record, known, generation);
   qfs_xattr_cache_update_locked(fs, inode);
+  qfs_deadline_changed_locked(fs, inode, deadline_ms);
   return has_changed;
 }
 
@@ -820,19 +824,25 @@ gboolean qfs_inode_may_keep_attr(const QfsInode *inode) {
   return TRUE;
 }
 
+static double capped_locked(const QfsInode *inode, double timeout) {
+  return (double)qfs_deadline_cap_locked(inode, (gint64)(timeout * G_USEC_PER_SEC)) /
+         G_USEC_PER_SEC;
+}
+
 double qfs_inode_attr_timeout_locked(const QfsFs *fs, QfsInode *inode) {
   gboolean keep = fs->sharing->knows_records && qfs_inode_may_keep_attr(inode);
   inode->reported = keep && inode->record != NULL ? inode->record->timestamp : 0;
-  return keep ? QFS_CACHE_SECONDS : 0;
+  return keep ? capped_locked(inode, QFS_CACHE_SECONDS) : 0;
 }
 
 /* The result is always FALSE for a directory, because its times change without a new record. It
- * is also FALSE for a hard link, because the kernel may not know that name yet. */
+ * is also FALSE for a hard link, because the kernel may not know that name yet, and for a
+ * file that expires, whose entry is cached only briefly. */
 gboolean qfs_inode_kernel_is_current_locked(const QfsInode *inode, const char *key) {
   return inode->nlookup > 0 && inode->reported != 0 && inode->known != QFS_KNOWN_NOTHING &&
          inode->record != NULL && inode->reported == inode->record->timestamp &&
          inode->mutations == 0 && inode->named && strcmp(inode->key, key) == 0 &&
-         !qfs_inode_is_dir(inode);
+         !qfs_inode_is_dir(inode) && qfs_expiry_of(inode->record) == 0;
 }
 
 gboolean qfs_inode_entry_locked(QfsFs *fs, QfsInode *inode, struct fuse_entry_param *out_entry) {
@@ -843,7 +853,8 @@ gboolean qfs_inode_entry_locked(QfsFs *fs, QfsInode *inode, struct fuse_entry_pa
   /* A file handle also contains the generation, which has more bits of this number than the node ID. */
   out_entry->generation = inode->control ? 0 : (guint32)qfs_record_own_number(inode->record);
   out_entry->attr_timeout = qfs_inode_attr_timeout_locked(fs, inode);
-  out_entry->entry_timeout = inode->control ? 0 : fs->sharing->entry_timeout;
+  out_entry->entry_timeout = inode->control ? 0 : capped_locked(inode, fs->sharing->entry_timeout);
+  inode->entry_outlives_deadline = FALSE;
   if (inode->nlookup++ == 0)
     qfs_inode_lru_add_locked(fs, qfs_inode_ref_locked(inode));
   return TRUE;

@@ -135,6 +135,8 @@ struct QfsInode {
   /* Timestamp of the record whose attributes were last sent to the kernel, or 0 if the kernel
    * does not cache them. */
   guint64 reported;
+  /* The file has got an earlier deadline since the kernel last received its entry (deadline.h). */
+  gboolean entry_outlives_deadline;
   /* Value of qfs_engine_validity when an open last fetched the record, or 0 if none has. */
   guint64 validity;
   /* Until this time, an open may use `record` without asking the engine, provided that

@@ -1,6 +1,7 @@
 fs_sources += files(
   'access.c',
   'atime.c',
+  'deadline.c',
   'dir_times.c',
   'inode_lru.c',
   'inode.c',

@@ -10,10 +10,12 @@
 #include "fs/file/page_cache.h"
 #include "fs/fuse/notify.h"
 #include "fs/inode/atime.h"
+#include "fs/inode/deadline.h"
 #include "fs/inode/links.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
 #include "fs/ops/control.h"
+#include "fs/ops/due.h"
 #include "fs/ops/xattr_stored.h"
 #include "fs/util/acl.h"
 
@@ -42,10 +44,39 @@ static void reply_absent(QfsCall *call) {
   qfs_reply_entry(call, &entry);
 }
 
+static void run_lookup(QfsCall *call);
+static void find_by_number(QfsCall *call, guint64 number);
+
+static void look_up_again(QfsCall *call) {
+  call->run = call->dir != NULL ? run_lookup : NULL;
+  if (call->dir != NULL)
+    run_lookup(call);
+  else
+    find_by_number(call, qfs_node_id_number(call->handle_ino));
+}
+
+/* Continues a LOOKUP that has found the due file `key`. Takes ownership of `key`. */
+static void found_due(QfsCall *call, char *key) {
+  if (!call->fs->engine->config.is_read_only) {
+    qfs_due_expire(call, key, look_up_again);
+    return;
+  }
+  g_free(key);
+  qfs_call_reply_errno(call, call->dir != NULL ? ENOENT : ESTALE);
+}
+
 static void run_found(QfsCall *call) {
   QfsFs *fs = call->fs;
   struct fuse_entry_param entry;
   qfs_fs_lock(fs);
+  if (qfs_file_is_due(call->inode->record)) {
+    char *key = g_strdup(call->inode->record->key);
+    if (!fs->sharing->knows_records) /* The next attempt must ask the engine. */
+      qfs_inode_invalidate_locked(fs, call->inode);
+    qfs_fs_unlock(fs);
+    found_due(call, key);
+    return;
+  }
   const int error = qfs_page_cache_call_waits_locked(call, call->inode)
                         ? EINPROGRESS
                         : fs->sharing->lookup_entry_locked(call, call->inode, &entry);
@@ -121,8 +152,6 @@ static void run_lookup(QfsCall *call) {
 }
 
 /* --- Lookup of a file or its parent by number, for open_by_handle_at(2) --- */
-
-static void find_by_number(QfsCall *call, guint64 number);
 
 static void numbered_found(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
@@ -245,6 +274,10 @@ static void run_getattr(QfsCall *call) {
   }
   if (qfs_inode_is_one_hole(inode) && qfs_page_cache_write_back_first_locked(call))
     return;
+  if (qfs_deadline_needs_lookup_locked(inode)) {
+    qfs_call_reply_errno_locked(call, ESTALE);
+    return;
+  }
   if (inode->control || inode->pending || !inode->named || inode->known >= QFS_KNOWN_ATTRS) {
     reply_attr_locked(call, fs->sharing->getattr_timeout_locked(call), ESTALE);
     return;

@@ -2,6 +2,7 @@ fs_sources += files(
   'attr.c',
   'control.c',
   'copy.c',
+  'due.c',
   'fallocate.c',
   'flush.c',
   'link.c',

@@ -16,6 +16,7 @@
 #include "fs/inode/new_names.h"
 #include "fs/inode/unlinked.h"
 #include "fs/ops/control.h"
+#include "fs/ops/due.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -149,6 +150,15 @@ static guint32 process_of(const QfsCall *call) {
   return (guint32)process;
 }
 
+/* Replies to a request that was to take the name `key` away. If that is a directory whose files may
+ * all be due, deletes them and runs the call again instead. */
+static void reply_removal(QfsCall *call, const char *what, QfsStatus status, const char *key) {
+  if (status == QFS_NOT_EMPTY && !call->has_swept)
+    qfs_due_sweep(call, g_strdup(key));
+  else
+    qfs_call_reply_status(call, what, status);
+}
+
 static void remove_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
@@ -179,7 +189,7 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
     qfs_fs_key_changed(request->key, fs);
     qfs_handle_remove_orphan(fs, g_strdup(request->keep));
   }
-  qfs_call_reply_status(call, "remove", request->status);
+  reply_removal(call, "remove", request->status, request->key);
   qfs_link_count_wait_end(count);
   qfs_calls_run(woken);
 }
@@ -297,7 +307,7 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
   if (is_target_lost)
     qfs_handle_remove_orphan(fs, g_strdup(request->keep));
   follow_outdated_entries(call);
-  qfs_call_reply_status(call, "rename", request->status);
+  reply_removal(call, "rename", request->status, request->key2);
   qfs_link_count_wait_end(count);
   qfs_calls_run(woken);
 }

@@ -4,6 +4,7 @@
 #include "fs/file/page_cache.h"
 #include "fs/inode/access.h"
 #include "fs/inode/atime.h"
+#include "fs/inode/deadline.h"
 #include "fs/inode/links.h"
 #include "fs/inode/new_names.h"
 #include "fs/inode/setid.h"
@@ -266,6 +267,10 @@ static void run_open(QfsCall *call) {
     return;
   }
   QFS_LOCK_SCOPE(fs);
+  if (qfs_deadline_needs_lookup_locked(inode)) {
+    qfs_call_reply_errno_locked(call, ESTALE);
+    return;
+  }
   if (fs->sharing->prepare_open_locked(call))
     return;
   if (qfs_lease_wait_locked(call))

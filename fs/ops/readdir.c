@@ -7,7 +7,8 @@
  * concurrent changes cause no entry to be skipped. For seekdir(3), the handle remembers the name
  * at each earlier page boundary. A reply never spans two pages, so entries that the kernel could
  * not deliver and requests again are still in memory. Names that this mount adds during a listing
- * are left out (fs/inode/new_names.h).
+ * are left out (fs/inode/new_names.h), and so are files that are due when their page is fetched.
+ * The kernel never caches a listing.
  *
  * READDIRPLUS may use a page that is older than the last change in the directory. It then
  * returns attributes only for inodes that are already in memory, and therefore current. The
@@ -22,6 +23,7 @@
  */
 #include "fs/file/handle.h"
 #include "fs/inode/atime.h"
+#include "fs/inode/deadline.h"
 #include "fs/inode/links.h"
 #include "fs/inode/new_names.h"
 #include "fs/inode/path.h"
@@ -31,6 +33,7 @@
 #include <string.h>
 
 #define FIRST_COOKIE 2 /* Offset of the first real entry, which follows "." and "..". */
+#define NESTED_PAGES_MAX 16
 
 typedef struct {
   /* Index, within the directory listing, of the first entry after this page boundary. */
@@ -233,12 +236,20 @@ static GPtrArray *trim_page(GPtrArray *entries) {
   return page;
 }
 
+static void hide_due(GPtrArray *entries) {
+  for (guint i = entries->len; i > 0; i--)
+    if (qfs_file_is_due(entries->pdata[i - 1]))
+      g_ptr_array_remove_index(entries, i - 1);
+}
+
 /* Makes `entries` the current page. It may become empty although more pages follow. The caller
  * holds dir->lock. */
 static void take_page(QfsFs *fs, QfsDirHandle *dir, GPtrArray *entries, guint64 first,
                       gboolean more) {
   char *last =
       more && entries->len > 0 ? g_strdup(entry_name(entries->pdata[entries->len - 1])) : NULL;
+  if (!dir->inode->control)
+    hide_due(entries);
   qfs_fs_lock(fs);
   if (dir->new_names != NULL)
     qfs_new_names_filter_locked(dir->new_names, entries);
@@ -487,6 +498,10 @@ static gboolean readahead_is_current_locked(const QfsFs *fs, const Ahead *ahead)
 
 static void run_readdir(QfsCall *call);
 
+static void resume(gpointer call) {
+  run_readdir(call);
+}
+
 static void list_done(QfsCall *call, QfsRequest *request) {
   QfsDirHandle *dir = call->dir_handle;
   g_autoptr(GPtrArray) pending = g_steal_pointer(&call->extra);
@@ -507,7 +522,11 @@ static void list_done(QfsCall *call, QfsRequest *request) {
   dir->generation = call->generation;
   take_page(call->fs, dir, entries, call->page_first, request->more && entries->len > 0);
   g_mutex_unlock(&dir->lock);
-  run_readdir(call);
+  /* The engine may answer on the caller's stack, and any number of pages may be entirely hidden. */
+  if (call->attempts % NESTED_PAGES_MAX == 0)
+    qfs_timer_add(call->fs->timer, g_get_monotonic_time(), resume, call);
+  else
+    run_readdir(call);
 }
 
 typedef enum { PAGE_MISSING, PAGE_AWAITED, PAGE_TAKEN } PageState;

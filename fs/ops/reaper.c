@@ -82,7 +82,7 @@ void qfs_reaper_note_foreign(QfsReaper *reaper, const QfsForeignWrite *writes, g
   const gint64 deadline_ms = n == 1 && writes->after == NULL ? qfs_expiry_of(writes->before) : 0;
   g_mutex_lock(&reaper->lock);
   reaper->foreign_changes++;
-  if (deadline_ms != 0 && deadline_ms <= wall_ms())
+  if (qfs_expiry_is_due(deadline_ms, wall_ms()))
     reaper->standby_us = from_now_us(STANDBY_MS + reaper->delay_ms);
   g_mutex_unlock(&reaper->lock);
 }
@@ -133,7 +133,8 @@ static GPtrArray *list_index(QfsReaper *reaper, const char *after, gboolean *out
  * another pass and returns FALSE. */
 static gboolean reap(QfsReaper *reaper, const QfsRecord *entry) {
   const gint64 deadline_ms = qfs_expiry_entry_deadline(entry);
-  if (deadline_ms > wall_ms() || !qfs_fs_may_write(reaper->fs)) {
+  if ((deadline_ms != 0 && !qfs_expiry_is_due(deadline_ms, wall_ms())) ||
+      !qfs_fs_may_write(reaper->fs)) {
     g_mutex_lock(&reaper->lock);
     schedule_locked(reaper, deadline_ms);
     g_mutex_unlock(&reaper->lock);

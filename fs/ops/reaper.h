@@ -4,9 +4,9 @@
  * as `quorumfs delete` would, and sleeps until the next deadline. The change feed reports
  * earlier ones. In a store without deadlines, it lists the index once and never wakes again.
  *
- * The rule in cluster/files/expiry.c checks each deletion, so the reaper decides only how late a
- * file expires. For the same reason, hosts need no election. Each waits for a different time after
- * a deadline, and stands by for as long as it sees another host at work.
+ * The rule in cluster/files/expiry.c checks each deletion, so the reaper decides only how long a
+ * due file stays stored (due.h). For the same reason, hosts need no election. Each waits for a
+ * different time after a deadline, and stands by for as long as it sees another host at work.
  *
  * Threading: any thread may call the qfs_reaper_note functions, which take only a leaf lock.
  * Errors: failed deletions are logged and repeated.

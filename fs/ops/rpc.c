@@ -11,6 +11,7 @@
 #include "fs/inode/path.h"
 #include "fs/inode/unlinked.h"
 #include "fs/ops/control.h"
+#include "fs/ops/due.h"
 
 /* --- Before a put or delete: take exclusive use of the inode and preserve its data --- */
 
@@ -129,6 +130,11 @@ static void execute_locked(QfsCall *call) {
   qfs_fs_defer_locked(call->fs, execute, call);
 }
 
+static void sweep(gpointer data) {
+  QfsCall *call = data;
+  qfs_due_sweep(call, g_strdup(call->name));
+}
+
 /* Takes exclusive use of the inode of the file that is about to change, protects its current
  * version from garbage collection, and executes the command. Fetches the record first if
  * necessary. */
@@ -136,6 +142,11 @@ static void change_file_locked(QfsCall *call, QfsInode *inode) {
   if (inode == NULL && !call->got) {
     qfs_call_submit_locked(call, qfs_request_new(QFS_REQUEST_GET, call->name, NULL, NULL),
                            file_found);
+    return;
+  }
+  if (inode != NULL && qfs_inode_is_dir(inode) && call->operation == QFS_OPERATION_DELETE &&
+      !call->has_swept) {
+    qfs_fs_defer_locked(call->fs, sweep, call);
     return;
   }
   if (inode == NULL || !S_ISREG(inode->mode)) {

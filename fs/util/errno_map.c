@@ -8,6 +8,7 @@ int qfs_status_to_errno(QfsStatus status) {
   case QFS_OK:
     return 0;
   case QFS_NOT_FOUND:
+  case QFS_EXPIRED:
     return ENOENT;
   case QFS_EXISTS:
     return EEXIST;

@@ -31,6 +31,10 @@ gint64 qfs_expiry_of(const QfsRecord *record) {
   return parse(list + PREFIX_BYTES);
 }
 
+gboolean qfs_expiry_is_due(gint64 deadline_ms, gint64 now_ms) {
+  return deadline_ms != 0 && deadline_ms <= now_ms;
+}
+
 GBytes *qfs_expiry_encode(gint64 deadline_ms) {
   return g_bytes_new_take(g_strdup_printf(DEADLINE_FORMAT, deadline_ms), DIGITS);
 }

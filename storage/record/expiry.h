@@ -26,6 +26,9 @@ G_BEGIN_DECLS
 /* Returns the deadline of a regular file, or 0. A record under an internal key, such as a
  * historical version or a file that was removed while open, never has one. Accepts NULL. */
 gint64 qfs_expiry_of(const QfsRecord *record);
+/* Returns TRUE if a file with this deadline, or with none if that is 0, is due at the wall-clock time
+ * `now_ms`. No other function decides this. */
+gboolean qfs_expiry_is_due(gint64 deadline_ms, gint64 now_ms);
 /* Returns the new value of QFS_XATTR_DEADLINE for a deadline from 1 to 10^16 - 1. */
 GBytes *qfs_expiry_encode(gint64 deadline_ms);
 

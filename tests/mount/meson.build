@@ -17,6 +17,7 @@ subjects = {
   },
   'commands': {
     'expiry': {'tier': 'default'},
+    'due_keys': {'tier': 'default'},
     'completion': {'tier': 'full'},
     'config': {'tier': 'full'},
     'copy': {'tier': 'full', 'soak': ['COPY_ROUNDS=8']},
@@ -241,7 +242,7 @@ not_over_etcd = {
   'it tests the test scripts': ['harness'],
 }
 # --full runs these tests over etcd, and --system runs the others.
-etcd_core = ['basics', 'timestamps', 'put', 'names', 'overwrite', 'watch', 'expiry']
+etcd_core = ['basics', 'timestamps', 'put', 'names', 'overwrite', 'watch', 'expiry', 'due_keys']
 # A write over etcd takes milliseconds, so the tests do less work there.
 etcd_sizes = ['SMALLER=20', 'CRASH_ROUNDS=1', 'ENTRIES=600',
   'EXERCISE_SEEDS=1', 'KILLS=3', 'KILL_ROUNDS=2', 'LARGE_MIB=16', 'NAMES=100',

@@ -15,6 +15,7 @@
 #include "tests/sim/checks/check.h"
 #include "tests/sim/faults/faults.h"
 #include "tests/sim/workloads/client.h"
+#include "tests/sim/workloads/expiring.h"
 #include "tests/sim/workloads/linked.h"
 #include "tests/sim/workloads/snapshots.h"
 #include "tests/sim/workloads/walk.h"
@@ -170,6 +171,7 @@ static Sim *sim_new(const SimOptions *options, const SimTrace *trace, SimResult 
   sim->faults = sim_faults_new(sim);
   sim->walk = sim_walk_new(sim);
   sim->linked = sim_linked_new(sim);
+  sim->expiring = sim_expiring_new(sim);
   sim->snapshots = sim_snapshots_new(sim);
   return sim;
 }
@@ -184,6 +186,7 @@ static void sim_free(Sim *sim) {
   sim_faults_free(sim->faults);
   sim_walk_free(sim->walk);
   sim_linked_free(sim->linked);
+  g_free(sim->expiring);
   sim_snapshots_free(sim->snapshots);
   sim_clients_free(sim->clients);
   sim_history_free(sim->history);
@@ -503,6 +506,7 @@ static void clients_and_faults(Sim *sim) {
   sim_clients_start(sim, operations);
   sim_walk_start(sim);
   sim_linked_start(sim);
+  sim_expiring_start(sim);
   sim_snapshots_start(sim);
   sim_faults_start(sim, sim->fast ? sim_random_spread(&sim->random, 10 * SIM_MS, 120 * SIM_MS)
                                   : sim_random_spread(&sim->random, 10 * SIM_MS, 1 * SIM_SECOND));
@@ -511,6 +515,7 @@ static void clients_and_faults(Sim *sim) {
   SIM_TRACE(sim, "clients are done after %" G_GINT64_FORMAT " us", sim->now_us - begin_us);
   sim_walk_stop(sim);
   sim_linked_stop(sim);
+  sim_expiring_stop(sim);
   sim_snapshots_stop(sim);
   sim_faults_stop(sim);
 }
@@ -615,6 +620,7 @@ void sim_run_seed(const SimOptions *options, const SimTrace *trace, SimResult *r
   read_everything(sim, "after faults");
   sim_walk_check(sim, "faults");
   sim_linked_check(sim, "faults");
+  sim_expiring_check(sim, "faults");
   sim_snapshots_check(sim, "faults");
   damage_pages(sim);
   plant_and_scrub(sim);
@@ -628,6 +634,7 @@ void sim_run_seed(const SimOptions *options, const SimTrace *trace, SimResult *r
   read_everything(sim, "after the restart");
   sim_walk_check(sim, "the restart");
   sim_linked_check(sim, "the restart");
+  sim_expiring_check(sim, "the restart");
   sim_snapshots_check(sim, "the restart");
   if (sim_random_percent(&sim->random, 50))
     fail_while_stopped(sim);
@@ -641,6 +648,7 @@ void sim_run_seed(const SimOptions *options, const SimTrace *trace, SimResult *r
   read_everything(sim, "after tombstones were collected");
   sim_walk_check(sim, "tombstones were collected");
   sim_linked_check(sim, "tombstones were collected");
+  sim_expiring_check(sim, "tombstones were collected");
   sim_snapshots_check(sim, "tombstones were collected");
   if (sim->snapshots != NULL) {
     sim_snapshots_delete_all(sim);

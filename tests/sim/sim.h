@@ -104,6 +104,7 @@ typedef struct SimClients SimClients;
 typedef struct SimFaults SimFaults;
 typedef struct SimWalk SimWalk;
 typedef struct SimLinked SimLinked;
+typedef struct SimExpiring SimExpiring;
 typedef struct SimSnapshots SimSnapshots;
 
 /* An armed fault trigger. It fires after `left` more messages whose type is in the bit mask
@@ -165,6 +166,7 @@ struct Sim {
   SimFaults *faults;
   SimWalk *walk;           /* The directory rename workload, or NULL if this seed has none. */
   SimLinked *linked;       /* The hard link workload, or NULL if this seed has none. */
+  SimExpiring *expiring;   /* The expiry workload, or NULL if this seed has none. */
   SimSnapshots *snapshots; /* The client that reads snapshots, or NULL if this run has none. */
   SimArmedTrigger awaited[SIM_TRIGGERS_MAX];
 };

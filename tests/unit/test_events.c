@@ -21,7 +21,7 @@ static void set_up(void) {
 static void add(QfsEvents *events, QfsChangeKind kind, guint64 timestamp, const char *key,
                 const char *old_key) {
   g_autoptr(QfsRecord) record = qfs_record_new_tombstone(key, timestamp);
-  qfs_events_add(events, &(QfsChange){kind, record, old_key, NULL});
+  qfs_events_add(events, &(QfsChange){kind, record, old_key, NULL, FALSE});
 }
 
 /* The time that `reads` substitutes for the real time at the start of each line. */

@@ -2,16 +2,25 @@
  * reports commits to the cache listener and to the change feed.
  *
  * A note contains the QfsForeignKind, the number of ancestor directories, and the key and record
- * of each directory. The rest of the note is the kind, key and previous key of each change.
+ * of each directory. The rest of the note is the kind, key and previous key of each change. An expiry is
+ * preceded by a change of the key QFS_EXPIRY_DIR, which has no record, so older programs skip it.
  */
 #include "cluster/etcd/coherence/notify.h"
 #include "cluster/etcd/log/mirror.h"
 #include "cluster/etcd/protocol/codec.h"
+#include "storage/record/expiry.h"
 
 static QfsForeignKind kind_of(const QfsRequest *request) {
   if (!qfs_is_replacing_write(request))
     return QFS_FOREIGN_IN_PLACE;
   return request->flags & QFS_WRITE_PUT ? QFS_FOREIGN_PUT : QFS_FOREIGN_REPLACED;
+}
+
+static void write_change(GByteArray *out, QfsChangeKind kind, const char *key,
+                         const char *old_key) {
+  etcd_write_number(out, kind);
+  etcd_write_text(out, key);
+  etcd_write_text(out, old_key != NULL ? old_key : "");
 }
 
 GBytes *etcd_note_new(const QfsTxn *decision, const GPtrArray *directories) {
@@ -26,9 +35,9 @@ GBytes *etcd_note_new(const QfsTxn *decision, const GPtrArray *directories) {
   }
   for (guint i = 0; i < decision->n_events; i++) {
     const QfsChange *event = &decision->events[i];
-    etcd_write_number(out, event->kind);
-    etcd_write_text(out, event->record->key);
-    etcd_write_text(out, event->old_key != NULL ? event->old_key : "");
+    if (event->is_expiry)
+      write_change(out, QFS_CHANGE_NONE, QFS_EXPIRY_DIR, NULL);
+    write_change(out, event->kind, event->record->key, event->old_key);
   }
   return etcd_seal(out);
 }
@@ -104,13 +113,14 @@ void etcd_notify_watcher(const EtcdSubscribers *subscribers, const GArray *event
   EtcdReader in = etcd_reader(note);
   etcd_read_number(&in); /* Skip the QfsForeignKind, which only the listener needs. */
   g_autoptr(GPtrArray) directories = read_directories(&in);
-  while (etcd_has_more(&in)) {
+  for (gboolean is_expiry = FALSE; etcd_has_more(&in);) {
     const QfsChangeKind kind = (QfsChangeKind)etcd_read_number(&in);
     g_autofree char *key = etcd_read_text(&in), *old_key = etcd_read_text(&in);
     g_autoptr(QfsRecord) record = written_at(events, key);
     const gboolean has_old_key =
         *old_key != '\0' || kind == QFS_CHANGE_RENAME || kind == QFS_CHANGE_LINK;
-    const QfsChange change = {kind, record, has_old_key ? old_key : NULL, directories};
+    const QfsChange change = {kind, record, has_old_key ? old_key : NULL, directories, is_expiry};
+    is_expiry = qfs_expiry_is_index(key);
     if (record != NULL)
       subscribers->watcher(&change, subscribers->user_data);
   }

@@ -263,9 +263,10 @@ static gboolean show(Change *change) {
   if (call->request != NULL) {
     if (!etcd_call_may_show(call, change->transaction.revision))
       return FALSE;
-    /* An import has found that the name exists. Keep the chunks that it has uploaded, because
-     * the importer either deletes the name and retries, or discards the chunks itself. */
-    if (decision->status == QFS_EXISTS && (call->request->flags & QFS_WRITE_IMPORT))
+    /* An import has found that the name exists, or a put that its file is due. Keep the uploaded
+     * chunks, because the requester either deletes the name and retries, or discards them itself. */
+    if ((decision->status == QFS_EXISTS && (call->request->flags & QFS_WRITE_IMPORT)) ||
+        decision->status == QFS_EXPIRED)
       change->staged = (QfsObjectId){0};
     pin_if_kept(call, decision->record);
     pin_if_kept(call, decision->replaced);

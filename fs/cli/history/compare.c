@@ -3,6 +3,7 @@
 #include "fs/cli/history/history.h"
 #include "fs/util/acl.h"
 #include "fs/util/time_xattrs.h"
+#include "storage/record/expiry.h"
 #include "storage/record/xattrs.h"
 
 #include <errno.h>
@@ -74,7 +75,7 @@ gint64 qfs_version_deadline(const QfsVersion *version) {
 }
 
 gboolean qfs_deadline_has_passed(gint64 deadline_ms) {
-  return deadline_ms != 0 && deadline_ms <= g_get_real_time() / 1000;
+  return qfs_expiry_is_due(deadline_ms, g_get_real_time() / 1000);
 }
 
 /* Returns the first offset from `at` that may hold data. */

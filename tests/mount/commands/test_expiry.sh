@@ -123,12 +123,13 @@ put a/b/late x --ttl 2s
 unmount_store
 mount_store ro || exit 1
 fails_with 1 "Read-only" "a read-only mount refuses the attribute" setfattr -n $ttl -v 1s "$mnt/kept"
-before=$(ls "$mnt/a/b")
-sleep 2.5
-is "$(ls "$mnt/a/b")" "$before" "a read-only mount deletes nothing"
+before=$(ls "$mnt/a/b") # Empty if the machine was so slow that the key may be deleted already.
+expires a/b/late "a read-only mount hides a due key"
+is "$(ls "$mnt/a/b")" "" "it does not list the key either"
 unmount_store
 mount_store || exit 1
-expires a/b/late "the next writable mount deletes an overdue key"
+[ -z "$before" ] || within 60 grep -q 'delete a/b/late$' "$mnt/.quorumfs/events"
+is $? 0 "only the next writable mount deletes the overdue key"
 is "$(deadline kept)" "$first" "a deadline outlives the mount"
 
 mkdir "$work/second"

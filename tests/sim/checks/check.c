@@ -436,6 +436,7 @@ void sim_check_refused(Sim *sim, SimOp *op) {
   case QFS_DENIED:
   case QFS_UNSUPPORTED:
   case QFS_PROGRAM_RUNS:
+  case QFS_EXPIRED:
     break;
   }
 }

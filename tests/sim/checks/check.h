@@ -93,6 +93,8 @@
  *   file is left without a name.
  *       (EQ) linked.c: link_count_not_decremented, linked_file_not_deleted, link_not_kept,
  *       write_replaces_hard_link
+ * - No file expires early, is renewed after its deadline, or returns after its expiry.
+ *       (EQ) expiring.c: due_file_renewed
  * - Every request is answered by its deadline. Twice that time is allowed while nodes are being
  *   removed from the in-sync set and a majority responds.
  *       (E) client.c, directed_slow.c: deadline_ignored

@@ -236,6 +236,7 @@ static SimOutcome outcome_of(const QfsRequest *request) {
   case QFS_DENIED:
   case QFS_UNSUPPORTED:
   case QFS_PROGRAM_RUNS:
+  case QFS_EXPIRED:
     return SIM_REFUSED;
   case QFS_UNKNOWN:
   case QFS_IO:

@@ -132,9 +132,24 @@ static QfsStatus do_write(HostsModel *model, const QfsRequest *request, const Qf
   return QFS_OK;
 }
 
+static gboolean is_due(const Inode *inode, const QfsRequest *request) {
+  return inode != NULL && inode->deadline_ms != 0 &&
+         inode->deadline_ms * 1000000 <= request->now_ns;
+}
+
+/* Returns TRUE if the request would renew, rename or remove a file whose deadline has passed. */
+static gboolean is_late(const HostsModel *model, const QfsRequest *request) {
+  const gboolean renames = request->type == QFS_REQUEST_RENAME;
+  if (renames && (request->flags & QFS_RENAME_EXCHANGE) &&
+      is_due(named(model, request->key2), request))
+    return TRUE;
+  return is_due(named(model, request->key), request) &&
+         (renames || request->mask == QFS_ATTR_DEADLINE ||
+          (request->type == QFS_REQUEST_REMOVE && !(request->flags & QFS_REMOVE_EXPIRED)));
+}
+
 static QfsStatus do_remove(HostsModel *model, const QfsRequest *request, Inode *inode) {
-  if ((request->flags & QFS_REMOVE_EXPIRED) &&
-      (inode->deadline_ms == 0 || inode->deadline_ms * 1000000 > request->now_ns))
+  if ((request->flags & QFS_REMOVE_EXPIRED) && !is_due(inode, request))
     return QFS_STALE;
   if (inode->is_directory != ((request->flags & QFS_REMOVE_DIRECTORY) != 0))
     return inode->is_directory ? QFS_IS_DIRECTORY : QFS_NOT_DIRECTORY;
@@ -199,6 +214,8 @@ static QfsStatus do_link(HostsModel *model, const char *key, Inode *inode) {
 static QfsStatus execute(HostsModel *model, const QfsRequest *request, const QfsTxn *decision) {
   Inode *inode = named(model, request->key);
   QfsStatus status = QFS_OK;
+  if (is_late(model, request))
+    return QFS_EXPIRED;
   if (inode == NULL && request->type != QFS_REQUEST_WRITE && request->type != QFS_REQUEST_CREATE)
     return QFS_NOT_FOUND;
   switch (request->type) {

@@ -58,10 +58,24 @@ static void reap_and_compare(Harness *harness, gint64 *deadlines) {
   }
 }
 
+/* Checks that a change was refused if and only if its file was due. */
+static gboolean is_applied(Harness *harness, QfsStatus status, gint64 deadline_ms,
+                           gint64 begun_ms) {
+  if (status == QFS_EXPIRED) {
+    g_assert_true(deadline_ms > 0 && deadline_ms <= now_ms(harness));
+    return FALSE;
+  }
+  g_assert_cmpint(status, ==, QFS_OK);
+  g_assert_true(deadline_ms <= 0 || deadline_ms > begun_ms);
+  return TRUE;
+}
+
 static void change(Harness *harness, SimRandom *random, gint64 *deadlines) {
   const guint i = sim_random_below(random, KEYS), j = sim_random_below(random, KEYS);
+  const gint64 begun_ms = now_ms(harness);
   if (deadlines[i] != ABSENT && i != j && sim_random_percent(random, 40)) {
-    g_assert_cmpint(harness_rename(harness, keys[i], keys[j]), ==, QFS_OK);
+    if (!is_applied(harness, harness_rename(harness, keys[i], keys[j]), deadlines[i], begun_ms))
+      return;
     deadlines[j] = deadlines[i];
     deadlines[i] = ABSENT;
     return;
@@ -69,9 +83,10 @@ static void change(Harness *harness, SimRandom *random, gint64 *deadlines) {
   g_autofree char *value = g_strnfill(sim_random_percent(random, 10) ? 2 * QFS_CHUNK_SIZE : 1, 'x');
   QfsRequest *put = harness_put_request(keys[i], value);
   put->flags |= QFS_WRITE_PUT;
-  put->deadline_ms = deadlines[i] =
+  const gint64 deadline_ms = put->deadline_ms =
       sim_random_percent(random, 80) ? now_ms(harness) + sim_random_below(random, 5000) : 0;
-  g_assert_cmpint(harness_wait(harness, put), ==, QFS_OK);
+  if (is_applied(harness, harness_wait(harness, put), deadlines[i], begun_ms))
+    deadlines[i] = deadline_ms;
 }
 
 static void disturb(Harness *harness, SimRandom *random) {

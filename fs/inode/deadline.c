@@ -1,0 +1,42 @@
+/* deadline.c - limits the kernel's caching of files that expire. See deadline.h. */
+#include "fs/inode/deadline.h"
+#include "fs/fuse/notify.h"
+#include "fs/inode/path.h"
+#include "storage/record/expiry.h"
+
+/* The kernel starts a timeout only when the caller runs again, and rounds it up to a tick. */
+#define SLACK_MS 250
+/* The kernel's timeouts ignore steps of the wall clock, which are noticed within this time. */
+#define TIMEOUT_MAX_MS 1000
+
+static gint64 wall_ms(void) {
+  return qfs_fs_now_ns() / 1000000;
+}
+
+gboolean qfs_file_is_due(const QfsRecord *record) {
+  const gint64 deadline_ms = qfs_expiry_of(record);
+  return deadline_ms != 0 && qfs_expiry_is_due(deadline_ms, wall_ms());
+}
+
+gint64 qfs_deadline_cap_locked(const QfsInode *inode, gint64 timeout_us) {
+  const gint64 deadline_ms = qfs_expiry_of(inode->record);
+  if (deadline_ms == 0)
+    return timeout_us;
+  const gint64 left_ms = deadline_ms - wall_ms() - SLACK_MS;
+  return MIN(timeout_us, CLAMP(left_ms, 0, TIMEOUT_MAX_MS) * 1000);
+}
+
+void qfs_deadline_changed_locked(QfsFs *fs, QfsInode *inode, gint64 before_ms) {
+  const gint64 deadline_ms = qfs_expiry_of(inode->record);
+  if (deadline_ms == 0 || (before_ms != 0 && before_ms <= deadline_ms) || inode->nlookup == 0 ||
+      !inode->named)
+    return;
+  inode->entry_outlives_deadline = TRUE;
+  qfs_paths_drop_entry_locked(fs, inode->key, TRUE);
+  qfs_notify_attr(fs->notify, inode->ino);
+}
+
+gboolean qfs_deadline_needs_lookup_locked(const QfsInode *inode) {
+  return inode->entry_outlives_deadline && inode->handles.length == 0 &&
+         qfs_file_is_due(inode->record);
+}

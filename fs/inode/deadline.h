@@ -1,0 +1,27 @@
+/* deadline.h - keeps the kernel from using a cached entry of a file beyond the file's deadline.
+ *
+ * The entry and the attributes of an expiring file time out shortly before the deadline. When a
+ * file gets an earlier deadline, both are invalidated. setxattr(2) cannot wait for that, because it
+ * holds the file's lock, which the holder of the directory's lock may need. Until the name has been
+ * looked up again, a GETATTR or OPEN of the due file therefore fails with ESTALE, after which the
+ * kernel repeats the system call with a LOOKUP (fs/ops/due.h). A file that is open is exempt, because
+ * the request may come from fstat(2).
+ *
+ * Threading: functions whose names end in _locked require fs->lock. None blocks or fails.
+ */
+#pragma once
+
+#include "fs/inode/inode.h"
+
+G_BEGIN_DECLS
+
+/* Returns TRUE if the deadline of `record`, which may be NULL, has passed by this host's clock. */
+gboolean qfs_file_is_due(const QfsRecord *record);
+/* Returns for how many of `timeout_us` microseconds the kernel may cache the inode. */
+gint64 qfs_deadline_cap_locked(const QfsInode *inode, gint64 timeout_us);
+/* Call this when the inode's record has changed. `before_ms` is its previous deadline, or 0. */
+void qfs_deadline_changed_locked(QfsFs *fs, QfsInode *inode, gint64 before_ms);
+/* Returns TRUE if a GETATTR or OPEN must fail with ESTALE, as described above. */
+gboolean qfs_deadline_needs_lookup_locked(const QfsInode *inode);
+
+G_END_DECLS
