@@ -45,7 +45,7 @@ typedef struct {
   const char *old_key;
   /* In a multi-host store, the ancestor directories of the record's key and of `old_key`, as the
    * writing host saw them. For a very deep tree only the nearest ancestors are included. In other
-   * stores, NULL unless the file has expired. */
+   * stores, NULL unless the file has expired or was imported. */
   GPtrArray *directories;
   gboolean is_expiry; /* TRUE for the deletion of a file whose deadline has passed. */
 } QfsChange;

@@ -50,24 +50,12 @@ static gboolean require_due(QfsTxn *txn, const QfsRecord *file) {
   return TRUE;
 }
 
-/* Watchers need the path of the file, which no process may have looked up since the mount. */
-static gboolean read_ancestors(QfsTxn *txn, const char *key, GPtrArray *out) {
-  for (const QfsRecord *dir; qfs_key_dir(key) != 0 && out->len < QFS_DEPTH_MAX; key = dir->key) {
-    if (!txn->ops->directory(txn, qfs_key_dir(key), QFS_HOLD_NOTHING, &dir))
-      return FALSE;
-    if (dir == NULL)
-      break;
-    g_ptr_array_add(out, qfs_record_ref(dir));
-  }
-  return TRUE;
-}
-
 void qfs_rule_expire(QfsTxn *txn) {
   const char *key = txn->request->key;
   const QfsRecord *file;
   g_autoptr(GPtrArray) ancestors = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   if (!qfs_txn_get(txn, key, &file) || !require_due(txn, file) ||
-      !read_ancestors(txn, key, ancestors))
+      !qfs_read_ancestors(txn, key, ancestors))
     return;
   /* The tombstone directly follows the expired version. With the clock's timestamp, it would also
    * supersede a renewal in another store that `quorumfs copy` has yet to deliver. */

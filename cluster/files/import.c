@@ -125,8 +125,9 @@ void qfs_rule_import(QfsTxn *txn) {
   const gboolean unlinks = name.file != name.entry && !qfs_is_same_file(version, name.file);
   const QfsRecord *base = unlinks ? name.entry : name.file;
   guint64 number;
+  g_autoptr(GPtrArray) ancestors = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   if (!require_newer(txn, &name, unlinks) || !require_tree(txn, &name) ||
-      !choose_number(txn, base, &number))
+      !qfs_read_ancestors(txn, name.key, ancestors) || !choose_number(txn, base, &number))
     return;
   /* Engines accept file data only in a transaction with a single write. */
   if (unlinks && version->kind == QFS_KIND_VALUE) {
@@ -141,5 +142,6 @@ void qfs_rule_import(QfsTxn *txn) {
   txn->replaces_value = qfs_record_exists(made) && qfs_value_is_worth_keeping(base, made);
   const QfsRecord *record = qfs_txn_put(txn, base, g_steal_pointer(&made));
   qfs_add_event(txn, event_of(record, base), record, base != name.entry ? name.key : NULL);
+  txn->events[0].directories = txn->n_events > 0 ? g_steal_pointer(&ancestors) : NULL;
   qfs_txn_answer(txn, record, name.file);
 }

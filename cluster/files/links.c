@@ -184,7 +184,11 @@ static gboolean read_importable(QfsTxn *txn, QfsName *from, QfsName *to) {
  * higher link count wins over a lower one. */
 void qfs_rule_import_link(QfsTxn *txn) {
   QfsName from, to;
-  if (read_importable(txn, &from, &to) && qfs_require_parent(txn, to.key) &&
-      qfs_name_drop_imported(txn, &to))
-    add_name(txn, &from, &to, from.file->timestamp, txn->request->version->timestamp);
+  g_autoptr(GPtrArray) ancestors = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  if (!read_importable(txn, &from, &to) || !qfs_require_parent(txn, to.key) ||
+      !qfs_read_ancestors(txn, to.key, ancestors) ||
+      !qfs_read_ancestors(txn, from.key, ancestors) || !qfs_name_drop_imported(txn, &to))
+    return;
+  add_name(txn, &from, &to, from.file->timestamp, txn->request->version->timestamp);
+  txn->events[0].directories = txn->n_events > 0 ? g_steal_pointer(&ancestors) : NULL;
 }

@@ -124,6 +124,9 @@ gboolean qfs_superseded(QfsTxn *txn, const QfsRecord *stored, guint64 by);
 /* Adds a change notification to the transaction, unless the request is for a file that no longer
  * has a name. */
 void qfs_add_event(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record, const char *old_key);
+/* Appends references to the existing directories above `key` to `out`, for QfsChange.directories.
+ * Watchers need them for a change whose path no process may have looked up since the mount. */
+gboolean qfs_read_ancestors(QfsTxn *txn, const char *key, GPtrArray *out);
 
 /* Returns TRUE for an internal key that no name refers to, such as the key of a file that was
  * removed while open. */

@@ -58,6 +58,17 @@ gboolean qfs_put_if_newer(QfsTxn *txn, const QfsRecord *stored, QfsRecord *recor
   return FALSE;
 }
 
+gboolean qfs_read_ancestors(QfsTxn *txn, const char *key, GPtrArray *out) {
+  for (const QfsRecord *dir; qfs_key_dir(key) != 0 && out->len < QFS_DEPTH_MAX; key = dir->key) {
+    if (!txn->ops->directory(txn, qfs_key_dir(key), QFS_HOLD_NOTHING, &dir))
+      return FALSE;
+    if (dir == NULL)
+      break;
+    g_ptr_array_add(out, qfs_record_ref(dir));
+  }
+  return TRUE;
+}
+
 void qfs_add_event(QfsTxn *txn, QfsChangeKind kind, const QfsRecord *record, const char *old_key) {
   if (!qfs_key_is_nameless(txn->request->key))
     qfs_txn_add_event(txn, kind, record, old_key);

@@ -23,6 +23,7 @@ program_sources += files(
   'takeover.c',
   'umount.c',
   'watch.c',
+  'watched_path.c',
   'with.c',
   'wrap.c',
 )

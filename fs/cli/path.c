@@ -218,6 +218,7 @@ static gboolean follow(Walk *walk, const char *name, gboolean is_last) {
   if ((is_last && followed < 0 && (errno == EACCES || errno == ELOOP)) ||
       readlinkat(at->file, "", target, PATH_MAX) < 0)
     return fail(walk, errno);
+  g_ptr_array_add(at->followed, g_strdup(link));
   g_string_truncate(walk->text, walk->dir_len);
   reach(walk, fcntl(at->dir, F_DUPFD_CLOEXEC, 0));
   if (!walk_names(walk, target, TRUE, is_last))
@@ -252,7 +253,7 @@ static gboolean start_in_working_directory(Walk *walk) {
 
 CliPath *cli_resolve(const char *path, CliPathFlags flags) {
   g_autoptr(CliPath) at = g_new(CliPath, 1);
-  *at = (CliPath){.file = -1, .dir = -1};
+  *at = (CliPath){.file = -1, .dir = -1, .followed = g_ptr_array_new_with_free_func(g_free)};
   g_autoptr(GString) text = g_string_new(NULL);
   Walk walk = {.given = path, .flags = flags, .at = at, .text = text};
   if ((*path != '/' && !start_in_working_directory(&walk)) ||
@@ -269,6 +270,7 @@ void cli_path_free(CliPath *path) {
   replace_fd(&path->file, -1);
   replace_fd(&path->dir, -1);
   cli_store_free(path->store);
+  g_ptr_array_unref(path->followed);
   g_free(path->absolute);
   g_free(path);
 }

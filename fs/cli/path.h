@@ -56,10 +56,11 @@ typedef struct {
   char *absolute; /* The path without symbolic links, "." or "..". */
   /* 0 if the file exists. Otherwise ENOENT, ENOTDIR, or the errno value of a failed lookup. */
   int error;
-  guint links;      /* The number of symbolic links that were followed. */
-  gboolean dangles; /* Set if the path leads through a link whose target does not exist. */
-  int file;         /* An O_PATH descriptor of the file, or -1. */
-  struct statx st;  /* The cached type, owner and inode number of the file, if it exists. */
+  guint links;         /* The number of symbolic links that were followed. */
+  GPtrArray *followed; /* The absolute paths of those links, except for the ones in /proc. */
+  gboolean dangles;    /* Set if the path leads through a link whose target does not exist. */
+  int file;            /* An O_PATH descriptor of the file, or -1. */
+  struct statx st;     /* The cached type, owner and inode number of the file, if it exists. */
   /* An O_PATH descriptor of the last directory in which a name was looked up, or -1, and its inode
    * number. Unless the file is a directory, `rest` leads from there to the file. */
   int dir;

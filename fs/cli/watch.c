@@ -1,8 +1,10 @@
 /* watch.c - the `quorumfs watch` command, which reads .quorumfs/events (see events.h) and prints
  * changes as they are acknowledged, or runs a command for each. */
 #include "fs/cli/cli.h"
+#include "fs/cli/watched_path.h"
 #include "fs/control/events.h"
 #include "fs/daemon/mount_users.h"
+#include "fs/util/snapshot_name.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -13,15 +15,21 @@
 #include <unistd.h>
 
 #define READ_BYTES 65536
+/* With --since, a new token is printed after this many unrelated changes, or after this many bytes
+ * of them, because long paths displace the last token from the daemon's log sooner. */
+#define PROGRESS_LINES 1000
+#define PROGRESS_BYTES (96u << 10)
 
 typedef struct {
   const char *root; /* The mount point. */
   char *command;    /* Shell command to run for each change, or NULL to print the changes. */
-  char *key;        /* Watched path relative to the mount point; "" watches everything. */
+  CliWatchedPath *path;
+  gboolean has_switched; /* Set once an event may have changed where the path leads. */
   gboolean json;
   gboolean resumes; /* Set by --since: lines start with their token, and a gap is an error. */
-  QfsEventsPosition position; /* The place after the last line taken. */
-  guint64 left;               /* Number of changes to report before exiting. */
+  QfsEventsPosition position;             /* The place after the last line taken. */
+  guint64 left;                           /* Number of changes to report before exiting. */
+  gsize unrelated_lines, unrelated_bytes; /* The events since the last token. */
   GString *out;
 } Watch;
 
@@ -110,14 +118,27 @@ static gboolean overlaps(const char *a, const char *b) {
   return is_below(a, b) || is_below(b, a);
 }
 
-/* Returns TRUE if the event affects the watched path: the path itself, something below it, or an
- * ancestor directory that was renamed. A loss matches unless it is known to lie elsewhere. */
-static gboolean concerns(const Watch *watch, const Line *line) {
+/* Returns TRUE if the event affects `key`: the name itself, something below it, or an ancestor that
+ * was renamed or became a symbolic link. A loss matches unless it is known to lie elsewhere. */
+static gboolean affects(const Line *line, const char *key) {
   if (line->key == NULL)
     return TRUE;
   if (line->new_key != NULL)
-    return overlaps(line->key, watch->key) || overlaps(line->new_key, watch->key);
-  return is_loss(line) ? overlaps(line->key, watch->key) : is_below(line->key, watch->key);
+    return overlaps(line->key, key) || overlaps(line->new_key, key);
+  return is_loss(line) || strcmp(line->kind, "symlink") == 0 ? overlaps(line->key, key)
+                                                             : is_below(line->key, key);
+}
+
+/* Returns TRUE if the event affects a symbolic link on the way, or may have put one there. */
+static gboolean may_switch(const CliWatchedPath *path, const Line *line) {
+  for (guint i = 0; i < path->links->len; i++)
+    if (affects(line, path->links->pdata[i]))
+      return TRUE;
+  if (line->key == NULL)
+    return TRUE;
+  if (line->new_key != NULL)
+    return is_below(path->key, line->new_key);
+  return (is_loss(line) || strcmp(line->kind, "symlink") == 0) && is_below(path->key, line->key);
 }
 
 /* Adds a key as a JSON member. Keys are arbitrary bytes but JSON is Unicode, so invalid
@@ -157,7 +178,7 @@ static void unblock_signals(gpointer unused) {
 }
 
 static char *path_of(const Watch *watch, const Line *line) {
-  return g_build_filename(watch->root, is_loss(line) ? watch->key : line->key, NULL);
+  return g_build_filename(watch->root, is_loss(line) ? watch->path->key : line->key, NULL);
 }
 
 /* Runs the command for `line` and waits for it. Names are passed only in the environment, so the
@@ -207,7 +228,7 @@ static gboolean run_command(const Watch *watch, const Line *line) {
 
 static const char *reason_of_loss(const Line *line) {
   if (line->key != NULL)
-    return "the path of a change is too long to report";
+    return "the path of a change is unknown or too long to report";
   return line->lost > 0 ? "the watch fell behind, and changes were discarded"
                         : "this host has missed changes";
 }
@@ -218,27 +239,90 @@ static char *text_of(const Line *line, const char *text) {
   return g_strconcat(g_strdelimit(shown, separators, ' '), "\n", NULL);
 }
 
+/* Prints the event `text` or runs the command for it. Returns FALSE after printing an error. */
+static gboolean report(Watch *watch, Line *line, const char *text) {
+  watch->left--;
+  watch->unrelated_lines = watch->unrelated_bytes = 0;
+  line->token = token_of(&watch->position);
+  if (watch->command != NULL)
+    return run_command(watch, line);
+  if (watch->resumes && !watch->json)
+    g_string_append_printf(watch->out, "%s ", line->token);
+  g_autofree char *printed = watch->json ? json_of(line) : text_of(line, text);
+  g_string_append(watch->out, printed);
+  return TRUE;
+}
+
+/* Counts an event of `bytes` bytes that does not concern the watch, and prints a token if it is due. */
+static void note_progress(Watch *watch, const Line *line, gsize bytes) {
+  if (!watch->resumes || watch->command != NULL)
+    return;
+  watch->unrelated_bytes += bytes;
+  if (++watch->unrelated_lines < PROGRESS_LINES && watch->unrelated_bytes < PROGRESS_BYTES)
+    return;
+  watch->unrelated_lines = watch->unrelated_bytes = 0;
+  g_autofree char *token = token_of(&watch->position);
+  g_autoptr(JsonObject) object = json_object_new();
+  json_object_set_string_member(object, "token", token);
+  json_object_set_string_member(object, "time", line->time);
+  json_object_set_string_member(object, "change", "progress");
+  g_autofree char *printed = watch->json ? cli_json_line(object)
+                                         : g_strdup_printf("%s %s 0 progress\n", token, line->time);
+  g_string_append(watch->out, printed);
+}
+
 /* Reports the event `text` if it concerns the watch. Returns FALSE after printing an error. */
 static gboolean take_line(Watch *watch, const char *text) {
   g_auto(Line) line = {0};
   if (watch->left == 0 || !parse_line(text, &line))
     return TRUE;
   watch->position.lines += MAX(lines_skipped(&line), 1);
-  if (!concerns(watch, &line))
+  const gboolean switches = may_switch(watch->path, &line);
+  if (!switches && !affects(&line, watch->path->key)) {
+    note_progress(watch, &line, strlen(text) + 1);
     return TRUE;
+  }
   if (watch->resumes && is_loss(&line)) {
     fail_too_old(reason_of_loss(&line));
     return FALSE;
   }
-  watch->left--;
-  line.token = token_of(&watch->position);
-  if (watch->command != NULL)
-    return run_command(watch, &line);
-  if (watch->resumes && !watch->json)
-    g_string_append_printf(watch->out, "%s ", line.token);
-  g_autofree char *printed = watch->json ? json_of(&line) : text_of(&line, text);
-  g_string_append(watch->out, printed);
-  return TRUE;
+  watch->has_switched |= switches;
+  return report(watch, &line, text) &&
+         (!switches || watch->left == 0 || cli_watched_path_resolve(watch->path));
+}
+
+/* Reports the switch of a link outside the store, which has no event, as a loss. Returns FALSE after
+ * printing an error. */
+static gboolean poll_outside_links(Watch *watch) {
+  gboolean switched;
+  if (!cli_watched_path_poll(watch->path, &switched))
+    return FALSE;
+  if (!switched)
+    return TRUE;
+  if (watch->resumes) {
+    fail_too_old("a symbolic link outside the store was switched");
+    return FALSE;
+  }
+  g_autofree char *time = qfs_snapshot_time_text(g_get_real_time() / G_USEC_PER_SEC);
+  g_autofree char *text = g_strconcat(time, " 0 lost 0", NULL);
+  g_auto(Line) line = {0};
+  return !parse_line(text, &line) || report(watch, &line, text);
+}
+
+/* An event precedes the reply to its change, so the kernel may still have had the old link when the
+ * path was resolved. The path is therefore resolved again before each batch of events, unless the
+ * batch has a switch, before which the old target applies. Returns FALSE after printing an error. */
+static gboolean refresh_path(Watch *watch, const char *batch) {
+  if (!watch->has_switched && watch->path->links->len == 0)
+    return TRUE;
+  const char *from = batch;
+  for (const char *end; (end = strchr(from, '\n')) != NULL; from = end + 1) {
+    g_autofree char *text = g_strndup(from, (gsize)(end - from));
+    g_auto(Line) line = {0};
+    if (parse_line(text, &line) && may_switch(watch->path, &line))
+      return TRUE;
+  }
+  return from == batch || cli_watched_path_resolve(watch->path);
 }
 
 /* Returns the first line of `text` that is intact. The daemon reports skipped lines in a read of
@@ -253,7 +337,7 @@ static char *skip_truncated_line(char *text) {
  * FALSE after printing an error. */
 static gboolean take_lines(Watch *watch, GString *text) {
   char *from = skip_truncated_line(text->str), *end;
-  gboolean taken = TRUE;
+  gboolean taken = poll_outside_links(watch) && refresh_path(watch, from);
   while (taken && (end = strchr(from, '\n')) != NULL) {
     *end = '\0';
     taken = take_line(watch, from);
@@ -282,13 +366,15 @@ static void handle_unmount_signal(void) {
   sigaction(QFS_WATCH_END, &action, NULL);
 }
 
-/* Blocks until there are new events or the store is about to be unmounted. Returns FALSE if the
- * process that reads standard output has closed it. */
-static gboolean wait_for_changes(int fd) {
+/* Blocks until there are new events, the store is about to be unmounted, or `timeout_us` has passed,
+ * unless that is G_MAXINT64. Returns FALSE if the process that reads standard output has closed it. */
+static gboolean wait_for_changes(int fd, gint64 timeout_us) {
+  const struct timespec timeout = {timeout_us / G_USEC_PER_SEC, timeout_us % G_USEC_PER_SEC * 1000};
   struct pollfd fds[2] = {{.fd = fd, .events = POLLIN}, {.fd = STDOUT_FILENO}};
   sigset_t none;
   sigemptyset(&none);
-  while (ppoll(fds, 2, NULL, &none) < 0 && errno == EINTR && !is_unmounting)
+  while (ppoll(fds, 2, timeout_us < G_MAXINT64 ? &timeout : NULL, &none) < 0 && errno == EINTR &&
+         !is_unmounting)
     ;
   return (fds[1].revents & (POLLERR | POLLHUP)) == 0;
 }
@@ -298,6 +384,10 @@ static int fail(int error) {
   cli_fail(code, "watch: %s",
            code == CLI_CODE_NOT_MOUNTED ? "the store was unmounted" : g_strerror(error));
   return CLI_FAILED;
+}
+
+static gint64 idle_time_us(const Watch *watch) {
+  return g_hash_table_size(watch->path->outside_links) > 0 ? CLI_WATCHED_PATH_POLL_US : G_MAXINT64;
 }
 
 static int run(Watch *watch, int fd) {
@@ -312,7 +402,7 @@ static int run(Watch *watch, int fd) {
     g_string_append_len(text, buffer, got);
     if (!take_lines(watch, text))
       return CLI_FAILED;
-    if (got == 0 && !wait_for_changes(fd))
+    if (got == 0 && watch->left > 0 && !wait_for_changes(fd, idle_time_us(watch)))
       return CLI_OK;
   }
   return CLI_OK;
@@ -381,13 +471,14 @@ int cli_watch(int argc, char **argv) {
           "Keys are relative to the mount point. Backslashes and control characters in them\n"
           "are escaped, and 'printf %b' decodes them. A 'lost' line means that N changes\n"
           "were skipped because the output was not read fast enough, or because a path is\n"
-          "too long to report.\n"
+          "unknown or too long. A switched symbolic link in PATH is reported and followed.\n"
           "\n"
           "With --exec, COMMAND runs for one change at a time, which is described by\n"
           "$QUORUMFS_CHANGE, $QUORUMFS_PATH, $QUORUMFS_NEW_PATH and $QUORUMFS_TIMESTAMP.\n"
           "$QUORUMFS_EXPIRED is 1 if a key was deleted because it has expired.\n"
           "\n"
           "With --since, each line starts with a token, from which a watch can resume.\n"
+          "A 'progress' line gives a new token at least every 1000 unrelated changes.\n"
           "Tokens are also in --json and $QUORUMFS_TOKEN. They do not outlive the mount.\n"
           "\n"
           "Exit status: 0 after --count changes, 1 if the store was unmounted or cannot be\n"
@@ -423,13 +514,19 @@ int cli_watch(int argc, char **argv) {
   const int fd = open_events(found->store, since != NULL, &position);
   if (fd < 0)
     return CLI_FAILED;
+  g_autoptr(CliWatchedPath) path = cli_watched_path_new(watched, found);
+  /* A link may have been switched before the events were opened. */
+  if (!cli_watched_path_resolve(path)) {
+    close(fd);
+    return CLI_FAILED;
+  }
   warn_of_missing_parent(found);
-  g_autofree char *root = g_strdup(found->store->path), *key = g_strdup(found->key);
+  g_autofree char *root = g_strdup(found->store->path);
   /* `quorumfs umount` ends only a watch that has nothing but the events open. */
   g_clear_pointer(&found, cli_path_free);
   Watch watch = {.root = root,
                  .command = command,
-                 .key = key,
+                 .path = path,
                  .json = json,
                  .resumes = since != NULL,
                  .position = position,

@@ -71,7 +71,7 @@ static gboolean is_link_target_key(const char *key) {
 }
 
 /* Maximum number of hard links under which one change is reported. Each link produces its own
- * event line, and a file can have tens of thousands. */
+ * event line, and a file can have tens of thousands. The rest count as lost. */
 #define NAMES_REPORTED_MAX 100
 
 char *control_path_of(QfsControl *control, const char *key) {
@@ -110,13 +110,11 @@ static const char *key_above(guint64 number, gconstpointer data) {
 }
 
 static char *path_below(Above above, const char *key) {
-  if (above.supplied == NULL || key == NULL)
-    return control_path_of(above.control, key);
-  /* Prefer the path that came with the `rpc` or `copy` request, because the key's parent
-   * directories may not exist. */
-  char *given = control_rpc_path(above.control, key);
-  if (given != NULL)
-    return given;
+  const QfsControl *control = above.control;
+  if (key == NULL || control->path == NULL)
+    return g_strdup(key);
+  if (above.supplied == NULL)
+    return control->path(key, control->user_data);
   g_autoptr(GPtrArray) known = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   above.known = known;
   return qfs_key_to_path(key, key_above, &above);
@@ -127,9 +125,12 @@ static char *path_below(Above above, const char *key) {
 
 /* Returns the place of `key`, which may be NULL. The caller frees *out_path, which is its path. */
 static QfsEventsPlace locate(Above above, const char *key, char **out_path) {
-  *out_path = path_below(above, key);
+  /* Prefer the path that came with the `rpc` or `copy` request, because the key's parent
+   * directories may not exist. */
+  char *given = key != NULL ? control_rpc_path(above.control, key) : NULL;
+  *out_path = given != NULL ? given : path_below(above, key);
   const QfsEventsPlace place = {.key = key, .path = *out_path};
-  if (key == NULL || *place.path != '#')
+  if (key == NULL || given != NULL || *place.path != '#')
     return place;
   /* The path starts with an ordinary name, or with the number of the directory at which
    * qfs_key_to_path stopped. */
@@ -138,7 +139,7 @@ static QfsEventsPlace locate(Above above, const char *key, char **out_path) {
   const char *top = key;
   for (guint64 dir; top != NULL && (dir = qfs_key_dir(top)) > QFS_ROOT_NUMBER;)
     top = known->len < QFS_WATCH_DEPTH_MAX - 1 ? key_above(dir, &above) : NULL;
-  if (known->len < QFS_DEPTH_MAX && (top != NULL || qfs_events_path_fits(place.path)))
+  if (known->len < QFS_DEPTH_MAX && top != NULL)
     return place;
   g_free(*out_path);
   if (top != NULL) {
@@ -162,31 +163,52 @@ static GHashTable *index_by_number(const GPtrArray *directories) {
   return table;
 }
 
+/* Returns TRUE if `change` merely stores a tombstone in a directory that does not exist, so that no
+ * file has changed. The directory would otherwise come with the change, or be held by the command
+ * that supplied the path. */
+static gboolean is_in_absent_directory(Above *above, const QfsChange *change,
+                                       const QfsEventsPlace *place) {
+  const guint64 number = qfs_key_dir(place->key);
+  if (change->kind != QFS_CHANGE_DELETE || number <= QFS_ROOT_NUMBER)
+    return FALSE;
+  g_autoptr(QfsRecord) parent = find_above(number, above);
+  return parent == NULL && (above->supplied != NULL || !place->is_partial);
+}
+
 static void report_change(QfsControl *control, const QfsChange *change, const char *key,
                           const char *old_key) {
   g_autoptr(GHashTable) supplied = index_by_number(change->directories);
   Above above = {.control = control, .supplied = supplied};
   g_autofree char *path = NULL, *old_path = NULL;
   const QfsEventsPlace to = locate(above, key, &path), from = locate(above, old_key, &old_path);
-  qfs_events_add_as(control->events, change, &to, &from);
-  qfs_watchers_notify(control->watchers, change, &to, &from, find_above, &above);
+  const gboolean changes_file = !is_in_absent_directory(&above, change, &to);
+  if (changes_file || !to.is_partial)
+    qfs_events_add_as(control->events, change, &to, &from);
+  if (changes_file)
+    qfs_watchers_notify(control->watchers, change, &to, &from, find_above, &above);
 }
 
 /* Reports a change of a hard-linked file under each of its known names, and under the name that
- * the request used. */
+ * the request used. If the file has further names, the change is lost for those. */
 static void report_under_each_name(QfsControl *control, const QfsChange *change) {
   g_auto(GStrv) names =
       control->names != NULL
           ? control->names(change->record->key, NAMES_REPORTED_MAX, control->user_data)
           : NULL;
   const char *given = change->old_key;
-  for (char **name = names; name != NULL && *name != NULL; name++) {
+  guint reported = 0;
+  for (char **name = names; name != NULL && *name != NULL; name++, reported++) {
     report_change(control, change, *name, NULL);
     if (g_strcmp0(*name, given) == 0)
       given = NULL;
   }
   if (given != NULL)
     report_change(control, change, given, NULL);
+  if (reported + (given != NULL) < change->record->attr.nlink) {
+    qfs_events_add_as(control->events, change, QFS_EVENTS_ANYWHERE, QFS_EVENTS_ANYWHERE);
+    qfs_watchers_notify(control->watchers, change, QFS_EVENTS_ANYWHERE, QFS_EVENTS_ANYWHERE, NULL,
+                        NULL);
+  }
 }
 
 /* Reports a new hard link, using one of the file's existing names as the link's source. */

@@ -56,6 +56,8 @@ typedef struct {
   /* Set if `path` is only an ancestor of the changed name. It is "" if no ancestor is known. */
   gboolean is_partial;
 } QfsEventsPlace;
+/* The place of a change about whose location nothing is known. */
+#define QFS_EVENTS_ANYWHERE (&(const QfsEventsPlace){.key = "", .path = "", .is_partial = TRUE})
 
 /* A place between two lines of an event log. `quorumfs watch` prints it as a token. */
 typedef struct {

@@ -141,18 +141,19 @@ static GPtrArray *find_above(const char *key, QfsWatchersFind find, gpointer use
       return NULL;
     number = qfs_key_dir(record->key);
   }
-  return above->len > 0 ? g_steal_pointer(&above) : NULL;
+  return number == 0 ? g_steal_pointer(&above) : NULL;
 }
 
 /* Returns TRUE if the log's user has search permission on all the ancestor directories in `above`
  * and read permission on the first, which is the parent. The two permissions are checked
  * separately, as they are for ls(1), because an ACL may grant them through two different groups
- * of the caller. */
+ * of the caller. Every user may see the root, which has no ancestors. */
 static gboolean may_see(const UserLog *log, const GPtrArray *above) {
   for (guint i = 0; above != NULL && i < above->len; i++)
     if (!qfs_access_permits(above->pdata[i], &log->caller, X_OK))
       return FALSE;
-  return above != NULL && qfs_access_permits(above->pdata[0], &log->caller, R_OK);
+  return above != NULL &&
+         (above->len == 0 || qfs_access_permits(above->pdata[0], &log->caller, R_OK));
 }
 
 /* Returns TRUE if the line for `place` reveals no name, so that every watcher may see it. */
@@ -167,6 +168,10 @@ void qfs_watchers_notify(QfsWatchers *watchers, const QfsChange *change, const Q
   const gboolean is_pair = change->kind == QFS_CHANGE_RENAME || change->kind == QFS_CHANGE_LINK;
   g_autoptr(GPtrArray) above = find_above(to->key, find, user_data);
   g_autoptr(GPtrArray) old_above = is_pair ? find_above(from->key, find, user_data) : NULL;
+  /* Without the ancestors, a name can be neither shown nor ruled out. */
+  const QfsEventsPlace *anywhere = QFS_EVENTS_ANYWHERE;
+  to = above != NULL ? to : anywhere;
+  from = old_above != NULL ? from : anywhere;
   QfsChange appeared = *change, left = *change;
   appeared.kind = qfs_change_kind_for_create(change->record->kind);
   /* To a watcher who may see only the source name, a rename appears as a deletion, and a new

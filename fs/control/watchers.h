@@ -16,9 +16,9 @@
  *
  * The permission check needs the records of the ancestor directories. The kernel knows the
  * ancestors of everything that is changed through it, and `quorumfs put` and `quorumfs delete`
- * look them up before they contact the daemon. In a multi-host store, each change carries its
- * directories. A change in an unknown directory is not reported to watchers. The exception is a
- * lost change without any known ancestor, which is reported to everyone. Its line has no name.
+ * look them up before they contact the daemon. An expiry, an import and every change in a
+ * multi-host store carry their directories. A change in an unknown directory is reported to every
+ * watcher as lost, in a line that has no name.
  *
  * Threading: any thread may call these functions. The module has one lock. While holding it, the
  * module takes the locks of events.h and may call the `wake` callback. The `find` callback is

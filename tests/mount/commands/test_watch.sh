@@ -50,7 +50,7 @@ take_token() { # DIRECTORY: sets $token to that of the creation of DIRECTORY/d.
   start_watch "$1" -n 1 --since now
   mkdir -m 755 "$writer/$1/d"
   wait "$watcher"
-  read -r token _ <"$work/$1.out"
+  token=$(tail -n 1 "$work/$1.out" | cut -d ' ' -f 1)
 }
 take_token resume
 first=$token
@@ -89,6 +89,54 @@ if needs_root "another user resumes with the permissions at the time of each cha
   unset as_group
 fi
 
+# ---- progress ----
+
+take_token quiet
+for _ in $(seq 2100); do echo x; done >>"$writer/unrelated"
+put quiet/d/k
+watch "$mnt/quiet" --since "$token" -n 1 >"$work/progress"
+is "$(cut -d ' ' -f 4- "$work/progress" | xargs)" "progress progress put quiet/d/k" "unrelated changes yield progress lines"
+is "$(watch "$mnt/quiet" --since "$(sed -n '2s/ .*//p' "$work/progress")" -n 1)" "$(tail -n 1 "$work/progress")" \
+  "a watch resumes from a progress line"
+is "$(watch "$mnt/quiet" --since "$token" -n 1 --json | jq -r '"\(.token) \(.change)"')" "$(cut -d ' ' -f 1,4 "$work/progress")" \
+  "--json has the same progress"
+is "$(watch "$mnt/quiet" --since "$token" -n 1 --exec 'echo $QUORUMFS_CHANGE')" put "--exec runs nothing for progress"
+
+# ---- symbolic links ----
+
+has_lines() { [ "$(wc -l <"$work/$1.out")" -ge "$2" ]; }
+reports() { # NAME EVENT COMMAND...: checks the next line of the watch NAME after COMMAND.
+  local lines
+  lines=$(wc -l <"$work/$1.out")
+  "${@:3}"
+  within 20 has_lines "$1" $((lines + 1))
+  is "$(tail -n "+$((lines + 1))" "$work/$1.out" | cut -d ' ' -f 3- | tr '\t' '>')" "$2" "$1: the watch reports '$2'"
+}
+switch() { ln -s "$1" "$2.new" && mv -T "$2.new" "$2"; }
+put_each() { for key; do put "$key"; done; }
+mkdir -p "$writer"/v{1,2}
+watch "$mnt/current/k" >"$work/link.out" 2>"$work/link.err" &
+watcher=$!
+within 60 test -s "$work/link.err"
+reports link "symlink current" ln -s v1 "$writer/current"
+reports link "put v1/k" put_each v2/k v1/k
+reports link "rename current.new>current" switch v2 "$writer/current"
+reports link "put v2/k" put_each v1/k v2/k
+reports link "delete current" rm "$writer/current"
+ln -s v1 "$writer/stable"
+reports link "symlink current" ln -s stable "$writer/current"
+reports link "rename stable.new>stable" switch v2 "$writer/stable"
+reports link "put v2/k" put_each v1/k v2/k
+reports link "rename stable.new>stable" switch "$work" "$writer/stable"
+wait "$watcher"
+is "$? $(grep -c 'outside the watched store' "$work/link.err")" "1 1" "a watch fails when its path leaves the store"
+
+ln -s "$mnt/v0" "$work/outside"
+watch "$work/outside/k" -n 2 >"$work/outside.out" 2>"$work/outside.err" &
+within 60 test -s "$work/outside.err"
+reports outside "lost 0" switch "$mnt/v1" "$work/outside"
+reports outside "put v1/k" put_each v2/k v1/k
+
 # ---- gaps ----
 
 take_token gap
@@ -96,7 +144,7 @@ deep=gap/d$(printf '/%0250d' $(seq 12))
 mkdir -p "$writer/$deep"
 flood() { for _ in $(seq "$1"); do echo x; done >>"$writer/$deep/k"; } # Each write makes an event of 3 KB.
 slow="echo \$QUORUMFS_CHANGE \$QUORUMFS_TOKEN \${QUORUMFS_PATH##*/}; until [ -e '$work/go' ]; do sleep 0.1; done"
-token=$(watch "$mnt/$deep" --since "$token" -n 1 | cut -d ' ' -f 1)
+token=$(watch "$mnt/$deep" --since "$token" -n 1 | tail -n 1 | cut -d ' ' -f 1)
 flood 30 # The first read of the next watch ends within a line.
 watch "$mnt" --since "$token" --exec "$slow" >"$work/strict" 2>"$work/strict.err" &
 strict=$!
@@ -192,8 +240,41 @@ watch_bottom since "$mnt/wide" --since now --exec :
 has "$seen" "too long for the command's environment" "with --since, such a path ends the watch"
 stop_digging
 
+mkdir "$mnt"/{one,other}
+put one/k
+ln "$mnt/one/k" "$mnt/other/k"
 unmount_store
 mount_store "$options" || exit 1
 fails_with 1 "earlier mount" "a token does not outlive the mount" watch "$mnt" --since "${token%-*}-0"
+
+# ---- names that no process has looked up ----
+
+take_token unseen
+echo x >>"$mnt/one/k"
+fails_with 1 "path of a change is unknown" "a write is lost for an unknown hard link" watch "$mnt/other" --since "$token"
+take_token seen
+stat "$mnt/other/k" >/dev/null
+echo x >>"$mnt/one/k"
+"$QUORUMFS" delete -q "$writer/absent/directory/k"
+put other/last
+is "$(watch "$mnt/other" --since "$token" -n 2 | cut -d ' ' -f 4- | xargs)" "put other/k put other/last" \
+  "nothing is lost if all names are known, or for a deletion in an absent directory"
+
+"$QUORUMFS" mount -q -o store="$work/source-store" "$work/source"
+(umask 022 && cd "$work/source" && mkdir -p copied/{a,b,private} && chmod 700 copied/private &&
+  echo x >copied/a/k && ln copied/a/k copied/b/k && echo x >copied/private/secret)
+"$QUORUMFS" umount "$work/source" >/dev/null
+! is_root || as_group=7 take_token user-copy
+user_token=$token
+take_token own-copy
+"$QUORUMFS" delete -q "$writer/absent/directory/k"
+"$QUORUMFS" copy "$work/source-store" "$writer" >/dev/null 2>&1
+put copied/last
+until_last() { watch "$mnt/copied" --since "$1" --exec 'echo $QUORUMFS_CHANGE ${QUORUMFS_PATH##*/}; [ ${QUORUMFS_PATH##*/} != last ]' 2>/dev/null; }
+files_in() { until_last "$1" | grep -v '^mkdir\|^attr' | sort | xargs; }
+is "$(files_in "$token")" "link k put k put last put secret" "the files and links that copy brings are reported"
+if needs_root "another user sees the permitted files that copy brings"; then
+  is "$(as_group=7 files_in "$user_token")" "link k put k put last" "another user sees the permitted files that copy brings"
+fi
 
 finish

@@ -1,0 +1,92 @@
+/* watched_path.c - follows the symbolic links in the path of a watch. See watched_path.h. */
+#include "fs/cli/watched_path.h"
+
+#include "fs/cli/cli.h"
+#include "storage/record/hash.h"
+
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+/* Returns the key within `absolute`, or NULL if that lies outside the store. */
+static const char *key_in(const CliWatchedPath *path, const char *absolute) {
+  const gsize len = strlen(path->top) - 1;
+  if (strncmp(absolute, path->top, len) != 0 || (absolute[len] != '/' && absolute[len] != '\0'))
+    return NULL;
+  return absolute + len + (absolute[len] == '/');
+}
+
+static void adopt(CliWatchedPath *path, const CliPath *resolved) {
+  g_free(path->key);
+  path->key = g_strdup(key_in(path, resolved->absolute));
+  g_ptr_array_set_size(path->links, 0);
+  g_hash_table_remove_all(path->outside_links);
+  for (guint i = 0; i < resolved->followed->len; i++) {
+    const char *link = resolved->followed->pdata[i], *key = key_in(path, link);
+    if (key != NULL)
+      g_ptr_array_add(path->links, g_strdup(key));
+    else
+      g_hash_table_insert(path->outside_links, g_strdup(link), g_file_read_link(link, NULL));
+  }
+}
+
+CliWatchedPath *cli_watched_path_new(const char *given, const CliPath *found) {
+  CliWatchedPath *path = g_new0(CliWatchedPath, 1);
+  /* A relative path must keep its meaning when the working directory is renamed or replaced. */
+  g_autofree char *start = *given != '/' ? getcwd(NULL, 0) : NULL;
+  g_autofree char *top = g_strndup(found->absolute, (gsize)(found->key - found->absolute));
+  path->given = start != NULL ? g_build_filename(start, given, NULL) : g_strdup(given);
+  path->top = g_build_filename(top, "/", NULL);
+  path->links = g_ptr_array_new_with_free_func(g_free);
+  path->outside_links = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, g_free);
+  adopt(path, found);
+  return path;
+}
+
+void cli_watched_path_free(CliWatchedPath *path) {
+  if (path == NULL)
+    return;
+  g_free(path->given);
+  g_free(path->top);
+  g_free(path->key);
+  g_ptr_array_unref(path->links);
+  g_hash_table_unref(path->outside_links);
+  g_free(path);
+}
+
+static gboolean is_switched_outside(const CliWatchedPath *path) {
+  GHashTableIter iter;
+  gpointer link, target;
+  g_hash_table_iter_init(&iter, path->outside_links);
+  while (g_hash_table_iter_next(&iter, &link, &target)) {
+    g_autofree char *current = g_file_read_link(link, NULL);
+    if (g_strcmp0(current, target) != 0)
+      return TRUE;
+  }
+  return FALSE;
+}
+
+gboolean cli_watched_path_resolve(CliWatchedPath *path) {
+  g_autoptr(CliPath) resolved = cli_resolve(path->given, CLI_PATH_FOLLOW);
+  if (resolved == NULL)
+    return FALSE;
+  const int error = resolved->error;
+  if (error != 0 && error != ENOENT && error != ENOTDIR && error != EACCES)
+    return TRUE;
+  if (key_in(path, resolved->absolute) == NULL) {
+    cli_fail(CLI_CODE_FAILED, "watch: %s now leads to %s, which is outside the watched store",
+             path->given, resolved->absolute);
+    return FALSE;
+  }
+  path->has_missed_switch |= is_switched_outside(path);
+  adopt(path, resolved);
+  return TRUE;
+}
+
+gboolean cli_watched_path_poll(CliWatchedPath *path, gboolean *out_switched) {
+  if (is_switched_outside(path) && !cli_watched_path_resolve(path))
+    return FALSE;
+  *out_switched = path->has_missed_switch;
+  path->has_missed_switch = FALSE;
+  return TRUE;
+}

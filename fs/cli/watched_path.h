@@ -1,0 +1,36 @@
+/* watched_path.h - keeps track of where the path of `quorumfs watch` leads while the symbolic links
+ * on its way are switched.
+ *
+ * A switch inside the store has an event, after which the caller resolves the path again. A link
+ * outside the store has none, so it is polled.
+ *
+ * Threading: call these functions from the main thread. They block on the file systems along the
+ * path, but keep no descriptor open, so the store can be unmounted.
+ */
+#pragma once
+
+#include "fs/cli/path.h"
+
+/* The interval at which the caller should call cli_watched_path_poll, in microseconds. */
+#define CLI_WATCHED_PATH_POLL_US G_USEC_PER_SEC
+
+typedef struct {
+  char *given;      /* The path as the user wrote it, made absolute. */
+  char *top;        /* The mount point, with a trailing slash. */
+  char *key;        /* Where the path leads, relative to the mount point; "" for the whole store. */
+  GPtrArray *links; /* The keys of the store's symbolic links on the way. */
+  GHashTable *outside_links; /* The targets of the other links on the way, by absolute path. */
+  gboolean has_missed_switch;
+} CliWatchedPath;
+
+/* Starts to track `given`, for which cli_find has returned `found`. */
+CliWatchedPath *cli_watched_path_new(const char *given, const CliPath *found);
+void cli_watched_path_free(CliWatchedPath *path); /* Accepts NULL. */
+G_DEFINE_AUTOPTR_CLEANUP_FUNC(CliWatchedPath, cli_watched_path_free)
+
+/* Resolves the path again. A lookup that fails temporarily changes nothing. Prints an error and
+ * returns FALSE if the path no longer leads into the store. */
+gboolean cli_watched_path_resolve(CliWatchedPath *path);
+/* Follows the links outside the store, and sets *out_switched if one of them has changed since the
+ * last call. Fails as cli_watched_path_resolve does. */
+gboolean cli_watched_path_poll(CliWatchedPath *path, gboolean *out_switched);
