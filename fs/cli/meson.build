@@ -2,6 +2,7 @@ program_sources += files(
   'background_job.c',
   'cli.c',
   'config.c',
+  'debounce.c',
   'delete.c',
   'error.c',
   'gc.c',

@@ -1,6 +1,8 @@
 /* watch.c - the `quorumfs watch` command, which reads .quorumfs/events (see events.h) and prints
  * changes as they are acknowledged, or runs a command for each. */
+#include "cluster/units.h"
 #include "fs/cli/cli.h"
+#include "fs/cli/debounce.h"
 #include "fs/cli/watched_path.h"
 #include "fs/control/events.h"
 #include "fs/daemon/mount_users.h"
@@ -15,6 +17,7 @@
 #include <unistd.h>
 
 #define READ_BYTES 65536
+#define DEBOUNCE_RANGE (&(const QfsRange){QFS_UNIT_MILLISECONDS, 1, 24 * 3600 * 1000})
 /* With --since, a new token is printed after this many unrelated changes, or after this many bytes
  * of them, because long paths displace the last token from the daemon's log sooner. */
 #define PROGRESS_LINES 1000
@@ -25,6 +28,8 @@ typedef struct {
   char *command;    /* Shell command to run for each change, or NULL to print the changes. */
   CliWatchedPath *path;
   gboolean has_switched; /* Set once an event may have changed where the path leads. */
+  CliDebounce *debounce; /* The pending events. It stays empty without --debounce. */
+  gboolean debounces;
   gboolean json;
   gboolean resumes; /* Set by --since: lines start with their token, and a gap is an error. */
   QfsEventsPosition position;             /* The place after the last line taken. */
@@ -239,11 +244,18 @@ static char *text_of(const Line *line, const char *text) {
   return g_strconcat(g_strdelimit(shown, separators, ' '), "\n", NULL);
 }
 
+/* Returns the token with which a watch would report every change that this one has not yet. */
+static char *current_token(const Watch *watch) {
+  QfsEventsPosition position = watch->position;
+  position.lines = MIN(position.lines, cli_debounce_oldest_position(watch->debounce));
+  return token_of(&position);
+}
+
 /* Prints the event `text` or runs the command for it. Returns FALSE after printing an error. */
 static gboolean report(Watch *watch, Line *line, const char *text) {
   watch->left--;
   watch->unrelated_lines = watch->unrelated_bytes = 0;
-  line->token = token_of(&watch->position);
+  line->token = current_token(watch);
   if (watch->command != NULL)
     return run_command(watch, line);
   if (watch->resumes && !watch->json)
@@ -251,6 +263,40 @@ static gboolean report(Watch *watch, Line *line, const char *text) {
   g_autofree char *printed = watch->json ? json_of(line) : text_of(line, text);
   g_string_append(watch->out, printed);
   return TRUE;
+}
+
+/* Reports the pending events that are due at `now_us`, which is G_MAXINT64 for all of them. Returns
+ * FALSE after printing an error. `is_current` is as for cli_debounce_take. */
+static gboolean release(Watch *watch, gint64 now_us, gboolean is_current) {
+  while (watch->left > 0) {
+    g_autofree char *text = cli_debounce_take(watch->debounce, now_us, is_current);
+    g_auto(Line) line = {0};
+    if (text == NULL || !parse_line(text, &line))
+      break;
+    if (!report(watch, &line, text))
+      return FALSE;
+    /* The other paths may have changed again while the command ran. */
+    is_current &= watch->command == NULL;
+  }
+  return TRUE;
+}
+
+static gboolean release_all(Watch *watch) {
+  return release(watch, G_MAXINT64, FALSE);
+}
+
+/* Adds the `put` or `attr` event `text` to the pending ones. A merged event has the time and the
+ * timestamp of its last part, and is a `put` if any part is. */
+static void postpone(Watch *watch, const Line *line, const char *text) {
+  const char *earlier = cli_debounce_find(watch->debounce, line->key);
+  g_auto(Line) pending = {0};
+  g_auto(GStrv) fields = g_strsplit(text, " ", 4);
+  if (earlier != NULL && parse_line(earlier, &pending) && strcmp(pending.kind, "put") == 0) {
+    g_free(fields[2]);
+    fields[2] = g_steal_pointer(&pending.kind);
+  }
+  cli_debounce_put(watch->debounce, line->key, g_strjoinv(" ", fields), watch->position.lines,
+                   g_get_monotonic_time());
 }
 
 /* Counts an event of `bytes` bytes that does not concern the watch, and prints a token if it is due. */
@@ -261,7 +307,7 @@ static void note_progress(Watch *watch, const Line *line, gsize bytes) {
   if (++watch->unrelated_lines < PROGRESS_LINES && watch->unrelated_bytes < PROGRESS_BYTES)
     return;
   watch->unrelated_lines = watch->unrelated_bytes = 0;
-  g_autofree char *token = token_of(&watch->position);
+  g_autofree char *token = current_token(watch);
   g_autoptr(JsonObject) object = json_object_new();
   json_object_set_string_member(object, "token", token);
   json_object_set_string_member(object, "time", line->time);
@@ -276,9 +322,19 @@ static gboolean take_line(Watch *watch, const char *text) {
   g_auto(Line) line = {0};
   if (watch->left == 0 || !parse_line(text, &line))
     return TRUE;
-  watch->position.lines += MAX(lines_skipped(&line), 1);
   const gboolean switches = may_switch(watch->path, &line);
-  if (!switches && !affects(&line, watch->path->key)) {
+  const gboolean is_related = switches || affects(&line, watch->path->key);
+  const gboolean waits = is_related && !switches && watch->debounces &&
+                         (strcmp(line.kind, "put") == 0 || strcmp(line.kind, "attr") == 0);
+  /* The position advances afterwards, so that the tokens of pending events precede this one. */
+  if (waits)
+    postpone(watch, &line, text);
+  else if (is_related && !release_all(watch))
+    return FALSE;
+  watch->position.lines += MAX(lines_skipped(&line), 1);
+  if (waits || watch->left == 0)
+    return TRUE;
+  if (!is_related) {
     note_progress(watch, &line, strlen(text) + 1);
     return TRUE;
   }
@@ -297,7 +353,9 @@ static gboolean poll_outside_links(Watch *watch) {
   gboolean switched;
   if (!cli_watched_path_poll(watch->path, &switched))
     return FALSE;
-  if (!switched)
+  if (switched && !release_all(watch))
+    return FALSE;
+  if (!switched || watch->left == 0)
     return TRUE;
   if (watch->resumes) {
     fail_too_old("a symbolic link outside the store was switched");
@@ -344,9 +402,14 @@ static gboolean take_lines(Watch *watch, GString *text) {
     from = end + 1;
   }
   g_string_erase(text, 0, from - text->str);
-  gboolean printed = watch->out->len == 0 || cli_print(watch->out->str);
+  return taken;
+}
+
+/* Writes the collected output. Returns FALSE after printing an error. */
+static gboolean flush(Watch *watch) {
+  const gboolean printed = watch->out->len == 0 || cli_print(watch->out->str);
   g_string_truncate(watch->out, 0);
-  return taken && printed;
+  return printed;
 }
 
 /* Set when `quorumfs umount` signals this process to exit. The signal is unblocked only while
@@ -387,20 +450,31 @@ static int fail(int error) {
 }
 
 static gint64 idle_time_us(const Watch *watch) {
-  return g_hash_table_size(watch->path->outside_links) > 0 ? CLI_WATCHED_PATH_POLL_US : G_MAXINT64;
+  const gint64 due_us = cli_debounce_next_due_us(watch->debounce);
+  const gint64 idle_us = due_us < G_MAXINT64 ? MAX(due_us - g_get_monotonic_time(), 0) : G_MAXINT64;
+  const gboolean polls = g_hash_table_size(watch->path->outside_links) > 0;
+  return polls ? MIN(idle_us, CLI_WATCHED_PATH_POLL_US) : idle_us;
 }
 
 static int run(Watch *watch, int fd) {
   g_autoptr(GString) text = g_string_new(NULL);
   g_autofree char *buffer = g_malloc(READ_BYTES);
   while (watch->left > 0) {
+    const gint64 now_us = g_get_monotonic_time();
     ssize_t got = read(fd, buffer, READ_BYTES);
     if (got < 0 && errno == EINTR)
       continue;
-    if (got < 0 || (got == 0 && is_unmounting))
-      return fail(got < 0 ? errno : ENOTCONN);
+    if (got < 0 || (got == 0 && is_unmounting)) {
+      const int error = got < 0 ? errno : ENOTCONN;
+      const gboolean released = release_all(watch);
+      if (!flush(watch) || !released)
+        return CLI_FAILED;
+      return watch->left > 0 ? fail(error) : CLI_OK;
+    }
     g_string_append_len(text, buffer, got);
-    if (!take_lines(watch, text))
+    /* A short read has returned every event before `now_us`. */
+    const gboolean taken = take_lines(watch, text) && release(watch, now_us, got < READ_BYTES);
+    if (!flush(watch) || !taken)
       return CLI_FAILED;
     if (got == 0 && watch->left > 0 && !wait_for_changes(fd, idle_time_us(watch)))
       return CLI_OK;
@@ -446,7 +520,7 @@ static void warn_of_missing_parent(const CliPath *path) {
 
 int cli_watch(int argc, char **argv) {
   gboolean json = FALSE;
-  g_autofree char *count = NULL, *command = NULL, *since = NULL;
+  g_autofree char *count = NULL, *command = NULL, *since = NULL, *debounce = NULL;
   const GOptionEntry entries[] = {
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print changes and errors as JSON objects", NULL},
       {"count", 'n', 0, G_OPTION_ARG_FILENAME, &count, "exit after N changes", "N"},
@@ -454,6 +528,8 @@ int cli_watch(int argc, char **argv) {
        "COMMAND"},
       {"since", 0, 0, G_OPTION_ARG_FILENAME, &since,
        "resume after TOKEN, or start 'now'; fail at a gap", "TOKEN"},
+      {"debounce", 0, 0, G_OPTION_ARG_FILENAME, &debounce,
+       "merge a file's changes until it is quiet", "DURATION"},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
@@ -477,6 +553,10 @@ int cli_watch(int argc, char **argv) {
           "$QUORUMFS_CHANGE, $QUORUMFS_PATH, $QUORUMFS_NEW_PATH and $QUORUMFS_TIMESTAMP.\n"
           "$QUORUMFS_EXPIRED is 1 if a key was deleted because it has expired.\n"
           "\n"
+          "With --debounce, the put and attr changes of a path are merged until it has been\n"
+          "quiet for DURATION, such as 500ms, but for at most ten times as long. Any other\n"
+          "change first releases those that are pending.\n"
+          "\n"
           "With --since, each line starts with a token, from which a watch can resume.\n"
           "A 'progress' line gives a new token at least every 1000 unrelated changes.\n"
           "Tokens are also in --json and $QUORUMFS_TOKEN. They do not outlive the mount.\n"
@@ -497,6 +577,12 @@ int cli_watch(int argc, char **argv) {
   }
   if (command != NULL && *command == '\0') {
     cli_fail(CLI_CODE_USAGE, "watch: --exec: the command is empty");
+    return CLI_USAGE;
+  }
+  guint64 quiet_ms = 0;
+  if (debounce != NULL && !qfs_range_parse(DEBOUNCE_RANGE, debounce, &quiet_ms)) {
+    g_autofree char *expected = qfs_range_describe(DEBOUNCE_RANGE);
+    cli_fail(CLI_CODE_USAGE, "watch: --debounce %s: expected %s", debounce, expected);
     return CLI_USAGE;
   }
   QfsEventsPosition position = {0};
@@ -524,9 +610,12 @@ int cli_watch(int argc, char **argv) {
   g_autofree char *root = g_strdup(found->store->path);
   /* `quorumfs umount` ends only a watch that has nothing but the events open. */
   g_clear_pointer(&found, cli_path_free);
+  g_autoptr(CliDebounce) pending = cli_debounce_new((gint64)quiet_ms * 1000);
   Watch watch = {.root = root,
                  .command = command,
                  .path = path,
+                 .debounce = pending,
+                 .debounces = debounce != NULL,
                  .json = json,
                  .resumes = since != NULL,
                  .position = position,

@@ -44,7 +44,7 @@ _quorumfs_options() {
   scrub) echo '--quick -j --json' ;;
   partition) echo '-j --json' ;;
   with | takeover) echo '-o --options=' ;;
-  watch) echo '-j --json -n --count= --exec= --since=' ;;
+  watch) echo '-j --json -n --count= --exec= --since= --debounce=' ;;
   top) echo '-d --delay= -n --count=' ;;
   esac
   echo '-h --help -V --version'
@@ -90,7 +90,7 @@ _quorumfs() {
     _quorumfs_complete_mount_options
     return
     ;;
-  put/-[ti] | delete/-[ti] | watch/-n | watch/--exec | watch/--since | top/-[dn] | */--timestamp | */--if-timestamp | */--ttl | */--count | */--delay) return ;;
+  put/-[ti] | delete/-[ti] | watch/-n | watch/--exec | watch/--since | watch/--debounce | top/-[dn] | */--timestamp | */--if-timestamp | */--ttl | */--count | */--delay) return ;;
   esac
   if [[ $cur == -* ]]; then
     COMPREPLY=($(compgen -W "$(_quorumfs_options "$command")" -- "$cur"))

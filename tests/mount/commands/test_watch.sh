@@ -102,6 +102,39 @@ is "$(watch "$mnt/quiet" --since "$token" -n 1 --json | jq -r '"\(.token) \(.cha
   "--json has the same progress"
 is "$(watch "$mnt/quiet" --since "$token" -n 1 --exec 'echo $QUORUMFS_CHANGE')" put "--exec runs nothing for progress"
 
+# ---- debouncing ----
+
+take_token save
+echo 1 >>"$writer/save/d/a"
+echo 1 >>"$writer/save/d/b"
+put elsewhere
+echo 2 >>"$writer/save/d/a"
+chmod 600 "$writer/save/d/a"
+chmod 700 "$writer/save/d"
+mkdir "$writer/save/d/end"
+debounced() { watch "$mnt/save" --debounce 1h --since "$@"; }
+debounced "$token" -n 4 >"$work/merged"
+is "$(cut -d ' ' -f 4- "$work/merged" | xargs)" "put save/d/a put save/d/b attr save/d mkdir save/d/end" \
+  "--debounce merges the changes of each path, and another event releases them in order"
+is "$(head -n 1 "$work/merged" | cut -d ' ' -f 2-3)" \
+  "$(grep 'attr save/d/a$' "$mnt/.quorumfs/events" | tail -n 1 | cut -d ' ' -f 1-2)" "a merged change has its last timestamp"
+resumed() { watch "$mnt/save" --since "$(sed -n "$1s/ .*//p" "$work/merged")" -n 1 | cut -d ' ' -f 4-; }
+is "$(resumed 1), $(resumed 2), $(resumed 3)" "put save/d/b, attr save/d, mkdir save/d/end" \
+  "each token precedes the oldest pending change"
+token=$(tail -n 1 "$work/merged" | cut -d ' ' -f 1)
+put save/d/a
+is "$(watch "$mnt/save" --debounce 50ms --since "$token" -n 1 --exec 'echo $QUORUMFS_CHANGE')" put "a quiet path is released"
+for _ in $(seq 1000); do echo x; done >>"$writer/unrelated"
+rm "$writer/save/d/a"
+is "$(debounced "$token" -n 1 | head -n 1 | cut -d ' ' -f 1,4)" "$token progress" "progress does not pass a pending change"
+watch "$mnt/save/d/busy" --debounce 200ms -n 1 >"$work/busy" &
+watcher=$!
+until dead "$watcher"; do echo x; done >>"$writer/save/d/busy"
+has "$(cat "$work/busy")" "put save/d/busy" "a path that is never quiet is released too"
+for bad in '' 0 5 -1s 2d; do
+  fails_with 2 "--debounce" "a bad duration is refused" watch "$mnt" --debounce "$bad"
+done
+
 # ---- symbolic links ----
 
 has_lines() { [ "$(wc -l <"$work/$1.out")" -ge "$2" ]; }
@@ -243,7 +276,14 @@ stop_digging
 mkdir "$mnt"/{one,other}
 put one/k
 ln "$mnt/one/k" "$mnt/other/k"
+start_watch unmount --debounce 1h
+put unmount/d
+has_pending() { grep -q 'put unmount/d' "$mnt/.quorumfs/events"; }
+within 60 has_pending
+"$QUORUMFS" umount "$mnt" >/dev/null
 unmount_store
+wait "$watcher"
+is "$? $(cut -d ' ' -f 3- "$work/unmount.out")" "1 put unmount/d" "an unmount releases the pending changes"
 mount_store "$options" || exit 1
 fails_with 1 "earlier mount" "a token does not outlive the mount" watch "$mnt" --since "${token%-*}-0"
 
