@@ -31,7 +31,9 @@ void qfs_deadline_changed_locked(QfsFs *fs, QfsInode *inode, gint64 before_ms) {
   if (deadline_ms == 0 || (before_ms != 0 && before_ms <= deadline_ms) || inode->nlookup == 0 ||
       !inode->named)
     return;
-  inode->entry_outlives_deadline = TRUE;
+  /* A multi-host store caches few entries. The kernel retries only once, so ESTALE must be rare. */
+  if (!fs->is_multihost || g_get_monotonic_time() < inode->multihost.entry_until_us)
+    inode->entry_outlives_deadline = TRUE;
   qfs_paths_drop_entry_locked(fs, inode->key, TRUE);
   qfs_notify_attr(fs->notify, inode->ino);
 }
