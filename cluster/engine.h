@@ -77,8 +77,10 @@ typedef struct {
   char *quarantine;
   /* Describes the data that an eviction of the node may discard, or is NULL if there is none. */
   char *eviction_loss;
+  gboolean is_evictable; /* TRUE unless the node is in use. */
   /* TRUE while the node rewrites its corrupt database. Its state is then QFS_NODE_STATE_OPENING. */
   gboolean is_salvaging;
+  gboolean is_silent; /* TRUE if the node has failed only in that it does not answer. */
   char *dir;
   gboolean in_sync;
   gboolean is_full;        /* At the node's last report, its disk had no space for new values. */

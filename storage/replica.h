@@ -144,6 +144,9 @@ typedef struct {
   /* The durable mark as this node knows it. Every write up to this sequence number is on stable
    * storage on all of its replicas. */
   guint64 durable_mark;
+  /* The wall-clock time before which all writes belong to `durable_mark`, in milliseconds since 1970,
+   * or 0 if it is unknown. It appears only in messages, so no checksum covers it. */
+  guint64 durable_ms;
   guint64 ceiling; /* Upper bound of the timestamps that the store's clock has issued. */
   guint64 numbers; /* Upper bound of the file numbers that have been issued. */
   guint64 wiped;   /* Epoch in which the replica was last emptied, or 0 if never. */

@@ -162,6 +162,7 @@ void qfs_coordinator_free(QfsCoordinator *c) {
   for (guint i = 1; i <= QFS_NODES_MAX; i++) {
     g_free(c->peer[i].reason);
     g_free(c->peer[i].quarantine);
+    g_free(c->peer[i].salvage_reason);
     g_free(c->peer[i].quarantine_wanted);
     qfs_lag_forget(&c->peer[i]);
   }

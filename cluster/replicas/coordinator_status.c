@@ -82,12 +82,15 @@ static void node_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeSta
   out->is_nearly_full = qfs_node_stats_are_nearly_full(
       &peer->stats, MAX(qfs_coordinator_nodes(c), qfs_replicas(c)), qfs_replicas(c));
   out->is_irreplaceable = !qfs_disk_space_can_replace_node(c, peer, 0);
-  gboolean unresponsive = out->state == QFS_NODE_STATE_FAILED && peer->state != PEER_CLOSED;
-  out->reason = g_strdup(unresponsive ? silence_reason(peer) : peer->reason);
+  out->is_silent = out->state == QFS_NODE_STATE_FAILED && peer->state != PEER_CLOSED;
+  out->reason = g_strdup(out->is_silent ? silence_reason(peer) : peer->reason);
   /* The operator may have deleted the quarantined replica after examining it. */
   out->quarantine = peer->stats.is_quarantine_gone ? NULL : g_strdup(peer->quarantine);
+  out->is_evictable = !qfs_evict_is_in_use(peer);
   out->eviction_loss = qfs_eviction_loss(c, peer);
   out->is_salvaging = is_salvaging(peer);
+  if (out->is_salvaging && out->reason == NULL)
+    out->reason = g_strdup(peer->salvage_reason);
   out->left_s = -1;
   if (peer->state == PEER_JOINING)
     qfs_catchup_status(c, peer, out);

@@ -1,5 +1,4 @@
-/* nodes.c - the `quorumfs nodes` command, which lists the nodes or changes the state of one
- * node. */
+/* nodes.c - the `quorumfs nodes` command, which lists the nodes or changes their state. */
 #include "fs/cli/cli.h"
 #include "fs/control/control.h"
 #include "fs/util/json_text.h"
@@ -9,7 +8,7 @@
 #include <json-glib/json-glib.h>
 #include <string.h>
 
-static const char *const states[] = {"up", "down", "crash", "evict", NULL};
+static const char *const states[] = {"up", "down", "crash", "evict", "replace", NULL};
 
 /* Extracts the array of nodes from the text of status.json and returns it as newly allocated
  * JSON. On failure, returns NULL and sets *error. */
@@ -67,40 +66,49 @@ static int print_state(const CliStore *store, const char *name, guint64 number) 
   return cli_print_json(object) ? CLI_OK : CLI_FAILED;
 }
 
-/* Says on standard error what the eviction of node `number` may discard, if anything. */
+/* Returns the borrowed status of node `number`, or NULL if there is no such node. */
+static JsonObject *node_of(JsonObject *status, guint64 number) {
+  JsonArray *nodes = status != NULL ? json_object_get_array_member(status, "node") : NULL;
+  return nodes != NULL && number <= json_array_get_length(nodes)
+             ? json_array_get_object_element(nodes, (guint)number - 1)
+             : NULL;
+}
+
+/* Returns what the eviction of a node may discard, or NULL. */
+static const char *loss_of(JsonObject *node) {
+  return node != NULL ? json_object_get_string_member_with_default(node, "eviction_loss", NULL)
+                      : NULL;
+}
+
 static void announce_loss(const CliStore *store, guint64 number) {
   g_autoptr(JsonParser) parser = json_parser_new();
-  JsonObject *status = cli_read_status(store, parser, NULL);
-  JsonArray *nodes = status != NULL ? json_object_get_array_member(status, "node") : NULL;
-  if (nodes == NULL || number > json_array_get_length(nodes))
-    return;
-  const char *loss = json_object_get_string_member_with_default(
-      json_array_get_object_element(nodes, (guint)number - 1), "eviction_loss", NULL);
+  const char *loss = loss_of(node_of(cli_read_status(store, parser, NULL), number));
   if (loss != NULL)
     cli_error("nodes: evicting node %u, which may discard %s", (guint)number, loss);
 }
 
-static int set_state(const CliStore *store, const char *node, const char *state, gboolean force,
-                     gboolean json) {
+/* Prints a usage error and returns 0 if `word` is not the number of a possible node. */
+static guint parse_number(const char *word) {
   guint64 number = 0;
-  if (!g_ascii_string_to_unsigned(node, 10, 1, 64, &number, NULL)) {
-    cli_fail(CLI_CODE_USAGE, "nodes: '%s' is not a valid node number", node);
-    return CLI_USAGE;
-  }
-  if (!g_strv_contains(states, state)) {
-    cli_fail(CLI_CODE_USAGE, "nodes: unknown action '%s'; use up, down, crash or evict", state);
-    return CLI_USAGE;
-  }
-  g_autofree char *name = g_strdup_printf("nodes/%" G_GUINT64_FORMAT "/state", number);
-  if (force && !json)
-    announce_loss(store, number);
-  int error = cli_write_control(store, name, force ? "evict --force" : state);
-  if (error == ENOENT) {
-    cli_fail(CLI_CODE_USAGE, "nodes: the store has no node %s", node);
-    return CLI_USAGE;
-  }
-  if (error == 0)
-    return json ? print_state(store, name, number) : CLI_OK;
+  if (!g_ascii_string_to_unsigned(word, 10, 1, 64, &number, NULL))
+    cli_fail(CLI_CODE_USAGE, "nodes: '%s' is not a valid node number", word);
+  return (guint)number;
+}
+
+static int fail_without_node(guint number) {
+  cli_fail(CLI_CODE_USAGE, "nodes: the store has no node %u", number);
+  return CLI_USAGE;
+}
+
+static char *state_name(guint number) {
+  return g_strdup_printf("nodes/%u/state", number);
+}
+
+/* Reports why a write to the node's state file has failed, and returns an exit status. */
+static int fail_to_change(const CliStore *store, guint number, int error) {
+  g_autofree char *name = state_name(number);
+  if (error == ENOENT)
+    return fail_without_node(number);
   /* The daemon's most recent warning explains why it refused the command. */
   g_autofree char *fault =
       error == EBUSY || error == EINVAL ? cli_read_control(store, "last-error", NULL) : NULL;
@@ -114,21 +122,104 @@ static int set_state(const CliStore *store, const char *node, const char *state,
   const char *explanation = warning != NULL   ? warning + 2
                             : failure != NULL ? failure
                                               : qfs_control_explain(error);
-  cli_fail(cli_code(error), "nodes: node %s: %s%s%s%s", node, cli_control_strerror(error),
+  cli_fail(cli_code(error), "nodes: node %u: %s%s%s%s", number, cli_control_strerror(error),
            explanation != NULL ? " (" : "", explanation != NULL ? explanation : "",
            explanation != NULL ? ")" : "");
   return CLI_FAILED;
 }
 
+static int set_state(const CliStore *store, const char *node, const char *state, gboolean force,
+                     gboolean json) {
+  const guint number = parse_number(node);
+  if (number == 0)
+    return CLI_USAGE;
+  if (!g_strv_contains(states, state)) {
+    cli_fail(CLI_CODE_USAGE, "nodes: unknown action '%s'; use up, down, crash, evict or replace",
+             state);
+    return CLI_USAGE;
+  }
+  g_autofree char *name = state_name(number);
+  if (force && !json)
+    announce_loss(store, number);
+  const int error = cli_write_control(store, name, force ? "evict --force" : state);
+  if (error != 0)
+    return fail_to_change(store, number, error);
+  return json ? print_state(store, name, number) : CLI_OK;
+}
+
+/* Checks all the nodes before the first is evicted, and states the possible loss. Returns an exit
+ * status. */
+static int check_replacing(const CliStore *store, char **nodes, gboolean force, gboolean json) {
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_read_status(store, parser, NULL);
+  const char *loss = NULL;
+  if (status == NULL) {
+    cli_fail(CLI_CODE_FAILED, "nodes: cannot read the status of the store");
+    return CLI_FAILED;
+  }
+  for (char **word = nodes; word[1] != NULL; word++) {
+    const guint number = parse_number(*word);
+    JsonObject *node = number != 0 ? node_of(status, number) : NULL;
+    if (node == NULL)
+      return number != 0 ? fail_without_node(number) : CLI_USAGE;
+    if (!json_object_get_boolean_member_with_default(node, "evictable", FALSE)) {
+      cli_fail(CLI_CODE_BUSY,
+               "nodes: node %u cannot be replaced while it is in use; take it down first", number);
+      return CLI_FAILED;
+    }
+    loss = loss != NULL ? loss : loss_of(node);
+  }
+  if (loss != NULL && !force) {
+    cli_fail(CLI_CODE_BUSY,
+             "nodes: nothing was replaced, because that may discard %s; bring a node back, or "
+             "accept the loss with --force",
+             loss);
+    return CLI_FAILED;
+  }
+  if (loss != NULL && !json)
+    cli_error("nodes: this may discard %s", loss);
+  return CLI_OK;
+}
+
+/* Evicts the nodes that precede the last word of `nodes`, and starts them empty. */
+static int replace(const CliStore *store, char **nodes, gboolean force, gboolean json) {
+  const int status = check_replacing(store, nodes, force, json);
+  if (status != CLI_OK)
+    return status;
+  const char *const actions[] = {force ? "evict --force" : "evict", "up"};
+  for (gsize i = 0; i < G_N_ELEMENTS(actions); i++)
+    for (char **word = nodes; word[1] != NULL; word++) {
+      const guint number = parse_number(*word);
+      g_autofree char *name = state_name(number);
+      const int error = cli_write_control(store, name, actions[i]);
+      /* The store no longer waits for the node, which is retried until its disk works. */
+      g_autofree char *failure = i > 0 && error == EIO ? read_failure(store, name) : NULL;
+      if (error != 0 && failure == NULL)
+        return fail_to_change(store, number, error);
+      if (failure != NULL && !json)
+        cli_error("nodes: node %u was evicted, and will be rebuilt once it can start: %s", number,
+                  failure);
+    }
+  return json ? print_nodes(store, TRUE) : CLI_OK;
+}
+
+/* Returns 1 if the first argument is a path, and otherwise 0. Before `replace`, digits are a node. */
+static guint count_paths(char **arguments, guint count, gboolean replaces) {
+  if (count < 2 || !replaces)
+    return count == 2 ? 0 : MIN(count, 1);
+  return count > 2 && arguments[0][strspn(arguments[0], "0123456789")] != '\0';
+}
+
 int cli_nodes(int argc, char **argv) {
   gboolean json = FALSE, force = FALSE;
   const GOptionEntry entries[] = {
-      {"force", 0, 0, G_OPTION_ARG_NONE, &force, "evict the node even if that may lose data", NULL},
+      {"force", 0, 0, G_OPTION_ARG_NONE, &force, "evict or replace even if that may lose data",
+       NULL},
       {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
-      .arguments = "[PATH] [N up|down|crash|evict]",
+      .arguments = "[PATH] [N up|down|crash|evict | N... replace]",
       .summary =
           "Lists the nodes of the store, or changes the state of node N.\n\n" CLI_HELP_PATH "\n"
           "  up     Start the node. It first copies the changes that it missed.\n"
@@ -139,30 +230,38 @@ int cli_nodes(int argc, char **argv) {
           "         'up' wipes the node and rebuilds it from the other nodes. If the node\n"
           "         may have the last copy of some data, the command only says how much,\n"
           "         and fails unless you add --force.\n"
+          "  replace\n"
+          "         Evict the nodes and rebuild them, so that a store that waits for them\n"
+          "         continues. It too needs --force if data may be lost.\n"
           "\n"
           "Exit status: 0 on success, 1 on failure, 2 for invalid usage.",
       .min = 0,
-      .max = 3,
+      .max = G_MAXINT,
   };
   int status = CLI_USAGE;
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
-  /* If the command changes a node's state, the last two arguments are the node number and the
-   * new state, whether or not a path precedes them. */
   const guint count = g_strv_length(arguments);
-  char **change = count >= 2 ? arguments + count - 2 : NULL;
+  const gboolean replaces = count >= 2 && strcmp(arguments[count - 1], "replace") == 0;
+  const guint paths = count_paths(arguments, count, replaces);
+  /* The node numbers and the new state. */
+  char **change = count >= 2 ? arguments + paths : NULL;
+  if (count > 3 && !replaces) {
+    cli_fail(CLI_CODE_USAGE, "nodes: too many arguments; only 'replace' takes several nodes");
+    return CLI_USAGE;
+  }
   if (count == 2 && (!g_ascii_isdigit(*change[0]) || g_ascii_isdigit(*change[1]))) {
     cli_fail(CLI_CODE_USAGE,
              "nodes: expected a node number and a state; see 'quorumfs nodes --help'");
     return CLI_USAGE;
   }
-  if (force && (change == NULL || strcmp(change[1], "evict") != 0)) {
-    cli_fail(CLI_CODE_USAGE, "nodes: --force applies only to 'evict'");
+  if (force && !replaces && (change == NULL || strcmp(change[1], "evict") != 0)) {
+    cli_fail(CLI_CODE_USAGE, "nodes: --force applies only to 'evict' and 'replace'");
     return CLI_USAGE;
   }
   const CliAccess access = change != NULL ? CLI_DISRUPTS : CLI_READS;
-  g_autofree char *path = cli_choose_mount("nodes", count == 2 ? NULL : arguments[0], access);
+  g_autofree char *path = cli_choose_mount("nodes", paths > 0 ? arguments[0] : NULL, access);
   if (path == NULL)
     return CLI_USAGE;
   if (!cli_check_responsive("nodes", path))
@@ -171,6 +270,8 @@ int cli_nodes(int argc, char **argv) {
       cli_find_store("nodes", path, access, &(CliKeywords){states, "N ", ""});
   if (store == NULL || cli_lacks_replicas("nodes", store))
     return CLI_FAILED;
+  if (replaces)
+    return replace(store, change, force, json);
   return change != NULL ? set_state(store, change[0], change[1], force, json)
                         : print_nodes(store, json);
 }

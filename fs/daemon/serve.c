@@ -162,8 +162,7 @@ static char *describe_store(const Serve *serve) {
         out, "warning: these settings could not be saved and apply to this mount only: %s\n",
         serve->unsaved);
   if (verdict->health == CONTROL_CANNOT_WRITE && verdict->remedies[0] != NULL)
-    g_string_append_printf(out, "%s: %s; see 'quorumfs status'\n",
-                           control_health_title(verdict->health), verdict->summary);
+    control_verdict_append(out, verdict);
   qfs_engine_status_free(status);
   return g_string_free(out, FALSE);
 }

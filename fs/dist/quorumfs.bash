@@ -106,7 +106,7 @@ _quorumfs() {
     while [ ! -e "$root/.quorumfs/nodes" ] && [[ $root == */* ]]; do root=${root%/*}; done
     COMPREPLY=($(compgen -W "$(ls "$root/.quorumfs/nodes" 2>/dev/null)" -- "$cur"))
     ;;
-  nodes/2) COMPREPLY=($(compgen -W 'up down crash evict' -- "$cur")) ;;
+  nodes/2) COMPREPLY=($(compgen -W 'up down crash evict replace' -- "$cur")) ;;
   config/*)
     [[ ${COMP_WORDS[COMP_CWORD]} != = && ${COMP_WORDS[COMP_CWORD - 1]} != = ]] || return
     COMPREPLY=($(compgen -W "$_quorumfs_settings" -- "$cur"))

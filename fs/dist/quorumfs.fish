@@ -66,7 +66,7 @@ function __quorumfs_arguments
         case nodes1
             ls $arguments[1]/.quorumfs/nodes 2>/dev/null
         case nodes2
-            printf '%s\n' up down crash evict
+            printf '%s\n' up down crash evict replace
         case 'config*'
             quorumfs config --help | string replace -rf '^  ([a-z_]+)[=,].*' '$1='
             set -q arguments[1]; or __fish_complete_directories $token

@@ -39,7 +39,7 @@ _quorumfs_settings() {
 # itself a node number, because the path was omitted, completes the states.
 _quorumfs_nodes() {
   if [[ $line[1] == <-> ]]; then
-    compadd up down crash evict
+    compadd up down crash evict replace
     return
   fi
   local -a nodes=(${(Q)line[1]}/.quorumfs/nodes/*(N:t))
@@ -71,7 +71,7 @@ _quorumfs() {
   shift words
   (( CURRENT-- ))
   case $command in
-  nodes) specs+=('1:store:_directories' '2:node:_quorumfs_nodes' '3:state:(up down crash evict)') ;;
+  nodes) specs+=('1:store:_directories' '2:node:_quorumfs_nodes' '3:state:(up down crash evict replace)') ;;
   config) specs+=('1: : _alternative "stores:store:_directories" "settings:setting:_quorumfs_settings"' '*:setting:_quorumfs_settings') ;;
   partition) specs+=('1:store:_directories' '2:groups:(heal)') ;;
   put | get | delete | watch | log | restore) specs+=('1:key:_files') ;;

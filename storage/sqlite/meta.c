@@ -215,6 +215,8 @@ static gboolean store_changes(QfsConnection *connection, const QfsNodeMeta *meta
     if ((old == NULL || memcmp(old + i * 8, bytes + i * 8, 8) != 0) &&
         !set_number(connection, scalars[i].name, SCALAR_OF(meta, i), error))
       return FALSE;
+  if (!set_number(connection, "durable_ms", meta->durable_ms, error))
+    return FALSE;
   gboolean is_same_view = old != NULL && len == old_len &&
                           memcmp(old + SCALAR_BYTES, bytes + SCALAR_BYTES, len - SCALAR_BYTES) == 0;
   if (!is_same_view && !((meta->has_view ? store_view(connection, &meta->view, error)
@@ -268,6 +270,8 @@ static void take_row(QfsNodeMeta *meta, guint64 *checksum, sqlite3_stmt *row) {
       SCALAR_OF(meta, i) = number;
   if (g_strcmp0(name, "node") == 0)
     meta->node = (guint32)number;
+  else if (g_strcmp0(name, "durable_ms") == 0)
+    meta->durable_ms = number;
   else if (g_strcmp0(name, "checksum") == 0)
     *checksum = number;
   else if (g_strcmp0(name, "view_nodes") == 0)

@@ -238,7 +238,8 @@ static void test_newer(void) {
   status->waits_for = g_strdup("node 1");
   assert_verdict(
       status, CONTROL_CANNOT_WRITE,
-      "node 1 failed: its files were written by a newer quorumfs; writes need 1 of 1 nodes",
+      "node 1 failed: its files were written by a newer quorumfs; writes need 1 of 1 nodes, and "
+      "reads fail too",
       "remount with the version of quorumfs that last wrote to the store, or a later one");
 }
 
@@ -293,13 +294,12 @@ static void test_lost_majority(void) {
     status->node[i].state = QFS_NODE_STATE_CATCHING_UP;
   status->waited_for = 0x1c;
   status->waits_for = g_strdup("nodes 3 4 5");
-  assert_verdict(status, CONTROL_CANNOT_WRITE,
-                 "waiting for data that may exist only on nodes 3, 4 and 5",
-                 "if you still have the nodes' directories, unmount the store, put them back, and "
-                 "mount it again|only if the data of node 3 is permanently lost, evict it with: "
-                 "quorumfs nodes '/mnt/my kv' 3 evict|only if the data of node 4 is permanently "
-                 "lost, evict it with: quorumfs nodes '/mnt/my kv' 4 evict|only if the data of "
-                 "node 5 is permanently lost, evict it with: quorumfs nodes '/mnt/my kv' 5 evict");
+  assert_verdict(
+      status, CONTROL_CANNOT_WRITE,
+      "waiting for data that may exist only on nodes 3, 4 and 5; reads fail too",
+      "if you still have the nodes' directories, unmount the store, put them back, and "
+      "mount it again|only if the data of nodes 3, 4 and 5 is permanently lost, replace them with: "
+      "quorumfs nodes '/mnt/my kv' 3 4 5 replace");
 }
 
 static void test_all_full(void) {
@@ -391,7 +391,8 @@ static void test_lost_all(void) {
     status->node[i].state = QFS_NODE_STATE_DOWN;
   status->waited_for = 0x1f;
   assert_verdict(status, CONTROL_CANNOT_WRITE,
-                 "nodes 1, 2, 3, 4 and 5 are down; writes need 3 of 5 nodes", NULL);
+                 "nodes 1, 2, 3, 4 and 5 are down; writes need 3 of 5 nodes, and reads fail too",
+                 NULL);
 }
 
 static void test_files_in_use(void) {
@@ -462,10 +463,11 @@ static void test_no_majority(void) {
   status->quorum = FALSE;
   for (guint i = 0; i < 3; i++)
     status->node[i].state = QFS_NODE_STATE_DOWN;
-  assert_verdict(status, CONTROL_CANNOT_WRITE,
-                 "nodes 1, 2 and 3 are down; writes need 3 of 5 nodes",
-                 "start node 1 with: quorumfs nodes '/mnt/my kv' 1 up|start node 2 with: quorumfs "
-                 "nodes '/mnt/my kv' 2 up|start node 3 with: quorumfs nodes '/mnt/my kv' 3 up");
+  assert_verdict(
+      status, CONTROL_CANNOT_WRITE,
+      "nodes 1, 2 and 3 are down; writes need 3 of 5 nodes, and listings and some reads fail too",
+      "start node 1 with: quorumfs nodes '/mnt/my kv' 1 up|start node 2 with: quorumfs "
+      "nodes '/mnt/my kv' 2 up|start node 3 with: quorumfs nodes '/mnt/my kv' 3 up");
 }
 
 /* Eviction is the last remedy in the list, and it names the node that the store is waiting for. */
@@ -484,13 +486,20 @@ static void test_waits(void) {
       "storage error (see the log), node 1 is down",
       "start node 1 with: quorumfs nodes '/mnt/my kv' 1 up|check that the disk that holds "
       "/disk4/qfs is mounted and writable; node 4 then restarts automatically|only if the data of "
-      "node 4 is permanently lost, evict it, which may discard about 7 files, with: quorumfs nodes "
-      "'/mnt/my kv' 4 evict --force");
+      "node 4 is permanently lost, replace it, which may discard about 7 files, with: quorumfs "
+      "nodes "
+      "'/mnt/my kv' 4 replace --force");
 }
 
 /* A node that rewrites its corrupt database has not failed, and the user need not act. */
 static void test_salvage(void) {
   QfsEngineStatus *status = healthy();
+  status->node[1].state = QFS_NODE_STATE_OPENING;
+  status->node[1].is_salvaging = TRUE;
+  status->node[1].reason = g_strdup("the database file was deleted");
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "node 2 is being rebuilt; the store can tolerate 1 more failure", "");
+  status = healthy();
   status->node[1].state = QFS_NODE_STATE_OPENING;
   status->node[1].is_salvaging = TRUE;
   assert_verdict(status, CONTROL_DEGRADED,

@@ -132,9 +132,7 @@ static gboolean is_last(const QfsCoordinator *c, guint node) {
   return TRUE;
 }
 
-/* Returns TRUE if the node is in use. To guard against mistakes, only a node that is closed, has
- * failed or has no usable data may be evicted. */
-static gboolean is_in_use(const QfsPeer *peer) {
+gboolean qfs_evict_is_in_use(const QfsPeer *peer) {
   switch (peer->state) {
   case PEER_CLOSED:
   case PEER_SUSPECT:
@@ -185,6 +183,18 @@ static char *describe_files_on(const QfsCoordinator *c, QfsNodeSet away, QfsNode
                          size);
 }
 
+/* Describes the writes that are not known to be durable on all their replicas. */
+static char *describe_recent_writes(const QfsCoordinator *c) {
+  guint64 since_ms = (guint64)c->sync_round.durable_ms;
+  for (guint i = 1; i <= c->n_peers && c->sync_round.durable_ms == 0; i++)
+    if (has_data(c, &c->peer[i]) && c->peer[i].meta.durable_mark == c->durable_mark)
+      since_ms = MAX(since_ms, c->peer[i].meta.durable_ms);
+  g_autoptr(GDateTime) since =
+      since_ms != 0 ? g_date_time_new_from_unix_utc((gint64)(since_ms / 1000)) : NULL;
+  return since != NULL ? g_date_time_format(since, "the writes since %FT%TZ, even synced ones")
+                       : g_strdup("the last seconds of writes, even synced ones");
+}
+
 char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
   if (peer->evicted || has_data(c, peer))
     return NULL;
@@ -208,9 +218,11 @@ char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
     return g_strdup_printf("%s stored only on node%s %s", files, plural, names->str);
   }
   /* Until the store accepts writes again, it has not found all the acknowledged ones. */
-  if ((!c->serving || !c->quorum || c->blocked) && qfs_set_size(away) >= qfs_write_quorum(replicas))
-    return g_strdup_printf("the last seconds of writes, which may exist only on node%s %s", plural,
-                           names->str);
+  if ((!c->serving || !c->quorum || c->blocked) &&
+      qfs_set_size(away) >= qfs_write_quorum(replicas)) {
+    g_autofree char *writes = describe_recent_writes(c);
+    return g_strdup_printf("%s, which may exist only on node%s %s", writes, plural, names->str);
+  }
   if (qfs_set_has(c->degraded_start_lacked, peer->index))
     return g_strdup("the last acknowledged version of files that were being written at a crash");
   const guint corrupt = count_lost_files_on(c, peer->index);
@@ -223,7 +235,7 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant) {
   guint node = peer->index;
   if (peer->evicted && !peer->wanted)
     return QFS_OK;
-  if (is_in_use(peer)) {
+  if (qfs_evict_is_in_use(peer)) {
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "node %u cannot be evicted while it is in use; take it down first", node);
     return QFS_BUSY;

@@ -36,4 +36,8 @@ char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer);
  * answered. */
 gboolean qfs_evict_is_done(const QfsCoordinator *c, const QfsPeer *peer);
 
+/* Returns TRUE if the node is in use. To guard against mistakes, only a node that is closed, has
+ * failed or has no usable data may be evicted. */
+gboolean qfs_evict_is_in_use(const QfsPeer *peer);
+
 G_END_DECLS

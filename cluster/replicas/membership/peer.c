@@ -206,6 +206,8 @@ void qfs_peer_storage_failed(QfsCoordinator *c, QfsPeer *peer, const char *reaso
   const gboolean starts_at_once = peer->state == PEER_TRUSTED || peer->salvage == SALVAGE_NONE;
   peer->suspicions += !starts_at_once;
   peer->salvage = SALVAGE_WANTED;
+  g_free(peer->salvage_reason);
+  peer->salvage_reason = g_strdup(reason);
   peer->is_slow = TRUE;
   peer->alive_us = c->env->now_us(c->env);
   qfs_peer_lost(c, peer, PEER_SUSPECT);

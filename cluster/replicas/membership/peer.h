@@ -46,6 +46,7 @@ typedef struct {
   gboolean evicted; /* TRUE from the node's eviction until it is in sync again. */
   /* Reason why an earlier replica of the node is in quarantine, or NULL if there is none. */
   char *quarantine;
+  char *salvage_reason; /* Why the last salvage was wanted, or NULL. */
   /* Value of `process` when a corrupt replica of this node was last counted as quarantined, so
    * that each quarantine is counted only once. */
   guint64 quarantine_process;

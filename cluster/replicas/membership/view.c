@@ -196,8 +196,9 @@ void qfs_view_update_blocked(QfsCoordinator *c) {
   else if (blocked && !c->blocked)
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "some keys are unavailable and all writes will fail, because the newest version of "
-            "those keys may exist only on missing or corrupt nodes; bring those nodes back or "
-            "evict them");
+            "those keys may exist only on nodes that are missing or have lost their data; bring "
+            "those nodes back or "
+            "replace them");
   c->blocked = blocked;
 }
 

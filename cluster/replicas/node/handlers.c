@@ -16,6 +16,8 @@ typedef gboolean (*Serve)(QfsNode *node, const QfsMessage *request, QfsMessage *
 /* ---- Metadata ---- */
 
 static void raise_marks(QfsNode *node, const QfsMessage *request, QfsMessage *reply) {
+  if (request->sync.durable_mark > node->next.durable_mark)
+    node->next.durable_ms = request->sync.durable_ms;
   if (qfs_raise_to(&node->next.mark, request->sync.mark) |
       qfs_raise_to(&node->next.durable_mark, request->sync.durable_mark) |
       qfs_raise_to(&node->next.ceiling, request->sync.ceiling) |

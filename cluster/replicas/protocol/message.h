@@ -93,6 +93,7 @@ typedef struct {
  * that is on stable storage. */
 typedef struct {
   guint64 mark, durable_mark, ceiling, numbers, idle_seq, wake_seq;
+  guint64 durable_ms; /* Stored if `durable_mark` is raised. */
   QfsView *view;
 } QfsSyncMessage;
 

@@ -51,6 +51,7 @@ static void sync_round_finish(QfsCoordinator *c) {
   c->sync_round.done = c->sync_round.id;
   gboolean progress = c->sync_round.mark > c->durable_mark;
   c->durable_mark = MAX(c->durable_mark, c->sync_round.mark);
+  c->sync_round.durable_ms = c->sync_round.mark_ms;
   c->sync_round.n_durable = c->sync_round.n_issued_at_start;
   c->sync_round.sent_mark = c->sync_round.sent_mark_next;
   if (c->sync_round.idle_seq != 0)
@@ -125,6 +126,8 @@ void qfs_sync_round_start(QfsCoordinator *c) {
   c->sync_round.id++;
   qfs_garbage_round(c);
   c->sync_round.mark = complete_mark(c, &c->sync_round.n_issued_at_start);
+  const QfsReplicatedWrite *first = g_queue_peek_head(&c->writes.under_way);
+  c->sync_round.mark_ms = first != NULL ? first->issued_ms : c->env->wall_ms(c->env);
   c->sync_round.sent_mark_next = c->durable_mark;
   c->sync_round.idle_seq = qfs_idle_begin(c) ? c->idle.idle_seq : 0;
   c->sync_round.waiting = members;
@@ -133,6 +136,7 @@ void qfs_sync_round_start(QfsCoordinator *c) {
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
     message->sync.mark = c->sync_round.mark;
     message->sync.durable_mark = c->durable_mark;
+    message->sync.durable_ms = (guint64)c->sync_round.durable_ms;
     message->sync.idle_seq = c->sync_round.idle_seq;
     qfs_rpc_send(c, peer, message, sync_round_reply,
                  g_memdup2(&c->sync_round.id, sizeof c->sync_round.id));

@@ -52,9 +52,11 @@ typedef struct {
   /* Value of durable_mark at the time when the current cluster view was proposed. */
   guint64 at_proposal;
   guint64 n_issued, n_durable; /* Number of writes issued, and number of them that are durable. */
+  gint64 durable_ms;           /* QfsNodeMeta.durable_ms of the last round of this mount, or 0. */
   /* State of the sync round in progress. */
   gboolean is_running;
   guint64 mark, sent_mark_next, idle_seq, n_issued_at_start;
+  gint64 mark_ms;
   QfsNodeSet waiting;
 } QfsSyncRound;
 

@@ -398,6 +398,7 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
   write->bytes = qfs_message_size(message);
   c->writes.bytes += write->bytes;
   write->link.data = write;
+  write->issued_ms = c->env->wall_ms(c->env);
   g_queue_push_tail_link(&c->writes.under_way, &write->link);
   write->precedes_versions = precedes_versions(message);
   if (write->precedes_versions) {

@@ -35,6 +35,7 @@ struct QfsReplicatedWrite {
   /* `acked` is the set of nodes that have stored the write, `outstanding` the nodes that have
    * not replied yet, and `full` the nodes that refused the write for lack of disk space. */
   QfsNodeSet acked, outstanding, full;
+  gint64 issued_ms;     /* The wall-clock time at which it got its sequence number. */
   gint64 full_since_us; /* Time of the first refusal for lack of disk space, or 0. */
   /* A node may have applied an earlier copy of this write, so a refusal for lack of space does
    * not prove that no node has the write. */

@@ -50,6 +50,20 @@ static void embedded_discard(QfsEngine *engine, QfsObjectId object) {
   qfs_env_thread_discard(((Embedded *)engine)->threads, object);
 }
 
+/* The coordinator cannot tell an injected fault from a disk that hangs. */
+static void name_injected_fault(const QfsLinkFaults *links, guint node, QfsNodeStatus *status) {
+  const char *fault = qfs_link_faults_is_cut(links, node, QFS_LINK_TO_NODE) ||
+                              qfs_link_faults_is_cut(links, node, QFS_LINK_FROM_NODE)
+                          ? "partition"
+                      : links->drop[node - 1] > 0     ? "drop rate"
+                      : links->delay_ms[node - 1] > 0 ? "delay"
+                                                      : NULL;
+  g_autofree char *reason = status->reason;
+  status->reason = fault != NULL && status->is_silent
+                       ? g_strdup_printf("not responding because of an injected %s", fault)
+                       : g_steal_pointer(&reason);
+}
+
 static QfsEngineStatus *embedded_status(QfsEngine *engine) {
   Embedded *self = (Embedded *)engine;
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
@@ -57,7 +71,10 @@ static QfsEngineStatus *embedded_status(QfsEngine *engine) {
   status->store_dir = g_strdup(qfs_store_dir(self->store));
   status->store_fault = qfs_store_fault(self->store);
   status->evicted_nodes = qfs_store_loss(self->store, &status->evicted_ms);
+  QfsLinkFaults links;
+  qfs_env_thread_read_links(self->threads, &links);
   for (guint i = 0; i < status->nodes; i++) {
+    name_injected_fault(&links, i + 1, &status->node[i]);
     g_free(status->node[i].dir);
     status->node[i].dir = qfs_env_thread_node_dir(self->threads, i + 1);
   }

@@ -112,8 +112,9 @@ static void append_progress(GString *out, const QfsNodeStatus *node) {
 static void append_node(GString *out, const QfsEngineStatus *status, guint number,
                         const char *store) {
   const QfsNodeStatus *node = &status->node[number - 1];
-  g_autofree char *state = has_progress(node->state) ? control_node_state_text(node)
-                                                     : g_strdup(control_state_name(node->state));
+  g_autofree char *state = control_node_is_awaited(status, number - 1) ? g_strdup("lacks its data")
+                           : has_progress(node->state) ? control_node_state_text(node)
+                                                       : g_strdup(control_state_name(node->state));
   const gboolean is_counted = !node->replica.is_outdated;
   g_autofree char *keys = is_counted ? g_strdup_printf("%" G_GUINT64_FORMAT, node->replica.records)
                                      : g_strdup("counting");
@@ -125,7 +126,7 @@ static void append_node(GString *out, const QfsEngineStatus *status, guint numbe
   g_string_append_printf(out, "%-4u  %-16s  %-7s  %5s  %9s  %10s  %10s\n", number, state,
                          node->in_sync ? "yes" : "no", lag, keys, bytes, space);
   append_progress(out, node);
-  if (node->is_salvaging)
+  if (node->is_salvaging && !control_files_are_gone(node))
     g_string_append(out, "      repairing its replica from the rows that are intact\n");
   if (!node->in_sync && node->behind > 0)
     g_string_append_printf(out, "      behind by %s%" G_GINT64_FORMAT " key%s\n",
@@ -140,14 +141,6 @@ static void append_node(GString *out, const QfsEngineStatus *status, guint numbe
                            node->quarantine);
   if (is_outside(node->dir, store))
     g_string_append_printf(out, "      directory: %s\n", node->dir);
-}
-
-static void append_verdict(GString *out, const ControlVerdict *verdict) {
-  g_string_append_printf(out, "%s: %s\n", control_health_title(verdict->health), verdict->summary);
-  for (char **remedy = verdict->remedies; *remedy != NULL; remedy++)
-    g_string_append_printf(out, "%*s%s\n", (int)strlen(CONTROL_REMEDY_LABEL),
-                           remedy == verdict->remedies ? CONTROL_REMEDY_LABEL : "", *remedy);
-  g_string_append_c(out, '\n');
 }
 
 /* Formats the time since the wall-clock time `at_us`, for example as "3 minutes ago". */
@@ -274,8 +267,9 @@ static void append_disks(GString *out, const QfsEngineStatus *status) {
 static void append_embedded_summary(GString *out, const QfsEngineConfig *config,
                                     const QfsEngineStatus *status) {
   g_string_append_printf(
-      out, "replicas   each key is stored on %u of %u nodes; a write needs %u of them\n",
-      status->replicas, status->nodes_in_force, status->write_quorum);
+      out, "replicas   each key is stored on %u of %u nodes; writes need %u of %u nodes\n",
+      status->replicas, status->nodes_in_force, status->nodes_in_force / 2 + 1,
+      status->nodes_in_force);
   if (status->resizing)
     g_string_append_printf(out, "rebalance  to %u nodes and %u replicas: %u%% done%s%s\n",
                            status->wanted_nodes, status->wanted_replicas, status->resize_progress,
@@ -307,7 +301,8 @@ char *control_status_text(const QfsControl *control, const QfsEngineStatus *stat
   g_autofree char *store = qfs_options_store_name(config);
   g_autoptr(ControlVerdict) verdict = control_verdict_new(status, control->mountpoint);
   GString *out = g_string_new(NULL);
-  append_verdict(out, verdict);
+  control_verdict_append(out, verdict);
+  g_string_append_c(out, '\n');
   g_autofree char *warning = qfs_disks_salvage_warning(status);
   if (warning != NULL)
     g_string_append_printf(out, "warning    %s\n", warning);
@@ -387,6 +382,7 @@ static void add_node(JsonBuilder *json, guint number, const QfsNodeStatus *node)
   if (node->state == QFS_NODE_STATE_FAILED)
     status_add_text(json, "reason", node->reason);
   status_add_text(json, "quarantine_reason", node->quarantine);
+  status_add_flag(json, "evictable", node->is_evictable);
   status_add_text(json, "eviction_loss", node->eviction_loss);
   status_add_flag(json, "in_sync", node->in_sync);
   status_add_number(json, "lag", node->lag);

@@ -28,6 +28,9 @@ const char *control_health_code(ControlHealth health) {
 
 #define MISSING "its directory is missing"
 #define OTHERS "its files belong to another node"
+#define DELETED "its files were deleted"
+#define REPLACED "its files were replaced"
+#define INJECTED "it is cut off by an injected "
 #define NO_MORE "the daemon has run out of "
 #define NEWER "its files were written by a newer quorumfs"
 
@@ -58,9 +61,12 @@ const char *control_plain_reason(const char *reason, const char *dir) {
       {"Permission denied", "its files cannot be opened: permission denied"},
       {"No such file", MISSING},
       {"is missing", MISSING},
-      {"was deleted", "its files were deleted"},
-      {"replaced by another file", "its files were replaced"},
+      {"was deleted", DELETED},
+      {"replaced by another file", REPLACED},
       {"another program modified", "another program wrote to its files"},
+      {"injected partition", INJECTED "partition"},
+      {"injected drop rate", INJECTED "drop rate"},
+      {"injected delay", INJECTED "delay"},
       {"not responding", "it is not responding"},
       {"in use by another", "another process is using its files"},
       {"until the disk responds", "its disk has hung"},
@@ -169,6 +175,22 @@ static void append_failures(GString *out, const QfsEngineStatus *status) {
   }
 }
 
+gboolean control_files_are_gone(const QfsNodeStatus *node) {
+  return strcmp(reason_of(node), DELETED) == 0 || strcmp(reason_of(node), REPLACED) == 0;
+}
+
+/* Returns the nodes that the store is waiting for and that have returned empty, although they
+ * may have had the only copy of some data. */
+static QfsNodeSet came_back_empty(const QfsEngineStatus *status) {
+  return status->quorum ? 0
+                        : status->waited_for & (nodes_in(status, QFS_NODE_STATE_CATCHING_UP) |
+                                                nodes_in(status, QFS_NODE_STATE_REBUILDING));
+}
+
+gboolean control_node_is_awaited(const QfsEngineStatus *status, guint index) {
+  return (came_back_empty(status) >> index & 1) != 0;
+}
+
 static QfsNodeSet salvaging_nodes(const QfsEngineStatus *status) {
   QfsNodeSet nodes = 0;
   for (guint i = 0; i < members(status); i++)
@@ -186,9 +208,16 @@ static char *describe_nodes(const QfsEngineStatus *status) {
   append_state(out, nodes_in(status, QFS_NODE_STATE_EVICTED), "evicted");
   append_state(out, nodes_in(status, QFS_NODE_STATE_OPENING) & ~salvaging_nodes(status),
                "starting");
-  append_state(out, salvaging_nodes(status), "recovering from corruption");
-  append_state(out, nodes_in(status, QFS_NODE_STATE_CATCHING_UP), "catching up");
-  append_state(out, nodes_in(status, QFS_NODE_STATE_REBUILDING), "being rebuilt");
+  QfsNodeSet deleted = 0;
+  for (QfsNodeSet rest = salvaging_nodes(status); rest != 0; rest &= rest - 1)
+    if (control_files_are_gone(&status->node[__builtin_ctzll(rest)]))
+      deleted |= rest & -rest;
+  const QfsNodeSet empty = came_back_empty(status);
+  append_state(out, salvaging_nodes(status) & ~deleted, "recovering from corruption");
+  append_state(out, nodes_in(status, QFS_NODE_STATE_CATCHING_UP) & ~empty, "catching up");
+  append_state(out, (nodes_in(status, QFS_NODE_STATE_REBUILDING) & ~empty) | deleted,
+               "being rebuilt");
+  append_state(out, empty, "empty or out of date");
   return g_string_free(out, FALSE);
 }
 
@@ -282,14 +311,6 @@ static QfsNodeSet irreplaceable_full_nodes(const QfsEngineStatus *status, Space 
   return nodes;
 }
 
-/* Returns the nodes that the store is waiting for and that have returned empty, although they
- * may have had the only copy of some data. */
-static QfsNodeSet came_back_empty(const QfsEngineStatus *status) {
-  return status->quorum ? 0
-                        : status->waited_for & (nodes_in(status, QFS_NODE_STATE_CATCHING_UP) |
-                                                nodes_in(status, QFS_NODE_STATE_REBUILDING));
-}
-
 /* Appends a warning if the store's directory or store.conf is missing, because the next mount
  * needs store.conf to find the nodes. */
 static void append_store_fault(GString *out, const QfsEngineStatus *status) {
@@ -354,7 +375,7 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
     return g_strdup("all nodes have lost their data");
   if (came_back_empty(status) != 0 && !has_unavailable_keys(status)) {
     g_autofree char *names = control_name_nodes(status->waited_for);
-    return g_strdup_printf("waiting for data that may exist only on %s", names);
+    return g_strdup_printf("waiting for data that may exist only on %s; reads fail too", names);
   }
   GString *out = g_string_new(NULL);
   append_unserved(out, status);
@@ -374,8 +395,9 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
     g_string_append_printf(out, "all %u nodes are up", members(status));
   append_state(out, leaving_nodes(status), "being removed");
   if (health == CONTROL_CANNOT_WRITE && up <= status->nodes_in_force / 2)
-    g_string_append_printf(out, "; writes need %u of %u nodes", status->nodes_in_force / 2 + 1,
-                           status->nodes_in_force);
+    g_string_append_printf(out, "; writes need %u of %u nodes, and %s fail too",
+                           status->nodes_in_force / 2 + 1, status->nodes_in_force,
+                           up == 0 ? "reads" : "listings and some reads");
   else if (!status->quorum && !has_unavailable_keys(status))
     g_string_append(out, "; the store is starting");
   else if (space_of(status) == SPACE_FOR_SMALL_WRITES)
@@ -472,6 +494,32 @@ static QfsNodeSet add_salvage_remedies(GPtrArray *out, const QfsEngineStatus *st
   return nodes;
 }
 
+/* Adds the commands that remove the injected faults, and returns the nodes that these have cut off. */
+static QfsNodeSet add_injection_remedies(GPtrArray *out, const QfsEngineStatus *status,
+                                         const char *program, const char *path) {
+  QfsNodeSet nodes = 0;
+  gboolean is_partitioned = FALSE;
+  for (QfsNodeSet rest = nodes_in(status, QFS_NODE_STATE_FAILED); rest != 0; rest &= rest - 1) {
+    const int i = __builtin_ctzll(rest);
+    const char *reason = reason_of(&status->node[i]);
+    if (!g_str_has_prefix(reason, INJECTED))
+      continue;
+    const char *fault = reason + strlen(INJECTED);
+    nodes |= rest & -rest;
+    if (strcmp(fault, "partition") == 0)
+      is_partitioned = TRUE;
+    else
+      add_remedy(out,
+                 "remove the %s of node %d" CONTROL_COMMAND_MARK
+                 "echo 0 > %s/.quorumfs/nodes/%d/%.*s",
+                 fault, i + 1, path, i + 1, (int)strcspn(fault, " "), fault);
+  }
+  if (is_partitioned)
+    add_remedy(out, "heal the partition" CONTROL_COMMAND_MARK "%s partition %s heal", program,
+               path);
+  return nodes;
+}
+
 static void add_failure_remedy(GPtrArray *out, const QfsEngineStatus *status, int i) {
   const char *dir = status->node[i].dir != NULL ? status->node[i].dir : "its directory";
   const int holder = lock_holder_of(status->node[i].reason);
@@ -500,14 +548,22 @@ static void add_backup_remedy(GPtrArray *out, const QfsEngineStatus *status, con
       program, path, store, store, program, word, path);
 }
 
-static void add_eviction_remedy(GPtrArray *out, const QfsEngineStatus *status, int i,
-                                const char *program, const char *path) {
-  const char *loss = status->node[i].eviction_loss;
-  g_autofree char *cost = loss != NULL ? g_strdup_printf(", which may discard %s,", loss) : NULL;
+static void add_replacement_remedy(GPtrArray *out, const QfsEngineStatus *status, QfsNodeSet nodes,
+                                   const char *program, const char *path) {
+  const char *loss = NULL;
+  g_autoptr(GString) numbers = g_string_new(NULL);
+  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1) {
+    g_string_append_printf(numbers, "%d ", __builtin_ctzll(rest) + 1);
+    if (loss == NULL)
+      loss = status->node[__builtin_ctzll(rest)].eviction_loss;
+  }
+  g_autofree char *names = control_name_nodes(nodes),
+                  *cost = loss != NULL ? g_strdup_printf(", which may discard %s,", loss) : NULL;
   add_remedy(out,
-             "only if the data of node %d is permanently lost, evict it%s" CONTROL_COMMAND_MARK
-             "%s nodes %s %d evict%s",
-             i + 1, loss != NULL ? cost : "", program, path, i + 1, loss != NULL ? " --force" : "");
+             "only if the data of %s is permanently lost, replace %s%s" CONTROL_COMMAND_MARK
+             "%s nodes %s %sreplace%s",
+             names, (nodes & (nodes - 1)) != 0 ? "them" : "it", loss != NULL ? cost : "", program,
+             path, numbers->str, loss != NULL ? " --force" : "");
 }
 
 /* Returns TRUE if one of the lost files stands for files whose names are lost. */
@@ -573,17 +629,17 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
     add_remedy(out,
                "remount with the version of quorumfs that last wrote to the store, or a later one");
   const QfsNodeSet repairable = add_salvage_remedies(out, status, program, path);
-  for (QfsNodeSet rest = failed & ~repairable; rest != 0; rest &= rest - 1)
+  const QfsNodeSet cut_off = add_injection_remedies(out, status, program, path);
+  for (QfsNodeSet rest = failed & ~repairable & ~cut_off; rest != 0; rest &= rest - 1)
     add_failure_remedy(out, status, __builtin_ctzll(rest));
   if (came_back_empty(status) != 0)
     add_remedy(out, "if you still have the nodes' directories, unmount the store, put them back, "
                     "and mount it again");
   if (is_all_lost(status))
     add_backup_remedy(out, status, program, path);
-  const QfsNodeSet maybe_lost = status->waited_for & ~newer & ~salvaging_nodes(status);
-  for (QfsNodeSet rest = is_all_lost(status) || repairable != 0 ? 0 : maybe_lost; rest != 0;
-       rest &= rest - 1)
-    add_eviction_remedy(out, status, __builtin_ctzll(rest), program, path);
+  const QfsNodeSet maybe_lost = status->waited_for & ~newer & ~cut_off & ~salvaging_nodes(status);
+  if (maybe_lost != 0 && !is_all_lost(status) && repairable == 0)
+    add_replacement_remedy(out, status, maybe_lost, program, path);
   if (space_in_size(status) != SPACE_FOR_ALL) {
     g_autofree char *size = g_format_size_full(status->size_max, G_FORMAT_SIZE_IEC_UNITS);
     add_remedy(out,
@@ -661,6 +717,13 @@ ControlVerdict *control_verdict_new(const QfsEngineStatus *status, const char *m
     verdict->summary = g_strdup_printf("%s (warning: %s)", summary, warning);
   }
   return verdict;
+}
+
+void control_verdict_append(GString *out, const ControlVerdict *verdict) {
+  g_string_append_printf(out, "%s: %s\n", control_health_title(verdict->health), verdict->summary);
+  for (char **remedy = verdict->remedies; *remedy != NULL; remedy++)
+    g_string_append_printf(out, "%*s%s\n", (int)strlen(CONTROL_REMEDY_LABEL),
+                           remedy == verdict->remedies ? CONTROL_REMEDY_LABEL : "", *remedy);
 }
 
 void control_verdict_free(ControlVerdict *verdict) {

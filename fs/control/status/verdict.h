@@ -39,6 +39,14 @@ typedef struct {
   char **remedies;
 } ControlVerdict;
 
+/* Appends the health and the summary as one line, and each recommendation as another. */
+void control_verdict_append(GString *out, const ControlVerdict *verdict);
+/* Returns TRUE if the node with this index has come back without data that the store waits for. It is
+ * not being rebuilt, because no other node is known to have that data. */
+gboolean control_node_is_awaited(const QfsEngineStatus *status, guint index);
+/* Returns TRUE if the node's files were deleted or replaced, so that there is nothing to salvage. */
+gboolean control_files_are_gone(const QfsNodeStatus *node);
+
 /* Computes the verdict for `status`. `mountpoint` appears in the recommended commands. Free the
  * verdict with control_verdict_free. */
 ControlVerdict *control_verdict_new(const QfsEngineStatus *status, const char *mountpoint);

@@ -64,7 +64,7 @@ is $? 2 "status exits with 2"
 has "$output" "CANNOT WRITE: writes fail and some files cannot be read until nodes 1 and 2 return with their data" \
   "status says why writes fail"
 has "$output" "mount the disk that holds $work/disk1/node" "status says how to bring a node back"
-has "$output" "nodes $mnt 2 evict --force" "status says what to do if a node is lost"
+has "$output" "nodes $mnt 1 2 replace --force" "status says what to do if a node is lost"
 is "$(jq .quorum "$mnt/.quorumfs/status.json")" false "status.json reports that writes fail"
 
 passes "the store can be unmounted" "$QUORUMFS" umount "$mnt"

@@ -47,8 +47,8 @@ has "$output" "CANNOT WRITE: writes fail and some files cannot be read until nod
   "status names the nodes that the unavailable keys need"
 has "$(cat "$mnt/.quorumfs/metrics")" "quorumfs_health 2" "the health metric is 2 while some keys are unavailable"
 before=$refused
-at_stake="may discard the last seconds of writes, which may exist only on nodes 1 and 2"
-has "$output" "evict it, which $at_stake, with:" "status says that an eviction may discard recent writes"
+at_stake="even synced ones, which may exist only on nodes 1 and 2"
+has "$output" "$at_stake, with:" "status says that an eviction may discard recent writes"
 fails_with 1 "$at_stake" "an eviction that may discard recent writes is refused without --force" "$QUORUMFS" nodes "$mnt" 1 evict
 passes "the first lost node can be evicted" "$QUORUMFS" nodes "$mnt" 1 evict --force
 is "$(state 1)" evicted "the state of the node is 'evicted'"
@@ -128,8 +128,8 @@ unmount_store
 rm -rf "$store/node-1" "$store/node-2" "$store/node-3"
 mount_store || exit 1
 fails_with 1 "Host is down" "reads fail when three of five node directories are lost" cat "$mnt/key1"
-has "$(cat "$mnt/.quorumfs/status")" "each key is stored on 3 of 5 nodes; a write needs 2 of them" \
-  "status shows the replica count and write quorum with three nodes lost"
+has "$(cat "$mnt/.quorumfs/status")" "each key is stored on 3 of 5 nodes; writes need 3 of 5 nodes" \
+  "status shows the replica count and the rule for writes with three nodes lost"
 day_before=$(date +%F)
 refusal=$("$QUORUMFS" nodes "$mnt" 1 evict 2>&1)
 is $? 1 "an eviction that destroys the last copy of some files is refused without --force"
@@ -140,7 +140,7 @@ size=$(numfmt --from=iec "${size:-0}")
 passes "the refusal estimates the loss: $at_stake" test "$files" -ge 6 -a "$files" -le 14 -a "$size" -ge 400000 -a "$size" -le 2000000
 fails_with 1 "Device or resource busy" "the state file refuses that eviction too" bash -c "echo evict >'$mnt/.quorumfs/nodes/1/state'"
 passes "a refused eviction changes nothing" not grep -q evicted "$mnt/.quorumfs/nodes/1/state"
-has "$("$QUORUMFS" status "$mnt")" "evict it, which $at_stake, with:" "status gives the estimate when it suggests the eviction"
+has "$("$QUORUMFS" status "$mnt")" "replace them, which $at_stake, with:" "status gives the estimate when it suggests the eviction"
 fails_with 2 "applies only to 'evict'" "--force is refused with another action" "$QUORUMFS" nodes "$mnt" 1 down --force
 for i in 1 2 3; do
   fails_with 0 "evicting node $i, which $at_stake" "node $i is evicted with --force, after the estimate is shown" \

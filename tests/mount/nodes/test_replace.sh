@@ -1,0 +1,62 @@
+#!/usr/bin/env bash
+# Goal: a store that waits for two nodes after a crash says so, and says what is at risk. It continues without loss if their
+# disks return late, and after one command if they do not. `status` also names an injected fault as the cause.
+. "$(dirname "$0")/../../lib/tap.sh"
+request_timeout_ms=30000
+q() { "$QUORUMFS" "$@"; }
+count() { cat "$mnt/$1"{1..30} 2>/dev/null | wc -l; }
+write() { for i in {1..30}; do echo value >"$mnt/$1$i" || return; done; }
+is_healthy() { q status "$mnt" >/dev/null; }
+says() { grep -q "$1" "$mnt/.quorumfs/status"; }
+
+# The new files cannot become durable on all their replicas, because node 5 receives them slowly.
+crash_and_lose_two() { # PREFIX
+  echo 600000ms >"$mnt/.quorumfs/nodes/5/delay"
+  write "$1" && kill_daemon && mv "$store"/node-{1,2} "$work/"
+}
+
+mount_store faults || exit 1
+start=$(date +%s)
+write old && within 60 is_durable
+fails_with 1 "node 2 cannot be replaced while it is in use" "replace refuses a node that is up" q nodes "$mnt" 2 replace --force
+at_risk=$(date +%s)
+crash_and_lose_two late
+output=$(q mount -o "store=$store,timeout=${request_timeout_ms}ms" "$mnt" 2>&1)
+has "$output" "until nodes 1 and 2 return with their data; nodes 1 and 2 are empty" "mount says what the store waits for"
+has "$output" "put them back" "and that the nodes can be brought back"
+has "$output" "nodes $mnt 1 2 replace --force" "and names the command that continues without them"
+since=$(date -d "$(sed -n 's/.*the writes since \([^,]*\), even synced ones.*/\1/p' <<<"$output")" +%s)
+passes "the writes at risk include all that were not durable" test "$start" -le "$since" -a "$since" -le "$((at_risk + 1))"
+passes "status does not claim that the nodes are being rebuilt" not says "being rebuilt\|rebuilding"
+fails_with 1 "nothing was replaced, because that may discard the writes since" "without --force, replace states the loss" \
+  q nodes "$mnt" 1 2 replace
+fails_with 1 "node 3 cannot be replaced" "one node that is in use stops the whole command" q nodes "$mnt" 1 2 3 replace --force
+fails_with 2 "no node 9" "so does one that does not exist" q nodes "$mnt" 1 9 replace --force
+fails_with 2 "only 'replace' takes several nodes" "the other actions take one node" q nodes "$mnt" 1 2 evict
+passes "the refusals evict nothing" not says evicted
+q umount "$mnt" >/dev/null && rm -r "$store"/node-{1,2} && mv "$work"/node-{1,2} "$store/"
+mount_store faults || exit 1
+is "$(count old) $(count late)" "30 30" "disks that return late lose nothing"
+
+within 60 is_healthy && within 60 is_durable
+crash_and_lose_two lost
+mount_store faults || exit 1
+passes "the store waits again" says "^CANNOT WRITE"
+passes "replace --force continues without the two nodes" bash -c 'cd "$1" && "$0" nodes 1 2 replace --force' "$QUORUMFS" "$mnt"
+passes "the store accepts writes" write new
+is "$(count old) $(count late)" "30 30" "and has every write that was durable on all its replicas"
+passes "both nodes are rebuilt" within 60 says "all 5 nodes are up"
+q nodes "$mnt" 4 down
+passes "replace needs no --force if nothing can be lost" q nodes "$mnt" 4 replace
+unmount_store
+
+request_timeout_ms=1000
+mount_store faults || exit 1
+within 60 says "all 5 nodes are up"
+q partition "$mnt" '1 2 3 4 | 5'
+is_named() { echo x >"$mnt/new1"; says "node 5 failed: it is cut off by an injected partition"; }
+passes "status names an injected partition" within 60 is_named
+is "$(grep -c "partition $mnt heal" "$mnt/.quorumfs/status") $(grep -c "check that the disk" "$mnt/.quorumfs/status")" "1 0" \
+  "and advises healing it, not checking a disk"
+q partition "$mnt" heal
+finish
