@@ -172,6 +172,7 @@ subjects = {
     'blocked_start': {'tier': 'full'},
     'catchup': {'tier': 'full', 'soak': ['CATCHUP_KEYS=10000', 'CATCHUP_STORES=1000 100000']},
     'evict': {'tier': 'full'},
+    'replace': {'tier': 'full'},
     'failing_disk': {'tier': 'full'},
     'hung_disk': {'tier': 'system', 'alone': true},
     'lost_offline': {'tier': 'default', 'soak': ['LOSSES=all', 'TIMED=1']},
@@ -213,7 +214,7 @@ endforeach
 # is given here. Tests named etcd_* start a cluster themselves.
 not_over_etcd = {
   'it is about nodes, their links or their replicas': [
-    'nodes', 'partition', 'slow_nodes', 'resize', 'catchup', 'evict', 'replaced_nodes', 'restored_node',
+    'nodes', 'partition', 'slow_nodes', 'resize', 'catchup', 'evict', 'replace', 'replaced_nodes', 'restored_node',
     'replica_views', 'lost_offline', 'lost_data', 'lost_directories', 'incidents', 'journal',
     'terminal', 'close_order', 'timed_out', 'blocked_start'],
   'it damages, fills or stops the disks of nodes': [

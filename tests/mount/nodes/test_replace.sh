@@ -12,7 +12,9 @@ says() { grep -q "$1" "$mnt/.quorumfs/status"; }
 # The new files cannot become durable on all their replicas, because node 5 receives them slowly.
 crash_and_lose_two() { # PREFIX
   echo 600000ms >"$mnt/.quorumfs/nodes/5/delay"
-  write "$1" && kill_daemon && mv "$store"/node-{1,2} "$work/"
+  write "$1"
+  kill_daemon
+  mv "$store"/node-{1,2} "$work/"
 }
 
 mount_store faults || exit 1
