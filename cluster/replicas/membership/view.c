@@ -351,7 +351,8 @@ static void proposal_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
     peer->meta.has_view = c->view_dirty = TRUE;
   if (!is_current_reply(c, peer, reply, data))
     return;
-  peer->meta.generation = c->proposal.view.epoch;
+  if (peer->meta.generation >= c->proposal.view.generation[peer->index - 1])
+    peer->meta.generation = c->proposal.view.epoch;
   c->proposal.acked |= QFS_NODE_BIT(peer->index);
   proposal_check(c);
 }
@@ -421,6 +422,15 @@ static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   }
 }
 
+/* Returns TRUE if the node has an empty or old replica while the store may need its real one. The view
+ * then goes on describing the real one, so that it is accepted if its disk returns. The generation
+ * alone identifies the present replica as unusable. */
+static gboolean may_stand_in_for_late_disk(const QfsCoordinator *c, const QfsView *view,
+                                           const QfsPeer *peer) {
+  return (c->blocked || !c->serving) && peer->rebuild && !peer->rebuild_started && !peer->evicted &&
+         peer->meta.generation < view->generation[peer->index - 1];
+}
+
 /* Records each node's generation in `view`, and marks evicted and unusable nodes. A generation
  * is the last epoch that the node promised. It only grows, so the value in the view is a lower
  * bound, and a replica with a lower one is an old copy. */
@@ -428,6 +438,8 @@ static void set_generations(QfsCoordinator *c, QfsView *view) {
   QfsNodeSet alive = qfs_peers_alive(c);
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
+    if (may_stand_in_for_late_disk(c, view, peer))
+      continue;
     if (peer->evicted)
       view->left_mark[i - 1] = QFS_MARK_EVICTED;
     /* Record the pending rebuild even while the node is closed, so that a restart does not

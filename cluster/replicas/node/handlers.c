@@ -65,7 +65,9 @@ static gboolean serve_view(QfsNode *node, const QfsMessage *request, QfsMessage 
   node->next.has_view = TRUE;
   node->next.view = *view;
   node->next.promised_epoch = view->epoch;
-  if (!BROKEN(generation_not_raised))
+  /* A view that describes another replica of this node must go on showing this one as outdated. */
+  if (node->next.generation >= view->generation[node->next.node - 1] &&
+      !BROKEN(generation_not_raised))
     qfs_raise_to(&node->next.generation, view->epoch);
   node->meta_changed = TRUE;
   node->durable |= !BROKEN(view_not_synced);

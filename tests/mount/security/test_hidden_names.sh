@@ -47,11 +47,11 @@ as_other() { setpriv --reuid 1234 --regid 1234 --clear-groups "$@"; }
 # Prints every file below .quorumfs that another user can read.
 read_all() {
   local name
-  for name in $(as_other ls "$control") nodes/{1,2,3,4,5}/{state,delay,drop}; do
+  for name in $(ls "$control") nodes/{1,2,3,4,5}/{state,delay,drop}; do
     [ ! -f "$control/$name" ] || as_other timeout 10 cat "$control/$name" 2>/dev/null
   done
 }
-others=$(read_all; as_other ls -R "$control" 2>/dev/null)
+others=$(read_all; as_other ls -R "$control"/* 2>/dev/null)
 has "$others" "since the mount" "another user may read the status"
 if [[ $others == *secret* ]]; then
   not_ok "another user sees no name from a private directory" "$others"
