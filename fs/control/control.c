@@ -399,7 +399,7 @@ mode_t qfs_control_mode(QfsControl *control, const char *path) {
    * protect a file may be stored on other nodes. */
   case ENTRY_KEYS:
     return S_IFDIR | 0500;
-  /* Whoever may list a directory can stall the lookups in it, and every command looks here. */
+  /* A user who may list a directory can stall the lookups in it, and every command looks here. */
   case ENTRY_ROOT:
     return S_IFDIR | 0511;
   case ENTRY_NODES:

@@ -68,7 +68,7 @@ gboolean qfs_call_find_groups(const QfsCall *call, QfsCaller *caller) {
 
 /* sendfile(2) and splice(2) stop at the kernel's size without asking the daemon, so with size 0 they
  * would copy nothing and succeed. While a text is open, its file therefore has a size. As in sysfs,
- * that is a whole number of pages, which tells wc(1) and tail(1) not to rely on it. */
+ * that is a whole number of pages, on which wc(1) and tail(1) do not rely. */
 static void reply_open_with_size(gpointer data) {
   QfsCall *call = data;
   QfsHandle *handle = g_steal_pointer(&call->extra);

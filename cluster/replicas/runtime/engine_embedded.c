@@ -50,7 +50,7 @@ static void embedded_discard(QfsEngine *engine, QfsObjectId object) {
   qfs_env_thread_discard(((Embedded *)engine)->threads, object);
 }
 
-/* The coordinator cannot tell an injected fault from a disk that hangs. */
+/* The coordinator cannot distinguish an injected fault from a disk that hangs. */
 static void name_injected_fault(const QfsLinkFaults *links, guint node, QfsNodeStatus *status) {
   const char *fault = qfs_link_faults_is_cut(links, node, QFS_LINK_TO_NODE) ||
                               qfs_link_faults_is_cut(links, node, QFS_LINK_FROM_NODE)

@@ -67,9 +67,9 @@ static void append(QfsRollback *rollback, QfsStep *step) {
 /* Moves the live file of `step` to a temporary name in the nearest directory that stays, so that the
  * step need not wait for its heir. */
 static void park(QfsRollback *rollback, QfsStep *step) {
-  g_autofree char *beside = g_strndup(step->key,
-                                      step->contested != 0 ? step->contested : strlen(step->key)),
-                  *dir = g_strndup(beside, (gsize)(cli_name_of(beside) - beside)),
+  g_autofree char *sibling = g_strndup(step->key,
+                                       step->contested != 0 ? step->contested : strlen(step->key)),
+                  *dir = g_strndup(sibling, (gsize)(cli_name_of(sibling) - sibling)),
                   *name = qfs_draft_name(), *key = g_strconcat(dir, name, NULL);
   QfsStep *parking = qfs_rollback_add_step(rollback, QFS_STEP_PARK, key, step->live_key);
   parking->from = g_strdup(step->key);

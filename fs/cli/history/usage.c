@@ -14,36 +14,36 @@
 #define SHARE_MIN 100 /* A listed path holds at least 1/SHARE_MIN of the total. */
 #define PATHS_MAX 20
 
-typedef struct Holder Holder;
-struct Holder {
+typedef struct Consumer Consumer;
+struct Consumer {
   guint64 number; /* Of a directory, or 0 for a file. First, because it is the hash table key. */
   guint64 bytes;  /* Of one replica, without those of the listed paths below it. */
   char *key;      /* NULL if it is unknown. */
-  Holder *parent;
+  Consumer *parent;
   guint unvisited; /* The number of its entries that have not been added to it yet. */
   gboolean has_listed_entry;
 };
 
 typedef struct {
   CopyChannel *channel;
-  GPtrArray *holders;
-  GHashTable *directories; /* The Holders by number. */
+  GPtrArray *consumers;
+  GHashTable *directories; /* The Consumers by number. */
 } Usage;
 
-static void holder_free(gpointer holder) {
-  g_free(((Holder *)holder)->key);
-  g_free(holder);
+static void consumer_free(gpointer consumer) {
+  g_free(((Consumer *)consumer)->key);
+  g_free(consumer);
 }
 
-static Holder *holder_of(Usage *usage, guint64 number) {
-  Holder *holder = number != 0 ? g_hash_table_lookup(usage->directories, &number) : NULL;
-  if (holder != NULL)
-    return holder;
-  holder = g_memdup2(&(Holder){.number = number}, sizeof(Holder));
-  g_ptr_array_add(usage->holders, holder);
+static Consumer *consumer_of(Usage *usage, guint64 number) {
+  Consumer *consumer = number != 0 ? g_hash_table_lookup(usage->directories, &number) : NULL;
+  if (consumer != NULL)
+    return consumer;
+  consumer = g_memdup2(&(Consumer){.number = number}, sizeof(Consumer));
+  g_ptr_array_add(usage->consumers, consumer);
   if (number != 0)
-    g_hash_table_add(usage->directories, holder);
-  return holder;
+    g_hash_table_add(usage->directories, consumer);
+  return consumer;
 }
 
 /* Returns the total of all bytes. */
@@ -55,56 +55,56 @@ static guint64 read_totals(Usage *usage, GBytes *data) {
     g_auto(GStrv) words = g_strsplit(all + at, " ", 3);
     if (g_strv_length(words) != 3)
       continue;
-    Holder *holder = holder_of(usage, g_ascii_strtoull(words[1], NULL, 10));
-    holder->bytes = g_ascii_strtoull(words[0], NULL, 10);
-    g_free(holder->key);
-    holder->key = *words[2] != '\0' ? g_strdup(words[2]) : NULL;
-    total += holder->bytes;
+    Consumer *consumer = consumer_of(usage, g_ascii_strtoull(words[1], NULL, 10));
+    consumer->bytes = g_ascii_strtoull(words[0], NULL, 10);
+    g_free(consumer->key);
+    consumer->key = *words[2] != '\0' ? g_strdup(words[2]) : NULL;
+    total += consumer->bytes;
   }
   return total;
 }
 
 /* A directory that still exists is shown where it is now. Anything without a path counts for the root. */
 static void find_parents(Usage *usage) {
-  Holder *root = holder_of(usage, QFS_ROOT_NUMBER);
-  for (guint i = 0; i < usage->holders->len; i++) {
-    Holder *holder = usage->holders->pdata[i];
-    if (holder == root)
+  Consumer *root = consumer_of(usage, QFS_ROOT_NUMBER);
+  for (guint i = 0; i < usage->consumers->len; i++) {
+    Consumer *consumer = usage->consumers->pdata[i];
+    if (consumer == root)
       continue;
-    const QfsCopyMessage request = {.verb = QFS_COPY_LOOK, .length = holder->number};
+    const QfsCopyMessage request = {.verb = QFS_COPY_LOOK, .length = consumer->number};
     g_autoptr(QfsCopyMessage) now =
-        holder->number != 0 ? copy_channel_call(usage->channel, request, NULL) : NULL;
+        consumer->number != 0 ? copy_channel_call(usage->channel, request, NULL) : NULL;
     if (now != NULL) {
-      g_free(holder->key);
-      holder->key = g_strdup(((const QfsRecord *)now->records->pdata[0])->key);
+      g_free(consumer->key);
+      consumer->key = g_strdup(((const QfsRecord *)now->records->pdata[0])->key);
     }
-    holder->parent =
-        holder_of(usage, MAX(holder->key != NULL ? qfs_key_dir(holder->key) : 0, QFS_ROOT_NUMBER));
-    holder->parent->unvisited++;
+    consumer->parent = consumer_of(
+        usage, MAX(consumer->key != NULL ? qfs_key_dir(consumer->key) : 0, QFS_ROOT_NUMBER));
+    consumer->parent->unvisited++;
   }
 }
 
 static gint largest_first(gconstpointer a, gconstpointer b) {
-  const guint64 x = (*(Holder *const *)a)->bytes, y = (*(Holder *const *)b)->bytes;
+  const guint64 x = (*(Consumer *const *)a)->bytes, y = (*(Consumer *const *)b)->bytes;
   return (x < y) - (x > y);
 }
 
-/* Visits the holders from the leaves to the root, and returns a new array of those to list. */
+/* Visits the consumers from the leaves to the root, and returns a new array of those to list. */
 static GPtrArray *choose(const Usage *usage, guint64 total) {
   GPtrArray *listed = g_ptr_array_new();
   g_autoptr(GPtrArray) ready = g_ptr_array_new();
-  for (guint i = 0; i < usage->holders->len; i++)
-    if (((Holder *)usage->holders->pdata[i])->unvisited == 0)
-      g_ptr_array_add(ready, usage->holders->pdata[i]);
+  for (guint i = 0; i < usage->consumers->len; i++)
+    if (((Consumer *)usage->consumers->pdata[i])->unvisited == 0)
+      g_ptr_array_add(ready, usage->consumers->pdata[i]);
   while (ready->len > 0) {
-    Holder *holder = g_ptr_array_steal_index(ready, ready->len - 1), *parent = holder->parent;
-    const gboolean is_listed = holder->bytes > total / SHARE_MIN;
+    Consumer *consumer = g_ptr_array_steal_index(ready, ready->len - 1), *parent = consumer->parent;
+    const gboolean is_listed = consumer->bytes > total / SHARE_MIN;
     if (is_listed)
-      g_ptr_array_add(listed, holder);
+      g_ptr_array_add(listed, consumer);
     if (parent == NULL)
       continue;
-    parent->bytes += is_listed ? 0 : holder->bytes;
-    parent->has_listed_entry |= is_listed || holder->has_listed_entry;
+    parent->bytes += is_listed ? 0 : consumer->bytes;
+    parent->has_listed_entry |= is_listed || consumer->has_listed_entry;
     if (--parent->unvisited == 0)
       g_ptr_array_add(ready, parent);
   }
@@ -114,28 +114,29 @@ static GPtrArray *choose(const Usage *usage, guint64 total) {
 }
 
 static const char *key_of_directory(guint64 number, gconstpointer usage) {
-  const Holder *holder = g_hash_table_lookup(((const Usage *)usage)->directories, &number);
-  return holder != NULL ? holder->key : NULL;
+  const Consumer *consumer = g_hash_table_lookup(((const Usage *)usage)->directories, &number);
+  return consumer != NULL ? consumer->key : NULL;
 }
 
-/* Returns the allocated path of a holder, or NULL if it has none or several. */
-static char *path_of(const CliHistory *history, const Usage *usage, const Holder *holder) {
-  if (holder->parent == NULL)
+/* Returns the allocated path of a consumer, or NULL if it has none or several. */
+static char *path_of(const CliHistory *history, const Usage *usage, const Consumer *consumer) {
+  if (consumer->parent == NULL)
     return g_strdup(history->root);
-  g_autofree char *key = holder->key != NULL && holder->key[0] != '/'
-                             ? qfs_key_to_path(holder->key, key_of_directory, usage)
+  g_autofree char *key = consumer->key != NULL && consumer->key[0] != '/'
+                             ? qfs_key_to_path(consumer->key, key_of_directory, usage)
                              : NULL;
   return key != NULL ? g_build_filename(history->root, key, NULL) : NULL;
 }
 
-static void append_row(GString *text, const Holder *holder, const char *path, guint64 bytes) {
+static void append_row(GString *text, const Consumer *consumer, const char *path, guint64 bytes) {
   g_autofree char *size = status_size_text(bytes),
                   *whole =
-                      g_strconcat(path != NULL ? path : "", holder->number != 0 ? "/" : "", NULL),
+                      g_strconcat(path != NULL ? path : "", consumer->number != 0 ? "/" : "", NULL),
                   *word = qfs_shell_word(whole);
-  const char *nameless = holder->number != 0 ? "(a deleted directory)" : "(a file with hard links)";
+  const char *nameless =
+      consumer->number != 0 ? "(a deleted directory)" : "(a file with hard links)";
   g_string_append_printf(text, "%10s  %s%s\n", size, path != NULL ? word : nameless,
-                         holder->has_listed_entry ? " (its other files)" : "");
+                         consumer->has_listed_entry ? " (its other files)" : "");
 }
 
 static gboolean print_usage(const CliHistory *history, const Usage *usage, guint64 total,
@@ -162,14 +163,14 @@ static gboolean print_usage(const CliHistory *history, const Usage *usage, guint
   if (listed->len > 0)
     g_string_append(text, "   history  path\n");
   for (guint i = 0; i < listed->len; i++) {
-    const Holder *holder = listed->pdata[i];
-    g_autofree char *path = path_of(history, usage, holder);
+    const Consumer *consumer = listed->pdata[i];
+    g_autofree char *path = path_of(history, usage, consumer);
     JsonObject *row = json_object_new();
     json_object_set_string_member(row, "path", path);
-    json_object_set_boolean_member(row, "directory", holder->number != 0);
-    json_object_set_int_member(row, "disk_bytes", (gint64)(holder->bytes * replicas));
+    json_object_set_boolean_member(row, "directory", consumer->number != 0);
+    json_object_set_int_member(row, "disk_bytes", (gint64)(consumer->bytes * replicas));
     json_array_add_object_element(paths, row);
-    append_row(text, holder, path, holder->bytes * replicas);
+    append_row(text, consumer, path, consumer->bytes * replicas);
   }
   if (named > 0)
     g_string_append_printf(
@@ -197,9 +198,9 @@ int cli_history_usage(const char *path, gboolean json) {
              "gc: history has not been measured since the mount; see 'quorumfs status'");
     return CLI_FAILED;
   }
-  g_autoptr(GPtrArray) holders = g_ptr_array_new_with_free_func(holder_free);
+  g_autoptr(GPtrArray) consumers = g_ptr_array_new_with_free_func(consumer_free);
   g_autoptr(GHashTable) directories = g_hash_table_new(g_int64_hash, g_int64_equal);
-  Usage usage = {channel, holders, directories};
+  Usage usage = {channel, consumers, directories};
   const guint64 total = read_totals(&usage, answer->data);
   find_parents(&usage);
   return print_usage(&history, &usage, total, status, json) ? CLI_OK : CLI_FAILED;

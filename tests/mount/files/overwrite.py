@@ -149,7 +149,7 @@ def buffered_races():
             while not writer.done():
                 seen.add(read())
         writer.result()
-        check(f"a reader beside overwrites from {name} gets only whole values",
+        check(f"a reader during overwrites from {name} gets only whole values",
               seen - {b"pppppppppp\n" * line_count, b"ssssssssss\n" * line_count}, set())
 
 
