@@ -35,8 +35,9 @@ static gboolean is_due(QfsTxn *txn, gint64 deadline_ms) {
 }
 
 gboolean qfs_require_not_due(QfsTxn *txn, const QfsRecord *file) {
-  return !is_due(txn, qfs_expiry_of(file)) || BROKEN(due_file_renewed) ||
-         qfs_txn_refuse(txn, QFS_EXPIRED);
+  if (is_due(txn, qfs_expiry_of(file)) && !BROKEN(due_file_renewed))
+    return qfs_txn_refuse(txn, QFS_EXPIRED);
+  return TRUE;
 }
 
 static gboolean require_due(QfsTxn *txn, const QfsRecord *file) {

@@ -343,6 +343,10 @@ static gboolean take_line(Watch *watch, const char *text) {
     return FALSE;
   }
   watch->has_switched |= switches;
+  if (switches) {
+    cli_watched_path_await(watch->path, line.key);
+    cli_watched_path_await(watch->path, line.new_key);
+  }
   return report(watch, &line, text) &&
          (!switches || watch->left == 0 || cli_watched_path_resolve(watch->path));
 }

@@ -5,6 +5,7 @@
 #include "storage/record/hash.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -64,6 +65,16 @@ static gboolean is_switched_outside(const CliWatchedPath *path) {
       return TRUE;
   }
   return FALSE;
+}
+
+/* The changing call holds the directory's lock, for which any uncached lookup waits. A name that is too
+ * long is never cached. */
+void cli_watched_path_await(const CliWatchedPath *path, const char *key) {
+  if (key == NULL)
+    return;
+  g_autofree char *directory = g_path_get_dirname(key), *name = g_strnfill(NAME_MAX + 1, 'x'),
+                  *absent = g_build_filename(path->top, directory, name, NULL);
+  g_file_test(absent, G_FILE_TEST_EXISTS);
 }
 
 gboolean cli_watched_path_resolve(CliWatchedPath *path) {

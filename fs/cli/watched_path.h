@@ -28,6 +28,9 @@ CliWatchedPath *cli_watched_path_new(const char *given, const CliPath *found);
 void cli_watched_path_free(CliWatchedPath *path); /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(CliWatchedPath, cli_watched_path_free)
 
+/* Waits until the kernel has finished the system call that has changed `key`, which may be NULL. An
+ * event precedes the daemon's reply, so until then the kernel may resolve the name as before. */
+void cli_watched_path_await(const CliWatchedPath *path, const char *key);
 /* Resolves the path again. A lookup that fails temporarily changes nothing. Prints an error and
  * returns FALSE if the path no longer leads into the store. */
 gboolean cli_watched_path_resolve(CliWatchedPath *path);

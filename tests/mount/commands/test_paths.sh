@@ -15,7 +15,7 @@ is "$(q get current/../f)" beside "get takes '..' from the target of a link"
 q put -q current/../new value
 is "$(cat releases/new) $(ls)" $'value current\nf\nreleases' "and so does put"
 q delete -q current/../f
-is "$(cat f) $(ls releases | xargs)" "top 1 2 new" "and delete"
+is "$(cat f) $(cd releases && echo *)" "top 1 2 new" "and delete"
 for command in get delete log undelete "restore --at s" watch; do
   # shellcheck disable=SC2086 # The command may have options.
   has "$(limited 60 q $command missing/../f 2>&1)" "No such file" "$command refuses '..' after a missing directory"
@@ -23,7 +23,7 @@ done
 fails_with 1 "Not a directory" "put refuses '..' after a file" q put f/../h value
 fails_with 1 "Is a directory" "put refuses a path that ends in '.'" q put missing/. value
 fails_with 1 "Is a directory" "and so does delete" q delete releases/2/.
-is "$(cat f) $(ls | xargs)" "top current f releases" "the refused commands have changed nothing"
+is "$(cat f) $(echo *)" "top current f releases" "the refused commands have changed nothing"
 
 echo broken >releases/1/f && rm releases/1/g
 cd current || exit 1

@@ -66,8 +66,9 @@ unmount_store
 mount_store || exit 1
 is "$(future_times)" "" "the stored file times follow a clock that was set back"
 has "$("$QUORUMFS" status "$mnt" | head -1)" "ahead of the system clock" "status warns about timestamps that are far ahead"
-fails_with 0 "source: the store's timestamps are" "copy warns about timestamps that are far ahead" \
-  "$QUORUMFS" copy "$mnt" "store=$work/copy,nodes=1,timeout=1m"
+said=$("$QUORUMFS" copy "$mnt" "store=$work/copy,nodes=1,timeout=1m" 2>&1 >/dev/null)
+is "$? $(grep -c "source: the store's timestamps are" <<<"$said") $(grep -cv "not copied: the source's snapshots" <<<"$said")" "0 1 1" \
+  "copy warns about timestamps that are far ahead"
 
 jump -7200 "clock two hours back"
 jump 36000 "clock ten hours ahead"

@@ -39,7 +39,7 @@ echo other >other && sed -i s/o/O/ other
 fails_with 2 "has no trash entry" "the entry of another file is refused" q get --at "$(rows other .at | cut -d' ' -f2)" f
 fails_with 2 "quorumfs get --at" "diff names the command that prints an entry" q diff "${versions[4]}" -- f
 
-mkdir -p -m 750 a/b && echo deep >a/b/c && rm -r a
+mkdir -p a && mkdir -m 750 a/b && echo deep >a/b/c && rm -r a
 q restore --at "$(rows a/b/c .at | cut -d' ' -f2)" a/b/c >/dev/null
 is "$(cat a/b/c) $(stat -c %a a/b)" "deep 750" "an entry returns with its missing parents"
 ln -s other link && q snapshot create linked >/dev/null && ln -sfn a/b/c link

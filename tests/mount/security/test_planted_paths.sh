@@ -89,7 +89,7 @@ alice ln -s ../alice/own/file shared/token
 fails_with 1 "sticky directory" "and her link there, even to her own file" q put shared/token hunter2
 fails_with 2 "Permission denied" "she cannot list .quorumfs, which would lock it" alice ls .quorumfs
 
-mkdir -p -m 700 shared/private && mkdir shared/private/sub && echo "top secret" >shared/private/sub/file
+mkdir -m 700 shared/private && mkdir shared/private/sub && echo "top secret" >shared/private/sub/file
 q snapshot create before-restore-by-hand "$mnt" >/dev/null && rm -r shared/private
 mkfifo -m 666 "$work/go"
 alice sh -c 'mkdir -p shared/private/sub && cd shared/private/sub && echo >"$1" && read -r _ <"$1" && cat file' sh "$work/go" >"$work/read" 2>/dev/null &

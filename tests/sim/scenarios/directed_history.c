@@ -647,15 +647,18 @@ static void test_held_snapshot_costs_no_newer_ones(void) {
 }
 
 static void test_chunks_of_an_updated_file_count_as_history(void) {
-  /* Only the first update after the snapshot stores a historical version. The overwrite stores
-   * none, but leaves all chunks to that version. */
+  /* Only the first update after the snapshot stores a historical version. The truncation stores
+   * none, not even in the trash, but leaves all chunks to that version. */
   Harness *harness = harness_with_history_size(2 * MIB);
   g_autofree char *value = g_strnfill(MIB, 'v');
   put(harness, "key", value);
   harness_run(harness, 2 * STEP_US);
   patch(harness, "key", 0, "x");
   harness_run(harness, STEP_US / 2);
-  put(harness, "key", "short");
+  QfsRequest *truncation = qfs_request_new(QFS_REQUEST_SETATTR, "key", NULL, NULL);
+  truncation->mask = QFS_ATTR_SIZE;
+  truncation->attr.size = 5;
+  g_assert_cmpint(harness_wait(harness, truncation), ==, QFS_OK);
   harness_run(harness, 2 * STEP_US);
   assert_history(harness, 0, QFS_HISTORY_LIMIT_HISTORY_SIZE);
   harness_free(harness);

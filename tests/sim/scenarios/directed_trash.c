@@ -375,7 +375,8 @@ static void test_oversized_file_goes_first(void) {
   harness_kill(harness);
   harness->config.history_size = 3 * BUDGET;
   g_assert_true(harness_start(harness));
-  g_autofree char *document = g_strnfill(17 * QFS_CHUNK_SIZE, 'd'), *huge = g_strnfill(BUDGET + SIZE, 'h');
+  g_autofree char *document = g_strnfill(17 * QFS_CHUNK_SIZE, 'd'),
+                  *huge = g_strnfill(BUDGET + SIZE, 'h');
   put(harness, "document", document, 0);
   put(harness, "huge", huge, 1000);
   settle(harness);
