@@ -262,7 +262,7 @@ check_lost_change() { # TOP LEVELS NAME
   stop_digging
 }
 check_lost_change long 250 "$(printf '\1%.0s' $(seq 255))"
-! at_full_size "a change below 4096 levels is lost" || check_lost_change deep 4100 d
+check_lost_change deep 4100 d
 
 # With a small stack, the environment is limited to 128 KiB.
 start_digging wide 100 "$(printf '%0190d' 0)"

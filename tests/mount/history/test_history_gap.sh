@@ -33,7 +33,7 @@ refuses() { # TIME NAME REASON
   fails_with 1 "discarded; the nearest older one is '$2'" "restore refuses $3" "$QUORUMFS" restore --at "$1" "$mnt/file"
   fails_with 1 "'$2'" "undelete refuses $3" "$QUORUMFS" undelete --at "$1" "$mnt/file"
   fails_with 2 "'$2'" "get refuses $3" "$QUORUMFS" get --at "$1" "$mnt/file"
-  has "$(cd "$mnt" && "$QUORUMFS" diff "$1" 2>&1)" "was discarded" "diff refuses $3"
+  has "$(cd "$mnt" && env -u QUORUMFS "$QUORUMFS" diff "$1" 2>&1)" "was discarded" "diff refuses $3"
   is "$(cat "$mnt/file")" new "the file is unchanged"
 }
 restores_old() { "$QUORUMFS" restore --at "$1" "$mnt/file" && [ "$(cat "$mnt/file")" = old ]; }

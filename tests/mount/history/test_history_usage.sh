@@ -4,7 +4,7 @@
 request_timeout_ms=30000
 mount_store snapshot_interval=1h || exit 1
 cd "$mnt" || exit 1
-q() { "$QUORUMFS" "$@"; }
+q() { env -u QUORUMFS "$QUORUMFS" "$@"; }
 usage() { q gc --history --dry-run --json "$mnt" | jq -r "$1"; }
 
 is "$(usage '"\(.disk_bytes) \(.paths)"')" "0 []" "a new store has no history"

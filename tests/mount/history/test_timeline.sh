@@ -5,7 +5,7 @@
 request_timeout_ms=30000
 mount_store snapshot_interval=1h || exit 1
 cd "$mnt" || exit 1
-q() { "$QUORUMFS" "$@"; }
+q() { env -u QUORUMFS "$QUORUMFS" "$@"; }
 rows() { q log --json "$1" | jq -r ".versions[] | $2" | xargs; }
 deadline() { getfattr --only-values -n user.quorumfs.expires "$1" 2>/dev/null; }
 # follow_advice ARGUMENT...: runs a command that fails, and then the command with which its error ends.

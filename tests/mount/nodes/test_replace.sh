@@ -44,7 +44,7 @@ within 60 is_healthy && within 60 is_durable
 crash_and_lose_two lost
 mount_store faults || exit 1
 passes "the store waits again" says "^CANNOT WRITE"
-passes "replace --force continues without the two nodes" bash -c 'cd "$1" && "$0" nodes 1 2 replace --force' "$QUORUMFS" "$mnt"
+passes "replace --force continues without the two nodes" bash -c 'cd "$1" && env -u QUORUMFS "$0" nodes 1 2 replace --force' "$QUORUMFS" "$mnt"
 passes "the store accepts writes" write new
 is "$(count old) $(count late)" "30 30" "and has every write that was durable on all its replicas"
 passes "both nodes are rebuilt" within 60 says "all 5 nodes are up"
