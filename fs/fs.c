@@ -7,6 +7,7 @@
 #include "fs/fuse/read_only.h"
 #include "fs/history/history.h"
 #include "fs/inode/atime.h"
+#include "fs/inode/effects.h"
 #include "fs/inode/inode_lru.h"
 #include "fs/inode/links.h"
 #include "fs/inode/path.h"
@@ -242,6 +243,7 @@ static void foreign_changed(const QfsForeignWrite *writes, guint n, gpointer use
 }
 
 static void acknowledged(const QfsChange *change, gpointer fs) {
+  qfs_effects_note_event(fs, change);
   qfs_reaper_note_change(((QfsFs *)fs)->reaper, change);
 }
 
@@ -324,7 +326,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   fs->timer = qfs_timer_new();
   fs->notify = qfs_notify_new(fs);
   fs->session = qfs_session_new(fs);
-  fs->control = qfs_control_new(fs->engine, fs->mountpoint, qfs_rpc_changed, fs);
+  fs->control = qfs_control_new(fs->engine, fs->mountpoint, qfs_effects_of_daemon, fs);
   fs->operations = qfs_control_operations(fs->control);
   fs->hot_keys = qfs_control_hot_keys(fs->control);
   qfs_control_on_wake(fs->control, poll_wake);

@@ -138,6 +138,10 @@ struct QfsFs {
   /* Under lock: the directories whose times are not stored yet. The queue holds a reference to
    * each. */
   GQueue dirty_dirs;
+  /* Under lock: the daemon's own changes whose requests are in progress, those whose events are ahead
+   * of their other effects, and the readers that wait for these, oldest first (fs/inode/effects.h). */
+  GQueue running_changes, reported_changes, event_waits;
+  guint64 last_reported_change; /* Under lock: sequence number of the latest reported change. */
   /* Under lock: the file inodes that the kernel has cached, oldest first (fs/inode/inode_lru.h). */
   GQueue inode_lru;
   /* Under lock: the inodes with large lists of extended attributes, least recently used first, and

@@ -8,8 +8,8 @@
  *       wake processes that poll a control file, and never wait.
  *   N2. Only requests that lock no page may wait for a `pages` thread: WRITEs that bypass the
  *       page cache, LSEEK, and requests that report a size (GETATTR, LOOKUP, and CREATE of an
- *       existing file; see fs/file/page_cache.h). Only the reply to an rpc request, which holds
- *       no kernel lock, waits for both `pages` and `names`. READs, cached WRITEs, truncations,
+ *       existing file; see fs/file/page_cache.h). Only rpc requests and reads of events, which
+ *       hold no kernel lock, wait for both `pages` and `names`. READs, cached WRITEs, truncations,
  *       namespace changes and expiries wait for neither, so there is no deadlock. On a multi-host
  *       store, path walks also wait for `names`, for a limited time (fs/multihost/coherence.h).
  *   N3. A user can hold a kernel lock for as long as she likes, for example by listing a directory

@@ -164,14 +164,14 @@ static gboolean is_due(const QfsInode *inode, gint64 now_ns) {
   return atime <= mtime || atime <= ctime || now_ns - atime >= DAY_NS;
 }
 
-void qfs_atime_note_locked(QfsFs *fs, QfsInode *inode, int flags) {
+gboolean qfs_atime_note_locked(QfsFs *fs, QfsInode *inode, int flags) {
   gboolean wanted = qfs_inode_is_dir(inode) ? fs->atime_dirs : fs->atime_files;
   if (!wanted || (flags & O_NOATIME) || inode->control || inode->replica || inode->record == NULL ||
       !inode->named)
-    return;
+    return FALSE;
   gint64 now_ns = qfs_fs_now_ns();
   if (!is_due(inode, now_ns))
-    return;
+    return FALSE;
   inode->atime_ns = now_ns;
   g_hash_table_add(fs->postponed_atimes, inode);
   if (fs->is_multihost || inode->nlookup == 0) {
@@ -182,4 +182,5 @@ void qfs_atime_note_locked(QfsFs *fs, QfsInode *inode, int flags) {
     fs->postponed_atimes_armed = TRUE;
     qfs_timer_add(fs->timer, g_get_monotonic_time() + POSTPONED_US, hour_passed, fs);
   }
+  return TRUE;
 }

@@ -24,8 +24,8 @@ G_BEGIN_DECLS
 /* Initializes atime handling from the mount options. */
 void qfs_atime_init(QfsFs *fs, const QfsFsConfig *config);
 /* Records a read of `inode` through a handle with the given open(2) flags, and updates the atime
- * if an update is due. */
-void qfs_atime_note_locked(QfsFs *fs, QfsInode *inode, int flags);
+ * if an update is due. Returns TRUE if it did. */
+gboolean qfs_atime_note_locked(QfsFs *fs, QfsInode *inode, int flags);
 /* Stops postponing the inode's atime, if one is pending. */
 void qfs_atime_store_locked(QfsFs *fs, QfsInode *inode);
 /* Stores all pending atimes during unmount, and blocks until the last update has started. The rest

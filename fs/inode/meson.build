@@ -3,6 +3,7 @@ fs_sources += files(
   'atime.c',
   'deadline.c',
   'dir_times.c',
+  'effects.c',
   'inode_lru.c',
   'inode.c',
   'link_count.c',

@@ -3,6 +3,7 @@
 #include "fs/multihost/invalidate.h"
 #include "fs/file/page_cache.h"
 #include "fs/file/value.h"
+#include "fs/inode/effects.h"
 #include "fs/inode/links.h"
 #include "fs/inode/path.h"
 #include "fs/inode/unlinked.h"
@@ -150,15 +151,10 @@ static void file_left_locked(QfsFs *fs, const QfsRecord *before, const QfsForeig
     qfs_moves_note_locked(fs, before, TRUE);
 }
 
-/* Handles a name that another host has created, removed or assigned to a different file. That
- * host stores the directory's times up to a second later, so this function updates them in
- * memory immediately. */
+/* Handles a name that another host has created, removed or assigned to a different file. */
 static GSList *name_changed_locked(QfsFs *fs, const QfsForeignWrite *write, GSList *stale_inos) {
   QfsInode *dir = qfs_paths_parent_locked(fs, write->key);
-  const gboolean is_put_over_file =
-      write->kind == QFS_FOREIGN_PUT && write->before != NULL && write->after != NULL;
-  if (dir != NULL && !is_put_over_file)
-    dir->times_ns = qfs_fs_now_ns();
+  qfs_effects_of_other_host_locked(fs, write);
   qfs_rename_race_note_lost_name_locked(fs, inode_of_locked(fs, write->before), write->key);
   if (qfs_record_is_link(write->before) && g_hash_table_contains(fs->by_link, write->key))
     /* A cached directory entry would keep the inode of a removed file alive. */

@@ -3,6 +3,7 @@
 #include "fs/ops/control.h"
 #include "fs/fuse/notify.h"
 #include "fs/history/history.h"
+#include "fs/inode/effects.h"
 
 #include <poll.h>
 #include <string.h>
@@ -108,11 +109,17 @@ void qfs_control_open_call(QfsCall *call) {
   qfs_notify_after_pages(fs->notify, call->inode->ino, reply_open_with_size, call);
 }
 
+static void send_data(gpointer call) {
+  qfs_call_reply_data(call);
+}
+
 static void read_done(int error, GBytes *data, gpointer user_data) {
   QfsCall *call = user_data;
   call->data = data;
   if (error != 0)
     qfs_call_reply_errno(call, error);
+  else if (qfs_control_events_of(call->handle->control) != NULL && g_bytes_get_size(data) > 0)
+    qfs_effects_await(call->fs, send_data, call);
   else
     qfs_call_reply_data(call);
 }

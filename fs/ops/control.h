@@ -46,9 +46,6 @@ void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key);
  * the name. */
 typedef void (*QfsExpireDone)(QfsStatus status, gpointer user_data);
 void qfs_rpc_expire(QfsFs *fs, char *key, QfsExpireDone done, gpointer user_data);
-/* Updates the inodes and the kernel's caches after `request` (which may be NULL) has changed
- * `key`. The signature matches QfsControlChanged. */
-void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer fs);
 
 /* Serves QFS_IOCTL_EVENTS_START on the file `events`. Returns FALSE without replying for any other
  * command or file. */

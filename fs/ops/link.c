@@ -6,8 +6,8 @@
  */
 #include "fs/file/handle.h"
 #include "fs/file/page_cache.h"
+#include "fs/inode/effects.h"
 #include "fs/inode/links.h"
-#include "fs/inode/new_names.h"
 #include "fs/ops/control.h"
 
 #include <string.h>
@@ -23,10 +23,8 @@ static void link_done(QfsCall *call, QfsRequest *request) {
     qfs_fs_lock(fs);
   }
   QfsInode *linked = request->status == QFS_OK ? fs->sharing->linked_locked(call, request) : NULL;
-  if (linked != NULL) {
-    qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
-    qfs_new_names_add_locked(fs, request->key2);
-  }
+  if (linked != NULL)
+    qfs_effects_of_call_locked(fs, request, call->dir, NULL);
   held->blocked--;
   qfs_inode_mutated_locked(fs, held, request, call->generation);
   GSList *woken = qfs_inode_wake_locked(held);

@@ -11,9 +11,9 @@
  */
 #include "fs/file/handle.h"
 #include "fs/fuse/notify.h"
+#include "fs/inode/effects.h"
 #include "fs/inode/link_count.h"
 #include "fs/inode/links.h"
-#include "fs/inode/new_names.h"
 #include "fs/inode/unlinked.h"
 #include "fs/ops/control.h"
 #include "fs/ops/due.h"
@@ -41,8 +41,7 @@ static void make_done(QfsCall *call, QfsRequest *request) {
   }
   struct fuse_entry_param entry;
   qfs_fs_lock(fs);
-  qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
-  qfs_new_names_add_locked(fs, request->key);
+  qfs_effects_of_call_locked(fs, request, call->dir, NULL);
   QfsInode *inode =
       qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, FALSE);
   qfs_inode_entry_locked(fs, inode, &entry);
@@ -168,7 +167,7 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
   qfs_fs_lock(fs);
   const gboolean is_lost = qfs_inode_has_lost_name_locked(fs, inode);
   if (request->status == QFS_OK)
-    qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
+    qfs_effects_of_call_locked(fs, request, call->dir, NULL);
   if (inode != NULL) {
     inode->blocked--;
     if (request->status == QFS_OK && inode->named && fs->sharing->knows_names)
@@ -248,10 +247,7 @@ static void renamed_locked(QfsCall *call, const QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (!fs->sharing->knows_names && request->record == NULL)
     return; /* Both names are links to the same file, so nothing has changed. */
-  qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
-  qfs_inode_touch_dir_locked(fs, call->dir2, request->now_ns);
-  if (!qfs_record_exists(request->replaced))
-    qfs_new_names_add_locked(fs, request->key2);
+  qfs_effects_of_call_locked(fs, request, call->dir, call->dir2);
   fs->sharing->renamed_locked(call, request);
 }
 

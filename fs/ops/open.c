@@ -5,8 +5,8 @@
 #include "fs/inode/access.h"
 #include "fs/inode/atime.h"
 #include "fs/inode/deadline.h"
+#include "fs/inode/effects.h"
 #include "fs/inode/links.h"
-#include "fs/inode/new_names.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
 #include "fs/ops/control.h"
@@ -200,11 +200,10 @@ static void open_reader_locked(QfsCall *call) {
   /* The first read uses this version only if the file has no current one by then. */
   if (direct)
     handle->version = g_steal_pointer(&call->pin);
-  /* The kernel's cached attributes are not invalidated for the new atime, because the kernel
-   * refreshes them after a READ anyway. An invalidation could make the kernel discard a size
-   * that it is about to receive, and during a concurrent truncation a reader would then see an
-   * empty file. */
-  qfs_atime_note_locked(call->fs, inode, call->fi.flags);
+  /* The kernel refreshes the atime after a READ, but needs none for cached pages or an empty file. */
+  if (qfs_atime_note_locked(call->fs, inode, call->fi.flags) &&
+      (inode->fills != inode->clean_fills || inode->record->attr.size == 0))
+    qfs_effects_of_silent_read_locked(call->fs, handle);
   answer_locked(call, handle);
 }
 
@@ -344,7 +343,7 @@ static void create_pending_locked(QfsCall *call, const char *key, guint64 number
   call->fi.noflush = 1;
   /* Update the directory's times now rather than when the file is stored, because the kernel
    * requests them again after this reply. */
-  qfs_inode_touch_dir_locked(fs, call->dir, call->attr.btime_ns);
+  qfs_effects_of_deferred_create_locked(fs, call->dir, call->attr.btime_ns);
   answer_locked(call, handle);
 }
 
@@ -367,8 +366,7 @@ static void create_done(QfsCall *call, QfsRequest *request) {
     return;
   }
   QFS_LOCK_SCOPE(fs);
-  qfs_inode_touch_dir_locked(fs, call->dir, request->now_ns);
-  qfs_new_names_add_locked(fs, request->key);
+  qfs_effects_of_call_locked(fs, request, call->dir, NULL);
   call->inode =
       qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, TRUE);
   int access = call->fi.flags & O_ACCMODE;

@@ -8,6 +8,7 @@
 #include "fs/file/patches.h"
 #include "fs/file/value.h"
 #include "fs/inode/atime.h"
+#include "fs/inode/effects.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
 #include "fs/ops/control.h"
@@ -653,6 +654,7 @@ static void copy_advance(Copy *copy) {
   } else {
     qfs_fs_lock(reader->fs);
     qfs_reader_advance_locked(reader->handle, copy->from, copy->copied);
+    qfs_effects_of_silent_read_locked(reader->fs, reader->handle);
     qfs_fs_unlock(reader->fs);
     fuse_reply_write(reader->req, copy->copied);
     if (replier != reader)

@@ -1,19 +1,16 @@
-/* rpc.c - keeps the kernel's caches consistent with the store during `quorumfs put` and
- * `quorumfs delete` (fs/control/rpc.c), and when a file expires (reaper.h).
+/* rpc.c - takes exclusive use of an inode and preserves its data during `quorumfs put` and
+ * `quorumfs delete` (fs/control/rpc.c), and when a file expires (reaper.h). The side effects of these
+ * changes are in fs/inode/effects.h.
  *
  * After a put, the name gets a new inode, as if another file had been renamed over it. A process
  * that has the old value open, or is opening it, can therefore read that value to its end
  * (fs/inode/unlinked.h).
  */
-#include "fs/fuse/notify.h"
+#include "fs/inode/effects.h"
 #include "fs/inode/links.h"
-#include "fs/inode/new_names.h"
-#include "fs/inode/path.h"
 #include "fs/inode/unlinked.h"
 #include "fs/ops/control.h"
 #include "fs/ops/due.h"
-
-/* --- Before a put or delete: take exclusive use of the inode and preserve its data --- */
 
 static void run_rpc(QfsCall *call);
 
@@ -21,39 +18,13 @@ static void answer(gpointer call) {
   qfs_call_reply_data(call);
 }
 
-static void add_parent_locked(const QfsFs *fs, const char *key, GArray *inos) {
-  const QfsInode *dir = qfs_paths_parent_locked(fs, key);
-  if (dir != NULL)
-    g_array_append_val(inos, dir->ino);
-}
-
-/* Sets the `extra` of a command's call to an array with the node IDs of the file and of the
- * directories of its hard links. They must be noted before the change detaches the inode. */
-static void note_affected_locked(QfsCall *call) {
-  GArray *inos = g_array_new(FALSE, FALSE, sizeof(fuse_ino_t));
-  call->extra = inos;
-  call->extra_free = (GDestroyNotify)g_array_unref;
-  if (call->inode == NULL)
-    return;
-  g_array_append_val(inos, call->inode->ino);
-  if (call->inode->links == NULL)
-    return;
-  GHashTableIter iter;
-  gpointer name;
-  for (g_hash_table_iter_init(&iter, call->inode->links);
-       g_hash_table_iter_next(&iter, &name, NULL);)
-    add_parent_locked(call->fs, name, inos);
-}
-
-/* Replies once the changed file has been dropped from the kernel's caches. The command waits for no
- * directory that does not contain the file (N3 in notify.h). */
-static void answer_after_invalidation(QfsCall *call) {
-  g_autoptr(GArray) inos = g_steal_pointer(&call->extra);
-  qfs_fs_lock(call->fs);
-  add_parent_locked(call->fs, call->name, inos);
-  qfs_fs_unlock(call->fs);
-  qfs_notify_fence(call->fs->notify, (const fuse_ino_t *)inos->data, inos->len, answer, call);
-}
+/* The `extra` of a call. Only an expiry has a callback, and its call has no handle. */
+typedef struct {
+  QfsDaemonChange *change;
+  QfsStatus status;
+  QfsExpireDone done;
+  gpointer user_data;
+} Progress;
 
 static void carried_out(int error, GBytes *data, gpointer user_data) {
   QfsCall *call = user_data;
@@ -68,12 +39,14 @@ static void carried_out(int error, GBytes *data, gpointer user_data) {
     qfs_calls_run(woken);
   }
   call->data = data;
+  QfsDaemonChange *change = ((Progress *)call->extra)->change;
+  /* An expiry waits for no invalidation. */
+  const gboolean waits = error == 0 && call->handle != NULL;
+  qfs_effects_end(change, waits ? answer : NULL, call);
   if (error != 0)
     qfs_call_reply_errno(call, error);
-  else if (call->handle == NULL) /* An expiry waits for no invalidation. */
+  else if (!waits)
     answer(call);
-  else
-    answer_after_invalidation(call);
 }
 
 /* Creates an inode for the file that is about to be replaced. The kernel might look the file up
@@ -89,20 +62,13 @@ static void file_found(QfsCall *call, QfsRequest *request) {
   run_rpc(call);
 }
 
-/* The `extra` of a call that deletes an expired file. Such a call has no handle. */
-typedef struct {
-  QfsStatus status;
-  QfsExpireDone done;
-  gpointer user_data;
-} Expiry;
-
 static void expired(QfsRequest *request, gpointer user_data) {
   QfsCall *call = user_data;
   QfsFs *fs = call->fs;
-  ((Expiry *)call->extra)->status = request->status;
+  ((Progress *)call->extra)->status = request->status;
   qfs_fs_log_failure(fs, "expiry", request->key, request->status);
   if (request->status == QFS_OK || request->status == QFS_UNKNOWN)
-    qfs_rpc_changed(request->key, request, fs);
+    qfs_effects_of_daemon(request->key, request, fs);
   carried_out(0, NULL, call);
   qfs_fs_request_end(fs, request);
 }
@@ -125,8 +91,7 @@ static void execute(gpointer data) {
 }
 
 static void execute_locked(QfsCall *call) {
-  if (call->handle != NULL)
-    note_affected_locked(call);
+  ((Progress *)call->extra)->change = qfs_effects_begin_locked(call->fs, call->name, call->inode);
   qfs_fs_defer_locked(call->fs, execute, call);
 }
 
@@ -181,6 +146,10 @@ gboolean qfs_rpc_read_call(QfsCall *call) {
 void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key) {
   QfsFs *fs = call->fs;
   call->operation = operation;
+  if (call->extra == NULL) {
+    call->extra = g_new0(Progress, 1);
+    call->extra_free = g_free;
+  }
   qfs_fs_lock(fs);
   qfs_inode_unref_locked(fs, g_steal_pointer(&call->inode));
   qfs_fs_unlock(fs);
@@ -190,44 +159,17 @@ void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key) {
 }
 
 static void expiry_ended(gpointer data) {
-  g_autofree Expiry *expiry = data;
+  g_autofree Progress *expiry = data;
   expiry->done(expiry->status, expiry->user_data);
 }
 
 void qfs_rpc_expire(QfsFs *fs, char *key, QfsExpireDone done, gpointer user_data) {
   QfsCall *call = qfs_call_new_internal(fs);
-  call->extra = g_memdup2(&(Expiry){QFS_CANCELED, done, user_data}, sizeof(Expiry));
+  call->extra = g_memdup2(&(Progress){NULL, QFS_CANCELED, done, user_data}, sizeof(Progress));
   call->extra_free = expiry_ended;
   qfs_rpc_change_call(call, QFS_OPERATION_NONE, key);
 }
 
-/* --- After a put or delete: invalidate the kernel's cached entry for the name --- */
-
-/* Returns TRUE if `request` has made the name `key` exist. */
-static gboolean adds_name(const QfsRequest *request, const char *key) {
-  return request != NULL && request->status == QFS_OK && qfs_record_exists(request->record) &&
-         !qfs_record_exists(request->replaced) &&
-         strcmp(key, request->key2 != NULL ? request->key2 : request->key) == 0;
-}
-
-void qfs_rpc_changed(const char *key, const QfsRequest *request, gpointer data) {
-  QfsFs *fs = data;
-  /* A key that begins with a slash is internal, such as the key of a hard-linked file. */
-  gboolean own = *key == '/';
-  if (fs == NULL || (own && !qfs_key_is_in(key, QFS_LINK_DIR)))
-    return;
-  qfs_fs_lock(fs);
-  fs->generation++;
-  QfsInode *inode = qfs_inode_by_key_locked(fs, key);
-  if (!own && adds_name(request, key) && (inode == NULL || !inode->pending))
-    qfs_new_names_add_locked(fs, key);
-  if (!own)
-    qfs_paths_forget_name_locked(fs, key, inode != NULL && qfs_inode_is_dir(inode));
-  GSList *pins = fs->sharing->rpc_changed_locked(fs, key, request);
-  qfs_fs_unlock(fs);
-  qfs_fs_drop_pins(fs, pins);
-}
-
 void qfs_fs_key_changed(const char *key, gpointer fs) {
-  qfs_rpc_changed(key, NULL, fs);
+  qfs_effects_of_daemon(key, NULL, fs);
 }

@@ -18,6 +18,7 @@ subjects = {
   'commands': {
     'expiry': {'tier': 'default'},
     'due_keys': {'tier': 'default'},
+    'effects': {'tier': 'default'},
     'completion': {'tier': 'full'},
     'config': {'tier': 'full'},
     'copy': {'tier': 'full', 'soak': ['COPY_ROUNDS=8']},
@@ -77,6 +78,7 @@ subjects = {
     'etcd_bucket': {'tier': 'full'},
     'etcd_claims': {'tier': 'full', 'soak': ['JOBS=300', 'KILLS=100']},
     'etcd_election': {'tier': 'full', 'soak': ['TERMS=20']},
+    'etcd_effects': {'tier': 'full'},
     'etcd_expiry': {'tier': 'full', 'soak': []},
     'etcd_failover': {'tier': 'full'},
     'etcd_guide': {'tier': 'system'},
@@ -243,7 +245,7 @@ not_over_etcd = {
   'it tests the test scripts': ['harness'],
 }
 # --full runs these tests over etcd, and --system runs the others.
-etcd_core = ['basics', 'timestamps', 'put', 'names', 'overwrite', 'watch', 'expiry', 'due_keys']
+etcd_core = ['basics', 'timestamps', 'put', 'names', 'overwrite', 'watch', 'expiry', 'due_keys', 'effects']
 # A write over etcd takes milliseconds, so the tests do less work there.
 etcd_sizes = ['SMALLER=20', 'CRASH_ROUNDS=1', 'ENTRIES=600',
   'EXERCISE_SEEDS=1', 'KILLS=3', 'KILL_ROUNDS=2', 'LARGE_MIB=16', 'NAMES=100',
