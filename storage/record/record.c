@@ -93,9 +93,11 @@ QfsRecord *qfs_record_new_placeholder(const char *key, guint64 seq, const QfsRec
 gboolean qfs_record_displaces(const QfsRecord *record, const QfsRecord *stored) {
   if (!record->is_placeholder)
     return record->seq >= stored->seq || BROKEN(older_version_replaces_placeholder);
-  return (record->seq > stored->seq &&
-          (stored->is_placeholder || record->timestamp != stored->timestamp)) ||
-         BROKEN(placeholder_replaces_good_copy);
+  /* Explicit timestamps let different versions share a timestamp, so it does not identify one. */
+  const gboolean is_same_version =
+      !stored->is_placeholder && record->timestamp == stored->timestamp &&
+      (record->birth == stored->birth || BROKEN(placeholder_yields_to_equal_timestamp));
+  return (record->seq > stored->seq && !is_same_version) || BROKEN(placeholder_replaces_good_copy);
 }
 
 static gboolean is_value_valid(const QfsRecord *record) {

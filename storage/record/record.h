@@ -265,7 +265,8 @@ int qfs_record_compare(const QfsRecord *a, const QfsRecord *b);
 /* Returns TRUE if `record` must replace `stored`, where at least one of them is a placeholder. The
  * version of a corrupt row is unknown, so sequence numbers decide. An intact record replaces a
  * placeholder with the same or a lower sequence number. A placeholder replaces only a row with a
- * lower sequence number, and never an intact row with the same timestamp. */
+ * lower sequence number, and never an intact copy of the same version, which has the same
+ * timestamp and `birth`. */
 gboolean qfs_record_displaces(const QfsRecord *record, const QfsRecord *stored);
 
 /* Returns the canonical encoding of the record, which is used for checksums and to order

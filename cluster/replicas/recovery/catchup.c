@@ -884,6 +884,11 @@ void qfs_catchup_consider(QfsCoordinator *c) {
       /* Delay the catch-up until the rebalance has decided what remains of the keys that lost
        * all their replicas. */
       continue;
+    if (qfs_repairs_follow_recovery(c) && !BROKEN(catchup_spreads_repairable_placeholder))
+      /* A repair takes placeholders on a write quorum as proof that the corrupt write was
+       * acknowledged, and then gives up the intact previous version. Copying the placeholder of an
+       * interrupted write would create that proof. */
+      continue;
     if (may_catch_up(c, i))
       qfs_catchup_start(c, peer);
   }

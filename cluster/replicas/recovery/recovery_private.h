@@ -18,8 +18,9 @@
 G_BEGIN_DECLS
 
 typedef struct {
-  QfsChunk id; /* The name of the chunk row, without data. */
-  QfsNodeSet at;
+  QfsChunk id;        /* The name of the chunk row, without data. */
+  QfsNodeSet at;      /* The nodes that have the row and have not reported it as corrupt. */
+  QfsNodeSet corrupt; /* The nodes that have reported it as corrupt. */
 } QfsFoundChunk;
 
 typedef struct {

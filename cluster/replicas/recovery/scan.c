@@ -230,6 +230,29 @@ static void fetch_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
   qfs_rpc_send(c, peer, message, chunk_found, step);
 }
 
+/* Returns TRUE if the other nodes have every acknowledged write, and can start without `nodes`. */
+static gboolean can_start_without(const QfsCoordinator *c, QfsNodeSet nodes) {
+  const QfsRecovery *r = c->recovery;
+  const QfsNodeSet missing = nodes | (c->view.base & ~r->members);
+  return !c->serving && qfs_set_size(missing) < qfs_write_quorum(qfs_replicas(c)) &&
+         qfs_view_has_majority(c, qfs_peers_alive(c) & ~nodes) &&
+         qfs_view_allows(c, r->members & ~nodes);
+}
+
+/* Handles a chunk row of which every copy is corrupt. Completing its write would make a part of the
+ * file unreadable. If that write cannot have been acknowledged, the recovery starts again without
+ * the nodes that have it, and their catch-up restores the previous version. */
+static void chunk_is_corrupt(QfsCoordinator *c, const QfsFoundChunk *found) {
+  if (!can_start_without(c, found->corrupt) || BROKEN(recovery_completes_corrupt_write)) {
+    send_chunk(c, &found->id);
+    return;
+  }
+  /* The first failure ends the recovery, which frees `found`. */
+  for (QfsNodeSet rest = found->corrupt; rest != 0; rest &= rest - 1)
+    qfs_peer_fail(c, &c->peer[__builtin_ctzll(rest) + 1], "an unacknowledged write is corrupt",
+                  FALSE);
+}
+
 static void chunk_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree QfsRecoveryStep *step = data;
   if (qfs_recovery_reply_ok(c, peer, reply, step)) {
@@ -239,10 +262,11 @@ static void chunk_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
       recovery_one_done(c);
   } else if (reply != NULL && reply->bad != NULL && qfs_recovery_is_current(c, step)) {
     step->chunk->at &= ~QFS_NODE_BIT(peer->index);
+    step->chunk->corrupt |= QFS_NODE_BIT(peer->index);
     if (step->chunk->at != 0)
       fetch_chunk(c, step->chunk);
     else
-      send_chunk(c, &step->chunk->id);
+      chunk_is_corrupt(c, step->chunk);
   }
 }
 

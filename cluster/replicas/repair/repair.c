@@ -616,6 +616,15 @@ gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key) {
   return FALSE;
 }
 
+gboolean qfs_repairs_follow_recovery(QfsCoordinator *c) {
+  for (const GList *link = c->repair.queue.head; link != NULL; link = link->next) {
+    const QfsRepair *repair = link->data;
+    if (repair->is_recent && !repair->awaits_node && qfs_readable(c, repair->hash) != 0)
+      return qfs_can_write(c);
+  }
+  return FALSE;
+}
+
 void qfs_repairs_consider(QfsCoordinator *c) {
   look_at_lost(c);
   if (g_queue_is_empty(&c->repair.queue) || !qfs_can_write(c) || c->view_dirty || c->closing ||
@@ -694,6 +703,8 @@ void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad,
   }
   repair->subjects |= bit;
   repair->reported |= bit;
+  repair->is_recent |=
+      c->recovery != NULL && bad->placeholder != NULL && bad->placeholder->seq > c->durable_mark;
   qfs_wake_at(c, c->env->now_us(c->env));
 }
 

@@ -70,9 +70,32 @@ gboolean sim_disk_plant(SimDisk *disk, const char *key, const QfsRecord *record)
   return TRUE;
 }
 
+static gboolean has_record(SimDisk *disk, gconstpointer record) {
+  g_autoptr(QfsRecord) own = sim_disk_record(disk, ((const QfsRecord *)record)->key);
+  return qfs_record_compare(own, record) == 0;
+}
+
+static gboolean has_chunk(SimDisk *disk, gconstpointer chunk);
+
+/* Returns TRUE if the row may be corrupted. The faults leave a good copy of each acknowledged write,
+ * but an unacknowledged write may have only one copy. The store discards such a write if it is
+ * corrupt, provided that the other replicas show that it was not acknowledged. With --unlimited
+ * they may be unable to, and the store rightly reports a loss, which the checks do not model. The
+ * scenarios in directed_corruption.c cover that case instead. */
+static gboolean may_corrupt(Sim *sim, gboolean (*has)(SimDisk *, gconstpointer),
+                            gconstpointer row) {
+  guint copies = 0;
+  if (!sim->options.unlimited)
+    return TRUE;
+  for (guint i = 1; i <= sim->nodes_all; i++)
+    copies += has(&sim->disk[i], row);
+  return copies > 1;
+}
+
 gboolean sim_disk_corrupt_row(SimDisk *disk, const char *key) {
   g_autoptr(QfsRecord) record = sim_disk_record(disk, key);
-  if (!disk->writer_open || record == NULL || disk->corrupt)
+  if (!disk->writer_open || record == NULL || disk->corrupt ||
+      !may_corrupt(disk->sim, has_record, record))
     return FALSE;
   if (disk->mem != NULL)
     mem_disk_corrupt_row(disk->mem, key);
@@ -115,6 +138,17 @@ static QfsReplica *looker(SimDisk *disk, QfsReplica **out_own) {
   return disk->mem != NULL ? *out_own : sim_disk_peek(disk);
 }
 
+static gboolean has_chunk(SimDisk *disk, gconstpointer chunk) {
+  g_autoptr(QfsReplica) own = NULL;
+  g_autoptr(QfsChunk) copy = NULL;
+  sim_vfs_set_quiet(TRUE);
+  QfsReplica *from = looker(disk, &own);
+  if (from != NULL)
+    from->ops->chunk_exact(from, chunk, &copy, NULL);
+  sim_vfs_set_quiet(FALSE);
+  return copy != NULL;
+}
+
 /* Applies the SQL statement `change` to one chunk row through a separate SQLite connection. */
 static gboolean change_chunk_in_file(SimDisk *disk, const QfsChunk *id, const char *change) {
   const guint64 sign = G_GUINT64_CONSTANT(1) << 63;
@@ -135,28 +169,34 @@ gboolean sim_disk_corrupt_chunk(SimDisk *disk) {
   g_autoptr(QfsReplica) own = NULL;
   g_autoptr(GPtrArray) rows = qfs_chunks_new();
   g_autoptr(GPtrArray) bad = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_bad_row_free);
-  gboolean more, ok = FALSE;
+  gboolean more;
   if (!disk->writer_open || disk->corrupt)
     return FALSE;
   sim_vfs_set_quiet(TRUE);
   QfsReplica *from = looker(disk, &own);
-  if (from != NULL && from->ops->chunk_walk(from, NULL, NULL, TRUE, 1000, rows, bad, &more, NULL) &&
-      rows->len > 0) {
-    QfsChunk *id =
-        g_memdup2(rows->pdata[sim_random_below(&disk->sim->random, rows->len)], sizeof *id);
-    id->data = NULL;
-    if (disk->mem != NULL)
-      mem_disk_corrupt_chunk(disk->mem, id);
-    ok = disk->mem != NULL ||
-         change_chunk_in_file(disk, id, "UPDATE chunk SET data = data || x'00'");
-    SIM_TRACE(disk->sim,
-              "disk %u: chunk %" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT
-              " of object %08x is corrupted",
-              disk->node, id->index, id->version, (guint)id->object.unique);
-    g_ptr_array_add(disk->bad_chunks, id);
-    disk->lost = disk->ever_lost = disk->rolled_back = TRUE;
-  }
+  const gboolean has_rows =
+      from != NULL && from->ops->chunk_walk(from, NULL, NULL, TRUE, 1000, rows, bad, &more, NULL) &&
+      rows->len > 0;
   sim_vfs_set_quiet(FALSE);
+  if (!has_rows)
+    return FALSE;
+  const QfsChunk *row = rows->pdata[sim_random_below(&disk->sim->random, rows->len)];
+  if (!may_corrupt(disk->sim, has_chunk, row))
+    return FALSE;
+  QfsChunk *id = g_memdup2(row, sizeof *id);
+  id->data = NULL;
+  if (disk->mem != NULL)
+    mem_disk_corrupt_chunk(disk->mem, id);
+  sim_vfs_set_quiet(TRUE);
+  const gboolean ok =
+      disk->mem != NULL || change_chunk_in_file(disk, id, "UPDATE chunk SET data = data || x'00'");
+  sim_vfs_set_quiet(FALSE);
+  SIM_TRACE(disk->sim,
+            "disk %u: chunk %" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT
+            " of object %08x is corrupted",
+            disk->node, id->index, id->version, (guint)id->object.unique);
+  g_ptr_array_add(disk->bad_chunks, id);
+  disk->lost = disk->ever_lost = disk->rolled_back = TRUE;
   return ok;
 }
 

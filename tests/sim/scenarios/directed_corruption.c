@@ -609,7 +609,157 @@ static void test_scrub_restores_missing_tombstone(void) {
   harness_free(harness);
 }
 
+/* ---- Corrupt rows of which there are few copies ---- */
+
+static QfsRequest *stamped(QfsRequest *request, guint64 timestamp) {
+  request->flags |=
+      request->type == QFS_REQUEST_REMOVE ? (guint)QFS_REMOVE_TIMESTAMP : QFS_WRITE_TIMESTAMP;
+  request->timestamp = timestamp;
+  return request;
+}
+
+/* Node 1 misses `change`, whose timestamp is that of the version which it replaces. Node 1 then
+ * catches up from a corrupt row. Returns the store after the only good copy has returned. */
+static Harness *catch_up_from_corrupt_tie(const char *first, QfsRequest *change) {
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_wait(harness, stamped(harness_put_request("key", first), 7)), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_make_unavailable(harness, 1);
+  if (harness_wait(harness, stamped(change, 7)) != QFS_OK ||
+      qfs_record_compare(harness_row(harness, 1, "key"), harness_row(harness, 2, "key")) == 0) {
+    harness_free(harness);
+    return NULL; /* The change has lost the tie. */
+  }
+  harness_wait_idle(harness, NODES(2, 3));
+  harness_kill(harness);
+  mem_disk_corrupt_row(harness->node[2].disk, "key");
+  harness->unavailable = NODES(3);
+  g_assert_true(harness_start(harness));
+  harness_run_until(harness, has_joined, GUINT_TO_POINTER(1));
+  harness_run(harness, 10 * HARNESS_SECOND);
+  g_assert_cmpint(harness_read(harness, "key"), ==, QFS_IO);
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_run(harness, 10 * HARNESS_SECOND);
+  return harness;
+}
+
+static void test_repair_does_not_restore_loser_of_a_tie(void) {
+  Harness *harness =
+      catch_up_from_corrupt_tie("value", qfs_request_new(QFS_REQUEST_REMOVE, "key", NULL, NULL));
+  harness_assert_value(harness, "key", NULL);
+  harness_free(harness);
+
+  /* The digests decide which of two values wins. */
+  const char *winner = "two";
+  harness = catch_up_from_corrupt_tie("one", harness_put_request("key", winner));
+  if (harness == NULL) {
+    winner = "one";
+    harness = catch_up_from_corrupt_tie("two", harness_put_request("key", winner));
+  }
+  harness_assert_value(harness, "key", winner);
+  harness_free(harness);
+}
+
+/* Leaves a store in which node 1 is out of sync, and node 2 has the only copy of an unacknowledged
+ * version of `key`. That copy is corrupt. The daemon is not running. */
+static void corrupt_unacknowledged_record(Harness *harness, const char *key) {
+  g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(harness->nodes));
+  harness_make_unavailable(harness, 1);
+  harness_wait_idle(harness, qfs_set_all(harness->nodes) & ~NODES(1));
+  harness_write_only_to(harness, NODES(2), harness_put_request(key, "new"));
+  mem_disk_corrupt_row(harness->node[2].disk, key);
+  harness->unavailable = 0;
+}
+
+static void test_catchup_does_not_spread_corrupt_unacknowledged_record(void) {
+  /* The repair is slower than the catch-up of node 1. Node 3 has the acknowledged version. */
+  Harness *harness = harness_new(3, 3);
+  corrupt_unacknowledged_record(harness, "key");
+  harness_drop_replies(harness, 3, HARNESS_TYPE(INSPECT));
+  g_assert_true(harness_start(harness));
+  harness_run(harness, HARNESS_SECOND / 10);
+  harness_drop_replies(harness, 3, 0);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_run(harness, 10 * HARNESS_SECOND);
+  harness_assert_value(harness, "key", "old");
+  harness_free(harness);
+}
+
+static void test_corrupt_only_replica_in_sync_is_reported_as_lost(void) {
+  /* With two replicas, these are more faults than the store tolerates. It cannot know whether the
+   * corrupt write was acknowledged, so it must not serve the older version of node 1. */
+  Harness *harness = harness_new(4, 2);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 2));
+  corrupt_unacknowledged_record(harness, key);
+  harness_start(harness);
+  harness_wait_idle(harness, qfs_set_all(4));
+  harness_run(harness, 10 * HARNESS_SECOND);
+  g_assert_true(qfs_record_is_lost(harness_row(harness, 1, key)));
+  g_assert_cmpint(harness_read(harness, key), ==, QFS_IO);
+  g_assert_cmpint(harness_put(harness, key, "again"), ==, QFS_OK);
+  harness_assert_value(harness, key, "again");
+  harness_free(harness);
+}
+
+static void corrupt_newest_chunk(Harness *harness, guint node) {
+  MemDisk *disk = harness->node[node].disk;
+  const QfsChunk *newest = NULL;
+  for (GTreeNode *at = g_tree_node_first(disk->chunks); at != NULL; at = g_tree_node_next(at))
+    if (newest == NULL || ((const QfsChunk *)g_tree_node_key(at))->version > newest->version)
+      newest = g_tree_node_key(at);
+  mem_disk_corrupt_chunk(disk, newest);
+}
+
+/* Only `holders` receive a patch of a durable value before a crash, and it is corrupt on them. */
+static void check_corrupt_unacknowledged_patch(guint nodes, guint replicas, QfsNodeSet holders) {
+  Harness *harness = harness_new(nodes, replicas);
+  g_autofree char *key = harness_key(harness, "key", qfs_set_all(replicas));
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  g_assert_cmpint(harness_put(harness, key, value), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(nodes));
+  QfsRequest *patch = harness_put_request(key, "patch");
+  patch->flags = QFS_WRITE_PATCH;
+  patch->offset = 100;
+  for (guint i = 1; i <= nodes; i++)
+    harness_drop_requests(harness, i,
+                          qfs_set_has(holders, i) ? 0 : HARNESS_TYPE(APPLY) | HARNESS_TYPE(CHUNKS));
+  harness_submit(harness, patch);
+  harness_run(harness, HARNESS_SECOND / 100);
+  g_assert_false(harness_is_answered(patch));
+  harness_kill(harness);
+  qfs_request_free(patch);
+  for (guint i = 1; i <= nodes; i++) {
+    harness_drop_requests(harness, i, 0);
+    if (qfs_set_has(holders, i))
+      corrupt_newest_chunk(harness, i);
+  }
+  harness_start(harness);
+  harness_wait_idle(harness, qfs_set_all(nodes));
+  harness_run(harness, 10 * HARNESS_SECOND);
+  harness_assert_value(harness, key, value);
+  for (guint i = 1; i <= nodes; i++)
+    g_assert_cmpuint(bad_chunks(harness, i), ==, 0);
+  harness_free(harness);
+}
+
+static void test_recovery_discards_corrupt_unacknowledged_patch(void) {
+  check_corrupt_unacknowledged_patch(3, 3, NODES(1));
+  check_corrupt_unacknowledged_patch(4, 2, NODES(2));
+  check_corrupt_unacknowledged_patch(5, 3, NODES(3));
+  check_corrupt_unacknowledged_patch(5, 5, NODES(2, 4));
+}
+
 void directed_corruption_add(void) {
+  harness_add("/corruption/repair-does-not-restore-loser-of-a-tie",
+              test_repair_does_not_restore_loser_of_a_tie);
+  harness_add("/corruption/catchup-does-not-spread-corrupt-unacknowledged-record",
+              test_catchup_does_not_spread_corrupt_unacknowledged_record);
+  harness_add("/corruption/corrupt-only-replica-in-sync-is-reported-as-lost",
+              test_corrupt_only_replica_in_sync_is_reported_as_lost);
+  harness_add("/corruption/recovery-discards-corrupt-unacknowledged-patch",
+              test_recovery_discards_corrupt_unacknowledged_patch);
   harness_add("/corruption/scrub-restores-missing-tombstone",
               test_scrub_restores_missing_tombstone);
   harness_add("/corruption/scrub-restores-newest-chunk-row", test_scrub_restores_newest_chunk_row);
