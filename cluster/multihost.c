@@ -17,7 +17,9 @@ static void member_clear(gpointer data) {
 }
 
 static void host_clear(gpointer data) {
-  g_free(((QfsHostStatus *)data)->name);
+  QfsHostStatus *host = data;
+  g_free(host->name);
+  g_free(host->version);
 }
 
 QfsMultihostStatus *qfs_multihost_status_new(void) {

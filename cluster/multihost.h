@@ -84,7 +84,8 @@ typedef struct {
 } QfsMemberStatus;
 
 typedef struct {
-  char *name; /* Name of the mount, as "HOSTNAME:MOUNTPOINT". */
+  char *name;    /* Name of the mount, as "HOSTNAME:MOUNTPOINT". */
+  char *version; /* The host's version of quorumfs, or NULL if it is too old to announce it. */
   gboolean is_this;
   /* TRUE if a write has been waiting for more than a second for this host to invalidate its
    * cache. */
@@ -124,9 +125,10 @@ typedef struct {
   char *bucket_fault;
   char *warning;   /* A warning about the etcd version or the mount options, or NULL. */
   gboolean is_new; /* This mount created the store. */
-  /* etcd was wiped or restored from a backup, or another cluster has taken over the store, so this
-   * mount no longer serves requests. */
+  /* etcd was wiped or restored from a backup, another cluster has taken over the store, or the
+   * store was converted to a later format, so this mount no longer serves requests. */
   gboolean is_lost;
+  gboolean is_outdated; /* `is_lost` is due to a conversion, which `last_fault` explains. */
   QfsOwnership ownership;
   /* This host found a missing or corrupt blob of file data in the last hour. */
   gboolean found_corruption;
@@ -182,7 +184,8 @@ typedef struct {
   /* File with the S3 credentials as "KEY:SECRET". If NULL, $AWS_ACCESS_KEY_ID and
    * $AWS_SECRET_ACCESS_KEY are used. */
   char *chunks_key_file;
-  char *host_name; /* Name under which this mount appears in the status of all hosts. */
+  char *host_name;          /* Name under which this mount appears in the status of all hosts. */
+  const char *host_version; /* The version of quorumfs that appears with it, a static string. */
   gboolean read_leases;
   /* Maximum age of the data that a read may return. 0 disables stale reads. */
   guint stale_reads_ms;

@@ -207,8 +207,8 @@ gboolean etcd_host_has_lost_lock(EtcdHost *host, guint64 number) {
 
 /* ---- Creating and closing a host ---- */
 
-EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignFunc listener,
-                        QfsChangeFunc watcher, gpointer user_data) {
+EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, const char *format,
+                        QfsForeignFunc listener, QfsChangeFunc watcher, gpointer user_data) {
   EtcdHost *host = g_new0(EtcdHost, 1);
   host->config = config;
   host->io = (EtcdIo){.env = env, .wake = step, .user_data = host};
@@ -218,7 +218,7 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignF
       g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, (GDestroyNotify)g_queue_free);
   host->staged =
       g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, (GDestroyNotify)qfs_record_unref);
-  etcd_mirror_init(&host->mirror, &host->io, follow);
+  etcd_mirror_init(&host->mirror, &host->io, format, follow);
   etcd_session_init(&host->session, &host->mirror, &config->etcd);
   host->session.is_read_only = config->is_read_only;
   etcd_commits_init(&host->commits, &host->session);

@@ -20,10 +20,10 @@ G_BEGIN_DECLS
 
 typedef struct EtcdHost EtcdHost;
 
-/* Creates a host, which begins to join the store at its first tick. `env` and `config` are
- * borrowed. */
-EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, QfsForeignFunc listener,
-                        QfsChangeFunc watcher, gpointer user_data);
+/* Creates a host, which begins to join the store at its first tick. `format` is the value of
+ * ETCD_FORMAT_KEY with which the store was opened. `env`, `config` and `format` are borrowed. */
+EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, const char *format,
+                        QfsForeignFunc listener, QfsChangeFunc watcher, gpointer user_data);
 /* Returns TRUE once the host has joined the store and has checked who owns the bucket. A host that
  * has found etcd too full to join is ready too, but can only read. */
 gboolean etcd_host_is_ready(EtcdHost *host);
@@ -47,7 +47,7 @@ void etcd_host_discard(EtcdHost *host, QfsObjectId object);
 /* Fills in the host's part of the status: `quorum`, the counters, and the fields of garbage
  * collection and of the scrub. In status->multihost, which must be allocated, it sets hosts,
  * revision, lease_left_ms, lost_locks, last_fault, lacks_bucket, found_corruption, is_lost,
- * ownership, is_nearly_full, conflicts, sessions, blobs_collected and compactions. */
+ * is_outdated, ownership, is_nearly_full, conflicts, sessions, blobs_collected and compactions. */
 void etcd_host_status(EtcdHost *host, QfsEngineStatus *status);
 
 /* Any thread may call the following five functions. They implement the operations of the same

@@ -20,14 +20,21 @@ static void count_keys(const EtcdMirror *mirror, const char *table,
   }
 }
 
+static char *text_of(const EtcdSlot *slot) {
+  gsize len;
+  const char *text = g_bytes_get_data(slot->value, &len);
+  return g_strndup(len > 0 ? text : "", len);
+}
+
 static void list_hosts(const EtcdHost *host, GArray *hosts) {
   g_autoptr(GArray) sessions = g_array_new(FALSE, FALSE, sizeof(guint64));
   const guint64 awaited = etcd_visibility_awaited(&host->visibility);
-  ETCD_FOR_EACH (seat, &host->mirror, ETCD_SEATS) {
+  ETCD_FOR_EACH_SEAT (seat, &host->mirror) {
     const guint64 session = etcd_session_of(seat->key);
-    gsize len;
-    const char *name = g_bytes_get_data(seat->value, &len);
-    const QfsHostStatus other = {.name = g_strndup(len > 0 ? name : "", len),
+    const EtcdSlot *version =
+        etcd_mirror_find(&host->mirror, etcd_key(ETCD_VERSIONS, session).text);
+    const QfsHostStatus other = {.name = text_of(seat),
+                                 .version = version != NULL ? text_of(version) : NULL,
                                  .is_this = session == host->session.id,
                                  .is_awaited = session == awaited};
     g_array_append_val(hosts, other);
@@ -66,6 +73,7 @@ void etcd_host_status(EtcdHost *host, QfsEngineStatus *status) {
   QfsMultihostStatus *multihost = status->multihost;
   const gint64 left_us = host->session.valid_until_us - etcd_now_us(&host->io);
   multihost->is_lost = host->io.loss != NULL;
+  multihost->is_outdated = host->io.is_outdated;
   status->quorum = !multihost->is_lost && is_in_touch(host);
   status->clock_lead_s =
       qfs_hybrid_clock_lead_s(&host->session.clock, host->io.env->wall_ns(host->io.env) / 1000000);
@@ -80,6 +88,10 @@ void etcd_host_status(EtcdHost *host, QfsEngineStatus *status) {
   etcd_space_status(&host->space, multihost);
   multihost->conflicts = host->conflicts;
   multihost->sessions = host->session.count;
+  if (host->mirror.has_earlier_format)
+    qfs_multihost_status_warn(multihost,
+                              "the store has an earlier format, so hosts of an earlier version may "
+                              "show a change later than this one; upgrade all hosts");
   list_hosts(host, multihost->hosts);
   etcd_collector_status(&host->collector, status);
   etcd_scrub_status(&host->scrub, status);

@@ -3,6 +3,7 @@
 #include "cluster/multihost.h"
 #include "fs/cli/cli.h"
 #include "fs/daemon/options.h"
+#include "fs/version.h"
 
 static gboolean parse_options(QfsOptions *options, char **lists) {
   g_autoptr(GError) error = NULL;
@@ -24,6 +25,7 @@ static int take_over(QfsEngineConfig *config) {
   g_autoptr(GError) error = NULL;
   config->etcd.takes_over = TRUE;
   config->etcd.host_name = g_strdup_printf("%s:takeover", g_get_host_name());
+  config->etcd.host_version = QFS_VERSION;
   QfsEngine *engine = qfs_engine_open_etcd(config, &error);
   if (engine == NULL) {
     cli_error("takeover: %s", error->message);

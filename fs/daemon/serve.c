@@ -16,6 +16,7 @@
 #include "fs/util/log.h"
 #include "fs/util/printable.h"
 #include "fs/util/shell.h"
+#include "fs/version.h"
 #include "storage/files/plain_file.h"
 #include "storage/files/process.h"
 
@@ -510,6 +511,7 @@ static gboolean listen_for_metrics(Serve *serve, GError **error) {
 static QfsEngine *open_etcd(Serve *serve, GError **error) {
   QfsEngineConfig *config = &serve->options->engine;
   config->etcd.host_name = g_strdup_printf("%s:%s", g_get_host_name(), serve->point->path);
+  config->etcd.host_version = QFS_VERSION;
   QfsEngine *engine = qfs_engine_open_etcd(config, error);
   if (engine == NULL)
     return NULL;

@@ -2,6 +2,8 @@
 #include "cluster/etcd/client/member.h"
 
 #include "cluster/etcd/client/rpc.h"
+#include "cluster/etcd/protocol/format.h"
+#include "cluster/etcd/protocol/schema.h"
 
 #define PROBE_US G_USEC_PER_SEC
 #define HURRIED_PROBE_US 90000
@@ -206,7 +208,10 @@ static const char *find_difference(const Member *member, const Pb__RangeResponse
     const ProtobufCBinaryData value =
         range->n_kvs == 1 ? range->kvs[0]->value : (ProtobufCBinaryData){0};
     g_autoptr(GBytes) format = g_bytes_new(value.data, value.len);
-    if (!g_bytes_equal(format, shared->format))
+    g_autoptr(GBytes) opened = g_bytes_new_static(shared->format, strlen(shared->format));
+    /* A converted store is still the same store. The host finds the conversion when it joins. */
+    g_autofree char *conversion = etcd_format_explain_conversion(shared->format, format);
+    if (!g_bytes_equal(format, opened) && conversion == NULL)
       return "the member no longer has this store's data";
   }
   /* A lower Raft term suggests that the cluster was restored from a backup. A term of 0 is

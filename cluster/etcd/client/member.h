@@ -13,8 +13,6 @@
 #include "cluster/etcd/client/http.h"
 #include "cluster/etcd/client/login.h"
 
-#define ETCD_FORMAT_KEY "format"
-
 /* A position in the Raft log of an etcd cluster. */
 typedef struct {
   guint64 index; /* Index of an entry in the log, or 0 if it is unknown. */
@@ -35,10 +33,9 @@ typedef struct {
   char *password;
   Http *http;
   guint64 cluster_id; /* ID of the etcd cluster, or 0 if no member has responded yet. */
-  GBytes *format;     /* Value of the store's "format" key, or NULL until the store is open. */
+  char *format;       /* Value of the store's "format" key, or NULL until the store is open. */
   gint64 revision;    /* The highest etcd revision that this host has seen. */
   LogPosition opened; /* The cluster's position when the store was opened, or zeros until then. */
-  gboolean has_earlier_format; /* A read-only mount has left the store unconverted. */
   void (*on_probed)(gboolean is_up, gpointer user_data);
   gpointer user_data;
 } MemberShared;

@@ -171,10 +171,6 @@ void members_status(const Members *members, QfsEngineStatus *status) {
         multihost,
         "etcd did not reveal its Raft index, so this mount cannot tell whether etcd was restored "
         "from a snapshot; let it read /metrics at etcd's client URLs, and mount again");
-  if (members->shared.has_earlier_format)
-    qfs_multihost_status_warn(multihost,
-                              "the store has an earlier format, so hosts of an earlier version may "
-                              "show a change later than this one; upgrade all hosts");
   if (members->chosen != NULL) {
     multihost->db_bytes = members->chosen->db_bytes;
     multihost->db_used_bytes = members->chosen->db_used_bytes;
@@ -243,7 +239,7 @@ void members_free(Members *members) {
   g_ptr_array_unref(members->all);
   g_free(members->shared.prefix);
   g_free(members->shared.password);
-  g_bytes_unref(members->shared.format);
+  g_free(members->shared.format);
   g_free(members->loss);
   g_free(members);
 }

@@ -60,7 +60,7 @@ void etcd_collector_clear(EtcdCollector *collector) {
  * received a command. If no host has a session because etcd is full, every host collects. */
 static gboolean is_on_duty(const EtcdCollector *collector) {
   const EtcdSession *session = collector->commits->session;
-  const EtcdSlot *first = etcd_mirror_next(session->mirror, ETCD_SEATS, NULL);
+  const EtcdSlot *first = etcd_next_seat(session->mirror, NULL);
   return collector->command.is_running ||
          (first != NULL ? etcd_session_of(first->key) == session->id : session->full_us != 0);
 }

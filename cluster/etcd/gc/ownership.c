@@ -1,5 +1,6 @@
 /* ownership.c - checks the claims in the bucket against etcd, and keeps them up to date. */
 #include "cluster/etcd/gc/ownership.h"
+#include "cluster/etcd/protocol/format.h"
 #include "cluster/etcd/values/blobs.h"
 #include "storage/broken.h"
 
@@ -103,7 +104,7 @@ static void begin_if_due(EtcdOwnership *ownership) {
 
 /* Reads the owner record and the smallest range of witnesses that covers the listed claims. */
 static void read_witnesses(EtcdOwnership *ownership) {
-  guint64 first = ETCD_WITNESSES_MAX, last = 0;
+  guint64 first = G_MAXUINT64, last = 0;
   for (guint i = 0; i < ownership->claims->len; i++) {
     first = MIN(first, listed(ownership, i)->witness);
     last = MAX(last, listed(ownership, i)->witness);
@@ -112,6 +113,7 @@ static void read_witnesses(EtcdOwnership *ownership) {
   etcd_get(txn->then, ETCD_OWNER, NULL);
   etcd_get(txn->then, etcd_key(ETCD_WITNESSES, MIN(first, last)).text,
            etcd_after(etcd_key(ETCD_WITNESSES, last).text).text);
+  etcd_get(txn->then, ETCD_LEGACY_WITNESSES, NULL)->keys_only = first > ETCD_WITNESSES_MAX;
   enter(ownership, ETCD_CHECK_READING, etcd_mirror_ask(ownership->mirror, txn));
 }
 
@@ -135,7 +137,9 @@ static gboolean holds(const EtcdClaim *claim, const EtcdReply *reply) {
   for (guint i = 0; (row = etcd_row(reply, 1, i)) != NULL; i++)
     if (etcd_key_number(ETCD_WITNESSES, row->key, 0) == claim->witness)
       return (guint64)row->revision >= claim->revision;
-  return claim->revision == 0;
+  const EtcdRow *legacy = claim->witness <= ETCD_WITNESSES_MAX ? etcd_row(reply, 2, 0) : NULL;
+  return claim->revision <=
+         (legacy != NULL ? etcd_legacy_witness_revision(legacy->value, claim->witness) : 0);
 }
 
 /* Returns TRUE if the newest listed claim belongs to `generation`. */

@@ -1,5 +1,6 @@
 /* space.c - turns measurements of etcd's size into a credit of bytes for this host. */
 #include "cluster/etcd/gc/space.h"
+#include "cluster/etcd/log/session.h"
 #include "storage/broken.h"
 
 /* These shares of the limit are in eightieths, which are percentages of a large quota. */
@@ -44,7 +45,7 @@ static gboolean is_measured(const EtcdSpace *space) {
 
 static gint64 count_hosts(const EtcdSpace *space) {
   gint64 hosts = 0;
-  ETCD_FOR_EACH (seat, space->mirror, ETCD_SEATS)
+  ETCD_FOR_EACH_SEAT (seat, space->mirror)
     hosts++;
   return MAX(hosts, 1);
 }

@@ -3,7 +3,7 @@
 #include "cluster/etcd/protocol/codec.h"
 #include "storage/broken.h"
 
-static GBytes *head_encode(const EtcdHead *head) {
+GBytes *etcd_head_encode(const EtcdHead *head) {
   GByteArray *out = g_byte_array_new();
   etcd_write_number(out, head->commit.placement);
   etcd_write_number(out, head->commit.unique);
@@ -13,9 +13,8 @@ static GBytes *head_encode(const EtcdHead *head) {
   return etcd_seal(out);
 }
 
-EtcdHead etcd_head_read(const EtcdMirror *mirror) {
-  const EtcdSlot *slot = etcd_mirror_find(mirror, ETCD_HEAD);
-  EtcdReader in = slot != NULL ? etcd_reader(slot->value) : (EtcdReader){0};
+EtcdHead etcd_head_decode(GBytes *value) {
+  EtcdReader in = value != NULL ? etcd_reader(value) : (EtcdReader){0};
   EtcdHead head;
   head.commit.placement = etcd_read_number(&in);
   head.commit.unique = etcd_read_number(&in);
@@ -23,6 +22,11 @@ EtcdHead etcd_head_read(const EtcdMirror *mirror) {
   head.note = etcd_read_bytes(&in);
   head.witness = etcd_read_number(&in);
   return head;
+}
+
+EtcdHead etcd_head_read(const EtcdMirror *mirror) {
+  const EtcdSlot *slot = etcd_mirror_find(mirror, etcd_mirror_head_key(mirror));
+  return etcd_head_decode(slot != NULL ? slot->value : NULL);
 }
 
 void etcd_commits_init(EtcdCommits *commits, EtcdSession *session) {
@@ -47,7 +51,8 @@ EtcdCommit *etcd_commits_match(EtcdCommits *commits, const EtcdHead *head, GArra
  * cluster that lacks this commit. */
 static guint64 choose_witness(const EtcdSession *session) {
   const guint64 writer[] = {session->id, session->epoch};
-  return 1 + qfs_digest(writer, sizeof writer) % ETCD_WITNESSES_MAX;
+  const guint64 first = session->mirror->has_earlier_format ? 1 : ETCD_WITNESSES_MAX + 1;
+  return first + qfs_digest(writer, sizeof writer) % ETCD_WITNESSES_MAX;
 }
 
 EtcdCommit *etcd_commit_send(EtcdCommits *commits, EtcdTxn *txn, GBytes *note) {
@@ -62,9 +67,9 @@ EtcdCommit *etcd_commit_send(EtcdCommits *commits, EtcdTxn *txn, GBytes *note) {
                          choose_witness(session)};
   etcd_session_guard(session, txn);
   etcd_mirror_guard(session->mirror, txn);
-  etcd_put(txn->then, ETCD_HEAD, head_encode(&head));
+  etcd_put(txn->then, etcd_mirror_head_key(session->mirror), etcd_head_encode(&head));
   etcd_put(txn->then, etcd_key(ETCD_WITNESSES, head.witness).text, qfs_bytes_none());
-  etcd_get_head(txn->otherwise);
+  etcd_get_head(session->mirror, txn->otherwise);
   g_bytes_unref(head.note);
   g_hash_table_insert(commits->by_serial, &commit->name.unique, commit);
   commit->future = etcd_send(session->mirror->io, txn);

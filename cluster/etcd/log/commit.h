@@ -23,9 +23,13 @@ typedef struct {
   QfsObjectId commit; /* Unique ID of the commit, from etcd_session_unique. */
   guint64 clock;      /* The last timestamp of the writer's clock. */
   GBytes *note;    /* Description of the change for other hosts (coherence/notify.h). Never NULL. */
-  guint64 witness; /* Number of the commit's witness (mirror.h), or 0 in a store of format 1. */
+  guint64 witness; /* Number of the commit's witness (mirror.h), or 0 if it has none. */
 } EtcdHead;
 
+/* Encodes a value of ETCD_HEAD. */
+GBytes *etcd_head_encode(const EtcdHead *head);
+/* Decodes a value of ETCD_HEAD, which may be NULL. See etcd_head_read for the result. */
+EtcdHead etcd_head_decode(GBytes *value);
 /* Decodes this host's copy of the key ETCD_HEAD, which describes the last commit. The caller
  * must unreference the `note` of the result. Returns zeros and an empty note if the key is
  * absent or corrupt. */

@@ -2,6 +2,7 @@
  * copy is current. */
 #include "cluster/etcd/log/mirror.h"
 #include "cluster/etcd/protocol/codec.h"
+#include "cluster/etcd/protocol/format.h"
 #include "storage/broken.h"
 
 #include <string.h>
@@ -18,8 +19,11 @@ static int compare_keys(gconstpointer a, gconstpointer b, gpointer data) {
   return strcmp(a, b);
 }
 
-void etcd_mirror_init(EtcdMirror *mirror, EtcdIo *io, EtcdAppliedFunc on_applied) {
-  *mirror = (EtcdMirror){.io = io, .on_applied = on_applied, .needs_reload = TRUE};
+void etcd_mirror_init(EtcdMirror *mirror, EtcdIo *io, const char *format,
+                      EtcdAppliedFunc on_applied) {
+  *mirror =
+      (EtcdMirror){.io = io, .on_applied = on_applied, .format = format, .needs_reload = TRUE};
+  mirror->has_earlier_format = etcd_format_parse(format, NULL) < ETCD_FORMAT;
   mirror->hosts = g_tree_new_full(compare_keys, NULL, NULL, etcd_slot_free);
   etcd_cache_init(&mirror->cache, io->env->cache_bytes);
 }
@@ -74,14 +78,31 @@ const EtcdRow *etcd_event_of(const GArray *events, const char *key) {
 
 /* ---- Noticing that etcd was restored ---- */
 
+void etcd_mirror_note_replacement(EtcdMirror *mirror, GBytes *format) {
+  g_autofree char *conversion = etcd_format_explain_conversion(mirror->format, format);
+  if (mirror->io->loss == NULL)
+    mirror->io->is_outdated = conversion != NULL || mirror->has_earlier_format;
+  if (conversion != NULL)
+    etcd_note_loss(mirror->io, conversion);
+  else if (mirror->has_earlier_format) /* The conversion to format 4 looks like a restore. */
+    etcd_note_loss(mirror->io, "the store was converted to a later format, or etcd was restored "
+                               "from a snapshot; unmount the store and mount it again");
+  else
+    etcd_note_loss(mirror->io, "etcd was wiped or restored from a snapshot (it lacks changes that "
+                               "this host has seen); unmount the store and mount it again");
+}
+
 static void note_restore(EtcdMirror *mirror) {
-  etcd_note_loss(mirror->io, "etcd was wiped or restored from a snapshot (it lacks changes that "
-                             "this host has seen); unmount the store and mount it again");
+  etcd_mirror_note_replacement(mirror, NULL);
+}
+
+const char *etcd_mirror_head_key(const EtcdMirror *mirror) {
+  return mirror->has_earlier_format ? ETCD_LEGACY_HEAD : ETCD_HEAD;
 }
 
 /* Returns TRUE if `value` is the mirror's value of ETCD_HEAD. NULL stands for an absent key. */
 static gboolean is_known_head(const EtcdMirror *mirror, GBytes *value) {
-  const EtcdSlot *head = etcd_mirror_find(mirror, ETCD_HEAD);
+  const EtcdSlot *head = etcd_mirror_find(mirror, etcd_mirror_head_key(mirror));
   return head != NULL && value != NULL ? g_bytes_equal(head->value, value)
                                        : head == NULL && value == NULL;
 }
@@ -113,7 +134,7 @@ static void apply(EtcdMirror *mirror, const EtcdRow *row) {
     EtcdSlot *slot = etcd_slot_new(row->key, row->value, row->revision);
     slot->seen_us = etcd_now_us(mirror->io);
     g_tree_replace(mirror->hosts, slot->key, slot);
-    if (strcmp(row->key, ETCD_HEAD) == 0)
+    if (strcmp(row->key, etcd_mirror_head_key(mirror)) == 0)
       mirror->head = mirror->io->head = row->revision;
   }
 }
@@ -128,7 +149,7 @@ static void on_events(EtcdOutcome outcome, const GArray *events, gpointer data) 
   const gint64 revision = g_array_index(events, EtcdRow, 0).revision;
   if (revision <= mirror->applied || mirror->io->loss != NULL)
     return;
-  const EtcdRow *head = etcd_event_of(events, ETCD_HEAD);
+  const EtcdRow *head = etcd_event_of(events, etcd_mirror_head_key(mirror));
   if (head != NULL && !is_known_head(mirror, head->before) &&
       !BROKEN(etcd_restore_unnoticed_by_watch)) {
     note_restore(mirror);
@@ -150,13 +171,15 @@ static void reload_mirror(EtcdMirror *mirror) {
     etcd_get(txn->then, ETCD_HOSTS, etcd_end_of(ETCD_HOSTS).text);
     if (!BROKEN(etcd_restore_unnoticed_by_reload))
       etcd_mirror_guard(mirror, txn);
+    etcd_get(txn->otherwise, ETCD_FORMAT_KEY, NULL);
     mirror->reload = etcd_send(mirror->io, txn);
   }
   const EtcdReply *reply = etcd_await_ok(&mirror->reload);
   if (reply == NULL)
     return;
   if (!reply->succeeded) {
-    note_restore(mirror);
+    const EtcdRow *format = etcd_row(reply, 0, 0);
+    etcd_mirror_note_replacement(mirror, format != NULL ? format->value : NULL);
     return;
   }
   const gint64 previous_head = mirror->applied != 0 ? mirror->head : -1;
@@ -220,8 +243,8 @@ void etcd_mirror_remove(EtcdMirror *mirror, const EtcdSlot *slot) {
 
 /* ---- Reading from etcd ---- */
 
-void etcd_get_head(GArray *ops) {
-  etcd_get(ops, ETCD_HEAD, NULL);
+void etcd_get_head(const EtcdMirror *mirror, GArray *ops) {
+  etcd_get(ops, etcd_mirror_head_key(mirror), NULL);
 }
 
 gint64 etcd_head_of(const EtcdReply *reply) {
@@ -230,7 +253,7 @@ gint64 etcd_head_of(const EtcdReply *reply) {
 }
 
 EtcdFuture *etcd_mirror_ask(EtcdMirror *mirror, EtcdTxn *txn) {
-  etcd_get_head(txn->then);
+  etcd_get_head(mirror, txn->then);
   return etcd_send(mirror->io, txn);
 }
 

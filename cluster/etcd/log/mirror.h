@@ -19,8 +19,8 @@
  * head. The witness is valid if the key's mod_revision is at least the revision of the commit. The
  * head cannot serve this purpose, because any commit after a restore rewrites it. In contrast, each
  * session chooses one of ETCD_WITNESSES_MAX keys as its witness, so another session is unlikely to
- * write the same one. Witnesses are never deleted, so a host can check one however long it has been
- * disconnected.
+ * write the same one. Only a conversion deletes witnesses (protocol/format.h), so a host can check
+ * one however long it has been disconnected.
  *
  * Errors: the mirror restarts a failed watch by itself. If etcd has compacted events that the
  * mirror still needs, the mirror reloads its state. A restore is reported with etcd_note_loss.
@@ -44,6 +44,10 @@ typedef void (*EtcdAppliedFunc)(GArray *events, gpointer user_data);
 typedef struct {
   EtcdIo *io;
   EtcdAppliedFunc on_applied; /* Called with io->user_data after each applied revision. */
+  /* The value of ETCD_FORMAT_KEY when the store was opened, and whether that is a format before
+   * ETCD_FORMAT, which only a read-only host can have (protocol/format.h). */
+  const char *format;
+  gboolean has_earlier_format;
   /* The etcd revision that this copy of the keys reflects, or 0 before the initial load. */
   gint64 applied;
   gint64 head; /* The etcd revision of the last commit that this host has applied. */
@@ -66,9 +70,10 @@ typedef struct {
   guint stalls; /* Number of consecutive watches that were abandoned without delivering an event. */
 } EtcdMirror;
 
-/* These functions initialize an empty mirror of the etcd keys, which borrows `io`, and free its
- * memory. */
-void etcd_mirror_init(EtcdMirror *mirror, EtcdIo *io, EtcdAppliedFunc on_applied);
+/* These functions initialize an empty mirror of the etcd keys, which borrows `io` and `format`,
+ * and free its memory. */
+void etcd_mirror_init(EtcdMirror *mirror, EtcdIo *io, const char *format,
+                      EtcdAppliedFunc on_applied);
 void etcd_mirror_clear(EtcdMirror *mirror);
 /* Loads the mirror of the etcd keys and restarts its watch when needed. Also handles the reply
  * to a read that was sent to confirm that the mirror is current. */
@@ -107,9 +112,15 @@ gboolean etcd_mirror_confirm(EtcdMirror *mirror, gint64 since_us);
  * that restarts the etcd watch unless an event arrives. */
 gboolean etcd_mirror_reach(EtcdMirror *mirror, gint64 revision);
 
+/* Returns the name of the head key, which is ETCD_HEAD unless the store has an earlier format. */
+const char *etcd_mirror_head_key(const EtcdMirror *mirror);
+/* Stops the host because etcd no longer holds the store that the host has opened. `format` is the
+ * current value of ETCD_FORMAT_KEY, or NULL if it is absent or unknown. It distinguishes a conversion
+ * from a restore. */
+void etcd_mirror_note_replacement(EtcdMirror *mirror, GBytes *format);
 /* Appends a read of ETCD_HEAD, the key that every commit writes, to `ops`. This must remain the
  * last read in the transaction. */
-void etcd_get_head(GArray *ops);
+void etcd_get_head(const EtcdMirror *mirror, GArray *ops);
 /* Returns the revision of the store's last commit as seen by `reply`, or 0 if there was no
  * commit yet. The last read in the reply must be that of ETCD_HEAD. */
 gint64 etcd_head_of(const EtcdReply *reply);

@@ -32,6 +32,11 @@ guint64 etcd_session_of(const char *key) {
   return etcd_key_number("/", strrchr(key, '/'), 0);
 }
 
+const EtcdSlot *etcd_next_seat(const EtcdMirror *mirror, const EtcdSlot *seat) {
+  return etcd_mirror_next(mirror, ETCD_SEATS,
+                          seat != NULL ? seat : etcd_mirror_find(mirror, ETCD_NOTICE));
+}
+
 QfsObjectId etcd_session_unique(EtcdSession *session) {
   g_assert(session->id != 0);
   return (QfsObjectId){session->id, ++session->last_serial};
@@ -138,6 +143,10 @@ void etcd_session_close(EtcdSession *session) {
 
 /* ---- Joining the store and raising the fencing epoch ---- */
 
+static GBytes *text_value(const char *text) {
+  return g_bytes_new(text, text != NULL ? strlen(text) : 0);
+}
+
 /* Builds the transaction that establishes the session and reserves a free clock ID.
  * Returns NULL if all clock IDs are taken. */
 static EtcdTxn *join_txn(EtcdSession *session) {
@@ -150,13 +159,15 @@ static EtcdTxn *join_txn(EtcdSession *session) {
     return NULL;
   }
   const EtcdKey table = etcd_table(ETCD_SEATS, seat);
-  const char *name = session->config->host_name != NULL ? session->config->host_name : "";
   EtcdTxn *txn = etcd_txn_new();
+  etcd_if_value(txn, ETCD_VALUE_IS, ETCD_FORMAT_KEY, text_value(session->mirror->format));
+  etcd_get(txn->otherwise, ETCD_FORMAT_KEY, NULL);
   etcd_if_revision(txn, ETCD_REVISION_IS, etcd_session_key(session, ETCD_GUARDS).text, NULL, 0);
   etcd_if_revision(txn, ETCD_REVISION_IS, table.text, etcd_end_of(table.text).text, 0);
   etcd_session_put(session, txn->then, ETCD_GUARDS, etcd_counter_new(1));
   etcd_session_put(session, txn->then, ETCD_ACKS, etcd_counter_new(0));
-  etcd_session_put(session, txn->then, table.text, g_bytes_new(name, strlen(name)));
+  etcd_session_put(session, txn->then, table.text, text_value(session->config->host_name));
+  etcd_session_put(session, txn->then, ETCD_VERSIONS, text_value(session->config->host_version));
   etcd_put(txn->then, etcd_session_key(session, ETCD_GARBAGE_SESSIONS).text,
            etcd_counter_new(io->env->blob_put != NULL));
   return txn;
@@ -170,6 +181,14 @@ static EtcdTxn *fence_txn(const EtcdSession *session) {
   return txn;
 }
 
+/* Stops the host if the reply to a failed attempt to join shows that the format has changed. */
+static void check_format(EtcdSession *session, const EtcdReply *reply) {
+  const EtcdRow *row = etcd_row(reply, 0, 0);
+  g_autoptr(GBytes) opened = text_value(session->mirror->format);
+  if (row == NULL || !g_bytes_equal(row->value, opened))
+    etcd_mirror_note_replacement(session->mirror, row != NULL ? row->value : NULL);
+}
+
 /* Writes the session's guard key, which holds its fencing epoch, in order to join the store or
  * to raise that epoch. The write counts as complete only when the etcd watch has delivered it. */
 static void write_guard(EtcdSession *session) {
@@ -181,6 +200,8 @@ static void write_guard(EtcdSession *session) {
   if (reply == NULL)
     return;
   etcd_mirror_reach(session->mirror, G_MAXINT64);
+  if (reply->outcome == ETCD_OK && !reply->succeeded && session->id == 0)
+    check_format(session, reply);
   if (reply->outcome == ETCD_NO_SPACE && session->id != 0 &&
       !BROKEN(etcd_full_fence_ends_session)) {
     session->full_us = session->guard_future->sent_us;
@@ -195,7 +216,7 @@ static void write_guard(EtcdSession *session) {
 static void joined(EtcdSession *session) {
   session->id = (guint64)session->lease;
   session->count++;
-  ETCD_FOR_EACH (seat, session->mirror, ETCD_SEATS)
+  ETCD_FOR_EACH_SEAT (seat, session->mirror)
     if (etcd_session_of(seat->key) == session->id)
       session->clock.id = etcd_key_number(ETCD_SEATS, seat->key, 0) % SEATS;
 }

@@ -14,6 +14,8 @@
  *   may be waiting for its acknowledgements.
  * - L6. A host never ends an established session because etcd is full, since that would release
  *   its file locks.
+ * - L7. A session begins only if the store still has the format that the host has opened.
+ *   Otherwise the host stops (protocol/format.h).
  *
  * Threading: only the environment's thread (env.h) may call these functions, and none of them
  * blocks. Any thread may read `valid_until_us`.
@@ -87,6 +89,11 @@ EtcdKey etcd_session_key(const EtcdSession *session, const char *table);
 void etcd_session_put(const EtcdSession *session, GArray *ops, const char *table, GBytes *value);
 /* Returns the session ID at the end of a key made by etcd_session_key. */
 guint64 etcd_session_of(const char *key);
+/* Iterates over the seats of all sessions in the order of their clock IDs. Returns the seat after
+ * `seat`, the first one if `seat` is NULL, or NULL at the end. */
+const EtcdSlot *etcd_next_seat(const EtcdMirror *mirror, const EtcdSlot *seat);
+#define ETCD_FOR_EACH_SEAT(seat, mirror)                                                           \
+  for (const EtcdSlot *seat = NULL; (seat = etcd_next_seat(mirror, seat)) != NULL;)
 /* Returns a globally unique ID, made of the session ID and a serial number. The session must be
  * established. */
 QfsObjectId etcd_session_unique(EtcdSession *session);

@@ -31,6 +31,7 @@ typedef struct {
   gint64 head;     /* The revision of the newest commit that the etcd watch has delivered. */
   /* Why this host must stop serving the store, or NULL. The host stops at its next step. */
   char *loss;
+  gboolean is_outdated; /* The reason for `loss` is, or may be, a conversion of the store. */
   /* Objects may be deleted from the bucket only before this time (gc/ownership.h). */
   gint64 may_delete_until_us;
   gint64 uploaded_us; /* Time at which this host last sent a blob to the bucket. */

@@ -1,5 +1,6 @@
 etcd_host_sources += files(
   'codec.c',
+  'format.c',
   'future.c',
   'owner.c',
   'schema.c',

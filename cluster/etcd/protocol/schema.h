@@ -25,7 +25,8 @@ G_BEGIN_DECLS
 /* Every host keeps all keys under this prefix in memory. A key whose last part is a SESSION is
  * deleted when that session's lease ends. */
 #define ETCD_HOSTS "fs/h/"
-#define ETCD_HEAD "fs/h/head" /* The head key, which every commit writes (see log/commit.h). */
+#define ETCD_HEAD "fs/h/last" /* The head key, which every commit writes (see log/commit.h). */
+#define ETCD_LEGACY_HEAD "fs/h/head" /* The head key of formats 1 to 3 (see protocol/format.h). */
 /* Identifies the etcd cluster that the store belongs to (see protocol/owner.h). */
 #define ETCD_OWNER "fs/h/owner"
 /* A lower bound for automatic timestamps, which replaces the purged tombstones in that role. */
@@ -38,6 +39,10 @@ G_BEGIN_DECLS
 /* Maps CLOCK-ID/SESSION to the host's name. This key, called a seat, reserves a clock ID for the
  * session, so that no two hosts issue the same timestamp. */
 #define ETCD_SEATS "fs/h/seat/"
+/* In a converted store, a message for the hosts of earlier formats (see protocol/format.h). It
+ * sorts before all seats, and etcd_next_seat skips it. */
+#define ETCD_NOTICE "fs/h/seat/0"
+#define ETCD_VERSIONS "fs/h/version/" /* Maps a SESSION to its host's version of quorumfs. */
 /* A key DIRECTORY/SESSION gives the session a read lease on the directory. */
 #define ETCD_READ_LEASES "fs/h/read/"
 /* Maps a SESSION to the revision up to which it has acknowledged commits. */
@@ -58,11 +63,16 @@ G_BEGIN_DECLS
 #define ETCD_PINS "fs/h/pin/"
 
 /* No host watches the following keys. */
+#define ETCD_FORMAT_KEY "format"    /* The store's format and identity (see protocol/format.h). */
 #define ETCD_NUMBERS "data/numbers" /* Each write of this key allocates a block of file numbers. */
 /* Every commit writes one key NUMBER of this table, its witness. The key's mod_revision later
- * proves that etcd still has the commit (see log/mirror.h). NUMBER is 1 to ETCD_WITNESSES_MAX. */
+ * proves that etcd still has the commit (see log/mirror.h). Formats 2 and 3 use the numbers
+ * from 1 to ETCD_WITNESSES_MAX, and later formats use as many numbers that follow them. */
 #define ETCD_WITNESSES "data/w/"
 #define ETCD_WITNESSES_MAX 4096
+/* The revisions of the witnesses that the conversion to format 4 has deleted. The bucket may still
+ * name one of them (see gc/ownership.h). */
+#define ETCD_LEGACY_WITNESSES "data/legacy-witnesses"
 /* Lists the name of each entry in the index of deadlines (storage/record/expiry.h). */
 #define ETCD_DEADLINES "data/x/"
 #define ETCD_TOUCHED "data/touched" /* This key is written only to make etcd update its size. */

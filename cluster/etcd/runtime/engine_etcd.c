@@ -173,7 +173,9 @@ static gboolean has_joined(const Runtime *runtime) {
 
 static gboolean join_store(Runtime *runtime, GError **error) {
   const QfsEngineConfig *config = &runtime->engine.config;
-  runtime->host = etcd_host_new(&runtime->network->env, config, on_foreign, on_change, runtime);
+  runtime->host =
+      etcd_host_new(&runtime->network->env, config, runtime->network->members->shared.format,
+                    on_foreign, on_change, runtime);
   if (runtime->store.is_copy)
     etcd_host_note_copy(runtime->host, runtime->store.owner_revision);
   on_tick(runtime);

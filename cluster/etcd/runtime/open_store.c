@@ -2,11 +2,12 @@
  * creates the store if needed. */
 #include "cluster/etcd/runtime/open_store.h"
 
+#include "cluster/etcd/log/commit.h"
 #include "cluster/etcd/protocol/codec.h"
+#include "cluster/etcd/protocol/format.h"
 #include "cluster/etcd/protocol/future.h"
 #include "cluster/etcd/protocol/owner.h"
 
-#define FORMAT_HEAD "quorumfs 3 "
 #define BUCKET_KEY "bucket"
 #define PATIENCE_MS_MIN 5000
 #define GAUGE_LAG_US G_USEC_PER_SEC
@@ -30,7 +31,7 @@ typedef struct {
   char *reason;
   gboolean succeeded;
   gint64 revision;
-  GPtrArray *names;
+  GPtrArray *names, *ranges;
   /* The values of the "format" and "bucket" keys, and the first key under the prefix, as last
    * read. Each is NULL if it does not exist. */
   char *format, *bucket_id, *first_key;
@@ -129,8 +130,13 @@ static void on_reply(const EtcdReply *reply, gpointer data) {
   opening->revision = reply->revision;
   g_clear_pointer(&opening->names, g_ptr_array_unref);
   opening->names = reply->names != NULL ? g_ptr_array_ref(reply->names) : NULL;
-  if (reply->ranges == NULL || reply->ranges->len == 0)
-    return;
+  g_clear_pointer(&opening->ranges, g_ptr_array_unref);
+  opening->ranges = reply->ranges != NULL ? g_ptr_array_ref(reply->ranges) : NULL;
+}
+
+/* Takes the results of the reads that add_reads has appended from the most recent reply. */
+static void take_reads(Opening *opening) {
+  const EtcdReply *reply = &(EtcdReply){.ranges = opening->ranges};
   const EtcdRow *owner = etcd_row(reply, 3, 0);
   etcd_owner_clear(&opening->owner);
   opening->owner = etcd_owner_decode(owner != NULL ? owner->value : NULL);
@@ -234,10 +240,6 @@ static gboolean check_right_to_write(Opening *opening, GError **error) {
   return TRUE;
 }
 
-static gboolean is_earlier_format(const char *format) {
-  return g_str_has_prefix(format, "quorumfs 1 ") || g_str_has_prefix(format, "quorumfs 2 ");
-}
-
 static gboolean check_format(const Opening *opening, GError **error) {
   const char *format = opening->format;
   if (opening->first_key == NULL)
@@ -247,19 +249,22 @@ static gboolean check_format(const Opening *opening, GError **error) {
                   "the etcd prefix %s contains keys of another program or of another store, such "
                   "as %s%.80s; choose another prefix=",
                   opening->prefix, opening->prefix, opening->first_key);
-  if (!(g_str_has_prefix(format, FORMAT_HEAD) || is_earlier_format(format)) ||
-      !g_uuid_string_is_valid(format + strlen(FORMAT_HEAD)))
+  const guint number = etcd_format_parse(format, NULL);
+  if (number == 0 || number > ETCD_FORMAT)
     return REFUSE(error,
                   "the store at the etcd prefix %s has an unsupported format; this version of "
-                  "quorumfs reads only formats 1 to 3",
-                  opening->prefix);
+                  "quorumfs reads only formats 1 to %u",
+                  opening->prefix, ETCD_FORMAT);
   return TRUE;
 }
 
 static gboolean read_store(Opening *opening, GError **error) {
   g_autoptr(EtcdTxn) txn = etcd_txn_new();
   add_reads(txn->then);
-  return run(opening, txn, error) && check_format(opening, error);
+  if (!run(opening, txn, error))
+    return FALSE;
+  take_reads(opening);
+  return check_format(opening, error);
 }
 
 /* Reads the Raft index from /metrics again. etcd updates that gauge only after it has applied a
@@ -339,7 +344,7 @@ static gboolean ensure_store(Opening *opening, GError **error) {
   if (opening->format != NULL)
     return TRUE;
   g_autofree char *uuid = g_uuid_string_random();
-  g_autofree char *format = g_strconcat(FORMAT_HEAD, uuid, NULL);
+  g_autofree char *format = etcd_format_text(uuid);
   g_auto(EtcdOwner) owner = describe_cluster(opening, ETCD_FIRST_GENERATION);
   g_autoptr(EtcdTxn) txn = etcd_txn_new();
   etcd_if_revision(txn, ETCD_REVISION_IS, "", "", 0);
@@ -421,27 +426,58 @@ static gboolean open_without_bucket(Opening *opening, GError **error) {
 /* ---- Recording the owner ---- */
 
 static gboolean needs_conversion(const Opening *opening) {
-  return is_earlier_format(opening->format) && !opening->config->is_read_only;
+  return etcd_format_parse(opening->format, NULL) < ETCD_FORMAT && !opening->config->is_read_only;
+}
+
+/* Adds to `txn` the conversion from an earlier format, which protocol/format.h explains. The
+ * transaction then fails if a host has a session, or has made a commit since this call. */
+static gboolean add_conversion(Opening *opening, EtcdTxn *txn, GError **error) {
+  const EtcdKey first = etcd_key(ETCD_WITNESSES, 1);
+  const EtcdKey end = etcd_key(ETCD_WITNESSES, ETCD_WITNESSES_MAX + 1);
+  g_autoptr(EtcdTxn) reads = etcd_txn_new();
+  etcd_get(reads->then, ETCD_LEGACY_HEAD, NULL);
+  etcd_get(reads->then, first.text, end.text);
+  if (!run(opening, reads, error))
+    return FALSE;
+  const EtcdRow *row = etcd_row(&(EtcdReply){.ranges = opening->ranges}, 0, 0);
+  etcd_if_value(txn, ETCD_VALUE_IS, ETCD_FORMAT_KEY,
+                g_bytes_new(opening->format, strlen(opening->format)));
+  etcd_if_revision(txn, ETCD_REVISION_IS, ETCD_GUARDS, etcd_end_of(ETCD_GUARDS).text, 0);
+  etcd_if_revision(txn, ETCD_REVISION_IS, ETCD_LEGACY_HEAD, NULL, row != NULL ? row->revision : 0);
+
+  /* The new head passes the clock on, so that timestamps continue to increase. */
+  const EtcdHead legacy = etcd_head_decode(row != NULL ? row->value : NULL);
+  g_bytes_unref(legacy.note);
+  g_autoptr(GBytes) no_note = qfs_bytes_none();
+  etcd_put(txn->then, ETCD_HEAD,
+           etcd_head_encode(&(EtcdHead){.clock = legacy.clock, .note = no_note}));
+  etcd_delete(txn->then, ETCD_LEGACY_HEAD, NULL);
+  etcd_put(txn->then, ETCD_LEGACY_WITNESSES,
+           etcd_legacy_witnesses_encode(opening->ranges->pdata[1]));
+  etcd_delete(txn->then, first.text, end.text);
+  put_text(txn, ETCD_NOTICE,
+           "NOTE: the store was converted to format " G_STRINGIFY(
+               ETCD_FORMAT) "; upgrade quorumfs on this host");
+  g_autofree char *format = etcd_format_text(opening->result.uuid);
+  put_text(txn, ETCD_FORMAT_KEY, format);
+  return TRUE;
 }
 
 /* Replaces the owner record unless another mount has just done so, and converts a store of an
- * earlier format. No host of an earlier version may be mounted then (see open_store.h). */
+ * earlier format. */
 static gboolean write_owner(Opening *opening, const EtcdOwner *owner, GError **error) {
   g_autoptr(EtcdTxn) txn = etcd_txn_new();
   etcd_if_revision(txn, ETCD_REVISION_IS, ETCD_OWNER, NULL, opening->owner_revision);
   etcd_put(txn->then, ETCD_OWNER, etcd_owner_encode(owner));
-  if (needs_conversion(opening)) {
-    g_autofree char *format = g_strconcat(FORMAT_HEAD, opening->result.uuid, NULL);
-    etcd_if_revision(txn, ETCD_REVISION_IS, ETCD_SEATS, etcd_end_of(ETCD_SEATS).text, 0);
-    put_text(txn, ETCD_FORMAT_KEY, format);
-  }
+  if (needs_conversion(opening) && !add_conversion(opening, txn, error))
+    return FALSE;
   return run(opening, txn, error) && reread_store(opening, error) &&
          (!needs_conversion(opening) ||
           REFUSE(error,
-                 "the store at the etcd prefix %s must be converted to format 3, but other hosts "
+                 "the store at the etcd prefix %s must be converted to format %u, but other hosts "
                  "have it mounted; unmount them or wait until their leases expire, or mount with "
                  "-o ro",
-                 opening->prefix));
+                 opening->prefix, ETCD_FORMAT));
 }
 
 /* Updates the owner record if the store needs conversion or the cluster has a new member. It also
@@ -547,16 +583,16 @@ static gboolean open_store(Opening *opening, GError **error) {
   if (!check_right_to_write(opening, error) ||
       !(bucket != NULL ? open_with_bucket : open_without_bucket)(opening, error))
     return FALSE;
-  g_strlcpy(opening->result.uuid, opening->format + strlen(FORMAT_HEAD),
-            sizeof opening->result.uuid);
+  const char *uuid = NULL;
+  etcd_format_parse(opening->format, &uuid);
+  g_strlcpy(opening->result.uuid, uuid, sizeof opening->result.uuid);
   if (bucket != NULL)
     bucket_enter(bucket, opening->result.uuid);
   if (!(opening->config->etcd.takes_over ? take_over : update_owner)(opening, error))
     return FALSE;
   opening->result.is_copy = opening->copy_evidence != NULL;
   opening->result.owner_revision = opening->owner_revision;
-  shared->has_earlier_format = is_earlier_format(opening->format);
-  shared->format = g_bytes_new(opening->format, strlen(opening->format));
+  shared->format = g_strdup(opening->format);
   return TRUE;
 }
 
@@ -571,6 +607,7 @@ gboolean etcd_open_store(Network *network, EtcdOpened *out, GError **error) {
     *out = opening.result;
   g_free(opening.reason);
   g_clear_pointer(&opening.names, g_ptr_array_unref);
+  g_clear_pointer(&opening.ranges, g_ptr_array_unref);
   g_free(opening.format);
   g_free(opening.bucket_id);
   g_free(opening.first_key);

@@ -1,10 +1,8 @@
 /* open_store.h - finds or creates the store under the configured etcd prefix.
  *
  * This module manages three etcd keys and one object in the bucket:
- * - The key "format" holds "quorumfs 3 UUID", which gives the format version and the store's
- *   identity. Format 1 lacks the witnesses (log/mirror.h) and the owner. Hosts of format 2 take a
- *   lease on the whole store, which later writers do not honor. The first writable mount converts
- *   an earlier format, provided that no other host is mounted.
+ * - The key ETCD_FORMAT_KEY gives the format and the store's identity. The first writable mount
+ *   converts an earlier format, provided that no other host is mounted (protocol/format.h).
  * - The key ETCD_OWNER identifies the etcd cluster that the store belongs to (protocol/owner.h).
  * - The key "bucket" holds an ID. The first mount with the s3= option creates it.
  * - The object FOLDER/marker-ID identifies the store's bucket, whichever URL is used to reach

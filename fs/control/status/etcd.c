@@ -79,11 +79,11 @@ void control_etcd_append_summary(GString *out, const QfsEtcdConfig *config,
   g_string_append(out, "\nstate     version     latency  etcd member\n");
   for (guint i = 0; i < multihost->members->len; i++)
     append_member(out, &g_array_index(multihost->members, QfsMemberStatus, i));
-  g_string_append(out, "\nread leases  locked files  host\n");
+  g_string_append(out, "\nread leases  locked files  version     host\n");
   for (guint i = 0; i < multihost->hosts->len; i++) {
     const QfsHostStatus *host = &g_array_index(multihost->hosts, QfsHostStatus, i);
-    g_string_append_printf(out, "%11u  %12u  %s%s\n", host->read_leases, host->locked_files,
-                           host->name,
+    g_string_append_printf(out, "%11u  %12u  %-10s  %s%s\n", host->read_leases, host->locked_files,
+                           host->version != NULL ? host->version : "earlier", host->name,
                            host->is_this      ? " (this host)"
                            : host->is_awaited ? " (delaying writes)"
                                               : "");
@@ -116,6 +116,7 @@ static void add_hosts(JsonBuilder *json, GArray *hosts) {
     const QfsHostStatus *host = &g_array_index(hosts, QfsHostStatus, i);
     json_builder_begin_object(json);
     status_add_text(json, "name", host->name);
+    status_add_text(json, "version", host->version);
     status_add_flag(json, "this", host->is_this);
     status_add_flag(json, "delays_writes", host->is_awaited);
     status_add_number(json, "read_leases", host->read_leases);

@@ -133,6 +133,11 @@ ControlVerdict *control_etcd_verdict_new(const QfsEngineStatus *status) {
     note(&found, CONTROL_CANNOT_WRITE,
          "unmount the store and mount it with the endpoints of the new etcd cluster",
          "another etcd cluster has taken over the store");
+  else if (multihost->is_outdated)
+    note(&found, CONTROL_CANNOT_WRITE,
+         "unmount the store, install the version of quorumfs that the other hosts run, and mount "
+         "it again",
+         "%.*s", (int)strcspn(multihost->last_fault, ";"), multihost->last_fault);
   else if (multihost->is_lost)
     note(&found, CONTROL_CANNOT_WRITE, "unmount the store and mount it again",
          "etcd was wiped or restored from a backup while the store was mounted");

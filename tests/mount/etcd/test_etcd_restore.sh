@@ -23,7 +23,7 @@ has_blobs() { [ "$(blobs_in "$1")" = "$2" ]; }
 outwait_collector() { within 120 host_shows "$1" ".bucket_requests > $(host_status "$1" .bucket_requests) + 20"; }
 is_claimed() { # FOLDER: succeeds if the bucket has a claim for the live cluster's last commit.
   local revision
-  revision=$(etcd_ctl get "/store$stores/fs/h/head" -w json | jq '.kvs[0].mod_revision')
+  revision=$(etcd_ctl get "/store$stores/fs/h/last" -w json | jq '.kvs[0].mod_revision')
   compgen -G "$1/owner/*-$(printf %016x "$revision")-*" >/dev/null
 }
 
@@ -135,14 +135,14 @@ is "$(etcd_ctl get "/store$stores/format" --print-value-only)$(ls "$folder/owner
 mount_is_refused "$(options_at "$live_etcd")" "other hosts have it mounted" "the store is not converted while it is mounted"
 unmount_host look
 mount_host live "$mount_options" || exit 1
-is "$(etcd_ctl get "/store$stores/format" --print-value-only)" "quorumfs 3 $id" "a writable mount converts the store"
+is "$(etcd_ctl get "/store$stores/format" --print-value-only)" "quorumfs 4 $id" "a writable mount converts the store"
 passes "the converted store has its file" cmp "$work/value" "$work/live/old"
 unmount_host live
 etcd_ctl put "/store$stores/format" "quorumfs 2 $id" >/dev/null && mount_host look "$mount_options,ro" || exit 1
 mount_is_refused "$(options_at "$live_etcd")" "other hosts have it mounted" "no writer joins the hosts of a store of format 2"
 unmount_host look
 mount_host live "$mount_options" || exit 1
-is "$(etcd_ctl get "/store$stores/format" --print-value-only)" "quorumfs 3 $id" "a writable mount converts a store of format 2"
+is "$(etcd_ctl get "/store$stores/format" --print-value-only)" "quorumfs 4 $id" "a writable mount converts a store of format 2"
 unmount_host live
 
 new_store

@@ -27,6 +27,9 @@ echo blue >"$a/colour"
 expect_status 0 "HEALTHY: 3 of 3 etcd members are up; 2 hosts have the store mounted"
 has "$(cat "$work/status")" "$HOSTNAME:$a (this host)" "status lists this host"
 is "$(json '.hosts[] | select(.this | not).name')" "$HOSTNAME:$work/b" "status lists the other host"
+version=$("$QUORUMFS" --version | sed -n '1s/^quorumfs //p')
+is "$(json '[.hosts[].version] | join(" ")')" "$version $version" "status --json has the version of each host"
+is "$(grep -cE " $version +$HOSTNAME:" "$work/status")" 2 "status shows the version of each host"
 within 60 names_leader
 is $? 0 "status identifies the etcd leader"
 is "$(json '[.lease_left_ms, .write_us, .db_bytes, .revision, .requests] | all(. > 0)')" true \

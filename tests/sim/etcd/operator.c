@@ -109,7 +109,8 @@ Host *site_mount(Site *site, World *world, MountFlags flags) {
                                       .read_leases = (flags & MOUNT_READ_LEASES) != 0,
                                       .garbage_delay_s = SITE_GARBAGE_DELAY_S};
   network_connect(host, !(flags & MOUNT_NO_BUCKET));
-  host->product = etcd_host_new(&host->env, &host->config, ignore_writes, ignore_change, host);
+  host->product =
+      etcd_host_new(&host->env, &host->config, SERVER_FORMAT, ignore_writes, ignore_change, host);
   g_ptr_array_add(world->hosts, host);
   g_assert_cmpuint(world->n_machines, <, MACHINES_MAX);
   world->machines[world->n_machines++] = host;

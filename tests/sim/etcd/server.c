@@ -1,5 +1,6 @@
 /* server.c - implements the in-memory model of etcd. */
 #include "server.h"
+#include "cluster/etcd/protocol/schema.h"
 
 #include "cluster/etcd/protocol/schema.h"
 
@@ -18,7 +19,7 @@ static int compare_keys(gconstpointer a, gconstpointer b, gpointer data) {
   return strcmp(a, b);
 }
 
-Server *server_new(void) {
+static Server *server_new_blank(void) {
   Server *server = g_new0(Server, 1);
   server->revision = 1;
   server->history = g_ptr_array_new_with_free_func((GDestroyNotify)g_array_unref);
@@ -167,12 +168,20 @@ static EtcdReply failure(EtcdOutcome outcome) {
 
 /* ---- snapshots ---- */
 
+Server *server_new(void) {
+  Server *server = server_new_blank();
+  g_autoptr(EtcdTxn) txn = etcd_txn_new();
+  etcd_put(txn->then, ETCD_FORMAT_KEY, g_bytes_new_static(SERVER_FORMAT, strlen(SERVER_FORMAT)));
+  g_ptr_array_unref(server_txn(server, txn).ranges);
+  return server;
+}
+
 /* The number of leases that the original may grant after a snapshot. A restored server skips their
  * IDs, because etcd never reuses one. */
 #define LATER_LEASES_MAX 100
 
 Server *server_restore(const Server *server, guint bump) {
-  Server *copy = server_new();
+  Server *copy = server_new_blank();
   while (copy->revision < server->revision + bump) {
     const gint64 revision = copy->revision + 1;
     const GArray *events = server->history->pdata[MIN(revision, server->revision + 1)];

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "cluster/etcd/protocol/txn.h"
+#include "cluster/etcd/protocol/format.h"
 
 typedef struct {
   gint64 revision, compacted;
@@ -23,6 +23,10 @@ typedef struct {
   GArray *leases;
 } Server;
 
+/* The value of ETCD_FORMAT_KEY in a new server. */
+#define SERVER_FORMAT "quorumfs " G_STRINGIFY(ETCD_FORMAT) " 3f2b8c1e-5d47-4a90-b6e3-7c0d9a1f4e28"
+
+/* Returns a server with an empty store, which consists of ETCD_FORMAT_KEY. */
 Server *server_new(void);
 /* Returns a new server with the keys and leases of `server`, as a restored snapshot has. If `bump`
  * is not 0, the revision is raised by that number and the history is compacted. */

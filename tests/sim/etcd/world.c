@@ -89,7 +89,8 @@ static Host *host_new(World *world, gboolean has_bucket) {
   network_connect(host, has_bucket);
   if (world->mix->names > 10 && sim_random_percent(random, 70))
     host->env.cache_bytes = world->mix->weight[MKDIR] > 0 ? 20000 : 2500;
-  host->product = etcd_host_new(&host->env, &host->config, clients_listen, judge_event, host);
+  host->product =
+      etcd_host_new(&host->env, &host->config, SERVER_FORMAT, clients_listen, judge_event, host);
   g_ptr_array_add(world->hosts, host);
   world_at(world, 0, tick, host);
   clients_start(host);

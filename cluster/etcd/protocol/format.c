@@ -1,0 +1,60 @@
+/* format.c - builds and parses the value of the format key, and the list of legacy witnesses. */
+#include "cluster/etcd/protocol/format.h"
+#include "cluster/etcd/protocol/codec.h"
+#include "cluster/etcd/protocol/schema.h"
+
+#include <string.h>
+
+#define PROGRAM "quorumfs "
+
+char *etcd_format_text(const char *uuid) {
+  return g_strdup_printf(PROGRAM "%u %s", ETCD_FORMAT, uuid);
+}
+
+guint etcd_format_parse(const char *text, const char **out_uuid) {
+  if (text == NULL || !g_str_has_prefix(text, PROGRAM))
+    return 0;
+  char *end;
+  const guint64 format = g_ascii_strtoull(text + strlen(PROGRAM), &end, 10);
+  if (format == 0 || format > G_MAXUINT || *end != ' ' || !g_uuid_string_is_valid(end + 1))
+    return 0;
+  if (out_uuid != NULL)
+    *out_uuid = end + 1;
+  return (guint)format;
+}
+
+char *etcd_format_explain_conversion(const char *opened, GBytes *found) {
+  if (found == NULL || g_bytes_get_size(found) == 0)
+    return NULL;
+  g_autofree char *text = g_strndup(g_bytes_get_data(found, NULL), g_bytes_get_size(found));
+  const char *uuid = NULL, *found_uuid = NULL;
+  const guint format = etcd_format_parse(opened, &uuid);
+  const guint found_format = etcd_format_parse(text, &found_uuid);
+  if (found_format <= format || g_strcmp0(uuid, found_uuid) != 0)
+    return NULL;
+  return g_strdup_printf("the store was converted from format %u to format %u while this host had "
+                         "no session; unmount the store%s and mount it again",
+                         format, found_format,
+                         found_format > ETCD_FORMAT ? ", upgrade quorumfs" : "");
+}
+
+GBytes *etcd_legacy_witnesses_encode(const GArray *rows) {
+  GByteArray *out = g_byte_array_new();
+  for (guint i = 0; i < rows->len; i++) {
+    const EtcdRow *row = &g_array_index(rows, EtcdRow, i);
+    etcd_write_number(out, etcd_key_number(ETCD_WITNESSES, row->key, 0));
+    etcd_write_number(out, (guint64)row->revision);
+  }
+  return etcd_seal(out);
+}
+
+guint64 etcd_legacy_witness_revision(GBytes *value, guint64 number) {
+  EtcdReader in = etcd_reader(value);
+  while (etcd_has_more(&in)) {
+    const guint64 witness = etcd_read_number(&in);
+    const guint64 revision = etcd_read_number(&in);
+    if (witness == number)
+      return revision;
+  }
+  return 0;
+}

@@ -1,0 +1,50 @@
+/* format.h - the version of a store's layout in etcd, and the barriers that keep out the hosts of
+ * other versions.
+ *
+ * The key ETCD_FORMAT_KEY holds "quorumfs FORMAT UUID". The formats are:
+ * 1. The first format.
+ * 2. Adds the witnesses (log/mirror.h) and the owner (owner.h).
+ * 3. Read leases cover single directories, and deadlines have an index.
+ * 4. The format is a condition of every session.
+ *
+ * The first writable mount converts an earlier format, provided that no host has a session. A host
+ * that is frozen or disconnected has none, and may return later:
+ * - F1. A host of format 4 or later starts a session only if ETCD_FORMAT_KEY still has the value
+ *   that the host found when it opened the store. Otherwise it stops.
+ * - F2. Hosts of formats 2 and 3 do not check the format again, but they do check whether etcd was
+ *   restored. The conversion deletes the head and all witnesses that they know, and format 4 uses
+ *   other keys for both. etcd therefore rejects every commit of such a host, and the host stops at
+ *   its next read, at the latest when it renews its lease.
+ * - F3. The conversion adds the seat ETCD_NOTICE, which belongs to no session. To those hosts it is
+ *   the lowest seat, so that they never collect garbage, and their status shows its text.
+ *
+ * A read-only mount leaves an earlier format unconverted, and uses that format's head and witnesses.
+ *
+ * Threading: the functions have no shared state.
+ */
+#pragma once
+
+#include "cluster/etcd/protocol/txn.h"
+
+G_BEGIN_DECLS
+
+/* The format that this version writes. */
+#define ETCD_FORMAT 4
+
+/* Returns the value of ETCD_FORMAT_KEY for a store in the format ETCD_FORMAT. The caller frees it. */
+char *etcd_format_text(const char *uuid);
+/* Parses a value of ETCD_FORMAT_KEY, and returns its format, or 0 if the value is NULL or malformed.
+ * On success, *out_uuid (optional) points to the UUID within `text`. */
+guint etcd_format_parse(const char *text, const char **out_uuid);
+/* Compares two values of ETCD_FORMAT_KEY. If `found` is the store `opened` in a later format,
+ * returns a message that says why the host must stop, which the caller frees. Otherwise, or if
+ * `found` is NULL, returns NULL. */
+char *etcd_format_explain_conversion(const char *opened, GBytes *found);
+
+/* Encodes the value of ETCD_LEGACY_WITNESSES from `rows`, an array of EtcdRow in ETCD_WITNESSES. */
+GBytes *etcd_legacy_witnesses_encode(const GArray *rows);
+/* Returns the mod_revision that the witness `number` had before the conversion, or 0 if it did not
+ * exist. `value` is the value of ETCD_LEGACY_WITNESSES. */
+guint64 etcd_legacy_witness_revision(GBytes *value, guint64 number);
+
+G_END_DECLS

@@ -1,0 +1,90 @@
+#!/usr/bin/env bash
+# Goal: a conversion keeps the store and its bucket, and a host that had no session during a conversion never writes again
+# and says why. With QUORUMFS_OLD, the path of a program of version 0.6 or 0.7, the test also checks that version's hosts.
+# shellcheck source-path=SCRIPTDIR
+. "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/lib/etcd.sh"
+unset S3_SERVER
+start_etcd single && start_s3 || exit 1
+random_bytes 200K >"$work/value"
+
+format() { etcd_ctl get /quorumfs/format --print-value-only; }
+set_format() { etcd_ctl put /quorumfs/format "quorumfs $1 $id" >/dev/null; }
+keys() { etcd_ctl get --prefix --keys-only "/quorumfs/$1" | grep .; }
+freeze() { daemon=${host_pid[$1]} pause_daemon && expire_host "$1"; }
+thaw() { kill -CONT "${host_pid[$1]}"; }
+verdict() { "$QUORUMFS" status "$work/$1" | head -1; }
+has_stopped() { host_shows "$1" '.last_error // "" | contains("mount it again")'; }
+remove_store() { etcd_ctl del --prefix /quorumfs/ >/dev/null && rm -r "$work/s3/bucket/"*; }
+
+# ---- a conversion by a later version ----
+for history in kept compacted; do
+  mount_host a && echo before >"$work/a/file" || exit 1
+  id=$(host_status a .store_id)
+  freeze a && set_format 5 || exit 1
+  [ $history = kept ] || etcd_ctl compact "$(etcd_ctl put /other x -w json | jq .header.revision)" >/dev/null
+  entries=$(etcd_ctl get --prefix /quorumfs/fs/e/ | cksum)
+  thaw a
+  passes "history $history: the host cannot write" not bash -c "echo after >$work/a/file"
+  within 120 has_stopped a
+  has "$(verdict a)" "converted from format 4 to format 5" "history $history: status says why"
+  has "$(host_status a .last_error)" "upgrade quorumfs" "history $history: the error says what to do"
+  is "$(keys fs/h/guard/)" "" "history $history: the host has no new session"
+  is "$(etcd_ctl get --prefix /quorumfs/fs/e/ | cksum)" "$entries" "history $history: no file has changed"
+  unmount_host a
+  remove_store
+done
+
+# ---- the conversion to format 4 ----
+# A read-only mount of an earlier format commits with that format's head and witnesses, as earlier versions do.
+mount_host a && cp "$work/value" "$work/a/large" || exit 1
+id=$(host_status a .store_id)
+unmount_host a
+set_format 3 && mount_host look ro || exit 1
+passes "a read-only mount reads a store of format 3" cmp "$work/value" "$work/look/large"
+witness=$(keys data/w/ | head -1)
+revision=$(etcd_ctl get "$witness" -w json | jq '.kvs[0].mod_revision')
+freeze look || exit 1
+claims=$work/s3/bucket/$id/owner
+generation=$(basename "$(find "$claims" -type f | head -1)" | cut -d- -f1)
+claim() { rm -f "$claims"/* && touch "$claims/$generation-$(printf %016x "$1")-${witness##*/}"; }
+
+claim $((revision + 1))
+mount_is_refused "$(etcd_options)" "restored copy" "a conversion does not hide that etcd lacks a claimed commit"
+claim "$revision"
+mount_host a || exit 1
+is "$(format)" "quorumfs 4 $id" "a writable mount converts the store"
+is "$(host_status a .ownership)" owner "a claim from before the conversion still holds"
+is "$(keys fs/h/head)$(keys "${witness#/quorumfs/}")" "" "the head and the witnesses of the earlier format are gone"
+thaw look
+within 120 has_stopped look
+has "$(verdict look)" "converted" "a returning host of the earlier format stops and says why"
+is "$(host_status a '.hosts | length')" 1 "status lists only the host that has a session"
+unmount_host look
+unmount_host a
+mount_host a gc_delay=3s && rm "$work/a/large" || exit 1
+within 120 host_shows a '.blobs_collected > 0'
+is $? 0 "a converted store collects garbage"
+unmount_host a
+remove_store
+
+# ---- a host of version 0.6 or 0.7 ----
+if [ -n "${QUORUMFS_OLD-}" ]; then
+  QUORUMFS=$QUORUMFS_OLD mount_host old && cp "$work/value" "$work/old/large" && echo before >"$work/old/file" || exit 1
+  # Another process holds the file open, because each child of this shell would block in close() on the frozen host.
+  { touch "$work/opened" && until [ -e "$work/go" ]; do sleep 0.1 >&2; done && echo after; } >>"$work/old/file" 2>/dev/null &
+  writer=$!
+  within 120 test -e "$work/opened" && freeze old && mount_host a && touch "$work/go" || exit 1
+  thaw old
+  wait $writer
+  is $? 1 "an old host cannot write to a file that it has open"
+  passes "an old host cannot create a file" not touch "$work/old/new"
+  within 120 has_stopped old
+  is $? 0 "the old host stops"
+  has "$(cat "$work/old/.quorumfs/status")" "converted to format 4" "the old host's status mentions the conversion"
+  is "$(cd "$work/a" && echo *) $(cat "$work/a/file")" "file large before" "the store is unchanged"
+  passes "a large file survives the conversion" cmp "$work/value" "$work/a/large"
+  unmount_host old
+  unmount_host a
+fi
+finish
