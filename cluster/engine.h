@@ -309,6 +309,8 @@ typedef struct {
    * number of microseconds for which the kernel may cache the key. The caller may hold its own
    * locks, because this function takes only an innermost lock. */
   gint64 (*current_us)(QfsEngine *engine, const char *key, gint64 since_us);
+  /* Returns the time by the store's clock, in nanoseconds since 1970. Takes no lock. */
+  gint64 (*now_ns)(QfsEngine *engine);
   /* Returns TRUE if this host has lost a file lock on the file with the given number. The caller
    * may hold its own locks, because this function takes only an innermost lock. */
   gboolean (*has_lost_lock)(QfsEngine *engine, guint64 number);
@@ -318,6 +320,13 @@ struct QfsEngine {
   const QfsEngineOps *ops;
   QfsEngineConfig config;
 };
+
+/* Returns the time by the store's clock, in microseconds since 1970. Deadlines and the ages of
+ * deletions use only this time. On one machine it is the wall clock. Any thread may call this
+ * function, with any lock held. */
+static inline gint64 qfs_engine_now_us(QfsEngine *engine) {
+  return engine->ops->now_ns != NULL ? engine->ops->now_ns(engine) / 1000 : g_get_real_time();
+}
 
 /* Frees a status and everything that it owns. Accepts NULL. */
 void qfs_engine_status_free(QfsEngineStatus *status);

@@ -91,13 +91,16 @@ typedef struct {
   gboolean (*timestamp)(QfsTxn *txn, guint64 *out);
   /* Allocates a file number that has never been used. */
   gboolean (*number)(QfsTxn *txn, guint64 *out);
-  /* Returns the wall-clock time in nanoseconds since 1970. */
+  /* Returns this host's wall-clock time in nanoseconds since 1970, which the times of files use. */
   gint64 (*wall_ns)(QfsTxn *txn);
   /* Makes `record` refer to the new chunks in txn->plan, by updating its `object` and `spans`
    * fields. A record that has no object id yet gets a new one. If txn->plan is NULL, the
    * record's chunks were uploaded earlier with QFS_WRITE_STAGE. */
   void (*name_chunks)(QfsTxn *txn, QfsRecord *record, const QfsRecord *base);
   gboolean has_history; /* TRUE if the engine keeps history and can read from snapshots. */
+  /* Returns the time on which all hosts agree, in nanoseconds since 1970. NULL if the store has only
+   * one host. Use qfs_txn_store_ns. */
+  gint64 (*store_ns)(QfsTxn *txn);
 } QfsTxnOps;
 
 typedef struct {
@@ -171,5 +174,11 @@ const QfsRecord *qfs_txn_owner_of(const QfsTxn *txn, QfsObjectId object);
 /* Returns TRUE if write `i` replaces a record that has chunks, and no record written by the
  * transaction refers to those chunks. The chunks are then garbage. */
 gboolean qfs_txn_drops_object(const QfsTxn *txn, guint i);
+
+/* Returns the time by the store's clock, in nanoseconds since 1970. Deadlines and the ages of
+ * deletions use only this time. */
+static inline gint64 qfs_txn_store_ns(QfsTxn *txn) {
+  return txn->ops->store_ns != NULL ? txn->ops->store_ns(txn) : txn->ops->wall_ns(txn);
+}
 
 G_END_DECLS

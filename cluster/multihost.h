@@ -87,6 +87,7 @@ typedef struct {
   char *name;    /* Name of the mount, as "HOSTNAME:MOUNTPOINT". */
   char *version; /* The host's version of quorumfs, or NULL if it is too old to announce it. */
   gboolean is_this;
+  gint64 clock_skew_ms; /* By how much the host's wall clock is ahead of the store's clock. */
   /* TRUE if a write has been waiting for more than a second for this host to invalidate its
    * cache. */
   gboolean is_awaited;

@@ -259,7 +259,7 @@ enum {
    * QFS_REMOVE_RESERVE, which already checked the requester's permission. The permission
    * callback `may` is skipped as long as that directory does not exist. */
   QFS_REMOVE_IN_RESERVED = 1 << 7,
-  /* Removes the file only if its deadline has passed by this host's wall clock, and fails with
+  /* Removes the file only if its deadline has passed by the store's clock, and fails with
    * QFS_STALE or QFS_NOT_FOUND otherwise. The file skips the trash. Other inputs are ignored. */
   QFS_REMOVE_EXPIRED = 1 << 8,
 };

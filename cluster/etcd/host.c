@@ -29,6 +29,7 @@ static gboolean has_joined(const EtcdHost *host) {
 
 static void step_parts(EtcdHost *host) {
   etcd_session_step(&host->session, !etcd_read_leases_are_overdue(&host->read_leases));
+  etcd_store_clock_step(&host->clock);
   etcd_read_leases_step(&host->read_leases);
   etcd_visibility_step(&host->visibility);
   etcd_locks_step(&host->locks);
@@ -39,7 +40,8 @@ static void step_parts(EtcdHost *host) {
   etcd_scrub_step(&host->scrub);
   if (has_joined(host))
     etcd_ownership_step(&host->ownership);
-  if (!host->config->is_read_only || BROKEN(etcd_read_only_host_collects))
+  if ((!host->config->is_read_only || BROKEN(etcd_read_only_host_collects)) &&
+      (host->session.id == 0 || etcd_store_clock_is_known(&host->clock)))
     etcd_collector_step(&host->collector, &host->space);
 }
 
@@ -95,6 +97,7 @@ static void follow(GArray *events, gpointer data) {
   if (host->is_closed)
     return;
   etcd_session_follow(&host->session);
+  etcd_store_clock_follow(&host->clock, events);
   const gboolean is_commit = events == NULL || host->mirror.head == host->mirror.applied;
   const gboolean is_own = is_commit && follow_commit(host, events);
   if (events != NULL)
@@ -201,6 +204,10 @@ gint64 etcd_host_current_us(EtcdHost *host, const char *key, gint64 since_us) {
   return etcd_read_leases_current_us(&host->read_leases, key, since_us);
 }
 
+gint64 etcd_host_now_ns(EtcdHost *host) {
+  return etcd_store_clock_now_ns(&host->clock);
+}
+
 gboolean etcd_host_has_lost_lock(EtcdHost *host, guint64 number) {
   return etcd_locks_is_lost(&host->locks, number);
 }
@@ -221,6 +228,7 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, const char 
   etcd_mirror_init(&host->mirror, &host->io, format, follow);
   etcd_session_init(&host->session, &host->mirror, &config->etcd);
   host->session.is_read_only = config->is_read_only;
+  etcd_store_clock_init(&host->clock, &host->session);
   etcd_commits_init(&host->commits, &host->session);
   etcd_numbers_init(&host->numbers, &host->commits);
   etcd_read_leases_init(&host->read_leases, &host->session);
@@ -231,14 +239,15 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, const char 
   etcd_cache_init(&host->chunks, env->cache_bytes);
   etcd_pins_init(&host->pins, &host->session);
   etcd_space_init(&host->space, &host->mirror, &config->etcd);
-  etcd_collector_init(&host->collector, &host->commits, config);
+  etcd_collector_init(&host->collector, &host->commits, &host->clock, config);
   etcd_scrub_init(&host->scrub, &host->io);
   etcd_ownership_init(&host->ownership, &host->mirror, config);
   return host;
 }
 
 gboolean etcd_host_is_ready(EtcdHost *host) {
-  return has_joined(host) && etcd_ownership_is_known(&host->ownership);
+  return has_joined(host) && etcd_ownership_is_known(&host->ownership) &&
+         (host->session.id == 0 || etcd_store_clock_is_known(&host->clock));
 }
 
 void etcd_host_stop(EtcdHost *host, const char *reason) {
@@ -275,6 +284,7 @@ void etcd_host_free(EtcdHost *host) {
   etcd_visibility_clear(&host->visibility);
   etcd_numbers_clear(&host->numbers);
   etcd_commits_clear(&host->commits);
+  etcd_store_clock_clear(&host->clock);
   etcd_mirror_clear(&host->mirror);
   g_hash_table_unref(host->staged);
   g_hash_table_unref(host->write_queues);

@@ -24,7 +24,7 @@ typedef struct EtcdHost EtcdHost;
  * ETCD_FORMAT_KEY with which the store was opened. `env`, `config` and `format` are borrowed. */
 EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, const char *format,
                         QfsForeignFunc listener, QfsChangeFunc watcher, gpointer user_data);
-/* Returns TRUE once the host has joined the store and has checked who owns the bucket. A host that
+/* Returns TRUE once the host has joined the store, has its time, and has checked who owns the bucket. A host that
  * has found etcd too full to join is ready too, but can only read. */
 gboolean etcd_host_is_ready(EtcdHost *host);
 /* Stops the host permanently, because the store in etcd is no longer the one that the host opened.
@@ -50,12 +50,13 @@ void etcd_host_discard(EtcdHost *host, QfsObjectId object);
  * is_outdated, ownership, is_nearly_full, conflicts, sessions, blobs_collected and compactions. */
 void etcd_host_status(EtcdHost *host, QfsEngineStatus *status);
 
-/* Any thread may call the following five functions. They implement the operations of the same
+/* Any thread may call the following six functions. They implement the operations of the same
  * name in QfsEngineOps. */
 void etcd_host_pin(EtcdHost *host, QfsObjectId object);
 void etcd_host_unpin(EtcdHost *host, QfsObjectId object);
 guint64 etcd_host_number(EtcdHost *host);
 gint64 etcd_host_current_us(EtcdHost *host, const char *key, gint64 since_us);
+gint64 etcd_host_now_ns(EtcdHost *host);
 gboolean etcd_host_has_lost_lock(EtcdHost *host, guint64 number);
 
 /* Aborts all requests and revokes the etcd lease. Afterwards the host sends no more requests to

@@ -36,6 +36,7 @@ static void list_hosts(const EtcdHost *host, GArray *hosts) {
     const QfsHostStatus other = {.name = text_of(seat),
                                  .version = version != NULL ? text_of(version) : NULL,
                                  .is_this = session == host->session.id,
+                                 .clock_skew_ms = etcd_store_clock_skew_ms(&host->clock, session),
                                  .is_awaited = session == awaited};
     g_array_append_val(hosts, other);
     g_array_append_val(sessions, session);
@@ -76,7 +77,7 @@ void etcd_host_status(EtcdHost *host, QfsEngineStatus *status) {
   multihost->is_outdated = host->io.is_outdated;
   status->quorum = !multihost->is_lost && is_in_touch(host);
   status->clock_lead_s =
-      qfs_hybrid_clock_lead_s(&host->session.clock, host->io.env->wall_ns(host->io.env) / 1000000);
+      qfs_hybrid_clock_lead_s(&host->session.clock, etcd_host_now_ns(host) / 1000000);
   status->count = host->count;
   multihost->revision = (guint64)MAX(host->io.revision, host->mirror.applied);
   multihost->lease_left_ms = host->session.id != 0 ? MAX(left_us, 0) / 1000 : 0;

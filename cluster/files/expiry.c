@@ -31,7 +31,7 @@ gboolean qfs_set_deadline(QfsTxn *txn, QfsRecord *record) {
 }
 
 static gboolean is_due(QfsTxn *txn, gint64 deadline_ms) {
-  return deadline_ms != 0 && qfs_expiry_is_due(deadline_ms, txn->ops->wall_ns(txn) / 1000000);
+  return deadline_ms != 0 && qfs_expiry_is_due(deadline_ms, qfs_txn_store_ns(txn) / 1000000);
 }
 
 gboolean qfs_require_not_due(QfsTxn *txn, const QfsRecord *file) {

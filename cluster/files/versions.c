@@ -34,7 +34,7 @@ QfsRecord *qfs_next_version(const QfsTxn *txn, const QfsRecord *from, const char
 
 QfsRecord *qfs_tombstone(QfsTxn *txn, const char *key, guint64 timestamp) {
   QfsRecord *tombstone = qfs_record_new_tombstone(key, timestamp);
-  tombstone->attr.ctime_ns = txn->ops->wall_ns(txn);
+  tombstone->attr.ctime_ns = qfs_txn_store_ns(txn);
   return tombstone;
 }
 

@@ -572,7 +572,9 @@ static void send_request(ControlRpc *rpc, const QfsRecord *dir) {
                      (rpc->has_timestamp ? QFS_WRITE_TIMESTAMP : 0) |
                      (rpc->conditional ? QFS_WRITE_IF_TIMESTAMP : 0);
     set_created(rpc, dir, request);
-    request->deadline_ms = rpc->ttl_ms != 0 ? qfs_ttl_deadline_ms(rpc->ttl_ms) : 0;
+    request->deadline_ms =
+        rpc->ttl_ms != 0 ? qfs_ttl_deadline_ms(rpc->ttl_ms, qfs_engine_now_us(rpc->control->engine))
+                         : 0;
     if (qfs_object_is_none(rpc->object)) {
       request->data = g_bytes_new(rpc->pending->data, rpc->pending->len);
       request->length = rpc->pending->len;

@@ -9,20 +9,20 @@
 /* The kernel's timeouts ignore steps of the wall clock, which are noticed within this time. */
 #define TIMEOUT_MAX_MS 1000
 
-static gint64 wall_ms(void) {
-  return qfs_fs_now_ns() / 1000000;
+gint64 qfs_store_now_ms(const QfsFs *fs) {
+  return qfs_engine_now_us(fs->engine) / 1000;
 }
 
-gboolean qfs_file_is_due(const QfsRecord *record) {
+gboolean qfs_file_is_due(const QfsFs *fs, const QfsRecord *record) {
   const gint64 deadline_ms = qfs_expiry_of(record);
-  return deadline_ms != 0 && qfs_expiry_is_due(deadline_ms, wall_ms());
+  return deadline_ms != 0 && qfs_expiry_is_due(deadline_ms, qfs_store_now_ms(fs));
 }
 
-gint64 qfs_deadline_cap_locked(const QfsInode *inode, gint64 timeout_us) {
+gint64 qfs_deadline_cap_locked(const QfsFs *fs, const QfsInode *inode, gint64 timeout_us) {
   const gint64 deadline_ms = qfs_expiry_of(inode->record);
   if (deadline_ms == 0)
     return timeout_us;
-  const gint64 left_ms = deadline_ms - wall_ms() - SLACK_MS;
+  const gint64 left_ms = deadline_ms - qfs_store_now_ms(fs) - SLACK_MS;
   return MIN(timeout_us, CLAMP(left_ms, 0, TIMEOUT_MAX_MS) * 1000);
 }
 
@@ -38,7 +38,7 @@ void qfs_deadline_changed_locked(QfsFs *fs, QfsInode *inode, gint64 before_ms) {
   qfs_notify_attr(fs->notify, inode->ino);
 }
 
-gboolean qfs_deadline_needs_lookup_locked(const QfsInode *inode) {
+gboolean qfs_deadline_needs_lookup_locked(const QfsFs *fs, const QfsInode *inode) {
   return inode->entry_outlives_deadline && inode->handles.length == 0 &&
-         qfs_file_is_due(inode->record);
+         qfs_file_is_due(fs, inode->record);
 }

@@ -15,13 +15,15 @@
 
 G_BEGIN_DECLS
 
-/* Returns TRUE if the deadline of `record`, which may be NULL, has passed by this host's clock. */
-gboolean qfs_file_is_due(const QfsRecord *record);
+/* Returns the time by the store's clock, in milliseconds since 1970. */
+gint64 qfs_store_now_ms(const QfsFs *fs);
+/* Returns TRUE if the deadline of `record`, which may be NULL, has passed by the store's clock. */
+gboolean qfs_file_is_due(const QfsFs *fs, const QfsRecord *record);
 /* Returns for how many of `timeout_us` microseconds the kernel may cache the inode. */
-gint64 qfs_deadline_cap_locked(const QfsInode *inode, gint64 timeout_us);
+gint64 qfs_deadline_cap_locked(const QfsFs *fs, const QfsInode *inode, gint64 timeout_us);
 /* Call this when the inode's record has changed. `before_ms` is its previous deadline, or 0. */
 void qfs_deadline_changed_locked(QfsFs *fs, QfsInode *inode, gint64 before_ms);
 /* Returns TRUE if a GETATTR or OPEN must fail with ESTALE, as described above. */
-gboolean qfs_deadline_needs_lookup_locked(const QfsInode *inode);
+gboolean qfs_deadline_needs_lookup_locked(const QfsFs *fs, const QfsInode *inode);
 
 G_END_DECLS

@@ -824,15 +824,15 @@ gboolean qfs_inode_may_keep_attr(const QfsInode *inode) {
   return TRUE;
 }
 
-static double capped_locked(const QfsInode *inode, double timeout) {
-  return (double)qfs_deadline_cap_locked(inode, (gint64)(timeout * G_USEC_PER_SEC)) /
+static double capped_locked(const QfsFs *fs, const QfsInode *inode, double timeout) {
+  return (double)qfs_deadline_cap_locked(fs, inode, (gint64)(timeout * G_USEC_PER_SEC)) /
          G_USEC_PER_SEC;
 }
 
 double qfs_inode_attr_timeout_locked(const QfsFs *fs, QfsInode *inode) {
   gboolean keep = fs->sharing->knows_records && qfs_inode_may_keep_attr(inode);
   inode->reported = keep && inode->record != NULL ? inode->record->timestamp : 0;
-  return keep ? capped_locked(inode, QFS_CACHE_SECONDS) : 0;
+  return keep ? capped_locked(fs, inode, QFS_CACHE_SECONDS) : 0;
 }
 
 /* The result is always FALSE for a directory, because its times change without a new record. It
@@ -853,7 +853,8 @@ gboolean qfs_inode_entry_locked(QfsFs *fs, QfsInode *inode, struct fuse_entry_pa
   /* A file handle also contains the generation, which has more bits of this number than the node ID. */
   out_entry->generation = inode->control ? 0 : (guint32)qfs_record_own_number(inode->record);
   out_entry->attr_timeout = qfs_inode_attr_timeout_locked(fs, inode);
-  out_entry->entry_timeout = inode->control ? 0 : capped_locked(inode, fs->sharing->entry_timeout);
+  out_entry->entry_timeout =
+      inode->control ? 0 : capped_locked(fs, inode, fs->sharing->entry_timeout);
   inode->entry_outlives_deadline = FALSE;
   if (inode->nlookup++ == 0)
     qfs_inode_lru_add_locked(fs, qfs_inode_ref_locked(inode));

@@ -166,7 +166,7 @@ static double grant(gint64 timeout_us, gint64 *until_us) {
 double qfs_coherence_attr_timeout_locked(QfsFs *fs, QfsInode *inode) {
   const gint64 timeout_us = qfs_inode_may_keep_attr(inode) ? cacheable_us_locked(fs, inode) : 0;
   inode->reported = timeout_us > 0 && inode->record != NULL ? inode->record->timestamp : 0;
-  return grant(qfs_deadline_cap_locked(inode, timeout_us), &inode->multihost.attr_until_us);
+  return grant(qfs_deadline_cap_locked(fs, inode, timeout_us), &inode->multihost.attr_until_us);
 }
 
 /* Removing a cached directory entry from the kernel is expensive. The kernel may therefore cache
@@ -179,7 +179,7 @@ double qfs_coherence_entry_timeout_locked(const QfsCall *call) {
     return 0;
   g_autofree char *key = qfs_key_in(call->dir->st_ino, call->name);
   const gint64 left_us = g_strcmp0(key, inode->key) == 0 ? cacheable_us_locked(call->fs, inode) : 0;
-  return grant(qfs_deadline_cap_locked(inode, MIN(left_us, ENTRY_MAX_US)),
+  return grant(qfs_deadline_cap_locked(call->fs, inode, MIN(left_us, ENTRY_MAX_US)),
                &inode->multihost.entry_until_us);
 }
 

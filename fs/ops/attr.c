@@ -69,7 +69,7 @@ static void run_found(QfsCall *call) {
   QfsFs *fs = call->fs;
   struct fuse_entry_param entry;
   qfs_fs_lock(fs);
-  if (qfs_file_is_due(call->inode->record)) {
+  if (qfs_file_is_due(call->fs, call->inode->record)) {
     char *key = g_strdup(call->inode->record->key);
     if (!fs->sharing->knows_records) /* The next attempt must ask the engine. */
       qfs_inode_invalidate_locked(fs, call->inode);
@@ -274,7 +274,7 @@ static void run_getattr(QfsCall *call) {
   }
   if (qfs_inode_is_one_hole(inode) && qfs_page_cache_write_back_first_locked(call))
     return;
-  if (qfs_deadline_needs_lookup_locked(inode)) {
+  if (qfs_deadline_needs_lookup_locked(fs, inode)) {
     qfs_call_reply_errno_locked(call, ESTALE);
     return;
   }

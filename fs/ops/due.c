@@ -67,7 +67,7 @@ static void listed(QfsRequest *request, gpointer data) {
   QfsFs *fs = sweep->call->fs;
   const GPtrArray *entries = request->entries;
   guint n = 0;
-  while (request->status == QFS_OK && n < entries->len && qfs_file_is_due(entries->pdata[n]))
+  while (request->status == QFS_OK && n < entries->len && qfs_file_is_due(fs, entries->pdata[n]))
     n++;
   if (n == BATCH && request->more)
     sweep->after = g_strdup(qfs_key_name(((const QfsRecord *)entries->pdata[n - 1])->key));

@@ -266,7 +266,7 @@ static void run_open(QfsCall *call) {
     return;
   }
   QFS_LOCK_SCOPE(fs);
-  if (qfs_deadline_needs_lookup_locked(inode)) {
+  if (qfs_deadline_needs_lookup_locked(fs, inode)) {
     qfs_call_reply_errno_locked(call, ESTALE);
     return;
   }

@@ -236,9 +236,9 @@ static GPtrArray *trim_page(GPtrArray *entries) {
   return page;
 }
 
-static void hide_due(GPtrArray *entries) {
+static void hide_due(const QfsFs *fs, GPtrArray *entries) {
   for (guint i = entries->len; i > 0; i--)
-    if (qfs_file_is_due(entries->pdata[i - 1]))
+    if (qfs_file_is_due(fs, entries->pdata[i - 1]))
       g_ptr_array_remove_index(entries, i - 1);
 }
 
@@ -249,7 +249,7 @@ static void take_page(QfsFs *fs, QfsDirHandle *dir, GPtrArray *entries, guint64 
   char *last =
       more && entries->len > 0 ? g_strdup(entry_name(entries->pdata[entries->len - 1])) : NULL;
   if (!dir->inode->control)
-    hide_due(entries);
+    hide_due(fs, entries);
   qfs_fs_lock(fs);
   if (dir->new_names != NULL)
     qfs_new_names_filter_locked(dir->new_names, entries);

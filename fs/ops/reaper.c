@@ -1,5 +1,6 @@
 /* reaper.c - schedules and paces the deletion of expired files. See reaper.h. */
 #include "fs/ops/reaper.h"
+#include "fs/inode/deadline.h"
 #include "fs/ops/control.h"
 #include "storage/record/expiry.h"
 
@@ -40,10 +41,6 @@ struct QfsReaper {
   guint foreign_changes;
 };
 
-static gint64 wall_ms(void) {
-  return g_get_real_time() / 1000;
-}
-
 static gint64 from_now_us(gint64 ms) {
   return g_get_monotonic_time() + ms * 1000;
 }
@@ -82,7 +79,7 @@ void qfs_reaper_note_foreign(QfsReaper *reaper, const QfsForeignWrite *writes, g
   const gint64 deadline_ms = n == 1 && writes->after == NULL ? qfs_expiry_of(writes->before) : 0;
   g_mutex_lock(&reaper->lock);
   reaper->foreign_changes++;
-  if (qfs_expiry_is_due(deadline_ms, wall_ms()))
+  if (qfs_expiry_is_due(deadline_ms, qfs_store_now_ms(reaper->fs)))
     reaper->standby_us = from_now_us(STANDBY_MS + reaper->delay_ms);
   g_mutex_unlock(&reaper->lock);
 }
@@ -133,7 +130,7 @@ static GPtrArray *list_index(QfsReaper *reaper, const char *after, gboolean *out
  * another pass and returns FALSE. */
 static gboolean reap(QfsReaper *reaper, const QfsRecord *entry) {
   const gint64 deadline_ms = qfs_expiry_entry_deadline(entry);
-  if ((deadline_ms != 0 && !qfs_expiry_is_due(deadline_ms, wall_ms())) ||
+  if ((deadline_ms != 0 && !qfs_expiry_is_due(deadline_ms, qfs_store_now_ms(reaper->fs))) ||
       !qfs_fs_may_write(reaper->fs)) {
     g_mutex_lock(&reaper->lock);
     schedule_locked(reaper, deadline_ms);
@@ -204,13 +201,13 @@ static gboolean pause_for(QfsReaper *reaper, gint64 pause_us) {
 
 static void run_pass(QfsReaper *reaper) {
   g_autofree char *after = NULL;
-  gint64 pause_us, since_ms = wall_ms() - RECENT_MS;
+  gint64 pause_us, since_ms = qfs_store_now_ms(reaper->fs) - RECENT_MS;
   do {
     const gint64 begun_us = g_get_monotonic_time();
     const guint activity = client_activity(reaper);
     if (!reap_batch(reaper, &after))
       return;
-    const gint64 now_ms = wall_ms();
+    const gint64 now_ms = qfs_store_now_ms(reaper->fs);
     reap_recent(reaper, after, since_ms);
     since_ms = now_ms;
     const gint64 took_us = g_get_monotonic_time() - begun_us;
@@ -225,7 +222,7 @@ static gint64 time_to_pass_locked(const QfsReaper *reaper) {
   const gint64 now_us = g_get_monotonic_time();
   gint64 left_us = reaper->recheck_us - now_us;
   if (reaper->due_ms != NEVER) {
-    const gint64 left_ms = reaper->due_ms + reaper->delay_ms - wall_ms();
+    const gint64 left_ms = reaper->due_ms + reaper->delay_ms - qfs_store_now_ms(reaper->fs);
     left_us = MIN(left_us, MIN(left_ms, CLOCK_CHECK_MS) * 1000);
   }
   return MAX(left_us, reaper->standby_us - now_us);

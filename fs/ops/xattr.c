@@ -20,7 +20,7 @@ typedef struct {
   const char *name; /* The attribute's name without OWN_PREFIX. */
   /* Computes the attribute from the file's record. Exactly one of of_record and of_key is set.
    * Both return a newly allocated string, or NULL if the file does not have the attribute. */
-  char *(*of_record)(const QfsRecord *record);
+  char *(*of_record)(QfsFs *fs, const QfsRecord *record);
   /* Computes the attribute from the file's key alone. This function may block while it reads
    * replicas. */
   char *(*of_key)(QfsFs *fs, const char *key);
@@ -28,13 +28,13 @@ typedef struct {
 
 /* --- Values of the virtual attributes --- */
 
-static char *timestamp_of(const QfsRecord *record) {
+static char *timestamp_of(QfsFs *fs, const QfsRecord *record) {
   return g_strdup_printf("%" G_GUINT64_FORMAT, record->timestamp);
 }
 
 /* Returns a version identifier. Two versions of a key with the same identifier have identical
  * data and attributes. */
-static char *version_of(const QfsRecord *record) {
+static char *version_of(QfsFs *fs, const QfsRecord *record) {
   QfsRecord seen = *record;
   g_autoptr(GBytes) none = qfs_bytes_none();
   /* The version identifier leaves out the record's spans, which list the stored writes that make
@@ -47,16 +47,24 @@ static char *version_of(const QfsRecord *record) {
 
 /* Returns the digest of a regular file, or NULL for other file types. A directory uses the
  * digest field for a timestamp (storage/record/record.h). */
-static char *digest_of(const QfsRecord *record) {
+static char *digest_of(QfsFs *fs, const QfsRecord *record) {
   if (record->kind != QFS_KIND_VALUE)
     return NULL;
   return g_strdup_printf("%016" G_GINT64_MODIFIER "x", record->digest);
 }
 
+static char *birthtime_of(QfsFs *fs, const QfsRecord *record) {
+  return qfs_birthtime_text(record);
+}
+
+static char *expires_of(QfsFs *fs, const QfsRecord *record) {
+  return qfs_expires_text(record);
+}
+
 /* The text never grows as time passes, because a caller may have asked for its size before. */
-static char *ttl_of(const QfsRecord *record) {
+static char *ttl_of(QfsFs *fs, const QfsRecord *record) {
   const gint64 deadline_ms = qfs_expiry_of(record),
-               left_ms = deadline_ms - g_get_real_time() / 1000;
+               left_ms = deadline_ms - qfs_engine_now_us(fs->engine) / 1000;
   return deadline_ms != 0 ? g_strdup_printf("%" G_GINT64_FORMAT "ms", MAX(left_ms, 0)) : NULL;
 }
 
@@ -104,9 +112,9 @@ static const Virtual table[] = {
     {"timestamp", timestamp_of, NULL},
     {"version", version_of, NULL},
     {"digest", digest_of, NULL},
-    {"birthtime", qfs_birthtime_text, NULL},
+    {"birthtime", birthtime_of, NULL},
     {"replicas", NULL, replicas_of},
-    {"expires", qfs_expires_text, NULL},
+    {"expires", expires_of, NULL},
     {"ttl", ttl_of, NULL},
 };
 
@@ -146,7 +154,7 @@ static void got_record(QfsCall *call, QfsRequest *request) {
   QfsRecord *found = request->status == QFS_OK ? request->record : call->inode->record;
   g_autoptr(QfsRecord) record = found != NULL ? qfs_record_ref(found) : NULL;
   qfs_fs_unlock(call->fs);
-  g_autofree char *value = record != NULL ? find(call->name)->of_record(record) : NULL;
+  g_autofree char *value = record != NULL ? find(call->name)->of_record(call->fs, record) : NULL;
   reply_value(call, value);
 }
 
@@ -167,7 +175,7 @@ static void run_getxattr(QfsCall *call) {
     g_autofree char *value = attribute->of_key(fs, key);
     reply_value(call, value);
   } else if (detached && attribute->of_record != NULL) {
-    g_autofree char *value = attribute->of_record(last);
+    g_autofree char *value = attribute->of_record(fs, last);
     reply_value(call, value);
   } else if (key != NULL && attribute->of_record != NULL) {
     qfs_call_submit(call, qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL), got_record);
@@ -216,7 +224,7 @@ static int get_read_version(QfsFs *fs, QfsHandle *handle, QfsReadVersion *out) {
     return several ? EAGAIN : ENODATA;
   if (qfs_key_is_in(record->key, QFS_ORPHAN_DIR))
     return EAGAIN;
-  g_autofree char *version = version_of(record);
+  g_autofree char *version = version_of(fs, record);
   *out = (QfsReadVersion){.size = record->attr.size, .timestamp = record->timestamp};
   g_strlcpy(out->version, version, sizeof out->version);
   return 0;

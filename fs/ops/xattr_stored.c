@@ -343,7 +343,9 @@ static void run_ttl_change(QfsCall *call) {
   }
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
   request->mask = QFS_ATTR_DEADLINE;
-  request->deadline_ms = ttl->ttl_ms != 0 ? qfs_ttl_deadline_ms(ttl->ttl_ms) : ttl->deadline_ms;
+  request->deadline_ms = ttl->ttl_ms != 0
+                             ? qfs_ttl_deadline_ms(ttl->ttl_ms, qfs_engine_now_us(call->fs->engine))
+                             : ttl->deadline_ms;
   request->may = may_delete;
   request->may_data = &ttl->caller;
   qfs_inode_guard_xattrs_locked(call->fs, inode, request);

@@ -7,8 +7,8 @@
 #define QFS_TTL_RANGE                                                                              \
   (&(const QfsRange){QFS_UNIT_MILLISECONDS, 1, G_GUINT64_CONSTANT(36500) * 24 * 3600 * 1000})
 
-/* Returns the deadline, in milliseconds since 1970, for a time to live that starts now. It is
+/* Returns the deadline, in milliseconds since 1970, for a time to live that starts at `now_us`. It is
  * rounded up, so that the key never expires early. */
-static inline gint64 qfs_ttl_deadline_ms(guint64 ttl_ms) {
-  return MAX(g_get_real_time() + 999, 0) / 1000 + (gint64)ttl_ms;
+static inline gint64 qfs_ttl_deadline_ms(guint64 ttl_ms, gint64 now_us) {
+  return MAX(now_us + 999, 0) / 1000 + (gint64)ttl_ms;
 }

@@ -1,6 +1,6 @@
 /* expiry.h - how the deadline of a file that expires is stored, and how such files are listed.
  *
- * A deadline is a wall-clock time in milliseconds since 1970, where 0 means none. It is stored in
+ * A deadline is a time by the store's clock in milliseconds since 1970, where 0 means none. It is stored in
  * the file's record as the hidden extended attribute QFS_XATTR_DEADLINE, in 16 decimal digits. It
  * therefore changes and moves atomically with the file, and takes no space in other records.
  *
@@ -26,7 +26,7 @@ G_BEGIN_DECLS
 /* Returns the deadline of a regular file, or 0. A record under an internal key, such as a
  * historical version or a file that was removed while open, never has one. Accepts NULL. */
 gint64 qfs_expiry_of(const QfsRecord *record);
-/* Returns TRUE if a file with this deadline, or with none if that is 0, is due at the wall-clock time
+/* Returns TRUE if a file with this deadline, or with none if that is 0, is due at the store's time
  * `now_ms`. No other function decides this. */
 gboolean qfs_expiry_is_due(gint64 deadline_ms, gint64 now_ms);
 /* Returns the new value of QFS_XATTR_DEADLINE for a deadline from 1 to 10^16 - 1. */

@@ -34,13 +34,13 @@ static EtcdIo *io_of(const EtcdCollector *collector) {
   return collector->commits->session->mirror->io;
 }
 
-static gint64 wall_ns(const EtcdCollector *collector) {
-  return io_of(collector)->env->wall_ns(io_of(collector)->env);
+static gint64 store_ns(const EtcdCollector *collector) {
+  return etcd_store_clock_now_ns(collector->clock);
 }
 
 void etcd_collector_init(EtcdCollector *collector, EtcdCommits *commits,
-                         const QfsEngineConfig *config) {
-  *collector = (EtcdCollector){commits, config, .unused = unused_new()};
+                         const EtcdStoreClock *clock, const QfsEngineConfig *config) {
+  *collector = (EtcdCollector){commits, clock, config, .unused = unused_new()};
   collector->unused_before = unused_new();
   collector->abandoned_locks = unused_new();
   collector->disposals = g_ptr_array_new_with_free_func(etcd_disposal_free);
@@ -222,14 +222,14 @@ static void schedule_tombstones(EtcdCollector *collector, const EtcdSpace *space
     return;
   collector->tombstones_us = now_us;
   etcd_tombstones_begin(&collector->tombstones,
-                        wall_ns(collector) - SECONDS(grace_s(collector)) * 1000,
+                        store_ns(collector) - SECONDS(grace_s(collector)) * 1000,
                         is_crowded ? (gint64)kept->mean_revision : 0);
 }
 
 static void warn_of_early_purge(const EtcdCollector *collector, QfsMultihostStatus *status) {
   const gint64 deleted_ns =
       (gint64)etcd_mirror_counter(collector->commits->session->mirror, ETCD_PURGED_EARLY);
-  const gint64 age_s = MAX(wall_ns(collector) - deleted_ns, 0) / 1000 / G_USEC_PER_SEC;
+  const gint64 age_s = MAX(store_ns(collector) - deleted_ns, 0) / 1000 / G_USEC_PER_SEC;
   if (deleted_ns != 0 && age_s < grace_s(collector))
     qfs_multihost_status_warn(status,
                               "tombstones older than %" G_GINT64_FORMAT
@@ -254,7 +254,7 @@ void etcd_collector_command(EtcdCollector *collector) {
 static void end_command(EtcdCollector *collector) {
   collector->command.is_running = FALSE;
   collector->command.runs++;
-  collector->command.ended_ms = wall_ns(collector) / 1000000;
+  collector->command.ended_ms = io_of(collector)->env->wall_ns(io_of(collector)->env) / 1000000;
   collector->command.blobs = collector->blobs - collector->command.blobs_before;
   collector->command.tombstones =
       collector->tombstones.removed - collector->command.tombstones_before;

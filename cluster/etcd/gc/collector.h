@@ -18,11 +18,13 @@
 #include "cluster/engine.h"
 #include "cluster/etcd/gc/space.h"
 #include "cluster/etcd/gc/tombstones.h"
+#include "cluster/etcd/log/store_clock.h"
 
 G_BEGIN_DECLS
 
 typedef struct {
   EtcdCommits *commits;
+  const EtcdStoreClock *clock;
   const QfsEngineConfig *config;
 
   /* State of the periodic rounds that scan the list of garbage. */
@@ -61,7 +63,7 @@ typedef struct {
 /* These functions initialize a collector, which borrows `commits` and `config`, and free its
  * memory. */
 void etcd_collector_init(EtcdCollector *collector, EtcdCommits *commits,
-                         const QfsEngineConfig *config);
+                         const EtcdStoreClock *clock, const QfsEngineConfig *config);
 void etcd_collector_clear(EtcdCollector *collector);
 /* Advances garbage collection. If `space` is low, compacts etcd's history early, purges the oldest
  * tombstones if they take much of it and, unless there is an object store, deletes garbage early. */

@@ -4,4 +4,5 @@ etcd_host_sources += files(
   'mirror.c',
   'numbers.c',
   'session.c',
+  'store_clock.c',
 )

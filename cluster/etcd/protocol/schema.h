@@ -43,6 +43,8 @@ G_BEGIN_DECLS
  * sorts before all seats, and etcd_next_seat skips it. */
 #define ETCD_NOTICE "fs/h/seat/0"
 #define ETCD_VERSIONS "fs/h/version/" /* Maps a SESSION to its host's version of quorumfs. */
+/* Maps a SESSION to its latest sample of the store's clock (see log/store_clock.h). */
+#define ETCD_CLOCKS "fs/h/clock/"
 /* A key DIRECTORY/SESSION gives the session a read lease on the directory. */
 #define ETCD_READ_LEASES "fs/h/read/"
 /* Maps a SESSION to the revision up to which it has acknowledged commits. */

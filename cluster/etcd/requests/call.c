@@ -141,7 +141,8 @@ gboolean etcd_call_may_commit(EtcdCall *call) {
   /* Do not send a commit after the request's deadline. Without a commit the request has
    * definitely failed, whereas with one its outcome would be unknown. */
   return call->request != NULL && call->host->stepped_us < call->deadline_us &&
-         etcd_session_may_write(&call->host->session);
+         etcd_session_may_write(&call->host->session) &&
+         etcd_store_clock_is_known(&call->host->clock);
 }
 
 /* ---- Keeping etcd below its quota ---- */

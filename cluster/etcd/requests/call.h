@@ -19,6 +19,7 @@
 #include "cluster/etcd/gc/scrub.h"
 #include "cluster/etcd/host.h"
 #include "cluster/etcd/log/numbers.h"
+#include "cluster/etcd/log/store_clock.h"
 #include "cluster/etcd/values/pins.h"
 #include "cluster/layout.h"
 #include "storage/broken.h"
@@ -31,6 +32,7 @@ struct EtcdHost {
   /* The components in log/, which follow and write etcd's history. */
   EtcdMirror mirror;
   EtcdSession session;
+  EtcdStoreClock clock;
   EtcdCommits commits;
   EtcdNumbers numbers;
   /* The components in coherence/, which coordinate caches and locks between hosts. */

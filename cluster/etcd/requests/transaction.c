@@ -155,6 +155,10 @@ static gint64 ask_wall_ns(QfsTxn *txn) {
   return env->wall_ns(env);
 }
 
+static gint64 ask_store_ns(QfsTxn *txn) {
+  return etcd_store_clock_now_ns(&((EtcdTransaction *)txn)->call->host->clock);
+}
+
 /* The commit requires the same floor, because the key may be created, deleted and purged while the
  * commit is in flight. */
 static gboolean ask_timestamp(QfsTxn *txn, guint64 *out) {
@@ -165,7 +169,7 @@ static gboolean ask_timestamp(QfsTxn *txn, guint64 *out) {
     etcd_if_revision(t->txn, ETCD_REVISION_BELOW, ETCD_CLOCK_FLOOR, NULL,
                      mirror_of(t)->applied + 1);
   }
-  *out = qfs_hybrid_clock_next(clock, ask_wall_ns(txn) / 1000000);
+  *out = qfs_hybrid_clock_next(clock, ask_store_ns(txn) / 1000000);
   return TRUE;
 }
 
@@ -263,6 +267,7 @@ static void begin_run(EtcdTransaction *t, const QfsRequest *request) {
       .timestamp = ask_timestamp,
       .number = ask_number,
       .wall_ns = ask_wall_ns,
+      .store_ns = ask_store_ns,
       .name_chunks = name_chunks,
   };
   forget_run(t);

@@ -307,6 +307,10 @@ static gint64 op_current_us(QfsEngine *engine, const char *key, gint64 since_us)
   return etcd_host_current_us(runtime_of(engine)->host, key, since_us);
 }
 
+static gint64 op_now_ns(QfsEngine *engine) {
+  return etcd_host_now_ns(runtime_of(engine)->host);
+}
+
 static gboolean op_has_lost_lock(QfsEngine *engine, guint64 number) {
   return etcd_host_has_lost_lock(runtime_of(engine)->host, number);
 }
@@ -340,6 +344,7 @@ static const QfsEngineOps ops = {
     .close = op_close,
     .listen = op_listen,
     .current_us = op_current_us,
+    .now_ns = op_now_ns,
     .has_lost_lock = op_has_lost_lock,
 };
 

@@ -117,6 +117,8 @@ static void add_hosts(JsonBuilder *json, GArray *hosts) {
     json_builder_begin_object(json);
     status_add_text(json, "name", host->name);
     status_add_text(json, "version", host->version);
+    json_builder_set_member_name(json, "clock_skew_ms");
+    json_builder_add_int_value(json, host->clock_skew_ms);
     status_add_flag(json, "this", host->is_this);
     status_add_flag(json, "delays_writes", host->is_awaited);
     status_add_number(json, "read_leases", host->read_leases);

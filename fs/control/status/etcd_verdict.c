@@ -1,11 +1,15 @@
 /* etcd_verdict.c - computes the health verdict of a store in etcd. See etcd_verdict.h. */
 #include "fs/control/status/etcd_verdict.h"
 
+#include "cluster/units.h"
 #include "fs/util/failure.h"
 
 /* The share of the quota at which the size of etcd's file is a danger. The file never shrinks by
  * itself, and it stays somewhat above qfs_etcd_usable_bytes once the store has been full. */
 #define LARGE_FILE_PERCENT 95
+
+/* A host whose clock differs from the store's by more than this is named. */
+#define CLOCK_SKEW_MAX_MS 2000
 
 typedef struct {
   ControlHealth health;
@@ -111,6 +115,29 @@ static void judge_hosts(Findings *found, const QfsMultihostStatus *multihost) {
   }
 }
 
+/* A wrong clock harms neither deadlines nor the trash, so it leaves the store healthy. */
+static void warn_of_clocks(Findings *found, const QfsMultihostStatus *multihost) {
+  guint n = 0;
+  for (guint i = 0; i < multihost->hosts->len; i++) {
+    const QfsHostStatus *host = &g_array_index(multihost->hosts, QfsHostStatus, i);
+    if (ABS(host->clock_skew_ms) <= CLOCK_SKEW_MAX_MS)
+      continue;
+    /* Round, because the measurement is not exact. */
+    const guint64 exact_s = (guint64)(ABS(host->clock_skew_ms) + 500) / 1000;
+    g_autofree char *skew =
+        qfs_unit_format(QFS_UNIT_SECONDS, exact_s < 120 ? exact_s : (exact_s + 30) / 60 * 60);
+    g_string_append_printf(found->summary, "%sthe clock of host %s is %s %s the store's",
+                           n++ == 0 ? " (warning: " : "; ", host->name, skew,
+                           host->clock_skew_ms > 0 ? "ahead of" : "behind");
+  }
+  if (n == 0)
+    return;
+  g_string_append_c(found->summary, ')');
+  g_strv_builder_add(found->remedies,
+                     "synchronize the clocks of all hosts; if the store's clock is the wrong one, "
+                     "then unmount the store on all hosts before mounting it again");
+}
+
 static void judge_ownership(Findings *found, const QfsMultihostStatus *multihost) {
   if (multihost->ownership == QFS_OWNERSHIP_COPY)
     note(found, CONTROL_DEGRADED,
@@ -168,6 +195,7 @@ ControlVerdict *control_etcd_verdict_new(const QfsEngineStatus *status) {
     note(&found, CONTROL_HEALTHY, NULL, "%u of %u etcd members are up; %u host%s the store mounted",
          multihost->members->len, multihost->members->len, multihost->hosts->len,
          multihost->hosts->len == 1 ? " has" : "s have");
+  warn_of_clocks(&found, multihost);
   ControlVerdict *verdict = g_new(ControlVerdict, 1);
   *verdict = (ControlVerdict){found.health, g_string_free(found.summary, FALSE),
                               g_strv_builder_end(remedies)};

@@ -130,7 +130,8 @@ static QfsTxn decide_at(const Op *op, gint64 revision, const QfsRecord *result) 
                                       revision_number,
                                       revision_wall_ns,
                                       revision_name_chunks,
-                                      FALSE};
+                                      FALSE,
+                                      NULL};
   g_autoptr(GPtrArray) records = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   RevisionTxn at_revision = {
       {.ops = &questions}, op->client->host->world, revision, result, records};

@@ -99,9 +99,10 @@ static void ignore_writes(const QfsForeignWrite *writes, guint n, gpointer data)
 
 static void ignore_change(const QfsChange *change, gpointer data) {}
 
-Host *site_mount(Site *site, World *world, MountFlags flags) {
+Host *site_begin_mount(World *world, MountFlags flags, gint64 skew_ms) {
   Host *host = g_new0(Host, 1);
   host->world = world;
+  host->skew_ms = skew_ms;
   host->latency_us = MS;
   host->config.timeout_ms = 5000;
   host->config.is_read_only = (flags & MOUNT_READ_ONLY) != 0;
@@ -115,6 +116,11 @@ Host *site_mount(Site *site, World *world, MountFlags flags) {
   g_assert_cmpuint(world->n_machines, <, MACHINES_MAX);
   world->machines[world->n_machines++] = host;
   world_at(world, 0, tick, host);
+  return host;
+}
+
+Host *site_mount(Site *site, World *world, MountFlags flags) {
+  Host *host = site_begin_mount(world, flags, 0);
   for (guint i = 0; !etcd_host_is_ready(host->product); i++, site_run(site, 1))
     g_assert_cmpuint(i, <, PATIENCE_MS);
   site_run(site, 100);

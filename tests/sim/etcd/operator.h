@@ -38,6 +38,8 @@ void site_restore(Site *site, Server *snapshot);
 
 /* Mounts a host of the cluster `world` and waits until it is ready. The site owns the host. */
 Host *site_mount(Site *site, World *world, MountFlags flags);
+/* Like site_mount, but does not wait. The host's wall clock is ahead by `skew_ms`. */
+Host *site_begin_mount(World *world, MountFlags flags, gint64 skew_ms);
 void site_unmount(Site *site, Host *host);
 /* Submits a request and waits for its status. The caller keeps the request. */
 QfsStatus site_submit(Site *site, Host *host, QfsRequest *request);

@@ -257,7 +257,7 @@ static void test_timestamps_rise_after_a_purge(void) {
   Host *fast = mount_writer(site), *slow = mount_writer(site);
   ASSERT_STATUS(site_put(site, fast, "key", 1), QFS_OK);
   ASSERT_STATUS(site_put(site, slow, "other", 1), QFS_OK);
-  fast->skew_ms = 3600000;
+  fast->product->clock.offset_us += G_GINT64_CONSTANT(3600000) * MS;
   slow->latency_us = 100 * MS;
   Writer writer = {0};
   begin_write(&writer, slow, "other", QFS_WRITE_REPLACE, 1);

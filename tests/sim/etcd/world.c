@@ -63,6 +63,17 @@ static void keep_scrubbing(Host *host) {
     etcd_scrub_begin(scrub, host->product->mirror.applied);
 }
 
+/* Without faults, the hosts agree on the store's time to within a few messages. */
+static void check_clock(Host *host) {
+  const Host *first = host->world->machines[0];
+  if (!host->world->mix->is_calm || first->is_dead ||
+      !etcd_store_clock_is_known(&first->product->clock) ||
+      !etcd_store_clock_is_known(&host->product->clock))
+    return;
+  const gint64 difference_ns = etcd_host_now_ns(host->product) - etcd_host_now_ns(first->product);
+  g_assert_cmpint(ABS(difference_ns) / 1000, <, 100 * MS);
+}
+
 static void tick(Sim *sim, gpointer data) {
   Host *host = data;
   if (host->is_dead || host_defers(host, tick, host))
@@ -70,6 +81,7 @@ static void tick(Sim *sim, gpointer data) {
   etcd_host_tick(host->product);
   judge_note_commits(host);
   keep_scrubbing(host);
+  check_clock(host);
   world_at(host->world, ETCD_TICK_MS * MS, tick, host);
 }
 
@@ -78,7 +90,8 @@ static Host *host_new(World *world, gboolean has_bucket) {
   Host *host = g_new0(Host, 1);
   host->world = world;
   host->latency_us = sim_random_spread(random, 100, 4 * MS);
-  host->skew_ms = sim_random_range(random, -500, 500);
+  host->skew_ms = sim_random_percent(random, 20) ? sim_random_range(random, -5000, 3600000)
+                                                 : sim_random_range(random, -500, 500);
   host->config.timeout_ms = world->mix->timeout_ms;
   qfs_settings_set(&host->config.settings, QFS_SETTING_TOMBSTONE_GRACE, 4);
   host->config.etcd = (QfsEtcdConfig){.host_name = g_strdup_printf("%u", world->hosts->len),
@@ -291,6 +304,7 @@ static void test_mix(gconstpointer data) {
 void directed_etcd_add(void) {
   for (guint i = 0; i < G_N_ELEMENTS(mixes); i++)
     harness_add_with_data(mixes[i].path, &mixes[i], test_mix);
+  clocks_add();
   locks_add();
   quota_add();
   restores_add();

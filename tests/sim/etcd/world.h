@@ -4,6 +4,7 @@
  *   clients.c   the programs on the hosts, with their requests and caches
  *   network.c   the engine's env.h, with delays, lost messages and watches
  *   operator.c  worlds without random clients, for scenarios that drive the hosts step by step
+ *   clocks.c    scenarios with wrong wall clocks
  *   locks.c     scenarios for file locks
  *   quota.c     scenarios that fill etcd
  *   restores.c  scenarios with restored copies of etcd
@@ -148,6 +149,7 @@ void network_spread(World *world);
 void network_end_watch(Host *host, EtcdOutcome outcome);
 
 /* These functions register the scenarios of the files with the same names. */
+void clocks_add(void);
 void locks_add(void);
 void quota_add(void);
 void restores_add(void);

@@ -1,0 +1,63 @@
+/* store_clock.h - the store's clock, on which all hosts agree whatever their wall clocks say.
+ *
+ * A host reads the store's clock as its monotonic clock plus an offset. The first session takes the
+ * time from its wall clock, and every later one takes it from the sessions that exist. The clock
+ * therefore outlives the host that started it, and restarts only when no session is left.
+ *
+ * Each session writes a sample of the clock to its key in ETCD_CLOCKS. That write is also a
+ * question, which the oldest session answers with a sample of its own. The answer was taken after
+ * the question was sent and before the answer arrived, so it bounds the offset from both sides. The
+ * host changes its offset only if that is outside those bounds. Source: Cristian,
+ * "Probabilistic clock synchronization", 1989.
+ *
+ * Invariants:
+ * - C1. After an answer, the clock differs from the oldest session's by at most the round trip of
+ *   the question, plus the drift of the monotonic clocks until the next question.
+ * - C2. Every host that has the time answers a new session, because the oldest may have died.
+ * - C3. If no host answers, for example after a crash of the only one, the new session uses the
+ *   oldest session's periodic samples as bounds. They are at most a period and a lease apart, so a
+ *   correct wall clock is kept and a wrong one is off by no more than that.
+ *
+ * Threading: only the environment's thread (env.h) may call these functions, except that any thread
+ * may call etcd_store_clock_now_ns. None of them blocks. Failed writes are repeated.
+ */
+#pragma once
+
+#include "cluster/etcd/log/session.h"
+
+G_BEGIN_DECLS
+
+typedef struct {
+  EtcdSession *session;
+
+  /* The remaining fields are private to store_clock.c. */
+  _Atomic gint64 offset_us; /* The store's time minus the monotonic time. */
+  /* FALSE while a new session waits for an answer. The clock then continues from the host's previous
+   * session or from its wall clock, and no commit may depend on it. */
+  gboolean is_set;
+  guint64 session_id; /* The session to which `is_set` applies. */
+  gint64 joined_us;   /* When that session was established. */
+  /* The last write of the session's key that etcd has confirmed: when it was sent, and its revision,
+   * which is 0 before the first one. */
+  gint64 asked_us, asked_revision;
+  gint64 look_us; /* When to compare the samples again. */
+  EtcdFuture *future;
+} EtcdStoreClock;
+
+/* Initializes the clock from the wall clock. `session` is borrowed. */
+void etcd_store_clock_init(EtcdStoreClock *clock, EtcdSession *session);
+void etcd_store_clock_clear(EtcdStoreClock *clock);
+/* Notes watch events that the mirror has applied. `events` is NULL after a reload. */
+void etcd_store_clock_follow(EtcdStoreClock *clock, const GArray *events);
+/* Adjusts the clock to the samples in the mirror, and writes this session's sample when needed. */
+void etcd_store_clock_step(EtcdStoreClock *clock);
+
+/* Returns the store's time in nanoseconds since 1970. */
+gint64 etcd_store_clock_now_ns(const EtcdStoreClock *clock);
+/* Returns TRUE if the host has a session, and the time of that session. */
+gboolean etcd_store_clock_is_known(const EtcdStoreClock *clock);
+/* Returns by how many milliseconds the wall clock of `session` is ahead of the store's clock, or 0
+ * if that session has not said. */
+gint64 etcd_store_clock_skew_ms(const EtcdStoreClock *clock, guint64 session);
+
+G_END_DECLS

@@ -1,0 +1,63 @@
+#!/usr/bin/env bash
+# Goal: a host whose wall clock is wrong makes no key expire early or late, and status names it. tests/lib/clockjump.c fakes the
+# clock.
+# shellcheck source-path=SCRIPTDIR
+. "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/lib/etcd.sh"
+start_etcd single || exit 1
+# shellcheck disable=SC2016 # The wrapper expands the variable.
+preload clockjump.so 'QFS_CLOCK=$CLOCK_FILE'
+set_clock() { printf '%-31s\n' "$2" | dd of="$work/$1.clock" bs=32 conv=notrunc status=none; }
+mount_skewed() { set_clock "$1" "$2" && CLOCK_FILE=$work/$1.clock mount_host "$1"; }
+verdict() { "$QUORUMFS" status "$work/$1" | head -1; }
+says() { [[ $(verdict "$1") == *"$2"* ]]; }
+minutes_left() { echo $((($(getfattr --absolute-names --only-values -n user.quorumfs.ttl "$1" | tr -d ms) + 300000) / 600000 * 10)); }
+is_stored() { [ -n "$(etcd_ctl get --prefix --keys-only /quorumfs/fs/e/ | grep "$1\$")" ]; }
+
+mount_skewed right 0 || exit 1
+"$QUORUMFS" put -q "$work/right/by-right" x --ttl 30m
+is "$(verdict right | grep -c clock)" 0 "status mentions no clock while all agree"
+mount_skewed fast 7200 && mount_skewed slow -7200 || exit 1
+
+for host in fast slow; do
+  "$QUORUMFS" put -q "$work/$host/by-$host" x --ttl 30m
+  passes "status names the $host host" within 60 says right "$work/$host is 2h"
+done
+has "$(verdict right)" "ahead of the store's" "and says which way it is wrong"
+passes "the store stays healthy" "$QUORUMFS" status "$work/right"
+
+check_keys() { # WHEN HOST...
+  local host key
+  for host in "${@:2}"; do
+    is "$(ls "$work/$host" | xargs)" "by-fast by-right by-slow" "$1, the $host host lists all keys"
+    for key in by-fast by-right by-slow; do
+      is "$(minutes_left "$work/$host/$key")" 30 "and $key has its time to live"
+    done
+  done
+}
+check_keys "with three clocks" right fast slow
+
+for host in fast slow; do
+  "$QUORUMFS" put -q "$work/$host/brief" x --ttl 2s
+  passes "a key of the $host host expires" within 60 not test -e "$work/right/brief"
+done
+
+set_clock right 86400
+passes "status notices a step of the oldest host's clock" within 60 says fast "$work/right is 1d"
+check_keys "after that step" right fast
+
+unmount_host right
+mount_skewed late 14400 || exit 1
+check_keys "after the oldest host has left" fast late
+unmount_host fast
+unmount_host late
+is_stored by-slow
+is $? 0 "etcd lists the keys that are stored"
+"$QUORUMFS" put -q "$work/slow/brief" x --ttl 2s
+within 60 not is_stored brief
+is $? 0 "a slow host deletes a due key by itself"
+
+unmount_host slow
+mount_skewed right 0 || exit 1
+check_keys "after all hosts have left" right
+finish

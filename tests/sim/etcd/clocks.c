@@ -1,0 +1,157 @@
+/* clocks.c - scenarios in which the hosts' wall clocks are wrong (log/store_clock.h). */
+#include "operator.h"
+
+#include "tests/sim/scenarios/harness.h"
+
+#define HOUR_MS G_GINT64_CONSTANT(3600000)
+/* The hosts agree on the time to within a few messages, each of which takes up to 2 ms. */
+#define ERROR_MS 20
+
+#define ASSERT_STATUS(actual, expected) g_assert_cmpint(actual, ==, expected)
+
+/* Returns how far the store's clock on `host` is ahead of the true time. */
+static gint64 lead_ms(const Host *host) {
+  return (etcd_host_now_ns(host->product) / 1000 - host->world->now_us) / MS;
+}
+
+static void assert_lead(const Host *host, gint64 expected_ms) {
+  g_assert_cmpint(ABS(lead_ms(host) - expected_ms), <=, ERROR_MS);
+}
+
+/* Mounts a host, and checks its time from the moment at which it is ready. */
+static Host *mount_skewed(Site *site, gint64 skew_ms, gint64 expected_lead_ms) {
+  Host *host = site_begin_mount(&site->live, 0, skew_ms);
+  while (!etcd_host_is_ready(host->product))
+    site_run(site, 1);
+  assert_lead(host, expected_lead_ms);
+  site_run(site, 100);
+  return host;
+}
+
+static QfsStatus put_expiring(Site *site, Host *host, gint64 ttl_ms) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, "key", NULL, NULL);
+  request->flags = QFS_WRITE_CREATE | QFS_WRITE_REPLACE | QFS_WRITE_PUT;
+  request->data = g_bytes_new("x", 1);
+  request->deadline_ms = etcd_host_now_ns(host->product) / 1000000 + ttl_ms;
+  const QfsStatus status = site_submit(site, host, request);
+  qfs_request_free(request);
+  return status;
+}
+
+static QfsStatus expire(Site *site, Host *host) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, "key", NULL, NULL);
+  request->flags = QFS_REMOVE_EXPIRED;
+  const QfsStatus status = site_submit(site, host, request);
+  qfs_request_free(request);
+  return status;
+}
+
+static Site *site_at_noon(void) {
+  Site *site = site_new();
+  site->live.now_us = 12 * HOUR_MS * MS;
+  return site;
+}
+
+static void test_wrong_clock_expires_nothing(void) {
+  g_autoptr(Site) site = site_at_noon();
+  Host *right = mount_skewed(site, 0, 0);
+  site_run(site, 10000);
+  Host *hosts[] = {right, mount_skewed(site, HOUR_MS, 0), mount_skewed(site, -HOUR_MS, 0),
+                   mount_skewed(site, 5000, 0)};
+  for (guint writer = 0; writer < G_N_ELEMENTS(hosts); writer++)
+    for (guint reaper = 0; reaper < G_N_ELEMENTS(hosts); reaper++) {
+      ASSERT_STATUS(put_expiring(site, hosts[writer], 1000), QFS_OK);
+      site_run(site, 900);
+      ASSERT_STATUS(expire(site, hosts[reaper]), QFS_STALE);
+      site_run(site, 150);
+      ASSERT_STATUS(expire(site, hosts[reaper]), QFS_OK);
+    }
+}
+
+static gint64 reported_skew_ms(const Host *observer, const Host *host) {
+  return etcd_store_clock_skew_ms(&observer->product->clock, host->product->session.id);
+}
+
+static void test_successor_continues_the_clock(void) {
+  g_autoptr(Site) site = site_at_noon();
+  Host *first = mount_skewed(site, 0, 0), *fast = mount_skewed(site, HOUR_MS, 0);
+  g_assert_cmpint(ABS(reported_skew_ms(first, fast) - HOUR_MS), <=, ERROR_MS);
+
+  /* A step of the oldest host's wall clock is reported, and moves nothing. */
+  first->skew_ms = -2 * HOUR_MS;
+  site_run(site, 70000);
+  g_assert_cmpint(ABS(reported_skew_ms(fast, first) + 2 * HOUR_MS), <=, ERROR_MS);
+  assert_lead(first, 0);
+  assert_lead(fast, 0);
+
+  site_unmount(site, first);
+  Host *slow = mount_skewed(site, -HOUR_MS, 0);
+  /* Both hosts lose their sessions, and the wrong one returns first. */
+  fast->cut_until_us = site->live.now_us + 10000 * MS;
+  slow->cut_until_us = site->live.now_us + 15000 * MS;
+  for (guint i = 0; i < 700; i++) {
+    site_run(site, 100);
+    assert_lead(fast, 0);
+    assert_lead(slow, 0);
+  }
+  g_assert_cmpuint(fast->product->session.count, ==, 2);
+
+  /* The clock restarts only after the last session has ended. */
+  site_unmount(site, fast);
+  site_unmount(site, slow);
+  mount_skewed(site, 5000, 5000);
+}
+
+static void test_returning_host_adopts_a_restarted_clock(void) {
+  g_autoptr(Site) site = site_at_noon();
+  Host *fast = mount_skewed(site, HOUR_MS, HOUR_MS);
+  fast->cut_until_us = site->live.now_us + 10000 * MS;
+  site_run(site, 5000);
+  Host *right = mount_skewed(site, 0, 0);
+  ASSERT_STATUS(put_expiring(site, right, 60000), QFS_OK);
+  site_run(site, 4500);
+  ASSERT_STATUS(expire(site, fast), QFS_STALE);
+  assert_lead(fast, 0);
+  assert_lead(right, 0);
+}
+
+static void test_silent_hosts(void) {
+  g_autoptr(Site) site = site_at_noon();
+  Host *first = site_mount(site, &site->live, MOUNT_LONG_LEASE);
+  site_run(site, 10000);
+  first->asleep_until_us = site->live.now_us + 5000 * MS;
+
+  /* A correct clock is kept. */
+  site_unmount(site, mount_skewed(site, 0, 0));
+  /* A wrong one falls back to the last sample, so that nothing expires early. */
+  Host *fast = site_begin_mount(&site->live, 0, HOUR_MS);
+  site_run(site, 1000);
+  g_assert_true(etcd_host_is_ready(fast->product));
+  g_assert_cmpint(lead_ms(fast), <=, 0);
+  g_assert_cmpint(lead_ms(fast), >, -30000);
+  site_run(site, 5000);
+  assert_lead(fast, 0);
+
+  /* Any host answers for an oldest one that is silent. */
+  first->asleep_until_us = site->live.now_us + 5000 * MS;
+  mount_skewed(site, 5000, 0);
+}
+
+static void test_idle_hosts_write_rarely(void) {
+  g_autoptr(Site) site = site_at_noon();
+  for (guint i = 0; i < MACHINES_MAX; i++)
+    mount_skewed(site, (gint64)i * 3000, 0);
+  const gint64 before = site->live.server->revision;
+  site_run(site, 120000);
+  /* Each host asks twice a minute, and each question has at most one answer. */
+  g_assert_cmpint(site->live.server->revision - before, <=, 2 * 4 * MACHINES_MAX);
+}
+
+void clocks_add(void) {
+  harness_add("/etcd/clocks/wrong-clock-expires-nothing", test_wrong_clock_expires_nothing);
+  harness_add("/etcd/clocks/successor-continues-the-clock", test_successor_continues_the_clock);
+  harness_add("/etcd/clocks/returning-host-adopts-a-restarted-clock",
+              test_returning_host_adopts_a_restarted_clock);
+  harness_add("/etcd/clocks/silent-hosts", test_silent_hosts);
+  harness_add("/etcd/clocks/idle-hosts-write-rarely", test_idle_hosts_write_rarely);
+}
