@@ -31,8 +31,9 @@ typedef struct {
   /* Directory of each node. NULL selects the default, STORE/node-I. */
   char *node_dirs[QFS_NODES_MAX];
   guint timeout_ms; /* Time limit for one request. */
-  /* Settings that override those of the store when it is opened. They are not saved. Use
-   * qfs_engine_settings to read the settings that are in effect. */
+  /* Settings that override those of the store when it is opened. They are not saved. With
+   * the etcd engine, saved settings take precedence instead. Use qfs_engine_settings to read the
+   * settings that are in effect. */
   QfsSettings settings;
   gboolean faults; /* Allow fault injection. */
   /* Open only an existing store, and never create one. For the embedded engine, the caller
@@ -284,11 +285,12 @@ typedef struct {
   /* Acknowledges the possible data loss shown in status.evicted_nodes, so that it is no longer
    * reported. NULL if the engine does not track such losses. */
   gboolean (*forget_loss)(QfsEngine *engine, GError **error);
-  /* Returns the settings that are in effect, without waiting for a disk. This operation and
-   * `configure` are NULL if the engine's settings are fixed by QfsEngineConfig. */
+  /* Returns the settings that are in effect, without waiting for a disk or the network. NULL if
+   * the engine's settings are fixed by QfsEngineConfig. */
   QfsSettings (*settings)(QfsEngine *engine);
   /* Applies the settings that are set in `changes`. With `save`, it first stores them durably,
-   * which blocks. If that fails, it returns FALSE and changes nothing. */
+   * which blocks. If that fails, it returns FALSE and changes nothing. NULL for the etcd engine,
+   * which takes QFS_REQUEST_CONFIGURE instead. */
   gboolean (*configure)(QfsEngine *engine, const QfsSettings *changes, gboolean save,
                         GError **error);
   /* Makes as much data durable as possible within `timeout_ms`, stops all threads and frees the

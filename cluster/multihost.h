@@ -192,11 +192,6 @@ typedef struct {
   guint stale_reads_ms;
   /* Time to live of the etcd lease. A host that is silent for this long loses its session. */
   guint lease_s;
-  /* Time for which unreferenced file data is kept. It is reduced to a few seconds during
-   * `quorumfs gc`, and while a store without an object store is low on space in etcd. */
-  guint garbage_delay_s;
-  /* How long etcd's revision history is kept. If 0, the mounts do not compact it. */
-  guint compact_s;
   /* If TRUE, opening the engine makes this etcd cluster the owner of the store
    * (`quorumfs takeover`). */
   gboolean takes_over;

@@ -15,6 +15,7 @@
 
 #include "cluster/multihost.h"
 #include "cluster/retention.h"
+#include "cluster/settings.h"
 #include "cluster/status.h"
 #include "storage/replica.h"
 
@@ -131,7 +132,14 @@ typedef enum {
    *
    * The engine never completes this request inside qfs_engine_submit. */
   QFS_REQUEST_PROGRAM,
+  /* Saves settings for all hosts in one commit. Only the etcd engine receives this request, which
+   * qfs_configure_request_new creates. Settings that such a store does not have are skipped. After
+   * QFS_OK, the settings are in effect on this host, and the other hosts follow without delay. */
+  QFS_REQUEST_CONFIGURE,
 } QfsRequestType;
+
+/* The flag of a CONFIGURE request that saves only the settings that were never saved. */
+enum { QFS_CONFIGURE_UNSAVED = 1 };
 
 typedef enum {
   /* Registers one execution of the file on this host. The request succeeds once the other hosts can
@@ -500,6 +508,14 @@ static inline gboolean qfs_is_compaction(const QfsRequest *request) {
 static inline gboolean qfs_is_replacing_write(const QfsRequest *request) {
   return request->type == QFS_REQUEST_WRITE &&
          (request->flags & (QFS_WRITE_REPLACE | QFS_WRITE_IMPORT)) != 0;
+}
+
+/* Creates a CONFIGURE request whose `data` is a copy of `changes`. */
+static inline QfsRequest *qfs_configure_request_new(const QfsSettings *changes, QfsRequestDone done,
+                                                    gpointer user_data) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_CONFIGURE, NULL, done, user_data);
+  request->data = g_bytes_new(changes, sizeof *changes);
+  return request;
 }
 
 G_END_DECLS

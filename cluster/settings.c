@@ -7,13 +7,13 @@
 #include <string.h>
 
 #define DAY_S 86400
+#define MONTH_S (G_GUINT64_CONSTANT(30) * DAY_S)
 /* 100 years in seconds, which fits in a guint. */
 #define CENTURY_S (G_GUINT64_CONSTANT(36500) * DAY_S)
 
 const QfsSettingInfo qfs_setting_table[QFS_N_SETTINGS] = {
     [QFS_SETTING_SYNC] = {.name = "sync",
                           .range = {QFS_UNIT_SWITCH, 0, 1},
-                          .is_for_etcd = TRUE,
                           .help = "flush each write to disk before it returns"},
     [QFS_SETTING_SIZE] = {.name = "size",
                           .range = {QFS_UNIT_BYTES, 0, QFS_VALUE_MAX},
@@ -22,11 +22,13 @@ const QfsSettingInfo qfs_setting_table[QFS_N_SETTINGS] = {
     [QFS_SETTING_HISTORY] = {.name = "history",
                              .range = {QFS_UNIT_SECONDS, 0, CENTURY_S},
                              .default_value = QFS_HISTORY_S_DEFAULT,
+                             .scope = QFS_SETTING_OF_BOTH,
                              .limits_history = TRUE,
-                             .help = "how long automatic snapshots are kept"},
+                             .help = "how long history and the trash are kept"},
     [QFS_SETTING_HISTORY_SIZE] = {.name = "history_size",
                                   .range = {QFS_UNIT_BYTES, 0, QFS_VALUE_MAX},
                                   .default_value = QFS_HISTORY_SIZE_DEFAULT,
+                                  .scope = QFS_SETTING_OF_BOTH,
                                   .limits_history = TRUE,
                                   .help = "limit on the disk space of history; 0: none"},
     [QFS_SETTING_SNAPSHOT_INTERVAL] = {.name = "snapshot_interval",
@@ -36,12 +38,22 @@ const QfsSettingInfo qfs_setting_table[QFS_N_SETTINGS] = {
     [QFS_SETTING_TOMBSTONE_GRACE] = {.name = "tombstone_grace",
                                      .range = {QFS_UNIT_SECONDS, 0, CENTURY_S},
                                      .default_value = DAY_S,
-                                     .is_for_etcd = TRUE,
+                                     .scope = QFS_SETTING_OF_BOTH,
                                      .help = "how long records of deleted keys are kept"},
     [QFS_SETTING_SCRUB_INTERVAL] = {.name = "scrub_interval",
                                     .range = {QFS_UNIT_SECONDS, 0, CENTURY_S},
                                     .default_value = DAY_S,
                                     .help = "how often all data is verified; 0: never"},
+    [QFS_SETTING_GC_DELAY] = {.name = "gc_delay",
+                              .range = {QFS_UNIT_SECONDS, 3, MONTH_S},
+                              .default_value = 60,
+                              .scope = QFS_SETTING_OF_ETCD,
+                              .help = "how long unused data of large files is kept"},
+    [QFS_SETTING_COMPACT] = {.name = "compact",
+                             .range = {QFS_UNIT_SECONDS, 0, MONTH_S},
+                             .default_value = 300,
+                             .scope = QFS_SETTING_OF_ETCD,
+                             .help = "compact older etcd revisions; 0: never"},
 };
 
 GQuark qfs_settings_error_quark(void) {
@@ -55,6 +67,21 @@ gboolean qfs_setting_find(const char *name, QfsSetting *out) {
       return TRUE;
     }
   return FALSE;
+}
+
+gboolean qfs_setting_applies(QfsSetting setting, gboolean is_etcd) {
+  return qfs_setting_table[setting].scope !=
+         (is_etcd ? QFS_SETTING_OF_EMBEDDED : QFS_SETTING_OF_ETCD);
+}
+
+gboolean qfs_settings_check_engine(const QfsSettings *settings, gboolean is_etcd, GError **error) {
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
+    if (settings->is_set[i] && !qfs_setting_applies(i, is_etcd)) {
+      g_set_error(error, QFS_SETTINGS_ERROR, 0, "the setting %s %s a store in etcd",
+                  qfs_setting_table[i].name, is_etcd ? "does not apply to" : "applies only to");
+      return FALSE;
+    }
+  return TRUE;
 }
 
 guint64 qfs_settings_get(const QfsSettings *settings, QfsSetting setting) {

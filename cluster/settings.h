@@ -1,9 +1,9 @@
 /* settings.h - the settings of a store: their names, ranges, defaults and help texts.
  *
  * A setting describes the store, as opposed to one mount of it. The embedded engine saves the
- * settings in store.conf, and all of them can be changed while the store is in use. The mount
- * options, their help text, store.conf and `quorumfs config` are all derived from
- * qfs_setting_table. The etcd engine saves no settings.
+ * settings in store.conf and the etcd engine saves them in etcd, and all of them can be changed
+ * while the store is in use. The mount options, their help text, store.conf and `quorumfs config`
+ * are all derived from qfs_setting_table.
  *
  * Errors: one-line messages in the domain QFS_SETTINGS_ERROR. Outputs are unchanged on failure.
  *
@@ -23,16 +23,19 @@ typedef enum {
   QFS_SETTING_SNAPSHOT_INTERVAL,
   QFS_SETTING_TOMBSTONE_GRACE,
   QFS_SETTING_SCRUB_INTERVAL,
+  QFS_SETTING_GC_DELAY,
+  QFS_SETTING_COMPACT,
   QFS_N_SETTINGS
 } QfsSetting;
+
+/* The engines whose stores have a setting. */
+typedef enum { QFS_SETTING_OF_EMBEDDED, QFS_SETTING_OF_ETCD, QFS_SETTING_OF_BOTH } QfsSettingScope;
 
 typedef struct {
   const char *name;
   QfsRange range;
   guint64 default_value;
-  /* TRUE if the etcd engine accepts the setting too. There it applies to one mount and is not
-   * saved. */
-  gboolean is_for_etcd;
+  QfsSettingScope scope;
   /* TRUE if lowering this setting may make the store remove automatic snapshots. */
   gboolean limits_history;
   const char *help;
@@ -52,6 +55,10 @@ GQuark qfs_settings_error_quark(void);
 
 /* Looks up a setting by name. Returns FALSE if there is none. */
 gboolean qfs_setting_find(const char *name, QfsSetting *out);
+/* Returns TRUE if a store of the etcd engine (`is_etcd`) or of the embedded engine has `setting`. */
+gboolean qfs_setting_applies(QfsSetting setting, gboolean is_etcd);
+/* Fails if a setting that is set in `settings` does not apply to the given engine. */
+gboolean qfs_settings_check_engine(const QfsSettings *settings, gboolean is_etcd, GError **error);
 
 /* Returns the value of `setting`, or its default if it is not set. */
 guint64 qfs_settings_get(const QfsSettings *settings, QfsSetting setting);

@@ -98,6 +98,7 @@ static void follow(GArray *events, gpointer data) {
     return;
   etcd_session_follow(&host->session);
   etcd_store_clock_follow(&host->clock, events);
+  etcd_settings_follow(&host->settings, events);
   const gboolean is_commit = events == NULL || host->mirror.head == host->mirror.applied;
   const gboolean is_own = is_commit && follow_commit(host, events);
   if (events != NULL)
@@ -147,6 +148,8 @@ static const EtcdCallKind *kind_of(const QfsRequest *request) {
     return request->lock.mode == QFS_LOCK_NONE ? &etcd_call_unlock : &etcd_call_lock;
   case QFS_REQUEST_PROGRAM:
     return &etcd_call_program;
+  case QFS_REQUEST_CONFIGURE:
+    return &etcd_call_configure;
   case QFS_REQUEST_WRITE:
     return request->flags & QFS_WRITE_STAGE ? &etcd_call_stage : &etcd_call_change;
   case QFS_REQUEST_REMOVE:
@@ -226,6 +229,7 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, const char 
   host->staged =
       g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, (GDestroyNotify)qfs_record_unref);
   etcd_mirror_init(&host->mirror, &host->io, format, follow);
+  etcd_settings_init(&host->settings, &host->mirror, config);
   etcd_session_init(&host->session, &host->mirror, &config->etcd);
   host->session.is_read_only = config->is_read_only;
   etcd_store_clock_init(&host->clock, &host->session);
@@ -238,10 +242,10 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, const char 
                        MAX((gint64)config->timeout_ms * 500, G_USEC_PER_SEC));
   etcd_cache_init(&host->chunks, env->cache_bytes);
   etcd_pins_init(&host->pins, &host->session);
-  etcd_space_init(&host->space, &host->mirror, &config->etcd);
-  etcd_collector_init(&host->collector, &host->commits, &host->clock, config);
+  etcd_space_init(&host->space, &host->mirror, &host->settings.current);
+  etcd_collector_init(&host->collector, &host->commits, &host->clock, &host->settings.current);
   etcd_scrub_init(&host->scrub, &host->io);
-  etcd_ownership_init(&host->ownership, &host->mirror, config);
+  etcd_ownership_init(&host->ownership, &host->mirror, config, &host->settings.current);
   return host;
 }
 

@@ -86,6 +86,7 @@ void etcd_host_status(EtcdHost *host, QfsEngineStatus *status) {
   multihost->lacks_bucket = host->io.lacks_bucket;
   multihost->found_corruption = etcd_now_us(&host->io) < host->io.report_corruption_until_us;
   multihost->ownership = etcd_ownership_state(&host->ownership);
+  etcd_settings_status(&host->settings, multihost);
   etcd_space_status(&host->space, multihost);
   multihost->conflicts = host->conflicts;
   multihost->sessions = host->session.count;
@@ -97,4 +98,8 @@ void etcd_host_status(EtcdHost *host, QfsEngineStatus *status) {
   etcd_collector_status(&host->collector, status);
   etcd_scrub_status(&host->scrub, status);
   explain_jobs(host, status);
+}
+
+QfsSettings etcd_host_settings(const EtcdHost *host) {
+  return host->settings.current;
 }

@@ -218,6 +218,7 @@ void qfs_coordinator_submit(QfsCoordinator *c, QfsRequest *request) {
   case QFS_REQUEST_KEEP:
   case QFS_REQUEST_LOCK:
   case QFS_REQUEST_PROGRAM:
+  case QFS_REQUEST_CONFIGURE:
     g_assert_not_reached(); /* Only the etcd engine receives these requests. */
   }
   after_event(c);

@@ -3,6 +3,7 @@
 #include "fs/cli/cli.h"
 #include "fs/control/status/setting_effects.h"
 #include "fs/daemon/options.h"
+#include "fs/util/failure.h"
 
 #include <errno.h>
 #include <string.h>
@@ -54,7 +55,11 @@ static JsonObject *settings_json(const QfsSettings *settings, const QfsSettings 
   return all;
 }
 
-static const char *explain_write_error(int error) {
+static const char *explain_write_error(int error, gboolean is_etcd) {
+  if (is_etcd) {
+    const char *reason = qfs_failure_explain_multihost(error, FALSE);
+    return reason != NULL ? reason : cli_control_strerror(error);
+  }
   switch (error) {
   case ENOSPC:
     return "the disk that holds store.conf is full; free some space, for example by deleting the "
@@ -87,16 +92,22 @@ static int run(const CliStore *store, const QfsSettings *changes, QfsSetting onl
   g_autofree char *list = qfs_settings_to_list(changes);
   g_autoptr(GError) error = NULL;
   QfsSettings settings = {0};
-  if (cli_is_multihost(store)) {
-    cli_fail(CLI_CODE_UNSUPPORTED, "config: " QFS_NO_SETTINGS);
-    return CLI_FAILED;
+  const gboolean is_etcd = cli_is_multihost(store);
+  QfsSettings named = *changes;
+  if (only != QFS_N_SETTINGS)
+    named.is_set[only] = TRUE;
+  if (!qfs_settings_check_engine(&named, is_etcd, &error)) {
+    cli_fail(CLI_CODE_USAGE, "config: %s", error->message);
+    return CLI_USAGE;
   }
   if (!check_writes(store, changes, force))
     return CLI_FAILED;
-  cli_announce_history_loss("config", store, changes);
+  if (!is_etcd)
+    cli_announce_history_loss("config", store, changes);
   const int code = *list != '\0' ? cli_write_control(store, "config", list) : 0;
   if (code != 0 && code != ENOENT) {
-    cli_fail(cli_code(code), "config: cannot change the settings: %s", explain_write_error(code));
+    cli_fail(cli_code(code), "config: cannot change the settings: %s",
+             explain_write_error(code, is_etcd));
     return CLI_FAILED;
   }
   if (!cli_read_settings(store, &settings, &error)) {
@@ -154,8 +165,11 @@ int cli_config(int argc, char **argv) {
       "tenth of each disk free. Named snapshots are never deleted automatically.\n"
       "The command first says on standard error how much history a change discards.\n"
       "\n"
+      "A store in etcd has only history, history_size, tombstone_grace, gc_delay and\n"
+      "compact. A change applies to all hosts, and no mount option overrides it.\n"
+      "\n"
       "Exit status: 0 success, 1 failure, 2 invalid arguments. After an error, no\n"
-      "setting has changed.",
+      "setting has changed, unless a request to etcd timed out.",
       NULL);
   const CliUsage usage = {
       .arguments = "[PATH] [NAME | NAME=VALUE...]",

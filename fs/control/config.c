@@ -3,6 +3,8 @@
 
 #include "fs/control/status/setting_effects.h"
 #include "fs/daemon/options.h"
+#include "fs/util/errno_map.h"
+#include "fs/util/failure.h"
 #include "fs/util/log.h"
 
 #include <errno.h>
@@ -11,11 +13,11 @@
 #define WRITE_BYTES_MAX 4096
 
 char *control_config_text(QfsControl *control) {
-  if (control->engine->ops->configure == NULL)
-    return g_strdup(QFS_NO_SETTINGS "\n");
   const QfsSettings settings = qfs_engine_settings(control->engine);
   GString *out = g_string_new(NULL);
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
+    if (!qfs_setting_applies(i, qfs_engine_is_multihost(control->engine)))
+      continue;
     g_autofree char *value = qfs_settings_text(&settings, i);
     g_string_append_printf(out, "%s=%s\n", qfs_setting_table[i].name, value);
   }
@@ -36,26 +38,27 @@ void control_log_effects(const QfsEngineStatus *before, const QfsSettings *chang
     g_warning("%s", problem);
 }
 
-int control_config_write(QfsControl *control, GBytes *data) {
-  QfsEngine *engine = control->engine;
+/* Returns 0 or an errno value. */
+static int parse_changes(QfsEngine *engine, GBytes *data, QfsSettings *out) {
   gsize len;
   const char *bytes = g_bytes_get_data(data, &len);
-  if (engine->ops->configure == NULL)
-    return refuse(EOPNOTSUPP, QFS_NO_SETTINGS);
   if (len == 0 || len > WRITE_BYTES_MAX || !g_utf8_validate_len(bytes, len, NULL))
     return refuse(EINVAL, "expected at most 4 KiB of text in the form NAME=VALUE");
   g_autofree char *text = g_strndup(bytes, len);
   g_autoptr(GError) error = NULL;
-  QfsSettings changes = {0};
-  if (!qfs_options_parse_settings(&changes, text, &error))
+  if (!qfs_options_parse_settings(out, text, &error) ||
+      !qfs_settings_check_engine(out, qfs_engine_is_multihost(engine), &error))
     return refuse(EINVAL, error->message);
-  g_autofree char *list = qfs_settings_to_list(&changes);
-  if (*list == '\0')
-    return 0;
+  return 0;
+}
+
+/* Returns 0 or an errno value. */
+static int save_on_disks(QfsEngine *engine, const QfsSettings *changes, const char *list) {
+  g_autoptr(GError) error = NULL;
   QfsEngineStatus *before = qfs_engine_status(engine);
-  const gboolean is_saved = engine->ops->configure(engine, &changes, TRUE, &error);
+  const gboolean is_saved = engine->ops->configure(engine, changes, TRUE, &error);
   if (is_saved)
-    control_log_effects(before, &changes);
+    control_log_effects(before, changes);
   qfs_engine_status_free(before);
   if (!is_saved) {
     g_warning("cannot save the settings %s: %s", list, error->message);
@@ -63,4 +66,43 @@ int control_config_write(QfsControl *control, GBytes *data) {
   }
   g_message("settings changed: %s", list);
   return 0;
+}
+
+typedef struct {
+  QfsEngine *engine;
+  char *list;
+  gsize written;
+  QfsControlWriteDone done;
+  gpointer user_data;
+} ConfigWrite;
+
+static void saved_in_etcd(QfsRequest *request, gpointer data) {
+  g_autofree ConfigWrite *write = data;
+  g_autofree char *list = write->list;
+  const QfsStatus status = request->status;
+  qfs_request_free(request);
+  if (status == QFS_OK) {
+    g_message("settings changed: %s", list);
+  } else {
+    g_autofree char *reason = qfs_failure_describe(write->engine, status);
+    g_warning("cannot save the settings %s: %s", list, reason);
+  }
+  write->done(qfs_status_to_errno(status), status == QFS_OK ? write->written : 0, write->user_data);
+}
+
+void control_config_write(QfsControl *control, GBytes *data, QfsControlWriteDone done,
+                          gpointer user_data) {
+  QfsEngine *engine = control->engine;
+  QfsSettings changes = {0};
+  int error = parse_changes(engine, data, &changes);
+  g_autofree char *list = qfs_settings_to_list(&changes);
+  if (error == 0 && *list != '\0' && qfs_engine_is_multihost(engine)) {
+    ConfigWrite *write = g_new(ConfigWrite, 1);
+    *write = (ConfigWrite){engine, g_steal_pointer(&list), g_bytes_get_size(data), done, user_data};
+    qfs_engine_submit(engine, qfs_configure_request_new(&changes, saved_in_etcd, write));
+    return;
+  }
+  if (error == 0 && *list != '\0')
+    error = save_on_disks(engine, &changes, list);
+  done(error, error == 0 ? g_bytes_get_size(data) : 0, user_data);
 }

@@ -819,9 +819,12 @@ void qfs_control_write(QfsControlFile *file, off_t offset, GBytes *data, QfsCont
     done(error, error == 0 ? g_bytes_get_size(data) : 0, user_data);
     return;
   }
-  if (file->entry == ENTRY_STATUS || file->entry == ENTRY_CONFIG) {
-    int error = file->entry == ENTRY_STATUS ? forget_loss(file->control, data)
-                                            : control_config_write(file->control, data);
+  if (file->entry == ENTRY_CONFIG) {
+    control_config_write(file->control, data, done, user_data);
+    return;
+  }
+  if (file->entry == ENTRY_STATUS) {
+    int error = forget_loss(file->control, data);
     done(error, error == 0 ? g_bytes_get_size(data) : 0, user_data);
     return;
   }

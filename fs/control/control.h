@@ -190,7 +190,7 @@ gboolean qfs_control_poll(QfsControlFile *file, gpointer token);
 typedef void (*QfsControlWriteDone)(int error, gsize written, gpointer user_data);
 /* Writes to a control file and takes ownership of `data`. `offset` is ignored. For a command
  * written below nodes/, `done` is called when the command has been executed. A write to `config`
- * or `status` blocks on the disks. */
+ * or `status` blocks on the disks of the embedded engine. */
 void qfs_control_write(QfsControlFile *file, off_t offset, GBytes *data, QfsControlWriteDone done,
                        gpointer user_data);
 

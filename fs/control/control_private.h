@@ -82,9 +82,11 @@ int control_key_read(QfsControl *control, guint node, const QfsRecord *record, g
 /* Returns the newly allocated contents of the `config` file: one line NAME=VALUE per setting. */
 char *control_config_text(QfsControl *control);
 /* Handles a write to the `config` file by saving and applying all the NAME=VALUE assignments in
- * `data`, which is borrowed. Blocks on the disks. Returns 0 on success. On failure, logs the
- * reason, changes no setting and returns an errno value. */
-int control_config_write(QfsControl *control, GBytes *data);
+ * `data`, which is borrowed. The embedded engine blocks on the disks, and the etcd engine calls
+ * `done` later, on its own thread. A failure is logged and changes no setting, except that the
+ * outcome of ETIMEDOUT is unknown. */
+void control_config_write(QfsControl *control, GBytes *data, QfsControlWriteDone done,
+                          gpointer user_data);
 /* Logs the history that `changes` discard, and whether they make writes fail. */
 void control_log_effects(const QfsEngineStatus *before, const QfsSettings *changes);
 

@@ -9,7 +9,6 @@
 #define NO_PASSWORD NO_SECRET "use password_file=FILE or $QUORUMFS_ETCD_PASSWORD"
 #define NO_KEYS NO_SECRET "use s3_key_file=FILE, or $AWS_ACCESS_KEY_ID and $AWS_SECRET_ACCESS_KEY"
 #define SERVER "https?://([\\w.-]+|\\[[[:xdigit:]:.]+\\])(:[0-9]{1,5})?"
-#define MONTH_S (30 * G_GUINT64_CONSTANT(86400))
 
 /* Width of the help text in columns, and the column at which the descriptions of the options
  * start. */
@@ -135,10 +134,6 @@ static const QfsOption table[] = {
      .help = "allow reads to return cached data up to this age"},
     {"lease", "DURATION", NUMBER, ETCD(lease_s), .range = {QFS_UNIT_SECONDS, 2, 3600},
      .default_value = "10s", .help = "time after which an unreachable host loses its locks"},
-    {"gc_delay", "DURATION", NUMBER, ETCD(garbage_delay_s), .range = {QFS_UNIT_SECONDS, 3, MONTH_S},
-     .default_value = "1m", .help = "time before unused chunks of large files are deleted"},
-    {"compact", "DURATION", NUMBER, ETCD(compact_s), .range = {QFS_UNIT_SECONDS, 0, MONTH_S},
-     .default_value = "5m", .help = "compact etcd revisions older than this; 0: never"},
     {"etcd_quota", "SIZE", SIZE, ETCD(quota_bytes),
      .range = {QFS_UNIT_BYTES, 1 << 20, G_GUINT64_CONSTANT(1) << 40},
      .help = "etcd's quota, if etcd does not report it or reports a higher one"},
@@ -404,7 +399,9 @@ static void append_settings(GString *out, gboolean as_mount_options) {
     const QfsSettingInfo *info = &qfs_setting_table[i];
     g_autofree char *term = setting_term(info, as_mount_options),
                     *default_value = qfs_unit_format(info->range.unit, info->default_value);
-    append_entry(out, term, info->help, default_value);
+    g_autofree char *help =
+        g_strconcat(info->scope == QFS_SETTING_OF_ETCD ? "with etcd: " : "", info->help, NULL);
+    append_entry(out, term, help, default_value);
   }
 }
 
@@ -427,9 +424,10 @@ char *qfs_options_help(void) {
                "as for any FUSE filesystem", NULL);
   append_entry(out, "allow_suid, allow_dev", "let set-user-ID bits or device files take effect",
                NULL);
-  g_string_append(out,
-                  "\nOptions for engine=etcd (see etcd.md). This engine has no layout options and\n"
-                  "saves no settings. Its defaults include timeout=5s and noatime.\n");
+  g_string_append(
+      out, "\nOptions for engine=etcd (see etcd.md). This engine has no layout options, and\n"
+           "an option never overrides a saved setting. Its defaults include timeout=5s and\n"
+           "noatime.\n");
   append_options(out, FALSE, TRUE);
   return g_string_free(out, FALSE);
 }

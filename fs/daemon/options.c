@@ -202,7 +202,9 @@ static gboolean add_setting(QfsOptions *options, QfsSetting setting, const char 
     return qfs_option_fail(error, "option %s needs a value: %s=VALUE", name, name);
   if (value == NULL)
     value = is_negated ? "off" : "on";
-  note_scope(options, name, info->is_for_etcd ? QFS_FOR_ANY_ENGINE : QFS_FOR_EMBEDDED);
+  /* sync is a standard mount option, and etcd makes every write durable in any case. */
+  if (info->scope != QFS_SETTING_OF_BOTH && setting != QFS_SETTING_SYNC)
+    note_scope(options, name, info->scope == QFS_SETTING_OF_ETCD ? QFS_FOR_ETCD : QFS_FOR_EMBEDDED);
   return set_setting(&options->settings, setting, value, error);
 }
 
@@ -301,7 +303,9 @@ static gboolean finish_etcd(QfsOptions *options, GError **error) {
   if (options->embedded_option != NULL)
     return qfs_option_fail(error, "option %s does not apply to engine=etcd",
                            options->embedded_option);
-  options->engine.settings = options->settings;
+  /* A read-only mount cannot save its options, and shows the values that the other hosts use. */
+  if (!options->engine.is_read_only)
+    options->engine.settings = options->settings;
   /* Default to noatime, because updating atime is a write that evicts the file from every host's
    * cache. */
   if (!options->wants_atime)

@@ -35,8 +35,6 @@ G_BEGIN_DECLS
 
 #define QFS_UNITS_HELP                                                                             \
   "A DURATION is written like 250ms, 5s, 10m, 7d or 1d12h, and a SIZE like 1.5G.\n"
-#define QFS_NO_SETTINGS                                                                            \
-  "a store in etcd has no saved settings; each host gives its options when it mounts the store"
 
 #define QFS_OPTIONS_ERROR (qfs_options_error_quark())
 GQuark qfs_options_error_quark(void);
@@ -136,8 +134,8 @@ gboolean qfs_options_resolve_counts(QfsOptions *options, GError **error);
 char *qfs_options_fuse_string(const QfsOptions *options);
 /* Returns the options that are needed to repeat this mount, as a newly allocated -o argument.
  * The result omits the store's directory, the layout and settings that the store saves itself,
- * and the options that only mount(8) uses. A store in etcd saves no settings, so they are
- * included. */
+ * and the options that only mount(8) uses. For a store in etcd the settings are included,
+ * because they cannot override the saved ones. */
 char *qfs_options_others(const QfsOptions *options);
 /* Returns `name` (such as "store=") followed by `value`, escaped for use with -o. The result is
  * newly allocated. */

@@ -13,6 +13,7 @@
 #include "fs/daemon/remount.h"
 #include "fs/daemon/watchdog.h"
 #include "fs/fs.h"
+#include "fs/util/failure.h"
 #include "fs/util/log.h"
 #include "fs/util/printable.h"
 #include "fs/util/shell.h"
@@ -413,13 +414,44 @@ static void apply_settings(Serve *serve) {
   const QfsSettings *settings = &serve->options->settings;
   g_autofree char *list = qfs_settings_to_list(settings);
   g_autoptr(GError) error = NULL;
-  if (engine->ops->configure == NULL || *list == '\0' ||
+  if (*list == '\0' ||
       engine->ops->configure(engine, settings, !qfs_options_has_fuse(serve->options, "ro"), &error))
     return;
   g_warning("cannot save the settings %s, so they apply to this mount only: %s", list,
             error->message);
   serve->unsaved = g_steal_pointer(&list);
   engine->ops->configure(engine, settings, FALSE, NULL);
+}
+
+/* Saves in etcd the settings that were given as mount options and were never saved, and warns about
+ * the options that differ from the settings of the store. A read-only mount and the source of a
+ * copy save nothing. */
+static void offer_settings(Serve *serve) {
+  const QfsOptions *options = serve->options;
+  const QfsSettings *given = &options->settings;
+  if (!options->engine.is_read_only && !(options->is_for_one_command && options->engine.existing)) {
+    g_autoptr(GAsyncQueue) queue = g_async_queue_new();
+    QfsRequest *request = qfs_configure_request_new(given, pass_to_queue, queue);
+    request->flags = QFS_CONFIGURE_UNSAVED;
+    qfs_engine_submit(serve->engine, request);
+    g_async_queue_pop(queue);
+    if (request->status != QFS_OK) {
+      g_autofree char *reason = qfs_failure_describe(serve->engine, request->status);
+      g_warning("cannot save the given settings, so they apply to this mount only: %s", reason);
+    }
+    qfs_request_free(request);
+  }
+  const QfsSettings current = qfs_engine_settings(serve->engine);
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
+    if (!given->is_set[i] || !qfs_setting_applies(i, TRUE) ||
+        given->value[i] == qfs_settings_get(&current, i))
+      continue;
+    const char *name = qfs_setting_table[i].name;
+    g_autofree char *wanted = qfs_settings_text(given, i), *actual = qfs_settings_text(&current, i);
+    g_warning("option %s=%s is ignored, because the store has %s=%s; remove the option, or change "
+              "the setting for all hosts with 'quorumfs config'",
+              name, wanted, name, actual);
+  }
 }
 
 /* Returns FALSE if changes in shared mappings were lost. */
@@ -585,8 +617,12 @@ static int run(Serve *serve, GError **error) {
   qfs_remount_save(serve->options, serve->point->path);
   int result = CLI_FAILED;
   if (serve_metrics(serve, error) && mount_store(serve, error)) {
-    announce_effects(serve);
-    apply_settings(serve);
+    if (serve->options->is_etcd) {
+      offer_settings(serve);
+    } else {
+      announce_effects(serve);
+      apply_settings(serve);
+    }
     check_root_owner(serve);
     if (!qfs_watchdog_watch(&serve->watchdog, serve->own.minor,
                             qfs_metrics_http_socket(serve->metrics)))

@@ -2,12 +2,12 @@
 # shellcheck disable=SC2207 # compgen prints the candidates as words to be split.
 # Completes commands, options, mount options, settings, node numbers and node states. Paths are completed as file names.
 
-_quorumfs_settings='sync= size= history= history_size= snapshot_interval= tombstone_grace= scrub_interval='
+_quorumfs_settings='sync= size= history= history_size= snapshot_interval= tombstone_grace= scrub_interval= gc_delay= compact='
 _quorumfs_mount_options='store= existing nodes= replicas= node1= timeout= sync nosync '$_quorumfs_settings'
   inode_cache= overwrite_wait= direct_reads log= metrics= ephemeral
   faults engine=embedded engine=etcd allow_other allow_root allow_suid allow_dev auto_unmount ro rw noexec nosuid nodev noatime fsname=
   endpoints= prefix= cacert= cert= key= user= password_file= s3= s3_region= s3_cacert=
-  s3_key_file= read_leases stale_reads= lease= gc_delay= compact= etcd_quota='
+  s3_key_file= read_leases stale_reads= lease= etcd_quota='
 
 # Completes the last item in a comma-separated list of mount options.
 _quorumfs_complete_mount_options() {

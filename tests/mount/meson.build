@@ -77,6 +77,7 @@ subjects = {
   'etcd': {
     'etcd_bucket': {'tier': 'full'},
     'etcd_claims': {'tier': 'full', 'soak': ['JOBS=300', 'KILLS=100']},
+    'etcd_config': {'tier': 'full'},
     'etcd_election': {'tier': 'full', 'soak': ['TERMS=20']},
     'etcd_effects': {'tier': 'full'},
     'etcd_expiry': {'tier': 'full', 'soak': []},

@@ -254,7 +254,9 @@ static void test_etcd_defaults(void) {
   g_assert_true(qfs_options_resolve_counts(options, NULL));
   g_assert_cmpstrv(etcd->endpoints, endpoints);
   g_assert_cmpstr(etcd->prefix, ==, "/quorumfs");
-  g_assert_true(etcd->lease_s == 10 && etcd->garbage_delay_s == 60 && etcd->compact_s == 300);
+  g_assert_true(etcd->lease_s == 10 &&
+                (guint)qfs_settings_get(&options->engine.settings, QFS_SETTING_GC_DELAY) == 60 &&
+                (guint)qfs_settings_get(&options->engine.settings, QFS_SETTING_COMPACT) == 300);
   g_assert_true(options->engine.store == NULL && options->engine.nodes == 0);
   g_assert_cmpuint(options->engine.timeout_ms, ==, 5000);
   g_assert_true(qfs_options_has_fuse(options, "noatime"));
@@ -273,7 +275,8 @@ static void test_etcd_remembered(void) {
       "%s %s %s %s %s %s %s %s %s %d %u %u %u %u", etcd->prefix, etcd->cacert, etcd->cert,
       etcd->user, etcd->password_file, etcd->chunks, etcd->chunks_region, etcd->chunks_cacert,
       etcd->chunks_key_file, etcd->read_leases, etcd->stale_reads_ms, etcd->lease_s,
-      etcd->garbage_delay_s, etcd->compact_s);
+      (guint)qfs_settings_get(&options->engine.settings, QFS_SETTING_GC_DELAY),
+      (guint)qfs_settings_get(&options->engine.settings, QFS_SETTING_COMPACT));
   g_assert_cmpstr(all, ==, "/kv /a /b d /e s3+https://f/g/h i /j /k 1 1 2 3 4");
   g_assert_cmpstr(etcd->key, ==, key);
   g_assert_cmpuint(etcd->quota_bytes, ==, G_GUINT64_CONSTANT(8) << 30);
@@ -286,8 +289,9 @@ static void test_etcd_refused(void) {
       {"endpoints=http://a", "requires engine=etcd"},
       {"read_leases", "requires engine=etcd"},
       {"nodes=3," ETCD, "option nodes does not apply to engine=etcd"},
-      {ETCD "history_size=1G", "option history_size does not apply"},
-      {ETCD "history=1d", "option history does not apply"},
+      {ETCD "size=1G", "option size does not apply"},
+      {ETCD "snapshot_interval=1s", "option snapshot_interval does not apply"},
+      {"gc_delay=1h", "option gc_delay requires engine=etcd"},
       {ETCD "faults", "does not apply"},
       {ETCD "endpoints=a:2379", "expected URLs"},
       {ETCD "endpoints=http://a+", "expected URLs"},

@@ -236,9 +236,9 @@ void calls_status(const Calls *calls, QfsMultihostStatus *status) {
   status->read_us = calls->read_us;
   status->write_us = calls->write_us;
   if (calls->may_not_compact)
-    qfs_multihost_status_warn(status,
-                              "this etcd user is not allowed to compact etcd's history; start etcd "
-                              "with --auto-compaction-retention=5m and mount with compact=0");
+    qfs_multihost_status_warn(
+        status, "this etcd user is not allowed to compact etcd's history; start etcd "
+                "with --auto-compaction-retention=5m and run 'quorumfs config compact=0'");
 }
 
 void calls_abort(Calls *calls) {

@@ -39,8 +39,8 @@ static gint64 store_ns(const EtcdCollector *collector) {
 }
 
 void etcd_collector_init(EtcdCollector *collector, EtcdCommits *commits,
-                         const EtcdStoreClock *clock, const QfsEngineConfig *config) {
-  *collector = (EtcdCollector){commits, clock, config, .unused = unused_new()};
+                         const EtcdStoreClock *clock, const QfsSettings *settings) {
+  *collector = (EtcdCollector){commits, clock, settings, .unused = unused_new()};
   collector->unused_before = unused_new();
   collector->abandoned_locks = unused_new();
   collector->disposals = g_ptr_array_new_with_free_func(etcd_disposal_free);
@@ -75,7 +75,7 @@ static gboolean is_forced(const EtcdCollector *collector) {
 /* ---- Collecting garbage ---- */
 
 static gint64 delay_us(const EtcdCollector *collector) {
-  const guint delay_s = collector->config->etcd.garbage_delay_s;
+  const guint64 delay_s = qfs_settings_get(collector->settings, QFS_SETTING_GC_DELAY);
   const gboolean hurries = collector->command.is_running || collector->needs_blob_space;
   return SECONDS(hurries ? MIN(delay_s, HURRIED_DELAY_S) : delay_s);
 }
@@ -172,7 +172,7 @@ static void collect_garbage(EtcdCollector *collector, gboolean on_duty) {
 /* Compacts etcd's history up to the revision that was current one compaction period ago. */
 static void compact(EtcdCollector *collector, gboolean low_on_space) {
   EtcdIo *io = io_of(collector);
-  const guint period_s = collector->config->etcd.compact_s;
+  const guint64 period_s = qfs_settings_get(collector->settings, QFS_SETTING_COMPACT);
   const gboolean hurries = low_on_space || is_forced(collector);
   if (collector->compaction != NULL && collector->compaction->is_done) {
     collector->compactions += collector->compaction->reply.outcome == ETCD_OK;
@@ -204,7 +204,7 @@ static void touch_database(EtcdCollector *collector) {
 /* ---- Purging tombstones ---- */
 
 static gint64 grace_s(const EtcdCollector *collector) {
-  return (gint64)qfs_settings_get(&collector->config->settings, QFS_SETTING_TOMBSTONE_GRACE);
+  return (gint64)qfs_settings_get(collector->settings, QFS_SETTING_TOMBSTONE_GRACE);
 }
 
 /* Starts a pass if one is due. If tombstones crowd out files, it removes about the older half of

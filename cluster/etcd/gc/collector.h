@@ -5,7 +5,7 @@
  * retried in a later round.
  *
  * Invariant:
- * - G1. Garbage is deleted only after this host has seen it unused for `garbage_delay_s`, measured
+ * - G1. Garbage is deleted only after this host has seen it unused for `gc_delay`, measured
  *   by its own clock. Readers on other hosts thus have time to finish or to pin the data
  *   (values/pins.h). The delay is reduced to a few seconds during QFS_REQUEST_GC, and while a store
  *   without an object store is low on space in etcd.
@@ -25,7 +25,7 @@ G_BEGIN_DECLS
 typedef struct {
   EtcdCommits *commits;
   const EtcdStoreClock *clock;
-  const QfsEngineConfig *config;
+  const QfsSettings *settings;
 
   /* State of the periodic rounds that scan the list of garbage. */
   EtcdScan scan;
@@ -60,10 +60,10 @@ typedef struct {
   } command;
 } EtcdCollector;
 
-/* These functions initialize a collector, which borrows `commits` and `config`, and free its
+/* These functions initialize a collector, which borrows the other arguments, and free its
  * memory. */
 void etcd_collector_init(EtcdCollector *collector, EtcdCommits *commits,
-                         const EtcdStoreClock *clock, const QfsEngineConfig *config);
+                         const EtcdStoreClock *clock, const QfsSettings *settings);
 void etcd_collector_clear(EtcdCollector *collector);
 /* Advances garbage collection. If `space` is low, compacts etcd's history early, purges the oldest
  * tombstones if they take much of it and, unless there is an object store, deletes garbage early. */

@@ -14,8 +14,8 @@ G_STATIC_ASSERT((2 * PERIOD_US_MAX + ALLOWANCE_US) * 11 / 10 <=
                 (gint64)QFS_TAKEOVER_WAIT_S * G_USEC_PER_SEC);
 
 void etcd_ownership_init(EtcdOwnership *ownership, EtcdMirror *mirror,
-                         const QfsEngineConfig *config) {
-  *ownership = (EtcdOwnership){mirror, config, .copy_revision = -1};
+                         const QfsEngineConfig *config, const QfsSettings *settings) {
+  *ownership = (EtcdOwnership){mirror, config, settings, .copy_revision = -1};
   ownership->claims = g_array_new(FALSE, FALSE, sizeof(EtcdClaim));
 }
 
@@ -26,7 +26,8 @@ void etcd_ownership_clear(EtcdOwnership *ownership) {
 }
 
 static gint64 period_us(const EtcdOwnership *ownership) {
-  return MIN((gint64)ownership->config->etcd.garbage_delay_s * G_USEC_PER_SEC / CHECKS_PER_DELAY,
+  return MIN((gint64)qfs_settings_get(ownership->settings, QFS_SETTING_GC_DELAY) * G_USEC_PER_SEC /
+                 CHECKS_PER_DELAY,
              PERIOD_US_MAX);
 }
 

@@ -2,7 +2,7 @@
  * deletes any object.
  *
  * A claim is an object in the bucket whose name identifies a commit of the owning cluster
- * (protocol/owner.h). Each host runs the following check four times per `garbage_delay_s`, at least
+ * (protocol/owner.h). Each host runs the following check four times per `gc_delay`, at least
  * every 15 seconds, and every second while it uploads data:
  * 1. It lists the claims in the bucket.
  * 2. It reads from etcd the store's generation and the witnesses (log/mirror.h) of the claimed
@@ -22,7 +22,7 @@
  * - O4. An exact copy of an idle etcd passes the check, because it has every commit. Once the two
  *   clusters diverge, a host of one finds a claim for a commit that only the other has. The host
  *   then records a dispute, which stops both clusters from deleting objects until one of them takes
- *   over. Detection takes two check periods, whereas `garbage_delay_s` lasts at least four.
+ *   over. Detection takes two check periods, whereas `gc_delay` lasts at least four.
  *   QFS_REQUEST_GC does not wait that long (collector.h).
  * - O5. Only a takeover adds a new generation to a folder that has claims. A cluster that has taken
  *   over a copy of the folder therefore does not own the original.
@@ -45,6 +45,7 @@ G_BEGIN_DECLS
 typedef struct {
   EtcdMirror *mirror;
   const QfsEngineConfig *config;
+  const QfsSettings *settings;
   /* If the mount found that etcd is a restored copy, the mod_revision that ETCD_OWNER had then.
    * Otherwise -1. */
   gint64 copy_revision;
@@ -62,10 +63,10 @@ typedef struct {
   EtcdClaim newest;    /* The newest claim of this cluster that was listed or is being stored. */
 } EtcdOwnership;
 
-/* These functions initialize the component, which borrows `mirror` and `config`, and free its
+/* These functions initialize the component, which borrows the other arguments, and free its
  * memory. */
 void etcd_ownership_init(EtcdOwnership *ownership, EtcdMirror *mirror,
-                         const QfsEngineConfig *config);
+                         const QfsEngineConfig *config, const QfsSettings *settings);
 void etcd_ownership_clear(EtcdOwnership *ownership);
 /* Begins or advances a check. Does nothing on a host without a bucket. */
 void etcd_ownership_step(EtcdOwnership *ownership);

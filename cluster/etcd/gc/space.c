@@ -22,8 +22,8 @@
 #define MEASURE_US (2 * G_USEC_PER_SEC)
 #define MEASURE_SOON_US (G_USEC_PER_SEC / 10)
 
-void etcd_space_init(EtcdSpace *space, EtcdMirror *mirror, const QfsEtcdConfig *config) {
-  *space = (EtcdSpace){.mirror = mirror, .config = config};
+void etcd_space_init(EtcdSpace *space, EtcdMirror *mirror, const QfsSettings *settings) {
+  *space = (EtcdSpace){.mirror = mirror, .settings = settings};
 }
 
 static gint64 share_of_limit(const EtcdSpace *space, guint share) {
@@ -51,7 +51,8 @@ static gint64 count_hosts(const EtcdSpace *space) {
 }
 
 static gboolean cannot_compact(const EtcdSpace *space) {
-  return space->config->compact_s == 0 || space->usage.denies_compaction;
+  return qfs_settings_get(space->settings, QFS_SETTING_COMPACT) == 0 ||
+         space->usage.denies_compaction;
 }
 
 /* Returns the rate at which the space above SLOW_SHARE lasts until garbage has been freed. */

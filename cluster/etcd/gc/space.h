@@ -36,6 +36,7 @@
 
 #include "cluster/etcd/log/mirror.h"
 #include "cluster/multihost.h"
+#include "cluster/settings.h"
 
 G_BEGIN_DECLS
 
@@ -49,7 +50,7 @@ typedef struct {
 
 typedef struct {
   EtcdMirror *mirror;
-  const QfsEtcdConfig *config;
+  const QfsSettings *settings;
 
   /* The remaining fields are private to space.c. */
   EtcdUsage usage;
@@ -59,7 +60,7 @@ typedef struct {
 } EtcdSpace;
 
 /* Initializes a state without any measurement, which admits all changes. The arguments are borrowed. */
-void etcd_space_init(EtcdSpace *space, EtcdMirror *mirror, const QfsEtcdConfig *config);
+void etcd_space_init(EtcdSpace *space, EtcdMirror *mirror, const QfsSettings *settings);
 /* Takes the environment's newest measurement, and asks for the next one early if the credit is
  * running out. */
 void etcd_space_step(EtcdSpace *space);

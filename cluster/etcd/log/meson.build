@@ -4,5 +4,6 @@ etcd_host_sources += files(
   'mirror.c',
   'numbers.c',
   'session.c',
+  'settings.c',
   'store_clock.c',
 )

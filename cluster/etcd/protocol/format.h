@@ -5,7 +5,7 @@
  * 1. The first format.
  * 2. Adds the witnesses (log/mirror.h) and the owner (owner.h).
  * 3. Read leases cover single directories, and deadlines have an index.
- * 4. The format is a condition of every session.
+ * 4. The format is a condition of every session, and the store has settings (log/settings.h).
  *
  * The first writable mount converts an earlier format, provided that no host has a session. A host
  * that is frozen or disconnected has none, and may return later:

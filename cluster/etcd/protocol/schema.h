@@ -29,6 +29,8 @@ G_BEGIN_DECLS
 #define ETCD_LEGACY_HEAD "fs/h/head" /* The head key of formats 1 to 3 (see protocol/format.h). */
 /* Identifies the etcd cluster that the store belongs to (see protocol/owner.h). */
 #define ETCD_OWNER "fs/h/owner"
+/* Maps the NAME of a saved setting to its value as text, such as "6h" (see log/settings.h). */
+#define ETCD_SETTINGS "fs/h/setting/"
 /* A lower bound for automatic timestamps, which replaces the purged tombstones in that role. */
 #define ETCD_CLOCK_FLOOR "fs/h/floor"
 /* The latest deletion time, in nanoseconds, of a tombstone that was purged for lack of space. */

@@ -19,6 +19,7 @@
 #include "cluster/etcd/gc/scrub.h"
 #include "cluster/etcd/host.h"
 #include "cluster/etcd/log/numbers.h"
+#include "cluster/etcd/log/settings.h"
 #include "cluster/etcd/log/store_clock.h"
 #include "cluster/etcd/values/pins.h"
 #include "cluster/layout.h"
@@ -35,6 +36,7 @@ struct EtcdHost {
   EtcdStoreClock clock;
   EtcdCommits commits;
   EtcdNumbers numbers;
+  EtcdSettings settings;
   /* The components in coherence/, which coordinate caches and locks between hosts. */
   EtcdSubscribers subscribers;
   EtcdVisibility visibility;
@@ -98,7 +100,8 @@ extern const EtcdCallKind etcd_call_read, etcd_call_seek;
 extern const EtcdCallKind etcd_call_stage;
 /* Serve requests to acquire and to release file locks (lock.c). */
 extern const EtcdCallKind etcd_call_lock, etcd_call_unlock;
-extern const EtcdCallKind etcd_call_program; /* Serves PROGRAM requests (program.c). */
+extern const EtcdCallKind etcd_call_program;   /* Serves PROGRAM requests (program.c). */
+extern const EtcdCallKind etcd_call_configure; /* Serves CONFIGURE requests (configure.c). */
 
 /* Creates a call for `request`, starts its deadline and appends it to the host's calls. */
 EtcdCall *etcd_call_new(EtcdHost *host, const EtcdCallKind *kind, QfsRequest *request);

@@ -1,6 +1,7 @@
 etcd_host_sources += files(
   'call.c',
   'change.c',
+  'configure.c',
   'get.c',
   'list.c',
   'lock.c',

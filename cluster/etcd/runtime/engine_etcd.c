@@ -269,6 +269,14 @@ static QfsEngineStatus *op_status(QfsEngine *engine) {
   return status;
 }
 
+static QfsSettings op_settings(QfsEngine *engine) {
+  Runtime *runtime = runtime_of(engine);
+  g_mutex_lock(&runtime->state_lock);
+  const QfsSettings settings = etcd_host_settings(runtime->host);
+  g_mutex_unlock(&runtime->state_lock);
+  return settings;
+}
+
 static void op_pin(QfsEngine *engine, QfsObjectId object) {
   etcd_host_pin(runtime_of(engine)->host, object);
 }
@@ -335,6 +343,7 @@ static gboolean op_close(QfsEngine *engine, guint timeout_ms) {
 static const QfsEngineOps ops = {
     .submit = op_submit,
     .status = op_status,
+    .settings = op_settings,
     .pin = op_pin,
     .unpin = op_unpin,
     .discard = op_discard,

@@ -1,7 +1,7 @@
 /* pins.h - protects objects and unlinked files that this host still uses from garbage
  * collection.
  *
- * Garbage is kept for `garbage_delay_s` in any case, so a short-lived pin needs no request to
+ * Garbage is kept for `gc_delay` in any case, so a short-lived pin needs no request to
  * etcd. A pin that lasts is published within a second as a key attached to the session, and the
  * collector on any host respects that key.
  *

@@ -110,7 +110,8 @@ void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *so
       !cli_read_settings(source->mounted, &settings, NULL))
     return;
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
-    settings.is_set[i] &= settings.value[i] != qfs_setting_table[i].default_value;
+    settings.is_set[i] &=
+        settings.value[i] != qfs_setting_table[i].default_value && qfs_setting_applies(i, FALSE);
   g_autofree char *inherited = qfs_settings_to_list(&settings), *given = target->options;
   target->options = g_strconcat(inherited, ",", given, NULL);
 }

@@ -64,8 +64,6 @@ for command in "snapshot list" "snapshot create x" "snapshot delete x" log "diff
 done
 fails_with 1 "snapshots are not supported" "gc of the history says that a store in etcd keeps none" "$QUORUMFS" gc --history "$a"
 fails_with 2 "No such file" "a store in etcd has no per-node key listing" ls "$a/.quorumfs/nodes/1/keys"
-fails_with 1 "a store in etcd has no saved settings" "config refuses a store in etcd" "$QUORUMFS" config "$a" sync=on
-fails_with 1 "not supported" "a store in etcd refuses a write to .quorumfs/config" bash -c 'env echo sync=on >"$0"' "$a/.quorumfs/config"
 fails_with 1 "not supported" "a store in etcd has no replicas xattr" getfattr -n user.quorumfs.replicas "$a/colour"
 
 "$QUORUMFS" delete -q -t 9 "$a/deleted"

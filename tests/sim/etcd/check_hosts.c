@@ -186,7 +186,9 @@ static void judge_gone(const World *world, const Op *op) {
         server_value(server, etcd_object_key(ETCD_OBJECTS, record->object).text, revision);
     was_patched |= write != NULL && !g_bytes_equal(write, record->spans);
   }
-  const gint64 delay_us = op->client->host->config.etcd.garbage_delay_s * 1000 * MS;
+  const gint64 delay_us =
+      (gint64)qfs_settings_get(&op->client->host->config.settings, QFS_SETTING_GC_DELAY) * 1000 *
+      MS;
   const gboolean is_late = world->now_us > op->client->opened_us + delay_us - 100 * MS;
   g_assert_true(!world->mix->is_calm || (is_late && (was_patched || !op->client->is_pinned)));
 }

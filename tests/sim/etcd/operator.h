@@ -23,6 +23,8 @@ typedef enum {
   MOUNT_LONG_LEASE = 2, /* The session outlasts the scenario. Otherwise the lease is 2 seconds. */
   MOUNT_NO_BUCKET = 4,
   MOUNT_READ_LEASES = 8,
+  /* `gc_delay` and `compact` have their defaults, instead of SITE_GARBAGE_DELAY_S and 0. */
+  MOUNT_DEFAULT_SETTINGS = 16,
 } MountFlags;
 
 /* Creates a site with an empty live cluster. site_free unmounts the remaining hosts. */

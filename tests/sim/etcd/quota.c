@@ -14,10 +14,7 @@
 /* Mounts a host with the default delays, which keep garbage for longer than a scenario lasts. */
 static Host *mount_writer(Site *site) {
   site->live.server->quota_bytes = QUOTA_BYTES;
-  Host *host = site_mount(site, &site->live, MOUNT_NO_BUCKET);
-  host->config.etcd.garbage_delay_s = 60;
-  host->config.etcd.compact_s = 300;
-  return host;
+  return site_mount(site, &site->live, MOUNT_NO_BUCKET | MOUNT_DEFAULT_SETTINGS);
 }
 
 static guint64 peak_bytes(const Site *site) {

@@ -94,11 +94,11 @@ static Host *host_new(World *world, gboolean has_bucket) {
                                                  : sim_random_range(random, -500, 500);
   host->config.timeout_ms = world->mix->timeout_ms;
   qfs_settings_set(&host->config.settings, QFS_SETTING_TOMBSTONE_GRACE, 4);
+  qfs_settings_set(&host->config.settings, QFS_SETTING_GC_DELAY, GARBAGE_DELAY_S);
+  qfs_settings_set(&host->config.settings, QFS_SETTING_COMPACT, 4);
   host->config.etcd = (QfsEtcdConfig){.host_name = g_strdup_printf("%u", world->hosts->len),
                                       .read_leases = sim_random_percent(random, 60),
-                                      .lease_s = LEASE_S,
-                                      .garbage_delay_s = GARBAGE_DELAY_S,
-                                      .compact_s = 4};
+                                      .lease_s = LEASE_S};
   network_connect(host, has_bucket);
   if (world->mix->names > 10 && sim_random_percent(random, 70))
     host->env.cache_bytes = world->mix->weight[MKDIR] > 0 ? 20000 : 2500;
@@ -307,6 +307,7 @@ void directed_etcd_add(void) {
   clocks_add();
   locks_add();
   quota_add();
+  settings_add();
   restores_add();
   scrubs_add();
 }

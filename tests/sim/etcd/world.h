@@ -7,6 +7,7 @@
  *   clocks.c    scenarios with wrong wall clocks
  *   locks.c     scenarios for file locks
  *   quota.c     scenarios that fill etcd
+ *   settings.c  scenarios in which hosts share settings
  *   restores.c  scenarios with restored copies of etcd
  *   scrubs.c    scenarios for the scrub, and for failures of the object store
  *   check_hosts.c     the invariants
@@ -152,6 +153,8 @@ void network_end_watch(Host *host, EtcdOutcome outcome);
 void clocks_add(void);
 void locks_add(void);
 void quota_add(void);
+/* Registers the scenarios of settings.c. */
+void settings_add(void);
 void restores_add(void);
 /* Registers the scenarios of scrubs.c. */
 void scrubs_add(void);

@@ -1,0 +1,31 @@
+/* configure.c - serves CONFIGURE requests, which save settings in one commit (log/settings.h).
+ *
+ * The commit needs no credit (gc/space.h), because it is tiny and may be what frees space.
+ */
+#include "cluster/etcd/requests/call.h"
+
+static void send_commit(EtcdCall *call) {
+  const QfsRequest *request = call->request;
+  g_autoptr(EtcdTxn) txn = etcd_txn_new();
+  etcd_settings_put(&call->host->settings, txn, g_bytes_get_data(request->data, NULL),
+                    (request->flags & QFS_CONFIGURE_UNSAVED) != 0);
+  if (!etcd_txn_writes(txn))
+    etcd_call_answer(call, QFS_OK);
+  else if (etcd_call_may_commit(call))
+    call->commit = etcd_commit_send(&call->host->commits, g_steal_pointer(&txn), NULL);
+}
+
+static void step(EtcdCall *call) {
+  if (call->commit != NULL) {
+    QfsStatus status;
+    if (!etcd_commit_await(call->commit, &status))
+      return;
+    g_clear_pointer(&call->commit, etcd_commit_free);
+    if (status != QFS_STALE)
+      etcd_call_answer(call, status);
+  }
+  if (call->request != NULL)
+    send_commit(call);
+}
+
+const EtcdCallKind etcd_call_configure = {sizeof(EtcdCall), step, NULL};
