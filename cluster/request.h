@@ -217,6 +217,9 @@ enum {
    * did so. Each patch slows down reads until the chunk is written without this flag or
    * compacted with QFS_SETATTR_COMPACT. Only the embedded engine supports this flag. */
   QFS_WRITE_PATCH = 1 << 21,
+  /* The put's `deadline_ms` comes from a time to live, on which the requester is going to rely. The
+   * request fails with QFS_TOO_LATE if that deadline passes before the commit is sent. */
+  QFS_WRITE_TTL = 1 << 22,
 };
 /* Imports a hard link from another store. The target file must have the same file number as
  * `version`, or the request fails with QFS_STALE. The file's timestamp and file times do not

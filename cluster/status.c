@@ -47,6 +47,8 @@ const char *qfs_status_name(QfsStatus status) {
     return "program-runs";
   case QFS_EXPIRED:
     return "expired";
+  case QFS_TOO_LATE:
+    return "too-late";
   }
   return "?";
 }

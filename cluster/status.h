@@ -35,6 +35,8 @@ typedef enum {
   /* The file's deadline has passed. Nothing was applied. The requester treats the key as absent, or
    * deletes it with QFS_REMOVE_EXPIRED and repeats the request. */
   QFS_EXPIRED,
+  /* The deadline that the request would set has passed (QFS_WRITE_TTL). Nothing was applied. */
+  QFS_TOO_LATE,
 } QfsStatus;
 
 /* Returns the name of a status, such as "no-quorum", as a static string. */

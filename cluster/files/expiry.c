@@ -14,12 +14,23 @@ static gboolean require_expirable(QfsTxn *txn, const QfsRecord *file) {
   return TRUE;
 }
 
+static gboolean is_due(QfsTxn *txn, gint64 deadline_ms) {
+  return deadline_ms != 0 && qfs_expiry_is_due(deadline_ms, qfs_txn_store_ns(txn) / 1000000);
+}
+
+gboolean qfs_files_is_too_late(QfsTxn *txn, const QfsRequest *request) {
+  return request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_TTL) &&
+         is_due(txn, request->deadline_ms) && !BROKEN(late_put_commits);
+}
+
 gboolean qfs_set_deadline(QfsTxn *txn, QfsRecord *record) {
   const gint64 deadline_ms = txn->request->deadline_ms;
   if (deadline_ms == 0 && (qfs_expiry_of(record) == 0 || BROKEN(expiry_not_cleared)))
     return TRUE;
   if (!require_expirable(txn, record))
     return FALSE;
+  if (qfs_files_is_too_late(txn, txn->request))
+    return qfs_txn_refuse(txn, QFS_TOO_LATE);
   g_autoptr(GBytes) encoded = deadline_ms != 0 ? qfs_expiry_encode(deadline_ms) : NULL;
   gsize len = 0;
   const void *value = encoded != NULL ? g_bytes_get_data(encoded, &len) : NULL;
@@ -28,10 +39,6 @@ gboolean qfs_set_deadline(QfsTxn *txn, QfsRecord *record) {
     return qfs_txn_refuse(txn, QFS_NO_SPACE);
   qfs_set_bytes(&record->xattrs, list);
   return TRUE;
-}
-
-static gboolean is_due(QfsTxn *txn, gint64 deadline_ms) {
-  return deadline_ms != 0 && qfs_expiry_is_due(deadline_ms, qfs_txn_store_ns(txn) / 1000000);
 }
 
 gboolean qfs_require_not_due(QfsTxn *txn, const QfsRecord *file) {

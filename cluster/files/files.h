@@ -44,4 +44,8 @@ int qfs_import_order(const QfsRecord *version, const QfsRecord *stored);
  * links, so versions that have diverged in this way count as different files. Accepts NULL. */
 gboolean qfs_is_same_file(const QfsRecord *a, const QfsRecord *b);
 
+/* Returns TRUE if the rule would now refuse `request` with QFS_TOO_LATE. An engine that waits between a
+ * decision and its commit calls this function, and then decides again. */
+gboolean qfs_files_is_too_late(QfsTxn *txn, const QfsRequest *request);
+
 G_END_DECLS

@@ -654,6 +654,10 @@ char *qfs_control_rpc_key(QfsControlFile *file, gboolean *out_deletes) {
   return file->rpc != NULL ? control_rpc_key(file->rpc, out_deletes) : NULL;
 }
 
+GBytes *qfs_control_rpc_late_answer(QfsControlFile *file) {
+  return file->rpc != NULL ? control_rpc_late_answer(file->rpc) : NULL;
+}
+
 ControlCopy *qfs_control_copy_of(QfsControlFile *file) {
   return file->copy;
 }

@@ -182,6 +182,10 @@ void qfs_control_read(QfsControlFile *file, off_t offset, gsize size, QfsControl
 /* Returns the newly allocated key that the next read of this `rpc` handle will change, or NULL
  * if there is none. *out_deletes is set if the change is a delete. */
 char *qfs_control_rpc_key(QfsControlFile *file, gboolean *out_deletes);
+/* Call this just before replying to the read that has executed the request of this `rpc` handle. If
+ * that was a put whose deadline has since passed, the answer becomes ETIMEDOUT, and this function
+ * returns the data that the read must return instead. Otherwise it returns NULL. */
+GBytes *qfs_control_rpc_late_answer(QfsControlFile *file);
 /* Returns TRUE if a read would return data immediately, which is always the case except for the
  * `events` file. `token` is an opaque handle for notifying the polling process, or NULL. The
  * token is kept until it is handed back through the callback set with qfs_control_on_wake. */

@@ -142,6 +142,8 @@ char *control_rpc_path(QfsControl *control, const char *key);
  * and sets *out_deletes if the request is a delete. Returns NULL if the request was already
  * executed or is going to fail. */
 char *control_rpc_key(ControlRpc *rpc, gboolean *out_deletes);
+/* Implements qfs_control_rpc_late_answer. */
+GBytes *control_rpc_late_answer(ControlRpc *rpc);
 /* Reads the response to the request. The first read executes the request, and later reads return
  * the same response. */
 void control_rpc_read(ControlRpc *rpc, off_t offset, gsize size, QfsControlReadDone done,

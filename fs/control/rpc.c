@@ -59,6 +59,7 @@ struct ControlRpc {
   gboolean publishing;
   int error; /* First errno value of this handle, which all later calls return too. */
   GBytes *answer;
+  gint64 deadline_ms; /* The deadline that the put has stored, or 0. */
 
   /* Callback of the call in progress; either this or read_done is set. */
   QfsControlWriteDone write_done;
@@ -303,6 +304,8 @@ static gboolean bucket_fails(QfsEngine *engine) {
 static const char *log_failure(const ControlRpc *rpc, QfsStatus status) {
   QfsEngine *engine = rpc->control->engine;
   const int error = qfs_status_to_errno(status);
+  if (status == QFS_TOO_LATE)
+    return "the time to live ended before the key could be stored; nothing was changed";
   const char *explanation =
       qfs_engine_is_multihost(engine)
           ? qfs_failure_explain_multihost(error, error == EIO && bucket_fails(engine))
@@ -527,6 +530,8 @@ static void published(QfsRequest *request, gpointer user_data) {
   guint64 timestamp = request->superseded       ? request->superseded_by
                       : request->record != NULL ? request->record->timestamp
                                                 : request->timestamp;
+  if (request->status == QFS_OK && !request->superseded)
+    rpc->deadline_ms = request->deadline_ms;
   char *answer;
   if (request->status == QFS_STALE && rpc->conditional)
     answer = g_strdup_printf("conflict %" G_GUINT64_FORMAT "\n",
@@ -571,6 +576,7 @@ static void send_request(ControlRpc *rpc, const QfsRecord *dir) {
     request->flags = QFS_WRITE_REPLACE | QFS_WRITE_PUT | QFS_WRITE_CREATE |
                      (rpc->has_timestamp ? QFS_WRITE_TIMESTAMP : 0) |
                      (rpc->conditional ? QFS_WRITE_IF_TIMESTAMP : 0);
+    request->flags |= rpc->ttl_ms != 0 ? QFS_WRITE_TTL : 0;
     set_created(rpc, dir, request);
     request->deadline_ms =
         rpc->ttl_ms != 0 ? qfs_ttl_deadline_ms(rpc->ttl_ms, qfs_engine_now_us(rpc->control->engine))
@@ -601,6 +607,21 @@ char *control_rpc_key(ControlRpc *rpc, gboolean *out_deletes) {
   char *key = rpc->answer == NULL && rpc->error == 0 ? g_strdup(rpc->key) : NULL;
   clear_busy(rpc);
   return key;
+}
+
+GBytes *control_rpc_late_answer(ControlRpc *rpc) {
+  if (!enter(rpc))
+    return NULL;
+  GBytes *data = NULL;
+  if (qfs_expiry_is_due(rpc->deadline_ms, qfs_engine_now_us(rpc->control->engine) / 1000)) {
+    char *answer = g_strdup_printf(
+        "error %d the key was stored, but its time to live ended before the answer\n", ETIMEDOUT);
+    g_bytes_unref(rpc->answer);
+    rpc->answer = g_bytes_new_take(answer, strlen(answer));
+    data = control_slice(rpc->answer, rpc->offset, rpc->size);
+  }
+  clear_busy(rpc);
+  return data;
 }
 
 void control_rpc_read(ControlRpc *rpc, off_t offset, gsize size, QfsControlReadDone done,

@@ -14,7 +14,14 @@
 
 static void run_rpc(QfsCall *call);
 
-static void answer(gpointer call) {
+static void answer(gpointer data) {
+  QfsCall *call = data;
+  /* The invalidations come after the commit, and their time counts too. */
+  GBytes *late = call->handle != NULL ? qfs_control_rpc_late_answer(call->handle->control) : NULL;
+  if (late != NULL) {
+    g_bytes_unref(call->data);
+    call->data = late;
+  }
   qfs_call_reply_data(call);
 }
 

@@ -8,6 +8,7 @@
  * Threading: any session thread may call these functions.
  */
 #include "fs/ops/xattr_stored.h"
+#include "fs/inode/deadline.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
 #include "fs/inode/xattr_cache.h"
@@ -189,7 +190,8 @@ void qfs_xattr_stored_get(fuse_req_t req, fuse_ino_t ino, const char *name, gsiz
 
 /* --- Setting and removing attributes --- */
 
-static void changed(QfsCall *call, QfsRequest *request) {
+/* Applies the result of `request` to the inode, and replies with `status`. */
+static void finish_change(QfsCall *call, QfsRequest *request, QfsStatus status) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   qfs_fs_lock(fs);
@@ -202,8 +204,12 @@ static void changed(QfsCall *call, QfsRequest *request) {
   if (qfs_inode_xattrs_conflicted(request))
     qfs_call_run(call);
   else
-    qfs_call_reply_status(call, "setxattr", request->status);
+    qfs_call_reply_status(call, "setxattr", status);
   qfs_calls_run(woken);
+}
+
+static void changed(QfsCall *call, QfsRequest *request) {
+  finish_change(call, request, request->status);
 }
 
 /* Adds to `request` the mode change that a new access ACL implies. Sets *value to NULL if the
@@ -328,6 +334,12 @@ static int check_ttl_change_locked(const QfsInode *inode, QfsXattrHow how) {
   return qfs_key_is_in(inode->key, QFS_LINK_DIR) ? EMLINK : 0;
 }
 
+/* The caller of a renewal relies on the new deadline, so success must come before it. */
+static void renewed(QfsCall *call, QfsRequest *request) {
+  const gboolean is_late = request->status == QFS_OK && qfs_file_is_due(call->fs, request->record);
+  finish_change(call, request, is_late ? QFS_UNKNOWN : request->status);
+}
+
 static void run_ttl_change(QfsCall *call) {
   const TtlChange *ttl = call->extra;
   QfsInode *inode = call->inode;
@@ -350,7 +362,9 @@ static void run_ttl_change(QfsCall *call) {
   request->may_data = &ttl->caller;
   qfs_inode_guard_xattrs_locked(call->fs, inode, request);
   inode->blocked++;
-  qfs_call_submit_mutation_locked(call, inode, request, changed);
+  const gint64 before_ms = qfs_expiry_of(inode->record);
+  const gboolean renews = ttl->ttl_ms != 0 && before_ms != 0 && request->deadline_ms > before_ms;
+  qfs_call_submit_mutation_locked(call, inode, request, renews ? renewed : changed);
 }
 
 static void change_ttl(fuse_req_t req, fuse_ino_t ino, guint64 ttl_ms, gint64 deadline_ms,

@@ -48,6 +48,8 @@ int qfs_status_to_errno(QfsStatus status) {
     return EOPNOTSUPP;
   case QFS_PROGRAM_RUNS:
     return ETXTBSY;
+  case QFS_TOO_LATE:
+    return ETIME;
   }
   return EIO;
 }

@@ -187,6 +187,16 @@ within() {
   done
 }
 
+# put_brief KEY VALUE [OPTION...]: stores a key with the shortest time to live that lasts until its commit.
+put_brief() {
+  local ms reply
+  for ((ms = 1; ms < 100000; ms *= 4)); do
+    reply=$("$QUORUMFS" put -q "$@" --ttl ${ms}ms 2>&1) || [[ $reply == *"the key was stored"* ]] && return 0
+    [[ $reply == *"Timer expired"* ]] || break
+  done
+  echo "$reply" >&2
+  return 1
+}
 now_ms() { echo $((${EPOCHREALTIME/[.,]/} / 1000)); }
 
 is_mounted() { grep -qF " ${1:-$mnt} " /proc/self/mountinfo; }

@@ -92,6 +92,7 @@ subjects = {
     'etcd_open': {'tier': 'full'},
     'etcd_quota': {'tier': 'full'},
     'etcd_clocks': {'tier': 'full'},
+    'etcd_renewals': {'tier': 'full'},
     'etcd_format': {'tier': 'full'},
     'etcd_restore': {'tier': 'full', 'soak': ['DRILLS=all']},
     'etcd_scrub': {'tier': 'full', 'soak': ['SCRUBS=100']},

@@ -29,6 +29,7 @@ static const struct {
     {QFS_UNSUPPORTED, EOPNOTSUPP},
     {QFS_PROGRAM_RUNS, ETXTBSY},
     {QFS_EXPIRED, ENOENT},
+    {QFS_TOO_LATE, ETIME},
 };
 
 static void test_every_status(void) {
@@ -38,7 +39,7 @@ static void test_every_status(void) {
    * one. */
   for (gsize i = 0; i < G_N_ELEMENTS(table); i++)
     g_assert_cmpint((int)table[i].status, ==, (int)i);
-  g_assert_cmpint((int)QFS_EXPIRED + 1, ==, (int)G_N_ELEMENTS(table));
+  g_assert_cmpint((int)QFS_TOO_LATE + 1, ==, (int)G_N_ELEMENTS(table));
 }
 
 static void test_never_misleading(void) {

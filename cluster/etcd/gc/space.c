@@ -12,7 +12,6 @@
 /* One measurement hands out only this fraction of the space below SLOW_SHARE, because it may not
  * include what was written under the previous two. */
 #define SPARE_DIVISOR 6
-#define METADATA_DIVISOR 2
 /* The time for which writers wait at the limit. Compactions cause shorter peaks. */
 #define REFUSE_AFTER_US (8 * G_USEC_PER_SEC)
 /* With the recommended retention of 5 minutes, etcd frees a revision after at most 10.5 minutes. */
@@ -66,7 +65,9 @@ static gint64 slow_bytes_per_second(const EtcdSpace *space) {
 
 static void add_credit(EtcdSpace *space, EtcdGrowth kind, gint64 elapsed_us) {
   EtcdCredit *credit = &space->credit[kind];
-  const gint64 divisor = count_hosts(space) * (kind == ETCD_GROWTH_METADATA ? METADATA_DIVISOR : 1);
+  static const gint64 divisors[] = {
+      [ETCD_GROWTH_DATA] = 1, [ETCD_GROWTH_METADATA] = 2, [ETCD_GROWTH_RENEWAL] = 4};
+  const gint64 divisor = count_hosts(space) * divisors[kind];
   const gint64 spare = bytes_below(space, SLOW_SHARE) / SPARE_DIVISOR / divisor;
   const gint64 per_second = MAX(slow_bytes_per_second(space) / divisor, 1);
   const double earned = (double)per_second * (double)elapsed_us / G_USEC_PER_SEC;

@@ -29,6 +29,10 @@
  * not wait at the limit. The kernel locks a directory during such a change, so a change that waited
  * behind data would also block the deletions that free space.
  *
+ * A renewal replaces a small file with one of about the same size, as a heartbeat does. It adds only to
+ * etcd's history, and its time to live runs while it waits. Renewals therefore have a third credit,
+ * which is a quarter as large, and do not wait at the limit either.
+ *
  * Threading: only the environment's thread (env.h) may call these functions. None of them
  * blocks.
  */
@@ -40,7 +44,12 @@
 
 G_BEGIN_DECLS
 
-typedef enum { ETCD_GROWTH_DATA, ETCD_GROWTH_METADATA, ETCD_GROWTH_KINDS } EtcdGrowth;
+typedef enum {
+  ETCD_GROWTH_DATA,
+  ETCD_GROWTH_METADATA,
+  ETCD_GROWTH_RENEWAL,
+  ETCD_GROWTH_KINDS
+} EtcdGrowth;
 
 typedef struct {
   /* The number of bytes that this host may still write, and the maximum of that number. A large

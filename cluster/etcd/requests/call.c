@@ -156,6 +156,8 @@ static EtcdGrowth growth_of(const EtcdCall *call) {
                              g_bytes_get_size(request->data) > 0;
   if (BROKEN(etcd_names_wait_for_data))
     return ETCD_GROWTH_DATA;
+  if (call->is_renewal)
+    return ETCD_GROWTH_RENEWAL;
   return adds_data ? ETCD_GROWTH_DATA : ETCD_GROWTH_METADATA;
 }
 

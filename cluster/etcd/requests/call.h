@@ -87,8 +87,9 @@ struct EtcdCall {
   /* TRUE if the call is waiting for the object store, or for another call that is. A timeout is
    * then reported as QFS_IO. */
   gboolean awaits_bucket;
-  char *write_queue; /* The key in whose write queue the call is waiting, or NULL. */
-  GList link;        /* Link in host->calls, the queue of requests in progress. */
+  gboolean is_renewal; /* The call's last decision counts as ETCD_GROWTH_RENEWAL (gc/space.h). */
+  char *write_queue;   /* The key in whose write queue the call is waiting, or NULL. */
+  GList link;          /* Link in host->calls, the queue of requests in progress. */
 };
 
 extern const EtcdCallKind etcd_call_get;    /* Serves GET requests (get.c). */

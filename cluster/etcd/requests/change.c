@@ -8,10 +8,15 @@
 #include "cluster/etcd/coherence/fairness.h"
 #include "cluster/etcd/requests/transaction.h"
 #include "cluster/etcd/values/upload.h"
+#include "cluster/files/files.h"
 
 /* A request fails if the chunks of its file are missing in this many consecutive attempts,
  * because a concurrent overwrite is then an unlikely cause. */
 #define MISSES_MAX 3
+/* The limits of ETCD_GROWTH_RENEWAL. The slack allows for a counter that gains a digit, or for a
+ * first deadline. */
+#define RENEWAL_BYTES_MAX 4096
+#define RENEWAL_SLACK_BYTES 64
 
 typedef struct {
   EtcdCall call;
@@ -94,11 +99,24 @@ static gboolean frees_space(const QfsTxn *decision) {
          !has_data && record->attr.size < base->attr.size;
 }
 
+/* Returns TRUE if the decision replaces a small file with one of about the same size. */
+static gboolean is_renewal(const QfsTxn *decision) {
+  const QfsRecord *base = decision->writes[0].base, *record = decision->writes[0].record;
+  if (decision->n_writes != 1 || !qfs_record_exists(base) || !qfs_record_exists(record) ||
+      !qfs_object_is_none(record->object) || BROKEN(etcd_renewal_waits_for_data))
+    return FALSE;
+  const gsize bytes = g_bytes_get_size(record->tail) + g_bytes_get_size(record->xattrs);
+  return bytes <= RENEWAL_BYTES_MAX && bytes <= g_bytes_get_size(base->tail) +
+                                                    g_bytes_get_size(base->xattrs) +
+                                                    RENEWAL_SLACK_BYTES;
+}
+
 /* Returns TRUE if etcd has space for the decision now, and then charges the host's credit. */
 static gboolean admit(Change *change) {
   const QfsTxn *decision = &change->transaction.decision;
   if (frees_space(decision))
     return TRUE;
+  change->call.is_renewal = is_renewal(decision);
   change->awaits_credit = !etcd_call_may_grow(&change->call);
   if (change->awaits_credit)
     return FALSE;
@@ -213,6 +231,11 @@ static gboolean store(Change *change) {
     return FALSE;
   if (status == QFS_STALE || (change->adopted != NULL && change->adopted->status != QFS_OK))
     return decide_again(change);
+  if (qfs_files_is_too_late(&change->transaction.decision, call->request) &&
+      !BROKEN(etcd_deadline_passes_during_upload)) {
+    forget_decision(change);
+    return TRUE;
+  }
   if (status != QFS_OK)
     etcd_call_answer(call, status);
   else if (may_commit(call))

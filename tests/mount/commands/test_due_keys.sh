@@ -18,7 +18,7 @@ has_token() { touch "$mnt/mark" && [ -s "$work/mark" ]; }
 within 60 has_token
 token=$(jq -r .token "$work/mark")
 watch() { "$QUORUMFS" watch --since "$token" -n 4 "$mnt/w" "$@"; }
-"$QUORUMFS" put -q "$mnt/w" x --ttl 1h && rm "$mnt/w" && "$QUORUMFS" put -q "$mnt/w" x --ttl 1ms
+"$QUORUMFS" put -q "$mnt/w" x --ttl 1h && rm "$mnt/w" && put_brief "$mnt/w" x
 within 60 test ! -e "$mnt/w"
 is "$(watch --json | jq -r '"\(.change):\(.expired)"' | xargs)" "put:null delete:null put:null delete:true" \
   "watch --json distinguishes an expiry from a deletion"

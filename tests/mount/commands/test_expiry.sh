@@ -45,11 +45,11 @@ put leader b --ttl 1ms --if-timestamp 0
 is $? 3 "a conditional put with --ttl can fail"
 put leader c --ttl 1ms --timestamp 5
 is "$(cat "$mnt/leader") $(deadline leader)" "a $first" "a failed or superseded put leaves the deadline alone"
-put leader a --ttl 1ms --if-timestamp "$(attribute user.quorumfs.timestamp leader)"
+put_brief "$mnt/leader" a --if-timestamp "$(attribute user.quorumfs.timestamp leader)"
 expires leader "compare-and-swap sets the deadline"
-put last x --ttl 1ms --timestamp 18446744073709551615
+put_brief "$mnt/last" x --timestamp 18446744073709551615
 expires last "a key with the highest timestamp expires"
-put old x --ttl 1ms --timestamp 10 && within 60 is_gone old
+put_brief "$mnt/old" x --timestamp 10 && within 60 is_gone old
 is "$("$QUORUMFS" put "$mnt/old" x -t 10), $("$QUORUMFS" put "$mnt/old" x -t 12)" "superseded by 11, applied" \
   "expiry supersedes the expired version, but not later ones"
 
@@ -119,7 +119,7 @@ fi
 
 # ---- later mounts ----
 first=$(deadline kept)
-put a/b/late x --ttl 2s
+put a/b/late x && set_ttl a/b/late 2s
 unmount_store
 mount_store ro || exit 1
 fails_with 1 "Read-only" "a read-only mount refuses the attribute" setfattr -n $ttl -v 1s "$mnt/kept"
@@ -165,7 +165,7 @@ for expiring in "$mnt" "$work/second"; do
 done
 "$QUORUMFS" umount "$work/second" >/dev/null
 
-put a/b/watched x --ttl 1s
+put a/b/watched x && set_ttl a/b/watched 1s
 drop_mount_caches "$mnt"
 within 60 grep -q 'delete a/b/watched$' "$mnt/.quorumfs/events"
 is $? 0 "a watcher sees a delete with its path, even if the kernel has forgotten the directory"

@@ -65,20 +65,23 @@ def operate():
         return File(data, begun + ttl, now_ms() + ttl + 1)
 
     def put(*options):
-        status = subprocess.call([os.environ["QUORUMFS"], "put", "-q", path, value, *options])
-        assert status in (0, 3)
-        return status == 0
+        """Returns whether the put was stored, or None if its deadline passed before it could be."""
+        run = subprocess.run([os.environ["QUORUMFS"], "put", "-q", path, value, *options], stderr=subprocess.PIPE, text=True)
+        if "its time to live ended before the answer" in run.stderr or "the time to live ended before the key" in run.stderr:
+            assert run.returncode == 1 and now_ms() >= begun + ttl, run.stderr
+            return "was stored" in run.stderr or None
+        assert run.returncode in (0, 3), run.stderr
+        return run.returncode == 0
 
     action = random.choice(["put", "put-ttl", "put-ttl", "create", "wb", "ab", "set", "clear", "rename", "unlink", "look"])
     if action == "put":
         put()
         check(key, File(value))
     elif action == "put-ttl":
-        put(f"--ttl={ttl}ms")
-        check(key, expiring(value))
+        check(key, expiring(value) if put(f"--ttl={ttl}ms") else old)
     elif action == "create":
         created = put(f"--ttl={ttl}ms", "--if-timestamp=0")
-        assert created == (old is None) or is_due(old)
+        assert (created is not False) == (old is None) or is_due(old)
         check(key, expiring(value) if created else old)
     elif action in ("wb", "ab"):
         with open(path, action) as file:

@@ -38,7 +38,7 @@ check_keys() { # WHEN HOST...
 check_keys "with three clocks" right fast slow
 
 for host in fast slow; do
-  "$QUORUMFS" put -q "$work/$host/brief" x --ttl 2s
+  put_brief "$work/$host/brief" x || exit 1
   passes "a key of the $host host expires" within 60 not test -e "$work/right/brief"
 done
 
@@ -53,7 +53,7 @@ unmount_host fast
 unmount_host late
 is_stored by-slow
 is $? 0 "etcd lists the keys that are stored"
-"$QUORUMFS" put -q "$work/slow/brief" x --ttl 2s
+put_brief "$work/slow/brief" x || exit 1
 within 60 not is_stored brief
 is $? 0 "a slow host deletes a due key by itself"
 

@@ -437,6 +437,7 @@ void sim_check_refused(Sim *sim, SimOp *op) {
   case QFS_UNSUPPORTED:
   case QFS_PROGRAM_RUNS:
   case QFS_EXPIRED:
+  case QFS_TOO_LATE:
     break;
   }
 }

@@ -237,6 +237,7 @@ static SimOutcome outcome_of(const QfsRequest *request) {
   case QFS_UNSUPPORTED:
   case QFS_PROGRAM_RUNS:
   case QFS_EXPIRED:
+  case QFS_TOO_LATE:
     return SIM_REFUSED;
   case QFS_UNKNOWN:
   case QFS_IO:

@@ -28,14 +28,18 @@ static Host *mount_skewed(Site *site, gint64 skew_ms, gint64 expected_lead_ms) {
   return host;
 }
 
-static QfsStatus put_expiring(Site *site, Host *host, gint64 ttl_ms) {
+static QfsStatus put_sized(Site *site, Host *host, gint64 ttl_ms, gsize size) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, "key", NULL, NULL);
-  request->flags = QFS_WRITE_CREATE | QFS_WRITE_REPLACE | QFS_WRITE_PUT;
-  request->data = g_bytes_new("x", 1);
+  request->flags = QFS_WRITE_CREATE | QFS_WRITE_REPLACE | QFS_WRITE_PUT | QFS_WRITE_TTL;
+  request->data = g_bytes_new_take(g_strnfill(size, 'x'), size);
   request->deadline_ms = etcd_host_now_ns(host->product) / 1000000 + ttl_ms;
   const QfsStatus status = site_submit(site, host, request);
   qfs_request_free(request);
   return status;
+}
+
+static QfsStatus put_expiring(Site *site, Host *host, gint64 ttl_ms) {
+  return put_sized(site, host, ttl_ms, 1);
 }
 
 static QfsStatus expire(Site *site, Host *host) {
@@ -147,7 +151,28 @@ static void test_idle_hosts_write_rarely(void) {
   g_assert_cmpint(site->live.server->revision - before, <=, 2 * 4 * MACHINES_MAX);
 }
 
+static void test_late_put_is_refused(void) {
+  g_autoptr(Site) site = site_at_noon();
+  Host *host = mount_skewed(site, 0, 0);
+  ASSERT_STATUS(put_expiring(site, host, HOUR_MS), QFS_OK);
+  /* The deadline passes while the put waits for a new session. */
+  host->cut_until_us = site->live.now_us + 3000 * MS;
+  site_run(site, 2500);
+  etcd_session_end(&host->product->session);
+  ASSERT_STATUS(put_expiring(site, host, 100), QFS_TOO_LATE);
+  ASSERT_STATUS(expire(site, host), QFS_STALE);
+
+  /* It passes between the decision and the commit, while the chunks are uploaded. */
+  host->latency_us = 50 * MS;
+  ASSERT_STATUS(put_sized(site, host, 60, SITE_LARGE_BYTES), QFS_TOO_LATE);
+  ASSERT_STATUS(expire(site, host), QFS_STALE);
+  site_run(site, SITE_COLLECTED_MS);
+  g_autofree char *objects = site_objects(site, FALSE);
+  g_assert_cmpstr(objects, ==, "");
+}
+
 void clocks_add(void) {
+  harness_add("/etcd/clocks/late-put-is-refused", test_late_put_is_refused);
   harness_add("/etcd/clocks/wrong-clock-expires-nothing", test_wrong_clock_expires_nothing);
   harness_add("/etcd/clocks/successor-continues-the-clock", test_successor_continues_the_clock);
   harness_add("/etcd/clocks/returning-host-adopts-a-restarted-clock",

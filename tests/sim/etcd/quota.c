@@ -201,6 +201,37 @@ static void test_names_do_not_wait_for_data(void) {
   }
 }
 
+static void test_renewals_do_not_wait_for_data(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = mount_writer(site);
+  site_run(site, 3000);
+  ASSERT_STATUS(site_put(site, host, "heartbeat", 10), QFS_OK);
+  Writer writers[7] = {0};
+  for (guint i = 0; i < G_N_ELEMENTS(writers); i++) {
+    g_autofree char *key = g_strdup_printf("%u", i);
+    begin_write(&writers[i], host, key, QFS_WRITE_CREATE | QFS_WRITE_REPLACE, MIB);
+  }
+  guint beats = 0;
+  for (guint i = 0; i < G_N_ELEMENTS(writers); i++) {
+    for (; !writers[i].is_answered; beats++) {
+      const gint64 asked_us = site->live.now_us;
+      ASSERT_STATUS(site_put(site, host, "heartbeat", 10 + beats % 2), QFS_OK);
+      g_assert_cmpint(site->live.now_us - asked_us, <, 50 * MS);
+      site_run(site, 200);
+    }
+    qfs_request_free(writers[i].request);
+  }
+  g_assert_cmpuint(beats, >, 10); /* The uploads were throttled. */
+}
+
+static void test_renewals_are_slowed(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = mount_writer(site);
+  for (guint i = 0; i < 3 * QUOTA_BYTES / 2 / 4000; i++)
+    ASSERT_STATUS(site_put(site, host, "file", 4000), QFS_OK);
+  g_assert_cmpuint(peak_bytes(site), <, LIMIT_BYTES / 10 * 11);
+}
+
 /* The store has space for one of the uploads, but not for a part of each. */
 static void test_uploads_take_turns(void) {
   g_autoptr(Site) site = site_new();
@@ -277,6 +308,8 @@ static void test_timestamps_rise_after_a_purge(void) {
 }
 
 void quota_add(void) {
+  harness_add("/etcd/quota/renewals-do-not-wait-for-data", test_renewals_do_not_wait_for_data);
+  harness_add("/etcd/quota/renewals-are-slowed", test_renewals_are_slowed);
   harness_add("/etcd/quota/auto-compaction", test_writers_await_auto_compaction);
   harness_add("/etcd/quota/job-queue", test_job_queue_never_fills_the_store);
   harness_add("/etcd/quota/few-tombstones-stay", test_few_tombstones_stay_in_a_full_store);

@@ -1,0 +1,51 @@
+#!/usr/bin/env bash
+# Goal: a put with a time to live, or a renewal by setfattr, succeeds only while the key is alive. One that is committed but
+# answered late fails with ETIMEDOUT. tests/sim/etcd/clocks.c tests the puts that are late for their commits.
+# shellcheck source-path=SCRIPTDIR
+. "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/lib/etcd.sh"
+start_etcd single && mount_host a || exit 1
+key=$work/a/leader
+: >"$work/a/other"
+timestamp() { getfattr --absolute-names --only-values -n user.quorumfs.timestamp "$key"; }
+revision() { etcd_ctl get /quorumfs/fs/e/1/leader -w json | jq '.kvs[0].mod_revision // 0'; }
+has_changed() { [ "$(revision)" != "$1" ]; }
+has_read_lease() {
+  local i
+  for ((i = 0; i < 50; i++)); do : <"$work/reader/other"; done # A host takes a lease only for frequent reads.
+  host_shows a 'any(.hosts[]; .read_leases > 0)'
+}
+await_ms() { while (($(now_ms) < $1)); do sleep 0.1; done; }
+
+# answered_late TTL_MS COMMAND...: runs a change whose answer a dead reader holds back until the time to live has ended.
+answered_late() {
+  local before change
+  mount_host reader read_leases && within 60 has_read_lease || exit 1
+  kill_host reader
+  before=$(revision)
+  "${@:2}" >"$work/reply" 2>&1 &
+  change=$!
+  within 60 has_changed "$before"
+  await_ms $(($(now_ms) + $1 + 10))
+  expire_host reader
+  wait $change
+}
+
+"$QUORUMFS" put -q "$key" first --ttl 1h
+answered_late 3000 "$QUORUMFS" put --json "$key" second --ttl 3s --if-timestamp "$(timestamp)"
+is "$? $(jq -r .code "$work/reply")" "1 timeout" "a put that is answered after its deadline times out"
+has "$(cat "$work/reply")" "the key was stored, but its time to live ended" "and says why"
+passes "the key has expired" test ! -e "$key"
+
+"$QUORUMFS" put -q "$key" first --ttl 1h
+answered_late 0 "$QUORUMFS" put -q "$key" second --ttl 1h --if-timestamp "$(timestamp)"
+is "$? $(cat "$key")" "0 second" "a slow put succeeds before its deadline"
+
+# The renewal must begin before the first deadline. A slow machine gets more time for that.
+for ms in 2000 8000 32000; do
+  "$QUORUMFS" put -q "$key" first --ttl ${ms}ms &&
+    answered_late $((ms + 1)) setfattr -n user.quorumfs.ttl -v ${ms}ms "$key"
+  grep -q "No such file" "$work/reply" || break
+done
+has "$(cat "$work/reply")" "Connection timed out" "a renewal by setfattr that is answered after its deadline times out"
+finish
