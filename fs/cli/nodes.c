@@ -181,6 +181,19 @@ static int check_replacing(const CliStore *store, char **nodes, gboolean force, 
   return CLI_OK;
 }
 
+/* Warns if the store cannot continue yet, because it also needs nodes that were not replaced. */
+static void warn_of_awaited_nodes(const CliStore *store) {
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_read_status(store, parser, NULL);
+  const char *awaited =
+      status != NULL ? json_object_get_string_member_with_default(status, "waits_for", NULL) : NULL;
+  if (awaited != NULL)
+    cli_fail(
+        CLI_CODE_WARNING,
+        "nodes: warning: the store still waits for %s; 'quorumfs status' shows how to continue",
+        awaited);
+}
+
 /* Evicts the nodes that precede the last word of `nodes`, and starts them empty. */
 static int replace(const CliStore *store, char **nodes, gboolean force, gboolean json) {
   const int status = check_replacing(store, nodes, force, json);
@@ -200,6 +213,7 @@ static int replace(const CliStore *store, char **nodes, gboolean force, gboolean
         cli_error("nodes: node %u was evicted, and will be rebuilt once it can start: %s", number,
                   failure);
     }
+  warn_of_awaited_nodes(store);
   return json ? print_nodes(store, TRUE) : CLI_OK;
 }
 

@@ -5,6 +5,7 @@
 #include "storage/record/hash.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <string.h>
 #include <unistd.h>
@@ -77,6 +78,49 @@ void cli_watched_path_await(const CliWatchedPath *path, const char *key) {
   g_file_test(absent, G_FILE_TEST_EXISTS);
 }
 
+/* Returns the deepest existing directory at or above `key`, newly allocated, if the caller may not
+ * list it. Otherwise returns NULL. */
+static char *find_unlistable(const CliWatchedPath *path, const char *key) {
+  g_autofree char *directory = g_build_filename(path->top, key, NULL);
+  while (strlen(directory) + 1 >= strlen(path->top)) {
+    g_autofree char *inside = g_strconcat(directory, "/.", NULL);
+    if (faccessat(AT_FDCWD, inside, R_OK, AT_EACCESS) == 0)
+      break;
+    if (errno == EACCES)
+      return g_steal_pointer(&directory);
+    if (errno != ENOENT && errno != ENOTDIR)
+      break;
+    g_autofree char *missing = directory;
+    directory = g_path_get_dirname(missing);
+    if (strcmp(directory, missing) == 0)
+      break;
+  }
+  return NULL;
+}
+
+/* The users who get all events are those who may list the control directory. */
+static gboolean sees_all_events(const CliWatchedPath *path) {
+  g_autofree char *control = g_build_filename(path->top, ".quorumfs", NULL);
+  g_auto(CliFd) fd = open(control, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  return fd >= 0;
+}
+
+/* Prints an error and returns FALSE if the daemon hides the changes of the path, or the switch of a
+ * link on its way, from the caller (fs/control/watchers.h). */
+static gboolean check_visible(const CliWatchedPath *path) {
+  g_autofree char *hidden = find_unlistable(path, path->key);
+  for (guint i = 0; hidden == NULL && i < path->links->len; i++) {
+    g_autofree char *parent = g_path_get_dirname(path->links->pdata[i]);
+    hidden = find_unlistable(path, strcmp(parent, ".") != 0 ? parent : "");
+  }
+  if (hidden == NULL || sees_all_events(path))
+    return TRUE;
+  cli_fail(CLI_CODE_DENIED,
+           "watch: %s: Permission denied; you may not list %s, so its changes are hidden from you",
+           path->given, hidden);
+  return FALSE;
+}
+
 gboolean cli_watched_path_resolve(CliWatchedPath *path) {
   g_autoptr(CliPath) resolved = cli_resolve(path->given, CLI_PATH_FOLLOW);
   if (resolved == NULL)
@@ -91,7 +135,7 @@ gboolean cli_watched_path_resolve(CliWatchedPath *path) {
   }
   path->has_missed_switch |= is_switched_outside(path);
   adopt(path, resolved);
-  return TRUE;
+  return check_visible(path);
 }
 
 gboolean cli_watched_path_poll(CliWatchedPath *path, gboolean *out_switched) {

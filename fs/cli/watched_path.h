@@ -32,7 +32,8 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(CliWatchedPath, cli_watched_path_free)
  * event precedes the daemon's reply, so until then the kernel may resolve the name as before. */
 void cli_watched_path_await(const CliWatchedPath *path, const char *key);
 /* Resolves the path again. A lookup that fails temporarily changes nothing. Prints an error and
- * returns FALSE if the path no longer leads into the store. */
+ * returns FALSE if the path no longer leads into the store, or depends on a directory whose changes
+ * the caller may not see. */
 gboolean cli_watched_path_resolve(CliWatchedPath *path);
 /* Follows the links outside the store, and sets *out_switched if one of them has changed since the
  * last call. Fails as cli_watched_path_resolve does. */

@@ -64,9 +64,10 @@ void qfs_peer_check_replica(QfsCoordinator *c, QfsPeer *peer) {
   if (is_damage)
     want_quarantine(peer, rebuild_reason);
   if (c->view.epoch != 0)
-    qfs_log(c, G_LOG_LEVEL_WARNING,
-            "node %u: its replica is unusable because %s; rebuilding it from the other nodes",
-            peer->index, rebuild_reason);
+    qfs_log(
+        c, G_LOG_LEVEL_WARNING,
+        "node %u: its replica is unusable because %s; it needs a full copy from the other nodes",
+        peer->index, rebuild_reason);
 }
 
 static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {

@@ -50,11 +50,34 @@ static void embedded_discard(QfsEngine *engine, QfsObjectId object) {
   qfs_env_thread_discard(((Embedded *)engine)->threads, object);
 }
 
+static gboolean is_cut_off(const QfsLinkFaults *links, guint node) {
+  return qfs_link_faults_is_cut(links, node, QFS_LINK_TO_NODE) ||
+         qfs_link_faults_is_cut(links, node, QFS_LINK_FROM_NODE);
+}
+
+/* Shows the nodes behind an injected partition as failed. The coordinator notices them only when
+ * a request times out, which never happens in an idle store. */
+static void anticipate_partition(const QfsLinkFaults *links, QfsEngineStatus *status) {
+  guint reachable = 0, cut_off = 0;
+  for (guint i = 0; i < status->nodes; i++) {
+    QfsNodeStatus *node = &status->node[i];
+    if (node->state != QFS_NODE_STATE_UP)
+      continue;
+    if (is_cut_off(links, i + 1)) {
+      node->state = QFS_NODE_STATE_FAILED;
+      node->is_silent = TRUE;
+      cut_off++;
+    } else {
+      reachable++;
+    }
+  }
+  if (cut_off > 0 && reachable <= status->nodes_in_force / 2)
+    status->quorum = FALSE;
+}
+
 /* The coordinator cannot distinguish an injected fault from a disk that hangs. */
 static void name_injected_fault(const QfsLinkFaults *links, guint node, QfsNodeStatus *status) {
-  const char *fault = qfs_link_faults_is_cut(links, node, QFS_LINK_TO_NODE) ||
-                              qfs_link_faults_is_cut(links, node, QFS_LINK_FROM_NODE)
-                          ? "partition"
+  const char *fault = is_cut_off(links, node)         ? "partition"
                       : links->drop[node - 1] > 0     ? "drop rate"
                       : links->delay_ms[node - 1] > 0 ? "delay"
                                                       : NULL;
@@ -73,6 +96,7 @@ static QfsEngineStatus *embedded_status(QfsEngine *engine) {
   status->evicted_nodes = qfs_store_loss(self->store, &status->evicted_ms);
   QfsLinkFaults links;
   qfs_env_thread_read_links(self->threads, &links);
+  anticipate_partition(&links, status);
   for (guint i = 0; i < status->nodes; i++) {
     name_injected_fault(&links, i + 1, &status->node[i]);
     g_free(status->node[i].dir);

@@ -112,7 +112,8 @@ static void append_progress(GString *out, const QfsNodeStatus *node) {
 static void append_node(GString *out, const QfsEngineStatus *status, guint number,
                         const char *store) {
   const QfsNodeStatus *node = &status->node[number - 1];
-  g_autofree char *state = control_node_is_awaited(status, number - 1) ? g_strdup("lacks its data")
+  const char *stalled = control_stalled_state(status, number - 1);
+  g_autofree char *state = stalled != NULL             ? g_strdup(stalled)
                            : has_progress(node->state) ? control_node_state_text(node)
                                                        : g_strdup(control_state_name(node->state));
   const gboolean is_counted = !node->replica.is_outdated;

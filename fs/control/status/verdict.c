@@ -179,16 +179,24 @@ gboolean control_files_are_gone(const QfsNodeStatus *node) {
   return strcmp(reason_of(node), DELETED) == 0 || strcmp(reason_of(node), REPLACED) == 0;
 }
 
+/* Returns the nodes that need data from the others, but cannot get it while the store waits for
+ * some node. */
+static QfsNodeSet stalled_nodes(const QfsEngineStatus *status) {
+  if (status->quorum || status->waited_for == 0)
+    return 0;
+  return nodes_in(status, QFS_NODE_STATE_CATCHING_UP) | nodes_in(status, QFS_NODE_STATE_REBUILDING);
+}
+
 /* Returns the nodes that the store is waiting for and that have returned empty, although they
  * may have had the only copy of some data. */
 static QfsNodeSet came_back_empty(const QfsEngineStatus *status) {
-  return status->quorum ? 0
-                        : status->waited_for & (nodes_in(status, QFS_NODE_STATE_CATCHING_UP) |
-                                                nodes_in(status, QFS_NODE_STATE_REBUILDING));
+  return stalled_nodes(status) & status->waited_for;
 }
 
-gboolean control_node_is_awaited(const QfsEngineStatus *status, guint index) {
-  return (came_back_empty(status) >> index & 1) != 0;
+const char *control_stalled_state(const QfsEngineStatus *status, guint index) {
+  if ((stalled_nodes(status) >> index & 1) == 0)
+    return NULL;
+  return (status->waited_for >> index & 1) != 0 ? "lacks its data" : "waiting";
 }
 
 static QfsNodeSet salvaging_nodes(const QfsEngineStatus *status) {
@@ -212,12 +220,13 @@ static char *describe_nodes(const QfsEngineStatus *status) {
   for (QfsNodeSet rest = salvaging_nodes(status); rest != 0; rest &= rest - 1)
     if (control_files_are_gone(&status->node[__builtin_ctzll(rest)]))
       deleted |= rest & -rest;
-  const QfsNodeSet empty = came_back_empty(status);
+  const QfsNodeSet empty = came_back_empty(status), stalled = stalled_nodes(status);
   append_state(out, salvaging_nodes(status) & ~deleted, "recovering from corruption");
-  append_state(out, nodes_in(status, QFS_NODE_STATE_CATCHING_UP) & ~empty, "catching up");
-  append_state(out, (nodes_in(status, QFS_NODE_STATE_REBUILDING) & ~empty) | deleted,
+  append_state(out, nodes_in(status, QFS_NODE_STATE_CATCHING_UP) & ~stalled, "catching up");
+  append_state(out, (nodes_in(status, QFS_NODE_STATE_REBUILDING) & ~stalled) | deleted,
                "being rebuilt");
   append_state(out, empty, "empty or out of date");
+  append_state(out, stalled & ~empty, "waiting to rejoin");
   return g_string_free(out, FALSE);
 }
 

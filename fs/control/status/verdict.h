@@ -41,9 +41,9 @@ typedef struct {
 
 /* Appends the health and the summary as one line, and each recommendation as another. */
 void control_verdict_append(GString *out, const ControlVerdict *verdict);
-/* Returns TRUE if the node with this index has come back without data that the store waits for. It is
- * not being rebuilt, because no other node is known to have that data. */
-gboolean control_node_is_awaited(const QfsEngineStatus *status, guint index);
+/* Returns the static text to show instead of the progress of the node with this index, if that node
+ * cannot be filled because the store waits for missing data. Otherwise returns NULL. */
+const char *control_stalled_state(const QfsEngineStatus *status, guint index);
 /* Returns TRUE if the node's files were deleted or replaced, so that there is nothing to salvage. */
 gboolean control_files_are_gone(const QfsNodeStatus *node);
 

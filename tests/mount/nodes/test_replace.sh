@@ -25,6 +25,7 @@ at_risk=$(date +%s)
 crash_and_lose_two late
 output=$(q mount -o "store=$store,timeout=${request_timeout_ms}ms" "$mnt" 2>&1)
 has "$output" "until nodes 1 and 2 return with their data; nodes 1 and 2 are empty" "mount says what the store waits for"
+is "$(grep -c "being rebuilt\|rebuilding" <<<"$output")" 0 "and does not claim that they are being rebuilt"
 has "$output" "put them back" "and that the nodes can be brought back"
 has "$output" "nodes $mnt 1 2 replace --force" "and names the command that continues without them"
 since=$(date -d "$(sed -n 's/.*the writes since \([^,]*\), even synced ones.*/\1/p' <<<"$output")" +%s)
@@ -44,6 +45,8 @@ within 60 is_healthy && within 60 is_durable
 crash_and_lose_two lost
 mount_store faults || exit 1
 passes "the store waits again" says "^CANNOT WRITE"
+has "$(q nodes "$mnt" 2 replace --force 2>&1)" "the store still waits for node 1;" "replacing one of the nodes names the other"
+passes "and status does not claim that it is being rebuilt" not says "being rebuilt\|rebuilding"
 passes "replace --force continues without the two nodes" bash -c 'cd "$1" && env -u QUORUMFS "$0" nodes 1 2 replace --force' "$QUORUMFS" "$mnt"
 passes "the store accepts writes" write new
 is "$(count old) $(count late)" "30 30" "and has every write that was durable on all its replicas"
@@ -54,6 +57,10 @@ unmount_store
 
 request_timeout_ms=1000
 mount_store faults || exit 1
+within 60 says "all 5 nodes are up"
+q partition "$mnt" '1 2 | 3 4 5'
+passes "status shows at once that a partition has cut off the majority" says "^CANNOT WRITE: node 3 failed: .* injected partition"
+q partition "$mnt" heal
 within 60 says "all 5 nodes are up"
 q partition "$mnt" '1 2 3 4 | 5'
 is_named() { echo x >"$mnt/new1"; says "node 5 failed: it is cut off by an injected partition"; }

@@ -14,7 +14,7 @@ all_intact() {
   for ((i = 0; i < keys; i++)); do [ "$(cat "$mnt/k$i")" = "value $i" ] || return 1; done
 }
 
-rebuilds() { grep -c 'is being rebuilt from the other nodes\|rebuilding it from the other nodes' "$work/log"; }
+rebuilds() { grep -c 'is being rebuilt from the other nodes\|needs a full copy from the other nodes' "$work/log"; }
 
 for node in 1 2 3; do
   unmount_store

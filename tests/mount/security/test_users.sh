@@ -101,6 +101,25 @@ is "$(head -n 3 <&8 | cut -d ' ' -f 2-)" "$(cut -d ' ' -f 2- "$work/watched")" \
   ".quorumfs/events shows another user the same changes as watch"
 exec 8<&-
 kill "$tail"
+mkdir -m 711 "$mnt/unlisted" && mkdir -m 755 "$mnt/unlisted/open" && echo x >"$mnt/unlisted/file"
+ln -s ../tmp "$mnt/unlisted/link" && ln -s tmp "$mnt/current"
+for path in unlisted unlisted/file unlisted/absent/file unlisted/link/own; do
+  fails_with 1 "you may not list $mnt/unlisted," "watch refuses $path, whose changes the user may not see" \
+    timeout 60 "${as_user[@]}" "$QUORUMFS" watch "$mnt/$path"
+done
+change_until_exit() { echo x >"$mnt/unlisted/open/k" && ! kill -0 "$watcher" 2>/dev/null; }
+"${as_user[@]}" "$QUORUMFS" watch "$mnt/unlisted/open" --count 1 >/dev/null &
+watcher=$!
+within 60 change_until_exit
+wait "$watcher"
+is $? 0 "watch accepts a listable directory inside such a directory"
+timeout 60 "${as_user[@]}" "$QUORUMFS" watch "$mnt/current/file" >"$work/watched" 2>&1 &
+watcher=$!
+is_reported() { echo x >"$mnt/tmp/file" && test -s "$work/watched"; }
+within 60 is_reported
+ln -sfn unlisted "$mnt/current"
+wait "$watcher"
+is "$? $(grep -c "you may not list" "$work/watched")" "1 1" "a watch ends when a link is switched to such a directory"
 if has_nodes "another user cannot change a node's state"; then
   fails_with 1 "Permission denied" "another user cannot change a node's state" \
     "${as_user[@]}" bash -c "echo down > '$mnt/.quorumfs/nodes/1/state'"
