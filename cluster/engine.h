@@ -198,7 +198,7 @@ typedef struct {
   /* Number of bad rows that the last scrub found, and number of rows repaired while it ran. */
   guint64 scrub_last_bad, scrub_last_repaired;
   /* Number of rows for which the last scrub found no good copy. The first field counts rows of
-   * current files, and the second counts rows of old versions that only snapshots contain. */
+   * current files, and the second counts rows of old versions in snapshots or the trash. */
   guint64 scrub_last_lost, scrub_last_lost_history;
   guint lost_files; /* Number of files that contain data with no good copy left. */
   /* Known paths of the files with lost data, or NULL if they are not reported. */

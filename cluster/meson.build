@@ -8,6 +8,7 @@ cluster_sources = files(
   'retention.c',
   'settings.c',
   'status.c',
+  'trash_policy.c',
   'units.c',
   'layout.c',
 )

@@ -102,6 +102,18 @@ typedef enum {
   QFS_OWNERSHIP_SUPERSEDED, /* Another etcd cluster has taken over the bucket. */
 } QfsOwnership;
 
+/* The trash of a store in etcd. Times are in milliseconds since 1970 by the store's clock, or 0. */
+typedef struct {
+  guint64 entries, etcd_bytes; /* As of the last sweep by any host. */
+  guint64 budget_bytes;        /* The space in etcd that the trash may take now. */
+  gboolean is_suspended;       /* etcd is too full for new entries. */
+  /* The number of this host's deletions and replacements that got no entry for lack of space, and
+   * the time of the last such change by any host. */
+  guint64 not_kept, not_kept_ms;
+  /* The number of entries that any host has discarded for lack of space, and the time of the last. */
+  guint64 discarded, discarded_ms;
+} QfsTrashStatus;
+
 typedef struct {
   GArray *members; /* The etcd members, as an array of QfsMemberStatus. */
   GArray *hosts;   /* The hosts that have mounted the store, as an array of QfsHostStatus. */
@@ -131,6 +143,7 @@ typedef struct {
   gboolean is_lost;
   gboolean is_outdated; /* `is_lost` is due to a conversion, which `last_fault` explains. */
   QfsOwnership ownership;
+  QfsTrashStatus trash;
   /* This host found a missing or corrupt blob of file data in the last hour. */
   gboolean found_corruption;
   /* This host needed data from an object store, but was mounted without the s3= option. */

@@ -105,8 +105,9 @@ typedef enum {
    * QFS_SCRUB_VERIFY the scrub also reads and verifies all data. The request completes
    * immediately. */
   QFS_REQUEST_SCRUB,
-  /* Lists, creates or removes snapshots, as selected by the QfsSnapshotAction in `flags`. Fails
-   * with QFS_UNSUPPORTED if the engine keeps no history (kv.h). */
+  /* Lists, creates or removes snapshots, as selected by the QfsSnapshotAction in `flags`. An
+   * engine without history (kv.h) serves only the actions that apply to its trash, and fails the
+   * others with QFS_UNSUPPORTED. */
   QFS_REQUEST_SNAPSHOTS,
 
   /* The following request types exist only for a store that several hosts mount (multihost.h). */

@@ -2,6 +2,7 @@
  * requests. */
 #include "cluster/etcd/requests/call.h"
 #include "storage/record/hash.h"
+#include "storage/record/history_key.h"
 
 #include <string.h>
 
@@ -43,6 +44,8 @@ static void step_parts(EtcdHost *host) {
   if ((!host->config->is_read_only || BROKEN(etcd_read_only_host_collects)) &&
       (host->session.id == 0 || etcd_store_clock_is_known(&host->clock)))
     etcd_collector_step(&host->collector, &host->space);
+  etcd_trash_step(&host->trash,
+                  !host->config->is_read_only && etcd_collector_is_on_duty(&host->collector));
 }
 
 static void stop_if_lost(EtcdHost *host) {
@@ -122,28 +125,34 @@ static void step_at_once(EtcdCall *call) {
     const guint64 number = g_ascii_strtoull(strrchr(request->key, '/') + 1, NULL, 10);
     etcd_pins_set(&call->host->pins, etcd_orphan_id(number), FALSE);
   }
-  if (request->type == QFS_REQUEST_SNAPSHOTS || request->snapshot != 0) {
-    etcd_call_answer(call, QFS_UNSUPPORTED);
-    return;
-  }
   const gboolean applies =
       scrubs || (request->type != QFS_REQUEST_NODE && request->type != QFS_REQUEST_SCRUB);
   etcd_call_answer(call, applies ? QFS_OK : QFS_INVALID);
 }
 
+/* There are no snapshots, and a directory in the trash has no listing of its own. */
+static void step_unreadable(EtcdCall *call) {
+  etcd_call_answer(call,
+                   call->request->snapshot & QFS_SNAPSHOT_TRASH ? QFS_STALE : QFS_UNSUPPORTED);
+}
+
 static const EtcdCallKind *kind_of(const QfsRequest *request) {
   static const EtcdCallKind at_once = {sizeof(EtcdCall), step_at_once, NULL};
-  if (request->snapshot != 0)
-    return &at_once;
+  static const EtcdCallKind unreadable = {sizeof(EtcdCall), step_unreadable, NULL};
+  if (request->snapshot != 0 &&
+      (!(request->snapshot & QFS_SNAPSHOT_TRASH) || request->type == QFS_REQUEST_LIST))
+    return &unreadable;
   switch (request->type) {
   case QFS_REQUEST_GET:
-    return &etcd_call_get;
+    return request->snapshot != 0 ? &etcd_call_trash_get : &etcd_call_get;
   case QFS_REQUEST_READ:
     return &etcd_call_read;
   case QFS_REQUEST_SEEK:
     return &etcd_call_seek;
   case QFS_REQUEST_LIST:
-    return &etcd_call_list;
+    return qfs_key_is_history(request->key) ? &etcd_call_trash_list : &etcd_call_list;
+  case QFS_REQUEST_SNAPSHOTS:
+    return &etcd_call_trash_command;
   case QFS_REQUEST_LOCK:
     return request->lock.mode == QFS_LOCK_NONE ? &etcd_call_unlock : &etcd_call_lock;
   case QFS_REQUEST_PROGRAM:
@@ -164,7 +173,6 @@ static const EtcdCallKind *kind_of(const QfsRequest *request) {
   case QFS_REQUEST_GC:
   case QFS_REQUEST_NODE:
   case QFS_REQUEST_SCRUB:
-  case QFS_REQUEST_SNAPSHOTS:
     break;
   }
   return &at_once;
@@ -244,6 +252,7 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, const char 
   etcd_pins_init(&host->pins, &host->session);
   etcd_space_init(&host->space, &host->mirror, &host->settings.current);
   etcd_collector_init(&host->collector, &host->commits, &host->clock, &host->settings.current);
+  etcd_trash_init(&host->trash, &host->clock, &host->space, &host->settings.current);
   etcd_scrub_init(&host->scrub, &host->io);
   etcd_ownership_init(&host->ownership, &host->mirror, config, &host->settings.current);
   return host;
@@ -276,6 +285,7 @@ void etcd_host_close(EtcdHost *host) {
 }
 
 void etcd_host_free(EtcdHost *host) {
+  etcd_trash_clear(&host->trash);
   etcd_scrub_clear(&host->scrub);
   etcd_ownership_clear(&host->ownership);
   etcd_collector_clear(&host->collector);

@@ -97,6 +97,7 @@ void etcd_host_status(EtcdHost *host, QfsEngineStatus *status) {
   list_hosts(host, multihost->hosts);
   etcd_collector_status(&host->collector, status);
   etcd_scrub_status(&host->scrub, status);
+  etcd_trash_status(&host->trash, status);
   explain_jobs(host, status);
 }
 

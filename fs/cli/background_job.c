@@ -1,7 +1,6 @@
 /* background_job.c - starts a background job in the daemon (gc or scrub) and waits for
  * it to finish. */
 #include "fs/cli/cli.h"
-#include "fs/util/snapshot_name.h"
 
 #include <errno.h>
 #include <unistd.h>
@@ -87,9 +86,7 @@ int cli_run_job(const char *path, const CliJob *run, gpointer data) {
     run->on_start(store, data);
   const int error = cli_write_control(store, run->command, run->word != NULL ? run->word : "now");
   if (error != 0) {
-    cli_fail(cli_code(error), "%s: %s", run->command,
-             error == EOPNOTSUPP && run->word != NULL ? QFS_NO_HISTORY
-                                                      : cli_control_strerror(error));
+    cli_fail(cli_code(error), "%s: %s", run->command, cli_control_strerror(error));
     return CLI_FAILED;
   }
   /* Waiting for the job must not keep the mount busy. */

@@ -65,13 +65,14 @@ void cli_announce_history_loss(const char *command, const CliStore *store,
     return;
   g_autoptr(JsonParser) parser = json_parser_new();
   JsonObject *status = cli_read_measured_status(store, parser);
-  if (status == NULL || cli_number(status, "disk_history_bytes") == 0)
+  const char *used = cli_is_multihost(store) ? "trash_bytes" : "disk_history_bytes";
+  if (status == NULL || cli_number(status, used) == 0)
     return;
   g_autoptr(GArray) snapshots = automatic_snapshots(status);
   const QfsEngineStatus figures = {
       .snapshots = snapshots,
       .history_s = (guint)cli_number(status, "history_s"),
-      .disk_use.history = (guint64)cli_number(status, "disk_history_bytes"),
+      .disk_use.history = (guint64)cli_number(status, used),
       .value_bytes = (guint64)cli_number(status, "value_bytes"),
       .replicas = (guint)cli_number(status, "replicas"),
   };
@@ -99,6 +100,10 @@ static int print_history_result(const CliJob *run, JsonObject *status, gpointer 
     json_object_set_int_member(object, "named_snapshots", snapshots);
     return cli_print_json(object) ? CLI_OK : CLI_FAILED;
   }
+  if (g_str_equal(json_object_get_string_member(status, "engine"), "etcd"))
+    return cli_print("emptied the trash; the data of its large files is deleted after gc_delay\n")
+               ? CLI_OK
+               : CLI_FAILED;
   g_autofree char *line =
       g_strdup_printf("deleted all automatic snapshots; kept %u named snapshot%s\n", snapshots,
                       snapshots == 1 ? "" : "s");

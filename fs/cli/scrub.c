@@ -40,10 +40,11 @@ static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
       "%" G_GINT64_FORMAT " corrupt pages, records or chunks found, %" G_GINT64_FORMAT
       " repaired, %" G_GINT64_FORMAT " unrecoverable%s%s\n",
       bad, repaired, lost, lost > 0 ? " " : "", names);
+  const gboolean is_etcd = g_str_equal(json_object_get_string_member(status, "engine"), "etcd");
   const gint64 old = cli_number(status, "scrub_last_lost_history");
   g_autofree char *more = g_strdup_printf(
-      "%" G_GINT64_FORMAT " unrecoverable in old file versions that exist only in snapshots\n",
-      old);
+      "%" G_GINT64_FORMAT " unrecoverable in old file versions that exist only in %s\n", old,
+      is_etcd ? "the trash; 'quorumfs gc --history' empties it" : "snapshots");
   return cli_print(line) && (old == 0 || cli_print(more)) ? outcome : CLI_FAILED;
 }
 

@@ -739,12 +739,6 @@ static gboolean parse_action(GBytes *data, QfsNodeAction *out_action, guint *out
   return TRUE;
 }
 
-static void history_ended(QfsRequest *request, gpointer user_data) {
-  if (request->status == QFS_UNSUPPORTED)
-    g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, QFS_NO_HISTORY);
-  state_written(request, user_data);
-}
-
 /* Handles a write to the `gc` or `scrub` file by starting that job. */
 static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done,
                     gpointer user_data) {
@@ -777,7 +771,6 @@ static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done
   if (is_history || measures) {
     request->type = QFS_REQUEST_SNAPSHOTS;
     request->flags = measures ? QFS_SNAPSHOTS_MEASURE : QFS_SNAPSHOTS_REMOVE_AUTOMATIC;
-    request->done = history_ended;
   }
   qfs_engine_submit(file->control->engine, request);
 }

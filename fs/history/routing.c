@@ -46,6 +46,11 @@ ROUTE(mkdir, dir, 0, (Req req, Ino dir, Text name, mode_t mode), dir, name, mode
 ROUTE(rmdir, dir, 0, (Req req, Ino dir, Text name), dir, name)
 ROUTE(fsync, ino, 0, (Req req, Ino ino, int data, Info fi), ino, data, fi)
 ROUTE(fsyncdir, ino, 0, (Req req, Ino ino, int data, Info fi), ino, data, fi)
+ROUTE(flush, ino, 0, (Req req, Ino ino, Info fi), ino, fi)
+ROUTE(getlk, ino, ENOLCK, (Req req, Ino ino, Info fi, struct flock *lock), ino, fi, lock)
+ROUTE(setlk, ino, ENOLCK, (Req req, Ino ino, Info fi, struct flock *lock, int waits),
+      ino, fi, lock, waits)
+ROUTE(flock, ino, ENOLCK, (Req req, Ino ino, Info fi, int operation), ino, fi, operation)
 ROUTE(ioctl, ino, ENOTTY,
       (Req req, Ino ino, unsigned command, void *argument, Info fi, unsigned flags, const void *in,
        size_t in_size, size_t out_size),
@@ -106,4 +111,7 @@ void qfs_history_route(QfsFs *fs, struct fuse_lowlevel_ops *ops) {
   USE(getxattr), USE(listxattr), USE(setxattr), USE(removexattr), USE(setattr);
   USE(mkdir), USE(rmdir), USE(create), USE(mknod), USE(symlink), USE(unlink), USE(rename),
       USE(link), USE(copy_file_range);
+  /* The kernel sends these requests only to a store that several hosts share. */
+  if (fs->sharing->forwards_locks)
+    USE(flush), USE(getlk), USE(setlk), USE(flock);
 }

@@ -238,7 +238,7 @@ mount_store() {
   local options=${store_options:-store=$store}${request_timeout_ms:+,timeout=${request_timeout_ms}ms}
   # A test that relies on an atomic `>` sets overwrite_wait to outlast any stall of the machine.
   options+=${overwrite_wait:+,overwrite_wait=$overwrite_wait}${1:+,$1}
-  ! is_over_etcd || options=$(sed -E 's/,(nodes=[0-9]+|replicas=[0-9]+|faults)//g' <<<"$options")
+  ! is_over_etcd || options=$(sed -E 's/,(nodes=[0-9]+|replicas=[0-9]+|snapshot_interval=\w+|faults)//g' <<<"$options")
   : >"$work/out"
   "$QUORUMFS" mount -f -o "$options" "$mnt" >"$work/out" 2>>"$work/log" 9>&- &
   daemon=$!

@@ -97,6 +97,7 @@ subjects = {
     'etcd_restore': {'tier': 'full', 'soak': ['DRILLS=all']},
     'etcd_scrub': {'tier': 'full', 'soak': ['SCRUBS=100']},
     'etcd_status': {'tier': 'system'},
+    'etcd_trash': {'tier': 'full'},
     'etcd_values': {'tier': 'full', 'soak': []},
   },
   'files': {
@@ -229,7 +230,7 @@ not_over_etcd = {
     'lost_write', 'node_files', 'salvage_space', 'scrub_disk', 'shrink_full', 'trim'],
   'it counts the rows that replicas keep': [
     'gc', 'reclaim', 'patches', 'work_per_operation', 'shrink'],
-  'the etcd engine has no history; etcd_status tests the error message': [
+  'the etcd engine has no snapshots; etcd_trash tests its trash and the error message': [
     'history', 'history_budget', 'history_gap', 'history_model', 'history_space', 'undelete', 'backup', 'paths', 'planted_paths',
     'restored_protection'],
   'etcd_expiry runs the same model on several hosts': ['expiry_model'],
@@ -238,7 +239,7 @@ not_over_etcd = {
     'size_limit'],
   'it mounts stores by their directories; etcd_mounting is its counterpart': [
     'options', 'config', 'lifecycle', 'umount', 'with', 'remount', 'mount_sh', 'systemd', 'upgrade', 'log',
-    'earlier_store', 'default_mount', 'diff', 'trash', 'replaced_values', 'rollback', 'rollback_faults', 'timeline', 'history_usage', 'schemas', 'several_places', 'setting_costs', 'fstab', 'inherited', 'foreign_files'],
+    'earlier_store', 'default_mount', 'diff', 'rollback', 'rollback_faults', 'timeline', 'history_usage', 'schemas', 'several_places', 'setting_costs', 'fstab', 'inherited', 'foreign_files'],
   'it expects figures of nodes; etcd_status is its counterpart': [
     'metrics', 'status', 'top'],
   'it tests what is installed or documented, with stores of its own': [

@@ -27,6 +27,7 @@ sim = executable('sim',
   'etcd/world.c', 'etcd/server.c', 'etcd/network.c', 'etcd/clients.c', 'etcd/check_hosts.c',
   'etcd/clocks.c', 'etcd/settings.c',
   'etcd/operator.c', 'etcd/locks.c', 'etcd/quota.c', 'etcd/restores.c', 'etcd/scrubs.c',
+  'etcd/trash.c',
   link_args: '-Wl,--wrap=rename,--wrap=remove,--wrap=g_unlink,--wrap=g_file_test', # See sim_vfs.h.
   link_with: breakable, dependencies: [glib_dep, sqlite_dep, xxhash_dep, thread_dep], include_directories: root_inc)
 

@@ -42,6 +42,7 @@ void etcd_collector_init(EtcdCollector *collector, EtcdCommits *commits,
                          const EtcdStoreClock *clock, const QfsSettings *settings) {
   *collector = (EtcdCollector){commits, clock, settings, .unused = unused_new()};
   collector->unused_before = unused_new();
+  collector->held = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
   collector->abandoned_locks = unused_new();
   collector->disposals = g_ptr_array_new_with_free_func(etcd_disposal_free);
 }
@@ -50,15 +51,14 @@ void etcd_collector_clear(EtcdCollector *collector) {
   etcd_scan_end(&collector->scan);
   g_hash_table_unref(collector->unused);
   g_hash_table_unref(collector->unused_before);
+  g_hash_table_unref(collector->held);
   g_hash_table_unref(collector->abandoned_locks);
   g_ptr_array_unref(collector->disposals);
   etcd_tombstones_clear(&collector->tombstones);
   etcd_drop(&collector->compaction);
 }
 
-/* Returns TRUE if this host should collect garbage, because it has the lowest clock ID or
- * received a command. If no host has a session because etcd is full, every host collects. */
-static gboolean is_on_duty(const EtcdCollector *collector) {
+gboolean etcd_collector_is_on_duty(const EtcdCollector *collector) {
   const EtcdSession *session = collector->commits->session;
   const EtcdSlot *first = etcd_next_seat(session->mirror, NULL);
   return collector->command.is_running ||
@@ -81,7 +81,13 @@ static gint64 delay_us(const EtcdCollector *collector) {
 }
 
 static void consider(EtcdCollector *collector, const EtcdRow *row) {
-  if (etcd_garbage_is_used(collector->commits->session->mirror, row->key))
+  if (g_str_has_prefix(row->key, ETCD_HOLDS)) {
+    const QfsObjectId object = etcd_key_object(ETCD_HOLDS, row->key);
+    g_hash_table_add(collector->held, g_strdup(etcd_object_key(ETCD_GARBAGE_OBJECTS, object).text));
+    return;
+  }
+  if (g_hash_table_contains(collector->held, row->key) ||
+      etcd_garbage_is_used(collector->commits->session->mirror, row->key))
     return;
   const gint64 now_us = etcd_now_us(io_of(collector));
   const Unused *before = g_hash_table_lookup(collector->unused_before, row->key);
@@ -122,6 +128,7 @@ static void collect_abandoned_locks(EtcdCollector *collector) {
 
 static void end_round(EtcdCollector *collector) {
   collect_abandoned_locks(collector);
+  g_hash_table_remove_all(collector->held);
   g_hash_table_unref(collector->unused_before);
   collector->unused_before = collector->unused;
   collector->unused = unused_new();
@@ -261,7 +268,7 @@ static void end_command(EtcdCollector *collector) {
 }
 
 void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space) {
-  const gboolean on_duty = is_on_duty(collector);
+  const gboolean on_duty = etcd_collector_is_on_duty(collector);
   collector->needs_blob_space = etcd_space_is_low(space) && !etcd_has_bucket(io_of(collector)) &&
                                 !BROKEN(etcd_garbage_kept_when_low);
   collect_garbage(collector, on_duty);

@@ -8,7 +8,8 @@
  * - G1. Garbage is deleted only after this host has seen it unused for `gc_delay`, measured
  *   by its own clock. Readers on other hosts thus have time to finish or to pin the data
  *   (values/pins.h). The delay is reduced to a few seconds during QFS_REQUEST_GC, and while a store
- *   without an object store is low on space in etcd.
+ *   without an object store is low on space in etcd. A large value that the trash holds (trash.h)
+ *   counts as used.
  *
  * Threading: only the environment's thread (env.h) may call these functions. None of them
  * blocks.
@@ -36,6 +37,8 @@ typedef struct {
    * is filled by the current collection round, and `unused_before` comes from the previous
    * round. */
   GHashTable *unused, *unused_before;
+  /* The keys in ETCD_GARBAGE_OBJECTS for which the current round has found a hold of the trash. */
+  GHashTable *held;
   GHashTable *abandoned_locks; /* Like `unused`, for the file locks of ended sessions. */
   GPtrArray *disposals;
   guint64 blobs;
@@ -65,6 +68,9 @@ typedef struct {
 void etcd_collector_init(EtcdCollector *collector, EtcdCommits *commits,
                          const EtcdStoreClock *clock, const QfsSettings *settings);
 void etcd_collector_clear(EtcdCollector *collector);
+/* Returns TRUE if this host should collect garbage, because it has the lowest clock ID or
+ * received a command. If no host has a session because etcd is full, every host collects. */
+gboolean etcd_collector_is_on_duty(const EtcdCollector *collector);
 /* Advances garbage collection. If `space` is low, compacts etcd's history early, purges the oldest
  * tombstones if they take much of it and, unless there is an object store, deletes garbage early. */
 void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space);

@@ -84,6 +84,10 @@ static EtcdTxn *if_unused(const EtcdDisposal *disposal) {
   else if (!g_str_has_prefix(key, ETCD_GARBAGE_BLOBS))
     etcd_if_revision(txn, ETCD_REVISION_IS, pins_of(key).text, etcd_end_of(pins_of(key).text).text,
                      0);
+  if (g_str_has_prefix(key, ETCD_GARBAGE_OBJECTS)) {
+    const EtcdKey holds = etcd_object_table(ETCD_HOLDS, etcd_key_object(ETCD_GARBAGE_OBJECTS, key));
+    etcd_if_revision(txn, ETCD_REVISION_IS, holds.text, etcd_end_of(holds.text).text, 0);
+  }
   return txn;
 }
 

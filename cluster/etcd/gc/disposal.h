@@ -3,7 +3,7 @@
  *
  * Every step is safe to repeat, on any host and concurrently. An object or an unlinked file can
  * come back into use, so the transactions that delete one check that its garbage key is
- * unchanged and that it is not pinned.
+ * unchanged and that neither a pin nor the trash protects it.
  *
  * Errors: a failed request leaves the garbage key in place for a later collection round.
  *

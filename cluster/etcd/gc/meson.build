@@ -6,4 +6,5 @@ etcd_host_sources += files(
   'scrub.c',
   'space.c',
   'tombstones.c',
+  'trash.c',
 )

@@ -1,6 +1,7 @@
 /* scrub.c - checks the entries, the files and the blobs of a store against each other. */
 #include "cluster/etcd/gc/scrub.h"
 #include "cluster/etcd/protocol/codec.h"
+#include "cluster/etcd/protocol/trash_row.h"
 #include "cluster/etcd/values/blobs.h"
 #include "storage/broken.h"
 #include "storage/record/hash.h"
@@ -36,6 +37,7 @@ struct Check {
   char *key;       /* The key of the record, or NULL if it is unknown. */
   gint64 revision; /* In the first pass, the mod_revision of the entry. */
   guint64 number;  /* In the second pass, the number of the file. */
+  guint64 until;   /* In the third pass, the UNTIL of the trash entry. */
   QfsRecord *record;
   GPtrArray *problems; /* Descriptions of the damage found so far. */
 
@@ -55,6 +57,16 @@ struct Check {
 };
 
 static const Step check_entry, check_file, load_region, read_blob, confirm_blob, find_ancestor;
+
+static gboolean is_in_trash(const Check *check) {
+  return check->scrub->pass == ETCD_SCRUB_TRASH;
+}
+
+/* Returns the etcd key of the record that is being checked. */
+static EtcdKey record_key(const Check *check) {
+  return is_in_trash(check) ? etcd_trash_key(ETCD_TRASH, check->key, check->until)
+                            : etcd_file_key(ETCD_ENTRIES, check->key);
+}
 
 static void go_to(Check *check, const Step *step) {
   check->step = step;
@@ -260,12 +272,13 @@ static const Step read_blob = {send_blob, take_blob};
 static EtcdTxn *read_use(const Check *check) {
   EtcdTxn *txn = etcd_txn_new();
   get(txn, etcd_object_key(ETCD_OBJECTS, check->record->object));
-  get(txn, etcd_object_key(ETCD_GARBAGE_OBJECTS, check->record->object));
+  get(txn, is_in_trash(check) ? etcd_hold_key(check->record)
+                              : etcd_object_key(ETCD_GARBAGE_OBJECTS, check->record->object));
   return txn;
 }
 
-static gboolean is_in_use(const EtcdReply *reply) {
-  return value_of(reply, 0) != NULL && value_of(reply, 1) == NULL;
+static gboolean is_in_use(const Check *check, const EtcdReply *reply) {
+  return value_of(reply, 0) != NULL && (value_of(reply, 1) != NULL) == is_in_trash(check);
 }
 
 static EtcdFuture *send_confirmation(Check *check) {
@@ -279,7 +292,7 @@ static EtcdFuture *send_confirmation(Check *check) {
 static void take_confirmation(Check *check, const EtcdReply *reply) {
   const EtcdKey name = blob_name(check);
   g_autofree EtcdRegion *region = etcd_region_decode(0, value_of(reply, 2));
-  if ((is_in_use(reply) && region != NULL && etcd_region_has_blob(region, name.text)) ||
+  if ((is_in_use(check, reply) && region != NULL && etcd_region_has_blob(region, name.text)) ||
       BROKEN(etcd_scrub_reports_collected_blob))
     add_problem(check, "the %s%s is %s",
                 etcd_blob_is_in_bucket(name.text) ? "S3 object " : "etcd key " ETCD_BLOBS,
@@ -295,7 +308,7 @@ static EtcdFuture *send_region(Check *check) {
   etcd_get(txn->then, etcd_region_key(object, check->next_region).text,
            etcd_end_of(etcd_object_table(ETCD_REGIONS, object).text).text)
       ->limit = 1;
-  get(txn, etcd_file_key(ETCD_ENTRIES, check->key));
+  get(txn, record_key(check));
   return etcd_send(check->scrub->io, txn);
 }
 
@@ -309,12 +322,17 @@ static void check_stored_bytes(Check *check) {
 
 static void take_region(Check *check, const EtcdReply *reply) {
   const gboolean is_same_version =
-      is_in_use(reply) && g_bytes_equal(value_of(reply, 0), check->record->spans);
+      is_in_use(check, reply) && g_bytes_equal(value_of(reply, 0), check->record->spans);
   const EtcdRow *row = etcd_row(reply, 2, 0);
+  /* The file of this entry was written after its deletion. */
+  if (is_in_trash(check) && is_in_use(check, reply) && !is_same_version) {
+    walk_to_root(check, FALSE);
+    return;
+  }
   if (!is_same_version && !check->has_changed && revision_of(reply, 3) == check->revision)
     add_problem(check, "its data is missing in etcd, or is listed as garbage");
   check->has_changed |= !is_same_version;
-  if (row == NULL || !is_in_use(reply)) {
+  if (row == NULL || !is_in_use(check, reply)) {
     check_stored_bytes(check);
     walk_to_root(check, FALSE);
     return;
@@ -401,6 +419,37 @@ static void begin_file(Check *check, const EtcdRow *row) {
     go_to(check, &check_file);
 }
 
+/* ---- The third pass: the trash ---- */
+
+static EtcdFuture *send_trash_entry(Check *check) {
+  EtcdTxn *txn = etcd_txn_new();
+  get(txn, record_key(check));
+  get(txn, etcd_trash_key(ETCD_TRASH_TAILS, check->key, check->until));
+  return etcd_send(check->scrub->io, txn);
+}
+
+static void take_trash_entry(Check *check, const EtcdReply *reply) {
+  gboolean is_whole = FALSE;
+  if (value_of(reply, 0) == NULL)
+    return; /* The entry was discarded. */
+  check->revision = revision_of(reply, 0);
+  check->record = etcd_trash_row_decode(etcd_row(reply, 0, 0), value_of(reply, 1), &is_whole, NULL);
+  if (check->record == NULL || !is_whole)
+    add_problem(check, "its record or its data in etcd is missing or corrupt");
+  if (check->problems->len > 0)
+    walk_to_root(check, FALSE);
+  else if (!qfs_object_is_none(check->record->object))
+    go_to(check, &load_region);
+}
+
+static const Step check_trash_entry = {send_trash_entry, take_trash_entry};
+
+static void begin_trash_entry(Check *check, const EtcdRow *row) {
+  check->key = etcd_trash_key_parse(row->key, &check->until);
+  if (!BROKEN(etcd_scrub_skips_trash))
+    go_to(check, &check_trash_entry);
+}
+
 /* ---- Running the checks ---- */
 
 static void check_free(gpointer data) {
@@ -419,8 +468,12 @@ static void report(const Check *check) {
   EtcdFindings *found = &check->scrub->found;
   for (guint i = 0; i < check->problems->len; i++) {
     g_autofree char *path = g_strescape(check->path->str, NULL);
-    g_message("scrub: '%s' is damaged: %s", path, (const char *)check->problems->pdata[i]);
-    g_hash_table_add(found->paths, g_strdup(check->path->str));
+    g_message("scrub: '%s'%s is damaged: %s", path, is_in_trash(check) ? " in the trash" : "",
+              (const char *)check->problems->pdata[i]);
+    if (is_in_trash(check))
+      found->in_trash++;
+    else
+      g_hash_table_add(found->paths, g_strdup(check->path->str));
     found->problems++;
   }
 }
@@ -447,7 +500,7 @@ static gboolean check_step(Check *check) {
 }
 
 static EtcdFindings findings_new(void) {
-  return (EtcdFindings){0, g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL)};
+  return (EtcdFindings){.paths = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL)};
 }
 
 static void end_scrub(EtcdScrub *scrub) {
@@ -458,6 +511,18 @@ static void end_scrub(EtcdScrub *scrub) {
   scrub->pass = ETCD_SCRUB_IDLE;
   scrub->runs++;
   scrub->ended_ms = scrub->io->env->wall_ns(scrub->io->env) / 1000000;
+}
+
+static const struct {
+  const char *table;
+  gboolean keys_only;
+  void (*begin)(Check *check, const EtcdRow *row);
+} passes[] = {[ETCD_SCRUB_ENTRIES] = {ETCD_ENTRIES, FALSE, begin_entry},
+              [ETCD_SCRUB_FILES] = {ETCD_PLACES, FALSE, begin_file},
+              [ETCD_SCRUB_TRASH] = {ETCD_TRASH, TRUE, begin_trash_entry}};
+
+static void begin_scan(EtcdScrub *scrub) {
+  etcd_scan_begin(&scrub->scan, passes[scrub->pass].table, passes[scrub->pass].keys_only);
 }
 
 void etcd_scrub_step(EtcdScrub *scrub) {
@@ -471,7 +536,7 @@ void etcd_scrub_step(EtcdScrub *scrub) {
          (row = etcd_scan_next(&scrub->scan, scrub->io)) != NULL) {
     Check *check = g_new(Check, 1);
     *check = (Check){scrub, .problems = g_ptr_array_new_with_free_func(g_free)};
-    (scrub->pass == ETCD_SCRUB_ENTRIES ? begin_entry : begin_file)(check, row);
+    passes[scrub->pass].begin(check, row);
     if (check_step(check))
       check_free(check);
     else
@@ -479,11 +544,11 @@ void etcd_scrub_step(EtcdScrub *scrub) {
   }
   if (scrub->scan.table != NULL || scrub->checks->len > 0)
     return;
-  if (scrub->pass == ETCD_SCRUB_FILES) {
+  if (scrub->pass == ETCD_SCRUB_TRASH) {
     end_scrub(scrub);
   } else {
-    scrub->pass = ETCD_SCRUB_FILES;
-    etcd_scan_begin(&scrub->scan, ETCD_PLACES, FALSE);
+    scrub->pass++;
+    begin_scan(scrub);
   }
 }
 
@@ -491,10 +556,10 @@ void etcd_scrub_begin(EtcdScrub *scrub, gint64 revision) {
   g_ptr_array_set_size(scrub->checks, 0);
   g_hash_table_remove_all(scrub->links);
   g_hash_table_remove_all(scrub->found.paths);
-  scrub->found.problems = scrub->entries = scrub->files = 0;
+  scrub->found.problems = scrub->found.in_trash = scrub->entries = scrub->files = 0;
   scrub->begun_revision = revision;
   scrub->pass = ETCD_SCRUB_ENTRIES;
-  etcd_scan_begin(&scrub->scan, ETCD_ENTRIES, FALSE);
+  begin_scan(scrub);
 }
 
 void etcd_scrub_init(EtcdScrub *scrub, EtcdIo *io) {
@@ -528,12 +593,14 @@ void etcd_scrub_status(const EtcdScrub *scrub, QfsEngineStatus *status) {
   for (guint i = 0; i < scrub->checks->len; i++)
     if (((const Check *)scrub->checks->pdata[i])->bucket_fails)
       status->scrub_waits_for = ETCD_WAITS_FOR_BUCKET;
-  if (scrub->pass == ETCD_SCRUB_FILES)
+  if (scrub->pass >= ETCD_SCRUB_FILES)
     status->scrub_progress = ENTRIES_PERCENT + (100 - ENTRIES_PERCENT) * scrub->files /
                                                    (MAX(scrub->entries, scrub->files) + 1);
   status->scrub_runs = scrub->runs;
   status->scrub_last_ms = status->scrubbed_ms = scrub->ended_ms;
-  status->scrub_last_bad = status->scrub_last_lost = scrub->last.problems;
+  status->scrub_last_bad = scrub->last.problems;
+  status->scrub_last_lost = scrub->last.problems - scrub->last.in_trash;
+  status->scrub_last_lost_history = scrub->last.in_trash;
   status->lost_files = g_hash_table_size(scrub->last.paths);
   status->lost_names = first_names(scrub->last.paths);
 }

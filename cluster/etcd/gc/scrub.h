@@ -1,9 +1,10 @@
 /* scrub.h - verifies the tree of a store and all data that its files refer to.
  *
- * A scrub makes two passes. The first reads every entry, and checks that its directory exists and
+ * A scrub makes three passes. The first reads every entry, and checks that its directory exists and
  * that its file can be looked up by number (ETCD_PLACES). The second visits the files by number, so
  * that a rename cannot hide one. It checks each file's record, inline data, link count and chunk
  * map, reads every chunk from its blob, and checks that each directory is reachable from the root.
+ * The third checks the records and the data of the trash entries, whose damage is counted separately.
  *
  * Other hosts may write and collect garbage meanwhile. A problem is therefore reported only if the
  * keys that show it were read in a single transaction. A blob is reported only if its file still
@@ -22,13 +23,14 @@ G_BEGIN_DECLS
 
 typedef struct {
   guint64 problems;  /* Number of damaged or missing keys and blobs. */
+  guint64 in_trash;  /* The part of `problems` that affects only the trash, and has no path. */
   GHashTable *paths; /* The set of the affected paths. */
 } EtcdFindings;
 
 /* Only scrub.c modifies these fields. */
 typedef struct {
   EtcdIo *io;
-  enum { ETCD_SCRUB_IDLE, ETCD_SCRUB_ENTRIES, ETCD_SCRUB_FILES } pass;
+  enum { ETCD_SCRUB_IDLE, ETCD_SCRUB_ENTRIES, ETCD_SCRUB_FILES, ETCD_SCRUB_TRASH } pass;
   EtcdScan scan;
   gint64 begun_revision;    /* A revision that etcd had before the scrub began. */
   GPtrArray *checks;        /* The checks in progress, one for each key of the scan. */

@@ -5,6 +5,7 @@
 
 /* These shares of the limit are in eightieths, which are percentages of a large quota. */
 #define LIMIT_SHARE 80
+#define TRASH_SHARE 40
 #define HURRY_SHARE 50
 #define SLOW_SHARE 60
 #define SLOW_SHARE_PER_SECOND 1
@@ -12,6 +13,7 @@
 /* One measurement hands out only this fraction of the space below SLOW_SHARE, because it may not
  * include what was written under the previous two. */
 #define SPARE_DIVISOR 6
+#define TRASH_DIVISOR 4
 /* The time for which writers wait at the limit. Compactions cause shorter peaks. */
 #define REFUSE_AFTER_US (8 * G_USEC_PER_SEC)
 /* With the recommended retention of 5 minutes, etcd frees a revision after at most 10.5 minutes. */
@@ -103,6 +105,16 @@ void etcd_space_step(EtcdSpace *space) {
 
 gboolean etcd_space_is_low(const EtcdSpace *space) {
   return is_measured(space) && bytes_below(space, HURRY_SHARE) == 0;
+}
+
+gboolean etcd_space_admits_trash(const EtcdSpace *space) {
+  return bytes_below(space, TRASH_SHARE) > 0 || BROKEN(etcd_trash_grows_when_half_full);
+}
+
+guint64 etcd_space_trash_budget(const EtcdSpace *space) {
+  if (BROKEN(etcd_trash_has_no_share))
+    return G_MAXUINT64;
+  return (guint64)bytes_below(space, LIMIT_SHARE) / TRASH_DIVISOR;
 }
 
 gboolean etcd_space_is_substantial(const EtcdSpace *space, guint64 bytes) {

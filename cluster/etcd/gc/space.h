@@ -14,6 +14,8 @@
  * reach the limit with a single small file. Hosts therefore react to the share of the limit that is
  * in use:
  *
+ * - From 1/2, the trash takes no entries (trash.h). An entry is a copy, so deleting all files below
+ *   that mark at most doubles the size.
  * - From 5/8, garbage is collected and history is compacted within seconds (collector.h).
  * - From 3/4, all hosts together write data at 1/80 of the limit per second. It then takes 20
  *   seconds to reach the limit, which is long enough for the collector to catch up.
@@ -76,6 +78,11 @@ void etcd_space_step(EtcdSpace *space);
 
 /* Returns TRUE if garbage and history should be removed early. */
 gboolean etcd_space_is_low(const EtcdSpace *space);
+/* Returns TRUE if new trash entries may be written. */
+gboolean etcd_space_admits_trash(const EtcdSpace *space);
+/* Returns the number of bytes that the trash may occupy, which is a quarter of the space that is left
+ * below the limit. The trash thus takes at most a fifth of the limit, and gives way to files. */
+guint64 etcd_space_trash_budget(const EtcdSpace *space);
 /* Returns TRUE if `bytes` are at least 1/16 of the limit. */
 gboolean etcd_space_is_substantial(const EtcdSpace *space, guint64 bytes);
 /* Returns TRUE if etcd has reached the limit at which no data may be added. */

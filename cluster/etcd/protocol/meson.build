@@ -4,5 +4,6 @@ etcd_host_sources += files(
   'future.c',
   'owner.c',
   'schema.c',
+  'trash_row.c',
   'txn.c',
 )

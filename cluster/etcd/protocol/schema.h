@@ -35,6 +35,10 @@ G_BEGIN_DECLS
 #define ETCD_CLOCK_FLOOR "fs/h/floor"
 /* The latest deletion time, in nanoseconds, of a tombstone that was purged for lack of space. */
 #define ETCD_PURGED_EARLY "fs/h/purged"
+/* The totals of the last sweep of the trash (see gc/trash.h). */
+#define ETCD_TRASH_SUMMARY "fs/h/trash"
+/* The time, in nanoseconds, of a commit in the last second in which the trash refused an entry. */
+#define ETCD_TRASH_REFUSED "fs/h/refused"
 /* Maps a SESSION to its fencing epoch. Every commit of the session checks this key, called the
  * guard key, and fails if the key is gone or the epoch has changed. */
 #define ETCD_GUARDS "fs/h/guard/"
@@ -90,7 +94,13 @@ G_BEGIN_DECLS
  * (see values/blobs.h). These keys are used only if no S3 bucket is configured. */
 #define ETCD_BLOBS "data/p/"
 #define ETCD_SEGMENT_MARK "+"
+/* These tables map DIR/NAME/UNTIL to a trash entry and to its inline data (see trash_row.h). */
+#define ETCD_TRASH "data/t/"
+#define ETCD_TRASH_TAILS "data/u/"
 #define ETCD_GARBAGE "data/g/"
+/* A key OBJECT/UNTIL shows that a trash entry needs that large value. A scan of the garbage finds
+ * these keys before the objects that they protect. */
+#define ETCD_HOLDS "data/g/hold/"
 /* Lists the OBJECT ID of each large value that no record refers to. */
 #define ETCD_GARBAGE_OBJECTS "data/g/object/"
 /* Lists the NUMBER of each file that has no name any more. */

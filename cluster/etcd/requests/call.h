@@ -17,12 +17,14 @@
 #include "cluster/etcd/gc/collector.h"
 #include "cluster/etcd/gc/ownership.h"
 #include "cluster/etcd/gc/scrub.h"
+#include "cluster/etcd/gc/trash.h"
 #include "cluster/etcd/host.h"
 #include "cluster/etcd/log/numbers.h"
 #include "cluster/etcd/log/settings.h"
 #include "cluster/etcd/log/store_clock.h"
 #include "cluster/etcd/values/pins.h"
 #include "cluster/layout.h"
+#include "cluster/trash_policy.h"
 #include "storage/broken.h"
 
 G_BEGIN_DECLS
@@ -51,6 +53,7 @@ struct EtcdHost {
   EtcdCollector collector;
   EtcdOwnership ownership;
   EtcdScrub scrub;
+  EtcdTrash trash;
   /* The state of the requests in progress. */
   GQueue calls;
   GHashTable *write_queues; /* Maps a key to the GQueue of calls that are waiting to write it. */
@@ -58,6 +61,7 @@ struct EtcdHost {
    * QfsObjectId.unique to a QfsRecord that describes the chunks uploaded so far. */
   GHashTable *staged;
   gint64 staging_us; /* The last time at which a request continued one of these uploads. */
+  QfsReplacements replacements; /* This host's recent replacements of values. */
   QfsEngineCounters count;
   guint64 conflicts;
   /* The state that host.c maintains. */
@@ -103,6 +107,9 @@ extern const EtcdCallKind etcd_call_stage;
 extern const EtcdCallKind etcd_call_lock, etcd_call_unlock;
 extern const EtcdCallKind etcd_call_program;   /* Serves PROGRAM requests (program.c). */
 extern const EtcdCallKind etcd_call_configure; /* Serves CONFIGURE requests (configure.c). */
+/* Serve GET for a trash entry, LIST for the entries of a directory, and SNAPSHOTS (trash.c). LIST
+ * returns the entries of one name together and oldest first, but the names are not in memcmp order. */
+extern const EtcdCallKind etcd_call_trash_get, etcd_call_trash_list, etcd_call_trash_command;
 
 /* Creates a call for `request`, starts its deadline and appends it to the host's calls. */
 EtcdCall *etcd_call_new(EtcdHost *host, const EtcdCallKind *kind, QfsRequest *request);

@@ -34,6 +34,10 @@ typedef struct {
   gboolean awaits_credit; /* The last decision needed space in etcd, and had to wait for it. */
   gboolean is_writing;  /* The written keys are currently excluded from this host's read leases. */
   gboolean may_be_done; /* TRUE if a commit was sent and is not known to have failed. */
+  /* Whether the trash wants the replaced value. A request counts once, however often it is decided. */
+  enum { VALUE_UNCOUNTED, VALUE_WANTED, VALUE_UNWANTED } value;
+  /* What the last commit did with its trash entries. After TOO_BIG, the request leaves them out. */
+  enum { ENTRIES_NONE, ENTRIES_ADDED, ENTRIES_REFUSED, ENTRIES_TOO_BIG } entries;
 } Change;
 
 static void set_writing(Change *change, gboolean is_writing) {
@@ -175,10 +179,35 @@ static gboolean decide(Change *change) {
   return TRUE;
 }
 
-static void send_commit(Change *change) {
+static gboolean keeps_value(Change *change) {
   EtcdHost *host = change->call.host;
   const QfsTxn *decision = &change->transaction.decision;
+  if (!decision->replaces_value || BROKEN(etcd_replaced_value_skips_trash))
+    return FALSE;
+  if (change->value == VALUE_UNCOUNTED)
+    change->value =
+        qfs_replacements_count(&host->replacements, qfs_key_hash(decision->writes[0].record->key),
+                               etcd_now_us(&host->io))
+            ? VALUE_WANTED
+            : VALUE_UNWANTED;
+  return change->value == VALUE_WANTED;
+}
+
+static void add_trash_entries(Change *change, const GPtrArray *entries, EtcdTxn *txn) {
+  const gboolean may_grow = change->entries != ENTRIES_TOO_BIG;
+  const gboolean is_refused = !etcd_trash_add(&change->call.host->trash, entries, may_grow, txn);
+  if (may_grow)
+    change->entries = is_refused         ? ENTRIES_REFUSED
+                      : entries->len > 0 ? ENTRIES_ADDED
+                                         : ENTRIES_NONE;
+}
+
+static void send_commit(Change *change) {
+  EtcdHost *host = change->call.host;
+  QfsTxn *decision = &change->transaction.decision;
   QfsRecord *record = decision->writes[0].record;
+  g_autoptr(GPtrArray) entries =
+      etcd_make_trash_entries(decision, keeps_value(change), etcd_store_clock_now_ns(&host->clock));
   EtcdTxn *txn = g_steal_pointer(&change->transaction.txn);
   if (change->upload != NULL) {
     record->attr.holes = qfs_layout_holes(decision->plan);
@@ -193,6 +222,7 @@ static void send_commit(Change *change) {
   etcd_add_writes(decision, txn);
   if (change->conflicts > 0)
     etcd_turn_ask(&change->turn, &host->session, record->key, txn);
+  add_trash_entries(change, entries, txn);
   set_writing(change, TRUE);
   change->call.commit = etcd_commit_send(&host->commits, txn,
                                          etcd_note_new(decision, change->transaction.directories));
@@ -257,6 +287,8 @@ static gboolean await_commit(Change *change) {
     change->transaction.revision = call->commit->revision;
     if (BROKEN(etcd_ack_before_invalidation))
       change->transaction.revision = 0;
+    call->host->trash.not_kept +=
+        change->entries == ENTRIES_REFUSED || change->entries == ENTRIES_TOO_BIG;
     change->turn = (EtcdTurn){0};
     change->phase = SHOWING;
     etcd_call_progress(call);
@@ -266,7 +298,10 @@ static gboolean await_commit(Change *change) {
   call->host->conflicts += call->commit->conflicted;
   change->misses = 0;
   forget_decision(change);
-  if (status != QFS_STALE)
+  if (status == QFS_TOO_BIG && change->entries == ENTRIES_ADDED &&
+      !BROKEN(etcd_trash_entry_fails_deletion))
+    change->entries = ENTRIES_TOO_BIG;
+  else if (status != QFS_STALE)
     etcd_call_answer(call, status);
   return call->request != NULL;
 }

@@ -9,5 +9,6 @@ etcd_host_sources += files(
   'read.c',
   'stage.c',
   'transaction.c',
+  'trash.c',
   'writes.c',
 )

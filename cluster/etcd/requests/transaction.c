@@ -68,6 +68,9 @@ static gboolean read_record(EtcdTransaction *t, const char *key, gboolean holds,
   g_ptr_array_add(t->records, record);
   if (record == NULL || (!is_whole && tail != NULL))
     return refuse_damaged(t, slot);
+  /* The trash entries up to this revision do not belong to the next directory with this name. */
+  if (!qfs_record_exists(record) && !BROKEN(etcd_directory_inherits_trash))
+    record->birth = (guint64)slot->revision;
   *out = record;
   t->lacks_tail = !is_whole;
   return is_whole || (request->type == QFS_REQUEST_GET && (request->flags & QFS_GET_ATTRS)) ||

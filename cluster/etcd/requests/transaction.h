@@ -61,5 +61,9 @@ void etcd_transaction_clear(EtcdTransaction *transaction);
 /* Adds the etcd puts and deletes for the records that `decision` writes to `txn`. Changes of the
  * chunk map are added separately by etcd_upload_add_to. */
 void etcd_add_writes(const QfsTxn *decision, EtcdTxn *txn);
+/* Returns a new array of the trash entries (QfsRecord) for the files that `decision` deletes at
+ * `now_ns`, and for the value that it replaces if `keeps_value` is set. Also marks the tombstones of
+ * those files, so it must precede etcd_add_writes. */
+GPtrArray *etcd_make_trash_entries(QfsTxn *decision, gboolean keeps_value, gint64 now_ns);
 
 G_END_DECLS

@@ -2,6 +2,7 @@
 #include "cluster/replicas/replication/trash.h"
 
 #include "cluster/replicas/replication/object.h"
+#include "cluster/trash_policy.h"
 #include "storage/broken.h"
 
 #include <string.h>
@@ -13,17 +14,6 @@ static const guint64 small_sizes[] = {1 << 20, 64 << 10, 4 << 10};
 #define LARGE 0
 #define GROUPS (1 + 2 * G_N_ELEMENTS(small_sizes))
 #define GRADES (GROUPS * QFS_TRASH_RANKS)
-
-#define SERIES_PAUSE_US G_USEC_PER_SEC
-#define SERIES_SETS 512
-#define SERIES_WAYS 8
-
-/* The replacements of one key's value since their last pause. */
-typedef struct {
-  guint64 hash;
-  gint64 last_us;
-  guint kept;
-} Series;
 
 /* A large value that entries refer to. */
 typedef struct {
@@ -62,8 +52,7 @@ struct QfsTrash {
     guint64 bytes[GRADES];
     GHashTable *directories;
   } sweep;
-  /* A set-associative cache. A key that drops out of it only keeps more values. */
-  Series series[SERIES_SETS][SERIES_WAYS];
+  QfsReplacements replacements;
 };
 
 QfsTrash *qfs_trash_new(void) {
@@ -160,17 +149,7 @@ void qfs_trash_set_room(QfsTrash *trash, guint64 bytes, guint64 reserve) {
 }
 
 gboolean qfs_trash_count_replacement(QfsTrash *trash, guint64 hash, gint64 now_us) {
-  Series *set = trash->series[hash % SERIES_SETS], *series = set;
-  for (guint i = 1; i < SERIES_WAYS && series->hash != hash; i++)
-    if (set[i].hash == hash || set[i].last_us < series->last_us)
-      series = &set[i];
-  if (series->hash != hash || now_us - series->last_us >= SERIES_PAUSE_US)
-    *series = (Series){.hash = hash};
-  series->last_us = now_us;
-  if (series->kept == QFS_TRASH_PER_NAME)
-    return BROKEN(busy_key_keeps_every_value);
-  series->kept++;
-  return TRUE;
+  return qfs_replacements_count(&trash->replacements, hash, now_us);
 }
 
 gboolean qfs_trash_admits(const QfsTrash *trash, const QfsRecord *entry, gboolean shares_chunks) {

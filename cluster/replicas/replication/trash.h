@@ -43,9 +43,7 @@ guint64 qfs_trash_small_bytes(const QfsTrash *trash);
 
 /* Sets the size that the trash may have, and its reserve. Both are 0 if it is disabled. */
 void qfs_trash_set_room(QfsTrash *trash, guint64 bytes, guint64 reserve);
-/* Counts a replacement of the value of the key with this `hash`, at the monotonic time `now_us`.
- * Returns TRUE if it is one of the first QFS_TRASH_PER_NAME of a series without a pause of one
- * second. Keeping the later values too would multiply the cost of a busy key. */
+/* Applies qfs_replacements_count (cluster/trash_policy.h) to the replacements of this store. */
 gboolean qfs_trash_count_replacement(QfsTrash *trash, guint64 hash, gint64 now_us);
 /* Returns TRUE unless the entry would be discarded at once. `shares_chunks` means that snapshots may
  * already hold most of its data. */

@@ -2,6 +2,7 @@
  * is acknowledged. */
 #include "cluster/replicas/replication/disk_space.h"
 #include "cluster/replicas/requests/transaction.h"
+#include "cluster/trash_policy.h"
 #include "storage/broken.h"
 
 void qfs_commit_answer(QfsTransaction *t) {
@@ -16,27 +17,6 @@ static void notify_watchers(const QfsTransaction *t) {
     return;
   for (guint i = 0; config->changed != NULL && i < t->txn.n_events; i++)
     config->changed(&t->txn.events[i], config->changed_data);
-}
-
-/* Returns TRUE if the write takes a name from a file by deleting it or renaming another file over it. */
-static gboolean removes_name(const QfsTransaction *t, const QfsTxnWrite *write) {
-  if (!qfs_record_exists(write->base) || write->base->key[0] == '/' ||
-      (qfs_record_exists(write->record) && t->txn.n_writes == 1))
-    return FALSE;
-  for (guint i = 0; i < t->txn.n_writes; i++) {
-    const QfsRecord *record = t->txn.writes[i].record;
-    if (qfs_record_exists(record) && record->number == write->base->number && record->key[0] != '/')
-      return BROKEN(renamed_file_goes_to_trash);
-  }
-  return TRUE;
-}
-
-/* Returns TRUE if the write replaces a removed name, or the file of a removed hard link. */
-static gboolean goes_to_trash(const QfsTransaction *t, const QfsTxnWrite *write) {
-  for (guint i = 0; qfs_record_exists(write->base) && i < t->txn.n_writes; i++)
-    if (removes_name(t, &t->txn.writes[i]) && t->txn.writes[i].base->number == write->base->number)
-      return TRUE;
-  return FALSE;
 }
 
 static guint64 keep_deleted(QfsTransaction *t, const QfsTxnWrite *write) {
@@ -79,7 +59,7 @@ static void keep_replaced(QfsTransaction *t) {
     const QfsTxnWrite *write = &t->txn.writes[i];
     if (!qfs_record_exists(write->base))
       continue;
-    if (!t->txn.skips_trash && goes_to_trash(t, write))
+    if (qfs_txn_deletes_file(&t->txn, i))
       t->trashed[i] = keep_deleted(t, write);
     else if (count_replacement(t, i))
       t->trashed[i] = keep_value(t, write->base);

@@ -112,7 +112,10 @@ static void note_history(const CliStore *source) {
   guint named = 0;
   for (guint i = 0; i < json_array_get_length(snapshots); i++)
     named += !json_object_get_null_member(json_array_get_object_element(snapshots, i), "name");
-  if (json_array_get_length(snapshots) > 0 || cli_number(status, "trash_bytes") > 0)
+  const gboolean has_trash = cli_number(status, "trash_bytes") > 0;
+  if (has_trash && g_str_equal(json_object_get_string_member(status, "engine"), "etcd"))
+    cli_error("copy: not copied: the source's trash");
+  else if (json_array_get_length(snapshots) > 0 || has_trash)
     cli_error(
         "copy: not copied: the source's snapshots (%u named) and its trash; to keep those, copy "
         "the directory of the unmounted store",

@@ -141,6 +141,8 @@ int cli_diff(int argc, char **argv) {
   g_auto(CliHistory) history = {.command = "diff"};
   status = path != NULL ? cli_history_find(&history, path, 0)
                         : cli_history_find_store(&history, NULL, CLI_READS);
+  if (status == CLI_OK)
+    status = cli_history_require_snapshots(&history);
   if (status == CLI_OK && g_strcmp0(arguments[1], "now") == 0 &&
       !cli_history_has_snapshot(&history, "now") && errno == ENOENT)
     g_clear_pointer(&arguments[1], g_free);

@@ -33,9 +33,19 @@ static const char *explain(int error) {
   }
 }
 
+int cli_history_require_snapshots(const CliHistory *history) {
+  if (!history->is_multihost)
+    return CLI_OK;
+  cli_fail(CLI_CODE_UNSUPPORTED, "%s: " QFS_NO_HISTORY, history->command);
+  return CLI_FAILED;
+}
+
 int cli_history_fail(const CliHistory *history, const char *what, int error) {
-  if (error == EOPNOTSUPP && cli_is_multihost(history->store))
-    cli_fail(CLI_CODE_UNSUPPORTED, "%s: " QFS_NO_HISTORY, history->command);
+  if (error == ESTALE && history->is_multihost)
+    cli_fail(cli_code(error),
+             "%s: %s: the trash entry was discarded, or its data was changed after the deletion "
+             "through an open descriptor or another hard link",
+             history->command, what);
   else if (error == QFS_EOWNER)
     cli_fail(CLI_CODE_DENIED,
              "%s: %s: restored without its owner or group, and without set-ID bits; only root can "
@@ -75,15 +85,16 @@ JsonObject *cli_history_status(const CliHistory *history, JsonParser *parser) {
 
 /* ---- Finding a path ---- */
 
-/* Checks access to the history by listing .quorumfs/at, which fails if the engine has no
- * snapshots or this user may not read them. Returns an exit status. */
+/* Checks access to the history by opening .quorumfs/at, and by listing it if the store keeps
+ * snapshots. Returns an exit status. */
 static int check_access(const CliHistory *history) {
   g_auto(CliFd) at = cli_open_control(history->store, QFS_AT_NAME, CLI_OPEN_DIRECTORY);
   char entries[1024];
-  const int error = at < 0 || getdents64(at, entries, sizeof entries) < 0 ? errno : 0;
+  const int error =
+      at < 0 || (!history->is_multihost && getdents64(at, entries, sizeof entries) < 0) ? errno : 0;
   if (error == EACCES)
-    cli_fail(CLI_CODE_DENIED, "%s: only root and the user who mounted the store may read snapshots",
-             history->command);
+    cli_fail(CLI_CODE_DENIED, "%s: only root and the user who mounted the store may read %s",
+             history->command, !history->is_multihost ? "snapshots" : "the trash");
   return error == 0        ? CLI_OK
          : error == EACCES ? CLI_FAILED
                            : cli_history_fail(history, history->root, error);
@@ -111,6 +122,7 @@ static char *resolve_in_deleted_cwd(const char *path) {
 static int adopt(CliHistory *history, CliStore *store, const char *key) {
   history->store = store;
   history->root = store->path;
+  history->is_multihost = cli_is_multihost(store);
   history->key = g_strdup(key);
   return check_access(history);
 }
@@ -203,15 +215,20 @@ static int open_in(const CliHistory *history, const char *dir, const char *name,
   return cli_open_control(history->store, path, flags);
 }
 
+static int open_named(const CliHistory *history, const char *name, int flags) {
+  errno = ENOENT;
+  return !history->is_multihost ? open_in(history, QFS_SNAPSHOTS_NAME, name, flags) : -1;
+}
+
 gboolean cli_history_has_snapshot(const CliHistory *history, const char *name) {
-  g_auto(CliFd) fd = open_in(history, QFS_SNAPSHOTS_NAME, name, O_PATH);
+  g_auto(CliFd) fd = open_named(history, name, O_PATH);
   return fd >= 0;
 }
 
 int cli_history_open(const CliHistory *history, const char *when) {
   if (when == NULL)
     return cli_open_below(history->store->root, "", CLI_OPEN_DIRECTORY);
-  const int fd = open_in(history, QFS_SNAPSHOTS_NAME, when, CLI_OPEN_DIRECTORY);
+  const int fd = open_named(history, when, CLI_OPEN_DIRECTORY);
   return fd >= 0 || errno != ENOENT ? fd : open_in(history, QFS_AT_NAME, when, CLI_OPEN_DIRECTORY);
 }
 
@@ -281,6 +298,8 @@ static int resolve_time(const CliHistory *history, char **when) {
 }
 
 int cli_history_resolve(const CliHistory *history, char **when) {
+  if (cli_history_require_snapshots(history) != CLI_OK)
+    return CLI_FAILED;
   if (!qfs_name_is_valid(*when, NULL)) {
     cli_fail(CLI_CODE_USAGE, "%s: expected a time or the name of a snapshot, not a path",
              history->command);

@@ -33,18 +33,21 @@ typedef struct {
   const char *command; /* The prefix of error messages. */
   char *path;          /* The path as the user gave it. */
   CliStore *store;
-  const char *root; /* The path of the mount point, which belongs to `store`. */
-  char *key;        /* The path relative to the mount point. */
+  const char *root;      /* The path of the mount point, which belongs to `store`. */
+  gboolean is_multihost; /* The store is in etcd, and has a trash but no snapshots. */
+  char *key;             /* The path relative to the mount point. */
 } CliHistory;
 
 /* Frees the members of `history`. */
 void cli_history_clear(CliHistory *history);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(CliHistory, cli_history_clear)
-/* Finds the store of `path`, which need not exist, and checks that it has snapshots which this user
- * may read. `flags` is 0 or CLI_PATH_CHANGES. Returns an exit status. */
+/* Finds the store of `path`, which need not exist, and checks that this user may read its
+ * history. `flags` is 0 or CLI_PATH_CHANGES. Returns an exit status. */
 int cli_history_find(CliHistory *history, const char *path, CliPathFlags flags);
 /* Like cli_history_find, for the whole store that cli_choose_mount selects for `path`. */
 int cli_history_find_store(CliHistory *history, const char *path, CliAccess access);
+/* Fails with advice unless the store keeps snapshots. Returns an exit status. */
+int cli_history_require_snapshots(const CliHistory *history);
 /* Prints the errno value `error` for the file `what`, and returns CLI_FAILED. */
 int cli_history_fail(const CliHistory *history, const char *what, int error);
 /* Reports that the version of the path in `when` (NULL for the trash) had a deadline that has passed,

@@ -60,7 +60,8 @@ int cli_log(int argc, char **argv) {
       .description =
           "Each line has the time of the change, the size in bytes, the kind of change, and\n"
           "the name of the version. 'quorumfs get --at NAME PATH' prints a version, and\n"
-          "'quorumfs restore --at NAME PATH' puts it back.\n"
+          "'quorumfs restore --at NAME PATH' puts it back. For a store in etcd, use\n"
+          "'quorumfs undelete --at NAME --into DIR PATH' instead.\n"
           "\n"
           "A removal happened at or before its time. A directory counts as changed when a\n"
           "name in it changes. Renames are not followed.\n"

@@ -383,6 +383,8 @@ int cli_restore(int argc, char **argv) {
   if (arguments == NULL)
     return status;
   status = cli_history_find(&r.history, arguments[0], CLI_PATH_CHANGES);
+  if (status == CLI_OK) /* Even a rollback from the trash first takes a snapshot. */
+    status = cli_history_require_snapshots(&r.history);
   if (status == CLI_OK && r.at == NULL) {
     cli_fail(CLI_CODE_USAGE, "restore: --at WHEN is required; 'quorumfs log' and 'quorumfs "
                              "snapshot list' show the choices");

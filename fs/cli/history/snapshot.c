@@ -121,6 +121,8 @@ int cli_snapshot(int argc, char **argv) {
                                   deletes ? CLI_DISRUPTS
                                   : lists ? CLI_READS
                                           : CLI_HARMLESS);
+  if (status == CLI_OK)
+    status = cli_history_require_snapshots(&history);
   if (status != CLI_OK)
     return status;
   return lists ? list(&history, json) : change(&history, deletes, arguments[1], json);

@@ -39,9 +39,13 @@ G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Undelete, undelete_clear)
 
 /* ---- Explaining that nothing can be restored ---- */
 
-static const char *why_not_kept(const QfsDeleted *node, JsonObject *status) {
+static const char *why_not_kept(const Undelete *u, const QfsDeleted *node, JsonObject *status) {
   if (cli_number(status, "history_s") == 0)
     return " (the trash is disabled by history=0)";
+  if (u->history.is_multihost)
+    return node->lost != NULL
+               ? " (it has expired, or the trash had no space; see 'quorumfs status')"
+               : "";
   if (cli_number(status, "history_shortened_snapshots") > 0 ||
       cli_number(status, "history_budget_bytes") == 0)
     return " (history was shortened to save disk space; see 'quorumfs status')";
@@ -63,6 +67,11 @@ static char *advise(const Undelete *u, const char *command) {
                            "undelete --at %s --into DIR %s' "
                            "copies its bytes",
                            at, path);
+  if (u->history.is_multihost && g_str_equal(command, "restore"))
+    return g_strdup_printf(
+        "'quorumfs log %s' lists its versions, and with a directory for DIR, this "
+        "copies the last earlier one: quorumfs undelete --at %s --into DIR %s",
+        path, at, path);
   return g_strdup_printf(
       "'quorumfs log %s' lists its versions, and this restores the last earlier one: "
       "quorumfs %s --at %s %s",
@@ -73,10 +82,10 @@ static int fail_not_in_trash(const Undelete *u, const QfsDeleted *node, JsonObje
   g_autofree char *advice = advise(u, "undelete"), *above = g_path_get_dirname(u->history.path),
                   *dir = qfs_shell_word(above);
   if (advice == NULL)
-    advice = g_strdup_printf(
-        "no snapshot has it either; 'quorumfs undelete --list %s' shows what can be restored", dir);
+    advice = g_strdup_printf("%s'quorumfs undelete --list %s' shows what can be restored",
+                             u->history.is_multihost ? "" : "no snapshot has it either; ", dir);
   cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s: %snot in the trash%s; %s", u->history.path,
-           node->lost != NULL ? "its last version is " : "", why_not_kept(node, status), advice);
+           node->lost != NULL ? "its last version is " : "", why_not_kept(u, node, status), advice);
   return CLI_FAILED;
 }
 
@@ -86,6 +95,8 @@ static int fail_with_nothing_missing(const Undelete *u) {
   if (u->removal != NULL && u->removal->files_left + u->removal->directories_left > 0)
     advice = g_strdup_printf(
         "to restore what was deleted at other times, run: quorumfs undelete --all %s", path);
+  else if (live.error == 0 && S_ISDIR(live.st.st_mode) && u->history.is_multihost)
+    advice = g_strdup("'quorumfs undelete --into DIR FILE' copies the previous content of a file");
   else if (live.error == 0 && S_ISDIR(live.st.st_mode))
     advice = g_strdup("to undo other changes, use 'quorumfs restore' with a snapshot, or with a "
                       "version of a file from 'quorumfs log'");
@@ -148,9 +159,9 @@ static guint report_left_out(const Undelete *u) {
   }
   for (guint i = 0; i < u->removal->lost->len; i++) {
     g_autofree char *path = qfs_deleted_path(u->removal->lost->pdata[i], u->history.root);
-    cli_fail(CLI_CODE_NOT_FOUND,
-             "undelete: %s: no longer in the trash; 'quorumfs log' shows whether a snapshot has it",
-             path);
+    cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s: no longer in the trash; %s", path,
+             u->history.is_multihost ? "see 'quorumfs status'"
+                                     : "'quorumfs log' shows whether a snapshot has it");
   }
   return u->removal->exposed->len + u->removal->lost->len;
 }

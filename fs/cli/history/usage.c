@@ -141,7 +141,7 @@ static void append_row(GString *text, const Consumer *consumer, const char *path
 
 static gboolean print_usage(const CliHistory *history, const Usage *usage, guint64 total,
                             JsonObject *status, gboolean json) {
-  const guint64 replicas = (guint64)cli_number(status, "replicas");
+  const guint64 replicas = history->is_multihost ? 1 : (guint64)cli_number(status, "replicas");
   JsonArray *snapshots = json_object_get_array_member(status, "snapshots"),
             *paths = json_array_new();
   guint automatic = 0;
@@ -156,9 +156,12 @@ static gboolean print_usage(const CliHistory *history, const Usage *usage, guint
   json_object_set_array_member(result, "paths", paths);
   g_autofree char *size = status_size_text(total * replicas);
   g_autoptr(GString) text = g_string_new(NULL);
-  g_string_printf(text,
-                  "would free %s on the disks by deleting %u automatic snapshot%s and the trash\n",
-                  size, automatic, automatic == 1 ? "" : "s");
+  if (history->is_multihost)
+    g_string_printf(text, "would free %s by emptying the trash\n", size);
+  else
+    g_string_printf(
+        text, "would free %s on the disks by deleting %u automatic snapshot%s and the trash\n",
+        size, automatic, automatic == 1 ? "" : "s");
   g_autoptr(GPtrArray) listed = choose(usage, total);
   if (listed->len > 0)
     g_string_append(text, "   history  path\n");

@@ -2,6 +2,7 @@
 #include "fs/control/status/etcd.h"
 
 #include "fs/control/status/format.h"
+#include "fs/util/snapshot_name.h"
 
 static const char *state_of(const QfsMemberStatus *member) {
   return member->fault != NULL ? "failed" : member->is_leader ? "leader" : "follower";
@@ -45,6 +46,35 @@ static void append_space(GString *out, const QfsEtcdConfig *config,
                            multihost->bucket_fault);
 }
 
+static void append_trash_loss(GString *out, const char *what, guint64 at_ms, guint64 count,
+                              const char *scope) {
+  g_autofree char *time = qfs_snapshot_time_text((gint64)(at_ms / 1000));
+  if (at_ms != 0)
+    g_string_append_printf(out, "           %s, last at %s; %" G_GUINT64_FORMAT " %s\n", what, time,
+                           count, scope);
+}
+
+static void append_trash(GString *out, const QfsEngineStatus *status) {
+  const QfsTrashStatus *trash = &status->multihost->trash;
+  g_autofree char *size = status_size_text(status->trash_bytes),
+                  *in_etcd = status_size_text(trash->etcd_bytes),
+                  *budget = status_size_text(trash->budget_bytes);
+  if (status->history_s == 0) {
+    g_string_append(out, "trash      disabled (history=0)\n");
+    return;
+  }
+  g_string_append_printf(
+      out, "trash      %" G_GUINT64_FORMAT " entr%s with %s; %s of at most %s in etcd\n",
+      trash->entries, trash->entries == 1 ? "y" : "ies", size, in_etcd, budget);
+  if (trash->is_suspended)
+    g_string_append(
+        out, "           suspended while etcd is above half of its limit; rm cannot be undone\n");
+  append_trash_loss(out, "files not kept for lack of space", trash->not_kept_ms, trash->not_kept,
+                    "on this mount");
+  append_trash_loss(out, "entries discarded early for lack of space", trash->discarded_ms,
+                    trash->discarded, "in all");
+}
+
 void control_etcd_append_details(GString *out, const QfsEtcdConfig *config,
                                  const QfsMultihostStatus *multihost) {
   append_session(out, config, multihost);
@@ -72,10 +102,12 @@ static void append_member(GString *out, const QfsMemberStatus *member) {
 }
 
 void control_etcd_append_summary(GString *out, const QfsEtcdConfig *config,
-                                 const QfsMultihostStatus *multihost) {
+                                 const QfsEngineStatus *status) {
+  const QfsMultihostStatus *multihost = status->multihost;
   if (multihost->warning != NULL)
     g_string_append_printf(out, "warning    %s\n", multihost->warning);
   append_space(out, config, multihost);
+  append_trash(out, status);
   g_string_append(out, "\nstate     version     latency  etcd member\n");
   for (guint i = 0; i < multihost->members->len; i++)
     append_member(out, &g_array_index(multihost->members, QfsMemberStatus, i));
@@ -128,8 +160,27 @@ static void add_hosts(JsonBuilder *json, GArray *hosts) {
   json_builder_end_array(json);
 }
 
+static void add_trash(JsonBuilder *json, const QfsEngineStatus *status) {
+  const QfsTrashStatus *trash = &status->multihost->trash;
+  status_add_number(json, "history_s", status->history_s);
+  status_add_flag(json, "history_gc_running", status->history_gc_running);
+  status_add_text(json, "history_gc_waits_for", status->quorum ? NULL : "etcd");
+  status_add_number(json, "trash_bytes", status->trash_bytes);
+  status_add_number(json, "trash_entries", trash->entries);
+  status_add_number(json, "trash_etcd_bytes", trash->etcd_bytes);
+  status_add_number(json, "trash_budget_bytes", trash->budget_bytes);
+  status_add_flag(json, "trash_suspended", trash->is_suspended);
+  status_add_number(json, "trash_not_kept", trash->not_kept);
+  status_add_number(json, "trash_not_kept_ms", trash->not_kept_ms);
+  status_add_number(json, "trash_discarded", trash->discarded);
+  status_add_number(json, "trash_discarded_ms", trash->discarded_ms);
+  json_builder_set_member_name(json, "snapshots");
+  json_builder_end_array(json_builder_begin_array(json));
+}
+
 void control_etcd_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
-                           const QfsMultihostStatus *multihost) {
+                           const QfsEngineStatus *status) {
+  const QfsMultihostStatus *multihost = status->multihost;
   static const char *const ownerships[] = {[QFS_OWNERSHIP_OWNER] = "owner",
                                            [QFS_OWNERSHIP_COPY] = "copy",
                                            [QFS_OWNERSHIP_DISPUTED] = "disputed",
@@ -157,6 +208,7 @@ void control_etcd_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
   status_add_number(json, "sessions", multihost->sessions);
   status_add_number(json, "blobs_collected", multihost->blobs_collected);
   status_add_number(json, "compactions", multihost->compactions);
+  add_trash(json, status);
   add_members(json, multihost->members);
   add_hosts(json, multihost->hosts);
 }

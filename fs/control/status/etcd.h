@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "cluster/multihost.h"
+#include "cluster/engine.h"
 
 #include <json-glib/json-glib.h>
 
@@ -12,7 +12,7 @@ G_BEGIN_DECLS
 
 /* Appends the use of space and the tables of etcd members and hosts to the status text. */
 void control_etcd_append_summary(GString *out, const QfsEtcdConfig *config,
-                                 const QfsMultihostStatus *multihost);
+                                 const QfsEngineStatus *status);
 /* Appends the lease, caching and request statistics to the status text, one "name value" line
  * each. */
 void control_etcd_append_details(GString *out, const QfsEtcdConfig *config,
@@ -20,6 +20,6 @@ void control_etcd_append_details(GString *out, const QfsEtcdConfig *config,
 /* Adds the etcd statistics, members and hosts to the JSON object that `json` is currently
  * building. */
 void control_etcd_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
-                           const QfsMultihostStatus *multihost);
+                           const QfsEngineStatus *status);
 
 G_END_DECLS

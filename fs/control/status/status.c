@@ -309,7 +309,7 @@ char *control_status_text(const QfsControl *control, const QfsEngineStatus *stat
     g_string_append_printf(out, "warning    %s\n", warning);
   g_string_append_printf(out, "store      %s\n", store);
   if (status->multihost != NULL)
-    control_etcd_append_summary(out, &config->etcd, status->multihost);
+    control_etcd_append_summary(out, &config->etcd, status);
   else
     append_embedded_summary(out, config, status);
   g_string_append(out, STATUS_DETAILS_HEADING);
@@ -567,7 +567,7 @@ char *control_status_json(QfsControl *control, const QfsEngineStatus *status, gb
                         control_counter_value(&control_counters[i], &status->count));
   add_scrub(json, status);
   if (status->multihost != NULL)
-    control_etcd_add_json(json, &control->engine->config.etcd, status->multihost);
+    control_etcd_add_json(json, &control->engine->config.etcd, status);
   else
     add_replicas(json, control, status, with_keys);
   add_operations(json, &control->operations);

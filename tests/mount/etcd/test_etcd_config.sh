@@ -45,7 +45,7 @@ within 120 has_setting a compact=0
 is "$(settings a)" "$given" "the other host gets the whole change"
 is "$(config a --json | jq -c '.settings | [keys, .gc_delay.value]')" \
   '[["compact","gc_delay","history","history_size","tombstone_grace"],3]' "config --json has the settings of this engine"
-random_bytes 200K >"$work/b/large" && rm "$work/b/large"
+random_bytes 200K >"$work/b/large" && rm "$work/b/large" && "$QUORUMFS" gc --history "$work/b" &>/dev/null
 passes "the collecting host uses the new gc_delay" within 50 host_shows a '.blobs_collected > 0'
 
 fails_with 2 "size does not apply" "config refuses a setting of the embedded engine" config a history=5d size=1G

@@ -11,7 +11,8 @@ random_bytes 4M >"$work/value"
 
 has_no_alarm() { [ -z "$(etcd_ctl alarm list)" ]; }
 is_collected() { # etcd counts the pages that a compaction has freed only after a later write.
-  "$QUORUMFS" gc "$a" >/dev/null && etcd_ctl put neighbour value >/dev/null && host_shows a '.db_used_bytes < 16777216'
+  "$QUORUMFS" gc --history "$a" &>/dev/null && "$QUORUMFS" gc "$a" >/dev/null && etcd_ctl put neighbour value >/dev/null &&
+    host_shows a '.db_used_bytes < 16777216'
 }
 show_size() { diag "$(host_status a '"\(.db_bytes / 1048576 | floor) MiB in the file, \(.db_used_bytes / 1048576 | floor) MiB in use"')"; }
 
@@ -98,6 +99,7 @@ passes "locking works in a full store" flock "$a/small" true
 is "$(cat "$a/small")" text "the refused writes have changed nothing"
 passes "truncating works in a full store" truncate -s 0 "$a/small"
 passes "rm works in a full store" rm -r "$a/files"
+has "$("$QUORUMFS" status "$a")" "files not kept for lack of space" "status says that the trash has not kept them"
 within 120 "$QUORUMFS" put "$a/small" more
 is "$(cat "$a/small")" more "writes resume without an operator"
 within 120 is_collected

@@ -11,7 +11,7 @@ random_bytes 200K >"$work/value"
 stores=0
 
 # Each part of the test uses a new store in the same cluster and bucket.
-new_store() { mount_options=prefix=/store$((++stores)),gc_delay=3s; }
+new_store() { mount_options=prefix=/store$((++stores)),gc_delay=3s,history=0; }
 options_at() { echo "$(etcd_endpoints=$1 etcd_options),timeout=${request_timeout_ms}ms,$mount_options"; }
 take_over() { "$QUORUMFS" takeover -o "$(options_at "$1")"; }
 verdict() { "$QUORUMFS" status "$work/$1" | head -1; }

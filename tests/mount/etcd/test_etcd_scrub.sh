@@ -3,7 +3,7 @@
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
-start_etcd single && start_s3 && mount_host a gc_delay=3s && mount_host b gc_delay=3s || exit 1
+start_etcd single && start_s3 && mount_host a gc_delay=3s,history=1s && mount_host b gc_delay=3s || exit 1
 a=$work/a b=$work/b
 clean="0 corrupt pages, records or chunks found, 0 repaired, 0 unrecoverable"
 random_bytes 3M >"$work/value"

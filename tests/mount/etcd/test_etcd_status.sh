@@ -55,14 +55,12 @@ fails_with 1 '"unsupported"' "nodes --json reports the error code 'unsupported'"
 fails_with 1 "not supported" "writing quick to .quorumfs/scrub is refused" bash -c "echo quick >$a/.quorumfs/scrub"
 has "$(cat "$a/.quorumfs/last-error")" "not supported by the etcd engine" "last-error says that a quick scrub does not apply to etcd"
 fails_with 1 "not supported" "creating a snapshot is refused for a store in etcd" mkdir "$a/.quorumfs/snapshots/monday"
-has "$(cat "$a/.quorumfs/last-error")" "snapshots are not supported" "last-error says that a store in etcd keeps no history"
+has "$(cat "$a/.quorumfs/last-error")" "snapshots are not supported" "last-error says that a store in etcd keeps no snapshots"
 fails_with 2 "not supported" "listing automatic snapshots is refused for a store in etcd" ls "$a/.quorumfs/at"
-fails_with 1 "snapshots are not supported" "undelete says that a store in etcd keeps no history" "$QUORUMFS" undelete "$a/colour"
-for command in "snapshot list" "snapshot create x" "snapshot delete x" log "diff 1h --" "undelete --list" "restore --at 1h"; do
+for command in "snapshot list" "snapshot create x" "snapshot delete x" "diff 1h --" "restore --at 1h"; do
   # shellcheck disable=SC2086 # The command has several words.
-  fails_with 1 "snapshots are not supported" "$command says that a store in etcd keeps no history" "$QUORUMFS" $command "$a/colour"
+  fails_with 1 "snapshots are not supported" "$command says that a store in etcd keeps no snapshots" "$QUORUMFS" $command "$a/colour"
 done
-fails_with 1 "snapshots are not supported" "gc of the history says that a store in etcd keeps none" "$QUORUMFS" gc --history "$a"
 fails_with 2 "No such file" "a store in etcd has no per-node key listing" ls "$a/.quorumfs/nodes/1/keys"
 fails_with 1 "not supported" "a store in etcd has no replicas xattr" getfattr -n user.quorumfs.replicas "$a/colour"
 

@@ -6,7 +6,7 @@
 . "$top/tests/lib/etcd.sh"
 
 start_etcd || exit 1
-options=gc_delay=3s
+options=gc_delay=3s,history=0
 a=$work/a b=$work/b MIB=$((1 << 20))
 count_keys() { etcd_ctl get --prefix --keys-only "/quorumfs/$1/" | grep -c .; }
 eventually() { within 120 "${@:2}"; is $? 0 "$1"; } # NAME COMMAND...

@@ -47,9 +47,13 @@ is "$(entries "$mnt/renamed") $(entries "$mnt/links/other")" "2 2" "a deleted ha
 "$QUORUMFS" undelete "$mnt/links" >/dev/null
 is "$(cat "$mnt/links/other")" oops "it returns as it was at its deletion"
 oldest=$("$QUORUMFS" log --json "$mnt/renamed" | jq -r '.versions[] | select(.size == 300000).at')
-"$QUORUMFS" restore --at "$oldest" "$mnt/renamed" >/dev/null
-passes "restore puts back a value that log lists for a renamed hard link" cmp "$mnt/renamed" "$work/300000"
-rmdir "$mnt"/.quorumfs/snapshots/before-restore-*
+if is_over_etcd; then
+  passes "get prints a value that log lists for a renamed hard link" cmp <("$QUORUMFS" get --at "$oldest" "$mnt/renamed") "$work/300000"
+else
+  "$QUORUMFS" restore --at "$oldest" "$mnt/renamed" >/dev/null
+  passes "restore puts back a value that log lists for a renamed hard link" cmp "$mnt/renamed" "$work/300000"
+  rmdir "$mnt"/.quorumfs/snapshots/before-restore-*
+fi
 
 echo one >"$mnt/edited" && echo two >>"$mnt/edited" && echo 1 1<>"$mnt/edited" && truncate -s 2 "$mnt/edited"
 is "$(entries "$mnt/edited")" 0 "appends, writes in place and a partial truncation keep nothing"

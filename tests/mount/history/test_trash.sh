@@ -28,8 +28,14 @@ random_bytes 500000 | tee "$work/open" >"$mnt/open"
 exec 3<>"$mnt/open"
 rm "$mnt/open" && head -c 300000 /dev/zero >&3
 exec 3>&-
-within 60 is_durable && "$QUORUMFS" gc "$mnt" >/dev/null && undelete "$mnt/open"
-passes "an open file returns as it was at unlink" cmp "$mnt/open" "$work/open"
+within 60 is_durable && "$QUORUMFS" gc "$mnt" >/dev/null
+if is_over_etcd; then
+  fails_with 1 "changed after the deletion" "a large file that was written after unlink is refused" undelete "$mnt/open"
+  "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
+else
+  undelete "$mnt/open"
+  passes "an open file returns as it was at unlink" cmp "$mnt/open" "$work/open"
+fi
 for i in 1 2 3 4 5; do echo $i >"$mnt/often" && rm "$mnt/often"; done
 is "$(entries "$mnt/often" entry)" "[1,2,3]" "a name has at most three entries"
 for text in first second; do echo $text >"$mnt/twice" && rm "$mnt/twice"; done
@@ -88,11 +94,14 @@ is "$(entries "$mnt/second" path)" "[]" "a new directory does not take the entri
 fails_with 1 "nothing is missing" "nor does it report them as lost" undelete "$mnt/second"
 undelete "$mnt/first"
 is "$(names "$mnt/first")" "$tree" "they return at the old path"
-chmod 700 "$mnt/first" && mkdir "$mnt/.quorumfs/snapshots/private" && rm "$mnt/first/a" && chmod 755 "$mnt/first"
+chmod 700 "$mnt/first" && { is_over_etcd || mkdir "$mnt/.quorumfs/snapshots/private"; }
+rm "$mnt/first/a" && chmod 755 "$mnt/first"
 passes "chmod does not keep files out of their own directory" undelete "$mnt/first/a"
-rm "$mnt/first/a"
-passes "nor does it with --at" undelete --at private "$mnt/first"
-rmdir "$mnt/.quorumfs/snapshots/private"
+if ! is_over_etcd; then
+  rm "$mnt/first/a"
+  passes "nor does it with --at" undelete --at private "$mnt/first"
+  rmdir "$mnt/.quorumfs/snapshots/private"
+fi
 
 # --- a name that is used again ---
 mkdir -p "$mnt/again/d" && touch "$mnt/again/d/a" && rm -r "$mnt/again/d" && mkdir "$mnt/again/d" && touch "$mnt/again/d/b"
@@ -108,14 +117,19 @@ fails_with 1 "undelete --at trash-" "the advice for a deleted directory names un
 # --- what the trash does not have ---
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
 is "$(entries "$mnt" path) $(status_number trash_bytes)" "[] 0" "gc --history empties the trash"
-"$QUORUMFS" config "$mnt" history_size=3M >/dev/null
+"$QUORUMFS" config "$mnt" history_size="$(is_over_etcd && echo 1M || echo 3M)" >/dev/null
 mkdir "$mnt/part" && echo old >"$mnt/part/large" && rm "$mnt/part/large"
 random_bytes 2000000 >"$mnt/part/large" && echo kept >"$mnt/part/small" && rm -r "$mnt/part"
 fails_with 1 "last version is not in the trash" "an older entry does not stand in for a discarded one" undelete "$mnt/part/large"
 fails_with 1 "part/large: no longer in the trash" "an incomplete tree is an error" undelete "$mnt/part"
 is "$(names "$mnt/part")" small "the rest of that tree returns"
 "$QUORUMFS" config "$mnt" history=0 >/dev/null 2>&1
-mkdir "$mnt/.quorumfs/snapshots/named" && echo edited >"$mnt/f" && rm "$mnt/f"
-fails_with 1 "quorumfs undelete --at named" "with history=0, undelete names the snapshot that has an older version" undelete "$mnt/f"
+if is_over_etcd; then
+  rm "$mnt/f"
+  fails_with 1 "disabled by history=0" "with history=0, undelete says that there is no trash" undelete "$mnt/f"
+else
+  mkdir "$mnt/.quorumfs/snapshots/named" && echo edited >"$mnt/f" && rm "$mnt/f"
+  fails_with 1 "quorumfs undelete --at named" "with history=0, undelete names the snapshot that has an older version" undelete "$mnt/f"
+fi
 unmount_store
 finish

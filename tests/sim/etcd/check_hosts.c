@@ -17,6 +17,8 @@
  *  J7. At the end of a run, no garbage remains and no blob is missing.
  *  J8. A program starts only when its host has announced it, and no other host then changes the
  *      file's content.
+ *  J9. The commit that deletes a file also puts it in the trash. The chunks of an entry are not
+ *      collected, and all entries expire.
  */
 #include "world.h"
 
@@ -280,6 +282,31 @@ static QfsRecord *result_of(const World *world, const Op *op, gint64 revision) {
   return file != NULL ? judge_record(world, file, revision) : g_steal_pointer(&record);
 }
 
+static gboolean has_entry_for(const World *world, const QfsRecord *file, gint64 revision) {
+  g_autoptr(GArray) events = server_events(world->server, ETCD_TRASH, revision);
+  for (guint i = 0; i < events->len; i++) {
+    const EtcdRow *row = &g_array_index(events, EtcdRow, i);
+    guint64 until;
+    g_autofree char *key = etcd_trash_key_parse(row->key, &until);
+    GBytes *tail =
+        server_value(world->server, etcd_trash_key(ETCD_TRASH_TAILS, key, until).text, revision);
+    g_autoptr(QfsRecord) entry = etcd_trash_row_decode(row, tail, NULL, NULL);
+    g_assert_null(server_value(world->server, row->key, revision - 1));
+    if (is_same(entry, file))
+      return TRUE;
+  }
+  return FALSE;
+}
+
+static void judge_collected_object(const World *world, const EtcdRow *event) {
+  g_autoptr(GArray) rows = server_rows(world->server, ETCD_TRASH, event->revision);
+  for (guint i = 0; i < rows->len; i++) {
+    g_autoptr(QfsRecord) entry =
+        etcd_trash_row_decode(&g_array_index(rows, EtcdRow, i), NULL, NULL, NULL);
+    g_assert_false(qfs_object_equal(entry->object, etcd_key_object(ETCD_OBJECTS, event->key)));
+  }
+}
+
 static void judge_commit(World *world, Op *op, gint64 revision) {
   g_assert_cmpint(op->committed, ==, 0);
   g_assert_true(!op->is_answered || op->request->status == QFS_UNKNOWN);
@@ -292,6 +319,8 @@ static void judge_commit(World *world, Op *op, gint64 revision) {
     g_autoptr(QfsRecord) stored = judge_record(world, expected->key, revision);
     g_assert_true(
         is_same(stored, expected->key[0] == '/' && !qfs_record_exists(expected) ? NULL : expected));
+    if (qfs_txn_deletes_file(&op->expected, i))
+      g_assert_true(has_entry_for(world, op->expected.writes[i].base, revision));
   }
   const QfsRecord *base = op->expected.writes[0].base;
   if (world->mix->weight[RUN] > 0 && qfs_record_exists(base))
@@ -311,6 +340,8 @@ static void judge_commit(World *world, Op *op, gint64 revision) {
 static void judge_collected(const World *world, const EtcdRow *event) {
   if (g_str_has_prefix(event->key, ETCD_ENTRIES))
     g_assert_true(event->value == NULL && qfs_key_is_in(etcd_key_file(event->key), QFS_ORPHAN_DIR));
+  if (g_str_has_prefix(event->key, ETCD_OBJECTS) && event->value == NULL)
+    judge_collected_object(world, event);
   if (!g_str_has_prefix(event->key, ETCD_TOMBSTONES))
     return;
   g_autoptr(QfsRecord) tombstone =
@@ -492,6 +523,8 @@ void judge_garbage(World *world) {
     blobs += count_blobs(world, record->object);
   }
   g_assert_cmpuint(count_rows(world, ETCD_DEADLINES, now), ==, deadlines);
+  g_assert_cmpuint(count_rows(world, ETCD_TRASH, now) + count_rows(world, ETCD_TRASH_TAILS, now),
+                   ==, 0);
   g_assert_cmpuint(count_rows(world, ETCD_PLACES, now), ==, files);
   g_assert_cmpuint(count_rows(world, ETCD_OBJECTS, now), ==, objects);
   g_autoptr(GPtrArray) in_etcd = g_ptr_array_new_with_free_func(g_free);

@@ -111,6 +111,7 @@ Host *site_begin_mount(World *world, MountFlags flags, gint64 skew_ms) {
   if (!(flags & MOUNT_DEFAULT_SETTINGS)) {
     qfs_settings_set(&host->config.settings, QFS_SETTING_GC_DELAY, SITE_GARBAGE_DELAY_S);
     qfs_settings_set(&host->config.settings, QFS_SETTING_COMPACT, 0);
+    qfs_settings_set(&host->config.settings, QFS_SETTING_HISTORY, 0);
   }
   network_connect(host, !(flags & MOUNT_NO_BUCKET));
   host->product =

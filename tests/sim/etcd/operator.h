@@ -23,7 +23,7 @@ typedef enum {
   MOUNT_LONG_LEASE = 2, /* The session outlasts the scenario. Otherwise the lease is 2 seconds. */
   MOUNT_NO_BUCKET = 4,
   MOUNT_READ_LEASES = 8,
-  /* `gc_delay` and `compact` have their defaults, instead of SITE_GARBAGE_DELAY_S and 0. */
+  /* `gc_delay`, `compact` and `history` have their defaults, not SITE_GARBAGE_DELAY_S, 0 and 0. */
   MOUNT_DEFAULT_SETTINGS = 16,
 } MountFlags;
 

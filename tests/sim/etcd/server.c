@@ -292,10 +292,20 @@ static void execute(Server *server, const EtcdOp *op, GPtrArray *ranges) {
     g_ptr_array_add(ranges, g_steal_pointer(&rows));
 }
 
+static gsize put_bytes(const GArray *ops) {
+  gsize bytes = 0;
+  for (guint i = 0; i < ops->len; i++)
+    if (g_array_index(ops, EtcdOp, i).kind == ETCD_PUT)
+      bytes += g_bytes_get_size(g_array_index(ops, EtcdOp, i).value);
+  return bytes;
+}
+
 EtcdReply server_txn(Server *server, const EtcdTxn *txn) {
   const gboolean puts = has_put(txn->then) + has_put(txn->otherwise) > 0;
   gboolean succeeded = TRUE;
   g_assert_cmpuint(txn->compares->len, <=, ETCD_OPS_MAX);
+  if (server->put_bytes_max != 0 && put_bytes(txn->then) > server->put_bytes_max)
+    return failure(ETCD_TOO_BIG);
   if (puts && server->is_full)
     return failure(ETCD_NO_SPACE);
   for (guint i = 0; i < txn->compares->len; i++)

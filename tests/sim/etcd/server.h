@@ -13,6 +13,7 @@ typedef struct {
   gint64 freed;        /* The value of `compacted` at the last write. */
   guint64 quota_bytes; /* The quota that hosts are told, or 0 if they cannot measure the size. */
   guint64 peak_bytes;  /* The largest size during a compaction. Requires `quota_bytes`. */
+  gsize put_bytes_max; /* The limit on the values that one transaction puts, or 0 for none. */
   gboolean is_full;
   gboolean denies_compaction; /* Hosts may not compact, as with authentication in etcd 3.5. */
   /* If TRUE, the next put is applied but answered with ETCD_NO_SPACE, and the server becomes

@@ -12,6 +12,9 @@
 
 #define LEASE_S 2
 #define GARBAGE_DELAY_S 3
+#define HISTORY_S 4
+/* The time until a sweep of the trash, which grows with the number of entries. */
+#define SWEEP_S 4
 #define SCRUB_PAUSE_MS 200
 
 // clang-format off
@@ -94,6 +97,7 @@ static Host *host_new(World *world, gboolean has_bucket) {
                                                  : sim_random_range(random, -500, 500);
   host->config.timeout_ms = world->mix->timeout_ms;
   qfs_settings_set(&host->config.settings, QFS_SETTING_TOMBSTONE_GRACE, 4);
+  qfs_settings_set(&host->config.settings, QFS_SETTING_HISTORY, HISTORY_S);
   qfs_settings_set(&host->config.settings, QFS_SETTING_GC_DELAY, GARBAGE_DELAY_S);
   qfs_settings_set(&host->config.settings, QFS_SETTING_COMPACT, 4);
   host->config.etcd = (QfsEtcdConfig){.host_name = g_strdup_printf("%u", world->hosts->len),
@@ -216,7 +220,7 @@ static void check_garbage(World *world) {
     host_end(world->machines[--world->n_machines], TRUE);
   if (!world->mix->is_calm)
     restart(world->machines, TRUE);
-  run_for(world, (LEASE_S + 3 * GARBAGE_DELAY_S) * 1000);
+  run_for(world, (LEASE_S + HISTORY_S + SWEEP_S + 3 * GARBAGE_DELAY_S) * 1000);
   judge_garbage(world);
   clients_probe(world->machines[0]);
   run_until_idle(world);
@@ -310,4 +314,5 @@ void directed_etcd_add(void) {
   settings_add();
   restores_add();
   scrubs_add();
+  trash_add();
 }

@@ -10,6 +10,7 @@
  *   settings.c  scenarios in which hosts share settings
  *   restores.c  scenarios with restored copies of etcd
  *   scrubs.c    scenarios for the scrub, and for failures of the object store
+ *   trash.c     scenarios for the trash
  *   check_hosts.c     the invariants
  *
  * The simulation has one thread, and the seed determines every event. A failed check aborts the
@@ -158,6 +159,8 @@ void settings_add(void);
 void restores_add(void);
 /* Registers the scenarios of scrubs.c. */
 void scrubs_add(void);
+/* Registers the scenarios of trash.c. */
+void trash_add(void);
 
 /* ---- Functions of clients.c ---- */
 void clients_start(Host *host);

@@ -1,0 +1,491 @@
+/* trash.c - admits entries to the trash, and sweeps it. See trash.h. */
+#include "cluster/etcd/gc/trash.h"
+#include "cluster/etcd/log/commit.h"
+#include "cluster/etcd/protocol/codec.h"
+#include "cluster/etcd/values/blobs.h"
+#include "storage/broken.h"
+
+#include <string.h>
+
+#define NS_PER_S G_GINT64_CONSTANT(1000000000)
+/* What etcd stores for an entry besides its name, its inline data and its extended attributes. */
+#define ENTRY_OVERHEAD_BYTES 256
+/* Sweeps of a store that changes are this far apart, plus a pause for each entry, which limits their
+ * load on etcd. A trash that is known to exceed its limits does not get the second pause. */
+#define SWEEP_PAUSE_US (2 * G_USEC_PER_SEC)
+#define PAUSE_PER_ENTRY_US 1000
+/* Deletions take space in etcd until the next compaction, which reduces the budget again. A cut
+ * therefore leaves this fraction of the budget free. */
+#define SLACK_DIVISOR 8
+
+typedef struct {
+  guint64 until;
+  EtcdTrashSize size;
+} Kept;
+
+/* The share of one directory in the result of QFS_SNAPSHOTS_USAGE. */
+typedef struct {
+  guint64 number; /* First, because it is the hash table key. */
+  guint64 bytes;
+  char *key; /* NULL unless the directory is in the trash. */
+} Directory;
+
+struct EtcdTrashSweep {
+  EtcdScan scan;
+  gint64 head, command_us;
+  guint64 emptied_until;
+  /* The entries of the current name that stay so far, oldest first, and a map from each of them to
+   * its EtcdTrashSize. */
+  GPtrArray *namesakes;
+  GHashTable *sizes;
+  EtcdTxn *batch; /* The deletions that have not been sent, or NULL. */
+  guint discards; /* How many entries of `batch` or `future` go for lack of space. */
+  EtcdFuture *future;
+  gboolean has_failed;
+  GArray *kept;
+  EtcdTrashSummary summary;
+  gint64 oldest_ns;
+  /* The items for files, and the set of Directory. Both are NULL unless a command asked for the
+   * sweep. */
+  GString *usage;
+  GHashTable *directories;
+};
+
+static EtcdMirror *mirror_of(const EtcdTrash *trash) {
+  return trash->clock->session->mirror;
+}
+
+static EtcdIo *io_of(const EtcdTrash *trash) {
+  return mirror_of(trash)->io;
+}
+
+static gboolean is_read_only(const EtcdTrash *trash) {
+  return trash->clock->session->is_read_only;
+}
+
+/* ---- The limits ---- */
+
+static guint64 setting(const EtcdTrash *trash, QfsSetting which) {
+  return qfs_settings_get(trash->settings, which);
+}
+
+static guint64 chunk_budget(const EtcdTrash *trash) {
+  const guint64 size = setting(trash, QFS_SETTING_HISTORY_SIZE);
+  if (BROKEN(etcd_trash_ignores_history_size))
+    return G_MAXUINT64;
+  return size != 0 ? size : G_MAXUINT64;
+}
+
+static gboolean exceeds_budget(const EtcdTrash *trash, EtcdTrashSize size) {
+  return size.etcd_bytes > etcd_space_trash_budget(trash->space) ||
+         size.chunk_bytes > chunk_budget(trash);
+}
+
+static gboolean is_expired(const EtcdTrash *trash, gint64 time_ns) {
+  const gint64 history_s = (gint64)setting(trash, QFS_SETTING_HISTORY);
+  if (BROKEN(etcd_trash_never_expires))
+    return FALSE;
+  return history_s == 0 ||
+         (etcd_store_clock_is_known(trash->clock) &&
+          (etcd_store_clock_now_ns(trash->clock) - time_ns) / NS_PER_S >= history_s);
+}
+
+static gboolean is_pinned(const EtcdTrash *trash) {
+  const EtcdKey pins = etcd_object_table(ETCD_PINS, ETCD_TRASH_PIN);
+  return etcd_mirror_next(mirror_of(trash), pins.text, NULL) != NULL &&
+         !BROKEN(etcd_trash_pin_ignored);
+}
+
+/* Works without the entry's inline data. `with_chunks` is FALSE to count only the record. */
+static EtcdTrashSize size_of(const QfsRecord *entry, gboolean with_chunks, gboolean in_bucket) {
+  const gboolean is_value = entry->kind == QFS_KIND_VALUE;
+  const guint64 data = is_value ? qfs_record_stored(entry) : g_bytes_get_size(entry->tail);
+  const guint64 tail = qfs_object_is_none(entry->object)
+                           ? data
+                           : MIN(MIN(data, QFS_TAIL_MAX), entry->attr.size - entry->tail_offset);
+  const guint64 chunks = with_chunks ? data - tail : 0;
+  const guint64 record =
+      ENTRY_OVERHEAD_BYTES + strlen(entry->key) + g_bytes_get_size(entry->xattrs) + tail;
+  return (EtcdTrashSize){record + chunks, record + (in_bucket ? 0 : chunks), chunks};
+}
+
+static void add_size(EtcdTrashSize *sum, EtcdTrashSize size) {
+  sum->bytes += size.bytes;
+  sum->etcd_bytes += size.etcd_bytes;
+  sum->chunk_bytes += size.chunk_bytes;
+}
+
+/* ---- Adding entries ---- */
+
+static gboolean admits(const EtcdTrash *trash, const GPtrArray *entries, const EtcdTxn *txn) {
+  EtcdTrashSize size = {0};
+  for (guint i = 0; i < entries->len; i++)
+    add_size(&size, size_of(entries->pdata[i], TRUE, etcd_has_bucket(io_of(trash))));
+  return etcd_space_admits_trash(trash->space) && !exceeds_budget(trash, size) &&
+         txn->then->len + entries->len * ETCD_TRASH_ENTRY_OPS <= ETCD_COMMIT_OPS_MAX;
+}
+
+static void note_refusal(const EtcdTrash *trash, EtcdTxn *txn) {
+  const gint64 now_ns = etcd_store_clock_now_ns(trash->clock);
+  const gint64 noted_ns = (gint64)etcd_mirror_counter(mirror_of(trash), ETCD_TRASH_REFUSED);
+  if (now_ns / NS_PER_S != noted_ns / NS_PER_S && txn->then->len < ETCD_COMMIT_OPS_MAX)
+    etcd_put(txn->then, ETCD_TRASH_REFUSED, etcd_counter_new((guint64)now_ns));
+}
+
+gboolean etcd_trash_add(EtcdTrash *trash, const GPtrArray *entries, gboolean may_grow,
+                        EtcdTxn *txn) {
+  if (entries->len == 0 || setting(trash, QFS_SETTING_HISTORY) == 0)
+    return TRUE;
+  if (!may_grow || !admits(trash, entries, txn)) {
+    note_refusal(trash, txn);
+    return FALSE;
+  }
+  for (guint i = 0; i < entries->len; i++) {
+    QfsRecord *entry = entries->pdata[i];
+    entry->seq = (guint64)mirror_of(trash)->applied + 1;
+    etcd_trash_row_put(txn->then, entry, etcd_has_bucket(io_of(trash)));
+    /* A deletion never waits for credit, but using it up brings the next measurement forward. */
+    etcd_space_charge(trash->space, ETCD_GROWTH_DATA, size_of(entry, FALSE, FALSE).bytes);
+  }
+  return TRUE;
+}
+
+/* ---- The summary ---- */
+
+// clang-format off
+#define NUMBERS(X) \
+  X(entries) X(size.bytes) X(size.etcd_bytes) X(size.chunk_bytes) X(discarded) X(discarded_ns)
+// clang-format on
+#define WRITE(field) etcd_write_number(out, (guint64)summary.field);
+#define READ(field) summary.field = etcd_read_number(&in);
+
+static EtcdTrashSummary published_summary(const EtcdTrash *trash) {
+  const EtcdSlot *slot = etcd_mirror_find(mirror_of(trash), ETCD_TRASH_SUMMARY);
+  EtcdReader in = slot != NULL ? etcd_reader(slot->value) : (EtcdReader){0};
+  EtcdTrashSummary summary;
+  NUMBERS(READ)
+  return summary;
+}
+
+/* This host's own result can be newer, because it cannot be published if etcd is full. */
+static EtcdTrashSummary newest_summary(const EtcdTrash *trash) {
+  const EtcdSlot *slot = etcd_mirror_find(mirror_of(trash), ETCD_TRASH_SUMMARY);
+  return slot != NULL && slot->revision > trash->last.revision ? published_summary(trash)
+                                                               : trash->last.summary;
+}
+
+static void publish(const EtcdTrash *trash, EtcdTrashSummary summary) {
+  const EtcdTrashSummary published = published_summary(trash);
+  if (is_read_only(trash) || memcmp(&summary, &published, sizeof summary) == 0)
+    return;
+  GByteArray *out = g_byte_array_new();
+  NUMBERS(WRITE)
+  EtcdTxn *txn = etcd_txn_new();
+  etcd_put(txn->then, ETCD_TRASH_SUMMARY, etcd_seal(out));
+  etcd_post(io_of(trash), txn);
+}
+
+/* ---- What holds the space ---- */
+
+static void directory_free(gpointer directory) {
+  g_free(((Directory *)directory)->key);
+  g_free(directory);
+}
+
+static Directory *directory_of(EtcdTrashSweep *sweep, guint64 number) {
+  Directory *directory = g_hash_table_lookup(sweep->directories, &number);
+  if (directory == NULL) {
+    directory = g_memdup2(&(Directory){.number = number}, sizeof(Directory));
+    g_hash_table_add(sweep->directories, directory);
+  }
+  return directory;
+}
+
+static void append_item(GString *usage, guint64 bytes, guint64 number, const char *key) {
+  g_string_append_printf(usage, "%" G_GUINT64_FORMAT " %" G_GUINT64_FORMAT " %s%c", bytes, number,
+                         key != NULL ? key : "", '\0');
+}
+
+/* Small files count for their directory, so that the result stays small. */
+static void count_usage(EtcdTrashSweep *sweep, guint64 bytes) {
+  const QfsRecord *entry = NULL;
+  for (guint i = 0; i < sweep->namesakes->len; i++) {
+    entry = sweep->namesakes->pdata[i];
+    if (entry->kind == QFS_KIND_DIRECTORY && directory_of(sweep, entry->number)->key == NULL)
+      directory_of(sweep, entry->number)->key = g_strdup(entry->key);
+  }
+  if (entry != NULL && bytes >= QFS_CHUNK_SIZE)
+    append_item(sweep->usage, bytes, 0, entry->key);
+  else if (entry != NULL)
+    directory_of(sweep, MAX(qfs_key_dir(entry->key), QFS_ROOT_NUMBER))->bytes += bytes;
+}
+
+static GBytes *finish_usage(EtcdTrashSweep *sweep) {
+  GHashTableIter iter;
+  const Directory *directory;
+  g_hash_table_iter_init(&iter, sweep->directories);
+  while (g_hash_table_iter_next(&iter, (gpointer *)&directory, NULL))
+    append_item(sweep->usage, directory->bytes, directory->number, directory->key);
+  return g_string_free_to_bytes(g_steal_pointer(&sweep->usage));
+}
+
+/* ---- Judging the entries ---- */
+
+/* Returns the operations of the next deletion. */
+static GArray *batch_of(EtcdTrashSweep *sweep) {
+  if (sweep->batch == NULL)
+    sweep->batch = etcd_txn_new();
+  return sweep->batch->then;
+}
+
+/* Counts the entries of the current name as kept. */
+static void end_name(EtcdTrashSweep *sweep) {
+  guint64 bytes = 0;
+  for (guint i = 0; i < sweep->namesakes->len; i++) {
+    const QfsRecord *entry = sweep->namesakes->pdata[i];
+    const Kept kept = {entry->seq, *(EtcdTrashSize *)g_hash_table_lookup(sweep->sizes, entry)};
+    g_array_append_val(sweep->kept, kept);
+    sweep->summary.entries++;
+    add_size(&sweep->summary.size, kept.size);
+    sweep->oldest_ns = MIN(sweep->oldest_ns, qfs_trash_entry_time(entry));
+    bytes += kept.size.bytes;
+  }
+  if (sweep->usage != NULL)
+    count_usage(sweep, bytes);
+  g_hash_table_remove_all(sweep->sizes);
+  g_ptr_array_set_size(sweep->namesakes, 0);
+}
+
+/* An entry that alone exceeds the budget cannot stay, so it does not displace any other. */
+static gboolean lacks_space(const EtcdTrash *trash, const QfsRecord *entry, gboolean in_bucket) {
+  const gboolean is_cut =
+      entry->seq <= trash->cut.until ||
+      (entry->seq <= trash->cut.chunks_until && !qfs_object_is_none(entry->object));
+  return (is_cut || exceeds_budget(trash, size_of(entry, TRUE, in_bucket))) && !is_pinned(trash);
+}
+
+/* The file of a hard link has an entry for each deleted name, and each of them is needed. */
+static gboolean is_for_link(const QfsRecord *entry) {
+  return qfs_key_is_in(entry->key, QFS_LINK_DIR) && !qfs_trash_entry_is_replaced(entry) &&
+         !BROKEN(etcd_trash_limits_entries_of_links);
+}
+
+static void keep(EtcdTrash *trash, const QfsRecord *entry, gboolean in_bucket) {
+  EtcdTrashSweep *sweep = trash->sweep;
+  /* The chunks of a file with other names count only for the entry of its last name. */
+  const gboolean owns_chunks = entry->attr.nlink <= 1 || qfs_trash_entry_is_replaced(entry);
+  const EtcdTrashSize size = size_of(entry, owns_chunks, in_bucket);
+  const QfsRecord *first = sweep->namesakes->len > 0 ? sweep->namesakes->pdata[0] : NULL;
+  if (first != NULL &&
+      (strcmp(first->key, entry->key) != 0 || is_for_link(first) || is_for_link(entry)))
+    end_name(sweep);
+  g_ptr_array_add(sweep->namesakes, qfs_record_ref(entry));
+  g_hash_table_insert(sweep->sizes, (gpointer)entry, g_memdup2(&size, sizeof size));
+  g_autoptr(QfsRecord) surplus =
+      !is_read_only(trash) ? qfs_trash_entry_take_surplus(sweep->namesakes) : NULL;
+  if (surplus != NULL) {
+    g_hash_table_remove(sweep->sizes, surplus);
+    etcd_trash_row_delete(batch_of(sweep), surplus);
+  }
+}
+
+/* A corrupt entry has no known age, and stays for the scrub to report until the trash is emptied. */
+static void judge(EtcdTrash *trash, const EtcdRow *row) {
+  EtcdTrashSweep *sweep = trash->sweep;
+  gboolean in_bucket;
+  g_autoptr(QfsRecord) entry = etcd_trash_row_decode(row, NULL, NULL, &in_bucket);
+  if (entry == NULL) {
+    guint64 until;
+    g_autofree char *key = etcd_trash_key_parse(row->key, &until);
+    if (sweep->emptied_until != 0) {
+      etcd_delete(batch_of(sweep), row->key, NULL);
+      etcd_delete(batch_of(sweep), etcd_trash_key(ETCD_TRASH_TAILS, key, until).text, NULL);
+    }
+    return;
+  }
+  in_bucket |= etcd_has_bucket(io_of(trash));
+  const gboolean is_over =
+      entry->seq <= sweep->emptied_until || is_expired(trash, qfs_trash_entry_time(entry));
+  if (is_read_only(trash) || (!is_over && !lacks_space(trash, entry, in_bucket))) {
+    keep(trash, entry, in_bucket);
+    return;
+  }
+  sweep->discards += !is_over;
+  etcd_trash_row_delete(batch_of(sweep), entry);
+}
+
+static gint newest_first(gconstpointer a, gconstpointer b) {
+  const guint64 x = ((const Kept *)a)->until, y = ((const Kept *)b)->until;
+  return (x < y) - (x > y);
+}
+
+/* Chooses the oldest of the kept entries, so that the others fit. */
+static struct EtcdTrashCut choose_cut(const EtcdTrash *trash) {
+  const EtcdTrashSweep *sweep = trash->sweep;
+  struct EtcdTrashCut cut = {0};
+  if (!exceeds_budget(trash, sweep->summary.size) || is_pinned(trash) || is_read_only(trash))
+    return cut;
+  guint64 budget = etcd_space_trash_budget(trash->space);
+  if (sweep->summary.size.etcd_bytes > budget)
+    budget -= budget / SLACK_DIVISOR;
+  if (!BROKEN(etcd_trash_cut_in_name_order))
+    g_array_sort(sweep->kept, newest_first);
+  EtcdTrashSize size = {0};
+  for (guint i = 0; i < sweep->kept->len && cut.until == 0; i++) {
+    const Kept *kept = &g_array_index(sweep->kept, Kept, i);
+    add_size(&size, kept->size);
+    if (size.chunk_bytes > chunk_budget(trash) && cut.chunks_until == 0)
+      cut.chunks_until = kept->until;
+    if (size.etcd_bytes > budget)
+      cut.until = kept->until;
+  }
+  return cut;
+}
+
+/* ---- Scheduling the sweeps ---- */
+
+static void sweep_free(EtcdTrashSweep *sweep) {
+  etcd_scan_end(&sweep->scan);
+  g_ptr_array_unref(sweep->namesakes);
+  g_hash_table_unref(sweep->sizes);
+  etcd_txn_free(sweep->batch);
+  etcd_drop(&sweep->future);
+  g_array_unref(sweep->kept);
+  if (sweep->usage != NULL)
+    g_string_free(sweep->usage, TRUE);
+  g_clear_pointer(&sweep->directories, g_hash_table_unref);
+  g_free(sweep);
+}
+
+static gboolean has_cut(const EtcdTrash *trash) {
+  return trash->cut.until != 0 || trash->cut.chunks_until != 0;
+}
+
+static gboolean is_due(const EtcdTrash *trash, gboolean is_on_duty) {
+  const gint64 paused_us = etcd_now_us(io_of(trash)) - trash->last.ended_us;
+  const EtcdTrashSummary *summary = &trash->last.summary;
+  if (trash->last.has_failed && paused_us < SWEEP_PAUSE_US)
+    return FALSE;
+  /* A command covers all entries that were committed before it. */
+  if (trash->command.since_us != 0)
+    return etcd_mirror_confirm(mirror_of(trash), trash->command.since_us);
+  if (has_cut(trash) || (is_on_duty && trash->last.ended_us == 0))
+    return TRUE;
+  if (!is_on_duty || paused_us < SWEEP_PAUSE_US)
+    return FALSE;
+  if (trash->last.has_failed || (exceeds_budget(trash, summary->size) && !is_pinned(trash)))
+    return TRUE;
+  return paused_us >= SWEEP_PAUSE_US + (gint64)summary->entries * PAUSE_PER_ENTRY_US &&
+         (mirror_of(trash)->head != trash->last.head ||
+          (summary->entries > 0 && is_expired(trash, trash->last.oldest_ns)));
+}
+
+static void begin_sweep(EtcdTrash *trash) {
+  EtcdTrashSweep *sweep = trash->sweep = g_new(EtcdTrashSweep, 1);
+  *sweep = (EtcdTrashSweep){
+      .head = mirror_of(trash)->head,
+      .command_us = trash->command.since_us,
+      .emptied_until = trash->command.empties ? (guint64)mirror_of(trash)->applied : 0,
+      .namesakes = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
+      .sizes = g_hash_table_new_full(NULL, NULL, NULL, g_free),
+      .kept = g_array_new(FALSE, FALSE, sizeof(Kept)),
+      .oldest_ns = G_MAXINT64};
+  if (sweep->command_us != 0) {
+    sweep->usage = g_string_new(NULL);
+    sweep->directories = g_hash_table_new_full(g_int64_hash, g_int64_equal, directory_free, NULL);
+  }
+  etcd_scan_begin(&sweep->scan, ETCD_TRASH, FALSE);
+}
+
+static void report_sweep(EtcdTrash *trash) {
+  EtcdTrashSweep *sweep = trash->sweep;
+  const EtcdTrashSummary before = newest_summary(trash);
+  sweep->summary.discarded = before.discarded + trash->unpublished_discards;
+  sweep->summary.discarded_ns =
+      trash->unpublished_discards > 0 ? etcd_store_clock_now_ns(trash->clock) : before.discarded_ns;
+  trash->unpublished_discards = 0;
+  trash->last.summary = sweep->summary;
+  trash->last.revision = io_of(trash)->revision;
+  trash->last.head = sweep->head;
+  trash->last.oldest_ns = sweep->oldest_ns;
+  publish(trash, sweep->summary);
+  if (sweep->usage == NULL)
+    return;
+  g_bytes_unref(trash->usage);
+  trash->usage = finish_usage(sweep);
+  if (trash->command.since_us == sweep->command_us && !has_cut(trash)) {
+    trash->command.since_us = 0;
+    trash->command.empties = FALSE;
+  }
+}
+
+static void end_sweep(EtcdTrash *trash) {
+  end_name(trash->sweep);
+  trash->last.ended_us = etcd_now_us(io_of(trash));
+  trash->last.has_failed = trash->sweep->has_failed;
+  trash->cut = choose_cut(trash);
+  if (!trash->last.has_failed)
+    report_sweep(trash);
+  g_clear_pointer(&trash->sweep, sweep_free);
+}
+
+/* Returns TRUE when no deletion is in flight. */
+static gboolean await_deletion(EtcdTrash *trash) {
+  EtcdTrashSweep *sweep = trash->sweep;
+  if (sweep->future == NULL || !sweep->future->is_done)
+    return sweep->future == NULL;
+  if (sweep->future->reply.outcome == ETCD_OK)
+    trash->unpublished_discards += sweep->discards;
+  else
+    sweep->has_failed = TRUE;
+  sweep->discards = 0;
+  etcd_drop(&sweep->future);
+  return TRUE;
+}
+
+void etcd_trash_step(EtcdTrash *trash, gboolean is_on_duty) {
+  if (trash->sweep == NULL && is_due(trash, is_on_duty))
+    begin_sweep(trash);
+  EtcdTrashSweep *sweep = trash->sweep;
+  if (sweep == NULL || !await_deletion(trash))
+    return;
+  const EtcdRow *row;
+  while ((sweep->batch == NULL || sweep->batch->then->len + ETCD_TRASH_ENTRY_OPS <= ETCD_OPS_MAX) &&
+         (row = etcd_scan_next(&sweep->scan, io_of(trash))) != NULL)
+    judge(trash, row);
+  if (sweep->batch != NULL)
+    sweep->future = etcd_send(io_of(trash), g_steal_pointer(&sweep->batch));
+  else if (sweep->scan.table == NULL)
+    end_sweep(trash);
+}
+
+void etcd_trash_command(EtcdTrash *trash, gboolean empties) {
+  trash->command.since_us = MAX(etcd_now_us(io_of(trash)), trash->command.since_us + 1);
+  trash->command.empties |= empties && !is_read_only(trash);
+}
+
+void etcd_trash_init(EtcdTrash *trash, const EtcdStoreClock *clock, EtcdSpace *space,
+                     const QfsSettings *settings) {
+  *trash = (EtcdTrash){.clock = clock, .space = space, .settings = settings};
+}
+
+void etcd_trash_clear(EtcdTrash *trash) {
+  g_clear_pointer(&trash->sweep, sweep_free);
+  g_bytes_unref(trash->usage);
+}
+
+void etcd_trash_status(const EtcdTrash *trash, QfsEngineStatus *status) {
+  const EtcdTrashSummary summary = newest_summary(trash);
+  status->history_s = (guint)setting(trash, QFS_SETTING_HISTORY);
+  status->history_gc_running = trash->command.since_us != 0;
+  status->trash_bytes = status->disk_use.history = summary.size.bytes;
+  status->multihost->trash = (QfsTrashStatus){
+      .entries = summary.entries,
+      .etcd_bytes = summary.size.etcd_bytes,
+      .budget_bytes = etcd_space_trash_budget(trash->space),
+      .is_suspended = status->history_s != 0 && !etcd_space_admits_trash(trash->space),
+      .not_kept = trash->not_kept,
+      .not_kept_ms = etcd_mirror_counter(mirror_of(trash), ETCD_TRASH_REFUSED) / 1000000,
+      .discarded = summary.discarded,
+      .discarded_ms = (guint64)summary.discarded_ns / 1000000};
+}

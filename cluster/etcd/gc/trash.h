@@ -1,0 +1,103 @@
+/* trash.h - decides which entries the trash admits, and discards those beyond its limits.
+ *
+ * The commit that deletes a file or replaces a value also writes its entry (protocol/trash_row.h). An
+ * entry shares the chunks of its file. Its hold keeps the collector from deleting them, and the usual
+ * delay for garbage begins when the last hold is gone.
+ *
+ * The host that collects garbage sweeps the trash, and any host does so on command. Two hosts may sweep
+ * concurrently. A sweep reads all entries, and discards an entry
+ *
+ * - when it is as old as the setting `history`;
+ * - when its name has too many entries;
+ * - when the trash exceeds its budget in etcd (space.h), or its chunks exceed `history_size`. The oldest
+ *   entries then go first, so a directory outlasts its files. One sweep chooses them, and the next one
+ *   deletes them. A pin on ETCD_TRASH_PIN suspends this rule, so that the files which `undelete` writes
+ *   cannot displace those that it has yet to read.
+ *
+ * A sweep leaves its totals in ETCD_TRASH_SUMMARY, where the status of every host finds them. It only
+ * deletes keys otherwise, which works even when etcd is full.
+ *
+ * Errors: a sweep in which a deletion has failed is repeated.
+ *
+ * Threading: only the environment's thread (env.h) may call these functions. None of them blocks.
+ */
+#pragma once
+
+#include "cluster/engine.h"
+#include "cluster/etcd/gc/scan.h"
+#include "cluster/etcd/gc/space.h"
+#include "cluster/etcd/log/store_clock.h"
+#include "cluster/etcd/protocol/trash_row.h"
+#include "cluster/etcd/values/pins.h"
+
+G_BEGIN_DECLS
+
+/* The ID of the pin that protects the whole trash. The root directory is never an orphan. */
+#define ETCD_TRASH_PIN etcd_orphan_id(QFS_ROOT_NUMBER)
+
+/* The space of some entries. Chunks that are stored in etcd count in all three fields. */
+typedef struct {
+  guint64 bytes, etcd_bytes, chunk_bytes;
+} EtcdTrashSize;
+
+typedef struct {
+  guint64 entries;
+  EtcdTrashSize size;
+  /* The number of entries that were ever discarded for lack of space, and the time of the last. */
+  guint64 discarded;
+  gint64 discarded_ns;
+} EtcdTrashSummary;
+
+typedef struct EtcdTrashSweep EtcdTrashSweep;
+
+typedef struct {
+  const EtcdStoreClock *clock; /* Entries are marked and aged by this clock. */
+  EtcdSpace *space;
+  const QfsSettings *settings;
+  /* The number of this host's deletions and replacements whose entries were not admitted. The
+   * writer counts them. */
+  guint64 not_kept;
+  /* The result of QFS_SNAPSHOTS_USAGE from the last sweep on command, or NULL. */
+  GBytes *usage;
+
+  /* The remaining fields are private to trash.c. */
+  EtcdTrashSweep *sweep; /* The sweep in progress, or NULL. */
+  struct {
+    gint64 since_us; /* The time of the last command that no sweep has completed, or 0. */
+    gboolean empties;
+  } command;
+  /* The next sweep discards all entries up to `until`, and those with chunks up to `chunks_until`. */
+  struct EtcdTrashCut {
+    guint64 until, chunks_until;
+  } cut;
+  guint64 unpublished_discards;
+  struct {
+    EtcdTrashSummary summary;
+    gint64 revision; /* The revision at which the sweep ended. */
+    gint64 head;     /* The last commit that it is certain to have seen. */
+    gint64 oldest_ns, ended_us;
+    gboolean has_failed;
+  } last;
+} EtcdTrash;
+
+/* These functions initialize the state, which borrows its arguments, and free its memory. */
+void etcd_trash_init(EtcdTrash *trash, const EtcdStoreClock *clock, EtcdSpace *space,
+                     const QfsSettings *settings);
+void etcd_trash_clear(EtcdTrash *trash);
+
+/* Adds `entries`, the marked records (QfsRecord) of one deletion or replacement, to the otherwise
+ * complete commit `txn`, and sets their UNTIL. Adds none of them if the trash is disabled, if `may_grow`
+ * is FALSE, or if they exceed the limits of the trash, of etcd or of a transaction. Returns FALSE if
+ * they were left out although the trash is enabled. */
+gboolean etcd_trash_add(EtcdTrash *trash, const GPtrArray *entries, gboolean may_grow,
+                        EtcdTxn *txn);
+
+/* Advances the sweep. A host that `is_on_duty` also starts sweeps without a command. */
+void etcd_trash_step(EtcdTrash *trash, gboolean is_on_duty);
+/* Schedules a sweep, which also discards all existing entries if `empties` is set. On a read-only
+ * host a sweep only measures. */
+void etcd_trash_command(EtcdTrash *trash, gboolean empties);
+/* Fills in history_s, history_gc_running, trash_bytes, disk_use.history and multihost->trash. */
+void etcd_trash_status(const EtcdTrash *trash, QfsEngineStatus *status);
+
+G_END_DECLS

@@ -1,0 +1,210 @@
+/* trash.c - makes the trash entries of a change, and serves the requests that read the trash.
+ *
+ * No host watches the entries, so each request reads them from etcd. The regions of a chunk map are
+ * updated in place. If a large file outlives its entry's creation, because it is open or has other
+ * names, a write to its chunks therefore makes the entry unreadable.
+ */
+#include "cluster/etcd/requests/transaction.h"
+#include "storage/record/history_key.h"
+
+#include <string.h>
+
+/* ---- Making entries ---- */
+
+GPtrArray *etcd_make_trash_entries(QfsTxn *decision, gboolean keeps_value, gint64 now_ns) {
+  GPtrArray *entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  const guint32 process = decision->request->process;
+  for (guint i = 0; i < decision->n_writes; i++) {
+    const QfsTxnWrite *write = &decision->writes[i];
+    const gboolean is_deleted = qfs_txn_deletes_file(decision, i);
+    if (!is_deleted && !(keeps_value && !qfs_key_is_in(write->record->key, QFS_ORPHAN_DIR)))
+      continue;
+    QfsRecord *entry = qfs_record_copy(write->base);
+    g_ptr_array_add(entries, entry);
+    if (is_deleted)
+      qfs_trash_entry_mark(entry, process, now_ns);
+    else
+      qfs_trash_entry_mark_replaced(entry, now_ns);
+    if (!qfs_record_exists(write->record)) {
+      write->record->attr.ctime_ns = now_ns; /* The request's time is from this host's clock. */
+      qfs_trash_entry_mark(write->record, process, now_ns);
+    }
+  }
+  return entries;
+}
+
+/* ---- GET ---- */
+
+typedef struct {
+  EtcdCall call;
+  EtcdFuture *future;
+  /* The key of the hard-linked file that is read instead of the request's key, or NULL. */
+  char *file;
+  gboolean needs_replaced; /* The request has named that file by its number. */
+  QfsRecord *entry;        /* The entry whose chunks are being checked, or NULL. */
+} Lookup;
+
+static guint64 until_of(const QfsRequest *request) {
+  return request->snapshot & ~QFS_SNAPSHOT_TRASH;
+}
+
+static EtcdTxn *next_read(const Lookup *lookup) {
+  const QfsRequest *request = lookup->call.request;
+  const char *key = lookup->file != NULL ? lookup->file : request->key;
+  EtcdTxn *txn = etcd_txn_new();
+  if (lookup->entry != NULL) {
+    etcd_get(txn->then, etcd_object_key(ETCD_OBJECTS, lookup->entry->object).text, NULL);
+  } else {
+    etcd_get(txn->then, etcd_trash_key(ETCD_TRASH, key, until_of(request)).text, NULL);
+    etcd_get(txn->then, etcd_trash_key(ETCD_TRASH_TAILS, key, until_of(request)).text, NULL);
+  }
+  return txn;
+}
+
+static void answer_with_entry(Lookup *lookup, const EtcdReply *reply) {
+  QfsRequest *request = lookup->call.request;
+  qfs_trash_entry_unmark(lookup->entry);
+  lookup->entry->birth = lookup->entry->seq;
+  lookup->entry->seq = (guint64)reply->revision;
+  qfs_record_unref(request->record);
+  request->record = g_steal_pointer(&lookup->entry);
+  etcd_call_answer(&lookup->call, QFS_OK);
+}
+
+static void take_object(Lookup *lookup, const EtcdReply *reply) {
+  const EtcdRow *row = etcd_row(reply, 0, 0);
+  if ((row != NULL && g_bytes_equal(row->value, lookup->entry->spans)) ||
+      BROKEN(etcd_outdated_trash_entry_shown))
+    answer_with_entry(lookup, reply);
+  else
+    etcd_call_answer(&lookup->call, QFS_STALE);
+}
+
+/* A key without an entry may have the number of a hard-linked file in place of a directory's. */
+static void take_absence(Lookup *lookup) {
+  const guint64 number = qfs_key_dir(lookup->call.request->key);
+  lookup->needs_replaced = TRUE;
+  if (lookup->file == NULL && number != 0)
+    lookup->file = qfs_link_key(number);
+  else
+    etcd_call_answer(&lookup->call, QFS_STALE);
+}
+
+static void take_entry(Lookup *lookup, const EtcdReply *reply) {
+  const EtcdRow *row = etcd_row(reply, 0, 0), *tail = etcd_row(reply, 1, 0);
+  gboolean is_whole = FALSE;
+  g_autoptr(QfsRecord) entry =
+      etcd_trash_row_decode(row, tail != NULL ? tail->value : NULL, &is_whole, NULL);
+  if (entry == NULL || !is_whole || (qfs_record_is_link(entry) && lookup->file != NULL)) {
+    etcd_note_fault(&lookup->call.host->io, "the etcd key %s is corrupt", row->key);
+    etcd_call_answer(&lookup->call, QFS_IO);
+  } else if (qfs_record_is_link(entry)) {
+    lookup->file = qfs_record_link_target(entry);
+  } else if (lookup->needs_replaced && !qfs_trash_entry_is_replaced(entry)) {
+    etcd_call_answer(&lookup->call, QFS_STALE);
+  } else {
+    lookup->entry = g_steal_pointer(&entry);
+    if (qfs_object_is_none(lookup->entry->object))
+      answer_with_entry(lookup, reply);
+  }
+}
+
+static void step_get(EtcdCall *call) {
+  Lookup *lookup = (Lookup *)call;
+  while (call->request != NULL) {
+    if (lookup->future == NULL)
+      lookup->future = etcd_mirror_ask(&call->host->mirror, next_read(lookup));
+    const EtcdReply *reply = etcd_mirror_await(&call->host->mirror, &lookup->future);
+    if (reply == NULL)
+      return;
+    if (lookup->entry != NULL)
+      take_object(lookup, reply);
+    else if (etcd_row(reply, 0, 0) != NULL)
+      take_entry(lookup, reply);
+    else
+      take_absence(lookup);
+    etcd_drop(&lookup->future);
+  }
+}
+
+static void clear(EtcdCall *call) {
+  Lookup *lookup = (Lookup *)call;
+  etcd_drop(&lookup->future);
+  g_free(lookup->file);
+  qfs_record_unref(lookup->entry);
+}
+
+const EtcdCallKind etcd_call_trash_get = {sizeof(Lookup), step_get, clear};
+
+/* ---- LIST ---- */
+
+static EtcdTxn *read_page(const QfsRequest *request) {
+  const EtcdKey table = etcd_directory_table(ETCD_TRASH, request->key + strlen(QFS_HISTORY_PREFIX));
+  guint64 until = 0;
+  g_autofree char *after = g_strconcat(request->key, "/", request->after, NULL),
+                  *key = qfs_history_key_original(after, &until);
+  const EtcdKey from = key != NULL && *qfs_key_name(key) != '\0'
+                           ? etcd_after(etcd_trash_key(ETCD_TRASH, key, until).text)
+                           : table;
+  EtcdTxn *txn = etcd_txn_new();
+  etcd_get(txn->then, from.text, etcd_end_of(table.text).text)->limit = request->limit + 1;
+  return txn;
+}
+
+static QfsStatus fill_in(EtcdCall *call, const EtcdReply *reply) {
+  QfsRequest *request = call->request;
+  request->entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  request->more = etcd_row(reply, 0, request->limit) != NULL;
+  const EtcdRow *row;
+  for (guint i = 0; i < request->limit && (row = etcd_row(reply, 0, i)) != NULL; i++) {
+    QfsRecord *entry = etcd_trash_row_decode(row, NULL, NULL, NULL);
+    if (entry == NULL) {
+      etcd_note_fault(&call->host->io, "the etcd key %s is corrupt", row->key);
+      return QFS_IO;
+    }
+    g_autofree char *key = entry->key;
+    entry->key = qfs_history_key(key, entry->seq);
+    g_ptr_array_add(request->entries, entry);
+  }
+  return QFS_OK;
+}
+
+static void step_list(EtcdCall *call) {
+  Lookup *lookup = (Lookup *)call;
+  if (lookup->future == NULL)
+    lookup->future = etcd_mirror_ask(&call->host->mirror, read_page(call->request));
+  const EtcdReply *reply = etcd_mirror_await(&call->host->mirror, &lookup->future);
+  if (reply != NULL)
+    etcd_call_answer(call, fill_in(call, reply));
+}
+
+const EtcdCallKind etcd_call_trash_list = {sizeof(Lookup), step_list, clear};
+
+/* ---- SNAPSHOTS ---- */
+
+static QfsStatus serve_command(EtcdHost *host, QfsRequest *request) {
+  const gboolean is_for_trash = (request->snapshot & QFS_SNAPSHOT_TRASH) != 0;
+  switch (request->flags) {
+  case QFS_SNAPSHOTS_REMOVE_AUTOMATIC:
+  case QFS_SNAPSHOTS_MEASURE:
+    etcd_trash_command(&host->trash, request->flags == QFS_SNAPSHOTS_REMOVE_AUTOMATIC);
+    return QFS_OK;
+  case QFS_SNAPSHOTS_HOLD:
+  case QFS_SNAPSHOTS_RELEASE:
+    if (is_for_trash)
+      etcd_pins_count(&host->pins, ETCD_TRASH_PIN, request->flags == QFS_SNAPSHOTS_HOLD ? 1 : -1);
+    return is_for_trash ? QFS_OK : QFS_UNSUPPORTED;
+  case QFS_SNAPSHOTS_USAGE:
+    request->more = host->trash.usage == NULL;
+    request->data = request->more ? qfs_bytes_none() : g_bytes_ref(host->trash.usage);
+    return QFS_OK;
+  default:
+    return QFS_UNSUPPORTED;
+  }
+}
+
+static void step_command(EtcdCall *call) {
+  etcd_call_answer(call, serve_command(call->host, call->request));
+}
+
+const EtcdCallKind etcd_call_trash_command = {sizeof(EtcdCall), step_command, NULL};

@@ -1,0 +1,44 @@
+/* trash_policy.c - recognizes deletions, and counts replacements. See trash_policy.h. */
+#include "cluster/trash_policy.h"
+
+#include "storage/broken.h"
+#include "storage/record/trash_entry.h"
+
+#define SERIES_PAUSE_US G_USEC_PER_SEC
+
+/* Returns TRUE if the write takes a name from a file by deleting it or renaming another file over it. */
+static gboolean removes_name(const QfsTxn *txn, const QfsTxnWrite *write) {
+  if (!qfs_record_exists(write->base) || write->base->key[0] == '/' ||
+      (qfs_record_exists(write->record) && txn->n_writes == 1))
+    return FALSE;
+  for (guint i = 0; i < txn->n_writes; i++) {
+    const QfsRecord *record = txn->writes[i].record;
+    if (qfs_record_exists(record) && record->number == write->base->number && record->key[0] != '/')
+      return BROKEN(renamed_file_goes_to_trash);
+  }
+  return TRUE;
+}
+
+gboolean qfs_txn_deletes_file(const QfsTxn *txn, guint i) {
+  const QfsRecord *file = txn->writes[i].base;
+  if (txn->skips_trash || !qfs_record_exists(file))
+    return FALSE;
+  for (const QfsTxnWrite *name = txn->writes; name < txn->writes + txn->n_writes; name++)
+    if (removes_name(txn, name) && name->base->number == file->number)
+      return TRUE;
+  return FALSE;
+}
+
+gboolean qfs_replacements_count(QfsReplacements *replacements, guint64 hash, gint64 now_us) {
+  QfsSeries *set = replacements->sets[hash % QFS_SERIES_SETS], *series = set;
+  for (guint i = 1; i < QFS_SERIES_WAYS && series->hash != hash; i++)
+    if (set[i].hash == hash || set[i].last_us < series->last_us)
+      series = &set[i];
+  if (series->hash != hash || now_us - series->last_us >= SERIES_PAUSE_US)
+    *series = (QfsSeries){.hash = hash};
+  series->last_us = now_us;
+  if (series->kept == QFS_TRASH_PER_NAME)
+    return BROKEN(busy_key_keeps_every_value);
+  series->kept++;
+  return TRUE;
+}

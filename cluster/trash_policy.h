@@ -1,0 +1,39 @@
+/* trash_policy.h - decides which deleted files and replaced values are offered to an engine's trash.
+ *
+ * Both engines use these functions, so that they keep the same files. Each has its own limits on
+ * space. storage/record/trash_entry.h describes the entries.
+ *
+ * Threading: only one thread at a time may use an object. No function blocks or fails.
+ */
+#pragma once
+
+#include "cluster/kv.h"
+
+G_BEGIN_DECLS
+
+/* Returns TRUE if the `base` of write `i` belongs in the trash as a deleted file. That is a name which
+ * is removed or renamed over, or the file of such a name if the name is a hard link. */
+gboolean qfs_txn_deletes_file(const QfsTxn *txn, guint i);
+
+#define QFS_SERIES_SETS 512
+#define QFS_SERIES_WAYS 8
+
+/* The replacements of one key's value since their last pause. */
+typedef struct {
+  guint64 hash;
+  gint64 last_us;
+  guint kept;
+} QfsSeries;
+
+/* A set-associative cache of series, which is empty when zeroed. A key that drops out of it only
+ * keeps more values. */
+typedef struct {
+  QfsSeries sets[QFS_SERIES_SETS][QFS_SERIES_WAYS];
+} QfsReplacements;
+
+/* Counts a replacement of the value of the key with this `hash`, at the monotonic time `now_us`.
+ * Returns TRUE if it is one of the first QFS_TRASH_PER_NAME of a series without a pause of one
+ * second. Keeping the later values too would multiply the cost of a busy key. */
+gboolean qfs_replacements_count(QfsReplacements *replacements, guint64 hash, gint64 now_us);
+
+G_END_DECLS

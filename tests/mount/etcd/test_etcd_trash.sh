@@ -1,0 +1,74 @@
+#!/usr/bin/env bash
+# Goal: any host of a store in etcd restores what another one has deleted or replaced, until the entries expire.
+# shellcheck source-path=SCRIPTDIR
+. "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/lib/etcd.sh"
+start_etcd single && start_s3 && mount_host a gc_delay=3s && mount_host b || exit 1
+a=$work/a b=$work/b
+empty=$(count_objects)
+count_keys() { etcd_ctl get --prefix --keys-only "/quorumfs/$1/" | grep -c .; }
+describe() {
+  (cd "$1" && find . -printf '%P %y %m %l %T@\n' -type f -printf '%P %s %n\n' -exec sha1sum {} \; | LC_ALL=C sort &&
+    getfattr -d small)
+}
+
+# ---- a host deletes a tree and is killed ----
+long=$(printf '\1%.0s' {1..255})
+mkdir -p "$a/tree/sub/empty" && chmod 700 "$a/tree/sub"
+echo small >"$a/tree/small" && setfattr -n user.colour -v blue "$a/tree/small"
+echo long >"$a/tree/$long" && touch "$a/tree/nothing" && ln -s small "$a/tree/symlink" && mkfifo "$a/tree/fifo"
+random_bytes 65536 >"$a/tree/sub/medium"
+random_bytes 3M >"$work/large" && cp "$work/large" "$a/tree/sub/large" && ln "$a/tree/sub/large" "$a/tree/link"
+dd if="$work/large" of="$a/tree/sparse" bs=1M seek=40 count=1 status=none
+before=$(describe "$a/tree")
+cp "$work/large" "$a/replaced" && echo oops >"$a/replaced"
+exec 3<"$a/tree/sparse"
+rm -r "$a/tree"
+# A write in place leaves garbage that the trash does not keep. Its collection shows that gc_delay has passed.
+for _ in 1 2; do dd if="$work/large" of="$a/clock" bs=1M count=1 conv=notrunc status=none; done
+kill_host a
+exec 3<&-
+expire_host a || exit 1
+garbage_is_gone() { [ "$(count_keys data/g/pieces)$(count_keys data/g/orphan)$(count_keys data/g/session)" = 001 ]; }
+within 120 garbage_is_gone
+is $? 0 "the garbage of the killed host is collected"
+passes "gc runs" "$QUORUMFS" gc "$b"
+etcd_ctl compact "$(host_status b .revision)" >/dev/null
+is "$("$QUORUMFS" scrub "$b")" "0 corrupt pages, records or chunks found, 0 repaired, 0 unrecoverable" "scrub accepts the trash"
+has "$("$QUORUMFS" undelete --list "$b")" tree/sub/large "another host lists the deleted files"
+has "$("$QUORUMFS" gc --history --dry-run "$b")" "$b/replaced" "gc --history --dry-run names what holds the space"
+has "$("$QUORUMFS" status "$b")" "trash      15 entries" "status counts the entries"
+passes "another host undeletes the tree" "$QUORUMFS" undelete "$b/tree"
+is "$(describe "$b/tree")" "$before" "the tree returns exactly"
+version=$("$QUORUMFS" log --json "$b/replaced" | jq -r '.versions[] | select(.source == "trash").at')
+passes "get --at prints the replaced value that log lists" cmp "$work/large" <("$QUORUMFS" get --at "$version" "$b/replaced")
+fails_with 71 "No locks available" "a file in the trash cannot be locked" \
+  bash -c 'exec 3<"$0" && flock 3' "$b/.quorumfs/at/$version/replaced"
+fails_with 1 "undelete --at $version --into DIR" "undelete says how to copy a replaced value" "$QUORUMFS" undelete "$b/replaced"
+
+for command in "snapshot list" "snapshot create monday" "diff 1h --" "restore --at $version" "undelete --at 1h"; do
+  # shellcheck disable=SC2086
+  fails_with 1 "snapshots are not supported by the etcd engine; use its trash" "${command% trash-*} names what works instead" \
+    "$QUORUMFS" $command "$b"
+done
+fails_with 2 "use its trash" "get --at 1h names what works instead" "$QUORUMFS" get --at 1h "$b/replaced"
+
+# ---- the entries expire ----
+rm -r "$b/tree" "$b/clock"
+"$QUORUMFS" config "$b" history=1s >/dev/null 2>&1
+is_empty() { [ "$(count_objects) $(count_keys data/t)$(count_keys data/u)$(count_keys data/g/hold)" = "$empty 000" ]; }
+within 120 is_empty
+is $? 0 "when the entries have expired, the bucket holds no blobs"
+fails_with 1 "it has expired" "undelete says that the tree is gone" "$QUORUMFS" undelete "$b/tree"
+
+# ---- limits and damage ----
+"$QUORUMFS" config "$b" history=1d history_size=2M >/dev/null
+head -c 200000 "$work/large" | "$QUORUMFS" put -q "$b/damaged" - && rm "$b/damaged"
+remove_object "$(find_objects -size +100k -size -300k)"
+has "$("$QUORUMFS" scrub "$b")" "1 unrecoverable in old file versions that exist only in the trash" "scrub finds a missing blob of the trash"
+cp "$work/large" "$b/too-large" && rm "$b/too-large"
+has "$("$QUORUMFS" status "$b")" "files not kept for lack of space" "status reports a file that exceeds history_size"
+has "$("$QUORUMFS" gc --history "$b" 2>&1)" "emptied the trash" "gc --history empties the trash"
+is "$(count_keys data/t) $(host_status b .trash_bytes)" "0 0" "no entry is left"
+unmount_host b
+finish
