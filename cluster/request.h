@@ -214,14 +214,16 @@ enum {
    */
   QFS_WRITE_IMPORT = 1 << 20,
   /* Allows the engine to store a small write as a patch, which is kept separately from its chunk
-   * so that the chunk need not be rewritten. The output `is_patched` reports whether the engine
-   * did so. Each patch slows down reads until the chunk is written without this flag or
+   * so that the chunk need not be rewritten. A chunk that already has QFS_PATCHES_MAX patches is
+   * stored whole; see `patches`. Each patch slows down reads until the chunk is stored whole or
    * compacted with QFS_SETATTR_COMPACT. Only the embedded engine supports this flag. */
   QFS_WRITE_PATCH = 1 << 21,
   /* The put's `deadline_ms` comes from a time to live, on which the requester is going to rely. The
    * request fails with QFS_TOO_LATE if that deadline passes before the commit is sent. */
   QFS_WRITE_TTL = 1 << 22,
 };
+#define QFS_PATCHES_MAX 16
+#define QFS_PATCHES_UNKNOWN G_MAXUINT8
 /* Imports a hard link from another store. The target file must have the same file number as
  * `version`, or the request fails with QFS_STALE. The file's timestamp and file times do not
  * change. The link replaces an existing file or tombstone only if that is older than `version`.
@@ -478,6 +480,10 @@ struct QfsRequest {
   /* TRUE if a write with QFS_WRITE_PATCH stored some of its data separately instead of rewriting
    * the chunk. */
   gboolean is_patched;
+  /* With QFS_WRITE_PATCH, the number of patches of the write's first chunk and, if that is another,
+   * of its last. The caller sets the numbers before the write, or QFS_PATCHES_UNKNOWN to have the
+   * stored ones counted. If `is_patched` is set, they have become the numbers after the write. */
+  guint8 patches[2];
   guint64 superseded_by;
   GPtrArray *entries;
   gboolean more;

@@ -174,6 +174,8 @@ typedef struct {
   guint n_patches;
   guint32 offset; /* Byte offset of `data` within the chunk; 0 if the row holds the whole chunk. */
   guint32 listed_bytes; /* Size of the row's data. Only chunk_list sets this field. */
+  /* Set by chunk_list if the checksum proves that the row has no bytes, unlike a placeholder. */
+  gboolean is_listed_empty;
   /* At most QFS_CHUNK_SIZE bytes, or NULL in listings. Missing bytes read as zeros. */
   GBytes *data;
 } QfsChunk;

@@ -4,7 +4,9 @@
 #include "fs/file/handle.h"
 
 #define PATCH_MAX_BYTES (QFS_CHUNK_SIZE / 2)
-#define PER_CHUNK_MAX 16
+/* Rewriting a chunk for each patch would write 28 bytes per updated byte. With four it is 10, and a
+ * read of the chunk costs at most half as much again. */
+#define COMPACT_FROM_PATCHES 4
 #define PER_MOUNT_MAX 32768
 #define QUIET_US G_USEC_PER_SEC
 #define LOOK_US (QUIET_US / 2)
@@ -81,9 +83,11 @@ void qfs_patches_allow_locked(const QfsPatches *patches, const QfsInode *inode, 
       patches->total >= PER_MOUNT_MAX || !g_atomic_int_get(&patches->fs->has_ample_space))
     return;
   const Patched *file = g_hash_table_lookup(patches->files, inode);
-  for (gsize i = write->offset / QFS_CHUNK_SIZE; file != NULL && i < end_index(write); i++)
-    if (count_of(file, i) >= PER_CHUNK_MAX)
-      return;
+  /* The write is shorter than a chunk, so its last chunk is the first or the second. */
+  for (guint i = 0; i < G_N_ELEMENTS(write->patches); i++) {
+    const guint count = file != NULL ? count_of(file, write->offset / QFS_CHUNK_SIZE + i) : 0;
+    write->patches[i] = count > 0 ? (guint8)count : QFS_PATCHES_UNKNOWN;
+  }
   write->flags |= QFS_WRITE_PATCH;
 }
 
@@ -101,14 +105,16 @@ void qfs_patches_written_locked(QfsPatches *patches, QfsInode *inode, const QfsR
     g_hash_table_insert(patches->files, inode, file);
     arm_locked(patches);
   }
-  for (guint64 i = write->offset / QFS_CHUNK_SIZE; file != NULL && i < end_index(write); i++) {
-    if (write->is_patched) {
-      g_tree_insert(file->counts, GSIZE_TO_POINTER(i), GUINT_TO_POINTER(count_of(file, i) + 1));
-      patches->total++;
-      file->patched_us = g_get_monotonic_time();
-    } else if (MAX(write->offset, i * QFS_CHUNK_SIZE) < write->record->tail_offset) {
-      /* The write stored this chunk whole, so the chunk has no patches any more. */
+  const guint64 first = write->offset / QFS_CHUNK_SIZE;
+  for (guint64 i = first; file != NULL && i < end_index(write); i++) {
+    const guint count = write->is_patched ? write->patches[i != first] : 0;
+    /* A write that has only changed the inline data leaves the chunk as it was. */
+    if (MAX(write->offset, i * QFS_CHUNK_SIZE) < write->record->tail_offset)
       forget_chunk(patches, file, i);
+    if (count > 0) {
+      g_tree_insert(file->counts, GSIZE_TO_POINTER(i), GUINT_TO_POINTER(count));
+      patches->total += count;
+      file->patched_us = g_get_monotonic_time();
     }
   }
 }
@@ -156,18 +162,21 @@ static Patched *next_file_locked(QfsPatches *patches) {
   return NULL;
 }
 
-/* Returns a request that compacts the file's first run of consecutive chunks with patches. If
- * the file needs no compaction, stops tracking it and returns NULL. */
+/* Returns a request that compacts the file's first run of consecutive chunks with enough
+ * patches, and forgets the chunks before it. If the file needs no compaction, stops tracking it and returns NULL. */
 static QfsRequest *begin_compaction_locked(QfsPatches *patches, Patched *file) {
-  GTreeNode *first = g_tree_node_first(file->counts);
+  GTreeNode *first;
+  while ((first = g_tree_node_first(file->counts)) != NULL &&
+         GPOINTER_TO_UINT(g_tree_node_value(first)) < COMPACT_FROM_PATCHES)
+    forget_chunk(patches, file, GPOINTER_TO_SIZE(g_tree_node_key(first)));
   if (first == NULL || file->inode->key == NULL) {
     forget_file(patches, file);
     return NULL;
   }
   const gsize index = GPOINTER_TO_SIZE(g_tree_node_key(first));
   guint n = 0;
-  while (n < COMPACT_CHUNKS_MAX && forget_chunk(patches, file, index + n))
-    n++;
+  while (n < COMPACT_CHUNKS_MAX && count_of(file, index + n) >= COMPACT_FROM_PATCHES)
+    forget_chunk(patches, file, index + n++);
   QfsRequest *request = qfs_inode_setattr_locked(file->inode, compacted, patches);
   request->flags = QFS_SETATTR_COMPACT;
   request->offset = (guint64)index * QFS_CHUNK_SIZE;

@@ -278,7 +278,10 @@ static void merge_chunks(GPtrArray *rows, const GArray *buffer, guint limit, GPt
     const int order = located == NULL  ? -1
                       : i == rows->len ? 1
                                        : qfs_chunk_order(rows->pdata[i], &located->chunk);
-    g_ptr_array_add(out, qfs_chunk_copy(order < 0 ? rows->pdata[i] : &located->chunk));
+    QfsChunk *chunk = qfs_chunk_copy(order < 0 ? rows->pdata[i] : &located->chunk);
+    if (order >= 0)
+      chunk->is_listed_empty = located->checksum == qfs_chunk_checksum(chunk, NULL);
+    g_ptr_array_add(out, chunk);
     i += order <= 0;
     j += order >= 0;
   }

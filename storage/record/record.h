@@ -230,6 +230,13 @@ static inline gboolean qfs_record_is_dense(const QfsRecord *record) {
   return record->attr.holes == 0;
 }
 
+/* Returns TRUE for a current file that has chunks and no holes. Accepts NULL. */
+static inline gboolean qfs_record_needs_all_chunks(const QfsRecord *record) {
+  return record != NULL && record->kind == QFS_KIND_VALUE && record->tail_offset > 0 &&
+         qfs_record_is_dense(record) && !qfs_record_is_lost(record) &&
+         !qfs_key_is_history(record->key);
+}
+
 /* Returns the number of bytes that the record adds to the size of the store (QfsReplicaStats).
  * These are the data of a regular file and the extended attributes of any file. Only current
  * versions count. Accepts NULL. */

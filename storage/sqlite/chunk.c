@@ -242,6 +242,8 @@ static QfsChunk *read_chunk(QfsConnection *connection, sqlite3_stmt *row, gboole
             : qfs_column_bytes(row, COLUMN_DATA);
   else if (sqlite3_column_count(row) > COLUMN_DATA) /* A listing selects the size instead. */
     chunk->listed_bytes = (guint32)MIN(qfs_column_u64(row, COLUMN_DATA), QFS_CHUNK_SIZE);
+  chunk->is_listed_empty =
+      !with_data && chunk->listed_bytes == 0 && checksum == qfs_chunk_checksum(chunk, NULL);
   if (lost_too && checksum == QFS_PLACEHOLDER_CHECKSUM)
     g_clear_pointer(&chunk->data, g_bytes_unref);
   const gboolean is_intact =

@@ -94,8 +94,10 @@
   "CREATE INDEX record_object ON record (object_placement, object_unique)"                         \
   " WHERE object_unique <> 0;\n"
 
-/* This index finds the names of a file from its file number. */
-#define NUMBER_INDEX "CREATE INDEX record_number ON record (number) WHERE kind <> 0;\n"
+/* This index finds the names of a file from its file number. Old versions are left out, because each
+ * would dirty a random page of the index. QFS_SQL_RECORD_NUMBERED must repeat the condition. */
+#define NUMBER_INDEX                                                                               \
+  "CREATE INDEX record_number ON record (number) WHERE kind <> 0 AND dir NOT LIKE '/past/%';\n"
 
 /* This index finds the files that expire next. It needs no schema version of its own: programs that
  * do not know it drop it, and qfs_schema_check creates it again. */

@@ -7,7 +7,7 @@ unit_tests = [
   [cluster_dep, [
     'allowed', 'hybrid_clock', 'degraded_start', 'effects', 'engine', 'engine_links', 'env_thread',
     'evict', 'linked', 'link_faults', 'restarts', 'node', 'partial_starts', 'placement', 'layout',
-    'repair', 'starts', 'store', 'options', 'units']],
+    'chunk_survey', 'repair', 'starts', 'store', 'options', 'units']],
   [fs_dep, [
     'hot_keys', 'errno_map', 'events', 'log', 'snapshots', 'verdict', 'xattrs',
     'control', 'mount_users', 'suggest', 'top_frame']],

@@ -126,6 +126,20 @@ static void add_children(QfsMessage *reply, const GPtrArray *records) {
   }
 }
 
+/* Adds to the reply the files whose chunks the scrub must look for. Only one replica names each. */
+static void add_large_files(QfsMessage *reply, const QfsMessage *request, guint number,
+                            const GPtrArray *records) {
+  for (guint i = 0; i < records->len; i++) {
+    QfsRecord *record = records->pdata[i];
+    if (!qfs_record_needs_all_chunks(record))
+      continue;
+    const QfsNodeSet replicas = qfs_placement_replica_set(
+        qfs_key_hash(record->key), request->digest.in_sync, request->digest.replicas);
+    if ((replicas & -replicas) == QFS_NODE_BIT(number))
+      g_ptr_array_add(reply->records, qfs_record_ref(record));
+  }
+}
+
 gboolean qfs_digest_records(QfsReplica *replica, guint number, const QfsMessage *request,
                             QfsMessage *reply, GError **error) {
   g_autoptr(GPtrArray) records = qfs_records_new();
@@ -136,8 +150,10 @@ gboolean qfs_digest_records(QfsReplica *replica, guint number, const QfsMessage 
                                  error))
     return FALSE;
   reply->digest.n_examined = records->len + reply->bad_rows->len;
-  if (request->digest.replica_set == 0)
+  if (request->digest.replica_set == 0) {
     add_children(reply, records);
+    add_large_files(reply, request, number, records);
+  }
   for (guint i = 0; i < records->len; i++) {
     const QfsRecord *record = g_ptr_array_index(records, i);
     if (qfs_record_is_lost(record))

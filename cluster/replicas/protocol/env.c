@@ -2,6 +2,7 @@
  * which keeps no state. */
 #include "cluster/replicas/protocol/env.h"
 
+#include "cluster/replicas/protocol/chunk_survey.h"
 #include "storage/broken.h"
 
 QfsRead *qfs_read_new(QfsReadKind kind, guint node) {
@@ -118,9 +119,10 @@ static gboolean read_chunks(QfsRead *read, QfsReplica *replica, GError **error) 
   return TRUE;
 }
 
-/* Maximum number of chunks that one SEEK examines, so that it does not delay other reads of the
- * replica. */
-#define SEEK_ROWS 64
+/* Limits on the chunks that one SEEK reads, and on the rows that one SEEK or GAP read lists, so that
+ * they do not delay other reads of the replica. */
+#define SEEK_CHUNKS_MAX 64
+#define LISTED_ROWS_MAX 4096
 
 /* Sets *out_length to the length in bytes of chunk read->index in the version being read, or to
  * 0 if the chunk is a hole. */
@@ -135,28 +137,29 @@ static gboolean chunk_length(QfsRead *read, QfsReplica *replica, guint *out_leng
   return TRUE;
 }
 
-/* Advances read->index to the next chunk for which a row is stored, or to read->end if there is
- * no such chunk. */
-static gboolean skip_absent(QfsRead *read, QfsReplica *replica, GError **error) {
-  g_autoptr(GPtrArray) rows = qfs_chunks_new();
-  gboolean more;
-  QfsChunk before = {.object = read->object, .index = read->index - 1, .version = G_MAXUINT64};
-  if (read->index == 0) {
-    /* The decrement cannot underflow, because the `unique` field of an object ID is never 0. */
-    before.object.unique--;
-    before.index = G_MAXINT64;
-  }
-  if (!replica->ops->chunk_list(replica, &before, 1, rows, &more, error))
-    return FALSE;
-  const QfsChunk *row = rows->len > 0 ? rows->pdata[0] : NULL;
-  gboolean here = row != NULL && qfs_object_equal(row->object, read->object);
-  read->index = here ? MIN(row->index, read->end) : read->end;
+static void start_survey(QfsChunkSurvey *survey, const QfsRead *read, QfsReplica *replica,
+                         guint64 end) {
+  qfs_chunk_survey_init(survey, replica, read->object, read->spans, read->index, end);
+}
+
+/* Advances read->index to the next chunk that may have data, or to read->end. A removed chunk keeps
+ * an empty row, which may be all that hides older data, and a file can have any number of these. */
+static gboolean skip_holes(QfsRead *read, QfsChunkSurvey *survey, GError **error) {
+  QfsChunkSummary chunk;
+  do {
+    if (!qfs_chunk_survey_next(survey, &chunk, error))
+      return FALSE;
+  } while (chunk.is_empty && survey->n_rows < LISTED_ROWS_MAX);
+  read->index = chunk.index;
   return TRUE;
 }
 
 static gboolean seek_chunks(QfsRead *read, QfsReplica *replica, GError **error) {
-  for (guint n = 0; n < SEEK_ROWS && read->index < read->end; n++) {
-    if (!read->hole && !skip_absent(read, replica, error))
+  g_auto(QfsChunkSurvey) survey;
+  start_survey(&survey, read, replica, read->end);
+  for (guint n = 0;
+       n < SEEK_CHUNKS_MAX && survey.n_rows < LISTED_ROWS_MAX && read->index < read->end; n++) {
+    if (!read->hole && !skip_holes(read, &survey, error))
       return FALSE;
     if (read->index == read->end)
       return TRUE;
@@ -166,6 +169,30 @@ static gboolean seek_chunks(QfsRead *read, QfsReplica *replica, GError **error) 
     if (read->found)
       return TRUE;
     read->index++;
+  }
+  return TRUE;
+}
+
+static gboolean count_patches(QfsRead *read, QfsReplica *replica, GError **error) {
+  g_auto(QfsChunkSurvey) survey;
+  QfsChunkSummary chunk;
+  start_survey(&survey, read, replica, read->index + 1);
+  if (!qfs_chunk_survey_next(&survey, &chunk, error))
+    return FALSE;
+  read->n_patches = chunk.n_patches;
+  return TRUE;
+}
+
+static gboolean find_gap(QfsRead *read, QfsReplica *replica, GError **error) {
+  g_auto(QfsChunkSurvey) survey;
+  start_survey(&survey, read, replica, read->end);
+  for (; read->index < read->end && survey.n_rows < LISTED_ROWS_MAX; read->index++) {
+    QfsChunkSummary chunk;
+    if (!qfs_chunk_survey_next(&survey, &chunk, error))
+      return FALSE;
+    read->found = chunk.index != read->index || (!chunk.has_whole_row && !chunk.is_rewritten);
+    if (read->found)
+      break;
   }
   return TRUE;
 }
@@ -192,6 +219,12 @@ gboolean qfs_read_run(QfsRead *read, QfsReplica *replica) {
     break;
   case QFS_READ_SEEK:
     ok = seek_chunks(read, replica, &error);
+    break;
+  case QFS_READ_PATCHES:
+    ok = count_patches(read, replica, &error);
+    break;
+  case QFS_READ_GAP:
+    ok = find_gap(read, replica, &error);
     break;
   }
   read->corrupt = g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);

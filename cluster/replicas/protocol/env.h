@@ -26,7 +26,10 @@ typedef enum {
   QFS_READ_CHUNKS,
   QFS_READ_LIST,
   QFS_READ_SEEK,
-  QFS_READ_NUMBERED
+  QFS_READ_NUMBERED,
+  QFS_READ_PATCHES, /* Counts the patches of one chunk. */
+  /* Like SEEK, but finds the first chunk that has no whole row, in the version or after it. */
+  QFS_READ_GAP
 } QfsReadKind;
 
 /* Identifies the rows from which a replica assembled one chunk (qfs_replica_chunk): a row with the
@@ -60,9 +63,9 @@ typedef struct {
   /* ID of the large value whose chunks are read. For each chunk in [index, index + count), a
    * CHUNKS read returns the newest row whose write number lies within the ranges in `spans`. */
   QfsObjectId object;
-  /* First chunk index of a CHUNKS or SEEK read, or the file number of a NUMBERED read. */
+  /* First chunk index of a read of a large value, or the file number of a NUMBERED read. */
   guint64 index;
-  guint64 end; /* A SEEK read stops before this chunk index. */
+  guint64 end; /* A SEEK or GAP read stops before this chunk index. */
   /* TRUE if a SEEK read looks for a chunk that is not full, FALSE if it looks for a chunk with
    * data. */
   gboolean hole;
@@ -91,10 +94,11 @@ typedef struct {
   gboolean more;
   /* Result of a CHUNKS read: `count` pointers, with NULL for each chunk that has no row. */
   QfsChunk **chunks;
-  /* TRUE if a SEEK read found a matching chunk at `index`. If FALSE, all chunks before `index`
+  /* TRUE if a SEEK or GAP read found a matching chunk at `index`. If FALSE, all chunks before `index`
    * have been examined. */
   gboolean found;
-  guint length; /* Number of bytes in the chunk that a SEEK read found. */
+  guint length;    /* Number of bytes in the chunk that a SEEK read found. */
+  guint n_patches; /* Result of a PATCHES read. */
   /* TRUE if a CHUNKS or SEEK read found a chunk that has no row in the requested version but has
    * a row from a newer write. */
   gboolean newer;

@@ -3,5 +3,6 @@ cluster_sources += files(
   'link_faults.c',
   'message.c',
   'placement.c',
+  'chunk_survey.c',
   'digest.c',
 )

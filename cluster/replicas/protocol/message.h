@@ -222,7 +222,8 @@ typedef struct {
   guint replicas;
   QfsNodeSet in_sync;
   /* If 0, the reply has one digest per replica set, and one record without data from each
-   * directory in `records`. Otherwise it has one digest per row of this replica set. */
+   * directory in `records`, followed by the files of qfs_record_needs_all_chunks whose lowest replica
+   * this node is. Otherwise it has one digest per row of this replica set. */
   QfsNodeSet replica_set;
   gboolean with_data; /* Also verify the data of the records. */
   GPtrArray *digests; /* Reply: array of QfsDigest (digest.h). */

@@ -1,5 +1,6 @@
 cluster_sources += files(
   'chunk.c',
+  'lost_chunks.c',
   'scrub_range.c',
   'lost_directories.c',
   'repair.c',

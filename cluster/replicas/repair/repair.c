@@ -582,9 +582,17 @@ static void repair_over(QfsCoordinator *c, const QfsRequest *request, gpointer d
   qfs_repair_end_attempt(c, data, request->status);
 }
 
+static gboolean is_check_of_chunks(const QfsRepair *repair) {
+  return repair->key == NULL && repair->chunk.index == QFS_REPAIR_ALL_CHUNKS;
+}
+
 static void repair_start(QfsCoordinator *c, QfsRepair *repair) {
   repair->running = TRUE;
   c->repair.running++;
+  if (is_check_of_chunks(repair)) {
+    qfs_lost_chunks_start(c, repair);
+    return;
+  }
   if (repair->key == NULL) {
     qfs_repair_chunk_start(c, repair);
     return;
@@ -726,12 +734,35 @@ void qfs_repair_known_damage(QfsCoordinator *c, QfsPeer *peer, const QfsMessage 
     c->scrub_state.compare = TRUE; /* The comparison of the replicas finds the remaining rows. */
 }
 
+/* Moves the report of missing chunks to the key of `record`, in case its file is being renamed. */
+static void follow_file(const GQueue *repairs, const QfsRecord *record) {
+  for (const GList *link = repairs->head; link != NULL; link = link->next) {
+    QfsRepair *repair = link->data;
+    if (is_check_of_chunks(repair) && qfs_object_equal(repair->chunk.object, record->object)) {
+      g_free(repair->file);
+      repair->file = g_strdup(record->key);
+    }
+  }
+}
+
 void qfs_repair_note_write(QfsCoordinator *c, const QfsMessage *message) {
   for (guint i = 0; message->records != NULL && i < message->records->len; i++) {
     const QfsRecord *record = message->records->pdata[i];
     if (qfs_record_is_lost(record))
       qfs_repair_key(c, record->key);
+    else if (c->repair.lost.length > 0 && qfs_record_needs_all_chunks(record))
+      follow_file(&c->repair.lost, record);
   }
+}
+
+void qfs_repair_check_chunks(QfsCoordinator *c, const QfsRecord *record) {
+  const QfsBadRow name = {.is_chunk = TRUE,
+                          .chunk = {.object = record->object, .index = QFS_REPAIR_ALL_CHUNKS}};
+  QfsRepair *repair = find_or_add(c, &name);
+  repair->subjects |= qfs_readable(c, repair->hash);
+  if (repair->file == NULL)
+    repair->file = g_strdup(record->key);
+  qfs_wake_at(c, c->env->now_us(c->env));
 }
 
 void qfs_repair_missing(QfsCoordinator *c, const QfsChunk *row, const char *key) {

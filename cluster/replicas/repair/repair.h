@@ -22,7 +22,8 @@ void qfs_repair_bad_rows(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *rep
 void qfs_repair_known_damage(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
 /* Called for each write that is sent. If the write stores the record of a lost file
  * (QFS_LOST_OBJECT), as a rename or link of such a file does, queues a repair of that key. The
- * repair then reports the loss under the file's new name. */
+ * repair then reports the loss under the file's new name. A file with missing chunks is followed
+ * to its new name too. */
 void qfs_repair_note_write(QfsCoordinator *c, const QfsMessage *message);
 /* Queues a repair of `key`, whose replicas appeared to differ when they were compared without
  * the key's lock. */
@@ -33,6 +34,10 @@ void qfs_repair_difference(QfsCoordinator *c, const char *key);
 /* Queues a repair of a chunk row that belongs to the record of `key` but is missing from some
  * replica. */
 void qfs_repair_missing(QfsCoordinator *c, const QfsChunk *row, const char *key);
+/* Queues a check that each chunk of `record` (qfs_record_needs_all_chunks) is on some replica. */
+void qfs_repair_check_chunks(QfsCoordinator *c, const QfsRecord *record);
+/* The index in QfsRepair.chunk that stands for that check. No chunk has it. */
+#define QFS_REPAIR_ALL_CHUNKS G_MAXUINT64
 struct QfsRepair {
   char *key;           /* The key to repair, or NULL for the repair of a chunk row. */
   QfsChunk chunk;      /* Name of the chunk row to repair, without data. */
@@ -85,6 +90,8 @@ QfsNodeSet qfs_repair_nodes(const QfsCoordinator *c, const QfsRepair *repair);
 void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus status);
 /* Starts the repair of a chunk row, which ends with qfs_repair_end_attempt(). */
 void qfs_repair_chunk_start(QfsCoordinator *c, QfsRepair *repair);
+/* Starts a check of qfs_repair_check_chunks(), which ends with qfs_repair_end_attempt(). */
+void qfs_lost_chunks_start(QfsCoordinator *c, QfsRepair *repair);
 /* Starts queued repairs that are due, if the store can be written. */
 void qfs_repairs_consider(QfsCoordinator *c);
 /* Called when `key` has changed. Checks again those rows of the key that had no good copy,

@@ -9,8 +9,9 @@
  *   repair  compares all records and the names of all chunk rows, without reading their data
  *   scrub   does the same, and also reads and verifies every byte
  *
- * Both commands recreate lost directories that still have entries (lost_directories.c), and so
- * does the first comparison after an eviction.
+ * Both commands recreate lost directories that still have entries (lost_directories.c), and
+ * report files whose chunks are missing on all replicas (lost_chunks.c). So does the
+ * first comparison after an eviction.
  *
  * A scrub runs only while all in-sync nodes are available and have all their data (waits_for).
  * It starts on request, on schedule (with verification), or after a node has returned (without).

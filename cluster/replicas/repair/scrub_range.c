@@ -37,7 +37,7 @@ struct QfsScrubRange {
   QfsScrubPass pass; /* QFS_SCRUB_RECORDS or QFS_SCRUB_CHUNKS. */
   gboolean verify;   /* TRUE if the comparison also reads and verifies the data of each record. */
   /* Maps a directory number to one QfsRecord in that directory. NULL if this scrub does not
-   * search for lost directories. */
+   * search for lost directories and lost chunks. */
   GHashTable *children;
   Stage stage;
   /* The range starts after `at` and ends with `until`. An empty `until` extends the range to the
@@ -133,12 +133,15 @@ static void shorten(QfsScrubRange *s, const QfsMessage *reply) {
   }
 }
 
-static void note_children(QfsScrubRange *s, const QfsMessage *reply) {
+/* Remembers a record of each directory, and queues the search for lost chunks of each large file. */
+static void note_records(QfsCoordinator *c, QfsScrubRange *s, const QfsMessage *reply) {
   for (guint i = 0; s->children != NULL && reply->records != NULL && i < reply->records->len; i++) {
     QfsRecord *child = reply->records->pdata[i];
     const guint64 dir = qfs_key_dir(child->key);
     if (dir > QFS_ROOT_NUMBER && !g_hash_table_contains(s->children, (gpointer)(gsize)dir))
       g_hash_table_insert(s->children, (gpointer)(gsize)dir, qfs_record_ref(child));
+    if (qfs_record_needs_all_chunks(child) && !BROKEN(scrub_ignores_lost_chunks))
+      qfs_repair_check_chunks(c, child);
   }
 }
 
@@ -148,7 +151,7 @@ static void summed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
     return;
   g_clear_pointer(&s->sums[peer->index], g_ptr_array_unref);
   s->sums[peer->index] = g_ptr_array_ref(reply->digest.digests);
-  note_children(s, reply);
+  note_records(c, s, reply);
   qfs_repair_bad_rows(c, peer, reply);
   if (s->stage != STAGE_LIST)
     c->scrub_state.rows += reply->digest.n_examined;

@@ -11,7 +11,7 @@ G_BEGIN_DECLS
 
 /* Creates the state for comparing ranges of rows in one scrub pass. With `verify`, the records'
  * data is checked too. With `orphans`, the comparison also checks that each record's directory
- * exists. */
+ * exists, and that no chunk of a file is missing on all replicas. */
 QfsScrubRange *qfs_scrub_range_new(QfsScrubPass pass, gboolean verify, gboolean orphans);
 /* Frees a range comparison. `range` may be NULL. */
 void qfs_scrub_range_free(QfsScrubRange *range);

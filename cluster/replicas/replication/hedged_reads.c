@@ -103,6 +103,8 @@ static QfsNodeSet eligible_nodes(QfsCoordinator *c, const QfsAsk *ask) {
     return qfs_readable(c, ask->hash);
   case QFS_READ_CHUNKS:
   case QFS_READ_SEEK:
+  case QFS_READ_PATCHES:
+  case QFS_READ_GAP:
     return qfs_object_readable(c, ask->what.object, qfs_spans_newest(ask->what.spans));
   case QFS_READ_LIST:
   case QFS_READ_NUMBERED:

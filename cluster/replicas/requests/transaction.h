@@ -53,6 +53,8 @@ typedef struct {
      * after it without waiting for a quorum, this is the patch's sequence number. Otherwise 0. */
     guint64 patch_seq;
     gboolean may_patch, is_refused;
+    guint64 first_index; /* The chunk in which the request starts. */
+    guint8 patches[2];   /* QfsRequest.patches before the write, with the counts read so far. */
   } chunks;
 
   /* The search for the next chunk with data in the range that the plan clears (write_chunks.c). */

@@ -16,6 +16,8 @@
 #include "cluster/replicas/requests/transaction.h"
 #include "storage/broken.h"
 
+#include <string.h>
+
 #define CHUNKS_PER_MESSAGE 16
 #define EXTRA_ROWS_MAX 2 /* Enough for a small write that crosses the end of a chunk. */
 
@@ -164,6 +166,24 @@ static void send_patch_and_record(QfsTransaction *t, guint64 hash, gboolean dura
   qfs_commit_record(t);
 }
 
+/* Returns the element of QfsRequest.patches for chunk `index`. Only the first and the last chunk of a
+ * write can be changed in part. */
+static guint end_of_write(const QfsTransaction *t, guint64 index) {
+  return index != t->chunks.first_index;
+}
+
+static void report_patches(QfsTransaction *t) {
+  QfsRequest *request = t->op->request;
+  memset(request->patches, 0, sizeof request->patches);
+  for (guint i = 0; i < t->chunks.rows->len; i++) {
+    const QfsChunk *row = t->chunks.rows->pdata[i];
+    const guint end = end_of_write(t, row->index);
+    if (row->is_patch)
+      request->patches[end] = t->chunks.patches[end] + 1;
+    request->is_patched |= row->is_patch;
+  }
+}
+
 static void send_chunks(QfsTransaction *t) {
   const QfsRecord *record = t->txn.writes[0].record;
   guint64 hash = second_hash(t);
@@ -176,8 +196,7 @@ static void send_chunks(QfsTransaction *t) {
   t->op->sent = TRUE;
   t->op->step = commit_in_stable_view;
   qfs_objects_open_write(t->c);
-  for (guint i = 0; i < rows->len; i++)
-    t->op->request->is_patched |= ((const QfsChunk *)rows->pdata[i])->is_patch;
+  report_patches(t);
   if (rows->len == 1 && t->op->request->is_patched && is_with_record) {
     send_patch_and_record(t, hash, durable);
     return;
@@ -224,6 +243,15 @@ static gboolean may_patch(const QfsTransaction *t, gsize stored) {
          qfs_object_equal(write->base->object, write->record->object);
 }
 
+/* Returns the number of patches that the next chunk has, or QFS_PATCHES_UNKNOWN. */
+static guint next_patches(const QfsTransaction *t) {
+  return t->chunks.patches[end_of_write(t, next_planned(t)->index)];
+}
+
+static void set_next_patches(QfsTransaction *t, guint count) {
+  t->chunks.patches[end_of_write(t, next_planned(t)->index)] = (guint8)MIN(count, QFS_PATCHES_MAX);
+}
+
 static void add_patch(QfsTransaction *t) {
   const QfsLayoutChunk *planned = next_planned(t);
   QfsChunk *patch = chunk_new(t, planned->index);
@@ -233,10 +261,13 @@ static void add_patch(QfsTransaction *t) {
   g_ptr_array_add(t->chunks.rows, patch);
 }
 
-static void add_chunk(QfsTransaction *t, GBytes *base) {
+/* Adds the next chunk to the write. `stored` is its current content, or NULL. */
+static void add_chunk(QfsTransaction *t, const QfsChunk *stored) {
+  GBytes *base = stored != NULL ? stored->data : NULL;
   const QfsLayoutChunk *planned = next_planned(t);
   t->op->tries = 0;
-  if (base != NULL && may_patch(t, g_bytes_get_size(base))) {
+  if (base != NULL && may_patch(t, g_bytes_get_size(base)) && stored->n_patches < QFS_PATCHES_MAX) {
+    set_next_patches(t, stored->n_patches);
     add_patch(t);
     return;
   }
@@ -265,7 +296,7 @@ static void base_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
     qfs_op_finish(c, op, QFS_IO); /* The chunk is lost, and must not be replaced by zeros. */
   } else if (read->status == QFS_OK) {
     qfs_op_note_progress(c, op);
-    add_chunk(t, read->chunks[0] != NULL ? read->chunks[0]->data : NULL);
+    add_chunk(t, read->chunks[0]);
     /* The read of the old chunk row failed, but only its length was wanted, so the write can go
      * on without it. */
   } else if (!next_planned(t)->need_base) {
@@ -277,6 +308,27 @@ static void base_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   }
   make_chunks(c, op);
   qfs_op_unref(c, op);
+}
+
+static void patches_counted(QfsCoordinator *c, QfsRead *read, gpointer data) {
+  QfsOp *op = data;
+  QfsTransaction *t = op->extra;
+  /* After a failure, the chunk is read like one that is to be stored whole, which handles errors. */
+  if (!op->dead)
+    set_next_patches(t, read->status == QFS_OK ? read->n_patches : QFS_PATCHES_MAX);
+  make_chunks(c, op);
+  qfs_op_unref(c, op);
+}
+
+/* Asks one of `nodes` how many patches the next chunk has, which is cheaper than reading it. */
+static void count_patches(QfsTransaction *t, QfsNodeSet nodes) {
+  const QfsRecord *base = t->txn.writes[0].base;
+  const QfsRead what = {.kind = QFS_READ_PATCHES,
+                        .object = base->object,
+                        .index = next_planned(t)->index,
+                        .spans = g_bytes_ref(base->spans)};
+  qfs_hedged_reads_ask(t->c, &what, base->object.placement, nodes, 0, 1, patches_counted,
+                       qfs_op_ref(t->op));
 }
 
 static void restart_search(QfsTransaction *t) {
@@ -370,7 +422,9 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
     return;
   while (t->chunks.rows->len < plan->chunks->len) {
     const QfsLayoutChunk *planned = next_planned(t);
-    if (may_patch(t, planned->base_max) && (!plan->sparse || BROKEN(hole_patched))) {
+    const gboolean fits_patch =
+        may_patch(t, planned->base_max) && (!plan->sparse || BROKEN(hole_patched));
+    if (fits_patch && next_patches(t) < QFS_PATCHES_MAX) {
       add_patch(t);
       continue;
     }
@@ -379,6 +433,10 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
             ? qfs_object_readable(c, base->object, qfs_record_newest_write(base)) &
                   ~qfs_peers_silent_for_reads(c)
             : 0;
+    if (nodes != 0 && fits_patch && next_patches(t) == QFS_PATCHES_UNKNOWN) {
+      count_patches(t, nodes);
+      return;
+    }
     if (nodes != 0) {
       qfs_chunks_read(c, base, planned->index, 1, nodes, op->bad_at, base_read, qfs_op_ref(op));
       return;
@@ -398,6 +456,8 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
 void qfs_chunks_write(QfsTransaction *t) {
   const QfsRequest *request = t->op->request;
   t->chunks.may_patch = request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_PATCH);
+  t->chunks.first_index = request->offset / QFS_CHUNK_SIZE;
+  memcpy(t->chunks.patches, request->patches, sizeof t->chunks.patches);
   t->chunks.rows = qfs_chunks_new();
   restart_search(t);
   t->op->step = make_chunks;

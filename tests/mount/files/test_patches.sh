@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a small write inside a large file is stored as a patch of the same size, survives kill -9, and is later compacted into
-# its chunk. Compaction is invisible to readers and snapshots, and changes no time or timestamp.
+# Goal: a small write inside a large file is stored as a patch of the same size, survives kill -9, and is compacted into its
+# chunk once that has four patches. Compaction is invisible to readers and snapshots, and changes no time or timestamp.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 options=nodes=3,replicas=3,noatime,snapshot_interval=3600000ms
@@ -30,7 +30,7 @@ uncompacted() {
          (w.object_unique, w.idx) = (p.object_unique, p.idx) and
          cast(w.version as integer) > cast(p.version as integer)) ${2-}"
 }
-all_compacted() { [ "$(uncompacted 'count(*)')" = 0 ]; }
+all_compacted() { [ -z "$(uncompacted idx 'group by object_unique, idx having count(*) >= 4')" ]; }
 version() { stat -c '%s %b %y %z' "$mnt/$1" && getfattr --absolute-names --only-values -n user.quorumfs.version "$mnt/$1"; }
 
 mount_store $options,history=0 || exit 1
@@ -39,8 +39,8 @@ update file 200 1
 before=$(version file)
 passes "a file has the right content after small in-place writes" is_right file
 passes "the patches of a file are compacted" within 60 all_compacted
-has_rows() { [ "$(sql 1 'select count(*) from chunks')" = "$1" ]; }
-passes "each chunk is a single row after compaction" within 60 has_rows 16
+has_only_needed_rows() { [ "$(sql 1 'select count(*) from chunks')" = $((16 + $(uncompacted 'count(*)'))) ]; }
+passes "the rows that compaction has replaced are removed" within 60 has_only_needed_rows
 passes "the file reads the same after compaction" is_right file
 is "$(version file)" "$before" "compaction does not change the file's size, times or timestamp"
 
@@ -55,6 +55,21 @@ passes "a sparse file has the right content after small in-place writes" is_righ
 passes "the patches of a sparse file are compacted" within 60 all_compacted
 passes "the sparse file reads the same after compaction" is_right sparse
 rm "$mnt/sparse"
+
+# The fourth patch of chunk 1 shows that compaction has run, and has passed over chunk 0.
+make_file few
+poke() { for dir in "$mnt" "$work"; do printf x | dd of="$dir/few" bs=1 seek="$1" conv=notrunc status=none; done; }
+patches_of_few() { [ "$(uncompacted "idx || ':' || count(*)" 'and bytes = 1 group by idx')" = "$1" ]; }
+for offset in 1 2 3 70001 70002 70003 70004; do poke $offset; done
+passes "a chunk with three patches is not compacted" within 60 patches_of_few 0:3
+kill_daemon
+mount_store $options,history=0 || exit 1
+poke 4
+passes "the patches from before a crash count towards the four" within 60 patches_of_few ""
+passes "the file with few patches has the right content" is_right few
+rm "$mnt/few"
+has_one_object() { [ "$(sql 1 'select count(distinct object_unique) from chunks')" = 1 ]; }
+within 60 has_one_object
 
 update file 2000 4 "$daemon"
 kill_daemon

@@ -356,6 +356,7 @@ static QfsChunk *chunk_dup(const QfsChunk *chunk, gboolean with_data) {
   *copy = *chunk;
   copy->data = with_data ? g_bytes_ref(chunk->data) : NULL;
   copy->listed_bytes = chunk->data != NULL ? (guint32)g_bytes_get_size(chunk->data) : 0;
+  copy->is_listed_empty = copy->listed_bytes == 0 && !mem_chunk_is_bad(chunk);
   return copy;
 }
 

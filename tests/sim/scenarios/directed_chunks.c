@@ -171,6 +171,29 @@ static void test_pending_patch_is_dropped_after_delete(void) {
   harness_free(harness);
 }
 
+static void test_patch_limit_survives_restarts(void) {
+  /* The writer never knows the counts, and each write crosses the end of a chunk. */
+  Harness *harness = harness_new(3, 3);
+  g_autofree char *value = g_strnfill(3 * QFS_CHUNK_SIZE, 'v');
+  g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
+  for (guint i = 1; i <= QFS_PATCHES_MAX + 2; i++) {
+    QfsRequest *write = patch_request("key", QFS_CHUNK_SIZE - 1, "ww");
+    write->flags = QFS_WRITE_PATCH | QFS_WRITE_DURABLE;
+    write->patches[0] = write->patches[1] = QFS_PATCHES_UNKNOWN;
+    harness_submit(harness, write);
+    while (!harness_is_answered(write))
+      harness_run(harness, 1000);
+    g_assert_cmpuint(write->patches[0], ==, i % (QFS_PATCHES_MAX + 1));
+    g_assert_cmpuint(write->patches[1], ==, i % (QFS_PATCHES_MAX + 1));
+    g_assert_cmpint(harness_wait(harness, write), ==, QFS_OK);
+    if (i % 5 == 0) {
+      harness_lose_power(harness, 0);
+      g_assert_true(harness_start(harness));
+    }
+  }
+  harness_free(harness);
+}
+
 static void test_atime_update_waits_for_concurrent_write(void) {
   /* An atime update is submitted while a write of the same key is in flight. The update must not
    * complete before the write, because atime updates cause no change notification. */
@@ -326,6 +349,7 @@ void directed_chunks_add(void) {
               test_hard_linked_value_survives_power_failure);
   harness_add("/chunks/renamed-value-survives-power-failure",
               test_renamed_value_survives_power_failure);
+  harness_add("/chunks/patch-limit-survives-restarts", test_patch_limit_survives_restarts);
   harness_add("/chunks/atime-update-waits-for-concurrent-write",
               test_atime_update_waits_for_concurrent_write);
 }

@@ -479,6 +479,56 @@ static guint64 scrubs(Harness *harness) {
   return qfs_coordinator_scrubs(harness->coordinator);
 }
 
+static void assert_lost_file(Harness *harness, const char *key) {
+  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
+  qfs_coordinator_status(harness->coordinator, status);
+  g_assert_cmpuint(status->lost_files, ==, key != NULL);
+  g_assert_cmpstr(status->lost_names[0], ==, key);
+  qfs_engine_status_free(status);
+}
+
+static void scrub_and_settle(Harness *harness) {
+  const guint64 before = scrubs(harness);
+  g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL)), ==,
+                  QFS_OK);
+  harness_run(harness, 10 * HARNESS_SECOND);
+  g_assert_cmpuint(scrubs(harness), >, before);
+}
+
+static void test_scrub_reports_chunk_missing_everywhere(void) {
+  /* The record has moved to nodes that have none of its chunks. The report must follow a further
+   * rename, and end when the chunk is written again. */
+  Harness *harness = harness_new(6, 3);
+  g_autofree char *value = g_strnfill(3 * QFS_CHUNK_SIZE, 'v'),
+                  *from = harness_key(harness, "from", NODES(1, 2, 3)),
+                  *to = harness_key(harness, "to", NODES(4, 5, 6));
+  g_assert_cmpint(harness_put(harness, from, value), ==, QFS_OK);
+  g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(6));
+  lose_first_chunk(harness, 1);
+  lose_first_chunk(harness, 2);
+  scrub_and_settle(harness);
+  assert_lost_file(harness, NULL);
+  for (guint node = 1; node <= 3; node++)
+    lose_first_chunk(harness, node);
+  scrub_and_settle(harness);
+  assert_lost_file(harness, qfs_key_name(to));
+  g_assert_cmpint(harness_rename(harness, to, "key"), ==, QFS_OK);
+  harness_run(harness, 3 * HARNESS_SECOND);
+  assert_lost_file(harness, "key");
+  write_at(harness, 0, QFS_CHUNK_SIZE, 0);
+  harness_run(harness, 3 * HARNESS_SECOND);
+  assert_lost_file(harness, NULL);
+  harness_free(harness);
+}
+
+static void test_scrub_accepts_holes(void) {
+  Harness *harness = harness_with_sparse_value();
+  scrub_and_settle(harness);
+  assert_lost_file(harness, NULL);
+  harness_free(harness);
+}
+
 static void test_overdue_scrub_starts_after_a_restart(void) {
   /* The daemon is restarted more often than the scrub period. An overdue scrub must begin soon
    * after a start, and a scrub that is not due must not. */
@@ -770,6 +820,9 @@ void directed_corruption_add(void) {
   harness_add("/corruption/read-finds-rows-lost-by-one-replica",
               test_read_finds_rows_lost_by_one_replica);
   harness_add("/corruption/missing-chunk-is-not-a-hole", test_missing_chunk_is_not_a_hole);
+  harness_add("/corruption/scrub-reports-chunk-missing-everywhere",
+              test_scrub_reports_chunk_missing_everywhere);
+  harness_add("/corruption/scrub-accepts-holes", test_scrub_accepts_holes);
   harness_add("/corruption/get-ignores-large-value-outdated-on-one-replica",
               test_get_ignores_large_value_outdated_on_one_replica);
   harness_add("/corruption/scrub-restores-write-lost-by-two-replicas",

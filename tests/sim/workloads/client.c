@@ -309,6 +309,8 @@ static QfsRequest *write_request(SimClient *client, const SimOp *op) {
     request->flags = QFS_WRITE_APPEND;
   if (op->id % 4 != 0)
     request->flags |= QFS_WRITE_PATCH;
+  if (op->id % 4 == 1)
+    request->patches[0] = request->patches[1] = QFS_PATCHES_UNKNOWN;
   request->offset = (guint64)op->first * SIM_CELL;
   request->data = bytes_of(op);
   set_write_flags(op, request);
