@@ -180,6 +180,14 @@ typedef struct {
   GBytes *data;
 } QfsChunk;
 
+/* Returns the position after which a listing starts with the rows of chunk `index` of `object`. */
+static inline QfsChunk qfs_chunk_before(QfsObjectId object, guint64 index) {
+  /* The decrement cannot underflow, because the `unique` field of an object ID is never 0. */
+  object.unique -= index == 0;
+  return (QfsChunk){
+      .object = object, .index = index > 0 ? index - 1 : G_MAXINT64, .version = G_MAXUINT64};
+}
+
 /* Returns the XXH3 checksum of a chunk row, using `data` in place of chunk->data. */
 guint64 qfs_chunk_checksum(const QfsChunk *chunk, GBytes *data);
 void qfs_chunk_free(QfsChunk *chunk); /* Accepts NULL. */
@@ -379,6 +387,10 @@ typedef struct {
    * starts after `after`, or at the first chunk if that is NULL. */
   gboolean (*chunk_list)(QfsReplica *self, const QfsChunk *after, guint limit, GPtrArray *out,
                          gboolean *out_more, GError **error);
+  /* Advances *index past the chunks of `object` that have only empty rows with write numbers up to
+   * `newest`, or no rows. It may stop early, and sets G_MAXINT64 if no other chunk follows. */
+  gboolean (*chunk_skip_empty)(QfsReplica *self, QfsObjectId object, guint64 newest, guint64 *index,
+                               GError **error);
   /* Appends to `out` the records that refer to the chunks of `object`, without their inline
    * data. */
   gboolean (*object_records)(QfsReplica *self, QfsObjectId object, GPtrArray *out, GError **error);

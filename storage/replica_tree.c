@@ -65,8 +65,7 @@ static void put_bytes(guint8 *buffer, guint64 from, guint64 to, guint64 at, GByt
 static gboolean has_chunks(QfsReplica *replica, QfsObjectId object, gboolean *out_has,
                            GError **error) {
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_chunk_free);
-  const QfsChunk before = {
-      .object = {object.placement, object.unique - 1}, .index = G_MAXINT64, .version = G_MAXUINT64};
+  const QfsChunk before = qfs_chunk_before(object, 0);
   gboolean more;
   if (!replica->ops->chunk_list(replica, &before, 1, rows, &more, error))
     return FALSE;

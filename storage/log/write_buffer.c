@@ -620,6 +620,7 @@ static const QfsReplicaOps buffer_ops = {
     .chunk_repair = chunk_repair,
     .chunk_walk = chunk_walk,
     .chunk_list = qfs_buffer_chunk_list,
+    .chunk_skip_empty = qfs_buffer_chunk_skip_empty,
     .object_records = object_records,
     .intent_put = intent_put,
     .intent_get = qfs_buffer_intent_get,

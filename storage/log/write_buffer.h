@@ -26,7 +26,7 @@
  *      hold a consistent older state.
  *
  * A reader sees buffered changes in record_get, record_list, numbered, chunk_get, chunk_list,
- * intent_get and intent_list. Its scans (record_scan, tombstone_scan, record_walk,
+ * chunk_skip_empty, intent_get and intent_list. Its scans (record_scan, tombstone_scan, record_walk,
  * object_records, chunk_scan, chunk_walk) see only the tables, as the sqlite3 shell does.
  *
  * This layer implements qfs_sqlite_replica_open and qfs_sqlite_replica_open_reader.

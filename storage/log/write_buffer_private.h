@@ -124,6 +124,8 @@ gboolean qfs_buffer_chunk_get(QfsReplica *replica, QfsObjectId object, guint64 i
                               GError **error);
 gboolean qfs_buffer_chunk_list(QfsReplica *replica, const QfsChunk *after, guint limit,
                                GPtrArray *out, gboolean *out_more, GError **error);
+gboolean qfs_buffer_chunk_skip_empty(QfsReplica *replica, QfsObjectId object, guint64 newest,
+                                     guint64 *index, GError **error);
 gboolean qfs_buffer_intent_get(QfsReplica *replica, guint64 id, GPtrArray **out_records,
                                GError **error);
 gboolean qfs_buffer_intent_list(QfsReplica *replica, GArray *out_ids, GError **error);

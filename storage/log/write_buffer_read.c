@@ -305,6 +305,25 @@ gboolean qfs_buffer_chunk_list(QfsReplica *replica, const QfsChunk *after, guint
   return TRUE;
 }
 
+/* Stops at any buffered row of the object, even an empty one. */
+gboolean qfs_buffer_chunk_skip_empty(QfsReplica *replica, QfsObjectId object, guint64 newest,
+                                     guint64 *index, GError **error) {
+  QfsWriteBuffer *self = qfs_buffer_of(replica);
+  const QfsChunk before = qfs_chunk_before(object, *index);
+  if (!qfs_buffer_prepare_scan(self, error))
+    return FALSE;
+  g_autoptr(GArray) buffer = qfs_buffer_is_writer(self)
+                                 ? NULL
+                                 : qfs_memtable_chunks(qfs_buffer_memtable(self), &before, 1);
+  if (!qfs_buffer_ops(self)->chunk_skip_empty(self->tables, object, newest, index, error))
+    return FALSE;
+  const QfsChunk *first =
+      buffer != NULL && buffer->len > 0 ? &g_array_index(buffer, QfsLocatedChunk, 0).chunk : NULL;
+  if (first != NULL && qfs_object_equal(first->object, object))
+    *index = MIN(*index, first->index);
+  return TRUE;
+}
+
 /* ---- intents (decided multi-key transactions) ---- */
 
 /* Returns the buffered changes, which the caller searches for intents (decided multi-key

@@ -411,6 +411,20 @@ gboolean qfs_chunk_store_list(QfsReplica *replica, const QfsChunk *after, guint 
                                       FALSE, limit, out, out_more, error);
 }
 
+gboolean qfs_chunk_store_skip_empty(QfsReplica *replica, QfsObjectId object, guint64 newest,
+                                    guint64 *index, GError **error) {
+  const QfsChunk from = {.object = object, .index = *index, .version = newest};
+  gboolean row;
+  g_autoptr(QfsCursor) cursor =
+      find_exact(qfs_connection(replica), QFS_SQL_CHUNK_SKIP_EMPTY, &from, &row, error);
+
+  if (cursor == NULL)
+    return FALSE;
+  /* A corrupt index entry must not send the caller backwards. */
+  *index = row ? CLAMP(qfs_column_u64(cursor, 0), from.index, (guint64)G_MAXINT64) : G_MAXINT64;
+  return TRUE;
+}
+
 gboolean qfs_chunk_store_scan(QfsReplica *replica, guint64 after_seq, const QfsChunk *after,
                               gboolean with_data, guint limit, GPtrArray *out, gboolean *out_more,
                               GError **error) {

@@ -26,6 +26,8 @@ gboolean qfs_chunk_store_scan(QfsReplica *replica, guint64 after_seq, const QfsC
                               GError **error);
 gboolean qfs_chunk_store_list(QfsReplica *replica, const QfsChunk *after, guint limit,
                               GPtrArray *out, gboolean *out_more, GError **error);
+gboolean qfs_chunk_store_skip_empty(QfsReplica *replica, QfsObjectId object, guint64 newest,
+                                    guint64 *index, GError **error);
 /* Stores the row of a chunk whose data is already in the chunk file. */
 gboolean qfs_chunk_store_put_located(QfsReplica *replica, const QfsLocatedChunk *located,
                                      GError **error);

@@ -166,6 +166,10 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
         "SELECT " CHUNK_HEAD ", " CHUNK_LENGTH " FROM chunk"
         " WHERE (object_placement, object_unique, idx, version) > (?2, ?3, ?4, ?5)"
         " ORDER BY object_placement, object_unique, idx, version",
+    /* A placeholder has no bytes either, but it is not a hole. */
+    [QFS_SQL_CHUNK_SKIP_EMPTY] =
+        "SELECT idx FROM chunk WHERE " CHUNK_IS " AND idx >= ?3"
+        " AND (version > ?4 OR checksum = 0 OR " CHUNK_LENGTH " <> 0) ORDER BY idx LIMIT 1",
     [QFS_SQL_CHUNK_PLACEHOLDERS] = "SELECT " CHUNK_HEAD " FROM chunk WHERE checksum = 0",
     [QFS_SQL_CHUNK_CLEAR] = "DELETE FROM chunk",
     [QFS_SQL_CHUNK_LOCATION] = "SELECT " CHUNK_LOCATION " FROM chunk"

@@ -420,6 +420,7 @@ static const QfsReplicaOps sqlite_ops = {
     .chunk_repair = qfs_chunk_store_repair,
     .chunk_walk = qfs_chunk_store_walk,
     .chunk_list = qfs_chunk_store_list,
+    .chunk_skip_empty = qfs_chunk_store_skip_empty,
     .object_records = qfs_record_store_object_records,
     .intent_put = qfs_intent_store_put,
     .intent_get = qfs_intent_store_get,

@@ -57,6 +57,20 @@ static void seek_does_not_read_removed_chunks(Fixture *fixture, gconstpointer da
   g_assert_cmpuint(before->index, ==, 1);
 }
 
+static void replica_skips_only_chunks_without_data(Fixture *fixture, gconstpointer data) {
+  QfsReplica *replica = fixture->replica;
+  for (guint i = 0; i < 10; i++)
+    put_chunk(replica, object, i, i == 7 ? 3 : 2, 2, "");
+  put_chunk(replica, object, 4, 1, 1, "hidden");
+  put_chunk(replica, (QfsObjectId){7, 2}, 20, 1, 1, "other");
+  const guint64 steps[][2] = {{0, 4}, {4, 4}, {5, 7}, {8, G_MAXINT64}};
+  for (guint i = 0; i < G_N_ELEMENTS(steps); i++) {
+    guint64 index = steps[i][0];
+    g_assert_true(replica->ops->chunk_skip_empty(replica, object, 2, &index, NULL));
+    g_assert_cmpuint(index, ==, steps[i][1]);
+  }
+}
+
 static void seek_stops_at_a_placeholder(Fixture *fixture, gconstpointer data) {
   put_chunk(fixture->replica, object, 0, 1, 1, "");
   put_row(fixture->replica, (QfsChunk){.index = 1, .version = 1});
@@ -83,6 +97,8 @@ static void patches_need_a_whole_row(Fixture *fixture, gconstpointer data) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   ADD("/chunk-survey/seek-does-not-read-removed-chunks", seek_does_not_read_removed_chunks);
+  ADD("/chunk-survey/replica-skips-only-chunks-without-data",
+      replica_skips_only_chunks_without_data);
   ADD("/chunk-survey/seek-stops-at-a-placeholder", seek_stops_at_a_placeholder);
   ADD("/chunk-survey/patches-need-a-whole-row", patches_need_a_whole_row);
   return g_test_run();

@@ -12,15 +12,10 @@ void qfs_chunk_survey_init(QfsChunkSurvey *survey, QfsReplica *replica, QfsObjec
       .spans = spans,
       .end = end,
       .object = object,
-      .last = {.object = object, .index = index - 1, .version = G_MAXUINT64},
+      .last = qfs_chunk_before(object, index),
       .page = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_chunk_free),
       .has_more = TRUE,
   };
-  if (index == 0) {
-    /* The decrement cannot underflow, because the `unique` field of an object ID is never 0. */
-    survey->last.object.unique--;
-    survey->last.index = G_MAXINT64;
-  }
 }
 
 void qfs_chunk_survey_clear(QfsChunkSurvey *survey) {

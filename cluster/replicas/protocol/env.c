@@ -142,24 +142,34 @@ static void start_survey(QfsChunkSurvey *survey, const QfsRead *read, QfsReplica
   qfs_chunk_survey_init(survey, replica, read->object, read->spans, read->index, end);
 }
 
-/* Advances read->index to the next chunk that may have data, or to read->end. A removed chunk keeps
- * an empty row, which may be all that hides older data, and a file can have any number of these. */
-static gboolean skip_holes(QfsRead *read, QfsChunkSurvey *survey, GError **error) {
+/* Advances read->index to the next chunk that may have data, or to read->end, and adds the rows that
+ * it has listed to *n_rows. A removed chunk keeps an empty row, which may be all that hides older
+ * data, and a file can have any number of these. The replica skips them in one query, except those
+ * that do hide data, as for a snapshot. */
+static gboolean skip_holes(QfsRead *read, QfsReplica *replica, guint *n_rows, GError **error) {
+  if (!replica->ops->chunk_skip_empty(replica, read->object, qfs_spans_newest(read->spans),
+                                      &read->index, error))
+    return FALSE;
+  read->index = MIN(read->index, read->end);
+  if (read->index == read->end)
+    return TRUE;
+  g_auto(QfsChunkSurvey) survey;
   QfsChunkSummary chunk;
+  start_survey(&survey, read, replica, read->end);
   do {
-    if (!qfs_chunk_survey_next(survey, &chunk, error))
+    if (!qfs_chunk_survey_next(&survey, &chunk, error))
       return FALSE;
-  } while (chunk.is_empty && survey->n_rows < LISTED_ROWS_MAX);
+  } while (chunk.is_empty && survey.n_rows < LISTED_ROWS_MAX);
   read->index = chunk.index;
+  *n_rows += survey.n_rows;
   return TRUE;
 }
 
 static gboolean seek_chunks(QfsRead *read, QfsReplica *replica, GError **error) {
-  g_auto(QfsChunkSurvey) survey;
-  start_survey(&survey, read, replica, read->end);
-  for (guint n = 0;
-       n < SEEK_CHUNKS_MAX && survey.n_rows < LISTED_ROWS_MAX && read->index < read->end; n++) {
-    if (!read->hole && !skip_holes(read, &survey, error))
+  guint n_rows = 0;
+  for (guint n = 0; n < SEEK_CHUNKS_MAX && n_rows < LISTED_ROWS_MAX && read->index < read->end;
+       n++) {
+    if (!read->hole && !skip_holes(read, replica, &n_rows, error))
       return FALSE;
     if (read->index == read->end)
       return TRUE;

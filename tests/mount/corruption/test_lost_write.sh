@@ -114,6 +114,10 @@ done
 
 mount_after undo_on "delete from chunk where idx = 1" 1 2 3
 fails_with 1 "Input/output error" "a chunk that all nodes lack is not taken for a hole" cat "$mnt/replaced1"
+output=$("$QUORUMFS" scrub "$mnt")
+is $? 1 "scrub fails if all nodes lack a chunk"
+has "$("$QUORUMFS" status --json "$mnt")" '"replaced1"' "and status then names the file"
+has "$output" "unrecoverable in" "scrub counts it as unrecoverable"
 
 # ---- caches ----
 # Two nodes lose the writes and the third is down, so that every read certainly returns the older state. Storing an

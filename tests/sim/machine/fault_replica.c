@@ -380,6 +380,10 @@ static gboolean fault_chunk_list(QfsReplica *self, const QfsChunk *after, guint 
                                  GPtrArray *out, gboolean *more, GError **error) {
   PASS(step, chunk_list, after, limit, out, more);
 }
+static gboolean fault_chunk_skip_empty(QfsReplica *self, QfsObjectId object, guint64 newest,
+                                       guint64 *index, GError **error) {
+  PASS(step, chunk_skip_empty, object, newest, index);
+}
 static gboolean fault_object_records(QfsReplica *self, QfsObjectId object, GPtrArray *out,
                                      GError **error) {
   PASS(step, object_records, object, out);
@@ -456,6 +460,7 @@ static const QfsReplicaOps fault_ops = {
     .object_drop = fault_object_drop,
     .chunk_scan = fault_chunk_scan,
     .chunk_list = fault_chunk_list,
+    .chunk_skip_empty = fault_chunk_skip_empty,
     .object_records = fault_object_records,
     .intent_put = fault_intent_put,
     .intent_get = fault_intent_get,

@@ -546,6 +546,25 @@ static gboolean mem_chunk_list(QfsReplica *self, const QfsChunk *after, guint li
   return TRUE;
 }
 
+static gboolean mem_chunk_skip_empty(QfsReplica *self, QfsObjectId object, guint64 newest,
+                                     guint64 *index, GError **error) {
+  const QfsChunk before = qfs_chunk_before(object, *index);
+  GTreeNode *at = g_tree_upper_bound(disk_of(self)->chunks, &before);
+  for (; at != NULL; at = g_tree_node_next(at)) {
+    const QfsChunk *row = g_tree_node_value(at);
+    if (!qfs_object_equal(row->object, object))
+      break;
+    if (!is_chunk_reachable(row, error))
+      return FALSE;
+    if (row->version > newest || mem_chunk_is_bad(row) || g_bytes_get_size(row->data) > 0) {
+      *index = row->index;
+      return TRUE;
+    }
+  }
+  *index = G_MAXINT64;
+  return TRUE;
+}
+
 static gboolean mem_object_records(QfsReplica *self, QfsObjectId object, GPtrArray *out,
                                    GError **error) {
   if (!has_no_placeholder(self, error))
@@ -688,6 +707,7 @@ static const QfsReplicaOps mem_ops = {
     .object_drop = mem_object_drop,
     .chunk_scan = mem_chunk_scan,
     .chunk_list = mem_chunk_list,
+    .chunk_skip_empty = mem_chunk_skip_empty,
     .object_records = mem_object_records,
     .intent_put = mem_intent_put,
     .intent_get = mem_intent_get,
