@@ -39,6 +39,7 @@ struct QfsScrubRange {
   /* Maps a directory number to one QfsRecord in that directory. NULL if this scrub does not
    * search for lost directories and lost chunks. */
   GHashTable *children;
+  GPtrArray *large_files; /* The records in the range whose chunks are to be looked for. */
   Stage stage;
   /* The range starts after `at` and ends with `until`. An empty `until` extends the range to the
    * last row. */
@@ -72,6 +73,7 @@ QfsScrubRange *qfs_scrub_range_new(QfsScrubPass pass, gboolean verify, gboolean 
   s->verify = verify;
   if (orphans && pass == QFS_SCRUB_RECORDS)
     s->children = g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)qfs_record_unref);
+  s->large_files = qfs_records_new();
   s->differing = g_array_new(FALSE, FALSE, sizeof(QfsNodeSet));
   return s;
 }
@@ -93,6 +95,7 @@ void qfs_scrub_range_free(QfsScrubRange *s) {
   clear_sums(s);
   clear_places(s);
   g_array_unref(s->differing);
+  g_ptr_array_unref(s->large_files);
   g_clear_pointer(&s->rows, g_array_unref);
   g_clear_pointer(&s->records, g_ptr_array_unref);
   g_clear_pointer(&s->children, g_hash_table_unref);
@@ -133,15 +136,15 @@ static void shorten(QfsScrubRange *s, const QfsMessage *reply) {
   }
 }
 
-/* Remembers a record of each directory, and queues the search for lost chunks of each large file. */
-static void note_records(QfsCoordinator *c, QfsScrubRange *s, const QfsMessage *reply) {
+/* Remembers a record of each directory, and the large files. */
+static void note_records(QfsScrubRange *s, const QfsMessage *reply) {
   for (guint i = 0; s->children != NULL && reply->records != NULL && i < reply->records->len; i++) {
     QfsRecord *child = reply->records->pdata[i];
     const guint64 dir = qfs_key_dir(child->key);
     if (dir > QFS_ROOT_NUMBER && !g_hash_table_contains(s->children, (gpointer)(gsize)dir))
       g_hash_table_insert(s->children, (gpointer)(gsize)dir, qfs_record_ref(child));
     if (qfs_record_needs_all_chunks(child) && !BROKEN(scrub_ignores_lost_chunks))
-      qfs_repair_check_chunks(c, child);
+      g_ptr_array_add(s->large_files, qfs_record_ref(child));
   }
 }
 
@@ -151,7 +154,7 @@ static void summed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
     return;
   g_clear_pointer(&s->sums[peer->index], g_ptr_array_unref);
   s->sums[peer->index] = g_ptr_array_ref(reply->digest.digests);
-  note_records(c, s, reply);
+  note_records(s, reply);
   qfs_repair_bad_rows(c, peer, reply);
   if (s->stage != STAGE_LIST)
     c->scrub_state.rows += reply->digest.n_examined;
@@ -370,6 +373,7 @@ void qfs_scrub_range_begin(QfsCoordinator *c, QfsScrubRange *s, const QfsScrubPl
                            guint rows) {
   clear_sums(s);
   clear_places(s);
+  g_ptr_array_set_size(s->large_files, 0);
   s->at.key = g_strdup(at->key);
   s->at.chunk = at->chunk;
   s->nodes = c->view.in_sync;
@@ -390,16 +394,27 @@ static void orphans_searched(QfsCoordinator *c, gboolean all, gpointer data) {
     qfs_scrub_interrupt(c);
 }
 
-/* Searches for lost directories once all record repairs have finished. Before that, a row on a
- * single node may be a leftover and not a real directory entry. */
+static void check_large_files(QfsCoordinator *c, const QfsScrubRange *s) {
+  for (guint i = 0; i < s->large_files->len; i++) {
+    const QfsRecord *record = s->large_files->pdata[i];
+    /* The range may have been shortened after a node had named the file. */
+    if (!has_end(s) || qfs_key_order(record->key, s->until.key) <= 0)
+      qfs_repair_check_chunks(c, record);
+  }
+}
+
+/* Searches for lost directories and chunks once all record repairs have finished. Before that, a row
+ * may be a leftover and not a real directory entry, or an outdated version whose chunks are gone. */
 static void search_orphans(QfsCoordinator *c, gpointer data) {
   QfsScrubRange *s = comparison_of_ticket(c, data);
   if (s == NULL)
     return;
-  if (qfs_repairs_have_records(c))
+  if (qfs_repairs_have_records(c)) {
     qfs_waiters_add(&c->repair.waiters, search_orphans, qfs_ticket_new(s->id));
-  else
-    qfs_lost_directories_search(c, s->children, orphans_searched, qfs_ticket_new(s->id));
+    return;
+  }
+  check_large_files(c, s);
+  qfs_lost_directories_search(c, s->children, orphans_searched, qfs_ticket_new(s->id));
 }
 
 static void list_next(QfsCoordinator *c, QfsScrubRange *s) {
