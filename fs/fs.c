@@ -203,7 +203,11 @@ static struct fuse_session *session_new(const QfsFsConfig *config, QfsFs *fs) {
     fuse_opt_add_arg(&args, config->fuse_options[i]);
   }
   struct fuse_lowlevel_ops ops = {.init = op_init};
-  qfs_ops_read_write_init(&ops);
+  qfs_ops_open_init(&ops);
+  qfs_ops_read_init(&ops);
+  qfs_ops_write_init(&ops);
+  qfs_ops_copy_range_init(&ops);
+  qfs_ops_fsync_init(&ops);
   qfs_ops_fallocate_init(&ops);
   qfs_ops_namespace_init(&ops);
   qfs_ops_link_init(&ops);
@@ -276,7 +280,6 @@ static void serving(QfsFs *fs) {
 
 static const QfsFsHooks hooks = {
     .serving = serving,
-    .dir_handle_unref = qfs_dir_handle_unref,
     .control_count_request = qfs_control_count_request,
     .control_mode = qfs_control_mode,
     .control_size = qfs_control_size,

@@ -167,19 +167,19 @@ static void replace_pin(gpointer data) {
   qfs_call_run(call);
 }
 
-gboolean qfs_call_pin_first_locked(QfsCall *call, QfsRecord *record) {
+QfsFlow qfs_call_pin_first_locked(QfsCall *call, QfsRecord *record) {
   QfsFs *fs = call->fs;
   QfsRecord *old = call->pin;
   if (record == old)
-    return FALSE;
+    return QFS_PROCEED;
   call->pin = record != NULL ? qfs_record_ref(record) : NULL;
   if (qfs_object_equal(object_of(old), object_of(record))) {
     qfs_record_unref(old);
-    return FALSE;
+    return QFS_PROCEED;
   }
   call->next.record = old;
   qfs_fs_defer_locked(fs, replace_pin, call);
-  return TRUE;
+  return QFS_SUSPENDED;
 }
 
 void qfs_fs_drop_pins(QfsFs *fs, GSList *pins) {
@@ -431,22 +431,18 @@ void qfs_call_start_change(QfsCall *call, QfsCallRun start) {
   run_after_closings(call);
 }
 
-gboolean qfs_call_publish_first_locked(QfsCall *call, QfsInode *inode, QfsPublish what) {
+QfsFlow qfs_call_publish_first_locked(QfsCall *call, QfsInode *inode, QfsPublish what) {
   if (inode == NULL)
-    return FALSE;
-  if (call->failure != QFS_OK) {
-    qfs_call_reply_status_locked(call, "deferred creation or truncation", call->failure);
-    return TRUE;
-  }
+    return QFS_PROCEED;
+  if (call->failure != QFS_OK)
+    return qfs_call_reply_status_locked(call, "deferred creation or truncation", call->failure);
   const gboolean publishes =
       what == QFS_PUBLISH_ALL || (what == QFS_PUBLISH_CREATION && inode->pending);
-  if (inode->blocked > 0 || (publishes && qfs_inode_is_committing_locked(inode))) {
-    qfs_call_park_locked(call, inode, 0);
-    return TRUE;
-  }
+  if (inode->blocked > 0 || (publishes && qfs_inode_is_committing_locked(inode)))
+    return qfs_call_park_locked(call, inode, 0);
   if (publishes && qfs_inode_publish_pending_locked(inode)) {
     start_publication_locked(call->fs, inode, NULL, call);
-    return TRUE;
+    return QFS_SUSPENDED;
   }
-  return FALSE;
+  return QFS_PROCEED;
 }

@@ -158,9 +158,8 @@ void qfs_inode_clear_publish_pending_locked(QfsFs *fs, QfsInode *inode);
 void qfs_inode_end_replacing_locked(QfsFs *fs, QfsInode *inode, const QfsHandle *writer);
 
 /* Pins `record` (which may be NULL) for the call, so that its chunks are not garbage-collected, and
- * releases the call's previous pin. Returns FALSE if the engine's pins need no update. Otherwise
- * returns TRUE, and the call runs again after the update. */
-gboolean qfs_call_pin_first_locked(QfsCall *call, QfsRecord *record);
+ * releases the call's previous pin. Suspends the call if the engine's pins need an update. */
+QfsFlow qfs_call_pin_first_locked(QfsCall *call, QfsRecord *record);
 /* Unpins each record in `pins`, which allows its chunks to be garbage-collected. Also releases
  * the records and frees the list. */
 void qfs_fs_drop_pins(QfsFs *fs, GSList *pins);
@@ -188,10 +187,7 @@ typedef enum { QFS_PUBLISH_NOTHING, QFS_PUBLISH_CREATION, QFS_PUBLISH_ALL } QfsP
 /* Prepares `inode` (which may be NULL) for an operation that looks it up or changes it. The call
  * first waits for any exclusive operation on the inode. It then waits while the inode's deferred
  * changes are stored; `what` selects none, only a creation, or both creation and truncation.
- *
- * Returns FALSE if the caller may proceed. Returns TRUE if the call is waiting or has received an
- * error reply because storing failed.
- */
-gboolean qfs_call_publish_first_locked(QfsCall *call, QfsInode *inode, QfsPublish what);
+ * If storing fails, so does the call. */
+QfsFlow qfs_call_publish_first_locked(QfsCall *call, QfsInode *inode, QfsPublish what);
 
 G_END_DECLS

@@ -8,11 +8,11 @@
 
 /* --- Waiting --- */
 
-static gboolean truncates(const QfsCall *open) {
+static gboolean truncates(const QfsOpenCall *open) {
   return (open->fi.flags & O_TRUNC) != 0 || open->has_truncated;
 }
 
-static gboolean conflicts(const QfsHandle *handle, const QfsCall *open) {
+static gboolean conflicts(const QfsHandle *handle, const QfsOpenCall *open) {
   switch (handle->lease) {
   case QFS_LEASE_READ:
     return truncates(open);
@@ -27,53 +27,42 @@ static gboolean conflicts(const QfsHandle *handle, const QfsCall *open) {
 }
 
 /* Returns the newest open handle through which the calling thread holds a lease, or NULL. */
-static QfsHandle *own_lease_locked(const QfsCall *open) {
-  for (const GList *l = open->inode->handles.tail; l != NULL; l = l->prev) {
+static QfsHandle *own_lease_locked(const QfsOpenCall *open) {
+  for (const GList *l = open->call.inode->handles.tail; l != NULL; l = l->prev) {
     QfsHandle *handle = l->data;
     if (handle->lease != QFS_LEASE_NONE && !handle->closed &&
-        qfs_handle_was_opened_by(handle, open->thread))
+        qfs_handle_was_opened_by(handle, open->call.thread))
       return handle;
   }
   return NULL;
 }
 
-static gboolean is_behind_conflicting_open_locked(const QfsCall *open) {
-  for (const GList *l = open->inode->openers.head; l != NULL && l->data != open; l = l->next)
+static gboolean is_behind_conflicting_open_locked(const QfsOpenCall *open) {
+  for (const GList *l = open->call.inode->openers.head; l != NULL && l->data != open; l = l->next)
     if (truncates(open) || truncates(l->data))
       return TRUE;
   return FALSE;
 }
 
-static gboolean must_wait_locked(const QfsCall *open) {
-  for (const GList *l = open->inode->handles.head; l != NULL; l = l->next)
-    if (conflicts(l->data, open) && !qfs_handle_was_opened_by(l->data, open->thread))
+static gboolean must_wait_locked(const QfsOpenCall *open) {
+  for (const GList *l = open->call.inode->handles.head; l != NULL; l = l->next)
+    if (conflicts(l->data, open) && !qfs_handle_was_opened_by(l->data, open->call.thread))
       return TRUE;
   return is_behind_conflicting_open_locked(open) && own_lease_locked(open) == NULL;
 }
 
-gboolean qfs_lease_wait_locked(QfsCall *call) {
-  const gboolean is_write_only = (call->fi.flags & O_ACCMODE) == O_WRONLY;
-  if (call->has_truncated || (is_write_only && !truncates(call)))
-    return FALSE;
-  const gboolean waits = must_wait_locked(call);
+QfsFlow qfs_lease_wait_locked(QfsOpenCall *open) {
+  const gboolean is_write_only = (open->fi.flags & O_ACCMODE) == O_WRONLY;
+  if (open->has_truncated || (is_write_only && !truncates(open)))
+    return QFS_PROCEED;
+  const gboolean waits = must_wait_locked(open);
   /* An open that truncates immediately gets its lease only afterwards. Until then, its place in
    * the queue keeps readers away from the empty file. */
-  if (!call->queued && (waits || (truncates(call) && !is_write_only))) {
-    call->queued = TRUE;
-    g_queue_push_tail_link(&call->inode->openers, &call->opener_link);
+  if (!open->is_queued && (waits || (truncates(open) && !is_write_only))) {
+    open->is_queued = TRUE;
+    g_queue_push_tail(&open->call.inode->openers, open);
   }
-  if (!waits)
-    return FALSE;
-  qfs_call_park_locked(call, call->inode, 0);
-  return TRUE;
-}
-
-GSList *qfs_lease_leave_queue_locked(QfsCall *call) {
-  if (!call->queued)
-    return NULL;
-  g_queue_unlink(&call->inode->openers, &call->opener_link);
-  call->queued = FALSE;
-  return qfs_inode_wake_locked(call->inode);
+  return waits ? qfs_call_park_locked(&open->call, open->call.inode, 0) : QFS_PROCEED;
 }
 
 /* --- Expiry --- */
@@ -132,9 +121,9 @@ static void leases_due(gpointer data) {
 
 /* --- Granting and ending --- */
 
-void qfs_lease_grant_locked(const QfsCall *call, QfsHandle *handle) {
-  QfsFs *fs = call->fs;
-  const QfsLease lease = truncates(call)                        ? QFS_LEASE_WRITE
+void qfs_lease_grant_locked(const QfsOpenCall *open, QfsHandle *handle) {
+  QfsFs *fs = open->call.fs;
+  const QfsLease lease = truncates(open)                        ? QFS_LEASE_WRITE
                          : handle->writer == QFS_WRITER_PENDING ? QFS_LEASE_CREATE
                          : handle->kind == QFS_HANDLE_READER    ? QFS_LEASE_READ
                                                                 : QFS_LEASE_NONE;
@@ -142,7 +131,7 @@ void qfs_lease_grant_locked(const QfsCall *call, QfsHandle *handle) {
     return;
   /* A thread that has overtaken waiting opens keeps its earlier deadline, or it could starve them
    * by opening the file again and again. A reader that starts to overwrite needs a full lease. */
-  QfsHandle *earlier = is_behind_conflicting_open_locked(call) ? own_lease_locked(call) : NULL;
+  QfsHandle *earlier = is_behind_conflicting_open_locked(open) ? own_lease_locked(open) : NULL;
   if (earlier != NULL && (lease == QFS_LEASE_READ || earlier->lease == QFS_LEASE_WRITE)) {
     handle->lease_until_us = earlier->lease_until_us;
     g_queue_insert_after_link(&fs->leases, &earlier->lease_link, &handle->lease_link);
@@ -164,7 +153,9 @@ GSList *qfs_lease_call_ended_locked(QfsCall *call) {
   QfsHandle *handle = call->handle;
   if (handle == NULL || handle->lease != QFS_LEASE_READ || handle->cached ||
       handle->reader == QFS_READER_UNUSED)
-    return qfs_lease_leave_queue_locked(call);
+    return call->inode != NULL && g_queue_remove(&call->inode->openers, call)
+               ? qfs_inode_wake_locked(call->inode)
+               : NULL;
   qfs_lease_end_locked(call->fs, handle);
   return qfs_inode_wake_locked(handle->inode);
 }

@@ -26,19 +26,16 @@
 #pragma once
 
 #include "fs/file/handle.h"
+#include "fs/file/open_call.h"
 
 G_BEGIN_DECLS
 
-/* Parks the open `call` if it must wait for a lease or for an earlier open. Returns TRUE if the
- * call was parked. The call keeps its place in the inode's queue until
- * qfs_lease_leave_queue_locked. */
-gboolean qfs_lease_wait_locked(QfsCall *call);
-/* Removes the call from its inode's queue of opens, if it is there. Returns calls to pass to
- * qfs_calls_run after releasing fs->lock. */
-GSList *qfs_lease_leave_queue_locked(QfsCall *call);
+/* Parks `open` if it must wait for a lease or for an earlier open. The call keeps its place in the
+ * inode's queue until it ends. */
+QfsFlow qfs_lease_wait_locked(QfsOpenCall *open);
 
-/* Gives `handle`, which `call` has just opened, the lease that its kind of open holds, if any. */
-void qfs_lease_grant_locked(const QfsCall *call, QfsHandle *handle);
+/* Gives `handle`, which `open` has just opened, the lease that its kind of open holds, if any. */
+void qfs_lease_grant_locked(const QfsOpenCall *open, QfsHandle *handle);
 /* Ends the handle's lease, if it has one. The caller must wake the calls parked on the inode. */
 void qfs_lease_end_locked(QfsFs *fs, QfsHandle *handle);
 /* Called when any call ends. An open leaves the queue, and a direct reader that has read gives up

@@ -77,19 +77,15 @@ void qfs_page_cache_drop_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, 
   drop_locked((Drop){.fs = fs, .inode = inode, .then = then, .data = data});
 }
 
-static void run_again(gpointer data) {
-  qfs_call_run(data);
-}
-
-gboolean qfs_page_cache_write_back_first_locked(QfsCall *call) {
+QfsFlow qfs_page_cache_write_back_first_locked(QfsCall *call, gboolean *is_done) {
   gboolean mappable = FALSE;
   for (const GList *at = call->inode->handles.head; at != NULL && !mappable; at = at->next)
     mappable = ((const QfsHandle *)at->data)->kind == QFS_HANDLE_BOTH;
-  if (!mappable || call->got)
-    return FALSE;
-  call->got = TRUE;
-  qfs_page_cache_drop_locked(call->fs, call->inode, run_again, call);
-  return TRUE;
+  if (!mappable || *is_done)
+    return QFS_PROCEED;
+  *is_done = TRUE;
+  qfs_page_cache_drop_locked(call->fs, call->inode, qfs_call_resume, call);
+  return QFS_SUSPENDED;
 }
 
 gboolean qfs_page_cache_outdated_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then,
@@ -120,12 +116,11 @@ void qfs_page_cache_follow_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *v
   qfs_notify_after_pages(fs->notify, inode->ino, follow, g_slice_dup(Drop, &drop));
 }
 
-gboolean qfs_page_cache_call_waits_locked(QfsCall *call, QfsInode *inode) {
+QfsFlow qfs_page_cache_call_waits_locked(QfsCall *call, QfsInode *inode) {
   if (inode->dropping == 0 ||
       (inode->dropping == 1 && call->thread != 0 && inode->unnamed_by == call->thread))
-    return FALSE;
-  qfs_call_park_locked(call, inode, 0);
-  return TRUE;
+    return QFS_PROCEED;
+  return qfs_call_park_locked(call, inode, 0);
 }
 
 /* A truncation that shrinks a file. It is tracked until the kernel has also reduced its cached
@@ -175,49 +170,40 @@ void qfs_page_cache_shrink_begins_locked(QfsCall *call, guint64 size) {
   check_shrinks_locked(call);
   if (inode->record == NULL || size >= inode->record->attr.size)
     return;
-  call->shrinks = TRUE;
   Shrink *shrink = g_slice_new(Shrink);
   *shrink = (Shrink){.call = call, .version = inode->record->timestamp, .by = call->thread};
   inode->shrinks = g_slist_prepend(inode->shrinks, shrink);
 }
 
 GSList *qfs_page_cache_shrink_ends_locked(QfsCall *call) {
+  gboolean has_shrunk = FALSE;
   for (GSList *l = call->inode->shrinks; l != NULL; l = l->next) {
     Shrink *shrink = l->data;
     if (shrink->call != call)
       continue;
     shrink->call = NULL;
+    has_shrunk = TRUE;
     shrink->answered_us = g_get_monotonic_time();
   }
-  return qfs_inode_wake_locked(call->inode);
-}
-
-void qfs_page_cache_cached_write_locked(QfsCall *call) {
-  /* The kernel does not drop a page during writeback, so writeback needs no tracking. */
-  if (!call->fi.writepage)
-    call->inode->cached_write = call;
-}
-
-void qfs_page_cache_cached_write_ended_locked(const QfsCall *call) {
-  if (call->inode->cached_write == call)
-    call->inode->cached_write = NULL;
+  return has_shrunk ? qfs_inode_wake_locked(call->inode) : NULL;
 }
 
 gboolean qfs_page_cache_are_being_written_locked(const QfsInode *inode, guint64 offset,
                                                  gsize size) {
-  const QfsCall *write = inode->cached_write;
+  const QfsIoCall *write = (const QfsIoCall *)inode->cached_write;
   return write != NULL && write->offset < offset + size && offset < write->offset + write->size;
 }
 
-gboolean qfs_page_cache_fill_waits_locked(QfsCall *call) {
+QfsFlow qfs_page_cache_fill_waits_locked(QfsIoCall *read) {
+  QfsCall *call = &read->call;
   QfsInode *inode = call->inode;
   const gboolean is_written =
-      qfs_page_cache_are_being_written_locked(inode, call->offset, call->size);
+      qfs_page_cache_are_being_written_locked(inode, read->offset, read->size);
   const Shrink *shrink = is_written ? NULL : check_shrinks_locked(call);
   if (!is_written && shrink == NULL)
-    return FALSE;
+    return QFS_PROCEED;
   if (call->waited)
     call->waited = call->timed = FALSE; /* Allow another timed wait. */
-  qfs_call_park_locked(call, inode, shrink != NULL && shrink->call == NULL ? SHRINK_POLL_US : 0);
-  return TRUE;
+  return qfs_call_park_locked(call, inode,
+                              shrink != NULL && shrink->call == NULL ? SHRINK_POLL_US : 0);
 }

@@ -56,6 +56,7 @@
 #pragma once
 
 #include "fs/file/handle.h"
+#include "fs/file/io_call.h"
 #include "fs/fuse/notify.h"
 
 G_BEGIN_DECLS
@@ -76,34 +77,30 @@ gboolean qfs_page_cache_outdated_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThe
 /* Like qfs_page_cache_outdated_locked, but drops the pages even if none are known to be cached. The
  * kernel first writes back any modified pages of mappings. */
 void qfs_page_cache_drop_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, gpointer data);
-/* Makes the kernel write back the modified pages of the call's file, if the file may have a writable
- * shared mapping. The kernel does not do that by itself before it asks for holes or for the block
- * count. Does so once per call, and sets call->got. Returns TRUE if the call will run again. */
-gboolean qfs_page_cache_write_back_first_locked(QfsCall *call);
+/* Makes the kernel write back the modified pages of the call's file, if the file may have a
+ * writable shared mapping. The kernel does not do that by itself before it asks for holes or for
+ * the block count. Does nothing if *is_done is TRUE, and sets it otherwise. */
+QfsFlow qfs_page_cache_write_back_first_locked(QfsCall *call, gboolean *is_done);
 /* Drops the inode's cached pages after another host has written `version`, and then raises the
  * kernel's file size to match that version. */
 void qfs_page_cache_follow_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *version);
 /* Records that the call is about to set the file's size. If the file shrinks, READs that would
  * put the new version into the page cache wait until the kernel has applied the new size. */
 void qfs_page_cache_shrink_begins_locked(QfsCall *call, guint64 size);
-/* Records that a truncating call has sent its reply. Returns calls to pass to qfs_calls_run
- * after releasing fs->lock. */
+/* Records that the call has sent its reply, in case it has shrunk its inode. Returns calls to pass
+ * to qfs_calls_run after releasing fs->lock. */
 GSList *qfs_page_cache_shrink_ends_locked(QfsCall *call);
 /* Frees the list of unfinished truncations of an inode that is about to be freed. */
 void qfs_page_cache_forget_shrinks(QfsInode *inode);
-/* These functions record the start and the end of a WRITE through the page cache. An inode has
- * at most one such WRITE at a time, because the kernel locks the inode during write(2). */
-void qfs_page_cache_cached_write_locked(QfsCall *call);
-void qfs_page_cache_cached_write_ended_locked(const QfsCall *call);
 /* Returns TRUE if the byte range overlaps a cached WRITE in progress, in which case a READ of
  * the range must wait. */
 gboolean qfs_page_cache_are_being_written_locked(const QfsInode *inode, guint64 offset, gsize size);
 /* Parks a READ that fills pages if it must wait for a truncation or for an overlapping cached
- * WRITE. Returns TRUE if the call was parked. */
-gboolean qfs_page_cache_fill_waits_locked(QfsCall *call);
+ * WRITE. */
+QfsFlow qfs_page_cache_fill_waits_locked(QfsIoCall *read);
 
 /* Parks a call that is about to report the inode's size and link count, if an update of the
- * kernel's caches must finish first. Returns TRUE if the call was parked. */
-gboolean qfs_page_cache_call_waits_locked(QfsCall *call, QfsInode *inode);
+ * kernel's caches must finish first. */
+QfsFlow qfs_page_cache_call_waits_locked(QfsCall *call, QfsInode *inode);
 
 G_END_DECLS

@@ -1,5 +1,6 @@
 /* value.c - tracks where a file's current value begins, and the version that each reader holds. */
 #include "fs/file/value.h"
+#include "fs/file/open_call.h"
 
 #include <fcntl.h>
 
@@ -11,8 +12,8 @@ static gboolean is_replaced(const QfsHandle *reader) {
  * new value into the inode before it is known to be one. */
 static gboolean is_being_replaced_locked(const QfsInode *inode) {
   for (const GList *l = inode->openers.head; l != NULL; l = l->next) {
-    const QfsCall *open = l->data;
-    if (open->mutates && (open->fi.flags & O_TRUNC) != 0)
+    const QfsOpenCall *open = l->data;
+    if (open->call.mutates && (open->fi.flags & O_TRUNC) != 0)
       return TRUE;
   }
   return qfs_inode_is_committing_locked(inode) ||
@@ -89,17 +90,17 @@ gboolean qfs_reader_keeps_version_locked(const QfsHandle *handle, guint64 offset
   return handle->version->timestamp >= inode->value.updated;
 }
 
-gboolean qfs_reader_take_version_locked(QfsCall *call) {
+QfsFlow qfs_reader_take_version_locked(QfsCall *call) {
   QfsHandle *handle = call->handle;
   /* An interrupted READ can outlive the RELEASE, after which nothing would release the version. */
   if (handle->closed || handle->version == call->inode->record)
-    return FALSE;
-  if (qfs_call_pin_first_locked(call, call->inode->record))
-    return TRUE;
+    return QFS_PROCEED;
+  if (qfs_call_pin_first_locked(call, call->inode->record) == QFS_SUSPENDED)
+    return QFS_SUSPENDED;
   QfsRecord *previous = handle->version;
   handle->version = call->pin;
   call->pin = previous; /* The call releases it when it ends, without fs->lock. */
-  return FALSE;
+  return QFS_PROCEED;
 }
 
 void qfs_reader_advance_locked(QfsHandle *handle, guint64 offset, gsize length) {

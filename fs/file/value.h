@@ -44,9 +44,8 @@ static inline gboolean qfs_handle_is_direct_reader(const QfsHandle *handle) {
 /* Returns TRUE if a read(2) at `offset` must use handle->version, or FALSE if it must use the
  * inode's newest version. */
 gboolean qfs_reader_keeps_version_locked(const QfsHandle *handle, guint64 offset);
-/* Makes the direct reader of the READ `call` hold the inode's cached version. Returns FALSE when
- * that is done. Returns TRUE if the call will run again. */
-gboolean qfs_reader_take_version_locked(QfsCall *call);
+/* Makes the direct reader of the READ `call` hold the inode's cached version. */
+QfsFlow qfs_reader_take_version_locked(QfsCall *call);
 /* Records that a read(2) at `offset` has returned `length` bytes. */
 void qfs_reader_advance_locked(QfsHandle *handle, guint64 offset, gsize length);
 

@@ -3,7 +3,6 @@
 #include "fs/file/handle.h"
 #include "fs/file/lease.h"
 #include "fs/file/page_cache.h"
-#include "fs/multihost/programs.h"
 
 #include <linux/fuse.h>
 #include <signal.h>
@@ -190,7 +189,6 @@ static void count_answer(const QfsCall *call) {
 static void register_call(QfsFs *fs, QfsCall *call) {
   call->link.data = call;
   call->park_link.data = call;
-  call->opener_link.data = call;
   g_atomic_ref_count_init(&call->refs);
   g_mutex_lock(&fs->calls_lock);
   g_queue_push_tail_link(&fs->calls, &call->link);
@@ -198,18 +196,18 @@ static void register_call(QfsFs *fs, QfsCall *call) {
   g_mutex_unlock(&fs->calls_lock);
 }
 
-QfsCall *qfs_call_new_internal(QfsFs *fs) {
-  QfsCall *call = g_slice_new0(QfsCall);
+QfsCall *qfs_call_new_internal(QfsFs *fs, gsize size) {
+  QfsCall *call = g_malloc0(size);
   call->fs = fs;
   call->answered = 1;
   register_call(fs, call);
   return call;
 }
 
-QfsCall *qfs_call_new(fuse_req_t req, QfsCallRun run) {
+QfsCall *qfs_call_new(fuse_req_t req, QfsCallRun run, gsize size) {
   QfsFs *fs = fuse_req_userdata(req);
   const struct fuse_ctx *ctx = fuse_req_ctx(req);
-  QfsCall *call = g_slice_new0(QfsCall);
+  QfsCall *call = g_malloc0(size);
   call->fs = fs;
   call->req = req;
   call->run = run;
@@ -227,13 +225,13 @@ QfsCall *qfs_call_new(fuse_req_t req, QfsCallRun run) {
   return call;
 }
 
-QfsCall *qfs_call_new_on_handle(fuse_req_t req, QfsCallRun run, const struct fuse_file_info *fi) {
-  QfsCall *call = qfs_call_new(req, run);
+QfsCall *qfs_call_new_on_handle(fuse_req_t req, QfsCallRun run, const struct fuse_file_info *fi,
+                                gsize size) {
+  QfsCall *call = qfs_call_new(req, run, size);
   qfs_fs_lock(call->fs);
   call->handle = qfs_handle_ref_locked(qfs_handle_of(fi));
   call->inode = qfs_inode_ref_locked(call->handle->inode);
   qfs_fs_unlock(call->fs);
-  call->fi = *fi;
   return call;
 }
 
@@ -241,13 +239,13 @@ void qfs_call_run(QfsCall *call) {
   call->run(call);
 }
 
-static void run_deferred(gpointer call) {
+void qfs_call_resume(gpointer call) {
   qfs_call_run(call);
 }
 
 void qfs_call_continue_locked(QfsCall *call, QfsCallRun run) {
   call->run = run;
-  qfs_fs_defer_locked(call->fs, run_deferred, call);
+  qfs_fs_defer_locked(call->fs, qfs_call_resume, call);
 }
 
 void qfs_calls_run(GSList *calls) {
@@ -266,10 +264,7 @@ void qfs_call_unref(QfsCall *call) {
     return;
   g_free(call->name);
   g_free(call->name2);
-  g_free(call->text);
-  g_clear_pointer(&call->data, g_bytes_unref);
-  g_clear_pointer(&call->xattrs, g_bytes_unref);
-  g_slice_free(QfsCall, call);
+  g_free(call);
 }
 
 static gboolean claim(QfsCall *call) {
@@ -293,16 +288,14 @@ void qfs_call_end(QfsCall *call) {
   g_mutex_lock(&fs->calls_lock);
   g_queue_unlink(&fs->calls, &call->link);
   g_mutex_unlock(&fs->calls_lock);
-  if (call->extra != NULL)
-    call->extra_free(g_steal_pointer(&call->extra));
+  if (call->end != NULL)
+    call->end(call);
   if (call->pin != NULL)
     qfs_fs_drop_pins(fs, g_slist_prepend(NULL, g_steal_pointer(&call->pin)));
-  qfs_program_end(fs, &call->program);
-  fs->hooks->dir_handle_unref(fs, call->dir_handle);
   if (call->inode != NULL || call->dir != NULL || call->handle != NULL) {
     qfs_fs_lock(fs);
     GSList *woken = qfs_call_release_hold_locked(call);
-    if (call->shrinks)
+    if (call->inode != NULL)
       woken = g_slist_concat(woken, qfs_page_cache_shrink_ends_locked(call));
     woken = g_slist_concat(woken, qfs_lease_call_ended_locked(call));
     if (call->handle != NULL)
@@ -317,16 +310,6 @@ void qfs_call_end(QfsCall *call) {
   qfs_call_unref(call);
 }
 
-/* Drops the cached pages that a failed call may have made stale. A WRITE through the page cache
- * drops only its own range, because the kernel writes back modified pages before dropping them,
- * and those writes could fail too. */
-static void drop_pages(const QfsCall *call) {
-  if (call->from_pages)
-    qfs_notify_range(call->fs->notify, call->inode->ino, call->offset, call->size);
-  else
-    qfs_notify_pages(call->fs->notify, call->inode->ino, NULL, NULL);
-}
-
 void qfs_call_end_late(QfsCall *call) {
   QfsNotify *notify = call->fs->notify;
   if (call->mutates) {
@@ -334,8 +317,10 @@ void qfs_call_end_late(QfsCall *call) {
       qfs_notify_entry(notify, call->dir->ino, call->name, FALSE);
     if (call->dir2 != NULL && call->name2 != NULL)
       qfs_notify_entry(notify, call->dir2->ino, call->name2, FALSE);
-    if (call->inode != NULL)
-      drop_pages(call);
+    if (call->drop_pages != NULL)
+      call->drop_pages(call);
+    else if (call->inode != NULL)
+      qfs_notify_pages(notify, call->inode->ino, NULL, NULL);
   }
   qfs_call_end(call);
 }
@@ -347,21 +332,12 @@ gboolean qfs_call_claim_or_end(QfsCall *call) {
   return FALSE;
 }
 
-void qfs_call_reply_data(QfsCall *call) {
-  if (!qfs_call_claim_or_end(call))
-    return;
-  gsize len = 0;
-  const char *bytes = call->data != NULL ? g_bytes_get_data(call->data, &len) : NULL;
-  fuse_reply_buf(call->req, bytes, MIN(len, call->size));
-  qfs_call_end(call);
-}
-
 void qfs_call_reply_errno(QfsCall *call, int error) {
   if (!qfs_call_claim_or_end(call))
     return;
   fuse_reply_err(call->req, error);
-  if (error != 0 && call->from_pages)
-    drop_pages(call);
+  if (error != 0 && call->drop_pages != NULL)
+    call->drop_pages(call);
   qfs_call_end(call);
 }
 
@@ -385,9 +361,10 @@ static void send_errno(gpointer data) {
   qfs_call_reply_errno(call, call->next.error);
 }
 
-void qfs_call_reply_errno_locked(QfsCall *call, int error) {
+QfsFlow qfs_call_reply_errno_locked(QfsCall *call, int error) {
   call->next.error = error;
   qfs_fs_defer_locked(call->fs, send_errno, call);
+  return QFS_SUSPENDED;
 }
 
 static void send_status(gpointer data) {
@@ -395,33 +372,31 @@ static void send_status(gpointer data) {
   qfs_call_reply_status(call, call->next.what, call->next.status);
 }
 
-void qfs_call_reply_status_locked(QfsCall *call, const char *what, QfsStatus status) {
+QfsFlow qfs_call_reply_status_locked(QfsCall *call, const char *what, QfsStatus status) {
   call->next.what = what;
   call->next.status = status;
   qfs_fs_defer_locked(call->fs, send_status, call);
+  return QFS_SUSPENDED;
 }
 
 /* --- Engine requests --- */
 
-/* Makes the call wait, and returns TRUE, if its GET completed during an exclusive operation on
+/* Makes the call wait if its GET completed during an exclusive operation on
  * the inode, such as a rename. The result might describe the file that is taking over the name,
  * so the call repeats the GET afterwards. Takes fs->lock. */
-static gboolean name_is_changing(QfsCall *call, const QfsRequest *answer) {
+static QfsFlow await_name_change(QfsCall *call, const QfsRequest *answer) {
   QfsFs *fs = call->fs;
   if (answer->type != QFS_REQUEST_GET || call->run == NULL)
-    return FALSE;
+    return QFS_PROCEED;
   QFS_LOCK_SCOPE(fs);
   QfsInode *inode = call->inode != NULL ? call->inode : qfs_inode_by_key_locked(fs, answer->key);
-  const gboolean waits = inode != NULL && inode->blocked > 0;
-  if (waits)
-    qfs_call_park_locked(call, inode, 0);
-  return waits;
+  return inode != NULL && inode->blocked > 0 ? qfs_call_park_locked(call, inode, 0) : QFS_PROCEED;
 }
 
 static void on_done(QfsRequest *request, gpointer user_data) {
   QfsCall *call = user_data;
   QfsFs *fs = call->fs;
-  if (!name_is_changing(call, request))
+  if (await_name_change(call, request) == QFS_PROCEED)
     call->done(call, request);
   qfs_fs_request_end(fs, request);
 }
@@ -458,12 +433,13 @@ static void set_request_locked(QfsCall *call, QfsInode *inode, QfsRequest *reque
   call->done = done;
 }
 
-void qfs_call_submit_locked(QfsCall *call, QfsRequest *request, QfsCallDone done) {
+QfsFlow qfs_call_submit_locked(QfsCall *call, QfsRequest *request, QfsCallDone done) {
   /* If the inode has lost its name, the request is addressed to whichever file has that name
    * now. */
   QfsInode *inode = call->inode != NULL && call->inode->key != NULL ? call->inode : NULL;
   set_request_locked(call, inode, request, done);
   qfs_fs_defer_locked(call->fs, send_request, call);
+  return QFS_SUSPENDED;
 }
 
 void qfs_call_submit(QfsCall *call, QfsRequest *request, QfsCallDone done) {
@@ -471,13 +447,14 @@ void qfs_call_submit(QfsCall *call, QfsRequest *request, QfsCallDone done) {
   qfs_call_submit_locked(call, request, done);
 }
 
-void qfs_call_submit_mutation_locked(QfsCall *call, QfsInode *inode, QfsRequest *request,
-                                     QfsCallDone done) {
+QfsFlow qfs_call_submit_mutation_locked(QfsCall *call, QfsInode *inode, QfsRequest *request,
+                                        QfsCallDone done) {
   call->mutates = TRUE;
   if (inode != NULL)
     inode->mutations++;
   set_request_locked(call, inode, request, done);
   qfs_fs_defer_locked(call->fs, send_mutation, call);
+  return QFS_SUSPENDED;
 }
 
 /* --- Parking: making a call wait on an inode without occupying a thread --- */
@@ -498,7 +475,7 @@ static void limit_due(gpointer data) {
   qfs_call_unref(call);
 }
 
-void qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us) {
+QfsFlow qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us) {
   g_assert(call->parked_on == NULL);
   call->parked_on = inode;
   g_queue_push_tail_link(&inode->parked, &call->park_link);
@@ -507,9 +484,10 @@ void qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us) {
     qfs_call_ref(call);
     qfs_timer_add(call->fs->timer, g_get_monotonic_time() + limit_us, limit_due, call);
   }
+  return QFS_SUSPENDED;
 }
 
-gboolean qfs_call_hold_locked(QfsCall *call, QfsInode *inode, QfsInode *target) {
+QfsFlow qfs_call_hold_locked(QfsCall *call, QfsInode *inode, QfsInode *target) {
   if (!call->holding) {
     if (call->inode == NULL)
       call->inode = qfs_inode_ref_locked(inode);
@@ -524,12 +502,10 @@ gboolean qfs_call_hold_locked(QfsCall *call, QfsInode *inode, QfsInode *target) 
   QfsInode *busy = inode->mutations > 0                      ? inode
                    : target != NULL && target->mutations > 0 ? target
                                                              : NULL;
-  if (busy != NULL) {
-    qfs_call_park_locked(call, busy, 0);
-    return TRUE;
-  }
+  if (busy != NULL)
+    return qfs_call_park_locked(call, busy, 0);
   call->holding = FALSE;
-  return FALSE;
+  return QFS_PROCEED;
 }
 
 GSList *qfs_call_release_hold_locked(QfsCall *call) {

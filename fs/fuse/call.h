@@ -15,10 +15,13 @@
  *   C4. An operation that takes any number of requests finds each next piece with a SEEK or a LIST.
  *       After an interrupt or at the unmount, these fail with QFS_CANCELED, which ends the loop.
  *
- * A typical `run` function holds fs->lock throughout (QFS_LOCK_SCOPE). It begins with checks such
- * as qfs_call_publish_first_locked, each of which returns TRUE if it has ended the run, and it
- * finishes with a _locked reply or submission. That takes effect when the lock is released, after
- * which the function must not use the call.
+ * Each operation keeps its arguments and progress in a struct of its own, whose first member is the
+ * QfsCall. Its functions cast the call to that struct.
+ *
+ * A typical `run` function holds fs->lock throughout (QFS_LOCK_SCOPE). It begins with helpers such
+ * as qfs_call_publish_first_locked, each of which may suspend the call (QfsFlow), and it finishes
+ * with a _locked reply or submission. That takes effect when the lock is released, after which the
+ * function must not use the call.
  *
  * Errors: if the caller receives a fatal signal or a termination request (SIGINT, SIGTERM,
  * SIGQUIT, SIGHUP), the call fails with EINTR after a grace period of QFS_INTERRUPT_GRACE_US.
@@ -47,6 +50,9 @@ struct QfsCall {
   GList link; /* Link in fs->calls, protected by fs->calls_lock. */
   QfsCallRun run;
   QfsCallDone done;
+  QfsCallRun end; /* Releases what the operation's struct owns, without fs->lock; may be NULL. */
+  /* If set, runs after any failure, and replaces the dropping of all of the file's pages (C3). */
+  QfsCallRun drop_pages;
   uid_t uid;
   gid_t gid;
   pid_t thread; /* ID of the calling thread, or 0 if it is in another PID namespace. */
@@ -61,10 +67,8 @@ struct QfsCall {
   /* TRUE if the call sets a file lock. Such a call never gets an early EINTR reply, because it
    * could still acquire the lock afterwards. */
   gboolean sets_lock;
-  gint is_interrupted;   /* Atomic: set when a signal or the unmount has ended the wait. */
-  fuse_ino_t handle_ino; /* For a lookup by file handle: the node ID to find, or 0. */
-  guint64 generation;    /* Value of fs->generation when the last engine request was submitted. */
-  guint64 validity; /* For OPEN: value of qfs_engine_validity before the record was requested. */
+  gint is_interrupted; /* Atomic: set when a signal or the unmount has ended the wait. */
+  guint64 generation;  /* Value of fs->generation when the last engine request was submitted. */
 
   /* The following fields describe a call that is waiting on an inode. fs->lock protects them. */
   QfsInode *parked_on;
@@ -96,54 +100,12 @@ struct QfsCall {
     struct fuse_entry_param entry;
   } next;
 
-  /* The arguments and progress of the operation. The call owns all of these fields. */
+  /* The files and names that the call refers to, or NULL. The call owns these references. */
   QfsInode *inode, *target, *dir, *dir2;
-  /* The call holds a reference to the handle, because RELEASE may arrive before an interrupted
-   * call ends. */
-  QfsHandle *handle;
-  QfsDirHandle *dir_handle; /* The call holds a reference to the directory handle. */
-  /* For READDIR: index, within the directory listing, of the first entry requested from the
-   * engine. */
-  guint64 page_first;
-  /* For READDIR: the directory's change counter when the entries were requested from the engine. */
-  guint64 page_changes;
   char *name, *name2;
-  char *text;
-  struct fuse_file_info fi;
-  gsize size;
-  guint64 offset;
-  guint flags;
-  guint mask;
-  guint attempts;
-  QfsAttr attr;
-  QfsLock lock;
-  GBytes *xattrs; /* Extended attributes of the file being created, or NULL. */
-  /* For SETATTR: TRUE if the call has exclusive use of the inode because it also changes the
-   * extended attributes. */
-  gboolean blocks;
-  gboolean drops_setid; /* For SETATTR: clear the file's set-user-ID and set-group-ID bits. */
-  gboolean shrinks; /* For SETATTR and OPEN: the call shrinks the file (fs/file/page_cache.h). */
-  GBytes *data;
-  /* Private data of READDIR or of an operation on a snapshot. It is freed with no lock held. */
-  gpointer extra;
-  GDestroyNotify extra_free;
-  QfsRecord *pin; /* A version whose chunks the call protects from garbage collection, or NULL. */
-  gboolean got;
-  gboolean has_swept; /* The due files of the directory to remove are deleted (fs/ops/due.h). */
-  GList opener_link;  /* Link in inode->openers, protected by fs->lock. */
-  gboolean queued;    /* TRUE while the call is in inode->openers; protected by fs->lock. */
-  /* For OPEN: the file has been truncated, and O_TRUNC has been removed from `fi`. */
-  gboolean has_truncated;
-  /* For OPEN: `is_program_checked` is TRUE once the call has submitted its QFS_REQUEST_PROGRAM.
-   * `program` is the number of the file that it has announced as a running program, or 0
-   * (fs/multihost/programs.h). */
-  gboolean is_program_checked;
-  guint64 program;
-  /* For WRITE: this is the handle's first write, which replaces the whole value. */
-  gboolean replacing;
-  /* For WRITE: the data came through the page cache, so its pages must be dropped if the write
-   * fails (fs/file/page_cache.h). */
-  gboolean from_pages;
+  QfsHandle *handle; /* RELEASE may arrive before an interrupted call ends. */
+  QfsRecord *pin;    /* A version whose chunks the call protects from garbage collection. */
+  guint attempts;    /* Bounds the repetition of engine requests. */
 };
 
 /* Returns TRUE if `thread` has run since it received a reply, which shows that the kernel has
@@ -156,16 +118,19 @@ gboolean qfs_thread_has_resumed(pid_t thread, guint64 *ran_ns);
 gboolean qfs_thread_in_same_process(pid_t thread, pid_t other);
 
 /* Creates a call that takes ownership of the FUSE request, and registers for interrupts of that
- * request. Finish the call with qfs_call_end. */
-QfsCall *qfs_call_new(fuse_req_t req, QfsCallRun run);
+ * request. `size` is that of the operation's struct, which is zeroed. Finish the call with
+ * qfs_call_end. */
+QfsCall *qfs_call_new(fuse_req_t req, QfsCallRun run, gsize size);
 /* Creates a call that the daemon makes itself. It counts as answered, so a reply only ends it. */
-QfsCall *qfs_call_new_internal(QfsFs *fs);
+QfsCall *qfs_call_new_internal(QfsFs *fs, gsize size);
 /* Like qfs_call_new, but also references the handle and the inode of the open file `fi`. */
-QfsCall *qfs_call_new_on_handle(fuse_req_t req, QfsCallRun run, const struct fuse_file_info *fi);
+QfsCall *qfs_call_new_on_handle(fuse_req_t req, QfsCallRun run, const struct fuse_file_info *fi,
+                                gsize size);
 QfsCall *qfs_call_ref(QfsCall *call);
 void qfs_call_unref(QfsCall *call);
 /* Invokes the call's `run` function. The caller must not hold fs->lock. */
 void qfs_call_run(QfsCall *call);
+void qfs_call_resume(gpointer call); /* The same, as a callback. */
 /* Replaces the call's `run` function, and invokes it when fs->lock is released. */
 void qfs_call_continue_locked(QfsCall *call, QfsCallRun run);
 void qfs_calls_run(GSList *calls); /* Runs each call in the list, then frees the list. */
@@ -184,8 +149,6 @@ gboolean qfs_call_claim_or_end(QfsCall *call);
 
 /* These functions send a reply and end the call. */
 void qfs_call_reply_errno(QfsCall *call, int error);
-/* Replies to a READ with at most call->size bytes of call->data, which may be NULL. */
-void qfs_call_reply_data(QfsCall *call);
 void qfs_call_reply_status(QfsCall *call, const char *what,
                            QfsStatus status); /* Also logs failures of the store. */
 
@@ -194,28 +157,28 @@ void qfs_call_reply_status(QfsCall *call, const char *what,
  * function returns. */
 void qfs_call_submit(QfsCall *call, QfsRequest *request, QfsCallDone done);
 
-/* These functions defer the function of the same name until fs->lock is released. */
-void qfs_call_reply_errno_locked(QfsCall *call, int error);
-void qfs_call_reply_status_locked(QfsCall *call, const char *what, QfsStatus status);
-void qfs_call_submit_locked(QfsCall *call, QfsRequest *request, QfsCallDone done);
+/* These functions defer the function of the same name until fs->lock is released. Like
+ * qfs_call_park_locked, they always return QFS_SUSPENDED, which a helper can pass on. */
+QfsFlow qfs_call_reply_errno_locked(QfsCall *call, int error);
+QfsFlow qfs_call_reply_status_locked(QfsCall *call, const char *what, QfsStatus status);
+QfsFlow qfs_call_submit_locked(QfsCall *call, QfsRequest *request, QfsCallDone done);
 /* Like qfs_call_submit_locked, for a request that changes the store. Increments inode->mutations
  * unless `inode` is NULL. */
-void qfs_call_submit_mutation_locked(QfsCall *call, QfsInode *inode, QfsRequest *request,
-                                     QfsCallDone done);
+QfsFlow qfs_call_submit_mutation_locked(QfsCall *call, QfsInode *inode, QfsRequest *request,
+                                        QfsCallDone done);
 
 /* Parks the call until the state of `inode` changes. If limit_us is positive, the call also wakes
  * after that time, with `waited` set; only one such timer is started per call. The caller must not
  * use the call after releasing fs->lock. */
-void qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us);
+QfsFlow qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us);
 
 /* Gives the call exclusive use of `inode`, and of `target` unless it is NULL. Marks the inodes
  * as blocked and waits for their outstanding changes, so that the call's next engine request is
  * ordered after those changes.
  *
- * Returns TRUE if the call was parked and will run again. Returns FALSE if the call may proceed.
- * The completion callback of the request that is submitted next must then decrement `blocked`.
+ * Once the call may proceed, the completion callback of its next request must decrement `blocked`.
  */
-gboolean qfs_call_hold_locked(QfsCall *call, QfsInode *inode, QfsInode *target);
+QfsFlow qfs_call_hold_locked(QfsCall *call, QfsInode *inode, QfsInode *target);
 /* Gives up the exclusive use of inodes for a call that is still waiting in qfs_call_hold_locked.
  * Returns the calls that were woken; pass them to qfs_calls_run after releasing fs->lock. */
 GSList *qfs_call_release_hold_locked(QfsCall *call);

@@ -37,6 +37,11 @@ typedef struct QfsInode QfsInode;
 typedef struct QfsHandle QfsHandle;
 typedef struct QfsDirHandle QfsDirHandle;
 typedef struct QfsCall QfsCall;
+/* The result of every helper that may suspend a call (call.h). */
+typedef enum {
+  QFS_PROCEED,  /* The caller continues with the call. */
+  QFS_SUSPENDED /* The call will run again or get a reply, so the caller must leave it alone. */
+} QfsFlow;
 typedef struct QfsTimer QfsTimer;
 typedef struct QfsNotify QfsNotify;
 typedef struct QfsSession QfsSession;
@@ -75,7 +80,6 @@ typedef struct QfsHistoryInodes QfsHistoryInodes;
 typedef struct {
   /* Announces that the mount is ready. A session thread calls this once, after the reply to INIT. */
   void (*serving)(QfsFs *fs);
-  void (*dir_handle_unref)(QfsFs *fs, QfsDirHandle *dir);
   /* See the functions of the same names in fs/control/control.h. */
   void (*control_count_request)(QfsControl *control, guint opcode);
   mode_t (*control_mode)(QfsControl *control, const char *path);
@@ -291,7 +295,10 @@ void qfs_fs_store_dir_times(QfsFs *fs);
 
 /* Each of these functions adds the handlers from one file in fs/ops to the FUSE operation table. */
 void qfs_ops_open_init(struct fuse_lowlevel_ops *ops);
-void qfs_ops_read_write_init(struct fuse_lowlevel_ops *ops);
+void qfs_ops_read_init(struct fuse_lowlevel_ops *ops);
+void qfs_ops_write_init(struct fuse_lowlevel_ops *ops);
+void qfs_ops_copy_range_init(struct fuse_lowlevel_ops *ops);
+void qfs_ops_fsync_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_fallocate_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_namespace_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_link_init(struct fuse_lowlevel_ops *ops);
@@ -300,9 +307,7 @@ void qfs_ops_attr_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_xattr_init(struct fuse_lowlevel_ops *ops);
 void qfs_ops_flush_init(struct fuse_lowlevel_ops *ops);
 
-/* Directory handles, implemented in fs/ops/readdir.c. */
-void qfs_dir_handle_unref(QfsFs *fs, QfsDirHandle *dir); /* `dir` may be NULL. */
-/* Frees the directory handles that are still open after the unmount. */
+/* Frees the directory handles that are still open after the unmount (fs/ops/readdir.c). */
 void qfs_dir_handles_free(QfsFs *fs);
 
 /* The FUSE request loop, implemented in session.c. qfs_session_run blocks until the session

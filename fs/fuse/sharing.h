@@ -49,11 +49,11 @@ struct QfsSharing {
   int (*lookup_entry_locked)(QfsCall *call, QfsInode *inode, struct fuse_entry_param *out_entry);
   /* Records the reply to a GETATTR, and returns for how many seconds the kernel may cache it. */
   double (*getattr_timeout_locked)(QfsCall *call);
-  /* Returns TRUE if an open must wait or has failed because of a program that runs on any host. */
-  gboolean (*prepare_open_locked)(QfsCall *call);
+  /* Makes a QfsOpenCall wait or fail because of a program that runs on any host. */
+  QfsFlow (*prepare_open_locked)(QfsCall *call);
   /* Returns FALSE if other hosts keep a new reader from using the page cache. */
   gboolean (*may_cache_locked)(QfsFs *fs, const QfsInode *inode);
-  /* Like run_current, for a READ. */
+  /* Like run_current, for a QfsIoCall that reads. */
   void (*start_read)(QfsCall *call);
 
   /* Sets request->keep if the file of `inode`, which is losing a name in `dir`, must be kept under

@@ -1,5 +1,7 @@
 /* files.c - lookups, reads and extended attributes of files in a snapshot. An open file is
  * represented by a HistoryFile that holds the complete record. */
+#include "fs/file/io_call.h"
+#include "fs/file/open_call.h"
 #include "fs/history/history_private.h"
 #include "fs/util/time_xattrs.h"
 #include "storage/record/xattrs.h"
@@ -44,7 +46,7 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name) {
   } else if (history_file_of(req, parent, &dir)) {
     g_autofree char *key = qfs_key_in(dir.record->number, name);
     qfs_record_unref(dir.record);
-    get(history_call_new(req, NULL), dir.snapshot, key, NULL, looked_up);
+    get(history_call_new(req, NULL, sizeof(QfsCall)), dir.snapshot, key, NULL, looked_up);
   }
 }
 
@@ -69,12 +71,13 @@ static void file_free(HistoryFile *file) {
 }
 
 static void reply_open(QfsCall *call, guint64 snapshot, const QfsRecord *record) {
+  QfsOpenCall *op = (QfsOpenCall *)call;
   if (qfs_call_claim(call)) {
     HistoryFile *file = g_new(HistoryFile, 1);
     *file = (HistoryFile){snapshot, qfs_record_ref(record)};
-    call->fi.fh = (gsize)file;
-    call->fi.keep_cache = 1;
-    if (fuse_reply_open(call->req, &call->fi) != 0)
+    op->fi.fh = (gsize)file;
+    op->fi.keep_cache = 1;
+    if (fuse_reply_open(call->req, &op->fi) != 0)
       file_free(file);
   }
   qfs_call_end(call);
@@ -98,8 +101,8 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
   }
   if (!history_file_of(req, ino, &file))
     return;
-  QfsCall *call = history_call_new(req, NULL);
-  call->fi = *fi;
+  QfsCall *call = history_call_new(req, NULL, sizeof(QfsOpenCall));
+  ((QfsOpenCall *)call)->fi = *fi;
   get(call, file.snapshot, file.record->key, file.record, got_whole);
 }
 
@@ -117,9 +120,9 @@ static QfsRequest *request_on(QfsRequestType type, const HistoryFile *file, off_
 }
 
 static void was_read(QfsCall *call, QfsRequest *request) {
-  call->data = g_steal_pointer(&request->data);
+  ((QfsIoCall *)call)->data = g_steal_pointer(&request->data);
   if (request->status == QFS_OK)
-    qfs_call_reply_data(call);
+    qfs_io_call_reply_data(call);
   else
     history_reply_failure(call, request);
 }
@@ -127,8 +130,9 @@ static void was_read(QfsCall *call, QfsRequest *request) {
 static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
                     struct fuse_file_info *fi) {
   QfsRequest *request = request_on(QFS_REQUEST_READ, file_of(fi), offset);
-  QfsCall *call = history_call_new(req, NULL);
-  request->length = call->size = size;
+  QfsCall *call = history_call_new(req, NULL, sizeof(QfsIoCall));
+  qfs_io_call_init((QfsIoCall *)call, fi, (guint64)offset, size);
+  request->length = size;
   qfs_call_submit(call, request, was_read);
 }
 
@@ -152,7 +156,7 @@ static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence,
   }
   QfsRequest *request = request_on(QFS_REQUEST_SEEK, file_of(fi), offset);
   request->flags = whence == SEEK_HOLE ? QFS_SEEK_HOLE : 0;
-  qfs_call_submit(history_call_new(req, NULL), request, seek_done);
+  qfs_call_submit(history_call_new(req, NULL, sizeof(QfsCall)), request, seek_done);
 }
 
 static void op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,

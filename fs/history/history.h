@@ -31,9 +31,11 @@ void qfs_history_inodes_free(QfsHistoryInodes *nodes);
  * asynchronously. */
 void qfs_history_invalidate(QfsFs *fs, const char *key);
 
-/* Returns TRUE once the changes whose system calls had returned before `call` have been stored.
- * Otherwise the call is parked, and call->run must ask again. Uses call->extra and call->attempts. */
-gboolean qfs_history_await_changes(QfsCall *call);
+/* Suspends the call until the changes whose system calls had returned before it have been stored.
+ * *storing, which starts as NULL, holds references to their inodes between runs. Pass it to
+ * qfs_history_await_end when the call ends. Uses call->attempts. */
+QfsFlow qfs_history_await_changes(QfsCall *call, GSList **storing);
+void qfs_history_await_end(QfsFs *fs, GSList *storing);
 
 /* Saves `ops`, the FUSE operations for live files, in fs->live_ops. Then replaces them in
  * `ops` with wrappers that dispatch each request by its inode number. */

@@ -39,7 +39,7 @@ void history_stat(const QfsFs *fs, guint64 snapshot, const QfsRecord *record, st
 void history_op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
 /* Creates the state for serving one FUSE request. The request is not counted in the operation
  * statistics. */
-QfsCall *history_call_new(fuse_req_t req, QfsCallRun run);
+QfsCall *history_call_new(fuse_req_t req, QfsCallRun run, gsize size);
 /* Logs the failure of `request` and replies to the call with the matching errno value. */
 void history_reply_failure(QfsCall *call, const QfsRequest *request);
 

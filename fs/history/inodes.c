@@ -201,8 +201,8 @@ gboolean history_file_of(fuse_req_t req, fuse_ino_t ino, HistoryFile *out) {
 
 /* ---- replies ---- */
 
-QfsCall *history_call_new(fuse_req_t req, QfsCallRun run) {
-  QfsCall *call = qfs_call_new(req, run);
+QfsCall *history_call_new(fuse_req_t req, QfsCallRun run, gsize size) {
+  QfsCall *call = qfs_call_new(req, run, size);
   call->operation = QFS_OPERATION_NONE;
   return call;
 }

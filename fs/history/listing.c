@@ -7,6 +7,7 @@
  * A snapshot is pinned while its root directory is open, just as an open file keeps its disk
  * space.
  */
+#include "fs/file/open_call.h"
 #include "fs/history/history_private.h"
 
 #include <errno.h>
@@ -68,17 +69,19 @@ static void close_listing(QfsFs *fs, Listing *listing) {
 }
 
 static void reply_open(QfsCall *call) {
-  if (!qfs_call_claim(call) || fuse_reply_open(call->req, &call->fi) != 0)
-    close_listing(call->fs, listing_of(&call->fi));
+  QfsOpenCall *op = (QfsOpenCall *)call;
+  if (!qfs_call_claim(call) || fuse_reply_open(call->req, &op->fi) != 0)
+    close_listing(call->fs, listing_of(&op->fi));
   qfs_call_end(call);
 }
 
 static void held(QfsCall *call, QfsRequest *request) {
+  QfsOpenCall *op = (QfsOpenCall *)call;
   if (request->status == QFS_OK) {
     reply_open(call);
     return;
   }
-  listing_unref(listing_of(&call->fi));
+  listing_unref(listing_of(&op->fi));
   history_reply_failure(call, request);
 }
 
@@ -89,9 +92,10 @@ static void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
   Listing *listing = g_atomic_rc_box_new(Listing);
   *listing = (Listing){.ino = ino, .dir = dir};
   g_mutex_init(&listing->lock);
-  QfsCall *call = history_call_new(req, NULL);
-  call->fi = *fi;
-  call->fi.fh = (gsize)listing;
+  QfsCall *call = history_call_new(req, NULL, sizeof(QfsOpenCall));
+  QfsOpenCall *op = (QfsOpenCall *)call;
+  op->fi = *fi;
+  op->fi.fh = (gsize)listing;
   if (is_root(listing))
     qfs_call_submit(call, request_on_hold(listing, QFS_SNAPSHOTS_HOLD), held);
   else
@@ -106,8 +110,17 @@ static void op_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info 
 /* ---- building the readdir reply ---- */
 
 typedef struct {
-  QfsCall *call;
+  QfsCall call;
+  Listing *listing; /* The call holds a reference. */
+  gsize size;
+  guint64 offset;
   gboolean plus;
+  guint64 page_first;   /* The index of the first entry of the page that is being fetched. */
+  gboolean has_fetched; /* A read from offset 0 has got its fresh page. */
+} Readdir;
+
+typedef struct {
+  const Readdir *op;
   char *bytes;
   gsize used;
   GArray *entered; /* Inode numbers (fuse_ino_t) whose lookup count this reply increments. */
@@ -117,16 +130,16 @@ typedef struct {
  * the entry does not fit. */
 static gboolean add_entry(Reply *answer, const Listing *listing, const char *name,
                           const QfsRecord *record, guint64 ordinal) {
-  QfsCall *call = answer->call;
+  const QfsCall *call = &answer->op->call;
   struct fuse_entry_param entry = {.attr = {.st_ino = listing->ino, .st_mode = S_IFDIR}};
-  const gsize size = answer->plus ? fuse_add_direntry_plus(call->req, NULL, 0, name, &entry, 0)
-                                  : fuse_add_direntry(call->req, NULL, 0, name, &entry.attr, 0);
-  if (answer->used + size > call->size)
+  const gsize size = answer->op->plus ? fuse_add_direntry_plus(call->req, NULL, 0, name, &entry, 0)
+                                      : fuse_add_direntry(call->req, NULL, 0, name, &entry.attr, 0);
+  if (answer->used + size > answer->op->size)
     return FALSE;
   if (record != NULL && record->is_placeholder) {
     entry.attr.st_mode =
         0; /* The unknown type makes find(1) look the name up and report the loss. */
-  } else if (record != NULL && answer->plus && listing->dir.record != NULL &&
+  } else if (record != NULL && answer->op->plus && listing->dir.record != NULL &&
              !qfs_record_is_link(record)) {
     history_enter(call->fs, listing->dir.snapshot, record, &entry);
     g_array_append_val(answer->entered, entry.ino);
@@ -138,20 +151,22 @@ static gboolean add_entry(Reply *answer, const Listing *listing, const char *nam
   }
   char *to = answer->bytes + answer->used;
   answer->used +=
-      answer->plus ? fuse_add_direntry_plus(call->req, to, size, name, &entry, (off_t)ordinal + 1)
-                   : fuse_add_direntry(call->req, to, size, name, &entry.attr, (off_t)ordinal + 1);
+      answer->op->plus
+          ? fuse_add_direntry_plus(call->req, to, size, name, &entry, (off_t)ordinal + 1)
+          : fuse_add_direntry(call->req, to, size, name, &entry.attr, (off_t)ordinal + 1);
   return TRUE;
 }
 
 /* Replies to a readdir call with entries from `page`, which must start at or before the call's
  * offset. */
 static void reply_entries(QfsCall *call, const GPtrArray *page, guint64 first) {
-  const Listing *listing = call->extra;
+  const Readdir *op = (Readdir *)call;
+  const Listing *listing = op->listing;
   if (qfs_call_claim(call)) {
-    g_autofree char *bytes = g_malloc(call->size);
+    g_autofree char *bytes = g_malloc(op->size);
     g_autoptr(GArray) entered = g_array_new(FALSE, FALSE, sizeof(fuse_ino_t));
-    Reply answer = {.call = call, .plus = call->flags, .bytes = bytes, .entered = entered};
-    for (guint64 at = call->offset; at < first + page->len; at++) {
+    Reply answer = {.op = op, .bytes = bytes, .entered = entered};
+    for (guint64 at = op->offset; at < first + page->len; at++) {
       const QfsRecord *record = at >= DOTS ? page->pdata[at - first] : NULL;
       const char *name = record != NULL ? qfs_key_name(record->key) : at == 0 ? "." : "..";
       if (!add_entry(&answer, listing, name, record, at))
@@ -199,7 +214,8 @@ static void mark_lost_names(Listing *listing, QfsRequest *request) {
 }
 
 static void got_page(QfsCall *call, QfsRequest *request) {
-  Listing *listing = call->extra;
+  Readdir *op = (Readdir *)call;
+  Listing *listing = op->listing;
   if (request->status != QFS_OK && !(request->status == QFS_IO && request->more)) {
     history_reply_failure(call, request);
     return;
@@ -211,21 +227,22 @@ static void got_page(QfsCall *call, QfsRequest *request) {
   listing->page = request->snapshots != NULL
                       ? page_of_snapshots(call, listing->ino, request->snapshots)
                       : g_ptr_array_ref(request->entries);
-  listing->first = call->page_first;
+  listing->first = op->page_first;
   listing->more = request->more;
   g_mutex_unlock(&listing->lock);
-  call->got = TRUE;
+  op->has_fetched = TRUE;
   run_readdir(call);
 }
 
 static void run_readdir(QfsCall *call) {
-  Listing *listing = call->extra;
+  Readdir *op = (Readdir *)call;
+  Listing *listing = op->listing;
   g_mutex_lock(&listing->lock);
   g_autoptr(GPtrArray) page = listing->page != NULL ? g_ptr_array_ref(listing->page) : NULL;
-  const guint64 first = listing->first, wanted = MAX(call->offset, DOTS);
+  const guint64 first = listing->first, wanted = MAX(op->offset, DOTS);
   const gboolean more = listing->more;
   g_mutex_unlock(&listing->lock);
-  const gboolean begins = page == NULL || wanted < first || (call->offset == 0 && !call->got);
+  const gboolean begins = page == NULL || wanted < first || (op->offset == 0 && !op->has_fetched);
   if (!begins && (wanted < first + page->len || !more)) {
     reply_entries(call, page, first);
     return;
@@ -240,18 +257,23 @@ static void run_readdir(QfsCall *call) {
     request->limit = PAGE_ENTRIES;
     request->snapshot = listing->dir.snapshot;
   }
-  call->page_first = begins ? DOTS : first + page->len;
+  op->page_first = begins ? DOTS : first + page->len;
   qfs_call_submit(call, request, got_page);
+}
+
+static void end_readdir(QfsCall *call) {
+  listing_unref(((Readdir *)call)->listing);
 }
 
 static void list(fuse_req_t req, size_t size, off_t offset, struct fuse_file_info *fi,
                  gboolean plus) {
-  QfsCall *call = history_call_new(req, NULL);
-  call->extra = g_atomic_rc_box_acquire(listing_of(fi));
-  call->extra_free = listing_unref;
-  call->size = size;
-  call->offset = (guint64)offset;
-  call->flags = (guint)plus;
+  QfsCall *call = history_call_new(req, NULL, sizeof(Readdir));
+  Readdir *op = (Readdir *)call;
+  op->listing = g_atomic_rc_box_acquire(listing_of(fi));
+  call->end = end_readdir;
+  op->size = size;
+  op->offset = (guint64)offset;
+  op->plus = plus;
   run_readdir(call);
 }
 

@@ -115,7 +115,7 @@ static void found_in_snapshots(QfsCall *call, QfsRequest *request) {
 }
 
 void history_lookup_snapshot(fuse_req_t req, fuse_ino_t parent, const char *name) {
-  QfsCall *call = history_call_new(req, NULL);
+  QfsCall *call = history_call_new(req, NULL, sizeof(QfsCall));
   guint64 dir, until;
   if (parent == HISTORY_AT_INO && qfs_trash_name_parse(name, &dir, &until)) {
     g_autoptr(QfsRecord) bare = history_placeholder_root(call->fs, "");
@@ -129,48 +129,37 @@ void history_lookup_snapshot(fuse_req_t req, fuse_ino_t parent, const char *name
 
 /* ---- creating a named snapshot ---- */
 
-/* The pending changes that a new snapshot must wait for. Some changes are stored after their
- * system call has returned: the truncation of a file that was closed, and the update of a
- * directory's times. A snapshot must include those that are pending when it is requested. */
+/* Some changes are stored after their system call has returned: the truncation of a file that was
+ * closed, and the update of a directory's times. A snapshot must include those that are pending when
+ * it is requested. */
 typedef struct {
-  QfsFs *fs;
-  GPtrArray *inodes; /* References to the QfsInode objects that still have a pending change. */
-} PendingChanges;
-
-static void pending_free(gpointer data) {
-  PendingChanges *pending = data;
-  for (guint i = 0; i < pending->inodes->len; i++)
-    qfs_inode_unref(pending->fs, pending->inodes->pdata[i]);
-  g_ptr_array_unref(pending->inodes);
-  g_free(pending);
-}
+  QfsCall call;
+  GSList *storing;
+} Mkdir;
 
 static gboolean is_storing(const QfsInode *inode) {
   return inode->blocked > 0 || inode->times_storing;
 }
 
-static void find_pending(PendingChanges *pending) {
+static void find_storing(QfsFs *fs, GSList **storing) {
   GHashTableIter iter;
   gpointer inode;
-  qfs_fs_store_dir_times(pending->fs);
-  QFS_LOCK_SCOPE(pending->fs);
-  g_hash_table_iter_init(&iter, pending->fs->by_ino);
+  qfs_fs_store_dir_times(fs);
+  QFS_LOCK_SCOPE(fs);
+  g_hash_table_iter_init(&iter, fs->by_ino);
   while (g_hash_table_iter_next(&iter, NULL, &inode))
     if (is_storing(inode))
-      g_ptr_array_add(pending->inodes, qfs_inode_ref_locked(inode));
+      *storing = g_slist_prepend(*storing, qfs_inode_ref_locked(inode));
 }
 
-/* Returns TRUE if all pending changes have been stored. Otherwise, parks the call on an inode
- * that is still being stored and returns FALSE. */
-static gboolean pending_is_stored(QfsCall *call, PendingChanges *pending) {
+static QfsFlow await_stored(QfsCall *call, GSList **storing) {
   QFS_LOCK_SCOPE(call->fs);
-  while (pending->inodes->len > 0 && !is_storing(pending->inodes->pdata[pending->inodes->len - 1]))
-    qfs_inode_unref_locked(call->fs,
-                           g_ptr_array_steal_index(pending->inodes, pending->inodes->len - 1));
-  const gboolean is_over = pending->inodes->len == 0;
-  if (!is_over)
-    qfs_call_park_locked(call, pending->inodes->pdata[pending->inodes->len - 1], 0);
-  return is_over;
+  for (; *storing != NULL; *storing = g_slist_delete_link(*storing, *storing)) {
+    if (is_storing((*storing)->data))
+      return qfs_call_park_locked(call, (*storing)->data, 0);
+    qfs_inode_unref_locked(call->fs, (*storing)->data);
+  }
+  return QFS_PROCEED;
 }
 
 static void made(QfsCall *call, QfsRequest *request) {
@@ -181,21 +170,26 @@ static void made(QfsCall *call, QfsRequest *request) {
 }
 
 /* This takes two rounds, because storing a file changes the times of its directory. */
-gboolean qfs_history_await_changes(QfsCall *call) {
-  if (call->extra == NULL) {
-    call->extra = g_memdup2(&(PendingChanges){call->fs, g_ptr_array_new()}, sizeof(PendingChanges));
-    call->extra_free = pending_free;
-  }
-  while (pending_is_stored(call, call->extra)) {
+QfsFlow qfs_history_await_changes(QfsCall *call, GSList **storing) {
+  while (await_stored(call, storing) == QFS_PROCEED) {
     if (call->attempts++ == 2)
-      return TRUE;
-    find_pending(call->extra);
+      return QFS_PROCEED;
+    find_storing(call->fs, storing);
   }
-  return FALSE;
+  return QFS_SUSPENDED;
+}
+
+void qfs_history_await_end(QfsFs *fs, GSList *storing) {
+  for (; storing != NULL; storing = g_slist_delete_link(storing, storing))
+    qfs_inode_unref(fs, storing->data);
+}
+
+static void end_mkdir(QfsCall *call) {
+  qfs_history_await_end(call->fs, ((Mkdir *)call)->storing);
 }
 
 static void run_mkdir(QfsCall *call) {
-  if (qfs_history_await_changes(call))
+  if (qfs_history_await_changes(call, &((Mkdir *)call)->storing) == QFS_PROCEED)
     ask(call, QFS_SNAPSHOTS_CREATE, made);
 }
 
@@ -208,7 +202,8 @@ void history_op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_
     fuse_reply_err(req, EILSEQ);
     return;
   }
-  QfsCall *call = history_call_new(req, run_mkdir);
+  QfsCall *call = history_call_new(req, run_mkdir, sizeof(Mkdir));
+  call->end = end_mkdir;
   call->name = g_strdup(name);
   run_mkdir(call);
 }
@@ -238,7 +233,7 @@ void history_op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name) {
     fuse_reply_err(req, EROFS);
     return;
   }
-  QfsCall *call = history_call_new(req, NULL);
+  QfsCall *call = history_call_new(req, NULL, sizeof(QfsCall));
   call->name = g_strdup(name);
   log_removal(call->fs, name);
   ask(call, QFS_SNAPSHOTS_REMOVE, ended);

@@ -184,7 +184,9 @@ struct QfsInode {
   /* The thread that has just removed one of the file's hard links, or 0. Other threads must wait
    * before they get the new link count, but this thread need not. */
   pid_t unnamed_by;
-  const QfsCall *cached_write; /* The WRITE through the page cache that is in progress, or NULL. */
+  /* The WRITE through the page cache that is in progress, or NULL. There is at most one, because
+   * the kernel locks the inode during write(2). */
+  const QfsCall *cached_write;
   GSList *shrinks; /* Truncations that the kernel may not yet have applied to its cached size. */
 
   /* The following fields apply to directories. */

@@ -51,20 +51,19 @@ static void cleared(QfsCall *call, QfsRequest *request) {
   qfs_calls_run(woken);
 }
 
-gboolean qfs_setid_clear_first_locked(QfsCall *call) {
+QfsFlow qfs_setid_clear_first_locked(QfsCall *call) {
   QfsInode *inode = call->inode;
   if (call->uid == 0 || inode->key == NULL)
-    return FALSE;
+    return QFS_PROCEED;
   const gboolean is_outside_group = qfs_setid_is_outside_group_locked(call);
   if (!is_outside_group && qfs_setid_bits(attr_locked(inode)->mode) == 0)
-    return FALSE;
-  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_CREATION))
-    return TRUE;
+    return QFS_PROCEED;
+  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_CREATION) == QFS_SUSPENDED)
+    return QFS_SUSPENDED;
   /* The engine computes the new mode, so that a concurrent chmod is not undone. */
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
   request->flags = QFS_SETATTR_DROP_SETID | (is_outside_group ? QFS_SETATTR_DROP_SETGID : 0);
   request->mask = QFS_ATTR_CTIME;
   request->attr.ctime_ns = qfs_fs_now_ns();
-  qfs_call_submit_mutation_locked(call, inode, request, cleared);
-  return TRUE;
+  return qfs_call_submit_mutation_locked(call, inode, request, cleared);
 }

@@ -26,8 +26,7 @@ gboolean qfs_setid_may_keep_group(const QfsCall *call, gid_t gid);
 gboolean qfs_setid_is_outside_group_locked(const QfsCall *call);
 
 /* Clears the set-ID bits of call->inode before the call changes the file's content. The caller
- * holds fs->lock. Returns FALSE if there is nothing to clear. Otherwise returns TRUE; the call then
- * runs again, or fails if the store could not be changed. */
-gboolean qfs_setid_clear_first_locked(QfsCall *call);
+ * holds fs->lock. */
+QfsFlow qfs_setid_clear_first_locked(QfsCall *call);
 
 G_END_DECLS

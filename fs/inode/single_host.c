@@ -27,8 +27,8 @@ static double getattr_timeout_locked(QfsCall *call) {
   return qfs_inode_attr_timeout_locked(call->fs, call->inode);
 }
 
-static gboolean prepare_open_locked(QfsCall *call) {
-  return FALSE;
+static QfsFlow prepare_open_locked(QfsCall *call) {
+  return QFS_PROCEED;
 }
 
 static gboolean may_cache_locked(QfsFs *fs, const QfsInode *inode) {
@@ -46,7 +46,7 @@ static gboolean keep_locked(QfsFs *fs, const QfsInode *dir, const QfsInode *inod
 static void renamed_locked(QfsCall *call, const QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *source = call->inode, *target = call->target;
-  const gboolean exchanges = (call->flags & QFS_RENAME_EXCHANGE) != 0;
+  const gboolean exchanges = (request->flags & QFS_RENAME_EXCHANGE) != 0;
   const gboolean source_moves = source->named, target_moves = exchanges && target->named;
   if (target_moves)
     qfs_inode_lose_name_locked(fs, target, request->key2);

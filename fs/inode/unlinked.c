@@ -18,13 +18,12 @@ static void last_found(QfsCall *call, QfsRequest *request) {
   qfs_call_run(call);
 }
 
-gboolean qfs_unlinked_fetch_first_locked(QfsCall *call, QfsInode *inode) {
+QfsFlow qfs_unlinked_fetch_first_locked(QfsCall *call, QfsInode *inode) {
   if (inode == NULL || !S_ISREG(inode->mode) || inode->pending || inode->key == NULL ||
       inode->known != QFS_KNOWN_NOTHING || call->attempts++ >= ATTEMPTS_MAX)
-    return FALSE;
+    return QFS_PROCEED;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
-  qfs_call_submit_locked(call, request, last_found);
-  return TRUE;
+  return qfs_call_submit_locked(call, request, last_found);
 }
 
 static void pin_last(gpointer data) {
@@ -98,10 +97,10 @@ GSList *qfs_unlinked_replace_locked(QfsFs *fs, QfsInode *inode, const QfsRecord 
   return g_slist_concat(pins, qfs_unlinked_begin_locked(fs, inode, last));
 }
 
-gboolean qfs_unlinked_may_open_locked(const QfsCall *call) {
+gboolean qfs_unlinked_may_open_locked(const QfsCall *call, int flags) {
   if (call->inode->known != QFS_KNOWN_ALL)
     return FALSE;
-  return (call->fi.flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY ||
+  return (flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY ||
          g_hash_table_contains(call->fs->retrying_threads, GINT_TO_POINTER(call->thread));
 }
 

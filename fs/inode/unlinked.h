@@ -39,8 +39,8 @@ G_BEGIN_DECLS
 
 /* Fetches the current record of `inode` (which may be NULL) if it is not known, so that the last
  * version can be preserved when the name is removed. Call this before taking exclusive use of the
- * inode. Returns TRUE if the call will run again, or FALSE if the caller may proceed. */
-gboolean qfs_unlinked_fetch_first_locked(QfsCall *call, QfsInode *inode);
+ * inode. */
+QfsFlow qfs_unlinked_fetch_first_locked(QfsCall *call, QfsInode *inode);
 /* Protects the inode's current version from garbage collection before its name is removed. The
  * caller must have exclusive use of the inode, with no change in progress. `inode` may be NULL. The
  * call continues with `then_locked`, in this critical section or a later one. */
@@ -59,9 +59,9 @@ GSList *qfs_unlinked_replace_locked(QfsFs *fs, QfsInode *inode, const QfsRecord 
  * versions to release with qfs_fs_drop_pins after unlocking fs->lock. */
 GSList *qfs_unlinked_end_locked(QfsInode *inode);
 
-/* Returns TRUE if the OPEN or CREATE in `call` may open its detached inode. The inode's data must
- * be available. An open that writes or truncates must also be the kernel's retry. */
-gboolean qfs_unlinked_may_open_locked(const QfsCall *call);
+/* Returns TRUE if the OPEN or CREATE in `call` may open its detached inode with `flags`. The
+ * data must be available. An open that writes or truncates must also be the kernel's retry. */
+gboolean qfs_unlinked_may_open_locked(const QfsCall *call, int flags);
 /* Records that an OPEN is about to fail with ESTALE because its inode has lost its name, and
  * prepares for the kernel's single retry (O3). */
 void qfs_unlinked_open_failed_locked(const QfsCall *call);
@@ -74,8 +74,8 @@ void qfs_unlinked_open_succeeded_locked(const QfsCall *call);
 gboolean qfs_unlinked_change_locked(QfsFs *fs, QfsInode *inode, guint mask, const QfsAttr *wish,
                                     GBytes *xattrs);
 /* Makes the call's inode writable if it is detached, by copying its last version to a hidden key.
- * The inode must be a regular file and not be blocked. Returns TRUE if the call will run again or
- * fail. Returns FALSE if the inode has a key or cannot get one. */
-gboolean qfs_unlinked_store_first_locked(QfsCall *call);
+ * The inode must be a regular file and not be blocked. The call also proceeds if the inode cannot
+ * get a key. */
+QfsFlow qfs_unlinked_store_first_locked(QfsCall *call);
 
 G_END_DECLS

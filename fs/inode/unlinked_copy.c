@@ -140,16 +140,16 @@ static void search_file(gpointer data) {
   qfs_fs_submit(copy->call->fs, search);
 }
 
-gboolean qfs_unlinked_store_first_locked(QfsCall *call) {
+QfsFlow qfs_unlinked_store_first_locked(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   if (inode->key != NULL || fs->is_multihost || inode->known != QFS_KNOWN_ALL ||
       inode->nlookup == 0 || qfs_key_is_in(inode->record->key, QFS_ORPHAN_DIR))
-    return FALSE;
+    return QFS_PROCEED;
   g_assert(inode->blocked == 0);
   Copy *copy = g_new(Copy, 1);
   *copy = (Copy){.call = call, .last = qfs_record_ref(inode->record)};
   inode->blocked++;
   qfs_fs_defer_locked(fs, search_file, copy);
-  return TRUE;
+  return QFS_SUSPENDED;
 }

@@ -117,15 +117,14 @@ static void root_wait_due(gpointer data) {
   g_atomic_rc_box_release(refresh);
 }
 
-/* Returns FALSE if the call's inode is current. Otherwise starts a refresh, after which the call
- * runs, and returns TRUE. */
-static gboolean refresh_first(QfsCall *call) {
+void qfs_coherence_run(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   qfs_fs_lock(fs);
   if (qfs_coherence_is_current_locked(fs, inode, call->since_us)) {
     qfs_fs_unlock(fs);
-    return FALSE;
+    qfs_call_run(call);
+    return;
   }
   Refresh *refresh = g_atomic_rc_box_new(Refresh);
   const gboolean is_detached = inode->key == NULL;
@@ -140,12 +139,6 @@ static gboolean refresh_first(QfsCall *call) {
     qfs_timer_add(fs->timer, g_get_monotonic_time() + (qfs_fs_may_write(fs) ? ROOT_WAIT_US : 0),
                   root_wait_due, g_atomic_rc_box_acquire(refresh));
   qfs_fs_submit_for(fs, is_detached ? NULL : inode, request);
-  return TRUE;
-}
-
-void qfs_coherence_run(QfsCall *call) {
-  if (!refresh_first(call))
-    qfs_call_run(call);
 }
 
 /* --- The kernel's cache timeouts --- */

@@ -74,7 +74,7 @@ static void check_locks(QfsCall *call) {
  * pages when it learns of another host's change. The pages are recorded as cached beforehand, so
  * that such a change also drops the pages of this READ. */
 static void start_read(QfsCall *call) {
-  if (call->fi.lock_owner == 0) {
+  if (((QfsIoCall *)call)->is_cached) {
     qfs_fs_lock(call->fs);
     qfs_page_cache_fill_locked(call->inode);
     qfs_fs_unlock(call->fs);

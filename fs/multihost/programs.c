@@ -1,5 +1,6 @@
 /* programs.c - announces running programs to the engine, and checks opens for writing. */
 #include "fs/multihost/programs.h"
+#include "fs/file/open_call.h"
 #include "fs/file/page_cache.h"
 #include "fs/multihost/coherence.h"
 
@@ -26,31 +27,31 @@ static void answered(QfsCall *call, QfsRequest *request) {
 
 /* Returns TRUE if the open should fail early for a running program. The engine checks every write
  * anyway, so a file that cannot be executed is not worth a request. */
-static gboolean may_write_program_locked(const QfsCall *call) {
-  const QfsRecord *record = call->inode->record;
-  return ((call->fi.flags & O_ACCMODE) != O_RDONLY || (call->fi.flags & O_TRUNC) != 0) &&
+static gboolean may_write_program_locked(const QfsOpenCall *op) {
+  const QfsRecord *record = op->call.inode->record;
+  return ((op->fi.flags & O_ACCMODE) != O_RDONLY || (op->fi.flags & O_TRUNC) != 0) &&
          record != NULL && (record->attr.mode & (S_IXUSR | S_IXGRP | S_IXOTH)) != 0;
 }
 
-gboolean qfs_program_prepare_open_locked(QfsCall *call) {
+QfsFlow qfs_program_prepare_open_locked(QfsCall *call) {
+  QfsOpenCall *op = (QfsOpenCall *)call;
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
-  const gboolean executes = (call->fi.flags & OPEN_FOR_EXEC) != 0;
+  const gboolean executes = (op->fi.flags & OPEN_FOR_EXEC) != 0;
   if (inode->key == NULL) {
     /* `quorumfs put` has replaced the file, so this version can no longer change. */
-    qfs_program_end(fs, &call->program);
-    return FALSE;
+    qfs_program_end(fs, &op->program);
+    return QFS_PROCEED;
   }
-  if (!call->is_program_checked && (executes || may_write_program_locked(call))) {
+  if (!op->is_program_checked && (executes || may_write_program_locked(op))) {
     QfsRequest *request =
         request_new(inode->st_ino, executes ? QFS_PROGRAM_START : QFS_PROGRAM_TEST);
-    call->is_program_checked = TRUE;
-    call->program = executes ? inode->st_ino : 0;
-    qfs_call_submit_locked(call, request, answered);
-    return TRUE;
+    op->is_program_checked = TRUE;
+    op->program = executes ? inode->st_ino : 0;
+    return qfs_call_submit_locked(call, request, answered);
   }
   /* The kernel maps a program without asking for its size, so its caches must be up to date. */
-  return executes && qfs_page_cache_call_waits_locked(call, inode);
+  return executes ? qfs_page_cache_call_waits_locked(call, inode) : QFS_PROCEED;
 }
 
 static void ended(QfsRequest *request, gpointer data) {

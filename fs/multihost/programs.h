@@ -15,13 +15,10 @@
 G_BEGIN_DECLS
 
 /* Prepares an OPEN or CREATE of call->inode on a multi-host store. For execve(2), announces the
- * program to the other hosts and sets call->program. For an open that allows writing, checks that
+ * program to the other hosts and sets `program` in the QfsOpenCall. For an open that allows writing, checks that
  * no other host runs the file.
- *
- * Returns FALSE if the open may proceed. Returns TRUE if the call will run again or has failed, for
- * example with ETXTBSY.
- */
-gboolean qfs_program_prepare_open_locked(QfsCall *call);
+ * If one does, the call fails with ETXTBSY. */
+QfsFlow qfs_program_prepare_open_locked(QfsCall *call);
 /* Withdraws the announcement of the program with the file number *number, and sets *number to 0.
  * Does nothing if it is 0 already. Does not block and cannot fail. */
 void qfs_program_end(QfsFs *fs, guint64 *number);

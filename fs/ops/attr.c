@@ -24,6 +24,12 @@
 
 /* --- LOOKUP --- */
 
+typedef struct {
+  QfsCall call;
+  fuse_ino_t handle_ino; /* For a lookup by file handle: the node ID to find, or 0. */
+  gboolean wants_parent;
+} Lookup;
+
 /* An entry with node ID 0 is a cacheable negative entry. If the kernel does not accept the
  * reply, the inode's lookup count is decremented again. */
 void qfs_reply_entry(QfsCall *call, const struct fuse_entry_param *entry) {
@@ -52,7 +58,7 @@ static void look_up_again(QfsCall *call) {
   if (call->dir != NULL)
     run_lookup(call);
   else
-    find_by_number(call, qfs_node_id_number(call->handle_ino));
+    find_by_number(call, qfs_node_id_number(((Lookup *)call)->handle_ino));
 }
 
 /* Continues a LOOKUP that has found the due file `key`. Takes ownership of `key`. */
@@ -77,7 +83,7 @@ static void run_found(QfsCall *call) {
     found_due(call, key);
     return;
   }
-  const int error = qfs_page_cache_call_waits_locked(call, call->inode)
+  const int error = qfs_page_cache_call_waits_locked(call, call->inode) == QFS_SUSPENDED
                         ? EINPROGRESS
                         : fs->sharing->lookup_entry_locked(call, call->inode, &entry);
   qfs_fs_unlock(fs);
@@ -154,19 +160,20 @@ static void run_lookup(QfsCall *call) {
 /* --- Lookup of a file or its parent by number, for open_by_handle_at(2) --- */
 
 static void numbered_found(QfsCall *call, QfsRequest *request) {
+  Lookup *op = (Lookup *)call;
   QfsFs *fs = call->fs;
   if (request->status != QFS_OK) {
     qfs_call_reply_status(call, "lookup by handle",
                           request->status == QFS_NOT_FOUND ? QFS_STALE : request->status);
     return;
   }
-  if (call->handle_ino != 0 && qfs_node_id(request->record) != call->handle_ino) {
+  if (op->handle_ino != 0 && qfs_node_id(request->record) != op->handle_ino) {
     qfs_call_reply_errno(call, ESTALE); /* A later directory has inherited the number. */
     return;
   }
-  if (call->flags) { /* The lookup is for "..", so continue with the parent directory. */
-    call->flags = FALSE;
-    call->handle_ino = 0;
+  if (op->wants_parent) {
+    op->wants_parent = FALSE;
+    op->handle_ino = 0;
     find_by_number(call, MAX(qfs_key_dir(request->record->key), QFS_ROOT_NUMBER));
     return;
   }
@@ -186,10 +193,12 @@ static void find_by_number(QfsCall *call, guint64 number) {
 
 static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name) {
   const gboolean is_above = strcmp(name, "..") == 0;
-  QfsCall *call = qfs_call_new(req, is_above || strcmp(name, ".") == 0 ? NULL : run_lookup);
+  QfsCall *call =
+      qfs_call_new(req, is_above || strcmp(name, ".") == 0 ? NULL : run_lookup, sizeof(Lookup));
+  Lookup *op = (Lookup *)call;
   if (call->run == NULL) {
-    call->flags = is_above;
-    call->handle_ino = parent;
+    op->wants_parent = is_above;
+    op->handle_ino = parent;
     find_by_number(call, qfs_node_id_number(parent));
     return;
   }
@@ -218,6 +227,11 @@ static void op_forget_multi(fuse_req_t req, size_t count, struct fuse_forget_dat
 }
 
 /* --- GETATTR --- */
+
+typedef struct {
+  QfsCall call;
+  gboolean is_written_back;
+} Getattr;
 
 static void send_attr(gpointer data) {
   QfsCall *call = data;
@@ -251,7 +265,7 @@ static void getattr_done(QfsCall *call, QfsRequest *request) {
   gboolean lost = request->status == QFS_NOT_FOUND && inode->mutations == 0 && !inode->pending;
   if (lost && inode != fs->root && inode->named && call->generation == fs->generation)
     qfs_inode_unname_locked(fs, inode, NULL);
-  if (qfs_page_cache_call_waits_locked(call, inode))
+  if (qfs_page_cache_call_waits_locked(call, inode) == QFS_SUSPENDED)
     return;
   /* The root's attributes are reported even if the request failed, so that they do not depend on
    * any node being available. */
@@ -266,13 +280,15 @@ static void run_getattr(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   QFS_LOCK_SCOPE(fs);
-  if (qfs_page_cache_call_waits_locked(call, inode))
+  if (qfs_page_cache_call_waits_locked(call, inode) == QFS_SUSPENDED)
     return;
   if (inode->blocked > 0) {
     qfs_call_park_locked(call, inode, 0);
     return;
   }
-  if (qfs_inode_is_one_hole(inode) && qfs_page_cache_write_back_first_locked(call))
+  if (qfs_inode_is_one_hole(inode) &&
+      qfs_page_cache_write_back_first_locked(call, &((Getattr *)call)->is_written_back) ==
+          QFS_SUSPENDED)
     return;
   if (qfs_deadline_needs_lookup_locked(fs, inode)) {
     qfs_call_reply_errno_locked(call, ESTALE);
@@ -303,9 +319,10 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
     return;
   }
   qfs_fs_unlock(fs);
-  QfsCall *call = qfs_call_new(req, run_getattr);
+  QfsCall *call = qfs_call_new(req, run_getattr, sizeof(Getattr));
   call->inode = inode;
-  call->got = fi != NULL; /* read(2) and lseek(2) need only the size, so nothing is written back. */
+  /* read(2) and lseek(2) need only the size, so nothing is written back. */
+  ((Getattr *)call)->is_written_back = fi != NULL;
   if (inode == NULL)
     qfs_call_reply_errno(call, ESTALE);
   else if (inode->replica)
@@ -318,29 +335,38 @@ static void op_getattr(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
 
 #define TICK_NS 1000000
 
+typedef struct {
+  QfsCall call;
+  guint mask; /* The QFS_ATTR_* bits of the fields in `attr` to set. */
+  QfsAttr attr;
+  guint64 excess;       /* Bytes beyond attr.size that the next step of a truncation keeps. */
+  gboolean blocks;      /* The inode is blocked, because its extended attributes change too. */
+  gboolean drops_setid; /* The set-user-ID and set-group-ID bits are to be cleared. */
+} Setattr;
+
 /* Splits a truncation that removes too much data for one request into steps from the end of the
- * file. Sets call->size to the number of bytes beyond the requested size that the next step keeps,
- * and returns TRUE if there is such a step. */
-static gboolean plan_next_step_locked(QfsCall *call, const QfsRequest *request) {
-  const QfsRecord *record = call->inode->record;
+ * file. Returns TRUE if there is another step. */
+static gboolean plan_next_step_locked(Setattr *op, const QfsRequest *request) {
+  const QfsRecord *record = op->call.inode->record;
   if (!(request->mask & QFS_ATTR_SIZE))
     return FALSE;
   if (request->status == QFS_OK) {
-    call->size = 0;
-    return request->attr.size != call->attr.size;
+    op->excess = 0;
+    return request->attr.size != op->attr.size;
   }
   if (request->status != QFS_TOO_BIG || record == NULL ||
       record->attr.size <= request->attr.size + QFS_CHUNK_SIZE)
     return FALSE;
-  call->size += (record->attr.size - request->attr.size) / 2;
+  op->excess += (record->attr.size - request->attr.size) / 2;
   return TRUE;
 }
 
 static void setattr_done(QfsCall *call, QfsRequest *request) {
+  Setattr *op = (Setattr *)call;
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   qfs_fs_lock(fs);
-  if (call->blocks)
+  if (op->blocks)
     inode->blocked--;
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
   if (request->status == QFS_OK) {
@@ -355,7 +381,7 @@ static void setattr_done(QfsCall *call, QfsRequest *request) {
       qfs_inode_end_replacing_locked(fs, inode, NULL);
   }
   GSList *woken = qfs_inode_wake_locked(inode);
-  const gboolean continues = plan_next_step_locked(call, request);
+  const gboolean continues = plan_next_step_locked(op, request);
   if (request->status == QFS_OK && !continues)
     reply_known_locked(call, ESTALE);
   qfs_fs_unlock(fs);
@@ -385,118 +411,119 @@ static void setattr_got(QfsCall *call, QfsRequest *request) {
  * any attributes both before a write and for chown(-1, -1), which any user may call. Such a SETATTR
  * therefore clears the bits only if the caller is root or the owner, or if the file is open for
  * writing. The inode must have a record. */
-static gboolean may_drop_setid_locked(const QfsCall *call) {
-  return (call->mask & ~(guint)QFS_ATTR_MODE) != QFS_ATTR_CTIME || call->uid == 0 ||
-         call->uid == call->inode->record->attr.uid || qfs_inode_has_writer_locked(call->inode);
+static gboolean may_drop_setid_locked(const Setattr *op) {
+  return (op->mask & ~(guint)QFS_ATTR_MODE) != QFS_ATTR_CTIME || op->call.uid == 0 ||
+         op->call.uid == op->call.inode->record->attr.uid ||
+         qfs_inode_has_writer_locked(op->call.inode);
 }
 
 /* Returns TRUE if this SETATTR clears the set-group-ID bit because the caller is not in the file's
  * group (fs/inode/setid.h). The kernel leaves this case to the daemon with either engine. */
-static gboolean drops_setgid_locked(const QfsCall *call) {
-  return (call->mask == QFS_ATTR_CTIME ||
-          (call->mask & (QFS_ATTR_UID | QFS_ATTR_GID | QFS_ATTR_SIZE)) != 0 || call->drops_setid) &&
-         !qfs_inode_is_dir(call->inode) && call->inode->record != NULL &&
-         may_drop_setid_locked(call) && qfs_setid_is_outside_group_locked(call);
+static gboolean drops_setgid_locked(const Setattr *op) {
+  return (op->mask == QFS_ATTR_CTIME ||
+          (op->mask & (QFS_ATTR_UID | QFS_ATTR_GID | QFS_ATTR_SIZE)) != 0 || op->drops_setid) &&
+         !qfs_inode_is_dir(op->call.inode) && op->call.inode->record != NULL &&
+         may_drop_setid_locked(op) && qfs_setid_is_outside_group_locked(&op->call);
 }
 
 /* Adds a mode change that clears the set-user-ID and set-group-ID bits, a task that the kernel
  * leaves to the daemon (fs/fuse/init_flags.h). */
-static void drop_setid_locked(QfsCall *call) {
-  const QfsInode *inode = call->inode;
-  if (!call->drops_setid || inode->record == NULL)
+static void drop_setid_locked(Setattr *op) {
+  const QfsInode *inode = op->call.inode;
+  if (!op->drops_setid || inode->record == NULL)
     return;
   const QfsAttr *attr = &inode->record->attr;
   const guint32 bits = qfs_setid_bits(attr->mode);
-  call->mask = bits != 0 && may_drop_setid_locked(call) ? call->mask | QFS_ATTR_MODE
-                                                        : call->mask & ~(guint)QFS_ATTR_MODE;
-  call->attr.mode = attr->mode & 07777 & ~bits;
+  op->mask = bits != 0 && may_drop_setid_locked(op) ? op->mask | QFS_ATTR_MODE
+                                                    : op->mask & ~(guint)QFS_ATTR_MODE;
+  op->attr.mode = attr->mode & 07777 & ~bits;
 }
 
-/* Fetches the current record before a mode change, which depends on the file's ACL and set-id bits.
- * Returns TRUE if the call will run again. */
-static gboolean get_record_first_locked(QfsCall *call) {
-  QfsInode *inode = call->inode;
-  if (((call->mask & QFS_ATTR_MODE) == 0 && !call->drops_setid) || !inode->named ||
-      inode->pending || inode->known != QFS_KNOWN_NOTHING || call->attempts++ >= 16)
-    return FALSE;
+/* Fetches the current record before a mode change, which depends on the file's ACL and set-id
+ * bits. */
+static QfsFlow get_record_first_locked(Setattr *op) {
+  QfsInode *inode = op->call.inode;
+  if (((op->mask & QFS_ATTR_MODE) == 0 && !op->drops_setid) || !inode->named || inode->pending ||
+      inode->known != QFS_KNOWN_NOTHING || op->call.attempts++ >= 16)
+    return QFS_PROCEED;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
-  qfs_call_submit_locked(call, request, setattr_got);
-  return TRUE;
+  return qfs_call_submit_locked(&op->call, request, setattr_got);
 }
 
-/* Returns the updated extended attributes if `call` is a chmod of a file with an ACL. Returns
+/* Returns the updated extended attributes if the call is a chmod of a file with an ACL. Returns
  * NULL if the extended attributes do not change. */
-static GBytes *acl_after_locked(const QfsCall *call) {
-  const QfsRecord *record = call->inode->record;
-  return (call->mask & QFS_ATTR_MODE) && record != NULL
-             ? qfs_acl_chmod(record->xattrs, call->attr.mode)
-             : NULL;
+static GBytes *acl_after_locked(const Setattr *op) {
+  const QfsRecord *record = op->call.inode->record;
+  return (op->mask & QFS_ATTR_MODE) && record != NULL ? qfs_acl_chmod(record->xattrs, op->attr.mode)
+                                                      : NULL;
 }
 
 /* Returns TRUE if a chown can be skipped because it sets the existing owner and group within
  * TICK_NS of the file's last change. tar does this for every file that it extracts. Such a chown
  * would change only the ctime, and other filesystems also have a limited clock resolution. */
-static gboolean changes_nothing_locked(const QfsCall *call) {
-  const QfsInode *inode = call->inode;
-  if (call->mask != (QFS_ATTR_CTIME | QFS_ATTR_UID | QFS_ATTR_GID) ||
-      !call->fs->sharing->knows_records || inode->known == QFS_KNOWN_NOTHING ||
+static gboolean changes_nothing_locked(const Setattr *op) {
+  const QfsInode *inode = op->call.inode;
+  if (op->mask != (QFS_ATTR_CTIME | QFS_ATTR_UID | QFS_ATTR_GID) ||
+      !op->call.fs->sharing->knows_records || inode->known == QFS_KNOWN_NOTHING ||
       inode->record == NULL || inode->mutations > 0 || !qfs_inode_has_direct_writer_locked(inode))
     return FALSE;
   const QfsAttr *attr = &inode->record->attr;
-  return attr->uid == call->attr.uid && attr->gid == call->attr.gid &&
-         attr->ctime_ns <= call->attr.ctime_ns && attr->ctime_ns > call->attr.ctime_ns - TICK_NS;
+  return attr->uid == op->attr.uid && attr->gid == op->attr.gid &&
+         attr->ctime_ns <= op->attr.ctime_ns && attr->ctime_ns > op->attr.ctime_ns - TICK_NS;
 }
 
 static void run_setattr(QfsCall *call) {
+  Setattr *op = (Setattr *)call;
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   QFS_LOCK_SCOPE(fs);
   /* A SETATTR without attributes is the kernel's preparation for a write, not a separate change. */
-  if (qfs_call_publish_first_locked(
-          call, inode, call->mask == QFS_ATTR_CTIME ? QFS_PUBLISH_CREATION : QFS_PUBLISH_ALL))
+  if (qfs_call_publish_first_locked(call, inode,
+                                    op->mask == QFS_ATTR_CTIME ? QFS_PUBLISH_CREATION
+                                                               : QFS_PUBLISH_ALL) == QFS_SUSPENDED)
     return;
-  if ((call->mask & QFS_ATTR_SIZE) && !g_queue_is_empty(&inode->handles) &&
-      qfs_unlinked_store_first_locked(call))
+  if ((op->mask & QFS_ATTR_SIZE) && !g_queue_is_empty(&inode->handles) &&
+      qfs_unlinked_store_first_locked(call) == QFS_SUSPENDED)
     return;
-  if (get_record_first_locked(call))
+  if (get_record_first_locked(op) == QFS_SUSPENDED)
     return;
-  drop_setid_locked(call);
-  if ((call->mask & QFS_ATTR_MODE) && qfs_xattr_stored_fetch_first_locked(call))
+  drop_setid_locked(op);
+  if ((op->mask & QFS_ATTR_MODE) && qfs_xattr_stored_fetch_first_locked(call) == QFS_SUSPENDED)
     return;
   if (inode->key == NULL) {
-    g_autoptr(GBytes) xattrs = acl_after_locked(call);
-    if (qfs_unlinked_change_locked(fs, inode, call->mask, &call->attr, xattrs)) {
+    g_autoptr(GBytes) xattrs = acl_after_locked(op);
+    if (qfs_unlinked_change_locked(fs, inode, op->mask, &op->attr, xattrs)) {
       reply_known_locked(call, ESTALE);
       return;
     }
     qfs_call_reply_errno_locked(call, ESTALE);
     return;
   }
-  if ((call->mask & (QFS_ATTR_ATIME | QFS_ATTR_MTIME)) && inode->times_storing) {
+  if ((op->mask & (QFS_ATTR_ATIME | QFS_ATTR_MTIME)) && inode->times_storing) {
     qfs_call_park_locked(call, inode, 0);
     return;
   }
-  const gboolean drops_setgid = drops_setgid_locked(call);
-  if (!drops_setgid && changes_nothing_locked(call)) {
+  const gboolean drops_setgid = drops_setgid_locked(op);
+  if (!drops_setgid && changes_nothing_locked(op)) {
     reply_known_locked(call, ESTALE);
     return;
   }
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
-  request->mask = call->mask;
-  request->attr = call->attr;
-  request->attr.size += call->size; /* See plan_next_step_locked. */
-  request->data = acl_after_locked(call);
-  if (call->mask & QFS_ATTR_SIZE)
-    qfs_page_cache_shrink_begins_locked(call, call->attr.size);
-  if ((call->mask & QFS_ATTR_SIZE) && !fs->sharing->knows_records && call->uid != 0)
+  request->mask = op->mask;
+  request->attr = op->attr;
+  request->attr.size += op->excess;
+  request->data = acl_after_locked(op);
+  if (op->mask & QFS_ATTR_SIZE)
+    qfs_page_cache_shrink_begins_locked(call, op->attr.size);
+  if ((op->mask & QFS_ATTR_SIZE) && !fs->sharing->knows_records && call->uid != 0)
     /* The kernel may not know about set-id bits that another host has set. */
     request->flags |= QFS_SETATTR_DROP_SETID;
   if (drops_setgid)
     request->flags |= QFS_SETATTR_DROP_SETGID;
-  if (call->mask & QFS_ATTR_MODE)
+  if (op->mask & QFS_ATTR_MODE)
     qfs_inode_guard_xattrs_locked(fs, inode, request);
-  call->blocks = request->data != NULL;
-  if (call->blocks) {
+  op->blocks = request->data != NULL;
+  if (op->blocks) {
     request->mask |= QFS_ATTR_XATTRS;
     inode->blocked++;
   }
@@ -513,10 +540,10 @@ static gint64 to_ns(struct timespec time) {
   return (gint64)time.tv_sec * G_GINT64_CONSTANT(1000000000) + time.tv_nsec;
 }
 
-static void translate(QfsCall *call, const struct stat *st, int to_set) {
+static void translate(Setattr *op, const struct stat *st, int to_set) {
   gint64 now = qfs_fs_now_ns();
   guint mask = QFS_ATTR_CTIME;
-  QfsAttr *attr = &call->attr;
+  QfsAttr *attr = &op->attr;
   attr->ctime_ns = now;
   if (to_set & FUSE_SET_ATTR_MODE) {
     mask |= QFS_ATTR_MODE;
@@ -543,15 +570,15 @@ static void translate(QfsCall *call, const struct stat *st, int to_set) {
     mask |= QFS_ATTR_MTIME;
     attr->mtime_ns = to_set & FUSE_SET_ATTR_MTIME_NOW ? now : to_ns(st->st_mtim);
   }
-  call->mask = mask;
-  call->drops_setid = call->fs->sharing->clears_setid && call->inode->mode != S_IFDIR &&
-                      !(mask & QFS_ATTR_MODE) &&
-                      (mask == QFS_ATTR_CTIME || (to_set & FUSE_SET_ATTR_KILL_SUID));
+  op->mask = mask;
+  op->drops_setid = op->call.fs->sharing->clears_setid && op->call.inode->mode != S_IFDIR &&
+                    !(mask & QFS_ATTR_MODE) &&
+                    (mask == QFS_ATTR_CTIME || (to_set & FUSE_SET_ATTR_KILL_SUID));
 }
 
 static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,
                        struct fuse_file_info *fi) {
-  QfsCall *call = qfs_call_new(req, run_setattr);
+  QfsCall *call = qfs_call_new(req, run_setattr, sizeof(Setattr));
   QfsFs *fs = call->fs;
   call->inode = qfs_inode_get(fs, ino);
   if (call->inode == NULL) {
@@ -571,7 +598,7 @@ static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_s
   } else if ((to_set & FUSE_SET_ATTR_SIZE) && (guint64)st->st_size > QFS_VALUE_MAX) {
     qfs_call_reply_errno(call, EFBIG);
   } else {
-    translate(call, st, to_set);
+    translate((Setattr *)call, st, to_set);
     qfs_call_start_change(call, run_setattr);
   }
 }
@@ -599,7 +626,7 @@ static void readlink_done(QfsCall *call, QfsRequest *request) {
 }
 
 static void op_readlink(fuse_req_t req, fuse_ino_t ino) {
-  QfsCall *call = qfs_call_new(req, NULL);
+  QfsCall *call = qfs_call_new(req, NULL, sizeof(QfsCall));
   QfsFs *fs = call->fs;
   call->inode = qfs_inode_get(fs, ino);
   if (call->inode == NULL || (call->inode->control && !call->inode->replica)) {

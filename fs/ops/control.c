@@ -3,7 +3,6 @@
 #include "fs/ops/control.h"
 #include "fs/fuse/notify.h"
 #include "fs/history/history.h"
-#include "fs/inode/effects.h"
 
 #include <poll.h>
 #include <string.h>
@@ -72,19 +71,20 @@ gboolean qfs_call_find_groups(const QfsCall *call, QfsCaller *caller) {
  * that is a whole number of pages, on which wc(1) and tail(1) do not rely. */
 static void reply_open_with_size(gpointer data) {
   QfsCall *call = data;
-  QfsHandle *handle = g_steal_pointer(&call->extra);
+  QfsHandle *handle = qfs_handle_of(&((QfsOpenCall *)call)->fi);
   qfs_notify_store(call->fs->notify, call->inode->ino, handle->text_size - 1, 0);
-  qfs_reply_open(call, handle);
+  qfs_reply_open(call);
 }
 
 void qfs_control_open_call(QfsCall *call) {
+  QfsOpenCall *op = (QfsOpenCall *)call;
   QfsFs *fs = call->fs;
   const char *path = qfs_control_path(call->inode);
   int error = 0;
   QfsCaller caller = {.uid = call->uid, .gid = call->gid};
   QfsControlFile *file = NULL;
   if (caller.uid == 0 || !qfs_control_needs_groups(path) || qfs_call_find_groups(call, &caller))
-    file = qfs_control_open(fs->control, path, call->fi.flags, &caller, &error);
+    file = qfs_control_open(fs->control, path, op->fi.flags, &caller, &error);
   else
     error = EACCES;
   g_free(caller.groups);
@@ -94,47 +94,57 @@ void qfs_control_open_call(QfsCall *call) {
   }
   const gsize page = (gsize)sysconf(_SC_PAGESIZE);
   qfs_fs_lock(fs);
-  QfsHandle *handle = qfs_handle_new_locked(fs, call->inode, QFS_HANDLE_CONTROL, call->fi.flags);
+  QfsHandle *handle = qfs_handle_new_locked(fs, call->inode, QFS_HANDLE_CONTROL, op->fi.flags);
   handle->control = file;
-  if ((call->fi.flags & O_ACCMODE) != O_WRONLY)
+  if ((op->fi.flags & O_ACCMODE) != O_WRONLY)
     handle->text_size = (qfs_control_text_length(file) + page - 1) / page * page;
   qfs_fs_unlock(fs);
-  call->fi.direct_io = 1;
-  call->fi.nonseekable = qfs_control_is_stream(file);
-  if (handle->text_size == 0) {
-    qfs_reply_open(call, handle);
-    return;
-  }
-  call->extra = handle;
-  qfs_notify_after_pages(fs->notify, call->inode->ino, reply_open_with_size, call);
-}
-
-static void send_data(gpointer call) {
-  qfs_call_reply_data(call);
+  op->fi.direct_io = 1;
+  op->fi.nonseekable = qfs_control_is_stream(file);
+  op->fi.fh = (guint64)(gsize)handle;
+  if (handle->text_size == 0)
+    qfs_reply_open(call);
+  else
+    qfs_notify_after_pages(fs->notify, call->inode->ino, reply_open_with_size, call);
 }
 
 static void read_done(int error, GBytes *data, gpointer user_data) {
   QfsCall *call = user_data;
-  call->data = data;
+  ((QfsIoCall *)call)->data = data;
   if (error != 0)
     qfs_call_reply_errno(call, error);
   else if (qfs_control_events_of(call->handle->control) != NULL && g_bytes_get_size(data) > 0)
-    qfs_effects_await(call->fs, send_data, call);
+    qfs_effects_await(call->fs, qfs_io_call_reply_data, call);
   else
-    qfs_call_reply_data(call);
+    qfs_io_call_reply_data(call);
 }
 
 void qfs_control_read_now(QfsCall *call) {
-  qfs_control_read(call->handle->control, (off_t)call->offset, call->size, read_done, call);
+  QfsIoCall *op = (QfsIoCall *)call;
+  qfs_control_read(call->handle->control, (off_t)op->offset, op->size, read_done, call);
 }
 
-void qfs_control_read_call(QfsCall *call) {
-  if (!qfs_rpc_read_call(call) && !qfs_copy_read_call(call))
+static void end_read(QfsCall *call) {
+  qfs_history_await_end(call->fs, ((QfsControlRead *)call)->storing);
+  qfs_io_call_end(call);
+}
+
+void qfs_control_read_call(fuse_req_t req, size_t size, off_t offset, struct fuse_file_info *fi) {
+  QfsCall *call = qfs_call_new_on_handle(req, NULL, fi, sizeof(QfsControlRead));
+  qfs_io_call_init((QfsIoCall *)call, fi, (guint64)offset, size);
+  call->end = end_read;
+  if (((QfsIoCall *)call)->is_cached && !call->inode->replica)
+    /* Each descriptor has its own contents, so they must not enter the shared page cache. After this
+     * error, a caller of sendfile(2) falls back to read(2). */
+    qfs_call_reply_errno(call, EINVAL);
+  else if (qfs_rpc_read_call(call) == QFS_PROCEED && qfs_copy_read_call(call) == QFS_PROCEED)
     qfs_control_read_now(call);
 }
 
 /* A file that is not a control file is always ready, as on other filesystems. */
-void qfs_control_poll_call(fuse_req_t req, QfsHandle *handle, struct fuse_pollhandle *ph) {
+void qfs_op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
+                 struct fuse_pollhandle *ph) {
+  const QfsHandle *handle = qfs_handle_of(fi);
   unsigned ready = POLLIN | POLLRDNORM | POLLOUT | POLLWRNORM;
   if (handle->kind != QFS_HANDLE_CONTROL && ph != NULL)
     fuse_pollhandle_destroy(ph);
@@ -154,7 +164,8 @@ static void write_done(int error, gsize written, gpointer user_data) {
 }
 
 void qfs_control_write_call(QfsCall *call) {
-  qfs_control_write(call->handle->control, (off_t)call->offset, g_steal_pointer(&call->data),
+  QfsIoCall *op = (QfsIoCall *)call;
+  qfs_control_write(call->handle->control, (off_t)op->offset, g_steal_pointer(&op->data),
                     write_done, call);
 }
 

@@ -11,8 +11,20 @@
 #pragma once
 
 #include "fs/file/handle.h"
+#include "fs/file/io_call.h"
+#include "fs/file/open_call.h"
+#include "fs/inode/effects.h"
 
 G_BEGIN_DECLS
+
+/* A READ of a control file. It may execute a command that changes the key call->name (rpc.c). */
+typedef struct {
+  QfsIoCall io;
+  QfsDaemonChange *change;
+  gboolean has_looked_up; /* A GET of the key has completed, and must not be repeated. */
+  gboolean has_swept;     /* The due files in the directory to remove are deleted (due.h). */
+  GSList *storing;        /* For qfs_history_await_changes. */
+} QfsControlRead;
 
 /* Returns TRUE if `name` in `dir` is .quorumfs itself or is below it. */
 gboolean qfs_control_owns_child(const QfsInode *dir, const char *name);
@@ -34,10 +46,8 @@ void qfs_replica_keys_getattr(QfsCall *call);
 int qfs_replica_keys_page(QfsFs *fs, const QfsInode *dir, const char *after, guint limit,
                           GPtrArray **out_entries, gboolean *out_more);
 
-/* Serves a read of .quorumfs/rpc that executes a put or delete (rpc.c), using call->handle,
- * call->size and call->offset. Returns FALSE without replying if the read would not change the
- * store. */
-gboolean qfs_rpc_read_call(QfsCall *call);
+/* Takes over a QfsControlRead of .quorumfs/rpc if it executes a put or delete (rpc.c). */
+QfsFlow qfs_rpc_read_call(QfsCall *call);
 /* Serves a read of a control file when that read executes a command that changes `key`. Takes
  * ownership of `key`. */
 void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key);
@@ -52,9 +62,9 @@ void qfs_rpc_expire(QfsFs *fs, char *key, QfsExpireDone done, gpointer user_data
 gboolean qfs_control_ioctl(fuse_req_t req, const QfsHandle *handle, unsigned command,
                            const void *in, gsize in_len);
 
-/* These functions serve the reads and ioctls of `quorumfs copy` (copy.c). They return FALSE
- * without replying if the request does not come from that command. */
-gboolean qfs_copy_read_call(QfsCall *call);
+/* Takes over a QfsControlRead if it comes from `quorumfs copy` (copy.c). */
+QfsFlow qfs_copy_read_call(QfsCall *call);
+/* Serves an ioctl of that command. Returns FALSE without replying for any other ioctl. */
 gboolean qfs_copy_ioctl(fuse_req_t req, const QfsHandle *handle, unsigned command, const void *in,
                         gsize in_len);
 
@@ -63,20 +73,21 @@ gboolean qfs_copy_ioctl(fuse_req_t req, const QfsHandle *handle, unsigned comman
 gboolean qfs_call_find_groups(const QfsCall *call, QfsCaller *caller);
 
 void qfs_control_lookup(QfsCall *call);    /* Serves a LOOKUP of call->name in call->dir. */
-void qfs_control_open_call(QfsCall *call); /* Serves an OPEN of call->inode with call->fi. */
-/* Serves a READ of call->size bytes at call->offset from call->handle. */
-void qfs_control_read_call(QfsCall *call);
-/* Like qfs_control_read_call, but skips the preparation that rpc and copy requests need. */
+void qfs_control_open_call(QfsCall *call); /* Serves a QfsOpenCall of call->inode. */
+/* Serves a READ of a control file. */
+void qfs_control_read_call(fuse_req_t req, size_t size, off_t offset, struct fuse_file_info *fi);
+/* Serves a QfsControlRead without the preparation that rpc and copy requests need. */
 void qfs_control_read_now(QfsCall *call);
-void qfs_control_poll_call(fuse_req_t req, QfsHandle *handle,
-                           struct fuse_pollhandle *ph); /* Serves POLL on any handle; owns `ph`. */
-/* Serves a WRITE of call->data at call->offset to call->handle. */
+/* Serves POLL on any handle, and takes ownership of `ph`. */
+void qfs_op_poll(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi,
+                 struct fuse_pollhandle *ph);
+/* Serves a QfsIoCall that writes to a control file. */
 void qfs_control_write_call(QfsCall *call);
 
 /* Replies with a directory entry and ends the call. Implemented in attr.c. */
 void qfs_reply_entry(QfsCall *call, const struct fuse_entry_param *entry);
-/* Replies to an OPEN with `handle` and ends the call. Closes the handle if the kernel does not
- * accept the reply. Implemented in open.c. */
-void qfs_reply_open(QfsCall *call, QfsHandle *handle);
+/* Replies to a QfsOpenCall with the handle in its `fi`, and ends it. Closes the handle if the kernel
+ * does not accept the reply. Implemented in open.c. */
+void qfs_reply_open(QfsCall *call);
 
 G_END_DECLS

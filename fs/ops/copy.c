@@ -37,16 +37,16 @@ static void run_begin(QfsCall *call) {
 }
 
 static void run_changes(QfsCall *call) {
-  if (qfs_history_await_changes(call))
+  if (qfs_history_await_changes(call, &((QfsControlRead *)call)->storing) == QFS_PROCEED)
     qfs_control_read_now(call);
 }
 
-gboolean qfs_copy_read_call(QfsCall *call) {
+QfsFlow qfs_copy_read_call(QfsCall *call) {
   ControlCopy *copy = qfs_control_copy_of(call->handle->control);
   g_autofree char *key = NULL;
   QfsCopyVerb verb;
   if (copy == NULL || !control_copy_peek(copy, &verb, &key))
-    return FALSE;
+    return QFS_PROCEED;
   if (verb == QFS_COPY_BEGIN) {
     call->run = run_begin;
     run_begin(call);
@@ -58,7 +58,7 @@ gboolean qfs_copy_read_call(QfsCall *call) {
   } else {
     qfs_control_read_now(call);
   }
-  return TRUE;
+  return QFS_SUSPENDED;
 }
 
 gboolean qfs_copy_ioctl(fuse_req_t req, const QfsHandle *handle, unsigned command, const void *in,

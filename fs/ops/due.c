@@ -100,7 +100,6 @@ static void directory_found(QfsRequest *request, gpointer data) {
 }
 
 void qfs_due_sweep(QfsCall *call, char *key) {
-  call->has_swept = TRUE;
   QfsRequest *request =
       qfs_request_new(QFS_REQUEST_GET, NULL, directory_found, sweep_new(call, qfs_call_run));
   request->key = key;

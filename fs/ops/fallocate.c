@@ -19,19 +19,6 @@
 #define PIECE (G_GUINT64_CONSTANT(256) << 20)
 #define ATTEMPTS_MAX 16
 
-/* Fetches the inode's record unless it is already current and complete. Returns TRUE if `then` will
- * receive the result. */
-static gboolean get_first_locked(QfsCall *call, QfsCallDone then) {
-  QfsInode *inode = call->inode;
-  if (inode->key == NULL || inode->pending || inode->known == QFS_KNOWN_ALL ||
-      call->attempts >= ATTEMPTS_MAX)
-    return FALSE;
-  call->attempts++;
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
-  qfs_call_submit_locked(call, request, then);
-  return TRUE;
-}
-
 static void record_got(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status != QFS_OK) {
@@ -44,10 +31,29 @@ static void record_got(QfsCall *call, QfsRequest *request) {
   qfs_call_run(call);
 }
 
+/* Fetches the inode's record unless it is already current and complete. */
+static QfsFlow get_first_locked(QfsCall *call) {
+  QfsInode *inode = call->inode;
+  if (inode->key == NULL || inode->pending || inode->known == QFS_KNOWN_ALL ||
+      call->attempts >= ATTEMPTS_MAX)
+    return QFS_PROCEED;
+  call->attempts++;
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
+  return qfs_call_submit_locked(call, request, record_got);
+}
+
 /* --- SEEK_DATA and SEEK_HOLE --- */
 
+typedef struct {
+  QfsCall call;
+  guint64 offset;
+  int whence;
+  gboolean is_written_back;
+} Seek;
+
 static void reply_seek(QfsCall *call, guint64 offset, guint64 size) {
-  if (call->offset >= size || (call->flags == SEEK_DATA && offset >= size)) {
+  Seek *op = (Seek *)call;
+  if (op->offset >= size || (op->whence == SEEK_DATA && offset >= size)) {
     qfs_call_reply_errno(call, ENXIO);
   } else if (qfs_call_claim_or_end(call)) {
     fuse_reply_lseek(call->req, (off_t)offset);
@@ -56,21 +62,21 @@ static void reply_seek(QfsCall *call, guint64 offset, guint64 size) {
 }
 
 /* Runs the call again with the newest version if the file was changed in place during the
- * request. Returns TRUE in that case. */
-static gboolean again_if_stale(QfsCall *call, const QfsRequest *request) {
+ * request. */
+static QfsFlow retry_if_stale(QfsCall *call, const QfsRequest *request) {
   if (request->status != QFS_STALE || call->attempts >= ATTEMPTS_MAX)
-    return FALSE;
+    return QFS_PROCEED;
   QfsInode *inode = call->inode;
   qfs_fs_lock(call->fs);
   if (inode->record != NULL && inode->record->timestamp == request->record->timestamp)
     inode->known = QFS_KNOWN_NOTHING;
   qfs_fs_unlock(call->fs);
   qfs_call_run(call);
-  return TRUE;
+  return QFS_SUSPENDED;
 }
 
 static void seek_done(QfsCall *call, QfsRequest *request) {
-  if (again_if_stale(call, request))
+  if (retry_if_stale(call, request) == QFS_SUSPENDED)
     return;
   if (request->status == QFS_OK)
     reply_seek(call, request->offset, request->record->attr.size);
@@ -79,45 +85,49 @@ static void seek_done(QfsCall *call, QfsRequest *request) {
 }
 
 static void run_seek(QfsCall *call) {
+  Seek *op = (Seek *)call;
   QfsFs *fs = call->fs;
   QFS_LOCK_SCOPE(fs);
-  if (qfs_call_publish_first_locked(call, call->inode, QFS_PUBLISH_ALL) ||
-      qfs_page_cache_write_back_first_locked(call) || get_first_locked(call, record_got))
+  if (qfs_call_publish_first_locked(call, call->inode, QFS_PUBLISH_ALL) == QFS_SUSPENDED ||
+      qfs_page_cache_write_back_first_locked(call, &op->is_written_back) == QFS_SUSPENDED ||
+      get_first_locked(call) == QFS_SUSPENDED)
     return;
   QfsRecord *record = call->inode->record;
   guint64 size = record != NULL ? record->attr.size : 0;
-  QfsRequest *request = NULL;
-  if (call->offset < size) {
-    request = qfs_request_new(QFS_REQUEST_SEEK, record->key, NULL, NULL);
-    request->record = qfs_record_ref(record);
-    request->offset = call->offset;
-    request->flags = call->flags == SEEK_HOLE ? QFS_SEEK_HOLE : 0;
-  }
-  if (request != NULL)
-    qfs_call_submit_locked(call, request, seek_done);
-  else
+  if (op->offset >= size) {
     qfs_call_reply_errno_locked(call, ENXIO);
+    return;
+  }
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SEEK, record->key, NULL, NULL);
+  request->record = qfs_record_ref(record);
+  request->offset = op->offset;
+  request->flags = op->whence == SEEK_HOLE ? QFS_SEEK_HOLE : 0;
+  qfs_call_submit_locked(call, request, seek_done);
 }
 
 static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence,
                      struct fuse_file_info *fi) {
-  QfsCall *call = qfs_call_new_on_handle(req, run_seek, fi);
-  call->offset = (guint64)offset;
-  call->flags = (guint)whence;
+  QfsCall *call = qfs_call_new_on_handle(req, run_seek, fi, sizeof(Seek));
+  Seek *op = (Seek *)call;
+  op->offset = (guint64)offset;
+  op->whence = whence;
   if ((whence != SEEK_DATA && whence != SEEK_HOLE) || call->handle->kind == QFS_HANDLE_CONTROL)
     qfs_call_reply_errno(call, EINVAL);
   else
     call->fs->sharing->run_current(call);
 }
 
-/* --- FALLOCATE ---
- *
- * In this section, call->offset and call->size describe the range that remains to be processed,
- * call->attr.size is the length of the next piece or 0 if that is not known yet, and call->mask
- * holds the flags for the WRITE requests.
- */
+/* --- FALLOCATE --- */
+
+typedef struct {
+  QfsCall call;
+  guint64 offset, size; /* The range that remains to be processed. */
+  guint64 piece;        /* The length of the next piece, or 0 if that is not known yet. */
+  guint flags;          /* The flags of the WRITE requests. */
+} Fallocate;
 
 static void piece_done(QfsCall *call, QfsRequest *request) {
+  Fallocate *op = (Fallocate *)call;
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   qfs_fs_lock(fs);
@@ -131,23 +141,24 @@ static void piece_done(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "fallocate", request->status);
     return;
   }
-  call->offset += request->length;
-  call->size -= MIN(call->size, request->length);
+  op->offset += request->length;
+  op->size -= MIN(op->size, request->length);
   call->attempts = 0;
-  call->attr.size = 0;
-  if (call->size == 0)
+  op->piece = 0;
+  if (op->size == 0)
     qfs_call_reply_errno(call, 0);
   else
     qfs_call_run(call);
 }
 
 /* Submits the WRITE for the next `length` bytes of the range. */
-static void write_piece_locked(QfsCall *call, guint64 length, guint flags) {
+static void write_piece_locked(QfsCall *call, guint64 length) {
+  Fallocate *op = (Fallocate *)call;
   QfsInode *inode = call->inode;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, NULL, NULL);
-  request->offset = call->offset;
+  request->offset = op->offset;
   request->length = length;
-  request->flags = flags;
+  request->flags = op->flags;
   if (call->uid == 0)
     request->flags |= QFS_WRITE_KEEP_SETID;
   if (call->handle->flags & (O_SYNC | O_DSYNC))
@@ -158,7 +169,8 @@ static void write_piece_locked(QfsCall *call, guint64 length, guint flags) {
 /* Handles the result of a search for data. The next piece covers the hole, which the engine
  * skips, and up to PIECE bytes after it. It ends between two chunks, so that both are removed whole. */
 static void skipped(QfsCall *call, QfsRequest *request) {
-  if (again_if_stale(call, request))
+  Fallocate *op = (Fallocate *)call;
+  if (retry_if_stale(call, request) == QFS_SUSPENDED)
     return;
   if (request->status != QFS_OK) {
     qfs_call_reply_status(call, "fallocate", request->status);
@@ -166,34 +178,36 @@ static void skipped(QfsCall *call, QfsRequest *request) {
   }
   const gboolean found = request->offset < request->record->attr.size;
   const guint64 end = request->offset - request->offset % QFS_CHUNK_SIZE + PIECE;
-  call->attr.size = found ? MIN(call->size, end - call->offset) : call->size;
+  op->piece = found ? MIN(op->size, end - op->offset) : op->size;
   qfs_call_run(call);
 }
 
 static void run_fallocate(QfsCall *call) {
+  Fallocate *op = (Fallocate *)call;
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   QFS_LOCK_SCOPE(fs);
-  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) ||
-      qfs_unlinked_store_first_locked(call) || qfs_setid_clear_first_locked(call))
+  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) == QFS_SUSPENDED ||
+      qfs_unlinked_store_first_locked(call) == QFS_SUSPENDED ||
+      qfs_setid_clear_first_locked(call) == QFS_SUSPENDED)
     return;
   if (inode->key == NULL) {
     qfs_call_reply_errno_locked(call, ESTALE);
     return;
   }
-  if ((call->mask & QFS_WRITE_ZERO) == 0 || call->size <= PIECE) {
-    write_piece_locked(call, call->size, call->mask);
+  if ((op->flags & QFS_WRITE_ZERO) == 0 || op->size <= PIECE) {
+    write_piece_locked(call, op->size);
     return;
   }
-  if (get_first_locked(call, record_got))
+  if (get_first_locked(call) == QFS_SUSPENDED)
     return;
-  if (call->attr.size > 0 || inode->record == NULL) {
-    write_piece_locked(call, call->attr.size > 0 ? call->attr.size : PIECE, call->mask);
+  if (op->piece > 0 || inode->record == NULL) {
+    write_piece_locked(call, op->piece > 0 ? op->piece : PIECE);
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SEEK, inode->record->key, NULL, NULL);
   request->record = qfs_record_ref(inode->record);
-  request->offset = call->offset;
+  request->offset = op->offset;
   qfs_call_submit_locked(call, request, skipped);
 }
 
@@ -213,8 +227,8 @@ static void touched(QfsCall *call, QfsRequest *request) {
 static void run_reserve(QfsCall *call) {
   QfsInode *inode = call->inode;
   QFS_LOCK_SCOPE(call->fs);
-  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_NOTHING) ||
-      qfs_setid_clear_first_locked(call))
+  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_NOTHING) == QFS_SUSPENDED ||
+      qfs_setid_clear_first_locked(call) == QFS_SUSPENDED)
     return;
   if (inode->key == NULL || inode->pending || qfs_inode_publish_pending_locked(inode)) {
     qfs_call_reply_errno_locked(call, 0);
@@ -228,21 +242,22 @@ static void run_reserve(QfsCall *call) {
 
 static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t length,
                          struct fuse_file_info *fi) {
-  QfsCall *call = qfs_call_new_on_handle(req, run_fallocate, fi);
-  call->offset = (guint64)offset;
-  call->size = (guint64)length;
+  QfsCall *call = qfs_call_new_on_handle(req, run_fallocate, fi, sizeof(Fallocate));
+  Fallocate *op = (Fallocate *)call;
+  op->offset = (guint64)offset;
+  op->size = (guint64)length;
   gboolean keep = (mode & FALLOC_FL_KEEP_SIZE) != 0;
   gboolean zero = (mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) != 0;
   if (call->handle->kind == QFS_HANDLE_CONTROL ||
       (mode & ~(FALLOC_FL_KEEP_SIZE | FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) != 0) {
     qfs_call_reply_errno(call, EOPNOTSUPP);
-  } else if (call->offset + call->size > QFS_VALUE_MAX) {
+  } else if (op->offset + op->size > QFS_VALUE_MAX) {
     qfs_call_reply_errno(call, EFBIG);
   } else if (!zero && keep) {
     call->run = run_reserve;
     qfs_call_start_change(call, run_reserve);
   } else {
-    call->mask = zero ? QFS_WRITE_ZERO | (keep ? QFS_WRITE_KEEP_SIZE : 0) : QFS_WRITE_GROW;
+    op->flags = zero ? QFS_WRITE_ZERO | (keep ? QFS_WRITE_KEEP_SIZE : 0) : QFS_WRITE_GROW;
     qfs_call_start_change(call, call->fs->sharing->run_current);
   }
 }

@@ -70,15 +70,17 @@ static void run_publish(QfsCall *call) {
     /* close(2) reports that the deferred creation or truncation failed, so RELEASE must not
      * retry it. */
     qfs_handle_set_writer_locked(call->fs, call->handle, QFS_WRITER_FAILED);
-  const gboolean waits = publish_pending(call->handle) &&
-                         qfs_call_publish_first_locked(call, call->inode, QFS_PUBLISH_ALL);
+  const gboolean waits =
+      publish_pending(call->handle) &&
+      qfs_call_publish_first_locked(call, call->inode, QFS_PUBLISH_ALL) == QFS_SUSPENDED;
   qfs_fs_unlock(call->fs);
   if (!waits)
     qfs_locks_flush(call);
 }
 
 static void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
-  QfsCall *call = qfs_call_new_on_handle(req, run_publish, fi);
+  QfsCall *call = qfs_call_new_on_handle(req, run_publish, fi, sizeof(QfsLockCall));
+  ((QfsLockCall *)call)->lock.owner = fi->lock_owner;
   /* A close may release locks, and their next holder must see the files that were closed earlier. */
   qfs_call_start_change(call, is_to_publish(call) ? run_publish : qfs_locks_flush);
 }

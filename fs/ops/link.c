@@ -59,10 +59,11 @@ static void run_link(QfsCall *call) {
   }
   /* The reply includes the link count, so it must wait for pending updates of the kernel's
    * caches. */
-  if (qfs_page_cache_call_waits_locked(call, inode))
+  if (qfs_page_cache_call_waits_locked(call, inode) == QFS_SUSPENDED)
     return;
-  if ((!call->holding && qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL)) ||
-      qfs_call_hold_locked(call, inode, NULL))
+  if ((!call->holding &&
+       qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) == QFS_SUSPENDED) ||
+      qfs_call_hold_locked(call, inode, NULL) == QFS_SUSPENDED)
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LINK, inode->key, NULL, NULL);
   request->key2 = g_steal_pointer(&key2);
@@ -70,7 +71,7 @@ static void run_link(QfsCall *call) {
 }
 
 static void op_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent, const char *name) {
-  QfsCall *call = qfs_call_new(req, run_link);
+  QfsCall *call = qfs_call_new(req, run_link, sizeof(QfsCall));
   call->inode = qfs_inode_get(call->fs, ino);
   call->dir = qfs_inode_get(call->fs, parent);
   call->name = g_strdup(name);

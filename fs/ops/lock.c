@@ -24,20 +24,22 @@ typedef struct {
 /* --- Lock owners --- */
 
 static GList *find_owner_locked(const QfsCall *call) {
+  const QfsLockCall *op = (const QfsLockCall *)call;
   for (GList *l = call->fs->lock_owners.head; l != NULL; l = l->next) {
     const Owner *owner = l->data;
-    if (owner->number == call->inode->st_ino && owner->owner == call->fi.lock_owner &&
-        owner->is_flock == call->lock.is_flock)
+    if (owner->number == call->inode->st_ino && owner->owner == op->lock.owner &&
+        owner->is_flock == op->lock.is_flock)
       return l;
   }
   return NULL;
 }
 
 static void remember_owner_locked(const QfsCall *call) {
+  const QfsLockCall *op = (const QfsLockCall *)call;
   const GList *known = find_owner_locked(call);
   Owner *owner = known != NULL ? known->data : g_new(Owner, 1);
-  *owner = (Owner){call->inode->st_ino, call->fi.lock_owner, call->lock.is_flock, call->handle,
-                   call->thread};
+  *owner =
+      (Owner){call->inode->st_ino, op->lock.owner, op->lock.is_flock, call->handle, call->thread};
   if (known == NULL)
     g_queue_push_head(&call->fs->lock_owners, owner);
   call->inode->multihost.was_locked = TRUE;
@@ -134,7 +136,7 @@ void qfs_locks_release(QfsFs *fs, const QfsHandle *handle) {
   }
 }
 
-/* --- Setting and testing locks. call->flags holds the QFS_LOCK_* flags of the caller. --- */
+/* --- Setting and testing locks --- */
 
 static void tested(QfsCall *call, QfsRequest *request) {
   const QfsLock *other = &request->lock;
@@ -156,17 +158,15 @@ static void tested(QfsCall *call, QfsRequest *request) {
 /* Replies to a granted lock once stale pages have been dropped, so that a mapping of the file
  * shows what the previous lock holder wrote. */
 static void run_granted(QfsCall *call) {
-  QfsFs *fs = call->fs;
-  qfs_fs_lock(fs);
-  const gboolean waits = qfs_page_cache_call_waits_locked(call, call->inode);
-  qfs_fs_unlock(fs);
-  if (!waits)
-    qfs_call_reply_errno(call, 0);
+  QFS_LOCK_SCOPE(call->fs);
+  if (qfs_page_cache_call_waits_locked(call, call->inode) == QFS_PROCEED)
+    qfs_call_reply_errno_locked(call, 0);
 }
 
 static void locked(QfsCall *call, QfsRequest *request) {
+  QfsLockCall *op = (QfsLockCall *)call;
   qfs_fs_lock(call->fs);
-  if (request->status != QFS_BUSY && call->lock.mode != QFS_LOCK_NONE)
+  if (request->status != QFS_BUSY && op->lock.mode != QFS_LOCK_NONE)
     /* The owner may hold the lock even if the request failed with an unknown outcome. */
     remember_owner_locked(call);
   qfs_fs_unlock(call->fs);
@@ -176,32 +176,34 @@ static void locked(QfsCall *call, QfsRequest *request) {
   } else if (request->status != QFS_BUSY) {
     qfs_call_reply_status(call, "lock", request->status);
   } else {
-    qfs_call_reply_errno(call, call->flags & QFS_LOCK_WAIT ? EINTR : EAGAIN);
+    qfs_call_reply_errno(call, op->flags & QFS_LOCK_WAIT ? EINTR : EAGAIN);
   }
 }
 
 static void run_lock(QfsCall *call) {
+  QfsLockCall *op = (QfsLockCall *)call;
   QFS_LOCK_SCOPE(call->fs);
   /* Store a newly created file first. Locks are identified by file number, and until then
    * another host could create the file with a different number. An unlock also stores the handle's truncation, which the next holder must see. */
   const gboolean publishes =
-      call->lock.mode == QFS_LOCK_NONE && call->handle->writer == QFS_WRITER_PENDING;
-  if (qfs_call_publish_first_locked(call, call->inode,
-                                    publishes ? QFS_PUBLISH_ALL : QFS_PUBLISH_CREATION))
+      op->lock.mode == QFS_LOCK_NONE && call->handle->writer == QFS_WRITER_PENDING;
+  if (qfs_call_publish_first_locked(
+          call, call->inode, publishes ? QFS_PUBLISH_ALL : QFS_PUBLISH_CREATION) == QFS_SUSPENDED)
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
   request->number = call->inode->st_ino;
-  request->lock = call->lock;
-  request->flags = call->flags;
-  request->is_interrupted = call->flags & QFS_LOCK_WAIT ? &call->is_interrupted : NULL;
-  qfs_call_submit_locked(call, request, call->flags & QFS_LOCK_TEST ? tested : locked);
+  request->lock = op->lock;
+  request->flags = op->flags;
+  request->is_interrupted = op->flags & QFS_LOCK_WAIT ? &call->is_interrupted : NULL;
+  qfs_call_submit_locked(call, request, op->flags & QFS_LOCK_TEST ? tested : locked);
 }
 
 static void start(fuse_req_t req, const struct fuse_file_info *fi, QfsLock lock, guint flags) {
-  QfsCall *call = qfs_call_new_on_handle(req, run_lock, fi);
-  call->lock = lock;
-  call->lock.owner = fi->lock_owner;
-  call->flags = flags;
+  QfsCall *call = qfs_call_new_on_handle(req, run_lock, fi, sizeof(QfsLockCall));
+  QfsLockCall *op = (QfsLockCall *)call;
+  op->lock = lock;
+  op->lock.owner = fi->lock_owner;
+  op->flags = flags;
   if (call->inode->control)
     qfs_call_reply_errno(call, ENOLCK);
   else if (lock.mode == QFS_LOCK_NONE)

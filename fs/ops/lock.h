@@ -15,6 +15,13 @@
 
 G_BEGIN_DECLS
 
+/* A request for a file lock, or a FLUSH, which sets only lock.owner. */
+typedef struct {
+  QfsCall call;
+  QfsLock lock;
+  guint flags; /* QFS_LOCK_* */
+} QfsLockCall;
+
 /* Adds the lock handlers to the FUSE operation table. */
 void qfs_ops_lock_init(struct fuse_lowlevel_ops *ops);
 /* Completes a FLUSH. Releases the closing process's fcntl(2) locks on the file, announces that

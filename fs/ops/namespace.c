@@ -26,6 +26,13 @@
 
 /* --- MKDIR, MKNOD and SYMLINK --- */
 
+typedef struct {
+  QfsCall call;
+  mode_t mode;
+  dev_t rdev;
+  char target[]; /* Empty unless the new file is a symbolic link. */
+} Make;
+
 /* Sets the attributes and inherited ACLs in `request` for a new file in the call's directory. */
 static void describe_locked(const QfsCall *call, mode_t mode, dev_t rdev, QfsRequest *request) {
   request->xattrs = qfs_inode_child_xattrs_locked(call->dir, call->umask, &mode);
@@ -51,6 +58,7 @@ static void make_done(QfsCall *call, QfsRequest *request) {
 }
 
 static void run_make(QfsCall *call) {
+  Make *op = (Make *)call;
   QfsFs *fs = call->fs;
   g_autofree char *key = NULL;
   QFS_LOCK_SCOPE(fs);
@@ -68,15 +76,15 @@ static void run_make(QfsCall *call) {
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_CREATE, NULL, NULL, NULL);
   request->key = g_steal_pointer(&key);
-  describe_locked(call, call->attr.mode, call->attr.rdev, request);
-  switch (call->attr.mode & S_IFMT) {
+  describe_locked(call, op->mode, op->rdev, request);
+  switch (op->mode & S_IFMT) {
   case S_IFDIR:
     request->kind = QFS_KIND_DIRECTORY;
     break;
   case S_IFLNK:
     request->kind = QFS_KIND_SYMLINK;
-    request->data = g_bytes_new(call->text, strlen(call->text));
-    request->attr.size = strlen(call->text);
+    request->data = g_bytes_new(op->target, strlen(op->target));
+    request->attr.size = strlen(op->target);
     break;
   case S_IFREG:
     request->kind = QFS_KIND_VALUE;
@@ -90,12 +98,13 @@ static void run_make(QfsCall *call) {
 
 static void make(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev,
                  const char *target) {
-  QfsCall *call = qfs_call_new(req, run_make);
+  QfsCall *call = qfs_call_new(req, run_make, sizeof(Make) + strlen(target) + 1);
+  Make *op = (Make *)call;
   call->dir = qfs_inode_get(call->fs, parent);
   call->name = g_strdup(name);
-  call->text = g_strdup(target);
-  call->attr.mode = mode;
-  call->attr.rdev = rdev;
+  memcpy(op->target, target, strlen(target) + 1);
+  op->mode = mode;
+  op->rdev = rdev;
   if (call->dir == NULL)
     qfs_call_reply_errno(call, ESTALE);
   else
@@ -103,11 +112,11 @@ static void make(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mod
 }
 
 static void op_mknod(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev) {
-  make(req, parent, name, (mode & S_IFMT) == 0 ? mode | S_IFREG : mode, rdev, NULL);
+  make(req, parent, name, (mode & S_IFMT) == 0 ? mode | S_IFREG : mode, rdev, "");
 }
 
 static void op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode) {
-  make(req, parent, name, S_IFDIR | (mode & 07777), 0, NULL);
+  make(req, parent, name, S_IFDIR | (mode & 07777), 0, "");
 }
 
 static void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, const char *name) {
@@ -115,6 +124,13 @@ static void op_symlink(fuse_req_t req, const char *target, fuse_ino_t parent, co
 }
 
 /* --- UNLINK and RMDIR --- */
+
+/* A call that takes a name away: UNLINK, RMDIR or RENAME. */
+typedef struct {
+  QfsCall call;
+  guint flags;        /* The QFS_REMOVE_* or QFS_RENAME_* flags of the request. */
+  gboolean has_swept; /* The due files in the directory to remove are deleted (due.h). */
+} Removal;
 
 static void submit_prepared_locked(QfsCall *call) {
   qfs_call_submit_mutation_locked(call, call->inode, call->next.request, call->done);
@@ -152,10 +168,13 @@ static guint32 process_of(const QfsCall *call) {
 /* Replies to a request that was to take the name `key` away. If that is a directory whose files may
  * all be due, deletes them and runs the call again instead. */
 static void reply_removal(QfsCall *call, const char *what, QfsStatus status, const char *key) {
-  if (status == QFS_NOT_EMPTY && !call->has_swept)
+  Removal *op = (Removal *)call;
+  if (status == QFS_NOT_EMPTY && !op->has_swept) {
+    op->has_swept = TRUE;
     qfs_due_sweep(call, g_strdup(key));
-  else
+  } else {
     qfs_call_reply_status(call, what, status);
+  }
 }
 
 static void remove_done(QfsCall *call, QfsRequest *request) {
@@ -194,6 +213,7 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
 }
 
 static void run_remove(QfsCall *call) {
+  Removal *op = (Removal *)call;
   QfsFs *fs = call->fs;
   const guint32 process = process_of(call);
   g_autofree char *key = NULL;
@@ -211,21 +231,22 @@ static void run_remove(QfsCall *call) {
     return;
   }
   if (inode != NULL &&
-      ((!call->holding && (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) ||
-                           qfs_unlinked_fetch_first_locked(call, inode))) ||
-       qfs_call_hold_locked(call, inode, NULL)))
+      ((!call->holding &&
+        (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) == QFS_SUSPENDED ||
+         qfs_unlinked_fetch_first_locked(call, inode) == QFS_SUSPENDED)) ||
+       qfs_call_hold_locked(call, inode, NULL) == QFS_SUSPENDED))
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
-  request->flags = call->flags | QFS_REMOVE_MUST_EXIST;
+  request->flags = op->flags | QFS_REMOVE_MUST_EXIST;
   request->process = process;
   submit_removal_locked(call, call->dir, inode, request, remove_done);
 }
 
 static void remove_name(fuse_req_t req, fuse_ino_t parent, const char *name, guint flags) {
-  QfsCall *call = qfs_call_new(req, run_remove);
+  QfsCall *call = qfs_call_new(req, run_remove, sizeof(Removal));
   call->dir = qfs_inode_get(call->fs, parent);
   call->name = g_strdup(name);
-  call->flags = flags;
+  ((Removal *)call)->flags = flags;
   if (call->dir == NULL)
     qfs_call_reply_errno(call, ESTALE);
   else
@@ -255,9 +276,10 @@ static void renamed_locked(QfsCall *call, const QfsRequest *request) {
  * new name. The kernel renames its cached entry even if that entry is stale. The first
  * invalidation waits for the directory lock, and would then find nothing under the old name. */
 static void follow_outdated_entries(const QfsCall *call) {
+  const Removal *op = (const Removal *)call;
   QfsNotify *notify = call->fs->notify;
   const gboolean there = qfs_notify_is_dropping_entry(notify, call->dir->ino, call->name);
-  const gboolean back = (call->flags & QFS_RENAME_EXCHANGE) &&
+  const gboolean back = (op->flags & QFS_RENAME_EXCHANGE) &&
                         qfs_notify_is_dropping_entry(notify, call->dir2->ino, call->name2);
   if (there)
     qfs_notify_entry(notify, call->dir2->ino, call->name2, TRUE);
@@ -266,6 +288,7 @@ static void follow_outdated_entries(const QfsCall *call) {
 }
 
 static void rename_done(QfsCall *call, QfsRequest *request) {
+  Removal *op = (Removal *)call;
   QfsFs *fs = call->fs;
   QfsInode *source = call->inode;
   QfsInode *target = call->target;
@@ -289,7 +312,7 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
     pins =
         qfs_unlinked_begin_locked(fs, target, fs->sharing->knows_names ? request->replaced : NULL);
     orphan = qfs_inode_abandoned_locked(fs, target);
-    if (request->status == QFS_OK && !(call->flags & QFS_RENAME_EXCHANGE))
+    if (request->status == QFS_OK && !(op->flags & QFS_RENAME_EXCHANGE))
       count = qfs_link_count_wait_begin_locked(call, target);
     woken = g_slist_concat(woken, qfs_inode_wake_locked(target));
   }
@@ -312,6 +335,7 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
  * value. */
 static int rename_inodes_locked(QfsCall *call, char **key, char **key2, QfsInode **source,
                                 QfsInode **target) {
+  Removal *op = (Removal *)call;
   QfsFs *fs = call->fs;
   int error = qfs_inode_child_key_locked(call->dir, call->name, key);
   if (error == 0)
@@ -328,26 +352,19 @@ static int rename_inodes_locked(QfsCall *call, char **key, char **key2, QfsInode
     return 0;
   if (*source == NULL || (call->holding && (*source != call->inode || *target != call->target)))
     return ESTALE; /* The names no longer refer to the inodes that the kernel looked up. */
-  if (*target == NULL && fs->sharing->knows_names && (call->flags & QFS_RENAME_EXCHANGE))
+  if (*target == NULL && fs->sharing->knows_names && (op->flags & QFS_RENAME_EXCHANGE))
     return ESTALE; /* `quorumfs put` has replaced the target since the kernel looked it up. */
   if (*target == *source)
     return 0;
-  if (*target != NULL && fs->sharing->knows_names && (call->flags & QFS_RENAME_NOREPLACE))
+  if (*target != NULL && fs->sharing->knows_names && (op->flags & QFS_RENAME_NOREPLACE))
     return EEXIST;
-  if (*target != NULL && (*target)->pending_children > 0 && !(call->flags & QFS_RENAME_EXCHANGE))
+  if (*target != NULL && (*target)->pending_children > 0 && !(op->flags & QFS_RENAME_EXCHANGE))
     return ENOTEMPTY;
   return 0;
 }
 
-/* Stores any deferred change of the source and the target, and fetches the target's record if
- * necessary. Returns TRUE if the call must wait or has failed. */
-static gboolean prepare_names_locked(QfsCall *call, QfsInode *source, QfsInode *target) {
-  return !call->holding && (qfs_call_publish_first_locked(call, source, QFS_PUBLISH_ALL) ||
-                            qfs_call_publish_first_locked(call, target, QFS_PUBLISH_ALL) ||
-                            qfs_unlinked_fetch_first_locked(call, target));
-}
-
 static void run_rename(QfsCall *call) {
+  Removal *op = (Removal *)call;
   QfsFs *fs = call->fs;
   const guint32 process = process_of(call);
   g_autofree char *key = NULL, *key2 = NULL;
@@ -359,36 +376,41 @@ static void run_rename(QfsCall *call) {
     qfs_call_reply_errno_locked(call, error);
     return;
   }
-  if (prepare_names_locked(call, source, target))
+  if (!call->holding &&
+      (qfs_call_publish_first_locked(call, source, QFS_PUBLISH_ALL) == QFS_SUSPENDED ||
+       qfs_call_publish_first_locked(call, target, QFS_PUBLISH_ALL) == QFS_SUSPENDED ||
+       qfs_unlinked_fetch_first_locked(call, target) == QFS_SUSPENDED))
     return;
   /* The source has no inode because another host has just changed that name, so the call takes
    * exclusive use of the target only. */
   if (source == NULL)
     source = target;
-  if (source != NULL && qfs_call_hold_locked(call, source, target != source ? target : NULL))
+  if (source != NULL &&
+      qfs_call_hold_locked(call, source, target != source ? target : NULL) == QFS_SUSPENDED)
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_RENAME, key, NULL, NULL);
   request->key2 = g_steal_pointer(&key2);
-  request->flags = call->flags;
+  request->flags = op->flags;
   request->process = process;
-  if (call->flags & QFS_RENAME_WHITEOUT)
+  if (op->flags & QFS_RENAME_WHITEOUT)
     /* A whiteout is a character device 0/0 with mode 0, which overlayfs treats as a deleted
      * name. */
     describe_locked(call, S_IFCHR, 0, request);
-  submit_removal_locked(call, call->dir2, call->flags & QFS_RENAME_EXCHANGE ? NULL : target,
-                        request, rename_done);
+  submit_removal_locked(call, call->dir2, op->flags & QFS_RENAME_EXCHANGE ? NULL : target, request,
+                        rename_done);
 }
 
 static void op_rename(fuse_req_t req, fuse_ino_t parent, const char *name, fuse_ino_t newparent,
                       const char *newname, unsigned int flags) {
-  QfsCall *call = qfs_call_new(req, run_rename);
+  QfsCall *call = qfs_call_new(req, run_rename, sizeof(Removal));
+  Removal *op = (Removal *)call;
   call->dir = qfs_inode_get(call->fs, parent);
   call->dir2 = qfs_inode_get(call->fs, newparent);
   call->name = g_strdup(name);
   call->name2 = g_strdup(newname);
-  call->flags = (flags & RENAME_NOREPLACE ? QFS_RENAME_NOREPLACE : 0) |
-                (flags & RENAME_EXCHANGE ? QFS_RENAME_EXCHANGE : 0) |
-                (flags & RENAME_WHITEOUT ? QFS_RENAME_WHITEOUT : 0);
+  op->flags = (flags & RENAME_NOREPLACE ? QFS_RENAME_NOREPLACE : 0) |
+              (flags & RENAME_EXCHANGE ? QFS_RENAME_EXCHANGE : 0) |
+              (flags & RENAME_WHITEOUT ? QFS_RENAME_WHITEOUT : 0);
   if ((flags & ~(unsigned)(RENAME_NOREPLACE | RENAME_EXCHANGE | RENAME_WHITEOUT)) != 0)
     qfs_call_reply_errno(call, EINVAL);
   else if (call->dir == NULL || call->dir2 == NULL)

@@ -9,6 +9,7 @@
 #include "fs/inode/links.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
+#include "fs/multihost/programs.h"
 #include "fs/ops/control.h"
 #include "fs/ops/lock.h"
 
@@ -21,26 +22,32 @@
 /* Size in bytes of the largest file to which the mount option direct_reads applies. */
 #define DIRECT_READS_MAX 1048576
 
+static void end_open(QfsCall *call) {
+  qfs_program_end(call->fs, &((QfsOpenCall *)call)->program);
+}
+
 /* --- Replies --- */
 
-void qfs_reply_open(QfsCall *call, QfsHandle *handle) {
+void qfs_reply_open(QfsCall *call) {
+  QfsOpenCall *op = (QfsOpenCall *)call;
   QfsFs *fs = call->fs;
-  call->fi.fh = (guint64)(gsize)handle;
+  QfsHandle *handle = qfs_handle_of(&op->fi);
   if (!qfs_call_claim(call)) {
     qfs_handle_close(fs, handle, TRUE);
     qfs_call_end_late(call);
     return;
   }
   /* Do not use the handle after a successful reply, because a RELEASE may free it at any time. */
-  if (fuse_reply_open(call->req, &call->fi) != 0)
+  if (fuse_reply_open(call->req, &op->fi) != 0)
     qfs_handle_close(fs, handle, TRUE);
   qfs_call_end(call);
 }
 
 static void reply_create(QfsCall *call, QfsHandle *handle, const struct fuse_entry_param *entry) {
+  QfsOpenCall *op = (QfsOpenCall *)call;
   QfsFs *fs = call->fs;
   gboolean claimed = qfs_call_claim(call);
-  if (!claimed || fuse_reply_create(call->req, entry, &call->fi) != 0) {
+  if (!claimed || fuse_reply_create(call->req, entry, &op->fi) != 0) {
     qfs_handle_close(fs, handle, TRUE);
     qfs_inode_forget(fs, entry->ino, 1);
   }
@@ -52,9 +59,10 @@ static void reply_create(QfsCall *call, QfsHandle *handle, const struct fuse_ent
 
 static void send_handle(gpointer data) {
   QfsCall *call = data;
-  QfsHandle *handle = qfs_handle_of(&call->fi);
+  QfsOpenCall *op = (QfsOpenCall *)call;
+  QfsHandle *handle = qfs_handle_of(&op->fi);
   if (call->dir == NULL) {
-    qfs_reply_open(call, handle);
+    qfs_reply_open(call);
   } else if (call->next.entry.ino != 0) {
     reply_create(call, handle, &call->next.entry);
   } else {
@@ -65,22 +73,23 @@ static void send_handle(gpointer data) {
 
 /* Replies to an OPEN or a CREATE with `handle`. */
 static void answer_locked(QfsCall *call, QfsHandle *handle) {
+  QfsOpenCall *op = (QfsOpenCall *)call;
   QfsFs *fs = call->fs;
   handle->thread = call->thread;
-  qfs_lease_grant_locked(call, handle);
-  handle->program = call->program;
-  call->program = 0;
+  qfs_lease_grant_locked(op, handle);
+  handle->program = op->program;
+  op->program = 0;
   qfs_unlinked_open_succeeded_locked(call);
   /* On a multi-host store the kernel must send FLUSH at every close (flush.c), because closing any
    * descriptor of a file releases the process's fcntl(2) locks on it. */
   if (fs->sharing->forwards_locks)
-    call->fi.noflush = 0;
+    op->fi.noflush = 0;
   if (call->dir != NULL && qfs_inode_entry_locked(fs, call->inode, &call->next.entry) &&
       call->inode->pending && fs->sharing->knows_records)
     call->next.entry.attr_timeout = WHILE_OPENING_S;
   if (handle->truncates)
     call->inode->reported = 0; /* O_TRUNC makes the kernel discard its cached size. */
-  call->fi.fh = (guint64)(gsize)handle;
+  op->fi.fh = (guint64)(gsize)handle;
   qfs_fs_defer_locked(fs, send_handle, call);
 }
 
@@ -89,12 +98,13 @@ static void answer_locked(QfsCall *call, QfsHandle *handle) {
 static void run_open(QfsCall *call);
 
 static void open_record_done(QfsCall *call, QfsRequest *request) {
+  QfsOpenCall *op = (QfsOpenCall *)call;
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   if (request->status == QFS_OK) {
     qfs_fs_lock(fs);
     qfs_inode_learn_locked(fs, inode, request->record, QFS_KNOWN_ALL, call->generation);
-    qfs_inode_trust_locked(inode, call->validity);
+    qfs_inode_trust_locked(inode, op->validity);
     qfs_fs_unlock(fs);
     run_open(call);
     return;
@@ -108,7 +118,7 @@ static void open_record_done(QfsCall *call, QfsRequest *request) {
       inode->blocked > 0 || inode->key == NULL || strcmp(inode->key, request->key) != 0;
   qfs_fs_unlock(fs);
   if (moved && call->attempts++ < 8) {
-    call->got = FALSE;
+    op->has_fetched = FALSE;
     run_open(call);
   } else {
     qfs_call_reply_errno(call, ESTALE); /* ESTALE makes the kernel look the name up again. */
@@ -116,22 +126,23 @@ static void open_record_done(QfsCall *call, QfsRequest *request) {
 }
 
 /* Fetches the inode's record once per open, and again if the cached record may have become outdated
- * since. Returns TRUE if the call will run again. */
-static gboolean get_first_locked(QfsCall *call) {
+ * since. */
+static QfsFlow get_first_locked(QfsCall *call) {
+  QfsOpenCall *op = (QfsOpenCall *)call;
   QfsInode *inode = call->inode;
-  if (inode->pending || inode->key == NULL || (call->got && inode->known == QFS_KNOWN_ALL))
-    return FALSE;
-  if (call->got && call->attempts++ >= 8)
-    return FALSE;
-  call->got = TRUE;
-  call->validity = qfs_engine_validity(call->fs->engine);
+  if (inode->pending || inode->key == NULL || (op->has_fetched && inode->known == QFS_KNOWN_ALL))
+    return QFS_PROCEED;
+  if (op->has_fetched && call->attempts++ >= 8)
+    return QFS_PROCEED;
+  op->has_fetched = TRUE;
+  op->validity = qfs_engine_validity(call->fs->engine);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
   request->flags = call->attempts > 0 ? QFS_GET_CONFIRMED : 0;
-  qfs_call_submit_locked(call, request, open_record_done);
-  return TRUE;
+  return qfs_call_submit_locked(call, request, open_record_done);
 }
 
 static void truncated(QfsCall *call, QfsRequest *request) {
+  QfsOpenCall *op = (QfsOpenCall *)call;
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   qfs_fs_lock(fs);
@@ -145,63 +156,65 @@ static void truncated(QfsCall *call, QfsRequest *request) {
     return;
   }
   qfs_fs_lock(fs); /* Other opens in the inode's queue read these fields. */
-  call->fi.flags &= ~O_TRUNC;
-  call->has_truncated = TRUE;
+  op->fi.flags &= ~O_TRUNC;
+  op->has_truncated = TRUE;
   qfs_fs_unlock(fs);
   run_open(call);
 }
 
 /* Truncates the file immediately for an open with O_TRUNC that allows reading. Truncation is
- * deferred only for O_WRONLY. Returns TRUE if the call will run again. */
-static gboolean truncate_first_locked(QfsCall *call) {
+ * deferred only for O_WRONLY. */
+static QfsFlow truncate_first_locked(QfsCall *call) {
+  QfsOpenCall *op = (QfsOpenCall *)call;
   QfsInode *inode = call->inode;
-  if ((call->fi.flags & O_TRUNC) == 0 || inode->key == NULL)
-    return FALSE;
+  if ((op->fi.flags & O_TRUNC) == 0 || inode->key == NULL)
+    return QFS_PROCEED;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, NULL, NULL);
   request->data = g_bytes_new_static("", 0);
   request->flags = QFS_WRITE_REPLACE;
   if (call->uid == 0)
     request->flags |= QFS_WRITE_KEEP_SETID;
   qfs_page_cache_shrink_begins_locked(call, 0);
-  qfs_call_submit_mutation_locked(call, inode, request, truncated);
-  return TRUE;
+  return qfs_call_submit_mutation_locked(call, inode, request, truncated);
 }
 
 /* Returns TRUE if a new reader must bypass the page cache (fs/file/value.h). */
-static gboolean reads_directly_locked(const QfsCall *call) {
-  QfsFs *fs = call->fs;
-  const QfsInode *inode = call->inode;
+static gboolean reads_directly_locked(const QfsOpenCall *op) {
+  QfsFs *fs = op->call.fs;
+  const QfsInode *inode = op->call.inode;
   /* A write that bypasses the cache could occur after a cached read(2) has taken a page and before
    * it checks the size (fs/file/page_cache.h). A queued open has waited for such a writer. */
-  if (qfs_inode_has_direct_writer_locked(inode) || call->queued || inode->key == NULL ||
+  if (qfs_inode_has_direct_writer_locked(inode) || op->is_queued || inode->key == NULL ||
       g_get_monotonic_time() < inode->contended_until_us)
     return TRUE;
   /* An empty file has nothing to cache, and its readers are probably waiting for appended data. */
   if (inode->record != NULL &&
       inode->record->attr.size <= (fs->direct_reads ? DIRECT_READS_MAX : 0))
     return TRUE;
-  return (call->fi.flags & O_DIRECT) != 0 || !fs->sharing->may_cache_locked(fs, inode);
+  return (op->fi.flags & O_DIRECT) != 0 || !fs->sharing->may_cache_locked(fs, inode);
 }
 
 static void open_reader_locked(QfsCall *call) {
+  QfsOpenCall *op = (QfsOpenCall *)call;
   QfsInode *inode = call->inode;
-  const gboolean direct = reads_directly_locked(call);
+  const gboolean direct = reads_directly_locked(op);
   /* A reader that keeps one fixed version needs the complete record, including the file data
    * stored inline. */
-  if ((direct || !qfs_inode_is_trusted_locked(call->fs, inode)) && get_first_locked(call))
+  if ((direct || !qfs_inode_is_trusted_locked(call->fs, inode)) &&
+      get_first_locked(call) == QFS_SUSPENDED)
     return;
-  if (direct && qfs_call_pin_first_locked(call, inode->record))
+  if (direct && qfs_call_pin_first_locked(call, inode->record) == QFS_SUSPENDED)
     return;
-  QfsHandle *handle = qfs_handle_new_locked(call->fs, inode, QFS_HANDLE_READER, call->fi.flags);
+  QfsHandle *handle = qfs_handle_new_locked(call->fs, inode, QFS_HANDLE_READER, op->fi.flags);
   handle->cached = !direct;
-  call->fi.direct_io = direct;
-  call->fi.keep_cache = 1;
-  call->fi.noflush = 1;
+  op->fi.direct_io = direct;
+  op->fi.keep_cache = 1;
+  op->fi.noflush = 1;
   /* The first read uses this version only if the file has no current one by then. */
   if (direct)
     handle->version = g_steal_pointer(&call->pin);
   /* The kernel refreshes the atime after a READ, but needs none for cached pages or an empty file. */
-  if (qfs_atime_note_locked(call->fs, inode, call->fi.flags) &&
+  if (qfs_atime_note_locked(call->fs, inode, op->fi.flags) &&
       (inode->fills != inode->clean_fills || inode->record->attr.size == 0))
     qfs_effects_of_silent_read_locked(call->fs, handle);
   answer_locked(call, handle);
@@ -210,15 +223,16 @@ static void open_reader_locked(QfsCall *call) {
 /* Returns TRUE if a handle must bypass the page cache. An appending writer must, because the
  * kernel may put the data at a different offset than the store does. On a multi-host store, all
  * handles that can write bypass the cache. */
-static gboolean bypasses_cache(const QfsCall *call) {
-  return !call->fs->sharing->knows_records ||
-         ((call->fi.flags & O_APPEND) != 0 && (call->fi.flags & O_ACCMODE) != O_RDONLY);
+static gboolean bypasses_cache(const QfsOpenCall *op) {
+  return !op->call.fs->sharing->knows_records ||
+         ((op->fi.flags & O_APPEND) != 0 && (op->fi.flags & O_ACCMODE) != O_RDONLY);
 }
 
 static void open_writer_locked(QfsCall *call) {
+  QfsOpenCall *op = (QfsOpenCall *)call;
   QfsInode *inode = call->inode;
-  gboolean truncates = (call->fi.flags & O_TRUNC) != 0;
-  if (inode->known == QFS_KNOWN_NOTHING && get_first_locked(call))
+  gboolean truncates = (op->fi.flags & O_TRUNC) != 0;
+  if (inode->known == QFS_KNOWN_NOTHING && get_first_locked(call) == QFS_SUSPENDED)
     return;
   if (truncates && inode->record != NULL && inode->record->timestamp == G_MAXUINT64) {
     /* The timestamp cannot increase any further. Fail now, because the failure of a deferred
@@ -226,7 +240,7 @@ static void open_writer_locked(QfsCall *call) {
     qfs_call_reply_status_locked(call, "truncation", QFS_OVERFLOW);
     return;
   }
-  QfsHandle *handle = qfs_handle_new_locked(call->fs, inode, QFS_HANDLE_WRITER, call->fi.flags);
+  QfsHandle *handle = qfs_handle_new_locked(call->fs, inode, QFS_HANDLE_WRITER, op->fi.flags);
   handle->truncates = truncates;
   if (truncates)
     qfs_handle_set_writer_locked(call->fs, handle, QFS_WRITER_PENDING);
@@ -236,31 +250,32 @@ static void open_writer_locked(QfsCall *call) {
     inode->attr.mtime_ns = inode->attr.ctime_ns = qfs_fs_now_ns();
   if (truncates)
     qfs_page_cache_truncating_open_locked(handle);
-  call->fi.direct_io = 1;
-  call->fi.keep_cache = 1;
-  call->fi.noflush = 1;
+  op->fi.direct_io = 1;
+  op->fi.keep_cache = 1;
+  op->fi.noflush = 1;
   answer_locked(call, handle);
 }
 
 static void open_both_locked(QfsCall *call) {
-  if (truncate_first_locked(call) || get_first_locked(call))
+  QfsOpenCall *op = (QfsOpenCall *)call;
+  if (truncate_first_locked(call) == QFS_SUSPENDED || get_first_locked(call) == QFS_SUSPENDED)
     return;
   QfsHandle *handle = qfs_handle_new_locked(
       call->fs, call->inode,
-      (call->fi.flags & O_ACCMODE) == O_RDONLY ? QFS_HANDLE_READER : QFS_HANDLE_BOTH,
-      call->fi.flags);
-  handle->is_opening = call->has_truncated;
-  handle->cached = !bypasses_cache(call);
-  call->fi.direct_io = !handle->cached;
-  call->fi.keep_cache = 1;
+      (op->fi.flags & O_ACCMODE) == O_RDONLY ? QFS_HANDLE_READER : QFS_HANDLE_BOTH, op->fi.flags);
+  handle->is_opening = op->has_truncated;
+  handle->cached = !bypasses_cache(op);
+  op->fi.direct_io = !handle->cached;
+  op->fi.keep_cache = 1;
   answer_locked(call, handle);
 }
 
 static void run_open(QfsCall *call) {
+  QfsOpenCall *op = (QfsOpenCall *)call;
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
-  int access = call->fi.flags & O_ACCMODE;
-  gboolean truncates = (call->fi.flags & O_TRUNC) != 0;
+  int access = op->fi.flags & O_ACCMODE;
+  gboolean truncates = (op->fi.flags & O_TRUNC) != 0;
   if ((access != O_RDONLY || truncates) && !qfs_fs_may_write(fs)) {
     qfs_call_reply_status(call, "open for writing", QFS_NO_QUORUM);
     return;
@@ -270,23 +285,24 @@ static void run_open(QfsCall *call) {
     qfs_call_reply_errno_locked(call, ESTALE);
     return;
   }
-  if (fs->sharing->prepare_open_locked(call))
+  if (fs->sharing->prepare_open_locked(call) == QFS_SUSPENDED)
     return;
-  if (qfs_lease_wait_locked(call))
+  if (qfs_lease_wait_locked(op) == QFS_SUSPENDED)
     return;
   const gboolean is_both = access != O_WRONLY && (access != O_RDONLY || truncates);
   const gboolean publishes = is_both || qfs_inode_publish_is_due_locked(inode, call->thread);
-  if (qfs_call_publish_first_locked(call, inode, publishes ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING))
+  if (qfs_call_publish_first_locked(
+          call, inode, publishes ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING) == QFS_SUSPENDED)
     return;
   /* The reply to CREATE includes the size, so it must wait until stale pages have been dropped. */
-  if (call->dir != NULL && qfs_page_cache_call_waits_locked(call, inode))
+  if (call->dir != NULL && qfs_page_cache_call_waits_locked(call, inode) == QFS_SUSPENDED)
     return;
-  if (truncates && inode->key == NULL && qfs_unlinked_may_open_locked(call) &&
-      qfs_unlinked_store_first_locked(call))
+  if (truncates && inode->key == NULL && qfs_unlinked_may_open_locked(call, op->fi.flags) &&
+      qfs_unlinked_store_first_locked(call) == QFS_SUSPENDED)
     return;
-  if (truncates && qfs_setid_clear_first_locked(call))
+  if (truncates && qfs_setid_clear_first_locked(call) == QFS_SUSPENDED)
     return;
-  if (inode->key == NULL && (truncates || !qfs_unlinked_may_open_locked(call))) {
+  if (inode->key == NULL && (truncates || !qfs_unlinked_may_open_locked(call, op->fi.flags))) {
     qfs_unlinked_open_failed_locked(call);
     qfs_call_reply_errno_locked(call, ESTALE);
   } else if (access == O_WRONLY) {
@@ -299,11 +315,13 @@ static void run_open(QfsCall *call) {
 }
 
 static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
-  QfsCall *call = qfs_call_new(req, run_open);
+  QfsCall *call = qfs_call_new(req, run_open, sizeof(QfsOpenCall));
+  QfsOpenCall *op = (QfsOpenCall *)call;
+  call->end = end_open;
   call->inode = qfs_inode_get(call->fs, ino);
-  call->fi = *fi;
+  op->fi = *fi;
   /* On a multi-host store, run_current makes the record current before the open runs. */
-  call->got = !call->fs->sharing->knows_records;
+  op->has_fetched = !call->fs->sharing->knows_records;
   /* The metrics do not count a write-only open, because each of its WRITEs is counted as a put
    * operation. */
   if ((fi->flags & O_ACCMODE) == O_WRONLY)
@@ -320,30 +338,43 @@ static void op_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
 
 /* --- CREATE --- */
 
+typedef struct {
+  QfsOpenCall open;
+  QfsAttr attr;
+  GBytes *xattrs;  /* The new file's extended attributes, or NULL. */
+  gboolean exists; /* The file is believed to exist, so the call fetches it instead. */
+} Create;
+
 static void run_create(QfsCall *call);
+
+static void end_create(QfsCall *call) {
+  g_clear_pointer(&((Create *)call)->xattrs, g_bytes_unref);
+  end_open(call);
+}
 
 /* Creates a file in memory only, for a write-only open without O_EXCL. The file is stored with its
  * first write, so that no reader sees it empty. */
 static void create_pending_locked(QfsCall *call, const char *key, guint64 number) {
+  Create *op = (Create *)call;
   QfsFs *fs = call->fs;
   if (number == 0) {
     qfs_call_reply_status_locked(call, "create", QFS_NO_QUORUM);
     return;
   }
-  QfsInode *inode = qfs_inode_new_pending_locked(fs, call->dir, key, number, &call->attr);
+  QfsInode *inode = qfs_inode_new_pending_locked(fs, call->dir, key, number, &op->attr);
   inode->multihost.creator_gid = call->gid;
-  inode->xattrs = g_steal_pointer(&call->xattrs);
-  QfsHandle *handle = qfs_handle_new_locked(fs, inode, QFS_HANDLE_WRITER, call->fi.flags);
+  inode->xattrs = g_steal_pointer(&op->xattrs);
+  QfsHandle *handle = qfs_handle_new_locked(fs, inode, QFS_HANDLE_WRITER, op->open.fi.flags);
   qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_PENDING);
-  handle->truncates = (call->fi.flags & O_TRUNC) != 0;
+  handle->truncates = (op->open.fi.flags & O_TRUNC) != 0;
   handle->emptied_ns = handle->truncates ? qfs_fs_now_ns() : 0;
   call->inode = inode; /* The call takes over the inode's initial reference. */
-  call->fi.direct_io = 1;
-  call->fi.keep_cache = 1;
-  call->fi.noflush = 1;
+  op->open.fi.direct_io = 1;
+  op->open.fi.keep_cache = 1;
+  op->open.fi.noflush = 1;
   /* Update the directory's times now rather than when the file is stored, because the kernel
    * requests them again after this reply. */
-  qfs_effects_of_deferred_create_locked(fs, call->dir, call->attr.btime_ns);
+  qfs_effects_of_deferred_create_locked(fs, call->dir, op->attr.btime_ns);
   answer_locked(call, handle);
 }
 
@@ -355,9 +386,11 @@ static gboolean may_create_again(QfsCall *call) {
 }
 
 static void create_done(QfsCall *call, QfsRequest *request) {
+  Create *op = (Create *)call;
   QfsFs *fs = call->fs;
-  if (request->status == QFS_EXISTS && (call->fi.flags & O_EXCL) == 0 && may_create_again(call)) {
-    call->got = TRUE; /* Another process created the file first, so open that file. */
+  if (request->status == QFS_EXISTS && (op->open.fi.flags & O_EXCL) == 0 &&
+      may_create_again(call)) {
+    op->exists = TRUE; /* Another process created the file first, so open that file. */
     run_create(call);
     return;
   }
@@ -369,15 +402,15 @@ static void create_done(QfsCall *call, QfsRequest *request) {
   qfs_effects_of_call_locked(fs, request, call->dir, NULL);
   call->inode =
       qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, TRUE);
-  int access = call->fi.flags & O_ACCMODE;
+  int access = op->open.fi.flags & O_ACCMODE;
   QfsHandleKind kind = access == O_RDONLY   ? QFS_HANDLE_READER
                        : access == O_WRONLY ? QFS_HANDLE_WRITER
                                             : QFS_HANDLE_BOTH;
-  QfsHandle *handle = qfs_handle_new_locked(fs, call->inode, kind, call->fi.flags);
-  handle->cached = kind != QFS_HANDLE_WRITER && !bypasses_cache(call);
-  call->fi.direct_io = !handle->cached;
-  call->fi.keep_cache = 1;
-  call->fi.noflush = kind != QFS_HANDLE_BOTH;
+  QfsHandle *handle = qfs_handle_new_locked(fs, call->inode, kind, op->open.fi.flags);
+  handle->cached = kind != QFS_HANDLE_WRITER && !bypasses_cache(&op->open);
+  op->open.fi.direct_io = !handle->cached;
+  op->open.fi.keep_cache = 1;
+  op->open.fi.noflush = kind != QFS_HANDLE_BOTH;
   answer_locked(call, handle);
 }
 
@@ -391,9 +424,10 @@ static gboolean needs_check(const QfsCall *call, const QfsRecord *found) {
 }
 
 static void create_found(QfsCall *call, QfsRequest *request) {
+  Create *op = (Create *)call;
   QfsFs *fs = call->fs;
   if (request->status == QFS_NOT_FOUND && may_create_again(call)) {
-    call->got = FALSE; /* The file has been removed again, so retry the creation. */
+    op->exists = FALSE; /* The file has been removed again, so retry the creation. */
     run_create(call);
     return;
   }
@@ -410,6 +444,7 @@ static void create_found(QfsCall *call, QfsRequest *request) {
   call->inode = qfs_names_inode_locked(fs, request, call->generation, TRUE);
   gboolean file = S_ISREG(call->inode->mode) && !needs_check(call, request->record);
   qfs_fs_unlock(fs);
+  op->open.has_fetched = TRUE;
   call->run = run_open;
   if (file)
     run_open(call);
@@ -417,29 +452,30 @@ static void create_found(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_errno(call, qfs_inode_is_dir(call->inode) ? EISDIR : ESTALE);
 }
 
-static void create_in_engine_locked(QfsCall *call, const char *key) {
+static void create_in_engine_locked(Create *op, const char *key) {
   QfsRequest *request =
-      qfs_request_new(call->got ? QFS_REQUEST_GET : QFS_REQUEST_CREATE, key, NULL, NULL);
-  if (call->got) {
-    qfs_call_submit_locked(call, request, create_found);
+      qfs_request_new(op->exists ? QFS_REQUEST_GET : QFS_REQUEST_CREATE, key, NULL, NULL);
+  if (op->exists) {
+    qfs_call_submit_locked(&op->open.call, request, create_found);
     return;
   }
   request->kind = QFS_KIND_VALUE;
-  request->attr = call->attr;
-  request->xattrs = call->xattrs != NULL ? g_bytes_ref(call->xattrs) : NULL;
-  qfs_call_submit_mutation_locked(call, NULL, request, create_done);
+  request->attr = op->attr;
+  request->xattrs = op->xattrs != NULL ? g_bytes_ref(op->xattrs) : NULL;
+  qfs_call_submit_mutation_locked(&op->open.call, NULL, request, create_done);
 }
 
 /* Returns TRUE if the creation of the file may be deferred until its first write. That write
  * would replace a file that another host has created meanwhile, so a multi-host store allows
  * this only with O_TRUNC. */
-static gboolean may_defer(const QfsCall *call) {
-  return !call->got && (call->fi.flags & (O_ACCMODE | O_EXCL)) == O_WRONLY &&
-         !qfs_fs_is_low_on_space(call->fs) &&
-         (call->fs->sharing->knows_names || (call->fi.flags & O_TRUNC) != 0);
+static gboolean may_defer(const Create *op) {
+  return !op->exists && (op->open.fi.flags & (O_ACCMODE | O_EXCL)) == O_WRONLY &&
+         !qfs_fs_is_low_on_space(op->open.call.fs) &&
+         (op->open.call.fs->sharing->knows_names || (op->open.fi.flags & O_TRUNC) != 0);
 }
 
 static void run_create(QfsCall *call) {
+  Create *op = (Create *)call;
   QfsFs *fs = call->fs;
   if (!qfs_fs_may_write(fs)) {
     qfs_call_reply_status(call, "create", QFS_NO_QUORUM);
@@ -453,7 +489,7 @@ static void run_create(QfsCall *call) {
     qfs_call_park_locked(call, inode, 0);
     return;
   }
-  if (inode != NULL && inode->pending && (call->fi.flags & O_EXCL) != 0) {
+  if (inode != NULL && inode->pending && (op->open.fi.flags & O_EXCL) != 0) {
     error = EEXIST;
   } else if (inode != NULL && inode->pending) {
     call->inode = qfs_inode_ref_locked(inode);
@@ -464,29 +500,31 @@ static void run_create(QfsCall *call) {
     qfs_call_reply_errno_locked(call, error);
     return;
   }
-  if (call->attr.btime_ns == 0) {
-    mode_t mode = call->attr.mode;
-    call->xattrs = qfs_inode_child_xattrs_locked(call->dir, call->umask, &mode);
-    qfs_inode_child_attr_locked(fs, call->dir, mode, call->uid, call->gid, &call->attr);
+  if (op->attr.btime_ns == 0) {
+    mode_t mode = op->attr.mode;
+    op->xattrs = qfs_inode_child_xattrs_locked(call->dir, call->umask, &mode);
+    qfs_inode_child_attr_locked(fs, call->dir, mode, call->uid, call->gid, &op->attr);
   }
-  const gboolean defers = inode == NULL && may_defer(call);
+  const gboolean defers = inode == NULL && may_defer(op);
   const guint64 number = defers ? qfs_engine_number(fs->engine) : 0;
   if (defers && (number != 0 || fs->sharing->knows_names)) {
     create_pending_locked(call, key, number);
     return;
   }
-  if (inode != NULL && fs->sharing->knows_names && (call->fi.flags & O_EXCL) == 0)
-    call->got = TRUE; /* The file is known to exist, so fetch it instead of creating it. */
-  create_in_engine_locked(call, key);
+  if (inode != NULL && fs->sharing->knows_names && (op->open.fi.flags & O_EXCL) == 0)
+    op->exists = TRUE; /* The file is known to exist, so fetch it instead of creating it. */
+  create_in_engine_locked(op, key);
 }
 
 static void op_create(fuse_req_t req, fuse_ino_t parent, const char *name, mode_t mode,
                       struct fuse_file_info *fi) {
-  QfsCall *call = qfs_call_new(req, run_create);
+  QfsCall *call = qfs_call_new(req, run_create, sizeof(Create));
+  Create *op = (Create *)call;
+  call->end = end_create;
   call->dir = qfs_inode_get(call->fs, parent);
   call->name = g_strdup(name);
-  call->fi = *fi;
-  call->attr.mode = S_IFREG | (mode & 07777);
+  op->open.fi = *fi;
+  op->attr.mode = S_IFREG | (mode & 07777);
   if (call->dir == NULL)
     qfs_call_reply_errno(call, ESTALE);
   else

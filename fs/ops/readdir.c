@@ -1,5 +1,5 @@
-/* readdir.c - the FUSE operations on open directories: opendir, readdir, readdirplus, fsyncdir
- * and releasedir.
+/* readdir.c - the FUSE operations on open directories: opendir, readdir, readdirplus and
+ * releasedir.
  *
  * A directory handle holds one page of the engine's listing, and possibly the next page, but
  * never the whole directory. Offsets (cookies) are ordinals: 1 and 2 stand for "." and "..", and
@@ -108,9 +108,7 @@ static void drop_ahead_locked(QfsDirHandle *dir) {
     ahead->dropped = TRUE;
 }
 
-void qfs_dir_handle_unref(QfsFs *fs, QfsDirHandle *dir) {
-  if (dir == NULL)
-    return;
+static void dir_handle_unref(QfsFs *fs, QfsDirHandle *dir) {
   qfs_fs_lock(fs);
   gboolean last = --dir->refs == 0;
   if (last) {
@@ -130,7 +128,7 @@ void qfs_dir_handle_unref(QfsFs *fs, QfsDirHandle *dir) {
 
 void qfs_dir_handles_free(QfsFs *fs) {
   while (!g_queue_is_empty(&fs->dir_handles))
-    qfs_dir_handle_unref(fs, fs->dir_handles.head->data);
+    dir_handle_unref(fs, fs->dir_handles.head->data);
 }
 
 static void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
@@ -153,11 +151,11 @@ static void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
   qfs_fs_unlock(fs);
   fi->fh = (guint64)(gsize)dir;
   if (fuse_reply_open(req, fi) != 0)
-    qfs_dir_handle_unref(fs, dir);
+    dir_handle_unref(fs, dir);
 }
 
 static void op_releasedir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
-  qfs_dir_handle_unref(fuse_req_userdata(req), dir_of(fi));
+  dir_handle_unref(fuse_req_userdata(req), dir_of(fi));
   fuse_reply_err(req, 0);
 }
 
@@ -378,17 +376,31 @@ static void add_dots(QfsFs *fs, QfsDirHandle *dir, Reply *reply, guint64 *cookie
     *cookie = FIRST_COOKIE;
 }
 
+typedef struct {
+  QfsCall call;
+  QfsDirHandle *dir; /* The call holds a reference. */
+  gsize size;
+  guint64 offset;
+  gboolean plus;
+  gboolean has_restarted; /* The call has discarded the handle's earlier listing. */
+  /* The following fields describe the page that is being fetched. */
+  guint64 page_first;   /* The index of its first entry within the listing. */
+  guint64 page_changes; /* The directory's change counter when it was requested. */
+  GPtrArray *pending;   /* The files that were not stored yet at that time, or NULL. */
+} Readdir;
+
 static Ahead *plan_ahead_locked(QfsFs *fs, QfsDirHandle *dir);
 static void ask_ahead(Ahead *ahead);
 
 static void answer(QfsCall *call, QfsDirHandle *dir) {
+  Readdir *op = (Readdir *)call;
   QfsFs *fs = call->fs;
-  Reply reply = {.req = call->req, .size = call->size, .plus = call->flags != 0};
+  Reply reply = {.req = call->req, .size = op->size, .plus = op->plus};
   if (!qfs_call_claim_or_end(call))
     return;
-  reply.buf = g_malloc(call->size);
+  reply.buf = g_malloc(op->size);
   reply.linked = g_array_new(FALSE, FALSE, sizeof(fuse_ino_t));
-  guint64 cookie = call->offset;
+  guint64 cookie = op->offset;
   g_mutex_lock(&dir->lock);
   if (cookie < FIRST_COOKIE)
     add_dots(fs, dir, &reply, &cookie);
@@ -472,7 +484,7 @@ static void ahead_done(QfsRequest *request, gpointer user_data) {
     ahead_free(ahead);
   g_mutex_unlock(&dir->lock);
   run_waiting(calls, request->status);
-  qfs_dir_handle_unref(fs, dir);
+  dir_handle_unref(fs, dir);
   qfs_fs_request_end(fs, request);
 }
 
@@ -498,13 +510,10 @@ static gboolean readahead_is_current_locked(const QfsFs *fs, const Ahead *ahead)
 
 static void run_readdir(QfsCall *call);
 
-static void resume(gpointer call) {
-  run_readdir(call);
-}
-
 static void list_done(QfsCall *call, QfsRequest *request) {
-  QfsDirHandle *dir = call->dir_handle;
-  g_autoptr(GPtrArray) pending = g_steal_pointer(&call->extra);
+  Readdir *op = (Readdir *)call;
+  QfsDirHandle *dir = op->dir;
+  g_autoptr(GPtrArray) pending = g_steal_pointer(&op->pending);
   GPtrArray *entries = g_steal_pointer(&request->entries);
   /* The directory was removed while it was open, so it appears empty. */
   if (request->status == QFS_NOT_FOUND) {
@@ -518,26 +527,27 @@ static void list_done(QfsCall *call, QfsRequest *request) {
   entries = trim_page(entries);
   add_pending(entries, pending, request->after, request->more);
   g_mutex_lock(&dir->lock);
-  dir->changes = call->page_changes;
+  dir->changes = op->page_changes;
   dir->generation = call->generation;
-  take_page(call->fs, dir, entries, call->page_first, request->more && entries->len > 0);
+  take_page(call->fs, dir, entries, op->page_first, request->more && entries->len > 0);
   g_mutex_unlock(&dir->lock);
   /* The engine may answer on the caller's stack, and any number of pages may be entirely hidden. */
   if (call->attempts % NESTED_PAGES_MAX == 0)
-    qfs_timer_add(call->fs->timer, g_get_monotonic_time(), resume, call);
+    qfs_timer_add(call->fs->timer, g_get_monotonic_time(), qfs_call_resume, call);
   else
     run_readdir(call);
 }
 
 typedef enum { PAGE_MISSING, PAGE_AWAITED, PAGE_TAKEN } PageState;
 
-/* Uses the prefetched page of the listing if it begins at call->page_first and is current. If the
+/* Uses the prefetched page of the listing if it begins at op->page_first and is current. If the
  * page has not arrived yet, the call waits for it. The caller holds dir->lock. */
 static PageState take_ahead_locked(QfsCall *call) {
+  Readdir *op = (Readdir *)call;
   QfsFs *fs = call->fs;
-  QfsDirHandle *dir = call->dir_handle;
+  QfsDirHandle *dir = op->dir;
   Ahead *ahead = dir->ahead;
-  if (ahead == NULL || ahead->first != call->page_first) {
+  if (ahead == NULL || ahead->first != op->page_first) {
     drop_ahead_locked(dir);
     return PAGE_MISSING;
   }
@@ -561,7 +571,8 @@ static PageState take_ahead_locked(QfsCall *call) {
 
 /* Synchronously reads one page of a directory from a single replica, and continues the call. */
 static void fetch_replica(QfsCall *call, const char *after) {
-  QfsDirHandle *dir = call->dir_handle;
+  Readdir *op = (Readdir *)call;
+  QfsDirHandle *dir = op->dir;
   GPtrArray *entries = NULL;
   gboolean more = FALSE;
   int error = qfs_replica_keys_page(call->fs, dir->inode, after, call->fs->sharing->page_entries,
@@ -571,28 +582,29 @@ static void fetch_replica(QfsCall *call, const char *after) {
     return;
   }
   g_mutex_lock(&dir->lock);
-  take_page(call->fs, dir, entries, call->page_first, more);
+  take_page(call->fs, dir, entries, op->page_first, more);
   g_mutex_unlock(&dir->lock);
   run_readdir(call);
 }
 
-/* Sets call->page_first to the last known page boundary at or before the entry with index
+/* Sets op->page_first to the last known page boundary at or before the entry with index
  * `ordinal`. Returns a copy of the name before that boundary, or NULL. The caller holds
  * dir->lock. */
-static char *find_boundary_locked(QfsCall *call, guint64 ordinal) {
-  const GArray *marks = call->dir_handle->marks;
+static char *find_boundary_locked(Readdir *op, guint64 ordinal) {
+  const GArray *marks = op->dir->marks;
   const Mark *from = NULL;
   for (guint i = marks->len; i > 0 && from == NULL; i--)
     if (g_array_index(marks, Mark, i - 1).first <= ordinal)
       from = &g_array_index(marks, Mark, i - 1);
-  call->page_first = from != NULL ? from->first : 0;
+  op->page_first = from != NULL ? from->first : 0;
   return from != NULL ? g_strdup(from->after) : NULL;
 }
 
 /* Fetches the page of the listing that follows the name `after`, and continues the call. */
 static void fetch(QfsCall *call, const char *after) {
+  Readdir *op = (Readdir *)call;
   QfsFs *fs = call->fs;
-  QfsDirHandle *dir = call->dir_handle;
+  QfsDirHandle *dir = op->dir;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, NULL, NULL, NULL);
   request->after = g_strdup(after);
   request->limit = fs->sharing->page_entries;
@@ -600,15 +612,14 @@ static void fetch(QfsCall *call, const char *after) {
   qfs_fs_lock(fs);
   gboolean removed = !dir->inode->named;
   request->key = removed ? NULL : qfs_dir_text(dir->inode->st_ino);
-  call->page_changes = dir->inode->changes;
-  call->extra = removed ? NULL : find_pending_locked(fs, dir->inode);
-  call->extra_free = (GDestroyNotify)g_ptr_array_unref;
+  op->page_changes = dir->inode->changes;
+  op->pending = removed ? NULL : find_pending_locked(fs, dir->inode);
   qfs_fs_unlock(fs);
   if (removed) {
     qfs_request_free(request);
     g_mutex_lock(&dir->lock);
     take_page(call->fs, dir, g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
-              call->page_first, FALSE);
+              op->page_first, FALSE);
     g_mutex_unlock(&dir->lock);
     answer(call, dir);
     return;
@@ -617,11 +628,12 @@ static void fetch(QfsCall *call, const char *after) {
 }
 
 static void run_readdir(QfsCall *call) {
-  QfsDirHandle *dir = call->dir_handle;
-  guint64 ordinal = call->offset > FIRST_COOKIE ? call->offset - FIRST_COOKIE : 0;
+  Readdir *op = (Readdir *)call;
+  QfsDirHandle *dir = op->dir;
+  guint64 ordinal = op->offset > FIRST_COOKIE ? op->offset - FIRST_COOKIE : 0;
   g_mutex_lock(&dir->lock);
-  if (call->offset == 0 && !call->got) { /* A read from offset 0 starts a fresh listing. */
-    call->got = TRUE;
+  if (op->offset == 0 && !op->has_restarted) { /* A read from offset 0 starts a fresh listing. */
+    op->has_restarted = TRUE;
     g_clear_pointer(&dir->entries, g_ptr_array_unref);
     g_array_set_size(dir->marks, 0);
     drop_ahead_locked(dir);
@@ -642,7 +654,7 @@ static void run_readdir(QfsCall *call) {
     /* Earlier pages of the listing may have shrunk, so several fetches may be needed to reach
      * the requested entry. Each fetch adds a page boundary to dir->marks, which raises the limit
      * on attempts. */
-    g_autofree char *after = find_boundary_locked(call, ordinal);
+    g_autofree char *after = find_boundary_locked(op, ordinal);
     const gboolean is_replica = dir->inode->control;
     const PageState page = is_replica ? PAGE_MISSING : take_ahead_locked(call);
     g_mutex_unlock(&dir->lock);
@@ -660,16 +672,24 @@ static void run_readdir(QfsCall *call) {
   }
 }
 
+static void end_readdir(QfsCall *call) {
+  Readdir *op = (Readdir *)call;
+  g_clear_pointer(&op->pending, g_ptr_array_unref);
+  dir_handle_unref(call->fs, op->dir);
+}
+
 static void start(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
                   struct fuse_file_info *fi, gboolean plus) {
-  QfsCall *call = qfs_call_new(req, run_readdir);
+  QfsCall *call = qfs_call_new(req, run_readdir, sizeof(Readdir));
+  Readdir *op = (Readdir *)call;
   qfs_fs_lock(call->fs);
-  call->dir_handle = dir_of(fi);
-  call->dir_handle->refs++;
+  op->dir = dir_of(fi);
+  op->dir->refs++;
   qfs_fs_unlock(call->fs);
-  call->size = size;
-  call->offset = (guint64)offset;
-  call->flags = plus;
+  op->size = size;
+  op->offset = (guint64)offset;
+  op->plus = plus;
+  call->end = end_readdir;
   run_readdir(call);
 }
 
@@ -683,56 +703,9 @@ static void op_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t of
   start(req, ino, size, offset, fi, TRUE);
 }
 
-/* --- FSYNCDIR ---
- *
- * A directory's entries are the records of its children, and its times are in its own record.
- * FSYNCDIR stores any of these that are still only in memory, and then syncs the whole store.
- */
-
-#define STORE_ATTEMPTS 8
-
-static void fsyncdir_done(QfsCall *call, QfsRequest *request) {
-  qfs_call_reply_status(call, "fsync", request->status);
-}
-
-static void run_fsyncdir(QfsCall *call) {
-  QfsFs *fs = call->fs;
-  qfs_fs_lock(fs);
-  for (const GList *l = fs->pending.head; l != NULL; l = l->next) {
-    QfsInode *made = l->data;
-    if (made->parent == call->inode &&
-        qfs_call_publish_first_locked(call, made, QFS_PUBLISH_CREATION)) {
-      qfs_fs_unlock(fs);
-      return; /* The call runs again after the new file has been stored. */
-    }
-  }
-  if (call->inode->times_dirty && call->attempts++ < STORE_ATTEMPTS) {
-    qfs_fs_unlock(fs);
-    qfs_fs_store_dir_times(fs);
-    qfs_fs_lock(fs);
-  }
-  if (call->inode->times_storing) {
-    qfs_call_park_locked(call, call->inode, 0);
-    qfs_fs_unlock(fs);
-    return;
-  }
-  qfs_fs_unlock(fs);
-  qfs_call_submit(call, qfs_request_new(QFS_REQUEST_SYNC, NULL, NULL, NULL), fsyncdir_done);
-}
-
-static void op_fsyncdir(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_info *fi) {
-  QfsCall *call = qfs_call_new(req, run_fsyncdir);
-  call->inode = qfs_inode_get(call->fs, ino);
-  if (call->inode == NULL || call->inode->control)
-    qfs_call_reply_errno(call, 0);
-  else
-    qfs_call_start_change(call, run_fsyncdir);
-}
-
 void qfs_ops_readdir_init(struct fuse_lowlevel_ops *ops) {
   ops->opendir = op_opendir;
   ops->readdir = op_readdir;
   ops->readdirplus = op_readdirplus;
   ops->releasedir = op_releasedir;
-  ops->fsyncdir = op_fsyncdir;
 }

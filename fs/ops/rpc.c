@@ -6,7 +6,6 @@
  * that has the old value open, or is opening it, can therefore read that value to its end
  * (fs/inode/unlinked.h).
  */
-#include "fs/inode/effects.h"
 #include "fs/inode/links.h"
 #include "fs/inode/unlinked.h"
 #include "fs/ops/control.h"
@@ -16,25 +15,27 @@ static void run_rpc(QfsCall *call);
 
 static void answer(gpointer data) {
   QfsCall *call = data;
+  QfsControlRead *op = (QfsControlRead *)call;
   /* The invalidations come after the commit, and their time counts too. */
   GBytes *late = call->handle != NULL ? qfs_control_rpc_late_answer(call->handle->control) : NULL;
   if (late != NULL) {
-    g_bytes_unref(call->data);
-    call->data = late;
+    g_bytes_unref(op->io.data);
+    op->io.data = late;
   }
-  qfs_call_reply_data(call);
+  qfs_io_call_reply_data(call);
 }
 
-/* The `extra` of a call. Only an expiry has a callback, and its call has no handle. */
+/* An expiry runs like the command `delete`, but its call has no handle. */
 typedef struct {
-  QfsDaemonChange *change;
+  QfsControlRead command;
   QfsStatus status;
   QfsExpireDone done;
   gpointer user_data;
-} Progress;
+} Expiry;
 
 static void carried_out(int error, GBytes *data, gpointer user_data) {
   QfsCall *call = user_data;
+  QfsControlRead *op = (QfsControlRead *)call;
   QfsFs *fs = call->fs;
   if (call->inode != NULL) {
     qfs_fs_lock(fs);
@@ -45,11 +46,10 @@ static void carried_out(int error, GBytes *data, gpointer user_data) {
     qfs_fs_drop_pins(fs, pins);
     qfs_calls_run(woken);
   }
-  call->data = data;
-  QfsDaemonChange *change = ((Progress *)call->extra)->change;
+  op->io.data = data;
   /* An expiry waits for no invalidation. */
   const gboolean waits = error == 0 && call->handle != NULL;
-  qfs_effects_end(change, waits ? answer : NULL, call);
+  qfs_effects_end(op->change, waits ? answer : NULL, call);
   if (error != 0)
     qfs_call_reply_errno(call, error);
   else if (!waits)
@@ -65,14 +65,14 @@ static void file_found(QfsCall *call, QfsRequest *request) {
     call->inode = qfs_names_inode_locked(fs, request, call->generation, TRUE);
     qfs_fs_unlock(fs);
   }
-  call->got = request->status != QFS_OK || !fs->sharing->knows_names;
+  ((QfsControlRead *)call)->has_looked_up = request->status != QFS_OK || !fs->sharing->knows_names;
   run_rpc(call);
 }
 
 static void expired(QfsRequest *request, gpointer user_data) {
   QfsCall *call = user_data;
   QfsFs *fs = call->fs;
-  ((Progress *)call->extra)->status = request->status;
+  ((Expiry *)call)->status = request->status;
   qfs_fs_log_failure(fs, "expiry", request->key, request->status);
   if (request->status == QFS_OK || request->status == QFS_UNKNOWN)
     qfs_effects_of_daemon(request->key, request, fs);
@@ -90,15 +90,16 @@ static void submit_expiry(QfsCall *call) {
 /* Executes the expiry, or the command that the call reads the result of. */
 static void execute(gpointer data) {
   QfsCall *call = data;
+  QfsControlRead *op = (QfsControlRead *)call;
   call->fs->sharing->before_change(call, call->name, NULL);
   if (call->handle == NULL)
     submit_expiry(call);
   else
-    qfs_control_read(call->handle->control, (off_t)call->offset, call->size, carried_out, call);
+    qfs_control_read(call->handle->control, (off_t)op->io.offset, op->io.size, carried_out, call);
 }
 
 static void execute_locked(QfsCall *call) {
-  ((Progress *)call->extra)->change = qfs_effects_begin_locked(call->fs, call->name, call->inode);
+  ((QfsControlRead *)call)->change = qfs_effects_begin_locked(call->fs, call->name, call->inode);
   qfs_fs_defer_locked(call->fs, execute, call);
 }
 
@@ -111,13 +112,15 @@ static void sweep(gpointer data) {
  * version from garbage collection, and executes the command. Fetches the record first if
  * necessary. */
 static void change_file_locked(QfsCall *call, QfsInode *inode) {
-  if (inode == NULL && !call->got) {
+  QfsControlRead *op = (QfsControlRead *)call;
+  if (inode == NULL && !op->has_looked_up) {
     qfs_call_submit_locked(call, qfs_request_new(QFS_REQUEST_GET, call->name, NULL, NULL),
                            file_found);
     return;
   }
   if (inode != NULL && qfs_inode_is_dir(inode) && call->operation == QFS_OPERATION_DELETE &&
-      !call->has_swept) {
+      !op->has_swept) {
+    op->has_swept = TRUE;
     qfs_fs_defer_locked(call->fs, sweep, call);
     return;
   }
@@ -125,10 +128,11 @@ static void change_file_locked(QfsCall *call, QfsInode *inode) {
     execute_locked(call);
     return;
   }
-  if (!call->holding && (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_CREATION) ||
-                         qfs_unlinked_fetch_first_locked(call, inode)))
+  if (!call->holding &&
+      (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_CREATION) == QFS_SUSPENDED ||
+       qfs_unlinked_fetch_first_locked(call, inode) == QFS_SUSPENDED))
     return;
-  if (!qfs_call_hold_locked(call, inode, NULL))
+  if (qfs_call_hold_locked(call, inode, NULL) == QFS_PROCEED)
     qfs_unlinked_prepare_locked(call, inode, execute_locked);
 }
 
@@ -141,22 +145,18 @@ static void run_rpc(QfsCall *call) {
   qfs_inode_unref(fs, found);
 }
 
-gboolean qfs_rpc_read_call(QfsCall *call) {
+QfsFlow qfs_rpc_read_call(QfsCall *call) {
   gboolean deletes = FALSE;
   char *key = qfs_control_rpc_key(call->handle->control, &deletes);
   if (key == NULL)
-    return FALSE;
+    return QFS_PROCEED;
   qfs_rpc_change_call(call, deletes ? QFS_OPERATION_DELETE : QFS_OPERATION_PUT, key);
-  return TRUE;
+  return QFS_SUSPENDED;
 }
 
 void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key) {
   QfsFs *fs = call->fs;
   call->operation = operation;
-  if (call->extra == NULL) {
-    call->extra = g_new0(Progress, 1);
-    call->extra_free = g_free;
-  }
   qfs_fs_lock(fs);
   qfs_inode_unref_locked(fs, g_steal_pointer(&call->inode));
   qfs_fs_unlock(fs);
@@ -165,15 +165,18 @@ void qfs_rpc_change_call(QfsCall *call, QfsOperation operation, char *key) {
   run_rpc(call);
 }
 
-static void expiry_ended(gpointer data) {
-  g_autofree Progress *expiry = data;
+static void expiry_ended(QfsCall *call) {
+  const Expiry *expiry = (Expiry *)call;
   expiry->done(expiry->status, expiry->user_data);
 }
 
 void qfs_rpc_expire(QfsFs *fs, char *key, QfsExpireDone done, gpointer user_data) {
-  QfsCall *call = qfs_call_new_internal(fs);
-  call->extra = g_memdup2(&(Progress){NULL, QFS_CANCELED, done, user_data}, sizeof(Progress));
-  call->extra_free = expiry_ended;
+  QfsCall *call = qfs_call_new_internal(fs, sizeof(Expiry));
+  Expiry *expiry = (Expiry *)call;
+  expiry->status = QFS_CANCELED;
+  expiry->done = done;
+  expiry->user_data = user_data;
+  call->end = expiry_ended;
   qfs_rpc_change_call(call, QFS_OPERATION_NONE, key);
 }
 

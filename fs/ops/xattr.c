@@ -129,15 +129,21 @@ static const Virtual *find(const char *name) {
 
 /* --- GETXATTR and LISTXATTR --- */
 
+typedef struct {
+  QfsCall call;
+  gsize space; /* The size of the caller's buffer, or 0 to ask for the length. */
+} Getxattr;
+
 static void reply_value(QfsCall *call, const char *value) {
+  Getxattr *op = (Getxattr *)call;
   gsize len = value != NULL ? strlen(value) : 0;
-  if (value == NULL || (call->size > 0 && len > call->size)) {
+  if (value == NULL || (op->space > 0 && len > op->space)) {
     qfs_call_reply_errno(call, value == NULL ? ENODATA : ERANGE);
     return;
   }
   if (!qfs_call_claim_or_end(call))
     return;
-  if (call->size == 0)
+  if (op->space == 0)
     fuse_reply_xattr(call->req, len);
   else
     fuse_reply_buf(call->req, value, len);
@@ -197,10 +203,10 @@ static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t
     fuse_reply_err(req, ENODATA);
     return;
   }
-  QfsCall *call = qfs_call_new(req, run_getxattr);
+  QfsCall *call = qfs_call_new(req, run_getxattr, sizeof(Getxattr));
   call->inode = qfs_inode_get(call->fs, ino);
   call->name = g_strdup(name);
-  call->size = size;
+  ((Getxattr *)call)->space = size;
   if (call->inode == NULL || call->inode->control)
     qfs_call_reply_errno(call, call->inode == NULL ? ESTALE : ENODATA);
   else

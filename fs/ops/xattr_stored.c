@@ -23,6 +23,15 @@
 
 #define ATTEMPTS_MAX 16
 
+/* A call that reads or changes the attribute call->name, or lists all attributes. */
+typedef struct {
+  QfsCall call;
+  gboolean stops_fetching; /* The call makes do with the cached record. */
+  gsize space;             /* The size of a reader's buffer, or 0 to ask for the length. */
+  GBytes *value;           /* The value to set, or NULL to remove the attribute. */
+  QfsXattrHow how;
+} XattrCall;
+
 /* Stores a new reference to the inode's current list of extended attributes in *out, or NULL if
  * it has none. Returns FALSE if the record must first be fetched from the engine. */
 static gboolean list_locked(QfsInode *inode, GBytes **out) {
@@ -40,6 +49,7 @@ static gboolean list_locked(QfsInode *inode, GBytes **out) {
 }
 
 static void got_record(QfsCall *call, QfsRequest *request) {
+  XattrCall *op = (XattrCall *)call;
   QfsFs *fs = call->fs;
   if (request->status != QFS_OK && !(request->status == QFS_NOT_FOUND && call->inode == fs->root)) {
     qfs_call_reply_status(call, "getxattr", request->status);
@@ -49,20 +59,19 @@ static void got_record(QfsCall *call, QfsRequest *request) {
   if (request->status == QFS_OK)
     qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->generation);
   qfs_inode_trim_locked(call->inode);
-  call->got = call->attempts >= ATTEMPTS_MAX || request->status != QFS_OK;
+  op->stops_fetching = call->attempts >= ATTEMPTS_MAX || request->status != QFS_OK;
   qfs_fs_unlock(fs);
   qfs_call_run(call);
 }
 
-/* Gets the inode's list of extended attributes, fetching the record first if necessary. Returns
- * TRUE if the call will run again. */
-static gboolean get_first_locked(QfsCall *call, GBytes **out) {
-  if (list_locked(call->inode, out) || call->got)
-    return FALSE;
+/* Gets the inode's list of extended attributes, fetching the record first if necessary. */
+static QfsFlow get_first_locked(QfsCall *call, GBytes **out) {
+  XattrCall *op = (XattrCall *)call;
+  if (list_locked(call->inode, out) || op->stops_fetching)
+    return QFS_PROCEED;
   call->attempts++;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, call->inode->key, NULL, NULL);
-  qfs_call_submit_locked(call, request, got_record);
-  return TRUE;
+  return qfs_call_submit_locked(call, request, got_record);
 }
 
 static void fetched(QfsCall *call, QfsRequest *request) {
@@ -81,20 +90,20 @@ static void fetched(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "getxattr", request->status);
 }
 
-gboolean qfs_xattr_stored_fetch_first_locked(QfsCall *call) {
+QfsFlow qfs_xattr_stored_fetch_first_locked(QfsCall *call) {
   const QfsInode *inode = call->inode;
   if (inode->key == NULL || inode->record == NULL || !qfs_xattrs_are_partial(inode->record->xattrs))
-    return FALSE;
-  if (call->attempts++ < 2 * ATTEMPTS_MAX)
-    qfs_call_submit_locked(call, qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL), fetched);
-  else
-    qfs_call_reply_errno_locked(call, EIO);
-  return TRUE;
+    return QFS_PROCEED;
+  if (call->attempts++ >= 2 * ATTEMPTS_MAX)
+    return qfs_call_reply_errno_locked(call, EIO);
+  return qfs_call_submit_locked(call, qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL),
+                                fetched);
 }
 
 /* Like get_first_locked, but the list is never partial unless the inode is detached. */
-static gboolean get_whole_first_locked(QfsCall *call, GBytes **out) {
-  return qfs_xattr_stored_fetch_first_locked(call) || get_first_locked(call, out);
+static QfsFlow get_whole_first_locked(QfsCall *call, GBytes **out) {
+  return qfs_xattr_stored_fetch_first_locked(call) == QFS_SUSPENDED ? QFS_SUSPENDED
+                                                                    : get_first_locked(call, out);
 }
 
 static gboolean is_supported(const char *name) {
@@ -137,18 +146,18 @@ static void answer(fuse_req_t req, GBytes *list, const char *name, gsize space) 
 }
 
 static void run_get(QfsCall *call) {
+  XattrCall *op = (XattrCall *)call;
   QfsFs *fs = call->fs;
   g_autoptr(GBytes) list = NULL;
   qfs_fs_lock(fs);
-  const gboolean waits = qfs_call_publish_first_locked(call, call->inode, QFS_PUBLISH_NOTHING) ||
-                         (qfs_xattr_is_essential(call->name) ? get_first_locked(call, &list)
-                                                             : get_whole_first_locked(call, &list));
+  const gboolean waits =
+      qfs_call_publish_first_locked(call, call->inode, QFS_PUBLISH_NOTHING) == QFS_SUSPENDED ||
+      (qfs_xattr_is_essential(call->name) ? get_first_locked(call, &list)
+                                          : get_whole_first_locked(call, &list)) == QFS_SUSPENDED;
   qfs_fs_unlock(fs);
-  if (waits)
+  if (waits || !qfs_call_claim_or_end(call))
     return;
-  if (!qfs_call_claim_or_end(call))
-    return;
-  answer(call->req, list, call->name, call->size);
+  answer(call->req, list, call->name, op->space);
   qfs_call_end(call);
 }
 
@@ -177,10 +186,10 @@ void qfs_xattr_stored_get(fuse_req_t req, fuse_ino_t ino, const char *name, gsiz
     return;
   }
   qfs_fs_unlock(fs);
-  QfsCall *call = qfs_call_new(req, run_get);
+  QfsCall *call = qfs_call_new(req, run_get, sizeof(XattrCall));
   call->inode = inode;
   call->name = g_strdup(name);
-  call->size = space;
+  ((XattrCall *)call)->space = space;
   call->since_us = since_us;
   if (inode == NULL)
     qfs_call_reply_errno(call, ESTALE);
@@ -229,16 +238,18 @@ static int apply_acl_locked(QfsCall *call, QfsRequest *request, const void **val
 }
 
 static void run_change(QfsCall *call) {
+  XattrCall *op = (XattrCall *)call;
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   g_autoptr(GBytes) list = NULL;
   QFS_LOCK_SCOPE(fs);
   /* The kernel removes a file's capabilities as a part of every truncation and write. */
   const gboolean drops_capability =
-      call->data == NULL && strcmp(call->name, QFS_XATTR_CAPABILITY) == 0;
+      op->value == NULL && strcmp(call->name, QFS_XATTR_CAPABILITY) == 0;
   if (qfs_call_publish_first_locked(call, inode,
-                                    drops_capability ? QFS_PUBLISH_CREATION : QFS_PUBLISH_ALL) ||
-      get_whole_first_locked(call, &list))
+                                    drops_capability ? QFS_PUBLISH_CREATION : QFS_PUBLISH_ALL) ==
+          QFS_SUSPENDED ||
+      get_whole_first_locked(call, &list) == QFS_SUSPENDED)
     return;
   if (inode->record == NULL) {
     qfs_call_reply_errno_locked(call, ESTALE);
@@ -246,13 +257,13 @@ static void run_change(QfsCall *call) {
   }
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
   gsize len = 0;
-  const void *value = call->data != NULL ? g_bytes_get_data(call->data, &len) : NULL;
-  if (call->data != NULL && value == NULL)
+  const void *value = op->value != NULL ? g_bytes_get_data(op->value, &len) : NULL;
+  if (op->value != NULL && value == NULL)
     value = "";
   gboolean is_acl = strcmp(call->name, QFS_ACL_ACCESS) == 0 && value != NULL;
   int error = is_acl ? apply_acl_locked(call, request, &value, len) : 0;
   if (error == 0)
-    error = qfs_xattrs_change(list, call->name, value, len, call->flags, &request->data);
+    error = qfs_xattrs_change(list, call->name, value, len, op->how, &request->data);
   /* The file had no ACL to remove, so only the mode changes. */
   if (is_acl && value == NULL && error == ENODATA) {
     error = 0;
@@ -287,7 +298,7 @@ static QfsXattrHow how_of(int flags) {
 
 static void start_change(QfsCall *call, fuse_ino_t ino, QfsXattrHow how) {
   call->inode = qfs_inode_get(call->fs, ino);
-  call->flags = how;
+  ((XattrCall *)call)->how = how;
   if (call->inode == NULL || call->inode->control) {
     qfs_call_reply_errno(call, call->inode == NULL ? ESTALE : EPERM);
     return;
@@ -295,25 +306,30 @@ static void start_change(QfsCall *call, fuse_ino_t ino, QfsXattrHow how) {
   qfs_call_start_change(call, call->fs->sharing->run_current);
 }
 
+static void end_change(QfsCall *call) {
+  g_clear_pointer(&((XattrCall *)call)->value, g_bytes_unref);
+}
+
 static void change(fuse_req_t req, fuse_ino_t ino, const char *name, GBytes *value,
                    QfsXattrHow how) {
-  QfsCall *call = qfs_call_new(req, run_change);
+  QfsCall *call = qfs_call_new(req, run_change, sizeof(XattrCall));
   call->name = g_strdup(name);
-  call->data = value;
+  ((XattrCall *)call)->value = value;
+  call->end = end_change;
   start_change(call, ino, how);
 }
 
 /* --- Setting and clearing the deadline --- */
 
 typedef struct {
+  XattrCall xattr;
   QfsCaller caller;
   guint64 ttl_ms;
   gint64 deadline_ms; /* Applies if `ttl_ms` is 0. If both are 0, the deadline is cleared. */
 } TtlChange;
 
-static void ttl_change_free(gpointer data) {
-  g_free(((TtlChange *)data)->caller.groups);
-  g_free(data);
+static void end_ttl_change(QfsCall *call) {
+  g_free(((TtlChange *)call)->caller.groups);
 }
 
 static QfsStatus may_delete(const GPtrArray *above, const QfsRecord *file,
@@ -341,14 +357,14 @@ static void renewed(QfsCall *call, QfsRequest *request) {
 }
 
 static void run_ttl_change(QfsCall *call) {
-  const TtlChange *ttl = call->extra;
+  const TtlChange *ttl = (TtlChange *)call;
   QfsInode *inode = call->inode;
   g_autoptr(GBytes) list = NULL;
   QFS_LOCK_SCOPE(call->fs);
-  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) ||
-      get_whole_first_locked(call, &list))
+  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) == QFS_SUSPENDED ||
+      get_whole_first_locked(call, &list) == QFS_SUSPENDED)
     return;
-  const int error = check_ttl_change_locked(inode, call->flags);
+  const int error = check_ttl_change_locked(inode, ttl->xattr.how);
   if (error != 0) {
     qfs_call_reply_errno_locked(call, error);
     return;
@@ -369,10 +385,12 @@ static void run_ttl_change(QfsCall *call) {
 
 static void change_ttl(fuse_req_t req, fuse_ino_t ino, guint64 ttl_ms, gint64 deadline_ms,
                        QfsXattrHow how) {
-  QfsCall *call = qfs_call_new(req, run_ttl_change);
-  TtlChange *ttl = call->extra = g_new(TtlChange, 1);
-  *ttl = (TtlChange){{.uid = call->uid, .gid = call->gid}, ttl_ms, deadline_ms};
-  call->extra_free = ttl_change_free;
+  QfsCall *call = qfs_call_new(req, run_ttl_change, sizeof(TtlChange));
+  TtlChange *ttl = (TtlChange *)call;
+  ttl->caller = (QfsCaller){.uid = call->uid, .gid = call->gid};
+  ttl->ttl_ms = ttl_ms;
+  ttl->deadline_ms = deadline_ms;
+  call->end = end_ttl_change;
   if (call->uid == 0 || qfs_call_find_groups(call, &ttl->caller))
     start_change(call, ino, how);
   else
@@ -420,23 +438,22 @@ static void dropped(QfsCall *call, QfsRequest *request) {
   qfs_calls_run(woken);
 }
 
-gboolean qfs_xattr_stored_drop_capability_locked(QfsCall *call) {
+QfsFlow qfs_xattr_stored_drop_capability_locked(QfsCall *call) {
   static const char name[] = QFS_XATTR_CAPABILITY;
   QfsInode *inode = call->inode;
   gsize len;
   if (inode->record == NULL || g_bytes_get_size(inode->record->xattrs) == 0 ||
       qfs_xattrs_find(inode->record->xattrs, name, &len) == NULL)
-    return FALSE;
-  if (qfs_xattr_stored_fetch_first_locked(call))
-    return TRUE;
+    return QFS_PROCEED;
+  if (qfs_xattr_stored_fetch_first_locked(call) == QFS_SUSPENDED)
+    return QFS_SUSPENDED;
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
   qfs_xattrs_change(inode->record->xattrs, name, NULL, 0, QFS_XATTR_SET, &request->data);
   request->mask = QFS_ATTR_XATTRS | QFS_ATTR_CTIME;
   request->attr.ctime_ns = qfs_fs_now_ns();
   qfs_inode_guard_xattrs_locked(call->fs, inode, request);
   inode->blocked++;
-  qfs_call_submit_mutation_locked(call, inode, request, dropped);
-  return TRUE;
+  return qfs_call_submit_mutation_locked(call, inode, request, dropped);
 }
 
 void qfs_xattr_stored_set(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value,

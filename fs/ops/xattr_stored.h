@@ -29,12 +29,10 @@ void qfs_xattr_stored_set_deadline(fuse_req_t req, fuse_ino_t ino, const char *v
                                    int flags);
 void qfs_xattr_stored_remove_ttl(fuse_req_t req, fuse_ino_t ino);
 /* Removes the file's capabilities before a WRITE that bypasses the page cache, because the kernel
- * does so only for cached writes. Returns TRUE if the call will run again, or FALSE if there is
- * nothing to remove. */
-gboolean qfs_xattr_stored_drop_capability_locked(QfsCall *call);
+ * does so only for cached writes. */
+QfsFlow qfs_xattr_stored_drop_capability_locked(QfsCall *call);
 
-/* Fetches the list of the call's inode if it is partial and the inode has a key. Returns TRUE if
- * the call will run again or fail, or FALSE if the caller may proceed. */
-gboolean qfs_xattr_stored_fetch_first_locked(QfsCall *call);
+/* Fetches the list of the call's inode if it is partial and the inode has a key. */
+QfsFlow qfs_xattr_stored_fetch_first_locked(QfsCall *call);
 
 G_END_DECLS

@@ -1,0 +1,79 @@
+/* fsync.c - the FUSE operations fsync and fsyncdir. */
+#include "fs/file/handle.h"
+#include "fs/inode/atime.h"
+
+static void fsync_done(QfsCall *call, QfsRequest *request) {
+  qfs_call_reply_status(call, "fsync", request->status);
+}
+
+static void run_fsync(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  QfsInode *inode = call->inode;
+  QFS_LOCK_SCOPE(fs);
+  if (call->failure == QFS_OK)
+    call->failure = call->handle->expiry_failure;
+  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) == QFS_SUSPENDED)
+    return;
+  if (inode->key == NULL || inode->control) {
+    qfs_call_reply_errno_locked(call, 0);
+    return;
+  }
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SYNC, inode->key, NULL, NULL);
+  qfs_call_submit_locked(call, request, fsync_done);
+}
+
+static void op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_info *fi) {
+  QfsCall *call = qfs_call_new_on_handle(req, run_fsync, fi, sizeof(QfsCall));
+  qfs_fs_lock(call->fs);
+  if (!datasync)
+    qfs_atime_store_locked(call->fs, call->inode);
+  qfs_fs_unlock(call->fs);
+  qfs_call_start_change(call, run_fsync);
+}
+
+/* --- FSYNCDIR ---
+ *
+ * A directory's entries are the records of its children, and its times are in its own record.
+ * FSYNCDIR stores any of these that are still only in memory, and then syncs the whole store.
+ */
+
+#define STORE_ATTEMPTS 8
+
+static void run_fsyncdir(QfsCall *call) {
+  QfsFs *fs = call->fs;
+  qfs_fs_lock(fs);
+  for (const GList *l = fs->pending.head; l != NULL; l = l->next) {
+    QfsInode *made = l->data;
+    if (made->parent == call->inode &&
+        qfs_call_publish_first_locked(call, made, QFS_PUBLISH_CREATION) == QFS_SUSPENDED) {
+      qfs_fs_unlock(fs);
+      return; /* The call runs again after the new file has been stored. */
+    }
+  }
+  if (call->inode->times_dirty && call->attempts++ < STORE_ATTEMPTS) {
+    qfs_fs_unlock(fs);
+    qfs_fs_store_dir_times(fs);
+    qfs_fs_lock(fs);
+  }
+  if (call->inode->times_storing) {
+    qfs_call_park_locked(call, call->inode, 0);
+    qfs_fs_unlock(fs);
+    return;
+  }
+  qfs_fs_unlock(fs);
+  qfs_call_submit(call, qfs_request_new(QFS_REQUEST_SYNC, NULL, NULL, NULL), fsync_done);
+}
+
+static void op_fsyncdir(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_info *fi) {
+  QfsCall *call = qfs_call_new(req, run_fsyncdir, sizeof(QfsCall));
+  call->inode = qfs_inode_get(call->fs, ino);
+  if (call->inode == NULL || call->inode->control)
+    qfs_call_reply_errno(call, 0);
+  else
+    qfs_call_start_change(call, run_fsyncdir);
+}
+
+void qfs_ops_fsync_init(struct fuse_lowlevel_ops *ops) {
+  ops->fsync = op_fsync;
+  ops->fsyncdir = op_fsyncdir;
+}

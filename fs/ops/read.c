@@ -1,0 +1,234 @@
+/* read.c - the FUSE operation read. */
+#include "fs/ops/read.h"
+#include "fs/file/page_cache.h"
+#include "fs/file/value.h"
+#include "fs/inode/atime.h"
+#include "fs/ops/control.h"
+
+#include <fcntl.h>
+#include <string.h>
+
+#define ATTEMPTS_MAX 16
+
+gboolean qfs_read_lacks_inline_data(const QfsRecord *record) {
+  return record != NULL && qfs_record_is_dense(record) && g_bytes_get_size(record->tail) == 0 &&
+         record->tail_offset < record->attr.size;
+}
+
+gboolean qfs_read_inline(const QfsRecord *record, guint64 offset, gsize size, GBytes **out_data) {
+  guint64 end = record != NULL ? record->attr.size : 0;
+  if (offset >= end || size == 0) {
+    *out_data = NULL;
+    return TRUE;
+  }
+  if (offset < record->tail_offset)
+    return FALSE;
+  gsize want = MIN(size, end - offset);
+  guint64 have = g_bytes_get_size(record->tail);
+  guint64 from = offset - record->tail_offset;
+  if (from + want <= have) {
+    *out_data = g_bytes_new_from_bytes(record->tail, from, want);
+    return TRUE;
+  }
+  guint8 *bytes = g_malloc0(want);
+  if (from < have)
+    memcpy(bytes, (const guint8 *)g_bytes_get_data(record->tail, NULL) + from, have - from);
+  *out_data = g_bytes_new_take(bytes, want);
+  return TRUE;
+}
+
+/* Updates the atime when an O_RDWR handle reads. A read-only handle has already done so at its
+ * open, but an O_RDWR handle might never read. */
+static void note_reading_locked(QfsFs *fs, QfsHandle *handle) {
+  if (handle->kind == QFS_HANDLE_BOTH)
+    qfs_atime_note_locked(fs, handle->inode, handle->flags);
+}
+
+/* Records which version an O_DIRECT read has used, for the ioctl in read_version.h. `record` may
+ * be NULL. */
+static void note_version_locked(QfsHandle *handle, QfsRecord *record, guint64 offset) {
+  if ((handle->flags & O_DIRECT) == 0)
+    return;
+  if (offset > 0) {
+    handle->seen_other_version = handle->seen_other_version || record != handle->seen;
+    return;
+  }
+  qfs_record_unref(handle->seen);
+  handle->seen = record != NULL ? qfs_record_ref(record) : NULL;
+  handle->seen_other_version = FALSE;
+}
+
+/* Replies to a READ with its data, which is NULL or empty at the end of the file. */
+static void reply_data_locked(QfsReadCall *op) {
+  if (!op->io.is_cached)
+    qfs_reader_advance_locked(op->io.call.handle, op->io.offset,
+                              op->io.data != NULL ? g_bytes_get_size(op->io.data) : 0);
+  qfs_fs_defer_locked(op->io.call.fs, qfs_io_call_reply_data, &op->io.call);
+}
+
+static void read_record_done(QfsCall *call, QfsRequest *request) {
+  QfsFs *fs = call->fs;
+  if (request->status == QFS_OK) {
+    qfs_fs_lock(fs);
+    qfs_inode_learn_locked(fs, call->inode, request->record, QFS_KNOWN_ALL, call->generation);
+    qfs_fs_unlock(fs);
+  }
+  if (call->attempts++ < ATTEMPTS_MAX &&
+      (request->status == QFS_OK || request->status == QFS_NOT_FOUND)) {
+    ((QfsReadCall *)call)->is_deleted = request->status == QFS_NOT_FOUND;
+    qfs_read_call_run(call);
+  } else {
+    qfs_call_reply_status(call, "read", request->status == QFS_OK ? QFS_STALE : request->status);
+  }
+}
+
+static void read_done(QfsCall *call, QfsRequest *request) {
+  QfsReadCall *op = (QfsReadCall *)call;
+  QfsFs *fs = call->fs;
+  QfsInode *inode = call->inode;
+  if (request->status == QFS_OK) {
+    QFS_LOCK_SCOPE(fs);
+    if (op->io.is_cached && qfs_page_cache_fill_waits_locked(&op->io) == QFS_SUSPENDED)
+      return;
+    op->io.data = g_steal_pointer(&request->data);
+    reply_data_locked(op);
+    return;
+  }
+  if (request->status != QFS_STALE || call->attempts++ >= ATTEMPTS_MAX) {
+    qfs_call_reply_status(call, "read", request->status);
+    return;
+  }
+  /* The value was changed in place during the read, so retry with its newest version. If the value
+   * has been replaced and that version is gone, the read fails rather than mix two values. */
+  qfs_fs_lock(fs);
+  qfs_value_updated_locked(inode, request->record->timestamp + 1);
+  if (inode->record != NULL && inode->record->timestamp == request->record->timestamp)
+    inode->known = QFS_KNOWN_NOTHING;
+  qfs_fs_unlock(fs);
+  qfs_read_call_run(call);
+}
+
+/* Makes a direct read wait for a truncation that it must see: that of a finished `: > f`, or, at
+ * the first read, that of the thread which opened the reader, as in `filter < f > f`. A cached read
+ * sees size 0 anyway. */
+static QfsFlow publish_first_locked(QfsCall *call) {
+  const QfsHandle *handle = call->handle;
+  if (((QfsIoCall *)call)->is_cached || g_atomic_int_get(&call->fs->pending_publications) == 0 ||
+      !qfs_inode_publish_is_due_locked(call->inode,
+                                       handle->reader == QFS_READER_UNUSED ? handle->thread : 0))
+    return QFS_PROCEED;
+  return qfs_call_publish_first_locked(call, call->inode, QFS_PUBLISH_ALL);
+}
+
+static void serve_read(QfsCall *call, QfsRecord *version) {
+  QfsReadCall *op = (QfsReadCall *)call;
+  if (qfs_read_inline(version, op->io.offset, op->io.size, &op->io.data)) {
+    QFS_LOCK_SCOPE(call->fs);
+    reply_data_locked(op);
+    return;
+  }
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_READ, version->key, NULL, NULL);
+  request->record = qfs_record_ref(version);
+  request->offset = op->io.offset;
+  request->length = op->io.size;
+  qfs_call_submit(call, request, read_done);
+}
+
+static void read_version(gpointer data) {
+  QfsReadCall *op = data;
+  g_autoptr(QfsRecord) record = op->io.call.next.record;
+  if (qfs_read_lacks_inline_data(record)) /* The file has vanished before its data was fetched. */
+    qfs_call_reply_errno(&op->io.call, ESTALE);
+  else
+    op->serve(&op->io.call, record);
+}
+
+/* Serves a READ from `version`, which is NULL for a file that is not stored yet. */
+static void read_version_locked(QfsCall *call, QfsRecord *version) {
+  QfsReadCall *op = (QfsReadCall *)call;
+  if (op->io.is_cached)
+    qfs_page_cache_fill_locked(call->inode);
+  call->handle->is_opening = FALSE;
+  note_reading_locked(call->fs, call->handle);
+  note_version_locked(call->handle, version, op->io.offset);
+  call->next.record = version != NULL ? qfs_record_ref(version) : NULL;
+  qfs_fs_defer_locked(call->fs, read_version, call);
+}
+
+void qfs_read_call_run(QfsCall *call) {
+  QfsReadCall *op = (QfsReadCall *)call;
+  QfsFs *fs = call->fs;
+  QfsInode *inode = call->inode;
+  const gboolean is_direct_reader = !op->io.is_cached && qfs_handle_is_direct_reader(call->handle);
+  QFS_LOCK_SCOPE(fs);
+  if (publish_first_locked(call) == QFS_SUSPENDED)
+    return;
+  if (op->io.is_cached && qfs_page_cache_fill_waits_locked(&op->io) == QFS_SUSPENDED)
+    return;
+  if (is_direct_reader && qfs_reader_keeps_version_locked(call->handle, op->io.offset)) {
+    read_version_locked(call, call->handle->version);
+  } else if (inode->known != QFS_KNOWN_ALL && inode->key == NULL) {
+    /* This inode has lost its name, and its data was not preserved (fs/inode/unlinked.h). */
+    qfs_call_reply_errno_locked(call, ESTALE);
+  } else if (inode->known != QFS_KNOWN_ALL && !inode->pending && !op->is_deleted) {
+    QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
+    request->flags = call->attempts > 0 ? QFS_GET_CONFIRMED : 0;
+    qfs_call_submit_locked(call, request, read_record_done);
+  } else if (!is_direct_reader || qfs_reader_take_version_locked(call) == QFS_PROCEED) {
+    read_version_locked(call, inode->record);
+  }
+}
+
+/* Fast path for reading a small value that is cached and current, through a handle that is not
+ * tied to one version. Replies without a QfsCall or an engine request, or returns FALSE if the
+ * fast path does not apply. */
+static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t offset,
+                          gboolean fill) {
+  QfsFs *fs = fuse_req_userdata(req);
+  QfsInode *inode = handle->inode;
+  qfs_fs_lock(fs);
+  QfsRecord *record = inode->record;
+  gboolean fast = (fill || (!qfs_handle_is_direct_reader(handle) &&
+                            !qfs_inode_publish_pending_locked(inode))) &&
+                  inode->key != NULL && inode->shrinks == NULL && inode->cached_write == NULL &&
+                  inode->known == QFS_KNOWN_ALL && record != NULL && record->tail_offset == 0 &&
+                  g_bytes_get_size(record->tail) == record->attr.size;
+  if (fast) {
+    qfs_record_ref(record);
+    handle->is_opening = FALSE;
+    if (fill)
+      qfs_page_cache_fill_locked(inode);
+    note_reading_locked(fs, handle);
+    note_version_locked(handle, record, (guint64)offset);
+  }
+  qfs_fs_unlock(fs);
+  if (!fast)
+    return FALSE;
+  gsize len;
+  const char *bytes = g_bytes_get_data(record->tail, &len);
+  gsize from = MIN((guint64)offset, len);
+  fuse_reply_buf(req, bytes != NULL ? bytes + from : NULL, MIN(size, len - from));
+  qfs_record_unref(record);
+  qfs_operations_record(fs->operations, QFS_OPERATION_READ, qfs_session_request(NULL));
+  return TRUE;
+}
+
+static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
+                    struct fuse_file_info *fi) {
+  QfsHandle *handle = qfs_handle_of(fi);
+  const QfsFs *fs = fuse_req_userdata(req);
+  if (handle->kind == QFS_HANDLE_CONTROL) {
+    qfs_control_read_call(req, size, offset, fi);
+  } else if (!fs->sharing->knows_records ||
+             !read_fast(req, handle, size, offset, fi->lock_owner == 0)) {
+    QfsReadCall *op = (QfsReadCall *)qfs_call_new_on_handle(req, qfs_read_call_run, fi, sizeof *op);
+    qfs_io_call_init(&op->io, fi, (guint64)offset, size);
+    op->serve = serve_read;
+    fs->sharing->start_read(&op->io.call);
+  }
+}
+
+void qfs_ops_read_init(struct fuse_lowlevel_ops *ops) {
+  ops->read = op_read;
+  ops->poll = qfs_op_poll;
+}

@@ -1,0 +1,214 @@
+/* write.c - the FUSE operation write.
+ *
+ * The embedded engine needs no FLUSH handler, because each WRITE stores its data before
+ * replying. libfuse replies ENOSYS to the first FLUSH, and the kernel then stops sending it. A
+ * multi-host store handles FLUSH in flush.c.
+ */
+#include "fs/ops/write.h"
+#include "fs/file/page_cache.h"
+#include "fs/file/patches.h"
+#include "fs/file/value.h"
+#include "fs/inode/setid.h"
+#include "fs/inode/unlinked.h"
+#include "fs/ops/control.h"
+#include "fs/ops/xattr_stored.h"
+
+#include <fcntl.h>
+
+static void reply_written(QfsCall *call, QfsStatus status) {
+  if (status != QFS_OK) {
+    qfs_call_reply_status(call, "write", status);
+  } else if (qfs_call_claim_or_end(call)) {
+    fuse_reply_write(call->req, ((QfsIoCall *)call)->size);
+    qfs_call_end(call);
+  }
+}
+
+static void pages_dropped(gpointer call) {
+  ((QfsWriteCall *)call)->written(call, QFS_OK);
+}
+
+/* Updates the daemon's state after a successful WRITE: the count of small writes awaiting
+ * compaction, any deferred creation or truncation, and the versions that readers see. */
+static void written_locked(QfsWriteCall *op, const QfsRequest *request) {
+  QfsFs *fs = op->io.call.fs;
+  QfsInode *inode = op->io.call.inode;
+  QfsHandle *handle = op->io.call.handle;
+  if (op->io.data != NULL)
+    qfs_patches_written_locked(fs->patches, inode, request);
+  if (request->flags & QFS_WRITE_REPLACE)
+    /* This write has replaced the whole value, so all truncations deferred so far are complete. */
+    qfs_inode_clear_publish_pending_locked(fs, inode);
+  if (request->flags & QFS_WRITE_CREATE) {
+    qfs_inode_clear_publish_pending_locked(fs, inode);
+    qfs_inode_end_pending_locked(fs, inode);
+  }
+  qfs_inode_end_replacing_locked(fs, inode, handle);
+  if (handle->lease == QFS_LEASE_NONE && qfs_record_exists(request->record))
+    qfs_value_logged_locked(inode, request->record->timestamp);
+  if (!handle->truncates && !op->io.is_cached)
+    /* More direct writes are likely, so new readers should bypass the page cache. */
+    inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
+  if (op->io.is_cached && (request->flags & QFS_WRITE_APPEND) && request->offset != op->io.offset)
+    /* The kernel cached the appended data at the wrong offset. */
+    qfs_page_cache_drop_locked(fs, inode, NULL, NULL);
+}
+
+static void write_done(QfsCall *call, QfsRequest *request) {
+  QfsWriteCall *op = (QfsWriteCall *)call;
+  QfsFs *fs = call->fs;
+  QfsInode *inode = call->inode;
+  QfsHandle *handle = call->handle;
+  qfs_fs_lock(fs);
+  mode_t mode = inode->record != NULL ? inode->record->attr.mode : 0;
+  qfs_inode_mutated_locked(fs, inode, request, call->generation);
+  handle->is_opening = FALSE;
+  if (!op->io.is_cached)
+    inode->direct_writes--;
+  else if (inode->cached_write == call)
+    inode->cached_write = NULL;
+  if (request->status == QFS_OK) {
+    written_locked(op, request);
+    if (inode->record != NULL && mode != 0 && mode != inode->record->attr.mode)
+      qfs_notify_attr(fs->notify, inode->ino); /* The write has cleared the set-id bits. */
+  }
+  if (op->replaces)
+    qfs_handle_set_writer_locked(
+        fs, handle, request->status == QFS_OK ? QFS_WRITER_WRITING : QFS_WRITER_FAILED);
+  char *orphan = qfs_inode_abandoned_locked(fs, inode);
+  GSList *woken = qfs_inode_wake_locked(inode);
+  const gboolean drops = request->status == QFS_OK && !op->io.is_cached &&
+                         qfs_page_cache_outdated_locked(fs, inode, pages_dropped, call);
+  qfs_fs_unlock(fs);
+  qfs_handle_remove_orphan(fs, orphan);
+  if (!drops)
+    op->written(call, request->status);
+  qfs_calls_run(woken);
+}
+
+/* Builds the engine request for a WRITE from the current state of the handle and the inode. */
+static QfsRequest *write_request_locked(QfsCall *call) {
+  QfsWriteCall *op = (QfsWriteCall *)call;
+  QfsInode *inode = call->inode;
+  QfsHandle *handle = call->handle;
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, NULL, NULL);
+  if (op->io.data != NULL) {
+    request->data = g_bytes_ref(op->io.data);
+  } else {
+    request->flags = QFS_WRITE_ZERO;
+    request->length = op->io.size;
+  }
+  request->offset = op->io.offset;
+  if (op->appends && !op->is_writeback)
+    /* Append at the end of the stored value, regardless of the kernel's cached size. */
+    request->flags |= QFS_WRITE_APPEND;
+  if (op->is_writeback)
+    /* Writeback of a mapped page must never extend the file. */
+    request->flags |= QFS_WRITE_KEEP_SIZE;
+  else if (op->replaces || qfs_inode_publish_pending_locked(inode))
+    request->flags |= QFS_WRITE_REPLACE; /* This write also carries out the deferred truncation. */
+  if (inode->pending)
+    qfs_creation_describe_locked(call->fs, inode, request);
+  if (op->is_writeback || call->uid == 0)
+    request->flags |= QFS_WRITE_KEEP_SETID;
+  if (handle->flags & (O_SYNC | O_DSYNC))
+    request->flags |= QFS_WRITE_DURABLE;
+  if (op->io.data != NULL)
+    qfs_patches_allow_locked(call->fs->patches, inode, request);
+  return request;
+}
+
+/* Returns TRUE if a WRITE must modify the value in place rather than replace it, because the
+ * handle's truncation is already stored and the write appends, starts at a nonzero offset or comes
+ * after the lease. */
+static gboolean adds_to_value_locked(const QfsWriteCall *op) {
+  return op->io.call.handle->writer == QFS_WRITER_TRUNCATED && !op->is_writeback &&
+         (op->io.offset != 0 || op->appends || op->io.call.handle->lease == QFS_LEASE_NONE);
+}
+
+static void run_write(QfsCall *call) {
+  QfsWriteCall *op = (QfsWriteCall *)call;
+  QfsFs *fs = call->fs;
+  QfsInode *inode = call->inode;
+  QfsHandle *handle = call->handle;
+  QFS_LOCK_SCOPE(fs);
+  /* Wait for a write that is replacing the whole value, because the next write
+   * depends on its outcome. */
+  if (handle->writer == QFS_WRITER_COMMITTING ||
+      (!op->is_writeback && qfs_inode_is_committing_locked(inode))) {
+    qfs_call_park_locked(call, inode, 0);
+    return;
+  }
+  if (adds_to_value_locked(op))
+    qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_WRITING);
+  /* Writeback of a mapped page never replaces the value. */
+  const gboolean replaces =
+      handle->truncates && handle->writer != QFS_WRITER_WRITING && !op->is_writeback;
+  const gboolean is_in_place =
+      (handle->kind == QFS_HANDLE_BOTH || op->io.data == NULL) && !replaces && !op->is_writeback;
+  if (qfs_call_publish_first_locked(
+          call, inode, is_in_place ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING) == QFS_SUSPENDED)
+    return;
+  if (qfs_unlinked_store_first_locked(call) == QFS_SUSPENDED)
+    return;
+  if (inode->key == NULL) {
+    qfs_call_reply_errno_locked(call, ESTALE);
+    return;
+  }
+  if (!op->is_writeback && qfs_setid_clear_first_locked(call) == QFS_SUSPENDED)
+    return;
+  if ((handle->kind == QFS_HANDLE_WRITER || (!fs->sharing->knows_records && !op->io.is_cached)) &&
+      qfs_xattr_stored_drop_capability_locked(call) == QFS_SUSPENDED)
+    return;
+  if (op->io.is_cached) {
+    qfs_page_cache_fill_locked(inode);
+    /* The kernel does not drop a page during writeback, so writeback needs no tracking. */
+    if (!op->is_writeback)
+      inode->cached_write = call;
+  } else {
+    inode->direct_writes++;
+  }
+  if (replaces) {
+    qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_COMMITTING);
+    op->replaces = TRUE;
+    qfs_page_cache_write_begins_locked(handle);
+  }
+  qfs_call_submit_mutation_locked(call, inode, write_request_locked(call), write_done);
+}
+
+/* A failed WRITE through the page cache drops only its own range, because the kernel writes back
+ * modified pages before dropping them, and those writes could fail too. */
+static void drop_range(QfsCall *call) {
+  QfsWriteCall *op = (QfsWriteCall *)call;
+  qfs_notify_range(call->fs->notify, call->inode->ino, op->io.offset, op->io.size);
+}
+
+void qfs_write_call_start(QfsWriteCall *op) {
+  QfsCall *call = &op->io.call;
+  call->run = run_write;
+  call->drop_pages = op->io.is_cached ? drop_range : NULL;
+  if (call->handle->kind == QFS_HANDLE_CONTROL)
+    qfs_call_start_change(call, qfs_control_write_call);
+  else if (op->io.offset + op->io.size > QFS_VALUE_MAX)
+    qfs_call_reply_errno(call, EFBIG);
+  else
+    qfs_call_start_change(call, run_write);
+}
+
+static void op_write(fuse_req_t req, fuse_ino_t ino, const char *buf, size_t size, off_t offset,
+                     struct fuse_file_info *fi) {
+  QfsFs *fs = fuse_req_userdata(req);
+  if (fi->writepage)
+    g_atomic_int_inc(&fs->page_writes);
+  QfsWriteCall *op = (QfsWriteCall *)qfs_call_new_on_handle(req, NULL, fi, sizeof *op);
+  qfs_io_call_init(&op->io, fi, (guint64)offset, size);
+  op->io.data = qfs_session_take_bytes(buf, size);
+  op->written = reply_written;
+  op->appends = (fi->flags & O_APPEND) != 0;
+  op->is_writeback = fi->writepage;
+  qfs_write_call_start(op);
+}
+
+void qfs_ops_write_init(struct fuse_lowlevel_ops *ops) {
+  ops->write = op_write;
+}
