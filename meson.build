@@ -13,6 +13,7 @@ add_project_arguments('-D_GNU_SOURCE', '-DG_LOG_DOMAIN="quorumfs"',
 glib_dep = dependency('glib-2.0', version: '>= 2.74')
 sqlite_dep = dependency('sqlite3', version: '>= 3.40')
 xxhash_dep = dependency('libxxhash', version: '>= 0.8')
+zstd_dep = dependency('libzstd', version: '>= 1.5')
 json_dep = dependency('json-glib-1.0', version: '>= 1.6')
 fuse_dep = dependency('fuse3', version: '>= 3.14')
 mount_dep = dependency('mount', version: '>= 2.38')

@@ -112,11 +112,18 @@ static gboolean parse_duration(QfsUnit unit, const char *text, guint64 *out) {
   return total_ms % factor_of_unit(unit) == 0;
 }
 
+static gboolean parse_compression(const char *text, guint64 *out) {
+  *out = strcmp(text, "zstd") == 0;
+  return *out != 0 || strcmp(text, "none") == 0;
+}
+
 gboolean qfs_range_parse(const QfsRange *range, const char *text, guint64 *out) {
   guint64 value = 0;
   gboolean ok;
   if (range->unit == QFS_UNIT_SWITCH)
     ok = parse_switch(text, &value);
+  else if (range->unit == QFS_UNIT_COMPRESSION)
+    ok = parse_compression(text, &value);
   else if (range->unit == QFS_UNIT_COUNT)
     ok = g_ascii_string_to_unsigned(text, 10, 0, G_MAXUINT64, &value, NULL);
   else if (range->unit == QFS_UNIT_BYTES)
@@ -134,6 +141,8 @@ char *qfs_range_describe(const QfsRange *range) {
                   *max = qfs_unit_format(range->unit, range->max);
   if (range->unit == QFS_UNIT_SWITCH)
     return g_strdup("'on' or 'off'");
+  if (range->unit == QFS_UNIT_COMPRESSION)
+    return g_strdup("'zstd' or 'none'");
   if (range->unit == QFS_UNIT_COUNT)
     return g_strdup_printf("a whole number from %s to %s", min, max);
   if (range->unit == QFS_UNIT_BYTES)
@@ -170,6 +179,8 @@ static char *format_duration(QfsUnit unit, guint64 value) {
 char *qfs_unit_format(QfsUnit unit, guint64 value) {
   if (unit == QFS_UNIT_SWITCH)
     return g_strdup(value != 0 ? "on" : "off");
+  if (unit == QFS_UNIT_COMPRESSION)
+    return g_strdup(value != 0 ? "zstd" : "none");
   if (unit == QFS_UNIT_COUNT || value == 0)
     return g_strdup_printf("%" G_GUINT64_FORMAT, value);
   return unit == QFS_UNIT_BYTES ? format_size(value) : format_duration(unit, value);

@@ -19,7 +19,8 @@ G_BEGIN_DECLS
 
 /* The unit in which an option's value is stored. */
 typedef enum {
-  QFS_UNIT_SWITCH, /* 1 for on and 0 for off. */
+  QFS_UNIT_SWITCH,      /* 1 for on and 0 for off. */
+  QFS_UNIT_COMPRESSION, /* 1 for "zstd" and 0 for "none". */
   QFS_UNIT_COUNT,
   QFS_UNIT_BYTES,
   QFS_UNIT_SECONDS,

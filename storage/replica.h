@@ -173,7 +173,7 @@ typedef struct {
   /* Number of later partial writes (patches) that qfs_replica_chunk has merged into `data`. */
   guint n_patches;
   guint32 offset; /* Byte offset of `data` within the chunk; 0 if the row holds the whole chunk. */
-  guint32 listed_bytes; /* Size of the row's data. Only chunk_list sets this field. */
+  guint32 listed_bytes; /* Stored size of the row's data. Only chunk_list sets this field. */
   /* Set by chunk_list if the checksum proves that the row has no bytes, unlike a placeholder. */
   gboolean is_listed_empty;
   /* At most QFS_CHUNK_SIZE bytes, or NULL in listings. Missing bytes read as zeros. */
@@ -235,7 +235,8 @@ typedef struct {
 } QfsReplicaStats;
 
 /* These estimate the bytes of disk space that a row takes in one replica, with its index entries.
- * A record's chunks are not included, and its inline data need not have been read. A chunk must
+ * A record's chunks are not included, and its inline data counts as uncompressed unless it comes
+ * from a record_walk without data. A chunk must
  * come from chunk_list. */
 guint64 qfs_disk_use_of_record(const QfsRecord *record);
 guint64 qfs_disk_use_of_chunk(const QfsChunk *chunk);
@@ -474,6 +475,9 @@ QfsReplica *qfs_sqlite_replica_open(const char *dir, guint32 node, gboolean crea
                                     gboolean sync_always, GError **error);
 /* Changes sync_always for the later commits of a replica that qfs_sqlite_replica_open returned. */
 void qfs_sqlite_replica_set_sync_always(QfsReplica *replica, gboolean sync_always);
+/* Says whether such a replica compresses the inline values and chunks that it stores from now on
+ * (record/compression.h). It does not until this is called. Rows of both kinds are always readable. */
+void qfs_sqlite_replica_set_compression(QfsReplica *replica, gboolean compresses);
 /* Opens a read-only connection to the replica in `dir`. Lookups and listings see all committed
  * data, but scans see only the data that has reached the SQLite tables. write_buffer.h has the
  * details. */

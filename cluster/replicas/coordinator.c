@@ -256,6 +256,7 @@ void qfs_coordinator_tick(QfsCoordinator *c) {
 
 void qfs_coordinator_config_set(QfsCoordinatorConfig *config, const QfsSettings *settings) {
   config->sync = qfs_settings_get(settings, QFS_SETTING_SYNC) != 0;
+  config->compresses = qfs_settings_get(settings, QFS_SETTING_COMPRESSION) != 0;
   config->size_max = qfs_settings_get(settings, QFS_SETTING_SIZE);
   config->history_s = (guint)qfs_settings_get(settings, QFS_SETTING_HISTORY);
   config->history_size = qfs_settings_get(settings, QFS_SETTING_HISTORY_SIZE);

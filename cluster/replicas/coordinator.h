@@ -45,6 +45,7 @@ typedef struct {
   guint replicas;
   guint coordinator_id; /* Identifier (0 to 255) that forms the low bits of every timestamp. */
   gboolean sync;
+  gboolean compresses; /* The nodes compress new rows. */
   guint timeout_ms;
   /* Quota for the total size of all values in bytes, counting one copy of each (quota.h). 0
    * means no limit. */

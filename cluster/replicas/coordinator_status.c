@@ -110,7 +110,7 @@ guint64 qfs_coordinator_scrubs(const QfsCoordinator *c) {
  * data. A node that is unavailable counts with its last report. */
 static QfsDiskUse disk_use(const QfsEngineStatus *status) {
   QfsDiskUse use = {0};
-  guint64 data = 0, values = 0, rows = 0;
+  guint64 data = 0, pending = 0, values = 0, rows = 0;
   for (guint i = 0; i < status->nodes; i++) {
     const QfsNodeStatus *node = &status->node[i];
     const QfsReplicaStats *stats = &node->replica;
@@ -120,6 +120,7 @@ static QfsDiskUse disk_use(const QfsEngineStatus *status) {
     use.total += stats->bytes;
     data +=
         stats->data_bytes - MIN(stats->data_bytes, stats->tombstones * QFS_TOMBSTONE_DISK_BYTES);
+    pending += stats->pending_bytes;
     values += stats->value_bytes;
     rows += stats->records + stats->chunks;
   }
@@ -127,10 +128,12 @@ static QfsDiskUse disk_use(const QfsEngineStatus *status) {
   use.history = MIN(status->history_bytes * status->replicas, use.total - use.snapshots);
   const guint64 old = use.snapshots + use.history;
   /* The newest values may still be in the redo logs only, which `data` does not include. */
-  use.live = MIN(MAX(data - MIN(data, old), values), use.total - old);
+  data -= MIN(data, old);
+  use.live = MIN(MAX(data, MIN(values, data + pending)), use.total - old);
   /* The empty tables and the root directory are overhead, which would dominate in a small store. */
   use.live = MIN(use.live, values + (rows - MIN(rows, status->replicas)) * ROW_OVERHEAD_BYTES_MAX);
   use.other = use.total - old - use.live;
+  use.plain = values;
   return use;
 }
 

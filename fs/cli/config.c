@@ -28,8 +28,11 @@ static char *settings_table(const QfsSettings *settings, const QfsSettings *sele
 }
 
 static void set_json_value(JsonObject *object, const char *name, QfsUnit unit, guint64 value) {
+  g_autofree char *text = qfs_unit_format(unit, value);
   if (unit == QFS_UNIT_SWITCH)
     json_object_set_boolean_member(object, name, value != 0);
+  else if (unit == QFS_UNIT_COMPRESSION)
+    json_object_set_string_member(object, name, text);
   else
     json_object_set_int_member(object, name, (gint64)value);
 }

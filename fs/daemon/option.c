@@ -387,6 +387,8 @@ static void append_options(GString *out, gboolean describes_store, gboolean is_f
  * syntax is that of a mount option if `as_mount_option` is set, and that of `quorumfs config`
  * otherwise. */
 static char *setting_term(const QfsSettingInfo *info, gboolean as_mount_option) {
+  if (info->range.unit == QFS_UNIT_COMPRESSION)
+    return g_strconcat(info->name, "=zstd|none", NULL);
   if (info->range.unit != QFS_UNIT_SWITCH)
     return g_strconcat(info->name, info->range.unit == QFS_UNIT_BYTES ? "=SIZE" : "=DURATION",
                        NULL);

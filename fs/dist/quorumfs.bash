@@ -2,7 +2,7 @@
 # shellcheck disable=SC2207 # compgen prints the candidates as words to be split.
 # Completes commands, options, mount options, settings, node numbers and node states. Paths are completed as file names.
 
-_quorumfs_settings='sync= size= history= history_size= snapshot_interval= tombstone_grace= scrub_interval= gc_delay= compact='
+_quorumfs_settings='sync= size= compression= history= history_size= snapshot_interval= tombstone_grace= scrub_interval= gc_delay= compact='
 _quorumfs_mount_options='store= existing nodes= replicas= node1= timeout= sync nosync '$_quorumfs_settings'
   inode_cache= overwrite_wait= direct_reads log= metrics= ephemeral
   faults engine=embedded engine=etcd allow_other allow_root allow_suid allow_dev auto_unmount ro rw noexec nosuid nodev noatime fsname=

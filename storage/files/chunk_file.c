@@ -14,6 +14,7 @@
 #include "storage/files/plain_file.h"
 #include "storage/files/side_file.h"
 #include "storage/record/checksum.h"
+#include "storage/record/compression.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -37,14 +38,21 @@
 #define SLOT_BYTES 4096
 #define SLOTS (QFS_CHUNK_SIZE / SLOT_BYTES)
 #define SLOT_SHIFT 48
+#define COMPRESSED (G_GUINT64_CONSTANT(1) << 56)
 
 /* A block of the chunk file that is divided into slots, so that it can hold several patches
- * (writes to part of a chunk). */
+ * (writes to part of a chunk) or compressed chunks. */
 typedef struct {
-  /* For each slot, a hash that identifies the patch (partial chunk) that begins there, or
+  /* For each slot, a hash that identifies the row that begins there, or
    * UNKNOWN if none does. */
   guint32 owners[SLOTS];
 } Shared;
+
+/* A shared block that is being filled. */
+typedef struct {
+  guint64 block;
+  guint slots_left; /* Number of unused slots at its end. */
+} Filling;
 
 struct QfsChunkFile {
   char *path;
@@ -69,8 +77,7 @@ struct QfsChunkFile {
   GArray *removed; /* File locations (guint64) of the chunks that the open transaction deletes. */
   /* Maps the number of each block that is divided into slots to its struct Shared. */
   GHashTable *shared;
-  guint64 filling;  /* Number of the block that receives the next patch (partial chunk). */
-  guint slots_left; /* Number of unused slots at the end of the block `filling`. */
+  Filling patches, frames;     /* The blocks that receive the next patch and compressed chunk. */
   gboolean cannot_punch_holes; /* The file system cannot punch holes. */
   guint64 taken;               /* Number of blocks allocated since the file was opened. */
   gboolean removes_all;
@@ -126,8 +133,10 @@ static void set_owner(QfsChunkFile *blocks, guint64 block, guint32 owner) {
     g_hash_table_remove(blocks->shared, GUINT_TO_POINTER(block));
   if (owner == SHARED)
     g_hash_table_insert(blocks->shared, GUINT_TO_POINTER(block), g_new0(Shared, 1));
-  if (block == blocks->filling)
-    blocks->slots_left = 0;
+  if (block == blocks->patches.block)
+    blocks->patches.slots_left = 0;
+  if (block == blocks->frames.block)
+    blocks->frames.slots_left = 0;
   *owner_at(blocks, block) = owner;
 }
 
@@ -183,7 +192,7 @@ static gboolean open_file(QfsChunkFile *blocks) {
 
 /* ---- reading and writing data ---- */
 
-GBytes *qfs_chunk_file_read(QfsChunkFile *blocks, guint64 location, gboolean *out_failed) {
+static GBytes *read_stored(QfsChunkFile *blocks, guint64 location, gboolean *out_failed) {
   const guint64 len = qfs_location_length(location);
   if (len == 0 || len > QFS_CHUNK_SIZE || !open_file(blocks))
     return NULL;
@@ -197,18 +206,46 @@ GBytes *qfs_chunk_file_read(QfsChunkFile *blocks, guint64 location, gboolean *ou
   return NULL;
 }
 
-static gboolean are_bytes_of(const QfsLocatedChunk *located, GBytes *bytes) {
-  return bytes != NULL && g_bytes_get_size(bytes) == qfs_location_length(located->location) &&
-         located->checksum == qfs_chunk_checksum(&located->chunk, bytes);
+/* Returns the plain data of `stored`, or NULL if that is NULL or does not decode. */
+static GBytes *decode(guint64 location, GBytes *stored) {
+  if (stored == NULL || g_bytes_get_size(stored) != qfs_location_length(location))
+    return NULL;
+  return location & COMPRESSED ? qfs_decompress(g_bytes_get_data(stored, NULL),
+                                                g_bytes_get_size(stored), QFS_CHUNK_SIZE)
+                               : g_bytes_ref(stored);
+}
+
+GBytes *qfs_chunk_file_read(QfsChunkFile *blocks, guint64 location, gboolean *out_failed) {
+  g_autoptr(GBytes) stored = read_stored(blocks, location, out_failed);
+  return decode(location, stored);
+}
+
+static GBytes *decode_verified(const QfsLocatedChunk *located, GBytes *stored) {
+  g_autoptr(GBytes) plain = decode(located->location, stored);
+  return plain != NULL && located->checksum == qfs_chunk_checksum(&located->chunk, plain)
+             ? g_steal_pointer(&plain)
+             : NULL;
+}
+
+/* Returns the chunk's verified data, either as it is stored or plain. */
+static GBytes *read_verified(QfsChunkFile *blocks, const QfsLocatedChunk *located,
+                             gboolean as_stored, gboolean *out_failed) {
+  GBytes *copy = g_hash_table_lookup(blocks->copies, &located->location);
+  g_autoptr(GBytes) plain = BROKEN(storage_copy_unused) ? NULL : decode_verified(located, copy);
+  g_autoptr(GBytes) stored =
+      plain != NULL ? g_bytes_ref(copy) : read_stored(blocks, located->location, out_failed);
+  if (plain == NULL && (plain = decode_verified(located, stored)) == NULL)
+    return NULL;
+  return as_stored ? g_steal_pointer(&stored) : g_steal_pointer(&plain);
 }
 
 GBytes *qfs_chunk_file_read_verified(QfsChunkFile *blocks, const QfsLocatedChunk *located,
                                      gboolean *out_failed) {
-  GBytes *copy = g_hash_table_lookup(blocks->copies, &located->location);
-  if (are_bytes_of(located, copy) && !BROKEN(storage_copy_unused))
-    return g_bytes_ref(copy);
-  g_autoptr(GBytes) bytes = qfs_chunk_file_read(blocks, located->location, out_failed);
-  return are_bytes_of(located, bytes) ? g_steal_pointer(&bytes) : NULL;
+  return read_verified(blocks, located, FALSE, out_failed);
+}
+
+GBytes *qfs_chunk_file_read_stored(QfsChunkFile *blocks, const QfsLocatedChunk *located) {
+  return read_verified(blocks, located, TRUE, NULL);
 }
 
 void qfs_chunk_file_keep_copy(QfsChunkFile *blocks, guint64 location, GBytes *bytes) {
@@ -300,7 +337,7 @@ static gboolean write_at(QfsChunkFile *blocks, guint64 location, GBytes *bytes) 
 
 gboolean qfs_chunk_file_rewrite_recovered(QfsChunkFile *blocks, const QfsLocatedChunk *located) {
   const guint64 block = qfs_location_block(located->location);
-  g_autoptr(GBytes) bytes = qfs_chunk_file_read_verified(blocks, located, NULL);
+  g_autoptr(GBytes) bytes = qfs_chunk_file_read_stored(blocks, located);
   if (bytes == NULL || block > (guint64)blocks->owners->len + LOST_BLOCKS_MAX || !open_file(blocks))
     return FALSE;
   /* The block lies beyond the end of the chunk file, so the end of the file was lost. Extend the
@@ -315,28 +352,36 @@ gboolean qfs_chunk_file_rewrite_recovered(QfsChunkFile *blocks, const QfsLocated
   return write_at(blocks, located->location, bytes);
 }
 
-static guint64 take_slots(QfsChunkFile *blocks, gsize len) {
-  const guint n = (guint)((len + SLOT_BYTES - 1) / SLOT_BYTES);
-  if (n > blocks->slots_left) {
-    blocks->filling = take_block(blocks);
-    set_owner(blocks, blocks->filling, SHARED);
-    blocks->slots_left = SLOTS;
-  }
-  const guint64 slot = SLOTS - blocks->slots_left;
-  blocks->slots_left -= n;
-  if (BROKEN(storage_patches_overlap))
-    blocks->slots_left += n - 1;
-  return (slot + 1) << SLOT_SHIFT | blocks->filling << 17 | len;
+static guint slots_for(GBytes *bytes) {
+  return (guint)((g_bytes_get_size(bytes) + SLOT_BYTES - 1) / SLOT_BYTES);
 }
 
-guint64 qfs_chunk_file_write(QfsChunkFile *blocks, const QfsChunk *chunk) {
+static guint64 take_slots(QfsChunkFile *blocks, Filling *filling, GBytes *bytes) {
+  const guint n = slots_for(bytes);
+  if (n > filling->slots_left) {
+    const guint64 block = take_block(blocks);
+    set_owner(blocks, block, SHARED);
+    *filling = (Filling){block, SLOTS};
+  }
+  const guint64 slot = SLOTS - filling->slots_left;
+  filling->slots_left -= n;
+  if (BROKEN(storage_patches_overlap))
+    filling->slots_left += n - 1;
+  return (slot + 1) << SLOT_SHIFT | filling->block << 17 | g_bytes_get_size(bytes);
+}
+
+guint64 qfs_chunk_file_write(QfsChunkFile *blocks, const QfsChunk *chunk, gboolean compresses) {
   if (!open_file(blocks))
     return 0;
-  const gsize len = g_bytes_get_size(chunk->data);
-  const guint64 location =
-      chunk->is_patch ? take_slots(blocks, len) : take_block(blocks) << 17 | len;
+  g_autoptr(GBytes) frame = compresses && !chunk->is_patch ? qfs_compress(chunk->data) : NULL;
+  if (frame != NULL && slots_for(frame) == slots_for(chunk->data))
+    g_clear_pointer(&frame, g_bytes_unref);
+  const guint64 location = frame != NULL ? take_slots(blocks, &blocks->frames, frame) | COMPRESSED
+                           : chunk->is_patch
+                               ? take_slots(blocks, &blocks->patches, chunk->data)
+                               : take_block(blocks) << 17 | g_bytes_get_size(chunk->data);
   *owner_of_location(blocks, location) = owner_of(chunk);
-  if (write_at(blocks, location, chunk->data))
+  if (write_at(blocks, location, frame != NULL ? frame : chunk->data))
     return location;
   qfs_chunk_file_cancel_write(blocks, location);
   return 0;
@@ -356,7 +401,7 @@ void qfs_chunk_file_evict_from_cache(QfsChunkFile *blocks) {
 
 /* ---- freeing blocks ---- */
 
-/* Returns TRUE if all slots of a block that holds patches (partial chunks) are unused. During
+/* Returns TRUE if all slots of a shared block are unused. During
  * the search for unreferenced blocks the result is FALSE, because a row that has not been
  * scanned yet may refer to one of the slots. */
 static gboolean is_shared_block_empty(QfsChunkFile *blocks, guint64 block) {

@@ -5,10 +5,13 @@
  * redo log, stores only the location of the data.
  *
  * The file consists of blocks of QFS_CHUNK_SIZE bytes and has no header. A block either holds
- * one chunk from its start, or is shared by patches, each of which begins at one of the block's
- * 16 slots of 4 KiB. A location is encoded as (slot + 1) << 48 | block << 17 | length, where the
- * top field is 0 for an unshared block. A location is never 0. Readers verify the data with the
- * chunk's checksum.
+ * one chunk from its start, or is shared by patches or by compressed chunks, each of which begins at
+ * one of the block's 16 slots of 4 KiB. A location is encoded as
+ *
+ *     compressed << 56 | (slot + 1) << 48 | block << 17 | stored length
+ *
+ * where the slot's field is 0 for an unshared block. A location is never 0. A compressed chunk is one
+ * Zstandard frame. Readers verify the plain data with the chunk's checksum.
  *
  * Invariants
  *  B1. A block is not overwritten while a row, or a redo log entry that may still be replayed,
@@ -26,8 +29,10 @@
  *      however full the disk is.
  *  B6. A corrupt or restored row may refer to another chunk's block. A block is therefore freed
  *      only when the chunk that it was written for is removed, as far as that chunk is known.
- *  B7. Patches fill shared blocks sequentially, so that the disk can write them contiguously. A
- *      slot is never reused, and the block becomes free when its last patch is removed.
+ *  B7. Shared blocks are filled sequentially, so that the disk can write them contiguously. A
+ *      slot is never reused, and the block becomes free when its last row is removed. Patches are
+ *      short-lived, so they share no block with chunks. A compressed chunk thus never keeps more
+ *      space in use than the block that it would need without compression.
  *
  * The file is accessed through SQLite's default VFS, like the database. The writer needs 4 bytes
  * of memory for each block, and about 100 for each shared block.
@@ -76,14 +81,16 @@ QfsChunkFile *qfs_chunk_file_new(const char *db_path);
 void qfs_chunk_file_free(QfsChunkFile *blocks); /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsChunkFile, qfs_chunk_file_free)
 
-/* Reads the data at a location in the chunk file, without verifying it. Returns NULL if the file
- * is missing, too short or unreadable. A read error also sets *out_failed (may be NULL). */
+/* Reads and decompresses the data at a location in the chunk file, without verifying it. Returns
+ * NULL if the file is missing, too short or unreadable, or if a frame does not decode. A read error also sets *out_failed (may be NULL). */
 GBytes *qfs_chunk_file_read(QfsChunkFile *blocks, guint64 location, gboolean *out_failed);
 /* Reads and verifies the data of a chunk that the redo log refers to, preferring a copy from the
  * log if there is one. Fails like qfs_chunk_file_read, and also returns NULL if the checksum does
  * not match. */
 GBytes *qfs_chunk_file_read_verified(QfsChunkFile *blocks, const QfsLocatedChunk *located,
                                      gboolean *out_failed);
+/* Like qfs_chunk_file_read_verified, but returns the bytes as they are stored. */
+GBytes *qfs_chunk_file_read_stored(QfsChunkFile *blocks, const QfsLocatedChunk *located);
 /* Registers `bytes` as the redo log's copy of the data at the given location. Takes ownership of
  * `bytes`. */
 void qfs_chunk_file_keep_copy(QfsChunkFile *blocks, guint64 location, GBytes *bytes);
@@ -99,9 +106,9 @@ guint64 qfs_chunk_file_count(const QfsChunkFile *blocks);
  * description of the problem, or NULL if there is none. Costs one fstat. */
 const char *qfs_chunk_file_check_file(QfsChunkFile *blocks);
 
-/* Writes the chunk's data to free space in the file, without syncing. Returns the location, or 0
- * if the write fails. */
-guint64 qfs_chunk_file_write(QfsChunkFile *blocks, const QfsChunk *chunk);
+/* Writes the chunk's data to free space in the file, without syncing. With `compresses`, a whole
+ * chunk is compressed if that saves space. Returns the location, or 0 if the write fails. */
+guint64 qfs_chunk_file_write(QfsChunkFile *blocks, const QfsChunk *chunk, gboolean compresses);
 /* Rewrites the data of a chunk that an earlier process left in the redo log. If that process
  * failed to sync, the data may exist only in the kernel's cache while appearing to be on disk.
  * After a power failure, it may exist only as a copy in the log. Returns FALSE on failure. */

@@ -32,8 +32,8 @@
  * the intent's id and the number of following records that belong to it. A count of 0 means that
  * the intent is deleted. */
 #define KIND_INTENT 254
-/* A copy of chunk data is logged as a record of this kind, followed by the data. Its only field
- * is the data's location in the chunk file. */
+/* A copy of chunk data is logged as a record of this kind, followed by the data as the chunk file
+ * stores it. Its only field is the data's location in the chunk file. */
 #define KIND_COPY 253
 /* A sync marker is an entry with one empty copy, which earlier versions of quorumfs skip. Its
  * fields are the location 0, the number of synced bytes, and a hash of that number and the salt. */
@@ -415,7 +415,7 @@ static gboolean copy_unsynced(QfsRedo *redo, QfsChunkFile *blocks) {
   guint8 *out = begin_entry(redo, len);
   for (guint i = 0; out != NULL && i < redo->unsynced->len; i++) {
     const QfsLocatedChunk *located = &g_array_index(redo->unsynced, QfsLocatedChunk, i);
-    g_autoptr(GBytes) bytes = qfs_chunk_file_read_verified(blocks, located, NULL);
+    g_autoptr(GBytes) bytes = qfs_chunk_file_read_stored(blocks, located);
     out = bytes != NULL
               ? put_bytes(put_fixed(out, (guint64[WIDE]){located->location}, KIND_COPY), bytes)
               : NULL;

@@ -363,7 +363,9 @@ static gboolean stage_chunk(QfsWriteBuffer *self, const QfsChunk *chunk) {
       g_bytes_get_size(chunk->data) < (chunk->is_patch ? 1 : QFS_CHUNK_FILE_MIN_BYTES))
     return FALSE;
   QfsLocatedChunk located = {.chunk = *chunk,
-                             .location = qfs_chunk_file_write(qfs_buffer_blocks(self), chunk)};
+                             .location =
+                                 qfs_chunk_file_write(qfs_buffer_blocks(self), chunk,
+                                                      qfs_connection(self->tables)->compresses)};
   located.chunk.data = NULL;
   if (located.location == 0)
     return FALSE;
@@ -719,4 +721,8 @@ QfsReplica *qfs_sqlite_replica_open_reader(const char *dir, GError **error) {
 void qfs_sqlite_replica_set_sync_always(QfsReplica *replica, gboolean sync_always) {
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   self->sync_always = qfs_connection(self->tables)->sync_always = sync_always;
+}
+
+void qfs_sqlite_replica_set_compression(QfsReplica *replica, gboolean compresses) {
+  qfs_connection(qfs_buffer_of(replica)->tables)->compresses = compresses;
 }

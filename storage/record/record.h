@@ -121,6 +121,9 @@ typedef struct {
   gatomicrefcount refs;
   /* TRUE if this record only takes the place of a corrupt row (qfs_record_new_placeholder). */
   gboolean is_placeholder;
+  /* If a replica has returned the record without its inline data, and stores that data compressed:
+   * the compressed size. Otherwise 0. It is not part of the version. */
+  guint32 compressed_bytes;
   /* The key is "NAME" for an entry of the root directory, "NUMBER/NAME" for an entry of the
    * directory with that number, and "" for the root itself. Keys that begin with '/' are
    * internal and never visible to users. */

@@ -129,7 +129,8 @@ typedef struct {
   char *path; /* Path of replica.db in `dir`. */
   gboolean is_writer;
   gboolean sync_always;
-  int lock_fd; /* The lock file of a writer, or -1 in a reader. */
+  gboolean compresses; /* New rows are compressed if that saves space. */
+  int lock_fd;         /* The lock file of a writer, or -1 in a reader. */
   /* The lock file has preallocated the disk space that is needed to open the replica again. */
   gboolean has_start_reserve;
   sqlite3_stmt *statements[QFS_SQL_COUNT];

@@ -30,7 +30,9 @@ static guint64 row_disk_bytes(guint64 bytes) {
 
 guint64 qfs_disk_use_of_record(const QfsRecord *record) {
   const guint64 key = strlen(record->key);
-  const guint64 tail = record->attr.size - MIN(record->attr.size, record->tail_offset);
+  const guint64 tail = record->compressed_bytes != 0
+                           ? record->compressed_bytes
+                           : record->attr.size - MIN(record->attr.size, record->tail_offset);
   return RECORD_INDEX_BYTES + KEY_INDEXES * key +
          row_disk_bytes(RECORD_ROW_BYTES + key + g_bytes_get_size(record->xattrs) +
                         g_bytes_get_size(record->spans) + MIN(tail, qfs_record_stored(record)));

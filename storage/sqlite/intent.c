@@ -50,7 +50,7 @@ static gboolean put_rows(QfsConnection *connection, guint64 id, GPtrArray *recor
     qfs_bind_u64(statement, 1, id);
     sqlite3_bind_int64(statement, 2, i);
     sqlite3_bind_int64(statement, 3, records->len);
-    qfs_row_bind(statement, 4, g_ptr_array_index(records, i));
+    qfs_row_bind(statement, 4, g_ptr_array_index(records, i), FALSE);
     if (!qfs_connection_run(connection, statement, error))
       return FALSE;
     qfs_row_sum_add(&connection->counters.intent_sum, id, +1);

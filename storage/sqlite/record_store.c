@@ -101,7 +101,7 @@ static gboolean write_row(QfsConnection *connection, QfsSql sql, const QfsRecord
 
   if (statement == NULL)
     return FALSE;
-  qfs_row_bind(statement, 1, record);
+  qfs_row_bind(statement, 1, record, connection->compresses);
   return qfs_connection_run(connection, statement, error);
 }
 

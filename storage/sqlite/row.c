@@ -10,6 +10,7 @@
 
 #include "storage/broken.h"
 #include "storage/record/checksum.h"
+#include "storage/record/compression.h"
 #include "storage/sqlite/bad_row.h"
 
 #include <string.h>
@@ -53,8 +54,11 @@ void qfs_row_bind_key(sqlite3_stmt *statement, int first, const char *key) {
   sqlite3_bind_text(statement, first + 1, name, -1, SQLITE_STATIC);
 }
 
-void qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record) {
+void qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record,
+                  gboolean compresses) {
   const QfsAttr *attr = &record->attr;
+  g_autoptr(GBytes) frame =
+      compresses && record->kind == QFS_KIND_VALUE ? qfs_compress(record->tail) : NULL;
   guint64 checksum = qfs_record_checksum(record);
 
   g_assert(record->seq <= G_MAXINT64); /* SQL sorts the sequence number as a signed integer. */
@@ -63,7 +67,8 @@ void qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record) {
   qfs_bind_u64(statement, first + COLUMN_SEQ, record->seq);
   qfs_bind_u64(statement, first + COLUMN_BIRTH, record->birth);
   sqlite3_bind_int64(statement, first + COLUMN_KIND,
-                     (gint64)record->kind | (gint64)attr->nlink << 8);
+                     (gint64)record->kind | (gint64)attr->nlink << 8 |
+                         (frame != NULL ? QFS_ROW_COMPRESSED : 0));
   qfs_bind_u64(statement, first + COLUMN_NUMBER, record->number);
   sqlite3_bind_int64(statement, first + COLUMN_MODE, attr->mode);
   sqlite3_bind_int64(statement, first + COLUMN_UID, attr->uid);
@@ -82,7 +87,15 @@ void qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record) {
   qfs_bind_u64(statement, first + COLUMN_HEAD_CHECKSUM, qfs_record_head_checksum(record, checksum));
   qfs_bind_bytes(statement, first + COLUMN_XATTRS, record->xattrs);
   qfs_bind_bytes(statement, first + COLUMN_SPANS, record->spans);
-  qfs_bind_bytes(statement, first + COLUMN_DATA, record->tail);
+  if (frame != NULL)
+    sqlite3_bind_blob64(statement, first + COLUMN_DATA, g_bytes_get_data(frame, NULL),
+                        g_bytes_get_size(frame), SQLITE_TRANSIENT);
+  else
+    qfs_bind_bytes(statement, first + COLUMN_DATA, record->tail);
+}
+
+gboolean qfs_row_is_compressed(sqlite3_stmt *row) {
+  return (sqlite3_column_int64(row, COLUMN_KIND) & QFS_ROW_COMPRESSED) != 0;
 }
 
 sqlite3_stmt *qfs_row_find(QfsConnection *connection, QfsSql id, const char *key, gboolean *out_row,
@@ -106,6 +119,15 @@ static QfsRecord *read_key(sqlite3_stmt *row) {
 static void read_bytes(sqlite3_stmt *row, int column, GBytes **bytes) {
   g_bytes_unref(*bytes);
   *bytes = qfs_column_bytes(row, column);
+}
+
+/* A frame that does not decode leaves the tail empty, so that the row fails its checksum. */
+static void read_compressed_tail(sqlite3_stmt *row, QfsRecord *record) {
+  const void *frame = sqlite3_column_blob(row, COLUMN_DATA);
+  GBytes *tail = qfs_decompress(frame, (gsize)sqlite3_column_bytes(row, COLUMN_DATA),
+                                record->attr.size - MIN(record->attr.size, record->tail_offset));
+  if (tail != NULL)
+    qfs_set_bytes(&record->tail, tail);
 }
 
 static QfsRecord *read_columns(sqlite3_stmt *row, gboolean with_tail) {
@@ -134,8 +156,12 @@ static QfsRecord *read_columns(sqlite3_stmt *row, gboolean with_tail) {
   record->tail_offset = qfs_column_u64(row, COLUMN_TAIL_OFFSET);
   read_bytes(row, COLUMN_XATTRS, &record->xattrs);
   read_bytes(row, COLUMN_SPANS, &record->spans);
-  if (with_tail)
+  if (with_tail && (kind & QFS_ROW_COMPRESSED))
+    read_compressed_tail(row, record);
+  else if (with_tail)
     read_bytes(row, COLUMN_DATA, &record->tail);
+  else if ((kind & QFS_ROW_COMPRESSED) && sqlite3_column_count(row) > COLUMN_DATA)
+    record->compressed_bytes = (guint32)MIN(qfs_column_u64(row, COLUMN_DATA), QFS_INLINE_MAX);
   return record;
 }
 

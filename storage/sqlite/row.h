@@ -16,10 +16,12 @@ G_BEGIN_DECLS
 typedef enum {
   QFS_ROW_WHOLE,  /* The row includes the inline data. */
   QFS_ROW_LISTED, /* The row includes the inline data only for symlinks and hard links. */
-  QFS_ROW_HEAD,   /* The row has no `data` column. */
+  QFS_ROW_HEAD,   /* The row has the length of `data` in its place, or no such column. */
 } QfsRowShape;
 
-/* The column `kind` holds the QfsKind in its low 8 bits and the link count in the bits above. */
+/* The column `kind` holds the QfsKind in its low 8 bits and the link count in the next 32. The
+ * flag QFS_ROW_COMPRESSED says that the column `data` is a Zstandard frame. */
+#define QFS_ROW_COMPRESSED (G_GINT64_CONSTANT(1) << 40)
 #define QFS_ROW_KIND(column) ((QfsKind)((column) & 255))
 #define QFS_ROW_NLINK(column) ((guint32)((column) >> 8))
 
@@ -35,8 +37,11 @@ void qfs_row_bind_key(sqlite3_stmt *statement, int first, const char *key);
 sqlite3_stmt *qfs_row_find(QfsConnection *connection, QfsSql id, const char *key, gboolean *out_row,
                            GError **error);
 /* Binds all columns of `record`, including its checksums, starting at parameter `first`. The
- * record must stay valid until the statement is reset. */
-void qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record);
+ * record must stay valid until the statement is reset. With `compresses`, a file's inline data is
+ * compressed if that saves space. */
+void qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record, gboolean compresses);
+/* Returns TRUE if the inline data of the current row is compressed. */
+gboolean qfs_row_is_compressed(sqlite3_stmt *row);
 
 /* Returns the record in the current row after verifying its checksums. Returns NULL with
  * QFS_REPLICA_ERROR_BAD_ROW if the row is corrupt. If the query did not select the inline data,

@@ -385,6 +385,8 @@ static gboolean take_record(Salvage *s, const QfsRawRow *row, gboolean stores, g
                              ? run_with(s, QFS_SQL_ECHO, row->columns, QFS_ROW_COLUMNS)
                              : NULL;
   g_autoptr(QfsRecord) record = cursor != NULL ? qfs_row_salvage(cursor) : NULL;
+  /* Each row keeps its form, so that the new database needs no more space than the old one. */
+  s->target->compresses = cursor != NULL && qfs_row_is_compressed(cursor);
   qfs_cursor_reset(cursor);
   if (record == NULL)
     return FALSE;

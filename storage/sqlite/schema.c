@@ -22,7 +22,7 @@
  * The column `data` comes last, so that a listing can read the other columns without touching
  * the overflow pages that hold the data. A row therefore has two checksums. `checksum` covers
  * the record with its data, and `head_checksum` covers every column before `data`, including
- * `checksum` (see checksum.c).
+ * `checksum` (see checksum.c). Both cover the plain bytes, even if `data` is compressed.
  *
  * The tables that hold data are rowid tables with a separate index on the key. In a WITHOUT ROWID
  * table, every comparison with an overflowing row would read the whole row, and each search makes
@@ -54,8 +54,9 @@
   "  seq INTEGER NOT NULL,         -- sequence number of the write: epoch << 35 | counter\n"       \
   "  birth INTEGER NOT NULL,       -- sequence number of the first write of this version\n"        \
   "  kind INTEGER NOT NULL,        -- low byte: 0 tombstone, 1 regular file, 2 directory,\n"       \
-  "                                -- 3 symlink, 4 special file, 5 hard link; higher bits:\n"      \
-  "                                -- the number of hard links that refer to this record\n"        \
+  "                                -- 3 symlink, 4 special file, 5 hard link; bits 8 to 39:\n"     \
+  "                                -- the number of hard links that refer to this record;\n"       \
+  "                                -- bit 40: data is a Zstandard frame\n"                         \
   "  number INTEGER NOT NULL,      -- file number; a directory's entries have it as dir\n"         \
   "  mode INTEGER NOT NULL,\n"                                                                     \
   "  uid INTEGER NOT NULL,\n"                                                                      \
@@ -135,8 +136,9 @@
   "  " KIND_WORD " AS kind,\n"                                                                     \
   "  printf('%u', timestamp) AS timestamp,\n"                                                      \
   "  size,\n"                                                                                      \
-  "  CASE WHEN kind & 255 IN (1, 3, 5) AND tail_offset = 0 THEN data END AS value\n"               \
-  "  -- value is NULL if the data is stored in chunks\n"                                           \
+  "  CASE WHEN kind & 255 IN (1, 3, 5) AND tail_offset = 0 AND kind >> 40 = 0 THEN data END AS "   \
+  "value\n"                                                                                        \
+  "  -- value is NULL if the data is compressed or stored in chunks\n"                             \
   "FROM record LEFT JOIN directory USING (dir) WHERE dir NOT LIKE '/past/%';\n"
 
 /* This SQL view shows the table `chunk` in readable form. A chunk's data begins at offset 65536
@@ -152,7 +154,8 @@
   "  patch_offset,\n" \
   "  CASE typeof(data) WHEN 'integer' THEN data & 131071 ELSE length(data) END AS bytes,\n" \
   "  CASE typeof(data) WHEN 'integer' THEN data >> 17 & 2147483647 END AS block, -- NULL if inline\n" \
-  "  CASE typeof(data) WHEN 'integer' THEN max((data >> 48) - 1, 0) END AS slot\n" \
+  "  CASE typeof(data) WHEN 'integer' THEN max((data >> 48 & 31) - 1, 0) END AS slot,\n" \
+  "  typeof(data) = 'integer' AND data >> 56 <> 0 AS compressed\n" \
   "FROM chunk;\n"
 /* clang-format on */
 

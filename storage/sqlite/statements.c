@@ -29,8 +29,9 @@
 #define CHUNK_HEAD                                                                                 \
   "object_placement, object_unique, idx, version, seq, checksum, head_checksum, patch_offset"
 /* The size of a chunk's data, which SQLite finds without reading it. An integer is a location in
- * the chunk file, whose low 17 bits are the size (chunk_file.h). */
-#define CHUNK_LENGTH "CASE typeof(data) WHEN 'integer' THEN data & 131071 ELSE length(data) END"
+ * the chunk file, whose low 17 bits are the size (chunk_file.h). Such data takes at least one slot. */
+#define CHUNK_LENGTH                                                                               \
+  "CASE typeof(data) WHEN 'integer' THEN max(data & 131071, 4096) ELSE length(data) END"
 /* Selects a chunk's id and its location in the chunk file, or NULL if the data is in the row.
  * SQLite evaluates typeof() without reading the data. */
 #define CHUNK_LOCATION                                                                             \
@@ -120,7 +121,8 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
     [QFS_SQL_RECORD_WALK] =
         "SELECT " BODY " FROM record WHERE (dir, name) >= (?1, ?2) ORDER BY dir, name",
     [QFS_SQL_RECORD_WALK_HEADS] =
-        "SELECT " HEAD " FROM record WHERE (dir, name) >= (?1, ?2) ORDER BY dir, name",
+        "SELECT " HEAD
+        ", length(data) FROM record WHERE (dir, name) >= (?1, ?2) ORDER BY dir, name",
     [QFS_SQL_RECORD_OF_OBJECT] =
         "SELECT " HEAD " FROM record WHERE object_unique <> 0 AND object_placement = ?1"
         " AND object_unique = ?2",

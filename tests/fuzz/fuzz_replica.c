@@ -3,7 +3,8 @@
  * read back is then used as the store would use it.
  *
  * An input describes raw table rows column by column, or records with arbitrary content, or one
- * entry of the redo log, or changes to the bytes of a database that is then salvaged.
+ * entry of the redo log, or changes to a compressed row, or changes to the bytes of a database that is
+ * then salvaged.
  */
 #include "cluster/layout.h"
 #include "fuzz.h"
@@ -179,9 +180,43 @@ static void put_row(FuzzInput *input) {
 static void put_record(const QfsRecord *record) {
   sqlite3_stmt *statement =
       qfs_connection_statement((QfsConnection *)tables, QFS_SQL_RECORD_PUT, NULL);
-  qfs_row_bind(statement, 1, record);
+  qfs_row_bind(statement, 1, record, TRUE);
   sqlite3_step(statement);
   sqlite3_reset(statement);
+}
+
+/* Stores a compressed row, and overwrites a part of its frame with the input. */
+static void try_frame(FuzzInput *input) {
+  g_autoptr(QfsRecord) record = qfs_record_new("compressed");
+  g_autoptr(GString) text = g_string_new(NULL);
+  for (guint i = 0; i < 300; i++)
+    g_string_append_printf(text, "line %u\n", i * i);
+  record->kind = QFS_KIND_VALUE;
+  record->attr.size = text->len;
+  qfs_set_bytes(&record->tail, g_bytes_new(text->str, text->len));
+  g_assert_true(tables->ops->begin(tables, NULL));
+  put_record(record);
+
+  sqlite3_stmt *statement = NULL;
+  g_assert_cmpint(sqlite3_prepare_v2(((QfsConnection *)tables)->db,
+                                     "UPDATE record SET data = CAST(substr(data, 1, ?1) || ?2 ||"
+                                     " substr(data, ?1 + length(?2) + 1) AS BLOB)",
+                                     -1, &statement, NULL),
+                  ==, SQLITE_OK);
+  sqlite3_bind_int64(statement, 1, (sqlite3_int64)fuzz_number(input, 2) % 1024);
+  sqlite3_bind_blob(statement, 2, input->at < input->end ? (const void *)input->at : "",
+                    (int)(input->end - input->at), SQLITE_TRANSIENT);
+  g_assert_cmpint(sqlite3_step(statement), ==, SQLITE_DONE);
+  sqlite3_finalize(statement);
+
+  g_autoptr(QfsRecord) found = NULL;
+  g_autoptr(GError) error = NULL;
+  if (tables->ops->record_get(tables, record->key, &found, &error))
+    g_assert_true(g_bytes_equal(found->tail, record->tail));
+  else
+    g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW);
+  read_all(tables);
+  tables->ops->rollback(tables);
 }
 
 static void try_rows(FuzzInput *input, gboolean with_sums) {
@@ -245,6 +280,7 @@ static GBytes *sample_database(void) {
     g_autofree char *key = g_strdup_printf("7/%u", i);
     g_autoptr(QfsRecord) record = qfs_record_new(key);
     QfsApplyResult result;
+    ((QfsConnection *)replica)->compresses = i % 2 == 0;
     record->kind = QFS_KIND_VALUE;
     record->timestamp = record->seq = i;
     record->attr.size = 50 * i * i;
@@ -304,8 +340,10 @@ int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
   FuzzInput input = {data, data + size};
   if (tables == NULL)
     begin();
-  const guint64 kind = fuzz_number(&input, 1) % 4;
-  if (kind == 3)
+  const guint64 first = fuzz_number(&input, 1), kind = first % 4;
+  if (first % 8 == 4)
+    try_frame(&input);
+  else if (kind == 3)
     try_salvage(&input);
   else if (kind == 2)
     try_log(&input);

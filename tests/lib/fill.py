@@ -2,14 +2,14 @@
 
 usage: fill.py DIRECTORY BYTES ATTRIBUTE_BYTES [COUNT]
 
-Each file gets a value of BYTES bytes and, unless ATTRIBUTE_BYTES is 0, an extended attribute of that size. Any error other than
+Each file gets a value of BYTES random bytes and, unless ATTRIBUTE_BYTES is 0, an extended attribute of that size. Any error other than
 ENOSPC ends the program with a traceback.
 """
 import errno
 import os
 import sys
 
-directory, value, attribute = sys.argv[1], b"v" * int(sys.argv[2]), b"a" * int(sys.argv[3])
+directory, value, attribute = sys.argv[1], os.urandom(int(sys.argv[2])), b"a" * int(sys.argv[3])
 wanted = int(sys.argv[4]) if len(sys.argv) > 4 else None
 count = 0
 os.makedirs(directory, exist_ok=True)

@@ -30,6 +30,7 @@ build        libglib2.0-dev       has_library glib-2.0 2.74
 build        libjson-glib-dev     has_library json-glib-1.0 1.6
 build        libsqlite3-dev       has_library sqlite3 3.40
 build        libxxhash-dev        has_library libxxhash 0.8
+build        libzstd-dev          has_library libzstd 1.5
 build        libmount-dev         has_library mount 2.38
 build        libmicrohttpd-dev    has_library libmicrohttpd 0.9.75
 build        libcurl4-openssl-dev has_library libcurl 7.88

@@ -69,6 +69,7 @@ subjects = {
     'full_start': {'tier': 'full'},
     'full_value': {'tier': 'full'},
     'gc': {'tier': 'full'},
+    'compression': {'tier': 'full'},
     'reclaim': {'tier': 'full'},
     'shrink': {'tier': 'full'},
     'shrink_full': {'tier': 'system'},
@@ -229,7 +230,7 @@ not_over_etcd = {
     'full_expiry', 'full_history', 'full_value', 'corrupt_index', 'damage', 'failing_disk', 'node_isolation', 'lost_files',
     'lost_write', 'node_files', 'salvage_space', 'scrub_disk', 'shrink_full', 'trim'],
   'it counts the rows that replicas keep': [
-    'gc', 'reclaim', 'patches', 'work_per_operation', 'shrink'],
+    'compression', 'gc', 'reclaim', 'patches', 'work_per_operation', 'shrink'],
   'the etcd engine has no snapshots; etcd_trash tests its trash and the error message': [
     'history', 'history_budget', 'history_gap', 'history_model', 'history_space', 'undelete', 'backup', 'paths', 'planted_paths',
     'restored_protection'],

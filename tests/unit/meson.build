@@ -1,7 +1,7 @@
 # Each test_NAME.c runs as unit-NAME in the default tier. The tests are grouped by what they link.
 unit_tests = [
   [storage_dep, [
-    'chunk_file', 'file_watch', 'hash', 'hostile', 'record', 'replica', 'replica_fault', 'replica_file',
+    'chunk_file', 'compression', 'file_watch', 'hash', 'hostile', 'record', 'replica', 'replica_fault', 'replica_file',
     'replica_parts', 'salvage', 'shm', 'shrink', 'spans', 'tree', 'write_buffer',
     'etcd_formats']],
   [cluster_dep, [

@@ -227,7 +227,7 @@ static void set_up(Fixture *f, gconstpointer data) {
   f->dir = g_dir_make_tmp("qfs-env-XXXXXX", NULL);
   for (guint i = 0; i < NODES; i++)
     f->dirs[i] = g_strdup_printf("%s/node-%u", f->dir, i + 1);
-  f->threads = qfs_env_thread_new(NODES, f->dirs, FALSE, NULL, NULL);
+  f->threads = qfs_env_thread_new(NODES, f->dirs, &(QfsSettings){0}, NULL, NULL);
   qfs_env_thread_allow_faults(f->threads);
   qfs_env_thread_run(f->threads, &(QfsCoordinatorConfig){.nodes = NODES, .replicas = NODES}, NULL);
 }
@@ -390,7 +390,7 @@ static void test_missing_parent(Fixture *f, gconstpointer data) {
   qfs_env_thread_free(f->threads);
   g_free(f->dirs[2]);
   f->dirs[2] = g_build_filename(f->dir, "no-such-disk", "qfs", NULL);
-  f->threads = qfs_env_thread_new(NODES, f->dirs, FALSE, NULL, NULL);
+  f->threads = qfs_env_thread_new(NODES, f->dirs, &(QfsSettings){0}, NULL, NULL);
   qfs_env_thread_run(f->threads, &(QfsCoordinatorConfig){.nodes = NODES, .replicas = NODES}, NULL);
   g_assert_true(qfs_env_thread_wait(f->threads, one_start_failed, 10000));
   g_autofree char *reason = qfs_env_thread_failure(f->threads);

@@ -46,7 +46,11 @@ static QfsNodeSet nodes_with_space(const QfsCoordinator *c, gsize payload, guint
 gboolean qfs_disk_space_can_replace_node(const QfsCoordinator *c, const QfsPeer *full,
                                          gsize payload) {
   const guint others = qfs_set_size(qfs_peers_alive(c) & ~QFS_NODE_BIT(full->index));
-  const guint64 share = full->stats.value_bytes / MAX(others, 1);
+  /* The copies are compressed like any other write, whatever form the node's own rows have. */
+  const guint64 stored = full->stats.data_bytes + full->stats.pending_bytes;
+  const guint64 bytes =
+      c->config.compresses ? MIN(full->stats.value_bytes, stored) : full->stats.value_bytes;
+  const guint64 share = bytes / MAX(others, 1);
   QfsNodeSet nodes = nodes_with_space(c, payload, share);
   for (guint i = 1; i <= c->n_peers; i++)
     /* Nodes on the same disk are full too, even if their older statistics say otherwise. */

@@ -323,9 +323,8 @@ QfsEngine *qfs_engine_open_embedded(const QfsEngineConfig *config, QfsEngineWatc
     self->engine.config.node_dirs[i] =
         i < qfs_store_places(store) ? g_strdup(qfs_store_node_dir(store, i + 1)) : NULL;
 
-  const gboolean sync = qfs_settings_get(&self->settings, QFS_SETTING_SYNC) != 0;
-  self->threads = qfs_env_thread_new(qfs_store_places(store), self->engine.config.node_dirs, sync,
-                                     watch, watch_data);
+  self->threads = qfs_env_thread_new(qfs_store_places(store), self->engine.config.node_dirs,
+                                     &self->settings, watch, watch_data);
   if (config->faults)
     qfs_env_thread_allow_faults(self->threads);
   const gboolean is_new = qfs_store_is_new(store);

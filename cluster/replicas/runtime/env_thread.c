@@ -627,7 +627,7 @@ static void run_taken_over(gpointer owner) {
   drain(owner);
 }
 
-QfsEnvThread *qfs_env_thread_new(guint nodes, char *const *dirs, gboolean sync,
+QfsEnvThread *qfs_env_thread_new(guint nodes, char *const *dirs, const QfsSettings *settings,
                                  QfsEngineWatch watch, gpointer watch_data) {
   g_assert(nodes >= 1 && nodes <= QFS_NODES_MAX);
   QfsEnvThread *self = g_new0(QfsEnvThread, 1);
@@ -662,7 +662,7 @@ QfsEnvThread *qfs_env_thread_new(guint nodes, char *const *dirs, gboolean sync,
   const QfsNodeHooks hooks = {
       .owner = self, .receive = node_receive, .gone = node_gone, .read_done = node_read_done};
   for (guint i = 0; i < nodes; i++)
-    self->node[i] = qfs_node_thread_new(i + 1, dirs, nodes, sync, &hooks);
+    self->node[i] = qfs_node_thread_new(i + 1, dirs, nodes, settings, &hooks);
   self->visits = qfs_effects_watch_new(self, wake_node, run_taken_over);
   return self;
 }
@@ -815,9 +815,8 @@ void qfs_env_thread_resize(QfsEnvThread *self, guint nodes, guint replicas) {
 
 void qfs_env_thread_configure(QfsEnvThread *self, const QfsSettings *settings,
                               const char *store_conf) {
-  const gboolean sync = qfs_settings_get(settings, QFS_SETTING_SYNC) != 0;
   for (guint i = 0; i < self->nodes; i++)
-    qfs_node_thread_configure(self->node[i], sync, store_conf);
+    qfs_node_thread_configure(self->node[i], settings, store_conf);
   QfsCoordinator *coordinator = enter(self);
   if (coordinator != NULL)
     qfs_coordinator_configure(coordinator, settings);

@@ -54,7 +54,7 @@ typedef struct QfsEnvThread QfsEnvThread;
 
 /* Creates the environment and its node threads. `dirs` has one directory for each of the `nodes`
  * nodes and is copied. `watch` may be NULL and is called with no lock held. */
-QfsEnvThread *qfs_env_thread_new(guint nodes, char *const *dirs, gboolean sync,
+QfsEnvThread *qfs_env_thread_new(guint nodes, char *const *dirs, const QfsSettings *settings,
                                  QfsEngineWatch watch, gpointer watch_data);
 /* Stops the environment if necessary and frees it. Accepts NULL. */
 void qfs_env_thread_free(QfsEnvThread *self);

@@ -56,6 +56,7 @@ struct QfsNodeThread {
   char *store;             /* UUID of the store, or NULL to accept a replica of any store. */
   char *conf;              /* Text of the store's store.conf, or NULL. Guarded by `lock`. */
   gint sync;               /* Atomic flag that is TRUE if every commit is flushed to disk. */
+  gint compresses;         /* Atomic flag that is TRUE if new rows are compressed. */
   gint pending_configures; /* Atomic count of the ITEM_CONFIGURE items not yet served. */
   /* Monotonic time of the last attempt to write the copy of store.conf if it failed, or else 0.
    * Only the thread that serves the node uses it. */
@@ -147,8 +148,13 @@ void qfs_node_thread_wake(QfsNodeThread *self) {
   pthread_cond_signal(&self->wake);
 }
 
-void qfs_node_thread_configure(QfsNodeThread *self, gboolean sync, const char *conf) {
-  g_atomic_int_set(&self->sync, sync);
+static void take_settings(QfsNodeThread *self, const QfsSettings *settings) {
+  g_atomic_int_set(&self->sync, qfs_settings_get(settings, QFS_SETTING_SYNC) != 0);
+  g_atomic_int_set(&self->compresses, qfs_settings_get(settings, QFS_SETTING_COMPRESSION) != 0);
+}
+
+void qfs_node_thread_configure(QfsNodeThread *self, const QfsSettings *settings, const char *conf) {
+  take_settings(self, settings);
   pthread_mutex_lock(&self->lock);
   g_free(self->conf);
   self->conf = g_strdup(conf);
@@ -232,6 +238,7 @@ static QfsNode *try_open(QfsNodeThread *self, guint64 incarnation, guint32 *out_
       qfs_sqlite_replica_open(self->dir, self->number, TRUE, g_atomic_int_get(&self->sync), error);
   if (replica == NULL || !is_of_this_store(self, replica, &owner, error))
     return NULL;
+  qfs_sqlite_replica_set_compression(replica, g_atomic_int_get(&self->compresses));
   *out_owner = owner;
   if (owner == self->number && is_other_file) {
     g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT,
@@ -472,6 +479,7 @@ static void accept_message(QfsNodeThread *self, QfsMessage *message) {
 static void serve_configure(QfsNodeThread *self) {
   if (self->node != NULL) {
     qfs_sqlite_replica_set_sync_always(self->replica, g_atomic_int_get(&self->sync));
+    qfs_sqlite_replica_set_compression(self->replica, g_atomic_int_get(&self->compresses));
     write_conf_copy(self);
   }
   g_atomic_int_add(&self->pending_configures, -1);
@@ -679,8 +687,8 @@ char *qfs_node_thread_dir(QfsNodeThread *self) {
   return dir;
 }
 
-QfsNodeThread *qfs_node_thread_new(guint number, char *const *dirs, guint n_dirs, gboolean sync,
-                                   const QfsNodeHooks *hooks) {
+QfsNodeThread *qfs_node_thread_new(guint number, char *const *dirs, guint n_dirs,
+                                   const QfsSettings *settings, const QfsNodeHooks *hooks) {
   QfsNodeThread *self = g_new0(QfsNodeThread, 1);
   self->env.reply = collect_reply;
   self->number = number;
@@ -688,7 +696,7 @@ QfsNodeThread *qfs_node_thread_new(guint number, char *const *dirs, guint n_dirs
   for (guint i = 0; i < n_dirs; i++)
     self->dirs[i] = g_strdup(dirs[i]);
   self->dir = g_strdup(dirs[number - 1]);
-  self->sync = sync;
+  take_settings(self, settings);
   self->hooks = *hooks;
   self->readers = qfs_reader_pool_new();
   self->read_thread = qfs_read_thread_new(number, self->readers, hooks->read_done, hooks->owner);

@@ -28,6 +28,7 @@
 
 #include "cluster/replicas/node/node.h"
 #include "cluster/replicas/runtime/reader_pool.h"
+#include "cluster/settings.h"
 
 G_BEGIN_DECLS
 
@@ -44,17 +45,18 @@ typedef struct {
 typedef struct QfsNodeThread QfsNodeThread;
 
 /* Starts the thread of node `number`, with the node closed. `dirs` lists the directories of all
- * n_dirs nodes in order and is copied. If `sync` is TRUE, every commit is flushed to disk. */
-QfsNodeThread *qfs_node_thread_new(guint number, char *const *dirs, guint n_dirs, gboolean sync,
-                                   const QfsNodeHooks *hooks);
+ * n_dirs nodes in order and is copied. Of the `settings`, a node uses `sync` and `compression`. */
+QfsNodeThread *qfs_node_thread_new(guint number, char *const *dirs, guint n_dirs,
+                                   const QfsSettings *settings, const QfsNodeHooks *hooks);
 /* Sets the UUID of the store, so that a replica of any other store is quarantined. `conf` is the
  * text of store.conf or NULL, and is copied into the directory of each replica that is opened.
  * Call before the first start. */
 void qfs_node_thread_set_store(QfsNodeThread *thread, const char *store, const char *conf);
-/* Replaces the `sync` flag and the text of store.conf, which may be NULL. The flag applies to all
+/* Replaces the settings and the text of store.conf, which may be NULL. The settings apply to all
  * messages that are sent afterwards. Wakes the node's thread, which writes its copy of store.conf
  * if the replica is open. Any thread may call this, and it does not block. */
-void qfs_node_thread_configure(QfsNodeThread *thread, gboolean sync, const char *conf);
+void qfs_node_thread_configure(QfsNodeThread *thread, const QfsSettings *settings,
+                               const char *conf);
 /* Makes the node's thread read its copy of store.conf from the disk and rewrite it if it is wrong,
  * provided that the replica is open. Any thread may call this, and it does not block. */
 void qfs_node_thread_verify_conf(QfsNodeThread *thread);

@@ -174,6 +174,11 @@ static void append_log(GString *out, const QfsControl *control) {
                          strlen(command) > 80 - STATUS_LABEL_WIDTH ? "" : "           ", command);
 }
 
+/* Returns the size of the files divided by the disk space of one copy, with its names and indexes. */
+static double compression_ratio(const QfsDiskUse *use) {
+  return use->live != 0 ? (double)use->plain / (double)use->live : 1;
+}
+
 static void append_disk_use(GString *out, const QfsDiskUse *use) {
   g_autofree char *total = status_size_text(use->total), *live = status_size_text(use->live),
                   *history = status_size_text(use->history),
@@ -183,6 +188,10 @@ static void append_disk_use(GString *out, const QfsDiskUse *use) {
                          "disk use   %s in all replicas: %s live data, %s history,\n"
                          "           %s named snapshots, %s logs and free pages\n",
                          total, live, history, snapshots, other);
+  if (use->live < use->plain / 10 * 9)
+    g_string_append_printf(
+        out, "compressed each copy of the files takes %.0f %% of their size (ratio %.1f)\n",
+        100 / compression_ratio(use), compression_ratio(use));
 }
 
 /* Appends a line if the budget of disk space has cost the user any history. */
@@ -527,6 +536,9 @@ static void add_replicas(JsonBuilder *json, const QfsControl *control,
   status_add_number(json, "disk_history_bytes", status->disk_use.history);
   status_add_number(json, "disk_snapshots_bytes", status->disk_use.snapshots);
   status_add_number(json, "disk_other_bytes", status->disk_use.other);
+  json_builder_set_member_name(json, "compression_ratio");
+  json_builder_add_double_value(
+      json, (double)(guint64)(compression_ratio(&status->disk_use) * 100 + 0.5) / 100);
   control_add_history(json, status, with_names);
   status_add_number(json, "non_durable_versions", status->non_durable);
   status_add_number(json, "data_loss_since_ms", (guint64)status->evicted_ms);

@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 
-defaults="sync=off size=0 history=1d history_size=2G snapshot_interval=10s tombstone_grace=1d scrub_interval=1d"
+defaults="sync=off size=0 compression=zstd history=1d history_size=2G snapshot_interval=10s tombstone_grace=1d scrub_interval=1d"
 settings() { paste -s -d ' ' "${1:-$mnt}/.quorumfs/config"; }
 setting() { sed -n "s/^$1=//p" "$mnt/.quorumfs/config"; }
 config() { "$QUORUMFS" config "$mnt" "$@"; }
@@ -19,7 +19,7 @@ mount_store nodes=3,replicas=3 || exit 1
 is "$(settings)" "$defaults" "a new store has the default settings"
 unmount_store
 mount_store sync,size=1.5G,history=30d,history_size=5120M,snapshot_interval=250ms,tombstone_grace=3600s,scrub_interval=1w,faults || exit 1
-given="sync=on size=1.5G history=30d history_size=5G snapshot_interval=250ms tombstone_grace=1h scrub_interval=7d"
+given="sync=on size=1.5G compression=zstd history=30d history_size=5G snapshot_interval=250ms tombstone_grace=1h scrub_interval=7d"
 is "$(settings)" "$given" "mount options set every setting"
 crash
 mount_store || exit 1
@@ -106,7 +106,7 @@ change scrub_interval=1s
 passes "a shorter scrub interval starts a scrub" within 60 test -s "$store/scrubbed"
 change scrub_interval=0 sync=on history=90d
 echo synced >"$mnt/k"
-given="sync=on size=0 history=90d history_size=5G snapshot_interval=100ms tombstone_grace=1h scrub_interval=0"
+given="sync=on size=0 compression=zstd history=90d history_size=5G snapshot_interval=100ms tombstone_grace=1h scrub_interval=0"
 crash
 mount_store || exit 1
 is "$(settings) $(cat "$mnt/k")" "$given synced" "changes made with config survive kill -9"

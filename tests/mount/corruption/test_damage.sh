@@ -15,7 +15,7 @@ value() { # KEY ROUND: every 20th key has 300 KiB, and the others are small.
   if [ $(($1 % 20)) -eq 0 ]; then
     head -c 307200 < <(yes "$line")
   else
-    echo "$line"
+    head -c 500 < <(yes "$line") # This is too short to be compressed, so rows fill most of the database.
   fi
 }
 export -f value

@@ -3,7 +3,8 @@
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=10000
 mount_disks 3 32m
-mount_store "nodes=3,replicas=3,history=0,$options" || exit 1
+# The test finds values by their text in the database.
+mount_store "nodes=3,replicas=3,history=0,compression=none,$options" || exit 1
 mkdir "$work/expected"
 for i in {100..499}; do printf 'value-%d-%12000s' "$i" '' >"$work/expected/$i"; done
 cp -r "$work/expected" "$mnt/files"

@@ -27,7 +27,7 @@ done 2>/dev/null
 is "$untrue" 0 "on a full disk, \`: > file\` either creates the file or fails"
 rm -f "$mnt"/new*
 # The old value must survive if the first write is refused. It would be lost if open(2) truncated the file immediately.
-for i in 1 2 3 4 5; do head -c 1000000 /dev/zero | dd bs=1M iflag=fullblock of="$mnt/kept$i" 2>"$work/error" && echo stored; done >"$work/stored"
+for i in 1 2 3 4 5; do random_bytes 1000000 | dd bs=1M iflag=fullblock of="$mnt/kept$i" 2>"$work/error" && echo stored; done >"$work/stored"
 is "$(cat "$work/stored")" "" "overwriting a file with more than fits on the disk fails"
 passes "a failed overwrite leaves the old value intact" whole
 for ((i = 0; i < 20; i++)); do
@@ -74,7 +74,7 @@ count = 0
 try:
     while True:
         fd = os.open(f"{sys.argv[1]}/{sys.argv[2]}{count}", os.O_WRONLY | os.O_CREAT)
-        os.write(fd, b"v" * 3000)
+        os.write(fd, os.urandom(3000))
         os.close(fd)
         count += 1
 except OSError as error:

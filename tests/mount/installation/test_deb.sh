@@ -13,7 +13,7 @@ package=$build/quorumfs_${version}_$(dpkg --print-architecture).deb
 passes "the package file has the version in its name" test -s "$package"
 field() { dpkg-deb -f "$package" "$1"; }
 is "$(field Package) $(field Version)" "quorumfs $version" "the Package and Version fields are correct"
-for library in libc6 libfuse3 libglib2.0 libjson-glib libsqlite3 libxxhash libmount libmicrohttpd libcurl \
+for library in libc6 libfuse3 libglib2.0 libjson-glib libsqlite3 libxxhash libzstd libmount libmicrohttpd libcurl \
   libnghttp2 libprotobuf-c glib-networking fuse3; do
   has ", $(field Depends)" ", $library" "the package depends on $library"
 done

@@ -142,7 +142,7 @@ chmod +x "$work/with-limit"
 QUORUMFS=$work/with-limit mount_store
 echo small >"$mnt/small"
 fails_with 1 "No space left" "exceeding the daemon's file size limit fails with ENOSPC" \
-  dd if=/dev/zero of="$mnt/big" bs=1M count=30 status=none
+  dd if=/dev/urandom of="$mnt/big" bs=1M count=30 status=none
 is "$(cat "$mnt/small")" small "reads succeed after the file size limit is reached"
 rm "$mnt/big"
 passes "writes succeed again after the oversized file is deleted" within 60 bash -c "echo x >'$mnt/other'"

@@ -68,6 +68,9 @@ QfsReplica *sim_disk_open(SimDisk *disk, gboolean create, GError **error) {
                          : qfs_sqlite_replica_open(disk->dir, disk->node, create, FALSE, error);
   if (real == NULL)
     return NULL;
+  /* The setting varies between nodes and runs of the daemon, so that a replica has both kinds of rows. */
+  if (disk->mem == NULL)
+    qfs_sqlite_replica_set_compression(real, (disk->node + disk->sim->run / 2) % 4 != 0);
   disk->writer_open = TRUE;
   return sim_fault_replica_new(disk, real, FALSE);
 }

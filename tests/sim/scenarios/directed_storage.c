@@ -16,18 +16,21 @@ typedef struct {
   char *dir; /* Real directory for the lock file. All other files are in the simulated volume. */
   SimVolume *volume;
   QfsReplica *replica;
+  gboolean compresses; /* TRUE for even seeds. */
 } Disk;
 
 static void disk_open(Disk *disk) {
   g_autoptr(GError) error = NULL;
   disk->replica = qfs_sqlite_replica_open(disk->dir, 1, TRUE, FALSE, &error);
   g_assert_no_error(error);
+  qfs_sqlite_replica_set_compression(disk->replica, disk->compresses);
 }
 
 static void disk_begin(Disk *disk, guint64 seed) {
   sim_vfs_init();
   disk->dir = g_dir_make_tmp("qfs-sim-XXXXXX", NULL);
   disk->volume = sim_volume_new(disk->dir, seed);
+  disk->compresses = seed % 2 == 0;
   disk_open(disk);
 }
 

@@ -5,11 +5,17 @@
 
 #include <string.h>
 
+/* Two thirds of the data can be compressed. */
+static guint64 next_word(SimRandom *random, guint64 key) {
+  return sim_random_u64(random) &
+         (key % 3 != 0 ? G_GUINT64_CONSTANT(0x0f0f0f0f0f0f0f0f) : G_MAXUINT64);
+}
+
 static void fill(guint8 *out, gsize len, guint64 key) {
   SimRandom random = {.state = key};
   gsize at = 0;
   for (; at + 8 <= len; at += 8) {
-    guint64 word = sim_random_u64(&random);
+    guint64 word = next_word(&random, key);
     memcpy(out + at, &word, 8);
   }
   guint64 last = sim_random_u64(&random);
@@ -21,7 +27,7 @@ static gboolean is_filled(const guint8 *data, gsize len, guint64 key) {
   SimRandom random = {.state = key};
   gsize at = 0;
   for (; at + 8 <= len; at += 8) {
-    guint64 word = sim_random_u64(&random), found;
+    guint64 word = next_word(&random, key), found;
     memcpy(&found, data + at, 8);
     if (found != word)
       return FALSE;

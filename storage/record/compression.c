@@ -1,0 +1,144 @@
+/* compression.c - compresses and decompresses with libzstd. See compression.h. */
+#include "storage/record/compression.h"
+
+#include <zstd.h>
+
+/* Higher levels save a few percent more of a source tree, and take twice as long. */
+#define LEVEL 1
+#define PLAIN_MAX_BYTES 65536
+/* Below this size, a frame saves little compared with the other columns of a row. */
+#define PLAIN_MIN_BYTES 512
+#define SAMPLE_RUNS 8
+#define SAMPLE_RUN_BYTES 64
+G_STATIC_ASSERT(SAMPLE_RUNS *SAMPLE_RUN_BYTES <= PLAIN_MIN_BYTES);
+/* The plain bytes that the cache keeps alive. This exceeds the write buffers, which the nodes flush
+ * at different times. */
+#define CACHE_BYTES (4u << 20)
+
+/* ---- Contexts ---- */
+
+/* A context takes hundreds of kilobytes, and few of a daemon's many threads use one at a time. */
+typedef struct {
+  GMutex lock;
+  GSList *idle;
+} Pool;
+
+static Pool compressors, decompressors;
+
+/* Returns an idle context, or NULL if there is none. */
+static gpointer pool_take(Pool *pool) {
+  g_autoptr(GMutexLocker) locker = g_mutex_locker_new(&pool->lock);
+  if (pool->idle == NULL)
+    return NULL;
+  gpointer context = pool->idle->data;
+  pool->idle = g_slist_delete_link(pool->idle, pool->idle);
+  return context;
+}
+
+static void pool_return(Pool *pool, gpointer context) {
+  g_autoptr(GMutexLocker) locker = g_mutex_locker_new(&pool->lock);
+  pool->idle = g_slist_prepend(pool->idle, context);
+}
+
+/* ---- Compression ---- */
+
+/* Estimates from a sample how often two bytes are equal (the collision entropy of Renyi, 1961). For
+ * data that is encrypted or already compressed, that happens for one pair in 256. */
+static gboolean looks_random(const guint8 *data, gsize len) {
+  const guint n = SAMPLE_RUNS * SAMPLE_RUN_BYTES;
+  guint16 seen[256] = {0};
+  guint equal_pairs = 0;
+  for (guint run = 0; run < SAMPLE_RUNS; run++)
+    for (guint i = 0; i < SAMPLE_RUN_BYTES; i++)
+      equal_pairs += seen[data[len / SAMPLE_RUNS * run + i]]++;
+  return equal_pairs < n * (n - 1) / 2 / 256 * 3 / 2;
+}
+
+static GBytes *make_frame(gconstpointer data, gsize len) {
+  ZSTD_CCtx *context = pool_take(&compressors);
+  if (context == NULL && (context = ZSTD_createCCtx()) == NULL)
+    return NULL;
+  const gsize capacity = len - len / 8;
+  g_autofree guint8 *frame = g_malloc(capacity);
+  const gsize n = ZSTD_compressCCtx(context, frame, capacity, data, len, LEVEL);
+  pool_return(&compressors, context);
+  return ZSTD_isError(n) ? NULL : g_bytes_new_take(g_realloc(g_steal_pointer(&frame), n), n);
+}
+
+/* The result for one GBytes. The reference to `plain` keeps its address from being reused. */
+typedef struct {
+  GBytes *plain;
+  GMutex lock; /* Held while the frame is being made. Protects the next two fields. */
+  gboolean is_done;
+  GBytes *frame;
+} Entry;
+
+static struct {
+  GMutex lock;
+  GHashTable *entries; /* Maps the address of each GBytes to its Entry. */
+  GQueue order;        /* The entries, oldest first, with one reference to each. */
+  gsize bytes;
+} cache;
+
+static void entry_clear(gpointer data) {
+  Entry *entry = data;
+  g_bytes_unref(entry->plain);
+  g_bytes_unref(entry->frame);
+  g_mutex_clear(&entry->lock);
+}
+
+/* Returns a new reference to the entry of `plain`, which is created if necessary. */
+static Entry *entry_of(GBytes *plain) {
+  g_autoptr(GMutexLocker) locker = g_mutex_locker_new(&cache.lock);
+  if (cache.entries == NULL)
+    cache.entries = g_hash_table_new(NULL, NULL);
+  Entry *entry = g_hash_table_lookup(cache.entries, plain);
+  if (entry != NULL)
+    return g_atomic_rc_box_acquire(entry);
+  for (cache.bytes += g_bytes_get_size(plain); cache.bytes > CACHE_BYTES;) {
+    Entry *oldest = g_queue_pop_head(&cache.order);
+    cache.bytes -= g_bytes_get_size(oldest->plain);
+    g_hash_table_remove(cache.entries, oldest->plain);
+    g_atomic_rc_box_release_full(oldest, entry_clear);
+  }
+  entry = g_atomic_rc_box_new0(Entry);
+  entry->plain = g_bytes_ref(plain);
+  g_mutex_init(&entry->lock);
+  g_hash_table_insert(cache.entries, plain, entry);
+  g_queue_push_tail(&cache.order, entry);
+  return g_atomic_rc_box_acquire(entry);
+}
+
+GBytes *qfs_compress(GBytes *plain) {
+  gsize len;
+  const guint8 *data = g_bytes_get_data(plain, &len);
+  if (len < PLAIN_MIN_BYTES || len > PLAIN_MAX_BYTES || looks_random(data, len))
+    return NULL;
+  Entry *entry = entry_of(plain);
+  g_mutex_lock(&entry->lock);
+  if (!entry->is_done)
+    entry->frame = make_frame(data, len);
+  entry->is_done = TRUE;
+  GBytes *frame = entry->frame != NULL ? g_bytes_ref(entry->frame) : NULL;
+  g_mutex_unlock(&entry->lock);
+  g_atomic_rc_box_release_full(entry, entry_clear);
+  return frame;
+}
+
+/* ---- Decompression ---- */
+
+GBytes *qfs_decompress(gconstpointer frame, gsize len, guint64 size_max) {
+  /* The results for an invalid frame and for an unknown size are larger than any limit. */
+  const guint64 size = len > 0 ? ZSTD_getFrameContentSize(frame, len) : 0;
+  if (size == 0 || size > MIN(size_max, PLAIN_MAX_BYTES) ||
+      ZSTD_findFrameCompressedSize(frame, len) != len)
+    return NULL;
+  ZSTD_DCtx *context = pool_take(&decompressors);
+  /* A failed allocation must not look like a corrupt row. */
+  if (context == NULL && (context = ZSTD_createDCtx()) == NULL)
+    g_error("cannot allocate a context for decompression");
+  g_autofree guint8 *plain = g_malloc(size);
+  const gsize n = ZSTD_decompressDCtx(context, plain, size, frame, len);
+  pool_return(&decompressors, context);
+  return n == size ? g_bytes_new_take(g_steal_pointer(&plain), size) : NULL;
+}
