@@ -6,7 +6,8 @@ QfsChanges *qfs_changes_new(void) {
   *changes =
       (QfsChanges){.records = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
                    .chunks = g_array_new(FALSE, FALSE, sizeof(QfsLocatedChunk)),
-                   .intents = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_intent_free)};
+                   .intents = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_intent_free),
+                   .references = g_ptr_array_new()};
   return changes;
 }
 
@@ -16,6 +17,7 @@ void qfs_changes_free(QfsChanges *changes) {
   g_ptr_array_unref(changes->records);
   g_array_unref(changes->chunks);
   g_ptr_array_unref(changes->intents);
+  g_ptr_array_unref(changes->references);
   g_free(changes);
 }
 
@@ -23,6 +25,7 @@ void qfs_changes_clear(QfsChanges *changes) {
   g_ptr_array_set_size(changes->records, 0);
   g_array_set_size(changes->chunks, 0);
   g_ptr_array_set_size(changes->intents, 0);
+  g_ptr_array_set_size(changes->references, 0);
 }
 
 guint qfs_changes_count(const QfsChanges *changes) {

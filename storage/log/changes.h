@@ -18,6 +18,9 @@ typedef struct {
   /* Decided multi-key transactions (QfsIntent). An element without records deletes the intent
    * with its id. */
   GPtrArray *intents;
+  /* Those elements of `records` (borrowed) whose tails the redo log replaces by a reference to the
+   * database (R9 in redo.h). */
+  GPtrArray *references;
 } QfsChanges;
 
 QfsChanges *qfs_changes_new(void);

@@ -35,6 +35,8 @@
 /* A copy of chunk data is logged as a record of this kind, followed by the data as the chunk file
  * stores it. Its only field is the data's location in the chunk file. */
 #define KIND_COPY 253
+/* This flag in a record's kind says that the tail is a reference (R9). */
+#define KIND_REFERENCE 256
 /* A sync marker is an entry with one empty copy, which earlier versions of quorumfs skip. Its
  * fields are the location 0, the number of synced bytes, and a hash of that number and the salt. */
 #define MARKER_BYTES (HEAD_BYTES + FIXED_BYTES)
@@ -190,11 +192,15 @@ static gsize repeated_bytes(const QfsRecord *last, const QfsRecord *record) {
              : 0;
 }
 
-static guint8 *put_record(QfsRedo *redo, guint8 *out, const QfsRecord *record) {
+static guint8 *put_record(QfsRedo *redo, guint8 *out, const QfsRecord *record,
+                          gboolean is_reference) {
   const QfsAttr *attr = &record->attr;
-  const gsize repeated = repeated_bytes(redo->last, record);
-  gsize tail_len;
-  const guint8 *tail = g_bytes_get_data(record->tail, &tail_len);
+  const gsize repeated = is_reference ? 0 : repeated_bytes(redo->last, record);
+  guint8 checksum[8];
+  gsize tail_len = sizeof checksum;
+  const guint8 *tail = is_reference ? checksum : g_bytes_get_data(record->tail, &tail_len);
+  if (is_reference)
+    qfs_put_u64(checksum, qfs_record_checksum(record));
   const guint64 wide[] = {record->timestamp,
                           record->seq,
                           attr->rdev,
@@ -209,7 +215,7 @@ static guint8 *put_record(QfsRedo *redo, guint8 *out, const QfsRecord *record) {
                           record->digest,
                           record->number,
                           record->birth};
-  const guint32 narrow[] = {(guint32)record->kind,
+  const guint32 narrow[] = {(guint32)record->kind | (is_reference ? KIND_REFERENCE : 0),
                             attr->mode,
                             attr->uid,
                             attr->gid,
@@ -227,7 +233,7 @@ static guint8 *put_record(QfsRedo *redo, guint8 *out, const QfsRecord *record) {
   out += narrow[5];
   if (tail_len > repeated)
     memcpy(out, tail + repeated, tail_len - repeated);
-  set_last(redo, record);
+  set_last(redo, is_reference ? NULL : record);
   return put_bytes(put_bytes(out + narrow[6], record->xattrs), record->spans);
 }
 
@@ -271,7 +277,7 @@ static guint8 *put_intent(QfsRedo *redo, guint8 *out, const QfsIntent *intent) {
   const guint64 wide[WIDE] = {intent->id, n};
   out = put_fixed(out, wide, KIND_INTENT);
   for (guint i = 0; i < n; i++)
-    out = put_record(redo, out, intent->records->pdata[i]);
+    out = put_record(redo, out, intent->records->pdata[i], FALSE);
   return out;
 }
 
@@ -392,7 +398,8 @@ gboolean qfs_redo_append(QfsRedo *redo, const QfsChanges *changes) {
   if (out == NULL)
     return FALSE;
   for (guint i = 0; i < changes->records->len; i++)
-    out = put_record(redo, out, changes->records->pdata[i]);
+    out = put_record(redo, out, changes->records->pdata[i],
+                     g_ptr_array_find(changes->references, changes->records->pdata[i], NULL));
   for (guint i = 0; i < changes->chunks->len; i++)
     out = put_chunk(out, &g_array_index(changes->chunks, QfsLocatedChunk, i));
   for (guint i = 0; i < changes->intents->len; i++)
@@ -527,6 +534,18 @@ static gboolean take_record(QfsRedo *redo, const guint8 **from, const guint8 *en
   return record != NULL && qfs_record_is_valid(record);
 }
 
+static gboolean take_reference(QfsRedo *redo, const guint8 **from, const guint8 *end,
+                               QfsChanges *out) {
+  QfsRecord *record = get_record(NULL, from, end);
+  set_last(redo, NULL);
+  if (record == NULL)
+    return FALSE;
+  record->kind = QFS_KIND_VALUE;
+  g_ptr_array_add(out->records, record);
+  g_ptr_array_add(out->references, record);
+  return qfs_record_is_valid(record) && g_bytes_get_size(record->tail) == sizeof(guint64);
+}
+
 static gboolean take_intent(QfsRedo *redo, const guint8 **from, const guint8 *end, GPtrArray *out) {
   QfsIntent *intent = qfs_intent_new(get_u64(*from), NULL);
   const guint64 n = get_u64(*from + 8);
@@ -560,6 +579,9 @@ static gboolean take_parts(QfsRedo *redo, const guint8 *from, const guint8 *end,
           qfs_chunk_file_read_verified(source->blocks, located, &source->failed);
       if (bytes == NULL && !BROKEN(storage_entry_without_bytes))
         return FALSE;
+    } else if (kind == (QFS_KIND_VALUE | KIND_REFERENCE)) {
+      if (!take_reference(redo, &from, end, out))
+        return FALSE;
     } else if (kind == KIND_INTENT ? !take_intent(redo, &from, end, out->intents)
                                    : !take_record(redo, &from, end, out->records)) {
       return FALSE;
@@ -573,8 +595,10 @@ static gboolean take_parts(QfsRedo *redo, const guint8 *from, const guint8 *end,
 static gboolean take_entry(QfsRedo *redo, const guint8 *entry, gsize len, ChunkSource *source,
                            QfsChanges *out) {
   const guint records = out->records->len, chunks = out->chunks->len, intents = out->intents->len;
+  const guint references = out->references->len;
   if (take_parts(redo, entry + HEAD_BYTES, entry + len, source, out))
     return TRUE;
+  g_ptr_array_set_size(out->references, (int)references);
   g_ptr_array_set_size(out->records, (int)records);
   g_array_set_size(out->chunks, chunks);
   g_ptr_array_set_size(out->intents, (int)intents);

@@ -43,6 +43,9 @@
  *      mirror, replica.db-mirror, which is never synced. A log with fewer valid entries than its
  *      mirror is corrupt too, and is repaired from the mirror. Without this, a node with one
  *      corrupt entry would have to be rebuilt, and two such nodes could stop the store.
+ *  R9. A historical version whose tail is that of the database's row of the original key is logged
+ *      without it, so that deleting a file does not log its bytes again. Its kind has the flag 256,
+ *      and its tail is the record's checksum. The row cannot change while the entry is valid (R1).
  *
  * The log is accessed through SQLite's default VFS, like the database.
  *
@@ -71,7 +74,8 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsRedo, qfs_redo_free)
 
 /* Reads the log entries that are valid for the checksum seed `salt`, appends their changes to
  * `changes`, and positions the log after the last of them. Chunk data is verified against the
- * chunk file `blocks`. A missing file counts as an empty log. Never changes the file. */
+ * chunk file `blocks`. A missing file counts as an empty log. The caller must restore the tails of
+ * changes->references (R9). Never changes the file. */
 QfsRedoState qfs_redo_load(QfsRedo *redo, guint64 salt, QfsChunkFile *blocks, QfsChanges *changes);
 /* Copies the entries that are missing or corrupt in the log from the mirror, and syncs the log. A
  * writer calls this before qfs_redo_load, with the same `salt`. Returns TRUE if any entry was

@@ -32,6 +32,11 @@
 #define BUFFER_DUE_BYTES (640 * 1024)
 #define BUFFER_DUE_STAGGER (96 * 1024)
 #define STAGGERED 5
+/* A shorter tail is logged faster than its row is found. */
+#define REFERENCE_MIN_BYTES 1024
+/* A tail that is logged as a reference counts with this fraction of its size towards the limits above,
+ * because the memtable holds it and the flush must write it. */
+#define REFERENCE_DIVISOR 8
 /* With less free disk space than this, the write buffer is not used. Up to 64 nodes may share
  * the disk, and buffered changes need space a second time when they are flushed. */
 #define BUFFER_MIN_FREE_BYTES (64u << 20)
@@ -148,7 +153,7 @@ static gboolean commit_in_sqlite(QfsWriteBuffer *self, gboolean durable, GError 
   qfs_memtable_clear(self->buffer);
   g_array_set_size(self->replaced, 0);
   self->buffer_change = (QfsBufferChange){0};
-  self->data_bytes = 0;
+  self->data_bytes = self->referenced_bytes = 0;
   check_disk_space(self);
   if (!self->has_buffer_space)
     qfs_redo_delete(self->redo);
@@ -222,9 +227,13 @@ static gboolean is_buffer_open(const QfsWriteBuffer *self) {
   return self->salt != 0 && self->has_buffer_space && !self->in_doubt;
 }
 
+static gsize buffer_bytes(const QfsWriteBuffer *self) {
+  return qfs_redo_size(self->redo) + self->referenced_bytes / REFERENCE_DIVISOR;
+}
+
 static gboolean fits_in_buffer(const QfsWriteBuffer *self) {
   return is_buffer_open(self) &&
-         qfs_redo_size(self->redo) + qfs_redo_entry_size(self->staged) <= BUFFER_MAX_BYTES &&
+         buffer_bytes(self) + qfs_redo_entry_size(self->staged) <= BUFFER_MAX_BYTES &&
          qfs_memtable_size(self->buffer) + qfs_changes_count(self->staged) <= BUFFER_MAX_RECORDS &&
          self->data_bytes <= DATA_MAX_BYTES;
 }
@@ -246,6 +255,9 @@ static gboolean sync_buffer(QfsWriteBuffer *self, GError **error) {
 
 static void put_in_buffer(QfsWriteBuffer *self, const QfsChanges *changes) {
   qfs_memtable_put(self->buffer, changes, self->replaced);
+  for (guint i = 0; i < changes->references->len; i++)
+    self->referenced_bytes +=
+        g_bytes_get_size(((const QfsRecord *)changes->references->pdata[i])->tail);
   for (guint i = 0; i < changes->chunks->len; i++)
     self->data_bytes +=
         qfs_location_length(g_array_index(changes->chunks, QfsLocatedChunk, i).location);
@@ -296,6 +308,21 @@ static void count(QfsBufferChange *change, QfsCounted old, const QfsRecord *reco
   change->value_bytes += (gint64)qfs_record_value_bytes(record) - (gint64)old.value_bytes;
 }
 
+/* Returns TRUE if `record` is a historical version that the tables still have under its original key. */
+static gboolean is_stored_as_original(QfsWriteBuffer *self, const QfsRecord *record) {
+  if (record->kind != QFS_KIND_VALUE || g_bytes_get_size(record->tail) < REFERENCE_MIN_BYTES)
+    return FALSE;
+  g_autofree char *key =
+      qfs_key_is_history(record->key) ? qfs_history_key_original(record->key, NULL) : NULL;
+  g_autoptr(QfsRecord) row = NULL;
+  if (key == NULL || !qfs_buffer_ops(self)->record_head(self->tables, key, &row, NULL) ||
+      row == NULL)
+    return FALSE;
+  return row->kind == record->kind && row->timestamp == record->timestamp &&
+         row->birth == record->birth && row->digest == record->digest &&
+         row->tail_offset == record->tail_offset;
+}
+
 static gboolean stage(QfsWriteBuffer *self, const QfsRecord *record, QfsApplyResult *out_result,
                       GError **error) {
   g_autoptr(QfsRecord) known = qfs_buffer_find(self, record->key);
@@ -309,6 +336,8 @@ static gboolean stage(QfsWriteBuffer *self, const QfsRecord *record, QfsApplyRes
   if (verdict.stores) {
     g_ptr_array_add(self->staged->records, qfs_record_ref(record));
     count(&self->staged_change, verdict.stored, record);
+    if (is_stored_as_original(self, record))
+      g_ptr_array_add(self->staged->references, (gpointer)record);
   }
   *out_result = verdict.result;
   /* Readers would still stumble over a corrupt row that is replaced only in the memtable. */
@@ -506,7 +535,7 @@ static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **er
   everything =
       everything || (self->low_on_space && qfs_connection_has_log(qfs_connection(self->tables)));
   const gboolean due =
-      everything || qfs_redo_size(self->redo) >= self->due || self->data_bytes >= self->data_due;
+      everything || buffer_bytes(self) >= self->due || self->data_bytes >= self->data_due;
   if (!due || flush(self, &local))
     return qfs_buffer_ops(self)->checkpoint(self->tables, everything, error);
   if (everything && g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE))

@@ -41,6 +41,7 @@ typedef struct {
   gsize due;     /* Size of the redo log, in bytes, at which a flush is due. */
   /* Bytes of buffered chunk data at which a flush is due, and the current amount. */
   gsize data_due, data_bytes;
+  gsize referenced_bytes; /* Size of the tails that the redo log has only references to. */
   gboolean
       has_buffer_space;  /* The disk had at least BUFFER_MIN_FREE_BYTES free at the last check. */
   gboolean low_on_space; /* The disk had less than LOW_SPACE_BYTES free at the last check. */

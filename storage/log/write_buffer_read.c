@@ -7,11 +7,47 @@
  */
 #include "storage/broken.h"
 #include "storage/log/write_buffer_private.h"
+#include "storage/record/checksum.h"
 #include "storage/record/expiry.h"
 #include "storage/sqlite/chunk.h"
 #include "storage/sqlite/meta.h"
+#include "storage/sqlite/page_checksum.h"
 
 #include <string.h>
+
+/* Gives a logged historical version the tail that it refers to (R9 in redo.h). If that row has become
+ * corrupt, the version becomes a placeholder, and is repaired like the row. */
+static gboolean resolve_reference(QfsWriteBuffer *self, QfsRecord **logged, GError **error) {
+  QfsRecord *record = *logged;
+  const guint8 *bytes = g_bytes_get_data(record->tail, NULL);
+  const guint64 checksum = (guint64)qfs_get_u32(bytes) << 32 | qfs_get_u32(bytes + 4);
+  g_autofree char *key = qfs_history_key_original(record->key, NULL);
+  g_autoptr(QfsRecord) row = NULL;
+  g_autoptr(GError) local = NULL;
+  if (key != NULL && !qfs_buffer_ops(self)->record_get(self->tables, key, &row, &local) &&
+      !g_error_matches(local, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW)) {
+    g_propagate_error(error, g_steal_pointer(&local));
+    return FALSE;
+  }
+  qfs_set_bytes(&record->tail, row != NULL ? g_bytes_ref(row->tail) : qfs_bytes_none());
+  if (!qfs_record_is_valid(record) || qfs_record_checksum(record) != checksum) {
+    *logged = qfs_record_new_placeholder(record->key, record->seq, record);
+    qfs_record_unref(record);
+  }
+  return TRUE;
+}
+
+static gboolean resolve_references(QfsWriteBuffer *self, QfsChanges *changes, GError **error) {
+  QfsRecord **records = (QfsRecord **)changes->records->pdata;
+  for (guint i = 0, next = 0; next < changes->references->len; i++)
+    if (records[i] == changes->references->pdata[next]) {
+      next++;
+      if (!resolve_reference(self, &records[i], error))
+        return FALSE;
+    }
+  g_ptr_array_set_size(changes->references, 0);
+  return TRUE;
+}
 
 gboolean qfs_buffer_load_log(QfsWriteBuffer *self, QfsRedo *redo, guint64 salt, QfsChanges *changes,
                              GError **error) {
@@ -20,9 +56,10 @@ gboolean qfs_buffer_load_log(QfsWriteBuffer *self, QfsRedo *redo, guint64 salt, 
   if (state == QFS_REDO_CORRUPT)
     return qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_CORRUPT, error,
                                     "the redo log is malformed: it has lost durable writes");
-  return state == QFS_REDO_LOADED ||
-         qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_IO, error,
-                                  "cannot read the redo log");
+  if (state != QFS_REDO_LOADED)
+    return qfs_connection_fail_with(qfs_connection(self->tables), QFS_REPLICA_ERROR_IO, error,
+                                    "cannot read the redo log");
+  return resolve_references(self, changes, error);
 }
 
 gboolean qfs_buffer_prepare_read(QfsWriteBuffer *self, GError **error) {

@@ -13,7 +13,7 @@
 G_STATIC_ASSERT(SAMPLE_RUNS *SAMPLE_RUN_BYTES <= PLAIN_MIN_BYTES);
 /* The plain bytes that the cache keeps alive. This exceeds the write buffers, which the nodes flush
  * at different times. */
-#define CACHE_BYTES (4u << 20)
+#define CACHE_BYTES (12u << 20)
 
 /* ---- Contexts ---- */
 

@@ -984,6 +984,88 @@ static void older_versions_lose_after_cache_evictions(Fixture *fixture, gconstpo
   fixture->replica->ops->rollback(fixture->replica);
 }
 
+/* ---- References to stored tails ---- */
+
+/* Deletes `key` as the store does, and returns the historical version. */
+static QfsRecord *move_to_history(Fixture *fixture, const QfsRecord *version) {
+  QfsRecord *entry = qfs_record_copy(version);
+  g_free(entry->key);
+  entry->key = qfs_history_key(version->key, 10);
+  entry->seq = 10;
+  g_autoptr(QfsRecord) tombstone = qfs_record_new_tombstone(version->key, 11);
+  tombstone->seq = 11;
+  begin(fixture->replica);
+  apply(fixture->replica, entry, FALSE);
+  apply(fixture->replica, tombstone, FALSE);
+  commit(fixture->replica);
+  return entry;
+}
+
+static goffset redo_bytes(const Fixture *fixture) {
+  g_autofree char *path = g_build_filename(fixture->dir, "replica.db-redo", NULL);
+  GStatBuf st;
+  return g_stat(path, &st) == 0 ? st.st_size : 0;
+}
+
+/* Stores a value in the tables, and leaves no redo log. */
+static QfsRecord *store_long_value(Fixture *fixture, char letter) {
+  g_autofree char *text = g_strnfill(30000, letter);
+  QfsRecord *version = value_of("key", 2, 2, text);
+  put(fixture->replica, version);
+  fixture_close(fixture);
+  fixture_open(fixture);
+  return version;
+}
+
+static void assert_entry_survives_crash(Fixture *fixture, const QfsRecord *entry) {
+  Fixture left = after_crash(fixture, -1);
+  g_autoptr(QfsReplica) reader = fixture_reader(&left);
+  g_autoptr(QfsRecord) read = get(reader, entry->key);
+  assert_same(read, entry);
+  g_clear_pointer(&reader, qfs_replica_close);
+  fixture_open(&left);
+  g_autoptr(QfsRecord) recovered = get(left.replica, entry->key);
+  g_autoptr(QfsRecord) tombstone = get(left.replica, "key");
+  assert_same(recovered, entry);
+  g_assert_false(qfs_record_exists(tombstone));
+  end_left(&left);
+}
+
+static void test_deletion_does_not_log_the_value_again(Fixture *fixture, gconstpointer data) {
+  g_autoptr(QfsRecord) version = store_long_value(fixture, 'a');
+  g_autoptr(QfsRecord) entry = move_to_history(fixture, version);
+  g_assert_cmpint(redo_bytes(fixture), >, 0);
+  g_assert_cmpint(redo_bytes(fixture), <, 1000);
+  assert_entry_survives_crash(fixture, entry);
+}
+
+static void test_replica_without_the_version_logs_it(Fixture *fixture, gconstpointer data) {
+  /* The replica has another value with the same timestamp. */
+  qfs_record_unref(store_long_value(fixture, 'a'));
+  g_autofree char *text = g_strnfill(30000, 'b');
+  g_autoptr(QfsRecord) version = value_of("key", 2, 2, text);
+  g_autoptr(QfsRecord) entry = move_to_history(fixture, version);
+  g_assert_cmpint(redo_bytes(fixture), >, 30000);
+  assert_entry_survives_crash(fixture, entry);
+}
+
+static void test_reference_to_corrupt_row_is_reported(Fixture *fixture, gconstpointer data) {
+  g_autoptr(QfsRecord) version = store_long_value(fixture, 'a');
+  g_autoptr(QfsRecord) entry = move_to_history(fixture, version);
+  Fixture left = after_crash(fixture, -1);
+  raw_sql(&left,
+          "UPDATE record SET data = CAST('b' || substr(data, 2) AS BLOB) WHERE name = 'key'");
+  fixture_open(&left);
+  g_autoptr(GError) error = NULL;
+  QfsRecord *record = NULL;
+  g_assert_false(left.replica->ops->record_get(left.replica, entry->key, &record, &error));
+  g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW);
+  put(left.replica, entry);
+  g_autoptr(QfsRecord) repaired = get(left.replica, entry->key);
+  assert_same(repaired, entry);
+  end_left(&left);
+}
+
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   fault_vfs_install();
@@ -1018,5 +1100,8 @@ int main(int argc, char **argv) {
   FRONT("durable-commits-survive-power-failures", durable_commits_survive_power_failures);
   FRONT("flush-does-not-change-query-results", flush_does_not_change_query_results);
   FRONT("concurrent-readers-miss-no-commit", concurrent_readers_miss_no_commit);
+  FRONT("deletion-does-not-log-the-value-again", test_deletion_does_not_log_the_value_again);
+  FRONT("replica-without-the-version-logs-it", test_replica_without_the_version_logs_it);
+  FRONT("reference-to-corrupt-row-is-reported", test_reference_to_corrupt_row_is_reported);
   return g_test_run();
 }

@@ -30,6 +30,8 @@
 #define PAUSE_US G_USEC_PER_SEC
 #define PAUSE_MAX_US (60 * G_USEC_PER_SEC)
 #define PAUSE_FACTOR 20
+/* Deletions count as paused after this time. */
+#define DELETIONS_PAUSE_US (250 * 1000)
 
 struct QfsSweep {
   guint64 id;
@@ -290,9 +292,14 @@ void qfs_sweep_want(QfsCoordinator *c, gboolean is_urgent) {
 static gboolean is_due(QfsCoordinator *c) {
   if (c->closing || (!c->history.sweep.is_wanted && !c->history.sweep.is_urgent))
     return FALSE;
-  if (c->history.sweep.is_urgent || c->env->now_us(c->env) >= c->history.sweep.at_us)
+  gint64 at_us = c->history.sweep.at_us;
+  /* A sweep makes each node flush its write buffer, for which deletions would have to wait. If it has
+   * only to count, it waits for them instead. The budget meanwhile relies on estimates. */
+  if (!c->history.sweep.has_garbage && c->history.sweep.trashed_us != 0)
+    at_us = MAX(at_us, c->history.sweep.trashed_us + DELETIONS_PAUSE_US);
+  if (c->history.sweep.is_urgent || c->env->now_us(c->env) >= at_us)
     return TRUE;
-  qfs_wake_at(c, c->history.sweep.at_us);
+  qfs_wake_at(c, at_us);
   return FALSE;
 }
 

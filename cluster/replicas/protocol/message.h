@@ -115,6 +115,9 @@ typedef struct {
   guint64 patch_seq;
   /* If the version is being written again, the sequence number of its first write. Otherwise 0. */
   guint64 first_seq;
+  /* The record is a trash entry, and the coordinator's next write is the tombstone of its file. The
+   * coordinator sends both in one message. Nodes ignore this field. */
+  gboolean awaits_tombstone;
   /* The record replaces a larger value. Like a deletion, it is stored even on a full disk. */
   gboolean makes_space;
 } QfsApplyMessage;

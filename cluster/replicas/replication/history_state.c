@@ -91,7 +91,8 @@ static void written(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data)
   }
 }
 
-static void write_at(QfsCoordinator *c, guint64 seq, GPtrArray *records) {
+static void write_at(QfsCoordinator *c, guint64 seq, GPtrArray *records,
+                     gboolean awaits_tombstone) {
   g_autofree guint64 *hashes = g_new(guint64, records->len);
   for (guint i = 0; i < records->len; i++) {
     QfsRecord *record = records->pdata[i];
@@ -115,17 +116,18 @@ static void write_at(QfsCoordinator *c, guint64 seq, GPtrArray *records) {
   /* A historical version takes the space that the replaced version frees. It is therefore
    * accepted on a full disk, so that deletions keep working. */
   message->apply.makes_space = TRUE;
+  message->apply.awaits_tombstone = awaits_tombstone;
   qfs_write_start(c, message, hashes, records->len, records->len > 1, NULL, NULL, written, NULL);
 }
 
 guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records) {
   const guint64 seq = qfs_next_seq(c);
-  write_at(c, seq, records);
+  write_at(c, seq, records, FALSE);
   return seq;
 }
 
-guint64 qfs_history_preserve_in_trash(QfsCoordinator *c, const QfsRecord *version,
-                                      QfsRecord *entry) {
+guint64 qfs_history_preserve_in_trash(QfsCoordinator *c, const QfsRecord *version, QfsRecord *entry,
+                                      gboolean awaits_tombstone) {
   /* An intent may carry a snapshot's version to nodes that lack its chunks. A power failure that
    * loses those chunks loses the snapshot too, but a trash entry would remain. One record therefore
    * serves both purposes only if the version is durable. */
@@ -144,8 +146,9 @@ guint64 qfs_history_preserve_in_trash(QfsCoordinator *c, const QfsRecord *versio
   g_free(entry->key);
   entry->key = qfs_history_key(version->key, until);
   g_ptr_array_add(records, qfs_record_ref(entry));
-  write_at(c, until, records);
+  write_at(c, until, records, awaits_tombstone);
   c->history.sweep.is_wanted = TRUE;
+  c->history.sweep.trashed_us = c->env->now_us(c->env);
   c->history.is_busy |= qfs_trash_add(c->history.trash, entry, is_needed);
   return until;
 }

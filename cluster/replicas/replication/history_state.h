@@ -146,6 +146,8 @@ typedef struct {
     /* Earliest time at which historical versions are collected again, unless a request waits for
      * the space. */
     gint64 at_us;
+    /* Time of the last addition to the trash, or 0. */
+    gint64 trashed_us;
     /* After a failure, historical versions are not collected again before this time. */
     gint64 failed_until_us;
     /* Large values that are waiting to be searched for unneeded chunks (QfsSweepCandidate). */
@@ -185,9 +187,10 @@ gboolean qfs_history_contains(const QfsCoordinator *c, guint64 birth, guint64 un
 void qfs_history_preserve(QfsCoordinator *c, const QfsRecord *version);
 /* Like qfs_history_preserve, for a version that goes to the trash. `entry` is a private copy of it that
  * is marked as a trash entry, and that the caller must not change afterwards. Stores the version only if a
- * snapshot needs it or the trash admits it. Returns the UNTIL of its trash entry, or 0. */
-guint64 qfs_history_preserve_in_trash(QfsCoordinator *c, const QfsRecord *version,
-                                      QfsRecord *entry);
+ * snapshot needs it or the trash admits it. Returns the UNTIL of its trash entry, or 0. With `awaits_tombstone`,
+ * the caller's next write must be that of the version's tombstone alone, and takes the entry along. */
+guint64 qfs_history_preserve_in_trash(QfsCoordinator *c, const QfsRecord *version, QfsRecord *entry,
+                                      gboolean awaits_tombstone);
 /* Returns TRUE if `record` is a trash entry, being written, on which no snapshot depends. */
 gboolean qfs_history_is_only_trash(const QfsCoordinator *c, const QfsRecord *record);
 /* Writes records under the internal keys that hold snapshots and historical versions, and

@@ -359,12 +359,16 @@ static void write_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
   send_obsolete(c, *seq);
 }
 
+/* Returns the nodes that lack the write and may be sent it now. */
+static QfsNodeSet ready_nodes(QfsCoordinator *c, const QfsReplicatedWrite *write) {
+  const QfsNodeSet reach = qfs_peers_in(c, PEER_TRUSTED) | qfs_peers_in(c, PEER_JOINING);
+  const QfsNodeSet lack =
+      qfs_write_targets(c, write) & reach & ~write->acked & ~write->outstanding & ~write->full;
+  return lack != 0 ? lack & ~qfs_write_prerequisites_missing(c, write) : 0;
+}
+
 static void write_send(QfsCoordinator *c, QfsReplicatedWrite *write) {
-  QfsNodeSet targets = qfs_write_targets(c, write);
-  QfsNodeSet reach = qfs_peers_in(c, PEER_TRUSTED) | qfs_peers_in(c, PEER_JOINING);
-  QfsNodeSet now = targets & reach & ~write->acked & ~write->outstanding & ~write->full;
-  if (now != 0)
-    now &= ~qfs_write_prerequisites_missing(c, write);
+  QfsNodeSet now = ready_nodes(c, write);
   write->outstanding |= now;
   for (; now != 0; now &= now - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(now) + 1];
@@ -373,6 +377,51 @@ static void write_send(QfsCoordinator *c, QfsReplicatedWrite *write) {
     sent->round = write->round;
     qfs_rpc_send(c, peer, message_for(c, write, peer->index), write_reply, sent);
   }
+}
+
+/* `data` is an array of two Sent. */
+static void pair_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  g_autofree Sent *sent = data;
+  write_reply(c, peer, reply, g_memdup2(&sent[0], sizeof *sent));
+  write_reply(c, peer, reply, g_memdup2(&sent[1], sizeof *sent));
+}
+
+/* Sends a trash entry and the tombstone that follows it in one message, which a node applies in one
+ * transaction. They remain two writes, so any other node, and any retry, gets them one by one. */
+static void send_pair(QfsCoordinator *c, QfsReplicatedWrite *entry, QfsReplicatedWrite *tombstone) {
+  QfsNodeSet now = ready_nodes(c, entry);
+  const QfsNodeSet acked = entry->acked;
+  entry->acked = now; /* The message itself supplies this prerequisite. */
+  now &= ready_nodes(c, tombstone);
+  entry->acked = acked;
+  entry->outstanding |= now;
+  tombstone->outstanding |= now;
+  g_autoptr(GPtrArray) records = qfs_records_new();
+  if (!BROKEN(tombstone_sent_without_trash_entry))
+    g_ptr_array_add(records, qfs_record_ref(entry->message->records->pdata[0]));
+  g_ptr_array_add(records, qfs_record_ref(tombstone->message->records->pdata[0]));
+  const Sent sent[] = {{entry->seq, entry->round}, {tombstone->seq, tombstone->round}};
+  for (; now != 0; now &= now - 1) {
+    QfsPeer *peer = &c->peer[__builtin_ctzll(now) + 1];
+    QfsMessage *message = message_for(c, tombstone, peer->index);
+    g_ptr_array_unref(message->records);
+    message->records = g_ptr_array_ref(records);
+    qfs_rpc_send(c, peer, message, pair_reply, g_memdup2(sent, sizeof sent));
+  }
+}
+
+/* Sends a new write, and before it the trash entry that has waited for it. */
+static void send_first_time(QfsCoordinator *c, QfsReplicatedWrite *write) {
+  QfsReplicatedWrite *entry = g_steal_pointer(&c->writes.waiting_entry);
+  if (entry != NULL) {
+    g_assert(write->n_hashes == 1 && write->hashes[0] == entry->hashes[0]);
+    send_pair(c, entry, write);
+    write_send(c, entry);
+  }
+  if (write->message->type == QFS_MESSAGE_APPLY && write->message->apply.awaits_tombstone)
+    c->writes.waiting_entry = write;
+  else
+    write_send(c, write);
 }
 
 QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, const guint64 *hashes,
@@ -408,7 +457,7 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
   c->sync_round.n_issued++;
   QFS_ANNOUNCE(write_sent, c, message);
   qfs_sync_round_schedule(c);
-  write_send(c, write);
+  send_first_time(c, write);
   /* Later transmissions of the record need no check for its patch (partial chunk write), because
    * they go only to nodes that have acknowledged the patch. */
   if (message->type == QFS_MESSAGE_APPLY)

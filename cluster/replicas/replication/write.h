@@ -133,6 +133,8 @@ typedef struct {
   /* TRUE if the copying of some records to a node is postponed until that node has stored the
      * writes that the records depend on. */
   gboolean has_deferred;
+  /* A trash entry that is sent together with the next write, in the same event, or NULL. */
+  QfsReplicatedWrite *waiting_entry;
 } QfsWrites;
 
 G_END_DECLS

@@ -29,7 +29,7 @@ static guint64 keep_deleted(QfsTransaction *t, const QfsTxnWrite *write) {
   QFS_ANNOUNCE(before_deletion, t->c);
   g_autoptr(QfsRecord) entry = qfs_record_copy(write->base);
   qfs_trash_entry_mark(entry, process, time_ns);
-  return qfs_history_preserve_in_trash(t->c, write->base, entry);
+  return qfs_history_preserve_in_trash(t->c, write->base, entry, t->txn.n_writes == 1);
 }
 
 /* Counts the write if it replaces a whole value. Returns TRUE if that value goes to the trash. */
@@ -46,7 +46,7 @@ static guint64 keep_value(QfsTransaction *t, const QfsRecord *value) {
   g_autoptr(QfsRecord) entry = qfs_record_copy(value);
   qfs_trash_entry_mark_replaced(entry, t->txn.ops->wall_ns(&t->txn));
   QFS_ANNOUNCE(before_deletion, t->c);
-  return qfs_history_preserve_in_trash(t->c, value, entry);
+  return qfs_history_preserve_in_trash(t->c, value, entry, FALSE);
 }
 
 /* Stores the replaced versions that snapshots or the trash need. This must happen before the new
