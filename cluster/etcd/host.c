@@ -41,8 +41,8 @@ static void step_parts(EtcdHost *host) {
   etcd_scrub_step(&host->scrub);
   if (has_joined(host))
     etcd_ownership_step(&host->ownership);
-  if ((!host->config->is_read_only || BROKEN(etcd_read_only_host_collects)) &&
-      (host->session.id == 0 || etcd_store_clock_is_known(&host->clock)))
+  if ((host->session.id == 0 || etcd_store_clock_is_known(&host->clock)) &&
+      (!host->config->is_read_only || BROKEN(etcd_read_only_host_collects)))
     etcd_collector_step(&host->collector, &host->space);
   etcd_trash_step(&host->trash,
                   !host->config->is_read_only && etcd_collector_is_on_duty(&host->collector));

@@ -231,7 +231,9 @@ static GBytes *decode_verified(const QfsLocatedChunk *located, GBytes *stored) {
 static GBytes *read_verified(QfsChunkFile *blocks, const QfsLocatedChunk *located,
                              gboolean as_stored, gboolean *out_failed) {
   GBytes *copy = g_hash_table_lookup(blocks->copies, &located->location);
-  g_autoptr(GBytes) plain = BROKEN(storage_copy_unused) ? NULL : decode_verified(located, copy);
+  if (BROKEN(storage_copy_unused))
+    copy = NULL;
+  g_autoptr(GBytes) plain = decode_verified(located, copy);
   g_autoptr(GBytes) stored =
       plain != NULL ? g_bytes_ref(copy) : read_stored(blocks, located->location, out_failed);
   if (plain == NULL && (plain = decode_verified(located, stored)) == NULL)

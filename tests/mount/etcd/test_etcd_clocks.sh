@@ -29,7 +29,7 @@ passes "the store stays healthy" "$QUORUMFS" status "$work/right"
 check_keys() { # WHEN HOST...
   local host key
   for host in "${@:2}"; do
-    is "$(ls "$work/$host" | xargs)" "by-fast by-right by-slow" "$1, the $host host lists all keys"
+    is "$(cd "$work/$host" && echo *)" "by-fast by-right by-slow" "$1, the $host host lists all keys"
     for key in by-fast by-right by-slow; do
       is "$(minutes_left "$work/$host/$key")" 30 "and $key has its time to live"
     done

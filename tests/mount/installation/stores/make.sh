@@ -20,7 +20,7 @@ mkdir -p mnt/a/b
 echo old | tee mnt/{small,deleted} >mnt/a/b/linked
 yes large | head -c 300000 >mnt/unnamed
 mv mnt/unnamed mnt/a/large
-seq 2000 >mnt/a/compressible
+yes compressible | head -c 5000 >mnt/a/compressible
 ln mnt/a/b/linked mnt/hard
 ln -s a/b mnt/soft
 setfattr -n user.colour -v blue mnt/small
@@ -35,7 +35,7 @@ cp -a killed closed
 
 "$quorumfs" mount -q -o store=killed mnt
 echo last | tee mnt/small >mnt/a/last
-seq 30000 >mnt/a/recent
+yes recent | head -c 150000 >mnt/a/recent
 describe mnt >killed.txt
 sync mnt/small
 kill -KILL "$(cat killed/lock)"
