@@ -16,6 +16,8 @@ typedef struct {
   gint64 wall_us;  /* The writer's wall-clock time at that moment. */
   gint64 revision; /* The writer had seen all questions up to this revision. */
   gboolean is_set; /* The writer had the store's time. */
+  /* The writer's EtcdEnv.clock_id, and its monotonic time when the sample was taken. */
+  guint64 clock_id, monotonic_us;
   /* The revision that wrote the sample, or 0 if there is none, and when the mirror received it. */
   gint64 written, seen_us;
 } Sample;
@@ -65,6 +67,8 @@ static Sample sample_of(const EtcdStoreClock *clock, guint64 session) {
   sample.wall_us = (gint64)etcd_read_number(&in);
   sample.revision = (gint64)etcd_read_number(&in);
   sample.is_set = etcd_read_number(&in) != 0;
+  sample.clock_id = etcd_read_number(&in);
+  sample.monotonic_us = etcd_read_number(&in) & G_MAXINT64 >> 2;
   /* The times must stay in range when they are converted to nanoseconds. */
   const gboolean is_valid = !in.is_damaged &&
                             (guint64)MAX(sample.time_us, sample.wall_us) < G_MAXINT64 / 2000 &&
@@ -74,10 +78,13 @@ static Sample sample_of(const EtcdStoreClock *clock, guint64 session) {
 
 static void write_sample(EtcdStoreClock *clock) {
   GByteArray *out = g_byte_array_new();
-  etcd_write_number(out, (guint64)MAX(monotonic_us(clock) + clock->offset_us, 0));
+  const gint64 now_us = monotonic_us(clock);
+  etcd_write_number(out, (guint64)MAX(now_us + clock->offset_us, 0));
   etcd_write_number(out, (guint64)MAX(wall_us(clock), 0));
   etcd_write_number(out, (guint64)mirror_of(clock)->applied);
   etcd_write_number(out, clock->is_set);
+  etcd_write_number(out, mirror_of(clock)->io->env->clock_id);
+  etcd_write_number(out, (guint64)now_us);
   EtcdTxn *txn = etcd_txn_new();
   etcd_session_guard(clock->session, txn);
   etcd_session_put(clock->session, txn->then, ETCD_CLOCKS, etcd_seal(out));
@@ -149,6 +156,8 @@ static void adjust(EtcdStoreClock *clock, const Sample *sample) {
 
 /* Corrects the offset without an answer (C3). */
 static void estimate(EtcdStoreClock *clock, const Sample *source) {
+  if (source->clock_id != 0 && source->clock_id == mirror_of(clock)->io->env->clock_id)
+    clock->offset_us = source->time_us - (gint64)source->monotonic_us;
   if (source->is_set && !BROKEN(etcd_unanswered_host_keeps_wall_clock))
     agree_with(clock, source, PERIOD_US + (gint64)clock->session->config->lease_s * G_USEC_PER_SEC);
 }

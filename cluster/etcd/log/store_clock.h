@@ -16,7 +16,8 @@
  * - C2. Every host that has the time answers a new session, because the oldest may have died.
  * - C3. If no host answers, for example after a crash of the only one, the new session uses the
  *   oldest session's periodic samples as bounds. They are at most a period and a lease apart, so a
- *   correct wall clock is kept and a wrong one is off by no more than that.
+ *   correct wall clock is kept and a wrong one is off by no more than that. A sample from the
+ *   same machine, as after a remount, gives the exact time instead.
  *
  * Threading: only the environment's thread (env.h) may call these functions, except that any thread
  * may call etcd_store_clock_now_ns. None of them blocks. Failed writes are repeated.

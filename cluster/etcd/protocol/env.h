@@ -38,6 +38,8 @@ typedef struct EtcdEnv EtcdEnv;
 struct EtcdEnv {
   /* Size limit for each of the host's two caches (keys and chunks). 0 selects the default. */
   gsize cache_bytes;
+  /* Identifies the monotonic clock. Hosts with the same number, unless it is 0, read the same time. */
+  guint64 clock_id;
 
   gint64 (*now_us)(EtcdEnv *env); /* Returns the monotonic time, like qfs_boottime_us. */
   gint64 (*wall_ns)(EtcdEnv *env);

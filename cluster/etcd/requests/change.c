@@ -15,7 +15,7 @@
 #define MISSES_MAX 3
 /* The limits of ETCD_GROWTH_RENEWAL. The slack allows for a counter that gains a digit, or for a
  * first deadline. */
-#define RENEWAL_BYTES_MAX 4096
+#define RENEWAL_BYTES_MAX 16384
 #define RENEWAL_SLACK_BYTES 64
 
 typedef struct {

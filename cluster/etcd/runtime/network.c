@@ -1,8 +1,10 @@
 /* network.c - implements the host's environment (env.h) with the etcd and S3 clients in client/. */
 #include "cluster/etcd/runtime/network.h"
+#include "storage/record/record.h"
 
 #include "cluster/etcd/host.h"
 
+#include <string.h>
 #include <time.h>
 
 static Network *network_of(EtcdEnv *env) {
@@ -11,6 +13,16 @@ static Network *network_of(EtcdEnv *env) {
 
 static gint64 env_now_us(EtcdEnv *env) {
   return qfs_boottime_us();
+}
+
+/* The monotonic clock starts at each boot, and has an offset in each time namespace. */
+static guint64 identify_clock(void) {
+  g_autofree char *boot = NULL, *offsets = NULL;
+  if (!g_file_get_contents("/proc/sys/kernel/random/boot_id", &boot, NULL, NULL))
+    return 0;
+  g_file_get_contents("/proc/self/timens_offsets", &offsets, NULL, NULL);
+  g_autofree char *both = g_strconcat(boot, offsets, NULL);
+  return qfs_digest(both, strlen(both));
 }
 
 static gint64 env_wall_ns(EtcdEnv *env) {
@@ -81,7 +93,8 @@ static gboolean add_bucket(Network *network, const QfsEngineConfig *config, GErr
 
 Network *network_new(const QfsEngineConfig *config, GError **error) {
   Network *network = g_new0(Network, 1);
-  network->env = (EtcdEnv){.now_us = env_now_us,
+  network->env = (EtcdEnv){.clock_id = identify_clock(),
+                           .now_us = env_now_us,
                            .wall_ns = env_wall_ns,
                            .txn = env_txn,
                            .watch = env_watch,

@@ -141,6 +141,20 @@ static void test_silent_hosts(void) {
   mount_skewed(site, 5000, 0);
 }
 
+static void test_remount_continues_exactly(void) {
+  g_autoptr(Site) site = site_at_noon();
+  Host *first = site_begin_mount(&site->live, MOUNT_LONG_LEASE, 0);
+  first->env.clock_id = 7;
+  site_run(site, 10000);
+  first->asleep_until_us = site->live.now_us + 5000 * MS;
+  /* This wall clock is too close to the right time to be recognized as wrong. */
+  Host *second = site_begin_mount(&site->live, 0, 15000);
+  second->env.clock_id = 7;
+  site_run(site, 1000);
+  g_assert_true(etcd_host_is_ready(second->product));
+  assert_lead(second, 0);
+}
+
 static void test_idle_hosts_write_rarely(void) {
   g_autoptr(Site) site = site_at_noon();
   for (guint i = 0; i < MACHINES_MAX; i++)
@@ -177,6 +191,7 @@ void clocks_add(void) {
   harness_add("/etcd/clocks/successor-continues-the-clock", test_successor_continues_the_clock);
   harness_add("/etcd/clocks/returning-host-adopts-a-restarted-clock",
               test_returning_host_adopts_a_restarted_clock);
+  harness_add("/etcd/clocks/remount-continues-exactly", test_remount_continues_exactly);
   harness_add("/etcd/clocks/silent-hosts", test_silent_hosts);
   harness_add("/etcd/clocks/idle-hosts-write-rarely", test_idle_hosts_write_rarely);
 }
