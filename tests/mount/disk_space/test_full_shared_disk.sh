@@ -74,7 +74,7 @@ count = 0
 try:
     while True:
         fd = os.open(f"{sys.argv[1]}/{sys.argv[2]}{count}", os.O_WRONLY | os.O_CREAT)
-        os.write(fd, os.urandom(3000))
+        os.write(fd, b"v" * 10 + os.urandom(2990))
         os.close(fd)
         count += 1
 except OSError as error:
