@@ -13,7 +13,7 @@
 
 typedef struct {
   gint64 time_us;  /* The store's time when the sample was taken. */
-  gint64 wall_us;  /* The writer's wall-clock time at that moment. */
+  gint64 wall_us;  /* The writer's wall-clock time then. */
   gint64 revision; /* The writer had seen all questions up to this revision. */
   gboolean is_set; /* The writer had the store's time. */
   /* The writer's EtcdEnv.clock_id, and its monotonic time when the sample was taken. */

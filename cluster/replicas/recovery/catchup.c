@@ -886,7 +886,7 @@ void qfs_catchup_consider(QfsCoordinator *c) {
       continue;
     if (qfs_repairs_follow_recovery(c) && !BROKEN(catchup_spreads_repairable_placeholder))
       /* A repair takes placeholders on a write quorum as proof that the corrupt write was
-       * acknowledged, and then gives up the intact previous version. Copying the placeholder of an
+       * acknowledged, and then discards the intact previous version. Copying the placeholder of an
        * interrupted write would create that proof. */
       continue;
     if (may_catch_up(c, i))

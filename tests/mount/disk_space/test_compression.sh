@@ -15,10 +15,10 @@ compressed() {
   for node in ${1:-1 2 3}; do total=$((total + $(sql "$node" "$query"))); done
   echo $total
 }
-settle() { within 60 is_durable && wait_for_tables; }
+await_durable() { within 60 is_durable && wait_for_tables; }
 is_intact() { drop_mount_caches "$mnt" && for copy in "$@"; do diff -r "$work/tree" "$mnt/$copy" || return; done; }
 ratio_is() { jq -e ".compression_ratio $1" "$mnt/.quorumfs/status.json" >/dev/null; }
-copy() { cp -r "$work/tree" "$mnt/$1" && settle; }
+copy() { cp -r "$work/tree" "$mnt/$1" && await_durable; }
 
 # ---- the setting ----
 mount_store nodes=3,compression=none,history=0 || exit 1
@@ -59,7 +59,7 @@ passes "compressed chunks survive a crash" is_intact packed recent
 unmount_store
 rm -r "$store/node-1"
 mount_store nodes=3 || exit 1
-within 120 is_up 1 && settle
+within 120 is_up 1 && await_durable
 passes "a rebuilt node compresses its copies" test "$(compressed 1)" -ge "$rows"
 unmount_store
 mount_store nodes=4 || exit 1

@@ -18,7 +18,7 @@ static void assert_lead(const Host *host, gint64 expected_ms) {
   g_assert_cmpint(ABS(lead_ms(host) - expected_ms), <=, ERROR_MS);
 }
 
-/* Mounts a host, and checks its time from the moment at which it is ready. */
+/* Mounts a host, and checks its time as soon as it is ready. */
 static Host *mount_skewed(Site *site, gint64 skew_ms, gint64 expected_lead_ms) {
   Host *host = site_begin_mount(&site->live, 0, skew_ms);
   while (!etcd_host_is_ready(host->product))

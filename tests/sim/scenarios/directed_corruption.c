@@ -762,8 +762,8 @@ static void corrupt_newest_chunk(Harness *harness, guint node) {
   mem_disk_corrupt_chunk(disk, newest);
 }
 
-/* Only `holders` receive a patch of a durable value before a crash, and it is corrupt on them. */
-static void check_corrupt_unacknowledged_patch(guint nodes, guint replicas, QfsNodeSet holders) {
+/* Only `receivers` receive a patch of a durable value before a crash, and it is corrupt on them. */
+static void check_corrupt_unacknowledged_patch(guint nodes, guint replicas, QfsNodeSet receivers) {
   Harness *harness = harness_new(nodes, replicas);
   g_autofree char *key = harness_key(harness, "key", qfs_set_all(replicas));
   g_autofree char *value = g_strnfill(SIZE, 'v');
@@ -773,8 +773,8 @@ static void check_corrupt_unacknowledged_patch(guint nodes, guint replicas, QfsN
   patch->flags = QFS_WRITE_PATCH;
   patch->offset = 100;
   for (guint i = 1; i <= nodes; i++)
-    harness_drop_requests(harness, i,
-                          qfs_set_has(holders, i) ? 0 : HARNESS_TYPE(APPLY) | HARNESS_TYPE(CHUNKS));
+    harness_drop_requests(
+        harness, i, qfs_set_has(receivers, i) ? 0 : HARNESS_TYPE(APPLY) | HARNESS_TYPE(CHUNKS));
   harness_submit(harness, patch);
   harness_run(harness, HARNESS_SECOND / 100);
   g_assert_false(harness_is_answered(patch));
@@ -782,7 +782,7 @@ static void check_corrupt_unacknowledged_patch(guint nodes, guint replicas, QfsN
   qfs_request_free(patch);
   for (guint i = 1; i <= nodes; i++) {
     harness_drop_requests(harness, i, 0);
-    if (qfs_set_has(holders, i))
+    if (qfs_set_has(receivers, i))
       corrupt_newest_chunk(harness, i);
   }
   harness_start(harness);
