@@ -66,19 +66,29 @@ guint qfs_trash_entry_rank(const QfsRecord *entry) {
   return rank;
 }
 
+/* Returns a number that is lowest for the entry to discard among the `count` entries of one kind. The
+ * owner of the newest entry pays for it if possible, so that no user can push out all files of another. */
+static guint worth_of(const QfsRecord *const *entries, guint count, guint i) {
+  guint newer = count - 1;
+  while (newer > i && entries[newer]->attr.uid != entries[i]->attr.uid)
+    newer--;
+  const guint tier = newer == count - 1 ? 0 : newer > i ? 1 : 2;
+  return tier * QFS_TRASH_RANKS + qfs_trash_entry_rank(entries[i]);
+}
+
 static QfsRecord *take_surplus_of_kind(GPtrArray *entries, gboolean is_replaced) {
-  guint count = 0, lowest = 0, newest = 0;
-  for (guint i = 0; i < entries->len; i++) {
-    if (qfs_trash_entry_is_replaced(entries->pdata[i]) != is_replaced)
-      continue;
-    /* An entry becomes a candidate only when a newer one follows it. */
-    if (count == 1 ||
-        qfs_trash_entry_rank(entries->pdata[newest]) < qfs_trash_entry_rank(entries->pdata[lowest]))
-      lowest = newest;
-    newest = i;
-    count++;
-  }
-  return count > QFS_TRASH_PER_NAME ? g_ptr_array_steal_index(entries, lowest) : NULL;
+  g_autofree const QfsRecord **alike = g_new(const QfsRecord *, entries->len);
+  guint count = 0, lowest = 0;
+  for (guint i = 0; i < entries->len; i++)
+    if (qfs_trash_entry_is_replaced(entries->pdata[i]) == is_replaced)
+      alike[count++] = entries->pdata[i];
+  if (count <= QFS_TRASH_PER_NAME)
+    return NULL;
+  for (guint i = 1; i < count - 1; i++)
+    if (worth_of(alike, count, i) < worth_of(alike, count, lowest))
+      lowest = i;
+  g_ptr_array_find(entries, alike[lowest], &lowest);
+  return g_ptr_array_steal_index(entries, lowest);
 }
 
 QfsRecord *qfs_trash_entry_take_surplus(GPtrArray *entries) {

@@ -49,8 +49,8 @@ gboolean qfs_trash_entry_is_replaced(const QfsRecord *entry);
  * under 0.1 s have rank 1. */
 guint qfs_trash_entry_rank(const QfsRecord *entry);
 /* Takes the entries of one name, oldest first. If those of one kind exceed QFS_TRASH_PER_NAME,
- * removes their oldest one of the lowest rank, but never their newest, and returns its reference.
- * Otherwise returns NULL. */
+ * removes their oldest one of the lowest rank, but never their newest, and returns its reference. It
+ * prefers the newest one's owner, and then any owner who has a newer entry. Otherwise returns NULL. */
 QfsRecord *qfs_trash_entry_take_surplus(GPtrArray *entries);
 
 G_END_DECLS

@@ -15,12 +15,15 @@
 #define SWEEP_PAUSE_US (2 * G_USEC_PER_SEC)
 #define PAUSE_PER_ENTRY_US 1000
 /* Deletions take space in etcd until the next compaction, which reduces the budget again. A cut
- * therefore leaves this fraction of the budget free. */
+ * therefore leaves this fraction of the budget free of entries. Losses may take half of it. */
 #define SLACK_DIVISOR 8
+/* One row can cause the deletion of an entry and that of a loss. */
+#define OPS_PER_ROW (2 * ETCD_TRASH_ENTRY_OPS)
 
 typedef struct {
   guint64 until;
   EtcdTrashSize size;
+  guint64 loss_bytes; /* The size of the loss that it is or would leave, or 0. */
 } Kept;
 
 /* The share of one directory in the result of QFS_SNAPSHOTS_USAGE. */
@@ -38,8 +41,9 @@ struct EtcdTrashSweep {
    * its EtcdTrashSize. */
   GPtrArray *namesakes;
   GHashTable *sizes;
-  EtcdTxn *batch; /* The deletions that have not been sent, or NULL. */
-  guint discards; /* How many entries of `batch` or `future` go for lack of space. */
+  QfsRecord *loss; /* The last deletion of the current name so far if it is a loss, or NULL. */
+  EtcdTxn *batch;  /* The deletions that have not been sent, or NULL. */
+  guint discards;  /* How many entries of `batch` or `future` go for lack of space. */
   EtcdFuture *future;
   gboolean has_failed;
   GArray *kept;
@@ -115,13 +119,36 @@ static void add_size(EtcdTrashSize *sum, EtcdTrashSize size) {
   sum->chunk_bytes += size.chunk_bytes;
 }
 
+/* ---- Losses ---- */
+
+/* Returns the size of the loss for `entry`, or 0 if it leaves none. The file of a hard link needs
+ * none, because the entry of the link remains and cannot be read. */
+static guint64 loss_bytes(const QfsRecord *entry) {
+  if (qfs_trash_entry_is_replaced(entry) || qfs_key_is_in(entry->key, QFS_LINK_DIR))
+    return 0;
+  return ENTRY_OVERHEAD_BYTES + strlen(entry->key);
+}
+
+/* Returns a new loss for `entry`, or NULL if it leaves none or etcd is full. */
+static QfsRecord *loss_new(const EtcdTrash *trash, const QfsRecord *entry) {
+  if (loss_bytes(entry) == 0 || loss_bytes(entry) > etcd_space_trash_budget(trash->space) ||
+      trash->space->usage.has_alarm)
+    return NULL;
+  QfsRecord *loss = qfs_record_new_tombstone(entry->key, entry->timestamp);
+  loss->seq = entry->seq;
+  loss->attr.ctime_ns = qfs_trash_entry_time(entry);
+  qfs_trash_entry_mark(loss, 0, loss->attr.ctime_ns);
+  return loss;
+}
+
 /* ---- Adding entries ---- */
 
 static gboolean admits(const EtcdTrash *trash, const GPtrArray *entries, const EtcdTxn *txn) {
   EtcdTrashSize size = {0};
   for (guint i = 0; i < entries->len; i++)
     add_size(&size, size_of(entries->pdata[i], TRUE, etcd_has_bucket(io_of(trash))));
-  return etcd_space_admits_trash(trash->space) && !exceeds_budget(trash, size) &&
+  const gboolean is_directory = ((const QfsRecord *)entries->pdata[0])->kind == QFS_KIND_DIRECTORY;
+  return (is_directory || etcd_space_admits_trash(trash->space)) && !exceeds_budget(trash, size) &&
          txn->then->len + entries->len * ETCD_TRASH_ENTRY_OPS <= ETCD_COMMIT_OPS_MAX;
 }
 
@@ -132,22 +159,27 @@ static void note_refusal(const EtcdTrash *trash, EtcdTxn *txn) {
     etcd_put(txn->then, ETCD_TRASH_REFUSED, etcd_counter_new((guint64)now_ns));
 }
 
+static void add_row(EtcdTrash *trash, QfsRecord *row, EtcdTxn *txn) {
+  row->seq = (guint64)mirror_of(trash)->applied + 1;
+  etcd_trash_row_put(txn->then, row, etcd_has_bucket(io_of(trash)));
+  /* A deletion never waits for credit, but using it up brings the next measurement forward. */
+  etcd_space_charge(trash->space, ETCD_GROWTH_DATA, size_of(row, FALSE, FALSE).bytes);
+}
+
 gboolean etcd_trash_add(EtcdTrash *trash, const GPtrArray *entries, gboolean may_grow,
                         EtcdTxn *txn) {
   if (entries->len == 0 || setting(trash, QFS_SETTING_HISTORY) == 0)
     return TRUE;
-  if (!may_grow || !admits(trash, entries, txn)) {
-    note_refusal(trash, txn);
-    return FALSE;
-  }
+  const gboolean is_admitted = may_grow && admits(trash, entries, txn);
   for (guint i = 0; i < entries->len; i++) {
-    QfsRecord *entry = entries->pdata[i];
-    entry->seq = (guint64)mirror_of(trash)->applied + 1;
-    etcd_trash_row_put(txn->then, entry, etcd_has_bucket(io_of(trash)));
-    /* A deletion never waits for credit, but using it up brings the next measurement forward. */
-    etcd_space_charge(trash->space, ETCD_GROWTH_DATA, size_of(entry, FALSE, FALSE).bytes);
+    g_autoptr(QfsRecord) row =
+        is_admitted ? qfs_record_ref(entries->pdata[i]) : loss_new(trash, entries->pdata[i]);
+    if (row != NULL && txn->then->len < ETCD_COMMIT_OPS_MAX)
+      add_row(trash, row, txn);
   }
-  return TRUE;
+  if (!is_admitted)
+    note_refusal(trash, txn);
+  return is_admitted;
 }
 
 /* ---- The summary ---- */
@@ -238,17 +270,51 @@ static GArray *batch_of(EtcdTrashSweep *sweep) {
   return sweep->batch->then;
 }
 
+static void count_row(EtcdTrashSweep *sweep, const QfsRecord *row, EtcdTrashSize size) {
+  const Kept kept = {row->seq, size, loss_bytes(row)};
+  g_array_append_val(sweep->kept, kept);
+  sweep->summary.entries += qfs_record_exists(row);
+  add_size(&sweep->summary.size, size);
+  sweep->oldest_ns = MIN(sweep->oldest_ns, qfs_trash_entry_time(row));
+}
+
+/* Counts or deletes the loss of the current name before the row `next`, which is NULL after the last row. */
+static void pass_loss(const EtcdTrash *trash, const QfsRecord *next) {
+  EtcdTrashSweep *sweep = trash->sweep;
+  const gboolean is_same_name =
+      sweep->loss != NULL && next != NULL && strcmp(sweep->loss->key, next->key) == 0;
+  if (sweep->loss == NULL || (is_same_name && qfs_trash_entry_is_replaced(next)))
+    return;
+  g_autoptr(QfsRecord) loss = g_steal_pointer(&sweep->loss);
+  if (is_same_name && !is_read_only(trash))
+    etcd_trash_row_delete(batch_of(sweep), loss);
+  else
+    count_row(sweep, loss, size_of(loss, FALSE, FALSE));
+}
+
+/* Deletes an entry for lack of space. etcd does not allow a transaction to delete a key that it
+ * puts, so only the next sweep can find the new loss redundant. */
+static void discard(const EtcdTrash *trash, const QfsRecord *entry) {
+  EtcdTrashSweep *sweep = trash->sweep;
+  g_autoptr(QfsRecord) loss = entry->seq > trash->cut.losses_until ? loss_new(trash, entry) : NULL;
+  sweep->discards++;
+  if (loss == NULL) {
+    etcd_trash_row_delete(batch_of(sweep), entry);
+    return;
+  }
+  etcd_trash_row_delete_data(batch_of(sweep), entry);
+  etcd_trash_row_put(batch_of(sweep), loss, FALSE);
+  count_row(sweep, loss, size_of(loss, FALSE, FALSE));
+}
+
 /* Counts the entries of the current name as kept. */
 static void end_name(EtcdTrashSweep *sweep) {
   guint64 bytes = 0;
   for (guint i = 0; i < sweep->namesakes->len; i++) {
     const QfsRecord *entry = sweep->namesakes->pdata[i];
-    const Kept kept = {entry->seq, *(EtcdTrashSize *)g_hash_table_lookup(sweep->sizes, entry)};
-    g_array_append_val(sweep->kept, kept);
-    sweep->summary.entries++;
-    add_size(&sweep->summary.size, kept.size);
-    sweep->oldest_ns = MIN(sweep->oldest_ns, qfs_trash_entry_time(entry));
-    bytes += kept.size.bytes;
+    const EtcdTrashSize *size = g_hash_table_lookup(sweep->sizes, entry);
+    count_row(sweep, entry, *size);
+    bytes += size->bytes;
   }
   if (sweep->usage != NULL)
     count_usage(sweep, bytes);
@@ -259,7 +325,7 @@ static void end_name(EtcdTrashSweep *sweep) {
 /* An entry that alone exceeds the budget cannot stay, so it does not displace any other. */
 static gboolean lacks_space(const EtcdTrash *trash, const QfsRecord *entry, gboolean in_bucket) {
   const gboolean is_cut =
-      entry->seq <= trash->cut.until ||
+      entry->seq <= (qfs_record_exists(entry) ? trash->cut.until : trash->cut.losses_until) ||
       (entry->seq <= trash->cut.chunks_until && !qfs_object_is_none(entry->object));
   return (is_cut || exceeds_budget(trash, size_of(entry, TRUE, in_bucket))) && !is_pinned(trash);
 }
@@ -306,12 +372,16 @@ static void judge(EtcdTrash *trash, const EtcdRow *row) {
   in_bucket |= etcd_has_bucket(io_of(trash));
   const gboolean is_over =
       entry->seq <= sweep->emptied_until || is_expired(trash, qfs_trash_entry_time(entry));
-  if (is_read_only(trash) || (!is_over && !lacks_space(trash, entry, in_bucket))) {
+  const gboolean stays = is_read_only(trash) || (!is_over && !lacks_space(trash, entry, in_bucket));
+  pass_loss(trash, entry);
+  if (stays && qfs_record_exists(entry))
     keep(trash, entry, in_bucket);
-    return;
-  }
-  sweep->discards += !is_over;
-  etcd_trash_row_delete(batch_of(sweep), entry);
+  else if (stays)
+    sweep->loss = g_steal_pointer(&entry);
+  else if (!is_over && qfs_record_exists(entry))
+    discard(trash, entry);
+  else
+    etcd_trash_row_delete(batch_of(sweep), entry);
 }
 
 static gint newest_first(gconstpointer a, gconstpointer b) {
@@ -326,18 +396,23 @@ static struct EtcdTrashCut choose_cut(const EtcdTrash *trash) {
   if (!exceeds_budget(trash, sweep->summary.size) || is_pinned(trash) || is_read_only(trash))
     return cut;
   guint64 budget = etcd_space_trash_budget(trash->space);
+  const guint64 loss_budget = budget / SLACK_DIVISOR / 2;
   if (sweep->summary.size.etcd_bytes > budget)
     budget -= budget / SLACK_DIVISOR;
   if (!BROKEN(etcd_trash_cut_in_name_order))
     g_array_sort(sweep->kept, newest_first);
   EtcdTrashSize size = {0};
-  for (guint i = 0; i < sweep->kept->len && cut.until == 0; i++) {
+  guint64 losses = 0;
+  for (guint i = 0; i < sweep->kept->len && cut.losses_until == 0; i++) {
     const Kept *kept = &g_array_index(sweep->kept, Kept, i);
     add_size(&size, kept->size);
     if (size.chunk_bytes > chunk_budget(trash) && cut.chunks_until == 0)
       cut.chunks_until = kept->until;
-    if (size.etcd_bytes > budget)
+    if (size.etcd_bytes > budget && cut.until == 0)
       cut.until = kept->until;
+    losses += cut.until != 0 ? kept->loss_bytes : 0;
+    if (losses > loss_budget)
+      cut.losses_until = kept->until;
   }
   return cut;
 }
@@ -348,6 +423,7 @@ static void sweep_free(EtcdTrashSweep *sweep) {
   etcd_scan_end(&sweep->scan);
   g_ptr_array_unref(sweep->namesakes);
   g_hash_table_unref(sweep->sizes);
+  qfs_record_unref(sweep->loss);
   etcd_txn_free(sweep->batch);
   etcd_drop(&sweep->future);
   g_array_unref(sweep->kept);
@@ -375,9 +451,9 @@ static gboolean is_due(const EtcdTrash *trash, gboolean is_on_duty) {
     return FALSE;
   if (trash->last.has_failed || (exceeds_budget(trash, summary->size) && !is_pinned(trash)))
     return TRUE;
-  return paused_us >= SWEEP_PAUSE_US + (gint64)summary->entries * PAUSE_PER_ENTRY_US &&
+  return paused_us >= SWEEP_PAUSE_US + (gint64)trash->last.rows * PAUSE_PER_ENTRY_US &&
          (mirror_of(trash)->head != trash->last.head ||
-          (summary->entries > 0 && is_expired(trash, trash->last.oldest_ns)));
+          (trash->last.rows > 0 && is_expired(trash, trash->last.oldest_ns)));
 }
 
 static void begin_sweep(EtcdTrash *trash) {
@@ -407,6 +483,7 @@ static void report_sweep(EtcdTrash *trash) {
   trash->last.summary = sweep->summary;
   trash->last.revision = io_of(trash)->revision;
   trash->last.head = sweep->head;
+  trash->last.rows = sweep->kept->len;
   trash->last.oldest_ns = sweep->oldest_ns;
   publish(trash, sweep->summary);
   if (sweep->usage == NULL)
@@ -420,6 +497,7 @@ static void report_sweep(EtcdTrash *trash) {
 }
 
 static void end_sweep(EtcdTrash *trash) {
+  pass_loss(trash, NULL);
   end_name(trash->sweep);
   trash->last.ended_us = etcd_now_us(io_of(trash));
   trash->last.has_failed = trash->sweep->has_failed;
@@ -450,7 +528,7 @@ void etcd_trash_step(EtcdTrash *trash, gboolean is_on_duty) {
   if (sweep == NULL || !await_deletion(trash))
     return;
   const EtcdRow *row;
-  while ((sweep->batch == NULL || sweep->batch->then->len + ETCD_TRASH_ENTRY_OPS <= ETCD_OPS_MAX) &&
+  while ((sweep->batch == NULL || sweep->batch->then->len + OPS_PER_ROW <= ETCD_OPS_MAX) &&
          (row = etcd_scan_next(&sweep->scan, io_of(trash))) != NULL)
     judge(trash, row);
   if (sweep->batch != NULL)

@@ -14,8 +14,13 @@
  *   deletes them. A pin on ETCD_TRASH_PIN suspends this rule, so that the files which `undelete` writes
  *   cannot displace those that it has yet to read.
  *
- * A sweep leaves its totals in ETCD_TRASH_SUMMARY, where the status of every host finds them. It only
- * deletes keys otherwise, which works even when etcd is full.
+ * A deleted file that is not admitted, or is discarded for lack of space, leaves a "loss" in the place
+ * of its entry. That is a marked tombstone, which shows `undelete` that the file is missing even after
+ * the name's own tombstone has been purged. A loss lasts like an entry, or until its name is deleted
+ * again. It counts towards the budget, but not as an entry.
+ *
+ * A sweep leaves its totals in ETCD_TRASH_SUMMARY, where the status of every host finds them. It
+ * writes no losses when etcd is full, so that its deletions still work then.
  *
  * Errors: a sweep in which a deletion has failed is repeated.
  *
@@ -66,15 +71,17 @@ typedef struct {
     gint64 since_us; /* The time of the last command that no sweep has completed, or 0. */
     gboolean empties;
   } command;
-  /* The next sweep discards all entries up to `until`, and those with chunks up to `chunks_until`. */
+  /* The next sweep discards all entries up to `until`, and those with chunks up to `chunks_until`.
+   * No losses remain up to `losses_until`. */
   struct EtcdTrashCut {
-    guint64 until, chunks_until;
+    guint64 until, chunks_until, losses_until;
   } cut;
   guint64 unpublished_discards;
   struct {
     EtcdTrashSummary summary;
     gint64 revision; /* The revision at which the sweep ended. */
     gint64 head;     /* The last commit that it is certain to have seen. */
+    guint64 rows;    /* The number of entries and losses. */
     gint64 oldest_ns, ended_us;
     gboolean has_failed;
   } last;
@@ -88,7 +95,8 @@ void etcd_trash_clear(EtcdTrash *trash);
 /* Adds `entries`, the marked records (QfsRecord) of one deletion or replacement, to the otherwise
  * complete commit `txn`, and sets their UNTIL. Adds none of them if the trash is disabled, if `may_grow`
  * is FALSE, or if they exceed the limits of the trash, of etcd or of a transaction. Returns FALSE if
- * they were left out although the trash is enabled. */
+ * they were left out although the trash is enabled, and then adds a loss unless etcd is full. Until
+ * then a directory is always admitted, because the entries below it cannot be found without it. */
 gboolean etcd_trash_add(EtcdTrash *trash, const GPtrArray *entries, gboolean may_grow,
                         EtcdTxn *txn);
 

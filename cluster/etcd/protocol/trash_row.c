@@ -35,6 +35,10 @@ void etcd_trash_row_put(GArray *ops, const QfsRecord *entry, gboolean in_bucket)
 
 void etcd_trash_row_delete(GArray *ops, const QfsRecord *entry) {
   etcd_delete(ops, etcd_trash_key(ETCD_TRASH, entry->key, entry->seq).text, NULL);
+  etcd_trash_row_delete_data(ops, entry);
+}
+
+void etcd_trash_row_delete_data(GArray *ops, const QfsRecord *entry) {
   if (!BROKEN(etcd_trash_tail_leaked))
     etcd_delete(ops, etcd_trash_key(ETCD_TRASH_TAILS, entry->key, entry->seq).text, NULL);
   if (!qfs_object_is_none(entry->object) && !BROKEN(etcd_trash_hold_leaked))

@@ -2,7 +2,7 @@
  *
  * An entry consists of a key in ETCD_TRASH, a key in ETCD_TRASH_TAILS if its inline data is stored
  * separately, and a key in ETCD_HOLDS if it has chunks. These keys are created together, never change,
- * and are deleted together.
+ * and are deleted together, except that a marked tombstone can replace the entry (gc/trash.h).
  *
  * The UNTIL of an entry is one more than the revision of its writer's mirror. It is therefore at most
  * the revision of its commit, and above the revisions of all changes on which that commit depends. The
@@ -36,6 +36,8 @@ EtcdKey etcd_hold_key(const QfsRecord *entry);
 void etcd_trash_row_put(GArray *ops, const QfsRecord *entry, gboolean in_bucket);
 /* Appends the operations that delete an entry. */
 void etcd_trash_row_delete(GArray *ops, const QfsRecord *entry);
+/* Like etcd_trash_row_delete, but leaves the key in ETCD_TRASH for the caller to overwrite. */
+void etcd_trash_row_delete_data(GArray *ops, const QfsRecord *entry);
 /* Decodes a row of ETCD_TRASH and returns a new reference, or NULL if it is corrupt. `tail` and
  * *out_is_whole are as for etcd_record_decode. Both outputs are optional. */
 QfsRecord *etcd_trash_row_decode(const EtcdRow *row, GBytes *tail, gboolean *out_is_whole,

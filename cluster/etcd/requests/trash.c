@@ -100,7 +100,8 @@ static void take_entry(Lookup *lookup, const EtcdReply *reply) {
     etcd_call_answer(&lookup->call, QFS_IO);
   } else if (qfs_record_is_link(entry)) {
     lookup->file = qfs_record_link_target(entry);
-  } else if (lookup->needs_replaced && !qfs_trash_entry_is_replaced(entry)) {
+  } else if (!qfs_record_exists(entry) ||
+             (lookup->needs_replaced && !qfs_trash_entry_is_replaced(entry))) {
     etcd_call_answer(&lookup->call, QFS_STALE);
   } else {
     lookup->entry = g_steal_pointer(&entry);

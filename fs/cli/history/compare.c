@@ -74,8 +74,8 @@ gint64 qfs_version_deadline(const QfsVersion *version) {
              : 0;
 }
 
-gboolean qfs_deadline_has_passed(gint64 deadline_ms) {
-  return qfs_expiry_is_due(deadline_ms, g_get_real_time() / 1000);
+gboolean qfs_deadline_has_passed(gint64 deadline_ms, gint64 skew_ms) {
+  return qfs_expiry_is_due(deadline_ms, g_get_real_time() / 1000 - skew_ms);
 }
 
 /* Returns the first offset from `at` that may hold data. */

@@ -47,8 +47,9 @@ char *qfs_version_xattr(const QfsVersion *version, const char *name);
 guint64 qfs_version_birth(const QfsVersion *version);
 /* Returns the deadline in milliseconds since 1970, or 0 if the file has none or does not exist. */
 gint64 qfs_version_deadline(const QfsVersion *version);
-/* Returns TRUE if `deadline_ms` is not 0 and no longer ahead. */
-gboolean qfs_deadline_has_passed(gint64 deadline_ms);
+/* Returns TRUE if `deadline_ms` is not 0 and no longer ahead of the store's clock, which is `skew_ms`
+ * behind the wall clock. */
+gboolean qfs_deadline_has_passed(gint64 deadline_ms, gint64 skew_ms);
 /* Returns TRUE if two times are equal to the nanosecond. */
 gboolean qfs_same_time(struct timespec a, struct timespec b);
 

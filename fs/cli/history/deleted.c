@@ -140,7 +140,10 @@ typedef struct {
 static void take_entry(const Listing *listing, const char *name, QfsRecord *entry) {
   if (home_of(listing->node, entry) == NULL)
     return;
-  const QfsDeleted *child = child_of(listing->node, name);
+  QfsDeleted *child = child_of(listing->node, name);
+  if (child->lost != NULL && !qfs_trash_entry_is_replaced(entry) &&
+      qfs_trash_entry_time(entry) >= qfs_trash_entry_time(child->lost))
+    qfs_record_unref(g_steal_pointer(&child->lost));
   GPtrArray *entries = qfs_trash_entry_is_replaced(entry) ? child->replaced : child->entries;
   g_ptr_array_add(entries, qfs_record_ref(entry));
   g_ptr_array_sort(entries, by_until);
@@ -179,6 +182,8 @@ static gboolean take_row(const Listing *listing, QfsRecord *row) {
   if (original != NULL) {
     if (qfs_record_is_trash_entry(row))
       take_entry(listing, name, row);
+    else if (qfs_trash_entry_remover(row) != 0 && home_of(listing->node, row) != NULL)
+      take_tombstone(listing, name, row); /* The trash in etcd has noted a lost file. */
   } else if (!qfs_record_exists(row)) {
     if (qfs_trash_entry_remover(row) != 0 && !is_inherited(listing, row))
       take_tombstone(listing, name, row);
@@ -355,7 +360,7 @@ static gboolean is_missing(const QfsDeleted *node) {
 
 const QfsRecord *qfs_deleted_last(QfsDeleted *top) {
   if (!is_directory(top->live))
-    return last_deletion(top);
+    return top->live != NULL ? qfs_deleted_entry(top, 1) : last_deletion(top);
   g_autoptr(GPtrArray) all = qfs_deleted_all(top);
   const QfsRecord *last[2] = {NULL}; /* Among the files without and with a deadline. */
   for (guint i = 0; i < all->len; i++) {

@@ -356,7 +356,7 @@ static gboolean take_deadline(Directory *dir, QfsFileCopy *spec) {
     g_mutex_unlock(&run->lock);
     return FALSE;
   }
-  const gboolean has_passed = qfs_deadline_has_passed(spec->deadline_ms);
+  const gboolean has_passed = qfs_deadline_has_passed(spec->deadline_ms, run->what->skew_ms);
   if (has_passed)
     count(run, path, ETIME);
   return !has_passed;

@@ -42,6 +42,7 @@ typedef struct {
   /* If not NULL, a file with a deadline is restored only at this path, and then gets that deadline or
    * fails with ETIME. Otherwise deadlines are ignored. */
   const char *named;
+  gint64 skew_ms; /* By how much the wall clock is ahead of the store's clock. */
   /* The paths passed to the callbacks are relative to the destination directory. */
   /* Reports a name that is skipped because it already exists in the destination. */
   void (*skipped)(const char *path, gpointer data);

@@ -200,7 +200,7 @@ G_NO_INLINE static int plan_file(const Planner *planner, const Place *place) {
     return spare(planner, place, planner->rollback->skipped);
   if (is_stranded(planner, place))
     return spare(planner, place, planner->rollback->kept);
-  if (qfs_deadline_has_passed(old_ms))
+  if (qfs_deadline_has_passed(old_ms, 0))
     return ETIME;
   const QfsDifference difference = has_both && (old_ms == 0 || old_ms == live_ms)
                                        ? qfs_version_compare(old, live)

@@ -9,6 +9,18 @@
 
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
 
+gint64 qfs_timeline_skew_ms(JsonObject *status) {
+  JsonNode *member = json_object_get_member(status, "hosts");
+  JsonArray *hosts =
+      member != NULL && JSON_NODE_HOLDS_ARRAY(member) ? json_node_get_array(member) : NULL;
+  for (guint i = 0; hosts != NULL && i < json_array_get_length(hosts); i++) {
+    JsonObject *host = json_array_get_object_element(hosts, i);
+    if (json_object_get_boolean_member(host, "this"))
+      return json_object_get_int_member_with_default(host, "clock_skew_ms", 0);
+  }
+  return 0;
+}
+
 /* ---- Selecting a version ---- */
 
 QfsWhere qfs_timeline_where(const CliHistory *history, const char *when) {
@@ -76,7 +88,7 @@ static gint by_seq(gconstpointer a, gconstpointer b) {
 static GArray *list_states(JsonObject *status, const QfsDeleted *node) {
   GArray *states = g_array_new(FALSE, FALSE, sizeof(State));
   g_array_set_clear_func(states, state_clear);
-  const gint64 now_s = g_get_real_time() / G_USEC_PER_SEC;
+  const gint64 now_s = (g_get_real_time() / 1000 - qfs_timeline_skew_ms(status)) / 1000;
   JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
   for (guint i = 0; i < json_array_get_length(snapshots); i++) {
     JsonObject *snapshot = json_array_get_object_element(snapshots, i);

@@ -43,5 +43,8 @@ GArray *qfs_timeline_rows(const CliHistory *history, int *out_status);
 const QfsTimelineRow *qfs_timeline_previous(const CliHistory *history, const GArray *rows);
 /* Reports that the path does not exist in the version `when`, with advice, and returns CLI_FAILED. */
 int qfs_timeline_fail_absent(const CliHistory *history, const char *when);
+/* Returns by how many milliseconds this host's wall clock is ahead of the store's clock, according to
+ * status.json. Only a store in etcd has a clock of its own. */
+gint64 qfs_timeline_skew_ms(JsonObject *status);
 
 G_END_DECLS

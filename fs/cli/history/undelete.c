@@ -25,6 +25,7 @@ typedef struct {
   const QfsRemoval *removal; /* What is restored from the trash, or NULL if `at` is used. */
   const QfsRecord *last;     /* The last deletion of that removal, or NULL with --all. */
   char *target;              /* Destination directory, to which the restored paths are relative. */
+  gint64 skew_ms;            /* By how much the wall clock is ahead of the store's clock. */
   gboolean ran_out_of_space;
   JsonArray *skipped; /* With --json, the paths that were skipped because they exist. */
 } Undelete;
@@ -62,7 +63,7 @@ static char *advise(const Undelete *u, const char *command) {
     return NULL;
   g_autofree char *path = qfs_shell_word(u->history.path), *at = qfs_shell_word(row->at);
   g_auto(QfsVersion) version = qfs_timeline_find(&u->history, row->at);
-  if (qfs_deadline_has_passed(qfs_version_deadline(&version)))
+  if (qfs_deadline_has_passed(qfs_version_deadline(&version), u->skew_ms))
     return g_strdup_printf("its last version has expired; with a directory for DIR, 'quorumfs "
                            "undelete --at %s --into DIR %s' "
                            "copies its bytes",
@@ -243,6 +244,7 @@ static int restore(Undelete *u) {
                            .nodes = u->removal != NULL ? u->removal->nodes : NULL,
                            .trash = trash,
                            .named = u->into == NULL ? u->history.key : NULL,
+                           .skew_ms = u->skew_ms,
                            .skipped = report_skipped,
                            .failed = report_failed,
                            .restored = report_restored,
@@ -342,6 +344,7 @@ static int use_trash(Undelete *u) {
   g_autoptr(QfsDeleted) top = status != NULL ? qfs_deleted_load(&u->history, TRUE) : NULL;
   if (top == NULL)
     return CLI_FAILED;
+  u->skew_ms = qfs_timeline_skew_ms(status);
   return u->list ? cli_undelete_list(&u->history, top, u->json) : restore_deleted(u, top, status);
 }
 

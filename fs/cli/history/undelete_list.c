@@ -4,9 +4,11 @@
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
 
-/* Returns the size in bytes, or -1 for a directory and for a hard link whose file is gone. */
+/* Returns the size in bytes, or -1 for a directory and for an entry that cannot be read. That is a
+ * hard link whose file is gone, or a file in etcd whose chunks were written after the entry. */
 static gint64 size_of(const CliHistory *history, const QfsDeleted *node, const QfsRecord *entry) {
-  if (!qfs_record_is_link(entry))
+  const gboolean has_chunks = entry->kind == QFS_KIND_VALUE && entry->tail_offset > 0;
+  if (!qfs_record_is_link(entry) && !(history->is_multihost && has_chunks))
     return entry->kind == QFS_KIND_DIRECTORY ? -1 : (gint64)entry->attr.size;
   g_autofree char *source = qfs_deleted_source(node, entry),
                   *path = g_build_filename(QFS_AT_NAME, source, node->name, NULL);
@@ -32,6 +34,8 @@ static JsonObject *describe(const CliHistory *history, const QfsDeleted *node, g
     json_object_set_null_member(object, "size");
   json_object_set_boolean_member(object, "replaced", qfs_trash_entry_is_replaced(entry));
   json_object_set_boolean_member(object, "exists", node->live != NULL);
+  json_object_set_boolean_member(object, "readable",
+                                 size >= 0 || entry->kind == QFS_KIND_DIRECTORY);
   return object;
 }
 
@@ -46,9 +50,10 @@ static void append_row(GString *table, JsonObject *entry) {
                          json_object_get_string_member(entry, "deleted"), size,
                          cli_number(entry, "entry"), path,
                          json_object_get_boolean_member(entry, "directory") ? "/" : "",
-                         json_object_get_boolean_member(entry, "replaced") ? "  (overwritten)"
-                         : json_object_get_boolean_member(entry, "exists") ? "  (name in use)"
-                                                                           : "");
+                         !json_object_get_boolean_member(entry, "readable")  ? "  (unreadable)"
+                         : json_object_get_boolean_member(entry, "replaced") ? "  (overwritten)"
+                         : json_object_get_boolean_member(entry, "exists")   ? "  (name in use)"
+                                                                             : "");
 }
 
 int cli_undelete_list(const CliHistory *history, QfsDeleted *top, gboolean json) {

@@ -68,7 +68,45 @@ remove_object "$(find_objects -size +100k -size -300k)"
 has "$("$QUORUMFS" scrub "$b")" "1 unrecoverable in old file versions that exist only in the trash" "scrub finds a missing blob of the trash"
 cp "$work/large" "$b/too-large" && rm "$b/too-large"
 has "$("$QUORUMFS" status "$b")" "files not kept for lack of space" "status reports a file that exceeds history_size"
+
+# ---- missing files are reported without their tombstones ----
+"$QUORUMFS" config "$b" tombstone_grace=1s >/dev/null 2>&1
+mkdir "$b/partial" && echo small >"$b/partial/small" && cp "$work/large" "$b/partial/large" && rm -r "$b/partial"
+for name in reused shrunk; do echo old >"$b/$name" && rm "$b/$name" && cp "$work/large" "$b/$name" && rm "$b/$name"; done
+echo new >"$b/shrunk" && rm "$b/shrunk"
+has_no_tombstones() { "$QUORUMFS" gc "$b" >/dev/null 2>&1 && [ "$(count_keys fs/t)" = 0 ]; }
+within 120 has_no_tombstones
+is $? 0 "the tombstones are purged"
+output=$("$QUORUMFS" undelete "$b/partial" 2>&1)
+is "$? $(ls "$b/partial")" "1 small" "undelete restores a part of a tree, and fails"
+has "$output" "partial/large: no longer in the trash" "it names the file that was not kept"
+fails_with 1 "its last version is not in the trash" "an older file is not taken for one that was not kept" \
+  "$QUORUMFS" undelete "$b/reused"
+passes "--entry selects the older file" "$QUORUMFS" undelete --entry 1 "$b/reused"
+passes "a later file that was kept returns" "$QUORUMFS" undelete "$b/shrunk"
+is "$(cat "$b/reused" "$b/shrunk")" $'old\nnew' "both have the right content"
+
+# ---- a write through an old descriptor ----
+mkdir "$b/open"
+for name in intact put removed; do head -c 200000 "$work/large" >"$b/open/$name"; done
+exec 3<>"$b/open/put" 4<>"$b/open/removed"
+"$QUORUMFS" put -q "$b/open/put" new && rm "$b/open/removed" "$b/open/intact"
+echo x >&3 && echo x >&4
+exec 3>&- 4>&-
+is "$("$QUORUMFS" undelete --list --json "$b/open" | jq -c '[.entries[].readable]')" "[true,false,false]" \
+  "--list --json shows which entries can be read"
+has "$("$QUORUMFS" undelete --list "$b/open")" "open/removed  (unreadable)" "--list marks an unreadable entry"
+
 has "$("$QUORUMFS" gc --history "$b" 2>&1)" "emptied the trash" "gc --history empties the trash"
 is "$(count_keys data/t) $(host_status b .trash_bytes)" "0 0" "no entry is left"
+
+# ---- a host whose wall clock is an hour ahead ----
+printf '%-31d\n' 3600 >"$work/offset"
+shim=$(dirname "$QUORUMFS")/tests/lib/clockjump.so
+QFS_CLOCK=$work/offset LD_PRELOAD=$shim mount_host c || exit 1
+"$QUORUMFS" put -q --ttl 30m "$b/lease" owner && rm "$b/lease"
+passes "undelete compares a deadline with the store's clock" \
+  env QFS_CLOCK="$work/offset" LD_PRELOAD="$shim" "$QUORUMFS" undelete "$work/c/lease"
+unmount_host c
 unmount_host b
 finish

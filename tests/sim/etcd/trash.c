@@ -78,15 +78,15 @@ static GPtrArray *list_entries(Site *site, Host *host, guint64 directory) {
 }
 
 /* Reads an entry, checks that it has the bytes of site_put, and appends "NAME:SIZE" to `text`. */
-static void describe_entry(Site *site, Host *host, const char *history_key, GString *text) {
+static void describe_entry(Site *site, Host *host, const QfsRecord *entry, GString *text) {
   guint64 until;
-  g_autofree char *key = qfs_history_key_original(history_key, &until);
+  g_autofree char *key = qfs_history_key_original(entry->key, &until);
   g_autoptr(QfsRequest) get = request_new(QFS_REQUEST_GET, key),
                         read = request_new(QFS_REQUEST_READ, NULL);
   get->snapshot = read->snapshot = QFS_SNAPSHOT_TRASH | until;
   g_string_append_printf(text, "%s%s:", text->len > 0 ? " " : "", key);
   if (site_submit(site, host, get) == QFS_STALE) {
-    g_string_append(text, "stale");
+    g_string_append(text, qfs_record_exists(entry) ? "stale" : "lost");
     return;
   }
   ASSERT_OK(get->status);
@@ -103,7 +103,7 @@ static void assert_trash(Site *site, Host *host, const char *expected) {
   g_autoptr(GPtrArray) entries = list_entries(site, host, QFS_ROOT_NUMBER);
   g_autoptr(GString) text = g_string_new(NULL);
   for (guint i = 0; i < entries->len; i++)
-    describe_entry(site, host, ((QfsRecord *)entries->pdata[i])->key, text);
+    describe_entry(site, host, entries->pdata[i], text);
   g_assert_cmpstr(text->str, ==, expected);
 }
 
@@ -234,13 +234,31 @@ static void test_oldest_large_files_go_first(void) {
   put_and_remove(site, host, "c", SITE_LARGE_BYTES);
   put_and_remove(site, host, "huge", 3 * SITE_LARGE_BYTES);
   site_run(site, SWEPT_MS);
-  assert_trash(site, host, "a:196608 b:196608 c:196608 small:1");
+  assert_trash(site, host, "a:196608 b:196608 c:196608 huge:lost small:1");
   command(site, host, QFS_SNAPSHOTS_RELEASE, QFS_SNAPSHOT_TRASH);
   site_run(site, SWEPT_MS);
-  assert_trash(site, host, "b:196608 c:196608 small:1");
+  assert_trash(site, host, "a:lost b:196608 c:196608 huge:lost small:1");
+  g_assert_cmpuint(status_of(host).entries, ==, 3);
   g_assert_cmpuint(status_of(host).discarded, ==, 1);
   g_assert_cmpuint(status_of(host).not_kept, ==, 1);
   g_assert_cmpuint(status_of(collector).not_kept_ms, >, 0);
+}
+
+static void test_loss_lasts_like_an_entry(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = mount_with_trash(site, 0);
+  configure(site, host, QFS_SETTING_HISTORY_SIZE, SITE_LARGE_BYTES - 1);
+  put_and_remove(site, host, "again", SITE_LARGE_BYTES);
+  put_and_remove(site, host, "again", 1);
+  for (guint i = 0; i < 5; i++)
+    put_and_remove(site, host, "often", i == 0 ? 1 : SITE_LARGE_BYTES);
+  site_run(site, SWEPT_MS);
+  assert_trash(site, host, "again:1 often:1 often:lost");
+  put_and_remove(site, host, "last", SITE_LARGE_BYTES);
+  site_run(site, HISTORY_S * 1000 - SWEPT_MS / 2);
+  assert_trash(site, host, "last:lost");
+  site_run(site, 2 * SWEPT_MS);
+  assert_nothing_is_left(site);
 }
 
 static void test_takes_a_share_of_etcd(void) {
@@ -256,6 +274,7 @@ static void test_takes_a_share_of_etcd(void) {
   const QfsTrashStatus status = status_of(host);
   g_assert_cmpuint(status.not_kept, ==, 0);
   g_assert_cmpuint(count_keys(site, ETCD_TRASH_TAILS), ==, status.entries);
+  g_assert_cmpuint(count_keys(site, ETCD_TRASH), ==, status.entries + status.discarded);
   g_assert_cmpuint(status.entries * MEDIUM_BYTES, <=, LIMIT_BYTES / 5);
   g_assert_cmpuint(status.entries * MEDIUM_BYTES, >=, LIMIT_BYTES / 10);
   g_assert_cmpuint(status.entries + status.discarded, ==, LIMIT_BYTES / 3 / MEDIUM_BYTES);
@@ -271,8 +290,13 @@ static void test_half_full_etcd_keeps_nothing(void) {
   }
   site_run(site, SWEPT_MS);
   ASSERT_OK(site_remove(site, host, "0"));
-  assert_trash(site, host, "");
+  assert_trash(site, host, "0:lost");
   g_assert_true(status_of(host).is_suspended);
+  qfs_record_unref(make_directory(site, host, "directory"));
+  ASSERT_OK(site_remove(site, host, "directory"));
+  g_autoptr(GPtrArray) entries = list_entries(site, host, QFS_ROOT_NUMBER);
+  g_assert_cmpuint(entries->len, ==, 2);
+  g_assert_cmpint(((QfsRecord *)entries->pdata[1])->kind, ==, QFS_KIND_DIRECTORY);
   g_assert_cmpuint(status_of(host).not_kept, ==, 1);
 }
 
@@ -283,7 +307,7 @@ static void test_entry_never_fails_a_deletion(void) {
   site->live.server->put_bytes_max = MEDIUM_BYTES;
   ASSERT_OK(site_remove(site, host, "medium"));
   put_and_remove(site, host, "small", 1);
-  assert_trash(site, host, "small:1");
+  assert_trash(site, host, "medium:lost small:1");
   g_assert_cmpuint(status_of(host).not_kept, ==, 1);
 }
 
@@ -297,6 +321,7 @@ void trash_add(void) {
               test_new_directory_inherits_no_entries);
   harness_add("/etcd/trash/any-host-empties-it", test_any_host_empties_it);
   harness_add("/etcd/trash/oldest-large-files-go-first", test_oldest_large_files_go_first);
+  harness_add("/etcd/trash/loss-lasts-like-an-entry", test_loss_lasts_like_an_entry);
   harness_add("/etcd/trash/takes-a-share-of-etcd", test_takes_a_share_of_etcd);
   harness_add("/etcd/trash/half-full-etcd-keeps-nothing", test_half_full_etcd_keeps_nothing);
   harness_add("/etcd/trash/entry-never-fails-a-deletion", test_entry_never_fails_a_deletion);

@@ -146,6 +146,22 @@ static void test_name_keeps_newest_and_longest_lived(void) {
   harness_free(harness);
 }
 
+static void test_owner_displaces_own_entries(void) {
+  Harness *harness = harness_with_trash();
+  for (char value[] = "a"; value[0] <= 'f'; value[0]++) {
+    const gboolean is_intruder = value[0] > 'c';
+    QfsRequest *request = harness_put_request("name", value);
+    request->attr.uid = is_intruder ? 1001 : 1000;
+    request->attr.btime_ns = request->now_ns =
+        now_ns(harness) - (gint64)is_intruder * 100 * HARNESS_SECOND * 1000;
+    g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
+    unlink_key(harness, "name");
+  }
+  settle(harness);
+  assert_trash(harness, "name", "bcf");
+  harness_free(harness);
+}
+
 static void test_temporary_files_yield_first(void) {
   Harness *harness = harness_with_trash();
   g_autofree char *value = g_strnfill(SIZE, 'v'), *wanted = harness_child_key("dir", "wanted");
@@ -450,6 +466,7 @@ void directed_trash_add(void) {
   harness_add("/trash/file-changes-after-it-loses-a-name", test_file_changes_after_it_loses_a_name);
   harness_add("/trash/name-keeps-newest-and-longest-lived",
               test_name_keeps_newest_and_longest_lived);
+  harness_add("/trash/owner-displaces-own-entries", test_owner_displaces_own_entries);
   harness_add("/trash/temporary-files-yield-first", test_temporary_files_yield_first);
   harness_add("/trash/entry-expires-by-uptime", test_entry_expires_by_uptime);
 }
