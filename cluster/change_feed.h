@@ -3,7 +3,7 @@
  *
  * The coordinator pushes changes into the feed one at a time. The first thread that calls
  * qfs_change_feed_deliver passes them to the watcher in the same order. The rules in
- * cluster/files/ decide which changes there are, and fs/control/events.h consumes them.
+ * cluster/rules/ decide which changes there are, and fs/control/events.h consumes them.
  *
  * Invariants:
  * - W1. The watcher is called once per change, in the order of acknowledgement. Calls never
@@ -17,8 +17,6 @@
 #pragma once
 
 #include "storage/record/record.h"
-
-G_BEGIN_DECLS
 
 typedef enum {
   QFS_CHANGE_NONE, /* The change is not reported to watchers. */
@@ -71,5 +69,3 @@ void qfs_change_feed_watch(QfsChangeFeed *feed, QfsChangeFunc func, gpointer use
 gboolean qfs_change_feed_push(QfsChangeFeed *feed, const QfsChange *change);
 /* Calls the watcher for every queued change. Blocks while another thread is delivering. */
 void qfs_change_feed_deliver(QfsChangeFeed *feed);
-
-G_END_DECLS

@@ -14,15 +14,13 @@
 #pragma once
 
 #include "cluster/change_feed.h"
-#include "cluster/replicas/protocol/link_faults.h"
-#include "cluster/replicas/protocol/message.h"
-#include "cluster/replicas/recovery/progress.h"
-#include "cluster/replicas/runtime/reader_pool.h"
+#include "cluster/embedded/protocol/link_faults.h"
+#include "cluster/embedded/protocol/message.h"
+#include "cluster/embedded/recovery/progress.h"
+#include "cluster/embedded/runtime/reader_pool.h"
 #include "cluster/request.h"
 #include "cluster/retention.h"
 #include "cluster/settings.h"
-
-G_BEGIN_DECLS
 
 typedef struct {
   char *store;    /* Directory that contains the store. */
@@ -418,5 +416,3 @@ static inline guint64 qfs_engine_setting(QfsEngine *engine, QfsSetting setting) 
   const QfsSettings settings = qfs_engine_settings(engine);
   return qfs_settings_get(&settings, setting);
 }
-
-G_END_DECLS

@@ -1,7 +1,7 @@
 /* kv.h - transactions on ordered keys: the interface between the file system rules and an
  * engine.
  *
- * A rule (cluster/files/) is a function that defines what a request means. It reads through a
+ * A rule (cluster/rules/) is a function that defines what a request means. It reads through a
  * transaction and leaves its decision there: the records to write, the events for watchers, and
  * the answer. The engine applies the whole decision or none of it. Rules know nothing about
  * nodes, locks or messages, and engines know nothing about operations such as rename.
@@ -9,7 +9,7 @@
  * A rule never waits. If the engine cannot answer a query immediately, the query returns FALSE
  * and the rule returns without changing anything. The engine runs the rule again from the start
  * when it has the answer, and whenever an earlier answer has become outdated. An engine can
- * therefore lock what the rule reads (replicas/requests/transaction.c) or validate it at commit
+ * therefore lock what the rule reads (embedded/requests/transaction.c) or validate it at commit
  * time (etcd/requests/transaction.c). Source: the retry loop of FoundationDB's transactions.
  *
  * An engine guarantees:
@@ -50,8 +50,6 @@
 #include "cluster/change_feed.h"
 #include "cluster/layout.h"
 #include "cluster/request.h"
-
-G_BEGIN_DECLS
 
 /* A transaction reads at most two names and the two files that they link to. */
 #define QFS_TXN_KEYS_MAX 4
@@ -136,7 +134,7 @@ struct QfsTxn {
   guint64 superseded_by, offset;
 };
 
-/* ---- Functions for the code that decides requests (cluster/files/) ---- */
+/* ---- Functions for the code that decides requests (cluster/rules/) ---- */
 
 /* Reads the newest version of one key. Returns FALSE if the engine cannot answer yet. */
 static inline gboolean qfs_txn_get(QfsTxn *txn, const char *key, const QfsRecord **out) {
@@ -180,5 +178,3 @@ gboolean qfs_txn_drops_object(const QfsTxn *txn, guint i);
 static inline gint64 qfs_txn_store_ns(QfsTxn *txn) {
   return txn->ops->store_ns != NULL ? txn->ops->store_ns(txn) : txn->ops->wall_ns(txn);
 }
-
-G_END_DECLS

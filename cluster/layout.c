@@ -1,7 +1,7 @@
 /* layout.c - plans how writes and truncations change a value's chunks and inline data, and
  * assembles values from chunks. */
 #include "cluster/layout.h"
-#include "storage/broken.h"
+#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -226,7 +226,7 @@ QfsLayout *qfs_layout_zero(const QfsRecord *base, guint64 offset, guint64 length
     QfsLayoutChunk *chunk = chunk_at(plan, index, base_end);
     if (stop == chunk_end) {
       chunk->cut = within;
-      if (BROKEN(zero_keeps_end))
+      if (MUTATION(zero_keeps_end))
         chunk->cut = QFS_CHUNK_SIZE;
     } else {
       chunk->is_erased = TRUE;

@@ -17,8 +17,6 @@
 #include "storage/record/record.h"
 #include "storage/replica.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   guint64 index;
   gboolean need_base; /* The new chunk keeps some of its old bytes, so these must be read. */
@@ -118,5 +116,3 @@ GBytes *qfs_layout_assemble(const QfsRecord *record, guint64 offset, guint64 len
 /* Splits uploaded `data` into an array of chunks (QfsChunk). The chunks have version 0, because
  * no record refers to them yet. `offset` must be a multiple of QFS_CHUNK_SIZE. */
 GPtrArray *qfs_layout_split(QfsObjectId object, guint64 offset, GBytes *data);
-
-G_END_DECLS

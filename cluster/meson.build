@@ -12,8 +12,8 @@ cluster_sources = files(
   'units.c',
   'layout.c',
 )
-subdir('files')
-subdir('replicas')
+subdir('embedded')
+subdir('rules')
 
 cluster_lib = static_library('cluster', cluster_sources,
   dependencies: [storage_dep, thread_dep], include_directories: root_inc)

@@ -21,8 +21,6 @@
 
 #include "storage/record/record.h"
 
-G_BEGIN_DECLS
-
 /* A file that is still open after losing its last name is stored at the key "/orphan/NUMBER". */
 #define QFS_ORPHAN_DIR "/orphan"
 
@@ -212,5 +210,3 @@ typedef struct {
    * lower one applies. */
   guint64 quota_bytes;
 } QfsEtcdConfig;
-
-G_END_DECLS

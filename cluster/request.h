@@ -19,8 +19,6 @@
 #include "cluster/status.h"
 #include "storage/replica.h"
 
-G_BEGIN_DECLS
-
 typedef enum {
   /* Looks up the current record of `key` or, if `key` is NULL, of the file with the given
    * `number`. The result is QFS_OK with `record`, or QFS_NOT_FOUND. For a deleted key the status
@@ -196,8 +194,9 @@ enum {
   QFS_WRITE_PROMISED = 1 << 15,
   QFS_WRITE_CHECK_ONLY =
       1 << 14, /* Only checks permission with the `may` callback, and writes nothing. */
-  /* Replaces the file as a rename would, so that processes that have it open keep the old value. See
-   * files/write.c for when it gets a new number. Used with QFS_WRITE_REPLACE or QFS_WRITE_IMPORT. */
+  /* Replaces the file as a rename would, so that processes that have it open keep the old value.
+   * See rules/write.c for when it gets a new number. Used with QFS_WRITE_REPLACE or
+   * QFS_WRITE_IMPORT. */
   QFS_WRITE_PUT = 1 << 16,
   /* Stores `version`, a record from another store, at `key` if it is newer than the stored
    * version according to qfs_import_order. Otherwise the request sets `superseded`. This flag
@@ -330,24 +329,25 @@ typedef enum {
    * history_gc_running is TRUE until the measurement has finished. */
   QFS_SNAPSHOTS_MEASURE,
   /* Finds the names that may differ between `snapshot` and the later snapshot in `offset`, or the
-   * current state if that is 0. Their keys are returned in `data`, each followed by a NUL. `more` is
-   * set if names may be missing because records were lost. Time and memory are proportional to the
-   * number of records written since `snapshot`. Fails with QFS_STALE if a snapshot was removed. */
+   * current state if that is 0. Their keys are returned in `data`, each followed by a NUL. `more`
+   * is set if names may be missing because records were lost. Time and memory are proportional to
+   * the number of records written since `snapshot`. Fails with QFS_STALE if a snapshot was
+   * removed. */
   QFS_SNAPSHOTS_CHANGES,
   /* Sets QfsSnapshot.undo of the snapshot with the name `key` to `offset`, or fails with
    * QFS_NOT_FOUND. The request completes when the change is on stable storage. */
   QFS_SNAPSHOTS_SET_UNDO,
   /* Returns in `data` the bytes of one replica that removing the automatic snapshots and the trash
-   * would free, as last measured. Each item is "BYTES NUMBER KEY" and a NUL. A file has the NUMBER 0. A
-   * directory covers those of its files that have no item, and its KEY may be outdated or empty. `more`
-   * is set if there has been no measurement yet. */
+   * would free, as last measured. Each item is "BYTES NUMBER KEY" and a NUL. A file has the NUMBER
+   * 0. A directory covers those of its files that have no item, and its KEY may be outdated or
+   * empty. `more` is set if there has been no measurement yet. */
   QFS_SNAPSHOTS_USAGE,
 } QfsSnapshotAction;
 
 /* With this bit, QfsRequest.snapshot selects the trash entry whose UNTIL is in the other bits
  * (storage/record/trash_entry.h) for GET, READ and SEEK, which fail with QFS_STALE if there is no
- * such entry. The replaced values of the hard-linked file with number N answer to every key "N/NAME".
- * QFS_SNAPSHOTS_HOLD then protects the whole trash from a lack of disk space. */
+ * such entry. The replaced values of the hard-linked file with number N answer to every key
+ * "N/NAME". QFS_SNAPSHOTS_HOLD then protects the whole trash from a lack of disk space. */
 #define QFS_SNAPSHOT_TRASH (G_GUINT64_CONSTANT(1) << 63)
 
 enum {
@@ -439,9 +439,9 @@ struct QfsRequest {
   /* For QFS_WRITE_PUT and QFS_ATTR_DEADLINE, the time at which the file expires, in milliseconds
    * since 1970, or 0 for never. An import takes the deadline of its version, and other changes keep
    * the stored one. Only a regular file can have a deadline. Deadlines and hard links exclude each
-   * other (QFS_TOO_MANY_LINKS). Once the deadline has passed, a put, a change of the deadline, and the
-   * removal or renaming of the file fail with QFS_EXPIRED. Other requests still reach the file, because
-   * they may come from a process that has it open. */
+   * other (QFS_TOO_MANY_LINKS). Once the deadline has passed, a put, a change of the deadline, and
+   * the removal or renaming of the file fail with QFS_EXPIRED. Other requests still reach the file,
+   * because they may come from a process that has it open. */
   gint64 deadline_ms;
   /* Id of the chunks uploaded with QFS_WRITE_STAGE. The first request of an upload returns the
    * id here. */
@@ -527,5 +527,3 @@ static inline QfsRequest *qfs_configure_request_new(const QfsSettings *changes, 
   request->data = g_bytes_new(changes, sizeof *changes);
   return request;
 }
-
-G_END_DECLS

@@ -12,8 +12,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 /* The interval between automatic snapshots, and the default time for which they are kept. */
 #define QFS_SNAPSHOT_INTERVAL_S 10
 #define QFS_HISTORY_S_DEFAULT (24 * 3600)
@@ -104,5 +102,3 @@ gboolean qfs_snapshot_should_keep(gint64 from_s, gint64 until_s, gint64 now_s, g
 const QfsSnapshot *qfs_snapshot_list_find_by_time(const GArray *snapshots, gint64 time_s);
 /* Returns the snapshot with the given name, or NULL if there is none. The result is borrowed. */
 const QfsSnapshot *qfs_snapshot_list_find_by_name(const GArray *snapshots, const char *name);
-
-G_END_DECLS

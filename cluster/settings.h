@@ -13,8 +13,6 @@
 
 #include "cluster/units.h"
 
-G_BEGIN_DECLS
-
 typedef enum {
   QFS_SETTING_SYNC,
   QFS_SETTING_SIZE,
@@ -76,5 +74,3 @@ gboolean qfs_settings_merge(QfsSettings *settings, const QfsSettings *changes);
 /* Returns the values that are set as a newly allocated, possibly empty list such as
  * "sync=on,history=7d". */
 char *qfs_settings_to_list(const QfsSettings *settings);
-
-G_END_DECLS

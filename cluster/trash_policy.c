@@ -1,7 +1,7 @@
 /* trash_policy.c - recognizes deletions, and counts replacements. See trash_policy.h. */
 #include "cluster/trash_policy.h"
 
-#include "storage/broken.h"
+#include "storage/mutation.h"
 #include "storage/record/trash_entry.h"
 
 #define SERIES_PAUSE_US G_USEC_PER_SEC
@@ -13,8 +13,9 @@ static gboolean removes_name(const QfsTxn *txn, const QfsTxnWrite *write) {
     return FALSE;
   for (guint i = 0; i < txn->n_writes; i++) {
     const QfsRecord *record = txn->writes[i].record;
-    if (qfs_record_exists(record) && record->number == write->base->number && record->key[0] != '/')
-      return BROKEN(renamed_file_goes_to_trash);
+    if (qfs_record_exists(record) && record->number == write->base->number &&
+        record->key[0] != '/' && !MUTATION(renamed_file_goes_to_trash))
+      return FALSE;
   }
   return TRUE;
 }
@@ -37,8 +38,8 @@ gboolean qfs_replacements_count(QfsReplacements *replacements, guint64 hash, gin
   if (series->hash != hash || now_us - series->last_us >= SERIES_PAUSE_US)
     *series = (QfsSeries){.hash = hash};
   series->last_us = now_us;
-  if (series->kept == QFS_TRASH_PER_NAME)
-    return BROKEN(busy_key_keeps_every_value);
+  if (series->kept == QFS_TRASH_PER_NAME && !MUTATION(busy_key_keeps_every_value))
+    return FALSE;
   series->kept++;
   return TRUE;
 }

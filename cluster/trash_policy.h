@@ -9,8 +9,6 @@
 
 #include "cluster/kv.h"
 
-G_BEGIN_DECLS
-
 /* Returns TRUE if the `base` of write `i` belongs in the trash as a deleted file. That is a name which
  * is removed or renamed over, or the file of such a name if the name is a hard link. */
 gboolean qfs_txn_deletes_file(const QfsTxn *txn, guint i);
@@ -35,5 +33,3 @@ typedef struct {
  * Returns TRUE if it is one of the first QFS_TRASH_PER_NAME of a series without a pause of one
  * second. Keeping the later values too would multiply the cost of a busy key. */
 gboolean qfs_replacements_count(QfsReplacements *replacements, guint64 hash, gint64 now_us);
-
-G_END_DECLS

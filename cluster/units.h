@@ -15,8 +15,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 /* The unit in which an option's value is stored. */
 typedef enum {
   QFS_UNIT_SWITCH,      /* 1 for on and 0 for off. */
@@ -50,5 +48,3 @@ char *qfs_range_describe(const QfsRange *range);
 /* Returns `value` as newly allocated text with the largest unit that represents it exactly, so
  * that qfs_range_parse returns the same value. */
 char *qfs_unit_format(QfsUnit unit, guint64 value);
-
-G_END_DECLS

@@ -1,7 +1,4 @@
 /* fs.c - mounts and unmounts the filesystem, and negotiates the FUSE capabilities. */
-#include "fs/file/handle.h"
-#include "fs/file/page_cache.h"
-#include "fs/file/patches.h"
 #include "fs/fuse/init_flags.h"
 #include "fs/fuse/notify.h"
 #include "fs/fuse/read_only.h"
@@ -15,6 +12,9 @@
 #include "fs/multihost/invalidate.h"
 #include "fs/multihost/path_walk.h"
 #include "fs/multihost/rename_race.h"
+#include "fs/open_files/handle.h"
+#include "fs/open_files/page_cache.h"
+#include "fs/open_files/patches.h"
 #include "fs/ops/control.h"
 #include "fs/ops/lock.h"
 #include "fs/ops/reaper.h"

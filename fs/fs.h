@@ -22,8 +22,6 @@
 
 #include <sys/types.h>
 
-G_BEGIN_DECLS
-
 typedef struct QfsFs QfsFs;
 
 typedef struct {
@@ -45,9 +43,9 @@ typedef struct {
   /* Maximum number of files that the kernel may cache (fs/inode/inode_lru.h); 0 selects the
    * default. */
   guint cached_names;
-  /* How long a truncation is deferred and opens wait for a handle (fs/file/lease.h). */
+  /* How long a truncation is deferred and opens wait for a handle (fs/open_files/lease.h). */
   guint overwrite_wait_ms;
-  /* TRUE if all readers of files of up to 1 MiB bypass the page cache (fs/file/value.h). */
+  /* TRUE if all readers of files of up to 1 MiB bypass the page cache (fs/open_files/value.h). */
   gboolean direct_reads;
   uid_t uid; /* Owner of the root directory, used if the root has to be created. */
   gid_t gid;
@@ -114,5 +112,3 @@ void qfs_fs_invalidate(QfsFs *fs, const char *key);
 #define QFS_FS_ERROR (qfs_fs_error_quark())
 GQuark qfs_fs_error_quark(void);
 typedef enum { QFS_FS_ERROR_MOUNT, QFS_FS_ERROR_OPTION } QfsFsError;
-
-G_END_DECLS

@@ -11,8 +11,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 typedef struct {
   guint32 node;    /* Node number, starting at 1. */
   char store[37];  /* UUID of the store as text; empty if not known yet. */
@@ -30,5 +28,3 @@ gboolean qfs_replica_label(const char *dir, const char *name, QfsReplicaLabel *o
 /* Returns the schema version of the replica in `dir`, even if its WAL was never checkpointed.
  * Returns 0 if there is no replica or the version cannot be determined. */
 guint qfs_replica_schema(const char *dir);
-
-G_END_DECLS

@@ -2,8 +2,8 @@ storage_sources = files(
   'replica_chunk.c',
   'replica_tree.c',
 )
-subdir('files')
 subdir('log')
+subdir('os')
 subdir('record')
 subdir('sqlite')
 

@@ -32,10 +32,8 @@
  */
 #pragma once
 
-#include "storage/files/file_watch.h"
+#include "storage/os/file_watch.h"
 #include "storage/record/record.h"
-
-G_BEGIN_DECLS
 
 #define QFS_REPLICA_ERROR (qfs_replica_error_quark())
 GQuark qfs_replica_error_quark(void);
@@ -100,7 +98,7 @@ typedef struct {
 } QfsPartialStart;
 
 /* The configuration and membership of the store, as persisted on a majority of the nodes. See
- * cluster/replicas/membership/view.h. */
+ * cluster/embedded/membership/view.h. */
 typedef struct {
   char store[37];   /* UUID of the store as text. */
   guint32 nodes;    /* Number of nodes (N). */
@@ -154,7 +152,7 @@ typedef struct {
    * are durable. No later write has been acknowledged, unless `wake_seq` is greater. */
   guint64 idle_seq;
   /* Sequence number of the first write after an idle period, or 0 if none. A value above
-   * `idle_seq` means that the store is no longer idle. See cluster/replicas/membership/idle.c. */
+   * `idle_seq` means that the store is no longer idle. See cluster/embedded/membership/idle.c. */
   guint64 wake_seq;
   gboolean has_view;
   QfsView view;
@@ -494,5 +492,3 @@ gboolean qfs_sqlite_replica_supports_schema(guint schema);
 void qfs_sqlite_replica_sync_nothing(void);
 /* Returns FALSE if qfs_sqlite_replica_sync_nothing has disabled syncs. */
 gboolean qfs_sqlite_replica_syncs(void);
-
-G_END_DECLS

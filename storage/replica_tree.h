@@ -10,8 +10,6 @@
 
 #include "storage/replica.h"
 
-G_BEGIN_DECLS
-
 /* Says whether qfs_replica_tree_read found the requested bytes on this replica. */
 typedef enum {
   QFS_TREE_HERE,
@@ -34,5 +32,3 @@ gboolean qfs_replica_tree_list(QfsReplica *replica, const char *dir, const char 
 gboolean qfs_replica_tree_read(QfsReplica *replica, const QfsRecord *record, guint64 offset,
                                gsize length, QfsTreeBytes *out_where, GBytes **out_data,
                                GError **error);
-
-G_END_DECLS

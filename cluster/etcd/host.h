@@ -13,8 +13,6 @@
 #include "cluster/engine.h"
 #include "cluster/etcd/protocol/env.h"
 
-G_BEGIN_DECLS
-
 /* The interval at which etcd_host_tick must be called. */
 #define ETCD_TICK_MS 50
 
@@ -66,5 +64,3 @@ gboolean etcd_host_has_lost_lock(EtcdHost *host, guint64 number);
 void etcd_host_close(EtcdHost *host);
 /* Frees a closed host. The environment must have completed all requests and ended the watch. */
 void etcd_host_free(EtcdHost *host);
-
-G_END_DECLS

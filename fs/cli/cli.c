@@ -6,7 +6,7 @@
 #include "fs/util/failure.h"
 #include "fs/util/printable.h"
 #include "fs/version.h"
-#include "storage/files/process.h"
+#include "storage/os/process.h"
 #include "storage/replica.h"
 
 #include <errno.h>

@@ -19,8 +19,6 @@
 #include <glib.h>
 #include <json-glib/json-glib.h>
 
-G_BEGIN_DECLS
-
 /* Exit statuses of the subcommands. */
 enum { CLI_OK = 0, CLI_FAILED = 1, CLI_USAGE = 2, CLI_CONFLICT = 3 /* --if-timestamp failed */ };
 
@@ -318,5 +316,3 @@ typedef struct {
 /* Performs one put or delete through the daemon that serves the path, and prints the outcome.
  * Returns the exit status. */
 int cli_rpc(const CliChange *change);
-
-G_END_DECLS

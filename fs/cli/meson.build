@@ -17,7 +17,7 @@ program_sources += files(
   'probe.c',
   'put.c',
   'remount.c',
-  'rpc.c',
+  'rpc_client.c',
   'scrub.c',
   'status.c',
   'store_choice.c',

@@ -8,7 +8,7 @@
 #include "fs/daemon/remount.h"
 #include "fs/daemon/watchdog.h"
 #include "fs/util/shell.h"
-#include "storage/files/process.h"
+#include "storage/os/process.h"
 
 #include <errno.h>
 #include <fcntl.h>

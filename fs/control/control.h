@@ -72,8 +72,6 @@
 
 #include <sys/types.h>
 
-G_BEGIN_DECLS
-
 typedef struct QfsControl QfsControl;
 typedef struct QfsControlFile QfsControlFile;
 
@@ -202,5 +200,3 @@ void qfs_control_write(QfsControlFile *file, off_t offset, GBytes *data, QfsCont
 QfsEventsReader *qfs_control_events_of(QfsControlFile *file);
 /* Notifies the readers of `events` that this host has missed changes of a multi-host store. */
 void qfs_control_events_missed(QfsControl *control);
-
-G_END_DECLS

@@ -8,8 +8,6 @@
 #include "fs/control/watchers.h"
 #include "fs/util/user_memory.h"
 
-G_BEGIN_DECLS
-
 #define CONTROL_OPCODES 64 /* Number of FUSE opcodes counted; slot 0 counts all unknown ones. */
 
 struct QfsControl {
@@ -115,8 +113,8 @@ void control_sent_begin(QfsControl *control, ControlSent *sent, const char *key,
 /* Removes the registration made by control_sent_begin. */
 void control_sent_end(QfsControl *control, ControlSent *sent);
 
-/* One put or delete request of the command line (rpc.c). Only one call runs on a request at a
- * time; an overlapping read or write fails with EBUSY. */
+/* One put or delete request of the command line (rpc_server.c). Only one call runs on a request at
+ * a time; an overlapping read or write fails with EBUSY. */
 typedef struct ControlRpc ControlRpc;
 /* Limits on the number of open `rpc` handles, which use memory, for users other than root and
  * the mounting user. The first limit applies to each such user, and the second to all such users
@@ -151,5 +149,3 @@ void control_rpc_read(ControlRpc *rpc, off_t offset, gsize size, QfsControlReadD
 
 /* Returns the part of `text` that a read of `size` bytes at `offset` yields. Never returns NULL. */
 GBytes *control_slice(GBytes *text, off_t offset, gsize size);
-
-G_END_DECLS

@@ -15,8 +15,6 @@
 #include "fs/control/control.h"
 #include "fs/util/copy_message.h"
 
-G_BEGIN_DECLS
-
 typedef struct ControlCopy ControlCopy;
 
 /* Returns the borrowed copy handle of `file`, or NULL if `file` is not .quorumfs/copy. */
@@ -38,5 +36,3 @@ gboolean control_copy_peek(ControlCopy *copy, QfsCopyVerb *out_verb, char **out_
  * to `done`. Fails with EPROTO if the bytes written were not a well-formed request. */
 void control_copy_read(ControlCopy *copy, off_t offset, gsize size, QfsControlReadDone done,
                        gpointer user_data);
-
-G_END_DECLS

@@ -40,8 +40,6 @@
 
 #include <sys/ioctl.h>
 
-G_BEGIN_DECLS
-
 #define QFS_EVENTS_BYTES_MAX (1u << 20)
 #define QFS_EVENTS_EXPIRED '\v' /* In a key, this character would be escaped. */
 /* The longest path that is reported, in bytes after escaping. Every path that a system call accepts
@@ -120,5 +118,3 @@ gboolean qfs_events_path_fits(const char *path);
 void qfs_events_escape(GString *out, const char *key);
 /* Reverses qfs_events_escape. Returns a newly allocated string. */
 char *qfs_events_unescape(const char *text, gsize len);
-
-G_END_DECLS

@@ -5,7 +5,7 @@ fs_sources += files(
   'events.c',
   'faults.c',
   'replica_keys.c',
-  'rpc.c',
+  'rpc_server.c',
   'watchers.c',
 )
 subdir('metrics')

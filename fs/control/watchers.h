@@ -29,8 +29,6 @@
 #include "fs/control/events.h"
 #include "fs/inode/access.h"
 
-G_BEGIN_DECLS
-
 /* Limits on the watchers of one user, on the logs of all users and of one user, and on the size of
  * each log. They bound the memory use, and keep one user from taking the places of the others. */
 #define QFS_USER_WATCHERS_MAX 64
@@ -70,5 +68,3 @@ void qfs_watchers_notify(QfsWatchers *watchers, const QfsChange *change, const Q
                          const QfsEventsPlace *from, QfsWatchersFind find, gpointer user_data);
 /* Notifies all watchers that this host has missed changes; see qfs_events_add_missed. */
 void qfs_watchers_notify_missed(QfsWatchers *watchers);
-
-G_END_DECLS

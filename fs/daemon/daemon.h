@@ -14,8 +14,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 typedef struct {
   int pipe_fd;   /* Pipe to the waiting parent; -1 in foreground mode. */
   pid_t process; /* In the parent process, the PID of the daemon. */
@@ -49,5 +47,3 @@ void qfs_daemon_failed(QfsDaemon *daemon, int status, const char *line);
 
 /* Returns TRUE if process `pid` is stopped, for example by job control or a debugger. */
 gboolean qfs_process_is_stopped(int pid);
-
-G_END_DECLS

@@ -3,7 +3,7 @@
 #include "fs/daemon/ephemeral.h"
 
 #include "fs/daemon/mountpoint.h"
-#include "storage/files/plain_file.h"
+#include "storage/os/plain_file.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -14,8 +14,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 /* Creates and locks a new directory in the system's temporary directory, and returns its newly
  * allocated path. The lock is held until this process and all processes forked from it have
  * exited. On failure, returns NULL and sets *error. */
@@ -30,5 +28,3 @@ void qfs_ephemeral_remove(const char *dir);
 
 /* The name of the mount point in a temporary directory. */
 #define QFS_TEMPORARY_MOUNTPOINT "kv"
-
-G_END_DECLS

@@ -4,9 +4,5 @@
 
 #include "cluster/multihost.h"
 
-G_BEGIN_DECLS
-
 /* Checks that the etcd options are complete and consistent with each other. */
 gboolean qfs_etcd_options_check(const QfsEtcdConfig *config, GError **error);
-
-G_END_DECLS

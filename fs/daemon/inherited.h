@@ -13,8 +13,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 /* Unblocks all signals, makes child processes waitable, gives new threads a fixed stack size, and
  * opens /dev/null on closed standard descriptors. Call this first in main. `argv` must stay valid. */
 void qfs_inherited_reset(char **argv);
@@ -30,5 +28,3 @@ void qfs_inherited_close_descriptors(void);
 
 /* Returns TRUE if the caller ignores SIGHUP, as nohup(1) does. */
 gboolean qfs_inherited_ignores_hangup(void);
-
-G_END_DECLS

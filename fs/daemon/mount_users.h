@@ -11,8 +11,6 @@
 #include <glib.h>
 #include <signal.h>
 
-G_BEGIN_DECLS
-
 /* Describes up to five processes that have an open file, a working directory or a memory mapping
  * in the mount with the device number 0:`minor`. Returns a newly allocated, comma-separated list
  * of items such as "process 123 (bash, in /home/me/kv/src)", or NULL if no such process is
@@ -35,5 +33,3 @@ char *qfs_mount_users_of(int pid);
  * 0 if no such process is visible. The mount is matched by both `minor` and `source`, because
  * the kernel reuses the device number of a mount that is gone. */
 int qfs_mount_elsewhere(guint minor, const char *source, char **out_path);
-
-G_END_DECLS

@@ -3,7 +3,7 @@
 #include "fs/daemon/mountpoint.h"
 
 #include "fs/util/shell.h"
-#include "storage/files/plain_file.h"
+#include "storage/os/plain_file.h"
 
 #include <dirent.h>
 #include <errno.h>

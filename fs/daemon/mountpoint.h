@@ -18,8 +18,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 /* One entry of the kernel's mount table. */
 typedef struct {
   int id;     /* Mount ID, as shown in /proc/PID/fdinfo. */
@@ -126,5 +124,3 @@ typedef enum {
   QFS_MOUNTPOINT_ERROR_BUSY,
   QFS_MOUNTPOINT_ERROR_SYSTEM
 } QfsMountpointError;
-
-G_END_DECLS

@@ -10,8 +10,6 @@
 
 #include "fs/daemon/options.h"
 
-G_BEGIN_DECLS
-
 typedef enum { QFS_FOR_ANY_ENGINE, QFS_FOR_EMBEDDED, QFS_FOR_ETCD } QfsOptionScope;
 
 typedef struct QfsOption QfsOption;
@@ -43,5 +41,3 @@ void qfs_option_clear_all(QfsOptions *options);
 /* If the unknown option `name` looks like a secret or a URL, returns a static error message that
  * explains the correct usage. Otherwise returns NULL. */
 const char *qfs_option_hint(const char *name);
-
-G_END_DECLS

@@ -23,8 +23,6 @@
 
 #include <sys/socket.h>
 
-G_BEGIN_DECLS
-
 #define QFS_OPTIONS_NODES_DEFAULT 5
 #define QFS_OPTIONS_TIMEOUT_MS_DEFAULT 2000
 /* The default timeout is longer for etcd, because a leader election takes about 2 s. */
@@ -147,5 +145,3 @@ gboolean qfs_options_has_fuse(const QfsOptions *options, const char *name);
 /* Returns a newly allocated copy of a saved list of options in today's syntax: with current
  * names, and with a unit for every duration. */
 char *qfs_options_upgrade(const char *saved);
-
-G_END_DECLS

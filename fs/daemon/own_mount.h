@@ -14,8 +14,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 typedef struct {
   guint minor; /* Minor device number of the mount; 0 if there is no mount. */
   int device;  /* Borrowed descriptor of /dev/fuse, which may have been closed since. */
@@ -36,5 +34,3 @@ int qfs_own_mount_open(const QfsOwnMount *own, const char *path);
 /* Lazily unmounts this process's mount at `path`, even if it is in use, and closes `root`, the
  * descriptor that qfs_own_mount_open returned. The FUSE connection may already have ended. */
 gboolean qfs_own_mount_detach(int root, const char *path, GError **error);
-
-G_END_DECLS

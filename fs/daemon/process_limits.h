@@ -8,8 +8,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 /* Raises the soft limits on memory, processor time, file size, open files and processes to the hard
  * limits. The caller's soft limits were chosen for its own work, and not for a daemon. */
 void qfs_process_limits_raise(void);
@@ -18,5 +16,3 @@ void qfs_process_limits_raise(void);
  * `nodes` nodes, returns FALSE and sets *error (G_FILE_ERROR) to a message that names the limit.
  * Call this before starting other threads. */
 gboolean qfs_process_limits_check(guint nodes, GError **error);
-
-G_END_DECLS

@@ -2,8 +2,8 @@
 #include "fs/daemon/remount.h"
 
 #include "fs/util/shell.h"
-#include "storage/files/checked_file.h"
-#include "storage/files/plain_file.h"
+#include "storage/os/checked_file.h"
+#include "storage/os/plain_file.h"
 
 #include <stdlib.h>
 #include <string.h>

@@ -8,7 +8,7 @@
  * remount would undo later changes by `quorumfs config`.
  *
  * Errors: no function reports an error. An unreadable file is treated as missing information, and
- * so is an `options` file that does not match its checksum (storage/files/checked_file.h).
+ * so is an `options` file that does not match its checksum (storage/os/checked_file.h).
  *
  * Threading: only one thread at a time may call these functions.
  */
@@ -16,8 +16,6 @@
 
 #include "fs/daemon/mountpoint.h"
 #include "fs/daemon/options.h"
-
-G_BEGIN_DECLS
 
 /* Returns the options that the previous mount of the store had and `options` lacks, as a newly
  * allocated -o argument. Returns NULL if there are none, and always for a store in etcd. Call
@@ -51,5 +49,3 @@ char *qfs_remount_options(const QfsMount *mount);
 char *qfs_remount_command(const QfsMount *mount);
 /* Like qfs_remount_command, but uses `options` that qfs_remount_options returned earlier. */
 char *qfs_remount_command_with(const QfsMount *mount, const char *options);
-
-G_END_DECLS

@@ -18,8 +18,8 @@
 #include "fs/util/printable.h"
 #include "fs/util/shell.h"
 #include "fs/version.h"
-#include "storage/files/plain_file.h"
-#include "storage/files/process.h"
+#include "storage/os/plain_file.h"
+#include "storage/os/process.h"
 
 #include <errno.h>
 #include <fcntl.h>

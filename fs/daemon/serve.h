@@ -14,8 +14,6 @@
 #include "fs/daemon/mountpoint.h"
 #include "fs/daemon/options.h"
 
-G_BEGIN_DECLS
-
 /* Mounts the store described by `options` on `point`, both of which must have been validated.
  * Reports the outcome of the startup through `daemon`, blocks until the store is unmounted, and
  * returns the exit status. A failed startup removes any mount point that it created. */
@@ -32,5 +30,3 @@ int qfs_serve_in_child(QfsOptions *options, QfsMountpoint *point, QfsDaemon daem
  * says whether it is new, and the third gives the command to unmount. */
 char *qfs_serve_describe(const char *what, const char *mountpoint, const char *store,
                          gboolean is_new);
-
-G_END_DECLS

@@ -3,7 +3,7 @@
 #include "fs/daemon/watchdog.h"
 
 #include "fs/daemon/remount.h"
-#include "storage/files/process.h"
+#include "storage/os/process.h"
 
 #include <errno.h>
 #include <fcntl.h>

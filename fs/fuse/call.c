@@ -1,8 +1,8 @@
 /* call.c - the lifetime of a FUSE request: interruption, replies, submission to the engine,
  * and parking (waiting on an inode without occupying a thread). */
-#include "fs/file/handle.h"
-#include "fs/file/lease.h"
-#include "fs/file/page_cache.h"
+#include "fs/open_files/handle.h"
+#include "fs/open_files/lease.h"
+#include "fs/open_files/page_cache.h"
 
 #include <linux/fuse.h>
 #include <signal.h>

@@ -35,8 +35,6 @@
 #include "fs/fuse/sharing.h"
 #include "fs/inode/inode.h"
 
-G_BEGIN_DECLS
-
 #define QFS_INTERRUPT_GRACE_US 150000
 
 typedef void (*QfsCallRun)(QfsCall *call);
@@ -81,7 +79,7 @@ struct QfsCall {
   QfsStatus failure;
 
   /* State for making this call wait until the deferred creations and truncations of previously
-   * closed files are stored (fs/file/handle.h). */
+   * closed files are stored (fs/open_files/handle.h). */
   guint64 last_closing; /* Value of fs->last_closing when the call arrived. */
   /* Once the deferred changes of previously closed files are stored, `run` is restored from
    * `run_later` and `start` is called. A READ on a multi-host store also sets its `run` aside
@@ -189,5 +187,3 @@ gboolean qfs_calls_serve_handle_locked(QfsFs *fs, const QfsHandle *handle, gint6
 
 /* Replies ENOTCONN to every outstanding call. This is part of the unmount. */
 void qfs_calls_abort_all(QfsFs *fs);
-
-G_END_DECLS

@@ -31,8 +31,6 @@
 #include <fuse_lowlevel.h>
 #include <sys/stat.h>
 
-G_BEGIN_DECLS
-
 typedef struct QfsInode QfsInode;
 typedef struct QfsHandle QfsHandle;
 typedef struct QfsDirHandle QfsDirHandle;
@@ -172,7 +170,7 @@ struct QfsFs {
   /* Whether atime is maintained for files and for directories; constant. */
   gboolean atime_files, atime_dirs;
   GQueue dir_handles; /* Under lock: the handles of all open directories. */
-  /* Under lock: the handles that have a lease, earliest deadline first (fs/file/lease.h). */
+  /* Under lock: the handles that have a lease, earliest deadline first (fs/open_files/lease.h). */
   GQueue leases;
   gboolean leases_armed;    /* Under lock: TRUE while a timer is set to expire leases. */
   gint64 overwrite_wait_us; /* Length of a lease; constant. */
@@ -203,7 +201,7 @@ struct QfsFs {
   guint protocol_minor; /* Minor version of the kernel's FUSE protocol; constant after INIT. */
   gint init_answered;   /* Atomic: set when the reply to INIT is sent (init_flags.h). */
   /* Atomic, written under `lock`: number of handles with a deferred creation or truncation
-   * (fs/file/handle.h). */
+   * (fs/open_files/handle.h). */
   gint pending_publications;
   gint in_flight;    /* Atomic: number of outstanding engine requests. */
   gint closing;      /* Atomic: set when the unmount begins. */
@@ -345,5 +343,3 @@ typedef void (*QfsTimerFire)(gpointer data);
 QfsTimer *qfs_timer_new(void);
 void qfs_timer_add(QfsTimer *timer, gint64 at_us, QfsTimerFire fire, gpointer data);
 void qfs_timer_free(QfsTimer *timer);
-
-G_END_DECLS

@@ -13,11 +13,7 @@
 
 #include "fs/fuse/fs_private.h"
 
-G_BEGIN_DECLS
-
 /* Starts intercepting the output of libfuse. Call this after fuse_session_mount and before the
  * first request is read. If libfuse refuses, this function logs a warning and the mount works
  * without the flags. */
 void qfs_init_flags_install(QfsFs *fs);
-
-G_END_DECLS

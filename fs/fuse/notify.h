@@ -8,7 +8,7 @@
  *       wake processes that poll a control file, and never wait.
  *   N2. Only requests that lock no page may wait for a `pages` thread: WRITEs that bypass the
  *       page cache, LSEEK, and requests that report a size (GETATTR, LOOKUP, and CREATE of an
- *       existing file; see fs/file/page_cache.h). Only rpc requests and reads of events, which
+ *       existing file; see fs/open_files/page_cache.h). Only rpc requests and reads of events, which
  *       hold no kernel lock, wait for both `pages` and `names`. READs, cached WRITEs, truncations,
  *       namespace changes and expiries wait for neither, so there is no deadlock. On a multi-host
  *       store, path walks also wait for `names`, for a limited time (fs/multihost/coherence.h).
@@ -24,8 +24,6 @@
 #pragma once
 
 #include "fs/fuse/fs_private.h"
-
-G_BEGIN_DECLS
 
 typedef void (*QfsNotifyThen)(gpointer data);
 
@@ -74,5 +72,3 @@ void qfs_notify_after_entries(QfsNotify *notify, fuse_ino_t dir, QfsNotifyThen t
  * must not hold fs->lock. */
 void qfs_notify_fence(QfsNotify *notify, const fuse_ino_t *inos, guint n, QfsNotifyThen then,
                       gpointer data);
-
-G_END_DECLS

@@ -9,10 +9,6 @@
 
 #include "fs/fuse/fs_private.h"
 
-G_BEGIN_DECLS
-
 /* Replaces each handler in `ops` that changes a file, or opens one for writing, by one that fails
  * with EROFS. Call it last, before the session is created. */
 void qfs_ops_make_read_only(struct fuse_lowlevel_ops *ops);
-
-G_END_DECLS

@@ -22,7 +22,7 @@
  * request.
  *
  * A hanging disk can block a thread that does a node's work indefinitely, although it cannot
- * block all threads (cluster/replicas/runtime/effects.h). A thread therefore never does that
+ * block all threads (cluster/embedded/runtime/effects.h). A thread therefore never does that
  * work while it is the listener or holds a request that it has not submitted, and shutdown does
  * not wait indefinitely for such a thread.
  *
@@ -33,8 +33,8 @@
  * Threading: qfs_session_stop may be called from any thread. The owner of the QfsFs creates,
  * runs and frees the session.
  */
-#include "fs/file/handle.h"
 #include "fs/fuse/notify.h"
+#include "fs/open_files/handle.h"
 
 #include <fcntl.h>
 #include <linux/fuse.h>

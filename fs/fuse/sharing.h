@@ -10,8 +10,6 @@
 
 #include "fs/fuse/fs_private.h"
 
-G_BEGIN_DECLS
-
 struct QfsSharing {
   /* The inode table shows which file has a name. Otherwise only the engine can tell, and it checks
    * the preconditions of a creation, removal or rename. */
@@ -70,5 +68,3 @@ struct QfsSharing {
 };
 
 extern const QfsSharing qfs_single_host, qfs_multi_host;
-
-G_END_DECLS

@@ -18,8 +18,6 @@
 
 #include "fs/fuse/call.h"
 
-G_BEGIN_DECLS
-
 /* Creates an empty table of snapshot inodes. */
 QfsHistoryInodes *qfs_history_inodes_new(void);
 /* Frees the table and all inodes in it. */
@@ -43,5 +41,3 @@ void qfs_history_route(QfsFs *fs, struct fuse_lowlevel_ops *ops);
 /* Fills in the directory entry of .quorumfs/at or .quorumfs/snapshots. Returns FALSE if `name`
  * is neither "at" nor "snapshots". */
 gboolean qfs_history_top_entry(QfsFs *fs, const char *name, struct fuse_entry_param *out);
-
-G_END_DECLS

@@ -5,8 +5,6 @@
 #include "fs/history/history.h"
 #include "fs/util/snapshot_name.h"
 
-G_BEGIN_DECLS
-
 #define HISTORY_AT_INO (QFS_HISTORY_INO | 1)
 #define HISTORY_SNAPSHOTS_INO (QFS_HISTORY_INO | 2)
 
@@ -65,5 +63,3 @@ void history_op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name);
 void history_files_init(struct fuse_lowlevel_ops *ops);
 /* Stores the handlers for directories in snapshots in `ops`. */
 void history_listing_init(struct fuse_lowlevel_ops *ops);
-
-G_END_DECLS

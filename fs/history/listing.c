@@ -7,8 +7,8 @@
  * A snapshot is pinned while its root directory is open, just as an open file keeps its disk
  * space.
  */
-#include "fs/file/open_call.h"
 #include "fs/history/history_private.h"
+#include "fs/open_files/open_call.h"
 
 #include <errno.h>
 #include <string.h>

@@ -6,8 +6,8 @@
  * named snapshot. The kernel is not allowed to cache any of these names.
  */
 #include "fs/control/status/format.h"
-#include "fs/file/handle.h"
 #include "fs/history/history_private.h"
+#include "fs/open_files/handle.h"
 
 #include <errno.h>
 #include <string.h>

@@ -13,8 +13,6 @@
 
 #include <sys/types.h>
 
-G_BEGIN_DECLS
-
 typedef struct {
   uid_t uid;
   gid_t gid;
@@ -38,5 +36,3 @@ QfsStatus qfs_access_permits_put(const GPtrArray *above, const QfsRecord *file,
                                  const QfsCaller *caller);
 QfsStatus qfs_access_permits_delete(const GPtrArray *above, const QfsRecord *file,
                                     const QfsCaller *caller);
-
-G_END_DECLS

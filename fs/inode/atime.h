@@ -19,8 +19,6 @@
 
 #include "fs/inode/inode.h"
 
-G_BEGIN_DECLS
-
 /* Initializes atime handling from the mount options. */
 void qfs_atime_init(QfsFs *fs, const QfsFsConfig *config);
 /* Records a read of `inode` through a handle with the given open(2) flags, and updates the atime
@@ -31,5 +29,3 @@ void qfs_atime_store_locked(QfsFs *fs, QfsInode *inode);
 /* Stores all pending atimes during unmount, and blocks until the last update has started. The rest
  * is dropped if no update succeeds for a second. */
 void qfs_atime_store_all(QfsFs *fs);
-
-G_END_DECLS

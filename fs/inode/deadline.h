@@ -13,8 +13,6 @@
 
 #include "fs/inode/inode.h"
 
-G_BEGIN_DECLS
-
 /* Returns the time by the store's clock, in milliseconds since 1970. */
 gint64 qfs_store_now_ms(const QfsFs *fs);
 /* Returns TRUE if the deadline of `record`, which may be NULL, has passed by the store's clock. */
@@ -25,5 +23,3 @@ gint64 qfs_deadline_cap_locked(const QfsFs *fs, const QfsInode *inode, gint64 ti
 void qfs_deadline_changed_locked(QfsFs *fs, QfsInode *inode, gint64 before_ms);
 /* Returns TRUE if a GETATTR or OPEN must fail with ESTALE, as described above. */
 gboolean qfs_deadline_needs_lookup_locked(const QfsFs *fs, const QfsInode *inode);
-
-G_END_DECLS

@@ -1,9 +1,9 @@
 /* effects.c - the side effects of changes and reads. See effects.h. */
 #include "fs/inode/effects.h"
-#include "fs/file/handle.h"
 #include "fs/inode/new_names.h"
 #include "fs/inode/path.h"
 #include "fs/inode/unlinked.h"
+#include "fs/open_files/handle.h"
 
 #include <string.h>
 

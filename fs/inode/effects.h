@@ -29,8 +29,6 @@
 #include "fs/fuse/notify.h"
 #include "fs/inode/inode.h"
 
-G_BEGIN_DECLS
-
 /* Applies the effects of a successful CREATE, LINK, REMOVE or RENAME that a system call has made.
  * `dir` contains the name that was added or removed, or the source of a rename. `dir2` contains the
  * target of a rename, and is NULL otherwise. */
@@ -61,5 +59,3 @@ void qfs_effects_end(QfsDaemonChange *change, QfsNotifyThen then, gpointer data)
 void qfs_effects_note_event(QfsFs *fs, const QfsChange *event);
 /* Calls `then` when the events that are readable now may be shown (E2). */
 void qfs_effects_await(QfsFs *fs, QfsNotifyThen then, gpointer data);
-
-G_END_DECLS

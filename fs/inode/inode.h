@@ -2,7 +2,7 @@
  *
  * This module owns the node IDs, the lookup counts, the table from keys to inodes, each inode's
  * cached record, and the state that orders operations on an inode. Open files are in
- * fs/file/handle.h, and replies are sent by fs/ops.
+ * fs/open_files/handle.h, and replies are sent by fs/ops.
  *
  * Invariants
  *   I1. At most one inode has a given key as its name. An inode that has lost its last name,
@@ -35,8 +35,6 @@
 
 #include "fs/fuse/fs_private.h"
 #include "fs/util/user_memory.h"
-
-G_BEGIN_DECLS
 
 typedef enum {
   QFS_KNOWN_NOTHING, /* The cached record may be outdated, so the engine must be asked. */
@@ -90,8 +88,8 @@ typedef struct {
   gid_t creator_gid;
 } QfsMultihostInode;
 
-/* The current value of a file (fs/file/value.h). Each field is the timestamp of the last version
- * of its kind that this mount knows of, or 0. */
+/* The current value of a file (fs/open_files/value.h). Each field is the timestamp of the last
+ * version of its kind that this mount knows of, or 0. */
 typedef struct {
   guint64 began;   /* A replacement. Older versions belong to a previous value. */
   guint64 updated; /* A change in place. */
@@ -150,7 +148,8 @@ struct QfsInode {
   QfsInode *parent;   /* For a file that is not stored yet: a reference to its parent directory. */
   GList pending_link; /* Link in fs->pending. */
 
-  /* Link in fs->inode_lru (inode_lru.h). Its `data` is NULL while the inode is not in that queue. */
+  /* Link in fs->inode_lru (inode_lru.h). Its `data` is NULL while the inode is not in that
+   * queue. */
   GList lru_link;
 
   /* An atime that is newer than the record's and is not stored yet (atime.h), or 0. */
@@ -171,7 +170,7 @@ struct QfsInode {
    * then. */
   gint64 contended_until_us;
   /* The open calls that are waiting for leases or for each other, in order of
-   * arrival (fs/file/lease.h). */
+   * arrival (fs/open_files/lease.h). */
   GQueue openers;
 
   guint64 fills; /* Number of READs and WRITEs that may have put pages into the page cache. */
@@ -179,7 +178,7 @@ struct QfsInode {
    * from the page cache. */
   guint64 clean_fills;
   /* Number of kernel cache updates in progress that must finish before the inode's size and link
-   * count may be reported (fs/file/page_cache.h, link_count.h). */
+   * count may be reported (fs/open_files/page_cache.h, link_count.h). */
   guint dropping;
   /* The thread that has just removed one of the file's hard links, or 0. Other threads must wait
    * before they get the new link count, but this thread need not. */
@@ -312,7 +311,7 @@ gboolean qfs_inode_has_direct_writer_locked(const QfsInode *inode);
 /* Returns TRUE if the file is open for writing through any handle. */
 gboolean qfs_inode_has_writer_locked(const QfsInode *inode);
 /* Returns TRUE if an open with O_TRUNC has emptied the file and the truncation is not stored
- * yet. The size is then reported to the kernel as 0 (fs/file/page_cache.h). */
+ * yet. The size is then reported to the kernel as 0 (fs/open_files/page_cache.h). */
 gboolean qfs_inode_is_truncated_locked(const QfsInode *inode);
 /* Returns the wall-clock time of the newest deferred truncation of the file, or 0 if there is
  * none. */
@@ -352,5 +351,3 @@ guint64 qfs_node_id_number(fuse_ino_t ino);
  * ENOENT (the directory was removed), ENAMETOOLONG, EPERM (a reserved name), EROFS (a directory
  * that shows a replica) or EINVAL. */
 int qfs_inode_child_key_locked(const QfsInode *dir, const char *name, char **out_key);
-
-G_END_DECLS

@@ -1,9 +1,9 @@
 /* inode_lru.c - evicts the oldest unused files from the kernel's directory entry cache. */
 #include "fs/inode/inode_lru.h"
-#include "fs/file/handle.h"
 #include "fs/fuse/notify.h"
 #include "fs/inode/path.h"
 #include "fs/inode/xattr_cache.h"
+#include "fs/open_files/handle.h"
 
 #include <string.h>
 

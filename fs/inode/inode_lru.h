@@ -16,8 +16,6 @@
 
 #include "fs/fuse/fs_private.h"
 
-G_BEGIN_DECLS
-
 #define QFS_CACHED_NAMES_DEFAULT 131072
 
 /* Adds an inode that the kernel has just looked up, and evicts old entries if the limit is
@@ -25,5 +23,3 @@ G_BEGIN_DECLS
 void qfs_inode_lru_add_locked(QfsFs *fs, QfsInode *inode);
 /* Removes an inode that the kernel has forgotten from the eviction queue. */
 void qfs_inode_lru_remove_locked(QfsFs *fs, QfsInode *inode);
-
-G_END_DECLS

@@ -13,8 +13,6 @@
 
 #include "fs/fuse/call.h"
 
-G_BEGIN_DECLS
-
 typedef struct QfsLinkCountWait QfsLinkCountWait;
 
 /* Starts delaying replies that report the attributes of `inode`, after `call` has removed one of
@@ -25,5 +23,3 @@ QfsLinkCountWait *qfs_link_count_wait_begin_locked(const QfsCall *call, QfsInode
  * that made that system call has run again, the file's attributes may be reported and `count` is
  * freed. `count` may be NULL. */
 void qfs_link_count_wait_end(QfsLinkCountWait *count);
-
-G_END_DECLS

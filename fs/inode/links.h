@@ -24,8 +24,6 @@
 
 #include "fs/fuse/call.h"
 
-G_BEGIN_DECLS
-
 /* These functions create and free the table of hard link names, fs->by_link. */
 void qfs_names_init(QfsFs *fs);
 void qfs_names_free(QfsFs *fs);
@@ -76,5 +74,3 @@ QfsInode *qfs_names_inode_locked(QfsFs *fs, const QfsRequest *get, guint64 gener
  * looked up last. The result is a sorted, NULL-terminated array that the caller frees. Takes
  * fs->lock. */
 char **qfs_names_known(const char *key, guint max, gpointer fs);
-
-G_END_DECLS

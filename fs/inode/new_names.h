@@ -13,8 +13,6 @@
 
 #include "fs/inode/inode.h"
 
-G_BEGIN_DECLS
-
 typedef struct QfsNewNames QfsNewNames;
 
 /* Starts recording the new names in `dir`, which must outlive the result. */
@@ -25,5 +23,3 @@ void qfs_new_names_end_locked(QfsNewNames *names);
 void qfs_new_names_add_locked(QfsFs *fs, const char *key);
 /* Removes the new names from `page`, an array that owns its QfsRecords and is sorted by key. */
 void qfs_new_names_filter_locked(QfsNewNames *names, GPtrArray *page);
-
-G_END_DECLS

@@ -13,8 +13,6 @@
 #include "fs/fuse/call.h"
 #include "fs/inode/access.h"
 
-G_BEGIN_DECLS
-
 /* Returns the inode of the directory with this number, or NULL if it is not in memory. No
  * reference is added. */
 QfsInode *qfs_paths_directory_locked(const QfsFs *fs, guint64 number);
@@ -62,5 +60,3 @@ void qfs_paths_find(QfsEngine *engine, const QfsPathQuery *query, QfsPathsFound 
 /* Returns TRUE if the directory `dir`, as passed to a QfsPathsFound, does not exist yet and only
  * its number is reserved. */
 gboolean qfs_paths_is_reserved(const QfsRecord *dir);
-
-G_END_DECLS

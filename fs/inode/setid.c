@@ -1,7 +1,7 @@
 /* setid.c - clears the set-user-ID and set-group-ID bits. See setid.h. */
 #include "fs/inode/setid.h"
-#include "fs/file/handle.h"
 #include "fs/fuse/notify.h"
+#include "fs/open_files/handle.h"
 
 #include <string.h>
 

@@ -15,8 +15,6 @@
 
 #include "fs/fuse/call.h"
 
-G_BEGIN_DECLS
-
 /* Returns TRUE if the caller is root or belongs to the group `gid`. Supplementary groups do not
  * count if the caller is not visible in the daemon's /proc. */
 gboolean qfs_setid_may_keep_group(const QfsCall *call, gid_t gid);
@@ -28,5 +26,3 @@ gboolean qfs_setid_is_outside_group_locked(const QfsCall *call);
 /* Clears the set-ID bits of call->inode before the call changes the file's content. The caller
  * holds fs->lock. */
 QfsFlow qfs_setid_clear_first_locked(QfsCall *call);
-
-G_END_DECLS

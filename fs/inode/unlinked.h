@@ -33,9 +33,7 @@
  */
 #pragma once
 
-#include "fs/file/handle.h"
-
-G_BEGIN_DECLS
+#include "fs/open_files/handle.h"
 
 /* Fetches the current record of `inode` (which may be NULL) if it is not known, so that the last
  * version can be preserved when the name is removed. Call this before taking exclusive use of the
@@ -77,5 +75,3 @@ gboolean qfs_unlinked_change_locked(QfsFs *fs, QfsInode *inode, guint mask, cons
  * The inode must be a regular file and not be blocked. The call also proceeds if the inode cannot
  * get a key. */
 QfsFlow qfs_unlinked_store_first_locked(QfsCall *call);
-
-G_END_DECLS

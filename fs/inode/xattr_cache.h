@@ -22,8 +22,6 @@
 
 #include "fs/inode/inode.h"
 
-G_BEGIN_DECLS
-
 #define QFS_XATTR_CACHE_BYTES (8u << 20)
 /* Up to this many bytes of attributes count as a part of the inode itself. */
 #define QFS_XATTRS_SMALL_BYTES 512
@@ -46,5 +44,3 @@ void qfs_xattr_cache_remove_locked(QfsFs *fs, QfsInode *inode);
 void qfs_xattr_cache_complete_locked(QfsInode *inode, const QfsRecord *record);
 /* Charges `list` in place of the list of a detached inode. Returns FALSE if it does not fit. */
 gboolean qfs_xattr_cache_admits_locked(QfsInode *inode, GBytes *list);
-
-G_END_DECLS

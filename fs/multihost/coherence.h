@@ -29,8 +29,6 @@
 
 #include "fs/fuse/call.h"
 
-G_BEGIN_DECLS
-
 /* Creates the table that records which keys have changed. Free it with g_free. */
 QfsMarks *qfs_coherence_marks_new(void);
 /* Marks `key` as possibly changed, or every key if `key` is NULL. Increments fs->generation. */
@@ -67,5 +65,3 @@ void qfs_coherence_invalidate(QfsFs *fs, GSList *stale_inos);
  * and `key2`, either of which may be NULL. This must happen first because other hosts may show
  * the change before this host receives the result. Takes fs->lock. */
 void qfs_coherence_before_change(const QfsCall *call, const char *key, const char *key2);
-
-G_END_DECLS

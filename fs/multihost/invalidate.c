@@ -1,8 +1,6 @@
 /* invalidate.c - the listener that updates inodes and invalidates kernel caches when another
  * host changes the store. */
 #include "fs/multihost/invalidate.h"
-#include "fs/file/page_cache.h"
-#include "fs/file/value.h"
 #include "fs/inode/effects.h"
 #include "fs/inode/links.h"
 #include "fs/inode/path.h"
@@ -11,6 +9,8 @@
 #include "fs/multihost/moves.h"
 #include "fs/multihost/rename_race.h"
 #include "fs/multihost/retry.h"
+#include "fs/open_files/page_cache.h"
+#include "fs/open_files/value.h"
 
 /* When another host replaces a file, this host briefly waits for processes that are reading it
  * from the page cache. The wait delays all changes from other hosts, so it ends this long after

@@ -11,12 +11,8 @@
  */
 #pragma once
 
-#include "fs/file/handle.h"
-
-G_BEGIN_DECLS
+#include "fs/open_files/handle.h"
 
 /* Processes the `n` writes of another host's transaction; see QfsForeignFunc. If `n` is 0, any
  * key may have changed. Takes fs->lock. */
 void qfs_invalidate_changed(QfsFs *fs, const QfsForeignWrite *writes, guint n);
-
-G_END_DECLS

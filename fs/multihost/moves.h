@@ -23,8 +23,6 @@
 
 #include "fs/inode/inode.h"
 
-G_BEGIN_DECLS
-
 /* Returns the inode of the file with this number, or NULL. No reference is added. */
 QfsInode *qfs_moves_inode_locked(const QfsFs *fs, guint64 number);
 /* Makes `inode` the inode for this file number. */
@@ -50,5 +48,3 @@ char *qfs_moves_orphan_key(const QfsInode *inode);
 void qfs_moves_replay_locked(QfsFs *fs, guint64 generation);
 /* Discards the renames and removals that were recorded up to and including `generation`. */
 void qfs_moves_forget_locked(QfsFs *fs, guint64 generation);
-
-G_END_DECLS

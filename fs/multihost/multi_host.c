@@ -1,5 +1,4 @@
 /* multi_host.c - implements fs/fuse/sharing.h for a store that other hosts also change. */
-#include "fs/file/page_cache.h"
 #include "fs/fuse/sharing.h"
 #include "fs/inode/links.h"
 #include "fs/inode/unlinked.h"
@@ -9,6 +8,7 @@
 #include "fs/multihost/programs.h"
 #include "fs/multihost/rename_race.h"
 #include "fs/multihost/retry.h"
+#include "fs/open_files/page_cache.h"
 
 #include <string.h>
 

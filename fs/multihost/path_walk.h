@@ -18,8 +18,6 @@
 
 #include "fs/fuse/call.h"
 
-G_BEGIN_DECLS
-
 #define QFS_WALK_STEP_US 500
 
 QfsPathWalks *qfs_path_walk_new(void); /* Creates the state; free it with g_free. */
@@ -28,5 +26,3 @@ QfsPathWalks *qfs_path_walk_new(void); /* Creates the state; free it with g_free
 gint64 qfs_path_walk_note_request(QfsFs *fs, const struct fuse_buf *request);
 /* Records that call->inode is about to be returned in the reply to a LOOKUP or GETATTR. */
 void qfs_path_walk_note_answer_locked(const QfsCall *call);
-
-G_END_DECLS

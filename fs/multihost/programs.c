@@ -1,8 +1,8 @@
 /* programs.c - announces running programs to the engine, and checks opens for writing. */
 #include "fs/multihost/programs.h"
-#include "fs/file/open_call.h"
-#include "fs/file/page_cache.h"
 #include "fs/multihost/coherence.h"
+#include "fs/open_files/open_call.h"
+#include "fs/open_files/page_cache.h"
 
 #include <fcntl.h>
 

@@ -12,8 +12,6 @@
 
 #include "fs/fuse/call.h"
 
-G_BEGIN_DECLS
-
 /* Prepares an OPEN or CREATE of call->inode on a multi-host store. For execve(2), announces the
  * program to the other hosts and sets `program` in the QfsOpenCall. For an open that allows writing, checks that
  * no other host runs the file.
@@ -22,5 +20,3 @@ QfsFlow qfs_program_prepare_open_locked(QfsCall *call);
 /* Withdraws the announcement of the program with the file number *number, and sets *number to 0.
  * Does nothing if it is 0 already. Does not block and cannot fail. */
 void qfs_program_end(QfsFs *fs, guint64 *number);
-
-G_END_DECLS

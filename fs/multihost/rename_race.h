@@ -30,8 +30,6 @@
 
 #include "fs/fuse/call.h"
 
-G_BEGIN_DECLS
-
 /* These functions create and free the state of the client threads. The second accepts NULL. */
 QfsRenameRaces *qfs_rename_races_new(void);
 void qfs_rename_races_free(QfsRenameRaces *races);
@@ -62,5 +60,3 @@ gboolean qfs_rename_race_stand_in_locked(QfsFs *fs, QfsInode *inode,
  * kernel may cache the entry. The name must have been resolved when fs->generation was at least
  * call->generation. */
 double qfs_rename_race_note_entry_locked(const QfsCall *call, QfsInode *inode);
-
-G_END_DECLS

@@ -1,9 +1,9 @@
 /* retry.c - resubmits engine requests whose file another host has renamed or removed. */
 #include "fs/multihost/retry.h"
-#include "fs/file/handle.h"
 #include "fs/inode/access.h"
 #include "fs/multihost/coherence.h"
 #include "fs/multihost/moves.h"
+#include "fs/open_files/handle.h"
 
 #include <string.h>
 #include <unistd.h>

@@ -14,8 +14,6 @@
 
 #include "fs/inode/inode.h"
 
-G_BEGIN_DECLS
-
 /* Submits a request that is addressed to the file of `inode`. If `inode` is NULL, the request
  * applies to whichever file has the request's key. */
 void qfs_retry_submit(QfsFs *fs, QfsInode *inode, QfsRequest *request);
@@ -23,5 +21,3 @@ void qfs_retry_submit(QfsFs *fs, QfsInode *inode, QfsRequest *request);
  * hidden key "/orphan/NUMBER". Does nothing if the last version in memory is enough to serve the
  * open handles. */
 void qfs_retry_keep_removed_locked(QfsFs *fs, QfsInode *inode);
-
-G_END_DECLS

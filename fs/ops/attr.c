@@ -6,14 +6,14 @@
  * fs/multihost/coherence.h allows.
  */
 #include "cluster/file_time.h"
-#include "fs/file/handle.h"
-#include "fs/file/page_cache.h"
 #include "fs/fuse/notify.h"
 #include "fs/inode/atime.h"
 #include "fs/inode/deadline.h"
 #include "fs/inode/links.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
+#include "fs/open_files/handle.h"
+#include "fs/open_files/page_cache.h"
 #include "fs/ops/control.h"
 #include "fs/ops/due.h"
 #include "fs/ops/xattr_stored.h"

@@ -10,14 +10,13 @@
  */
 #pragma once
 
-#include "fs/file/handle.h"
-#include "fs/file/io_call.h"
-#include "fs/file/open_call.h"
 #include "fs/inode/effects.h"
+#include "fs/open_files/handle.h"
+#include "fs/open_files/io_call.h"
+#include "fs/open_files/open_call.h"
 
-G_BEGIN_DECLS
-
-/* A READ of a control file. It may execute a command that changes the key call->name (rpc.c). */
+/* A READ of a control file. It may execute a command that changes the key call->name
+ * (key_command.c). */
 typedef struct {
   QfsIoCall io;
   QfsDaemonChange *change;
@@ -46,7 +45,7 @@ void qfs_replica_keys_getattr(QfsCall *call);
 int qfs_replica_keys_page(QfsFs *fs, const QfsInode *dir, const char *after, guint limit,
                           GPtrArray **out_entries, gboolean *out_more);
 
-/* Takes over a QfsControlRead of .quorumfs/rpc if it executes a put or delete (rpc.c). */
+/* Takes over a QfsControlRead of .quorumfs/rpc if it executes a put or delete (key_command.c). */
 QfsFlow qfs_rpc_read_call(QfsCall *call);
 /* Serves a read of a control file when that read executes a command that changes `key`. Takes
  * ownership of `key`. */
@@ -86,8 +85,6 @@ void qfs_control_write_call(QfsCall *call);
 
 /* Replies with a directory entry and ends the call. Implemented in attr.c. */
 void qfs_reply_entry(QfsCall *call, const struct fuse_entry_param *entry);
-/* Replies to a QfsOpenCall with the handle in its `fi`, and ends it. Closes the handle if the kernel
- * does not accept the reply. Implemented in open.c. */
+/* Replies to a QfsOpenCall with the handle in its `fi`, and ends it. Closes the handle if the
+ * kernel does not accept the reply. Implemented in open.c. */
 void qfs_reply_open(QfsCall *call);
-
-G_END_DECLS

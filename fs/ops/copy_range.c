@@ -9,8 +9,8 @@
  * A copy that cannot continue returns a short count. If it has copied nothing, it returns the
  * error, or EOPNOTSUPP, which makes the kernel do the copy.
  */
-#include "fs/file/value.h"
 #include "fs/inode/effects.h"
+#include "fs/open_files/value.h"
 #include "fs/ops/read.h"
 #include "fs/ops/write.h"
 

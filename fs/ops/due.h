@@ -19,13 +19,9 @@
 
 #include "fs/fuse/call.h"
 
-G_BEGIN_DECLS
-
 /* Deletes the file `key` if it is due, and then runs `then`. If the store fails, replies with the
  * error instead. Takes ownership of `key`, and releases the call's inodes, but not its directories. */
 void qfs_due_expire(QfsCall *call, char *key, QfsCallRun then);
 /* Like qfs_due_expire, for the files in the directory `key`. Stops at the first entry that is not due,
  * since the purpose is to remove the directory. Then runs the call again. */
 void qfs_due_sweep(QfsCall *call, char *key);
-
-G_END_DECLS

@@ -4,10 +4,10 @@
  * bytes is zeroed or punched out by one engine request. A longer range takes several requests,
  * which skip existing holes.
  */
-#include "fs/file/handle.h"
-#include "fs/file/page_cache.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
+#include "fs/open_files/handle.h"
+#include "fs/open_files/page_cache.h"
 #include "fs/ops/control.h"
 
 #include <fcntl.h>

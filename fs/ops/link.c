@@ -4,10 +4,10 @@
  * waits until no other change of the inode is in progress, and all later requests use the new
  * key.
  */
-#include "fs/file/handle.h"
-#include "fs/file/page_cache.h"
 #include "fs/inode/effects.h"
 #include "fs/inode/links.h"
+#include "fs/open_files/handle.h"
+#include "fs/open_files/page_cache.h"
 #include "fs/ops/control.h"
 
 #include <string.h>

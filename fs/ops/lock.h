@@ -11,9 +11,7 @@
  */
 #pragma once
 
-#include "fs/file/handle.h"
-
-G_BEGIN_DECLS
+#include "fs/open_files/handle.h"
 
 /* A request for a file lock, or a FLUSH, which sets only lock.owner. */
 typedef struct {
@@ -31,5 +29,3 @@ void qfs_locks_flush(QfsCall *call);
 /* Asynchronously releases all remaining locks that were set through `handle`. Called for
  * RELEASE. */
 void qfs_locks_release(QfsFs *fs, const QfsHandle *handle);
-
-G_END_DECLS

@@ -9,12 +9,12 @@
  * The request's result then determines which inodes move (fs/multihost/moves.h). The call
  * blocks its inodes only to serialize this host's requests.
  */
-#include "fs/file/handle.h"
 #include "fs/fuse/notify.h"
 #include "fs/inode/effects.h"
 #include "fs/inode/link_count.h"
 #include "fs/inode/links.h"
 #include "fs/inode/unlinked.h"
+#include "fs/open_files/handle.h"
 #include "fs/ops/control.h"
 #include "fs/ops/due.h"
 

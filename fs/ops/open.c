@@ -1,7 +1,6 @@
 /* open.c - the FUSE operations create, open and release. They decide whether a handle uses the
- * page cache, and whether its creation or truncation of the file is deferred (fs/file/handle.h). */
-#include "fs/file/lease.h"
-#include "fs/file/page_cache.h"
+ * page cache, and whether its creation or truncation of the file is deferred
+ * (fs/open_files/handle.h). */
 #include "fs/inode/access.h"
 #include "fs/inode/atime.h"
 #include "fs/inode/deadline.h"
@@ -10,6 +9,8 @@
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
 #include "fs/multihost/programs.h"
+#include "fs/open_files/lease.h"
+#include "fs/open_files/page_cache.h"
 #include "fs/ops/control.h"
 #include "fs/ops/lock.h"
 
@@ -178,12 +179,12 @@ static QfsFlow truncate_first_locked(QfsCall *call) {
   return qfs_call_submit_mutation_locked(call, inode, request, truncated);
 }
 
-/* Returns TRUE if a new reader must bypass the page cache (fs/file/value.h). */
+/* Returns TRUE if a new reader must bypass the page cache (fs/open_files/value.h). */
 static gboolean reads_directly_locked(const QfsOpenCall *op) {
   QfsFs *fs = op->call.fs;
   const QfsInode *inode = op->call.inode;
   /* A write that bypasses the cache could occur after a cached read(2) has taken a page and before
-   * it checks the size (fs/file/page_cache.h). A queued open has waited for such a writer. */
+   * it checks the size (fs/open_files/page_cache.h). A queued open has waited for such a writer. */
   if (qfs_inode_has_direct_writer_locked(inode) || op->is_queued || inode->key == NULL ||
       g_get_monotonic_time() < inode->contended_until_us)
     return TRUE;
@@ -213,7 +214,8 @@ static void open_reader_locked(QfsCall *call) {
   /* The first read uses this version only if the file has no current one by then. */
   if (direct)
     handle->version = g_steal_pointer(&call->pin);
-  /* The kernel refreshes the atime after a READ, but needs none for cached pages or an empty file. */
+  /* The kernel refreshes the atime after a READ, but needs none for cached pages or an empty
+   * file. */
   if (qfs_atime_note_locked(call->fs, inode, op->fi.flags) &&
       (inode->fills != inode->clean_fills || inode->record->attr.size == 0))
     qfs_effects_of_silent_read_locked(call->fs, handle);

@@ -1,8 +1,8 @@
 /* read.c - the FUSE operation read. */
 #include "fs/ops/read.h"
-#include "fs/file/page_cache.h"
-#include "fs/file/value.h"
 #include "fs/inode/atime.h"
+#include "fs/open_files/page_cache.h"
+#include "fs/open_files/value.h"
 #include "fs/ops/control.h"
 
 #include <fcntl.h>

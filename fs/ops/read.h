@@ -1,7 +1,7 @@
 /* read.h - the parts of a READ that copy_range.c also uses. Call them without fs->lock. */
 #pragma once
 
-#include "fs/file/io_call.h"
+#include "fs/open_files/io_call.h"
 
 typedef struct {
   QfsIoCall io;

@@ -2,9 +2,9 @@
  * --json`.
  *
  * The extended attributes describe the newest version, but an open file may be pinned to an
- * older one (fs/file/handle.h). This ioctl reports the version that served all reads since the
- * last read at offset 0. The file must have been opened with O_DIRECT, because the kernel serves
- * other reads from its page cache.
+ * older one (fs/open_files/handle.h). This ioctl reports the version that served all reads since
+ * the last read at offset 0. The file must have been opened with O_DIRECT, because the kernel
+ * serves other reads from its page cache.
  *
  * Errors
  * - EAGAIN: the reads came from more than one version, or the file had lost its name. An

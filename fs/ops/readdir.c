@@ -21,13 +21,13 @@
  * Threading: each handle has its own lock. The kernel sends one request at a time per open
  * directory, except after an interrupted request.
  */
-#include "fs/file/handle.h"
 #include "fs/inode/atime.h"
 #include "fs/inode/deadline.h"
 #include "fs/inode/links.h"
 #include "fs/inode/new_names.h"
 #include "fs/inode/path.h"
 #include "fs/inode/xattr_cache.h"
+#include "fs/open_files/handle.h"
 #include "fs/ops/control.h"
 
 #include <string.h>
@@ -319,7 +319,7 @@ static void fill_entry(QfsFs *fs, QfsDirHandle *dir, QfsRecord *record, gboolean
       (known == NULL || !qfs_inode_kernel_is_current_locked(known, record->key))) {
     if (known != NULL && known->dropping > 0) {
       /* Omit the attributes, because the size must not be reported while stale pages are being
-       * dropped (fs/file/page_cache.h). */
+       * dropped (fs/open_files/page_cache.h). */
     } else if (known != NULL && (known->pending || known->known != QFS_KNOWN_NOTHING)) {
       qfs_inode_entry_locked(fs, known, entry);
     } else if (current && !qfs_record_is_link(record)) {

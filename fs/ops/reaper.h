@@ -4,7 +4,7 @@
  * as `quorumfs delete` would, and sleeps until the next deadline. The change feed reports
  * earlier ones. In a store without deadlines, it lists the index once and never wakes again.
  *
- * The rule in cluster/files/expiry.c checks each deletion, so the reaper decides only how long a
+ * The rule in cluster/rules/expiry.c checks each deletion, so the reaper decides only how long a
  * due file stays stored (due.h). For the same reason, hosts need no election. Each waits for a
  * different time after a deadline, and stands by for as long as it sees another host at work.
  *
@@ -14,8 +14,6 @@
 #pragma once
 
 #include "fs/fuse/fs_private.h"
-
-G_BEGIN_DECLS
 
 /* Creates a reaper that is not running yet. */
 QfsReaper *qfs_reaper_new(QfsFs *fs);
@@ -32,5 +30,3 @@ void qfs_reaper_note_change(QfsReaper *reaper, const QfsChange *change);
 void qfs_reaper_note_foreign(QfsReaper *reaper, const QfsForeignWrite *writes, guint n);
 /* Notes that deadlines may have changed without being reported, for example through a repair. */
 void qfs_reaper_note_unknown(QfsReaper *reaper);
-
-G_END_DECLS

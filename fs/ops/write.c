@@ -5,11 +5,11 @@
  * multi-host store handles FLUSH in flush.c.
  */
 #include "fs/ops/write.h"
-#include "fs/file/page_cache.h"
-#include "fs/file/patches.h"
-#include "fs/file/value.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
+#include "fs/open_files/page_cache.h"
+#include "fs/open_files/patches.h"
+#include "fs/open_files/value.h"
 #include "fs/ops/control.h"
 #include "fs/ops/xattr_stored.h"
 

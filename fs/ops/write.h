@@ -1,7 +1,7 @@
 /* write.h - the parts of a WRITE that copy_range.c also uses. */
 #pragma once
 
-#include "fs/file/io_call.h"
+#include "fs/open_files/io_call.h"
 
 typedef struct {
   QfsIoCall io; /* io.data is NULL to write a hole. */

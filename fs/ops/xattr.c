@@ -4,7 +4,7 @@
  * below. Those attributes are computed on request, and are never listed or stored. All other
  * attributes are stored in the file's record (xattr_stored.c).
  */
-#include "fs/file/handle.h"
+#include "fs/open_files/handle.h"
 #include "fs/ops/control.h"
 #include "fs/ops/read_version.h"
 #include "fs/ops/xattr_stored.h"

@@ -5,11 +5,9 @@
  */
 #pragma once
 
-#include "fs/file/handle.h"
 #include "fs/fuse/notify.h"
+#include "fs/open_files/handle.h"
 #include "storage/record/xattrs.h"
-
-G_BEGIN_DECLS
 
 /* Serves GETXATTR, or LISTXATTR if `name` is NULL. `space` is the size of the caller's buffer; 0
  * asks only for the required size. */
@@ -34,5 +32,3 @@ QfsFlow qfs_xattr_stored_drop_capability_locked(QfsCall *call);
 
 /* Fetches the list of the call's inode if it is partial and the inode has a key. */
 QfsFlow qfs_xattr_stored_fetch_first_locked(QfsCall *call);
-
-G_END_DECLS

@@ -12,8 +12,6 @@
 #include <glib.h>
 #include <sys/types.h>
 
-G_BEGIN_DECLS
-
 #define QFS_ACL_ACCESS "system.posix_acl_access"
 #define QFS_ACL_DEFAULT "system.posix_acl_default"
 
@@ -47,5 +45,3 @@ GBytes *qfs_acl_chmod(GBytes *xattrs, mode_t mode);
  * *mode is restricted by the directory's default ACL, or by `umask` if it has none. Returns the
  * new file's extended attributes, or NULL if it gets none. */
 GBytes *qfs_acl_inherit(GBytes *dir, mode_t umask, mode_t *mode);
-
-G_END_DECLS

@@ -4,10 +4,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 /* Returns the first 12 hexadecimal digits of the build id that the linker recorded, or "unknown"
  * if there is none. The caller frees the result. */
 char *qfs_build_id(void);
-
-G_END_DECLS

@@ -15,8 +15,6 @@
 
 #include <sys/ioctl.h>
 
-G_BEGIN_DECLS
-
 /* Maximum data size of one READ or STAGE request, in bytes. */
 #define QFS_COPY_PIECE (16 * QFS_CHUNK_SIZE)
 #define QFS_COPY_PAGE 256 /* Maximum number of records in the reply to a LIST request. */
@@ -98,5 +96,3 @@ QfsCopyMessage *qfs_copy_message_decode(GBytes *bytes);
 /* Frees a message that qfs_copy_message_decode returned. Accepts NULL. */
 void qfs_copy_message_free(QfsCopyMessage *message);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsCopyMessage, qfs_copy_message_free)
-
-G_END_DECLS

@@ -4,8 +4,6 @@
 
 #include "cluster/engine.h"
 
-G_BEGIN_DECLS
-
 #define QFS_NO_REPLICAS "not supported by the etcd engine, because etcd manages replication itself"
 
 /* Returns a static string that explains what the errno value `error` means in a multi-host store
@@ -17,5 +15,3 @@ const char *qfs_failure_explain_multihost(int error, gboolean bucket_fails);
 char *qfs_failure_describe(QfsEngine *engine, QfsStatus status);
 /* Returns a shell command line that reclaims space in etcd. The caller frees the result. */
 char *qfs_failure_space_commands(const QfsMultihostStatus *multihost);
-
-G_END_DECLS

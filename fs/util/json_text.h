@@ -5,11 +5,7 @@
 
 #include <json-glib/json-glib.h>
 
-G_BEGIN_DECLS
-
 /* Returns `node` as newly allocated, valid JSON that ends in a newline. It is a single line unless
  * `pretty` is set. In strings, bytes that are not valid UTF-8 are replaced with U+FFFD, and all
  * control characters are escaped. */
 char *qfs_json_text(JsonNode *node, gboolean pretty);
-
-G_END_DECLS

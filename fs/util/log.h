@@ -19,8 +19,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 #define QFS_LOG_KEPT 100
 /* The g_log level for a command that the daemon refuses. The message appears in
  * .quorumfs/last-error, but does not count as a warning about the store. */
@@ -54,5 +52,3 @@ char *qfs_log_last_fault(gint64 *out_at_us);
 /* Returns a shell command that shows the log. `control_file` is the path from which the recent
  * lines can be read. The caller frees the result. */
 char *qfs_log_command(const char *control_file);
-
-G_END_DECLS

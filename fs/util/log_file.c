@@ -1,7 +1,7 @@
 /* log_file.c - the queue of log lines, and the thread that writes them to the log file. */
 #include "fs/util/log_file.h"
 
-#include "storage/files/process.h"
+#include "storage/os/process.h"
 
 #include <errno.h>
 #include <fcntl.h>

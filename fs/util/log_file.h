@@ -16,8 +16,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 #define QFS_LOG_FILE_WAITING_MAX 10000
 
 typedef struct QfsLogFile QfsLogFile;
@@ -35,5 +33,3 @@ void qfs_log_file_start(QfsLogFile *file);
 void qfs_log_file_add(QfsLogFile *file, const char *line);
 /* Waits until all queued lines are written, but no longer than timeout_us microseconds. */
 void qfs_log_file_flush(QfsLogFile *file, gint64 timeout_us);
-
-G_END_DECLS

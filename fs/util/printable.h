@@ -9,8 +9,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 /* Returns the length in bytes of the character at `at`, which must not be the terminating NUL.
  * Sets *out_control if it is an ASCII control character, a Unicode one (U+0080 to U+009F), or a
  * byte of invalid UTF-8 that an 8-bit terminal treats as one. */
@@ -21,5 +19,3 @@ char *qfs_printable(char *text);
 /* Appends `text` to `out` on one line. Control characters become \n, \t, \r or \xHH, and each
  * character in `special` gets a backslash. Returns TRUE if there was a control character. */
 gboolean qfs_printable_escape(GString *out, const char *text, const char *special);
-
-G_END_DECLS

@@ -4,8 +4,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 /* Returns `text` as a single shell word, quoted if necessary. The word is safe to print: control
  * characters are escaped inside $'...'. The caller frees the result. */
 char *qfs_shell_word(const char *text);
@@ -15,5 +13,3 @@ char *qfs_shell_program(void);
 /* Returns the newly allocated path of the program `name` in the system's standard directories, or
  * NULL. PATH is not used, because it may be unset or lead into a mount that does not respond. */
 char *qfs_shell_system_program(const char *name);
-
-G_END_DECLS

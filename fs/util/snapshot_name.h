@@ -4,8 +4,6 @@
 
 #include "cluster/retention.h"
 
-G_BEGIN_DECLS
-
 #define QFS_AT_NAME "at"
 #define QFS_SNAPSHOTS_NAME "snapshots"
 #define QFS_NO_HISTORY                                                                             \
@@ -27,5 +25,3 @@ gboolean qfs_snapshot_time_parse(const char *text, gint64 now_s, gint64 *out_s);
 char *qfs_trash_name(guint64 dir, guint64 until);
 /* Reverses qfs_trash_name. Returns FALSE for any other name. */
 gboolean qfs_trash_name_parse(const char *name, guint64 *out_dir, guint64 *out_until);
-
-G_END_DECLS

@@ -4,8 +4,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 /* Returns the element of the NULL-terminated list `candidates` that is most similar to `word`, or
  * NULL if none is close. Of equally similar candidates, it returns the first.
  *
@@ -15,5 +13,3 @@ G_BEGIN_DECLS
  * candidate is that close, the first one that starts with `word` is returned, provided that `word`
  * has at least three characters. */
 const char *qfs_suggest(const char *word, const char *const *candidates);
-
-G_END_DECLS

@@ -13,8 +13,6 @@
 #include <glib.h>
 #include <sys/types.h>
 
-G_BEGIN_DECLS
-
 /* The limit for memory without which a command fails. */
 #define QFS_USER_BYTES_MAX (20u << 20)
 /* The limit for memory that the user can do without. It is lower, so that such memory never makes
@@ -32,5 +30,3 @@ typedef struct {
 gboolean qfs_charge_set(QfsCharge *charge, uid_t uid, gsize bytes, gsize limit);
 /* Empties `charge`. Call this before its object is freed. */
 void qfs_charge_clear(QfsCharge *charge);
-
-G_END_DECLS

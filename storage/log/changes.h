@@ -6,9 +6,7 @@
  */
 #pragma once
 
-#include "storage/files/chunk_file.h"
-
-G_BEGIN_DECLS
+#include "storage/os/chunk_file.h"
 
 /* The changes of a transaction. Within each array, a later element replaces an earlier one with
  * the same key or id. */
@@ -29,5 +27,3 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsChanges, qfs_changes_free)
 void qfs_changes_clear(QfsChanges *changes);
 /* Returns the total number of changes of all three kinds. */
 guint qfs_changes_count(const QfsChanges *changes);
-
-G_END_DECLS

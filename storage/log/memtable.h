@@ -18,8 +18,6 @@
 
 #include "storage/log/changes.h"
 
-G_BEGIN_DECLS
-
 typedef struct QfsMemtable QfsMemtable;
 
 /* Returns the shared memtable of the database that `file` identifies, or a private memtable if
@@ -57,5 +55,3 @@ GPtrArray *qfs_memtable_children(QfsMemtable *table, const char *dir, const char
 /* Returns the whole content of the memtable, without duplicates. Records are sorted by
  * qfs_key_order, chunks by qfs_chunk_order, and intents by id. */
 QfsChanges *qfs_memtable_all(QfsMemtable *table);
-
-G_END_DECLS

@@ -56,8 +56,6 @@
 
 #include "storage/log/changes.h"
 
-G_BEGIN_DECLS
-
 typedef struct QfsRedo QfsRedo;
 
 typedef enum {
@@ -107,5 +105,3 @@ void qfs_redo_delete(QfsRedo *redo);
  * takes in the log. */
 gsize qfs_redo_record_size(const QfsRecord *record);
 gsize qfs_redo_entry_size(const QfsChanges *changes);
-
-G_END_DECLS

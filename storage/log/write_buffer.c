@@ -9,7 +9,7 @@
  */
 #include "storage/log/write_buffer_private.h"
 
-#include "storage/broken.h"
+#include "storage/mutation.h"
 #include "storage/sqlite/chunk.h"
 #include "storage/sqlite/meta.h"
 #include "storage/sqlite/record_store.h"
@@ -59,11 +59,11 @@
 
 static gboolean put_intent(QfsWriteBuffer *self, const QfsIntent *intent, GError **error) {
   if (intent->records != NULL) {
-    if (BROKEN(storage_intent_lost))
+    if (MUTATION(storage_intent_lost))
       return TRUE;
     return qfs_buffer_ops(self)->intent_put(self->tables, intent->id, intent->records, error);
   }
-  if (BROKEN(storage_intent_stays))
+  if (MUTATION(storage_intent_stays))
     return TRUE;
   return qfs_buffer_ops(self)->intent_remove(self->tables, intent->id, error);
 }
@@ -109,10 +109,11 @@ static gboolean begin_in_sqlite(QfsWriteBuffer *self, GError **error) {
   }
   /* Choose a new salt (checksum seed) for the redo log, so that later log entries are valid only
    * if this SQLite transaction survives a crash. */
-  gboolean reuses_salt = BROKEN(storage_redo_not_invalidated);
-  reuses_salt |= qfs_redo_size(self->redo) == 0 && BROKEN(storage_redo_for_older_tables);
+  gboolean reuses_salt = qfs_redo_size(self->redo) == 0 && MUTATION(storage_redo_for_older_tables);
+  if (MUTATION(storage_redo_not_invalidated))
+    reuses_salt = TRUE;
   self->next_salt = reuses_salt && self->salt != 0 && !self->in_doubt ? self->salt : new_salt();
-  if (BROKEN(storage_write_buffer_overtaken))
+  if (MUTATION(storage_write_buffer_overtaken))
     qfs_changes_clear(buffer);
   if (put_into_tables(self, buffer, error) && put_into_tables(self, self->staged, error) &&
       qfs_meta_store_salt(qfs_connection(self->tables), self->next_salt, error))
@@ -141,7 +142,7 @@ static void check_disk_space(QfsWriteBuffer *self) {
 static gboolean commit_in_sqlite(QfsWriteBuffer *self, gboolean durable, GError **error) {
   const gboolean syncs =
       durable || self->sync_always ||
-      (self->log_has_durable_commit && !BROKEN(storage_durable_redo_overwritten));
+      (self->log_has_durable_commit && !MUTATION(storage_durable_redo_overwritten));
   self->are_tables_synced = FALSE;
   self->in_doubt = !qfs_buffer_ops(self)->commit(self->tables, syncs, error);
   if (self->in_doubt)
@@ -243,7 +244,7 @@ static gboolean fits_in_buffer(const QfsWriteBuffer *self) {
  * synced. */
 static gboolean may_buffer(const QfsWriteBuffer *self, gboolean durable) {
   return !self->in_sqlite_transaction &&
-         (!durable || self->are_tables_synced || BROKEN(storage_redo_before_its_tables));
+         (!durable || self->are_tables_synced || MUTATION(storage_redo_before_its_tables));
 }
 
 /* Makes the write buffer durable by syncing the redo log. The tables must already be synced. */
@@ -274,7 +275,8 @@ static gboolean commit(QfsReplica *replica, gboolean durable, GError **error) {
       may_buffer(self, durable) &&
       (qfs_changes_count(self->staged) == 0 ||
        (fits_in_buffer(self) && qfs_redo_append(self->redo, self->staged)));
-  const gboolean syncs_buffer = is_buffered && durable && !BROKEN(storage_write_buffer_not_synced);
+  const gboolean syncs_buffer =
+      is_buffered && durable && !MUTATION(storage_write_buffer_not_synced);
   if (syncs_buffer && !sync_buffer(self, error)) {
     return FALSE;
   } else if (is_buffered) {
@@ -327,7 +329,7 @@ static gboolean stage(QfsWriteBuffer *self, const QfsRecord *record, QfsApplyRes
                       GError **error) {
   g_autoptr(QfsRecord) known = qfs_buffer_find(self, record->key);
   QfsVerdict verdict;
-  if (known != NULL && BROKEN(storage_timestamp_order_ignored))
+  if (known != NULL && MUTATION(storage_timestamp_order_ignored))
     verdict = (QfsVerdict){QFS_APPLY_APPLIED, TRUE, qfs_record_counted(known), FALSE};
   else if (known != NULL)
     verdict = qfs_record_store_compare(record, known);
@@ -697,7 +699,7 @@ static gboolean recover_redo_log(QfsWriteBuffer *self, GError **error) {
   if (!qfs_meta_load_salt(qfs_connection(self->tables), &self->salt, error))
     return FALSE;
   self->base.repaired_pages = qfs_redo_repair(self->redo, self->salt) ? 1 : 0;
-  if (!BROKEN(storage_redo_not_replayed))
+  if (!MUTATION(storage_redo_not_replayed))
     if (!qfs_buffer_load_log(self, self->redo, self->salt, left, error))
       return FALSE;
   qfs_redo_truncate(self->redo);
@@ -710,7 +712,7 @@ static gboolean recover_redo_log(QfsWriteBuffer *self, GError **error) {
   put_in_buffer(self, left);
   /* The previous writer may have reported these changes as durable. */
   self->log_has_durable_commit =
-      qfs_changes_count(left) > 0 && !BROKEN(storage_inherited_redo_not_synced);
+      qfs_changes_count(left) > 0 && !MUTATION(storage_inherited_redo_not_synced);
   check_disk_space(self);
   if (flush(self, &local))
     return TRUE;

@@ -37,8 +37,6 @@
 
 #include "storage/replica.h"
 
-G_BEGIN_DECLS
-
 /* These functions open the SQLite tables without a write buffer, as a writer or as a reader.
  * They take the same arguments as qfs_sqlite_replica_open and qfs_sqlite_replica_open_reader.
  * The result is a QfsConnection (see tables.c). */
@@ -49,5 +47,3 @@ QfsReplica *qfs_tables_open_reader(const char *dir, GError **error);
  * descriptor to release the lock. On failure returns -1 and sets `error`, which is
  * QFS_REPLICA_ERROR_IO if another process holds the lock. */
 int qfs_tables_lock(const char *dir, guint32 node, GError **error);
-
-G_END_DECLS

@@ -10,8 +10,6 @@
 #include "storage/log/write_buffer.h"
 #include "storage/sqlite/connection.h"
 
-G_BEGIN_DECLS
-
 /* The amounts by which the replica's row and byte counts will change when buffered changes are
  * flushed into SQLite. */
 typedef struct {
@@ -130,5 +128,3 @@ gboolean qfs_buffer_chunk_skip_empty(QfsReplica *replica, QfsObjectId object, gu
 gboolean qfs_buffer_intent_get(QfsReplica *replica, guint64 id, GPtrArray **out_records,
                                GError **error);
 gboolean qfs_buffer_intent_list(QfsReplica *replica, GArray *out_ids, GError **error);
-
-G_END_DECLS

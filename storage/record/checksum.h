@@ -9,8 +9,6 @@
 
 #include "storage/replica.h"
 
-G_BEGIN_DECLS
-
 /* Returns the size in bytes of the record's head, which is its canonical encoding without the
  * inline data. */
 gsize qfs_record_head_size(const QfsRecord *record);
@@ -49,5 +47,3 @@ static inline guint8 *qfs_put_u32(guint8 *out, guint32 value) {
 static inline guint8 *qfs_put_u64(guint8 *out, guint64 value) {
   return qfs_put_u32(qfs_put_u32(out, (guint32)(value >> 32)), (guint32)value);
 }
-
-G_END_DECLS

@@ -13,8 +13,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 /* Returns a new reference to one Zstandard frame of `plain`, with its content size. Returns NULL if
  * `plain` is short or larger than 64 KiB, if a sample of it looks random, or if the frame would not be
  * an eighth smaller. */
@@ -23,5 +21,3 @@ GBytes *qfs_compress(GBytes *plain);
  * unless they are exactly one valid frame with a content size from 1 to `size_max` and at most
  * 64 KiB. Allocates no more than that size. */
 GBytes *qfs_decompress(gconstpointer frame, gsize len, guint64 size_max);
-
-G_END_DECLS

@@ -6,8 +6,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 typedef struct {
   char text[sizeof "18446744073709551615"];
 } QfsDecimal;
@@ -21,5 +19,3 @@ static inline const char *qfs_decimal(guint64 number, QfsDecimal *buffer) {
   while ((number /= 10) != 0);
   return at;
 }
-
-G_END_DECLS

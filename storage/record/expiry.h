@@ -10,7 +10,7 @@
  *   /expiry/DEADLINE DIRECTORY:NAME      (without the space)
  *
  * An entry is a hint, which may come from an outdated replica. Only the file's record decides
- * whether it is due (cluster/files/expiry.c).
+ * whether it is due (cluster/rules/expiry.c).
  *
  * The functions are pure and may be called from any thread.
  */
@@ -18,8 +18,6 @@
 
 #include "storage/record/record.h"
 #include "storage/record/xattrs.h"
-
-G_BEGIN_DECLS
 
 #define QFS_EXPIRY_DIR "/expiry"
 
@@ -42,5 +40,3 @@ QfsRecord *qfs_expiry_entry(const QfsRecord *file);
 gint64 qfs_expiry_entry_deadline(const QfsRecord *entry);
 /* Returns the newly allocated key of an entry's file, or NULL if the entry is malformed. */
 char *qfs_expiry_entry_file(const QfsRecord *entry);
-
-G_END_DECLS

@@ -11,8 +11,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 /* A GHashFunc for strings. Use it instead of the one in GLib. */
 guint qfs_str_hash(gconstpointer string);
 /* A GHashFunc for pointers to 64-bit integers. */
@@ -20,5 +18,3 @@ guint qfs_int64_hash(gconstpointer number);
 /* Replaces the random key, so that tables have the same order in every run of the simulator. Call
  * this before the process computes its first hash. */
 void qfs_hash_set_key(guint64 low, guint64 high);
-
-G_END_DECLS

@@ -16,8 +16,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 #define QFS_HISTORY_PREFIX "/past/"
 /* A key that sorts directly after all keys of historical versions in qfs_key_order. It is the
  * upper bound for iterating over those keys. */
@@ -45,5 +43,3 @@ char *qfs_history_key(const char *key, guint64 until);
  * *out_until (may be NULL) to the newest snapshot that contains the version. Returns NULL if
  * `history_key` is any other key. The caller frees the result. */
 char *qfs_history_key_original(const char *history_key, guint64 *out_until);
-
-G_END_DECLS

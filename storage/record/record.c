@@ -9,7 +9,7 @@
  * Splitting is thus reversible for any sequence of bytes.
  */
 #include "storage/record/record.h"
-#include "storage/broken.h"
+#include "storage/mutation.h"
 #include "storage/record/decimal.h"
 
 #include <string.h>
@@ -92,12 +92,13 @@ QfsRecord *qfs_record_new_placeholder(const char *key, guint64 seq, const QfsRec
 
 gboolean qfs_record_displaces(const QfsRecord *record, const QfsRecord *stored) {
   if (!record->is_placeholder)
-    return record->seq >= stored->seq || BROKEN(older_version_replaces_placeholder);
+    return record->seq >= stored->seq || MUTATION(older_version_replaces_placeholder);
   /* Explicit timestamps let different versions share a timestamp, so it does not identify one. */
   const gboolean is_same_version =
       !stored->is_placeholder && record->timestamp == stored->timestamp &&
-      (record->birth == stored->birth || BROKEN(placeholder_yields_to_equal_timestamp));
-  return (record->seq > stored->seq && !is_same_version) || BROKEN(placeholder_replaces_good_copy);
+      (record->birth == stored->birth || MUTATION(placeholder_yields_to_equal_timestamp));
+  return (record->seq > stored->seq && !is_same_version) ||
+         MUTATION(placeholder_replaces_good_copy);
 }
 
 static gboolean is_value_valid(const QfsRecord *record) {
@@ -197,7 +198,7 @@ int qfs_record_compare(const QfsRecord *a, const QfsRecord *b) {
   if (a == NULL || b == NULL)
     return a == NULL ? -1 : 1;
   if (a->timestamp != b->timestamp) {
-    if (BROKEN(timestamps_signed))
+    if (MUTATION(timestamps_signed))
       return ((gint64)a->timestamp < (gint64)b->timestamp) ? -1 : 1;
     return (a->timestamp < b->timestamp) ? -1 : 1;
   }
@@ -205,14 +206,14 @@ int qfs_record_compare(const QfsRecord *a, const QfsRecord *b) {
   gboolean a_is_tombstone = a->kind == QFS_KIND_TOMBSTONE;
   gboolean b_is_tombstone = b->kind == QFS_KIND_TOMBSTONE;
   if (a_is_tombstone != b_is_tombstone) {
-    if (BROKEN(tombstone_loses_ties))
+    if (MUTATION(tombstone_loses_ties))
       return b_is_tombstone ? 1 : -1;
     return b_is_tombstone ? -1 : 1;
   }
   if (a->kind != b->kind)
     return a->kind < b->kind ? -1 : 1;
   if (a->digest != b->digest) {
-    if (BROKEN(ties_reversed))
+    if (MUTATION(ties_reversed))
       return a->digest < b->digest ? 1 : -1;
     return a->digest < b->digest ? -1 : 1;
   }

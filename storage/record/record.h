@@ -2,8 +2,8 @@
  *
  * This header defines the in-memory form of a record, its canonical encoding and checksum, the
  * total order of versions, and how a key splits into directory and name. Storage is described in
- * replica.h, placement in cluster/replicas/protocol/placement.h, and the meaning of file
- * operations in cluster/files/.
+ * replica.h, placement in cluster/embedded/protocol/placement.h, and the meaning of file
+ * operations in cluster/rules/.
  *
  * Invariants
  *  R1. A QfsRecord never changes once other code holds a reference to it. Every change creates a
@@ -31,8 +31,6 @@
 
 #include "storage/record/history_key.h"
 #include "storage/record/spans.h"
-
-G_BEGIN_DECLS
 
 #define QFS_ROOT_NUMBER 1
 
@@ -338,5 +336,3 @@ guint64 qfs_key_hash(const char *key);
 
 /* Returns the setuid and setgid bits of `mode` that a write or a chown must clear. */
 guint32 qfs_setid_bits(guint32 mode);
-
-G_END_DECLS

@@ -15,8 +15,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 typedef struct {
   guint64 lo, hi; /* First and last write number of the range, inclusive. */
 } QfsSpan;
@@ -43,5 +41,3 @@ GBytes *qfs_spans_append(GBytes *spans, guint64 number);
  * lies below `number`. The caller must know that no chunks of unrelated writes remain in those
  * gaps. */
 GBytes *qfs_spans_merge(GBytes *spans, guint64 number);
-
-G_END_DECLS

@@ -1,7 +1,7 @@
 /* trash_entry.c - marks and ranks the entries of the trash. See trash_entry.h. */
 #include "storage/record/trash_entry.h"
 
-#include "storage/broken.h"
+#include "storage/mutation.h"
 
 #define REMOVER_SHIFT 16
 #define REMOVER_OF_REPLACED G_MAXUINT16
@@ -56,7 +56,7 @@ static gint64 written_ns(const QfsAttr *attr) {
 
 guint qfs_trash_entry_rank(const QfsRecord *entry) {
   guint rank = 1;
-  if (BROKEN(trash_ignores_lifetime))
+  if (MUTATION(trash_ignores_lifetime))
     return rank;
   const gint64 born_ns =
       qfs_trash_entry_is_replaced(entry) ? written_ns(&entry->attr) : entry->attr.btime_ns;
@@ -92,7 +92,7 @@ static QfsRecord *take_surplus_of_kind(GPtrArray *entries, gboolean is_replaced)
 }
 
 QfsRecord *qfs_trash_entry_take_surplus(GPtrArray *entries) {
-  if (entries->len <= QFS_TRASH_PER_NAME || BROKEN(trash_keeps_all_entries_of_a_name))
+  if (entries->len <= QFS_TRASH_PER_NAME || MUTATION(trash_keeps_all_entries_of_a_name))
     return NULL;
   QfsRecord *surplus = take_surplus_of_kind(entries, FALSE);
   return surplus != NULL ? surplus : take_surplus_of_kind(entries, TRUE);

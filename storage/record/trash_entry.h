@@ -22,8 +22,6 @@
 
 #include "storage/record/record.h"
 
-G_BEGIN_DECLS
-
 /* The number of entries of each kind that a name keeps. It may have twice as many in total. */
 #define QFS_TRASH_PER_NAME 3
 #define QFS_TRASH_RANKS 128
@@ -52,5 +50,3 @@ guint qfs_trash_entry_rank(const QfsRecord *entry);
  * removes their oldest one of the lowest rank, but never their newest, and returns its reference. It
  * prefers the newest one's owner, and then any owner who has a newer entry. Otherwise returns NULL. */
 QfsRecord *qfs_trash_entry_take_surplus(GPtrArray *entries);
-
-G_END_DECLS

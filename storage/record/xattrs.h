@@ -11,8 +11,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 /* Size limits in bytes. The limit for one value is the kernel's. The whole list is limited
  * because every change of the file, even of its data, rewrites the list. The limit for all
  * names, each with its NUL, is the most that listxattr(2) can return. */
@@ -40,5 +38,3 @@ int qfs_xattrs_change(GBytes *list, const char *name, const void *value, gsize l
  * "trusted." are included only if `trusted` is TRUE. Names that begin with "!" are internal and
  * are left out. */
 GByteArray *qfs_xattrs_names(GBytes *list, gboolean trusted);
-
-G_END_DECLS

@@ -10,8 +10,6 @@
 
 #include "storage/sqlite/connection.h"
 
-G_BEGIN_DECLS
-
 /* These functions remember a record or chunk as the connection's latest corrupt row. The first
  * takes ownership of `placeholder`, and the second copies its argument. */
 void qfs_bad_row_note_record(QfsConnection *connection, QfsRecord *placeholder);
@@ -32,5 +30,3 @@ gboolean qfs_bad_row_record_repair(QfsReplica *replica, const char *key, guint64
 gboolean qfs_bad_row_record_walk(QfsReplica *replica, const char *after_key, const char *until_key,
                                  gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
                                  char **out_end, gboolean *out_more, GError **error);
-
-G_END_DECLS

@@ -22,7 +22,7 @@
  *
  * Threading: only the writer's thread calls these functions.
  */
-#include "storage/broken.h"
+#include "storage/mutation.h"
 #include "storage/sqlite/connection.h"
 
 #include <fcntl.h>
@@ -237,7 +237,7 @@ void qfs_connection_set_low_on_space(QfsConnection *connection, gboolean low_on_
 
 static gboolean sync_log(QfsConnection *connection, GError **error) {
   sqlite3_file *log = log_file(connection);
-  if (BROKEN(storage_log_not_synced))
+  if (MUTATION(storage_log_not_synced))
     return TRUE;
   const int code = log->pMethods->xSync(log, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY);
   if (code == SQLITE_OK)

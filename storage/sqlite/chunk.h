@@ -9,8 +9,6 @@
 
 #include "storage/sqlite/connection.h"
 
-G_BEGIN_DECLS
-
 gboolean qfs_chunk_store_put(QfsReplica *replica, const QfsChunk *chunk, GError **error);
 gboolean qfs_chunk_store_get(QfsReplica *replica, QfsObjectId object, guint64 index,
                              guint64 max_version, QfsChunk **out_chunk, gboolean *out_newer,
@@ -61,5 +59,3 @@ gboolean qfs_chunk_store_repair(QfsReplica *replica, const QfsChunk *id, guint64
 gboolean qfs_chunk_store_walk(QfsReplica *replica, const QfsChunk *after, const QfsChunk *until,
                               gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
                               gboolean *out_more, GError **error);
-
-G_END_DECLS

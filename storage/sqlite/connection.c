@@ -9,10 +9,10 @@
  * Only one thread at a time may use a connection. Connections share no state.
  */
 #include "storage/sqlite/connection.h"
-#include "storage/broken.h"
-#include "storage/files/owner.h"
-#include "storage/files/plain_file.h"
-#include "storage/files/side_file.h"
+#include "storage/mutation.h"
+#include "storage/os/owner.h"
+#include "storage/os/plain_file.h"
+#include "storage/os/side_file.h"
 #include "storage/sqlite/meta.h"
 #include "storage/sqlite/page_checksum.h"
 #include "storage/sqlite/schema.h"
@@ -71,8 +71,9 @@ gboolean qfs_connection_fail(QfsConnection *connection, const char *what, GError
     return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error, BAD_PAGE);
   /* SQLite itself syncs during checkpoints and when it starts a new WAL. Any failed sync makes
    * the connection unusable. */
-  if (code == SQLITE_IOERR_FSYNC || code == SQLITE_IOERR_DIR_FSYNC)
-    connection->has_failed = !BROKEN(storage_after_failed_sync);
+  if ((code == SQLITE_IOERR_FSYNC || code == SQLITE_IOERR_DIR_FSYNC) &&
+      !MUTATION(storage_after_failed_sync))
+    connection->has_failed = TRUE;
   g_set_error(error, QFS_REPLICA_ERROR, error_code(code, system_errno),
               "%s: %s: %s (SQLite %d%s%s)", connection->path, what, sqlite3_errmsg(connection->db),
               code, by_system && system_errno != 0 ? ", " : "",
@@ -91,7 +92,8 @@ gboolean qfs_connection_fail_with(QfsConnection *connection, QfsReplicaError cod
 }
 
 gboolean qfs_connection_fail_sync(QfsConnection *connection, GError **error, const char *what) {
-  connection->has_failed = !BROKEN(storage_after_failed_sync);
+  if (!MUTATION(storage_after_failed_sync))
+    connection->has_failed = TRUE;
   return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error, "%s", what);
 }
 
@@ -505,7 +507,7 @@ gboolean qfs_connection_commit(QfsConnection *connection, gboolean durable, GErr
   if (!qfs_connection_may_write(connection, error))
     return FALSE;
   /* Chunk data must be on stable storage before SQLite commits rows that refer to it. */
-  const gboolean syncs_data = qfs_sqlite_replica_syncs() && !BROKEN(storage_bytes_not_synced);
+  const gboolean syncs_data = qfs_sqlite_replica_syncs() && !MUTATION(storage_bytes_not_synced);
   if (syncs_data && !qfs_chunk_file_sync(connection->blocks))
     return qfs_connection_fail_sync(connection, error, "cannot sync the chunk data file");
   if (!qfs_meta_store_counters(connection, error) || !run_id(connection, QFS_SQL_COMMIT, error))

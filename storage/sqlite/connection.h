@@ -22,7 +22,7 @@
  */
 #pragma once
 
-#include "storage/files/chunk_file.h"
+#include "storage/os/chunk_file.h"
 #include "storage/record/checksum.h"
 #include "storage/replica.h"
 #include "storage/sqlite/page_checksum.h"
@@ -32,8 +32,6 @@
 #include "storage/sqlite/wal_sync.h"
 
 #include <sqlite3.h>
-
-G_BEGIN_DECLS
 
 /* Identifies each SQL statement that runs more than once. statements.c has the SQL. */
 typedef enum {
@@ -328,5 +326,3 @@ static inline GBytes *qfs_column_bytes(sqlite3_stmt *statement, int column) {
   return data != NULL ? g_bytes_new(data, (gsize)sqlite3_column_bytes(statement, column))
                       : qfs_bytes_none();
 }
-
-G_END_DECLS

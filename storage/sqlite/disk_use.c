@@ -5,7 +5,7 @@
  */
 #include "storage/sqlite/disk_use.h"
 
-#include "storage/files/chunk_file.h"
+#include "storage/os/chunk_file.h"
 #include "storage/sqlite/page_checksum.h"
 
 #include <dirent.h>

@@ -7,10 +7,6 @@
 
 #include "storage/replica.h"
 
-G_BEGIN_DECLS
-
 /* Returns the bytes on disk of the directory `dir` and of all the replica's files in it, including
  * quarantined ones, as du(1) counts it. Files that cannot be examined count as 0. Blocks. */
 guint64 qfs_disk_use_of_replica(const char *dir);
-
-G_END_DECLS

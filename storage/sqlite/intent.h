@@ -9,8 +9,6 @@
 
 #include "storage/sqlite/connection.h"
 
-G_BEGIN_DECLS
-
 gboolean qfs_intent_store_put(QfsReplica *replica, guint64 id, GPtrArray *records, GError **error);
 gboolean qfs_intent_store_get(QfsReplica *replica, guint64 id, GPtrArray **out_records,
                               GError **error);
@@ -19,5 +17,3 @@ gboolean qfs_intent_store_list(QfsReplica *replica, GArray *out_ids, GError **er
 /* Deletes all stored intents (decided multi-key transactions) as part of the open SQLite
  * transaction. */
 gboolean qfs_intent_store_wipe(QfsConnection *connection, GError **error);
-
-G_END_DECLS

@@ -3,7 +3,7 @@
  * ignoring its WAL and its locks. */
 #include "storage/label.h"
 
-#include "storage/files/plain_file.h"
+#include "storage/os/plain_file.h"
 #include "storage/sqlite/connection.h"
 #include "storage/sqlite/page_checksum.h"
 #include "storage/sqlite/schema.h"

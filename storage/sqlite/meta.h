@@ -10,8 +10,6 @@
 
 #include "storage/sqlite/connection.h"
 
-G_BEGIN_DECLS
-
 /* These functions implement meta_load and meta_store of QfsReplicaOps. */
 gboolean qfs_meta_load(QfsReplica *replica, QfsNodeMeta *out_meta, GError **error);
 gboolean qfs_meta_store(QfsReplica *replica, const QfsNodeMeta *meta, GError **error);
@@ -26,5 +24,3 @@ gboolean qfs_meta_store_counters(QfsConnection *connection, GError **error);
  * The loaded salt is 0 if none has been stored yet. */
 gboolean qfs_meta_load_salt(QfsConnection *connection, guint64 *out_salt, GError **error);
 gboolean qfs_meta_store_salt(QfsConnection *connection, guint64 salt, GError **error);
-
-G_END_DECLS

@@ -1,7 +1,7 @@
 /* meta_pages.c - loads and updates replica.db-meta; see meta_pages.h. */
 #include "storage/sqlite/meta_pages.h"
 
-#include "storage/files/side_file.h"
+#include "storage/os/side_file.h"
 
 #include <string.h>
 

@@ -15,8 +15,6 @@
 
 #include "storage/sqlite/page_checksum.h"
 
-G_BEGIN_DECLS
-
 #define QFS_META_PAGES 7
 
 typedef struct {
@@ -39,5 +37,3 @@ QfsMetaPages *qfs_meta_pages_load(const char *path);
  * error; the copy is then deleted. */
 int qfs_meta_pages_update(const char *path, sqlite3_file *database, guint32 file_id,
                           guint32 written);
-
-G_END_DECLS

@@ -30,8 +30,6 @@
 #include <glib.h>
 #include <sqlite3.h>
 
-G_BEGIN_DECLS
-
 #define QFS_PAGE_BYTES 4096
 #define QFS_PAGE_TRAILER_BYTES 16
 /* Offset of the byte in SQLite's database header that gives the size of the trailer. */
@@ -84,5 +82,3 @@ gboolean qfs_page_checksums_are_used(sqlite3_file *database);
 static inline guint32 qfs_get_u32(const guint8 *bytes) {
   return (guint32)bytes[0] << 24 | (guint32)bytes[1] << 16 | (guint32)bytes[2] << 8 | bytes[3];
 }
-
-G_END_DECLS

@@ -8,11 +8,11 @@
  */
 #include "storage/sqlite/quarantine.h"
 
-#include "storage/files/owner.h"
-#include "storage/files/plain_file.h"
-#include "storage/files/side_file.h"
 #include "storage/label.h"
 #include "storage/log/write_buffer.h"
+#include "storage/os/owner.h"
+#include "storage/os/plain_file.h"
+#include "storage/os/side_file.h"
 
 #include <errno.h>
 #include <fcntl.h>

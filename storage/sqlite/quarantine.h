@@ -20,8 +20,6 @@
 
 #include "storage/replica.h"
 
-G_BEGIN_DECLS
-
 /* Sets the corrupt replica in `dir` aside by renaming its files. If `meta` is not NULL, a new,
  * empty replica with that metadata takes its place atomically, because the node must still
  * remember which epochs it has promised to reject. If `meta` is NULL, the directory is left
@@ -67,5 +65,3 @@ gboolean qfs_replica_is_foreign(const char *dir, const char *store);
  * predecessors. Keeps all other files, even one such as replica.db.bak, and does nothing if the
  * replica belongs to another store. Errors are ignored. */
 void qfs_replica_remove(const char *dir, const char *store);
-
-G_END_DECLS

@@ -2,7 +2,7 @@
  * refer to sqlite.org/fileformat2.html. Every length and page number from the file is untrusted. */
 #include "storage/sqlite/raw_reader.h"
 
-#include "storage/files/side_file.h"
+#include "storage/os/side_file.h"
 #include "storage/sqlite/meta_pages.h"
 #include "storage/sqlite/schema.h"
 #include "storage/sqlite/wal_sync.h"

@@ -18,8 +18,6 @@
 
 #include "storage/sqlite/page_checksum.h"
 
-G_BEGIN_DECLS
-
 /* A row with more columns than this cannot be decoded and is not reported. */
 #define QFS_RAW_COLUMNS_MAX 32
 
@@ -74,5 +72,3 @@ guint qfs_raw_reader_corrupt_pages(const QfsRawReader *reader);
 /* Returns TRUE if the operating system has failed to read some page. Such a page counts as
  * corrupt. */
 gboolean qfs_raw_reader_has_failed(const QfsRawReader *reader);
-
-G_END_DECLS

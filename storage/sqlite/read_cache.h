@@ -20,8 +20,6 @@
 
 #include <sqlite3.h>
 
-G_BEGIN_DECLS
-
 typedef struct QfsReadCache QfsReadCache;
 
 /* A range of keys that has no rows, bounded by two keys in the order of qfs_key_order. A NULL
@@ -45,5 +43,3 @@ gboolean qfs_read_cache_find(QfsReadCache *read_cache, const char *key, QfsRecor
  * range around it. The caller keeps ownership of the argument. */
 void qfs_read_cache_note(QfsReadCache *read_cache, QfsRecord *record);
 void qfs_read_cache_note_gap(QfsReadCache *read_cache, const QfsGap *gap);
-
-G_END_DECLS

@@ -9,8 +9,6 @@
 
 #include "storage/sqlite/connection.h"
 
-G_BEGIN_DECLS
-
 gboolean qfs_record_store_get(QfsReplica *replica, const char *key, QfsRecord **out_record,
                               GError **error);
 gboolean qfs_record_store_get_head(QfsReplica *replica, const char *key, QfsRecord **out_record,
@@ -60,5 +58,3 @@ gboolean qfs_record_store_object_records(QfsReplica *replica, QfsObjectId object
                                          GError **error);
 /* Deletes all records as part of the open transaction. */
 gboolean qfs_record_store_wipe(QfsConnection *connection, GError **error);
-
-G_END_DECLS

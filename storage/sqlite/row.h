@@ -9,8 +9,6 @@
 
 #include "storage/sqlite/connection.h"
 
-G_BEGIN_DECLS
-
 /* Says whether a result row includes the record's inline data, which is stored in the column
  * `data`. */
 typedef enum {
@@ -63,5 +61,3 @@ gboolean qfs_row_fail_bad_index(QfsConnection *connection, const char *what, GEr
  * of the two neighbouring keys. */
 gboolean qfs_row_check_index(QfsConnection *connection, const char *key, QfsGap *out_gap,
                              GError **error);
-
-G_END_DECLS

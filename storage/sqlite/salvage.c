@@ -10,8 +10,8 @@
  */
 #include "storage/sqlite/salvage.h"
 
-#include "storage/broken.h"
 #include "storage/log/write_buffer.h"
+#include "storage/mutation.h"
 #include "storage/record/hash.h"
 #include "storage/sqlite/chunk.h"
 #include "storage/sqlite/intent.h"
@@ -631,7 +631,7 @@ static void add_rows_of_peer(Census *census, const char *dir) {
 
 static void add_rows_of_peers(Census *census) {
   const Salvage *s = census->salvage;
-  if (s->peers == NULL || !s->meta.has_view || BROKEN(salvage_ignores_peers))
+  if (s->peers == NULL || !s->meta.has_view || MUTATION(salvage_ignores_peers))
     return;
   for (guint i = 0; i < QFS_NODES_MAX && s->peers->dirs[i] != NULL; i++)
     if (i + 1 != s->meta.node && (s->meta.view.in_sync >> i & 1) != 0)
@@ -653,7 +653,7 @@ static gboolean choose_rows(Census *census, gboolean is_undamaged, QfsRowSum exp
       try_places(census, TRUSTED, expected))
     return TRUE;
   if (sum_of(census, TRUSTED).rows > expected.rows ||
-      (is_undamaged && !BROKEN(salvage_trusts_outdated_rows))) {
+      (is_undamaged && !MUTATION(salvage_trusts_outdated_rows))) {
     give_up(s, "some pages are older than the rest of the database");
     return TRUE;
   }
@@ -689,7 +689,7 @@ static void store_rows(Census *census) {
   for (g_hash_table_iter_init(&iter, census->rows); g_hash_table_iter_next(&iter, &name, &value);) {
     const Mentions *row = value;
     if ((row->places & census->believed) != 0 && !row->is_stored &&
-        !BROKEN(salvage_drops_corrupt_rows))
+        !MUTATION(salvage_drops_corrupt_rows))
       census->table->store_placeholder(s, name, seq_in(row, census->believed), row->is_tombstone);
   }
 }

@@ -30,8 +30,6 @@
 
 #include "storage/replica.h"
 
-G_BEGIN_DECLS
-
 /* The other nodes of the store, whose databases are read if names are missing. */
 typedef struct {
   /* The directories of all nodes, NULL-terminated. Element i-1 is that of node i. */
@@ -69,5 +67,3 @@ QfsSalvageSpace qfs_salvage_measure(const char *dir);
  * - QFS_REPLICA_ERROR_NO_SPACE or QFS_REPLICA_ERROR_IO if a later attempt may succeed. */
 gboolean qfs_replica_salvage(const char *dir, guint32 node, const QfsSalvagePeers *peers,
                              guint *out_pages, GError **error);
-
-G_END_DECLS

@@ -9,8 +9,6 @@
 
 #include "storage/sqlite/connection.h"
 
-G_BEGIN_DECLS
-
 #define QFS_SCHEMA_VERSION 17
 /* The oldest version that can be converted (salvage.h). It has no page checksums. Users
  * are promised that this number never rises. */
@@ -51,5 +49,3 @@ gboolean qfs_schema_check(QfsConnection *connection, GError **error);
 /* Creates the tables and sets the schema version and application id, within the caller's
  * transaction. */
 gboolean qfs_schema_create(QfsConnection *connection, GError **error);
-
-G_END_DECLS

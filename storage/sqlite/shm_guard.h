@@ -22,8 +22,6 @@
 #include <glib.h>
 #include <sqlite3.h>
 
-G_BEGIN_DECLS
-
 typedef enum {
   QFS_SHM_SHARED,  /* The WAL index is intact and shared with other processes. */
   QFS_SHM_PRIVATE, /* A page of the WAL index was replaced by a private copy. */
@@ -42,5 +40,3 @@ guint qfs_shm_guard_hits(void);
 /* Returns the state of the WAL index of the open database `file`, considering only the faults
  * after `since`. The call is very cheap if there were none. */
 QfsShmState qfs_shm_guard_state(sqlite3_file *file, guint since);
-
-G_END_DECLS

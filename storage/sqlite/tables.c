@@ -22,13 +22,13 @@
  *
  * Threading: one thread at a time may use an object. Objects share no state.
  */
-#include "storage/broken.h"
-#include "storage/files/lock_file.h"
-#include "storage/files/owner.h"
-#include "storage/files/plain_file.h"
-#include "storage/files/process.h"
-#include "storage/files/side_file.h"
 #include "storage/log/write_buffer.h"
+#include "storage/mutation.h"
+#include "storage/os/lock_file.h"
+#include "storage/os/owner.h"
+#include "storage/os/plain_file.h"
+#include "storage/os/process.h"
+#include "storage/os/side_file.h"
 #include "storage/sqlite/bad_row.h"
 #include "storage/sqlite/chunk.h"
 #include "storage/sqlite/connection.h"
@@ -203,7 +203,7 @@ static gboolean prepare_file(QfsConnection *connection, QfsSchemaState state, gu
     break;
   }
   g_autoptr(GError) local = NULL;
-  if (BROKEN(storage_after_failed_sync))
+  if (MUTATION(storage_after_failed_sync))
     return TRUE;
   if (qfs_connection_checkpoint(connection, TRUE, &local))
     return TRUE;

@@ -15,11 +15,7 @@
 
 #include "storage/sqlite/connection.h"
 
-G_BEGIN_DECLS
-
 /* Implements verify of QfsReplicaOps. */
 gboolean qfs_verify_step(QfsReplica *replica, gboolean *out_done, GError **error);
 /* Cancels the check, waits for its thread and frees it. Accepts NULL. */
 void qfs_verify_free(QfsVerify *verify);
-
-G_END_DECLS

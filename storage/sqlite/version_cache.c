@@ -2,7 +2,7 @@
  * selects its slot. */
 #include "storage/sqlite/version_cache.h"
 
-#include "storage/broken.h"
+#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
@@ -66,7 +66,7 @@ const QfsHead *qfs_version_cache_find(QfsVersionCache *versions, const char *key
     return NULL;
   const QfsHead *head = &versions->place[place_of(key)];
   if (head->key != NULL && strcmp(head->key, key) == 0 &&
-      !BROKEN(storage_stale_absent_range_trusted))
+      !MUTATION(storage_stale_absent_range_trusted))
     return head;
   return is_in_range(versions, key) ? &no_row : NULL;
 }

@@ -18,8 +18,6 @@
 
 #include "storage/sqlite/read_cache.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   char *key; /* NULL if the slot is empty. */
   guint64 timestamp, seq;
@@ -44,5 +42,3 @@ gboolean qfs_version_cache_wants_gap(QfsVersionCache *versions);
 void qfs_version_cache_note_gap(QfsVersionCache *versions, QfsGap gap);
 void qfs_version_cache_forget(QfsVersionCache *versions, const char *key);
 void qfs_version_cache_forget_all(QfsVersionCache *versions);
-
-G_END_DECLS

@@ -1,7 +1,7 @@
 /* wal_sync.c - stores, loads and checks the sync point of a WAL; see wal_sync.h. */
 #include "storage/sqlite/wal_sync.h"
 
-#include "storage/files/side_file.h"
+#include "storage/os/side_file.h"
 #include "storage/record/checksum.h"
 
 #include <string.h>

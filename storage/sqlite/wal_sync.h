@@ -22,8 +22,6 @@
 
 #include "storage/sqlite/page_checksum.h"
 
-G_BEGIN_DECLS
-
 /* The writer puts this in place of the header of a WAL that it has emptied without truncating
  * it. */
 #define QFS_WAL_EMPTIED "this write-ahead log is emptied"
@@ -46,5 +44,3 @@ QfsWalPosition qfs_wal_sync_load(const char *path, sqlite3_file *wal);
  * point. A read error does not count, because SQLite reports it. No writer may have the database
  * open. */
 gboolean qfs_wal_has_lost_frames(const char *path);
-
-G_END_DECLS

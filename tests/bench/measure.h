@@ -9,8 +9,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 typedef struct {
   const char *name;
   /* Initialises the target once per process, before the first connection. It may be NULL.
@@ -48,5 +46,3 @@ extern const Target target_redis;
 #ifdef HAVE_CURL
 extern const Target target_etcd;
 #endif
-
-G_END_DECLS

@@ -3,7 +3,7 @@
  * the cost of a put in the etcd engine. */
 #include "measure.h"
 
-#include "cluster/etcd/client/rpc.h"
+#include "cluster/etcd/client/etcd_messages.h"
 
 #include <string.h>
 

@@ -1,7 +1,7 @@
 /* replicas.c - compares the replicas of a closed store; see replicas.h. */
 #include "tests/corruption/replicas.h"
 
-#include "cluster/replicas/protocol/placement.h"
+#include "cluster/embedded/protocol/placement.h"
 #include "tests/corruption/content.h"
 #include "tests/corruption/damage.h"
 

@@ -1,7 +1,7 @@
 /* fuzz_conf.c - fuzzes the parsers for store.conf and for the saved options of the last mount,
  * which may come from a foreign disk or a backup. An input that parses must survive being
  * written and read again. */
-#include "cluster/replicas/runtime/store_conf.h"
+#include "cluster/embedded/runtime/store_conf.h"
 #include "fs/daemon/options.h"
 #include "fuzz.h"
 #include "tests/unit/remove_tree.h"

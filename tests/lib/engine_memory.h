@@ -8,8 +8,6 @@
 
 #include "cluster/engine.h"
 
-G_BEGIN_DECLS
-
 /* Creates an empty engine, which the caller frees with qfs_engine_close. By default it answers
  * each request before the submit call returns. */
 QfsEngine *qfs_memory_engine_new(void);
@@ -29,5 +27,3 @@ void qfs_memory_engine_await_read(QfsEngine *engine);
 /* Makes the next `count` WRITE requests fail with `status`. Other changes are not affected,
  * because the filesystem layer issues some of those on its own. */
 void qfs_memory_engine_fail(QfsEngine *engine, QfsStatus status, guint count);
-
-G_END_DECLS

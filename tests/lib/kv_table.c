@@ -1,7 +1,7 @@
 /* kv_table.c - implements the in-memory key-value table that kv_table.h describes. */
 #include "tests/lib/kv_table.h"
 
-#include "cluster/files/files.h"
+#include "cluster/rules/files.h"
 
 #include <string.h>
 

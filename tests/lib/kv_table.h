@@ -11,8 +11,6 @@
 
 #include "cluster/kv.h"
 
-G_BEGIN_DECLS
-
 typedef struct KvTable KvTable;
 typedef struct KvCall KvCall;
 
@@ -63,5 +61,3 @@ void kv_table_discard(KvTable *table, QfsObjectId object);
  * including tombstones. kv_table_objects returns the number of objects whose chunks are stored. */
 GTree *kv_table_records(const KvTable *table);
 guint kv_table_objects(const KvTable *table);
-
-G_END_DECLS

@@ -1,13 +1,14 @@
-"""Checks that mutations do not obscure the real conditions (storage/broken.h). Usage: lint_mutations.py SOURCE.
+"""Checks that mutations do not obscure the real conditions (storage/mutation.h). Usage: lint_mutations.py SOURCE.
 
-A statement has at most one BROKEN(...), as its last operand or in an `if` of its own, and never inside a ?: expression.
+A statement has at most one MUTATION(...), as the last operand of && or ||, or in an `if` of its own. It never stands in for a
+value, and is never inside a ?: expression.
 """
 import glob
 import re
 import sys
 
 COMMENT_OR_LITERAL = re.compile(r'/\*.*?\*/|"(?:\\.|[^"\\])*"|\'(?:\\.|[^\'\\])\'', re.S)
-MUTATION = re.compile(r"\bBROKEN\(\w+\)")
+MUTATION = re.compile(r"\bMUTATION\(\w+\)")
 
 
 def statements(source):
@@ -33,15 +34,18 @@ def problems(source):
             yield line, "a mutation in a statement with ?:"
         elif found and statement[found[0].end():].strip(") \n"):
             yield line, "a mutation that is not the last operand"
+        elif found and not re.search(r"(&&|\|\||\bif \()\s*!?$", statement[:found[0].start()]):
+            yield line, "a mutation that stands in for a value"
 
 
 def main():
     wrong = []
     for path in sorted(glob.glob("**/*.[ch]", root_dir=sys.argv[1], recursive=True)):
-        if path.startswith(("cluster/", "storage/")) and path != "storage/broken.h":
+        if path.startswith(("cluster/", "storage/")) and path != "storage/mutation.h":
             with open(f"{sys.argv[1]}/{path}", encoding="utf-8") as file:
                 wrong += [f"{path}:{line}: {problem}" for line, problem in problems(file.read())]
-    samples = ["if (BROKEN(a) || x) y();", "x = y && BROKEN(a) && BROKEN(b);", "x = y ? z : BROKEN(a);"]
+    samples = ["if (MUTATION(a) || x) y();", "x = y && MUTATION(a) && MUTATION(b);", "x = y ? z : MUTATION(a);", "return MUTATION(a);",
+               "x = quorum - MUTATION(a);"]
     wrong += [f"this check accepts {sample}" for sample in samples if not list(problems(sample))]
     print(*wrong, sep="\n", end="\n" if wrong else "")
     return 1 if wrong else 0

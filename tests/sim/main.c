@@ -6,7 +6,7 @@
  * points.
  */
 #include "jobs.h"
-#include "storage/broken.h"
+#include "storage/mutation.h"
 #include "storage/record/hash.h"
 #include "tests/sim/faults/faults.h"
 #include "tests/sim/scenarios/harness.h"
@@ -14,7 +14,7 @@
 
 #include <string.h>
 
-const char *qfs_broken_rule;
+const char *qfs_mutation;
 
 static struct {
   gint64 seeds, start, seed;
@@ -250,8 +250,8 @@ int main(int argc, char **argv) {
        "With --directed: list the scenarios instead of running them", NULL},
       {"scenario", 0, 0, G_OPTION_ARG_STRING, &arguments.scenario,
        "Run only this scenario, or all scenarios below this path", "/PATH"},
-      {"break", 0, 0, G_OPTION_ARG_STRING, &qfs_broken_rule,
-       "Enable this mutation from mutations.txt", "RULE"},
+      {"break", 0, 0, G_OPTION_ARG_STRING, &qfs_mutation, "Enable this mutation from mutations.txt",
+       "RULE"},
       {"tap", 0, 0, G_OPTION_ARG_STRING, &arguments.tap,
        "Print TAP under this name; the name \"same\" checks that runs are deterministic", "NAME"},
       {NULL},

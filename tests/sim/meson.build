@@ -1,5 +1,5 @@
-# A second build of the store, in which a test can deliberately break a rule of the protocol by name (storage/broken.h).
-breakable = static_library('breakable', storage_sources, cluster_sources, etcd_host_sources, c_args: '-DQFS_BREAKABLE',
+# A second build of the store, in which a test can deliberately break a rule of the protocol by name (storage/mutation.h).
+with_mutations = static_library('with_mutations', storage_sources, cluster_sources, etcd_host_sources, c_args: '-DQFS_MUTATIONS',
   dependencies: [glib_dep, sqlite_dep, xxhash_dep, zstd_dep, thread_dep], include_directories: root_inc)
 sim = executable('sim',
   'jobs.c', 'main.c', 'queue.c', 'scenario.c', 'trace.c', 'trace_summary.c',
@@ -29,7 +29,7 @@ sim = executable('sim',
   'etcd/operator.c', 'etcd/locks.c', 'etcd/quota.c', 'etcd/restores.c', 'etcd/scrubs.c',
   'etcd/trash.c',
   link_args: '-Wl,--wrap=rename,--wrap=remove,--wrap=g_unlink,--wrap=g_file_test', # See sim_vfs.h.
-  link_with: breakable, dependencies: [glib_dep, sqlite_dep, xxhash_dep, zstd_dep, thread_dep], include_directories: root_inc)
+  link_with: with_mutations, dependencies: [glib_dep, sqlite_dep, xxhash_dep, zstd_dep, thread_dep], include_directories: root_inc)
 
 # The tier and the arguments of each run. Every 20th seed runs on SQLite.
 sim_tests = {

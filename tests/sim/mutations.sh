@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # mutations.sh - checks that the simulator detects each deliberately broken rule of the store. See the usage text below.
 #
-# mutations.txt has one line for each rule that can be broken by name (storage/broken.h):
+# mutations.txt has one line for each rule that can be broken by name (storage/mutation.h):
 #   NAME: what the store then does wrong. [HINT]
 # The hint is the scenario, or the seed with its options, that detected the mutation in the last run with --hints. It only saves
 # time. If the hint no longer detects the mutation, the script tries all scenarios and then random seeds.
@@ -47,7 +47,7 @@ while [ $# -gt 0 ]; do
   shift
 done
 
-names_in_code() { grep -ohE '\bBROKEN\([a-z]\w*\)' -r --include="*.c" "$top"/{cluster,storage} | sed 's/BROKEN(\(.*\))/\1/' | sort -u; }
+names_in_code() { grep -ohE '\bMUTATION\([a-z]\w*\)' -r --include="*.c" "$top"/{cluster,storage} | sed 's/MUTATION(\(.*\))/\1/' | sort -u; }
 if ! diff <(names_in_code) <(cut -d: -f1 "$table" | sort) >&2; then
   echo "mutations.sh: the rules in the code (<) and in mutations.txt (>) differ" >&2
   exit 2

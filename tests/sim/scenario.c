@@ -11,7 +11,7 @@
  *  5. Tombstones are collected. In some runs an old copy or an evicted node then returns.
  *  6. The recorded operations are checked for linearizability.
  */
-#include "cluster/replicas/protocol/placement.h"
+#include "cluster/embedded/protocol/placement.h"
 #include "tests/sim/checks/check.h"
 #include "tests/sim/faults/faults.h"
 #include "tests/sim/workloads/client.h"

@@ -26,8 +26,8 @@
  */
 #pragma once
 
-#include "cluster/replicas/coordinator.h"
-#include "cluster/replicas/node/node.h"
+#include "cluster/embedded/coordinator.h"
+#include "cluster/embedded/node/node.h"
 #include "queue.h"
 #include "random.h"
 #include "tests/sim/machine/disk.h"
@@ -231,7 +231,7 @@ void sim_node_start(Sim *sim, guint number, guint64 incarnation);
 void sim_node_stop(Sim *sim, guint number);
 void sim_node_remove(Sim *sim, guint number, guint64 incarnation);
 /* Quarantines the node's replica in response to a WIPE request, as
- * cluster/replicas/runtime/node_thread.c does. */
+ * cluster/embedded/runtime/node_thread.c does. */
 void sim_node_quarantine(Sim *sim, SimNode *node, const QfsMessage *wipe);
 /* Salvages the node's replica in response to a HELLO request, in the same way. */
 void sim_node_salvage(Sim *sim, SimNode *node, const QfsMessage *hello);

@@ -4,7 +4,7 @@
 #include "fault_vfs.h"
 #include "replica_fixture.h"
 
-#include "storage/files/chunk_file.h"
+#include "storage/os/chunk_file.h"
 #include "storage/sqlite/quarantine.h"
 #include "storage/sqlite/salvage.h"
 

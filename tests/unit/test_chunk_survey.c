@@ -1,7 +1,7 @@
 /* test_chunk_survey.c - tests the direct reads that work from the listing of a value's rows. */
 #include "replica_fixture.h"
 
-#include "cluster/replicas/protocol/env.h"
+#include "cluster/embedded/protocol/env.h"
 
 #define REMOVED 200
 #define END (REMOVED + 10)

@@ -1,5 +1,5 @@
 /* Tests that the watcher takes over the pending work of a thread that is blocked on a disk. */
-#include "cluster/replicas/runtime/effects.h"
+#include "cluster/embedded/runtime/effects.h"
 
 #include <pthread.h>
 #include <string.h>

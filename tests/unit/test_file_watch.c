@@ -1,8 +1,8 @@
-/* test_file_watch.c - tests that storage/files/file_watch.h detects when another program changes
+/* test_file_watch.c - tests that storage/os/file_watch.h detects when another program changes
  * a replica's files. */
 #include "remove_tree.h"
 
-#include "storage/files/file_watch.h"
+#include "storage/os/file_watch.h"
 
 #include <glib/gstdio.h>
 #include <unistd.h>

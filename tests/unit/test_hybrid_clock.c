@@ -1,7 +1,7 @@
 /* test_hybrid_clock.c - tests that the timestamps of the hybrid logical clock are unique, increasing
  * and below the ceiling. It also tests the clock that excludes pauses of the process. */
+#include "cluster/embedded/runtime/awake_clock.h"
 #include "cluster/hybrid_clock.h"
-#include "cluster/replicas/runtime/awake_clock.h"
 
 #define MS(x) ((guint64)(x) << QFS_CLOCK_MS_SHIFT)
 

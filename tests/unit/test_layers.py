@@ -11,18 +11,19 @@ import subprocess
 import sys
 
 LAYERS = [
-    "storage/record", "storage/files", "storage/sqlite", "storage/log", "storage",
-    "cluster", "cluster/files",
-    "cluster/replicas/protocol", "cluster/replicas/node", "cluster/replicas/core", "cluster/replicas/membership", "cluster/replicas/replication",
-    "cluster/replicas/requests", "cluster/replicas/history", "cluster/replicas/rebalance", "cluster/replicas/repair",
-    "cluster/replicas/gc", "cluster/replicas/recovery", "cluster/replicas", "cluster/replicas/runtime",
+    "storage/record", "storage/os", "storage/sqlite", "storage/log", "storage",
+    "cluster", "cluster/rules",
+    "cluster/embedded/protocol", "cluster/embedded/node", "cluster/embedded/core", "cluster/embedded/membership", "cluster/embedded/replication",
+    "cluster/embedded/reads", "cluster/embedded/requests", "cluster/embedded/history", "cluster/embedded/rebalance", "cluster/embedded/repair",
+    "cluster/embedded/gc", "cluster/embedded/recovery", "cluster/embedded", "cluster/embedded/runtime",
     "cluster/etcd/protocol", "cluster/etcd/log", "cluster/etcd/coherence", "cluster/etcd/values", "cluster/etcd/gc", "cluster/etcd/requests", "cluster/etcd",
     "cluster/etcd/client", "cluster/etcd/runtime",
     "fs/util", "fs/daemon", "fs/inode", "fs/control", "fs/history", "fs/ops", "fs", "fs/cli",
 ]
 # Folders and files that belong to the layer of another folder.
 LAYER_OF = {
-    "fs/fuse": "fs/inode", "fs/file": "fs/inode", "fs/multihost": "fs/inode",
+    "cluster/embedded/cache": "cluster/embedded/replication",
+    "fs/fuse": "fs/inode", "fs/open_files": "fs/inode", "fs/multihost": "fs/inode",
     "fs/control/metrics/hot_keys.c": "fs/inode", "fs/control/metrics/operations.c": "fs/inode", "fs/control/metrics/sampler.c": "fs/inode",
     "fs/control/metrics": "fs/control", "fs/control/status": "fs/control", "fs/daemon/serve.c": "fs",
     "fs/cli/copy": "fs/cli", "fs/cli/top": "fs/cli", "fs/cli/history": "fs/cli",
@@ -67,7 +68,7 @@ def large_cycles(calls):
 def foreign_assignments(source):
     """Yields the assignments to the state of a coordinator's module from outside the module's folder."""
     texts = {}
-    for path in glob.glob("cluster/replicas/**/*.[ch]", root_dir=source, recursive=True):
+    for path in glob.glob("cluster/embedded/**/*.[ch]", root_dir=source, recursive=True):
         with open(os.path.join(source, path), encoding="utf-8") as file:
             texts[path] = file.read()
     owners = {name: os.path.dirname(path) for path, text in texts.items() for name in re.findall(r"The state in c->(\w+)", text)}

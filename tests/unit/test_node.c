@@ -1,7 +1,7 @@
 /* Tests one node on a SQLite replica in a temporary directory, with faults injected between the
  * node and the replica. */
-#include "cluster/replicas/node/node.h"
-#include "cluster/replicas/protocol/placement.h"
+#include "cluster/embedded/node/node.h"
+#include "cluster/embedded/protocol/placement.h"
 #include "storage/sqlite/page_checksum.h"
 
 #include <glib/gstdio.h>

@@ -1,7 +1,7 @@
 /* Tests the view's list of partial starts, which are starts that did not reach all nodes. The
  * list must stay bounded without losing information. */
-#include "cluster/replicas/core/core.h"
-#include "cluster/replicas/membership/partial_starts.h"
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/partial_starts.h"
 
 #define NODES 12
 

@@ -1,5 +1,5 @@
 /* test_placement.c - tests the placement of keys on nodes by rendezvous hashing. */
-#include "cluster/replicas/protocol/placement.h"
+#include "cluster/embedded/protocol/placement.h"
 
 static void test_size(void) {
   g_test_message(

@@ -217,7 +217,7 @@ static void put_and_delete(QfsReplica *replica) {
 }
 
 /* Returns how many deleted keys the reader reports as existing. As in
- * cluster/replicas/runtime/reader_pool.c, a result counts only if the file watch reports no
+ * cluster/embedded/runtime/reader_pool.c, a result counts only if the file watch reports no
  * interference afterwards. */
 static guint come_back(Fixture *fixture, QfsReplica *reader) {
   guint n = 0;

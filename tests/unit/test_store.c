@@ -1,9 +1,9 @@
 /* Tests creating, locking, moving and recovering the directory of a store. A failed open must
  * leave all files unchanged. */
-#include "cluster/replicas/runtime/store.h"
+#include "cluster/embedded/runtime/store.h"
 
-#include "cluster/replicas/runtime/store_conf.h"
-#include "storage/files/checked_file.h"
+#include "cluster/embedded/runtime/store_conf.h"
+#include "storage/os/checked_file.h"
 
 #include <fcntl.h>
 #include <glib/gstdio.h>

@@ -2,7 +2,7 @@
  * deadlines. */
 #include "cluster/etcd/client/calls.h"
 
-#include "cluster/etcd/client/rpc.h"
+#include "cluster/etcd/client/etcd_messages.h"
 
 #define LATE_US 200000
 

@@ -1,7 +1,7 @@
 /* login.c - obtains authentication tokens from an etcd member and attaches them to calls. */
 #include "cluster/etcd/client/login.h"
 
-#include "cluster/etcd/client/rpc.h"
+#include "cluster/etcd/client/etcd_messages.h"
 
 struct Login {
   GrpcChannel *channel;

@@ -1,7 +1,7 @@
 /* member.c - probes one etcd member for its health, identity, size and alarms. */
 #include "cluster/etcd/client/member.h"
 
-#include "cluster/etcd/client/rpc.h"
+#include "cluster/etcd/client/etcd_messages.h"
 #include "cluster/etcd/protocol/format.h"
 #include "cluster/etcd/protocol/schema.h"
 

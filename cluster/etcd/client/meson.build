@@ -2,12 +2,12 @@ etcd_io_sources += files(
   'bucket.c',
   'calls.c',
   'dial.c',
+  'etcd_messages.c',
   'grpc.c',
   'http.c',
   'login.c',
   'member.c',
   'members.c',
-  'rpc.c',
   's3.c',
   'watch.c',
 )

@@ -5,7 +5,7 @@
  */
 #include "cluster/etcd/client/watch.h"
 
-#include "cluster/etcd/client/rpc.h"
+#include "cluster/etcd/client/etcd_messages.h"
 
 void watch_stop(Watch *watch) {
   g_clear_pointer(&watch->stream, login_cancel);

@@ -11,8 +11,6 @@
 
 #include "cluster/etcd/log/session.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   /* Hash of the key that several hosts are competing to write, or 0 if this write has not
    * requested a turn. */
@@ -28,5 +26,3 @@ void etcd_turn_ask(EtcdTurn *turn, const EtcdSession *session, const char *key, 
 /* Removes this host from the queue of hosts that are waiting to write a key, if it is queued.
  * Call this when a write ends without success. */
 void etcd_turn_withdraw(const EtcdTurn *turn, const EtcdSession *session);
-
-G_END_DECLS

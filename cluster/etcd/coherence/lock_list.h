@@ -9,8 +9,6 @@
 
 #include "cluster/multihost.h"
 
-G_BEGIN_DECLS
-
 /* Creates an empty list of locks, which the caller owns. */
 GArray *etcd_lock_list_new(void);
 /* Adds `lock` to the list, replacing any locks that the same owner holds in the same byte range.
@@ -36,5 +34,3 @@ GBytes *etcd_lock_list_encode(const GArray *list, EtcdLockHeader header);
 /* Decodes a lock list, and its header into *out_header (optional). A corrupt value yields
  * exclusive locks on the whole file. */
 GArray *etcd_lock_list_decode(GBytes *value, EtcdLockHeader *out_header);
-
-G_END_DECLS

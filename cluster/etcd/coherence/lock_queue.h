@@ -15,8 +15,6 @@
 
 #include "cluster/etcd/coherence/locks.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   EtcdLocks *locks;
   gint64 patience_us;
@@ -55,5 +53,3 @@ gboolean etcd_lock_queue_is_first(EtcdLockQueue *queue, EtcdLockWaiter *waiter);
 void etcd_lock_queue_add_to(const EtcdLockQueue *queue, const EtcdLockWaiter *waiter, EtcdTxn *txn);
 /* Removes the waiter from the queue, if it has joined. */
 void etcd_lock_queue_leave(EtcdLockQueue *queue, EtcdLockWaiter *waiter);
-
-G_END_DECLS

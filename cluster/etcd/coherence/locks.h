@@ -26,8 +26,6 @@
 
 #include "cluster/etcd/log/commit.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   EtcdCommits *commits;
   guint64 session_id; /* The session ID at the last step, used to detect a new session. */
@@ -101,5 +99,3 @@ gboolean etcd_locks_are_published(const EtcdLocks *locks);
 gboolean etcd_locks_is_lost(EtcdLocks *locks, guint64 number);
 /* Returns the number of files on which this host has lost a lock. */
 guint etcd_locks_count_lost(EtcdLocks *locks);
-
-G_END_DECLS

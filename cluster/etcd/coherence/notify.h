@@ -12,8 +12,6 @@
 
 #include "cluster/kv.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   QfsForeignFunc listener;
   QfsChangeFunc watcher;
@@ -31,5 +29,3 @@ void etcd_notify_listener(const EtcdSubscribers *subscribers, const GArray *even
 /* Reports a commit to the change feed. The watcher callback is called for each change listed in
  * `note`, the writer's description of the commit, with the records taken from `events`. */
 void etcd_notify_watcher(const EtcdSubscribers *subscribers, const GArray *events, GBytes *note);
-
-G_END_DECLS

@@ -17,8 +17,6 @@
 
 #include "cluster/etcd/log/commit.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   EtcdCommits *commits;
   GHashTable *files; /* Maps a file number to the state of its announcement. */
@@ -43,5 +41,3 @@ gboolean etcd_programs_is_announced(const EtcdPrograms *programs, guint64 number
 gboolean etcd_programs_runs_elsewhere(const EtcdPrograms *programs, guint64 number);
 /* Makes `txn` fail if a host has announced the file after the mirror's revision. */
 void etcd_programs_guard(const EtcdPrograms *programs, guint64 number, EtcdTxn *txn);
-
-G_END_DECLS

@@ -2,7 +2,7 @@
  * hosts. */
 #include "cluster/etcd/coherence/read_leases.h"
 #include "cluster/etcd/protocol/codec.h"
-#include "storage/broken.h"
+#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 /* Maximum number of directories on which a host holds read leases. Each read in any other
@@ -83,13 +83,14 @@ static gint64 use_locked(EtcdReadLeases *leases, const char *key, gint64 now_us)
     return 0;
   lease->used_us = MAX(lease->used_us, now_us);
   const gint64 left_us = leases->session->valid_until_us - now_us;
-  if (BROKEN(etcd_answer_after_lease))
+  if (MUTATION(etcd_answer_after_lease))
     return PROMISE_US;
   return MIN(left_us, PROMISE_US);
 }
 
 static gboolean is_writing_locked(EtcdReadLeases *leases, const char *key) {
-  return g_hash_table_contains(leases->writing, key) && !BROKEN(etcd_cache_served_during_own_write);
+  return g_hash_table_contains(leases->writing, key) &&
+         !MUTATION(etcd_cache_served_during_own_write);
 }
 
 gboolean etcd_read_leases_cover(EtcdReadLeases *leases, const char *key) {
@@ -258,7 +259,7 @@ static void mark_ending(gpointer directory, gpointer lease, gpointer unused) {
 
 static void acknowledge(EtcdReadLeases *leases) {
   const EtcdReply *reply = etcd_await(&leases->ack);
-  if (reply != NULL && reply->outcome == ETCD_NO_SPACE && !BROKEN(etcd_full_ack_ends_session)) {
+  if (reply != NULL && reply->outcome == ETCD_NO_SPACE && !MUTATION(etcd_full_ack_ends_session)) {
     /* A full etcd still accepts deletions. Release all read leases, so that other hosts stop
      * waiting for this host. */
     g_mutex_lock(&leases->lock);

@@ -23,8 +23,6 @@
 
 #include "cluster/etcd/log/session.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   EtcdSession *session;
   guint64 session_id; /* The session under which the read leases were taken. */
@@ -79,5 +77,3 @@ gint64 etcd_read_leases_current_us(EtcdReadLeases *leases, const char *key, gint
 gboolean etcd_event_directory(const EtcdRow *event, guint64 *out);
 /* Returns the revision up to which a session has acknowledged commits. */
 gint64 etcd_acknowledged_by(const EtcdMirror *mirror, guint64 session);
-
-G_END_DECLS

@@ -23,8 +23,6 @@
 #include "cluster/etcd/coherence/notify.h"
 #include "cluster/etcd/log/commit.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   EtcdSession *session;
   const EtcdSubscribers *subscribers;
@@ -53,5 +51,3 @@ gboolean etcd_is_visible(const EtcdVisibility *visibility, gint64 revision);
 /* Returns the ID of a session that is delaying a commit by not acknowledging it, if that commit
  * has waited for more than a second. Returns 0 otherwise. */
 guint64 etcd_visibility_awaited(const EtcdVisibility *visibility);
-
-G_END_DECLS

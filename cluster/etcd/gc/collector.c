@@ -4,7 +4,7 @@
 #include "cluster/etcd/coherence/locks.h"
 #include "cluster/etcd/gc/disposal.h"
 #include "cluster/etcd/values/blobs.h"
-#include "storage/broken.h"
+#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #define SECONDS(n) ((gint64)(n) * G_USEC_PER_SEC)
@@ -99,7 +99,7 @@ static void consider(EtcdCollector *collector, const EtcdRow *row) {
    * rounds. Time alone is not enough, because readers cannot pin their data while the machine is
    * paused. */
   if ((now_us >= unused.since_us + delay_us(collector) && unused.rounds >= ROUNDS_PER_DELAY - 1) ||
-      BROKEN(etcd_gc_without_delay))
+      MUTATION(etcd_gc_without_delay))
     g_ptr_array_add(collector->disposals, etcd_disposal_new(collector->commits, row->key,
                                                             row->revision, &collector->blobs));
 }
@@ -121,7 +121,7 @@ static void collect_abandoned_locks(EtcdCollector *collector) {
     g_hash_table_insert(collector->abandoned_locks, g_strdup(slot->key),
                         g_memdup2(&unused, sizeof unused));
     if (is_forced(collector) || now_us >= unused.since_us + SECONDS(ABANDONED_LOCKS_S) ||
-        BROKEN(etcd_abandoned_lock_collected_early))
+        MUTATION(etcd_abandoned_lock_collected_early))
       etcd_mirror_remove(mirror, slot);
   }
 }
@@ -162,7 +162,7 @@ static void collect_garbage(EtcdCollector *collector, gboolean on_duty) {
     if (!etcd_disposal_step(collector->disposals->pdata[i]))
       continue;
     if (etcd_disposal_bucket_failed(collector->disposals->pdata[i]) &&
-        !BROKEN(etcd_gc_ignores_bucket_failure))
+        !MUTATION(etcd_gc_ignores_bucket_failure))
       collector->round_fails = collector->is_blocked = TRUE;
     g_ptr_array_remove_index_fast(collector->disposals, i);
   }
@@ -201,7 +201,7 @@ static void compact(EtcdCollector *collector, gboolean low_on_space) {
  * admitted there might be none, so this function makes some. */
 static void touch_database(EtcdCollector *collector) {
   if (!etcd_is_due(io_of(collector), &collector->touch_us, G_USEC_PER_SEC) ||
-      BROKEN(etcd_freed_space_not_counted))
+      MUTATION(etcd_freed_space_not_counted))
     return;
   EtcdTxn *txn = etcd_txn_new();
   etcd_put(txn->then, ETCD_TOUCHED, qfs_bytes_none());
@@ -218,7 +218,7 @@ static gint64 grace_s(const EtcdCollector *collector) {
  * those that the last pass has kept. Revisions give their age, because clocks may be wrong. */
 static void schedule_tombstones(EtcdCollector *collector, const EtcdSpace *space) {
   const EtcdKeptTombstones *kept = &collector->tombstones.kept;
-  const gboolean is_low = etcd_space_is_low(space) && !BROKEN(etcd_tombstones_kept_when_low);
+  const gboolean is_low = etcd_space_is_low(space) && !MUTATION(etcd_tombstones_kept_when_low);
   const gboolean is_crowded = is_low && etcd_space_is_substantial(space, kept->bytes);
   const gint64 pause_us = is_crowded ? 0 : (gint64)kept->count * PAUSE_PER_TOMBSTONE_US;
   gint64 period_us = SECONDS(CLAMP(grace_s(collector) / 4, 1, 3600));
@@ -270,7 +270,7 @@ static void end_command(EtcdCollector *collector) {
 void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space) {
   const gboolean on_duty = etcd_collector_is_on_duty(collector);
   collector->needs_blob_space = etcd_space_is_low(space) && !etcd_has_bucket(io_of(collector)) &&
-                                !BROKEN(etcd_garbage_kept_when_low);
+                                !MUTATION(etcd_garbage_kept_when_low);
   collect_garbage(collector, on_duty);
   if (on_duty)
     compact(collector, etcd_space_is_low(space));

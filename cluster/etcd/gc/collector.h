@@ -21,8 +21,6 @@
 #include "cluster/etcd/gc/tombstones.h"
 #include "cluster/etcd/log/store_clock.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   EtcdCommits *commits;
   const EtcdStoreClock *clock;
@@ -79,5 +77,3 @@ void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space);
 void etcd_collector_command(EtcdCollector *collector);
 /* Fills in the garbage collection and compaction fields of `status`. */
 void etcd_collector_status(const EtcdCollector *collector, QfsEngineStatus *status);
-
-G_END_DECLS

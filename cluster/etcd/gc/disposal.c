@@ -7,7 +7,7 @@
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/values/blobs.h"
 #include "cluster/etcd/values/pins.h"
-#include "storage/broken.h"
+#include "storage/mutation.h"
 
 #define REGIONS_AT_ONCE 16
 #define DELETES_AT_ONCE 4
@@ -176,7 +176,7 @@ static void queue_unreferenced_blobs(EtcdDisposal *disposal, const EtcdReply *re
     g_autofree EtcdRegion *region = etcd_region_decode(0, row != NULL ? row->value : NULL);
     const char *name = disposal->listed->pdata[i];
     if (region != NULL &&
-        (!etcd_region_has_blob(region, name) || BROKEN(etcd_referenced_blob_deleted)))
+        (!etcd_region_has_blob(region, name) || MUTATION(etcd_referenced_blob_deleted)))
       g_ptr_array_add(disposal->to_delete, g_strdup(name));
   }
   g_ptr_array_remove_range(disposal->listed, 0, reply->ranges->len);
@@ -206,7 +206,7 @@ static void next_blobs(EtcdDisposal *disposal, const EtcdReply *reply) {
 static void sweep_session(EtcdDisposal *disposal, const EtcdReply *reply) {
   disposal->in_bucket = etcd_counter_read(etcd_row(reply, 0, 0)->value) != 0;
   disposal->next = next_blobs;
-  if (BROKEN(etcd_dead_session_blobs_leaked))
+  if (MUTATION(etcd_dead_session_blobs_leaked))
     disposal->next = remove_key;
 }
 

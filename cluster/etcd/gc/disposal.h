@@ -14,8 +14,6 @@
 
 #include "cluster/etcd/log/commit.h"
 
-G_BEGIN_DECLS
-
 typedef struct EtcdDisposal EtcdDisposal;
 
 /* Returns TRUE if the item that the garbage list names under `key` is still in use, because a
@@ -35,5 +33,3 @@ gboolean etcd_disposal_step(EtcdDisposal *disposal);
  * not permitted. */
 gboolean etcd_disposal_bucket_failed(const EtcdDisposal *disposal);
 void etcd_disposal_free(gpointer disposal);
-
-G_END_DECLS

@@ -40,8 +40,6 @@
 #include "cluster/etcd/log/mirror.h"
 #include "cluster/etcd/protocol/owner.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   EtcdMirror *mirror;
   const QfsEngineConfig *config;
@@ -78,5 +76,3 @@ gboolean etcd_ownership_is_known(const EtcdOwnership *ownership);
 /* Returns QFS_OWNERSHIP_COPY if the mount found that etcd is a restored copy and ETCD_OWNER has not
  * changed since. Otherwise returns the result of the last complete check. */
 QfsOwnership etcd_ownership_state(const EtcdOwnership *ownership);
-
-G_END_DECLS

@@ -10,8 +10,6 @@
 #include "cluster/etcd/protocol/future.h"
 #include "cluster/etcd/protocol/schema.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   const char *table; /* The prefix being scanned, or NULL when the scan has ended. */
   gboolean keys_only;
@@ -28,5 +26,3 @@ void etcd_scan_end(EtcdScan *scan);
 /* Returns the next row, which is valid until the next call. Returns NULL while a page is being
  * fetched, and when the scan has ended; in the latter case scan->table is NULL. */
 const EtcdRow *etcd_scan_next(EtcdScan *scan, EtcdIo *io);
-
-G_END_DECLS

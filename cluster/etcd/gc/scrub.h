@@ -19,8 +19,6 @@
 #include "cluster/engine.h"
 #include "cluster/etcd/gc/scan.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   guint64 problems;  /* Number of damaged or missing keys and blobs. */
   guint64 in_trash;  /* The part of `problems` that affects only the trash, and has no path. */
@@ -51,5 +49,3 @@ void etcd_scrub_begin(EtcdScrub *scrub, gint64 revision);
 void etcd_scrub_step(EtcdScrub *scrub);
 /* Fills in the scrub fields of `status`, and `lost_files` and `lost_names`. */
 void etcd_scrub_status(const EtcdScrub *scrub, QfsEngineStatus *status);
-
-G_END_DECLS

@@ -44,8 +44,6 @@
 #include "cluster/multihost.h"
 #include "cluster/settings.h"
 
-G_BEGIN_DECLS
-
 typedef enum {
   ETCD_GROWTH_DATA,
   ETCD_GROWTH_METADATA,
@@ -101,5 +99,3 @@ gboolean etcd_space_has_credit(const EtcdSpace *space, EtcdGrowth kind);
 void etcd_space_charge(EtcdSpace *space, EtcdGrowth kind, gsize bytes);
 /* Fills in `is_nearly_full` and `cannot_compact`, and warns if writers wait for a compaction. */
 void etcd_space_status(const EtcdSpace *space, QfsMultihostStatus *status);
-
-G_END_DECLS

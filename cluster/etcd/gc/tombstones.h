@@ -16,8 +16,6 @@
 #include "cluster/etcd/gc/scan.h"
 #include "cluster/etcd/log/commit.h"
 
-G_BEGIN_DECLS
-
 /* Statistics of the tombstones that a pass has kept. */
 typedef struct {
   guint64 count, bytes; /* `bytes` estimates their size in etcd. */
@@ -54,5 +52,3 @@ void etcd_tombstones_begin(EtcdTombstones *tombstones, gint64 before_ns, gint64 
 gboolean etcd_tombstones_step(EtcdTombstones *tombstones, EtcdCommits *commits);
 /* Abandons the current pass and frees its memory. */
 void etcd_tombstones_clear(EtcdTombstones *tombstones);
-
-G_END_DECLS

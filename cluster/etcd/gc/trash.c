@@ -3,7 +3,7 @@
 #include "cluster/etcd/log/commit.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/values/blobs.h"
-#include "storage/broken.h"
+#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -75,7 +75,7 @@ static guint64 setting(const EtcdTrash *trash, QfsSetting which) {
 
 static guint64 chunk_budget(const EtcdTrash *trash) {
   const guint64 size = setting(trash, QFS_SETTING_HISTORY_SIZE);
-  if (BROKEN(etcd_trash_ignores_history_size))
+  if (MUTATION(etcd_trash_ignores_history_size))
     return G_MAXUINT64;
   return size != 0 ? size : G_MAXUINT64;
 }
@@ -87,7 +87,7 @@ static gboolean exceeds_budget(const EtcdTrash *trash, EtcdTrashSize size) {
 
 static gboolean is_expired(const EtcdTrash *trash, gint64 time_ns) {
   const gint64 history_s = (gint64)setting(trash, QFS_SETTING_HISTORY);
-  if (BROKEN(etcd_trash_never_expires))
+  if (MUTATION(etcd_trash_never_expires))
     return FALSE;
   return history_s == 0 ||
          (etcd_store_clock_is_known(trash->clock) &&
@@ -97,7 +97,7 @@ static gboolean is_expired(const EtcdTrash *trash, gint64 time_ns) {
 static gboolean is_pinned(const EtcdTrash *trash) {
   const EtcdKey pins = etcd_object_table(ETCD_PINS, ETCD_TRASH_PIN);
   return etcd_mirror_next(mirror_of(trash), pins.text, NULL) != NULL &&
-         !BROKEN(etcd_trash_pin_ignored);
+         !MUTATION(etcd_trash_pin_ignored);
 }
 
 /* Works without the entry's inline data. `with_chunks` is FALSE to count only the record. */
@@ -333,7 +333,7 @@ static gboolean lacks_space(const EtcdTrash *trash, const QfsRecord *entry, gboo
 /* The file of a hard link has an entry for each deleted name, and each of them is needed. */
 static gboolean is_for_link(const QfsRecord *entry) {
   return qfs_key_is_in(entry->key, QFS_LINK_DIR) && !qfs_trash_entry_is_replaced(entry) &&
-         !BROKEN(etcd_trash_limits_entries_of_links);
+         !MUTATION(etcd_trash_limits_entries_of_links);
 }
 
 static void keep(EtcdTrash *trash, const QfsRecord *entry, gboolean in_bucket) {
@@ -399,7 +399,7 @@ static struct EtcdTrashCut choose_cut(const EtcdTrash *trash) {
   const guint64 loss_budget = budget / SLACK_DIVISOR / 2;
   if (sweep->summary.size.etcd_bytes > budget)
     budget -= budget / SLACK_DIVISOR;
-  if (!BROKEN(etcd_trash_cut_in_name_order))
+  if (!MUTATION(etcd_trash_cut_in_name_order))
     g_array_sort(sweep->kept, newest_first);
   EtcdTrashSize size = {0};
   guint64 losses = 0;

@@ -35,8 +35,6 @@
 #include "cluster/etcd/protocol/trash_row.h"
 #include "cluster/etcd/values/pins.h"
 
-G_BEGIN_DECLS
-
 /* The ID of the pin that protects the whole trash. The root directory is never an orphan. */
 #define ETCD_TRASH_PIN etcd_orphan_id(QFS_ROOT_NUMBER)
 
@@ -107,5 +105,3 @@ void etcd_trash_step(EtcdTrash *trash, gboolean is_on_duty);
 void etcd_trash_command(EtcdTrash *trash, gboolean empties);
 /* Fills in history_s, history_gc_running, trash_bytes, disk_use.history and multihost->trash. */
 void etcd_trash_status(const EtcdTrash *trash, QfsEngineStatus *status);
-
-G_END_DECLS

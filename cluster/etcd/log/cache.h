@@ -8,8 +8,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 typedef struct {
   GBytes *value; /* The cached value, or NULL if the key is known to be absent. */
   /* The mod_revision of the value or, for an absent key, a revision since which it has been
@@ -43,5 +41,3 @@ const EtcdSlot *etcd_cache_get(EtcdCache *cache, const char *key);
 /* Stores a new reference to `value` (NULL for an absent key), and evicts entries until the cache
  * is within its limit. */
 void etcd_cache_put(EtcdCache *cache, const char *key, GBytes *value, gint64 revision);
-
-G_END_DECLS

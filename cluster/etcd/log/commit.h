@@ -16,8 +16,6 @@
 #include "cluster/etcd/log/session.h"
 #include "cluster/status.h"
 
-G_BEGIN_DECLS
-
 /* The decoded value of ETCD_HEAD, which describes the most recent commit. */
 typedef struct {
   QfsObjectId commit; /* Unique ID of the commit, from etcd_session_unique. */
@@ -92,5 +90,3 @@ void etcd_commit_free(EtcdCommit *commit);
 /* Frees a commit and returns the future for its reply. This is for callers that do not need to
  * know the outcome if the reply is lost. */
 EtcdFuture *etcd_commit_detach(EtcdCommit *commit);
-
-G_END_DECLS

@@ -34,8 +34,6 @@
 #include "cluster/etcd/protocol/future.h"
 #include "cluster/etcd/protocol/schema.h"
 
-G_BEGIN_DECLS
-
 /* Called after the watch events in `events`, an array of EtcdRow, have been applied to the
  * host's copy of the keys. `events` is NULL after the initial load, and after a reload that
  * skipped commits. */
@@ -140,5 +138,3 @@ void etcd_mirror_learn(EtcdMirror *mirror, const EtcdReply *reply, const char *k
 
 /* Returns the event for `key` in `events`, or NULL if there is none. */
 const EtcdRow *etcd_event_of(const GArray *events, const char *key);
-
-G_END_DECLS

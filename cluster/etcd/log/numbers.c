@@ -7,7 +7,7 @@
  */
 #include "cluster/etcd/log/numbers.h"
 #include "cluster/etcd/protocol/schema.h"
-#include "storage/broken.h"
+#include "storage/mutation.h"
 
 #define BLOCK 1024
 
@@ -34,7 +34,7 @@ void etcd_numbers_step(EtcdNumbers *numbers) {
     EtcdTxn *txn = etcd_txn_new();
     etcd_put(txn->then, ETCD_NUMBERS, qfs_bytes_none());
     etcd_get(txn->then, ETCD_NUMBERS, NULL);
-    if (BROKEN(etcd_numbers_not_witnessed))
+    if (MUTATION(etcd_numbers_not_witnessed))
       numbers->future = etcd_send(session->mirror->io, txn);
     else
       numbers->future = etcd_commit_detach(etcd_commit_send(numbers->commits, txn, NULL));
@@ -50,7 +50,7 @@ void etcd_numbers_step(EtcdNumbers *numbers) {
       etcd_drop(&numbers->future);
     return;
   }
-  if (!BROKEN(etcd_numbers_not_witnessed))
+  if (!MUTATION(etcd_numbers_not_witnessed))
     if (!etcd_mirror_reach(session->mirror, reply->revision))
       return;
   numbers->has_reserved = TRUE;

@@ -10,8 +10,6 @@
 
 #include "cluster/etcd/log/commit.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   EtcdCommits *commits;
   EtcdFuture *future;
@@ -32,5 +30,3 @@ void etcd_numbers_clear(EtcdNumbers *numbers);
 void etcd_numbers_step(EtcdNumbers *numbers);
 /* Returns an unused file number, or 0 if none is available until the next block arrives. */
 guint64 etcd_numbers_take(EtcdNumbers *numbers);
-
-G_END_DECLS

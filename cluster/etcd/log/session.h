@@ -26,8 +26,6 @@
 #include "cluster/hybrid_clock.h"
 #include "cluster/multihost.h"
 
-G_BEGIN_DECLS
-
 /* The host advances its clock to another host's timestamp only up to the year 2074, so that one
  * broken clock cannot use up all timestamps. */
 #define ETCD_CLOCK_FOLLOWED_MAX (G_GUINT64_CONSTANT(3) << 62)
@@ -97,5 +95,3 @@ const EtcdSlot *etcd_next_seat(const EtcdMirror *mirror, const EtcdSlot *seat);
 /* Returns a globally unique ID, made of the session ID and a serial number. The session must be
  * established. */
 QfsObjectId etcd_session_unique(EtcdSession *session);
-
-G_END_DECLS

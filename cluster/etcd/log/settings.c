@@ -1,6 +1,6 @@
 /* settings.c - reads the store's settings from the mirror, and builds the writes that save them. */
 #include "cluster/etcd/log/settings.h"
-#include "storage/broken.h"
+#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -23,7 +23,7 @@ static void load(EtcdSettings *settings) {
   settings->damaged = NULL;
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
     const EtcdSlot *slot = etcd_mirror_find(settings->mirror, key_of(i).text);
-    if (settings->current.is_set[i] && BROKEN(etcd_option_overrides_setting))
+    if (settings->current.is_set[i] && MUTATION(etcd_option_overrides_setting))
       continue;
     if (slot != NULL && qfs_setting_applies(i, TRUE))
       load_saved(settings, i, slot->value);
@@ -51,7 +51,7 @@ void etcd_settings_put(const EtcdSettings *settings, EtcdTxn *txn, const QfsSett
     if (!changes->is_set[i] || !qfs_setting_applies(i, TRUE) ||
         (only_unsaved && etcd_mirror_find(settings->mirror, key.text) != NULL))
       continue;
-    if (only_unsaved && !BROKEN(etcd_setting_filled_twice))
+    if (only_unsaved && !MUTATION(etcd_setting_filled_twice))
       etcd_if_revision(txn, ETCD_REVISION_IS, key.text, NULL, 0);
     char *text = qfs_settings_text(changes, i);
     etcd_put(txn->then, key.text, g_bytes_new_take(text, strlen(text)));

@@ -18,8 +18,6 @@
 #include "cluster/engine.h"
 #include "cluster/etcd/log/mirror.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   QfsSettings current; /* The settings that are in effect. */
 
@@ -41,5 +39,3 @@ void etcd_settings_put(const EtcdSettings *settings, EtcdTxn *txn, const QfsSett
                        gboolean only_unsaved);
 /* Warns if a saved value is invalid. */
 void etcd_settings_status(const EtcdSettings *settings, QfsMultihostStatus *status);
-
-G_END_DECLS

@@ -1,7 +1,7 @@
 /* store_clock.c - publishes and follows the store's clock. See store_clock.h. */
 #include "cluster/etcd/log/store_clock.h"
 #include "cluster/etcd/protocol/codec.h"
-#include "storage/broken.h"
+#include "storage/mutation.h"
 
 /* Every session writes a sample at least this often, which corrects the drift. */
 #define PERIOD_US (G_GINT64_CONSTANT(30) * G_USEC_PER_SEC)
@@ -45,14 +45,14 @@ void etcd_store_clock_clear(EtcdStoreClock *clock) {
 }
 
 gint64 etcd_store_clock_now_ns(const EtcdStoreClock *clock) {
-  if (BROKEN(etcd_wall_clock_used))
+  if (MUTATION(etcd_wall_clock_used))
     return wall_us(clock) * 1000;
   return (monotonic_us(clock) + clock->offset_us) * 1000;
 }
 
 gboolean etcd_store_clock_is_known(const EtcdStoreClock *clock) {
   return clock->session->id != 0 && clock->session_id == clock->session->id &&
-         (clock->is_set || BROKEN(etcd_clock_used_before_answer));
+         (clock->is_set || MUTATION(etcd_clock_used_before_answer));
 }
 
 /* ---- Samples ---- */
@@ -112,7 +112,7 @@ typedef struct {
 
 static gboolean is_answer(const EtcdStoreClock *clock, const Sample *sample) {
   return sample->is_set && clock->asked_revision != 0 &&
-         (sample->revision >= clock->asked_revision || BROKEN(etcd_old_sample_is_an_answer));
+         (sample->revision >= clock->asked_revision || MUTATION(etcd_old_sample_is_an_answer));
 }
 
 static Others look_at_others(const EtcdStoreClock *clock) {
@@ -158,7 +158,7 @@ static void adjust(EtcdStoreClock *clock, const Sample *sample) {
 static void estimate(EtcdStoreClock *clock, const Sample *source) {
   if (source->clock_id != 0 && source->clock_id == mirror_of(clock)->io->env->clock_id)
     clock->offset_us = source->time_us - (gint64)source->monotonic_us;
-  if (source->is_set && !BROKEN(etcd_unanswered_host_keeps_wall_clock))
+  if (source->is_set && !MUTATION(etcd_unanswered_host_keeps_wall_clock))
     agree_with(clock, source, PERIOD_US + (gint64)clock->session->config->lease_s * G_USEC_PER_SEC);
 }
 

@@ -26,8 +26,6 @@
 
 #include "cluster/etcd/log/session.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   EtcdSession *session;
 
@@ -60,5 +58,3 @@ gboolean etcd_store_clock_is_known(const EtcdStoreClock *clock);
 /* Returns by how many milliseconds the wall clock of `session` is ahead of the store's clock, or 0
  * if that session has not said. */
 gint64 etcd_store_clock_skew_ms(const EtcdStoreClock *clock, guint64 session);
-
-G_END_DECLS

@@ -13,8 +13,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 /* These functions append a number, a byte string or a text string to the value being built in
  * `out`. */
 void etcd_write_number(GByteArray *out, guint64 number);
@@ -48,5 +46,3 @@ char *etcd_read_text(EtcdReader *in);
 GBytes *etcd_counter_new(guint64 number);
 /* Decodes a value made by etcd_counter_new. Returns 0 if `value` is NULL or has the wrong size. */
 guint64 etcd_counter_read(GBytes *value);
-
-G_END_DECLS

@@ -18,8 +18,6 @@
 
 #include "cluster/etcd/protocol/txn.h"
 
-G_BEGIN_DECLS
-
 /* Receives the output of a watch. With ETCD_OK, `events` is a borrowed array of EtcdRow with all
  * events of the next revision that has any. Every other outcome ends the watch. ETCD_COMPACTED
  * means that events or their previous values were lost to compaction. */
@@ -79,5 +77,3 @@ struct EtcdEnv {
   void (*blob_list)(EtcdEnv *env, const char *prefix, const char *after, EtcdDone done,
                     gpointer user_data);
 };
-
-G_END_DECLS

@@ -26,8 +26,6 @@
 
 #include "cluster/etcd/protocol/txn.h"
 
-G_BEGIN_DECLS
-
 /* The format that this version writes. */
 #define ETCD_FORMAT 4
 
@@ -46,5 +44,3 @@ GBytes *etcd_legacy_witnesses_encode(const GArray *rows);
 /* Returns the mod_revision that the witness `number` had before the conversion, or 0 if it did not
  * exist. `value` is the value of ETCD_LEGACY_WITNESSES. */
 guint64 etcd_legacy_witness_revision(GBytes *value, guint64 number);
-
-G_END_DECLS

@@ -20,8 +20,6 @@
 
 #include "cluster/etcd/protocol/env.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   EtcdEnv *env;
   /* Lets every component of the host check for new replies and make progress. */
@@ -89,5 +87,3 @@ gboolean etcd_may_repeat(const EtcdFuture *future);
 /* Returns row number `row` from the result of GET number `range` in a reply, or NULL if the
  * result has fewer rows. */
 const EtcdRow *etcd_row(const EtcdReply *reply, guint range, guint row);
-
-G_END_DECLS

@@ -18,8 +18,6 @@
 
 #include "cluster/etcd/protocol/schema.h"
 
-G_BEGIN_DECLS
-
 /* The prefix of the claims in the store's folder of the bucket. */
 #define ETCD_CLAIMS "owner/"
 #define ETCD_FIRST_GENERATION 1
@@ -61,5 +59,3 @@ typedef struct {
 EtcdKey etcd_claim_name(EtcdClaim claim);
 /* Parses the name of an object below ETCD_CLAIMS. Returns zeros if it is not a claim. */
 EtcdClaim etcd_claim_parse(const char *name);
-
-G_END_DECLS

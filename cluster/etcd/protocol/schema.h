@@ -10,8 +10,6 @@
 
 #include "storage/record/record.h"
 
-G_BEGIN_DECLS
-
 /* Every host watches all keys under this prefix. */
 #define ETCD_WATCHED "fs/"
 #define ETCD_ENTRIES "fs/e/" /* Maps DIR/NAME to the record of a file or hard link. */
@@ -156,5 +154,3 @@ GBytes *etcd_record_encode(const QfsRecord *record);
  * version was current, and is stored in the record's `seq`. */
 QfsRecord *etcd_record_decode(const char *key, GBytes *value, GBytes *tail, gint64 revision,
                               gboolean *out_is_whole);
-
-G_END_DECLS

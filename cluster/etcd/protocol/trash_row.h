@@ -16,8 +16,6 @@
 #include "cluster/etcd/protocol/txn.h"
 #include "storage/record/trash_entry.h"
 
-G_BEGIN_DECLS
-
 /* The maximum number of operations that create or delete one entry. */
 #define ETCD_TRASH_ENTRY_OPS 3
 
@@ -42,5 +40,3 @@ void etcd_trash_row_delete_data(GArray *ops, const QfsRecord *entry);
  * *out_is_whole are as for etcd_record_decode. Both outputs are optional. */
 QfsRecord *etcd_trash_row_decode(const EtcdRow *row, GBytes *tail, gboolean *out_is_whole,
                                  gboolean *out_in_bucket);
-
-G_END_DECLS

@@ -10,8 +10,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 /* etcd's default limit on the number of comparisons in a transaction, and on the number of
  * operations in each branch. */
 #define ETCD_OPS_MAX 128
@@ -107,5 +105,3 @@ typedef struct {
 /* Receives the reply to a request. The reply is borrowed, but the callee may take references to
  * its arrays and bytes. */
 typedef void (*EtcdDone)(const EtcdReply *reply, gpointer user_data);
-
-G_END_DECLS

@@ -65,13 +65,13 @@ static void time_out(EtcdCall *call) {
   }
   const QfsStatus refusal = call->awaits_bucket ? QFS_IO : QFS_NO_QUORUM;
   const gboolean may_happen = commit != NULL && !etcd_commit_has_failed(commit);
-  const gboolean is_unknown = may_happen && !BROKEN(etcd_timeout_refuses);
+  const gboolean is_unknown = may_happen && !MUTATION(etcd_timeout_refuses);
   etcd_call_answer(call, is_unknown ? QFS_UNKNOWN : refusal);
 }
 
 void etcd_call_step(EtcdCall *call) {
   /* A call starts nothing at its deadline, so what it awaited before is the cause of a timeout. */
-  if (call->host->stepped_us < call->deadline_us || BROKEN(etcd_bucket_timeout_blames_etcd))
+  if (call->host->stepped_us < call->deadline_us || MUTATION(etcd_bucket_timeout_blames_etcd))
     call->awaits_bucket = FALSE;
   if (call->host->mirror.applied != 0)
     call->kind->step(call);
@@ -154,7 +154,7 @@ static EtcdGrowth growth_of(const EtcdCall *call) {
   const gboolean adds_data = request->type == QFS_REQUEST_WRITE &&
                              !(request->flags & QFS_WRITE_STAGED) && request->data != NULL &&
                              g_bytes_get_size(request->data) > 0;
-  if (BROKEN(etcd_names_wait_for_data))
+  if (MUTATION(etcd_names_wait_for_data))
     return ETCD_GROWTH_DATA;
   if (call->is_renewal)
     return ETCD_GROWTH_RENEWAL;

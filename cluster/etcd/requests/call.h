@@ -25,9 +25,7 @@
 #include "cluster/etcd/values/pins.h"
 #include "cluster/layout.h"
 #include "cluster/trash_policy.h"
-#include "storage/broken.h"
-
-G_BEGIN_DECLS
+#include "storage/mutation.h"
 
 struct EtcdHost {
   const QfsEngineConfig *config;
@@ -157,5 +155,3 @@ const QfsRecord *etcd_staged_find(const EtcdHost *host, QfsObjectId object);
 /* Stops tracking and pinning `object`, a large value that was uploaded in advance. Its chunks
  * are then garbage collected unless a write has made them the content of a file. */
 void etcd_staged_forget(EtcdHost *host, QfsObjectId object);
-
-G_END_DECLS

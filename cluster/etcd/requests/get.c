@@ -17,7 +17,7 @@ static gboolean decide(Get *get) {
   if ((get->needs_confirmation && !is_confirmed(&get->call)) ||
       !etcd_transaction_run(&get->transaction, &get->call))
     return FALSE;
-  get->needs_confirmation = !get->transaction.is_leased && !BROKEN(etcd_get_not_confirmed);
+  get->needs_confirmation = !get->transaction.is_leased && !MUTATION(etcd_get_not_confirmed);
   return !get->needs_confirmation || is_confirmed(&get->call);
 }
 
@@ -27,7 +27,7 @@ static void step_get(EtcdCall *call) {
   get->is_decided = get->is_decided || decide(get);
   if (!get->is_decided)
     return;
-  if (!BROKEN(etcd_reader_does_not_wait))
+  if (!MUTATION(etcd_reader_does_not_wait))
     if (!etcd_call_may_show(call, transaction->revision))
       return;
   qfs_txn_fill_in(&transaction->decision, call->request);

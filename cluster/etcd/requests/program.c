@@ -24,7 +24,7 @@ static void step(EtcdCall *call) {
   switch ((QfsProgramAction)call->request->flags) {
   case QFS_PROGRAM_START:
     if (etcd_programs_is_announced(&host->programs, number) ||
-        BROKEN(etcd_program_starts_unannounced))
+        MUTATION(etcd_program_starts_unannounced))
       etcd_call_answer(call, QFS_OK);
     else if (MAX(host->programs.full_us, host->session.full_us) >= call->since_us)
       etcd_call_answer(call, QFS_NO_SPACE);

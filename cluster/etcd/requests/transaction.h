@@ -1,6 +1,6 @@
 /* transaction.h - implements the transactions of kv.h on top of etcd.
  *
- * A rule is a pure function in cluster/files that decides what a request writes. This module
+ * A rule is a pure function in cluster/rules that decides what a request writes. This module
  * runs the rule against the mirror (the host's copy of the etcd keys), so the rule sees the
  * store at one revision. If the rule needs a key that the mirror lacks, the key is fetched and
  * the rule runs again. Each read that must stay valid becomes a condition of the etcd
@@ -15,8 +15,6 @@
 #pragma once
 
 #include "cluster/etcd/requests/call.h"
-
-G_BEGIN_DECLS
 
 typedef struct {
   /* The status and the writes that were decided for the request. This must be the first member,
@@ -49,7 +47,7 @@ typedef struct {
   } probe;
 } EtcdTransaction;
 
-/* Decides what call->request writes, by running its rule from cluster/files. The transaction
+/* Decides what call->request writes, by running its rule from cluster/rules. The transaction
  * must be zeroed before its first use. Returns FALSE if data must first be fetched from etcd, in
  * which case the caller tries again at its next step. */
 gboolean etcd_transaction_run(EtcdTransaction *transaction, EtcdCall *call);
@@ -65,5 +63,3 @@ void etcd_add_writes(const QfsTxn *decision, EtcdTxn *txn);
  * `now_ns`, and for the value that it replaces if `keeps_value` is set. Also marks the tombstones of
  * those files, so it must precede etcd_add_writes. */
 GPtrArray *etcd_make_trash_entries(QfsTxn *decision, gboolean keeps_value, gint64 now_ns);
-
-G_END_DECLS

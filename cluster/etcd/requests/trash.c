@@ -74,7 +74,7 @@ static void answer_with_entry(Lookup *lookup, const EtcdReply *reply) {
 static void take_object(Lookup *lookup, const EtcdReply *reply) {
   const EtcdRow *row = etcd_row(reply, 0, 0);
   if ((row != NULL && g_bytes_equal(row->value, lookup->entry->spans)) ||
-      BROKEN(etcd_outdated_trash_entry_shown))
+      MUTATION(etcd_outdated_trash_entry_shown))
     answer_with_entry(lookup, reply);
   else
     etcd_call_answer(&lookup->call, QFS_STALE);

@@ -1,6 +1,6 @@
 /* blobs.c - routes each request for a blob to etcd or to the object store. */
 #include "cluster/etcd/values/blobs.h"
-#include "storage/broken.h"
+#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -22,7 +22,7 @@ static EtcdKey end_of_segments(const char *name) {
 static void put_segments(EtcdTxn *txn, const char *name, GBytes *data) {
   const gsize size = g_bytes_get_size(data);
   gsize step = SEGMENT_BYTES;
-  if (BROKEN(etcd_blob_in_one_key))
+  if (MUTATION(etcd_blob_in_one_key))
     step = size;
   for (gsize at = 0; at < size; at += step)
     etcd_put(txn->then, segment_key(name, (guint)(at / step)).text,
@@ -93,7 +93,7 @@ EtcdFuture *etcd_blob_withdraw(EtcdIo *io, const char *name) {
 
 EtcdFuture *etcd_blob_delete(EtcdIo *io, const char *name) {
   if (!etcd_blob_is_in_bucket(name) || !etcd_has_bucket(io) ||
-      etcd_now_us(io) < io->may_delete_until_us || BROKEN(etcd_delete_without_ownership))
+      etcd_now_us(io) < io->may_delete_until_us || MUTATION(etcd_delete_without_ownership))
     return etcd_blob_withdraw(io, name);
   EtcdFuture *future = etcd_future_new(io);
   refuse(future);

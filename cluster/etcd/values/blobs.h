@@ -20,8 +20,6 @@
 #include "cluster/etcd/protocol/future.h"
 #include "cluster/etcd/values/chunk_map.h"
 
-G_BEGIN_DECLS
-
 /* The text that the status shows as the reason for a job's delay (for example in scrub_waits_for)
  * while its requests to the object store fail. */
 #define ETCD_WAITS_FOR_BUCKET "the S3 object store"
@@ -54,5 +52,3 @@ EtcdFuture *etcd_blobs_list(EtcdIo *io, guint64 session, gboolean in_bucket, con
 /* Appends newly allocated copies of the names in the reply to etcd_blobs_list to `names`. An empty
  * page ends the listing. */
 void etcd_listed_blobs(const EtcdReply *reply, GPtrArray *names);
-
-G_END_DECLS

@@ -11,8 +11,6 @@
 
 #include "cluster/etcd/protocol/schema.h"
 
-G_BEGIN_DECLS
-
 #define ETCD_REGION_CHUNKS 256
 #define ETCD_CHECKSUM_BYTES 8
 
@@ -63,5 +61,3 @@ EtcdKey etcd_blob_region_key(const char *name);
 gboolean etcd_blob_is_in_bucket(const char *name);
 /* Returns the big-endian checksum that precedes a chunk in its blob. */
 guint64 etcd_chunk_checksum(QfsObjectId object, guint64 index, QfsObjectId blob, GBytes *data);
-
-G_END_DECLS

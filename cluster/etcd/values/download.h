@@ -18,8 +18,6 @@
 #include "cluster/etcd/values/blobs.h"
 #include "cluster/status.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   QfsStatus status;
   /* Number of the chunk map region that follows the last loaded one, or 0 if none was loaded. */
@@ -74,5 +72,3 @@ gboolean etcd_download_verify(EtcdDownload *download);
  * for data that the next write is likely to need. */
 void etcd_remember_region(EtcdCache *cache, const QfsRecord *record, guint64 number, GBytes *value);
 void etcd_remember_chunk(EtcdCache *cache, const EtcdPlace *place, GBytes *data);
-
-G_END_DECLS

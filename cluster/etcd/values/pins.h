@@ -12,8 +12,6 @@
 
 #include "cluster/etcd/log/session.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   EtcdSession *session;
   gint64 sweep_us;
@@ -42,5 +40,3 @@ void etcd_pins_step(EtcdPins *pins);
 void etcd_pins_count(EtcdPins *pins, QfsObjectId id, int delta);
 /* Pins or unpins `id` without counting, so that one unpin undoes any number of pins. */
 void etcd_pins_set(EtcdPins *pins, QfsObjectId id, gboolean is_pinned);
-
-G_END_DECLS

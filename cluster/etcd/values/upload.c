@@ -2,7 +2,7 @@
  * them. */
 #include "cluster/etcd/values/upload.h"
 #include "cluster/etcd/protocol/codec.h"
-#include "storage/broken.h"
+#include "storage/mutation.h"
 
 /* Maximum size of a blob. A blob of this size holds all chunks that a 1 MiB write(2) touches,
  * and stays below etcd's request size limit. */
@@ -182,7 +182,7 @@ static QfsStatus make_blobs(EtcdUpload *upload) {
  * session was cleaned up would never be garbage collected. */
 static gboolean may_store(const EtcdUpload *upload) {
   return etcd_now_us(upload->io) < upload->session->valid_until_us ||
-         BROKEN(etcd_blob_uploaded_after_session);
+         MUTATION(etcd_blob_uploaded_after_session);
 }
 
 static const EtcdReply *store(EtcdUpload *upload, Blob *blob) {
@@ -205,8 +205,10 @@ gboolean etcd_upload_step(EtcdUpload *upload, QfsStatus *out) {
   gboolean are_stored = TRUE;
   for (guint i = 0; *out == QFS_OK && i < upload->blobs->len; i++) {
     const EtcdReply *reply = store(upload, &g_array_index(upload->blobs, Blob, i));
+    if (reply == NULL && MUTATION(etcd_record_before_blobs))
+      continue;
     if (reply == NULL)
-      are_stored = BROKEN(etcd_record_before_blobs);
+      are_stored = FALSE;
     else if (reply->outcome != ETCD_OK)
       *out = reply->outcome == ETCD_NO_SPACE  ? QFS_NO_SPACE
              : reply->outcome == ETCD_TOO_BIG ? QFS_TOO_BIG
@@ -253,13 +255,13 @@ void etcd_upload_add_to(const EtcdUpload *upload, EtcdTxn *txn) {
       delete_region(txn->then, record->object, region->number,
                     region->number * ETCD_REGION_CHUNKS <= upload->plan->clear_end);
     if (previous != NULL) {
-      if (BROKEN(etcd_partly_used_blob_deleted))
+      if (MUTATION(etcd_partly_used_blob_deleted))
         etcd_blob_list_add(garbage, previous, NULL);
       else
         etcd_blob_list_add(garbage, previous, region);
     }
   }
-  if (garbage->len == 0 || BROKEN(etcd_replaced_blobs_leaked))
+  if (garbage->len == 0 || MUTATION(etcd_replaced_blobs_leaked))
     return;
   const EtcdKey table = etcd_object_table(ETCD_GARBAGE_BLOBS, record->object);
   etcd_put(txn->then, etcd_object_key(table.text, etcd_session_unique(upload->session)).text,

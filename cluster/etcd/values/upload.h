@@ -19,8 +19,6 @@
 #include "cluster/etcd/values/download.h"
 #include "cluster/layout.h"
 
-G_BEGIN_DECLS
-
 typedef struct EtcdUpload EtcdUpload;
 
 /* Assigns a new unique ID to a write, and stores that ID in the `spans` field of `record`. If
@@ -44,5 +42,3 @@ void etcd_upload_add_to(const EtcdUpload *upload, EtcdTxn *txn);
 /* Frees an upload. If `is_unused` is set, the caller is certain that no commit refers to the
  * uploaded blobs, and they are deleted. */
 void etcd_upload_free(EtcdUpload *upload, gboolean is_unused);
-
-G_END_DECLS

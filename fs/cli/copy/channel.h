@@ -13,8 +13,6 @@
 #include "fs/cli/path.h"
 #include "fs/util/copy_message.h"
 
-G_BEGIN_DECLS
-
 #define QFS_COPY_ERROR (qfs_copy_error_quark())
 GQuark qfs_copy_error_quark(void);
 
@@ -34,5 +32,3 @@ QfsCopyMessage *copy_channel_call(CopyChannel *channel, QfsCopyMessage request, 
  * a new reference, or NULL if the file does not exist. */
 gboolean copy_channel_get(CopyChannel *channel, QfsCopyVerb verb, const char *key, QfsRecord **out,
                           GError **error);
-
-G_END_DECLS

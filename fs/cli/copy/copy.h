@@ -21,8 +21,6 @@
 #include "fs/cli/copy/channel.h"
 #include "fs/cli/path.h"
 
-G_BEGIN_DECLS
-
 typedef enum {
   QFS_COPY_COPIED,     /* Number of names copied, of any file type. */
   QFS_COPY_TOMBSTONES, /* Number of tombstones (deletions) copied. */
@@ -54,5 +52,3 @@ typedef struct {
  * a failure that affects a whole store stopped the copy. That failure has been reported through
  * config->failed. */
 gboolean qfs_copy(const QfsCopyConfig *config, QfsCopyCounts *out_counts);
-
-G_END_DECLS

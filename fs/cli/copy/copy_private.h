@@ -6,12 +6,10 @@
  */
 #pragma once
 
-#include "cluster/files/files.h"
+#include "cluster/rules/files.h"
 #include "fs/cli/copy/copy.h"
 
 #include <errno.h>
-
-G_BEGIN_DECLS
 
 /* ---- Functions defined in entry.c ---- */
 
@@ -161,5 +159,3 @@ gboolean copy_unlink_stale_name(CopyWorker *worker, CopyEntry *entry, GError **e
 /* Groups the hard links in `entries` by the file that they refer to, and queues one copy task
  * for each file. */
 void copy_push_links(Copy *copy, GPtrArray *entries);
-
-G_END_DECLS

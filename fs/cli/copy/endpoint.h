@@ -11,8 +11,6 @@
 
 #include "fs/cli/cli.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   gboolean is_target;
   char *options;     /* Mount options of the store; NULL if the argument named an existing mount. */
@@ -36,5 +34,3 @@ void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *so
  * `endpoint`. */
 void copy_endpoint_clear(CopyEndpoint *endpoint);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(CopyEndpoint, copy_endpoint_clear)
-
-G_END_DECLS

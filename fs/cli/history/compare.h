@@ -8,8 +8,6 @@
 #include <glib.h>
 #include <sys/stat.h>
 
-G_BEGIN_DECLS
-
 typedef struct {
   int parent; /* An owned descriptor of the file's directory, or -1. */
   const char *name;
@@ -60,5 +58,3 @@ gboolean qfs_directory_grants_no_more(int to, int from);
 /* Returns TRUE if the open directory `to` is not the one that `from` is a version of, and either grants
  * more than `from` or lies in a directory for which this function has returned TRUE. */
 gboolean qfs_directory_exposes(int from, int to, gboolean parent_exposes);
-
-G_END_DECLS

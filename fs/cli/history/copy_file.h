@@ -13,8 +13,6 @@
 #include <glib.h>
 #include <sys/stat.h>
 
-G_BEGIN_DECLS
-
 /* The errno value for a copy that is complete, except that the caller may not give it the original's
  * owner or group. It has no set-ID bits, and another group gets no more access than other users. */
 #define QFS_EOWNER EOWNERDEAD
@@ -55,5 +53,3 @@ char *qfs_draft_name(void);
 /* Renames the temporary entry `draft` in directory `dir` to its final `name`. Returns 0 or an
  * errno value, which is EEXIST if the name is already taken. */
 int qfs_draft_publish(int dir, const char *draft, const char *name);
-
-G_END_DECLS

@@ -19,8 +19,6 @@
 #include "fs/cli/history/restore.h"
 #include "storage/record/trash_entry.h"
 
-G_BEGIN_DECLS
-
 /* A path with its current file and its deletions. */
 typedef struct QfsDeleted QfsDeleted;
 struct QfsDeleted {
@@ -74,5 +72,3 @@ G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(QfsRemoval, qfs_removal_clear)
 
 /* Prints the entries at and below `top` for `undelete --list`. Returns an exit status. */
 int cli_undelete_list(const CliHistory *history, QfsDeleted *top, gboolean json);
-
-G_END_DECLS

@@ -10,8 +10,6 @@
 
 #include "fs/cli/history/history.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   guint64 id; /* The ID of a snapshot, or 0 for the current state. */
   int root;   /* A descriptor of its root directory. */
@@ -37,5 +35,3 @@ typedef struct {
  * may be in any order. If something cannot be compared, prints an error, continues with the rest,
  * and sets *out_status to CLI_FAILED. Otherwise sets it to CLI_OK. */
 GArray *qfs_diff(const CliHistory *history, QfsDiffState from, QfsDiffState to, int *out_status);
-
-G_END_DECLS

@@ -14,8 +14,6 @@
 #include <signal.h>
 #include <sys/stat.h>
 
-G_BEGIN_DECLS
-
 #define CLI_OPEN_DIRECTORY (O_RDONLY | O_DIRECTORY | O_CLOEXEC)
 #define CLI_HELP_WHEN                                                                              \
   "WHEN is the name of a snapshot, an age such as 2h, or a time such as 10:30 or\n"                \
@@ -89,5 +87,3 @@ const char *cli_name_of(const char *key);
 extern volatile sig_atomic_t cli_stopped_by;
 /* Catches the signals that end a command, so that it can stop without leaving temporary names. */
 void cli_stop_at_signals(void);
-
-G_END_DECLS

@@ -18,8 +18,6 @@
 #include <glib.h>
 #include <signal.h>
 
-G_BEGIN_DECLS
-
 /* A name in a tree that is put together from entries of the trash. */
 typedef struct {
   const char *name;
@@ -62,5 +60,3 @@ typedef struct {
 /* Performs the restore and blocks until it has finished. As a side effect, sets the process's
  * umask to 0. The number of open descriptors does not depend on the depth of the tree. */
 QfsRestoreCounts qfs_restore(const QfsRestore *what);
-
-G_END_DECLS

@@ -35,8 +35,6 @@
 
 #include "fs/cli/history/compare.h"
 
-G_BEGIN_DECLS
-
 typedef enum {
   QFS_STEP_KEEP,   /* Does nothing, but may have to wait for other steps. */
   QFS_STEP_ENTER,  /* Checks a directory, and makes it writable for the steps inside it. */
@@ -143,5 +141,3 @@ int qfs_rollback_apply(QfsRollback *rollback, QfsStep *step, int backup);
 /* Frees the plan. */
 void qfs_rollback_clear(QfsRollback *rollback);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(QfsRollback, qfs_rollback_clear)
-
-G_END_DECLS

@@ -12,8 +12,6 @@
 #include "fs/cli/history/compare.h"
 #include "fs/cli/history/deleted.h"
 
-G_BEGIN_DECLS
-
 #define QFS_WHEN_NOW "now"
 
 typedef enum { QFS_IN_SNAPSHOT, QFS_IN_TRASH, QFS_IN_LIVE_TREE } QfsWhere;
@@ -46,5 +44,3 @@ int qfs_timeline_fail_absent(const CliHistory *history, const char *when);
 /* Returns by how many milliseconds this host's wall clock is ahead of the store's clock, according to
  * status.json. Only a store in etcd has a clock of its own. */
 gint64 qfs_timeline_skew_ms(JsonObject *status);
-
-G_END_DECLS

@@ -8,8 +8,6 @@
 
 #include <json-glib/json-glib.h>
 
-G_BEGIN_DECLS
-
 typedef enum { TOP_PLAIN, TOP_HEADER, TOP_GOOD, TOP_WARNING, TOP_BAD } TopStyle;
 
 /* One line of the display. It contains no control characters and fits the requested width. */
@@ -40,5 +38,3 @@ typedef struct {
 
 /* Builds one frame of the display. Returns a new array of TopLine, which the caller unrefs. */
 GPtrArray *top_frame_new(const TopView *view);
-
-G_END_DECLS

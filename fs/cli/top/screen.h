@@ -14,8 +14,6 @@
 
 #include "fs/cli/top/frame.h"
 
-G_BEGIN_DECLS
-
 /* Returns TRUE if standard output is a terminal that supports escape sequences. Returns FALSE
  * for a pipe and for TERM=dumb. */
 gboolean top_screen_is_available(void);
@@ -30,5 +28,3 @@ void top_screen_leave(void);
 /* Displays `lines`, an array of TopLine. Only the lines that changed are sent, in a single
  * write(2). */
 void top_screen_draw(GPtrArray *lines);
-
-G_END_DECLS

@@ -7,8 +7,6 @@
 
 #include "cluster/engine.h"
 
-G_BEGIN_DECLS
-
 typedef struct {
   gsize offset;       /* Offset of the counter in QfsEngineCounters. */
   const char *member; /* Member name in status.json; NULL if the counter is not listed there. */
@@ -30,5 +28,3 @@ static inline guint64 control_counter_value(const ControlCounter *counter,
                                             const QfsEngineCounters *count) {
   return G_STRUCT_MEMBER(guint64, count, counter->offset);
 }
-
-G_END_DECLS

@@ -16,8 +16,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 #define QFS_HOT_KEYS_SLOTS 128
 #define QFS_HOT_KEYS_HALF_LIFE_US (2 * G_USEC_PER_SEC)
 
@@ -39,5 +37,3 @@ void qfs_hot_keys_count(QfsHotKeys *hot_keys, const char *key, guint weight, gin
 
 /* Returns a new array of QfsHotKey, sorted by descending request rate. Idle keys are omitted. */
 GPtrArray *qfs_hot_keys_list(QfsHotKeys *hot_keys, gint64 now_us);
-
-G_END_DECLS

@@ -16,8 +16,6 @@
 #include <glib.h>
 #include <sys/socket.h>
 
-G_BEGIN_DECLS
-
 typedef struct QfsMetricsHttp QfsMetricsHttp;
 
 /* Callback that returns the newly allocated metrics text for one response. If it returns NULL,
@@ -43,5 +41,3 @@ gboolean qfs_metrics_http_start(QfsMetricsHttp *http, QfsMetricsText text, gpoin
  * this function returns. Accepts NULL and a server that was never started. */
 void qfs_metrics_http_free(QfsMetricsHttp *http);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsMetricsHttp, qfs_metrics_http_free)
-
-G_END_DECLS

@@ -13,8 +13,6 @@
 
 #include "fs/control/metrics/sampler.h"
 
-G_BEGIN_DECLS
-
 typedef enum {
   QFS_OPERATION_NONE, /* Requests that are not counted: control files, lookups and attributes. */
   QFS_OPERATION_GET,  /* Opening a file for reading. */
@@ -50,5 +48,3 @@ guint qfs_operations_record(QfsOperations *operations, QfsOperation operation, g
 guint qfs_operations_bucket_count(QfsOperations *operations, QfsOperation operation, guint bucket);
 /* Returns the largest latency, in microseconds, that falls into `bucket`. */
 guint qfs_operations_bucket_max_us(guint bucket);
-
-G_END_DECLS

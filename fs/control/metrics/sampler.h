@@ -11,8 +11,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 typedef struct {
   gint period;  /* Atomic. One in `period` requests is sampled. A power of two; 0 means 1. */
   gint window;  /* Atomic. Number of the current time window. */
@@ -23,5 +21,3 @@ typedef struct {
 /* Decides whether to sample a request that arrived at the monotonic time `now_us`. Returns the
  * number of requests that the sample represents, or 0 if the request is not sampled. */
 guint qfs_sampler_weight(QfsSampler *sampler, gint64 now_us);
-
-G_END_DECLS

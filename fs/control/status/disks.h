@@ -9,8 +9,6 @@
 
 #include "cluster/engine.h"
 
-G_BEGIN_DECLS
-
 /* Returns the number of disks that the nodes occupy, or 0 if any node is not in sync. */
 guint qfs_disks_count(const QfsEngineStatus *status);
 /* Returns a newly allocated description of how the in-sync nodes are spread over disks and how
@@ -33,5 +31,3 @@ char *qfs_disks_advice(const QfsEngineStatus *status);
 /* Returns a newly allocated warning if some node that is up could not repair a corrupt page for lack
  * of disk space, and otherwise NULL. */
 char *qfs_disks_salvage_warning(const QfsEngineStatus *status);
-
-G_END_DECLS

@@ -8,8 +8,6 @@
 
 #include <json-glib/json-glib.h>
 
-G_BEGIN_DECLS
-
 /* Appends the use of space and the tables of etcd members and hosts to the status text. */
 void control_etcd_append_summary(GString *out, const QfsEtcdConfig *config,
                                  const QfsEngineStatus *status);
@@ -21,5 +19,3 @@ void control_etcd_append_details(GString *out, const QfsEtcdConfig *config,
  * building. */
 void control_etcd_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
                            const QfsEngineStatus *status);
-
-G_END_DECLS

@@ -7,10 +7,6 @@
 
 #include "fs/control/status/verdict.h"
 
-G_BEGIN_DECLS
-
 /* Returns the health verdict of a store in etcd; status->multihost must not be NULL. Free the
  * result with control_verdict_free. */
 ControlVerdict *control_etcd_verdict_new(const QfsEngineStatus *status);
-
-G_END_DECLS

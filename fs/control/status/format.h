@@ -6,8 +6,6 @@
 
 #include <json-glib/json-glib.h>
 
-G_BEGIN_DECLS
-
 #define STATUS_LABEL_WIDTH 11 /* The column at which the values in the `status` file start. */
 /* The text that separates the summary in the `status` file from the details. `quorumfs status`
  * prints the details only with --verbose. */
@@ -21,5 +19,3 @@ char *status_size_text(guint64 bytes);
 void status_add_number(JsonBuilder *json, const char *name, guint64 number);
 void status_add_flag(JsonBuilder *json, const char *name, gboolean value);
 void status_add_text(JsonBuilder *json, const char *name, const char *text);
-
-G_END_DECLS

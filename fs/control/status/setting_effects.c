@@ -6,7 +6,7 @@
 #define SMALL_WRITE_BYTES 4096
 
 /* Returns the disk space that the changed settings allow for history, in bytes for all replicas, or
- * G_MAXUINT64 if they set no limit. The engine's rule is in cluster/replicas/history/budget.c. */
+ * G_MAXUINT64 if they set no limit. The engine's rule is in cluster/embedded/history/budget.c. */
 static guint64 new_budget(const QfsEngineStatus *status, const QfsSettings *changes) {
   const guint64 history_size = qfs_settings_get(changes, QFS_SETTING_HISTORY_SIZE),
                 size = qfs_settings_get(changes, QFS_SETTING_SIZE),

@@ -8,11 +8,7 @@
 
 #include "cluster/engine.h"
 
-G_BEGIN_DECLS
-
 /* Says how much history the changes discard. */
 char *qfs_setting_effects_history(const QfsEngineStatus *status, const QfsSettings *changes);
 /* Says why even a small write would fail after the changes. */
 char *qfs_setting_effects_writes(const QfsEngineStatus *status, const QfsSettings *changes);
-
-G_END_DECLS

@@ -11,7 +11,7 @@
 #include "fs/util/json_text.h"
 #include "fs/util/log.h"
 #include "fs/version.h"
-#include "storage/files/process.h"
+#include "storage/os/process.h"
 
 #include <json-glib/json-glib.h>
 #include <string.h>

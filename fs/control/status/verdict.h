@@ -11,8 +11,6 @@
 
 #include "cluster/engine.h"
 
-G_BEGIN_DECLS
-
 typedef enum {
   /* Every node is in sync and nothing needs attention. Nodes that share a disk do not lower the
    * health level; they only add a warning to the summary. */
@@ -81,5 +79,3 @@ const char *control_plain_reason(const char *reason, const char *dir);
 /* Returns an estimate of the remaining time as newly allocated text, such as "about 3 minutes
  * left". Returns NULL if `seconds` is negative, which means that the time is unknown. */
 char *control_time_left(gint64 seconds);
-
-G_END_DECLS

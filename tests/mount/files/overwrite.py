@@ -1,4 +1,4 @@
-"""overwrite.py MOUNTPOINT within_the_lease|after_the_lease|direct_readers: checks fs/file/lease.h and value.h."""
+"""overwrite.py MOUNTPOINT within_the_lease|after_the_lease|direct_readers: checks fs/open_files/lease.h and value.h."""
 import os
 import subprocess
 import sys

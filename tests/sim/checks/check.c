@@ -2,8 +2,8 @@
  * the invariants. */
 #include "check.h"
 
+#include "cluster/embedded/protocol/placement.h"
 #include "cluster/hybrid_clock.h"
-#include "cluster/replicas/protocol/placement.h"
 #include "tests/sim/workloads/content.h"
 #include "tests/sim/workloads/snapshots.h"
 
@@ -492,7 +492,7 @@ static gboolean is_evicted(const Sim *sim, guint node) {
 
 /* Checks that a tombstone is collected only after its grace period, and only when every node's
  * durable mark covers it. The store needs that mark to recognise a restored copy of a node as
- * older than the delete (cluster/replicas/gc/tombstone_gc.c). */
+ * older than the delete (cluster/embedded/gc/tombstone_gc.c). */
 static void check_purge_time(Sim *sim, guint node, const QfsRecord *tombstone) {
   gint64 age_ms = sim->greatest_wall_ms - tombstone->attr.ctime_ns / 1000000;
   SIM_CHECK(sim, sim->collect_forced || age_ms >= (gint64)sim->config.tombstone_grace_s * 1000,

@@ -9,7 +9,7 @@
  * rows on the nodes' disks, whether or not a client asks for it.
  */
 #include "check.h"
-#include "cluster/replicas/core/core.h"
+#include "cluster/embedded/core/core.h"
 
 /* Returns TRUE if the key has readable replicas that no fault has damaged and that agree, and sets
  * `out_record` to a new reference to their row, or to NULL if they have none. */

@@ -8,7 +8,7 @@
  */
 #include "check.h"
 
-#include "cluster/replicas/protocol/placement.h"
+#include "cluster/embedded/protocol/placement.h"
 #include "tests/sim/machine/mem_disk.h"
 
 /* Returns the first chunk row of the object on this disk, or NULL if there is none. */

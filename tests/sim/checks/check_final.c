@@ -5,7 +5,7 @@
 #include "tests/sim/workloads/linked.h"
 #include "tests/sim/workloads/walk.h"
 
-#include "cluster/replicas/protocol/placement.h"
+#include "cluster/embedded/protocol/placement.h"
 
 static gboolean same_encoding(const QfsRecord *a, const QfsRecord *b) {
   g_autoptr(GBytes) a_bytes = qfs_record_canonical(a);

@@ -26,7 +26,7 @@
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/values/blobs.h"
 #include "cluster/etcd/values/chunk_map.h"
-#include "cluster/files/files.h"
+#include "cluster/rules/files.h"
 #include "storage/record/expiry.h"
 
 #include <string.h>

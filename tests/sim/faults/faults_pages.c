@@ -2,7 +2,7 @@
  * The store must not lose anything as long as each row has one good copy. */
 #include "faults_private.h"
 
-#include "cluster/replicas/protocol/placement.h"
+#include "cluster/embedded/protocol/placement.h"
 
 /* Returns TRUE if one of `nodes` has an intact copy of the same write as `row`. */
 static gboolean has_good_record(Sim *sim, QfsNodeSet nodes, const MemRow *row) {

@@ -14,7 +14,7 @@
  */
 #pragma once
 
-#include "cluster/replicas/protocol/placement.h"
+#include "cluster/embedded/protocol/placement.h"
 #include "faults.h"
 
 typedef enum {

@@ -1,7 +1,7 @@
 /* hosts_model.h - a sequential model of a POSIX filesystem, against which hosts.c checks
  * results.
  *
- * The model has inodes and names, and shares no code with cluster/files/. It executes one
+ * The model has inodes and names, and shares no code with cluster/rules/. It executes one
  * request at a time on one thread. A failed check aborts the process.
  */
 #pragma once

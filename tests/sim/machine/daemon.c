@@ -57,7 +57,7 @@ static gboolean is_corrupt(const GError *error) {
   return g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
 }
 
-/* Opens the node as cluster/replicas/runtime/node_thread.c does. A damaged replica is salvaged, or
+/* Opens the node as cluster/embedded/runtime/node_thread.c does. A damaged replica is salvaged, or
  * quarantined if that is impossible. */
 static void open_node(Sim *sim, SimNode *node, guint64 incarnation, gboolean is_damaged) {
   SimDisk *disk = &sim->disk[node->number];

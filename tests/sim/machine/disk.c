@@ -1,7 +1,7 @@
 /* disk.c - creates, opens and damages a node's simulated disk, and reads it for the checks. */
 #include "disk_private.h"
 
-#include "cluster/replicas/protocol/placement.h"
+#include "cluster/embedded/protocol/placement.h"
 #include "storage/sqlite/salvage.h"
 #include "tests/sim/sim.h"
 

@@ -121,7 +121,7 @@ void sim_disk_keep_copy(SimDisk *disk);
 gboolean sim_disk_copy_is_recent(SimDisk *disk);
 /* Rewrites the corrupt database of a closed node, like qfs_replica_salvage. */
 gboolean sim_disk_salvage(SimDisk *disk, guint *out_pages, GError **error);
-/* Quarantines a replica that cannot be salvaged, as cluster/replicas/runtime/node_thread.c does. */
+/* Quarantines a replica that cannot be salvaged, as cluster/embedded/runtime/node_thread.c does. */
 void sim_disk_quarantine(SimDisk *disk);
 void sim_disk_heal(SimDisk *disk); /* Cancels all requested faults. */
 

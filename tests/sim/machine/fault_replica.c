@@ -3,7 +3,7 @@
  * to the inner replica are at the end of the file. */
 #include "disk_private.h"
 
-#include "cluster/replicas/protocol/placement.h"
+#include "cluster/embedded/protocol/placement.h"
 #include "tests/sim/checks/check.h"
 
 typedef struct {

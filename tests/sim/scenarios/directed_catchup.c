@@ -1,5 +1,5 @@
 /* directed_catchup.c - tests the catch-up of returning nodes, and listings while a node lags
- * (catchup.c, cluster/replicas/requests/list.c). */
+ * (catchup.c, cluster/embedded/requests/list.c). */
 #include "harness.h"
 
 #include <string.h>

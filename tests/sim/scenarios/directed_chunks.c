@@ -1,5 +1,5 @@
 /* directed_chunks.c - tests chunks whose record is missing, not yet written or deleted
- * (object.c, cluster/replicas/gc/chunk_gc.c). */
+ * (object.c, cluster/embedded/gc/chunk_gc.c). */
 #include "harness.h"
 
 #include <string.h>

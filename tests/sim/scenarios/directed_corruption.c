@@ -1,5 +1,5 @@
 /* directed_corruption.c - tests how reads, writes, catch-up and garbage collection deal with corrupt
- * rows (repair.c, cluster/replicas/gc/tombstone_gc.c). */
+ * rows (repair.c, cluster/embedded/gc/tombstone_gc.c). */
 #include "harness.h"
 
 static gboolean is_purged(Harness *harness, gconstpointer key) {

@@ -1,6 +1,6 @@
 /* directed_directories.c - tests directory renames, inode numbers, and deletions inside
  * directories that are moved or created again (directories.c). */
-#include "cluster/files/files.h"
+#include "cluster/rules/files.h"
 #include "harness.h"
 
 static void make_two(Harness *harness, const char *a, const char *b) {

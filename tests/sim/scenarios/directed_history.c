@@ -1,5 +1,5 @@
 /* directed_history.c - tests the contents of snapshots, the data that they retain, and their expiry
- * (cluster/replicas/history). */
+ * (cluster/embedded/history). */
 #include "harness.h"
 #include "tests/lib/kv_table.h"
 

@@ -1,5 +1,5 @@
 /* directed_idle.c - tests the loss of nodes while the daemon is stopped
- * (cluster/replicas/membership/idle.c). Durable data must stay available whichever minority of
+ * (cluster/embedded/membership/idle.c). Durable data must stay available whichever minority of
  * nodes is missing. A key with a write that was not yet durable must never return an older
  * version. */
 #include "harness.h"

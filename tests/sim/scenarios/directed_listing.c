@@ -1,6 +1,6 @@
 /* directed_listing.c - tests the listing and removal of directories that contain many tombstones
- * (cluster/replicas/requests/list.c), and the cache of directories (directory_cache.h). */
-#include "cluster/replicas/core/core.h"
+ * (cluster/embedded/requests/list.c), and the cache of directories (directory_cache.h). */
+#include "cluster/embedded/core/core.h"
 #include "harness.h"
 
 /* Number of deleted files. It is enough for a dozen pages, although page sizes grow fourfold. */

@@ -1,5 +1,5 @@
 /* directed_lost_write.c - tests that reads notice a write that one disk has lost
- * (cluster/replicas/replication/read_record.c, cluster/replicas/requests/list.c).
+ * (cluster/embedded/reads/read_record.c, cluster/embedded/requests/list.c).
  *
  * Any node may be asked first, so the scenarios let the nodes lose the write in turn.
  */

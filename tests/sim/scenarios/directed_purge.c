@@ -1,5 +1,5 @@
 /* directed_purge.c - tests the removal of tombstones and stray rows when delayed or duplicate
- * requests arrive afterwards (cluster/replicas/gc/tombstone_gc.c, strays.c, rpc.c). */
+ * requests arrive afterwards (cluster/embedded/gc/tombstone_gc.c, strays.c, node_rpc.c). */
 #include "harness.h"
 
 static gboolean is_purged(Harness *harness, gconstpointer key) {

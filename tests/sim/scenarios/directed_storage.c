@@ -1,7 +1,7 @@
 /* directed_storage.c - tests a single SQLite replica on simulated files with I/O errors, power
  * failures and damaged pages (sim_vfs.h). */
 #include "harness.h"
-#include "storage/files/side_file.h"
+#include "storage/os/side_file.h"
 #include "storage/sqlite/page_checksum.h"
 #include "storage/sqlite/salvage.h"
 #include "tests/sim/machine/sim_vfs.h"

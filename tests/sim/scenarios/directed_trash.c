@@ -1,4 +1,5 @@
-/* directed_trash.c - tests what the trash keeps and discards (cluster/replicas/replication/trash.h). */
+/* directed_trash.c - tests what the trash keeps and discards
+ * (cluster/embedded/replication/trash.h). */
 #include "harness.h"
 #include "storage/record/trash_entry.h"
 

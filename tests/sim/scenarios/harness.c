@@ -186,7 +186,7 @@ static gboolean takes_space(const Harness *harness, const QfsMessage *message) {
          (message->type == QFS_MESSAGE_APPLY && !message->apply.makes_space);
 }
 
-/* Salvages the replica, or quarantines it if that fails, as cluster/replicas/runtime/node_thread.c
+/* Salvages the replica, or quarantines it if that fails, as cluster/embedded/runtime/node_thread.c
  * does before a HELLO or a WIPE that asks for it. */
 static void replace_replica(Harness *harness, const QfsMessage *message) {
   HarnessNode *node = &harness->node[message->node];

@@ -11,9 +11,9 @@
  */
 #pragma once
 
-#include "cluster/replicas/coordinator.h"
-#include "cluster/replicas/node/node.h"
-#include "cluster/replicas/protocol/placement.h"
+#include "cluster/embedded/coordinator.h"
+#include "cluster/embedded/node/node.h"
+#include "cluster/embedded/protocol/placement.h"
 #include "tests/sim/machine/mem_replica.h"
 
 #define HARNESS_SECOND G_GINT64_CONSTANT(1000000)

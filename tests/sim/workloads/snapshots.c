@@ -2,7 +2,7 @@
  * contents. */
 #include "snapshots.h"
 
-#include "cluster/replicas/core/core.h"
+#include "cluster/embedded/core/core.h"
 #include "linked.h"
 #include "storage/record/expiry.h"
 #include "sync_request.h"

@@ -32,8 +32,6 @@
 #include "history.h"
 #include "tests/sim/random.h"
 
-G_BEGIN_DECLS
-
 #define WAYS_MAX 24
 /* Maximum number of bytes that write(2) stores atomically. A larger write becomes several puts. */
 #define ONE_WRITE_MAX 1044480u
@@ -164,5 +162,3 @@ void judge_error(Look *look, const char *call);
 /* Counts a wrong result. Returns FALSE if enough failures of this cell have been printed
  * already. The column n_ways_to_read counts wrong results that the writer itself observes. */
 gboolean count_wrong(const Crossing *crossing, guint way_to_write, guint way);
-
-G_END_DECLS

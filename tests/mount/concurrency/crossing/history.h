@@ -19,8 +19,6 @@
 
 #include <glib.h>
 
-G_BEGIN_DECLS
-
 /* Maximum number of versions per round. A version number fits in 14 bits. */
 #define VERSIONS_MAX 16384
 #define EXTENTS_MAX 40
@@ -104,5 +102,3 @@ gsize version_match(const History *h, const Version *version, guint32 offset, co
  * Returns 0 for zeros and for a byte that no version wrote. */
 guint32 history_find_writer(const History *h, guint32 offset, const guint8 *bytes, gsize len,
                             gsize *out_len);
-
-G_END_DECLS

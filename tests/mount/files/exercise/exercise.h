@@ -12,8 +12,6 @@
 #include "model.h"
 #include "tests/sim/random.h"
 
-G_BEGIN_DECLS
-
 #define OPEN_MAX_FILES 12
 #define MAPS_MAX 4
 #define LOG_LEN 60
@@ -111,5 +109,3 @@ void node_faults_leave(NodeFaults *faults);
 /* Stops the fault thread, waits until all nodes are up, and frees `faults`. Returns how many
  * times a node failed or returned. */
 guint node_faults_stop(NodeFaults *faults);
-
-G_END_DECLS

@@ -10,8 +10,6 @@
 #include <glib.h>
 #include <sys/stat.h>
 
-G_BEGIN_DECLS
-
 /* The model's expectation for a timestamp that the filesystem chooses. */
 typedef enum {
   STAMP_UNKNOWN, /* Any value is accepted. */
@@ -117,5 +115,3 @@ void node_drop_setid(Node *node);
 void node_written_back(Node *node);
 /* Records a change of the attributes or hard links, which updates only ctime. */
 void node_status_changed(Node *node, gint64 now_ns);
-
-G_END_DECLS

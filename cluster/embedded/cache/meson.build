@@ -1,0 +1,4 @@
+cluster_sources += files(
+  'directory_cache.c',
+  'record_cache.c',
+)

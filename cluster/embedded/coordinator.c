@@ -1,0 +1,354 @@
+/* coordinator.c - the top of the engine: connects the modules and dispatches events to them. */
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/history/budget.h"
+#include "cluster/embedded/history/history.h"
+#include "cluster/embedded/history/object_sweep.h"
+#include "cluster/embedded/history/read.h"
+#include "cluster/embedded/membership/lag.h"
+#include "cluster/embedded/recovery/catchup.h"
+#include "cluster/embedded/recovery/recovery.h"
+#include "cluster/embedded/repair/lost_directories.h"
+#include "cluster/embedded/requests/list.h"
+#include "cluster/embedded/requests/requests.h"
+#include "storage/record/hash.h"
+
+/* The functions that handle each internal event (core/listeners.h), in calling order. */
+static const QfsListenerTable listeners = {
+    .rebalance_accepted = {qfs_rebalance_stop},
+    .view_drafted = {qfs_recovery_mark_view},
+    .view_proposed = {qfs_sync_round_abandon},
+    .view_adopted = {qfs_sync_round_view_adopted, qfs_tombstone_gc_view_adopted,
+                     qfs_strays_view_adopted},
+    .keys_reassigned = {qfs_catchup_restart_all},
+    .layout_ends = {qfs_rebalance_stop},
+    .node_in_sync = {qfs_catchup_stop, qfs_scrub_after_return},
+    .view_installed = {qfs_recovery_view_done},
+    .replica_sets_changed = {qfs_writes_resend_to_new_replicas, qfs_sync_round_schedule},
+    .writes_may_go_on = {qfs_writes_dispatch},
+    .node_answered = {qfs_recovery_meet_latecomer},
+    .damage_listed = {qfs_repair_known_damage},
+    .rows_changed = {qfs_invalidate_caches},
+    .node_full = {qfs_sync_round_schedule},
+    .wake_refused = {qfs_writes_retry_later},
+    .node_leaving = {qfs_catchup_stop},
+    .node_lost = {qfs_hedged_reads_peer_lost, qfs_writes_forget_peer, qfs_idle_forget_peer,
+                  qfs_recovery_peer_changed},
+    .node_evicted = {qfs_scrub_after_loss, qfs_writes_uncertain},
+    .before_deletion = {qfs_budget_before_deletion},
+    .losses_accepted = {qfs_scrub_after_loss, qfs_history_keys_lost},
+    .durable_mark = {qfs_op_node_poll},
+    .before_change = {qfs_history_before_change},
+    .out_of_space = {qfs_budget_out_of_space},
+    .chunks_orphaned = {qfs_chunk_gc_want},
+    .chunks_uncertain = {qfs_chunk_gc_unprove},
+    .deadlines_held = {qfs_ops_extend_deadlines, qfs_hedged_reads_extend_deadlines},
+    .bad_row = {qfs_repair_bad_row},
+    .replicas_differ = {qfs_repair_difference},
+    .chunk_missing = {qfs_repair_missing},
+    .write_sent = {qfs_chunk_gc_note_write, qfs_object_sweep_note_write, qfs_repair_note_write},
+    .spans_grew = {qfs_chunk_gc_note_spans},
+    .key_changed = {qfs_repairs_recheck_key},
+    .record_lost = {qfs_history_record_lost},
+
+    .catchup_ready = qfs_catchup_ready,
+    .catchup_sources = qfs_catchup_sources,
+    .catchup_was_full = qfs_catchup_was_full,
+    .rebalance_is_done = qfs_rebalance_is_done,
+    .oldest_read_us = qfs_hedged_reads_oldest_us,
+};
+
+/* Runs the follow-up work that any event may have made possible. */
+static void after_event(QfsCoordinator *c) {
+  for (guint round = 0; c->view_dirty && round < 16; round++) {
+    c->view_dirty = FALSE;
+    qfs_recovery_consider(c);
+    qfs_view_evaluate(c);
+    qfs_catchup_consider(c);
+    qfs_resize_consider(c);
+    qfs_rebalance_consider(c);
+    qfs_strays_consider(c);
+    /* Re-examine the writes that waited for a node that has been lost. If the cluster view (the
+     * set of in-sync nodes) is changing, they are re-examined when the new view is installed. */
+    if (c->joiner_lost && c->view_stable) {
+      c->joiner_lost = FALSE;
+      qfs_writes_dispatch(c);
+    }
+  }
+  if (c->tombstone_gc.run != NULL || c->tombstone_gc.forced || c->tombstone_gc.again)
+    qfs_tombstone_gc_consider(c);
+  qfs_repairs_consider(c);
+  if (c->recovered_children != NULL)
+    qfs_lost_directories_consider(c);
+  if (c->scrub != NULL || c->scrub_state.forced)
+    qfs_scrub_consider(c);
+  if (c->chunk_gc.run != NULL || c->chunk_gc.wanted || c->chunk_gc.proving)
+    qfs_chunk_gc_consider(c);
+  if (!g_queue_is_empty(&c->stalled))
+    qfs_ops_resume(c);
+  if (c->history.is_busy)
+    qfs_history_consider(c);
+  if (!g_queue_is_empty(&c->liveness.quorum_waiters))
+    qfs_quorum_waiters_poll(c);
+  if (!g_queue_is_empty(&c->node_ops))
+    qfs_op_node_poll(c);
+  if (c->view_dirty)
+    qfs_wake_at(c, c->env->now_us(c->env));
+}
+
+QfsCoordinator *qfs_coordinator_new(QfsEnv *env, const QfsCoordinatorConfig *config) {
+  g_assert(config->nodes >= 1 && config->nodes <= QFS_NODES_MAX);
+  g_assert(config->replicas >= 1 && config->replicas <= config->nodes);
+  QfsCoordinator *c = g_new0(QfsCoordinator, 1);
+  c->env = env;
+  c->listeners = &listeners;
+  c->config = *config;
+  qfs_scrub_init(c);
+  c->n_peers = config->nodes;
+  for (guint i = 1; i <= QFS_NODES_MAX; i++)
+    c->peer[i].index = i;
+  qfs_rpc_init(c);
+  c->keys = g_hash_table_new(qfs_str_hash, g_str_equal);
+  qfs_record_cache_init(c);
+  qfs_directory_cache_init(c);
+  qfs_directories_init(c);
+  qfs_writes_init(c);
+  qfs_objects_init(c);
+  qfs_history_init(c);
+  return c;
+}
+
+void qfs_coordinator_start(QfsCoordinator *c) {
+  for (guint i = 1; i <= c->n_peers; i++) {
+    c->peer[i].wanted = TRUE;
+    qfs_peer_start(c, &c->peer[i]);
+  }
+  qfs_wake_at(c, c->env->now_us(c->env) + (gint64)c->config.timeout_ms * 1000);
+  after_event(c);
+}
+
+void qfs_coordinator_free(QfsCoordinator *c) {
+  if (c == NULL)
+    return;
+  c->closing = TRUE;
+  for (GList *link = c->ops.head; link != NULL; link = link->next) {
+    QfsOp *op = link->data;
+    if (op->request != NULL) {
+      QfsRequest *request = op->request;
+      op->request = NULL;
+      request->status = QFS_UNKNOWN;
+      if (op->own_done != NULL)
+        qfs_request_free(request); /* The coordinator created this request itself. */
+      else
+        c->env->complete(c->env, request);
+    }
+  }
+  /* Only the containers are freed here. The operations, writes and callbacks that still wait for
+   * nodes will never be answered, and their memory is released when the process exits. */
+  qfs_rpc_clear(c);
+  g_hash_table_unref(c->keys);
+  qfs_record_cache_clear(c);
+  qfs_directory_cache_clear(c);
+  g_free(c->new_directories.changed);
+  qfs_directories_clear(c);
+  g_clear_pointer(&c->recovered_children, g_hash_table_unref);
+  qfs_objects_clear(c);
+  qfs_writes_clear(c);
+  qfs_hedged_reads_clear(c);
+  qfs_history_clear(c);
+  qfs_repairs_clear(c);
+  qfs_scrub_clear(c);
+  qfs_waiters_clear(&c->repair.waiters);
+  qfs_waiters_clear(&c->liveness.quorum_waiters);
+  for (guint i = 1; i <= QFS_NODES_MAX; i++) {
+    g_free(c->peer[i].reason);
+    g_free(c->peer[i].quarantine);
+    g_free(c->peer[i].salvage_reason);
+    g_free(c->peer[i].quarantine_wanted);
+    qfs_lag_forget(&c->peer[i]);
+  }
+  g_free(c->failure);
+  g_free(c);
+}
+
+/* ---- Events ---- */
+
+void qfs_coordinator_submit(QfsCoordinator *c, QfsRequest *request) {
+  guint64 *counter = qfs_change_counter(c, request);
+  if (counter != NULL)
+    ++*counter;
+  switch (request->type) {
+  case QFS_REQUEST_GET:
+    (request->snapshot != 0 ? qfs_op_get_history : qfs_op_get)(c, request);
+    break;
+  case QFS_REQUEST_READ:
+    qfs_op_read(c, request);
+    break;
+  case QFS_REQUEST_SEEK:
+    qfs_op_seek(c, request);
+    break;
+  case QFS_REQUEST_LIST:
+    (request->snapshot != 0 ? qfs_op_list_history : qfs_op_list)(c, request);
+    break;
+  case QFS_REQUEST_WRITE:
+  case QFS_REQUEST_CREATE:
+  case QFS_REQUEST_SETATTR:
+  case QFS_REQUEST_REMOVE:
+  case QFS_REQUEST_RENAME:
+  case QFS_REQUEST_LINK:
+    if (request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_STAGE))
+      qfs_op_stage(c, request);
+    else
+      qfs_op_change(c, request, NULL, NULL);
+    break;
+  case QFS_REQUEST_SYNC:
+    qfs_op_sync(c, request, NULL, NULL);
+    break;
+  case QFS_REQUEST_NODE:
+    qfs_op_node(c, request);
+    break;
+  case QFS_REQUEST_GC:
+    qfs_op_gc(c, request);
+    break;
+  case QFS_REQUEST_SCRUB:
+    qfs_op_scrub(c, request);
+    break;
+  case QFS_REQUEST_SNAPSHOTS:
+    qfs_op_snapshots(c, request);
+    break;
+  case QFS_REQUEST_KEEP:
+  case QFS_REQUEST_LOCK:
+  case QFS_REQUEST_PROGRAM:
+  case QFS_REQUEST_CONFIGURE:
+    g_assert_not_reached(); /* Only the etcd engine receives these requests. */
+  }
+  after_event(c);
+}
+
+void qfs_coordinator_receive(QfsCoordinator *c, QfsMessage *reply) {
+  qfs_rpc_receive(c, reply);
+  after_event(c);
+}
+
+void qfs_coordinator_read_done(QfsCoordinator *c, QfsRead *read) {
+  qfs_hedged_reads_receive(c, read);
+  after_event(c);
+}
+
+void qfs_coordinator_tick(QfsCoordinator *c) {
+  gint64 now_us = c->env->now_us(c->env);
+  c->wake_us = 0;
+  qfs_rpc_tick(c, now_us);
+  qfs_liveness_tick(c, now_us);
+  qfs_hedged_reads_tick(c, now_us);
+  qfs_writes_tick(c, now_us);
+  qfs_sync_round_tick(c, now_us);
+  qfs_ops_tick(c, now_us);
+  qfs_recovery_consider(c);
+  qfs_catchup_consider(c);
+  qfs_rebalance_consider(c);
+  qfs_strays_consider(c);
+  qfs_tombstone_gc_consider(c);
+  qfs_scrub_consider(c);
+  qfs_chunk_gc_consider(c);
+  c->history.is_busy = c->config.has_history;
+  after_event(c);
+}
+
+void qfs_coordinator_config_set(QfsCoordinatorConfig *config, const QfsSettings *settings) {
+  config->sync = qfs_settings_get(settings, QFS_SETTING_SYNC) != 0;
+  config->compresses = qfs_settings_get(settings, QFS_SETTING_COMPRESSION) != 0;
+  config->size_max = qfs_settings_get(settings, QFS_SETTING_SIZE);
+  config->history_s = (guint)qfs_settings_get(settings, QFS_SETTING_HISTORY);
+  config->history_size = qfs_settings_get(settings, QFS_SETTING_HISTORY_SIZE);
+  config->snapshot_interval_ms = (guint)qfs_settings_get(settings, QFS_SETTING_SNAPSHOT_INTERVAL);
+  config->tombstone_grace_s = (guint)qfs_settings_get(settings, QFS_SETTING_TOMBSTONE_GRACE);
+  config->scrub_period_s = (guint)qfs_settings_get(settings, QFS_SETTING_SCRUB_INTERVAL);
+}
+
+void qfs_coordinator_configure(QfsCoordinator *c, const QfsSettings *settings) {
+  const QfsCoordinatorConfig previous = c->config;
+  qfs_coordinator_config_set(&c->config, settings);
+  if (c->config.size_max != previous.size_max)
+    qfs_quota_limit_changed(c);
+  if (c->config.scrub_period_s != previous.scrub_period_s)
+    qfs_scrub_reschedule(c);
+  qfs_history_reconfigure(c, &previous);
+  after_event(c);
+}
+
+void qfs_coordinator_node_gone(QfsCoordinator *c, guint node, guint64 incarnation,
+                               const char *reason) {
+  QfsPeer *peer = &c->peer[node];
+  if (incarnation != peer->process)
+    return;
+  qfs_peer_gone(c, peer, reason);
+  after_event(c);
+}
+
+void qfs_coordinator_resize(QfsCoordinator *c, guint nodes, guint replicas) {
+  qfs_resize_request(c, nodes, replicas);
+  after_event(c);
+}
+
+void qfs_coordinator_shutdown(QfsCoordinator *c) {
+  c->closing = TRUE;
+  qfs_sync_round_start(c);
+  after_event(c);
+}
+
+/* ---- Queries ---- */
+
+gboolean qfs_coordinator_is_serving(const QfsCoordinator *c) {
+  return c->serving;
+}
+
+gboolean qfs_coordinator_is_stuck(const QfsCoordinator *c) {
+  /* A node that has just been found corrupt is about to be opened again. */
+  const QfsNodeSet opening =
+      qfs_peers_in(c, PEER_OPENING) | (qfs_peers_in(c, PEER_SUSPECT) & qfs_peers_salvaging(c));
+  return (!c->serving || c->blocked) && c->recovery == NULL && opening == 0;
+}
+
+gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *c) {
+  const QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
+  const gboolean lacks_nodes =
+      !qfs_view_allows(c, trusted) || qfs_set_size(trusted) < qfs_write_quorum(qfs_replicas(c));
+  for (guint i = 1; lacks_nodes && i <= c->n_peers; i++)
+    if (c->peer[i].catchup != NULL)
+      return qfs_coordinator_waits_for(c) != 0 && !c->blocked;
+  return TRUE;
+}
+
+gboolean qfs_coordinator_is_quiet(const QfsCoordinator *c) {
+  if (!c->serving || c->recovery != NULL || !c->view_stable || !qfs_all_writes_durable(c))
+    return FALSE;
+  if (!qfs_is_idle(c) && qfs_may_become_idle(c) && c->quorum && !c->blocked)
+    return FALSE;
+  return c->sync_round.sent_mark >= c->durable_mark && !c->sync_round.is_running &&
+         !qfs_garbage_waits(c) && c->tombstone_gc.run == NULL && !c->tombstone_gc.again &&
+         qfs_history_is_quiet(c) && (c->closing || !qfs_chunk_gc_is_due(c)) &&
+         qfs_peers_in(c, PEER_JOINING) == 0 &&
+         (qfs_peers_in(c, PEER_KNOWN) & qfs_view_all(c)) == 0 && !c->view_dirty &&
+         (c->closing ||
+          (!qfs_rebalance_is_due(c) && !qfs_strays_are_due(c) && qfs_resize_is_over(c)));
+}
+
+const char *qfs_coordinator_failure(const QfsCoordinator *c) {
+  return c->failure;
+}
+
+QfsNodeSet qfs_coordinator_replica_set(const QfsCoordinator *c, const char *key) {
+  return qfs_replica_set(c, qfs_key_hash(key));
+}
+
+QfsNodeSet qfs_coordinator_chunk_replica_set(const QfsCoordinator *c, QfsObjectId object) {
+  return qfs_replica_set(c, object.placement);
+}
+
+QfsNodeSet qfs_coordinator_owners(const QfsCoordinator *c, const char *key) {
+  return qfs_placement_replica_set(qfs_key_hash(key), qfs_view_all(c), qfs_replicas(c));
+}
+
+gboolean qfs_coordinator_is_blocked(const QfsCoordinator *c, const char *key) {
+  return qfs_is_blocked(c, qfs_key_hash(key));
+}

@@ -1,0 +1,185 @@
+/* coordinator.h - the state machine that orders all changes of a store and replicates them.
+ *
+ * The coordinator owns the set of in-sync nodes (membership/), the writes in flight and the sync
+ * rounds (replication/), the state of each request (requests/), the clock that issues
+ * timestamps, and recovery and catch-up (recovery/). Threads and queues belong to the
+ * environment (env.h). All durable state belongs to the nodes (node.h, storage/).
+ *
+ * Invariants (assertions cite these labels):
+ * - C1. An operation is acknowledged only when a write quorum of the key's replicas has it. The
+ *   replicas are chosen from the in-sync set of a view that a majority of the nodes has on
+ *   stable storage.
+ * - C2. A version is sent only if it wins over every acknowledged or in-flight version of its
+ *   key. For each key, the order of sequence numbers is therefore the order of versions.
+ * - C3. A get returns an acknowledged version that was the newest at some time between the start
+ *   and the end of the get. The version comes from memory, or from an in-sync replica while no
+ *   write of the key was in flight before or after the read.
+ * - C4. A write that was sent to any node is driven to completion on a write quorum, even after
+ *   its request ended with QFS_UNKNOWN. No other request on that key is answered until then.
+ * - C5. The durable mark passes an operation only when all of its in-sync replicas have it on
+ *   stable storage.
+ * - C6. While an acknowledged write is not yet durable, a majority of the nodes knows that the
+ *   store is not idle (membership/idle.c). A start may assume that missing nodes have nothing
+ *   newer only if the nodes show that the store was idle.
+ *
+ * Threading: the environment delivers one event at a time. No function blocks.
+ *
+ * Errors: the outcome of a request is its QfsStatus. qfs_coordinator_failure reports a start
+ * that has failed permanently.
+ */
+#pragma once
+
+#include "cluster/embedded/protocol/env.h"
+#include "cluster/engine.h"
+
+typedef struct QfsCoordinator QfsCoordinator;
+
+typedef struct {
+  /* Number of nodes that may hold data of the store. The coordinator opens all of them when it
+   * starts. */
+  guint nodes;
+  /* Number of replicas per key (K) of a new store. An existing store takes K from its nodes as
+   * soon as enough of them have answered. */
+  guint replicas;
+  guint coordinator_id; /* Identifier (0 to 255) that forms the low bits of every timestamp. */
+  gboolean sync;
+  gboolean compresses; /* The nodes compress new rows. */
+  guint timeout_ms;
+  /* Quota for the total size of all values in bytes, counting one copy of each (quota.h). 0
+   * means no limit. */
+  guint64 size_max;
+  /* Minimum age in seconds of a tombstone that a scheduled garbage collection removes. */
+  guint tombstone_grace_s;
+  guint tombstone_gc_period_s; /* Seconds between scheduled garbage collections of tombstones. */
+  /* Size in bytes of the cache of recently used records. 0 disables the cache. */
+  gsize record_cache_bytes;
+  /* TRUE if the coordinator loads and takes snapshots. Only the simulator sets this to FALSE. */
+  gboolean has_history;
+  /* Retention of automatic snapshots in seconds (0 disables them), and the interval between them
+   * in milliseconds. */
+  guint history_s, snapshot_interval_ms;
+  /* Limit on the disk space of automatic snapshots, in bytes for all replicas. 0 means no limit. */
+  guint64 history_size;
+  gboolean is_read_only; /* See QfsEngineConfig. */
+  /* Seconds between scheduled scrubs. With 0, a scrub runs only on command. */
+  guint scrub_period_s;
+  /* Wall-clock time at which the last scrub ended, or 0 if no scrub has ended. */
+  gint64 scrubbed_ms;
+  gboolean create; /* TRUE if the store is being created, so that there is nothing to recover. */
+  char store[37];  /* UUID of the store if it is being created. */
+  /* Optional callback for a key that changed without a request, as in recovery, so that caches
+   * can drop it. */
+  QfsEngineWatch watch;
+  gpointer watch_data;
+  /* Optional callback for each acknowledged change, called before the change's request is
+   * answered. It must not call back into the coordinator. */
+  QfsChangeFunc changed;
+  gpointer changed_data;
+  /* Optional callback, called when the resize that qfs_coordinator_resize requested is complete.
+   * It must not call back into the coordinator. */
+  void (*resized)(gpointer data);
+  gpointer resized_data;
+  /* Optional callback, called when a scrub has ended at the wall-clock time `at_ms`. It must not
+   * call back into the coordinator. */
+  void (*scrubbed)(gint64 at_ms, gpointer data);
+  gpointer scrubbed_data;
+  /* Optional callback, called when the eviction of `nodes` may have lost data permanently. It is
+   * called before the eviction request is answered and must not call back into the coordinator. */
+  void (*lost)(QfsNodeSet nodes, gpointer data);
+  gpointer lost_data;
+} QfsCoordinatorConfig;
+
+/* Copies the values of `settings`, or their defaults, to the corresponding fields of `config`. */
+void qfs_coordinator_config_set(QfsCoordinatorConfig *config, const QfsSettings *settings);
+
+/* Creates a coordinator that does nothing until qfs_coordinator_start. `config` is copied, and
+ * `env` must outlive the coordinator. */
+QfsCoordinator *qfs_coordinator_new(QfsEnv *env, const QfsCoordinatorConfig *config);
+/* Completes all pending requests with QFS_UNKNOWN and frees the coordinator. Accepts NULL. */
+void qfs_coordinator_free(QfsCoordinator *coordinator);
+
+/* ---- Events that the environment delivers ---- */
+/* Starts all nodes and then recovers the store. */
+void qfs_coordinator_start(QfsCoordinator *coordinator);
+/* Starts to serve `request`. The coordinator returns the request through env->complete. */
+void qfs_coordinator_submit(QfsCoordinator *coordinator, QfsRequest *request);
+/* Handles a reply from a node. Takes ownership of `reply`. */
+void qfs_coordinator_receive(QfsCoordinator *coordinator, QfsMessage *reply);
+/* Handles the result of a direct read of a node's replica. Takes ownership of `read`. */
+void qfs_coordinator_read_done(QfsCoordinator *coordinator, QfsRead *read);
+/* Runs the timeouts and scheduled work that are due. Called at the time requested by
+ * env->wake_at. */
+void qfs_coordinator_tick(QfsCoordinator *coordinator);
+/* Asks for the store to have `nodes` nodes and `replicas` replicas per key. May be called only
+ * while the store is serving. Data moves in the background, and the coordinator asks the
+ * environment to start any additional nodes. */
+void qfs_coordinator_resize(QfsCoordinator *coordinator, guint nodes, guint replicas);
+/* Replaces the settings. Requests that are in progress may use the old or the new values. */
+void qfs_coordinator_configure(QfsCoordinator *coordinator, const QfsSettings *settings);
+/* Reports that a node has closed. `reason` is NULL if the node was stopped on command. Otherwise
+ * it says why the node's replica failed or could not be opened. */
+void qfs_coordinator_node_gone(QfsCoordinator *coordinator, guint node, guint64 incarnation,
+                               const char *reason);
+/* Starts to make all writes durable and to mark the store as cleanly closed. The shutdown is
+ * complete when qfs_coordinator_is_quiet returns TRUE. */
+void qfs_coordinator_shutdown(QfsCoordinator *coordinator);
+
+/* Returns the missing nodes that may have data that no other node has, or 0. The store, or some
+ * of its keys, stays unavailable until these nodes return with their files or are evicted. */
+QfsNodeSet qfs_coordinator_waits_for(const QfsCoordinator *coordinator);
+
+/* Protects the chunks of the large value `object` from deletion until the matching
+ * qfs_coordinator_unpin, even if the value is replaced or removed. Calls may be nested. */
+void qfs_coordinator_pin(QfsCoordinator *coordinator, QfsObjectId object);
+/* Undoes one call of qfs_coordinator_pin, which protected the chunks of `object` from deletion. */
+void qfs_coordinator_unpin(QfsCoordinator *coordinator, QfsObjectId object);
+/* Deletes the chunks that were uploaded in advance (staged) for the large value `object`,
+ * because no record will ever refer to them. */
+void qfs_coordinator_discard(QfsCoordinator *coordinator, QfsObjectId object);
+
+/* ---- Queries ---- */
+/* Returns TRUE once the store has finished starting. */
+gboolean qfs_coordinator_is_serving(const QfsCoordinator *coordinator);
+/* Returns FALSE if the store has too few in-sync nodes to serve all requests but a node is
+ * catching up, so that waiting would help. Otherwise returns TRUE. */
+gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *coordinator);
+/* Returns TRUE if the store cannot finish starting without more nodes. Either the nodes that opened
+ * are not a majority, or they include no in-sync replica, or some keys are unavailable because a
+ * missing node may have newer versions of them. Such a store cannot make any write durable. */
+gboolean qfs_coordinator_is_stuck(const QfsCoordinator *coordinator);
+/* Returns TRUE if no write is in flight, all writes are durable and no background work is
+ * pending. */
+gboolean qfs_coordinator_is_quiet(const QfsCoordinator *coordinator);
+/* Overwrites `out` with the status of the store and its nodes. The caller owns the strings in
+ * it. */
+void qfs_coordinator_status(const QfsCoordinator *coordinator, QfsEngineStatus *out);
+/* Returns a token for validating cached records. The token changes whenever a cached record may
+ * have become invalid without a write, for example when a node joins or leaves. Returns 0 if no
+ * cached record may be used, which is the case during recovery, while the set of in-sync nodes
+ * is changing and while some keys are unavailable. */
+guint64 qfs_coordinator_validity(const QfsCoordinator *coordinator);
+/* Returns a file number that was never issued before, or 0 if none is available now. Unlike the
+ * other queries, this call is an event and may send messages. */
+guint64 qfs_coordinator_number(QfsCoordinator *coordinator);
+/* The next five functions each return one item of qfs_coordinator_status, at less cost: the
+ * state of one node (DOWN if the store has no such node), the in-sync nodes, the current number
+ * of nodes, whether recovery is still under way, and the number of completed scrubs. */
+QfsNodeState qfs_coordinator_node_state(const QfsCoordinator *coordinator, guint node);
+QfsNodeSet qfs_coordinator_in_sync(const QfsCoordinator *coordinator);
+guint qfs_coordinator_nodes(const QfsCoordinator *coordinator);
+gboolean qfs_coordinator_is_recovering(const QfsCoordinator *coordinator);
+guint64 qfs_coordinator_scrubs(const QfsCoordinator *coordinator);
+/* Returns the nodes that must store `key`, given the current set of in-sync nodes. Used by tests
+ * and extended attributes. */
+QfsNodeSet qfs_coordinator_replica_set(const QfsCoordinator *coordinator, const char *key);
+/* Returns the nodes that must store the chunks of the large value `object`, given the current
+ * set of in-sync nodes. */
+QfsNodeSet qfs_coordinator_chunk_replica_set(const QfsCoordinator *coordinator, QfsObjectId object);
+/* Returns the K nodes that store `key` when all nodes are in sync. */
+QfsNodeSet qfs_coordinator_owners(const QfsCoordinator *coordinator, const char *key);
+/* Returns TRUE if `key` is unavailable because the store was not closed cleanly and too many of
+ * the nodes that may have the key's newest version are missing. */
+gboolean qfs_coordinator_is_blocked(const QfsCoordinator *coordinator, const char *key);
+/* Returns a one-line message if the start has failed permanently, for example because the nodes
+ * belong to another store. Otherwise returns NULL. The coordinator owns the string. */
+const char *qfs_coordinator_failure(const QfsCoordinator *coordinator);

@@ -1,0 +1,207 @@
+/* coordinator_status.c - reports the status of the coordinator and its nodes. */
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/history/history.h"
+#include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/lag.h"
+#include "cluster/embedded/node/node.h"
+#include "cluster/embedded/recovery/catchup.h"
+#include "cluster/embedded/recovery/degraded_start.h"
+#include "cluster/embedded/replication/disk_space.h"
+
+#include <string.h>
+
+/* Returns the estimated progress of the resize's current step in percent. */
+static guint resize_progress(const QfsCoordinator *c) {
+  if (c->rebalance.run != NULL)
+    return qfs_rebalance_progress(c);
+  guint percent = 0, joining = 0;
+  for (QfsNodeSet nodes = qfs_peers_in(c, PEER_JOINING); nodes != 0; nodes &= nodes - 1, joining++)
+    percent += qfs_catchup_progress(&c->peer[__builtin_ctzll(nodes) + 1]);
+  return joining > 0 ? percent / joining : 0;
+}
+
+/* ---- Status of the nodes ---- */
+
+static const char *silence_reason(const QfsPeer *peer) {
+  return peer->is_slow ? "waiting for its disk" : "not responding";
+}
+
+static QfsNodeState closed_state(const QfsPeer *peer) {
+  if (peer->evicted && !peer->wanted)
+    return QFS_NODE_STATE_EVICTED;
+  if (peer->reason != NULL)
+    return QFS_NODE_STATE_FAILED;
+  if (peer->crashed)
+    return QFS_NODE_STATE_CRASHED;
+  return peer->wanted ? QFS_NODE_STATE_OPENING : QFS_NODE_STATE_DOWN;
+}
+
+static gboolean is_salvaging(const QfsPeer *peer) {
+  return peer->salvage == SALVAGE_WANTED &&
+         (peer->state == PEER_SUSPECT || peer->state == PEER_OPENING);
+}
+
+static QfsNodeState state_of(const QfsCoordinator *c, const QfsPeer *peer) {
+  if (is_salvaging(peer))
+    return QFS_NODE_STATE_OPENING;
+  switch (peer->state) {
+  case PEER_TRUSTED:
+    return qfs_set_has(qfs_peers_silent(c), peer->index) ? QFS_NODE_STATE_FAILED
+                                                         : QFS_NODE_STATE_UP;
+  case PEER_JOINING:
+  case PEER_KNOWN:
+    return peer->rebuild ? QFS_NODE_STATE_REBUILDING : QFS_NODE_STATE_CATCHING_UP;
+  case PEER_OPENING:
+    return peer->hello_sent_us == 0 ? QFS_NODE_STATE_OPENING : QFS_NODE_STATE_FAILED;
+  case PEER_SUSPECT:
+    return QFS_NODE_STATE_FAILED;
+  case PEER_CLOSED:
+    break;
+  }
+  return closed_state(peer);
+}
+
+QfsNodeState qfs_coordinator_node_state(const QfsCoordinator *c, guint node) {
+  return node >= 1 && node <= c->n_peers ? state_of(c, &c->peer[node]) : QFS_NODE_STATE_DOWN;
+}
+
+QfsNodeSet qfs_coordinator_in_sync(const QfsCoordinator *c) {
+  return qfs_peers_in(c, PEER_TRUSTED);
+}
+
+static void node_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeStatus *out) {
+  out->state = state_of(c, peer);
+  out->in_sync = peer->state == PEER_TRUSTED;
+  out->lag = peer->outstanding;
+  out->behind = qfs_lag_count(peer);
+  out->answer_us = (guint64)peer->rpc_us;
+  out->read_us = (guint64)qfs_hedged_reads_estimate(peer, c->env->now_us(c->env));
+  out->replica = peer->stats;
+  out->is_full =
+      qfs_node_stats_are_full(&peer->stats, MAX(qfs_coordinator_nodes(c), qfs_replicas(c)));
+  out->is_nearly_full = qfs_node_stats_are_nearly_full(
+      &peer->stats, MAX(qfs_coordinator_nodes(c), qfs_replicas(c)), qfs_replicas(c));
+  out->is_irreplaceable = !qfs_disk_space_can_replace_node(c, peer, 0);
+  out->is_silent = out->state == QFS_NODE_STATE_FAILED && peer->state != PEER_CLOSED;
+  out->reason = g_strdup(out->is_silent ? silence_reason(peer) : peer->reason);
+  /* The operator may have deleted the quarantined replica after examining it. */
+  out->quarantine = peer->stats.is_quarantine_gone ? NULL : g_strdup(peer->quarantine);
+  out->is_evictable = !qfs_evict_is_in_use(peer);
+  out->eviction_loss = qfs_eviction_loss(c, peer);
+  out->is_salvaging = is_salvaging(peer);
+  if (out->is_salvaging && out->reason == NULL)
+    out->reason = g_strdup(peer->salvage_reason);
+  out->left_s = -1;
+  if (peer->state == PEER_JOINING)
+    qfs_catchup_status(c, peer, out);
+}
+
+/* ---- Status of the store ---- */
+
+guint64 qfs_coordinator_scrubs(const QfsCoordinator *c) {
+  return c->scrub_state.runs;
+}
+
+/* A generous limit on the disk space that a row needs besides its value. */
+#define ROW_OVERHEAD_BYTES_MAX 8192
+
+/* Divides the disk space of the nodes by purpose. The nodes measure their files and the part that
+ * holds data. History and snapshots are estimated row by row, and the rest of that part is live
+ * data. A node that is unavailable counts with its last report. */
+static QfsDiskUse disk_use(const QfsEngineStatus *status) {
+  QfsDiskUse use = {0};
+  guint64 data = 0, pending = 0, values = 0, rows = 0;
+  for (guint i = 0; i < status->nodes; i++) {
+    const QfsNodeStatus *node = &status->node[i];
+    const QfsReplicaStats *stats = &node->replica;
+    if (node->state == QFS_NODE_STATE_EVICTED ||
+        (i >= status->nodes_in_force && node->state == QFS_NODE_STATE_DOWN))
+      continue;
+    use.total += stats->bytes;
+    data +=
+        stats->data_bytes - MIN(stats->data_bytes, stats->tombstones * QFS_TOMBSTONE_DISK_BYTES);
+    pending += stats->pending_bytes;
+    values += stats->value_bytes;
+    rows += stats->records + stats->chunks;
+  }
+  use.snapshots = MIN(status->snapshots_bytes * status->replicas, use.total);
+  use.history = MIN(status->history_bytes * status->replicas, use.total - use.snapshots);
+  const guint64 old = use.snapshots + use.history;
+  /* The newest values may still be in the redo logs only, which `data` does not include. */
+  data -= MIN(data, old);
+  use.live = MIN(MAX(data, MIN(values, data + pending)), use.total - old);
+  /* The empty tables and the root directory are overhead, which would dominate in a small store. */
+  use.live = MIN(use.live, values + (rows - MIN(rows, status->replicas)) * ROW_OVERHEAD_BYTES_MAX);
+  use.other = use.total - old - use.live;
+  use.plain = values;
+  return use;
+}
+
+static void report_lost_files(const QfsCoordinator *c, QfsEngineStatus *out) {
+  g_autoptr(GPtrArray) files = qfs_repairs_lost_files(c);
+  out->lost_files = files->len;
+  out->lost_names = g_new0(char *, files->len + 1);
+  for (guint i = 0; i < files->len; i++)
+    out->lost_names[i] = g_strdup(files->pdata[i]);
+}
+
+void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
+  memset(out, 0, sizeof *out);
+  out->nodes = c->n_peers;
+  out->replicas = c->view_known ? qfs_replicas(c) : c->config.replicas;
+  out->write_quorum = qfs_write_quorum(out->replicas);
+  out->epoch = c->view.epoch;
+  out->nodes_in_force = qfs_coordinator_nodes(c);
+  out->placed = c->view.base;
+  out->resizing = qfs_resize_is_wanted(c);
+  out->wanted_nodes = out->resizing ? c->resize.nodes : out->nodes_in_force;
+  out->wanted_replicas = out->resizing ? c->resize.replicas : out->replicas;
+  out->resize_progress = out->resizing ? resize_progress(c) : 0;
+  out->resize_waits_for = qfs_resize_reason(c);
+  QfsNodeSet answer = qfs_peers_alive(c) & ~qfs_peers_silent(c);
+  out->quorum = (c->serving && c->quorum && !c->blocked && qfs_view_has_majority(c, answer)) ||
+                qfs_waits_for_slow_nodes(c);
+  out->recovering = qfs_coordinator_is_recovering(c);
+  out->waited_for = qfs_coordinator_waits_for(c);
+  out->waits_for = qfs_waits_for_text(c);
+  out->value_bytes = qfs_quota_used(c);
+  qfs_history_status(c, out);
+  out->clock_lead_s = qfs_hybrid_clock_lead_s(&c->clock, c->env->wall_ms(c->env));
+  out->size_max = c->config.size_max;
+  out->quota_refused_bytes = qfs_quota_refused_bytes(c);
+  out->non_durable = c->sync_round.n_issued - MIN(c->sync_round.n_durable, c->sync_round.n_issued);
+  if (out->non_durable == 0 && c->sync_round.n_issued > 0 && !qfs_is_idle(c) &&
+      qfs_may_become_idle(c))
+    /* Report the last write as not yet durable until the nodes have recorded that the store is
+     * idle. */
+    out->non_durable = 1;
+  out->tombstone_gc_running = c->tombstone_gc.run != NULL || c->tombstone_gc.forced ||
+                              c->tombstone_gc.again || c->chunk_gc.forced;
+  out->chunk_gc_last_removed = c->chunk_gc.last_removed;
+  out->chunk_gc_runs = c->chunk_gc.runs;
+  out->tombstone_gc_waits_for = qfs_tombstone_gc_reason(c);
+  out->tombstone_gc_last_ms = c->tombstone_gc.last_ms;
+  out->tombstone_gc_last_removed = c->tombstone_gc.last_removed;
+  const QfsScrubState *scrub = &c->scrub_state;
+  out->scrub_running = c->scrub != NULL || scrub->forced || scrub->resumes;
+  out->scrub_wanted = scrub->forced;
+  out->scrub_last_lost = scrub->last_lost;
+  out->scrub_last_lost_history = scrub->last_lost_history;
+  out->scrub_verifies = c->scrub != NULL ? scrub->verifying : scrub->forced_verify;
+  out->scrub_waits_for = qfs_scrub_reason(c);
+  out->scrub_progress = qfs_scrub_progress(c);
+  out->scrub_last_ms = scrub->last_ms;
+  out->scrub_last_verified = scrub->last_verified;
+  out->scrub_last_bad = scrub->last_bad;
+  out->scrub_last_repaired = scrub->last_repaired;
+  out->scrubbed_ms = scrub->scrubbed_ms;
+  out->scrub_runs = qfs_coordinator_scrubs(c);
+  report_lost_files(c, out);
+  out->count = c->stat;
+  out->count.repaired_records += c->restored_records;
+  out->count.repaired_chunks += c->restored_chunks;
+  g_strlcpy(out->store, c->view.store, sizeof out->store);
+  for (guint i = 1; i <= c->n_peers; i++)
+    node_status(c, &c->peer[i], &out->node[i - 1]);
+  out->disk_use = disk_use(out);
+}

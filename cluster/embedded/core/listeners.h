@@ -1,0 +1,101 @@
+/* listeners.h - events by which a lower module of the coordinator notifies higher modules.
+ *
+ * A module announces an event without depending on the modules that handle it. The constant
+ * table in coordinator.c lists the listeners of each event in calling order. Listeners run
+ * synchronously inside the coordinator's current event. They do not block and return no errors.
+ */
+#pragma once
+
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+
+/* Maximum number of listeners of one event, including the terminating NULL. */
+#define QFS_LISTENERS_MAX 6
+
+typedef void (*QfsListeners[QFS_LISTENERS_MAX])(QfsCoordinator *c);
+typedef void (*QfsPeerListeners[QFS_LISTENERS_MAX])(QfsCoordinator *c, QfsPeer *peer);
+
+typedef struct {
+  /* ---- Events before a new cluster view (membership and in-sync set) is proposed ---- */
+  /* A rebalance has finished copying keys, and the next cluster view will switch to the new set
+   * of nodes. */
+  QfsListeners rebalance_accepted;
+  /* A new cluster view (membership and in-sync set) is about to be proposed to the nodes.
+   * Listeners may add information to `view`. */
+  void (*view_drafted[QFS_LISTENERS_MAX])(const QfsCoordinator *c, QfsView *view);
+  QfsListeners view_proposed;
+
+  /* ---- Events while a new cluster view takes effect, in the order in which they occur ---- */
+  /* Nodes are about to become replicas of keys that they never stored. */
+  QfsListeners keys_reassigned;
+  QfsListeners layout_ends;  /* The number of nodes or of replicas is about to change. */
+  QfsListeners view_adopted; /* c->view has just become the new view. */
+  QfsPeerListeners node_in_sync;
+  QfsListeners view_installed;
+  QfsListeners replica_sets_changed;
+  /* Waiting writes may proceed. This event is also announced once a majority of the nodes knows
+   * that the store is no longer idle. */
+  QfsListeners writes_may_go_on;
+
+  /* ---- Other events ---- */
+  QfsPeerListeners node_answered; /* A node has answered HELLO, so its metadata is known. */
+  /* A node whose replica will be kept has listed its known damage in `hello`. */
+  void (*damage_listed[QFS_LISTENERS_MAX])(QfsCoordinator *c, QfsPeer *peer,
+                                           const QfsMessage *hello);
+  /* The rows of `key`, or of any key if that is NULL, may have changed without a write. */
+  void (*rows_changed[QFS_LISTENERS_MAX])(QfsCoordinator *c, const char *key);
+  QfsListeners node_full;        /* A node lacks the disk space even to update its metadata. */
+  QfsListeners wake_refused;     /* A node lacks the space to record the end of the idle state. */
+  QfsPeerListeners node_leaving; /* Precedes node_lost, while the node still has its old state. */
+  /* A node has become unavailable. It may return with less data than it had. */
+  QfsPeerListeners node_lost;
+  QfsListeners node_evicted;
+  /* The surviving nodes have taken over what remains of the keys that lost all their replicas. */
+  QfsListeners losses_accepted;
+  QfsListeners durable_mark;  /* A sync round has succeeded. */
+  QfsListeners before_change; /* A record written by a user is about to be sent to the nodes. */
+  /* A file is about to lose a name or its value, and may be offered to the trash. */
+  QfsListeners before_deletion;
+  /* A write has run out of disk space. The write waits if a listener can free some space. */
+  QfsListeners out_of_space;
+  QfsListeners chunks_orphaned; /* There may be chunks that no record will ever refer to. */
+  /* The nodes may have, or may still receive, chunks from writes that the coordinator does not
+   * know about. */
+  QfsListeners chunks_uncertain;
+
+  /* The last for_us microseconds do not count against request deadlines, because requests waited
+   * for slow disks or for each other and not for missing nodes. */
+  void (*deadlines_held[QFS_LISTENERS_MAX])(QfsCoordinator *c, gint64 for_us,
+                                            gboolean disks_are_slow);
+  /* A read found a row that does not match its checksum. */
+  void (*bad_row[QFS_LISTENERS_MAX])(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad,
+                                     const char *reason);
+  /* A read found that the replicas of `key` disagree about its record. */
+  void (*replicas_differ[QFS_LISTENERS_MAX])(QfsCoordinator *c, const char *key);
+  /* A replica lacks a chunk row that belongs to the record of `key`. */
+  void (*chunk_missing[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsChunk *row, const char *key);
+  void (*write_sent[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsMessage *message);
+  void (*spans_grew[QFS_LISTENERS_MAX])(QfsCoordinator *c, GBytes *spans);
+  void (*key_changed[QFS_LISTENERS_MAX])(QfsCoordinator *c, const char *key);
+  /* No replica has a good copy of a record, and the repair is about to write `lost`, a tombstone or
+   * the record of a lost file, in its place. The event is announced only if the key is that of a
+   * snapshot, or if even the timestamp of the original record is unknown. */
+  void (*record_lost[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsRecord *lost);
+
+  /* ---- Questions about the jobs that a view waits for. They change nothing. ---- */
+  /* See recovery/catchup.h. */
+  gboolean (*catchup_ready)(const QfsCoordinator *c, const QfsPeer *peer);
+  QfsNodeSet (*catchup_sources)(const QfsCoordinator *c, const QfsPeer *peer);
+  gboolean (*catchup_was_full)(const QfsPeer *peer);
+  /* See rebalance/rebalance.h. */
+  gboolean (*rebalance_is_done)(const QfsCoordinator *c, QfsMoveTarget *out_target);
+  /* See reads/hedged_reads.h. */
+  gint64 (*oldest_read_us)(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us);
+} QfsListenerTable;
+
+/* Calls each listener of `event` with the remaining arguments. */
+#define QFS_ANNOUNCE(event, c, ...)                                                                \
+  do {                                                                                             \
+    for (guint listener = 0; (c)->listeners->event[listener] != NULL; listener++)                  \
+      (c)->listeners->event[listener](c, ##__VA_ARGS__);                                           \
+  } while (0)

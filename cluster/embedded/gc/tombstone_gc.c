@@ -1,0 +1,343 @@
+/* tombstone_gc.c - collects a tombstone when no older version of its key can exist anywhere.
+ *
+ * The collector runs only while every node is in sync and no data is being moved
+ * (qfs_tombstone_gc_reason), because an unavailable node may have an older version and would
+ * restore it. Evicted nodes do not matter, since they are wiped before they return.
+ *
+ * The collector considers only tombstones that are durable, and that all nodes know to be
+ * durable (c->sync_round.sent_mark). A copy of a replica from before the deletion is then
+ * recognized as outdated, and is rebuilt instead of merged.
+ *
+ * Each batch is processed in two steps on every node:
+ * 1. Rows of these keys from earlier operations are removed durably. Such rows remain from times
+ *    when the node substituted for an unavailable replica.
+ * 2. The tombstones are removed.
+ *
+ * It is harmless if step 2 does not reach every node: a leftover tombstone yields to any later
+ * write (node.c), and the next collection finds it. Any change of the cluster view ends the
+ * collection, and nodes then refuse its requests because of their old epoch.
+ *
+ * A delayed copy of a request that wrote an older version could also restore the key. A
+ * tombstone is therefore collected only if it was durable before the current epoch was proposed.
+ * No older write was unanswered at that time, so none has been retransmitted in this epoch, and
+ * nodes refuse messages from earlier epochs. A collection that meets newer tombstones requests a
+ * new epoch and starts again.
+ *
+ * None of this depends on the age of a tombstone. The grace period exists for users, who may still
+ * put a version with an older timestamp or copy the deletion to another store. The tombstones of
+ * history keys are invisible to users, so they have no grace period.
+ */
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/replication/disk_space.h"
+#include "storage/mutation.h"
+
+#define RECORDS_LIMIT 256
+
+struct QfsTombstoneGc {
+  guint64 id;
+  guint64 epoch; /* Epoch of the cluster view in which this collection runs. */
+  guint64 up_to; /* Only tombstones up to this sequence number are considered. */
+  gint64 deleted_before_ns;
+  gboolean forced;
+  /* Some tombstones were skipped because they can be collected only in a new epoch. */
+  gboolean met_younger;
+  QfsNodeSet sources; /* Nodes that still have to be scanned. */
+  guint source; /* The node being scanned for tombstones, or 0 if the next node must be chosen. */
+  QfsScanCursor at;
+  gboolean more;
+  GPtrArray *batch; /* The tombstones that are being removed. */
+  guint64 last_seq; /* Rows of operations after this sequence number are not removed. */
+  guint waiting;    /* Number of replies still outstanding. */
+};
+
+static void tombstone_gc_step(QfsCoordinator *c);
+
+void qfs_tombstone_gc_stop(QfsCoordinator *c) {
+  QfsTombstoneGc *p = c->tombstone_gc.run;
+  if (p == NULL)
+    return;
+  c->tombstone_gc.run = NULL;
+  qfs_scan_cursor_reset(&p->at, 0);
+  g_clear_pointer(&p->batch, g_ptr_array_unref);
+  g_free(p);
+}
+
+/* ---- Conditions for collecting tombstones ---- */
+
+static gboolean intents_are_left(const QfsCoordinator *c) {
+  return c->intents_leaving > 0 || qfs_garbage_has_intent(c, QFS_ANY_INTENT);
+}
+
+typedef enum {
+  WAIT_NOTHING,
+  WAIT_START,
+  WAIT_NODE,
+  WAIT_QUORUM,
+  WAIT_MOVE,
+  WAIT_RENAMES,
+  WAIT_REPAIRS
+} Wait;
+
+static QfsNodeSet not_in_sync(const QfsCoordinator *c) {
+  return qfs_view_all(c) & ~(c->view.in_sync & qfs_peers_in(c, PEER_TRUSTED)) &
+         ~qfs_evicted_closed(c);
+}
+
+static Wait waits_for(const QfsCoordinator *c) {
+  if (!c->serving || c->recovery != NULL)
+    return WAIT_START;
+  if (not_in_sync(c) != 0 && !MUTATION(purge_with_nodes_unavailable))
+    return WAIT_NODE;
+  if (!c->view_stable || !c->quorum || c->blocked)
+    return WAIT_QUORUM;
+  if (c->view.base != c->view.in_sync || c->rebalance.run != NULL || qfs_resize_is_wanted(c) ||
+      qfs_strays_are_due(c) || c->view.previous_nodes != 0 ||
+      (c->n_peers > qfs_view_nodes(c) && !MUTATION(purge_before_departing_nodes_removed)))
+    /* After the store shrinks, the surplus nodes keep their rows until those nodes are deleted. */
+    return WAIT_MOVE;
+  /* Wait for pending repairs of corrupt rows. A tombstone collection would abort at such a row,
+   * and no repair runs during a collection. */
+  if (qfs_repairs_have_records(c) && !MUTATION(purge_despite_bad_rows))
+    return WAIT_REPAIRS;
+  return intents_are_left(c) ? WAIT_RENAMES : WAIT_NOTHING;
+}
+
+char *qfs_tombstone_gc_reason(const QfsCoordinator *c) {
+  switch (waits_for(c)) {
+  case WAIT_NOTHING:
+    return NULL;
+  case WAIT_START:
+    return g_strdup("startup to finish");
+  case WAIT_NODE:
+    return g_strdup_printf("node %u to be in sync", (guint)__builtin_ctzll(not_in_sync(c)) + 1);
+  case WAIT_QUORUM:
+    return g_strdup("a quorum");
+  case WAIT_MOVE:
+    return g_strdup("rebalancing to finish");
+  case WAIT_RENAMES:
+    return g_strdup("renames to finish");
+  case WAIT_REPAIRS:
+    return g_strdup("corrupt rows to be repaired");
+  }
+  g_assert_not_reached();
+}
+
+gboolean qfs_tombstone_gc_may_run(const QfsCoordinator *c) {
+  return !c->closing && waits_for(c) == WAIT_NOTHING;
+}
+
+static gboolean anything_to_do(const QfsCoordinator *c) {
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (qfs_set_has(c->view.in_sync, i) && c->peer[i].stats.tombstones > 0)
+      return TRUE;
+  return FALSE;
+}
+
+/* ---- Requests to the nodes ---- */
+
+static QfsTombstoneGc *tombstone_gc_of_ticket(QfsCoordinator *c, gpointer data) {
+  const guint64 id = qfs_ticket_redeem(data);
+  return c->tombstone_gc.run != NULL && c->tombstone_gc.run->id == id ? c->tombstone_gc.run : NULL;
+}
+
+/* Returns TRUE if the reply is usable and the collection is still running. After a failure the
+ * collection is aborted, and the next one starts from the beginning. */
+static gboolean tombstone_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
+  guint64 id = c->tombstone_gc.run->id;
+  if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
+    return c->tombstone_gc.run != NULL && c->tombstone_gc.run->id == id;
+  qfs_tombstone_gc_stop(c);
+  return FALSE;
+}
+
+static void to_all(QfsCoordinator *c, QfsTombstoneGc *p, QfsMessage *message, QfsRpcDone done) {
+  p->waiting = qfs_set_size(c->view.in_sync);
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (qfs_set_has(c->view.in_sync, i))
+      qfs_rpc_send(c, &c->peer[i], qfs_message_copy(message, i), done, qfs_ticket_new(p->id));
+  qfs_message_free(message);
+}
+
+static void removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsTombstoneGc *p = tombstone_gc_of_ticket(c, data);
+  if (p == NULL || !tombstone_gc_accepts(c, peer, reply) || --p->waiting > 0)
+    return;
+  c->tombstone_gc.removed += p->batch->len;
+  c->stat.tombstones_collected += p->batch->len;
+  g_clear_pointer(&p->batch, g_ptr_array_unref);
+  tombstone_gc_step(c);
+}
+
+static void older_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsTombstoneGc *p = tombstone_gc_of_ticket(c, data);
+  if (p == NULL || !tombstone_gc_accepts(c, peer, reply) || --p->waiting > 0)
+    return;
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_PURGE, 0);
+  message->fenced = TRUE;
+  message->records = g_ptr_array_ref(p->batch);
+  message->purge.up_to_seq = p->last_seq;
+  message->purge.includes_equal = TRUE;
+  to_all(c, p, message, removed);
+}
+
+static gboolean is_in_grace(const QfsTombstoneGc *p, const QfsRecord *tombstone) {
+  const gboolean has_grace =
+      !qfs_key_is_history(tombstone->key) || MUTATION(purge_keeps_history_tombstones);
+  return has_grace && tombstone->attr.ctime_ns > p->deleted_before_ns && !MUTATION(purge_in_grace);
+}
+
+static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsTombstoneGc *p = tombstone_gc_of_ticket(c, data);
+  if (p == NULL || !tombstone_gc_accepts(c, peer, reply))
+    return;
+  guint n = reply->records != NULL ? reply->records->len : 0;
+  p->batch = qfs_records_new();
+  p->more = reply->scan.has_more && n > 0;
+  for (guint i = 0; i < n; i++) {
+    QfsRecord *tombstone = reply->records->pdata[i];
+    if (tombstone->seq > p->up_to) {
+      p->more = FALSE;
+      break;
+    }
+    const gboolean waits = is_in_grace(p, tombstone);
+    /* The following tombstones were created later, so only those without a grace period can be
+     * collected. Skip the range in which an earlier collection has already looked for them. */
+    if (waits && tombstone->seq <= c->tombstone_gc.examined_up_to) {
+      qfs_scan_cursor_reset(&p->at, c->tombstone_gc.examined_up_to);
+      p->more = p->at.seq < p->up_to;
+      break;
+    }
+    qfs_scan_cursor_pass_record(&p->at, tombstone);
+    if (waits)
+      continue;
+    gboolean is_too_young =
+        tombstone->seq > c->sync_round.at_proposal && !MUTATION(purge_in_same_epoch);
+    if (MUTATION(purge_despite_retried_requests))
+      is_too_young = QFS_SEQ_EPOCH(tombstone->seq) >= p->epoch;
+    if (is_too_young && !MUTATION(purge_before_durable)) {
+      p->met_younger = TRUE;
+      continue;
+    }
+    /* Collect a tombstone only if it was found on one of the key's replicas, where it is the
+     * newest version. On any other node it may be an outdated leftover. Skip keys that are in
+     * use, because they may be about to change. */
+    if (qfs_set_has(qfs_replica_set(c, qfs_key_hash(tombstone->key)), peer->index) &&
+        qfs_key_find(c, tombstone->key) == NULL)
+      g_ptr_array_add(p->batch, qfs_record_ref(tombstone));
+  }
+  if (!p->more)
+    p->source = 0;
+  if (p->batch->len == 0) {
+    g_clear_pointer(&p->batch, g_ptr_array_unref);
+    tombstone_gc_step(c);
+    return;
+  }
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_PURGE, 0);
+  message->fenced = TRUE;
+  message->records = g_ptr_array_ref(p->batch);
+  message->purge.up_to_seq = p->last_seq = c->last_seq;
+  message->durable = TRUE;
+  to_all(c, p, message, older_removed);
+}
+
+static void tombstone_gc_end(QfsCoordinator *c, QfsTombstoneGc *p) {
+  if (p->met_younger) {
+    c->tombstone_gc.again = TRUE;
+    c->tombstone_gc.wants_epoch = TRUE;
+    c->view_dirty = TRUE;
+    qfs_tombstone_gc_stop(c);
+    return;
+  }
+  if (c->tombstone_gc.removed > 0)
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "garbage collection purged %" G_GUINT64_FORMAT " tombstones",
+            c->tombstone_gc.removed);
+  c->tombstone_gc.examined_up_to = p->up_to;
+  c->tombstone_gc.last_ms = c->env->wall_ms(c->env);
+  c->tombstone_gc.last_removed = c->tombstone_gc.removed;
+  c->tombstone_gc.removed = 0;
+  if (p->forced)
+    c->tombstone_gc.forced = FALSE;
+  qfs_tombstone_gc_stop(c);
+}
+
+static void tombstone_gc_step(QfsCoordinator *c) {
+  QfsTombstoneGc *p = c->tombstone_gc.run;
+  if (p->epoch != c->view.epoch || !qfs_tombstone_gc_may_run(c)) {
+    qfs_tombstone_gc_stop(c);
+    return;
+  }
+  if (p->source == 0) {
+    if (p->sources == 0) {
+      tombstone_gc_end(c, p);
+      return;
+    }
+    p->source = (guint)__builtin_ctzll(p->sources) + 1;
+    p->sources &= p->sources - 1;
+    qfs_scan_cursor_reset(&p->at, 0);
+  }
+  QfsMessage *message = qfs_message_new_scan(QFS_MESSAGE_SCAN_TOMBSTONES, p->source, &p->at,
+                                             qfs_disk_space_rows(c, RECORDS_LIMIT));
+  qfs_rpc_send(c, &c->peer[p->source], message, found, qfs_ticket_new(p->id));
+}
+
+static void tombstone_gc_start(QfsCoordinator *c) {
+  static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
+  c->tombstone_gc.again = FALSE;
+  QfsTombstoneGc *p = g_new0(QfsTombstoneGc, 1);
+  p->id = ++ids;
+  p->epoch = c->view.epoch;
+  p->up_to = c->sync_round.sent_mark;
+  if (MUTATION(purge_before_durable))
+    p->up_to = c->last_seq;
+  p->forced = c->tombstone_gc.forced;
+  gint64 grace_ms = (gint64)c->config.tombstone_grace_s * 1000;
+  p->deleted_before_ns = p->forced ? G_MAXINT64 : (c->env->wall_ms(c->env) - grace_ms) * 1000000;
+  p->sources = c->view.in_sync;
+  c->tombstone_gc.run = p;
+  tombstone_gc_step(c);
+}
+
+void qfs_tombstone_gc_consider(QfsCoordinator *c) {
+  gint64 now_us = c->env->now_us(c->env);
+  if (c->tombstone_gc.run != NULL &&
+      (c->tombstone_gc.run->epoch != c->view.epoch || !c->view_stable || c->closing))
+    qfs_tombstone_gc_stop(c);
+  if (c->closing ||
+      (c->tombstone_gc.again && !c->tombstone_gc.wants_epoch && !qfs_tombstone_gc_may_run(c)))
+    /* Cancel the immediate retry of the tombstone collection. The next scheduled collection will
+     * do the work. */
+    c->tombstone_gc.again = c->tombstone_gc.wants_epoch = FALSE;
+  if (c->tombstone_gc.run != NULL || c->closing)
+    return;
+  gboolean due = c->tombstone_gc.at_us != 0 && now_us >= c->tombstone_gc.at_us;
+  if (c->tombstone_gc.again && c->tombstone_gc.wants_epoch)
+    return; /* The collection needs a new epoch, which has been requested but has not begun yet. */
+  if (due || c->tombstone_gc.at_us == 0) {
+    c->tombstone_gc.at_us = now_us + (gint64)c->config.tombstone_gc_period_s * G_USEC_PER_SEC;
+    qfs_wake_at(c, c->tombstone_gc.at_us);
+  }
+  /* A collection that the operator requested waits until all earlier deletions are known to be
+   * durable. */
+  if (c->tombstone_gc.forced)
+    due = c->sync_round.sent_mark >= c->tombstone_gc.forced_seq;
+  due = due || c->tombstone_gc.again;
+  if (due && (c->tombstone_gc.forced || anything_to_do(c)) && qfs_tombstone_gc_may_run(c))
+    tombstone_gc_start(c);
+}
+
+void qfs_op_gc(QfsCoordinator *c, QfsRequest *request) {
+  c->tombstone_gc.forced = TRUE;
+  c->tombstone_gc.forced_seq = c->last_seq;
+  qfs_chunk_gc_want(c);
+  c->chunk_gc.at_us = 0;
+  c->chunk_gc.forced = TRUE;
+  qfs_tombstone_gc_stop(c); /* Abort a scheduled collection, which would skip recent tombstones. */
+  qfs_sync_round_schedule(c);
+  request->status = QFS_OK;
+  c->env->complete(c->env, request);
+}
+
+void qfs_tombstone_gc_view_adopted(QfsCoordinator *c) {
+  c->tombstone_gc.wants_epoch = FALSE;
+}

@@ -1,0 +1,25 @@
+/* budget.h - limits the disk space that automatic snapshots and the trash use.
+ *
+ * All functions run inside a coordinator event and never block. */
+#pragma once
+
+#include "cluster/embedded/core/types.h"
+#include "cluster/embedded/replication/history_state.h"
+
+/* Returns the disk space that automatic snapshots and the trash use, and their budget, which is the space that
+ * they may use. The budget is G_MAXUINT64 if no limit applies. */
+QfsBudget qfs_budget(const QfsCoordinator *c);
+/* If the automatic snapshots exceed their budget, takes the next step towards deleting the oldest
+ * of them. QfsBudgetState lists the steps. */
+void qfs_budget_consider(QfsCoordinator *c);
+/* Gives the trash the part of the budget that the snapshots leave, and its reserve. */
+void qfs_budget_before_deletion(QfsCoordinator *c);
+/* Called each time that a write lacks disk space. If deleting automatic snapshots or old versions
+ * may free some space, notes that a write is waiting for it. While a write waits, the budget is
+ * computed as if the disks had no free space. */
+void qfs_budget_out_of_space(QfsCoordinator *c);
+/* Notes that the deletion of old snapshots has made progress in freeing disk space, and extends
+ * the deadlines of the writes that wait for that space. */
+void qfs_history_note_progress(QfsCoordinator *c);
+/* Returns TRUE if the snapshot is held (QFS_SNAPSHOTS_HOLD) or was read in the last minute. */
+gboolean qfs_snapshot_is_in_use(const QfsCoordinator *c, const QfsSnapshotEntry *kept);

@@ -1,0 +1,703 @@
+/* history.c - creates, stores and deletes snapshots.
+ *
+ * A new snapshot is first given a sequence number, which is called its position. Its record is
+ * stored when all earlier operations are durable, and the snapshot becomes readable when that
+ * record is durable. A deleted snapshot is forgotten when its tombstone is on stable storage.
+ *
+ * An automatic snapshot is taken QFS_SNAPSHOT_INTERVAL_S seconds after a change. One is also
+ * taken before the first change of a mount, so that the last changes of the previous mount can
+ * be restored, and likewise after history was deleted on request.
+ *
+ * Old automatic snapshots expire when a new one becomes readable (cluster/retention.h).
+ * They are deleted earlier if they exceed their budget of disk space (budget.c). A snapshot that is
+ * held (QFS_SNAPSHOTS_HOLD) is deleted only on request.
+ */
+#include "cluster/embedded/history/history.h"
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/history/budget.h"
+#include "cluster/embedded/history/changes.h"
+#include "cluster/embedded/history/discarded.h"
+#include "cluster/embedded/history/object_sweep.h"
+#include "cluster/embedded/history/snapshot_record.h"
+#include "cluster/embedded/history/sweep.h"
+#include "cluster/embedded/history/usage.h"
+#include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/requests/list.h"
+#include "storage/mutation.h"
+
+#include <string.h>
+
+#define RETRY_US (500 * 1000)
+/* A request to list the snapshots waits for an unfinished snapshot that was taken within this
+ * time. */
+#define AWAITED_US (2 * G_USEC_PER_SEC)
+/* The wall clock can jump, so a time on it is checked at least this often. */
+#define WALL_CHECK_S 3600
+#define ANY_DIRECTORY "*"
+
+static gint64 now_us(const QfsCoordinator *c) {
+  return c->env->now_us(c->env);
+}
+
+static QfsSnapshotEntry *snapshot_at(const QfsCoordinator *c, guint i) {
+  return c->history.snapshots->pdata[i];
+}
+
+static gint by_position(gconstpointer a, gconstpointer b) {
+  const guint64 x = (*(QfsSnapshotEntry *const *)a)->snapshot.position,
+                y = (*(QfsSnapshotEntry *const *)b)->snapshot.position;
+  return (x > y) - (x < y);
+}
+
+static void snapshot_free(gpointer data) {
+  QfsSnapshotEntry *kept = data;
+  g_free(kept->snapshot.name);
+  g_free(kept->lost_in);
+  g_free(kept);
+}
+
+gboolean qfs_history_may_work(const QfsCoordinator *c) {
+  return qfs_can_write(c) && !c->view_dirty && !c->blocked &&
+         (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) == 0 &&
+         qfs_set_size(c->view.in_sync) >= qfs_write_quorum(qfs_replicas(c));
+}
+
+/* ---- Creating and deleting snapshots ---- */
+
+static QfsSnapshotEntry *take(QfsCoordinator *c) {
+  QfsSnapshotEntry *kept = g_new0(QfsSnapshotEntry, 1);
+  kept->snapshot.position = qfs_sync_barrier_seq(c);
+  kept->snapshot.time_s = c->env->wall_ms(c->env) / 1000;
+  kept->timestamp = 1;
+  kept->taken_us = now_us(c);
+  g_ptr_array_add(c->history.snapshots, kept);
+  c->history.is_busy = TRUE;
+  return kept;
+}
+
+static void delete_snapshot(QfsCoordinator *c, QfsSnapshotEntry *kept, gboolean is_urgent) {
+  kept->state = SNAPSHOT_DELETING;
+  kept->is_urgent = is_urgent;
+  kept->seq = kept->round = 0;
+  c->history.is_busy = TRUE;
+}
+
+static gint64 uptime_when_taken(const QfsCoordinator *c, const QfsSnapshotEntry *kept) {
+  return MAX(kept->taken_us - c->history.uptime_base_us, 0) / G_USEC_PER_SEC;
+}
+
+void qfs_snapshot_discard(QfsCoordinator *c, QfsSnapshotEntry *kept) {
+  if (kept->state == SNAPSHOT_TAKEN)
+    kept->snapshot.uptime_s = uptime_when_taken(c, kept);
+  delete_snapshot(c, kept, TRUE);
+  if (!MUTATION(discarded_snapshot_forgotten))
+    kept->is_discarded = TRUE;
+  kept->timestamp++;
+}
+
+static void end_all_automatic(QfsCoordinator *c) {
+  for (guint i = 0; i < c->history.snapshots->len; i++)
+    if (qfs_snapshot_is_automatic(snapshot_at(c, i)))
+      qfs_snapshot_discard(c, snapshot_at(c, i));
+  qfs_trash_expire(c->history.trash, MAX(c->last_seq, QFS_SEQ(c->first_epoch, 0)));
+  if (qfs_trash_bytes(c->history.trash) > 0)
+    qfs_sweep_want(c, TRUE);
+}
+
+/* Expires the trash entries that precede one of `snapshots` which is as old as the history period. */
+static void expire_trash(QfsCoordinator *c, const GPtrArray *snapshots) {
+  const gboolean has_entries = qfs_trash_bytes(c->history.trash) > 0;
+  if (c->config.is_read_only || c->history.trash_holds > 0)
+    return;
+  for (guint i = 0; i < snapshots->len; i++) {
+    const QfsSnapshotEntry *kept = snapshots->pdata[i];
+    if ((kept->state != SNAPSHOT_READABLE && !kept->is_discarded) || kept->lost_in != NULL ||
+        kept->snapshot.is_damaged)
+      continue;
+    const gint64 due_us = c->history.uptime_base_us +
+                          (kept->snapshot.uptime_s + 1 + c->config.history_s) * G_USEC_PER_SEC;
+    if (due_us > now_us(c)) {
+      if (has_entries)
+        qfs_wake_at(c, due_us);
+      return;
+    }
+    if (qfs_trash_expire(c->history.trash, kept->snapshot.position) && has_entries)
+      qfs_sweep_want(c, FALSE);
+  }
+}
+
+/* The wall clock decides, because the uptime advances only with automatic snapshots. */
+static void expire_undo_snapshots(QfsCoordinator *c) {
+  for (guint i = 0; i < c->history.snapshots->len && !c->config.is_read_only; i++) {
+    QfsSnapshotEntry *kept = snapshot_at(c, i);
+    if (kept->snapshot.undo != QFS_UNDO_EXPIRING || kept->state != SNAPSHOT_READABLE)
+      continue;
+    const gint64 left_s = kept->snapshot.time_s + QFS_UNDO_S - c->env->wall_ms(c->env) / 1000;
+    if (left_s <= 0 && kept->op == NULL && !qfs_snapshot_is_in_use(c, kept)) {
+      qfs_log(c, G_LOG_LEVEL_MESSAGE, "the snapshot '%s' of a restore has expired",
+              kept->snapshot.name);
+      delete_snapshot(c, kept, FALSE);
+    } else {
+      qfs_wake_at(c, now_us(c) + CLAMP(left_s, 1, WALL_CHECK_S) * G_USEC_PER_SEC);
+    }
+  }
+}
+
+static void end_by_age(QfsCoordinator *c, const QfsSnapshotEntry *newest) {
+  gint64 next_s = newest->snapshot.uptime_s;
+  for (guint i = c->history.snapshots->len; i-- > 0;) {
+    QfsSnapshotEntry *kept = snapshot_at(c, i);
+    if (kept->snapshot.position >= newest->snapshot.position || kept->state != SNAPSHOT_READABLE ||
+        !qfs_snapshot_is_automatic(kept))
+      continue;
+    if (qfs_snapshot_is_in_use(c, kept) ||
+        qfs_snapshot_should_keep(kept->snapshot.uptime_s, next_s, newest->snapshot.uptime_s,
+                                 c->config.history_s))
+      next_s = kept->snapshot.uptime_s;
+    else
+      delete_snapshot(c, kept, FALSE);
+  }
+  /* The trash must see each discarded snapshot that is old enough before that is forgotten. */
+  expire_trash(c, c->history.discarded);
+  qfs_discarded_expire(c, newest);
+}
+
+gboolean qfs_history_is_collecting(const QfsCoordinator *c) {
+  for (guint i = 0; i < c->history.snapshots->len; i++)
+    if (snapshot_at(c, i)->state == SNAPSHOT_DELETING)
+      return TRUE;
+  return c->history.sweep.is_urgent || qfs_history_has_sweep_candidates(c);
+}
+
+/* ---- Automatic snapshots ---- */
+
+static gboolean has_rows(const QfsCoordinator *c) {
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (c->peer[i].stats.records > 0)
+      return TRUE;
+  return FALSE;
+}
+
+static gboolean may_take_automatic(const QfsCoordinator *c) {
+  return !c->blocked && !qfs_has_lost_keys(c) && c->history.freeing_since_us == 0 &&
+         qfs_budget(c).bytes > 0;
+}
+
+void qfs_history_before_change(QfsCoordinator *c) {
+  if (c->config.history_s == 0 || c->history.due_us != 0)
+    return;
+  if (c->history.needs_first && has_rows(c) && may_take_automatic(c))
+    take(c);
+  c->history.needs_first = FALSE;
+  c->history.due_us = now_us(c) + (gint64)c->config.snapshot_interval_ms * 1000;
+  qfs_wake_at(c, c->history.due_us);
+}
+
+static gboolean is_automatic_in_progress(const QfsCoordinator *c) {
+  const guint n = c->history.snapshots->len;
+  return n > 0 && snapshot_at(c, n - 1)->state < SNAPSHOT_READABLE &&
+         qfs_snapshot_is_automatic(snapshot_at(c, n - 1));
+}
+
+static void take_automatic_if_due(QfsCoordinator *c) {
+  if (c->history.due_us == 0 || c->closing)
+    return;
+  if (now_us(c) >= c->history.due_us) {
+    const gboolean may =
+        qfs_history_may_work(c) && may_take_automatic(c) && !is_automatic_in_progress(c);
+    c->history.due_us = may ? 0 : now_us(c) + RETRY_US;
+    if (may)
+      take(c);
+  }
+  if (c->history.due_us != 0)
+    qfs_wake_at(c, c->history.due_us);
+}
+
+/* ---- Lost rows ---- */
+
+gboolean qfs_history_may_lack(const QfsCoordinator *c, guint64 position, const char *dir) {
+  for (guint i = 0; i < c->history.snapshots->len; i++) {
+    const QfsSnapshotEntry *note = snapshot_at(c, i);
+    if (note->lost_in != NULL && note->snapshot.position > position &&
+        (dir == NULL || strcmp(note->lost_in, ANY_DIRECTORY) == 0 ||
+         strcmp(note->lost_in, dir) == 0)) {
+      if (MUTATION(snapshot_hides_lost_file))
+        return FALSE;
+      return TRUE;
+    }
+  }
+  return qfs_has_lost_keys(c);
+}
+
+static void note_loss(QfsCoordinator *c, const char *dir) {
+  const guint64 newest = qfs_history_newest_snapshot(c);
+  for (guint i = c->history.snapshots->len;
+       i-- > 0 && snapshot_at(c, i)->snapshot.position > newest;)
+    if (g_strcmp0(snapshot_at(c, i)->lost_in, dir) == 0)
+      return;
+  if (newest != 0)
+    take(c)->lost_in = g_strdup(dir);
+}
+
+/* Replaces the lost record of a snapshot with what is known in memory. Before the snapshots are
+ * loaded nothing may be known, and the snapshot is then loaded as a damaged one. */
+static void restore_record(QfsCoordinator *c, guint64 position, const QfsRecord *lost) {
+  QfsSnapshotEntry *kept = NULL;
+  for (guint i = 0; i < c->history.snapshots->len; i++)
+    if (snapshot_at(c, i)->snapshot.position == position)
+      kept = snapshot_at(c, i);
+  if (kept == NULL && c->history.is_loaded) { /* The record was that of a deleted snapshot. */
+    kept = qfs_snapshot_from_record(lost);
+    kept->state = SNAPSHOT_DELETING;
+    g_ptr_array_add(c->history.snapshots, kept);
+    g_ptr_array_sort(c->history.snapshots, by_position);
+  }
+  if (kept == NULL)
+    return;
+  kept->timestamp = lost->timestamp + 1;
+  kept->seq = kept->round = 0;
+  c->history.is_busy = TRUE;
+}
+
+void qfs_history_record_lost(QfsCoordinator *c, const QfsRecord *lost) {
+  const guint64 position = qfs_snapshot_key_position(lost->key);
+  gsize dir_len;
+  const char *name;
+  qfs_key_split(lost->key, &dir_len, &name);
+  g_autofree char *dir = g_strndup(lost->key, dir_len);
+  if (position != 0)
+    restore_record(c, position, lost);
+  else if (strcmp(lost->key, QFS_LOST_FILES_NAME) == 0)
+    note_loss(c, ANY_DIRECTORY); /* This marker also stands for the names of historical versions. */
+  else if (strcmp(name, QFS_LOST_FILES_NAME) == 0)
+    note_loss(c, dir); /* Any other lost file keeps its name in the snapshots. */
+}
+
+void qfs_history_keys_lost(QfsCoordinator *c) {
+  note_loss(c, ANY_DIRECTORY);
+  /* The snapshots' own records may be lost too, so store them again. */
+  for (guint i = 0; i < c->history.snapshots->len; i++)
+    snapshot_at(c, i)->seq = snapshot_at(c, i)->round = 0;
+}
+
+static void delete_unneeded_loss_markers(QfsCoordinator *c) {
+  for (guint i = 0; i < c->history.snapshots->len && snapshot_at(c, i)->lost_in != NULL; i++)
+    if (snapshot_at(c, i)->state == SNAPSHOT_READABLE)
+      delete_snapshot(c, snapshot_at(c, i), FALSE);
+}
+
+/* ---- State transitions ---- */
+
+static void answer(QfsCoordinator *c, QfsSnapshotEntry *kept) {
+  QfsOp *op = g_steal_pointer(&kept->op);
+  if (op == NULL)
+    return;
+  if (op->request != NULL)
+    op->request->snapshot = kept->snapshot.position;
+  qfs_op_finish(c, op, QFS_OK);
+  qfs_op_unref(c, op);
+}
+
+static gboolean is_time_taken(const QfsCoordinator *c, const QfsSnapshotEntry *kept) {
+  for (guint i = 0; snapshot_at(c, i) != kept; i++)
+    if (qfs_snapshot_is_automatic(snapshot_at(c, i)) &&
+        snapshot_at(c, i)->snapshot.time_s == kept->snapshot.time_s)
+      return TRUE;
+  return FALSE;
+}
+
+static void store(QfsCoordinator *c, QfsSnapshotEntry *kept) {
+  if (kept->state == SNAPSHOT_TAKEN) {
+    kept->state = SNAPSHOT_STORED;
+    kept->snapshot.uptime_s = uptime_when_taken(c, kept);
+    while (qfs_snapshot_is_automatic(kept) && is_time_taken(c, kept))
+      kept->snapshot.time_s++;
+  }
+  GPtrArray *records = qfs_records_new();
+  g_ptr_array_add(records, qfs_snapshot_to_record(kept, c->env->wall_ms(c->env) * 1000000));
+  kept->seq = qfs_history_write(c, records);
+}
+
+/* Returns TRUE once the snapshot's tombstone is on stable storage on all replicas. The test
+ * counts sync rounds instead of using the durable mark (the sequence number up to which all
+ * writes are durable), because that mark cannot advance while a write waits for disk space. */
+static gboolean has_ended(QfsCoordinator *c, QfsSnapshotEntry *kept) {
+  if (MUTATION(snapshot_released_before_delete_durable))
+    return kept->seq != 0;
+  if (kept->seq == 0 || qfs_write_is_under_way(c, kept->seq))
+    kept->round = 0;
+  else if (kept->round == 0)
+    kept->round = c->sync_round.id + 1;
+  return kept->round != 0 && kept->round <= c->sync_round.done;
+}
+
+/* Moves a snapshot to its next state if possible. Returns TRUE if its deletion is complete. */
+static gboolean advance(QfsCoordinator *c, QfsSnapshotEntry *kept) {
+  const gboolean may_store =
+      kept->state != SNAPSHOT_TAKEN || kept->lost_in != NULL ||
+      (c->history.is_loaded && (c->durable_mark >= kept->snapshot.position ||
+                                MUTATION(snapshot_stored_before_writes_durable)));
+  if (kept->seq == 0 && may_store && qfs_history_may_work(c))
+    store(c, kept);
+  if (kept->state == SNAPSHOT_STORED && kept->seq != 0 &&
+      (c->durable_mark >= kept->seq || MUTATION(snapshot_acked_before_durable))) {
+    kept->state = SNAPSHOT_READABLE;
+    answer(c, kept);
+    if (qfs_snapshot_is_automatic(kept))
+      end_by_age(c, kept);
+    if (kept->is_urgent) /* Wake up any request that waits to list this snapshot. */
+      qfs_wake_at(c, now_us(c));
+  }
+  if (kept->state == SNAPSHOT_DELETING && has_ended(c, kept)) {
+    qfs_sweep_want(c, kept->is_urgent || c->history.freeing_since_us != 0);
+    qfs_history_note_progress(c);
+    answer(c, kept);
+    return TRUE;
+  }
+  if (kept->state == SNAPSHOT_READABLE && kept->seq != 0 && c->durable_mark >= kept->seq)
+    answer(c, kept);
+  if (kept->state == SNAPSHOT_READABLE && kept->seq != 0 && kept->op == NULL)
+    return FALSE;
+  c->history.is_busy = TRUE;
+  if (!qfs_history_may_work(c) || qfs_write_is_under_way(c, kept->seq))
+    return FALSE;
+  if (kept->is_urgent && kept->sync_requested_state != kept->state + 1 &&
+      !c->sync_round.is_running) {
+    kept->sync_requested_state = kept->state + 1;
+    qfs_sync_round_schedule_now(c);
+  } else if (kept->state == SNAPSHOT_DELETING) {
+    qfs_sync_round_schedule(c);
+  }
+  return FALSE;
+}
+
+/* ---- Loading snapshots at startup ---- */
+
+static gboolean is_among(const GPtrArray *snapshots, guint64 position) {
+  for (guint i = 0; i < snapshots->len; i++)
+    if (((const QfsSnapshotEntry *)snapshots->pdata[i])->snapshot.position == position)
+      return TRUE;
+  return FALSE;
+}
+
+static gint64 latest_uptime(const GPtrArray *snapshots) {
+  gint64 uptime_s = 0;
+  for (guint i = 0; i < snapshots->len; i++)
+    uptime_s = MAX(uptime_s, ((const QfsSnapshotEntry *)snapshots->pdata[i])->snapshot.uptime_s);
+  return uptime_s;
+}
+
+static void end_loading(QfsCoordinator *c) {
+  const gint64 uptime_s =
+      MAX(latest_uptime(c->history.snapshots), latest_uptime(c->history.discarded));
+  /* Each mount adds at least one snapshot interval to the uptime, so that snapshots still expire
+   * when all mounts are short. */
+  c->history.uptime_base_us -= (uptime_s + QFS_SNAPSHOT_INTERVAL_S) * G_USEC_PER_SEC;
+  c->history.is_loaded = TRUE;
+  /* The daemon may have stopped before it had deleted all unneeded historical versions. */
+  qfs_sweep_want(c, FALSE);
+  if (c->config.history_s == 0)
+    end_all_automatic(c);
+}
+
+static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboolean more,
+                   gpointer data) {
+  for (guint i = 0; status == QFS_OK && i < records->len; i++) {
+    const QfsRecord *record = records->pdata[i];
+    /* A snapshot whose tombstone is not yet durable is loaded too. A power failure could still
+     * undo the deletion, so its versions must be preserved. */
+    QfsSnapshotEntry *kept = qfs_record_exists(record) || record->seq > c->durable_mark
+                                 ? qfs_snapshot_from_record(record)
+                                 : NULL;
+    if (kept == NULL)
+      continue;
+    if (is_among(c->history.snapshots, kept->snapshot.position) ||
+        is_among(c->history.discarded, kept->snapshot.position))
+      snapshot_free(kept);
+    else if (kept->is_discarded && record->seq <= c->durable_mark)
+      qfs_discarded_add(c, kept);
+    else
+      g_ptr_array_add(c->history.snapshots, kept);
+  }
+  g_ptr_array_sort(c->history.snapshots, by_position);
+  if (status == QFS_OK && more) {
+    const char *last = ((const QfsRecord *)records->pdata[records->len - 1])->key;
+    qfs_list_whole(c, QFS_SNAPSHOTS_DIR, strrchr(last, '/') + 1, listed, NULL);
+    return;
+  }
+  c->history.is_loading = FALSE;
+  c->history.is_busy = TRUE;
+  c->history.load_status = status;
+  c->history.load_at_us = now_us(c) + RETRY_US;
+  if (status == QFS_OK)
+    end_loading(c);
+}
+
+static void load_if_due(QfsCoordinator *c) {
+  if (c->history.is_loading || !c->serving || c->recovery != NULL)
+    return;
+  if (now_us(c) < c->history.load_at_us) {
+    qfs_wake_at(c, c->history.load_at_us);
+    return;
+  }
+  c->history.is_loading = TRUE;
+  qfs_list_whole(c, QFS_SNAPSHOTS_DIR, NULL, listed, NULL);
+}
+
+/* ---- Events ---- */
+
+void qfs_history_init(QfsCoordinator *c) {
+  c->history.snapshots = g_ptr_array_new_with_free_func(snapshot_free);
+  c->history.discarded = g_ptr_array_new_with_free_func(snapshot_free);
+  c->history.trash = qfs_trash_new();
+  c->history.uptime_base_us = now_us(c);
+  c->history.is_busy = c->config.has_history;
+  c->history.needs_first = !c->config.create;
+}
+
+void qfs_history_clear(QfsCoordinator *c) {
+  qfs_sweep_stop(c);
+  qfs_object_sweep_stop(c);
+  g_queue_clear_full(&c->history.sweep.objects, g_free);
+  qfs_trash_free(c->history.trash);
+  qfs_usage_free(c->history.usage);
+  g_ptr_array_unref(c->history.snapshots);
+  g_ptr_array_unref(c->history.discarded);
+}
+
+void qfs_history_consider(QfsCoordinator *c) {
+  if (!c->config.has_history)
+    return;
+  if (!c->history.is_loaded)
+    load_if_due(c);
+  c->history.is_busy = !c->history.is_loaded;
+  if (c->serving && qfs_has_lost_keys(c))
+    note_loss(c, ANY_DIRECTORY);
+  take_automatic_if_due(c);
+  for (guint i = 0; i < c->history.snapshots->len;)
+    if (!advance(c, snapshot_at(c, i)))
+      i++;
+    else if (snapshot_at(c, i)->is_discarded)
+      qfs_discarded_add(c, g_ptr_array_steal_index(c->history.snapshots, i));
+    else
+      g_ptr_array_remove_index(c->history.snapshots, i);
+  if (!c->history.is_loaded)
+    return;
+  delete_unneeded_loss_markers(c);
+  expire_trash(c, c->history.snapshots);
+  expire_trash(c, c->history.discarded);
+  qfs_discarded_prune(c);
+  expire_undo_snapshots(c);
+  qfs_sweep_consider(c);
+  qfs_budget_consider(c);
+  if (c->history.is_busy)
+    qfs_wake_at(c, now_us(c) + RETRY_US);
+}
+
+void qfs_history_reconfigure(QfsCoordinator *c, const QfsCoordinatorConfig *previous) {
+  if (c->config.history_s == 0) {
+    /* If the snapshots are still being loaded, end_loading deletes them. */
+    if (c->history.is_loaded)
+      end_all_automatic(c);
+    c->history.due_us = 0;
+  } else if (previous->history_s == 0) {
+    c->history.needs_first = TRUE;
+  } else if (c->history.due_us != 0) {
+    const gint64 longer_ms =
+        (gint64)c->config.snapshot_interval_ms - previous->snapshot_interval_ms;
+    c->history.due_us = MAX(c->history.due_us + longer_ms * 1000, now_us(c));
+  }
+  c->history.is_busy = c->config.has_history;
+}
+
+gboolean qfs_history_is_quiet(const QfsCoordinator *c) {
+  if (!c->config.has_history || !qfs_history_may_work(c) || qfs_has_lost_keys(c) ||
+      c->history.load_status != QFS_OK)
+    return TRUE;
+  for (guint i = 0; i < c->history.snapshots->len; i++)
+    if (snapshot_at(c, i)->state != SNAPSHOT_READABLE)
+      return FALSE;
+  return c->history.is_loaded && c->history.sweep.objects.length == 0 &&
+         c->history.sweep.of_objects == NULL &&
+         (c->closing || (c->history.sweep.run == NULL && !c->history.sweep.is_wanted));
+}
+
+/* ---- Requests ---- */
+
+static GArray *readable_snapshots(const QfsCoordinator *c) {
+  GArray *snapshots = qfs_snapshot_list_new();
+  for (guint i = 0; i < c->history.snapshots->len; i++)
+    if (snapshot_at(c, i)->state == SNAPSHOT_READABLE && snapshot_at(c, i)->lost_in == NULL)
+      qfs_snapshot_list_add(snapshots, &snapshot_at(c, i)->snapshot);
+  guint64 next = G_MAXUINT64;
+  for (guint i = snapshots->len; i-- > 0;) {
+    QfsSnapshot *snapshot = &g_array_index(snapshots, QfsSnapshot, i);
+    if (snapshot->is_damaged) /* A lookup by time skips it. */
+      continue;
+    snapshot->gap_s = qfs_discarded_gap(c, snapshot->position, next);
+    next = snapshot->position;
+  }
+  return snapshots;
+}
+
+void qfs_history_status(const QfsCoordinator *c, QfsEngineStatus *out) {
+  out->snapshots = c->history.is_loaded ? readable_snapshots(c) : NULL;
+  out->history_s = c->config.history_s;
+  out->history_bytes = c->history.history_bytes + qfs_trash_bytes(c->history.trash);
+  out->trash_bytes = qfs_trash_bytes(c->history.trash);
+  out->snapshots_bytes = c->history.snapshots_bytes;
+  out->history_gc_running = qfs_history_is_collecting(c);
+  out->history_budget = qfs_budget(c);
+  out->history_shortened = c->history.shortened;
+}
+
+static QfsSnapshotEntry *snapshot_named(const QfsCoordinator *c, const char *name) {
+  for (guint i = 0; i < c->history.snapshots->len; i++)
+    if (g_strcmp0(snapshot_at(c, i)->snapshot.name, name) == 0)
+      return snapshot_at(c, i);
+  return NULL;
+}
+
+static void await(QfsSnapshotEntry *kept, QfsOp *op) {
+  op->sent = TRUE;
+  kept->op = qfs_op_ref(op);
+  kept->is_urgent = TRUE;
+}
+
+static void make_snapshot(QfsCoordinator *c, QfsOp *op) {
+  if (snapshot_named(c, op->request->key) != NULL) {
+    qfs_op_finish(c, op, QFS_EXISTS);
+    return;
+  }
+  QfsSnapshotEntry *kept = take(c);
+  kept->snapshot.name = g_strdup(op->request->key);
+  await(kept, op);
+}
+
+/* Returns the snapshot that a request names. Otherwise fails the request, or parks it while an
+ * earlier one is changing the snapshot. */
+static QfsSnapshotEntry *snapshot_for(QfsCoordinator *c, QfsOp *op) {
+  QfsSnapshotEntry *kept = snapshot_named(c, op->request->key);
+  if (kept == NULL || kept->state != SNAPSHOT_READABLE)
+    qfs_op_finish(c, op, QFS_NOT_FOUND);
+  else if (kept->op != NULL)
+    qfs_op_park(c, op);
+  else
+    return kept;
+  return NULL;
+}
+
+static void end_snapshot(QfsCoordinator *c, QfsOp *op) {
+  QfsSnapshotEntry *kept = snapshot_for(c, op);
+  if (kept == NULL)
+    return;
+  delete_snapshot(c, kept, TRUE);
+  await(kept, op);
+}
+
+static void set_undo(QfsCoordinator *c, QfsOp *op) {
+  QfsSnapshotEntry *kept = snapshot_for(c, op);
+  if (kept == NULL)
+    return;
+  kept->snapshot.undo = (QfsUndo)op->request->offset;
+  kept->timestamp++;
+  kept->seq = 0;
+  kept->sync_requested_state = 0;
+  c->history.is_busy = TRUE;
+  await(kept, op);
+}
+
+static void end_history(QfsCoordinator *c, QfsOp *op) {
+  end_all_automatic(c);
+  c->history.due_us = 0;
+  c->history.needs_first = TRUE;
+  qfs_sweep_want(c, TRUE);
+  qfs_op_finish(c, op, QFS_OK);
+}
+
+/* Returns TRUE if a listing of the snapshots should wait for the newest one to become readable.
+ * Otherwise `rm f; undelete f` would miss the snapshot that was taken before the rm. */
+static gboolean awaits_newest(QfsCoordinator *c) {
+  if (!is_automatic_in_progress(c) || !qfs_history_may_work(c))
+    return FALSE;
+  QfsSnapshotEntry *newest = snapshot_at(c, c->history.snapshots->len - 1);
+  if (now_us(c) >= newest->taken_us + AWAITED_US)
+    return FALSE;
+  newest->is_urgent = TRUE;
+  qfs_wake_at(c, newest->taken_us + AWAITED_US);
+  return TRUE;
+}
+
+static QfsStatus hold(QfsCoordinator *c, guint64 position, gboolean begins) {
+  if (position & QFS_SNAPSHOT_TRASH) {
+    c->history.trash_holds += begins ? 1 : -1;
+    c->history.is_busy = TRUE;
+    return QFS_OK;
+  }
+  for (guint i = 0; i < c->history.snapshots->len; i++) {
+    QfsSnapshotEntry *kept = snapshot_at(c, i);
+    if (kept->snapshot.position == position && kept->state == SNAPSHOT_READABLE) {
+      kept->holds += begins ? 1 : -1;
+      return QFS_OK;
+    }
+  }
+  return QFS_STALE;
+}
+
+static void snapshots_step(QfsCoordinator *c, QfsOp *op) {
+  if (op->request == NULL)
+    return;
+  const QfsSnapshotAction action = (QfsSnapshotAction)op->request->flags;
+  const gboolean is_possible =
+      c->history.is_loaded &&
+      (action == QFS_SNAPSHOTS_LIST || (qfs_history_may_work(c) && !qfs_has_lost_keys(c)));
+  if (action == QFS_SNAPSHOTS_HOLD || action == QFS_SNAPSHOTS_RELEASE) {
+    qfs_op_finish(c, op, hold(c, op->request->snapshot, action == QFS_SNAPSHOTS_HOLD));
+  } else if (action == QFS_SNAPSHOTS_MEASURE) {
+    if (!c->history.is_loaded || c->history.sweep.is_wanted || c->history.sweep.run != NULL)
+      qfs_sweep_want(c, TRUE);
+    qfs_op_finish(c, op, QFS_OK);
+  } else if (action == QFS_SNAPSHOTS_USAGE) {
+    op->request->data = qfs_usage_encode(c->history.usage);
+    op->request->more = c->history.usage == NULL;
+    qfs_op_finish(c, op, QFS_OK);
+  } else if (!is_possible) {
+    if (!c->history.is_loaded && c->history.load_status != QFS_OK && !qfs_quorum_is_pending(c))
+      qfs_op_finish(c, op, c->history.load_status);
+    else if ((!c->quorum || c->blocked) && !c->history.is_loading && !qfs_quorum_is_pending(c))
+      qfs_op_finish(c, op, QFS_NO_QUORUM);
+    else
+      qfs_op_park(c, op);
+  } else if (action == QFS_SNAPSHOTS_LIST && awaits_newest(c)) {
+    qfs_op_park(c, op);
+  } else if (action == QFS_SNAPSHOTS_LIST) {
+    op->request->snapshots = readable_snapshots(c);
+    qfs_op_finish(c, op, QFS_OK);
+  } else if (action == QFS_SNAPSHOTS_CREATE) {
+    make_snapshot(c, op);
+  } else if (action == QFS_SNAPSHOTS_REMOVE) {
+    end_snapshot(c, op);
+  } else if (action == QFS_SNAPSHOTS_SET_UNDO) {
+    set_undo(c, op);
+  } else {
+    end_history(c, op);
+  }
+}
+
+void qfs_op_snapshots(QfsCoordinator *c, QfsRequest *request) {
+  if (request->flags == QFS_SNAPSHOTS_CHANGES) {
+    qfs_op_changes(c, request);
+    return;
+  }
+  QfsOp *op = qfs_op_new(c, request, snapshots_step);
+  qfs_wake_at(c, op->deadline_us);
+  /* The cause of an earlier failure may be gone, so each request gets a new attempt to load. */
+  if (!c->history.is_loaded && !MUTATION(snapshots_report_old_failure)) {
+    c->history.load_status = QFS_OK;
+    c->history.load_at_us = 0;
+  }
+  if (c->config.has_history)
+    snapshots_step(c, op);
+  else
+    qfs_op_finish(c, op, QFS_UNSUPPORTED);
+}

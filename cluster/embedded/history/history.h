@@ -1,0 +1,53 @@
+/* history.h - creates and deletes snapshots.
+ *
+ * replication/history_state.h states the invariants and describes how a write preserves history. A
+ * function that serves a request takes ownership of it and reports errors in its status. Background
+ * work that fails is retried later. All functions run inside a coordinator event and never block.
+ */
+#pragma once
+
+#include "cluster/embedded/replication/history_state.h"
+
+void qfs_history_init(QfsCoordinator *c);
+void qfs_history_clear(QfsCoordinator *c);
+/* Performs the snapshot work that is due: loading, creating and deleting snapshots, and deleting
+ * the historical versions that no snapshot needs. */
+void qfs_history_consider(QfsCoordinator *c);
+/* Adapts to a change of the settings, whose old values are in `previous`. If the history is now
+ * disabled, all automatic snapshots are deleted. A shorter retention takes effect with the next
+ * automatic snapshot. */
+void qfs_history_reconfigure(QfsCoordinator *c, const QfsCoordinatorConfig *previous);
+/* Returns TRUE if no work on snapshots or historical versions is pending, or if none can be done
+ * at present. */
+gboolean qfs_history_is_quiet(const QfsCoordinator *c);
+/* Fills in the history fields of `out`. */
+void qfs_history_status(const QfsCoordinator *c, QfsEngineStatus *out);
+/* Serves a request to list, create, delete, hold or release snapshots. */
+void qfs_op_snapshots(QfsCoordinator *c, QfsRequest *request);
+/* Returns TRUE if the snapshot taken at sequence number `position` may be missing entries of
+ * `dir`, or of any directory if that is NULL, because rows were lost. */
+gboolean qfs_history_may_lack(const QfsCoordinator *c, guint64 position, const char *dir);
+/* Returns TRUE if enough nodes can be read and written to create or delete snapshots and to
+ * delete unneeded historical versions. */
+gboolean qfs_history_may_work(const QfsCoordinator *c);
+/* Begins to delete an automatic snapshot before it has expired (discarded.h). The deletion and the
+ * sweep that frees its disk space proceed in the background, without the usual delays. */
+void qfs_snapshot_discard(QfsCoordinator *c, QfsSnapshotEntry *kept);
+/* Returns TRUE while disk space is being freed: a snapshot is being deleted, an urgent sweep
+ * (qfs_sweep_want) has not finished, or large values are queued to be searched for unneeded
+ * chunks. */
+gboolean qfs_history_is_collecting(const QfsCoordinator *c);
+
+/* Called before each change to the store. Schedules the next automatic snapshot. Before the
+ * first change after mounting, also takes a snapshot immediately. */
+void qfs_history_before_change(QfsCoordinator *c);
+/* Handles the `record_lost` event (listeners.h). `lost` is the record that will replace the
+ * unrecoverable one. If the key is that of a marker for lost names, this function notes that existing
+ * snapshots may lack entries of its directory, or of any directory if the key is
+ * QFS_LOST_FILES_NAME in the root. If the key is that of a snapshot, it schedules a rewrite of the
+ * snapshot's record from memory. A snapshot that has not been loaded yet cannot be rewritten, and
+ * becomes damaged (QfsSnapshot.is_damaged). */
+void qfs_history_record_lost(QfsCoordinator *c, const QfsRecord *lost);
+/* Called when data was lost with evicted nodes. Notes that existing snapshots may be missing
+ * entries of any directory. */
+void qfs_history_keys_lost(QfsCoordinator *c);

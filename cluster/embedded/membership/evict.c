@@ -1,0 +1,285 @@
+/* evict.c - handles the operator's declaration that a node's replica is permanently lost.
+ *
+ * The operator accepts the loss of data that only an evicted node had, so nothing waits for that
+ * node any more. A key whose newest version may be on missing nodes stays blocked only while one
+ * of them is not evicted. The in-sync set may shrink without the node, and tombstones are
+ * collected without it. The view records the eviction (QFS_MARK_EVICTED), and the node's replica
+ * is wiped before it rejoins, whatever it contains by then. Without a majority, the eviction
+ * takes effect at once in memory and is stored with the next view.
+ *
+ * An eviction that may destroy the last copy of some data must be forced. The refusal estimates how
+ * much data that is.
+ *
+ * If K or more nodes are evicted, some keys have lost all their replicas. The surviving nodes
+ * then take over (rebalance.c) before any node may rejoin. Such a key keeps the newest version
+ * that the survivors happen to have, or disappears. A value that has lost all replicas of its
+ * chunks is removed, because it would otherwise read as holes. The scrub that follows recreates
+ * lost directories (lost_directories.c).
+ *
+ * Invariants:
+ * - E1. An evicted node joins no in-sync set until it has been wiped and has caught up.
+ * - E2. The store still waits for the data that a missing node may have, unless that node is
+ *   evicted.
+ */
+#include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/core/core.h"
+#include "storage/mutation.h"
+#include "storage/record/hash.h"
+
+QfsNodeSet qfs_evicted(const QfsCoordinator *c) {
+  QfsNodeSet set = 0;
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (c->peer[i].evicted)
+      set |= QFS_NODE_BIT(i);
+  return set;
+}
+
+/* Returns the evicted nodes that are closed and that the operator has not restarted. */
+QfsNodeSet qfs_evicted_closed(const QfsCoordinator *c) {
+  QfsNodeSet set = 0;
+  for (guint i = 1; i <= c->n_peers; i++)
+    if ((c->peer[i].evicted && !c->peer[i].wanted && c->peer[i].state == PEER_CLOSED) ||
+        (c->peer[i].state != PEER_TRUSTED && MUTATION(purge_as_if_evicted)))
+      set |= QFS_NODE_BIT(i);
+  return set;
+}
+
+gboolean qfs_all_evicted(const QfsCoordinator *c, QfsNodeSet missing) {
+  return (missing & ~qfs_evicted(c)) == 0 ||
+         ((missing & qfs_evicted(c)) != 0 && MUTATION(evict_unblocks_too_many_keys));
+}
+
+static gboolean is_recorded(const QfsCoordinator *c, guint node) {
+  return qfs_set_has(c->view.in_sync, node) || node > qfs_view_nodes(c) ||
+         c->view.left_mark[node - 1] == QFS_MARK_EVICTED;
+}
+
+gboolean qfs_evictions_are_recorded(const QfsCoordinator *c) {
+  for (QfsNodeSet rest = qfs_evicted(c); rest != 0; rest &= rest - 1)
+    if (!is_recorded(c, (guint)__builtin_ctzll(rest) + 1))
+      return FALSE;
+  return TRUE;
+}
+
+/* ---- Determining what is lost ---- */
+
+gboolean qfs_has_lost_keys(const QfsCoordinator *c) {
+  guint replica_set = MIN(qfs_replicas(c), qfs_set_size(c->view.base));
+  return replica_set > 0 && qfs_set_size(c->view.base & qfs_evicted(c)) >= replica_set;
+}
+
+gboolean qfs_is_lost(const QfsCoordinator *c, guint64 hash) {
+  QfsNodeSet replica_set = qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c));
+  return replica_set != 0 && qfs_all_evicted(c, replica_set);
+}
+
+/* Returns TRUE if evicted nodes alone may have formed the write quorum of a write that was
+ * acknowledged but not yet durable. */
+static gboolean has_lost_writes(const QfsCoordinator *c) {
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++) {
+    const QfsViewSet set = qfs_view_non_durable_set(c, i);
+    if (qfs_set_size(set.nodes & ~c->seen & qfs_evicted(c)) >= qfs_write_quorum(set.replicas))
+      return TRUE;
+  }
+  return FALSE;
+}
+
+/* Reports the possible loss of data. Each new eviction is reported again, because the operator
+ * may have dismissed the earlier report. */
+static void report_loss(QfsCoordinator *c) {
+  const QfsNodeSet nodes = qfs_evicted(c);
+  if (c->config.lost != NULL && (nodes & ~c->losses_reported) != 0)
+    c->config.lost(nodes, c->config.lost_data);
+  c->losses_reported = nodes;
+}
+
+/* Accepts the loss of keys after the surviving nodes have taken over what remains of them. Every
+ * node that is out of sync is treated as evicted too, because it may have other versions of
+ * these keys, which must not reappear. */
+void qfs_evict_out_of_sync(QfsCoordinator *c) {
+  if (!qfs_has_lost_keys(c))
+    return;
+  QFS_ANNOUNCE(losses_accepted, c);
+  /* Report the data loss now, in case the cluster membership was still unknown when the node was
+   * evicted. */
+  report_loss(c);
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (!qfs_set_has(c->view.in_sync, i) && !c->peer[i].evicted) {
+      qfs_log(c, G_LOG_LEVEL_WARNING,
+              "node %u will be wiped and rebuilt too, because it may have outdated versions of the "
+              "lost keys",
+              i);
+      c->peer[i].evicted = c->peer[i].rebuild = TRUE;
+    }
+}
+
+/* ---- The evict command ---- */
+
+/* Returns TRUE if the node has the store's data, as far as is known now. Until recovery ends no
+ * node is in sync, so any node that has stored a cluster view (the membership record) counts. */
+static gboolean has_data(const QfsCoordinator *c, const QfsPeer *peer) {
+  if (peer->evicted || peer->rebuild)
+    return FALSE;
+  if (qfs_peers_in(c, PEER_TRUSTED) != 0)
+    return peer->state == PEER_TRUSTED;
+  return (peer->state == PEER_KNOWN || peer->state == PEER_JOINING) && peer->meta.has_view;
+}
+
+static gboolean is_last(const QfsCoordinator *c, guint node) {
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (i != node && has_data(c, &c->peer[i]))
+      return FALSE;
+  return TRUE;
+}
+
+gboolean qfs_evict_is_in_use(const QfsPeer *peer) {
+  switch (peer->state) {
+  case PEER_CLOSED:
+  case PEER_SUSPECT:
+    return FALSE;
+  case PEER_OPENING:
+    /* A node that is being contacted again after a silence is not in use. */
+    return peer->hello_sent_us == 0;
+  case PEER_KNOWN:
+  case PEER_JOINING:
+    return !peer->rebuild && peer->meta.has_view;
+  case PEER_TRUSTED:
+    return TRUE;
+  }
+  g_assert_not_reached();
+}
+
+/* Returns how many files without a good copy have a replica of the affected data on `node`. */
+static guint count_lost_files_on(const QfsCoordinator *c, guint node) {
+  g_autoptr(GHashTable) files = g_hash_table_new(qfs_str_hash, g_str_equal);
+  const GQueue *const lists[] = {&c->repair.lost, &c->repair.queue};
+  for (guint i = 0; i < G_N_ELEMENTS(lists); i++)
+    for (const GList *link = lists[i]->head; link != NULL; link = link->next) {
+      const QfsRepair *repair = link->data;
+      if (qfs_repair_is_lost(repair) &&
+          qfs_set_has(qfs_placement_replica_set(repair->hash, c->view.base, qfs_replicas(c)), node))
+        g_hash_table_add(files, (gpointer)qfs_repair_file(repair));
+    }
+  return g_hash_table_size(files);
+}
+
+/* Describes the files whose replicas are all among the nodes `away`, which are part of `placed`.
+ * Keys are spread evenly, so the statistics of the other nodes give an estimate. */
+static char *describe_files_on(const QfsCoordinator *c, QfsNodeSet away, QfsNodeSet placed,
+                               guint replicas) {
+  const guint nodes = qfs_set_size(placed), others = qfs_set_size(placed & ~away);
+  if (others == 0)
+    return g_strdup("all files");
+  double files = 0, bytes = 0, share = (double)nodes / others / replicas;
+  for (QfsNodeSet rest = placed & ~away; rest != 0; rest &= rest - 1) {
+    files += (double)c->peer[__builtin_ctzll(rest) + 1].stats.records;
+    bytes += (double)c->peer[__builtin_ctzll(rest) + 1].stats.value_bytes;
+  }
+  for (guint i = 0; i < replicas; i++)
+    share *= (double)(qfs_set_size(away) - i) / (nodes - i);
+  const guint64 count = MAX((guint64)(files * share + 0.5), 1);
+  g_autofree char *size = g_format_size_full((guint64)(bytes * share), G_FORMAT_SIZE_IEC_UNITS);
+  return g_strdup_printf("about %" G_GUINT64_FORMAT " file%s (%s)", count, count == 1 ? "" : "s",
+                         size);
+}
+
+/* Describes the writes that are not known to be durable on all their replicas. */
+static char *describe_recent_writes(const QfsCoordinator *c) {
+  guint64 since_ms = (guint64)c->sync_round.durable_ms;
+  for (guint i = 1; i <= c->n_peers && c->sync_round.durable_ms == 0; i++)
+    if (has_data(c, &c->peer[i]) && c->peer[i].meta.durable_mark == c->durable_mark)
+      since_ms = MAX(since_ms, c->peer[i].meta.durable_ms);
+  g_autoptr(GDateTime) since =
+      since_ms != 0 ? g_date_time_new_from_unix_utc((gint64)(since_ms / 1000)) : NULL;
+  return since != NULL ? g_date_time_format(since, "the writes since %FT%TZ, even synced ones")
+                       : g_strdup("the last seconds of writes, even synced ones");
+}
+
+char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
+  if (peer->evicted || has_data(c, peer))
+    return NULL;
+  const QfsNodeSet placed = c->view_known ? c->view.base : qfs_set_all(c->n_peers);
+  const guint replicas = c->view_known ? qfs_replicas(c) : c->config.replicas,
+              copies = MIN(replicas, qfs_set_size(placed));
+  QfsNodeSet away = 0;
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (!has_data(c, &c->peer[i]))
+      away |= QFS_NODE_BIT(i);
+  const char *plural = qfs_set_size(away) > 1 ? "s" : "";
+  g_autoptr(GString) names = g_string_new(NULL);
+  for (QfsNodeSet rest = away; rest != 0; rest &= rest - 1)
+    g_string_append_printf(names, "%s%d",
+                           rest == away               ? ""
+                           : (rest & (rest - 1)) == 0 ? " and "
+                                                      : ", ",
+                           __builtin_ctzll(rest) + 1);
+  if (qfs_set_has(placed, peer->index) && qfs_set_size(away & placed) >= copies) {
+    g_autofree char *files = describe_files_on(c, away & placed, placed, copies);
+    return g_strdup_printf("%s stored only on node%s %s", files, plural, names->str);
+  }
+  /* Until the store accepts writes again, it has not found all the acknowledged ones. */
+  if ((!c->serving || !c->quorum || c->blocked) &&
+      qfs_set_size(away) >= qfs_write_quorum(replicas)) {
+    g_autofree char *writes = describe_recent_writes(c);
+    return g_strdup_printf("%s, which may exist only on node%s %s", writes, plural, names->str);
+  }
+  if (qfs_set_has(c->degraded_start_lacked, peer->index))
+    return g_strdup("the last acknowledged version of files that were being written at a crash");
+  const guint corrupt = count_lost_files_on(c, peer->index);
+  return corrupt == 0 ? NULL
+                      : g_strdup_printf("the last intact copy of %u damaged file%s", corrupt,
+                                        corrupt == 1 ? "" : "s");
+}
+
+QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant) {
+  guint node = peer->index;
+  if (peer->evicted && !peer->wanted)
+    return QFS_OK;
+  if (qfs_evict_is_in_use(peer)) {
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "node %u cannot be evicted while it is in use; take it down first", node);
+    return QFS_BUSY;
+  }
+  if (is_last(c, node)) {
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "node %u cannot be evicted because no other node with data is up", node);
+    return QFS_INVALID;
+  }
+  g_autofree char *loss = only_redundant ? qfs_eviction_loss(c, peer) : NULL;
+  if (loss != NULL) {
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "node %u was not evicted, because that may discard %s; bring the node back, or accept "
+            "the loss with 'evict --force'",
+            node, loss);
+    return QFS_BUSY;
+  }
+  peer->evicted = peer->rebuild = TRUE;
+  c->losses_reported &= ~QFS_NODE_BIT(node);
+  qfs_log(c, G_LOG_LEVEL_WARNING,
+          "node %u has been evicted: data that existed only on this node is lost, and the node "
+          "will be wiped before it rejoins",
+          node);
+  if (qfs_has_lost_keys(c))
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "some keys are lost because all nodes that stored them have been evicted");
+  QFS_ANNOUNCE(node_evicted, c);
+  gboolean was_blocked = c->blocked;
+  if (qfs_has_lost_keys(c) || (was_blocked && has_lost_writes(c)))
+    report_loss(c);
+  qfs_view_update_blocked(c);
+  c->recover_again = c->recover_again || (c->serving && was_blocked && !c->blocked);
+  c->view_dirty = TRUE;
+  return QFS_OK;
+}
+
+/* Returns TRUE once the evicted node is closed and the cluster view records the eviction, or if
+ * the node is closed and there is no quorum to store a new view. A node whose disk hangs cannot
+ * close until the disk responds, so such a node need not be closed. */
+gboolean qfs_evict_is_done(const QfsCoordinator *c, const QfsPeer *peer) {
+  if ((peer->process != 0 && !peer->is_slow) || c->view_dirty || c->recovery != NULL)
+    return FALSE;
+  if (!c->view_known || !c->quorum)
+    return TRUE;
+  return c->view_stable && !qfs_set_has(c->view.in_sync, peer->index) &&
+         is_recorded(c, peer->index);
+}

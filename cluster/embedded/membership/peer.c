@@ -1,0 +1,314 @@
+/* peer.c - starts, greets and fails nodes, and handles the errors in their replies. */
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/node/node.h"
+#include "storage/mutation.h"
+
+#include <string.h>
+
+#define RETRY_FIRST_US (1000 * 1000)
+#define RETRY_MAX_US (30 * 1000 * 1000)
+#define SUSPECT_RETRY_US (500 * 1000)
+#define SUSPECT_DOUBLINGS_MAX 3
+
+/* Returns TRUE if the node is no longer a member of the cluster and cannot have any write that
+ * is not yet durable, so that nothing in its replica is needed. */
+static gboolean is_removed_node(const QfsCoordinator *c, guint node) {
+  QfsNodeSet sets = qfs_view_all(c) | c->view.in_sync;
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++)
+    sets |= c->view.non_durable[i].nodes;
+  return !qfs_set_has(sets, node);
+}
+
+static void want_quarantine(QfsPeer *peer, const char *reason) {
+  g_free(peer->quarantine_wanted);
+  peer->quarantine_wanted = g_strdup(reason);
+}
+
+void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsQuarantineReport *report) {
+  g_free(peer->quarantine);
+  peer->quarantine = g_strdup(report->reason);
+  /* The node's last statistics are older than this reply. */
+  peer->stats.is_quarantine_gone = FALSE;
+  if (!report->is_new)
+    return;
+  /* The node has just quarantined its damaged replica (renamed it for later examination) and
+   * started a new, empty one. */
+  g_clear_pointer(&peer->quarantine_wanted, g_free);
+  if (peer->quarantine_process != peer->process)
+    c->stat.quarantined++;
+  peer->quarantine_process = peer->process;
+}
+
+void qfs_peer_check_replica(QfsCoordinator *c, QfsPeer *peer) {
+  if (is_removed_node(c, peer->index)) {
+    peer->rebuild = TRUE;
+    peer->rebuild_started = peer->restored = FALSE;
+    return;
+  }
+  gboolean is_damage = FALSE;
+  if (peer->evicted && MUTATION(evicted_not_wiped))
+    peer->rebuild = FALSE;
+  const gboolean is_evicted = peer->evicted && !MUTATION(evicted_not_wiped);
+  const char *rebuild_reason =
+      is_evicted ? "it was evicted"
+                 : qfs_view_rebuild_reason(&c->view, &peer->meta, c->durable_mark, &is_damage);
+  if (!peer->damaged && !peer->evicted && qfs_view_is_rebuilding(&c->view, &peer->meta) &&
+      peer->meta.generation >= c->view.generation[peer->index - 1]) {
+    peer->rebuild = peer->rebuild_started = TRUE; /* The node resumes its interrupted rebuild. */
+    return;
+  }
+  peer->rebuild_started = FALSE;
+  if (rebuild_reason == NULL || peer->rebuild)
+    return;
+  peer->rebuild = peer->restored = TRUE;
+  if (is_damage)
+    want_quarantine(peer, rebuild_reason);
+  if (c->view.epoch != 0)
+    qfs_log(
+        c, G_LOG_LEVEL_WARNING,
+        "node %u: its replica is unusable because %s; it needs a full copy from the other nodes",
+        peer->index, rebuild_reason);
+}
+
+static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  if (reply == NULL)
+    return;
+  if (reply->status != QFS_OK || reply->hello.meta == NULL) {
+    qfs_peer_storage_failed(c, peer, reply->reason, reply->corrupt);
+    return;
+  }
+  c->stat.bad_pages += reply->hello.salvaged_pages;
+  /* The damage may have been a lost write, and it is unknown which rows that affected. */
+  if (peer->salvage == SALVAGE_WANTED || reply->hello.salvaged_pages > 0)
+    QFS_ANNOUNCE(rows_changed, c, NULL);
+  if (peer->salvage == SALVAGE_WANTED)
+    peer->salvage = SALVAGE_DONE;
+  gint64 took_us = peer->hello_sent_us != 0 ? c->env->now_us(c->env) - peer->hello_sent_us : 0;
+  const gboolean others_count = c->serving && c->recovery == NULL && !c->blocked;
+  if (others_count && took_us > (gint64)c->config.timeout_ms * 375 &&
+      qfs_peer_is_too_slow(c, peer, took_us)) {
+    /* The node is too slow to catch up now. It is contacted again after a pause. */
+    peer->is_slow = TRUE;
+    peer->suspicions++;
+    peer->rpc_us = took_us;
+    qfs_peer_lost(c, peer, PEER_SUSPECT);
+    return;
+  }
+  peer->meta = *reply->hello.meta;
+  qfs_peer_note_quarantine(c, peer, &reply->hello.quarantine);
+  /* A replica that has never stored a cluster view is new, so it has no data to quarantine. */
+  if (!peer->meta.has_view)
+    g_clear_pointer(&peer->quarantine_wanted, g_free);
+  peer->stats = reply->stats;
+  if (peer->meta.has_view && c->config.store[0] != '\0' &&
+      strcmp(peer->meta.view.store, c->config.store) != 0) {
+    qfs_peer_fail(c, peer, "its replica belongs to another store", FALSE);
+    return;
+  }
+  c->epoch_seen = MAX(c->epoch_seen, peer->meta.promised_epoch);
+  g_clear_pointer(&peer->reason, g_free);
+  peer->retry_at_us = 0;
+  peer->state = PEER_KNOWN;
+  qfs_idle_merge_meta(c, &peer->meta);
+  qfs_idle_send_wake(c, QFS_NODE_BIT(peer->index));
+  QFS_ANNOUNCE(node_answered, c, peer);
+  if (c->view_known)
+    qfs_peer_check_replica(c, peer);
+  if (!peer->rebuild)
+    QFS_ANNOUNCE(damage_listed, c, peer, reply);
+  c->view_dirty = TRUE;
+}
+
+static void send_hello(QfsCoordinator *c, QfsPeer *peer) {
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_HELLO, peer->index);
+  message->hello.salvage = peer->salvage == SALVAGE_WANTED;
+  qfs_rpc_send(c, peer, message, hello_done, NULL);
+}
+
+void qfs_peer_send_hello(QfsCoordinator *c, QfsPeer *peer) {
+  if (peer->state != PEER_OPENING)
+    peer->state = PEER_OPENING;
+  qfs_rpc_drop_peer(c, peer);
+  peer->incarnation = ++c->next_incarnation;
+  peer->hello_sent_us = c->env->now_us(c->env);
+  send_hello(c, peer);
+}
+
+void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer) {
+  g_assert(peer->state == PEER_CLOSED && !peer->stopping);
+  peer->state = PEER_OPENING;
+  peer->crashed = FALSE;
+  peer->hello_sent_us = 0;
+  peer->is_slow = FALSE;
+  qfs_rpc_drop_peer(c, peer); /* Fail the requests that were sent while the node was closed. */
+  peer->incarnation = peer->process = ++c->next_incarnation;
+  peer->opening_since_us = c->env->now_us(c->env);
+  c->env->node_start(c->env, peer->index, peer->incarnation);
+  send_hello(c, peer);
+  qfs_wake_at(c, peer->opening_since_us + (gint64)c->config.timeout_ms * 1000);
+}
+
+void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state) {
+  QFS_ANNOUNCE(node_leaving, c, peer);
+  c->joiner_lost = c->joiner_lost || peer->state == PEER_JOINING;
+  peer->state = state;
+  if (peer->salvage == SALVAGE_DONE)
+    peer->salvage = SALVAGE_NONE;
+  /* Any proposal for a new cluster view went to the node before it was lost, so the proposal no
+   * longer counts as sent to this node. */
+  c->proposal.sent &= ~QFS_NODE_BIT(peer->index);
+  if (state == PEER_SUSPECT) {
+    guint doublings = MIN(MAX(peer->suspicions, 1) - 1, SUSPECT_DOUBLINGS_MAX);
+    peer->retry_at_us = c->env->now_us(c->env) + ((gint64)SUSPECT_RETRY_US << doublings);
+    qfs_wake_at(c, peer->retry_at_us);
+  }
+  qfs_rpc_drop_peer(c, peer);
+  QFS_ANNOUNCE(node_lost, c, peer);
+  c->view_dirty = TRUE;
+}
+
+void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolean rebuild) {
+  if (peer->state == PEER_CLOSED && peer->reason != NULL)
+    return;
+  char *copy = g_strdup(reason);
+  if (rebuild)
+    want_quarantine(peer, reason);
+  g_free(peer->reason);
+  peer->reason = copy;
+  peer->rebuild = peer->rebuild || rebuild;
+  peer->damaged = peer->damaged || rebuild;
+  peer->restored = peer->restored || rebuild;
+  qfs_log(c, G_LOG_LEVEL_WARNING, "node %u failed: %s", peer->index, peer->reason);
+  gint64 pause = MIN((gint64)RETRY_FIRST_US << MIN(peer->retries, 5), RETRY_MAX_US);
+  peer->retries++;
+  peer->retry_at_us = c->env->now_us(c->env) + pause;
+  qfs_wake_at(c, peer->retry_at_us);
+  if (peer->state != PEER_CLOSED)
+    qfs_peer_lost(c, peer, PEER_CLOSED);
+  if (peer->process != 0 && !peer->stopping) {
+    peer->stopping = TRUE;
+    c->env->node_stop(c->env, peer->index);
+  }
+}
+
+/* A node that is being salvaged is treated like one with a slow disk. The store continues without
+ * it if it can, requests wait for it otherwise, and it catches up afterwards. */
+void qfs_peer_storage_failed(QfsCoordinator *c, QfsPeer *peer, const char *reason,
+                             gboolean is_corrupt) {
+  reason = reason != NULL ? reason : "storage failure";
+  if (!is_corrupt || MUTATION(corrupt_node_rebuilt)) {
+    qfs_peer_fail(c, peer, reason, is_corrupt);
+    return;
+  }
+  if (peer->state == PEER_CLOSED || peer->state == PEER_SUSPECT)
+    return;
+  qfs_log(c, G_LOG_LEVEL_WARNING, "node %u is repairing its replica: %s", peer->index, reason);
+  /* A node that fails again before it is back in sync must wait, as a slow one does. */
+  const gboolean starts_at_once = peer->state == PEER_TRUSTED || peer->salvage == SALVAGE_NONE;
+  peer->suspicions += !starts_at_once;
+  peer->salvage = SALVAGE_WANTED;
+  g_free(peer->salvage_reason);
+  peer->salvage_reason = g_strdup(reason);
+  peer->is_slow = TRUE;
+  peer->alive_us = c->env->now_us(c->env);
+  qfs_peer_lost(c, peer, PEER_SUSPECT);
+  if (starts_at_once) {
+    peer->retry_at_us = peer->alive_us;
+    qfs_wake_at(c, peer->retry_at_us);
+  }
+}
+
+/* Returns TRUE for message types that add data. A node that is short of disk space refuses these
+ * while it still accepts all others. Refused writes wait (write.c), and refused
+ * repairs are retried. */
+static gboolean brings_data(QfsMessageType type) {
+  return type == QFS_MESSAGE_APPLY || type == QFS_MESSAGE_CHUNKS || type == QFS_MESSAGE_INTENT ||
+         type == QFS_MESSAGE_REPAIR;
+}
+
+gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
+  switch (reply->status) {
+  case QFS_OK:
+    return TRUE;
+  /* The node refused the request because it has promised to follow a newer epoch of the cluster
+   * view. Propose a still higher epoch, unless the coordinator has already reached the node's
+   * epoch in the meantime. */
+  case QFS_STALE:
+    if (reply->epoch > (c->view_stable ? c->view.epoch : c->proposal.view.epoch)) {
+      c->epoch_seen = MAX(c->epoch_seen, reply->epoch);
+      c->view_stale = TRUE;
+      c->view_dirty = TRUE;
+    }
+    return FALSE;
+  /* A record reached the node before the patch (partial chunk write) that the record refers to. */
+  case QFS_BUSY:
+    return FALSE;
+  case QFS_NO_SPACE:
+    if (!brings_data(reply->type)) {
+      c->full |= QFS_NODE_BIT(peer->index);
+      if (reply->stats.disk_total != 0)
+        peer->stats = reply->stats;
+      QFS_ANNOUNCE(node_full, c);
+    }
+    return FALSE;
+  default:
+    if (reply->bad != NULL)
+      QFS_ANNOUNCE(bad_row, c, peer, reply->bad, reply->reason);
+    else
+      qfs_peer_storage_failed(c, peer, reply->reason, reply->corrupt);
+    return FALSE;
+  }
+}
+
+gboolean qfs_peer_require_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
+  if (reply == NULL || reply->status != QFS_NO_SPACE)
+    return reply != NULL && qfs_peer_reply_ok(c, peer, reply);
+  qfs_peer_fail(c, peer, reply->reason ? reply->reason : "disk full", FALSE);
+  return FALSE;
+}
+
+/* Returns `full` and the other nodes on their disks, if those disks are nearly full. It is a matter
+ * of chance which node on such a disk runs out of space first, and none can replace another. */
+static QfsNodeSet with_disk_sharers(const QfsCoordinator *c, QfsNodeSet full) {
+  const guint replicas = qfs_replicas(c), files = MAX(qfs_coordinator_nodes(c), replicas);
+  for (QfsNodeSet rest = full; rest != 0; rest &= rest - 1) {
+    const QfsReplicaStats *stats = &c->peer[__builtin_ctzll(rest) + 1].stats;
+    if (stats->disk_total == 0 ||
+        stats->disk_free >= qfs_node_stats_headroom(stats, files, replicas) ||
+        MUTATION(node_replaced_on_its_own_full_disk))
+      continue;
+    for (guint i = 1; i <= c->n_peers; i++)
+      if (c->peer[i].stats.disk == stats->disk)
+        full |= QFS_NODE_BIT(i);
+  }
+  return full;
+}
+
+void qfs_peers_fail_full(QfsCoordinator *c) {
+  const QfsNodeSet full = c->full & qfs_peers_alive(c);
+  c->full = 0;
+  c->stays_full = qfs_peers_suffice(c, ~with_disk_sharers(c, full)) ? 0 : full;
+  /* Keep the nodes with full disks in service if the other nodes are too few without them, as
+   * when all nodes share one disk. Marking the full nodes as failed would make their data
+   * unreadable too. */
+  if (full == 0 || c->stays_full != 0)
+    return;
+  for (QfsNodeSet rest = full; rest != 0; rest &= rest - 1)
+    qfs_peer_fail(c, &c->peer[__builtin_ctzll(rest) + 1],
+                  "disk full: the node cannot even record which writes it has stored", FALSE);
+}
+
+void qfs_peer_gone(QfsCoordinator *c, QfsPeer *peer, const char *reason) {
+  gboolean expected = peer->stopping;
+  peer->stopping = FALSE;
+  peer->process = 0;
+  if (reason != NULL && !expected)
+    qfs_peer_fail(c, peer, reason, FALSE);
+  if (peer->state != PEER_CLOSED)
+    qfs_peer_lost(c, peer, PEER_CLOSED);
+  if (peer->wanted && peer->reason == NULL)
+    peer->retry_at_us = c->env->now_us(c->env);
+  if (peer->wanted && peer->retry_at_us != 0)
+    qfs_wake_at(c, peer->retry_at_us);
+  c->view_dirty = TRUE;
+}

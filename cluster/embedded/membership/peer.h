@@ -1,0 +1,132 @@
+/* peer.h - the coordinator's record of each node, and the changes of the node's state.
+ *
+ * All functions run inside a coordinator event and never block.
+ */
+#pragma once
+
+#include "cluster/embedded/core/types.h"
+#include "cluster/embedded/core/waiters.h"
+
+/* The state of a node as the coordinator sees it. The transitions are:
+ *   CLOSED -> OPENING -> KNOWN -> TRUSTED, directly or through JOINING
+ *   JOINING -> KNOWN                        the catch-up has to start again
+ *   any state but CLOSED -> SUSPECT         the node is silent or slow
+ *   SUSPECT -> OPENING                      the node is sent another HELLO
+ *   any state -> CLOSED */
+typedef enum {
+  PEER_CLOSED,  /* The node is not running. */
+  PEER_OPENING, /* The node was sent a HELLO and has not answered it yet. */
+  PEER_KNOWN,   /* The node has answered HELLO, but its data is not relied on yet. */
+  /* The node is catching up. It receives every new write but counts towards no write quorum,
+   * except during a recovery. */
+  PEER_JOINING,
+  PEER_TRUSTED, /* The node is in sync and has every acknowledged version that belongs on it. */
+  PEER_SUSPECT, /* The node was silent or slow for too long. It may still be running. */
+} QfsPeerState;
+
+/* The progress of a node whose database was found to be corrupt (storage/sqlite/salvage.h). */
+typedef enum {
+  SALVAGE_NONE,
+  SALVAGE_WANTED, /* The next HELLO asks the node to rewrite its database. */
+  SALVAGE_DONE,   /* The node has rewritten its database, and is not back in sync yet. */
+} QfsSalvageState;
+
+typedef struct {
+  guint index;
+  QfsPeerState state;
+  guint64 incarnation;
+  /* Incarnation with which the running node was started, or 0 if it is not running. */
+  guint64 process;
+  gint64 opening_since_us;
+  /* TRUE if the node should be running, that is, the operator has not taken it down. */
+  gboolean wanted;
+  gboolean crashed; /* TRUE if the node was closed by the QFS_NODE_CRASH command. */
+  gboolean evicted; /* TRUE from the node's eviction until it is in sync again. */
+  /* Reason why an earlier replica of the node is in quarantine, or NULL if there is none. */
+  char *quarantine;
+  char *salvage_reason; /* Why the last salvage was wanted, or NULL. */
+  /* Value of `process` when a corrupt replica of this node was last counted as quarantined, so
+   * that each quarantine is counted only once. */
+  guint64 quarantine_process;
+  /* If not NULL, the node's rebuild sets the old replica aside (quarantines it) for this reason
+   * instead of emptying it. */
+  char *quarantine_wanted;
+  QfsSalvageState salvage;
+  /* TRUE if the node's data cannot be trusted, so that it must be wiped before it joins. */
+  gboolean rebuild;
+  /* TRUE if the node was already wiped for its rebuild, and the data copied since then may be
+   * kept. */
+  gboolean rebuild_started;
+  /* TRUE if the replica is corrupt and must be wiped, even if the cluster view lists it as
+   * usable. */
+  gboolean damaged;
+  gboolean restored;  /* TRUE if the rebuild replaces a replica that existed but was unusable. */
+  gboolean retired;   /* TRUE if the node has left the store and its replica is being deleted. */
+  char *reason;       /* Reason why the node failed, or NULL if it has not failed. */
+  gint64 retry_at_us; /* Time at which a failed or unresponsive node is tried again. */
+  guint retries;
+  QfsNodeMeta meta; /* The node's metadata from its reply to HELLO. */
+  QfsReplicaStats stats;
+  /* While requests are unanswered, the time since which the node has not responded. Otherwise 0. */
+  gint64 silent_since_us;
+  gint64 alive_us; /* Latest time at which the node is known to have been alive. */
+  guint64 outstanding;
+  GQueue rpcs;   /* Unanswered requests (QfsRpc), oldest first. */
+  gint64 rpc_us; /* Moving average of the time that the node takes to answer a request. */
+  /* The node's worst recent response time, and when that value was updated (liveness.c). */
+  gint64 worst_us, worst_at_us;
+  /* Typical duration of a direct read of the node, and when that value was updated
+   * (hedged_reads.c). */
+  gint64 read_us, read_at_us;
+  /* Time of the first direct read issued since the node last answered one, or 0 if there is
+   * none. */
+  gint64 unread_since_us;
+  /* Time at which an unresponsive or slow node was sent another HELLO, or 0 if the node was
+   * freshly started. */
+  gint64 hello_sent_us;
+  /* Number of consecutive times that the node was suspected of failure. The pause before a retry
+   * grows with this number. */
+  guint suspicions;
+  gint64 trusted_since_us; /* Time at which the node last became in sync, or 0 if it never was. */
+  /* Set of the hashes of keys whose writes the node has missed (lag.c), or NULL. */
+  GHashTable *missed;
+  /* TRUE if the node is reachable but was removed from the in-sync set because of its slow disk,
+   * and has not been in sync since. */
+  gboolean is_slow;
+  QfsCatchup *catchup; /* The catch-up in progress, or NULL. */
+  gboolean stopping;   /* TRUE if the node was asked to stop and has not closed yet. */
+} QfsPeer;
+
+/* Marks the node for a rebuild if the current cluster view shows that its replica is empty,
+ * outdated, incomplete or evicted. */
+void qfs_peer_check_replica(QfsCoordinator *c, QfsPeer *peer);
+/* Starts a closed node with a new incarnation and sends it a HELLO. */
+void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer);
+/* Sends a running node another HELLO with a new incarnation number. The node's unanswered
+ * requests end with NULL replies. */
+void qfs_peer_send_hello(QfsCoordinator *c, QfsPeer *peer);
+/* Moves a node that has become unavailable to `state`, stops its catch-up and ends its
+ * unanswered requests. */
+void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state);
+/* Notes that the node has closed, and schedules its restart if it should run. `reason` is NULL
+ * unless the node has failed. */
+void qfs_peer_gone(QfsCoordinator *c, QfsPeer *peer, const char *reason);
+/* Closes a node that has failed for `reason` and schedules a restart with exponential backoff.
+ * If `rebuild` is TRUE, its replica is quarantined and rebuilt. */
+void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolean rebuild);
+/* Handles a failure of the node's storage that is not confined to one row. A corrupt database is
+ * salvaged, and any other failure closes the node. `reason` may be NULL. */
+void qfs_peer_storage_failed(QfsCoordinator *c, QfsPeer *peer, const char *reason,
+                             gboolean is_corrupt);
+/* Records what a reply says about a quarantined replica of the node. */
+void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsQuarantineReport *report);
+/* Returns TRUE if the reply reports success, and otherwise handles its error. QFS_IO starts a
+ * repair if only one row is corrupt, and is otherwise passed to qfs_peer_storage_failed. After
+ * QFS_NO_SPACE the node stays up, and the caller must retry or do without it. */
+gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
+/* Like qfs_peer_reply_ok, for a caller that needs this particular node and does not retry.
+ * QFS_NO_SPACE therefore also fails the node. Returns FALSE if `reply` is NULL. */
+gboolean qfs_peer_require_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
+/* Marks as failed the nodes that recently had no disk space even for metadata or a deletion,
+ * provided that the other nodes can do without them. */
+void qfs_peers_fail_full(QfsCoordinator *c);

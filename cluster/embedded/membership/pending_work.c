@@ -1,0 +1,150 @@
+/* pending_work.c - reports which background work remains under the current cluster view.
+ *
+ * The work consists of making writes durable, catching up nodes, resizing, and removing rows
+ * from nodes that are not their replicas. Higher modules do this work, and several other modules
+ * wait for it.
+ */
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/evict.h"
+#include "storage/mutation.h"
+
+gboolean qfs_all_writes_durable(const QfsCoordinator *c) {
+  return c->writes.under_way.length == 0 && c->sync_round.n_durable == c->sync_round.n_issued;
+}
+
+guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer) {
+  guint64 from = 0;
+  if (peer->rebuild_started)
+    /* Resume the rebuild from the sequence number that the node has saved. The node had no
+     * unacknowledged rows when it received that number. */
+    from = peer->meta.durable_mark;
+  else if (!peer->rebuild) {
+    from = qfs_set_has(c->view.in_sync, peer->index)
+               ? c->durable_mark
+               : c->view.left_mark[peer->index - 1] & ~QFS_MARK_INCOMPLETE;
+    if (MUTATION(catchup_skips_durable_writes))
+      from = c->durable_mark;
+  }
+  if (MUTATION(left_mark_too_high))
+    return from;
+  return MIN(from, c->durable_mark);
+}
+
+gboolean qfs_resize_is_wanted(const QfsCoordinator *c) {
+  return c->resize.nodes != 0 && c->serving &&
+         (c->resize.nodes != qfs_view_nodes(c) || c->resize.replicas != qfs_replicas(c));
+}
+
+gboolean qfs_strays_are_due(const QfsCoordinator *c) {
+  QfsNodeSet all = qfs_view_all(c);
+  return c->serving && c->recovery == NULL && c->quorum && !c->blocked && !c->closing &&
+         c->view.no_strays_up_to != QFS_NO_STRAYS && c->rebalance.run == NULL &&
+         !qfs_resize_is_wanted(c) && c->view.in_sync == all && c->view.base == all;
+}
+
+gboolean qfs_strays_are_removed(const QfsCoordinator *c) {
+  return c->strays.done_epoch == c->view.epoch && qfs_strays_are_due(c);
+}
+
+/* ---- The next change of the number of nodes or of the placement ---- */
+
+guint qfs_resize_needed_nodes(const QfsCoordinator *c) {
+  QfsNodeSet sets = c->view.in_sync | c->view.base;
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++)
+    sets |= c->view.non_durable[i].nodes;
+  guint highest = sets != 0 ? 64 - (guint)__builtin_clzll(sets) : 0;
+  return MAX(highest, MAX(qfs_view_nodes(c), c->resize.nodes));
+}
+
+gboolean qfs_resize_marks_leavers(const QfsCoordinator *c) {
+  for (guint i = qfs_resize_needed_nodes(c) + 1; c->resize.nodes != 0 && i <= c->n_peers; i++)
+    if (c->view.left_mark[i - 1] != QFS_MARK_UNUSABLE)
+      return TRUE;
+  return FALSE;
+}
+
+/* Returns how many of `nodes` may fail before they cease to be a majority of `size` nodes. The
+ * result is negative if they are no majority. */
+static int spare_votes(QfsNodeSet nodes, guint size) {
+  return (int)qfs_set_size(nodes & qfs_set_all(size)) - (int)(size / 2 + 1);
+}
+
+/* Returns TRUE if the store is waiting to grow, and `nodes` are a majority that tolerates as many
+ * failures at the new size as at the old one. Three old nodes are a majority of five, but the
+ * store could not start after the loss of one of them. */
+static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
+  if (!qfs_resize_is_wanted(c) || c->resize.nodes <= qfs_view_nodes(c) || c->closing || c->blocked)
+    return FALSE;
+  /* Do not grow while nodes that have left may still have writes that are not yet durable. */
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++)
+    if ((c->view.non_durable[i].nodes & ~qfs_view_all(c)) != 0)
+      return FALSE;
+  const int spare = spare_votes(nodes, qfs_view_nodes(c));
+  if (MUTATION(growth_with_bare_majority))
+    return spare >= 0 && spare_votes(nodes, c->resize.nodes) >= 0;
+  return spare >= 0 && spare_votes(nodes, c->resize.nodes) >= spare;
+}
+
+/* Returns the responding nodes that have stored a cluster view (the membership record) of this
+ * store. */
+static QfsNodeSet nodes_with_view(const QfsCoordinator *c) {
+  QfsNodeSet nodes = qfs_peers_alive(c);
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (!c->peer[i].meta.has_view)
+      nodes &= ~QFS_NODE_BIT(i);
+  return nodes;
+}
+
+gboolean qfs_resize_grows(const QfsCoordinator *c) {
+  return may_grow(c, nodes_with_view(c));
+}
+
+/* Recovery counts only nodes that have stored a cluster view (the membership record), because a
+ * node without one may have lost its data. A new node must therefore store the current view
+ * before it can count towards a majority. */
+gboolean qfs_resize_new_nodes_need_view(const QfsCoordinator *c) {
+  return may_grow(c, qfs_peers_alive(c)) && !may_grow(c, nodes_with_view(c));
+}
+
+gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out) {
+  if (!qfs_resize_is_wanted(c) || c->resize.nodes > qfs_view_nodes(c))
+    return FALSE;
+  QfsMoveTarget target = {c->view.in_sync & qfs_set_all(c->resize.nodes), c->resize.nodes,
+                          c->resize.replicas};
+  /* Wait until enough of the remaining nodes are in sync to form a majority and a write quorum
+   * at the new size. */
+  guint in_sync = qfs_set_size(target.set);
+  if (in_sync < target.nodes / 2 + 1 || in_sync < qfs_write_quorum(target.replicas))
+    return FALSE;
+  *out = target;
+  return TRUE;
+}
+
+/* Returns TRUE if the in-sync nodes should take over the keys of unavailable nodes, because
+ * those nodes were evicted or further failures could leave a key without a replica. */
+static gboolean takes_over(const QfsCoordinator *c) {
+  guint minority = (qfs_view_nodes(c) - 1) / 2;
+  gboolean few = qfs_replicas(c) > 1 && qfs_replicas(c) - 1 < minority;
+  gboolean evicted = qfs_has_lost_keys(c) || (c->view.base & qfs_evicted_closed(c)) != 0;
+  return (few || evicted) && c->view.in_sync != c->view.base;
+}
+
+gboolean qfs_rebalance_target(const QfsCoordinator *c, QfsMoveTarget *out) {
+  if (!c->serving || !c->quorum || c->closing)
+    return FALSE;
+  if (qfs_resize_target(c, out))
+    return TRUE;
+  *out = (QfsMoveTarget){c->view.in_sync, qfs_view_nodes(c), qfs_replicas(c)};
+  return takes_over(c);
+}
+
+gboolean qfs_rebalance_is_due(const QfsCoordinator *c) {
+  QfsMoveTarget target;
+  return qfs_rebalance_target(c, &target);
+}
+
+QfsNodeSet qfs_rebalance_replica_set(const QfsCoordinator *c, guint64 hash) {
+  const QfsMoveTarget *target = &c->rebalance.target;
+  return c->rebalance.run != NULL ? qfs_placement_replica_set(hash, target->set, target->replicas)
+                                  : 0;
+}

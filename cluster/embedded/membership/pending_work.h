@@ -1,0 +1,52 @@
+/* pending_work.h - reports which background work remains under the current cluster view.
+ *
+ * All functions run inside a coordinator event and never block. */
+#pragma once
+
+#include "cluster/embedded/core/types.h"
+#include "cluster/embedded/membership/peer.h"
+
+/* Returns TRUE if no write is in flight and all issued writes are durable. */
+gboolean qfs_all_writes_durable(const QfsCoordinator *c);
+/* Returns the sequence number after which the catch-up of an out-of-sync node starts. Up to that
+ * number, the node has only acknowledged writes. */
+guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer);
+/* Returns TRUE if the requested number of nodes or replicas differs from the current number. */
+gboolean qfs_resize_is_wanted(const QfsCoordinator *c);
+/* Returns TRUE if the removal of stray rows (rows on nodes that are not their replicas) should
+ * start or is in progress. */
+gboolean qfs_strays_are_due(const QfsCoordinator *c);
+/* Returns TRUE if all rows have been removed from nodes that are not their replicas, so that the
+ * next cluster view may record this fact. */
+gboolean qfs_strays_are_removed(const QfsCoordinator *c);
+
+/* Returns the highest node number that may still be needed. A node is needed if it is a current
+ * member, is part of the requested size, or may have writes that are not yet durable. */
+guint qfs_resize_needed_nodes(const QfsCoordinator *c);
+/* The target of a rebalance. When the rebalance completes, all keys are placed on the nodes in
+ * `set`, which becomes the in-sync set, and the store has these numbers of nodes and replicas. */
+typedef struct {
+  QfsNodeSet set;
+  guint nodes, replicas;
+} QfsMoveTarget;
+
+/* Returns TRUE if a rebalance should start or is in progress, and then sets *out to its target. */
+gboolean qfs_rebalance_target(const QfsCoordinator *c, QfsMoveTarget *out);
+
+/* Returns TRUE if a rebalance should start or is in progress. */
+gboolean qfs_rebalance_is_due(const QfsCoordinator *c);
+/* Returns the replicas that the key with this hash will have after the rebalance, or 0 if none
+ * is running. */
+QfsNodeSet qfs_rebalance_replica_set(const QfsCoordinator *c, guint64 hash);
+/* Returns TRUE if a resize that adds nodes is ready to take effect with the next membership
+ * change. */
+gboolean qfs_resize_grows(const QfsCoordinator *c);
+/* Returns TRUE if new nodes must first store the current cluster view (the membership record)
+ * before the number of nodes can increase. */
+gboolean qfs_resize_new_nodes_need_view(const QfsCoordinator *c);
+/* Sets *out to the target of the rebalance that the resize needs. Returns FALSE if no data is to
+ * be moved now. */
+gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out);
+/* Returns TRUE if a new cluster view is needed to mark the nodes that are leaving the store as
+ * unusable. */
+gboolean qfs_resize_marks_leavers(const QfsCoordinator *c);

@@ -1,0 +1,732 @@
+/* view.c - changes the cluster view (the membership and the in-sync set). A new view takes
+ * effect only after a majority has stored it.
+ *
+ * A proposal carries a new epoch and a new in-sync set. It takes two rounds, as in Paxos
+ * (Lamport, "Paxos Made Simple", 2001). First a majority promises the epoch durably, and only
+ * then is the view sent. Meanwhile no write is sent or acknowledged. The proposal becomes the
+ * view when a majority of all nodes and every in-sync node have it on stable storage. The writes
+ * in flight are then re-examined under the new in-sync set.
+ *
+ * The promises make epochs unique. Without them, a crashed coordinator could leave its view on
+ * one node, and the next coordinator, not seeing that node, could reuse the same epoch and
+ * sequence numbers.
+ *
+ * The base set consists of the nodes among which all keys were last placed completely. Every key
+ * must keep at least one of its replicas from the base set in the in-sync set, unless all
+ * missing nodes were evicted. If a new view would break this rule, the old view stays, writes
+ * are refused, and the remaining in-sync nodes continue to serve reads.
+ */
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/lag.h"
+#include "cluster/embedded/membership/partial_starts.h"
+#include "storage/mutation.h"
+
+guint qfs_view_nodes(const QfsCoordinator *c) {
+  return c->view.nodes;
+}
+
+guint qfs_replicas(const QfsCoordinator *c) {
+  return c->view.replicas;
+}
+
+QfsNodeSet qfs_view_all(const QfsCoordinator *c) {
+  return qfs_set_all(c->view.nodes);
+}
+
+static gboolean is_majority_of(guint nodes, QfsNodeSet set) {
+  return nodes > 0 && qfs_set_size(set & qfs_set_all(nodes)) >= nodes / 2 + 1;
+}
+
+gboolean qfs_view_is_majority(const QfsView *view, QfsNodeSet nodes) {
+  return is_majority_of(view->nodes, nodes) &&
+         (view->previous_nodes == 0 || is_majority_of(view->previous_nodes, nodes));
+}
+
+/* Once a cluster view that changed the number of nodes is known to be durable, a majority of the
+ * old nodes is no longer needed. Any majority that a later start contacts includes a node that
+ * knows the new view. */
+gboolean qfs_view_has_majority(const QfsCoordinator *c, QfsNodeSet nodes) {
+  return c->view_proven ? is_majority_of(c->view.nodes, nodes)
+                        : qfs_view_is_majority(&c->view, nodes);
+}
+
+QfsNodeSet qfs_peers_in(const QfsCoordinator *c, QfsPeerState state) {
+  QfsNodeSet set = 0;
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (c->peer[i].state == state)
+      set |= QFS_NODE_BIT(i);
+  return set;
+}
+
+QfsNodeSet qfs_peers_alive(const QfsCoordinator *c) {
+  return qfs_peers_in(c, PEER_KNOWN) | qfs_peers_in(c, PEER_JOINING) |
+         qfs_peers_in(c, PEER_TRUSTED);
+}
+
+QfsNodeSet qfs_peers_intact(const QfsCoordinator *c) {
+  QfsNodeSet set = qfs_peers_in(c, PEER_TRUSTED);
+  for (guint i = 1; i <= c->n_peers; i++)
+    if ((c->peer[i].state == PEER_KNOWN || c->peer[i].state == PEER_JOINING) && !c->peer[i].rebuild)
+      set |= QFS_NODE_BIT(i);
+  return set;
+}
+
+QfsNodeSet qfs_replica_set(const QfsCoordinator *c, guint64 hash) {
+  return qfs_placement_replica_set(hash, c->view.in_sync, qfs_replicas(c));
+}
+
+QfsNodeSet qfs_view_set_replica_set(const QfsViewSet *set, guint64 hash) {
+  return qfs_placement_replica_set(hash, set->nodes, set->replicas);
+}
+
+gboolean qfs_view_set_is_covered(const QfsViewSet *set, guint64 hash, QfsNodeSet seen) {
+  QfsNodeSet replica_set = qfs_view_set_replica_set(set, hash);
+  guint size = qfs_set_size(replica_set), quorum = qfs_write_quorum(set->replicas);
+  return size < quorum || qfs_set_size(replica_set & seen) >= size - quorum + 1;
+}
+
+gboolean qfs_view_allows(const QfsCoordinator *c, QfsNodeSet in_sync) {
+  QfsNodeSet missing = c->view.base & ~in_sync;
+  guint replica_set = MIN(qfs_replicas(c), qfs_set_size(c->view.base));
+  if (qfs_set_size(missing) == replica_set && MUTATION(view_shrinks_too_far))
+    return TRUE;
+  return qfs_set_size(missing) < replica_set || (in_sync != 0 && qfs_all_evicted(c, missing));
+}
+
+static gboolean is_filling(guint64 mark) {
+  return mark < QFS_MARK_EVICTED && (mark & QFS_MARK_FILLING(0)) != 0;
+}
+
+gboolean qfs_view_is_rebuilding(const QfsView *view, const QfsNodeMeta *meta) {
+  return !qfs_set_has(view->in_sync, meta->node) && meta->wiped != 0 && meta->node <= view->nodes &&
+         view->left_mark[meta->node - 1] == QFS_MARK_FILLING(meta->wiped);
+}
+
+const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta,
+                                    guint64 durable_mark, gboolean *out_is_damage) {
+  guint i = meta->node - 1;
+  *out_is_damage = FALSE;
+  if (!meta->has_view && !MUTATION(empty_replica_trusted))
+    return "it has no data (the node is new, or its files were lost)";
+  gboolean checks_age = TRUE;
+  if (MUTATION(empty_replica_trusted))
+    checks_age = FALSE;
+  if (meta->generation < view->generation[i] && checks_age && !MUTATION(generation_ignored)) {
+    *out_is_damage = TRUE;
+    return "it is an outdated copy (its generation number is too low)";
+  }
+  /* Expect the node to have all currently durable writes only if the cluster view stored on the
+   * node itself also lists it as in sync. A view that the node never received says nothing about
+   * its data. */
+  gboolean member = qfs_set_has(view->in_sync & meta->view.in_sync, meta->node);
+  gboolean named = qfs_set_has(view->in_sync, meta->node);
+  if (!named && view->left_mark[i] == QFS_MARK_EVICTED) {
+    if (MUTATION(evicted_not_wiped))
+      return NULL;
+    return "it was evicted";
+  }
+  if (!named && (view->left_mark[i] == QFS_MARK_UNUSABLE || is_filling(view->left_mark[i])))
+    return "it is incomplete";
+  const guint64 expected_mark = member ? durable_mark : view->left_mark[i] & ~QFS_MARK_INCOMPLETE;
+  if (meta->mark < expected_mark && checks_age && !MUTATION(generation_ignored)) {
+    *out_is_damage = TRUE;
+    return "it is an outdated copy (it lacks durable writes)";
+  }
+  return NULL;
+}
+
+gboolean qfs_can_write(const QfsCoordinator *c) {
+  return c->serving && c->view_stable && c->quorum && c->recovery == NULL;
+}
+
+/* Returns TRUE if a version acknowledged under `set` may exist only on replicas that recovery
+ * has not read (those not in `seen`). Any write quorum of the replicas may have acknowledged it.
+ * A version that only evicted nodes had counts as lost and is not waited for. */
+static gboolean hides_from(const QfsViewSet *set, QfsNodeSet replica_set, QfsNodeSet seen,
+                           QfsNodeSet evicted) {
+  QfsNodeSet missing = replica_set & ~seen;
+  return qfs_set_size(missing) >= qfs_write_quorum(set->replicas) && (missing & ~evicted) != 0;
+}
+
+static gboolean hides(const QfsCoordinator *c, const QfsViewSet *set, QfsNodeSet replica_set) {
+  return hides_from(set, replica_set, c->seen, qfs_evicted(c));
+}
+
+gboolean qfs_view_set_hides(const QfsCoordinator *c, guint i, const guint64 *hash, QfsNodeSet seen,
+                            QfsNodeSet evicted) {
+  const QfsViewSet set = qfs_view_non_durable_set(c, i);
+  const gboolean of_key = hash != NULL && c->view.non_durable[i].nodes != 0;
+  return hides_from(&set, of_key ? qfs_view_set_replica_set(&set, *hash) : set.nodes, seen,
+                    evicted);
+}
+
+QfsViewSet qfs_view_non_durable_set(const QfsCoordinator *c, guint i) {
+  QfsViewSet set = c->view.non_durable[i];
+  if (set.nodes == 0)
+    set.nodes = qfs_set_all(c->n_peers);
+  return set;
+}
+
+gboolean qfs_is_blocked(const QfsCoordinator *c, guint64 hash) {
+  if (!c->blocked || MUTATION(blocked_keys_served))
+    return FALSE;
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++)
+    if (qfs_view_set_hides(c, i, &hash, c->seen, qfs_evicted(c)))
+      return TRUE;
+  return FALSE;
+}
+
+QfsNodeSet qfs_view_blocking_nodes(const QfsCoordinator *c) {
+  QfsNodeSet hidden = 0;
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++) {
+    QfsViewSet set = qfs_view_non_durable_set(c, i);
+    if (hides(c, &set, set.nodes))
+      hidden |= set.nodes & ~c->seen;
+  }
+  return hidden;
+}
+
+void qfs_view_update_blocked(QfsCoordinator *c) {
+  gboolean blocked = FALSE;
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++)
+    blocked = blocked || qfs_view_set_hides(c, i, NULL, c->seen, qfs_evicted(c));
+  if (c->blocked && !blocked)
+    qfs_log(
+        c, G_LOG_LEVEL_MESSAGE,
+        "all keys are available again: the nodes that are up have the newest version of every key");
+  else if (blocked && !c->blocked)
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "some keys are unavailable and all writes will fail, because the newest version of "
+            "those keys may exist only on nodes that are missing or have lost their data; bring "
+            "those nodes back or "
+            "replace them");
+  c->blocked = blocked;
+}
+
+static void add_set(QfsView *view, QfsViewSet set) {
+  for (guint i = 0; i < view->n_non_durable_sets; i++)
+    if (view->non_durable[i].nodes == set.nodes && view->non_durable[i].replicas == set.replicas)
+      return;
+  if (view->n_non_durable_sets == QFS_VIEW_SETS_MAX)
+    view->non_durable[QFS_VIEW_SETS_MAX - 1] = (QfsViewSet){.nodes = 0, .replicas = view->replicas};
+  else
+    view->non_durable[view->n_non_durable_sets++] = set;
+}
+
+void qfs_view_add_all(QfsView *view) {
+  add_set(view, (QfsViewSet){.nodes = 0, .replicas = view->replicas});
+}
+
+void qfs_view_suspect_all(QfsCoordinator *c) {
+  qfs_view_add_all(&c->view);
+}
+
+static void note_phase(QfsCoordinator *c) {
+  if (c->view.in_sync == c->view.base) {
+    c->phase.is_known = TRUE;
+    c->phase.n_sets = 0;
+  }
+  QfsViewSet set = {.nodes = c->view.in_sync, .replicas = qfs_replicas(c)};
+  const QfsViewSet *last = c->phase.n_sets > 0 ? &c->phase.sets[c->phase.n_sets - 1].set : NULL;
+  if (last != NULL && last->nodes == set.nodes && last->replicas == set.replicas)
+    return;
+  if (c->phase.n_sets == QFS_VIEW_SETS_MAX) {
+    /* There are too many past in-sync sets to remember. Their list counts as unknown until the
+     * in-sync set again equals the base set (the nodes that last held all keys). */
+    c->phase.is_known = FALSE;
+    return;
+  }
+  if (c->phase.n_sets == 0)
+    c->phase.found_after = c->last_seq;
+  c->phase.sets[c->phase.n_sets].set = set;
+  c->phase.sets[c->phase.n_sets++].after = c->last_seq;
+}
+
+void qfs_view_begin_phase(QfsCoordinator *c, guint64 found_after) {
+  c->phase.is_known = TRUE;
+  c->phase.n_sets = 0;
+  note_phase(c);
+  c->phase.found_after = found_after;
+}
+
+/* ---- Proposing a new cluster view ---- */
+
+static gboolean has_other_layout(const QfsView *a, const QfsView *b) {
+  return a->nodes != b->nodes || a->replicas != b->replicas;
+}
+
+/* Schedules a rebuild of each node that the new cluster view adds, whatever the node's files
+ * contain. */
+static void admit(QfsCoordinator *c, guint first) {
+  for (guint i = first; i <= MIN(qfs_view_nodes(c), c->n_peers); i++) {
+    c->peer[i].rebuild = TRUE;
+    c->peer[i].rebuild_started = FALSE;
+  }
+}
+
+static void proposal_done(QfsCoordinator *c) {
+  QfsView old = c->view;
+  gboolean layout = has_other_layout(&c->view, &c->proposal.view);
+  /* Keys have moved to other nodes. A node that is catching up has looked only for the writes
+   * that it missed, but must now also store keys that it never had. */
+  if ((c->view.base & ~c->proposal.view.base) != 0 || layout)
+    QFS_ANNOUNCE(keys_reassigned, c);
+  if (layout)
+    QFS_ANNOUNCE(layout_ends, c);
+  c->view = c->proposal.view;
+  c->view_known = c->view_proven = TRUE;
+  c->view_stable = TRUE;
+  QFS_ANNOUNCE(view_adopted, c);
+  c->clock.ceiling = MAX(c->clock.ceiling, c->proposal.ceiling);
+  c->number_ceiling = MAX(c->number_ceiling, c->proposal.numbers);
+  if (layout) {
+    admit(c, old.nodes + 1);
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "the store now has %u nodes and %u replicas of each key",
+            qfs_view_nodes(c), qfs_replicas(c));
+  }
+  /* Mark the nodes that have caught up as in sync. During a recovery, this is done at the end of
+   * the recovery instead. */
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (c->recovery == NULL && qfs_set_has(c->view.in_sync, i) &&
+        c->peer[i].state == PEER_JOINING) {
+      c->peer[i].evicted = FALSE;
+      /* The rebuild flags are cleared only now that the node is in sync, because a cluster view
+       * without this node could have been installed first. */
+      c->peer[i].rebuild = c->peer[i].rebuild_started = FALSE;
+      c->peer[i].state = PEER_TRUSTED;
+      c->peer[i].stats.is_outdated = TRUE;
+      qfs_lag_forget(&c->peer[i]);
+      c->peer[i].is_slow = FALSE;
+      /* The backoff is reset only now. A node can open successfully and still fail, for example
+       * on a full disk. */
+      c->peer[i].retries = 0;
+      c->peer[i].trusted_since_us = c->env->now_us(c->env);
+      c->seen |= QFS_NODE_BIT(i);
+      qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u is in sync", i);
+      QFS_ANNOUNCE(node_in_sync, c, &c->peer[i]);
+    }
+  note_phase(c);
+  if (c->recovery == NULL)
+    qfs_view_update_blocked(c);
+  c->view_dirty = TRUE;
+  QFS_ANNOUNCE(view_installed, c);
+  if (old.base != c->view.base || layout)
+    c->base_epoch = c->view.epoch;
+  if (old.in_sync != c->view.in_sync || layout) {
+    c->set_after = c->last_seq;
+    c->view_changed_us = c->env->now_us(c->env);
+    QFS_ANNOUNCE(replica_sets_changed, c);
+  }
+  QFS_ANNOUNCE(writes_may_go_on, c);
+}
+
+/* Returns TRUE if `nodes` are a majority under both the current and the proposed cluster view. */
+static gboolean has_proposal_majority(const QfsCoordinator *c, QfsNodeSet nodes) {
+  return qfs_view_has_majority(c, nodes) && qfs_view_is_majority(&c->proposal.view, nodes);
+}
+
+static void proposal_check(QfsCoordinator *c) {
+  if (c->view_stable || c->proposal.id == 0)
+    return;
+  if (!has_proposal_majority(c, c->proposal.acked) && !MUTATION(recovery_from_minority))
+    return;
+  if ((c->proposal.view.in_sync & ~c->proposal.acked) != 0)
+    return;
+  c->proposal.id = 0;
+  proposal_done(c);
+}
+
+/* Returns TRUE if the reply reports success and belongs to the cluster view that is currently
+ * being proposed. Frees `data`. */
+static gboolean is_current_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
+                                 gpointer data) {
+  g_autofree guint64 *id = data;
+  return qfs_peer_require_reply_ok(c, peer, reply) && *id == c->proposal.id;
+}
+
+static void proposal_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  /* A proposal does not wait for the nodes that are about to be added, so their replies may be
+   * late. The resize must still learn that they have a view. */
+  if (reply != NULL && reply->status == QFS_OK && !peer->meta.has_view &&
+      (*(guint64 *)data == c->proposal.id || !MUTATION(late_view_reply_ignored)))
+    peer->meta.has_view = c->view_dirty = TRUE;
+  if (!is_current_reply(c, peer, reply, data))
+    return;
+  if (peer->meta.generation >= c->proposal.view.generation[peer->index - 1])
+    peer->meta.generation = c->proposal.view.epoch;
+  c->proposal.acked |= QFS_NODE_BIT(peer->index);
+  proposal_check(c);
+}
+
+static gpointer proposal_ticket(const QfsCoordinator *c) {
+  return g_memdup2(&c->proposal.id, sizeof c->proposal.id);
+}
+
+guint64 qfs_view_max_durable_mark(const QfsCoordinator *c, QfsNodeSet in_sync) {
+  guint64 durable_mark = c->durable_mark;
+  for (QfsNodeSet rest = in_sync; rest != 0; rest &= rest - 1) {
+    if (!MUTATION(joiner_marks_ignored))
+      durable_mark = MAX(durable_mark, c->peer[__builtin_ctzll(rest) + 1].meta.durable_mark);
+  }
+  return durable_mark;
+}
+
+static void send_view(QfsCoordinator *c, QfsPeer *peer) {
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_VIEW, peer->index);
+  message->sync.view = g_memdup2(&c->proposal.view, sizeof c->proposal.view);
+  message->sync.ceiling = c->proposal.ceiling;
+  message->sync.numbers = c->proposal.numbers;
+  message->sync.idle_seq = c->idle.idle_seq;
+  message->sync.wake_seq = c->idle.wake_seq;
+  if (MUTATION(idle_end_missing_from_view))
+    message->sync.wake_seq = 0;
+  if (qfs_set_has(c->proposal.view.in_sync, peer->index)) {
+    message->sync.mark = qfs_view_max_durable_mark(c, c->proposal.view.in_sync);
+    message->sync.durable_mark = c->durable_mark;
+  }
+  qfs_rpc_send(c, peer, message, proposal_reply, proposal_ticket(c));
+}
+
+/* Returns TRUE if a majority and all proposed in-sync nodes have promised the proposed epoch. */
+static gboolean is_promised(const QfsCoordinator *c) {
+  return has_proposal_majority(c, c->proposal.promised) &&
+         (c->proposal.view.in_sync & ~c->proposal.promised) == 0;
+}
+
+/* Records the new generation (the last promised epoch) of each node that has promised, before
+ * the proposed cluster view is sent. A later start then recognizes a replica with a lower
+ * generation as an outdated copy. Every replica that is opened joins through a new view, so any
+ * copy of its files made before it was opened is detected. */
+static void record_generations(QfsCoordinator *c) {
+  for (QfsNodeSet rest = c->proposal.promised & c->proposal.usable; rest != 0; rest &= rest - 1) {
+    guint i = (guint)__builtin_ctzll(rest);
+    c->proposal.view.generation[i] = c->peer[i + 1].meta.generation = c->proposal.view.epoch;
+  }
+}
+
+static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  if (!is_current_reply(c, peer, reply, data))
+    return;
+  gboolean promised = is_promised(c);
+  c->proposal.promised |= QFS_NODE_BIT(peer->index);
+  gboolean is_promised_now = is_promised(c);
+  if (MUTATION(views_without_promise))
+    is_promised_now = qfs_set_size(c->proposal.promised) == 1;
+  if (promised || !is_promised_now)
+    return;
+  record_generations(c);
+  for (QfsNodeSet rest = c->proposal.sent; rest != 0; rest &= rest - 1)
+    send_view(c, &c->peer[__builtin_ctzll(rest) + 1]);
+  if (MUTATION(view_before_durable)) {
+    c->proposal.acked = c->proposal.sent;
+    proposal_check(c);
+  }
+}
+
+/* Returns TRUE if the node has an empty or old replica while the store may need its real one. The view
+ * then goes on describing the real one, so that it is accepted if its disk returns. The generation
+ * alone identifies the present replica as unusable. */
+static gboolean may_stand_in_for_late_disk(const QfsCoordinator *c, const QfsView *view,
+                                           const QfsPeer *peer) {
+  return (c->blocked || !c->serving) && peer->rebuild && !peer->rebuild_started && !peer->evicted &&
+         peer->meta.generation < view->generation[peer->index - 1];
+}
+
+/* Records each node's generation in `view`, and marks evicted and unusable nodes. A generation
+ * is the last epoch that the node promised. It only grows, so the value in the view is a lower
+ * bound, and a replica with a lower one is an old copy. */
+static void set_generations(QfsCoordinator *c, QfsView *view) {
+  QfsNodeSet alive = qfs_peers_alive(c);
+  for (guint i = 1; i <= c->n_peers; i++) {
+    QfsPeer *peer = &c->peer[i];
+    if (may_stand_in_for_late_disk(c, view, peer))
+      continue;
+    if (peer->evicted)
+      view->left_mark[i - 1] = QFS_MARK_EVICTED;
+    /* Record the pending rebuild even while the node is closed, so that a restart does not
+     * forget that its replica is damaged. */
+    else if (peer->rebuild)
+      view->left_mark[i - 1] = peer->rebuild_started && i <= view->nodes
+                                   ? QFS_MARK_FILLING(peer->meta.wiped)
+                                   : QFS_MARK_UNUSABLE;
+    if (qfs_set_has(alive, i))
+      view->generation[i - 1] = peer->meta.generation;
+    /* For an unavailable node, keep the last generation (promised epoch) known from this or an
+     * earlier run of the daemon. */
+    else
+      view->generation[i - 1] = MAX(view->generation[i - 1], peer->meta.generation);
+  }
+}
+
+/* Records in `view` the state of each node outside the in-sync set, which determines where its
+ * catch-up starts. */
+static void set_left_marks(QfsCoordinator *c, QfsView *view) {
+  for (guint i = 1; i <= QFS_NODES_MAX; i++)
+    if (qfs_set_has(c->view.in_sync & ~view->in_sync, i)) {
+      view->left_mark[i - 1] = c->durable_mark;
+      if (MUTATION(left_mark_too_high))
+        view->left_mark[i - 1] = c->last_seq;
+    }
+  set_generations(c, view);
+  gboolean moved = view->replicas != c->view.replicas || view->nodes < c->view.nodes;
+  for (guint i = 1; i <= MAX(view->nodes, c->view.nodes); i++) {
+    guint64 *mark = &view->left_mark[i - 1];
+    /* A node in the in-sync set has all its data, whatever an earlier cluster view recorded. */
+    if (qfs_set_has(view->in_sync, i))
+      *mark = c->durable_mark;
+    /* The node is only now being added to the store, so it has no usable data yet. */
+    else if (i > c->view.nodes && i <= view->nodes)
+      *mark = QFS_MARK_UNUSABLE;
+    else if (moved && (*mark & QFS_MARK_FILLING(0)) == 0)
+      *mark |= QFS_MARK_INCOMPLETE;
+  }
+}
+
+static gboolean was_rebuilt(const QfsCoordinator *c, QfsNodeSet nodes) {
+  for (; nodes != 0; nodes &= nodes - 1)
+    if (c->listeners->catchup_was_full(&c->peer[__builtin_ctzll(nodes) + 1]))
+      return TRUE;
+  return FALSE;
+}
+
+static void mark_strays(QfsCoordinator *c, QfsView *view) {
+  gboolean whole = view->in_sync == qfs_set_all(view->nodes);
+  if (has_other_layout(view, &c->view) || c->strays.are_expected ||
+      was_rebuilt(c, view->in_sync & ~c->view.in_sync))
+    /* Rows may have been copied to, or left on, nodes that are not their replicas. */
+    view->no_strays_up_to = 0;
+  else if (qfs_strays_are_removed(c) && whole)
+    view->no_strays_up_to = QFS_NO_STRAYS;
+  else if (view->no_strays_up_to == QFS_NO_STRAYS && !whole)
+    /* Later writes may go to substitute nodes, from which they must eventually be removed. */
+    view->no_strays_up_to = c->durable_mark;
+  /* A joining node may have been restored from a backup that still contains stray rows (rows of
+   * keys that belong on other nodes). The cluster view stored on that node says up to which
+   * sequence number it has none. */
+  for (QfsNodeSet rest = view->in_sync & ~qfs_peers_in(c, PEER_TRUSTED); rest != 0;
+       rest &= rest - 1) {
+    const QfsNodeMeta *meta = &c->peer[__builtin_ctzll(rest) + 1].meta;
+    if (meta->has_view)
+      view->no_strays_up_to = MIN(view->no_strays_up_to, meta->view.no_strays_up_to);
+  }
+}
+
+/* Removes from `view` the earlier in-sync sets, once all writes made under them are durable. */
+static void drop_sets(QfsCoordinator *c, QfsView *view) {
+  if ((c->blocked || c->recovery != NULL || !c->view_proven) &&
+      !MUTATION(view_drops_non_durable_sets))
+    return;
+  const gboolean all = qfs_all_writes_durable(c) || MUTATION(view_drops_non_durable_sets);
+  if (!all && c->durable_mark < c->set_after)
+    return;
+  view->n_non_durable_sets = 0;
+  if (!all)
+    add_set(view, (QfsViewSet){.nodes = c->view.in_sync, .replicas = c->view.replicas});
+  qfs_partial_starts_clear(c, view);
+}
+
+/* After the store has shrunk, marks each surplus node as unusable once the node can no longer
+ * have a write that is not durable. Recovery never needs such a node again. */
+static void dismiss(QfsCoordinator *c, QfsView *view) {
+  QfsNodeSet sets = view->in_sync | view->base;
+  for (guint i = 0; i < view->n_non_durable_sets; i++)
+    sets |= view->non_durable[i].nodes != 0 ? view->non_durable[i].nodes : ~G_GUINT64_CONSTANT(0);
+  for (guint i = view->nodes + 1; i <= c->n_peers; i++)
+    if (!qfs_set_has(sets, i))
+      view->left_mark[i - 1] = QFS_MARK_UNUSABLE;
+}
+
+void qfs_view_propose(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet base) {
+  qfs_view_propose_layout(c, in_sync, base, c->view.nodes, c->view.replicas);
+}
+
+void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet base, guint nodes,
+                             guint replicas) {
+  QfsView *view = &c->proposal.view;
+  *view = c->view;
+  if (MUTATION(view_old_epoch))
+    view->epoch = MAX(c->epoch_seen, 1);
+  else
+    view->epoch = ++c->epoch_seen;
+  view->nodes = nodes;
+  view->replicas = replicas;
+  if (nodes != c->view.nodes)
+    view->previous_nodes = c->view.nodes;
+  else if (c->view_proven)
+    view->previous_nodes = 0;
+  view->in_sync = in_sync;
+  view->base = base;
+  set_left_marks(c, view);
+  mark_strays(c, view);
+  drop_sets(c, view);
+  QFS_ANNOUNCE(view_drafted, c, view);
+  add_set(view, (QfsViewSet){.nodes = in_sync, .replicas = replicas});
+  dismiss(c, view);
+
+  if (c->first_epoch == 0)
+    c->first_epoch = view->epoch;
+  /* Abandon the sync round, because no further write may be declared durable while the in-sync
+   * set changes. */
+  QFS_ANNOUNCE(view_proposed, c);
+  c->view_stable = FALSE;
+  c->proposal.id = view->epoch;
+  c->proposal.acked = 0;
+  c->proposal.ceiling =
+      qfs_hybrid_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), QFS_CEILING_AHEAD_MS);
+  c->proposal.numbers = c->next_number + QFS_NUMBERS_AHEAD;
+  c->proposal.promised = 0;
+  c->proposal.sent = qfs_peers_alive(c);
+  c->proposal.usable = 0;
+  for (QfsNodeSet rest = c->proposal.sent; rest != 0; rest &= rest - 1) {
+    QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+    QfsMessage *message = qfs_message_new(QFS_MESSAGE_PROMISE, peer->index);
+    message->promise.epoch = view->epoch;
+    /* Do not raise the generation number of a replica that must be rebuilt. If the membership
+     * change then failed, the outdated replica would look current. */
+    message->promise.is_usable = !peer->rebuild;
+    if (message->promise.is_usable)
+      c->proposal.usable |= QFS_NODE_BIT(peer->index);
+    qfs_rpc_send(c, peer, message, promise_reply, proposal_ticket(c));
+  }
+}
+
+/* Returns the nodes that have caught up and are waiting to join the in-sync set. */
+static QfsNodeSet ready_nodes(QfsCoordinator *c) {
+  QfsNodeSet ready = 0;
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (c->peer[i].state == PEER_JOINING && c->listeners->catchup_ready(c, &c->peer[i]))
+      ready |= QFS_NODE_BIT(i);
+  return ready;
+}
+
+/* Returns TRUE if a new cluster view must be stored although the in-sync set is unchanged. */
+static gboolean needs_new_view(QfsCoordinator *c) {
+  gboolean fold = (c->view.n_non_durable_sets > 1 || c->view.n_partial_starts > 0) && !c->blocked &&
+                  (qfs_all_writes_durable(c) || c->durable_mark >= c->set_after);
+  if (c->closing)
+    return fold;
+  gboolean rebuild_started = FALSE;
+  for (guint i = 1; i <= MIN(qfs_view_nodes(c), c->n_peers); i++)
+    rebuild_started =
+        rebuild_started ||
+        (c->peer[i].state == PEER_JOINING && c->peer[i].rebuild_started && !c->peer[i].evicted &&
+         c->view.left_mark[i - 1] != QFS_MARK_FILLING(c->peer[i].meta.wiped));
+  return fold || rebuild_started || c->tombstone_gc.wants_epoch || c->strays.are_expected ||
+         qfs_strays_are_removed(c) || c->view.previous_nodes != 0 || qfs_resize_marks_leavers(c) ||
+         qfs_resize_new_nodes_need_view(c);
+}
+
+/* Proposes a cluster view that changes the number of nodes or replicas, or that reassigns the
+ * keys of unavailable nodes to the in-sync nodes, if such a change is due. Returns TRUE if it
+ * made a proposal. */
+static gboolean propose_layout(QfsCoordinator *c) {
+  QfsMoveTarget target;
+  if (c->closing)
+    return FALSE;
+  if (c->listeners->rebalance_is_done(c, &target)) {
+    QFS_ANNOUNCE(rebalance_accepted, c);
+    qfs_evict_out_of_sync(c);
+    qfs_view_propose_layout(c, target.set, target.set, target.nodes, target.replicas);
+    return TRUE;
+  }
+  if (!qfs_resize_grows(c))
+    return FALSE;
+  qfs_view_propose_layout(c, c->view.in_sync, c->view.base, c->resize.nodes, qfs_replicas(c));
+  return TRUE;
+}
+
+/* During a recovery, repeats the proposal of the new cluster view if the current attempt cannot
+ * succeed because its recipients are gone or have promised a newer epoch. */
+static void propose_for_recovery(QfsCoordinator *c) {
+  QfsNodeSet alive = qfs_peers_alive(c), reachable = (c->proposal.sent & alive) | c->proposal.acked;
+  if (c->view_stable || !has_proposal_majority(c, alive) ||
+      (!c->view_stale && has_proposal_majority(c, reachable)))
+    return;
+  c->view_stale = FALSE;
+  qfs_view_propose(c, c->proposal.view.in_sync, c->proposal.view.base);
+}
+
+static gboolean proposal_can_succeed(const QfsCoordinator *c, QfsNodeSet alive) {
+  QfsNodeSet reachable = (c->proposal.sent & alive) | c->proposal.acked;
+  return has_proposal_majority(c, reachable) && (c->proposal.view.in_sync & ~reachable) == 0;
+}
+
+void qfs_view_evaluate(QfsCoordinator *c) {
+  if (c->recovery != NULL)
+    propose_for_recovery(c);
+  if (!c->view_known || c->recovery != NULL)
+    return;
+  QfsNodeSet ready = ready_nodes(c);
+  QfsNodeSet want = (c->view.in_sync & qfs_peers_in(c, PEER_TRUSTED)) | ready;
+  QfsNodeSet alive = qfs_peers_alive(c);
+  gboolean majority = qfs_view_has_majority(c, alive);
+  gboolean had = c->quorum;
+  c->quorum = majority && qfs_view_allows(c, want);
+  if (had && !c->quorum)
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "quorum lost: %u of %u nodes are responding and %u are in sync; writes will fail",
+            qfs_set_size(alive), qfs_view_nodes(c), qfs_set_size(want));
+  else if (!had && c->quorum && !c->blocked)
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "quorum reached: the store accepts writes");
+  if (!c->quorum) {
+    if (!c->view_stable && !proposal_can_succeed(c, alive)) {
+      /* The proposed cluster view cannot be stored. Return to the last durable view, under which
+       * returning nodes can catch up and restore the quorum. Some nodes have promised the
+       * abandoned epoch, so a still newer epoch must be proposed later. */
+      c->proposal.id = 0;
+      c->view_stable = TRUE;
+      c->view_stale = TRUE;
+    }
+    return;
+  }
+  /* A node that comes back is trusted again only after a new cluster view has been stored, even
+   * if it was gone too briefly to be removed from the in-sync set. */
+  if (c->view_stable && want == c->view.in_sync && !c->view_stale && ready == 0 &&
+      qfs_evictions_are_recorded(c)) {
+    if (propose_layout(c) || !needs_new_view(c))
+      return;
+  } else if (!c->view_stable && c->proposal.view.epoch == c->epoch_seen &&
+             (want == c->proposal.view.in_sync || (has_other_layout(&c->proposal.view, &c->view) &&
+                                                   (c->proposal.view.in_sync & ~want) == 0)) &&
+             proposal_can_succeed(c, alive)) {
+    return; /* A suitable cluster view is already being proposed. */
+  }
+  c->view_stale = FALSE;
+  if (MUTATION(base_set_reset_on_view_change))
+    qfs_view_propose(c, want, want);
+  else
+    qfs_view_propose(c, want, c->view.base | want);
+}
+
+guint qfs_coordinator_nodes(const QfsCoordinator *c) {
+  return c->view_known ? qfs_view_nodes(c) : c->config.nodes;
+}
+
+gboolean qfs_coordinator_is_recovering(const QfsCoordinator *c) {
+  return !c->serving || c->recovery != NULL;
+}
+
+guint64 qfs_coordinator_validity(const QfsCoordinator *c) {
+  if (qfs_coordinator_is_recovering(c) || c->blocked || !c->view_stable)
+    return 0;
+  /* The multiplier is odd, so different epochs give different products. */
+  const guint64 spread = G_GUINT64_CONSTANT(0x9e3779b97f4a7c15);
+  return MAX(c->view.epoch * spread ^ qfs_peers_in(c, PEER_TRUSTED), 1);
+}
+
+void qfs_view_abandon_proposal(QfsCoordinator *c) {
+  c->proposal.id = 0;
+}
+
+QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash) {
+  if (!c->serving)
+    return 0;
+  if (MUTATION(read_joining))
+    return qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & qfs_peers_alive(c);
+  QfsNodeSet among = c->view.base;
+  if (MUTATION(read_stand_in))
+    among = c->view.in_sync;
+  return qfs_placement_replica_set(hash, among, qfs_replicas(c)) & c->view.in_sync &
+         qfs_peers_in(c, PEER_TRUSTED);
+}

@@ -1,0 +1,136 @@
+/* view.h - views, and the placement of keys under them.
+ *
+ * A view consists of an epoch, the in-sync set, the number of nodes (N) and the number of
+ * replicas per key (K). The base set is the set of nodes among which all keys were last placed
+ * completely. The view also lists the in-sync sets under which writes may not be durable yet, so
+ * that recovery knows which nodes it must read.
+ *
+ * A view takes effect only when a majority of the nodes and all its in-sync nodes have it on
+ * stable storage. Epochs only grow. The durable mark does not move during a view change.
+ *
+ * All functions run inside the coordinator's events and never block. A proposal that fails is
+ * retried, and no error is returned.
+ */
+#pragma once
+
+#include "cluster/embedded/core/types.h"
+#include "cluster/embedded/membership/peer.h"
+
+/* Updates c->quorum, and proposes a new cluster view if the in-sync set or anything else that
+ * the view records should change. */
+void qfs_view_evaluate(QfsCoordinator *c);
+/* Proposes a cluster view with a new epoch, the in-sync set `in_sync` and the base set `base`
+ * (the nodes among which all keys were last placed completely). Any proposal in progress is
+ * superseded. */
+void qfs_view_propose(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet base);
+/* Like qfs_view_propose, but also sets the numbers of nodes and replicas. */
+void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet base, guint nodes,
+                             guint replicas);
+/* Returns TRUE if the in-sync set may shrink to in_sync. Every key must keep a replica with its
+ * complete data, unless all missing nodes were evicted. */
+gboolean qfs_view_allows(const QfsCoordinator *c, QfsNodeSet in_sync);
+/* Returns the highest durable mark (the sequence number up to which all writes are durable)
+ * known to the coordinator or to any node of in_sync. A new cluster view gives this mark to all
+ * its members.
+ *
+ * A node that was missing at startup may know a higher mark than the coordinator. The other
+ * members have those writes too, perhaps under other sequence numbers. If they kept their lower
+ * marks, the next start would mistake them for outdated copies.
+ */
+guint64 qfs_view_max_durable_mark(const QfsCoordinator *c, QfsNodeSet in_sync);
+/* Returns a static string that says why the replica with metadata `meta` must be rebuilt, or
+ * NULL if it is usable under `view`. Sets *out_is_damage to TRUE if the replica is an old copy. */
+const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta,
+                                    guint64 durable_mark, gboolean *out_is_damage);
+/* Returns TRUE if the node is partway through a rebuild. It was wiped, and the data copied since
+ * then is valid but incomplete. */
+gboolean qfs_view_is_rebuilding(const QfsView *view, const QfsNodeMeta *meta);
+/* Recomputes c->blocked, which says whether missing nodes make some keys unavailable, and logs a
+ * change. */
+void qfs_view_update_blocked(QfsCoordinator *c);
+/* Restarts the list of past in-sync sets (c->phase) after recovery has copied all missed writes
+ * to the in-sync nodes. The copied rows have sequence numbers above found_after. */
+void qfs_view_begin_phase(QfsCoordinator *c, guint64 found_after);
+/* Returns the current number of nodes in the store (N). */
+guint qfs_view_nodes(const QfsCoordinator *c);
+/* Returns the current number of replicas per key (K). */
+guint qfs_replicas(const QfsCoordinator *c);
+/* Returns the set of all current nodes of the store, whether in sync or not. */
+QfsNodeSet qfs_view_all(const QfsCoordinator *c);
+/* Returns how many of a key's `replicas` must store a write before it is acknowledged. */
+static inline guint qfs_write_quorum(guint replicas) {
+  return replicas / 2 + 1;
+}
+/* Returns TRUE if `nodes` are a majority of the nodes in `view`. If that view changed the number
+ * of nodes, they must also be a majority of the previous nodes. */
+gboolean qfs_view_is_majority(const QfsView *view, QfsNodeSet nodes);
+/* Returns TRUE if `nodes` form the majority that is needed to replace the current cluster view. */
+gboolean qfs_view_has_majority(const QfsCoordinator *c, QfsNodeSet nodes);
+/* Returns the replicas that the key with this hash had under the in-sync set `set`. */
+QfsNodeSet qfs_view_set_replica_set(const QfsViewSet *set, guint64 hash);
+/* Returns TRUE if the nodes in `seen` intersect every write quorum that the key with this hash
+ * had under the in-sync set `set`. These nodes then know every write of the key that was
+ * acknowledged under that set. */
+gboolean qfs_view_set_is_covered(const QfsViewSet *set, guint64 hash, QfsNodeSet seen);
+/* Returns the nodes that are in `state`. */
+QfsNodeSet qfs_peers_in(const QfsCoordinator *c, QfsPeerState state);
+/* Returns the nodes that answer messages, whether in sync or not. */
+QfsNodeSet qfs_peers_alive(const QfsCoordinator *c);
+/* Returns the nodes that answer messages and do not need a rebuild. */
+QfsNodeSet qfs_peers_intact(const QfsCoordinator *c);
+/* Returns TRUE if the store is serving and has a quorum, and no recovery or membership change is
+ * in progress. */
+gboolean qfs_can_write(const QfsCoordinator *c);
+/* Returns the replicas of the key with this hash within the current in-sync set. */
+QfsNodeSet qfs_replica_set(const QfsCoordinator *c, guint64 hash);
+/* Returns TRUE if the key with this hash is unavailable because missing nodes may have a newer
+ * version of it. */
+gboolean qfs_is_blocked(const QfsCoordinator *c, guint64 hash);
+/* Returns the missing nodes that may have acknowledged versions that recovery has not seen. */
+QfsNodeSet qfs_view_blocking_nodes(const QfsCoordinator *c);
+/* Returns entry `i` of the list of in-sync sets whose writes may not be durable yet. If the list
+ * overflowed, the overflow entry is returned as the set of all nodes. */
+QfsViewSet qfs_view_non_durable_set(const QfsCoordinator *c, guint i);
+/* Returns TRUE if a recovery that has read only the nodes in `seen` may have missed a version
+ * acknowledged under the in-sync set c->view.non_durable[i]. `hash` selects one key, and NULL
+ * means any key. Versions that only the nodes in `evicted` had are ignored. */
+gboolean qfs_view_set_hides(const QfsCoordinator *c, guint i, const guint64 *hash, QfsNodeSet seen,
+                            QfsNodeSet evicted);
+/* Records in `view` that any write quorum of nodes may have versions that no other node has. The
+ * entry stays until all writes are durable. */
+void qfs_view_add_all(QfsView *view);
+/* Records in the current cluster view that any write quorum of nodes may have versions that no
+ * other node has (qfs_view_add_all). */
+void qfs_view_suspect_all(QfsCoordinator *c);
+/* Ignores further replies to the view that is being proposed. */
+void qfs_view_abandon_proposal(QfsCoordinator *c);
+
+/* The state in c->proposal. Code in other folders only reads it. */
+typedef struct {
+  QfsView view;
+  guint64 id, ceiling, numbers;
+  QfsNodeSet sent, promised, acked;
+  /* Nodes whose replicas are usable. These nodes store the proposed epoch as the generation
+     * number of their replica. */
+  QfsNodeSet usable;
+} QfsProposal;
+
+/* The state in c->phase. Code in other folders only reads it. */
+typedef struct {
+  gboolean is_known; /* TRUE if this history of in-sync sets is complete. */
+  /* The rows that recovery copied to the nodes of sets[0] have sequence numbers above this
+     * value. */
+  guint64 found_after;
+  guint n_sets;
+  struct {
+    QfsViewSet set;
+    /* Operations with a sequence number above this value were sent while this set of in-sync
+       * nodes, or a later set, was in effect. */
+    guint64 after;
+  } sets[QFS_VIEW_SETS_MAX];
+} QfsPhase;
+
+/* Returns the nodes that can each serve a read of the key with this hash on their own. These are
+ * the key's usual replicas that are in sync. A node that only substitutes for an unavailable
+ * replica does not qualify, because it lacks older writes. */
+QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash);

@@ -1,0 +1,5 @@
+cluster_sources += files(
+  'hedged_reads.c',
+  'read_chunks.c',
+  'read_record.c',
+)

@@ -1,0 +1,29 @@
+/* rebalance.h - copies keys to their future replicas.
+ *
+ * The placement of keys changes only after the copies are durable. One rebalance runs at a time,
+ * and one that fails is started again later. All functions run inside a coordinator event and never
+ * block.
+ */
+#pragma once
+
+#include "cluster/embedded/core/types.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+
+/* Starts, continues or stops a rebalance, depending on which nodes are in sync and on any
+ * requested resize. */
+void qfs_rebalance_consider(QfsCoordinator *c);
+/* Ends the rebalance in progress, if any. Rows that were already copied stay in place. */
+void qfs_rebalance_stop(QfsCoordinator *c);
+/* Returns TRUE if the rebalance has copied all rows durably, so that the store may switch to the
+ * placement that is returned in *out_target. */
+gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target);
+/* Returns the estimated progress of the rebalance in percent, from 0 to 99. */
+guint qfs_rebalance_progress(const QfsCoordinator *c);
+
+/* The state in c->rebalance. Code in other folders only reads it. */
+typedef struct {
+  QfsRebalance *run;
+  QfsMoveTarget target; /* The target of `run`. */
+  gint64 at_us;         /* Earliest time at which a rebalance may start again after a failure. */
+} QfsRebalanceState;

@@ -1,0 +1,114 @@
+/* resize.c - changes the number of nodes (N) or of replicas per key (K).
+ *
+ * Each step ends with a view that a majority stores, so a restart at any time continues from the
+ * last completed step:
+ * - To add nodes, the new nodes first store the current view, and then a view with the larger N
+ *   is proposed. The new nodes start as unusable and join like any node that is rebuilt
+ *   (catchup.c).
+ * - To change K or remove nodes, a rebalance copies all data to its future replicas, and then a
+ *   view switches to the new placement.
+ * - Nodes numbered above N no longer vote, but recovery still reads them for writes that were
+ *   not durable when the view switched. Once those writes are durable, the nodes are marked
+ *   unusable. They are stopped and their replicas deleted when a later view, which no longer
+ *   needs the previous majority, is durable.
+ *
+ * A view with a different N must be stored by a majority of both the previous and the new nodes
+ * (QfsView.previous_nodes). Until a later view is durable, a start that finds this view also needs
+ * both majorities. Otherwise two runs, one with each N, could diverge.
+ */
+#include "cluster/embedded/core/core.h"
+#include "storage/mutation.h"
+
+/* ---- The requested size ---- */
+
+gboolean qfs_resize_is_over(const QfsCoordinator *c) {
+  return c->resize.nodes == 0 || (!qfs_resize_is_wanted(c) && c->n_peers == qfs_view_nodes(c));
+}
+
+char *qfs_resize_reason(const QfsCoordinator *c) {
+  QfsMoveTarget target;
+  if (!qfs_resize_is_wanted(c) || c->rebalance.run != NULL)
+    return NULL;
+  if (!c->quorum || c->blocked)
+    return g_strdup("a quorum");
+  QfsNodeSet unavailable = qfs_set_all(MIN(c->resize.nodes, c->n_peers)) & ~c->view.in_sync;
+  if (unavailable != 0 && (c->resize.nodes > qfs_view_nodes(c) || !qfs_resize_target(c, &target)))
+    return g_strdup_printf("node %u", (guint)__builtin_ctzll(unavailable) + 1);
+  return NULL;
+}
+
+/* ---- Starting and removing nodes ---- */
+
+static void add_peers(QfsCoordinator *c, guint n) {
+  while (c->n_peers < n) {
+    QfsPeer *peer = &c->peer[++c->n_peers];
+    peer->wanted = TRUE;
+    if (peer->state == PEER_CLOSED && !peer->stopping)
+      qfs_peer_start(c, peer);
+  }
+}
+
+/* Stops and deletes the surplus nodes that the cluster view marks as unusable. Nothing is
+ * deleted while the newest view still needs a majority of the nodes from before the resize,
+ * because a restart could then not reach that majority. */
+static void retire_peers(QfsCoordinator *c) {
+  if (!c->view_stable || c->recovery != NULL || c->closing ||
+      (c->view.previous_nodes != 0 && !MUTATION(departing_nodes_removed_early)))
+    return;
+  /* A departing node may have the last good copy of a row that is being repaired. */
+  if (!g_queue_is_empty(&c->repair.queue))
+    return;
+  for (guint i = c->n_peers; i > qfs_resize_needed_nodes(c); i--) {
+    QfsPeer *peer = &c->peer[i];
+    if (c->view.left_mark[i - 1] != QFS_MARK_UNUSABLE)
+      return; /* Wait for the next cluster view, which marks the surplus node as unusable. */
+    if (!peer->retired) {
+      peer->retired = TRUE;
+      peer->wanted = FALSE;
+      peer->retry_at_us = 0;
+      g_clear_pointer(&peer->reason, g_free);
+      if (peer->state != PEER_CLOSED)
+        qfs_peer_lost(c, peer, PEER_CLOSED);
+      peer->stopping = TRUE;
+      peer->incarnation = peer->process = ++c->next_incarnation;
+      c->env->node_remove(c->env, i, peer->process);
+    }
+    if (peer->stopping || peer->process != 0)
+      return;
+    c->n_peers--;
+    peer->retired = FALSE;
+    qfs_view_update_blocked(c); /* A removed node can no longer make any key unavailable. */
+    c->view_dirty = TRUE;
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u has left the store, and its replica was deleted", i);
+  }
+}
+
+static void report_resized(QfsCoordinator *c) {
+  if (!qfs_resize_is_over(c) || c->resize.is_reported)
+    return;
+  c->resize.is_reported = TRUE;
+  if (c->config.resized != NULL)
+    c->config.resized(c->config.resized_data);
+}
+
+void qfs_resize_consider(QfsCoordinator *c) {
+  if (!c->serving || c->resize.nodes == 0)
+    return;
+  if (c->resize.nodes > c->n_peers && !c->closing)
+    add_peers(c, c->resize.nodes);
+  retire_peers(c);
+  report_resized(c);
+}
+
+void qfs_resize_request(QfsCoordinator *c, guint nodes, guint replicas) {
+  g_assert(nodes >= 1 && nodes <= QFS_NODES_MAX && replicas >= 1 && replicas <= nodes);
+  g_assert(c->serving);
+  c->resize.nodes = nodes;
+  c->resize.replicas = replicas;
+  c->resize.is_reported = FALSE;
+  c->view_dirty = TRUE;
+  if (qfs_resize_is_wanted(c))
+    qfs_log(c, G_LOG_LEVEL_MESSAGE,
+            "resizing the store to %u nodes and %u replicas (from %u nodes and %u replicas)", nodes,
+            replicas, qfs_view_nodes(c), qfs_replicas(c));
+}

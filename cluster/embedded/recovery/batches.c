@@ -1,0 +1,422 @@
+/* batches.c - decides during recovery which atomic batches are rolled forward and which rows are
+ * discarded.
+ *
+ * A batch is a transaction on several keys, and its intent is the stored decision with all of
+ * the batch's records. Intents are collected from all scanned nodes. If an in-sync node has part
+ * of a batch, the batch has been completed or is completed now. For rows on other nodes, the
+ * intents decide whether the rows are kept. See also recovery.c.
+ */
+#include "cluster/embedded/history/snapshot_record.h"
+#include "cluster/embedded/membership/partial_starts.h"
+#include "cluster/embedded/recovery/degraded_start.h"
+#include "cluster/embedded/recovery/recovery_private.h"
+#include "storage/mutation.h"
+#include "storage/record/hash.h"
+
+#include <string.h>
+
+static gint by_id(gconstpointer a, gconstpointer b) {
+  guint64 x = *(const guint64 *)a, y = *(const guint64 *)b;
+  return x < y ? -1 : x > y;
+}
+
+/* Returns TRUE if the record was written by this transaction itself. Other records in the
+ * transaction's intent were carried over from an earlier transaction (atomic_batch.c), whose own
+ * intent decides their fate. */
+static gboolean is_own(const QfsFoundIntent *found, const QfsRecord *record) {
+  return record->seq == found->id;
+}
+
+static void non_member_row_free(gpointer data) {
+  qfs_record_unref(((QfsNonMemberRow *)data)->record);
+  g_free(data);
+}
+
+static void found_intent_free(gpointer data) {
+  QfsFoundIntent *found = data;
+  g_ptr_array_unref(found->records);
+  g_free(found);
+}
+
+void qfs_recovery_init_batches(QfsRecovery *r) {
+  r->non_member_rows =
+      g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
+  r->intents = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, found_intent_free);
+}
+
+/* ---- Deciding which rows and transactions to keep ---- */
+
+/* If an earlier recovery discarded this row, returns the first sequence number issued after that
+ * recovery. Otherwise returns 0. A discarded write must not come back, because a catch-up may
+ * have undone part of it, and later writes may rely on its absence. */
+static guint64 row_discarded_since(const QfsCoordinator *c, guint node, const QfsRecord *record) {
+  const QfsRecovery *r = c->recovery;
+  if (r->is_degraded && (record->seq <= qfs_degraded_start_durable_at(c, node) ||
+                         MUTATION(discarded_write_revived_by_degraded_start)))
+    return 0;
+  if (record->seq < r->discard_below && !MUTATION(discarded_write_revived_by_recovery))
+    return r->discard_below;
+  return qfs_partial_start_discards(c, record->seq, qfs_key_hash(record->key));
+}
+
+void qfs_recovery_note_non_member_row(QfsCoordinator *c, guint node, QfsRecord *record) {
+  QfsRecovery *r = c->recovery;
+  GPtrArray *rows = g_hash_table_lookup(r->non_member_rows, record->key);
+  if (rows == NULL) {
+    rows = g_ptr_array_new_with_free_func(non_member_row_free);
+    g_hash_table_insert(r->non_member_rows, g_strdup(record->key), rows);
+  }
+  QfsNonMemberRow *foreign = g_new(QfsNonMemberRow, 1);
+  *foreign = (QfsNonMemberRow){node, qfs_record_ref(record), row_discarded_since(c, node, record)};
+  g_ptr_array_add(rows, foreign);
+}
+
+/* Returns the first sequence number of the earliest run of the daemon that is known to have
+ * decided this transaction's outcome, or 0 if there is no such run. If a run found all
+ * acknowledged writes of one of the transaction's keys without finding the transaction, then the
+ * transaction was never acknowledged. */
+static guint64 discarded_since(const QfsCoordinator *c, const QfsFoundIntent *found) {
+  guint64 since = 0;
+  if (found->id < c->recovery->discard_below)
+    return c->recovery->discard_below;
+  for (guint i = 0; i < found->records->len; i++) {
+    const QfsRecord *record = found->records->pdata[i];
+    guint64 passed = is_own(found, record)
+                         ? qfs_partial_start_discards(c, found->id, qfs_key_hash(record->key))
+                         : 0;
+    if (MUTATION(partial_start_transaction_applied_late))
+      passed = 0;
+    if (passed != 0 && (since == 0 || passed < since))
+      since = passed;
+  }
+  return since;
+}
+
+static gboolean is_seen_without(QfsCoordinator *c, const QfsFoundIntent *found) {
+  for (guint i = 0; i < found->records->len; i++) {
+    const QfsRecord *record = found->records->pdata[i];
+    guint64 hash = qfs_key_hash(record->key);
+    for (guint j = 0; is_own(found, record) && j < c->view.n_non_durable_sets; j++) {
+      QfsViewSet set = qfs_view_non_durable_set(c, j);
+      if (!qfs_view_set_is_covered(&set, hash, c->recovery->scanned & ~found->at))
+        return FALSE;
+    }
+  }
+  return TRUE;
+}
+
+/* Returns TRUE if the transaction must not be rolled forward. There are two cases:
+ * - The cluster view records that an earlier run of the daemon decided the outcome before it
+ *   served requests (discard_below, partial_starts.c). If the transaction was carried out, it is
+ *   already on stable storage on all replicas. This applies even if an in-sync node has the
+ *   intent (the transaction's stored decision), because a degraded start may have made that node
+ *   a member for lack of a better one.
+ * - No in-sync node has the intent, and the scanned nodes without the intent include enough
+ *   replicas of all its keys. An earlier recovery then saw that the transaction never reached
+ *   its quorum, and ignored it. The keys may have changed independently since, so rolling
+ *   forward now could change only some of them.
+ *
+ * The sequence numbers of rows cannot show whether an earlier run decided the outcome, because a
+ * recovery also renumbers the rows of blocked keys.
+ */
+static gboolean is_abandoned(QfsCoordinator *c, const QfsFoundIntent *found) {
+  QfsRecovery *r = c->recovery;
+  gboolean is_discarded = found->discarded_since != 0 && !MUTATION(aborted_intent_applied);
+  if ((found->at & r->members) != 0 && MUTATION(straggler_intent_applied))
+    is_discarded = FALSE;
+  if (is_discarded)
+    return TRUE;
+  if ((found->at & r->members) != 0)
+    return FALSE;
+  return found->seen_without;
+}
+
+/* Returns TRUE if a row on an out-of-sync node is `record` of the abandoned transaction `found`,
+ * or a later version built on that record. Such a row is discarded, because it is only part of a
+ * transaction. If a later version was acknowledged, other nodes have it too. A transaction that
+ * reached in-sync nodes has already been completed. */
+static gboolean is_of(const QfsNonMemberRow *foreign, const QfsFoundIntent *found,
+                      const QfsRecord *record) {
+  if (!is_own(found, record) || strcmp(foreign->record->key, record->key) != 0)
+    return FALSE;
+  const int order = qfs_record_compare(foreign->record, record);
+  return order == 0 || (order > 0 && found->seen_without && qfs_set_has(found->at, foreign->node));
+}
+
+/* Returns TRUE if the row must be discarded with one of the abandoned transactions. Rows written
+ * after the recovery that aborted a transaction are not discarded with it. */
+static gboolean is_of_abandoned(const QfsNonMemberRow *foreign, GPtrArray *abandoned) {
+  for (guint i = 0; i < abandoned->len; i++) {
+    const QfsFoundIntent *found = abandoned->pdata[i];
+    if (found->discarded_since != 0 && foreign->record->seq >= found->discarded_since &&
+        !MUTATION(rows_after_abort_discarded))
+      continue;
+    for (guint j = 0; j < found->records->len; j++)
+      if (is_of(foreign, found, found->records->pdata[j]))
+        return TRUE;
+  }
+  return FALSE;
+}
+
+/* Returns TRUE if a discarded row among `rows`, which all have the same key, could be the key's
+ * last surviving copy. This can happen only in a recovery that uses out-of-sync nodes (rule U3
+ * in degraded_start.c). */
+static gboolean are_discarded_needed(const QfsRecovery *r, const GPtrArray *rows,
+                                     GPtrArray *abandoned) {
+  const QfsNonMemberRow *first = rows->pdata[0];
+  /* Never revive a discarded automatic snapshot. Its historical versions have been collected in
+   * the meantime, so its files would appear to be missing. */
+  if (qfs_record_is_automatic_snapshot(first->record) && !MUTATION(discarded_snapshot_revived))
+    return FALSE;
+  const QfsRecord *at_members = g_hash_table_lookup(r->records, first->record->key);
+  guint64 latest = at_members != NULL ? at_members->seq : 0, discarded_since = 0;
+  QfsNodeSet discarded_at = 0;
+  for (guint i = 0; i < rows->len; i++) {
+    const QfsNonMemberRow *foreign = rows->pdata[i];
+    if (!is_of_abandoned(foreign, abandoned))
+      latest = MAX(latest, foreign->record->seq);
+    discarded_since = MAX(discarded_since, foreign->discarded_since);
+    discarded_at |= foreign->discarded_since != 0 ? QFS_NODE_BIT(foreign->node) : 0;
+  }
+  return r->discarded_needed > 0 && qfs_set_size(discarded_at) >= r->discarded_needed &&
+         (latest < discarded_since || MUTATION(discarded_write_revived_despite_later_row));
+}
+
+/* Returns TRUE if one of `rows` may have replaced a version that the recovery has not found. That
+ * is impossible if the row has been superseded, or if a regular replica of the key is in sync. */
+static gboolean may_hide_version(const QfsCoordinator *c, const GPtrArray *rows) {
+  const QfsRecovery *r = c->recovery;
+  const char *key = ((const QfsNonMemberRow *)rows->pdata[0])->record->key;
+  const QfsNodeSet replicas =
+      qfs_placement_replica_set(qfs_key_hash(key), c->view.base, qfs_replicas(c));
+  if ((replicas & r->members) != 0 && !MUTATION(discarded_write_revived_despite_replica))
+    return FALSE;
+  for (guint i = 0; i < rows->len; i++) {
+    const QfsNonMemberRow *foreign = rows->pdata[i];
+    if (qfs_record_compare(foreign->record, g_hash_table_lookup(r->records, key)) > 0)
+      return TRUE;
+  }
+  return FALSE;
+}
+
+/* Returns FALSE if the valid version of some key may exist only on missing nodes. */
+static gboolean take_non_member_rows(QfsCoordinator *c, GPtrArray *abandoned) {
+  QfsRecovery *r = c->recovery;
+  GHashTableIter iter;
+  gpointer value;
+  g_hash_table_iter_init(&iter, r->non_member_rows);
+  /* The order does not matter, because the newest version of each key wins. */
+  while (g_hash_table_iter_next(&iter, NULL, &value)) {
+    const GPtrArray *rows = value;
+    const gboolean may_be_last = are_discarded_needed(r, rows, abandoned);
+    const gboolean keep_discarded = may_be_last && r->lacks == 0;
+    for (guint i = 0; i < rows->len; i++) {
+      const QfsNonMemberRow *foreign = rows->pdata[i];
+      if ((foreign->discarded_since == 0 || keep_discarded) &&
+          (!is_of_abandoned(foreign, abandoned) || MUTATION(aborted_transaction_half_applied)))
+        qfs_recovery_take_record(r, foreign->record);
+    }
+    if (may_be_last && !keep_discarded && may_hide_version(c, rows))
+      return FALSE;
+  }
+  return TRUE;
+}
+
+/* State for comparing a record from a transaction's intent (its stored decision) with the key's
+ * stored version. The transaction may have completed long ago, and the key may have a newer
+ * durable version, which recovery's scans do not show. Rolling the record forward would then
+ * give an old version a new sequence number. */
+
+typedef struct {
+  QfsRecoveryStep step; /* Identifies the recovery attempt. Must be the first field. */
+  QfsRecord *record;
+  QfsNodeSet others; /* The nodes to ask if this node's row is corrupt. */
+} IntentCheck;
+
+static void compare_at(QfsCoordinator *c, QfsRecord *record, QfsNodeSet nodes);
+
+static void intent_compared(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  g_autofree IntentCheck *check = data;
+  g_autoptr(QfsRecord) record = check->record;
+  if (qfs_recovery_reply_ok(c, peer, reply, &check->step)) {
+    QfsRecord *stored =
+        reply->records != NULL && reply->records->len > 0 ? reply->records->pdata[0] : NULL;
+    if (qfs_record_compare(record, stored) > 0)
+      qfs_recovery_take_record(c->recovery, record);
+  } else if (reply == NULL || reply->bad == NULL || !qfs_recovery_is_current(c, &check->step) ||
+             MUTATION(corrupt_row_stops_recovery)) {
+    return;
+  } else if (check->others != 0) {
+    compare_at(c, record, check->others);
+  } else if (reply->bad->placeholder != NULL && reply->bad->placeholder->seq <= record->seq) {
+    /* Every row is corrupt, but this one is older than the transaction. A later row is left to the
+     * repair, because it may be a newer version. */
+    qfs_recovery_take_record(c->recovery, record);
+  }
+  if (--c->recovery->left == 0)
+    qfs_recovery_everything_found(c);
+}
+
+static void compare_at(QfsCoordinator *c, QfsRecord *record, QfsNodeSet nodes) {
+  const guint node = qfs_pick(c, qfs_key_hash(record->key), nodes);
+  IntentCheck *check = g_new0(IntentCheck, 1);
+  check->step.generation = c->recovery->generation;
+  check->record = qfs_record_ref(record);
+  check->others = nodes & ~QFS_NODE_BIT(node);
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_READ, node);
+  message->key = g_strdup(record->key);
+  c->recovery->left++;
+  qfs_rpc_send(c, &c->peer[node], message, intent_compared, check);
+}
+
+static void compare_intent(QfsCoordinator *c, QfsRecord *record) {
+  const QfsNodeSet replicas =
+      qfs_placement_replica_set(qfs_key_hash(record->key), c->view.base, qfs_replicas(c)) &
+      c->recovery->members;
+  if (replicas == 0 || MUTATION(recovery_applies_superseded_intents))
+    qfs_recovery_take_record(c->recovery, record);
+  else
+    compare_at(c, record, replicas);
+}
+
+static void scan_finished(QfsCoordinator *c) {
+  QfsRecovery *r = c->recovery;
+  if (--r->left > 0)
+    return;
+  g_autoptr(GList) ids = g_list_sort(g_hash_table_get_keys(r->intents), by_id);
+  g_autoptr(GPtrArray) abandoned = g_ptr_array_new();
+  for (GList *link = ids; link != NULL; link = link->next) {
+    QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
+    found->discarded_since = discarded_since(c, found);
+    found->seen_without = is_seen_without(c, found);
+    found->abandoned = is_abandoned(c, found) && !MUTATION(recovery_applies_aborted_intents);
+    if (found->abandoned)
+      g_ptr_array_add(abandoned, found);
+  }
+  if (!take_non_member_rows(c, abandoned)) {
+    c->degraded_start_lacked = r->lacks;
+    qfs_recovery_abort(c);
+    return;
+  }
+  for (GList *link = ids; link != NULL; link = link->next) {
+    const QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
+    for (guint i = 0;
+         !found->abandoned && i < found->records->len && !MUTATION(recovery_ignores_intents); i++)
+      compare_intent(c, found->records->pdata[i]);
+  }
+  if (r->left == 0)
+    qfs_recovery_everything_found(c);
+}
+
+static void intents_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  g_autofree QfsRecoveryStep *step = data;
+  if (!qfs_recovery_reply_ok(c, peer, reply, step))
+    return;
+  for (guint i = 0; reply->intents.stored != NULL && i < reply->intents.stored->len; i++) {
+    QfsIntent *intent = reply->intents.stored->pdata[i];
+    QfsFoundIntent *found = g_hash_table_lookup(c->recovery->intents, &intent->id);
+    if (found == NULL) {
+      found = g_new0(QfsFoundIntent, 1);
+      found->id = intent->id;
+      found->records = g_ptr_array_ref(intent->records);
+      g_hash_table_insert(c->recovery->intents, &found->id, found);
+    }
+    found->at |= QFS_NODE_BIT(peer->index);
+  }
+  scan_finished(c);
+}
+
+void qfs_recovery_scan_intents(QfsCoordinator *c, QfsPeer *peer) {
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_INTENTS, peer->index);
+  qfs_rpc_send(c, peer, message, intents_reply, qfs_recovery_step(c->recovery, peer->index));
+}
+
+/* ---- Copying transaction intents to all in-sync nodes before rolling them forward ---- */
+
+typedef struct {
+  QfsRecoveryStep step; /* Identifies the recovery attempt. Must be the first field. */
+  QfsFoundIntent *found;
+  guint node;
+} Spread;
+
+static void intent_spread(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  g_autofree Spread *spread = data;
+  if (!qfs_recovery_reply_ok(c, peer, reply, &spread->step))
+    return;
+  spread->found->at |= QFS_NODE_BIT(spread->node);
+  if (--c->recovery->left == 0)
+    qfs_recovery_write_more(c);
+}
+
+/* If this recovery is interrupted while it rolls a transaction forward, the next recovery may
+ * reach different nodes. Those nodes must have the transaction's intent (its stored decision),
+ * or half of the transaction would be mistaken for the whole. */
+void qfs_recovery_spread_intents(QfsCoordinator *c) {
+  QfsRecovery *r = c->recovery;
+  g_autoptr(GList) ids = g_list_sort(g_hash_table_get_keys(r->intents), by_id);
+  /* This extra count lasts until all requests are sent, because replies may arrive immediately. */
+  r->left = 1;
+  for (GList *link = ids; link != NULL; link = link->next) {
+    QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
+    QfsNodeSet lack = found->abandoned ? 0 : r->members & ~found->at;
+    if (MUTATION(recovery_does_not_replicate_intent))
+      lack = 0;
+    for (; lack != 0; lack &= lack - 1) {
+      QfsPeer *peer = &c->peer[__builtin_ctzll(lack) + 1];
+      Spread *spread = g_new0(Spread, 1);
+      spread->step.generation = r->generation;
+      spread->found = found;
+      spread->node = peer->index;
+      QfsMessage *message = qfs_message_new(QFS_MESSAGE_INTENT, peer->index);
+      message->durable = TRUE;
+      message->intent.id = found->id;
+      message->records = g_ptr_array_ref(found->records);
+      r->left++;
+      qfs_rpc_send(c, peer, message, intent_spread, spread);
+    }
+  }
+  if (--r->left == 0)
+    qfs_recovery_write_more(c);
+}
+
+/* ---- Removing the intents of recovered transactions ---- */
+
+static void intent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  g_autofree QfsRecoveryStep *step = data;
+  if (qfs_recovery_reply_ok(c, peer, reply, step) && --c->recovery->left == 0)
+    qfs_recovery_end(c);
+}
+
+/* Returns the nodes from which a transaction's intent (its stored decision) is removed now. An
+ * abandoned transaction keeps its intent on out-of-sync nodes until a catch-up has undone its
+ * rows there (catchup.c), or until its sequence number is below discard_below. Without the
+ * intent, the next recovery would mistake those rows for ordinary writes. */
+static QfsNodeSet leaves_from(const QfsCoordinator *c, const QfsFoundIntent *found) {
+  const QfsRecovery *r = c->recovery;
+  QfsNodeSet nodes = r->scanned & qfs_peers_alive(c);
+  if (MUTATION(aborted_intent_removed_before_undo))
+    return nodes;
+  return found->abandoned && found->id >= c->view.discard_below ? nodes & r->members : nodes;
+}
+
+/* All replicas now have the records of the recovered transactions, so their intents (stored
+ * decisions) are removed before any new request is served. */
+void qfs_recovery_remove_intents(QfsCoordinator *c) {
+  QfsRecovery *r = c->recovery;
+  g_autoptr(GList) ids = g_list_sort(g_hash_table_get_keys(r->intents), by_id);
+  r->removing_intents = TRUE;
+  r->left = 1;
+  for (GList *link = ids; link != NULL; link = link->next) {
+    const QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
+    for (QfsNodeSet rest = leaves_from(c, found); rest != 0; rest &= rest - 1) {
+      QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+      QfsMessage *message = qfs_message_new(QFS_MESSAGE_COMMIT, peer->index);
+      message->intent.id = found->id;
+      message->records = qfs_records_new();
+      r->left++;
+      qfs_rpc_send(c, peer, message, intent_removed, qfs_recovery_step(r, peer->index));
+    }
+  }
+  if (--r->left == 0)
+    qfs_recovery_end(c);
+}

@@ -1,0 +1,896 @@
+/* catchup.c - brings a returning node back into sync by copying the versions that it missed.
+ *
+ * As soon as the node is JOINING, it also receives every new write that belongs on it. The
+ * catch-up then handles the sequence numbers above the mark at which the node left, in three
+ * steps:
+ * 1. Divergent rows, which are newer on this node than on the others, are removed key by key.
+ *    Such a row was never acknowledged: recovery scanned enough replicas without finding it, or
+ *    ran again with this node while keys were blocked. Writes of the current run are completed
+ *    on other nodes anyway. The chunks of removed rows become orphans
+ *    (cluster/embedded/gc/chunk_gc.c). After a degraded start, no replica of a key may be in sync.
+ *    A discarded row is then compared with the replicas that are catching up too.
+ * 2. The chunks and records that belong on the node are copied from the trusted nodes. A corrupt
+ *    row is copied as a placeholder, which a good copy from another node replaces.
+ * 3. The node flushes everything to stable storage, and a view that includes it in the in-sync
+ *    set is proposed.
+ *
+ * A node that must be rebuilt is wiped first and starts from mark 0. The cost is proportional to
+ * the data that the node missed or, for a rebuild, to all of its data.
+ */
+#include "cluster/embedded/recovery/catchup.h"
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/history/snapshot_record.h"
+#include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/partial_starts.h"
+#include "cluster/embedded/recovery/degraded_start.h"
+#include "cluster/embedded/recovery/progress.h"
+#include "cluster/embedded/replication/deferred_copies.h"
+#include "cluster/embedded/replication/prerequisites.h"
+#include "storage/mutation.h"
+
+#define RECORDS_LIMIT 256
+#define CHUNKS_LIMIT 16
+/* Delay before a key is fetched again after its replicas did not respond or were corrupt. */
+#define SILENT_PAUSE_US (50 * 1000)
+
+typedef enum {
+  STAGE_WIPE,
+  STAGE_INTENTS,
+  STAGE_DIVERGENT,
+  STAGE_REMOVE_INTENTS,
+  STAGE_CHUNKS,
+  STAGE_RECORDS,
+  STAGE_SYNC,
+  STAGE_READY
+} Stage;
+
+/* The search for the valid version of a key that has no in-sync replica. */
+typedef struct {
+  QfsNodeSet pending;   /* Nodes that have not replied yet. */
+  QfsNodeSet failed;    /* Nodes that were lost or could not read the row. */
+  gboolean has_witness; /* Some node has shown the valid version, or that there is none. */
+  QfsRecord *newest;    /* The newest valid row so far, or NULL. */
+} Inquiry;
+
+struct QfsCatchup {
+  guint64 id;
+  guint node;
+  Stage stage;
+  guint64 from, until; /* Range of sequence numbers to copy. */
+  /* The sequence number up to which all writes were durable when the node began to join. All
+   * writes that the node has received since then have greater sequence numbers. */
+  guint64 durable_at_join;
+  /* TRUE if all rows must be copied, because the node may also lack rows written before it fell
+   * out of sync. */
+  gboolean everything;
+  /* The nodes that were in sync when this node joined. Each of them is scanned for chunks and
+   * then for records to copy. */
+  QfsNodeSet all;
+  QfsNodeSet sources; /* Source nodes that still have to be scanned in the current stage. */
+  guint source;
+  QfsScanCursor at;
+  gboolean more;
+  /* The page of the returning node's records that is being checked for divergent rows (versions
+   * that were never acknowledged). */
+  GPtrArray *divergent_rows;
+  guint next_divergent;
+  /* TRUE while the check for unacknowledged rows is paused. The check waits for chunks or a
+   * transaction intent in flight, or for a replica to respond. */
+  gboolean pauses;
+  Inquiry inquiry;
+  /* Unavailable replicas that may have the version which the current divergent row replaced. */
+  QfsNodeSet awaited;
+  /* Records that are copied only after the node has the writes that they depend on
+   * (deferred_copies.c). */
+  GPtrArray *deferred;
+  gboolean copying; /* Rows have been sent to the node, and its reply is outstanding. */
+  /* IDs of the finished transactions whose intents are still on the node and must be removed. */
+  GArray *intents;
+  guint intents_left;
+  /* The sequence number up to which the node was last asked to record that its data is durable. */
+  guint64 mark;
+  guint64 sent;
+  QfsProgress progress; /* Progress of the copying stages. */
+};
+
+typedef struct {
+  guint64 id;
+  guint node;
+} Ticket;
+
+static Ticket *ticket_new(QfsCatchup *u) {
+  Ticket *ticket = g_new(Ticket, 1);
+  ticket->id = u->id;
+  ticket->node = u->node;
+  return ticket;
+}
+
+/* Returns the catch-up that a callback belongs to, or NULL if that catch-up has ended. Frees the
+ * ticket. */
+static QfsCatchup *ticket_use(QfsCoordinator *c, gpointer data) {
+  g_autofree Ticket *ticket = data;
+  QfsCatchup *u = c->peer[ticket->node].catchup;
+  return u != NULL && u->id == ticket->id ? u : NULL;
+}
+
+static void catchup_restart(QfsCoordinator *c, QfsCatchup *u);
+
+/* Returns TRUE if the reply is usable. Otherwise the catch-up has been restarted, or has ended
+ * because its node was lost. */
+static gboolean catchup_accepts(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer,
+                                QfsMessage *reply) {
+  guint node = u->node;
+  if (qfs_peer_require_reply_ok(c, peer, reply)) {
+    qfs_repair_bad_rows(c, peer, reply);
+    return c->peer[node].catchup == u;
+  }
+  if (c->peer[node].catchup == u)
+    catchup_restart(c, u);
+  return FALSE;
+}
+
+static void catchup_step(QfsCoordinator *c, QfsCatchup *u);
+static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted);
+static void check_next_divergent(QfsCoordinator *c, QfsCatchup *u);
+static void copied(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
+
+void qfs_catchup_stop(QfsCoordinator *c, QfsPeer *peer) {
+  QfsCatchup *u = peer->catchup;
+  if (u == NULL)
+    return;
+  peer->catchup = NULL;
+  qfs_rpc_fence_to_epoch(peer, copied);
+  qfs_scan_cursor_reset(&u->at, 0);
+  g_clear_pointer(&u->divergent_rows, g_ptr_array_unref);
+  qfs_record_unref(u->inquiry.newest);
+  g_ptr_array_unref(u->deferred);
+  g_array_unref(u->intents);
+  g_free(u);
+}
+
+/* Aborts a catch-up that cannot continue, for example because a source node was lost. The node
+ * returns to the state KNOWN, from which a new catch-up starts. */
+static void catchup_restart(QfsCoordinator *c, QfsCatchup *u) {
+  QfsPeer *peer = &c->peer[u->node];
+  qfs_catchup_stop(c, peer);
+  if (peer->state == PEER_JOINING) {
+    peer->state = PEER_KNOWN;
+    c->joiner_lost = TRUE;
+  }
+  c->view_dirty = TRUE;
+}
+
+void qfs_catchup_restart_all(QfsCoordinator *c) {
+  for (guint i = 1; i <= c->n_peers; i++) {
+    QfsPeer *peer = &c->peer[i];
+    if (peer->catchup == NULL)
+      continue;
+    qfs_catchup_stop(c, peer);
+    if (peer->state == PEER_JOINING) {
+      peer->state = PEER_KNOWN;
+      c->joiner_lost = TRUE;
+    }
+  }
+}
+
+/* The node must have recorded that it has all durable writes. Otherwise its replica would look
+ * like an outdated copy at the next start. */
+gboolean qfs_catchup_ready(const QfsCoordinator *c, const QfsPeer *peer) {
+  return peer->catchup != NULL && peer->catchup->stage == STAGE_READY &&
+         peer->catchup->mark >= c->durable_mark;
+}
+
+guint qfs_catchup_progress(const QfsPeer *peer) {
+  const QfsCatchup *u = peer->catchup;
+  return u == NULL || u->stage < STAGE_CHUNKS ? 0
+         : u->stage > STAGE_RECORDS           ? 99
+                                              : qfs_progress_percent(&u->progress);
+}
+
+void qfs_catchup_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeStatus *out) {
+  const QfsCatchup *u = peer->catchup;
+  out->progress = qfs_catchup_progress(peer);
+  if (u == NULL || (u->stage != STAGE_CHUNKS && u->stage != STAGE_RECORDS))
+    return;
+  out->read = u->progress.read;
+  out->to_read = qfs_progress_all(&u->progress);
+  out->left_s = qfs_progress_left_s(&u->progress, c->env->now_us(c->env));
+}
+
+QfsNodeSet qfs_catchup_sources(const QfsCoordinator *c, const QfsPeer *peer) {
+  const QfsCatchup *u = peer->catchup;
+  if (u == NULL || u->stage < STAGE_CHUNKS)
+    return qfs_peers_in(c, PEER_TRUSTED);
+  if (u->stage == STAGE_CHUNKS)
+    return u->all;
+  return u->stage == STAGE_RECORDS ? u->sources | (u->source != 0 ? QFS_NODE_BIT(u->source) : 0)
+                                   : 0;
+}
+
+gboolean qfs_catchup_was_full(const QfsPeer *peer) {
+  return peer->catchup != NULL && peer->catchup->everything;
+}
+
+static gboolean should_hold(QfsCoordinator *c, QfsCatchup *u, guint64 hash) {
+  QfsNodeSet with = c->view.in_sync | QFS_NODE_BIT(u->node);
+  return qfs_set_has(qfs_placement_replica_set(hash, with, qfs_replicas(c)), u->node);
+}
+
+/* ---- Step 1: removing divergent rows, which were never acknowledged ---- */
+
+static void divergent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsCatchup *u = ticket_use(c, data);
+  if (u != NULL && catchup_accepts(c, u, peer, reply))
+    check_next_divergent(c, u);
+}
+
+/* Returns TRUE if the node was a regular replica of the key before it left. Otherwise the node
+ * has the row only as a substitute for another replica. It must then not be given an older
+ * version, because strays.c would never find and remove that version. The rows that
+ * belong on the node from now on are copied in any case. */
+static gboolean held_before(const QfsCoordinator *c, const QfsCatchup *u, guint64 hash) {
+  const QfsNodeSet with = c->view.base | QFS_NODE_BIT(u->node);
+  return qfs_set_has(qfs_placement_replica_set(hash, with, qfs_replicas(c)), u->node) ||
+         MUTATION(rollback_sent_to_stand_in);
+}
+
+/* Returns TRUE if a node that substituted for a replica must receive the version that it missed
+ * in the same step that removes its unacknowledged row, instead of later during copying. This is
+ * necessary when fewer nodes than a write quorum are in sync, as can happen after a degraded
+ * start. */
+static gboolean is_needed_for_quorum(const QfsCoordinator *c, const QfsCatchup *u,
+                                     const QfsRecord *record) {
+  return qfs_set_size(c->view.in_sync) < qfs_write_quorum(qfs_replicas(c)) &&
+         record->seq > u->from && !MUTATION(stand_in_leaves_quorum);
+}
+
+/* Returns TRUE if an in-sync node has the key, even if that node is not responding now. Waiting
+ * for that node costs nothing, because the catch-up could not finish without its replies anyway. */
+static gboolean is_at_others(const QfsCoordinator *c, const char *key) {
+  const guint64 hash = qfs_key_hash(key);
+  return qfs_readable(c, hash) != 0 && !qfs_is_blocked(c, hash);
+}
+
+/* Replaces the current divergent row by the valid version `record`, or removes it if `record` is
+ * NULL. A row that is not newer than the valid version is kept. */
+static void roll_back(QfsCoordinator *c, QfsCatchup *u, QfsRecord *record) {
+  QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent - 1];
+  QfsKey *key = qfs_key_find(c, divergent->key);
+  QfsRecord *newest = key != NULL && key->have_base ? key->newest : record;
+  if (qfs_record_compare(newest, divergent) >= 0) {
+    check_next_divergent(c, u);
+    return;
+  }
+  if (record != NULL && !held_before(c, u, qfs_key_hash(divergent->key)) &&
+      !is_needed_for_quorum(c, u, record))
+    record = NULL;
+  /* The replacement record must wait until the node has the writes that it depends on
+   * (prerequisites.c). Keep the node's unacknowledged row until then, so that the key is never
+   * missing from the node. */
+  if (record != NULL && qfs_set_has(qfs_prerequisites_missing(c, record), u->node) &&
+      !MUTATION(rollback_record_before_chunks)) {
+    u->next_divergent--;
+    u->pauses = TRUE;
+    qfs_deferred_copies_wait(c);
+    return;
+  }
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_REMOVE, u->node);
+  message->key = g_strdup(divergent->key);
+  message->records = qfs_records_new();
+  g_ptr_array_add(message->records, qfs_record_ref(divergent));
+  if (record != NULL)
+    g_ptr_array_add(message->records, qfs_record_ref(record));
+  qfs_rpc_send(c, &c->peer[u->node], message, divergent_removed, ticket_new(u));
+}
+
+/* Returns TRUE if a recovery has run without this row of `node`. The row is then valid only if the
+ * in-sync nodes have it too. */
+static gboolean is_discarded(const QfsCoordinator *c, guint node, const QfsRecord *row) {
+  return !qfs_set_has(c->view.in_sync, node) && row->seq > qfs_degraded_start_durable_at(c, node) &&
+         (row->seq < c->view.discard_below ||
+          qfs_partial_start_discards(c, row->seq, qfs_key_hash(row->key)) != 0);
+}
+
+static QfsNodeSet base_replicas(const QfsCoordinator *c, const char *key) {
+  return qfs_placement_replica_set(qfs_key_hash(key), c->view.base, qfs_replicas(c));
+}
+
+static void inquiry_decide(QfsCoordinator *c, QfsCatchup *u) {
+  const QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent - 1];
+  g_autoptr(QfsRecord) newest = g_steal_pointer(&u->inquiry.newest);
+  const QfsNodeSet away = base_replicas(c, divergent->key) & ~qfs_peers_alive(c) & ~qfs_evicted(c);
+  if ((u->inquiry.failed & ~qfs_peers_alive(c)) != 0) {
+    catchup_restart(c, u);
+  } else if ((u->inquiry.failed & c->view.in_sync) == 0 &&
+             (u->inquiry.has_witness || qfs_record_is_automatic_snapshot(divergent))) {
+    /* The record of an automatic snapshot replaces no older version, so it needs no witness. */
+    roll_back(c, u, newest);
+  } else if (away != 0 && !MUTATION(catchup_does_not_wait_for_witness)) {
+    u->awaited = away;
+    u->next_divergent--;
+    u->pauses = TRUE;
+  } else {
+    check_next_divergent(c, u); /* The row may be the only copy left. */
+  }
+}
+
+static void inquiry_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  const gboolean is_ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
+  QfsCatchup *u = ticket_use(c, data);
+  if (u == NULL)
+    return;
+  Inquiry *inquiry = &u->inquiry;
+  const QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent - 1];
+  QfsRecord *row =
+      is_ok && reply->records != NULL && reply->records->len > 0 ? reply->records->pdata[0] : NULL;
+  /* On a node that is not a replica, a row from before the degraded start may be a leftover. */
+  const gboolean is_recovered = row != NULL && row->seq > c->phase.found_after &&
+                                !MUTATION(catchup_ignores_recovered_version);
+  const gboolean is_valid = qfs_set_has(base_replicas(c, divergent->key), peer->index)
+                                ? row == NULL || !is_discarded(c, peer->index, row)
+                                : is_recovered;
+  if (!is_ok) {
+    inquiry->failed |= QFS_NODE_BIT(peer->index);
+  } else if (is_valid) {
+    inquiry->has_witness = TRUE;
+    if (qfs_record_compare(row, inquiry->newest) > 0) {
+      qfs_record_unref(inquiry->newest);
+      inquiry->newest = qfs_record_ref(row);
+    }
+  }
+  inquiry->pending &= ~QFS_NODE_BIT(peer->index);
+  if (inquiry->pending == 0)
+    inquiry_decide(c, u);
+}
+
+/* Looks for the valid version of a key that has a discarded row and no in-sync replica. The
+ * degraded start gave the trusted nodes every version that some replica has missed. Any earlier
+ * version is on each replica where no discarded row has replaced it. */
+static void inquire(QfsCoordinator *c, QfsCatchup *u, const char *key) {
+  const QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED),
+                   replicas = base_replicas(c, key) & qfs_peers_intact(c);
+  QfsNodeSet asked = trusted | QFS_NODE_BIT(u->node);
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (qfs_set_has(replicas, i) && few_suffice(c, i, trusted))
+      asked |= QFS_NODE_BIT(i);
+  u->inquiry = (Inquiry){.pending = asked};
+  for (; asked != 0; asked &= asked - 1) {
+    QfsPeer *peer = &c->peer[__builtin_ctzll(asked) + 1];
+    QfsMessage *message = qfs_message_new(QFS_MESSAGE_READ, peer->index);
+    message->key = g_strdup(key);
+    qfs_rpc_send(c, peer, message, inquiry_reply, ticket_new(u));
+  }
+}
+
+QfsNodeSet qfs_catchup_waits_for(const QfsCoordinator *c, const QfsPeer *peer) {
+  const QfsNodeSet awaited = peer->catchup != NULL ? peer->catchup->awaited : 0;
+  return awaited != 0 && (awaited & qfs_peers_alive(c)) == 0 ? awaited & ~qfs_evicted(c) : 0;
+}
+
+static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record,
+                              gpointer data) {
+  QfsCatchup *u = ticket_use(c, data);
+  if (u == NULL)
+    return;
+  QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent - 1];
+  if (status != QFS_OK && (!c->view_stable || c->recovery != NULL || c->view_dirty)) {
+    /* The key could not be read because of a membership change or a recovery, so restart the
+     * catch-up later. */
+    catchup_restart(c, u);
+    return;
+  }
+  const gboolean awaits_repair = status == QFS_IO && qfs_repair_is_imminent(c, divergent->key) &&
+                                 !MUTATION(catchup_does_not_wait_for_repair);
+  const gboolean may_be_answered =
+      awaits_repair ||
+      (status == QFS_NO_QUORUM && !MUTATION(catchup_treats_silent_replica_as_lost));
+  if (may_be_answered && is_at_others(c, divergent->key)) {
+    u->next_divergent--;
+    u->pauses = TRUE;
+    qfs_wake_at(c, c->env->now_us(c->env) + SILENT_PAUSE_US);
+    return;
+  }
+  const guint64 hash = qfs_key_hash(divergent->key);
+  if (status == QFS_OK)
+    roll_back(c, u, record);
+  else if (qfs_readable(c, hash) == 0 && !qfs_is_blocked(c, hash) &&
+           is_discarded(c, u->node, divergent) &&
+           few_suffice(c, u->node, qfs_peers_in(c, PEER_TRUSTED)) &&
+           !MUTATION(catchup_keeps_discarded_row))
+    inquire(c, u, divergent->key);
+  else
+    /* No other node can answer for the key, so the row may be the only copy left. */
+    check_next_divergent(c, u);
+}
+
+/* Makes a node that is being rebuilt store the sequence number up to which its rows have been
+ * compared with the other nodes. If the rebuild is interrupted, those rows need not be compared
+ * again. */
+static void send_durable_mark(QfsCoordinator *c, const QfsCatchup *u) {
+  if (!c->peer[u->node].rebuild_started)
+    return;
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, u->node);
+  message->sync.durable_mark = u->durable_at_join;
+  qfs_rpc_send(c, &c->peer[u->node], message, NULL, NULL);
+}
+
+static void check_next_divergent(QfsCoordinator *c, QfsCatchup *u) {
+  /* A placeholder is never served, and its repair decides which version the key has. */
+  while (u->next_divergent < u->divergent_rows->len &&
+         ((const QfsRecord *)u->divergent_rows->pdata[u->next_divergent])->is_placeholder)
+    u->next_divergent++;
+  gboolean has_next =
+      u->next_divergent < u->divergent_rows->len && !MUTATION(catchup_keeps_divergent_rows);
+  if (c->peer[u->node].rebuild && MUTATION(rebuilt_without_wipe))
+    has_next = FALSE;
+  if (has_next) {
+    QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent++];
+    qfs_fetch_any(c, divergent->key, divergent_fetched, ticket_new(u));
+    return;
+  }
+  if (!u->more)
+    u->stage = STAGE_REMOVE_INTENTS;
+  catchup_step(c, u);
+}
+
+static void begin_copying(QfsCoordinator *c, QfsCatchup *u) {
+  u->stage = STAGE_CHUNKS;
+  /* If keys were reassigned from nodes that are still unavailable, this node must store keys
+   * that it never had. Copy everything. */
+  if ((c->view.base | QFS_NODE_BIT(u->node)) != qfs_view_all(c))
+    u->everything = TRUE;
+  if (u->everything)
+    u->from = 0;
+  send_durable_mark(c, u);
+  qfs_scan_cursor_reset(&u->at, u->from);
+  u->sources = u->all;
+  u->source = 0;
+  qfs_progress_begin(&u->progress, qfs_set_size(u->all), c->env->now_us(c->env));
+  catchup_step(c, u);
+}
+
+static void divergent_rows_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
+                                 gpointer data) {
+  QfsCatchup *u = ticket_use(c, data);
+  if (u == NULL || !catchup_accepts(c, u, peer, reply))
+    return;
+  g_clear_pointer(&u->divergent_rows, g_ptr_array_unref);
+  u->divergent_rows = reply->records != NULL ? g_ptr_array_ref(reply->records) : qfs_records_new();
+  u->next_divergent = 0;
+  u->more = reply->scan.has_more && u->divergent_rows->len > 0;
+  if (u->divergent_rows->len > 0) {
+    QfsRecord *last = u->divergent_rows->pdata[u->divergent_rows->len - 1];
+    qfs_scan_cursor_pass_record(&u->at, last);
+  }
+  check_next_divergent(c, u);
+}
+
+/* ---- Step 2: copying ---- */
+
+static void copied(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsCatchup *u = ticket_use(c, data);
+  if (u == NULL || !catchup_accepts(c, u, peer, reply))
+    return;
+  u->copying = FALSE;
+  catchup_step(c, u);
+}
+
+static void copy_on(QfsCoordinator *c, QfsCatchup *u, QfsMessage *message, guint n) {
+  if (n == 0) {
+    qfs_message_free(message);
+    catchup_step(c, u);
+    return;
+  }
+  u->sent += n;
+  u->copying = TRUE;
+  qfs_count_copied(c, message);
+  if (c->peer[u->node].rebuild && c->peer[u->node].restored)
+    *(message->chunks != NULL ? &c->restored_chunks : &c->restored_records) += n;
+  qfs_rpc_send(c, &c->peer[u->node], message, copied, ticket_new(u));
+}
+
+static void page_end(QfsCatchup *u, guint64 last_seq, gboolean more) {
+  u->more = more && last_seq <= u->until;
+  if (!u->more)
+    u->source = 0;
+}
+
+static void source_chunks(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsCatchup *u = ticket_use(c, data);
+  if (u == NULL || !catchup_accepts(c, u, peer, reply))
+    return;
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_CHUNKS, u->node);
+  message->chunks = qfs_chunks_new();
+  guint n = reply->chunks != NULL ? reply->chunks->len : 0;
+  if (u->at.chunk == NULL)
+    qfs_progress_count(&u->progress, (QfsRows){reply->scan.n_records, reply->scan.n_chunks});
+  qfs_progress_read(&u->progress, (QfsRows){.chunks = n}, c->env->now_us(c->env));
+  for (guint i = 0; i < n; i++) {
+    QfsChunk *chunk = reply->chunks->pdata[i];
+    if (!should_hold(c, u, chunk->object.placement) || MUTATION(catchup_skips_chunks))
+      continue;
+    g_ptr_array_add(message->chunks, qfs_chunk_copy(chunk));
+  }
+  guint64 last_seq = 0;
+  if (n > 0) {
+    QfsChunk *last = reply->chunks->pdata[n - 1];
+    last_seq = last->seq;
+    qfs_scan_cursor_pass_chunk(&u->at, last);
+  }
+  page_end(u, last_seq, reply->scan.has_more && n > 0);
+  copy_on(c, u, message, message->chunks->len);
+}
+
+static void source_records(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsCatchup *u = ticket_use(c, data);
+  if (u == NULL || !catchup_accepts(c, u, peer, reply))
+    return;
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, u->node);
+  message->records = qfs_records_new();
+  guint n = reply->records != NULL ? reply->records->len : 0;
+  qfs_progress_read(&u->progress, (QfsRows){.records = n}, c->env->now_us(c->env));
+  for (guint i = 0; i < n; i++) {
+    QfsRecord *record = reply->records->pdata[i];
+    guint64 hash = qfs_key_hash(record->key);
+    if (should_hold(c, u, hash) && !qfs_deferred_copies_add(c, u->deferred, u->node, record))
+      g_ptr_array_add(message->records, qfs_record_ref(record));
+  }
+  guint64 last_seq = 0;
+  if (n > 0) {
+    QfsRecord *last = reply->records->pdata[n - 1];
+    last_seq = last->seq;
+    qfs_scan_cursor_pass_record(&u->at, last);
+  }
+  page_end(u, last_seq, reply->scan.has_more && n > 0);
+  copy_on(c, u, message, message->records->len);
+}
+
+static void ask_source(QfsCoordinator *c, QfsCatchup *u) {
+  QfsPeer *peer = &c->peer[u->source];
+  if (u->stage == STAGE_CHUNKS) {
+    QfsMessage *message =
+        qfs_message_new_scan(QFS_MESSAGE_SCAN_CHUNKS, peer->index, &u->at, CHUNKS_LIMIT);
+    message->scan.with_data = message->scan.with_placeholders = TRUE;
+    message->scan.with_count = u->at.chunk == NULL;
+    qfs_rpc_send(c, peer, message, source_chunks, ticket_new(u));
+  } else {
+    QfsMessage *message =
+        qfs_message_new_scan(QFS_MESSAGE_SCAN_RECORDS, peer->index, &u->at, RECORDS_LIMIT);
+    message->scan.with_placeholders = TRUE;
+    qfs_rpc_send(c, peer, message, source_records, ticket_new(u));
+  }
+}
+
+/* ---- Step 3: flushing and finishing ---- */
+
+static void synced(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsCatchup *u = ticket_use(c, data);
+  if (u == NULL || !catchup_accepts(c, u, peer, reply))
+    return;
+  /* If more writes have become durable in the meantime, ask the node to flush again. */
+  if (u->mark < c->durable_mark) {
+    catchup_step(c, u);
+    return;
+  }
+  u->stage = STAGE_READY;
+  /* The node may have orphaned chunks, from its unacknowledged records that were removed and
+   * from values that the other nodes have since discarded. */
+  qfs_chunk_gc_want(c);
+  c->view_dirty = TRUE;
+}
+
+static void copy_held(QfsCoordinator *c, QfsCatchup *u) {
+  GPtrArray *ready = qfs_deferred_copies_take(c, u->deferred, u->node);
+  if (ready == NULL)
+    return;
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, u->node);
+  message->records = ready;
+  copy_on(c, u, message, ready->len);
+}
+
+static void copy_step(QfsCoordinator *c, QfsCatchup *u) {
+  if (u->source == 0) {
+    if ((u->sources & ~qfs_peers_in(c, PEER_TRUSTED)) != 0) {
+      /* A source node is no longer in sync, and rows that only that node has would be missed. */
+      catchup_restart(c, u);
+      return;
+    }
+    if (u->sources == 0 && u->deferred->len > 0) {
+      copy_held(c, u);
+      return;
+    }
+    if (u->sources == 0 || (u->sources != u->all && MUTATION(catchup_one_source))) {
+      u->stage = u->stage == STAGE_CHUNKS ? STAGE_RECORDS : STAGE_SYNC;
+      u->sources = u->all;
+      qfs_scan_cursor_reset(&u->at, u->from);
+      catchup_step(c, u);
+      return;
+    }
+    u->source = (guint)__builtin_ctzll(u->sources) + 1;
+    u->sources &= u->sources - 1;
+    qfs_scan_cursor_reset(&u->at, u->from);
+  }
+  if (c->peer[u->source].state != PEER_TRUSTED) {
+    catchup_restart(c, u);
+    return;
+  }
+  ask_source(c, u);
+}
+
+static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsCatchup *u = ticket_use(c, data);
+  if (u == NULL || !catchup_accepts(c, u, peer, reply))
+    return;
+  c->stat.rebuilt += peer->restored; /* A new node had no data, so it does not count as rebuilt. */
+  peer->rebuild_started = TRUE;
+  peer->damaged = FALSE;
+  peer->rebuild = peer->rebuild && !MUTATION(wiped_node_trusted_early);
+  peer->meta.wiped = reply->wipe.epoch;
+  peer->meta.durable_mark = 0;
+  qfs_peer_note_quarantine(c, peer, &reply->wipe.quarantine);
+  qfs_invalidate_caches(c, NULL); /* The node may have served outdated rows. */
+  u->stage = STAGE_DIVERGENT;
+  c->view_dirty = TRUE; /* The next cluster view records that the node has been wiped. */
+  catchup_step(c, u);
+}
+
+static void wipe(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer) {
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_WIPE, u->node);
+  message->wipe.quarantine_for = g_strdup(peer->quarantine_wanted);
+  qfs_rpc_send(c, peer, message, wiped, ticket_new(u));
+}
+
+/* Handles the reply to the removal of a leftover intent, which is the stored decision of a
+ * transaction that ended while the node was unavailable. Whether the transaction was completed
+ * or abandoned, its records are compared like all others. The intent must be removed, or a later
+ * recovery would roll it forward. It is removed only after the node's unacknowledged rows,
+ * because without the intent a row of an abandoned transaction would look like an ordinary
+ * write. */
+
+static void intent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsCatchup *u = ticket_use(c, data);
+  if (u == NULL || !catchup_accepts(c, u, peer, reply) || --u->intents_left > 0)
+    return;
+  begin_copying(c, u);
+}
+
+static void remove_intents(QfsCoordinator *c, QfsCatchup *u) {
+  u->intents_left = u->intents->len;
+  if (u->intents_left == 0) {
+    begin_copying(c, u);
+    return;
+  }
+  g_autoptr(GArray) ids = g_array_ref(u->intents);
+  for (guint i = 0; i < ids->len; i++) {
+    QfsMessage *message = qfs_message_new(QFS_MESSAGE_COMMIT, u->node);
+    message->intent.id = g_array_index(ids, guint64, i);
+    message->records = qfs_records_new();
+    qfs_rpc_send(c, &c->peer[u->node], message, intent_removed, ticket_new(u));
+  }
+}
+
+/* Returns TRUE if a transaction's intent (its stored decision) is still active. An intent is
+ * active until the request to remove it has been sent to all nodes. A commit that is being
+ * resent to a new replica may still be in flight after that, and does not keep the intent
+ * active. */
+static gboolean still_counts(const QfsCoordinator *c, guint64 intent) {
+  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
+    const QfsReplicatedWrite *write = link->data;
+    const QfsMessageType type = write->message->type;
+    if ((type == QFS_MESSAGE_INTENT || type == QFS_MESSAGE_COMMIT) &&
+        write->message->intent.id == intent &&
+        (write->seq == intent || !write->quorum || qfs_garbage_has_intent(c, intent) ||
+         MUTATION(resent_commit_keeps_intent)))
+      return TRUE;
+  }
+  for (const GList *link = c->writes.retained.head; link != NULL; link = link->next)
+    if (((const QfsReplicatedWrite *)link->data)->seq == intent)
+      return TRUE;
+  return FALSE;
+}
+
+static void intents_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsCatchup *u = ticket_use(c, data);
+  if (u == NULL || !catchup_accepts(c, u, peer, reply))
+    return;
+  for (guint i = 0; reply->intents.stored != NULL && i < reply->intents.stored->len; i++) {
+    const QfsIntent *intent = reply->intents.stored->pdata[i];
+    const gboolean is_obsolete = !still_counts(c, intent->id) && !MUTATION(catchup_keeps_intents);
+    if (is_obsolete || MUTATION(catchup_drops_intents))
+      g_array_append_val(u->intents, intent->id);
+  }
+  u->stage = STAGE_DIVERGENT;
+  catchup_step(c, u);
+}
+
+/* ---- Which nodes can catch up ---- */
+
+/* Returns TRUE if the trusted nodes have every write made while `node` was unavailable. Each
+ * write went to all K replicas under the in-sync set of its time, or is still in flight. Any K
+ * nodes of each such set must therefore include a trusted node. Sets that contain `node` are
+ * skipped, because the node was present then. */
+static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted) {
+  if (!c->phase.is_known)
+    return FALSE;
+  for (guint i = 0; i < c->phase.n_sets; i++) {
+    QfsViewSet set = c->phase.sets[i].set;
+    guint replica_set = MIN(set.replicas, qfs_set_size(set.nodes));
+    if (!qfs_set_has(set.nodes, node) && qfs_set_size(set.nodes & ~trusted) >= replica_set)
+      return FALSE;
+  }
+  return TRUE;
+}
+
+/* Returns TRUE if `node` can catch up even though the trusted nodes are too few to form an
+ * in-sync set. The node itself must have its data from before it left, and the trusted nodes
+ * must have the later writes. This is not the case if the node was wiped or if keys have been
+ * reassigned (N, K or the base set has changed). The node would then need keys that it never had
+ * and that may be on no trusted node. */
+static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted) {
+  const gboolean has_its_keys =
+      qfs_set_has(c->view.base, node) && (qfs_set_has(c->view.in_sync, node) ||
+                                          (c->view.left_mark[node - 1] & QFS_MARK_INCOMPLETE) == 0);
+  if (!has_its_keys && !MUTATION(too_few_catchup_sources_after_resize))
+    return FALSE;
+  return !c->peer[node].rebuild && sources_suffice(c, node, trusted);
+}
+
+/* Returns the nodes in `trusted`, plus the nodes that can catch up from them even if they are
+ * too few to form an in-sync set. */
+static QfsNodeSet nodes_able_to_catch_up(const QfsCoordinator *c, QfsNodeSet trusted) {
+  QfsNodeSet set = trusted;
+  for (guint i = 1; i <= MIN(c->n_peers, qfs_view_nodes(c)); i++) {
+    const QfsPeer *peer = &c->peer[i];
+    if ((peer->state == PEER_KNOWN || peer->state == PEER_JOINING) && few_suffice(c, i, trusted))
+      set |= QFS_NODE_BIT(i);
+  }
+  return set;
+}
+
+/* Returns TRUE if the trusted nodes have all the data that `node` lacks. */
+static gboolean may_catch_up(const QfsCoordinator *c, guint node) {
+  const QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
+  return trusted != 0 &&
+         (qfs_view_allows(c, trusted) || (few_suffice(c, node, trusted) &&
+                                          qfs_view_allows(c, nodes_able_to_catch_up(c, trusted))));
+}
+
+/* ---- The state machine ---- */
+
+static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
+  QfsPeer *peer = &c->peer[u->node];
+  switch (u->stage) {
+  case STAGE_WIPE:
+    wipe(c, u, peer);
+    break;
+  case STAGE_INTENTS:
+    qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_INTENTS, u->node), intents_found,
+                 ticket_new(u));
+    break;
+  case STAGE_DIVERGENT: {
+    /* The node starts receiving new writes only now, so that a wipe cannot erase any of them. */
+    if (peer->state == PEER_KNOWN) {
+      if (!may_catch_up(c, u->node) && !MUTATION(catchup_finishes_without_sources)) {
+        /* The nodes that were to serve as sources are no longer available. */
+        catchup_restart(c, u);
+        return;
+      }
+      peer->state = PEER_JOINING;
+      u->until = c->last_seq;
+      if (MUTATION(catchup_copies_only_durable_writes))
+        u->until = c->durable_mark;
+      u->durable_at_join = c->durable_mark;
+      /* Choose the nodes to copy from only now. A node that came into sync after this catch-up
+       * began may have writes made since then. */
+      if (!MUTATION(catchup_ignores_new_sources))
+        u->all = qfs_peers_in(c, PEER_TRUSTED);
+      qfs_writes_join(c);
+      if (peer->catchup != u)
+        return;
+    }
+    QfsMessage *message =
+        qfs_message_new_scan(QFS_MESSAGE_SCAN_RECORDS, u->node, &u->at, RECORDS_LIMIT);
+    message->scan.with_placeholders = TRUE;
+    qfs_rpc_send(c, peer, message, divergent_rows_found, ticket_new(u));
+    break;
+  }
+  case STAGE_REMOVE_INTENTS:
+    remove_intents(c, u);
+    break;
+  case STAGE_CHUNKS:
+  case STAGE_RECORDS:
+    copy_step(c, u);
+    break;
+  case STAGE_SYNC: {
+    QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, u->node);
+    if (MUTATION(catchup_not_synced))
+      message->type = QFS_MESSAGE_WAKE;
+    /* Make the node record a durable sequence number at least as high as the next cluster view
+     * will expect of it. That view may never reach this node, although other nodes act on it. */
+    u->mark = message->sync.mark =
+        qfs_view_max_durable_mark(c, c->view.in_sync | qfs_peers_in(c, PEER_JOINING));
+    if (MUTATION(joiner_mark_too_low))
+      u->mark = message->sync.mark = c->durable_mark;
+    qfs_rpc_send(c, peer, message, synced, ticket_new(u));
+    break;
+  }
+  case STAGE_READY:
+    break;
+  }
+}
+
+void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer) {
+  static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
+  QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
+  if (trusted == 0)
+    return; /* There is no node to copy from. */
+  QfsCatchup *u = g_new0(QfsCatchup, 1);
+  u->id = ++ids;
+  u->node = peer->index;
+  u->stage = peer->rebuild && !peer->rebuild_started ? STAGE_WIPE : STAGE_INTENTS;
+  if (MUTATION(rebuilt_without_wipe))
+    u->stage = STAGE_INTENTS;
+  u->everything = peer->rebuild || (c->view.left_mark[peer->index - 1] & QFS_MARK_INCOMPLETE) != 0;
+  u->from = qfs_catchup_from(c, peer);
+  qfs_scan_cursor_reset(&u->at, u->from);
+  if (MUTATION(catchup_ignores_new_sources))
+    u->all = trusted;
+  u->deferred = qfs_records_new();
+  u->intents = g_array_new(FALSE, FALSE, sizeof(guint64));
+  peer->catchup = u;
+  qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u %s", peer->index,
+          peer->rebuild_started ? "is resuming its rebuild from the other nodes"
+          : peer->rebuild       ? "is being rebuilt from the other nodes"
+                                : "is catching up");
+  catchup_step(c, u);
+}
+
+gboolean qfs_catchup_may_complete(const QfsCoordinator *c) {
+  QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
+  return trusted != 0 && qfs_view_allows(c, nodes_able_to_catch_up(c, trusted));
+}
+
+/* Returns TRUE if the catch-up has copied everything except the records that wait for writes
+ * that they depend on. */
+static gboolean is_waiting(const QfsCatchup *u) {
+  return u->stage == STAGE_RECORDS && u->source == 0 && u->sources == 0 && u->deferred->len > 0 &&
+         !u->copying;
+}
+
+void qfs_catchup_consider(QfsCoordinator *c) {
+  if (!c->serving || c->recovery != NULL || !c->view_stable || c->closing)
+    return;
+  QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
+  for (guint i = 1; i <= MIN(c->n_peers, qfs_view_nodes(c)); i++) {
+    QfsPeer *peer = &c->peer[i];
+    if (peer->catchup != NULL && peer->catchup->pauses && qfs_catchup_waits_for(c, peer) == 0) {
+      peer->catchup->awaited = 0;
+      peer->catchup->pauses = FALSE;
+      check_next_divergent(c, peer->catchup);
+    } else if (peer->catchup != NULL && is_waiting(peer->catchup)) {
+      copy_held(c, peer->catchup);
+    }
+    if (peer->catchup != NULL && peer->catchup->stage == STAGE_READY &&
+        peer->catchup->mark < c->durable_mark) {
+      peer->catchup->stage = STAGE_SYNC;
+      catchup_step(c, peer->catchup);
+    }
+    if (peer->state != PEER_KNOWN || peer->catchup != NULL || trusted == 0)
+      continue;
+    if (c->blocked && !qfs_set_has(c->seen, i))
+      /* A recovery must scan this node first. After a wipe, the node would count as scanned
+       * although its writes were never seen. */
+      continue;
+    if (qfs_has_lost_keys(c) && (peer->rebuild || !qfs_set_has(c->view.base, i)))
+      /* Delay the catch-up until the rebalance has decided what remains of the keys that lost
+       * all their replicas. */
+      continue;
+    if (qfs_repairs_follow_recovery(c) && !MUTATION(catchup_spreads_repairable_placeholder))
+      /* A repair takes placeholders on a write quorum as proof that the corrupt write was
+       * acknowledged, and then discards the intact previous version. Copying the placeholder of an
+       * interrupted write would create that proof. */
+      continue;
+    if (may_catch_up(c, i))
+      qfs_catchup_start(c, peer);
+  }
+}

@@ -1,0 +1,216 @@
+/* degraded_start.c - recovers with the help of nodes that are not in sync, when too few in-sync
+ * nodes are available.
+ *
+ * In this situation some keys have no complete replica in the in-sync set (qfs_view_allows).
+ * However, every acknowledged version has always been on at least a write quorum. Some available
+ * node therefore has it if fewer than a write quorum of all nodes are missing, or if all missing
+ * nodes were evicted. A straggler, which is a node that has left the in-sync set, has the
+ * versions that were durable when it left. Later versions are found by scanning.
+ *
+ * Recovery then scans above the lowest mark at which a node left (U1) instead of above the
+ * durable mark, and completes those writes on the in-sync nodes. Afterwards the in-sync nodes
+ * have everything that the stragglers missed, the stragglers catch up as usual, and a view with
+ * both becomes possible. The cost is proportional to the number of missed writes.
+ *
+ * If the in-sync set is smaller than a write quorum, only its members can prove by their marks
+ * that they have all durable writes; a straggler that also had them may since have been replaced
+ * by an outdated copy. At least one member of the in-sync set must then be available.
+ *
+ * U1. The lowest mark also covers nodes that are still unavailable. The members then have
+ *     everything that such a node missed, whatever the in-sync sets were in between.
+ * U2. A straggler joins no in-sync set before it has caught up, so a crash leaves the same state
+ *     as before. If no member is left, one straggler has to start nevertheless. Its view also
+ *     records that any write quorum may have versions that no other node has, so all keys are
+ *     blocked until enough nodes are present. That view's durable mark is no higher than the
+ *     mark of U1.
+ * U3. A straggler may have a row that an earlier recovery discarded (batches.c), and whose
+ *     sequence number makes it look durable. Up to the mark at which the straggler left, the row
+ *     really is durable. Above that mark it is not needed: the earlier recovery found and
+ *     renumbered every acknowledged write that was not yet durable on all K replicas. A
+ *     discarded version may have replaced a durable one on fewer than a write quorum of those
+ *     replicas, and other replicas may be missing. As long as one of the K is left, ignoring
+ *     discarded rows loses nothing. Otherwise (K is even, or nodes were evicted) a discarded row
+ *     may be the last copy. This is decided per key, because later writes may have built on the
+ *     key: it is possible if the nodes with discarded rows and the missing nodes together number
+ *     K, and no row of a later run is found. After an eviction one discarded row is enough,
+ *     because the version may have been on fewer than K nodes. Snapshots and removed directories
+ *     rely on the absence of a discarded row, so it is revived only if all missing nodes were
+ *     evicted. Otherwise the recovery stops before it writes a row, which is as safe as a crash
+ *     (U2), and waits for the missing nodes.
+ * U4. A durable write is on all K replicas, so all but one of them may be missing. Any other
+ *     acknowledged write is on a write quorum of the nodes that have been in sync since the
+ *     durable mark.
+ */
+#include "cluster/embedded/recovery/degraded_start.h"
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/recovery/catchup.h"
+#include "cluster/embedded/recovery/recovery.h"
+#include "storage/mutation.h"
+
+static gboolean is_plain(guint64 mark) {
+  return mark < QFS_MARK_INCOMPLETE;
+}
+
+QfsNodeSet qfs_members_present(const QfsCoordinator *c) {
+  if (MUTATION(recovery_trusts_stale_node))
+    return qfs_peers_intact(c);
+  return qfs_peers_intact(c) & c->view.in_sync;
+}
+
+static QfsNodeSet stragglers(const QfsCoordinator *c) {
+  QfsNodeSet set = qfs_peers_intact(c) & c->view.base & ~c->view.in_sync;
+  for (QfsNodeSet rest = set; rest != 0; rest &= rest - 1) {
+    guint node = (guint)__builtin_ctzll(rest) + 1;
+    if (!is_plain(c->view.left_mark[node - 1]))
+      set &= ~QFS_NODE_BIT(node);
+  }
+  return set;
+}
+
+guint64 qfs_degraded_start_from(const QfsCoordinator *c) {
+  guint64 from = c->durable_mark;
+  for (guint i = 1; i <= qfs_view_nodes(c); i++)
+    if (!qfs_set_has(c->view.in_sync, i) && is_plain(c->view.left_mark[i - 1])) {
+      if (MUTATION(degraded_start_skips_durable_writes))
+        from = MIN(from, c->durable_mark);
+      else
+        from = MIN(from, c->view.left_mark[i - 1]);
+    }
+  return from;
+}
+
+guint64 qfs_degraded_start_durable_at(const QfsCoordinator *c, guint node) {
+  const guint64 mark = c->view.left_mark[node - 1] & ~QFS_MARK_INCOMPLETE;
+  return is_plain(mark) ? mark : 0;
+}
+
+/* Returns the nodes that may have been sent writes that are not yet durable. */
+static QfsNodeSet recent_members(const QfsCoordinator *c) {
+  QfsNodeSet set = c->view.in_sync;
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++)
+    set |= qfs_view_non_durable_set(c, i).nodes;
+  return set;
+}
+
+/* Returns the unavailable or damaged nodes that may have data that no available node has. A node
+ * that has never been in sync since all keys were last placed cannot have such data. */
+static QfsNodeSet missing_nodes(const QfsCoordinator *c) {
+  return qfs_view_all(c) & (c->view.base | recent_members(c)) & ~qfs_peers_intact(c);
+}
+
+gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet members) {
+  gboolean helped =
+      c->serving && !qfs_recovery_has_unscanned_node(c) && qfs_catchup_may_complete(c);
+  if (helped || !qfs_view_allows(c, members | stragglers(c)) || MUTATION(degraded_start_disabled))
+    return FALSE;
+  const QfsNodeSet missing = missing_nodes(c);
+  const guint replicas = qfs_replicas(c), recent = qfs_set_size(missing & recent_members(c));
+  gboolean has_member = members != 0;
+  if (MUTATION(degraded_start_not_resumed))
+    has_member = recent < qfs_set_size(c->view.in_sync);
+  /* A durable write is on all K replicas, so fewer than K nodes may be missing. Any other
+   * acknowledged write is on a write quorum of the recently in-sync nodes, so fewer than a write
+   * quorum of those may be missing (rule U4). */
+  return qfs_all_evicted(c, missing) ||
+         (missing != c->degraded_start_lacked && has_member &&
+          recent < qfs_write_quorum(replicas) && qfs_set_size(missing) < replicas);
+}
+
+QfsNodeSet qfs_degraded_start_lacks(const QfsCoordinator *c) {
+  const QfsNodeSet missing = missing_nodes(c);
+  if (MUTATION(discarded_write_revived_without_eviction))
+    return 0;
+  return qfs_all_evicted(c, missing) ? 0 : missing;
+}
+
+guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c) {
+  const guint replicas = qfs_replicas(c), missing = qfs_set_size(missing_nodes(c));
+  if (missing + qfs_write_quorum(replicas) <= replicas || MUTATION(discarded_last_copy_ignored))
+    return 0;
+  if (MUTATION(discarded_write_revived_despite_replica))
+    return 1;
+  return qfs_evicted(c) != 0 ? 1 : replicas - missing;
+}
+
+/* Returns a set that contains only the node of `nodes` that left the in-sync set last. */
+static QfsNodeSet latest(const QfsCoordinator *c, QfsNodeSet nodes) {
+  guint best = 0;
+  for (; nodes != 0; nodes &= nodes - 1) {
+    guint node = (guint)__builtin_ctzll(nodes) + 1;
+    if (best == 0 || c->view.left_mark[node - 1] > c->view.left_mark[best - 1])
+      best = node;
+  }
+  return QFS_NODE_BIT(best);
+}
+
+QfsNodeSet qfs_degraded_start_begin(QfsCoordinator *c, QfsNodeSet members) {
+  if (members != 0)
+    return members;
+  qfs_sync_round_resume_from(c, qfs_degraded_start_from(c));
+  qfs_view_suspect_all(c);
+  return latest(c, stragglers(c));
+}
+
+/* ---- Reporting the nodes that the store is waiting for ---- */
+
+static gboolean somebody_opens(const QfsCoordinator *c) {
+  gint64 since_us = c->env->now_us(c->env) - (gint64)c->config.timeout_ms * 1000;
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (c->peer[i].state == PEER_OPENING && c->peer[i].opening_since_us > since_us)
+      return TRUE;
+  return FALSE;
+}
+
+/* Returns the nodes that have not reported a usable cluster view (membership record). Startup
+ * can choose a view only after a majority has reported one. */
+static QfsNodeSet silent_about_view(const QfsCoordinator *c) {
+  QfsNodeSet set = qfs_set_all(c->n_peers) & ~qfs_peers_intact(c);
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (!c->peer[i].meta.has_view)
+      set |= QFS_NODE_BIT(i);
+  return set;
+}
+
+QfsNodeSet qfs_coordinator_waits_for(const QfsCoordinator *c) {
+  QfsNodeSet wanted = 0;
+  if (c->closing || c->failure != NULL || c->recovery != NULL)
+    return 0;
+  if (c->view_known && c->blocked)
+    wanted = qfs_view_blocking_nodes(c) & ~qfs_peers_intact(c) & ~qfs_evicted(c);
+  for (guint i = 1; i <= c->n_peers; i++)
+    wanted |= qfs_catchup_waits_for(c, &c->peer[i]);
+  if (wanted != 0 || somebody_opens(c))
+    return wanted;
+  if (!c->view_known)
+    wanted = silent_about_view(c);
+  else if (qfs_view_allows(c, qfs_members_present(c)) || qfs_catchup_may_complete(c) ||
+           qfs_degraded_start_is_possible(c, qfs_members_present(c)))
+    return 0;
+  else
+    wanted = missing_nodes(c);
+  return wanted & ~qfs_evicted(c);
+}
+
+char *qfs_waits_for_text(const QfsCoordinator *c) {
+  QfsNodeSet nodes = qfs_coordinator_waits_for(c);
+  if (nodes == 0)
+    return NULL;
+  GString *text = g_string_new(qfs_set_size(nodes) > 1 ? "nodes" : "node");
+  for (; nodes != 0; nodes &= nodes - 1)
+    g_string_append_printf(text, " %u", (guint)__builtin_ctzll(nodes) + 1);
+  return g_string_free(text, FALSE);
+}
+
+void qfs_degraded_start_log_waiting(QfsCoordinator *c) {
+  QfsNodeSet nodes = qfs_coordinator_waits_for(c);
+  if (nodes == c->waits_logged)
+    return;
+  c->waits_logged = nodes;
+  g_autofree char *text = qfs_waits_for_text(c);
+  if (text != NULL)
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "too many in-sync nodes are missing; waiting for %s to return with intact data or to "
+            "be evicted",
+            text);
+}

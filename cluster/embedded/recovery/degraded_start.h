@@ -1,0 +1,33 @@
+/* degraded_start.h - recovers with the help of nodes that are not in sync, when too few in-sync
+ * nodes are available.
+ *
+ * All functions run inside a coordinator event and never block. */
+#pragma once
+
+#include "cluster/embedded/core/types.h"
+
+/* Returns the in-sync nodes that respond and do not need a rebuild. */
+QfsNodeSet qfs_members_present(const QfsCoordinator *c);
+/* Called when the available in-sync nodes, `members`, are too few for a normal recovery. Returns
+ * TRUE if the available nodes, in sync or not, together have every acknowledged write. */
+gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet members);
+/* Returns the sequence number above which a degraded start (a recovery that uses out-of-sync
+ * nodes) must scan. */
+guint64 qfs_degraded_start_from(const QfsCoordinator *c);
+/* Returns the sequence number up to which all writes were durable when the node left the in-sync
+ * set. */
+guint64 qfs_degraded_start_durable_at(const QfsCoordinator *c, guint node);
+/* Returns how many nodes must hold a row of a key that an earlier recovery discarded before such
+ * a row could be the key's last surviving copy. Returns 0 if discarded rows are never needed. */
+guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c);
+/* Returns the missing nodes that may have data of their own, or 0 if all of them were evicted. */
+QfsNodeSet qfs_degraded_start_lacks(const QfsCoordinator *c);
+/* Prepares a degraded start (a recovery that uses out-of-sync nodes) and returns its initial
+ * in-sync set. That set is `members` or, if `members` is empty, the available node that left the
+ * in-sync set last. */
+QfsNodeSet qfs_degraded_start_begin(QfsCoordinator *c, QfsNodeSet members);
+/* Logs the nodes that the store is waiting for, unless the same set has already been logged. */
+void qfs_degraded_start_log_waiting(QfsCoordinator *c);
+/* Returns a text such as "nodes 2 3" that names the nodes that the store is waiting for, or NULL
+ * if there are none. The caller frees the string. */
+char *qfs_waits_for_text(const QfsCoordinator *c);

@@ -1,0 +1,436 @@
+/* recovery.c - makes the replicas consistent when the store starts, or after too many trusted
+ * nodes were lost at once.
+ *
+ * Recovery begins with the newest view that a majority of the nodes remembers. The available
+ * nodes of that view's in-sync set form the in-sync set of a new epoch. Every operation above
+ * the durable mark that any node has is then completed on all replicas, before any node counts
+ * as in sync. A key stays blocked if too few of its replicas were scanned. If too few in-sync
+ * nodes are available, other nodes may help; see degraded_start.c.
+ *
+ * If a recovery has accounted for every acknowledged write without reaching all nodes, it makes
+ * its results durable and stores a discard mark (discard_below) in the view. From then on, a write
+ * below that mark counts only if in-sync nodes have it. While some keys are blocked, the mark
+ * applies only to the other keys; see partial_starts.c.
+ *
+ * A node that has a record also has all of the record's chunk rows that are not yet durable
+ * (write.c), unless those rows are on stable storage on a write quorum of other nodes
+ * (moved_chunks.c). Recovery therefore finds every row that a winning record owns, and sends it
+ * to all replicas before the record. Rows that no winning record owns are left in place. No
+ * later version can adopt them, and cluster/embedded/gc/chunk_gc.c removes them.
+ */
+#include "cluster/embedded/recovery/recovery.h"
+#include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/lag.h"
+#include "cluster/embedded/membership/partial_starts.h"
+#include "cluster/embedded/recovery/catchup.h"
+#include "cluster/embedded/recovery/degraded_start.h"
+#include "cluster/embedded/recovery/recovery_private.h"
+#include "cluster/embedded/repair/lost_directories.h"
+#include "storage/mutation.h"
+
+#include <string.h>
+
+/* The timestamps and file numbers that are skipped if their bounds were lost. The clock's bound
+ * is QFS_CEILING_AHEAD_MS ahead of the wall clock, or else each start advances it by a tenth of a
+ * second, so this covers thousands of starts. */
+#define LOST_CLOCK_MS (5 * QFS_CEILING_AHEAD_MS)
+#define LOST_NUMBERS (G_GUINT64_CONSTANT(1) << 28)
+
+QfsRecoveryStep *qfs_recovery_step(QfsRecovery *r, guint node) {
+  QfsRecoveryStep *step = g_new0(QfsRecoveryStep, 1);
+  step->generation = r->generation;
+  step->node = node;
+  return step;
+}
+
+gboolean qfs_recovery_is_current(QfsCoordinator *c, const QfsRecoveryStep *step) {
+  return c->recovery != NULL && c->recovery->generation == step->generation;
+}
+
+void qfs_recovery_free(QfsCoordinator *c) {
+  QfsRecovery *r = c->recovery;
+  if (r == NULL)
+    return;
+  c->recovery = NULL;
+  c->seen = r->seen_before;
+  g_hash_table_unref(r->records);
+  g_hash_table_unref(r->non_member_rows);
+  g_hash_table_unref(r->winners);
+  g_hash_table_unref(r->chunks);
+  g_hash_table_unref(r->intents);
+  g_clear_pointer(&r->todo_records, g_ptr_array_unref);
+  g_clear_pointer(&r->todo_chunks, g_ptr_array_unref);
+  g_free(r);
+}
+
+/* ---- Choosing the cluster view to start from ---- */
+
+static gboolean somebody_opens(QfsCoordinator *c) {
+  gint64 now = c->env->now_us(c->env), patience = (gint64)c->config.timeout_ms * 1000;
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (c->peer[i].state == PEER_OPENING && now - c->peer[i].opening_since_us < patience) {
+      qfs_wake_at(c, c->peer[i].opening_since_us + patience);
+      return TRUE;
+    }
+  return FALSE;
+}
+
+/* Returns TRUE if a node is about to be reopened for a salvage during a start. A recovery that began
+ * now would count it as missing, and so give up each node on which a recent write is corrupt. */
+static gboolean salvage_is_due(QfsCoordinator *c) {
+  const gint64 now = c->env->now_us(c->env), patience = (gint64)c->config.timeout_ms * 1000;
+  for (guint i = 1; !c->serving && i <= c->n_peers; i++) {
+    const QfsPeer *peer = &c->peer[i];
+    if (peer->state == PEER_SUSPECT && peer->salvage == SALVAGE_WANTED &&
+        peer->retry_at_us <= now && now - peer->retry_at_us < patience) {
+      qfs_wake_at(c, peer->retry_at_us + patience);
+      return TRUE;
+    }
+  }
+  return FALSE;
+}
+
+static void adopt_view(QfsCoordinator *c, const QfsView *view) {
+  c->view = *view;
+  c->view_known = c->view_stable = TRUE;
+  c->view_proven = FALSE;
+  c->chosen_epoch = view->epoch;
+  guint64 ceiling = 0, numbers = QFS_ROOT_NUMBER;
+  for (guint i = 1; i <= c->n_peers; i++) {
+    QfsPeer *peer = &c->peer[i];
+    peer->evicted = peer->evicted ||
+                    (!qfs_set_has(view->in_sync, i) && view->left_mark[i - 1] == QFS_MARK_EVICTED);
+    if (peer->state != PEER_KNOWN || !peer->meta.has_view)
+      continue;
+    ceiling = MAX(ceiling, peer->meta.ceiling);
+    numbers = MAX(numbers, peer->meta.numbers);
+    /* Only in-sync nodes may say up to which sequence number writes are durable. Another node
+     * may report a number from a period that the in-sync nodes never saw. */
+    if (qfs_set_has(view->in_sync, i) && !peer->evicted)
+      c->durable_mark = MAX(c->durable_mark, peer->meta.durable_mark);
+  }
+  /* If nodes were evicted, a later scrub must search for lost directories once those nodes are
+   * back. */
+  qfs_scrub_after_recovery(c);
+  qfs_sync_round_resume_from(c, c->durable_mark);
+  c->last_seq = MAX(c->last_seq, c->durable_mark);
+  if (MUTATION(clock_ceiling_ignored_after_restart))
+    ceiling = 0;
+  qfs_hybrid_clock_init(&c->clock, c->config.coordinator_id, ceiling, ceiling);
+  c->next_number = c->number_ceiling = numbers;
+  if (MUTATION(inode_numbers_reused_after_restart))
+    c->next_number = c->number_ceiling = QFS_ROOT_NUMBER;
+  for (guint i = 1; i <= c->n_peers; i++) {
+    QfsPeer *peer = &c->peer[i];
+    if (peer->state == PEER_KNOWN)
+      qfs_peer_check_replica(c, peer);
+  }
+}
+
+static gboolean choose_new_store(QfsCoordinator *c) {
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (c->peer[i].state != PEER_KNOWN || c->peer[i].meta.has_view)
+      return FALSE;
+  QfsView view = {.nodes = c->config.nodes, .replicas = c->config.replicas};
+  view.in_sync = view.base = qfs_set_all(view.nodes);
+  view.no_strays_up_to = QFS_NO_STRAYS;
+  g_strlcpy(view.store, c->config.store, sizeof view.store);
+  adopt_view(c, &view);
+  for (guint i = 1; i <= c->n_peers; i++)
+    c->peer[i].rebuild = FALSE;
+  return TRUE;
+}
+
+/* Returns the nodes in `remember` without those whose replica is an outdated copy, unless all
+ * nodes have replied. Such a node may have forgotten a newer cluster view that only the missing
+ * nodes still know, so it must not count towards a majority. */
+static QfsNodeSet without_older_copies(const QfsCoordinator *c, const QfsView *view,
+                                       QfsNodeSet remember) {
+  const guint nodes = MIN(MAX(view->nodes, view->previous_nodes), c->n_peers);
+  if ((qfs_set_all(nodes) & ~remember) == 0 || MUTATION(older_copy_makes_majority))
+    return remember;
+  for (guint i = 1; i <= nodes; i++)
+    if (!c->peer[i].evicted && c->peer[i].meta.generation < view->generation[i - 1])
+      remember &= ~QFS_NODE_BIT(i);
+  return remember;
+}
+
+/* The bounds of the issued timestamps and file numbers are stored on a majority. If a start reaches
+ * a majority only by counting evicted nodes, it may have missed whole runs of the daemon. Their
+ * bounds cannot be known, so this function skips a generous range. */
+static void skip_lost_bounds(QfsCoordinator *c) {
+  if (!MUTATION(timestamps_reused_after_eviction))
+    c->clock.last = c->clock.ceiling =
+        qfs_hybrid_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), LOST_CLOCK_MS);
+  if (!MUTATION(inode_numbers_reused_after_eviction))
+    c->next_number = c->number_ceiling += LOST_NUMBERS;
+}
+
+static gboolean choose_view(QfsCoordinator *c) {
+  if (c->config.create && choose_new_store(c))
+    return TRUE;
+  /* Evicted nodes count as having replied, because any membership change that only they know
+   * about is accepted as lost. */
+  QfsNodeSet remember = qfs_evicted(c);
+  const QfsView *newest = NULL;
+  for (guint i = 1; i <= c->n_peers; i++) {
+    QfsPeer *peer = &c->peer[i];
+    if (peer->state != PEER_KNOWN || !peer->meta.has_view || peer->evicted)
+      continue;
+    remember |= QFS_NODE_BIT(i);
+    if (newest == NULL || peer->meta.view.epoch > newest->epoch)
+      newest = &peer->meta.view;
+  }
+  if (newest != NULL)
+    remember = without_older_copies(c, newest, remember);
+  gboolean has_majority = newest != NULL && (qfs_view_is_majority(newest, remember) ||
+                                             MUTATION(recovery_from_minority));
+  if (newest != NULL && newest->nodes > c->n_peers && MUTATION(straggler_fails_start))
+    has_majority = TRUE;
+  if (!has_majority)
+    return FALSE;
+  /* Check the number of nodes only after a majority has confirmed the cluster view. The first
+   * reply may come from a node that was unavailable when the store shrank, and that still
+   * reports the old number. */
+  if (newest->nodes > c->n_peers) {
+    c->failure = g_strdup_printf("the store has %u nodes, but the directories of only %u are "
+                                 "known; name the others with -o nodeI=DIR",
+                                 newest->nodes, c->n_peers);
+    return FALSE;
+  }
+  const gboolean counts_evicted = !qfs_view_is_majority(newest, remember & ~qfs_evicted(c));
+  adopt_view(c, newest);
+  if (counts_evicted)
+    skip_lost_bounds(c);
+  return TRUE;
+}
+
+/* Recovery may have chosen an old cluster view because the nodes with newer views were
+ * unavailable or evicted. The members of the old view lack the writes that became durable under
+ * a newer one. If a late node reports a newer view, the choice is therefore made again. If
+ * recovery has already built on the old view, it keeps that view and its record of which writes
+ * are durable. */
+void qfs_recovery_meet_latecomer(QfsCoordinator *c, QfsPeer *peer) {
+  if (!c->view_known || c->serving || !peer->meta.has_view)
+    return;
+  const gboolean knows_more =
+      peer->meta.view.epoch > c->chosen_epoch && !MUTATION(recovery_ignores_late_newer_view);
+  if (knows_more && !peer->evicted && c->first_epoch == 0) {
+    c->view_known = FALSE;
+    return;
+  }
+  if (!qfs_set_has(c->view.in_sync, peer->index))
+    return;
+  /* A recovery that relies on out-of-sync nodes ignores the sequence number that this node
+   * reports as durable, because its initial in-sync nodes may lack writes below that number
+   * (degraded_start.c). */
+  if (!knows_more && !qfs_recovery_is_degraded(c))
+    c->durable_mark = MAX(c->durable_mark, peer->meta.durable_mark);
+  c->last_seq = MAX(c->last_seq, peer->meta.durable_mark);
+  c->clock.last = MAX(c->clock.last, peer->meta.ceiling);
+  c->next_number = MAX(c->next_number, peer->meta.numbers);
+}
+
+gboolean qfs_recovery_reply_ok(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
+                               QfsRecoveryStep *step) {
+  if (!qfs_recovery_is_current(c, step))
+    return FALSE;
+  if (MUTATION(full_node_awaited))
+    return reply != NULL && qfs_peer_reply_ok(c, peer, reply) && qfs_recovery_is_current(c, step);
+  return qfs_peer_require_reply_ok(c, peer, reply) && qfs_recovery_is_current(c, step);
+}
+
+void qfs_recovery_end(QfsCoordinator *c) {
+  QfsRecovery *r = c->recovery;
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (qfs_set_has(r->members, i)) {
+      c->peer[i].state = PEER_TRUSTED;
+      qfs_lag_forget(&c->peer[i]);
+      c->peer[i].retries = 0;
+      c->peer[i].trusted_since_us = c->env->now_us(c->env);
+    }
+  if (r->todo_records->len > 0 || r->todo_chunks->len > 0) {
+    qfs_chunk_gc_want(c);
+    qfs_tree_order_note_recovery(c);
+    qfs_lost_directories_note_recovered(c, r->todo_records);
+    qfs_log(
+        c, G_LOG_LEVEL_MESSAGE,
+        "recovery copied %u records and %u chunks that were written just before the last shutdown",
+        r->todo_records->len, r->todo_chunks->len);
+  }
+  r->seen_before = c->seen;
+  if (r->is_degraded)
+    /* Earlier in-sync sets no longer matter, because the current in-sync nodes now have every
+     * write that other nodes missed. */
+    qfs_view_begin_phase(c, r->begun_after);
+  qfs_recovery_free(c);
+  c->serving = TRUE;
+  /* Recovered writes and future writes belong to the same in-sync set. */
+  c->set_after = c->last_seq;
+  c->view_dirty = TRUE;
+  qfs_sync_round_schedule(c);
+}
+
+/* ---- Discarding unrecovered writes ---- */
+
+/* Returns TRUE if writes from an earlier run of the daemon could still appear later. They could
+ * come from a node that was not scanned, or from a stored transaction intent, whose removal is
+ * not immediately durable. */
+static gboolean may_return(const QfsCoordinator *c) {
+  const QfsRecovery *r = c->recovery;
+  return g_hash_table_size(r->intents) > 0 || (qfs_set_all(c->n_peers) & ~r->scanned) != 0;
+}
+
+void qfs_recovery_mark_view(const QfsCoordinator *c, QfsView *view) {
+  const QfsRecovery *r = c->recovery;
+  if (r == NULL || !r->marking)
+    return;
+  if (r->marks_all) {
+    view->discard_below = QFS_SEQ(c->first_epoch, 0);
+    view->n_partial_starts = 0;
+  } else {
+    qfs_partial_start_note(c, view);
+  }
+}
+
+static void made_durable(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  g_autofree QfsRecoveryStep *step = data;
+  if (qfs_recovery_reply_ok(c, peer, reply, step) && --c->recovery->left == 0)
+    qfs_view_propose(c, c->recovery->members, c->view.base);
+}
+
+/* Flushes the recovered writes. Except for keys blocked by missing nodes, every write
+ * acknowledged in an earlier run of the daemon is now on all replicas. Any other old write that
+ * appears later must be discarded, whether or not its key has been written again, because a
+ * catch-up may have undone part of it (catchup.c). The cluster view records this decision before
+ * any request is served. */
+void qfs_recovery_mark(QfsCoordinator *c) {
+  QfsRecovery *r = c->recovery;
+  r->marks_all = !c->blocked;
+  r->marking = c->blocked || (may_return(c) && c->view.discard_below < QFS_SEQ(c->first_epoch, 0));
+  if (!r->marking) {
+    qfs_recovery_remove_intents(c);
+    return;
+  }
+  r->left = qfs_set_size(r->members);
+  for (QfsNodeSet rest = r->members; rest != 0; rest &= rest - 1) {
+    QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+    qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_SYNC, peer->index), made_durable,
+                 qfs_recovery_step(r, peer->index));
+  }
+}
+
+/* ---- Starting a recovery ---- */
+
+void qfs_recovery_view_done(QfsCoordinator *c) {
+  if (c->recovery == NULL)
+    return;
+  QfsRecovery *r = c->recovery;
+  if (r->marking) {
+    r->marking = FALSE;
+    qfs_recovery_remove_intents(c);
+    return;
+  }
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (qfs_set_has(r->members, i))
+      c->peer[i].state = PEER_JOINING;
+  r->scanned |= r->members;
+  if (!MUTATION(recovery_scans_only_in_sync_nodes))
+    r->scanned |= qfs_peers_intact(c);
+  g_assert((r->relied & ~r->scanned) == 0);
+  r->begun_after = c->last_seq;
+  r->left = qfs_set_size(r->scanned);
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (qfs_set_has(r->scanned, i))
+      qfs_recovery_scan_records(c, &c->peer[i], r->from, NULL);
+}
+
+/* If a participating node has changed state, the recovery is aborted so that it starts again
+ * with the nodes that are available now. */
+void qfs_recovery_peer_changed(QfsCoordinator *c, QfsPeer *peer) {
+  QfsRecovery *r = c->recovery;
+  if (r != NULL && qfs_set_has(r->members | r->scanned | r->relied, peer->index))
+    qfs_recovery_abort(c);
+}
+
+void qfs_recovery_abort(QfsCoordinator *c) {
+  const QfsRecovery *r = c->recovery;
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (c->peer[i].state == PEER_JOINING && qfs_set_has(r->members, i))
+      c->peer[i].state = PEER_KNOWN;
+  qfs_recovery_free(c);
+  qfs_view_update_blocked(c);
+  qfs_view_abandon_proposal(c);
+  c->view_stable = TRUE;
+  c->view_stale = TRUE;
+  c->view_dirty = TRUE;
+}
+
+static void recovery_start(QfsCoordinator *c, QfsNodeSet members, guint64 from) {
+  static guint64 generations; /* Source of unique IDs, which are only compared for equality. */
+  /* Catch-ups start again after the recovery, because no node is trusted during it. */
+  qfs_catchup_restart_all(c);
+  QfsRecovery *r = g_new0(QfsRecovery, 1);
+  r->generation = ++generations;
+  r->members = members;
+  r->from = from;
+  r->discard_below = c->view.discard_below;
+  r->seen_before = c->seen;
+  qfs_recovery_init_rows(r);
+  qfs_recovery_init_batches(r);
+  c->recovery = r;
+  c->recover_again = FALSE;
+  c->degraded_start_lacked = 0;
+  /* The epoch that this recovery is about to propose is newer than any that the nodes have
+   * promised. */
+  c->view_stale = FALSE;
+  c->quorum = FALSE;
+  qfs_writes_uncertain(c);
+  qfs_view_propose(c, members, c->view.base);
+}
+
+gboolean qfs_recovery_has_unscanned_node(const QfsCoordinator *c) {
+  for (guint i = 1; c->blocked && i <= c->n_peers; i++)
+    if (c->peer[i].state == PEER_KNOWN && !c->peer[i].rebuild && !qfs_set_has(c->seen, i))
+      return TRUE;
+  return FALSE;
+}
+
+static void degraded_start(QfsCoordinator *c, QfsNodeSet members) {
+  QfsNodeSet begin = qfs_degraded_start_begin(c, members);
+  qfs_log(c, G_LOG_LEVEL_WARNING,
+          "too many in-sync nodes are missing, but other nodes have their data; recovering by "
+          "merging the replicas of those nodes");
+  recovery_start(c, begin, qfs_degraded_start_from(c));
+  c->recovery->is_degraded = TRUE;
+  c->recovery->discarded_needed = qfs_degraded_start_discarded_needed(c);
+  c->recovery->lacks = qfs_degraded_start_lacks(c);
+  c->recovery->relied = qfs_peers_intact(c);
+}
+
+gboolean qfs_recovery_is_degraded(const QfsCoordinator *c) {
+  return c->recovery != NULL && c->recovery->is_degraded;
+}
+
+void qfs_recovery_consider(QfsCoordinator *c) {
+  if (c->recovery != NULL || c->failure != NULL || c->closing)
+    return;
+  if (!c->view_known && (somebody_opens(c) || !choose_view(c)))
+    return;
+  QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
+  if (c->serving && qfs_view_allows(c, trusted) && !qfs_recovery_has_unscanned_node(c) &&
+      !c->recover_again)
+    return;
+  if (somebody_opens(c) || salvage_is_due(c) ||
+      (!qfs_view_has_majority(c, qfs_peers_alive(c)) && !MUTATION(recovery_from_minority)))
+    return;
+  QfsNodeSet members = qfs_members_present(c);
+  if (qfs_view_allows(c, members)) {
+    qfs_idle_consider_start(c);
+    recovery_start(c, members, c->durable_mark);
+  } else if (qfs_degraded_start_is_possible(c, members)) {
+    degraded_start(c, members);
+  } else {
+    qfs_degraded_start_log_waiting(c);
+  }
+}

@@ -1,0 +1,306 @@
+/* scan.c - scans the nodes during recovery, and sends each write that it finds to all of that
+ * write's replicas. See recovery.c. */
+#include "cluster/embedded/recovery/recovery_private.h"
+#include "cluster/embedded/requests/requests.h"
+#include "storage/mutation.h"
+#include "storage/record/hash.h"
+
+#include <string.h>
+
+#define SCAN_LIMIT 256
+#define WRITE_WINDOW 64
+
+static void scan_chunks(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq, const QfsChunk *after);
+
+static guint found_hash(gconstpointer p) {
+  const QfsFoundChunk *f = p;
+  return (guint)(f->id.object.unique ^ f->id.index * 31 ^ f->id.version);
+}
+
+static gboolean found_equal(gconstpointer a, gconstpointer b) {
+  const QfsChunk *x = &((const QfsFoundChunk *)a)->id, *y = &((const QfsFoundChunk *)b)->id;
+  return qfs_object_equal(x->object, y->object) && x->index == y->index && x->version == y->version;
+}
+
+void qfs_recovery_init_rows(QfsRecovery *r) {
+  r->records =
+      g_hash_table_new_full(qfs_str_hash, g_str_equal, NULL, (GDestroyNotify)qfs_record_unref);
+  r->winners = g_hash_table_new(qfs_object_id_hash, qfs_object_id_equal);
+  r->chunks = g_hash_table_new_full(found_hash, found_equal, g_free, NULL);
+}
+
+/* ---- Scanning ---- */
+
+void qfs_recovery_take_record(QfsRecovery *r, QfsRecord *record) {
+  QfsRecord *known = g_hash_table_lookup(r->records, record->key);
+  const int order = qfs_record_compare(record, known);
+  /* Of two copies of the same version, keep the one with the higher sequence number. */
+  if (order > 0 || (order == 0 && record->seq > known->seq))
+    g_hash_table_replace(r->records, record->key, qfs_record_ref(record));
+}
+
+/* Remembers the newest recovered record for each large value. Two keys may refer to the same
+ * value, because the record under a renamed file's old name may have reappeared. */
+static void note_winner(QfsRecovery *r, QfsRecord *record) {
+  if (qfs_object_is_none(record->object))
+    return;
+  const QfsRecord *known = g_hash_table_lookup(r->winners, &record->object);
+  if (known == NULL || qfs_record_newest_write(known) < qfs_record_newest_write(record))
+    g_hash_table_replace(r->winners, &record->object, record);
+}
+
+void qfs_recovery_everything_found(QfsCoordinator *c) {
+  QfsRecovery *r = c->recovery;
+  GHashTableIter iter;
+  gpointer value;
+  r->todo_records = g_ptr_array_new();
+  g_hash_table_iter_init(&iter, r->records);
+  while (g_hash_table_iter_next(&iter, NULL, &value)) {
+    QfsRecord *record = value;
+    g_ptr_array_add(r->todo_records, record);
+    note_winner(r, record);
+  }
+  r->todo_chunks = g_ptr_array_new();
+  g_hash_table_iter_init(&iter, r->chunks);
+  while (g_hash_table_iter_next(&iter, NULL, &value))
+    g_ptr_array_add(r->todo_chunks, value);
+  c->seen |= r->scanned;
+  qfs_view_update_blocked(c);
+  qfs_recovery_spread_intents(c);
+}
+
+static void chunks_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  g_autofree QfsRecoveryStep *step = data;
+  if (!qfs_recovery_reply_ok(c, peer, reply, step))
+    return;
+  for (guint i = 0; reply->chunks != NULL && i < reply->chunks->len; i++) {
+    QfsChunk *chunk = reply->chunks->pdata[i];
+    QfsFoundChunk probe = {.id = *chunk};
+    QfsFoundChunk *found = g_hash_table_lookup(c->recovery->chunks, &probe);
+    if (found == NULL) {
+      found = g_new0(QfsFoundChunk, 1);
+      found->id = *chunk;
+      found->id.data = NULL;
+      g_hash_table_add(c->recovery->chunks, found);
+    }
+    found->at |= QFS_NODE_BIT(peer->index);
+  }
+  if (reply->scan.has_more && reply->chunks->len > 0) {
+    QfsChunk *last = reply->chunks->pdata[reply->chunks->len - 1];
+    scan_chunks(c, peer, last->seq, last);
+    return;
+  }
+  qfs_recovery_scan_intents(c, peer);
+}
+
+static void scan_chunks(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
+                        const QfsChunk *after) {
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_CHUNKS, peer->index);
+  message->scan.after_seq = after_seq;
+  message->scan.limit = SCAN_LIMIT;
+  message->scan.with_placeholders = TRUE;
+  if (after != NULL) {
+    message->chunks = qfs_chunks_new();
+    QfsChunk *position = g_memdup2(after, sizeof *after);
+    position->data = NULL;
+    g_ptr_array_add(message->chunks, position);
+  }
+  qfs_rpc_send(c, peer, message, chunks_reply, qfs_recovery_step(c->recovery, peer->index));
+}
+
+static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  g_autofree QfsRecoveryStep *step = data;
+  if (!qfs_recovery_reply_ok(c, peer, reply, step))
+    return;
+  for (guint i = 0; reply->records != NULL && i < reply->records->len; i++) {
+    QfsRecord *record = reply->records->pdata[i];
+    /* Other replicas have the corrupt write if it was acknowledged. If some of them are missing at
+     * startup, this node must count as missing too, or the write would be discarded. */
+    if (record->is_placeholder && !c->serving && (c->view.base & ~c->recovery->scanned) != 0) {
+      qfs_peer_fail(c, peer, "a recent write is corrupt, and other nodes are missing", TRUE);
+      return;
+    }
+    if (record->is_placeholder)
+      qfs_repair_bad_rows(c, peer, reply);
+    else if (qfs_set_has(c->recovery->members, peer->index))
+      qfs_recovery_take_record(c->recovery, record);
+    else
+      qfs_recovery_note_non_member_row(c, peer->index, record);
+  }
+  if (reply->scan.has_more && reply->records->len > 0) {
+    QfsRecord *last = reply->records->pdata[reply->records->len - 1];
+    qfs_recovery_scan_records(c, peer, last->seq, last->key);
+    return;
+  }
+  scan_chunks(c, peer, c->recovery->from, NULL);
+}
+
+void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
+                               const char *after) {
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_RECORDS, peer->index);
+  message->scan.after_seq = after_seq;
+  message->key = g_strdup(after);
+  message->scan.limit = SCAN_LIMIT;
+  message->scan.with_placeholders = TRUE;
+  qfs_rpc_send(c, peer, message, records_reply, qfs_recovery_step(c->recovery, peer->index));
+}
+
+/* ---- Completing the recovered writes ---- */
+
+/* Orders records by key, with historical versions first. A node must have a key's historical
+ * versions before it receives the current one. */
+static gint by_key(gconstpointer a, gconstpointer b) {
+  const char *x = (*(QfsRecord *const *)a)->key, *y = (*(QfsRecord *const *)b)->key;
+  return qfs_key_is_history(x) != qfs_key_is_history(y)
+             ? qfs_key_is_history(y) - qfs_key_is_history(x)
+             : strcmp(x, y);
+}
+
+static gint by_seq(gconstpointer a, gconstpointer b) {
+  const QfsChunk *x = &(*(QfsFoundChunk *const *)a)->id, *y = &(*(QfsFoundChunk *const *)b)->id;
+  if (x->seq != y->seq)
+    return x->seq < y->seq ? -1 : 1;
+  return x->index < y->index ? -1 : x->index > y->index;
+}
+
+static GPtrArray *chunk_name(const QfsChunk *id) {
+  GPtrArray *chunks = qfs_chunks_new();
+  QfsChunk *chunk = g_memdup2(id, sizeof *id);
+  chunk->data = NULL;
+  g_ptr_array_add(chunks, chunk);
+  return chunks;
+}
+
+static void recovery_one_done(QfsCoordinator *c) {
+  c->recovery->in_flight--;
+  qfs_recovery_write_more(c);
+}
+
+static void write_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
+  g_autofree QfsRecoveryStep *step = data;
+  if (qfs_recovery_is_current(c, step))
+    recovery_one_done(c);
+}
+
+static void write_record(QfsCoordinator *c, const QfsRecord *record) {
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
+  /* Write durably if any transaction is being recovered. The transactions' intents (stored
+   * decisions) are removed next, and a power failure after that must not undo half of a
+   * transaction. */
+  message->durable = g_hash_table_size(c->recovery->intents) > 0;
+  message->records = qfs_records_new();
+  QfsRecord *copy = qfs_record_copy(record);
+  copy->seq = qfs_next_seq(c);
+  if (MUTATION(recovery_keeps_old_sequence_numbers))
+    copy->seq = record->seq;
+  message->apply.first_seq = record->seq;
+  if (MUTATION(recovered_version_gets_new_birth_seq))
+    copy->birth = copy->seq;
+  g_ptr_array_add(message->records, copy);
+  guint64 hash = qfs_key_hash(record->key);
+  c->recovery->in_flight++;
+  qfs_write_start(c, message, &hash, 1, FALSE, qfs_recovery_step(c->recovery, 0), NULL,
+                  write_complete, NULL)
+      ->recovery = TRUE;
+}
+
+/* Sends a chunk to its replicas. A chunk without data is sent as a placeholder. */
+static void send_chunk(QfsCoordinator *c, const QfsChunk *chunk) {
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_CHUNKS, 0);
+  message->chunks = qfs_chunks_new();
+  QfsChunk *copy = qfs_chunk_copy(chunk);
+  copy->seq = qfs_next_seq(c);
+  const QfsRecord *winner = g_hash_table_lookup(c->recovery->winners, &copy->object);
+  message->durable = qfs_record_is_moved(winner);
+  g_ptr_array_add(message->chunks, copy);
+  qfs_write_start(c, message, &copy->object.placement, 1, FALSE, qfs_recovery_step(c->recovery, 0),
+                  NULL, write_complete, NULL)
+      ->recovery = TRUE;
+}
+
+static void chunk_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
+
+/* Asks one of the nodes that have the chunk for its data. */
+static void fetch_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
+  QfsPeer *peer = &c->peer[__builtin_ctzll(found->at) + 1];
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_CHUNK_GET, peer->index);
+  QfsRecoveryStep *step = qfs_recovery_step(c->recovery, peer->index);
+  message->chunks = chunk_name(&found->id);
+  step->chunk = found;
+  qfs_rpc_send(c, peer, message, chunk_found, step);
+}
+
+/* Returns TRUE if the other nodes have every acknowledged write, and can start without `nodes`. */
+static gboolean can_start_without(const QfsCoordinator *c, QfsNodeSet nodes) {
+  const QfsRecovery *r = c->recovery;
+  const QfsNodeSet missing = nodes | (c->view.base & ~r->members);
+  return !c->serving && qfs_set_size(missing) < qfs_write_quorum(qfs_replicas(c)) &&
+         qfs_view_has_majority(c, qfs_peers_alive(c) & ~nodes) &&
+         qfs_view_allows(c, r->members & ~nodes);
+}
+
+/* Handles a chunk row of which every copy is corrupt. Completing its write would make a part of the
+ * file unreadable. If that write cannot have been acknowledged, the recovery starts again without
+ * the nodes that have it, and their catch-up restores the previous version. */
+static void chunk_is_corrupt(QfsCoordinator *c, const QfsFoundChunk *found) {
+  if (!can_start_without(c, found->corrupt) || MUTATION(recovery_completes_corrupt_write)) {
+    send_chunk(c, &found->id);
+    return;
+  }
+  /* The first failure ends the recovery, which frees `found`. */
+  for (QfsNodeSet rest = found->corrupt; rest != 0; rest &= rest - 1)
+    qfs_peer_fail(c, &c->peer[__builtin_ctzll(rest) + 1], "an unacknowledged write is corrupt",
+                  FALSE);
+}
+
+static void chunk_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  g_autofree QfsRecoveryStep *step = data;
+  if (qfs_recovery_reply_ok(c, peer, reply, step)) {
+    if (reply->chunks != NULL && reply->chunks->len > 0)
+      send_chunk(c, reply->chunks->pdata[0]);
+    else
+      recovery_one_done(c);
+  } else if (reply != NULL && reply->bad != NULL && qfs_recovery_is_current(c, step)) {
+    step->chunk->at &= ~QFS_NODE_BIT(peer->index);
+    step->chunk->corrupt |= QFS_NODE_BIT(peer->index);
+    if (step->chunk->at != 0)
+      fetch_chunk(c, step->chunk);
+    else
+      chunk_is_corrupt(c, step->chunk);
+  }
+}
+
+static void write_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
+  QfsRecovery *r = c->recovery;
+  const QfsRecord *winner = g_hash_table_lookup(r->winners, &found->id.object);
+  found->at &= qfs_peers_alive(c);
+  /* Send the chunk even if all replicas have it. Other nodes may become replicas before the
+   * chunk's record is durable. Those nodes then receive the record too, and need the chunk
+   * first. */
+  if (winner == NULL || !qfs_record_owns(winner, found->id.version) || found->at == 0)
+    return;
+  r->in_flight++;
+  fetch_chunk(c, found);
+}
+
+void qfs_recovery_write_more(QfsCoordinator *c) {
+  QfsRecovery *r = c->recovery;
+  if (r->next_chunk == 0 && r->next_record == 0) {
+    g_ptr_array_sort(r->todo_records, by_key);
+    g_ptr_array_sort(r->todo_chunks, by_seq);
+  }
+  while (r->in_flight < WRITE_WINDOW && r->next_chunk < r->todo_chunks->len)
+    write_chunk(c, r->todo_chunks->pdata[r->next_chunk++]);
+  /* Write all chunks before any record. Recovery relies on chunks having lower sequence numbers
+   * than the record that refers to them. */
+  if (r->next_chunk < r->todo_chunks->len || (r->next_record == 0 && r->in_flight > 0))
+    return;
+  if (MUTATION(recovery_completes_nothing))
+    r->next_record = r->todo_records->len;
+  while (r->in_flight < WRITE_WINDOW && r->next_record < r->todo_records->len)
+    write_record(c, r->todo_records->pdata[r->next_record++]);
+  if (r->next_chunk == r->todo_chunks->len && r->next_record == r->todo_records->len &&
+      !r->removing_intents && !r->marking &&
+      (r->in_flight == 0 || MUTATION(recovery_does_not_wait)))
+    qfs_recovery_mark(c);
+}

@@ -1,0 +1,791 @@
+/* repair.c - makes one key identical on all of its replicas, after a checksum error or a
+ * difference was found.
+ *
+ * The repair takes the key's lock, so that no write is prepared in the meantime, and asks the
+ * in-sync replicas for their rows. The correct version is chosen as follows:
+ *
+ * - A version above the durable mark is in flight to all replicas or has been recovered. The
+ *   newest one wins.
+ * - A version below the durable mark has been on stable storage on every replica. The newest one
+ *   wins, unless more than half of the replicas show that it was deleted and its tombstone
+ *   collected. A replica shows this by having no row, or an older version that was written
+ *   later. An unreadable row proves nothing, and neither does a version that the candidate
+ *   replaced. In this way neither a lost write nor a resurrected row spreads.
+ *
+ * Every replica is then brought to that version. A corrupt row is replaced only if it is still
+ * the row that was inspected (storage/sqlite/bad_row.c). Older rows are replaced by the usual
+ * merge rule, and a row that more than half of the replicas lack is removed. Each change is
+ * written durably, because the durable mark already covers it.
+ *
+ * A reader that meets a corrupt row tries another node. If no replica has a good copy, a copy of
+ * the same write is taken from a stand-in or from a quarantined replica. Failing that, the row
+ * stays in place while an unavailable replica may still have one. Once that is ruled out, the
+ * record is replaced by that of a lost file (QFS_LOST_OBJECT). The name thus stays visible, reading
+ * the file fails, and the user can delete or overwrite it. The same applies to a historical version
+ * and to the record of a snapshot. For chunks, see chunk.c.
+ */
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/replication/prerequisites.h"
+#include "cluster/embedded/requests/directories.h"
+#include "storage/mutation.h"
+#include "storage/record/hash.h"
+
+#include <string.h>
+#include <sys/stat.h>
+
+/* Maximum number of concurrent repairs. */
+#define RUNNING_MAX 4
+/* Corrupt rows that are met while this many repairs are queued are left to the next scrub. */
+#define QUEUE_MAX 8192
+#define RETRY_FIRST_US (20 * 1000)
+#define RETRY_MAX_US (1000 * 1000)
+/* Interval at which rows without a good copy are checked again. */
+#define LOST_PAUSE_US (1000 * 1000)
+/* Maximum number of lost rows that are remembered. */
+#define LOST_MAX 1000
+
+typedef struct {
+  QfsRecord *record;      /* The node's row, or NULL if it has none or the row is corrupt. */
+  QfsRecord *placeholder; /* What is known of the row if it is corrupt, and otherwise NULL. */
+  QfsRecord *quarantined; /* The quarantined replica's copy of a corrupt row, or NULL. */
+  guint64 fingerprint;
+} Found;
+
+typedef struct {
+  QfsRepair *repair; /* The repair that this attempt belongs to. */
+  guint64 epoch;
+  QfsNodeSet replica_set, asked, changed;
+  /* The replicas that only lack a write that is still in flight. Sending it to them is no repair. */
+  QfsNodeSet lagging;
+  guint left;
+  QfsStatus status; /* The result of the attempt so far (qfs_repair_end_attempt). */
+  Found at[QFS_NODES_MAX + 1];
+} Work;
+
+static void work_free(gpointer data) {
+  Work *work = data;
+  for (guint i = 0; i <= QFS_NODES_MAX; i++) {
+    qfs_record_unref(work->at[i].record);
+    qfs_record_unref(work->at[i].placeholder);
+    qfs_record_unref(work->at[i].quarantined);
+  }
+  g_free(work);
+}
+
+static void repair_free(QfsRepair *repair) {
+  g_free(repair->key);
+  g_free(repair->file);
+  g_free(repair);
+}
+
+void qfs_repairs_clear(QfsCoordinator *c) {
+  while (c->repair.queue.head != NULL)
+    repair_free(g_queue_pop_head(&c->repair.queue));
+  while (c->repair.lost.head != NULL)
+    repair_free(g_queue_pop_head(&c->repair.lost));
+}
+
+/* Returns the nodes that may have a copy of a row without being one of its replicas, because they
+ * stood in for a replica or were replicas before a resize (strays.c). */
+static QfsNodeSet nodes_with_strays(const QfsCoordinator *c) {
+  const gboolean are_none = c->view.no_strays_up_to == QFS_NO_STRAYS;
+  if (MUTATION(repair_ignores_stray_rows))
+    return 0;
+  return are_none ? 0 : qfs_set_all(c->n_peers);
+}
+
+QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash) {
+  if ((nodes_with_strays(c) & qfs_peers_salvaging(c) & ~qfs_peers_alive(c)) != 0)
+    return QFS_HOPE_SOON;
+  const QfsNodeSet unread = qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) &
+                            ~qfs_readable(c, hash) & ~qfs_evicted(c);
+  if (unread == 0 || MUTATION(record_declared_lost_early))
+    return QFS_HOPE_NONE;
+  return (unread & (qfs_peers_alive(c) | qfs_peers_salvaging(c))) != 0 ? QFS_HOPE_SOON
+                                                                       : QFS_HOPE_LATER;
+}
+
+QfsNodeSet qfs_repair_nodes(const QfsCoordinator *c, const QfsRepair *repair) {
+  const QfsNodeSet replicas =
+      qfs_replica_set(c, repair->hash) | nodes_with_strays(c) |
+      qfs_placement_replica_set(repair->hash, c->view.base, qfs_replicas(c));
+  QfsNodeSet others = repair->subjects | replicas;
+  if (MUTATION(repair_asks_only_readable_nodes))
+    others = repair->subjects;
+  return qfs_readable(c, repair->hash) | (others & qfs_peers_alive(c));
+}
+
+/* ---- Choosing the correct version ---- */
+
+static guint lacking(const Work *work, const QfsRecord *version) {
+  guint n = 0;
+  for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
+    const Found *found = &work->at[__builtin_ctzll(rest) + 1];
+    const gboolean was_replaced = found->record != NULL && found->record->seq < version->seq &&
+                                  !MUTATION(lost_writes_outvote);
+    n += found->placeholder == NULL && !was_replaced &&
+         qfs_record_compare(found->record, version) < 0;
+  }
+  return n;
+}
+
+/* Returns the correct version (borrowed) among the replicas' intact rows, or NULL if they show that
+ * the key should have no row. */
+static QfsRecord *decide(QfsCoordinator *c, const Work *work) {
+  const guint n = qfs_set_size(work->replica_set);
+  QfsRecord *winner = NULL;
+  for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
+    const Found *found = &work->at[__builtin_ctzll(rest) + 1];
+    if (found->record == NULL)
+      continue;
+    int order = qfs_record_compare(found->record, winner);
+    gboolean spreads = found->record->seq > c->durable_mark ||
+                       lacking(work, found->record) * 2 <= n ||
+                       MUTATION(repair_spreads_minority_row);
+    gboolean is_better = order > 0;
+    if (MUTATION(repair_uses_oldest_version))
+      is_better = winner == NULL || order < 0;
+    if (spreads && (is_better || (order == 0 && found->record->seq > winner->seq)))
+      winner = found->record;
+  }
+  return winner;
+}
+
+/* Returns TRUE if the key's current version is corrupt on every replica that has it. That is the
+ * case if no replica is readable, or if a write quorum has lost a later write than `winner`. */
+static gboolean lacks_good_copy(const QfsCoordinator *c, const Work *work,
+                                const QfsRecord *winner) {
+  guint corrupt = 0, later = 0;
+  for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
+    const QfsRecord *placeholder = work->at[__builtin_ctzll(rest) + 1].placeholder;
+    corrupt += placeholder != NULL;
+    later += placeholder != NULL && placeholder->seq > (winner != NULL ? winner->seq : 0);
+  }
+  return corrupt == qfs_set_size(work->replica_set) ||
+         (later >= qfs_write_quorum(qfs_replicas(c)) && !MUTATION(older_version_hides_loss));
+}
+
+/* Returns the placeholder (borrowed) that knows most about the latest corrupt write, or NULL if no
+ * row is corrupt. */
+static const QfsRecord *best_placeholder(const Work *work) {
+  const QfsRecord *best = NULL;
+  for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
+    const QfsRecord *other = work->at[__builtin_ctzll(rest) + 1].placeholder;
+    if (other != NULL && (best == NULL || other->seq > best->seq ||
+                          (other->seq == best->seq && other->timestamp > best->timestamp)))
+      best = other;
+  }
+  return best;
+}
+
+/* Returns a copy (borrowed) of the write `seq` from any inspected node or its quarantined replica,
+ * or NULL. These may have outdated or unacknowledged versions, so no other write will do. */
+static QfsRecord *find_write(const Work *work, guint64 seq) {
+  for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
+    const Found *found = &work->at[__builtin_ctzll(rest) + 1];
+    QfsRecord *copy = found->record != NULL ? found->record : found->quarantined;
+    if (copy != NULL && (copy->seq == seq || MUTATION(repair_uses_unacknowledged_version)))
+      return copy;
+  }
+  return NULL;
+}
+
+/* ---- Writing the correct version to the replicas ---- */
+
+static gboolean may_repair(QfsCoordinator *c, const QfsOp *op) {
+  return qfs_can_write(c) && !c->view_dirty && !c->closing && c->tombstone_gc.run == NULL &&
+         !qfs_is_blocked(c, op->keys[0]->hash);
+}
+
+static void work_over(QfsCoordinator *c, QfsOp *op) {
+  Work *work = op->extra;
+  if (work->changed != 0) {
+    qfs_key_bump(c, op->keys[0]);
+    qfs_directory_cache_forget(c, op->keys[0]->key);
+  }
+  qfs_op_finish(c, op, work->status);
+  qfs_op_release(c, op);
+}
+
+static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsOp *op = data;
+  Work *work = op->extra;
+  gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
+  /* Readers never got a corrupt row, but they may have got an outdated one. A request without a
+   * reply may have replaced that row too. */
+  if (work->at[peer->index].placeholder == NULL && !MUTATION(repair_leaves_caches_outdated)) {
+    qfs_key_bump(c, op->keys[0]);
+    qfs_invalidate_caches(c, op->keys[0]->key);
+  }
+  if (ok && (reply->type != QFS_MESSAGE_REPAIR || reply->repair.was_replaced)) {
+    work->changed |= QFS_NODE_BIT(peer->index);
+    if (op->request != NULL) /* After a timeout, the repair may have been freed. */
+      work->repair->repaired |= QFS_NODE_BIT(peer->index);
+    c->stat.repaired_records += !qfs_set_has(work->lagging, peer->index);
+  } else {
+    work->status = QFS_NO_QUORUM; /* The request failed or the row has changed. */
+  }
+  if (--work->left == 0)
+    work_over(c, op);
+  qfs_op_unref(c, op);
+}
+
+static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRecord *winner) {
+  const Work *work = op->extra;
+  const Found *found = &work->at[node];
+  const QfsNodeSet bit = QFS_NODE_BIT(node);
+  const gboolean holds =
+      (qfs_placement_replica_set(op->keys[0]->hash, c->view.in_sync | bit, qfs_replicas(c)) &
+       bit) != 0;
+  const int order = qfs_record_compare(found->record, winner);
+  const gboolean is_corrupt = found->placeholder != NULL;
+  if (!is_corrupt && ((work->replica_set & bit) == 0 || order == 0))
+    return NULL;
+  QfsMessage *message = qfs_message_new(is_corrupt  ? QFS_MESSAGE_REPAIR
+                                        : order < 0 ? QFS_MESSAGE_APPLY
+                                                    : QFS_MESSAGE_REMOVE,
+                                        node);
+  message->key = g_strdup(op->keys[0]->key);
+  if (is_corrupt)
+    message->repair.fingerprint = found->fingerprint;
+  message->durable = TRUE;
+  message->records = qfs_records_new();
+  if (message->type == QFS_MESSAGE_REMOVE)
+    g_ptr_array_add(message->records, qfs_record_ref(found->record));
+  if (winner != NULL && holds && !(is_corrupt && MUTATION(repair_removes_repairable_row)))
+    g_ptr_array_add(message->records, qfs_record_ref(winner));
+  return message;
+}
+
+static void fix(QfsCoordinator *c, QfsOp *op, QfsRecord *winner) {
+  Work *work = op->extra;
+  const QfsNodeSet lack = winner != NULL ? qfs_prerequisites_missing(c, winner) : 0;
+  if (qfs_record_is_lost(winner))
+    work->status = QFS_IO;
+  for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
+    guint node = (guint)__builtin_ctzll(rest) + 1;
+    QfsMessage *message = fix_for(c, op, node, winner);
+    if (message == NULL) {
+      /* A write has replaced the corrupt row since it was reported, which repaired it too. */
+      c->stat.repaired_records +=
+          qfs_set_has(work->repair->reported & ~work->repair->repaired, node);
+      work->repair->repaired |= work->repair->reported & QFS_NODE_BIT(node);
+      continue;
+    }
+    if (message->records->len > 0 && message->records->pdata[message->records->len - 1] == winner &&
+        qfs_set_has(lack, node)) {
+      /* The writes that the record depends on have not reached this node yet. */
+      work->status = QFS_NO_QUORUM;
+      qfs_message_free(message);
+      continue;
+    }
+    if (message->type == QFS_MESSAGE_APPLY && winner->seq > c->durable_mark &&
+        !qfs_set_has(work->repair->reported & ~work->repair->repaired, node))
+      work->lagging |= QFS_NODE_BIT(node);
+    op->sent = TRUE; /* Keep the key's lock until the node has replied, even after a timeout. */
+    work->left++;
+    qfs_rpc_send(c, &c->peer[node], message, fixed, qfs_op_ref(op));
+  }
+  if (work->left == 0)
+    qfs_op_finish(c, op, work->status);
+}
+
+/* ---- Giving up a record ---- */
+
+static void lost_file_written(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
+  QfsOp *op = data;
+  qfs_key_bump(c, op->keys[0]);
+  qfs_invalidate_caches(c, op->keys[0]->key);
+  work_over(c, op);
+  qfs_op_unref(c, op);
+}
+
+/* Returns the record that finally replaces `placeholder`, with the sequence number still to be set.
+ * It is newer than `older`, which may be NULL. Returns NULL if no file number is available yet. */
+static QfsRecord *new_lost_file(QfsCoordinator *c, const QfsRecord *placeholder,
+                                const QfsRecord *older) {
+  /* A row without a known timestamp must win over any outdated copy that turns up later. */
+  guint64 timestamp = placeholder->timestamp != 0 ? placeholder->timestamp : c->clock.last;
+  if (older != NULL && older->timestamp >= timestamp)
+    timestamp = older->timestamp + (older->timestamp < G_MAXUINT64);
+  g_autoptr(QfsRecord) record = placeholder->kind == QFS_KIND_TOMBSTONE
+                                    ? qfs_record_new(placeholder->key)
+                                    : qfs_record_copy(placeholder);
+  const gint64 now_ns = c->env->wall_ms(c->env) * 1000000;
+  record->is_placeholder = FALSE;
+  record->timestamp = timestamp;
+  record->birth = placeholder->birth;
+  record->attr.ctime_ns = now_ns;
+  g_autofree char *original = qfs_history_key_original(record->key, NULL);
+  /* A version of unknown age may belong to any snapshot that was taken before it was replaced. */
+  if (placeholder->timestamp == 0 && qfs_snapshot_key_position(record->key) == 0 &&
+      !MUTATION(lost_version_of_unknown_age_hidden))
+    record->birth = QFS_BIRTH_UNKNOWN;
+  if (record->kind == QFS_KIND_TOMBSTONE || record->number != 0)
+    return g_steal_pointer(&record);
+  const char *file = original != NULL ? original : record->key;
+  const gboolean is_linked = qfs_key_is_in(file, QFS_LINK_DIR);
+  record->number = is_linked ? g_ascii_strtoull(qfs_key_name(file), NULL, 10) : qfs_next_number(c);
+  record->attr.nlink = is_linked ? 1 : 0;
+  record->attr.mode = S_IFREG | 0666; /* The owner is unknown, and there is nothing to protect. */
+  record->attr.atime_ns = record->attr.mtime_ns = record->attr.btime_ns = now_ns;
+  return record->number != 0 ? g_steal_pointer(&record) : NULL;
+}
+
+/* Replaces the key's corrupt rows by the record of a lost file, with an ordinary write. The next
+ * attempt of the repair finds that record and reports the loss. */
+static void write_lost_file(QfsCoordinator *c, QfsOp *op, const QfsRecord *placeholder,
+                            const QfsRecord *older) {
+  Work *work = op->extra;
+  QfsRecord *record = new_lost_file(c, placeholder, older);
+  if (record == NULL) {
+    qfs_op_finish(c, op, QFS_NO_QUORUM);
+    return;
+  }
+  /* The record may have been a directory's, and snapshots may have contained it. */
+  if (placeholder->timestamp == 0)
+    c->scrub_state.lost = c->scrub_state.compare = TRUE;
+  if (placeholder->timestamp == 0 || qfs_snapshot_key_position(record->key) != 0)
+    QFS_ANNOUNCE(record_lost, c, record);
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
+  record->seq = qfs_next_seq(c);
+  if (record->birth == 0)
+    record->birth = record->seq;
+  message->apply.makes_space = TRUE;
+  message->records = qfs_records_new();
+  g_ptr_array_add(message->records, record);
+  work->changed = work->replica_set;
+  work->status = QFS_NO_QUORUM;
+  op->sent = TRUE;
+  qfs_write_start(c, message, &op->keys[0]->hash, 1, FALSE, qfs_op_ref(op), lost_file_written, NULL,
+                  lost_file_written);
+}
+
+static void log_removed(QfsCoordinator *c, const char *path, gpointer data) {
+  (void)data;
+  qfs_log(c, G_LOG_LEVEL_WARNING, "%s: removed an internal record of which no intact copy remains",
+          path);
+}
+
+/* Returns TRUE if a user can see the record of `key`, as a file, as a version of a file or as a
+ * snapshot. The root directory needs no record. */
+static gboolean is_visible(const char *key) {
+  g_autofree char *original = qfs_history_key_original(key, NULL);
+  const char *file = original != NULL ? original : key;
+  if (MUTATION(lost_version_vanishes))
+    file = key;
+  return qfs_key_dir(file) != 0 || qfs_key_is_in(file, QFS_LINK_DIR) ||
+         (qfs_snapshot_key_position(key) != 0 && !MUTATION(lost_snapshot_vanishes));
+}
+
+/* Handles a record of which no good copy will ever be found. */
+static void give_up(QfsCoordinator *c, QfsOp *op, const QfsRecord *placeholder,
+                    const QfsRecord *older) {
+  const char *key = placeholder->key;
+  if (is_visible(key) && !MUTATION(lost_file_vanishes)) {
+    write_lost_file(c, op, placeholder, older);
+  } else {
+    qfs_key_find_path(c, key, log_removed, NULL);
+    fix(c, op, NULL);
+  }
+}
+
+static void all_inspected(QfsCoordinator *c, QfsOp *op) {
+  Work *work = op->extra;
+  QfsKey *key = op->keys[0];
+  if (op->request == NULL)
+    return;
+  if (work->status != QFS_OK || work->epoch != c->view.epoch || !may_repair(c, op) ||
+      key->newest != key->acked) {
+    qfs_op_finish(c, op, QFS_NO_QUORUM);
+    return;
+  }
+  QfsRecord *winner = decide(c, work);
+  const QfsRecord *placeholder = best_placeholder(work);
+  const gboolean lacks_copy = placeholder != NULL && lacks_good_copy(c, work, winner);
+  /* Writers build on the acknowledged version in memory, so the repair must agree with it. If
+   * that version is not yet durable, the replicas may still lack it, and it wins unless they
+   * have a newer one. If it is durable, it must equal the version on the replicas. */
+  const gboolean is_in_flight = key->acked != NULL && key->acked->seq > c->durable_mark &&
+                                qfs_record_compare(key->acked, winner) >= 0;
+  if (key->have_base && (is_in_flight || lacks_copy)) {
+    fix(c, op, key->acked);
+  } else if (key->have_base && qfs_record_compare(key->acked, winner) != 0) {
+    qfs_op_finish(c, op, QFS_NO_QUORUM);
+  } else if (placeholder != NULL && placeholder->seq == 0 && !qfs_record_exists(winner) &&
+             strcmp(qfs_key_name(key->key), QFS_LOST_FILES_NAME) == 0) {
+    /* A salvage has stored this placeholder to report files whose names are lost (salvage.h). */
+    if (key->have_base)
+      qfs_op_finish(c, op, QFS_NO_QUORUM);
+    else
+      give_up(c, op, placeholder, winner);
+  } else if (!lacks_copy) {
+    fix(c, op, winner);
+  } else if (find_write(work, placeholder->seq) != NULL) {
+    fix(c, op, find_write(work, placeholder->seq));
+  } else if (qfs_repair_hope(c, key->hash) == QFS_HOPE_NONE) {
+    give_up(c, op, placeholder, winner);
+  } else {
+    work->repair->awaits_node = TRUE;
+    qfs_op_finish(c, op, qfs_repair_hope(c, key->hash) == QFS_HOPE_SOON ? QFS_NO_QUORUM : QFS_IO);
+  }
+}
+
+/* ---- Inspecting the replicas ---- */
+
+static void inspected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsOp *op = data;
+  Work *work = op->extra;
+  if (reply != NULL && qfs_peer_reply_ok(c, peer, reply)) {
+    Found *found = &work->at[peer->index];
+    if (reply->bad != NULL)
+      found->placeholder = qfs_record_ref(reply->bad->placeholder);
+    found->fingerprint = reply->inspect.fingerprint;
+    if (reply->records != NULL && reply->records->len > 0)
+      *(reply->bad != NULL ? &found->quarantined : &found->record) =
+          qfs_record_ref(reply->records->pdata[0]);
+  } else {
+    work->status = QFS_NO_QUORUM;
+  }
+  if (--work->left == 0)
+    all_inspected(c, op);
+  qfs_op_unref(c, op);
+}
+
+static void repair_step(QfsCoordinator *c, QfsOp *op) {
+  if (qfs_op_is_dead(c, op) || op->request == NULL)
+    return;
+  Work *work = op->extra;
+  if (!may_repair(c, op) || qfs_readable(c, op->keys[0]->hash) == 0) {
+    qfs_op_finish(c, op, QFS_NO_QUORUM);
+    return;
+  }
+  if (!qfs_op_lock_keys(op) || !qfs_key_wait_acked(op->keys[0], op))
+    return;
+  work->epoch = c->view.epoch;
+  work->replica_set = qfs_readable(c, op->keys[0]->hash);
+  work->asked = qfs_repair_nodes(c, work->repair);
+  work->left = qfs_set_size(work->asked);
+  for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
+    guint node = (guint)__builtin_ctzll(rest) + 1;
+    QfsMessage *message = qfs_message_new(QFS_MESSAGE_INSPECT, node);
+    message->key = g_strdup(op->keys[0]->key);
+    qfs_rpc_send(c, &c->peer[node], message, inspected, qfs_op_ref(op));
+  }
+}
+
+/* ---- The repair queue ---- */
+
+static void log_lost(QfsCoordinator *c, const char *path, gpointer what) {
+  qfs_log(c, G_LOG_LEVEL_WARNING, "%s: no intact copy of %s remains", path, (const char *)what);
+}
+
+static gboolean is_lost_file(const GQueue *repairs, const char *file) {
+  for (const GList *link = repairs->head; link != NULL; link = link->next)
+    if (((const QfsRepair *)link->data)->lost && g_strcmp0(qfs_repair_file(link->data), file) == 0)
+      return TRUE;
+  return FALSE;
+}
+
+/* Moves a repair that found no good copy of its row to the list of lost rows. The row is checked
+ * again later, because the file may be deleted or rewritten, or a good copy may return. */
+static void keep_lost(QfsCoordinator *c, QfsRepair *repair) {
+  char *what = repair->key != NULL ? "the file's record" : "part of the file's data";
+  /* Log only one line per file. The path is looked up each time, because it may have changed. */
+  const gboolean is_new_file = !is_lost_file(&c->repair.lost, qfs_repair_file(repair)) &&
+                               !is_lost_file(&c->repair.queue, qfs_repair_file(repair));
+  c->stat.lost_rows += !repair->lost;
+  qfs_key_find_path(c, qfs_repair_file(repair), is_new_file ? log_lost : NULL, what);
+  repair->lost = TRUE;
+  repair->subjects = repair->reported = 0;
+  repair->missing = FALSE;
+  repair->tries = 0;
+  repair->at_us = 0;
+  g_queue_remove(&c->repair.queue, repair);
+  g_queue_push_tail(&c->repair.lost, repair);
+  c->repair.lost_at_us = c->env->now_us(c->env) + LOST_PAUSE_US;
+  qfs_wake_at(c, c->repair.lost_at_us);
+}
+
+static void look_at_lost(QfsCoordinator *c) {
+  if (g_queue_is_empty(&c->repair.lost))
+    return;
+  if (c->env->now_us(c->env) < c->repair.lost_at_us) {
+    qfs_wake_at(c, c->repair.lost_at_us);
+    return;
+  }
+  c->repair.lost_at_us = c->env->now_us(c->env) + LOST_PAUSE_US;
+  g_queue_push_tail(&c->repair.queue, g_queue_pop_head(&c->repair.lost));
+}
+
+void qfs_repairs_recheck_key(QfsCoordinator *c, const char *key) {
+  for (GList *link = c->repair.lost.head; link != NULL;) {
+    GList *next = link->next;
+    if (g_strcmp0(qfs_repair_file(link->data), key) == 0) {
+      g_queue_unlink(&c->repair.lost, link);
+      g_queue_push_tail_link(&c->repair.queue, link);
+      qfs_wake_at(c, c->env->now_us(c->env));
+    }
+    link = next;
+  }
+}
+
+guint qfs_repairs_lost_rows(const QfsCoordinator *c) {
+  guint n = 0;
+  for (const GList *link = c->repair.lost.head; link != NULL; link = link->next)
+    n += qfs_repair_is_lost(link->data) ? 1 : 0;
+  return n;
+}
+
+static void add_lost(const QfsCoordinator *c, GHashTable *seen, GPtrArray *files,
+                     const GQueue *repairs) {
+  for (const GList *link = repairs->head; link != NULL; link = link->next) {
+    const QfsRepair *repair = link->data;
+    if (qfs_repair_is_lost(repair) && g_hash_table_add(seen, (gpointer)qfs_repair_file(repair)))
+      g_ptr_array_add(files, qfs_key_path(c, qfs_repair_file(repair)));
+  }
+}
+
+GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c) {
+  g_autoptr(GHashTable) seen = g_hash_table_new(qfs_str_hash, g_str_equal);
+  GPtrArray *files = g_ptr_array_new_with_free_func(g_free);
+  add_lost(c, seen, files, &c->repair.lost);
+  add_lost(c, seen, files, &c->repair.queue);
+  return files;
+}
+
+void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus status) {
+  /* Historical versions must leave space in the list for the files that must be reported. */
+  const char *file = qfs_repair_file(repair);
+  const guint limit = file != NULL && qfs_key_is_old_version(file) ? LOST_MAX / 2 : LOST_MAX;
+  const gboolean is_lost = status == QFS_IO && (repair->lost || c->repair.lost.length < limit);
+  repair->running = FALSE;
+  c->repair.running--;
+  /* A repair whose nodes are all unavailable is dropped. The damage is found again when a node
+   * returns. */
+  if (is_lost) {
+    keep_lost(c, repair);
+  } else if (status == QFS_OK || status == QFS_IO ||
+             (!repair->lost && (repair->subjects & qfs_peers_alive(c)) == 0)) {
+    g_queue_remove(&c->repair.queue, repair);
+    repair_free(repair);
+  } else {
+    repair->at_us =
+        c->env->now_us(c->env) + MIN((gint64)RETRY_FIRST_US << MIN(repair->tries, 6), RETRY_MAX_US);
+    repair->tries++;
+    qfs_wake_at(c, repair->at_us);
+  }
+  qfs_waiters_resume(c, &c->repair.waiters);
+}
+
+static void repair_over(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
+  qfs_repair_end_attempt(c, data, request->status);
+}
+
+static gboolean is_check_of_chunks(const QfsRepair *repair) {
+  return repair->key == NULL && repair->chunk.index == QFS_REPAIR_ALL_CHUNKS;
+}
+
+static void repair_start(QfsCoordinator *c, QfsRepair *repair) {
+  repair->running = TRUE;
+  c->repair.running++;
+  if (is_check_of_chunks(repair)) {
+    qfs_lost_chunks_start(c, repair);
+    return;
+  }
+  if (repair->key == NULL) {
+    qfs_repair_chunk_start(c, repair);
+    return;
+  }
+  QfsOp *op = qfs_op_new(c, qfs_request_new(QFS_REQUEST_GET, repair->key, NULL, NULL), repair_step);
+  op->own_done = repair_over;
+  op->own_data = repair;
+  qfs_op_use_key(c, op, repair->key);
+  op->extra = g_new0(Work, 1);
+  op->extra_free = work_free;
+  ((Work *)op->extra)->repair = repair;
+  qfs_wake_at(c, op->deadline_us);
+  repair_step(c, op);
+}
+
+gboolean qfs_repairs_have_records(const QfsCoordinator *c) {
+  for (const GList *link = c->repair.queue.head; link != NULL; link = link->next)
+    if (((const QfsRepair *)link->data)->key != NULL)
+      return TRUE;
+  return FALSE;
+}
+
+gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key) {
+  for (const GList *link = c->repair.queue.head; link != NULL; link = link->next) {
+    const QfsRepair *repair = link->data;
+    if (g_strcmp0(repair->key, key) == 0)
+      return !repair->awaits_node && qfs_can_write(c);
+  }
+  return FALSE;
+}
+
+gboolean qfs_repairs_follow_recovery(QfsCoordinator *c) {
+  for (const GList *link = c->repair.queue.head; link != NULL; link = link->next) {
+    const QfsRepair *repair = link->data;
+    if (repair->is_recent && !repair->awaits_node && qfs_readable(c, repair->hash) != 0)
+      return qfs_can_write(c);
+  }
+  return FALSE;
+}
+
+void qfs_repairs_consider(QfsCoordinator *c) {
+  look_at_lost(c);
+  if (g_queue_is_empty(&c->repair.queue) || !qfs_can_write(c) || c->view_dirty || c->closing ||
+      c->tombstone_gc.run != NULL)
+    return;
+  gint64 now_us = c->env->now_us(c->env);
+  for (GList *link = c->repair.queue.head; link != NULL && c->repair.running < RUNNING_MAX;) {
+    QfsRepair *repair = link->data;
+    link = link->next;
+    if (repair->running)
+      continue;
+    if (repair->at_us > now_us)
+      qfs_wake_at(c, repair->at_us);
+    else if (qfs_readable(c, repair->hash) != 0) {
+      repair_start(c, repair);
+      link = NULL; /* The queue may have changed. Start further repairs after the next event. */
+      qfs_wake_at(c, now_us);
+    }
+  }
+}
+
+static gboolean is_same(const QfsRepair *repair, const QfsBadRow *row) {
+  if (!row->is_chunk)
+    return g_strcmp0(repair->key, row->key) == 0;
+  return repair->key == NULL && qfs_object_equal(repair->chunk.object, row->chunk.object) &&
+         repair->chunk.index == row->chunk.index && repair->chunk.version == row->chunk.version;
+}
+
+static QfsRepair *find_or_add(QfsCoordinator *c, const QfsBadRow *row) {
+  for (GList *link = c->repair.queue.head; link != NULL; link = link->next)
+    if (is_same(link->data, row))
+      return link->data;
+  for (GList *link = c->repair.lost.head; link != NULL; link = link->next)
+    if (is_same(link->data, row)) {
+      g_queue_unlink(&c->repair.lost, link);
+      g_queue_push_tail_link(&c->repair.queue, link);
+      return link->data;
+    }
+  QfsRepair *repair = g_new0(QfsRepair, 1);
+  repair->key = row->is_chunk ? NULL : g_strdup(row->key);
+  repair->chunk = row->chunk;
+  repair->hash = row->is_chunk ? row->chunk.object.placement : qfs_key_hash(row->key);
+  g_queue_push_tail(&c->repair.queue, repair);
+  return repair;
+}
+
+/* Returns TRUE if a corrupt chunk of the same large value on this node has already been logged.
+ * The log names only one chunk per value and node. */
+static gboolean is_logged(const GQueue *repairs, const QfsBadRow *bad, QfsNodeSet node) {
+  for (const GList *link = bad->is_chunk ? repairs->head : NULL; link != NULL; link = link->next) {
+    const QfsRepair *repair = link->data;
+    if (repair->key == NULL && (repair->ever_reported & node) != 0 &&
+        qfs_object_equal(repair->chunk.object, bad->chunk.object))
+      return TRUE;
+  }
+  return FALSE;
+}
+
+void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad,
+                        const char *reason) {
+  const QfsNodeSet bit = QFS_NODE_BIT(peer->index);
+  if (c->repair.queue.length >= QUEUE_MAX) {
+    c->scrub_state.due = TRUE;
+    return;
+  }
+  QfsRepair *repair = find_or_add(c, bad);
+  if ((repair->reported & bit) == 0) {
+    if (bad->is_chunk)
+      c->stat.bad_chunks++;
+    else
+      c->stat.bad_records++;
+    if (reason != NULL && !repair->lost && !is_logged(&c->repair.queue, bad, bit) &&
+        !is_logged(&c->repair.lost, bad, bit))
+      qfs_log(c, G_LOG_LEVEL_WARNING, "node %u: %s", peer->index, reason);
+    repair->ever_reported |= bit;
+  }
+  repair->subjects |= bit;
+  repair->reported |= bit;
+  repair->is_recent |=
+      c->recovery != NULL && bad->placeholder != NULL && bad->placeholder->seq > c->durable_mark;
+  qfs_wake_at(c, c->env->now_us(c->env));
+}
+
+void qfs_repair_bad_rows(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
+  for (guint i = 0; reply->bad_rows != NULL && i < reply->bad_rows->len; i++) {
+    const QfsBadRow *bad = g_ptr_array_index(reply->bad_rows, i);
+    g_autofree char *reason =
+        bad->is_chunk
+            ? g_strdup("a chunk does not match its checksum")
+            : g_strdup_printf("the record of key \"%s\" does not match its checksum", bad->key);
+    qfs_repair_bad_row(c, peer, bad, reason);
+  }
+}
+
+void qfs_repair_known_damage(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
+  for (guint i = 0; i < reply->bad_rows->len && !MUTATION(known_damage_ignored); i++)
+    qfs_repair_bad_row(c, peer, g_ptr_array_index(reply->bad_rows, i), NULL);
+  if (reply->bad_rows->len == QFS_KNOWN_DAMAGE_MAX)
+    c->scrub_state.compare = TRUE; /* The comparison of the replicas finds the remaining rows. */
+}
+
+/* Moves the report of missing chunks to the key of `record`, in case its file is being renamed. */
+static void follow_file(const GQueue *repairs, const QfsRecord *record) {
+  for (const GList *link = repairs->head; link != NULL; link = link->next) {
+    QfsRepair *repair = link->data;
+    if (is_check_of_chunks(repair) && qfs_object_equal(repair->chunk.object, record->object)) {
+      g_free(repair->file);
+      repair->file = g_strdup(record->key);
+    }
+  }
+}
+
+void qfs_repair_note_write(QfsCoordinator *c, const QfsMessage *message) {
+  for (guint i = 0; message->records != NULL && i < message->records->len; i++) {
+    const QfsRecord *record = message->records->pdata[i];
+    if (qfs_record_is_lost(record))
+      qfs_repair_key(c, record->key);
+    else if (c->repair.lost.length > 0 && qfs_record_needs_all_chunks(record))
+      follow_file(&c->repair.lost, record);
+  }
+}
+
+void qfs_repair_check_chunks(QfsCoordinator *c, const QfsRecord *record) {
+  const QfsBadRow name = {.is_chunk = TRUE,
+                          .chunk = {.object = record->object, .index = QFS_REPAIR_ALL_CHUNKS}};
+  QfsRepair *repair = find_or_add(c, &name);
+  repair->subjects |= qfs_readable(c, repair->hash);
+  if (repair->file == NULL)
+    repair->file = g_strdup(record->key);
+  qfs_wake_at(c, c->env->now_us(c->env));
+}
+
+void qfs_repair_missing(QfsCoordinator *c, const QfsChunk *row, const char *key) {
+  const QfsBadRow name = {.is_chunk = TRUE, .chunk = *row};
+  QfsRepair *repair = find_or_add(c, &name);
+  repair->subjects |= qfs_readable(c, repair->hash);
+  repair->missing = TRUE;
+  if (repair->file == NULL && !repair->running)
+    repair->file = g_strdup(key);
+  qfs_wake_at(c, c->env->now_us(c->env));
+}
+
+void qfs_repair_key(QfsCoordinator *c, const char *key) {
+  const QfsBadRow row = {.key = (char *)key};
+  QfsRepair *repair = find_or_add(c, &row);
+  repair->subjects |= qfs_readable(c, repair->hash);
+  qfs_wake_at(c, c->env->now_us(c->env));
+}
+
+void qfs_repair_difference(QfsCoordinator *c, const char *key) {
+  if (c->repair.queue.length >= QUEUE_MAX)
+    c->scrub_state.due = TRUE;
+  else
+    qfs_repair_key(c, key);
+}

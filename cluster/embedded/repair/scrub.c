@@ -1,0 +1,415 @@
+/* scrub.c - checks that all replicas of every key have the same data (anti-entropy).
+ *
+ * A scrub walks through the rows in steps, in the nodes' storage order. It compares the records
+ * range by range, and then the names of the chunk rows (scrub_range.c). Along with their
+ * digests, nodes report the rows that do not match their checksum. A verifying scrub first has
+ * each node check its database as it is on the disk (storage/sqlite/verify.h), and finally read all
+ * of its chunks. There are two commands:
+ *
+ *   repair  compares all records and the names of all chunk rows, without reading their data
+ *   scrub   does the same, and also reads and verifies every byte
+ *
+ * Both commands recreate lost directories that still have entries (lost_directories.c), and
+ * report files whose chunks are missing on all replicas (lost_chunks.c). So does the
+ * first comparison after an eviction.
+ *
+ * A scrub runs only while all in-sync nodes are available and have all their data (waits_for).
+ * It starts on request, on schedule (with verification), or after a node has returned (without).
+ * A background scrub pauses between steps, and pauses longer while writes are in flight. After a
+ * view change, the scrub resumes where it stopped.
+ */
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/repair/scrub_range.h"
+#include "storage/mutation.h"
+
+#define PAGE_ROWS 256
+#define PAGE_ROWS_FAST 1000
+#define CHUNKS_LIMIT 16
+/* Minimum delay in seconds between startup and the first scheduled scrub, because startup has
+ * more urgent work. */
+#define AFTER_START_S 600
+/* Pause between the steps of a background scrub. */
+#define PAUSE_US (20 * 1000)
+#define PAUSE_BUSY_US (200 * 1000)
+#define LOOK_US (20 * 1000)
+/* Interval at which a node is asked whether the check of its database has ended. */
+#define VERIFY_POLL_US (5 * 1000)
+/* The scrub pauses while more repairs than this are queued. */
+#define REPAIRS_MAX 64
+
+typedef enum { STAGE_WAITING, STAGE_PAUSE, STAGE_REPAIRING } Stage;
+
+struct QfsScrub {
+  guint64 id;
+  guint64 epoch;
+  gboolean verify, fast;
+  Stage stage; /* STAGE_WAITING means that replies from nodes are outstanding. */
+  QfsScrubPlace at;
+  gint64 next_us;
+};
+
+static void step(QfsCoordinator *c);
+
+static void scrub_free(QfsScrub *s) {
+  g_free(s->at.key);
+  g_free(s);
+}
+
+void qfs_scrub_stop(QfsCoordinator *c) {
+  QfsScrub *s = g_steal_pointer(&c->scrub);
+  g_clear_pointer(&c->scrub_range, qfs_scrub_range_free);
+  if (s == NULL)
+    return;
+  /* Save how far the scrub has got, so that it can resume there. */
+  g_free(c->scrub_state.at.key);
+  c->scrub_state.at = s->at;
+  s->at.key = NULL;
+  c->scrub_state.resumes = TRUE;
+  scrub_free(s);
+}
+
+void qfs_scrub_interrupt(QfsCoordinator *c) {
+  qfs_scrub_stop(c);
+  qfs_wake_at(c, c->env->now_us(c->env) + LOOK_US);
+}
+
+/* ---- Conditions for running a scrub ---- */
+
+static const char *waits_for(const QfsCoordinator *c) {
+  if (!c->serving || c->recovery != NULL)
+    return "startup to finish";
+  if (!c->view_stable || c->view_dirty || !c->quorum || c->blocked ||
+      (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0)
+    return "a quorum";
+  if (c->view.base != c->view.in_sync && c->rebalance.run == NULL && !qfs_rebalance_is_due(c))
+    return "the unavailable nodes to return";
+  if (c->view.base != c->view.in_sync || c->rebalance.run != NULL || qfs_resize_is_wanted(c))
+    return "rebalancing to finish";
+  return c->tombstone_gc.run != NULL ? "garbage collection to finish" : NULL;
+}
+
+const char *qfs_scrub_reason(const QfsCoordinator *c) {
+  return c->scrub != NULL || c->scrub_state.forced ? waits_for(c) : NULL;
+}
+
+static gboolean may_run(const QfsCoordinator *c) {
+  return !c->closing && waits_for(c) == NULL;
+}
+
+guint qfs_scrub_progress(const QfsCoordinator *c) {
+  guint64 total = 0;
+  for (guint i = 1; i <= c->n_peers; i++)
+    total += c->peer[i].stats.records + c->peer[i].stats.tombstones +
+             c->peer[i].stats.chunks * (c->scrub_state.verifying ? 2 : 1);
+  return (guint)MIN(c->scrub_state.rows * 100 / MAX(total, 1), 99);
+}
+
+/* ---- The state machine ---- */
+
+static void take_pause(QfsCoordinator *c, QfsScrub *s) {
+  s->stage = STAGE_PAUSE;
+  s->next_us = c->env->now_us(c->env);
+  if (!s->fast)
+    s->next_us += c->writes.under_way.length > 0 ? PAUSE_BUSY_US : PAUSE_US;
+  else if (c->repair.queue.length > REPAIRS_MAX)
+    s->next_us += LOOK_US;
+  qfs_wake_at(c, s->next_us);
+}
+
+/* Advances a pass that visits each node in turn, and begins the next pass after the last node. */
+static void next_node(QfsCoordinator *c, QfsScrubPlace *at) {
+  at->chunk = (QfsChunk){.seq = 0};
+  for (at->node++; at->node <= QFS_NODES_MAX && !qfs_set_has(c->view.in_sync, at->node);)
+    at->node++;
+  if (at->node > QFS_NODES_MAX)
+    *at = (QfsScrubPlace){.pass = at->pass + 1};
+}
+
+static void next_pass(QfsCoordinator *c, QfsScrub *s) {
+  g_clear_pointer(&c->scrub_range, qfs_scrub_range_free);
+  g_free(s->at.key);
+  s->at = (QfsScrubPlace){.pass = s->at.pass + 1};
+  if (MUTATION(scrub_ignores_chunks))
+    s->at.pass = QFS_SCRUB_DATA;
+  if (s->at.pass == QFS_SCRUB_DATA && !s->verify)
+    s->at.pass = QFS_SCRUB_OVER;
+  else if (s->at.pass == QFS_SCRUB_DATA)
+    next_node(c, &s->at);
+}
+
+gboolean qfs_scrub_may_continue(QfsCoordinator *c) {
+  if (c->scrub->epoch == c->view.epoch && may_run(c))
+    return TRUE;
+  qfs_scrub_interrupt(c);
+  return FALSE;
+}
+
+void qfs_scrub_range_done(QfsCoordinator *c, const QfsScrubPlace *end) {
+  QfsScrub *s = c->scrub;
+  if (end == NULL) {
+    next_pass(c, s);
+  } else {
+    g_free(s->at.key);
+    s->at.key = g_strdup(end->key);
+    s->at.chunk = end->chunk;
+  }
+  take_pause(c, s);
+}
+
+/* Returns the running scrub if `reply` belongs to it and reports success. Frees the ticket. */
+static QfsScrub *scrub_of_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
+                                gpointer ticket) {
+  const guint64 id = qfs_ticket_redeem(ticket);
+  if (c->scrub == NULL || c->scrub->id != id)
+    return NULL;
+  if (reply == NULL || !qfs_peer_reply_ok(c, peer, reply))
+    qfs_scrub_interrupt(c);
+  return c->scrub;
+}
+
+static void pages_verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsScrub *s = scrub_of_reply(c, peer, reply, data);
+  if (s == NULL)
+    return;
+  if (!reply->verify_pages.is_pending)
+    next_node(c, &s->at);
+  take_pause(c, s);
+  if (reply->verify_pages.is_pending)
+    s->next_us = MAX(s->next_us, c->env->now_us(c->env) + VERIFY_POLL_US);
+}
+
+static void verify_pages(QfsCoordinator *c, QfsScrub *s) {
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_VERIFY_PAGES, s->at.node);
+  message->verify_pages.check = s->id;
+  qfs_rpc_send(c, &c->peer[s->at.node], message, pages_verified, qfs_ticket_new(s->id));
+}
+
+static void verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsScrub *s = scrub_of_reply(c, peer, reply, data);
+  if (s == NULL)
+    return;
+  qfs_repair_bad_rows(c, peer, reply);
+  c->scrub_state.rows += reply->verify.n_examined;
+  const QfsChunk *last =
+      reply->chunks != NULL && reply->chunks->len > 0 ? reply->chunks->pdata[0] : NULL;
+  if (reply->verify.has_more && last != NULL && qfs_chunk_order(last, &s->at.chunk) <= 0) {
+    qfs_peer_storage_failed(c, peer, "a corrupt chunk does not match its index entry", TRUE);
+    return;
+  }
+  if (reply->verify.has_more && last != NULL)
+    s->at.chunk = *last;
+  else
+    next_node(c, &s->at);
+  take_pause(c, s);
+}
+
+static void verify_chunks(QfsCoordinator *c, QfsScrub *s) {
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_VERIFY, s->at.node);
+  message->verify.limit = CHUNKS_LIMIT;
+  if (!qfs_object_is_none(s->at.chunk.object)) {
+    message->chunks = qfs_chunks_new();
+    g_ptr_array_add(message->chunks, qfs_chunk_copy(&s->at.chunk));
+  }
+  qfs_rpc_send(c, &c->peer[s->at.node], message, verified, qfs_ticket_new(s->id));
+}
+
+static guint64 total_found(const QfsCoordinator *c) {
+  return c->stat.bad_pages + c->stat.bad_records + c->stat.bad_chunks;
+}
+
+static guint64 total_repaired(const QfsCoordinator *c) {
+  return c->stat.bad_pages + c->stat.repaired_records + c->stat.repaired_chunks;
+}
+
+static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
+  QfsScrubState *state = &c->scrub_state;
+  state->last_ms = c->env->wall_ms(c->env);
+  state->last_verified = s->verify;
+  state->last_bad = total_found(c) - state->bad_before;
+  state->last_repaired = total_repaired(c) - state->repaired_before;
+  state->last_lost = qfs_repairs_lost_rows(c);
+  state->last_lost_history = c->repair.lost.length - state->last_lost;
+  state->runs++;
+  if (s->verify) {
+    state->scrubbed_ms = state->last_ms;
+    if (c->config.scrubbed != NULL)
+      c->config.scrubbed(state->scrubbed_ms, c->config.scrubbed_data);
+  }
+  if (state->last_bad + state->last_repaired > 0)
+    qfs_log(c, G_LOG_LEVEL_MESSAGE,
+            "%s finished: found %" G_GUINT64_FORMAT
+            " corrupt pages and rows, repaired %" G_GUINT64_FORMAT,
+            s->verify ? "scrub" : "repair", state->last_bad, state->last_repaired);
+  if (c->stat.recreated_directories > state->recreated_logged)
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "recreated %" G_GUINT64_FORMAT " lost directories; check their owners and permissions",
+            c->stat.recreated_directories - state->recreated_logged);
+  state->recreated_logged = c->stat.recreated_directories;
+  state->lost = FALSE;
+  if (s->fast)
+    state->forced = FALSE;
+  if (s->verify || !s->fast)
+    state->compare = FALSE;
+  qfs_scrub_stop(c);
+  state->resumes = FALSE;
+}
+
+static void next_page(QfsCoordinator *c, QfsScrub *s) {
+  s->stage = STAGE_WAITING;
+  switch (s->at.pass) {
+  case QFS_SCRUB_PAGES:
+    verify_pages(c, s);
+    break;
+  case QFS_SCRUB_RECORDS:
+  case QFS_SCRUB_CHUNKS:
+    if (c->scrub_range == NULL)
+      c->scrub_range =
+          qfs_scrub_range_new(s->at.pass, s->verify, s->fast || s->verify || c->scrub_state.lost);
+    qfs_scrub_range_begin(c, c->scrub_range, &s->at, s->fast ? PAGE_ROWS_FAST : PAGE_ROWS);
+    break;
+  case QFS_SCRUB_DATA:
+    verify_chunks(c, s);
+    break;
+  case QFS_SCRUB_OVER:
+    s->stage = STAGE_REPAIRING;
+    s->next_us = c->env->now_us(c->env);
+    qfs_wake_at(c, s->next_us);
+    break;
+  }
+}
+
+static void step(QfsCoordinator *c) {
+  QfsScrub *s = c->scrub;
+  if (!qfs_scrub_may_continue(c) || s->stage == STAGE_WAITING)
+    return;
+  if (s->stage == STAGE_PAUSE && c->repair.queue.length <= REPAIRS_MAX) {
+    next_page(c, s);
+  } else if (s->stage == STAGE_REPAIRING && g_queue_is_empty(&c->repair.queue)) {
+    scrub_end(c, s);
+  } else {
+    s->next_us = c->env->now_us(c->env) + LOOK_US;
+    qfs_wake_at(c, s->next_us);
+  }
+}
+
+static void scrub_start(QfsCoordinator *c, gboolean verify, gboolean fast) {
+  static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
+  QfsScrubState *state = &c->scrub_state;
+  QfsScrub *s = g_new0(QfsScrub, 1);
+  s->id = ++ids;
+  s->epoch = c->view.epoch;
+  s->verify = verify;
+  s->fast = fast;
+  s->stage = STAGE_PAUSE;
+  if (state->resumes && state->verifying == verify) {
+    s->at = state->at;
+    state->at.key = NULL;
+    if (s->at.node != 0 && !qfs_set_has(c->view.in_sync, s->at.node))
+      next_node(c, &s->at);
+  } else {
+    if (verify && !MUTATION(scrub_ignores_pages))
+      next_node(c, &s->at);
+    else
+      s->at.pass = QFS_SCRUB_RECORDS;
+    g_clear_pointer(&state->at.key, g_free);
+    state->rows = 0;
+    state->bad_before = total_found(c);
+    state->repaired_before = total_repaired(c);
+  }
+  state->verifying = verify;
+  state->resumes = FALSE;
+  c->scrub = s;
+  step(c);
+}
+
+/* Returns the number of seconds until the first scheduled scrub. The period continues across
+ * restarts; otherwise a store that is restarted daily would never be scrubbed. */
+static gint64 first_wait_s(const QfsCoordinator *c) {
+  const gint64 period_s = c->config.scrub_period_s, last_ms = c->scrub_state.scrubbed_ms;
+  if (MUTATION(scrub_period_restarts))
+    return period_s;
+  const gint64 age_s = last_ms != 0 ? MAX((c->env->wall_ms(c->env) - last_ms) / 1000, 0) : period_s;
+  return MAX(period_s - age_s, MIN(period_s, AFTER_START_S));
+}
+
+void qfs_scrub_consider(QfsCoordinator *c) {
+  QfsScrubState *state = &c->scrub_state;
+  gint64 now_us = c->env->now_us(c->env);
+  if (c->closing) {
+    qfs_scrub_stop(c);
+    return;
+  }
+  if (c->scrub != NULL && (c->scrub->epoch != c->view.epoch || !may_run(c)))
+    qfs_scrub_stop(c);
+  if (c->scrub != NULL) {
+    QfsScrub *s = c->scrub;
+    if (s->stage != STAGE_WAITING && now_us >= s->next_us)
+      step(c);
+    else if (s->stage != STAGE_WAITING)
+      qfs_wake_at(c, s->next_us);
+    return;
+  }
+  if (c->config.scrub_period_s != 0 && state->at_us == 0)
+    state->at_us = now_us + first_wait_s(c) * G_USEC_PER_SEC;
+  if (state->at_us != 0 && now_us >= state->at_us) {
+    state->due = TRUE;
+    state->at_us = now_us + (gint64)c->config.scrub_period_s * G_USEC_PER_SEC;
+  }
+  if (state->at_us != 0)
+    qfs_wake_at(c, state->at_us);
+  if ((!state->forced && !state->due && !state->compare && !state->resumes) || !may_run(c))
+    return;
+  gboolean verify =
+      state->forced ? state->forced_verify : state->due || (state->resumes && state->verifying);
+  if (!state->forced)
+    state->due = state->due && !verify;
+  scrub_start(c, verify, state->forced);
+}
+
+void qfs_scrub_reschedule(QfsCoordinator *c) {
+  c->scrub_state.at_us = 0;
+  c->scrub_state.due = FALSE;
+  qfs_scrub_consider(c);
+}
+
+/* After a node has returned, compare the replicas to find differences that a catch-up by
+ * sequence number cannot detect. */
+void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer) {
+  if (c->serving)
+    c->scrub_state.compare = TRUE;
+}
+
+void qfs_scrub_after_loss(QfsCoordinator *c) {
+  qfs_scrub_stop(c);
+  c->scrub_state.resumes = FALSE;
+  c->scrub_state.lost = c->scrub_state.compare = TRUE;
+}
+
+void qfs_scrub_clear(QfsCoordinator *c) {
+  g_clear_pointer(&c->scrub_range, qfs_scrub_range_free);
+  if (c->scrub != NULL)
+    scrub_free(g_steal_pointer(&c->scrub));
+  g_clear_pointer(&c->scrub_state.at.key, g_free);
+}
+
+void qfs_op_scrub(QfsCoordinator *c, QfsRequest *request) {
+  QfsScrubState *state = &c->scrub_state;
+  gboolean verify = (request->flags & QFS_SCRUB_VERIFY) != 0;
+  state->forced_verify = verify || (state->forced && state->forced_verify);
+  state->forced = TRUE;
+  /* Abort any running scrub, so that the requested one examines all rows from the beginning. */
+  qfs_scrub_stop(c);
+  state->resumes = FALSE;
+  qfs_wake_at(c, c->env->now_us(c->env));
+  request->status = QFS_OK;
+  c->env->complete(c->env, request);
+}
+
+void qfs_scrub_init(QfsCoordinator *c) {
+  c->scrub_state.scrubbed_ms = c->config.scrubbed_ms;
+}
+
+void qfs_scrub_after_recovery(QfsCoordinator *c) {
+  c->scrub_state.lost = c->scrub_state.lost || qfs_evicted(c) != 0;
+}

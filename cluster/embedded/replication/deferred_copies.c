@@ -1,0 +1,54 @@
+/* deferred_copies.c - delays the copying of a record to a node until the node has the data that
+ * the record depends on, such as its chunks.
+ *
+ * An ordinary write already waits until the node has these prerequisites (prerequisites.c,
+ * write.c). This file applies the same rule to records that are copied from another
+ * node, which already has both the record and its prerequisites.
+ */
+#include "cluster/embedded/replication/deferred_copies.h"
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/replication/prerequisites.h"
+#include "storage/mutation.h"
+
+static gboolean must_wait(QfsCoordinator *c, guint node, const QfsRecord *record) {
+  return qfs_set_has(qfs_prerequisites_missing(c, record), node) && !MUTATION(copied_before_chunks);
+}
+
+gboolean qfs_deferred_copies_add(QfsCoordinator *c, GPtrArray *deferred, guint node,
+                                 QfsRecord *record) {
+  if (!must_wait(c, node, record))
+    return FALSE;
+  g_ptr_array_add(deferred, qfs_record_ref(record));
+  return TRUE;
+}
+
+GPtrArray *qfs_deferred_copies_take(QfsCoordinator *c, GPtrArray *deferred, guint node) {
+  GPtrArray *ready = NULL;
+  for (guint i = 0; i < deferred->len;) {
+    if (must_wait(c, node, deferred->pdata[i])) {
+      i++;
+      continue;
+    }
+    if (ready == NULL)
+      ready = qfs_records_new();
+    g_ptr_array_add(ready, g_ptr_array_steal_index(deferred, i));
+  }
+  c->writes.has_deferred |= deferred->len > 0;
+  return ready;
+}
+
+void qfs_deferred_copies_wake(QfsCoordinator *c) {
+  c->view_dirty |= c->writes.has_deferred;
+  c->writes.has_deferred = FALSE;
+}
+
+void qfs_count_copied(QfsCoordinator *c, const QfsMessage *message) {
+  if (message->chunks != NULL)
+    c->stat.copied_chunks += message->chunks->len;
+  else
+    c->stat.copied_records += message->records->len;
+}
+
+void qfs_deferred_copies_wait(QfsCoordinator *c) {
+  c->writes.has_deferred = TRUE;
+}

@@ -1,0 +1,130 @@
+/* disk_space.c - decides whether a write may be sent when disks are nearly full.
+ *
+ * Once a write quorum has acknowledged a write, the remaining replicas must store it too, and a
+ * node without space is retried until it has some. If no other node can replace the full one,
+ * its backlog would grow with each write until nothing more could be sent, and a recovery would
+ * have to wait for that node. These rules prevent that:
+ *
+ * R1. A write that needs space is sent only if each replica has the space or can be replaced.
+ * R2. A node can be replaced if enough nodes on other disks have space for the write and for
+ *     their share of the node's data.
+ * R3. A write fails with QFS_NO_SPACE only on the basis of fresh disk statistics. While garbage
+ *     is being collected, the write waits for up to half of its timeout. Automatic snapshots are
+ *     deleted first (history/budget.c), and each step in freeing their space restarts that wait.
+ * R4. A garbage collector deletes only as many rows at once as the nodes' logs have space for.
+ */
+#include "cluster/embedded/replication/disk_space.h"
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/node/node.h"
+#include "storage/mutation.h"
+
+#define LOOK_US (50 * 1000)
+/* Time allowed for a node to free the disk space of discarded chunks. The node does this when it
+ * is idle, after it has replied. */
+#define GIVING_BACK_US (500 * 1000)
+
+/* Bytes that the deletion of one row may add to the logs of all nodes on one disk, at a few
+ * pages per node. */
+#define ROW_LOG_BYTES (64 * 1024)
+/* Number of row deletions that always fit into the space that each log reserves for itself
+ * (storage/sqlite/checkpoint.c). */
+#define ROWS_ALWAYS 6
+
+/* Returns the responding nodes that have disk space for the payload plus `further` bytes. */
+static QfsNodeSet nodes_with_space(const QfsCoordinator *c, gsize payload, guint64 further) {
+  const guint replicas = qfs_replicas(c), files = MAX(qfs_coordinator_nodes(c), replicas);
+  QfsNodeSet nodes = 0;
+  for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
+    QfsReplicaStats stats = c->peer[__builtin_ctzll(rest) + 1].stats;
+    stats.disk_free -= MIN(stats.disk_free, further);
+    if (qfs_node_stats_have_space(&stats, payload, replicas, files))
+      nodes |= rest & -rest;
+  }
+  return nodes;
+}
+
+gboolean qfs_disk_space_can_replace_node(const QfsCoordinator *c, const QfsPeer *full,
+                                         gsize payload) {
+  const guint others = qfs_set_size(qfs_peers_alive(c) & ~QFS_NODE_BIT(full->index));
+  /* The copies are compressed like any other write, whatever form the node's own rows have. */
+  const guint64 stored = full->stats.data_bytes + full->stats.pending_bytes;
+  const guint64 bytes =
+      c->config.compresses ? MIN(full->stats.value_bytes, stored) : full->stats.value_bytes;
+  const guint64 share = bytes / MAX(others, 1);
+  QfsNodeSet nodes = nodes_with_space(c, payload, share);
+  for (guint i = 1; i <= c->n_peers; i++)
+    /* Nodes on the same disk are full too, even if their older statistics say otherwise. */
+    if (c->peer[i].stats.disk == full->stats.disk)
+      nodes &= ~QFS_NODE_BIT(i);
+  return qfs_peers_suffice(c, nodes);
+}
+
+guint qfs_disk_space_rows(const QfsCoordinator *c, guint wanted) {
+  guint64 rows = wanted;
+  for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
+    const QfsReplicaStats *stats = &c->peer[__builtin_ctzll(rest) + 1].stats;
+    if (stats->disk_total != 0)
+      rows = MIN(rows, ROWS_ALWAYS + stats->disk_free / ROW_LOG_BYTES);
+  }
+  return (guint)rows;
+}
+
+/* Returns the replicas of `hash` that have no space for the payload and cannot be replaced. */
+static QfsNodeSet lacking(QfsCoordinator *c, guint64 hash, gsize payload) {
+  QfsNodeSet full = qfs_peers_in(c, PEER_TRUSTED) & ~nodes_with_space(c, payload, 0);
+  if (full == 0 || MUTATION(writes_pile_up_for_full_replica))
+    return 0;
+  full &= qfs_replica_set(c, hash);
+  for (QfsNodeSet rest = full; rest != 0; rest &= rest - 1)
+    if (qfs_disk_space_can_replace_node(c, &c->peer[__builtin_ctzll(rest) + 1], payload))
+      full &= ~(rest & -rest);
+  return full;
+}
+
+static void space_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsOp *op = data;
+  if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
+    peer->stats = reply->stats;
+  op->space.asked--;
+  qfs_op_unref(c, op);
+}
+
+gboolean qfs_disk_space_may_come(const QfsCoordinator *c, gint64 since_us) {
+  const gint64 now_us = c->env->now_us(c->env);
+  const gboolean is_collecting =
+      c->chunks.garbage.length > 0 || c->history.freeing_since_us != 0 ||
+      (c->chunks.discarded_us != 0 && now_us - c->chunks.discarded_us < GIVING_BACK_US);
+  since_us = MAX(since_us, c->history.freed_space_us);
+  return is_collecting && now_us - since_us < (gint64)c->config.timeout_ms * 1000 / 2 &&
+         !MUTATION(write_does_not_wait_for_gc);
+}
+
+gboolean qfs_disk_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload) {
+  QfsNodeSet nodes = lacking(c, hash, payload);
+  if (nodes == 0)
+    return TRUE;
+  const gint64 now_us = c->env->now_us(c->env);
+  if (op->space.asked == 0 && op->space.is_last) {
+    qfs_op_finish(c, op, QFS_NO_SPACE);
+    return FALSE;
+  }
+  if (op->space.asked == 0 && now_us >= op->space.again_us) {
+    /* Report the lack of disk space to the listeners only after fresh disk statistics have
+     * confirmed it. */
+    if (op->space.again_us != 0)
+      QFS_ANNOUNCE(out_of_space, c);
+    const gboolean history_may_free_space =
+        op->space.again_us == 0 && qfs_history_can_free_space(c);
+    op->space.is_last = !history_may_free_space && !qfs_disk_space_may_come(c, op->began_us);
+    op->space.again_us = now_us + LOOK_US;
+    for (; nodes != 0; nodes &= nodes - 1) {
+      QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
+      op->space.asked++;
+      qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_PING, peer->index), space_reply,
+                   qfs_op_ref(op));
+    }
+  }
+  qfs_wake_at(c, op->space.again_us);
+  qfs_op_park(c, op);
+  return FALSE;
+}

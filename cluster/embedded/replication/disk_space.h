@@ -1,0 +1,26 @@
+/* disk_space.h - admission control for writes when disks are nearly full.
+ *
+ * A write that needs disk space is sent only if each of its replicas has the space or can be
+ * replaced by other nodes. disk_space.c explains the rules. Sizes are in bytes.
+ *
+ * All functions run inside a coordinator event and never block. A write that does not fit fails
+ * with QFS_NO_SPACE.
+ */
+#pragma once
+
+#include "cluster/embedded/replication/op.h"
+
+/* Returns TRUE if `payload` bytes may be sent to the replicas of `hash`. Otherwise the operation
+ * has been parked for a retry or has failed with QFS_NO_SPACE. */
+gboolean qfs_disk_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload);
+/* Returns TRUE if the store can do without the node `full`, whose disk is full. The other nodes
+ * must have space for that node's data and for `payload` further bytes. */
+gboolean qfs_disk_space_can_replace_node(const QfsCoordinator *c, const QfsPeer *full,
+                                         gsize payload);
+/* Returns how many of the `wanted` rows a garbage collector may delete with one message.
+ * Deletions need log space on the nodes, so the limit shrinks as disks fill up, but never to
+ * zero. */
+guint qfs_disk_space_rows(const QfsCoordinator *c, guint wanted);
+/* Returns TRUE if disk space is being reclaimed, so that a write that has lacked space since
+ * `since_us` should retry instead of failing. */
+gboolean qfs_disk_space_may_come(const QfsCoordinator *c, gint64 since_us);

@@ -1,0 +1,173 @@
+/* history_state.c - decides which replaced versions snapshots need, and stores them. See
+ * history_state.h. */
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/evict.h"
+#include "storage/mutation.h"
+
+guint64 qfs_history_newest_snapshot(const QfsCoordinator *c) {
+  const gboolean is_unknown = c->config.has_history && !c->history.is_loaded &&
+                              !MUTATION(no_history_until_snapshots_loaded);
+  const guint64 start = is_unknown ? QFS_SEQ(c->first_epoch, 0) : 0;
+  for (guint i = c->history.snapshots->len; i-- > 0;) {
+    const QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+    if (kept->lost_in == NULL &&
+        (kept->state != SNAPSHOT_TAKEN || !MUTATION(no_history_until_snapshot_stored)))
+      return MAX(start, kept->snapshot.position);
+  }
+  return start;
+}
+
+gboolean qfs_history_has_sweep_candidates(const QfsCoordinator *c) {
+  return c->history.sweep.objects.length > 0 || c->history.sweep.of_objects != NULL;
+}
+
+gboolean qfs_history_can_free_space(const QfsCoordinator *c) {
+  return qfs_history_newest_snapshot(c) != 0 || c->history.sweep.has_garbage ||
+         qfs_history_has_sweep_candidates(c) || qfs_trash_bytes(c->history.trash) > 0;
+}
+
+QfsStatus qfs_history_use_snapshot(QfsCoordinator *c, guint64 position) {
+  for (guint i = c->history.snapshots->len; i-- > 0;) {
+    QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+    if (kept->snapshot.position == position && kept->state == SNAPSHOT_READABLE &&
+        kept->lost_in == NULL) {
+      kept->read_us = c->env->now_us(c->env);
+      return kept->snapshot.is_damaged ? QFS_IO : QFS_OK;
+    }
+  }
+  if (MUTATION(deleted_snapshot_readable))
+    return QFS_OK;
+  return QFS_STALE;
+}
+
+static gboolean can_be_preserved(const QfsCoordinator *c, const QfsRecord *version) {
+  /* Do not preserve a version whose chunks are lost, because it would read as zeros. */
+  if (!qfs_object_is_none(version->object) && qfs_is_lost(c, version->object.placement))
+    return FALSE;
+  return version->key[0] != '/' || qfs_key_is_in(version->key, QFS_LINK_DIR);
+}
+
+gboolean qfs_history_needs(const QfsCoordinator *c, const QfsRecord *version) {
+  const guint64 newest = qfs_history_newest_snapshot(c);
+  return newest != 0 && qfs_record_exists(version) && version->birth <= newest &&
+         can_be_preserved(c, version);
+}
+
+gboolean qfs_snapshot_is_automatic(const QfsSnapshotEntry *kept) {
+  return kept->snapshot.name == NULL && kept->lost_in == NULL && kept->state != SNAPSHOT_DELETING;
+}
+
+gboolean qfs_snapshot_contains(const QfsSnapshotEntry *kept, guint64 birth, guint64 until) {
+  return kept->lost_in == NULL && birth <= kept->snapshot.position &&
+         kept->snapshot.position <= until;
+}
+
+gboolean qfs_history_contains(const QfsCoordinator *c, guint64 birth, guint64 until) {
+  if (MUTATION(history_collected_early))
+    birth = until;
+  for (guint i = c->history.snapshots->len; i-- > 0;)
+    if (qfs_snapshot_contains(c->history.snapshots->pdata[i], birth, until))
+      return TRUE;
+  return !c->history.is_loaded;
+}
+
+void qfs_history_preserve(QfsCoordinator *c, const QfsRecord *version) {
+  QfsRecord *history = qfs_record_copy(version);
+  g_free(history->key);
+  history->key = qfs_history_key(version->key, qfs_history_newest_snapshot(c));
+  GPtrArray *records = qfs_records_new();
+  g_ptr_array_add(records, history);
+  qfs_history_write(c, records);
+}
+
+static void written(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
+  /* A new historical version requires a sweep (a pass over all historical versions), which
+   * counts the disk space that they use. */
+  c->history.sweep.is_wanted |= write->precedes_versions;
+  for (guint i = 0; i < write->message->records->len; i++) {
+    const QfsRecord *record = write->message->records->pdata[i];
+    qfs_key_done(c, qfs_key_find(c, record->key));
+    QFS_ANNOUNCE(key_changed, c, record->key);
+  }
+}
+
+static void write_at(QfsCoordinator *c, guint64 seq, GPtrArray *records,
+                     gboolean awaits_tombstone) {
+  g_autofree guint64 *hashes = g_new(guint64, records->len);
+  for (guint i = 0; i < records->len; i++) {
+    QfsRecord *record = records->pdata[i];
+    QfsKey *key = qfs_key_use(c, record->key);
+    record->seq = seq;
+    hashes[i] = key->hash;
+    /* It is safe for readers to see this record before it is acknowledged. If the record is a
+     * historical version, it is correct whether or not the write that replaces the version
+     * succeeds. Any other record written here belongs to a snapshot that cannot be read at this
+     * time. */
+    qfs_key_set_base(key, NULL);
+    if (qfs_record_compare(record, key->newest) > 0) {
+      qfs_record_unref(key->acked);
+      qfs_record_unref(key->newest);
+      key->newest = qfs_record_ref(key->acked = qfs_record_ref(record));
+    }
+    qfs_key_bump(c, key);
+  }
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
+  message->records = records;
+  /* A historical version takes the space that the replaced version frees. It is therefore
+   * accepted on a full disk, so that deletions keep working. */
+  message->apply.makes_space = TRUE;
+  message->apply.awaits_tombstone = awaits_tombstone;
+  qfs_write_start(c, message, hashes, records->len, records->len > 1, NULL, NULL, written, NULL);
+}
+
+guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records) {
+  const guint64 seq = qfs_next_seq(c);
+  write_at(c, seq, records, FALSE);
+  return seq;
+}
+
+guint64 qfs_history_preserve_in_trash(QfsCoordinator *c, const QfsRecord *version, QfsRecord *entry,
+                                      gboolean awaits_tombstone) {
+  /* An intent may carry a snapshot's version to nodes that lack its chunks. A power failure that
+   * loses those chunks loses the snapshot too, but a trash entry would remain. One record therefore
+   * serves both purposes only if the version is durable. */
+  const gboolean is_needed = qfs_history_needs(c, version);
+  const gboolean serves_snapshot = is_needed && version->birth <= c->durable_mark;
+  if (is_needed && !serves_snapshot)
+    qfs_history_preserve(c, version);
+  const guint64 first_write =
+      qfs_object_is_none(version->object) ? 0 : qfs_spans_get(version->spans, 0).lo;
+  const gboolean shares_chunks = first_write != 0 && first_write <= qfs_history_newest_snapshot(c);
+  if (!serves_snapshot && (!can_be_preserved(c, version) || qfs_record_is_lost(version) ||
+                           !qfs_trash_admits(c->history.trash, entry, shares_chunks)))
+    return 0;
+  GPtrArray *records = qfs_records_new();
+  const guint64 until = qfs_next_seq(c);
+  g_free(entry->key);
+  entry->key = qfs_history_key(version->key, until);
+  g_ptr_array_add(records, qfs_record_ref(entry));
+  write_at(c, until, records, awaits_tombstone);
+  c->history.sweep.is_wanted = TRUE;
+  c->history.sweep.trashed_us = c->env->now_us(c->env);
+  c->history.is_busy |= qfs_trash_add(c->history.trash, entry, is_needed);
+  return until;
+}
+
+gboolean qfs_history_is_only_trash(const QfsCoordinator *c, const QfsRecord *record) {
+  return qfs_record_is_trash_entry(record) &&
+         (record->birth > c->durable_mark || !qfs_history_contains(c, record->birth, record->seq));
+}
+
+/* A version that is newer than every snapshot may still share chunks with a historical version.
+ * Replacing it then enlarges the history, which must be measured again. */
+void qfs_history_note_replaced(QfsCoordinator *c, const QfsRecord *version, guint64 snapshot) {
+  if (snapshot != 0 && version != NULL && !qfs_object_is_none(version->object) &&
+      qfs_spans_get(version->spans, 0).lo <= snapshot && !MUTATION(shared_chunks_not_measured))
+    c->history.sweep.is_wanted = TRUE;
+}
+
+void qfs_history_sweep_object(QfsCoordinator *c, guint64 seq, QfsObjectId object) {
+  const QfsSweepCandidate suspect = {object, seq};
+  g_queue_push_tail(&c->history.sweep.objects, g_memdup2(&suspect, sizeof suspect));
+  c->history.is_busy = TRUE;
+}

@@ -1,0 +1,227 @@
+/* sync_round.c - runs sync rounds, which advance the durable mark, the sequence number up to which all
+ * writes are durable.
+ *
+ * A sync round takes the sequence number m up to which every write has reached all replicas. It
+ * asks all in-sync nodes to flush everything to stable storage and to store m as their own mark.
+ * When all of them have done so, m becomes the durable mark. The nodes learn the new durable
+ * mark in the next round; one extra round is run when the writes stop.
+ *
+ * A node's own mark is always on stable storage before the durable mark reaches it. A replica
+ * whose mark is below the durable mark must therefore be an outdated copy.
+ */
+#include "cluster/embedded/core/core.h"
+#include "storage/mutation.h"
+
+/* An urgent sync round that cannot start is tried again after this delay. Without a delay, the
+ * coordinator would spin while the set of in-sync nodes is changing. */
+#define RETRY_US 1000
+
+void qfs_sync_round_schedule_now(QfsCoordinator *c) {
+  if (c->sync_round.is_running)
+    return;
+  c->sync_round.at_us = c->env->now_us(c->env);
+  qfs_wake_at(c, c->sync_round.at_us);
+}
+
+/* Schedules a sync round, unless one is due earlier. If many bytes are not yet durable, the
+ * round is due after `urgent_delay_us` instead of the usual delay. */
+static void schedule_round(QfsCoordinator *c, gint64 urgent_delay_us) {
+  const gboolean is_urgent = c->writes.bytes > QFS_WRITE_BYTES_MAX / 2 && !c->sync_round.is_running;
+  const gint64 usual_delay_us = c->closing ? QFS_CLOSING_DELAY_US : QFS_SYNC_DELAY_US;
+  const gint64 at_us = c->env->now_us(c->env) + (is_urgent ? urgent_delay_us : usual_delay_us);
+  if (c->sync_round.at_us != 0 && c->sync_round.at_us <= at_us)
+    return;
+  c->sync_round.at_us = at_us;
+  qfs_wake_at(c, c->sync_round.at_us);
+}
+
+void qfs_sync_round_schedule(QfsCoordinator *c) {
+  schedule_round(c, 0);
+}
+
+guint64 qfs_sync_barrier_seq(QfsCoordinator *c) {
+  const guint64 seq = qfs_next_seq(c);
+  c->sync_round.n_issued++;
+  qfs_sync_round_schedule(c);
+  return seq;
+}
+
+static void sync_round_finish(QfsCoordinator *c) {
+  c->sync_round.is_running = FALSE;
+  c->sync_round.done = c->sync_round.id;
+  gboolean progress = c->sync_round.mark > c->durable_mark;
+  c->durable_mark = MAX(c->durable_mark, c->sync_round.mark);
+  c->sync_round.durable_ms = c->sync_round.mark_ms;
+  c->sync_round.n_durable = c->sync_round.n_issued_at_start;
+  c->sync_round.sent_mark = c->sync_round.sent_mark_next;
+  if (c->sync_round.idle_seq != 0)
+    qfs_idle_note_sent(c, c->sync_round.idle_seq);
+  qfs_quota_sync_done(c);
+  qfs_object_discard_extra_copies(c);
+  qfs_writes_release_durable(c);
+  qfs_garbage_collect(c);
+  if (progress || c->rebalance.run != NULL || c->strays.run != NULL || qfs_rebalance_is_due(c) ||
+      qfs_strays_are_due(c) || c->view.n_non_durable_sets > 1 || c->view.n_partial_starts > 0)
+    /* The cluster view lists earlier sets of in-sync nodes until their writes are durable. Some
+     * of these sets may now be dropped. */
+    c->view_dirty = TRUE;
+  gboolean again = !qfs_all_writes_durable(c) || c->sync_round.sent_mark < c->durable_mark ||
+                   (!qfs_is_idle(c) && qfs_may_become_idle(c)) || qfs_garbage_waits(c);
+  if (again && c->closing && qfs_all_writes_durable(c))
+    qfs_sync_round_start(c);
+  else if (again)
+    qfs_sync_round_schedule(c);
+  QFS_ANNOUNCE(durable_mark, c);
+}
+
+static void sync_round_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  g_autofree guint64 *id = data;
+  /* A node that had no disk space to record the result of this sync round has not missed any
+   * write. It stays in sync if the other nodes need it, and the next round asks it again. */
+  if (reply != NULL && !qfs_peer_reply_ok(c, peer, reply))
+    reply = NULL;
+  else if (reply != NULL)
+    peer->stats = reply->stats;
+  if (!c->sync_round.is_running || *id != c->sync_round.id) {
+    qfs_sync_round_schedule(c);
+    return;
+  }
+  if ((reply == NULL || c->view_stale) && !MUTATION(sync_round_counts_failed_node)) {
+    /* Abort the sync round, and retry after the set of in-sync nodes has been updated. */
+    c->sync_round.is_running = FALSE;
+    qfs_sync_round_schedule(c);
+    return;
+  }
+  c->sync_round.waiting &= ~QFS_NODE_BIT(peer->index);
+  if (c->sync_round.waiting == 0 || MUTATION(sync_round_ends_after_one_reply))
+    sync_round_finish(c);
+}
+
+static guint64 complete_mark(QfsCoordinator *c, guint64 *out_issued) {
+  QfsReplicatedWrite *first = g_queue_peek_head(&c->writes.under_way);
+  *out_issued = c->sync_round.n_issued - g_queue_get_length(&c->writes.under_way);
+  if (MUTATION(durable_mark_passes_in_flight_writes))
+    return c->last_seq;
+  return first != NULL ? first->seq - 1 : c->last_seq;
+}
+
+void qfs_sync_round_start(QfsCoordinator *c) {
+  c->sync_round.at_us = 0;
+  if (!c->view_known || !c->serving)
+    return;
+  if (!MUTATION(full_node_blocks_durable_mark))
+    qfs_peers_fail_full(c);
+  /* All in-sync nodes must take part in a sync round, so wait until unavailable nodes have been
+   * removed from the in-sync set. Also wait while nodes may have promised a newer epoch. Such
+   * nodes may remember an abandoned proposal for a cluster view that listed them as in sync, and
+   * the next recovery may use that proposal. If writes were declared durable without those
+   * nodes, their replicas would look like outdated copies. */
+  QfsNodeSet members = c->view.in_sync;
+  if (c->sync_round.is_running || !c->view_stable || c->view_stale || c->recovery != NULL ||
+      c->blocked || (members & ~qfs_peers_in(c, PEER_TRUSTED)) != 0) {
+    schedule_round(c, RETRY_US);
+    return;
+  }
+  c->sync_round.is_running = TRUE;
+  c->sync_round.id++;
+  qfs_garbage_round(c);
+  c->sync_round.mark = complete_mark(c, &c->sync_round.n_issued_at_start);
+  const QfsReplicatedWrite *first = g_queue_peek_head(&c->writes.under_way);
+  c->sync_round.mark_ms = first != NULL ? first->issued_ms : c->env->wall_ms(c->env);
+  c->sync_round.sent_mark_next = c->durable_mark;
+  c->sync_round.idle_seq = qfs_idle_begin(c) ? c->idle.idle_seq : 0;
+  c->sync_round.waiting = members;
+  for (; members != 0; members &= members - 1) {
+    QfsPeer *peer = &c->peer[__builtin_ctzll(members) + 1];
+    QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
+    message->sync.mark = c->sync_round.mark;
+    message->sync.durable_mark = c->durable_mark;
+    message->sync.durable_ms = (guint64)c->sync_round.durable_ms;
+    message->sync.idle_seq = c->sync_round.idle_seq;
+    qfs_rpc_send(c, peer, message, sync_round_reply,
+                 g_memdup2(&c->sync_round.id, sizeof c->sync_round.id));
+  }
+}
+
+void qfs_sync_round_tick(QfsCoordinator *c, gint64 now_us) {
+  if (c->sync_round.at_us != 0 && now_us >= c->sync_round.at_us)
+    qfs_sync_round_start(c);
+  else if (c->sync_round.at_us != 0)
+    qfs_wake_at(c, c->sync_round.at_us);
+}
+
+/* ---- Durable upper bounds for timestamps and file numbers ---- */
+
+typedef struct {
+  guint refs;
+  QfsNodeSet acked;
+  guint64 ceiling, numbers;
+} Raise;
+
+static void ceiling_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  Raise *raise = data;
+  if (reply != NULL && qfs_peer_reply_ok(c, peer, reply)) {
+    gboolean had = qfs_view_has_majority(c, raise->acked);
+    raise->acked |= QFS_NODE_BIT(peer->index);
+    if (!had && qfs_view_has_majority(c, raise->acked)) {
+      c->clock.ceiling = MAX(c->clock.ceiling, raise->ceiling);
+      c->number_ceiling = MAX(c->number_ceiling, raise->numbers);
+      c->raising_ceiling = FALSE;
+      qfs_ops_resume(c);
+    }
+  }
+  if (--raise->refs == 0) {
+    if (!qfs_view_has_majority(c, raise->acked)) {
+      c->raising_ceiling = FALSE;
+      qfs_ops_resume(c);
+    }
+    g_free(raise);
+  }
+}
+
+void qfs_ceiling_raise(QfsCoordinator *c) {
+  if (c->raising_ceiling)
+    return;
+  QfsNodeSet alive = qfs_peers_alive(c);
+  if (!qfs_view_has_majority(c, alive))
+    return;
+  c->raising_ceiling = TRUE;
+  Raise *raise = g_new0(Raise, 1);
+  raise->ceiling =
+      qfs_hybrid_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), QFS_CEILING_AHEAD_MS);
+  raise->numbers = c->next_number + QFS_NUMBERS_AHEAD;
+  raise->refs = qfs_set_size(alive);
+  for (; alive != 0; alive &= alive - 1) {
+    QfsPeer *peer = &c->peer[__builtin_ctzll(alive) + 1];
+    QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
+    message->sync.ceiling = raise->ceiling;
+    message->sync.numbers = raise->numbers;
+    qfs_rpc_send(c, peer, message, ceiling_reply, raise);
+  }
+}
+
+guint64 qfs_next_number(QfsCoordinator *c) {
+  if (c->next_number + QFS_NUMBERS_AHEAD / 2 > c->number_ceiling)
+    qfs_ceiling_raise(c);
+  if (c->next_number >= c->number_ceiling)
+    return 0;
+  qfs_new_directories_note_number(&c->new_directories, ++c->next_number);
+  return c->next_number;
+}
+
+guint64 qfs_coordinator_number(QfsCoordinator *c) {
+  return c->view_known ? qfs_next_number(c) : 0;
+}
+
+void qfs_sync_round_resume_from(QfsCoordinator *c, guint64 mark) {
+  c->durable_mark = c->sync_round.sent_mark = mark;
+}
+
+void qfs_sync_round_view_adopted(QfsCoordinator *c) {
+  /* No further write has been declared durable since the cluster view was proposed. */
+  c->sync_round.at_proposal = c->durable_mark;
+}
+
+void qfs_sync_round_abandon(QfsCoordinator *c) {
+  c->sync_round.is_running = FALSE;
+}

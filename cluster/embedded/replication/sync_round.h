@@ -1,0 +1,59 @@
+/* sync_round.h - runs sync rounds, which advance the durable mark, the sequence number up to which
+ * all writes are durable.
+ *
+ * All functions run inside a coordinator event and never block. */
+#pragma once
+
+#include "cluster/embedded/core/types.h"
+
+#define QFS_SYNC_DELAY_US (300 * 1000)
+#define QFS_CLOSING_DELAY_US 2000
+#define QFS_CEILING_AHEAD_MS 60000
+#define QFS_NUMBERS_AHEAD 65536
+
+/* Schedules a sync round after the usual delay, or at once if many bytes are not yet durable. */
+void qfs_sync_round_schedule(QfsCoordinator *c);
+/* Schedules a sync round without the usual delay, unless one is running. Used when non-durable
+ * writes make further work expensive. */
+void qfs_sync_round_schedule_now(QfsCoordinator *c);
+/* Issues the sequence number of an empty operation and schedules a sync round. Once all writes
+ * up to the returned number are durable, so are all rows that exist now, including those from
+ * earlier runs of the daemon. */
+guint64 qfs_sync_barrier_seq(QfsCoordinator *c);
+/* Starts a sync round now. If a round is already running or the state of the cluster does not
+ * allow one, schedules the round for later. */
+void qfs_sync_round_start(QfsCoordinator *c);
+/* Starts the scheduled sync round if it is due. */
+void qfs_sync_round_tick(QfsCoordinator *c, gint64 now_us);
+
+/* Asks the nodes to store higher limits for timestamps and file numbers. The new limits take
+ * effect when a majority has stored them. */
+void qfs_ceiling_raise(QfsCoordinator *c);
+/* Returns a file number that was never issued before. Returns 0 if the reserved numbers are used
+ * up, until a majority of the nodes has stored a higher limit. */
+guint64 qfs_next_number(QfsCoordinator *c);
+/* Adopts the durable mark that a recovery has found on the nodes. */
+void qfs_sync_round_resume_from(QfsCoordinator *c, guint64 mark);
+/* Abandons the running round, because the durable mark must not move during a view change. */
+void qfs_sync_round_abandon(QfsCoordinator *c);
+/* Records the durable mark at which the new view was proposed. */
+void qfs_sync_round_view_adopted(QfsCoordinator *c);
+
+/* The state in c->sync_round. Code in other folders only reads it. */
+typedef struct {
+  gint64 at_us; /* Time of the next sync round, or 0 if none is scheduled. */
+  /* Identifiers of the last sync round that started and of the last one that succeeded. */
+  guint64 id, done;
+  /* Highest durable mark (the sequence number up to which writes are durable) that every
+     * in-sync node has received. */
+  guint64 sent_mark;
+  /* Value of durable_mark at the time when the current cluster view was proposed. */
+  guint64 at_proposal;
+  guint64 n_issued, n_durable; /* Number of writes issued, and number of them that are durable. */
+  gint64 durable_ms;           /* QfsNodeMeta.durable_ms of the last round of this mount, or 0. */
+  /* State of the sync round in progress. */
+  gboolean is_running;
+  guint64 mark, sent_mark_next, idle_seq, n_issued_at_start;
+  gint64 mark_ms;
+  QfsNodeSet waiting;
+} QfsSyncRound;

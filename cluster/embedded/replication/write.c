@@ -1,0 +1,709 @@
+/* write.c - drives each write from its start until all replicas have it.
+ *
+ * A write is sent to the key's replicas and to its future replicas, which are the nodes that are
+ * catching up and the targets of a running rebalance. The write is acknowledged when a write
+ * quorum of the current replicas has it, under a view that is durable on a majority of the
+ * nodes. It is complete when all current and future replicas have it, and is then retained until
+ * it is durable. A write is never abandoned while some node may have applied it.
+ */
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/lag.h"
+#include "cluster/embedded/node/node.h"
+#include "cluster/embedded/replication/deferred_copies.h"
+#include "cluster/embedded/replication/disk_space.h"
+#include "cluster/embedded/replication/prerequisites.h"
+#include "storage/mutation.h"
+#include "storage/record/hash.h"
+
+#define FULL_RETRY_US (250 * 1000)
+
+/* Returns the future replicas of a key: the nodes that will store the key once their catch-up or
+ * the running rebalance has finished. */
+static QfsNodeSet joining(QfsCoordinator *c, guint64 hash) {
+  QfsNodeSet result = qfs_rebalance_replica_set(c, hash);
+  if (MUTATION(resize_writes_skip_future_replicas))
+    result = 0;
+  if (MUTATION(no_new_writes_during_catchup))
+    return result;
+  for (QfsNodeSet rest = qfs_peers_in(c, PEER_JOINING); rest != 0; rest &= rest - 1) {
+    guint node = (guint)__builtin_ctzll(rest) + 1;
+    QfsNodeSet with = c->view.in_sync | QFS_NODE_BIT(node);
+    result |= qfs_placement_replica_set(hash, with, qfs_replicas(c)) & QFS_NODE_BIT(node);
+  }
+  return result;
+}
+
+QfsNodeSet qfs_write_key_targets(QfsCoordinator *c, guint64 hash) {
+  return qfs_replica_set(c, hash) | joining(c, hash);
+}
+
+QfsNodeSet qfs_write_targets(QfsCoordinator *c, const QfsReplicatedWrite *write) {
+  QfsNodeSet targets = 0;
+  for (guint i = 0; i < write->n_hashes; i++)
+    targets |= qfs_write_key_targets(c, write->hashes[i]);
+  return targets;
+}
+
+/* Returns TRUE if the write can be a prerequisite of other writes (see prerequisites.c). */
+static gboolean is_prerequisite(const QfsReplicatedWrite *write) {
+  return write->message->chunks != NULL || write->precedes_versions;
+}
+
+/* Returns the key whose later versions must not reach a node before `record` does. `record` is a
+ * historical version or part of a transaction intent. The caller frees the string. */
+static char *dependent_key(const QfsRecord *record) {
+  char *original_key = qfs_history_key_original(record->key, NULL);
+  return original_key != NULL ? original_key : g_strdup(record->key);
+}
+
+static gboolean precedes_versions(const QfsMessage *message) {
+  if (message->type != QFS_MESSAGE_APPLY || MUTATION(version_sent_before_its_history))
+    return message->type == QFS_MESSAGE_INTENT;
+  const QfsRecord *record = message->records->pdata[0];
+  return qfs_key_is_history(record->key) && qfs_record_exists(record) &&
+         !qfs_key_is_in(record->key, QFS_SNAPSHOTS_DIR);
+}
+
+/* Registers a write that stores a transaction intent or a historical version under each key that
+ * it affects. The entries stay until the write is durable. */
+static void note_intent(QfsCoordinator *c, QfsReplicatedWrite *write) {
+  for (guint i = 0; i < write->message->records->len; i++) {
+    g_autofree char *key = dependent_key(write->message->records->pdata[i]);
+    GPtrArray *intents = g_hash_table_lookup(c->writes.intents_of, key);
+    if (intents == NULL) {
+      intents = g_ptr_array_new();
+      g_hash_table_insert(c->writes.intents_of, g_steal_pointer(&key), intents);
+    }
+    g_ptr_array_add(intents, write);
+  }
+}
+
+static void forget_intent(QfsCoordinator *c, QfsReplicatedWrite *write) {
+  for (guint i = 0; i < write->message->records->len; i++) {
+    g_autofree char *key = dependent_key(write->message->records->pdata[i]);
+    GPtrArray *intents = g_hash_table_lookup(c->writes.intents_of, key);
+    g_ptr_array_remove(intents, write);
+    if (intents->len == 0)
+      g_hash_table_remove(c->writes.intents_of, key);
+  }
+}
+
+static void write_free(QfsCoordinator *c, QfsReplicatedWrite *write) {
+  if (write->precedes_versions)
+    forget_intent(c, write);
+  c->writes.bytes -= write->bytes;
+  qfs_message_free(write->message);
+  g_free(write->hashes);
+  g_slice_free(QfsReplicatedWrite, write);
+}
+
+/* Builds the message for one node. If write->split is set, the message contains only the records
+ * of which the node is a replica. */
+static QfsMessage *message_for(QfsCoordinator *c, QfsReplicatedWrite *write, guint node) {
+  QfsMessage *message = qfs_message_copy(write->message, node);
+  QfsNodeSet bit = QFS_NODE_BIT(node);
+  message->may_use_reserve = message->may_use_reserve || write->acked != 0;
+  if (!write->split)
+    return message;
+  g_ptr_array_unref(message->records);
+  message->records = qfs_records_new();
+  for (guint i = 0; i < write->n_hashes; i++) {
+    if ((qfs_write_key_targets(c, write->hashes[i]) & bit) &&
+        !(message->records->len > 0 && MUTATION(rename_stores_one_record)))
+      g_ptr_array_add(message->records,
+                      qfs_record_ref(g_ptr_array_index(write->message->records, i)));
+  }
+  return message;
+}
+
+/* Returns the nodes whose acknowledgements count towards a write quorum. A node that is catching
+ * up does not count, even if it returned before it was removed from the in-sync set. Its replica
+ * may have been emptied, and a recovery would not trust its data. */
+static QfsNodeSet complete_nodes(const QfsCoordinator *c) {
+  QfsNodeSet nodes = qfs_peers_in(c, PEER_TRUSTED);
+  for (QfsNodeSet rest = qfs_peers_in(c, PEER_JOINING); rest != 0; rest &= rest - 1) {
+    guint node = (guint)__builtin_ctzll(rest) + 1;
+    /* A node in the joining state that has no catch-up running is taking part in the store's
+     * recovery, so its acknowledgements count. */
+    if (c->peer[node].catchup == NULL)
+      nodes |= QFS_NODE_BIT(node);
+  }
+  return nodes;
+}
+
+static gboolean write_has_quorum(QfsCoordinator *c, QfsReplicatedWrite *write) {
+  QfsNodeSet acked = write->acked & complete_nodes(c);
+  if (MUTATION(ack_counts_joining))
+    acked = write->acked;
+  if (MUTATION(ack_counts_returning_member))
+    acked = write->acked;
+  guint needed = qfs_write_quorum(qfs_replicas(c));
+  if (MUTATION(ack_below_quorum))
+    needed--;
+  if (write->message->chunks != NULL && MUTATION(chunks_acked_by_one_replica))
+    needed = 1;
+  for (guint i = 0; i < write->n_hashes; i++) {
+    const guint64 hash = write->hashes[i];
+    QfsNodeSet replica_set = qfs_replica_set(c, hash);
+    if (MUTATION(ack_counts_joining))
+      replica_set = qfs_write_key_targets(c, hash);
+    if (qfs_set_size(replica_set & acked) < needed)
+      return FALSE;
+  }
+  return TRUE;
+}
+
+/* Returns TRUE if so many replicas of the key have a full disk that no write quorum is possible. */
+static gboolean is_stopped_by_full(const QfsCoordinator *c, const QfsReplicatedWrite *write,
+                                   guint64 hash) {
+  return qfs_set_size(qfs_replica_set(c, hash) & ~write->full) < qfs_write_quorum(qfs_replicas(c));
+}
+
+/* Returns TRUE if the write must fail for lack of disk space. A write of a record fails only if
+ * every destination node has refused it and no node can have applied it. */
+static gboolean write_is_refused(QfsCoordinator *c, QfsReplicatedWrite *write) {
+  if (write->on_refused == NULL || qfs_disk_space_may_come(c, write->full_since_us))
+    return FALSE;
+  /* Chunks that cannot reach a write quorum can be abandoned even if some nodes have stored
+   * them, because no record refers to them yet. */
+  if (write->message->chunks != NULL && write->full != 0 && write->outstanding == 0 &&
+      (is_stopped_by_full(c, write, write->hashes[0]) ||
+       is_stopped_by_full(c, write, write->hashes[write->n_hashes - 1])))
+    return TRUE;
+  QfsNodeSet done = write->full;
+  if (MUTATION(refused_although_stored))
+    done = write->full | write->acked;
+  return write->outstanding == 0 && write->full != 0 &&
+         (qfs_write_targets(c, write) & ~done) == 0 &&
+         ((!write->tainted && write->acked == 0) || MUTATION(refused_although_stored));
+}
+
+static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {
+  if (!c->view_stable)
+    return;
+  const gboolean may_count = qfs_idle_has_ended(c, write->message->durable);
+  if (!write->quorum && may_count && write_has_quorum(c, write)) {
+    write->quorum = TRUE;
+    if (write->on_quorum != NULL)
+      write->on_quorum(c, write, write->data);
+    write->on_quorum = NULL;
+  }
+  if ((write->quorum || (write->recovery && may_count)) &&
+      ((qfs_write_targets(c, write) & ~write->acked) == 0 ||
+       (write->quorum && MUTATION(write_complete_at_quorum)))) {
+    if (write->on_complete != NULL)
+      write->on_complete(c, write, write->data);
+    write->on_complete = NULL;
+    qfs_lag_note(c, write);
+    /* Any nodes that refused this write for lack of disk space are no longer its replicas. If
+     * they become replicas again, the write is sent to them again. */
+    write->full = 0;
+    if (write->message->chunks != NULL)
+      qfs_object_remove_write(c, write);
+    g_ptr_array_remove(c->writes.intents, write);
+    g_queue_unlink(&c->writes.under_way, &write->link);
+    g_queue_push_tail_link(&c->writes.retained, &write->link);
+  } else if (!write->quorum && write_is_refused(c, write)) {
+    write->on_refused(c, write, write->data);
+    qfs_deferred_copies_wake(c);
+    if (g_ptr_array_remove(c->writes.intents, write))
+      /* Setting these flags makes the coordinator send the writes that waited for the refused
+       * write. */
+      c->joiner_lost = c->view_dirty = TRUE;
+    g_queue_unlink(&c->writes.under_way, &write->link);
+    write_free(c, write);
+  }
+}
+
+static QfsReplicatedWrite *write_find(QfsCoordinator *c, guint64 seq);
+
+gboolean qfs_write_is_under_way(QfsCoordinator *c, guint64 seq) {
+  return write_find(c, seq) != NULL;
+}
+
+static QfsReplicatedWrite *write_find(QfsCoordinator *c, guint64 seq) {
+  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
+    QfsReplicatedWrite *write = link->data;
+    if (write->seq == seq)
+      return write;
+    if (write->seq > seq)
+      break;
+  }
+  return NULL;
+}
+
+typedef struct {
+  guint64 seq;
+  guint round;
+} Sent;
+
+/* Finds a write that has reached all replicas but is not yet durable. Returns NULL if there is
+ * none. */
+static QfsReplicatedWrite *retained_find(QfsCoordinator *c, guint64 seq) {
+  for (GList *link = c->writes.retained.head; link != NULL; link = link->next)
+    if (((QfsReplicatedWrite *)link->data)->seq == seq)
+      return link->data;
+  return NULL;
+}
+
+/* Handles a late reply from a node that was no longer a replica when the write completed. */
+static void note_late(QfsCoordinator *c, const Sent *sent, QfsNodeSet bit,
+                      const QfsMessage *reply) {
+  QfsReplicatedWrite *write = retained_find(c, sent->seq);
+  if (write == NULL || write->round != sent->round)
+    return;
+  write->outstanding &= ~bit;
+  if (reply->status == QFS_OK)
+    write->acked |= bit;
+}
+
+static void write_send(QfsCoordinator *c, QfsReplicatedWrite *write);
+
+/* Sends the writes that had to wait until a node had stored their prerequisite `first`, which is
+ * a write of chunks, a transaction intent or a historical version. */
+static void send_deferred(QfsCoordinator *c, const QfsReplicatedWrite *first) {
+  qfs_deferred_copies_wake(c);
+  if (!c->view_stable)
+    return;
+  for (const GList *link = first->link.next; link != NULL; link = link->next)
+    if (qfs_write_waits_for(link->data, first))
+      write_send(c, link->data);
+}
+
+/* Sends the obsolete writes that are older than write `seq`. A write is obsolete if it refers to
+ * a large value whose chunks have been discarded. It is held back until the node has the newer
+ * versions of its keys. */
+static void send_obsolete(QfsCoordinator *c, guint64 seq) {
+  if (!c->writes.has_obsolete || !c->view_stable)
+    return;
+  c->writes.has_obsolete = FALSE;
+  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
+    QfsReplicatedWrite *write = link->data;
+    c->writes.has_obsolete |= write->obsolete;
+    if (write->obsolete && write->seq < seq)
+      write_send(c, write);
+  }
+  for (const GList *link = c->writes.retained.head; link != NULL && !c->writes.has_obsolete;
+       link = link->next)
+    c->writes.has_obsolete = ((const QfsReplicatedWrite *)link->data)->obsolete;
+}
+
+static void make_obsolete(QfsCoordinator *c, GQueue *writes, QfsObjectId id) {
+  for (GList *link = writes->head; link != NULL; link = link->next) {
+    QfsReplicatedWrite *write = link->data;
+    /* The write of a historical version is never marked as obsolete. An obsolete write waits for
+     * the later versions of its key, but those wait for the historical version, which would be a
+     * deadlock. */
+    write->obsolete |= qfs_write_names(write, id) &&
+                       !(write->precedes_versions && write->message->type == QFS_MESSAGE_APPLY);
+    c->writes.has_obsolete |= write->obsolete;
+  }
+}
+
+static gboolean can_do_without(const QfsCoordinator *c, guint node) {
+  const QfsNodeSet others = ~QFS_NODE_BIT(node);
+  const QfsNodeSet in_sync = c->recovery != NULL ? c->view.in_sync : qfs_peers_in(c, PEER_TRUSTED);
+  return qfs_view_allows(c, in_sync & others) &&
+         qfs_view_has_majority(c, qfs_peers_alive(c) & others);
+}
+
+/* Marks a node with a full disk as failed at once if the node prevents a write quorum and other
+ * nodes can take its place. One full disk should not stop the whole store. Returns TRUE if the
+ * node was marked as failed. */
+static gboolean fail_blocking_full_node(QfsCoordinator *c, const QfsReplicatedWrite *write,
+                                        QfsPeer *peer) {
+  gboolean in_the_way = FALSE;
+  for (guint i = 0; i < write->n_hashes && !write->quorum; i++)
+    in_the_way |= is_stopped_by_full(c, write, write->hashes[i]);
+  if (!in_the_way || peer->state != PEER_TRUSTED ||
+      !qfs_disk_space_can_replace_node(c, peer, write->bytes))
+    return FALSE;
+  qfs_peer_fail(c, peer, "disk full", FALSE);
+  return TRUE;
+}
+
+static void write_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  g_autofree Sent *sent = data;
+  const guint64 *seq = &sent->seq;
+  QfsReplicatedWrite *write = write_find(c, *seq);
+  if (reply == NULL)
+    return;
+  if (write == NULL || write->round != sent->round) {
+    note_late(c, sent, QFS_NODE_BIT(peer->index), reply);
+    qfs_peer_reply_ok(c, peer, reply);
+    return;
+  }
+  write->outstanding &= ~QFS_NODE_BIT(peer->index);
+  if (!qfs_peer_reply_ok(c, peer, reply)) {
+    /* Send the write again if the node refused it because it carried an outdated epoch, or
+     * because the record arrived before the patch (partial chunk write) that it refers to. */
+    if (c->view_stable && (reply->status == QFS_BUSY ||
+                           (reply->status == QFS_STALE && reply->epoch <= c->epoch_seen)))
+      write_send(c, write);
+    if (reply->status == QFS_NO_SPACE) {
+      write->full |= QFS_NODE_BIT(peer->index);
+      if (reply->stats.disk_total != 0)
+        peer->stats = reply->stats;
+      /* An earlier copy of a repeated request may have succeeded. */
+      write->tainted |= reply->repeated;
+      if (write->full_since_us == 0)
+        write->full_since_us = c->env->now_us(c->env);
+      qfs_writes_retry_later(c);
+      QFS_ANNOUNCE(out_of_space, c);
+      if (c->history.freeing_since_us != 0 || !fail_blocking_full_node(c, write, peer))
+        write_check(c, write);
+    }
+    return;
+  }
+  write->acked |= QFS_NODE_BIT(peer->index);
+  if (is_prerequisite(write))
+    send_deferred(c, write);
+  if ((write = write_find(c, *seq)) != NULL)
+    write_check(c, write);
+  send_obsolete(c, *seq);
+}
+
+/* Returns the nodes that lack the write and may be sent it now. */
+static QfsNodeSet ready_nodes(QfsCoordinator *c, const QfsReplicatedWrite *write) {
+  const QfsNodeSet reach = qfs_peers_in(c, PEER_TRUSTED) | qfs_peers_in(c, PEER_JOINING);
+  const QfsNodeSet lack =
+      qfs_write_targets(c, write) & reach & ~write->acked & ~write->outstanding & ~write->full;
+  return lack != 0 ? lack & ~qfs_write_prerequisites_missing(c, write) : 0;
+}
+
+static void write_send(QfsCoordinator *c, QfsReplicatedWrite *write) {
+  QfsNodeSet now = ready_nodes(c, write);
+  write->outstanding |= now;
+  for (; now != 0; now &= now - 1) {
+    QfsPeer *peer = &c->peer[__builtin_ctzll(now) + 1];
+    Sent *sent = g_new(Sent, 1);
+    sent->seq = write->seq;
+    sent->round = write->round;
+    qfs_rpc_send(c, peer, message_for(c, write, peer->index), write_reply, sent);
+  }
+}
+
+/* `data` is an array of two Sent. */
+static void pair_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  g_autofree Sent *sent = data;
+  write_reply(c, peer, reply, g_memdup2(&sent[0], sizeof *sent));
+  write_reply(c, peer, reply, g_memdup2(&sent[1], sizeof *sent));
+}
+
+/* Sends a trash entry and the tombstone that follows it in one message, which a node applies in one
+ * transaction. They remain two writes, so any other node, and any retry, gets them one by one. */
+static void send_pair(QfsCoordinator *c, QfsReplicatedWrite *entry, QfsReplicatedWrite *tombstone) {
+  QfsNodeSet now = ready_nodes(c, entry);
+  const QfsNodeSet acked = entry->acked;
+  entry->acked = now; /* The message itself supplies this prerequisite. */
+  now &= ready_nodes(c, tombstone);
+  entry->acked = acked;
+  entry->outstanding |= now;
+  tombstone->outstanding |= now;
+  g_autoptr(GPtrArray) records = qfs_records_new();
+  if (!MUTATION(tombstone_sent_without_trash_entry))
+    g_ptr_array_add(records, qfs_record_ref(entry->message->records->pdata[0]));
+  g_ptr_array_add(records, qfs_record_ref(tombstone->message->records->pdata[0]));
+  const Sent sent[] = {{entry->seq, entry->round}, {tombstone->seq, tombstone->round}};
+  for (; now != 0; now &= now - 1) {
+    QfsPeer *peer = &c->peer[__builtin_ctzll(now) + 1];
+    QfsMessage *message = message_for(c, tombstone, peer->index);
+    g_ptr_array_unref(message->records);
+    message->records = g_ptr_array_ref(records);
+    qfs_rpc_send(c, peer, message, pair_reply, g_memdup2(sent, sizeof sent));
+  }
+}
+
+/* Sends a new write, and before it the trash entry that has waited for it. */
+static void send_first_time(QfsCoordinator *c, QfsReplicatedWrite *write) {
+  QfsReplicatedWrite *entry = g_steal_pointer(&c->writes.waiting_entry);
+  if (entry != NULL) {
+    g_assert(write->n_hashes == 1 && write->hashes[0] == entry->hashes[0]);
+    send_pair(c, entry, write);
+    write_send(c, entry);
+  }
+  if (write->message->type == QFS_MESSAGE_APPLY && write->message->apply.awaits_tombstone)
+    c->writes.waiting_entry = write;
+  else
+    write_send(c, write);
+}
+
+QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, const guint64 *hashes,
+                                    guint n_hashes, gboolean split, gpointer data,
+                                    QfsWriteDone on_quorum, QfsWriteDone on_complete,
+                                    QfsWriteDone on_refused) {
+  g_assert(c->view_stable && n_hashes > 0);
+  QfsReplicatedWrite *write = g_slice_new0(QfsReplicatedWrite);
+  write->seq = c->last_seq;
+  write->message = message;
+  /* Only a transaction intent, which may repeat records of earlier transactions, may contain
+   * records with a lower sequence number than the write itself. */
+  for (guint i = 0; message->records != NULL && i < message->records->len; i++)
+    g_assert(((QfsRecord *)message->records->pdata[i])->seq >= write->seq ||
+             message->type == QFS_MESSAGE_INTENT || MUTATION(recovery_keeps_old_sequence_numbers));
+  write->n_hashes = n_hashes;
+  write->hashes = g_memdup2(hashes, n_hashes * sizeof *hashes);
+  write->split = split;
+  write->data = data;
+  write->on_quorum = on_quorum;
+  write->on_complete = on_complete;
+  write->on_refused = on_refused;
+  write->bytes = qfs_message_size(message);
+  c->writes.bytes += write->bytes;
+  write->link.data = write;
+  write->issued_ms = c->env->wall_ms(c->env);
+  g_queue_push_tail_link(&c->writes.under_way, &write->link);
+  write->precedes_versions = precedes_versions(message);
+  if (write->precedes_versions) {
+    g_ptr_array_add(c->writes.intents, write);
+    note_intent(c, write);
+  }
+  c->sync_round.n_issued++;
+  QFS_ANNOUNCE(write_sent, c, message);
+  qfs_sync_round_schedule(c);
+  send_first_time(c, write);
+  /* Later transmissions of the record need no check for its patch (partial chunk write), because
+   * they go only to nodes that have acknowledged the patch. */
+  if (message->type == QFS_MESSAGE_APPLY)
+    message->apply.patch_seq = 0;
+  qfs_idle_end(c, message->durable);
+  return write;
+}
+
+/* Marks a node as failed if it has had no disk space for an acknowledged write for longer than
+ * the timeout, provided that the store can do without the node. Until then the write is retried.
+ * During a recovery the node is marked as failed at once, because all requests wait for the
+ * recovery. Returns TRUE if a node was marked as failed. */
+static gboolean fail_full_node(QfsCoordinator *c, const QfsReplicatedWrite *write, gint64 now_us) {
+  const gboolean is_late =
+      write->quorum && now_us - MAX(write->full_since_us, c->history.freed_space_us) >
+                           (gint64)c->config.timeout_ms * 1000;
+  if (!is_late && (c->recovery == NULL || MUTATION(full_node_delays_recovery)))
+    return FALSE;
+  for (QfsNodeSet full = write->full; full != 0; full &= full - 1) {
+    guint node = (guint)__builtin_ctzll(full) + 1;
+    const QfsPeerState state = c->peer[node].state;
+    if ((state == PEER_JOINING && is_late) ||
+        ((state == PEER_JOINING || state == PEER_TRUSTED) && can_do_without(c, node))) {
+      qfs_peer_fail(c, &c->peer[node], "disk full", FALSE);
+      return TRUE;
+    }
+  }
+  return FALSE;
+}
+
+gboolean qfs_writes_lack_space(const QfsCoordinator *c) {
+  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next)
+    if (((const QfsReplicatedWrite *)link->data)->full_since_us != 0)
+      return TRUE;
+  return FALSE;
+}
+
+void qfs_writes_tick(QfsCoordinator *c, gint64 now_us) {
+  if (c->writes.full_retry_us == 0)
+    return;
+  if (now_us < c->writes.full_retry_us) {
+    qfs_wake_at(c, c->writes.full_retry_us);
+    return;
+  }
+  /* Nothing can be sent while the set of in-sync nodes is changing. Keep the timer running,
+   * because only this function retries writes on nodes with full disks. */
+  if (!c->view_stable) {
+    c->writes.full_retry_us = now_us + FULL_RETRY_US;
+    qfs_wake_at(c, c->writes.full_retry_us);
+    return;
+  }
+  c->writes.full_retry_us = 0;
+  qfs_idle_send_wake(c, ~(QfsNodeSet)0);
+  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
+    QfsReplicatedWrite *write = link->data;
+    if (write->full == 0)
+      continue;
+    c->writes.full_retry_us = now_us + FULL_RETRY_US;
+    qfs_wake_at(c, c->writes.full_retry_us);
+    if (fail_full_node(c, write, now_us))
+      return;
+    write->full = 0;
+    write_send(c, write);
+  }
+}
+
+void qfs_writes_dispatch(QfsCoordinator *c) {
+  g_autoptr(GArray) seqs = g_array_new(FALSE, FALSE, sizeof(guint64));
+  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
+    g_array_append_val(seqs, ((QfsReplicatedWrite *)link->data)->seq);
+  for (guint i = 0; i < seqs->len && c->view_stable; i++) {
+    QfsReplicatedWrite *write = write_find(c, g_array_index(seqs, guint64, i));
+    if (write == NULL)
+      continue;
+    write_send(c, write);
+    write_check(c, write);
+  }
+}
+
+/* Moves a write that had already reached all replicas back into the queue of incomplete writes,
+ * in sequence-number order. */
+static void write_revive(QfsCoordinator *c, QfsReplicatedWrite *write) {
+  g_queue_unlink(&c->writes.retained, &write->link);
+  GList *after = c->writes.under_way.head;
+  while (after != NULL && ((QfsReplicatedWrite *)after->data)->seq < write->seq)
+    after = after->next;
+  if (after == NULL)
+    g_queue_push_tail_link(&c->writes.under_way, &write->link);
+  else
+    g_queue_insert_before_link(&c->writes.under_way, after, &write->link);
+  if (write->message->chunks != NULL)
+    /* Records that refer to these chunks must wait for them again. */
+    qfs_object_add_write(c, write);
+  if (write->precedes_versions)
+    /* The commit of this transaction intent, and later versions of its keys, must again wait
+     * until the nodes have the intent. */
+    g_ptr_array_add(c->writes.intents, write);
+}
+
+/* Resets the acknowledgements of all writes whose records are divided among the nodes
+ * (write->split). The set of in-sync nodes determines which records each node must have, so
+ * acknowledgements under the previous set no longer count. */
+static void new_round(GQueue *writes) {
+  for (GList *link = writes->head; link != NULL; link = link->next) {
+    QfsReplicatedWrite *write = link->data;
+    if (!write->split)
+      continue;
+    if (!MUTATION(split_acks_kept)) {
+      write->round++;
+      write->acked = 0;
+    }
+    write->outstanding = write->full = 0;
+  }
+}
+
+/* A node that starts to catch up also receives the chunks and transaction intents that are on
+ * all replicas but not yet durable. It receives them before any record that depends on them
+ * (prerequisites.c), because after a power failure it may be the only node that still has that
+ * record. */
+void qfs_writes_join(QfsCoordinator *c) {
+  for (GList *link = c->writes.retained.head; link != NULL;) {
+    GList *next = link->next;
+    QfsReplicatedWrite *write = link->data;
+    if (is_prerequisite(write) && (qfs_write_targets(c, write) & ~write->acked) != 0 &&
+        !(write->message->chunks == NULL && MUTATION(join_without_intents)))
+      write_revive(c, write);
+    link = next;
+  }
+  qfs_writes_dispatch(c);
+}
+
+/* Prevents pending writes to nodes that are no longer replicas from being retransmitted in later
+ * epochs. A retransmission could restore rows that strays.c has deleted from such a node.
+ * The pending requests end when the node refuses them because of their outdated epoch. */
+static void leave_in_their_epoch(QfsCoordinator *c) {
+  for (guint i = 1; c->env->lossy && i <= c->n_peers; i++)
+    for (const GList *link = c->peer[i].rpcs.head; link != NULL; link = link->next) {
+      const QfsRpc *rpc = link->data;
+      if (rpc->done != write_reply)
+        continue;
+      const Sent *sent = rpc->data;
+      const QfsReplicatedWrite *write = write_find(c, sent->seq);
+      if (write == NULL)
+        write = retained_find(c, sent->seq);
+      if ((write == NULL || write->round != sent->round ||
+           !qfs_set_has(qfs_write_targets(c, write), i)) &&
+          !MUTATION(retry_sent_to_previous_stand_in))
+        rpc->message->fenced = TRUE;
+    }
+}
+
+/* A write is durable only when all K current replicas have it. Writes that completed under the
+ * previous in-sync set and are not yet durable must therefore also go to the new replicas. */
+void qfs_writes_resend_to_new_replicas(QfsCoordinator *c) {
+  new_round(&c->writes.under_way);
+  new_round(&c->writes.retained);
+  for (GList *link = c->writes.retained.head; link != NULL;) {
+    GList *next = link->next;
+    QfsReplicatedWrite *write = link->data;
+    if ((qfs_write_targets(c, write) & ~write->acked) != 0 &&
+        !MUTATION(write_not_sent_to_new_replicas))
+      write_revive(c, write);
+    link = next;
+  }
+  leave_in_their_epoch(c);
+}
+
+void qfs_writes_release_durable(QfsCoordinator *c) {
+  for (GList *link = c->writes.retained.head; link != NULL;) {
+    GList *next = link->next;
+    QfsReplicatedWrite *write = link->data;
+    if (write->seq <= c->durable_mark) {
+      g_queue_unlink(&c->writes.retained, link);
+      write_free(c, write);
+    }
+    link = next;
+  }
+}
+
+void qfs_write_forget(QfsCoordinator *c, guint64 seq) {
+  QfsReplicatedWrite *write = retained_find(c, seq);
+  if (write == NULL)
+    return;
+  g_queue_unlink(&c->writes.retained, &write->link);
+  write_free(c, write);
+}
+
+void qfs_writes_end_chunks(QfsCoordinator *c, QfsObjectId id) {
+  const QfsObject *object = qfs_object_find(c, id);
+  g_autoptr(GArray) seqs = g_array_new(FALSE, FALSE, sizeof(guint64));
+  make_obsolete(c, &c->writes.under_way, id);
+  make_obsolete(c, &c->writes.retained, id);
+  for (guint i = 0; object != NULL && i < object->writes->len; i++) {
+    QfsReplicatedWrite *write = object->writes->pdata[i];
+    /* Skip chunk writes that may still fail for lack of disk space. A patch (partial chunk
+     * write) whose record has already been sent cannot fail in that way, so it is not skipped. */
+    if (!write->quorum && (write->on_refused != NULL || MUTATION(patch_after_discard)))
+      continue;
+    /* Treat the chunks as delivered, but only to the nodes that currently need them. A node that
+     * becomes a replica later still receives the chunks before the record. */
+    write->acked |= qfs_write_targets(c, write);
+    write->full = 0;
+    g_array_append_val(seqs, write->seq);
+  }
+  for (guint i = 0; i < seqs->len; i++) {
+    QfsReplicatedWrite *write = write_find(c, g_array_index(seqs, guint64, i));
+    if (write == NULL)
+      continue;
+    send_deferred(c, write);
+    if ((write = write_find(c, g_array_index(seqs, guint64, i))) != NULL)
+      write_check(c, write);
+  }
+}
+
+static void forget(GQueue *writes, QfsNodeSet bit) {
+  for (GList *link = writes->head; link != NULL; link = link->next) {
+    QfsReplicatedWrite *write = link->data;
+    /* The lost node may still have the write when it returns. */
+    write->tainted |= ((write->acked | write->outstanding) & bit) != 0;
+    write->outstanding &= ~bit;
+    write->full &= ~bit;
+    write->acked &= ~bit; /* The node may return without data that it had acknowledged. */
+  }
+}
+
+void qfs_writes_forget_peer(QfsCoordinator *c, QfsPeer *peer) {
+  forget(&c->writes.under_way, QFS_NODE_BIT(peer->index));
+  forget(&c->writes.retained, QFS_NODE_BIT(peer->index));
+}
+
+void qfs_writes_init(QfsCoordinator *c) {
+  c->writes.intents = g_ptr_array_new();
+  c->writes.intents_of =
+      g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
+}
+
+void qfs_writes_clear(QfsCoordinator *c) {
+  g_ptr_array_unref(c->writes.intents);
+  g_hash_table_unref(c->writes.intents_of);
+}
+
+void qfs_writes_retry_later(QfsCoordinator *c) {
+  c->writes.full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US;
+  qfs_wake_at(c, c->writes.full_retry_us);
+}

@@ -1,0 +1,240 @@
+/* commit.c - sends a transaction's record to its replicas, and finishes the transaction once it
+ * is acknowledged. */
+#include "cluster/embedded/replication/disk_space.h"
+#include "cluster/embedded/requests/transaction.h"
+#include "cluster/trash_policy.h"
+#include "storage/mutation.h"
+
+void qfs_commit_answer(QfsTransaction *t) {
+  if (t->op->request != NULL)
+    qfs_txn_fill_in(&t->txn, t->op->request);
+  qfs_op_finish(t->c, t->op, t->txn.status);
+}
+
+static void notify_watchers(const QfsTransaction *t) {
+  const QfsCoordinatorConfig *config = &t->c->config;
+  if (t->txn.n_writes > 1 && t->op->request != NULL && MUTATION(rename_not_notified))
+    return;
+  for (guint i = 0; config->changed != NULL && i < t->txn.n_events; i++)
+    config->changed(&t->txn.events[i], config->changed_data);
+}
+
+static guint64 keep_deleted(QfsTransaction *t, const QfsTxnWrite *write) {
+  const guint32 process = t->op->request != NULL ? t->op->request->process : 0;
+  gint64 time_ns = t->txn.ops->wall_ns(&t->txn);
+  if (!qfs_record_exists(write->record)) {
+    time_ns = write->record->attr.ctime_ns;
+    qfs_trash_entry_mark(write->record, process, time_ns);
+  }
+  QFS_ANNOUNCE(before_deletion, t->c);
+  g_autoptr(QfsRecord) entry = qfs_record_copy(write->base);
+  qfs_trash_entry_mark(entry, process, time_ns);
+  return qfs_history_preserve_in_trash(t->c, write->base, entry, t->txn.n_writes == 1);
+}
+
+/* Counts the write if it replaces a whole value. Returns TRUE if that value goes to the trash. */
+static gboolean count_replacement(const QfsTransaction *t, guint i) {
+  QfsCoordinator *c = t->c;
+  if (MUTATION(replaced_value_skips_trash))
+    return FALSE;
+  return t->txn.replaces_value && c->config.history_s != 0 &&
+         qfs_trash_count_replacement(c->history.trash, qfs_transaction_key(t, i)->hash,
+                                     c->env->now_us(c->env));
+}
+
+static guint64 keep_value(QfsTransaction *t, const QfsRecord *value) {
+  g_autoptr(QfsRecord) entry = qfs_record_copy(value);
+  qfs_trash_entry_mark_replaced(entry, t->txn.ops->wall_ns(&t->txn));
+  QFS_ANNOUNCE(before_deletion, t->c);
+  return qfs_history_preserve_in_trash(t->c, value, entry, FALSE);
+}
+
+/* Stores the replaced versions that snapshots or the trash need. This must happen before the new
+ * versions are sent. */
+static void keep_replaced(QfsTransaction *t) {
+  QfsCoordinator *c = t->c;
+  QFS_ANNOUNCE(before_change, c);
+  t->snapshot = qfs_history_newest_snapshot(c);
+  for (guint i = 0; c->config.has_history && i < t->txn.n_writes; i++) {
+    const QfsTxnWrite *write = &t->txn.writes[i];
+    if (!qfs_record_exists(write->base))
+      continue;
+    if (qfs_txn_deletes_file(&t->txn, i))
+      t->trashed[i] = keep_deleted(t, write);
+    else if (count_replacement(t, i))
+      t->trashed[i] = keep_value(t, write->base);
+    else if (qfs_history_needs(c, write->base))
+      qfs_history_preserve(c, write->base);
+    const guint64 shared =
+        qfs_trash_shared_until(c->history.trash, write->base->object, QFS_SEQ(c->first_epoch, 0));
+    t->snapshot = MAX(t->snapshot, shared);
+  }
+}
+
+QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
+  QfsCoordinator *c = t->c;
+  if (!t->is_atime_update)
+    keep_replaced(t);
+  const guint64 seq = qfs_next_seq(c);
+  QfsMessage *message = qfs_message_new(type, 0);
+  message->durable = (t->txn.is_durable || c->config.sync) && !MUTATION(durable_flag_not_sent);
+  t->is_sent_durably = message->durable;
+  message->records = qfs_records_new();
+  for (guint i = 0; i < t->txn.n_writes; i++) {
+    QfsKey *key = qfs_transaction_key(t, i);
+    QfsRecord *record = t->txn.writes[i].record;
+    /* A version is sent only if it wins over all earlier versions of its key. */
+    g_assert(qfs_record_compare(record, key->newest) > 0);
+    record->seq = seq;
+    record->birth = t->is_atime_update ? t->txn.writes[i].base->birth : seq;
+    qfs_record_unref(key->newest);
+    key->newest = qfs_record_ref(record);
+    qfs_key_bump(c, key);
+    g_ptr_array_add(message->records, qfs_record_ref(record));
+    if (MUTATION(explicit_timestamp_advances_clock))
+      c->clock.last = c->clock.ceiling = MAX(c->clock.ceiling, record->timestamp);
+  }
+  t->op->sent = TRUE;
+  if (MUTATION(notify_before_quorum))
+    notify_watchers(t);
+  return message;
+}
+
+/* Disposes of the chunks of the replaced version `base`, which no current record refers to any
+ * more. If some of the chunks were written before a snapshot, historical versions may still use
+ * them. The value is then queued for a search for unneeded chunks instead of being deleted as a
+ * whole. */
+static void drop_object(const QfsTransaction *t, guint64 seq, const QfsRecord *base) {
+  if (t->snapshot != 0 && qfs_spans_get(base->spans, 0).lo <= t->snapshot &&
+      !MUTATION(history_object_discarded))
+    qfs_history_sweep_object(t->c, seq, base->object);
+  else
+    qfs_garbage_add(t->c, seq, QFS_DISCARD_OBJECT, base->object, NULL);
+}
+
+void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq) {
+  QfsCoordinator *c = t->c;
+  const QfsTxn *txn = &t->txn;
+  /* Old chunks become garbage only after the acknowledgement, because a refused write must leave
+   * the old value intact. Those of a new trash entry are left to the sweep. */
+  for (guint i = 0; i < txn->n_writes; i++)
+    if (qfs_txn_drops_object(txn, i) && !qfs_trash_is_unswept(c->history.trash, t->trashed[i]))
+      drop_object(t, seq, txn->writes[i].base);
+  if (txn->replaces_value && qfs_txn_drops_object(txn, 0) && MUTATION(replaced_value_loses_chunks))
+    qfs_garbage_add(c, seq, QFS_DISCARD_OBJECT, txn->writes[0].base->object, NULL);
+  if (MUTATION(chunks_discarded_before_durable))
+    qfs_garbage_collect(c);
+  qfs_quota_release(c, t->op);
+  qfs_tree_order_note_commit(t, seq);
+  /* Notify watchers before the operations that wait for these keys are answered. */
+  if (!MUTATION(notify_before_quorum))
+    notify_watchers(t);
+  for (guint i = 0; i < txn->n_writes; i++) {
+    qfs_history_note_replaced(c, txn->writes[i].base, t->snapshot);
+    qfs_directory_note(c, txn->writes[i].record);
+    qfs_key_acked(c, qfs_transaction_key(t, i), txn->writes[i].record);
+    QFS_ANNOUNCE(key_changed, c, txn->writes[i].record->key);
+  }
+  qfs_commit_answer(t);
+  qfs_op_release(c, t->op);
+}
+
+/* ---- Committing a single record ---- */
+
+/* Returns TRUE if the write empties or shortens an existing value and does not enlarge its
+ * extended attributes. */
+static gboolean frees_space(const QfsTxnWrite *write) {
+  const QfsRecord *base = write->base, *record = write->record;
+  return qfs_record_exists(base) &&
+         (record->attr.size == 0 || record->attr.size < base->attr.size) &&
+         g_bytes_get_size(record->xattrs) <= g_bytes_get_size(base->xattrs);
+}
+
+gboolean qfs_commit_has_space(QfsTransaction *t) {
+  const QfsTxnWrite *write = &t->txn.writes[0];
+  if (!qfs_quota_admits(t->c, t->op, write))
+    return FALSE;
+  return !qfs_record_exists(write->record) || frees_space(write) || t->txn.is_promised ||
+         qfs_disk_space_for(t->c, t->op, qfs_transaction_key(t, 0)->hash,
+                            g_bytes_get_size(write->record->tail));
+}
+
+static void record_on_quorum(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
+  QfsTransaction *t = ((QfsOp *)data)->extra;
+  if (t->chunks.rows != NULL)
+    qfs_chunks_retire(t);
+  qfs_commit_acknowledged(t, write->seq);
+}
+
+static void record_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
+  QfsTransaction *t = ((QfsOp *)data)->extra;
+  qfs_chunks_close(t);
+  qfs_object_unstage(c, t->txn.writes[0].record->object);
+  qfs_op_unref(c, t->op);
+}
+
+/* Handles a record that every destination node refused because of a full disk. If a later write
+ * has built on the record, the record's change may still become visible, so the result is
+ * QFS_UNKNOWN instead of QFS_NO_SPACE. */
+static void record_refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
+  QfsOp *op = data;
+  const QfsTransaction *t = op->extra;
+  QfsKey *key = qfs_transaction_key(t, 0);
+  const gboolean is_last = key->newest == t->txn.writes[0].record;
+  const gboolean is_built_on = !is_last || (key->lock_owner != NULL && key->lock_owner->sent);
+  if (is_last)
+    qfs_key_take_back(c, key, write);
+  qfs_op_finish(c, op, is_built_on ? QFS_UNKNOWN : QFS_NO_SPACE);
+  qfs_op_release(c, op);
+  qfs_op_unref(c, op);
+}
+
+void qfs_commit_record(QfsTransaction *t) {
+  QfsMessage *message = qfs_commit_message(t, QFS_MESSAGE_APPLY);
+  /* A record whose chunks are already stored cannot be refused. It uses the nodes' reserved disk
+   * space, or waits for space. */
+  const gboolean has_chunks = t->chunks.rows != NULL;
+  message->may_use_reserve = has_chunks || t->txn.is_promised;
+  message->apply.patch_seq = t->chunks.patch_seq;
+  message->apply.makes_space = !has_chunks && frees_space(&t->txn.writes[0]);
+  qfs_write_start(t->c, message, &qfs_transaction_key(t, 0)->hash, 1, FALSE, qfs_op_ref(t->op),
+                  record_on_quorum, record_complete, has_chunks ? NULL : record_refused);
+  qfs_op_unlock_keys(t->c, t->op);
+}
+
+/* ---- Confirming a version that is already stored ---- */
+
+static void confirmed(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
+  qfs_commit_answer(((QfsOp *)data)->extra);
+}
+
+static void confirmed_everywhere(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
+  qfs_op_unref(c, data);
+}
+
+/* A replica may have been lost since the version was acknowledged. In that case the version is
+ * sent again before the request is answered. */
+void qfs_commit_confirm(QfsTransaction *t) {
+  QfsCoordinator *c = t->c;
+  const QfsRecord *stored = t->txn.record;
+  const guint64 hash = qfs_key_hash(stored->key);
+  if (qfs_set_size(qfs_readable(c, hash) & qfs_replica_set(c, hash)) >=
+          qfs_write_quorum(qfs_replicas(c)) &&
+      (!t->txn.is_durable || stored->seq <= c->durable_mark)) {
+    qfs_commit_answer(t);
+    return;
+  }
+  QfsRecord *record = qfs_record_copy(stored);
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
+  message->durable = t->txn.is_durable || c->config.sync;
+  message->apply.first_seq = record->seq;
+  record->seq = qfs_next_seq(c);
+  message->records = qfs_records_new();
+  g_ptr_array_add(message->records, record);
+  qfs_record_unref(t->txn.record);
+  t->txn.record = qfs_record_ref(record);
+  t->op->sent = TRUE;
+  qfs_write_start(c, message, &hash, 1, FALSE, qfs_op_ref(t->op), confirmed, confirmed_everywhere,
+                  NULL);
+  qfs_op_release(c, t->op);
+}

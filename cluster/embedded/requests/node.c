@@ -1,0 +1,345 @@
+/* node.c - serves NODE requests, which start, stop, crash or evict a node, and SYNC requests. */
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/requests/requests.h"
+#include "storage/mutation.h"
+
+/* ---- NODE: starting and stopping nodes ---- */
+
+enum { BEGIN, SYNCING, STOPPING, OPENING, EVICTING };
+
+static void node_wait(QfsCoordinator *c, QfsOp *op) {
+  g_queue_push_tail(&c->node_ops, op);
+  qfs_wake_at(c, op->deadline_us);
+}
+
+static void stop(QfsCoordinator *c, QfsPeer *peer, gboolean crash) {
+  if (peer->wanted && !peer->evicted)
+    qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u %s at a user's request", peer->index,
+            crash ? "is simulating a crash" : "is going down");
+  peer->wanted = FALSE;
+  peer->crashed = crash;
+  g_clear_pointer(&peer->reason, g_free);
+  peer->retry_at_us = 0;
+  if (peer->state != PEER_CLOSED)
+    qfs_peer_lost(c, peer, PEER_CLOSED);
+  if (peer->process != 0 && !peer->stopping) {
+    peer->stopping = TRUE;
+    c->env->node_stop(c->env, peer->index);
+  }
+}
+
+/* Starts the eviction of a node. Returns FALSE if the eviction was refused; the request has then
+ * been answered. */
+static gboolean begin_evicting(QfsCoordinator *c, QfsOp *op, QfsPeer *peer) {
+  QfsStatus status = qfs_evict(c, peer, (op->request->flags & QFS_EVICT_ONLY_REDUNDANT) != 0);
+  if (status != QFS_OK) {
+    qfs_op_finish(c, op, status);
+    qfs_op_unref(c, op);
+    return FALSE;
+  }
+  op->stage = EVICTING;
+  stop(c, peer, FALSE);
+  return TRUE;
+}
+
+static gboolean is_done(QfsCoordinator *c, const QfsOp *op, const QfsPeer *peer) {
+  if (op->stage == EVICTING)
+    return qfs_evict_is_done(c, peer);
+  if (op->stage == STOPPING)
+    return peer->process == 0;
+  return peer->state != PEER_CLOSED && peer->state != PEER_OPENING && c->recovery == NULL &&
+         c->view_stable && !c->view_dirty;
+}
+
+/* Returns the nodes that respond but are not yet in sync. */
+static QfsNodeSet nodes_returning(const QfsCoordinator *c) {
+  return (qfs_peers_in(c, PEER_KNOWN) | qfs_peers_in(c, PEER_JOINING)) & ~qfs_evicted(c);
+}
+
+/* Returns TRUE if the store accepts writes now but would refuse them without this node. */
+static gboolean is_needed(const QfsCoordinator *c, const QfsPeer *peer) {
+  if (!c->serving || !c->quorum || c->blocked || peer->state != PEER_TRUSTED)
+    return FALSE;
+  QfsNodeSet others = ~QFS_NODE_BIT(peer->index);
+  return !qfs_view_has_majority(c, qfs_peers_alive(c) & others) ||
+         !qfs_view_allows(c, c->view.in_sync & qfs_peers_in(c, PEER_TRUSTED) & others);
+}
+
+static void log_needed(QfsCoordinator *c, const QfsPeer *peer) {
+  const guint nodes = qfs_view_nodes(c),
+              others = qfs_set_size(qfs_peers_alive(c) & ~QFS_NODE_BIT(peer->index));
+  if (nodes_returning(c) != 0)
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "node %u cannot be taken down yet: writes would fail until the nodes that are catching "
+            "up are in sync (use 'crash' to force it)",
+            peer->index);
+  else
+    qfs_log(c, G_LOG_LEVEL_WARNING,
+            "node %u cannot be taken down: writes need %u of %u nodes, and only %u would remain up "
+            "(use 'crash' to force it)",
+            peer->index, nodes / 2 + 1, nodes, others);
+}
+
+/* Returns TRUE if a node that the operator wants to stop may be stopped now. Otherwise
+ * *out_refused is TRUE if the request must fail, and FALSE if it should keep waiting. */
+static gboolean may_stop(QfsCoordinator *c, const QfsOp *op, const QfsPeer *peer,
+                         gboolean *out_refused) {
+  *out_refused = FALSE;
+  gint64 now_us = c->env->now_us(c->env), patience_us = (gint64)c->config.timeout_ms * 1000;
+  if (is_needed(c, peer)) {
+    *out_refused = nodes_returning(c) == 0 || now_us >= op->deadline_us - patience_us;
+    if (*out_refused)
+      log_needed(c, peer);
+    else
+      qfs_wake_at(c, op->deadline_us - patience_us);
+    return FALSE;
+  }
+  gboolean hopeless =
+      !c->quorum || peer->state != PEER_TRUSTED ||
+      now_us > op->deadline_us - QFS_NODE_TIMEOUT_FACTOR * patience_us + patience_us;
+  if (qfs_all_writes_durable(c) || hopeless)
+    return TRUE;
+  if (!c->sync_round.is_running)
+    qfs_sync_round_start(c);
+  return FALSE;
+}
+
+/* Advances a NODE request. Returns TRUE if the request has been answered. */
+static gboolean node_step(QfsCoordinator *c, QfsOp *op) {
+  QfsRequest *request = op->request;
+  if (request == NULL) {
+    qfs_op_unref(c, op);
+    return TRUE;
+  }
+  QfsPeer *peer = &c->peer[request->node];
+  if (peer->retired || peer->index > c->n_peers) { /* The node is no longer part of the store. */
+    qfs_op_finish(c, op, QFS_INVALID);
+    qfs_op_unref(c, op);
+    return TRUE;
+  }
+  if (op->stage == BEGIN) {
+    if (request->action == QFS_NODE_UP) {
+      peer->wanted = TRUE;
+      op->stage = OPENING;
+    } else if (request->action == QFS_NODE_EVICT) {
+      if (!begin_evicting(c, op, peer))
+        return TRUE;
+    } else {
+      gboolean sync_round = request->action == QFS_NODE_DOWN && peer->state == PEER_TRUSTED;
+      op->stage = sync_round ? SYNCING : STOPPING;
+      if (sync_round)
+        qfs_sync_round_start(c);
+      else
+        stop(c, peer, request->action == QFS_NODE_CRASH);
+    }
+  }
+  if (op->stage == SYNCING) {
+    gboolean refused;
+    if (!may_stop(c, op, peer, &refused)) {
+      if (!refused)
+        return FALSE;
+      qfs_op_finish(c, op, QFS_BUSY);
+      qfs_op_unref(c, op);
+      return TRUE;
+    }
+    op->stage = STOPPING;
+    stop(c, peer, FALSE);
+  }
+  if (op->stage == OPENING && peer->state == PEER_CLOSED && !peer->stopping) {
+    if (op->tries++ > 0) { /* The node was already started for this request, and failed. */
+      qfs_op_finish(c, op, QFS_IO);
+      qfs_op_unref(c, op);
+      return TRUE;
+    }
+    g_clear_pointer(&peer->reason, g_free);
+    peer->retry_at_us = 0;
+    peer->retries = 0;
+    qfs_peer_start(c, peer);
+    return FALSE;
+  }
+  if (!is_done(c, op, peer))
+    return FALSE;
+  qfs_op_finish(c, op, QFS_OK);
+  qfs_op_unref(c, op);
+  return TRUE;
+}
+
+void qfs_op_node(QfsCoordinator *c, QfsRequest *request) {
+  QfsOp *op = qfs_op_new(c, request, NULL);
+  /* Setting `sent` skips the cleanup after a timeout, which this operation does not need because
+   * it holds no locks. */
+  op->sent = TRUE;
+  if (request->node < 1 || request->node > c->n_peers) {
+    qfs_op_finish(c, op, QFS_INVALID);
+    return;
+  }
+  qfs_op_ref(op);
+  if (!node_step(c, op))
+    node_wait(c, op);
+}
+
+void qfs_op_node_poll(QfsCoordinator *c) {
+  GQueue batch = c->node_ops;
+  g_queue_init(&c->node_ops);
+  for (QfsOp *op = g_queue_pop_head(&batch); op != NULL; op = g_queue_pop_head(&batch))
+    if (!node_step(c, op))
+      g_queue_push_tail(&c->node_ops, op);
+}
+
+/* ---- SYNC: fsync(2) ---- */
+
+/* A write that was acknowledged, but had not reached all replicas, when the SYNC messages were
+ * sent. */
+typedef struct {
+  QfsNodeSet replica_set, acked;
+} Lagging;
+
+typedef struct {
+  QfsOp *op;
+  guint n_hashes;
+  guint64 hashes[2];
+  gboolean everywhere;
+  /* Acknowledged writes that have not reached all replicas and that this sync must also make
+   * durable (Lagging). */
+  GArray *lagging;
+  QfsNodeSet synced, waiting;
+  guint64 epoch; /* Epoch of the cluster view at the time when the SYNC messages were sent. */
+  guint64 n_tree_changes; /* Value of c->tree.n_changes at that time. */
+} Sync;
+
+static void sync_step(QfsCoordinator *c, QfsOp *op);
+
+static gboolean sync_enough(QfsCoordinator *c, const Sync *sync) {
+  guint quorum = qfs_write_quorum(qfs_replicas(c));
+  if (c->idle.awake && !qfs_idle_has_ended(c, TRUE))
+    return FALSE;
+  for (guint i = 0; i < sync->lagging->len; i++) {
+    const Lagging *lag = &g_array_index(sync->lagging, Lagging, i);
+    if (qfs_set_size(lag->replica_set & lag->acked & sync->synced) < quorum)
+      return FALSE;
+  }
+  if (sync->everywhere) {
+    /* However a key's replicas are chosen from the in-sync nodes, a write quorum of them must
+     * have flushed. */
+    guint replica_set = MIN(qfs_replicas(c), qfs_set_size(c->view.in_sync));
+    guint missing = qfs_set_size(c->view.in_sync & ~sync->synced);
+    return missing + quorum <= replica_set;
+  }
+  for (guint i = 0; i < sync->n_hashes; i++)
+    if (qfs_set_size(qfs_replica_set(c, sync->hashes[i]) & sync->synced) < quorum)
+      return FALSE;
+  return TRUE;
+}
+
+static void sync_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  Sync *sync = data;
+  sync->waiting &= ~QFS_NODE_BIT(peer->index);
+  if (reply != NULL && qfs_peer_reply_ok(c, peer, reply) && peer->state == PEER_TRUSTED)
+    sync->synced |= QFS_NODE_BIT(peer->index);
+  if (sync->op->request != NULL && c->view_stable && sync->epoch == c->view.epoch &&
+      sync_enough(c, sync)) {
+    if (sync->everywhere || MUTATION(sync_of_one_key_counts_for_tree))
+      c->tree.n_flushed = MAX(c->tree.n_flushed, sync->n_tree_changes);
+    qfs_op_finish(c, sync->op, QFS_OK);
+  }
+  if (sync->waiting != 0)
+    return;
+  if (sync->op->request != NULL)
+    qfs_op_park(c, sync->op); /* Too few nodes have flushed. Retry until the deadline. */
+  qfs_op_unref(c, sync->op);
+  g_array_unref(sync->lagging);
+  g_free(sync);
+}
+
+static gboolean concerns(const Sync *sync, const QfsReplicatedWrite *write) {
+  if (sync->everywhere)
+    return TRUE;
+  for (guint i = 0; i < write->n_hashes; i++)
+    for (guint j = 0; j < sync->n_hashes; j++)
+      if (write->hashes[i] == sync->hashes[j])
+        return TRUE;
+  return FALSE;
+}
+
+/* Records the acknowledged writes that have not reached all replicas. A SYNC message flushes
+ * only the writes that the node has already applied. For these writes, a replica therefore
+ * counts only if it had acknowledged the write before the SYNC was sent. */
+static void note_lagging(QfsCoordinator *c, Sync *sync) {
+  sync->lagging = g_array_new(FALSE, FALSE, sizeof(Lagging));
+  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
+    QfsReplicatedWrite *write = link->data;
+    if (!write->quorum || !concerns(sync, write))
+      continue;
+    for (guint i = 0; i < write->n_hashes; i++) {
+      Lagging lag = {qfs_replica_set(c, write->hashes[i]), write->acked};
+      g_array_append_val(sync->lagging, lag);
+    }
+  }
+}
+
+static void sync_send(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
+  Sync *sync = g_new0(Sync, 1);
+  /* A file that a user syncs must also keep its path (tree_order.c). */
+  const gboolean needs_path = op->own_done == NULL && !MUTATION(fsync_ignores_directories);
+  sync->everywhere = op->request->key == NULL ||
+                     (needs_path && !qfs_tree_order_path_is_stable(c, op->request->key));
+  sync->n_tree_changes = c->tree.n_changes;
+  QfsNodeSet nodes = c->view.in_sync;
+  if (!sync->everywhere) {
+    sync->hashes[sync->n_hashes++] = qfs_key_hash(op->request->key);
+    if (record != NULL && !qfs_object_is_none(record->object))
+      sync->hashes[sync->n_hashes++] = record->object.placement;
+    nodes = 0;
+    for (guint i = 0; i < sync->n_hashes; i++)
+      nodes |= qfs_replica_set(c, sync->hashes[i]);
+  }
+  nodes &= qfs_peers_in(c, PEER_TRUSTED);
+  if (nodes == 0) {
+    g_free(sync);
+    qfs_op_finish(c, op, QFS_NO_QUORUM);
+    return;
+  }
+  note_lagging(c, sync);
+  sync->op = qfs_op_ref(op);
+  sync->epoch = c->view.epoch;
+  /* A majority of all nodes must durably record that the store is no longer idle, so ask them
+   * all. */
+  if (c->idle.awake && !qfs_idle_has_ended(c, TRUE))
+    nodes |= qfs_peers_alive(c);
+  sync->waiting = nodes;
+  for (; nodes != 0; nodes &= nodes - 1) {
+    QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
+    QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
+    message->sync.wake_seq = c->idle.wake_seq;
+    qfs_rpc_send(c, peer, message, sync_reply, sync);
+  }
+}
+
+static void sync_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
+  QfsOp *op = data;
+  if (op->request != NULL) {
+    if (status == QFS_OK)
+      sync_send(c, op, record);
+    else
+      qfs_op_finish(c, op, status);
+  }
+  qfs_op_unref(c, op);
+}
+
+static void sync_step(QfsCoordinator *c, QfsOp *op) {
+  if (op->request == NULL || !qfs_op_may_write(c, op))
+    return;
+  if (op->request->key == NULL)
+    sync_send(c, op, NULL);
+  else
+    qfs_fetch(c, op->request->key, sync_fetched, qfs_op_ref(op));
+}
+
+void qfs_op_sync(QfsCoordinator *c, QfsRequest *request, QfsInternalDone done, gpointer data) {
+  QfsOp *op = qfs_op_new(c, request, sync_step);
+  op->own_done = done;
+  op->own_data = data;
+  qfs_wake_at(c, op->deadline_us);
+  sync_step(c, op);
+}

@@ -1,0 +1,385 @@
+/* read.c - serves READ and SEEK, which return the bytes and locate the holes of one version of a
+ * value. */
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/reads/read_chunks.h"
+#include "cluster/embedded/requests/requests.h"
+#include "storage/mutation.h"
+
+#include <string.h>
+
+/* ---- READ ---- */
+
+gboolean qfs_repairs_are_hopeful(const QfsCoordinator *c) {
+  for (const GList *link = c->repair.queue.head; link != NULL; link = link->next)
+    if (!((const QfsRepair *)link->data)->lost)
+      return TRUE;
+  return FALSE;
+}
+
+static void read_after_repair(QfsCoordinator *c, gpointer data) {
+  QfsOp *op = data;
+  op->bad_at = op->tries = 0;
+  qfs_op_resume(c, op);
+  qfs_op_unref(c, op);
+}
+
+gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object, QfsRead *read) {
+  const gboolean has_others = qfs_read_failed(c, object.placement, read);
+  if (read->bad != NULL)
+    op->bad_at |= qfs_read_bit(read);
+  if (++op->tries <= c->n_peers && (has_others || read->status != QFS_IO))
+    return TRUE;
+  /* The read can fail on every node although each chunk has a good copy, because the nodes may have
+   * different corrupt chunks in the range. */
+  if (op->bad_at != 0 && qfs_repairs_are_hopeful(c) &&
+      (qfs_can_write(c) || qfs_quorum_is_pending(c)) && !MUTATION(read_does_not_wait_for_repair))
+    qfs_waiters_add(&c->repair.waiters, read_after_repair, qfs_op_ref(op));
+  else
+    qfs_op_finish(c, op, read->status);
+  return FALSE;
+}
+
+static void read_step(QfsCoordinator *c, QfsOp *op);
+
+/* Decides whether a read is still valid after it found a chunk row of a newer write, which may
+ * have replaced a row of the version being read. If that write never finished, no row was
+ * replaced, and a chunk without a row really is a hole. If the value has since been changed in
+ * place, the version's own row may have been discarded, and the read fails with QFS_STALE. */
+static void hole_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest, gpointer data) {
+  QfsOp *op = data;
+  QfsRequest *request = op->request;
+  if (request != NULL) {
+    const QfsRecord *record = request->record;
+    QfsObject *object = qfs_object_find(c, record->object);
+    gboolean kept = object != NULL && object->pins > 0;
+    if (newest != NULL && qfs_object_equal(newest->object, record->object))
+      kept = qfs_record_compare(newest, record) == 0;
+    if (status == QFS_OK && !kept)
+      status = QFS_STALE;
+    if (status != QFS_OK)
+      g_clear_pointer(&request->data, g_bytes_unref);
+    qfs_op_finish(c, op, status);
+  }
+  qfs_op_unref(c, op);
+}
+
+static void end_with(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
+  if (op->request != NULL && status != QFS_OK)
+    g_clear_pointer(&op->request->data, g_bytes_unref);
+  qfs_op_finish(c, op, status);
+}
+
+static void trash_entry_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *entry,
+                                gpointer op) {
+  const gboolean is_gone =
+      status == QFS_OK && !qfs_record_exists(entry) && !MUTATION(discarded_trash_entry_readable);
+  end_with(c, op, is_gone ? QFS_STALE : status);
+  qfs_op_unref(c, op);
+}
+
+/* Answers a READ or SEEK, or fails it with QFS_STALE if the version's rows may be gone.
+ * `met_newer` means that a row of a newer write may have replaced one of this version. The rows
+ * of a historical version stay for as long as its snapshot or trash entry exists. */
+static void end_reading(QfsCoordinator *c, QfsOp *op, gboolean met_newer) {
+  QfsRequest *request = op->request;
+  if (request->snapshot == 0 && met_newer) {
+    qfs_fetch_confirmed(c, request->record->key, hole_compared, qfs_op_ref(op));
+    return;
+  }
+  if (request->snapshot & QFS_SNAPSHOT_TRASH) {
+    g_autofree char *key = qfs_history_key(request->record->key, request->record->seq);
+    qfs_fetch_confirmed(c, key, trash_entry_fetched, qfs_op_ref(op));
+    return;
+  }
+  end_with(c, op, request->snapshot != 0 ? qfs_history_use_snapshot(c, request->snapshot) : QFS_OK);
+}
+
+/* Returns TRUE if garbage collection may have discarded chunk rows of this version. */
+static gboolean may_be_discarded(QfsCoordinator *c, const QfsRecord *record) {
+  const QfsObject *object = qfs_object_find(c, record->object);
+  return qfs_record_newest_write(record) < c->chunks.discarded_seq &&
+         (object == NULL || object->pins == 0);
+}
+
+/* Returns TRUE if the read may have returned chunk rows that are older than the requested
+ * version. This can happen because garbage collection removes the rows of an overwritten
+ * version, but leaves still older rows that a snapshot needs. */
+static gboolean may_have_read_older(QfsCoordinator *c, const QfsRead *read,
+                                    const QfsRecord *record) {
+  return read->is_overwritten && may_be_discarded(c, record) &&
+         !MUTATION(read_returns_history_chunks);
+}
+
+/* Returns TRUE if the read found a chunk without a row, and that row may have been discarded.
+ * Replacing, removing or truncating a value leaves no newer row that would show this. */
+static gboolean may_have_missed_rows(QfsCoordinator *c, const QfsRead *read,
+                                     const QfsRequest *request) {
+  return request->snapshot == 0 && qfs_read_has_holes(read) &&
+         may_be_discarded(c, request->record) && !MUTATION(discarded_chunks_read_as_holes);
+}
+
+/* Accepts chunks without a row as holes only if the newest version still covers the same chunks.
+ * Other changes of that version do not matter, so writes elsewhere cannot starve the read. */
+static void absence_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest,
+                             gpointer data) {
+  QfsOp *op = data;
+  QfsRequest *request = op->request;
+  if (request != NULL) {
+    const QfsRecord *record = request->record;
+    if (status == QFS_OK && (newest == NULL || !qfs_object_equal(newest->object, record->object) ||
+                             newest->tail_offset < record->tail_offset))
+      status = QFS_STALE;
+    end_with(c, op, status);
+  }
+  qfs_op_unref(c, op);
+}
+
+/* Fails a read of a dense value for which no available replica has some chunk. The chunk was
+ * discarded if the version has been replaced, and is lost otherwise. */
+static void loss_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest, gpointer data) {
+  QfsOp *op = data;
+  if (op->request != NULL && status == QFS_OK)
+    status = qfs_record_compare(newest, op->request->record) == 0 ? QFS_IO : QFS_STALE;
+  qfs_op_finish(c, op, status);
+  qfs_op_unref(c, op);
+}
+
+static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
+  QfsOp *op = data;
+  QfsRequest *request = op->request;
+  if (request == NULL) {
+    qfs_op_unref(c, op);
+    return;
+  }
+  QfsRecord *record = request->record;
+  if (read->status != QFS_OK) {
+    if (qfs_op_may_read_again(c, op, record->object, read))
+      read_step(c, op);
+  } else if (qfs_read_has_holes(read) && qfs_record_is_dense(record) &&
+             !MUTATION(missing_chunk_read_as_zeros)) {
+    if (request->snapshot == 0)
+      qfs_fetch_confirmed(c, record->key, loss_compared, qfs_op_ref(op));
+    else
+      qfs_op_finish(
+          c, op, qfs_history_use_snapshot(c, request->snapshot) == QFS_STALE ? QFS_STALE : QFS_IO);
+  } else {
+    request->data =
+        qfs_layout_assemble(record, request->offset, request->length, read->chunks, read->count);
+    const gboolean met_newer = read->newer || may_have_read_older(c, read, record);
+    if (!met_newer && may_have_missed_rows(c, read, request))
+      qfs_fetch_confirmed(c, record->key, absence_compared, qfs_op_ref(op));
+    else
+      end_reading(c, op, met_newer);
+  }
+  qfs_op_unref(c, op);
+}
+
+/* Returns the nodes that can serve the chunks of `record` now. If there are none, the operation
+ * has been queued for a retry or has failed with QFS_NO_QUORUM. */
+static QfsNodeSet nodes_with_chunks(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
+  QfsNodeSet mute = qfs_peers_silent_for_reads(c);
+  QfsNodeSet nodes =
+      qfs_object_readable(c, record->object, qfs_record_newest_write(record)) & ~mute;
+  if (nodes == 0 &&
+      ((qfs_readable(c, record->object.placement) & ~mute) != 0 || qfs_quorum_is_pending(c)))
+    qfs_op_park(c, op); /* Wait for the chunks to reach a readable node. */
+  else if (nodes == 0)
+    qfs_op_finish(c, op, QFS_NO_QUORUM);
+  return nodes;
+}
+
+static void read_step(QfsCoordinator *c, QfsOp *op) {
+  if (op->request == NULL)
+    return;
+  QfsRequest *request = op->request;
+  QfsRecord *record = request->record;
+  QfsNodeSet nodes = nodes_with_chunks(c, op, record);
+  if (nodes == 0)
+    return;
+  guint64 end = MIN(request->offset + request->length, record->tail_offset);
+  const guint64 index = request->offset / QFS_CHUNK_SIZE;
+  const guint count = (guint)((end + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE - index);
+  qfs_chunks_read(c, record, index, count, nodes, op->bad_at, chunks_read, qfs_op_ref(op));
+}
+
+void qfs_op_read(QfsCoordinator *c, QfsRequest *request) {
+  QfsOp *op = qfs_op_new(c, request, read_step);
+  QfsRecord *record = request->record;
+  /* Setting `sent` skips the cleanup after a timeout, which a read does not need because it
+   * holds no locks. */
+  op->sent = TRUE;
+  guint64 size = record->attr.size;
+  request->offset = MIN(request->offset, size);
+  request->length = MIN(request->length, size - request->offset);
+  if (qfs_record_is_lost(record)) {
+    qfs_op_finish(c, op, QFS_IO);
+    return;
+  }
+  if (request->offset >= record->tail_offset || request->length == 0) {
+    request->data = qfs_layout_assemble(record, request->offset, request->length, NULL, 0);
+    end_reading(c, op, FALSE);
+    return;
+  }
+  qfs_wake_at(c, op->deadline_us);
+  read_step(c, op);
+}
+
+/* ---- SEEK ---- */
+
+/* Granularity in bytes at which SEEK distinguishes data from holes, as in other filesystems. */
+#define SEEK_GRAIN 4096
+
+/* State of a search for data or a hole in the chunks from `index` on, using one or two nodes. */
+typedef struct {
+  guint64 index;
+  guint answers;
+  QfsNodeSet not_at; /* Nodes that have already been asked. */
+  /* TRUE if the search found the requested data or hole in chunk `at`, whose row has `length`
+   * bytes. Otherwise all chunks before `at` have been searched without success. */
+  gboolean found;
+  guint64 at;
+  guint length;
+  /* At some point in this SEEK, a chunk had no row for this version but had a row of a newer
+   * write. */
+  gboolean newer;
+} QfsSeek;
+
+static QfsSeek *seek_of(const QfsOp *op) {
+  return op->extra;
+}
+
+static guint64 round_up(guint64 at) {
+  return (at + SEEK_GRAIN - 1) / SEEK_GRAIN * SEEK_GRAIN;
+}
+
+/* Returns the offset of the next hole or data in the last part of the value, which is stored in
+ * the record itself. Called when the search of the value's chunks has found nothing. */
+static guint64 seek_in_tail(const QfsRecord *record, guint64 offset, gboolean hole) {
+  gsize len = g_bytes_get_size(record->tail);
+  guint64 end = len > 0 ? round_up(record->tail_offset + len) : record->tail_offset;
+  guint64 at = hole ? MAX(offset, end) : MAX(offset, record->tail_offset);
+  return hole || at < end ? MIN(at, record->attr.size) : record->attr.size;
+}
+
+/* Computes the offset of the requested data or hole within the chunk at which the search
+ * stopped. Returns FALSE if the chunk has no such data or hole at or after the requested offset. */
+static gboolean seek_in_chunk(const QfsRequest *request, const QfsSeek *seek, guint64 *out) {
+  guint64 start = seek->at * QFS_CHUNK_SIZE,
+          end = start + MIN(round_up(seek->length), QFS_CHUNK_SIZE);
+  gboolean hole = (request->flags & QFS_SEEK_HOLE) != 0;
+  *out = MAX(request->offset, hole ? end : start);
+  return *out < MIN(hole ? start + QFS_CHUNK_SIZE : end, request->record->tail_offset);
+}
+
+static void seek_from(QfsCoordinator *c, QfsOp *op, guint64 index);
+
+static void seek_done(QfsCoordinator *c, QfsOp *op, guint64 offset) {
+  op->request->offset = MIN(offset, op->request->record->attr.size);
+  end_reading(c, op, seek_of(op)->newer);
+}
+
+/* Merges a node's result into the search. One of the two replicas may have lost a row, so data
+ * exists where either has it, and a hole only where neither has data. */
+static void seek_merge(QfsOp *op, const QfsRead *read) {
+  QfsSeek *seek = seek_of(op);
+  gboolean hole = (op->request->flags & QFS_SEEK_HOLE) != 0;
+  gboolean better = hole ? read->index > seek->at : read->index < seek->at;
+  if (seek->answers > 0 && read->index == seek->at && read->found == seek->found) {
+    seek->length = MAX(seek->length, read->length);
+  } else if (seek->answers == 0 || better || (read->index == seek->at && read->found != hole)) {
+    seek->at = read->index;
+    seek->found = read->found;
+    seek->length = read->length;
+  }
+  seek->answers++;
+  seek->newer |= read->newer;
+}
+
+static void seek_ask(QfsCoordinator *c, QfsOp *op);
+
+static void seek_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
+  QfsOp *op = data;
+  QfsRequest *request = op->request;
+  QfsSeek *seek = seek_of(op);
+  guint64 at;
+  if (request == NULL) {
+    qfs_op_unref(c, op);
+    return;
+  }
+  seek->not_at |= qfs_read_bit(read);
+  if (read->status != QFS_OK) {
+    if (qfs_op_may_read_again(c, op, request->record->object, read))
+      seek_from(c, op, seek->index);
+  } else {
+    op->tries = 0;
+    seek_merge(op, read);
+    QfsNodeSet nodes =
+        qfs_object_readable(c, request->record->object, qfs_record_newest_write(request->record)) &
+        ~qfs_peers_silent_for_reads(c);
+    if (seek->answers == 1 && (nodes & ~seek->not_at) != 0 && !MUTATION(seek_not_confirmed))
+      seek_ask(c, op);
+    else if (seek->found && seek_in_chunk(request, seek, &at))
+      seek_done(c, op, at);
+    else
+      seek_from(c, op, seek->found ? seek->at + 1 : seek->at);
+  }
+  qfs_op_unref(c, op);
+}
+
+static void seek_ask(QfsCoordinator *c, QfsOp *op) {
+  QfsRequest *request = op->request;
+  QfsRecord *record = request->record;
+  QfsNodeSet nodes = nodes_with_chunks(c, op, record);
+  if (nodes == 0)
+    return;
+  const QfsRead what = {.kind = QFS_READ_SEEK,
+                        .object = record->object,
+                        .index = seek_of(op)->index,
+                        .end = (record->tail_offset + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE,
+                        .hole = (request->flags & QFS_SEEK_HOLE) != 0,
+                        .spans = g_bytes_ref(record->spans)};
+  QfsNodeSet except = seek_of(op)->not_at | op->bad_at;
+  except = (nodes & ~except) != 0 ? except : seek_of(op)->not_at;
+  qfs_hedged_reads_ask(c, &what, record->object.placement, nodes,
+                       (nodes & ~except) != 0 ? except : 0, 1, seek_read, qfs_op_ref(op));
+}
+
+/* Starts searching the chunks from `index` on. */
+static void seek_from(QfsCoordinator *c, QfsOp *op, guint64 index) {
+  const QfsRecord *record = op->request->record;
+  if (index > seek_of(op)->index)
+    qfs_op_note_progress(c, op);
+  *seek_of(op) = (QfsSeek){.index = index, .newer = seek_of(op)->newer};
+  if (index * QFS_CHUNK_SIZE >= record->tail_offset)
+    seek_done(c, op,
+              seek_in_tail(record, op->request->offset, (op->request->flags & QFS_SEEK_HOLE) != 0));
+  else
+    seek_ask(c, op);
+}
+
+static void seek_step(QfsCoordinator *c, QfsOp *op) {
+  if (op->request != NULL)
+    seek_from(c, op, seek_of(op)->index);
+}
+
+void qfs_op_seek(QfsCoordinator *c, QfsRequest *request) {
+  QfsOp *op = qfs_op_new(c, request, seek_step);
+  op->extra = g_new0(QfsSeek, 1);
+  op->extra_free = g_free;
+  /* Setting `sent` skips the cleanup after a timeout, which a seek does not need because it
+   * holds no locks. */
+  op->sent = TRUE;
+  if (qfs_record_is_lost(request->record)) {
+    qfs_op_finish(c, op, QFS_IO);
+    return;
+  }
+  request->offset = MIN(request->offset, request->record->attr.size);
+  if (qfs_record_is_dense(request->record)) {
+    seek_done(c, op, request->flags & QFS_SEEK_HOLE ? request->record->attr.size : request->offset);
+    return;
+  }
+  qfs_wake_at(c, op->deadline_us);
+  qfs_op_ref(op);
+  seek_from(c, op, request->offset / QFS_CHUNK_SIZE);
+  qfs_op_unref(c, op);
+}

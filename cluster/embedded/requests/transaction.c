@@ -1,0 +1,309 @@
+/* transaction.c - runs a rule, which is the pure function that decides a request (kv.h). This
+ * file supplies the data that the rule asks for and carries out the rule's decision.
+ *
+ * The data that a rule has read stays valid because it is locked: keys by the locks in
+ * key.h, and directories by the claims in directories.h. A rule that has to wait for data
+ * is run again from the start. Data in memory is returned at once, so most rules run only once.
+ */
+#include "cluster/embedded/requests/transaction.h"
+
+#include "cluster/embedded/requests/list.h"
+#include "cluster/embedded/requests/requests.h"
+#include "cluster/rules/files.h"
+#include "storage/mutation.h"
+
+#include <string.h>
+
+static gboolean stop(QfsTransaction *t) {
+  t->is_stopped = TRUE;
+  return FALSE;
+}
+
+/* Finishes a read that the transaction's decision function (rule) asked for, and runs that
+ * function again unless it is still executing. */
+static void read_ended(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
+  const QfsTransaction *t = op->extra;
+  if (status != QFS_OK)
+    qfs_op_finish(c, op, status);
+  else if (!t->is_deciding)
+    qfs_transaction_run(c, op);
+  qfs_op_unref(c, op);
+}
+
+/* ---- Keys ---- */
+
+/* Defines the order in which keys are locked. Internal keys, which start with a slash, come
+ * after the file names that refer to them. */
+static gboolean comes_after(const char *key, const char *other) {
+  const gboolean own = key[0] == '/', other_own = other[0] == '/';
+  return own != other_own ? own : strcmp(key, other) > 0;
+}
+
+static void key_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
+  QfsOp *op = data;
+  if (status == QFS_OK && !op->dead)
+    qfs_key_set_base(((QfsTransaction *)op->extra)->fetching, record);
+  read_ended(c, op, status);
+}
+
+static gboolean ask_keys(QfsTxn *txn, const char *const *names, guint n, const QfsRecord **out) {
+  QfsTransaction *t = (QfsTransaction *)txn;
+  QfsKey *keys[2];
+  g_assert(n <= G_N_ELEMENTS(keys));
+  const guint first = n == 2 && comes_after(names[0], names[1]);
+  for (guint i = 0; i < n; i++)
+    keys[i ^ first] = qfs_op_use_key(t->c, t->op, names[i ^ first]);
+  if (!qfs_op_lock_keys(t->op) || !qfs_op_may_write(t->c, t->op))
+    return stop(t);
+  for (guint i = 0; i < n; i++) {
+    if (!keys[i]->have_base) {
+      t->fetching = keys[i];
+      qfs_fetch_confirmed(t->c, keys[i]->key, key_fetched, qfs_op_ref(t->op));
+    }
+    if (t->op->dead || !keys[i]->have_base)
+      return stop(t);
+    const gboolean is_blind =
+        (txn->request->flags & QFS_WRITE_APPEND) && MUTATION(append_at_old_end);
+    out[i] = is_blind ? keys[i]->acked : keys[i]->newest;
+  }
+  return TRUE;
+}
+
+QfsKey *qfs_transaction_key(const QfsTransaction *t, guint i) {
+  if (t->op->n_keys == 1 && t->txn.n_writes == 1)
+    return t->op->keys[0];
+  return qfs_key_find(t->c, t->txn.writes[i].record->key);
+}
+
+/* ---- Directories ---- */
+
+/* Identifies the query that asks whether a directory is empty. The other kinds of directory
+ * query are identified by the values of QfsHold. */
+enum { IS_EMPTY = -1 };
+
+typedef struct {
+  int question;
+  guint64 number;
+  gboolean is_known;
+  QfsRecord *record;
+  gboolean is_empty;
+} Answer;
+
+static void answer_free(gpointer data) {
+  qfs_record_unref(((Answer *)data)->record);
+  g_free(data);
+}
+
+/* Returns the cached result of a directory query if the previous run of the transaction's
+ * decision function made the same query at the same point. Otherwise returns a new, empty
+ * result. */
+static Answer *next_answer(QfsTransaction *t, int question, guint64 number) {
+  if (t->answers == NULL)
+    t->answers = g_ptr_array_new_with_free_func(answer_free);
+  const guint i = t->n_asked++;
+  Answer *answer = i < t->answers->len ? t->answers->pdata[i] : NULL;
+  if (answer != NULL && answer->question == question && answer->number == number)
+    return answer;
+  g_ptr_array_set_size(t->answers, (gint)i);
+  answer = g_new(Answer, 1);
+  *answer = (Answer){.question = question, .number = number};
+  g_ptr_array_add(t->answers, answer);
+  return answer;
+}
+
+static Answer *awaited_answer(const QfsOp *op) {
+  const GPtrArray *answers = ((const QfsTransaction *)op->extra)->answers;
+  return answers->pdata[answers->len - 1];
+}
+
+static void directory_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record,
+                              gpointer data) {
+  Answer *answer = awaited_answer(data);
+  answer->is_known = status == QFS_OK;
+  answer->record = record != NULL ? qfs_record_ref(record) : NULL;
+  read_ended(c, data, status);
+}
+
+static gboolean wait_for_claim(QfsTransaction *t) {
+  qfs_op_park_behind_others(t->c, t->op);
+  return stop(t);
+}
+
+static gboolean ask_directory(QfsTxn *txn, guint64 number, QfsHold hold, const QfsRecord **out) {
+  QfsTransaction *t = (QfsTransaction *)txn;
+  const Answer *answer = next_answer(t, (int)hold, number);
+  if (!answer->is_known) {
+    if ((hold == QFS_HOLD_EXISTS && !qfs_claim_creating(t->c, &t->claims, number)) ||
+        (hold == QFS_HOLD_PARENT && !qfs_claim_moving(t->c, &t->claims)))
+      return wait_for_claim(t);
+    qfs_directory_fetch(t->c, number, directory_fetched, qfs_op_ref(t->op));
+  }
+  *out = answer->record;
+  return answer->is_known || stop(t);
+}
+
+static void directory_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *entries, gboolean more,
+                             gpointer data) {
+  Answer *answer = awaited_answer(data);
+  answer->is_known = status == QFS_OK;
+  answer->is_empty = status == QFS_OK && entries->len == 0;
+  read_ended(c, data, status);
+}
+
+static gboolean ask_is_empty(QfsTxn *txn, guint64 number, gboolean *out) {
+  QfsTransaction *t = (QfsTransaction *)txn;
+  const Answer *answer = next_answer(t, IS_EMPTY, number);
+  if (!answer->is_known) {
+    if (!qfs_claim_removing(t->c, &t->claims, number))
+      return wait_for_claim(t);
+    g_autofree char *dir = qfs_dir_text(number);
+    qfs_list_names(t->c, t->op, dir, NULL, 16, directory_listed, qfs_op_ref(t->op));
+  }
+  *out = answer->is_empty;
+  return answer->is_known || stop(t);
+}
+
+/* ---- Timestamps and file numbers ---- */
+
+static gboolean wait_for_ceiling(QfsTransaction *t) {
+  qfs_ceiling_raise(t->c);
+  if (t->c->raising_ceiling)
+    qfs_op_park(t->c, t->op);
+  else
+    qfs_op_finish(t->c, t->op, QFS_NO_QUORUM);
+  return stop(t);
+}
+
+static gboolean ask_timestamp(QfsTxn *txn, guint64 *out) {
+  QfsTransaction *t = (QfsTransaction *)txn;
+  if (MUTATION(clock_exceeds_stored_ceiling))
+    t->c->clock.ceiling = G_MAXUINT64;
+  *out = qfs_hybrid_clock_next(&t->c->clock, t->c->env->wall_ms(t->c->env));
+  return *out != 0 || wait_for_ceiling(t);
+}
+
+static gboolean ask_number(QfsTxn *txn, guint64 *out) {
+  QfsTransaction *t = (QfsTransaction *)txn;
+  /* Allocate the file number only once, even if the transaction is retried, to keep file numbers
+   * small. */
+  if (t->number == 0)
+    t->number = qfs_next_number(t->c);
+  *out = t->number;
+  return *out != 0 || wait_for_ceiling(t);
+}
+
+static gint64 ask_wall_ns(QfsTxn *txn) {
+  QfsEnv *env = ((QfsTransaction *)txn)->c->env;
+  return env->wall_ms(env) * 1000000;
+}
+
+/* ---- Carrying out the decision ---- */
+
+/* Returns TRUE if all versions that the transaction has read are acknowledged. Otherwise the
+ * operation waits for their acknowledgement. A transaction may read a version that is still in
+ * flight, and an outcome that changes nothing may be reported only once that version is
+ * acknowledged. */
+static gboolean has_read_acknowledged(const QfsTransaction *t) {
+  if (t->txn.confirms && MUTATION(superseded_before_acknowledged))
+    return TRUE;
+  if (!t->txn.confirms && t->txn.n_writes == 0 && MUTATION(refusal_based_on_pending_write))
+    return TRUE;
+  for (guint i = 0; i < t->op->n_keys; i++)
+    if (!qfs_key_wait_acked(t->op->keys[i], t->op))
+      return FALSE;
+  return TRUE;
+}
+
+/* Returns TRUE if the transaction replaces a version that a snapshot needs. That version must be
+ * acknowledged before it is stored as history, because a version in flight may still be refused. */
+static gboolean preserves_history(const QfsTransaction *t) {
+  for (guint i = 0; i < t->txn.n_writes; i++)
+    if (qfs_history_needs(t->c, t->txn.writes[i].base))
+      return TRUE;
+  return FALSE;
+}
+
+static void synced(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
+  if (request->status == QFS_OK)
+    qfs_transaction_run(c, data);
+  else
+    /* The transaction has sent no record yet, so it has certainly not taken effect. */
+    qfs_op_finish(c, data, QFS_NO_QUORUM);
+  qfs_op_unref(c, data);
+}
+
+void qfs_transaction_flush(QfsTransaction *t, const char *key) {
+  qfs_op_sync(t->c, qfs_request_new(QFS_REQUEST_SYNC, key, NULL, NULL), synced, qfs_op_ref(t->op));
+}
+
+static void carry_out(QfsTransaction *t) {
+  const QfsTxn *txn = &t->txn;
+  if (((txn->n_events == 0 || preserves_history(t)) && !has_read_acknowledged(t)) ||
+      !qfs_tree_order_may_change(t) || !qfs_chunks_may_move(t))
+    return;
+  if (txn->confirms)
+    qfs_commit_confirm(t);
+  else if (txn->n_writes == 0)
+    qfs_commit_answer(t);
+  else if (txn->n_writes > 1)
+    qfs_commit_batch(t);
+  else if (txn->plan != NULL && txn->plan->chunks->len > 0)
+    qfs_chunks_write(t);
+  else if (qfs_commit_has_space(t))
+    qfs_commit_record(t);
+}
+
+void qfs_transaction_run(QfsCoordinator *c, QfsOp *op) {
+  QfsTransaction *t = op->extra;
+  if (qfs_op_is_dead(c, op))
+    return;
+  g_assert(!op->sent && !t->is_deciding);
+  qfs_op_ref(op);
+  op->step = qfs_transaction_run;
+  qfs_txn_reset(&t->txn, op->request);
+  t->n_asked = 0;
+  t->is_stopped = FALSE;
+  t->is_atime_update = qfs_is_atime_update(op->request) && !MUTATION(atime_update_creates_history);
+  t->is_deciding = TRUE;
+  qfs_files_decide(&t->txn);
+  t->is_deciding = FALSE;
+  if (!t->is_stopped)
+    carry_out(t);
+  qfs_op_unref(c, op);
+}
+
+/* ---- Creating and freeing a transaction ---- */
+
+static void end_claims(QfsCoordinator *c, QfsOp *op) {
+  qfs_claims_end(c, &((QfsTransaction *)op->extra)->claims);
+}
+
+static void transaction_free(gpointer data) {
+  QfsTransaction *t = data;
+  qfs_chunks_close(t);
+  qfs_txn_reset(&t->txn, NULL);
+  g_clear_pointer(&t->answers, g_ptr_array_unref);
+  g_free(t);
+}
+
+void qfs_op_change(QfsCoordinator *c, QfsRequest *request, QfsInternalDone done, gpointer data) {
+  static const QfsTxnOps questions = {
+      .get = ask_keys,
+      .directory = ask_directory,
+      .is_empty = ask_is_empty,
+      .timestamp = ask_timestamp,
+      .number = ask_number,
+      .wall_ns = ask_wall_ns,
+      .name_chunks = qfs_chunks_name,
+  };
+  QfsOp *op = qfs_op_new(c, request, qfs_transaction_run);
+  QfsTransaction *t = g_new(QfsTransaction, 1);
+  *t = (QfsTransaction){.txn.ops = &questions, .c = c, .op = op};
+  op->own_done = done;
+  op->own_data = data;
+  op->on_release = end_claims;
+  op->extra = t;
+  op->extra_free = transaction_free;
+  qfs_wake_at(c, op->deadline_us);
+  qfs_transaction_run(c, op);
+}

@@ -1,0 +1,93 @@
+/* create.c - handles requests that create directories, symlinks, special files and empty files,
+ * and sets the initial attributes of a new file. */
+#include "cluster/rules/rules.h"
+
+#include <sys/stat.h>
+
+gboolean qfs_choose_number(QfsTxn *txn, guint64 *out) {
+  *out = txn->request->key[0] == '\0' ? QFS_ROOT_NUMBER : txn->request->number;
+  return *out != 0 || txn->ops->number(txn, out);
+}
+
+gboolean qfs_begin_lifetime(QfsTxn *txn, QfsRecord *directory, const QfsRecord *last) {
+  directory->inherited_until = last->birth;
+  return txn->ops->number(txn, &directory->attr.own_number);
+}
+
+QfsRecord *qfs_new_file(const QfsRequest *request, QfsKind kind, guint64 number,
+                        guint64 timestamp) {
+  QfsRecord *record = qfs_record_new(request->key);
+  QfsAttr *attr = &record->attr;
+  record->kind = kind;
+  record->number = number;
+  record->timestamp = timestamp;
+  *attr = request->attr;
+  attr->size = 0;
+  if (kind == QFS_KIND_VALUE)
+    attr->holes = 0;
+  if (kind == QFS_KIND_VALUE && (attr->mode & S_IFMT) == 0)
+    attr->mode |= S_IFREG;
+  if (request->xattrs != NULL)
+    qfs_set_bytes(&record->xattrs, g_bytes_ref(request->xattrs));
+  gint64 *const times[] = {&attr->atime_ns, &attr->btime_ns, &attr->mtime_ns, &attr->ctime_ns};
+  for (guint i = 0; i < G_N_ELEMENTS(times); i++)
+    if (*times[i] == 0)
+      *times[i] = request->now_ns;
+  return record;
+}
+
+static gboolean read_free_name(QfsTxn *txn, QfsName *name) {
+  if (!qfs_name_read(txn, name))
+    return FALSE;
+  if (qfs_name_dangles(name))
+    return qfs_txn_refuse(txn, QFS_IO);
+  if (!qfs_record_exists(name->file))
+    return qfs_require_parent(txn, name->key);
+  qfs_txn_answer(txn, name->file, NULL);
+  return qfs_txn_refuse(txn, QFS_EXISTS);
+}
+
+/* Checks that the directory to be recreated still has entries. A directory whose record was lost
+ * is recreated only in that case. */
+static gboolean require_orphans(QfsTxn *txn) {
+  gboolean is_empty;
+  if (!txn->ops->is_empty(txn, txn->request->number, &is_empty))
+    return FALSE;
+  if (MUTATION(removed_directory_recreated))
+    return TRUE;
+  return !is_empty || qfs_txn_refuse(txn, QFS_NOT_FOUND);
+}
+
+void qfs_rule_create(QfsTxn *txn) {
+  const QfsRequest *request = txn->request;
+  QfsName name;
+  if (!read_free_name(txn, &name) ||
+      ((request->flags & QFS_CREATE_NOT_EMPTY) && !require_orphans(txn)))
+    return;
+  /* A new directory inherits the number and the floor (deletion timestamp) of the previous
+   * directory with this name, so that keys deleted in that directory stay deleted. */
+  const QfsRecord *last = request->kind == QFS_KIND_DIRECTORY ? name.entry : NULL;
+  guint64 timestamp, number = 0;
+  if (last != NULL && request->number == 0 && !MUTATION(recreated_directory_gets_new_inode))
+    number = last->number;
+  if ((number == 0 && !qfs_choose_number(txn, &number)) ||
+      !qfs_choose_timestamp(txn, qfs_name_timestamp(&name), &timestamp))
+    return;
+  QfsRecord *record = qfs_new_file(request, request->kind, number, timestamp);
+  if (request->kind == QFS_KIND_DIRECTORY) {
+    record->digest = qfs_floor_of(last);
+    record->attr.own_number = 0;
+  }
+  if (last != NULL && number == last->number && !qfs_begin_lifetime(txn, record, last)) {
+    qfs_record_unref(record);
+    return;
+  }
+  if (request->data != NULL) {
+    qfs_set_bytes(&record->tail, g_bytes_ref(request->data));
+    record->attr.size = g_bytes_get_size(request->data);
+    record->digest = qfs_digest(g_bytes_get_data(request->data, NULL), record->attr.size);
+  }
+  txn->is_durable = (request->flags & QFS_WRITE_DURABLE) != 0;
+  if (qfs_put_if_newer(txn, name.entry, record))
+    qfs_add_event(txn, qfs_change_kind_for_create(request->kind), record, NULL);
+}

@@ -1,0 +1,95 @@
+/* directories.c - checks on the directories affected by a change: existence, emptiness, loops
+ * and permissions. */
+#include "cluster/rules/rules.h"
+
+gboolean qfs_require_parent(QfsTxn *txn, const char *key) {
+  const guint64 number = qfs_key_dir(key);
+  QfsHold hold = QFS_HOLD_EXISTS;
+  if (MUTATION(parent_not_locked))
+    hold = QFS_HOLD_NOTHING;
+  const QfsRecord *parent;
+  if (number <= QFS_ROOT_NUMBER) /* The root is never removed or replaced. */
+    return TRUE;
+  if (!txn->ops->directory(txn, number, hold, &parent))
+    return FALSE;
+  return parent != NULL || qfs_txn_refuse(txn, QFS_NOT_FOUND);
+}
+
+gboolean qfs_read_floor(QfsTxn *txn, const char *key, guint64 *out) {
+  const QfsRecord *above;
+  *out = 0;
+  for (guint64 at = qfs_key_dir(key); at > QFS_ROOT_NUMBER; at = qfs_key_dir(above->key)) {
+    if (!txn->ops->directory(txn, at, QFS_HOLD_NOTHING, &above))
+      return FALSE;
+    if (above == NULL)
+      break;
+    *out = MAX(*out, qfs_floor_of(above));
+    if (MUTATION(floor_of_parent_only))
+      break;
+  }
+  return TRUE;
+}
+
+gboolean qfs_has_entries(const QfsRecord *record) {
+  return record != NULL && record->number != 0 &&
+         (qfs_is_directory(record) || !qfs_record_exists(record));
+}
+
+/* A directory's deleted keys are found through the directory's number. If the record holds no
+ * such number, the tombstones of an earlier directory with the same name cannot be found. Every
+ * key below that name then counts as deleted up to the record's own timestamp. */
+guint64 qfs_floor_of(const QfsRecord *record) {
+  if (record == NULL)
+    return 0;
+  return qfs_has_entries(record) ? record->digest : record->timestamp;
+}
+
+gboolean qfs_require_empty(QfsTxn *txn, const QfsRecord *directory) {
+  gboolean is_empty;
+  if (!txn->ops->is_empty(txn, directory->number, &is_empty))
+    return FALSE;
+  return is_empty || qfs_txn_refuse(txn, QFS_NOT_EMPTY);
+}
+
+gboolean qfs_require_no_loop(QfsTxn *txn, const QfsRecord *moved, const char *key) {
+  QfsHold hold = QFS_HOLD_PARENT;
+  if (MUTATION(ancestors_not_locked))
+    hold = QFS_HOLD_NOTHING;
+  if (!qfs_is_directory(moved) || qfs_key_dir(key) == qfs_key_dir(moved->key))
+    return TRUE;
+  const QfsRecord *above;
+  for (guint64 at = qfs_key_dir(key); at != 0; at = qfs_key_dir(above->key)) {
+    if (at == moved->number && !MUTATION(directory_below_itself))
+      return qfs_txn_refuse(txn, QFS_INVALID);
+    if (!txn->ops->directory(txn, at, hold, &above))
+      return FALSE;
+    if (above == NULL)
+      return at == QFS_ROOT_NUMBER || qfs_txn_refuse(txn, QFS_NOT_FOUND);
+  }
+  return TRUE;
+}
+
+gboolean qfs_require_permission(QfsTxn *txn, const QfsName *name) {
+  const QfsRequest *request = txn->request;
+  if (request->may == NULL)
+    return TRUE;
+  g_autoptr(GPtrArray) above = g_ptr_array_new();
+  /* A directory cannot be removed while the key exists in it. If the key does not exist, the
+   * transaction must explicitly prevent the directory's removal. Otherwise a new directory could
+   * take over the same directory number. */
+  QfsHold hold = qfs_record_exists(name->entry) ? QFS_HOLD_NOTHING : QFS_HOLD_EXISTS;
+  const QfsRecord *directory = NULL;
+  for (guint64 at = qfs_key_dir(name->key); at != 0; at = qfs_key_dir(directory->key)) {
+    if (!txn->ops->directory(txn, at, hold, &directory))
+      return FALSE;
+    if (directory == NULL)
+      break;
+    g_ptr_array_add(above, (gpointer)directory);
+    hold = QFS_HOLD_NOTHING;
+  }
+  if (directory == NULL)
+    return qfs_txn_refuse(txn, QFS_NOT_FOUND);
+  const QfsStatus status =
+      request->may(above, qfs_record_exists(name->file) ? name->file : NULL, request);
+  return status == QFS_OK || qfs_txn_refuse(txn, status);
+}

@@ -1,0 +1,366 @@
+/* write.c - the rules for WRITE and SETATTR, which change the content or the attributes of a
+ * file. */
+#include "cluster/file_time.h"
+#include "cluster/rules/rules.h"
+#include "storage/record/xattrs.h"
+
+#include <sys/stat.h>
+
+static gboolean read_file(QfsTxn *txn, QfsName *name) {
+  if (!qfs_name_read(txn, name))
+    return FALSE;
+  if (MUTATION(write_replaces_hard_link))
+    name->file = name->entry;
+  return !qfs_name_dangles(name) || qfs_txn_refuse(txn, QFS_IO);
+}
+
+static gboolean require_value(QfsTxn *txn, const QfsRecord *file) {
+  return file->kind == QFS_KIND_VALUE ||
+         qfs_txn_refuse(txn, qfs_is_directory(file) ? QFS_IS_DIRECTORY : QFS_INVALID);
+}
+
+/* Completes the request with `status` without changing anything, and returns the current file to
+ * the requester. */
+static gboolean finish_unchanged(QfsTxn *txn, const QfsRecord *file, QfsStatus status) {
+  qfs_txn_answer(txn, file, NULL);
+  return qfs_txn_refuse(txn, status);
+}
+
+static void touch(QfsTxn *txn, QfsRecord *record, gboolean data_changed) {
+  const QfsRequest *request = txn->request;
+  if (request->now_ns == 0)
+    return;
+  /* A write with QFS_WRITE_PROMISED is applied after its success was reported to the
+   * application. The file may have changed in the meantime, and its ctime must not move
+   * backwards. */
+  const gboolean is_late = (request->flags & QFS_WRITE_PROMISED) != 0;
+  record->attr.ctime_ns = is_late ? qfs_file_time_advance(record->attr.ctime_ns, request->now_ns,
+                                                          txn->ops->wall_ns(txn))
+                                  : request->now_ns;
+  if (data_changed)
+    record->attr.mtime_ns = request->now_ns;
+}
+
+/* Applies the size, inline data and chunks of `plan` to `record`. The transaction takes
+ * ownership of the plan. */
+static void lay_out(QfsTxn *txn, QfsRecord *record, const QfsRecord *base, QfsLayout *plan) {
+  txn->plan = plan;
+  record->attr.size = plan->size;
+  record->attr.holes = plan->chunks->len == 0 ? qfs_layout_holes(plan) : 0;
+  record->tail_offset = plan->tail_offset;
+  qfs_set_bytes(&record->tail, g_bytes_ref(plan->tail));
+  if (plan->drops_object || !plan->needs_object) {
+    record->object = (QfsObjectId){0, 0};
+    qfs_set_bytes(&record->spans, qfs_bytes_none());
+  }
+  if (plan->needs_object && (qfs_object_is_none(record->object) || plan->chunks->len > 0))
+    txn->ops->name_chunks(txn, record, base);
+}
+
+/* The digest also depends on how a value was split into writes, so inline bytes are compared too. */
+static gboolean has_same_bytes(const QfsRecord *a, const QfsRecord *b) {
+  return a->kind == b->kind && a->attr.size == b->attr.size &&
+         (a->digest == b->digest ||
+          (a->tail_offset == 0 && b->tail_offset == 0 && g_bytes_equal(a->tail, b->tail)));
+}
+
+gboolean qfs_value_is_worth_keeping(const QfsRecord *base, const QfsRecord *record) {
+  if (!qfs_record_exists(base) || base->kind != QFS_KIND_VALUE)
+    return FALSE;
+  if (MUTATION(every_replaced_value_is_kept))
+    return TRUE;
+  return base->attr.size > 0 && qfs_expiry_of(base) == 0 && !has_same_bytes(base, record);
+}
+
+static void put_file(QfsTxn *txn, const QfsName *name, QfsRecord *record, QfsChangeKind event) {
+  txn->is_durable = (txn->request->flags & QFS_WRITE_DURABLE) != 0;
+  if (qfs_put_if_newer(txn, name->file, record) && event != QFS_CHANGE_NONE)
+    qfs_add_event(txn, event, record, name->file != name->entry ? name->key : NULL);
+}
+
+/* ---- WRITE requests ---- */
+
+static gboolean keeps_size(const QfsRequest *request) {
+  return request->data != NULL && (request->flags & QFS_WRITE_KEEP_SIZE) &&
+         !MUTATION(size_not_kept);
+}
+
+static guint64 offset_of(const QfsRequest *request, const QfsRecord *base) {
+  if (!(request->flags & QFS_WRITE_APPEND))
+    return request->offset;
+  return qfs_record_exists(base) && !(request->flags & QFS_WRITE_REPLACE) ? base->attr.size : 0;
+}
+
+static gboolean require_limits(QfsTxn *txn, const QfsRecord *base) {
+  static const guint not_in_place = QFS_WRITE_REPLACE | QFS_WRITE_APPEND | QFS_WRITE_CREATE |
+                                    QFS_WRITE_STAGED | QFS_WRITE_TIMESTAMP;
+  const QfsRequest *request = txn->request;
+  const guint flags = request->flags;
+  const gboolean in_place = (flags & (QFS_WRITE_ZERO | QFS_WRITE_GROW | QFS_WRITE_KEEP_SIZE)) != 0;
+  if ((in_place && (flags & not_in_place)) ||
+      ((flags & QFS_WRITE_TIMESTAMP) && !(flags & QFS_WRITE_REPLACE)))
+    return qfs_txn_refuse(txn, QFS_INVALID);
+  const guint64 len = request->data != NULL ? g_bytes_get_size(request->data)
+                      : in_place            ? request->length
+                                            : 0;
+  const guint64 offset = offset_of(request, base);
+  if (offset > QFS_VALUE_MAX || len > QFS_VALUE_MAX - offset ||
+      ((flags & QFS_WRITE_ZERO) && !qfs_layout_may_cut(base, offset, offset + len)))
+    return qfs_txn_refuse(txn, QFS_TOO_BIG);
+  return TRUE;
+}
+
+static gboolean require_writable(QfsTxn *txn, const QfsRecord *base) {
+  const QfsRequest *request = txn->request;
+  const gboolean exists = qfs_record_exists(base);
+  if (exists && (request->flags & QFS_WRITE_OWN) && base->attr.uid != request->attr.uid)
+    return qfs_txn_refuse(txn, QFS_DENIED);
+  if (exists && (request->flags & QFS_WRITE_EXCLUSIVE) && !MUTATION(exclusive_ignored))
+    return finish_unchanged(txn, base, QFS_EXISTS);
+  if (exists && !qfs_is_expected_file(request, base))
+    return finish_unchanged(txn, base, QFS_STALE);
+  if (!exists && !(request->flags & QFS_WRITE_CREATE))
+    return qfs_txn_refuse(txn, QFS_NOT_FOUND);
+  if ((exists && !require_value(txn, base)) ||
+      ((request->flags & QFS_WRITE_IF_TIMESTAMP) && !qfs_require_timestamp(txn, base)) ||
+      !require_limits(txn, base))
+    return FALSE;
+  if (qfs_record_is_lost(base) && !(request->flags & QFS_WRITE_REPLACE))
+    return qfs_txn_refuse(txn, QFS_IO);
+  if (keeps_size(request) && request->offset >= base->attr.size)
+    return finish_unchanged(txn, base, QFS_OK);
+  return TRUE;
+}
+
+/* Checks that a new file can be created at the request's key. The parent directory must exist.
+ * If the request has an explicit timestamp, it must exceed the floor (deletion timestamp) of
+ * every ancestor directory; otherwise the new file counts as already deleted. */
+static gboolean require_place(QfsTxn *txn) {
+  const QfsRequest *request = txn->request;
+  guint64 floor = 0;
+  if (!qfs_require_parent(txn, request->key) ||
+      ((request->flags & QFS_WRITE_TIMESTAMP) && !qfs_read_floor(txn, request->key, &floor)))
+    return FALSE;
+  if (floor != 0 && request->timestamp <= floor && !MUTATION(rename_leaves_no_floor))
+    return qfs_superseded(txn, NULL, floor);
+  return TRUE;
+}
+
+/* Clears the set-id bits and file capabilities. This is done inside the transaction, because the
+ * writing host may not know yet that another host has set them. */
+static void drop_privileges(QfsRecord *record) {
+  GBytes *rest;
+  gsize len;
+  record->attr.mode &= ~qfs_setid_bits(record->attr.mode);
+  if (qfs_xattrs_find(record->xattrs, QFS_XATTR_CAPABILITY, &len) != NULL &&
+      qfs_xattrs_change(record->xattrs, QFS_XATTR_CAPABILITY, NULL, 0, QFS_XATTR_SET, &rest) == 0)
+    qfs_set_bytes(&record->xattrs, rest);
+}
+
+/* Returns a new version of the file that still has the content of `base`. Returns NULL if the
+ * request is already decided or must wait for the engine. */
+static QfsRecord *begin_version(QfsTxn *txn, const QfsRecord *base) {
+  const QfsRequest *request = txn->request;
+  const gboolean is_new = !qfs_record_exists(base);
+  guint64 number = 0, timestamp = request->timestamp;
+  if (is_new && (!require_place(txn) || !qfs_choose_number(txn, &number)))
+    return NULL;
+  if (!(request->flags & QFS_WRITE_TIMESTAMP) &&
+      !qfs_choose_timestamp(txn, base != NULL ? base->timestamp : 0, &timestamp))
+    return NULL;
+  if (is_new) {
+    QfsRecord *record = qfs_new_file(request, QFS_KIND_VALUE, number, timestamp);
+    if (request->data != NULL && g_bytes_get_size(request->data) > 0)
+      /* The file times in the request were taken at open(2), so advance them to the time of this
+       * write. */
+      touch(txn, record, TRUE);
+    return record;
+  }
+  QfsRecord *record = qfs_record_copy(base);
+  record->timestamp = timestamp;
+  touch(txn, record, TRUE);
+  if (!(request->flags & QFS_WRITE_KEEP_SETID))
+    drop_privileges(record);
+  return record;
+}
+
+static void write_staged(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
+  record->object = txn->request->object;
+  record->attr.size = record->tail_offset = txn->request->staged_size;
+  record->attr.holes = 0;
+  record->digest = txn->request->staged_digest;
+  qfs_set_bytes(&record->tail, qfs_bytes_none());
+  txn->ops->name_chunks(txn, record, base);
+}
+
+/* Zeroes a range of the value (QFS_WRITE_ZERO), or extends the value with a hole
+ * (QFS_WRITE_GROW). */
+static void write_hole(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
+  const guint64 offset = txn->request->offset, length = txn->request->length;
+  const guint flags = txn->request->flags;
+  lay_out(txn, record, base,
+          flags & QFS_WRITE_ZERO
+              ? qfs_layout_zero(base, offset, length, (flags & QFS_WRITE_KEEP_SIZE) != 0)
+              : qfs_layout_truncate(base, MAX(offset + length, base->attr.size)));
+  const guint64 chain[] = {base->digest, offset, length,
+                           flags & (QFS_WRITE_ZERO | QFS_WRITE_KEEP_SIZE)};
+  record->digest = qfs_digest(chain, sizeof chain);
+}
+
+static void write_bytes(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
+  const QfsRequest *request = txn->request;
+  const gboolean replace = (request->flags & QFS_WRITE_REPLACE) || !qfs_record_exists(base);
+  gsize len = request->data != NULL ? g_bytes_get_size(request->data) : 0;
+  if (keeps_size(request))
+    len = MIN(len, base->attr.size - request->offset);
+  g_autoptr(GBytes) data =
+      len > 0 ? g_bytes_new_from_bytes(request->data, 0, len) : qfs_bytes_none();
+  txn->offset = offset_of(request, base);
+  lay_out(txn, record, base, qfs_layout_write(base, replace, txn->offset, data));
+  const guint64 digest = request->data_digest != 0 && !keeps_size(request)
+                             ? request->data_digest
+                             : qfs_digest(g_bytes_get_data(data, NULL), len);
+  const guint64 chain[] = {replace ? 0 : base->digest, txn->offset, digest};
+  record->digest = replace && txn->offset == 0 ? digest : qfs_digest(chain, sizeof chain);
+}
+
+/* Returns TRUE if the request is a put that replaces an existing file with a new one. A file with
+ * hard links keeps its number, because its names refer to it by that number. */
+static gboolean replaces_file(const QfsRequest *request, const QfsName *name) {
+  return (request->flags & QFS_WRITE_PUT) && qfs_record_exists(name->file) &&
+         name->file == name->entry;
+}
+
+void qfs_rule_write(QfsTxn *txn) {
+  const guint flags = txn->request->flags;
+  QfsName name;
+  if (!read_file(txn, &name) || ((flags & QFS_WRITE_PUT) && !qfs_require_not_due(txn, name.file)) ||
+      !qfs_require_permission(txn, &name) || (flags & QFS_WRITE_CHECK_ONLY) ||
+      !require_writable(txn, name.file))
+    return;
+  guint64 number = 0;
+  if (replaces_file(txn->request, &name) && !qfs_choose_number(txn, &number))
+    return;
+  QfsRecord *record = begin_version(txn, name.file);
+  if (record == NULL)
+    return;
+  const gboolean sets_deadline = (flags & QFS_WRITE_PUT) || MUTATION(write_clears_expiry);
+  if (sets_deadline && !qfs_set_deadline(txn, record)) {
+    qfs_record_unref(record);
+    return;
+  }
+  if (flags & QFS_WRITE_STAGED)
+    write_staged(txn, record, name.file);
+  else if (flags & (QFS_WRITE_ZERO | QFS_WRITE_GROW))
+    write_hole(txn, record, name.file);
+  else
+    write_bytes(txn, record, name.file);
+  /* A repeated put keeps the number, which would otherwise decide whether it is superseded. */
+  if (number != 0 &&
+      (record->timestamp != name.file->timestamp || record->digest != name.file->digest))
+    record->number = number;
+  txn->replaces_value =
+      (flags & QFS_WRITE_REPLACE) && qfs_value_is_worth_keeping(name.file, record);
+  txn->is_promised = (flags & QFS_WRITE_PROMISED) != 0;
+  put_file(txn, &name, record, QFS_CHANGE_PUT);
+}
+
+/* ---- SETATTR requests ---- */
+
+static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
+  const QfsRequest *request = txn->request;
+  const guint64 size = request->attr.size;
+  if (!qfs_record_exists(base))
+    return qfs_txn_refuse(txn, QFS_NOT_FOUND);
+  if (request->number != 0 && request->number != base->number &&
+      !MUTATION(setattr_changes_replacement_file))
+    return finish_unchanged(txn, base, QFS_STALE);
+  if ((request->mask & QFS_ATTR_DEADLINE) && !qfs_require_not_due(txn, base))
+    return FALSE;
+  if (qfs_is_atime_update(request) && base->attr.atime_ns >= request->attr.atime_ns)
+    return finish_unchanged(txn, base, QFS_OK);
+  if ((request->flags & QFS_SETATTR_IF_XATTRS) && !g_bytes_equal(request->xattrs, base->xattrs))
+    return finish_unchanged(txn, base, QFS_STALE);
+  if ((request->flags & QFS_SETATTR_LATER_WINS) &&
+      MIN(base->attr.mtime_ns, base->attr.ctime_ns) > request->attr.mtime_ns)
+    return finish_unchanged(txn, base, QFS_OK);
+  if (!(request->mask & QFS_ATTR_SIZE))
+    return TRUE;
+  if (!require_value(txn, base))
+    return FALSE;
+  if (size > 0 && qfs_record_is_lost(base))
+    return qfs_txn_refuse(txn, QFS_IO);
+  if (size > QFS_VALUE_MAX || (size > 0 && !qfs_layout_may_cut(base, size, G_MAXUINT64)))
+    return qfs_txn_refuse(txn, QFS_TOO_BIG);
+  return TRUE;
+}
+
+/* Rewrites chunks with their patches (small writes stored separately from the chunk) merged in.
+ * The file's new version keeps the old timestamp. It still sorts after the old version, because
+ * its `spans` field, which lists the writes that supplied its chunks, includes this write. */
+static void compact_patches(QfsTxn *txn, const QfsName *name) {
+  const QfsRecord *base = name->file;
+  const QfsRequest *request = txn->request;
+  if (base->kind != QFS_KIND_VALUE || request->length == 0 ||
+      request->offset >= base->tail_offset) {
+    finish_unchanged(txn, base, QFS_OK);
+    return;
+  }
+  QfsRecord *record = qfs_record_copy(base);
+  lay_out(txn, record, base, qfs_layout_compaction(base, request->offset, request->length));
+  record->attr.holes = base->attr.holes;
+  put_file(txn, name, record, QFS_CHANGE_NONE);
+}
+
+void qfs_rule_setattr(QfsTxn *txn) {
+  const QfsRequest *request = txn->request;
+  QfsName name;
+  if (!read_file(txn, &name) || !require_settable(txn, name.file) ||
+      !qfs_require_permission(txn, &name))
+    return;
+  if (qfs_is_compaction(request)) {
+    compact_patches(txn, &name);
+    return;
+  }
+  const QfsRecord *base = name.file;
+  const gboolean is_atime_update = qfs_is_atime_update(request);
+  const gboolean is_implied = (request->flags & QFS_SETATTR_IMPLIED) != 0;
+  const gboolean resizes = (request->mask & QFS_ATTR_SIZE) != 0;
+  /* An atime update needs no new version timestamp, because at equal timestamps the version with
+   * the later atime wins. The exception is a stored atime before 1970, which is negative and
+   * would win that unsigned comparison. */
+  const gboolean keeps_timestamp =
+      is_atime_update && base->attr.atime_ns >= 0 && !MUTATION(atime_update_gets_new_timestamp);
+  guint64 timestamp = base->timestamp;
+  if (!keeps_timestamp && !qfs_choose_timestamp(txn, base->timestamp, &timestamp))
+    return;
+
+  QfsRecord *record = qfs_record_copy(base);
+  record->timestamp = timestamp;
+  if ((request->mask & QFS_ATTR_DEADLINE) && !qfs_set_deadline(txn, record)) {
+    qfs_record_unref(record);
+    return;
+  }
+  if (resizes) {
+    lay_out(txn, record, base, qfs_layout_truncate(base, request->attr.size));
+    const guint64 chain[] = {base->digest, request->attr.size};
+    record->digest = qfs_digest(chain, sizeof chain);
+    txn->replaces_value = request->attr.size == 0 && qfs_value_is_worth_keeping(base, record);
+  }
+  QfsChangeKind event = QFS_CHANGE_NONE;
+  if (!is_atime_update && !is_implied) {
+    touch(txn, record, resizes);
+    event = resizes ? QFS_CHANGE_PUT : QFS_CHANGE_ATTR;
+  }
+  qfs_attr_change(&record->attr, request->mask, &request->attr);
+  if (is_implied)
+    record->attr.ctime_ns =
+        qfs_file_time_advance(base->attr.ctime_ns, record->attr.ctime_ns, txn->ops->wall_ns(txn));
+  if ((request->mask & QFS_ATTR_XATTRS) && request->data != NULL)
+    qfs_set_bytes(&record->xattrs, g_bytes_ref(request->data));
+  if (request->flags & QFS_SETATTR_DROP_SETID)
+    drop_privileges(record);
+  if (request->flags & QFS_SETATTR_DROP_SETGID)
+    record->attr.mode &= ~(guint32)S_ISGID;
+  put_file(txn, &name, record, event);
+}

@@ -1,0 +1,250 @@
+/* rpc_client.c - the client side of .quorumfs/rpc, used by `quorumfs put` and `quorumfs delete`.
+ * control.h describes the protocol. */
+#include "fs/cli/cli.h"
+#include "fs/control/control.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define PIECE_BYTES (1 << 20)
+
+static int failed(const char *path, int error, const char *explanation) {
+  if (explanation == NULL || *explanation == '\0')
+    cli_fail(cli_code(error), "%s: %s", path, g_strerror(error));
+  else
+    cli_fail(cli_code(error), "%s: %s (%s)", path, g_strerror(error), explanation);
+  return CLI_FAILED;
+}
+
+static int failed_in_store(const CliStore *store, const char *path, int error) {
+  return failed(path, error, cli_explain(store, error));
+}
+
+/* Reports an error that the daemon returned while the request was being written. EPERM means
+ * that the timestamp is too high for an unprivileged user. */
+static int refused(const CliStore *store, const char *path, int error) {
+  if (error != EPERM)
+    return failed_in_store(store, path, error);
+  return failed(
+      path, error,
+      "only root and the user who mounted the store may use timestamps this close to the maximum");
+}
+
+static gboolean write_all(int fd, const char *data, gsize len) {
+  while (len > 0) {
+    ssize_t put = write(fd, data, len);
+    if (put < 0 && errno == EINTR)
+      continue;
+    if (put < 0)
+      return FALSE;
+    data += put;
+    len -= (gsize)put;
+  }
+  return TRUE;
+}
+
+/* Copies all of standard input to the descriptor `to`. Returns CLI_OK, or another exit status
+ * after printing an error. */
+static int copy_value(const CliStore *store, const char *path, int to) {
+  g_autofree char *buffer = g_malloc(PIECE_BYTES);
+  for (;;) {
+    ssize_t got = read(STDIN_FILENO, buffer, PIECE_BYTES);
+    if (got == 0)
+      return CLI_OK;
+    if (got < 0 && errno == EINTR)
+      continue;
+    if (got < 0) {
+      cli_fail(cli_code(errno), "cannot read standard input: %s", g_strerror(errno));
+      return CLI_FAILED;
+    }
+    if (!write_all(to, buffer, (gsize)got))
+      return failed_in_store(store, path, errno);
+  }
+}
+
+/* Prints the outcome of a change. `timestamp` belongs to the version that is now stored. In JSON
+ * it is a string, because it can exceed the range of JSON numbers. */
+static int print_outcome(const char *outcome, const char *timestamp, const CliChange *change) {
+  if (change->quiet)
+    return CLI_OK;
+  if (change->json) {
+    g_autoptr(JsonObject) object = json_object_new();
+    json_object_set_string_member(object, "outcome", outcome);
+    json_object_set_string_member(object, "timestamp", timestamp);
+    return cli_print_json(object) ? CLI_OK : CLI_FAILED;
+  }
+  g_autofree char *line = strcmp(outcome, "superseded") == 0
+                              ? g_strdup_printf("superseded by %s\n", timestamp)
+                              : g_strconcat(outcome, "\n", NULL);
+  return cli_print(line) ? CLI_OK : CLI_FAILED;
+}
+
+/* Reports a failed --if-timestamp condition. With --quiet, the failure shows only in the exit
+ * status, because losing a race to another writer is not an error. */
+static int report_conflict(const CliChange *change, const char *stored) {
+  const char *path = change->path;
+  if (change->quiet)
+    return CLI_CONFLICT;
+  if (strcmp(stored, "0") == 0)
+    cli_fail_conflict(stored, "%s: --if-timestamp does not match: the key does not exist", path);
+  else
+    cli_fail_conflict(stored, "%s: --if-timestamp does not match: the current timestamp is %s",
+                      path, stored);
+  return CLI_CONFLICT;
+}
+
+static int print_answer(const CliChange *change, char *answer) {
+  const char *path = change->path;
+  g_strchomp(answer);
+  g_auto(GStrv) words = g_strsplit(answer, " ", 3);
+  guint count = g_strv_length(words);
+  if (count >= 2 && (strcmp(words[0], "applied") == 0 || strcmp(words[0], "superseded") == 0))
+    return print_outcome(words[0], words[1], change);
+  if (count == 2 && strcmp(words[0], "conflict") == 0)
+    return report_conflict(change, words[1]);
+  if (count >= 2 && strcmp(words[0], "error") == 0 && atoi(words[1]) == EINVAL) {
+    cli_fail(CLI_CODE_NOT_A_KEY, "%s: not a regular file", path);
+    return CLI_FAILED;
+  }
+  if (count >= 2 && strcmp(words[0], "error") == 0 && atoi(words[1]) == EMLINK)
+    return failed(path, EMLINK, "a file that has or had hard links cannot expire; delete it first");
+  if (count >= 2 && strcmp(words[0], "error") == 0 && atoi(words[1]) == ESTALE)
+    return failed(path, ENOENT, "its directory was replaced meanwhile");
+  if (count >= 2 && strcmp(words[0], "error") == 0)
+    return failed(path, atoi(words[1]), count == 3 ? words[2] : NULL);
+  cli_error(
+      "%s: unexpected reply from the daemon, which may be running a different version of quorumfs",
+      path);
+  return CLI_FAILED;
+}
+
+/* Sends the value of a request whose header has been written, and reports the outcome. */
+static int talk(const CliStore *store, const CliChange *change, int fd) {
+  const char *path = change->path;
+  if (change->value != NULL && !write_all(fd, change->value, strlen(change->value)))
+    return refused(store, path, errno);
+  if (!change->deletes && change->value == NULL) {
+    int status = copy_value(store, path, fd);
+    if (status != CLI_OK)
+      return status;
+  }
+  char answer[512];
+  ssize_t got;
+  do
+    got = pread(fd, answer, sizeof answer - 1, 0);
+  while (got < 0 && errno == EINTR);
+  if (got < 0)
+    return failed_in_store(store, path, errno);
+  answer[got] = '\0';
+  return print_answer(change, answer);
+}
+
+static char *make_header(const CliChange *change, const char *key) {
+  const char *timestamp = change->timestamp != NULL ? change->timestamp : "-",
+             *if_timestamp = change->if_timestamp;
+  g_autofree char *escaped = g_uri_escape_bytes((const guint8 *)key, strlen(key), "/");
+  if (change->deletes)
+    return if_timestamp != NULL
+               ? g_strdup_printf("delete-if %s %s %s\n", if_timestamp, timestamp, escaped)
+               : g_strdup_printf("delete %s %s\n", timestamp, escaped);
+  mode_t mask = umask(0);
+  umask(mask);
+  g_autofree char *ttl = change->ttl_ms != 0
+                             ? g_strdup_printf("ttl %" G_GUINT64_FORMAT "ms ", change->ttl_ms)
+                             : g_strdup("");
+  return if_timestamp != NULL ? g_strdup_printf("%sput-if %s %s %o %s\n", ttl, if_timestamp,
+                                                timestamp, mask, escaped)
+                              : g_strdup_printf("%sput %s %o %s\n", ttl, timestamp, mask, escaped);
+}
+
+/* Creates the missing parent directories of a path, and makes the last one its directory. This is
+ * done through the mount, so that they get the attributes that mkdir(1) would give them. Returns 0
+ * or an errno value. */
+static int make_parents(CliPath *found) {
+  for (const char *slash; (slash = strchr(found->rest, '/')) != NULL; found->rest = slash + 1) {
+    g_autofree char *name = g_strndup(found->rest, (gsize)(slash - found->rest));
+    if (mkdirat(found->dir, name, 0777) != 0 && errno != EEXIST)
+      return errno;
+    g_auto(CliFd) above = found->dir;
+    struct stat st;
+    found->dir = cli_open_below(above, name, O_PATH | O_DIRECTORY);
+    if (found->dir < 0 || fstat(found->dir, &st) != 0)
+      return errno;
+    found->dir_ino = st.st_ino;
+  }
+  return 0;
+}
+
+/* Returns the start of a header that binds the request to the directory that was resolved. */
+static char *identify_directory(const CliPath *found) {
+  guint depth = 0;
+  for (const char *at = found->key; at < found->rest; at++)
+    depth += *at == '/';
+  return g_strdup_printf("in %u %" G_GUINT64_FORMAT " ", depth, found->dir_ino);
+}
+
+static int send_request(const CliChange *change, const CliPath *found, int fd) {
+  g_autofree char *directory = identify_directory(found), *header = make_header(change, found->key),
+                  *line = g_strconcat(directory, header, NULL);
+  if (write_all(fd, line, strlen(line)))
+    return talk(found->store, change, fd);
+  /* A daemon before version 0.8 rejects the identity. It does not follow links either. */
+  g_auto(CliFd) again = errno == EINVAL ? cli_open_control(found->store, "rpc", O_RDWR) : -1;
+  return again >= 0 && write_all(again, header, strlen(header))
+             ? talk(found->store, change, again)
+             : refused(found->store, change->path, errno);
+}
+
+/* Returns TRUE if `key` or one of its names is too long. This is checked before any directory is
+ * created. */
+static gboolean is_too_long(const char *key) {
+  g_auto(GStrv) names = g_strsplit(key, "/", -1);
+  for (char **name = names; *name != NULL; name++)
+    if (strlen(*name) > QFS_NAME_MAX)
+      return TRUE;
+  return strlen(key) > QFS_PATH_MAX;
+}
+
+int cli_rpc(const CliChange *change) {
+  const char *path = change->path;
+  if ((change->timestamp != NULL && !cli_parse_timestamp("timestamp", change->timestamp)) ||
+      (change->if_timestamp != NULL && !cli_parse_timestamp("if-timestamp", change->if_timestamp)))
+    return CLI_USAGE;
+  if (g_str_has_suffix(path, "/")) {
+    cli_fail(CLI_CODE_NOT_A_KEY, "%s: a key cannot end in '/'", path);
+    return CLI_FAILED;
+  }
+  g_autofree char *name = g_path_get_basename(path);
+  if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
+    return failed(path, EISDIR, NULL);
+  /* A put follows a final symbolic link, as the shell's '>' does. A delete removes the link
+   * itself, as rm(1) does. */
+  g_autoptr(CliPath) found =
+      cli_find_key(path, CLI_PATH_CHANGES | (change->deletes ? 0 : CLI_PATH_FOLLOW));
+  if (found == NULL || cli_is_reserved(path, found->key))
+    return CLI_FAILED;
+  if (is_too_long(found->key))
+    return failed(path, ENAMETOOLONG, NULL);
+  if (!change->deletes && found->error == 0 && S_ISDIR(found->st.stx_mode))
+    return failed(path, EISDIR, NULL);
+  /* The daemon can replace or delete a file whose record is unreadable. A name that could not be
+   * looked up may also be a link, but the daemon follows none. */
+  if (found->error == ENOTDIR || found->error == EACCES)
+    return failed(path, found->error, NULL);
+  if (found->file >= 0) /* The daemon would otherwise have to keep the old file for this process. */
+    close(g_steal_fd(&found->file));
+  g_auto(CliFd) fd = cli_open_control(found->store, "rpc", O_RDWR);
+  if (fd < 0)
+    return failed(
+        path, errno,
+        errno == EBUSY ? "too many put or delete requests are in progress; try again later" : NULL);
+  const gboolean creates = !change->deletes && (change->if_timestamp == NULL ||
+                                                strtoull(change->if_timestamp, NULL, 10) == 0);
+  const int error = creates ? make_parents(found) : 0;
+  return error != 0 ? failed_in_store(found->store, path, error) : send_request(change, found, fd);
+}

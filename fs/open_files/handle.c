@@ -1,0 +1,448 @@
+/* handle.c - manages open file handles. It covers their lifetime, and the storing of creations and
+ * truncations that were deferred at open. */
+#include "fs/multihost/programs.h"
+#include "fs/open_files/lease.h"
+#include "fs/open_files/page_cache.h"
+
+#include <fcntl.h>
+
+/* --- Lifetime of a handle --- */
+
+QfsHandle *qfs_handle_new_locked(QfsFs *fs, QfsInode *inode, QfsHandleKind kind, int flags) {
+  QfsHandle *handle = g_slice_new0(QfsHandle);
+  handle->inode = qfs_inode_ref_locked(inode);
+  handle->refs = 1;
+  handle->kind = kind;
+  handle->opened_us = g_get_monotonic_time();
+  handle->flags = flags;
+  handle->link.data = handle;
+  handle->lease_link.data = handle;
+  handle->closing_link.data = handle;
+  g_queue_push_tail_link(&inode->handles, &handle->link);
+  return handle;
+}
+
+QfsHandle *qfs_handle_ref_locked(QfsHandle *handle) {
+  handle->refs++;
+  return handle;
+}
+
+void qfs_handle_unref_locked(QfsFs *fs, QfsHandle *handle) {
+  if (--handle->refs > 0)
+    return;
+  qfs_inode_unref_locked(fs, handle->inode);
+  qfs_record_unref(handle->seen);
+  g_slice_free(QfsHandle, handle);
+}
+
+void qfs_handle_announce_release(QfsFs *fs, guint64 fh) {
+  QfsHandle *handle = (QfsHandle *)(gsize)fh;
+  QFS_LOCK_SCOPE(fs);
+  handle->closed = TRUE;
+  if (handle->writer == QFS_WRITER_PENDING) {
+    handle->announced = TRUE;
+    handle->inode->blocked++;
+    handle->closing = ++fs->last_closing;
+    g_queue_push_tail_link(&fs->closings, &handle->closing_link);
+  }
+}
+
+void qfs_handle_set_writer_locked(QfsFs *fs, QfsHandle *handle, QfsWriterState state) {
+#define TO(name) (1u << QFS_WRITER_##name)
+  static const guint allowed[] = {
+      [QFS_WRITER_WRITING] = TO(PENDING), /* Only while the handle is being opened. */
+      [QFS_WRITER_PENDING] = TO(COMMITTING) | TO(TRUNCATED) | TO(WRITING) | TO(FAILED),
+      [QFS_WRITER_COMMITTING] = TO(WRITING) | TO(FAILED),
+      [QFS_WRITER_TRUNCATED] = TO(COMMITTING) | TO(WRITING),
+      [QFS_WRITER_FAILED] = TO(COMMITTING) | TO(TRUNCATED) | TO(WRITING),
+  };
+#undef TO
+  g_assert(allowed[handle->writer] & (1u << state));
+  if (state == QFS_WRITER_PENDING || handle->writer == QFS_WRITER_PENDING)
+    g_atomic_int_add(&fs->pending_publications, state == QFS_WRITER_PENDING ? 1 : -1);
+  handle->writer = state;
+  handle->expiry_failure = QFS_OK;
+}
+
+static void start_publication_locked(QfsFs *fs, QfsInode *inode, QfsHandle *closing, QfsCall *call);
+
+static void orphan_removed(QfsRequest *request, gpointer user_data) {
+  QfsFs *fs = user_data;
+  qfs_fs_log_failure(fs, "cleanup of an unlinked file", request->key, request->status);
+  qfs_fs_request_end(fs, request);
+}
+
+void qfs_handle_remove_orphan(QfsFs *fs, char *key) {
+  if (key == NULL)
+    return;
+  qfs_fs_submit(fs, qfs_request_new(QFS_REQUEST_REMOVE, key, orphan_removed, fs));
+  g_free(key);
+}
+
+/* Abandons a new file that was never stored, and drops the kernel's directory entry for it. */
+static void abandon_creation_locked(QfsFs *fs, QfsInode *inode) {
+  gsize dir_len;
+  const char *name;
+  qfs_key_split(inode->key, &dir_len, &name);
+  qfs_notify_entry(fs->notify, inode->parent->ino, name, FALSE);
+  qfs_inode_end_pending_locked(fs, inode);
+  if (inode->record == NULL)
+    qfs_inode_unname_locked(fs, inode, NULL);
+}
+
+char *qfs_inode_abandoned_locked(QfsFs *fs, QfsInode *inode) {
+  if (!g_queue_is_empty(&inode->handles) || inode->mutations > 0)
+    return NULL;
+  if (inode->pending)
+    abandon_creation_locked(fs, inode);
+  if (inode->named || inode->control || inode->key == NULL ||
+      !qfs_key_is_in(inode->key, QFS_ORPHAN_DIR))
+    return NULL;
+  if (inode->nlookup > 0 && !g_atomic_int_get(&fs->closing))
+    return NULL; /* An OPEN may still arrive, or an O_PATH descriptor may refer to the inode. */
+  char *orphan = inode->key; /* No process can write to the unlinked file any more. */
+  inode->key = NULL;
+  return orphan;
+}
+
+/* The resources of a closed handle that cannot be released under fs->lock. */
+typedef struct {
+  QfsFs *fs;
+  QfsHandle *handle;
+  QfsRecord *version;
+  char *orphan;
+  GSList *woken;
+} Closed;
+
+static void release_closed(gpointer data) {
+  Closed *closed = data;
+  QfsFs *fs = closed->fs;
+  if (closed->version != NULL)
+    qfs_fs_drop_pins(fs, g_slist_prepend(NULL, closed->version));
+  qfs_handle_remove_orphan(fs, closed->orphan);
+  fs->hooks->control_close(closed->handle->control);
+  qfs_calls_run(closed->woken);
+  QFS_LOCK_SCOPE(fs);
+  qfs_handle_unref_locked(fs, closed->handle);
+  g_slice_free(Closed, closed);
+}
+
+/* Removes a closed handle from its inode, and defers the release of its resources. */
+static void finish_locked(QfsFs *fs, QfsHandle *handle) {
+  QfsInode *inode = handle->inode;
+  qfs_lease_end_locked(fs, handle);
+  qfs_program_end(fs, &handle->program);
+  g_queue_unlink(&inode->handles, &handle->link);
+  if (handle->announced)
+    g_queue_unlink(&fs->closings, &handle->closing_link);
+  if (handle->writer == QFS_WRITER_PENDING)
+    qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_FAILED);
+  char *orphan = qfs_inode_abandoned_locked(fs, inode);
+  qfs_inode_trim_locked(inode);
+  const Closed closed = {fs, handle, g_steal_pointer(&handle->version), orphan,
+                         qfs_inode_wake_locked(inode)};
+  qfs_fs_defer_locked(fs, release_closed, g_slice_dup(Closed, &closed));
+}
+
+void qfs_handle_close(QfsFs *fs, QfsHandle *handle, gboolean aborted) {
+  QFS_LOCK_SCOPE(fs);
+  if (handle->announced || (handle->writer == QFS_WRITER_PENDING && !aborted))
+    start_publication_locked(fs, handle->inode, handle, NULL);
+  else
+    finish_locked(fs, handle);
+}
+
+/* --- Protecting chunks from garbage collection --- */
+
+static QfsObjectId object_of(const QfsRecord *record) {
+  return record != NULL ? record->object : (QfsObjectId){0, 0};
+}
+
+static void replace_pin(gpointer data) {
+  QfsCall *call = data;
+  if (call->pin != NULL)
+    qfs_engine_pin(call->fs->engine, call->pin->object);
+  if (call->next.record != NULL)
+    qfs_fs_drop_pins(call->fs, g_slist_prepend(NULL, call->next.record));
+  qfs_call_run(call);
+}
+
+QfsFlow qfs_call_pin_first_locked(QfsCall *call, QfsRecord *record) {
+  QfsFs *fs = call->fs;
+  QfsRecord *old = call->pin;
+  if (record == old)
+    return QFS_PROCEED;
+  call->pin = record != NULL ? qfs_record_ref(record) : NULL;
+  if (qfs_object_equal(object_of(old), object_of(record))) {
+    qfs_record_unref(old);
+    return QFS_PROCEED;
+  }
+  call->next.record = old;
+  qfs_fs_defer_locked(fs, replace_pin, call);
+  return QFS_SUSPENDED;
+}
+
+void qfs_fs_drop_pins(QfsFs *fs, GSList *pins) {
+  for (GSList *l = pins; l != NULL; l = l->next) {
+    QfsRecord *record = l->data;
+    qfs_engine_unpin(fs->engine, record->object);
+    qfs_record_unref(record);
+  }
+  g_slist_free(pins);
+}
+
+/* --- Storing deferred creations and truncations --- */
+
+static gboolean has_writer_in_state(const QfsInode *inode, QfsWriterState state) {
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next)
+    if (((const QfsHandle *)l->data)->writer == state)
+      return TRUE;
+  return FALSE;
+}
+
+gboolean qfs_inode_publish_pending_locked(const QfsInode *inode) {
+  return has_writer_in_state(inode, QFS_WRITER_PENDING);
+}
+
+gboolean qfs_inode_is_committing_locked(const QfsInode *inode) {
+  return has_writer_in_state(inode, QFS_WRITER_COMMITTING);
+}
+
+gboolean qfs_inode_publish_is_due_locked(const QfsInode *inode, pid_t thread) {
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
+    const QfsHandle *handle = l->data;
+    if (handle->writer == QFS_WRITER_PENDING &&
+        (handle->closed || handle->lease == QFS_LEASE_NONE ||
+         qfs_handle_was_opened_by(handle, thread)))
+      return TRUE;
+  }
+  return FALSE;
+}
+
+void qfs_inode_clear_publish_pending_locked(QfsFs *fs, QfsInode *inode) {
+  for (GList *l = inode->handles.head; l != NULL; l = l->next) {
+    QfsHandle *handle = l->data;
+    if (handle->writer == QFS_WRITER_PENDING || handle->writer == QFS_WRITER_FAILED)
+      qfs_handle_set_writer_locked(fs, handle,
+                                   handle->truncates ? QFS_WRITER_TRUNCATED : QFS_WRITER_WRITING);
+  }
+}
+
+void qfs_inode_end_replacing_locked(QfsFs *fs, QfsInode *inode, const QfsHandle *writer) {
+  for (GList *l = inode->handles.head; l != NULL; l = l->next) {
+    QfsHandle *handle = l->data;
+    if (handle->writer == QFS_WRITER_TRUNCATED &&
+        (writer == NULL || !writer->truncates || qfs_handle_was_opened_by(handle, writer->thread)))
+      qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_WRITING);
+  }
+}
+
+/* Cancels the truncations that could not be published when their leases expired, so that the old
+ * value is visible again. A new file has no old value, so its creation stays deferred. */
+static void cancel_expired_locked(QfsFs *fs, QfsInode *inode, QfsStatus status) {
+  for (GList *l = inode->handles.head; l != NULL && !inode->pending; l = l->next) {
+    QfsHandle *handle = l->data;
+    if (handle->writer != QFS_WRITER_PENDING || handle->lease != QFS_LEASE_NONE)
+      continue;
+    qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_FAILED);
+    handle->expiry_failure = status;
+  }
+}
+
+typedef struct {
+  QfsFs *fs;
+  QfsInode *inode;
+  /* The closed handle whose deferred creation or truncation is being stored, or NULL. The handle
+   * stays in inode->handles until storing ends, so that a write through another handle can still
+   * cancel the truncation. */
+  QfsHandle *closing;
+  /* A reference to the call that waits until the deferred change is stored, or NULL. */
+  QfsCall *call;
+  guint64 generation;
+  guint attempts;
+} Publication;
+
+static void publication_submit_locked(Publication *pub);
+
+static void run_woken(gpointer calls) {
+  qfs_calls_run(calls);
+}
+
+static void publication_end_locked(Publication *pub) {
+  QfsFs *fs = pub->fs;
+  QfsInode *inode = pub->inode;
+  inode->blocked--;
+  if (pub->closing != NULL)
+    finish_locked(fs, pub->closing);
+  else
+    qfs_fs_defer_locked(fs, run_woken, qfs_inode_wake_locked(inode));
+  if (pub->call != NULL)
+    qfs_call_unref(pub->call);
+  qfs_inode_unref_locked(fs, inode);
+  g_slice_free(Publication, pub);
+}
+
+static void publication_done(QfsRequest *request, gpointer user_data) {
+  Publication *pub = user_data;
+  QfsFs *fs = pub->fs;
+  QfsInode *inode = pub->inode;
+  QfsStatus status = request->status;
+  gboolean creation = (request->flags & QFS_WRITE_CREATE) != 0;
+  qfs_fs_lock(fs);
+  qfs_inode_mutated_locked(fs, inode, request, pub->generation);
+  if (status == QFS_STALE && inode->record != NULL && qfs_inode_publish_pending_locked(inode) &&
+      inode->record->timestamp != request->if_timestamp && pub->attempts++ < 8) {
+    /* A change that was submitted before the truncation has completed in the meantime. Retry the
+     * truncation on top of that version. */
+    publication_submit_locked(pub);
+    qfs_fs_unlock(fs);
+    qfs_fs_request_end(fs, request);
+    return;
+  }
+  gboolean newer = status == QFS_STALE || (creation && status == QFS_EXISTS);
+  /* The deferred creation or truncation is finished if it was stored, and is cancelled if
+   * another writer has stored a version since the open. */
+  if (status == QFS_OK || newer) {
+    qfs_inode_clear_publish_pending_locked(fs, inode);
+    qfs_inode_end_pending_locked(fs, inode);
+  } else if (pub->call != NULL) {
+    pub->call->failure = status;
+  } else {
+    cancel_expired_locked(fs, inode, status);
+  }
+  const gboolean is_unreported = !newer && pub->call == NULL;
+  publication_end_locked(pub);
+  qfs_fs_unlock(fs);
+  if (is_unreported)
+    qfs_fs_log_failure(fs, "deferred creation or truncation", request->key, status);
+  qfs_fs_request_end(fs, request);
+}
+
+/* Returns TRUE if every handle with a deferred truncation was opened by root, in which case the
+ * set-id bits are preserved. */
+static gboolean keeps_setid_locked(const QfsInode *inode) {
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
+    const QfsHandle *handle = l->data;
+    if (handle->writer == QFS_WRITER_PENDING && !handle->keeps_setid)
+      return FALSE;
+  }
+  return TRUE;
+}
+
+void qfs_creation_describe_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *write) {
+  /* The kernel believed that the file was new and checked no permissions on it, but `quorumfs
+   * put` may have created it meanwhile. QFS_WRITE_OWN guards against overwriting another user's
+   * file. A multi-host store makes its own check in fs/multihost/retry.c. */
+  write->flags |=
+      QFS_WRITE_CREATE | (inode->attr.uid != 0 && !fs->is_multihost ? QFS_WRITE_OWN : 0);
+  write->number = inode->st_ino;
+  write->attr = inode->attr;
+  write->xattrs = inode->xattrs != NULL ? g_bytes_ref(inode->xattrs) : NULL;
+}
+
+static void send_publication(gpointer data) {
+  QfsRequest *request = data;
+  const Publication *pub = request->user_data;
+  qfs_fs_submit_for(pub->fs, pub->inode, request);
+}
+
+static void publication_submit_locked(Publication *pub) {
+  QfsFs *fs = pub->fs;
+  QfsInode *inode = pub->inode;
+  /* There is nothing to store if the file was replaced by a rename, or if its deferred creation
+   * or truncation was cancelled. */
+  if (inode->key == NULL)
+    qfs_inode_clear_publish_pending_locked(fs, inode);
+  if (!qfs_inode_publish_pending_locked(inode)) {
+    publication_end_locked(pub);
+    return;
+  }
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, publication_done, pub);
+  request->data = g_bytes_new_static("", 0);
+  request->flags = QFS_WRITE_REPLACE | QFS_WRITE_PROMISED;
+  request->now_ns = inode->pending ? 0 : qfs_inode_emptied_ns_locked(inode);
+  if (keeps_setid_locked(inode))
+    request->flags |= QFS_WRITE_KEEP_SETID;
+  if (inode->pending) {
+    request->flags |= QFS_WRITE_EXCLUSIVE;
+    qfs_creation_describe_locked(fs, inode, request);
+  } else if (inode->record != NULL && (!fs->is_multihost || inode->mutations > 0)) {
+    /* Make the truncation conditional on the known version. On a multi-host store this is done
+     * only while a local change is in progress, because another host that keeps appending would
+     * otherwise prevent the truncation forever. */
+    request->flags |= QFS_WRITE_IF_TIMESTAMP;
+    request->if_timestamp = inode->record->timestamp;
+  }
+  pub->generation = fs->generation;
+  inode->mutations++;
+  qfs_fs_defer_locked(fs, send_publication, request);
+}
+
+/* Starts storing the inode's deferred creation or truncation. `closing` is the handle whose close
+ * triggered this, and `call` is a request that must wait for the result. Both are NULL if a lease
+ * has expired. */
+static void start_publication_locked(QfsFs *fs, QfsInode *inode, QfsHandle *closing,
+                                     QfsCall *call) {
+  Publication *pub = g_slice_new0(Publication);
+  pub->fs = fs;
+  pub->inode = qfs_inode_ref_locked(inode);
+  pub->closing = closing;
+  if (closing == NULL || !closing->announced)
+    inode->blocked++;
+  if (call != NULL) {
+    pub->call = qfs_call_ref(call);
+    qfs_call_park_locked(call, inode, 0);
+  }
+  publication_submit_locked(pub);
+}
+
+void qfs_inode_publish_locked(QfsFs *fs, QfsInode *inode) {
+  start_publication_locked(fs, inode, NULL, NULL);
+}
+
+/* Starts the call, unless a file that was closed before the call arrived still has a deferred
+ * creation or truncation to store. In that case the call waits. */
+static void run_after_closings(QfsCall *call) {
+  qfs_fs_lock(call->fs);
+  const QfsHandle *oldest = g_queue_peek_head(&call->fs->closings);
+  const gboolean waits = oldest != NULL && oldest->closing <= call->last_closing;
+  if (waits)
+    qfs_call_park_locked(call, oldest->inode, 0);
+  qfs_fs_unlock(call->fs);
+  if (waits)
+    return;
+  call->run = call->run_later;
+  call->start(call);
+}
+
+void qfs_call_start_change(QfsCall *call, QfsCallRun start) {
+  /* Usually no handle has a deferred creation or truncation, and the call can start without
+   * taking the lock. */
+  if (g_atomic_int_get(&call->fs->pending_publications) == 0) {
+    start(call);
+    return;
+  }
+  call->start = start;
+  call->run_later = call->run;
+  call->run = run_after_closings;
+  qfs_fs_lock(call->fs);
+  call->last_closing = call->fs->last_closing;
+  qfs_fs_unlock(call->fs);
+  run_after_closings(call);
+}
+
+QfsFlow qfs_call_publish_first_locked(QfsCall *call, QfsInode *inode, QfsPublish what) {
+  if (inode == NULL)
+    return QFS_PROCEED;
+  if (call->failure != QFS_OK)
+    return qfs_call_reply_status_locked(call, "deferred creation or truncation", call->failure);
+  const gboolean publishes =
+      what == QFS_PUBLISH_ALL || (what == QFS_PUBLISH_CREATION && inode->pending);
+  if (inode->blocked > 0 || (publishes && qfs_inode_is_committing_locked(inode)))
+    return qfs_call_park_locked(call, inode, 0);
+  if (publishes && qfs_inode_publish_pending_locked(inode)) {
+    start_publication_locked(call->fs, inode, NULL, call);
+    return QFS_SUSPENDED;
+  }
+  return QFS_PROCEED;
+}

@@ -1,0 +1,189 @@
+/* handle.h - open files, and their deferred creation and truncation.
+ *
+ * A write-only open that creates or truncates a file defers that change for the length of its
+ * lease (lease.h), so that the change and the first write become one put. To "publish" the change
+ * is to store it in the engine.
+ *
+ * Invariants
+ *   H1. A deferred change is published by the first of these: a WRITE through any handle (in the
+ *       same put), RELEASE, fsync, any other change to the file or its attributes, an open by the
+ *       same thread, and the expiry of the lease. A deferred creation is also published by an
+ *       fsync of the directory. A newer value from another source (rpc, another host) supersedes
+ *       the change, and a failed first WRITE cancels it.
+ *   H2. The first WRITE of a truncating handle replaces the whole value (value.h), and later
+ *       WRITEs modify it in place. If the truncation was already published, the first WRITE still
+ *       replaces, so that concurrent overwrites do not mix, provided that it starts at offset 0
+ *       within the lease and does not append.
+ *   H3. Such a second replacement undoes only the overwrites of other threads and hosts. After any
+ *       other change to the data, the handle writes in place. The handles of `>f 2>f` therefore
+ *       share one replacement.
+ *   H4. The kernel sends RELEASE after close(2) has returned. Any change that arrives after
+ *       that RELEASE, to any file, waits until the closed handle's deferred change has been
+ *       published. So do unlocks on a multi-host store, and direct reads of the same file.
+ *
+ * Threading: fs->lock protects all fields that are not constant. Functions whose names end in
+ * _locked are called with it held.
+ *
+ * Errors: a failed publication is reported to the call that needed it, or logged if there is
+ * none.
+ */
+#pragma once
+
+#include "fs/fuse/call.h"
+
+typedef enum {
+  QFS_HANDLE_READER,
+  QFS_HANDLE_WRITER,
+  QFS_HANDLE_BOTH,
+  QFS_HANDLE_CONTROL
+} QfsHandleKind;
+
+/* The progress of a handle's creation or truncation. handle.c has the table of transitions. */
+typedef enum {
+  QFS_WRITER_WRITING,    /* Nothing is deferred, and any WRITE modifies the value in place. */
+  QFS_WRITER_PENDING,    /* The creation or truncation is deferred. */
+  QFS_WRITER_COMMITTING, /* The WRITE that replaces the value is in progress. */
+  QFS_WRITER_TRUNCATED,  /* The truncation was published before the handle's first WRITE. */
+  QFS_WRITER_FAILED,     /* The old value remains, and the next WRITE replaces it. */
+} QfsWriterState;
+
+/* The outcome of a handle's last read(2) that bypassed the page cache. */
+typedef enum { QFS_READER_UNUSED, QFS_READER_READING, QFS_READER_AT_END } QfsReaderState;
+
+/* The kinds of lease (lease.h). QFS_LEASE_CREATE is the write lease of a handle that creates its
+ * file without O_TRUNC. */
+typedef enum { QFS_LEASE_NONE, QFS_LEASE_READ, QFS_LEASE_CREATE, QFS_LEASE_WRITE } QfsLease;
+
+struct QfsHandle {
+  QfsInode *inode;    /* The open file's inode, to which the handle holds a reference. */
+  QfsHandleKind kind; /* The access mode; constant. */
+  int flags;          /* The flags passed to open(2); constant. */
+  pid_t thread;       /* The thread that opened the handle, or 0 if unknown. */
+  gboolean cached;    /* TRUE if reads and writes go through the page cache; constant. */
+  gboolean truncates; /* TRUE for a write-only handle opened with O_TRUNC; constant. */
+  /* TRUE from an open with O_RDWR and O_TRUNC until the handle's first use. During that time the
+   * kernel may still reset its cached size to 0. */
+  gboolean is_opening;
+  QfsControlFile *control; /* The open control file, which the handle owns; constant. */
+  /* For a control file with a text: its length, rounded up to whole pages; constant. */
+  gsize text_size;
+  guint refs; /* Number of references from the kernel and from calls. */
+  GList link; /* Link in inode->handles until the handle is closed. */
+
+  QfsWriterState writer; /* Changed only by qfs_handle_set_writer_locked. */
+  /* The error of a truncation that failed when the lease expired. fsync reports it for as long as
+   * the state is QFS_WRITER_FAILED. */
+  QfsStatus expiry_failure;
+  /* Wall-clock time of the open with O_TRUNC, or 0. It is reported as the file's mtime until
+   * something is written. */
+  gint64 emptied_ns;
+  /* TRUE if root opened the file, so that truncation preserves the set-id bits. */
+  gboolean keeps_setid;
+  gboolean closed; /* TRUE once the handle's RELEASE has been read from the kernel. */
+  /* TRUE if the handle's RELEASE has blocked the inode until the deferred creation or truncation
+   * is stored. */
+  gboolean announced;
+  guint64 closing;    /* Sequence number of the handle in fs->closings. */
+  GList closing_link; /* Link in fs->closings. */
+  /* On a multi-host store: number of close(2) calls on the descriptor and its duplicates. */
+  guint flushes;
+  /* Number of the file that is announced to other hosts as a running program for this handle, or
+   * 0 (fs/multihost/programs.h). */
+  guint64 program;
+  gint64 opened_us; /* Monotonic time of the open; constant. */
+
+  QfsLease lease;
+  gint64 lease_until_us; /* Monotonic deadline of the lease. */
+  GList lease_link;      /* Link in fs->leases while the handle has a lease. */
+
+  /* For an O_TRUNC writer: the inode's count of page cache fills at the time of the open
+   * (page_cache.h). */
+  guint64 fills_at_open;
+
+  /* The version that a direct reader holds (value.h), or NULL. Its chunks are pinned. */
+  QfsRecord *version;
+  QfsReaderState reader;
+  guint64 next_offset; /* Offset at which a sequential read continues. */
+
+  /* For O_DIRECT: the version that the last read at offset 0 used (fs/ops/read_version.h). */
+  QfsRecord *seen;
+  gboolean seen_other_version; /* TRUE if a later read used a version other than `seen`. */
+};
+
+/* Returns the handle of an open file without adding a reference. */
+static inline QfsHandle *qfs_handle_of(const struct fuse_file_info *fi) {
+  return (QfsHandle *)(gsize)fi->fh;
+}
+
+/* Returns TRUE if `thread` is known to have opened the handle. */
+static inline gboolean qfs_handle_was_opened_by(const QfsHandle *handle, pid_t thread) {
+  return thread != 0 && handle->thread == thread;
+}
+
+/* Creates a handle and adds it to inode->handles. qfs_handle_close releases the initial
+ * reference. */
+QfsHandle *qfs_handle_new_locked(QfsFs *fs, QfsInode *inode, QfsHandleKind kind, int flags);
+QfsHandle *qfs_handle_ref_locked(QfsHandle *handle);
+void qfs_handle_unref_locked(QfsFs *fs, QfsHandle *handle);
+/* Closes a handle that the kernel has released, and starts storing its deferred creation or
+ * truncation. Pass aborted = TRUE if the kernel never received the handle; the creation or
+ * truncation is then discarded. Takes fs->lock. */
+void qfs_handle_close(QfsFs *fs, QfsHandle *handle, gboolean aborted);
+
+/* Records that the RELEASE for handle `fh` has been read from the kernel. If the handle has a
+ * deferred creation or truncation, later requests wait until it is stored. The session calls
+ * this before it reads the next request. */
+void qfs_handle_announce_release(QfsFs *fs, guint64 fh);
+
+/* Moves the handle to `state`. Aborts if the table of transitions does not allow that. */
+void qfs_handle_set_writer_locked(QfsFs *fs, QfsHandle *handle, QfsWriterState state);
+/* Returns TRUE if a handle of the inode has a deferred creation or truncation. */
+gboolean qfs_inode_publish_pending_locked(const QfsInode *inode);
+/* Returns TRUE if a WRITE that replaces the inode's value is in progress. */
+gboolean qfs_inode_is_committing_locked(const QfsInode *inode);
+/* Returns TRUE if the inode has a deferred change that must be published before `thread` looks at
+ * the file, because that thread made the change or its handle is closed or has no lease. Pass 0
+ * to disregard the thread. */
+gboolean qfs_inode_publish_is_due_locked(const QfsInode *inode, pid_t thread);
+/* Starts publishing the deferred change of an inode that is not blocked. A failure is logged and
+ * cancels a truncation. The inode's parked calls run afterwards. */
+void qfs_inode_publish_locked(QfsFs *fs, QfsInode *inode);
+/* Records that the deferred changes of all handles of the inode were published or superseded. */
+void qfs_inode_clear_publish_pending_locked(QfsFs *fs, QfsInode *inode);
+/* Called after a change to the file's data. Handles whose truncation is already published write in
+ * place from now on, unless the change is another thread's overwrite. `writer` is the handle of a
+ * WRITE, or NULL for any other change. */
+void qfs_inode_end_replacing_locked(QfsFs *fs, QfsInode *inode, const QfsHandle *writer);
+
+/* Pins `record` (which may be NULL) for the call, so that its chunks are not garbage-collected, and
+ * releases the call's previous pin. Suspends the call if the engine's pins need an update. */
+QfsFlow qfs_call_pin_first_locked(QfsCall *call, QfsRecord *record);
+/* Unpins each record in `pins`, which allows its chunks to be garbage-collected. Also releases
+ * the records and frees the list. */
+void qfs_fs_drop_pins(QfsFs *fs, GSList *pins);
+
+/* Cleans up an inode that has no handles and no changes in progress. Call this after a request
+ * on the inode has completed or the kernel has forgotten the inode. A new file that was never
+ * stored is abandoned. For an unlinked file that the kernel has forgotten, returns the file's
+ * hidden key, to be passed to qfs_handle_remove_orphan. Otherwise returns NULL. */
+char *qfs_inode_abandoned_locked(QfsFs *fs, QfsInode *inode);
+/* Asynchronously removes the hidden key of an unlinked file that is no longer open. Takes
+ * ownership of `key`, and does nothing if it is NULL. */
+void qfs_handle_remove_orphan(QfsFs *fs, char *key);
+
+/* Adds flags and attributes to the request `write` so that it creates the file of `inode`, which
+ * so far exists only in memory. */
+void qfs_creation_describe_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *write);
+
+/* Starts an operation that changes or syncs something. The call first waits until the deferred
+ * creations and truncations of all previously closed handles have been stored, and then `start`
+ * is invoked. The caller must not hold fs->lock. */
+void qfs_call_start_change(QfsCall *call, QfsCallRun start);
+
+typedef enum { QFS_PUBLISH_NOTHING, QFS_PUBLISH_CREATION, QFS_PUBLISH_ALL } QfsPublish;
+
+/* Prepares `inode` (which may be NULL) for an operation that looks it up or changes it. The call
+ * first waits for any exclusive operation on the inode. It then waits while the inode's deferred
+ * changes are stored; `what` selects none, only a creation, or both creation and truncation.
+ * If storing fails, so does the call. */
+QfsFlow qfs_call_publish_first_locked(QfsCall *call, QfsInode *inode, QfsPublish what);

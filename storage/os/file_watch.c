@@ -1,0 +1,204 @@
+/* file_watch.c - compares the database file's identity, size and modification time with their
+ * last known values.
+ *
+ * The counter `turn` works like a sequence lock. It is odd while the writer is changing the
+ * file, and a checking thread reads it before and after it examines the file.
+ */
+#include "storage/os/file_watch.h"
+
+#include <fcntl.h>
+#include <pthread.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+typedef struct {
+  guint64 device, inode;
+  gint64 size;
+  gint64 changed_s, changed_ns;
+} Stamp;
+
+struct QfsFileWatch {
+  gatomicrefcount refs;
+  char *path;
+  /* O_PATH descriptor of the database file, or -1 if it could not be opened. Closing such a
+   * descriptor does not release SQLite's locks. Constant. */
+  int fd;
+  gboolean is_there; /* The file existed when the watch was created. Constant. */
+  int index_fd;      /* O_PATH descriptor of the WAL index, or -1. Constant. */
+  int log_fd;        /* O_PATH descriptor of the WAL, or -1. Constant. */
+  gint64 index_size; /* Greatest size of the WAL index seen so far. Atomic. */
+  gint64 path_us;    /* Time at which the path was last resolved. Atomic. */
+  guint turn;        /* Odd while the writer is changing the file. Atomic. */
+  gboolean has_read; /* The writer has used the WAL index since its last check. Writer only. */
+  pthread_mutex_t lock;
+  Stamp stamp; /* Last known state of the file. Protected by `lock`. */
+};
+
+static Stamp stamp_of(const struct stat *st) {
+  return (Stamp){.device = st->st_dev,
+                 .inode = st->st_ino,
+                 .size = st->st_size,
+                 .changed_s = st->st_mtim.tv_sec,
+                 .changed_ns = st->st_mtim.tv_nsec};
+}
+
+static gboolean take_stamp(const char *path, Stamp *out) {
+  struct stat st;
+  if (stat(path, &st) != 0)
+    return FALSE;
+  *out = stamp_of(&st);
+  return TRUE;
+}
+
+/* Returns the monotonic time from a very cheap clock that may lag by a few milliseconds. */
+static gint64 coarse_us(void) {
+  struct timespec now;
+  clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
+  return now.tv_sec * G_USEC_PER_SEC + now.tv_nsec / 1000;
+}
+
+QfsFileWatch *qfs_file_watch_new(const char *path) {
+  QfsFileWatch *watch = g_new0(QfsFileWatch, 1);
+  g_atomic_ref_count_init(&watch->refs);
+  watch->path = g_strdup(path);
+  watch->fd = open(path, O_PATH | O_CLOEXEC);
+  g_autofree char *index = g_strconcat(path, "-shm", NULL);
+  watch->index_fd = open(index, O_PATH | O_CLOEXEC);
+  g_autofree char *log = g_strconcat(path, "-wal", NULL);
+  watch->log_fd = open(log, O_PATH | O_CLOEXEC);
+  pthread_mutex_init(&watch->lock, NULL);
+  watch->is_there = take_stamp(path, &watch->stamp);
+  qfs_file_watch_is_index_truncated(watch); /* Records the initial size of the WAL index. */
+  return watch;
+}
+
+QfsFileWatch *qfs_file_watch_ref(QfsFileWatch *watch) {
+  g_atomic_ref_count_inc(&watch->refs);
+  return watch;
+}
+
+void qfs_file_watch_unref(QfsFileWatch *watch) {
+  if (watch == NULL || !g_atomic_ref_count_dec(&watch->refs))
+    return;
+  pthread_mutex_destroy(&watch->lock);
+  if (watch->fd >= 0)
+    close(watch->fd);
+  if (watch->index_fd >= 0)
+    close(watch->index_fd);
+  if (watch->log_fd >= 0)
+    close(watch->log_fd);
+  g_free(watch->path);
+  g_free(watch);
+}
+
+void qfs_file_watch_begin(QfsFileWatch *watch) {
+  __atomic_add_fetch(&watch->turn, 1, __ATOMIC_SEQ_CST);
+}
+
+void qfs_file_watch_end(QfsFileWatch *watch) {
+  Stamp stamp;
+  if (watch->is_there && take_stamp(watch->path, &stamp)) {
+    pthread_mutex_lock(&watch->lock);
+    /* If another file has taken over the path, keep the old state so that the replacement is
+     * detected. */
+    if (stamp.device == watch->stamp.device && stamp.inode == watch->stamp.inode)
+      watch->stamp = stamp;
+    pthread_mutex_unlock(&watch->lock);
+  }
+  __atomic_add_fetch(&watch->turn, 1, __ATOMIC_SEQ_CST);
+}
+
+/* Compares the file state `found` with the last known state. Returns a description of the change
+ * if another program made one, and otherwise NULL. The caller must have read the counter `turn`
+ * before it obtained `found`. */
+static const char *compare(QfsFileWatch *watch, guint turn, const Stamp *found) {
+  pthread_mutex_lock(&watch->lock);
+  const Stamp known = watch->stamp;
+  pthread_mutex_unlock(&watch->lock);
+  if (found->device != known.device || found->inode != known.inode)
+    return "the database file was replaced by another file";
+  const gboolean moving = turn % 2 != 0 || turn != __atomic_load_n(&watch->turn, __ATOMIC_SEQ_CST);
+  if (!moving && (found->size != known.size || found->changed_s != known.changed_s ||
+                  found->changed_ns != known.changed_ns))
+    return "another program modified the database file";
+  return NULL;
+}
+
+gboolean qfs_file_watch_is_index_truncated(QfsFileWatch *watch) {
+  /* Load the known size before calling fstat, because the WAL index may grow concurrently. */
+  gint64 known = __atomic_load_n(&watch->index_size, __ATOMIC_SEQ_CST);
+  struct stat st;
+  if (watch->index_fd < 0 || fstat(watch->index_fd, &st) != 0)
+    return FALSE;
+  if (st.st_size < known)
+    return TRUE;
+  while (st.st_size > known &&
+         !__atomic_compare_exchange_n(&watch->index_size, &known, st.st_size, FALSE,
+                                      __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST))
+    ;
+  return FALSE;
+}
+
+gboolean qfs_file_watch_is_log_truncated(const QfsFileWatch *watch, gint64 bytes) {
+  struct stat st;
+  return watch->log_fd >= 0 && fstat(watch->log_fd, &st) == 0 && st.st_size < bytes;
+}
+
+const char *qfs_file_watch_check(QfsFileWatch *watch) {
+  if (!watch->is_there)
+    return NULL;
+  if (qfs_file_watch_is_index_truncated(watch))
+    return QFS_FILE_WATCH_INDEX_TRUNCATED;
+  __atomic_store_n(&watch->path_us, coarse_us(), __ATOMIC_RELAXED);
+  const guint turn = __atomic_load_n(&watch->turn, __ATOMIC_SEQ_CST);
+  Stamp now;
+  return take_stamp(watch->path, &now) ? compare(watch, turn, &now)
+                                       : "the database file was deleted";
+}
+
+gboolean qfs_file_is_at(const QfsFileId *file, const char *path) {
+  struct stat st;
+  return stat(path, &st) == 0 && st.st_dev == file->device && st.st_ino == file->inode;
+}
+
+gboolean qfs_file_watch_is_moved(const QfsFileWatch *watch, QfsFileId *out_file) {
+  struct stat st;
+  if (watch == NULL || watch->fd < 0 || fstat(watch->fd, &st) != 0 || st.st_nlink == 0)
+    return FALSE;
+  const QfsFileId file = {.device = st.st_dev, .inode = st.st_ino};
+  if (qfs_file_is_at(&file, watch->path))
+    return FALSE;
+  if (out_file != NULL)
+    *out_file = file;
+  return TRUE;
+}
+
+static const char *quick_check(QfsFileWatch *watch, gboolean at_index) {
+  if (!watch->is_there)
+    return NULL;
+  const gint64 since_us = coarse_us() - __atomic_load_n(&watch->path_us, __ATOMIC_RELAXED);
+  const guint turn = __atomic_load_n(&watch->turn, __ATOMIC_SEQ_CST);
+  struct stat st;
+  if (watch->fd < 0 || since_us >= QFS_FILE_WATCH_PATH_US || fstat(watch->fd, &st) != 0 ||
+      st.st_nlink == 0)
+    return qfs_file_watch_check(watch);
+  if (at_index && qfs_file_watch_is_index_truncated(watch))
+    return QFS_FILE_WATCH_INDEX_TRUNCATED;
+  const Stamp now = stamp_of(&st);
+  return compare(watch, turn, &now);
+}
+
+const char *qfs_file_watch_quick_check(QfsFileWatch *watch) {
+  return quick_check(watch, TRUE);
+}
+
+void qfs_file_watch_note_read(QfsFileWatch *watch) {
+  watch->has_read = TRUE;
+}
+
+const char *qfs_file_watch_quick_check_as_writer(QfsFileWatch *watch) {
+  const char *problem = quick_check(watch, watch->has_read);
+  watch->has_read = problem != NULL;
+  return problem;
+}

@@ -1,0 +1,46 @@
+/* plain_file.c - opens and reads regular files without following links or blocking on FIFOs. */
+#include "storage/os/plain_file.h"
+#include "storage/os/owner.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+int qfs_plain_file_open(const char *path, int flags) {
+  struct stat st;
+  const int fd = open(path, flags | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0600);
+  if (fd >= 0 && (flags & O_CREAT))
+    qfs_owner_keep(path);
+  if (fd < 0 || (fstat(fd, &st) == 0 && S_ISREG(st.st_mode)))
+    return fd;
+  close(fd);
+  errno = EINVAL;
+  return -1;
+}
+
+char *qfs_plain_file_read(const char *path, gsize bytes_max) {
+  const int fd = qfs_plain_file_open(path, O_RDONLY);
+  if (fd < 0)
+    return NULL;
+  g_autofree char *text = g_malloc0(bytes_max + 1);
+  const gssize len = pread(fd, text, bytes_max, 0);
+  const int code = errno;
+  close(fd);
+  errno = code;
+  return len < 0 ? NULL : g_steal_pointer(&text);
+}
+
+const char *qfs_plain_file_strerror(int code) {
+  return code == ELOOP || code == EINVAL ? "not a regular file (symbolic links are not followed)"
+                                         : g_strerror(code);
+}
+
+char *qfs_plain_file_identity(const char *path, int flags) {
+  struct statx st;
+  if (statx(AT_FDCWD, path, flags, STATX_INO | STATX_BTIME, &st) != 0)
+    return NULL;
+  return g_strdup_printf("%u:%u %" G_GUINT64_FORMAT " %" G_GINT64_FORMAT ".%u", st.stx_dev_major,
+                         st.stx_dev_minor, (guint64)st.stx_ino, (gint64)st.stx_btime.tv_sec,
+                         st.stx_btime.tv_nsec);
+}

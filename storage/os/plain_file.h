@@ -1,0 +1,24 @@
+/* plain_file.h - safe opening of regular files in directories that other users may write to.
+ *
+ * Any thread may call these functions. They report errors through errno.
+ */
+#pragma once
+
+#include <glib.h>
+
+/* Works like open(2), but opens only a regular file and does not follow a final symbolic link.
+ * Anyone with write access to the directory could have put a FIFO there, which would block
+ * forever, or a link to another file. Returns -1 on failure. If the path is not a regular file,
+ * errno is EINVAL, ELOOP or EISDIR. */
+int qfs_plain_file_open(const char *path, int flags);
+/* Reads up to bytes_max bytes from the start of a regular file into a newly allocated string. On
+ * failure returns NULL and sets errno. */
+char *qfs_plain_file_read(const char *path, gsize bytes_max);
+/* Works like g_strerror, but explains the errors with which qfs_plain_file_open rejects a file that
+ * is not regular. */
+const char *qfs_plain_file_strerror(int code);
+
+/* Returns a newly allocated string with the device, inode and creation time of `path`, or NULL if
+ * it does not exist. `flags` are those of statx(2). A copy or a replacement may get the same inode
+ * number, but is very unlikely to get the same creation time. */
+char *qfs_plain_file_identity(const char *path, int flags);

@@ -1,0 +1,36 @@
+/* side_file.c - opens, writes and closes a replica's auxiliary files through SQLite's default VFS. */
+#include "storage/os/side_file.h"
+
+gboolean qfs_side_file_exists(const char *path) {
+  sqlite3_vfs *vfs = sqlite3_vfs_find(NULL);
+  int exists = 0;
+  return vfs->xAccess(vfs, path, SQLITE_ACCESS_EXISTS, &exists) == SQLITE_OK && exists &&
+         (!g_file_test(path, G_FILE_TEST_EXISTS) || g_file_test(path, G_FILE_TEST_IS_REGULAR));
+}
+
+sqlite3_file *qfs_side_file_open(const char *path, gboolean writes) {
+  sqlite3_vfs *vfs = sqlite3_vfs_find(NULL);
+  /* Open the file as a journal, because SQLite's VFS then syncs the directory together with the
+   * file. */
+  int flags = SQLITE_OPEN_MAIN_JOURNAL |
+              (writes ? SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE : SQLITE_OPEN_READONLY);
+  sqlite3_file *file = g_malloc0((gsize)vfs->szOsFile);
+  if (vfs->xOpen(vfs, path, file, flags, &flags) == SQLITE_OK)
+    return file;
+  qfs_side_file_close(file);
+  return NULL;
+}
+
+gboolean qfs_side_file_write(sqlite3_file *file, const guint8 *bytes, gsize len, gsize offset) {
+  for (gsize at = 0; at < len; at += QFS_VFS_WRITE_MAX)
+    if (file->pMethods->xWrite(file, bytes + at, (int)MIN(len - at, QFS_VFS_WRITE_MAX),
+                               (sqlite3_int64)(offset + at)) != SQLITE_OK)
+      return FALSE;
+  return TRUE;
+}
+
+void qfs_side_file_close(sqlite3_file *file) {
+  if (file != NULL && file->pMethods != NULL)
+    file->pMethods->xClose(file);
+  g_free(file);
+}

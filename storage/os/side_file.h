@@ -1,0 +1,27 @@
+/* side_file.h - access to the auxiliary files of a replica, such as the redo log and the chunk
+ * file.
+ *
+ * These files are opened through SQLite's default VFS, like the database. A VFS that a test or
+ * the simulator installs therefore covers them too.
+ *
+ * The functions keep no state and may be called from any thread. They report failure only
+ * through their return values.
+ */
+#pragma once
+
+#include "storage/os/plain_file.h"
+
+#include <sqlite3.h>
+
+/* Returns TRUE if `path` exists and is a regular file. Call this before opening a file for
+ * reading, because SQLite logs an error for a missing file, and opening a special file may block
+ * forever. */
+gboolean qfs_side_file_exists(const char *path);
+/* Opens the file through SQLite's VFS, or returns NULL on failure. With `writes`, a missing file
+ * is created, and the first sync also syncs its directory. */
+sqlite3_file *qfs_side_file_open(const char *path, gboolean writes);
+/* SQLite's Unix VFS reports a full disk for a write of more bytes than this. */
+#define QFS_VFS_WRITE_MAX 0x1ffff
+/* Writes any number of bytes at `offset`. After a failure, some of them may have been written. */
+gboolean qfs_side_file_write(sqlite3_file *file, const guint8 *bytes, gsize len, gsize offset);
+void qfs_side_file_close(sqlite3_file *file); /* Closes and frees the file. Accepts NULL. */
