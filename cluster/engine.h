@@ -14,10 +14,7 @@
 #pragma once
 
 #include "cluster/change_feed.h"
-#include "cluster/embedded/protocol/link_faults.h"
-#include "cluster/embedded/protocol/message.h"
-#include "cluster/embedded/recovery/progress.h"
-#include "cluster/embedded/runtime/reader_pool.h"
+#include "cluster/link_faults.h"
 #include "cluster/request.h"
 #include "cluster/retention.h"
 #include "cluster/settings.h"
@@ -61,6 +58,15 @@ typedef enum {
 } QfsNodeState;
 
 #define QFS_BEHIND_MAX 100000
+#define QFS_MESSAGE_TYPES_MAX 32
+
+typedef struct {
+  guint64 records, chunks;
+} QfsRows;
+
+/* A function that examines a replica through a read connection. Its errors must be in the
+ * QFS_REPLICA_ERROR domain. */
+typedef gboolean (*QfsReaderFunc)(QfsReplica *reader, gpointer user_data, GError **error);
 
 typedef struct {
   QfsNodeState state;
@@ -101,8 +107,8 @@ typedef struct {
   guint64 acknowledged; /* Puts, deletes and renames that were acknowledged. */
   /* Number of puts, deletes, renames and syncs that timed out, and number that were refused. */
   guint64 timed_out, refused;
-  /* Message counts indexed by QfsMessageType, including retransmissions. */
-  guint64 sent[QFS_MESSAGE_TYPES], received[QFS_MESSAGE_TYPES];
+  /* Messages of each type, including retransmissions, in the order of `message_names`. */
+  guint64 sent[QFS_MESSAGE_TYPES_MAX], received[QFS_MESSAGE_TYPES_MAX];
   guint64 tombstones_collected;
   guint64 chunks_reclaimed; /* Chunk rows that were removed because no record referred to them. */
   /* Reads that accessed a replica directly, without sending a message to its node. */
@@ -137,8 +143,8 @@ typedef struct {
   guint64 history;   /* Old versions that only automatic snapshots keep. */
   guint64 snapshots; /* Old versions that named snapshots keep. */
   guint64 other;     /* Logs, free pages and blocks, tombstones and quarantined replicas. */
-  /* The plain size of the current files in all replicas, for comparison with `live`. It is not a part
-   * of `total`. */
+  /* The plain size of the current files in all replicas, for comparison with `live`. It is not a
+   * part of `total`. */
   guint64 plain;
 } QfsDiskUse;
 
@@ -162,6 +168,8 @@ typedef struct {
   /* Number of versions that are not yet on stable storage on all their replicas. */
   guint64 non_durable;
   QfsEngineCounters count;
+  /* The names of the engine's message types, static and NULL-terminated, or NULL if it has none. */
+  const char *const *message_names;
   /* Number of nodes in the current configuration (N). The field `nodes` also counts nodes that
    * are being added or removed. */
   guint nodes_in_force;

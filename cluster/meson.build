@@ -3,6 +3,7 @@ cluster_sources = files(
   'engine.c',
   'hybrid_clock.c',
   'kv.c',
+  'link_faults.c',
   'multihost.c',
   'request.c',
   'retention.c',

@@ -69,7 +69,7 @@ static void after_event(QfsCoordinator *c) {
     qfs_strays_consider(c);
     /* Re-examine the writes that waited for a node that has been lost. If the cluster view (the
      * set of in-sync nodes) is changing, they are re-examined when the new view is installed. */
-    if (c->joiner_lost && c->view_stable) {
+    if (c->joiner_lost && c->views.is_stable) {
       c->joiner_lost = FALSE;
       qfs_writes_dispatch(c);
     }
@@ -298,15 +298,19 @@ void qfs_coordinator_shutdown(QfsCoordinator *c) {
 
 /* ---- Queries ---- */
 
+gboolean qfs_coordinator_is_recovering(const QfsCoordinator *c) {
+  return !qfs_has_recovered(c);
+}
+
 gboolean qfs_coordinator_is_serving(const QfsCoordinator *c) {
-  return c->serving;
+  return qfs_has_started(c);
 }
 
 gboolean qfs_coordinator_is_stuck(const QfsCoordinator *c) {
   /* A node that has just been found corrupt is about to be opened again. */
   const QfsNodeSet opening =
       qfs_peers_in(c, PEER_OPENING) | (qfs_peers_in(c, PEER_SUSPECT) & qfs_peers_salvaging(c));
-  return (!c->serving || c->blocked) && c->recovery == NULL && opening == 0;
+  return !qfs_knows_all_keys(c) && c->recovery == NULL && opening == 0;
 }
 
 gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *c) {
@@ -315,14 +319,14 @@ gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *c) {
       !qfs_view_allows(c, trusted) || qfs_set_size(trusted) < qfs_write_quorum(qfs_replicas(c));
   for (guint i = 1; lacks_nodes && i <= c->n_peers; i++)
     if (c->peer[i].catchup != NULL)
-      return qfs_coordinator_waits_for(c) != 0 && !c->blocked;
+      return qfs_coordinator_waits_for(c) != 0 && !qfs_has_blocked_keys(c);
   return TRUE;
 }
 
 gboolean qfs_coordinator_is_quiet(const QfsCoordinator *c) {
-  if (!c->serving || c->recovery != NULL || !c->view_stable || !qfs_all_writes_durable(c))
+  if (!qfs_view_is_in_effect(c) || !qfs_all_writes_durable(c))
     return FALSE;
-  if (!qfs_is_idle(c) && qfs_may_become_idle(c) && c->quorum && !c->blocked)
+  if (!qfs_is_idle(c) && qfs_may_become_idle(c) && qfs_accepts_writes(c))
     return FALSE;
   return c->sync_round.sent_mark >= c->durable_mark && !c->sync_round.is_running &&
          !qfs_garbage_waits(c) && c->tombstone_gc.run == NULL && !c->tombstone_gc.again &&

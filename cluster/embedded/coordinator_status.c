@@ -148,7 +148,8 @@ static void report_lost_files(const QfsCoordinator *c, QfsEngineStatus *out) {
 void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   memset(out, 0, sizeof *out);
   out->nodes = c->n_peers;
-  out->replicas = c->view_known ? qfs_replicas(c) : c->config.replicas;
+  out->message_names = qfs_message_type_names;
+  out->replicas = c->views.is_known ? qfs_replicas(c) : c->config.replicas;
   out->write_quorum = qfs_write_quorum(out->replicas);
   out->epoch = c->view.epoch;
   out->nodes_in_force = qfs_coordinator_nodes(c);
@@ -159,8 +160,8 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->resize_progress = out->resizing ? resize_progress(c) : 0;
   out->resize_waits_for = qfs_resize_reason(c);
   QfsNodeSet answer = qfs_peers_alive(c) & ~qfs_peers_silent(c);
-  out->quorum = (c->serving && c->quorum && !c->blocked && qfs_view_has_majority(c, answer)) ||
-                qfs_waits_for_slow_nodes(c);
+  out->quorum =
+      (qfs_accepts_writes(c) && qfs_view_has_majority(c, answer)) || qfs_waits_for_slow_nodes(c);
   out->recovering = qfs_coordinator_is_recovering(c);
   out->waited_for = qfs_coordinator_waits_for(c);
   out->waits_for = qfs_waits_for_text(c);

@@ -1,6 +1,6 @@
 /* partition.c - the `quorumfs partition` command, which shows, creates or heals a simulated
  * network partition. */
-#include "cluster/embedded/protocol/link_faults.h"
+#include "cluster/link_faults.h"
 #include "fs/cli/cli.h"
 
 #include <errno.h>

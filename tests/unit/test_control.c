@@ -111,7 +111,9 @@ static QfsEngineStatus *fake_status(QfsEngine *engine) {
   status->count.puts = 11;
   status->count.deletes = 12;
   status->count.hedged = 13;
-  status->count.sent[QFS_MESSAGE_APPLY] = 14;
+  static const char *const message_names[] = {"hello", "apply", NULL};
+  status->message_names = message_names;
+  status->count.sent[1] = 14;
   status->count.copied_records = 15;
   return status;
 }

@@ -80,6 +80,12 @@ def foreign_assignments(source):
                 yield f"{path}: {match[0]}"
 
 
+def engine_includes(source):
+    for path in glob.glob("cluster/*.h", root_dir=source):
+        with open(os.path.join(source, path), encoding="utf-8") as file:
+            yield from (f"{path}: {name}" for name in re.findall(r'#include "(cluster/(?:embedded|etcd)/.*)"', file.read()))
+
+
 def main():
     source, build = sys.argv[1:]
     home, uses, layer_of = {}, {}, {}
@@ -99,6 +105,7 @@ def main():
         ("a module's state is assigned only in its own folder", list(foreign_assignments(source))),
         ("no table uses a string hash whose collisions a user can predict (see storage/record/hash.h)",
          sorted(path for path, names in uses.items() if names & {"g_str_hash", "g_string_hash", "g_bytes_hash"})),
+        ("the interfaces in cluster/ include nothing of an engine", list(engine_includes(source))),
         ("there is something to look at", [] if len(home) > 100 else ["hardly any function was found"]),
     ]
     for i, (name, wrong) in enumerate(points, 1):

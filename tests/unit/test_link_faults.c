@@ -1,8 +1,8 @@
 /* Tests the table of injected link faults (link_faults.h). The parsers must accept only valid
  * input, and a printed table must parse back to the same table. */
-#include "cluster/embedded/protocol/link_faults.h"
 #include "cluster/embedded/protocol/placement.h"
 #include "cluster/embedded/runtime/delay_line.h"
+#include "cluster/link_faults.h"
 
 #include <pthread.h>
 #include <string.h>

@@ -18,7 +18,7 @@ static QfsCoordinator *coordinator_new(void) {
  * resulting view. */
 static void start(QfsCoordinator *c, guint64 epoch, QfsNodeSet missing) {
   QfsView view = c->view;
-  c->first_epoch = epoch;
+  c->views.first_epoch = epoch;
   c->seen = qfs_set_all(NODES) & ~missing;
   qfs_partial_start_note(c, &view);
   c->view = view;
@@ -92,7 +92,7 @@ static void test_too_many(void) {
   g_assert_cmpuint(c->view.n_partial_starts, ==, QFS_PARTIAL_STARTS_MAX);
   g_assert_cmpmem(c->view.partial_starts, sizeof before.partial_starts, before.partial_starts,
                   sizeof before.partial_starts);
-  c->blocked = TRUE; /* The coordinator sets this flag whenever it records a partial start. */
+  c->availability.is_blocked = TRUE; /* As whenever the coordinator records a partial start. */
   for (guint64 hash = 1; hash < 100; hash++)
     g_assert_true(qfs_is_blocked(c, hash));
 }
@@ -102,7 +102,7 @@ static void test_cleared_when_durable(void) {
    * starts. */
   g_autofree QfsCoordinator *c = coordinator_new();
   start(c, 7, pair(1, 2));
-  c->first_epoch = 8;
+  c->views.first_epoch = 8;
   qfs_partial_starts_clear(c, &c->view);
   g_assert_cmpuint(c->view.n_partial_starts, ==, 0);
   g_assert_cmpuint(c->view.discard_below, ==, QFS_SEQ(8, 0));

@@ -16,6 +16,7 @@
 #include "cluster/embedded/core/listeners.h"
 #include "cluster/embedded/gc/chunk_gc.h"
 #include "cluster/embedded/gc/tombstone_gc.h"
+#include "cluster/embedded/membership/availability.h"
 #include "cluster/embedded/membership/idle.h"
 #include "cluster/embedded/membership/liveness.h"
 #include "cluster/embedded/membership/node_rpc.h"
@@ -54,7 +55,7 @@ struct QfsCoordinator {
   QfsCoordinatorConfig config;
   const QfsListenerTable *listeners;
   char *failure;
-  gboolean serving, closing;
+  gboolean closing;
   /* Time for which the next timer event has been requested from the environment, or 0 if none
    * has been requested. */
   gint64 wake_us;
@@ -82,35 +83,15 @@ struct QfsCoordinator {
   /* The current cluster view (membership and in-sync set), which a majority of the nodes has on
    * stable storage. */
   QfsView view;
-  gboolean view_known;
-  /* TRUE if this coordinator saw a majority of the nodes store the current cluster view. FALSE
-   * if the view was only chosen from the views found on the nodes at startup. */
-  gboolean view_proven;
-  /* TRUE unless a change of the cluster view (membership and in-sync set) is in progress. */
-  gboolean view_stable;
-  /* TRUE if some nodes may have promised to follow a newer epoch than the current one, so that
-   * they would refuse this coordinator's requests. */
-  gboolean view_stale;
+  QfsViews views;
   /* TRUE if the state of a node has changed, so that after_event must check whether the set
-   * of in-sync nodes has to change. */
+   * of in-sync nodes has to change. Any module may set it. */
   gboolean view_dirty;
-  /* TRUE if a majority of the nodes responds and enough nodes are in sync to form a valid
-   * cluster view. */
-  gboolean quorum;
-  gint64 view_changed_us; /* Time at which the in-sync set last changed. */
-  /* Epoch in which the current node count, replica count and base set (the nodes among which all
-   * keys were last fully placed) took effect. */
-  guint64 base_epoch;
-  /* Operations with a sequence number above this value were sent while the current set of
-   * in-sync nodes was in effect. */
-  guint64 set_after;
   /* Epoch in which stray rows (rows on nodes that are no longer their replicas) were last
-     * removed. */
+   * removed. */
   guint64 removing_epoch;
-  guint64 chosen_epoch; /* Epoch of the cluster view that recovery found on the nodes at startup. */
-  guint64 first_epoch;  /* First epoch that this coordinator proposed. */
-  guint64 epoch_seen;   /* Highest epoch that this coordinator has seen or proposed. */
 
+  QfsAvailability availability;
   QfsProposal proposal;
   /* The successive sets of in-sync nodes since the in-sync set last equalled the base set (the
    * nodes among which all keys were last fully placed). */
@@ -185,9 +166,6 @@ struct QfsCoordinator {
   /* Nodes from which recovery has already read the operations that were not yet known to be
    * durable. */
   QfsNodeSet seen;
-  /* TRUE if some keys are unavailable because nodes that recovery has not read may have newer
-   * versions of them. The other keys can be read, but no key can be written. */
-  gboolean blocked;
   /* TRUE if the eviction of a node has made unavailable keys available again. Recovery must then
    * run again to decide what happens to the rows that were kept for those keys. */
   gboolean recover_again;

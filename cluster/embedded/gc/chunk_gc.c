@@ -412,7 +412,7 @@ void qfs_chunk_gc_unprove(QfsCoordinator *c) {
 void qfs_chunk_gc_consider(QfsCoordinator *c) {
   gint64 now_us = c->env->now_us(c->env);
   if (c->chunk_gc.run != NULL &&
-      (c->chunk_gc.run->epoch != c->view.epoch || !c->view_stable || c->closing))
+      (c->chunk_gc.run->epoch != c->view.epoch || !c->views.is_stable || c->closing))
     interrupt(c);
   if (c->chunk_gc.proving && c->sync_round.sent_mark >= c->chunk_gc.proof_seq) {
     c->chunk_gc.proving = FALSE;

@@ -85,11 +85,11 @@ static QfsNodeSet not_in_sync(const QfsCoordinator *c) {
 }
 
 static Wait waits_for(const QfsCoordinator *c) {
-  if (!c->serving || c->recovery != NULL)
+  if (!qfs_has_recovered(c))
     return WAIT_START;
   if (not_in_sync(c) != 0 && !MUTATION(purge_with_nodes_unavailable))
     return WAIT_NODE;
-  if (!c->view_stable || !c->quorum || c->blocked)
+  if (!c->views.is_stable || !qfs_accepts_writes(c))
     return WAIT_QUORUM;
   if (c->view.base != c->view.in_sync || c->rebalance.run != NULL || qfs_resize_is_wanted(c) ||
       qfs_strays_are_due(c) || c->view.previous_nodes != 0 ||
@@ -301,7 +301,7 @@ static void tombstone_gc_start(QfsCoordinator *c) {
 void qfs_tombstone_gc_consider(QfsCoordinator *c) {
   gint64 now_us = c->env->now_us(c->env);
   if (c->tombstone_gc.run != NULL &&
-      (c->tombstone_gc.run->epoch != c->view.epoch || !c->view_stable || c->closing))
+      (c->tombstone_gc.run->epoch != c->view.epoch || !c->views.is_stable || c->closing))
     qfs_tombstone_gc_stop(c);
   if (c->closing ||
       (c->tombstone_gc.again && !c->tombstone_gc.wants_epoch && !qfs_tombstone_gc_may_run(c)))

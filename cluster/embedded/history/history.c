@@ -57,7 +57,7 @@ static void snapshot_free(gpointer data) {
 }
 
 gboolean qfs_history_may_work(const QfsCoordinator *c) {
-  return qfs_can_write(c) && !c->view_dirty && !c->blocked &&
+  return qfs_is_settled(c) && qfs_accepts_writes(c) &&
          (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) == 0 &&
          qfs_set_size(c->view.in_sync) >= qfs_write_quorum(qfs_replicas(c));
 }
@@ -99,7 +99,7 @@ static void end_all_automatic(QfsCoordinator *c) {
   for (guint i = 0; i < c->history.snapshots->len; i++)
     if (qfs_snapshot_is_automatic(snapshot_at(c, i)))
       qfs_snapshot_discard(c, snapshot_at(c, i));
-  qfs_trash_expire(c->history.trash, MAX(c->last_seq, QFS_SEQ(c->first_epoch, 0)));
+  qfs_trash_expire(c->history.trash, MAX(c->last_seq, QFS_SEQ(c->views.first_epoch, 0)));
   if (qfs_trash_bytes(c->history.trash) > 0)
     qfs_sweep_want(c, TRUE);
 }
@@ -179,7 +179,7 @@ static gboolean has_rows(const QfsCoordinator *c) {
 }
 
 static gboolean may_take_automatic(const QfsCoordinator *c) {
-  return !c->blocked && !qfs_has_lost_keys(c) && c->history.freeing_since_us == 0 &&
+  return !qfs_has_blocked_keys(c) && !qfs_has_lost_keys(c) && c->history.freeing_since_us == 0 &&
          qfs_budget(c).bytes > 0;
 }
 
@@ -434,7 +434,7 @@ static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboo
 }
 
 static void load_if_due(QfsCoordinator *c) {
-  if (c->history.is_loading || !c->serving || c->recovery != NULL)
+  if (c->history.is_loading || !qfs_has_recovered(c))
     return;
   if (now_us(c) < c->history.load_at_us) {
     qfs_wake_at(c, c->history.load_at_us);
@@ -471,7 +471,7 @@ void qfs_history_consider(QfsCoordinator *c) {
   if (!c->history.is_loaded)
     load_if_due(c);
   c->history.is_busy = !c->history.is_loaded;
-  if (c->serving && qfs_has_lost_keys(c))
+  if (qfs_has_started(c) && qfs_has_lost_keys(c))
     note_loss(c, ANY_DIRECTORY);
   take_automatic_if_due(c);
   for (guint i = 0; i < c->history.snapshots->len;)
@@ -664,7 +664,7 @@ static void snapshots_step(QfsCoordinator *c, QfsOp *op) {
   } else if (!is_possible) {
     if (!c->history.is_loaded && c->history.load_status != QFS_OK && !qfs_quorum_is_pending(c))
       qfs_op_finish(c, op, c->history.load_status);
-    else if ((!c->quorum || c->blocked) && !c->history.is_loading && !qfs_quorum_is_pending(c))
+    else if (!qfs_accepts_writes(c) && !c->history.is_loading && !qfs_quorum_is_pending(c))
       qfs_op_finish(c, op, QFS_NO_QUORUM);
     else
       qfs_op_park(c, op);

@@ -253,7 +253,7 @@ static void sweep_start(QfsCoordinator *c) {
       .namesakes = qfs_records_new(),
       .objects = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL)};
   c->history.sweep.is_wanted = FALSE;
-  const guint64 last_seq = MAX(c->last_seq, QFS_SEQ(c->first_epoch, 0));
+  const guint64 last_seq = MAX(c->last_seq, QFS_SEQ(c->views.first_epoch, 0));
   if (c->config.history_s == 0)
     qfs_trash_expire(c->history.trash, last_seq);
   qfs_trash_sweep_begin(c->history.trash, last_seq, c->durable_mark);

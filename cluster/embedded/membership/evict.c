@@ -198,8 +198,8 @@ static char *describe_recent_writes(const QfsCoordinator *c) {
 char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
   if (peer->evicted || has_data(c, peer))
     return NULL;
-  const QfsNodeSet placed = c->view_known ? c->view.base : qfs_set_all(c->n_peers);
-  const guint replicas = c->view_known ? qfs_replicas(c) : c->config.replicas,
+  const QfsNodeSet placed = c->views.is_known ? c->view.base : qfs_set_all(c->n_peers);
+  const guint replicas = c->views.is_known ? qfs_replicas(c) : c->config.replicas,
               copies = MIN(replicas, qfs_set_size(placed));
   QfsNodeSet away = 0;
   for (guint i = 1; i <= c->n_peers; i++)
@@ -218,8 +218,7 @@ char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
     return g_strdup_printf("%s stored only on node%s %s", files, plural, names->str);
   }
   /* Until the store accepts writes again, it has not found all the acknowledged ones. */
-  if ((!c->serving || !c->quorum || c->blocked) &&
-      qfs_set_size(away) >= qfs_write_quorum(replicas)) {
+  if (!qfs_accepts_writes(c) && qfs_set_size(away) >= qfs_write_quorum(replicas)) {
     g_autofree char *writes = describe_recent_writes(c);
     return g_strdup_printf("%s, which may exist only on node%s %s", writes, plural, names->str);
   }
@@ -263,11 +262,12 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant) {
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "some keys are lost because all nodes that stored them have been evicted");
   QFS_ANNOUNCE(node_evicted, c);
-  gboolean was_blocked = c->blocked;
+  gboolean was_blocked = qfs_has_blocked_keys(c);
   if (qfs_has_lost_keys(c) || (was_blocked && has_lost_writes(c)))
     report_loss(c);
   qfs_view_update_blocked(c);
-  c->recover_again = c->recover_again || (c->serving && was_blocked && !c->blocked);
+  c->recover_again =
+      c->recover_again || (qfs_has_started(c) && was_blocked && !qfs_has_blocked_keys(c));
   c->view_dirty = TRUE;
   return QFS_OK;
 }
@@ -278,8 +278,8 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant) {
 gboolean qfs_evict_is_done(const QfsCoordinator *c, const QfsPeer *peer) {
   if ((peer->process != 0 && !peer->is_slow) || c->view_dirty || c->recovery != NULL)
     return FALSE;
-  if (!c->view_known || !c->quorum)
+  if (!c->views.is_known || !qfs_has_quorum(c))
     return TRUE;
-  return c->view_stable && !qfs_set_has(c->view.in_sync, peer->index) &&
+  return c->views.is_stable && !qfs_set_has(c->view.in_sync, peer->index) &&
          is_recorded(c, peer->index);
 }

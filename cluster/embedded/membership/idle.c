@@ -139,7 +139,7 @@ static gboolean was_idle(const QfsCoordinator *c) {
 }
 
 void qfs_idle_consider_start(QfsCoordinator *c) {
-  if (c->serving || !was_idle(c) || MUTATION(idle_marker_ignored))
+  if (qfs_has_started(c) || !was_idle(c) || MUTATION(idle_marker_ignored))
     return;
   c->view.n_non_durable_sets = 0;
   /* The nodes will receive `idle_seq` as part of the next cluster view that is proposed. */

@@ -300,7 +300,7 @@ gboolean qfs_waits_for_slow_nodes(const QfsCoordinator *c) {
   gboolean any = FALSE;
   for (guint i = 1; i <= c->n_peers; i++)
     any = any || is_slow_suspect(&c->peer[i]);
-  if (!any || !c->serving || c->closing)
+  if (!any || !qfs_has_started(c) || c->closing)
     return FALSE;
   const Presence seen = survey_presence(c, c->env->now_us(c->env));
   return !suffice_without_slow(c, &seen) && suffice_with_slow(c, &seen) &&
@@ -325,9 +325,9 @@ QfsNodeSet qfs_peers_salvaging(const QfsCoordinator *c) {
 }
 
 gboolean qfs_quorum_is_pending(const QfsCoordinator *c) {
-  const gboolean passing = c->serving && !c->closing &&
-                           (c->recovery != NULL || !c->view_stable || c->view_dirty ||
-                            (qfs_peers_salvaging(c) != 0 && !MUTATION(reads_ignore_salvage)));
+  const gboolean passing =
+      qfs_has_started(c) && !c->closing &&
+      (qfs_view_may_change(c) || (qfs_peers_salvaging(c) != 0 && !MUTATION(reads_ignore_salvage)));
   return (passing && !qfs_is_cut_off(c, qfs_peers_missing(c, qfs_peers_silent(c)))) ||
          qfs_waits_for_slow_nodes(c);
 }
@@ -355,7 +355,7 @@ void qfs_quorum_waiters_poll(QfsCoordinator *c) {
 static void hold_deadlines(QfsCoordinator *c, gint64 now_us) {
   const gint64 since_us = MIN(now_us - c->liveness.looked_us, 2 * beat_us(c));
   c->liveness.looked_us = now_us;
-  if ((g_queue_is_empty(&c->ops) && g_queue_is_empty(&c->reads.asks)) || !c->serving)
+  if ((g_queue_is_empty(&c->ops) && g_queue_is_empty(&c->reads.asks)) || !qfs_has_started(c))
     return;
   const Presence seen = survey_presence(c, now_us);
   if (!suffice_with_slow(c, &seen) || MUTATION(deadlines_ignore_disk_waits))

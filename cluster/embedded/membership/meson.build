@@ -1,4 +1,5 @@
 cluster_sources += files(
+  'availability.c',
   'evict.c',
   'idle.c',
   'lag.c',

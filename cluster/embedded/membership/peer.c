@@ -84,7 +84,7 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   if (peer->salvage == SALVAGE_WANTED)
     peer->salvage = SALVAGE_DONE;
   gint64 took_us = peer->hello_sent_us != 0 ? c->env->now_us(c->env) - peer->hello_sent_us : 0;
-  const gboolean others_count = c->serving && c->recovery == NULL && !c->blocked;
+  const gboolean others_count = qfs_knows_all_keys(c);
   if (others_count && took_us > (gint64)c->config.timeout_ms * 375 &&
       qfs_peer_is_too_slow(c, peer, took_us)) {
     /* The node is too slow to catch up now. It is contacted again after a pause. */
@@ -105,14 +105,14 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
     qfs_peer_fail(c, peer, "its replica belongs to another store", FALSE);
     return;
   }
-  c->epoch_seen = MAX(c->epoch_seen, peer->meta.promised_epoch);
+  c->views.epoch_seen = MAX(c->views.epoch_seen, peer->meta.promised_epoch);
   g_clear_pointer(&peer->reason, g_free);
   peer->retry_at_us = 0;
   peer->state = PEER_KNOWN;
   qfs_idle_merge_meta(c, &peer->meta);
   qfs_idle_send_wake(c, QFS_NODE_BIT(peer->index));
   QFS_ANNOUNCE(node_answered, c, peer);
-  if (c->view_known)
+  if (c->views.is_known)
     qfs_peer_check_replica(c, peer);
   if (!peer->rebuild)
     QFS_ANNOUNCE(damage_listed, c, peer, reply);
@@ -234,9 +234,9 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
    * view. Propose a still higher epoch, unless the coordinator has already reached the node's
    * epoch in the meantime. */
   case QFS_STALE:
-    if (reply->epoch > (c->view_stable ? c->view.epoch : c->proposal.view.epoch)) {
-      c->epoch_seen = MAX(c->epoch_seen, reply->epoch);
-      c->view_stale = TRUE;
+    if (reply->epoch > (c->views.is_stable ? c->view.epoch : c->proposal.view.epoch)) {
+      c->views.epoch_seen = MAX(c->views.epoch_seen, reply->epoch);
+      c->views.is_stale = TRUE;
       c->view_dirty = TRUE;
     }
     return FALSE;

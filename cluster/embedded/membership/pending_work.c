@@ -31,15 +31,15 @@ guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer) {
 }
 
 gboolean qfs_resize_is_wanted(const QfsCoordinator *c) {
-  return c->resize.nodes != 0 && c->serving &&
+  return c->resize.nodes != 0 && qfs_has_started(c) &&
          (c->resize.nodes != qfs_view_nodes(c) || c->resize.replicas != qfs_replicas(c));
 }
 
 gboolean qfs_strays_are_due(const QfsCoordinator *c) {
   QfsNodeSet all = qfs_view_all(c);
-  return c->serving && c->recovery == NULL && c->quorum && !c->blocked && !c->closing &&
-         c->view.no_strays_up_to != QFS_NO_STRAYS && c->rebalance.run == NULL &&
-         !qfs_resize_is_wanted(c) && c->view.in_sync == all && c->view.base == all;
+  return qfs_accepts_writes(c) && !c->closing && c->view.no_strays_up_to != QFS_NO_STRAYS &&
+         c->rebalance.run == NULL && !qfs_resize_is_wanted(c) && c->view.in_sync == all &&
+         c->view.base == all;
 }
 
 gboolean qfs_strays_are_removed(const QfsCoordinator *c) {
@@ -73,7 +73,8 @@ static int spare_votes(QfsNodeSet nodes, guint size) {
  * failures at the new size as at the old one. Three old nodes are a majority of five, but the
  * store could not start after the loss of one of them. */
 static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
-  if (!qfs_resize_is_wanted(c) || c->resize.nodes <= qfs_view_nodes(c) || c->closing || c->blocked)
+  if (!qfs_resize_is_wanted(c) || c->resize.nodes <= qfs_view_nodes(c) || c->closing ||
+      qfs_has_blocked_keys(c))
     return FALSE;
   /* Do not grow while nodes that have left may still have writes that are not yet durable. */
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
@@ -130,7 +131,7 @@ static gboolean takes_over(const QfsCoordinator *c) {
 }
 
 gboolean qfs_rebalance_target(const QfsCoordinator *c, QfsMoveTarget *out) {
-  if (!c->serving || !c->quorum || c->closing)
+  if (!qfs_has_quorum(c) || c->closing)
     return FALSE;
   if (qfs_resize_target(c, out))
     return TRUE;

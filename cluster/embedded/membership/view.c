@@ -47,8 +47,8 @@ gboolean qfs_view_is_majority(const QfsView *view, QfsNodeSet nodes) {
  * old nodes is no longer needed. Any majority that a later start contacts includes a node that
  * knows the new view. */
 gboolean qfs_view_has_majority(const QfsCoordinator *c, QfsNodeSet nodes) {
-  return c->view_proven ? is_majority_of(c->view.nodes, nodes)
-                        : qfs_view_is_majority(&c->view, nodes);
+  return c->views.is_proven ? is_majority_of(c->view.nodes, nodes)
+                            : qfs_view_is_majority(&c->view, nodes);
 }
 
 QfsNodeSet qfs_peers_in(const QfsCoordinator *c, QfsPeerState state) {
@@ -136,10 +136,6 @@ const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta
   return NULL;
 }
 
-gboolean qfs_can_write(const QfsCoordinator *c) {
-  return c->serving && c->view_stable && c->quorum && c->recovery == NULL;
-}
-
 /* Returns TRUE if a version acknowledged under `set` may exist only on replicas that recovery
  * has not read (those not in `seen`). Any write quorum of the replicas may have acknowledged it.
  * A version that only evicted nodes had counts as lost and is not waited for. */
@@ -169,7 +165,7 @@ QfsViewSet qfs_view_non_durable_set(const QfsCoordinator *c, guint i) {
 }
 
 gboolean qfs_is_blocked(const QfsCoordinator *c, guint64 hash) {
-  if (!c->blocked || MUTATION(blocked_keys_served))
+  if (!qfs_has_blocked_keys(c) || MUTATION(blocked_keys_served))
     return FALSE;
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
     if (qfs_view_set_hides(c, i, &hash, c->seen, qfs_evicted(c)))
@@ -191,17 +187,17 @@ void qfs_view_update_blocked(QfsCoordinator *c) {
   gboolean blocked = FALSE;
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
     blocked = blocked || qfs_view_set_hides(c, i, NULL, c->seen, qfs_evicted(c));
-  if (c->blocked && !blocked)
+  if (qfs_has_blocked_keys(c) && !blocked)
     qfs_log(
         c, G_LOG_LEVEL_MESSAGE,
         "all keys are available again: the nodes that are up have the newest version of every key");
-  else if (blocked && !c->blocked)
+  else if (blocked && !qfs_has_blocked_keys(c))
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "some keys are unavailable and all writes will fail, because the newest version of "
             "those keys may exist only on nodes that are missing or have lost their data; bring "
             "those nodes back or "
             "replace them");
-  c->blocked = blocked;
+  c->availability.is_blocked = blocked;
 }
 
 static void add_set(QfsView *view, QfsViewSet set) {
@@ -275,8 +271,8 @@ static void proposal_done(QfsCoordinator *c) {
   if (layout)
     QFS_ANNOUNCE(layout_ends, c);
   c->view = c->proposal.view;
-  c->view_known = c->view_proven = TRUE;
-  c->view_stable = TRUE;
+  c->views.is_known = c->views.is_proven = TRUE;
+  c->views.is_stable = TRUE;
   QFS_ANNOUNCE(view_adopted, c);
   c->clock.ceiling = MAX(c->clock.ceiling, c->proposal.ceiling);
   c->number_ceiling = MAX(c->number_ceiling, c->proposal.numbers);
@@ -312,10 +308,10 @@ static void proposal_done(QfsCoordinator *c) {
   c->view_dirty = TRUE;
   QFS_ANNOUNCE(view_installed, c);
   if (old.base != c->view.base || layout)
-    c->base_epoch = c->view.epoch;
+    c->views.base_epoch = c->view.epoch;
   if (old.in_sync != c->view.in_sync || layout) {
-    c->set_after = c->last_seq;
-    c->view_changed_us = c->env->now_us(c->env);
+    c->views.set_after = c->last_seq;
+    c->views.changed_us = c->env->now_us(c->env);
     QFS_ANNOUNCE(replica_sets_changed, c);
   }
   QFS_ANNOUNCE(writes_may_go_on, c);
@@ -327,7 +323,7 @@ static gboolean has_proposal_majority(const QfsCoordinator *c, QfsNodeSet nodes)
 }
 
 static void proposal_check(QfsCoordinator *c) {
-  if (c->view_stable || c->proposal.id == 0)
+  if (c->views.is_stable || c->proposal.id == 0)
     return;
   if (!has_proposal_majority(c, c->proposal.acked) && !MUTATION(recovery_from_minority))
     return;
@@ -429,7 +425,8 @@ static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
  * alone identifies the present replica as unusable. */
 static gboolean may_stand_in_for_late_disk(const QfsCoordinator *c, const QfsView *view,
                                            const QfsPeer *peer) {
-  return (c->blocked || !c->serving) && peer->rebuild && !peer->rebuild_started && !peer->evicted &&
+  return (qfs_has_blocked_keys(c) || !qfs_has_started(c)) && peer->rebuild &&
+         !peer->rebuild_started && !peer->evicted &&
          peer->meta.generation < view->generation[peer->index - 1];
 }
 
@@ -514,11 +511,11 @@ static void mark_strays(QfsCoordinator *c, QfsView *view) {
 
 /* Removes from `view` the earlier in-sync sets, once all writes made under them are durable. */
 static void drop_sets(QfsCoordinator *c, QfsView *view) {
-  if ((c->blocked || c->recovery != NULL || !c->view_proven) &&
+  if ((qfs_has_blocked_keys(c) || c->recovery != NULL || !c->views.is_proven) &&
       !MUTATION(view_drops_non_durable_sets))
     return;
   const gboolean all = qfs_all_writes_durable(c) || MUTATION(view_drops_non_durable_sets);
-  if (!all && c->durable_mark < c->set_after)
+  if (!all && c->durable_mark < c->views.set_after)
     return;
   view->n_non_durable_sets = 0;
   if (!all)
@@ -546,14 +543,14 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
   QfsView *view = &c->proposal.view;
   *view = c->view;
   if (MUTATION(view_old_epoch))
-    view->epoch = MAX(c->epoch_seen, 1);
+    view->epoch = MAX(c->views.epoch_seen, 1);
   else
-    view->epoch = ++c->epoch_seen;
+    view->epoch = ++c->views.epoch_seen;
   view->nodes = nodes;
   view->replicas = replicas;
   if (nodes != c->view.nodes)
     view->previous_nodes = c->view.nodes;
-  else if (c->view_proven)
+  else if (c->views.is_proven)
     view->previous_nodes = 0;
   view->in_sync = in_sync;
   view->base = base;
@@ -564,12 +561,12 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
   add_set(view, (QfsViewSet){.nodes = in_sync, .replicas = replicas});
   dismiss(c, view);
 
-  if (c->first_epoch == 0)
-    c->first_epoch = view->epoch;
+  if (c->views.first_epoch == 0)
+    c->views.first_epoch = view->epoch;
   /* Abandon the sync round, because no further write may be declared durable while the in-sync
    * set changes. */
   QFS_ANNOUNCE(view_proposed, c);
-  c->view_stable = FALSE;
+  c->views.is_stable = FALSE;
   c->proposal.id = view->epoch;
   c->proposal.acked = 0;
   c->proposal.ceiling =
@@ -602,8 +599,9 @@ static QfsNodeSet ready_nodes(QfsCoordinator *c) {
 
 /* Returns TRUE if a new cluster view must be stored although the in-sync set is unchanged. */
 static gboolean needs_new_view(QfsCoordinator *c) {
-  gboolean fold = (c->view.n_non_durable_sets > 1 || c->view.n_partial_starts > 0) && !c->blocked &&
-                  (qfs_all_writes_durable(c) || c->durable_mark >= c->set_after);
+  gboolean fold = (c->view.n_non_durable_sets > 1 || c->view.n_partial_starts > 0) &&
+                  !qfs_has_blocked_keys(c) &&
+                  (qfs_all_writes_durable(c) || c->durable_mark >= c->views.set_after);
   if (c->closing)
     return fold;
   gboolean rebuild_started = FALSE;
@@ -640,10 +638,10 @@ static gboolean propose_layout(QfsCoordinator *c) {
  * succeed because its recipients are gone or have promised a newer epoch. */
 static void propose_for_recovery(QfsCoordinator *c) {
   QfsNodeSet alive = qfs_peers_alive(c), reachable = (c->proposal.sent & alive) | c->proposal.acked;
-  if (c->view_stable || !has_proposal_majority(c, alive) ||
-      (!c->view_stale && has_proposal_majority(c, reachable)))
+  if (c->views.is_stable || !has_proposal_majority(c, alive) ||
+      (!c->views.is_stale && has_proposal_majority(c, reachable)))
     return;
-  c->view_stale = FALSE;
+  c->views.is_stale = FALSE;
   qfs_view_propose(c, c->proposal.view.in_sync, c->proposal.view.base);
 }
 
@@ -652,47 +650,53 @@ static gboolean proposal_can_succeed(const QfsCoordinator *c, QfsNodeSet alive) 
   return has_proposal_majority(c, reachable) && (c->proposal.view.in_sync & ~reachable) == 0;
 }
 
+/* Returns to the last durable view, and ignores further replies to the proposal. */
+static void abandon_proposal(QfsCoordinator *c) {
+  c->proposal.id = 0;
+  c->views.is_stable = TRUE;
+  /* Some nodes have promised the abandoned epoch, so a still newer one must be proposed later. */
+  c->views.is_stale = TRUE;
+}
+
 void qfs_view_evaluate(QfsCoordinator *c) {
   if (c->recovery != NULL)
     propose_for_recovery(c);
-  if (!c->view_known || c->recovery != NULL)
+  if (!c->views.is_known || c->recovery != NULL)
     return;
   QfsNodeSet ready = ready_nodes(c);
   QfsNodeSet want = (c->view.in_sync & qfs_peers_in(c, PEER_TRUSTED)) | ready;
   QfsNodeSet alive = qfs_peers_alive(c);
   gboolean majority = qfs_view_has_majority(c, alive);
-  gboolean had = c->quorum;
-  c->quorum = majority && qfs_view_allows(c, want);
-  if (had && !c->quorum)
+  const gboolean had = qfs_has_quorum(c);
+  if (majority && qfs_view_allows(c, want))
+    qfs_availability_enter(c, QFS_STORE_QUORUM);
+  else if (had)
+    qfs_availability_enter(c, QFS_STORE_NO_QUORUM);
+  if (had && !qfs_has_quorum(c))
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "quorum lost: %u of %u nodes are responding and %u are in sync; writes will fail",
             qfs_set_size(alive), qfs_view_nodes(c), qfs_set_size(want));
-  else if (!had && c->quorum && !c->blocked)
+  else if (!had && qfs_accepts_writes(c))
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "quorum reached: the store accepts writes");
-  if (!c->quorum) {
-    if (!c->view_stable && !proposal_can_succeed(c, alive)) {
-      /* The proposed cluster view cannot be stored. Return to the last durable view, under which
-       * returning nodes can catch up and restore the quorum. Some nodes have promised the
-       * abandoned epoch, so a still newer epoch must be proposed later. */
-      c->proposal.id = 0;
-      c->view_stable = TRUE;
-      c->view_stale = TRUE;
-    }
+  if (!qfs_has_quorum(c)) {
+    /* Under the last durable view, returning nodes can catch up and restore the quorum. */
+    if (!c->views.is_stable && !proposal_can_succeed(c, alive))
+      abandon_proposal(c);
     return;
   }
   /* A node that comes back is trusted again only after a new cluster view has been stored, even
    * if it was gone too briefly to be removed from the in-sync set. */
-  if (c->view_stable && want == c->view.in_sync && !c->view_stale && ready == 0 &&
+  if (c->views.is_stable && want == c->view.in_sync && !c->views.is_stale && ready == 0 &&
       qfs_evictions_are_recorded(c)) {
     if (propose_layout(c) || !needs_new_view(c))
       return;
-  } else if (!c->view_stable && c->proposal.view.epoch == c->epoch_seen &&
+  } else if (!c->views.is_stable && c->proposal.view.epoch == c->views.epoch_seen &&
              (want == c->proposal.view.in_sync || (has_other_layout(&c->proposal.view, &c->view) &&
                                                    (c->proposal.view.in_sync & ~want) == 0)) &&
              proposal_can_succeed(c, alive)) {
     return; /* A suitable cluster view is already being proposed. */
   }
-  c->view_stale = FALSE;
+  c->views.is_stale = FALSE;
   if (MUTATION(base_set_reset_on_view_change))
     qfs_view_propose(c, want, want);
   else
@@ -700,27 +704,51 @@ void qfs_view_evaluate(QfsCoordinator *c) {
 }
 
 guint qfs_coordinator_nodes(const QfsCoordinator *c) {
-  return c->view_known ? qfs_view_nodes(c) : c->config.nodes;
-}
-
-gboolean qfs_coordinator_is_recovering(const QfsCoordinator *c) {
-  return !c->serving || c->recovery != NULL;
+  return c->views.is_known ? qfs_view_nodes(c) : c->config.nodes;
 }
 
 guint64 qfs_coordinator_validity(const QfsCoordinator *c) {
-  if (qfs_coordinator_is_recovering(c) || c->blocked || !c->view_stable)
+  if (!qfs_knows_all_keys(c) || !c->views.is_stable)
     return 0;
   /* The multiplier is odd, so different epochs give different products. */
   const guint64 spread = G_GUINT64_CONSTANT(0x9e3779b97f4a7c15);
   return MAX(c->view.epoch * spread ^ qfs_peers_in(c, PEER_TRUSTED), 1);
 }
 
-void qfs_view_abandon_proposal(QfsCoordinator *c) {
-  c->proposal.id = 0;
+void qfs_view_assume(QfsCoordinator *c, const QfsView *view) {
+  c->view = *view;
+  c->views.is_known = c->views.is_stable = TRUE;
+  c->views.is_proven = FALSE;
+  c->views.chosen_epoch = view->epoch;
+}
+
+void qfs_view_forget(QfsCoordinator *c) {
+  c->views.is_known = FALSE;
+}
+
+void qfs_view_begin_recovery(QfsCoordinator *c) {
+  /* The epoch that the recovery is about to propose is newer than any that the nodes have
+   * promised. */
+  c->views.is_stale = FALSE;
+  if (qfs_has_started(c))
+    qfs_availability_enter(c, QFS_STORE_RECOVERING);
+}
+
+void qfs_view_end_recovery(QfsCoordinator *c, gboolean is_complete) {
+  if (is_complete || qfs_has_started(c))
+    qfs_availability_enter(c, QFS_STORE_NO_QUORUM);
+  if (is_complete) {
+    /* Recovered writes and future writes belong to the same in-sync set. */
+    c->views.set_after = c->last_seq;
+  } else {
+    qfs_view_update_blocked(c);
+    abandon_proposal(c);
+  }
+  c->view_dirty = TRUE;
 }
 
 QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash) {
-  if (!c->serving)
+  if (!qfs_has_started(c))
     return 0;
   if (MUTATION(read_joining))
     return qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & qfs_peers_alive(c);

@@ -16,8 +16,8 @@
 #include "cluster/embedded/core/types.h"
 #include "cluster/embedded/membership/peer.h"
 
-/* Updates c->quorum, and proposes a new cluster view if the in-sync set or anything else that
- * the view records should change. */
+/* Determines whether the store has a quorum (availability.h), and proposes a new cluster view if
+ * the in-sync set or anything else that the view records should change. */
 void qfs_view_evaluate(QfsCoordinator *c);
 /* Proposes a cluster view with a new epoch, the in-sync set `in_sync` and the base set `base`
  * (the nodes among which all keys were last placed completely). Any proposal in progress is
@@ -45,7 +45,7 @@ const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta
 /* Returns TRUE if the node is partway through a rebuild. It was wiped, and the data copied since
  * then is valid but incomplete. */
 gboolean qfs_view_is_rebuilding(const QfsView *view, const QfsNodeMeta *meta);
-/* Recomputes c->blocked, which says whether missing nodes make some keys unavailable, and logs a
+/* Recomputes whether missing nodes make some keys unavailable, and logs a
  * change. */
 void qfs_view_update_blocked(QfsCoordinator *c);
 /* Restarts the list of past in-sync sets (c->phase) after recovery has copied all missed writes
@@ -78,9 +78,6 @@ QfsNodeSet qfs_peers_in(const QfsCoordinator *c, QfsPeerState state);
 QfsNodeSet qfs_peers_alive(const QfsCoordinator *c);
 /* Returns the nodes that answer messages and do not need a rebuild. */
 QfsNodeSet qfs_peers_intact(const QfsCoordinator *c);
-/* Returns TRUE if the store is serving and has a quorum, and no recovery or membership change is
- * in progress. */
-gboolean qfs_can_write(const QfsCoordinator *c);
 /* Returns the replicas of the key with this hash within the current in-sync set. */
 QfsNodeSet qfs_replica_set(const QfsCoordinator *c, guint64 hash);
 /* Returns TRUE if the key with this hash is unavailable because missing nodes may have a newer
@@ -102,8 +99,35 @@ void qfs_view_add_all(QfsView *view);
 /* Records in the current cluster view that any write quorum of nodes may have versions that no
  * other node has (qfs_view_add_all). */
 void qfs_view_suspect_all(QfsCoordinator *c);
-/* Ignores further replies to the view that is being proposed. */
-void qfs_view_abandon_proposal(QfsCoordinator *c);
+/* Makes `view`, which was found on the nodes at startup, the current view. It is not yet proven. */
+void qfs_view_assume(QfsCoordinator *c, const QfsView *view);
+/* Withdraws that assumption, so that the view is chosen again. */
+void qfs_view_forget(QfsCoordinator *c);
+/* These two functions enclose a recovery, and update the availability. If the recovery was aborted
+ * (`is_complete` is FALSE), the view that it proposed is abandoned. */
+void qfs_view_begin_recovery(QfsCoordinator *c);
+void qfs_view_end_recovery(QfsCoordinator *c, gboolean is_complete);
+
+/* The state in c->views: how the current view (c->view) came about, and whether it is changing.
+ * Code in other folders only reads it. */
+typedef struct {
+  gboolean is_known;
+  /* This coordinator saw a majority of the nodes store the view. FALSE if the view was only chosen
+   * from those found on the nodes at startup. */
+  gboolean is_proven;
+  gboolean is_stable; /* The view is known, and no other one is being proposed. */
+  /* Some nodes may have promised to follow a newer epoch, so that they would refuse this
+   * coordinator's requests. */
+  gboolean is_stale;
+  gint64 changed_us; /* Time at which the in-sync set last changed. */
+  /* Epoch in which the current node count, replica count and base set took effect. */
+  guint64 base_epoch;
+  /* Operations with a higher sequence number were sent under the current in-sync set. */
+  guint64 set_after;
+  guint64 chosen_epoch; /* Epoch of the view that recovery found on the nodes at startup. */
+  guint64 first_epoch;  /* First epoch that this coordinator proposed. */
+  guint64 epoch_seen;   /* Highest epoch that this coordinator has seen or proposed. */
+} QfsViews;
 
 /* The state in c->proposal. Code in other folders only reads it. */
 typedef struct {

@@ -1,6 +1,5 @@
 cluster_sources += files(
   'env.c',
-  'link_faults.c',
   'message.c',
   'placement.c',
   'chunk_survey.c',

@@ -1,11 +1,12 @@
 /* message.c - allocates, copies and frees the messages between the coordinator and its nodes. */
 #include "cluster/embedded/protocol/message.h"
+#include "cluster/engine.h"
 
 /* The cost of a message without rows. Estimates of disk space use it too, so it does not depend on
  * the layout of the struct. */
 #define OVERHEAD_BYTES 480
 
-static const char *const type_names[] = {
+const char *const qfs_message_type_names[QFS_MESSAGE_TYPES + 1] = {
     "hello",       "promise",        "view",   "apply",   "chunks",          "intent",
     "commit",      "discard",        "sync",   "read",    "chunk-get",       "scan-records",
     "scan-chunks", "intents",        "remove", "wipe",    "scan-tombstones", "purge",
@@ -13,10 +14,7 @@ static const char *const type_names[] = {
     "digest",      "digest-chunks",  "wake",   "walk",    "verify-pages",    "heartbeat",
 };
 
-const char *qfs_message_type_name(QfsMessageType type) {
-  g_return_val_if_fail((guint)type < G_N_ELEMENTS(type_names), "?");
-  return type_names[type];
-}
+G_STATIC_ASSERT(QFS_MESSAGE_TYPES <= QFS_MESSAGE_TYPES_MAX);
 
 QfsMessage *qfs_message_new(QfsMessageType type, guint node) {
   QfsMessage *message = g_slice_new0(QfsMessage);

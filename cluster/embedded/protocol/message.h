@@ -301,8 +301,8 @@ QfsMessage *qfs_message_copy(const QfsMessage *message, guint node);
 void qfs_message_free(QfsMessage *message); /* Frees the message. Accepts NULL. */
 /* Returns the approximate size of the message and its payload in bytes, for flow control. */
 gsize qfs_message_size(const QfsMessage *message);
-/* Returns the name of a message type as a static string. */
-const char *qfs_message_type_name(QfsMessageType type);
+/* The name of each message type, followed by NULL. */
+extern const char *const qfs_message_type_names[QFS_MESSAGE_TYPES + 1];
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsMessage, qfs_message_free)
 
 GPtrArray *qfs_records_new(void);  /* Returns an empty array that unrefs its QfsRecord elements. */

@@ -72,7 +72,7 @@ static void fetch_unknown(QfsCoordinator *c, Fetch *fetch) {
 }
 
 QfsNodeSet qfs_listable(const QfsCoordinator *c) {
-  return c->serving ? qfs_peers_in(c, PEER_TRUSTED) & c->view.in_sync & c->view.base : 0;
+  return qfs_has_started(c) ? qfs_peers_in(c, PEER_TRUSTED) & c->view.in_sync & c->view.base : 0;
 }
 
 guint qfs_pick(QfsCoordinator *c, guint64 hash, QfsNodeSet among) {
@@ -235,7 +235,7 @@ static void majority_decide(QfsCoordinator *c, Fetch *fetch) {
       fetch_unknown(c, fetch);
     return;
   }
-  if (!qfs_can_write(c)) {
+  if (!qfs_can_replicate(c)) {
     /* The version must have been acknowledged: no write of the key is in flight, and this
      * coordinator has issued all writes since the first in-sync set in c->phase. */
     fetch_end(c, fetch, QFS_OK, fetch->best);
@@ -268,7 +268,7 @@ static void majority_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
 
 static void majority_start(QfsCoordinator *c, Fetch *fetch) {
   QfsNodeSet reach =
-      c->serving ? qfs_peers_in(c, PEER_TRUSTED) & qfs_replica_set(c, fetch->hash) : 0;
+      qfs_has_started(c) ? qfs_peers_in(c, PEER_TRUSTED) & qfs_replica_set(c, fetch->hash) : 0;
   reach &= ~qfs_peers_silent(c);
   if (reach == 0) {
     fetch_unknown(c, fetch);

@@ -342,7 +342,7 @@ guint qfs_rebalance_progress(const QfsCoordinator *c) {
 }
 
 static gboolean may_begin(QfsCoordinator *c) {
-  if (!c->view_stable || c->recovery != NULL || c->blocked)
+  if (!c->views.is_stable || !qfs_knows_all_keys(c))
     return FALSE;
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED), known = qfs_peers_in(c, PEER_KNOWN);
   /* If some keys have lost all their replicas, the nodes that must be wiped wait for this
@@ -360,7 +360,7 @@ static gboolean may_begin(QfsCoordinator *c) {
       qfs_wake_at(c, c->peer[i].opening_since_us + timeout_us);
       return FALSE;
     }
-  const gint64 earliest_us = MAX(c->view_changed_us + MOVE_DELAY_US, c->rebalance.at_us);
+  const gint64 earliest_us = MAX(c->views.changed_us + MOVE_DELAY_US, c->rebalance.at_us);
   if (now_us < earliest_us) {
     qfs_wake_at(c, earliest_us);
     return FALSE;

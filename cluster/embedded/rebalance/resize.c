@@ -29,7 +29,7 @@ char *qfs_resize_reason(const QfsCoordinator *c) {
   QfsMoveTarget target;
   if (!qfs_resize_is_wanted(c) || c->rebalance.run != NULL)
     return NULL;
-  if (!c->quorum || c->blocked)
+  if (!qfs_accepts_writes(c))
     return g_strdup("a quorum");
   QfsNodeSet unavailable = qfs_set_all(MIN(c->resize.nodes, c->n_peers)) & ~c->view.in_sync;
   if (unavailable != 0 && (c->resize.nodes > qfs_view_nodes(c) || !qfs_resize_target(c, &target)))
@@ -52,7 +52,7 @@ static void add_peers(QfsCoordinator *c, guint n) {
  * deleted while the newest view still needs a majority of the nodes from before the resize,
  * because a restart could then not reach that majority. */
 static void retire_peers(QfsCoordinator *c) {
-  if (!c->view_stable || c->recovery != NULL || c->closing ||
+  if (!qfs_view_is_in_effect(c) || c->closing ||
       (c->view.previous_nodes != 0 && !MUTATION(departing_nodes_removed_early)))
     return;
   /* A departing node may have the last good copy of a row that is being repaired. */
@@ -92,7 +92,7 @@ static void report_resized(QfsCoordinator *c) {
 }
 
 void qfs_resize_consider(QfsCoordinator *c) {
-  if (!c->serving || c->resize.nodes == 0)
+  if (!qfs_has_started(c) || c->resize.nodes == 0)
     return;
   if (c->resize.nodes > c->n_peers && !c->closing)
     add_peers(c, c->resize.nodes);
@@ -102,7 +102,7 @@ void qfs_resize_consider(QfsCoordinator *c) {
 
 void qfs_resize_request(QfsCoordinator *c, guint nodes, guint replicas) {
   g_assert(nodes >= 1 && nodes <= QFS_NODES_MAX && replicas >= 1 && replicas <= nodes);
-  g_assert(c->serving);
+  g_assert(qfs_has_started(c));
   c->resize.nodes = nodes;
   c->resize.replicas = replicas;
   c->resize.is_reported = FALSE;

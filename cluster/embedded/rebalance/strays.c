@@ -169,15 +169,15 @@ void qfs_strays_consider(QfsCoordinator *c) {
    * may make a node responsible for rows that an earlier scan found to be misplaced there, and
    * those rows must not be deleted. */
   if (c->strays.run != NULL &&
-      (c->strays.run->epoch != c->view.epoch || !c->view_stable ||
+      (c->strays.run->epoch != c->view.epoch || !c->views.is_stable ||
        (!qfs_strays_are_due(c) && !MUTATION(strays_removed_during_rebalance))))
     qfs_strays_stop(c);
   /* Some writes went to substitute nodes while a replica was unavailable. Wait until those
    * writes are durable, because only then are they certain to be on their usual replicas. */
-  if (c->strays.run != NULL || !qfs_strays_are_due(c) || !c->view_stable ||
+  if (c->strays.run != NULL || !qfs_strays_are_due(c) || !c->views.is_stable ||
       c->strays.done_epoch == c->view.epoch ||
       (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0 ||
-      c->sync_round.sent_mark < c->set_after)
+      c->sync_round.sent_mark < c->views.set_after)
     return;
   /* A stray row may be the last good copy of a row that is being repaired. */
   if (!g_queue_is_empty(&c->repair.queue))

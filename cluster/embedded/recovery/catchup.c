@@ -373,7 +373,7 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
   if (u == NULL)
     return;
   QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent - 1];
-  if (status != QFS_OK && (!c->view_stable || c->recovery != NULL || c->view_dirty)) {
+  if (status != QFS_OK && qfs_view_may_change(c)) {
     /* The key could not be read because of a membership change or a recovery, so restart the
      * catch-up later. */
     catchup_restart(c, u);
@@ -858,7 +858,7 @@ static gboolean is_waiting(const QfsCatchup *u) {
 }
 
 void qfs_catchup_consider(QfsCoordinator *c) {
-  if (!c->serving || c->recovery != NULL || !c->view_stable || c->closing)
+  if (!qfs_view_is_in_effect(c) || c->closing)
     return;
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
   for (guint i = 1; i <= MIN(c->n_peers, qfs_view_nodes(c)); i++) {
@@ -877,7 +877,7 @@ void qfs_catchup_consider(QfsCoordinator *c) {
     }
     if (peer->state != PEER_KNOWN || peer->catchup != NULL || trusted == 0)
       continue;
-    if (c->blocked && !qfs_set_has(c->seen, i))
+    if (qfs_has_blocked_keys(c) && !qfs_set_has(c->seen, i))
       /* A recovery must scan this node first. After a wipe, the node would count as scanned
        * although its writes were never seen. */
       continue;

@@ -101,7 +101,7 @@ static QfsNodeSet missing_nodes(const QfsCoordinator *c) {
 
 gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet members) {
   gboolean helped =
-      c->serving && !qfs_recovery_has_unscanned_node(c) && qfs_catchup_may_complete(c);
+      qfs_has_started(c) && !qfs_recovery_has_unscanned_node(c) && qfs_catchup_may_complete(c);
   if (helped || !qfs_view_allows(c, members | stragglers(c)) || MUTATION(degraded_start_disabled))
     return FALSE;
   const QfsNodeSet missing = missing_nodes(c);
@@ -176,13 +176,13 @@ QfsNodeSet qfs_coordinator_waits_for(const QfsCoordinator *c) {
   QfsNodeSet wanted = 0;
   if (c->closing || c->failure != NULL || c->recovery != NULL)
     return 0;
-  if (c->view_known && c->blocked)
+  if (c->views.is_known && qfs_has_blocked_keys(c))
     wanted = qfs_view_blocking_nodes(c) & ~qfs_peers_intact(c) & ~qfs_evicted(c);
   for (guint i = 1; i <= c->n_peers; i++)
     wanted |= qfs_catchup_waits_for(c, &c->peer[i]);
   if (wanted != 0 || somebody_opens(c))
     return wanted;
-  if (!c->view_known)
+  if (!c->views.is_known)
     wanted = silent_about_view(c);
   else if (qfs_view_allows(c, qfs_members_present(c)) || qfs_catchup_may_complete(c) ||
            qfs_degraded_start_is_possible(c, qfs_members_present(c)))

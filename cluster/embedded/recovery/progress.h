@@ -9,11 +9,7 @@
  */
 #pragma once
 
-#include <glib.h>
-
-typedef struct {
-  guint64 records, chunks;
-} QfsRows;
+#include "cluster/engine.h"
 
 typedef struct {
   /* Number of source nodes, and number of sources that have reported their row counts. */

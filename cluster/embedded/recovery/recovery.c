@@ -79,7 +79,7 @@ static gboolean somebody_opens(QfsCoordinator *c) {
  * now would count it as missing, and so give up each node on which a recent write is corrupt. */
 static gboolean salvage_is_due(QfsCoordinator *c) {
   const gint64 now = c->env->now_us(c->env), patience = (gint64)c->config.timeout_ms * 1000;
-  for (guint i = 1; !c->serving && i <= c->n_peers; i++) {
+  for (guint i = 1; !qfs_has_started(c) && i <= c->n_peers; i++) {
     const QfsPeer *peer = &c->peer[i];
     if (peer->state == PEER_SUSPECT && peer->salvage == SALVAGE_WANTED &&
         peer->retry_at_us <= now && now - peer->retry_at_us < patience) {
@@ -91,10 +91,7 @@ static gboolean salvage_is_due(QfsCoordinator *c) {
 }
 
 static void adopt_view(QfsCoordinator *c, const QfsView *view) {
-  c->view = *view;
-  c->view_known = c->view_stable = TRUE;
-  c->view_proven = FALSE;
-  c->chosen_epoch = view->epoch;
+  qfs_view_assume(c, view);
   guint64 ceiling = 0, numbers = QFS_ROOT_NUMBER;
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
@@ -211,12 +208,12 @@ static gboolean choose_view(QfsCoordinator *c) {
  * recovery has already built on the old view, it keeps that view and its record of which writes
  * are durable. */
 void qfs_recovery_meet_latecomer(QfsCoordinator *c, QfsPeer *peer) {
-  if (!c->view_known || c->serving || !peer->meta.has_view)
+  if (!c->views.is_known || qfs_has_started(c) || !peer->meta.has_view)
     return;
   const gboolean knows_more =
-      peer->meta.view.epoch > c->chosen_epoch && !MUTATION(recovery_ignores_late_newer_view);
-  if (knows_more && !peer->evicted && c->first_epoch == 0) {
-    c->view_known = FALSE;
+      peer->meta.view.epoch > c->views.chosen_epoch && !MUTATION(recovery_ignores_late_newer_view);
+  if (knows_more && !peer->evicted && c->views.first_epoch == 0) {
+    qfs_view_forget(c);
     return;
   }
   if (!qfs_set_has(c->view.in_sync, peer->index))
@@ -264,10 +261,7 @@ void qfs_recovery_end(QfsCoordinator *c) {
      * write that other nodes missed. */
     qfs_view_begin_phase(c, r->begun_after);
   qfs_recovery_free(c);
-  c->serving = TRUE;
-  /* Recovered writes and future writes belong to the same in-sync set. */
-  c->set_after = c->last_seq;
-  c->view_dirty = TRUE;
+  qfs_view_end_recovery(c, TRUE);
   qfs_sync_round_schedule(c);
 }
 
@@ -286,7 +280,7 @@ void qfs_recovery_mark_view(const QfsCoordinator *c, QfsView *view) {
   if (r == NULL || !r->marking)
     return;
   if (r->marks_all) {
-    view->discard_below = QFS_SEQ(c->first_epoch, 0);
+    view->discard_below = QFS_SEQ(c->views.first_epoch, 0);
     view->n_partial_starts = 0;
   } else {
     qfs_partial_start_note(c, view);
@@ -306,8 +300,9 @@ static void made_durable(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
  * any request is served. */
 void qfs_recovery_mark(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
-  r->marks_all = !c->blocked;
-  r->marking = c->blocked || (may_return(c) && c->view.discard_below < QFS_SEQ(c->first_epoch, 0));
+  r->marks_all = !qfs_has_blocked_keys(c);
+  r->marking = qfs_has_blocked_keys(c) ||
+               (may_return(c) && c->view.discard_below < QFS_SEQ(c->views.first_epoch, 0));
   if (!r->marking) {
     qfs_recovery_remove_intents(c);
     return;
@@ -359,11 +354,7 @@ void qfs_recovery_abort(QfsCoordinator *c) {
     if (c->peer[i].state == PEER_JOINING && qfs_set_has(r->members, i))
       c->peer[i].state = PEER_KNOWN;
   qfs_recovery_free(c);
-  qfs_view_update_blocked(c);
-  qfs_view_abandon_proposal(c);
-  c->view_stable = TRUE;
-  c->view_stale = TRUE;
-  c->view_dirty = TRUE;
+  qfs_view_end_recovery(c, FALSE);
 }
 
 static void recovery_start(QfsCoordinator *c, QfsNodeSet members, guint64 from) {
@@ -381,16 +372,13 @@ static void recovery_start(QfsCoordinator *c, QfsNodeSet members, guint64 from) 
   c->recovery = r;
   c->recover_again = FALSE;
   c->degraded_start_lacked = 0;
-  /* The epoch that this recovery is about to propose is newer than any that the nodes have
-   * promised. */
-  c->view_stale = FALSE;
-  c->quorum = FALSE;
+  qfs_view_begin_recovery(c);
   qfs_writes_uncertain(c);
   qfs_view_propose(c, members, c->view.base);
 }
 
 gboolean qfs_recovery_has_unscanned_node(const QfsCoordinator *c) {
-  for (guint i = 1; c->blocked && i <= c->n_peers; i++)
+  for (guint i = 1; qfs_has_blocked_keys(c) && i <= c->n_peers; i++)
     if (c->peer[i].state == PEER_KNOWN && !c->peer[i].rebuild && !qfs_set_has(c->seen, i))
       return TRUE;
   return FALSE;
@@ -415,10 +403,10 @@ gboolean qfs_recovery_is_degraded(const QfsCoordinator *c) {
 void qfs_recovery_consider(QfsCoordinator *c) {
   if (c->recovery != NULL || c->failure != NULL || c->closing)
     return;
-  if (!c->view_known && (somebody_opens(c) || !choose_view(c)))
+  if (!c->views.is_known && (somebody_opens(c) || !choose_view(c)))
     return;
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
-  if (c->serving && qfs_view_allows(c, trusted) && !qfs_recovery_has_unscanned_node(c) &&
+  if (qfs_has_started(c) && qfs_view_allows(c, trusted) && !qfs_recovery_has_unscanned_node(c) &&
       !c->recover_again)
     return;
   if (somebody_opens(c) || salvage_is_due(c) ||

@@ -116,7 +116,8 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     QfsRecord *record = reply->records->pdata[i];
     /* Other replicas have the corrupt write if it was acknowledged. If some of them are missing at
      * startup, this node must count as missing too, or the write would be discarded. */
-    if (record->is_placeholder && !c->serving && (c->view.base & ~c->recovery->scanned) != 0) {
+    if (record->is_placeholder && !qfs_has_started(c) &&
+        (c->view.base & ~c->recovery->scanned) != 0) {
       qfs_peer_fail(c, peer, "a recent write is corrupt, and other nodes are missing", TRUE);
       return;
     }
@@ -234,7 +235,7 @@ static void fetch_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
 static gboolean can_start_without(const QfsCoordinator *c, QfsNodeSet nodes) {
   const QfsRecovery *r = c->recovery;
   const QfsNodeSet missing = nodes | (c->view.base & ~r->members);
-  return !c->serving && qfs_set_size(missing) < qfs_write_quorum(qfs_replicas(c)) &&
+  return !qfs_has_started(c) && qfs_set_size(missing) < qfs_write_quorum(qfs_replicas(c)) &&
          qfs_view_has_majority(c, qfs_peers_alive(c) & ~nodes) &&
          qfs_view_allows(c, r->members & ~nodes);
 }

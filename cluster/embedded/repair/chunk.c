@@ -43,7 +43,7 @@ static void over(QfsCoordinator *c, Work *work, QfsStatus status) {
 }
 
 static gboolean may_repair(QfsCoordinator *c) {
-  return qfs_can_write(c) && !c->view_dirty && !c->closing && c->tombstone_gc.run == NULL;
+  return qfs_is_settled(c) && !c->closing && c->tombstone_gc.run == NULL;
 }
 
 /* Returns TRUE if every acknowledged row of the object must have reached all replicas, because

@@ -150,7 +150,7 @@ static void recovered_searched(QfsCoordinator *c, gboolean all, gpointer unused)
 }
 
 void qfs_lost_directories_consider(QfsCoordinator *c) {
-  if (!qfs_can_write(c) || c->blocked || c->closing)
+  if (!qfs_can_replicate(c) || !qfs_accepts_writes(c) || c->closing)
     return;
   g_autoptr(GHashTable) children = g_steal_pointer(&c->recovered_children);
   qfs_lost_directories_search(c, children, recovered_searched, NULL);

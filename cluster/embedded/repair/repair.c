@@ -194,7 +194,7 @@ static QfsRecord *find_write(const Work *work, guint64 seq) {
 /* ---- Writing the correct version to the replicas ---- */
 
 static gboolean may_repair(QfsCoordinator *c, const QfsOp *op) {
-  return qfs_can_write(c) && !c->view_dirty && !c->closing && c->tombstone_gc.run == NULL &&
+  return qfs_is_settled(c) && !c->closing && c->tombstone_gc.run == NULL &&
          !qfs_is_blocked(c, op->keys[0]->hash);
 }
 
@@ -620,7 +620,7 @@ gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key) {
   for (const GList *link = c->repair.queue.head; link != NULL; link = link->next) {
     const QfsRepair *repair = link->data;
     if (g_strcmp0(repair->key, key) == 0)
-      return !repair->awaits_node && qfs_can_write(c);
+      return !repair->awaits_node && qfs_can_replicate(c);
   }
   return FALSE;
 }
@@ -629,14 +629,14 @@ gboolean qfs_repairs_follow_recovery(QfsCoordinator *c) {
   for (const GList *link = c->repair.queue.head; link != NULL; link = link->next) {
     const QfsRepair *repair = link->data;
     if (repair->is_recent && !repair->awaits_node && qfs_readable(c, repair->hash) != 0)
-      return qfs_can_write(c);
+      return qfs_can_replicate(c);
   }
   return FALSE;
 }
 
 void qfs_repairs_consider(QfsCoordinator *c) {
   look_at_lost(c);
-  if (g_queue_is_empty(&c->repair.queue) || !qfs_can_write(c) || c->view_dirty || c->closing ||
+  if (g_queue_is_empty(&c->repair.queue) || !qfs_is_settled(c) || c->closing ||
       c->tombstone_gc.run != NULL)
     return;
   gint64 now_us = c->env->now_us(c->env);

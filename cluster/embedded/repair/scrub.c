@@ -77,9 +77,9 @@ void qfs_scrub_interrupt(QfsCoordinator *c) {
 /* ---- Conditions for running a scrub ---- */
 
 static const char *waits_for(const QfsCoordinator *c) {
-  if (!c->serving || c->recovery != NULL)
+  if (!qfs_has_recovered(c))
     return "startup to finish";
-  if (!c->view_stable || c->view_dirty || !c->quorum || c->blocked ||
+  if (!qfs_is_settled(c) || !qfs_accepts_writes(c) ||
       (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0)
     return "a quorum";
   if (c->view.base != c->view.in_sync && c->rebalance.run == NULL && !qfs_rebalance_is_due(c))
@@ -376,7 +376,7 @@ void qfs_scrub_reschedule(QfsCoordinator *c) {
 /* After a node has returned, compare the replicas to find differences that a catch-up by
  * sequence number cannot detect. */
 void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer) {
-  if (c->serving)
+  if (qfs_has_started(c))
     c->scrub_state.compare = TRUE;
 }
 

@@ -185,7 +185,7 @@ static void set_range(const QfsScrubRange *s, QfsMessage *message) {
 static guint64 compared_up_to(const QfsCoordinator *c, const QfsScrubRange *s) {
   if (MUTATION(compare_skips_earlier_runs))
     return c->durable_mark;
-  return s->pass == QFS_SCRUB_RECORDS ? MAX(c->durable_mark, QFS_SEQ(c->first_epoch, 0))
+  return s->pass == QFS_SCRUB_RECORDS ? MAX(c->durable_mark, QFS_SEQ(c->views.first_epoch, 0))
                                       : c->durable_mark;
 }
 

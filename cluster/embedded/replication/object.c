@@ -146,8 +146,9 @@ static void extra_copies_discarded(QfsCoordinator *c, QfsPeer *peer, QfsMessage 
 /* Returns the nodes whose copies of a durable write can be discarded now. If keys are moving between
  * nodes, any copy may be needed, and the garbage collector decides later. */
 static QfsNodeSet nodes_with_extra_copies(QfsCoordinator *c, const QfsReplicatedWrite *write) {
-  if (!c->view_stable || write->seq <= c->set_after || QFS_SEQ_EPOCH(write->seq) < c->base_epoch ||
-      c->rebalance.run != NULL || c->strays.are_expected || qfs_peers_in(c, PEER_JOINING) != 0) {
+  if (!c->views.is_stable || write->seq <= c->views.set_after ||
+      QFS_SEQ_EPOCH(write->seq) < c->views.base_epoch || c->rebalance.run != NULL ||
+      c->strays.are_expected || qfs_peers_in(c, PEER_JOINING) != 0) {
     QFS_ANNOUNCE(chunks_orphaned, c);
     return 0;
   }
@@ -351,7 +352,7 @@ guint64 qfs_next_write(QfsCoordinator *c) {
 
 void qfs_writes_uncertain(QfsCoordinator *c) {
   /* Counters start at 1, so all write numbers of the next epoch are above this bound. */
-  c->chunks.extend_above = QFS_SEQ(c->epoch_seen + 1, 0);
+  c->chunks.extend_above = QFS_SEQ(c->views.epoch_seen + 1, 0);
   g_hash_table_remove_all(c->chunks.abandoned);
   QFS_ANNOUNCE(chunks_uncertain, c);
 }

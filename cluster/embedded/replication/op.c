@@ -209,8 +209,8 @@ static gboolean removes(const QfsOp *op) {
 gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
   QfsNodeSet silent = qfs_peers_silent(c), missing = qfs_peers_missing(c, silent);
   /* While any key is blocked, no sync round runs (sync_round.c), so no write could become durable. */
-  if (!qfs_is_cut_off(c, missing) && qfs_can_write(c) && !c->view_dirty &&
-      (!c->blocked || MUTATION(blocked_store_accepts_writes))) {
+  if (!qfs_is_cut_off(c, missing) && qfs_is_settled(c) &&
+      (!qfs_has_blocked_keys(c) || MUTATION(blocked_store_accepts_writes))) {
     if (keys_have_quorum(c, op, silent)) {
       if ((c->writes.bytes < QFS_WRITE_BYTES_MAX || removes(op)) &&
           c->writes.under_way.length < QFS_WRITES_MAX)

@@ -86,7 +86,7 @@ static void sync_round_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply
     qfs_sync_round_schedule(c);
     return;
   }
-  if ((reply == NULL || c->view_stale) && !MUTATION(sync_round_counts_failed_node)) {
+  if ((reply == NULL || c->views.is_stale) && !MUTATION(sync_round_counts_failed_node)) {
     /* Abort the sync round, and retry after the set of in-sync nodes has been updated. */
     c->sync_round.is_running = FALSE;
     qfs_sync_round_schedule(c);
@@ -107,7 +107,7 @@ static guint64 complete_mark(QfsCoordinator *c, guint64 *out_issued) {
 
 void qfs_sync_round_start(QfsCoordinator *c) {
   c->sync_round.at_us = 0;
-  if (!c->view_known || !c->serving)
+  if (!qfs_has_started(c))
     return;
   if (!MUTATION(full_node_blocks_durable_mark))
     qfs_peers_fail_full(c);
@@ -117,8 +117,8 @@ void qfs_sync_round_start(QfsCoordinator *c) {
    * the next recovery may use that proposal. If writes were declared durable without those
    * nodes, their replicas would look like outdated copies. */
   QfsNodeSet members = c->view.in_sync;
-  if (c->sync_round.is_running || !c->view_stable || c->view_stale || c->recovery != NULL ||
-      c->blocked || (members & ~qfs_peers_in(c, PEER_TRUSTED)) != 0) {
+  if (c->sync_round.is_running || !c->views.is_stable || c->views.is_stale ||
+      !qfs_knows_all_keys(c) || (members & ~qfs_peers_in(c, PEER_TRUSTED)) != 0) {
     schedule_round(c, RETRY_US);
     return;
   }
@@ -210,7 +210,7 @@ guint64 qfs_next_number(QfsCoordinator *c) {
 }
 
 guint64 qfs_coordinator_number(QfsCoordinator *c) {
-  return c->view_known ? qfs_next_number(c) : 0;
+  return c->views.is_known ? qfs_next_number(c) : 0;
 }
 
 void qfs_sync_round_resume_from(QfsCoordinator *c, guint64 mark) {

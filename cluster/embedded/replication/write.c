@@ -179,7 +179,7 @@ static gboolean write_is_refused(QfsCoordinator *c, QfsReplicatedWrite *write) {
 }
 
 static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {
-  if (!c->view_stable)
+  if (!c->views.is_stable)
     return;
   const gboolean may_count = qfs_idle_has_ended(c, write->message->durable);
   if (!write->quorum && may_count && write_has_quorum(c, write)) {
@@ -263,7 +263,7 @@ static void write_send(QfsCoordinator *c, QfsReplicatedWrite *write);
  * a write of chunks, a transaction intent or a historical version. */
 static void send_deferred(QfsCoordinator *c, const QfsReplicatedWrite *first) {
   qfs_deferred_copies_wake(c);
-  if (!c->view_stable)
+  if (!c->views.is_stable)
     return;
   for (const GList *link = first->link.next; link != NULL; link = link->next)
     if (qfs_write_waits_for(link->data, first))
@@ -274,7 +274,7 @@ static void send_deferred(QfsCoordinator *c, const QfsReplicatedWrite *first) {
  * a large value whose chunks have been discarded. It is held back until the node has the newer
  * versions of its keys. */
 static void send_obsolete(QfsCoordinator *c, guint64 seq) {
-  if (!c->writes.has_obsolete || !c->view_stable)
+  if (!c->writes.has_obsolete || !c->views.is_stable)
     return;
   c->writes.has_obsolete = FALSE;
   for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
@@ -337,8 +337,8 @@ static void write_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
   if (!qfs_peer_reply_ok(c, peer, reply)) {
     /* Send the write again if the node refused it because it carried an outdated epoch, or
      * because the record arrived before the patch (partial chunk write) that it refers to. */
-    if (c->view_stable && (reply->status == QFS_BUSY ||
-                           (reply->status == QFS_STALE && reply->epoch <= c->epoch_seen)))
+    if (c->views.is_stable && (reply->status == QFS_BUSY ||
+                               (reply->status == QFS_STALE && reply->epoch <= c->views.epoch_seen)))
       write_send(c, write);
     if (reply->status == QFS_NO_SPACE) {
       write->full |= QFS_NODE_BIT(peer->index);
@@ -432,7 +432,7 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
                                     guint n_hashes, gboolean split, gpointer data,
                                     QfsWriteDone on_quorum, QfsWriteDone on_complete,
                                     QfsWriteDone on_refused) {
-  g_assert(c->view_stable && n_hashes > 0);
+  g_assert(c->views.is_stable && n_hashes > 0);
   QfsReplicatedWrite *write = g_slice_new0(QfsReplicatedWrite);
   write->seq = c->last_seq;
   write->message = message;
@@ -508,7 +508,7 @@ void qfs_writes_tick(QfsCoordinator *c, gint64 now_us) {
   }
   /* Nothing can be sent while the set of in-sync nodes is changing. Keep the timer running,
    * because only this function retries writes on nodes with full disks. */
-  if (!c->view_stable) {
+  if (!c->views.is_stable) {
     c->writes.full_retry_us = now_us + FULL_RETRY_US;
     qfs_wake_at(c, c->writes.full_retry_us);
     return;
@@ -532,7 +532,7 @@ void qfs_writes_dispatch(QfsCoordinator *c) {
   g_autoptr(GArray) seqs = g_array_new(FALSE, FALSE, sizeof(guint64));
   for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
     g_array_append_val(seqs, ((QfsReplicatedWrite *)link->data)->seq);
-  for (guint i = 0; i < seqs->len && c->view_stable; i++) {
+  for (guint i = 0; i < seqs->len && c->views.is_stable; i++) {
     QfsReplicatedWrite *write = write_find(c, g_array_index(seqs, guint64, i));
     if (write == NULL)
       continue;

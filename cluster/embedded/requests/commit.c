@@ -65,8 +65,8 @@ static void keep_replaced(QfsTransaction *t) {
       t->trashed[i] = keep_value(t, write->base);
     else if (qfs_history_needs(c, write->base))
       qfs_history_preserve(c, write->base);
-    const guint64 shared =
-        qfs_trash_shared_until(c->history.trash, write->base->object, QFS_SEQ(c->first_epoch, 0));
+    const guint64 shared = qfs_trash_shared_until(c->history.trash, write->base->object,
+                                                  QFS_SEQ(c->views.first_epoch, 0));
     t->snapshot = MAX(t->snapshot, shared);
   }
 }

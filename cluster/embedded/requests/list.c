@@ -44,7 +44,7 @@ typedef struct {
   guint reach;
   QfsNodeSet failed;
   guint left, tries;
-  /* Value of c->base_epoch when the number of required replies was computed. If it changes, keys
+  /* Value of c->views.base_epoch when the number of required replies was computed. If it changes, keys
    * have moved between nodes and the listing restarts. */
   guint64 base_epoch;
   QfsStatus status;
@@ -307,7 +307,7 @@ static void node_listed(QfsCoordinator *c, QfsRead *read, gpointer data) {
   }
   if (page->status == QFS_OK && --page->left > 0)
     return;
-  if (page->status == QFS_OK && page->base_epoch == c->base_epoch) {
+  if (page->status == QFS_OK && page->base_epoch == c->views.base_epoch) {
     page_end(c, page);
     return;
   }
@@ -356,10 +356,11 @@ static void page_start(QfsCoordinator *c, Page *page) {
     page->failed = 0;
     return;
   }
-  page->partial = page->number != 0 && trusted != 0 && (c->blocked || qfs_set_size(trusted) < need);
+  page->partial = page->number != 0 && trusted != 0 &&
+                  (qfs_has_blocked_keys(c) || qfs_set_size(trusted) < need);
   if (page->partial)
     need = MIN(need, qfs_set_size(trusted));
-  if (is_abandoned || (c->blocked && !page->partial) || qfs_set_size(trusted) < need ||
+  if (is_abandoned || (qfs_has_blocked_keys(c) && !page->partial) || qfs_set_size(trusted) < need ||
       ++page->tries > 10000) {
     QfsStatus status = page->status == QFS_IO ? QFS_IO : QFS_NO_QUORUM;
     page->done(c, status, NULL, FALSE, page->data);
@@ -376,7 +377,7 @@ static void page_start(QfsCoordinator *c, Page *page) {
   page->answered = 0;
   page->durable_mark = c->durable_mark;
   page->status = QFS_OK;
-  page->base_epoch = c->base_epoch;
+  page->base_epoch = c->views.base_epoch;
   find_in_memory(c, page);
   page->left = need;
   const QfsRead what = {.kind = page->number != 0 ? QFS_READ_NUMBERED : QFS_READ_LIST,

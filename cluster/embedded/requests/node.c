@@ -48,8 +48,7 @@ static gboolean is_done(QfsCoordinator *c, const QfsOp *op, const QfsPeer *peer)
     return qfs_evict_is_done(c, peer);
   if (op->stage == STOPPING)
     return peer->process == 0;
-  return peer->state != PEER_CLOSED && peer->state != PEER_OPENING && c->recovery == NULL &&
-         c->view_stable && !c->view_dirty;
+  return peer->state != PEER_CLOSED && peer->state != PEER_OPENING && !qfs_view_may_change(c);
 }
 
 /* Returns the nodes that respond but are not yet in sync. */
@@ -59,7 +58,7 @@ static QfsNodeSet nodes_returning(const QfsCoordinator *c) {
 
 /* Returns TRUE if the store accepts writes now but would refuse them without this node. */
 static gboolean is_needed(const QfsCoordinator *c, const QfsPeer *peer) {
-  if (!c->serving || !c->quorum || c->blocked || peer->state != PEER_TRUSTED)
+  if (!qfs_accepts_writes(c) || peer->state != PEER_TRUSTED)
     return FALSE;
   QfsNodeSet others = ~QFS_NODE_BIT(peer->index);
   return !qfs_view_has_majority(c, qfs_peers_alive(c) & others) ||
@@ -96,7 +95,7 @@ static gboolean may_stop(QfsCoordinator *c, const QfsOp *op, const QfsPeer *peer
     return FALSE;
   }
   gboolean hopeless =
-      !c->quorum || peer->state != PEER_TRUSTED ||
+      !qfs_has_quorum(c) || peer->state != PEER_TRUSTED ||
       now_us > op->deadline_us - QFS_NODE_TIMEOUT_FACTOR * patience_us + patience_us;
   if (qfs_all_writes_durable(c) || hopeless)
     return TRUE;
@@ -237,7 +236,7 @@ static void sync_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   sync->waiting &= ~QFS_NODE_BIT(peer->index);
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply) && peer->state == PEER_TRUSTED)
     sync->synced |= QFS_NODE_BIT(peer->index);
-  if (sync->op->request != NULL && c->view_stable && sync->epoch == c->view.epoch &&
+  if (sync->op->request != NULL && c->views.is_stable && sync->epoch == c->view.epoch &&
       sync_enough(c, sync)) {
     if (sync->everywhere || MUTATION(sync_of_one_key_counts_for_tree))
       c->tree.n_flushed = MAX(c->tree.n_flushed, sync->n_tree_changes);

@@ -32,7 +32,8 @@ gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object,
   /* The read can fail on every node although each chunk has a good copy, because the nodes may have
    * different corrupt chunks in the range. */
   if (op->bad_at != 0 && qfs_repairs_are_hopeful(c) &&
-      (qfs_can_write(c) || qfs_quorum_is_pending(c)) && !MUTATION(read_does_not_wait_for_repair))
+      (qfs_can_replicate(c) || qfs_quorum_is_pending(c)) &&
+      !MUTATION(read_does_not_wait_for_repair))
     qfs_waiters_add(&c->repair.waiters, read_after_repair, qfs_op_ref(op));
   else
     qfs_op_finish(c, op, read->status);

@@ -108,7 +108,7 @@ static void abandon_write(QfsTransaction *t) {
 }
 
 static void commit_in_stable_view(QfsCoordinator *c, QfsOp *op) {
-  if (c->view_stable)
+  if (c->views.is_stable)
     qfs_commit_record(op->extra);
   else
     qfs_op_park(c, op);

@@ -45,8 +45,8 @@
 #pragma once
 
 #include "cluster/embedded/coordinator.h"
-#include "cluster/embedded/protocol/link_faults.h"
 #include "cluster/embedded/runtime/reader_pool.h"
+#include "cluster/link_faults.h"
 
 typedef struct QfsEnvThread QfsEnvThread;
 

@@ -14,6 +14,7 @@
 #pragma once
 
 #include "cluster/embedded/protocol/env.h"
+#include "cluster/engine.h"
 
 /* Maximum number of idle connections that are kept. More may be in use at once. */
 #define QFS_READERS_IDLE_MAX 4
@@ -33,9 +34,6 @@ void qfs_reader_pool_close(QfsReaderPool *pool);
  * the node is closed. */
 void qfs_reader_pool_run(QfsReaderPool *pool, QfsRead *read);
 
-/* A function that examines a replica through a read connection. Its errors must be in the
- * QFS_REPLICA_ERROR domain. */
-typedef gboolean (*QfsReaderFunc)(QfsReplica *reader, gpointer user_data, GError **error);
 /* Calls `inspect` in this thread with a read connection. Returns QFS_OK, QFS_IO with a newly
  * allocated *out_reason, or QFS_NO_QUORUM if the node is closed. */
 QfsStatus qfs_reader_pool_inspect(QfsReaderPool *pool, QfsReaderFunc inspect, gpointer user_data,

@@ -98,19 +98,21 @@ static void durations(GString *out, QfsOperations *operations) {
   }
 }
 
-static void by_type(GString *out, const char *name, const char *help, const guint64 *counts) {
+static void by_type(GString *out, const char *name, const char *help, const char *const *types,
+                    const guint64 *counts) {
   header(out, name, "counter", help);
-  for (guint type = 0; type < QFS_MESSAGE_TYPES; type++) {
-    g_autofree char *labels = g_strdup_printf("{type=\"%s\"}", qfs_message_type_name(type));
+  for (guint type = 0; types != NULL && types[type] != NULL; type++) {
+    g_autofree char *labels = g_strdup_printf("{type=\"%s\"}", types[type]);
     sample(out, name, labels, counts[type]);
   }
 }
 
-static void messages(GString *out, const QfsEngineCounters *count) {
+static void messages(GString *out, const QfsEngineStatus *status) {
   by_type(out, "messages_sent_total",
-          "Requests that the coordinator sent to nodes, including retransmissions.", count->sent);
+          "Requests that the coordinator sent to nodes, including retransmissions.",
+          status->message_names, status->count.sent);
   by_type(out, "messages_received_total", "Replies that the coordinator received from nodes.",
-          count->received);
+          status->message_names, status->count.received);
 }
 
 /* ---- metrics for each node ---- */
@@ -269,7 +271,7 @@ static void replicas(GString *out, const QfsControl *control, const QfsEngineSta
       out, "scrub_interval_seconds", "gauge",
       qfs_engine_setting(control->engine, QFS_SETTING_SCRUB_INTERVAL),
       "Time between automatic scrubs, from the scrub_interval setting, or 0 if they are disabled.");
-  messages(out, &status->count);
+  messages(out, status);
   nodes(out, status);
 }
 

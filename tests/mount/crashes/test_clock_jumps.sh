@@ -65,6 +65,17 @@ is "$(future_times)" "" "file times follow a clock that was set back"
 unmount_store
 mount_store || exit 1
 is "$(future_times)" "" "the stored file times follow a clock that was set back"
+if is_over_etcd; then
+  # Timestamps follow the store's clock, which ignores jumps but starts from the wall clock of the first host.
+  passes "a jump of the wall clock leaves the timestamps alone" test "$(status_number clock_lead_s)" -lt 90
+  unmount_store
+  clock 7200
+  mount_store || exit 1
+  echo x >"$mnt/remounted"
+  unmount_store
+  clock 0
+  mount_store || exit 1
+fi
 has "$("$QUORUMFS" status "$mnt" | head -1)" "ahead of the system clock" "status warns about timestamps that are far ahead"
 said=$("$QUORUMFS" copy "$mnt" "store=$work/copy,nodes=1,timeout=1m" 2>&1 >/dev/null)
 is "$? $(grep -c "source: the store's timestamps are" <<<"$said") $(grep -cv "not copied: the source's snapshots" <<<"$said")" "0 1 1" \

@@ -77,6 +77,8 @@ static void check_clock(Host *host) {
   g_assert_cmpint(ABS(difference_ns) / 1000, <, 100 * MS);
 }
 
+#define SKEW_MAX_MS 3600000
+
 static void tick(Sim *sim, gpointer data) {
   Host *host = data;
   if (host->is_dead || host_defers(host, tick, host))
@@ -88,13 +90,15 @@ static void tick(Sim *sim, gpointer data) {
   world_at(host->world, ETCD_TICK_MS * MS, tick, host);
 }
 
-static Host *host_new(World *world, gboolean has_bucket) {
+/* The wall clock of the host is ahead by `lead_ms` plus a random skew. */
+static Host *host_new(World *world, gboolean has_bucket, gint64 lead_ms) {
   SimRandom *random = &world->random;
   Host *host = g_new0(Host, 1);
   host->world = world;
   host->latency_us = sim_random_spread(random, 100, 4 * MS);
-  host->skew_ms = sim_random_percent(random, 20) ? sim_random_range(random, -5000, 3600000)
+  host->skew_ms = sim_random_percent(random, 20) ? sim_random_range(random, -5000, SKEW_MAX_MS)
                                                  : sim_random_range(random, -500, 500);
+  host->skew_ms += lead_ms;
   host->config.timeout_ms = world->mix->timeout_ms;
   qfs_settings_set(&host->config.settings, QFS_SETTING_TOMBSTONE_GRACE, 4);
   qfs_settings_set(&host->config.settings, QFS_SETTING_HISTORY, HISTORY_S);
@@ -134,7 +138,7 @@ static void host_free(gpointer data) {
 
 static void restart(Host **machine, gboolean is_killed) {
   host_end(*machine, is_killed);
-  *machine = host_new((*machine)->world, (*machine)->env.blob_put != NULL);
+  *machine = host_new((*machine)->world, (*machine)->env.blob_put != NULL, 0);
 }
 
 /* ---- faults ---- */
@@ -214,12 +218,17 @@ static void check_newcomer(World *world) {
 }
 
 /* Checks that all garbage is collected. If the run had faults, all sessions are ended first,
- * because the blobs of a failed request may remain until their session ends. */
+ * because the blobs of a failed request may remain until their session ends. The store's clock
+ * then starts again from the wall clock of the last host. That host is given the fastest clock, or
+ * trash entries would be dated in its future and would outlast the wait. */
 static void check_garbage(World *world) {
   while (!world->mix->is_calm && world->n_machines > 1)
     host_end(world->machines[--world->n_machines], TRUE);
-  if (!world->mix->is_calm)
-    restart(world->machines, TRUE);
+  if (!world->mix->is_calm) {
+    host_end(world->machines[0], TRUE);
+    run_for(world, 2 * LEASE_S * 1000);
+    world->machines[0] = host_new(world, world->machines[0]->env.blob_put != NULL, 2 * SKEW_MAX_MS);
+  }
   run_for(world, (LEASE_S + HISTORY_S + SWEEP_S + 3 * GARBAGE_DELAY_S) * 1000);
   judge_garbage(world);
   clients_probe(world->machines[0]);
@@ -254,7 +263,7 @@ static void run_seed(const Mix *mix, guint64 seed, Tally *tally) {
     world.directories[i] = QFS_ROOT_NUMBER;
   world.n_machines = 2 + sim_random_below(&world.random, MACHINES_MAX - 1);
   for (guint i = 0; i < world.n_machines; i++)
-    world.machines[i] = host_new(&world, seed % 4 != 0);
+    world.machines[i] = host_new(&world, seed % 4 != 0, 0);
   world_at(&world, 300 * MS, inject_fault, &world);
   run_for(&world, mix->run_ms);
   check_recovery(&world);

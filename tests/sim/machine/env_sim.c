@@ -141,7 +141,7 @@ static void trace_message(Sim *sim, const char *what, const QfsMessage *m) {
   SIM_TRACE(sim,
             "%s %u.%" G_GUINT64_FORMAT " %s%s #%" G_GUINT64_FORMAT " epoch %" G_GUINT64_FORMAT
             "%s%s %s %s",
-            what, m->node, m->incarnation, qfs_message_type_name(m->type),
+            what, m->node, m->incarnation, qfs_message_type_names[m->type],
             m->is_reply ? " reply" : "", m->cookie, m->epoch, m->durable ? " durable" : "",
             is_forced ? " force" : "", m->is_reply ? qfs_status_name(m->status) : "", first);
 }

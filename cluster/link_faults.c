@@ -1,6 +1,6 @@
 /* link_faults.c - evaluates, parses and formats the table of injected link faults. It keeps no
  * state. */
-#include "cluster/embedded/protocol/link_faults.h"
+#include "cluster/link_faults.h"
 
 #include "cluster/embedded/protocol/placement.h"
 #include "cluster/units.h"
