@@ -47,10 +47,13 @@ full         bats                 has_command bats
 full         cpio                 has_command cpio
 full         fish                 has_command fish
 full,bench   git                  has_command git
+full         gocryptfs            has_command gocryptfs
 full,bench   make                 has_command make
 full         patch                has_command patch
 full         prometheus           has_command promtool
 full         python3-pytest       has_command pytest-3
+full         python3-xxhash       has_python_module xxhash
+full         python3-zstandard    has_python_module zstandard
 full         restic               has_command restic
 full,bench   rsync                has_command rsync
 full         vim                  has_command vim

@@ -129,6 +129,7 @@ subjects = {
   'guides': {
     'backup': {'tier': 'full'},
     'documents': {'tier': 'full'},
+    'encryption': {'tier': 'full'},
     'expiry_recipes': {'tier': 'full'},
     'incidents': {'tier': 'full'},
     'recipes': {'tier': 'full'},
@@ -244,7 +245,7 @@ not_over_etcd = {
   'it expects figures of nodes; etcd_status is its counterpart': [
     'metrics', 'status', 'top'],
   'it tests what is installed or documented, with stores of its own': [
-    'install', 'deb', 'completion', 'help', 'recipes', 'documents', 'bench'],
+    'install', 'deb', 'completion', 'help', 'recipes', 'documents', 'encryption', 'bench'],
   'it applies, but takes minutes: run it by hand': [
     'build', 'programs', 'postgres'],
   'it has an engine of its own': ['fs_memory'],

@@ -44,6 +44,7 @@ is "$(files)" "./usr/bin/quorumfs
 ./usr/share/doc/quorumfs/changelog.gz
 ./usr/share/doc/quorumfs/copyright
 ./usr/share/doc/quorumfs/etcd.md
+./usr/share/doc/quorumfs/format.md
 ./usr/share/doc/quorumfs/glossary.md
 ./usr/share/doc/quorumfs/monitoring/alerts.yml
 ./usr/share/doc/quorumfs/monitoring/grafana.json
