@@ -26,7 +26,13 @@ def timed(command):
 
 
 def write(path):
-    return timed(["dd", "if=/dev/zero", f"of={path}", "bs=1M", f"count={MIB}", "conv=fsync"])
+    block = os.urandom(1 << 20)  # Compression works on smaller pieces, so it gains nothing from the repetition.
+    before = time.monotonic()
+    with open(path, "wb") as file:
+        file.writelines([block] * MIB)
+        file.flush()
+        os.fsync(file.fileno())
+    return time.monotonic() - before
 
 
 def write_rounds(running, rounds):

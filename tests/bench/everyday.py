@@ -69,7 +69,7 @@ def small_files(mode):
         def each(mode):
             for i in range(given.files // 2):
                 with open(f"{place}/{i}", mode, buffering=0) as file:
-                    file.read() if mode == "rb" else file.write(b"x" * 1024)
+                    file.read() if mode == "rb" else file.write(os.urandom(1024))
         if mode != "wb":
             each("wb")
         yield lambda: each(mode), given.files // 2

@@ -360,7 +360,8 @@ static gboolean connect_client(Client *client, const char *where) {
   client->took = g_array_sized_new(FALSE, FALSE, sizeof(guint64), 4096);
   client->puts = g_array_new(FALSE, FALSE, sizeof(guint64));
   client->value = g_malloc((gsize)options.size + 1);
-  memset(client->value, 'v', (gsize)options.size);
+  for (int i = 0; i < options.size; i++) /* Random, so that compression flatters no store. */
+    client->value[i] = (char)g_random_int();
   client->buffer = g_malloc((gsize)options.size + 1);
   client->random = 88172645463325252u + client->number * 7919u;
   return client->connection != NULL && (strcmp(client->operation, "pread") != 0 ||

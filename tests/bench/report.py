@@ -1,6 +1,5 @@
 """report.py: prints the tables and draws the plot for one benchmark run."""
 import subprocess
-import tempfile
 
 import bulk
 import cases
@@ -85,23 +84,30 @@ def print_all(data, wanted, bulk_wanted):
         print("failed: " + problem)
 
 
-PLOTTED = [("get", "hot get"), ("get-cold", "cold get"), ("put", "put"), ("put-durable", "durable put")]
+# The groups of the chart: (case, title, [(peer, label)]).
+PLAIN, OWN = ("ext4", "plain directory"), ("quorumfs", "quorumfs")
+PLOTTED = [("get", "Read a small value", [PLAIN, OWN, ("Redis everysec", "Redis")]),
+           ("put", "Overwrite it", [PLAIN, OWN, ("Redis everysec", "Redis")]),
+           ("put-new", "Create a new one", [PLAIN, OWN, ("Redis everysec", "Redis")]),
+           ("put-durable", "Overwrite one and sync it to disk", [PLAIN, OWN, ("Redis always", "Redis")])]
 
 
 def plot(data, path):
-    """Draws a bar chart of the most important operations, on a logarithmic scale."""
-    shown = [(case, title) for case, title in PLOTTED if case in data["figures"]]
-    names = [name for name in ORDER if any(name in data["figures"][case] for case, _ in shown)]
-    terminal = "pngcairo size 1000,480" if path.endswith(".png") else "svg size 1000,480 font 'sans,13'"
-    with tempfile.NamedTemporaryFile("w", suffix=".dat") as file:
-        for case, title in shown:
-            values = [data["figures"][case].get(name) for name in names]
-            cells = ["?" if value is None else f"{value['value']:.2f}" for value in values]
-            file.write("\t".join([f'"{title}"'] + cells) + "\n")
-        file.flush()
-        columns = ", ".join(f"'{file.name}' using {i + 2}:xtic(1) title '{name}'" for i, name in enumerate(names))
-        script = (f"set terminal {terminal}; set output '{path}'; set termoption noenhanced; set linetype 9 lc rgb '#7f7f7f'; "
-                  "set linetype 10 lc rgb '#8c564b'; set style data histograms; set style histogram clustered gap 1;"
-                  "set style fill solid 0.9 noborder; set logscale y; set ylabel 'microseconds, 1 KiB, one client'; set grid ytics;"
-                  f"set datafile missing '?'; set key outside right; set datafile separator '\\t'; plot {columns}")
-        subprocess.run(["gnuplot", "-e", script], check=True)
+    """Draws the most important operations as horizontal bars on one linear scale, each with its value."""
+    bars, script, row = [], [], 0
+    for case, title, shown in PLOTTED:
+        script.append(f"set label '{title}' at 0,{row} left font 'sans Bold,15'")
+        for peer, label in shown:
+            if result := data["figures"].get(case, {}).get(peer):
+                row += 1
+                colour = 0x1F6FEB if (peer, label) == OWN else 0xB1BAC4
+                bars.append(f'{row} {result["value"]} {colour} "{label}" "{number(result["value"])} µs"')
+        row += 1.5
+    terminal = "pngcairo" if path.endswith(".png") else "svg"
+    script += [f"set terminal {terminal} size 720,{round(40 + 26 * row)} font 'sans,14' noenhanced background 'white'",
+               f"set encoding utf8; set output '{path}'; unset key; unset border; unset xtics; set ytics scale 0; set rmargin 10",
+               f"set yrange [{row - 0.7}:-0.7]; set xrange [0:*]; set style fill solid noborder",
+               "set title 'Time for one value of 1 KiB; shorter is faster'", "$bars << END", *bars, "END",
+               "plot $bars using 2:1:(0):2:($1-0.38):($1+0.38):3:ytic(4) with boxxyerror linecolor rgb variable,"
+               "$bars using 2:1:5 with labels left offset 0.5,0"]
+    subprocess.run(["gnuplot"], input="\n".join(script) + "\n", text=True, check=True)

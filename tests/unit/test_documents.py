@@ -141,10 +141,18 @@ def undetected_mistakes():
         ("mismatched rows", list(table_problems(text, table)), expected_mismatches),
         ("missing cases", len(list(missing_cases(table))), 3),
         ("missing files", len(list(missing_files("see test_nosuchtest.sh"))), 1),
+        ("wrong ratios", list(unsupported_ratios("`a` takes 2 times, `b` 3 times", " a, x 2 \n b, x 4 ")), ["b: 3"]),
         ("broken links", len(list(broken_links("README.md", "[x](#y) [x](nowhere.md)"))), 2),
     ]:
         if got != expected:
             yield f"{name}: got {got}, expected {expected}"
+
+
+def unsupported_ratios(readme, benchmarks):
+    """Yields each "`TASK` takes N times" or "TASK N times" of the README whose figure is not in the row of that task."""
+    for task, ratio in re.findall(r"(?:`([^`]+)`|in place)(?: takes)? ([\d.]+) times", readme):
+        if not re.search(rf"^ .*{re.escape(task or 'in place')},.* {re.escape(ratio)} ", benchmarks, re.M):
+            yield f"{task}: {ratio}"
 
 
 def main():
@@ -166,6 +174,7 @@ def main():
     check("every number has exactly one row, which cites a test case", table_problems(details, texts[GUARANTEES]))
     check("every link has a target", (problem for page, text in texts.items() for problem in broken_links(page, text)))
     check("the README links to every page", (page for page in linked_from_readme if f"]({page})" not in texts["README.md"]))
+    check("the README's ratios are those of the benchmarks", unsupported_ratios(texts["README.md"], texts["tests/bench/README.md"]))
     check("the README fits on two screens", [] if readme_lines <= README_MAX_LINES else [f"it has {readme_lines} lines"])
     check("these checks detect deliberate mistakes", undetected_mistakes())
     print(f"1..{points}")
