@@ -2,43 +2,12 @@
  * it to finish. */
 #include "fs/cli/cli.h"
 
-#include <errno.h>
-#include <unistd.h>
-
 #define POLL_US (50 * 1000)
 /* Number of consecutive status polls for which a job may be blocked before the command fails. A
  * job can be blocked briefly, for example just after a node has returned or a rename has
  * finished, and that should not fail the command. Polls are counted instead of time, because the
  * whole machine may pause. */
 #define BLOCKED_POLLS_MAX (5 * G_USEC_PER_SEC / POLL_US)
-#define BAR_WIDTH 40
-
-/* Shows the job's progress on standard error if that is a terminal. Standard output is left
- * untouched. */
-static void draw(const CliJob *run, JsonObject *status, gint64 began_us) {
-  if (!isatty(STDERR_FILENO))
-    return;
-  if (run->percent == NULL) {
-    g_printerr("\r%s: running for %d s", run->command,
-               (int)((g_get_monotonic_time() - began_us) / G_USEC_PER_SEC));
-    return;
-  }
-  cli_draw_progress(run->command, cli_number(status, run->percent));
-}
-
-void cli_draw_progress(const char *command, gint64 percent) {
-  if (!isatty(STDERR_FILENO))
-    return;
-  const int done = (int)(CLAMP(percent, 0, 100) * BAR_WIDTH / 100);
-  g_autofree char *full = g_strnfill((gsize)done, '#');
-  g_autofree char *rest = g_strnfill((gsize)(BAR_WIDTH - done), '.');
-  g_printerr("\r%s [%s%s] %3d%%", command, full, rest, (int)percent);
-}
-
-void cli_erase_progress(void) {
-  if (isatty(STDERR_FILENO))
-    g_printerr("\r\033[K");
-}
 
 gint64 cli_number(JsonObject *status, const char *name) {
   return json_object_get_int_member_with_default(status, name, 0);
@@ -46,35 +15,34 @@ gint64 cli_number(JsonObject *status, const char *name) {
 
 /* Polls the job's status once. Returns TRUE if the command should stop waiting, because the job
  * has finished, has been blocked for too long, or its status cannot be read. */
-static gboolean poll_job(const char *mountpoint, const CliJob *run, gint64 began_us, guint *waited,
-                         gpointer data, int *out_status) {
+static gboolean poll_job(const char *mountpoint, const CliJob *run, guint *waited,
+                         int *out_status) {
   g_autoptr(JsonParser) parser = json_parser_new();
   g_autoptr(GError) error = NULL;
   g_autoptr(CliStore) store = cli_store_at(mountpoint);
   JsonObject *status = cli_read_status(store, parser, &error);
   if (status == NULL) {
-    cli_erase_progress();
     cli_error("%s: %s", run->command, error->message);
     return TRUE;
   }
-  if (!json_object_get_boolean_member_with_default(status, run->running, FALSE)) {
-    cli_erase_progress();
-    *out_status = run->on_finished(run, status, data);
+  if (cli_run.dry_run ||
+      !json_object_get_boolean_member_with_default(status, run->running, FALSE)) {
+    *out_status = run->on_finished(status);
     return TRUE;
   }
-  draw(run, status, began_us);
+  if (run->percent != NULL)
+    cli_progress_set((guint64)cli_number(status, run->percent), 100);
   const char *waits_for = json_object_get_string_member_with_default(status, run->waits_for, NULL);
   *waited = waits_for != NULL ? *waited + 1 : 0;
   if (*waited <= BLOCKED_POLLS_MAX)
     return FALSE;
-  cli_erase_progress();
   cli_fail(CLI_CODE_BLOCKED,
            "%s: not finished: waiting for %s; it will resume automatically in the background",
            run->command, waits_for);
   return TRUE;
 }
 
-int cli_run_job(const char *path, const CliJob *run, gpointer data) {
+int cli_run_job(const char *path, const CliJob *run) {
   g_autofree char *chosen = cli_choose_mount(run->command, path, run->access);
   if (chosen == NULL)
     return CLI_USAGE;
@@ -83,8 +51,8 @@ int cli_run_job(const char *path, const CliJob *run, gpointer data) {
       (run->needs_replicas != NULL && cli_lacks_replicas(run->needs_replicas, store)))
     return CLI_FAILED;
   if (run->on_start != NULL)
-    run->on_start(store, data);
-  const int error = cli_write_control(store, run->command, run->word != NULL ? run->word : "now");
+    run->on_start(store);
+  const int error = cli_change_control(store, run->command, run->word != NULL ? run->word : "now");
   if (error != 0) {
     cli_fail(cli_code(error), "%s: %s", run->command, cli_control_strerror(error));
     return CLI_FAILED;
@@ -93,9 +61,8 @@ int cli_run_job(const char *path, const CliJob *run, gpointer data) {
   g_autofree char *mountpoint = g_strdup(store->path);
   g_clear_pointer(&store, cli_store_free);
   int status = CLI_FAILED;
-  const gint64 began_us = g_get_monotonic_time();
   guint waited = 0;
-  while (!poll_job(mountpoint, run, began_us, &waited, data, &status))
+  while (!poll_job(mountpoint, run, &waited, &status))
     g_usleep(POLL_US);
   return status;
 }

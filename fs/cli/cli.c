@@ -4,7 +4,6 @@
 
 #include "fs/control/control.h"
 #include "fs/util/failure.h"
-#include "fs/util/printable.h"
 #include "fs/version.h"
 #include "storage/os/process.h"
 #include "storage/replica.h"
@@ -28,15 +27,36 @@ static int print_help(GOptionContext *context) {
   return cli_print(text->str) ? CLI_OK : CLI_FAILED;
 }
 
-/* Returns TRUE if the command supports --json and argv contains that option. This scan is
- * separate from option parsing, so that errors in the arguments are printed as JSON too. */
-static gboolean asks_for_json(const GOptionEntry *entries, char **argv) {
-  gboolean takes_json = FALSE, asks = FALSE;
-  for (const GOptionEntry *entry = entries; entry != NULL && entry->long_name != NULL; entry++)
-    takes_json = takes_json || strcmp(entry->long_name, "json") == 0;
+gboolean cli_asks_for_json(char **argv) {
   for (char **word = argv + 1; *word != NULL && strcmp(*word, "--") != 0; word++)
-    asks = asks || strcmp(*word, "--json") == 0 || strcmp(*word, "-j") == 0;
-  return takes_json && asks;
+    if (strcmp(*word, "--json") == 0 || g_regex_match_simple("^-q?jq?$", *word, G_REGEX_RAW, 0))
+      return TRUE;
+  return FALSE;
+}
+
+/* Returns a new array of the GOptionEntries in `own`, which may be NULL, followed by the common
+ * options of the running command. *out_json receives the value of --json when they are parsed. */
+static GArray *with_common_options(const GOptionEntry *own, gboolean *out_json) {
+  const struct {
+    CliTraits trait;
+    GOptionEntry entry;
+  } common[] = {
+      {CLI_DISCARDS,
+       {"dry-run", 0, 0, G_OPTION_ARG_NONE, &cli_run.dry_run, "only show what would be done",
+        NULL}},
+      {CLI_CHANGES,
+       {"quiet", 'q', 0, G_OPTION_ARG_NONE, &cli_run.quiet, "print no confirmation or progress",
+        NULL}},
+      {CLI_HAS_RESULT,
+       {"json", 'j', 0, G_OPTION_ARG_NONE, out_json, "print the result and errors as JSON", NULL}},
+  };
+  GArray *all = g_array_new(TRUE, TRUE, sizeof(GOptionEntry));
+  for (; own != NULL && own->long_name != NULL; own++)
+    g_array_append_vals(all, own, 1);
+  for (gsize i = 0; i < G_N_ELEMENTS(common); i++)
+    if ((cli_run.traits & common[i].trait) != 0)
+      g_array_append_vals(all, &common[i].entry, 1);
+  return all;
 }
 
 static const GOptionEntry *find_short(const GOptionEntry *entries, char name) {
@@ -115,7 +135,9 @@ static void report_unknown_option(const char *command, const CliUsage *usage, co
 char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntry *entries,
                  int *out_status) {
   g_auto(GStrv) arguments = NULL;
-  gboolean help = FALSE, version = FALSE;
+  gboolean help = FALSE, version = FALSE, json = FALSE;
+  g_autoptr(GArray) options = with_common_options(entries, &json);
+  entries = &g_array_index(options, GOptionEntry, 0);
   const GOptionEntry own[] = {
       {"help", 'h', 0, G_OPTION_ARG_NONE, &help, "show this help", NULL},
       {"version", 'V', 0, G_OPTION_ARG_NONE, &version, "show the version", NULL},
@@ -130,8 +152,7 @@ char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntr
   g_option_context_set_strict_posix(context, usage->runs_command);
   g_option_context_set_summary(context, usage->summary);
   g_option_context_set_description(context, usage->description);
-  if (entries != NULL)
-    g_option_context_add_main_entries(context, entries, NULL);
+  g_option_context_add_main_entries(context, entries, NULL);
   g_option_context_add_main_entries(context, own, NULL);
   /* GLib's parser removes elements from the array without freeing them, so give it a shallow
    * copy. */
@@ -141,7 +162,7 @@ char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntr
   argc = (int)words->len - 1;
   g_autoptr(GError) error = NULL;
   *out_status = CLI_USAGE;
-  cli_errors_as_json(asks_for_json(entries, argv));
+  cli_run.json = (cli_run.traits & CLI_HAS_RESULT) != 0 && cli_asks_for_json(argv);
   if (!g_option_context_parse(context, &argc, &left_argv, &error)) {
     const char *unknown = find_unknown_option(error);
     if (unknown != NULL)
@@ -150,6 +171,7 @@ char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntr
       cli_fail(CLI_CODE_USAGE, "%s: %s; see '%s --help'", command, error->message, program);
     return NULL;
   }
+  cli_run.json = json;
   if (help) {
     *out_status = print_help(context);
     return NULL;
@@ -176,16 +198,8 @@ char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntr
     cli_fail(CLI_CODE_USAGE, "%s: the path is empty; see '%s --help'", command, program);
     return NULL;
   }
+  cli_progress_run(TRUE);
   return arguments == NULL ? g_new0(char *, 1) : g_steal_pointer(&arguments);
-}
-
-gboolean cli_print(const char *text) {
-  g_autofree char *printable = qfs_printable(g_strdup(text));
-  if (fputs(printable, stdout) == EOF || fflush(stdout) == EOF) {
-    cli_error("cannot write to standard output: %s", g_strerror(errno));
-    return FALSE;
-  }
-  return TRUE;
 }
 
 int cli_print_version(void) {
@@ -225,6 +239,13 @@ int cli_write_control(const CliStore *store, const char *name, const char *text)
   int error = put < 0 ? errno : 0;
   close(fd);
   return error;
+}
+
+int cli_change_control(const CliStore *store, const char *name, const char *text) {
+  if (!cli_run.dry_run)
+    return cli_write_control(store, name, text);
+  g_auto(CliFd) fd = cli_open_control(store, name, O_WRONLY);
+  return fd < 0 ? errno : 0;
 }
 
 const char *cli_control_strerror(int error) {

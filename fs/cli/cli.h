@@ -1,5 +1,6 @@
 /* cli.h - code shared by the subcommands: error reporting, argument parsing, control files,
- * and the client side of .quorumfs/rpc. path.h finds the store that contains a path.
+ * and the client side of .quorumfs/rpc. path.h finds the store that contains a path, and
+ * output.h prints results.
  *
  * Each subcommand is a function that receives argv, with its own name as argv[0], and returns
  * the exit status.
@@ -12,6 +13,7 @@
 #pragma once
 
 #include "cluster/settings.h"
+#include "fs/cli/output.h"
 #include "fs/cli/path.h"
 #include "fs/daemon/mountpoint.h"
 #include "fs/daemon/options.h"
@@ -71,9 +73,10 @@ int cli_mount_for_command(const char *list, gboolean existing, const char *path,
 typedef enum {
   CLI_CODE_FAILED, /* An error that fits no other category. */
   CLI_CODE_USAGE,
-  CLI_CODE_NOT_MOUNTED,
-  CLI_CODE_NO_ANSWER, /* The daemon does not respond. */
-  CLI_CODE_NOT_A_KEY, /* The path cannot hold a value (a directory, for example). */
+  CLI_CODE_OUTSIDE,     /* A path that the user gave is not in a store. */
+  CLI_CODE_NOT_MOUNTED, /* The store has been unmounted, or cannot be reached by this path. */
+  CLI_CODE_NO_ANSWER,   /* The daemon does not respond. */
+  CLI_CODE_NOT_A_KEY,   /* The path cannot hold a value (a directory, for example). */
   CLI_CODE_NOT_FOUND,
   CLI_CODE_CONFLICT, /* The stored timestamp differs from the one given with --if-timestamp. */
   CLI_CODE_NO_QUORUM,
@@ -108,28 +111,17 @@ void cli_fail_conflict(const char *timestamp, const char *format, ...) G_GNUC_PR
  */
 void cli_fail_unknown(const char *command, const char *kind, const char *word,
                       const char *const *candidates, const char *hint);
-/* Prints an error as cli_fail does, with the generic category CLI_CODE_FAILED. Use it in
- * commands that have no --json option, and for errors that fit no other category. */
+/* Prints an error as cli_fail does, with the generic category CLI_CODE_FAILED. */
 void cli_error(const char *format, ...) G_GNUC_PRINTF(1, 2);
-/* Reports that `command` has automatically chosen the store at `mountpoint`. This prints a line
- * to standard error or, with --json, adds the member "mountpoint" to all later JSON results and
- * errors. */
+/* Prints a remark about the command's work as cli_fail does, with CLI_CODE_WARNING. Unlike a
+ * warning about a problem, it is suppressed by --quiet. */
+void cli_note(const char *format, ...) G_GNUC_PRINTF(1, 2);
+/* Reports that `command` has automatically chosen the store at `mountpoint`. This prints a note
+ * or, with --json, adds the member "mountpoint" to all later JSON results and errors. */
 void cli_announce_mount(const char *command, const char *mountpoint);
-/* Selects whether later errors are printed as JSON objects or as plain text. */
-void cli_errors_as_json(gboolean json);
-
-/* Returns a new JSON object for a command's result. Its first member, "command", is set to
- * `command`. */
-JsonObject *cli_json_result(const char *command);
-/* Serializes `object` as one newly allocated line of JSON, using qfs_json_text. If
- * cli_json_name_mount was called, the member "mountpoint" is added to `object` first. */
-char *cli_json_line(JsonObject *object);
-/* Prints `object` to standard output as one line of JSON. On failure, prints an error and
- * returns FALSE. */
-gboolean cli_print_json(JsonObject *object);
-/* Makes cli_json_line add `path`, as the member "mountpoint", to every JSON object that it
- * serializes from now on. */
-void cli_json_name_mount(const char *path);
+/* Returns the exit status of the program for a command that has returned `status`. CLI_FAILED
+ * becomes CLI_USAGE if an error with CLI_CODE_USAGE or CLI_CODE_OUTSIDE was printed. */
+int cli_exit_status(int status);
 
 /* The help text and the argument rules of one subcommand. */
 typedef struct {
@@ -150,18 +142,16 @@ typedef struct {
   "PATH is any path in the mounted store. The default is the store at $QUORUMFS,\n"                \
   "or else the one that contains the working directory, or else your only mount.\n"
 
-/* Parses argv using the options in `entries`, which may be NULL. Returns the non-option
- * arguments as a newly allocated, NULL-terminated array. Returns NULL after printing the help,
- * the version or an error; *out_status is then the exit status. */
+/* Parses argv using the options in `entries`, which may be NULL, and the common options of
+ * cli_run.traits, which it stores in `cli_run`. Then starts the progress bar. Returns the
+ * non-option arguments as a newly allocated, NULL-terminated array. Returns NULL after printing the
+ * help, the version or an error; *out_status is then the exit status. */
 char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntry *entries,
                  int *out_status);
+/* Returns TRUE if the words after argv[0] include --json. This needs no valid arguments, so that
+ * errors in them can be printed as JSON too. */
+gboolean cli_asks_for_json(char **argv);
 
-/* Writes `text` to standard output and flushes it. On failure, prints an error and returns
- * FALSE. */
-gboolean cli_print(const char *text);
-/* These functions draw and erase a progress bar if standard error is a terminal. */
-void cli_draw_progress(const char *command, gint64 percent);
-void cli_erase_progress(void);
 /* Prints the program version and the store schema version. Returns the exit status. */
 int cli_print_version(void);
 
@@ -243,6 +233,8 @@ CliStore *cli_find_store(const char *command, const char *path, CliAccess access
                          const CliKeywords *keywords);
 /* Writes `text` and a newline to .quorumfs/NAME. Returns 0 or an errno value. */
 int cli_write_control(const CliStore *store, const char *name, const char *text);
+/* Like cli_write_control, but a dry run only checks that the file may be written. */
+int cli_change_control(const CliStore *store, const char *name, const char *text);
 /* Returns a static explanation of an errno value from cli_write_control. */
 const char *cli_control_strerror(int error);
 /* Reads the settings of `store` into *out. Fails for a store in etcd. */
@@ -264,12 +256,11 @@ void cli_announce_history_loss(const char *command, const CliStore *store,
                                const QfsSettings *changes);
 
 /* Serves `gc --history --dry-run` for `path`, which may be NULL. Returns the exit status. */
-int cli_history_usage(const char *path, gboolean json);
+int cli_history_usage(const char *path);
 
 /* Describes a background job of the daemon (gc or scrub). A job is started by writing a
  * word, normally "now", to .quorumfs/COMMAND. See background_job.c. */
-typedef struct CliJob CliJob;
-struct CliJob {
+typedef struct {
   const char *command;
   /* Word that starts the job when written to its control file; NULL means "now". */
   const char *word;
@@ -280,14 +271,15 @@ struct CliJob {
   CliAccess access;
   const CliKeywords *keywords; /* Words to suggest if the path does not exist; may be NULL. */
   /* Called before the job is started, or NULL. */
-  void (*on_start)(const CliStore *store, gpointer data);
-  /* Called when the job has finished. Prints the result and returns the exit status. */
-  int (*on_finished)(const CliJob *run, JsonObject *status, gpointer data);
-};
+  void (*on_start)(const CliStore *store);
+  /* Called when the job has finished or, in a dry run, instead of starting it. Prints the result
+   * and returns the exit status. */
+  int (*on_finished)(JsonObject *status);
+} CliJob;
 /* Starts the background job `run` and waits until it has finished or has been blocked for
  * several seconds. `path` is passed to cli_choose_mount and may be NULL. Returns the exit
  * status. */
-int cli_run_job(const char *path, const CliJob *run, gpointer data);
+int cli_run_job(const char *path, const CliJob *run);
 /* Returns TRUE if `store` is a multi-host store (etcd engine). */
 gboolean cli_is_multihost(const CliStore *store);
 /* Prints an error and returns TRUE if `store` uses the etcd engine. Such a store has
@@ -310,8 +302,7 @@ typedef struct {
   const char *if_timestamp;
   guint64 ttl_ms; /* Time after which the key expires, or 0 for never. */
   gboolean deletes;
-  const char *value;    /* Value to put; NULL to read the value from standard input. */
-  gboolean json, quiet; /* The --json and --quiet options, which control the output. */
+  const char *value; /* Value to put; NULL to read the value from standard input. */
 } CliChange;
 /* Performs one put or delete through the daemon that serves the path, and prints the outcome.
  * Returns the exit status. */

@@ -14,17 +14,15 @@ gboolean cli_read_settings(const CliStore *store, QfsSettings *out, GError **err
 }
 
 static char *settings_table(const QfsSettings *settings, const QfsSettings *selected) {
-  static const char row[] = "%-17s  %-7s  %-7s  %s\n";
-  GString *out = g_string_new(NULL);
-  g_string_append_printf(out, row, "SETTING", "VALUE", "DEFAULT", "DESCRIPTION");
+  g_autoptr(CliTable) table = cli_table_new("setting|value|default|description");
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
     const QfsSettingInfo *info = &qfs_setting_table[i];
     g_autofree char *value = qfs_settings_text(settings, i),
                     *default_value = qfs_unit_format(info->range.unit, info->default_value);
     if (selected->is_set[i])
-      g_string_append_printf(out, row, info->name, value, default_value, info->help);
+      cli_table_add(table, info->name, value, default_value, info->help);
   }
-  return g_string_free(out, FALSE);
+  return cli_table_text(table);
 }
 
 static void set_json_value(JsonObject *object, const char *name, QfsUnit unit, guint64 value) {
@@ -90,8 +88,7 @@ static gboolean check_writes(const CliStore *store, const QfsSettings *changes, 
 
 /* Applies the setting changes in `changes`, if there are any, and prints the resulting settings, or
  * just the setting `only` unless that is QFS_N_SETTINGS. Returns the exit status. */
-static int run(const CliStore *store, const QfsSettings *changes, QfsSetting only, gboolean force,
-               gboolean json) {
+static int run(const CliStore *store, const QfsSettings *changes, QfsSetting only, gboolean force) {
   g_autofree char *list = qfs_settings_to_list(changes);
   g_autoptr(GError) error = NULL;
   QfsSettings settings = {0};
@@ -107,7 +104,7 @@ static int run(const CliStore *store, const QfsSettings *changes, QfsSetting onl
     return CLI_FAILED;
   if (!is_etcd)
     cli_announce_history_loss("config", store, changes);
-  const int code = *list != '\0' ? cli_write_control(store, "config", list) : 0;
+  const int code = *list != '\0' ? cli_change_control(store, "config", list) : 0;
   if (code != 0 && code != ENOENT) {
     cli_fail(cli_code(code), "config: cannot change the settings: %s",
              explain_write_error(code, is_etcd));
@@ -126,18 +123,19 @@ static int run(const CliStore *store, const QfsSettings *changes, QfsSetting onl
   QfsSettings selected = settings;
   for (QfsSetting i = 0; only != QFS_N_SETTINGS && i < QFS_N_SETTINGS; i++)
     selected.is_set[i] = i == only;
-  if (json) {
-    g_autoptr(JsonObject) result = cli_json_result("config");
-    json_object_set_object_member(result, "settings", settings_json(&settings, &selected));
-    return cli_print_json(result) ? CLI_OK : CLI_FAILED;
-  }
+  for (QfsSetting i = 0; cli_run.dry_run && i < QFS_N_SETTINGS; i++)
+    if (changes->is_set[i])
+      settings.value[i] = changes->value[i];
+  g_autoptr(JsonObject) result = cli_json_result();
+  json_object_set_object_member(result, "settings", settings_json(&settings, &selected));
   if (only != QFS_N_SETTINGS) {
     g_autofree char *value = qfs_settings_text(&settings, only),
                     *line = g_strconcat(value, "\n", NULL);
-    return cli_print(line) ? CLI_OK : CLI_FAILED;
+    return cli_show(result, line);
   }
-  g_autofree char *text = settings_table(&settings, *list != '\0' ? changes : &settings);
-  return cli_print(text) ? CLI_OK : CLI_FAILED;
+  g_autofree char *table = settings_table(&settings, *list != '\0' ? changes : &settings);
+  return *list == '\0' ? cli_show(result, table)
+                       : cli_confirm(result, "%s%s", cli_run.dry_run ? "would set:\n" : "", table);
 }
 
 /* Returns TRUE if `argument`, the command's first argument, is a path and not a setting. A path
@@ -151,11 +149,10 @@ static gboolean is_path(const char *argument, gboolean is_last) {
 }
 
 int cli_config(int argc, char **argv) {
-  gboolean json = FALSE, force = FALSE;
+  gboolean force = FALSE;
   const GOptionEntry entries[] = {
       {"force", 0, 0, G_OPTION_ARG_NONE, &force, "change a setting even if writes would then fail",
        NULL},
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the settings and any error as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   g_autofree char *settings_help = qfs_options_settings_help();
@@ -211,5 +208,5 @@ int cli_config(int argc, char **argv) {
       cli_find_store("config", path, access, &(CliKeywords){names, "", "=VALUE"});
   if (store == NULL)
     return CLI_FAILED;
-  return run(store, &changes, only, force, json);
+  return run(store, &changes, only, force);
 }

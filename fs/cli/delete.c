@@ -3,14 +3,11 @@
 
 int cli_delete(int argc, char **argv) {
   g_autofree char *timestamp = NULL, *if_timestamp = NULL;
-  gboolean json = FALSE, quiet = FALSE;
   const GOptionEntry entries[] = {
       {"timestamp", 't', 0, G_OPTION_ARG_FILENAME, &timestamp,
        "use timestamp T (default: the store's clock)", "T"},
       {"if-timestamp", 'i', 0, G_OPTION_ARG_FILENAME, &if_timestamp,
        "delete only if the key's current timestamp is T", "T"},
-      {"quiet", 'q', 0, G_OPTION_ARG_NONE, &quiet, "print only errors", NULL},
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
@@ -29,7 +26,7 @@ int cli_delete(int argc, char **argv) {
           "Exit status:\n"
           "  0  a majority of the replicas acknowledged the deletion\n"
           "  1  the deletion failed, or it timed out and its outcome is unknown\n"
-          "  2  usage error\n"
+          "  2  usage error, or a path outside a store\n"
           "  3  the key's timestamp does not match --if-timestamp",
       .min = 1,
       .max = 1,
@@ -38,11 +35,7 @@ int cli_delete(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
-  const CliChange change = {.path = arguments[0],
-                            .timestamp = timestamp,
-                            .if_timestamp = if_timestamp,
-                            .deletes = TRUE,
-                            .json = json,
-                            .quiet = quiet};
+  const CliChange change = {
+      .path = arguments[0], .timestamp = timestamp, .if_timestamp = if_timestamp, .deletes = TRUE};
   return cli_rpc(&change);
 }

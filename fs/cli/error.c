@@ -7,12 +7,15 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 /* Error codes in JSON output. Scripts depend on these strings, which the man page lists under
  * "Errors as JSON". */
 static const char *const words[] = {
     [CLI_CODE_FAILED] = "failed",
     [CLI_CODE_USAGE] = "usage",
+    /* These two differ only in the exit status. */
+    [CLI_CODE_OUTSIDE] = "not-mounted",
     [CLI_CODE_NOT_MOUNTED] = "not-mounted",
     [CLI_CODE_NO_ANSWER] = "no-answer",
     [CLI_CODE_NOT_A_KEY] = "not-a-key",
@@ -32,10 +35,10 @@ static const char *const words[] = {
     [CLI_CODE_WARNING] = "warning",
 };
 
-static gboolean as_json;
+static gint was_misused; /* Atomic. */
 
-void cli_errors_as_json(gboolean json) {
-  as_json = json;
+int cli_exit_status(int status) {
+  return status == CLI_FAILED && g_atomic_int_get(&was_misused) ? CLI_USAGE : status;
 }
 
 CliCode cli_code(int error) {
@@ -73,26 +76,38 @@ CliCode cli_code(int error) {
   }
 }
 
-static void report_json(CliCode code, const char *timestamp, const char *message) {
+static char *json_of(CliCode code, const char *timestamp, const char *message) {
   g_autoptr(JsonObject) object = json_object_new();
   json_object_set_string_member(object, "code", words[code]);
   json_object_set_string_member(object, "message", message);
   if (timestamp != NULL)
     json_object_set_string_member(object, "timestamp", timestamp);
-  g_autofree char *line = cli_json_line(object);
-  fputs(line, stderr);
+  return cli_json_line(object);
+}
+
+static char *text_of(const char *message) {
+  g_autofree char *local = cli_local_times(message, STDERR_FILENO);
+  GString *line = g_string_new("quorumfs: ");
+  qfs_printable_escape(line, local, "");
+  return g_string_free(g_string_append_c(line, '\n'), FALSE);
 }
 
 static void report(CliCode code, const char *timestamp, const char *format, va_list args) {
-  g_autofree char *line = g_strdup_vprintf(format, args);
-  fflush(stdout);
-  if (as_json) {
-    report_json(code, timestamp, line);
-    return;
-  }
-  g_autoptr(GString) escaped = g_string_new(NULL);
-  qfs_printable_escape(escaped, line, "");
-  fprintf(stderr, "quorumfs: %s\n", escaped->str);
+  g_autofree char *message = g_strdup_vprintf(format, args);
+  g_autofree char *line = cli_run.json ? json_of(code, timestamp, message) : text_of(message);
+  if (code == CLI_CODE_USAGE || code == CLI_CODE_OUTSIDE)
+    g_atomic_int_set(&was_misused, TRUE);
+  cli_progress_suspend();
+  fputs(line, stderr);
+  cli_progress_resume();
+}
+
+void cli_note(const char *format, ...) {
+  va_list args;
+  va_start(args, format);
+  if (!cli_run.quiet)
+    report(CLI_CODE_WARNING, NULL, format, args);
+  va_end(args);
 }
 
 void cli_error(const char *format, ...) {
@@ -156,8 +171,8 @@ void cli_fail_unknown(const char *command, const char *kind, const char *word,
 }
 
 void cli_announce_mount(const char *command, const char *mountpoint) {
-  if (as_json)
-    cli_json_name_mount(mountpoint);
+  if (cli_run.json)
+    cli_run.mountpoint = g_intern_string(mountpoint);
   else
-    cli_error("%s: using the store mounted at %s", command, mountpoint);
+    cli_note("%s: using the store mounted at %s", command, mountpoint);
 }

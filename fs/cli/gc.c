@@ -6,21 +6,37 @@
 
 #include <unistd.h>
 
-static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
+/* The nodes count their own tombstones, so the result is an estimate. etcd has no such count. */
+static int print_estimate(JsonObject *status) {
+  g_autoptr(JsonObject) result = cli_json_result();
+  if (!json_object_has_member(status, "node")) {
+    json_object_set_null_member(result, "purged_tombstones");
+    return cli_confirm(result, "would purge all tombstones and free any unused chunks\n");
+  }
+  JsonArray *nodes = json_object_get_array_member(status, "node");
+  gint64 copies = 0;
+  for (guint i = 0; i < json_array_get_length(nodes); i++)
+    copies += cli_number(json_array_get_object_element(nodes, i), "tombstones");
+  const gint64 replicas = MAX(cli_number(status, "replicas"), 1),
+               count = (copies + replicas - 1) / replicas;
+  json_object_set_int_member(result, "purged_tombstones", count);
+  return cli_confirm(
+      result, "would purge about %" G_GINT64_FORMAT " tombstone%s and free any unused chunks\n",
+      count, count == 1 ? "" : "s");
+}
+
+static int print_result(JsonObject *status) {
+  if (cli_run.dry_run)
+    return print_estimate(status);
   const gint64 chunks = cli_number(status, "gc_last_chunks"),
                collected = cli_number(status, "gc_last_collected");
-  const gboolean *json = data;
-  if (*json) {
-    g_autoptr(JsonObject) object = cli_json_result(run->command);
-    json_object_set_int_member(object, "purged_tombstones", collected);
-    json_object_set_int_member(object, "reclaimed_chunks", chunks);
-    return cli_print_json(object) ? CLI_OK : CLI_FAILED;
-  }
-  g_autofree char *line = g_strdup_printf("purged %" G_GINT64_FORMAT " tombstone%s\n", collected,
-                                          collected == 1 ? "" : "s");
+  g_autoptr(JsonObject) result = cli_json_result();
+  json_object_set_int_member(result, "purged_tombstones", collected);
+  json_object_set_int_member(result, "reclaimed_chunks", chunks);
   g_autofree char *more = g_strdup_printf(
       "freed %" G_GINT64_FORMAT " unused chunk%s of large files\n", chunks, chunks == 1 ? "" : "s");
-  return cli_print(line) && (chunks == 0 || cli_print(more)) ? CLI_OK : CLI_FAILED;
+  return cli_confirm(result, "purged %" G_GINT64_FORMAT " tombstone%s\n%s", collected,
+                     collected == 1 ? "" : "s", chunks > 0 ? more : "");
 }
 
 /* ---- Saying how much history is about to be discarded ---- */
@@ -61,7 +77,7 @@ void cli_announce_history_loss(const char *command, const CliStore *store,
       !changes->is_set[QFS_SETTING_SIZE])
     return;
   /* The daemon will refuse the command of any other user, so nothing will be lost. */
-  if (faccessat(store->root, ".quorumfs/config", W_OK, 0) != 0)
+  if (cli_run.quiet || faccessat(store->root, ".quorumfs/config", W_OK, 0) != 0)
     return;
   g_autoptr(JsonParser) parser = json_parser_new();
   JsonObject *status = cli_read_measured_status(store, parser);
@@ -78,46 +94,36 @@ void cli_announce_history_loss(const char *command, const CliStore *store,
   };
   g_autofree char *loss = qfs_setting_effects_history(&figures, changes);
   if (loss != NULL)
-    cli_fail(CLI_CODE_WARNING, "%s: %s", command, loss);
+    cli_note("%s: %s%s", command, cli_run.dry_run ? "this change would mean " : "", loss);
 }
 
 /* ---- The command ---- */
 
-static void announce_history_loss(const CliStore *store, gpointer json) {
+static void announce_history_loss(const CliStore *store) {
   const QfsSettings no_history = {.is_set[QFS_SETTING_HISTORY] = TRUE};
   cli_announce_history_loss("gc", store, &no_history);
 }
 
-static int print_history_result(const CliJob *run, JsonObject *status, gpointer data) {
+static int print_history_result(JsonObject *status) {
   JsonArray *all_snapshots = json_object_get_array_member(status, "snapshots");
-  const gboolean *json = data;
   guint snapshots = 0;
   for (guint i = 0; i < json_array_get_length(all_snapshots); i++)
     snapshots +=
         !json_object_get_null_member(json_array_get_object_element(all_snapshots, i), "name");
-  if (*json) {
-    g_autoptr(JsonObject) object = cli_json_result(run->command);
-    json_object_set_int_member(object, "named_snapshots", snapshots);
-    return cli_print_json(object) ? CLI_OK : CLI_FAILED;
-  }
+  g_autoptr(JsonObject) result = cli_json_result();
+  json_object_set_int_member(result, "named_snapshots", snapshots);
   if (g_str_equal(json_object_get_string_member(status, "engine"), "etcd"))
-    return cli_print("emptied the trash; the data of its large files is deleted after gc_delay\n")
-               ? CLI_OK
-               : CLI_FAILED;
-  g_autofree char *line =
-      g_strdup_printf("deleted all automatic snapshots; kept %u named snapshot%s\n", snapshots,
-                      snapshots == 1 ? "" : "s");
-  return cli_print(line) ? CLI_OK : CLI_FAILED;
+    return cli_confirm(
+        result, "emptied the trash; the data of its large files is deleted after gc_delay\n");
+  return cli_confirm(result, "deleted all automatic snapshots; kept %u named snapshot%s\n",
+                     snapshots, snapshots == 1 ? "" : "s");
 }
 
 int cli_gc(int argc, char **argv) {
-  gboolean json = FALSE, history = FALSE, dry_run = FALSE;
+  gboolean history = FALSE;
   const GOptionEntry entries[] = {
       {"history", 0, 0, G_OPTION_ARG_NONE, &history,
        "delete automatic snapshots and the trash instead", NULL},
-      {"dry-run", 0, 0, G_OPTION_ARG_NONE, &dry_run,
-       "with --history, only show what holds the space", NULL},
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
@@ -143,12 +149,8 @@ int cli_gc(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
-  if (dry_run && !history) {
-    cli_fail(CLI_CODE_USAGE, "gc: --dry-run needs --history");
-    return CLI_USAGE;
-  }
-  if (dry_run)
-    return cli_history_usage(arguments[0], json);
+  if (history && cli_run.dry_run)
+    return cli_history_usage(arguments[0]);
   static const char *const options[] = {"history", NULL};
   static const CliKeywords keywords = {options, "--", ""};
   static const CliJob run = {.command = "gc",
@@ -164,5 +166,5 @@ int cli_gc(int argc, char **argv) {
                                      .access = CLI_DISRUPTS,
                                      .on_start = announce_history_loss,
                                      .on_finished = print_history_result};
-  return cli_run_job(arguments[0], history ? &history_job : &run, &json);
+  return cli_run_job(arguments[0], history ? &history_job : &run);
 }

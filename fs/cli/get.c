@@ -82,14 +82,20 @@ static int open_value(const Key *key, int flags) {
 
 static int copy_out(const Key *key, int fd) {
   g_autofree char *buffer = g_malloc(PIECE_BYTES);
-  for (;;) {
+  struct stat st;
+  const guint64 size = fstat(fd, &st) == 0 ? (guint64)st.st_size : 0;
+  guint64 copied = 0;
+  for (char last = '\0';;) {
     ssize_t got = read(fd, buffer, PIECE_BYTES);
-    if (got == 0)
-      return CLI_OK;
+    if (got == 0) /* The shell's prompt would otherwise follow the value on its line. */
+      return last == '\n' || !isatty(STDOUT_FILENO) || cli_print("\n") ? CLI_OK : GET_ERROR;
     if (got < 0 && errno == EINTR)
       continue;
     if (got < 0)
       return failed(key, errno);
+    last = buffer[got - 1];
+    copied += (guint64)got;
+    cli_progress_set(copied, size);
     for (ssize_t done = 0; done < got;) {
       ssize_t put = write(STDOUT_FILENO, buffer + done, (gsize)(got - done));
       if (put < 0 && errno == EINTR)
@@ -182,7 +188,7 @@ static JsonObject *object_of(GByteArray *bytes) {
       is_text ? g_strndup(data, value->len) : g_base64_encode(value->data, value->len);
   /* The value can be as large as JSON_BYTES_MAX, so free its intermediate copies early. */
   g_clear_pointer(&value, g_byte_array_unref);
-  JsonObject *object = json_object_new();
+  JsonObject *object = cli_json_result();
   json_object_set_string_member(object, is_text ? "value" : "value_base64", text);
   return object;
 }
@@ -201,7 +207,7 @@ static int print_version(const Key *key) {
   json_object_set_string_member(object, "timestamp", timestamp);
   json_object_set_string_member(object, "version", version.version);
   add_deadline(object, &deadline);
-  return cli_print_json(object) ? CLI_OK : GET_ERROR;
+  return cli_show(object, NULL) == CLI_OK ? CLI_OK : GET_ERROR;
 }
 
 /* ---- printing an earlier version ---- */
@@ -218,13 +224,13 @@ static int print_earlier_json(const Key *key, const char *at) {
   g_autoptr(JsonObject) object = object_of(g_steal_pointer(&value));
   json_object_set_string_member(object, "at", at);
   add_deadline(object, &deadline);
-  return cli_print_json(object) ? CLI_OK : GET_ERROR;
+  return cli_show(object, NULL) == CLI_OK ? CLI_OK : GET_ERROR;
 }
 
-static int print_earlier(const char *path, const char *when, gboolean json, guint links);
+static int print_earlier(const char *path, const char *when, guint links);
 
 static int print_target(const CliHistory *history, const QfsVersion *link, const char *at,
-                        gboolean json, guint links) {
+                        guint links) {
   char target[PATH_MAX] = "";
   if (links == LINKS_MAX || readlinkat(link->parent, link->name, target, sizeof target - 1) < 0)
     return failed(&(Key){.given = history->path, .store = history->store},
@@ -233,12 +239,12 @@ static int print_target(const CliHistory *history, const QfsVersion *link, const
                   *path = g_path_is_absolute(target)
                               ? g_strdup(target)
                               : g_build_filename(history->root, above, target, NULL);
-  return print_earlier(path, at, json, links + 1);
+  return print_earlier(path, at, links + 1);
 }
 
 /* A final link is followed as it was in that version, in which the path may also have been a file.
  * `links` counts the links that have led to `path`. */
-static int print_earlier(const char *path, const char *when, gboolean json, guint links) {
+static int print_earlier(const char *path, const char *when, guint links) {
   g_auto(CliHistory) history = {.command = "get"};
   g_autofree char *at = g_strdup(when);
   if (cli_history_find(&history, path, 0) != CLI_OK)
@@ -251,23 +257,21 @@ static int print_earlier(const char *path, const char *when, gboolean json, guin
     return GET_NONE;
   }
   if (version.error == 0 && S_ISLNK(version.st.st_mode))
-    return print_target(&history, &version, at, json, links);
+    return print_target(&history, &version, at, links);
   const Key key = {path, history.store, version};
-  return json ? print_earlier_json(&key, at) : print_bytes(&key);
+  return cli_run.json ? print_earlier_json(&key, at) : print_bytes(&key);
 }
 
 int cli_get(int argc, char **argv) {
-  gboolean json = FALSE;
   g_autofree char *at = NULL;
   const GOptionEntry entries[] = {
       {"at", 0, 0, G_OPTION_ARG_FILENAME, &at, "print the value of an earlier version", "WHEN"},
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
       .arguments = "PATH",
       .summary = "Print the value of a key, byte for byte. PATH is the key's file in a mounted\n"
-                 "store.",
+                 "store. On a terminal, the output always ends with a newline.",
       .description =
           "With --json, the output is an object with the members value, timestamp and\n"
           "version, which all describe the same version of the key. A value that is not\n"
@@ -286,19 +290,20 @@ int cli_get(int argc, char **argv) {
   if (arguments == NULL)
     return status;
   const char *path = arguments[0];
+  cli_progress_run_for(STDOUT_FILENO);
   if (at != NULL)
-    return print_earlier(path, at, json, 0);
+    return print_earlier(path, at, 0);
   g_autoptr(CliPath) found = cli_find_key(path, CLI_PATH_FOLLOW);
   if (found == NULL)
     return GET_ERROR;
-  if (json && g_str_has_prefix(found->key, ".quorumfs/")) {
+  if (cli_run.json && g_str_has_prefix(found->key, ".quorumfs/")) {
     cli_fail(CLI_CODE_NOT_A_KEY,
              "%s: files under .quorumfs have no version; omit --json to read them", path);
     return GET_ERROR;
   }
-  if (json && cli_is_reserved(path, found->key))
+  if (cli_run.json && cli_is_reserved(path, found->key))
     return GET_ERROR;
   const Key key = {
       path, found->store, {found->dir, found->rest, found->error, {.st_mode = found->st.stx_mode}}};
-  return json ? print_version(&key) : print_bytes(&key);
+  return cli_run.json ? print_version(&key) : print_bytes(&key);
 }

@@ -10,32 +10,40 @@
 typedef struct {
   const char *name;
   int (*run)(int argc, char **argv);
+  CliTraits traits;
   /* One-line description for the help and the shell completions; at most 67 characters. */
   const char *summary;
 } Command;
 
+#define READS CLI_HAS_RESULT
+#define CHANGES (READS | CLI_CHANGES)
+#define DISCARDS (CHANGES | CLI_DISCARDS)
+
 static const Command commands[] = {
-    {"mount", cli_mount, "Mount a store, creating it if necessary"},
-    {"umount", cli_umount, "Unmount a store and wait until it is closed"},
-    {"put", cli_put, "Set the value of a key atomically, or compare and swap it"},
-    {"get", cli_get, "Print the value of a key"},
-    {"delete", cli_delete, "Delete a key"},
-    {"undelete", cli_undelete, "Restore deleted files or directories from the trash"},
-    {"snapshot", cli_snapshot, "Create, list or delete snapshots"},
-    {"log", cli_log, "List the versions of a file"},
-    {"diff", cli_diff, "List the changes since a snapshot"},
-    {"restore", cli_restore, "Roll a file or directory back to an earlier version"},
-    {"status", cli_status, "Show the health of a store and how to fix any problems"},
-    {"config", cli_config, "List or change the settings of a store, such as history and size"},
-    {"nodes", cli_nodes, "List the nodes, or start, stop or evict one"},
-    {"top", cli_top, "Show live operations, latency, nodes and the busiest keys"},
-    {"watch", cli_watch, "Print changes to files as they happen"},
-    {"gc", cli_gc, "Purge deleted keys, or show and free the space of history"},
-    {"scrub", cli_scrub, "Verify all checksums and repair corrupt data"},
-    {"copy", cli_copy, "Copy a whole store into another"},
-    {"takeover", cli_takeover, "Make a restored etcd cluster the owner of its store"},
-    {"with", cli_with, "Run a command with a temporary store, for testing"},
-    {"partition", cli_partition, "Simulate a network partition between nodes, for testing"},
+    {"mount", cli_mount, CHANGES, "Mount a store, creating it if necessary"},
+    {"umount", cli_umount, CHANGES, "Unmount a store and wait until it is closed"},
+    {"put", cli_put, CHANGES | CLI_STREAMS,
+     "Set the value of a key atomically, or compare and swap it"},
+    {"get", cli_get, READS | CLI_STREAMS, "Print the value of a key"},
+    {"delete", cli_delete, DISCARDS, "Delete a key"},
+    {"undelete", cli_undelete, CHANGES, "Restore deleted files or directories from the trash"},
+    {"snapshot", cli_snapshot, DISCARDS, "Create, list or delete snapshots"},
+    {"log", cli_log, READS, "List the versions of a file"},
+    {"diff", cli_diff, READS, "List the changes since a snapshot"},
+    {"restore", cli_restore, DISCARDS, "Roll a file or directory back to an earlier version"},
+    {"status", cli_status, READS, "Show the health of a store and how to fix any problems"},
+    {"config", cli_config, DISCARDS,
+     "List or change the settings of a store, such as history and size"},
+    {"nodes", cli_nodes, DISCARDS, "List the nodes, or start, stop, evict or replace them"},
+    {"top", cli_top, CLI_STREAMS, "Show live operations, latency, nodes and the busiest keys"},
+    {"watch", cli_watch, READS | CLI_STREAMS, "Print changes to files as they happen"},
+    {"gc", cli_gc, DISCARDS, "Purge deleted keys, or show and free the space of history"},
+    {"scrub", cli_scrub, CHANGES, "Verify all checksums and repair corrupt data"},
+    {"copy", cli_copy, DISCARDS, "Copy a whole store into another"},
+    {"takeover", cli_takeover, DISCARDS, "Make a restored etcd cluster the owner of its store"},
+    {"with", cli_with, CLI_STREAMS, "Run a command with a temporary store, for testing"},
+    {"partition", cli_partition, CHANGES,
+     "Simulate a network partition between nodes, for testing"},
 };
 
 static const char help_head[] =
@@ -83,6 +91,7 @@ static int run_for_mount8(int argc, char **argv) {
   g_autofree char *store = NULL;
   g_autoptr(GString) all_options = g_string_new(NULL);
   gboolean named = FALSE; /* Set if the -o options name the store. */
+  cli_run = (CliRun){.command = "mount", .traits = CHANGES};
   g_ptr_array_add(arguments, (gpointer) "mount");
   g_ptr_array_add(arguments, (gpointer) "--quiet");
   if (strchr(argv[1], '/') != NULL) {
@@ -145,6 +154,13 @@ static void remove_suffix(char *text, const char *suffix) {
     text[strlen(text) - strlen(suffix)] = '\0';
 }
 
+static int run(const Command *command, int argc, char **argv) {
+  cli_run = (CliRun){.command = command->name, .traits = command->traits};
+  const int status = command->run(argc, argv);
+  cli_progress_run(FALSE);
+  return cli_exit_status(status);
+}
+
 int main(int argc, char **argv) {
   qfs_inherited_reset(argv);
   g_autofree char *name = argc > 0 ? g_path_get_basename(argv[0]) : NULL;
@@ -176,7 +192,8 @@ int main(int argc, char **argv) {
     return cli_print_version();
   for (gsize i = 0; i < G_N_ELEMENTS(commands); i++)
     if (strcmp(command, commands[i].name) == 0)
-      return commands[i].run(argc - 1, argv + 1);
+      return run(&commands[i], argc - 1, argv + 1);
+  cli_run.json = cli_asks_for_json(argv);
   report_unknown(command);
   return CLI_USAGE;
 }

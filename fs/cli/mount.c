@@ -24,14 +24,14 @@ static const char exit_status_help[] =
 
 typedef struct {
   char **lists; /* The arguments of all -o options. */
-  gboolean foreground, reuse, quiet;
+  gboolean foreground, reuse;
   gboolean is_for_mount8; /* See cli_mount_for_mount8. */
   gboolean existing;
   pid_t *out_child; /* Receives the daemon's PID for cli_mount_for_command; otherwise NULL. */
 } Flags;
 
 static int usage_error(GError *error) {
-  cli_error("%s", error->message);
+  cli_fail(CLI_CODE_USAGE, "%s", error->message);
   g_error_free(error);
   return CLI_USAGE;
 }
@@ -320,6 +320,22 @@ static gboolean satisfies_entry(const QfsOptions *options, const char *store, co
   return options->ephemeral ? qfs_ephemeral_has(name) : is_same_store(options, name);
 }
 
+/* The mount point that confirm reports. The daemon's callback has no argument for it. */
+static const char *reported_mountpoint;
+
+static gboolean confirm(const char *text) {
+  g_autofree char *message = g_strchomp(g_strdup(text)),
+                  *local = cli_local_times(text, STDOUT_FILENO);
+  g_autoptr(JsonObject) result = cli_json_result();
+  json_object_set_string_member(result, "mountpoint", reported_mountpoint);
+  json_object_set_string_member(result, "message", message);
+  return cli_confirm(result, "%s", local) == CLI_OK;
+}
+
+static void print_log_line(const char *text) {
+  cli_fail(CLI_CODE_WARNING, "%s", text);
+}
+
 static int already_mounted(const Flags *flags, const QfsOptions *options,
                            const QfsMountpoint *point) {
   g_autofree char *store = NULL;
@@ -328,16 +344,17 @@ static int already_mounted(const Flags *flags, const QfsOptions *options,
     return CLI_OK;
   if (known && flags->reuse && is_same_store(options, store)) {
     g_autofree char *line = qfs_serve_describe("already mounted", point->path, store, FALSE);
-    if (!flags->quiet && !cli_print(line))
+    if (!confirm(line))
       return CLI_FAILED;
-    if (!flags->quiet && wants_change(flags, options, point->path))
-      cli_error("the store is already mounted, so the new options were ignored; unmount it first "
-                "to apply them");
+    if (wants_change(flags, options, point->path))
+      cli_note("the store is already mounted, so the new options were ignored; unmount it first "
+               "to apply them");
     g_autoptr(CliStore) mounted = cli_store_at(point->path);
     cli_warn_outdated_daemon(mounted);
     return CLI_OK;
   }
-  cli_error("mount point %s: already mounted (store %s)", point->path, known ? store : "unknown");
+  cli_fail(CLI_CODE_BUSY, "mount point %s: already mounted (store %s)", point->path,
+           known ? store : "unknown");
   return CLI_USAGE;
 }
 
@@ -413,6 +430,7 @@ static int mount_at(const Flags *flags, const char *given) {
     return usage_error(error);
   if (options->engine.store != NULL && !check_directories(point->path, &options->engine))
     return CLI_USAGE;
+  reported_mountpoint = g_intern_string(point->path);
   if (point->mounted)
     return already_mounted(flags, options, point);
   if (options->engine.store != NULL && (!check_store(options->engine.store) || !check_new(options)))
@@ -421,13 +439,18 @@ static int mount_at(const Flags *flags, const char *given) {
     note_other_size(options);
   if (!cli_check_fuse(options, point->path) || !open_log(options->log, point->path))
     return CLI_USAGE;
-  QfsDaemon daemon = {.print = cli_print, .print_error = cli_error};
+  if (cli_run.json)
+    qfs_log_print_with(print_log_line);
+  cli_progress_run(FALSE);
+  QfsDaemon daemon = {.print = options->is_for_one_command ? cli_print : confirm,
+                      .print_error = cli_error,
+                      .set_waiting = cli_progress_run};
   if (options->is_for_one_command)
     return qfs_serve_in_child(options, point, daemon, flags->out_child);
   int status;
   if (!qfs_daemon_start(&daemon, flags->foreground, &status))
     return status;
-  return qfs_serve(options, point, &daemon, flags->quiet);
+  return qfs_serve(options, point, &daemon, cli_run.quiet);
 }
 
 int cli_mount_for_command(const char *list, gboolean existing, const char *path,
@@ -447,7 +470,6 @@ static int parse_and_mount(int argc, char **argv, gboolean is_for_mount8) {
        "stay in the foreground and log to standard error", NULL},
       {"reuse", 0, 0, G_OPTION_ARG_NONE, &flags.reuse,
        "succeed if this store is already mounted there", NULL},
-      {"quiet", 'q', 0, G_OPTION_ARG_NONE, &flags.quiet, "print only errors", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   g_autofree char *options_help = qfs_options_help();

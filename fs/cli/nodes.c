@@ -1,27 +1,21 @@
 /* nodes.c - the `quorumfs nodes` command, which lists the nodes or changes their state. */
 #include "fs/cli/cli.h"
 #include "fs/control/control.h"
-#include "fs/util/json_text.h"
-#include "fs/util/shell.h"
 
 #include <errno.h>
 #include <json-glib/json-glib.h>
 #include <string.h>
 
-static const char *const states[] = {"up", "down", "crash", "evict", "replace", NULL};
+typedef enum { UP, DOWN, CRASH, EVICT, REPLACE, ACTIONS } Action;
+static const char *const actions[ACTIONS + 1] = {"up", "down", "crash", "evict", "replace", NULL};
 
-/* Extracts the array of nodes from the text of status.json and returns it as newly allocated
- * JSON. On failure, returns NULL and sets *error. */
-static char *nodes_json(const char *text, GError **error) {
-  g_autoptr(JsonParser) parser = json_parser_new();
-  if (!json_parser_load_from_data(parser, text, -1, error))
-    return NULL;
-  JsonNode *top = json_parser_get_root(parser);
-  JsonNode *nodes = top != NULL && JSON_NODE_HOLDS_OBJECT(top)
-                        ? json_object_get_member(json_node_get_object(top), "node")
-                        : NULL;
-  return nodes != NULL ? qfs_json_text(nodes, TRUE) : g_strdup("[]\n");
-}
+/* An action on the nodes that the user has named. */
+typedef struct {
+  Action action;
+  gboolean force;
+  guint count;
+  guint numbers[QFS_NODES_MAX]; /* In the given order, without repetitions. */
+} Change;
 
 /* Returns the start of the node table within the status text, and truncates `text` after the
  * table. */
@@ -35,15 +29,24 @@ static const char *table_of(char *text) {
   return table + (*table == '\n');
 }
 
-static int print_nodes(const CliStore *store, gboolean json) {
+static int fail_to_read(const GError *error) {
+  cli_error("nodes: cannot read the status of the store: %s", error->message);
+  return CLI_FAILED;
+}
+
+static int print_nodes(const CliStore *store) {
   g_autoptr(GError) error = NULL;
-  g_autofree char *text = cli_read_control(store, json ? "status.json" : "status", &error);
-  g_autofree char *nodes = text != NULL && json ? nodes_json(text, &error) : NULL;
-  if (text == NULL || (json && nodes == NULL)) {
-    cli_error("nodes: cannot read the status of the store: %s", error->message);
-    return CLI_FAILED;
+  if (!cli_run.json) {
+    g_autofree char *text = cli_read_control(store, "status", &error);
+    return text != NULL ? cli_show(NULL, table_of(text)) : fail_to_read(error);
   }
-  return cli_print(json ? nodes : table_of(text)) ? CLI_OK : CLI_FAILED;
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_read_status(store, parser, &error);
+  if (status == NULL)
+    return fail_to_read(error);
+  g_autoptr(JsonObject) result = cli_json_result();
+  json_object_set_member(result, "nodes", json_object_dup_member(status, "node"));
+  return cli_show(result, NULL);
 }
 
 /* Returns the failure reason from a node's state file, newly allocated, or NULL if the node has
@@ -53,17 +56,6 @@ static char *read_failure(const CliStore *store, const char *state_name) {
   return state != NULL && g_str_has_prefix(state, "failed: ")
              ? g_strdup(g_strchomp(state) + strlen("failed: "))
              : NULL;
-}
-
-/* Prints the node's resulting state as JSON. */
-static int print_state(const CliStore *store, const char *name, guint64 number) {
-  g_autofree char *state = cli_read_control(store, name, NULL);
-  g_autofree char *word =
-      g_strndup(state != NULL ? state : "", state != NULL ? strcspn(state, ":% \n") : 0);
-  g_autoptr(JsonObject) object = json_object_new();
-  json_object_set_int_member(object, "node", (gint64)number);
-  json_object_set_string_member(object, "state", word);
-  return cli_print_json(object) ? CLI_OK : CLI_FAILED;
 }
 
 /* Returns the borrowed status of node `number`, or NULL if there is no such node. */
@@ -78,21 +70,6 @@ static JsonObject *node_of(JsonObject *status, guint64 number) {
 static const char *loss_of(JsonObject *node) {
   return node != NULL ? json_object_get_string_member_with_default(node, "eviction_loss", NULL)
                       : NULL;
-}
-
-static void announce_loss(const CliStore *store, guint64 number) {
-  g_autoptr(JsonParser) parser = json_parser_new();
-  const char *loss = loss_of(node_of(cli_read_status(store, parser, NULL), number));
-  if (loss != NULL)
-    cli_error("nodes: evicting node %u, which may discard %s", (guint)number, loss);
-}
-
-/* Prints a usage error and returns 0 if `word` is not the number of a possible node. */
-static guint parse_number(const char *word) {
-  guint64 number = 0;
-  if (!g_ascii_string_to_unsigned(word, 10, 1, 64, &number, NULL))
-    cli_fail(CLI_CODE_USAGE, "nodes: '%s' is not a valid node number", word);
-  return (guint)number;
 }
 
 static int fail_without_node(guint number) {
@@ -128,56 +105,38 @@ static int fail_to_change(const CliStore *store, guint number, int error) {
   return CLI_FAILED;
 }
 
-static int set_state(const CliStore *store, const char *node, const char *state, gboolean force,
-                     gboolean json) {
-  const guint number = parse_number(node);
-  if (number == 0)
-    return CLI_USAGE;
-  if (!g_strv_contains(states, state)) {
-    cli_fail(CLI_CODE_USAGE, "nodes: unknown action '%s'; use up, down, crash, evict or replace",
-             state);
-    return CLI_USAGE;
-  }
-  g_autofree char *name = state_name(number);
-  if (force && !json)
-    announce_loss(store, number);
-  const int error = cli_write_control(store, name, force ? "evict --force" : state);
-  if (error != 0)
-    return fail_to_change(store, number, error);
-  return json ? print_state(store, name, number) : CLI_OK;
-}
-
-/* Checks all the nodes before the first is evicted, and states the possible loss. Returns an exit
+/* Checks all the nodes before the first is changed, and states the possible loss. Returns an exit
  * status. */
-static int check_replacing(const CliStore *store, char **nodes, gboolean force, gboolean json) {
+static int check(const CliStore *store, const Change *change) {
+  g_autoptr(GError) error = NULL;
   g_autoptr(JsonParser) parser = json_parser_new();
-  JsonObject *status = cli_read_status(store, parser, NULL);
-  const char *loss = NULL;
-  if (status == NULL) {
-    cli_fail(CLI_CODE_FAILED, "nodes: cannot read the status of the store");
-    return CLI_FAILED;
-  }
-  for (char **word = nodes; word[1] != NULL; word++) {
-    const guint number = parse_number(*word);
-    JsonObject *node = number != 0 ? node_of(status, number) : NULL;
-    if (node == NULL)
-      return number != 0 ? fail_without_node(number) : CLI_USAGE;
-    if (!json_object_get_boolean_member_with_default(node, "evictable", FALSE)) {
-      cli_fail(CLI_CODE_BUSY,
-               "nodes: node %u cannot be replaced while it is in use; take it down first", number);
+  JsonObject *status = cli_read_status(store, parser, &error);
+  if (status == NULL)
+    return fail_to_read(error);
+  for (guint i = 0; i < change->count; i++)
+    if (node_of(status, change->numbers[i]) == NULL)
+      return fail_without_node(change->numbers[i]);
+  /* The daemon refuses a single eviction itself, with a more exact reason, and logs that. */
+  const gboolean daemon_checks = change->action == EVICT && change->count == 1 && !cli_run.dry_run;
+  const char *done = change->action == EVICT ? "evicted" : "replaced", *loss = NULL;
+  for (guint i = 0; change->action >= EVICT && i < change->count; i++) {
+    JsonObject *node = node_of(status, change->numbers[i]);
+    if (!daemon_checks && !json_object_get_boolean_member_with_default(node, "evictable", FALSE)) {
+      cli_fail(CLI_CODE_BUSY, "nodes: node %u cannot be %s while it is in use; take it down first",
+               change->numbers[i], done);
       return CLI_FAILED;
     }
     loss = loss != NULL ? loss : loss_of(node);
   }
-  if (loss != NULL && !force) {
+  if (loss != NULL && !change->force && !daemon_checks) {
     cli_fail(CLI_CODE_BUSY,
-             "nodes: nothing was replaced, because that may discard %s; bring a node back, or "
+             "nodes: nothing was %s, because that may discard %s; bring a node back, or "
              "accept the loss with --force",
-             loss);
+             done, loss);
     return CLI_FAILED;
   }
-  if (loss != NULL && !json)
-    cli_error("nodes: this may discard %s", loss);
+  if (loss != NULL && change->force)
+    cli_note("nodes: this may discard %s", loss);
   return CLI_OK;
 }
 
@@ -194,61 +153,123 @@ static void warn_of_awaited_nodes(const CliStore *store) {
         awaited);
 }
 
-/* Evicts the nodes that precede the last word of `nodes`, and starts them empty. */
-static int replace(const CliStore *store, char **nodes, gboolean force, gboolean json) {
-  const int status = check_replacing(store, nodes, force, json);
-  if (status != CLI_OK)
-    return status;
-  const char *const actions[] = {force ? "evict --force" : "evict", "up"};
-  for (gsize i = 0; i < G_N_ELEMENTS(actions); i++)
-    for (char **word = nodes; word[1] != NULL; word++) {
-      const guint number = parse_number(*word);
-      g_autofree char *name = state_name(number);
-      const int error = cli_write_control(store, name, actions[i]);
-      /* The store no longer waits for the node, which is retried until its disk works. */
-      g_autofree char *failure = i > 0 && error == EIO ? read_failure(store, name) : NULL;
-      if (error != 0 && failure == NULL)
-        return fail_to_change(store, number, error);
-      if (failure != NULL && !json)
-        cli_error("nodes: node %u was evicted, and will be rebuilt once it can start: %s", number,
-                  failure);
+/* Writes `word` to the state file of each node, up to the first failure. Returns the number of
+ * nodes that have accepted it. */
+static guint write_states(const CliStore *store, const Change *change, const char *word) {
+  const gboolean rebuilds = change->action == REPLACE && strcmp(word, "up") == 0;
+  for (guint i = 0; i < change->count; i++) {
+    const guint number = change->numbers[i];
+    g_autofree char *name = state_name(number);
+    const int error = cli_change_control(store, name, word);
+    /* The store no longer waits for the node, which is retried until its disk works. */
+    g_autofree char *failure = rebuilds && error == EIO ? read_failure(store, name) : NULL;
+    if (failure != NULL) {
+      cli_fail(CLI_CODE_WARNING,
+               "nodes: node %u was evicted, and will be rebuilt once it can start: %s", number,
+               failure);
+    } else if (error != 0) {
+      fail_to_change(store, number, error);
+      return i;
     }
-  warn_of_awaited_nodes(store);
-  return json ? print_nodes(store, TRUE) : CLI_OK;
+  }
+  return change->count;
 }
 
-/* Returns 1 if the first argument is a path, and otherwise 0. Before `replace`, digits are a node. */
-static guint count_paths(char **arguments, guint count, gboolean replaces) {
-  if (count < 2 || !replaces)
-    return count == 2 ? 0 : MIN(count, 1);
-  return count > 2 && arguments[0][strspn(arguments[0], "0123456789")] != '\0';
+/* Confirms that `action` was applied to the first `count` nodes. Returns an exit status. */
+static int confirm(const CliStore *store, const Change *change, Action action, guint count) {
+  static const char *const done[ACTIONS] = {"started", "stopped", "crashed", "evicted", "replaced"};
+  static const char *const planned[ACTIONS] = {"would start", "would stop", "would crash",
+                                               "would evict", "would replace"};
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_run.json ? cli_read_status(store, parser, NULL) : NULL;
+  g_autoptr(JsonObject) result = cli_json_result();
+  g_autoptr(GString) text = g_string_new(NULL);
+  JsonArray *nodes = json_array_new();
+  json_object_set_string_member(result, "action", actions[action]);
+  json_object_set_array_member(result, "nodes", nodes);
+  for (guint i = 0; i < count; i++) {
+    JsonObject *node = node_of(status, change->numbers[i]);
+    if (node != NULL)
+      json_array_add_object_element(nodes, json_object_ref(node));
+    g_string_append_printf(text, "%s node %u\n", (cli_run.dry_run ? planned : done)[action],
+                           change->numbers[i]);
+  }
+  return cli_confirm(result, "%s", text->str);
+}
+
+static int apply(const CliStore *store, const Change *change) {
+  const int checked = check(store, change);
+  if (checked != CLI_OK)
+    return checked;
+  Action reached = MIN(change->action, EVICT);
+  guint count = write_states(store, change, change->force ? "evict --force" : actions[reached]);
+  if (change->action == REPLACE && count == change->count &&
+      write_states(store, change, "up") == count) {
+    reached = REPLACE;
+    if (!cli_run.dry_run)
+      warn_of_awaited_nodes(store);
+  }
+  const int printed = count > 0 ? confirm(store, change, reached, count) : CLI_FAILED;
+  return count == change->count && reached == change->action ? printed : CLI_FAILED;
+}
+
+static gboolean is_number(const char *word) {
+  return *word != '\0' && word[strspn(word, "0123456789")] == '\0';
+}
+
+/* Parses "N... ACTION" into `change`. On failure, prints an error and returns FALSE. */
+static gboolean parse_change(char **words, Change *change) {
+  const guint last = g_strv_length(words) - 1;
+  if (last == 0 || is_number(words[last])) {
+    cli_fail(CLI_CODE_USAGE,
+             "nodes: expected a node number and a state; see 'quorumfs nodes --help'");
+    return FALSE;
+  }
+  while (change->action < ACTIONS && strcmp(actions[change->action], words[last]) != 0)
+    change->action++;
+  if (change->action == ACTIONS) {
+    cli_fail(CLI_CODE_USAGE, "nodes: unknown action '%s'; use up, down, crash, evict or replace",
+             words[last]);
+    return FALSE;
+  }
+  gboolean is_named[QFS_NODES_MAX + 1] = {FALSE};
+  for (guint i = 0; i < last; i++) {
+    guint64 number;
+    if (!g_ascii_string_to_unsigned(words[i], 10, 1, QFS_NODES_MAX, &number, NULL)) {
+      cli_fail(CLI_CODE_USAGE, "nodes: '%s' is not a valid node number", words[i]);
+      return FALSE;
+    }
+    if (!is_named[number])
+      change->numbers[change->count++] = (guint)number;
+    is_named[number] = TRUE;
+  }
+  return TRUE;
 }
 
 int cli_nodes(int argc, char **argv) {
-  gboolean json = FALSE, force = FALSE;
+  Change change = {0};
   const GOptionEntry entries[] = {
-      {"force", 0, 0, G_OPTION_ARG_NONE, &force, "evict or replace even if that may lose data",
-       NULL},
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
+      {"force", 0, 0, G_OPTION_ARG_NONE, &change.force,
+       "evict or replace even if that may lose data", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
-      .arguments = "[PATH] [N up|down|crash|evict | N... replace]",
-      .summary =
-          "Lists the nodes of the store, or changes the state of node N.\n\n" CLI_HELP_PATH "\n"
-          "  up     Start the node. It first copies the changes that it missed.\n"
-          "  down   Stop the node cleanly, once its data is durable. If writes need the\n"
-          "         node, wait for other nodes that are catching up, or fail if none is.\n"
-          "  crash  Stop the node immediately, even if the store then cannot write.\n"
-          "  evict  Declare the data of a stopped or failed node permanently lost. A later\n"
-          "         'up' wipes the node and rebuilds it from the other nodes. If the node\n"
-          "         may have the last copy of some data, the command only says how much,\n"
-          "         and fails unless you add --force.\n"
-          "  replace\n"
-          "         Evict the nodes and rebuild them, so that a store that waits for them\n"
-          "         continues. It too needs --force if data may be lost.\n"
-          "\n"
-          "Exit status: 0 on success, 1 on failure, 2 for invalid usage.",
+      .arguments = "[PATH] [N... up|down|crash|evict|replace]",
+      .summary = "Lists the nodes of the store, or changes the state of each node N in turn, up "
+                 "to\nthe first failure.\n\n" CLI_HELP_PATH "\n"
+                 "  up     Start the node. It first copies the changes that it missed.\n"
+                 "  down   Stop the node cleanly, once its data is durable. If writes need the\n"
+                 "         node, wait for other nodes that are catching up, or fail if none is.\n"
+                 "  crash  Stop the node immediately, even if the store then cannot write.\n"
+                 "  evict  Declare the data of a stopped or failed node permanently lost. A later\n"
+                 "         'up' wipes the node and rebuilds it from the other nodes. If the node\n"
+                 "         may have the last copy of some data, the command only says how much,\n"
+                 "         and fails unless you add --force.\n"
+                 "  replace\n"
+                 "         Evict the nodes and rebuild them, so that a store that waits for them\n"
+                 "         continues. It too needs --force if data may be lost.\n"
+                 "\n"
+                 "Exit status: 0 on success, 1 on failure, 2 for invalid usage.",
       .min = 0,
       .max = G_MAXINT,
   };
@@ -256,36 +277,23 @@ int cli_nodes(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status;
-  const guint count = g_strv_length(arguments);
-  const gboolean replaces = count >= 2 && strcmp(arguments[count - 1], "replace") == 0;
-  const guint paths = count_paths(arguments, count, replaces);
-  /* The node numbers and the new state. */
-  char **change = count >= 2 ? arguments + paths : NULL;
-  if (count > 3 && !replaces) {
-    cli_fail(CLI_CODE_USAGE, "nodes: too many arguments; only 'replace' takes several nodes");
+  const gboolean changes = g_strv_length(arguments) >= 2;
+  const gboolean has_path = !changes || !is_number(arguments[0]);
+  if (changes && !parse_change(arguments + has_path, &change))
     return CLI_USAGE;
-  }
-  if (count == 2 && (!g_ascii_isdigit(*change[0]) || g_ascii_isdigit(*change[1]))) {
-    cli_fail(CLI_CODE_USAGE,
-             "nodes: expected a node number and a state; see 'quorumfs nodes --help'");
-    return CLI_USAGE;
-  }
-  if (force && !replaces && (change == NULL || strcmp(change[1], "evict") != 0)) {
+  if (change.force && change.action < EVICT) {
     cli_fail(CLI_CODE_USAGE, "nodes: --force applies only to 'evict' and 'replace'");
     return CLI_USAGE;
   }
-  const CliAccess access = change != NULL ? CLI_DISRUPTS : CLI_READS;
-  g_autofree char *path = cli_choose_mount("nodes", paths > 0 ? arguments[0] : NULL, access);
+  const CliAccess access = changes ? CLI_DISRUPTS : CLI_READS;
+  g_autofree char *path = cli_choose_mount("nodes", has_path ? arguments[0] : NULL, access);
   if (path == NULL)
     return CLI_USAGE;
   if (!cli_check_responsive("nodes", path))
     return CLI_FAILED;
   g_autoptr(CliStore) store =
-      cli_find_store("nodes", path, access, &(CliKeywords){states, "N ", ""});
+      cli_find_store("nodes", path, access, &(CliKeywords){actions, "N ", ""});
   if (store == NULL || cli_lacks_replicas("nodes", store))
     return CLI_FAILED;
-  if (replaces)
-    return replace(store, change, force, json);
-  return change != NULL ? set_state(store, change[0], change[1], force, json)
-                        : print_nodes(store, json);
+  return changes ? apply(store, &change) : print_nodes(store);
 }

@@ -27,11 +27,13 @@ void cli_warn_outdated_daemon(const CliStore *store) {
                       version, build, QFS_VERSION, own);
   if (json_object_get_int_member_with_default(status, "schema", 0) !=
       (gint64)qfs_sqlite_replica_schema())
-    cli_error("%s, which uses a different store format; to upgrade, see 'Upgrade quorumfs' "
-              "in operations.md",
-              both);
+    cli_fail(CLI_CODE_WARNING,
+             "%s, which uses a different store format; to upgrade, see 'Upgrade quorumfs' "
+             "in operations.md",
+             both);
   else
-    cli_error("%s; to upgrade the daemon, mount the store again with the same options after "
-              "unmounting it with: %s%s %s",
-              both, is_named ? command : program, is_named ? "" : " umount", path);
+    cli_fail(CLI_CODE_WARNING,
+             "%s; to upgrade the daemon, mount the store again with the same options after "
+             "unmounting it with: %s%s %s",
+             both, is_named ? command : program, is_named ? "" : " umount", path);
 }

@@ -27,19 +27,22 @@ static const CliUsage usage = {
     .max = 1000,
 };
 
-static int print_groups(const CliStore *store, gboolean json) {
+/* `change` is the argument that has just been applied, or NULL. */
+static int print_groups(const CliStore *store, const char *change) {
   g_autoptr(GError) error = NULL;
   g_autofree char *text = cli_read_control(store, "partition", &error);
   if (text == NULL) {
     cli_error("partition: %s", error->message);
     return CLI_FAILED;
   }
-  if (json) {
-    g_autoptr(JsonObject) object = json_object_new();
-    json_object_set_string_member(object, "partition", g_strchomp(text));
-    return cli_print_json(object) ? CLI_OK : CLI_FAILED;
-  }
-  return cli_print(text) ? CLI_OK : CLI_FAILED;
+  g_autofree char *groups = g_strchomp(g_strdup(text));
+  g_autoptr(JsonObject) result = cli_json_result();
+  json_object_set_string_member(result, "partition", groups);
+  if (change == NULL)
+    return cli_show(result, text);
+  if (strcmp(change, "heal") == 0)
+    return cli_confirm(result, "healed the partition\n");
+  return cli_confirm(result, "set the partition %s\n", g_strdelimit(groups, "\n", ' '));
 }
 
 static int set_groups(const CliStore *store, const char *groups) {
@@ -71,13 +74,8 @@ static gboolean is_partition(const char *word) {
 }
 
 int cli_partition(int argc, char **argv) {
-  gboolean json = FALSE;
-  const GOptionEntry entries[] = {
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
-      {NULL, 0, 0, 0, NULL, NULL, NULL},
-  };
   int status = CLI_USAGE;
-  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, NULL, &status);
   if (arguments == NULL)
     return status;
   const char *given = arguments[0] != NULL && !is_partition(arguments[0]) ? arguments[0] : NULL;
@@ -92,8 +90,8 @@ int cli_partition(int argc, char **argv) {
   if (store == NULL || cli_lacks_replicas("partition", store))
     return CLI_FAILED;
   if (*words == NULL)
-    return print_groups(store, json);
+    return print_groups(store, NULL);
   g_autofree char *groups = g_strjoinv(" ", words);
   const int result = set_groups(store, groups);
-  return result == CLI_OK && json ? print_groups(store, TRUE) : result;
+  return result == CLI_OK ? print_groups(store, groups) : result;
 }

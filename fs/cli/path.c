@@ -414,7 +414,7 @@ static QfsMount *store_around(const QfsMount *mount) {
 
 static void report_outside(const char *path, const CliPath *resolved, const QfsMount *around) {
   if (around != NULL)
-    cli_fail(CLI_CODE_NOT_MOUNTED,
+    cli_fail(CLI_CODE_OUTSIDE,
              "%s: this path is on another filesystem that is mounted inside the store at %s", path,
              around->path);
   else if (resolved->error == EACCES)
@@ -422,7 +422,7 @@ static void report_outside(const char *path, const CliPath *resolved, const QfsM
   else if (access("/proc/self/mountinfo", R_OK) != 0)
     cli_fail(CLI_CODE_NOT_MOUNTED, "%s: cannot read the mount table; mount /proc first", path);
   else
-    cli_fail(CLI_CODE_NOT_MOUNTED, "%s: not in a mounted quorumfs store; %s",
+    cli_fail(CLI_CODE_OUTSIDE, "%s: not in a mounted quorumfs store; %s",
              resolved->links > 0 ? resolved->absolute : path,
              faccessat(resolved->file, "store.conf", F_OK, 0) == 0
                  ? "this is a store's directory, so specify its mount point instead"

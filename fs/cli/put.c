@@ -3,10 +3,10 @@
 #include "fs/util/ttl.h"
 
 #include <string.h>
+#include <unistd.h>
 
 int cli_put(int argc, char **argv) {
   g_autofree char *timestamp = NULL, *if_timestamp = NULL, *ttl = NULL;
-  gboolean json = FALSE, quiet = FALSE;
   const GOptionEntry entries[] = {
       {"timestamp", 't', 0, G_OPTION_ARG_FILENAME, &timestamp,
        "use timestamp T (default: the store's clock)", "T"},
@@ -14,8 +14,6 @@ int cli_put(int argc, char **argv) {
        "write only if the key's current timestamp is T", "T"},
       {"ttl", 0, 0, G_OPTION_ARG_FILENAME, &ttl, "delete the key after DURATION, such as 30s",
        "DURATION"},
-      {"quiet", 'q', 0, G_OPTION_ARG_NONE, &quiet, "print only errors", NULL},
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
@@ -39,7 +37,7 @@ int cli_put(int argc, char **argv) {
           "Exit status:\n"
           "  0  a majority of the replicas acknowledged the write\n"
           "  1  the write failed, or it timed out and its outcome is unknown\n"
-          "  2  usage error\n"
+          "  2  usage error, or a path outside a store\n"
           "  3  the key's timestamp does not match --if-timestamp",
       .min = 2,
       .max = 2,
@@ -59,8 +57,7 @@ int cli_put(int argc, char **argv) {
                             .timestamp = timestamp,
                             .if_timestamp = if_timestamp,
                             .ttl_ms = ttl_ms,
-                            .value = strcmp(arguments[1], "-") == 0 ? NULL : arguments[1],
-                            .json = json,
-                            .quiet = quiet};
+                            .value = strcmp(arguments[1], "-") == 0 ? NULL : arguments[1]};
+  cli_progress_run_for(change.value == NULL ? STDIN_FILENO : -1);
   return cli_rpc(&change);
 }

@@ -1,7 +1,8 @@
 /* rpc_client.c - the client side of .quorumfs/rpc, used by `quorumfs put` and `quorumfs delete`.
  * control.h describes the protocol. */
-#include "fs/cli/cli.h"
+#include "fs/cli/history/history.h"
 #include "fs/control/control.h"
+#include "fs/util/shell.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -9,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #define PIECE_BYTES (1 << 20)
@@ -52,7 +54,9 @@ static gboolean write_all(int fd, const char *data, gsize len) {
  * after printing an error. */
 static int copy_value(const CliStore *store, const char *path, int to) {
   g_autofree char *buffer = g_malloc(PIECE_BYTES);
-  for (;;) {
+  struct stat st;
+  const guint64 size = fstat(STDIN_FILENO, &st) == 0 ? (guint64)st.st_size : 0;
+  for (guint64 sent = 0;;) {
     ssize_t got = read(STDIN_FILENO, buffer, PIECE_BYTES);
     if (got == 0)
       return CLI_OK;
@@ -64,31 +68,28 @@ static int copy_value(const CliStore *store, const char *path, int to) {
     }
     if (!write_all(to, buffer, (gsize)got))
       return failed_in_store(store, path, errno);
+    sent += (guint64)got;
+    cli_progress_set(sent, size);
   }
 }
 
 /* Prints the outcome of a change. `timestamp` belongs to the version that is now stored. In JSON
  * it is a string, because it can exceed the range of JSON numbers. */
-static int print_outcome(const char *outcome, const char *timestamp, const CliChange *change) {
-  if (change->quiet)
-    return CLI_OK;
-  if (change->json) {
-    g_autoptr(JsonObject) object = json_object_new();
-    json_object_set_string_member(object, "outcome", outcome);
-    json_object_set_string_member(object, "timestamp", timestamp);
-    return cli_print_json(object) ? CLI_OK : CLI_FAILED;
-  }
-  g_autofree char *line = strcmp(outcome, "superseded") == 0
-                              ? g_strdup_printf("superseded by %s\n", timestamp)
-                              : g_strconcat(outcome, "\n", NULL);
-  return cli_print(line) ? CLI_OK : CLI_FAILED;
+static int print_outcome(const char *outcome, const char *timestamp) {
+  g_autoptr(JsonObject) result = cli_json_result();
+  json_object_set_string_member(result, "outcome", outcome);
+  json_object_set_string_member(result, "timestamp", timestamp);
+  const char *mood = cli_run.dry_run ? "would be " : "";
+  return strcmp(outcome, "superseded") == 0
+             ? cli_confirm(result, "%ssuperseded by %s\n", mood, timestamp)
+             : cli_confirm(result, "%s%s\n", mood, outcome);
 }
 
 /* Reports a failed --if-timestamp condition. With --quiet, the failure shows only in the exit
  * status, because losing a race to another writer is not an error. */
 static int report_conflict(const CliChange *change, const char *stored) {
   const char *path = change->path;
-  if (change->quiet)
+  if (cli_run.quiet)
     return CLI_CONFLICT;
   if (strcmp(stored, "0") == 0)
     cli_fail_conflict(stored, "%s: --if-timestamp does not match: the key does not exist", path);
@@ -104,7 +105,7 @@ static int print_answer(const CliChange *change, char *answer) {
   g_auto(GStrv) words = g_strsplit(answer, " ", 3);
   guint count = g_strv_length(words);
   if (count >= 2 && (strcmp(words[0], "applied") == 0 || strcmp(words[0], "superseded") == 0))
-    return print_outcome(words[0], words[1], change);
+    return print_outcome(words[0], words[1]);
   if (count == 2 && strcmp(words[0], "conflict") == 0)
     return report_conflict(change, words[1]);
   if (count >= 2 && strcmp(words[0], "error") == 0 && atoi(words[1]) == EINVAL) {
@@ -210,11 +211,47 @@ static gboolean is_too_long(const char *key) {
   return strlen(key) > QFS_PATH_MAX;
 }
 
+/* Returns the errno value with which the deletion of an existing file would fail, or 0. */
+static int check_deletion(const CliPath *found) {
+  if (faccessat(found->dir, ".", W_OK, 0) != 0)
+    return errno;
+  g_autoptr(GPtrArray) names = S_ISDIR(found->st.stx_mode) ? cli_list_names(found->file) : NULL;
+  return names != NULL && names->len > 0 ? ENOTEMPTY : 0;
+}
+
+/* Serves `delete --dry-run` from what the mount shows. */
+static int predict_deletion(const CliChange *change, const CliPath *found) {
+  char stored[32] = "0";
+  const int error = found->error == 0 ? check_deletion(found) : found->error;
+  if (error != 0 && error != ENOENT)
+    return failed_in_store(found->store, change->path, error);
+  if (error == 0 && (change->timestamp != NULL || change->if_timestamp != NULL) &&
+      lgetxattr(found->absolute, "user.quorumfs.timestamp", stored, sizeof stored - 1) < 0)
+    return failed(change->path, errno, "its timestamp cannot be read");
+  const guint64 timestamp = strtoull(stored, NULL, 10);
+  if (change->if_timestamp != NULL && strtoull(change->if_timestamp, NULL, 10) != timestamp)
+    return report_conflict(change, stored);
+  if (change->timestamp != NULL && strtoull(change->timestamp, NULL, 10) < timestamp)
+    return print_outcome("superseded", stored);
+  g_autoptr(JsonObject) result = cli_json_result();
+  json_object_set_string_member(result, "outcome", "applied");
+  json_object_set_boolean_member(result, "exists", error == 0);
+  g_autofree char *word = qfs_shell_word(change->path);
+  return cli_confirm(result, "would delete %s%s\n", word,
+                     error == 0 ? "" : ", which does not exist");
+}
+
 int cli_rpc(const CliChange *change) {
   const char *path = change->path;
   if ((change->timestamp != NULL && !cli_parse_timestamp("timestamp", change->timestamp)) ||
       (change->if_timestamp != NULL && !cli_parse_timestamp("if-timestamp", change->if_timestamp)))
     return CLI_USAGE;
+  /* A put follows a final symbolic link, as the shell's '>' does. A delete removes the link
+   * itself, as rm(1) does. */
+  g_autoptr(CliPath) found =
+      cli_find_key(path, CLI_PATH_CHANGES | (change->deletes ? 0 : CLI_PATH_FOLLOW));
+  if (found == NULL || cli_is_reserved(path, found->key))
+    return CLI_FAILED;
   if (g_str_has_suffix(path, "/")) {
     cli_fail(CLI_CODE_NOT_A_KEY, "%s: a key cannot end in '/'", path);
     return CLI_FAILED;
@@ -222,12 +259,6 @@ int cli_rpc(const CliChange *change) {
   g_autofree char *name = g_path_get_basename(path);
   if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0)
     return failed(path, EISDIR, NULL);
-  /* A put follows a final symbolic link, as the shell's '>' does. A delete removes the link
-   * itself, as rm(1) does. */
-  g_autoptr(CliPath) found =
-      cli_find_key(path, CLI_PATH_CHANGES | (change->deletes ? 0 : CLI_PATH_FOLLOW));
-  if (found == NULL || cli_is_reserved(path, found->key))
-    return CLI_FAILED;
   if (is_too_long(found->key))
     return failed(path, ENAMETOOLONG, NULL);
   if (!change->deletes && found->error == 0 && S_ISDIR(found->st.stx_mode))
@@ -236,6 +267,8 @@ int cli_rpc(const CliChange *change) {
    * looked up may also be a link, but the daemon follows none. */
   if (found->error == ENOTDIR || found->error == EACCES)
     return failed(path, found->error, NULL);
+  if (cli_run.dry_run)
+    return predict_deletion(change, found);
   if (found->file >= 0) /* The daemon would otherwise have to keep the old file for this process. */
     close(g_steal_fd(&found->file));
   g_auto(CliFd) fd = cli_open_control(found->store, "rpc", O_RDWR);

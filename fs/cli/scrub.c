@@ -22,38 +22,35 @@ static char *lost_text(JsonObject *status) {
   return g_string_free(out, FALSE);
 }
 
-static int print_result(const CliJob *run, JsonObject *status, gpointer data) {
+static int print_result(JsonObject *status) {
   const gint64 bad = cli_number(status, "scrub_last_corrupt"),
                repaired = cli_number(status, "scrub_last_repaired"),
-               lost = cli_number(status, "scrub_last_lost");
-  const gboolean *json = data;
-  const int outcome = lost == 0 ? CLI_OK : CLI_FAILED;
-  if (*json) {
-    g_autoptr(JsonObject) object = cli_json_result(run->command);
-    json_object_set_int_member(object, "corrupt_rows", bad);
-    json_object_set_int_member(object, "repaired_rows", repaired);
-    json_object_set_int_member(object, "lost_rows", lost);
-    return cli_print_json(object) ? outcome : CLI_FAILED;
-  }
+               lost = cli_number(status, "scrub_last_lost"),
+               old = cli_number(status, "scrub_last_lost_history");
+  g_autoptr(JsonObject) result = cli_json_result();
+  json_object_set_int_member(result, "corrupt_rows", bad);
+  json_object_set_int_member(result, "repaired_rows", repaired);
+  json_object_set_int_member(result, "lost_rows", lost);
   g_autofree char *names = lost_text(status);
   g_autofree char *line = g_strdup_printf(
       "%" G_GINT64_FORMAT " corrupt pages, records or chunks found, %" G_GINT64_FORMAT
-      " repaired, %" G_GINT64_FORMAT " unrecoverable%s%s\n",
+      " repaired, %" G_GINT64_FORMAT " unrecoverable%s%s",
       bad, repaired, lost, lost > 0 ? " " : "", names);
   const gboolean is_etcd = g_str_equal(json_object_get_string_member(status, "engine"), "etcd");
-  const gint64 old = cli_number(status, "scrub_last_lost_history");
   g_autofree char *more = g_strdup_printf(
       "%" G_GINT64_FORMAT " unrecoverable in old file versions that exist only in %s\n", old,
       is_etcd ? "the trash; 'quorumfs gc --history' empties it" : "snapshots");
-  return cli_print(line) && (old == 0 || cli_print(more)) ? outcome : CLI_FAILED;
+  if (lost > 0 && cli_run.quiet)
+    cli_fail(CLI_CODE_IO, "scrub: %s", line);
+  const int printed = cli_confirm(result, "%s\n%s", line, old > 0 ? more : "");
+  return lost == 0 ? printed : CLI_FAILED;
 }
 
 int cli_scrub(int argc, char **argv) {
-  gboolean json = FALSE, quick = FALSE;
+  gboolean quick = FALSE;
   const GOptionEntry entries[] = {
       {"quick", 0, 0, G_OPTION_ARG_NONE, &quick, "only compare versions, without reading the data",
        NULL},
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   const CliUsage usage = {
@@ -83,5 +80,5 @@ int cli_scrub(int argc, char **argv) {
                         .needs_replicas = quick ? "scrub --quick" : NULL,
                         .access = CLI_HARMLESS,
                         .on_finished = print_result};
-  return cli_run_job(arguments[0], &scrub, &json);
+  return cli_run_job(arguments[0], &scrub);
 }

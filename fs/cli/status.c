@@ -12,17 +12,22 @@
  * of ControlHealth, for use by monitoring. */
 #define HEALTH_UNKNOWN 3
 
-static int exit_status(const char *text, gboolean json) {
-  g_autoptr(JsonParser) parser = json_parser_new();
-  const char *code = NULL;
-  if (json && json_parser_load_from_data(parser, text, -1, NULL))
-    code = json_object_get_string_member_with_default(
-        json_node_get_object(json_parser_get_root(parser)), "health", NULL);
+/* Returns the health that the status report `text` starts with, or HEALTH_UNKNOWN. */
+static int health_of(const char *text) {
   for (ControlHealth health = CONTROL_HEALTHY; health <= CONTROL_CANNOT_WRITE; health++)
-    if (json ? g_strcmp0(code, control_health_code(health)) == 0
-             : g_str_has_prefix(text, control_health_title(health)))
+    if (g_str_has_prefix(text, control_health_title(health)))
       return (int)health;
   return HEALTH_UNKNOWN;
+}
+
+/* Prints a text that starts with the verdict, which has the same colour as in `top`. */
+static gboolean print_verdict(const char *text) {
+  static const char *const styles[] = {"32", "33", "1;31"};
+  const int health = health_of(text);
+  if (health == HEALTH_UNKNOWN)
+    return cli_print(text);
+  const char *title = control_health_title((ControlHealth)health);
+  return cli_print_styled(styles[health], title) && cli_print(text + strlen(title));
 }
 
 /* Returns a copy of the status report `text` with its lines wrapped to `width` columns. The
@@ -44,14 +49,14 @@ static char *wrap_lines(const char *text, guint width) {
 static gboolean print_text(const char *text) {
   struct winsize size;
   if (ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) != 0 || size.ws_col == 0)
-    return cli_print(text);
+    return print_verdict(text);
   g_autofree char *wrapped = wrap_lines(text, size.ws_col);
   g_auto(GStrv) lines = g_strsplit(wrapped, "\n", -1);
   const char *end = strstr(wrapped, "\n\n");
-  g_autofree char *verdict = end != NULL && g_strv_length(lines) > size.ws_row
-                                 ? g_strdup_printf("\n%.*s\n", (int)(end - wrapped), wrapped)
-                                 : g_strdup("");
-  return cli_print(wrapped) && cli_print(verdict);
+  if (end == NULL || g_strv_length(lines) <= size.ws_row)
+    return print_verdict(wrapped);
+  g_autofree char *verdict = g_strndup(wrapped, (gsize)(end + 1 - wrapped));
+  return print_verdict(wrapped) && cli_print("\n") && print_verdict(verdict);
 }
 
 /* Returns the summary at the start of the status text, and a hint on how to see the rest. */
@@ -63,10 +68,48 @@ static char *summary_of(const char *text) {
                          (int)(details - text), text);
 }
 
+static int fail_to_read(const GError *error) {
+  cli_error("status: cannot read the status of the store: %s", error->message);
+  return HEALTH_UNKNOWN;
+}
+
+static int show_text(const CliStore *store, gboolean verbose) {
+  g_autoptr(GError) error = NULL;
+  g_autofree char *report = cli_read_control(store, "status", &error);
+  if (report == NULL)
+    return fail_to_read(error);
+  g_autofree char *text = cli_local_times(report, STDOUT_FILENO),
+                  *shown = verbose ? g_strdup(text) : summary_of(text);
+  if (!print_text(shown))
+    return HEALTH_UNKNOWN;
+  cli_warn_outdated_daemon(store);
+  return health_of(text);
+}
+
+static void copy_member(JsonObject *from, const char *name, JsonNode *value, gpointer to) {
+  json_object_set_member(to, name, json_node_copy(value));
+}
+
+static int show_json(const CliStore *store) {
+  g_autoptr(GError) error = NULL;
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_read_status(store, parser, &error);
+  if (status == NULL)
+    return fail_to_read(error);
+  g_autoptr(JsonObject) result = cli_json_result();
+  json_object_foreach_member(status, copy_member, result);
+  if (cli_show(result, NULL) != CLI_OK)
+    return HEALTH_UNKNOWN;
+  const char *code = json_object_get_string_member_with_default(status, "health", NULL);
+  for (ControlHealth health = CONTROL_HEALTHY; health <= CONTROL_CANNOT_WRITE; health++)
+    if (g_strcmp0(code, control_health_code(health)) == 0)
+      return (int)health;
+  return HEALTH_UNKNOWN;
+}
+
 int cli_status(int argc, char **argv) {
-  gboolean json = FALSE, verbose = FALSE;
+  gboolean verbose = FALSE;
   const GOptionEntry entries[] = {
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the status and errors as JSON", NULL},
       {"verbose", 'v', 0, G_OPTION_ARG_NONE, &verbose,
        "also show snapshots, statistics and the log command", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
@@ -95,16 +138,5 @@ int cli_status(int argc, char **argv) {
   g_autoptr(CliStore) store = cli_find_store("status", path, CLI_READS, NULL);
   if (store == NULL)
     return HEALTH_UNKNOWN;
-  g_autoptr(GError) error = NULL;
-  g_autofree char *text = cli_read_control(store, json ? "status.json" : "status", &error);
-  if (text == NULL) {
-    cli_error("status: cannot read the status of the store: %s", error->message);
-    return HEALTH_UNKNOWN;
-  }
-  g_autofree char *shown = json || verbose ? g_strdup(text) : summary_of(text);
-  if (!(json ? cli_print(shown) : print_text(shown)))
-    return HEALTH_UNKNOWN;
-  if (!json)
-    cli_warn_outdated_daemon(store);
-  return exit_status(text, json);
+  return cli_run.json ? show_json(store) : show_text(store, verbose);
 }

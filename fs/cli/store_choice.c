@@ -135,10 +135,10 @@ char *cli_choose_mount(const char *command, const char *path, CliAccess access) 
 static void report_missing(const char *command, const char *path, const CliKeywords *keywords) {
   const char *similar = keywords != NULL ? qfs_suggest(path, keywords->words) : NULL;
   if (similar != NULL)
-    cli_fail(CLI_CODE_NOT_MOUNTED, "%s: the path '%s' does not exist; did you mean '%s%s%s'?",
-             command, path, keywords->prefix, similar, keywords->suffix);
+    cli_fail(CLI_CODE_OUTSIDE, "%s: the path '%s' does not exist; did you mean '%s%s%s'?", command,
+             path, keywords->prefix, similar, keywords->suffix);
   else
-    cli_fail(CLI_CODE_NOT_MOUNTED,
+    cli_fail(CLI_CODE_OUTSIDE,
              "%s: the path '%s' does not exist; specify the mount point of a store, or run "
              "'quorumfs mount MOUNTPOINT' to mount one",
              command, path);

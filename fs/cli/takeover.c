@@ -10,20 +10,33 @@ static gboolean parse_options(QfsOptions *options, char **lists) {
   for (char **list = lists; error == NULL && list != NULL && *list != NULL; list++)
     qfs_options_add(options, *list, &error);
   if (error != NULL || !qfs_options_finish(options, &error))
-    cli_error("takeover: %s", error->message);
+    cli_fail(CLI_CODE_USAGE, "takeover: %s", error->message);
   else if (!options->is_etcd)
-    cli_error("takeover: only a store in etcd can be taken over; give its mount options with -o "
-              "engine=etcd,endpoints=...");
+    cli_fail(CLI_CODE_USAGE,
+             "takeover: only a store in etcd can be taken over; give its mount options with -o "
+             "engine=etcd,endpoints=...");
   else if (options->engine.is_read_only)
-    cli_error("takeover: the option ro is not allowed, because a takeover changes the store");
+    cli_fail(CLI_CODE_USAGE,
+             "takeover: the option ro is not allowed, because a takeover changes the store");
   else
     return TRUE;
   return FALSE;
 }
 
+static void wait_for_other_hosts(void) {
+  cli_note("takeover: waiting %d seconds, until no host of another cluster can delete objects",
+           QFS_TAKEOVER_WAIT_S);
+  for (guint waited_s = 0; waited_s < QFS_TAKEOVER_WAIT_S; waited_s++) {
+    cli_progress_set(waited_s, QFS_TAKEOVER_WAIT_S);
+    g_usleep(G_USEC_PER_SEC);
+  }
+}
+
 static int take_over(QfsEngineConfig *config) {
   g_autoptr(GError) error = NULL;
-  config->etcd.takes_over = TRUE;
+  /* A dry run opens the store as a read-only mount does, which checks etcd and the bucket. */
+  config->is_read_only = cli_run.dry_run;
+  config->etcd.takes_over = !cli_run.dry_run;
   config->etcd.host_name = g_strdup_printf("%s:takeover", g_get_host_name());
   config->etcd.host_version = QFS_VERSION;
   QfsEngine *engine = qfs_engine_open_etcd(config, &error);
@@ -33,14 +46,19 @@ static int take_over(QfsEngineConfig *config) {
                                                                              : CLI_FAILED;
   }
   qfs_engine_close(engine, config->timeout_ms);
-  if (config->etcd.chunks != NULL) {
-    cli_error("takeover: waiting %d seconds, until no host of another cluster can delete objects",
-              QFS_TAKEOVER_WAIT_S);
-    g_usleep((gulong)QFS_TAKEOVER_WAIT_S * G_USEC_PER_SEC);
-  }
   g_autofree char *name = qfs_options_store_name(config);
-  g_autofree char *line = g_strdup_printf("took over the store in %s\n", name);
-  return cli_print(line) ? CLI_OK : CLI_FAILED;
+  g_autoptr(JsonObject) result = cli_json_result();
+  json_object_set_string_member(result, "store", name);
+  if (cli_run.dry_run)
+    return cli_confirm(
+        result, "would take over the store in %s\n%s", name,
+        config->etcd.chunks == NULL
+            ? ""
+            : "hosts that use another cluster with its bucket would stop, and the objects of "
+              "files that this cluster lacks would be deleted\n");
+  if (config->etcd.chunks != NULL)
+    wait_for_other_hosts();
+  return cli_confirm(result, "took over the store in %s\n", name);
 }
 
 int cli_takeover(int argc, char **argv) {

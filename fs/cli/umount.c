@@ -93,9 +93,10 @@ static gboolean wait_for_end(int pidfd, const char *path, int pid) {
     /* The remaining threads of a dying daemon usually exit during this last poll. */
     result = poll(&poll_fd, 1, POLL_MS);
   if (result != 1 && qfs_process_is_exiting(pid)) {
-    cli_error("%s: unmounted, but one node could not be closed because its disk is not responding; "
-              "the daemon (process %d) will exit when the disk responds",
-              path, pid);
+    cli_fail(CLI_CODE_WARNING,
+             "%s: unmounted, but one node could not be closed because its disk is not responding; "
+             "the daemon (process %d) will exit when the disk responds",
+             path, pid);
     return TRUE;
   }
   if (result != 1)
@@ -132,16 +133,17 @@ static gboolean unmount_with_retries(const QfsMount *mount, gboolean lazy, GErro
 static void report_users(const QfsMount *mount) {
   g_autoptr(QfsMount) inner = qfs_mounts_find_in(mount);
   if (inner != NULL) {
-    cli_error("cannot unmount %s: %s is mounted inside it; unmount that first", mount->path,
-              inner->path);
+    cli_fail(CLI_CODE_BUSY, "cannot unmount %s: %s is mounted inside it; unmount that first",
+             mount->path, inner->path);
     return;
   }
   g_autofree char *users = qfs_mount_users(mount->minor);
   g_autofree char *path = qfs_shell_word(mount->path);
   g_autofree char *program = qfs_shell_program();
-  cli_error("cannot unmount %s: it is in use by %s; to detach it anyway, run: %s umount --lazy %s",
-            mount->path, users != NULL ? users : "a process that you are not permitted to inspect",
-            program, path);
+  cli_fail(CLI_CODE_BUSY,
+           "cannot unmount %s: it is in use by %s; to detach it anyway, run: %s umount --lazy %s",
+           mount->path, users != NULL ? users : "a process that you are not permitted to inspect",
+           program, path);
 }
 
 /* Prints an error and returns TRUE if the store is still mounted in another mount namespace,
@@ -183,12 +185,18 @@ static gboolean must_be_named(const QfsMount *mount) {
          access(conf, F_OK) == 0 && !qfs_ephemeral_has(mount->source);
 }
 
-static void print_remount_command(const QfsMount *mount, const char *options) {
-  if (!must_be_named(mount))
-    return;
-  g_autofree char *command = qfs_remount_command_with(mount, options),
-                  *line = g_strdup_printf("mount again with: %s\n", command);
-  cli_print(line);
+/* `is_closed` is set unless the daemon keeps serving open files or other mounts. */
+static int confirm(const QfsMount *mount, const char *options, gboolean is_closed) {
+  g_autofree char *path = qfs_shell_word(mount->path),
+                  *command = is_closed && must_be_named(mount)
+                                 ? qfs_remount_command_with(mount, options)
+                                 : NULL;
+  g_autoptr(JsonObject) result = cli_json_result();
+  json_object_set_string_member(result, "mountpoint", mount->path);
+  json_object_set_string_member(result, "mount_command", command);
+  return command != NULL
+             ? cli_confirm(result, "unmounted %s\nmount again with: %s\n", path, command)
+             : cli_confirm(result, "unmounted %s\n", path);
 }
 
 static int unmount(const QfsMount *mount, gboolean lazy) {
@@ -201,9 +209,10 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
    * detach the mount, but the overlay would keep the daemon running. */
   g_autoptr(QfsMount) overlay = lazy || stale ? NULL : qfs_mounts_find_overlay(mount);
   if (overlay != NULL) {
-    cli_error("cannot unmount %s: it contains a layer of the overlay filesystem at %s; unmount the "
-              "overlay first",
-              path, overlay->path);
+    cli_fail(CLI_CODE_BUSY,
+             "cannot unmount %s: it contains a layer of the overlay filesystem at %s; unmount the "
+             "overlay first",
+             path, overlay->path);
     return CLI_FAILED;
   }
   /* Read the saved mount options now, because unmounting an etcd store deletes them. */
@@ -229,9 +238,7 @@ static int unmount(const QfsMount *mount, gboolean lazy) {
     qfs_mountpoint_remove_marked(path);
   if (status == CLI_OK && stale && qfs_mount_is_etcd(mount))
     qfs_remount_forget(path, qfs_remount_daemon(mount));
-  if (status == CLI_OK && !lazy && !stays_mounted)
-    print_remount_command(mount, options);
-  return status;
+  return status == CLI_OK ? confirm(mount, options, !lazy && !stays_mounted) : status;
 }
 
 /* Moves the working directory and standard input away from the mount. If this command was
@@ -333,11 +340,12 @@ int cli_umount(int argc, char **argv) {
   cli_path_free(resolved); /* Its descriptors would keep the mount busy. */
   g_autoptr(QfsMount) mount = qfs_mounts_find(path);
   if (!qfs_mount_is_ours(mount)) {
-    cli_error("%s: no quorumfs store is mounted there", path);
+    cli_fail(CLI_CODE_OUTSIDE, "%s: no quorumfs store is mounted there", path);
     return CLI_FAILED;
   }
   if (geteuid() != 0 && mount->uid != geteuid()) {
-    cli_error("%s: only root and the user who mounted the store may unmount it", path);
+    cli_fail(CLI_CODE_DENIED, "%s: only root and the user who mounted the store may unmount it",
+             path);
     return CLI_FAILED;
   }
   leave_mount();

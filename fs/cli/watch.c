@@ -30,7 +30,6 @@ typedef struct {
   gboolean has_switched; /* Set once an event may have changed where the path leads. */
   CliDebounce *debounce; /* The pending events. It stays empty without --debounce. */
   gboolean debounces;
-  gboolean json;
   gboolean resumes; /* Set by --since: lines start with their token, and a gap is an error. */
   QfsEventsPosition position;             /* The place after the last line taken. */
   guint64 left;                           /* Number of changes to report before exiting. */
@@ -159,13 +158,14 @@ static void add_key(JsonObject *object, const char *name, const char *key) {
 }
 
 static char *json_of(const Line *line) {
-  g_autoptr(JsonObject) object = json_object_new();
+  g_autoptr(JsonObject) object = cli_json_result();
   json_object_set_string_member(object, "token", line->token);
+  json_object_set_string_member(object, "time", line->time);
   if (is_loss(line)) {
+    json_object_set_string_member(object, "change", line->kind);
     json_object_set_int_member(object, "lost", (gint64)line->lost);
     return cli_json_line(object);
   }
-  json_object_set_string_member(object, "time", line->time);
   json_object_set_string_member(object, "timestamp", line->timestamp);
   json_object_set_string_member(object, "change", line->kind);
   if (line->is_expiry)
@@ -240,8 +240,10 @@ static const char *reason_of_loss(const Line *line) {
 
 /* Returns the line to print for the event `text`. A loss has one form, whatever its cause. */
 static char *text_of(const Line *line, const char *text) {
-  g_autofree char *shown = g_strndup(text, strcspn(text, is_loss(line) ? "\t" : ""));
-  return g_strconcat(g_strdelimit(shown, separators, ' '), "\n", NULL);
+  const char *rest = text + strlen(line->time);
+  g_autofree char *time = cli_local_time(line->time),
+                  *shown = g_strndup(rest, strcspn(rest, is_loss(line) ? "\t" : ""));
+  return g_strconcat(time, g_strdelimit(shown, separators, ' '), "\n", NULL);
 }
 
 /* Returns the token with which a watch would report every change that this one has not yet. */
@@ -258,9 +260,9 @@ static gboolean report(Watch *watch, Line *line, const char *text) {
   line->token = current_token(watch);
   if (watch->command != NULL)
     return run_command(watch, line);
-  if (watch->resumes && !watch->json)
+  if (watch->resumes && !cli_run.json)
     g_string_append_printf(watch->out, "%s ", line->token);
-  g_autofree char *printed = watch->json ? json_of(line) : text_of(line, text);
+  g_autofree char *printed = cli_run.json ? json_of(line) : text_of(line, text);
   g_string_append(watch->out, printed);
   return TRUE;
 }
@@ -307,13 +309,13 @@ static void note_progress(Watch *watch, const Line *line, gsize bytes) {
   if (++watch->unrelated_lines < PROGRESS_LINES && watch->unrelated_bytes < PROGRESS_BYTES)
     return;
   watch->unrelated_lines = watch->unrelated_bytes = 0;
-  g_autofree char *token = current_token(watch);
-  g_autoptr(JsonObject) object = json_object_new();
+  g_autofree char *token = current_token(watch), *time = cli_local_time(line->time);
+  g_autoptr(JsonObject) object = cli_json_result();
   json_object_set_string_member(object, "token", token);
   json_object_set_string_member(object, "time", line->time);
   json_object_set_string_member(object, "change", "progress");
-  g_autofree char *printed = watch->json ? cli_json_line(object)
-                                         : g_strdup_printf("%s %s 0 progress\n", token, line->time);
+  g_autofree char *printed =
+      cli_run.json ? cli_json_line(object) : g_strdup_printf("%s %s 0 progress\n", token, time);
   g_string_append(watch->out, printed);
 }
 
@@ -523,10 +525,8 @@ static void warn_of_missing_parent(const CliPath *path) {
 }
 
 int cli_watch(int argc, char **argv) {
-  gboolean json = FALSE;
   g_autofree char *count = NULL, *command = NULL, *since = NULL, *debounce = NULL;
   const GOptionEntry entries[] = {
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print changes and errors as JSON objects", NULL},
       {"count", 'n', 0, G_OPTION_ARG_FILENAME, &count, "exit after N changes", "N"},
       {"exec", 0, 0, G_OPTION_ARG_FILENAME, &command, "run a shell command for each change",
        "COMMAND"},
@@ -547,7 +547,7 @@ int cli_watch(int argc, char **argv) {
           "  TIME TIMESTAMP rename|link KEY<tab>NEW-KEY\n"
           "  TIME 0 lost N\n"
           "\n"
-          "TIME is the time of the change in UTC, and TIMESTAMP identifies the new version.\n"
+          "TIME is in UTC, or local on a terminal. TIMESTAMP identifies the new version.\n"
           "Keys are relative to the mount point. Backslashes and control characters in them\n"
           "are escaped, and 'printf %b' decodes them. A 'lost' line means that N changes\n"
           "were skipped because the output was not read fast enough, or because a path is\n"
@@ -620,7 +620,6 @@ int cli_watch(int argc, char **argv) {
                  .path = path,
                  .debounce = pending,
                  .debounces = debounce != NULL,
-                 .json = json,
                  .resumes = since != NULL,
                  .position = position,
                  .left = left,

@@ -22,6 +22,8 @@
 static int wait_for_report(const QfsDaemon *daemon, int fd) {
   g_autoptr(GString) report = g_string_new(NULL);
   char buffer[4096];
+  if (daemon->set_waiting != NULL)
+    daemon->set_waiting(TRUE);
   for (;;) {
     ssize_t got = read(fd, buffer, sizeof buffer);
     if (got > 0)
@@ -29,6 +31,8 @@ static int wait_for_report(const QfsDaemon *daemon, int fd) {
     else if (got == 0 || errno != EINTR)
       break;
   }
+  if (daemon->set_waiting != NULL)
+    daemon->set_waiting(FALSE);
   if (report->len > 0) {
     int status = report->str[0];
     if (status != CLI_OK)

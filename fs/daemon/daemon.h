@@ -22,6 +22,8 @@ typedef struct {
  * output and returns FALSE on failure. */
   gboolean (*print)(const char *text);
   void (*print_error)(const char *format, ...) G_GNUC_PRINTF(1, 2);
+  /* Called in the parent when it starts and stops waiting for the report. May be NULL. */
+  void (*set_waiting)(gboolean waits);
 } QfsDaemon;
 
 /* Forks the daemon unless `foreground` is set. Returns TRUE in the process that must serve the

@@ -29,23 +29,24 @@ _quorumfs_complete_mount_options() {
 
 _quorumfs_options() {
   case $1 in
-  mount) echo '-o --options= -f --foreground --reuse -q --quiet' ;;
+  mount) echo '-o --options= -f --foreground --reuse' ;;
   umount) echo '-l --lazy' ;;
-  put) echo '-t --timestamp= -i --if-timestamp= --ttl= -q --quiet -j --json' ;;
-  delete) echo '-t --timestamp= -i --if-timestamp= -q --quiet -j --json' ;;
-  copy) echo '-q --quiet -j --json' ;;
-  get) echo '--at -j --json' ;;
-  snapshot | log | diff) echo '-j --json' ;;
-  restore) echo '--at --dry-run -j --json' ;;
-  undelete) echo '-l --list --all --entry --at --into -j --json' ;;
-  gc) echo '--history --dry-run -j --json' ;;
-  status) echo '-j --json -v --verbose' ;;
-  config | nodes) echo '--force -j --json' ;;
-  scrub) echo '--quick -j --json' ;;
-  partition) echo '-j --json' ;;
+  put) echo '-t --timestamp= -i --if-timestamp= --ttl=' ;;
+  delete) echo '-t --timestamp= -i --if-timestamp=' ;;
+  get | restore) echo '--at' ;;
+  undelete) echo '-l --list --all --entry --at --into' ;;
+  gc) echo '--history' ;;
+  status) echo '-v --verbose' ;;
+  config | nodes) echo '--force' ;;
+  scrub) echo '--quick' ;;
   with | takeover) echo '-o --options=' ;;
-  watch) echo '-j --json -n --count= --exec= --since= --debounce=' ;;
+  watch) echo '-n --count= --exec= --since= --debounce=' ;;
   top) echo '-d --delay= -n --count=' ;;
+  esac
+  case $1 in
+  delete | snapshot | restore | config | nodes | gc | copy | takeover) echo '--dry-run -q --quiet -j --json' ;;
+  mount | umount | put | undelete | scrub | partition) echo '-q --quiet -j --json' ;;
+  get | log | diff | status | watch) echo '-j --json' ;;
   esac
   echo '-h --help -V --version'
 }
@@ -106,7 +107,7 @@ _quorumfs() {
     while [ ! -e "$root/.quorumfs/nodes" ] && [[ $root == */* ]]; do root=${root%/*}; done
     COMPREPLY=($(compgen -W "$(ls "$root/.quorumfs/nodes" 2>/dev/null)" -- "$cur"))
     ;;
-  nodes/2) COMPREPLY=($(compgen -W 'up down crash evict replace' -- "$cur")) ;;
+  nodes/[2-9] | nodes/??) COMPREPLY=($(compgen -W 'up down crash evict replace' -- "$cur")) ;;
   config/*)
     [[ ${COMP_WORDS[COMP_CWORD]} != = && ${COMP_WORDS[COMP_CWORD - 1]} != = ]] || return
     COMPREPLY=($(compgen -W "$_quorumfs_settings" -- "$cur"))

@@ -65,7 +65,7 @@ function __quorumfs_arguments
     switch $words[2](count $arguments)
         case nodes1
             ls $arguments[1]/.quorumfs/nodes 2>/dev/null
-        case nodes2
+        case nodes(seq 2 65)
             printf '%s\n' up down crash evict replace
         case 'config*'
             quorumfs config --help | string replace -rf '^  ([a-z_]+)[=,].*' '$1='

@@ -71,7 +71,7 @@ _quorumfs() {
   shift words
   (( CURRENT-- ))
   case $command in
-  nodes) specs+=('1:store:_directories' '2:node:_quorumfs_nodes' '3:state:(up down crash evict replace)') ;;
+  nodes) specs+=('1:store:_directories' '2:node:_quorumfs_nodes' '*:state:(up down crash evict replace)') ;;
   config) specs+=('1: : _alternative "stores:store:_directories" "settings:setting:_quorumfs_settings"' '*:setting:_quorumfs_settings') ;;
   partition) specs+=('1:store:_directories' '2:groups:(heal)') ;;
   put | get | delete | watch | log | restore) specs+=('1:key:_files') ;;

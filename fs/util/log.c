@@ -23,6 +23,16 @@ static GQueue kept;      /* The most recent log lines, as strings. */
 static char *last_fault;
 static gint64 last_fault_us; /* Time of the latest warning or error, or 0 if there was none. */
 
+static void print_plainly(const char *text) {
+  fprintf(stderr, "quorumfs: %s\n", text);
+}
+
+static void (*print_line)(const char *text) = print_plainly; /* Constant after qfs_log_init. */
+
+void qfs_log_print_with(void (*print)(const char *text)) {
+  print_line = print;
+}
+
 static int priority_of(GLogLevelFlags level) {
   if (level & (G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL))
     return LOG_ERR;
@@ -88,7 +98,7 @@ static void put(int priority, const char *text, const char *key, gboolean is_ref
   else if (in_background && !put_in_journal(priority, text, key))
     syslog(priority, "%s", text);
   if (!in_background && (is_fault || (verbose && file == NULL)))
-    fprintf(stderr, "quorumfs: %s\n", text);
+    print_line(text);
 }
 
 static GLogWriterOutput write_log(GLogLevelFlags level, const GLogField *fields, gsize n_fields,

@@ -21,6 +21,7 @@ subjects = {
     'effects': {'tier': 'default'},
     'completion': {'tier': 'full'},
     'config': {'tier': 'full'},
+    'conventions': {'tier': 'full'},
     'copy': {'tier': 'full', 'soak': ['COPY_ROUNDS=8']},
     'default_mount': {'tier': 'full'},
     'events': {'tier': 'full'},
@@ -225,7 +226,7 @@ not_over_etcd = {
   'it is about nodes, their links or their replicas': [
     'nodes', 'partition', 'slow_nodes', 'resize', 'catchup', 'evict', 'replace', 'replaced_nodes', 'restored_node',
     'replica_views', 'lost_offline', 'lost_data', 'lost_directories', 'incidents', 'journal',
-    'terminal', 'close_order', 'timed_out', 'blocked_start'],
+    'terminal', 'conventions', 'close_order', 'timed_out', 'blocked_start'],
   'it damages, fills or stops the disks of nodes': [
     'planted_links', 'hung_disk', 'powerloss', 'redo', 'full_shared_disk', 'full_disks', 'full_start',
     'full_expiry', 'full_history', 'full_value', 'corrupt_index', 'damage', 'failing_disk', 'node_isolation', 'lost_files',

@@ -1,6 +1,8 @@
 /* channel.c - sends requests to .quorumfs/copy and validates the responses. See channel.h. */
 #include "fs/cli/copy/channel.h"
 
+#include "fs/cli/output.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <string.h>
@@ -14,7 +16,7 @@ G_DEFINE_QUARK(qfs_copy_error, qfs_copy_error)
 
 struct CopyChannel {
   int fd;
-  gboolean is_target;
+  gboolean is_target, writes;
 };
 
 static const char *explain(int code) {
@@ -48,8 +50,9 @@ static gpointer fail(gboolean is_target, int code, GError **error) {
 }
 
 CopyChannel *copy_channel_open(const CliStore *store, gboolean is_target, GError **error) {
-  const CopyChannel channel = {cli_open_control(store, "copy", is_target ? O_RDWR : O_RDONLY),
-                               is_target};
+  const gboolean writes = is_target && !cli_run.dry_run;
+  const CopyChannel channel = {cli_open_control(store, "copy", writes ? O_RDWR : O_RDONLY),
+                               is_target, writes};
   if (channel.fd < 0)
     return fail(is_target, errno == ENOENT ? EPROTO : errno, error);
   return g_memdup2(&channel, sizeof channel);
@@ -119,7 +122,7 @@ static gboolean has_its_shape(const QfsCopyMessage *request, const QfsCopyMessag
 QfsCopyMessage *copy_channel_call(CopyChannel *channel, QfsCopyMessage request, GError **error) {
   g_autoptr(GBytes) bytes = qfs_copy_message_encode(&request);
   g_autoptr(QfsCopyMessage) answer = NULL;
-  int code = (channel->is_target ? send_by_write : send_by_ioctl)(
+  int code = (channel->writes ? send_by_write : send_by_ioctl)(
       channel->fd, g_bytes_get_data(bytes, NULL), g_bytes_get_size(bytes));
   if (code == 0)
     code = receive(channel->fd, &answer);

@@ -18,8 +18,8 @@ GQuark qfs_copy_error_quark(void);
 
 typedef struct CopyChannel CopyChannel;
 
-/* Opens a channel to `store`. Only a channel opened with `is_target`
- * can change the store. On failure, returns NULL and sets *error. */
+/* Opens a channel to `store`. Only a channel opened with `is_target` can change the store, and none
+ * can in a dry run. On failure, returns NULL and sets *error. */
 CopyChannel *copy_channel_open(const CliStore *store, gboolean is_target, GError **error);
 void copy_channel_close(CopyChannel *channel); /* Closes and frees a channel. Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(CopyChannel, copy_channel_close)

@@ -5,52 +5,34 @@
 #include "fs/control/status/verdict.h"
 
 #include <sys/stat.h>
-#include <unistd.h>
-
-static char *size_text(const QfsCopyCounts *counts) {
-  g_autofree char *size = g_format_size_full(counts->of[QFS_COPY_BYTES], G_FORMAT_SIZE_IEC_UNITS);
-  /* GLib's formatted size contains a no-break space, so convert it to ASCII. */
-  return g_str_to_ascii(size, "C");
-}
-
-static void draw_progress(const QfsCopyCounts *counts) {
-  g_autofree char *size = size_text(counts);
-  g_printerr("\rcopy: %" G_GUINT64_FORMAT " copied (%s), %" G_GUINT64_FORMAT " skipped\033[K",
-             counts->of[QFS_COPY_COPIED] + counts->of[QFS_COPY_TOMBSTONES], size,
-             counts->of[QFS_COPY_UNCHANGED] + counts->of[QFS_COPY_SUPERSEDED]);
-}
 
 static void report_failure(const char *path, const GError *error) {
-  cli_erase_progress();
   cli_fail(cli_code(error->code), "copy: %s%s%s", path, *path != '\0' ? ": " : "", error->message);
 }
 
 static void report_left_out(const char *path) {
-  cli_erase_progress();
-  cli_error("copy: %s: skipped, because the target has a newer deletion of this file", path);
+  cli_note("copy: %s: skipped, because the target has a newer deletion of this file", path);
 }
 
-static char *summary_json(const QfsCopyCounts *counts) {
+static int confirm(const QfsCopyCounts *counts) {
   static const char *const names[QFS_COPY_COUNTS] = {
       [QFS_COPY_COPIED] = "copied",       [QFS_COPY_TOMBSTONES] = "deleted",
       [QFS_COPY_UNCHANGED] = "unchanged", [QFS_COPY_SUPERSEDED] = "superseded",
       [QFS_COPY_FAILED] = "failed",       [QFS_COPY_BYTES] = "bytes",
   };
-  g_autoptr(JsonObject) object = cli_json_result("copy");
+  g_autoptr(JsonObject) object = cli_json_result();
   for (guint i = 0; i < QFS_COPY_COUNTS; i++)
     json_object_set_int_member(object, names[i], (gint64)counts->of[i]);
-  return cli_json_line(object);
-}
-
-static char *summary_text(const QfsCopyCounts *counts) {
   const guint64 *n = counts->of;
-  g_autofree char *size = size_text(counts);
-  return g_strdup_printf(
-      "%" G_GUINT64_FORMAT " copied (%s), %" G_GUINT64_FORMAT " deletion%s copied, "
-      "%" G_GUINT64_FORMAT " unchanged, %" G_GUINT64_FORMAT " newer in the target, "
-      "%" G_GUINT64_FORMAT " failed\n",
-      n[QFS_COPY_COPIED], size, n[QFS_COPY_TOMBSTONES], n[QFS_COPY_TOMBSTONES] == 1 ? "" : "s",
-      n[QFS_COPY_UNCHANGED], n[QFS_COPY_SUPERSEDED], n[QFS_COPY_FAILED]);
+  g_autofree char *size = cli_size_text((gint64)n[QFS_COPY_BYTES]);
+  const char *copied = cli_run.dry_run ? "would be copied" : "copied";
+  return cli_confirm(object,
+                     "%" G_GUINT64_FORMAT " %s (%s), %" G_GUINT64_FORMAT " deletion%s %s, "
+                     "%" G_GUINT64_FORMAT " unchanged, %" G_GUINT64_FORMAT " newer in the target, "
+                     "%" G_GUINT64_FORMAT " failed\n",
+                     n[QFS_COPY_COPIED], copied, size, n[QFS_COPY_TOMBSTONES],
+                     n[QFS_COPY_TOMBSTONES] == 1 ? "" : "s", copied, n[QFS_COPY_UNCHANGED],
+                     n[QFS_COPY_SUPERSEDED], n[QFS_COPY_FAILED]);
 }
 
 static gboolean is_same(const char *a, const char *b) {
@@ -114,44 +96,47 @@ static void note_history(const CliStore *source) {
     named += !json_object_get_null_member(json_array_get_object_element(snapshots, i), "name");
   const gboolean has_trash = cli_number(status, "trash_bytes") > 0;
   if (has_trash && g_str_equal(json_object_get_string_member(status, "engine"), "etcd"))
-    cli_error("copy: not copied: the source's trash");
+    cli_note("copy: not copied: the source's trash");
   else if (json_array_get_length(snapshots) > 0 || has_trash)
-    cli_error(
+    cli_note(
         "copy: not copied: the source's snapshots (%u named) and its trash; to keep those, copy "
         "the directory of the unmounted store",
         named);
 }
 
-static int run(char **arguments, gboolean json, gboolean quiet) {
+static guint64 value_bytes(const CliStore *store) {
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_read_status(store, parser, NULL);
+  return status != NULL ? (guint64)cli_number(status, "value_bytes") : 0;
+}
+
+static int run(char **arguments) {
   g_auto(CopyEndpoint) source = {.is_target = FALSE}, target = {.is_target = TRUE};
   const int status = prepare(&source, &target, arguments);
   if (status != CLI_OK)
     return status;
+  cli_progress_run(TRUE); /* Mounting a store has stopped it. */
   warn_about_clock(&source);
   warn_about_clock(&target);
+  /* It is unknown how much of the source a target with files already has. */
+  const gboolean is_empty = value_bytes(target.mounted) == 0;
   const QfsCopyConfig config = {.source = source.mounted,
                                 .target = target.mounted,
-                                .progress = !quiet && isatty(STDERR_FILENO) ? draw_progress : NULL,
+                                .is_dry_run = cli_run.dry_run,
+                                .expected_bytes = is_empty ? value_bytes(source.mounted) : 0,
+                                .progress = cli_progress_set,
                                 .failed = report_failure,
-                                .left_out = quiet || json ? NULL : report_left_out};
+                                .left_out = cli_run.json ? NULL : report_left_out};
   QfsCopyCounts counts;
-  const gboolean is_complete = qfs_copy(&config, &counts);
-  cli_erase_progress();
-  if (!is_complete)
+  if (!qfs_copy(&config, &counts))
     return CLI_FAILED;
-  if (!quiet && !json)
+  if (!cli_run.json)
     note_history(source.mounted);
-  g_autofree char *summary = json ? summary_json(&counts) : summary_text(&counts);
-  return (quiet || cli_print(summary)) && counts.of[QFS_COPY_FAILED] == 0 ? CLI_OK : CLI_FAILED;
+  const int printed = confirm(&counts);
+  return counts.of[QFS_COPY_FAILED] == 0 ? printed : CLI_FAILED;
 }
 
 int cli_copy(int argc, char **argv) {
-  gboolean json = FALSE, quiet = FALSE;
-  const GOptionEntry entries[] = {
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
-      {"quiet", 'q', 0, G_OPTION_ARG_NONE, &quiet, "print only errors", NULL},
-      {NULL, 0, 0, 0, NULL, NULL, NULL},
-  };
   static const CliUsage usage = {
       .arguments = "SOURCE TARGET",
       .summary =
@@ -173,11 +158,11 @@ int cli_copy(int argc, char **argv) {
           "Exit status:\n"
           "  0  TARGET has the newer version of every file, on stable storage\n"
           "  1  the copy failed or is incomplete\n"
-          "  2  usage error",
+          "  2  usage error, or a path outside a store",
       .min = 2,
       .max = 2,
   };
   int status = CLI_USAGE;
-  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
-  return arguments != NULL ? run(arguments, json, quiet) : status;
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, NULL, &status);
+  return arguments != NULL ? run(arguments) : status;
 }

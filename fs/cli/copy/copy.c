@@ -40,12 +40,13 @@ gboolean qfs_copy(const QfsCopyConfig *config, QfsCopyCounts *out_counts) {
   run_bottom_up(copy, COPY_DEFERRED_LINK, copy_unlink_stale_name);
   copy_push_links(copy, copy->deferred[COPY_DEFERRED_LINK]);
   copy_wait(copy);
-  run_once(copy, sync_target);
+  if (!config->is_dry_run)
+    run_once(copy, sync_target);
   /* A directory's floor is the timestamp up to which everything below the directory counts as
    * deleted. Once the target has the source's floor, later copies assume that those deletions
    * have been applied. Floors are therefore raised only if nothing failed, and only after the
    * target was synced. */
-  if (copy->counts.of[QFS_COPY_FAILED] == 0) {
+  if (copy->counts.of[QFS_COPY_FAILED] == 0 && !config->is_dry_run) {
     run_bottom_up(copy, COPY_DEFERRED_FLOOR, copy_raise_floor);
     run_once(copy, sync_target);
   }

@@ -38,9 +38,12 @@ typedef struct {
 
 typedef struct {
   const CliStore *source, *target;
-  /* The callbacks may run on any thread, but never concurrently. `progress` is called five times
-   * per second and may be NULL. */
-  void (*progress)(const QfsCopyCounts *counts);
+  /* Only counts what would be copied, and never writes. The counts may include a directory whose
+   * removal the target would refuse because it has newer entries. */
+  gboolean is_dry_run;
+  guint64 expected_bytes; /* The amount of file data to send, or 0 if that is unknown. */
+  /* The callbacks may run on any thread, but never concurrently. */
+  void (*progress)(guint64 sent_bytes, guint64 expected_bytes);
   void (*failed)(const char *path, const GError *error);
   /* Reports a source file that is not copied because the target has a newer deletion of it. May
    * be NULL. */

@@ -91,7 +91,6 @@ struct Copy {
   GQueue tasks;
   guint unfinished; /* Number of queued or running tasks. */
   gboolean is_stopped, is_over;
-  gint64 progress_due_us;
   QfsCopyCounts counts;
   GPtrArray
       *deferred[COPY_DEFERRED_KINDS]; /* For each kind of deferred work, an array of CopyEntry. */
@@ -110,7 +109,7 @@ void copy_push(Copy *copy, CopyTask task, CopyEntry *entry);
 /* Appends `entry` to the list of deferred work of the kind `deferred`. The list takes its own
  * reference. */
 void copy_postpone(Copy *copy, CopyDeferred deferred, CopyEntry *entry);
-/* Blocks until all tasks have finished, reporting progress periodically. Afterwards the caller
+/* Blocks until all tasks have finished. Afterwards the caller
  * may access `copy` without the lock. */
 void copy_wait(Copy *copy);
 /* Adds `n` to the statistic `count`. */

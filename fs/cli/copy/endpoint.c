@@ -96,7 +96,7 @@ int copy_endpoint_examine(CopyEndpoint *endpoint, const char *argument) {
     return examine_options(endpoint, store);
   /* The path may be a mount point on which nothing is mounted at present. A store is therefore
    * created there only if the user asks for that with store=DIR. */
-  cli_fail(CLI_CODE_NOT_MOUNTED,
+  cli_fail(CLI_CODE_OUTSIDE,
            "copy: %s: not a quorumfs mount point or a readable store directory%s%s", argument,
            endpoint->is_target ? "; to create a store there, specify " : "",
            endpoint->is_target ? store : "");
@@ -116,6 +116,18 @@ void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *so
   target->options = g_strconcat(inherited, ",", given, NULL);
 }
 
+/* Returns the allocated options with which the store is mounted. A dry run must neither change nor
+ * create a store, so an empty temporary one stands in for a new target. */
+static char *mount_options(const CopyEndpoint *endpoint) {
+  guint nodes, replicas;
+  if (!cli_run.dry_run)
+    return g_strdup(endpoint->options);
+  if (endpoint->is_target && endpoint->store != NULL &&
+      !qfs_store_probe(endpoint->store, NULL, &nodes, &replicas))
+    return g_strdup("ephemeral,nodes=1");
+  return g_strconcat(endpoint->options, ",ro", NULL);
+}
+
 int copy_endpoint_mount(CopyEndpoint *endpoint) {
   g_autoptr(GError) error = NULL;
   if (endpoint->options == NULL)
@@ -126,9 +138,10 @@ int copy_endpoint_mount(CopyEndpoint *endpoint) {
     return CLI_FAILED;
   }
   g_autofree char *mountpoint =
-      g_build_filename(endpoint->temporary, QFS_TEMPORARY_MOUNTPOINT, NULL);
+                      g_build_filename(endpoint->temporary, QFS_TEMPORARY_MOUNTPOINT, NULL),
+                  *options = mount_options(endpoint);
   const int status =
-      cli_mount_for_command(endpoint->options, !endpoint->is_target, mountpoint, &endpoint->daemon);
+      cli_mount_for_command(options, !endpoint->is_target, mountpoint, &endpoint->daemon);
   if (status != CLI_OK)
     return status;
   endpoint->mounted = cli_find_store("copy", mountpoint, CLI_READS, NULL);

@@ -45,8 +45,23 @@ static gboolean revive_parents(CopyWorker *worker, const CopyEntry *entry, GErro
   return TRUE;
 }
 
+/* Updates `entry` as if the target had accepted `version`. */
+static void pretend(CopyEntry *entry, const QfsRecord *version, QfsCopyCount *out_count) {
+  g_autoptr(QfsRecord) stored = qfs_record_copy(version);
+  /* The target keeps the number of its directory, under which the walk lists the entries. */
+  if (qfs_has_entries(entry->target) && qfs_has_entries(version))
+    stored->number = entry->target->number;
+  copy_entry_set_target(entry, stored);
+  if (out_count != NULL)
+    *out_count = qfs_record_exists(version) ? QFS_COPY_COPIED : QFS_COPY_TOMBSTONES;
+}
+
 static gboolean change(CopyWorker *worker, CopyEntry *entry, QfsCopyMessage request,
                        QfsRecord *version, QfsCopyCount *out_count, GError **error) {
+  if (worker->copy->config->is_dry_run) {
+    pretend(entry, version, out_count);
+    return TRUE;
+  }
   if (qfs_record_exists(version) && !revive_parents(worker, entry, error))
     return FALSE;
   g_autoptr(QfsCopyMessage) answer = send_record(worker, entry, request, version, error);
@@ -181,6 +196,10 @@ static gboolean stage_value(Stream *stream, GError **error) {
 
 static gboolean import_value(CopyWorker *worker, CopyEntry *entry, QfsRecord *version,
                              QfsCopyCount *out_count, GError **error) {
+  if (worker->copy->config->is_dry_run) {
+    copy_count(worker->copy, QFS_COPY_BYTES, qfs_attr_stored(&version->attr));
+    return copy_import(worker, entry, version, out_count, error);
+  }
   Stream stream = {.worker = worker, .key = entry->key, .value = version};
   if (version->tail_offset > 0 || g_bytes_get_size(version->tail) > QFS_INLINE_MAX) {
     if (!stage_value(&stream, error))

@@ -3,7 +3,6 @@
 #include "fs/cli/copy/copy_private.h"
 
 #define ATTEMPTS 4
-#define PROGRESS_US (G_USEC_PER_SEC / 5)
 
 typedef struct {
   CopyTask run;
@@ -117,14 +116,8 @@ void copy_postpone(Copy *copy, CopyDeferred deferred, CopyEntry *entry) {
 
 void copy_wait(Copy *copy) {
   g_mutex_lock(&copy->lock);
-  while (copy->unfinished > 0) {
-    if (g_get_monotonic_time() >= copy->progress_due_us) {
-      copy->progress_due_us = g_get_monotonic_time() + PROGRESS_US;
-      if (copy->config->progress != NULL)
-        copy->config->progress(&copy->counts);
-    }
-    g_cond_wait_until(&copy->is_idle, &copy->lock, copy->progress_due_us);
-  }
+  while (copy->unfinished > 0)
+    g_cond_wait(&copy->is_idle, &copy->lock);
   g_mutex_unlock(&copy->lock);
 }
 
@@ -141,5 +134,7 @@ void copy_report_if_skipped(Copy *copy, const CopyEntry *entry, QfsCopyCount cou
 void copy_count(Copy *copy, QfsCopyCount count, guint64 n) {
   g_mutex_lock(&copy->lock);
   copy->counts.of[count] += n;
+  if (count == QFS_COPY_BYTES)
+    copy->config->progress(copy->counts.of[count], copy->config->expected_bytes);
   g_mutex_unlock(&copy->lock);
 }

@@ -70,5 +70,7 @@ QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean i
 void qfs_removal_clear(QfsRemoval *removal);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(QfsRemoval, qfs_removal_clear)
 
-/* Prints the entries at and below `top` for `undelete --list`. Returns an exit status. */
-int cli_undelete_list(const CliHistory *history, QfsDeleted *top, gboolean json);
+/* Appends an object to `entries` for each entry at and below `top`, for `undelete --list`. */
+void cli_undelete_list(const CliHistory *history, QfsDeleted *top, JsonArray *entries);
+/* Prints the `entries` from cli_undelete_list. Returns an exit status. */
+int cli_undelete_show(JsonArray *entries);

@@ -42,7 +42,6 @@ static gboolean is_below(const char *path, const char *top) {
 
 static void fail_at(Diff *diff, const char *path, int error) {
   g_autofree char *whole = g_build_filename(diff->history->root, path, NULL);
-  cli_erase_progress();
   diff->status = cli_history_fail(diff->history, whole, error);
 }
 
@@ -139,16 +138,15 @@ static int read_names(Diff *diff, GBytes *keys) {
   gsize size;
   const char *all = g_bytes_get_data(keys, &size);
   int error = size > 0 && all[size - 1] != '\0' ? EPROTO : 0;
-  for (gsize at = 0, n = 1; at < size && error == 0; at += strlen(all + at) + 1, n++) {
-    if (n % 256 == 0)
-      cli_draw_progress("diff", (gint64)(at * 100 / size));
+  for (gsize at = 0; at < size && error == 0; at += strlen(all + at) + 1) {
+    cli_progress_set(at, size);
     if ((error = read_name(diff, all + at)) == EIO) {
       g_autofree char *path = path_of(diff, &diff->to, all + at, &error);
       fail_at(diff, path, EIO);
       error = 0;
     }
   }
-  cli_erase_progress();
+  cli_progress_set(0, 0);
   /* Finding a path can add directories to both sides. */
   for (guint i = 0, k = 0; error == 0 && (i < diff->from.names->len || k < diff->to.names->len);) {
     const Side *side = i < diff->from.names->len ? &diff->from : &diff->to;

@@ -2,7 +2,6 @@
 #include "fs/cli/history/compare.h"
 #include "fs/cli/history/diff.h"
 #include "fs/cli/history/timeline.h"
-#include "fs/util/printable.h"
 #include "fs/util/shell.h"
 
 #include <errno.h>
@@ -16,7 +15,7 @@ static const char *const kind_names[QFS_DIFF_KINDS] = {[QFS_DIFF_REMOVED] = "rem
 
 static gboolean print_json(const CliHistory *history, const char *from, const char *to,
                            const GArray *changes) {
-  g_autoptr(JsonObject) result = cli_json_result("diff");
+  g_autoptr(JsonObject) result = cli_json_result();
   JsonArray *list = json_array_new();
   json_object_set_string_member(result, "from", from);
   json_object_set_string_member(result, "to", to);
@@ -33,7 +32,7 @@ static gboolean print_json(const CliHistory *history, const char *from, const ch
     json_object_set_boolean_member(object, "directory", change->is_directory);
     json_array_add_object_element(list, object);
   }
-  return cli_print_json(result);
+  return cli_show(result, NULL) == CLI_OK;
 }
 
 static char *quoted(const CliHistory *history, const char *key, gboolean is_directory) {
@@ -52,7 +51,7 @@ static gboolean print_text(const CliHistory *history, const GArray *changes) {
       g_string_append_printf(text, "%s -> ", old);
     g_string_append_printf(text, "%s\n", change->to != NULL ? now : old);
   }
-  return cli_print(qfs_printable(text->str));
+  return cli_print(text->str);
 }
 
 /* Returns the ID of the snapshot `when`, or 0. */
@@ -62,7 +61,7 @@ static guint64 id_of(JsonObject *status, const char *when) {
 }
 
 /* `to` is NULL for the current state. */
-static int run(const CliHistory *history, const char *from, const char *to, gboolean json) {
+static int run(const CliHistory *history, const char *from, const char *to) {
   g_auto(CliFd) old = cli_history_open(history, from);
   if (old < 0)
     return cli_history_fail(history, from, errno);
@@ -85,7 +84,7 @@ static int run(const CliHistory *history, const char *from, const char *to, gboo
   g_autoptr(GArray) changes = qfs_diff(history, first, second, &status);
   if (status != CLI_OK && changes->len == 0)
     return status;
-  return (json ? print_json(history, from, to, changes) : print_text(history, changes))
+  return (cli_run.json ? print_json(history, from, to, changes) : print_text(history, changes))
              ? status
              : CLI_FAILED;
 }
@@ -110,11 +109,6 @@ static int resolve(const CliHistory *history, char **when) {
 }
 
 int cli_diff(int argc, char **argv) {
-  gboolean json = FALSE;
-  const GOptionEntry entries[] = {
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
-      {NULL, 0, 0, 0, NULL, NULL, NULL},
-  };
   static const CliUsage usage = {
       .arguments = "FROM [TO] [-- PATH]",
       .summary = "List the files that were added, changed, removed or renamed between two\n"
@@ -132,7 +126,7 @@ int cli_diff(int argc, char **argv) {
       .max = 3,
   };
   int status = CLI_USAGE;
-  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, NULL, &status);
   if (arguments == NULL)
     return status;
   const guint count = g_strv_length(arguments);
@@ -148,5 +142,5 @@ int cli_diff(int argc, char **argv) {
     g_clear_pointer(&arguments[1], g_free);
   for (guint i = 0; status == CLI_OK && arguments[i] != NULL; i++)
     status = resolve(&history, &arguments[i]);
-  return status == CLI_OK ? run(&history, arguments[0], arguments[1], json) : status;
+  return status == CLI_OK ? run(&history, arguments[0], arguments[1]) : status;
 }

@@ -191,6 +191,12 @@ const char *cli_history_when(JsonObject *snapshot) {
       snapshot, json_object_get_null_member(snapshot, "name") ? "time" : "name");
 }
 
+char *cli_history_word(const CliHistory *history, const char *when) {
+  g_autofree char *local = cli_local_time(when);
+  return qfs_shell_word(
+      strcmp(local, when) == 0 || cli_history_has_snapshot(history, when) ? when : local);
+}
+
 JsonObject *cli_history_snapshot(JsonObject *status, const char *when) {
   JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
   JsonObject *found = NULL;
@@ -272,9 +278,15 @@ static int resolve_time(const CliHistory *history, char **when) {
   }
   g_auto(CliFd) at = cli_open_control(history->store, QFS_AT_NAME, O_PATH);
   char target[PATH_MAX] = "";
-  const int error = at < 0 || readlinkat(at, time, target, sizeof target - 1) < 0 ? errno : 0;
-  if (error == EINVAL) /* The exact time of an automatic snapshot is a directory. */
+  g_autofree char *exact = qfs_snapshot_time_text(time_s);
+  const int error =
+      at < 0 || readlinkat(at, time == age ? age : exact, target, sizeof target - 1) < 0 ? errno
+                                                                                         : 0;
+  if (error == EINVAL) { /* The exact time of an automatic snapshot is a directory. */
+    g_free(*when);
+    *when = g_steal_pointer(&exact);
     return CLI_OK;
+  }
   if (error == ENOENT)
     cli_fail(CLI_CODE_NOT_FOUND,
              "%s: no snapshot exists at or before %s; see 'quorumfs snapshot list'",

@@ -58,6 +58,9 @@ JsonObject *cli_history_status(const CliHistory *history, JsonParser *parser);
 /* Replaces *when, an allocated WHEN from the command line, with the name or exact time of the
  * snapshot that it means now. Refuses a time whose snapshot was discarded. Returns an exit status. */
 int cli_history_resolve(const CliHistory *history, char **when);
+/* Returns the allocated word with which a text names the version `when`. On a terminal, that of an
+ * automatic snapshot is its local time, which selects the same snapshot. */
+char *cli_history_word(const CliHistory *history, const char *when);
 /* Returns the name or time that selects `snapshot`, an element of "snapshots" in status.json. */
 const char *cli_history_when(JsonObject *snapshot);
 /* Returns the element of "snapshots" in `status` that cli_history_open opens for `when`, or NULL. */

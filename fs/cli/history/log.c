@@ -1,12 +1,11 @@
 /* log.c - the `quorumfs log` command, which prints the timeline of a path (timeline.h). */
 #include "fs/cli/history/timeline.h"
-#include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
 
 static gboolean print_json(const GArray *rows) {
   static const char *const places[] = {
       [QFS_IN_SNAPSHOT] = "snapshot", [QFS_IN_TRASH] = "trash", [QFS_IN_LIVE_TREE] = "now"};
-  g_autoptr(JsonObject) result = cli_json_result("log");
+  g_autoptr(JsonObject) result = cli_json_result();
   JsonArray *list = json_array_new();
   json_object_set_array_member(result, "versions", list);
   for (guint i = 0; i < rows->len; i++) {
@@ -23,42 +22,39 @@ static gboolean print_json(const GArray *rows) {
     json_object_set_string_member(object, "source", places[row->where]);
     json_array_add_object_element(list, object);
   }
-  return cli_print_json(result);
+  return cli_show(result, NULL) == CLI_OK;
 }
 
-static gboolean print_table(const GArray *rows) {
-  g_autoptr(GString) table = g_string_new("time                        size  change      --at\n");
+static gboolean print_table(const CliHistory *history, const GArray *rows) {
+  g_autoptr(CliTable) table = cli_table_new("time|>size|change|--at");
   for (guint i = 0; i < rows->len; i++) {
     const QfsTimelineRow *row = &g_array_index(rows, QfsTimelineRow, i);
-    g_autofree char *time = qfs_snapshot_time_text(row->time_s), *at = qfs_shell_word(row->at);
-    g_autofree char *size =
-        row->size >= 0 ? g_strdup_printf("%" G_GINT64_FORMAT, row->size) : g_strdup("-");
-    g_string_append_printf(table, "%s  %10s  %-10s  %s\n", time, size, row->change, at);
+    g_autofree char *time = cli_time_text(row->time_s), *size = cli_size_text(row->size),
+                    *at = cli_history_word(history, row->at);
+    cli_table_add(table, time, size, row->change, at);
   }
-  return cli_print(table->str);
+  g_autofree char *text = cli_table_text(table);
+  return cli_print(text);
 }
 
-static int run(const CliHistory *history, gboolean json) {
+static int run(const CliHistory *history) {
   int status;
   g_autoptr(GArray) rows = qfs_timeline_rows(history, &status);
   if (rows->len == 0 && status == CLI_OK)
     cli_fail(CLI_CODE_NOT_FOUND, "log: %s exists neither now nor in a snapshot or the trash",
              history->path);
-  return rows->len > 0 && (json ? print_json(rows) : print_table(rows)) ? status : CLI_FAILED;
+  return rows->len > 0 && (cli_run.json ? print_json(rows) : print_table(history, rows))
+             ? status
+             : CLI_FAILED;
 }
 
 int cli_log(int argc, char **argv) {
-  gboolean json = FALSE;
-  const GOptionEntry entries[] = {
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
-      {NULL, 0, 0, 0, NULL, NULL, NULL},
-  };
   static const CliUsage usage = {
       .arguments = "PATH",
       .summary = "List the versions of a file in the snapshots, in the trash and now. The first\n"
                  "line is the current state.",
       .description =
-          "Each line has the time of the change, the size in bytes, the kind of change, and\n"
+          "Each line has the time of the change, the size, the kind of change, and\n"
           "the name of the version. 'quorumfs get --at NAME PATH' prints a version, and\n"
           "'quorumfs restore --at NAME PATH' puts it back. For a store in etcd, use\n"
           "'quorumfs undelete --at NAME --into DIR PATH' instead.\n"
@@ -69,15 +65,15 @@ int cli_log(int argc, char **argv) {
           "Exit status:\n"
           "  0  the versions were listed\n"
           "  1  there is no version, or one could not be read\n"
-          "  2  usage error",
+          "  2  usage error, or a path outside a store",
       .min = 1,
       .max = 1,
   };
   int status = CLI_USAGE;
-  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, NULL, &status);
   if (arguments == NULL)
     return status;
   g_auto(CliHistory) history = {.command = "log"};
   status = cli_history_find(&history, arguments[0], 0);
-  return status == CLI_OK ? run(&history, json) : status;
+  return status == CLI_OK ? run(&history) : status;
 }

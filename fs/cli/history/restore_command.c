@@ -22,7 +22,6 @@ typedef struct {
   QfsWhere where;
   char *undo;            /* The name of the snapshot that was taken first, or NULL. */
   gboolean undo_expires; /* Set once the rollback has succeeded. */
-  gboolean json, dry_run;
   QfsRollback rollback;
   guint failed;
 } Restore;
@@ -88,7 +87,7 @@ static guint count_changes(const Restore *r, QfsStepState state) {
 }
 
 static gboolean is_reported(const Restore *r, const QfsStep *step) {
-  return step->kind >= QFS_STEP_ADD && (r->dry_run || step->state == QFS_STEP_DONE);
+  return step->kind >= QFS_STEP_ADD && (cli_run.dry_run || step->state == QFS_STEP_DONE);
 }
 
 static void add_paths(const Restore *r, JsonObject *result, const char *name,
@@ -101,11 +100,11 @@ static void add_paths(const Restore *r, JsonObject *result, const char *name,
   }
 }
 
-static gboolean print_json(const Restore *r) {
-  g_autoptr(JsonObject) result = cli_json_result("restore");
+static int print_json(const Restore *r) {
+  g_autoptr(JsonObject) result = cli_json_result();
   json_object_set_string_member(result, "at", r->at);
   json_object_set_string_member(result, "undo", r->undo);
-  json_object_set_boolean_member(result, "dry_run", r->dry_run);
+  json_object_set_boolean_member(result, "dry_run", cli_run.dry_run);
   json_object_set_int_member(result, "failed", r->failed);
   for (QfsStepKind kind = QFS_STEP_ADD; kind < QFS_STEP_KINDS; kind++)
     json_object_set_array_member(result, change_names[kind], json_array_new());
@@ -127,7 +126,7 @@ static gboolean print_json(const Restore *r) {
   }
   add_paths(r, result, "expiring", r->rollback.skipped);
   add_paths(r, result, "kept", r->rollback.kept);
-  return cli_print_json(result);
+  return cli_confirm(result, "%s", "");
 }
 
 static void append_change(const Restore *r, GString *text, const QfsStep *step) {
@@ -139,13 +138,13 @@ static void append_change(const Restore *r, GString *text, const QfsStep *step) 
   }
   g_string_append(text, path);
   if (step->deadline_ms != 0 && step->kind != QFS_STEP_REMOVE) {
-    g_autofree char *time = qfs_snapshot_time_text(step->deadline_ms / 1000);
+    g_autofree char *time = cli_time_text(step->deadline_ms / 1000);
     g_string_append_printf(text, " (expires %s)", time);
   }
   g_string_append_c(text, '\n');
 }
 
-static gboolean print_text(const Restore *r) {
+static int print_text(const Restore *r) {
   g_autoptr(GString) text = g_string_new(NULL);
   for (guint i = 0; i < r->rollback.steps->len; i++)
     if (is_reported(r, r->rollback.steps->pdata[i]))
@@ -155,12 +154,12 @@ static gboolean print_text(const Restore *r) {
     g_string_append_printf(text, "kept     %s (an expiring key blocks its way back)\n", path);
   }
   const guint planned = count_changes(r, QFS_STEP_PLANNED),
-              count = r->dry_run ? planned : count_changes(r, QFS_STEP_DONE);
-  g_autofree char *at = qfs_shell_word(r->at);
+              count = cli_run.dry_run ? planned : count_changes(r, QFS_STEP_DONE);
+  g_autofree char *at = cli_history_word(&r->history, r->at);
   if (count < planned)
     g_string_append_printf(text, "%u of ", count);
   g_string_append_printf(text, "%u change%s %s to return to %s %s\n", planned,
-                         planned == 1 ? "" : "s", r->dry_run ? "would be made" : "made",
+                         planned == 1 ? "" : "s", cli_run.dry_run ? "would be made" : "made",
                          r->where == QFS_IN_SNAPSHOT ? "snapshot" : "version", at);
   cli_history_append_expiring(text, r->rollback.skipped->len);
   g_autofree char *path = word_of(r, r->history.key, FALSE),
@@ -172,7 +171,7 @@ static gboolean print_text(const Restore *r) {
                            r->undo, path, r->undo, root,
                            r->undo_expires ? "Otherwise that snapshot expires in a week."
                                            : "That snapshot stays until you delete it.");
-  return cli_print(text->str);
+  return cli_confirm(NULL, "%s", text->str);
 }
 
 /* ---- Checking the request ---- */
@@ -182,9 +181,14 @@ static gboolean is_listed_removal(const Restore *r) {
   int status;
   g_auto(QfsVersion) live = qfs_version_find(r->rollback.live, r->history.key);
   g_autoptr(GArray) rows = qfs_timeline_rows(&r->history, &status);
-  for (guint i = 0; i < rows->len && (live.error != 0 || !S_ISDIR(live.st.st_mode)); i++)
-    if (strcmp(g_array_index(rows, QfsTimelineRow, i).at, r->given) == 0)
+  gint64 time_s; /* On a terminal, `log` names an automatic snapshot by its local time. */
+  g_autofree char *utc =
+      qfs_snapshot_time_parse(r->given, 0, &time_s) ? qfs_snapshot_time_text(time_s) : NULL;
+  for (guint i = 0; i < rows->len && (live.error != 0 || !S_ISDIR(live.st.st_mode)); i++) {
+    const char *at = g_array_index(rows, QfsTimelineRow, i).at;
+    if (strcmp(at, r->given) == 0 || g_strcmp0(at, utc) == 0)
       return TRUE;
+  }
   return FALSE;
 }
 
@@ -296,17 +300,14 @@ static void apply(Restore *r, int backup) {
     /* A new directory is private until it gets its attributes, so those steps always run. */
     if ((is_full || cli_stopped_by != 0) && step->kind != QFS_STEP_LEAVE)
       continue;
-    if (i % (order->len / 100 + 1) == 0)
-      cli_draw_progress("restore", (gint64)i * 100 / order->len);
+    cli_progress_set(i, order->len);
     const int error = qfs_rollback_apply(&r->rollback, step, backup);
     if (error != 0 && error != ECANCELED) {
-      cli_erase_progress();
       fail_at(r, step->key, error == ETIME ? EAGAIN : error);
       r->failed++;
       is_full |= error == ENOSPC;
     }
   }
-  cli_erase_progress();
   g_autofree char *at = qfs_shell_word(r->at);
   if (cli_stopped_by != 0)
     cli_error("restore: interrupted; run the command again with --at %s to finish it", at);
@@ -339,23 +340,21 @@ static int run(Restore *r) {
     return fail_at(r, r->rollback.failed_key, error);
   if (check_space(r, status, snapshot) != CLI_OK)
     return CLI_FAILED;
-  if (!r->dry_run && count_changes(r, QFS_STEP_PLANNED) > 0) {
+  if (!cli_run.dry_run && count_changes(r, QFS_STEP_PLANNED) > 0) {
     g_auto(CliFd) backup = take_undo_snapshot(r);
     if (backup < 0)
       return cli_history_fail(&r->history, "cannot take a snapshot first", errno);
     apply(r, backup);
     r->undo_expires = r->failed == 0 && cli_stopped_by == 0 && set_undo(r, QFS_UNDO_EXPIRING) == 0;
   }
-  const gboolean is_printed = r->json ? print_json(r) : print_text(r);
-  return is_printed && r->failed == 0 && cli_stopped_by == 0 ? CLI_OK : CLI_FAILED;
+  const int printed = cli_run.json ? print_json(r) : print_text(r);
+  return r->failed == 0 && cli_stopped_by == 0 ? printed : CLI_FAILED;
 }
 
 int cli_restore(int argc, char **argv) {
   g_auto(Restore) r = {.history.command = "restore"};
   const GOptionEntry entries[] = {
       {"at", 0, 0, G_OPTION_ARG_FILENAME, &r.at, "return to this version or point in time", "WHEN"},
-      {"dry-run", 0, 0, G_OPTION_ARG_NONE, &r.dry_run, "only list the changes", NULL},
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &r.json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
@@ -373,7 +372,7 @@ int cli_restore(int argc, char **argv) {
       "Exit status:\n"
       "  0  PATH is now as it was in the snapshot, or the dry run succeeded\n"
       "  1  the rollback failed or is incomplete\n"
-      "  2  usage error",
+      "  2  usage error, or a path outside a store",
       .min = 1,
       .max = 1,
       .too_many = " (give the snapshot with --at)",

@@ -1,7 +1,5 @@
 /* snapshot.c - the `quorumfs snapshot` command, which creates, lists and deletes snapshots. */
 #include "fs/cli/history/history.h"
-#include "fs/control/status/format.h"
-#include "fs/util/printable.h"
 #include "fs/util/shell.h"
 #include "storage/record/record.h"
 
@@ -9,41 +7,74 @@
 #include <string.h>
 #include <unistd.h>
 
-static int list(const CliHistory *history, gboolean json) {
+/* Returns the disk space of all replicas for the member `name` of `object`, which counts one. */
+static gint64 disk_bytes(JsonObject *status, JsonObject *object, const char *name) {
+  return cli_number(object, name) * cli_number(status, "replicas");
+}
+
+static void add_row(CliTable *table, JsonObject *snapshot) {
+  const char *name = json_object_get_string_member(snapshot, "name"),
+             *expires = json_object_get_string_member_with_default(snapshot, "expires", NULL);
+  g_autofree char *time = cli_local_time(json_object_get_string_member(snapshot, "time")),
+                  *size = cli_size_text(cli_number(snapshot, "disk_bytes")),
+                  *word = name != NULL ? qfs_shell_word(name) : NULL,
+                  *deadline = expires != NULL ? cli_local_time(expires) : NULL;
+  g_autoptr(GString) shown = g_string_new(word != NULL ? word : "(automatic)");
+  if (json_object_get_boolean_member(snapshot, "damaged"))
+    g_string_append(shown, " (damaged)");
+  if (deadline != NULL)
+    g_string_append_printf(shown, " (expires %s)", deadline);
+  cli_table_add(table, time, size, shown->str);
+}
+
+static int list(const CliHistory *history) {
   g_autoptr(JsonParser) parser = json_parser_new();
   JsonObject *status = cli_read_measured_status(history->store, parser);
   if (status == NULL)
     return cli_history_fail(history, "cannot read the status", EIO);
   JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
-  g_autoptr(GString) table = g_string_new("time                       holds  name\n");
+  g_autoptr(CliTable) table = cli_table_new("time|>holds|name");
   for (guint i = 0; i < json_array_get_length(snapshots); i++) {
     JsonObject *snapshot = json_array_get_object_element(snapshots, i);
-    const gint64 bytes = cli_number(snapshot, "bytes") * cli_number(status, "replicas");
-    const char *name = json_object_get_string_member(snapshot, "name");
-    g_autofree char *size = status_size_text((guint64)bytes);
-    g_autofree char *shown = name != NULL ? qfs_shell_word(name) : g_strdup("(automatic)");
-    json_object_set_int_member(snapshot, "disk_bytes", bytes);
-    g_string_append_printf(table, "%s  %10s  %s%s", json_object_get_string_member(snapshot, "time"),
-                           size, shown,
-                           json_object_get_boolean_member(snapshot, "damaged") ? " (damaged)" : "");
-    const char *expires = json_object_get_string_member_with_default(snapshot, "expires", NULL);
-    if (expires != NULL)
-      g_string_append_printf(table, " (expires %s)", expires);
-    g_string_append_c(table, '\n');
+    json_object_set_int_member(snapshot, "disk_bytes", disk_bytes(status, snapshot, "bytes"));
+    add_row(table, snapshot);
   }
-  g_autofree char *trash = status_size_text(
-      (guint64)(cli_number(status, "trash_bytes") * cli_number(status, "replicas")));
-  if (!json && cli_number(status, "trash_bytes") > 0 && isatty(STDOUT_FILENO))
+  g_autofree char *rows = cli_table_text(table),
+                  *trash = cli_size_text(disk_bytes(status, status, "trash_bytes"));
+  g_autoptr(GString) text = g_string_new(rows);
+  if (cli_number(status, "trash_bytes") > 0 && isatty(STDOUT_FILENO))
     g_string_append_printf(
-        table, "The trash holds %s more; see 'quorumfs gc --history --dry-run'.\n", trash);
-  g_autoptr(JsonObject) result = cli_json_result("snapshot");
+        text, "The trash holds %s more; see 'quorumfs gc --history --dry-run'.\n", trash);
+  g_autoptr(JsonObject) result = cli_json_result();
   json_object_set_array_member(result, "snapshots", json_array_ref(snapshots));
-  return (json ? cli_print_json(result) : cli_print(qfs_printable(table->str))) ? CLI_OK
-                                                                                : CLI_FAILED;
+  return cli_show(result, text->str);
 }
 
-static int change(const CliHistory *history, gboolean deletes, const char *name, gboolean json) {
-  const int error = cli_history_change_snapshot(history, name, deletes);
+/* Returns the errno value with which the change would fail, or 0. */
+static int check_change(const CliHistory *history, const char *name, gboolean deletes) {
+  g_auto(CliFd) control = cli_open_control(history->store, "config", O_WRONLY);
+  if (control < 0)
+    return errno;
+  if (cli_history_has_snapshot(history, name))
+    return deletes ? 0 : EEXIST;
+  return deletes || errno != ENOENT ? errno : 0;
+}
+
+static int confirm_dry_deletion(const CliHistory *history, const char *name, JsonObject *result) {
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_read_measured_status(history->store, parser);
+  JsonObject *snapshot = status != NULL ? cli_history_snapshot(status, name) : NULL;
+  if (snapshot == NULL)
+    return cli_history_fail(history, name, status == NULL ? EIO : ESTALE);
+  const gint64 bytes = disk_bytes(status, snapshot, "bytes");
+  g_autofree char *word = qfs_shell_word(name), *size = cli_size_text(bytes);
+  json_object_set_int_member(result, "disk_bytes", bytes);
+  return cli_confirm(result, "would delete snapshot %s, which holds %s\n", word, size);
+}
+
+static int change(const CliHistory *history, gboolean deletes, const char *name) {
+  const int error = cli_run.dry_run ? check_change(history, name, deletes)
+                                    : cli_history_change_snapshot(history, name, deletes);
   if (error == EEXIST)
     cli_fail(cli_code(error), "snapshot: '%s' already exists; choose another name", name);
   else if (error == ENOENT)
@@ -56,11 +87,12 @@ static int change(const CliHistory *history, gboolean deletes, const char *name,
   if (error != 0)
     return CLI_FAILED;
   const char *done = deletes ? "deleted" : "created";
-  g_autoptr(JsonObject) result = cli_json_result("snapshot");
+  g_autoptr(JsonObject) result = cli_json_result();
   json_object_set_string_member(result, done, name);
-  g_autofree char *word = qfs_shell_word(name),
-                  *line = g_strdup_printf("%s snapshot %s\n", done, word);
-  return (json ? cli_print_json(result) : cli_print(qfs_printable(line))) ? CLI_OK : CLI_FAILED;
+  if (cli_run.dry_run && deletes)
+    return confirm_dry_deletion(history, name, result);
+  g_autofree char *word = qfs_shell_word(name);
+  return cli_confirm(result, "%s snapshot %s\n", cli_run.dry_run ? "would create" : done, word);
 }
 
 /* Prints an error and returns FALSE unless `arguments` are an action and what it takes. */
@@ -83,11 +115,6 @@ static gboolean check_arguments(char **arguments) {
 }
 
 int cli_snapshot(int argc, char **argv) {
-  gboolean json = FALSE;
-  const GOptionEntry entries[] = {
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
-      {NULL, 0, 0, 0, NULL, NULL, NULL},
-  };
   static const CliUsage usage = {
       .arguments = "{create NAME | list | delete NAME} [PATH]",
       .summary = "Create, list or delete snapshots, which are read-only views of the whole store.\n"
@@ -109,7 +136,7 @@ int cli_snapshot(int argc, char **argv) {
       .max = 3,
   };
   int status = CLI_USAGE;
-  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, NULL, &status);
   if (arguments == NULL)
     return status;
   if (!check_arguments(arguments))
@@ -125,5 +152,5 @@ int cli_snapshot(int argc, char **argv) {
     status = cli_history_require_snapshots(&history);
   if (status != CLI_OK)
     return status;
-  return lists ? list(&history, json) : change(&history, deletes, arguments[1], json);
+  return lists ? list(&history) : change(&history, deletes, arguments[1]);
 }

@@ -154,12 +154,11 @@ GArray *qfs_timeline_rows(const CliHistory *history, int *out_status) {
   const State *previous = NULL;
   for (guint i = 0; i < states->len; i++) {
     const State *state = &g_array_index(states, State, i);
-    cli_draw_progress(history->command, i * 100 / states->len);
+    cli_progress_set(i, states->len);
     g_auto(QfsVersion) version = find_in(history, state->where, state->at);
     if (version.error == ESTALE) /* The snapshot or entry has expired meanwhile. */
       continue;
     if (version.error != 0 && version.error != ENOENT) {
-      cli_erase_progress();
       *out_status = cli_history_fail(history, state->at, version.error);
       continue;
     }
@@ -171,7 +170,7 @@ GArray *qfs_timeline_rows(const CliHistory *history, int *out_status) {
     version.parent = -1;
     previous = state;
   }
-  cli_erase_progress();
+  cli_progress_set(0, 0);
   return rows;
 }
 

@@ -1,7 +1,6 @@
 /* undelete.c - the `quorumfs undelete` command, which selects a removal (deleted.h) or a snapshot, runs the restore
  * (restore.h) and reports the result. */
 #include "fs/cli/history/timeline.h"
-#include "fs/util/printable.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
 #include "storage/record/hash.h"
@@ -14,27 +13,33 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+/* What all the paths of a command have in common, so that --json can print one object. */
+typedef struct {
+  JsonObject *result; /* Its counts add up those of the paths. */
+  JsonArray *paths;   /* The entries of --list, or else the paths that were skipped. */
+  gboolean has_result;
+} Summary;
+
 typedef struct {
   CliHistory history;
+  Summary *summary;
   char *at;
   /* Maps a mount point to the snapshot that --at resolved to for an earlier path in that store. */
   GHashTable *snapshots;
   const CliPath *into; /* The directory of --into, or NULL. */
-  gboolean json, list, all;
+  gboolean list, all;
   int entry;                 /* The argument of --entry, or 0. */
   const QfsRemoval *removal; /* What is restored from the trash, or NULL if `at` is used. */
   const QfsRecord *last;     /* The last deletion of that removal, or NULL with --all. */
   char *target;              /* Destination directory, to which the restored paths are relative. */
   gint64 skew_ms;            /* By how much the wall clock is ahead of the store's clock. */
   gboolean ran_out_of_space;
-  JsonArray *skipped; /* With --json, the paths that were skipped because they exist. */
 } Undelete;
 
 static void undelete_clear(Undelete *u) {
   g_free(u->at);
   cli_history_clear(&u->history);
   g_free(u->target);
-  json_array_unref(u->skipped);
 }
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Undelete, undelete_clear)
 
@@ -114,20 +119,18 @@ static int fail_with_nothing_missing(const Undelete *u) {
 
 static void report_restored(guint64 count, gpointer data) {
   const Undelete *u = data;
-  if (u->removal != NULL && count % 256 == 0)
-    cli_draw_progress("undelete", (gint64)MIN(count * 100 / u->removal->count, 100));
+  cli_progress_set(count, u->removal != NULL ? u->removal->count : 0);
 }
 
 static void report_skipped(const char *path, gpointer data) {
   Undelete *u = data;
   g_autofree char *whole = g_build_filename(u->target, path, NULL);
-  if (u->json) {
-    json_array_add_string_element(u->skipped, whole);
+  if (cli_run.json) {
+    json_array_add_string_element(u->summary->paths, whole);
     return;
   }
   g_autofree char *quoted = qfs_shell_word(whole);
-  cli_erase_progress();
-  printf("skipped (already exists): %s\n", qfs_printable(quoted));
+  cli_confirm(NULL, "skipped (already exists): %s\n", quoted);
 }
 
 static void fail_as_exposed(const Undelete *u, const char *path) {
@@ -143,7 +146,6 @@ static void report_failed(const char *path, int error, gpointer data) {
   Undelete *u = data;
   g_autofree char *whole = g_build_filename(u->target, path, NULL);
   u->ran_out_of_space |= error == ENOSPC;
-  cli_erase_progress();
   if (error == QFS_EEXPOSED)
     fail_as_exposed(u, whole);
   else if (error == ETIME)
@@ -167,6 +169,19 @@ static guint report_left_out(const Undelete *u) {
   return u->removal->exposed->len + u->removal->lost->len;
 }
 
+static void add_count(Summary *summary, const char *name, guint64 count) {
+  json_object_set_int_member(summary->result, name,
+                             cli_number(summary->result, name) + (gint64)count);
+}
+
+/* Sets the member `name`, which becomes null if the paths differ in it. */
+static void add_common(Summary *summary, const char *name, const char *text) {
+  const gboolean differs =
+      summary->has_result &&
+      g_strcmp0(json_object_get_string_member(summary->result, name), text) != 0;
+  json_object_set_string_member(summary->result, name, differs ? NULL : text);
+}
+
 static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
   const int outcome = counts->failed == 0 ? CLI_OK : CLI_FAILED;
   const guint files = u->removal != NULL ? u->removal->files_left : 0,
@@ -176,24 +191,24 @@ static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
       u->last != NULL
           ? qfs_snapshot_time_text(qfs_trash_entry_time(u->last) / 1000 / G_USEC_PER_SEC)
           : NULL;
-  if (u->json) {
-    g_autoptr(JsonObject) object = cli_json_result("undelete");
-    json_object_set_string_member(object, "at", u->at);
-    json_object_set_string_member(object, "deleted", deleted);
-    json_object_set_int_member(object, "left", left);
-    json_object_set_int_member(object, "expiring", counts->expiring);
-    json_object_set_int_member(object, "restored", (gint64)counts->restored);
-    json_object_set_int_member(object, "failed", (gint64)counts->failed);
-    json_object_set_array_member(object, "skipped", json_array_ref(u->skipped));
-    return cli_print_json(object) ? outcome : CLI_FAILED;
+  if (cli_run.json) {
+    add_common(u->summary, "at", u->at);
+    add_common(u->summary, "deleted", deleted);
+    add_count(u->summary, "left", left);
+    add_count(u->summary, "expiring", counts->expiring);
+    add_count(u->summary, "restored", counts->restored);
+    add_count(u->summary, "failed", counts->failed);
+    u->summary->has_result = TRUE;
+    return outcome;
   }
+  g_autofree char *at = u->at != NULL ? cli_history_word(&u->history, u->at) : NULL,
+                  *time = deleted != NULL ? cli_local_time(deleted) : NULL;
   g_autoptr(GString) text = g_string_new(NULL);
   g_string_printf(text, "%" G_GUINT64_FORMAT " restored from %s%s", counts->restored,
-                  u->at != NULL ? "snapshot " : "the trash", u->at != NULL ? u->at : "");
-  if (deleted != NULL)
+                  at != NULL ? "snapshot " : "the trash", at != NULL ? at : "");
+  if (time != NULL)
     g_string_append_printf(text, " (%s %s)",
-                           qfs_trash_entry_is_replaced(u->last) ? "overwritten" : "deleted",
-                           deleted);
+                           qfs_trash_entry_is_replaced(u->last) ? "overwritten" : "deleted", time);
   g_string_append_printf(text, ", %" G_GUINT64_FORMAT " skipped, %" G_GUINT64_FORMAT " failed\n",
                          counts->n_skipped, counts->failed);
   cli_history_append_expiring(text, counts->expiring);
@@ -205,7 +220,7 @@ static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
     g_string_append_printf(text, " from other removals remain%s in the trash; --all restores %s\n",
                            left == 1 && directories == 0 ? "s" : "", left == 1 ? "it" : "them");
   }
-  return cli_print(text->str) ? outcome : CLI_FAILED;
+  return cli_confirm(NULL, "%s", text->str) == CLI_OK ? outcome : CLI_FAILED;
 }
 
 /* Prints an error and returns TRUE if the --into directory already has an entry with the name of
@@ -254,7 +269,6 @@ static int restore(Undelete *u) {
     return CLI_FAILED;
   cli_stop_at_signals();
   QfsRestoreCounts counts = qfs_restore(&what);
-  cli_erase_progress();
   if (u->removal != NULL)
     counts.failed += report_left_out(u);
   int status = print_counts(u, &counts);
@@ -265,9 +279,10 @@ static int restore(Undelete *u) {
              "undelete: interrupted; run the command again to restore the remaining files");
     status = CLI_FAILED;
   }
-  if (u->ran_out_of_space && !u->json)
-    cli_error("undelete: the disk is full, and further writes may discard history to "
-              "free space; restore the remaining files to another disk now, with --into");
+  if (u->ran_out_of_space)
+    cli_fail(CLI_CODE_WARNING,
+             "undelete: the disk is full, and further writes may discard history to "
+             "free space; restore the remaining files to another disk now, with --into");
   return status;
 }
 
@@ -345,7 +360,11 @@ static int use_trash(Undelete *u) {
   if (top == NULL)
     return CLI_FAILED;
   u->skew_ms = qfs_timeline_skew_ms(status);
-  return u->list ? cli_undelete_list(&u->history, top, u->json) : restore_deleted(u, top, status);
+  if (!u->list)
+    return restore_deleted(u, top, status);
+  cli_undelete_list(&u->history, top, u->summary->paths);
+  u->summary->has_result = TRUE;
+  return CLI_OK;
 }
 
 static gboolean is_in_snapshot(const char *path) {
@@ -379,7 +398,7 @@ static int run(Undelete *u, const char *path) {
 
 int cli_undelete(int argc, char **argv) {
   g_autofree char *at = NULL, *into = NULL;
-  gboolean json = FALSE, list = FALSE, all = FALSE;
+  gboolean list = FALSE, all = FALSE;
   int entry = G_MININT;
   const GOptionEntry entries[] = {
       {"list", 'l', 0, G_OPTION_ARG_NONE, &list, "list what the trash has at and below PATH", NULL},
@@ -389,7 +408,6 @@ int cli_undelete(int argc, char **argv) {
       {"at", 0, 0, G_OPTION_ARG_FILENAME, &at, "restore from this snapshot, not from the trash",
        "WHEN"},
       {"into", 0, 0, G_OPTION_ARG_FILENAME, &into, "restore into this existing directory", "DIR"},
-      {"json", 'j', 0, G_OPTION_ARG_NONE, &json, "print the result and errors as JSON", NULL},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
@@ -407,7 +425,7 @@ int cli_undelete(int argc, char **argv) {
           "Exit status:\n"
           "  0  all missing files were restored\n"
           "  1  nothing was missing, or some files could not be restored\n"
-          "  2  usage error",
+          "  2  usage error, or a path outside a store",
       .min = 1,
       .max = G_MAXINT,
   };
@@ -431,18 +449,24 @@ int cli_undelete(int argc, char **argv) {
   status = CLI_OK;
   g_autoptr(GHashTable) snapshots =
       g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, g_free);
+  g_autoptr(JsonObject) result = cli_json_result();
+  g_autoptr(JsonArray) paths = json_array_new();
+  Summary summary = {result, paths, FALSE};
   for (guint i = 0; arguments[i] != NULL && cli_stopped_by == 0; i++) {
     g_auto(Undelete) u = {.history.command = "undelete",
                           .at = g_strdup(at),
                           .snapshots = snapshots,
                           .into = destination,
-                          .json = json,
+                          .summary = &summary,
                           .list = list,
                           .all = all,
-                          .entry = MAX(entry, 0),
-                          .skipped = json_array_new()};
+                          .entry = MAX(entry, 0)};
     const int own = run(&u, arguments[i]);
     status = MAX(status, own);
   }
-  return status;
+  if (!summary.has_result)
+    return status;
+  json_object_set_array_member(result, "skipped", json_array_ref(paths));
+  const int printed = list ? cli_undelete_show(paths) : cli_confirm(result, "%s", "");
+  return MAX(status, printed);
 }

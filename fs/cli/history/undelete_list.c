@@ -1,6 +1,5 @@
 /* undelete_list.c - `quorumfs undelete --list`, which prints the entries of the trash. */
 #include "fs/cli/history/deleted.h"
-#include "fs/util/printable.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
 
@@ -39,39 +38,36 @@ static JsonObject *describe(const CliHistory *history, const QfsDeleted *node, g
   return object;
 }
 
-static void append_row(GString *table, JsonObject *entry) {
-  g_autofree char *path = qfs_shell_word(json_object_get_string_member(entry, "path")),
-                  *size = json_object_get_null_member(entry, "size")
-                              ? g_strdup("-")
-                              : g_strdup_printf("%" G_GINT64_FORMAT, cli_number(entry, "size"));
-  if (table->len == 0)
-    g_string_append(table, "deleted                     size  entry  path\n");
-  g_string_append_printf(table, "%s  %10s  %5" G_GINT64_FORMAT "  %s%s%s\n",
-                         json_object_get_string_member(entry, "deleted"), size,
-                         cli_number(entry, "entry"), path,
-                         json_object_get_boolean_member(entry, "directory") ? "/" : "",
-                         !json_object_get_boolean_member(entry, "readable")  ? "  (unreadable)"
-                         : json_object_get_boolean_member(entry, "replaced") ? "  (overwritten)"
-                         : json_object_get_boolean_member(entry, "exists")   ? "  (name in use)"
-                                                                             : "");
+void cli_undelete_list(const CliHistory *history, QfsDeleted *top, JsonArray *entries) {
+  g_autoptr(GPtrArray) all = qfs_deleted_all(top);
+  for (guint i = 0; i < all->len; i++)
+    for (guint n = 1; qfs_deleted_version(all->pdata[i], n) != NULL; n++)
+      json_array_add_object_element(entries, describe(history, all->pdata[i], n));
 }
 
-int cli_undelete_list(const CliHistory *history, QfsDeleted *top, gboolean json) {
-  g_autoptr(GPtrArray) all = qfs_deleted_all(top);
-  g_autoptr(GString) table = g_string_new(NULL);
-  g_autoptr(JsonObject) result = cli_json_result("undelete");
-  JsonArray *list = json_array_new();
-  json_object_set_array_member(result, "entries", list);
-  for (guint i = 0; i < all->len; i++)
-    for (guint n = 1; qfs_deleted_version(all->pdata[i], n) != NULL; n++) {
-      g_autoptr(JsonObject) entry = describe(history, all->pdata[i], n);
-      if (json)
-        json_array_add_object_element(list, g_steal_pointer(&entry));
-      else
-        append_row(table, entry);
-    }
-  if (table->len == 0)
-    g_string_append(table, "the trash has nothing at this path\n");
-  return (json ? cli_print_json(result) : cli_print(qfs_printable(table->str))) ? CLI_OK
-                                                                                : CLI_FAILED;
+static void add_row(CliTable *table, JsonObject *entry) {
+  g_autofree char *time = cli_local_time(json_object_get_string_member(entry, "deleted")),
+                  *size = cli_size_text(
+                      json_object_get_null_member(entry, "size") ? -1 : cli_number(entry, "size")),
+                  *number = g_strdup_printf("%" G_GINT64_FORMAT, cli_number(entry, "entry")),
+                  *path = qfs_shell_word(json_object_get_string_member(entry, "path"));
+  g_autofree char *shown =
+      g_strconcat(path, json_object_get_boolean_member(entry, "directory") ? "/" : "",
+                  !json_object_get_boolean_member(entry, "readable")  ? "  (unreadable)"
+                  : json_object_get_boolean_member(entry, "replaced") ? "  (overwritten)"
+                  : json_object_get_boolean_member(entry, "exists")   ? "  (name in use)"
+                                                                      : "",
+                  NULL);
+  cli_table_add(table, time, size, number, shown);
+}
+
+int cli_undelete_show(JsonArray *entries) {
+  const guint count = json_array_get_length(entries);
+  g_autoptr(JsonObject) result = cli_json_result();
+  json_object_set_array_member(result, "entries", json_array_ref(entries));
+  g_autoptr(CliTable) table = cli_table_new("deleted|>size|>entry|path");
+  for (guint i = 0; i < count && !cli_run.json; i++)
+    add_row(table, json_array_get_object_element(entries, i));
+  g_autofree char *text = cli_table_text(table);
+  return cli_show(result, count > 0 ? text : "the trash has nothing at this path\n");
 }

@@ -128,19 +128,20 @@ static char *path_of(const CliHistory *history, const Usage *usage, const Consum
   return key != NULL ? g_build_filename(history->root, key, NULL) : NULL;
 }
 
-static void append_row(GString *text, const Consumer *consumer, const char *path, guint64 bytes) {
+static void add_row(CliTable *table, const Consumer *consumer, const char *path, guint64 bytes) {
   g_autofree char *size = status_size_text(bytes),
                   *whole =
                       g_strconcat(path != NULL ? path : "", consumer->number != 0 ? "/" : "", NULL),
                   *word = qfs_shell_word(whole);
   const char *nameless =
       consumer->number != 0 ? "(a deleted directory)" : "(a file with hard links)";
-  g_string_append_printf(text, "%10s  %s%s\n", size, path != NULL ? word : nameless,
-                         consumer->has_listed_entry ? " (its other files)" : "");
+  g_autofree char *shown = g_strconcat(
+      path != NULL ? word : nameless, consumer->has_listed_entry ? " (its other files)" : "", NULL);
+  cli_table_add(table, size, shown);
 }
 
-static gboolean print_usage(const CliHistory *history, const Usage *usage, guint64 total,
-                            JsonObject *status, gboolean json) {
+static int print_usage(const CliHistory *history, const Usage *usage, guint64 total,
+                       JsonObject *status) {
   const guint64 replicas = history->is_multihost ? 1 : (guint64)cli_number(status, "replicas");
   JsonArray *snapshots = json_object_get_array_member(status, "snapshots"),
             *paths = json_array_new();
@@ -148,8 +149,7 @@ static gboolean print_usage(const CliHistory *history, const Usage *usage, guint
   for (guint i = 0; i < json_array_get_length(snapshots); i++)
     automatic += json_object_get_null_member(json_array_get_object_element(snapshots, i), "name");
   const guint named = json_array_get_length(snapshots) - automatic;
-  g_autoptr(JsonObject) result = cli_json_result("gc");
-  json_object_set_boolean_member(result, "dry_run", TRUE);
+  g_autoptr(JsonObject) result = cli_json_result();
   json_object_set_int_member(result, "disk_bytes", (gint64)(total * replicas));
   json_object_set_int_member(result, "automatic_snapshots", automatic);
   json_object_set_int_member(result, "named_snapshots", named);
@@ -163,8 +163,7 @@ static gboolean print_usage(const CliHistory *history, const Usage *usage, guint
         text, "would free %s on the disks by deleting %u automatic snapshot%s and the trash\n",
         size, automatic, automatic == 1 ? "" : "s");
   g_autoptr(GPtrArray) listed = choose(usage, total);
-  if (listed->len > 0)
-    g_string_append(text, "   history  path\n");
+  g_autoptr(CliTable) table = cli_table_new(">history|path");
   for (guint i = 0; i < listed->len; i++) {
     const Consumer *consumer = listed->pdata[i];
     g_autofree char *path = path_of(history, usage, consumer);
@@ -173,16 +172,19 @@ static gboolean print_usage(const CliHistory *history, const Usage *usage, guint
     json_object_set_boolean_member(row, "directory", consumer->number != 0);
     json_object_set_int_member(row, "disk_bytes", (gint64)(consumer->bytes * replicas));
     json_array_add_object_element(paths, row);
-    append_row(text, consumer, path, consumer->bytes * replicas);
+    add_row(table, consumer, path, consumer->bytes * replicas);
   }
+  g_autofree char *rows = cli_table_text(table);
+  if (listed->len > 0)
+    g_string_append(text, rows);
   if (named > 0)
     g_string_append_printf(
         text, "%u named snapshot%s would stay; 'quorumfs snapshot list' shows %s space\n", named,
         named == 1 ? "" : "s", named == 1 ? "its" : "their");
-  return json ? cli_print_json(result) : cli_print(text->str);
+  return cli_confirm(result, "%s", text->str);
 }
 
-int cli_history_usage(const char *path, gboolean json) {
+int cli_history_usage(const char *path) {
   g_auto(CliHistory) history = {.command = "gc"};
   const int found = cli_history_find_store(&history, path, CLI_READS);
   if (found != CLI_OK)
@@ -206,5 +208,5 @@ int cli_history_usage(const char *path, gboolean json) {
   Usage usage = {channel, consumers, directories};
   const guint64 total = read_totals(&usage, answer->data);
   find_parents(&usage);
-  return print_usage(&history, &usage, total, status, json) ? CLI_OK : CLI_FAILED;
+  return print_usage(&history, &usage, total, status);
 }

@@ -192,7 +192,7 @@ static gboolean run(Top *top, int fd, GError **error) {
 
 static int top_of(const char *root, guint64 delay_ms, guint64 count, gboolean counted) {
   Top top = {
-      .view = {.mountpoint = root},
+      .view = {.mountpoint = root, .is_terminal = isatty(STDOUT_FILENO)},
       .live = !counted && top_screen_is_available(),
       .delay_us = (gint64)delay_ms * G_TIME_SPAN_MILLISECOND,
       .left = count,
@@ -223,7 +223,7 @@ static gboolean parse_delay(const char *text, guint64 *out_ms) {
   if (qfs_range_parse(&range, text, out_ms))
     return TRUE;
   g_autofree char *expected = qfs_range_describe(&range);
-  cli_error("top: --delay %s: expected %s", text, expected);
+  cli_fail(CLI_CODE_USAGE, "top: --delay %s: expected %s", text, expected);
   return FALSE;
 }
 
@@ -258,7 +258,7 @@ int cli_top(int argc, char **argv) {
   if (!parse_delay(delay != NULL ? delay : "1s", &delay_ms))
     return CLI_USAGE;
   if (count != NULL && !g_ascii_string_to_unsigned(count, 10, 1, G_MAXUINT64, &frames, NULL)) {
-    cli_error("top: --count %s: expected a positive integer", count);
+    cli_fail(CLI_CODE_USAGE, "top: --count %s: expected a positive integer", count);
     return CLI_USAGE;
   }
   g_autofree char *path = cli_choose_mount("top", arguments[0], CLI_READS);

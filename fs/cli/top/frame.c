@@ -86,8 +86,9 @@ static JsonObject *object_of(JsonObject *object, const char *name) {
 /* ---- The header of the display ---- */
 
 static void add_head(GPtrArray *lines, const TopView *view) {
-  g_autoptr(GDateTime) now = g_date_time_new_now_local();
-  g_autofree char *time = g_date_time_format(now, "%H:%M:%S");
+  g_autoptr(GDateTime) now =
+      view->is_terminal ? g_date_time_new_now_local() : g_date_time_new_now_utc();
+  g_autofree char *time = g_date_time_format(now, view->is_terminal ? "%H:%M:%S%:z" : "%H:%M:%SZ");
   const char *code = text(view->now, "health");
   const char *title = g_strcmp0(code, "healthy") == 0    ? "HEALTHY"
                       : g_strcmp0(code, "degraded") == 0 ? "DEGRADED"

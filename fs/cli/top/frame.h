@@ -30,7 +30,8 @@ typedef struct {
   const char *notice;
   TopSort sort;
   gboolean help;
-  guint width, height; /* Size in columns and lines. A height of 0 means unlimited. */
+  gboolean is_terminal; /* The clock then shows the local time instead of UTC. */
+  guint width, height;  /* Size in columns and lines. A height of 0 means unlimited. */
 } TopView;
 
 /* Number of most active keys to list when the display height is unlimited. */

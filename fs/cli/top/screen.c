@@ -5,6 +5,8 @@
  */
 #include "fs/cli/top/screen.h"
 
+#include "fs/cli/output.h"
+
 #include <errno.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -98,8 +100,7 @@ void top_screen_enter(void) {
   static const int signals[] = {SIGHUP,  SIGINT,  SIGQUIT, SIGTERM, SIGPIPE,
                                 SIGALRM, SIGUSR1, SIGUSR2, SIGABRT, SIGSEGV,
                                 SIGBUS,  SIGFPE,  SIGILL,  SIGXCPU, SIGTSTP};
-  const char *no_colour = g_getenv("NO_COLOR");
-  plain = no_colour != NULL && *no_colour != '\0';
+  plain = !cli_has_colour();
   shown = g_ptr_array_new_with_free_func(g_free);
   has_keys = isatty(STDIN_FILENO) && tcgetattr(STDIN_FILENO, &previous) == 0;
   own = previous;

@@ -10,6 +10,7 @@
 #include "fs/util/build_id.h"
 #include "fs/util/json_text.h"
 #include "fs/util/log.h"
+#include "fs/util/snapshot_name.h"
 #include "fs/version.h"
 #include "storage/os/process.h"
 
@@ -344,10 +345,8 @@ char *control_gc_text(const QfsEngineStatus *status) {
   if (status->tombstone_gc_waits_for != NULL)
     g_string_append_printf(out, "waiting for %s\n", status->tombstone_gc_waits_for);
   if (status->tombstone_gc_last_ms != 0) {
-    g_autoptr(GDateTime) at = g_date_time_new_from_unix_local(status->tombstone_gc_last_ms / 1000);
-    g_autofree char *text = at != NULL ? g_date_time_format_iso8601(at) : NULL;
-    g_string_append_printf(out, "last run %s, %" G_GUINT64_FORMAT " tombstones purged\n",
-                           text != NULL ? text : "at an unknown time",
+    g_autofree char *text = qfs_snapshot_time_text(status->tombstone_gc_last_ms / 1000);
+    g_string_append_printf(out, "last run %s, %" G_GUINT64_FORMAT " tombstones purged\n", text,
                            status->tombstone_gc_last_removed);
   }
   g_string_append_printf(out, "%" G_GUINT64_FORMAT " tombstones purged since the mount\n",
@@ -361,14 +360,12 @@ char *control_scrub_text(const QfsEngineStatus *status) {
   GString *out = g_string_new(NULL);
   append_scrub(out, status);
   if (status->scrub_last_ms != 0) {
-    g_autoptr(GDateTime) at = g_date_time_new_from_unix_local(status->scrub_last_ms / 1000);
-    g_autofree char *text = at != NULL ? g_date_time_format_iso8601(at) : NULL;
+    g_autofree char *text = qfs_snapshot_time_text(status->scrub_last_ms / 1000);
     g_string_append_printf(out,
                            "last run %s (%s), %" G_GUINT64_FORMAT
                            " corrupt records or chunks found, %" G_GUINT64_FORMAT
                            " repaired, %" G_GUINT64_FORMAT " with no intact replica\n",
-                           text != NULL ? text : "at an unknown time",
-                           status->scrub_last_verified ? "scrub" : "quick scrub",
+                           text, status->scrub_last_verified ? "scrub" : "quick scrub",
                            status->scrub_last_bad, status->scrub_last_repaired,
                            status->scrub_last_lost);
   }

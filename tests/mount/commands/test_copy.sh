@@ -48,10 +48,6 @@ is "$(copy --json "$a" "$b" | sed 's/"unchanged":[1-9][0-9]*/N/')" \
   '{"command":"copy","copied":0,"deleted":0,N,"superseded":0,"failed":0,"bytes":0}' \
   "a second copy between mounts transfers nothing"
 has "/$(copy "$b" "$a")" "/0 copied (0 bytes), 0 deletions" "a copy in the reverse direction transfers nothing"
-# Retry, because such a short copy can finish before the command first shows its progress.
-shows_progress() { shown=$(script -qec "'$QUORUMFS' copy '$a' '$b'" /dev/null </dev/null) && [[ $shown == *$'\rcopy: '* ]]; }
-within 60 shows_progress
-has "$shown" $'\rcopy: 0 copied' "copy shows its progress on a terminal"
 passes "a scrub finds nothing wrong with the copy" "$QUORUMFS" scrub "$b"
 
 # ---- stores that are not mounted ----

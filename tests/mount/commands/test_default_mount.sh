@@ -38,15 +38,15 @@ purged some" "$how: gc names the store and collects in it"
     "$how: gc --history names the store"
   is "$("$@" gc --json 2>&1 | jq -r .mountpoint)" "$mnt" "$how: gc --json names the store in its result"
 
-  is "$("$@" nodes 2 crash 2>&1) $(state_of "$mnt")" "quorumfs: nodes: using the store mounted at $mnt crashed" \
+  is "$("$@" nodes 2 crash 2>&1 >/dev/null) $(state_of "$mnt")" "quorumfs: nodes: using the store mounted at $mnt crashed" \
     "$how: nodes names the store and changes its node"
-  is "$("$@" nodes --json 2>&1 | jq -r '.[1].state')" crashed "$how: nodes lists the store's nodes"
+  is "$("$@" nodes --json 2>&1 | jq -r '.nodes[1].state')" crashed "$how: nodes lists the store's nodes"
   is "$("$@" nodes 1 evict --json 2>&1 | jq -r '[has("code"), .mountpoint] | join(" ")')" "true $mnt" \
     "$how: a refused eviction names the store in its JSON error"
   set_state 2 up
   within 60 is_up 2
 
-  is "$("$@" partition 1 2 3 4 '|' 5 2>&1)" "quorumfs: partition: using the store mounted at $mnt" "$how: partition names the store"
+  is "$("$@" partition 1 2 3 4 '|' 5 2>&1 >/dev/null)" "quorumfs: partition: using the store mounted at $mnt" "$how: partition names the store"
   is "$("$@" partition 2>&1)" "1 2 3 4 | 5" "$how: partition shows the groups"
   "$@" partition heal 2>/dev/null
   is "$(cat "$mnt/.quorumfs/partition")" "1 2 3 4 5" "$how: partition heals"
@@ -76,14 +76,14 @@ is "$(QUORUMFS=$work/link "$program" status --json | jq -r .store)" "$store" "\$
 
 for command in "gc --history typo" "config typo history=0" "nodes typo 2 down" "partition typo heal" \
   "scrub typo" "scrub --quick typo" "top -n 1 typo" "status typo"; do
-  case $command in status*) expected=3 ;; *) expected=1 ;; esac
+  case $command in status*) expected=3 ;; *) expected=2 ;; esac
   # shellcheck disable=SC2086
   fails_with $expected "the path 'typo' does not exist" "inside a mount, '$command' refuses the missing path" "${in_store[@]}" $command
 done
-fails_with 1 "did you mean '--history'?" "'gc history' suggests the option" "${in_store[@]}" gc history
-fails_with 1 "did you mean 'N down'?" "'nodes down' suggests a node number" "${in_store[@]}" nodes down
-fails_with 1 "did you mean 'history=VALUE'?" "'config histroy' suggests the setting" "${in_store[@]}" config histroy
-fails_with 1 "did you mean 'heal'?" "outside a mount, 'partition hael' suggests heal" "${outside[@]}" partition hael
+fails_with 2 "did you mean '--history'?" "'gc history' suggests the option" "${in_store[@]}" gc history
+fails_with 2 "did you mean 'N down'?" "'nodes down' suggests a node number" "${in_store[@]}" nodes down
+fails_with 2 "did you mean 'history=VALUE'?" "'config histroy' suggests the setting" "${in_store[@]}" config histroy
+fails_with 2 "did you mean 'heal'?" "outside a mount, 'partition hael' suggests heal" "${outside[@]}" partition hael
 passes "an existing path below the mount point selects the store" "${outside[@]}" gc "$mnt/dir"
 
 for node in 1 2 3 4 5; do "$program" nodes "$mnt" $node crash; done

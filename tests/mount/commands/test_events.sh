@@ -131,7 +131,7 @@ within 60 grep -q 'gone' "$work/json" || not_ok "watch reports a change promptly
 within 60 grep -q 'gone' "$work/all"
 has "$(cat "$work/all")" "put elsewhere" "watch of the mount reports changes anywhere in it"
 is "$(grep -c elsewhere "$work/json")" 0 "watch of a directory omits changes outside it"
-is "$(grep -v marker "$work/json" | sed 's/"token":"[0-9a-f]*-[0-9]*","time":"[0-9T:-]*Z","timestamp":"[0-9]*"/T/' | tail -3)" \
+is "$(grep -v marker "$work/json" | sed 's/"command":"watch","token":"[0-9a-f]*-[0-9]*","time":"[0-9T:-]*Z","timestamp":"[0-9]*"/T/' | tail -3)" \
   "$(printf '%s\n' '{T,"change":"put","key":"d/k"}' '{T,"change":"put","key":"d/x�y","key_uri":"d/x%FFy"}' \
     '{T,"change":"rename","key":"d/k","new_key":"gone"}')" "watch --json prints one object per change"
 is "$(cat "$work/all.err" "$work/json.err")" "" "watch prints no error"
@@ -142,7 +142,7 @@ within 60 listens head
 watch_ended() { touch "$mnt/d/e/again" && [ -e "$work/watch_ended" ]; }
 passes "watch exits when its output pipe is closed" within 60 watch_ended
 fails_with 2 "--count" "watch refuses --count 0" "$QUORUMFS" watch --count 0 "$mnt"
-fails_with 1 "not in a mounted" "watch refuses a path outside a mount" "$QUORUMFS" watch /tmp
+fails_with 2 "not in a mounted" "watch refuses a path outside a mount" "$QUORUMFS" watch /tmp
 
 # With concurrent writers, each acknowledged write appears once, and each key's events are in the order of its versions.
 ! is_over_etcd || : >"$mnt/shared" # Over etcd, the creation of a file by >> would be an additional event.

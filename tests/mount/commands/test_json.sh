@@ -17,10 +17,10 @@ attribute() { getfattr --absolute-names --only-values -n "user.quorumfs.$1" "$2"
 # --- get ---
 "$QUORUMFS" put "$k" blue --timestamp 18446744073709551614 >/dev/null
 is "$("$QUORUMFS" get --json "$k")" \
-  "{\"value\":\"blue\",\"timestamp\":\"18446744073709551614\",\"version\":\"$(attribute version "$k")\"}" \
+  "{\"command\":\"get\",\"value\":\"blue\",\"timestamp\":\"18446744073709551614\",\"version\":\"$(attribute version "$k")\"}" \
   "get --json prints the value, the timestamp and the version"
 "$QUORUMFS" put "$mnt/empty" '' >/dev/null
-is "$(json 'o["value"] == "" and len(o)' "$("$QUORUMFS" get -j "$mnt/empty")")" 3 \
+is "$(json 'o["value"] == "" and len(o)' "$("$QUORUMFS" get -j "$mnt/empty")")" 4 \
   "get --json prints an empty value as an empty string"
 python3 -c 'import sys
 open(sys.argv[1], "w", newline="").write("".join(map(chr, [*range(1, 0x300), 0x2028, 0xfeff, 0xffff, 0x1f600])) + "\n\\\"")' "$mnt/text"
@@ -113,13 +113,13 @@ error 2 usage "gc with an unknown option" gc "$mnt" --colour
 error 2 usage "watch with an invalid count" watch "$mnt" --count 0
 error 3 usage "status of two stores" status "$mnt" "$mnt"
 error 2 not-mounted "get outside a mount" get "$work/x"
-error 1 not-mounted "put outside a mount" put "$work/x" x
-error 1 not-mounted "watch outside a mount" watch "$work"
-error 1 not-mounted "nodes outside a mount" nodes "$work"
-error 1 not-mounted "gc outside a mount" gc "$work"
-error 1 not-mounted "scrub outside a mount" scrub "$work"
-error 1 not-mounted "a quick scrub outside a mount" scrub --quick "$work"
-error 1 not-mounted "partition outside a mount" partition "$work"
+error 2 not-mounted "put outside a mount" put "$work/x" x
+error 2 not-mounted "watch outside a mount" watch "$work"
+error 2 not-mounted "nodes outside a mount" nodes "$work"
+error 2 not-mounted "gc outside a mount" gc "$work"
+error 2 not-mounted "scrub outside a mount" scrub "$work"
+error 2 not-mounted "a quick scrub outside a mount" scrub --quick "$work"
+error 2 not-mounted "partition outside a mount" partition "$work"
 error 3 not-mounted "status outside a mount" status "$work"
 "$QUORUMFS" put "$mnt/end" x --timestamp 18446744073709551615 >/dev/null
 error 1 overflow "put to a key with the highest possible timestamp" put "$mnt/end" y
@@ -153,12 +153,12 @@ wait "${counters[@]}"
 is "$(cat "$mnt/counter") $(cat "$work/failed" 2>/dev/null)" "20 " "four concurrent compare-and-swap loops lose no increment"
 
 has_nodes "JSON output about nodes" || finish
-is "$("$QUORUMFS" nodes "$mnt" 2 down --json)" '{"node":2,"state":"down"}' "nodes --json prints the new state of the node"
+is "$("$QUORUMFS" nodes "$mnt" 2 down --json | jq -c '[.nodes[] | .node, .state]')" '[2,"down"]' "nodes --json prints the new state of the node"
 error 2 usage "a state change of a nonexistent node" nodes "$mnt" 9 up
-"$QUORUMFS" nodes "$mnt" 2 up
+"$QUORUMFS" nodes -q "$mnt" 2 up
 is "$("$QUORUMFS" partition "$mnt" '1 2 3 | 4 5' --json)" "$("$QUORUMFS" partition "$mnt" --json)" \
   "partition --json prints the new groups"
-"$QUORUMFS" partition "$mnt" heal
+"$QUORUMFS" partition -q "$mnt" heal
 within 60 is_up 2
 
 for i in 1 2; do set_state "$i" crash; done

@@ -69,7 +69,7 @@ for path in link links dangling linked/a/b; do "$QUORUMFS" put -q "$mnt/$path" "
 is "$(cd "$mnt" && tail -n +1 mine real/absent real/a/b | tr -d '\n')" \
   "==> mine <==links==> real/absent <==dangling==> real/a/b <==linked/a/b" \
   "put follows symbolic links as > does"
-fails_with 1 "$work/outside: not in a mounted" "put does not follow a symbolic link out of the store" "$QUORUMFS" put "$mnt/out" x
+fails_with 2 "$work/outside: not in a mounted" "put does not follow a symbolic link out of the store" "$QUORUMFS" put "$mnt/out" x
 "$QUORUMFS" delete -q "$mnt/linked/a/b"
 "$QUORUMFS" delete -q "$mnt/link"
 is "$(ls "$mnt/real/a")$(readlink "$mnt/link" "$mnt/links")$(cat "$mnt/mine")" linklinks \
@@ -83,9 +83,9 @@ if mount -t tmpfs none "$mnt/d" 2>/dev/null; then
   mount --bind "$work/other" "$mnt/file"
   mount --bind "$mnt/dir" "$mnt/a" # This mounts a directory of the same store at a second path.
   for path in d/key d/in/new d file a/b/deep; do
-    fails_with 1 "$mnt/$path: this path is on another filesystem" "put rejects $path on a nested mount" "$QUORUMFS" put "$mnt/$path" x
+    fails_with 2 "$mnt/$path: this path is on another filesystem" "put rejects $path on a nested mount" "$QUORUMFS" put "$mnt/$path" x
     fails_with 2 "$mnt/$path: this path is on another filesystem" "get rejects $path on a nested mount" "$QUORUMFS" get "$mnt/$path"
-    fails_with 1 "$mnt/$path: this path is on another filesystem" "delete rejects $path on a nested mount" "$QUORUMFS" delete "$mnt/$path"
+    fails_with 2 "$mnt/$path: this path is on another filesystem" "delete rejects $path on a nested mount" "$QUORUMFS" delete "$mnt/$path"
   done
   has "$("$QUORUMFS" put --json "$mnt/d/key" x 2>&1)" '"not-mounted"' "put --json reports not-mounted on a nested mount"
   is "$(ls "$mnt/d")$(cat "$mnt/file")" other "the rejected commands leave the nested mounts unchanged"
@@ -100,7 +100,7 @@ fi
 mkdir "$mnt/aimed-at" && ln -s "$mnt/aimed-at" "$work/shortcut"
 is "$("$QUORUMFS" put "$work/shortcut/key" value) $("$QUORUMFS" get "$work/shortcut/key")" "applied value" \
   "put and get follow a symbolic link from outside into the store"
-is "$("$QUORUMFS" status --json "$work/shortcut" | grep '"pid"')" "$(grep '"pid"' "$mnt/.quorumfs/status.json")" \
+is "$("$QUORUMFS" status --json "$work/shortcut" | jq .pid)" "$(status_number pid)" \
   "status follows a symbolic link from outside into the store"
 
 echo ready >"$mnt/log"

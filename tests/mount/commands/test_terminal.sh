@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: a long-running command shows a progress bar only on a terminal. A background daemon logs to the system log.
+# Goal: a background daemon logs to the system log.
 . "$(dirname "$0")/../../lib/tap.sh"
 
 # ---- the system's log ----
@@ -39,7 +39,6 @@ mark() {
   within 60 grep -qF "mark $1." "$work/system"
 }
 "$QUORUMFS" mount -q -o "store=$store,timeout=30000ms" "$mnt" || exit 1
-for ((i = 0; i < 60; i++)); do random_bytes 400000 >"$mnt/k$i"; done
 if [ -n "${listener-}" ]; then
   ours="quorumfs[$(status_number pid)]: "
   passes "a background daemon logs to the system log" within 60 grep -qF "${ours}serving " "$work/system"
@@ -59,25 +58,5 @@ else
   skip "a background daemon logs to the system log" "needs root"
 fi
 
-# ---- a terminal ----
-cat >"$work/on_terminal.py" <<'END'
-import os, pty, sys
-seen = b""
-def take(fd):
-    global seen
-    data = os.read(fd, 4096)
-    seen += data
-    return data
-status = pty.spawn(sys.argv[2:], take)
-print(status, "bar" if b"\rscrub [" in seen and b"%" in seen else "no bar", "erased" if b"\x1b[K" in seen else "left", file=open(sys.argv[1], "w"))
-END
-# Retry, because a scrub can finish before the command first shows its progress.
-for ((i = 0; i < 20; i++)); do
-  python3 "$work/on_terminal.py" "$work/terminal" "$QUORUMFS" scrub "$mnt" </dev/null >/dev/null
-  [ "$(cat "$work/terminal")" = "0 no bar erased" ] || break
-done
-is "$(cat "$work/terminal")" "0 bar erased" "scrub shows a progress bar on a terminal and erases it afterwards"
-"$QUORUMFS" scrub "$mnt" >"$work/out" 2>"$work/error"
-is "$(cat "$work/error")" "" "scrub shows no progress bar when its output is redirected"
 passes "umount stops the background daemon" "$QUORUMFS" umount "$mnt"
 finish

@@ -41,7 +41,7 @@ passes "mount without options succeeds after kill -9" "$QUORUMFS" mount "$mnt"
 note_daemon
 is "$(cat "$mnt/colour")" blue "mount without options mounts the same store again"
 again=$("$QUORUMFS" umount "$mnt")
-passes "the mount command that umount prints succeeds" sh -c "${again#mount again with: }"
+passes "the mount command that umount prints succeeds" sh -c "${again#*mount again with: }"
 note_daemon
 is "$(cat "$mnt/colour")" blue "the mount command that umount prints mounts the same store"
 "$QUORUMFS" umount "$mnt" >/dev/null

@@ -84,6 +84,8 @@ drill() { # KIND MODE STATE: the mode is ro or rw, and the live host is running,
   restore "$kind" 2 || exit 1
   expire_leases 2
   if [ "$mode" = rw ]; then
+    is "$("$QUORUMFS" takeover --dry-run --json -o "$(options_at "$scratch_etcd")" | jq -c '[.command, .dry_run]')" '["takeover",true]' \
+      "$name: a dry run of takeover succeeds"
     mount_is_refused "$(options_at "$scratch_etcd")" "quorumfs takeover" "$name: the copy cannot be mounted for writing"
   else
     etcd_endpoints=$scratch_etcd mount_host look "$mount_options,ro" || exit 1

@@ -10,11 +10,11 @@ is "$("$QUORUMFS" put "$k" old --timestamp 5)" "superseded by 9" "an older put i
 passes "a superseded put exits with status 0" "$QUORUMFS" put "$k" old --timestamp 5
 is "$(cat "$k")" new "a superseded put leaves the value unchanged"
 is "$("$QUORUMFS" delete "$k" --timestamp 8)" "superseded by 9" "an older delete is superseded"
-is "$("$QUORUMFS" put --json "$k" old --timestamp 5)" '{"outcome":"superseded","timestamp":"9"}' \
+is "$("$QUORUMFS" put --json "$k" old --timestamp 5)" '{"command":"put","outcome":"superseded","timestamp":"9"}' \
   "put --json reports that the put was superseded"
-is "$("$QUORUMFS" delete --json "$k" --timestamp 8)" '{"outcome":"superseded","timestamp":"9"}' \
+is "$("$QUORUMFS" delete --json "$k" --timestamp 8)" '{"command":"delete","outcome":"superseded","timestamp":"9"}' \
   "delete --json reports that the delete was superseded"
-is "$("$QUORUMFS" put --json "$mnt/json" x --timestamp 4)" '{"outcome":"applied","timestamp":"4"}' \
+is "$("$QUORUMFS" put --json "$mnt/json" x --timestamp 4)" '{"command":"put","outcome":"applied","timestamp":"4"}' \
   "put --json reports that the put was applied"
 is "$("$QUORUMFS" delete "$k" --timestamp 10)" applied "a newer delete is applied"
 fails_with 1 "No such file" "cat sees the delete immediately" cat "$k"

@@ -19,7 +19,7 @@ is "$(usage '.paths[0].disk_bytes / 1048576 | floor')" 18 "a size counts all rep
 is "$(usage '.disk_bytes')" "$(status_number disk_history_bytes)" "the total agrees with status, and omits what a named snapshot keeps"
 has "$(q gc --history --dry-run "$mnt")" "MiB  $mnt/project/modules/" "the table has the sizes and the paths"
 passes "a dry run discards nothing" q undelete moved/huge
-fails_with 2 "--history" "--dry-run needs --history" q gc --dry-run "$mnt"
+has "$(q gc --dry-run "$mnt")" "would purge" "without --history, the dry run is about tombstones"
 
 has "$(q copy "$mnt" "store=$work/copy" 2>&1)" "not copied: the source's snapshots (1 named) and its trash" "copy says what it leaves behind"
 q gc --history "$mnt" &>/dev/null

@@ -2,6 +2,7 @@
 # Goal: `quorumfs status` prints a short summary that fits a terminal of 80 by 24, and the details only with -v. Its verdict
 # depends on where the nodes are, and not on how their directories were configured.
 . "$(dirname "$0")/../../lib/tap.sh"
+export NO_COLOR=1 # The checks on a terminal compare plain text.
 request_timeout_ms=30000
 one_disk="HEALTHY: all 5 nodes are up; any 2 may fail (warning: all nodes share one disk)"
 

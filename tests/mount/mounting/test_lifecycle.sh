@@ -166,7 +166,8 @@ done
 mount_background -o "store=$store" "$mnt"
 is "$(cat "$mnt/round")" 5 "the last write survives five cycles of mount, write and umount"
 said=$("$QUORUMFS" umount "$mnt")
-is "$said" "mount again with: $(readlink -f "$QUORUMFS") mount -o store=$store $mnt" \
+is "$said" "unmounted $mnt
+mount again with: $(readlink -f "$QUORUMFS") mount -o store=$store $mnt" \
   "umount of a non-default store prints the command to mount it again"
 eval "${said#*: }" >/dev/null
 is "$(cat "$mnt/round")" 5 "the command that umount prints mounts the store again"

@@ -39,7 +39,7 @@ passes "the rejected mounts create no directory" test ! -e "$work/new" -a ! -e "
 passes "mount.sh -u succeeds" "$script" -u "$mnt"
 passes "the mount is gone after mount.sh -u" not is_mounted
 passes "mount.sh -u removes a mount point that mount.sh created" test ! -e "$mnt"
-fails_with 1 "no quorumfs store is mounted" "mount.sh -u fails if nothing is mounted" "$script" -u "$mnt"
+fails_with 2 "no quorumfs store is mounted" "mount.sh -u fails if nothing is mounted" "$script" -u "$mnt"
 
 # The default store is below XDG_DATA_HOME.
 said=$(XDG_DATA_HOME=$work/data limited 60 "$script" "$mnt")

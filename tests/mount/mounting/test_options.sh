@@ -90,9 +90,9 @@ fails_with 2 "put '--' before a value that starts with '-'" "put explains how to
 fails_with 2 "timestamp" "put rejects a non-numeric timestamp" "$QUORUMFS" put "$mnt/k" v --timestamp soon
 fails_with 2 "timestamp" "put rejects a negative timestamp" "$QUORUMFS" put "$mnt/k" v --timestamp=-1
 fails_with 2 "timestamp" "delete rejects a timestamp of 2^64" "$QUORUMFS" delete "$mnt/k" --timestamp 18446744073709551616
-fails_with 1 "not in a mounted" "put fails outside a mount" "$QUORUMFS" put "$mnt/k" v
+fails_with 2 "not in a mounted" "put fails outside a mount" "$QUORUMFS" put "$mnt/k" v
 fails_with 2 "not in a mounted" "get fails outside a mount" "$QUORUMFS" get "$mnt/k"
-fails_with 1 "no quorumfs store is mounted" "umount fails if nothing is mounted" "$QUORUMFS" umount "$mnt"
+fails_with 2 "no quorumfs store is mounted" "umount fails if nothing is mounted" "$QUORUMFS" umount "$mnt"
 is "$(cd "$work" && find . -path ./log -prune -o -path ./pids -prune -o -printf '%p\n' | sort | tr '\n' ' ')" \
   ". ./file ./full ./full/x ./mnt " "the rejected commands create no files"
 

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Goal: the options of one mount are not silently lost at the next mount, even after a kill. Commands report what is missing.
 . "$(dirname "$0")/../../lib/tap.sh"
+export NO_COLOR=1 # The checks on a terminal compare plain text.
 mount_it() { # ARGUMENT...
   "$QUORUMFS" mount "$@" "$mnt" >"$work/out" 9>&- || exit 1
   daemon=$(status_number pid)

@@ -14,7 +14,7 @@ for command in get delete status config watch undelete gc; do
     "$command says what a bind mount of a subdirectory lacks"
 done
 for bound in part whole; do
-  is "$("$QUORUMFS" umount "$work/$bound" 2>&1; echo $?)" 0 "umount removes the bind mount of the $bound"
+  is "$("$QUORUMFS" umount -q "$work/$bound" 2>&1; echo $?)" 0 "umount removes the bind mount of the $bound"
 done
 is "$(cat "$mnt/app/key")" value "the store stays mounted"
 unmount_store

@@ -143,7 +143,7 @@ passes "a refused eviction changes nothing" not grep -q evicted "$mnt/.quorumfs/
 has "$("$QUORUMFS" status "$mnt")" "replace them, which $at_stake, with:" "status gives the estimate when it suggests the eviction"
 fails_with 2 "applies only to 'evict'" "--force is refused with another action" "$QUORUMFS" nodes "$mnt" 1 down --force
 for i in 1 2 3; do
-  fails_with 0 "evicting node $i, which $at_stake" "node $i is evicted with --force, after the estimate is shown" \
+  fails_with 0 "this $at_stake" "node $i is evicted with --force, after the estimate is shown" \
     "$QUORUMFS" nodes "$mnt" "$i" evict --force
 done
 fails_with 1 "Host is down" "writes fail with only two of five nodes up" bash -c "echo x >'$mnt/key1'"

@@ -11,7 +11,7 @@ mount_store faults,noatime,history=0 || exit 1
 export keys=40
 limit_ms=$((2 * request_timeout_ms + 10000)) # Only a request without a deadline would take longer than this.
 
-part() { "$QUORUMFS" partition "$mnt" "$1"; }
+part() { "$QUORUMFS" partition -q "$mnt" "$1"; }
 partition() { cat "$mnt/.quorumfs/partition"; }
 has_no_quorum() { grep -q '^quorum *NO' "$mnt/.quorumfs/status"; }
 took_less() { ! is_timed || passes "$3" test "$1" -lt "$2"; } # MS LIMIT_MS NAME
@@ -216,13 +216,13 @@ has "$(cat "$mnt/.quorumfs/last-error")" "nothing was changed" "last-error expla
 is "$(partition)" "1 2 3 | 4 5" "a rejected partition leaves the current one in place"
 passes "the content of the partition file can be written back to it" \
   bash -c "printf '1 2 3 | 4 5\n1>2 3>1\n' >'$mnt/.quorumfs/partition' && cat '$mnt/.quorumfs/partition' >'$work/text' && cat '$work/text' >'$mnt/.quorumfs/partition' && cat '$mnt/.quorumfs/partition' | cmp - '$work/text'"
-is "$("$QUORUMFS" partition --json "$mnt")" '{"partition":"1 2 3 4 5\n1>2 3>1"}' "'partition --json' prints the partition as JSON"
+is "$("$QUORUMFS" partition --json "$mnt")" '{"command":"partition","partition":"1 2 3 4 5\n1>2 3>1"}' "'partition --json' prints the partition as JSON"
 heal "after the rejected partitions"
 
 # Test the command-line interface for nodes and faults.
 is "$("$QUORUMFS" nodes "$mnt" | wc -l)" 6 "'nodes' prints a table"
 passes "'nodes --json' lists five nodes" \
-  bash -c "'$QUORUMFS' nodes --json '$mnt' | python3 -c 'import json,sys; assert [n[\"node\"] for n in json.load(sys.stdin)] == [1,2,3,4,5]'"
+  bash -c "'$QUORUMFS' nodes --json '$mnt' | python3 -c 'import json,sys; assert [n[\"node\"] for n in json.load(sys.stdin)[\"nodes\"]] == [1,2,3,4,5]'"
 passes "'nodes' takes a node down" "$QUORUMFS" nodes "$mnt" 2 down
 is "$(state 2)" down "the node is down after 'nodes 2 down'"
 passes "'nodes' brings a node up" "$QUORUMFS" nodes "$mnt" 2 up

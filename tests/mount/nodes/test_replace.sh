@@ -35,7 +35,9 @@ fails_with 1 "nothing was replaced, because that may discard the writes since" "
   q nodes "$mnt" 1 2 replace
 fails_with 1 "node 3 cannot be replaced" "one node that is in use stops the whole command" q nodes "$mnt" 1 2 3 replace --force
 fails_with 2 "no node 9" "so does one that does not exist" q nodes "$mnt" 1 9 replace --force
-fails_with 2 "only 'replace' takes several nodes" "the other actions take one node" q nodes "$mnt" 1 2 evict
+fails_with 1 "nothing was evicted, because that may discard the writes since" "evict states the loss of several nodes too" \
+  q nodes "$mnt" 1 2 evict
+fails_with 0 "this may discard the writes since" "a dry run states the loss" q nodes "$mnt" 1 2 replace --force --dry-run
 passes "the refusals evict nothing" not says evicted
 q umount "$mnt" >/dev/null && rm -r "$store"/node-{1,2} && mv "$work"/node-{1,2} "$store/"
 mount_store faults || exit 1
