@@ -288,7 +288,7 @@ typedef struct {
    * change of its key was reported by `watch`, by QfsEngineWatch or by the caller's own
    * requests. If the number is 0 or this operation is NULL, the caller must repeat the GET. */
   guint64 (*validity)(QfsEngine *engine);
-  /* Allocates a never-used number for a file that is about to be created (QfsRequest.number).
+  /* Allocates a never-used number for a file that is about to be created (QfsNewFile.number).
    * Returns 0 if no number is available at present. */
   guint64 (*number)(QfsEngine *engine);
   /* Acknowledges the possible data loss shown in status.evicted_nodes, so that it is no longer

@@ -38,18 +38,20 @@ void qfs_txn_reset(QfsTxn *txn, const QfsRequest *request) {
   qfs_layout_free(txn->plan);
   qfs_record_unref(txn->record);
   qfs_record_unref(txn->replaced);
-  *txn = (QfsTxn){
-      .ops = txn->ops, .request = request, .offset = request != NULL ? request->offset : 0};
+  *txn = (QfsTxn){.ops = txn->ops, .request = request};
+  if (request != NULL && request->type == QFS_REQUEST_WRITE)
+    txn->offset = request->write.offset;
 }
 
 void qfs_txn_fill_in(const QfsTxn *txn, QfsRequest *request) {
   qfs_record_unref(request->record);
-  qfs_record_unref(request->replaced);
+  qfs_record_unref(request->change.replaced);
   request->record = ref_or_null(txn->record);
-  request->replaced = ref_or_null(txn->replaced);
-  request->superseded = txn->superseded;
-  request->superseded_by = txn->superseded_by;
-  request->offset = txn->offset;
+  request->change.replaced = ref_or_null(txn->replaced);
+  request->change.superseded = txn->superseded;
+  request->change.superseded_by = txn->superseded_by;
+  if (request->type == QFS_REQUEST_WRITE)
+    request->write.offset = txn->offset;
 }
 
 const QfsRecord *qfs_txn_owner_of(const QfsTxn *txn, QfsObjectId object) {

@@ -13,20 +13,67 @@ QfsRequest *qfs_request_new(QfsRequestType type, const char *key, QfsRequestDone
   return request;
 }
 
+static void clear_member(QfsRequest *request) {
+  switch (request->type) {
+  case QFS_REQUEST_GET:
+    qfs_record_unref(request->get.earlier);
+    break;
+  case QFS_REQUEST_READ:
+  case QFS_REQUEST_SEEK:
+    qfs_record_unref(request->read.version);
+    g_bytes_unref(request->read.data);
+    break;
+  case QFS_REQUEST_LIST:
+    g_free(request->list.after);
+    g_clear_pointer(&request->list.entries, g_ptr_array_unref);
+    break;
+  case QFS_REQUEST_WRITE:
+    g_bytes_unref(request->write.data);
+    g_bytes_unref(request->write.file.xattrs);
+    qfs_record_unref(request->write.imported);
+    break;
+  case QFS_REQUEST_CREATE:
+    g_bytes_unref(request->create.file.xattrs);
+    g_bytes_unref(request->create.target);
+    break;
+  case QFS_REQUEST_SETATTR:
+    g_bytes_unref(request->setattr.xattrs);
+    g_bytes_unref(request->setattr.if_xattrs);
+    break;
+  case QFS_REQUEST_REMOVE:
+    g_free(request->remove.removal.keep);
+    break;
+  case QFS_REQUEST_RENAME:
+    g_free(request->rename.key2);
+    g_free(request->rename.removal.keep);
+    g_bytes_unref(request->rename.whiteout.xattrs);
+    break;
+  case QFS_REQUEST_LINK:
+    g_free(request->link.key2);
+    qfs_record_unref(request->link.imported);
+    break;
+  case QFS_REQUEST_SNAPSHOTS:
+    g_clear_pointer(&request->snapshots.list, g_array_unref);
+    g_bytes_unref(request->snapshots.report);
+    break;
+  case QFS_REQUEST_KEEP:
+    qfs_record_unref(request->keep.last);
+    break;
+  case QFS_REQUEST_CONFIGURE:
+    g_free(request->configure.changes);
+    break;
+  default:
+    break;
+  }
+}
+
 void qfs_request_free(QfsRequest *request) {
   if (request == NULL)
     return;
+  clear_member(request);
   g_free(request->key);
-  g_free(request->key2);
-  g_free(request->after);
-  g_free(request->keep);
-  g_clear_pointer(&request->data, g_bytes_unref);
-  g_clear_pointer(&request->xattrs, g_bytes_unref);
-  qfs_record_unref(request->version);
   qfs_record_unref(request->record);
-  qfs_record_unref(request->replaced);
-  g_clear_pointer(&request->entries, g_ptr_array_unref);
-  g_clear_pointer(&request->snapshots, g_array_unref);
+  qfs_record_unref(request->change.replaced);
   g_slice_free(QfsRequest, request);
 }
 

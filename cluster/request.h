@@ -1,8 +1,12 @@
 /* request.h - a request to an engine, with its inputs and its results in one object.
  *
+ * Each type has a struct with its arguments and results, which is a member of a union in
+ * QfsRequest. A field that is not marked as an output is an input.
+ *
  * Ownership: the requester creates a request with qfs_request_new, fills in the inputs for its
  * type, and passes it to qfs_engine_submit. The request then belongs to the engine until the
  * engine calls `done`. After that, the requester reads the outputs and calls qfs_request_free.
+ * The request owns the memory of all inputs and outputs that are not marked as borrowed.
  *
  * Threading: the engine calls `done` exactly once, from any thread and with no lock held. The
  * call may happen before qfs_engine_submit returns.
@@ -24,14 +28,13 @@ typedef enum {
    * `number`. The result is QFS_OK with `record`, or QFS_NOT_FOUND. For a deleted key the status
    * is QFS_NOT_FOUND, and `record` is set to the tombstone if one exists. */
   QFS_REQUEST_GET,
-  /* Reads the bytes [offset, offset + length) of the version given in `record` (not NULL) into
+  /* Reads the bytes [offset, offset + length) of `version` (not NULL) into
    * `data`, stopping at the end of the value. Fails with QFS_STALE if an in-place write has
    * since replaced parts of that version, or if the version was not pinned and its chunks have
    * been discarded; the requester then has to repeat the GET. */
   QFS_REQUEST_READ,
-  /* Searches the version given in `record`, starting at `offset`, for the next byte that may
-   * contain data. With QFS_SEEK_HOLE, searches instead for the next byte that is certainly in a
-   * hole. Sets `offset` to the byte's offset, or to the size of the value if there is no such
+  /* Advances `offset` to the next byte of `version` that may contain data, or with QFS_SEEK_HOLE to
+   * the next byte that is certainly in a hole. Stops at the size of the value if there is no such
    * byte. Fails with QFS_STALE if the version has been overwritten. */
   QFS_REQUEST_SEEK,
   /* Lists up to `limit` entries of the directory `key` (formatted by qfs_dir_text) in memcmp
@@ -45,13 +48,12 @@ typedef enum {
    * version, if the write replaced it), `superseded`, `superseded_by`, and `offset` (the
    * position of an append). */
   QFS_REQUEST_WRITE,
-  /* Creates a file at `key` with the given `kind`, `attr` and `number`, and returns it in
-   * `record`. For a symlink, `data` is the target. The parent must be a directory. Fails with
+  /* Creates `file` at `key`, and returns it in `record`. The parent must be a directory. Fails with
    * QFS_EXISTS if the name is taken. */
   QFS_REQUEST_CREATE,
   /* Sets the attributes selected by `mask` to the values in `attr`, and returns the new version
    * in `record`. QFS_ATTR_SIZE truncates or extends the file, and QFS_ATTR_XATTRS replaces all
-   * extended attributes with `data`.
+   * extended attributes with `xattrs`.
    *
    * A mask of only QFS_ATTR_ATIME records a read. It has no effect unless the new atime is later
    * than the stored one. It changes neither ctime nor the version's timestamp, so that reading a
@@ -67,8 +69,7 @@ typedef enum {
    * target is replaced as in rename(2). The flags change this:
    * - QFS_RENAME_NOREPLACE fails with QFS_EXISTS if the target exists.
    * - QFS_RENAME_EXCHANGE swaps the two names.
-   * - QFS_RENAME_WHITEOUT creates a special file with `attr` and `xattrs` at `key` in the same
-   *   transaction.
+   * - QFS_RENAME_WHITEOUT creates the special file `whiteout` at `key` in the same transaction.
    *
    * The output `record` is the file under its new key. The output `replaced` is the previous
    * target, or NULL if there was none; if the target was kept or exchanged, it is the record
@@ -87,7 +88,7 @@ typedef enum {
   /* Waits until every change acknowledged so far for `key`, or for all keys if `key` is NULL, is
    * on stable storage on a write quorum. */
   QFS_REQUEST_SYNC,
-  /* Applies `action` to the node with the number `node`, and completes when the action is done.
+  /* Applies `action` to the node with the given `index`, and completes when the action is done.
    * - QFS_NODE_UP completes when the node is open. The node then catches up in the background.
    * - QFS_NODE_DOWN first makes pending writes durable. If writes would be refused without the
    *   node, the request waits for nodes that are catching up. It fails with QFS_BUSY if there
@@ -103,29 +104,28 @@ typedef enum {
    * QFS_SCRUB_VERIFY the scrub also reads and verifies all data. The request completes
    * immediately. */
   QFS_REQUEST_SCRUB,
-  /* Lists, creates or removes snapshots, as selected by the QfsSnapshotAction in `flags`. An
-   * engine without history (kv.h) serves only the actions that apply to its trash, and fails the
+  /* Lists, creates or removes snapshots, as selected by `action`. An engine
+   * without history (kv.h) serves only the actions that apply to its trash, and fails the
    * others with QFS_UNSUPPORTED. */
   QFS_REQUEST_SNAPSHOTS,
 
   /* The following request types exist only for a store that several hosts mount (multihost.h). */
 
   /* Preserves a file that this host has open after another host has removed its last name. The
-   * input `record` is the file's last version, including its inline data, and `key` is
+   * input `last` is the file's last version, including its inline data, and `key` is
    * "/orphan/NUMBER". The file continues to exist under that key until every host that keeps it
    * has sent a REMOVE for the key. The output `record` is the preserved file. Fails with
    * QFS_STALE if the file's data has already been deleted. */
   QFS_REQUEST_KEEP,
-  /* Sets `lock` on the file with the given `number`, replacing the locks that the same owner
-   * holds in that range. The mode QFS_LOCK_NONE releases the range. On QFS_BUSY, `lock` is
-   * overwritten with a conflicting lock. A release eventually takes effect even if the request
-   * fails, and it sends nothing if the owner holds no lock there.
+  /* Sets the lock `wanted` on the file with the given `number`, replacing the locks that the same
+   * owner holds in that range. The mode QFS_LOCK_NONE releases the range. A release eventually
+   * takes effect even if the request fails, and it sends nothing if the owner holds no lock there.
    *
    * A lock is lost if this host's session ends and another host takes the lock. Until the lost
    * lock is released, new locks on that file and all changes by this host fail with QFS_IO.
    */
   QFS_REQUEST_LOCK,
-  /* Applies the QfsProgramAction in `flags` to the file with the given `number`. While a host runs
+  /* Applies `action` to the file with the given `number`. While a host runs
    * a file, the other hosts' requests to change its content fail with QFS_PROGRAM_RUNS, after
    * waiting up to a second for the program to end. A WRITE with QFS_WRITE_PUT is exempt.
    *
@@ -156,7 +156,7 @@ enum {
   QFS_WRITE_REPLACE = 1 << 0,
   /* Writes at the end of the value, and returns that position in `offset`. */
   QFS_WRITE_APPEND = 1 << 1,
-  /* Creates a missing file with `attr`. Without this flag, a missing file gives QFS_NOT_FOUND. */
+  /* Creates `file` if it is missing. Without this flag, a missing file gives QFS_NOT_FOUND. */
   QFS_WRITE_CREATE = 1 << 2,
   QFS_WRITE_EXCLUSIVE = 1 << 3, /* Fails with QFS_EXISTS if the key exists. */
   /* Gives the new version the explicit `timestamp`; requires QFS_WRITE_REPLACE. If the stored
@@ -178,7 +178,7 @@ enum {
    * QFS_WRITE_STAGED, or drops it with qfs_engine_discard. Offsets must be ascending multiples
    * of QFS_CHUNK_SIZE. Only an import may leave gaps, which become holes. */
   QFS_WRITE_STAGE = 1 << 9,
-  /* Fails with QFS_DENIED if the file exists and its owner is not `attr.uid`. */
+  /* Fails with QFS_DENIED if the file exists and its owner is not `file.attr.uid`. */
   QFS_WRITE_OWN = 1 << 10,
   /* Zeroes `length` bytes at `offset` in an existing value, and frees the chunks that are zeroed
    * completely. The request has no `data`. */
@@ -198,7 +198,7 @@ enum {
    * See rules/write.c for when it gets a new number. Used with QFS_WRITE_REPLACE or
    * QFS_WRITE_IMPORT. */
   QFS_WRITE_PUT = 1 << 16,
-  /* Stores `version`, a record from another store, at `key` if it is newer than the stored
+  /* Stores `imported`, a record from another store, at `key` if it is newer than the stored
    * version according to qfs_import_order. Otherwise the request sets `superseded`. This flag
    * may be combined only with QFS_WRITE_STAGED and QFS_WRITE_PUT.
    *
@@ -224,8 +224,8 @@ enum {
 #define QFS_PATCHES_MAX 16
 #define QFS_PATCHES_UNKNOWN G_MAXUINT8
 /* Imports a hard link from another store. The target file must have the same file number as
- * `version`, or the request fails with QFS_STALE. The file's timestamp and file times do not
- * change. The link replaces an existing file or tombstone only if that is older than `version`.
+ * `imported`, or the request fails with QFS_STALE. The file's timestamp and file times do not
+ * change. The link replaces an existing file or tombstone only if that is older than `imported`.
  * Otherwise the request sets `superseded`. */
 enum { QFS_LINK_IMPORT = 1 << 0 };
 
@@ -235,12 +235,12 @@ enum {
   QFS_SETATTR_IMPLIED = 1 << 0,
   /* Changes nothing if the stored mtime and ctime are both later than the requested mtime. */
   QFS_SETATTR_LATER_WINS = 1 << 1,
-  /* Applies the change only if the stored extended attributes equal `xattrs`. Otherwise the
+  /* Applies the change only if the stored extended attributes equal `if_xattrs`. Otherwise the
    * request fails with QFS_STALE and returns the stored version in `record`. */
   QFS_SETATTR_IF_XATTRS = 1 << 2,
-  /* Rewrites the chunks that cover `length` bytes (at most 1 MiB) at `offset`, merging in the
-   * small writes (patches) that were stored separately. `mask` must be 0. The file's content,
-   * times and timestamp stay the same, and watchers are not notified. */
+  /* Rewrites the chunks that cover `compact_length` bytes (at most 1 MiB) at `compact_offset`,
+   * merging in the small writes (patches) that were stored separately. `mask` must be 0. The file's
+   * content, times and timestamp stay the same, and watchers are not notified. */
   QFS_SETATTR_COMPACT = 1 << 3,
   /* Clears the set-id bits and file capabilities, as a write does. */
   QFS_SETATTR_DROP_SETID = 1 << 4,
@@ -282,14 +282,14 @@ enum {
    * hosts are served in order. The request fails with QFS_BUSY only if it is interrupted. */
   QFS_LOCK_WAIT = 1 << 1,
   /* Announces that this host may be about to release its locks on the file, because a descriptor is
-   * being closed. No lock changes, and `lock.mode` must be QFS_LOCK_NONE. For about 200 ms after
+   * being closed. No lock changes, and `wanted.mode` must be QFS_LOCK_NONE. For about 200 ms after
    * this request completes, a conflicting request without QFS_LOCK_WAIT on any host waits for the
    * release instead of failing with QFS_BUSY at once. If the announcement is repeated or this host
    * dies, such a request waits for at most 2 seconds. */
   QFS_LOCK_CLOSING = 1 << 2,
 };
 /* Requests only the attributes of a file. The engine may omit the value's inline data, and sets
- * `more` if it does. */
+ * `lacks_inline_data` if it does. */
 enum { QFS_GET_ATTRS = 1 << 0 };
 /* The caller suspects that an earlier GET has returned an outdated version. An engine with replicas
  * then waits for two of them however slow they are, because one may have lost a write. */
@@ -310,17 +310,16 @@ enum { QFS_SCRUB_VERIFY = 1 << 0 };
 enum { QFS_EVICT_ONLY_REDUNDANT = 1 << 0 };
 
 typedef enum {
-  QFS_SNAPSHOTS_LIST, /* Returns the readable snapshots in `snapshots`. */
-  /* Creates a snapshot with the name `key`. Once the snapshot is on stable storage, its id
-   * (QfsSnapshot.position) is returned in `snapshot`. Fails with QFS_EXISTS if the name is
-   * taken. */
+  QFS_SNAPSHOTS_LIST, /* Returns the readable snapshots in `list`. */
+  /* Creates a snapshot with the name `key`. Once the snapshot is on stable storage, its `id` is
+   * returned. Fails with QFS_EXISTS if the name is taken. */
   QFS_SNAPSHOTS_CREATE,
   /* Removes the snapshot with the name `key`, or fails with QFS_NOT_FOUND. Its disk space is
    * freed later. */
   QFS_SNAPSHOTS_REMOVE,
   /* Schedules the removal of all automatic snapshots. The request completes immediately. */
   QFS_SNAPSHOTS_REMOVE_AUTOMATIC,
-  /* Protects the snapshot whose id is in `snapshot` from expiring, by age or for lack of disk
+  /* Protects the snapshot `id` from expiring, by age or for lack of disk
    * space, until the matching release. Fails with QFS_STALE if the snapshot no longer exists. */
   QFS_SNAPSHOTS_HOLD,
   QFS_SNAPSHOTS_RELEASE,
@@ -328,26 +327,27 @@ typedef enum {
    * after the usual delay. The request does not wait for the result. The status field
    * history_gc_running is TRUE until the measurement has finished. */
   QFS_SNAPSHOTS_MEASURE,
-  /* Finds the names that may differ between `snapshot` and the later snapshot in `offset`, or the
-   * current state if that is 0. Their keys are returned in `data`, each followed by a NUL. `more`
-   * is set if names may be missing because records were lost. Time and memory are proportional to
-   * the number of records written since `snapshot`. Fails with QFS_STALE if a snapshot was
-   * removed. */
+  /* Finds the names that may differ between the snapshots `id` and `until`. Their keys are returned
+   * in `report`, each followed by a NUL. `is_incomplete` is set if names may be missing because
+   * records were lost. Time and memory are proportional to the number of records written since the
+   * first snapshot. Fails with QFS_STALE if a snapshot was removed. */
   QFS_SNAPSHOTS_CHANGES,
-  /* Sets QfsSnapshot.undo of the snapshot with the name `key` to `offset`, or fails with
+  /* Sets QfsSnapshot.undo of the snapshot with the name `key` to `undo`, or fails with
    * QFS_NOT_FOUND. The request completes when the change is on stable storage. */
   QFS_SNAPSHOTS_SET_UNDO,
-  /* Returns in `data` the bytes of one replica that removing the automatic snapshots and the trash
-   * would free, as last measured. Each item is "BYTES NUMBER KEY" and a NUL. A file has the NUMBER
+  /* Returns in `report` the bytes of one replica that removing the automatic snapshots and the
+   * trash would free, as last measured. Each item is "BYTES NUMBER KEY" and a NUL. A file has the
+   * NUMBER
    * 0. A directory covers those of its files that have no item, and its KEY may be outdated or
-   * empty. `more` is set if there has been no measurement yet. */
+   * empty. `is_incomplete` is set if there has been no measurement yet. */
   QFS_SNAPSHOTS_USAGE,
 } QfsSnapshotAction;
 
 /* With this bit, QfsRequest.snapshot selects the trash entry whose UNTIL is in the other bits
  * (storage/record/trash_entry.h) for GET, READ and SEEK, which fail with QFS_STALE if there is no
  * such entry. The replaced values of the hard-linked file with number N answer to every key
- * "N/NAME". QFS_SNAPSHOTS_HOLD then protects the whole trash from a lack of disk space. */
+ * "N/NAME". With this `id`, QFS_SNAPSHOTS_HOLD protects the whole trash from a lack of disk
+ * space. */
 #define QFS_SNAPSHOT_TRASH (G_GUINT64_CONSTANT(1) << 63)
 
 enum {
@@ -359,7 +359,7 @@ enum {
   QFS_ATTR_MTIME = 1 << 5,
   QFS_ATTR_CTIME = 1 << 6,
   QFS_ATTR_XATTRS = 1 << 7,
-  QFS_ATTR_DEADLINE = 1 << 8, /* Applies QfsRequest.deadline_ms. */
+  QFS_ATTR_DEADLINE = 1 << 8, /* Applies `deadline_ms`. */
 };
 
 /* Copies the attributes selected by `mask` from `requested` to `attr`. The size and the extended
@@ -394,106 +394,191 @@ typedef QfsStatus (*QfsRequestMay)(const GPtrArray *above, const QfsRecord *file
                                    const QfsRequest *request);
 typedef void (*QfsRequestDone)(QfsRequest *request, gpointer user_data);
 
-struct QfsRequest {
-  QfsRequestType type;
-  QfsRequestDone done;
-  gpointer user_data;
-  /* Permission check for a WRITE (without QFS_WRITE_STAGE), SETATTR or REMOVE, evaluated
-   * atomically with the change. NULL allows the change. */
-  QfsRequestMay may;
-  gconstpointer may_data; /* Reserved for use by `may`. */
+/* A file that a request creates. */
+typedef struct {
+  guint64 number; /* From qfs_engine_number, or 0 to allocate one. */
+  QfsAttr attr;
+  GBytes *xattrs; /* May be NULL. */
+} QfsNewFile;
 
-  /* The following fields are inputs. The request owns their memory. */
-  char *key;
-  char *key2;
-  char *after;
-  /* For REMOVE and RENAME, an unused internal key. A file (but not a directory) that loses its
-   * last name is moved to this key in the same transaction instead of being deleted. */
+/* What becomes of a file that loses a name through REMOVE or RENAME. */
+typedef struct {
+  /* An unused internal key, or NULL. A file (but not a directory) that loses its last name is moved
+   * to this key in the same transaction instead of being deleted. */
   char *keep;
-  /* For REMOVE and RENAME, the ID of the calling process, or 0. The trash records it, so that the
-   * deletions of one command can be undone together. */
+  guint64 keep_number; /* If not 0, `keep` applies only to the file with this number. */
+  /* The ID of the calling process, or 0. The trash records it, so that the deletions of one command
+   * can be undone together. */
   guint32 process;
-  guint flags;
-  QfsInline run_inline;
-  guint mask;
+} QfsRemovalArgs;
+
+typedef struct {
+  guint64 number;             /* Identifies the file if `key` is NULL. */
+  QfsRecord *earlier;         /* A result for the same key and snapshot that saves time, or NULL. */
+  gboolean lacks_inline_data; /* Output; see QFS_GET_ATTRS. */
+} QfsGetRequest;
+
+/* For READ and SEEK, which has no `length` and no `data`. */
+typedef struct {
+  QfsRecord *version;
+  guint64 offset, length;
+  GBytes *data; /* Output. */
+} QfsReadRequest;
+
+typedef struct {
+  char *after;
   guint limit;
-  /* A file number, whose meaning depends on the request:
-   * - For GET without a key, LOCK and PROGRAM, it identifies the file.
-   * - For a request that creates a file, it is the number to use (from qfs_engine_number), or 0
-   *   to allocate one.
-   * - For SETATTR, it is the expected file, or 0 for any. The request fails with QFS_STALE if
-   *   another file now has the key. */
-  guint64 number;
-  /* If not 0, the number of the file that the request is meant for. WRITE and LINK fail with
-   * QFS_STALE if another file is at `key`. REMOVE and RENAME preserve the replaced file under
-   * the key `keep` only if it is this file. */
-  guint64 only_number;
-  guint64 offset; /* Byte offset in the value. Appends and SEEK also return an offset here. */
-  guint64 length;
-  GBytes *data; /* The bytes to write, or the output of a READ. */
-  QfsKind kind;
-  QfsAttr attr; /* Attributes of a newly created file or whiteout, or the new values for SETATTR. */
-  GBytes *xattrs; /* Extended attributes of a newly created file or whiteout. May be NULL. */
-  guint64 timestamp;
-  guint64 if_timestamp;
-  /* For QFS_WRITE_PUT and QFS_ATTR_DEADLINE, the time at which the file expires, in milliseconds
-   * since 1970, or 0 for never. An import takes the deadline of its version, and other changes keep
-   * the stored one. Only a regular file can have a deadline. Deadlines and hard links exclude each
-   * other (QFS_TOO_MANY_LINKS). Once the deadline has passed, a put, a change of the deadline, and
-   * the removal or renaming of the file fail with QFS_EXPIRED. Other requests still reach the file,
+  GPtrArray *entries; /* Output. */
+  gboolean more;      /* Output. */
+} QfsListRequest;
+
+typedef struct {
+  GBytes *data;
+  guint64 data_digest; /* The qfs_digest of `data`, or 0. Only the engine sets it, in advance. */
+  guint64 offset;      /* The position in the value. The engine sets it for an append. */
+  guint64 length;      /* For QFS_WRITE_ZERO and QFS_WRITE_GROW. */
+  QfsNewFile file;
+  guint64 expected_number; /* If not 0, another file at `key` gives QFS_STALE. */
+  guint64 timestamp, if_timestamp;
+  /* For QFS_WRITE_PUT, the time at which the file expires, in milliseconds since 1970, or 0 for
+   * never. An import takes the deadline of its version, and other changes keep the stored one. Only
+   * a regular file can have a deadline. Deadlines and hard links exclude each other
+   * (QFS_TOO_MANY_LINKS). Once the deadline has passed, a put, a change of the deadline, and the
+   * removal or renaming of the file fail with QFS_EXPIRED. Other requests still reach the file,
    * because they may come from a process that has it open. */
   gint64 deadline_ms;
-  /* Id of the chunks uploaded with QFS_WRITE_STAGE. The first request of an upload returns the
-   * id here. */
-  QfsObjectId object;
-  QfsRecord *version; /* The record from another store that is to be imported. */
+  QfsRecord *imported;
+  QfsObjectId object; /* Identifies an upload (QFS_WRITE_STAGE), whose first request sets it. */
   guint64 staged_size;
-  /* For an upload (QFS_WRITE_STAGE) or import, the total size in bytes of the holes in the data
-   * uploaded so far. */
-  guint64 staged_holes;
-  /* Digest of the data uploaded with QFS_WRITE_STAGE. Equal data has equal digests. */
-  guint64 staged_digest;
-  /* Wall-clock time of the system call, which becomes the mtime and ctime of the changed file. */
-  gint64 now_ns;
-  /* For GET by key, LIST, READ and SEEK, the id (QfsSnapshot.position) of the snapshot to read,
-   * or 0 for the current state. The request fails with QFS_STALE if the snapshot was removed,
-   * and with QFS_IO if the snapshot has lost data or may have lost a name. A GET is faster if
-   * `record` holds an earlier result for the same key and snapshot. */
-  guint64 snapshot;
-  guint node;
-  QfsNodeAction action;
-  /* The lock to set or release. On QFS_BUSY, the conflicting lock is returned here. */
-  QfsLock lock;
-  /* For QFS_LOCK_WAIT, a borrowed atomic flag that any thread sets to end the wait. May be NULL. */
-  const gint *is_interrupted;
-  /* In a multi-host store, the time (qfs_boottime_us) at which the system call began, or any
-   * later time; 0 means now. The answer need not reflect what other hosts did after this time,
-   * which saves round trips. */
-  gint64 since_us;
-
-  /* The following fields are outputs. The request owns their memory. */
-  QfsStatus status;
-  /* The resulting record. For READ and SEEK this is an input: the version to read. */
-  QfsRecord *record;
-  QfsRecord *replaced;
-  gboolean superseded;
-  /* TRUE if a write with QFS_WRITE_PATCH stored some of its data separately instead of rewriting
-   * the chunk. */
-  gboolean is_patched;
+  guint64 staged_holes;  /* The total size in bytes of the holes in the data uploaded so far. */
+  guint64 staged_digest; /* Digest of the uploaded data. Equal data has equal digests. */
   /* With QFS_WRITE_PATCH, the number of patches of the write's first chunk and, if that is another,
    * of its last. The caller sets the numbers before the write, or QFS_PATCHES_UNKNOWN to have the
    * stored ones counted. If `is_patched` is set, they have become the numbers after the write. */
   guint8 patches[2];
-  guint64 superseded_by;
-  GPtrArray *entries;
-  gboolean more;
-  GArray *snapshots; /* The listed snapshots, as an array of QfsSnapshot. */
+  gboolean is_patched; /* Output. TRUE if some of the data was stored as a patch. */
+} QfsWriteRequest;
 
+typedef struct {
+  QfsKind kind;
+  QfsNewFile file;
+  GBytes *target; /* For a symlink. */
+} QfsCreateRequest;
+
+typedef struct {
+  guint64 expected_number; /* If not 0, another file at `key` gives QFS_STALE. */
+  guint mask;
+  QfsAttr attr;
+  GBytes *xattrs, *if_xattrs;
+  gint64 deadline_ms; /* See QfsWriteRequest. */
+  guint64 compact_offset, compact_length;
+} QfsSetattrRequest;
+
+typedef struct {
+  QfsRemovalArgs removal;
+  guint64 timestamp, if_timestamp;
+} QfsRemoveRequest;
+
+typedef struct {
+  char *key2;
+  QfsRemovalArgs removal;
+  QfsNewFile whiteout;
+} QfsRenameRequest;
+
+typedef struct {
+  char *key2;
+  guint64 expected_number; /* If not 0, another file at `key`, or none, gives QFS_STALE. */
+  QfsRecord *imported;
+} QfsLinkRequest;
+
+typedef struct {
+  guint index;
+  QfsNodeAction action;
+} QfsNodeRequest;
+
+typedef struct {
+  QfsSnapshotAction action;
+  guint64 id;    /* The snapshot's QfsSnapshot.position. */
+  guint64 until; /* The id of a later snapshot, or 0 for the current state. */
+  QfsUndo undo;
+  GArray *list;           /* Output. An array of QfsSnapshot. */
+  GBytes *report;         /* Output. */
+  gboolean is_incomplete; /* Output. */
+} QfsSnapshotsRequest;
+
+typedef struct {
+  QfsRecord *last;
+} QfsKeepRequest;
+
+typedef struct {
+  guint64 number;
+  QfsLock wanted;
+  /* For QFS_LOCK_WAIT, a borrowed atomic flag that any thread sets to end the wait. May be NULL. */
+  const gint *is_interrupted;
+  QfsLock conflict; /* Output. The lock that caused QFS_BUSY, unless the wait was interrupted. */
+} QfsLockRequest;
+
+typedef struct {
+  QfsProgramAction action;
+  guint64 number;
+} QfsProgramRequest;
+
+typedef struct {
+  QfsSettings *changes;
+} QfsConfigureRequest;
+
+struct QfsRequest {
+  QfsRequestType type;
+  guint flags; /* The flags that are named after the type, such as QFS_WRITE_APPEND. */
+  char *key;
+  /* The id (QfsSnapshot.position) of the snapshot to read, or 0 for the current state. Only GET by
+   * key, LIST, READ and SEEK accept one. They fail with QFS_STALE if the snapshot was removed, and
+   * with QFS_IO if the snapshot has lost data or may have lost a name. */
+  guint64 snapshot;
+  /* Wall-clock time of the system call, which becomes the mtime and ctime of the changed file. */
+  gint64 now_ns;
+  /* In a multi-host store, the time (qfs_boottime_us) at which the system call began, or any
+   * later time; 0 means now. The answer need not reflect what other hosts did after this time,
+   * which saves round trips. */
+  gint64 since_us;
+  QfsInline run_inline;
+  QfsRequestDone done;
+  gpointer user_data;
   guint64 mark; /* Reserved for use by the requester. */
   gpointer op;  /* Reserved for use by the engine. */
-  /* The qfs_digest of `data` if the engine has computed it in advance, and otherwise 0. Only the
-   * engine sets this field. */
-  guint64 data_digest;
+
+  QfsStatus status;  /* Output. */
+  QfsRecord *record; /* Output. The file that the request has found or changed, or NULL. */
+
+  /* All types that change a file have these fields, so that code can handle them alike. */
+  struct {
+    /* Permission check for a WRITE (without QFS_WRITE_STAGE), SETATTR or REMOVE, evaluated
+     * atomically with the change. NULL allows the change. */
+    QfsRequestMay may;
+    gconstpointer may_data; /* Reserved for use by `may`. */
+    QfsRecord *replaced;    /* Output. */
+    gboolean superseded;    /* Output. */
+    guint64 superseded_by;  /* Output. The timestamp that won. */
+  } change;
+
+  /* Only the member for `type` may be used. SYNC, GC and SCRUB have none. */
+  union {
+    QfsGetRequest get;
+    QfsReadRequest read;
+    QfsListRequest list;
+    QfsWriteRequest write;
+    QfsCreateRequest create;
+    QfsSetattrRequest setattr;
+    QfsRemoveRequest remove;
+    QfsRenameRequest rename;
+    QfsLinkRequest link;
+    QfsNodeRequest node;
+    QfsSnapshotsRequest snapshots;
+    QfsKeepRequest keep;
+    QfsLockRequest lock;
+    QfsProgramRequest program;
+    QfsConfigureRequest configure;
+  };
 };
 
 /* Allocates a request with a copy of `key`, which may be NULL. All fields without a matching
@@ -503,9 +588,31 @@ QfsRequest *qfs_request_new(QfsRequestType type, const char *key, QfsRequestDone
 /* Frees the request with all its inputs and outputs. Accepts NULL. */
 void qfs_request_free(QfsRequest *request);
 
+/* Returns the new name of a RENAME or LINK, and NULL for any other type. */
+static inline const char *qfs_request_key2(const QfsRequest *request) {
+  return request->type == QFS_REQUEST_RENAME ? request->rename.key2
+         : request->type == QFS_REQUEST_LINK ? request->link.key2
+                                             : NULL;
+}
+
+/* Returns the `removal` of a REMOVE or RENAME, and zeros for any other type. */
+static inline QfsRemovalArgs qfs_request_removal(const QfsRequest *request) {
+  return request->type == QFS_REQUEST_REMOVE   ? request->remove.removal
+         : request->type == QFS_REQUEST_RENAME ? request->rename.removal
+                                               : (QfsRemovalArgs){0};
+}
+
+/* Returns the size of a WRITE's `data` or of a SETATTR's `xattrs`, and 0 for any other type. */
+static inline gsize qfs_request_data_size(const QfsRequest *request) {
+  GBytes *bytes = request->type == QFS_REQUEST_WRITE     ? request->write.data
+                  : request->type == QFS_REQUEST_SETATTR ? request->setattr.xattrs
+                                                         : NULL;
+  return bytes != NULL ? g_bytes_get_size(bytes) : 0;
+}
+
 /* Returns TRUE if the request only updates a file's atime to record a read. */
 static inline gboolean qfs_is_atime_update(const QfsRequest *request) {
-  return request->type == QFS_REQUEST_SETATTR && request->mask == QFS_ATTR_ATIME;
+  return request->type == QFS_REQUEST_SETATTR && request->setattr.mask == QFS_ATTR_ATIME;
 }
 
 /* Returns TRUE if the request merges a file's patches (separately stored small writes) into its
@@ -520,10 +627,10 @@ static inline gboolean qfs_is_replacing_write(const QfsRequest *request) {
          (request->flags & (QFS_WRITE_REPLACE | QFS_WRITE_IMPORT)) != 0;
 }
 
-/* Creates a CONFIGURE request whose `data` is a copy of `changes`. */
+/* Creates a CONFIGURE request with a copy of `changes`. */
 static inline QfsRequest *qfs_configure_request_new(const QfsSettings *changes, QfsRequestDone done,
                                                     gpointer user_data) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_CONFIGURE, NULL, done, user_data);
-  request->data = g_bytes_new(changes, sizeof *changes);
+  request->configure.changes = g_memdup2(changes, sizeof *changes);
   return request;
 }

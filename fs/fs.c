@@ -97,8 +97,8 @@ void qfs_fs_ensure_root(QfsFs *fs) {
   if (g_atomic_int_get(&fs->closing))
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_CREATE, "", root_created, fs);
-  request->kind = QFS_KIND_DIRECTORY;
-  request->attr = fs->root->attr;
+  request->create.kind = QFS_KIND_DIRECTORY;
+  request->create.file.attr = fs->root->attr;
   qfs_fs_submit(fs, request);
 }
 
@@ -115,8 +115,8 @@ static void load_root(QfsFs *fs) {
   }
   qfs_fs_request_end(fs, request);
   request = qfs_request_new(QFS_REQUEST_CREATE, "", NULL, NULL);
-  request->kind = QFS_KIND_DIRECTORY;
-  request->attr = fs->root->attr;
+  request->create.kind = QFS_KIND_DIRECTORY;
+  request->create.file.attr = fs->root->attr;
   submit_and_wait(fs, request);
   request->done = root_created;
   root_created(request, fs);
@@ -127,11 +127,11 @@ static void remove_orphans(QfsFs *fs) {
   gboolean more = TRUE;
   while (more) {
     QfsRequest *list = qfs_request_new(QFS_REQUEST_LIST, QFS_ORPHAN_DIR, NULL, NULL);
-    list->limit = LIST_LIMIT;
+    list->list.limit = LIST_LIMIT;
     submit_and_wait(fs, list);
-    more = list->status == QFS_OK && list->more && list->entries->len > 0;
-    for (guint i = 0; list->status == QFS_OK && i < list->entries->len; i++) {
-      QfsRecord *record = list->entries->pdata[i];
+    more = list->status == QFS_OK && list->list.more && list->list.entries->len > 0;
+    for (guint i = 0; list->status == QFS_OK && i < list->list.entries->len; i++) {
+      QfsRecord *record = list->list.entries->pdata[i];
       QfsRequest *remove = qfs_request_new(QFS_REQUEST_REMOVE, record->key, NULL, NULL);
       submit_and_wait(fs, remove);
       more = more && remove->status == QFS_OK;

@@ -154,7 +154,7 @@ static const EtcdCallKind *kind_of(const QfsRequest *request) {
   case QFS_REQUEST_SNAPSHOTS:
     return &etcd_call_trash_command;
   case QFS_REQUEST_LOCK:
-    return request->lock.mode == QFS_LOCK_NONE ? &etcd_call_unlock : &etcd_call_lock;
+    return request->lock.wanted.mode == QFS_LOCK_NONE ? &etcd_call_unlock : &etcd_call_lock;
   case QFS_REQUEST_PROGRAM:
     return &etcd_call_program;
   case QFS_REQUEST_CONFIGURE:
@@ -182,10 +182,10 @@ void etcd_host_submit(EtcdHost *host, QfsRequest *request) {
   look_at_clock(host);
   stop_if_lost(host);
   /* A program is counted here, because its request may fail before it has taken a step. */
-  if (request->type == QFS_REQUEST_PROGRAM && request->flags != QFS_PROGRAM_TEST &&
+  if (request->type == QFS_REQUEST_PROGRAM && request->program.action != QFS_PROGRAM_TEST &&
       !host->is_closed)
-    etcd_programs_count(&host->programs, request->number,
-                        request->flags == QFS_PROGRAM_START ? 1 : -1);
+    etcd_programs_count(&host->programs, request->program.number,
+                        request->program.action == QFS_PROGRAM_START ? 1 : -1);
   EtcdCall *call = etcd_call_new(host, kind_of(request), request);
   if (host->is_closed)
     etcd_call_abort(call);

@@ -4,8 +4,16 @@
 
 #include <sys/stat.h>
 
+static const QfsNewFile *new_file_of(const QfsRequest *request) {
+  static const QfsNewFile none;
+  return request->type == QFS_REQUEST_WRITE    ? &request->write.file
+         : request->type == QFS_REQUEST_CREATE ? &request->create.file
+         : request->type == QFS_REQUEST_RENAME ? &request->rename.whiteout
+                                               : &none;
+}
+
 gboolean qfs_choose_number(QfsTxn *txn, guint64 *out) {
-  *out = txn->request->key[0] == '\0' ? QFS_ROOT_NUMBER : txn->request->number;
+  *out = txn->request->key[0] == '\0' ? QFS_ROOT_NUMBER : new_file_of(txn->request)->number;
   return *out != 0 || txn->ops->number(txn, out);
 }
 
@@ -16,19 +24,20 @@ gboolean qfs_begin_lifetime(QfsTxn *txn, QfsRecord *directory, const QfsRecord *
 
 QfsRecord *qfs_new_file(const QfsRequest *request, QfsKind kind, guint64 number,
                         guint64 timestamp) {
+  const QfsNewFile *file = new_file_of(request);
   QfsRecord *record = qfs_record_new(request->key);
   QfsAttr *attr = &record->attr;
   record->kind = kind;
   record->number = number;
   record->timestamp = timestamp;
-  *attr = request->attr;
+  *attr = file->attr;
   attr->size = 0;
   if (kind == QFS_KIND_VALUE)
     attr->holes = 0;
   if (kind == QFS_KIND_VALUE && (attr->mode & S_IFMT) == 0)
     attr->mode |= S_IFREG;
-  if (request->xattrs != NULL)
-    qfs_set_bytes(&record->xattrs, g_bytes_ref(request->xattrs));
+  if (file->xattrs != NULL)
+    qfs_set_bytes(&record->xattrs, g_bytes_ref(file->xattrs));
   gint64 *const times[] = {&attr->atime_ns, &attr->btime_ns, &attr->mtime_ns, &attr->ctime_ns};
   for (guint i = 0; i < G_N_ELEMENTS(times); i++)
     if (*times[i] == 0)
@@ -51,7 +60,7 @@ static gboolean read_free_name(QfsTxn *txn, QfsName *name) {
  * is recreated only in that case. */
 static gboolean require_orphans(QfsTxn *txn) {
   gboolean is_empty;
-  if (!txn->ops->is_empty(txn, txn->request->number, &is_empty))
+  if (!txn->ops->is_empty(txn, txn->request->create.file.number, &is_empty))
     return FALSE;
   if (MUTATION(removed_directory_recreated))
     return TRUE;
@@ -66,15 +75,16 @@ void qfs_rule_create(QfsTxn *txn) {
     return;
   /* A new directory inherits the number and the floor (deletion timestamp) of the previous
    * directory with this name, so that keys deleted in that directory stay deleted. */
-  const QfsRecord *last = request->kind == QFS_KIND_DIRECTORY ? name.entry : NULL;
+  const QfsRecord *last = request->create.kind == QFS_KIND_DIRECTORY ? name.entry : NULL;
   guint64 timestamp, number = 0;
-  if (last != NULL && request->number == 0 && !MUTATION(recreated_directory_gets_new_inode))
+  if (last != NULL && request->create.file.number == 0 &&
+      !MUTATION(recreated_directory_gets_new_inode))
     number = last->number;
   if ((number == 0 && !qfs_choose_number(txn, &number)) ||
       !qfs_choose_timestamp(txn, qfs_name_timestamp(&name), &timestamp))
     return;
-  QfsRecord *record = qfs_new_file(request, request->kind, number, timestamp);
-  if (request->kind == QFS_KIND_DIRECTORY) {
+  QfsRecord *record = qfs_new_file(request, request->create.kind, number, timestamp);
+  if (request->create.kind == QFS_KIND_DIRECTORY) {
     record->digest = qfs_floor_of(last);
     record->attr.own_number = 0;
   }
@@ -82,12 +92,12 @@ void qfs_rule_create(QfsTxn *txn) {
     qfs_record_unref(record);
     return;
   }
-  if (request->data != NULL) {
-    qfs_set_bytes(&record->tail, g_bytes_ref(request->data));
-    record->attr.size = g_bytes_get_size(request->data);
-    record->digest = qfs_digest(g_bytes_get_data(request->data, NULL), record->attr.size);
+  if (request->create.target != NULL) {
+    qfs_set_bytes(&record->tail, g_bytes_ref(request->create.target));
+    record->attr.size = g_bytes_get_size(request->create.target);
+    record->digest = qfs_digest(g_bytes_get_data(request->create.target, NULL), record->attr.size);
   }
   txn->is_durable = (request->flags & QFS_WRITE_DURABLE) != 0;
   if (qfs_put_if_newer(txn, name.entry, record))
-    qfs_add_event(txn, qfs_change_kind_for_create(request->kind), record, NULL);
+    qfs_add_event(txn, qfs_change_kind_for_create(request->create.kind), record, NULL);
 }

@@ -71,7 +71,7 @@ gboolean qfs_require_no_loop(QfsTxn *txn, const QfsRecord *moved, const char *ke
 
 gboolean qfs_require_permission(QfsTxn *txn, const QfsName *name) {
   const QfsRequest *request = txn->request;
-  if (request->may == NULL)
+  if (request->change.may == NULL)
     return TRUE;
   g_autoptr(GPtrArray) above = g_ptr_array_new();
   /* A directory cannot be removed while the key exists in it. If the key does not exist, the
@@ -90,6 +90,6 @@ gboolean qfs_require_permission(QfsTxn *txn, const QfsName *name) {
   if (directory == NULL)
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
   const QfsStatus status =
-      request->may(above, qfs_record_exists(name->file) ? name->file : NULL, request);
+      request->change.may(above, qfs_record_exists(name->file) ? name->file : NULL, request);
   return status == QFS_OK || qfs_txn_refuse(txn, status);
 }

@@ -20,11 +20,10 @@ static gboolean is_due(QfsTxn *txn, gint64 deadline_ms) {
 
 gboolean qfs_files_is_too_late(QfsTxn *txn, const QfsRequest *request) {
   return request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_TTL) &&
-         is_due(txn, request->deadline_ms) && !MUTATION(late_put_commits);
+         is_due(txn, request->write.deadline_ms) && !MUTATION(late_put_commits);
 }
 
-gboolean qfs_set_deadline(QfsTxn *txn, QfsRecord *record) {
-  const gint64 deadline_ms = txn->request->deadline_ms;
+gboolean qfs_set_deadline(QfsTxn *txn, QfsRecord *record, gint64 deadline_ms) {
   if (deadline_ms == 0 && (qfs_expiry_of(record) == 0 || MUTATION(expiry_not_cleared)))
     return TRUE;
   if (!require_expirable(txn, record))

@@ -9,7 +9,7 @@ static void rule_get(QfsTxn *txn) {
     return;
   }
   if (txn->request->key != NULL ? !qfs_name_read(txn, &name)
-                                : !txn->ops->numbered(txn, txn->request->number, &name.file))
+                                : !txn->ops->numbered(txn, txn->request->get.number, &name.file))
     return;
   qfs_txn_answer(txn, name.file, NULL);
   if (!qfs_record_exists(name.file))

@@ -41,7 +41,7 @@ gboolean qfs_is_same_file(const QfsRecord *a, const QfsRecord *b) {
  * link to a different file, only the timestamps are compared. At equal timestamps the imported
  * version then wins only if it is a tombstone. */
 static gboolean require_newer(QfsTxn *txn, const QfsName *name, gboolean unlinks) {
-  const QfsRecord *version = txn->request->version;
+  const QfsRecord *version = txn->request->write.imported;
   const guint64 stored = qfs_name_timestamp(name);
   const gboolean is_newer = !unlinks                     ? qfs_import_order(version, name->file) > 0
                             : qfs_record_exists(version) ? version->timestamp > stored
@@ -52,7 +52,7 @@ static gboolean require_newer(QfsTxn *txn, const QfsName *name, gboolean unlinks
 /* Keeps the directory tree connected: a new entry needs an existing parent, and a directory must
  * be empty before a file or tombstone replaces it. */
 static gboolean require_tree(QfsTxn *txn, const QfsName *name) {
-  const QfsRecord *version = txn->request->version;
+  const QfsRecord *version = txn->request->write.imported;
   if (!qfs_record_exists(name->entry))
     return !qfs_record_exists(version) || qfs_require_parent(txn, name->key);
   return !qfs_is_directory(name->entry) || qfs_is_directory(version) ||
@@ -67,7 +67,7 @@ static gboolean inherits(const QfsRecord *version, const QfsRecord *base) {
 }
 
 static gboolean choose_number(QfsTxn *txn, const QfsRecord *base, guint64 *out) {
-  const QfsRecord *version = txn->request->version;
+  const QfsRecord *version = txn->request->write.imported;
   *out = inherits(version, base) || qfs_is_same_file(version, base) ? base->number : 0;
   return *out != 0 || (!qfs_record_exists(version) && version->number == 0) ||
          qfs_choose_number(txn, out);
@@ -83,7 +83,7 @@ static gboolean choose_lifetime(QfsTxn *txn, const QfsRecord *base, QfsRecord *d
 
 static QfsRecord *imported(QfsTxn *txn, const QfsRecord *base, guint64 number) {
   const QfsRequest *request = txn->request;
-  const QfsRecord *version = request->version;
+  const QfsRecord *version = request->write.imported;
   QfsRecord *record = qfs_record_new(base != NULL ? base->key : request->key);
   record->number = number;
   record->kind = version->kind;
@@ -97,9 +97,10 @@ static QfsRecord *imported(QfsTxn *txn, const QfsRecord *base, guint64 number) {
   if (!qfs_record_exists(version))
     record->attr.ctime_ns = MAX(version->attr.ctime_ns, txn->ops->wall_ns(txn));
   if (request->flags & QFS_WRITE_STAGED) {
-    record->object = request->object;
-    record->tail_offset = request->staged_size;
-    record->attr.holes = record->attr.size - request->staged_size + request->staged_holes;
+    record->object = request->write.object;
+    record->tail_offset = request->write.staged_size;
+    record->attr.holes =
+        record->attr.size - request->write.staged_size + request->write.staged_holes;
     txn->ops->name_chunks(txn, record, base);
   } else {
     qfs_set_bytes(&record->tail, g_bytes_ref(version->tail));
@@ -118,7 +119,7 @@ static QfsChangeKind event_of(const QfsRecord *record, const QfsRecord *base) {
 }
 
 void qfs_rule_import(QfsTxn *txn) {
-  const QfsRecord *version = txn->request->version;
+  const QfsRecord *version = txn->request->write.imported;
   QfsName name;
   if (!qfs_name_read(txn, &name))
     return;

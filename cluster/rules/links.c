@@ -37,7 +37,7 @@ gboolean qfs_name_read(QfsTxn *txn, QfsName *out) {
 }
 
 gboolean qfs_names_read(QfsTxn *txn, QfsName *out_from, QfsName *out_to) {
-  const char *const keys[] = {txn->request->key, txn->request->key2};
+  const char *const keys[] = {txn->request->key, qfs_request_key2(txn->request)};
   const QfsRecord *entries[2];
   if (!txn->ops->get(txn, keys, 2, entries))
     return FALSE;
@@ -62,7 +62,8 @@ static gboolean has_other_names(const QfsName *name) {
 }
 
 static gboolean is_kept(const QfsTxn *txn, const QfsName *name) {
-  return txn->request->keep != NULL && qfs_is_expected_file(txn->request, name->file) &&
+  const QfsRemovalArgs removal = qfs_request_removal(txn->request);
+  return removal.keep != NULL && qfs_is_expected_file(removal.keep_number, name->file) &&
          !qfs_is_directory(name->file) && !MUTATION(link_not_kept);
 }
 
@@ -82,7 +83,8 @@ const QfsRecord *qfs_name_drop(QfsTxn *txn, const QfsName *name, guint64 timesta
     return next;
   }
   if (is_kept(txn, name)) {
-    next = qfs_txn_put(txn, NULL, qfs_next_version(txn, file, txn->request->keep, timestamp));
+    next = qfs_txn_put(
+        txn, NULL, qfs_next_version(txn, file, qfs_request_removal(txn->request).keep, timestamp));
     next->attr.nlink = 0;
   }
   if (file != name->entry)
@@ -110,11 +112,11 @@ static gboolean require_another_name(QfsTxn *txn, const QfsRecord *file) {
 }
 
 static gboolean read_linkable(QfsTxn *txn, QfsName *from, QfsName *to) {
-  if (strcmp(txn->request->key, txn->request->key2) == 0)
+  if (strcmp(txn->request->key, txn->request->link.key2) == 0)
     return qfs_txn_refuse(txn, QFS_EXISTS);
   if (!qfs_names_read(txn, from, to))
     return FALSE;
-  if (!qfs_is_expected_file(txn->request, from->entry))
+  if (!qfs_is_expected_file(txn->request->link.expected_number, from->entry))
     return qfs_txn_refuse(txn, QFS_STALE);
   if (!qfs_record_exists(from->entry) || qfs_key_is_nameless(from->key))
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
@@ -161,8 +163,8 @@ void qfs_rule_link(QfsTxn *txn) {
 }
 
 static gboolean read_importable(QfsTxn *txn, QfsName *from, QfsName *to) {
-  const QfsRecord *version = txn->request->version;
-  if (strcmp(txn->request->key, txn->request->key2) == 0)
+  const QfsRecord *version = txn->request->link.imported;
+  if (strcmp(txn->request->key, txn->request->link.key2) == 0)
     return qfs_txn_refuse(txn, QFS_EXISTS);
   if (!qfs_names_read(txn, from, to))
     return FALSE;
@@ -190,6 +192,6 @@ void qfs_rule_import_link(QfsTxn *txn) {
       !qfs_read_ancestors(txn, to.key, ancestors) ||
       !qfs_read_ancestors(txn, from.key, ancestors) || !qfs_name_drop_imported(txn, &to))
     return;
-  add_name(txn, &from, &to, from.file->timestamp, txn->request->version->timestamp);
+  add_name(txn, &from, &to, from.file->timestamp, txn->request->link.imported->timestamp);
   txn->events[0].directories = txn->n_events > 0 ? g_steal_pointer(&ancestors) : NULL;
 }

@@ -21,7 +21,7 @@ static gboolean require_removable(QfsTxn *txn, const QfsRecord *entry) {
  * so even a version with the maximum timestamp can be removed. */
 static gboolean choose_tombstone_timestamp(QfsTxn *txn, guint64 stored, guint64 *out) {
   const gboolean is_given = (txn->request->flags & QFS_REMOVE_TIMESTAMP) != 0;
-  *out = is_given ? txn->request->timestamp : G_MAXUINT64;
+  *out = is_given ? txn->request->remove.timestamp : G_MAXUINT64;
   return is_given || stored == G_MAXUINT64 || qfs_choose_timestamp(txn, stored, out);
 }
 
@@ -122,7 +122,8 @@ void qfs_rule_remove(QfsTxn *txn) {
   const QfsRecord *stored = qfs_name_dangles(&name) ? name.entry : name.file;
   if (!qfs_require_not_due(txn, name.entry) || !require_permission_to_remove(txn, &name) ||
       !require_removable(txn, name.entry) ||
-      ((flags & QFS_REMOVE_IF_TIMESTAMP) && !qfs_require_timestamp(txn, stored)))
+      ((flags & QFS_REMOVE_IF_TIMESTAMP) &&
+       !qfs_require_timestamp(txn, stored, txn->request->remove.if_timestamp)))
     return;
   txn->is_durable = (flags & QFS_REMOVE_DURABLE) != 0;
   if (stored != name.entry || qfs_file_survives_unlink(txn, &name))
@@ -140,7 +141,7 @@ void qfs_rule_keep(QfsTxn *txn) {
     return;
   if (!qfs_record_exists(kept)) {
     QfsRecord *file =
-        qfs_next_version(txn, request->record, request->key, request->record->timestamp);
+        qfs_next_version(txn, request->keep.last, request->key, request->keep.last->timestamp);
     file->attr.nlink = 0;
     kept = qfs_txn_put(txn, kept, file);
   }

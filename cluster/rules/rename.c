@@ -25,7 +25,7 @@ static QfsStatus check_kinds(guint flags, const QfsRecord *from, const QfsRecord
 /* Reads the source and the target, and checks that the rename is allowed. If both are names of
  * the same file, the request succeeds without a change, as rename(2) does. */
 static gboolean read_movable(QfsTxn *txn, QfsName *from, QfsName *to) {
-  if (strcmp(txn->request->key, txn->request->key2) == 0 || !qfs_names_read(txn, from, to) ||
+  if (strcmp(txn->request->key, txn->request->rename.key2) == 0 || !qfs_names_read(txn, from, to) ||
       !qfs_require_not_due(txn, from->entry) ||
       ((txn->request->flags & QFS_RENAME_EXCHANGE) && !qfs_require_not_due(txn, to->entry)))
     return FALSE;
@@ -98,7 +98,7 @@ static void vacate(QfsTxn *txn, const QfsName *from, guint64 whiteout, guint64 t
     return;
   }
   QfsRecord *tombstone = qfs_txn_put(txn, from->entry, qfs_tombstone(txn, from->key, timestamp));
-  if (qfs_key_is_nameless(txn->request->key2))
+  if (qfs_key_is_nameless(txn->request->rename.key2))
     qfs_add_event(txn, QFS_CHANGE_DELETE, tombstone, NULL);
 }
 

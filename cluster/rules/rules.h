@@ -38,7 +38,7 @@ typedef struct {
 
 /* Reads the record at request->key and, if it is a hard link, the file that it refers to. */
 gboolean qfs_name_read(QfsTxn *txn, QfsName *out);
-/* Reads the records at request->key and request->key2, without following hard links. */
+/* Reads the records at the request's `key` and `key2`, without following hard links. */
 gboolean qfs_names_read(QfsTxn *txn, QfsName *out_from, QfsName *out_to);
 /* For each of the two names that is a hard link, reads the file that it refers to. `b` may be
  * NULL. */
@@ -50,10 +50,10 @@ gboolean qfs_name_dangles(const QfsName *name);
  * neither. */
 guint64 qfs_name_timestamp(const QfsName *name);
 /* Returns TRUE if the file survives the removal of this name, because it has other hard links or
- * will be moved to request->keep. */
+ * will be moved to the key in QfsRemovalArgs.keep. */
 gboolean qfs_file_survives_unlink(const QfsTxn *txn, const QfsName *name);
 /* Updates the file that is losing this name: decrements its link count, moves it to
- * request->keep, or deletes it. The caller writes the record for the name itself. Returns the
+ * QfsRemovalArgs.keep, or deletes it. The caller writes the record for the name itself. Returns the
  * file's new version (borrowed), or NULL if the file is deleted. */
 const QfsRecord *qfs_name_drop(QfsTxn *txn, const QfsName *name, guint64 timestamp);
 /* Like qfs_name_drop, but for an import. A surviving file's timestamp increases only by 1, so
@@ -75,7 +75,7 @@ gboolean qfs_require_empty(QfsTxn *txn, const QfsRecord *directory);
 /* Fails the request with QFS_INVALID if moving the directory `moved` to `key` would put it
  * inside its own subtree. */
 gboolean qfs_require_no_loop(QfsTxn *txn, const QfsRecord *moved, const char *key);
-/* Runs the request's permission callback (request->may), if there is one, and fails the request
+/* Runs the request's permission callback (change.may), if there is one, and fails the request
  * if the callback refuses. */
 gboolean qfs_require_permission(QfsTxn *txn, const QfsName *name);
 
@@ -92,9 +92,9 @@ QfsRecord *qfs_new_file(const QfsRequest *request, QfsKind kind, guint64 number,
 
 /* ---- Deadlines (expiry.c) ---- */
 
-/* Gives the new version `record` the request's deadline, or none if that is 0. Fails the request if
+/* Gives the new version `record` the deadline `deadline_ms`, or none if that is 0. Fails the request if
  * the file cannot expire, or with QFS_NO_SPACE if its extended attributes are at their limit. */
-gboolean qfs_set_deadline(QfsTxn *txn, QfsRecord *record);
+gboolean qfs_set_deadline(QfsTxn *txn, QfsRecord *record, gint64 deadline_ms);
 /* Fails the request with QFS_EXPIRED if the deadline of `file`, which may be NULL, has passed. */
 gboolean qfs_require_not_due(QfsTxn *txn, const QfsRecord *file);
 
@@ -104,8 +104,8 @@ gboolean qfs_require_not_due(QfsTxn *txn, const QfsRecord *file);
  * the clock's current timestamp. Fails with QFS_OVERFLOW if `stored` is the maximum. */
 gboolean qfs_choose_timestamp(QfsTxn *txn, guint64 stored, guint64 *out);
 /* Implements compare-and-swap: fails the request with QFS_STALE unless the timestamp of `stored`
- * equals request->if_timestamp. */
-gboolean qfs_require_timestamp(QfsTxn *txn, const QfsRecord *stored);
+ * equals `expected`. */
+gboolean qfs_require_timestamp(QfsTxn *txn, const QfsRecord *stored, guint64 expected);
 /* Returns a copy of `from` with the given key and timestamp, and with the request's time as
  * ctime. The caller owns the reference. */
 QfsRecord *qfs_next_version(const QfsTxn *txn, const QfsRecord *from, const char *key,
@@ -132,11 +132,9 @@ static inline gboolean qfs_key_is_nameless(const char *key) {
   return key[0] == '/' && !qfs_key_is_in(key, QFS_LINK_DIR);
 }
 
-/* Returns TRUE if the request accepts any file, or if `file` (may be NULL) has the number in
- * request->only_number. */
-static inline gboolean qfs_is_expected_file(const QfsRequest *request, const QfsRecord *file) {
-  return request->only_number == 0 ||
-         (qfs_record_exists(file) && file->number == request->only_number);
+/* Returns TRUE if `number` is 0, or if `file` (may be NULL) exists and has that number. */
+static inline gboolean qfs_is_expected_file(guint64 number, const QfsRecord *file) {
+  return number == 0 || (qfs_record_exists(file) && file->number == number);
 }
 
 /* ---- write.c ---- */

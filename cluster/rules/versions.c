@@ -12,10 +12,10 @@ gboolean qfs_choose_timestamp(QfsTxn *txn, guint64 stored, guint64 *out) {
   return TRUE;
 }
 
-gboolean qfs_require_timestamp(QfsTxn *txn, const QfsRecord *stored) {
+gboolean qfs_require_timestamp(QfsTxn *txn, const QfsRecord *stored, guint64 expected) {
   if (MUTATION(condition_ignored))
     return TRUE;
-  if (txn->request->if_timestamp == (qfs_record_exists(stored) ? stored->timestamp : 0))
+  if (expected == (qfs_record_exists(stored) ? stored->timestamp : 0))
     return TRUE;
   qfs_txn_answer(txn, stored, NULL);
   return qfs_txn_refuse(txn, QFS_STALE);

@@ -81,13 +81,13 @@ static void put_file(QfsTxn *txn, const QfsName *name, QfsRecord *record, QfsCha
 /* ---- WRITE requests ---- */
 
 static gboolean keeps_size(const QfsRequest *request) {
-  return request->data != NULL && (request->flags & QFS_WRITE_KEEP_SIZE) &&
+  return request->write.data != NULL && (request->flags & QFS_WRITE_KEEP_SIZE) &&
          !MUTATION(size_not_kept);
 }
 
 static guint64 offset_of(const QfsRequest *request, const QfsRecord *base) {
   if (!(request->flags & QFS_WRITE_APPEND))
-    return request->offset;
+    return request->write.offset;
   return qfs_record_exists(base) && !(request->flags & QFS_WRITE_REPLACE) ? base->attr.size : 0;
 }
 
@@ -100,9 +100,9 @@ static gboolean require_limits(QfsTxn *txn, const QfsRecord *base) {
   if ((in_place && (flags & not_in_place)) ||
       ((flags & QFS_WRITE_TIMESTAMP) && !(flags & QFS_WRITE_REPLACE)))
     return qfs_txn_refuse(txn, QFS_INVALID);
-  const guint64 len = request->data != NULL ? g_bytes_get_size(request->data)
-                      : in_place            ? request->length
-                                            : 0;
+  const guint64 len = request->write.data != NULL ? g_bytes_get_size(request->write.data)
+                      : in_place                  ? request->write.length
+                                                  : 0;
   const guint64 offset = offset_of(request, base);
   if (offset > QFS_VALUE_MAX || len > QFS_VALUE_MAX - offset ||
       ((flags & QFS_WRITE_ZERO) && !qfs_layout_may_cut(base, offset, offset + len)))
@@ -113,21 +113,22 @@ static gboolean require_limits(QfsTxn *txn, const QfsRecord *base) {
 static gboolean require_writable(QfsTxn *txn, const QfsRecord *base) {
   const QfsRequest *request = txn->request;
   const gboolean exists = qfs_record_exists(base);
-  if (exists && (request->flags & QFS_WRITE_OWN) && base->attr.uid != request->attr.uid)
+  if (exists && (request->flags & QFS_WRITE_OWN) && base->attr.uid != request->write.file.attr.uid)
     return qfs_txn_refuse(txn, QFS_DENIED);
   if (exists && (request->flags & QFS_WRITE_EXCLUSIVE) && !MUTATION(exclusive_ignored))
     return finish_unchanged(txn, base, QFS_EXISTS);
-  if (exists && !qfs_is_expected_file(request, base))
+  if (exists && !qfs_is_expected_file(request->write.expected_number, base))
     return finish_unchanged(txn, base, QFS_STALE);
   if (!exists && !(request->flags & QFS_WRITE_CREATE))
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
   if ((exists && !require_value(txn, base)) ||
-      ((request->flags & QFS_WRITE_IF_TIMESTAMP) && !qfs_require_timestamp(txn, base)) ||
+      ((request->flags & QFS_WRITE_IF_TIMESTAMP) &&
+       !qfs_require_timestamp(txn, base, request->write.if_timestamp)) ||
       !require_limits(txn, base))
     return FALSE;
   if (qfs_record_is_lost(base) && !(request->flags & QFS_WRITE_REPLACE))
     return qfs_txn_refuse(txn, QFS_IO);
-  if (keeps_size(request) && request->offset >= base->attr.size)
+  if (keeps_size(request) && request->write.offset >= base->attr.size)
     return finish_unchanged(txn, base, QFS_OK);
   return TRUE;
 }
@@ -141,7 +142,7 @@ static gboolean require_place(QfsTxn *txn) {
   if (!qfs_require_parent(txn, request->key) ||
       ((request->flags & QFS_WRITE_TIMESTAMP) && !qfs_read_floor(txn, request->key, &floor)))
     return FALSE;
-  if (floor != 0 && request->timestamp <= floor && !MUTATION(rename_leaves_no_floor))
+  if (floor != 0 && request->write.timestamp <= floor && !MUTATION(rename_leaves_no_floor))
     return qfs_superseded(txn, NULL, floor);
   return TRUE;
 }
@@ -162,7 +163,7 @@ static void drop_privileges(QfsRecord *record) {
 static QfsRecord *begin_version(QfsTxn *txn, const QfsRecord *base) {
   const QfsRequest *request = txn->request;
   const gboolean is_new = !qfs_record_exists(base);
-  guint64 number = 0, timestamp = request->timestamp;
+  guint64 number = 0, timestamp = request->write.timestamp;
   if (is_new && (!require_place(txn) || !qfs_choose_number(txn, &number)))
     return NULL;
   if (!(request->flags & QFS_WRITE_TIMESTAMP) &&
@@ -170,7 +171,7 @@ static QfsRecord *begin_version(QfsTxn *txn, const QfsRecord *base) {
     return NULL;
   if (is_new) {
     QfsRecord *record = qfs_new_file(request, QFS_KIND_VALUE, number, timestamp);
-    if (request->data != NULL && g_bytes_get_size(request->data) > 0)
+    if (request->write.data != NULL && g_bytes_get_size(request->write.data) > 0)
       /* The file times in the request were taken at open(2), so advance them to the time of this
        * write. */
       touch(txn, record, TRUE);
@@ -185,10 +186,10 @@ static QfsRecord *begin_version(QfsTxn *txn, const QfsRecord *base) {
 }
 
 static void write_staged(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
-  record->object = txn->request->object;
-  record->attr.size = record->tail_offset = txn->request->staged_size;
+  record->object = txn->request->write.object;
+  record->attr.size = record->tail_offset = txn->request->write.staged_size;
   record->attr.holes = 0;
-  record->digest = txn->request->staged_digest;
+  record->digest = txn->request->write.staged_digest;
   qfs_set_bytes(&record->tail, qfs_bytes_none());
   txn->ops->name_chunks(txn, record, base);
 }
@@ -196,7 +197,7 @@ static void write_staged(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) 
 /* Zeroes a range of the value (QFS_WRITE_ZERO), or extends the value with a hole
  * (QFS_WRITE_GROW). */
 static void write_hole(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
-  const guint64 offset = txn->request->offset, length = txn->request->length;
+  const guint64 offset = txn->request->write.offset, length = txn->request->write.length;
   const guint flags = txn->request->flags;
   lay_out(txn, record, base,
           flags & QFS_WRITE_ZERO
@@ -210,15 +211,15 @@ static void write_hole(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
 static void write_bytes(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
   const QfsRequest *request = txn->request;
   const gboolean replace = (request->flags & QFS_WRITE_REPLACE) || !qfs_record_exists(base);
-  gsize len = request->data != NULL ? g_bytes_get_size(request->data) : 0;
+  gsize len = request->write.data != NULL ? g_bytes_get_size(request->write.data) : 0;
   if (keeps_size(request))
-    len = MIN(len, base->attr.size - request->offset);
+    len = MIN(len, base->attr.size - request->write.offset);
   g_autoptr(GBytes) data =
-      len > 0 ? g_bytes_new_from_bytes(request->data, 0, len) : qfs_bytes_none();
+      len > 0 ? g_bytes_new_from_bytes(request->write.data, 0, len) : qfs_bytes_none();
   txn->offset = offset_of(request, base);
   lay_out(txn, record, base, qfs_layout_write(base, replace, txn->offset, data));
-  const guint64 digest = request->data_digest != 0 && !keeps_size(request)
-                             ? request->data_digest
+  const guint64 digest = request->write.data_digest != 0 && !keeps_size(request)
+                             ? request->write.data_digest
                              : qfs_digest(g_bytes_get_data(data, NULL), len);
   const guint64 chain[] = {replace ? 0 : base->digest, txn->offset, digest};
   record->digest = replace && txn->offset == 0 ? digest : qfs_digest(chain, sizeof chain);
@@ -245,7 +246,7 @@ void qfs_rule_write(QfsTxn *txn) {
   if (record == NULL)
     return;
   const gboolean sets_deadline = (flags & QFS_WRITE_PUT) || MUTATION(write_clears_expiry);
-  if (sets_deadline && !qfs_set_deadline(txn, record)) {
+  if (sets_deadline && !qfs_set_deadline(txn, record, txn->request->write.deadline_ms)) {
     qfs_record_unref(record);
     return;
   }
@@ -269,22 +270,23 @@ void qfs_rule_write(QfsTxn *txn) {
 
 static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
   const QfsRequest *request = txn->request;
-  const guint64 size = request->attr.size;
+  const guint64 size = request->setattr.attr.size;
   if (!qfs_record_exists(base))
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
-  if (request->number != 0 && request->number != base->number &&
+  if (request->setattr.expected_number != 0 && request->setattr.expected_number != base->number &&
       !MUTATION(setattr_changes_replacement_file))
     return finish_unchanged(txn, base, QFS_STALE);
-  if ((request->mask & QFS_ATTR_DEADLINE) && !qfs_require_not_due(txn, base))
+  if ((request->setattr.mask & QFS_ATTR_DEADLINE) && !qfs_require_not_due(txn, base))
     return FALSE;
-  if (qfs_is_atime_update(request) && base->attr.atime_ns >= request->attr.atime_ns)
+  if (qfs_is_atime_update(request) && base->attr.atime_ns >= request->setattr.attr.atime_ns)
     return finish_unchanged(txn, base, QFS_OK);
-  if ((request->flags & QFS_SETATTR_IF_XATTRS) && !g_bytes_equal(request->xattrs, base->xattrs))
+  if ((request->flags & QFS_SETATTR_IF_XATTRS) &&
+      !g_bytes_equal(request->setattr.if_xattrs, base->xattrs))
     return finish_unchanged(txn, base, QFS_STALE);
   if ((request->flags & QFS_SETATTR_LATER_WINS) &&
-      MIN(base->attr.mtime_ns, base->attr.ctime_ns) > request->attr.mtime_ns)
+      MIN(base->attr.mtime_ns, base->attr.ctime_ns) > request->setattr.attr.mtime_ns)
     return finish_unchanged(txn, base, QFS_OK);
-  if (!(request->mask & QFS_ATTR_SIZE))
+  if (!(request->setattr.mask & QFS_ATTR_SIZE))
     return TRUE;
   if (!require_value(txn, base))
     return FALSE;
@@ -301,13 +303,15 @@ static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
 static void compact_patches(QfsTxn *txn, const QfsName *name) {
   const QfsRecord *base = name->file;
   const QfsRequest *request = txn->request;
-  if (base->kind != QFS_KIND_VALUE || request->length == 0 ||
-      request->offset >= base->tail_offset) {
+  if (base->kind != QFS_KIND_VALUE || request->setattr.compact_length == 0 ||
+      request->setattr.compact_offset >= base->tail_offset) {
     finish_unchanged(txn, base, QFS_OK);
     return;
   }
   QfsRecord *record = qfs_record_copy(base);
-  lay_out(txn, record, base, qfs_layout_compaction(base, request->offset, request->length));
+  lay_out(txn, record, base,
+          qfs_layout_compaction(base, request->setattr.compact_offset,
+                                request->setattr.compact_length));
   record->attr.holes = base->attr.holes;
   put_file(txn, name, record, QFS_CHANGE_NONE);
 }
@@ -325,7 +329,7 @@ void qfs_rule_setattr(QfsTxn *txn) {
   const QfsRecord *base = name.file;
   const gboolean is_atime_update = qfs_is_atime_update(request);
   const gboolean is_implied = (request->flags & QFS_SETATTR_IMPLIED) != 0;
-  const gboolean resizes = (request->mask & QFS_ATTR_SIZE) != 0;
+  const gboolean resizes = (request->setattr.mask & QFS_ATTR_SIZE) != 0;
   /* An atime update needs no new version timestamp, because at equal timestamps the version with
    * the later atime wins. The exception is a stored atime before 1970, which is negative and
    * would win that unsigned comparison. */
@@ -337,27 +341,29 @@ void qfs_rule_setattr(QfsTxn *txn) {
 
   QfsRecord *record = qfs_record_copy(base);
   record->timestamp = timestamp;
-  if ((request->mask & QFS_ATTR_DEADLINE) && !qfs_set_deadline(txn, record)) {
+  if ((request->setattr.mask & QFS_ATTR_DEADLINE) &&
+      !qfs_set_deadline(txn, record, request->setattr.deadline_ms)) {
     qfs_record_unref(record);
     return;
   }
   if (resizes) {
-    lay_out(txn, record, base, qfs_layout_truncate(base, request->attr.size));
-    const guint64 chain[] = {base->digest, request->attr.size};
+    lay_out(txn, record, base, qfs_layout_truncate(base, request->setattr.attr.size));
+    const guint64 chain[] = {base->digest, request->setattr.attr.size};
     record->digest = qfs_digest(chain, sizeof chain);
-    txn->replaces_value = request->attr.size == 0 && qfs_value_is_worth_keeping(base, record);
+    txn->replaces_value =
+        request->setattr.attr.size == 0 && qfs_value_is_worth_keeping(base, record);
   }
   QfsChangeKind event = QFS_CHANGE_NONE;
   if (!is_atime_update && !is_implied) {
     touch(txn, record, resizes);
     event = resizes ? QFS_CHANGE_PUT : QFS_CHANGE_ATTR;
   }
-  qfs_attr_change(&record->attr, request->mask, &request->attr);
+  qfs_attr_change(&record->attr, request->setattr.mask, &request->setattr.attr);
   if (is_implied)
     record->attr.ctime_ns =
         qfs_file_time_advance(base->attr.ctime_ns, record->attr.ctime_ns, txn->ops->wall_ns(txn));
-  if ((request->mask & QFS_ATTR_XATTRS) && request->data != NULL)
-    qfs_set_bytes(&record->xattrs, g_bytes_ref(request->data));
+  if ((request->setattr.mask & QFS_ATTR_XATTRS) && request->setattr.xattrs != NULL)
+    qfs_set_bytes(&record->xattrs, g_bytes_ref(request->setattr.xattrs));
   if (request->flags & QFS_SETATTR_DROP_SETID)
     drop_privileges(record);
   if (request->flags & QFS_SETATTR_DROP_SETGID)

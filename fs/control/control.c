@@ -770,7 +770,7 @@ static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done
   }
   if (is_history || measures) {
     request->type = QFS_REQUEST_SNAPSHOTS;
-    request->flags = measures ? QFS_SNAPSHOTS_MEASURE : QFS_SNAPSHOTS_REMOVE_AUTOMATIC;
+    request->snapshots.action = measures ? QFS_SNAPSHOTS_MEASURE : QFS_SNAPSHOTS_REMOVE_AUTOMATIC;
   }
   qfs_engine_submit(file->control->engine, request);
 }
@@ -838,8 +838,8 @@ void qfs_control_write(QfsControlFile *file, off_t offset, GBytes *data, QfsCont
   write->user_data = user_data;
   write->written = g_bytes_get_size(data);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_NODE, NULL, state_written, write);
-  request->node = file->node;
-  request->action = action;
+  request->node.index = file->node;
+  request->node.action = action;
   request->flags = flags;
   qfs_engine_submit(file->control->engine, request);
 }

@@ -166,21 +166,27 @@ static GPtrArray *without_removers(const GPtrArray *records) {
 
 static void answer(QfsRequest *request, gpointer user_data) {
   ControlCopy *copy = user_data;
-  const gboolean is_read = request->type == QFS_REQUEST_READ;
   g_autoptr(GPtrArray) one = g_ptr_array_new();
-  if (request->record != NULL && !is_read && request->type != QFS_REQUEST_SEEK)
+  if (request->record != NULL)
     g_ptr_array_add(one, request->record);
-  GPtrArray *found = request->entries != NULL ? request->entries : one;
+  GPtrArray *found = one;
+  QfsCopyMessage reply = {.error = (guint32)qfs_status_to_errno(request->status),
+                          .flag = request->change.superseded};
+  if (request->type == QFS_REQUEST_READ || request->type == QFS_REQUEST_SEEK) {
+    reply.offset = request->read.offset;
+    reply.data = request->read.data;
+  } else if (request->type == QFS_REQUEST_LIST && request->list.entries != NULL) {
+    found = request->list.entries;
+    reply.flag = request->list.more;
+  } else if (request->type == QFS_REQUEST_SNAPSHOTS) {
+    reply.data = request->snapshots.report;
+    reply.flag = request->snapshots.is_incomplete;
+  }
   g_autoptr(GPtrArray) records = request->type == QFS_REQUEST_LIST && copy->message->flag
                                      ? g_ptr_array_ref(found)
                                      : without_removers(found);
-  copy->answer = qfs_copy_message_encode(&(QfsCopyMessage){
-      .error = (guint32)qfs_status_to_errno(request->status),
-      .offset = request->offset,
-      .flag = request->more || request->superseded,
-      .records = records,
-      .data = is_read || request->type == QFS_REQUEST_SNAPSHOTS ? request->data : NULL,
-  });
+  reply.records = records;
+  copy->answer = qfs_copy_message_encode(&reply);
   qfs_request_free(request);
   end_read(copy, 0);
 }
@@ -193,19 +199,19 @@ static void got(QfsRequest *request, gpointer copy) {
 static void staged(QfsRequest *request, gpointer user_data) {
   ControlCopy *copy = user_data;
   if (request->status == QFS_OK)
-    copy->staged =
-        (Staged){request->object, copy->message->offset + g_bytes_get_size(copy->message->data),
-                 request->staged_holes};
+    copy->staged = (Staged){request->write.object,
+                            copy->message->offset + g_bytes_get_size(copy->message->data),
+                            request->write.staged_holes};
   answer(request, copy);
 }
 
 /* Invalidates the changed names in the kernel's caches. For a name that is a hard link, the
  * linked file is invalidated too. */
 static void notify_changed(const QfsControl *control, const QfsRequest *request) {
-  if (request->key2 != NULL)
-    control->changed(request->key2, request, control->user_data);
+  if (request->type == QFS_REQUEST_LINK)
+    control->changed(request->link.key2, request, control->user_data);
   control->changed(request->key, request, control->user_data);
-  const QfsRecord *const files[] = {request->replaced, request->record};
+  const QfsRecord *const files[] = {request->change.replaced, request->record};
   for (guint i = 0; i < G_N_ELEMENTS(files); i++)
     if (files[i] != NULL && qfs_key_is_in(files[i]->key, QFS_LINK_DIR))
       control->changed(files[i]->key, request, control->user_data);
@@ -214,9 +220,10 @@ static void notify_changed(const QfsControl *control, const QfsRequest *request)
 static void changed(QfsRequest *request, gpointer user_data) {
   ControlCopy *copy = user_data;
   const gboolean perhaps_applied =
-      (request->status == QFS_OK && !request->superseded) || request->status == QFS_UNKNOWN;
+      (request->status == QFS_OK && !request->change.superseded) || request->status == QFS_UNKNOWN;
   control_sent_end(copy->control, &copy->sent);
-  if (perhaps_applied && !qfs_object_is_none(request->object))
+  if (perhaps_applied && request->type == QFS_REQUEST_WRITE &&
+      !qfs_object_is_none(request->write.object))
     /* The engine is now responsible for the uploaded chunks, so they must not be discarded. */
     copy->staged = (Staged){0};
   if (perhaps_applied && copy->control->changed != NULL)
@@ -229,8 +236,8 @@ static void changed(QfsRequest *request, gpointer user_data) {
 static QfsRequest *list_request(ControlCopy *copy, const QfsCopyMessage *message) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, message->key, answer, copy);
   request->flags = QFS_LIST_TOMBSTONES;
-  request->after = *message->key2 != '\0' ? g_strdup(message->key2) : NULL;
-  request->limit = QFS_COPY_PAGE;
+  request->list.after = *message->key2 != '\0' ? g_strdup(message->key2) : NULL;
+  request->list.limit = QFS_COPY_PAGE;
   return request;
 }
 
@@ -244,28 +251,28 @@ static QfsRequest *look_request(ControlCopy *copy, const QfsCopyMessage *message
   QfsRequest *request =
       qfs_request_new(QFS_REQUEST_GET, is_by_number ? NULL : message->key, answer, copy);
   request->snapshot = message->offset;
-  request->number = message->length;
+  request->get.number = message->length;
   return request;
 }
 
 static QfsRequest *changes_request(ControlCopy *copy, const QfsCopyMessage *message) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, answer, copy);
-  request->flags = QFS_SNAPSHOTS_CHANGES;
-  request->snapshot = message->offset;
-  request->offset = message->length;
+  request->snapshots.action = QFS_SNAPSHOTS_CHANGES;
+  request->snapshots.id = message->offset;
+  request->snapshots.until = message->length;
   return request;
 }
 
 static QfsRequest *undo_request(ControlCopy *copy, const QfsCopyMessage *message) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, message->key, answer, copy);
-  request->flags = QFS_SNAPSHOTS_SET_UNDO;
-  request->offset = message->offset;
+  request->snapshots.action = QFS_SNAPSHOTS_SET_UNDO;
+  request->snapshots.undo = (QfsUndo)message->offset;
   return request;
 }
 
 static QfsRequest *usage_request(ControlCopy *copy, const QfsCopyMessage *message) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, answer, copy);
-  request->flags = QFS_SNAPSHOTS_USAGE;
+  request->snapshots.action = QFS_SNAPSHOTS_USAGE;
   return request;
 }
 
@@ -274,9 +281,9 @@ static QfsRequest *bytes_request(ControlCopy *copy, const QfsCopyMessage *messag
   QfsRequest *request =
       qfs_request_new(seeks ? QFS_REQUEST_SEEK : QFS_REQUEST_READ, copy->pinned->key, answer, copy);
   request->flags = seeks && message->flag ? QFS_SEEK_HOLE : 0;
-  request->record = qfs_record_ref(copy->pinned);
-  request->offset = message->offset;
-  request->length = message->length;
+  request->read.version = qfs_record_ref(copy->pinned);
+  request->read.offset = message->offset;
+  request->read.length = message->length;
   return request;
 }
 
@@ -285,17 +292,16 @@ static QfsRequest *stage_request(ControlCopy *copy, const QfsCopyMessage *messag
     discard_staged(copy);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, message->key, staged, copy);
   request->flags = QFS_WRITE_STAGE;
-  request->object = copy->staged.object;
-  request->offset = message->offset;
-  request->staged_holes = copy->staged.holes + message->offset - copy->staged.size;
-  request->data = g_bytes_ref(message->data);
+  request->write.object = copy->staged.object;
+  request->write.offset = message->offset;
+  request->write.staged_holes = copy->staged.holes + message->offset - copy->staged.size;
+  request->write.data = g_bytes_ref(message->data);
   return request;
 }
 
 static QfsRequest *change_request(ControlCopy *copy, QfsRequestType type, const char *key) {
   const QfsCopyMessage *message = copy->message;
   QfsRequest *request = qfs_request_new(type, key, changed, copy);
-  request->version = qfs_record_ref(message->records->pdata[0]);
   control_sent_begin(copy->control, &copy->sent, message->key,
                      *message->path != '\0' ? message->path : NULL);
   return request;
@@ -304,11 +310,12 @@ static QfsRequest *change_request(ControlCopy *copy, QfsRequestType type, const 
 static QfsRequest *import_request(ControlCopy *copy, const QfsCopyMessage *message) {
   QfsRequest *request = change_request(copy, QFS_REQUEST_WRITE, message->key);
   request->flags = QFS_WRITE_IMPORT | QFS_WRITE_PUT;
+  request->write.imported = qfs_record_ref(message->records->pdata[0]);
   if (message->flag) {
     request->flags |= QFS_WRITE_STAGED;
-    request->object = copy->staged.object;
-    request->staged_size = copy->staged.size;
-    request->staged_holes = copy->staged.holes;
+    request->write.object = copy->staged.object;
+    request->write.staged_size = copy->staged.size;
+    request->write.staged_holes = copy->staged.holes;
   }
   return request;
 }
@@ -316,7 +323,8 @@ static QfsRequest *import_request(ControlCopy *copy, const QfsCopyMessage *messa
 static QfsRequest *link_request(ControlCopy *copy, const QfsCopyMessage *message) {
   QfsRequest *request = change_request(copy, QFS_REQUEST_LINK, message->key2);
   request->flags = QFS_LINK_IMPORT;
-  request->key2 = g_strdup(message->key);
+  request->link.imported = qfs_record_ref(message->records->pdata[0]);
+  request->link.key2 = g_strdup(message->key);
   return request;
 }
 

@@ -322,8 +322,8 @@ static void staged(QfsRequest *request, gpointer user_data) {
   ControlRpc *rpc = user_data;
   int error = qfs_status_to_errno(request->status);
   if (error == 0) {
-    rpc->object = request->object;
-    rpc->staged_size += g_bytes_get_size(request->data);
+    rpc->object = request->write.object;
+    rpc->staged_size += g_bytes_get_size(request->write.data);
   } else {
     log_failure(rpc, request->status);
   }
@@ -348,7 +348,7 @@ static void stage(ControlRpc *rpc, gsize len);
 static void asked(QfsRequest *request, gpointer user_data) {
   ControlRpc *rpc = user_data;
   const int error = qfs_status_to_errno(request->status);
-  const gsize len = request->length;
+  const gsize len = request->mark;
   qfs_request_free(request);
   rpc->may_stage = error == 0;
   if (error == 0)
@@ -373,16 +373,16 @@ static void stage(ControlRpc *rpc, gsize len) {
   if (!rpc->may_stage) {
     QfsRequest *question = qfs_request_new(QFS_REQUEST_WRITE, rpc->key, asked, rpc);
     question->flags = QFS_WRITE_CHECK_ONLY;
-    question->may = may;
-    question->length = len;
+    question->change.may = may;
+    question->mark = len;
     qfs_engine_submit(rpc->control->engine, question);
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, rpc->key, staged, rpc);
   request->flags = QFS_WRITE_STAGE;
-  request->object = rpc->object;
-  request->offset = rpc->staged_size;
-  request->data = g_bytes_new(rpc->pending->data, len);
+  request->write.object = rpc->object;
+  request->write.offset = rpc->staged_size;
+  request->write.data = g_bytes_new(rpc->pending->data, len);
   request->now_ns = wall_time_ns();
   rpc->staged_digest = add_to_digest(rpc->staged_digest, rpc->pending->data, len);
   consume(rpc, len);
@@ -519,19 +519,19 @@ static void published(QfsRequest *request, gpointer user_data) {
   control_sent_end(control, &rpc->sent);
   int error = qfs_status_to_errno(request->status);
   gboolean perhaps_applied = request->status == QFS_OK || request->status == QFS_UNKNOWN;
-  if (!perhaps_applied || request->superseded)
+  if (!perhaps_applied || request->change.superseded)
     rpc->publishing = FALSE;
-  if (perhaps_applied && !request->superseded && control->changed != NULL) {
+  if (perhaps_applied && !request->change.superseded && control->changed != NULL) {
     control->changed(rpc->key, request, control->user_data);
     if (request->record != NULL && strcmp(request->record->key, rpc->key) != 0)
       /* The name is a hard link, so also invalidate the file that it refers to. */
       control->changed(request->record->key, request, control->user_data);
   }
-  guint64 timestamp = request->superseded       ? request->superseded_by
-                      : request->record != NULL ? request->record->timestamp
-                                                : request->timestamp;
-  if (request->status == QFS_OK && !request->superseded)
-    rpc->deadline_ms = request->deadline_ms;
+  guint64 timestamp = request->change.superseded ? request->change.superseded_by
+                      : request->record != NULL  ? request->record->timestamp
+                                                 : rpc->timestamp;
+  if (request->status == QFS_OK && !request->change.superseded)
+    rpc->deadline_ms = request->type == QFS_REQUEST_WRITE ? request->write.deadline_ms : 0;
   char *answer;
   if (request->status == QFS_STALE && rpc->conditional)
     answer = g_strdup_printf("conflict %" G_GUINT64_FORMAT "\n",
@@ -540,7 +540,7 @@ static void published(QfsRequest *request, gpointer user_data) {
     answer = error_text(rpc, request->status);
   else
     answer = g_strdup_printf("%s %" G_GUINT64_FORMAT "\n",
-                             request->superseded ? "superseded" : "applied", timestamp);
+                             request->change.superseded ? "superseded" : "applied", timestamp);
   qfs_request_free(request);
   answer_with(rpc, answer);
 }
@@ -549,14 +549,13 @@ static void published(QfsRequest *request, gpointer user_data) {
  * `dir` is NULL, the engine will report that the directory is missing. */
 static void set_created(const ControlRpc *rpc, const QfsRecord *dir, QfsRequest *request) {
   mode_t mode = S_IFREG | 0666;
-  request->kind = QFS_KIND_VALUE;
-  request->xattrs = qfs_acl_inherit(dir != NULL ? dir->xattrs : NULL, rpc->umask, &mode);
-  request->attr =
+  request->write.file.xattrs = qfs_acl_inherit(dir != NULL ? dir->xattrs : NULL, rpc->umask, &mode);
+  QfsAttr *attr = &request->write.file.attr;
+  *attr =
       (QfsAttr){.mode = mode,
                 .uid = rpc->caller.uid,
                 .gid = dir != NULL && (dir->attr.mode & S_ISGID) ? dir->attr.gid : rpc->caller.gid};
-  request->attr.atime_ns = request->attr.mtime_ns = request->now_ns;
-  request->attr.ctime_ns = request->attr.btime_ns = request->now_ns;
+  attr->atime_ns = attr->mtime_ns = attr->ctime_ns = attr->btime_ns = request->now_ns;
 }
 
 /* Submits the put or delete to the engine. `dir` is the borrowed directory in which the key is
@@ -565,10 +564,10 @@ static void send_request(ControlRpc *rpc, const QfsRecord *dir) {
   QfsRequest *request = qfs_request_new(rpc->is_delete ? QFS_REQUEST_REMOVE : QFS_REQUEST_WRITE,
                                         rpc->key, published, rpc);
   request->now_ns = wall_time_ns();
-  request->timestamp = rpc->timestamp;
-  request->if_timestamp = rpc->if_timestamp;
-  request->may = rpc->caller.uid != 0 || qfs_access_protects_files(rpc->dir) ? may : NULL;
+  request->change.may = rpc->caller.uid != 0 || qfs_access_protects_files(rpc->dir) ? may : NULL;
   if (rpc->is_delete) {
+    request->remove.timestamp = rpc->timestamp;
+    request->remove.if_timestamp = rpc->if_timestamp;
     request->flags = QFS_REMOVE_ANY | (rpc->has_timestamp ? QFS_REMOVE_TIMESTAMP : 0) |
                      (rpc->conditional ? QFS_REMOVE_IF_TIMESTAMP : 0) |
                      (qfs_paths_is_reserved(rpc->dir) ? QFS_REMOVE_IN_RESERVED : 0);
@@ -577,18 +576,19 @@ static void send_request(ControlRpc *rpc, const QfsRecord *dir) {
                      (rpc->has_timestamp ? QFS_WRITE_TIMESTAMP : 0) |
                      (rpc->conditional ? QFS_WRITE_IF_TIMESTAMP : 0);
     request->flags |= rpc->ttl_ms != 0 ? QFS_WRITE_TTL : 0;
+    request->write.timestamp = rpc->timestamp;
+    request->write.if_timestamp = rpc->if_timestamp;
     set_created(rpc, dir, request);
-    request->deadline_ms =
+    request->write.deadline_ms =
         rpc->ttl_ms != 0 ? qfs_ttl_deadline_ms(rpc->ttl_ms, qfs_engine_now_us(rpc->control->engine))
                          : 0;
     if (qfs_object_is_none(rpc->object)) {
-      request->data = g_bytes_new(rpc->pending->data, rpc->pending->len);
-      request->length = rpc->pending->len;
+      request->write.data = g_bytes_new(rpc->pending->data, rpc->pending->len);
     } else {
       request->flags |= QFS_WRITE_STAGED;
-      request->object = rpc->object;
-      request->staged_size = rpc->staged_size;
-      request->staged_digest = rpc->staged_digest;
+      request->write.object = rpc->object;
+      request->write.staged_size = rpc->staged_size;
+      request->write.staged_digest = rpc->staged_digest;
     }
     rpc->publishing = TRUE;
   }

@@ -317,21 +317,20 @@ static void pass_to_queue(QfsRequest *request, gpointer queue) {
   g_async_queue_push(queue, request);
 }
 
-/* Submits a request and blocks until it is complete. The caller frees the result. */
-static QfsRequest *ask_engine(QfsEngine *engine, QfsRequestType type, const char *key,
-                              guint flags) {
+/* Submits a SNAPSHOTS request and blocks until it is complete. */
+static void ask_engine(QfsEngine *engine, QfsSnapshotAction action) {
   g_autoptr(GAsyncQueue) queue = g_async_queue_new();
-  QfsRequest *request = qfs_request_new(type, key, pass_to_queue, queue);
-  request->flags = flags;
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, pass_to_queue, queue);
+  request->snapshots.action = action;
   qfs_engine_submit(engine, request);
-  return g_async_queue_pop(queue);
+  qfs_request_free(g_async_queue_pop(queue));
 }
 
 /* Returns TRUE if `settings` would discard history on the assumption that all data is history. */
 static gboolean may_discard_history(QfsEngine *engine, const QfsSettings *settings) {
   QfsEngineStatus *status = qfs_engine_status(engine);
   if (status->quorum && status->snapshots == NULL) {
-    qfs_request_free(ask_engine(engine, QFS_REQUEST_SNAPSHOTS, NULL, QFS_SNAPSHOTS_LIST));
+    ask_engine(engine, QFS_SNAPSHOTS_LIST);
     qfs_engine_status_free(status);
     status = qfs_engine_status(engine);
   }
@@ -353,7 +352,7 @@ static void announce_effects(const Serve *serve) {
     return;
   const gboolean measures = may_discard_history(engine, settings);
   if (measures)
-    qfs_request_free(ask_engine(engine, QFS_REQUEST_SNAPSHOTS, NULL, QFS_SNAPSHOTS_MEASURE));
+    ask_engine(engine, QFS_SNAPSHOTS_MEASURE);
   const gint64 until_us = g_get_monotonic_time() + MEASURE_TIMEOUT_US;
   QfsEngineStatus *status = qfs_engine_status(engine);
   while (measures && status->history_gc_running && status->quorum &&

@@ -421,7 +421,8 @@ static void send_mutation(gpointer data) {
   QfsCall *call = data;
   const QfsRequest *request = call->next.request;
   const gboolean moves = request->type == QFS_REQUEST_REMOVE || request->type == QFS_REQUEST_RENAME;
-  call->fs->sharing->before_change(call, moves ? request->key : NULL, moves ? request->key2 : NULL);
+  call->fs->sharing->before_change(call, moves ? request->key : NULL,
+                                   moves ? qfs_request_key2(request) : NULL);
   send_request(call);
 }
 

@@ -54,10 +54,10 @@ struct QfsSharing {
   /* Like run_current, for a QfsIoCall that reads. */
   void (*start_read)(QfsCall *call);
 
-  /* Sets request->keep if the file of `inode`, which is losing a name in `dir`, must be kept under
+  /* Sets removal->keep if the file of `inode`, which is losing a name in `dir`, must be kept under
    * a hidden key. Returns TRUE if the caller must pin its last version instead. */
   gboolean (*keep_locked)(QfsFs *fs, const QfsInode *dir, const QfsInode *inode,
-                          QfsRequest *request);
+                          QfsRemovalArgs *removal);
   /* Moves the names of the call's inodes after a successful rename. */
   void (*renamed_locked)(QfsCall *call, const QfsRequest *request);
   /* Records the new name after a successful link. Returns a new reference to the file's inode. */

@@ -22,7 +22,7 @@ static void get(QfsCall *call, guint64 snapshot, const char *key, QfsRecord *sho
                 QfsCallDone done) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
   request->snapshot = snapshot;
-  request->record = shown;
+  request->get.earlier = shown;
   qfs_call_submit(call, request, done);
 }
 
@@ -114,13 +114,13 @@ static void op_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
 static QfsRequest *request_on(QfsRequestType type, const HistoryFile *file, off_t offset) {
   QfsRequest *request = qfs_request_new(type, NULL, NULL, NULL);
   request->snapshot = file->snapshot;
-  request->record = qfs_record_ref(file->record);
-  request->offset = (guint64)offset;
+  request->read.version = qfs_record_ref(file->record);
+  request->read.offset = (guint64)offset;
   return request;
 }
 
 static void was_read(QfsCall *call, QfsRequest *request) {
-  ((QfsIoCall *)call)->data = g_steal_pointer(&request->data);
+  ((QfsIoCall *)call)->data = g_steal_pointer(&request->read.data);
   if (request->status == QFS_OK)
     qfs_io_call_reply_data(call);
   else
@@ -132,18 +132,19 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
   QfsRequest *request = request_on(QFS_REQUEST_READ, file_of(fi), offset);
   QfsCall *call = history_call_new(req, NULL, sizeof(QfsIoCall));
   qfs_io_call_init((QfsIoCall *)call, fi, (guint64)offset, size);
-  request->length = size;
+  request->read.length = size;
   qfs_call_submit(call, request, was_read);
 }
 
 static void seek_done(QfsCall *call, QfsRequest *request) {
   if (request->status != QFS_OK) {
     history_reply_failure(call, request);
-  } else if (request->flags != QFS_SEEK_HOLE && request->offset == request->record->attr.size) {
+  } else if (request->flags != QFS_SEEK_HOLE &&
+             request->read.offset == request->read.version->attr.size) {
     qfs_call_reply_errno(call, ENXIO);
   } else {
     if (qfs_call_claim(call))
-      fuse_reply_lseek(call->req, (off_t)request->offset);
+      fuse_reply_lseek(call->req, (off_t)request->read.offset);
     qfs_call_end(call);
   }
 }

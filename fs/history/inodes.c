@@ -223,10 +223,12 @@ void history_reply_failure(QfsCall *call, const QfsRequest *request) {
   if (request->status == QFS_UNSUPPORTED)
     g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, QFS_NO_HISTORY);
   else if (request->type == QFS_REQUEST_SNAPSHOTS)
-    qfs_fs_log_failure(call->fs, request->flags == QFS_SNAPSHOTS_LIST ? "listing" : "change",
+    qfs_fs_log_failure(call->fs,
+                       request->snapshots.action == QFS_SNAPSHOTS_LIST ? "listing" : "change",
                        QFS_CONTROL_NAME "/" QFS_SNAPSHOTS_NAME, request->status);
   else
     qfs_fs_log_failure(call->fs, "snapshot read",
-                       request->key != NULL ? request->key : request->record->key, request->status);
+                       request->key != NULL ? request->key : request->read.version->key,
+                       request->status);
   qfs_call_reply_errno(call, qfs_status_to_errno(request->status));
 }

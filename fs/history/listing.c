@@ -49,8 +49,8 @@ static gboolean is_root(const Listing *listing) {
 
 static QfsRequest *request_on_hold(const Listing *listing, QfsSnapshotAction action) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, NULL, NULL);
-  request->flags = action;
-  request->snapshot = listing->dir.snapshot;
+  request->snapshots.action = action;
+  request->snapshots.id = listing->dir.snapshot;
   return request;
 }
 
@@ -201,34 +201,36 @@ static GPtrArray *page_of_snapshots(const QfsCall *call, fuse_ino_t dir, const G
  * cannot be read, as in the live tree. After an error from readdir(3), programs such as tar would
  * discard the intact entries too. The caller holds listing->lock. */
 static void mark_lost_names(Listing *listing, QfsRequest *request) {
-  listing->has_marker &= request->after != NULL;
-  for (guint i = 0; i < request->entries->len; i++)
-    listing->has_marker |= g_str_equal(
-        qfs_key_name(((const QfsRecord *)request->entries->pdata[i])->key), QFS_LOST_FILES_NAME);
+  listing->has_marker &= request->list.after != NULL;
+  for (guint i = 0; i < request->list.entries->len; i++)
+    listing->has_marker |=
+        g_str_equal(qfs_key_name(((const QfsRecord *)request->list.entries->pdata[i])->key),
+                    QFS_LOST_FILES_NAME);
   if (request->status == QFS_OK)
     return;
   g_autofree char *key = qfs_key_in(listing->dir.record->number, QFS_LOST_FILES_NAME);
   if (!listing->has_marker)
-    g_ptr_array_add(request->entries, qfs_record_new_placeholder(key, 0, NULL));
-  request->more = FALSE;
+    g_ptr_array_add(request->list.entries, qfs_record_new_placeholder(key, 0, NULL));
+  request->list.more = FALSE;
 }
 
 static void got_page(QfsCall *call, QfsRequest *request) {
   Readdir *op = (Readdir *)call;
   Listing *listing = op->listing;
-  if (request->status != QFS_OK && !(request->status == QFS_IO && request->more)) {
+  const gboolean lists_files = request->type == QFS_REQUEST_LIST;
+  if (request->status != QFS_OK &&
+      !(request->status == QFS_IO && lists_files && request->list.more)) {
     history_reply_failure(call, request);
     return;
   }
   g_mutex_lock(&listing->lock);
-  if (request->type == QFS_REQUEST_LIST)
+  if (lists_files)
     mark_lost_names(listing, request);
   g_clear_pointer(&listing->page, g_ptr_array_unref);
-  listing->page = request->snapshots != NULL
-                      ? page_of_snapshots(call, listing->ino, request->snapshots)
-                      : g_ptr_array_ref(request->entries);
+  listing->page = lists_files ? g_ptr_array_ref(request->list.entries)
+                              : page_of_snapshots(call, listing->ino, request->snapshots.list);
   listing->first = op->page_first;
-  listing->more = request->more;
+  listing->more = lists_files && request->list.more;
   g_mutex_unlock(&listing->lock);
   op->has_fetched = TRUE;
   run_readdir(call);
@@ -251,10 +253,10 @@ static void run_readdir(QfsCall *call) {
   if (listing->dir.record != NULL) {
     request->type = QFS_REQUEST_LIST;
     request->key = qfs_dir_text(listing->dir.record->number);
-    request->after =
+    request->list.after =
         begins ? NULL
                : g_strdup(qfs_key_name(((const QfsRecord *)page->pdata[page->len - 1])->key));
-    request->limit = PAGE_ENTRIES;
+    request->list.limit = PAGE_ENTRIES;
     request->snapshot = listing->dir.snapshot;
   }
   op->page_first = begins ? DOTS : first + page->len;

@@ -15,7 +15,7 @@
 
 static void ask(QfsCall *call, QfsSnapshotAction action, QfsCallDone done) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, call->name, NULL, NULL);
-  request->flags = action;
+  request->snapshots.action = action;
   qfs_call_submit(call, request, done);
 }
 
@@ -90,9 +90,9 @@ static void found_in_at(QfsCall *call, QfsRequest *request) {
     history_reply_failure(call, request);
   else if (!qfs_snapshot_time_parse(call->name, g_get_real_time() / G_USEC_PER_SEC, &time_s))
     qfs_call_reply_errno(call, ENOENT);
-  else if ((snapshot = automatic_of_time(request->snapshots, call->name, time_s)) != NULL)
+  else if ((snapshot = automatic_of_time(request->snapshots.list, call->name, time_s)) != NULL)
     reply_root(call, snapshot->position);
-  else if ((snapshot = qfs_snapshot_list_find_by_time(request->snapshots, time_s)) != NULL)
+  else if ((snapshot = qfs_snapshot_list_find_by_time(request->snapshots.list, time_s)) != NULL)
     reply_link(call, snapshot);
   else
     qfs_call_reply_errno(call, ENOENT);
@@ -103,7 +103,7 @@ static void found_in_snapshots(QfsCall *call, QfsRequest *request) {
     history_reply_failure(call, request);
     return;
   }
-  const QfsSnapshot *snapshot = qfs_snapshot_list_find_by_name(request->snapshots, call->name);
+  const QfsSnapshot *snapshot = qfs_snapshot_list_find_by_name(request->snapshots.list, call->name);
   if (snapshot == NULL) {
     qfs_call_reply_errno(call, ENOENT);
   } else if (snapshot->is_damaged) { /* The lookup must succeed, so that rmdir can follow. */
@@ -164,7 +164,7 @@ static QfsFlow await_stored(QfsCall *call, GSList **storing) {
 
 static void made(QfsCall *call, QfsRequest *request) {
   if (request->status == QFS_OK)
-    reply_root(call, request->snapshot);
+    reply_root(call, request->snapshots.id);
   else
     history_reply_failure(call, request);
 }

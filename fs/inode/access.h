@@ -29,7 +29,7 @@ gboolean qfs_access_permits(const QfsRecord *record, const QfsCaller *caller, in
  * the kernel's rule for protected_regular=2; see proc(5). */
 gboolean qfs_access_protects_files(const QfsRecord *dir);
 
-/* Permission checks for QfsRequest.may, for a put and for a delete. `above` holds the records of
+/* Permission checks for QfsRequestMay, for a put and for a delete. `above` holds the records of
  * the ancestor directories, parent first. `file` is NULL if the key does not exist. Both
  * functions return QFS_OK or QFS_DENIED. */
 QfsStatus qfs_access_permits_put(const GPtrArray *above, const QfsRecord *file,

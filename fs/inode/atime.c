@@ -106,8 +106,8 @@ static void store_some(QfsFs *fs) {
     QfsRequest *request = NULL;
     if (note != NULL) {
       request = qfs_inode_setattr_locked(note->inode, stored, note);
-      request->mask = QFS_ATTR_ATIME;
-      request->attr.atime_ns = note->atime_ns;
+      request->setattr.mask = QFS_ATTR_ATIME;
+      request->setattr.attr.atime_ns = note->atime_ns;
     }
     qfs_fs_unlock(fs);
     if (request == NULL)

@@ -38,9 +38,9 @@ typedef struct {
 static const char *added_name(const QfsRequest *request) {
   const gboolean creates = request->type == QFS_REQUEST_CREATE;
   if (!creates && (request->type == QFS_REQUEST_REMOVE || !qfs_record_exists(request->record) ||
-                   qfs_record_exists(request->replaced)))
+                   qfs_record_exists(request->change.replaced)))
     return NULL;
-  return request->key2 != NULL ? request->key2 : request->key;
+  return qfs_request_key2(request) != NULL ? qfs_request_key2(request) : request->key;
 }
 
 static gboolean is_import(const QfsRequest *request) {
@@ -51,7 +51,7 @@ static gboolean is_import(const QfsRequest *request) {
 /* Returns TRUE if the successful `request` changes the times of a directory (E1). */
 static gboolean changes_directory(const QfsRequest *request) {
   if (request->type == QFS_REQUEST_REMOVE)
-    return qfs_record_exists(request->replaced);
+    return qfs_record_exists(request->change.replaced);
   return !is_import(request) && added_name(request) != NULL;
 }
 
@@ -269,7 +269,7 @@ static void parent_found(QfsRequest *request, gpointer data) {
 static void find_parent(gpointer data) {
   QfsDaemonChange *change = data;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, NULL, parent_found, change);
-  request->number = qfs_key_dir(change->key);
+  request->get.number = qfs_key_dir(change->key);
   qfs_fs_submit(change->fs, request);
 }
 

@@ -548,7 +548,7 @@ void qfs_inode_learn_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKn
 QfsRequest *qfs_inode_setattr_locked(const QfsInode *inode, QfsRequestDone done,
                                      gpointer user_data) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SETATTR, inode->key, done, user_data);
-  request->number = inode->record != NULL ? inode->record->number : 0;
+  request->setattr.expected_number = inode->record != NULL ? inode->record->number : 0;
   return request;
 }
 
@@ -556,7 +556,7 @@ void qfs_inode_guard_xattrs_locked(const QfsFs *fs, const QfsInode *inode, QfsRe
   if (!fs->is_multihost || inode->record == NULL)
     return;
   request->flags |= QFS_SETATTR_IF_XATTRS;
-  request->xattrs = g_bytes_ref(inode->record->xattrs);
+  request->setattr.if_xattrs = g_bytes_ref(inode->record->xattrs);
 }
 
 gboolean qfs_inode_xattrs_conflicted(const QfsRequest *request) {

@@ -47,7 +47,7 @@ typedef enum {
 /* Returns whether the record from a GET with QFS_GET_ATTRS is complete or has only the
  * attributes. */
 static inline QfsKnown qfs_known_of(const QfsRequest *get) {
-  return get->more ? QFS_KNOWN_ATTRS : QFS_KNOWN_ALL;
+  return get->get.lacks_inline_data ? QFS_KNOWN_ATTRS : QFS_KNOWN_ALL;
 }
 
 /* The state that shows whether a rename(2) in progress may have looked up an inode by a name that

@@ -36,10 +36,10 @@ static gboolean may_cache_locked(QfsFs *fs, const QfsInode *inode) {
 }
 
 static gboolean keep_locked(QfsFs *fs, const QfsInode *dir, const QfsInode *inode,
-                            QfsRequest *request) {
+                            QfsRemovalArgs *removal) {
   if (inode->handles.length == 0 && g_get_monotonic_time() >= dir->contended_until_us)
     return TRUE;
-  request->keep = g_strdup_printf(QFS_ORPHAN_DIR "/%016" G_GINT64_MODIFIER "x", fs->next_orphan++);
+  removal->keep = g_strdup_printf(QFS_ORPHAN_DIR "/%016" G_GINT64_MODIFIER "x", fs->next_orphan++);
   return FALSE;
 }
 
@@ -49,18 +49,18 @@ static void renamed_locked(QfsCall *call, const QfsRequest *request) {
   const gboolean exchanges = (request->flags & QFS_RENAME_EXCHANGE) != 0;
   const gboolean source_moves = source->named, target_moves = exchanges && target->named;
   if (target_moves)
-    qfs_inode_lose_name_locked(fs, target, request->key2);
+    qfs_inode_lose_name_locked(fs, target, request->rename.key2);
   else if (target != NULL && target->named)
-    qfs_inode_name_taken_locked(fs, target, request->key2, request->keep, request->replaced,
-                                call->generation);
+    qfs_inode_name_taken_locked(fs, target, request->rename.key2, request->rename.removal.keep,
+                                request->change.replaced, call->generation);
   if (source_moves) {
     qfs_inode_lose_name_locked(fs, source, request->key);
-    qfs_inode_take_name_locked(fs, source, request->key2);
+    qfs_inode_take_name_locked(fs, source, request->rename.key2);
   }
   if (target_moves) {
     qfs_inode_take_name_locked(fs, target, request->key);
-    if (request->replaced != NULL)
-      qfs_inode_learn_locked(fs, target, request->replaced, QFS_KNOWN_ALL, call->generation);
+    if (request->change.replaced != NULL)
+      qfs_inode_learn_locked(fs, target, request->change.replaced, QFS_KNOWN_ALL, call->generation);
   }
 }
 
@@ -70,7 +70,7 @@ static QfsInode *linked_locked(QfsCall *call, const QfsRequest *request) {
       call->inode->named
           ? qfs_inode_ref_locked(call->inode)
           : qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, FALSE);
-  qfs_inode_become_linked_locked(fs, inode, request->record->key, request->key2);
+  qfs_inode_become_linked_locked(fs, inode, request->record->key, request->link.key2);
   return inode;
 }
 
@@ -86,8 +86,8 @@ static gboolean was_linked(const QfsInode *inode, const QfsRequest *request) {
  * treated as replaced. */
 static gboolean was_created(const QfsInode *inode, const QfsRequest *request) {
   return request != NULL && request->status == QFS_OK && qfs_record_exists(request->record) &&
-         (!qfs_record_exists(request->replaced) ||
-          request->replaced->number != request->record->number) &&
+         (!qfs_record_exists(request->change.replaced) ||
+          request->change.replaced->number != request->record->number) &&
          inode->record != NULL && inode->record->number == request->record->number;
 }
 
@@ -111,12 +111,13 @@ static GSList *rpc_changed_locked(QfsFs *fs, const char *key, const QfsRequest *
         request->record->attr.uid != inode->attr.uid)
       qfs_inode_unname_locked(fs, inode, NULL);
   } else if (inode != NULL && was_linked(inode, request)) {
-    qfs_inode_become_linked_locked(fs, inode, request->record->key, request->key2);
+    qfs_inode_become_linked_locked(fs, inode, request->record->key, request->link.key2);
     inode->known = QFS_KNOWN_NOTHING;
     qfs_notify_attr(fs->notify, inode->ino);
   } else if (inode != NULL && S_ISREG(inode->mode) && !was_created(inode, request) &&
              !leaves_other_names(request)) {
-    return qfs_unlinked_replace_locked(fs, inode, request != NULL ? request->replaced : NULL);
+    return qfs_unlinked_replace_locked(fs, inode,
+                                       request != NULL ? request->change.replaced : NULL);
   } else if (inode != NULL) {
     inode->known = QFS_KNOWN_NOTHING;
     inode->changes++;

@@ -58,13 +58,12 @@ static void step_done(QfsRequest *request, gpointer data) {
   qfs_fs_request_end(fs, request);
 }
 
-/* Returns a request at the current offset: a READ or SEEK of the last version, or a change of the
- * copy. */
+/* Returns a READ or SEEK of the last version at the current offset, or a change of the copy. */
 static QfsRequest *step_new(Copy *copy, QfsRequestType type, CopyStep next) {
   const gboolean reads = type == QFS_REQUEST_READ || type == QFS_REQUEST_SEEK;
   QfsRequest *request = qfs_request_new(type, reads ? copy->last->key : copy->key, step_done, copy);
-  request->record = reads ? qfs_record_ref(copy->last) : NULL;
-  request->offset = copy->offset;
+  if (reads)
+    request->read = (QfsReadRequest){.version = qfs_record_ref(copy->last), .offset = copy->offset};
   copy->next = next;
   return request;
 }
@@ -78,21 +77,22 @@ static void completed(Copy *copy, const QfsRequest *result) {
 static void write_piece(Copy *copy, const QfsRequest *result) {
   QfsRequest *request = step_new(copy, QFS_REQUEST_WRITE, find_data);
   request->flags = QFS_WRITE_KEEP_SETID;
-  request->data = g_bytes_ref(result->data);
-  copy->offset += g_bytes_get_size(result->data);
+  request->write.offset = copy->offset;
+  request->write.data = g_bytes_ref(result->read.data);
+  copy->offset += g_bytes_get_size(result->read.data);
   qfs_fs_submit(copy->call->fs, request);
 }
 
 static void data_found(Copy *copy, const QfsRequest *result) {
   QfsRequest *request;
-  copy->offset = result->offset;
+  copy->offset = result->read.offset;
   if (copy->offset < copy->last->attr.size) {
     request = step_new(copy, QFS_REQUEST_READ, write_piece);
-    request->length = PIECE_BYTES;
+    request->read.length = PIECE_BYTES;
   } else {
     request = step_new(copy, QFS_REQUEST_SETATTR, completed);
-    request->mask = QFS_ATTR_SIZE | QFS_ATTR_MTIME;
-    request->attr = copy->last->attr;
+    request->setattr.mask = QFS_ATTR_SIZE | QFS_ATTR_MTIME;
+    request->setattr.attr = copy->last->attr;
   }
   qfs_fs_submit(copy->call->fs, request);
 }
@@ -112,12 +112,12 @@ static void create_copy(Copy *copy) {
   QfsRequest *request = step_new(copy, QFS_REQUEST_WRITE, find_data);
   /* Readers order the versions of an inode by timestamp, so the timestamp must not decrease. */
   request->flags = QFS_WRITE_CREATE | QFS_WRITE_REPLACE | QFS_WRITE_TIMESTAMP;
-  request->timestamp = copy->last->timestamp;
-  request->number = copy->last->number;
-  request->attr = copy->last->attr;
-  request->attr.nlink = 0;
-  request->xattrs = qfs_xattrs_without_marker(copy->last->xattrs);
-  request->data = qfs_bytes_none();
+  request->write.timestamp = copy->last->timestamp;
+  request->write.file.number = copy->last->number;
+  request->write.file.attr = copy->last->attr;
+  request->write.file.attr.nlink = 0;
+  request->write.file.xattrs = qfs_xattrs_without_marker(copy->last->xattrs);
+  request->write.data = qfs_bytes_none();
   qfs_fs_submit(fs, request);
 }
 
@@ -136,7 +136,7 @@ static void searched(QfsRequest *request, gpointer data) {
 static void search_file(gpointer data) {
   Copy *copy = data;
   QfsRequest *search = qfs_request_new(QFS_REQUEST_GET, NULL, searched, copy);
-  search->number = copy->last->number;
+  search->get.number = copy->last->number;
   qfs_fs_submit(copy->call->fs, search);
 }
 

@@ -164,17 +164,17 @@ static void name_given_locked(QfsFs *fs, const char *key, const QfsRecord *file)
 void qfs_moves_note_answer_locked(QfsFs *fs, const QfsRequest *request) {
   if (request->type == QFS_REQUEST_REMOVE && !is_orphan(request->key)) {
     name_taken_locked(fs, request->key, request->record);
-    if (!qfs_record_exists(request->record) && qfs_record_exists(request->replaced))
-      qfs_moves_note_locked(fs, request->replaced, TRUE);
+    if (!qfs_record_exists(request->record) && qfs_record_exists(request->change.replaced))
+      qfs_moves_note_locked(fs, request->change.replaced, TRUE);
   } else if (request->type == QFS_REQUEST_RENAME && request->record != NULL) {
-    name_taken_locked(fs, request->key2, request->replaced);
+    name_taken_locked(fs, request->rename.key2, request->change.replaced);
     name_taken_locked(fs, request->key, request->record);
-    name_given_locked(fs, request->key2, request->record);
+    name_given_locked(fs, request->rename.key2, request->record);
   } else if (request->type == QFS_REQUEST_LINK) {
     qfs_coherence_mark_locked(fs, request->key);
     qfs_moves_note_locked(fs, request->record, FALSE);
     name_given_locked(fs, request->key, request->record);
-    name_given_locked(fs, request->key2, request->record);
+    name_given_locked(fs, request->link.key2, request->record);
   }
 }
 

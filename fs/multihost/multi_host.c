@@ -93,10 +93,10 @@ static gboolean is_open_locked(const QfsInode *inode) {
 }
 
 static gboolean keep_locked(QfsFs *fs, const QfsInode *dir, const QfsInode *inode,
-                            QfsRequest *request) {
+                            QfsRemovalArgs *removal) {
   if (is_open_locked(inode)) {
-    request->keep = qfs_moves_orphan_key(inode);
-    request->only_number = inode->st_ino;
+    removal->keep = qfs_moves_orphan_key(inode);
+    removal->keep_number = inode->st_ino;
   }
   return FALSE;
 }
@@ -115,10 +115,10 @@ static QfsInode *linked_locked(QfsCall *call, const QfsRequest *request) {
  * change if it takes effect. */
 static GSList *rpc_changed_locked(QfsFs *fs, const char *key, const QfsRequest *request) {
   qfs_coherence_mark_locked(fs, key);
-  if (request == NULL || request->status != QFS_OK || request->superseded)
+  if (request == NULL || request->status != QFS_OK || request->change.superseded)
     return NULL;
   qfs_moves_note_answer_locked(fs, request);
-  QfsRecord *last = request->replaced;
+  QfsRecord *last = request->change.replaced;
   QfsInode *inode = qfs_record_exists(last) ? qfs_moves_inode_locked(fs, last->number) : NULL;
   if (inode == NULL || inode->pending)
     return NULL;

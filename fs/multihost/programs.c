@@ -11,8 +11,8 @@
 
 static QfsRequest *request_new(guint64 number, QfsProgramAction action) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_PROGRAM, NULL, NULL, NULL);
-  request->number = number;
-  request->flags = action;
+  request->program.number = number;
+  request->program.action = action;
   return request;
 }
 

@@ -14,6 +14,7 @@
 typedef struct {
   QfsFs *fs;
   QfsInode *inode; /* A reference to the inode that the request is for, or NULL. */
+  guint64 number;  /* The number of the file that the request must reach, or 0 for any. */
   QfsRequest *request;
   QfsRequestDone done; /* The requester's original completion callback. */
   gpointer user_data;
@@ -116,7 +117,7 @@ static void follow_removed_locked(TrackedRequest *tracked) {
   } else {
     QfsRequest *keep = qfs_request_new(QFS_REQUEST_KEEP, NULL, kept, tracked);
     keep->key = qfs_moves_orphan_key(inode);
-    keep->record = qfs_record_ref(inode->multihost.last);
+    keep->keep.last = qfs_record_ref(inode->multihost.last);
     keep->now_ns = tracked->request->now_ns;
     submit_locked(tracked, keep);
   }
@@ -153,11 +154,12 @@ static void searched(QfsRequest *search, gpointer user_data) {
 
 /* --- Results --- */
 
-static gboolean has_missed(const QfsRequest *request) {
-  if (request->only_number == 0)
+static gboolean has_missed(const TrackedRequest *tracked) {
+  const QfsRequest *request = tracked->request;
+  if (tracked->number == 0)
     return FALSE;
   if (qfs_record_exists(request->record))
-    return request->record->number != request->only_number;
+    return request->record->number != tracked->number;
   /* For LINK, a missing file is reported as QFS_STALE, because QFS_NOT_FOUND means that the new
    * name's directory is missing. */
   return request->status == (request->type == QFS_REQUEST_LINK ? QFS_STALE : QFS_NOT_FOUND);
@@ -169,8 +171,9 @@ static void follow_locked(TrackedRequest *tracked) {
   QfsRequest *request = tracked->request;
   const gint64 now_us = g_get_monotonic_time();
   g_clear_pointer(&request->record, qfs_record_unref);
-  g_clear_pointer(&request->replaced, qfs_record_unref);
-  request->more = FALSE;
+  g_clear_pointer(&request->change.replaced, qfs_record_unref);
+  if (request->type == QFS_REQUEST_GET)
+    request->get.lacks_inline_data = FALSE;
   if (tracked->until_us == 0)
     tracked->until_us = now_us + (gint64)fs->engine->config.timeout_ms * 1000;
   /* A retry is pointless if the inode has no key any more or its file was never stored, because
@@ -188,7 +191,7 @@ static void follow_locked(TrackedRequest *tracked) {
     qfs_timer_add(fs->timer, now_us + RETRY_US, resubmit_due, tracked);
   } else {
     QfsRequest *search = qfs_request_new(QFS_REQUEST_GET, NULL, searched, tracked);
-    search->number = inode->st_ino;
+    search->get.number = inode->st_ino;
     submit_locked(tracked, search);
   }
 }
@@ -211,7 +214,7 @@ static void found_locked(const TrackedRequest *tracked) {
 static void answered(QfsRequest *request, gpointer user_data) {
   TrackedRequest *tracked = user_data;
   QFS_LOCK_SCOPE(tracked->fs);
-  if (tracked->inode != NULL && has_missed(request)) {
+  if (has_missed(tracked)) {
     follow_locked(tracked);
     return;
   }
@@ -230,7 +233,7 @@ static void answered(QfsRequest *request, gpointer user_data) {
 static QfsStatus creator_may(const GPtrArray *above, const QfsRecord *file,
                              const QfsRequest *request) {
   const TrackedRequest *tracked = request->user_data;
-  const QfsCaller creator = {.uid = request->attr.uid,
+  const QfsCaller creator = {.uid = request->write.file.attr.uid,
                              .gid = tracked->inode->multihost.creator_gid};
   return file == NULL || file->attr.uid == creator.uid || qfs_access_permits(file, &creator, W_OK)
              ? QFS_OK
@@ -245,9 +248,13 @@ static void address_locked(TrackedRequest *tracked, QfsInode *inode) {
     return;
   tracked->inode = qfs_inode_ref_locked(inode);
   if (type != QFS_REQUEST_WRITE || !(request->flags & QFS_WRITE_CREATE))
-    request->only_number = inode != tracked->fs->root ? inode->st_ino : 0;
-  else if (request->attr.uid != 0)
-    request->may = creator_may;
+    tracked->number = inode != tracked->fs->root ? inode->st_ino : 0;
+  else if (request->write.file.attr.uid != 0)
+    request->change.may = creator_may;
+  if (type == QFS_REQUEST_WRITE)
+    request->write.expected_number = tracked->number;
+  else if (type == QFS_REQUEST_LINK)
+    request->link.expected_number = tracked->number;
 }
 
 static TrackedRequest *tracked_new_locked(QfsFs *fs, QfsInode *inode, QfsRequest *request) {

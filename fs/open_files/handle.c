@@ -291,7 +291,7 @@ static void publication_done(QfsRequest *request, gpointer user_data) {
   qfs_fs_lock(fs);
   qfs_inode_mutated_locked(fs, inode, request, pub->generation);
   if (status == QFS_STALE && inode->record != NULL && qfs_inode_publish_pending_locked(inode) &&
-      inode->record->timestamp != request->if_timestamp && pub->attempts++ < 8) {
+      inode->record->timestamp != request->write.if_timestamp && pub->attempts++ < 8) {
     /* A change that was submitted before the truncation has completed in the meantime. Retry the
      * truncation on top of that version. */
     publication_submit_locked(pub);
@@ -335,9 +335,9 @@ void qfs_creation_describe_locked(const QfsFs *fs, const QfsInode *inode, QfsReq
    * file. A multi-host store makes its own check in fs/multihost/retry.c. */
   write->flags |=
       QFS_WRITE_CREATE | (inode->attr.uid != 0 && !fs->is_multihost ? QFS_WRITE_OWN : 0);
-  write->number = inode->st_ino;
-  write->attr = inode->attr;
-  write->xattrs = inode->xattrs != NULL ? g_bytes_ref(inode->xattrs) : NULL;
+  write->write.file.number = inode->st_ino;
+  write->write.file.attr = inode->attr;
+  write->write.file.xattrs = inode->xattrs != NULL ? g_bytes_ref(inode->xattrs) : NULL;
 }
 
 static void send_publication(gpointer data) {
@@ -358,7 +358,7 @@ static void publication_submit_locked(Publication *pub) {
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, publication_done, pub);
-  request->data = g_bytes_new_static("", 0);
+  request->write.data = g_bytes_new_static("", 0);
   request->flags = QFS_WRITE_REPLACE | QFS_WRITE_PROMISED;
   request->now_ns = inode->pending ? 0 : qfs_inode_emptied_ns_locked(inode);
   if (keeps_setid_locked(inode))
@@ -371,7 +371,7 @@ static void publication_submit_locked(Publication *pub) {
      * only while a local change is in progress, because another host that keeps appending would
      * otherwise prevent the truncation forever. */
     request->flags |= QFS_WRITE_IF_TIMESTAMP;
-    request->if_timestamp = inode->record->timestamp;
+    request->write.if_timestamp = inode->record->timestamp;
   }
   pub->generation = fs->generation;
   inode->mutations++;

@@ -74,19 +74,20 @@ void qfs_patches_free(QfsPatches *patches) {
 
 /* Returns the index of the last chunk that the write touches, plus one. */
 static guint64 end_index(const QfsRequest *write) {
-  return (write->offset + g_bytes_get_size(write->data) + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE;
+  return (write->write.offset + g_bytes_get_size(write->write.data) + QFS_CHUNK_SIZE - 1) /
+         QFS_CHUNK_SIZE;
 }
 
 void qfs_patches_allow_locked(const QfsPatches *patches, const QfsInode *inode, QfsRequest *write) {
   if (patches->fs->is_multihost || (write->flags & (QFS_WRITE_REPLACE | QFS_WRITE_APPEND)) ||
-      g_bytes_get_size(write->data) > PATCH_MAX_BYTES || end_index(write) > G_MAXSIZE ||
+      g_bytes_get_size(write->write.data) > PATCH_MAX_BYTES || end_index(write) > G_MAXSIZE ||
       patches->total >= PER_MOUNT_MAX || !g_atomic_int_get(&patches->fs->has_ample_space))
     return;
   const Patched *file = g_hash_table_lookup(patches->files, inode);
   /* The write is shorter than a chunk, so its last chunk is the first or the second. */
-  for (guint i = 0; i < G_N_ELEMENTS(write->patches); i++) {
-    const guint count = file != NULL ? count_of(file, write->offset / QFS_CHUNK_SIZE + i) : 0;
-    write->patches[i] = count > 0 ? (guint8)count : QFS_PATCHES_UNKNOWN;
+  for (guint i = 0; i < G_N_ELEMENTS(write->write.patches); i++) {
+    const guint count = file != NULL ? count_of(file, write->write.offset / QFS_CHUNK_SIZE + i) : 0;
+    write->write.patches[i] = count > 0 ? (guint8)count : QFS_PATCHES_UNKNOWN;
   }
   write->flags |= QFS_WRITE_PATCH;
 }
@@ -99,17 +100,17 @@ void qfs_patches_written_locked(QfsPatches *patches, QfsInode *inode, const QfsR
     forget_file(patches, file);
     return;
   }
-  if (file == NULL && write->is_patched) {
+  if (file == NULL && write->write.is_patched) {
     file = g_new(Patched, 1);
     *file = (Patched){qfs_inode_ref_locked(inode), g_tree_new(by_index), 0};
     g_hash_table_insert(patches->files, inode, file);
     arm_locked(patches);
   }
-  const guint64 first = write->offset / QFS_CHUNK_SIZE;
+  const guint64 first = write->write.offset / QFS_CHUNK_SIZE;
   for (guint64 i = first; file != NULL && i < end_index(write); i++) {
-    const guint count = write->is_patched ? write->patches[i != first] : 0;
+    const guint count = write->write.is_patched ? write->write.patches[i != first] : 0;
     /* A write that has only changed the inline data leaves the chunk as it was. */
-    if (MAX(write->offset, i * QFS_CHUNK_SIZE) < write->record->tail_offset)
+    if (MAX(write->write.offset, i * QFS_CHUNK_SIZE) < write->record->tail_offset)
       forget_chunk(patches, file, i);
     if (count > 0) {
       g_tree_insert(file->counts, GSIZE_TO_POINTER(i), GUINT_TO_POINTER(count));
@@ -179,8 +180,8 @@ static QfsRequest *begin_compaction_locked(QfsPatches *patches, Patched *file) {
     forget_chunk(patches, file, index + n++);
   QfsRequest *request = qfs_inode_setattr_locked(file->inode, compacted, patches);
   request->flags = QFS_SETATTR_COMPACT;
-  request->offset = (guint64)index * QFS_CHUNK_SIZE;
-  request->length = n * QFS_CHUNK_SIZE;
+  request->setattr.compact_offset = (guint64)index * QFS_CHUNK_SIZE;
+  request->setattr.compact_length = n * QFS_CHUNK_SIZE;
   patches->compacting = qfs_inode_ref_locked(file->inode);
   patches->generation = patches->fs->generation;
   file->inode->mutations++;

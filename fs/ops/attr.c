@@ -187,7 +187,7 @@ static void numbered_found(QfsCall *call, QfsRequest *request) {
 
 static void find_by_number(QfsCall *call, guint64 number) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, NULL, NULL, NULL);
-  request->number = number;
+  request->get.number = number;
   qfs_call_submit(call, request, numbered_found);
 }
 
@@ -348,16 +348,16 @@ typedef struct {
  * file. Returns TRUE if there is another step. */
 static gboolean plan_next_step_locked(Setattr *op, const QfsRequest *request) {
   const QfsRecord *record = op->call.inode->record;
-  if (!(request->mask & QFS_ATTR_SIZE))
+  if (!(request->setattr.mask & QFS_ATTR_SIZE))
     return FALSE;
   if (request->status == QFS_OK) {
     op->excess = 0;
-    return request->attr.size != op->attr.size;
+    return request->setattr.attr.size != op->attr.size;
   }
   if (request->status != QFS_TOO_BIG || record == NULL ||
-      record->attr.size <= request->attr.size + QFS_CHUNK_SIZE)
+      record->attr.size <= request->setattr.attr.size + QFS_CHUNK_SIZE)
     return FALSE;
-  op->excess += (record->attr.size - request->attr.size) / 2;
+  op->excess += (record->attr.size - request->setattr.attr.size) / 2;
   return TRUE;
 }
 
@@ -370,14 +370,14 @@ static void setattr_done(QfsCall *call, QfsRequest *request) {
     inode->blocked--;
   qfs_inode_mutated_locked(fs, inode, request, call->generation);
   if (request->status == QFS_OK) {
-    if ((request->mask & QFS_ATTR_MTIME) &&
-        qfs_file_time_advance(inode->times_ns, request->attr.ctime_ns, qfs_fs_now_ns()) ==
-            request->attr.ctime_ns)
+    if ((request->setattr.mask & QFS_ATTR_MTIME) &&
+        qfs_file_time_advance(inode->times_ns, request->setattr.attr.ctime_ns, qfs_fs_now_ns()) ==
+            request->setattr.attr.ctime_ns)
       /* An explicitly set mtime overrides the directory times held in memory. */
       inode->times_ns = 0;
-    if (request->mask & QFS_ATTR_ATIME)
+    if (request->setattr.mask & QFS_ATTR_ATIME)
       inode->atime_ns = 0;
-    if (request->mask & QFS_ATTR_SIZE)
+    if (request->setattr.mask & QFS_ATTR_SIZE)
       qfs_inode_end_replacing_locked(fs, inode, NULL);
   }
   GSList *woken = qfs_inode_wake_locked(inode);
@@ -509,10 +509,10 @@ static void run_setattr(QfsCall *call) {
     return;
   }
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
-  request->mask = op->mask;
-  request->attr = op->attr;
-  request->attr.size += op->excess;
-  request->data = acl_after_locked(op);
+  request->setattr.mask = op->mask;
+  request->setattr.attr = op->attr;
+  request->setattr.attr.size += op->excess;
+  request->setattr.xattrs = acl_after_locked(op);
   if (op->mask & QFS_ATTR_SIZE)
     qfs_page_cache_shrink_begins_locked(call, op->attr.size);
   if ((op->mask & QFS_ATTR_SIZE) && !fs->sharing->knows_records && call->uid != 0)
@@ -522,9 +522,9 @@ static void run_setattr(QfsCall *call) {
     request->flags |= QFS_SETATTR_DROP_SETGID;
   if (op->mask & QFS_ATTR_MODE)
     qfs_inode_guard_xattrs_locked(fs, inode, request);
-  op->blocks = request->data != NULL;
+  op->blocks = request->setattr.xattrs != NULL;
   if (op->blocks) {
-    request->mask |= QFS_ATTR_XATTRS;
+    request->setattr.mask |= QFS_ATTR_XATTRS;
     inode->blocked++;
   }
   qfs_call_submit_mutation_locked(call, inode, request, setattr_done);

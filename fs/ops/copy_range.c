@@ -74,15 +74,15 @@ static void copy_fetched(QfsCall *reader, QfsStatus status, gsize size) {
 static void copy_read_done(QfsCall *reader, QfsRequest *request) {
   Copy *copy = (Copy *)reader;
   if (request->status == QFS_OK)
-    copy->read.io.data = g_steal_pointer(&request->data);
+    copy->read.io.data = g_steal_pointer(&request->read.data);
   copy_fetched(reader, request->status,
                copy->read.io.data != NULL ? g_bytes_get_size(copy->read.io.data) : 0);
 }
 
 static void copy_seek_done(QfsCall *reader, QfsRequest *request) {
   Copy *copy = (Copy *)reader;
-  const guint64 end = MIN(copy->from + copy->length, request->record->attr.size);
-  const guint64 found = MIN(request->offset, end);
+  const guint64 end = MIN(copy->from + copy->length, request->read.version->attr.size);
+  const guint64 found = MIN(request->read.offset, end);
   if (request->status != QFS_OK) {
     copy_fetched(reader, request->status, 0);
   } else if (request->flags & QFS_SEEK_HOLE) {
@@ -133,9 +133,9 @@ static void copy_fetch(QfsCall *reader) {
   }
   QfsRequest *request =
       qfs_request_new(seeks ? QFS_REQUEST_SEEK : QFS_REQUEST_READ, record->key, NULL, NULL);
-  request->record = g_steal_pointer(&record);
-  request->offset = copy->read.io.offset;
-  request->length = size;
+  request->read.version = g_steal_pointer(&record);
+  request->read.offset = copy->read.io.offset;
+  request->read.length = size;
   request->flags = seeks ? copy->seek_flags : 0;
   qfs_call_submit(reader, request, seeks ? copy_seek_done : copy_read_done);
 }

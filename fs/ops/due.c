@@ -65,11 +65,11 @@ void qfs_due_expire(QfsCall *call, char *key, QfsCallRun then) {
 static void listed(QfsRequest *request, gpointer data) {
   Sweep *sweep = data;
   QfsFs *fs = sweep->call->fs;
-  const GPtrArray *entries = request->entries;
+  const GPtrArray *entries = request->list.entries;
   guint n = 0;
   while (request->status == QFS_OK && n < entries->len && qfs_file_is_due(fs, entries->pdata[n]))
     n++;
-  if (n == BATCH && request->more)
+  if (n == BATCH && request->list.more)
     sweep->after = g_strdup(qfs_key_name(((const QfsRecord *)entries->pdata[n - 1])->key));
   else
     g_clear_pointer(&sweep->dir, g_free);
@@ -82,8 +82,8 @@ static void listed(QfsRequest *request, gpointer data) {
 
 static void list_next(Sweep *sweep) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, sweep->dir, listed, sweep);
-  request->after = g_steal_pointer(&sweep->after);
-  request->limit = BATCH;
+  request->list.after = g_steal_pointer(&sweep->after);
+  request->list.limit = BATCH;
   qfs_fs_submit(sweep->call->fs, request);
 }
 

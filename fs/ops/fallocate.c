@@ -68,7 +68,7 @@ static QfsFlow retry_if_stale(QfsCall *call, const QfsRequest *request) {
     return QFS_PROCEED;
   QfsInode *inode = call->inode;
   qfs_fs_lock(call->fs);
-  if (inode->record != NULL && inode->record->timestamp == request->record->timestamp)
+  if (inode->record != NULL && inode->record->timestamp == request->read.version->timestamp)
     inode->known = QFS_KNOWN_NOTHING;
   qfs_fs_unlock(call->fs);
   qfs_call_run(call);
@@ -79,7 +79,7 @@ static void seek_done(QfsCall *call, QfsRequest *request) {
   if (retry_if_stale(call, request) == QFS_SUSPENDED)
     return;
   if (request->status == QFS_OK)
-    reply_seek(call, request->offset, request->record->attr.size);
+    reply_seek(call, request->read.offset, request->read.version->attr.size);
   else
     qfs_call_reply_status(call, "seek", request->status);
 }
@@ -99,8 +99,8 @@ static void run_seek(QfsCall *call) {
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SEEK, record->key, NULL, NULL);
-  request->record = qfs_record_ref(record);
-  request->offset = op->offset;
+  request->read.version = qfs_record_ref(record);
+  request->read.offset = op->offset;
   request->flags = op->whence == SEEK_HOLE ? QFS_SEEK_HOLE : 0;
   qfs_call_submit_locked(call, request, seek_done);
 }
@@ -141,8 +141,8 @@ static void piece_done(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "fallocate", request->status);
     return;
   }
-  op->offset += request->length;
-  op->size -= MIN(op->size, request->length);
+  op->offset += request->write.length;
+  op->size -= MIN(op->size, request->write.length);
   call->attempts = 0;
   op->piece = 0;
   if (op->size == 0)
@@ -156,8 +156,8 @@ static void write_piece_locked(QfsCall *call, guint64 length) {
   Fallocate *op = (Fallocate *)call;
   QfsInode *inode = call->inode;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, NULL, NULL);
-  request->offset = op->offset;
-  request->length = length;
+  request->write.offset = op->offset;
+  request->write.length = length;
   request->flags = op->flags;
   if (call->uid == 0)
     request->flags |= QFS_WRITE_KEEP_SETID;
@@ -176,8 +176,8 @@ static void skipped(QfsCall *call, QfsRequest *request) {
     qfs_call_reply_status(call, "fallocate", request->status);
     return;
   }
-  const gboolean found = request->offset < request->record->attr.size;
-  const guint64 end = request->offset - request->offset % QFS_CHUNK_SIZE + PIECE;
+  const gboolean found = request->read.offset < request->read.version->attr.size;
+  const guint64 end = request->read.offset - request->read.offset % QFS_CHUNK_SIZE + PIECE;
   op->piece = found ? MIN(op->size, end - op->offset) : op->size;
   qfs_call_run(call);
 }
@@ -206,8 +206,8 @@ static void run_fallocate(QfsCall *call) {
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SEEK, inode->record->key, NULL, NULL);
-  request->record = qfs_record_ref(inode->record);
-  request->offset = op->offset;
+  request->read.version = qfs_record_ref(inode->record);
+  request->read.offset = op->offset;
   qfs_call_submit_locked(call, request, skipped);
 }
 
@@ -235,8 +235,8 @@ static void run_reserve(QfsCall *call) {
     return;
   }
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
-  request->mask = QFS_ATTR_MTIME | QFS_ATTR_CTIME;
-  request->attr.mtime_ns = request->attr.ctime_ns = qfs_fs_now_ns();
+  request->setattr.mask = QFS_ATTR_MTIME | QFS_ATTR_CTIME;
+  request->setattr.attr.mtime_ns = request->setattr.attr.ctime_ns = qfs_fs_now_ns();
   qfs_call_submit_mutation_locked(call, inode, request, touched);
 }
 

@@ -66,7 +66,7 @@ static void run_link(QfsCall *call) {
       qfs_call_hold_locked(call, inode, NULL) == QFS_SUSPENDED)
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LINK, inode->key, NULL, NULL);
-  request->key2 = g_steal_pointer(&key2);
+  request->link.key2 = g_steal_pointer(&key2);
   qfs_call_submit_mutation_locked(call, inode, request, link_done);
 }
 

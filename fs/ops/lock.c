@@ -47,8 +47,9 @@ static void remember_owner_locked(const QfsCall *call) {
 
 static QfsRequest *release_request(const Owner *owner) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
-  request->number = owner->number;
-  request->lock = (QfsLock){.is_flock = owner->is_flock, .owner = owner->owner, .last = LAST_BYTE};
+  request->lock.number = owner->number;
+  request->lock.wanted =
+      (QfsLock){.is_flock = owner->is_flock, .owner = owner->owner, .last = LAST_BYTE};
   return request;
 }
 
@@ -99,7 +100,7 @@ static void flushed(QfsCall *call, QfsRequest *released) {
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
-  request->number = number;
+  request->lock.number = number;
   request->flags = QFS_LOCK_CLOSING;
   qfs_call_submit(call, request, announced);
 }
@@ -139,7 +140,7 @@ void qfs_locks_release(QfsFs *fs, const QfsHandle *handle) {
 /* --- Setting and testing locks --- */
 
 static void tested(QfsCall *call, QfsRequest *request) {
-  const QfsLock *other = &request->lock;
+  const QfsLock *other = &request->lock.conflict;
   struct flock lock = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
   if (request->status == QFS_BUSY) {
     lock.l_type = other->mode == QFS_LOCK_SHARED ? F_RDLCK : F_WRLCK;
@@ -191,10 +192,10 @@ static void run_lock(QfsCall *call) {
           call, call->inode, publishes ? QFS_PUBLISH_ALL : QFS_PUBLISH_CREATION) == QFS_SUSPENDED)
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
-  request->number = call->inode->st_ino;
-  request->lock = op->lock;
+  request->lock.number = call->inode->st_ino;
+  request->lock.wanted = op->lock;
   request->flags = op->flags;
-  request->is_interrupted = op->flags & QFS_LOCK_WAIT ? &call->is_interrupted : NULL;
+  request->lock.is_interrupted = op->flags & QFS_LOCK_WAIT ? &call->is_interrupted : NULL;
   qfs_call_submit_locked(call, request, op->flags & QFS_LOCK_TEST ? tested : locked);
 }
 

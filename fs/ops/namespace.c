@@ -33,11 +33,11 @@ typedef struct {
   char target[]; /* Empty unless the new file is a symbolic link. */
 } Make;
 
-/* Sets the attributes and inherited ACLs in `request` for a new file in the call's directory. */
-static void describe_locked(const QfsCall *call, mode_t mode, dev_t rdev, QfsRequest *request) {
-  request->xattrs = qfs_inode_child_xattrs_locked(call->dir, call->umask, &mode);
-  qfs_inode_child_attr_locked(call->fs, call->dir, mode, call->uid, call->gid, &request->attr);
-  request->attr.rdev = rdev;
+/* Sets the attributes and inherited ACLs of a new file in the call's directory. */
+static void describe_locked(const QfsCall *call, mode_t mode, dev_t rdev, QfsNewFile *file) {
+  file->xattrs = qfs_inode_child_xattrs_locked(call->dir, call->umask, &mode);
+  qfs_inode_child_attr_locked(call->fs, call->dir, mode, call->uid, call->gid, &file->attr);
+  file->attr.rdev = rdev;
 }
 
 static void make_done(QfsCall *call, QfsRequest *request) {
@@ -76,21 +76,21 @@ static void run_make(QfsCall *call) {
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_CREATE, NULL, NULL, NULL);
   request->key = g_steal_pointer(&key);
-  describe_locked(call, op->mode, op->rdev, request);
+  describe_locked(call, op->mode, op->rdev, &request->create.file);
   switch (op->mode & S_IFMT) {
   case S_IFDIR:
-    request->kind = QFS_KIND_DIRECTORY;
+    request->create.kind = QFS_KIND_DIRECTORY;
     break;
   case S_IFLNK:
-    request->kind = QFS_KIND_SYMLINK;
-    request->data = g_bytes_new(op->target, strlen(op->target));
-    request->attr.size = strlen(op->target);
+    request->create.kind = QFS_KIND_SYMLINK;
+    request->create.target = g_bytes_new(op->target, strlen(op->target));
+    request->create.file.attr.size = strlen(op->target);
     break;
   case S_IFREG:
-    request->kind = QFS_KIND_VALUE;
+    request->create.kind = QFS_KIND_VALUE;
     break;
   default:
-    request->kind = QFS_KIND_SPECIAL;
+    request->create.kind = QFS_KIND_SPECIAL;
     break;
   }
   qfs_call_submit_mutation_locked(call, NULL, request, make_done);
@@ -143,7 +143,9 @@ static void submit_prepared_locked(QfsCall *call) {
 static void submit_removal_locked(QfsCall *call, const QfsInode *dir, QfsInode *inode,
                                   QfsRequest *request, QfsCallDone done) {
   QfsFs *fs = call->fs;
-  const gboolean pins = inode != NULL && fs->sharing->keep_locked(fs, dir, inode, request);
+  QfsRemovalArgs *removal =
+      request->type == QFS_REQUEST_REMOVE ? &request->remove.removal : &request->rename.removal;
+  const gboolean pins = inode != NULL && fs->sharing->keep_locked(fs, dir, inode, removal);
   call->next.request = request;
   call->done = done;
   qfs_unlinked_prepare_locked(call, pins ? inode : NULL, submit_prepared_locked);
@@ -190,11 +192,11 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
   if (inode != NULL) {
     inode->blocked--;
     if (request->status == QFS_OK && inode->named && fs->sharing->knows_names)
-      qfs_inode_name_taken_locked(fs, inode, request->key, request->keep, request->record,
-                                  call->generation);
+      qfs_inode_name_taken_locked(fs, inode, request->key, request->remove.removal.keep,
+                                  request->record, call->generation);
     qfs_inode_mutated_locked(fs, inode, request, call->generation);
-    pins =
-        qfs_unlinked_begin_locked(fs, inode, fs->sharing->knows_names ? request->replaced : NULL);
+    pins = qfs_unlinked_begin_locked(fs, inode,
+                                     fs->sharing->knows_names ? request->change.replaced : NULL);
     orphan = qfs_inode_abandoned_locked(fs, inode);
     if (request->status == QFS_OK)
       count = qfs_link_count_wait_begin_locked(call, inode);
@@ -205,7 +207,7 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
   qfs_handle_remove_orphan(fs, orphan);
   if (is_lost) {
     qfs_fs_key_changed(request->key, fs);
-    qfs_handle_remove_orphan(fs, g_strdup(request->keep));
+    qfs_handle_remove_orphan(fs, g_strdup(request->remove.removal.keep));
   }
   reply_removal(call, "remove", request->status, request->key);
   qfs_link_count_wait_end(count);
@@ -238,7 +240,7 @@ static void run_remove(QfsCall *call) {
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
   request->flags = op->flags | QFS_REMOVE_MUST_EXIST;
-  request->process = process;
+  request->remove.removal.process = process;
   submit_removal_locked(call, call->dir, inode, request, remove_done);
 }
 
@@ -309,8 +311,8 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
     target->blocked--;
     if (request->status != QFS_OK)
       qfs_inode_invalidate_locked(fs, target);
-    pins =
-        qfs_unlinked_begin_locked(fs, target, fs->sharing->knows_names ? request->replaced : NULL);
+    pins = qfs_unlinked_begin_locked(fs, target,
+                                     fs->sharing->knows_names ? request->change.replaced : NULL);
     orphan = qfs_inode_abandoned_locked(fs, target);
     if (request->status == QFS_OK && !(op->flags & QFS_RENAME_EXCHANGE))
       count = qfs_link_count_wait_begin_locked(call, target);
@@ -321,12 +323,12 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
   qfs_handle_remove_orphan(fs, orphan);
   if (is_source_lost || is_target_lost) {
     qfs_fs_key_changed(request->key, fs);
-    qfs_fs_key_changed(request->key2, fs);
+    qfs_fs_key_changed(request->rename.key2, fs);
   }
   if (is_target_lost)
-    qfs_handle_remove_orphan(fs, g_strdup(request->keep));
+    qfs_handle_remove_orphan(fs, g_strdup(request->rename.removal.keep));
   follow_outdated_entries(call);
-  reply_removal(call, "rename", request->status, request->key2);
+  reply_removal(call, "rename", request->status, request->rename.key2);
   qfs_link_count_wait_end(count);
   qfs_calls_run(woken);
 }
@@ -389,13 +391,13 @@ static void run_rename(QfsCall *call) {
       qfs_call_hold_locked(call, source, target != source ? target : NULL) == QFS_SUSPENDED)
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_RENAME, key, NULL, NULL);
-  request->key2 = g_steal_pointer(&key2);
+  request->rename.key2 = g_steal_pointer(&key2);
   request->flags = op->flags;
-  request->process = process;
+  request->rename.removal.process = process;
   if (op->flags & QFS_RENAME_WHITEOUT)
     /* A whiteout is a character device 0/0 with mode 0, which overlayfs treats as a deleted
      * name. */
-    describe_locked(call, S_IFCHR, 0, request);
+    describe_locked(call, S_IFCHR, 0, &request->rename.whiteout);
   submit_removal_locked(call, call->dir2, op->flags & QFS_RENAME_EXCHANGE ? NULL : target, request,
                         rename_done);
 }

@@ -171,7 +171,7 @@ static QfsFlow truncate_first_locked(QfsCall *call) {
   if ((op->fi.flags & O_TRUNC) == 0 || inode->key == NULL)
     return QFS_PROCEED;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, NULL, NULL);
-  request->data = g_bytes_new_static("", 0);
+  request->write.data = g_bytes_new_static("", 0);
   request->flags = QFS_WRITE_REPLACE;
   if (call->uid == 0)
     request->flags |= QFS_WRITE_KEEP_SETID;
@@ -461,9 +461,9 @@ static void create_in_engine_locked(Create *op, const char *key) {
     qfs_call_submit_locked(&op->open.call, request, create_found);
     return;
   }
-  request->kind = QFS_KIND_VALUE;
-  request->attr = op->attr;
-  request->xattrs = op->xattrs != NULL ? g_bytes_ref(op->xattrs) : NULL;
+  request->create.kind = QFS_KIND_VALUE;
+  request->create.file.attr = op->attr;
+  request->create.file.xattrs = op->xattrs != NULL ? g_bytes_ref(op->xattrs) : NULL;
   qfs_call_submit_mutation_locked(&op->open.call, NULL, request, create_done);
 }
 

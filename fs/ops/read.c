@@ -90,7 +90,7 @@ static void read_done(QfsCall *call, QfsRequest *request) {
     QFS_LOCK_SCOPE(fs);
     if (op->io.is_cached && qfs_page_cache_fill_waits_locked(&op->io) == QFS_SUSPENDED)
       return;
-    op->io.data = g_steal_pointer(&request->data);
+    op->io.data = g_steal_pointer(&request->read.data);
     reply_data_locked(op);
     return;
   }
@@ -101,8 +101,8 @@ static void read_done(QfsCall *call, QfsRequest *request) {
   /* The value was changed in place during the read, so retry with its newest version. If the value
    * has been replaced and that version is gone, the read fails rather than mix two values. */
   qfs_fs_lock(fs);
-  qfs_value_updated_locked(inode, request->record->timestamp + 1);
-  if (inode->record != NULL && inode->record->timestamp == request->record->timestamp)
+  qfs_value_updated_locked(inode, request->read.version->timestamp + 1);
+  if (inode->record != NULL && inode->record->timestamp == request->read.version->timestamp)
     inode->known = QFS_KNOWN_NOTHING;
   qfs_fs_unlock(fs);
   qfs_read_call_run(call);
@@ -128,9 +128,9 @@ static void serve_read(QfsCall *call, QfsRecord *version) {
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_READ, version->key, NULL, NULL);
-  request->record = qfs_record_ref(version);
-  request->offset = op->io.offset;
-  request->length = op->io.size;
+  request->read.version = qfs_record_ref(version);
+  request->read.offset = op->io.offset;
+  request->read.length = op->io.size;
   qfs_call_submit(call, request, read_done);
 }
 

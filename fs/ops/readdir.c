@@ -475,9 +475,9 @@ static void ahead_done(QfsRequest *request, gpointer user_data) {
   QfsFs *fs = ahead->fs;
   QfsDirHandle *dir = ahead->dir;
   g_mutex_lock(&dir->lock);
-  if (request->status == QFS_OK && request->entries->len > 0)
-    ahead->entries = trim_page(g_steal_pointer(&request->entries));
-  ahead->more = request->more;
+  if (request->status == QFS_OK && request->list.entries->len > 0)
+    ahead->entries = trim_page(g_steal_pointer(&request->list.entries));
+  ahead->more = request->list.more;
   ahead->here = TRUE;
   GSList *calls = g_slist_reverse(g_steal_pointer(&ahead->calls));
   if (ahead->dropped)
@@ -492,8 +492,8 @@ static void ahead_done(QfsRequest *request, gpointer user_data) {
  * allowed to listen for FUSE requests meanwhile. */
 static void ask_ahead(Ahead *ahead) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, ahead->key, ahead_done, ahead);
-  request->after = g_strdup(ahead->after);
-  request->limit = ahead->fs->sharing->page_entries;
+  request->list.after = g_strdup(ahead->after);
+  request->list.limit = ahead->fs->sharing->page_entries;
   qfs_session_hand_over();
   qfs_fs_submit(ahead->fs, request);
 }
@@ -514,7 +514,7 @@ static void list_done(QfsCall *call, QfsRequest *request) {
   Readdir *op = (Readdir *)call;
   QfsDirHandle *dir = op->dir;
   g_autoptr(GPtrArray) pending = g_steal_pointer(&op->pending);
-  GPtrArray *entries = g_steal_pointer(&request->entries);
+  GPtrArray *entries = g_steal_pointer(&request->list.entries);
   /* The directory was removed while it was open, so it appears empty. */
   if (request->status == QFS_NOT_FOUND) {
     g_clear_pointer(&entries, g_ptr_array_unref);
@@ -525,11 +525,11 @@ static void list_done(QfsCall *call, QfsRequest *request) {
     return;
   }
   entries = trim_page(entries);
-  add_pending(entries, pending, request->after, request->more);
+  add_pending(entries, pending, request->list.after, request->list.more);
   g_mutex_lock(&dir->lock);
   dir->changes = op->page_changes;
   dir->generation = call->generation;
-  take_page(call->fs, dir, entries, op->page_first, request->more && entries->len > 0);
+  take_page(call->fs, dir, entries, op->page_first, request->list.more && entries->len > 0);
   g_mutex_unlock(&dir->lock);
   /* The engine may answer on the caller's stack, and any number of pages may be entirely hidden. */
   if (call->attempts % NESTED_PAGES_MAX == 0)
@@ -606,8 +606,8 @@ static void fetch(QfsCall *call, const char *after) {
   QfsFs *fs = call->fs;
   QfsDirHandle *dir = op->dir;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, NULL, NULL, NULL);
-  request->after = g_strdup(after);
-  request->limit = fs->sharing->page_entries;
+  request->list.after = g_strdup(after);
+  request->list.limit = fs->sharing->page_entries;
 
   qfs_fs_lock(fs);
   gboolean removed = !dir->inode->named;

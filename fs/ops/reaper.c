@@ -115,13 +115,13 @@ static void listed(QfsRequest *request, gpointer reaper) {
 /* Returns the index entries that follow the name `after`, or NULL after a failure. */
 static GPtrArray *list_index(QfsReaper *reaper, const char *after, gboolean *out_more) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, QFS_EXPIRY_DIR, listed, reaper);
-  request->after = g_strdup(after);
-  request->limit = BATCH;
+  request->list.after = g_strdup(after);
+  request->list.limit = BATCH;
   request_begins(reaper);
   qfs_engine_submit(reaper->fs->engine, request);
   await_requests(reaper);
-  GPtrArray *entries = request->status == QFS_OK ? g_steal_pointer(&request->entries) : NULL;
-  *out_more = request->more;
+  GPtrArray *entries = request->status == QFS_OK ? g_steal_pointer(&request->list.entries) : NULL;
+  *out_more = request->list.more;
   qfs_request_free(request);
   return entries;
 }

@@ -49,7 +49,8 @@ static void written_locked(QfsWriteCall *op, const QfsRequest *request) {
   if (!handle->truncates && !op->io.is_cached)
     /* More direct writes are likely, so new readers should bypass the page cache. */
     inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
-  if (op->io.is_cached && (request->flags & QFS_WRITE_APPEND) && request->offset != op->io.offset)
+  if (op->io.is_cached && (request->flags & QFS_WRITE_APPEND) &&
+      request->write.offset != op->io.offset)
     /* The kernel cached the appended data at the wrong offset. */
     qfs_page_cache_drop_locked(fs, inode, NULL, NULL);
 }
@@ -93,12 +94,12 @@ static QfsRequest *write_request_locked(QfsCall *call) {
   QfsHandle *handle = call->handle;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, NULL, NULL);
   if (op->io.data != NULL) {
-    request->data = g_bytes_ref(op->io.data);
+    request->write.data = g_bytes_ref(op->io.data);
   } else {
     request->flags = QFS_WRITE_ZERO;
-    request->length = op->io.size;
+    request->write.length = op->io.size;
   }
-  request->offset = op->io.offset;
+  request->write.offset = op->io.offset;
   if (op->appends && !op->is_writeback)
     /* Append at the end of the stored value, regardless of the kernel's cached size. */
     request->flags |= QFS_WRITE_APPEND;

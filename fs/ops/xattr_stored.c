@@ -232,8 +232,8 @@ static int apply_acl_locked(QfsCall *call, QfsRequest *request, const void **val
     *value = NULL;
   if ((mode & S_ISGID) && !qfs_setid_may_keep_group(call, attr->gid))
     mode &= ~(mode_t)S_ISGID;
-  request->mask |= QFS_ATTR_MODE;
-  request->attr.mode = mode;
+  request->setattr.mask |= QFS_ATTR_MODE;
+  request->setattr.attr.mode = mode;
   return 0;
 }
 
@@ -263,24 +263,25 @@ static void run_change(QfsCall *call) {
   gboolean is_acl = strcmp(call->name, QFS_ACL_ACCESS) == 0 && value != NULL;
   int error = is_acl ? apply_acl_locked(call, request, &value, len) : 0;
   if (error == 0)
-    error = qfs_xattrs_change(list, call->name, value, len, op->how, &request->data);
+    error = qfs_xattrs_change(list, call->name, value, len, op->how, &request->setattr.xattrs);
   /* The file had no ACL to remove, so only the mode changes. */
   if (is_acl && value == NULL && error == ENODATA) {
     error = 0;
-    request->data = list != NULL ? g_bytes_ref(list) : g_bytes_new_static("", 0);
+    request->setattr.xattrs = list != NULL ? g_bytes_ref(list) : g_bytes_new_static("", 0);
   }
   if (error == 0 && inode->key == NULL && value != NULL &&
-      !qfs_xattr_cache_admits_locked(inode, request->data))
+      !qfs_xattr_cache_admits_locked(inode, request->setattr.xattrs))
     error = ENOSPC;
   if (error != 0) {
     qfs_request_free(request);
     qfs_call_reply_errno_locked(call, error);
     return;
   }
-  request->mask |= QFS_ATTR_XATTRS | QFS_ATTR_CTIME;
-  request->attr.ctime_ns = qfs_fs_now_ns();
+  request->setattr.mask |= QFS_ATTR_XATTRS | QFS_ATTR_CTIME;
+  request->setattr.attr.ctime_ns = qfs_fs_now_ns();
   if (inode->key == NULL) {
-    qfs_unlinked_change_locked(fs, inode, request->mask, &request->attr, request->data);
+    qfs_unlinked_change_locked(fs, inode, request->setattr.mask, &request->setattr.attr,
+                               request->setattr.xattrs);
     qfs_request_free(request);
     qfs_call_reply_errno_locked(call, 0);
     return;
@@ -334,7 +335,7 @@ static void end_ttl_change(QfsCall *call) {
 
 static QfsStatus may_delete(const GPtrArray *above, const QfsRecord *file,
                             const QfsRequest *request) {
-  return qfs_access_permits_delete(above, file, request->may_data);
+  return qfs_access_permits_delete(above, file, request->change.may_data);
 }
 
 /* Returns 0 or an errno value. The rule repeats the checks of the file, but only after that of the
@@ -370,16 +371,17 @@ static void run_ttl_change(QfsCall *call) {
     return;
   }
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
-  request->mask = QFS_ATTR_DEADLINE;
-  request->deadline_ms = ttl->ttl_ms != 0
-                             ? qfs_ttl_deadline_ms(ttl->ttl_ms, qfs_engine_now_us(call->fs->engine))
-                             : ttl->deadline_ms;
-  request->may = may_delete;
-  request->may_data = &ttl->caller;
+  request->setattr.mask = QFS_ATTR_DEADLINE;
+  request->setattr.deadline_ms =
+      ttl->ttl_ms != 0 ? qfs_ttl_deadline_ms(ttl->ttl_ms, qfs_engine_now_us(call->fs->engine))
+                       : ttl->deadline_ms;
+  request->change.may = may_delete;
+  request->change.may_data = &ttl->caller;
   qfs_inode_guard_xattrs_locked(call->fs, inode, request);
   inode->blocked++;
   const gint64 before_ms = qfs_expiry_of(inode->record);
-  const gboolean renews = ttl->ttl_ms != 0 && before_ms != 0 && request->deadline_ms > before_ms;
+  const gboolean renews =
+      ttl->ttl_ms != 0 && before_ms != 0 && request->setattr.deadline_ms > before_ms;
   qfs_call_submit_mutation_locked(call, inode, request, renews ? renewed : changed);
 }
 
@@ -448,9 +450,9 @@ QfsFlow qfs_xattr_stored_drop_capability_locked(QfsCall *call) {
   if (qfs_xattr_stored_fetch_first_locked(call) == QFS_SUSPENDED)
     return QFS_SUSPENDED;
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
-  qfs_xattrs_change(inode->record->xattrs, name, NULL, 0, QFS_XATTR_SET, &request->data);
-  request->mask = QFS_ATTR_XATTRS | QFS_ATTR_CTIME;
-  request->attr.ctime_ns = qfs_fs_now_ns();
+  qfs_xattrs_change(inode->record->xattrs, name, NULL, 0, QFS_XATTR_SET, &request->setattr.xattrs);
+  request->setattr.mask = QFS_ATTR_XATTRS | QFS_ATTR_CTIME;
+  request->setattr.attr.ctime_ns = qfs_fs_now_ns();
   qfs_inode_guard_xattrs_locked(call->fs, inode, request);
   inode->blocked++;
   return qfs_call_submit_mutation_locked(call, inode, request, dropped);

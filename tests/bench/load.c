@@ -56,10 +56,10 @@ static void directory_made(QfsRequest *request, gpointer user_data) {
 static guint64 make_directory(QfsEngine *engine, Load *load, guint64 parent, const char *name) {
   g_autofree char *key = qfs_key_in(parent, name);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_CREATE, key, directory_made, load);
-  request->kind = QFS_KIND_DIRECTORY;
-  request->attr.mode = S_IFDIR | 0755;
-  request->attr.uid = getuid();
-  request->attr.gid = getgid();
+  request->create.kind = QFS_KIND_DIRECTORY;
+  request->create.file.attr.mode = S_IFDIR | 0755;
+  request->create.file.attr.uid = getuid();
+  request->create.file.attr.gid = getgid();
   request->now_ns = g_get_real_time() * 1000;
   pthread_mutex_lock(&load->lock);
   load->under_way++;
@@ -76,11 +76,11 @@ static guint64 make_directory(QfsEngine *engine, Load *load, guint64 parent, con
 static void put(QfsEngine *engine, Load *load, const char *key, GBytes *value) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, done, load);
   request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE;
-  request->attr.mode = S_IFREG | 0644;
-  request->attr.uid = getuid();
-  request->attr.gid = getgid();
+  request->write.file.attr.mode = S_IFREG | 0644;
+  request->write.file.attr.uid = getuid();
+  request->write.file.attr.gid = getgid();
   request->now_ns = g_get_real_time() * 1000;
-  request->data = g_bytes_ref(value);
+  request->write.data = g_bytes_ref(value);
   pthread_mutex_lock(&load->lock);
   load->under_way++;
   pthread_mutex_unlock(&load->lock);

@@ -77,8 +77,8 @@ static gboolean engine_start(const char *where) {
   }
   Waiter *waiter = engine_connect(where);
   QfsRequest *made = qfs_request_new(QFS_REQUEST_CREATE, "b", finished, waiter);
-  made->kind = QFS_KIND_DIRECTORY;
-  made->attr.mode = S_IFDIR | 0755;
+  made->create.kind = QFS_KIND_DIRECTORY;
+  made->create.file.attr.mode = S_IFDIR | 0755;
   made->now_ns = g_get_real_time() * 1000;
   call(waiter, made);
   directory = made->record != NULL ? made->record->number : 0;
@@ -98,8 +98,8 @@ static gboolean engine_write(Waiter *waiter, const char *key, guint flags, const
                              gsize size) {
   QfsRequest *request = new_request(waiter, QFS_REQUEST_WRITE, key);
   request->flags = flags | QFS_WRITE_CREATE;
-  request->attr.mode = S_IFREG | 0644;
-  request->data = g_bytes_new(value, size);
+  request->write.file.attr.mode = S_IFREG | 0644;
+  request->write.data = g_bytes_new(value, size);
   return end(call(waiter, request));
 }
 
@@ -129,14 +129,14 @@ static gssize engine_get(gpointer connection, const char *key, char *buffer, gsi
     return result;
   }
   QfsRequest *read = new_request(connection, QFS_REQUEST_READ, key);
-  read->record = g_steal_pointer(&found->record);
-  read->length = space;
+  read->read.version = g_steal_pointer(&found->record);
+  read->read.length = space;
   qfs_request_free(found);
   call(connection, read);
   gssize result = -2;
   if (read->status == QFS_OK) {
     gsize size;
-    const char *data = g_bytes_get_data(read->data, &size);
+    const char *data = g_bytes_get_data(read->read.data, &size);
     memcpy(buffer, data, MIN(size, space));
     result = (gssize)size;
   }

@@ -182,18 +182,18 @@ static void add_file(const char *path, QfsKind kind, guint32 mode, GBytes *conte
 
 static void create(QfsEngine *engine, const char *path, QfsKind kind) {
   g_autoptr(QfsRequest) request = request_for(engine, QFS_REQUEST_CREATE, path);
-  request->kind = kind;
-  request->attr.mode = kind == QFS_KIND_DIRECTORY ? S_IFDIR | 0755 : S_IFLNK | 0777;
-  request->data = kind == QFS_KIND_SYMLINK ? g_bytes_new_static("target", 6) : NULL;
+  request->create.kind = kind;
+  request->create.file.attr.mode = kind == QFS_KIND_DIRECTORY ? S_IFDIR | 0755 : S_IFLNK | 0777;
+  request->create.target = kind == QFS_KIND_SYMLINK ? g_bytes_new_static("target", 6) : NULL;
   if (change(engine, request))
-    add_file(path, kind, request->attr.mode, request->data);
+    add_file(path, kind, request->create.file.attr.mode, request->create.target);
 }
 
 static void put_bytes(QfsEngine *engine, const char *path, GBytes *data, guint flags) {
   g_autoptr(QfsRequest) request = request_for(engine, QFS_REQUEST_WRITE, path);
   request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE | flags;
-  request->attr.mode = S_IFREG | 0644;
-  request->data = g_bytes_ref(data);
+  request->write.file.attr.mode = S_IFREG | 0644;
+  request->write.data = g_bytes_ref(data);
   if (!change(engine, request))
     return;
   if (file_at(path) == NULL)
@@ -213,8 +213,8 @@ static void write_at(QfsEngine *engine, const char *path, guint64 offset, gsize 
   g_autoptr(QfsRequest) request = request_for(engine, QFS_REQUEST_WRITE, path);
   g_autoptr(GBytes) data = new_data(path, len);
   request->flags = flags;
-  request->offset = offset;
-  request->data = g_bytes_ref(data);
+  request->write.offset = offset;
+  request->write.data = g_bytes_ref(data);
   if (change(engine, request))
     add_extent(new_version(path), offset, data);
 }
@@ -225,8 +225,8 @@ static void append(QfsEngine *engine, const char *path, gsize len) {
 
 static void set_mode(QfsEngine *engine, const char *path, guint32 mode) {
   g_autoptr(QfsRequest) request = request_for(engine, QFS_REQUEST_SETATTR, path);
-  request->mask = QFS_ATTR_MODE;
-  request->attr.mode = mode;
+  request->setattr.mask = QFS_ATTR_MODE;
+  request->setattr.attr.mode = mode;
   if (change(engine, request))
     new_version(path)->mode = S_IFREG | mode;
 }
@@ -236,8 +236,8 @@ static void set_attribute(QfsEngine *engine, const char *path, gsize len) {
   g_autoptr(GBytes) value = new_data(path, len);
   GBytes *xattrs = NULL;
   qfs_xattrs_change(NULL, "user.note", g_bytes_get_data(value, NULL), len, QFS_XATTR_SET, &xattrs);
-  request->mask = QFS_ATTR_XATTRS;
-  request->data = g_bytes_ref(xattrs);
+  request->setattr.mask = QFS_ATTR_XATTRS;
+  request->setattr.xattrs = g_bytes_ref(xattrs);
   if (change(engine, request))
     new_version(path)->xattrs = xattrs;
 }
@@ -252,7 +252,7 @@ static void delete(QfsEngine *engine, const char *path) {
 /* Renames or links a file. */
 static void add_name(QfsEngine *engine, QfsRequestType type, const char *from, const char *to) {
   g_autoptr(QfsRequest) request = request_for(engine, type, from);
-  request->key2 = key_of(engine, to);
+  *(type == QFS_REQUEST_LINK ? &request->link.key2 : &request->rename.key2) = key_of(engine, to);
   if (!change(engine, request))
     return;
   set_file(to, file_at(from));
@@ -267,7 +267,7 @@ static char *snapshot_name(guint index) {
 static void take_snapshot(QfsEngine *engine, guint index) {
   g_autofree char *name = snapshot_name(index);
   g_autoptr(QfsRequest) request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, name, NULL, NULL);
-  request->flags = QFS_SNAPSHOTS_CREATE;
+  request->snapshots.action = QFS_SNAPSHOTS_CREATE;
   change(engine, request);
   snapshots[index] = g_tree_new(compare_paths);
   FOR_EACH_PATH(node, current) {
@@ -441,14 +441,14 @@ static void compare_range(Comparison *c, const char *path, const File *file, Qfs
                           guint64 offset, gsize len) {
   g_autoptr(QfsRequest) read = qfs_request_new(QFS_REQUEST_READ, record->key, NULL, NULL);
   g_autofree guint8 *expected = g_malloc0(len);
-  read->record = qfs_record_ref(record);
-  read->offset = offset;
-  read->length = len;
+  read->read.version = qfs_record_ref(record);
+  read->read.offset = offset;
+  read->read.length = len;
   overlay(file->latest, offset, len, expected);
   if (ask(c, read, QFS_OK, "a read", path))
     expect(c,
-           g_bytes_get_size(read->data) == len &&
-               memcmp(g_bytes_get_data(read->data, NULL), expected, len) == 0,
+           g_bytes_get_size(read->read.data) == len &&
+               memcmp(g_bytes_get_data(read->read.data, NULL), expected, len) == 0,
            "wrong data", path);
 }
 
@@ -475,7 +475,7 @@ static void compare_file(Comparison *c, const char *path, const char *key, const
                   MIN(g_bytes_get_size(e->bytes) + 16, file->size - e->offset));
   if (c->snapshot == 0 && record->number % 16 == 0) {
     g_autoptr(QfsRequest) by_number = qfs_request_new(QFS_REQUEST_GET, NULL, NULL, NULL);
-    by_number->number = record->number;
+    by_number->get.number = record->number;
     if (ask(c, by_number, QFS_OK, "a lookup by number", path))
       expect(c, qfs_record_compare(by_number->record, record) == 0, "wrong file by number", path);
   }
@@ -487,12 +487,12 @@ static void compare_listing(Comparison *c, const char *path, guint64 number, GPt
   guint n = 0;
   for (gboolean more = TRUE; more;) {
     g_autoptr(QfsRequest) list = qfs_request_new(QFS_REQUEST_LIST, dir, NULL, NULL);
-    list->after = n > 0 ? g_strdup(names->pdata[n - 1]) : NULL;
-    list->limit = 100;
+    list->list.after = n > 0 ? g_strdup(names->pdata[n - 1]) : NULL;
+    list->list.limit = 100;
     if (!ask(c, list, QFS_OK, "a listing", path))
       return;
-    for (guint i = 0; i < list->entries->len; i++, n++) {
-      const QfsRecord *entry = list->entries->pdata[i];
+    for (guint i = 0; i < list->list.entries->len; i++, n++) {
+      const QfsRecord *entry = list->list.entries->pdata[i];
       const File *file = n < files->len ? files->pdata[n] : NULL;
       if (!expect(c,
                   file != NULL && strcmp(qfs_key_name(entry->key), names->pdata[n]) == 0 &&
@@ -500,7 +500,7 @@ static void compare_listing(Comparison *c, const char *path, guint64 number, GPt
                   "wrong entry in a listing", entry->key))
         return;
     }
-    more = list->more;
+    more = list->list.more;
   }
   expect(c, n == names->len, "incomplete listing", path);
 }
@@ -531,7 +531,7 @@ char *content_compare(QfsEngine *engine, gboolean with_snapshots) {
   for (guint i = 0; i < CONTENT_STEPS && snapshots[i] != NULL; i++) {
     g_autofree char *name = snapshot_name(i);
     const QfsSnapshot *found =
-        i < list->snapshots->len ? &g_array_index(list->snapshots, QfsSnapshot, i) : NULL;
+        i < list->snapshots.list->len ? &g_array_index(list->snapshots.list, QfsSnapshot, i) : NULL;
     c.snapshot = 0;
     if (!expect(&c, found != NULL && g_strcmp0(found->name, name) == 0, "missing snapshot", name))
       break;

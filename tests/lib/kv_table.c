@@ -92,10 +92,11 @@ static void write_chunks(KvTable *table, QfsRecord *record, QfsLayout *plan) {
 }
 
 static QfsStatus stage(KvTable *table, QfsRequest *request) {
-  if (qfs_object_is_none(request->object))
-    request->object = (QfsObjectId){1, ++table->last_write};
-  Object *object = object_use(table, request->object);
-  g_autoptr(GPtrArray) chunks = qfs_layout_split(request->object, request->offset, request->data);
+  if (qfs_object_is_none(request->write.object))
+    request->write.object = (QfsObjectId){1, ++table->last_write};
+  Object *object = object_use(table, request->write.object);
+  g_autoptr(GPtrArray) chunks =
+      qfs_layout_split(request->write.object, request->write.offset, request->write.data);
   for (guint i = 0; i < chunks->len; i++) {
     QfsChunk *chunk = g_steal_pointer(&chunks->pdata[i]);
     g_hash_table_replace(object->chunks, &chunk->index, chunk);
@@ -104,18 +105,18 @@ static QfsStatus stage(KvTable *table, QfsRequest *request) {
 }
 
 static QfsStatus read_bytes(const KvTable *table, QfsRequest *request) {
-  const QfsRecord *record = request->record;
+  const QfsRecord *record = request->read.version;
   const Object *object = object_find(table, record->object);
   if (record->tail_offset > 0 &&
       (object == NULL || object->write != qfs_record_newest_write(record)))
     return QFS_STALE;
-  const guint64 offset = MIN(request->offset, record->attr.size);
-  const guint64 length = MIN(request->length, record->attr.size - offset);
+  const guint64 offset = MIN(request->read.offset, record->attr.size);
+  const guint64 length = MIN(request->read.length, record->attr.size - offset);
   g_autoptr(GPtrArray) chunks = g_ptr_array_new();
   for (guint64 i = offset / QFS_CHUNK_SIZE;
        i * QFS_CHUNK_SIZE < MIN(offset + length, record->tail_offset); i++)
     g_ptr_array_add(chunks, g_hash_table_lookup(object->chunks, &i));
-  request->data =
+  request->read.data =
       qfs_layout_assemble(record, offset, length, (QfsChunk *const *)chunks->pdata, chunks->len);
   return QFS_OK;
 }
@@ -182,19 +183,20 @@ static const QfsRecord *find_after(const KvTable *table, const char *key, guint 
 }
 
 static QfsStatus list(const KvTable *table, QfsRequest *request) {
-  g_autofree char *start = qfs_key_join(request->key, request->after != NULL ? request->after : "");
+  g_autofree char *start =
+      qfs_key_join(request->key, request->list.after != NULL ? request->list.after : "");
   const QfsRecord *next = find_after(table, start, request->flags);
-  request->entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
-  for (; next != NULL && request->entries->len < request->limit;
+  request->list.entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  for (; next != NULL && request->list.entries->len < request->list.limit;
        next = find_after(table, next->key, request->flags)) {
     QfsRecord *entry = qfs_record_copy(next);
     if (entry->kind == QFS_KIND_VALUE) {
       g_bytes_unref(entry->tail);
       entry->tail = qfs_bytes_none();
     }
-    g_ptr_array_add(request->entries, entry);
+    g_ptr_array_add(request->list.entries, entry);
   }
-  request->more = next != NULL;
+  request->list.more = next != NULL;
   return QFS_OK;
 }
 
@@ -414,25 +416,27 @@ static QfsStatus make_snapshot(KvTable *table, QfsRequest *request) {
   KvTable *copy = kv_table_new();
   g_tree_foreach(table->records, copy_record, copy);
   g_hash_table_foreach(table->objects, copy_object, copy);
-  request->snapshot = ++table->last_write;
-  g_hash_table_insert(table->copies, GSIZE_TO_POINTER(request->snapshot), copy);
-  const QfsSnapshot snapshot = {
-      .position = request->snapshot, .time_s = request->now_ns / 1000000000, .name = request->key};
+  request->snapshots.id = ++table->last_write;
+  g_hash_table_insert(table->copies, GSIZE_TO_POINTER(request->snapshots.id), copy);
+  const QfsSnapshot snapshot = {.position = request->snapshots.id,
+                                .time_s = request->now_ns / 1000000000,
+                                .name = request->key};
   qfs_snapshot_list_add(table->snapshots, &snapshot);
   return QFS_OK;
 }
 
 static QfsStatus serve_snapshots(KvTable *table, QfsRequest *request) {
   const QfsSnapshot *named = qfs_snapshot_list_find_by_name(table->snapshots, request->key);
-  switch ((QfsSnapshotAction)request->flags) {
+  switch (request->snapshots.action) {
   case QFS_SNAPSHOTS_CHANGES:
   case QFS_SNAPSHOTS_SET_UNDO:
   case QFS_SNAPSHOTS_USAGE:
     return QFS_UNSUPPORTED;
   case QFS_SNAPSHOTS_LIST:
-    request->snapshots = qfs_snapshot_list_new();
+    request->snapshots.list = qfs_snapshot_list_new();
     for (guint i = 0; i < table->snapshots->len; i++)
-      qfs_snapshot_list_add(request->snapshots, &g_array_index(table->snapshots, QfsSnapshot, i));
+      qfs_snapshot_list_add(request->snapshots.list,
+                            &g_array_index(table->snapshots, QfsSnapshot, i));
     break;
   case QFS_SNAPSHOTS_CREATE:
     return named != NULL ? QFS_EXISTS : make_snapshot(table, request);
@@ -455,8 +459,10 @@ static QfsStatus serve_snapshots(KvTable *table, QfsRequest *request) {
 /* ---- requests ---- */
 
 static QfsStatus serve(KvTable *table, KvHost *host, QfsRequest *request) {
-  if (request->snapshot != 0)
-    table = g_hash_table_lookup(table->copies, GSIZE_TO_POINTER(request->snapshot));
+  const guint64 id =
+      request->type == QFS_REQUEST_SNAPSHOTS ? request->snapshots.id : request->snapshot;
+  if (id != 0)
+    table = g_hash_table_lookup(table->copies, GSIZE_TO_POINTER(id));
   if (table == NULL)
     return QFS_STALE;
   switch (request->type) {
@@ -465,8 +471,8 @@ static QfsStatus serve(KvTable *table, KvHost *host, QfsRequest *request) {
   case QFS_REQUEST_READ:
     return read_bytes(table, request);
   case QFS_REQUEST_SEEK:
-    request->offset = MIN(request->flags & QFS_SEEK_HOLE ? G_MAXUINT64 : request->offset,
-                          request->record->attr.size);
+    request->read.offset = MIN(request->flags & QFS_SEEK_HOLE ? G_MAXUINT64 : request->read.offset,
+                               request->read.version->attr.size);
     return QFS_OK;
   case QFS_REQUEST_LIST:
     return list(table, request);

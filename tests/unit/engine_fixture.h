@@ -114,8 +114,8 @@ static char *key_of(Fixture *f, const char *path) {
   for (; name[1] != NULL; name++) {
     g_autofree char *key = qfs_key_in(dir, *name);
     QfsRequest *request = qfs_request_new(QFS_REQUEST_CREATE, key, NULL, NULL);
-    request->kind = QFS_KIND_DIRECTORY;
-    request->attr.mode = S_IFDIR | 0755;
+    request->create.kind = QFS_KIND_DIRECTORY;
+    request->create.file.attr.mode = S_IFDIR | 0755;
     const QfsStatus status = run_request(f, request);
     g_assert_true(status == QFS_OK || status == QFS_EXISTS);
     dir = request->record->number;
@@ -128,8 +128,8 @@ static QfsStatus put(Fixture *f, const char *path, const char *value) {
   g_autofree char *key = key_of(f, path);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, NULL, NULL);
   request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE;
-  request->attr.mode = S_IFREG | 0644;
-  request->data = g_bytes_new(value, strlen(value));
+  request->write.file.attr.mode = S_IFREG | 0644;
+  request->write.data = g_bytes_new(value, strlen(value));
   const QfsStatus status = run_request(f, request);
   qfs_request_free(request);
   return status;
@@ -158,8 +158,8 @@ G_GNUC_UNUSED static QfsStatus patch(Fixture *f, const char *path, guint64 offse
                                      const char *bytes) {
   g_autofree char *key = key_of(f, path);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, NULL, NULL);
-  request->offset = offset;
-  request->data = g_bytes_new(bytes, strlen(bytes));
+  request->write.offset = offset;
+  request->write.data = g_bytes_new(bytes, strlen(bytes));
   const QfsStatus status = run_request(f, request);
   qfs_request_free(request);
   return status;
@@ -167,8 +167,8 @@ G_GNUC_UNUSED static QfsStatus patch(Fixture *f, const char *path, guint64 offse
 
 G_GNUC_UNUSED static QfsStatus node_action(Fixture *f, guint node, QfsNodeAction action) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_NODE, NULL, NULL, NULL);
-  request->node = node;
-  request->action = action;
+  request->node.index = node;
+  request->node.action = action;
   const QfsStatus status = run_request(f, request);
   qfs_request_free(request);
   return status;

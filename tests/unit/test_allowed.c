@@ -35,8 +35,8 @@ static void set_up_asking(Fixture *f, gconstpointer data) {
   asked.said = g_string_new(NULL);
   asked.answer = QFS_OK;
   QfsRequest *root = qfs_request_new(QFS_REQUEST_CREATE, "", NULL, NULL);
-  root->kind = QFS_KIND_DIRECTORY;
-  root->attr.mode = S_IFDIR | 0755;
+  root->create.kind = QFS_KIND_DIRECTORY;
+  root->create.file.attr.mode = S_IFDIR | 0755;
   g_assert_cmpint(run_request(f, root), ==, QFS_OK);
   qfs_request_free(root);
   g_assert_cmpint(put(f, "a/b/k", "old"), ==, QFS_OK);
@@ -51,10 +51,12 @@ static QfsStatus change(Fixture *f, QfsRequestType type, const char *path, guint
   g_autofree char *key = key_of(f, path);
   g_string_assign(asked.said, "nothing");
   QfsRequest *request = qfs_request_new(type, key, NULL, NULL);
-  request->may = may;
+  request->change.may = may;
   request->flags = flags;
-  request->attr.mode = S_IFREG | 0644;
-  request->data = type == QFS_REQUEST_WRITE ? g_bytes_new("new", 3) : NULL;
+  if (type == QFS_REQUEST_WRITE) {
+    request->write.file.attr.mode = S_IFREG | 0644;
+    request->write.data = g_bytes_new("new", 3);
+  }
   const QfsStatus status = run_request(f, request);
   qfs_request_free(request);
   return status;
@@ -125,7 +127,7 @@ static void test_linked(Fixture *f, gconstpointer data) {
    * ancestors of the name that the request used. */
   g_autofree char *key = key_of(f, "a/b/k");
   QfsRequest *link = qfs_request_new(QFS_REQUEST_LINK, key, NULL, NULL);
-  link->key2 = key_of(f, "a/name");
+  link->link.key2 = key_of(f, "a/name");
   g_assert_cmpint(run_request(f, link), ==, QFS_OK);
   qfs_request_free(link);
   g_assert_cmpint(write_new(f, "a/name"), ==, QFS_OK);

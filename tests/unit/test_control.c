@@ -28,6 +28,12 @@ static struct {
   GPtrArray *changed;
 } fake;
 
+static guint64 timestamp_of(const QfsRequest *request) {
+  return request->type == QFS_REQUEST_WRITE    ? request->write.timestamp
+         : request->type == QFS_REQUEST_REMOVE ? request->remove.timestamp
+                                               : 0;
+}
+
 static void answer(QfsRequest *request) {
   request->status = fake.status;
   if (request->type == QFS_REQUEST_GET) {
@@ -37,17 +43,17 @@ static void answer(QfsRequest *request) {
   }
   if (request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_STAGE) &&
       fake.status == QFS_OK) {
-    g_assert_cmpuint(request->offset, ==, fake.staged->len);
-    g_assert_cmpuint(request->offset % QFS_CHUNK_SIZE, ==, 0);
-    g_byte_array_append(fake.staged, g_bytes_get_data(request->data, NULL),
-                        (guint)g_bytes_get_size(request->data));
-    request->object = (QfsObjectId){7, 9};
+    g_assert_cmpuint(request->write.offset, ==, fake.staged->len);
+    g_assert_cmpuint(request->write.offset % QFS_CHUNK_SIZE, ==, 0);
+    g_byte_array_append(fake.staged, g_bytes_get_data(request->write.data, NULL),
+                        (guint)g_bytes_get_size(request->write.data));
+    request->write.object = (QfsObjectId){7, 9};
   } else if (request->type == QFS_REQUEST_WRITE || request->type == QFS_REQUEST_REMOVE) {
     if (request->status == QFS_OK && fake.superseded) {
-      request->superseded = TRUE;
-      request->superseded_by = 9;
+      request->change.superseded = TRUE;
+      request->change.superseded_by = 9;
     } else if (request->status == QFS_OK) {
-      request->record = qfs_record_new_tombstone(request->key, request->timestamp);
+      request->record = qfs_record_new_tombstone(request->key, timestamp_of(request));
     }
   }
   request->done(request, request->user_data);
@@ -60,16 +66,16 @@ static void fake_submit(QfsEngine *engine, QfsRequest *request) {
   if (request->type != QFS_REQUEST_GET)
     g_ptr_array_add(fake.log, g_strdup_printf("%s %s %u %" G_GUINT64_FORMAT, names[request->type],
                                               request->key != NULL ? request->key : "-",
-                                              request->flags, request->timestamp));
-  fake.may = request->may;
+                                              request->flags, timestamp_of(request)));
+  fake.may = request->change.may;
   if (request->type == QFS_REQUEST_WRITE &&
       !(request->flags & (QFS_WRITE_STAGE | QFS_WRITE_CHECK_ONLY))) {
     g_clear_pointer(&fake.value, g_bytes_unref);
-    fake.attr = request->attr;
+    fake.attr = request->write.file.attr;
     if (request->flags & QFS_WRITE_STAGED)
-      g_assert_cmpuint(request->staged_size, ==, fake.staged->len);
+      g_assert_cmpuint(request->write.staged_size, ==, fake.staged->len);
     else
-      fake.value = g_bytes_ref(request->data);
+      fake.value = g_bytes_ref(request->write.data);
   }
   if (fake.hold && request->type != QFS_REQUEST_GET)
     fake.held = request;
@@ -377,8 +383,8 @@ static void test_command_ends_when_done(Fixture *fixture, gconstpointer data) {
   fake.hold = TRUE;
   qfs_control_write(file, 0, g_bytes_new_static("down\n", 5), on_written, &outcome);
   g_assert_cmpint(outcome.error, ==, EINPROGRESS);
-  g_assert_cmpuint(fake.held->node, ==, 3);
-  g_assert_cmpint(fake.held->action, ==, QFS_NODE_DOWN);
+  g_assert_cmpuint(fake.held->node.index, ==, 3);
+  g_assert_cmpint(fake.held->node.action, ==, QFS_NODE_DOWN);
   release();
   g_assert_cmpint(outcome.error, ==, 0);
   g_assert_cmpuint(outcome.written, ==, 5);

@@ -261,7 +261,7 @@ static void test_close(Fixture *f, gconstpointer data) {
     qfs_engine_submit(f->engine, request);
     request = qfs_request_new(QFS_REQUEST_WRITE, "key", ignore_done, NULL);
     request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE;
-    request->data = g_bytes_new("x", 1);
+    request->write.data = g_bytes_new("x", 1);
     qfs_engine_submit(f->engine, request);
   }
   qfs_engine_close(g_steal_pointer(&f->engine), 700);

@@ -9,9 +9,10 @@
 #define NODES 3
 #define DEADLINE_US (20 * G_USEC_PER_SEC)
 
-/* The stub coordinator. GET reads from the node `request->node`, and WRITE applies
- * `request->record` to that node. NODE starts or stops the node. SYNC completes after
- * `request->length` microseconds, and LIST never completes. */
+/* The stub coordinator. GET reads from the node in the request's `mark`, and WRITE applies
+ * `write.imported` to that node. NODE starts or stops the node. `op` holds the incarnation that was
+ * addressed. SYNC completes after `since_us` microseconds and returns the number of ticks in `mark`.
+ * LIST never completes. */
 
 struct QfsCoordinator {
   QfsEnv *env;
@@ -77,16 +78,16 @@ void qfs_coordinator_start(QfsCoordinator *c) {
 }
 
 static void send_apply(QfsCoordinator *c, QfsRequest *request) {
-  if (!c->up[request->node]) {
+  if (!c->up[request->mark]) {
     request->status = QFS_UNKNOWN;
     c->env->complete(c->env, request);
     return;
   }
-  QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, request->node);
-  message->incarnation = c->incarnation[request->node];
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, request->mark);
+  message->incarnation = c->incarnation[request->mark];
   message->records = qfs_records_new();
-  g_ptr_array_add(message->records, qfs_record_ref(request->record));
-  request->timestamp = message->incarnation;
+  g_ptr_array_add(message->records, qfs_record_ref(request->write.imported));
+  request->op = GSIZE_TO_POINTER(message->incarnation);
   message->cookie = remember(c, request);
   c->env->send(c->env, message);
 }
@@ -94,7 +95,7 @@ static void send_apply(QfsCoordinator *c, QfsRequest *request) {
 void qfs_coordinator_submit(QfsCoordinator *c, QfsRequest *request) {
   switch (request->type) {
   case QFS_REQUEST_GET: {
-    QfsRead *read = qfs_read_new(QFS_READ_RECORD, request->node);
+    QfsRead *read = qfs_read_new(QFS_READ_RECORD, request->mark);
     read->ask = GPOINTER_TO_SIZE(request);
     read->key = g_ref_string_new(request->key);
     c->env->read(c->env, read);
@@ -104,25 +105,25 @@ void qfs_coordinator_submit(QfsCoordinator *c, QfsRequest *request) {
     send_apply(c, request);
     break;
   case QFS_REQUEST_NODE:
-    if (request->action == QFS_NODE_UP) {
-      start_node(c, request->node);
-      QfsMessage *hello = qfs_message_new(QFS_MESSAGE_HELLO, request->node);
-      hello->incarnation = c->incarnation[request->node];
-      request->timestamp = hello->incarnation;
+    if (request->node.action == QFS_NODE_UP) {
+      start_node(c, request->mark);
+      QfsMessage *hello = qfs_message_new(QFS_MESSAGE_HELLO, request->mark);
+      hello->incarnation = c->incarnation[request->mark];
+      request->op = GSIZE_TO_POINTER(hello->incarnation);
       hello->cookie = remember(c, request);
       c->env->send(c->env, hello);
     } else {
-      request->timestamp = c->incarnation[request->node];
+      request->op = GSIZE_TO_POINTER(c->incarnation[request->mark]);
       remember(c, request);
-      c->up[request->node] = FALSE;
-      c->env->node_stop(c->env, request->node);
+      c->up[request->mark] = FALSE;
+      c->env->node_stop(c->env, request->mark);
     }
     break;
   case QFS_REQUEST_SYNC:
-    request->timestamp = (guint64)c->env->now_us(c->env) + request->length;
+    request->since_us += c->env->now_us(c->env);
     remember(c, request);
     g_queue_push_tail(&c->timed, request);
-    c->env->wake_at(c->env, (gint64)request->timestamp);
+    c->env->wake_at(c->env, request->since_us);
     break;
   default:
     remember(c, request);
@@ -157,12 +158,12 @@ void qfs_coordinator_tick(QfsCoordinator *c) {
   c->ticks++;
   for (guint i = c->timed.length; i > 0; i--) {
     QfsRequest *request = g_queue_pop_head(&c->timed);
-    if ((gint64)request->timestamp <= c->env->now_us(c->env)) {
-      request->limit = c->ticks;
+    if (request->since_us <= c->env->now_us(c->env)) {
+      request->mark = c->ticks;
       answer(c, cookie_of(c, request), QFS_OK);
     } else {
       g_queue_push_tail(&c->timed, request);
-      c->env->wake_at(c->env, (gint64)request->timestamp);
+      c->env->wake_at(c->env, request->since_us);
     }
   }
 }
@@ -178,8 +179,9 @@ void qfs_coordinator_node_gone(QfsCoordinator *c, guint node, guint64 incarnatio
   g_autoptr(GList) requests = g_hash_table_get_values(c->open);
   for (GList *l = requests; l != NULL; l = l->next) {
     QfsRequest *request = l->data;
-    const gboolean stop = request->type == QFS_REQUEST_NODE && request->action == QFS_NODE_DOWN;
-    if (request->node == node && request->timestamp == incarnation)
+    const gboolean stop =
+        request->type == QFS_REQUEST_NODE && request->node.action == QFS_NODE_DOWN;
+    if (request->mark == node && request->op == GSIZE_TO_POINTER(incarnation))
       answer(c, cookie_of(c, request), stop ? QFS_OK : QFS_UNKNOWN);
   }
 }
@@ -285,10 +287,10 @@ static QfsStatus run_request(Fixture *f, QfsRequest *request) {
 
 static QfsStatus put(Fixture *f, guint node, const char *key, guint64 timestamp) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, NULL, NULL);
-  request->node = node;
-  request->record = qfs_record_new(key);
-  request->record->kind = QFS_KIND_VALUE;
-  request->record->timestamp = request->record->seq = timestamp;
+  request->mark = node;
+  request->write.imported = qfs_record_new(key);
+  request->write.imported->kind = QFS_KIND_VALUE;
+  request->write.imported->timestamp = request->write.imported->seq = timestamp;
   const QfsStatus status = run_request(f, request);
   qfs_request_free(request);
   return status;
@@ -298,7 +300,7 @@ static QfsStatus put(Fixture *f, guint node, const char *key, guint64 timestamp)
  * may be NULL. */
 static guint64 get(Fixture *f, guint node, const char *key, QfsStatus *out_status) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
-  request->node = node;
+  request->mark = node;
   const QfsStatus status = run_request(f, request);
   const guint64 timestamp = request->record != NULL ? request->record->timestamp : 0;
   if (out_status != NULL)
@@ -309,8 +311,8 @@ static guint64 get(Fixture *f, guint node, const char *key, QfsStatus *out_statu
 
 static QfsStatus node_action(Fixture *f, guint node, QfsNodeAction action) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_NODE, NULL, NULL, NULL);
-  request->node = node;
-  request->action = action;
+  request->mark = node;
+  request->node.action = action;
   const QfsStatus status = run_request(f, request);
   qfs_request_free(request);
   return status;
@@ -371,13 +373,13 @@ static void test_quick_restarts(Fixture *f, gconstpointer data) {
   Waiter waiter = WAITER_INIT;
   for (guint i = 0; i < 2 * ROUNDS; i++) {
     requests[i] = qfs_request_new(QFS_REQUEST_NODE, NULL, count_done, &waiter);
-    requests[i]->node = 1;
-    requests[i]->action = i % 2 == 0 ? QFS_NODE_DOWN : QFS_NODE_UP;
+    requests[i]->mark = 1;
+    requests[i]->node.action = i % 2 == 0 ? QFS_NODE_DOWN : QFS_NODE_UP;
     qfs_env_thread_submit(f->threads, requests[i]);
   }
   wait_done(&waiter, 2 * ROUNDS);
   for (guint i = 0; i < 2 * ROUNDS; i++) {
-    if (requests[i]->action == QFS_NODE_DOWN)
+    if (requests[i]->node.action == QFS_NODE_DOWN)
       g_assert_cmpint(requests[i]->status, ==, QFS_OK);
     qfs_request_free(requests[i]);
   }
@@ -433,7 +435,7 @@ static void next_in_chain(QfsRequest *request, gpointer user_data) {
     return;
   }
   QfsRequest *next = qfs_request_new(QFS_REQUEST_GET, "a", next_in_chain, chain);
-  next->node = 1 + chain->left % NODES;
+  next->mark = 1 + chain->left % NODES;
   /* Without inline execution, another thread would perform the read. */
   next->run_inline = QFS_INLINE_ALL;
   qfs_env_thread_submit(chain->f->threads, next);
@@ -447,7 +449,7 @@ static void test_chain(Fixture *f, gconstpointer data) {
     /* Make sure that each node has opened its replica. */
     g_assert_cmpint(put(f, node, "other", 1), ==, QFS_OK);
   QfsRequest *first = qfs_request_new(QFS_REQUEST_GET, "a", next_in_chain, &chain);
-  first->node = 1;
+  first->mark = 1;
   first->run_inline = QFS_INLINE_ALL;
   qfs_env_thread_submit(f->threads, first);
   wait_done(&chain.waiter, 1);
@@ -463,13 +465,13 @@ static void test_timer(Fixture *f, gconstpointer data) {
   const gint64 begun_us = g_get_monotonic_time();
   for (guint i = 0; i < 3; i++) {
     requests[i] = qfs_request_new(QFS_REQUEST_SYNC, NULL, count_done, &waiter);
-    requests[i]->length = after_us[i];
+    requests[i]->since_us = after_us[i];
     qfs_env_thread_submit(f->threads, requests[i]);
   }
   wait_done(&waiter, 3);
   g_assert_cmpint(g_get_monotonic_time() - begun_us, >=, 60000);
-  g_assert_cmpuint(requests[1]->limit, <=, requests[2]->limit);
-  g_assert_cmpuint(requests[2]->limit, <=, requests[0]->limit);
+  g_assert_cmpuint(requests[1]->mark, <=, requests[2]->mark);
+  g_assert_cmpuint(requests[2]->mark, <=, requests[0]->mark);
   for (guint i = 0; i < 3; i++)
     qfs_request_free(requests[i]);
 }
@@ -528,11 +530,11 @@ static void note_thread(QfsRequest *request, gpointer user_data) {
 static QfsRequest *new_put(guint node, const char *key, guint64 timestamp, QfsInline run_inline,
                            Lent *lent) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, note_thread, lent);
-  request->node = node;
+  request->mark = node;
   request->run_inline = run_inline;
-  request->record = qfs_record_new(key);
-  request->record->kind = QFS_KIND_VALUE;
-  request->record->timestamp = request->record->seq = timestamp;
+  request->write.imported = qfs_record_new(key);
+  request->write.imported->kind = QFS_KIND_VALUE;
+  request->write.imported->timestamp = request->write.imported->seq = timestamp;
   return request;
 }
 
@@ -547,7 +549,7 @@ static guint puts_by_caller(Fixture *f, guint n, QfsInline run_inline) {
     qfs_env_thread_submit(f->threads, request);
     wait_done(&lent.waiter, 1);
     g_assert_cmpint(request->status, ==, QFS_OK);
-    g_assert_cmpuint(get(f, request->node, key, NULL), ==, i);
+    g_assert_cmpuint(get(f, request->mark, key, NULL), ==, i);
     by_caller += lent.by == g_thread_self();
     qfs_request_free(request);
   }
@@ -651,10 +653,10 @@ static void test_links(Fixture *f, gconstpointer data) {
       qfs_env_thread_edit_links(f->threads, edit_links, &links);
     }
     requests[i] = qfs_request_new(QFS_REQUEST_WRITE, "key", count_done, &waiter);
-    requests[i]->node = 2;
-    requests[i]->record = qfs_record_new("key");
-    requests[i]->record->kind = QFS_KIND_VALUE;
-    requests[i]->record->timestamp = requests[i]->record->seq = 10 + i;
+    requests[i]->mark = 2;
+    requests[i]->write.imported = qfs_record_new("key");
+    requests[i]->write.imported->kind = QFS_KIND_VALUE;
+    requests[i]->write.imported->timestamp = requests[i]->write.imported->seq = 10 + i;
     qfs_env_thread_submit(f->threads, requests[i]);
   }
   wait_done(&waiter, G_N_ELEMENTS(requests));
@@ -669,7 +671,7 @@ static void test_links(Fixture *f, gconstpointer data) {
   qfs_env_thread_edit_links(f->threads, edit_links, &links);
   Waiter lost = WAITER_INIT;
   QfsRequest *read = qfs_request_new(QFS_REQUEST_GET, "key", count_done, &lost);
-  read->node = 3;
+  read->mark = 3;
   qfs_env_thread_submit(f->threads,
                         read); /* The stub never retries, so the test frees this request. */
   g_usleep(50000);

@@ -14,7 +14,7 @@ static QfsStatus run(Fixture *f, QfsRequest *request, QfsRecord **out_record) {
 static QfsStatus link_to(Fixture *f, const char *path, const char *name, QfsRecord **out_file) {
   g_autofree char *key = key_of(f, path);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LINK, key, NULL, NULL);
-  request->key2 = key_of(f, name);
+  request->link.key2 = key_of(f, name);
   return run(f, request, out_file);
 }
 
@@ -22,9 +22,9 @@ static QfsStatus rename_to(Fixture *f, const char *path, const char *name, guint
                            const char *keep) {
   g_autofree char *key = key_of(f, path);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_RENAME, key, NULL, NULL);
-  request->key2 = key_of(f, name);
+  request->rename.key2 = key_of(f, name);
   request->flags = flags;
-  request->keep = g_strdup(keep);
+  request->rename.removal.keep = g_strdup(keep);
   return run(f, request, NULL);
 }
 
@@ -33,7 +33,7 @@ static QfsStatus unlink_name(Fixture *f, const char *path, const char *keep,
   g_autofree char *key = key_of(f, path);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
   request->flags = QFS_REMOVE_MUST_EXIST | QFS_REMOVE_NON_DIRECTORY;
-  request->keep = g_strdup(keep);
+  request->remove.removal.keep = g_strdup(keep);
   return run(f, request, out_record);
 }
 
@@ -59,7 +59,7 @@ static void assert_is(Fixture *f, const char *key, const char *value, guint nlin
 static GPtrArray *list(Fixture *f, const char *dir) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, dir, NULL, NULL);
   g_assert_cmpint(run_request(f, request), ==, QFS_OK);
-  GPtrArray *entries = g_ptr_array_ref(request->entries);
+  GPtrArray *entries = g_ptr_array_ref(request->list.entries);
   qfs_request_free(request);
   return entries;
 }
@@ -175,11 +175,11 @@ static void test_kept(Fixture *f, gconstpointer data) {
   assert_count(f, QFS_LINK_DIR, 0);
   wait_durable(f, 5);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_READ, kept->key, NULL, NULL);
-  request->record = qfs_record_ref(kept);
-  request->length = 300000;
+  request->read.version = qfs_record_ref(kept);
+  request->read.length = 300000;
   g_assert_cmpint(run_request(f, request), ==, QFS_OK);
-  g_assert_cmpmem(g_bytes_get_data(request->data, NULL), g_bytes_get_size(request->data), large,
-                  300000);
+  g_assert_cmpmem(g_bytes_get_data(request->read.data, NULL), g_bytes_get_size(request->read.data),
+                  large, 300000);
   qfs_request_free(request);
   g_assert_cmpint(link_to(f, kept->key, "c", NULL), ==, QFS_NOT_FOUND);
 }
@@ -188,9 +188,9 @@ static QfsStatus delete_at(Fixture *f, const char *key, guint64 timestamp,
                            gboolean *out_superseded) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
   request->flags = QFS_REMOVE_TIMESTAMP;
-  request->timestamp = timestamp;
+  request->remove.timestamp = timestamp;
   const QfsStatus status = run_request(f, request);
-  *out_superseded = request->superseded;
+  *out_superseded = request->change.superseded;
   qfs_request_free(request);
   return status;
 }
@@ -198,8 +198,8 @@ static QfsStatus delete_at(Fixture *f, const char *key, guint64 timestamp,
 static QfsStatus put_at(Fixture *f, const char *key, const char *value, guint64 timestamp) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, NULL, NULL);
   request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE | QFS_WRITE_TIMESTAMP;
-  request->data = g_bytes_new(value, strlen(value));
-  request->timestamp = timestamp;
+  request->write.data = g_bytes_new(value, strlen(value));
+  request->write.timestamp = timestamp;
   return run(f, request, NULL);
 }
 

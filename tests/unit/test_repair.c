@@ -172,7 +172,7 @@ static void test_put_needs_row(Fixture *f, gconstpointer data) {
   for (guint i = 0; i < KEYS; i += 2) {
     g_autofree char *key = g_strdup_printf("key%u", i), *to = g_strdup_printf("key%u", i + 1);
     QfsRequest *request = qfs_request_new(QFS_REQUEST_RENAME, key, NULL, NULL);
-    request->key2 = g_strdup(to);
+    request->rename.key2 = g_strdup(to);
     g_assert_cmpint(run_request(f, request), ==, QFS_OK);
     qfs_request_free(request);
     g_assert_cmpint(put(f, key, key), ==, QFS_OK);
@@ -291,11 +291,11 @@ static QfsStatus read_all(Fixture *f, const char *key, char **out) {
   QfsRequest *found = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
   g_assert_cmpint(run_request(f, found), ==, QFS_OK);
   QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, NULL, NULL, NULL);
-  read->record = qfs_record_ref(found->record);
-  read->length = found->record->attr.size;
+  read->read.version = qfs_record_ref(found->record);
+  read->read.length = found->record->attr.size;
   const QfsStatus status = run_request(f, read);
   if (status == QFS_OK)
-    *out = g_strndup(g_bytes_get_data(read->data, NULL), g_bytes_get_size(read->data));
+    *out = g_strndup(g_bytes_get_data(read->read.data, NULL), g_bytes_get_size(read->read.data));
   qfs_request_free(read);
   qfs_request_free(found);
   return status;
@@ -348,7 +348,7 @@ static void test_chunks(Fixture *f, gconstpointer data) {
 
 static QfsStatus rename_key(Fixture *f, const char *from, const char *to) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_RENAME, from, NULL, NULL);
-  request->key2 = g_strdup(to);
+  request->rename.key2 = g_strdup(to);
   const QfsStatus status = run_request(f, request);
   qfs_request_free(request);
   return status;

@@ -65,8 +65,8 @@ static void finish(QfsCoordinator *c, QfsOp *op) {
   QfsStatus status = qfs_history_use_snapshot(c, changes->from);
   if (status == QFS_OK && changes->to != G_MAXUINT64)
     status = qfs_history_use_snapshot(c, changes->to);
-  op->request->data = g_bytes_new(changes->names->str, changes->names->len);
-  op->request->more |= qfs_history_may_lack(c, changes->from, NULL);
+  op->request->snapshots.report = g_bytes_new(changes->names->str, changes->names->len);
+  op->request->snapshots.is_incomplete |= qfs_history_may_lack(c, changes->from, NULL);
   qfs_op_finish(c, op, status);
 }
 
@@ -80,7 +80,7 @@ static void links_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records
   if (op->request != NULL && status == QFS_OK) {
     for (guint i = 0; i < records->len; i++)
       add_key(op->extra, ((const QfsRecord *)records->pdata[i])->key);
-    op->request->more |= more;
+    op->request->snapshots.is_incomplete |= more;
     qfs_op_note_progress(c, op);
     next_linked(c, op);
   } else {
@@ -164,8 +164,8 @@ static void begin(QfsCoordinator *c, QfsOp *op) {
 void qfs_op_changes(QfsCoordinator *c, QfsRequest *request) {
   QfsOp *op = qfs_op_new(c, request, begin);
   Changes *changes = op->extra = g_new(Changes, 1);
-  *changes = (Changes){.from = request->snapshot,
-                       .to = request->offset != 0 ? request->offset : G_MAXUINT64,
+  *changes = (Changes){.from = request->snapshots.id,
+                       .to = request->snapshots.until != 0 ? request->snapshots.until : G_MAXUINT64,
                        .seen = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL),
                        .names = g_string_new(NULL),
                        .linked = g_array_new(FALSE, FALSE, sizeof(guint64))};

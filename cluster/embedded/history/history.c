@@ -293,7 +293,7 @@ static void answer(QfsCoordinator *c, QfsSnapshotEntry *kept) {
   if (op == NULL)
     return;
   if (op->request != NULL)
-    op->request->snapshot = kept->snapshot.position;
+    op->request->snapshots.id = kept->snapshot.position;
   qfs_op_finish(c, op, QFS_OK);
   qfs_op_unref(c, op);
 }
@@ -599,7 +599,7 @@ static void set_undo(QfsCoordinator *c, QfsOp *op) {
   QfsSnapshotEntry *kept = snapshot_for(c, op);
   if (kept == NULL)
     return;
-  kept->snapshot.undo = (QfsUndo)op->request->offset;
+  kept->snapshot.undo = op->request->snapshots.undo;
   kept->timestamp++;
   kept->seq = 0;
   kept->sync_requested_state = 0;
@@ -647,19 +647,19 @@ static QfsStatus hold(QfsCoordinator *c, guint64 position, gboolean begins) {
 static void snapshots_step(QfsCoordinator *c, QfsOp *op) {
   if (op->request == NULL)
     return;
-  const QfsSnapshotAction action = (QfsSnapshotAction)op->request->flags;
+  const QfsSnapshotAction action = op->request->snapshots.action;
   const gboolean is_possible =
       c->history.is_loaded &&
       (action == QFS_SNAPSHOTS_LIST || (qfs_history_may_work(c) && !qfs_has_lost_keys(c)));
   if (action == QFS_SNAPSHOTS_HOLD || action == QFS_SNAPSHOTS_RELEASE) {
-    qfs_op_finish(c, op, hold(c, op->request->snapshot, action == QFS_SNAPSHOTS_HOLD));
+    qfs_op_finish(c, op, hold(c, op->request->snapshots.id, action == QFS_SNAPSHOTS_HOLD));
   } else if (action == QFS_SNAPSHOTS_MEASURE) {
     if (!c->history.is_loaded || c->history.sweep.is_wanted || c->history.sweep.run != NULL)
       qfs_sweep_want(c, TRUE);
     qfs_op_finish(c, op, QFS_OK);
   } else if (action == QFS_SNAPSHOTS_USAGE) {
-    op->request->data = qfs_usage_encode(c->history.usage);
-    op->request->more = c->history.usage == NULL;
+    op->request->snapshots.report = qfs_usage_encode(c->history.usage);
+    op->request->snapshots.is_incomplete = c->history.usage == NULL;
     qfs_op_finish(c, op, QFS_OK);
   } else if (!is_possible) {
     if (!c->history.is_loaded && c->history.load_status != QFS_OK && !qfs_quorum_is_pending(c))
@@ -671,7 +671,7 @@ static void snapshots_step(QfsCoordinator *c, QfsOp *op) {
   } else if (action == QFS_SNAPSHOTS_LIST && awaits_newest(c)) {
     qfs_op_park(c, op);
   } else if (action == QFS_SNAPSHOTS_LIST) {
-    op->request->snapshots = readable_snapshots(c);
+    op->request->snapshots.list = readable_snapshots(c);
     qfs_op_finish(c, op, QFS_OK);
   } else if (action == QFS_SNAPSHOTS_CREATE) {
     make_snapshot(c, op);
@@ -685,7 +685,7 @@ static void snapshots_step(QfsCoordinator *c, QfsOp *op) {
 }
 
 void qfs_op_snapshots(QfsCoordinator *c, QfsRequest *request) {
-  if (request->flags == QFS_SNAPSHOTS_CHANGES) {
+  if (request->snapshots.action == QFS_SNAPSHOTS_CHANGES) {
     qfs_op_changes(c, request);
     return;
   }

@@ -168,7 +168,7 @@ static void fetch_at_snapshot(QfsCoordinator *c, QfsOp *op, const char *key, Qfs
   *search = (Search){op, g_strdup(key), done, data, NULL, 0};
   if (!search_goes_on(c, search, QFS_OK))
     return;
-  const QfsRecord *shown = op->request->record;
+  const QfsRecord *shown = op->request->type == QFS_REQUEST_GET ? op->request->get.earlier : NULL;
   if (shown != NULL && shown->seq >= op->request->snapshot && strcmp(shown->key, key) == 0) {
     g_autofree char *history_key = qfs_history_key(key, shown->seq);
     qfs_fetch(c, history_key, shown_fetched, search);
@@ -298,8 +298,9 @@ static void complete_links(QfsCoordinator *c, QfsOp *op) {
       return;
     }
   }
-  op->request->entries = g_steal_pointer(&list->page);
-  qfs_op_finish(c, op, op->request->more && op->request->entries->len == 0 ? QFS_IO : QFS_OK);
+  op->request->list.entries = g_steal_pointer(&list->page);
+  qfs_op_finish(c, op,
+                op->request->list.more && op->request->list.entries->len == 0 ? QFS_IO : QFS_OK);
 }
 
 /* Answers the request with one page. If entries of the directory may have been lost, the
@@ -321,7 +322,7 @@ static void end_page(QfsCoordinator *c, QfsOp *op) {
     return;
   }
   const gboolean may_lack = qfs_history_may_lack(c, request->snapshot, request->key);
-  request->more = at != NULL || list->cut != NULL || may_lack;
+  request->list.more = at != NULL || list->cut != NULL || may_lack;
   list->page = g_steal_pointer(&entries);
   complete_links(c, op);
 }
@@ -413,9 +414,9 @@ static gint by_name(gconstpointer a, gconstpointer b, gpointer unused) {
 
 void qfs_op_list_history(QfsCoordinator *c, QfsRequest *request) {
   List *list = g_new(List, 1);
-  *list = (List){.after = g_strdup(request->after),
+  *list = (List){.after = g_strdup(request->list.after),
                  .entries = g_tree_new_full(by_name, NULL, NULL, (GDestroyNotify)qfs_record_unref),
-                 .limit = request->limit != 0 ? request->limit : 512};
+                 .limit = request->list.limit != 0 ? request->list.limit : 512};
   QfsOp *op = qfs_op_ref(qfs_op_new(c, request, NULL));
   op->extra = list;
   op->extra_free = list_free;

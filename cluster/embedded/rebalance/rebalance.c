@@ -146,7 +146,7 @@ static gboolean remove_lost(QfsCoordinator *c, QfsRebalance *r, GPtrArray *recor
     /* With the record's own timestamp, the tombstone wins over this version but over no later
      * one. */
     request->flags = QFS_REMOVE_TIMESTAMP;
-    request->timestamp = record->timestamp;
+    request->remove.timestamp = record->timestamp;
     request->mark = id;
     r->left++;
     qfs_op_change(c, request, lost_value_removed, NULL);

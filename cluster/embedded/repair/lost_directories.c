@@ -57,16 +57,16 @@ static void make(QfsCoordinator *c, Lost *lost, char *key, guint64 number, guint
   QfsRequest *request = qfs_request_new(QFS_REQUEST_CREATE, key, NULL, NULL);
   const gint64 now_ns = c->env->wall_ms(c->env) * 1000000;
   g_free(key);
-  request->kind = QFS_KIND_DIRECTORY;
-  request->number = number;
+  request->create.kind = QFS_KIND_DIRECTORY;
+  request->create.file.number = number;
   request->flags = flags;
-  request->attr = (QfsAttr){.mode = S_IFDIR | 0755,
-                            .uid = lost->attr.uid,
-                            .gid = lost->attr.gid,
-                            .atime_ns = now_ns,
-                            .mtime_ns = now_ns,
-                            .ctime_ns = now_ns,
-                            .btime_ns = now_ns};
+  request->create.file.attr = (QfsAttr){.mode = S_IFDIR | 0755,
+                                        .uid = lost->attr.uid,
+                                        .gid = lost->attr.gid,
+                                        .atime_ns = now_ns,
+                                        .mtime_ns = now_ns,
+                                        .ctime_ns = now_ns,
+                                        .btime_ns = now_ns};
   request->now_ns = now_ns;
   qfs_op_change(c, request, made, lost);
 }

@@ -20,7 +20,7 @@ static void notify_watchers(const QfsTransaction *t) {
 }
 
 static guint64 keep_deleted(QfsTransaction *t, const QfsTxnWrite *write) {
-  const guint32 process = t->op->request != NULL ? t->op->request->process : 0;
+  const guint32 process = t->op->request != NULL ? qfs_request_removal(t->op->request).process : 0;
   gint64 time_ns = t->txn.ops->wall_ns(&t->txn);
   if (!qfs_record_exists(write->record)) {
     time_ns = write->record->attr.ctime_ns;

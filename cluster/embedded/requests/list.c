@@ -437,8 +437,8 @@ static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *entries, gboo
     if (status == QFS_OK) {
       for (guint i = 0; i < entries->len; i++)
         qfs_directory_note(c, entries->pdata[i]);
-      op->request->entries = g_ptr_array_ref(entries);
-      op->request->more = more;
+      op->request->list.entries = g_ptr_array_ref(entries);
+      op->request->list.more = more;
     }
     qfs_op_finish(c, op, status);
   }
@@ -451,7 +451,8 @@ void qfs_op_list(QfsCoordinator *c, QfsRequest *request) {
    * holds no locks. */
   op->sent = TRUE;
   qfs_wake_at(c, op->deadline_us);
-  list_page(c, op, request->key, request->after, request->limit != 0 ? request->limit : 512,
+  list_page(c, op, request->key, request->list.after,
+            request->list.limit != 0 ? request->list.limit : 512,
             request->flags & QFS_LIST_TOMBSTONES ? LIST_WITH_TOMBSTONES : LIST_NAMES, TRUE, listed,
             qfs_op_ref(op));
 }

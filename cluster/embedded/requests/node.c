@@ -111,26 +111,26 @@ static gboolean node_step(QfsCoordinator *c, QfsOp *op) {
     qfs_op_unref(c, op);
     return TRUE;
   }
-  QfsPeer *peer = &c->peer[request->node];
+  QfsPeer *peer = &c->peer[request->node.index];
   if (peer->retired || peer->index > c->n_peers) { /* The node is no longer part of the store. */
     qfs_op_finish(c, op, QFS_INVALID);
     qfs_op_unref(c, op);
     return TRUE;
   }
   if (op->stage == BEGIN) {
-    if (request->action == QFS_NODE_UP) {
+    if (request->node.action == QFS_NODE_UP) {
       peer->wanted = TRUE;
       op->stage = OPENING;
-    } else if (request->action == QFS_NODE_EVICT) {
+    } else if (request->node.action == QFS_NODE_EVICT) {
       if (!begin_evicting(c, op, peer))
         return TRUE;
     } else {
-      gboolean sync_round = request->action == QFS_NODE_DOWN && peer->state == PEER_TRUSTED;
+      gboolean sync_round = request->node.action == QFS_NODE_DOWN && peer->state == PEER_TRUSTED;
       op->stage = sync_round ? SYNCING : STOPPING;
       if (sync_round)
         qfs_sync_round_start(c);
       else
-        stop(c, peer, request->action == QFS_NODE_CRASH);
+        stop(c, peer, request->node.action == QFS_NODE_CRASH);
     }
   }
   if (op->stage == SYNCING) {
@@ -169,7 +169,7 @@ void qfs_op_node(QfsCoordinator *c, QfsRequest *request) {
   /* Setting `sent` skips the cleanup after a timeout, which this operation does not need because
    * it holds no locks. */
   op->sent = TRUE;
-  if (request->node < 1 || request->node > c->n_peers) {
+  if (request->node.index < 1 || request->node.index > c->n_peers) {
     qfs_op_finish(c, op, QFS_INVALID);
     return;
   }

@@ -50,7 +50,7 @@ static void hole_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest
   QfsOp *op = data;
   QfsRequest *request = op->request;
   if (request != NULL) {
-    const QfsRecord *record = request->record;
+    const QfsRecord *record = request->read.version;
     QfsObject *object = qfs_object_find(c, record->object);
     gboolean kept = object != NULL && object->pins > 0;
     if (newest != NULL && qfs_object_equal(newest->object, record->object))
@@ -58,7 +58,7 @@ static void hole_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest
     if (status == QFS_OK && !kept)
       status = QFS_STALE;
     if (status != QFS_OK)
-      g_clear_pointer(&request->data, g_bytes_unref);
+      g_clear_pointer(&request->read.data, g_bytes_unref);
     qfs_op_finish(c, op, status);
   }
   qfs_op_unref(c, op);
@@ -66,7 +66,7 @@ static void hole_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest
 
 static void end_with(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
   if (op->request != NULL && status != QFS_OK)
-    g_clear_pointer(&op->request->data, g_bytes_unref);
+    g_clear_pointer(&op->request->read.data, g_bytes_unref);
   qfs_op_finish(c, op, status);
 }
 
@@ -84,11 +84,11 @@ static void trash_entry_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *
 static void end_reading(QfsCoordinator *c, QfsOp *op, gboolean met_newer) {
   QfsRequest *request = op->request;
   if (request->snapshot == 0 && met_newer) {
-    qfs_fetch_confirmed(c, request->record->key, hole_compared, qfs_op_ref(op));
+    qfs_fetch_confirmed(c, request->read.version->key, hole_compared, qfs_op_ref(op));
     return;
   }
   if (request->snapshot & QFS_SNAPSHOT_TRASH) {
-    g_autofree char *key = qfs_history_key(request->record->key, request->record->seq);
+    g_autofree char *key = qfs_history_key(request->read.version->key, request->read.version->seq);
     qfs_fetch_confirmed(c, key, trash_entry_fetched, qfs_op_ref(op));
     return;
   }
@@ -116,7 +116,7 @@ static gboolean may_have_read_older(QfsCoordinator *c, const QfsRead *read,
 static gboolean may_have_missed_rows(QfsCoordinator *c, const QfsRead *read,
                                      const QfsRequest *request) {
   return request->snapshot == 0 && qfs_read_has_holes(read) &&
-         may_be_discarded(c, request->record) && !MUTATION(discarded_chunks_read_as_holes);
+         may_be_discarded(c, request->read.version) && !MUTATION(discarded_chunks_read_as_holes);
 }
 
 /* Accepts chunks without a row as holes only if the newest version still covers the same chunks.
@@ -126,7 +126,7 @@ static void absence_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *new
   QfsOp *op = data;
   QfsRequest *request = op->request;
   if (request != NULL) {
-    const QfsRecord *record = request->record;
+    const QfsRecord *record = request->read.version;
     if (status == QFS_OK && (newest == NULL || !qfs_object_equal(newest->object, record->object) ||
                              newest->tail_offset < record->tail_offset))
       status = QFS_STALE;
@@ -140,7 +140,7 @@ static void absence_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *new
 static void loss_compared(QfsCoordinator *c, QfsStatus status, QfsRecord *newest, gpointer data) {
   QfsOp *op = data;
   if (op->request != NULL && status == QFS_OK)
-    status = qfs_record_compare(newest, op->request->record) == 0 ? QFS_IO : QFS_STALE;
+    status = qfs_record_compare(newest, op->request->read.version) == 0 ? QFS_IO : QFS_STALE;
   qfs_op_finish(c, op, status);
   qfs_op_unref(c, op);
 }
@@ -152,7 +152,7 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
     qfs_op_unref(c, op);
     return;
   }
-  QfsRecord *record = request->record;
+  QfsRecord *record = request->read.version;
   if (read->status != QFS_OK) {
     if (qfs_op_may_read_again(c, op, record->object, read))
       read_step(c, op);
@@ -164,8 +164,8 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
       qfs_op_finish(
           c, op, qfs_history_use_snapshot(c, request->snapshot) == QFS_STALE ? QFS_STALE : QFS_IO);
   } else {
-    request->data =
-        qfs_layout_assemble(record, request->offset, request->length, read->chunks, read->count);
+    request->read.data = qfs_layout_assemble(record, request->read.offset, request->read.length,
+                                             read->chunks, read->count);
     const gboolean met_newer = read->newer || may_have_read_older(c, read, record);
     if (!met_newer && may_have_missed_rows(c, read, request))
       qfs_fetch_confirmed(c, record->key, absence_compared, qfs_op_ref(op));
@@ -193,31 +193,32 @@ static void read_step(QfsCoordinator *c, QfsOp *op) {
   if (op->request == NULL)
     return;
   QfsRequest *request = op->request;
-  QfsRecord *record = request->record;
+  QfsRecord *record = request->read.version;
   QfsNodeSet nodes = nodes_with_chunks(c, op, record);
   if (nodes == 0)
     return;
-  guint64 end = MIN(request->offset + request->length, record->tail_offset);
-  const guint64 index = request->offset / QFS_CHUNK_SIZE;
+  guint64 end = MIN(request->read.offset + request->read.length, record->tail_offset);
+  const guint64 index = request->read.offset / QFS_CHUNK_SIZE;
   const guint count = (guint)((end + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE - index);
   qfs_chunks_read(c, record, index, count, nodes, op->bad_at, chunks_read, qfs_op_ref(op));
 }
 
 void qfs_op_read(QfsCoordinator *c, QfsRequest *request) {
   QfsOp *op = qfs_op_new(c, request, read_step);
-  QfsRecord *record = request->record;
+  QfsRecord *record = request->read.version;
   /* Setting `sent` skips the cleanup after a timeout, which a read does not need because it
    * holds no locks. */
   op->sent = TRUE;
   guint64 size = record->attr.size;
-  request->offset = MIN(request->offset, size);
-  request->length = MIN(request->length, size - request->offset);
+  request->read.offset = MIN(request->read.offset, size);
+  request->read.length = MIN(request->read.length, size - request->read.offset);
   if (qfs_record_is_lost(record)) {
     qfs_op_finish(c, op, QFS_IO);
     return;
   }
-  if (request->offset >= record->tail_offset || request->length == 0) {
-    request->data = qfs_layout_assemble(record, request->offset, request->length, NULL, 0);
+  if (request->read.offset >= record->tail_offset || request->read.length == 0) {
+    request->read.data =
+        qfs_layout_assemble(record, request->read.offset, request->read.length, NULL, 0);
     end_reading(c, op, FALSE);
     return;
   }
@@ -268,14 +269,14 @@ static gboolean seek_in_chunk(const QfsRequest *request, const QfsSeek *seek, gu
   guint64 start = seek->at * QFS_CHUNK_SIZE,
           end = start + MIN(round_up(seek->length), QFS_CHUNK_SIZE);
   gboolean hole = (request->flags & QFS_SEEK_HOLE) != 0;
-  *out = MAX(request->offset, hole ? end : start);
-  return *out < MIN(hole ? start + QFS_CHUNK_SIZE : end, request->record->tail_offset);
+  *out = MAX(request->read.offset, hole ? end : start);
+  return *out < MIN(hole ? start + QFS_CHUNK_SIZE : end, request->read.version->tail_offset);
 }
 
 static void seek_from(QfsCoordinator *c, QfsOp *op, guint64 index);
 
 static void seek_done(QfsCoordinator *c, QfsOp *op, guint64 offset) {
-  op->request->offset = MIN(offset, op->request->record->attr.size);
+  op->request->read.offset = MIN(offset, op->request->read.version->attr.size);
   end_reading(c, op, seek_of(op)->newer);
 }
 
@@ -309,14 +310,14 @@ static void seek_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   }
   seek->not_at |= qfs_read_bit(read);
   if (read->status != QFS_OK) {
-    if (qfs_op_may_read_again(c, op, request->record->object, read))
+    if (qfs_op_may_read_again(c, op, request->read.version->object, read))
       seek_from(c, op, seek->index);
   } else {
     op->tries = 0;
     seek_merge(op, read);
-    QfsNodeSet nodes =
-        qfs_object_readable(c, request->record->object, qfs_record_newest_write(request->record)) &
-        ~qfs_peers_silent_for_reads(c);
+    QfsNodeSet nodes = qfs_object_readable(c, request->read.version->object,
+                                           qfs_record_newest_write(request->read.version)) &
+                       ~qfs_peers_silent_for_reads(c);
     if (seek->answers == 1 && (nodes & ~seek->not_at) != 0 && !MUTATION(seek_not_confirmed))
       seek_ask(c, op);
     else if (seek->found && seek_in_chunk(request, seek, &at))
@@ -329,7 +330,7 @@ static void seek_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
 
 static void seek_ask(QfsCoordinator *c, QfsOp *op) {
   QfsRequest *request = op->request;
-  QfsRecord *record = request->record;
+  QfsRecord *record = request->read.version;
   QfsNodeSet nodes = nodes_with_chunks(c, op, record);
   if (nodes == 0)
     return;
@@ -347,13 +348,14 @@ static void seek_ask(QfsCoordinator *c, QfsOp *op) {
 
 /* Starts searching the chunks from `index` on. */
 static void seek_from(QfsCoordinator *c, QfsOp *op, guint64 index) {
-  const QfsRecord *record = op->request->record;
+  const QfsRecord *record = op->request->read.version;
   if (index > seek_of(op)->index)
     qfs_op_note_progress(c, op);
   *seek_of(op) = (QfsSeek){.index = index, .newer = seek_of(op)->newer};
   if (index * QFS_CHUNK_SIZE >= record->tail_offset)
-    seek_done(c, op,
-              seek_in_tail(record, op->request->offset, (op->request->flags & QFS_SEEK_HOLE) != 0));
+    seek_done(
+        c, op,
+        seek_in_tail(record, op->request->read.offset, (op->request->flags & QFS_SEEK_HOLE) != 0));
   else
     seek_ask(c, op);
 }
@@ -370,17 +372,19 @@ void qfs_op_seek(QfsCoordinator *c, QfsRequest *request) {
   /* Setting `sent` skips the cleanup after a timeout, which a seek does not need because it
    * holds no locks. */
   op->sent = TRUE;
-  if (qfs_record_is_lost(request->record)) {
+  if (qfs_record_is_lost(request->read.version)) {
     qfs_op_finish(c, op, QFS_IO);
     return;
   }
-  request->offset = MIN(request->offset, request->record->attr.size);
-  if (qfs_record_is_dense(request->record)) {
-    seek_done(c, op, request->flags & QFS_SEEK_HOLE ? request->record->attr.size : request->offset);
+  request->read.offset = MIN(request->read.offset, request->read.version->attr.size);
+  if (qfs_record_is_dense(request->read.version)) {
+    seek_done(c, op,
+              request->flags & QFS_SEEK_HOLE ? request->read.version->attr.size
+                                             : request->read.offset);
     return;
   }
   qfs_wake_at(c, op->deadline_us);
   qfs_op_ref(op);
-  seek_from(c, op, request->offset / QFS_CHUNK_SIZE);
+  seek_from(c, op, request->read.offset / QFS_CHUNK_SIZE);
   qfs_op_unref(c, op);
 }

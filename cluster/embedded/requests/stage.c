@@ -21,7 +21,7 @@ static void on_quorum(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer dat
   QfsOp *op = data;
   const Stage *stage = op->extra;
   if (op->request != NULL)
-    op->request->object = stage->object;
+    op->request->write.object = stage->object;
   else
     abandon(c, stage);
   qfs_op_finish(c, op, QFS_OK);
@@ -40,22 +40,22 @@ static void stage_step(QfsCoordinator *c, QfsOp *op) {
     return;
   QfsRequest *request = op->request;
   const QfsObjectId object = ((const Stage *)op->extra)->object;
-  const gsize len = g_bytes_get_size(request->data);
+  const gsize len = g_bytes_get_size(request->write.data);
   if (!qfs_disk_space_for(c, op, object.placement, len))
     return;
   if (c->config.size_max != 0 &&
-      request->offset - request->staged_holes + len > c->config.size_max) {
+      request->write.offset - request->write.staged_holes + len > c->config.size_max) {
     /* The value exceeds the store's size limit and could never be published. */
     qfs_op_finish(c, op, QFS_NO_SPACE);
   } else if (len == 0) {
-    request->object = object;
+    request->write.object = object;
     qfs_op_finish(c, op, QFS_OK);
   } else {
     op->sent = TRUE;
     qfs_object_stage(c, object);
     qfs_object_send_chunks(c, object, object.placement,
-                           qfs_layout_split(object, request->offset, request->data), FALSE,
-                           qfs_op_ref(op), on_quorum, refused);
+                           qfs_layout_split(object, request->write.offset, request->write.data),
+                           FALSE, qfs_op_ref(op), on_quorum, refused);
   }
 }
 
@@ -64,8 +64,8 @@ void qfs_op_stage(QfsCoordinator *c, QfsRequest *request) {
   const QfsKey *key = qfs_op_use_key(c, op, request->key);
   Stage *stage = op->extra = g_new(Stage, 1);
   op->extra_free = g_free;
-  stage->is_new = qfs_object_is_none(request->object);
-  stage->object = stage->is_new ? qfs_object_new_id(c, key->hash) : request->object;
+  stage->is_new = qfs_object_is_none(request->write.object);
+  stage->object = stage->is_new ? qfs_object_new_id(c, key->hash) : request->write.object;
   qfs_wake_at(c, op->deadline_us);
   stage_step(c, op);
 }

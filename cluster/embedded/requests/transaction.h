@@ -52,7 +52,7 @@ typedef struct {
     guint64 patch_seq;
     gboolean may_patch, is_refused;
     guint64 first_index; /* The chunk in which the request starts. */
-    guint8 patches[2];   /* QfsRequest.patches before the write, with the counts read so far. */
+    guint8 patches[2];   /* The `patches` before the write, with the counts read so far. */
   } chunks;
 
   /* The search for the next chunk with data in the range that the plan clears (write_chunks.c). */

@@ -80,7 +80,7 @@ gboolean qfs_tree_order_may_change(QfsTransaction *t) {
   const QfsRequest *request = t->txn.request;
   t->changes_parent = t->txn.n_writes > 0 &&
                       (request->type == QFS_REQUEST_RENAME || request->type == QFS_REQUEST_LINK) &&
-                      qfs_key_dir(request->key) != qfs_key_dir(request->key2);
+                      qfs_key_dir(request->key) != qfs_key_dir(qfs_request_key2(request));
   /* One flush is enough, because the transaction keeps its locks and claims meanwhile. Flushing
    * again for the changes of other transactions could starve it. */
   if (t->has_flushed_tree || !depends_on_unstable_change(t))

@@ -166,7 +166,7 @@ static void send_patch_and_record(QfsTransaction *t, guint64 hash, gboolean dura
   qfs_commit_record(t);
 }
 
-/* Returns the element of QfsRequest.patches for chunk `index`. Only the first and the last chunk of a
+/* Returns the element of `patches` for chunk `index`. Only the first and the last chunk of a
  * write can be changed in part. */
 static guint end_of_write(const QfsTransaction *t, guint64 index) {
   return index != t->chunks.first_index;
@@ -174,13 +174,13 @@ static guint end_of_write(const QfsTransaction *t, guint64 index) {
 
 static void report_patches(QfsTransaction *t) {
   QfsRequest *request = t->op->request;
-  memset(request->patches, 0, sizeof request->patches);
+  memset(request->write.patches, 0, sizeof request->write.patches);
   for (guint i = 0; i < t->chunks.rows->len; i++) {
     const QfsChunk *row = t->chunks.rows->pdata[i];
     const guint end = end_of_write(t, row->index);
     if (row->is_patch)
-      request->patches[end] = t->chunks.patches[end] + 1;
-    request->is_patched |= row->is_patch;
+      request->write.patches[end] = t->chunks.patches[end] + 1;
+    request->write.is_patched |= row->is_patch;
   }
 }
 
@@ -196,8 +196,9 @@ static void send_chunks(QfsTransaction *t) {
   t->op->sent = TRUE;
   t->op->step = commit_in_stable_view;
   qfs_objects_open_write(t->c);
-  report_patches(t);
-  if (rows->len == 1 && t->op->request->is_patched && is_with_record) {
+  if (t->chunks.may_patch)
+    report_patches(t);
+  if (rows->len == 1 && t->chunks.may_patch && t->op->request->write.is_patched && is_with_record) {
     send_patch_and_record(t, hash, durable);
     return;
   }
@@ -456,8 +457,10 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
 void qfs_chunks_write(QfsTransaction *t) {
   const QfsRequest *request = t->op->request;
   t->chunks.may_patch = request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_PATCH);
-  t->chunks.first_index = request->offset / QFS_CHUNK_SIZE;
-  memcpy(t->chunks.patches, request->patches, sizeof t->chunks.patches);
+  if (t->chunks.may_patch) {
+    t->chunks.first_index = request->write.offset / QFS_CHUNK_SIZE;
+    memcpy(t->chunks.patches, request->write.patches, sizeof t->chunks.patches);
+  }
   t->chunks.rows = qfs_chunks_new();
   restart_search(t);
   t->op->step = make_chunks;

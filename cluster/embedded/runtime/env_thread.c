@@ -758,10 +758,10 @@ void qfs_env_thread_submit(QfsEnvThread *self, QfsRequest *request) {
     runs_inline = request->run_inline;
   /* Hash the data outside the coordinator's lock, because hashing 1 MiB takes as long as ten
    * small writes hold that lock. */
-  if (request->type == QFS_REQUEST_WRITE && request->data != NULL &&
+  if (request->type == QFS_REQUEST_WRITE && request->write.data != NULL &&
       !(request->flags & QFS_WRITE_STAGE))
-    request->data_digest =
-        qfs_digest(g_bytes_get_data(request->data, NULL), g_bytes_get_size(request->data));
+    request->write.data_digest = qfs_digest(g_bytes_get_data(request->write.data, NULL),
+                                            g_bytes_get_size(request->write.data));
   QfsCoordinator *coordinator = enter(self);
   if (coordinator != NULL) {
     qfs_coordinator_submit(coordinator, request);

@@ -152,8 +152,8 @@ gboolean etcd_call_may_commit(EtcdCall *call) {
 static EtcdGrowth growth_of(const EtcdCall *call) {
   const QfsRequest *request = call->request;
   const gboolean adds_data = request->type == QFS_REQUEST_WRITE &&
-                             !(request->flags & QFS_WRITE_STAGED) && request->data != NULL &&
-                             g_bytes_get_size(request->data) > 0;
+                             !(request->flags & QFS_WRITE_STAGED) &&
+                             qfs_request_data_size(request) > 0;
   if (MUTATION(etcd_names_wait_for_data))
     return ETCD_GROWTH_DATA;
   if (call->is_renewal)
@@ -176,7 +176,7 @@ void etcd_call_charge(EtcdCall *call, gsize record_bytes, const QfsLayout *plan)
   gsize bytes = COMMIT_BYTES + record_bytes + (plan != NULL ? REGION_BYTES : 0);
   if (plan != NULL && !etcd_has_bucket(&call->host->io)) {
     /* Besides the new data, a write stores the rest of its first and last chunk again. */
-    const gsize data = call->request->data != NULL ? g_bytes_get_size(call->request->data) : 0;
+    const gsize data = qfs_request_data_size(call->request);
     bytes += MIN((gsize)plan->chunks->len * QFS_CHUNK_SIZE, data + 2 * QFS_CHUNK_SIZE);
   }
   etcd_space_charge(&call->host->space, growth_of(call), bytes);

@@ -80,7 +80,7 @@ static gboolean spares_programs(Change *change) {
   const gboolean overwrites =
       request->type == QFS_REQUEST_WRITE
           ? !(request->flags & QFS_WRITE_PUT)
-          : request->type == QFS_REQUEST_SETATTR && (request->mask & QFS_ATTR_SIZE);
+          : request->type == QFS_REQUEST_SETATTR && (request->setattr.mask & QFS_ATTR_SIZE);
   if (!overwrites || !qfs_record_exists(file) || MUTATION(etcd_running_program_overwritten))
     return TRUE;
   etcd_programs_guard(&change->call.host->programs, file->number, change->transaction.txn);
@@ -98,9 +98,8 @@ static gboolean frees_space(const QfsTxn *decision) {
     return FALSE;
   if (request->type == QFS_REQUEST_REMOVE)
     return TRUE;
-  const gboolean has_data = request->data != NULL && g_bytes_get_size(request->data) > 0;
   return (request->type == QFS_REQUEST_SETATTR || request->type == QFS_REQUEST_WRITE) &&
-         !has_data && record->attr.size < base->attr.size;
+         qfs_request_data_size(request) == 0 && record->attr.size < base->attr.size;
 }
 
 /* Returns TRUE if the decision replaces a small file with one of about the same size. */
@@ -159,7 +158,7 @@ static gboolean decide(Change *change) {
   EtcdHost *host = call->host;
   const QfsTxn *decision = &change->transaction.decision;
   if (call->request->type == QFS_REQUEST_WRITE && (call->request->flags & QFS_WRITE_STAGED))
-    change->staged = call->request->object;
+    change->staged = call->request->write.object;
   if (!etcd_call_is_first(call) || !may_commit(call) ||
       (change->awaits_credit && !etcd_call_may_grow(call)) ||
       (change->needs_confirmation && !etcd_mirror_confirm(&host->mirror, call->since_us)) ||
@@ -309,7 +308,8 @@ static gboolean await_commit(Change *change) {
 /* If this request has preserved an unlinked open file, pins that file so that it is not garbage
  * collected until this host releases it. */
 static void pin_if_kept(EtcdCall *call, const QfsRecord *file) {
-  const gboolean keeps = call->request->type == QFS_REQUEST_KEEP || call->request->keep != NULL;
+  const gboolean keeps =
+      call->request->type == QFS_REQUEST_KEEP || qfs_request_removal(call->request).keep != NULL;
   if (keeps && qfs_record_exists(file) && qfs_key_is_in(file->key, QFS_ORPHAN_DIR))
     etcd_pins_set(&call->host->pins, etcd_orphan_id(file->number), TRUE);
 }

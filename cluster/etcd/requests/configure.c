@@ -7,7 +7,7 @@
 static void send_commit(EtcdCall *call) {
   const QfsRequest *request = call->request;
   g_autoptr(EtcdTxn) txn = etcd_txn_new();
-  etcd_settings_put(&call->host->settings, txn, g_bytes_get_data(request->data, NULL),
+  etcd_settings_put(&call->host->settings, txn, request->configure.changes,
                     (request->flags & QFS_CONFIGURE_UNSAVED) != 0);
   if (!etcd_txn_writes(txn))
     etcd_call_answer(call, QFS_OK);

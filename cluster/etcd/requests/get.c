@@ -31,7 +31,7 @@ static void step_get(EtcdCall *call) {
     if (!etcd_call_may_show(call, transaction->revision))
       return;
   qfs_txn_fill_in(&transaction->decision, call->request);
-  call->request->more = transaction->lacks_tail;
+  call->request->get.lacks_inline_data = transaction->lacks_tail;
   etcd_call_answer(call, transaction->decision.status);
 }
 

@@ -13,9 +13,10 @@ typedef struct {
 static void get_page(EtcdTxn *txn, const char *of, const QfsRequest *request) {
   const EtcdKey table = qfs_expiry_is_index(request->key) ? etcd_join(ETCD_DEADLINES, "")
                                                           : etcd_directory_table(of, request->key);
-  const EtcdKey from =
-      request->after != NULL ? etcd_after(etcd_join(table.text, request->after).text) : table;
-  etcd_get(txn->then, from.text, etcd_end_of(table.text).text)->limit = request->limit + 1;
+  const EtcdKey from = request->list.after != NULL
+                           ? etcd_after(etcd_join(table.text, request->list.after).text)
+                           : table;
+  etcd_get(txn->then, from.text, etcd_end_of(table.text).text)->limit = request->list.limit + 1;
 }
 
 static int compare_keys(gconstpointer a, gconstpointer b) {
@@ -49,16 +50,16 @@ static void add_deadlines(const EtcdReply *reply, GPtrArray *entries) {
 
 static QfsStatus fill_in(EtcdHost *host, const EtcdReply *reply, QfsRequest *request) {
   GPtrArray *entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
-  request->entries = entries;
+  request->list.entries = entries;
   if (qfs_expiry_is_index(request->key))
     add_deadlines(reply, entries);
   else if (!add_entries(host, reply, 0, entries) ||
            ((request->flags & QFS_LIST_TOMBSTONES) && !add_entries(host, reply, 1, entries)))
     return QFS_IO;
   g_ptr_array_sort(entries, compare_keys);
-  request->more = entries->len > request->limit;
-  if (request->more)
-    g_ptr_array_set_size(entries, (gint)request->limit);
+  request->list.more = entries->len > request->list.limit;
+  if (request->list.more)
+    g_ptr_array_set_size(entries, (gint)request->list.limit);
   return QFS_OK;
 }
 

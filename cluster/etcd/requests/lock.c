@@ -38,7 +38,7 @@ static gboolean await_commit(Lock *lock) {
 }
 
 static gboolean is_interrupted(const QfsRequest *request) {
-  return request->is_interrupted != NULL && g_atomic_int_get(request->is_interrupted);
+  return request->lock.is_interrupted != NULL && g_atomic_int_get(request->lock.is_interrupted);
 }
 
 /* Returns TRUE if a request without QFS_LOCK_WAIT has waited long enough for a closing lock. */
@@ -59,8 +59,8 @@ static void wait_or_refuse(Lock *lock, EtcdLockState state, const QfsLock *other
   const gboolean waits = (request->flags & QFS_LOCK_WAIT) != 0;
   /* Release the owner's existing lock first, as flock(2) does. Otherwise two processes that
    * upgrade their shared locks would deadlock. */
-  if (request->lock.is_flock && !(request->flags & QFS_LOCK_TEST))
-    etcd_locks_release(&call->host->locks, request->number, &request->lock);
+  if (request->lock.wanted.is_flock && !(request->flags & QFS_LOCK_TEST))
+    etcd_locks_release(&call->host->locks, request->lock.number, &request->lock.wanted);
   if (waits)
     etcd_lock_queue_join(&call->host->lock_queue, &lock->waiter);
   if (!etcd_mirror_confirm(&call->host->mirror, call->since_us))
@@ -72,7 +72,7 @@ static void wait_or_refuse(Lock *lock, EtcdLockState state, const QfsLock *other
   if (waits) {
     etcd_call_progress(call);
   } else if (!may_be_closing || has_awaited_closing(lock)) {
-    request->lock = *other;
+    request->lock.conflict = *other;
     etcd_call_answer(call, QFS_BUSY);
   }
 }
@@ -102,12 +102,12 @@ static void step_lock(EtcdCall *call) {
   if (call->commit != NULL && !await_commit(lock))
     return;
   const QfsRequest *request = call->request;
-  lock->waiter.number = request->number;
-  lock->waiter.wanted = request->lock;
+  lock->waiter.number = request->lock.number;
+  lock->waiter.wanted = request->lock.wanted;
   QfsLock other;
   const EtcdLockState state =
-      etcd_locks_conflict(locks, request->number, &request->lock, TRUE, &other);
-  if (etcd_locks_is_lost(locks, request->number))
+      etcd_locks_conflict(locks, request->lock.number, &request->lock.wanted, TRUE, &other);
+  if (etcd_locks_is_lost(locks, request->lock.number))
     etcd_call_answer(call, QFS_IO);
   else if (state != ETCD_LOCK_FREE && is_interrupted(request))
     etcd_call_answer(call, QFS_BUSY);
@@ -140,13 +140,14 @@ static void step_unlock(EtcdCall *call) {
   if (request->flags & QFS_LOCK_CLOSING) {
     /* The mark is renewed at each step, so that its time counts from the answer. A host that is
      * out of touch with etcd does not delay every close(2). */
-    etcd_locks_mark_closing(&host->locks, request->number);
+    etcd_locks_mark_closing(&host->locks, request->lock.number);
     has_news = host->stepped_us < host->session.valid_until_us;
   } else {
     has_news = unlock->has_released =
-        unlock->has_released || etcd_locks_release(&host->locks, request->number, &request->lock);
+        unlock->has_released ||
+        etcd_locks_release(&host->locks, request->lock.number, &request->lock.wanted);
   }
-  if (!has_news || etcd_locks_are_flushed(&host->locks, request->number))
+  if (!has_news || etcd_locks_are_flushed(&host->locks, request->lock.number))
     etcd_call_answer(call, QFS_OK);
 }
 

@@ -20,8 +20,8 @@ gboolean etcd_call_may_overwrite(EtcdCall *call, guint64 number) {
 
 static void step(EtcdCall *call) {
   EtcdHost *host = call->host;
-  const guint64 number = call->request->number;
-  switch ((QfsProgramAction)call->request->flags) {
+  const guint64 number = call->request->program.number;
+  switch (call->request->program.action) {
   case QFS_PROGRAM_START:
     if (etcd_programs_is_announced(&host->programs, number) ||
         MUTATION(etcd_program_starts_unannounced))

@@ -14,7 +14,7 @@ typedef struct {
 static EtcdDownload *download_of(Read *read) {
   EtcdHost *host = read->call.host;
   if (read->download == NULL)
-    read->download = etcd_download_new(&host->io, &host->chunks, read->call.request->record);
+    read->download = etcd_download_new(&host->io, &host->chunks, read->call.request->read.version);
   return read->download;
 }
 
@@ -40,15 +40,15 @@ static GBytes *join(const Read *read, guint64 offset, guint64 length, guint n) {
     chunks[i].data = etcd_download_chunk(read->download, offset / QFS_CHUNK_SIZE + i);
     stored[i] = chunks[i].data != NULL ? &chunks[i] : NULL;
   }
-  return qfs_layout_assemble(read->call.request->record, offset, length, stored, n);
+  return qfs_layout_assemble(read->call.request->read.version, offset, length, stored, n);
 }
 
 static void step_read(EtcdCall *call) {
   Read *read = (Read *)call;
   QfsRequest *request = call->request;
-  const QfsRecord *record = request->record;
-  const guint64 offset = MIN(request->offset, record->attr.size);
-  const guint64 length = MIN(request->length, record->attr.size - offset);
+  const QfsRecord *record = request->read.version;
+  const guint64 offset = MIN(request->read.offset, record->attr.size);
+  const guint64 length = MIN(request->read.length, record->attr.size - offset);
   const guint64 first = offset / QFS_CHUNK_SIZE, end = MIN(offset + length, record->tail_offset);
   const guint n = offset < end ? (guint)((end - 1) / QFS_CHUNK_SIZE - first + 1) : 0;
   if (n > 0 && !download_chunks(read, first, n)) {
@@ -57,7 +57,7 @@ static void step_read(EtcdCall *call) {
   }
   const QfsStatus status = n > 0 ? read->download->status : QFS_OK;
   if (status == QFS_OK)
-    request->data = join(read, offset, length, n);
+    request->read.data = join(read, offset, length, n);
   etcd_call_answer(call, status);
 }
 
@@ -76,19 +76,21 @@ static guint64 seek_in_tail(const QfsRecord *record, guint64 offset, gboolean to
  * found the requested hole or data. */
 static gboolean seek_in_chunks(const EtcdDownload *download, QfsRequest *request,
                                gboolean to_hole) {
-  const guint64 index = etcd_download_seek(download, request->offset / QFS_CHUNK_SIZE, to_hole);
-  request->offset = CLAMP(index * QFS_CHUNK_SIZE, request->offset, request->record->tail_offset);
+  const guint64 index =
+      etcd_download_seek(download, request->read.offset / QFS_CHUNK_SIZE, to_hole);
+  request->read.offset =
+      CLAMP(index * QFS_CHUNK_SIZE, request->read.offset, request->read.version->tail_offset);
   return index < download->end * ETCD_REGION_CHUNKS &&
-         request->offset < request->record->tail_offset;
+         request->read.offset < request->read.version->tail_offset;
 }
 
 static void step_seek(EtcdCall *call) {
   QfsRequest *request = call->request;
-  const QfsRecord *record = request->record;
+  const QfsRecord *record = request->read.version;
   const gboolean to_hole = (request->flags & QFS_SEEK_HOLE) != 0;
-  while (request->offset < record->tail_offset && record->attr.holes > 0) {
+  while (request->read.offset < record->tail_offset && record->attr.holes > 0) {
     EtcdDownload *download = download_of((Read *)call);
-    if (!etcd_download_regions(download, request->offset / QFS_CHUNK_SIZE,
+    if (!etcd_download_regions(download, request->read.offset / QFS_CHUNK_SIZE,
                                (record->tail_offset - 1) / QFS_CHUNK_SIZE, SEEK_REGIONS))
       return;
     if (download->status != QFS_OK || seek_in_chunks(download, request, to_hole)) {
@@ -99,9 +101,9 @@ static void step_seek(EtcdCall *call) {
     etcd_call_progress(call);
   }
   if (record->attr.holes > 0)
-    request->offset = seek_in_tail(record, request->offset, to_hole);
-  else if (to_hole || request->offset > record->attr.size)
-    request->offset = record->attr.size;
+    request->read.offset = seek_in_tail(record, request->read.offset, to_hole);
+  else if (to_hole || request->read.offset > record->attr.size)
+    request->read.offset = record->attr.size;
   etcd_call_answer(call, QFS_OK);
 }
 

@@ -57,10 +57,11 @@ static void begin(Stage *stage, const QfsRecord *base) {
   EtcdHost *host = stage->call.host;
   const QfsRequest *request = stage->call.request;
   QfsRecord *record = stage->record = base != NULL ? qfs_record_copy(base) : qfs_record_new("");
-  record->tail_offset = MAX(record->tail_offset, request->offset + g_bytes_get_size(request->data));
+  record->tail_offset =
+      MAX(record->tail_offset, request->write.offset + g_bytes_get_size(request->write.data));
   etcd_name_write(&host->session, record);
   stage->session = host->session.id;
-  stage->plan = qfs_layout_stage(request->offset, request->data, record->attr.size);
+  stage->plan = qfs_layout_stage(request->write.offset, request->write.data, record->attr.size);
   etcd_call_charge(&stage->call, 0, stage->plan);
   stage->upload = etcd_upload_new(&host->session, &host->chunks, base, record, stage->plan);
   if (base != NULL) {
@@ -89,8 +90,8 @@ static void refuse_collected(EtcdCall *call) {
 
 static void store(Stage *stage) {
   EtcdCall *call = &stage->call;
-  const QfsRecord *base = etcd_staged_find(call->host, call->request->object);
-  if (base == NULL && !qfs_object_is_none(call->request->object)) {
+  const QfsRecord *base = etcd_staged_find(call->host, call->request->write.object);
+  if (base == NULL && !qfs_object_is_none(call->request->write.object)) {
     etcd_call_answer(call, QFS_INVALID);
     return;
   }
@@ -119,7 +120,7 @@ static void remember(Stage *stage) {
   EtcdHost *host = stage->call.host;
   QfsRecord *record = stage->record;
   record->attr.size = stage->plan->stored;
-  stage->call.request->object = record->object;
+  stage->call.request->write.object = record->object;
   if (stage->base == NULL)
     etcd_pins_count(&host->pins, record->object, 1);
   if (stage->base == NULL || etcd_staged_find(host, record->object) != NULL)
@@ -133,7 +134,7 @@ static guint count_uploads(const EtcdHost *host) {
   for (const GList *link = host->calls.head; link != NULL; link = link->next) {
     const EtcdCall *call = link->data;
     uploads += call->kind == &etcd_call_stage && ((const Stage *)call)->is_admitted &&
-               call->request != NULL && qfs_object_is_none(call->request->object);
+               call->request != NULL && qfs_object_is_none(call->request->write.object);
   }
   return uploads;
 }
@@ -149,7 +150,7 @@ static gboolean may_begin_upload(const EtcdHost *host) {
 /* Returns TRUE if the request continues an upload, or may begin one. */
 static gboolean admit(Stage *stage) {
   EtcdCall *call = &stage->call;
-  stage->is_admitted = stage->is_admitted || !qfs_object_is_none(call->request->object) ||
+  stage->is_admitted = stage->is_admitted || !qfs_object_is_none(call->request->write.object) ||
                        may_begin_upload(call->host);
   if (stage->is_admitted)
     call->host->staging_us = call->host->stepped_us;

@@ -217,7 +217,7 @@ static gboolean add_directories_above(EtcdTransaction *t, const char *key) {
 }
 
 static void find_directories(EtcdTransaction *t) {
-  const char *key = t->decision.request->key, *key2 = t->decision.request->key2;
+  const char *key = t->decision.request->key, *key2 = qfs_request_key2(t->decision.request);
   if (add_directories_above(t, key) && key2 != NULL && qfs_key_dir(key2) != qfs_key_dir(key))
     add_directories_above(t, key2);
 }

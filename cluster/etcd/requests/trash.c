@@ -13,7 +13,7 @@
 
 GPtrArray *etcd_make_trash_entries(QfsTxn *decision, gboolean keeps_value, gint64 now_ns) {
   GPtrArray *entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
-  const guint32 process = decision->request->process;
+  const guint32 process = qfs_request_removal(decision->request).process;
   for (guint i = 0; i < decision->n_writes; i++) {
     const QfsTxnWrite *write = &decision->writes[i];
     const gboolean is_deleted = qfs_txn_deletes_file(decision, i);
@@ -66,7 +66,6 @@ static void answer_with_entry(Lookup *lookup, const EtcdReply *reply) {
   qfs_trash_entry_unmark(lookup->entry);
   lookup->entry->birth = lookup->entry->seq;
   lookup->entry->seq = (guint64)reply->revision;
-  qfs_record_unref(request->record);
   request->record = g_steal_pointer(&lookup->entry);
   etcd_call_answer(&lookup->call, QFS_OK);
 }
@@ -142,22 +141,22 @@ const EtcdCallKind etcd_call_trash_get = {sizeof(Lookup), step_get, clear};
 static EtcdTxn *read_page(const QfsRequest *request) {
   const EtcdKey table = etcd_directory_table(ETCD_TRASH, request->key + strlen(QFS_HISTORY_PREFIX));
   guint64 until = 0;
-  g_autofree char *after = g_strconcat(request->key, "/", request->after, NULL),
+  g_autofree char *after = g_strconcat(request->key, "/", request->list.after, NULL),
                   *key = qfs_history_key_original(after, &until);
   const EtcdKey from = key != NULL && *qfs_key_name(key) != '\0'
                            ? etcd_after(etcd_trash_key(ETCD_TRASH, key, until).text)
                            : table;
   EtcdTxn *txn = etcd_txn_new();
-  etcd_get(txn->then, from.text, etcd_end_of(table.text).text)->limit = request->limit + 1;
+  etcd_get(txn->then, from.text, etcd_end_of(table.text).text)->limit = request->list.limit + 1;
   return txn;
 }
 
 static QfsStatus fill_in(EtcdCall *call, const EtcdReply *reply) {
   QfsRequest *request = call->request;
-  request->entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
-  request->more = etcd_row(reply, 0, request->limit) != NULL;
+  request->list.entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+  request->list.more = etcd_row(reply, 0, request->list.limit) != NULL;
   const EtcdRow *row;
-  for (guint i = 0; i < request->limit && (row = etcd_row(reply, 0, i)) != NULL; i++) {
+  for (guint i = 0; i < request->list.limit && (row = etcd_row(reply, 0, i)) != NULL; i++) {
     QfsRecord *entry = etcd_trash_row_decode(row, NULL, NULL, NULL);
     if (entry == NULL) {
       etcd_note_fault(&call->host->io, "the etcd key %s is corrupt", row->key);
@@ -165,7 +164,7 @@ static QfsStatus fill_in(EtcdCall *call, const EtcdReply *reply) {
     }
     g_autofree char *key = entry->key;
     entry->key = qfs_history_key(key, entry->seq);
-    g_ptr_array_add(request->entries, entry);
+    g_ptr_array_add(request->list.entries, entry);
   }
   return QFS_OK;
 }
@@ -184,20 +183,22 @@ const EtcdCallKind etcd_call_trash_list = {sizeof(Lookup), step_list, clear};
 /* ---- SNAPSHOTS ---- */
 
 static QfsStatus serve_command(EtcdHost *host, QfsRequest *request) {
-  const gboolean is_for_trash = (request->snapshot & QFS_SNAPSHOT_TRASH) != 0;
-  switch (request->flags) {
+  const gboolean is_for_trash = (request->snapshots.id & QFS_SNAPSHOT_TRASH) != 0;
+  switch (request->snapshots.action) {
   case QFS_SNAPSHOTS_REMOVE_AUTOMATIC:
   case QFS_SNAPSHOTS_MEASURE:
-    etcd_trash_command(&host->trash, request->flags == QFS_SNAPSHOTS_REMOVE_AUTOMATIC);
+    etcd_trash_command(&host->trash, request->snapshots.action == QFS_SNAPSHOTS_REMOVE_AUTOMATIC);
     return QFS_OK;
   case QFS_SNAPSHOTS_HOLD:
   case QFS_SNAPSHOTS_RELEASE:
     if (is_for_trash)
-      etcd_pins_count(&host->pins, ETCD_TRASH_PIN, request->flags == QFS_SNAPSHOTS_HOLD ? 1 : -1);
+      etcd_pins_count(&host->pins, ETCD_TRASH_PIN,
+                      request->snapshots.action == QFS_SNAPSHOTS_HOLD ? 1 : -1);
     return is_for_trash ? QFS_OK : QFS_UNSUPPORTED;
   case QFS_SNAPSHOTS_USAGE:
-    request->more = host->trash.usage == NULL;
-    request->data = request->more ? qfs_bytes_none() : g_bytes_ref(host->trash.usage);
+    request->snapshots.is_incomplete = host->trash.usage == NULL;
+    request->snapshots.report =
+        request->snapshots.is_incomplete ? qfs_bytes_none() : g_bytes_ref(host->trash.usage);
     return QFS_OK;
   default:
     return QFS_UNSUPPORTED;

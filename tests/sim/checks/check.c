@@ -297,14 +297,14 @@ static void check_issued(Sim *sim, SimOp *op, guint64 timestamp) {
 static void check_superseded(Sim *sim, SimOp *op, const QfsRequest *request) {
   SIM_CHECK(sim, op->has_timestamp, "%s was superseded without an explicit timestamp",
             sim_op_text(op));
-  SIM_CHECK(sim, request->superseded_by >= op->timestamp,
+  SIM_CHECK(sim, request->change.superseded_by >= op->timestamp,
             "%s at %" G_GUINT64_FORMAT " was superseded by the older %" G_GUINT64_FORMAT,
-            sim_op_text(op), op->timestamp, request->superseded_by);
+            sim_op_text(op), op->timestamp, request->change.superseded_by);
   if (request->record != NULL) {
-    SIM_CHECK(sim, request->record->timestamp >= request->superseded_by,
+    SIM_CHECK(sim, request->record->timestamp >= request->change.superseded_by,
               "%s was superseded by timestamp %" G_GUINT64_FORMAT
               ", but the reply has a record with timestamp %" G_GUINT64_FORMAT,
-              sim_op_text(op), request->superseded_by, request->record->timestamp);
+              sim_op_text(op), request->change.superseded_by, request->record->timestamp);
     sim_check_seen(sim, op, op->key, request->record, &op->floor);
     check_quorum(sim, op->key->name, request->record, sim_disk_record, "stored", sim_op_text(op));
   }

@@ -218,7 +218,7 @@ SimOp *sim_history_begin_list(Sim *sim, guint client, const char *dir, const cha
 static SimOutcome outcome_of(const QfsRequest *request) {
   switch (request->status) {
   case QFS_OK:
-    return request->superseded ? SIM_SUPERSEDED : SIM_APPLIED;
+    return request->change.superseded ? SIM_SUPERSEDED : SIM_APPLIED;
   case QFS_NOT_FOUND:
   case QFS_EXISTS:
   case QFS_NOT_DIRECTORY:
@@ -305,7 +305,7 @@ static void end_change(Sim *sim, SimOp *op, const QfsRequest *request) {
   if (request->status == QFS_OK) {
     sim->result->acked_puts++;
     op->record = request->record != NULL ? qfs_record_ref(request->record) : NULL;
-    op->offset = request->offset;
+    op->offset = request->type == QFS_REQUEST_WRITE ? request->write.offset : 0;
     sim_check_acknowledged(sim, op, request);
     sim_triggers_acknowledged(sim);
     SimFloor made = {.record = op->record, .invoke_us = op->invoke_us};
@@ -320,7 +320,7 @@ static void end_read(Sim *sim, SimOp *op, const QfsRequest *request, GBytes *dat
   if (op->kind == SIM_OP_LIST) {
     op->outcome = request->status == QFS_OK ? SIM_ANSWERED : SIM_UNKNOWN;
     if (request->status == QFS_OK)
-      sim_check_list(sim, op, request->entries, request->more);
+      sim_check_list(sim, op, request->list.entries, request->list.more);
     return;
   }
   gboolean answered = request->status == QFS_OK || request->status == QFS_NOT_FOUND;

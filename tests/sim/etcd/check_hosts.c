@@ -137,9 +137,7 @@ static QfsTxn decide_at(const Op *op, gint64 revision, const QfsRecord *result) 
   g_autoptr(GPtrArray) records = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   RevisionTxn at_revision = {
       {.ops = &questions}, op->client->host->world, revision, result, records};
-  QfsRequest request = *op->request;
-  request.record = op->version;
-  qfs_txn_reset(&at_revision.txn, &request);
+  qfs_txn_reset(&at_revision.txn, op->request);
   qfs_files_decide(&at_revision.txn);
   at_revision.txn.request = NULL;
   return at_revision.txn;
@@ -169,16 +167,19 @@ static void follow_content(World *world, const QfsRequest *request, const QfsTxn
         g_bytes_get_data(g_hash_table_lookup(world->contents, &write->base->digest), &len);
     memcpy(bytes, old, MIN(len, size));
   }
-  const gsize offset = request->flags & QFS_WRITE_APPEND ? len : request->offset;
-  if (request->data != NULL)
-    memcpy(bytes + offset, g_bytes_get_data(request->data, NULL), g_bytes_get_size(request->data));
-  else
-    memset(bytes + offset, 0, request->length);
+  if (request->type == QFS_REQUEST_WRITE) {
+    const gsize offset = request->flags & QFS_WRITE_APPEND ? len : request->write.offset;
+    if (request->write.data != NULL)
+      memcpy(bytes + offset, g_bytes_get_data(request->write.data, NULL),
+             g_bytes_get_size(request->write.data));
+    else
+      memset(bytes + offset, 0, request->write.length);
+  }
   judge_add_content(world, write->record->digest, g_bytes_new_take(bytes, size));
 }
 
 static void judge_gone(const World *world, const Op *op) {
-  const QfsRecord *record = op->request->record;
+  const QfsRecord *record = op->request->read.version;
   const Server *server = world->server;
   g_autoptr(QfsRecord) present = judge_record(world, record->key, server->revision);
   g_assert_false(is_same(present, record));
@@ -204,9 +205,9 @@ static void judge_read(const World *world, const Op *op) {
   g_assert_cmpint(request->status, ==, QFS_OK);
   gsize size;
   const guint8 *bytes =
-      g_bytes_get_data(g_hash_table_lookup(world->contents, &request->record->digest), &size);
-  g_assert_cmpmem(g_bytes_get_data(request->data, NULL), g_bytes_get_size(request->data),
-                  bytes + request->offset, size - request->offset);
+      g_bytes_get_data(g_hash_table_lookup(world->contents, &request->read.version->digest), &size);
+  g_assert_cmpmem(g_bytes_get_data(request->read.data, NULL), g_bytes_get_size(request->read.data),
+                  bytes + request->read.offset, size - request->read.offset);
 }
 
 /* ---- commits ---- */
@@ -276,7 +277,8 @@ static void judge_spared(World *world, const Op *op) {
 }
 
 static QfsRecord *result_of(const World *world, const Op *op, gint64 revision) {
-  const char *key = op->request->key2 != NULL ? op->request->key2 : op->request->key;
+  const char *key =
+      qfs_request_key2(op->request) != NULL ? qfs_request_key2(op->request) : op->request->key;
   g_autoptr(QfsRecord) record = judge_record(world, key, revision);
   g_autofree char *file = qfs_record_is_link(record) ? qfs_record_link_target(record) : NULL;
   return file != NULL ? judge_record(world, file, revision) : g_steal_pointer(&record);
@@ -371,14 +373,14 @@ void judge_revision(World *world, gint64 revision) {
 static gboolean is_listing_at(const World *world, const QfsRequest *request, gint64 revision) {
   g_autoptr(GArray) rows =
       server_rows(world->server, etcd_directory_table(ETCD_ENTRIES, request->key).text, revision);
-  if (request->entries->len != MIN(rows->len, request->limit) ||
-      request->more != (rows->len > request->limit))
+  if (request->list.entries->len != MIN(rows->len, request->list.limit) ||
+      request->list.more != (rows->len > request->list.limit))
     return FALSE;
-  for (guint i = 0; i < request->entries->len; i++) {
+  for (guint i = 0; i < request->list.entries->len; i++) {
     const EtcdRow *row = &g_array_index(rows, EtcdRow, i);
     g_autoptr(QfsRecord) entry =
         etcd_record_decode(etcd_key_file(row->key), row->value, NULL, 0, NULL);
-    if (!is_same(entry, request->entries->pdata[i]))
+    if (!is_same(entry, request->list.entries->pdata[i]))
       return FALSE;
   }
   return TRUE;
@@ -448,11 +450,13 @@ void judge_answer(Op *op) {
   if (request->status == QFS_PROGRAM_RUNS) {
     judge_spared(world, op);
   } else if (request->type == QFS_REQUEST_PROGRAM) {
-    g_assert_true(request->flags != QFS_PROGRAM_START ||
-                  count_announcements(host, request->number, TRUE, world->server->revision) > 0);
+    g_assert_true(
+        request->program.action != QFS_PROGRAM_START ||
+        count_announcements(host, request->program.number, TRUE, world->server->revision) > 0);
   } else if (op->committed != 0) {
     g_assert_true(request->status == QFS_OK && is_same(request->record, op->expected.record));
-    g_assert_cmpuint(request->offset, ==, op->expected.offset);
+    if (request->type == QFS_REQUEST_WRITE)
+      g_assert_cmpuint(request->write.offset, ==, op->expected.offset);
     /* The writer must receive its own change events before its answer. */
     g_assert_true(host->next_event >= op->events_end || host->gaps > 0);
     revision = op->committed;

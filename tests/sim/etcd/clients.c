@@ -72,11 +72,11 @@ static void continue_after_success(Client *client, const Op *op) {
   if (op->action == MKDIR)
     world->directories[1 + sim_random_below(&world->random, DIRECTORIES - 1)] = record->number;
   if (op->action == STAGE && (request->flags & QFS_WRITE_STAGE)) {
-    client->object = request->object;
-    g_byte_array_append(client->staged, g_bytes_get_data(request->data, NULL),
-                        g_bytes_get_size(request->data));
+    client->object = request->write.object;
+    g_byte_array_append(client->staged, g_bytes_get_data(request->write.data, NULL),
+                        g_bytes_get_size(request->write.data));
   }
-  if (op->action == LOCK && request->lock.mode != QFS_LOCK_NONE)
+  if (op->action == LOCK && request->lock.wanted.mode != QFS_LOCK_NONE)
     client->locked_at = client->host->product->mirror.applied;
   if (op->action == GET && client->opened == NULL && !qfs_object_is_none(record->object))
     open_value(client, op);
@@ -99,13 +99,15 @@ static void answered(QfsRequest *request, gpointer data) {
   if (op->action >= PUT && op->action <= LINK) {
     host->generation++;
     g_hash_table_remove(host->memory, request->key);
-    g_hash_table_remove(host->memory, request->key2 != NULL ? request->key2 : "");
+    g_hash_table_remove(host->memory,
+                        qfs_request_key2(request) != NULL ? qfs_request_key2(request) : "");
   }
   if (request->status == QFS_OK)
     continue_after_success(client, op);
   if (op->action == READ)
     close_value(client);
-  client->seen = qfs_record_exists(request->record) ? request->record->timestamp : 0;
+  const QfsRecord *seen = op->action == READ ? request->read.version : request->record;
+  client->seen = qfs_record_exists(seen) ? seen->timestamp : 0;
   pause_client(client);
 }
 
@@ -121,8 +123,6 @@ static void submit(Client *client, Action action, QfsRequest *request) {
              .generation = client->host->generation,
              .floor = world->floor,
              .begun_us = world->now_us};
-  if (request->type == QFS_REQUEST_KEEP)
-    op->version = qfs_record_ref(request->record);
   request->done = answered;
   request->user_data = op;
   request->now_ns = world->now_us * 1000;
@@ -135,7 +135,6 @@ static void submit(Client *client, Action action, QfsRequest *request) {
 void op_free(gpointer data) {
   Op *op = data;
   qfs_txn_reset(&op->expected, NULL);
-  qfs_record_unref(op->version);
   qfs_request_free(op->request);
   g_free(op);
 }
@@ -191,30 +190,39 @@ static QfsRequest *draw_request(Client *client, Action action) {
       [LOCK] = {QFS_REQUEST_LOCK, 0},
       [KEEP] = {QFS_REQUEST_KEEP, 0},
       [GC] = {QFS_REQUEST_GC, 0},
-      [RUN] = {QFS_REQUEST_PROGRAM, QFS_PROGRAM_START},
+      [RUN] = {QFS_REQUEST_PROGRAM, 0},
   };
   World *world = client->host->world;
   QfsRequest *request = qfs_request_new(shapes[action].type, NULL, NULL, NULL);
   request->key = action == LIST ? qfs_dir_text(world->directories[1]) : draw_key(world);
   request->flags = shapes[action].flags;
-  request->if_timestamp = client->seen;
-  request->timestamp =
-      ((guint64)world->now_us / MS << QFS_CLOCK_MS_SHIFT) + (world->ops->len << 8) + 200;
-  request->limit = 2;
-  request->kind = QFS_KIND_DIRECTORY;
-  request->mask = QFS_ATTR_SIZE;
-  request->attr =
-      (QfsAttr){.mode = action == MKDIR ? S_IFDIR : S_IFREG, .size = draw_size(world) - 1};
-  request->offset = action == PATCH || action == PUNCH ? draw_size(world) : 0;
-  request->length = action == PUNCH ? draw_size(world) : action == READ ? G_MAXUINT32 : 0;
-  if (action == PUT_TTL)
-    request->deadline_ms = sim_random_percent(&world->random, 30)
-                               ? G_GINT64_CONSTANT(1) << 50
-                               : sim_random_below(&world->random, PAST_MS + 1);
-  if (action >= PUT && action <= PATCH)
-    request->data = draw_bytes(world, draw_size(world));
-  if (action >= RENAME && action <= LINK)
-    request->key2 = draw_key(world);
+  const QfsAttr attr = {.mode = action == MKDIR ? S_IFDIR : S_IFREG, .size = draw_size(world) - 1};
+  if (request->type == QFS_REQUEST_WRITE) {
+    request->write.file.attr = attr;
+    request->write.if_timestamp = client->seen;
+    request->write.timestamp =
+        ((guint64)world->now_us / MS << QFS_CLOCK_MS_SHIFT) + (world->ops->len << 8) + 200;
+    request->write.offset = action == PATCH || action == PUNCH ? draw_size(world) : 0;
+    request->write.length = action == PUNCH ? draw_size(world) : 0;
+    if (action == PUT_TTL)
+      request->write.deadline_ms = sim_random_percent(&world->random, 30)
+                                       ? G_GINT64_CONSTANT(1) << 50
+                                       : sim_random_below(&world->random, PAST_MS + 1);
+    if (action <= PATCH)
+      request->write.data = draw_bytes(world, draw_size(world));
+  } else if (action == LIST) {
+    request->list.limit = 2;
+  } else if (action == READ) {
+    request->read.length = G_MAXUINT32;
+  } else if (action == MKDIR) {
+    request->create = (QfsCreateRequest){.kind = QFS_KIND_DIRECTORY, .file.attr = attr};
+  } else if (action == TRUNCATE) {
+    request->setattr = (QfsSetattrRequest){.mask = QFS_ATTR_SIZE, .attr = attr};
+  } else if (action == LINK) {
+    request->link.key2 = draw_key(world);
+  } else if (request->type == QFS_REQUEST_RENAME) {
+    request->rename.key2 = draw_key(world);
+  }
   return request;
 }
 
@@ -235,8 +243,8 @@ static gboolean fit_open(Client *client, QfsRequest *request) {
 static gboolean fit_read(Client *client, QfsRequest *request) {
   if (client->opened == NULL || (client->is_pinned && sim_random_percent(random_of(client), 70)))
     return FALSE;
-  request->record = qfs_record_ref(client->opened);
-  request->offset = sim_random_below(random_of(client), (guint)client->opened->attr.size);
+  request->read.version = qfs_record_ref(client->opened);
+  request->read.offset = sim_random_below(random_of(client), (guint)client->opened->attr.size);
   return TRUE;
 }
 
@@ -244,17 +252,17 @@ static gboolean fit_stage(Client *client, QfsRequest *request) {
   World *world = client->host->world;
   if (client->staged == NULL)
     client->staged = g_byte_array_new();
-  request->object = client->object;
+  request->write.object = client->object;
   if (client->staged->len % QFS_CHUNK_SIZE == 0) {
     request->flags = QFS_WRITE_STAGE;
-    request->offset = client->staged->len;
-    request->data = draw_bytes(world, sim_random_percent(&world->random, 40) ? QFS_CHUNK_SIZE
-                                                                             : draw_size(world));
+    request->write.offset = client->staged->len;
+    request->write.data = draw_bytes(
+        world, sim_random_percent(&world->random, 40) ? QFS_CHUNK_SIZE : draw_size(world));
     return TRUE;
   }
-  request->staged_size = client->staged->len;
-  request->staged_digest = qfs_digest(client->staged->data, client->staged->len);
-  judge_add_content(world, request->staged_digest,
+  request->write.staged_size = client->staged->len;
+  request->write.staged_digest = qfs_digest(client->staged->data, client->staged->len);
+  judge_add_content(world, request->write.staged_digest,
                     g_byte_array_free_to_bytes(g_steal_pointer(&client->staged)));
   client->object = (QfsObjectId){0};
   return TRUE;
@@ -262,11 +270,12 @@ static gboolean fit_stage(Client *client, QfsRequest *request) {
 
 static gboolean fit_lock(Client *client, QfsRequest *request) {
   const gboolean takes = client->locked == 0;
-  request->number = takes ? 1 + sim_random_below(random_of(client), LOCKED_FILES) : client->locked;
-  request->lock = (QfsLock){takes ? QFS_LOCK_EXCLUSIVE : QFS_LOCK_NONE,
-                            .owner = (guint64)(client - client->host->clients)};
+  request->lock.number =
+      takes ? 1 + sim_random_below(random_of(client), LOCKED_FILES) : client->locked;
+  request->lock.wanted = (QfsLock){takes ? QFS_LOCK_EXCLUSIVE : QFS_LOCK_NONE,
+                                   .owner = (guint64)(client - client->host->clients)};
   request->flags = takes && sim_random_percent(random_of(client), 30) ? QFS_LOCK_WAIT : 0;
-  client->locked = takes ? request->number : 0;
+  client->locked = takes ? request->lock.number : 0;
   client->locked_at = 0;
   return TRUE;
 }
@@ -276,10 +285,10 @@ static gboolean fit_run(Client *client, QfsRequest *request) {
   const World *world = client->host->world;
   g_autoptr(QfsRecord) file = judge_record(world, request->key, world->server->revision);
   const gboolean starts = client->running == 0;
-  request->flags = starts ? QFS_PROGRAM_START : QFS_PROGRAM_END;
-  request->number = starts && qfs_record_exists(file) ? file->number : client->running;
-  client->running = starts ? request->number : 0;
-  return request->number != 0;
+  request->program.action = starts ? QFS_PROGRAM_START : QFS_PROGRAM_END;
+  request->program.number = starts && qfs_record_exists(file) ? file->number : client->running;
+  client->running = starts ? request->program.number : 0;
+  return request->program.number != 0;
 }
 
 /* Runs the next step of a client that keeps a removed file open, appends to it and finally
@@ -288,14 +297,15 @@ static gboolean fit_keep(Client *client, QfsRequest *request) {
   World *world = client->host->world;
   g_clear_pointer(&request->key, g_free);
   if (client->kept == NULL) {
-    request->record = g_steal_pointer(&client->host->removed);
-    if (request->record != NULL)
-      request->key = g_strdup_printf(QFS_ORPHAN_DIR "/%" G_GUINT64_FORMAT, request->record->number);
+    request->keep.last = g_steal_pointer(&client->host->removed);
+    if (request->keep.last != NULL)
+      request->key =
+          g_strdup_printf(QFS_ORPHAN_DIR "/%" G_GUINT64_FORMAT, request->keep.last->number);
   } else if (world->has_clients && sim_random_percent(&world->random, 70)) {
     request->type = QFS_REQUEST_WRITE;
     request->flags = QFS_WRITE_APPEND;
     request->key = g_strdup(client->kept);
-    request->data = draw_bytes(world, draw_size(world));
+    request->write.data = draw_bytes(world, draw_size(world));
   } else {
     request->type = QFS_REQUEST_REMOVE;
     request->key = g_steal_pointer(&client->kept);
@@ -357,12 +367,12 @@ void clients_probe(Host *host) {
     if (qfs_object_is_none(record->object) || qfs_key_is_in(key, QFS_ORPHAN_DIR))
       continue;
     QfsRequest *read = draw_request(host->clients, READ);
-    read->record = g_steal_pointer(&record);
+    read->read.version = g_steal_pointer(&record);
     submit(host->clients, ACTIONS, read);
   }
   QfsRequest *put = qfs_request_new(QFS_REQUEST_WRITE, "probe", NULL, NULL);
   put->flags = QFS_WRITE_CREATE | QFS_WRITE_APPEND;
-  put->data = draw_bytes(world, 1);
+  put->write.data = draw_bytes(world, 1);
   submit(host->clients, ACTIONS, put);
 }
 

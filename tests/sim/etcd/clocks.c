@@ -31,8 +31,8 @@ static Host *mount_skewed(Site *site, gint64 skew_ms, gint64 expected_lead_ms) {
 static QfsStatus put_sized(Site *site, Host *host, gint64 ttl_ms, gsize size) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, "key", NULL, NULL);
   request->flags = QFS_WRITE_CREATE | QFS_WRITE_REPLACE | QFS_WRITE_PUT | QFS_WRITE_TTL;
-  request->data = g_bytes_new_take(g_strnfill(size, 'x'), size);
-  request->deadline_ms = etcd_host_now_ns(host->product) / 1000000 + ttl_ms;
+  request->write.data = g_bytes_new_take(g_strnfill(size, 'x'), size);
+  request->write.deadline_ms = etcd_host_now_ns(host->product) / 1000000 + ttl_ms;
   const QfsStatus status = site_submit(site, host, request);
   qfs_request_free(request);
   return status;

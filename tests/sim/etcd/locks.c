@@ -18,8 +18,8 @@ typedef struct {
 
 static QfsRequest *lock_request(guint64 number, QfsLockMode mode, guint flags) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
-  request->number = number;
-  request->lock = (QfsLock){mode, .owner = 1};
+  request->lock.number = number;
+  request->lock.wanted = (QfsLock){mode, .owner = 1};
   request->flags = flags;
   return request;
 }
@@ -56,7 +56,7 @@ static void begin_taking(Host *host, guint flags, Pending *pending) {
   *pending = (Pending){0};
   request->done = note_answer;
   request->user_data = pending;
-  request->is_interrupted = &pending->is_interrupted;
+  request->lock.is_interrupted = &pending->is_interrupted;
   etcd_host_submit(host->product, request);
 }
 

@@ -81,8 +81,8 @@ static void test_copies_of_a_compaction_fit(void) {
   for (guint i = 10; i < files; i++) {
     g_autofree char *key = g_strdup_printf("%u", i);
     QfsRequest *chmod = qfs_request_new(QFS_REQUEST_SETATTR, key, NULL, NULL);
-    chmod->mask = QFS_ATTR_MODE;
-    chmod->attr.mode = 0600;
+    chmod->setattr.mask = QFS_ATTR_MODE;
+    chmod->setattr.attr.mode = 0600;
     ASSERT_STATUS(site_submit(site, host, chmod), QFS_OK);
     qfs_request_free(chmod);
   }
@@ -167,10 +167,10 @@ static void begin_write(Writer *writer, Host *host, const char *key, guint flags
   QfsRequest *previous = writer->request;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, note_answer, writer);
   request->flags = flags;
-  request->data = g_bytes_new_take(g_strnfill(size, 'x'), size);
+  request->write.data = g_bytes_new_take(g_strnfill(size, 'x'), size);
   if (previous != NULL) {
-    request->object = previous->object;
-    request->offset = previous->offset + g_bytes_get_size(previous->data);
+    request->write.object = previous->write.object;
+    request->write.offset = previous->write.offset + g_bytes_get_size(previous->write.data);
     qfs_request_free(previous);
   }
   *writer = (Writer){.request = request};
@@ -246,11 +246,11 @@ static void test_uploads_take_turns(void) {
       if (!writer->is_answered)
         continue;
       ASSERT_STATUS(writer->request->status, QFS_OK);
-      if (writer->request->offset + step < size) {
+      if (writer->request->write.offset + step < size) {
         begin_write(writer, host, "file", QFS_WRITE_STAGE, step);
         continue;
       }
-      etcd_host_discard(host->product, writer->request->object);
+      etcd_host_discard(host->product, writer->request->write.object);
       qfs_request_free(writer->request);
       *writer = (Writer){0};
       finished++;

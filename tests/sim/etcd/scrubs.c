@@ -23,7 +23,8 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsEngineStatus, qfs_engine_status_free)
 static QfsStatus submit(Site *site, Host *host, QfsRequestType type, const char *key,
                         const char *key2, guint flags) {
   QfsRequest *request = qfs_request_new(type, key, NULL, NULL);
-  request->key2 = g_strdup(key2);
+  if (key2 != NULL)
+    *(type == QFS_REQUEST_LINK ? &request->link.key2 : &request->rename.key2) = g_strdup(key2);
   request->flags = flags;
   const QfsStatus status = site_submit(site, host, request);
   qfs_request_free(request);
@@ -54,8 +55,8 @@ static char *scrub(Site *site, Host *host) {
 /* Creates a directory, and returns the newly allocated key of the name `child` in it. */
 static char *make_directory(Site *site, Host *host, const char *key, const char *child) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_CREATE, key, NULL, NULL);
-  request->kind = QFS_KIND_DIRECTORY;
-  request->attr.mode = S_IFDIR | 0755;
+  request->create.kind = QFS_KIND_DIRECTORY;
+  request->create.file.attr.mode = S_IFDIR | 0755;
   ASSERT_OK(site_submit(site, host, request));
   char *child_key = qfs_key_in(request->record->number, child);
   qfs_request_free(request);
@@ -220,7 +221,7 @@ static void test_failures_name_the_object_store(void) {
 
   QfsRequest *stage = qfs_request_new(QFS_REQUEST_WRITE, "staged", NULL, NULL);
   stage->flags = QFS_WRITE_STAGE;
-  stage->data = g_bytes_new_take(g_strnfill(SITE_LARGE_BYTES, 'x'), SITE_LARGE_BYTES);
+  stage->write.data = g_bytes_new_take(g_strnfill(SITE_LARGE_BYTES, 'x'), SITE_LARGE_BYTES);
   g_assert_cmpint(site_submit(site, host, stage), ==, QFS_IO);
   qfs_request_free(stage);
   g_assert_cmpint(site_put(site, host, "new", SITE_LARGE_BYTES), ==, QFS_IO);

@@ -49,7 +49,7 @@ static void test_saved_delay_binds_the_collector(void) {
 
 static void note_delay(QfsRequest *request, gpointer data) {
   g_assert_cmpint(request->status, ==, QFS_OK);
-  request->number = delay_of(data);
+  request->mark = delay_of(data);
 }
 
 static void test_one_of_two_options_is_saved(void) {
@@ -65,7 +65,7 @@ static void test_one_of_two_options_is_saved(void) {
   site_run(site, 1000);
   g_assert_cmpuint(delay_of(hosts[0]), >=, HOUR_S);
   for (guint i = 0; i < 2; i++) {
-    g_assert_cmpuint(requests[i]->number, ==, delay_of(hosts[0]));
+    g_assert_cmpuint(requests[i]->mark, ==, delay_of(hosts[0]));
     qfs_request_free(requests[i]);
   }
 }

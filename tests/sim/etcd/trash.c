@@ -36,14 +36,14 @@ static Host *mount_with_trash(Site *site, MountFlags flags) {
 
 static void command(Site *site, Host *host, QfsSnapshotAction action, guint64 snapshot) {
   g_autoptr(QfsRequest) request = request_new(QFS_REQUEST_SNAPSHOTS, NULL);
-  request->flags = action;
-  request->snapshot = snapshot;
+  request->snapshots.action = action;
+  request->snapshots.id = snapshot;
   ASSERT_OK(site_submit(site, host, request));
 }
 
 static void link_to(Site *site, Host *host, const char *key, const char *name) {
   g_autoptr(QfsRequest) request = request_new(QFS_REQUEST_LINK, key);
-  request->key2 = g_strdup(name);
+  request->link.key2 = g_strdup(name);
   ASSERT_OK(site_submit(site, host, request));
 }
 
@@ -68,11 +68,12 @@ static GPtrArray *list_entries(Site *site, Host *host, guint64 directory) {
   for (gboolean more = TRUE; more;) {
     g_autoptr(QfsRequest) list = request_new(QFS_REQUEST_LIST, key);
     if (entries->len > 0)
-      list->after = g_strdup(qfs_key_name(((QfsRecord *)entries->pdata[entries->len - 1])->key));
-    list->limit = PAGE;
+      list->list.after =
+          g_strdup(qfs_key_name(((QfsRecord *)entries->pdata[entries->len - 1])->key));
+    list->list.limit = PAGE;
     ASSERT_OK(site_submit(site, host, list));
-    more = list->more;
-    g_ptr_array_extend_and_steal(entries, g_steal_pointer(&list->entries));
+    more = list->list.more;
+    g_ptr_array_extend_and_steal(entries, g_steal_pointer(&list->list.entries));
   }
   return entries;
 }
@@ -90,13 +91,13 @@ static void describe_entry(Site *site, Host *host, const QfsRecord *entry, GStri
     return;
   }
   ASSERT_OK(get->status);
-  read->record = qfs_record_ref(get->record);
-  read->length = get->record->attr.size;
+  read->read.version = qfs_record_ref(get->record);
+  read->read.length = get->record->attr.size;
   ASSERT_OK(site_submit(site, host, read));
-  g_autofree char *bytes = g_strnfill(read->length, 'x');
-  g_assert_cmpmem(g_bytes_get_data(read->data, NULL), g_bytes_get_size(read->data), bytes,
-                  read->length);
-  g_string_append_printf(text, "%" G_GUINT64_FORMAT, read->length);
+  g_autofree char *bytes = g_strnfill(read->read.length, 'x');
+  g_assert_cmpmem(g_bytes_get_data(read->read.data, NULL), g_bytes_get_size(read->read.data), bytes,
+                  read->read.length);
+  g_string_append_printf(text, "%" G_GUINT64_FORMAT, read->read.length);
 }
 
 static void assert_trash(Site *site, Host *host, const char *expected) {
@@ -178,15 +179,15 @@ static void test_later_write_is_never_shown(void) {
   link_to(site, host, "file", "link");
   ASSERT_OK(site_remove(site, host, "link"));
   g_autoptr(QfsRequest) write = request_new(QFS_REQUEST_WRITE, "file");
-  write->data = g_bytes_new_static("y", 1);
+  write->write.data = g_bytes_new_static("y", 1);
   ASSERT_OK(site_submit(site, host, write));
   assert_trash(site, host, "link:stale");
 }
 
 static QfsRecord *make_directory(Site *site, Host *host, const char *key) {
   g_autoptr(QfsRequest) request = request_new(QFS_REQUEST_CREATE, key);
-  request->kind = QFS_KIND_DIRECTORY;
-  request->attr.mode = S_IFDIR | 0755;
+  request->create.kind = QFS_KIND_DIRECTORY;
+  request->create.file.attr.mode = S_IFDIR | 0755;
   ASSERT_OK(site_submit(site, host, request));
   return g_steal_pointer(&request->record);
 }

@@ -99,7 +99,6 @@ typedef struct {
   Client *client;
   Action action;
   QfsRequest *request;
-  QfsRecord *version; /* Original record of a KEEP request, which the answer overwrites. */
   guint generation;
   gint64 floor;     /* The answer must reflect this revision or a later one. */
   gint64 committed; /* Revision at which the request committed, or 0 if it has not. */

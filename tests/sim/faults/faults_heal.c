@@ -16,8 +16,8 @@ void sim_faults_ask_node_then(Sim *sim, guint node, QfsNodeAction action, QfsReq
   if (sim->coordinator == NULL)
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_NODE, NULL, done, data);
-  request->node = node;
-  request->action = action;
+  request->node.index = node;
+  request->node.action = action;
   sim->evictions_at_start +=
       action == QFS_NODE_EVICT && !qfs_coordinator_is_serving(sim->coordinator);
   qfs_coordinator_submit(sim->coordinator, request);

@@ -156,31 +156,36 @@ static QfsRequest *draw_request(Run *run, const Host *host) {
   request->key = draw_key(run);
   request->flags = shapes[action].flags;
   request->now_ns = (run->step + 1) * G_GINT64_CONSTANT(1000000);
-  request->if_timestamp = host->seen;
-  request->kind = QFS_KIND_DIRECTORY;
-  request->attr.mode = action == MKDIR ? S_IFDIR | 0755 : S_IFREG | 0644;
+  if (action == MKDIR)
+    request->create =
+        (QfsCreateRequest){.kind = QFS_KIND_DIRECTORY, .file.attr.mode = S_IFDIR | 0755};
   if (request->type == QFS_REQUEST_WRITE) {
     const gsize size = draw_size(run);
-    request->data = g_bytes_new_take(memset(g_malloc(size), 1 + run->step % 255, size), size);
-    request->offset = action == PATCH ? draw_size(run) : 0;
+    request->write.if_timestamp = host->seen;
+    request->write.file.attr.mode = S_IFREG | 0644;
+    request->write.data = g_bytes_new_take(memset(g_malloc(size), 1 + run->step % 255, size), size);
+    request->write.offset = action == PATCH ? draw_size(run) : 0;
   }
   if (action == TRUNCATE) {
-    request->mask = QFS_ATTR_SIZE;
-    request->attr.size = draw_size(run) - 1;
+    request->setattr.mask = QFS_ATTR_SIZE;
+    request->setattr.attr.size = draw_size(run) - 1;
   }
   if (action == SET_TTL) {
-    request->mask = QFS_ATTR_DEADLINE;
+    request->setattr.mask = QFS_ATTR_DEADLINE;
     if (sim_random_percent(&run->random, 80))
-      request->deadline_ms = run->step + 1 + sim_random_below(&run->random, 100);
+      request->setattr.deadline_ms = run->step + 1 + sim_random_below(&run->random, 100);
   }
-  while (action >= RENAME && (request->key2 == NULL || strcmp(request->key, request->key2) == 0)) {
-    g_free(request->key2);
-    request->key2 = draw_key(run);
+  if (action >= RENAME) {
+    char *key2 = draw_key(run);
+    for (; strcmp(request->key, key2) == 0; key2 = draw_key(run))
+      g_free(key2);
+    *(action == LINK ? &request->link.key2 : &request->rename.key2) = key2;
   }
   if (action == RENAME && sim_random_percent(&run->random, 20))
     request->flags |= QFS_RENAME_NOREPLACE;
   if ((action == RENAME || action == UNLINK) && sim_random_percent(&run->random, 10))
-    request->keep = g_strdup_printf("/orphan/%u", run->step);
+    (action == UNLINK ? &request->remove.removal : &request->rename.removal)->keep =
+        g_strdup_printf("/orphan/%u", run->step);
   return request;
 }
 

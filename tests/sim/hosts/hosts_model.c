@@ -115,7 +115,7 @@ static QfsStatus do_write(HostsModel *model, const QfsRequest *request, const Qf
   if (inode != NULL && inode->is_directory)
     return QFS_IS_DIRECTORY;
   if ((request->flags & QFS_WRITE_IF_TIMESTAMP) &&
-      request->if_timestamp != (inode != NULL ? inode->timestamp : 0))
+      request->write.if_timestamp != (inode != NULL ? inode->timestamp : 0))
     return QFS_STALE;
   if (!has_parent(model, request->key))
     return QFS_NOT_FOUND;
@@ -124,8 +124,9 @@ static QfsStatus do_write(HostsModel *model, const QfsRequest *request, const Qf
   if (request->flags & QFS_WRITE_REPLACE)
     resize(inode->bytes, 0);
   gsize len;
-  const guint8 *data = g_bytes_get_data(request->data, &len);
-  const guint64 offset = request->flags & QFS_WRITE_APPEND ? inode->bytes->len : request->offset;
+  const guint8 *data = g_bytes_get_data(request->write.data, &len);
+  const guint64 offset =
+      request->flags & QFS_WRITE_APPEND ? inode->bytes->len : request->write.offset;
   g_assert_cmpuint(decision->offset, ==, offset);
   resize(inode->bytes, MAX(inode->bytes->len, offset + len));
   memcpy(inode->bytes->data + offset, data, len);
@@ -141,10 +142,11 @@ static gboolean is_due(const Inode *inode, const QfsRequest *request) {
 static gboolean is_late(const HostsModel *model, const QfsRequest *request) {
   const gboolean renames = request->type == QFS_REQUEST_RENAME;
   if (renames && (request->flags & QFS_RENAME_EXCHANGE) &&
-      is_due(named(model, request->key2), request))
+      is_due(named(model, request->rename.key2), request))
     return TRUE;
   return is_due(named(model, request->key), request) &&
-         (renames || request->mask == QFS_ATTR_DEADLINE ||
+         (renames ||
+          (request->type == QFS_REQUEST_SETATTR && request->setattr.mask == QFS_ATTR_DEADLINE) ||
           (request->type == QFS_REQUEST_REMOVE && !(request->flags & QFS_REMOVE_EXPIRED)));
 }
 
@@ -155,16 +157,16 @@ static QfsStatus do_remove(HostsModel *model, const QfsRequest *request, Inode *
     return inode->is_directory ? QFS_IS_DIRECTORY : QFS_NOT_DIRECTORY;
   if (has_entries(model, inode))
     return QFS_NOT_EMPTY;
-  set_name(model, request->key, NULL, request->keep);
+  set_name(model, request->key, NULL, request->remove.removal.keep);
   return QFS_OK;
 }
 
 static QfsStatus do_exchange(HostsModel *model, const QfsRequest *request, Inode *from, Inode *to) {
   if (to == NULL)
     return QFS_NOT_FOUND;
-  if (is_below(model, request->key2, from) || is_below(model, request->key, to))
+  if (is_below(model, request->rename.key2, from) || is_below(model, request->key, to))
     return QFS_INVALID;
-  set_name(model, request->key2, from, NULL);
+  set_name(model, request->rename.key2, from, NULL);
   set_name(model, request->key, to, NULL);
   return QFS_OK;
 }
@@ -176,13 +178,13 @@ static QfsStatus do_rename(HostsModel *model, const QfsRequest *request, Inode *
     return QFS_OK;
   if (to != NULL && to->is_directory != from->is_directory)
     return to->is_directory ? QFS_IS_DIRECTORY : QFS_NOT_DIRECTORY;
-  if (!has_parent(model, request->key2))
+  if (!has_parent(model, request->rename.key2))
     return QFS_NOT_FOUND;
   if (to != NULL && has_entries(model, to))
     return QFS_NOT_EMPTY;
-  if (is_below(model, request->key2, from))
+  if (is_below(model, request->rename.key2, from))
     return QFS_INVALID;
-  set_name(model, request->key2, from, request->keep);
+  set_name(model, request->rename.key2, from, request->rename.removal.keep);
   set_name(model, request->key, NULL, NULL);
   return QFS_OK;
 }
@@ -226,19 +228,19 @@ static QfsStatus execute(HostsModel *model, const QfsRequest *request, const Qfs
       make(model, request->key, TRUE, decision);
     return status;
   case QFS_REQUEST_SETATTR:
-    if (request->mask == QFS_ATTR_DEADLINE)
-      return do_set_deadline(inode, request->deadline_ms);
+    if (request->setattr.mask == QFS_ATTR_DEADLINE)
+      return do_set_deadline(inode, request->setattr.deadline_ms);
     if (inode->is_directory)
       return QFS_IS_DIRECTORY;
-    resize(inode->bytes, request->attr.size);
+    resize(inode->bytes, request->setattr.attr.size);
     return QFS_OK;
   case QFS_REQUEST_REMOVE:
     return do_remove(model, request, inode);
   case QFS_REQUEST_RENAME:
     return (request->flags & QFS_RENAME_EXCHANGE ? do_exchange : do_rename)(
-        model, request, inode, named(model, request->key2));
+        model, request, inode, named(model, request->rename.key2));
   case QFS_REQUEST_LINK:
-    return do_link(model, request->key2, inode);
+    return do_link(model, request->link.key2, inode);
   default:
     g_assert_nonnull(decision->record);
     g_assert_cmpuint(decision->record->number, ==, inode->number);
@@ -267,11 +269,11 @@ void hosts_model_apply(HostsModel *model, const QfsRequest *request, const QfsTx
 
 static void compare_bytes(KvTable *table, const QfsRecord *file, const Inode *inode) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_READ, file->key, NULL, NULL);
-  request->record = qfs_record_ref(file);
-  request->length = file->attr.size;
+  request->read.version = qfs_record_ref(file);
+  request->read.length = file->attr.size;
   kv_table_serve(table, NULL, request);
   g_assert_cmpint(request->status, ==, QFS_OK);
-  g_assert_cmpmem(g_bytes_get_data(request->data, NULL), g_bytes_get_size(request->data),
+  g_assert_cmpmem(g_bytes_get_data(request->read.data, NULL), g_bytes_get_size(request->read.data),
                   inode->bytes->data, inode->bytes->len);
   qfs_request_free(request);
 }

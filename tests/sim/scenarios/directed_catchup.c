@@ -59,14 +59,14 @@ static void test_copies_many_non_durable_writes(void) {
 static gboolean lists(Harness *harness, guint node, const char *dir, const char *key) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, dir, NULL, NULL);
   gboolean found = FALSE;
-  request->limit = 100;
+  request->list.limit = 100;
   harness->drops_reads = ~QFS_NODE_BIT(node);
   harness_submit(harness, request);
   while (!harness_is_answered(request))
     harness_run(harness, 1000);
   g_assert_cmpint(request->status, ==, QFS_OK);
-  for (guint i = 0; i < request->entries->len; i++)
-    found = found || strcmp(((const QfsRecord *)request->entries->pdata[i])->key, key) == 0;
+  for (guint i = 0; i < request->list.entries->len; i++)
+    found = found || strcmp(((const QfsRecord *)request->list.entries->pdata[i])->key, key) == 0;
   harness->drops_reads = 0;
   qfs_request_free(request);
   return found;

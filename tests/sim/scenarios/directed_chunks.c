@@ -35,9 +35,9 @@ static void test_gc_keeps_staged_chunks(void) {
   g_assert_cmpuint(chunk_gc_runs(harness), >, runs);
   QfsRequest *publish = qfs_request_new(QFS_REQUEST_WRITE, "key", NULL, NULL);
   publish->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE | QFS_WRITE_STAGED;
-  publish->attr.mode = stage->attr.mode;
-  publish->object = stage->object;
-  publish->staged_size = SIZE;
+  publish->write.file.attr.mode = stage->write.file.attr.mode;
+  publish->write.object = stage->write.object;
+  publish->write.staged_size = SIZE;
   qfs_request_free(stage);
   g_assert_cmpint(harness_wait(harness, publish), ==, QFS_OK);
   harness_assert_value(harness, "key", value);
@@ -81,8 +81,8 @@ static void test_gc_keeps_chunks_during_a_rename(void) {
 
 static QfsRequest *patch_request(const char *key, guint64 offset, const char *bytes) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, NULL, NULL);
-  request->offset = offset;
-  request->data = g_bytes_new(bytes, strlen(bytes));
+  request->write.offset = offset;
+  request->write.data = g_bytes_new(bytes, strlen(bytes));
   return request;
 }
 
@@ -156,7 +156,7 @@ static void test_pending_patch_is_dropped_after_delete(void) {
   harness->full_types = HARNESS_TYPE(CHUNKS);
   QfsRequest *patch = harness_put_request("key", "patch");
   patch->flags = QFS_WRITE_PATCH;
-  patch->offset = 10;
+  patch->write.offset = 10;
   harness_submit(harness, patch);
   harness_run(harness, HARNESS_SECOND / 10);
   g_assert_false(harness_is_answered(patch));
@@ -179,12 +179,12 @@ static void test_patch_limit_survives_restarts(void) {
   for (guint i = 1; i <= QFS_PATCHES_MAX + 2; i++) {
     QfsRequest *write = patch_request("key", QFS_CHUNK_SIZE - 1, "ww");
     write->flags = QFS_WRITE_PATCH | QFS_WRITE_DURABLE;
-    write->patches[0] = write->patches[1] = QFS_PATCHES_UNKNOWN;
+    write->write.patches[0] = write->write.patches[1] = QFS_PATCHES_UNKNOWN;
     harness_submit(harness, write);
     while (!harness_is_answered(write))
       harness_run(harness, 1000);
-    g_assert_cmpuint(write->patches[0], ==, i % (QFS_PATCHES_MAX + 1));
-    g_assert_cmpuint(write->patches[1], ==, i % (QFS_PATCHES_MAX + 1));
+    g_assert_cmpuint(write->write.patches[0], ==, i % (QFS_PATCHES_MAX + 1));
+    g_assert_cmpuint(write->write.patches[1], ==, i % (QFS_PATCHES_MAX + 1));
     g_assert_cmpint(harness_wait(harness, write), ==, QFS_OK);
     if (i % 5 == 0) {
       harness_lose_power(harness, 0);
@@ -208,8 +208,8 @@ static void test_atime_update_waits_for_concurrent_write(void) {
   harness_run(harness, 1000);
   harness_drop_requests(harness, 2, 0);
   harness_drop_requests(harness, 3, 0);
-  note->mask = QFS_ATTR_ATIME;
-  note->attr.atime_ns = G_GINT64_CONSTANT(1800000000) * 1000000000;
+  note->setattr.mask = QFS_ATTR_ATIME;
+  note->setattr.attr.atime_ns = G_GINT64_CONSTANT(1800000000) * 1000000000;
   harness_submit(harness, note);
   while (!harness_is_answered(note))
     harness_run(harness, 100);

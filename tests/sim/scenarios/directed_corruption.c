@@ -173,7 +173,7 @@ static void write_at(Harness *harness, guint64 offset, gsize length, guint flags
   g_autofree char *bytes = g_strnfill(length, 'w');
   QfsRequest *request = harness_put_request("key", bytes);
   request->flags = flags;
-  request->offset = offset;
+  request->write.offset = offset;
   g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
 }
 
@@ -205,10 +205,10 @@ static void test_seek_finds_chunk_missing_on_one_replica(void) {
     Harness *harness = harness_with_sparse_value();
     lose_first_chunk(harness, node);
     QfsRequest *seek = qfs_request_new(QFS_REQUEST_SEEK, "key", NULL, NULL);
-    seek->record = qfs_record_copy(harness_row(harness, node, "key"));
+    seek->read.version = qfs_record_copy(harness_row(harness, node, "key"));
     harness_submit(harness, seek);
     harness_run_until(harness, is_answered, seek);
-    g_assert_cmpuint(seek->offset, ==, 0);
+    g_assert_cmpuint(seek->read.offset, ==, 0);
     g_assert_cmpint(harness_wait(harness, seek), ==, QFS_OK);
     harness_free(harness);
   }
@@ -229,7 +229,7 @@ static void test_punch_removes_chunk_missing_on_one_replica(void) {
 
     QfsRequest *punch = qfs_request_new(QFS_REQUEST_WRITE, "key", NULL, NULL);
     punch->flags = QFS_WRITE_ZERO;
-    punch->length = 9 * QFS_CHUNK_SIZE;
+    punch->write.length = 9 * QFS_CHUNK_SIZE;
     harness_submit(harness, punch);
     g_assert_cmpint(harness_wait(harness, punch), ==, QFS_OK);
     harness_wait_idle(harness, qfs_set_all(3));
@@ -664,7 +664,8 @@ static void test_scrub_restores_missing_tombstone(void) {
 static QfsRequest *stamped(QfsRequest *request, guint64 timestamp) {
   request->flags |=
       request->type == QFS_REQUEST_REMOVE ? (guint)QFS_REMOVE_TIMESTAMP : QFS_WRITE_TIMESTAMP;
-  request->timestamp = timestamp;
+  *(request->type == QFS_REQUEST_REMOVE ? &request->remove.timestamp : &request->write.timestamp) =
+      timestamp;
   return request;
 }
 
@@ -771,7 +772,7 @@ static void check_corrupt_unacknowledged_patch(guint nodes, guint replicas, QfsN
   harness_wait_idle(harness, qfs_set_all(nodes));
   QfsRequest *patch = harness_put_request(key, "patch");
   patch->flags = QFS_WRITE_PATCH;
-  patch->offset = 100;
+  patch->write.offset = 100;
   for (guint i = 1; i <= nodes; i++)
     harness_drop_requests(
         harness, i, qfs_set_has(receivers, i) ? 0 : HARNESS_TYPE(APPLY) | HARNESS_TYPE(CHUNKS));

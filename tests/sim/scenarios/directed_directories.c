@@ -96,7 +96,7 @@ static void test_nonempty_directory_is_not_replaced(void) {
 /* Creates a directory with an inode number that the store chooses, and returns that number. */
 static guint64 make_any(Harness *harness, const char *key) {
   QfsRequest *request = harness_mkdir_request(key);
-  request->number = 0;
+  request->create.file.number = 0;
   g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
   return harness_number_at(harness, key);
 }
@@ -108,7 +108,7 @@ static gboolean takes(Harness *harness, guint64 dir, guint64 timestamp) {
                   *value = g_strdup_printf("%" G_GUINT64_FORMAT, timestamp);
   QfsRequest *request = harness_put_request(key, value);
   request->flags |= QFS_WRITE_TIMESTAMP;
-  request->timestamp = timestamp;
+  request->write.timestamp = timestamp;
   g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
   g_autofree char *found = harness_get(harness, key);
   return g_strcmp0(found, value) == 0;
@@ -118,7 +118,7 @@ static void delete_at(Harness *harness, guint64 dir, guint64 timestamp) {
   g_autofree char *key = qfs_key_in(dir, "k");
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
   request->flags = QFS_REMOVE_TIMESTAMP;
-  request->timestamp = timestamp;
+  request->remove.timestamp = timestamp;
   g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
 }
 
@@ -256,8 +256,8 @@ static void test_delayed_mtime_skips_replacement_directory(void) {
   g_assert_cmpint(harness_rename(harness, "b", "a"), ==, QFS_OK);
   for (guint i = 0; i < 2; i++) {
     QfsRequest *request = qfs_request_new(QFS_REQUEST_SETATTR, "a", NULL, NULL);
-    request->number = harness_number(i == 0 ? "a" : "b");
-    request->mask = QFS_ATTR_MTIME;
+    request->setattr.expected_number = harness_number(i == 0 ? "a" : "b");
+    request->setattr.mask = QFS_ATTR_MTIME;
     g_assert_cmpint(harness_wait(harness, request), ==, i == 0 ? QFS_STALE : QFS_OK);
   }
   harness_free(harness);
@@ -278,7 +278,7 @@ static void test_inode_numbers_are_never_reused(void) {
     harness_drop_requests(harness, 2, HARNESS_TYPE(APPLY));
     harness_drop_requests(harness, 3, HARNESS_TYPE(APPLY));
     QfsRequest *request = harness_mkdir_request("lost");
-    request->number = 0;
+    request->create.file.number = 0;
     harness_submit(harness, request);
     harness_run(harness, 10000);
     greatest++;
@@ -299,7 +299,7 @@ static QfsStatus get_by_number(Harness *harness, guint64 number) {
   harness_kill(harness);
   g_assert_true(harness_start(harness));
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, NULL, NULL, NULL);
-  request->number = number;
+  request->get.number = number;
   harness_submit(harness, request);
   while (!harness_is_answered(request))
     harness_run(harness, 1000);

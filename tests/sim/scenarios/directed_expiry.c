@@ -24,13 +24,13 @@ static void reap(Harness *harness) {
   g_autofree char *after = NULL;
   for (gboolean more = TRUE; more;) {
     QfsRequest *list = qfs_request_new(QFS_REQUEST_LIST, QFS_EXPIRY_DIR, NULL, NULL);
-    list->after = g_strdup(after);
-    list->limit = 2;
+    list->list.after = g_strdup(after);
+    list->list.limit = 2;
     harness_submit(harness, list);
     harness_run_until(harness, is_answered, list);
     g_assert_cmpint(list->status, ==, QFS_OK);
-    for (guint i = 0; i < list->entries->len; i++) {
-      const QfsRecord *entry = list->entries->pdata[i];
+    for (guint i = 0; i < list->list.entries->len; i++) {
+      const QfsRecord *entry = list->list.entries->pdata[i];
       g_assert_cmpstr(qfs_key_name(entry->key), >, after);
       g_free(after);
       after = g_strdup(qfs_key_name(entry->key));
@@ -39,7 +39,7 @@ static void reap(Harness *harness) {
       expire->flags = QFS_REMOVE_EXPIRED;
       harness_wait(harness, expire);
     }
-    more = list->more;
+    more = list->list.more;
     qfs_request_free(list);
   }
 }
@@ -83,7 +83,7 @@ static void change(Harness *harness, SimRandom *random, gint64 *deadlines) {
   g_autofree char *value = g_strnfill(sim_random_percent(random, 10) ? 2 * QFS_CHUNK_SIZE : 1, 'x');
   QfsRequest *put = harness_put_request(keys[i], value);
   put->flags |= QFS_WRITE_PUT;
-  const gint64 deadline_ms = put->deadline_ms =
+  const gint64 deadline_ms = put->write.deadline_ms =
       sim_random_percent(random, 80) ? now_ms(harness) + sim_random_below(random, 5000) : 0;
   if (is_applied(harness, harness_wait(harness, put), deadlines[i], begun_ms))
     deadlines[i] = deadline_ms;

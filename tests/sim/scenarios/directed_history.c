@@ -38,13 +38,13 @@ static QfsRequest *ask(Harness *harness, QfsRequest *request) {
 
 static QfsRequest *snapshots_request(QfsSnapshotAction action, const char *name) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, name, NULL, NULL);
-  request->flags = action;
+  request->snapshots.action = action;
   return request;
 }
 
 static guint64 take_snapshot(Harness *harness, const char *name) {
   QfsRequest *request = ask(harness, snapshots_request(QFS_SNAPSHOTS_CREATE, name));
-  const guint64 position = request->snapshot;
+  const guint64 position = request->snapshots.id;
   g_assert_cmpint(request->status, ==, QFS_OK);
   qfs_request_free(request);
   return position;
@@ -56,7 +56,7 @@ static void end_snapshot(Harness *harness, const char *name) {
 
 static GArray *snapshots_of(Harness *harness) {
   QfsRequest *request = ask(harness, snapshots_request(QFS_SNAPSHOTS_LIST, NULL));
-  GArray *snapshots = g_steal_pointer(&request->snapshots);
+  GArray *snapshots = g_steal_pointer(&request->snapshots.list);
   g_assert_cmpint(request->status, ==, QFS_OK);
   qfs_request_free(request);
   return snapshots;
@@ -77,14 +77,14 @@ static char *describe_at(Serve serve, gpointer engine, guint64 snapshot, const c
   get->snapshot = read->snapshot = snapshot;
   read->status = serve(engine, get)->status;
   if (read->status == QFS_OK) {
-    read->record = qfs_record_ref(get->record);
-    read->length = get->record->attr.size;
+    read->read.version = qfs_record_ref(get->record);
+    read->read.length = get->record->attr.size;
     serve(engine, read);
   }
   GString *text = g_string_new(read->status != QFS_OK ? qfs_status_name(read->status) : NULL);
   if (read->status == QFS_OK) {
     g_string_printf(text, "%u:", MAX(get->record->attr.nlink, 1));
-    g_string_append_len(text, g_bytes_get_data(read->data, NULL), (gssize)read->length);
+    g_string_append_len(text, g_bytes_get_data(read->read.data, NULL), (gssize)read->read.length);
     for (gsize i = 0; i < text->len; i++)
       text->str[i] = text->str[i] != '\0' ? text->str[i] : '0';
   }
@@ -111,8 +111,8 @@ static void assert_fails(Harness *harness, guint64 snapshot, const char *key, Qf
 
 static QfsRequest *patch_request(const char *key, guint64 offset, const char *bytes) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, NULL, NULL);
-  request->offset = offset;
-  request->data = g_bytes_new(bytes, strlen(bytes));
+  request->write.offset = offset;
+  request->write.data = g_bytes_new(bytes, strlen(bytes));
   return request;
 }
 
@@ -207,7 +207,7 @@ static void test_snapshots_match_the_reference_model(void) {
     }
     in_store[slot] = take_snapshot(harness, name);
     QfsRequest *made = serve_by_table(&model, snapshots_request(QFS_SNAPSHOTS_CREATE, name));
-    in_table[slot] = made->snapshot;
+    in_table[slot] = made->snapshots.id;
     qfs_request_free(made);
   }
   kv_table_free(model.table);
@@ -220,8 +220,8 @@ static void test_atime_update_creates_no_history(void) {
   put(harness, key, "value");
   const guint64 snapshot = take_snapshot(harness, "s");
   QfsRequest *note = qfs_request_new(QFS_REQUEST_SETATTR, key, NULL, NULL);
-  note->mask = QFS_ATTR_ATIME;
-  note->attr.atime_ns = G_MAXINT64;
+  note->setattr.mask = QFS_ATTR_ATIME;
+  note->setattr.attr.atime_ns = G_MAXINT64;
   g_assert_cmpint(harness_wait(harness, note), ==, QFS_OK);
   harness_wait_idle(harness, ALL);
   g_assert_cmpint(harness_row(harness, 1, key)->attr.atime_ns, ==, G_MAXINT64);
@@ -431,15 +431,15 @@ static void test_gc_keeps_chunks_pinned_by_a_reader(void) {
   patch(harness, key, 0, "w");
   harness_wait_idle(harness, ALL);
   QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, NULL, NULL, NULL);
-  read->record = qfs_record_ref(harness_row(harness, 1, key));
-  read->length = 1;
-  qfs_coordinator_pin(harness->coordinator, read->record->object);
+  read->read.version = qfs_record_ref(harness_row(harness, 1, key));
+  read->read.length = 1;
+  qfs_coordinator_pin(harness->coordinator, read->read.version->object);
   g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
   g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL)), ==,
                   QFS_OK);
   harness_run(harness, 5 * HARNESS_SECOND);
   g_assert_cmpint(ask(harness, read)->status, ==, QFS_OK);
-  g_assert_cmpmem(g_bytes_get_data(read->data, NULL), 1, "w", 1);
+  g_assert_cmpmem(g_bytes_get_data(read->read.data, NULL), 1, "w", 1);
   qfs_request_free(read);
   harness_free(harness);
 }
@@ -634,7 +634,7 @@ static void test_held_snapshot_costs_no_newer_ones(void) {
   const guint64 held = g_array_index(snapshots, QfsSnapshot, snapshots->len - 2).position;
   QfsRequest *hold = snapshots_request(QFS_SNAPSHOTS_HOLD, NULL),
              *release = snapshots_request(QFS_SNAPSHOTS_RELEASE, NULL);
-  hold->snapshot = release->snapshot = held;
+  hold->snapshots.id = release->snapshots.id = held;
   g_assert_cmpint(harness_wait(harness, hold), ==, QFS_OK);
   add_history(harness, "second");
   add_history(harness, "third");
@@ -656,8 +656,8 @@ static void test_chunks_of_an_updated_file_count_as_history(void) {
   patch(harness, "key", 0, "x");
   harness_run(harness, STEP_US / 2);
   QfsRequest *truncation = qfs_request_new(QFS_REQUEST_SETATTR, "key", NULL, NULL);
-  truncation->mask = QFS_ATTR_SIZE;
-  truncation->attr.size = 5;
+  truncation->setattr.mask = QFS_ATTR_SIZE;
+  truncation->setattr.attr.size = 5;
   g_assert_cmpint(harness_wait(harness, truncation), ==, QFS_OK);
   harness_run(harness, 2 * STEP_US);
   assert_history(harness, 0, QFS_HISTORY_LIMIT_HISTORY_SIZE);
@@ -812,8 +812,8 @@ static void test_version_without_good_copy_stays_listed(void) {
     QfsRequest *list = qfs_request_new(QFS_REQUEST_LIST, "", NULL, NULL);
     list->snapshot = position;
     g_assert_cmpint(ask(harness, list)->status, ==, QFS_OK);
-    g_assert_cmpuint(list->entries->len, ==, 2);
-    g_assert_false(list->more);
+    g_assert_cmpuint(list->list.entries->len, ==, 2);
+    g_assert_false(list->list.more);
     qfs_request_free(list);
     assert_fails(harness, position, "key", QFS_IO);
     assert_was(harness, position, "other", "old");
@@ -834,7 +834,7 @@ static void test_gc_keeps_the_chunk_below_a_patch(void) {
   take_snapshot(harness, "before");
   QfsRequest *request = patch_request("key", 10, "patch");
   request->flags = QFS_WRITE_PATCH;
-  g_assert_true(ask(harness, request)->is_patched);
+  g_assert_true(ask(harness, request)->write.is_patched);
   qfs_request_free(request);
   memcpy(value + 10, "patch", 5);
   patch(harness, "key", QFS_CHUNK_SIZE, "whole");
@@ -860,8 +860,8 @@ static void test_stale_reader_gets_no_snapshot_bytes(void) {
   patch(harness, "key", 0, "2");
   harness_run(harness, 10 * HARNESS_SECOND);
   QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, "key", NULL, NULL);
-  read->record = qfs_record_ref(first->record);
-  read->length = 1;
+  read->read.version = qfs_record_ref(first->record);
+  read->read.length = 1;
   g_assert_cmpint(harness_wait(harness, read), ==, QFS_STALE);
   qfs_request_free(first);
   harness_free(harness);
@@ -882,8 +882,8 @@ static void test_stale_reader_gets_no_zeros(void) {
     harness_run(harness, 60 * HARNESS_SECOND);
     g_assert_cmpuint(count_chunks(harness), ==, 0);
     QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, "key", NULL, NULL);
-    read->record = qfs_record_ref(get->record);
-    read->length = 1;
+    read->read.version = qfs_record_ref(get->record);
+    read->read.length = 1;
     g_assert_cmpint(harness_wait(harness, read), ==, QFS_STALE);
     qfs_request_free(get);
     harness_free(harness);

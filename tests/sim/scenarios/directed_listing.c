@@ -34,12 +34,12 @@ static void test_succeeds_with_many_tombstones(void) {
   g_assert_cmpint(harness_put(harness, last, "value"), ==, QFS_OK);
   const gint64 before_us = harness->now_us;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, text, NULL, NULL);
-  request->limit = 16;
+  request->list.limit = 16;
   harness_submit(harness, request);
   while (!harness_is_answered(request))
     harness_run(harness, 1000);
   g_assert_cmpint(request->status, ==, QFS_OK);
-  g_assert_cmpuint(request->entries->len, ==, 1);
+  g_assert_cmpuint(request->list.entries->len, ==, 1);
   g_assert_cmpint(harness->now_us - before_us, >, 2 * HARNESS_SECOND);
   g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
   harness_free(harness);
@@ -81,15 +81,15 @@ static Harness *harness_with_cache(gsize cache_bytes, guint files) {
 /* Lists `dir` in small pages, and returns the number of entries that follow the name `after`. */
 static guint count_after(Harness *harness, const char *dir, const char *after) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, dir, NULL, NULL);
-  request->after = g_strdup(after);
-  request->limit = 16;
+  request->list.after = g_strdup(after);
+  request->list.limit = 16;
   harness_submit(harness, request);
   while (!harness_is_answered(request))
     harness_run(harness, 100);
   g_assert_cmpint(request->status, ==, QFS_OK);
-  guint count = request->entries->len;
-  if (request->more) {
-    const QfsRecord *last = request->entries->pdata[count - 1];
+  guint count = request->list.entries->len;
+  if (request->list.more) {
+    const QfsRecord *last = request->list.entries->pdata[count - 1];
     count += count_after(harness, dir, qfs_key_name(last->key));
   }
   harness_wait(harness, request);
@@ -117,8 +117,8 @@ static void lose_row(Harness *harness, QfsNodeSet nodes, const char *key) {
 static void test_cache_reads_no_node_after_churn_in_a_new_directory(void) {
   Harness *harness = harness_with_cache(LARGE_CACHE, 0);
   QfsRequest *mkdir = harness_mkdir_request("dir");
-  mkdir->number = qfs_coordinator_number(harness->coordinator);
-  g_autofree char *dir = qfs_dir_text(mkdir->number), *kept = qfs_key_join(dir, "kept");
+  mkdir->create.file.number = qfs_coordinator_number(harness->coordinator);
+  g_autofree char *dir = qfs_dir_text(mkdir->create.file.number), *kept = qfs_key_join(dir, "kept");
   g_assert_cmpint(harness_wait(harness, mkdir), ==, QFS_OK);
   g_assert_cmpint(harness_put(harness, kept, "value"), ==, QFS_OK);
   const gsize bytes = harness->coordinator->directory_cache.bytes;

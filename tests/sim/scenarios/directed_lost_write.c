@@ -68,8 +68,8 @@ static guint64 listed_size(Harness *harness) {
   while (!harness_is_answered(request))
     harness_run(harness, 100);
   g_assert_cmpint(request->status, ==, QFS_OK);
-  g_assert_cmpuint(request->entries->len, ==, 1);
-  const guint64 size = ((const QfsRecord *)request->entries->pdata[0])->attr.size;
+  g_assert_cmpuint(request->list.entries->len, ==, 1);
+  const guint64 size = ((const QfsRecord *)request->list.entries->pdata[0])->attr.size;
   harness_wait(harness, request);
   return size;
 }

@@ -169,9 +169,9 @@ static void list_tree(Harness *harness, guint64 number, GPtrArray *records) {
   harness_submit(harness, request);
   harness_run_until(harness, is_answered, request);
   assert_ok(request->status);
-  g_assert_false(request->more);
-  for (guint i = 0; i < request->entries->len; i++) {
-    QfsRecord *entry = request->entries->pdata[i];
+  g_assert_false(request->list.more);
+  for (guint i = 0; i < request->list.entries->len; i++) {
+    QfsRecord *entry = request->list.entries->pdata[i];
     if (g_str_equal(entry->key, "lost+found"))
       continue;
     g_ptr_array_add(records, qfs_record_ref(entry));

@@ -71,11 +71,11 @@ static void test_unseen_compare_and_swap_is_discarded(void) {
   QfsRequest *first = harness_put_request(key, "old"), *hidden = harness_put_request(key, "hidden"),
              *swap = harness_put_request(key, "new");
   first->flags |= QFS_WRITE_TIMESTAMP;
-  first->timestamp = 5;
+  first->write.timestamp = 5;
   hidden->flags |= QFS_WRITE_TIMESTAMP | QFS_WRITE_IF_TIMESTAMP;
-  hidden->timestamp = G_GUINT64_CONSTANT(1) << 63;
+  hidden->write.timestamp = G_GUINT64_CONSTANT(1) << 63;
   swap->flags |= QFS_WRITE_IF_TIMESTAMP;
-  hidden->if_timestamp = swap->if_timestamp = 5;
+  hidden->write.if_timestamp = swap->write.if_timestamp = 5;
   g_assert_cmpint(harness_wait(harness, first), ==, QFS_OK);
   harness_wait_idle(harness, qfs_set_all(5));
   harness_write_only_to(harness, NODES(4), hidden);
@@ -95,7 +95,7 @@ static void test_unseen_exclusive_create_is_discarded(void) {
   QfsRequest *hidden = harness_put_request(key, "hidden"),
              *other = harness_put_request(key, "other");
   hidden->flags |= QFS_WRITE_EXCLUSIVE | QFS_WRITE_TIMESTAMP;
-  hidden->timestamp = G_GUINT64_CONSTANT(1) << 63;
+  hidden->write.timestamp = G_GUINT64_CONSTANT(1) << 63;
   other->flags |= QFS_WRITE_EXCLUSIVE;
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
   g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
@@ -433,8 +433,8 @@ static void change_in_every_way(Harness *harness, QfsStatus expected) {
              *chmod = qfs_request_new(QFS_REQUEST_SETATTR, file, NULL, NULL),
              *snapshot = qfs_request_new(QFS_REQUEST_SNAPSHOTS, "name", NULL, NULL);
   stage->flags = QFS_WRITE_STAGE;
-  chmod->mask = QFS_ATTR_MODE;
-  snapshot->flags = QFS_SNAPSHOTS_CREATE;
+  chmod->setattr.mask = QFS_ATTR_MODE;
+  snapshot->snapshots.action = QFS_SNAPSHOTS_CREATE;
   QfsRequest *requests[] = {harness_put_request(file, "new"),
                             harness_append_request(file, "more"),
                             harness_put_request(file, large),

@@ -72,12 +72,12 @@ static gboolean names_as_lost(Harness *harness, gconstpointer names) {
 /* Returns the number of entries in the root directory. */
 static guint list_root(Harness *harness) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, "", NULL, NULL);
-  request->limit = 1000;
+  request->list.limit = 1000;
   harness_submit(harness, request);
   while (!harness_is_answered(request))
     harness_run(harness, 1000);
   g_assert_cmpint(request->status, ==, QFS_OK);
-  const guint n = request->entries->len;
+  const guint n = request->list.entries->len;
   qfs_request_free(request);
   return n;
 }

@@ -317,7 +317,7 @@ static void test_rollback_stores_chunks_before_the_record(void) {
   harness_drop_requests(harness, 3, HARNESS_TYPE(APPLY));
   QfsRequest *extra = harness_put_request("key", "extra");
   extra->flags |= QFS_WRITE_TIMESTAMP;
-  extra->timestamp = G_GUINT64_CONSTANT(1) << 63;
+  extra->write.timestamp = G_GUINT64_CONSTANT(1) << 63;
   harness_submit(harness, extra);
   harness_run(harness, 10000);
   harness_kill(harness);
@@ -386,8 +386,8 @@ static void test_staged_write_to_hard_link_is_atomic(void) {
     harness_run(harness, 1000);
   QfsRequest *publish = qfs_request_new(QFS_REQUEST_WRITE, name, NULL, NULL);
   publish->flags = QFS_WRITE_REPLACE | QFS_WRITE_STAGED;
-  publish->object = stage->object;
-  publish->staged_size = strlen(value);
+  publish->write.object = stage->write.object;
+  publish->write.staged_size = strlen(value);
   qfs_request_free(stage);
   g_assert_cmpint(harness_wait(harness, publish), ==, QFS_OK);
   harness_run(harness, 10000);
@@ -528,8 +528,8 @@ static void test_refused_write_keeps_in_flight_append(void) {
 
 static QfsStatus set_attributes(Harness *harness, const char *key, const char *attributes) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SETATTR, key, NULL, NULL);
-  request->mask = QFS_ATTR_XATTRS;
-  request->data = g_bytes_new(attributes, strlen(attributes));
+  request->setattr.mask = QFS_ATTR_XATTRS;
+  request->setattr.xattrs = g_bytes_new(attributes, strlen(attributes));
   return harness_wait(harness, request);
 }
 

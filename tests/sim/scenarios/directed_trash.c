@@ -30,7 +30,8 @@ static gint64 now_ns(Harness *harness) {
 
 static void put(Harness *harness, const char *key, const char *value, gint64 age_s) {
   QfsRequest *request = harness_put_request(key, value);
-  request->attr.btime_ns = request->now_ns = now_ns(harness) - age_s * HARNESS_SECOND * 1000;
+  request->write.file.attr.btime_ns = request->now_ns =
+      now_ns(harness) - age_s * HARNESS_SECOND * 1000;
   g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
 }
 
@@ -55,8 +56,8 @@ static GPtrArray *entries_of(Harness *harness, const char *key) {
   g_autofree char *dir = qfs_dir_text(qfs_key_dir(key)),
                   *versions = g_strconcat(QFS_HISTORY_PREFIX, dir, NULL);
   QfsRequest *list = ask(harness, qfs_request_new(QFS_REQUEST_LIST, versions, NULL, NULL));
-  for (guint i = 0; i < list->entries->len; i++) {
-    const QfsRecord *entry = list->entries->pdata[i];
+  for (guint i = 0; i < list->list.entries->len; i++) {
+    const QfsRecord *entry = list->list.entries->pdata[i];
     guint64 until;
     g_autofree char *original = qfs_history_key_original(entry->key, &until);
     if (!qfs_record_is_trash_entry(entry) || !g_str_equal(original, key))
@@ -73,8 +74,8 @@ static GPtrArray *entries_of(Harness *harness, const char *key) {
 static QfsRequest *read_request(const QfsRecord *file) {
   QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, NULL, NULL, NULL);
   read->snapshot = QFS_SNAPSHOT_TRASH | file->seq;
-  read->record = qfs_record_ref(file);
-  read->length = file->attr.size;
+  read->read.version = qfs_record_ref(file);
+  read->read.length = file->attr.size;
   return read;
 }
 
@@ -84,7 +85,7 @@ static void assert_trash(Harness *harness, const char *key, const char *expected
   g_autoptr(GString) found = g_string_new(NULL);
   for (guint i = 0; i < files->len; i++) {
     QfsRequest *read = ask(harness, read_request(files->pdata[i]));
-    g_string_append_len(found, g_bytes_get_data(read->data, NULL), (gssize)read->length);
+    g_string_append_len(found, g_bytes_get_data(read->read.data, NULL), (gssize)read->read.length);
     qfs_request_free(read);
   }
   g_assert_cmpmem(found->str, found->len, expected, strlen(expected));
@@ -115,7 +116,7 @@ static void test_file_changes_after_it_loses_a_name(void) {
   put(harness, "linked", value, 0);
   g_assert_cmpint(harness_link(harness, "linked", "other"), ==, QFS_OK);
   QfsRequest *unlink = qfs_request_new(QFS_REQUEST_REMOVE, "open", NULL, NULL);
-  unlink->keep = g_strdup("/orphan/1");
+  unlink->remove.removal.keep = g_strdup("/orphan/1");
   g_assert_cmpint(harness_wait(harness, unlink), ==, QFS_OK);
   unlink_key(harness, "linked");
   for (const char *const *key = (const char *const[]){"/orphan/1", "other", NULL}; *key != NULL;
@@ -152,8 +153,8 @@ static void test_owner_displaces_own_entries(void) {
   for (char value[] = "a"; value[0] <= 'f'; value[0]++) {
     const gboolean is_intruder = value[0] > 'c';
     QfsRequest *request = harness_put_request("name", value);
-    request->attr.uid = is_intruder ? 1001 : 1000;
-    request->attr.btime_ns = request->now_ns =
+    request->write.file.attr.uid = is_intruder ? 1001 : 1000;
+    request->write.file.attr.btime_ns = request->now_ns =
         now_ns(harness) - (gint64)is_intruder * 100 * HARNESS_SECOND * 1000;
     g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
     unlink_key(harness, "name");
@@ -167,7 +168,7 @@ static void test_temporary_files_yield_first(void) {
   Harness *harness = harness_with_trash();
   g_autofree char *value = g_strnfill(SIZE, 'v'), *wanted = harness_child_key("dir", "wanted");
   QfsRequest *mkdir = harness_mkdir_request("dir");
-  mkdir->attr.btime_ns = mkdir->now_ns = now_ns(harness);
+  mkdir->create.file.attr.btime_ns = mkdir->now_ns = now_ns(harness);
   g_assert_cmpint(harness_wait(harness, mkdir), ==, QFS_OK);
   put(harness, wanted, value, 1000);
   unlink_key(harness, wanted);
@@ -194,7 +195,7 @@ static void test_entry_expires_by_uptime(void) {
   Harness *harness = harness_with_trash();
   g_autofree char *value = g_strnfill(SIZE, 'v');
   QfsRequest *sparse = harness_put_request("file", value);
-  sparse->offset = SIZE;
+  sparse->write.offset = SIZE;
   g_assert_cmpint(harness_wait(harness, sparse), ==, QFS_OK);
   unlink_key(harness, "file");
   harness->wall_offset_ms += 1000 * HISTORY_S * 1000;
@@ -214,7 +215,7 @@ static void test_expired_file_is_not_kept(void) {
   Harness *harness = harness_with_trash();
   QfsRequest *request = harness_put_request("key", "value");
   request->flags |= QFS_WRITE_PUT;
-  request->deadline_ms = 1;
+  request->write.deadline_ms = 1;
   qfs_request_free(ask(harness, request));
   request = qfs_request_new(QFS_REQUEST_REMOVE, "key", NULL, NULL);
   request->flags = QFS_REMOVE_EXPIRED;
@@ -226,8 +227,8 @@ static void test_expired_file_is_not_kept(void) {
 
 static void truncate_key(Harness *harness, const char *key, guint64 size) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SETATTR, key, NULL, NULL);
-  request->mask = QFS_ATTR_SIZE;
-  request->attr.size = size;
+  request->setattr.mask = QFS_ATTR_SIZE;
+  request->setattr.attr.size = size;
   g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
 }
 
@@ -255,7 +256,7 @@ static void test_worthless_value_is_not_kept(void) {
   truncate_key(harness, "key", 2);
   QfsRequest *expiring = harness_put_request("key", "ab");
   expiring->flags |= QFS_WRITE_PUT;
-  expiring->deadline_ms = G_MAXINT64 / 1000000;
+  expiring->write.deadline_ms = G_MAXINT64 / 1000000;
   g_assert_cmpint(harness_wait(harness, expiring), ==, QFS_OK);
   put(harness, "key", "new", 0);
   g_autoptr(GPtrArray) entries = entries_of(harness, "key");
@@ -303,14 +304,14 @@ static void test_hard_linked_value_is_kept(void) {
   assert_trash(harness, "name", "new");
   QfsRequest *list =
       ask(harness, qfs_request_new(QFS_REQUEST_LIST, QFS_HISTORY_PREFIX QFS_LINK_DIR, NULL, NULL));
-  const QfsRecord *entry = list->entries->pdata[0];
+  const QfsRecord *entry = list->list.entries->pdata[0];
   g_assert_true(qfs_trash_entry_is_replaced(entry));
   g_autofree char *key = qfs_key_in(number, "any");
   QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
   g_free(qfs_history_key_original(entry->key, &get->snapshot));
   get->snapshot |= QFS_SNAPSHOT_TRASH;
   QfsRequest *read = ask(harness, read_request(ask(harness, get)->record));
-  g_assert_cmpmem(g_bytes_get_data(read->data, NULL), read->length, "old", 3);
+  g_assert_cmpmem(g_bytes_get_data(read->read.data, NULL), read->read.length, "old", 3);
   qfs_request_free(read);
   qfs_request_free(get);
   qfs_request_free(list);
@@ -351,7 +352,7 @@ static void assert_small_file_outlives(const Flood *files) {
   Harness *harness = harness_with_trash();
   g_autofree char *early = harness_child_key("dir", "early");
   QfsRequest *mkdir = harness_mkdir_request("dir");
-  mkdir->attr.btime_ns = mkdir->now_ns = now_ns(harness);
+  mkdir->create.file.attr.btime_ns = mkdir->now_ns = now_ns(harness);
   g_assert_cmpint(harness_wait(harness, mkdir), ==, QFS_OK);
   put(harness, early, "thesis", 0);
   unlink_key(harness, early);
@@ -411,7 +412,7 @@ static void test_directory_stays_with_its_file(void) {
   Harness *harness = harness_with_trash();
   g_autofree char *value = g_strnfill(10000, 'v'), *wanted = harness_child_key("dir", "wanted");
   QfsRequest *mkdir = harness_mkdir_request("dir");
-  mkdir->attr.btime_ns = mkdir->now_ns = now_ns(harness);
+  mkdir->create.file.attr.btime_ns = mkdir->now_ns = now_ns(harness);
   g_assert_cmpint(harness_wait(harness, mkdir), ==, QFS_OK);
   put(harness, wanted, value, 0);
   unlink_key(harness, wanted);

@@ -519,8 +519,8 @@ void harness_write_only_to(Harness *harness, QfsNodeSet nodes, QfsRequest *reque
 QfsRequest *harness_put_request(const char *key, const char *value) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, NULL, NULL);
   request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE;
-  request->attr.mode = S_IFREG | 0644;
-  request->data = g_bytes_new(value, strlen(value));
+  request->write.file.attr.mode = S_IFREG | 0644;
+  request->write.data = g_bytes_new(value, strlen(value));
   return request;
 }
 
@@ -532,7 +532,7 @@ QfsRequest *harness_append_request(const char *key, const char *value) {
 
 QfsRequest *harness_two_keys(QfsRequestType type, const char *key, const char *key2) {
   QfsRequest *request = qfs_request_new(type, key, NULL, NULL);
-  request->key2 = g_strdup(key2);
+  *(type == QFS_REQUEST_LINK ? &request->link.key2 : &request->rename.key2) = g_strdup(key2);
   return request;
 }
 
@@ -572,9 +572,9 @@ guint64 harness_number_at(Harness *harness, const char *key) {
 
 QfsRequest *harness_mkdir_request(const char *key) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_CREATE, key, NULL, NULL);
-  request->number = harness_number(key);
-  request->kind = QFS_KIND_DIRECTORY;
-  request->attr.mode = S_IFDIR | 0755;
+  request->create.file.number = harness_number(key);
+  request->create.kind = QFS_KIND_DIRECTORY;
+  request->create.file.attr.mode = S_IFDIR | 0755;
   return request;
 }
 
@@ -594,8 +594,8 @@ QfsStatus harness_rmdir(Harness *harness, const char *key) {
 
 QfsStatus harness_node_command(Harness *harness, guint node, QfsNodeAction action) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_NODE, NULL, NULL, NULL);
-  request->node = node;
-  request->action = action;
+  request->node.index = node;
+  request->node.action = action;
   return harness_wait(harness, request);
 }
 
@@ -623,11 +623,12 @@ char *harness_get(Harness *harness, const char *key) {
   if (record == NULL)
     return NULL;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_READ, NULL, NULL, NULL);
-  request->record = qfs_record_ref(record);
-  request->length = record->attr.size;
+  request->read.version = qfs_record_ref(record);
+  request->read.length = record->attr.size;
   finish(harness, request);
   g_assert_cmpint(request->status, ==, QFS_OK);
-  char *value = g_strndup(g_bytes_get_data(request->data, NULL), g_bytes_get_size(request->data));
+  char *value =
+      g_strndup(g_bytes_get_data(request->read.data, NULL), g_bytes_get_size(request->read.data));
   qfs_request_free(request);
   return value;
 }
@@ -638,8 +639,8 @@ QfsStatus harness_read(Harness *harness, const char *key) {
   if (get->status != QFS_OK)
     return harness_wait(harness, get);
   QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, key, NULL, NULL);
-  read->record = qfs_record_ref(get->record);
-  read->length = get->record->attr.size;
+  read->read.version = qfs_record_ref(get->record);
+  read->read.length = get->record->attr.size;
   qfs_request_free(get);
   return harness_wait(harness, read);
 }

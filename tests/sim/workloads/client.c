@@ -89,8 +89,8 @@ static void seek_on(SimClient *client) {
     client->seek = SEEK_DATA_NEXT;
     client->sought = 0;
   }
-  request->record = qfs_record_ref(client->got->record);
-  request->offset = client->sought;
+  request->read.version = qfs_record_ref(client->got->record);
+  request->read.offset = client->sought;
   request->flags = client->seek == SEEK_HOLE_NEXT ? QFS_SEEK_HOLE : 0;
   submit(client, request);
 }
@@ -110,14 +110,14 @@ static void read_more(SimClient *client) {
     return;
   }
   QfsRequest *request = request_new(client, QFS_REQUEST_READ, client->op->key->name);
-  request->record = qfs_record_ref(record);
-  request->offset = done;
-  request->length = (guint64)sim_random_spread(&client->sim->random, 512, 1024 * 1024);
+  request->read.version = qfs_record_ref(record);
+  request->read.offset = done;
+  request->read.length = (guint64)sim_random_spread(&client->sim->random, 512, 1024 * 1024);
   if (!client->slow) {
     submit(client, request);
     return;
   }
-  request->length = MIN(request->length, 2 * QFS_CHUNK_SIZE);
+  request->read.length = MIN(request->read.length, 2 * QFS_CHUNK_SIZE);
   client->later = request;
   sim_after(client->sim, sim_random_spread(&client->sim->random, 1 * SIM_MS, 1500 * SIM_MS),
             on_continue_read, client);
@@ -151,7 +151,7 @@ static void got(SimClient *client, QfsRequest *request) {
 
 static void on_seek_done(SimClient *client, QfsRequest *request) {
   Sim *sim = client->sim;
-  guint64 from = client->sought, to = request->offset, size = client->bytes->len;
+  guint64 from = client->sought, to = request->read.offset, size = client->bytes->len;
   gboolean hole = client->seek == SEEK_HOLE_NEXT;
   gboolean answered = request->status == QFS_OK;
   qfs_request_free(request);
@@ -175,12 +175,12 @@ static void on_read_done(SimClient *client, QfsRequest *request) {
   QfsStatus status = request->status;
   if (status == QFS_OK) {
     guint64 left = client->got->record->attr.size - client->bytes->len;
-    gsize len = request->data != NULL ? g_bytes_get_size(request->data) : 0;
-    SIM_CHECK(sim, len == MIN(left, request->length),
+    gsize len = request->read.data != NULL ? g_bytes_get_size(request->read.data) : 0;
+    SIM_CHECK(sim, len == MIN(left, request->read.length),
               "%s: a read of %" G_GUINT64_FORMAT " bytes returned %" G_GSIZE_FORMAT
               " although %" G_GUINT64_FORMAT " remained",
-              sim_op_text(client->op), request->length, len, left);
-    g_byte_array_append(client->bytes, g_bytes_get_data(request->data, NULL), (guint)len);
+              sim_op_text(client->op), request->read.length, len, left);
+    g_byte_array_append(client->bytes, g_bytes_get_data(request->read.data, NULL), (guint)len);
     qfs_request_free(request);
     read_more(client);
     return;
@@ -209,17 +209,17 @@ static GBytes *xattrs_of(const SimOp *op) {
 
 static void set_write_flags(const SimOp *op, QfsRequest *request) {
   request->flags |= QFS_WRITE_CREATE;
-  request->xattrs = xattrs_of(op);
-  request->attr.mode = S_IFREG | 0644;
+  request->write.file.xattrs = xattrs_of(op);
+  request->write.file.attr.mode = S_IFREG | 0644;
   if (op->exclusive)
     request->flags |= QFS_WRITE_EXCLUSIVE;
   if (op->conditional) {
     request->flags |= QFS_WRITE_IF_TIMESTAMP;
-    request->if_timestamp = op->if_timestamp;
+    request->write.if_timestamp = op->if_timestamp;
   }
   if (op->has_timestamp) {
     request->flags |= QFS_WRITE_TIMESTAMP;
-    request->timestamp = op->timestamp;
+    request->write.timestamp = op->timestamp;
   }
   if (op->durable)
     request->flags |= QFS_WRITE_DURABLE;
@@ -230,16 +230,16 @@ static void stage_more(SimClient *client) {
   QfsRequest *request = request_new(client, QFS_REQUEST_WRITE, client->op->key->name);
   if (client->staged == size) {
     request->flags = QFS_WRITE_REPLACE | QFS_WRITE_STAGED;
-    request->object = client->object;
-    request->staged_size = size;
-    request->staged_digest = qfs_digest(g_bytes_get_data(client->staging, NULL), size);
+    request->write.object = client->object;
+    request->write.staged_size = size;
+    request->write.staged_digest = qfs_digest(g_bytes_get_data(client->staging, NULL), size);
     set_write_flags(client->op, request);
   } else {
     gsize piece = QFS_CHUNK_SIZE * (1 + sim_random_below(&client->sim->random, 3));
     request->flags = QFS_WRITE_STAGE;
-    request->object = client->object;
-    request->offset = client->staged;
-    request->data =
+    request->write.object = client->object;
+    request->write.offset = client->staged;
+    request->write.data =
         g_bytes_new_from_bytes(client->staging, client->staged, MIN(piece, size - client->staged));
   }
   submit(client, request);
@@ -259,8 +259,8 @@ static void on_continue_staging(Sim *sim, gpointer data) {
 static void on_staged(SimClient *client, QfsRequest *request) {
   Sim *sim = client->sim;
   if (request->status == QFS_OK) {
-    client->staged += g_bytes_get_size(request->data);
-    client->object = request->object;
+    client->staged += g_bytes_get_size(request->write.data);
+    client->object = request->write.object;
     qfs_request_free(request);
     if (client->slow)
       sim_after(sim, sim_random_spread(&sim->random, 1 * SIM_MS, 1500 * SIM_MS),
@@ -281,7 +281,8 @@ static void on_staged(SimClient *client, QfsRequest *request) {
 static void on_published(SimClient *client, QfsRequest *request) {
   Sim *sim = client->sim;
   gboolean perhaps = request->status == QFS_OK || request->status == QFS_UNKNOWN;
-  if ((!perhaps || request->superseded) && sim->coordinator != NULL && client->run == sim->run)
+  if ((!perhaps || request->change.superseded) && sim->coordinator != NULL &&
+      client->run == sim->run)
     qfs_coordinator_discard(sim->coordinator, client->object);
   end(client, request, NULL);
 }
@@ -310,9 +311,9 @@ static QfsRequest *write_request(SimClient *client, const SimOp *op) {
   if (op->id % 4 != 0)
     request->flags |= QFS_WRITE_PATCH;
   if (op->id % 4 == 1)
-    request->patches[0] = request->patches[1] = QFS_PATCHES_UNKNOWN;
-  request->offset = (guint64)op->first * SIM_CELL;
-  request->data = bytes_of(op);
+    request->write.patches[0] = request->write.patches[1] = QFS_PATCHES_UNKNOWN;
+  request->write.offset = (guint64)op->first * SIM_CELL;
+  request->write.data = bytes_of(op);
   set_write_flags(op, request);
   return request;
 }
@@ -320,38 +321,39 @@ static QfsRequest *write_request(SimClient *client, const SimOp *op) {
 static QfsRequest *zero_request(SimClient *client, const SimOp *op) {
   QfsRequest *request = request_new(client, QFS_REQUEST_WRITE, op->key->name);
   request->flags = op->zero_flags;
-  request->offset = (guint64)op->first * SIM_CELL;
-  request->length = (guint64)op->count * SIM_CELL;
+  request->write.offset = (guint64)op->first * SIM_CELL;
+  request->write.length = (guint64)op->count * SIM_CELL;
   return request;
 }
 
 static QfsRequest *create_request(SimClient *client, const SimOp *op) {
   QfsRequest *request = request_new(client, QFS_REQUEST_CREATE, op->key->name);
-  request->xattrs = xattrs_of(op);
-  request->kind = op->kind == SIM_OP_MKDIR ? QFS_KIND_DIRECTORY : QFS_KIND_VALUE;
-  request->number = op->key->number;
-  request->attr.mode = op->kind == SIM_OP_MKDIR ? S_IFDIR | 0755 : S_IFREG | 0644;
+  request->create.file.xattrs = xattrs_of(op);
+  request->create.kind = op->kind == SIM_OP_MKDIR ? QFS_KIND_DIRECTORY : QFS_KIND_VALUE;
+  request->create.file.number = op->key->number;
+  request->create.file.attr.mode = op->kind == SIM_OP_MKDIR ? S_IFDIR | 0755 : S_IFREG | 0644;
   return request;
 }
 
 static QfsRequest *setattr_request(SimClient *client, const SimOp *op) {
   QfsRequest *request = request_new(client, QFS_REQUEST_SETATTR, op->key->name);
-  request->mask = op->kind == SIM_OP_TRUNCATE ? QFS_ATTR_SIZE : QFS_ATTR_MODE | QFS_ATTR_XATTRS;
+  request->setattr.mask =
+      op->kind == SIM_OP_TRUNCATE ? QFS_ATTR_SIZE : QFS_ATTR_MODE | QFS_ATTR_XATTRS;
   if (op->kind == SIM_OP_SETATTR)
-    request->data = xattrs_of(op);
+    request->setattr.xattrs = xattrs_of(op);
   if (op->kind == SIM_OP_ATIME_OR_COMPACT)
-    request->mask = QFS_ATTR_ATIME;
-  request->attr.size = (guint64)op->first * SIM_CELL;
-  request->attr.mode = op->id & 0777;
-  request->attr.atime_ns = SIM_OP_NS(op->id);
+    request->setattr.mask = QFS_ATTR_ATIME;
+  request->setattr.attr.size = (guint64)op->first * SIM_CELL;
+  request->setattr.attr.mode = op->id & 0777;
+  request->setattr.attr.atime_ns = SIM_OP_NS(op->id);
   return request;
 }
 
 static QfsRequest *compact_request(SimClient *client, const SimOp *op) {
   QfsRequest *request = request_new(client, QFS_REQUEST_SETATTR, op->key->name);
   request->flags = QFS_SETATTR_COMPACT;
-  request->offset = (guint64)op->first * SIM_CELL;
-  request->length = (guint64)op->count * SIM_CELL;
+  request->setattr.compact_offset = (guint64)op->first * SIM_CELL;
+  request->setattr.compact_length = (guint64)op->count * SIM_CELL;
   return request;
 }
 
@@ -363,7 +365,7 @@ static QfsRequest *remove_request(SimClient *client, const SimOp *op) {
     request->flags = QFS_REMOVE_NON_DIRECTORY | QFS_REMOVE_MUST_EXIST;
   if (op->has_timestamp) {
     request->flags |= QFS_REMOVE_TIMESTAMP;
-    request->timestamp = op->timestamp;
+    request->remove.timestamp = op->timestamp;
   }
   if (op->durable)
     request->flags |= QFS_REMOVE_DURABLE;
@@ -377,8 +379,8 @@ static QfsRequest *first_request(SimClient *client, const SimOp *op) {
     return request_new(client, QFS_REQUEST_GET, op->key->name);
   case SIM_OP_LIST:
     request = request_new(client, QFS_REQUEST_LIST, op->dir);
-    request->after = g_strdup(op->after);
-    request->limit = op->limit;
+    request->list.after = g_strdup(op->after);
+    request->list.limit = op->limit;
     return request;
   case SIM_OP_SYNC:
     return request_new(client, QFS_REQUEST_SYNC, op->key != NULL ? op->key->name : NULL);
@@ -401,7 +403,7 @@ static QfsRequest *first_request(SimClient *client, const SimOp *op) {
     return remove_request(client, op);
   case SIM_OP_RENAME:
     request = request_new(client, QFS_REQUEST_RENAME, op->key->name);
-    request->key2 = g_strdup(op->key2->name);
+    request->rename.key2 = g_strdup(op->key2->name);
     request->flags = op->exclusive ? QFS_RENAME_NOREPLACE : 0;
     return request;
   }

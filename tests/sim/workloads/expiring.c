@@ -62,13 +62,13 @@ static void again(Sim *sim) {
 
 static void judge(const Ask *ask, const QfsRequest *request) {
   Sim *sim = ask->sim;
-  const gint64 deadline_ms = qfs_expiry_of(request->replaced);
+  const gint64 deadline_ms = qfs_expiry_of(request->change.replaced);
   check_stays_gone(sim, &ask->gone, request->record);
-  check_stays_gone(sim, &ask->gone, request->replaced);
+  check_stays_gone(sim, &ask->gone, request->change.replaced);
   if (request->type == QFS_REQUEST_REMOVE) {
     SIM_CHECK(sim, deadline_ms != 0 && deadline_ms <= sim->greatest_wall_ms,
               "%s has expired before its deadline", request->key);
-    sim->expiring->gone[ask->key] = (Gone){request->replaced->number, ask->power_losses};
+    sim->expiring->gone[ask->key] = (Gone){request->change.replaced->number, ask->power_losses};
   } else if (request->type != QFS_REQUEST_GET && ask->wall_offset_ms == sim->wall_offset_ms) {
     SIM_CHECK(sim, deadline_ms == 0 || deadline_ms > ask->wall_ms,
               "%s was renewed or replaced after its deadline", request->key);
@@ -92,15 +92,18 @@ static QfsRequest *draw_request(SimRandom *random, Ask *ask) {
                                          QFS_REQUEST_GET};
   QfsRequest *request = qfs_request_new(types[sim_random_below(random, G_N_ELEMENTS(types))],
                                         keys[ask->key], answered, ask);
-  if (sim_random_percent(random, 90))
-    request->deadline_ms =
-        ask->wall_ms + sim_random_range(random, 1, 4 * pause_us(ask->sim) / SIM_MS);
+  const gint64 deadline_ms =
+      sim_random_percent(random, 90)
+          ? ask->wall_ms + sim_random_range(random, 1, 4 * pause_us(ask->sim) / SIM_MS)
+          : 0;
   if (request->type == QFS_REQUEST_WRITE) {
     request->flags = QFS_WRITE_REPLACE | QFS_WRITE_PUT | QFS_WRITE_CREATE;
-    request->attr.mode = S_IFREG | 0644;
-    request->data = g_bytes_new_static("token", 5);
+    request->write.file.attr.mode = S_IFREG | 0644;
+    request->write.data = g_bytes_new_static("token", 5);
+    request->write.deadline_ms = deadline_ms;
   } else if (request->type == QFS_REQUEST_SETATTR) {
-    request->mask = QFS_ATTR_DEADLINE;
+    request->setattr.mask = QFS_ATTR_DEADLINE;
+    request->setattr.deadline_ms = deadline_ms;
   } else if (request->type == QFS_REQUEST_REMOVE) {
     request->flags = QFS_REMOVE_EXPIRED;
   }

@@ -129,9 +129,9 @@ static void staged(QfsRequest *request, gpointer data) {
   }
   QfsRequest *publish = qfs_request_new(QFS_REQUEST_WRITE, request->key, answered, ask);
   publish->flags = QFS_WRITE_REPLACE | QFS_WRITE_STAGED;
-  publish->attr = request->attr;
-  publish->object = request->object;
-  publish->staged_size = g_bytes_get_size(request->data);
+  publish->write.file.attr = request->write.file.attr;
+  publish->write.object = request->write.object;
+  publish->write.staged_size = g_bytes_get_size(request->write.data);
   qfs_request_free(request);
   qfs_coordinator_submit(ask->sim->coordinator, publish);
 }
@@ -160,28 +160,31 @@ static QfsRequest *request_of(SimLinked *linked, SimLinkedAsk *ask) {
   if (ask->kind == MAKE || ask->kind == WRITE) {
     request->flags =
         QFS_WRITE_REPLACE | (ask->kind == MAKE ? QFS_WRITE_CREATE | QFS_WRITE_EXCLUSIVE : 0);
-    request->attr.mode = S_IFREG | 0644;
+    request->write.file.attr.mode = S_IFREG | 0644;
     ask->value = new_value(linked);
-    request->data = sim_value_bytes(SIM_LINKED_VALUE_BASE + ask->value,
-                                    g_array_index(linked->values, gsize, ask->value));
-    if (ask->kind == WRITE && g_bytes_get_size(request->data) >= 100000 &&
+    request->write.data = sim_value_bytes(SIM_LINKED_VALUE_BASE + ask->value,
+                                          g_array_index(linked->values, gsize, ask->value));
+    if (ask->kind == WRITE && g_bytes_get_size(request->write.data) >= 100000 &&
         sim_random_percent(&linked->random, 50))
       stage(request);
   } else if (ask->kind == UNLINK) {
     request->flags = QFS_REMOVE_MUST_EXIST | QFS_REMOVE_NON_DIRECTORY;
+  } else if (ask->kind == LINK) {
+    request->link.key2 = sim_linked_name(ask->b);
   } else if (ask->kind != READ) {
-    request->key2 = sim_linked_name(ask->b);
+    request->rename.key2 = sim_linked_name(ask->b);
     request->flags = ask->kind == EXCHANGE   ? QFS_RENAME_EXCHANGE
                      : ask->kind == WHITEOUT ? QFS_RENAME_WHITEOUT
                                              : 0;
-    request->attr.mode = S_IFCHR;
+    request->rename.whiteout.attr.mode = S_IFCHR;
   }
   if ((ask->kind == UNLINK || ask->kind == RENAME || ask->kind == WHITEOUT) &&
       sim_random_percent(&linked->random, 50)) {
-    request->keep = g_strdup_printf("/orphan/%u", linked->values->len);
+    ask->keep = g_strdup_printf("/orphan/%u", linked->values->len);
     /* Consume an index, so that this key is never used again. */
     g_array_append_val(linked->values, ((gsize){0}));
-    ask->keep = g_strdup(request->keep);
+    (ask->kind == UNLINK ? &request->remove.removal : &request->rename.removal)->keep =
+        g_strdup(ask->keep);
   }
   return request;
 }
@@ -197,8 +200,8 @@ static QfsRequest *learning_request(SimLinked *linked, SimLinkedAsk *ask) {
   if (linked->learning >= SIM_LINKED_NAMES)
     return qfs_request_new(QFS_REQUEST_GET, name, answered, ask);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SETATTR, name, answered, ask);
-  request->mask = QFS_ATTR_MODE;
-  request->attr.mode = 0600;
+  request->setattr.mask = QFS_ATTR_MODE;
+  request->setattr.attr.mode = 0600;
   return request;
 }
 

@@ -29,12 +29,12 @@ static void check_bytes(Sim *sim, QfsRecord *record, guint value) {
     return;
   }
   QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, record->key, NULL, NULL);
-  read->record = qfs_record_ref(record);
-  read->length = record->attr.size;
+  read->read.version = qfs_record_ref(record);
+  read->read.length = record->attr.size;
   sim_sync_request(sim, read);
   SIM_CHECK(sim,
             read->status == QFS_OK &&
-                sim_value_is(read->data, SIM_LINKED_VALUE_BASE + value, record->attr.size),
+                sim_value_is(read->read.data, SIM_LINKED_VALUE_BASE + value, record->attr.size),
             "%s does not contain the expected value %u (read status: %s)", record->key, value,
             qfs_status_name(read->status));
   qfs_request_free(read);

@@ -209,14 +209,14 @@ static gboolean is_answered(Sim *sim, const TrackedSnapshot *snapshot, const Qfs
 
 static void check_page(Sim *sim, TrackedSnapshot *snapshot, const QfsRequest *request,
                        GString *listed) {
-  for (guint i = 0; i < request->entries->len; i++) {
-    QfsRecord *record = request->entries->pdata[i];
+  for (guint i = 0; i < request->list.entries->len; i++) {
+    QfsRecord *record = request->list.entries->pdata[i];
     SimKey *key = sim_history_find_key(sim->history, record->key);
     if (key != NULL)
       check_version(sim, snapshot, key, record, NULL);
     g_string_append_printf(listed, "<%s>%" G_GUINT64_FORMAT, record->key, record->timestamp);
   }
-  if (request->more)
+  if (request->list.more)
     return;
   for (guint i = 0; i < sim->history->keys->len; i++) {
     SimKey *key = sim->history->keys->pdata[i];
@@ -242,9 +242,9 @@ static QfsRequest *request_at(const TrackedSnapshot *snapshot, QfsRequestType ty
 static QfsRequest *read_request(const TrackedSnapshot *snapshot, QfsRecord *record,
                                 guint64 offset) {
   QfsRequest *request = request_at(snapshot, QFS_REQUEST_READ, record->key);
-  request->record = qfs_record_ref(record);
-  request->offset = offset;
-  request->length = 2 * QFS_CHUNK_SIZE;
+  request->read.version = qfs_record_ref(record);
+  request->read.offset = offset;
+  request->read.length = 2 * QFS_CHUNK_SIZE;
   return request;
 }
 
@@ -253,13 +253,13 @@ static QfsRequest *read_request(const TrackedSnapshot *snapshot, QfsRecord *reco
 static QfsRequest *page_request(Sim *sim, const TrackedSnapshot *snapshot, const char *dir,
                                 const QfsRequest *before) {
   QfsRequest *request = request_at(snapshot, QFS_REQUEST_LIST, dir);
-  request->limit = (guint)sim_random_spread(&sim->random, 1, 64);
+  request->list.limit = (guint)sim_random_spread(&sim->random, 1, 64);
   if (before != NULL) {
     gsize dir_len;
     const char *name;
-    qfs_key_split(((QfsRecord *)before->entries->pdata[before->entries->len - 1])->key, &dir_len,
-                  &name);
-    request->after = g_strdup(name);
+    qfs_key_split(((QfsRecord *)before->list.entries->pdata[before->list.entries->len - 1])->key,
+                  &dir_len, &name);
+    request->list.after = g_strdup(name);
   }
   return request;
 }
@@ -271,17 +271,20 @@ static QfsRequest *read_on(Sim *sim, TrackedSnapshot *snapshot, const QfsRequest
   if (!is_answered(sim, snapshot, request))
     return NULL;
   if (request->type == QFS_REQUEST_LIST) {
-    if (request->after == NULL)
+    if (request->list.after == NULL)
       g_string_truncate(reader->listed, 0);
     check_page(sim, snapshot, request, reader->listed);
-    return request->more ? page_request(sim, snapshot, request->key, request) : NULL;
+    return request->list.more ? page_request(sim, snapshot, request->key, request) : NULL;
   }
-  QfsRecord *record = request->status == QFS_OK ? request->record : NULL;
-  if (request->type == QFS_REQUEST_GET)
+  const gboolean is_get = request->type == QFS_REQUEST_GET;
+  QfsRecord *record = request->status != QFS_OK ? NULL
+                      : is_get                  ? request->record
+                                                : request->read.version;
+  if (is_get)
     g_byte_array_set_size(reader->bytes, 0);
   else
-    g_byte_array_append(reader->bytes, g_bytes_get_data(request->data, NULL),
-                        (guint)g_bytes_get_size(request->data));
+    g_byte_array_append(reader->bytes, g_bytes_get_data(request->read.data, NULL),
+                        (guint)g_bytes_get_size(request->read.data));
   if (record != NULL && record->kind == QFS_KIND_VALUE && reader->bytes->len < record->attr.size)
     return read_request(snapshot, record, reader->bytes->len);
   g_autoptr(GBytes) data = g_bytes_new(reader->bytes->data, reader->bytes->len);
@@ -291,7 +294,7 @@ static QfsRequest *read_on(Sim *sim, TrackedSnapshot *snapshot, const QfsRequest
 
 static QfsRequest *snapshots_request(QfsSnapshotAction action, const char *name) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, name, NULL, NULL);
-  request->flags = action;
+  request->snapshots.action = action;
   return request;
 }
 
@@ -360,18 +363,20 @@ static void think(Sim *sim) {
 static void on_answered(Sim *sim, gpointer data) {
   QfsRequest *request = data, *next = NULL;
   SimSnapshots *reader = sim->snapshots;
+  const gboolean is_command = request->type == QFS_REQUEST_SNAPSHOTS;
+  const guint64 id = is_command ? request->snapshots.id : request->snapshot;
   SIM_TRACE(sim,
             "snapshots: request %d/%u of '%s' at %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT ": %s",
-            request->type, request->flags, request->key != NULL ? request->key : "",
-            QFS_SEQ_EPOCH(request->snapshot), QFS_SEQ_COUNTER(request->snapshot),
+            request->type, is_command ? request->snapshots.action : request->flags,
+            request->key != NULL ? request->key : "", QFS_SEQ_EPOCH(id), QFS_SEQ_COUNTER(id),
             qfs_status_name(request->status));
-  if (request->type != QFS_REQUEST_SNAPSHOTS) {
+  if (!is_command) {
     next = reader->is_running ? read_on(sim, reader->snapshot, request) : NULL;
-  } else if (request->status == QFS_OK && request->flags == QFS_SNAPSHOTS_CREATE) {
-    find(reader, request->snapshot)->name = reader->is_running ? g_strdup(request->key) : NULL;
-  } else if (request->snapshots != NULL && reader->is_running) {
-    check_snapshots_are_there(sim, request->snapshots);
-    next = choose(sim, request->snapshots);
+  } else if (request->status == QFS_OK && request->snapshots.action == QFS_SNAPSHOTS_CREATE) {
+    find(reader, request->snapshots.id)->name = reader->is_running ? g_strdup(request->key) : NULL;
+  } else if (request->snapshots.list != NULL && reader->is_running) {
+    check_snapshots_are_there(sim, request->snapshots.list);
+    next = choose(sim, request->snapshots.list);
   }
   qfs_request_free(request);
   if (next != NULL && sim_daemon_is_up(sim)) {
@@ -413,7 +418,7 @@ static GArray *list_snapshots(Sim *sim, const char *when) {
   QfsRequest *request = sim_sync_request(sim, snapshots_request(QFS_SNAPSHOTS_LIST, NULL));
   SIM_CHECK(sim, request->status == QFS_OK, "listing the snapshots failed after %s: %s", when,
             qfs_status_name(request->status));
-  GArray *snapshots = g_steal_pointer(&request->snapshots);
+  GArray *snapshots = g_steal_pointer(&request->snapshots.list);
   qfs_request_free(request);
   return snapshots;
 }
@@ -477,13 +482,13 @@ static guint64 birth_at(Sim *sim, guint64 position, const char *key) {
  * is 0, is reported as changed. */
 static void check_changes(Sim *sim, const TrackedSnapshot *snapshot, guint64 to) {
   QfsRequest *request = snapshots_request(QFS_SNAPSHOTS_CHANGES, "");
-  request->snapshot = snapshot->position;
-  request->offset = to;
+  request->snapshots.id = snapshot->position;
+  request->snapshots.until = to;
   SIM_CHECK(sim, sim_sync_request(sim, request)->status == QFS_OK || request->status == QFS_STALE,
             "the search for changes failed: %s", qfs_status_name(request->status));
   g_autoptr(GHashTable) changed = g_hash_table_new(g_str_hash, g_str_equal);
   gsize size;
-  const char *found = g_bytes_get_data(request->data, &size);
+  const char *found = g_bytes_get_data(request->snapshots.report, &size);
   for (gsize at = 0; at < size; at += strlen(found + at) + 1)
     g_hash_table_add(changed, (char *)found + at);
   g_autoptr(GPtrArray) linked = sim_linked_keys(sim);
@@ -521,7 +526,7 @@ static void check_trash_entry(Sim *sim, const QfsRecord *entry) {
   check_readable(sim, &trash, get);
   if (get->status == QFS_OK && get->record->kind == QFS_KIND_VALUE) {
     QfsRequest *read = read_request(&trash, get->record, 0);
-    read->length = get->record->attr.size;
+    read->read.length = get->record->attr.size;
     check_readable(sim, &trash, sim_sync_request(sim, read));
     SimOp reading = {.kind = SIM_OP_GET,
                      .key = key,
@@ -529,7 +534,7 @@ static void check_trash_entry(Sim *sim, const QfsRecord *entry) {
                      .outcome = SIM_ANSWERED,
                      .record = get->record};
     if (read->status == QFS_OK && key != NULL)
-      sim_check_content(sim, &reading, get->record, read->data);
+      sim_check_content(sim, &reading, get->record, read->read.data);
     qfs_request_free(read);
   }
   qfs_request_free(get);

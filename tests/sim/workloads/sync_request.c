@@ -36,15 +36,15 @@ GPtrArray *sim_sync_list(Sim *sim, const char *dir) {
     QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, dir, NULL, NULL);
     if (entries->len > 0) {
       const QfsRecord *last = entries->pdata[entries->len - 1];
-      request->after = g_strdup(qfs_key_name(last->key));
+      request->list.after = g_strdup(qfs_key_name(last->key));
     }
     sim_sync_request(sim, request);
     SIM_CHECK(sim, request->status == QFS_OK, "listing %s failed: %s", dir,
               qfs_status_name(request->status));
-    more = request->more;
-    SIM_CHECK(sim, !more || request->entries->len > 0, "listing %s makes no progress", dir);
-    for (guint i = 0; i < request->entries->len; i++)
-      g_ptr_array_add(entries, qfs_record_ref(request->entries->pdata[i]));
+    more = request->list.more;
+    SIM_CHECK(sim, !more || request->list.entries->len > 0, "listing %s makes no progress", dir);
+    for (guint i = 0; i < request->list.entries->len; i++)
+      g_ptr_array_add(entries, qfs_record_ref(request->list.entries->pdata[i]));
     qfs_request_free(request);
   }
   return entries;

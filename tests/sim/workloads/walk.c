@@ -69,16 +69,16 @@ static File *file_new(SimWalk *walk, gboolean inner, gsize size) {
 static QfsRequest *write_request(const File *file, QfsRequestDone done, gpointer data) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, file->key, done, data);
   request->flags = QFS_WRITE_CREATE | QFS_WRITE_EXCLUSIVE | QFS_WRITE_REPLACE;
-  request->attr.mode = S_IFREG | 0644;
-  request->data = sim_value_bytes(file->value, file->size);
+  request->write.file.attr.mode = S_IFREG | 0644;
+  request->write.data = sim_value_bytes(file->value, file->size);
   return request;
 }
 
 static QfsRequest *mkdir_request(const char *key, guint64 number) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_CREATE, key, NULL, NULL);
-  request->kind = QFS_KIND_DIRECTORY;
-  request->number = number;
-  request->attr.mode = S_IFDIR | 0755;
+  request->create.kind = QFS_KIND_DIRECTORY;
+  request->create.file.number = number;
+  request->create.file.attr.mode = S_IFDIR | 0755;
   return request;
 }
 
@@ -183,7 +183,7 @@ static void on_move(Sim *sim, gpointer unused) {
   g_autofree char *from = g_strdup_printf("walk%u", move->from),
                   *to = g_strdup_printf("walk%u", move->to);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_RENAME, from, moved, move);
-  request->key2 = g_strdup(to);
+  request->rename.key2 = g_strdup(to);
   walk->moving = TRUE;
   qfs_coordinator_submit(sim->coordinator, request);
 }
@@ -291,10 +291,10 @@ static void check_bytes(Sim *sim, const char *key, const File *file) {
   QfsRequest *got = sim_sync_request(sim, qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL));
   SIM_CHECK(sim, got->status == QFS_OK, "%s: %s", key, qfs_status_name(got->status));
   QfsRequest *read = qfs_request_new(QFS_REQUEST_READ, key, NULL, NULL);
-  read->record = qfs_record_ref(got->record);
-  read->length = got->record->attr.size;
+  read->read.version = qfs_record_ref(got->record);
+  read->read.length = got->record->attr.size;
   sim_sync_request(sim, read);
-  SIM_CHECK(sim, read->status == QFS_OK && sim_value_is(read->data, file->value, file->size),
+  SIM_CHECK(sim, read->status == QFS_OK && sim_value_is(read->read.data, file->value, file->size),
             "%s differs from what was written (read status: %s, %" G_GUINT64_FORMAT " bytes)", key,
             qfs_status_name(read->status), got->record->attr.size);
   qfs_request_free(got);
