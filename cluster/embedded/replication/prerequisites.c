@@ -72,15 +72,28 @@ static QfsNodeSet lack_newer(QfsCoordinator *c, const QfsReplicatedWrite *write)
   return lack;
 }
 
+/* An intent changes no key yet, so a node needs nothing before it. However, recovery completes the
+ * transaction from any one copy, even on a node that has none of the files that it deletes. Their
+ * trash entries must therefore be stored first. */
+static gboolean lacks_trash_entries(QfsCoordinator *c, const QfsReplicatedWrite *write) {
+  for (guint i = 0; i < c->writes.intents->len; i++) {
+    const QfsReplicatedWrite *entry = c->writes.intents->pdata[i];
+    if (entry->seq < write->seq && has_hash(write, entry->hashes[0]) &&
+        qfs_record_is_trash_entry(entry->message->records->pdata[0]) &&
+        qfs_set_size(entry->acked) < qfs_write_quorum(qfs_replicas(c)) &&
+        !MUTATION(intent_sent_before_trash_entry))
+      return TRUE;
+  }
+  return FALSE;
+}
+
 QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicatedWrite *write) {
   const GPtrArray *records = write->message->records;
   QfsNodeSet lack = write->obsolete ? lack_newer(c, write) : 0;
   if (MUTATION(obsolete_record_sent_first))
     lack = 0;
   if (write->message->type == QFS_MESSAGE_INTENT)
-    /* An intent only stores a transaction's decision and changes no key yet, so it has no
-     * prerequisites. */
-    return 0;
+    return lacks_trash_entries(c, write) ? ~(QfsNodeSet)0 : 0;
   /* The record need not wait for the patch (partial chunk write) that was sent with it, because
    * the node itself checks that it has that patch. */
   const guint64 patch_seq = qfs_message_patch_seq(write->message);

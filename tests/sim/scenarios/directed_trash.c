@@ -109,6 +109,43 @@ static void test_entry_survives_sweeps_and_restarts(void) {
   harness_free(harness);
 }
 
+/* Kills the daemon during a transaction on several keys, while the nodes get only intents. */
+static void interrupt_transaction(Harness *harness, QfsRequest *request) {
+  for (guint node = 1; node <= harness->nodes; node++)
+    harness_drop_requests(harness, node, HARNESS_TYPE(APPLY));
+  harness_submit(harness, request);
+  harness_run(harness, 10000);
+  g_assert_false(harness_is_answered(request));
+  harness_kill(harness);
+  qfs_request_free(request);
+  for (guint node = 1; node <= harness->nodes; node++)
+    harness_drop_requests(harness, node, 0);
+  g_assert_true(harness_start(harness));
+  settle(harness);
+}
+
+static void assert_present_or_in_trash(Harness *harness, const char *key, const char *value) {
+  g_autofree char *current = harness_get(harness, key);
+  if (g_strcmp0(current, value) != 0)
+    assert_trash(harness, key, value);
+}
+
+static void test_interrupted_transaction_keeps_file(void) {
+  Harness *harness = harness_with_trash();
+  g_autofree char *large = g_strnfill(SIZE, 'v');
+  put(harness, "replaced", large, 0);
+  put(harness, "moved", "new", 0);
+  put(harness, "linked", "value", 0);
+  g_assert_cmpint(harness_link(harness, "linked", "other"), ==, QFS_OK);
+  unlink_key(harness, "other");
+  harness_wait_idle(harness, qfs_set_all(5));
+  interrupt_transaction(harness, harness_two_keys(QFS_REQUEST_RENAME, "moved", "replaced"));
+  assert_present_or_in_trash(harness, "replaced", large);
+  interrupt_transaction(harness, qfs_request_new(QFS_REQUEST_REMOVE, "linked", NULL, NULL));
+  assert_present_or_in_trash(harness, "linked", "value");
+  harness_free(harness);
+}
+
 static void test_file_changes_after_it_loses_a_name(void) {
   Harness *harness = harness_with_trash();
   g_autofree char *value = g_strnfill(SIZE, 'v'), *other = g_strnfill(SIZE, 'w');
@@ -465,6 +502,7 @@ void directed_trash_add(void) {
               test_entry_expires_after_its_snapshots_were_discarded);
   harness_add("/trash/expired-file-is-not-kept", test_expired_file_is_not_kept);
   harness_add("/trash/entry-survives-sweeps-and-restarts", test_entry_survives_sweeps_and_restarts);
+  harness_add("/trash/interrupted-transaction-keeps-file", test_interrupted_transaction_keeps_file);
   harness_add("/trash/file-changes-after-it-loses-a-name", test_file_changes_after_it_loses_a_name);
   harness_add("/trash/name-keeps-newest-and-longest-lived",
               test_name_keeps_newest_and_longest_lived);
