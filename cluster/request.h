@@ -337,9 +337,8 @@ typedef enum {
   QFS_SNAPSHOTS_SET_UNDO,
   /* Returns in `report` the bytes of one replica that removing the automatic snapshots and the
    * trash would free, as last measured. Each item is "BYTES NUMBER KEY" and a NUL. A file has the
-   * NUMBER
-   * 0. A directory covers those of its files that have no item, and its KEY may be outdated or
-   * empty. `is_incomplete` is set if there has been no measurement yet. */
+   * NUMBER 0. A directory covers those of its files that have no item, and its KEY may be outdated
+   * or empty. `is_incomplete` is set if there has been no measurement yet. */
   QFS_SNAPSHOTS_USAGE,
 } QfsSnapshotAction;
 

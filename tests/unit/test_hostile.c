@@ -56,7 +56,7 @@ static void triggers_are_idle(Fixture *fixture, gconstpointer data) {
 
 /* The replica reports corruption if one of its tables is replaced by a view or by a different
  * table. */
-static void exchanged_table_is_found(Fixture *fixture, gconstpointer sql) {
+static void replaced_table_is_detected(Fixture *fixture, gconstpointer sql) {
   g_autoptr(GError) error = NULL;
   QfsApplyResult result;
   g_autoptr(QfsRecord) record = value_of("k", 2, 2, "y");
@@ -73,7 +73,7 @@ static void exchanged_table_is_found(Fixture *fixture, gconstpointer sql) {
 }
 
 /* A foreign index that would reject the replica's writes is dropped, and the rows are kept. */
-static void foreign_index_goes(Fixture *fixture, gconstpointer data) {
+static void foreign_index_is_dropped(Fixture *fixture, gconstpointer data) {
   put_text(fixture->replica, "k", 1, 1, "x");
   raw_sql(fixture, "CREATE UNIQUE INDEX \"mine \"\" too\" ON record (kind)");
   put_text(fixture->replica, "l", 2, 2, "y");
@@ -94,7 +94,7 @@ static void put_big_endian(guint8 *to, guint n, guint value) {
 /* Crafts a B-tree in which each interior page points 400 times to the next page, so that the
  * table appears to have 400^5 rows. Reading it must fail with a corruption error instead of
  * hanging. */
-static void endless_table_ends(Fixture *fixture, gconstpointer data) {
+static void crafted_tree_does_not_hang(Fixture *fixture, gconstpointer data) {
   enum { PAGE = QFS_PAGE_BYTES, USABLE = PAGE - QFS_PAGE_TRAILER_BYTES, LEVELS = 5, CELLS = 400 };
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db", NULL), *bytes = NULL;
   gsize len = 0;
@@ -169,7 +169,7 @@ static void plant(Kind kind, const char *path, const char *elsewhere) {
 /* One of the replica's files is replaced by a directory, a FIFO or a symlink. The replica must
  * be quarantined and recreated, without any change to the symlink's target. A replaced lock file
  * needs no quarantine. */
-static void odd_files_go_aside(Fixture *fixture, gconstpointer data) {
+static void special_file_is_quarantined(Fixture *fixture, gconstpointer data) {
   const char *name = data;
   Fixture other;
   fixture_set_up(&other, NULL);
@@ -222,7 +222,7 @@ static void link_to_another_replica(Fixture *fixture, gconstpointer data) {
 }
 
 /* A new replica can be created even if its temporary directory already contains foreign entries. */
-static void filled_place(Fixture *fixture, gconstpointer data) {
+static void foreign_temporary_files(Fixture *fixture, gconstpointer data) {
   g_autofree char *fresh = g_build_filename(fixture->dir, "replica.new", NULL),
                   *file = g_build_filename(fresh, "replica.db", NULL);
   const QfsNodeMeta meta = {.node = 3, .promised_epoch = 7};
@@ -254,7 +254,7 @@ static void pipe_for_a_reason(Fixture *fixture, gconstpointer data) {
 
 /* A huge sparse chunk file is rejected as corrupt. It costs an attacker nothing to create, but
  * tracking its blocks would exhaust the memory. */
-static void endless_data(Fixture *fixture, gconstpointer data) {
+static void huge_chunk_file_is_rejected(Fixture *fixture, gconstpointer data) {
   g_autofree char *path = g_build_filename(fixture->dir, "replica.db-data", NULL);
   fixture_close(fixture);
   g_assert_true(g_file_set_contents(path, "x", 1, NULL));
@@ -278,18 +278,18 @@ int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   add("/storage/hostile/foreign-triggers-never-run", NULL, triggers_are_idle);
   add("/storage/hostile/table-replaced-by-a-view",
-      "DROP TABLE record; CREATE VIEW record AS " FOR_EVER, exchanged_table_is_found);
+      "DROP TABLE record; CREATE VIEW record AS " FOR_EVER, replaced_table_is_detected);
   add("/storage/hostile/table-with-a-different-definition",
-      "DROP TABLE record; CREATE TABLE record (dir, name)", exchanged_table_is_found);
-  add("/storage/hostile/foreign-index-is-dropped", NULL, foreign_index_goes);
-  add("/storage/hostile/crafted-b-tree-does-not-hang-reads", NULL, endless_table_ends);
-  add("/storage/hostile/huge-sparse-chunk-file-is-rejected", NULL, endless_data);
+      "DROP TABLE record; CREATE TABLE record (dir, name)", replaced_table_is_detected);
+  add("/storage/hostile/foreign-index-is-dropped", NULL, foreign_index_is_dropped);
+  add("/storage/hostile/crafted-b-tree-does-not-hang-reads", NULL, crafted_tree_does_not_hang);
+  add("/storage/hostile/huge-sparse-chunk-file-is-rejected", NULL, huge_chunk_file_is_rejected);
   for (guint i = 0; i < G_N_ELEMENTS(files); i++) {
     g_autofree char *path = g_strconcat("/storage/hostile/in-the-place-of/", files[i], NULL);
-    add(path, files[i], odd_files_go_aside);
+    add(path, files[i], special_file_is_quarantined);
   }
   add("/storage/hostile/symlink-to-another-replica-is-not-followed", NULL, link_to_another_replica);
-  add("/storage/hostile/foreign-files-in-the-temporary-directory", NULL, filled_place);
+  add("/storage/hostile/foreign-files-in-the-temporary-directory", NULL, foreign_temporary_files);
   add("/storage/hostile/fifo-as-quarantine-reason-does-not-block", NULL, pipe_for_a_reason);
   return g_test_run();
 }

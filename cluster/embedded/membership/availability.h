@@ -46,7 +46,7 @@ gboolean qfs_has_started(const QfsCoordinator *c);
 gboolean qfs_has_recovered(const QfsCoordinator *c);
 /* The state is QFS_STORE_QUORUM, which implies qfs_has_recovered. */
 gboolean qfs_has_quorum(const QfsCoordinator *c);
-/* Missing nodes make some keys unavailable. qfs_is_blocked (view.h) tells which. */
+/* Missing nodes make some keys unavailable. qfs_is_blocked (view.h) says which. */
 gboolean qfs_has_blocked_keys(const QfsCoordinator *c);
 /* The store has recovered and is not blocked, so the in-sync nodes know every key's newest
  * version. */

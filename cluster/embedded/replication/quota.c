@@ -64,14 +64,14 @@ void qfs_quota_acked(QfsCoordinator *c, const QfsRecord *previous, const QfsReco
 }
 
 void qfs_quota_sync_done(QfsCoordinator *c) {
-  const gboolean is_still = g_queue_is_empty(&c->writes.under_way) &&
-                            c->sync_round.n_issued == c->sync_round.n_issued_at_start;
+  const gboolean has_no_recent_write = g_queue_is_empty(&c->writes.under_way) &&
+                                       c->sync_round.n_issued == c->sync_round.n_issued_at_start;
   /* The sum of the nodes' byte counts is too low while a node is unavailable, because that
    * node's copies are not included. */
   const gboolean is_complete = (c->view.base & ~qfs_peers_in(c, PEER_TRUSTED)) == 0;
   const gboolean is_in_place = c->rebalance.run == NULL && !qfs_rebalance_is_due(c) &&
                                c->strays.run == NULL && !qfs_strays_are_due(c);
-  if (is_still && is_complete && is_in_place) {
+  if (has_no_recent_write && is_complete && is_in_place) {
     c->quota.used = counted_by_nodes(c);
     c->quota.is_known = TRUE;
   }

@@ -342,7 +342,7 @@ static void page_start(QfsCoordinator *c, Page *page) {
   guint need = base - MIN(base, qfs_replicas(c)) + 1;
   if (MUTATION(list_asks_too_few_nodes))
     need--;
-  if (qfs_set_size(trusted) < need && page->repairing && qfs_repairs_are_hopeful(c) &&
+  if (qfs_set_size(trusted) < need && page->repairing && qfs_repairs_may_succeed(c) &&
       (page->op == NULL || !page->op->dead)) {
     page->repairing = FALSE;
     page->failed = 0;

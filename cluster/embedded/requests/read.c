@@ -9,7 +9,7 @@
 
 /* ---- READ ---- */
 
-gboolean qfs_repairs_are_hopeful(const QfsCoordinator *c) {
+gboolean qfs_repairs_may_succeed(const QfsCoordinator *c) {
   for (const GList *link = c->repair.queue.head; link != NULL; link = link->next)
     if (!((const QfsRepair *)link->data)->lost)
       return TRUE;
@@ -31,7 +31,7 @@ gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object,
     return TRUE;
   /* The read can fail on every node although each chunk has a good copy, because the nodes may have
    * different corrupt chunks in the range. */
-  if (op->bad_at != 0 && qfs_repairs_are_hopeful(c) &&
+  if (op->bad_at != 0 && qfs_repairs_may_succeed(c) &&
       (qfs_can_replicate(c) || qfs_quorum_is_pending(c)) &&
       !MUTATION(read_does_not_wait_for_repair))
     qfs_waiters_add(&c->repair.waiters, read_after_repair, qfs_op_ref(op));

@@ -43,7 +43,7 @@ void qfs_op_sync(QfsCoordinator *c, QfsRequest *request, QfsInternalDone done, g
 /* Returns TRUE if a queued or running repair, of any row, may still succeed. Repeated checks of
  * rows that are already known to be lost do not count. If this returns TRUE, a read that met
  * corrupt rows on all nodes should wait in c->repair.waiters instead of failing. */
-gboolean qfs_repairs_are_hopeful(const QfsCoordinator *c);
+gboolean qfs_repairs_may_succeed(const QfsCoordinator *c);
 /* Handles a failed read of chunks. Returns TRUE if the caller may try another node. Otherwise the
  * operation has been answered with the error, or will be resumed after a repair. */
 gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object, QfsRead *read);
