@@ -153,6 +153,7 @@ subjects = {
   'installation': {
     'deb': {'tier': 'system'},
     'earlier_store': {'tier': 'system'},
+    'extract': {'tier': 'full'},
     'install': {'tier': 'full'},
     'schemas': {'tier': 'full'},
     'upgrade': {'tier': 'full'},
@@ -242,7 +243,7 @@ not_over_etcd = {
     'size_limit'],
   'it mounts stores by their directories; etcd_mounting is its counterpart': [
     'options', 'config', 'lifecycle', 'umount', 'with', 'remount', 'mount_sh', 'systemd', 'upgrade', 'log',
-    'earlier_store', 'default_mount', 'diff', 'rollback', 'rollback_faults', 'timeline', 'history_usage', 'schemas', 'several_places', 'setting_costs', 'fstab', 'inherited', 'foreign_files'],
+    'earlier_store', 'default_mount', 'diff', 'rollback', 'rollback_faults', 'timeline', 'history_usage', 'schemas', 'extract', 'several_places', 'setting_costs', 'fstab', 'inherited', 'foreign_files'],
   'it expects figures of nodes; etcd_status is its counterpart': [
     'metrics', 'status', 'top'],
   'it tests what is installed or documented, with stores of its own': [
