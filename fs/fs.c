@@ -387,7 +387,7 @@ static void close_open_handles(QfsFs *fs) {
   g_hash_table_iter_init(&iter, fs->by_ino);
   while (g_hash_table_iter_next(&iter, NULL, &value))
     for (GList *l = ((QfsInode *)value)->handles.head; l != NULL; l = l->next)
-      if (!((QfsHandle *)l->data)->announced)
+      if (!((QfsHandle *)l->data)->blocks_inode)
         g_ptr_array_add(handles, l->data);
   qfs_fs_unlock(fs);
   for (guint i = 0; i < handles->len; i++)
@@ -495,7 +495,7 @@ static void invalidate_inode_locked(QfsFs *fs, QfsInode *inode) {
     return;
   qfs_inode_invalidate_locked(fs, inode);
   inode->changes++;
-  qfs_page_cache_outdated_locked(fs, inode, NULL, NULL);
+  qfs_page_cache_drop_if_cached_locked(fs, inode, NULL, NULL);
   qfs_notify_invalidate_attr_now(fs->notify, inode->ino);
 }
 

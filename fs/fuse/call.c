@@ -32,7 +32,7 @@ static guint64 signal_set(const int *signals, guint n) {
  * SIGALRM do not count. No other filesystem's write(2) returns EINTR for those signals, and a
  * restarted system call would be carried out twice. */
 static gboolean caller_is_terminating(const QfsCall *call) {
-  static const int asking[] = {SIGINT, SIGTERM, SIGQUIT, SIGHUP};
+  static const int termination_requests[] = {SIGINT, SIGTERM, SIGQUIT, SIGHUP};
   static const int harmless[] = {SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU,
                                  SIGCONT, SIGCHLD, SIGURG,  SIGWINCH};
   g_autofree char *path = g_strdup_printf("/proc/%d/status", (int)call->thread);
@@ -42,13 +42,14 @@ static gboolean caller_is_terminating(const QfsCall *call) {
   const guint64 pending = signal_mask(status, "\nSigPnd:") | signal_mask(status, "\nShdPnd:");
   const guint64 quiet = signal_mask(status, "\nSigBlk:") | signal_mask(status, "\nSigIgn:") |
                         signal_set(harmless, G_N_ELEMENTS(harmless));
-  const guint64 handled =
-      signal_mask(status, "\nSigCgt:") & ~signal_set(asking, G_N_ELEMENTS(asking));
+  const guint64 handled = signal_mask(status, "\nSigCgt:") &
+                          ~signal_set(termination_requests, G_N_ELEMENTS(termination_requests));
   return (pending & ~quiet & ~handled) != 0;
 }
 
 /* Returns the thread's state letter from /proc (R means running or runnable), or 0 if the thread
- * is unknown. *out_ran_ns receives the CPU time that the thread has used, or 0 if that is unknown. */
+ * is unknown. *out_ran_ns receives the CPU time that the thread has used, or 0 if that is
+ * unknown. */
 static char thread_state(pid_t thread, guint64 *out_ran_ns) {
   g_autofree char *path = g_strdup_printf("/proc/%d/stat", (int)thread);
   g_autofree char *times_path = g_strdup_printf("/proc/%d/schedstat", (int)thread);
@@ -58,6 +59,7 @@ static char thread_state(pid_t thread, guint64 *out_ran_ns) {
                     : 0;
   if (thread == 0 || !g_file_get_contents(path, &stat, NULL, NULL))
     return 0;
+  /* The command name may itself contain spaces and parentheses. */
   const char *name_end = strrchr(stat, ')');
   return name_end != NULL && name_end[1] == ' ' ? name_end[2] : 0;
 }
@@ -76,7 +78,7 @@ gboolean qfs_thread_in_same_process(pid_t thread, pid_t other) {
   return thread == other || (thread != 0 && other != 0 && access(path, F_OK) == 0);
 }
 
-static void interrupt_soon(QfsCall *call);
+static void start_grace_period(QfsCall *call);
 static gboolean claim(QfsCall *call);
 
 /* Ends the call's wait on an inode. Returns FALSE if the call was not parked. */
@@ -90,10 +92,10 @@ static gboolean unpark(QfsCall *call) {
 
 /* Runs when the grace period of an interrupted call ends. If the caller is terminating, it gets
  * EINTR, and any engine request in progress continues without it. */
-static void interrupt_due(gpointer data) {
+static void grace_period_ended(gpointer data) {
   QfsCall *call = data;
   if (g_atomic_int_get(&call->answered) == 0 && !caller_is_terminating(call)) {
-    interrupt_soon(call); /* The kernel reports an interrupt only once, so check again later. */
+    start_grace_period(call); /* The kernel reports an interrupt only once, so check again later. */
     return;
   }
   const gboolean parked = unpark(call);
@@ -108,9 +110,9 @@ static void interrupt_due(gpointer data) {
 
 /* Starts the grace period of an interrupted call. The timer takes over one reference to the
  * call. */
-static void interrupt_soon(QfsCall *call) {
-  qfs_timer_add(call->fs->timer, g_get_monotonic_time() + QFS_INTERRUPT_GRACE_US, interrupt_due,
-                call);
+static void start_grace_period(QfsCall *call) {
+  qfs_timer_add(call->fs->timer, g_get_monotonic_time() + QFS_INTERRUPT_GRACE_US,
+                grace_period_ended, call);
 }
 
 /* Handles an interrupt. libfuse holds the request's lock during this callback, so it only sets a
@@ -120,7 +122,7 @@ static void on_interrupt(fuse_req_t req, void *data) {
   if (call->sets_lock)
     g_atomic_int_set(&call->is_interrupted, 1);
   else
-    interrupt_soon(qfs_call_ref(call));
+    start_grace_period(qfs_call_ref(call));
 }
 
 /* --- Metrics --- */
@@ -171,7 +173,7 @@ static char *key_of(const QfsCall *call) {
   return NULL;
 }
 
-static void count_answer(const QfsCall *call) {
+static void count_reply(const QfsCall *call) {
   if (call->operation == QFS_OPERATION_NONE || (call->inode != NULL && call->inode->control))
     return;
   const guint weight =
@@ -279,7 +281,7 @@ static gboolean claim(QfsCall *call) {
 gboolean qfs_call_claim(QfsCall *call) {
   if (!claim(call))
     return FALSE;
-  count_answer(call);
+  count_reply(call);
   return TRUE;
 }
 
@@ -381,9 +383,9 @@ QfsFlow qfs_call_reply_status_locked(QfsCall *call, const char *what, QfsStatus 
 
 /* --- Engine requests --- */
 
-/* Makes the call wait if its GET completed during an exclusive operation on
- * the inode, such as a rename. The result might describe the file that is taking over the name,
- * so the call repeats the GET afterwards. Takes fs->lock. */
+/* Makes the call wait if its GET completed during an exclusive operation on the inode, such as a
+ * rename. The result might describe the file that is taking over the name, so the call repeats the
+ * GET afterwards. Takes fs->lock. */
 static QfsFlow await_name_change(QfsCall *call, const QfsRequest *answer) {
   QfsFs *fs = call->fs;
   if (answer->type != QFS_REQUEST_GET || call->run == NULL)
@@ -404,6 +406,7 @@ static void on_done(QfsRequest *request, gpointer user_data) {
 static void send_request(gpointer data) {
   QfsCall *call = data;
   QfsRequest *request = call->next.request;
+  /* This ends the loop of an operation that takes any number of requests (C4). */
   if ((request->type == QFS_REQUEST_SEEK || request->type == QFS_REQUEST_LIST) &&
       g_atomic_int_get(&call->is_interrupted)) {
     request->status = QFS_CANCELED;
@@ -460,7 +463,7 @@ QfsFlow qfs_call_submit_mutation_locked(QfsCall *call, QfsInode *inode, QfsReque
 
 /* --- Parking: making a call wait on an inode without occupying a thread --- */
 
-static void limit_due(gpointer data) {
+static void park_timed_out(gpointer data) {
   QfsCall *call = data;
   QfsFs *fs = call->fs;
   qfs_fs_lock(fs);
@@ -483,7 +486,7 @@ QfsFlow qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us) {
   if (limit_us > 0 && !call->timed) {
     call->timed = TRUE;
     qfs_call_ref(call);
-    qfs_timer_add(call->fs->timer, g_get_monotonic_time() + limit_us, limit_due, call);
+    qfs_timer_add(call->fs->timer, g_get_monotonic_time() + limit_us, park_timed_out, call);
   }
   return QFS_SUSPENDED;
 }
@@ -535,6 +538,7 @@ gboolean qfs_calls_serve_handle_locked(QfsFs *fs, const QfsHandle *handle, gint6
 
 void qfs_calls_abort_all(QfsFs *fs) {
   GPtrArray *alive = g_ptr_array_new();
+  /* Ending a call takes calls_lock, so the calls are collected first. */
   g_mutex_lock(&fs->calls_lock);
   for (GList *l = fs->calls.head; l != NULL; l = l->next) {
     QfsCall *call = l->data;

@@ -19,9 +19,9 @@
  * QfsCall. Its functions cast the call to that struct.
  *
  * A typical `run` function holds fs->lock throughout (QFS_LOCK_SCOPE). It begins with helpers such
- * as qfs_call_publish_first_locked, each of which may suspend the call (QfsFlow), and it finishes
- * with a _locked reply or submission. That takes effect when the lock is released, after which the
- * function must not use the call.
+ * as qfs_call_store_deferred_first_locked, each of which may suspend the call (QfsFlow), and it
+ * finishes with a _locked reply or submission. That takes effect when the lock is released, after
+ * which the function must not use the call.
  *
  * Errors: if the caller receives a fatal signal or a termination request (SIGINT, SIGTERM,
  * SIGQUIT, SIGHUP), the call fails with EINTR after a grace period of QFS_INTERRUPT_GRACE_US.

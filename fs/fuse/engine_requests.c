@@ -44,9 +44,9 @@ void qfs_fs_request_end(QfsFs *fs, QfsRequest *request) {
 gboolean qfs_fs_may_write(QfsFs *fs) {
   gint64 now = g_get_monotonic_time();
   g_mutex_lock(&fs->calls_lock);
-  gboolean fresh = now < fs->quorum_until_us;
+  gboolean is_cached = now < fs->quorum_until_us;
   g_mutex_unlock(&fs->calls_lock);
-  if (fresh)
+  if (is_cached)
     return TRUE;
   QfsEngineStatus *status = qfs_engine_status(fs->engine);
   gboolean quorum = status->quorum;
@@ -59,6 +59,7 @@ gboolean qfs_fs_may_write(QfsFs *fs) {
       has_ample_space = has_ample_space && node->replica.disk_free >= AMPLE_SPACE_BYTES;
   }
   g_atomic_int_set(&fs->has_ample_space, has_ample_space);
+  /* With replicas, a write can be refused only once the full nodes can deny it a write quorum. */
   g_atomic_int_set(&fs->low_on_space,
                    status->multihost != NULL
                        ? status->multihost->is_full || status->multihost->is_nearly_full
@@ -89,9 +90,9 @@ void qfs_fs_log_failure(QfsFs *fs, const char *what, const char *key, QfsStatus 
     fs->warned_second = second;
     fs->warned = 0;
   }
-  gboolean quiet = fs->warned++ >= WARNINGS_PER_SECOND;
+  gboolean is_rate_limited = fs->warned++ >= WARNINGS_PER_SECOND;
   g_mutex_unlock(&fs->calls_lock);
-  if (quiet)
+  if (is_rate_limited)
     return;
   g_autofree char *path = qfs_paths_of_key(key != NULL ? key : "", fs);
   g_autofree char *why = qfs_failure_describe(fs->engine, status);

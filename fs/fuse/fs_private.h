@@ -76,7 +76,8 @@ typedef struct QfsHistoryInodes QfsHistoryInodes;
 
 /* The functions of higher layers that the session, the calls and the inodes need. */
 typedef struct {
-  /* Announces that the mount is ready. A session thread calls this once, after the reply to INIT. */
+  /* Announces that the mount is ready. A session thread calls this once, after the reply to
+   * INIT. */
   void (*serving)(QfsFs *fs);
   /* See the functions of the same names in fs/control/control.h. */
   void (*control_count_request)(QfsControl *control, guint opcode);
@@ -140,8 +141,9 @@ struct QfsFs {
   /* Under lock: the directories whose times are not stored yet. The queue holds a reference to
    * each. */
   GQueue dirty_dirs;
-  /* Under lock: the daemon's own changes whose requests are in progress, those whose events are ahead
-   * of their other effects, and the readers that wait for these, oldest first (fs/inode/effects.h). */
+  /* Under lock: the daemon's own changes whose requests are in progress, those whose events are
+   * ahead of their other effects, and the readers that wait for these, oldest first
+   * (fs/inode/effects.h). */
   GQueue running_changes, reported_changes, event_waits;
   guint64 last_reported_change; /* Under lock: sequence number of the latest reported change. */
   /* Under lock: the file inodes that the kernel has cached, oldest first (fs/inode/inode_lru.h). */
@@ -151,8 +153,8 @@ struct QfsFs {
   GQueue xattr_cache;
   gsize xattr_cache_bytes;
   gsize xattr_fixed_bytes; /* Under lock: bytes of attributes that cannot be dropped from files. */
-  gsize new_names_bytes;   /* Under lock: memory used by fs/inode/new_names.h. */
-  guint cached_names;      /* Maximum number of files that the kernel may cache; constant. */
+  gsize listing_filter_bytes; /* Under lock: memory used by fs/inode/listing_filter.h. */
+  guint cached_names;         /* Maximum number of files that the kernel may cache; constant. */
   /* Under lock: TRUE while a timer is set to store the times of `dirty_dirs`. */
   gboolean flush_armed;
   gboolean root_stored; /* Under lock: TRUE once the root directory has a record in the store. */
@@ -161,7 +163,8 @@ struct QfsFs {
   /* Under lock: the inodes whose atime is not stored yet (fs/inode/atime.h). The queue holds a
    * reference to each. */
   GQueue read_inodes;
-  /* Under lock: the set of inodes whose atime is not queued yet. The kernel's lookups keep them alive. */
+  /* Under lock: the set of inodes whose atime is not queued yet. The kernel's lookups keep them
+   * alive. */
   GHashTable *postponed_atimes;
   gboolean postponed_atimes_armed; /* Under lock: TRUE while a timer is set to queue them. */
   guint atimes_in_flight;          /* Under lock: number of atime updates in progress. */
@@ -175,7 +178,7 @@ struct QfsFs {
   gboolean leases_armed;    /* Under lock: TRUE while a timer is set to expire leases. */
   gint64 overwrite_wait_us; /* Length of a lease; constant. */
   gboolean direct_reads;    /* See QfsFsConfig; constant. */
-  QfsInode *root;           /* Inode of the root directory. The pointer is constant. */
+  QfsInode *root;           /* The pointer is constant. */
 
   const QfsSharing *sharing; /* The handlers use this instead of `is_multihost`; constant. */
   /* TRUE for a multi-host store, which other hosts also change; constant. The rest of this group
@@ -202,7 +205,7 @@ struct QfsFs {
   gint init_answered;   /* Atomic: set when the reply to INIT is sent (init_flags.h). */
   /* Atomic, written under `lock`: number of handles with a deferred creation or truncation
    * (fs/open_files/handle.h). */
-  gint pending_publications;
+  gint deferred_changes;
   gint in_flight;    /* Atomic: number of outstanding engine requests. */
   gint closing;      /* Atomic: set when the unmount begins. */
   gint low_on_space; /* Atomic: the store is low on space; see qfs_fs_is_low_on_space. */
@@ -219,7 +222,7 @@ struct QfsFs {
   guint warned;
 };
 
-/* Takes fs->lock and returns `fs`. */
+/* Returns `fs` for the sake of QFS_LOCK_SCOPE. */
 static inline QfsFs *qfs_fs_lock(QfsFs *fs) {
   g_mutex_lock(&fs->lock);
   return fs;
@@ -248,7 +251,7 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsLockedFs, qfs_fs_unlock)
 /* Holds fs->lock until the end of the enclosing block. */
 #define QFS_LOCK_SCOPE(fs) G_GNUC_UNUSED g_autoptr(QfsLockedFs) locked_fs = qfs_fs_lock(fs)
 
-/* Returns the wall-clock time in nanoseconds. */
+/* Returns the wall-clock time in nanoseconds since 1970. */
 gint64 qfs_fs_now_ns(void);
 /* Returns a birth time for a new file: the wall-clock time in nanoseconds, adjusted so that no
  * value is returned twice unless the clock is set back. */

@@ -21,7 +21,7 @@ static void add_flags(QfsFs *fs, const struct fuse_out_header *header, const str
     init->flags2 |= DIRECT_IO_ALLOW_MMAP;
 }
 
-static ssize_t write_answer(int fd, struct iovec *iov, int count, void *user_data) {
+static ssize_t write_reply(int fd, struct iovec *iov, int count, void *user_data) {
   QfsFs *fs = user_data;
   const struct fuse_out_header *header = iov[0].iov_base;
   /* Notifications have a request ID of 0. The first message with another ID is the reply to
@@ -39,7 +39,7 @@ static ssize_t read_request(int fd, void *buffer, size_t len, void *user_data) {
 }
 
 void qfs_init_flags_install(QfsFs *fs) {
-  const struct fuse_custom_io io = {.writev = write_answer, .read = read_request};
+  const struct fuse_custom_io io = {.writev = write_reply, .read = read_request};
   const int result = fuse_session_custom_io(fs->se, &io, fuse_session_fd(fs->se));
   if (result == 0)
     return;

@@ -66,7 +66,7 @@ static int expire_entry(struct fuse_session *se, const Job *job) {
 #endif
 }
 
-static void carry_out(QfsNotify *notify, Job *job) {
+static void run_job(QfsNotify *notify, Job *job) {
   struct fuse_session *se = notify->fs->se;
   if (!g_atomic_int_get(&notify->quiet)) {
     switch (job->kind) {
@@ -74,12 +74,14 @@ static void carry_out(QfsNotify *notify, Job *job) {
       fuse_lowlevel_notify_inval_inode(se, job->ino, (off_t)job->offset, (off_t)job->size);
       break;
     case JOB_ATTR:
+      /* A negative offset invalidates only the attributes. */
       fuse_lowlevel_notify_inval_inode(se, job->ino, -1, 0);
       break;
     case JOB_ENTRY:
       fuse_lowlevel_notify_inval_entry(se, job->ino, job->name, strlen(job->name));
       break;
     case JOB_ENTRY_EXPIRE:
+      /* An older kernel cannot expire an entry without dropping it. */
       if (expire_entry(se, job) == -ENOSYS)
         fuse_lowlevel_notify_inval_entry(se, job->ino, job->name, strlen(job->name));
       break;
@@ -158,7 +160,7 @@ static gpointer pool_main(gpointer data) {
   for (Queue *queue; (queue = await_turn_locked(pool)) != NULL;) {
     Job *job = begin_job_locked(pool, queue);
     g_mutex_unlock(&pool->lock);
-    carry_out(pool->notify, job);
+    run_job(pool->notify, job);
     g_mutex_lock(&pool->lock);
     end_job_locked(pool, queue);
   }
@@ -207,7 +209,6 @@ static gboolean pool_is_idle(Pool *pool) {
   return idle;
 }
 
-/* Appends a job to the queue of `ino`, and returns that queue. */
 static Queue *post_locked(Pool *pool, fuse_ino_t ino, Job values) {
   Queue *queue = g_hash_table_lookup(pool->queues, &ino);
   if (queue == NULL) {
@@ -334,7 +335,8 @@ void qfs_notify_after_entries(QfsNotify *notify, fuse_ino_t dir, QfsNotifyThen t
   post(&notify->names, dir, (Job){.kind = JOB_FENCE, .then = then, .data = data});
 }
 
-/* A g_atomic_rc_box that each awaited queue refers to. Releasing the last reference calls `then`. */
+/* A g_atomic_rc_box that each awaited queue refers to. Releasing the last reference calls
+ * `then`. */
 typedef struct {
   QfsNotifyThen then;
   gpointer data;

@@ -9,7 +9,7 @@
  * thread costs more than most requests do. It first hands the listener role to another thread if
  * there is a backlog and enough CPUs, if the request transfers a lot of data, or if it is the
  * first request after a pause. It also does so if work continues after the reply, as in
- * directory readahead. While requests keep arriving, a sleeping thread checks every RESCUE_US
+ * directory readahead. While requests keep arriving, a sleeping thread checks every STUCK_CHECK_US
  * whether the last listener is stuck in its request.
  *
  * The listener spins briefly before it sleeps in poll(2), which halves the latency for a process
@@ -48,7 +48,7 @@
 #define SPIN_US 75
 /* The session counts as active if the last request arrived within this time. */
 #define ACTIVE_US 10000
-#define RESCUE_US 1000
+#define STUCK_CHECK_US 1000
 /* A backlog is this many consecutive requests that were already waiting when they were read. A
  * few are normal, because the kernel sends RELEASE concurrently with the next request. Other
  * threads help with a backlog only if there are at least BACKLOG_PROCESSORS_MIN CPUs. On two
@@ -67,7 +67,7 @@
 #define BATCH_US 200
 /* Before serving a READ of more than this many bytes, a thread lets another thread take over
  * reading from /dev/fuse. */
-#define HEAVY_READ 65536
+#define LARGE_READ_BYTES 65536
 #define STOP_US 500000
 /* Maximum time that shutdown waits for threads that are blocked on a disk. */
 #define BLOCKED_THREAD_WAIT_US 1000000
@@ -89,7 +89,7 @@ typedef struct {
   /* Time at which this thread began to collect a batch of work for the storage nodes, or 0. */
   gint64 batched_us;
   /* TRUE if the thread carries out its batch of storage work after the current request. */
-  gboolean releases;
+  gboolean ends_batch;
 } Worker;
 
 struct QfsSession {
@@ -100,7 +100,7 @@ struct QfsSession {
   /* Under lock: TRUE while some thread is the listener, which reads from /dev/fuse. */
   gboolean listening;
   /* Under lock: TRUE if a sleeping thread was woken to take over reading from /dev/fuse. */
-  gboolean offered;
+  gboolean role_offered;
   guint sleeping; /* Under lock: number of threads that are waiting on `wake`. */
   /* Under lock: number of threads that sleep without a timeout, and so would not notice that no
    * thread is reading requests any more. It is 0 while requests keep arriving. */
@@ -119,15 +119,15 @@ struct QfsSession {
   gint64 inline_from_us;
   gboolean ended;  /* Under lock: set by the listener when no more requests will arrive. */
   guint running;   /* Under lock: number of session threads that have not exited. */
-  GCond over;      /* Signalled when the session ends and when a thread exits. */
+  GCond exited;    /* Signalled when the session ends and when a thread exits. */
   gboolean failed; /* Under lock: TRUE if reading from the kernel failed. */
   /* Arrival time of the last request. It is written under the lock, and only the listener may
    * read it without the lock. */
   gint64 last_us;
   /* Deadline for serving requests after a stop, or 0. Only the listener uses this field. */
   gint64 stop_by_us;
-  gint stopping;  /* Atomic: set by qfs_session_stop. */
-  gint announced; /* Atomic: set once the `ready` callback has been invoked. */
+  gint stopping;          /* Atomic: set by qfs_session_stop. */
+  gint is_ready_reported; /* Atomic: set once the `ready` callback has been invoked. */
 };
 
 static __thread Worker *current_worker;
@@ -136,7 +136,7 @@ static __thread Worker *current_worker;
 
 static GMutex buffers_lock;
 static void *buffers[BUFFERS_MAX]; /* Free buffers, protected by buffers_lock. */
-static guint n_buffers;            /* Number of free buffers, protected by buffers_lock. */
+static guint n_buffers;            /* Protected by buffers_lock. */
 
 static void buffer_release(gpointer mem) {
   g_mutex_lock(&buffers_lock);
@@ -189,7 +189,7 @@ gint64 qfs_session_since_us(void) {
   return current_worker != NULL ? current_worker->since_us : 0;
 }
 
-static void release_nodes(Worker *worker) {
+static void run_batch(Worker *worker) {
   if (worker->batched_us == 0)
     return;
   worker->batched_us = 0;
@@ -202,7 +202,7 @@ void qfs_session_hand_over(void) {
     return;
   g_mutex_lock(&session->lock);
   if (!session->listening && session->sleeping > 0) {
-    session->offered = TRUE;
+    session->role_offered = TRUE;
     g_cond_signal(&session->wake);
   }
   g_mutex_unlock(&session->lock);
@@ -231,7 +231,9 @@ static void decide_on_running_inline(Worker *worker, gboolean waited, gint64 now
 
 /* --- Receiving requests --- */
 
-static void announce(QfsFs *fs, const struct fuse_in_header *header) {
+/* The listener calls this before it reads the next request, so that no later request overtakes a
+ * RELEASE. */
+static void note_arrival(QfsFs *fs, const struct fuse_in_header *header) {
   fs->hooks->control_count_request(fs->control, header->opcode);
   if (qfs_is_history_ino(header->nodeid))
     return;
@@ -239,7 +241,7 @@ static void announce(QfsFs *fs, const struct fuse_in_header *header) {
       header->len < sizeof *header + sizeof(struct fuse_release_in))
     return;
   const struct fuse_release_in *release = (const void *)(header + 1);
-  qfs_handle_announce_release(fs, release->fh);
+  qfs_handle_note_release(fs, release->fh);
 }
 
 /* Returns TRUE if the loop may end after a stop, because the notifications have finished or the
@@ -259,6 +261,7 @@ static void wait_for_request(QfsSession *session) {
   struct pollfd fds[2] = {{.fd = fuse_session_fd(session->fs->se), .events = POLLIN},
                           {.fd = session->stop_fd, .events = POLLIN}};
   gboolean stopping = g_atomic_int_get(&session->stopping);
+  /* After a stop, stop_fd stays readable, and nothing signals the end of the notifications. */
   poll(fds, stopping ? 1 : 2, stopping ? 5 : -1);
 }
 
@@ -307,12 +310,12 @@ static gboolean become_listener_locked(QfsSession *session) {
   while (!session->ended) {
     gint64 now = g_get_monotonic_time();
     if (!session->listening &&
-        (!slept || session->offered || now - session->last_us >= RESCUE_US / 2))
+        (!slept || session->role_offered || now - session->last_us >= STUCK_CHECK_US / 2))
       break;
     slept = TRUE;
     session->sleeping++;
     if (now - session->last_us < ACTIVE_US)
-      g_cond_wait_until(&session->wake, &session->lock, now + RESCUE_US);
+      g_cond_wait_until(&session->wake, &session->lock, now + STUCK_CHECK_US);
     else {
       session->untimed_sleepers++;
       g_cond_wait(&session->wake, &session->lock);
@@ -320,17 +323,17 @@ static gboolean become_listener_locked(QfsSession *session) {
     }
     session->sleeping--;
   }
-  session->offered = FALSE;
+  session->role_offered = FALSE;
   session->listening = TRUE;
   return !session->ended;
 }
 
-static gboolean is_heavy(const struct fuse_buf *buf) {
+static gboolean is_large_transfer(const struct fuse_buf *buf) {
   const struct fuse_in_header *header = buf->mem;
   const struct fuse_read_in *read = (const void *)(header + 1);
   return header->len > TAKE_MIN ||
          (header->opcode == FUSE_READ && buf->size >= sizeof *header + sizeof *read &&
-          read->size > HEAVY_READ);
+          read->size > LARGE_READ_BYTES);
 }
 
 /* Returns TRUE for requests that transfer little data and normally do not wait for a disk. */
@@ -349,8 +352,6 @@ static gboolean is_quick(const struct fuse_buf *buf) {
   }
 }
 
-/* Waits until it is this thread's turn to read from /dev/fuse. Returns FALSE if the session has
- * ended. */
 static gboolean become_listener(Worker *worker) {
   QfsSession *session = worker->session;
   g_mutex_lock(&session->lock);
@@ -358,7 +359,7 @@ static gboolean become_listener(Worker *worker) {
    * for the storage nodes. */
   if ((session->listening || session->ended) && worker->batched_us != 0) {
     g_mutex_unlock(&session->lock);
-    release_nodes(worker);
+    run_batch(worker);
     g_mutex_lock(&session->lock);
   }
   const gboolean listens = become_listener_locked(session);
@@ -368,12 +369,12 @@ static gboolean become_listener(Worker *worker) {
 
 /* Does the work that this thread has collected for the storage nodes. The thread first gives up
  * the listener role, so that another thread can read requests meanwhile. */
-static void release_before_sleep(Worker *worker) {
+static void run_batch_before_sleep(Worker *worker) {
   QfsSession *session = worker->session;
   g_mutex_lock(&session->lock);
   session->listening = FALSE;
   g_mutex_unlock(&session->lock);
-  release_nodes(worker);
+  run_batch(worker);
 }
 
 /* Reads the next request into worker->buf. Returns FALSE if no more requests will arrive. */
@@ -386,37 +387,38 @@ static gboolean receive(Worker *worker) {
       return FALSE;
     res = listen_once(worker, &waited);
     if (res == -EAGAIN)
-      release_before_sleep(worker);
+      run_batch_before_sleep(worker);
   }
   gint64 now = g_get_monotonic_time();
   if (res > 0)
-    announce(session->fs, worker->buf.mem);
+    note_arrival(session->fs, worker->buf.mem);
 
   g_mutex_lock(&session->lock);
   session->backlog = waited ? 0 : session->backlog + 1;
   if (res > 0)
     decide_on_running_inline(worker, waited, now);
   gboolean hand_over = session->backlog >= session->backlog_max ||
-                       now - session->last_us > ACTIVE_US || (res > 0 && is_heavy(&worker->buf));
+                       now - session->last_us > ACTIVE_US ||
+                       (res > 0 && is_large_transfer(&worker->buf));
   session->last_us = now;
   session->listening = FALSE;
   if (res <= 0) {
     session->ended = TRUE;
     session->failed = res < 0;
     g_cond_broadcast(&session->wake);
-    g_cond_signal(&session->over);
+    g_cond_signal(&session->exited);
   } else {
-    session->offered = session->offered || (hand_over && session->sleeping > 0);
+    session->role_offered = session->role_offered || (hand_over && session->sleeping > 0);
     /* Wake all threads that sleep without a timeout, because each thread that takes over reading
      * requests may get stuck in turn. */
     if (session->untimed_sleepers > 0)
       g_cond_broadcast(&session->wake);
-    else if (session->offered)
+    else if (session->role_offered)
       g_cond_signal(&session->wake);
   }
   g_mutex_unlock(&session->lock);
   worker->now = now;
-  worker->releases = res <= 0 || now - worker->batched_us >= BATCH_US || !is_quick(&worker->buf);
+  worker->ends_batch = res <= 0 || now - worker->batched_us >= BATCH_US || !is_quick(&worker->buf);
   return res > 0;
 }
 
@@ -437,22 +439,22 @@ static gpointer serve(gpointer data) {
     const gint64 batched_us = worker->batched_us;
     worker->since_us = fs->sharing->note_request(fs, &worker->buf);
     fuse_session_process_buf(fs->se, &worker->buf);
-    if (batched_us != 0 && worker->releases)
-      release_nodes(worker);
+    if (batched_us != 0 && worker->ends_batch)
+      run_batch(worker);
     if (worker->taken)
       worker->buf.mem = NULL;
     /* The first request is always INIT, so the mount is ready once that request has been served. */
-    if (!g_atomic_int_get(&session->announced) &&
-        g_atomic_int_compare_and_exchange(&session->announced, 0, 1))
+    if (!g_atomic_int_get(&session->is_ready_reported) &&
+        g_atomic_int_compare_and_exchange(&session->is_ready_reported, 0, 1))
       fs->hooks->serving(fs);
   }
-  release_nodes(worker);
+  run_batch(worker);
   current_worker = NULL;
   if (worker->buf.mem != NULL)
     buffer_release(worker->buf.mem);
   g_mutex_lock(&session->lock);
   session->running--;
-  g_cond_signal(&session->over);
+  g_cond_signal(&session->exited);
   g_mutex_unlock(&session->lock);
   return NULL;
 }
@@ -466,7 +468,7 @@ QfsSession *qfs_session_new(QfsFs *fs) {
   session->stop_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
   g_mutex_init(&session->lock);
   g_cond_init(&session->wake);
-  g_cond_init(&session->over);
+  g_cond_init(&session->exited);
   return session;
 }
 
@@ -479,9 +481,10 @@ static gboolean wait_for_threads(QfsSession *session) {
     if (session->ended && until_us == G_MAXINT64)
       until_us = g_get_monotonic_time() + BLOCKED_THREAD_WAIT_US;
     if (until_us == G_MAXINT64)
-      g_cond_wait(&session->over, &session->lock); /* The listener signals when the session ends. */
+      g_cond_wait(&session->exited,
+                  &session->lock); /* The listener signals when the session ends. */
     else
-      g_cond_wait_until(&session->over, &session->lock, until_us);
+      g_cond_wait_until(&session->exited, &session->lock, until_us);
   }
   const gboolean all = session->running == 0;
   g_mutex_unlock(&session->lock);
@@ -491,6 +494,7 @@ static gboolean wait_for_threads(QfsSession *session) {
 int qfs_session_run(QfsSession *session) {
   QfsFs *fs = session->fs;
   int fd = fuse_session_fd(fs->se);
+  /* The listener spins and also watches stop_fd, so it must not block in read(2). */
   fcntl(fd, F_SETFL, fcntl(fd, F_GETFL) | O_NONBLOCK);
   Worker *workers = g_new0(Worker, fs->threads);
   GThread **threads = g_new0(GThread *, fs->threads);
@@ -520,6 +524,7 @@ int qfs_session_run(QfsSession *session) {
 
 void qfs_session_stop(QfsSession *session) {
   guint64 one = 1;
+  /* This function may run in a signal handler. */
   int saved = errno;
   g_atomic_int_set(&session->stopping, 1);
   if (write(session->stop_fd, &one, sizeof one) < 0) {
@@ -530,9 +535,9 @@ void qfs_session_stop(QfsSession *session) {
 
 gboolean qfs_session_has_blocked_threads(QfsSession *session) {
   g_mutex_lock(&session->lock);
-  const gboolean held_up = session->running > 0;
+  const gboolean has_blocked = session->running > 0;
   g_mutex_unlock(&session->lock);
-  return held_up;
+  return has_blocked;
 }
 
 void qfs_session_free(QfsSession *session) {
@@ -541,6 +546,6 @@ void qfs_session_free(QfsSession *session) {
   close(session->stop_fd);
   g_mutex_clear(&session->lock);
   g_cond_clear(&session->wake);
-  g_cond_clear(&session->over);
+  g_cond_clear(&session->exited);
   g_free(session);
 }

@@ -1,6 +1,6 @@
 /* effects.c - the side effects of changes and reads. See effects.h. */
 #include "fs/inode/effects.h"
-#include "fs/inode/new_names.h"
+#include "fs/inode/listing_filter.h"
 #include "fs/inode/path.h"
 #include "fs/inode/unlinked.h"
 #include "fs/open_files/handle.h"
@@ -62,7 +62,7 @@ void qfs_effects_of_call_locked(QfsFs *fs, const QfsRequest *request, QfsInode *
     qfs_inode_touch_dir_locked(fs, dir2, request->now_ns);
   const char *added = added_name(request);
   if (added != NULL)
-    qfs_new_names_add_locked(fs, added);
+    qfs_listing_filters_add_locked(fs, added);
 }
 
 void qfs_effects_of_deferred_create_locked(QfsFs *fs, QfsInode *dir, gint64 now_ns) {
@@ -89,8 +89,9 @@ static gboolean has_other_writer_locked(const QfsHandle *handle) {
   return FALSE;
 }
 
-/* An invalidation makes the kernel discard a size that it is about to receive, so during a concurrent
- * truncation a reader could see an empty file. It is therefore left to the writer's next change. */
+/* An invalidation makes the kernel discard a size that it is about to receive, so during a
+ * concurrent truncation a reader could see an empty file. It is therefore left to the writer's next
+ * change. */
 void qfs_effects_of_silent_read_locked(QfsFs *fs, const QfsHandle *handle) {
   const QfsInode *inode = handle->inode;
   if (fs->atime_files && inode->reported != 0 && inode->dropping == 0 &&
@@ -135,7 +136,8 @@ static void end_waits(QfsFs *fs) {
     wait->then(wait->data);
 }
 
-/* Ends the wait of all readers for the overdue changes, so that each such change causes one delay. */
+/* Ends the wait of all readers for the overdue changes, so that each such change causes one
+ * delay. */
 static void wait_due(gpointer data) {
   g_autofree Wait *wait = data;
   qfs_fs_lock(wait->fs);
@@ -213,7 +215,7 @@ void qfs_effects_of_daemon(const char *key, const QfsRequest *request, gpointer 
   fs->generation++;
   QfsInode *inode = qfs_inode_by_key_locked(fs, key);
   if (is_applied && g_strcmp0(added_name(request), key) == 0 && (inode == NULL || !inode->pending))
-    qfs_new_names_add_locked(fs, key);
+    qfs_listing_filters_add_locked(fs, key);
   const fuse_ino_t touched =
       is_applied && changes_directory(request) ? touch_parent_locked(fs, key) : 0;
   if (is_name)

@@ -6,7 +6,7 @@
 #include "fs/inode/deadline.h"
 #include "fs/inode/inode_lru.h"
 #include "fs/inode/links.h"
-#include "fs/inode/new_names.h"
+#include "fs/inode/listing_filter.h"
 #include "fs/inode/path.h"
 #include "fs/inode/unlinked.h"
 #include "fs/inode/xattr_cache.h"
@@ -228,7 +228,7 @@ void qfs_inode_forget(QfsFs *fs, fuse_ino_t ino, guint64 nlookup) {
       qfs_inode_lru_remove_locked(fs, inode);
       qfs_atime_store_locked(fs, inode);
       pins = qfs_unlinked_end_locked(inode);
-      orphan = qfs_inode_abandoned_locked(fs, inode);
+      orphan = qfs_inode_clean_up_if_unused_locked(fs, inode);
       qfs_inode_unref_locked(fs, inode);
     }
   }
@@ -386,7 +386,7 @@ QfsInode *qfs_inode_new_pending_locked(QfsFs *fs, QfsInode *parent, const char *
   inode->pending_link.data = inode;
   g_queue_push_tail_link(&fs->pending, &inode->pending_link);
   parent->pending_children++;
-  qfs_new_names_add_locked(fs, key);
+  qfs_listing_filters_add_locked(fs, key);
   if (fs->is_multihost)
     qfs_moves_register_locked(fs, inode, number);
   return inode;
@@ -538,7 +538,7 @@ void qfs_inode_learn_locked(QfsFs *fs, QfsInode *inode, QfsRecord *record, QfsKn
     return;
   /* The pages have already been dropped for a version that another host has written. */
   if (!fs->is_multihost || record->timestamp != inode->multihost.written)
-    qfs_page_cache_outdated_locked(fs, inode, NULL, NULL);
+    qfs_page_cache_drop_if_cached_locked(fs, inode, NULL, NULL);
   /* If the previous record came from a replica that had lost a write, the kernel still has its
    * size, and would cut the new version off there. */
   if (has_other_size && inode->reported != 0 && inode->mutations == 0 && !fs->is_multihost)
@@ -850,7 +850,8 @@ gboolean qfs_inode_entry_locked(QfsFs *fs, QfsInode *inode, struct fuse_entry_pa
   if (!qfs_inode_attr_locked(fs, inode, &out_entry->attr))
     return FALSE;
   out_entry->ino = inode->ino;
-  /* A file handle also contains the generation, which has more bits of this number than the node ID. */
+  /* A file handle also contains the generation, which has more bits of this number than the node
+   * ID. */
   out_entry->generation = inode->control ? 0 : (guint32)qfs_record_own_number(inode->record);
   out_entry->attr_timeout = qfs_inode_attr_timeout_locked(fs, inode);
   out_entry->entry_timeout =

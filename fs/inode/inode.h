@@ -91,9 +91,9 @@ typedef struct {
 /* The current value of a file (fs/open_files/value.h). Each field is the timestamp of the last
  * version of its kind that this mount knows of, or 0. */
 typedef struct {
-  guint64 began;   /* A replacement. Older versions belong to a previous value. */
-  guint64 updated; /* A change in place. */
-  guint64 logged;  /* A write without a lease. */
+  guint64 began;          /* A replacement. Older versions belong to a previous value. */
+  guint64 updated;        /* A change in place. */
+  guint64 unleased_write; /* A write without a lease. */
 } QfsValue;
 
 /* The memory that an inode's extended attributes use (xattr_cache.h). */
@@ -193,7 +193,7 @@ struct QfsInode {
    * detected. */
   guint64 changes;
   guint pending_children;
-  GSList *listings; /* The QfsNewNames of the listings in progress (new_names.h). */
+  GSList *listings; /* The QfsListingFilter of the listings in progress (listing_filter.h). */
   /* A time that replaces the directory's mtime and ctime and is not stored yet, or 0. */
   gint64 times_ns;
   gboolean times_dirty; /* TRUE while the inode is in fs->dirty_dirs. */

@@ -8,7 +8,7 @@ fs_sources += files(
   'inode.c',
   'link_count.c',
   'links.c',
-  'new_names.c',
+  'listing_filter.c',
   'unlinked_copy.c',
   'path.c',
   'setid.c',

@@ -104,7 +104,7 @@ static GSList *rpc_changed_locked(QfsFs *fs, const char *key, const QfsRequest *
      * The new file's inode now represents the value from the put, unless that value belongs to
      * another user. */
     qfs_notify_attr(fs->notify, inode->ino);
-    qfs_inode_clear_publish_pending_locked(fs, inode);
+    qfs_inode_clear_deferred_locked(fs, inode);
     qfs_inode_end_pending_locked(fs, inode);
     inode->known = QFS_KNOWN_NOTHING;
     if (request == NULL || !qfs_record_exists(request->record) ||

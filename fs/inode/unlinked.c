@@ -92,7 +92,7 @@ GSList *qfs_unlinked_replace_locked(QfsFs *fs, QfsInode *inode, const QfsRecord 
   /* Programs keep running the old version, so the new one may be changed. */
   for (GList *l = inode->handles.head; l != NULL; l = l->next)
     qfs_program_end(fs, &((QfsHandle *)l->data)->program);
-  qfs_inode_clear_publish_pending_locked(fs, inode);
+  qfs_inode_clear_deferred_locked(fs, inode);
   qfs_inode_unname_locked(fs, inode, NULL);
   return g_slist_concat(pins, qfs_unlinked_begin_locked(fs, inode, last));
 }

@@ -34,7 +34,7 @@ static void finish(Copy *copy, QfsStatus status, const QfsRecord *stored) {
     inode->record = qfs_record_ref(stored);
     qfs_xattr_cache_update_locked(fs, inode);
   }
-  char *unused = status == QFS_OK ? qfs_inode_abandoned_locked(fs, inode) : copy->key;
+  char *unused = status == QFS_OK ? qfs_inode_clean_up_if_unused_locked(fs, inode) : copy->key;
   inode->blocked--;
   GSList *woken = qfs_inode_wake_locked(inode);
   qfs_fs_unlock(fs);

@@ -72,20 +72,20 @@ static void bytes_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWri
    * about to open the file, and maps it without asking for its size. */
   if (has_reader_locked(inode) || write->kind == QFS_FOREIGN_PUT ||
       (write->after->attr.mode & (S_IXUSR | S_IXGRP | S_IXOTH)) != 0)
-    qfs_page_cache_follow_locked(fs, inode, write->after);
+    qfs_page_cache_note_remote_write_locked(fs, inode, write->after);
   else
-    qfs_page_cache_outdated_locked(fs, inode, NULL, NULL);
+    qfs_page_cache_drop_if_cached_locked(fs, inode, NULL, NULL);
   const guint64 timestamp = write->after->timestamp;
   inode->multihost.written = timestamp;
   if (write->kind == QFS_FOREIGN_IN_PLACE) {
     qfs_value_updated_locked(inode, timestamp);
-    qfs_value_logged_locked(inode, timestamp);
+    qfs_value_unleased_write_locked(inode, timestamp);
     return;
   }
   qfs_value_replaced_locked(inode, timestamp);
   if (!inode->pending)
     /* The other host's newer version cancels any deferred truncation on this host. */
-    qfs_inode_clear_publish_pending_locked(fs, inode);
+    qfs_inode_clear_deferred_locked(fs, inode);
 }
 
 /* Handles a change by another host that leaves the file at the same key. */
@@ -213,10 +213,10 @@ static GSList *forget_all_locked(QfsFs *fs) {
     QfsInode *inode = value;
     if (inode->record != NULL)
       inode->multihost.written = MAX(inode->multihost.written, inode->record->timestamp + 1);
-    qfs_value_lost_track_locked(inode);
+    qfs_value_unknown_change_locked(inode);
     if (!inode->times_dirty)
       inode->times_ns = 0;
-    qfs_page_cache_outdated_locked(fs, inode, NULL, NULL);
+    qfs_page_cache_drop_if_cached_locked(fs, inode, NULL, NULL);
     if (inode->key != NULL)
       qfs_rename_race_note_lost_name_locked(fs, inode, inode->key);
     stale_inos = qfs_coherence_forget_attr_locked(inode, stale_inos);

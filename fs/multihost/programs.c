@@ -51,7 +51,7 @@ QfsFlow qfs_program_prepare_open_locked(QfsCall *call) {
     return qfs_call_submit_locked(call, request, answered);
   }
   /* The kernel maps a program without asking for its size, so its caches must be up to date. */
-  return executes ? qfs_page_cache_call_waits_locked(call, inode) : QFS_PROCEED;
+  return executes ? qfs_page_cache_await_drops_locked(call, inode) : QFS_PROCEED;
 }
 
 static void ended(QfsRequest *request, gpointer data) {

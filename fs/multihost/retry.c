@@ -38,7 +38,8 @@ static void finish(gpointer data) {
   g_queue_unlink(&fs->tracked, &tracked->link);
   const TrackedRequest *oldest = g_queue_peek_head(&fs->tracked);
   qfs_moves_forget_locked(fs, oldest != NULL ? oldest->first : fs->generation);
-  char *orphan = tracked->inode != NULL ? qfs_inode_abandoned_locked(fs, tracked->inode) : NULL;
+  char *orphan =
+      tracked->inode != NULL ? qfs_inode_clean_up_if_unused_locked(fs, tracked->inode) : NULL;
   qfs_inode_unref_locked(fs, tracked->inode);
   qfs_fs_unlock(fs);
   qfs_handle_remove_orphan(fs, orphan);

@@ -35,12 +35,14 @@ void qfs_handle_unref_locked(QfsFs *fs, QfsHandle *handle) {
   g_slice_free(QfsHandle, handle);
 }
 
-void qfs_handle_announce_release(QfsFs *fs, guint64 fh) {
+void qfs_handle_note_release(QfsFs *fs, guint64 fh) {
   QfsHandle *handle = (QfsHandle *)(gsize)fh;
   QFS_LOCK_SCOPE(fs);
   handle->closed = TRUE;
   if (handle->writer == QFS_WRITER_PENDING) {
-    handle->announced = TRUE;
+    /* Another thread may serve a later request before this RELEASE is served, so the inode is
+     * blocked from now on (H4). */
+    handle->blocks_inode = TRUE;
     handle->inode->blocked++;
     handle->closing = ++fs->last_closing;
     g_queue_push_tail_link(&fs->closings, &handle->closing_link);
@@ -59,12 +61,13 @@ void qfs_handle_set_writer_locked(QfsFs *fs, QfsHandle *handle, QfsWriterState s
 #undef TO
   g_assert(allowed[handle->writer] & (1u << state));
   if (state == QFS_WRITER_PENDING || handle->writer == QFS_WRITER_PENDING)
-    g_atomic_int_add(&fs->pending_publications, state == QFS_WRITER_PENDING ? 1 : -1);
+    g_atomic_int_add(&fs->deferred_changes, state == QFS_WRITER_PENDING ? 1 : -1);
   handle->writer = state;
   handle->expiry_failure = QFS_OK;
 }
 
-static void start_publication_locked(QfsFs *fs, QfsInode *inode, QfsHandle *closing, QfsCall *call);
+static void start_deferred_write_locked(QfsFs *fs, QfsInode *inode, QfsHandle *closing,
+                                        QfsCall *call);
 
 static void orphan_removed(QfsRequest *request, gpointer user_data) {
   QfsFs *fs = user_data;
@@ -79,7 +82,8 @@ void qfs_handle_remove_orphan(QfsFs *fs, char *key) {
   g_free(key);
 }
 
-/* Abandons a new file that was never stored, and drops the kernel's directory entry for it. */
+/* The reply to CREATE gave the kernel a directory entry, which must be dropped because the file
+ * will never be stored. */
 static void abandon_creation_locked(QfsFs *fs, QfsInode *inode) {
   gsize dir_len;
   const char *name;
@@ -90,7 +94,7 @@ static void abandon_creation_locked(QfsFs *fs, QfsInode *inode) {
     qfs_inode_unname_locked(fs, inode, NULL);
 }
 
-char *qfs_inode_abandoned_locked(QfsFs *fs, QfsInode *inode) {
+char *qfs_inode_clean_up_if_unused_locked(QfsFs *fs, QfsInode *inode) {
   if (!g_queue_is_empty(&inode->handles) || inode->mutations > 0)
     return NULL;
   if (inode->pending)
@@ -112,10 +116,10 @@ typedef struct {
   QfsRecord *version;
   char *orphan;
   GSList *woken;
-} Closed;
+} ClosedHandle;
 
 static void release_closed(gpointer data) {
-  Closed *closed = data;
+  ClosedHandle *closed = data;
   QfsFs *fs = closed->fs;
   if (closed->version != NULL)
     qfs_fs_drop_pins(fs, g_slist_prepend(NULL, closed->version));
@@ -124,32 +128,31 @@ static void release_closed(gpointer data) {
   qfs_calls_run(closed->woken);
   QFS_LOCK_SCOPE(fs);
   qfs_handle_unref_locked(fs, closed->handle);
-  g_slice_free(Closed, closed);
+  g_slice_free(ClosedHandle, closed);
 }
 
-/* Removes a closed handle from its inode, and defers the release of its resources. */
-static void finish_locked(QfsFs *fs, QfsHandle *handle) {
+static void finish_close_locked(QfsFs *fs, QfsHandle *handle) {
   QfsInode *inode = handle->inode;
   qfs_lease_end_locked(fs, handle);
   qfs_program_end(fs, &handle->program);
   g_queue_unlink(&inode->handles, &handle->link);
-  if (handle->announced)
+  if (handle->blocks_inode)
     g_queue_unlink(&fs->closings, &handle->closing_link);
   if (handle->writer == QFS_WRITER_PENDING)
     qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_FAILED);
-  char *orphan = qfs_inode_abandoned_locked(fs, inode);
+  char *orphan = qfs_inode_clean_up_if_unused_locked(fs, inode);
   qfs_inode_trim_locked(inode);
-  const Closed closed = {fs, handle, g_steal_pointer(&handle->version), orphan,
-                         qfs_inode_wake_locked(inode)};
-  qfs_fs_defer_locked(fs, release_closed, g_slice_dup(Closed, &closed));
+  const ClosedHandle closed = {fs, handle, g_steal_pointer(&handle->version), orphan,
+                               qfs_inode_wake_locked(inode)};
+  qfs_fs_defer_locked(fs, release_closed, g_slice_dup(ClosedHandle, &closed));
 }
 
 void qfs_handle_close(QfsFs *fs, QfsHandle *handle, gboolean aborted) {
   QFS_LOCK_SCOPE(fs);
-  if (handle->announced || (handle->writer == QFS_WRITER_PENDING && !aborted))
-    start_publication_locked(fs, handle->inode, handle, NULL);
+  if (handle->blocks_inode || (handle->writer == QFS_WRITER_PENDING && !aborted))
+    start_deferred_write_locked(fs, handle->inode, handle, NULL);
   else
-    finish_locked(fs, handle);
+    finish_close_locked(fs, handle);
 }
 
 /* --- Protecting chunks from garbage collection --- */
@@ -173,6 +176,7 @@ QfsFlow qfs_call_pin_first_locked(QfsCall *call, QfsRecord *record) {
   if (record == old)
     return QFS_PROCEED;
   call->pin = record != NULL ? qfs_record_ref(record) : NULL;
+  /* The engine pins objects, not versions, so the existing pin also protects this version. */
   if (qfs_object_equal(object_of(old), object_of(record))) {
     qfs_record_unref(old);
     return QFS_PROCEED;
@@ -200,7 +204,7 @@ static gboolean has_writer_in_state(const QfsInode *inode, QfsWriterState state)
   return FALSE;
 }
 
-gboolean qfs_inode_publish_pending_locked(const QfsInode *inode) {
+gboolean qfs_inode_has_deferred_change_locked(const QfsInode *inode) {
   return has_writer_in_state(inode, QFS_WRITER_PENDING);
 }
 
@@ -208,7 +212,7 @@ gboolean qfs_inode_is_committing_locked(const QfsInode *inode) {
   return has_writer_in_state(inode, QFS_WRITER_COMMITTING);
 }
 
-gboolean qfs_inode_publish_is_due_locked(const QfsInode *inode, pid_t thread) {
+gboolean qfs_inode_must_store_deferred_locked(const QfsInode *inode, pid_t thread) {
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
     if (handle->writer == QFS_WRITER_PENDING &&
@@ -219,7 +223,7 @@ gboolean qfs_inode_publish_is_due_locked(const QfsInode *inode, pid_t thread) {
   return FALSE;
 }
 
-void qfs_inode_clear_publish_pending_locked(QfsFs *fs, QfsInode *inode) {
+void qfs_inode_clear_deferred_locked(QfsFs *fs, QfsInode *inode) {
   for (GList *l = inode->handles.head; l != NULL; l = l->next) {
     QfsHandle *handle = l->data;
     if (handle->writer == QFS_WRITER_PENDING || handle->writer == QFS_WRITER_FAILED)
@@ -237,7 +241,7 @@ void qfs_inode_end_replacing_locked(QfsFs *fs, QfsInode *inode, const QfsHandle 
   }
 }
 
-/* Cancels the truncations that could not be published when their leases expired, so that the old
+/* Cancels the truncations that could not be stored when their leases expired, so that the old
  * value is visible again. A new file has no old value, so its creation stays deferred. */
 static void cancel_expired_locked(QfsFs *fs, QfsInode *inode, QfsStatus status) {
   for (GList *l = inode->handles.head; l != NULL && !inode->pending; l = l->next) {
@@ -249,6 +253,8 @@ static void cancel_expired_locked(QfsFs *fs, QfsInode *inode, QfsStatus status) 
   }
 }
 
+/* The empty write that stores a deferred creation or truncation. The inode is blocked until it
+ * ends. */
 typedef struct {
   QfsFs *fs;
   QfsInode *inode;
@@ -260,58 +266,58 @@ typedef struct {
   QfsCall *call;
   guint64 generation;
   guint attempts;
-} Publication;
+} DeferredWrite;
 
-static void publication_submit_locked(Publication *pub);
+static void submit_deferred_write_locked(DeferredWrite *job);
 
 static void run_woken(gpointer calls) {
   qfs_calls_run(calls);
 }
 
-static void publication_end_locked(Publication *pub) {
-  QfsFs *fs = pub->fs;
-  QfsInode *inode = pub->inode;
+static void end_deferred_write_locked(DeferredWrite *job) {
+  QfsFs *fs = job->fs;
+  QfsInode *inode = job->inode;
   inode->blocked--;
-  if (pub->closing != NULL)
-    finish_locked(fs, pub->closing);
+  if (job->closing != NULL)
+    finish_close_locked(fs, job->closing);
   else
     qfs_fs_defer_locked(fs, run_woken, qfs_inode_wake_locked(inode));
-  if (pub->call != NULL)
-    qfs_call_unref(pub->call);
+  if (job->call != NULL)
+    qfs_call_unref(job->call);
   qfs_inode_unref_locked(fs, inode);
-  g_slice_free(Publication, pub);
+  g_slice_free(DeferredWrite, job);
 }
 
-static void publication_done(QfsRequest *request, gpointer user_data) {
-  Publication *pub = user_data;
-  QfsFs *fs = pub->fs;
-  QfsInode *inode = pub->inode;
+static void deferred_write_done(QfsRequest *request, gpointer user_data) {
+  DeferredWrite *job = user_data;
+  QfsFs *fs = job->fs;
+  QfsInode *inode = job->inode;
   QfsStatus status = request->status;
   gboolean creation = (request->flags & QFS_WRITE_CREATE) != 0;
   qfs_fs_lock(fs);
-  qfs_inode_mutated_locked(fs, inode, request, pub->generation);
-  if (status == QFS_STALE && inode->record != NULL && qfs_inode_publish_pending_locked(inode) &&
-      inode->record->timestamp != request->write.if_timestamp && pub->attempts++ < 8) {
+  qfs_inode_mutated_locked(fs, inode, request, job->generation);
+  if (status == QFS_STALE && inode->record != NULL && qfs_inode_has_deferred_change_locked(inode) &&
+      inode->record->timestamp != request->write.if_timestamp && job->attempts++ < 8) {
     /* A change that was submitted before the truncation has completed in the meantime. Retry the
      * truncation on top of that version. */
-    publication_submit_locked(pub);
+    submit_deferred_write_locked(job);
     qfs_fs_unlock(fs);
     qfs_fs_request_end(fs, request);
     return;
   }
-  gboolean newer = status == QFS_STALE || (creation && status == QFS_EXISTS);
+  gboolean is_superseded = status == QFS_STALE || (creation && status == QFS_EXISTS);
   /* The deferred creation or truncation is finished if it was stored, and is cancelled if
    * another writer has stored a version since the open. */
-  if (status == QFS_OK || newer) {
-    qfs_inode_clear_publish_pending_locked(fs, inode);
+  if (status == QFS_OK || is_superseded) {
+    qfs_inode_clear_deferred_locked(fs, inode);
     qfs_inode_end_pending_locked(fs, inode);
-  } else if (pub->call != NULL) {
-    pub->call->failure = status;
+  } else if (job->call != NULL) {
+    job->call->failure = status;
   } else {
     cancel_expired_locked(fs, inode, status);
   }
-  const gboolean is_unreported = !newer && pub->call == NULL;
-  publication_end_locked(pub);
+  const gboolean is_unreported = !is_superseded && job->call == NULL;
+  end_deferred_write_locked(job);
   qfs_fs_unlock(fs);
   if (is_unreported)
     qfs_fs_log_failure(fs, "deferred creation or truncation", request->key, status);
@@ -329,7 +335,7 @@ static gboolean keeps_setid_locked(const QfsInode *inode) {
   return TRUE;
 }
 
-void qfs_creation_describe_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *write) {
+void qfs_write_add_creation_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *write) {
   /* The kernel believed that the file was new and checked no permissions on it, but `quorumfs
    * put` may have created it meanwhile. QFS_WRITE_OWN guards against overwriting another user's
    * file. A multi-host store makes its own check in fs/multihost/retry.c. */
@@ -340,32 +346,35 @@ void qfs_creation_describe_locked(const QfsFs *fs, const QfsInode *inode, QfsReq
   write->write.file.xattrs = inode->xattrs != NULL ? g_bytes_ref(inode->xattrs) : NULL;
 }
 
-static void send_publication(gpointer data) {
+static void send_deferred_write(gpointer data) {
   QfsRequest *request = data;
-  const Publication *pub = request->user_data;
-  qfs_fs_submit_for(pub->fs, pub->inode, request);
+  const DeferredWrite *job = request->user_data;
+  qfs_fs_submit_for(job->fs, job->inode, request);
 }
 
-static void publication_submit_locked(Publication *pub) {
-  QfsFs *fs = pub->fs;
-  QfsInode *inode = pub->inode;
+static void submit_deferred_write_locked(DeferredWrite *job) {
+  QfsFs *fs = job->fs;
+  QfsInode *inode = job->inode;
   /* There is nothing to store if the file was replaced by a rename, or if its deferred creation
    * or truncation was cancelled. */
   if (inode->key == NULL)
-    qfs_inode_clear_publish_pending_locked(fs, inode);
-  if (!qfs_inode_publish_pending_locked(inode)) {
-    publication_end_locked(pub);
+    qfs_inode_clear_deferred_locked(fs, inode);
+  if (!qfs_inode_has_deferred_change_locked(inode)) {
+    end_deferred_write_locked(job);
     return;
   }
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, publication_done, pub);
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, deferred_write_done, job);
   request->write.data = g_bytes_new_static("", 0);
+  /* open(2) has already reported success, so this write may use the reserved space of a full
+   * disk. */
   request->flags = QFS_WRITE_REPLACE | QFS_WRITE_PROMISED;
   request->now_ns = inode->pending ? 0 : qfs_inode_emptied_ns_locked(inode);
   if (keeps_setid_locked(inode))
     request->flags |= QFS_WRITE_KEEP_SETID;
   if (inode->pending) {
+    /* An empty file must not replace a value that another writer has stored since the open (H1). */
     request->flags |= QFS_WRITE_EXCLUSIVE;
-    qfs_creation_describe_locked(fs, inode, request);
+    qfs_write_add_creation_locked(fs, inode, request);
   } else if (inode->record != NULL && (!fs->is_multihost || inode->mutations > 0)) {
     /* Make the truncation conditional on the known version. On a multi-host store this is done
      * only while a local change is in progress, because another host that keeps appending would
@@ -373,35 +382,35 @@ static void publication_submit_locked(Publication *pub) {
     request->flags |= QFS_WRITE_IF_TIMESTAMP;
     request->write.if_timestamp = inode->record->timestamp;
   }
-  pub->generation = fs->generation;
+  job->generation = fs->generation;
   inode->mutations++;
-  qfs_fs_defer_locked(fs, send_publication, request);
+  qfs_fs_defer_locked(fs, send_deferred_write, request);
 }
 
 /* Starts storing the inode's deferred creation or truncation. `closing` is the handle whose close
  * triggered this, and `call` is a request that must wait for the result. Both are NULL if a lease
  * has expired. */
-static void start_publication_locked(QfsFs *fs, QfsInode *inode, QfsHandle *closing,
-                                     QfsCall *call) {
-  Publication *pub = g_slice_new0(Publication);
-  pub->fs = fs;
-  pub->inode = qfs_inode_ref_locked(inode);
-  pub->closing = closing;
-  if (closing == NULL || !closing->announced)
+static void start_deferred_write_locked(QfsFs *fs, QfsInode *inode, QfsHandle *closing,
+                                        QfsCall *call) {
+  DeferredWrite *job = g_slice_new0(DeferredWrite);
+  job->fs = fs;
+  job->inode = qfs_inode_ref_locked(inode);
+  job->closing = closing;
+  if (closing == NULL || !closing->blocks_inode)
     inode->blocked++;
   if (call != NULL) {
-    pub->call = qfs_call_ref(call);
+    job->call = qfs_call_ref(call);
     qfs_call_park_locked(call, inode, 0);
   }
-  publication_submit_locked(pub);
+  submit_deferred_write_locked(job);
 }
 
-void qfs_inode_publish_locked(QfsFs *fs, QfsInode *inode) {
-  start_publication_locked(fs, inode, NULL, NULL);
+void qfs_inode_store_deferred_locked(QfsFs *fs, QfsInode *inode) {
+  start_deferred_write_locked(fs, inode, NULL, NULL);
 }
 
-/* Starts the call, unless a file that was closed before the call arrived still has a deferred
- * creation or truncation to store. In that case the call waits. */
+/* Only the files that were closed before the call arrived delay it (H4), so later closes cannot
+ * starve it. */
 static void run_after_closings(QfsCall *call) {
   qfs_fs_lock(call->fs);
   const QfsHandle *oldest = g_queue_peek_head(&call->fs->closings);
@@ -418,7 +427,7 @@ static void run_after_closings(QfsCall *call) {
 void qfs_call_start_change(QfsCall *call, QfsCallRun start) {
   /* Usually no handle has a deferred creation or truncation, and the call can start without
    * taking the lock. */
-  if (g_atomic_int_get(&call->fs->pending_publications) == 0) {
+  if (g_atomic_int_get(&call->fs->deferred_changes) == 0) {
     start(call);
     return;
   }
@@ -431,17 +440,18 @@ void qfs_call_start_change(QfsCall *call, QfsCallRun start) {
   run_after_closings(call);
 }
 
-QfsFlow qfs_call_publish_first_locked(QfsCall *call, QfsInode *inode, QfsPublish what) {
+QfsFlow qfs_call_store_deferred_first_locked(QfsCall *call, QfsInode *inode,
+                                             QfsDeferredChanges what) {
   if (inode == NULL)
     return QFS_PROCEED;
   if (call->failure != QFS_OK)
     return qfs_call_reply_status_locked(call, "deferred creation or truncation", call->failure);
-  const gboolean publishes =
-      what == QFS_PUBLISH_ALL || (what == QFS_PUBLISH_CREATION && inode->pending);
-  if (inode->blocked > 0 || (publishes && qfs_inode_is_committing_locked(inode)))
+  const gboolean stores =
+      what == QFS_DEFERRED_ALL || (what == QFS_DEFERRED_CREATION && inode->pending);
+  if (inode->blocked > 0 || (stores && qfs_inode_is_committing_locked(inode)))
     return qfs_call_park_locked(call, inode, 0);
-  if (publishes && qfs_inode_publish_pending_locked(inode)) {
-    start_publication_locked(call->fs, inode, NULL, call);
+  if (stores && qfs_inode_has_deferred_change_locked(inode)) {
+    start_deferred_write_locked(call->fs, inode, NULL, call);
     return QFS_SUSPENDED;
   }
   return QFS_PROCEED;

@@ -1,17 +1,17 @@
 /* handle.h - open files, and their deferred creation and truncation.
  *
- * A write-only open that creates or truncates a file defers that change for the length of its
- * lease (lease.h), so that the change and the first write become one put. To "publish" the change
- * is to store it in the engine.
+ * A write-only open that creates or truncates a file does not store that change at once, because
+ * readers would see an empty file. The change is deferred for the length of the handle's lease
+ * (lease.h), so that it and the first write become one put.
  *
  * Invariants
- *   H1. A deferred change is published by the first of these: a WRITE through any handle (in the
- *       same put), RELEASE, fsync, any other change to the file or its attributes, an open by the
- *       same thread, and the expiry of the lease. A deferred creation is also published by an
- *       fsync of the directory. A newer value from another source (rpc, another host) supersedes
- *       the change, and a failed first WRITE cancels it.
+ *   H1. A deferred change is stored by the first of these: a WRITE through any handle (in the same
+ *       put), RELEASE, fsync, any other change to the file or its attributes, an open by the same
+ *       thread, and the expiry of the lease. A deferred creation is also stored by an fsync of the
+ *       directory. A newer value from another source (rpc, another host) supersedes the change,
+ *       and a failed first WRITE cancels it.
  *   H2. The first WRITE of a truncating handle replaces the whole value (value.h), and later
- *       WRITEs modify it in place. If the truncation was already published, the first WRITE still
+ *       WRITEs modify it in place. If the truncation was already stored, the first WRITE still
  *       replaces, so that concurrent overwrites do not mix, provided that it starts at offset 0
  *       within the lease and does not append.
  *   H3. Such a second replacement undoes only the overwrites of other threads and hosts. After any
@@ -19,13 +19,13 @@
  *       share one replacement.
  *   H4. The kernel sends RELEASE after close(2) has returned. Any change that arrives after
  *       that RELEASE, to any file, waits until the closed handle's deferred change has been
- *       published. So do unlocks on a multi-host store, and direct reads of the same file.
+ *       stored. So do unlocks on a multi-host store, and direct reads of the same file.
  *
  * Threading: fs->lock protects all fields that are not constant. Functions whose names end in
  * _locked are called with it held.
  *
- * Errors: a failed publication is reported to the call that needed it, or logged if there is
- * none.
+ * Errors: a failure to store a deferred change is reported to the call that needed it, or logged if
+ * there is none.
  */
 #pragma once
 
@@ -43,7 +43,7 @@ typedef enum {
   QFS_WRITER_WRITING,    /* Nothing is deferred, and any WRITE modifies the value in place. */
   QFS_WRITER_PENDING,    /* The creation or truncation is deferred. */
   QFS_WRITER_COMMITTING, /* The WRITE that replaces the value is in progress. */
-  QFS_WRITER_TRUNCATED,  /* The truncation was published before the handle's first WRITE. */
+  QFS_WRITER_TRUNCATED,  /* The truncation was stored before the handle's first WRITE. */
   QFS_WRITER_FAILED,     /* The old value remains, and the next WRITE replaces it. */
 } QfsWriterState;
 
@@ -82,9 +82,9 @@ struct QfsHandle {
   gboolean closed; /* TRUE once the handle's RELEASE has been read from the kernel. */
   /* TRUE if the handle's RELEASE has blocked the inode until the deferred creation or truncation
    * is stored. */
-  gboolean announced;
-  guint64 closing;    /* Sequence number of the handle in fs->closings. */
-  GList closing_link; /* Link in fs->closings. */
+  gboolean blocks_inode;
+  guint64 closing; /* Sequence number of the handle in fs->closings. */
+  GList closing_link;
   /* On a multi-host store: number of close(2) calls on the descriptor and its duplicates. */
   guint flushes;
   /* Number of the file that is announced to other hosts as a running program for this handle, or
@@ -133,24 +133,24 @@ void qfs_handle_close(QfsFs *fs, QfsHandle *handle, gboolean aborted);
 /* Records that the RELEASE for handle `fh` has been read from the kernel. If the handle has a
  * deferred creation or truncation, later requests wait until it is stored. The session calls
  * this before it reads the next request. */
-void qfs_handle_announce_release(QfsFs *fs, guint64 fh);
+void qfs_handle_note_release(QfsFs *fs, guint64 fh);
 
 /* Moves the handle to `state`. Aborts if the table of transitions does not allow that. */
 void qfs_handle_set_writer_locked(QfsFs *fs, QfsHandle *handle, QfsWriterState state);
 /* Returns TRUE if a handle of the inode has a deferred creation or truncation. */
-gboolean qfs_inode_publish_pending_locked(const QfsInode *inode);
+gboolean qfs_inode_has_deferred_change_locked(const QfsInode *inode);
 /* Returns TRUE if a WRITE that replaces the inode's value is in progress. */
 gboolean qfs_inode_is_committing_locked(const QfsInode *inode);
-/* Returns TRUE if the inode has a deferred change that must be published before `thread` looks at
+/* Returns TRUE if the inode has a deferred change that must be stored before `thread` looks at
  * the file, because that thread made the change or its handle is closed or has no lease. Pass 0
  * to disregard the thread. */
-gboolean qfs_inode_publish_is_due_locked(const QfsInode *inode, pid_t thread);
-/* Starts publishing the deferred change of an inode that is not blocked. A failure is logged and
+gboolean qfs_inode_must_store_deferred_locked(const QfsInode *inode, pid_t thread);
+/* Starts storing the deferred change of an inode that is not blocked. A failure is logged and
  * cancels a truncation. The inode's parked calls run afterwards. */
-void qfs_inode_publish_locked(QfsFs *fs, QfsInode *inode);
-/* Records that the deferred changes of all handles of the inode were published or superseded. */
-void qfs_inode_clear_publish_pending_locked(QfsFs *fs, QfsInode *inode);
-/* Called after a change to the file's data. Handles whose truncation is already published write in
+void qfs_inode_store_deferred_locked(QfsFs *fs, QfsInode *inode);
+/* Records that the deferred changes of all handles of the inode were stored or superseded. */
+void qfs_inode_clear_deferred_locked(QfsFs *fs, QfsInode *inode);
+/* Called after a change to the file's data. Handles whose truncation is already stored write in
  * place from now on, unless the change is another thread's overwrite. `writer` is the handle of a
  * WRITE, or NULL for any other change. */
 void qfs_inode_end_replacing_locked(QfsFs *fs, QfsInode *inode, const QfsHandle *writer);
@@ -166,24 +166,26 @@ void qfs_fs_drop_pins(QfsFs *fs, GSList *pins);
  * on the inode has completed or the kernel has forgotten the inode. A new file that was never
  * stored is abandoned. For an unlinked file that the kernel has forgotten, returns the file's
  * hidden key, to be passed to qfs_handle_remove_orphan. Otherwise returns NULL. */
-char *qfs_inode_abandoned_locked(QfsFs *fs, QfsInode *inode);
+char *qfs_inode_clean_up_if_unused_locked(QfsFs *fs, QfsInode *inode);
 /* Asynchronously removes the hidden key of an unlinked file that is no longer open. Takes
  * ownership of `key`, and does nothing if it is NULL. */
 void qfs_handle_remove_orphan(QfsFs *fs, char *key);
 
 /* Adds flags and attributes to the request `write` so that it creates the file of `inode`, which
  * so far exists only in memory. */
-void qfs_creation_describe_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *write);
+void qfs_write_add_creation_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *write);
 
 /* Starts an operation that changes or syncs something. The call first waits until the deferred
  * creations and truncations of all previously closed handles have been stored, and then `start`
  * is invoked. The caller must not hold fs->lock. */
 void qfs_call_start_change(QfsCall *call, QfsCallRun start);
 
-typedef enum { QFS_PUBLISH_NOTHING, QFS_PUBLISH_CREATION, QFS_PUBLISH_ALL } QfsPublish;
+/* Selects the deferred changes that must be stored before a call proceeds. */
+typedef enum { QFS_DEFERRED_NONE, QFS_DEFERRED_CREATION, QFS_DEFERRED_ALL } QfsDeferredChanges;
 
 /* Prepares `inode` (which may be NULL) for an operation that looks it up or changes it. The call
  * first waits for any exclusive operation on the inode. It then waits while the inode's deferred
  * changes are stored; `what` selects none, only a creation, or both creation and truncation.
  * If storing fails, so does the call. */
-QfsFlow qfs_call_publish_first_locked(QfsCall *call, QfsInode *inode, QfsPublish what);
+QfsFlow qfs_call_store_deferred_first_locked(QfsCall *call, QfsInode *inode,
+                                             QfsDeferredChanges what);

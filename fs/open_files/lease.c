@@ -1,4 +1,5 @@
-/* lease.c - grants and expires the leases of open files, and queues the opens that wait for them. */
+/* lease.c - grants and expires the leases of open files, and queues the opens that wait for
+ * them. */
 #include "fs/open_files/lease.h"
 
 #include <fcntl.h>
@@ -68,7 +69,7 @@ QfsFlow qfs_lease_wait_locked(QfsOpenCall *open) {
 /* --- Expiry --- */
 
 static gboolean may_expire_locked(QfsFs *fs, const QfsHandle *handle) {
-  /* A truncation cannot be published during a rename, and a write in progress may publish it. */
+  /* A truncation cannot be stored during a rename, and a write in progress may store it. */
   if (handle->writer == QFS_WRITER_PENDING &&
       (handle->inode->blocked > 0 || handle->inode->direct_writes > 0))
     return FALSE;
@@ -88,7 +89,7 @@ static QfsHandle *next_expired_locked(QfsFs *fs) {
   return NULL;
 }
 
-static void leases_due(gpointer data);
+static void expire_leases(gpointer data);
 
 static void arm_timer_locked(QfsFs *fs) {
   const QfsHandle *first = g_queue_peek_head(&fs->leases);
@@ -96,10 +97,10 @@ static void arm_timer_locked(QfsFs *fs) {
     return;
   fs->leases_armed = TRUE;
   qfs_timer_add(fs->timer, MAX(first->lease_until_us, g_get_monotonic_time() + OVERDUE_POLL_US),
-                leases_due, fs);
+                expire_leases, fs);
 }
 
-static void leases_due(gpointer data) {
+static void expire_leases(gpointer data) {
   QfsFs *fs = data;
   QfsHandle *handle;
   qfs_fs_lock(fs);
@@ -107,9 +108,10 @@ static void leases_due(gpointer data) {
     GSList *woken = NULL;
     qfs_lease_end_locked(fs, handle);
     if (handle->writer == QFS_WRITER_PENDING)
-      qfs_inode_publish_locked(fs, handle->inode);
+      qfs_inode_store_deferred_locked(fs, handle->inode);
     else
       woken = qfs_inode_wake_locked(handle->inode);
+    /* A critical section defers at most one action, so the lock is released after each lease. */
     qfs_fs_unlock(fs);
     qfs_calls_run(woken);
     qfs_fs_lock(fs);

@@ -18,7 +18,7 @@
  *     those opens may be waiting for it.
  *   - A lease is never renewed. It outlasts its deadline only until the daemon has served the
  *     requests that its handle had made by then, and the write that replaces the value.
- *   - When a lease expires, the handle's deferred creation or truncation is published (handle.h).
+ *   - When a lease expires, the handle's deferred creation or truncation is stored (handle.h).
  *
  * Threading: all functions are called with fs->lock held, and none blocks or fails. Leases expire
  * on the timer's thread.

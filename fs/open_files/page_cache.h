@@ -70,10 +70,10 @@ void qfs_page_cache_write_begins_locked(QfsHandle *handle);
 /* Drops the inode's cached pages after a change that bypassed the page cache. Returns FALSE if
  * no page is cached. Otherwise returns TRUE, and the notification thread calls `then` (unless it
  * is NULL) after the drop. */
-gboolean qfs_page_cache_outdated_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then,
-                                        gpointer data);
-/* Like qfs_page_cache_outdated_locked, but drops the pages even if none are known to be cached. The
- * kernel first writes back any modified pages of mappings. */
+gboolean qfs_page_cache_drop_if_cached_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then,
+                                              gpointer data);
+/* Like qfs_page_cache_drop_if_cached_locked, but drops the pages even if none are known to be
+ * cached. The kernel first writes back any modified pages of mappings. */
 void qfs_page_cache_drop_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, gpointer data);
 /* Makes the kernel write back the modified pages of the call's file, if the file may have a
  * writable shared mapping. The kernel does not do that by itself before it asks for holes or for
@@ -81,7 +81,7 @@ void qfs_page_cache_drop_locked(QfsFs *fs, QfsInode *inode, QfsNotifyThen then, 
 QfsFlow qfs_page_cache_write_back_first_locked(QfsCall *call, gboolean *is_done);
 /* Drops the inode's cached pages after another host has written `version`, and then raises the
  * kernel's file size to match that version. */
-void qfs_page_cache_follow_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *version);
+void qfs_page_cache_note_remote_write_locked(QfsFs *fs, QfsInode *inode, const QfsRecord *version);
 /* Records that the call is about to set the file's size. If the file shrinks, READs that would
  * put the new version into the page cache wait until the kernel has applied the new size. */
 void qfs_page_cache_shrink_begins_locked(QfsCall *call, guint64 size);
@@ -92,11 +92,11 @@ GSList *qfs_page_cache_shrink_ends_locked(QfsCall *call);
 void qfs_page_cache_forget_shrinks(QfsInode *inode);
 /* Returns TRUE if the byte range overlaps a cached WRITE in progress, in which case a READ of
  * the range must wait. */
-gboolean qfs_page_cache_are_being_written_locked(const QfsInode *inode, guint64 offset, gsize size);
+gboolean qfs_page_cache_overlaps_write_locked(const QfsInode *inode, guint64 offset, gsize size);
 /* Parks a READ that fills pages if it must wait for a truncation or for an overlapping cached
  * WRITE. */
-QfsFlow qfs_page_cache_fill_waits_locked(QfsIoCall *read);
+QfsFlow qfs_page_cache_wait_before_fill_locked(QfsIoCall *read);
 
 /* Parks a call that is about to report the inode's size and link count, if an update of the
  * kernel's caches must finish first. */
-QfsFlow qfs_page_cache_call_waits_locked(QfsCall *call, QfsInode *inode);
+QfsFlow qfs_page_cache_await_drops_locked(QfsCall *call, QfsInode *inode);

@@ -9,7 +9,7 @@
 #define COMPACT_FROM_PATCHES 4
 #define PER_MOUNT_MAX 32768
 #define QUIET_US G_USEC_PER_SEC
-#define LOOK_US (QUIET_US / 2)
+#define CHECK_INTERVAL_US (QUIET_US / 2)
 #define COMPACT_CHUNKS_MAX 16
 
 typedef struct {
@@ -17,13 +17,13 @@ typedef struct {
   /* Maps a chunk's index to its number of patches. Both integers are stored as pointers. */
   GTree *counts;
   gint64 patched_us; /* Monotonic time at which the file last received a patch. */
-} Patched;
+} PatchedFile;
 
 /* The patch counts of one mount. fs->lock protects all fields except `fs`. */
 struct QfsPatches {
   QfsFs *fs;
   GHashTable *files; /* Maps the QfsInode of each file that has patches to its Patched struct. */
-  guint total;       /* Total number of patches counted in all files. */
+  guint total;       /* Sum of the counts of all files, which J2 limits. */
   gboolean is_armed; /* TRUE while a timer is set to look for files to compact. */
   /* A reference to the inode whose patches are being compacted, or NULL if there is none. */
   QfsInode *compacting;
@@ -45,17 +45,17 @@ static gint by_index(gconstpointer a, gconstpointer b) {
   return a < b ? -1 : a > b;
 }
 
-static guint count_of(const Patched *file, gsize index) {
+static guint count_of(const PatchedFile *file, gsize index) {
   return GPOINTER_TO_UINT(g_tree_lookup(file->counts, GSIZE_TO_POINTER(index)));
 }
 
 /* Discards the patch count of one chunk. Returns FALSE if the chunk had no patches. */
-static gboolean forget_chunk(QfsPatches *patches, Patched *file, gsize index) {
+static gboolean forget_chunk(QfsPatches *patches, PatchedFile *file, gsize index) {
   patches->total -= count_of(file, index);
   return g_tree_remove(file->counts, GSIZE_TO_POINTER(index));
 }
 
-static void forget_file(QfsPatches *patches, Patched *file) {
+static void forget_file(QfsPatches *patches, PatchedFile *file) {
   for (GTreeNode *at = g_tree_node_first(file->counts); at != NULL; at = g_tree_node_next(at))
     patches->total -= GPOINTER_TO_UINT(g_tree_node_value(at));
   g_hash_table_remove(patches->files, file->inode);
@@ -83,7 +83,7 @@ void qfs_patches_allow_locked(const QfsPatches *patches, const QfsInode *inode, 
       g_bytes_get_size(write->write.data) > PATCH_MAX_BYTES || end_index(write) > G_MAXSIZE ||
       patches->total >= PER_MOUNT_MAX || !g_atomic_int_get(&patches->fs->has_ample_space))
     return;
-  const Patched *file = g_hash_table_lookup(patches->files, inode);
+  const PatchedFile *file = g_hash_table_lookup(patches->files, inode);
   /* The write is shorter than a chunk, so its last chunk is the first or the second. */
   for (guint i = 0; i < G_N_ELEMENTS(write->write.patches); i++) {
     const guint count = file != NULL ? count_of(file, write->write.offset / QFS_CHUNK_SIZE + i) : 0;
@@ -95,14 +95,14 @@ void qfs_patches_allow_locked(const QfsPatches *patches, const QfsInode *inode, 
 static void arm_locked(QfsPatches *patches);
 
 void qfs_patches_written_locked(QfsPatches *patches, QfsInode *inode, const QfsRequest *write) {
-  Patched *file = g_hash_table_lookup(patches->files, inode);
+  PatchedFile *file = g_hash_table_lookup(patches->files, inode);
   if (file != NULL && (write->flags & QFS_WRITE_REPLACE)) {
     forget_file(patches, file);
     return;
   }
   if (file == NULL && write->write.is_patched) {
-    file = g_new(Patched, 1);
-    *file = (Patched){qfs_inode_ref_locked(inode), g_tree_new(by_index), 0};
+    file = g_new(PatchedFile, 1);
+    *file = (PatchedFile){qfs_inode_ref_locked(inode), g_tree_new(by_index), 0};
     g_hash_table_insert(patches->files, inode, file);
     arm_locked(patches);
   }
@@ -124,17 +124,17 @@ void qfs_patches_written_locked(QfsPatches *patches, QfsInode *inode, const QfsR
 
 static void compact_next(QfsPatches *patches);
 
-static void compacted(QfsRequest *request, gpointer user_data) {
+static void compaction_done(QfsRequest *request, gpointer user_data) {
   QfsPatches *patches = user_data;
   QfsFs *fs = patches->fs;
   qfs_fs_lock(fs);
   QfsInode *inode = g_steal_pointer(&patches->compacting);
-  Patched *file = g_hash_table_lookup(patches->files, inode);
+  PatchedFile *file = g_hash_table_lookup(patches->files, inode);
   qfs_inode_mutated_locked(fs, inode, request, patches->generation);
   if (file != NULL && request->status != QFS_OK && request->status != QFS_IO)
     /* Stop compacting this file, because its other chunks would fail in the same way. */
     forget_file(patches, file);
-  char *orphan = qfs_inode_abandoned_locked(fs, inode);
+  char *orphan = qfs_inode_clean_up_if_unused_locked(fs, inode);
   GSList *woken = qfs_inode_wake_locked(inode);
   qfs_inode_unref_locked(fs, inode);
   qfs_fs_unlock(fs);
@@ -147,25 +147,26 @@ static void compacted(QfsRequest *request, gpointer user_data) {
 /* Returns the next file whose patches should be compacted, or NULL if no compaction may start
  * now. A file qualifies if no change of it is in progress and it has received no patch for a
  * second. The unmount does not wait for that second. */
-static Patched *next_file_locked(QfsPatches *patches) {
+static PatchedFile *next_file_locked(QfsPatches *patches) {
   const gint64 now_us = g_get_monotonic_time();
-  const gboolean ends = patches->until_us != 0;
+  const gboolean is_unmounting = patches->until_us != 0;
   GHashTableIter iter;
-  Patched *file;
+  PatchedFile *file;
   if (patches->compacting != NULL || qfs_fs_is_low_on_space(patches->fs) ||
-      (ends && now_us > patches->until_us))
+      (is_unmounting && now_us > patches->until_us))
     return NULL;
   g_hash_table_iter_init(&iter, patches->files);
   while (g_hash_table_iter_next(&iter, NULL, (gpointer *)&file))
-    if ((ends || now_us - file->patched_us >= QUIET_US) && file->inode->mutations == 0 &&
+    if ((is_unmounting || now_us - file->patched_us >= QUIET_US) && file->inode->mutations == 0 &&
         file->inode->blocked == 0)
       return file;
   return NULL;
 }
 
-/* Returns a request that compacts the file's first run of consecutive chunks with enough
- * patches, and forgets the chunks before it. If the file needs no compaction, stops tracking it and returns NULL. */
-static QfsRequest *begin_compaction_locked(QfsPatches *patches, Patched *file) {
+/* Returns a request that compacts the file's first run of consecutive chunks with enough patches,
+ * and forgets the chunks before it. If the file needs no compaction, stops tracking it and returns
+ * NULL. */
+static QfsRequest *begin_compaction_locked(QfsPatches *patches, PatchedFile *file) {
   GTreeNode *first;
   while ((first = g_tree_node_first(file->counts)) != NULL &&
          GPOINTER_TO_UINT(g_tree_node_value(first)) < COMPACT_FROM_PATCHES)
@@ -178,7 +179,7 @@ static QfsRequest *begin_compaction_locked(QfsPatches *patches, Patched *file) {
   guint n = 0;
   while (n < COMPACT_CHUNKS_MAX && count_of(file, index + n) >= COMPACT_FROM_PATCHES)
     forget_chunk(patches, file, index + n++);
-  QfsRequest *request = qfs_inode_setattr_locked(file->inode, compacted, patches);
+  QfsRequest *request = qfs_inode_setattr_locked(file->inode, compaction_done, patches);
   request->flags = QFS_SETATTR_COMPACT;
   request->setattr.compact_offset = (guint64)index * QFS_CHUNK_SIZE;
   request->setattr.compact_length = n * QFS_CHUNK_SIZE;
@@ -192,7 +193,7 @@ static void compact_next(QfsPatches *patches) {
   QfsFs *fs = patches->fs;
   QfsRequest *request = NULL;
   qfs_fs_lock(fs);
-  for (Patched *file; (file = next_file_locked(patches)) != NULL;)
+  for (PatchedFile *file; (file = next_file_locked(patches)) != NULL;)
     request = begin_compaction_locked(patches, file);
   arm_locked(patches);
   qfs_fs_unlock(fs);
@@ -200,7 +201,7 @@ static void compact_next(QfsPatches *patches) {
     qfs_fs_submit(fs, request);
 }
 
-static void due(gpointer data) {
+static void on_timer(gpointer data) {
   QfsPatches *patches = data;
   /* This call refreshes the cached free disk space. Otherwise only an open would refresh it, and
    * a file may stay open indefinitely. */
@@ -216,7 +217,7 @@ static void arm_locked(QfsPatches *patches) {
       g_atomic_int_get(&patches->fs->closing))
     return;
   patches->is_armed = TRUE;
-  qfs_timer_add(patches->fs->timer, g_get_monotonic_time() + LOOK_US, due, patches);
+  qfs_timer_add(patches->fs->timer, g_get_monotonic_time() + CHECK_INTERVAL_US, on_timer, patches);
 }
 
 void qfs_patches_compact_all(QfsPatches *patches) {

@@ -17,7 +17,7 @@ static gboolean is_being_replaced_locked(const QfsInode *inode) {
       return TRUE;
   }
   return qfs_inode_is_committing_locked(inode) ||
-         (inode->mutations > 0 && qfs_inode_publish_pending_locked(inode));
+         (inode->mutations > 0 && qfs_inode_has_deferred_change_locked(inode));
 }
 
 /* --- Changes --- */
@@ -30,15 +30,16 @@ void qfs_value_updated_locked(QfsInode *inode, guint64 timestamp) {
   inode->value.updated = MAX(inode->value.updated, timestamp);
 }
 
-void qfs_value_logged_locked(QfsInode *inode, guint64 timestamp) {
-  inode->value.logged = MAX(inode->value.logged, timestamp);
+void qfs_value_unleased_write_locked(QfsInode *inode, guint64 timestamp) {
+  inode->value.unleased_write = MAX(inode->value.unleased_write, timestamp);
 }
 
-void qfs_value_lost_track_locked(QfsInode *inode) {
+void qfs_value_unknown_change_locked(QfsInode *inode) {
   if (inode->record == NULL || g_queue_is_empty(&inode->handles))
     return;
+  /* The timestamp of the change is unknown, but it is later than that of the cached version. */
   qfs_value_replaced_locked(inode, inode->record->timestamp + 1);
-  qfs_value_logged_locked(inode, inode->record->timestamp + 1);
+  qfs_value_unleased_write_locked(inode, inode->record->timestamp + 1);
 }
 
 /* Hands `version` to the readers of the same value that already protect its chunks. A change in
@@ -60,7 +61,7 @@ static void update_readers_locked(QfsInode *inode, QfsRecord *version) {
 
 void qfs_value_mutated_locked(QfsInode *inode, const QfsRequest *request) {
   if (request->status == QFS_UNKNOWN && qfs_is_replacing_write(request))
-    qfs_value_lost_track_locked(inode);
+    qfs_value_unknown_change_locked(inode);
   if (request->status != QFS_OK || !qfs_record_exists(request->record))
     return;
   if (qfs_is_replacing_write(request)) {
@@ -86,7 +87,7 @@ gboolean qfs_reader_keeps_version_locked(const QfsHandle *handle, guint64 offset
   if (is_being_replaced_locked(inode))
     return TRUE;
   if (is_replaced(handle))
-    return handle->reader != QFS_READER_AT_END || inode->value.logged < inode->value.began;
+    return handle->reader != QFS_READER_AT_END || inode->value.unleased_write < inode->value.began;
   return handle->version->timestamp >= inode->value.updated;
 }
 

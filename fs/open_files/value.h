@@ -28,10 +28,10 @@ void qfs_value_replaced_locked(QfsInode *inode, guint64 timestamp);
 /* Records that the version with `timestamp` has changed a value in place. */
 void qfs_value_updated_locked(QfsInode *inode, guint64 timestamp);
 /* Records that the version with `timestamp` was written without a lease of this mount. */
-void qfs_value_logged_locked(QfsInode *inode, guint64 timestamp);
+void qfs_value_unleased_write_locked(QfsInode *inode, guint64 timestamp);
 /* Records that the file may have changed in any way since its cached version. Its readers finish
  * their versions and then move on. */
-void qfs_value_lost_track_locked(QfsInode *inode);
+void qfs_value_unknown_change_locked(QfsInode *inode);
 /* Records the outcome of a completed request with which this mount has changed the file. */
 void qfs_value_mutated_locked(QfsInode *inode, const QfsRequest *request);
 

@@ -83,12 +83,13 @@ static void write_next_file(gpointer data) {
   g_atomic_rc_box_release(job);
 }
 
-static void write_all(gpointer job) {
+static void start_write_back(gpointer job) {
   sync_mount(job);
   write_next_file(job);
 }
 
-/* Returns 0 or an errno value. */
+/* Returns 0 or an errno value. The timeout restarts at each written page, because a large mapping
+ * may take any time. */
 static int wait_for_job(WriteBack *job, gint64 patience_us) {
   gint seen = g_atomic_int_get(&job->fs->page_writes);
   for (gint64 idle_us = 0; !g_atomic_int_get(&job->is_done); g_usleep(POLL_US)) {
@@ -139,7 +140,7 @@ gboolean qfs_fs_write_back(QfsFs *fs, gint64 patience_us) {
   WriteBack *job = g_atomic_rc_box_new0(WriteBack);
   job->fs = fs;
   job->files = g_steal_pointer(&files);
-  qfs_notify_after_pages(fs->notify, FUSE_ROOT_ID, write_all, g_atomic_rc_box_acquire(job));
+  qfs_notify_after_pages(fs->notify, FUSE_ROOT_ID, start_write_back, g_atomic_rc_box_acquire(job));
   const int error = wait_for_job(job, patience_us);
   g_atomic_rc_box_release(job);
   wait_for_queued_writes(fs);

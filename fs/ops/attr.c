@@ -61,8 +61,9 @@ static void look_up_again(QfsCall *call) {
     find_by_number(call, qfs_node_id_number(((Lookup *)call)->handle_ino));
 }
 
-/* Continues a LOOKUP that has found the due file `key`. Takes ownership of `key`. */
-static void found_due(QfsCall *call, char *key) {
+/* Deletes the expired file `key` before the LOOKUP reports it as absent (D1 in due.h). Takes
+ * ownership of `key`. */
+static void found_expired(QfsCall *call, char *key) {
   if (!call->fs->engine->config.is_read_only) {
     qfs_due_expire(call, key, look_up_again);
     return;
@@ -71,7 +72,7 @@ static void found_due(QfsCall *call, char *key) {
   qfs_call_reply_errno(call, call->dir != NULL ? ENOENT : ESTALE);
 }
 
-static void run_found(QfsCall *call) {
+static void run_lookup_reply(QfsCall *call) {
   QfsFs *fs = call->fs;
   struct fuse_entry_param entry;
   qfs_fs_lock(fs);
@@ -80,10 +81,10 @@ static void run_found(QfsCall *call) {
     if (!fs->sharing->knows_records) /* The next attempt must ask the engine. */
       qfs_inode_invalidate_locked(fs, call->inode);
     qfs_fs_unlock(fs);
-    found_due(call, key);
+    found_expired(call, key);
     return;
   }
-  const int error = qfs_page_cache_call_waits_locked(call, call->inode) == QFS_SUSPENDED
+  const int error = qfs_page_cache_await_drops_locked(call, call->inode) == QFS_SUSPENDED
                         ? EINPROGRESS
                         : fs->sharing->lookup_entry_locked(call, call->inode, &entry);
   qfs_fs_unlock(fs);
@@ -104,6 +105,7 @@ static void lookup_done(QfsCall *call, QfsRequest *request) {
       /* The file was deleted without the kernel's involvement. */
       qfs_inode_lose_name_locked(fs, inode, request->key);
     qfs_fs_unlock(fs);
+    /* The file was created in memory during the request, so the name exists after all. */
     if (pending && call->attempts++ < 8)
       qfs_call_run(call);
     else
@@ -122,8 +124,8 @@ static void lookup_done(QfsCall *call, QfsRequest *request) {
   }
   call->inode = qfs_names_inode_locked(fs, request, call->generation, FALSE);
   qfs_fs_unlock(fs);
-  call->run = run_found;
-  run_found(call);
+  call->run = run_lookup_reply;
+  run_lookup_reply(call);
 }
 
 static void send_entry(gpointer data) {
@@ -148,7 +150,7 @@ static void run_lookup(QfsCall *call) {
   } else if (inode != NULL && !qfs_inode_is_linked_locked(inode) &&
              fs->sharing->is_validated_locked(fs, inode, call->since_us)) {
     call->inode = qfs_inode_ref_locked(inode);
-    qfs_call_continue_locked(call, run_found);
+    qfs_call_continue_locked(call, run_lookup_reply);
   } else {
     QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, NULL, NULL, NULL);
     request->key = g_steal_pointer(&key);
@@ -159,7 +161,7 @@ static void run_lookup(QfsCall *call) {
 
 /* --- Lookup of a file or its parent by number, for open_by_handle_at(2) --- */
 
-static void numbered_found(QfsCall *call, QfsRequest *request) {
+static void find_by_number_done(QfsCall *call, QfsRequest *request) {
   Lookup *op = (Lookup *)call;
   QfsFs *fs = call->fs;
   if (request->status != QFS_OK) {
@@ -181,23 +183,24 @@ static void numbered_found(QfsCall *call, QfsRequest *request) {
   call->inode =
       qfs_inode_of_record_locked(fs, request->record, QFS_KNOWN_ALL, call->generation, FALSE);
   qfs_fs_unlock(fs);
-  call->run = run_found;
-  run_found(call);
+  call->run = run_lookup_reply;
+  run_lookup_reply(call);
 }
 
 static void find_by_number(QfsCall *call, guint64 number) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, NULL, NULL, NULL);
   request->get.number = number;
-  qfs_call_submit(call, request, numbered_found);
+  qfs_call_submit(call, request, find_by_number_done);
 }
 
 static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name) {
-  const gboolean is_above = strcmp(name, "..") == 0;
+  const gboolean is_parent = strcmp(name, "..") == 0;
   QfsCall *call =
-      qfs_call_new(req, is_above || strcmp(name, ".") == 0 ? NULL : run_lookup, sizeof(Lookup));
+      qfs_call_new(req, is_parent || strcmp(name, ".") == 0 ? NULL : run_lookup, sizeof(Lookup));
   Lookup *op = (Lookup *)call;
+  /* The kernel resolves "." and ".." itself, except when it decodes a file handle. */
   if (call->run == NULL) {
-    op->wants_parent = is_above;
+    op->wants_parent = is_parent;
     op->handle_ino = parent;
     find_by_number(call, qfs_node_id_number(parent));
     return;
@@ -242,17 +245,17 @@ static void send_attr(gpointer data) {
 }
 
 /* Replies with the inode's cached attributes, which the kernel may cache for `timeout` seconds, or
- * with the errno value `otherwise` if none are known. */
-static void reply_attr_locked(QfsCall *call, double timeout, int otherwise) {
+ * with the errno value `error_if_unknown` if none are known. */
+static void reply_attr_locked(QfsCall *call, double timeout, int error_if_unknown) {
   call->next.entry.attr_timeout = timeout;
   if (qfs_inode_attr_locked(call->fs, call->inode, &call->next.entry.attr))
     qfs_fs_defer_locked(call->fs, send_attr, call);
   else
-    qfs_call_reply_errno_locked(call, otherwise);
+    qfs_call_reply_errno_locked(call, error_if_unknown);
 }
 
-static void reply_known_locked(QfsCall *call, int otherwise) {
-  reply_attr_locked(call, qfs_inode_attr_timeout_locked(call->fs, call->inode), otherwise);
+static void reply_cached_attr_locked(QfsCall *call, int error_if_unknown) {
+  reply_attr_locked(call, qfs_inode_attr_timeout_locked(call->fs, call->inode), error_if_unknown);
 }
 
 static void getattr_done(QfsCall *call, QfsRequest *request) {
@@ -265,7 +268,7 @@ static void getattr_done(QfsCall *call, QfsRequest *request) {
   gboolean lost = request->status == QFS_NOT_FOUND && inode->mutations == 0 && !inode->pending;
   if (lost && inode != fs->root && inode->named && call->generation == fs->generation)
     qfs_inode_unname_locked(fs, inode, NULL);
-  if (qfs_page_cache_call_waits_locked(call, inode) == QFS_SUSPENDED)
+  if (qfs_page_cache_await_drops_locked(call, inode) == QFS_SUSPENDED)
     return;
   /* The root's attributes are reported even if the request failed, so that they do not depend on
    * any node being available. */
@@ -280,7 +283,7 @@ static void run_getattr(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   QFS_LOCK_SCOPE(fs);
-  if (qfs_page_cache_call_waits_locked(call, inode) == QFS_SUSPENDED)
+  if (qfs_page_cache_await_drops_locked(call, inode) == QFS_SUSPENDED)
     return;
   if (inode->blocked > 0) {
     qfs_call_park_locked(call, inode, 0);
@@ -383,7 +386,7 @@ static void setattr_done(QfsCall *call, QfsRequest *request) {
   GSList *woken = qfs_inode_wake_locked(inode);
   const gboolean continues = plan_next_step_locked(op, request);
   if (request->status == QFS_OK && !continues)
-    reply_known_locked(call, ESTALE);
+    reply_cached_attr_locked(call, ESTALE);
   qfs_fs_unlock(fs);
   qfs_calls_run(woken);
   if (continues || qfs_inode_xattrs_conflicted(request))
@@ -394,7 +397,7 @@ static void setattr_done(QfsCall *call, QfsRequest *request) {
 
 static void run_setattr(QfsCall *call);
 
-static void setattr_got(QfsCall *call, QfsRequest *request) {
+static void setattr_get_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status != QFS_OK) {
     qfs_call_reply_status(call, "setattr", request->status);
@@ -447,7 +450,7 @@ static QfsFlow get_record_first_locked(Setattr *op) {
       inode->known != QFS_KNOWN_NOTHING || op->call.attempts++ >= 16)
     return QFS_PROCEED;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
-  return qfs_call_submit_locked(&op->call, request, setattr_got);
+  return qfs_call_submit_locked(&op->call, request, setattr_get_done);
 }
 
 /* Returns the updated extended attributes if the call is a chmod of a file with an ACL. Returns
@@ -478,9 +481,9 @@ static void run_setattr(QfsCall *call) {
   QfsInode *inode = call->inode;
   QFS_LOCK_SCOPE(fs);
   /* A SETATTR without attributes is the kernel's preparation for a write, not a separate change. */
-  if (qfs_call_publish_first_locked(call, inode,
-                                    op->mask == QFS_ATTR_CTIME ? QFS_PUBLISH_CREATION
-                                                               : QFS_PUBLISH_ALL) == QFS_SUSPENDED)
+  if (qfs_call_store_deferred_first_locked(
+          call, inode, op->mask == QFS_ATTR_CTIME ? QFS_DEFERRED_CREATION : QFS_DEFERRED_ALL) ==
+      QFS_SUSPENDED)
     return;
   if ((op->mask & QFS_ATTR_SIZE) && !g_queue_is_empty(&inode->handles) &&
       qfs_unlinked_store_first_locked(call) == QFS_SUSPENDED)
@@ -493,19 +496,21 @@ static void run_setattr(QfsCall *call) {
   if (inode->key == NULL) {
     g_autoptr(GBytes) xattrs = acl_after_locked(op);
     if (qfs_unlinked_change_locked(fs, inode, op->mask, &op->attr, xattrs)) {
-      reply_known_locked(call, ESTALE);
+      reply_cached_attr_locked(call, ESTALE);
       return;
     }
     qfs_call_reply_errno_locked(call, ESTALE);
     return;
   }
+  /* The times that are being stored in the background could otherwise overwrite the explicit
+   * ones. */
   if ((op->mask & (QFS_ATTR_ATIME | QFS_ATTR_MTIME)) && inode->times_storing) {
     qfs_call_park_locked(call, inode, 0);
     return;
   }
   const gboolean drops_setgid = drops_setgid_locked(op);
   if (!drops_setgid && changes_nothing_locked(op)) {
-    reply_known_locked(call, ESTALE);
+    reply_cached_attr_locked(call, ESTALE);
     return;
   }
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
@@ -540,7 +545,7 @@ static gint64 to_ns(struct timespec time) {
   return (gint64)time.tv_sec * G_GINT64_CONSTANT(1000000000) + time.tv_nsec;
 }
 
-static void translate(Setattr *op, const struct stat *st, int to_set) {
+static void set_setattr_args(Setattr *op, const struct stat *st, int to_set) {
   gint64 now = qfs_fs_now_ns();
   guint mask = QFS_ATTR_CTIME;
   QfsAttr *attr = &op->attr;
@@ -594,11 +599,11 @@ static void op_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_s
       return;
     }
     QFS_LOCK_SCOPE(fs);
-    reply_known_locked(call, ENOENT);
+    reply_cached_attr_locked(call, ENOENT);
   } else if ((to_set & FUSE_SET_ATTR_SIZE) && (guint64)st->st_size > QFS_VALUE_MAX) {
     qfs_call_reply_errno(call, EFBIG);
   } else {
-    translate((Setattr *)call, st, to_set);
+    set_setattr_args((Setattr *)call, st, to_set);
     qfs_call_start_change(call, run_setattr);
   }
 }

@@ -54,6 +54,7 @@ void qfs_control_lookup(QfsCall *call) {
 }
 
 gboolean qfs_call_find_groups(const QfsCall *call, QfsCaller *caller) {
+  /* The list can grow between two reads of /proc, so this repeats until it fits. */
   int count = fuse_req_getgroups(call->req, 0, NULL);
   while (count > 0) {
     caller->groups = g_renew(gid_t, caller->groups, count);
@@ -66,9 +67,9 @@ gboolean qfs_call_find_groups(const QfsCall *call, QfsCaller *caller) {
   return count == 0;
 }
 
-/* sendfile(2) and splice(2) stop at the kernel's size without asking the daemon, so with size 0 they
- * would copy nothing and succeed. While a text is open, its file therefore has a size. As in sysfs,
- * that is a whole number of pages, on which wc(1) and tail(1) do not rely. */
+/* sendfile(2) and splice(2) stop at the kernel's size without asking the daemon, so with size 0
+ * they would copy nothing and succeed. While a text is open, its file therefore has a size. As in
+ * sysfs, that is a whole number of pages, on which wc(1) and tail(1) do not rely. */
 static void reply_open_with_size(gpointer data) {
   QfsCall *call = data;
   QfsHandle *handle = qfs_handle_of(&((QfsOpenCall *)call)->fi);
@@ -114,6 +115,7 @@ static void read_done(int error, GBytes *data, gpointer user_data) {
   if (error != 0)
     qfs_call_reply_errno(call, error);
   else if (qfs_control_events_of(call->handle->control) != NULL && g_bytes_get_size(data) > 0)
+    /* A reader that learns of a change must also see it in the files (fs/inode/effects.h). */
     qfs_effects_await(call->fs, qfs_io_call_reply_data, call);
   else
     qfs_io_call_reply_data(call);
@@ -134,8 +136,8 @@ void qfs_control_read_call(fuse_req_t req, size_t size, off_t offset, struct fus
   qfs_io_call_init((QfsIoCall *)call, fi, (guint64)offset, size);
   call->end = end_read;
   if (((QfsIoCall *)call)->is_cached && !call->inode->replica)
-    /* Each descriptor has its own contents, so they must not enter the shared page cache. After this
-     * error, a caller of sendfile(2) falls back to read(2). */
+    /* Each descriptor has its own contents, so they must not enter the shared page cache. After
+     * this error, a caller of sendfile(2) falls back to read(2). */
     qfs_call_reply_errno(call, EINVAL);
   else if (qfs_rpc_read_call(call) == QFS_PROCEED && qfs_copy_read_call(call) == QFS_PROCEED)
     qfs_control_read_now(call);

@@ -3,7 +3,7 @@
 #include "fs/history/history.h"
 #include "fs/ops/control.h"
 
-static QfsInode *find_storing_locked(QfsFs *fs) {
+static QfsInode *find_dir_storing_times_locked(QfsFs *fs) {
   GHashTableIter iter;
   gpointer dir;
   g_hash_table_iter_init(&iter, fs->by_number);
@@ -20,7 +20,7 @@ static void run_begin(QfsCall *call) {
   QfsFs *fs = call->fs;
   qfs_fs_lock(fs);
   qfs_inode_unref_locked(fs, g_steal_pointer(&call->dir));
-  QfsInode *dir = call->waited ? NULL : find_storing_locked(fs);
+  QfsInode *dir = call->waited ? NULL : find_dir_storing_times_locked(fs);
   if (dir != NULL) {
     call->dir = qfs_inode_ref_locked(dir);
     qfs_call_park_locked(call, dir, (gint64)fs->engine->config.timeout_ms * 1000);

@@ -14,7 +14,8 @@
 #include "fs/ops/read.h"
 #include "fs/ops/write.h"
 
-/* Maximum length of one hole piece in bytes, which bounds the data that it removes in the target. */
+/* Maximum length of one hole piece in bytes, which bounds the data that it removes in the
+ * target. */
 #define COPY_HOLE_MAX (256 << 20)
 
 typedef struct {
@@ -104,14 +105,13 @@ static QfsRecord *copy_source_version(const QfsCall *reader) {
   QFS_LOCK_SCOPE(reader->fs);
   if (qfs_handle_is_direct_reader(reader->handle))
     record = reader->handle->version;
-  else if (source->known == QFS_KNOWN_ALL && !qfs_inode_publish_pending_locked(source))
+  else if (source->known == QFS_KNOWN_ALL && !qfs_inode_has_deferred_change_locked(source))
     record = source->record;
   if (record != NULL)
     qfs_record_ref(record);
   return record;
 }
 
-/* Fetches the piece at read.io.offset. */
 static void copy_fetch(QfsCall *reader) {
   Copy *copy = (Copy *)reader;
   g_autoptr(QfsRecord) record = copy_source_version(reader);
@@ -249,7 +249,7 @@ static gsize copy_dense_prefix_locked(const QfsHandle *target, gsize size) {
   if (size <= QFS_MAX_WRITE)
     return size;
   const gboolean replaces = (target->truncates && target->writer != QFS_WRITER_WRITING) ||
-                            qfs_inode_publish_pending_locked(target->inode);
+                            qfs_inode_has_deferred_change_locked(target->inode);
   return replaces ? QFS_CHUNK_SIZE : 0;
 }
 

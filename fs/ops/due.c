@@ -1,4 +1,4 @@
-/* due.c - deletes the due files that a call has met. See due.h. */
+/* due.c - deletes the expired files that a call has encountered. See due.h. */
 #include "fs/ops/due.h"
 #include "fs/inode/deadline.h"
 #include "fs/ops/control.h"
@@ -73,6 +73,7 @@ static void listed(QfsRequest *request, gpointer data) {
     sweep->after = g_strdup(qfs_key_name(((const QfsRecord *)entries->pdata[n - 1])->key));
   else
     g_clear_pointer(&sweep->dir, g_free);
+  /* An expiry may complete at once, so the extra count keeps the sweep alive during the loop. */
   g_atomic_int_set(&sweep->outstanding, (gint)n + 1);
   for (guint i = 0; i < n; i++)
     qfs_rpc_expire(fs, g_strdup(((const QfsRecord *)entries->pdata[i])->key), expired, sweep);

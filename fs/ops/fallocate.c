@@ -19,7 +19,7 @@
 #define PIECE (G_GUINT64_CONSTANT(256) << 20)
 #define ATTEMPTS_MAX 16
 
-static void record_got(QfsCall *call, QfsRequest *request) {
+static void get_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (request->status != QFS_OK) {
     qfs_call_reply_status(call, "get", request->status);
@@ -39,7 +39,7 @@ static QfsFlow get_first_locked(QfsCall *call) {
     return QFS_PROCEED;
   call->attempts++;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
-  return qfs_call_submit_locked(call, request, record_got);
+  return qfs_call_submit_locked(call, request, get_done);
 }
 
 /* --- SEEK_DATA and SEEK_HOLE --- */
@@ -88,7 +88,7 @@ static void run_seek(QfsCall *call) {
   Seek *op = (Seek *)call;
   QfsFs *fs = call->fs;
   QFS_LOCK_SCOPE(fs);
-  if (qfs_call_publish_first_locked(call, call->inode, QFS_PUBLISH_ALL) == QFS_SUSPENDED ||
+  if (qfs_call_store_deferred_first_locked(call, call->inode, QFS_DEFERRED_ALL) == QFS_SUSPENDED ||
       qfs_page_cache_write_back_first_locked(call, &op->is_written_back) == QFS_SUSPENDED ||
       get_first_locked(call) == QFS_SUSPENDED)
     return;
@@ -151,7 +151,6 @@ static void piece_done(QfsCall *call, QfsRequest *request) {
     qfs_call_run(call);
 }
 
-/* Submits the WRITE for the next `length` bytes of the range. */
 static void write_piece_locked(QfsCall *call, guint64 length) {
   Fallocate *op = (Fallocate *)call;
   QfsInode *inode = call->inode;
@@ -167,8 +166,9 @@ static void write_piece_locked(QfsCall *call, guint64 length) {
 }
 
 /* Handles the result of a search for data. The next piece covers the hole, which the engine
- * skips, and up to PIECE bytes after it. It ends between two chunks, so that both are removed whole. */
-static void skipped(QfsCall *call, QfsRequest *request) {
+ * skips, and up to PIECE bytes after it. It ends between two chunks, so that both are removed
+ * whole. */
+static void seek_data_done(QfsCall *call, QfsRequest *request) {
   Fallocate *op = (Fallocate *)call;
   if (retry_if_stale(call, request) == QFS_SUSPENDED)
     return;
@@ -187,7 +187,7 @@ static void run_fallocate(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   QFS_LOCK_SCOPE(fs);
-  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) == QFS_SUSPENDED ||
+  if (qfs_call_store_deferred_first_locked(call, inode, QFS_DEFERRED_ALL) == QFS_SUSPENDED ||
       qfs_unlinked_store_first_locked(call) == QFS_SUSPENDED ||
       qfs_setid_clear_first_locked(call) == QFS_SUSPENDED)
     return;
@@ -208,10 +208,10 @@ static void run_fallocate(QfsCall *call) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SEEK, inode->record->key, NULL, NULL);
   request->read.version = qfs_record_ref(inode->record);
   request->read.offset = op->offset;
-  qfs_call_submit_locked(call, request, skipped);
+  qfs_call_submit_locked(call, request, seek_data_done);
 }
 
-static void touched(QfsCall *call, QfsRequest *request) {
+static void reserve_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   qfs_fs_lock(fs);
   qfs_inode_mutated_locked(fs, call->inode, request, call->generation);
@@ -227,17 +227,17 @@ static void touched(QfsCall *call, QfsRequest *request) {
 static void run_reserve(QfsCall *call) {
   QfsInode *inode = call->inode;
   QFS_LOCK_SCOPE(call->fs);
-  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_NOTHING) == QFS_SUSPENDED ||
+  if (qfs_call_store_deferred_first_locked(call, inode, QFS_DEFERRED_NONE) == QFS_SUSPENDED ||
       qfs_setid_clear_first_locked(call) == QFS_SUSPENDED)
     return;
-  if (inode->key == NULL || inode->pending || qfs_inode_publish_pending_locked(inode)) {
+  if (inode->key == NULL || inode->pending || qfs_inode_has_deferred_change_locked(inode)) {
     qfs_call_reply_errno_locked(call, 0);
     return;
   }
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
   request->setattr.mask = QFS_ATTR_MTIME | QFS_ATTR_CTIME;
   request->setattr.attr.mtime_ns = request->setattr.attr.ctime_ns = qfs_fs_now_ns();
-  qfs_call_submit_mutation_locked(call, inode, request, touched);
+  qfs_call_submit_mutation_locked(call, inode, request, reserve_done);
 }
 
 static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset, off_t length,

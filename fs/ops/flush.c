@@ -18,8 +18,8 @@ typedef enum { WRITER_NONE, WRITER_FOUND, WRITER_UNKNOWN } Writer;
  * duplicate has the same inode number and flags, and is at offset 0 because nothing has been
  * written. The device is compared too, because small inode numbers also occur on other
  * filesystems. */
-static Writer look_at_descriptor(const QfsCall *call, pid_t thread, const char *descriptor,
-                                 guint64 number) {
+static Writer check_descriptor(const QfsCall *call, pid_t thread, const char *descriptor,
+                               guint64 number) {
   g_autofree char *path = g_strdup_printf("/proc/%d/fdinfo/%s", (int)thread, descriptor);
   g_autofree char *link = g_strdup_printf("/proc/%d/fd/%s", (int)thread, descriptor);
   g_autofree char *info = NULL;
@@ -41,48 +41,50 @@ static Writer find_writer(const QfsCall *call, pid_t thread, guint64 number) {
   g_autoptr(GDir) dir = g_dir_open(path, 0, NULL);
   Writer writer = dir != NULL ? WRITER_NONE : WRITER_UNKNOWN;
   for (const char *name; writer == WRITER_NONE && (name = g_dir_read_name(dir)) != NULL;)
-    writer = look_at_descriptor(call, thread, name, number);
+    writer = check_descriptor(call, thread, name, number);
   return writer;
 }
 
-static gboolean publish_pending(const QfsHandle *handle) {
+static gboolean has_deferred_change(const QfsHandle *handle) {
   return handle->writer == QFS_WRITER_PENDING;
 }
 
 /* Returns TRUE if this FLUSH closes the last descriptor of a handle with a deferred creation or
  * truncation. If /proc gives no answer, the first FLUSH is assumed to close a duplicate. */
-static gboolean is_to_publish(QfsCall *call) {
+static gboolean must_store_deferred(QfsCall *call) {
   QfsHandle *handle = call->handle;
   qfs_fs_lock(call->fs);
-  const gboolean is_pending = publish_pending(handle), is_first = handle->flushes++ == 0;
+  const gboolean is_pending = has_deferred_change(handle), is_first = handle->flushes++ == 0;
   const guint64 number = call->inode->st_ino;
   const pid_t opener = handle->thread;
   qfs_fs_unlock(call->fs);
+  /* A child process may close an inherited descriptor while the opener still has its own. */
   if (!is_pending || (opener != call->thread && find_writer(call, opener, number) == WRITER_FOUND))
     return FALSE;
   const Writer writer = find_writer(call, call->thread, number);
   return writer == WRITER_NONE || (writer == WRITER_UNKNOWN && !is_first);
 }
 
-static void run_publish(QfsCall *call) {
+static void run_store_deferred(QfsCall *call) {
   qfs_fs_lock(call->fs);
-  if (call->failure != QFS_OK && publish_pending(call->handle))
+  if (call->failure != QFS_OK && has_deferred_change(call->handle))
     /* close(2) reports that the deferred creation or truncation failed, so RELEASE must not
      * retry it. */
     qfs_handle_set_writer_locked(call->fs, call->handle, QFS_WRITER_FAILED);
   const gboolean waits =
-      publish_pending(call->handle) &&
-      qfs_call_publish_first_locked(call, call->inode, QFS_PUBLISH_ALL) == QFS_SUSPENDED;
+      has_deferred_change(call->handle) &&
+      qfs_call_store_deferred_first_locked(call, call->inode, QFS_DEFERRED_ALL) == QFS_SUSPENDED;
   qfs_fs_unlock(call->fs);
   if (!waits)
     qfs_locks_flush(call);
 }
 
 static void op_flush(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi) {
-  QfsCall *call = qfs_call_new_on_handle(req, run_publish, fi, sizeof(QfsLockCall));
+  QfsCall *call = qfs_call_new_on_handle(req, run_store_deferred, fi, sizeof(QfsLockCall));
   ((QfsLockCall *)call)->lock.owner = fi->lock_owner;
-  /* A close may release locks, and their next holder must see the files that were closed earlier. */
-  qfs_call_start_change(call, is_to_publish(call) ? run_publish : qfs_locks_flush);
+  /* A close may release locks, and their next holder must see the files that were closed
+   * earlier. */
+  qfs_call_start_change(call, must_store_deferred(call) ? run_store_deferred : qfs_locks_flush);
 }
 
 void qfs_ops_flush_init(struct fuse_lowlevel_ops *ops) {

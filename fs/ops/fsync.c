@@ -10,9 +10,11 @@ static void run_fsync(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   QFS_LOCK_SCOPE(fs);
+  /* No call was waiting when the truncation failed at the end of the lease, so fsync reports the
+   * error. */
   if (call->failure == QFS_OK)
     call->failure = call->handle->expiry_failure;
-  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) == QFS_SUSPENDED)
+  if (qfs_call_store_deferred_first_locked(call, inode, QFS_DEFERRED_ALL) == QFS_SUSPENDED)
     return;
   if (inode->key == NULL || inode->control) {
     qfs_call_reply_errno_locked(call, 0);
@@ -25,6 +27,7 @@ static void run_fsync(QfsCall *call) {
 static void op_fsync(fuse_req_t req, fuse_ino_t ino, int datasync, struct fuse_file_info *fi) {
   QfsCall *call = qfs_call_new_on_handle(req, run_fsync, fi, sizeof(QfsCall));
   qfs_fs_lock(call->fs);
+  /* fdatasync(2) need not store timestamps. */
   if (!datasync)
     qfs_atime_store_locked(call->fs, call->inode);
   qfs_fs_unlock(call->fs);
@@ -43,9 +46,9 @@ static void run_fsyncdir(QfsCall *call) {
   QfsFs *fs = call->fs;
   qfs_fs_lock(fs);
   for (const GList *l = fs->pending.head; l != NULL; l = l->next) {
-    QfsInode *made = l->data;
-    if (made->parent == call->inode &&
-        qfs_call_publish_first_locked(call, made, QFS_PUBLISH_CREATION) == QFS_SUSPENDED) {
+    QfsInode *child = l->data;
+    if (child->parent == call->inode &&
+        qfs_call_store_deferred_first_locked(call, child, QFS_DEFERRED_CREATION) == QFS_SUSPENDED) {
       qfs_fs_unlock(fs);
       return; /* The call runs again after the new file has been stored. */
     }

@@ -13,7 +13,7 @@
 
 static void run_rpc(QfsCall *call);
 
-static void answer(gpointer data) {
+static void send_reply(gpointer data) {
   QfsCall *call = data;
   QfsControlRead *op = (QfsControlRead *)call;
   /* The invalidations come after the commit, and their time counts too. */
@@ -33,7 +33,7 @@ typedef struct {
   gpointer user_data;
 } Expiry;
 
-static void carried_out(int error, GBytes *data, gpointer user_data) {
+static void command_done(int error, GBytes *data, gpointer user_data) {
   QfsCall *call = user_data;
   QfsControlRead *op = (QfsControlRead *)call;
   QfsFs *fs = call->fs;
@@ -49,11 +49,11 @@ static void carried_out(int error, GBytes *data, gpointer user_data) {
   op->io.data = data;
   /* An expiry waits for no invalidation. */
   const gboolean waits = error == 0 && call->handle != NULL;
-  qfs_effects_end(op->change, waits ? answer : NULL, call);
+  qfs_effects_end(op->change, waits ? send_reply : NULL, call);
   if (error != 0)
     qfs_call_reply_errno(call, error);
   else if (!waits)
-    answer(call);
+    send_reply(call);
 }
 
 /* Creates an inode for the file that is about to be replaced. The kernel might look the file up
@@ -76,7 +76,7 @@ static void expired(QfsRequest *request, gpointer user_data) {
   qfs_fs_log_failure(fs, "expiry", request->key, request->status);
   if (request->status == QFS_OK || request->status == QFS_UNKNOWN)
     qfs_effects_of_daemon(request->key, request, fs);
-  carried_out(0, NULL, call);
+  command_done(0, NULL, call);
   qfs_fs_request_end(fs, request);
 }
 
@@ -95,7 +95,7 @@ static void execute(gpointer data) {
   if (call->handle == NULL)
     submit_expiry(call);
   else
-    qfs_control_read(call->handle->control, (off_t)op->io.offset, op->io.size, carried_out, call);
+    qfs_control_read(call->handle->control, (off_t)op->io.offset, op->io.size, command_done, call);
 }
 
 static void execute_locked(QfsCall *call) {
@@ -129,7 +129,7 @@ static void change_file_locked(QfsCall *call, QfsInode *inode) {
     return;
   }
   if (!call->holding &&
-      (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_CREATION) == QFS_SUSPENDED ||
+      (qfs_call_store_deferred_first_locked(call, inode, QFS_DEFERRED_CREATION) == QFS_SUSPENDED ||
        qfs_unlinked_fetch_first_locked(call, inode) == QFS_SUSPENDED))
     return;
   if (qfs_call_hold_locked(call, inode, NULL) == QFS_PROCEED)

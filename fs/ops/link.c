@@ -44,14 +44,14 @@ static void run_link(QfsCall *call) {
   g_autofree char *key2 = NULL;
   QFS_LOCK_SCOPE(fs);
   int error = qfs_inode_child_key_locked(call->dir, call->name, &key2);
-  QfsInode *there = error == 0 ? qfs_inode_by_key_locked(fs, key2) : NULL;
+  QfsInode *existing = error == 0 ? qfs_inode_by_key_locked(fs, key2) : NULL;
   if (error == 0 && (inode->control || qfs_inode_is_dir(inode)))
     error = EPERM;
   else if (error == 0 && !inode->named)
     /* If the inode has lost its name, ESTALE makes the kernel look the name up again, since
      * another file may have it now. An unlinked file that is still open gets ENOENT. */
     error = inode->key == NULL ? ESTALE : ENOENT;
-  else if (there != NULL && there->pending)
+  else if (existing != NULL && existing->pending)
     error = EEXIST;
   if (error != 0) {
     qfs_call_reply_errno_locked(call, error);
@@ -59,10 +59,10 @@ static void run_link(QfsCall *call) {
   }
   /* The reply includes the link count, so it must wait for pending updates of the kernel's
    * caches. */
-  if (qfs_page_cache_call_waits_locked(call, inode) == QFS_SUSPENDED)
+  if (qfs_page_cache_await_drops_locked(call, inode) == QFS_SUSPENDED)
     return;
   if ((!call->holding &&
-       qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) == QFS_SUSPENDED) ||
+       qfs_call_store_deferred_first_locked(call, inode, QFS_DEFERRED_ALL) == QFS_SUSPENDED) ||
       qfs_call_hold_locked(call, inode, NULL) == QFS_SUSPENDED)
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LINK, inode->key, NULL, NULL);

@@ -60,8 +60,7 @@ static QfsRequest *forget_owner_locked(QfsFs *fs, GList *link) {
   return release_request(owner);
 }
 
-/* --- Releasing locks at close. The engine eventually frees a lock even if the request fails.
- * --- */
+/* --- Releasing locks at close --- */
 
 /* Returns TRUE if the process that set the owner's lock still has its descriptor after `closer`, a
  * thread, has closed one. This spares the children of a lock holder a commit at each exit. */
@@ -72,37 +71,37 @@ static gboolean is_still_open(const Owner *owner, pid_t closer) {
 
 /* Returns TRUE if this FLUSH may be followed by a RELEASE that frees flock(2) or OFD locks. */
 static gboolean may_precede_release_locked(const QfsCall *call) {
-  gboolean may = FALSE;
+  gboolean may_precede = FALSE;
   for (GList *l = call->fs->lock_owners.head; l != NULL; l = l->next) {
     Owner *owner = l->data;
     if (owner->handle == call->handle && !is_still_open(owner, call->thread)) {
       owner->thread = 0;
-      may = TRUE;
+      may_precede = TRUE;
     }
   }
-  return may;
+  return may_precede;
 }
 
-static void announced(QfsCall *call, QfsRequest *request) {
+static void reply_flush(QfsCall *call, QfsRequest *request) {
   qfs_call_reply_status(call, "close", call->failure);
 }
 
 /* The kernel sends RELEASE only after close(2) has returned, and FLUSH does not say whether it
  * closes the last descriptor. This function therefore announces a possible release, so that
  * conflicting lock requests wait for it. */
-static void flushed(QfsCall *call, QfsRequest *released) {
+static void announce_possible_release(QfsCall *call, QfsRequest *released) {
   qfs_fs_lock(call->fs);
   const gboolean announces = may_precede_release_locked(call);
   const guint64 number = call->inode->st_ino;
   qfs_fs_unlock(call->fs);
   if (!announces) {
-    announced(call, NULL);
+    reply_flush(call, NULL);
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
   request->lock.number = number;
   request->flags = QFS_LOCK_CLOSING;
-  qfs_call_submit(call, request, announced);
+  qfs_call_submit(call, request, reply_flush);
 }
 
 void qfs_locks_flush(QfsCall *call) {
@@ -111,11 +110,12 @@ void qfs_locks_flush(QfsCall *call) {
   QfsRequest *request = link != NULL ? forget_owner_locked(call->fs, link) : NULL;
   qfs_fs_unlock(call->fs);
   if (request != NULL)
-    qfs_call_submit(call, request, flushed);
+    qfs_call_submit(call, request, announce_possible_release);
   else
-    flushed(call, NULL);
+    announce_possible_release(call, NULL);
 }
 
+/* The status is ignored, because the engine eventually frees a lock even if the request fails. */
 static void released(QfsRequest *request, gpointer fs) {
   qfs_fs_request_end(fs, request);
 }
@@ -139,7 +139,7 @@ void qfs_locks_release(QfsFs *fs, const QfsHandle *handle) {
 
 /* --- Setting and testing locks --- */
 
-static void tested(QfsCall *call, QfsRequest *request) {
+static void test_done(QfsCall *call, QfsRequest *request) {
   const QfsLock *other = &request->lock.conflict;
   struct flock lock = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
   if (request->status == QFS_BUSY) {
@@ -160,11 +160,11 @@ static void tested(QfsCall *call, QfsRequest *request) {
  * shows what the previous lock holder wrote. */
 static void run_granted(QfsCall *call) {
   QFS_LOCK_SCOPE(call->fs);
-  if (qfs_page_cache_call_waits_locked(call, call->inode) == QFS_PROCEED)
+  if (qfs_page_cache_await_drops_locked(call, call->inode) == QFS_PROCEED)
     qfs_call_reply_errno_locked(call, 0);
 }
 
-static void locked(QfsCall *call, QfsRequest *request) {
+static void lock_done(QfsCall *call, QfsRequest *request) {
   QfsLockCall *op = (QfsLockCall *)call;
   qfs_fs_lock(call->fs);
   if (request->status != QFS_BUSY && op->lock.mode != QFS_LOCK_NONE)
@@ -177,6 +177,7 @@ static void locked(QfsCall *call, QfsRequest *request) {
   } else if (request->status != QFS_BUSY) {
     qfs_call_reply_status(call, "lock", request->status);
   } else {
+    /* A request that waits for the lock ends with QFS_BUSY only if it was interrupted. */
     qfs_call_reply_errno(call, op->flags & QFS_LOCK_WAIT ? EINTR : EAGAIN);
   }
 }
@@ -184,19 +185,21 @@ static void locked(QfsCall *call, QfsRequest *request) {
 static void run_lock(QfsCall *call) {
   QfsLockCall *op = (QfsLockCall *)call;
   QFS_LOCK_SCOPE(call->fs);
-  /* Store a newly created file first. Locks are identified by file number, and until then
-   * another host could create the file with a different number. An unlock also stores the handle's truncation, which the next holder must see. */
-  const gboolean publishes =
+  /* Store a newly created file first. Locks are identified by file number, and until then another
+   * host could create the file with a different number. An unlock also stores the handle's
+   * truncation, which the next holder must see. */
+  const gboolean stores_truncation =
       op->lock.mode == QFS_LOCK_NONE && call->handle->writer == QFS_WRITER_PENDING;
-  if (qfs_call_publish_first_locked(
-          call, call->inode, publishes ? QFS_PUBLISH_ALL : QFS_PUBLISH_CREATION) == QFS_SUSPENDED)
+  if (qfs_call_store_deferred_first_locked(
+          call, call->inode, stores_truncation ? QFS_DEFERRED_ALL : QFS_DEFERRED_CREATION) ==
+      QFS_SUSPENDED)
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
   request->lock.number = call->inode->st_ino;
   request->lock.wanted = op->lock;
   request->flags = op->flags;
   request->lock.is_interrupted = op->flags & QFS_LOCK_WAIT ? &call->is_interrupted : NULL;
-  qfs_call_submit_locked(call, request, op->flags & QFS_LOCK_TEST ? tested : locked);
+  qfs_call_submit_locked(call, request, op->flags & QFS_LOCK_TEST ? test_done : lock_done);
 }
 
 static void start(fuse_req_t req, const struct fuse_file_info *fi, QfsLock lock, guint flags) {
@@ -208,6 +211,7 @@ static void start(fuse_req_t req, const struct fuse_file_info *fi, QfsLock lock,
   if (call->inode->control)
     qfs_call_reply_errno(call, ENOLCK);
   else if (lock.mode == QFS_LOCK_NONE)
+    /* The next holder must see the files that were closed before the unlock (H4 in handle.h). */
     qfs_call_start_change(call, run_lock);
   else
     run_lock(call);

@@ -34,7 +34,7 @@ typedef struct {
 } Make;
 
 /* Sets the attributes and inherited ACLs of a new file in the call's directory. */
-static void describe_locked(const QfsCall *call, mode_t mode, dev_t rdev, QfsNewFile *file) {
+static void init_new_file_locked(const QfsCall *call, mode_t mode, dev_t rdev, QfsNewFile *file) {
   file->xattrs = qfs_inode_child_xattrs_locked(call->dir, call->umask, &mode);
   qfs_inode_child_attr_locked(call->fs, call->dir, mode, call->uid, call->gid, &file->attr);
   file->attr.rdev = rdev;
@@ -68,6 +68,7 @@ static void run_make(QfsCall *call) {
     qfs_call_park_locked(call, inode, 0);
     return;
   }
+  /* The engine does not know a file whose creation is deferred, so it could not refuse the name. */
   if (inode != NULL && inode->pending)
     error = EEXIST;
   if (error != 0) {
@@ -76,7 +77,7 @@ static void run_make(QfsCall *call) {
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_CREATE, NULL, NULL, NULL);
   request->key = g_steal_pointer(&key);
-  describe_locked(call, op->mode, op->rdev, &request->create.file);
+  init_new_file_locked(call, op->mode, op->rdev, &request->create.file);
   switch (op->mode & S_IFMT) {
   case S_IFDIR:
     request->create.kind = QFS_KIND_DIRECTORY;
@@ -184,7 +185,7 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
   QfsInode *inode = call->inode;
   char *orphan = NULL;
   GSList *woken = NULL, *pins = NULL;
-  QfsLinkCountWait *count = NULL;
+  QfsLinkCountWait *link_count_wait = NULL;
   qfs_fs_lock(fs);
   const gboolean is_lost = qfs_inode_has_lost_name_locked(fs, inode);
   if (request->status == QFS_OK)
@@ -197,9 +198,9 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
     qfs_inode_mutated_locked(fs, inode, request, call->generation);
     pins = qfs_unlinked_begin_locked(fs, inode,
                                      fs->sharing->knows_names ? request->change.replaced : NULL);
-    orphan = qfs_inode_abandoned_locked(fs, inode);
+    orphan = qfs_inode_clean_up_if_unused_locked(fs, inode);
     if (request->status == QFS_OK)
-      count = qfs_link_count_wait_begin_locked(call, inode);
+      link_count_wait = qfs_link_count_wait_begin_locked(call, inode);
     woken = qfs_inode_wake_locked(inode);
   }
   qfs_fs_unlock(fs);
@@ -210,7 +211,7 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
     qfs_handle_remove_orphan(fs, g_strdup(request->remove.removal.keep));
   }
   reply_removal(call, "remove", request->status, request->key);
-  qfs_link_count_wait_end(count);
+  qfs_link_count_wait_end(link_count_wait);
   qfs_calls_run(woken);
 }
 
@@ -224,6 +225,8 @@ static void run_remove(QfsCall *call) {
   QfsInode *inode = error == 0 ? qfs_inode_by_key_locked(fs, key) : NULL;
   if (!fs->sharing->knows_names && call->holding)
     inode = call->inode;
+  /* The engine does not know the files whose creation is deferred, and would find the directory
+   * empty. */
   if (error == 0 && inode != NULL && inode->pending_children > 0)
     error = ENOTEMPTY;
   if (error == 0 && call->holding && inode != call->inode)
@@ -234,7 +237,7 @@ static void run_remove(QfsCall *call) {
   }
   if (inode != NULL &&
       ((!call->holding &&
-        (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) == QFS_SUSPENDED ||
+        (qfs_call_store_deferred_first_locked(call, inode, QFS_DEFERRED_ALL) == QFS_SUSPENDED ||
          qfs_unlinked_fetch_first_locked(call, inode) == QFS_SUSPENDED)) ||
        qfs_call_hold_locked(call, inode, NULL) == QFS_SUSPENDED))
     return;
@@ -265,7 +268,6 @@ static void op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name) {
 
 /* --- RENAME --- */
 
-/* Updates the directory times and the names of the inodes after a successful rename. */
 static void renamed_locked(QfsCall *call, const QfsRequest *request) {
   QfsFs *fs = call->fs;
   if (!fs->sharing->knows_names && request->record == NULL)
@@ -277,15 +279,16 @@ static void renamed_locked(QfsCall *call, const QfsRequest *request) {
 /* If an invalidation of the renamed directory entry is still queued, queues another one for the
  * new name. The kernel renames its cached entry even if that entry is stale. The first
  * invalidation waits for the directory lock, and would then find nothing under the old name. */
-static void follow_outdated_entries(const QfsCall *call) {
+static void requeue_entry_invalidations(const QfsCall *call) {
   const Removal *op = (const Removal *)call;
   QfsNotify *notify = call->fs->notify;
-  const gboolean there = qfs_notify_is_dropping_entry(notify, call->dir->ino, call->name);
-  const gboolean back = (op->flags & QFS_RENAME_EXCHANGE) &&
-                        qfs_notify_is_dropping_entry(notify, call->dir2->ino, call->name2);
-  if (there)
+  const gboolean source_is_stale = qfs_notify_is_dropping_entry(notify, call->dir->ino, call->name);
+  const gboolean target_is_stale =
+      (op->flags & QFS_RENAME_EXCHANGE) &&
+      qfs_notify_is_dropping_entry(notify, call->dir2->ino, call->name2);
+  if (source_is_stale)
     qfs_notify_entry(notify, call->dir2->ino, call->name2, TRUE);
-  if (back)
+  if (target_is_stale)
     qfs_notify_entry(notify, call->dir->ino, call->name, TRUE);
 }
 
@@ -296,7 +299,7 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
   QfsInode *target = call->target;
   char *orphan = NULL;
   GSList *woken = NULL, *pins = NULL;
-  QfsLinkCountWait *count = NULL;
+  QfsLinkCountWait *link_count_wait = NULL;
   qfs_fs_lock(fs);
   const gboolean is_source_lost = qfs_inode_has_lost_name_locked(fs, source);
   const gboolean is_target_lost = qfs_inode_has_lost_name_locked(fs, target);
@@ -313,9 +316,9 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
       qfs_inode_invalidate_locked(fs, target);
     pins = qfs_unlinked_begin_locked(fs, target,
                                      fs->sharing->knows_names ? request->change.replaced : NULL);
-    orphan = qfs_inode_abandoned_locked(fs, target);
+    orphan = qfs_inode_clean_up_if_unused_locked(fs, target);
     if (request->status == QFS_OK && !(op->flags & QFS_RENAME_EXCHANGE))
-      count = qfs_link_count_wait_begin_locked(call, target);
+      link_count_wait = qfs_link_count_wait_begin_locked(call, target);
     woken = g_slist_concat(woken, qfs_inode_wake_locked(target));
   }
   qfs_fs_unlock(fs);
@@ -327,9 +330,9 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
   }
   if (is_target_lost)
     qfs_handle_remove_orphan(fs, g_strdup(request->rename.removal.keep));
-  follow_outdated_entries(call);
+  requeue_entry_invalidations(call);
   reply_removal(call, "rename", request->status, request->rename.key2);
-  qfs_link_count_wait_end(count);
+  qfs_link_count_wait_end(link_count_wait);
   qfs_calls_run(woken);
 }
 
@@ -379,8 +382,8 @@ static void run_rename(QfsCall *call) {
     return;
   }
   if (!call->holding &&
-      (qfs_call_publish_first_locked(call, source, QFS_PUBLISH_ALL) == QFS_SUSPENDED ||
-       qfs_call_publish_first_locked(call, target, QFS_PUBLISH_ALL) == QFS_SUSPENDED ||
+      (qfs_call_store_deferred_first_locked(call, source, QFS_DEFERRED_ALL) == QFS_SUSPENDED ||
+       qfs_call_store_deferred_first_locked(call, target, QFS_DEFERRED_ALL) == QFS_SUSPENDED ||
        qfs_unlinked_fetch_first_locked(call, target) == QFS_SUSPENDED))
     return;
   /* The source has no inode because another host has just changed that name, so the call takes
@@ -397,7 +400,7 @@ static void run_rename(QfsCall *call) {
   if (op->flags & QFS_RENAME_WHITEOUT)
     /* A whiteout is a character device 0/0 with mode 0, which overlayfs treats as a deleted
      * name. */
-    describe_locked(call, S_IFCHR, 0, &request->rename.whiteout);
+    init_new_file_locked(call, S_IFCHR, 0, &request->rename.whiteout);
   submit_removal_locked(call, call->dir2, op->flags & QFS_RENAME_EXCHANGE ? NULL : target, request,
                         rename_done);
 }

@@ -19,7 +19,7 @@
 
 /* Attribute timeout, in seconds, for a new file that is not stored yet. open(2) checks the
  * attributes once more after CREATE, and this timeout saves a GETATTR request. */
-#define WHILE_OPENING_S 0.001
+#define UNSTORED_ATTR_TIMEOUT_S 0.001
 /* Size in bytes of the largest file to which the mount option direct_reads applies. */
 #define DIRECT_READS_MAX 1048576
 
@@ -72,8 +72,7 @@ static void send_handle(gpointer data) {
   }
 }
 
-/* Replies to an OPEN or a CREATE with `handle`. */
-static void answer_locked(QfsCall *call, QfsHandle *handle) {
+static void reply_handle_locked(QfsCall *call, QfsHandle *handle) {
   QfsOpenCall *op = (QfsOpenCall *)call;
   QfsFs *fs = call->fs;
   handle->thread = call->thread;
@@ -87,7 +86,7 @@ static void answer_locked(QfsCall *call, QfsHandle *handle) {
     op->fi.noflush = 0;
   if (call->dir != NULL && qfs_inode_entry_locked(fs, call->inode, &call->next.entry) &&
       call->inode->pending && fs->sharing->knows_records)
-    call->next.entry.attr_timeout = WHILE_OPENING_S;
+    call->next.entry.attr_timeout = UNSTORED_ATTR_TIMEOUT_S;
   if (handle->truncates)
     call->inode->reported = 0; /* O_TRUNC makes the kernel discard its cached size. */
   op->fi.fh = (guint64)(gsize)handle;
@@ -142,7 +141,7 @@ static QfsFlow get_first_locked(QfsCall *call) {
   return qfs_call_submit_locked(call, request, open_record_done);
 }
 
-static void truncated(QfsCall *call, QfsRequest *request) {
+static void truncate_done(QfsCall *call, QfsRequest *request) {
   QfsOpenCall *op = (QfsOpenCall *)call;
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
@@ -176,7 +175,7 @@ static QfsFlow truncate_first_locked(QfsCall *call) {
   if (call->uid == 0)
     request->flags |= QFS_WRITE_KEEP_SETID;
   qfs_page_cache_shrink_begins_locked(call, 0);
-  return qfs_call_submit_mutation_locked(call, inode, request, truncated);
+  return qfs_call_submit_mutation_locked(call, inode, request, truncate_done);
 }
 
 /* Returns TRUE if a new reader must bypass the page cache (fs/open_files/value.h). */
@@ -219,7 +218,7 @@ static void open_reader_locked(QfsCall *call) {
   if (qfs_atime_note_locked(call->fs, inode, op->fi.flags) &&
       (inode->fills != inode->clean_fills || inode->record->attr.size == 0))
     qfs_effects_of_silent_read_locked(call->fs, handle);
-  answer_locked(call, handle);
+  reply_handle_locked(call, handle);
 }
 
 /* Returns TRUE if a handle must bypass the page cache. An appending writer must, because the
@@ -255,10 +254,10 @@ static void open_writer_locked(QfsCall *call) {
   op->fi.direct_io = 1;
   op->fi.keep_cache = 1;
   op->fi.noflush = 1;
-  answer_locked(call, handle);
+  reply_handle_locked(call, handle);
 }
 
-static void open_both_locked(QfsCall *call) {
+static void open_read_write_locked(QfsCall *call) {
   QfsOpenCall *op = (QfsOpenCall *)call;
   if (truncate_first_locked(call) == QFS_SUSPENDED || get_first_locked(call) == QFS_SUSPENDED)
     return;
@@ -269,7 +268,7 @@ static void open_both_locked(QfsCall *call) {
   handle->cached = !bypasses_cache(op);
   op->fi.direct_io = !handle->cached;
   op->fi.keep_cache = 1;
-  answer_locked(call, handle);
+  reply_handle_locked(call, handle);
 }
 
 static void run_open(QfsCall *call) {
@@ -278,11 +277,15 @@ static void run_open(QfsCall *call) {
   QfsInode *inode = call->inode;
   int access = op->fi.flags & O_ACCMODE;
   gboolean truncates = (op->fi.flags & O_TRUNC) != 0;
+  /* A deferred truncation writes nothing yet, so without this check the open would succeed although
+   * the store cannot be written. */
   if ((access != O_RDONLY || truncates) && !qfs_fs_may_write(fs)) {
     qfs_call_reply_status(call, "open for writing", QFS_NO_QUORUM);
     return;
   }
   QFS_LOCK_SCOPE(fs);
+  /* ESTALE makes the kernel look the name up again, which deletes the file if it has expired
+   * (due.h). */
   if (qfs_deadline_needs_lookup_locked(fs, inode)) {
     qfs_call_reply_errno_locked(call, ESTALE);
     return;
@@ -291,13 +294,14 @@ static void run_open(QfsCall *call) {
     return;
   if (qfs_lease_wait_locked(op) == QFS_SUSPENDED)
     return;
-  const gboolean is_both = access != O_WRONLY && (access != O_RDONLY || truncates);
-  const gboolean publishes = is_both || qfs_inode_publish_is_due_locked(inode, call->thread);
-  if (qfs_call_publish_first_locked(
-          call, inode, publishes ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING) == QFS_SUSPENDED)
+  const gboolean is_read_write = access != O_WRONLY && (access != O_RDONLY || truncates);
+  const gboolean stores_deferred =
+      is_read_write || qfs_inode_must_store_deferred_locked(inode, call->thread);
+  if (qfs_call_store_deferred_first_locked(
+          call, inode, stores_deferred ? QFS_DEFERRED_ALL : QFS_DEFERRED_NONE) == QFS_SUSPENDED)
     return;
   /* The reply to CREATE includes the size, so it must wait until stale pages have been dropped. */
-  if (call->dir != NULL && qfs_page_cache_call_waits_locked(call, inode) == QFS_SUSPENDED)
+  if (call->dir != NULL && qfs_page_cache_await_drops_locked(call, inode) == QFS_SUSPENDED)
     return;
   if (truncates && inode->key == NULL && qfs_unlinked_may_open_locked(call, op->fi.flags) &&
       qfs_unlinked_store_first_locked(call) == QFS_SUSPENDED)
@@ -309,8 +313,8 @@ static void run_open(QfsCall *call) {
     qfs_call_reply_errno_locked(call, ESTALE);
   } else if (access == O_WRONLY) {
     open_writer_locked(call);
-  } else if (is_both) {
-    open_both_locked(call);
+  } else if (is_read_write) {
+    open_read_write_locked(call);
   } else {
     open_reader_locked(call);
   }
@@ -377,7 +381,7 @@ static void create_pending_locked(QfsCall *call, const char *key, guint64 number
   /* Update the directory's times now rather than when the file is stored, because the kernel
    * requests them again after this reply. */
   qfs_effects_of_deferred_create_locked(fs, call->dir, op->attr.btime_ns);
-  answer_locked(call, handle);
+  reply_handle_locked(call, handle);
 }
 
 /* Returns TRUE if a create that lost a race may be retried. A multi-host store has no retry
@@ -413,13 +417,13 @@ static void create_done(QfsCall *call, QfsRequest *request) {
   op->open.fi.direct_io = !handle->cached;
   op->open.fi.keep_cache = 1;
   op->open.fi.noflush = kind != QFS_HANDLE_BOTH;
-  answer_locked(call, handle);
+  reply_handle_locked(call, handle);
 }
 
 /* Returns TRUE if the kernel must check the caller's permissions on a file that another host has
  * just created. The kernel skips the check for a file that it believes to be new. An ESTALE
  * reply makes it look the file up and check. */
-static gboolean needs_check(const QfsCall *call, const QfsRecord *found) {
+static gboolean needs_permission_check(const QfsCall *call, const QfsRecord *found) {
   const QfsCaller caller = {.uid = call->uid, .gid = call->gid};
   return !call->fs->sharing->knows_names && call->uid != 0 &&
          (call->uid != found->attr.uid || !qfs_access_permits(found, &caller, R_OK | W_OK));
@@ -444,7 +448,7 @@ static void create_found(QfsCall *call, QfsRequest *request) {
     return;
   }
   call->inode = qfs_names_inode_locked(fs, request, call->generation, TRUE);
-  gboolean file = S_ISREG(call->inode->mode) && !needs_check(call, request->record);
+  gboolean file = S_ISREG(call->inode->mode) && !needs_permission_check(call, request->record);
   qfs_fs_unlock(fs);
   op->open.has_fetched = TRUE;
   call->run = run_open;
@@ -479,6 +483,7 @@ static gboolean may_defer(const Create *op) {
 static void run_create(QfsCall *call) {
   Create *op = (Create *)call;
   QfsFs *fs = call->fs;
+  /* A deferred creation sends no request that could fail. */
   if (!qfs_fs_may_write(fs)) {
     qfs_call_reply_status(call, "create", QFS_NO_QUORUM);
     return;
@@ -502,6 +507,7 @@ static void run_create(QfsCall *call) {
     qfs_call_reply_errno_locked(call, error);
     return;
   }
+  /* This function may run several times, but the attributes are chosen only once. */
   if (op->attr.btime_ns == 0) {
     mode_t mode = op->attr.mode;
     op->xattrs = qfs_inode_child_xattrs_locked(call->dir, call->umask, &mode);

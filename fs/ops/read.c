@@ -39,7 +39,7 @@ gboolean qfs_read_inline(const QfsRecord *record, guint64 offset, gsize size, GB
 
 /* Updates the atime when an O_RDWR handle reads. A read-only handle has already done so at its
  * open, but an O_RDWR handle might never read. */
-static void note_reading_locked(QfsFs *fs, QfsHandle *handle) {
+static void update_atime_locked(QfsFs *fs, QfsHandle *handle) {
   if (handle->kind == QFS_HANDLE_BOTH)
     qfs_atime_note_locked(fs, handle->inode, handle->flags);
 }
@@ -58,7 +58,7 @@ static void note_version_locked(QfsHandle *handle, QfsRecord *record, guint64 of
   handle->seen_other_version = FALSE;
 }
 
-/* Replies to a READ with its data, which is NULL or empty at the end of the file. */
+/* The data is NULL or empty at the end of the file. */
 static void reply_data_locked(QfsReadCall *op) {
   if (!op->io.is_cached)
     qfs_reader_advance_locked(op->io.call.handle, op->io.offset,
@@ -88,7 +88,7 @@ static void read_done(QfsCall *call, QfsRequest *request) {
   QfsInode *inode = call->inode;
   if (request->status == QFS_OK) {
     QFS_LOCK_SCOPE(fs);
-    if (op->io.is_cached && qfs_page_cache_fill_waits_locked(&op->io) == QFS_SUSPENDED)
+    if (op->io.is_cached && qfs_page_cache_wait_before_fill_locked(&op->io) == QFS_SUSPENDED)
       return;
     op->io.data = g_steal_pointer(&request->read.data);
     reply_data_locked(op);
@@ -111,13 +111,13 @@ static void read_done(QfsCall *call, QfsRequest *request) {
 /* Makes a direct read wait for a truncation that it must see: that of a finished `: > f`, or, at
  * the first read, that of the thread which opened the reader, as in `filter < f > f`. A cached read
  * sees size 0 anyway. */
-static QfsFlow publish_first_locked(QfsCall *call) {
+static QfsFlow store_truncation_first_locked(QfsCall *call) {
   const QfsHandle *handle = call->handle;
-  if (((QfsIoCall *)call)->is_cached || g_atomic_int_get(&call->fs->pending_publications) == 0 ||
-      !qfs_inode_publish_is_due_locked(call->inode,
-                                       handle->reader == QFS_READER_UNUSED ? handle->thread : 0))
+  if (((QfsIoCall *)call)->is_cached || g_atomic_int_get(&call->fs->deferred_changes) == 0 ||
+      !qfs_inode_must_store_deferred_locked(
+          call->inode, handle->reader == QFS_READER_UNUSED ? handle->thread : 0))
     return QFS_PROCEED;
-  return qfs_call_publish_first_locked(call, call->inode, QFS_PUBLISH_ALL);
+  return qfs_call_store_deferred_first_locked(call, call->inode, QFS_DEFERRED_ALL);
 }
 
 static void serve_read(QfsCall *call, QfsRecord *version) {
@@ -149,7 +149,7 @@ static void read_version_locked(QfsCall *call, QfsRecord *version) {
   if (op->io.is_cached)
     qfs_page_cache_fill_locked(call->inode);
   call->handle->is_opening = FALSE;
-  note_reading_locked(call->fs, call->handle);
+  update_atime_locked(call->fs, call->handle);
   note_version_locked(call->handle, version, op->io.offset);
   call->next.record = version != NULL ? qfs_record_ref(version) : NULL;
   qfs_fs_defer_locked(call->fs, read_version, call);
@@ -161,9 +161,9 @@ void qfs_read_call_run(QfsCall *call) {
   QfsInode *inode = call->inode;
   const gboolean is_direct_reader = !op->io.is_cached && qfs_handle_is_direct_reader(call->handle);
   QFS_LOCK_SCOPE(fs);
-  if (publish_first_locked(call) == QFS_SUSPENDED)
+  if (store_truncation_first_locked(call) == QFS_SUSPENDED)
     return;
-  if (op->io.is_cached && qfs_page_cache_fill_waits_locked(&op->io) == QFS_SUSPENDED)
+  if (op->io.is_cached && qfs_page_cache_wait_before_fill_locked(&op->io) == QFS_SUSPENDED)
     return;
   if (is_direct_reader && qfs_reader_keeps_version_locked(call->handle, op->io.offset)) {
     read_version_locked(call, call->handle->version);
@@ -172,6 +172,7 @@ void qfs_read_call_run(QfsCall *call) {
     qfs_call_reply_errno_locked(call, ESTALE);
   } else if (inode->known != QFS_KNOWN_ALL && !inode->pending && !op->is_deleted) {
     QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
+    /* A retry suggests that a replica has returned an outdated version. */
     request->flags = call->attempts > 0 ? QFS_GET_CONFIRMED : 0;
     qfs_call_submit_locked(call, request, read_record_done);
   } else if (!is_direct_reader || qfs_reader_take_version_locked(call) == QFS_PROCEED) {
@@ -189,7 +190,7 @@ static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t 
   qfs_fs_lock(fs);
   QfsRecord *record = inode->record;
   gboolean fast = (fill || (!qfs_handle_is_direct_reader(handle) &&
-                            !qfs_inode_publish_pending_locked(inode))) &&
+                            !qfs_inode_has_deferred_change_locked(inode))) &&
                   inode->key != NULL && inode->shrinks == NULL && inode->cached_write == NULL &&
                   inode->known == QFS_KNOWN_ALL && record != NULL && record->tail_offset == 0 &&
                   g_bytes_get_size(record->tail) == record->attr.size;
@@ -198,7 +199,7 @@ static gboolean read_fast(fuse_req_t req, QfsHandle *handle, size_t size, off_t 
     handle->is_opening = FALSE;
     if (fill)
       qfs_page_cache_fill_locked(inode);
-    note_reading_locked(fs, handle);
+    update_atime_locked(fs, handle);
     note_version_locked(handle, record, (guint64)offset);
   }
   qfs_fs_unlock(fs);

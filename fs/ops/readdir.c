@@ -7,7 +7,7 @@
  * concurrent changes cause no entry to be skipped. For seekdir(3), the handle remembers the name
  * at each earlier page boundary. A reply never spans two pages, so entries that the kernel could
  * not deliver and requests again are still in memory. Names that this mount adds during a listing
- * are left out (fs/inode/new_names.h), and so are files that are due when their page is fetched.
+ * are left out (fs/inode/filter.h), and so are files that are due when their page is fetched.
  * The kernel never caches a listing.
  *
  * READDIRPLUS may use a page that is older than the last change in the directory. It then
@@ -24,7 +24,7 @@
 #include "fs/inode/atime.h"
 #include "fs/inode/deadline.h"
 #include "fs/inode/links.h"
-#include "fs/inode/new_names.h"
+#include "fs/inode/listing_filter.h"
 #include "fs/inode/path.h"
 #include "fs/inode/xattr_cache.h"
 #include "fs/open_files/handle.h"
@@ -40,11 +40,11 @@ typedef struct {
   guint64 first;
   /* Last name on the previous page of the listing, or NULL at the start of the directory. */
   char *after;
-} Mark;
+} PageBoundary;
 
-/* A page of a listing that is fetched before the kernel asks for it. */
+/* A page of a listing that is fetched before the kernel asks for it. A field whose comment names no
+ * lock is constant. */
 typedef struct {
-  /* This field is constant, as is every field of this struct whose comment names no lock. */
   QfsFs *fs;
   QfsDirHandle *dir; /* The directory handle, referenced until the engine responds. */
   guint64 first;
@@ -54,25 +54,25 @@ typedef struct {
   guint64 changes, generation;
   /* Under dir->lock: TRUE if this prefetched page of the listing is no longer wanted. */
   gboolean dropped;
-  gboolean here; /* Under dir->lock: TRUE once the engine has responded. */
+  gboolean has_arrived; /* Under dir->lock: TRUE once the engine has responded. */
   /* Under dir->lock: the directory entries, or NULL if the request failed or found none. */
   GPtrArray *entries;
   gboolean more; /* Under dir->lock: TRUE if more entries follow this page. */
   /* Under dir->lock: the calls to run again when this page of the listing arrives. */
   GSList *calls;
-} Ahead;
+} Prefetch;
 
 struct QfsDirHandle {
   QfsInode *inode; /* A reference to the directory's inode; constant. */
-  /* Under fs->lock: number of references from the kernel, from calls and from readahead. An
+  /* Under fs->lock: number of references from the kernel, from calls and from prefetches. An
    * interrupted call may outlive RELEASEDIR. */
   guint refs;
-  GList link;             /* Under fs->lock: link in fs->dir_handles. */
-  QfsNewNames *new_names; /* Under fs->lock: the names to leave out, or NULL. */
+  GList link;               /* Under fs->lock: link in fs->dir_handles. */
+  QfsListingFilter *filter; /* Under fs->lock: the names to leave out, or NULL. */
   GMutex lock;
-  /* Under lock: the start of each page of the listing seen so far, as Mark structs in listing
-   * order. */
-  GArray *marks;
+  /* Under lock: the start of each page of the listing seen so far, as PageBoundary structs in
+   * listing order. */
+  GArray *boundaries;
   GPtrArray *entries; /* Under lock: the records in the current page of the listing, or NULL. */
   guint64 first;      /* Under lock: index of entries[0] within the whole directory listing. */
   gboolean more;      /* Under lock: TRUE if more entries follow the current page. */
@@ -80,32 +80,32 @@ struct QfsDirHandle {
   guint64 changes;
   /* Under lock: value of fs->generation when the current entries were requested. */
   guint64 generation;
-  Ahead *ahead; /* Under lock: the page of the listing that is being prefetched, or NULL. */
+  Prefetch *prefetch; /* Under lock: the page of the listing that is being prefetched, or NULL. */
 };
 
 static QfsDirHandle *dir_of(const struct fuse_file_info *fi) {
   return (QfsDirHandle *)(gsize)fi->fh;
 }
 
-static void mark_clear(gpointer data) {
-  g_free(((Mark *)data)->after);
+static void boundary_clear(gpointer data) {
+  g_free(((PageBoundary *)data)->after);
 }
 
-static void ahead_free(Ahead *ahead) {
-  g_clear_pointer(&ahead->entries, g_ptr_array_unref);
-  g_free(ahead->key);
-  g_free(ahead->after);
-  g_slice_free(Ahead, ahead);
+static void prefetch_free(Prefetch *prefetch) {
+  g_clear_pointer(&prefetch->entries, g_ptr_array_unref);
+  g_free(prefetch->key);
+  g_free(prefetch->after);
+  g_slice_free(Prefetch, prefetch);
 }
 
-/* Discards the prefetched page of the directory listing, if there is one. The caller holds
- * dir->lock. */
-static void drop_ahead_locked(QfsDirHandle *dir) {
-  Ahead *ahead = g_steal_pointer(&dir->ahead);
-  if (ahead != NULL && ahead->here)
-    ahead_free(ahead);
-  else if (ahead != NULL)
-    ahead->dropped = TRUE;
+/* The caller holds dir->lock. A page that has not arrived is freed by the callback of its
+ * request. */
+static void drop_prefetch_locked(QfsDirHandle *dir) {
+  Prefetch *prefetch = g_steal_pointer(&dir->prefetch);
+  if (prefetch != NULL && prefetch->has_arrived)
+    prefetch_free(prefetch);
+  else if (prefetch != NULL)
+    prefetch->dropped = TRUE;
 }
 
 static void dir_handle_unref(QfsFs *fs, QfsDirHandle *dir) {
@@ -113,15 +113,15 @@ static void dir_handle_unref(QfsFs *fs, QfsDirHandle *dir) {
   gboolean last = --dir->refs == 0;
   if (last) {
     g_queue_unlink(&fs->dir_handles, &dir->link);
-    g_clear_pointer(&dir->new_names, qfs_new_names_end_locked);
+    g_clear_pointer(&dir->filter, qfs_listing_filter_free_locked);
     qfs_inode_unref_locked(fs, dir->inode);
   }
   qfs_fs_unlock(fs);
   if (!last)
     return;
-  drop_ahead_locked(dir);
+  drop_prefetch_locked(dir);
   g_clear_pointer(&dir->entries, g_ptr_array_unref);
-  g_array_unref(dir->marks);
+  g_array_unref(dir->boundaries);
   g_mutex_clear(&dir->lock);
   g_slice_free(QfsDirHandle, dir);
 }
@@ -142,8 +142,8 @@ static void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
   dir->inode = inode;
   dir->refs = 1;
   dir->link.data = dir;
-  dir->marks = g_array_new(FALSE, TRUE, sizeof(Mark));
-  g_array_set_clear_func(dir->marks, mark_clear);
+  dir->boundaries = g_array_new(FALSE, TRUE, sizeof(PageBoundary));
+  g_array_set_clear_func(dir->boundaries, boundary_clear);
   g_mutex_init(&dir->lock);
   qfs_fs_lock(fs);
   g_queue_push_tail_link(&fs->dir_handles, &dir->link);
@@ -222,7 +222,8 @@ static GPtrArray *control_entries(QfsFs *fs, QfsInode *inode) {
 }
 
 /* Returns a page whose records have no large lists of extended attributes, because a page stays in
- * memory for as long as the user likes. Takes ownership of `entries`, which the engine may share. */
+ * memory for as long as the user likes. Takes ownership of `entries`, which the engine may
+ * share. */
 static GPtrArray *trim_page(GPtrArray *entries) {
   GPtrArray *page = g_ptr_array_new_full(entries->len, (GDestroyNotify)qfs_record_unref);
   for (guint i = 0; i < entries->len; i++) {
@@ -234,7 +235,7 @@ static GPtrArray *trim_page(GPtrArray *entries) {
   return page;
 }
 
-static void hide_due(const QfsFs *fs, GPtrArray *entries) {
+static void hide_expired(const QfsFs *fs, GPtrArray *entries) {
   for (guint i = entries->len; i > 0; i--)
     if (qfs_file_is_due(fs, entries->pdata[i - 1]))
       g_ptr_array_remove_index(entries, i - 1);
@@ -247,12 +248,12 @@ static void take_page(QfsFs *fs, QfsDirHandle *dir, GPtrArray *entries, guint64 
   char *last =
       more && entries->len > 0 ? g_strdup(entry_name(entries->pdata[entries->len - 1])) : NULL;
   if (!dir->inode->control)
-    hide_due(fs, entries);
+    hide_expired(fs, entries);
   qfs_fs_lock(fs);
-  if (dir->new_names != NULL)
-    qfs_new_names_filter_locked(dir->new_names, entries);
+  if (dir->filter != NULL)
+    qfs_listing_filter_apply_locked(dir->filter, entries);
   if (first == 0 && !more) /* The whole listing is in memory. */
-    g_clear_pointer(&dir->new_names, qfs_new_names_end_locked);
+    g_clear_pointer(&dir->filter, qfs_listing_filter_free_locked);
   qfs_fs_unlock(fs);
   g_clear_pointer(&dir->entries, g_ptr_array_unref);
   dir->entries = entries;
@@ -260,11 +261,12 @@ static void take_page(QfsFs *fs, QfsDirHandle *dir, GPtrArray *entries, guint64 
   dir->more = more;
   /* Forget where the later pages of the listing begin, because this page may have more or fewer
    * entries than when it was last read. */
-  while (dir->marks->len > 0 && g_array_index(dir->marks, Mark, dir->marks->len - 1).first > first)
-    g_array_set_size(dir->marks, dir->marks->len - 1);
+  while (dir->boundaries->len > 0 &&
+         g_array_index(dir->boundaries, PageBoundary, dir->boundaries->len - 1).first > first)
+    g_array_set_size(dir->boundaries, dir->boundaries->len - 1);
   if (last != NULL) {
-    Mark mark = {first + entries->len, last};
-    g_array_append_val(dir->marks, mark);
+    PageBoundary boundary = {first + entries->len, last};
+    g_array_append_val(dir->boundaries, boundary);
   }
 }
 
@@ -339,11 +341,11 @@ typedef struct {
   gboolean plus;
   /* The node IDs in this reply. Their lookup counts are decremented again if the kernel does not
    * receive the reply. */
-  GArray *linked;
+  GArray *node_ids;
 } Reply;
 
-static gboolean add(Reply *reply, const char *name, const struct fuse_entry_param *entry,
-                    off_t next) {
+static gboolean add_entry(Reply *reply, const char *name, const struct fuse_entry_param *entry,
+                          off_t next) {
   gsize space = reply->size - reply->used;
   gsize need = reply->plus ? fuse_add_direntry_plus(reply->req, reply->buf + reply->used, space,
                                                     name, entry, next)
@@ -353,7 +355,7 @@ static gboolean add(Reply *reply, const char *name, const struct fuse_entry_para
     return FALSE;
   reply->used += need;
   if (entry->ino != 0)
-    g_array_append_val(reply->linked, entry->ino);
+    g_array_append_val(reply->node_ids, entry->ino);
   return TRUE;
 }
 
@@ -368,11 +370,11 @@ static void add_dots(QfsFs *fs, QfsDirHandle *dir, Reply *reply, guint64 *cookie
   struct fuse_entry_param entry = {
       .attr = {.st_mode = S_IFDIR, .st_ino = qfs_inode_reported_ino_locked(dir->inode)}};
   qfs_fs_unlock(fs);
-  if (*cookie == 0 && !add(reply, ".", &entry, 1))
+  if (*cookie == 0 && !add_entry(reply, ".", &entry, 1))
     return;
   *cookie = 1;
   entry.attr.st_ino = parent_ino;
-  if (add(reply, "..", &entry, FIRST_COOKIE))
+  if (add_entry(reply, "..", &entry, FIRST_COOKIE))
     *cookie = FIRST_COOKIE;
 }
 
@@ -389,17 +391,17 @@ typedef struct {
   GPtrArray *pending;   /* The files that were not stored yet at that time, or NULL. */
 } Readdir;
 
-static Ahead *plan_ahead_locked(QfsFs *fs, QfsDirHandle *dir);
-static void ask_ahead(Ahead *ahead);
+static Prefetch *plan_prefetch_locked(QfsFs *fs, QfsDirHandle *dir);
+static void submit_prefetch(Prefetch *prefetch);
 
-static void answer(QfsCall *call, QfsDirHandle *dir) {
+static void reply_entries(QfsCall *call, QfsDirHandle *dir) {
   Readdir *op = (Readdir *)call;
   QfsFs *fs = call->fs;
   Reply reply = {.req = call->req, .size = op->size, .plus = op->plus};
   if (!qfs_call_claim_or_end(call))
     return;
   reply.buf = g_malloc(op->size);
-  reply.linked = g_array_new(FALSE, FALSE, sizeof(fuse_ino_t));
+  reply.node_ids = g_array_new(FALSE, FALSE, sizeof(fuse_ino_t));
   guint64 cookie = op->offset;
   g_mutex_lock(&dir->lock);
   if (cookie < FIRST_COOKIE)
@@ -411,51 +413,53 @@ static void answer(QfsCall *call, QfsDirHandle *dir) {
     QfsRecord *record = dir->entries->pdata[at];
     struct fuse_entry_param entry;
     fill_entry(fs, dir, record, reply.plus, &entry);
-    if (!add(&reply, entry_name(record), &entry, (off_t)cookie + 1)) {
+    if (!add_entry(&reply, entry_name(record), &entry, (off_t)cookie + 1)) {
       if (entry.ino != 0)
+        /* fill_entry has counted a lookup that the kernel will not receive. */
         qfs_inode_forget(fs, entry.ino, 1);
       break;
     }
     cookie++;
   }
-  Ahead *ahead = plan_ahead_locked(fs, dir);
+  Prefetch *prefetch = plan_prefetch_locked(fs, dir);
   g_mutex_unlock(&dir->lock);
   if (fuse_reply_buf(reply.req, reply.buf, reply.used) != 0)
-    for (guint i = 0; i < reply.linked->len; i++)
-      qfs_inode_forget(fs, g_array_index(reply.linked, fuse_ino_t, i), 1);
-  g_array_unref(reply.linked);
+    for (guint i = 0; i < reply.node_ids->len; i++)
+      qfs_inode_forget(fs, g_array_index(reply.node_ids, fuse_ino_t, i), 1);
+  g_array_unref(reply.node_ids);
   g_free(reply.buf);
   qfs_call_end(call);
-  if (ahead != NULL)
-    ask_ahead(ahead);
+  if (prefetch != NULL)
+    submit_prefetch(prefetch);
 }
 
-/* --- Readahead --- */
+/* --- Prefetching --- */
 
 /* Prepares to prefetch the next page of the directory listing. Returns NULL if that is
  * unnecessary, for example on the first or last page, or if a prefetch has already begun. The
  * caller holds dir->lock. */
-static Ahead *plan_ahead_locked(QfsFs *fs, QfsDirHandle *dir) {
-  if (dir->ahead != NULL || dir->entries == NULL || !dir->more || dir->first == 0 ||
+static Prefetch *plan_prefetch_locked(QfsFs *fs, QfsDirHandle *dir) {
+  if (dir->prefetch != NULL || dir->entries == NULL || !dir->more || dir->first == 0 ||
       dir->inode->control || g_atomic_int_get(&fs->closing))
     return NULL;
-  const Mark *next = &g_array_index(dir->marks, Mark, dir->marks->len - 1);
+  const PageBoundary *next =
+      &g_array_index(dir->boundaries, PageBoundary, dir->boundaries->len - 1);
   if (next->first != dir->first + dir->entries->len)
     return NULL;
   qfs_fs_lock(fs);
   if (dir->inode->named && dir->inode->pending_children == 0) {
     dir->refs++;
-    dir->ahead = g_slice_new(Ahead);
-    *dir->ahead = (Ahead){.fs = fs,
-                          .dir = dir,
-                          .first = next->first,
-                          .key = qfs_dir_text(dir->inode->st_ino),
-                          .after = g_strdup(next->after),
-                          .changes = dir->inode->changes,
-                          .generation = fs->generation};
+    dir->prefetch = g_slice_new(Prefetch);
+    *dir->prefetch = (Prefetch){.fs = fs,
+                                .dir = dir,
+                                .first = next->first,
+                                .key = qfs_dir_text(dir->inode->st_ino),
+                                .after = g_strdup(next->after),
+                                .changes = dir->inode->changes,
+                                .generation = fs->generation};
   }
   qfs_fs_unlock(fs);
-  return dir->ahead;
+  return dir->prefetch;
 }
 
 /* Resumes the calls that were waiting for a prefetched page of the listing, or replies to them
@@ -470,40 +474,38 @@ static void run_waiting(GSList *calls, QfsStatus status) {
   g_slist_free(calls);
 }
 
-static void ahead_done(QfsRequest *request, gpointer user_data) {
-  Ahead *ahead = user_data;
-  QfsFs *fs = ahead->fs;
-  QfsDirHandle *dir = ahead->dir;
+static void prefetch_done(QfsRequest *request, gpointer user_data) {
+  Prefetch *prefetch = user_data;
+  QfsFs *fs = prefetch->fs;
+  QfsDirHandle *dir = prefetch->dir;
   g_mutex_lock(&dir->lock);
   if (request->status == QFS_OK && request->list.entries->len > 0)
-    ahead->entries = trim_page(g_steal_pointer(&request->list.entries));
-  ahead->more = request->list.more;
-  ahead->here = TRUE;
-  GSList *calls = g_slist_reverse(g_steal_pointer(&ahead->calls));
-  if (ahead->dropped)
-    ahead_free(ahead);
+    prefetch->entries = trim_page(g_steal_pointer(&request->list.entries));
+  prefetch->more = request->list.more;
+  prefetch->has_arrived = TRUE;
+  GSList *calls = g_slist_reverse(g_steal_pointer(&prefetch->calls));
+  if (prefetch->dropped)
+    prefetch_free(prefetch);
   g_mutex_unlock(&dir->lock);
   run_waiting(calls, request->status);
   dir_handle_unref(fs, dir);
   qfs_fs_request_end(fs, request);
 }
 
-/* Submits the readahead request. The engine may do the read in this thread, so another thread is
+/* Submits the prefetch request. The engine may do the read in this thread, so another thread is
  * allowed to listen for FUSE requests meanwhile. */
-static void ask_ahead(Ahead *ahead) {
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, ahead->key, ahead_done, ahead);
-  request->list.after = g_strdup(ahead->after);
-  request->list.limit = ahead->fs->sharing->page_entries;
+static void submit_prefetch(Prefetch *prefetch) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, prefetch->key, prefetch_done, prefetch);
+  request->list.after = g_strdup(prefetch->after);
+  request->list.limit = prefetch->fs->sharing->page_entries;
   qfs_session_hand_over();
-  qfs_fs_submit(ahead->fs, request);
+  qfs_fs_submit(prefetch->fs, request);
 }
 
-/* Returns TRUE if a prefetched page of the directory listing is still current. The caller holds
- * fs->lock. */
-static gboolean readahead_is_current_locked(const QfsFs *fs, const Ahead *ahead) {
-  const QfsInode *inode = ahead->dir->inode;
-  return ahead->entries != NULL && inode->named && ahead->changes == inode->changes &&
-         qfs_fs_may_cache_result_locked(fs, ahead->generation);
+static gboolean prefetch_is_current_locked(const QfsFs *fs, const Prefetch *prefetch) {
+  const QfsInode *inode = prefetch->dir->inode;
+  return prefetch->entries != NULL && inode->named && prefetch->changes == inode->changes &&
+         qfs_fs_may_cache_result_locked(fs, prefetch->generation);
 }
 
 /* --- Fetching pages of a directory listing --- */
@@ -542,31 +544,31 @@ typedef enum { PAGE_MISSING, PAGE_AWAITED, PAGE_TAKEN } PageState;
 
 /* Uses the prefetched page of the listing if it begins at op->page_first and is current. If the
  * page has not arrived yet, the call waits for it. The caller holds dir->lock. */
-static PageState take_ahead_locked(QfsCall *call) {
+static PageState take_prefetch_locked(QfsCall *call) {
   Readdir *op = (Readdir *)call;
   QfsFs *fs = call->fs;
   QfsDirHandle *dir = op->dir;
-  Ahead *ahead = dir->ahead;
-  if (ahead == NULL || ahead->first != op->page_first) {
-    drop_ahead_locked(dir);
+  Prefetch *prefetch = dir->prefetch;
+  if (prefetch == NULL || prefetch->first != op->page_first) {
+    drop_prefetch_locked(dir);
     return PAGE_MISSING;
   }
-  if (!ahead->here) {
+  if (!prefetch->has_arrived) {
     /* Waiting for a prefetched page does not count against the limit on fetch attempts. */
     call->attempts--;
-    ahead->calls = g_slist_prepend(ahead->calls, call);
+    prefetch->calls = g_slist_prepend(prefetch->calls, call);
     return PAGE_AWAITED;
   }
   qfs_fs_lock(fs);
-  const gboolean good = readahead_is_current_locked(fs, ahead);
+  const gboolean is_current = prefetch_is_current_locked(fs, prefetch);
   qfs_fs_unlock(fs);
-  if (good) {
-    dir->changes = ahead->changes;
-    dir->generation = ahead->generation;
-    take_page(call->fs, dir, g_steal_pointer(&ahead->entries), ahead->first, ahead->more);
+  if (is_current) {
+    dir->changes = prefetch->changes;
+    dir->generation = prefetch->generation;
+    take_page(call->fs, dir, g_steal_pointer(&prefetch->entries), prefetch->first, prefetch->more);
   }
-  drop_ahead_locked(dir);
-  return good ? PAGE_TAKEN : PAGE_MISSING;
+  drop_prefetch_locked(dir);
+  return is_current ? PAGE_TAKEN : PAGE_MISSING;
 }
 
 /* Synchronously reads one page of a directory from a single replica, and continues the call. */
@@ -591,11 +593,11 @@ static void fetch_replica(QfsCall *call, const char *after) {
  * `ordinal`. Returns a copy of the name before that boundary, or NULL. The caller holds
  * dir->lock. */
 static char *find_boundary_locked(Readdir *op, guint64 ordinal) {
-  const GArray *marks = op->dir->marks;
-  const Mark *from = NULL;
-  for (guint i = marks->len; i > 0 && from == NULL; i--)
-    if (g_array_index(marks, Mark, i - 1).first <= ordinal)
-      from = &g_array_index(marks, Mark, i - 1);
+  const GArray *boundaries = op->dir->boundaries;
+  const PageBoundary *from = NULL;
+  for (guint i = boundaries->len; i > 0 && from == NULL; i--)
+    if (g_array_index(boundaries, PageBoundary, i - 1).first <= ordinal)
+      from = &g_array_index(boundaries, PageBoundary, i - 1);
   op->page_first = from != NULL ? from->first : 0;
   return from != NULL ? g_strdup(from->after) : NULL;
 }
@@ -621,7 +623,7 @@ static void fetch(QfsCall *call, const char *after) {
     take_page(call->fs, dir, g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
               op->page_first, FALSE);
     g_mutex_unlock(&dir->lock);
-    answer(call, dir);
+    reply_entries(call, dir);
     return;
   }
   qfs_call_submit(call, request, list_done);
@@ -635,11 +637,11 @@ static void run_readdir(QfsCall *call) {
   if (op->offset == 0 && !op->has_restarted) { /* A read from offset 0 starts a fresh listing. */
     op->has_restarted = TRUE;
     g_clear_pointer(&dir->entries, g_ptr_array_unref);
-    g_array_set_size(dir->marks, 0);
-    drop_ahead_locked(dir);
+    g_array_set_size(dir->boundaries, 0);
+    drop_prefetch_locked(dir);
     qfs_fs_lock(call->fs);
-    g_clear_pointer(&dir->new_names, qfs_new_names_end_locked);
-    dir->new_names = qfs_new_names_begin_locked(call->fs, dir->inode);
+    g_clear_pointer(&dir->filter, qfs_listing_filter_free_locked);
+    dir->filter = qfs_listing_filter_new_locked(call->fs, dir->inode);
     qfs_fs_unlock(call->fs);
   }
   guint node;
@@ -649,14 +651,14 @@ static void run_readdir(QfsCall *call) {
     take_page(call->fs, dir, control_entries(call->fs, dir->inode), 0, FALSE);
   if (has_page_locked(dir, ordinal)) {
     g_mutex_unlock(&dir->lock);
-    answer(call, dir);
-  } else if (call->attempts++ <= dir->marks->len + 1) {
+    reply_entries(call, dir);
+  } else if (call->attempts++ <= dir->boundaries->len + 1) {
     /* Earlier pages of the listing may have shrunk, so several fetches may be needed to reach
-     * the requested entry. Each fetch adds a page boundary to dir->marks, which raises the limit
-     * on attempts. */
+     * the requested entry. Each fetch adds a page boundary to dir->boundaries, which raises the
+     * limit on attempts. */
     g_autofree char *after = find_boundary_locked(op, ordinal);
     const gboolean is_replica = dir->inode->control;
-    const PageState page = is_replica ? PAGE_MISSING : take_ahead_locked(call);
+    const PageState page = is_replica ? PAGE_MISSING : take_prefetch_locked(call);
     g_mutex_unlock(&dir->lock);
     if (is_replica)
       fetch_replica(call, after);

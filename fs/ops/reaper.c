@@ -9,10 +9,12 @@
 #define BATCH 32
 /* The minimum time between passes over the index, so that close deadlines share a pass. */
 #define PASS_GAP_MS 100
-/* At the start of a pass, files that have been due for less than this are not part of the backlog. */
+/* At the start of a pass, files that have been due for less than this are not part of the
+ * backlog. */
 #define RECENT_MS 2000
 #define RETRY_MS 500
-/* A listing may lack an entry if a replica is slow, so a store with deadlines is listed this often. */
+/* A listing may lack an entry if a replica is slow, so a store with deadlines is listed this
+ * often. */
 #define RECHECK_MS 10000
 /* A step of the wall clock is noticed within this time. */
 #define CLOCK_CHECK_MS 500
@@ -270,6 +272,7 @@ static gpointer reaper_main(gpointer data) {
 QfsReaper *qfs_reaper_new(QfsFs *fs) {
   QfsReaper *reaper = g_new0(QfsReaper, 1);
   reaper->fs = fs;
+  /* With different delays, one host usually starts first and the others stand by. */
   reaper->delay_ms = fs->is_multihost ? g_random_int_range(0, HOST_DELAY_MAX_MS) : 0;
   reaper->recheck_us = NEVER;
   g_mutex_init(&reaper->lock);

@@ -28,9 +28,7 @@ static void pages_dropped(gpointer call) {
   ((QfsWriteCall *)call)->written(call, QFS_OK);
 }
 
-/* Updates the daemon's state after a successful WRITE: the count of small writes awaiting
- * compaction, any deferred creation or truncation, and the versions that readers see. */
-static void written_locked(QfsWriteCall *op, const QfsRequest *request) {
+static void apply_write_result_locked(QfsWriteCall *op, const QfsRequest *request) {
   QfsFs *fs = op->io.call.fs;
   QfsInode *inode = op->io.call.inode;
   QfsHandle *handle = op->io.call.handle;
@@ -38,14 +36,16 @@ static void written_locked(QfsWriteCall *op, const QfsRequest *request) {
     qfs_patches_written_locked(fs->patches, inode, request);
   if (request->flags & QFS_WRITE_REPLACE)
     /* This write has replaced the whole value, so all truncations deferred so far are complete. */
-    qfs_inode_clear_publish_pending_locked(fs, inode);
+    qfs_inode_clear_deferred_locked(fs, inode);
   if (request->flags & QFS_WRITE_CREATE) {
-    qfs_inode_clear_publish_pending_locked(fs, inode);
+    qfs_inode_clear_deferred_locked(fs, inode);
     qfs_inode_end_pending_locked(fs, inode);
   }
   qfs_inode_end_replacing_locked(fs, inode, handle);
+  /* A value that is written without a lease is treated as a log, which readers of the replaced
+   * value may move on to (value.h). */
   if (handle->lease == QFS_LEASE_NONE && qfs_record_exists(request->record))
-    qfs_value_logged_locked(inode, request->record->timestamp);
+    qfs_value_unleased_write_locked(inode, request->record->timestamp);
   if (!handle->truncates && !op->io.is_cached)
     /* More direct writes are likely, so new readers should bypass the page cache. */
     inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
@@ -69,17 +69,20 @@ static void write_done(QfsCall *call, QfsRequest *request) {
   else if (inode->cached_write == call)
     inode->cached_write = NULL;
   if (request->status == QFS_OK) {
-    written_locked(op, request);
+    apply_write_result_locked(op, request);
     if (inode->record != NULL && mode != 0 && mode != inode->record->attr.mode)
       qfs_notify_attr(fs->notify, inode->ino); /* The write has cleared the set-id bits. */
   }
   if (op->replaces)
     qfs_handle_set_writer_locked(
         fs, handle, request->status == QFS_OK ? QFS_WRITER_WRITING : QFS_WRITER_FAILED);
-  char *orphan = qfs_inode_abandoned_locked(fs, inode);
+  char *orphan = qfs_inode_clean_up_if_unused_locked(fs, inode);
   GSList *woken = qfs_inode_wake_locked(inode);
+  /* After a write that bypassed the page cache, the reply waits until the outdated pages are
+   * dropped, so that no read(2) returns them after write(2) has returned. A cached write must not
+   * wait, because the kernel may hold its page locked (page_cache.h). */
   const gboolean drops = request->status == QFS_OK && !op->io.is_cached &&
-                         qfs_page_cache_outdated_locked(fs, inode, pages_dropped, call);
+                         qfs_page_cache_drop_if_cached_locked(fs, inode, pages_dropped, call);
   qfs_fs_unlock(fs);
   qfs_handle_remove_orphan(fs, orphan);
   if (!drops)
@@ -87,7 +90,6 @@ static void write_done(QfsCall *call, QfsRequest *request) {
   qfs_calls_run(woken);
 }
 
-/* Builds the engine request for a WRITE from the current state of the handle and the inode. */
 static QfsRequest *write_request_locked(QfsCall *call) {
   QfsWriteCall *op = (QfsWriteCall *)call;
   QfsInode *inode = call->inode;
@@ -104,12 +106,13 @@ static QfsRequest *write_request_locked(QfsCall *call) {
     /* Append at the end of the stored value, regardless of the kernel's cached size. */
     request->flags |= QFS_WRITE_APPEND;
   if (op->is_writeback)
-    /* Writeback of a mapped page must never extend the file. */
+    /* The file may have been truncated since the page was modified, so writeback must not extend it
+     * (P5 in page_cache.h). */
     request->flags |= QFS_WRITE_KEEP_SIZE;
-  else if (op->replaces || qfs_inode_publish_pending_locked(inode))
+  else if (op->replaces || qfs_inode_has_deferred_change_locked(inode))
     request->flags |= QFS_WRITE_REPLACE; /* This write also carries out the deferred truncation. */
   if (inode->pending)
-    qfs_creation_describe_locked(call->fs, inode, request);
+    qfs_write_add_creation_locked(call->fs, inode, request);
   if (op->is_writeback || call->uid == 0)
     request->flags |= QFS_WRITE_KEEP_SETID;
   if (handle->flags & (O_SYNC | O_DSYNC))
@@ -122,7 +125,7 @@ static QfsRequest *write_request_locked(QfsCall *call) {
 /* Returns TRUE if a WRITE must modify the value in place rather than replace it, because the
  * handle's truncation is already stored and the write appends, starts at a nonzero offset or comes
  * after the lease. */
-static gboolean adds_to_value_locked(const QfsWriteCall *op) {
+static gboolean must_write_in_place_locked(const QfsWriteCall *op) {
   return op->io.call.handle->writer == QFS_WRITER_TRUNCATED && !op->is_writeback &&
          (op->io.offset != 0 || op->appends || op->io.call.handle->lease == QFS_LEASE_NONE);
 }
@@ -133,31 +136,43 @@ static void run_write(QfsCall *call) {
   QfsInode *inode = call->inode;
   QfsHandle *handle = call->handle;
   QFS_LOCK_SCOPE(fs);
-  /* Wait for a write that is replacing the whole value, because the next write
-   * depends on its outcome. */
+  /* Wait for a WRITE that is replacing the whole value, because its outcome decides whether this
+   * one replaces the value or modifies it in place. Writeback through another handle never replaces
+   * the value, so it need not wait. */
   if (handle->writer == QFS_WRITER_COMMITTING ||
       (!op->is_writeback && qfs_inode_is_committing_locked(inode))) {
     qfs_call_park_locked(call, inode, 0);
     return;
   }
-  if (adds_to_value_locked(op))
+  if (must_write_in_place_locked(op))
     qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_WRITING);
-  /* Writeback of a mapped page never replaces the value. */
+  /* The kernel may write back a mapped page at any time, so writeback is ordered before a deferred
+   * truncation and never carries it out (P5 in page_cache.h). */
   const gboolean replaces =
       handle->truncates && handle->writer != QFS_WRITER_WRITING && !op->is_writeback;
   const gboolean is_in_place =
       (handle->kind == QFS_HANDLE_BOTH || op->io.data == NULL) && !replaces && !op->is_writeback;
-  if (qfs_call_publish_first_locked(
-          call, inode, is_in_place ? QFS_PUBLISH_ALL : QFS_PUBLISH_NOTHING) == QFS_SUSPENDED)
+  /* Wait for any exclusive operation on the inode, such as a rename, because it may change the key.
+   * A write in place also waits until a deferred creation or truncation is stored, because that
+   * change came first. Any other write(2) stores the change in its own request, so that readers
+   * never see the file empty (H1 in handle.h). */
+  if (qfs_call_store_deferred_first_locked(
+          call, inode, is_in_place ? QFS_DEFERRED_ALL : QFS_DEFERRED_NONE) == QFS_SUSPENDED)
     return;
+  /* If the file has lost its name and has no key, wait until its last version has been copied to a
+   * hidden key, because the engine can write only to a key. */
   if (qfs_unlinked_store_first_locked(call) == QFS_SUSPENDED)
     return;
   if (inode->key == NULL) {
     qfs_call_reply_errno_locked(call, ESTALE);
     return;
   }
+  /* Wait until the set-ID bits are cleared, so that the new data never runs with the old
+   * privileges. As on local filesystems, a write through a mapping keeps the bits. */
   if (!op->is_writeback && qfs_setid_clear_first_locked(call) == QFS_SUSPENDED)
     return;
+  /* Wait until the file's capabilities are removed, for the same reason. The kernel removes them
+   * only before a write through the page cache. */
   if ((handle->kind == QFS_HANDLE_WRITER || (!fs->sharing->knows_records && !op->io.is_cached)) &&
       qfs_xattr_stored_drop_capability_locked(call) == QFS_SUSPENDED)
     return;
@@ -188,6 +203,8 @@ void qfs_write_call_start(QfsWriteCall *op) {
   QfsCall *call = &op->io.call;
   call->run = run_write;
   call->drop_pages = op->io.is_cached ? drop_range : NULL;
+  /* qfs_call_start_change waits for the deferred changes of files that were closed earlier, because
+   * their close(2) has already returned (H4 in handle.h). */
   if (call->handle->kind == QFS_HANDLE_CONTROL)
     qfs_call_start_change(call, qfs_control_write_call);
   else if (op->io.offset + op->io.size > QFS_VALUE_MAX)

@@ -13,18 +13,18 @@
 
 #include <string.h>
 
-#define OWN_PREFIX "user.quorumfs."
-#define TTL_NAME OWN_PREFIX "ttl"
+#define RESERVED_PREFIX "user.quorumfs."
+#define TTL_NAME RESERVED_PREFIX "ttl"
 
 typedef struct {
-  const char *name; /* The attribute's name without OWN_PREFIX. */
+  const char *name; /* The attribute's name without RESERVED_PREFIX. */
   /* Computes the attribute from the file's record. Exactly one of of_record and of_key is set.
    * Both return a newly allocated string, or NULL if the file does not have the attribute. */
   char *(*of_record)(QfsFs *fs, const QfsRecord *record);
   /* Computes the attribute from the file's key alone. This function may block while it reads
    * replicas. */
   char *(*of_key)(QfsFs *fs, const char *key);
-} Virtual;
+} VirtualXattr;
 
 /* --- Values of the virtual attributes --- */
 
@@ -108,7 +108,8 @@ static char *replicas_of(QfsFs *fs, const char *key) {
   return g_string_free(text, FALSE);
 }
 
-static const Virtual table[] = {
+/* cluster/README.md lists the steps for adding an attribute. */
+static const VirtualXattr virtual_xattrs[] = {
     {"timestamp", timestamp_of, NULL},
     {"version", version_of, NULL},
     {"digest", digest_of, NULL},
@@ -118,12 +119,12 @@ static const Virtual table[] = {
     {"ttl", ttl_of, NULL},
 };
 
-static const Virtual *find(const char *name) {
-  if (!g_str_has_prefix(name, OWN_PREFIX))
+static const VirtualXattr *find_virtual(const char *name) {
+  if (!g_str_has_prefix(name, RESERVED_PREFIX))
     return NULL;
-  for (gsize i = 0; i < G_N_ELEMENTS(table); i++)
-    if (strcmp(name + strlen(OWN_PREFIX), table[i].name) == 0)
-      return &table[i];
+  for (gsize i = 0; i < G_N_ELEMENTS(virtual_xattrs); i++)
+    if (strcmp(name + strlen(RESERVED_PREFIX), virtual_xattrs[i].name) == 0)
+      return &virtual_xattrs[i];
   return NULL;
 }
 
@@ -150,7 +151,7 @@ static void reply_value(QfsCall *call, const char *value) {
   qfs_call_end(call);
 }
 
-static void got_record(QfsCall *call, QfsRequest *request) {
+static void get_done(QfsCall *call, QfsRequest *request) {
   if (request->status != QFS_OK && request->status != QFS_NOT_FOUND) {
     qfs_call_reply_status(call, "getxattr", request->status);
     return;
@@ -160,13 +161,14 @@ static void got_record(QfsCall *call, QfsRequest *request) {
   QfsRecord *found = request->status == QFS_OK ? request->record : call->inode->record;
   g_autoptr(QfsRecord) record = found != NULL ? qfs_record_ref(found) : NULL;
   qfs_fs_unlock(call->fs);
-  g_autofree char *value = record != NULL ? find(call->name)->of_record(call->fs, record) : NULL;
+  g_autofree char *value =
+      record != NULL ? find_virtual(call->name)->of_record(call->fs, record) : NULL;
   reply_value(call, value);
 }
 
 static void run_getxattr(QfsCall *call) {
   QfsFs *fs = call->fs;
-  const Virtual *attribute = find(call->name);
+  const VirtualXattr *attribute = find_virtual(call->name);
   qfs_fs_lock(fs);
   const QfsInode *inode = call->inode;
   /* An inode that has lost its name reports the attributes of its last version. */
@@ -184,22 +186,22 @@ static void run_getxattr(QfsCall *call) {
     g_autofree char *value = attribute->of_record(fs, last);
     reply_value(call, value);
   } else if (key != NULL && attribute->of_record != NULL) {
-    qfs_call_submit(call, qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL), got_record);
+    qfs_call_submit(call, qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL), get_done);
   } else {
     reply_value(call, NULL);
   }
 }
 
-static gboolean is_own(const char *name) {
-  return g_str_has_prefix(name, OWN_PREFIX);
+static gboolean is_reserved(const char *name) {
+  return g_str_has_prefix(name, RESERVED_PREFIX);
 }
 
 static void op_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size) {
-  if (!is_own(name)) {
+  if (!is_reserved(name)) {
     qfs_xattr_stored_get(req, ino, name, size);
     return;
   }
-  if (find(name) == NULL) {
+  if (find_virtual(name) == NULL) {
     fuse_reply_err(req, ENODATA);
     return;
   }
@@ -262,7 +264,7 @@ static void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const 
     qfs_xattr_stored_set_ttl(req, ino, value, size, flags);
   else if (strcmp(name, QFS_XATTR_EXPIRES) == 0)
     qfs_xattr_stored_set_deadline(req, ino, value, size, flags);
-  else if (is_own(name))
+  else if (is_reserved(name))
     fuse_reply_err(req, EPERM);
   else
     qfs_xattr_stored_set(req, ino, name, value, size, flags);
@@ -271,7 +273,7 @@ static void op_setxattr(fuse_req_t req, fuse_ino_t ino, const char *name, const 
 static void op_removexattr(fuse_req_t req, fuse_ino_t ino, const char *name) {
   if (strcmp(name, TTL_NAME) == 0)
     qfs_xattr_stored_remove_ttl(req, ino);
-  else if (is_own(name))
+  else if (is_reserved(name))
     fuse_reply_err(req, EPERM);
   else
     qfs_xattr_stored_remove(req, ino, name);

@@ -26,7 +26,7 @@
 /* A call that reads or changes the attribute call->name, or lists all attributes. */
 typedef struct {
   QfsCall call;
-  gboolean stops_fetching; /* The call makes do with the cached record. */
+  gboolean stops_fetching; /* The call uses the cached record even if it is not current. */
   gsize space;             /* The size of a reader's buffer, or 0 to ask for the length. */
   GBytes *value;           /* The value to set, or NULL to remove the attribute. */
   QfsXattrHow how;
@@ -48,7 +48,7 @@ static gboolean list_locked(QfsInode *inode, GBytes **out) {
   return TRUE;
 }
 
-static void got_record(QfsCall *call, QfsRequest *request) {
+static void get_done(QfsCall *call, QfsRequest *request) {
   XattrCall *op = (XattrCall *)call;
   QfsFs *fs = call->fs;
   if (request->status != QFS_OK && !(request->status == QFS_NOT_FOUND && call->inode == fs->root)) {
@@ -71,10 +71,10 @@ static QfsFlow get_first_locked(QfsCall *call, GBytes **out) {
     return QFS_PROCEED;
   call->attempts++;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, call->inode->key, NULL, NULL);
-  return qfs_call_submit_locked(call, request, got_record);
+  return qfs_call_submit_locked(call, request, get_done);
 }
 
-static void fetched(QfsCall *call, QfsRequest *request) {
+static void fetch_list_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   qfs_fs_lock(fs);
   /* The file may have been renamed or removed since the request was made. */
@@ -97,7 +97,7 @@ QfsFlow qfs_xattr_stored_fetch_first_locked(QfsCall *call) {
   if (call->attempts++ >= 2 * ATTEMPTS_MAX)
     return qfs_call_reply_errno_locked(call, EIO);
   return qfs_call_submit_locked(call, qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL),
-                                fetched);
+                                fetch_list_done);
 }
 
 /* Like get_first_locked, but the list is never partial unless the inode is detached. */
@@ -117,14 +117,14 @@ static gboolean is_supported(const char *name) {
 /* Returns TRUE if `name` is the attribute that holds the SELinux label. Without SELinux, the
  * kernel forwards label requests to the daemon. `ls -l` asks for the label of every file unless
  * it gets EOPNOTSUPP. */
-static gboolean is_label(const char *name) {
+static gboolean is_selinux_label(const char *name) {
   return name != NULL && strcmp(name, "security.selinux") == 0;
 }
 
 static void reply_bytes(fuse_req_t req, const char *name, const void *bytes, gsize len,
                         gsize space) {
   if (bytes == NULL)
-    fuse_reply_err(req, is_label(name) ? EOPNOTSUPP : ENODATA);
+    fuse_reply_err(req, is_selinux_label(name) ? EOPNOTSUPP : ENODATA);
   else if (space == 0)
     fuse_reply_xattr(req, len);
   else if (len > space)
@@ -133,7 +133,7 @@ static void reply_bytes(fuse_req_t req, const char *name, const void *bytes, gsi
     fuse_reply_buf(req, bytes, len);
 }
 
-static void answer(fuse_req_t req, GBytes *list, const char *name, gsize space) {
+static void reply_from_list(fuse_req_t req, GBytes *list, const char *name, gsize space) {
   gsize len = 0;
   if (name != NULL) {
     const guint8 *value = qfs_xattrs_find(list, name, &len);
@@ -151,13 +151,13 @@ static void run_get(QfsCall *call) {
   g_autoptr(GBytes) list = NULL;
   qfs_fs_lock(fs);
   const gboolean waits =
-      qfs_call_publish_first_locked(call, call->inode, QFS_PUBLISH_NOTHING) == QFS_SUSPENDED ||
+      qfs_call_store_deferred_first_locked(call, call->inode, QFS_DEFERRED_NONE) == QFS_SUSPENDED ||
       (qfs_xattr_is_essential(call->name) ? get_first_locked(call, &list)
                                           : get_whole_first_locked(call, &list)) == QFS_SUSPENDED;
   qfs_fs_unlock(fs);
   if (waits || !qfs_call_claim_or_end(call))
     return;
-  answer(call->req, list, call->name, op->space);
+  reply_from_list(call->req, list, call->name, op->space);
   qfs_call_end(call);
 }
 
@@ -182,7 +182,7 @@ void qfs_xattr_stored_get(fuse_req_t req, fuse_ino_t ino, const char *name, gsiz
       (!qfs_xattrs_are_partial(list) || qfs_xattr_is_essential(name))) {
     qfs_inode_unref_locked(fs, inode);
     qfs_fs_unlock(fs);
-    answer(req, list, name, space);
+    reply_from_list(req, list, name, space);
     return;
   }
   qfs_fs_unlock(fs);
@@ -199,7 +199,6 @@ void qfs_xattr_stored_get(fuse_req_t req, fuse_ino_t ino, const char *name, gsiz
 
 /* --- Setting and removing attributes --- */
 
-/* Applies the result of `request` to the inode, and replies with `status`. */
 static void finish_change(QfsCall *call, QfsRequest *request, QfsStatus status) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
@@ -217,7 +216,7 @@ static void finish_change(QfsCall *call, QfsRequest *request, QfsStatus status) 
   qfs_calls_run(woken);
 }
 
-static void changed(QfsCall *call, QfsRequest *request) {
+static void change_done(QfsCall *call, QfsRequest *request) {
   finish_change(call, request, request->status);
 }
 
@@ -246,9 +245,9 @@ static void run_change(QfsCall *call) {
   /* The kernel removes a file's capabilities as a part of every truncation and write. */
   const gboolean drops_capability =
       op->value == NULL && strcmp(call->name, QFS_XATTR_CAPABILITY) == 0;
-  if (qfs_call_publish_first_locked(call, inode,
-                                    drops_capability ? QFS_PUBLISH_CREATION : QFS_PUBLISH_ALL) ==
-          QFS_SUSPENDED ||
+  if (qfs_call_store_deferred_first_locked(call, inode,
+                                           drops_capability ? QFS_DEFERRED_CREATION
+                                                            : QFS_DEFERRED_ALL) == QFS_SUSPENDED ||
       get_whole_first_locked(call, &list) == QFS_SUSPENDED)
     return;
   if (inode->record == NULL) {
@@ -258,6 +257,7 @@ static void run_change(QfsCall *call) {
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
   gsize len = 0;
   const void *value = op->value != NULL ? g_bytes_get_data(op->value, &len) : NULL;
+  /* An empty GBytes may have no data, and NULL would remove the attribute. */
   if (op->value != NULL && value == NULL)
     value = "";
   gboolean is_acl = strcmp(call->name, QFS_ACL_ACCESS) == 0 && value != NULL;
@@ -288,7 +288,7 @@ static void run_change(QfsCall *call) {
   }
   qfs_inode_guard_xattrs_locked(call->fs, inode, request);
   inode->blocked++;
-  qfs_call_submit_mutation_locked(call, inode, request, changed);
+  qfs_call_submit_mutation_locked(call, inode, request, change_done);
 }
 
 static QfsXattrHow how_of(int flags) {
@@ -352,7 +352,7 @@ static int check_ttl_change_locked(const QfsInode *inode, QfsXattrHow how) {
 }
 
 /* The caller of a renewal relies on the new deadline, so success must come before it. */
-static void renewed(QfsCall *call, QfsRequest *request) {
+static void renewal_done(QfsCall *call, QfsRequest *request) {
   const gboolean is_late = request->status == QFS_OK && qfs_file_is_due(call->fs, request->record);
   finish_change(call, request, is_late ? QFS_UNKNOWN : request->status);
 }
@@ -362,7 +362,7 @@ static void run_ttl_change(QfsCall *call) {
   QfsInode *inode = call->inode;
   g_autoptr(GBytes) list = NULL;
   QFS_LOCK_SCOPE(call->fs);
-  if (qfs_call_publish_first_locked(call, inode, QFS_PUBLISH_ALL) == QFS_SUSPENDED ||
+  if (qfs_call_store_deferred_first_locked(call, inode, QFS_DEFERRED_ALL) == QFS_SUSPENDED ||
       get_whole_first_locked(call, &list) == QFS_SUSPENDED)
     return;
   const int error = check_ttl_change_locked(inode, ttl->xattr.how);
@@ -382,7 +382,7 @@ static void run_ttl_change(QfsCall *call) {
   const gint64 before_ms = qfs_expiry_of(inode->record);
   const gboolean renews =
       ttl->ttl_ms != 0 && before_ms != 0 && request->setattr.deadline_ms > before_ms;
-  qfs_call_submit_mutation_locked(call, inode, request, renews ? renewed : changed);
+  qfs_call_submit_mutation_locked(call, inode, request, renews ? renewal_done : change_done);
 }
 
 static void change_ttl(fuse_req_t req, fuse_ino_t ino, guint64 ttl_ms, gint64 deadline_ms,
@@ -425,7 +425,7 @@ void qfs_xattr_stored_remove_ttl(fuse_req_t req, fuse_ino_t ino) {
 
 /* --- Removing file capabilities before a write --- */
 
-static void dropped(QfsCall *call, QfsRequest *request) {
+static void drop_capability_done(QfsCall *call, QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   qfs_fs_lock(fs);
@@ -455,7 +455,7 @@ QfsFlow qfs_xattr_stored_drop_capability_locked(QfsCall *call) {
   request->setattr.attr.ctime_ns = qfs_fs_now_ns();
   qfs_inode_guard_xattrs_locked(call->fs, inode, request);
   inode->blocked++;
-  return qfs_call_submit_mutation_locked(call, inode, request, dropped);
+  return qfs_call_submit_mutation_locked(call, inode, request, drop_capability_done);
 }
 
 void qfs_xattr_stored_set(fuse_req_t req, fuse_ino_t ino, const char *name, const char *value,

@@ -75,7 +75,7 @@ static void assert_value(Fixture *f, const char *key, const char *value) {
   g_assert_cmpstr(found, ==, value);
 }
 
-static void test_asked(Fixture *f, gconstpointer data) {
+static void test_receives_ancestors_and_current_record(Fixture *f, gconstpointer data) {
   /* The permission callback receives every ancestor directory of the key, from the parent up to
    * the root, and the key's current record. */
   g_assert_cmpint(write_new(f, "a/b/k"), ==, QFS_OK);
@@ -90,7 +90,7 @@ static void test_asked(Fixture *f, gconstpointer data) {
   g_assert_cmpstr(asked.said->str, ==, "/b /a / = -");
 }
 
-static void test_denied(Fixture *f, gconstpointer data) {
+static void test_denied_request_changes_nothing(Fixture *f, gconstpointer data) {
   /* A denied request changes nothing and leaves no state behind that would block the removal of
    * the directory. */
   asked.answer = QFS_DENIED;
@@ -105,7 +105,7 @@ static void test_denied(Fixture *f, gconstpointer data) {
   g_assert_cmpint(change(f, QFS_REQUEST_REMOVE, "a/b", QFS_REMOVE_DIRECTORY), ==, QFS_OK);
 }
 
-static void test_only_asked(Fixture *f, gconstpointer data) {
+static void test_check_only_request_changes_nothing(Fixture *f, gconstpointer data) {
   g_assert_cmpint(change(f, QFS_REQUEST_WRITE, "a/b/k", QFS_WRITE_CHECK_ONLY), ==, QFS_OK);
   g_assert_cmpint(change(f, QFS_REQUEST_WRITE, "a/b/other", QFS_WRITE_CHECK_ONLY), ==, QFS_OK);
   g_assert_cmpstr(asked.said->str, ==, "/b /a / = -");
@@ -115,14 +115,14 @@ static void test_only_asked(Fixture *f, gconstpointer data) {
   g_assert_cmpint(change(f, QFS_REQUEST_WRITE, "a/b/k", QFS_WRITE_CHECK_ONLY), ==, QFS_DENIED);
 }
 
-static void test_no_directory(Fixture *f, gconstpointer data) {
+static void test_is_skipped_if_the_parent_is_missing(Fixture *f, gconstpointer data) {
   /* The permission callback is not called if the key's parent directory does not exist. */
   g_assert_cmpint(write_new(f, "#999/k"), ==, QFS_NOT_FOUND);
   g_assert_cmpint(delete_key(f, "#999/k"), ==, QFS_NOT_FOUND);
   g_assert_cmpstr(asked.said->str, ==, "nothing");
 }
 
-static void test_linked(Fixture *f, gconstpointer data) {
+static void test_receives_the_target_of_a_hard_link(Fixture *f, gconstpointer data) {
   /* For a file with hard links, the permission callback receives the shared file and the
    * ancestors of the name that the request used. */
   g_autofree char *key = key_of(f, "a/b/k");
@@ -148,10 +148,10 @@ static void test_linked(Fixture *f, gconstpointer data) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  ADD("receives-ancestors-and-current-record", test_asked);
-  ADD("denied-request-changes-nothing", test_denied);
-  ADD("check-only-request-changes-nothing", test_only_asked);
-  ADD("is-skipped-if-the-parent-is-missing", test_no_directory);
-  ADD("receives-the-target-of-a-hard-link", test_linked);
+  ADD("receives-ancestors-and-current-record", test_receives_ancestors_and_current_record);
+  ADD("denied-request-changes-nothing", test_denied_request_changes_nothing);
+  ADD("check-only-request-changes-nothing", test_check_only_request_changes_nothing);
+  ADD("is-skipped-if-the-parent-is-missing", test_is_skipped_if_the_parent_is_missing);
+  ADD("receives-the-target-of-a-hard-link", test_receives_the_target_of_a_hard_link);
   return g_test_run();
 }

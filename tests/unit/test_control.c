@@ -262,7 +262,7 @@ static void assert_log_ends(Fixture *fixture, const char *path, const char *expe
   qfs_control_close(file);
 }
 
-static void test_tree(Fixture *fixture, gconstpointer data) {
+static void test_every_listed_name_exists(Fixture *fixture, gconstpointer data) {
   static const char *const absent[] = {"x",
                                        "nodes/",
                                        "nodes/0",
@@ -294,7 +294,7 @@ static void test_tree(Fixture *fixture, gconstpointer data) {
   g_assert_null(qfs_control_list(fixture->control, "nope"));
 }
 
-static void test_status(Fixture *fixture, gconstpointer data) {
+static void test_status_needs_no_store_request(Fixture *fixture, gconstpointer data) {
   QfsControlFile *file = open_root(fixture, "status.json", O_RDONLY);
   g_autofree char *text = read_text(file, 0, 100000, NULL);
   g_autofree char *tail = read_text(file, 10, 5, NULL);
@@ -343,7 +343,7 @@ static void test_status(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(fake.log->len, ==, 0);
 }
 
-static void test_states(Fixture *fixture, gconstpointer data) {
+static void test_states_are_one_line_each(Fixture *fixture, gconstpointer data) {
   assert_file_says(fixture, "nodes/1/state", "up\n");
   assert_file_says(fixture, "nodes/2/state", "catching-up 41%\n");
   assert_file_says(fixture, "nodes/3/state", "failed: disk broken\n");
@@ -356,7 +356,7 @@ static void test_states(Fixture *fixture, gconstpointer data) {
   assert_file_says(fixture, "nodes/5/state", "rebuilding 10%\n");
 }
 
-static void test_commands(Fixture *fixture, gconstpointer data) {
+static void test_state_file_accepts_only_valid_commands(Fixture *fixture, gconstpointer data) {
   QfsControlFile *file = open_root(fixture, "nodes/3/state", O_WRONLY | O_TRUNC);
   g_assert_cmpint(write_text(file, "down\n"), ==, 0);
   g_assert_cmpint(write_text(file, "up"), ==, 0);
@@ -405,7 +405,7 @@ static void assert_takes(Fixture *fixture, const char *path, const char *text) {
   qfs_control_close(file);
 }
 
-static void test_faults(Fixture *fixture, gconstpointer data) {
+static void test_faults_are_read_and_written(Fixture *fixture, gconstpointer data) {
   fake.engine.config.faults = TRUE;
   assert_file_says(fixture, "nodes/2/delay", "0\n");
   assert_file_says(fixture, "nodes/2/drop", "0\n");
@@ -498,7 +498,7 @@ static void test_metrics(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(fake.log->len, ==, 0);
 }
 
-static void test_permissions(Fixture *fixture, gconstpointer data) {
+static void test_other_users_have_read_only_access(Fixture *fixture, gconstpointer data) {
   const uid_t stranger = geteuid() + 1;
   static const struct {
     const char *path;
@@ -562,7 +562,8 @@ static void test_put_in_one_write(Fixture *fixture, gconstpointer data) {
   assert_lines(fake.log, expected);
 }
 
-static void test_put_of_nothing(Fixture *fixture, gconstpointer data) {
+static void test_put_of_an_empty_value_at_the_maximum_timestamp(Fixture *fixture,
+                                                                gconstpointer data) {
   QfsControlFile *file = open_root(fixture, "rpc", O_RDWR);
   g_assert_cmpint(write_text(file, "put 18446744073709551615 22 k\n"), ==, 0);
   assert_reads(file, "applied 18446744073709551615\n");
@@ -587,7 +588,7 @@ static void test_delete(Fixture *fixture, gconstpointer data) {
   qfs_control_close(file);
 }
 
-static void test_superseded(Fixture *fixture, gconstpointer data) {
+static void test_superseded_reply_has_the_newer_timestamp(Fixture *fixture, gconstpointer data) {
   fake.superseded = TRUE;
   QfsControlFile *file = open_root(fixture, "rpc", O_RDWR);
   g_assert_cmpint(write_text(file, "put 5 22 k\nold"), ==, 0);
@@ -595,7 +596,7 @@ static void test_superseded(Fixture *fixture, gconstpointer data) {
   qfs_control_close(file);
 }
 
-static void test_refused(Fixture *fixture, gconstpointer data) {
+static void test_errors_are_returned_in_the_reply(Fixture *fixture, gconstpointer data) {
   fake.status = QFS_NO_QUORUM;
   QfsControlFile *file = open_root(fixture, "rpc", O_RDWR);
   g_assert_cmpint(write_text(file, "put - 22 k\nx"), ==, 0);
@@ -624,7 +625,8 @@ static void put_below(Fixture *fixture, const char *header) {
   qfs_control_close(file);
 }
 
-static void test_created(Fixture *fixture, gconstpointer data) {
+static void test_new_key_gets_the_same_attributes_as_with_open(Fixture *fixture,
+                                                               gconstpointer data) {
   g_autoptr(QfsRecord) dir = qfs_record_new("b");
   dir->number = 13;
   dir->kind = QFS_KIND_DIRECTORY;
@@ -662,7 +664,7 @@ static void put_large(Fixture *fixture, gsize size) {
   g_clear_pointer(&fake.value, g_bytes_unref);
 }
 
-static void test_large(Fixture *fixture, gconstpointer data) {
+static void test_large_values_are_staged(Fixture *fixture, gconstpointer data) {
   put_large(fixture, 65536);
   put_large(fixture, (1 << 20) - 1);
   put_large(fixture, 1 << 20);
@@ -670,7 +672,7 @@ static void test_large(Fixture *fixture, gconstpointer data) {
   put_large(fixture, (9 << 20) + 12345);
 }
 
-static void test_dropped(Fixture *fixture, gconstpointer data) {
+static void test_unfinished_put_is_cancelled(Fixture *fixture, gconstpointer data) {
   g_autofree char *piece = g_strnfill(3 << 20, 'x');
   QfsControlFile *file = open_root(fixture, "rpc", O_RDWR);
   g_assert_cmpint(write_text(file, "put - 22 k\n"), ==, 0);
@@ -693,7 +695,7 @@ static void test_dropped(Fixture *fixture, gconstpointer data) {
 
 /* Changes by other users carry a permission check, and no data is staged for them until that
  * check has passed. */
-static void test_other_users(Fixture *fixture, gconstpointer data) {
+static void test_other_users_get_a_permission_check(Fixture *fixture, gconstpointer data) {
   const uid_t stranger = geteuid() + 1;
   g_autofree char *piece = g_strnfill(3 << 20, 'x');
   int error = 0;
@@ -729,7 +731,7 @@ static void test_other_users(Fixture *fixture, gconstpointer data) {
   qfs_control_close(open_root(fixture, "rpc", O_RDWR));
 }
 
-static void test_overlap(Fixture *fixture, gconstpointer data) {
+static void test_one_call_at_a_time(Fixture *fixture, gconstpointer data) {
   Outcome outcome = {.error = EINPROGRESS};
   QfsControlFile *file = open_root(fixture, "rpc", O_RDWR);
   g_assert_cmpint(write_text(file, "put - 22 k\nx"), ==, 0);
@@ -747,7 +749,7 @@ static void test_overlap(Fixture *fixture, gconstpointer data) {
   g_free(outcome.text);
 }
 
-static void test_wrong_headers(Fixture *fixture, gconstpointer data) {
+static void test_invalid_headers_are_refused(Fixture *fixture, gconstpointer data) {
   static const char *const wrong[] = {
       "\n",
       "put\n",
@@ -862,29 +864,32 @@ int main(int argc, char **argv) {
    * messages. */
   g_log_set_default_handler(g_log_default_handler, NULL);
   qfs_log_init(TRUE, NULL);
-  ADD("every-listed-name-exists", test_tree);
-  ADD("status-needs-no-store-request", test_status);
-  ADD("states-are-one-line-each", test_states);
-  ADD("state-file-accepts-only-valid-commands", test_commands);
-  ADD("faults-are-read-and-written", test_faults);
+  ADD("every-listed-name-exists", test_every_listed_name_exists);
+  ADD("status-needs-no-store-request", test_status_needs_no_store_request);
+  ADD("states-are-one-line-each", test_states_are_one_line_each);
+  ADD("state-file-accepts-only-valid-commands", test_state_file_accepts_only_valid_commands);
+  ADD("faults-are-read-and-written", test_faults_are_read_and_written);
   ADD("fault-injection-needs-the-mount-option", test_faults_need_the_option);
   ADD("metrics", test_metrics);
   ADD("command-returns-when-it-has-finished", test_command_ends_when_done);
-  ADD("other-users-have-read-only-access", test_permissions);
-  ADD("rpc/other-users-get-a-permission-check", test_other_users);
+  ADD("other-users-have-read-only-access", test_other_users_have_read_only_access);
+  ADD("rpc/other-users-get-a-permission-check", test_other_users_get_a_permission_check);
   ADD("one-user-cannot-take-all-memory-or-watchers", test_one_user_cannot_take_everything);
   ADD("changing-groups-gives-no-more-event-logs", test_groups_give_no_more_event_logs);
   ADD("rpc/unfinished-puts-use-bounded-memory", test_unfinished_puts_are_bounded);
   ADD("rpc/put", test_put);
   ADD("rpc/put-in-one-write", test_put_in_one_write);
-  ADD("rpc/put-of-an-empty-value-at-the-maximum-timestamp", test_put_of_nothing);
+  ADD("rpc/put-of-an-empty-value-at-the-maximum-timestamp",
+      test_put_of_an_empty_value_at_the_maximum_timestamp);
   ADD("rpc/delete", test_delete);
-  ADD("rpc/superseded-reply-has-the-newer-timestamp", test_superseded);
-  ADD("rpc/errors-are-returned-in-the-reply", test_refused);
-  ADD("rpc/new-key-gets-the-same-attributes-as-with-open", test_created);
-  ADD("rpc/large-values-are-staged", test_large);
-  ADD("rpc/unfinished-put-is-cancelled", test_dropped);
-  ADD("rpc/one-call-at-a-time", test_overlap);
-  ADD("rpc/invalid-headers-are-refused", test_wrong_headers);
+  ADD("rpc/superseded-reply-has-the-newer-timestamp",
+      test_superseded_reply_has_the_newer_timestamp);
+  ADD("rpc/errors-are-returned-in-the-reply", test_errors_are_returned_in_the_reply);
+  ADD("rpc/new-key-gets-the-same-attributes-as-with-open",
+      test_new_key_gets_the_same_attributes_as_with_open);
+  ADD("rpc/large-values-are-staged", test_large_values_are_staged);
+  ADD("rpc/unfinished-put-is-cancelled", test_unfinished_put_is_cancelled);
+  ADD("rpc/one-call-at-a-time", test_one_call_at_a_time);
+  ADD("rpc/invalid-headers-are-refused", test_invalid_headers_are_refused);
   return g_test_run();
 }

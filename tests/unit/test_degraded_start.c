@@ -65,7 +65,7 @@ static void lose(Fixture *f, guint node) {
   remove_tree(dir);
 }
 
-static void test_one_lost(Fixture *f, gconstpointer data) {
+static void test_merges_data_from_out_of_sync_nodes(Fixture *f, gconstpointer data) {
   /* After node 5 is lost, the keys of nodes 1, 3 and 5 have no complete replica. Their older
    * durable versions are on nodes 1 and 3, and the later writes are on nodes 2 and 4. The store
    * must recover everything without an operator. */
@@ -78,7 +78,7 @@ static void test_one_lost(Fixture *f, gconstpointer data) {
   g_assert_cmpint(put(f, "k0", "first"), ==, QFS_OK);
 }
 
-static void test_two_lost(Fixture *f, gconstpointer data) {
+static void test_waits_until_lost_nodes_are_evicted(Fixture *f, gconstpointer data) {
   /* Losing two nodes may lose a write that only those two acknowledged. The store therefore
    * waits until the operator accepts the loss by evicting both. */
   write_with_two_down(f);
@@ -103,8 +103,8 @@ int main(int argc, char **argv) {
   g_log_set_always_fatal(G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL);
 #define ADD(path, test)                                                                            \
   g_test_add("/cluster/degraded-start/" path, Fixture, NULL, set_up, test, tear_down)
-  ADD("merges-data-from-out-of-sync-nodes", test_one_lost);
-  ADD("waits-until-lost-nodes-are-evicted", test_two_lost);
+  ADD("merges-data-from-out-of-sync-nodes", test_merges_data_from_out_of_sync_nodes);
+  ADD("waits-until-lost-nodes-are-evicted", test_waits_until_lost_nodes_are_evicted);
 #undef ADD
   return g_test_run();
 }

@@ -68,7 +68,7 @@ static gpointer hang(gpointer data) {
   return GINT_TO_POINTER(may);
 }
 
-static void test_taken_over(void) {
+static void test_another_thread_takes_over_from_a_hung_thread(void) {
   /* While a thread is blocked, the watcher runs its effects and wakes its nodes. The thread must
    * not repeat that work afterwards. */
   World world = {0};
@@ -88,7 +88,7 @@ static void test_taken_over(void) {
   qfs_effects_watch_free(world.watch);
 }
 
-static void test_few(void) {
+static void test_number_of_threads_in_disk_io_is_limited(void) {
   /* At most QFS_DISK_THREADS_MAX threads may block on disks. Any further thread is turned away
    * immediately. */
   World world = {0};
@@ -108,7 +108,9 @@ static void test_few(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/cluster/effects/another-thread-takes-over-from-a-hung-thread", test_taken_over);
-  g_test_add_func("/cluster/effects/number-of-threads-in-disk-io-is-limited", test_few);
+  g_test_add_func("/cluster/effects/another-thread-takes-over-from-a-hung-thread",
+                  test_another_thread_takes_over_from_a_hung_thread);
+  g_test_add_func("/cluster/effects/number-of-threads-in-disk-io-is-limited",
+                  test_number_of_threads_in_disk_io_is_limited);
   return g_test_run();
 }

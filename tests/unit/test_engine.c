@@ -29,7 +29,7 @@ static guint count_entries(Fixture *f, const char *dir) {
 
 /* Tests. */
 
-static void test_put_get(Fixture *f, gconstpointer data) {
+static void test_put_get_list_and_delete(Fixture *f, gconstpointer data) {
   /* A value that was put can be read and listed, and it disappears after a delete. */
   g_assert_cmpint(put(f, "colour", "blue"), ==, QFS_OK);
   g_assert_cmpint(put(f, "a/b/c", "deep"), ==, QFS_OK);
@@ -44,7 +44,7 @@ static void test_put_get(Fixture *f, gconstpointer data) {
   g_assert_cmpint(put(f, "colour/x", "no"), ==, QFS_OK);
 }
 
-static void test_counters(Fixture *f, gconstpointer data) {
+static void test_acknowledged_counter_counts_only_changes(Fixture *f, gconstpointer data) {
   /* The counter of acknowledged requests includes puts and deletes, but not syncs or scrubs. */
   QfsRequest *sync = qfs_request_new(QFS_REQUEST_SYNC, NULL, NULL, NULL),
              *scrub = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
@@ -62,7 +62,7 @@ static void test_counters(Fixture *f, gconstpointer data) {
   qfs_request_free(scrub);
 }
 
-static void test_restart(Fixture *f, gconstpointer data) {
+static void test_data_survives_restarts(Fixture *f, gconstpointer data) {
   /* Data survives closing and reopening the store, and existing keys can still be overwritten. */
   for (guint i = 0; i < 100; i++) {
     g_autofree char *key = g_strdup_printf("k%u", i);
@@ -80,7 +80,7 @@ static void test_restart(Fixture *f, gconstpointer data) {
   }
 }
 
-static void test_two_down(Fixture *f, gconstpointer data) {
+static void test_two_of_five_may_be_down(Fixture *f, gconstpointer data) {
   /* With two of five nodes down, every key stays readable and writable. The nodes catch up when
    * they return. */
   for (guint i = 0; i < 50; i++) {
@@ -109,7 +109,7 @@ static void test_two_down(Fixture *f, gconstpointer data) {
   }
 }
 
-static void test_majority_down(Fixture *f, gconstpointer data) {
+static void test_puts_are_refused_without_a_majority(Fixture *f, gconstpointer data) {
   /* The engine refuses to take down a node that the write quorum needs. If a crash removes the
    * majority anyway, puts are refused until one node returns. */
   g_assert_cmpint(put(f, "a", "1"), ==, QFS_OK);
@@ -126,7 +126,7 @@ static void test_majority_down(Fixture *f, gconstpointer data) {
   assert_holds(f, "a", "3");
 }
 
-static void test_lost_replica(Fixture *f, gconstpointer data) {
+static void test_deleted_replica_is_rebuilt(Fixture *f, gconstpointer data) {
   /* A replica that was deleted while the store was closed is rebuilt. */
   for (guint i = 0; i < 50; i++) {
     g_autofree char *key = g_strdup_printf("k%u", i);
@@ -146,7 +146,7 @@ static void test_lost_replica(Fixture *f, gconstpointer data) {
   }
 }
 
-static void test_second_mount(Fixture *f, gconstpointer data) {
+static void test_second_mount_is_refused(Fixture *f, gconstpointer data) {
   /* Opening a store that is already in use fails, and does not disturb the first user. */
   g_autoptr(GError) error = NULL;
   g_assert_null(qfs_engine_open_embedded(&f->config, NULL, NULL, &error));
@@ -189,7 +189,7 @@ static guint64 count_records(Fixture *f) {
   return n;
 }
 
-static void test_resize(Fixture *f, gconstpointer data) {
+static void test_resize_rebalances_the_data(Fixture *f, gconstpointer data) {
   /* Changes the numbers of nodes and replicas several times. Every key stays readable during
    * rebalancing and ends up with exactly K replicas. The directories of removed nodes are
    * deleted. */
@@ -239,7 +239,7 @@ static gpointer run_client(gpointer data) {
   return NULL;
 }
 
-static void test_many_clients(Fixture *f, gconstpointer data) {
+static void test_each_client_sees_its_own_writes(Fixture *f, gconstpointer data) {
   /* Several threads put and get concurrently while a node goes down and up. Each thread must
    * read its own writes. */
   Client clients[4];
@@ -273,15 +273,15 @@ int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_log_set_always_fatal(G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL);
 #define ADD(path, test) g_test_add("/cluster/engine/" path, Fixture, NULL, set_up, test, tear_down)
-  ADD("put-get-list-and-delete", test_put_get);
-  ADD("data-survives-restarts", test_restart);
-  ADD("two-of-five-may-be-down", test_two_down);
-  ADD("puts-are-refused-without-a-majority", test_majority_down);
-  ADD("deleted-replica-is-rebuilt", test_lost_replica);
-  ADD("acknowledged-counter-counts-only-changes", test_counters);
-  ADD("second-mount-is-refused", test_second_mount);
-  ADD("resize-rebalances-the-data", test_resize);
-  ADD("each-client-sees-its-own-writes", test_many_clients);
+  ADD("put-get-list-and-delete", test_put_get_list_and_delete);
+  ADD("data-survives-restarts", test_data_survives_restarts);
+  ADD("two-of-five-may-be-down", test_two_of_five_may_be_down);
+  ADD("puts-are-refused-without-a-majority", test_puts_are_refused_without_a_majority);
+  ADD("deleted-replica-is-rebuilt", test_deleted_replica_is_rebuilt);
+  ADD("acknowledged-counter-counts-only-changes", test_acknowledged_counter_counts_only_changes);
+  ADD("second-mount-is-refused", test_second_mount_is_refused);
+  ADD("resize-rebalances-the-data", test_resize_rebalances_the_data);
+  ADD("each-client-sees-its-own-writes", test_each_client_sees_its_own_writes);
   if (g_test_perf())
     ADD("speed", test_speed);
 #undef ADD

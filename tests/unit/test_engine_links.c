@@ -125,7 +125,7 @@ static void empty_record_cache(Fixture *f) {
   wait_for_nodes(f, 5);
 }
 
-static void test_slow(Fixture *f, gconstpointer data) {
+static void test_slow_node(Fixture *f, gconstpointer data) {
   measure(f, "first", TRUE);
   wait_until_durable(f);
   const gint64 put_us = measure(f, "healthy", TRUE);
@@ -148,7 +148,7 @@ static void test_slow(Fixture *f, gconstpointer data) {
 }
 
 /* A node that answers late, but within the timeout, stays in the in-sync set. */
-static void test_late(Fixture *f, gconstpointer data) {
+static void test_node_within_the_timeout_stays_in_sync(Fixture *f, gconstpointer data) {
   measure(f, "first", TRUE);
   inject(f, (Change){.node = 2, .delay = "300ms"});
   for (guint round = 0; round < 3; round++) {
@@ -162,7 +162,7 @@ static void test_late(Fixture *f, gconstpointer data) {
 
 /* No node is suspected if all links are equally slow and the delay is less than half of the
  * timeout. The scenario /slow/requests-wait-when-all-disks-hang covers slow disks, for which there is no such limit. */
-static void test_all_slow_alike(Fixture *f, gconstpointer data) {
+static void test_equally_slow_nodes_are_not_suspected(Fixture *f, gconstpointer data) {
   g_assert_cmpint(put(f, "key", "quick"), ==, QFS_OK);
   for (guint i = 1; i <= 5; i++)
     inject(f, (Change){.node = i, .delay = "1300ms"});
@@ -206,7 +206,7 @@ static void test_back_pressure(Fixture *f, gconstpointer data) {
   wait_until_durable(f);
 }
 
-static void test_lossy(Fixture *f, gconstpointer data) {
+static void test_lossy_nodes(Fixture *f, gconstpointer data) {
   for (guint node = 1; node <= 2; node++)
     inject(f, (Change){.node = node, .drop = "0.3"});
   measure(f, "two lossy nodes", TRUE);
@@ -219,7 +219,7 @@ static void test_lossy(Fixture *f, gconstpointer data) {
 
 /* Only one node is reachable. Every request must end by its deadline, and puts are refused
  * immediately once the loss of the quorum is known. */
-static void test_cut(Fixture *f, gconstpointer data) {
+static void test_requests_end_in_time_without_a_quorum(Fixture *f, gconstpointer data) {
   measure(f, "first", TRUE);
   wait_until_durable(f);
   inject(f, (Change){.partition = "3 | 1 2 4 5"});
@@ -251,7 +251,7 @@ static void ignore_done(QfsRequest *request, gpointer user_data) {
   qfs_request_free(request);
 }
 
-static void test_close(Fixture *f, gconstpointer data) {
+static void test_close_with_delayed_and_lost_messages(Fixture *f, gconstpointer data) {
   g_assert_cmpint(put(f, "key", "value"), ==, QFS_OK);
   for (guint node = 1; node <= 5; node++)
     inject(f, (Change){.node = node, .delay = "600ms"});
@@ -276,12 +276,13 @@ int main(int argc, char **argv) {
 #define ADD_AS(set_up, name, test)                                                                 \
   g_test_add("/engine-links/" name, Fixture, "faults", set_up, test, tear_down)
 #define ADD(name, test) ADD_AS(set_up, name, test)
-  ADD_AS(set_up_patient, "slow-node", test_slow);
-  ADD_AS(set_up_patient, "node-within-the-timeout-stays-in-sync", test_late);
-  ADD("equally-slow-nodes-are-not-suspected", test_all_slow_alike);
+  ADD_AS(set_up_patient, "slow-node", test_slow_node);
+  ADD_AS(set_up_patient, "node-within-the-timeout-stays-in-sync",
+         test_node_within_the_timeout_stays_in_sync);
+  ADD("equally-slow-nodes-are-not-suspected", test_equally_slow_nodes_are_not_suspected);
   ADD("back-pressure", test_back_pressure);
-  ADD_AS(set_up_patient, "lossy-nodes", test_lossy);
-  ADD("requests-end-in-time-without-a-quorum", test_cut);
-  ADD("close-with-delayed-and-lost-messages", test_close);
+  ADD_AS(set_up_patient, "lossy-nodes", test_lossy_nodes);
+  ADD("requests-end-in-time-without-a-quorum", test_requests_end_in_time_without_a_quorum);
+  ADD("close-with-delayed-and-lost-messages", test_close_with_delayed_and_lost_messages);
   return g_test_run();
 }

@@ -332,7 +332,7 @@ static guint files_open_below(const char *path) {
 
 /* Tests. */
 
-static void test_put_get(Fixture *f, gconstpointer data) {
+static void test_put_is_seen_by_the_next_get(Fixture *f, gconstpointer data) {
   /* A put that a node's thread has applied is visible to the next get through that node's read
    * connections. */
   for (guint64 i = 1; i <= 50; i++) {
@@ -365,7 +365,7 @@ static void test_down_closes_files(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(get(f, 2, "a", NULL), ==, 7);
 }
 
-static void test_quick_restarts(Fixture *f, gconstpointer data) {
+static void test_requests_complete_during_rapid_restarts(Fixture *f, gconstpointer data) {
   /* A node is stopped and started repeatedly without waiting. Every request must complete, and
    * the last incarnation must serve requests. */
   enum { ROUNDS = 20 };
@@ -387,7 +387,7 @@ static void test_quick_restarts(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(get(f, 1, "a", NULL), ==, 9);
 }
 
-static void test_missing_parent(Fixture *f, gconstpointer data) {
+static void test_missing_disk_fails_the_node_with_a_reason(Fixture *f, gconstpointer data) {
   /* A node fails to start, and reports the reason, if the parent of its directory is missing. */
   qfs_env_thread_free(f->threads);
   g_free(f->dirs[2]);
@@ -401,7 +401,7 @@ static void test_missing_parent(Fixture *f, gconstpointer data) {
   g_assert_cmpint(put(f, 1, "a", 1), ==, QFS_OK);
 }
 
-static void test_damaged_replica(Fixture *f, gconstpointer data) {
+static void test_corrupt_replica_is_quarantined(Fixture *f, gconstpointer data) {
   /* A replica file that is not a database is quarantined and replaced by an empty replica. */
   g_assert_cmpint(put(f, 1, "a", 5), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 1, QFS_NODE_DOWN), ==, QFS_OK);
@@ -441,7 +441,7 @@ static void next_in_chain(QfsRequest *request, gpointer user_data) {
   qfs_env_thread_submit(chain->f->threads, next);
 }
 
-static void test_chain(Fixture *f, gconstpointer data) {
+static void test_chained_requests_do_not_grow_the_stack(Fixture *f, gconstpointer data) {
   /* A long chain of requests, each submitted from the `done` callback of the previous one, must
    * not grow the stack. */
   Chain chain = {.f = f, .waiter = WAITER_INIT, .left = 5000};
@@ -456,7 +456,7 @@ static void test_chain(Fixture *f, gconstpointer data) {
   g_assert_cmpint((char *)chain.shallowest - (char *)chain.deepest, <, 4096);
 }
 
-static void test_timer(Fixture *f, gconstpointer data) {
+static void test_timer_fires_at_the_requested_time(Fixture *f, gconstpointer data) {
   /* The timer fires at the earliest requested time and never before it, even if that time is
    * requested while the timer thread sleeps. */
   QfsRequest *requests[3];
@@ -499,7 +499,7 @@ static gpointer run_client(gpointer data) {
   return NULL;
 }
 
-static void test_many_clients(Fixture *f, gconstpointer data) {
+static void test_every_request_completes_once_during_restarts(Fixture *f, gconstpointer data) {
   /* Several threads put and get while one node is stopped and started. Every request must
    * complete exactly once. */
   Client clients[4];
@@ -556,7 +556,7 @@ static guint puts_by_caller(Fixture *f, guint n, QfsInline run_inline) {
   return by_caller;
 }
 
-static void test_inline(Fixture *f, gconstpointer data) {
+static void test_caller_executes_node_work_inline(Fixture *f, gconstpointer data) {
   /* A caller that allows inline execution does the work of sleeping nodes. A caller that does
    * not allow it never does. */
   g_assert_cmpuint(puts_by_caller(f, 50, QFS_INLINE_NOTHING), ==, 0);
@@ -571,7 +571,7 @@ static guint done_of(Waiter *waiter) {
   return done;
 }
 
-static void test_batched(Fixture *f, gconstpointer data) {
+static void test_batched_requests_wait_until_released(Fixture *f, gconstpointer data) {
   /* Requests submitted with QFS_INLINE_BATCH wait until qfs_env_thread_release executes them.
    * The test tolerates some exceptions, because a node that is already awake processes them by
    * itself. */
@@ -599,7 +599,7 @@ static void test_batched(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(by_caller, >, 0);
 }
 
-static void test_stop(Fixture *f, gconstpointer data) {
+static void test_stop_completes_pending_requests(Fixture *f, gconstpointer data) {
   /* Stopping the environment completes pending requests with QFS_UNKNOWN, and later requests are
    * refused. */
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, "a", NULL, NULL);
@@ -623,7 +623,7 @@ static void edit_links(QfsLinkFaults *links, gpointer user_data) {
   *links = *(const QfsLinkFaults *)user_data;
 }
 
-static void test_links(Fixture *f, gconstpointer data) {
+static void test_link_faults_delay_and_drop_messages(Fixture *f, gconstpointer data) {
   QfsLinkFaults links;
   qfs_env_thread_read_links(f->threads, &links);
   g_assert_true(qfs_link_faults_are_absent(&links));
@@ -689,18 +689,19 @@ int main(int argc, char **argv) {
   g_log_set_always_fatal(G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL);
 #define ADD(path, test)                                                                            \
   g_test_add("/cluster/env-thread/" path, Fixture, NULL, set_up, test, tear_down)
-  ADD("put-is-seen-by-the-next-get", test_put_get);
+  ADD("put-is-seen-by-the-next-get", test_put_is_seen_by_the_next_get);
   ADD("stopped-node-closes-its-files", test_down_closes_files);
-  ADD("requests-complete-during-rapid-restarts", test_quick_restarts);
-  ADD("missing-disk-fails-the-node-with-a-reason", test_missing_parent);
-  ADD("corrupt-replica-is-quarantined", test_damaged_replica);
-  ADD("chained-requests-do-not-grow-the-stack", test_chain);
-  ADD("timer-fires-at-the-requested-time", test_timer);
-  ADD("every-request-completes-once-during-restarts", test_many_clients);
-  ADD("caller-executes-node-work-inline", test_inline);
-  ADD("batched-requests-wait-until-released", test_batched);
-  ADD("stop-completes-pending-requests", test_stop);
-  ADD("link-faults-delay-and-drop-messages", test_links);
+  ADD("requests-complete-during-rapid-restarts", test_requests_complete_during_rapid_restarts);
+  ADD("missing-disk-fails-the-node-with-a-reason", test_missing_disk_fails_the_node_with_a_reason);
+  ADD("corrupt-replica-is-quarantined", test_corrupt_replica_is_quarantined);
+  ADD("chained-requests-do-not-grow-the-stack", test_chained_requests_do_not_grow_the_stack);
+  ADD("timer-fires-at-the-requested-time", test_timer_fires_at_the_requested_time);
+  ADD("every-request-completes-once-during-restarts",
+      test_every_request_completes_once_during_restarts);
+  ADD("caller-executes-node-work-inline", test_caller_executes_node_work_inline);
+  ADD("batched-requests-wait-until-released", test_batched_requests_wait_until_released);
+  ADD("stop-completes-pending-requests", test_stop_completes_pending_requests);
+  ADD("link-faults-delay-and-drop-messages", test_link_faults_delay_and_drop_messages);
 #undef ADD
   return g_test_run();
 }

@@ -32,7 +32,7 @@ static const struct {
     {QFS_TOO_LATE, ETIME},
 };
 
-static void test_every_status(void) {
+static void test_every_status_has_its_errno(void) {
   for (gsize i = 0; i < G_N_ELEMENTS(table); i++)
     g_assert_cmpint(qfs_status_to_errno(table[i].status), ==, table[i].error);
   /* Check that the table is complete. Its statuses must be consecutive and end with the last
@@ -54,7 +54,7 @@ static void test_never_misleading(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/fs/errno-map/every-status-has-its-errno", test_every_status);
+  g_test_add_func("/fs/errno-map/every-status-has-its-errno", test_every_status_has_its_errno);
   g_test_add_func("/fs/errno-map/no-status-maps-to-a-misleading-errno", test_never_misleading);
   return g_test_run();
 }

@@ -81,7 +81,7 @@ static void test_regions(void) {
 
 /* The decoders must cope with random data that has valid checksums, because any client with
  * write access to etcd can produce such data. */
-static void test_nonsense(void) {
+static void test_decoders_survive_random_data(void) {
   for (guint round = 0; round < 20000; round++) {
     GByteArray *out = g_byte_array_new();
     for (int n = g_random_int_range(0, 30); n > 0; n--)
@@ -155,7 +155,7 @@ int main(int argc, char **argv) {
   g_test_add_func("/etcd-formats/keys", test_keys);
   g_test_add_func("/etcd-formats/records", test_records);
   g_test_add_func("/etcd-formats/regions", test_regions);
-  g_test_add_func("/etcd-formats/decoders-survive-random-data", test_nonsense);
+  g_test_add_func("/etcd-formats/decoders-survive-random-data", test_decoders_survive_random_data);
   g_test_add_func("/etcd-formats/locks", test_locks);
   return g_test_run();
 }

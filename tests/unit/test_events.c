@@ -37,7 +37,7 @@ static void reads(QfsEventsReader *reader, guint64 offset, gsize size, const cha
 }
 
 /* Each change produces exactly one line, whatever bytes its names contain. */
-static void test_lines(void) {
+static void test_a_change_is_one_line(void) {
   set_up();
   QfsEvents *events = qfs_events_new(1000, on_wake, NULL);
   QfsEventsReader *reader = qfs_events_open(events);
@@ -57,7 +57,7 @@ static void test_lines(void) {
 }
 
 /* A path that is too long or partial yields a short line that names an ancestor. */
-static void test_lost_paths(void) {
+static void test_a_path_that_is_too_long_is_lost(void) {
   set_up();
   QfsEvents *events = qfs_events_new(QFS_EVENTS_LINE_MAX, on_wake, NULL);
   QfsEventsReader *reader = qfs_events_open(events);
@@ -79,7 +79,7 @@ static void test_lost_paths(void) {
   qfs_events_free(events);
 }
 
-static void test_escaping(void) {
+static void test_escaping_round_trips(void) {
   for (guint byte = 1; byte < 256; byte++) {
     char key[] = {'a', (char)byte, '0', '1', 0};
     g_autoptr(GString) escaped = g_string_new(NULL);
@@ -96,7 +96,7 @@ static void test_escaping(void) {
 
 /* The events file uses bounded memory by dropping its oldest lines. Its size still counts all
  * lines, and a read at offset 0 starts with the oldest remaining line. */
-static void test_drops_oldest(void) {
+static void test_oldest_lines_are_dropped(void) {
   set_up();
   QfsEvents *events = qfs_events_new(211, on_wake, NULL);
   QfsEventsReader *reader = qfs_events_open(events);
@@ -120,7 +120,7 @@ static void test_drops_oldest(void) {
 
 /* A reader that falls behind gets a line with the number of lost events, and then continues with
  * the oldest remaining line. */
-static void test_falls_behind(void) {
+static void test_slow_reader_is_notified_of_lost_events(void) {
   set_up();
   QfsEvents *events = qfs_events_new(211, on_wake, NULL);
   QfsEventsReader *whole = qfs_events_open(events), *half = qfs_events_open(events);
@@ -146,7 +146,7 @@ static void test_falls_behind(void) {
 
 /* Each poll token is returned exactly once, when data becomes readable, another token replaces
  * it, or the reader is closed. */
-static void test_poll(void) {
+static void test_each_poll_token_is_returned_once(void) {
   set_up();
   QfsEvents *events = qfs_events_new(211, on_wake, NULL);
   QfsEventsReader *reader = qfs_events_open(events), *other = qfs_events_open(events);
@@ -230,7 +230,7 @@ static void test_feed_keeps_order(void) {
   g_mutex_clear(&feed.lock);
 }
 
-static void test_start_at(void) {
+static void test_a_reader_resumes_exactly_or_fails(void) {
   QfsEvents *events = qfs_events_new(100, on_wake, NULL); /* Holds three lines. */
   QfsEventsReader *reader = qfs_events_open(events);
   QfsEventsPosition at = {0};
@@ -251,13 +251,17 @@ static void test_start_at(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/fs/events/a-change-is-one-line", test_lines);
-  g_test_add_func("/fs/events/a-path-that-is-too-long-is-lost", test_lost_paths);
-  g_test_add_func("/fs/events/escaping-round-trips", test_escaping);
-  g_test_add_func("/fs/events/oldest-lines-are-dropped", test_drops_oldest);
-  g_test_add_func("/fs/events/slow-reader-is-notified-of-lost-events", test_falls_behind);
-  g_test_add_func("/fs/events/a-reader-resumes-exactly-or-fails", test_start_at);
-  g_test_add_func("/fs/events/each-poll-token-is-returned-once", test_poll);
+  g_test_add_func("/fs/events/a-change-is-one-line", test_a_change_is_one_line);
+  g_test_add_func("/fs/events/a-path-that-is-too-long-is-lost",
+                  test_a_path_that_is_too_long_is_lost);
+  g_test_add_func("/fs/events/escaping-round-trips", test_escaping_round_trips);
+  g_test_add_func("/fs/events/oldest-lines-are-dropped", test_oldest_lines_are_dropped);
+  g_test_add_func("/fs/events/slow-reader-is-notified-of-lost-events",
+                  test_slow_reader_is_notified_of_lost_events);
+  g_test_add_func("/fs/events/a-reader-resumes-exactly-or-fails",
+                  test_a_reader_resumes_exactly_or_fails);
+  g_test_add_func("/fs/events/each-poll-token-is-returned-once",
+                  test_each_poll_token_is_returned_once);
   g_test_add_func("/cluster/change/concurrent-changes-are-delivered-once-and-in-order",
                   test_feed_keeps_order);
   int status = g_test_run();

@@ -48,7 +48,7 @@ static void copy_replica(const char *from, const char *to) {
   }
 }
 
-static void test_refused(Fixture *f, gconstpointer data) {
+static void test_active_node_and_last_node_cannot_be_evicted(Fixture *f, gconstpointer data) {
   /* Evicting a node that is in use, or the last node that has data, is refused and changes
    * nothing. */
   put_all(f, "v");
@@ -66,7 +66,7 @@ static void test_refused(Fixture *f, gconstpointer data) {
   assert_all(f, "v");
 }
 
-static void test_returns_empty(Fixture *f, gconstpointer data) {
+static void test_evicted_node_returns_empty(Fixture *f, gconstpointer data) {
   /* An evicted node stays closed until it is set to `up`. It is then wiped and rebuilt although
    * its files were intact. Afterwards the store tolerates two other failures again. */
   put_all(f, "first");
@@ -87,7 +87,7 @@ static void test_returns_empty(Fixture *f, gconstpointer data) {
   assert_all(f, "second");
 }
 
-static void test_remembered(Fixture *f, gconstpointer data) {
+static void test_eviction_survives_a_restart(Fixture *f, gconstpointer data) {
   /* An eviction survives a restart of the daemon. The node is wiped when it is opened with its
    * old files. */
   put_all(f, "v");
@@ -120,7 +120,7 @@ static guint wait_collected(Fixture *f) {
   }
 }
 
-static void test_collecting(Fixture *f, gconstpointer data) {
+static void test_tombstone_gc_does_not_wait_for_evicted_nodes(Fixture *f, gconstpointer data) {
   /* Garbage collection of tombstones does not wait for an evicted node. The node's old copies of
    * the deleted keys must never reappear. */
   put_all(f, "v");
@@ -154,10 +154,12 @@ int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_log_set_always_fatal(G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL);
 #define ADD(path, test) g_test_add("/cluster/evict/" path, Fixture, NULL, set_up, test, tear_down)
-  ADD("active-node-and-last-node-cannot-be-evicted", test_refused);
-  ADD("evicted-node-returns-empty", test_returns_empty);
-  ADD("eviction-survives-a-restart", test_remembered);
-  ADD("tombstone-gc-does-not-wait-for-evicted-nodes", test_collecting);
+  ADD("active-node-and-last-node-cannot-be-evicted",
+      test_active_node_and_last_node_cannot_be_evicted);
+  ADD("evicted-node-returns-empty", test_evicted_node_returns_empty);
+  ADD("eviction-survives-a-restart", test_eviction_survives_a_restart);
+  ADD("tombstone-gc-does-not-wait-for-evicted-nodes",
+      test_tombstone_gc_does_not_wait_for_evicted_nodes);
 #undef ADD
   return g_test_run();
 }

@@ -28,7 +28,7 @@ static void assert_first(QfsHotKeys *busiest, gint64 now_us, const char *key, do
 }
 
 /* At 20 requests per second, every request is counted. */
-static void test_quiet(void) {
+static void test_every_request_is_counted_at_a_low_rate(void) {
   QfsHotKeys *busiest = qfs_hot_keys_new(START_US);
   QfsSampler sampler = {0};
   gint64 now_us = START_US;
@@ -46,7 +46,7 @@ static void test_quiet(void) {
 
 /* Sampling finds the hot key at 100,000 requests per second. One request in ten is for that key,
  * and the rest are spread over 50,000 others. */
-static void test_many(void) {
+static void test_sampling_finds_the_hot_key(void) {
   QfsHotKeys *busiest = qfs_hot_keys_new(START_US);
   QfsSampler sampler = {0};
   gint64 now_us = START_US;
@@ -64,7 +64,7 @@ static void test_many(void) {
   qfs_hot_keys_free(busiest);
 }
 
-static void test_times(void) {
+static void test_latencies_are_accurate_to_one_eighth(void) {
   static const guint us[] = {0, 1, 7, 8, 9, 15, 16, 100, 1000, 65535, 65536, 123456789, 1000000000};
   for (gsize i = 0; i < G_N_ELEMENTS(us); i++) {
     QfsOperations *operations = g_new0(QfsOperations, 1);
@@ -83,7 +83,7 @@ static void test_times(void) {
 }
 
 /* Prints the time that recording one operation takes. The time is not checked. */
-static void test_cost(void) {
+static void test_recording_overhead(void) {
   enum { ROUNDS = 10000000 };
   QfsOperations *operations = g_new0(QfsOperations, 1);
   const gint64 began_us = g_get_monotonic_time();
@@ -101,9 +101,11 @@ static void test_cost(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/fs/busiest/every-request-is-counted-at-a-low-rate", test_quiet);
-  g_test_add_func("/fs/busiest/sampling-finds-the-hot-key", test_many);
-  g_test_add_func("/fs/operations/latencies-are-accurate-to-one-eighth", test_times);
-  g_test_add_func("/fs/operations/recording-overhead", test_cost);
+  g_test_add_func("/fs/busiest/every-request-is-counted-at-a-low-rate",
+                  test_every_request_is_counted_at_a_low_rate);
+  g_test_add_func("/fs/busiest/sampling-finds-the-hot-key", test_sampling_finds_the_hot_key);
+  g_test_add_func("/fs/operations/latencies-are-accurate-to-one-eighth",
+                  test_latencies_are_accurate_to_one_eighth);
+  g_test_add_func("/fs/operations/recording-overhead", test_recording_overhead);
   return g_test_run();
 }

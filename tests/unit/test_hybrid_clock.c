@@ -5,7 +5,7 @@
 
 #define MS(x) ((guint64)(x) << QFS_CLOCK_MS_SHIFT)
 
-static void test_increases(void) {
+static void test_timestamps_increase_within_a_millisecond(void) {
   g_test_message("Timestamps increase strictly, even within one millisecond.");
   QfsHybridClock clock;
   qfs_hybrid_clock_init(&clock, 7, 0, G_MAXUINT64);
@@ -18,7 +18,7 @@ static void test_increases(void) {
   }
 }
 
-static void test_backwards(void) {
+static void test_timestamps_increase_when_the_wall_clock_goes_back(void) {
   g_test_message("Timestamps keep increasing when the wall clock jumps back by hours.");
   QfsHybridClock clock;
   qfs_hybrid_clock_init(&clock, 0, 0, G_MAXUINT64);
@@ -28,7 +28,7 @@ static void test_backwards(void) {
   g_assert_cmpuint(qfs_hybrid_clock_next(&clock, -5), >, after);
 }
 
-static void test_ceiling(void) {
+static void test_nothing_is_issued_above_the_ceiling(void) {
   g_test_message(
       "No timestamp exceeds the ceiling, and timestamps continue to increase after it is raised.");
   QfsHybridClock clock;
@@ -42,7 +42,7 @@ static void test_ceiling(void) {
   g_assert_cmpuint(qfs_hybrid_clock_next(&clock, 21), >=, MS(21));
 }
 
-static void test_restart(void) {
+static void test_timestamps_are_not_reused_after_a_restart(void) {
   g_test_message("A clock that restarts above the previous ceiling reuses no timestamp.");
   QfsHybridClock clock, again;
   qfs_hybrid_clock_init(&clock, 0, 0, MS(5000));
@@ -53,7 +53,7 @@ static void test_restart(void) {
   g_assert_cmpuint(qfs_hybrid_clock_next(&again, 0), >, greatest);
 }
 
-static void test_counter_carries(void) {
+static void test_counter_overflow_carries_into_milliseconds(void) {
   g_test_message("An overflow of the counter carries into the milliseconds.");
   QfsHybridClock clock;
   qfs_hybrid_clock_init(&clock, 255, 0, G_MAXUINT64);
@@ -67,7 +67,7 @@ static void test_counter_carries(void) {
   g_assert_cmpuint(last, >, MS(2));
 }
 
-static void test_awake(void) {
+static void test_paused_time_does_not_count_as_elapsed(void) {
   g_test_message(
       "Time during which the whole process was paused does not count, but ordinary sleeping does.");
   QfsAwakeClock clock = {0};
@@ -87,13 +87,17 @@ static void test_awake(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/cluster/clock/timestamps-increase-within-a-millisecond", test_increases);
+  g_test_add_func("/cluster/clock/timestamps-increase-within-a-millisecond",
+                  test_timestamps_increase_within_a_millisecond);
   g_test_add_func("/cluster/clock/timestamps-increase-when-the-wall-clock-goes-back",
-                  test_backwards);
-  g_test_add_func("/cluster/clock/nothing-is-issued-above-the-ceiling", test_ceiling);
-  g_test_add_func("/cluster/clock/timestamps-are-not-reused-after-a-restart", test_restart);
+                  test_timestamps_increase_when_the_wall_clock_goes_back);
+  g_test_add_func("/cluster/clock/nothing-is-issued-above-the-ceiling",
+                  test_nothing_is_issued_above_the_ceiling);
+  g_test_add_func("/cluster/clock/timestamps-are-not-reused-after-a-restart",
+                  test_timestamps_are_not_reused_after_a_restart);
   g_test_add_func("/cluster/clock/counter-overflow-carries-into-milliseconds",
-                  test_counter_carries);
-  g_test_add_func("/cluster/clock/paused-time-does-not-count-as-elapsed", test_awake);
+                  test_counter_overflow_carries_into_milliseconds);
+  g_test_add_func("/cluster/clock/paused-time-does-not-count-as-elapsed",
+                  test_paused_time_does_not_count_as_elapsed);
   return g_test_run();
 }

@@ -121,26 +121,26 @@ static void run(guint32 seed, guint max_len, guint max_offset) {
   g_rand_free(rand);
 }
 
-static void test_small(void) {
+static void test_small_writes_read_back(void) {
   g_test_message("Sequences of small writes give the same content as writes to a plain buffer.");
   for (guint32 seed = 1; seed <= 40; seed++)
     run(seed, 300, 3000);
 }
 
-static void test_medium(void) {
+static void test_writes_around_the_limits_read_back(void) {
   g_test_message(
       "Writes near the inline limit, the tail limit and chunk boundaries are read back correctly.");
   for (guint32 seed = 1; seed <= 40; seed++)
     run(seed, 70000, 200000);
 }
 
-static void test_large(void) {
+static void test_writes_of_many_chunks_read_back(void) {
   g_test_message("Writes that span many chunks are read back correctly.");
   for (guint32 seed = 1; seed <= 4; seed++)
     run(seed, 1 << 20, 3 << 20);
 }
 
-static void test_cost(void) {
+static void test_partial_write_stores_only_affected_chunks(void) {
   g_test_message("Overwriting part of a value stores only the affected chunks.");
   g_autofree guint8 *bytes = g_malloc0(8 << 20);
   g_autoptr(GBytes) all = g_bytes_new(bytes, 8 << 20);
@@ -161,9 +161,12 @@ static void test_cost(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/cluster/plan/small-writes-read-back", test_small);
-  g_test_add_func("/cluster/plan/writes-around-the-limits-read-back", test_medium);
-  g_test_add_func("/cluster/plan/writes-of-many-chunks-read-back", test_large);
-  g_test_add_func("/cluster/plan/partial-write-stores-only-affected-chunks", test_cost);
+  g_test_add_func("/cluster/plan/small-writes-read-back", test_small_writes_read_back);
+  g_test_add_func("/cluster/plan/writes-around-the-limits-read-back",
+                  test_writes_around_the_limits_read_back);
+  g_test_add_func("/cluster/plan/writes-of-many-chunks-read-back",
+                  test_writes_of_many_chunks_read_back);
+  g_test_add_func("/cluster/plan/partial-write-stores-only-affected-chunks",
+                  test_partial_write_stores_only_affected_chunks);
   return g_test_run();
 }

@@ -48,7 +48,7 @@ static void assert_ways(const char *text, QfsNodeSet to, QfsNodeSet from) {
   g_assert_cmphex(open_ways(&links, QFS_LINK_FROM_NODE), ==, from);
 }
 
-static void test_meaning(void) {
+static void test_partitions_block_the_right_links(void) {
   assert_ways("heal", 0x1f, 0x1f);
   assert_ways("1 2 3 4 5", 0x1f, 0x1f);
   assert_ways("1 2 3 | 4 5", 0x07, 0x07);
@@ -63,7 +63,7 @@ static void test_meaning(void) {
   assert_ways("2 3 4 | 1 5 1>4", 0x0e, 0x0e);
 }
 
-static void test_text(void) {
+static void test_partitions_are_parsed_and_printed(void) {
   static const struct {
     const char *text, *printed;
   } all[] = {
@@ -89,7 +89,7 @@ static void test_text(void) {
 }
 
 /* A new partition replaces the previous one and leaves the delays and loss rates unchanged. */
-static void test_replaces(void) {
+static void test_new_partition_replaces_the_previous_one(void) {
   QfsLinkFaults links;
   g_autofree char *why = NULL;
   qfs_link_faults_init(&links, NODES);
@@ -113,7 +113,7 @@ static void test_replaces(void) {
   g_assert_true(qfs_link_faults_are_absent(&links));
 }
 
-static void test_refused(void) {
+static void test_invalid_partitions_are_refused(void) {
   static const char *const bad[] = {"",
                                     " ",
                                     "\n",
@@ -158,7 +158,7 @@ static void test_refused(void) {
     assert_refused(&links, bad[i]);
 }
 
-static void test_numbers(void) {
+static void test_delays_and_loss_rates_are_parsed(void) {
   static const char *const bad_delays[] = {"",
                                            "-1",
                                            "+1",
@@ -197,7 +197,7 @@ static void test_numbers(void) {
   g_assert_true(qfs_link_faults_parse_drop(&links, 3, ".5", &why));
 }
 
-static void test_loss(void) {
+static void test_messages_are_dropped_at_the_configured_rate(void) {
   QfsLinkFaults links;
   g_autofree char *why = NULL;
   g_autoptr(GRand) rand = g_rand_new_with_seed(1);
@@ -312,12 +312,18 @@ static void test_delay_line(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/link-faults/partitions-block-the-right-links", test_meaning);
-  g_test_add_func("/link-faults/partitions-are-parsed-and-printed", test_text);
-  g_test_add_func("/link-faults/new-partition-replaces-the-previous-one", test_replaces);
-  g_test_add_func("/link-faults/invalid-partitions-are-refused", test_refused);
-  g_test_add_func("/link-faults/delays-and-loss-rates-are-parsed", test_numbers);
-  g_test_add_func("/link-faults/messages-are-dropped-at-the-configured-rate", test_loss);
+  g_test_add_func("/link-faults/partitions-block-the-right-links",
+                  test_partitions_block_the_right_links);
+  g_test_add_func("/link-faults/partitions-are-parsed-and-printed",
+                  test_partitions_are_parsed_and_printed);
+  g_test_add_func("/link-faults/new-partition-replaces-the-previous-one",
+                  test_new_partition_replaces_the_previous_one);
+  g_test_add_func("/link-faults/invalid-partitions-are-refused",
+                  test_invalid_partitions_are_refused);
+  g_test_add_func("/link-faults/delays-and-loss-rates-are-parsed",
+                  test_delays_and_loss_rates_are_parsed);
+  g_test_add_func("/link-faults/messages-are-dropped-at-the-configured-rate",
+                  test_messages_are_dropped_at_the_configured_rate);
   g_test_add_func("/link-faults/random-texts", test_random_texts);
   g_test_add_func("/link-faults/delay-line", test_delay_line);
   return g_test_run();

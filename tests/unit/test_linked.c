@@ -69,7 +69,7 @@ static void assert_count(Fixture *f, const char *dir, guint n) {
   g_assert_cmpuint(entries->len, ==, n);
 }
 
-static void test_link(Fixture *f, gconstpointer data) {
+static void test_links_share_value_and_attributes(Fixture *f, gconstpointer data) {
   /* All hard links of a file share its value and attributes, whichever link is used to change
    * it. Removing the last link removes the file. */
   g_autoptr(QfsRecord) file = NULL;
@@ -104,7 +104,7 @@ static void test_link(Fixture *f, gconstpointer data) {
   assert_count(f, "", 0);
 }
 
-static void test_refusals(Fixture *f, gconstpointer data) {
+static void test_refused_requests_change_nothing(Fixture *f, gconstpointer data) {
   /* A link or rename with an invalid source or destination is refused and changes nothing. */
   g_assert_cmpint(put(f, "d/a", "one"), ==, QFS_OK);
   g_assert_cmpint(put(f, "b", "two"), ==, QFS_OK);
@@ -121,7 +121,7 @@ static void test_refusals(Fixture *f, gconstpointer data) {
   g_assert_cmpint(rename_to(f, "e", "d/a", QFS_RENAME_NOREPLACE, NULL), ==, QFS_EXISTS);
 }
 
-static void test_rename(Fixture *f, gconstpointer data) {
+static void test_rename_affects_only_the_name(Fixture *f, gconstpointer data) {
   /* Renaming, replacing or exchanging a hard link affects only the name. A rename between two
    * links to the same file changes nothing. */
   g_assert_cmpint(put(f, "a", "one"), ==, QFS_OK);
@@ -148,7 +148,7 @@ static void test_rename(Fixture *f, gconstpointer data) {
   assert_is(f, "/orphan/3", "plain", 0);
 }
 
-static void test_tree(Fixture *f, gconstpointer data) {
+static void test_links_in_a_renamed_directory(Fixture *f, gconstpointer data) {
   /* Hard links inside a directory still refer to the same file after the directory is renamed. */
   g_assert_cmpint(put(f, "d/s/a", "one"), ==, QFS_OK);
   g_assert_cmpint(link_to(f, "d/s/a", "d/b", NULL), ==, QFS_OK);
@@ -161,7 +161,7 @@ static void test_tree(Fixture *f, gconstpointer data) {
   assert_is(f, "e/s/a", "two", 2);
 }
 
-static void test_kept(Fixture *f, gconstpointer data) {
+static void test_kept_file_is_readable_after_the_last_unlink(Fixture *f, gconstpointer data) {
   /* A large file loses its last link with a request that sets `keep`. The file must stay
    * readable under that key. */
   g_autofree char *large = g_strnfill(300000, 'x');
@@ -203,7 +203,7 @@ static QfsStatus put_at(Fixture *f, const char *key, const char *value, guint64 
   return run(f, request, NULL);
 }
 
-static void test_timestamps(Fixture *f, gconstpointer data) {
+static void test_explicit_timestamps(Fixture *f, gconstpointer data) {
   /* A delete with an explicit timestamp removes a hard link only if the file has no newer
    * version. The deletion then also supersedes older puts to that name. */
   gboolean superseded;
@@ -227,7 +227,7 @@ static void test_timestamps(Fixture *f, gconstpointer data) {
   assert_count(f, QFS_LINK_DIR, 0);
 }
 
-static void test_many(Fixture *f, gconstpointer data) {
+static void test_link_count_can_exceed_255(Fixture *f, gconstpointer data) {
   /* The link count can exceed 255. */
   g_assert_cmpint(put(f, "n0", "one"), ==, QFS_OK);
   guint n = 1;
@@ -262,7 +262,7 @@ static guint claim_names(Fixture *f, const char *key, guint nlink) {
   return replica_set;
 }
 
-static void test_limit(Fixture *f, gconstpointer data) {
+static void test_link_count_is_limited_to_65000(Fixture *f, gconstpointer data) {
   /* A file can have exactly QFS_LINKS_MAX hard links. One more is refused without any change,
    * and succeeds after another link is removed. */
   g_autoptr(QfsRecord) file = NULL;
@@ -286,13 +286,14 @@ int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
 #define ADD(path, func)                                                                            \
   g_test_add("/cluster/hard-links/" path, Fixture, NULL, set_up, func, tear_down)
-  ADD("links-share-value-and-attributes", test_link);
-  ADD("refused-requests-change-nothing", test_refusals);
-  ADD("rename-affects-only-the-name", test_rename);
-  ADD("links-in-a-renamed-directory", test_tree);
-  ADD("kept-file-is-readable-after-the-last-unlink", test_kept);
-  ADD("explicit-timestamps", test_timestamps);
-  ADD("link-count-can-exceed-255", test_many);
-  ADD("link-count-is-limited-to-65000", test_limit);
+  ADD("links-share-value-and-attributes", test_links_share_value_and_attributes);
+  ADD("refused-requests-change-nothing", test_refused_requests_change_nothing);
+  ADD("rename-affects-only-the-name", test_rename_affects_only_the_name);
+  ADD("links-in-a-renamed-directory", test_links_in_a_renamed_directory);
+  ADD("kept-file-is-readable-after-the-last-unlink",
+      test_kept_file_is_readable_after_the_last_unlink);
+  ADD("explicit-timestamps", test_explicit_timestamps);
+  ADD("link-count-can-exceed-255", test_link_count_can_exceed_255);
+  ADD("link-count-is-limited-to-65000", test_link_count_is_limited_to_65000);
   return g_test_run();
 }

@@ -57,7 +57,7 @@ static void assert_holds(const char *path, const char *expected) {
   g_assert_cmpstr(text, ==, expected);
 }
 
-static void test_renamed(Fixture *fixture, gconstpointer data) {
+static void test_file_is_recreated_after_a_rename(Fixture *fixture, gconstpointer data) {
   open_file(fixture);
   add(fixture, "one");
   add(fixture, "two");
@@ -68,14 +68,14 @@ static void test_renamed(Fixture *fixture, gconstpointer data) {
   assert_holds(fixture->path, "three\n");
 }
 
-static void test_appended(Fixture *fixture, gconstpointer data) {
+static void test_file_is_appended_to(Fixture *fixture, gconstpointer data) {
   g_assert_true(g_file_set_contents(fixture->path, "before\n", -1, NULL));
   open_file(fixture);
   add(fixture, "after");
   assert_holds(fixture->path, "before\nafter\n");
 }
 
-static void test_gap(Fixture *fixture, gconstpointer data) {
+static void test_lost_messages_are_reported(Fixture *fixture, gconstpointer data) {
   g_assert_cmpint(symlink("/dev/full", fixture->path), ==, 0);
   open_file(fixture);
   add(fixture, "one");
@@ -86,7 +86,7 @@ static void test_gap(Fixture *fixture, gconstpointer data) {
   assert_holds(fixture->path, "(2 log messages were dropped here)\nthree\n");
 }
 
-static void test_waits(Fixture *fixture, gconstpointer data) {
+static void test_queued_messages_keep_their_order(Fixture *fixture, gconstpointer data) {
   /* Logging does not block while the disk is stalled, which the test simulates by starting the
    * writer thread late. A note replaces the messages that overflowed the queue, even if nothing
    * else is logged. */
@@ -111,7 +111,7 @@ static void test_waits(Fixture *fixture, gconstpointer data) {
 
 /* A failed assertion must reach the log file. The subprocess acts as a background daemon whose
  * standard error is not read. */
-static void test_assertion(Fixture *fixture, gconstpointer data) {
+static void test_failed_assertion_is_logged(Fixture *fixture, gconstpointer data) {
   if (g_test_subprocess()) {
     GError *error = NULL;
     /* The subprocess aborts before its teardown, so it removes its own directory now. */
@@ -129,7 +129,7 @@ static void test_assertion(Fixture *fixture, gconstpointer data) {
   g_assert_nonnull(strstr(text, "assertion failed (1 + 1 == 3)"));
 }
 
-static void test_kept(void) {
+static void test_recent_messages_are_kept_with_their_times(void) {
   gint64 at_us = 0;
   const gint64 before_us = g_get_real_time();
   qfs_log_init(FALSE, NULL);
@@ -162,11 +162,12 @@ int main(int argc, char **argv) {
    * messages. */
   g_log_set_default_handler(g_log_default_handler, NULL);
 #define CASE(path, function) g_test_add("/fs/log/" path, Fixture, NULL, set_up, function, tear_down)
-  CASE("file-is-recreated-after-a-rename", test_renamed);
-  CASE("file-is-appended-to", test_appended);
-  CASE("lost-messages-are-reported", test_gap);
-  CASE("queued-messages-keep-their-order", test_waits);
-  CASE("failed-assertion-is-logged", test_assertion);
-  g_test_add_func("/fs/log/recent-messages-are-kept-with-their-times", test_kept);
+  CASE("file-is-recreated-after-a-rename", test_file_is_recreated_after_a_rename);
+  CASE("file-is-appended-to", test_file_is_appended_to);
+  CASE("lost-messages-are-reported", test_lost_messages_are_reported);
+  CASE("queued-messages-keep-their-order", test_queued_messages_keep_their_order);
+  CASE("failed-assertion-is-logged", test_failed_assertion_is_logged);
+  g_test_add_func("/fs/log/recent-messages-are-kept-with-their-times",
+                  test_recent_messages_are_kept_with_their_times);
   return g_test_run();
 }

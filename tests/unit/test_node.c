@@ -260,7 +260,7 @@ static void add_view(Fixture *f, guint64 epoch) {
 
 /* Tests. */
 
-static void test_hello(Fixture *f, gconstpointer data) {
+static void test_hello_returns_the_stored_state(Fixture *f, gconstpointer data) {
   /* A new node answers HELLO with its number and no view. A repeated HELLO gets the same answer. */
   for (guint i = 0; i < 2; i++) {
     const QfsNodeMeta meta = meta_of(f);
@@ -271,7 +271,7 @@ static void test_hello(Fixture *f, gconstpointer data) {
   }
 }
 
-static void test_wrong_number(Fixture *f, gconstpointer data) {
+static void test_replica_of_another_node_is_refused(Fixture *f, gconstpointer data) {
   /* A node refuses and closes a replica that belongs to another node. The error marks the
    * replica as foreign, which calls for a quarantine. */
   qfs_node_free(g_steal_pointer(&f->node));
@@ -283,7 +283,7 @@ static void test_wrong_number(Fixture *f, gconstpointer data) {
   open_node(f);
 }
 
-static void test_epochs(Fixture *f, gconstpointer data) {
+static void test_requests_from_older_epochs_are_refused(Fixture *f, gconstpointer data) {
   /* Storing a view is a durable promise to refuse older epochs. The promise already applies to
    * later requests in the same batch. */
   f->epoch = 4;
@@ -311,7 +311,8 @@ static void test_epochs(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(held(f, "a"), ==, 10);
 }
 
-static void test_promise(Fixture *f, gconstpointer data) {
+static void test_a_promise_refuses_older_epochs_and_changes_no_view(Fixture *f,
+                                                                    gconstpointer data) {
   /* A promise is durable and leaves the view unchanged. It makes the node refuse writes, views
    * and promises of older epochs. With `force`, it also raises the replica's generation. */
   f->epoch = 5;
@@ -349,7 +350,7 @@ static void test_promise(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(meta_of(f).view.epoch, ==, 7);
 }
 
-static void test_newest(Fixture *f, gconstpointer data) {
+static void test_apply_returns_the_newer_timestamp(Fixture *f, gconstpointer data) {
   /* Applying an older version changes nothing. */
   add_put(f, "a", 20, 2, "new");
   add_put(f, "a", 10, 1, "old");
@@ -358,7 +359,7 @@ static void test_newest(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(held(f, "a"), ==, 20);
 }
 
-static void test_remove(Fixture *f, gconstpointer data) {
+static void test_remove_deletes_only_the_specified_version(Fixture *f, gconstpointer data) {
   /* REMOVE deletes a row only if it is still the specified version. Removing a missing row
    * succeeds. */
   add_put(f, "a", 10, 1, "1");
@@ -376,7 +377,7 @@ static void test_remove(Fixture *f, gconstpointer data) {
   }
 }
 
-static void test_group_commit(Fixture *f, gconstpointer data) {
+static void test_batch_is_one_transaction(Fixture *f, gconstpointer data) {
   /* A batch is one transaction, which is durable if any request asks for that. Reads see the
    * earlier writes of their batch and start no transaction. A request without a cookie gets no
    * reply. */
@@ -394,7 +395,7 @@ static void test_group_commit(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(commits, ==, 1);
 }
 
-static void test_incarnations(Fixture *f, gconstpointer data) {
+static void test_message_for_an_earlier_incarnation_is_dropped(Fixture *f, gconstpointer data) {
   /* A HELLO with a higher incarnation starts a new session. Later messages for an earlier
    * incarnation are dropped without a reply. */
   add_put(f, "a", 10, 1, "1");
@@ -413,7 +414,7 @@ static void test_incarnations(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(held(f, "c"), ==, 10);
 }
 
-static void test_intents(Fixture *f, gconstpointer data) {
+static void test_intent_is_invisible_until_committed(Fixture *f, gconstpointer data) {
   /* An intent is durable, but its records are invisible until COMMIT applies them. A COMMIT
    * without records removes the intent. Duplicate messages are harmless. */
   for (guint i = 0; i < 2; i++) {
@@ -461,7 +462,7 @@ static void test_intents(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(reply(f, 1)->intents.stored->len, ==, 0);
 }
 
-static void test_chunks(Fixture *f, gconstpointer data) {
+static void test_chunks_are_read_and_trimmed_by_version(Fixture *f, gconstpointer data) {
   /* A chunk row is read by its exact version. DISCARD removes either all older versions or
    * exactly one. */
   const QfsObjectId object = {.placement = 3, .unique = 4};
@@ -486,7 +487,7 @@ static void test_chunks(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(chunks_held(f, 0), ==, 1);
 }
 
-static void test_drop_object(Fixture *f, gconstpointer data) {
+static void test_large_object_is_dropped_in_steps(Fixture *f, gconstpointer data) {
   /* A large object is removed in bounded steps while the node is idle, and other objects are
    * kept. A step that fails on a full disk is retried later. */
   const QfsObjectId object = {.placement = 3, .unique = 4}, other = {.placement = 3, .unique = 5};
@@ -508,7 +509,7 @@ static void test_drop_object(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(chunks_held(f, 0), ==, 3);
 }
 
-static void test_sync(Fixture *f, gconstpointer data) {
+static void test_marks_only_rise_until_wiped(Fixture *f, gconstpointer data) {
   /* SYNC raises the node's marks durably and never lowers them. WIPE resets the marks but keeps
    * the clock's ceiling. */
   QfsMessage *sync = add(f, QFS_MESSAGE_SYNC);
@@ -536,7 +537,7 @@ static void test_sync(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(held(f, "a"), ==, 0);
 }
 
-static void test_sync_alone(Fixture *f, gconstpointer data) {
+static void test_sync_without_a_mark_collects_no_statistics(Fixture *f, gconstpointer data) {
   /* A SYNC without a mark, which fsync(2) waits for, does not collect file and disk statistics.
    * The SYNC of a sync round does. */
   add_put(f, "a", 10, 1, "1");
@@ -552,7 +553,7 @@ static void test_sync_alone(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(reply(f, 0)->stats.records, ==, 1);
 }
 
-static void test_wipe_repeated(Fixture *f, gconstpointer data) {
+static void test_duplicate_wipe_keeps_newer_data(Fixture *f, gconstpointer data) {
   /* A repeated WIPE does not remove data that was written after the first one. A WIPE that was
    * rolled back is executed again when its batch is retried one request at a time. */
   add_put(f, "a", 10, 1, "1");
@@ -581,7 +582,7 @@ static char *next_key(gboolean owned, guint *from) {
   }
 }
 
-static void test_scans(Fixture *f, gconstpointer data) {
+static void test_scans_are_limited(Fixture *f, gconstpointer data) {
   /* A scan returns records in order of sequence number, up to its limit. */
   char *key[6] = {NULL};
   guint from = 0;
@@ -618,7 +619,7 @@ static QfsMessage *add_purge(Fixture *f, const char *key, guint64 timestamp, gui
   return purge;
 }
 
-static void test_purge(Fixture *f, gconstpointer data) {
+static void test_purge_removes_older_versions_before_the_tombstone(Fixture *f, gconstpointer data) {
   /* PURGE first removes versions older than the tombstone, and with `force` also the tombstone
    * itself. It never removes a newer version. */
   add_put(f, "old", 10, 1, "v");
@@ -666,7 +667,7 @@ static void test_check_on_full_disk(Fixture *f, gconstpointer data) {
   g_assert_false(reply(f, 0)->verify_pages.is_pending);
 }
 
-static void test_no_space(Fixture *f, gconstpointer data) {
+static void test_full_disk_fails_only_what_does_not_fit(Fixture *f, gconstpointer data) {
   /* On a full disk, only the requests that do not fit fail, and the node stays usable. */
   fault_key = "big";
   add_put(f, "a", 10, 1, "1");
@@ -722,7 +723,8 @@ static QfsStatus write_with_free_space(Fixture *f, Brings what, guint64 free_mib
   return reply(f, 0)->status;
 }
 
-static void test_disk_reserve(Fixture *f, gconstpointer data) {
+static void test_disk_reserve_is_only_for_data_that_other_nodes_have(Fixture *f,
+                                                                     gconstpointer data) {
   /* Checks when a node refuses writes for lack of space. With three replicas, 0.5 MiB of new
    * data needs up to 3.75 MiB plus a reserve of 4 MiB. If the replica's file has reusable space,
    * 1 MiB plus the size of one copy must stay free on the disk, for a node that has to catch up.
@@ -761,7 +763,7 @@ static guint small_copies_taken(Fixture *f) {
   return (guint)(n - first - 1);
 }
 
-static void test_grace(Fixture *f, gconstpointer data) {
+static void test_full_disk_accepts_a_few_small_writes(Fixture *f, gconstpointer data) {
   /* Another program has used up the disk space reserve. The node still accepts a few small
    * writes that other nodes took before they noticed. It then accepts no more until space has
    * been available again. */
@@ -773,7 +775,7 @@ static void test_grace(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(small_copies_taken(f), ==, taken);
 }
 
-static void test_plenty(Fixture *f, gconstpointer data) {
+static void test_ample_free_space_is_checked_only_once(Fixture *f, gconstpointer data) {
   /* With ample disk space, the node checks the free space only once for many writes of any kind. */
   g_assert_cmpint(write_with_free_space(f, NEW, 100000, 0, 0), ==, QFS_OK);
   looks = 0;
@@ -782,7 +784,7 @@ static void test_plenty(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(looks, ==, 0);
 }
 
-static void test_corrupt_read(Fixture *f, gconstpointer data) {
+static void test_corruption_error_fails_the_node(Fixture *f, gconstpointer data) {
   /* A corruption error fails the node, which then refuses all requests until it is reopened. */
   add_put(f, "a", 10, 1, "1");
   run(f);
@@ -800,7 +802,7 @@ static void test_corrupt_read(Fixture *f, gconstpointer data) {
   g_assert_cmpuint(held(f, "a"), ==, 10);
 }
 
-static void test_bad_row(Fixture *f, gconstpointer data) {
+static void test_bad_checksum_fails_only_requests_for_that_record(Fixture *f, gconstpointer data) {
   /* A record that does not match its checksum fails only the requests that read that record. */
   add_put(f, "a", 10, 1, "1");
   add_put(f, "b", 10, 2, "2");
@@ -881,29 +883,35 @@ static void test_fault_at_each_call(Fixture *f, gconstpointer data) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
 #define ADD(path, test) g_test_add("/cluster/node/" path, Fixture, NULL, set_up, test, tear_down)
-  ADD("hello-returns-the-stored-state", test_hello);
-  ADD("replica-of-another-node-is-refused", test_wrong_number);
-  ADD("requests-from-older-epochs-are-refused", test_epochs);
-  ADD("a-promise-refuses-older-epochs-and-changes-no-view", test_promise);
-  ADD("apply-returns-the-newer-timestamp", test_newest);
-  ADD("remove-deletes-only-the-specified-version", test_remove);
-  ADD("batch-is-one-transaction", test_group_commit);
-  ADD("message-for-an-earlier-incarnation-is-dropped", test_incarnations);
-  ADD("intent-is-invisible-until-committed", test_intents);
-  ADD("chunks-are-read-and-trimmed-by-version", test_chunks);
-  ADD("large-object-is-dropped-in-steps", test_drop_object);
-  ADD("marks-only-rise-until-wiped", test_sync);
-  ADD("sync-without-a-mark-collects-no-statistics", test_sync_alone);
-  ADD("duplicate-wipe-keeps-newer-data", test_wipe_repeated);
-  ADD("scans-are-limited", test_scans);
-  ADD("purge-removes-older-versions-before-the-tombstone", test_purge);
+  ADD("hello-returns-the-stored-state", test_hello_returns_the_stored_state);
+  ADD("replica-of-another-node-is-refused", test_replica_of_another_node_is_refused);
+  ADD("requests-from-older-epochs-are-refused", test_requests_from_older_epochs_are_refused);
+  ADD("a-promise-refuses-older-epochs-and-changes-no-view",
+      test_a_promise_refuses_older_epochs_and_changes_no_view);
+  ADD("apply-returns-the-newer-timestamp", test_apply_returns_the_newer_timestamp);
+  ADD("remove-deletes-only-the-specified-version", test_remove_deletes_only_the_specified_version);
+  ADD("batch-is-one-transaction", test_batch_is_one_transaction);
+  ADD("message-for-an-earlier-incarnation-is-dropped",
+      test_message_for_an_earlier_incarnation_is_dropped);
+  ADD("intent-is-invisible-until-committed", test_intent_is_invisible_until_committed);
+  ADD("chunks-are-read-and-trimmed-by-version", test_chunks_are_read_and_trimmed_by_version);
+  ADD("large-object-is-dropped-in-steps", test_large_object_is_dropped_in_steps);
+  ADD("marks-only-rise-until-wiped", test_marks_only_rise_until_wiped);
+  ADD("sync-without-a-mark-collects-no-statistics",
+      test_sync_without_a_mark_collects_no_statistics);
+  ADD("duplicate-wipe-keeps-newer-data", test_duplicate_wipe_keeps_newer_data);
+  ADD("scans-are-limited", test_scans_are_limited);
+  ADD("purge-removes-older-versions-before-the-tombstone",
+      test_purge_removes_older_versions_before_the_tombstone);
   ADD("full-disk-does-not-stall-the-check-of-pages", test_check_on_full_disk);
-  ADD("full-disk-fails-only-what-does-not-fit", test_no_space);
-  ADD("disk-reserve-is-only-for-data-that-other-nodes-have", test_disk_reserve);
-  ADD("ample-free-space-is-checked-only-once", test_plenty);
-  ADD("full-disk-accepts-a-few-small-writes", test_grace);
-  ADD("corruption-error-fails-the-node", test_corrupt_read);
-  ADD("bad-checksum-fails-only-requests-for-that-record", test_bad_row);
+  ADD("full-disk-fails-only-what-does-not-fit", test_full_disk_fails_only_what_does_not_fit);
+  ADD("disk-reserve-is-only-for-data-that-other-nodes-have",
+      test_disk_reserve_is_only_for_data_that_other_nodes_have);
+  ADD("ample-free-space-is-checked-only-once", test_ample_free_space_is_checked_only_once);
+  ADD("full-disk-accepts-a-few-small-writes", test_full_disk_accepts_a_few_small_writes);
+  ADD("corruption-error-fails-the-node", test_corruption_error_fails_the_node);
+  ADD("bad-checksum-fails-only-requests-for-that-record",
+      test_bad_checksum_fails_only_requests_for_that_record);
   ADD("fault-at-each-storage-call-changes-nothing", test_fault_at_each_call);
 #undef ADD
   return g_test_run();

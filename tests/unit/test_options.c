@@ -56,7 +56,7 @@ static void test_replicas_follow_nodes(void) {
   }
 }
 
-static void test_everything(void) {
+static void test_every_option_is_parsed(void) {
   g_autoptr(QfsOptions) options =
       parse("store=/s,nodes=7,replicas=5,node2=/disk2/q,node7=/"
             "disk7,sync,timeout=100ms,tombstone_grace=0,scrub_interval=60s,inode_cache=7,"
@@ -76,7 +76,7 @@ static void test_everything(void) {
   g_assert_cmpuint(options->cached_names, ==, 7);
 }
 
-static void test_size(void) {
+static void test_sizes_have_units(void) {
   static const struct {
     const char *value;
     guint64 bytes;
@@ -115,7 +115,7 @@ static void assert_listens(const char *value, const char *host, guint port) {
   g_assert_cmpuint(found_port, ==, port);
 }
 
-static void test_metrics(void) {
+static void test_metrics_address_is_parsed(void) {
   g_autoptr(QfsOptions) none = parse("nodes=3");
   g_assert_cmpuint(none->metrics_len, ==, 0);
   assert_listens("9400", "127.0.0.1", 9400);
@@ -124,7 +124,7 @@ static void test_metrics(void) {
   assert_listens("[::1]:9400", "::1", 9400);
 }
 
-static void test_last_wins(void) {
+static void test_last_occurrence_wins(void) {
   g_autoptr(QfsOptions) options =
       parse("nodes=3,store=/a,sync,nodes=7,store=/b,async,node1=/x,node1=/y");
   g_assert_cmpuint(options->engine.nodes, ==, 7);
@@ -135,7 +135,7 @@ static void test_last_wins(void) {
   g_assert_cmpuint(options->engine.nodes, ==, 9);
 }
 
-static void test_escapes(void) {
+static void test_commas_and_backslashes_can_be_escaped(void) {
   g_autoptr(QfsOptions) options = parse("store=/a\\,b\\\\c d,fsname=x\\,y");
   g_assert_cmpstr(options->engine.store, ==, "/a,b\\c d");
   g_assert_true(options->fsname_given);
@@ -143,7 +143,7 @@ static void test_escapes(void) {
   g_assert_nonnull(strstr(fuse, "fsname=x\\,y"));
 }
 
-static void test_relative_paths(void) {
+static void test_relative_paths_become_absolute(void) {
   g_autoptr(QfsOptions) options = parse("store=some/../dir,node1=n1");
   g_autofree char *store = g_canonicalize_filename("dir", NULL);
   g_autofree char *node = g_canonicalize_filename("n1", NULL);
@@ -154,7 +154,7 @@ static void test_relative_paths(void) {
   g_assert_cmpstr(home->engine.store, ==, in_home);
 }
 
-static void test_passed_on(void) {
+static void test_libfuse_options_are_passed_on(void) {
   g_autoptr(QfsOptions) options =
       parse("store=/a\\,b,allow_other,ro,noexec,nosuid,nodev,noatime,default_permissions");
   g_autofree char *fuse = qfs_options_fuse_string(options);
@@ -162,14 +162,14 @@ static void test_passed_on(void) {
   g_assert_cmpstr(fuse, ==, "fsname=/a\\,b,allow_other,ro,noexec,nosuid,nodev,noatime");
 }
 
-static void test_ignored(void) {
+static void test_fstab_options_are_ignored(void) {
   g_autoptr(QfsOptions) options = parse(
       "defaults,auto,noauto,_netdev,nofail,user,nouser,users,x-systemd.automount,X-mount.mkdir,"
       "comment=hello,relatime,subtype=other,,");
   g_assert_cmpuint(options->fuse->len, ==, 0);
 }
 
-static void test_refused(void) {
+static void test_invalid_options_get_a_one_line_error(void) {
   static const char *const cases[][2] = {
       {"nodes=0", "nodes=0"},
       {"nodes=65", "nodes=65"},
@@ -223,7 +223,7 @@ static void test_refused(void) {
     assert_refused(cases[i][0], cases[i][1]);
 }
 
-static void test_existing_store(void) {
+static void test_existing_store_provides_the_defaults(void) {
   g_autoptr(GError) error = NULL;
   g_autoptr(QfsOptions) options = parse("store=/s");
   qfs_options_adopt_store(options, 7, 3);
@@ -247,7 +247,7 @@ static void test_existing_store(void) {
 
 #define ETCD "engine=etcd,endpoints=https://a:2379+https://[::1]:2379/,"
 
-static void test_etcd_defaults(void) {
+static void test_etcd_has_its_own_defaults(void) {
   g_autoptr(QfsOptions) options = parse(ETCD);
   const QfsEtcdConfig *etcd = &options->engine.etcd;
   const char *const endpoints[] = {"https://a:2379", "https://[::1]:2379", NULL};
@@ -262,7 +262,7 @@ static void test_etcd_defaults(void) {
   g_assert_true(qfs_options_has_fuse(options, "noatime"));
 }
 
-static void test_etcd_remembered(void) {
+static void test_etcd_options_are_parsed_and_stored(void) {
   g_autoptr(QfsOptions) given =
       parse(ETCD "prefix=/kv/,cacert=/a,cert=/b,key=c,user=d,password_file=/e,s3=s3+https://f/"
                  "g/h,s3_region=i,s3_cacert=/j,s3_key_file=/"
@@ -284,7 +284,7 @@ static void test_etcd_remembered(void) {
   g_assert_false(qfs_options_has_fuse(options, "noatime"));
 }
 
-static void test_etcd_refused(void) {
+static void test_invalid_etcd_options_are_refused(void) {
   static const char *const cases[][2] = {
       {"endpoints=http://a", "requires engine=etcd"},
       {"read_leases", "requires engine=etcd"},
@@ -312,7 +312,7 @@ static void test_etcd_refused(void) {
     assert_refused(cases[i][0], cases[i][1]);
 }
 
-static void test_secrets(void) {
+static void test_secrets_are_refused_and_not_echoed(void) {
   static const char *const lists[] = {"password=hunter2",
                                       "user=me:hunter2",
                                       "endpoints=https://me:hunter2@a",
@@ -336,7 +336,7 @@ static void assert_settings(const QfsSettings *settings, const char *expected) {
   g_assert_cmpstr(list, ==, expected);
 }
 
-static void test_settings(void) {
+static void test_only_given_settings_are_set(void) {
   static const char *const cases[][2] = {
       {"nodes=3,timeout=1s", ""},
       {"sync,size=1.5G,history=30d", "sync=on,size=1.5G,history=30d"},
@@ -360,7 +360,7 @@ static void test_repeated_settings(void) {
   assert_settings(&etcd->engine.settings, "sync=on,tombstone_grace=1m");
 }
 
-static void test_assignments(void) {
+static void test_assignments_are_all_or_nothing(void) {
   static const char *const invalid[] = {"size=1G history=x", "size=1G sync",
                                         "size=1G nodes=3",   "size=1G wibble=1",
                                         "size=1G nosync=1",  "size=1G history=7"};
@@ -371,7 +371,7 @@ static void test_assignments(void) {
   assert_settings(&settings, "sync=on,size=2G,history=7d");
 }
 
-static void test_former_names(void) {
+static void test_former_names_are_accepted(void) {
   static const char *const refused[][2] = {{"history_step=500ms", "renamed to 'snapshot_interval'"},
                                            {"chunks_key_file=/k", "renamed to 's3_key_file'"},
                                            {"nouring", "no longer exists"}};
@@ -386,7 +386,7 @@ static void test_former_names(void) {
   g_assert_cmpstr(saved, ==, "snapshot_interval=500ms,ro,inode_cache=7,fsname=1,gc_delay=3s");
 }
 
-static void test_help_width(void) {
+static void test_help_fits_in_80_columns(void) {
   g_autofree char *help = qfs_options_help();
   g_auto(GStrv) lines = g_strsplit(help, "\n", -1);
   for (char **line = lines; *line != NULL; line++)
@@ -398,24 +398,32 @@ int main(int argc, char **argv) {
   g_test_add_func("/fs/options/defaults", test_defaults);
   g_test_add_func("/fs/options/default-replica-count-depends-on-node-count",
                   test_replicas_follow_nodes);
-  g_test_add_func("/fs/options/every-option-is-parsed", test_everything);
-  g_test_add_func("/fs/options/sizes-have-units", test_size);
-  g_test_add_func("/fs/options/metrics-address-is-parsed", test_metrics);
-  g_test_add_func("/fs/options/last-occurrence-wins", test_last_wins);
-  g_test_add_func("/fs/options/commas-and-backslashes-can-be-escaped", test_escapes);
-  g_test_add_func("/fs/options/relative-paths-become-absolute", test_relative_paths);
-  g_test_add_func("/fs/options/libfuse-options-are-passed-on", test_passed_on);
-  g_test_add_func("/fs/options/fstab-options-are-ignored", test_ignored);
-  g_test_add_func("/fs/options/invalid-options-get-a-one-line-error", test_refused);
-  g_test_add_func("/fs/options/existing-store-provides-the-defaults", test_existing_store);
-  g_test_add_func("/fs/options/etcd-has-its-own-defaults", test_etcd_defaults);
-  g_test_add_func("/fs/options/etcd-options-are-parsed-and-stored", test_etcd_remembered);
-  g_test_add_func("/fs/options/invalid-etcd-options-are-refused", test_etcd_refused);
-  g_test_add_func("/fs/options/secrets-are-refused-and-not-echoed", test_secrets);
-  g_test_add_func("/fs/options/only-given-settings-are-set", test_settings);
+  g_test_add_func("/fs/options/every-option-is-parsed", test_every_option_is_parsed);
+  g_test_add_func("/fs/options/sizes-have-units", test_sizes_have_units);
+  g_test_add_func("/fs/options/metrics-address-is-parsed", test_metrics_address_is_parsed);
+  g_test_add_func("/fs/options/last-occurrence-wins", test_last_occurrence_wins);
+  g_test_add_func("/fs/options/commas-and-backslashes-can-be-escaped",
+                  test_commas_and_backslashes_can_be_escaped);
+  g_test_add_func("/fs/options/relative-paths-become-absolute",
+                  test_relative_paths_become_absolute);
+  g_test_add_func("/fs/options/libfuse-options-are-passed-on", test_libfuse_options_are_passed_on);
+  g_test_add_func("/fs/options/fstab-options-are-ignored", test_fstab_options_are_ignored);
+  g_test_add_func("/fs/options/invalid-options-get-a-one-line-error",
+                  test_invalid_options_get_a_one_line_error);
+  g_test_add_func("/fs/options/existing-store-provides-the-defaults",
+                  test_existing_store_provides_the_defaults);
+  g_test_add_func("/fs/options/etcd-has-its-own-defaults", test_etcd_has_its_own_defaults);
+  g_test_add_func("/fs/options/etcd-options-are-parsed-and-stored",
+                  test_etcd_options_are_parsed_and_stored);
+  g_test_add_func("/fs/options/invalid-etcd-options-are-refused",
+                  test_invalid_etcd_options_are_refused);
+  g_test_add_func("/fs/options/secrets-are-refused-and-not-echoed",
+                  test_secrets_are_refused_and_not_echoed);
+  g_test_add_func("/fs/options/only-given-settings-are-set", test_only_given_settings_are_set);
   g_test_add_func("/fs/options/a-remount-repeats-settings-only-for-etcd", test_repeated_settings);
-  g_test_add_func("/fs/options/assignments-are-all-or-nothing", test_assignments);
-  g_test_add_func("/fs/options/former-names-are-accepted", test_former_names);
-  g_test_add_func("/fs/options/help-fits-in-80-columns", test_help_width);
+  g_test_add_func("/fs/options/assignments-are-all-or-nothing",
+                  test_assignments_are_all_or_nothing);
+  g_test_add_func("/fs/options/former-names-are-accepted", test_former_names_are_accepted);
+  g_test_add_func("/fs/options/help-fits-in-80-columns", test_help_fits_in_80_columns);
   return g_test_run();
 }

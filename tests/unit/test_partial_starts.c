@@ -36,7 +36,7 @@ static guint64 hash_at(const QfsCoordinator *c, QfsNodeSet nodes) {
   return hash;
 }
 
-static void test_keys(void) {
+static void test_discards_only_writes_to_unblocked_keys(void) {
   /* A partial start discards only earlier writes, and only for keys of which it reached enough
    * replicas. */
   g_autofree QfsCoordinator *c = coordinator_new();
@@ -47,7 +47,7 @@ static void test_keys(void) {
   g_assert_cmpuint(qfs_partial_start_discards(c, QFS_SEQ(6, 9), blocked), ==, 0);
 }
 
-static void test_implied(void) {
+static void test_later_entry_replaces_one_that_it_implies(void) {
   /* A partial start replaces an earlier entry if it reached at least the same nodes. It does not
    * replace an entry that reached other nodes. */
   g_autofree QfsCoordinator *c = coordinator_new();
@@ -78,7 +78,7 @@ static void test_evicted_nodes(void) {
   g_assert_cmpuint(qfs_partial_start_discards(c, QFS_SEQ(6, 9), hash_at(c, pair(1, 3))), ==, 0);
 }
 
-static void test_too_many(void) {
+static void test_number_of_entries_is_bounded(void) {
   /* There are more partial starts than the view can record, each missing a different pair of
    * nodes. All keys must then be blocked, and no existing entry may be lost. */
   g_autofree QfsCoordinator *c = coordinator_new();
@@ -110,10 +110,13 @@ static void test_cleared_when_durable(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/cluster/partial-start/discards-only-writes-to-unblocked-keys", test_keys);
-  g_test_add_func("/cluster/partial-start/later-entry-replaces-one-that-it-implies", test_implied);
+  g_test_add_func("/cluster/partial-start/discards-only-writes-to-unblocked-keys",
+                  test_discards_only_writes_to_unblocked_keys);
+  g_test_add_func("/cluster/partial-start/later-entry-replaces-one-that-it-implies",
+                  test_later_entry_replaces_one_that_it_implies);
   g_test_add_func("/cluster/partial-start/evicted-nodes", test_evicted_nodes);
-  g_test_add_func("/cluster/partial-start/number-of-entries-is-bounded", test_too_many);
+  g_test_add_func("/cluster/partial-start/number-of-entries-is-bounded",
+                  test_number_of_entries_is_bounded);
   g_test_add_func("/cluster/partial-start/entries-are-cleared-once-writes-are-durable",
                   test_cleared_when_durable);
   return g_test_run();

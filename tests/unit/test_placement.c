@@ -1,7 +1,7 @@
 /* test_placement.c - tests the placement of keys on nodes by rendezvous hashing. */
 #include "cluster/embedded/protocol/placement.h"
 
-static void test_size(void) {
+static void test_a_key_has_exactly_k_replicas(void) {
   g_test_message(
       "A key has K replicas among the given nodes, or all of them if there are fewer than K.");
   for (guint64 hash = 1; hash < 2000; hash++) {
@@ -15,7 +15,7 @@ static void test_size(void) {
   g_assert_cmpuint(qfs_set_all(64), ==, G_MAXUINT64);
 }
 
-static void test_minimal_change(void) {
+static void test_losing_a_node_moves_only_its_keys(void) {
   g_test_message("Removing a node gives each of its keys one new replica and moves no other key.");
   for (guint64 hash = 1; hash < 2000; hash++) {
     QfsNodeSet all = qfs_set_all(5), without = all & ~QFS_NODE_BIT(3);
@@ -28,7 +28,7 @@ static void test_minimal_change(void) {
   }
 }
 
-static void test_order(void) {
+static void test_replicas_are_the_first_nodes_in_placement_order(void) {
   g_test_message("The replicas are the first K nodes in the rendezvous order.");
   guint order[QFS_NODES_MAX];
   for (guint64 hash = 1; hash < 500; hash++) {
@@ -43,7 +43,7 @@ static void test_order(void) {
   }
 }
 
-static void test_balance(void) {
+static void test_a_directory_spreads_over_all_nodes(void) {
   g_test_message("Of 20,000 keys in one directory, each node gets within 10%% of the mean.");
   guint count[6] = {0};
   for (guint i = 0; i < 20000; i++) {
@@ -58,7 +58,7 @@ static void test_balance(void) {
   }
 }
 
-static void test_stable(void) {
+static void test_algorithm_never_changes(void) {
   g_test_message(
       "Placement must not change between versions, or existing data would not be found.");
   static const QfsNodeSet expected[] = {0x0d, 0x07, 0x1c, 0x0b};
@@ -69,10 +69,14 @@ static void test_stable(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/cluster/placement/a-key-has-exactly-K-replicas", test_size);
-  g_test_add_func("/cluster/placement/losing-a-node-moves-only-its-keys", test_minimal_change);
-  g_test_add_func("/cluster/placement/replicas-are-the-first-nodes-in-placement-order", test_order);
-  g_test_add_func("/cluster/placement/a-directory-spreads-over-all-nodes", test_balance);
-  g_test_add_func("/cluster/placement/algorithm-never-changes", test_stable);
+  g_test_add_func("/cluster/placement/a-key-has-exactly-K-replicas",
+                  test_a_key_has_exactly_k_replicas);
+  g_test_add_func("/cluster/placement/losing-a-node-moves-only-its-keys",
+                  test_losing_a_node_moves_only_its_keys);
+  g_test_add_func("/cluster/placement/replicas-are-the-first-nodes-in-placement-order",
+                  test_replicas_are_the_first_nodes_in_placement_order);
+  g_test_add_func("/cluster/placement/a-directory-spreads-over-all-nodes",
+                  test_a_directory_spreads_over_all_nodes);
+  g_test_add_func("/cluster/placement/algorithm-never-changes", test_algorithm_never_changes);
   return g_test_run();
 }

@@ -110,7 +110,7 @@ static gboolean all_read_rows_repaired(Fixture *f, const QfsEngineStatus *status
   return all_repaired(f, status);
 }
 
-static void test_get(Fixture *f, gconstpointer data) {
+static void test_gets_succeed_and_repair_corrupt_records(Fixture *f, gconstpointer data) {
   /* Corrupts every value on one node. Gets must still succeed, and the corrupt records that they
    * encounter must be repaired. */
   put_keys(f);
@@ -137,7 +137,7 @@ static void test_get(Fixture *f, gconstpointer data) {
   qfs_engine_status_free(status);
 }
 
-static void test_put(Fixture *f, gconstpointer data) {
+static void test_puts_succeed_and_reach_the_corrupt_node(Fixture *f, gconstpointer data) {
   /* Corrupts every value on one node, so that new versions cannot be compared with the stored
    * ones. Puts must still succeed and must reach that node too. */
   put_keys(f);
@@ -158,7 +158,7 @@ static void test_put(Fixture *f, gconstpointer data) {
   qfs_engine_status_free(status);
 }
 
-static void test_put_needs_row(Fixture *f, gconstpointer data) {
+static void test_put_and_repair_of_the_same_row_do_not_deadlock(Fixture *f, gconstpointer data) {
   /* With two replicas a put needs both, and one of them has a corrupt row for the key. The put
    * waits for the repair, so the repair must not wait for the put. The same applies to a rename,
    * which keeps its keys locked. */
@@ -215,7 +215,7 @@ static void move_into_tables(Fixture *f) {
   wait_until(f, is_durable);
 }
 
-static void test_scrub(Fixture *f, gconstpointer data) {
+static void test_scrub_repairs_every_row(Fixture *f, gconstpointer data) {
   /* A scrub finds every corrupt or missing row and restores each replica to its original state. */
   put_keys(f);
   wait_until(f, is_durable);
@@ -236,7 +236,7 @@ static void test_scrub(Fixture *f, gconstpointer data) {
   assert_keys(f);
 }
 
-static void test_repair(Fixture *f, gconstpointer data) {
+static void test_scrub_without_verify_only_compares_replicas(Fixture *f, gconstpointer data) {
   /* Without QFS_SCRUB_VERIFY, a scrub only compares the replicas. It restores missing rows but
    * does not notice corrupt data. A verifying scrub then repairs that data too. */
   put_keys(f);
@@ -252,7 +252,7 @@ static void test_repair(Fixture *f, gconstpointer data) {
   g_assert_cmpstr(after, ==, before);
 }
 
-static void test_resurrected(Fixture *f, gconstpointer data) {
+static void test_resurrected_row_does_not_spread(Fixture *f, gconstpointer data) {
   /* A scrub removes a row that exists on only one of the key's replicas, instead of copying it
    * to the others. */
   g_assert_cmpint(put(f, "kept", "x"), ==, QFS_OK);
@@ -321,7 +321,7 @@ static void assert_big(Fixture *f, const char *value) {
   }
 }
 
-static void test_chunks(Fixture *f, gconstpointer data) {
+static void test_corrupt_chunks_are_repaired(Fixture *f, gconstpointer data) {
   /* Corrupts chunks on one node. Reads must be answered from other nodes, and a scrub must
    * repair every corrupt chunk. */
   g_autofree char *value = g_strnfill(1000000, 'v');
@@ -360,7 +360,7 @@ static gboolean some_are_repaired(Fixture *f, const QfsEngineStatus *status) {
   return status->count.repaired_chunks > 0;
 }
 
-static void test_holes(Fixture *f, gconstpointer data) {
+static void test_missing_chunks_are_not_read_as_zeros(Fixture *f, gconstpointer data) {
   /* Deletes chunk rows and accesses the values before any scrub has run. A read must not return
    * zeros for a missing chunk, and a partial write must keep the chunk's other bytes. The
    * missing rows that requests encounter must be repaired. */
@@ -428,7 +428,7 @@ static void test_missing_chunks(Fixture *f, gconstpointer flags) {
   assert_scrubbed(f, 0, 0);
 }
 
-static void test_unneeded_chunks(Fixture *f, gconstpointer data) {
+static void test_unreferenced_chunks_are_not_restored(Fixture *f, gconstpointer data) {
   /* A scrub does not restore missing chunk rows if no record refers to them. */
   g_autofree char *value = g_strnfill(1000000, 'v');
   put_big(f, value);
@@ -460,7 +460,7 @@ static gboolean a_scrub_ran(Fixture *f, const QfsEngineStatus *status) {
          status->count.repaired_records > 0;
 }
 
-static void test_schedule(Fixture *f, gconstpointer data) {
+static void test_scrub_runs_periodically(Fixture *f, gconstpointer data) {
   /* A periodic scrub repairs corruption without any command. */
   close_engine(f);
   qfs_settings_set(&f->config.settings, QFS_SETTING_SCRUB_INTERVAL, 1);
@@ -574,7 +574,7 @@ static void test_file_at_start(Fixture *f, gconstpointer how) {
   assert_rebuilt(f, before, strcmp(how, "deleted") != 0);
 }
 
-static void test_foreign(Fixture *f, gconstpointer data) {
+static void test_foreign_database_is_quarantined(Fixture *f, gconstpointer data) {
   /* Another program's database in place of a replica is quarantined, and the node is rebuilt. */
   g_autofree char *path = replica_path(f, "replica.db");
   put_keys(f);
@@ -594,21 +594,23 @@ int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_log_set_always_fatal(G_LOG_LEVEL_ERROR | G_LOG_LEVEL_CRITICAL);
 #define ADD(path, test) g_test_add("/cluster/repair/" path, Fixture, NULL, set_up, test, tear_down)
-  ADD("gets-succeed-and-repair-corrupt-records", test_get);
-  ADD("puts-succeed-and-reach-the-corrupt-node", test_put);
-  ADD("put-and-repair-of-the-same-row-do-not-deadlock", test_put_needs_row);
-  ADD("scrub-repairs-every-row", test_scrub);
-  ADD("scrub-without-verify-only-compares-replicas", test_repair);
-  ADD("corrupt-chunks-are-repaired", test_chunks);
+  ADD("gets-succeed-and-repair-corrupt-records", test_gets_succeed_and_repair_corrupt_records);
+  ADD("puts-succeed-and-reach-the-corrupt-node", test_puts_succeed_and_reach_the_corrupt_node);
+  ADD("put-and-repair-of-the-same-row-do-not-deadlock",
+      test_put_and_repair_of_the_same_row_do_not_deadlock);
+  ADD("scrub-repairs-every-row", test_scrub_repairs_every_row);
+  ADD("scrub-without-verify-only-compares-replicas",
+      test_scrub_without_verify_only_compares_replicas);
+  ADD("corrupt-chunks-are-repaired", test_corrupt_chunks_are_repaired);
   g_test_add("/cluster/repair/missing-chunks-are-restored-with-verify", Fixture,
              GUINT_TO_POINTER(QFS_SCRUB_VERIFY), set_up_without_faults, test_missing_chunks,
              tear_down);
   g_test_add("/cluster/repair/missing-chunks-are-restored-without-verify", Fixture,
              GUINT_TO_POINTER(0), set_up_without_faults, test_missing_chunks, tear_down);
-  ADD("missing-chunks-are-not-read-as-zeros", test_holes);
-  ADD("unreferenced-chunks-are-not-restored", test_unneeded_chunks);
-  ADD("resurrected-row-does-not-spread", test_resurrected);
-  ADD("scrub-runs-periodically", test_schedule);
+  ADD("missing-chunks-are-not-read-as-zeros", test_missing_chunks_are_not_read_as_zeros);
+  ADD("unreferenced-chunks-are-not-restored", test_unreferenced_chunks_are_not_restored);
+  ADD("resurrected-row-does-not-spread", test_resurrected_row_does_not_spread);
+  ADD("scrub-runs-periodically", test_scrub_runs_periodically);
 #undef ADD
   static const char *const ways[] = {"deleted", "truncated", "replaced", "overwritten"};
   for (guint i = 0; i < G_N_ELEMENTS(ways); i++) {
@@ -618,7 +620,7 @@ int main(int argc, char **argv) {
     g_test_add(running, Fixture, ways[i], set_up_without_faults, test_file, tear_down);
     g_test_add(closed, Fixture, ways[i], set_up_without_faults, test_file_at_start, tear_down);
   }
-  g_test_add("/cluster/repair/foreign-database-is-quarantined", Fixture, NULL, set_up, test_foreign,
-             tear_down);
+  g_test_add("/cluster/repair/foreign-database-is-quarantined", Fixture, NULL, set_up,
+             test_foreign_database_is_quarantined, tear_down);
   return g_test_run();
 }

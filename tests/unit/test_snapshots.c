@@ -7,7 +7,7 @@
 
 #define NOON G_GINT64_CONSTANT(1797595200) /* 2026-12-18T12:00:00Z */
 
-static void test_times(void) {
+static void test_times_are_parsed(void) {
   static const struct {
     const char *text;
     gint64 from_noon_s;
@@ -35,7 +35,7 @@ static void test_times(void) {
 
 /* The keys of historical versions sort by the original key and then by time, whatever bytes the
  * name contains. */
-static void test_keys(void) {
+static void test_historical_keys_sort_by_key_and_time(void) {
   static const char *const keys[] = {"7/a",     "7/a\1", "7/a\1\1", "7/a\1\2",
                                      "7/a\1ff", "7/a\2", "7/a0",    "7/b"};
   static const guint64 untils[] = {1, 0xf, 0x10, G_MAXUINT64};
@@ -57,7 +57,8 @@ static void test_keys(void) {
 int main(int argc, char **argv) {
   g_setenv("TZ", "CET-1", TRUE);
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/snapshots/times-are-parsed", test_times);
-  g_test_add_func("/snapshots/historical-keys-sort-by-key-and-time", test_keys);
+  g_test_add_func("/snapshots/times-are-parsed", test_times_are_parsed);
+  g_test_add_func("/snapshots/historical-keys-sort-by-key-and-time",
+                  test_historical_keys_sort_by_key_and_time);
   return g_test_run();
 }

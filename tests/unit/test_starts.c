@@ -135,7 +135,7 @@ static void test_discarded_record(Fixture *f, gconstpointer data) {
   make_available(f, 2);
 }
 
-static void test_intent_of_all(Fixture *f, gconstpointer data) {
+static void test_intent_found_at_start_is_applied(Fixture *f, gconstpointer data) {
   /* Only node 3 has the intent of a rename, and the next start reaches node 3. The rename must
    * be completed and must stay in effect at a later start without node 3. */
   g_assert_cmpint(put(f, "from", "value"), ==, QFS_OK);
@@ -156,7 +156,7 @@ static void test_intent_of_all(Fixture *f, gconstpointer data) {
   make_available(f, 3);
 }
 
-static void test_generation(Fixture *f, gconstpointer data) {
+static void test_generation_identifies_an_older_copy(Fixture *f, gconstpointer data) {
   /* Each start raises the generation that the view requires of a replica, even if nothing is
    * written. An older copy of the replica can therefore be recognised as outdated. */
   wait_durable(f, 3);
@@ -179,8 +179,8 @@ int main(int argc, char **argv) {
   g_test_add("/cluster/recovery/discarded-version-stays-discarded", Fixture, NULL, set_up_three,
              test_discarded_record, tear_down);
   g_test_add("/cluster/recovery/intent-found-at-start-is-applied", Fixture, NULL, set_up_three,
-             test_intent_of_all, tear_down);
+             test_intent_found_at_start_is_applied, tear_down);
   g_test_add("/cluster/recovery/generation-identifies-an-older-copy", Fixture, NULL, set_up_three,
-             test_generation, tear_down);
+             test_generation_identifies_an_older_copy, tear_down);
   return g_test_run();
 }

@@ -104,7 +104,7 @@ static char *node_dir(const Fixture *f, guint node) {
   return g_strdup_printf("%s/node-%u", f->config.store, node);
 }
 
-static void test_made_and_found(Fixture *f, gconstpointer data) {
+static void test_identity_and_settings_persist(Fixture *f, gconstpointer data) {
   /* A store that has become ready keeps its identity and settings when it is opened again. */
   guint nodes = 0, replicas = 0;
   g_assert_false(qfs_store_probe(f->config.store, NULL, &nodes, &replicas));
@@ -119,7 +119,7 @@ static void test_made_and_found(Fixture *f, gconstpointer data) {
   g_assert_cmpstr(qfs_store_node_dir(store, 3), ==, dir);
 }
 
-static void test_unmade(Fixture *f, gconstpointer data) {
+static void test_unfinished_creation_leaves_no_files(Fixture *f, gconstpointer data) {
   /* A new store that never became ready leaves nothing behind, neither files nor directories. */
   g_autofree char *before = tree(f);
   QfsStore *store = open_ok(f);
@@ -129,7 +129,7 @@ static void test_unmade(Fixture *f, gconstpointer data) {
   g_assert_cmpstr(after, ==, before);
 }
 
-static void test_bad_config(Fixture *f, gconstpointer data) {
+static void test_invalid_settings_get_a_one_line_error(Fixture *f, gconstpointer data) {
   /* Each invalid setting is refused with a clear one-line message, and nothing is created. */
   f->config.replicas = 4;
   assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "replicas=4 must not be greater than nodes=3");
@@ -153,14 +153,14 @@ static void test_bad_config(Fixture *f, gconstpointer data) {
   assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "no-such-disk is missing");
 }
 
-static void test_not_a_directory(Fixture *f, gconstpointer data) {
+static void test_regular_file_in_the_path_is_refused(Fixture *f, gconstpointer data) {
   /* Opening fails if a regular file is in the path of the store's directory. */
   g_autofree char *deep = g_path_get_dirname(f->config.store);
   g_assert_true(g_file_set_contents(deep, "x", 1, NULL));
   assert_refused(f, QFS_ENGINE_ERROR_FAILED, "cannot create directory");
 }
 
-static void test_other_size(Fixture *f, gconstpointer data) {
+static void test_resize_needs_a_majority(Fixture *f, gconstpointer data) {
   /* The numbers of nodes and replicas can change only while a majority of the nodes is present.
    * After shrinking, the store remembers the directories of the removed nodes until rebalancing
    * has finished. */
@@ -219,7 +219,7 @@ static void assert_data(const char *dir) {
   g_assert_cmpint(st.st_blocks * 512, <, 1 << 20);
 }
 
-static void test_moved_node(Fixture *f, gconstpointer data) {
+static void test_replica_moves_to_a_new_node_directory(Fixture *f, gconstpointer data) {
   /* When a node is given a new directory, its replica is moved there unless it is there already.
    * A directory with the replica of another node or store is refused, and a failed open moves
    * nothing. */
@@ -298,7 +298,7 @@ static void test_misdirected_label(Fixture *f, gconstpointer data) {
   g_assert_cmpstr(qfs_store_node_dir(store, 3), ==, third);
 }
 
-static void test_locked(Fixture *f, gconstpointer data) {
+static void test_second_mount_error_names_the_process(Fixture *f, gconstpointer data) {
   /* Opening a store that is in use fails with a message that names the process. It succeeds
    * after the store is closed. */
   g_autofree char *uuid = make_ready(f);
@@ -316,7 +316,7 @@ static void set_conf(const Fixture *f, const char *text) {
   g_assert_true(g_file_set_contents(path, text, -1, NULL));
 }
 
-static void test_foreign_conf(Fixture *f, gconstpointer data) {
+static void test_newer_or_corrupt_store_conf_is_refused(Fixture *f, gconstpointer data) {
   /* A store.conf with a newer format and a corrupt one are refused with different messages. */
   g_autofree char *uuid = make_ready(f);
   set_conf(f, "[store]\nformat=2\nfuture=yes\n");
@@ -330,7 +330,7 @@ static void test_foreign_conf(Fixture *f, gconstpointer data) {
   assert_refused(f, QFS_ENGINE_ERROR_CONFIG, "store.conf is damaged: ");
 }
 
-static void test_interrupted(Fixture *f, gconstpointer data) {
+static void test_interrupted_creation_starts_over(Fixture *f, gconstpointer data) {
   /* An interrupted creation of a store starts over, even with different settings, because no
    * write was acknowledged. Replicas in directories that the first attempt did not use are left
    * untouched. */
@@ -358,7 +358,7 @@ static void test_interrupted(Fixture *f, gconstpointer data) {
   g_assert_false(g_file_test(left, G_FILE_TEST_EXISTS));
 }
 
-static void test_lost_conf(Fixture *f, gconstpointer data) {
+static void test_lost_store_conf_is_rebuilt_from_a_majority(Fixture *f, gconstpointer data) {
   /* If store.conf is lost, it can be reconstructed from a majority of the replicas but not from
    * a minority. */
   QfsView view = {.nodes = 3, .replicas = 2, .epoch = 4};
@@ -411,7 +411,7 @@ static char *lose_directory(Fixture *f, char *disks[3]) {
   return g_strdup(view.store);
 }
 
-static void test_lost_directory(Fixture *f, gconstpointer data) {
+static void test_lost_directory_is_recovered_from_any_node(Fixture *f, gconstpointer data) {
   /* After the store's directory is lost, the directory of any one node is enough to find all the
    * others. A new store that was created in its place must be moved away first. */
   g_autofree char *first = g_build_filename(f->top, "disk1", NULL),
@@ -477,7 +477,7 @@ static gboolean wait_for_fault(const QfsStore *store, const char *part) {
   return FALSE;
 }
 
-static void test_kept(Fixture *f, gconstpointer data) {
+static void test_open_store_rewrites_its_deleted_files(Fixture *f, gconstpointer data) {
   /* If the directory of an open store is deleted and created again, the store rewrites its files
    * there and locks out other users again. */
   /* The store logs warnings in this test, so they must not be fatal. */
@@ -499,7 +499,7 @@ static void test_kept(Fixture *f, gconstpointer data) {
   g_log_set_always_fatal(fatal);
 }
 
-static void test_places(Fixture *f, gconstpointer data) {
+static void test_node_directories_are_remembered(Fixture *f, gconstpointer data) {
   /* The store remembers the directory given for a node until a different one is given. */
   f->config.node_dirs[1] = g_build_filename(f->top, "disk", NULL);
   g_autofree char *uuid = make_ready(f);
@@ -527,7 +527,7 @@ static void become(Fixture *f, const char *dir) {
   f->config.store = g_strdup(dir);
 }
 
-static void test_copied(Fixture *f, gconstpointer data) {
+static void test_copy_does_not_use_the_nodes_of_the_original(Fixture *f, gconstpointer data) {
   /* A copy of a store must not use the node directories of the original, whether store.conf or a
    * symlink refers to them. It must not move replicas out of them either. */
   g_autofree char *disk = g_build_filename(f->top, "disk", NULL),
@@ -586,7 +586,7 @@ static void test_copy_of_unfinished(Fixture *f, gconstpointer data) {
   g_assert_true(g_file_test(replica, G_FILE_TEST_EXISTS));
 }
 
-static void test_moved_store(Fixture *f, gconstpointer data) {
+static void test_moved_store_finds_its_nodes(Fixture *f, gconstpointer data) {
   /* A store whose directory was renamed still finds its nodes, both inside and outside that
    * directory. So does a store whose store.conf does not record its own location. */
   g_autofree char *disk = g_build_filename(f->top, "disk", NULL),
@@ -685,7 +685,7 @@ static void assert_repaired(const Fixture *f, const Intact *intact) {
   g_assert_cmpstr(conf, ==, intact->conf);
 }
 
-static void test_every_bit(Fixture *f, gconstpointer data) {
+static void test_every_flipped_bit_is_detected(Fixture *f, gconstpointer data) {
   /* No flipped bit, truncation or run of zeros in store.conf or in a copy goes unnoticed. This
    * includes damage that makes the checksum line unrecognizable. */
   g_auto(Intact) intact = make_intact(f, TRUE);
@@ -710,7 +710,7 @@ static void test_every_bit(Fixture *f, gconstpointer data) {
   }
 }
 
-static void test_damaged_conf(Fixture *f, gconstpointer data) {
+static void test_damaged_store_conf_is_restored_from_a_node(Fixture *f, gconstpointer data) {
   /* Whichever line of store.conf is damaged, the one intact copy is found and restores it. */
   g_auto(Intact) intact = make_intact(f, TRUE);
   write_flipped(intact.copy_paths[0], intact.conf, 8 * 100);
@@ -724,7 +724,7 @@ static void test_damaged_conf(Fixture *f, gconstpointer data) {
   }
 }
 
-static void test_no_intact_copy(Fixture *f, gconstpointer data) {
+static void test_damaged_store_conf_without_a_copy_is_refused(Fixture *f, gconstpointer data) {
   /* Without an intact copy the store is refused, until the user vouches for store.conf by deleting
    * its checksum. Such a file is also what earlier versions wrote, and it gets a checksum. */
   g_auto(Intact) intact = make_intact(f, FALSE);
@@ -752,7 +752,7 @@ static void test_conf_of_other_store(Fixture *f, gconstpointer data) {
   assert_repaired(f, &intact);
 }
 
-static void test_time_of_scrub(Fixture *f, gconstpointer data) {
+static void test_damaged_time_of_the_last_scrub_is_ignored(Fixture *f, gconstpointer data) {
   /* A damaged or foreign time of the last scrub counts as unknown and cannot postpone a scrub. */
   g_autofree char *path = g_build_filename(f->config.store, "scrubbed", NULL);
   g_autoptr(QfsStore) store = open_ok(f);
@@ -772,29 +772,33 @@ static void test_time_of_scrub(Fixture *f, gconstpointer data) {
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
 #define ADD(path, test) g_test_add("/cluster/store/" path, Fixture, NULL, set_up, test, tear_down)
-  ADD("identity-and-settings-persist", test_made_and_found);
-  ADD("unfinished-creation-leaves-no-files", test_unmade);
-  ADD("invalid-settings-get-a-one-line-error", test_bad_config);
-  ADD("regular-file-in-the-path-is-refused", test_not_a_directory);
-  ADD("resize-needs-a-majority", test_other_size);
-  ADD("replica-moves-to-a-new-node-directory", test_moved_node);
+  ADD("identity-and-settings-persist", test_identity_and_settings_persist);
+  ADD("unfinished-creation-leaves-no-files", test_unfinished_creation_leaves_no_files);
+  ADD("invalid-settings-get-a-one-line-error", test_invalid_settings_get_a_one_line_error);
+  ADD("regular-file-in-the-path-is-refused", test_regular_file_in_the_path_is_refused);
+  ADD("resize-needs-a-majority", test_resize_needs_a_majority);
+  ADD("replica-moves-to-a-new-node-directory", test_replica_moves_to_a_new_node_directory);
   ADD("page-of-another-replica-does-not-exchange-directories", test_misdirected_label);
-  ADD("second-mount-error-names-the-process", test_locked);
-  ADD("newer-or-corrupt-store-conf-is-refused", test_foreign_conf);
-  ADD("interrupted-creation-starts-over", test_interrupted);
-  ADD("lost-store-conf-is-rebuilt-from-a-majority", test_lost_conf);
-  ADD("lost-directory-is-recovered-from-any-node", test_lost_directory);
+  ADD("second-mount-error-names-the-process", test_second_mount_error_names_the_process);
+  ADD("newer-or-corrupt-store-conf-is-refused", test_newer_or_corrupt_store_conf_is_refused);
+  ADD("interrupted-creation-starts-over", test_interrupted_creation_starts_over);
+  ADD("lost-store-conf-is-rebuilt-from-a-majority",
+      test_lost_store_conf_is_rebuilt_from_a_majority);
+  ADD("lost-directory-is-recovered-from-any-node", test_lost_directory_is_recovered_from_any_node);
   ADD("recovery-in-another-directory-needs-all-node-paths", test_lost_directory_elsewhere);
-  ADD("open-store-rewrites-its-deleted-files", test_kept);
-  ADD("node-directories-are-remembered", test_places);
-  ADD("copy-does-not-use-the-nodes-of-the-original", test_copied);
+  ADD("open-store-rewrites-its-deleted-files", test_open_store_rewrites_its_deleted_files);
+  ADD("node-directories-are-remembered", test_node_directories_are_remembered);
+  ADD("copy-does-not-use-the-nodes-of-the-original",
+      test_copy_does_not_use_the_nodes_of_the_original);
   ADD("copy-of-an-unfinished-store-removes-nothing", test_copy_of_unfinished);
-  ADD("moved-store-finds-its-nodes", test_moved_store);
-  ADD("every-flipped-bit-is-detected", test_every_bit);
-  ADD("damaged-store-conf-is-restored-from-a-node", test_damaged_conf);
-  ADD("damaged-store-conf-without-a-copy-is-refused", test_no_intact_copy);
+  ADD("moved-store-finds-its-nodes", test_moved_store_finds_its_nodes);
+  ADD("every-flipped-bit-is-detected", test_every_flipped_bit_is_detected);
+  ADD("damaged-store-conf-is-restored-from-a-node",
+      test_damaged_store_conf_is_restored_from_a_node);
+  ADD("damaged-store-conf-without-a-copy-is-refused",
+      test_damaged_store_conf_without_a_copy_is_refused);
   ADD("store-conf-of-another-store-is-not-used", test_conf_of_other_store);
-  ADD("damaged-time-of-the-last-scrub-is-ignored", test_time_of_scrub);
+  ADD("damaged-time-of-the-last-scrub-is-ignored", test_damaged_time_of_the_last_scrub_is_ignored);
 #undef ADD
   return g_test_run();
 }

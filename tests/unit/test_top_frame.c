@@ -35,7 +35,7 @@ static void assert_shows(const char *text, const char *lines) {
 
 /* The frame must describe only the puts since the previous reading, of which 98 took 20 us and
  * two took 3 ms. It must ignore the 1000 earlier puts of 5 ms. */
-static void test_operations(void) {
+static void test_shows_operations_since_the_previous_sample(void) {
   g_autofree char *text =
       frame("{\"operations\": {\"get\": {\"count\": 7, \"latency_us\": [[9, 7]]},"
             " \"put\": {\"count\": 1000, \"latency_us\": [[5000, 1000]]}}}",
@@ -45,7 +45,7 @@ static void test_operations(void) {
   assert_shows(text, "\noperation ops/s median p99\nget 0 - -\nput 50 20 us 3.0 ms\n");
 }
 
-static void test_repairs(void) {
+static void test_shows_repairs_in_progress(void) {
   g_autofree char *none =
       frame("{}", "{\"node\": [{\"node\": 1, \"state\": \"up\"}]}", 1, TOP_BY_NUMBER);
   assert_shows(none, "\nbackground tasks: none\n");
@@ -77,7 +77,7 @@ static void assert_order(TopSort sort, const char *first, const char *second) {
   g_assert_true(one != NULL && other != NULL && one < other);
 }
 
-static void test_order(void) {
+static void test_sorts_nodes_in_the_requested_order(void) {
   static const char first[] = "\n1 up 0 5 1.0 KiB -\n", second[] = "\n2 down 3 keys 4 2.0 KiB -\n";
   assert_order(TOP_BY_NUMBER, first, second);
   assert_order(TOP_BY_LAG, second, first);
@@ -92,7 +92,7 @@ static void assert_wraps(const char *text, guint width, const char *expected) {
 }
 
 /* A wrapped command must stay valid for a shell, even if a path in it contains a space. */
-static void test_wrap(void) {
+static void test_wrapped_commands_stay_valid(void) {
   assert_wraps("", 10, "");
   assert_wraps("  a   b", 10, "  a   b");
   assert_wraps("it isn't too long", 10, "it isn't\n  too long");
@@ -103,9 +103,11 @@ static void test_wrap(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/fs/top/shows-operations-since-the-previous-sample", test_operations);
-  g_test_add_func("/fs/top/shows-repairs-in-progress", test_repairs);
-  g_test_add_func("/fs/top/sorts-nodes-in-the-requested-order", test_order);
-  g_test_add_func("/fs/top/wrapped-commands-stay-valid", test_wrap);
+  g_test_add_func("/fs/top/shows-operations-since-the-previous-sample",
+                  test_shows_operations_since_the_previous_sample);
+  g_test_add_func("/fs/top/shows-repairs-in-progress", test_shows_repairs_in_progress);
+  g_test_add_func("/fs/top/sorts-nodes-in-the-requested-order",
+                  test_sorts_nodes_in_the_requested_order);
+  g_test_add_func("/fs/top/wrapped-commands-stay-valid", test_wrapped_commands_stay_valid);
   return g_test_run();
 }

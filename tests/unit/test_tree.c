@@ -54,7 +54,7 @@ static void lists(QfsReplica *reader, const char *dir, const char *expected) {
   }
 }
 
-static void test_list(Fixture *fixture, gconstpointer data) {
+static void test_lists_live_keys(Fixture *fixture, gconstpointer data) {
   store(fixture, directory_of("b", 1));
   store(fixture, value_of("a-b", 1, 2, "2"));
   store(fixture, qfs_record_new_tombstone("c", 2));
@@ -83,7 +83,7 @@ static void finds(QfsReplica *reader, const char *key, int kind) {
   g_assert_cmpint(record != NULL ? (int)record->kind : -1, ==, kind);
 }
 
-static void test_lookup(Fixture *fixture, gconstpointer data) {
+static void test_lookup_finds_every_listed_key(Fixture *fixture, gconstpointer data) {
   store(fixture, value_of("12/x", 1, 1, "1"));
   store(fixture, qfs_record_new_tombstone("12/u", 2));
   store(fixture, directory_of("dir", 1));
@@ -134,7 +134,7 @@ static void store_chunk(Fixture *fixture, QfsObjectId object, guint64 index, gui
   commit(fixture->replica);
 }
 
-static void test_values(Fixture *fixture, gconstpointer data) {
+static void test_reads_values_and_locates_their_chunks(Fixture *fixture, gconstpointer data) {
   guint64 number = (G_GUINT64_CONSTANT(1) << 63) + 5;
   g_autoptr(QfsRecord) small = value_of("s", 1, 1, "hello"), own = chunked("k", "k", number);
   g_autoptr(QfsRecord) moved = chunked("new", "k", number);
@@ -161,8 +161,9 @@ int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
 #define ADD(path, function)                                                                        \
   g_test_add(path, Fixture, NULL, fixture_set_up, function, fixture_tear_down)
-  ADD("/storage/tree/lists-live-keys", test_list);
-  ADD("/storage/tree/lookup-finds-every-listed-key", test_lookup);
-  ADD("/storage/tree/reads-values-and-locates-their-chunks", test_values);
+  ADD("/storage/tree/lists-live-keys", test_lists_live_keys);
+  ADD("/storage/tree/lookup-finds-every-listed-key", test_lookup_finds_every_listed_key);
+  ADD("/storage/tree/reads-values-and-locates-their-chunks",
+      test_reads_values_and_locates_their_chunks);
   return g_test_run();
 }

@@ -74,7 +74,7 @@ static void test_malformed(void) {
   assert_rejected(QFS_UNIT_MILLISECONDS, "0.5ms");
 }
 
-static void test_overflow(void) {
+static void test_overflow_is_detected(void) {
   assert_rejected(QFS_UNIT_COUNT, "18446744073709551616");
   assert_rejected(QFS_UNIT_BYTES, "18446744073709551616");
   assert_rejected(QFS_UNIT_BYTES, "16777216T");
@@ -85,7 +85,7 @@ static void test_overflow(void) {
   assert_rejected(QFS_UNIT_MILLISECONDS, "18446744073709551615ms1ms");
 }
 
-static void test_limits(void) {
+static void test_limits_are_inclusive(void) {
   const QfsRange range = {QFS_UNIT_MILLISECONDS, 100, 600000};
   guint64 value;
   g_assert_false(qfs_range_parse(&range, "99ms", &value));
@@ -102,7 +102,7 @@ static void assert_round_trip(const QfsRange *range, guint64 value) {
 }
 
 /* store.conf holds the settings as text, so formatting must lose nothing. */
-static void test_round_trip(void) {
+static void test_formatting_is_lossless(void) {
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
     const QfsRange *range = &qfs_setting_table[i].range;
     assert_round_trip(range, qfs_setting_table[i].default_value);
@@ -112,7 +112,7 @@ static void test_round_trip(void) {
   }
 }
 
-static void test_locale(void) {
+static void test_the_locale_has_no_effect(void) {
   if (setlocale(LC_ALL, "de_DE.UTF-8") == NULL) {
     g_test_message("no locale with a decimal comma is installed; using that of the environment");
     setlocale(LC_ALL, "");
@@ -126,9 +126,9 @@ int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_test_add_func("/units/valid-values-are-parsed-and-formatted", test_valid);
   g_test_add_func("/units/malformed-values-are-rejected", test_malformed);
-  g_test_add_func("/units/overflow-is-detected", test_overflow);
-  g_test_add_func("/units/limits-are-inclusive", test_limits);
-  g_test_add_func("/units/formatting-is-lossless", test_round_trip);
-  g_test_add_func("/units/the-locale-has-no-effect", test_locale);
+  g_test_add_func("/units/overflow-is-detected", test_overflow_is_detected);
+  g_test_add_func("/units/limits-are-inclusive", test_limits_are_inclusive);
+  g_test_add_func("/units/formatting-is-lossless", test_formatting_is_lossless);
+  g_test_add_func("/units/the-locale-has-no-effect", test_the_locale_has_no_effect);
   return g_test_run();
 }

@@ -35,7 +35,7 @@ static void assert_verdict(QfsEngineStatus *status, ControlHealth health, const 
     g_assert_cmpstr(said, ==, remedies);
 }
 
-static void test_healthy(void) {
+static void test_healthy_store_reports_its_fault_tolerance(void) {
   assert_verdict(healthy(), CONTROL_HEALTHY, "all 5 nodes are up; any 2 may fail", "");
   QfsEngineStatus *one = healthy();
   one->nodes = one->nodes_in_force = one->wanted_nodes = one->replicas = one->wanted_replicas =
@@ -61,7 +61,7 @@ static void assert_disks(const char *disks, guint replicas, const char *expected
   g_assert_cmpstr(said, ==, expected);
 }
 
-static void test_disks(void) {
+static void test_reports_how_many_disks_may_fail(void) {
   assert_disks("11111", 3, "all nodes share one disk; if it fails, all data is lost");
   assert_disks("12345", 3, "each node has its own disk; any 2 of the 5 disks may fail");
   assert_disks("123", 2, "each node has its own disk; any 1 of the 3 disks may fail");
@@ -108,7 +108,7 @@ static QfsEngineStatus *on_disks(const char *disks, gboolean is_default) {
 }
 
 /* A layout gets the same verdict however the directories of the nodes were configured. */
-static void test_shared_disk(void) {
+static void test_warns_about_nodes_that_share_a_disk(void) {
   for (gboolean is_default = FALSE; is_default <= TRUE; is_default++) {
     assert_verdict(on_disks("11111", is_default), CONTROL_HEALTHY,
                    "all 5 nodes are up; any 2 may fail (warning: all nodes share one disk)", "");
@@ -136,7 +136,7 @@ static void test_shared_disk(void) {
 
 /* The verdict keeps warning about possible data loss after three evicted nodes have been
  * rebuilt. */
-static void test_evicted_nodes(void) {
+static void test_warns_about_data_loss_after_evictions(void) {
   QfsEngineStatus *status = healthy();
   status->evicted_nodes = 0x7;
   status->evicted_ms = G_GINT64_CONSTANT(1766491200000); /* 2025-12-23 at noon UTC. */
@@ -147,7 +147,7 @@ static void test_evicted_nodes(void) {
                  "> '/mnt/my kv'/.quorumfs/status");
 }
 
-static void test_down(void) {
+static void test_recommends_starting_stopped_nodes(void) {
   QfsEngineStatus *status = healthy();
   status->node[1].state = QFS_NODE_STATE_DOWN;
   assert_verdict(status, CONTROL_DEGRADED, "node 2 is down; the store can tolerate 1 more failure",
@@ -163,7 +163,7 @@ static void test_down(void) {
 
 /* After the store shrinks from five nodes to three, a removed node that is down is not reported
  * as a fault. */
-static void test_left(void) {
+static void test_removed_node_is_not_a_fault(void) {
   QfsEngineStatus *status = healthy();
   status->nodes_in_force = status->wanted_nodes = 3;
   status->replicas = status->wanted_replicas = 2;
@@ -172,7 +172,7 @@ static void test_left(void) {
   assert_verdict(status, CONTROL_HEALTHY, "all 3 nodes are up; any 1 may fail", "");
 }
 
-static void test_failed_disk(void) {
+static void test_full_disk_remedy_is_to_free_space(void) {
   QfsEngineStatus *status = healthy();
   status->node[2].state = QFS_NODE_STATE_FAILED;
   status->node[2].reason =
@@ -191,7 +191,7 @@ static void assert_remedy(const char *reason, const char *summary, const char *r
 }
 
 /* If the disk did not cause a node's failure, the remedy must not point at the disk. */
-static void test_other_faults(void) {
+static void test_disk_is_not_blamed_for_other_failures(void) {
   assert_remedy(
       "its directory holds the replica of node 2",
       "node 3 failed: its files belong to another node; the store can tolerate 1 more failure",
@@ -206,7 +206,7 @@ static void test_other_faults(void) {
 
 /* Words such as "full" or "quota" in a directory name must not be mistaken for the cause of a
  * failure. */
-static void test_names(void) {
+static void test_directory_name_is_not_mistaken_for_a_cause(void) {
   QfsEngineStatus *status = healthy();
   status->node[2].state = QFS_NODE_STATE_FAILED;
   g_free(status->node[2].dir);
@@ -225,7 +225,7 @@ static void test_names(void) {
 
 /* After a downgrade of quorumfs, the verdict must recommend the newer version instead of an
  * eviction, because no data is lost. */
-static void test_newer(void) {
+static void test_newer_file_format_remedy_is_to_upgrade(void) {
   QfsEngineStatus *status = healthy();
   status->nodes = status->nodes_in_force = status->wanted_nodes = status->replicas =
       status->wanted_replicas = status->placed = 1;
@@ -243,7 +243,7 @@ static void test_newer(void) {
       "remount with the version of quorumfs that last wrote to the store, or a later one");
 }
 
-static void test_unmounted_disk(void) {
+static void test_unmounted_disk_remedy_is_to_mount_it(void) {
   QfsEngineStatus *status = healthy();
   status->node[2].state = QFS_NODE_STATE_FAILED;
   status->node[2].reason = g_strdup("directory /disk3 is missing");
@@ -254,7 +254,7 @@ static void test_unmounted_disk(void) {
 }
 
 /* A missing store directory produces only one remedy, even if a node's directory was inside it. */
-static void test_lost_store(void) {
+static void test_missing_store_directory_is_reported_once(void) {
   QfsEngineStatus *status = healthy();
   status->store_dir = g_strdup("/srv/kv");
   status->store_fault = g_strdup("directory /srv/kv is missing");
@@ -287,7 +287,7 @@ static void test_lost_store(void) {
 
 /* The directories of three of five nodes were deleted. All nodes are open but none may serve, so
  * the verdict asks for the files or an eviction. */
-static void test_lost_majority(void) {
+static void test_lost_majority_needs_its_files_or_an_eviction(void) {
   QfsEngineStatus *status = healthy();
   status->quorum = FALSE;
   for (guint i = 0; i < 5; i++)
@@ -302,7 +302,7 @@ static void test_lost_majority(void) {
       "quorumfs nodes '/mnt/my kv' 3 4 5 replace");
 }
 
-static void test_all_full(void) {
+static void test_reports_that_full_disks_refuse_writes(void) {
   QfsEngineStatus *status = healthy();
   for (guint i = 0; i < 5; i++)
     status->node[i].is_full = TRUE;
@@ -349,7 +349,7 @@ static void test_all_full(void) {
 
 /* When the store reaches the limit of the size setting, the remedy is to delete keys or raise
  * the limit, not to free disk space. */
-static void test_size(void) {
+static void test_size_limit_remedy_is_to_delete_or_raise_it(void) {
   const char *remedy = "delete files, or raise the size limit of 4.0 MiB with: quorumfs config "
                        "'/mnt/my kv' size=SIZE";
   QfsEngineStatus *status = healthy();
@@ -372,7 +372,7 @@ static void test_size(void) {
 
 /* If the files of all nodes are lost, the verdict recommends a backup, because an eviction would
  * be refused. */
-static void test_lost_all(void) {
+static void test_loss_of_all_nodes_needs_a_backup(void) {
   QfsEngineStatus *status = healthy();
   status->quorum = FALSE;
   for (guint i = 0; i < 5; i++)
@@ -395,7 +395,7 @@ static void test_lost_all(void) {
                  NULL);
 }
 
-static void test_files_in_use(void) {
+static void test_locked_replica_names_the_process(void) {
   QfsEngineStatus *status = healthy();
   status->node[2].state = QFS_NODE_STATE_FAILED;
   status->node[2].reason = g_strdup("/disk3/qfs is in use by another process (process 4711)");
@@ -423,7 +423,7 @@ static void test_returning_needs_nothing(void) {
 
 /* While the replica count is being raised, the verdict bases the fault tolerance on the current
  * count instead of the target. */
-static void test_moving(void) {
+static void test_tolerance_uses_the_current_replica_count(void) {
   QfsEngineStatus *status = healthy();
   status->replicas = 1;
   assert_verdict(status, CONTROL_DEGRADED,
@@ -443,7 +443,7 @@ static void test_moving(void) {
 
 /* With two replicas per key and one node down, some keys have a single replica until other nodes
  * have taken over. */
-static void test_taking_over(void) {
+static void test_unavailable_node_reduces_redundancy(void) {
   QfsEngineStatus *status = healthy();
   status->replicas = status->wanted_replicas = 2;
   status->node[1].state = QFS_NODE_STATE_DOWN;
@@ -458,7 +458,7 @@ static void test_taking_over(void) {
                  "start node 2 with: quorumfs nodes '/mnt/my kv' 2 up");
 }
 
-static void test_no_majority(void) {
+static void test_reports_that_writes_fail_without_a_majority(void) {
   QfsEngineStatus *status = healthy();
   status->quorum = FALSE;
   for (guint i = 0; i < 3; i++)
@@ -471,7 +471,7 @@ static void test_no_majority(void) {
 }
 
 /* Eviction is the last remedy in the list, and it names the node that the store is waiting for. */
-static void test_waits(void) {
+static void test_evicting_is_the_last_resort(void) {
   QfsEngineStatus *status = healthy();
   status->node[0].state = QFS_NODE_STATE_DOWN;
   status->node[3].state = QFS_NODE_STATE_FAILED;
@@ -492,7 +492,7 @@ static void test_waits(void) {
 }
 
 /* A node that rewrites its corrupt database has not failed, and the user need not act. */
-static void test_salvage(void) {
+static void test_salvage_needs_no_action(void) {
   QfsEngineStatus *status = healthy();
   status->node[1].state = QFS_NODE_STATE_OPENING;
   status->node[1].is_salvaging = TRUE;
@@ -515,7 +515,7 @@ static void test_salvage(void) {
                  "");
 }
 
-static void test_time_left(void) {
+static void test_remaining_time_is_human_readable(void) {
   static const struct {
     gint64 seconds;
     const char *words;
@@ -583,31 +583,50 @@ static void test_etcd_store(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/verdict/healthy-store-reports-its-fault-tolerance", test_healthy);
-  g_test_add_func("/verdict/reports-how-many-disks-may-fail", test_disks);
-  g_test_add_func("/verdict/recommends-starting-stopped-nodes", test_down);
-  g_test_add_func("/verdict/removed-node-is-not-a-fault", test_left);
-  g_test_add_func("/verdict/warns-about-nodes-that-share-a-disk", test_shared_disk);
-  g_test_add_func("/verdict/warns-about-data-loss-after-evictions", test_evicted_nodes);
+  g_test_add_func("/verdict/healthy-store-reports-its-fault-tolerance",
+                  test_healthy_store_reports_its_fault_tolerance);
+  g_test_add_func("/verdict/reports-how-many-disks-may-fail", test_reports_how_many_disks_may_fail);
+  g_test_add_func("/verdict/recommends-starting-stopped-nodes",
+                  test_recommends_starting_stopped_nodes);
+  g_test_add_func("/verdict/removed-node-is-not-a-fault", test_removed_node_is_not_a_fault);
+  g_test_add_func("/verdict/warns-about-nodes-that-share-a-disk",
+                  test_warns_about_nodes_that_share_a_disk);
+  g_test_add_func("/verdict/warns-about-data-loss-after-evictions",
+                  test_warns_about_data_loss_after_evictions);
   g_test_add_func("/verdict/lost-files", test_lost_files);
-  g_test_add_func("/verdict/full-disk-remedy-is-to-free-space", test_failed_disk);
-  g_test_add_func("/verdict/directory-name-is-not-mistaken-for-a-cause", test_names);
-  g_test_add_func("/verdict/newer-file-format-remedy-is-to-upgrade", test_newer);
-  g_test_add_func("/verdict/unmounted-disk-remedy-is-to-mount-it", test_unmounted_disk);
-  g_test_add_func("/verdict/missing-store-directory-is-reported-once", test_lost_store);
-  g_test_add_func("/verdict/size-limit-remedy-is-to-delete-or-raise-it", test_size);
-  g_test_add_func("/verdict/locked-replica-names-the-process", test_files_in_use);
-  g_test_add_func("/verdict/loss-of-all-nodes-needs-a-backup", test_lost_all);
-  g_test_add_func("/verdict/disk-is-not-blamed-for-other-failures", test_other_faults);
-  g_test_add_func("/verdict/lost-majority-needs-its-files-or-an-eviction", test_lost_majority);
-  g_test_add_func("/verdict/reports-that-full-disks-refuse-writes", test_all_full);
+  g_test_add_func("/verdict/full-disk-remedy-is-to-free-space",
+                  test_full_disk_remedy_is_to_free_space);
+  g_test_add_func("/verdict/directory-name-is-not-mistaken-for-a-cause",
+                  test_directory_name_is_not_mistaken_for_a_cause);
+  g_test_add_func("/verdict/newer-file-format-remedy-is-to-upgrade",
+                  test_newer_file_format_remedy_is_to_upgrade);
+  g_test_add_func("/verdict/unmounted-disk-remedy-is-to-mount-it",
+                  test_unmounted_disk_remedy_is_to_mount_it);
+  g_test_add_func("/verdict/missing-store-directory-is-reported-once",
+                  test_missing_store_directory_is_reported_once);
+  g_test_add_func("/verdict/size-limit-remedy-is-to-delete-or-raise-it",
+                  test_size_limit_remedy_is_to_delete_or_raise_it);
+  g_test_add_func("/verdict/locked-replica-names-the-process",
+                  test_locked_replica_names_the_process);
+  g_test_add_func("/verdict/loss-of-all-nodes-needs-a-backup",
+                  test_loss_of_all_nodes_needs_a_backup);
+  g_test_add_func("/verdict/disk-is-not-blamed-for-other-failures",
+                  test_disk_is_not_blamed_for_other_failures);
+  g_test_add_func("/verdict/lost-majority-needs-its-files-or-an-eviction",
+                  test_lost_majority_needs_its_files_or_an_eviction);
+  g_test_add_func("/verdict/reports-that-full-disks-refuse-writes",
+                  test_reports_that_full_disks_refuse_writes);
   g_test_add_func("/verdict/returning-node-needs-no-action", test_returning_needs_nothing);
-  g_test_add_func("/verdict/tolerance-uses-the-current-replica-count", test_moving);
-  g_test_add_func("/verdict/unavailable-node-reduces-redundancy", test_taking_over);
-  g_test_add_func("/verdict/reports-that-writes-fail-without-a-majority", test_no_majority);
-  g_test_add_func("/verdict/salvage-needs-no-action", test_salvage);
-  g_test_add_func("/verdict/evicting-is-the-last-resort", test_waits);
-  g_test_add_func("/verdict/remaining-time-is-human-readable", test_time_left);
+  g_test_add_func("/verdict/tolerance-uses-the-current-replica-count",
+                  test_tolerance_uses_the_current_replica_count);
+  g_test_add_func("/verdict/unavailable-node-reduces-redundancy",
+                  test_unavailable_node_reduces_redundancy);
+  g_test_add_func("/verdict/reports-that-writes-fail-without-a-majority",
+                  test_reports_that_writes_fail_without_a_majority);
+  g_test_add_func("/verdict/salvage-needs-no-action", test_salvage_needs_no_action);
+  g_test_add_func("/verdict/evicting-is-the-last-resort", test_evicting_is_the_last_resort);
+  g_test_add_func("/verdict/remaining-time-is-human-readable",
+                  test_remaining_time_is_human_readable);
   g_test_add_func("/fs/verdict/etcd-store", test_etcd_store);
   return g_test_run();
 }

@@ -22,7 +22,7 @@ static void assert_value(GBytes *list, const char *name, const char *value) {
   g_assert_true(found != NULL && len == strlen(value) && memcmp(found, value, len) == 0);
 }
 
-static void test_order(void) {
+static void test_equal_attributes_have_equal_encodings(void) {
   g_test_message("Equal attributes have the same encoding, in whatever order they were set.");
   g_autoptr(GBytes) a = NULL;
   g_autoptr(GBytes) b = NULL;
@@ -63,7 +63,7 @@ static void test_errors(void) {
   g_bytes_unref(one);
 }
 
-static void test_damage(void) {
+static void test_corrupt_lists(void) {
   g_test_message("A corrupt attribute list is read up to its first invalid entry.");
   g_autoptr(GBytes) list = NULL;
   set(&list, "user.a", "1");
@@ -105,7 +105,7 @@ static guint8 perm(GBytes *list, const char *name, guint entry) {
   return value[4 + 8 * entry + 2];
 }
 
-static void test_acl(void) {
+static void test_acl_and_mode_stay_consistent(void) {
   g_test_message(
       "The access ACL and the mode stay consistent, and the requested mode masks a default ACL.");
   g_assert_true(qfs_acl_is_valid(acl, sizeof acl));
@@ -141,9 +141,10 @@ static void test_acl(void) {
 
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
-  g_test_add_func("/fs/xattrs/equal-attributes-have-equal-encodings", test_order);
+  g_test_add_func("/fs/xattrs/equal-attributes-have-equal-encodings",
+                  test_equal_attributes_have_equal_encodings);
   g_test_add_func("/fs/xattrs/errors", test_errors);
-  g_test_add_func("/fs/xattrs/corrupt-lists", test_damage);
-  g_test_add_func("/fs/acl/acl-and-mode-stay-consistent", test_acl);
+  g_test_add_func("/fs/xattrs/corrupt-lists", test_corrupt_lists);
+  g_test_add_func("/fs/acl/acl-and-mode-stay-consistent", test_acl_and_mode_stay_consistent);
   return g_test_run();
 }
