@@ -56,7 +56,8 @@ is "$("$QUORUMFS" scrub --json "$a" | jq .lost_rows) $(host_status a '.lost_name
   "the next scrub accepts the objects that were put back"
 
 # ---- the object store is down ----
-unmount_host a && unmount_host b && mount_host a timeout=10000ms && "$QUORUMFS" config "$a" gc_delay=1h >/dev/null || exit 1
+# Without history=0, the trash could still hold the removed file when gc looks for garbage.
+unmount_host a && unmount_host b && mount_host a timeout=10000ms && "$QUORUMFS" config -q "$a" gc_delay=1h history=0 || exit 1
 rm "$a/missing"
 kill_s3
 "$QUORUMFS" scrub "$a" 2>"$work/scrub.error" >/dev/null &
