@@ -406,17 +406,29 @@ static void change_everything(Sim *sim, const char *when) {
 }
 
 /* Runs until a scrub has examined everything. The daemon must keep running. */
+static gboolean last_scrub_verified(Sim *sim) {
+  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
+  if (sim->coordinator != NULL)
+    qfs_coordinator_status(sim->coordinator, status);
+  const gboolean verified = status->scrub_last_verified;
+  qfs_engine_status_free(status);
+  return verified;
+}
+
 static void scrub(Sim *sim) {
   guint64 runs = sim_daemon_scrubs(sim);
   if (sim->config.scrub_period_s == 0)
     sim_daemon_scrub(sim);
   gint64 deadline_us = sim->now_us + QUIET_TIMEOUT_US;
-  /* Wait for two scrubs, because a running scrub may already have passed the changed rows. */
-  while (sim_daemon_scrubs(sim) < runs + 2) {
+  /* Wait for two periodic scrubs, because a running one may already have passed the changed rows. A
+   * quick scrub, which follows the return of a node, reads no pages and does not count. */
+  for (guint left = sim->config.scrub_period_s == 0 ? 1 : 2; left > 0;) {
     SIM_CHECK(sim, sim->now_us < deadline_us, "no scrub finished in time");
     sim_run_for(sim, 20 * SIM_MS);
-    if (sim->config.scrub_period_s == 0 && sim_daemon_scrubs(sim) == runs + 1)
-      break;
+    if (sim_daemon_scrubs(sim) > runs) {
+      runs = sim_daemon_scrubs(sim);
+      left -= last_scrub_verified(sim);
+    }
   }
 }
 

@@ -126,7 +126,12 @@ QfsNodeSet qfs_degraded_start_lacks(const QfsCoordinator *c) {
 
 guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c) {
   const guint replicas = qfs_replicas(c), missing = qfs_set_size(missing_nodes(c));
-  if (missing + qfs_write_quorum(replicas) <= replicas || MUTATION(discarded_last_copy_ignored))
+  /* An earlier recovery renumbered the acknowledged writes only on its members, which may have been
+   * fewer than a write quorum. */
+  const gboolean has_member =
+      (c->view.in_sync & ~missing_nodes(c)) != 0 || MUTATION(write_lost_with_only_member);
+  if ((has_member && missing + qfs_write_quorum(replicas) <= replicas) ||
+      MUTATION(discarded_last_copy_ignored))
     return 0;
   if (MUTATION(discarded_write_revived_despite_replica))
     return 1;

@@ -168,7 +168,8 @@ static void all_inspected(QfsCoordinator *c, Work *work) {
     fix(c, work);
   } else if (n_bad == 0) {
     over(c, work, QFS_OK);
-  } else if (qfs_repair_hope(c, work->repair->hash) == QFS_HOPE_SOON) {
+  } else if (qfs_repair_hope(c, work->repair->hash) == QFS_HOPE_SOON ||
+             (qfs_repair_nodes(c, work->repair) & ~work->asked) != 0) {
     over(c, work, QFS_NO_QUORUM);
   } else if (n_lack == 0 || work->repair->missing) {
     find_owner(c, work);

@@ -95,8 +95,18 @@ static QfsNodeSet nodes_with_strays(const QfsCoordinator *c) {
   return are_none ? 0 : qfs_set_all(c->n_peers);
 }
 
+/* Returns the nodes that cannot answer because they are rewriting their database. Unlike
+ * qfs_peers_salvaging, this includes nodes that are being rebuilt, whose rows so far are valid. */
+static QfsNodeSet busy_salvaging(const QfsCoordinator *c) {
+  QfsNodeSet set = 0;
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (c->peer[i].salvage != SALVAGE_NONE && c->peer[i].state != PEER_CLOSED)
+      set |= QFS_NODE_BIT(i);
+  return set & ~qfs_peers_alive(c);
+}
+
 QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash) {
-  if ((nodes_with_strays(c) & qfs_peers_salvaging(c) & ~qfs_peers_alive(c)) != 0)
+  if ((nodes_with_strays(c) & busy_salvaging(c)) != 0)
     return QFS_HOPE_SOON;
   const QfsNodeSet unread = qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) &
                             ~qfs_readable(c, hash) & ~qfs_evicted(c);
@@ -424,6 +434,9 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
     fix(c, op, winner);
   } else if (find_write(work, placeholder->seq) != NULL) {
     fix(c, op, find_write(work, placeholder->seq));
+  } else if (qfs_repair_nodes(c, work->repair) & ~work->asked) {
+    /* A node that has returned since the inspection began may have the last good copy. */
+    qfs_op_finish(c, op, QFS_NO_QUORUM);
   } else if (qfs_repair_hope(c, key->hash) == QFS_HOPE_NONE) {
     give_up(c, op, placeholder, winner);
   } else {
@@ -576,6 +589,10 @@ void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus stat
     repair->tries++;
     qfs_wake_at(c, repair->at_us);
   }
+  /* Departing nodes are kept until the last repair has ended (rebalance/resize.c). */
+  if (g_queue_is_empty(&c->repair.queue) && c->n_peers > qfs_view_nodes(c) &&
+      !MUTATION(resize_not_resumed_after_repairs))
+    c->view_dirty = TRUE;
   qfs_waiters_resume(c, &c->repair.waiters);
 }
 
@@ -626,6 +643,12 @@ gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key) {
 }
 
 gboolean qfs_repairs_follow_recovery(QfsCoordinator *c) {
+  /* A repair that waits for a key may be waiting for a write, which in turn needs the catch-up. */
+  for (const GList *link = c->ops.head; link != NULL; link = link->next) {
+    const QfsOp *op = link->data;
+    if (op->own_done != NULL && op->waits_for_requests)
+      return FALSE;
+  }
   for (const GList *link = c->repair.queue.head; link != NULL; link = link->next) {
     const QfsRepair *repair = link->data;
     if (repair->is_recent && !repair->awaits_node && qfs_readable(c, repair->hash) != 0)

@@ -106,7 +106,7 @@ gboolean qfs_repairs_have_records(const QfsCoordinator *c);
  * because the store can be written and the repair has not had to wait for an unreadable replica. */
 gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key);
 /* Returns TRUE if the repair of a corrupt record that a recovery has found is imminent, as
- * qfs_repair_is_imminent() defines it. */
+ * qfs_repair_is_imminent() defines it, and no repair waits for another request. */
 gboolean qfs_repairs_follow_recovery(QfsCoordinator *c);
 void qfs_repairs_clear(QfsCoordinator *c);
 /* The state in c->repair. Code in other folders only reads it. */

@@ -53,9 +53,10 @@ typedef struct {
    * replica is reopened. */
   gboolean failed;
   gboolean crashed;
-  gboolean rolled_back; /* TRUE if the disk may ever have lost committed data. */
-  gboolean was_damaged; /* TRUE if a fault may ever have changed data that was synced. */
-  gboolean dying;       /* TRUE while the node is being killed, so that closing writes nothing. */
+  gboolean rolled_back;       /* TRUE if the disk may ever have lost committed data. */
+  gboolean had_outdated_page; /* TRUE if a page has ever lost a write, and with it unknown rows. */
+  gboolean was_damaged;       /* TRUE if a fault may ever have changed data that was synced. */
+  gboolean dying; /* TRUE while the node is being killed, so that closing writes nothing. */
   /* TRUE if a fault has destroyed data. The checks count that data as present until the node is
    * in sync again. */
   gboolean lost;
@@ -67,8 +68,8 @@ typedef struct {
   GPtrArray *bad_chunks;  /* Chunk rows that were ever corrupt, as QfsChunk without data. */
   GHashTable *planted;    /* Keys whose rows sim_disk_plant has changed. */
   GPtrArray *lost_chunks; /* Chunk rows removed by sim_disk_lose_chunk, as QfsChunk without data. */
-  /* Maps each key whose row was ever corrupt to the QfsRecord that it had before, or to NULL if that
-   * is unknown. */
+  /* Maps each key whose row was ever corrupt to the QfsRecord that it had before, or to NULL if
+   * that is unknown. */
   GHashTable *bad_rows;
 
   guint64 copy_generation;   /* The node's generation in the saved copy of its files. */

@@ -77,9 +77,9 @@ static gboolean has_record(SimDisk *disk, gconstpointer record) {
 
 static gboolean has_chunk(SimDisk *disk, gconstpointer chunk);
 
-/* Returns TRUE if the row may be corrupted. The faults leave a good copy of each acknowledged write,
- * but an unacknowledged write may have only one copy. The store discards such a write if it is
- * corrupt, provided that the other replicas show that it was not acknowledged. With --unlimited
+/* Returns TRUE if the row may be corrupted. The faults leave a good copy of each acknowledged
+ * write, but an unacknowledged write may have only one copy. The store discards such a write if it
+ * is corrupt, provided that the other replicas show that it was not acknowledged. With --unlimited
  * they may be unable to, and the store rightly reports a loss, which the checks do not model. The
  * scenarios in directed_corruption.c cover that case instead. */
 static gboolean may_corrupt(Sim *sim, gboolean (*has)(SimDisk *, gconstpointer),
@@ -128,6 +128,7 @@ gboolean sim_disk_damage_page(SimDisk *disk, SimPageDamage damage) {
   disk->corrupt = disk->was_damaged = disk->lost = disk->ever_lost = TRUE;
   /* One corrupt page never justifies a rebuild, but an outdated one may. */
   disk->rolled_back |= damage == SIM_PAGE_OUTDATED;
+  disk->had_outdated_page |= damage == SIM_PAGE_OUTDATED;
   return TRUE;
 }
 

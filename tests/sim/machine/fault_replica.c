@@ -190,8 +190,11 @@ static gboolean fault_record_apply(QfsReplica *self, const QfsRecord *record, gb
     return FALSE;
   if (*out_result == QFS_APPLY_APPLIED)
     sim_check_has_chunks(disk->sim, disk->node, record);
-  if (*out_result == QFS_APPLY_APPLIED && record->is_placeholder)
+  if (*out_result == QFS_APPLY_APPLIED && record->is_placeholder) {
     sim_disk_note_bad_row(disk, &(QfsBadRow){.key = record->key});
+    /* A recovery may distrust the node now, wherever the row was corrupted (recovery/scan.c). */
+    disk->rolled_back = TRUE;
+  }
   if (record->is_placeholder || (old != NULL && old->is_placeholder)) {
     if (old != NULL && !force && *out_result == QFS_APPLY_APPLIED)
       check_displaced(disk, old, record);
@@ -312,7 +315,7 @@ static gboolean fault_chunk_repair(QfsReplica *self, const QfsChunk *id, guint64
   if (!space(self, "chunk_mend", error) ||
       !inner(self)->ops->chunk_repair(inner(self), id, fingerprint, chunk, done, error))
     return FALSE;
-  if (fingerprint == 0 && *done)
+  if (fingerprint == 0 && *done && !fault(self)->disk->had_outdated_page)
     check_was_lost(fault(self)->disk, id);
   return TRUE;
 }

@@ -541,7 +541,31 @@ static void test_timestamps_grow_although_the_clock_jumps(void) {
   harness_free(harness);
 }
 
+static void test_write_survives_eviction_of_only_member(void) {
+  Harness *harness = harness_new(3, 3);
+  harness_make_unavailable(harness, 2);
+  harness_wait_idle(harness, NODES(1, 3));
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  harness_kill(harness);
+  /* This recovery renumbers the write on node 1 alone, so the copy on node 3 counts as
+   * discarded. */
+  harness->unavailable = NODES(3);
+  harness_drop_requests(harness, 2, HARNESS_TYPE(APPLY));
+  g_assert_true(harness_start(harness));
+  harness_kill(harness);
+  harness_drop_requests(harness, 2, 0);
+  mem_disk_erase(harness->node[1].disk);
+  harness->unavailable = NODES(1);
+  g_assert_false(harness_start(harness));
+  harness_replace(harness, NODES(1));
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_assert_value(harness, "key", "value");
+  harness_free(harness);
+}
+
 void directed_recovery_add(void) {
+  harness_add("/recovery/write-survives-eviction-of-only-member",
+              test_write_survives_eviction_of_only_member);
   harness_add("/recovery/timestamps-grow-although-the-clock-jumps",
               test_timestamps_grow_although_the_clock_jumps);
   harness_add("/recovery/adopts-newer-view-from-a-late-node",

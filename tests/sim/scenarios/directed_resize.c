@@ -39,6 +39,31 @@ static void test_recovery_tolerates_node_that_missed_a_shrink(void) {
   harness_free(harness);
 }
 
+static gboolean has_2_nodes(Harness *harness, gconstpointer unused) {
+  return qfs_coordinator_nodes(harness->coordinator) == 2;
+}
+
+static void test_departing_node_is_removed_after_a_repair(void) {
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness->remove_us = HARNESS_SECOND / 2;
+  qfs_coordinator_resize(harness->coordinator, 2, 2);
+  harness_run_until(harness, has_2_nodes, NULL);
+  harness_run(harness, HARNESS_SECOND / 10);
+  /* The repair begins while node 3 is being removed, and ends after that. */
+  mem_disk_corrupt_row(harness->node[1].disk, "key");
+  harness_drop_replies(harness, 2, HARNESS_TYPE(INSPECT));
+  QfsRequest *scrub = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
+  scrub->flags = QFS_SCRUB_VERIFY;
+  harness_assert_value(harness, "key", "value");
+  g_assert_cmpint(harness_wait(harness, scrub), ==, QFS_OK);
+  harness_run(harness, HARNESS_SECOND * 3 / 4);
+  harness_drop_replies(harness, 2, 0);
+  harness_wait_idle(harness, qfs_set_all(2));
+  harness_free(harness);
+}
+
 static gboolean has_3_replicas(Harness *harness, gconstpointer unused) {
   return harness_meta(harness, 1).view.replicas == 3;
 }
@@ -164,6 +189,8 @@ static void test_grown_store_survives_the_loss_of_a_node(void) {
 }
 
 void directed_resize_add(void) {
+  harness_add("/resize/departing-node-is-removed-after-a-repair",
+              test_departing_node_is_removed_after_a_repair);
   harness_add("/resize/grown-store-survives-the-loss-of-a-node",
               test_grown_store_survives_the_loss_of_a_node);
   harness_add("/resize/reducing-then-raising-replicas-keeps-rows",
