@@ -29,7 +29,7 @@ STEPS = [
     ("quorumfs undelete ~/kv/app", "true"),
     (f"rm -r {STORE}/node-{{1,2}}  # two of the five nodes are lost", "sync ~/kv"),
     ("cat ~/kv/app/colour", "true"),
-    ("quorumfs top ~/kv  # a few seconds later, both have been rebuilt",
+    ("quorumfs top ~/kv  # seconds later, under load: both have been rebuilt",
      "jq -e '.health == \"healthy\"' ~/kv/.quorumfs/status.json &&"
      f"test -e {STORE}/node-1/replica.db -a -e {STORE}/node-2/replica.db"),
 ]

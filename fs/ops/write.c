@@ -154,7 +154,7 @@ static void run_write(QfsCall *call) {
       (handle->kind == QFS_HANDLE_BOTH || op->io.data == NULL) && !replaces && !op->is_writeback;
   /* Wait for any exclusive operation on the inode, such as a rename, because it may change the key.
    * A write in place also waits until a deferred creation or truncation is stored, because that
-   * change came first. Any other write(2) stores the change in its own request, so that readers
+   * change came first. Any other write(2) stores the change in the same put, so that readers
    * never see the file empty (H1 in handle.h). */
   if (qfs_call_store_deferred_first_locked(
           call, inode, is_in_place ? QFS_DEFERRED_ALL : QFS_DEFERRED_NONE) == QFS_SUSPENDED)
