@@ -105,6 +105,23 @@ static int fail_to_change(const CliStore *store, guint number, int error) {
   return CLI_FAILED;
 }
 
+/* Returns TRUE if the daemon would refuse to stop one of the nodes, because writes need it. Nodes
+ * that are still copying count as available, because the daemon waits for them. */
+static gboolean stops_writes(JsonObject *status, const Change *change) {
+  const gint64 nodes = cli_number(status, "current_nodes");
+  gint64 left = 0;
+  for (guint number = 1; number <= nodes; number++) {
+    const char *state = json_object_get_string_member(node_of(status, number), "state");
+    gboolean stays =
+        !g_strv_contains((const char *[]){"down", "crashed", "failed", "evicted", NULL}, state);
+    for (guint i = 0; i < change->count; i++)
+      stays = stays && change->numbers[i] != number;
+    left += stays;
+  }
+  return json_object_get_boolean_member(status, "quorum") &&
+         (left <= nodes / 2 || nodes - left >= cli_number(status, "replicas"));
+}
+
 /* Checks all the nodes before the first is changed, and states the possible loss. Returns an exit
  * status. */
 static int check(const CliStore *store, const Change *change) {
@@ -116,6 +133,10 @@ static int check(const CliStore *store, const Change *change) {
   for (guint i = 0; i < change->count; i++)
     if (node_of(status, change->numbers[i]) == NULL)
       return fail_without_node(change->numbers[i]);
+  if (cli_run.dry_run && change->action == DOWN && stops_writes(status, change)) {
+    cli_fail(CLI_CODE_BUSY, "nodes: the store needs at least one of these nodes to accept writes");
+    return CLI_FAILED;
+  }
   /* The daemon refuses a single eviction itself, with a more exact reason, and logs that. */
   const gboolean daemon_checks = change->action == EVICT && change->count == 1 && !cli_run.dry_run;
   const char *done = change->action == EVICT ? "evicted" : "replaced", *loss = NULL;

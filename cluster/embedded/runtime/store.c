@@ -602,14 +602,25 @@ static gboolean check_schemas(const QfsStore *store, GError **error) {
   return FALSE;
 }
 
-/* Refuses a read-only mount that would convert a replica, because earlier versions could not open
- * the store afterwards. */
+static gboolean refuse_read_only(const QfsStore *store, const char *change, GError **error) {
+  g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_CONFIG,
+              "store %s: a read-only mount or a dry run cannot %s; omit that option", store->dir,
+              change);
+  return FALSE;
+}
+
+/* Refuses a read-only mount that would resize the store, move a replica or convert one, because the
+ * store would not be the same afterwards. */
 static gboolean check_read_only(const QfsStore *store, const QfsEngineConfig *config,
                                 char *const *previous_dirs, GError **error) {
+  if (config->is_read_only && qfs_store_is_resized(store))
+    return refuse_read_only(store, "change nodes= or replicas=", error);
   for (guint i = 0; config->is_read_only && i < store->conf.places; i++) {
     g_autofree char *fallback = qfs_default_node_dir(store->dir, i + 1);
     const char *previous = previous_dirs[i] != NULL ? previous_dirs[i] : fallback;
     const char *dir = qfs_holds_replica(store->node_dirs[i]) ? store->node_dirs[i] : previous;
+    if (config->node_dirs[i] != NULL && strcmp(dir, store->node_dirs[i]) != 0)
+      return refuse_read_only(store, "move a node with nodeN=", error);
     if (!needs_conversion(dir))
       continue;
     g_set_error(

@@ -358,6 +358,8 @@ def check_predictions():
         done = run("delete", "--dry-run", *arguments, f"{MOUNT}/dir/sub/key")
         check((done.returncode, done.stdout) == (status, said), f"delete --dry-run predicts the outcome of {' '.join(arguments)}", done)
     check(run("delete", "--dry-run", f"{MOUNT}/dir").returncode == 1, "delete --dry-run refuses a directory with files")
+    check([run("nodes", "--dry-run", MOUNT, *nodes, "down").returncode for nodes in ("12", "123")] == [0, 1],
+          "nodes --dry-run refuses to stop more nodes than the store can spare")
     check(run("snapshot", "--dry-run", "delete", "absent", MOUNT).returncode == 1, "snapshot --dry-run refuses an unknown name")
     write(f"{MOUNT}/dir/large", "x" * 300000)
     os.link(f"{MOUNT}/dir/large", f"{MOUNT}/link")
@@ -369,6 +371,11 @@ def check_predictions():
               (planned, copied))
         write(f"{MOUNT}/dir/sub/{target}", "more")
         os.unlink(f"{MOUNT}/dir/sub/key" if target == "a new" else f"{MOUNT}/link")
+    for option in "nodes=3", f"node1={WORK}/moved":
+        before = sorted(os.listdir(f"{WORK}/new"))
+        done = run("copy", "--dry-run", MOUNT, f"store={WORK}/new,{option}")
+        check(done.returncode == 2 and "omit that option" in done.stderr and sorted(os.listdir(f"{WORK}/new")) == before,
+              f"copy --dry-run refuses {option.partition('=')[0]}= instead of changing the target's layout", done)
 
 
 os.mkdir(OUTSIDE)

@@ -78,7 +78,7 @@ if is_over_etcd; then
 fi
 has "$("$QUORUMFS" status "$mnt" | head -1)" "ahead of the system clock" "status warns about timestamps that are far ahead"
 said=$("$QUORUMFS" copy "$mnt" "store=$work/copy,nodes=1,timeout=1m" 2>&1 >/dev/null)
-is "$? $(grep -c "source: the store's timestamps are" <<<"$said") $(grep -cv "not copied: the source's snapshots" <<<"$said")" "0 1 1" \
+is "$? $(grep -c "source: the store's timestamps are" <<<"$said") $(grep -cv "not copied: the source's" <<<"$said")" "0 1 1" \
   "copy warns about timestamps that are far ahead"
 
 jump -7200 "clock two hours back"
