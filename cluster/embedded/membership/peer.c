@@ -162,9 +162,11 @@ void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state) {
     peer->retry_at_us = c->env->now_us(c->env) + ((gint64)SUSPECT_RETRY_US << doublings);
     qfs_wake_at(c, peer->retry_at_us);
   }
+  /* Set first, because the failed requests can resume a write, which must wait for the next
+   * view. */
+  c->view_dirty = TRUE;
   qfs_rpc_drop_peer(c, peer);
   QFS_ANNOUNCE(node_lost, c, peer);
-  c->view_dirty = TRUE;
 }
 
 void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolean rebuild) {

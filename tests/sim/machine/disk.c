@@ -169,7 +169,8 @@ static gboolean salvage_files(SimDisk *disk, guint *out_pages, GError **error) {
 
 gboolean sim_disk_salvage(SimDisk *disk, guint *out_pages, GError **error) {
   SIM_TRACE(disk->sim, "disk %u: salvaging", disk->node);
-  SIM_CHECK(disk->sim, disk->was_damaged,
+  /* A scrub treats a page that it cannot read like a corrupt one. */
+  SIM_CHECK(disk->sim, disk->was_damaged || (disk->mem == NULL && disk->volume->had_read_error),
             "the replica of node %u was reported as corrupt although no fault has damaged it",
             disk->node);
   return disk->mem != NULL ? salvage_in_memory(disk, out_pages, error)

@@ -232,6 +232,7 @@ static int on_read(sqlite3_file *base, void *to, int n, sqlite3_int64 at) {
   const GByteArray *now = handle->file->now;
   SimVolume *volume = handle->volume;
   if (volume != NULL && !vfs.quiet && volume->read_fail_in > 0 && --volume->read_fail_in == 0) {
+    volume->had_read_error = TRUE;
     volume->n_failed++;
     return SQLITE_IOERR_READ;
   }

@@ -40,6 +40,7 @@ struct SimVolume {
   gboolean stay; /* If TRUE, all writes, syncs and truncations fail after the first failure. */
   gboolean lossless_sync_failure; /* If TRUE, a failed sync drops no data. */
   guint read_fail_in;             /* If nonzero, the n-th read from now fails once. */
+  gboolean had_read_error;        /* TRUE once that has happened. */
 
   /* Numbers of torn writes, failed calls, and failed syncs that dropped data. */
   guint64 n_torn, n_failed, n_dropped;
