@@ -279,6 +279,10 @@ def check_watch():
 def check_tables():
     with_history()
     with_snapshot()
+    # The newest entry of a name always stays in the trash, whereas older ones compete by their lifetimes.
+    with_key()
+    os.unlink(KEY)
+    write(KEY, "changed")
     for words in ["config"], ["nodes"], ["snapshot", "list"], ["log"], ["undelete", "--list"]:
         heading, *rows = run(*words, KEY).stdout.splitlines()
         last_column = heading.rindex("  ") + 2

@@ -152,6 +152,7 @@ fi
 delay() { for node in 1 2 3; do echo "$1ms" >"$b/.quorumfs/nodes/$node/delay"; done; }
 has_chunks() { [ "$(store=$b.store sql 1 'select count(*) from chunk')$(store=$b.store sql 2 'select count(*) from chunk')" != 00 ]; }
 put 10 "$b/long" former
+sync "$b" # The new time of the root is stored up to a second late, and would then win over the source's.
 random_bytes 40M >"$a/long"
 echo value >"$a/short"
 down "$a"

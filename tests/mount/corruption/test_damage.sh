@@ -101,6 +101,10 @@ while_running() { # NAME COMMAND...
   local name=$1 before rows
   shift
   fill_data_file
+  # Checkpoint the WAL. It can otherwise hold every page with rows, and damage to the database would then lose none.
+  "$QUORUMFS" nodes -q "$mnt" 2 down
+  "$QUORUMFS" nodes -q "$mnt" 2 up
+  within 60 all_up
   before=$(repaired) rows=$(repaired_rows)
   load
   drop_mount_caches "$mnt"

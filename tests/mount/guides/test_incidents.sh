@@ -64,8 +64,11 @@ do_as_status_says
 over "after three nodes crashed"
 
 random_bytes 20000000 >~/larger
+# The last accepted write may leave no space even for small values. Removing the ballast afterwards ensures that there is some.
+head -c 1M /dev/zero >"$stores/ballast"
 for n in {1..50}; do cp ~/larger ~/kv/large$n 2>"$work/said" || break; done
 has "$(cat "$work/said")" "No space left on device" "a write fails with ENOSPC when the disks fill up"
+rm "$stores/ballast"
 passes "status warns that large writes may fail" within 60 says "^DEGRADED: .* nearly full, so large writes may fail"
 # After the first refused write there may still be space for a few small values.
 fill() {
