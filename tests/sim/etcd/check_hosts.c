@@ -3,7 +3,8 @@
  * hosts.c tests the filesystem rules themselves. This file runs them again on the server's true
  * state, and checks these invariants:
  *  J1. A commit writes exactly what its rule decides at that revision. A request commits at most
- *      once.
+ *      once. A directory that the rule reads with QFS_HOLD_NOTHING may be from any revision since
+ *      the request began.
  *  J2. A failed request has not committed and never commits later, unless it failed with
  *      QFS_UNKNOWN.
  *  J3. Answers are linearizable, including those from a cache. Each answer is correct at a
@@ -69,6 +70,7 @@ typedef struct {
   QfsTxn txn;
   const World *world;
   gint64 revision;
+  gint64 unheld_revision; /* The revision of the directories that are read with QFS_HOLD_NOTHING. */
   /* Supplies the timestamp and inode number that the host chose. May be NULL. */
   const QfsRecord *result;
   GPtrArray *records;
@@ -86,14 +88,18 @@ static gboolean revision_get(QfsTxn *txn, const char *const *keys, guint n, cons
 static gboolean revision_directory(QfsTxn *txn, guint64 number, QfsHold hold,
                                    const QfsRecord **out) {
   const RevisionTxn *at_revision = (RevisionTxn *)txn;
-  GBytes *place = server_value(at_revision->world->server, etcd_key(ETCD_PLACES, number).text,
-                               at_revision->revision);
+  const gint64 revision =
+      hold == QFS_HOLD_NOTHING ? at_revision->unheld_revision : at_revision->revision;
+  GBytes *place =
+      server_value(at_revision->world->server, etcd_key(ETCD_PLACES, number).text, revision);
   *out = NULL;
   if (place == NULL)
     return TRUE;
   EtcdReader in = etcd_reader(place);
   g_autofree char *key = etcd_read_text(&in);
-  g_assert_true(qfs_txn_get(txn, key, out) && qfs_record_exists(*out) && (*out)->number == number);
+  *out = judge_record(at_revision->world, key, revision);
+  g_ptr_array_add(at_revision->records, (gpointer)*out);
+  g_assert_true(qfs_record_exists(*out) && (*out)->number == number);
   return TRUE;
 }
 
@@ -123,7 +129,8 @@ static void revision_name_chunks(QfsTxn *txn, QfsRecord *record, const QfsRecord
 
 /* Runs the request's rule on the server's state at `revision` and returns the decision. The
  * caller releases the result with qfs_txn_reset. */
-static QfsTxn decide_at(const Op *op, gint64 revision, const QfsRecord *result) {
+static QfsTxn decide_at(const Op *op, gint64 revision, gint64 unheld_revision,
+                        const QfsRecord *result) {
   static const QfsTxnOps questions = {revision_get,
                                       NULL,
                                       revision_directory,
@@ -136,7 +143,7 @@ static QfsTxn decide_at(const Op *op, gint64 revision, const QfsRecord *result) 
                                       NULL};
   g_autoptr(GPtrArray) records = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   RevisionTxn at_revision = {
-      {.ops = &questions}, op->client->host->world, revision, result, records};
+      {.ops = &questions}, op->client->host->world, revision, unheld_revision, result, records};
   qfs_txn_reset(&at_revision.txn, op->request);
   qfs_files_decide(&at_revision.txn);
   at_revision.txn.request = NULL;
@@ -309,21 +316,31 @@ static void judge_collected_object(const World *world, const EtcdRow *event) {
   }
 }
 
+static gboolean has_written(const World *world, const QfsTxn *decision, gint64 revision) {
+  for (guint i = 0; i < decision->n_writes; i++) {
+    const QfsRecord *expected = decision->writes[i].record;
+    g_autoptr(QfsRecord) stored = judge_record(world, expected->key, revision);
+    if (!is_same(stored, expected->key[0] == '/' && !qfs_record_exists(expected) ? NULL : expected))
+      return FALSE;
+  }
+  return decision->n_writes > 0;
+}
+
 static void judge_commit(World *world, Op *op, gint64 revision) {
   g_assert_cmpint(op->committed, ==, 0);
   g_assert_true(!op->is_answered || op->request->status == QFS_UNKNOWN);
   g_autoptr(QfsRecord) result = result_of(world, op, revision);
   op->committed = revision;
-  op->expected = decide_at(op, revision - 1, result);
-  g_assert_cmpuint(op->expected.n_writes, >, 0);
-  for (guint i = 0; i < op->expected.n_writes; i++) {
-    const QfsRecord *expected = op->expected.writes[i].record;
-    g_autoptr(QfsRecord) stored = judge_record(world, expected->key, revision);
-    g_assert_true(
-        is_same(stored, expected->key[0] == '/' && !qfs_record_exists(expected) ? NULL : expected));
+  for (gint64 unheld_revision = revision - 1;; unheld_revision--) {
+    op->expected = decide_at(op, revision - 1, unheld_revision, result);
+    if (has_written(world, &op->expected, revision))
+      break;
+    g_assert_cmpint(unheld_revision, >, op->floor);
+    qfs_txn_reset(&op->expected, NULL);
+  }
+  for (guint i = 0; i < op->expected.n_writes; i++)
     if (qfs_txn_deletes_file(&op->expected, i))
       g_assert_true(has_entry_for(world, op->expected.writes[i].base, revision));
-  }
   const QfsRecord *base = op->expected.writes[0].base;
   if (world->mix->weight[RUN] > 0 && qfs_record_exists(base))
     g_assert_cmpuint(count_announcements(op->client->host, base->number, FALSE, revision), ==, 0);
@@ -390,7 +407,7 @@ static gboolean is_right_at(const World *world, const Op *op, gint64 revision) {
   const QfsRequest *request = op->request;
   if (request->type == QFS_REQUEST_LIST)
     return is_listing_at(world, request, revision);
-  QfsTxn txn = decide_at(op, revision, NULL);
+  QfsTxn txn = decide_at(op, revision, revision, NULL);
   /* POSIX allows either error for a rename to which both QFS_NOT_EMPTY and QFS_INVALID apply. */
   const gboolean has_both = txn.status == QFS_NOT_EMPTY && request->status == QFS_INVALID;
   const gboolean is_right = txn.n_writes == 0 && (txn.status == request->status || has_both) &&
