@@ -145,18 +145,6 @@ static gboolean may_switch(const CliWatchedPath *path, const Line *line) {
   return (is_loss(line) || strcmp(line->kind, "symlink") == 0) && is_below(path->key, line->key);
 }
 
-/* Adds a key as a JSON member. Keys are arbitrary bytes but JSON is Unicode, so invalid
- * sequences are replaced, and the exact key is then added percent-encoded as the member
- * NAME_uri. */
-static void add_key(JsonObject *object, const char *name, const char *key) {
-  json_object_set_string_member(object, name, key);
-  if (g_utf8_validate(key, -1, NULL))
-    return;
-  g_autofree char *member = g_strconcat(name, "_uri", NULL);
-  g_autofree char *escaped = g_uri_escape_bytes((const guint8 *)key, strlen(key), "/");
-  json_object_set_string_member(object, member, escaped);
-}
-
 static char *json_of(const Line *line) {
   g_autoptr(JsonObject) object = cli_json_result();
   json_object_set_string_member(object, "token", line->token);
@@ -170,9 +158,9 @@ static char *json_of(const Line *line) {
   json_object_set_string_member(object, "change", line->kind);
   if (line->is_expiry)
     json_object_set_boolean_member(object, "expired", TRUE);
-  add_key(object, "key", line->key);
+  json_object_set_string_member(object, "key", line->key);
   if (line->new_key != NULL)
-    add_key(object, "new_key", line->new_key);
+    json_object_set_string_member(object, "new_key", line->new_key);
   return cli_json_line(object);
 }
 

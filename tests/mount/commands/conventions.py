@@ -14,6 +14,7 @@ import select
 import subprocess
 import sys
 import time
+import urllib.parse
 
 PROGRAM, MOUNT, WORK, MAN_PAGE = sys.argv[1:]
 KEY, OUTSIDE, SECOND, TARGET = f"{MOUNT}/key", f"{WORK}/outside", f"{WORK}/second", f"{WORK}/target"
@@ -382,9 +383,37 @@ def check_predictions():
               f"copy --dry-run refuses {option.partition('=')[0]}= instead of changing the target's layout", done)
 
 
+def exact_names(value):
+    """Returns the decoded content of all members NAME_uri in a JSON value."""
+    if isinstance(value, list):
+        return [name for element in value for name in exact_names(element)]
+    if not isinstance(value, dict):
+        return []
+    encoded = [member if isinstance(member, list) else [member] for name, member in value.items() if name.endswith("_uri")]
+    return [*map(urllib.parse.unquote_to_bytes, itertools.chain(*encoded)), *exact_names(list(value.values()))]
+
+
+def check_names():
+    directory = f"{MOUNT}/names"
+    names = [os.fsencode(directory) + name for name in (b"/%41\xfe", b"/%41\xff")]
+    with_history()
+    os.mkdir(directory)
+    for name in names:
+        write(os.fsdecode(name), "value")
+    run("snapshot", "create", "names", MOUNT)
+    for name in names:
+        os.unlink(name)
+    for words in ["diff", "names", "--"], ["undelete", "--list"], ["restore", "--dry-run", "--at", "names"], ["undelete"]:
+        if words == ["undelete"]:
+            run("undelete", directory)  # The second run lists the files as skipped.
+        printed = json.loads(run(words[0], "--json", *words[1:], directory).stdout)
+        check(sorted(exact_names(printed)) == names, f"{' '.join(words[:2])} --json has the exact bytes of names that are not UTF-8", printed)
+
+
 os.mkdir(OUTSIDE)
 try:
-    for step in check_commands, check_watch, check_tables, check_times, check_terminal, check_progress, check_nodes, check_predictions:
+    for step in (check_commands, check_watch, check_tables, check_times, check_terminal, check_progress, check_nodes, check_predictions,
+                 check_names):
         step()
 finally:
     without_second()
