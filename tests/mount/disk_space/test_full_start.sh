@@ -4,7 +4,8 @@
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=10000
 mount_disks 5 48m
-random_bytes 3000000 >"$work/long"
+# A mount may free the copy that the previous round has deleted. That must be too little space for writes.
+random_bytes 1000000 >"$work/long"
 is_healthy() { grep -q ^HEALTHY "$mnt/.quorumfs/status"; }
 
 mount_store "$options" || exit 1
