@@ -3,6 +3,7 @@
 # work, and the space that deletes free can be reused.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=10000
+overwrite_wait=60s
 mount_shared_disk 60m
 mount_store || exit 1
 random_bytes 500000 >"$work/value"
