@@ -295,21 +295,29 @@ static QfsNodeSet base_replicas(const QfsCoordinator *c, const char *key) {
   return qfs_placement_replica_set(qfs_key_hash(key), c->view.base, qfs_replicas(c));
 }
 
+/* Pauses the catch-up at the current divergent row until one of the key's missing replicas returns,
+ * or all of them are evicted. Returns FALSE, and does nothing, if there is no such replica. */
+static gboolean await_missing_replica(QfsCoordinator *c, QfsCatchup *u, const char *key) {
+  u->awaited = base_replicas(c, key) & ~qfs_peers_alive(c) & ~qfs_evicted(c);
+  if (MUTATION(catchup_does_not_wait_for_witness))
+    u->awaited = 0;
+  if (u->awaited == 0)
+    return FALSE;
+  u->next_divergent--;
+  u->pauses = TRUE;
+  return TRUE;
+}
+
 static void inquiry_decide(QfsCoordinator *c, QfsCatchup *u) {
   const QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent - 1];
   g_autoptr(QfsRecord) newest = g_steal_pointer(&u->inquiry.newest);
-  const QfsNodeSet away = base_replicas(c, divergent->key) & ~qfs_peers_alive(c) & ~qfs_evicted(c);
   if ((u->inquiry.failed & ~qfs_peers_alive(c)) != 0) {
     catchup_restart(c, u);
   } else if ((u->inquiry.failed & c->view.in_sync) == 0 &&
              (u->inquiry.has_witness || qfs_record_is_automatic_snapshot(divergent))) {
     /* The record of an automatic snapshot replaces no older version, so it needs no witness. */
     roll_back(c, u, newest);
-  } else if (away != 0 && !MUTATION(catchup_does_not_wait_for_witness)) {
-    u->awaited = away;
-    u->next_divergent--;
-    u->pauses = TRUE;
-  } else {
+  } else if (!await_missing_replica(c, u, divergent->key)) {
     check_next_divergent(c, u); /* The row may be the only copy left. */
   }
 }
@@ -391,6 +399,12 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
     return;
   }
   const guint64 hash = qfs_key_hash(divergent->key);
+  /* The recovery that unblocks the key does not scan old rows, so a discarded one would stay. */
+  const gboolean must_wait = status != QFS_OK && qfs_is_blocked(c, hash) &&
+                             is_discarded(c, u->node, divergent) &&
+                             !MUTATION(catchup_keeps_row_of_blocked_key);
+  if (must_wait && await_missing_replica(c, u, divergent->key))
+    return;
   if (status == QFS_OK)
     roll_back(c, u, record);
   else if (qfs_readable(c, hash) == 0 && !qfs_is_blocked(c, hash) &&

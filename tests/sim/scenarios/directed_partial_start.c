@@ -522,8 +522,42 @@ static void test_catchup_waits_for_a_replica_with_the_valid_row(void) {
   harness_free(harness);
 }
 
-static gboolean has_1_replica(Harness *harness, gconstpointer unused) {
-  return harness_meta(harness, 1).view.replicas == 1;
+static gboolean has_replicas(Harness *harness, gconstpointer count) {
+  return harness_meta(harness, 1).view.replicas == GPOINTER_TO_UINT(count);
+}
+
+static void test_discarded_row_of_a_blocked_key_is_undone(void) {
+  /* Node 4 returns while the key's other replicas are missing. The recovery that follows their
+   * return scans only recent rows, so node 4 must not have joined with its row before. */
+  const char *const values[] = {"old", NULL};
+  for (guint i = 0; i < G_N_ELEMENTS(values); i++) {
+    Harness *harness = harness_new(5, 3);
+    g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4));
+    if (values[i] != NULL)
+      g_assert_cmpint(harness_put(harness, key, values[i]), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_set_all(5));
+    harness_write_only_to(harness, NODES(4), harness_put_request(key, "hidden"));
+    restart(harness, NODES(4));
+    /* After a resize, the other nodes have all keys of node 4, so any two of them can start. */
+    for (guint replicas = 2; replicas <= 3; replicas++) {
+      qfs_coordinator_resize(harness->coordinator, 5, replicas);
+      harness_run_until(harness, has_replicas, GUINT_TO_POINTER(replicas));
+    }
+    g_assert_cmpint(harness_put(harness, "durable", "value"), ==, QFS_OK);
+    harness_wait_idle(harness, NODES(1, 2, 3, 5));
+    g_assert_cmpint(harness_put(harness, "recent", "value"), ==, QFS_OK);
+    harness_kill(harness);
+    harness->unavailable = NODES(2, 3);
+    g_assert_true(harness_start(harness));
+    harness_run(harness, HARNESS_SECOND);
+    g_assert_true(qfs_coordinator_is_blocked(harness->coordinator, key));
+    harness->unavailable = 0;
+    harness_wait_idle(harness, qfs_set_all(5));
+    g_assert_cmpint(qfs_record_compare(harness_row(harness, 4, key), harness_row(harness, 3, key)),
+                    ==, 0);
+    harness_assert_value(harness, key, values[i]);
+    harness_free(harness);
+  }
 }
 
 static void test_resize_finds_no_discarded_row(void) {
@@ -536,7 +570,7 @@ static void test_resize_finds_no_discarded_row(void) {
   harness->unavailable = 0;
   harness_wait_idle(harness, qfs_set_all(5));
   qfs_coordinator_resize(harness->coordinator, 5, 1);
-  harness_run_until(harness, has_1_replica, NULL);
+  harness_run_until(harness, has_replicas, GUINT_TO_POINTER(1));
   for (guint i = 1; i <= 5; i++)
     g_assert_null(harness_row(harness, i, key));
   harness_free(harness);
@@ -601,6 +635,8 @@ void directed_partial_start_add(void) {
               test_unseen_exclusive_create_is_discarded);
   harness_add("/partial-start/rename-with-one-blocked-key-is-discarded",
               test_rename_with_one_blocked_key_is_discarded);
+  harness_add("/partial-start/discarded-row-of-a-blocked-key-is-undone",
+              test_discarded_row_of_a_blocked_key_is_undone);
   harness_add("/partial-start/write-to-blocked-key-is-kept", test_write_to_blocked_key_is_kept);
   harness_add("/partial-start/first-returning-replica-gets-acknowledged-value",
               test_first_returning_replica_gets_acknowledged_value);
