@@ -8,7 +8,7 @@
  *   newest one wins.
  * - A version below the durable mark has been on stable storage on every replica. The newest one
  *   wins, unless more than half of the replicas show that it was deleted and its tombstone
- *   collected. A replica shows this by having no row, or an older version that was written
+ *   collected. A replica shows this by having no row, or an older version that was created
  *   later. An unreadable row proves nothing, and neither does a version that the candidate
  *   replaced. In this way neither a lost write nor a resurrected row spreads.
  *
@@ -108,8 +108,13 @@ static QfsNodeSet busy_salvaging(const QfsCoordinator *c) {
 QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash) {
   if ((nodes_with_strays(c) & busy_salvaging(c)) != 0)
     return QFS_HOPE_SOON;
-  const QfsNodeSet unread = qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) &
-                            ~qfs_readable(c, hash) & ~qfs_evicted(c);
+  /* A write that a replica has missed may be intact only on the node that stood in for it. */
+  QfsNodeSet missing_stand_ins = nodes_with_strays(c) & qfs_view_all(c) & ~qfs_peers_alive(c);
+  if (MUTATION(repair_forgets_missing_stand_in))
+    missing_stand_ins = 0;
+  const QfsNodeSet unread =
+      (qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) | missing_stand_ins) &
+      ~qfs_readable(c, hash) & ~qfs_evicted(c);
   if (unread == 0 || MUTATION(record_declared_lost_early))
     return QFS_HOPE_NONE;
   return (unread & (qfs_peers_alive(c) | qfs_peers_salvaging(c))) != 0 ? QFS_HOPE_SOON
@@ -132,8 +137,11 @@ static guint lacking(const Work *work, const QfsRecord *version) {
   guint n = 0;
   for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
     const Found *found = &work->at[__builtin_ctzll(rest) + 1];
-    const gboolean was_replaced = found->record != NULL && found->record->seq < version->seq &&
-                                  !MUTATION(lost_writes_outvote);
+    /* A recovery can give an old version a new sequence number, but its birth stays. */
+    guint64 created = found->record != NULL ? found->record->birth : G_MAXUINT64;
+    if (found->record != NULL && MUTATION(renumbered_version_outvotes))
+      created = found->record->seq;
+    const gboolean was_replaced = created < version->seq && !MUTATION(lost_writes_outvote);
     n += found->placeholder == NULL && !was_replaced &&
          qfs_record_compare(found->record, version) < 0;
   }

@@ -75,7 +75,7 @@ static inline gboolean qfs_repair_is_lost(const QfsRepair *repair) {
  * is currently unreadable. */
 typedef enum {
   QFS_HOPE_NONE,  /* Every replica can be read or has been evicted. */
-  QFS_HOPE_LATER, /* Some replica is unavailable. */
+  QFS_HOPE_LATER, /* Some replica, or a node that may have stood in for one, is unavailable. */
   QFS_HOPE_SOON,  /* Some replica is being salvaged or is catching up. */
 } QfsHope;
 /* Returns the QfsHope for the rows with this placement hash. */

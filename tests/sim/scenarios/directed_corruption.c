@@ -579,6 +579,45 @@ static void scrub(Harness *harness) {
   harness_run_until(harness, has_scrubbed_since, &runs);
 }
 
+static void test_renumbered_old_version_does_not_outvote(void) {
+  /* Two disks lose a write, and get the previous version from a recovery that has given it a new
+   * sequence number. That does not show that the write was deleted. */
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  g_autoptr(QfsRecord) old = qfs_record_copy(harness_row(harness, 1, "key"));
+  g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
+  g_assert_cmpint(harness_put(harness, "later", "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  old->seq = harness_row(harness, 1, "later")->seq;
+  set_row(harness, 1, "key", old);
+  set_row(harness, 2, "key", old);
+  scrub(harness);
+  for (guint node = 1; node <= 3; node++)
+    g_assert_cmpint(qfs_record_compare(harness_row(harness, node, "key"), old), >, 0);
+  harness_free(harness);
+}
+
+static void test_repair_waits_for_missing_stand_in(void) {
+  /* Node 2 stands in for node 3, and is gone when node 3 copies the corrupt row of node 1. */
+  Harness *harness = harness_new(3, 2);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 3));
+  harness_make_unavailable(harness, 3);
+  g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1, 2));
+  mem_disk_corrupt_row(harness->node[1].disk, key);
+  harness->unavailable = NODES(2);
+  harness_crash(harness, 2);
+  harness_run(harness, 30 * HARNESS_SECOND);
+  g_assert_cmpint(harness_read(harness, key), ==, QFS_IO);
+  harness_run(harness, 5 * HARNESS_SECOND);
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_run(harness, 5 * HARNESS_SECOND);
+  harness_assert_value(harness, key, "value");
+  harness_free(harness);
+}
+
 static void test_scrub_restores_newest_chunk_row(void) {
   Harness *harness = harness_new(3, 3);
   g_autofree char *value = g_strnfill(3 * QFS_CHUNK_SIZE, 'v');
@@ -809,6 +848,10 @@ void directed_corruption_add(void) {
               test_catchup_does_not_spread_corrupt_unacknowledged_record);
   harness_add("/corruption/corrupt-only-replica-in-sync-is-reported-as-lost",
               test_corrupt_only_replica_in_sync_is_reported_as_lost);
+  harness_add("/corruption/renumbered-old-version-does-not-outvote",
+              test_renumbered_old_version_does_not_outvote);
+  harness_add("/corruption/repair-waits-for-missing-stand-in",
+              test_repair_waits_for_missing_stand_in);
   harness_add("/corruption/recovery-discards-corrupt-unacknowledged-patch",
               test_recovery_discards_corrupt_unacknowledged_patch);
   harness_add("/corruption/scrub-restores-missing-tombstone",
