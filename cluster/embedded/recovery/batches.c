@@ -235,22 +235,33 @@ typedef struct {
 
 static void compare_at(QfsCoordinator *c, QfsRecord *record, QfsNodeSet nodes);
 
+/* Returns TRUE if `stored`, the row of `node`, makes a transaction's `record` unnecessary. The row
+ * of a straggler may yet be discarded, unless it was durable when the node left. */
+static gboolean supersedes(const QfsCoordinator *c, guint node, const QfsRecord *stored,
+                           const QfsRecord *record) {
+  const int order = qfs_record_compare(stored, record);
+  if (qfs_set_has(c->recovery->members, node))
+    return order >= 0;
+  return order > 0 && stored->seq <= qfs_degraded_start_durable_at(c, node);
+}
+
 static void intent_compared(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree IntentCheck *check = data;
   g_autoptr(QfsRecord) record = check->record;
   if (qfs_recovery_reply_ok(c, peer, reply, &check->step)) {
     QfsRecord *stored =
         reply->records != NULL && reply->records->len > 0 ? reply->records->pdata[0] : NULL;
-    if (qfs_record_compare(record, stored) > 0)
+    if (!supersedes(c, peer->index, stored, record))
       qfs_recovery_take_record(c->recovery, record);
   } else if (reply == NULL || reply->bad == NULL || !qfs_recovery_is_current(c, &check->step) ||
              MUTATION(corrupt_row_stops_recovery)) {
     return;
   } else if (check->others != 0) {
     compare_at(c, record, check->others);
-  } else if (reply->bad->placeholder != NULL && reply->bad->placeholder->seq <= record->seq) {
-    /* Every row is corrupt, but this one is older than the transaction. A later row is left to the
-     * repair, because it may be a newer version. */
+  } else if (!qfs_set_has(c->recovery->members, peer->index) ||
+             (reply->bad->placeholder != NULL && reply->bad->placeholder->seq <= record->seq)) {
+    /* Every row is corrupt, but this one is a straggler's or is older than the transaction. A later
+     * row is left to the repair, because it may be a newer version. */
     qfs_recovery_take_record(c->recovery, record);
   }
   if (--c->recovery->left == 0)
@@ -270,9 +281,12 @@ static void compare_at(QfsCoordinator *c, QfsRecord *record, QfsNodeSet nodes) {
 }
 
 static void compare_intent(QfsCoordinator *c, QfsRecord *record) {
-  const QfsNodeSet replicas =
-      qfs_placement_replica_set(qfs_key_hash(record->key), c->view.base, qfs_replicas(c)) &
-      c->recovery->members;
+  const QfsRecovery *r = c->recovery;
+  const QfsNodeSet all =
+      qfs_placement_replica_set(qfs_key_hash(record->key), c->view.base, qfs_replicas(c));
+  QfsNodeSet replicas = all & r->members;
+  if (replicas == 0 && r->is_degraded && !MUTATION(degraded_start_applies_superseded_intents))
+    replicas = all & r->scanned;
   if (replicas == 0 || MUTATION(recovery_applies_superseded_intents))
     qfs_recovery_take_record(c->recovery, record);
   else

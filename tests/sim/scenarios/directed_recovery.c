@@ -195,6 +195,30 @@ static void test_superseded_intent_is_not_applied(void) {
   harness_free(harness);
 }
 
+static void test_degraded_start_ignores_superseded_intent(void) {
+  /* Node 2 still has the intent of a finished rename. The target has since been deleted durably, and
+   * neither of its replicas is in sync at the next start. */
+  Harness *harness = harness_new(3, 2);
+  g_autofree char *from = harness_key(harness, "from", NODES(2, 3));
+  g_autofree char *to = harness_key(harness, "to", NODES(1, 3));
+  g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
+  harness_drop_requests(harness, 2, HARNESS_TYPE(COMMIT));
+  g_assert_cmpint(harness_remove(harness, to), ==, QFS_OK);
+  g_assert_cmpint(harness_node_command(harness, 3, QFS_NODE_DOWN), ==, QFS_OK);
+  harness_run(harness, HARNESS_SECOND / 20);
+  g_assert_cmpuint(harness_meta(harness, 2).view.in_sync, ==, NODES(1, 2));
+  g_assert_cmpuint(harness_intents(harness, 2), ==, 1);
+  harness_kill(harness);
+  harness_drop_requests(harness, 2, 0);
+  harness->unavailable = NODES(1);
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, NODES(2, 3));
+  harness_assert_value(harness, to, NULL);
+  harness_free(harness);
+}
+
 static void test_discarded_version_stays_discarded(void) {
   /* Only node 3 has a version, and a start without that node returns the older version and
    * writes nothing. The next start has node 3 but lacks node 2. It must still return the older
@@ -592,5 +616,7 @@ void directed_recovery_add(void) {
               test_aborted_rename_stays_aborted_while_blocked);
   harness_add("/recovery/degraded-start-does-not-apply-half-a-rename",
               test_degraded_start_does_not_apply_half_a_rename);
+  harness_add("/recovery/degraded-start-ignores-superseded-intent",
+              test_degraded_start_ignores_superseded_intent);
   harness_add("/recovery/superseded-intent-is-not-applied", test_superseded_intent_is_not_applied);
 }
