@@ -62,7 +62,7 @@ static QfsReplicaError error_code(int sqlite_code, int system_errno) {
   }
 }
 
-gboolean qfs_connection_fail(QfsConnection *connection, const char *what, GError **error) {
+static gboolean describe_failure(QfsConnection *connection, const char *what, GError **error) {
   int code = sqlite3_extended_errcode(connection->db);
   int system_errno = sqlite3_system_errno(connection->db);
   gboolean by_system = (code & 0xff) == SQLITE_IOERR || (code & 0xff) == SQLITE_CANTOPEN;
@@ -79,6 +79,13 @@ gboolean qfs_connection_fail(QfsConnection *connection, const char *what, GError
               code, by_system && system_errno != 0 ? ", " : "",
               by_system && system_errno != 0 ? g_strerror(system_errno) : "");
   return FALSE;
+}
+
+gboolean qfs_connection_fail(QfsConnection *connection, const char *what, GError **error) {
+  if (connection->in_transaction && connection->aborted_by == NULL &&
+      sqlite3_get_autocommit(connection->db) && !MUTATION(storage_aborted_transaction_continues))
+    describe_failure(connection, what, &connection->aborted_by);
+  return describe_failure(connection, what, error);
 }
 
 gboolean qfs_connection_fail_with(QfsConnection *connection, QfsReplicaError code, GError **error,
@@ -146,10 +153,16 @@ gboolean qfs_connection_is_usable(QfsConnection *connection, GError **error) {
                                   "the database is no longer used because an earlier sync failed");
 }
 
+static gboolean is_aborted(const QfsConnection *connection, GError **error) {
+  if (connection->aborted_by != NULL)
+    g_propagate_error(error, g_error_copy(connection->aborted_by));
+  return connection->aborted_by != NULL;
+}
+
 sqlite3_stmt *qfs_connection_statement(QfsConnection *connection, QfsSql id, GError **error) {
   sqlite3_stmt **statement = &connection->statements[id];
 
-  if (!qfs_connection_is_usable(connection, error))
+  if (!qfs_connection_is_usable(connection, error) || is_aborted(connection, error))
     return NULL;
   if (connection->watch != NULL)
     qfs_file_watch_note_read(connection->watch);
@@ -200,6 +213,8 @@ gboolean qfs_connection_run(QfsConnection *connection, sqlite3_stmt *statement, 
 }
 
 gboolean qfs_connection_exec(QfsConnection *connection, const char *sql, GError **error) {
+  if (is_aborted(connection, error))
+    return FALSE;
   connection->work = 0;
   if (sqlite3_exec(connection->db, sql, NULL, NULL, NULL) != SQLITE_OK)
     return qfs_connection_fail(connection, sql, error);
@@ -476,6 +491,8 @@ gboolean qfs_connection_begin(QfsConnection *connection, GError **error) {
   if (!qfs_connection_check_log(connection, error) ||
       !run_id(connection, QFS_SQL_BEGIN_WRITE, error))
     return FALSE;
+  connection->in_transaction = TRUE;
+  connection->is_broken = FALSE;
   if (data_version(connection) != connection->data_version) {
     qfs_version_cache_forget_all(connection->versions);
     if (connection->watch != NULL && !qfs_schema_check(connection, error)) {
@@ -483,8 +500,6 @@ gboolean qfs_connection_begin(QfsConnection *connection, GError **error) {
       return FALSE;
     }
   }
-  connection->in_transaction = TRUE;
-  connection->is_broken = FALSE;
   return TRUE;
 }
 
@@ -531,6 +546,7 @@ void qfs_connection_rollback(QfsConnection *connection) {
     return;
   connection->in_transaction = FALSE;
   connection->is_broken = FALSE;
+  g_clear_error(&connection->aborted_by);
   connection->counters = connection->committed_counters;
   qfs_chunk_file_rolled_back(connection->blocks);
   qfs_version_cache_forget_all(connection->versions);

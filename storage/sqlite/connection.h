@@ -136,6 +136,9 @@ typedef struct {
   gboolean in_transaction; /* A write transaction is open. */
   gboolean is_broken;      /* A call in this transaction failed, so it can only be rolled back. */
   gboolean has_failed;     /* The connection is unusable, for example after a failed sync. */
+  /* The error after which SQLite rolled the open transaction back by itself, or NULL. Every further
+   * statement fails with it, because it would otherwise commit on its own. */
+  GError *aborted_by;
   /* Work done by the latest statement, and its limit, in units of WORK_STEP instructions of
    * SQLite's virtual machine. */
   guint64 work, work_max;

@@ -280,7 +280,7 @@ gboolean qfs_schema_check(QfsConnection *connection, GError **error) {
   if (drop->len > 0 && !qfs_connection_exec(connection, drop->str, error))
     return FALSE;
   /* A full disk must not keep the replica from opening. Without the index, listings are only slower. */
-  sqlite3_exec(connection->db, "CREATE INDEX IF NOT EXISTS " EXPIRY_INDEX, NULL, NULL, NULL);
+  qfs_connection_exec(connection, "CREATE INDEX IF NOT EXISTS " EXPIRY_INDEX, NULL);
   return TRUE;
 }
 

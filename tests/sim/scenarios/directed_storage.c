@@ -461,6 +461,33 @@ static void test_corrupt_page_is_reported(void) {
   disk_end(&disk);
 }
 
+static void test_ignored_read_error_fails_the_transaction(void) {
+  /* SQLite rolls a transaction back if one of its reads meets a corrupt page. The caller ignores
+   * that read and goes on writing. */
+  Disk disk;
+  disk_begin_with_keys(&disk, 3);
+  g_clear_pointer(&disk.replica, qfs_replica_close);
+  GByteArray *bytes = sim_volume_bytes(disk.volume, FALSE);
+  for (guint8 *page = bytes->data; page < bytes->data + bytes->len; page += QFS_PAGE_BYTES)
+    if (page[0] == TABLE_LEAF && page_has(page, "key2"))
+      page[QFS_PAGE_BYTES / 2] ^= 1;
+  disk_open(&disk);
+  const QfsReplicaOps *ops = disk.replica->ops;
+  g_autoptr(GError) error = NULL;
+  g_autoptr(GBytes) data = g_bytes_new_static("x", 1);
+  const QfsChunk chunk = {.object = {1, 1}, .version = 1, .seq = 9, .data = data};
+  g_assert_true(ops->begin(disk.replica, NULL) && ops->chunk_put(disk.replica, &chunk, NULL));
+  assert_get_fails(disk.replica, "key2", QFS_REPLICA_ERROR_CORRUPT);
+  g_assert_false(ops->chunk_put(disk.replica, &chunk, &error) &&
+                 ops->commit(disk.replica, TRUE, &error));
+  g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+  ops->rollback(disk.replica);
+  g_autoptr(QfsChunk) stored = NULL;
+  g_assert_true(ops->chunk_exact(disk.replica, &chunk, &stored, NULL));
+  g_assert_null(stored);
+  disk_end(&disk);
+}
+
 static void test_corrupt_record_in_valid_page_is_reported(void) {
   /* A record was damaged in memory, before its page got its checksum. */
   Disk disk;
@@ -598,6 +625,8 @@ static void test_salvage_refuses_outdated_rows(void) {
 }
 
 void directed_storage_add(void) {
+  harness_add("/storage/ignored-read-error-fails-the-transaction",
+              test_ignored_read_error_fails_the_transaction);
   harness_add("/storage/corrupt-page-is-reported", test_corrupt_page_is_reported);
   harness_add("/storage/corrupt-record-in-valid-page-is-reported",
               test_corrupt_record_in_valid_page_is_reported);
