@@ -722,10 +722,6 @@ void qfs_view_assume(QfsCoordinator *c, const QfsView *view) {
   c->views.chosen_epoch = view->epoch;
 }
 
-void qfs_view_forget(QfsCoordinator *c) {
-  c->views.is_known = FALSE;
-}
-
 void qfs_view_begin_recovery(QfsCoordinator *c) {
   /* The epoch that the recovery is about to propose is newer than any that the nodes have
    * promised. */

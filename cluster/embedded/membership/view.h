@@ -101,8 +101,6 @@ void qfs_view_add_all(QfsView *view);
 void qfs_view_suspect_all(QfsCoordinator *c);
 /* Makes `view`, which was found on the nodes at startup, the current view. It is not yet proven. */
 void qfs_view_assume(QfsCoordinator *c, const QfsView *view);
-/* Withdraws that assumption, so that the view is chosen again. */
-void qfs_view_forget(QfsCoordinator *c);
 /* These two functions enclose a recovery, and update the availability. If the recovery was aborted
  * (`is_complete` is FALSE), the view that it proposed is abandoned. */
 void qfs_view_begin_recovery(QfsCoordinator *c);

@@ -51,7 +51,7 @@ void qfs_recovery_init_batches(QfsRecovery *r) {
  * have undone part of it, and later writes may rely on its absence. */
 static guint64 row_discarded_since(const QfsCoordinator *c, guint node, const QfsRecord *record) {
   const QfsRecovery *r = c->recovery;
-  if (r->is_degraded && (record->seq <= qfs_degraded_start_durable_at(c, node) ||
+  if (r->is_degraded && (qfs_was_durable_when_left(c, node, record->seq) ||
                          MUTATION(discarded_write_revived_by_degraded_start)))
     return 0;
   if (record->seq < r->discard_below && !MUTATION(discarded_write_revived_by_recovery))
@@ -235,14 +235,20 @@ typedef struct {
 
 static void compare_at(QfsCoordinator *c, QfsRecord *record, QfsNodeSet nodes);
 
-/* Returns TRUE if `stored`, the row of `node`, makes a transaction's `record` unnecessary. The row
- * of a straggler may yet be discarded, unless it was durable when the node left. */
+/* Returns TRUE if `stored`, the row of `node`, makes a transaction's `record` unnecessary. It may be
+ * NULL. A corrupt row of a later write is left to the repair, because it may be a newer version. The
+ * row of a straggler may yet be discarded, unless it was durable when the node left. */
 static gboolean supersedes(const QfsCoordinator *c, guint node, const QfsRecord *stored,
                            const QfsRecord *record) {
-  const int order = qfs_record_compare(stored, record);
+  if (stored == NULL)
+    return FALSE;
+  const int order = stored->is_placeholder ? (stored->seq > record->seq ? 1 : -1)
+                                           : qfs_record_compare(stored, record);
   if (qfs_set_has(c->recovery->members, node))
     return order >= 0;
-  return order > 0 && stored->seq <= qfs_degraded_start_durable_at(c, node);
+  if (stored->is_placeholder && MUTATION(intent_replaces_corrupt_later_write))
+    return FALSE;
+  return order > 0 && qfs_was_durable_when_left(c, node, stored->seq);
 }
 
 static void intent_compared(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -258,10 +264,7 @@ static void intent_compared(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
     return;
   } else if (check->others != 0) {
     compare_at(c, record, check->others);
-  } else if (!qfs_set_has(c->recovery->members, peer->index) ||
-             (reply->bad->placeholder != NULL && reply->bad->placeholder->seq <= record->seq)) {
-    /* Every row is corrupt, but this one is a straggler's or is older than the transaction. A later
-     * row is left to the repair, because it may be a newer version. */
+  } else if (!supersedes(c, peer->index, reply->bad->placeholder, record)) {
     qfs_recovery_take_record(c->recovery, record);
   }
   if (--c->recovery->left == 0)
@@ -285,7 +288,7 @@ static void compare_intent(QfsCoordinator *c, QfsRecord *record) {
   const QfsNodeSet all =
       qfs_placement_replica_set(qfs_key_hash(record->key), c->view.base, qfs_replicas(c));
   QfsNodeSet replicas = all & r->members;
-  if (replicas == 0 && r->is_degraded && !MUTATION(degraded_start_applies_superseded_intents))
+  if (replicas == 0 && !MUTATION(degraded_start_applies_superseded_intents))
     replicas = all & r->scanned;
   if (replicas == 0 || MUTATION(recovery_applies_superseded_intents))
     qfs_recovery_take_record(c->recovery, record);

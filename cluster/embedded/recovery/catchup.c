@@ -75,7 +75,7 @@ struct QfsCatchup {
   GPtrArray *divergent_rows;
   guint next_divergent;
   /* TRUE while the check for unacknowledged rows is paused. The check waits for chunks or a
-   * transaction intent in flight, or for a replica to respond. */
+   * transaction intent in flight, for a replica to respond, or for a recovery. */
   gboolean pauses;
   Inquiry inquiry;
   /* Unavailable replicas that may have the version which the current divergent row replaced. */
@@ -251,6 +251,12 @@ static gboolean is_at_others(const QfsCoordinator *c, const char *key) {
   return qfs_readable(c, hash) != 0 && !qfs_is_blocked(c, hash);
 }
 
+/* Pauses the catch-up, which later checks the current divergent row again. */
+static void pause_at_row(QfsCatchup *u) {
+  u->next_divergent--;
+  u->pauses = TRUE;
+}
+
 /* Replaces the current divergent row by the valid version `record`, or removes it if `record` is
  * NULL. A row that is not newer than the valid version is kept. */
 static void roll_back(QfsCoordinator *c, QfsCatchup *u, QfsRecord *record) {
@@ -269,8 +275,7 @@ static void roll_back(QfsCoordinator *c, QfsCatchup *u, QfsRecord *record) {
    * missing from the node. */
   if (record != NULL && qfs_set_has(qfs_prerequisites_missing(c, record), u->node) &&
       !MUTATION(rollback_record_before_chunks)) {
-    u->next_divergent--;
-    u->pauses = TRUE;
+    pause_at_row(u);
     qfs_deferred_copies_wait(c);
     return;
   }
@@ -286,7 +291,7 @@ static void roll_back(QfsCoordinator *c, QfsCatchup *u, QfsRecord *record) {
 /* Returns TRUE if a recovery has run without this row of `node`. The row is then valid only if the
  * in-sync nodes have it too. */
 static gboolean is_discarded(const QfsCoordinator *c, guint node, const QfsRecord *row) {
-  return !qfs_set_has(c->view.in_sync, node) && row->seq > qfs_degraded_start_durable_at(c, node) &&
+  return !qfs_set_has(c->view.in_sync, node) && !qfs_was_durable_when_left(c, node, row->seq) &&
          (row->seq < c->view.discard_below ||
           qfs_partial_start_discards(c, row->seq, qfs_key_hash(row->key)) != 0);
 }
@@ -295,17 +300,23 @@ static QfsNodeSet base_replicas(const QfsCoordinator *c, const char *key) {
   return qfs_placement_replica_set(qfs_key_hash(key), c->view.base, qfs_replicas(c));
 }
 
+/* Returns TRUE if the catch-up cannot pass `row` before a recovery has unblocked its key. That
+ * recovery does not scan old rows, so a discarded row would stay. */
+static gboolean awaits_recovery(const QfsCoordinator *c, const QfsCatchup *u,
+                                const QfsRecord *row) {
+  return qfs_is_blocked(c, qfs_key_hash(row->key)) && is_discarded(c, u->node, row) &&
+         !MUTATION(catchup_keeps_row_of_blocked_key);
+}
+
 /* Pauses the catch-up at the current divergent row until one of the key's missing replicas returns,
  * or all of them are evicted. Returns FALSE, and does nothing, if there is no such replica. */
 static gboolean await_missing_replica(QfsCoordinator *c, QfsCatchup *u, const char *key) {
   u->awaited = base_replicas(c, key) & ~qfs_peers_alive(c) & ~qfs_evicted(c);
   if (MUTATION(catchup_does_not_wait_for_witness))
     u->awaited = 0;
-  if (u->awaited == 0)
-    return FALSE;
-  u->next_divergent--;
-  u->pauses = TRUE;
-  return TRUE;
+  if (u->awaited != 0)
+    pause_at_row(u);
+  return u->awaited != 0;
 }
 
 static void inquiry_decide(QfsCoordinator *c, QfsCatchup *u) {
@@ -393,20 +404,15 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
       awaits_repair ||
       (status == QFS_NO_QUORUM && !MUTATION(catchup_treats_silent_replica_as_lost));
   if (may_be_answered && is_at_others(c, divergent->key)) {
-    u->next_divergent--;
-    u->pauses = TRUE;
+    pause_at_row(u);
     qfs_wake_at(c, c->env->now_us(c->env) + SILENT_PAUSE_US);
     return;
   }
   const guint64 hash = qfs_key_hash(divergent->key);
-  /* The recovery that unblocks the key does not scan old rows, so a discarded one would stay. */
-  const gboolean must_wait = status != QFS_OK && qfs_is_blocked(c, hash) &&
-                             is_discarded(c, u->node, divergent) &&
-                             !MUTATION(catchup_keeps_row_of_blocked_key);
-  if (must_wait && await_missing_replica(c, u, divergent->key))
-    return;
   if (status == QFS_OK)
     roll_back(c, u, record);
+  else if (awaits_recovery(c, u, divergent))
+    pause_at_row(u);
   else if (qfs_readable(c, hash) == 0 && !qfs_is_blocked(c, hash) &&
            is_discarded(c, u->node, divergent) &&
            few_suffice(c, u->node, qfs_peers_in(c, PEER_TRUSTED)) &&
@@ -871,13 +877,19 @@ static gboolean is_waiting(const QfsCatchup *u) {
          !u->copying;
 }
 
+static gboolean may_resume(const QfsCoordinator *c, const QfsPeer *peer) {
+  const QfsCatchup *u = peer->catchup;
+  return u->pauses && qfs_catchup_waits_for(c, peer) == 0 &&
+         !awaits_recovery(c, u, u->divergent_rows->pdata[u->next_divergent]);
+}
+
 void qfs_catchup_consider(QfsCoordinator *c) {
   if (!qfs_view_is_in_effect(c) || c->closing)
     return;
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
   for (guint i = 1; i <= MIN(c->n_peers, qfs_view_nodes(c)); i++) {
     QfsPeer *peer = &c->peer[i];
-    if (peer->catchup != NULL && peer->catchup->pauses && qfs_catchup_waits_for(c, peer) == 0) {
+    if (peer->catchup != NULL && may_resume(c, peer)) {
       peer->catchup->awaited = 0;
       peer->catchup->pauses = FALSE;
       check_next_divergent(c, peer->catchup);

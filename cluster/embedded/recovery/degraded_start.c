@@ -80,9 +80,9 @@ guint64 qfs_degraded_start_from(const QfsCoordinator *c) {
   return from;
 }
 
-guint64 qfs_degraded_start_durable_at(const QfsCoordinator *c, guint node) {
+gboolean qfs_was_durable_when_left(const QfsCoordinator *c, guint node, guint64 seq) {
   const guint64 mark = c->view.left_mark[node - 1] & ~QFS_MARK_INCOMPLETE;
-  return is_plain(mark) ? mark : 0;
+  return is_plain(mark) && seq <= mark;
 }
 
 /* Returns the nodes that may have been sent writes that are not yet durable. */

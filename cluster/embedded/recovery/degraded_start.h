@@ -14,9 +14,9 @@ gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet memb
 /* Returns the sequence number above which a degraded start (a recovery that uses out-of-sync
  * nodes) must scan. */
 guint64 qfs_degraded_start_from(const QfsCoordinator *c);
-/* Returns the sequence number up to which all writes were durable when the node left the in-sync
- * set. */
-guint64 qfs_degraded_start_durable_at(const QfsCoordinator *c, guint node);
+/* Returns TRUE if the write `seq` was durable when `node` left the in-sync set. The node's row of
+ * that write is then valid, whatever a later recovery has discarded (rule U3). */
+gboolean qfs_was_durable_when_left(const QfsCoordinator *c, guint node, guint64 seq);
 /* Returns how many nodes must hold a row of a key that an earlier recovery discarded before such
  * a row could be the key's last surviving copy. Returns 0 if discarded rows are never needed. */
 guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c);

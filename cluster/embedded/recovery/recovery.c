@@ -138,18 +138,27 @@ static gboolean choose_new_store(QfsCoordinator *c) {
   return TRUE;
 }
 
-/* Returns the nodes in `remember` without those whose replica is an outdated copy, unless all
- * nodes have replied. Such a node may have forgotten a newer cluster view that only the missing
- * nodes still know, so it must not count towards a majority. */
-static QfsNodeSet without_older_copies(const QfsCoordinator *c, const QfsView *view,
-                                       QfsNodeSet remember) {
-  const guint nodes = MIN(MAX(view->nodes, view->previous_nodes), c->n_peers);
-  if ((qfs_set_all(nodes) & ~remember) == 0 || MUTATION(older_copy_makes_majority))
-    return remember;
-  for (guint i = 1; i <= nodes; i++)
-    if (!c->peer[i].evicted && c->peer[i].meta.generation < view->generation[i - 1])
+/* Returns the nodes in `remember` that cannot have forgotten a newer cluster view than `view`. An
+ * outdated copy of a replica may have, and an evicted node counts as having lost its view. */
+static QfsNodeSet reliable_witnesses(const QfsCoordinator *c, const QfsView *view,
+                                     QfsNodeSet remember) {
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (!c->peer[i].evicted && c->peer[i].meta.generation < view->generation[i - 1] &&
+        !MUTATION(older_copy_makes_majority))
       remember &= ~QFS_NODE_BIT(i);
+  if (!MUTATION(evicted_node_outvotes_missing_node))
+    remember &= ~qfs_evicted(c);
   return remember;
+}
+
+/* Returns TRUE if no missing node can know of an adopted cluster view that is newer than `view`.
+ * That needs a majority of reliable witnesses, or else a reply from every node that is not evicted
+ * (rule E2 in evict.c). `remember` holds the evicted nodes and those that have reported a view. */
+static gboolean is_newest_view(const QfsCoordinator *c, const QfsView *view, QfsNodeSet remember) {
+  const guint nodes = MIN(MAX(view->nodes, view->previous_nodes), c->n_peers);
+  if ((qfs_set_all(nodes) & ~remember) != 0)
+    remember = reliable_witnesses(c, view, remember);
+  return qfs_view_is_majority(view, remember);
 }
 
 /* The bounds of the issued timestamps and file numbers are stored on a majority. If a start reaches
@@ -166,8 +175,6 @@ static void skip_lost_bounds(QfsCoordinator *c) {
 static gboolean choose_view(QfsCoordinator *c) {
   if (c->config.create && choose_new_store(c))
     return TRUE;
-  /* Evicted nodes count as having replied, because any membership change that only they know
-   * about is accepted as lost. */
   QfsNodeSet remember = qfs_evicted(c);
   const QfsView *newest = NULL;
   for (guint i = 1; i <= c->n_peers; i++) {
@@ -178,10 +185,8 @@ static gboolean choose_view(QfsCoordinator *c) {
     if (newest == NULL || peer->meta.view.epoch > newest->epoch)
       newest = &peer->meta.view;
   }
-  if (newest != NULL)
-    remember = without_older_copies(c, newest, remember);
-  gboolean has_majority = newest != NULL && (qfs_view_is_majority(newest, remember) ||
-                                             MUTATION(recovery_from_minority));
+  gboolean has_majority =
+      newest != NULL && (is_newest_view(c, newest, remember) || MUTATION(recovery_from_minority));
   if (newest != NULL && newest->nodes > c->n_peers && MUTATION(straggler_fails_start))
     has_majority = TRUE;
   if (!has_majority)
@@ -202,22 +207,13 @@ static gboolean choose_view(QfsCoordinator *c) {
   return TRUE;
 }
 
-/* Recovery may have chosen an old cluster view because the nodes with newer views were
- * unavailable or evicted. The members of the old view lack the writes that became durable under
- * a newer one. If a late node reports a newer view, the choice is therefore made again. If
- * recovery has already built on the old view, it keeps that view and its record of which writes
- * are durable. */
 void qfs_recovery_meet_latecomer(QfsCoordinator *c, QfsPeer *peer) {
-  if (!c->views.is_known || qfs_has_started(c) || !peer->meta.has_view)
+  if (!c->views.is_known || qfs_has_started(c) || !peer->meta.has_view ||
+      !qfs_set_has(c->view.in_sync, peer->index))
     return;
-  const gboolean knows_more =
-      peer->meta.view.epoch > c->views.chosen_epoch && !MUTATION(recovery_ignores_late_newer_view);
-  if (knows_more && !peer->evicted && c->views.first_epoch == 0) {
-    qfs_view_forget(c);
-    return;
-  }
-  if (!qfs_set_has(c->view.in_sync, peer->index))
-    return;
+  /* A newer view was never adopted, or else its node is evicted (is_newest_view). The members of the
+   * chosen view may lack the writes that such a node calls durable. */
+  const gboolean knows_more = peer->meta.view.epoch > c->views.chosen_epoch;
   /* A recovery that relies on out-of-sync nodes ignores the sequence number that this node
    * reports as durable, because its initial in-sync nodes may lack writes below that number
    * (degraded_start.c). */

@@ -121,12 +121,16 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
       qfs_peer_fail(c, peer, "a recent write is corrupt, and other nodes are missing", TRUE);
       return;
     }
-    if (record->is_placeholder)
+    if (record->is_placeholder) {
+      /* A repair may restore the write under its old number, which the durable mark must pass. */
+      if (!MUTATION(repaired_write_never_durable))
+        c->last_seq = MAX(c->last_seq, MIN(record->seq, QFS_SEQ(c->view.epoch, 0)));
       qfs_repair_bad_rows(c, peer, reply);
-    else if (qfs_set_has(c->recovery->members, peer->index))
+    } else if (qfs_set_has(c->recovery->members, peer->index)) {
       qfs_recovery_take_record(c->recovery, record);
-    else
+    } else {
       qfs_recovery_note_non_member_row(c, peer->index, record);
+    }
   }
   if (reply->scan.has_more && reply->records->len > 0) {
     QfsRecord *last = reply->records->pdata[reply->records->len - 1];

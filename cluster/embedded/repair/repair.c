@@ -249,13 +249,20 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   qfs_op_unref(c, op);
 }
 
+/* Returns TRUE if `node` stores `record`. A node that only stands in for a replica takes no version
+ * from before that time, because strays.c would never remove it. */
+static gboolean belongs_on(const QfsCoordinator *c, guint node, const QfsRecord *record) {
+  const gboolean is_recent =
+      record->seq > c->view.no_strays_up_to || MUTATION(repair_leaves_old_row_on_stand_in);
+  const QfsNodeSet among = (is_recent ? c->view.in_sync : c->view.base) | QFS_NODE_BIT(node);
+  return qfs_set_has(qfs_placement_replica_set(qfs_key_hash(record->key), among, qfs_replicas(c)),
+                     node);
+}
+
 static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRecord *winner) {
   const Work *work = op->extra;
   const Found *found = &work->at[node];
   const QfsNodeSet bit = QFS_NODE_BIT(node);
-  const gboolean holds =
-      (qfs_placement_replica_set(op->keys[0]->hash, c->view.in_sync | bit, qfs_replicas(c)) &
-       bit) != 0;
   const int order = qfs_record_compare(found->record, winner);
   const gboolean is_corrupt = found->placeholder != NULL;
   if (!is_corrupt && ((work->replica_set & bit) == 0 || order == 0))
@@ -271,7 +278,8 @@ static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRe
   message->records = qfs_records_new();
   if (message->type == QFS_MESSAGE_REMOVE)
     g_ptr_array_add(message->records, qfs_record_ref(found->record));
-  if (winner != NULL && holds && !(is_corrupt && MUTATION(repair_removes_repairable_row)))
+  if (winner != NULL && belongs_on(c, node, winner) &&
+      !(is_corrupt && MUTATION(repair_removes_repairable_row)))
     g_ptr_array_add(message->records, qfs_record_ref(winner));
   return message;
 }

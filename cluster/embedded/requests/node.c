@@ -48,7 +48,10 @@ static gboolean is_done(QfsCoordinator *c, const QfsOp *op, const QfsPeer *peer)
     return qfs_evict_is_done(c, peer);
   if (op->stage == STOPPING)
     return peer->process == 0;
-  return peer->state != PEER_CLOSED && peer->state != PEER_OPENING && !qfs_view_may_change(c);
+  if (peer->state == PEER_CLOSED || peer->state == PEER_OPENING)
+    return FALSE;
+  /* A start that waits for other nodes cannot take this one any further. */
+  return c->views.is_known ? !qfs_view_may_change(c) : qfs_peers_in(c, PEER_OPENING) == 0;
 }
 
 /* Returns the nodes that respond but are not yet in sync. */

@@ -618,6 +618,54 @@ static void test_repair_waits_for_missing_stand_in(void) {
   harness_free(harness);
 }
 
+static void test_repair_leaves_no_old_row_on_a_stand_in(void) {
+  /* Node 2 stands in for node 3, and has a corrupt row of a key that was last written before. */
+  Harness *harness = harness_new(3, 2);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 3));
+  g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_make_unavailable(harness, 3);
+  set_row(harness, 2, key, harness_row(harness, 1, key));
+  harness_wait_idle(harness, NODES(1, 2));
+  harness_kill(harness);
+  mem_disk_corrupt_page(harness->node[2].disk, key);
+  g_assert_true(mem_disk_salvage(harness->node[2].disk));
+  g_assert_true(harness_start(harness));
+  harness_run(harness, 10 * HARNESS_SECOND);
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(3));
+  g_assert_null(harness_row(harness, 2, key));
+  harness_assert_value(harness, key, "value");
+  harness_free(harness);
+}
+
+static gboolean has_row_on_3(Harness *harness, gconstpointer key) {
+  return harness_row(harness, 3, key) != NULL;
+}
+
+static void test_repaired_recent_write_leaves_no_stray_row(void) {
+  /* The last write before a crash is intact only on node 3, which is being added and so is not
+   * scanned. The repair restores it with its old sequence number, also on node 2. */
+  Harness *harness = harness_new(3, 2);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 3));
+  qfs_coordinator_resize(harness->coordinator, 2, 2);
+  harness_run(harness, 10 * HARNESS_SECOND);
+  harness_drop_requests(harness, 3, HARNESS_TYPE(SYNC));
+  qfs_coordinator_resize(harness->coordinator, 3, 2);
+  harness_run(harness, HARNESS_SECOND / 10);
+  g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+  harness_run_until(harness, has_row_on_3, key);
+  harness_kill(harness);
+  harness_drop_requests(harness, 3, 0);
+  mem_disk_corrupt_row(harness->node[1].disk, key);
+  mem_disk_corrupt_row(harness->node[2].disk, key);
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_assert_value(harness, key, "value");
+  g_assert_null(harness_row(harness, 2, key));
+  harness_free(harness);
+}
+
 static void test_scrub_restores_newest_chunk_row(void) {
   Harness *harness = harness_new(3, 3);
   g_autofree char *value = g_strnfill(3 * QFS_CHUNK_SIZE, 'v');
@@ -850,6 +898,10 @@ void directed_corruption_add(void) {
               test_corrupt_only_replica_in_sync_is_reported_as_lost);
   harness_add("/corruption/renumbered-old-version-does-not-outvote",
               test_renumbered_old_version_does_not_outvote);
+  harness_add("/corruption/repair-leaves-no-old-row-on-a-stand-in",
+              test_repair_leaves_no_old_row_on_a_stand_in);
+  harness_add("/corruption/repaired-recent-write-leaves-no-stray-row",
+              test_repaired_recent_write_leaves_no_stray_row);
   harness_add("/corruption/repair-waits-for-missing-stand-in",
               test_repair_waits_for_missing_stand_in);
   harness_add("/corruption/recovery-discards-corrupt-unacknowledged-patch",

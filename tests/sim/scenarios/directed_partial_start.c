@@ -526,7 +526,25 @@ static gboolean has_replicas(Harness *harness, gconstpointer count) {
   return harness_meta(harness, 1).view.replicas == GPOINTER_TO_UINT(count);
 }
 
-static void test_discarded_row_of_a_blocked_key_is_undone(void) {
+/* Lets the closed `nodes` return without their data, and with it at the next start. */
+static void return_empty_at_first(Harness *harness, QfsNodeSet nodes) {
+  MemDisk *late[QFS_NODES_MAX + 1] = {NULL};
+  for (guint i = 1; i <= harness->nodes; i++)
+    if (qfs_set_has(nodes, i)) {
+      late[i] = harness->node[i].disk;
+      harness->node[i].disk = mem_disk_new(i);
+    }
+  harness_run(harness, 30 * HARNESS_SECOND);
+  harness_kill(harness);
+  for (guint i = 1; i <= harness->nodes; i++)
+    if (late[i] != NULL) {
+      mem_disk_free(harness->node[i].disk);
+      harness->node[i].disk = late[i];
+    }
+  g_assert_true(harness_start(harness));
+}
+
+static void test_discarded_row_of_a_blocked_key_is_undone(gconstpointer has_late_disks) {
   /* Node 4 returns while the key's other replicas are missing. The recovery that follows their
    * return scans only recent rows, so node 4 must not have joined with its row before. */
   const char *const values[] = {"old", NULL};
@@ -552,6 +570,8 @@ static void test_discarded_row_of_a_blocked_key_is_undone(void) {
     harness_run(harness, HARNESS_SECOND);
     g_assert_true(qfs_coordinator_is_blocked(harness->coordinator, key));
     harness->unavailable = 0;
+    if (has_late_disks != NULL)
+      return_empty_at_first(harness, NODES(2, 3));
     harness_wait_idle(harness, qfs_set_all(5));
     g_assert_cmpint(qfs_record_compare(harness_row(harness, 4, key), harness_row(harness, 3, key)),
                     ==, 0);
@@ -635,8 +655,10 @@ void directed_partial_start_add(void) {
               test_unseen_exclusive_create_is_discarded);
   harness_add("/partial-start/rename-with-one-blocked-key-is-discarded",
               test_rename_with_one_blocked_key_is_discarded);
-  harness_add("/partial-start/discarded-row-of-a-blocked-key-is-undone",
-              test_discarded_row_of_a_blocked_key_is_undone);
+  harness_add_with_data("/partial-start/discarded-row-of-a-blocked-key-is-undone", NULL,
+                        test_discarded_row_of_a_blocked_key_is_undone);
+  harness_add_with_data("/partial-start/discarded-row-waits-for-late-disks", "",
+                        test_discarded_row_of_a_blocked_key_is_undone);
   harness_add("/partial-start/write-to-blocked-key-is-kept", test_write_to_blocked_key_is_kept);
   harness_add("/partial-start/first-returning-replica-gets-acknowledged-value",
               test_first_returning_replica_gets_acknowledged_value);

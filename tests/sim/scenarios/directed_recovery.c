@@ -195,7 +195,7 @@ static void test_superseded_intent_is_not_applied(void) {
   harness_free(harness);
 }
 
-static void test_degraded_start_ignores_superseded_intent(void) {
+static void test_degraded_start_ignores_superseded_intent(gconstpointer is_corrupt) {
   /* Node 2 still has the intent of a finished rename. The target has since been deleted durably, and
    * neither of its replicas is in sync at the next start. */
   Harness *harness = harness_new(3, 2);
@@ -213,8 +213,13 @@ static void test_degraded_start_ignores_superseded_intent(void) {
   harness_kill(harness);
   harness_drop_requests(harness, 2, 0);
   harness->unavailable = NODES(1);
+  if (is_corrupt != NULL)
+    mem_disk_corrupt_row(harness->node[3].disk, to);
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, NODES(2, 3));
+  harness_run(harness, 10 * HARNESS_SECOND);
+  g_assert_cmpint(harness_read(harness, to), ==, is_corrupt != NULL ? QFS_IO : QFS_NOT_FOUND);
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(3));
   harness_assert_value(harness, to, NULL);
   harness_free(harness);
 }
@@ -549,6 +554,38 @@ static void test_adopts_newer_view_from_a_late_node(void) {
   harness_free(harness);
 }
 
+static void test_eviction_does_not_skip_a_missing_node(gconstpointer nodes) {
+  /* Two successive in-sync sets share only their middle node. The next start finds only the other
+   * nodes of the older set. An evicted node returns empty and completes a majority, but the missing
+   * nodes still have the last write. */
+  const guint n = GPOINTER_TO_UINT(nodes);
+  const QfsNodeSet older = qfs_set_all(n / 2 + 1), newer = qfs_set_all(n) & ~qfs_set_all(n / 2);
+  Harness *harness = harness_new(n, n);
+  for (guint i = n / 2 + 2; i <= n; i++)
+    harness_make_unavailable(harness, i);
+  g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
+  harness_wait_idle(harness, older);
+  harness->unavailable = qfs_set_all(n / 2);
+  for (guint i = 1; i <= n / 2; i++)
+    harness_crash(harness, i);
+  harness_wait_idle(harness, newer);
+  g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
+  harness_wait_idle(harness, newer);
+  harness_kill(harness);
+  harness->unavailable = newer;
+  g_assert_false(harness_start(harness));
+  g_assert_cmpint(harness_node_command(harness, n, QFS_NODE_EVICT), ==, QFS_OK);
+  harness->unavailable &= ~QFS_NODE_BIT(n);
+  g_assert_cmpint(harness_node_command(harness, n, QFS_NODE_UP), ==, QFS_OK);
+  harness_run(harness, 10 * HARNESS_SECOND);
+  g_assert_cmpint(harness_read(harness, "key"), ==, QFS_NO_QUORUM);
+  g_assert_cmpuint(qfs_coordinator_waits_for(harness->coordinator), ==, harness->unavailable);
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(n));
+  harness_assert_value(harness, "key", "new");
+  harness_free(harness);
+}
+
 static void test_timestamps_grow_although_the_clock_jumps(void) {
   /* The wall clock jumps a day ahead, beyond the stored ceiling, and is correct after a restart. */
   Harness *harness = harness_new(3, 3);
@@ -588,6 +625,10 @@ static void test_write_survives_eviction_of_only_member(void) {
 }
 
 void directed_recovery_add(void) {
+  harness_add_with_data("/recovery/eviction-does-not-skip-a-missing-node/3", GUINT_TO_POINTER(3),
+                        test_eviction_does_not_skip_a_missing_node);
+  harness_add_with_data("/recovery/eviction-does-not-skip-a-missing-node/5", GUINT_TO_POINTER(5),
+                        test_eviction_does_not_skip_a_missing_node);
   harness_add("/recovery/write-survives-eviction-of-only-member",
               test_write_survives_eviction_of_only_member);
   harness_add("/recovery/timestamps-grow-although-the-clock-jumps",
@@ -616,7 +657,9 @@ void directed_recovery_add(void) {
               test_aborted_rename_stays_aborted_while_blocked);
   harness_add("/recovery/degraded-start-does-not-apply-half-a-rename",
               test_degraded_start_does_not_apply_half_a_rename);
-  harness_add("/recovery/degraded-start-ignores-superseded-intent",
-              test_degraded_start_ignores_superseded_intent);
+  harness_add_with_data("/recovery/degraded-start-ignores-superseded-intent/intact", NULL,
+                        test_degraded_start_ignores_superseded_intent);
+  harness_add_with_data("/recovery/degraded-start-ignores-superseded-intent/corrupt", "",
+                        test_degraded_start_ignores_superseded_intent);
   harness_add("/recovery/superseded-intent-is-not-applied", test_superseded_intent_is_not_applied);
 }
