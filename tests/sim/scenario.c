@@ -216,7 +216,7 @@ static void describe(Sim *sim) {
   SIM_TRACE(sim,
             "status: epoch %" G_GUINT64_FORMAT
             " quorum %d recovering %d non-durable %" G_GUINT64_FORMAT
-            " serving %d stuck %d quiet %d N %u resizing %d to %u/%u waits for %s",
+            " serving %d stuck %d quiet %d N %u resizing %d to %u/%u, which waits for %s",
             status->epoch, status->quorum, status->recovering, status->non_durable,
             qfs_coordinator_is_serving(sim->coordinator),
             qfs_coordinator_is_stuck(sim->coordinator), qfs_coordinator_is_quiet(sim->coordinator),
@@ -245,20 +245,39 @@ static void wait_for_intents(Sim *sim) {
   sim_fail(sim, "node %u still has %u intents of finished transactions", node, n);
 }
 
-/* Returns the number of in-sync nodes in the newest view that any node has stored. */
-static guint in_sync_size(Sim *sim) {
+/* Returns the newest view that any node has stored. */
+static QfsView newest_view(Sim *sim) {
   g_autofree QfsNodeMeta *meta = g_new0(QfsNodeMeta, 1);
   QfsView newest = {.epoch = 0};
   for (guint i = 1; i <= sim->nodes_all; i++)
     if (sim_disk_meta(&sim->disk[i], meta) && meta->view.epoch > newest.epoch)
       newest = meta->view;
-  return qfs_set_size(newest.in_sync);
+  return newest;
+}
+
+/* Returns TRUE if some key's valid version may have been only on the nodes `lost`, because each of
+ * its other replicas has overwritten it with a write that a recovery has since discarded. */
+static gboolean has_overwritten_key(Sim *sim, const QfsView *view, QfsNodeSet lost) {
+  for (guint k = 0; k < sim->history->keys->len; k++) {
+    const SimKey *key = g_ptr_array_index(sim->history->keys, k);
+    QfsNodeSet good =
+        qfs_placement_replica_set(qfs_key_hash(key->name), view->base, view->replicas) & ~lost;
+    for (guint i = 1; i <= sim->nodes_all; i++) {
+      g_autoptr(QfsRecord) row = sim_disk_record(&sim->disk[i], key->name);
+      if (row != NULL && !qfs_set_has(view->in_sync, i) && row->seq > view->left_mark[i - 1] &&
+          row->seq < view->discard_below)
+        good &= ~QFS_NODE_BIT(i);
+    }
+    if (good == 0)
+      return TRUE;
+  }
+  return FALSE;
 }
 
 /* Returns TRUE if the store is entitled to wait indefinitely for lost nodes, which may have had
  * the only copies of some keys. This requires a run with --unlimited. Every node that the store
  * waits for must have lost data or never had any. The same must be true of at least W nodes, or
- * of as many nodes as are in sync. */
+ * of as many nodes as are in sync, unless some key has no other valid replica. */
 static gboolean may_wait_forever(Sim *sim) {
   QfsNodeSet nodes = sim->coordinator != NULL ? qfs_coordinator_waits_for(sim->coordinator) : 0;
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
@@ -271,7 +290,9 @@ static gboolean may_wait_forever(Sim *sim) {
     lost += empty;
     all_lost = all_lost && (!qfs_set_has(nodes, i) || empty);
   }
-  gboolean enough = lost >= MIN(status->write_quorum, in_sync_size(sim));
+  const QfsView view = newest_view(sim);
+  gboolean enough = lost >= MIN(status->write_quorum, qfs_set_size(view.in_sync)) ||
+                    has_overwritten_key(sim, &view, nodes);
   qfs_engine_status_free(status);
   return sim->options.unlimited && all_lost && enough;
 }

@@ -261,6 +261,28 @@ static gboolean is_bad(SimDisk *disk, const char *key) {
   return g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW);
 }
 
+static gboolean is_only_copy(SimDisk *disk, gboolean (*has)(SimDisk *, gconstpointer),
+                             gconstpointer row) {
+  return has(disk, row) && !may_corrupt(disk->sim, has, row);
+}
+
+gboolean sim_disk_has_last_good_copy(SimDisk *disk) {
+  for (guint node = 1; disk->sim->options.unlimited && node <= disk->sim->nodes_all; node++) {
+    SimDisk *other = &disk->sim->disk[node];
+    GHashTableIter iter;
+    gpointer key, record;
+    g_hash_table_iter_init(&iter, other->bad_rows);
+    while (g_hash_table_iter_next(&iter, &key, &record))
+      if (record != NULL && is_bad(other, key) && is_only_copy(disk, has_record, record))
+        return TRUE;
+    for (guint i = 0; i < other->bad_chunks->len; i++)
+      if (is_bad_chunk(other, other->bad_chunks->pdata[i]) &&
+          is_only_copy(disk, has_chunk, other->bad_chunks->pdata[i]))
+        return TRUE;
+  }
+  return FALSE;
+}
+
 gboolean sim_disk_has_bad_rows(SimDisk *disk) {
   GHashTableIter iter;
   gpointer key;
