@@ -71,7 +71,8 @@ typedef enum {
  * since then is valid but incomplete. */
 #define QFS_MARK_FILLING(epoch) (G_GUINT64_CONSTANT(1) << 63 | (epoch))
 /* Flag in QfsView.left_mark. The number of nodes or replicas changed while the node was out of
- * sync, so the node may also lack keys that were written before it fell out of sync. */
+ * sync, so the node may also lack keys that were written before it fell out of sync. On an in-sync
+ * node: a recovery has named the node in sync for lack of a better one, and has not finished. */
 #define QFS_MARK_INCOMPLETE (G_GUINT64_CONSTANT(1) << 62)
 /* Value of QfsView.no_strays_up_to which means that every row is on a node that is a replica of
  * the row's key. */

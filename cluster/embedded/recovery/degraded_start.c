@@ -19,10 +19,10 @@
  * U1. The lowest mark also covers nodes that are still unavailable. The members then have
  *     everything that such a node missed, whatever the in-sync sets were in between.
  * U2. A straggler joins no in-sync set before it has caught up, so a crash leaves the same state
- *     as before. If no member is left, one straggler has to start nevertheless. Its view also
- *     records that any write quorum may have versions that no other node has, so all keys are
- *     blocked until enough nodes are present. That view's durable mark is no higher than the
- *     mark of U1.
+ *     as before. If no member is left, one straggler has to start nevertheless. Its view
+ *     marks it as provisional (QFS_MARK_INCOMPLETE) until the recovered writes are durable, and a
+ *     later start does not count it as a member. That view also records that any write quorum may
+ *     have versions that no other node has, and its durable mark is no higher than that of U1.
  * U3. A straggler may have a row that an earlier recovery discarded (batches.c), and whose
  *     sequence number makes it look durable. Up to the mark at which the straggler left, the row
  *     really is durable. Above that mark it is not needed: the earlier recovery found and
@@ -52,10 +52,20 @@ static gboolean is_plain(guint64 mark) {
   return mark < QFS_MARK_INCOMPLETE;
 }
 
+static QfsNodeSet named_in_sync(const QfsCoordinator *c) {
+  return qfs_peers_intact(c) & c->view.in_sync;
+}
+
+static gboolean is_provisional(const QfsCoordinator *c) {
+  return qfs_set_size(c->view.in_sync) == 1 &&
+         (c->view.left_mark[__builtin_ctzll(c->view.in_sync)] & QFS_MARK_INCOMPLETE) != 0 &&
+         !MUTATION(provisional_member_trusted);
+}
+
 QfsNodeSet qfs_members_present(const QfsCoordinator *c) {
   if (MUTATION(recovery_trusts_stale_node))
     return qfs_peers_intact(c);
-  return qfs_peers_intact(c) & c->view.in_sync;
+  return is_provisional(c) ? 0 : named_in_sync(c);
 }
 
 static QfsNodeSet stragglers(const QfsCoordinator *c) {
@@ -102,7 +112,8 @@ static QfsNodeSet missing_nodes(const QfsCoordinator *c) {
 gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet members) {
   gboolean helped =
       qfs_has_started(c) && !qfs_recovery_has_unscanned_node(c) && qfs_catchup_may_complete(c);
-  if (helped || !qfs_view_allows(c, members | stragglers(c)) || MUTATION(degraded_start_disabled))
+  if (helped || !qfs_view_allows(c, named_in_sync(c) | stragglers(c)) ||
+      MUTATION(degraded_start_disabled))
     return FALSE;
   const QfsNodeSet missing = missing_nodes(c);
   const guint replicas = qfs_replicas(c), recent = qfs_set_size(missing & recent_members(c));
@@ -128,8 +139,7 @@ guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c) {
   const guint replicas = qfs_replicas(c), missing = qfs_set_size(missing_nodes(c));
   /* An earlier recovery renumbered the acknowledged writes only on its members, which may have been
    * fewer than a write quorum. */
-  const gboolean has_member =
-      (c->view.in_sync & ~missing_nodes(c)) != 0 || MUTATION(write_lost_with_only_member);
+  const gboolean has_member = qfs_members_present(c) != 0 || MUTATION(write_lost_with_only_member);
   if ((has_member && missing + qfs_write_quorum(replicas) <= replicas) ||
       MUTATION(discarded_last_copy_ignored))
     return 0;
@@ -154,7 +164,7 @@ QfsNodeSet qfs_degraded_start_begin(QfsCoordinator *c, QfsNodeSet members) {
     return members;
   qfs_sync_round_resume_from(c, qfs_degraded_start_from(c));
   qfs_view_suspect_all(c);
-  return latest(c, stragglers(c));
+  return named_in_sync(c) != 0 ? named_in_sync(c) : latest(c, stragglers(c));
 }
 
 /* ---- Reporting the nodes that the store is waiting for ---- */

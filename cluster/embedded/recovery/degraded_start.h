@@ -6,7 +6,8 @@
 
 #include "cluster/embedded/core/types.h"
 
-/* Returns the in-sync nodes that respond and do not need a rebuild. */
+/* Returns the in-sync nodes that respond and do not need a rebuild. A provisional member (rule U2)
+ * does not count. */
 QfsNodeSet qfs_members_present(const QfsCoordinator *c);
 /* Called when the available in-sync nodes, `members`, are too few for a normal recovery. Returns
  * TRUE if the available nodes, in sync or not, together have every acknowledged write. */
@@ -23,8 +24,8 @@ guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c);
 /* Returns the missing nodes that may have data of their own, or 0 if all of them were evicted. */
 QfsNodeSet qfs_degraded_start_lacks(const QfsCoordinator *c);
 /* Prepares a degraded start (a recovery that uses out-of-sync nodes) and returns its initial
- * in-sync set. That set is `members` or, if `members` is empty, the available node that left the
- * in-sync set last. */
+ * in-sync set. That set is `members` or, if `members` is empty, a provisional member (rule U2): the
+ * previous one, or else the available node that left the in-sync set last. */
 QfsNodeSet qfs_degraded_start_begin(QfsCoordinator *c, QfsNodeSet members);
 /* Logs the nodes that the store is waiting for, unless the same set has already been logged. */
 void qfs_degraded_start_log_waiting(QfsCoordinator *c);

@@ -273,9 +273,12 @@ static gboolean may_return(const QfsCoordinator *c) {
 
 void qfs_recovery_mark_view(const QfsCoordinator *c, QfsView *view) {
   const QfsRecovery *r = c->recovery;
-  if (r == NULL || !r->marking)
+  if (r == NULL)
     return;
-  if (r->marks_all) {
+  if (!r->marking) {
+    if (r->is_provisional)
+      view->left_mark[__builtin_ctzll(r->members)] |= QFS_MARK_INCOMPLETE;
+  } else if (r->marks_all) {
     view->discard_below = QFS_SEQ(c->views.first_epoch, 0);
     view->n_partial_starts = 0;
   } else {
@@ -297,7 +300,7 @@ static void made_durable(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
 void qfs_recovery_mark(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
   r->marks_all = !qfs_has_blocked_keys(c);
-  r->marking = qfs_has_blocked_keys(c) ||
+  r->marking = qfs_has_blocked_keys(c) || r->is_provisional ||
                (may_return(c) && c->view.discard_below < QFS_SEQ(c->views.first_epoch, 0));
   if (!r->marking) {
     qfs_recovery_remove_intents(c);
@@ -360,6 +363,7 @@ static void recovery_start(QfsCoordinator *c, QfsNodeSet members, guint64 from) 
   QfsRecovery *r = g_new0(QfsRecovery, 1);
   r->generation = ++generations;
   r->members = members;
+  r->is_provisional = qfs_members_present(c) == 0;
   r->from = from;
   r->discard_below = c->view.discard_below;
   r->seen_before = c->seen;

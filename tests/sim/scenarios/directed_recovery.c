@@ -602,7 +602,7 @@ static void test_timestamps_grow_although_the_clock_jumps(void) {
   harness_free(harness);
 }
 
-static void test_write_survives_eviction_of_only_member(void) {
+static void test_write_survives_eviction_of_only_member(gconstpointer is_interrupted) {
   Harness *harness = harness_new(3, 3);
   harness_make_unavailable(harness, 2);
   harness_wait_idle(harness, NODES(1, 3));
@@ -618,6 +618,19 @@ static void test_write_survives_eviction_of_only_member(void) {
   mem_disk_erase(harness->node[1].disk);
   harness->unavailable = NODES(1);
   g_assert_false(harness_start(harness));
+  if (is_interrupted != NULL) {
+    /* The daemon is killed once a view names one of the two stragglers as in sync. */
+    harness_drop_requests(harness, 3, HARNESS_TYPE(SCAN_RECORDS));
+    QfsRequest *evict = qfs_request_new(QFS_REQUEST_NODE, NULL, NULL, NULL);
+    evict->node.index = 1;
+    evict->node.action = QFS_NODE_EVICT;
+    harness_submit(harness, evict);
+    harness_run_until(harness, is_sole_member, GUINT_TO_POINTER(2));
+    harness_kill(harness);
+    qfs_request_free(evict);
+    harness_drop_requests(harness, 3, 0);
+    g_assert_true(harness_start(harness));
+  }
   harness_replace(harness, NODES(1));
   harness_wait_idle(harness, qfs_set_all(3));
   harness_assert_value(harness, "key", "value");
@@ -629,8 +642,10 @@ void directed_recovery_add(void) {
                         test_eviction_does_not_skip_a_missing_node);
   harness_add_with_data("/recovery/eviction-does-not-skip-a-missing-node/5", GUINT_TO_POINTER(5),
                         test_eviction_does_not_skip_a_missing_node);
-  harness_add("/recovery/write-survives-eviction-of-only-member",
-              test_write_survives_eviction_of_only_member);
+  harness_add_with_data("/recovery/write-survives-eviction-of-only-member/at-once", NULL,
+                        test_write_survives_eviction_of_only_member);
+  harness_add_with_data("/recovery/write-survives-eviction-of-only-member/interrupted", "",
+                        test_write_survives_eviction_of_only_member);
   harness_add("/recovery/timestamps-grow-although-the-clock-jumps",
               test_timestamps_grow_although_the_clock_jumps);
   harness_add("/recovery/adopts-newer-view-from-a-late-node",
