@@ -70,4 +70,23 @@ passes "status names an injected partition" within 60 is_named
 is "$(grep -c "partition $mnt heal" "$mnt/.quorumfs/status") $(grep -c "check that the disk" "$mnt/.quorumfs/status")" "1 0" \
   "and advises healing it, not checking a disk"
 q partition "$mnt" heal
+unmount_store
+
+# Node 1 remembers that nodes 1 and 2 are in sync. Only nodes 2 and 3 know that this has changed.
+request_timeout_ms=30000
+rm -r "$store" "$work"/node-{1,2}
+mount_store faults,nodes=3,replicas=3 || exit 1
+q nodes "$mnt" 3 down >/dev/null && write old && within 60 is_durable
+q nodes "$mnt" 1 crash >/dev/null && q nodes "$mnt" 3 up >/dev/null
+within 60 write unseen
+unmount_store
+mv "$store"/node-{2,3} "$work/"
+mount_store faults || exit 1
+has "$(q nodes "$mnt" 3 replace --force 2>&1)" "the store still waits for node 2;" \
+  "a replaced node does not complete a majority while another node is missing"
+is "$(count old)" 0 "and the outdated node serves nothing"
+q umount "$mnt" >/dev/null && rm -r "$store/node-2" && mv "$work/node-2" "$store/"
+mount_store faults || exit 1
+within 60 says "all 3 nodes are up"
+is "$(count old) $(count unseen)" "30 30" "so the missing node can return with every write"
 finish
