@@ -90,14 +90,16 @@ QfsRecord *qfs_record_new_placeholder(const char *key, guint64 seq, const QfsRec
   return record;
 }
 
+gboolean qfs_record_is_version_of(const QfsRecord *record, const QfsRecord *placeholder) {
+  /* Explicit timestamps let different versions share a timestamp, so it does not identify one. */
+  return !record->is_placeholder && record->timestamp == placeholder->timestamp &&
+         (record->birth == placeholder->birth || MUTATION(placeholder_yields_to_equal_timestamp));
+}
+
 gboolean qfs_record_displaces(const QfsRecord *record, const QfsRecord *stored) {
   if (!record->is_placeholder)
     return record->seq >= stored->seq || MUTATION(older_version_replaces_placeholder);
-  /* Explicit timestamps let different versions share a timestamp, so it does not identify one. */
-  const gboolean is_same_version =
-      !stored->is_placeholder && record->timestamp == stored->timestamp &&
-      (record->birth == stored->birth || MUTATION(placeholder_yields_to_equal_timestamp));
-  return (record->seq > stored->seq && !is_same_version) ||
+  return (record->seq > stored->seq && !qfs_record_is_version_of(stored, record)) ||
          MUTATION(placeholder_replaces_good_copy);
 }
 

@@ -270,11 +270,13 @@ gboolean qfs_record_owns(const QfsRecord *record, guint64 number);
  * stands for an absent version, which is older than any other. Sequence numbers are ignored. */
 int qfs_record_compare(const QfsRecord *a, const QfsRecord *b);
 
+/* Returns TRUE if `record` is an intact copy of the version that `placeholder` stands for, which has
+ * the same timestamp and `birth`. Its sequence number and atime may differ. */
+gboolean qfs_record_is_version_of(const QfsRecord *record, const QfsRecord *placeholder);
 /* Returns TRUE if `record` must replace `stored`, where at least one of them is a placeholder. The
  * version of a corrupt row is unknown, so sequence numbers decide. An intact record replaces a
  * placeholder with the same or a lower sequence number. A placeholder replaces only a row with a
- * lower sequence number, and never an intact copy of the same version, which has the same
- * timestamp and `birth`. */
+ * lower sequence number, and never an intact copy of the same version. */
 gboolean qfs_record_displaces(const QfsRecord *record, const QfsRecord *stored);
 
 /* Returns the canonical encoding of the record, which is used for checksums and to order

@@ -29,6 +29,11 @@
 #define RECORDS_LIMIT 256
 #define CHUNKS_LIMIT 16
 
+typedef struct {
+  guint node; /* The node that receives the placeholder. */
+  QfsBadRow row;
+} Placeholder;
+
 struct QfsRebalance {
   guint64 id;
   /* The in-sync set when the rebalance began, and its nodes that remain to be scanned. */
@@ -41,6 +46,8 @@ struct QfsRebalance {
   /* For each node, the records held back until the writes they depend on are stored
    * (deferred_copies.c), or NULL. */
   GPtrArray *deferred[QFS_NODES_MAX + 1];
+  GArray *
+      placeholders; /* The placeholders of chunks in the page that is being copied (Placeholder). */
   guint left;
   guint64 round; /* Identifier of the sync round that makes the copies durable. */
 };
@@ -63,6 +70,7 @@ void qfs_rebalance_stop(QfsCoordinator *c) {
     if (r->deferred[i] != NULL)
       g_ptr_array_unref(r->deferred[i]);
   }
+  g_array_unref(r->placeholders);
   g_free(r);
 }
 
@@ -265,6 +273,9 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
         g_ptr_array_add(message->records, qfs_record_ref(copied_record));
       } else {
         g_ptr_array_add(message->chunks, qfs_chunk_copy(chunk));
+        if (chunk->data == NULL && !MUTATION(rebalance_trusts_placeholder))
+          g_array_append_val(r->placeholders,
+                             ((Placeholder){node, {.is_chunk = TRUE, .chunk = *chunk}}));
       }
     }
   }
@@ -289,8 +300,19 @@ static void next_source(QfsRebalance *r) {
   qfs_scan_cursor_reset(&r->at, 0);
 }
 
+/* Each row has only one source, so another replica may have a good copy of a chunk that was copied as
+ * a placeholder. The old replicas keep their rows until its repair has ended (strays.c, resize.c). */
+static void repair_placeholders(QfsCoordinator *c, QfsRebalance *r) {
+  for (guint i = 0; i < r->placeholders->len; i++) {
+    const Placeholder *copy = &g_array_index(r->placeholders, Placeholder, i);
+    QFS_ANNOUNCE(bad_row, c, &c->peer[copy->node], &copy->row, NULL);
+  }
+  g_array_set_size(r->placeholders, 0);
+}
+
 static void rebalance_step(QfsCoordinator *c) {
   QfsRebalance *r = c->rebalance.run;
+  repair_placeholders(c, r);
   if (!r->more)
     next_source(r);
   if (r->source == 0 && has_deferred_copies(r)) {
@@ -380,6 +402,7 @@ static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
   static guint64 ids;
   QfsRebalance *r = g_new0(QfsRebalance, 1);
   r->id = ++ids;
+  r->placeholders = g_array_new(FALSE, FALSE, sizeof(Placeholder));
   c->rebalance.target = *target;
   r->set = r->sources = c->view.in_sync;
   c->rebalance.run = r;

@@ -197,14 +197,23 @@ static const QfsRecord *best_placeholder(const Work *work) {
   return best;
 }
 
-/* Returns a copy (borrowed) of the write `seq` from any inspected node or its quarantined replica,
- * or NULL. These may have outdated or unacknowledged versions, so no other write will do. */
-static QfsRecord *find_write(const Work *work, guint64 seq) {
+/* Returns a new record with the version that `placeholder` stands for, taken from any inspected node
+ * or its quarantined replica, or NULL. These may have outdated or unacknowledged versions, so no other
+ * will do. A node that has missed a recovery has the version under its earlier sequence number. */
+static QfsRecord *find_version(const Work *work, const QfsRecord *placeholder) {
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     const Found *found = &work->at[__builtin_ctzll(rest) + 1];
-    QfsRecord *copy = found->record != NULL ? found->record : found->quarantined;
-    if (copy != NULL && (copy->seq == seq || MUTATION(repair_uses_unacknowledged_version)))
+    const QfsRecord *row = found->record != NULL ? found->record : found->quarantined;
+    if (row == NULL)
+      continue;
+    const gboolean is_renumbered =
+        qfs_record_is_version_of(row, placeholder) && !MUTATION(repair_ignores_renumbered_copy);
+    if (row->seq == placeholder->seq || is_renumbered ||
+        MUTATION(repair_uses_unacknowledged_version)) {
+      QfsRecord *copy = qfs_record_copy(row);
+      copy->seq = MAX(row->seq, placeholder->seq);
       return copy;
+    }
   }
   return NULL;
 }
@@ -430,6 +439,7 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
   QfsRecord *winner = decide(c, work);
   const QfsRecord *placeholder = best_placeholder(work);
   const gboolean lacks_copy = placeholder != NULL && lacks_good_copy(c, work, winner);
+  g_autoptr(QfsRecord) good_copy = lacks_copy ? find_version(work, placeholder) : NULL;
   /* Writers build on the acknowledged version in memory, so the repair must agree with it. If
    * that version is not yet durable, the replicas may still lack it, and it wins unless they
    * have a newer one. If it is durable, it must equal the version on the replicas. */
@@ -448,8 +458,8 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
       give_up(c, op, placeholder, winner);
   } else if (!lacks_copy) {
     fix(c, op, winner);
-  } else if (find_write(work, placeholder->seq) != NULL) {
-    fix(c, op, find_write(work, placeholder->seq));
+  } else if (good_copy != NULL) {
+    fix(c, op, good_copy);
   } else if (qfs_repair_nodes(c, work->repair) & ~work->asked) {
     /* A node that has returned since the inspection began may have the last good copy. */
     qfs_op_finish(c, op, QFS_NO_QUORUM);
@@ -589,6 +599,10 @@ void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus stat
   const char *file = qfs_repair_file(repair);
   const guint limit = file != NULL && qfs_key_is_old_version(file) ? LOST_MAX / 2 : LOST_MAX;
   const gboolean is_lost = status == QFS_IO && (repair->lost || c->repair.lost.length < limit);
+  /* A node that has reported the row since the attempt began may not have been inspected. */
+  if (status == QFS_OK && (repair->subjects & ~repair->subjects_at_start) != 0 &&
+      !MUTATION(late_report_of_corrupt_row_dropped))
+    status = QFS_NO_QUORUM;
   repair->running = FALSE;
   c->repair.running--;
   /* A repair whose nodes are all unavailable is dropped. The damage is found again when a node
@@ -622,6 +636,7 @@ static gboolean is_check_of_chunks(const QfsRepair *repair) {
 
 static void repair_start(QfsCoordinator *c, QfsRepair *repair) {
   repair->running = TRUE;
+  repair->subjects_at_start = repair->subjects;
   c->repair.running++;
   if (is_check_of_chunks(repair)) {
     qfs_lost_chunks_start(c, repair);

@@ -37,11 +37,12 @@ void qfs_repair_check_chunks(QfsCoordinator *c, const QfsRecord *record);
 /* The index in QfsRepair.chunk that stands for that check. No chunk has it. */
 #define QFS_REPAIR_ALL_CHUNKS G_MAXUINT64
 struct QfsRepair {
-  char *key;           /* The key to repair, or NULL for the repair of a chunk row. */
-  QfsChunk chunk;      /* Name of the chunk row to repair, without data. */
-  guint64 hash;        /* Placement hash, which determines the row's replicas. */
-  QfsNodeSet subjects; /* Nodes to inspect in addition to the row's replicas. */
-  QfsNodeSet reported; /* Nodes that have reported the row as corrupt. */
+  char *key;                    /* The key to repair, or NULL for the repair of a chunk row. */
+  QfsChunk chunk;               /* Name of the chunk row to repair, without data. */
+  guint64 hash;                 /* Placement hash, which determines the row's replicas. */
+  QfsNodeSet subjects;          /* Nodes to inspect in addition to the row's replicas. */
+  QfsNodeSet subjects_at_start; /* Value of `subjects` when the latest attempt began. */
+  QfsNodeSet reported;          /* Nodes that have reported the row as corrupt. */
   /* Nodes that have ever reported the row as corrupt. Unlike `reported`, this set is never
    * cleared. */
   QfsNodeSet ever_reported;

@@ -379,6 +379,77 @@ static void test_quarantined_replica_is_the_last_source(void) {
   harness_free(harness);
 }
 
+/* Turns the node's first chunk row into a placeholder, as a salvage does, but tells nobody. */
+static void lose_first_chunk(Harness *harness, guint node) {
+  QfsChunk placeholder = *nth_chunk(harness, node, 0);
+  placeholder.data = mem_chunk_lost();
+  mem_disk_begin(disk_of(harness, node));
+  mem_disk_set_chunk(disk_of(harness, node), &placeholder);
+  mem_disk_commit(disk_of(harness, node), TRUE);
+}
+
+static void test_shrink_keeps_the_good_copy_of_a_chunk(void) {
+  /* Both replicas of a value leave the store. Either may be the source of the rebalance. */
+  g_autofree char *value = g_strnfill(LARGE_BYTES, 'v');
+  for (guint node = 2; node <= 3; node++) {
+    Harness *harness = harness_new(3, 2);
+    g_autofree char *key = harness_key(harness, "key", NODES(2, 3));
+    put(harness, key, value);
+    wait_for_all(harness);
+    lose_first_chunk(harness, node);
+    qfs_coordinator_resize(harness->coordinator, 1, 1);
+    harness_run(harness, 20 * HARNESS_SECOND);
+    g_assert_false(harness_meta(harness, 2).has_view || harness_meta(harness, 3).has_view);
+    harness_assert_value(harness, key, value);
+    harness_free(harness);
+  }
+}
+
+static void test_running_repair_includes_a_late_node(void) {
+  /* Node 2 reports its placeholder while the repair of the same row of node 1 waits for node 3. It
+   * cannot finish its catch-up, so no new view and no scrub repeat the repair. */
+  Harness *harness = harness_new(3, 3);
+  g_autofree char *value = g_strnfill(LARGE_BYTES, 'v');
+  put(harness, "key", value);
+  wait_for_all(harness);
+  harness_make_unavailable(harness, 2);
+  harness_wait_idle(harness, NODES(1, 3));
+  harness_kill(harness);
+  lose_first_chunk(harness, 1);
+  lose_first_chunk(harness, 2);
+  harness_slow_down(harness, 3, HARNESS_TYPE(INSPECT), HARNESS_SECOND / 10);
+  harness_drop_requests(harness, 2, HARNESS_TYPE(SYNC));
+  harness_begin(harness);
+  for (const guint before = harness->sent[3][QFS_MESSAGE_INSPECT];
+       harness->sent[3][QFS_MESSAGE_INSPECT] == before;)
+    harness_run(harness, 1000);
+  harness->unavailable = 0;
+  g_assert_cmpint(harness_node_command(harness, 2, QFS_NODE_UP), ==, QFS_OK);
+  harness_run(harness, HARNESS_SECOND / 2);
+  g_assert_false(mem_chunk_is_bad(nth_chunk(harness, 2, 0)));
+  harness_free(harness);
+}
+
+static void test_repair_uses_copy_from_before_a_recovery(void) {
+  /* A recovery without node 3 renumbers a write, which is then corrupted on nodes 1 and 2. */
+  Harness *harness = harness_new(3, 3);
+  put(harness, "key", "value");
+  harness_run(harness, 10000);
+  harness_kill(harness);
+  harness->unavailable = NODES(3);
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, NODES(1, 2));
+  g_assert_cmpuint(harness_row(harness, 3, "key")->seq, <, harness_row(harness, 1, "key")->seq);
+  for (guint node = 1; node <= 2; node++)
+    mem_disk_corrupt_row(disk_of(harness, node), "key");
+  harness->unavailable = 0;
+  wait_for_all(harness);
+  scrub(harness);
+  harness_run_until(harness, is_repaired, NULL);
+  harness_assert_value(harness, "key", "value");
+  harness_free(harness);
+}
+
 /* ---- Files without a good copy ---- */
 
 /* Checks that the only file of the store is listed and named as lost, and cannot be read. */
@@ -483,6 +554,12 @@ void directed_salvage_add(void) {
                  {"/salvage/pages-are-corrupt/during-recovery", during_recovery}};
   for (guint i = 0; i < G_N_ELEMENTS(moments); i++)
     harness_add_with_data(moments[i].path, &moments[i].moment, test_pages_are_corrupt);
+  harness_add("/salvage/shrink-keeps-the-good-copy-of-a-chunk",
+              test_shrink_keeps_the_good_copy_of_a_chunk);
+  harness_add("/salvage/running-repair-includes-a-late-node",
+              test_running_repair_includes_a_late_node);
+  harness_add("/salvage/repair-uses-copy-from-before-a-recovery",
+              test_repair_uses_copy_from_before_a_recovery);
   harness_add("/salvage/recovery-completes-rename-of-corrupt-row",
               test_recovery_completes_rename_of_corrupt_row);
   harness_add("/salvage/placeholders-are-repaired-without-a-scrub",
