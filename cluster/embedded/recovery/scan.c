@@ -125,6 +125,7 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
       /* A repair may restore the write under its old number, which the durable mark must pass. */
       if (!MUTATION(repaired_write_never_durable))
         c->last_seq = MAX(c->last_seq, MIN(record->seq, QFS_SEQ(c->view.epoch, 0)));
+      c->recovery->with_corrupt_records |= QFS_NODE_BIT(peer->index);
       qfs_repair_bad_rows(c, peer, reply);
     } else if (qfs_set_has(c->recovery->members, peer->index)) {
       qfs_recovery_take_record(c->recovery, record);
@@ -238,16 +239,44 @@ static void fetch_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
 /* Returns TRUE if the other nodes have every acknowledged write, and can start without `nodes`. */
 static gboolean can_start_without(const QfsCoordinator *c, QfsNodeSet nodes) {
   const QfsRecovery *r = c->recovery;
+  /* That start would also give up the nodes with corrupt records (records_reply). */
+  if (!MUTATION(recovery_gives_up_too_many_nodes))
+    nodes |= r->with_corrupt_records;
   const QfsNodeSet missing = nodes | (c->view.base & ~r->members);
   return !qfs_has_started(c) && qfs_set_size(missing) < qfs_write_quorum(qfs_replicas(c)) &&
          qfs_view_has_majority(c, qfs_peers_alive(c) & ~nodes) &&
          qfs_view_allows(c, r->members & ~nodes);
 }
 
+/* Returns TRUE if `record` reads the chunk row `id`, because none of its later rows replaces it. */
+static gboolean reads_row(const QfsRecovery *r, const QfsRecord *record, const QfsChunk *id) {
+  if (!qfs_object_equal(record->object, id->object) || !qfs_record_owns(record, id->version))
+    return FALSE;
+  for (guint i = 0; i < r->todo_chunks->len; i++) {
+    const QfsChunk *later = &((const QfsFoundChunk *)r->todo_chunks->pdata[i])->id;
+    if (qfs_object_equal(later->object, id->object) && later->index == id->index &&
+        later->version > id->version && !later->is_patch && qfs_record_owns(record, later->version))
+      return FALSE;
+  }
+  return TRUE;
+}
+
+static gboolean is_needed(const QfsRecovery *r, const QfsChunk *id) {
+  for (guint i = 0; i < r->todo_records->len; i++)
+    if (reads_row(r, r->todo_records->pdata[i], id))
+      return TRUE;
+  return FALSE;
+}
+
 /* Handles a chunk row of which every copy is corrupt. Completing its write would make a part of the
  * file unreadable. If that write cannot have been acknowledged, the recovery starts again without
- * the nodes that have it, and their catch-up restores the previous version. */
+ * the nodes that have it, and their catch-up restores the previous version. A row that the other
+ * replicas have trimmed is left to the repair. */
 static void chunk_is_corrupt(QfsCoordinator *c, const QfsFoundChunk *found) {
+  if (!is_needed(c->recovery, &found->id) && !MUTATION(recovery_needs_replaced_chunk)) {
+    recovery_one_done(c);
+    return;
+  }
   if (!can_start_without(c, found->corrupt) || MUTATION(recovery_completes_corrupt_write)) {
     send_chunk(c, &found->id);
     return;

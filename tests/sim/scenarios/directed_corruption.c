@@ -850,13 +850,9 @@ static void corrupt_newest_chunk(Harness *harness, guint node) {
   mem_disk_corrupt_chunk(disk, newest);
 }
 
-/* Only `receivers` receive a patch of a durable value before a crash, and it is corrupt on them. */
-static void check_corrupt_unacknowledged_patch(guint nodes, guint replicas, QfsNodeSet receivers) {
-  Harness *harness = harness_new(nodes, replicas);
-  g_autofree char *key = harness_key(harness, "key", qfs_set_all(replicas));
-  g_autofree char *value = g_strnfill(SIZE, 'v');
-  g_assert_cmpint(harness_put(harness, key, value), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(nodes));
+/* Kills the daemon after only `receivers` have received a patch of `key`, and corrupts it on them. */
+static void corrupt_unacknowledged_patch(Harness *harness, const char *key, QfsNodeSet receivers) {
+  const guint nodes = harness->nodes;
   QfsRequest *patch = harness_put_request(key, "patch");
   patch->flags = QFS_WRITE_PATCH;
   patch->write.offset = 100;
@@ -873,6 +869,15 @@ static void check_corrupt_unacknowledged_patch(guint nodes, guint replicas, QfsN
     if (qfs_set_has(receivers, i))
       corrupt_newest_chunk(harness, i);
   }
+}
+
+static void check_corrupt_unacknowledged_patch(guint nodes, guint replicas, QfsNodeSet receivers) {
+  Harness *harness = harness_new(nodes, replicas);
+  g_autofree char *key = harness_key(harness, "key", qfs_set_all(replicas));
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  g_assert_cmpint(harness_put(harness, key, value), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(nodes));
+  corrupt_unacknowledged_patch(harness, key, receivers);
   harness_start(harness);
   harness_wait_idle(harness, qfs_set_all(nodes));
   harness_run(harness, 10 * HARNESS_SECOND);
@@ -889,7 +894,55 @@ static void test_recovery_discards_corrupt_unacknowledged_patch(void) {
   check_corrupt_unacknowledged_patch(5, 5, NODES(2, 4));
 }
 
+static void test_corrupt_recent_writes_on_two_nodes_do_not_block(void) {
+  /* Node 1 has the only copy of a patch, which is corrupt, and node 2 has a corrupt copy of an
+   * acknowledged write. Recovery cannot do without both nodes, so it must keep both. */
+  Harness *harness = harness_new(3, 3);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  g_assert_cmpint(harness_put(harness, "other", "value"), ==, QFS_OK);
+  corrupt_unacknowledged_patch(harness, "key", NODES(1));
+  mem_disk_corrupt_row(harness->node[1].disk, "other");
+  mem_disk_corrupt_row(harness->node[2].disk, "other");
+  harness_start(harness);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_assert_value(harness, "other", "value");
+  g_assert_cmpint(harness_read(harness, "key"), ==, QFS_IO);
+  harness_free(harness);
+}
+
+static void test_recovery_ignores_corrupt_replaced_chunk(void) {
+  /* Node 1 has missed the removal of a recent chunk row that a later write has replaced. */
+  Harness *harness = harness_new(3, 3);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
+  harness_run(harness, HARNESS_SECOND / 100);
+  const QfsChunk old =
+      *(const QfsChunk *)g_tree_node_key(g_tree_node_first(harness->node[1].disk->chunks));
+  write_at(harness, 0, QFS_CHUNK_SIZE, 0);
+  harness_run(harness, HARNESS_SECOND / 100);
+  harness_kill(harness);
+  mem_disk_corrupt_chunk(harness->node[1].disk, &old);
+  for (guint node = 2; node <= 3; node++) {
+    mem_disk_begin(harness->node[node].disk);
+    mem_disk_unset_chunk(harness->node[node].disk, &old);
+    mem_disk_commit(harness->node[node].disk, TRUE);
+  }
+  g_assert_true(harness_start(harness));
+  g_assert_cmpuint(harness_meta(harness, 2).view.in_sync, ==, qfs_set_all(3));
+  harness_run(harness, 10 * HARNESS_SECOND);
+  memset(value, 'w', QFS_CHUNK_SIZE);
+  harness_assert_value(harness, "key", value);
+  g_assert_cmpuint(bad_chunks(harness, 1), ==, 0);
+  harness_free(harness);
+}
+
 void directed_corruption_add(void) {
+  harness_add("/corruption/corrupt-recent-writes-on-two-nodes-do-not-block",
+              test_corrupt_recent_writes_on_two_nodes_do_not_block);
+  harness_add("/corruption/recovery-ignores-corrupt-replaced-chunk",
+              test_recovery_ignores_corrupt_replaced_chunk);
   harness_add("/corruption/repair-does-not-restore-loser-of-a-tie",
               test_repair_does_not_restore_loser_of_a_tie);
   harness_add("/corruption/catchup-does-not-spread-corrupt-unacknowledged-record",

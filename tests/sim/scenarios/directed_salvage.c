@@ -379,7 +379,7 @@ static void test_quarantined_replica_is_the_last_source(void) {
   harness_free(harness);
 }
 
-/* Turns the node's first chunk row into a placeholder, as a salvage does, but tells nobody. */
+/* Turns the node's first chunk row into a placeholder, as a salvage does, without reporting it. */
 static void lose_first_chunk(Harness *harness, guint node) {
   QfsChunk placeholder = *nth_chunk(harness, node, 0);
   placeholder.data = mem_chunk_lost();
