@@ -93,6 +93,11 @@ static void report_loss(QfsCoordinator *c) {
   c->losses_reported = nodes;
 }
 
+void qfs_evict_note_view(QfsCoordinator *c) {
+  if (qfs_has_lost_keys(c) || has_lost_writes(c))
+    report_loss(c);
+}
+
 /* Accepts the loss of keys after the surviving nodes have taken over what remains of them. Every
  * node that is out of sync is treated as evicted too, because it may have other versions of
  * these keys, which must not reappear. */
@@ -100,8 +105,7 @@ void qfs_evict_out_of_sync(QfsCoordinator *c) {
   if (!qfs_has_lost_keys(c))
     return;
   QFS_ANNOUNCE(losses_accepted, c);
-  /* Report the data loss now, in case the cluster membership was still unknown when the node was
-   * evicted. */
+  /* The run of the daemon that evicted the nodes may have ended before it could report the loss. */
   report_loss(c);
   for (guint i = 1; i <= c->n_peers; i++)
     if (!qfs_set_has(c->view.in_sync, i) && !c->peer[i].evicted) {

@@ -201,7 +201,10 @@ static gboolean choose_view(QfsCoordinator *c) {
     return FALSE;
   }
   const gboolean counts_evicted = !qfs_view_is_majority(newest, remember & ~qfs_evicted(c));
+  const gboolean has_new_evictions = qfs_evicted(c) != 0;
   adopt_view(c, newest);
+  if (has_new_evictions)
+    qfs_evict_note_view(c);
   if (counts_evicted)
     skip_lost_bounds(c);
   return TRUE;

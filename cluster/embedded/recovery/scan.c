@@ -239,7 +239,7 @@ static void fetch_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
 /* Returns TRUE if the other nodes have every acknowledged write, and can start without `nodes`. */
 static gboolean can_start_without(const QfsCoordinator *c, QfsNodeSet nodes) {
   const QfsRecovery *r = c->recovery;
-  /* That start would also give up the nodes with corrupt records (records_reply). */
+  /* That start would also exclude the nodes with corrupt records (records_reply). */
   if (!MUTATION(recovery_gives_up_too_many_nodes))
     nodes |= r->with_corrupt_records;
   const QfsNodeSet missing = nodes | (c->view.base & ~r->members);

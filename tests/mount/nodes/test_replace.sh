@@ -89,4 +89,13 @@ q umount "$mnt" >/dev/null && rm -r "$store/node-2" && mv "$work/node-2" "$store
 mount_store faults || exit 1
 within 60 says "all 3 nodes are up"
 is "$(count old) $(count unseen)" "30 30" "so the missing node can return with every write"
+unmount_store
+
+# With a replica on every node no key loses all its replicas, but the last writes may be lost.
+mount_store faults || exit 1
+write last && kill_daemon
+rm -r "$store"/node-{2,3}
+mount_store faults || exit 1
+q nodes "$mnt" 2 3 replace --force >/dev/null 2>&1
+passes "status warns of the loss as soon as a lost majority has been replaced" says "files may be missing"
 finish
