@@ -696,6 +696,17 @@ static void test_full_disk_fails_only_what_does_not_fit(Fixture *f, gconstpointe
   run(f);
   g_assert_cmpint(reply(f, 0)->status, ==, QFS_OK);
   g_assert_cmpuint(held(f, "big"), ==, 10);
+  /* The same holds for a write that frees space, and so is admitted on a full disk. */
+  fault_key = "big";
+  for (guint copy = 0; copy < 2; copy++) {
+    QfsMessage *put = add_put(f, "big", 11, 6, "");
+    put->cookie = 201;
+    put->apply.makes_space = TRUE;
+    run(f);
+    g_assert_cmpint(reply(f, 0)->status, ==, QFS_NO_SPACE);
+    fault_key = NULL;
+  }
+  g_assert_cmpuint(held(f, "big"), ==, 10);
 }
 
 typedef enum { NEW, OVERDUE, TOMBSTONE } Brings;

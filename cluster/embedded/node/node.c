@@ -235,7 +235,7 @@ static gboolean serve_one(QfsNode *node, const QfsMessage *request, QfsMessage *
     reply->epoch = node->next.promised_epoch;
     return TRUE;
   }
-  if (brings_data(request) && was_refused(node, request)) {
+  if (qfs_node_writes(request) && was_refused(node, request)) {
     g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE,
                 "an earlier write failed because the disk was full");
     return FALSE;
