@@ -52,11 +52,14 @@ static SimDamage damage_of(Sim *sim, FaultKind kind) {
  * generation of it. No start can tell such a majority from a store that was stopped earlier. */
 static gboolean copy_completes_old_majority(Sim *sim, guint number) {
   g_autofree QfsNodeMeta *meta = g_new0(QfsNodeMeta, 1);
-  guint unaware = 1;
+  guint unaware = 1, nodes = sim->config.nodes;
   for (guint i = 1; i <= sim->config.nodes; i++)
-    unaware += i != number && sim_disk_meta(&sim->disk[i], meta) && meta->has_view &&
-               meta->view.generation[number - 1] <= sim->disk[number].copy_generation;
-  return unaware > sim->config.nodes / 2;
+    if (i != number && sim_disk_meta(&sim->disk[i], meta) && meta->has_view &&
+        meta->view.generation[number - 1] <= sim->disk[number].copy_generation) {
+      unaware++;
+      nodes = MIN(nodes, meta->view.nodes); /* The store may have grown since. */
+    }
+  return unaware > nodes / 2;
 }
 
 static void damage_disk(Sim *sim, FaultKind kind, guint number) {
@@ -97,9 +100,12 @@ static void on_evict(Sim *sim, gpointer data) {
     g_free(evict);
     return;
   }
-  if (sim_random_percent(rng(sim), 30))
-    sim_disk_damage(&sim->disk[number],
-                    sim_random_percent(rng(sim), 50) ? SIM_DAMAGE_OLD_COPY : SIM_DAMAGE_DELETE);
+  if (sim_random_percent(rng(sim), 30)) {
+    /* A crash can forget the eviction, so the limit of damage_disk() applies here too. */
+    const gboolean reverts = sim_random_percent(rng(sim), 50) &&
+                             !(sim->options.unlimited && copy_completes_old_majority(sim, number));
+    sim_disk_damage(&sim->disk[number], reverts ? SIM_DAMAGE_OLD_COPY : SIM_DAMAGE_DELETE);
+  }
   sim->disk[number].lost = sim->disk[number].ever_lost = sim->disk[number].rolled_back = TRUE;
   sim_faults_ask_node_then(sim, number, QFS_NODE_EVICT, on_evicted, evict);
 }
