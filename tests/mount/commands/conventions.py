@@ -196,7 +196,7 @@ def state():
     files = {str(path): path.read_bytes() for top in (MOUNT, SECOND) for path in pathlib.Path(top).iterdir()}
     if not is_mounted:
         without_second()
-    return (files, [snapshot["name"] for snapshot in status["snapshots"] if snapshot["name"]], status["gc_last_ms"],
+    return (files, [snapshot["name"] for snapshot in status["snapshots"] if snapshot["name"]], status["gc_collected"],
             [node["state"] for node in status["node"]], result("config", MOUNT), result("undelete", "--list", MOUNT))
 
 
@@ -228,7 +228,8 @@ def check_form(name, command, effect, prepare, arguments):
         before, plain, as_json = state(), run(name, "--dry-run", *arguments), run(name, "--dry-run", "--json", *arguments)
         check(plain.returncode == 0 and "would" in plain.stdout and one_object(as_json.stdout).get("dry_run") is True,
               f"{title} --dry-run says what it would do", (plain, as_json))
-        check(state() == before, f"{title} --dry-run changes nothing", before)
+        changes = [pair for pair in zip(before, state()) if pair[0] != pair[1]]
+        check(not changes, f"{title} --dry-run changes nothing", changes)
     done = run(name, *arguments)
     check(done.returncode == 0 and done.stdout != "" and not re.search(r"\033|\r|:\d\d\+05:30", done.stdout + done.stderr),
           f"{title} prints plain text in UTC to a pipe", done)

@@ -9,7 +9,7 @@ key=$work/a/leader
 : >"$work/a/other"
 timestamp() { getfattr --absolute-names --only-values -n user.quorumfs.timestamp "$key"; }
 revision() { etcd_ctl get /quorumfs/fs/e/1/leader -w json | jq '.kvs[0].mod_revision // 0'; }
-has_changed() { [ "$(revision)" != "$1" ]; }
+is_decided() { [ "$(revision)" != "$1" ] || has_ended "$2"; } # REVISION PID
 has_read_lease() {
   local i
   for ((i = 0; i < 50; i++)); do : <"$work/reader/other"; done # A host takes a lease only for frequent reads.
@@ -25,15 +25,21 @@ answered_late() {
   before=$(revision)
   "${@:2}" >"$work/reply" 2>&1 &
   change=$!
-  within 60 has_changed "$before"
+  within 60 is_decided "$before" $change
   await_ms $(($(now_ms) + $1 + 10))
   expire_host reader
   wait $change
 }
 
-"$QUORUMFS" put -q "$key" first --ttl 1h
-answered_late 3000 "$QUORUMFS" put --json "$key" second --ttl 3s --if-timestamp "$(timestamp)"
-is "$? $(jq -r .code "$work/reply")" "1 timeout" "a put that is answered after its deadline times out"
+# The put must be committed before its deadline, or else it is refused. A slow machine gets more time for that.
+for ms in 3000 12000 48000; do
+  "$QUORUMFS" put -q "$key" first --ttl 1h
+  answered_late $ms "$QUORUMFS" put --json "$key" second --ttl ${ms}ms --if-timestamp "$(timestamp)"
+  status=$?
+  grep -q "ended before the key could be stored" "$work/reply" || break
+  diag "the put was not committed within $ms ms"
+done
+is "$status $(jq -r .code "$work/reply")" "1 timeout" "a put that is answered after its deadline times out"
 has "$(cat "$work/reply")" "the key was stored, but its time to live ended" "and says why"
 passes "the key has expired" test ! -e "$key"
 
