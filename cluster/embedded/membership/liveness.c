@@ -173,6 +173,15 @@ static void suspect(QfsCoordinator *c, QfsPeer *peer, const char *why, gint64 no
   qfs_peer_lost(c, peer, PEER_SUSPECT);
 }
 
+/* Returns TRUE if `nodes` suffice now, or after a recovery that uses those which were lost and have
+ * returned before a cluster view without them was adopted. */
+static gboolean can_continue_with(const QfsCoordinator *c, QfsNodeSet nodes) {
+  return qfs_peers_suffice(c, nodes) ||
+         (qfs_view_has_majority(c, qfs_peers_alive(c) & nodes) &&
+          qfs_view_allows(c, qfs_peers_intact(c) & c->view.in_sync & nodes) &&
+          !MUTATION(silent_node_blocks_returned_nodes));
+}
+
 /* Stops using the nodes that have not responded for half the request timeout, and marks them as
  * suspected. An in-sync node is kept if the other nodes cannot do without it. */
 static void suspect_silent(QfsCoordinator *c, gint64 now_us) {
@@ -180,7 +189,7 @@ static void suspect_silent(QfsCoordinator *c, gint64 now_us) {
   if (silent == 0)
     return;
   const gboolean others_suffice =
-      qfs_peers_suffice(c, ~silent_for(c, suspect_after_us(c) / 2, now_us));
+      can_continue_with(c, ~silent_for(c, suspect_after_us(c) / 2, now_us));
   for (QfsNodeSet rest = silent; rest != 0; rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     if (peer->state == PEER_TRUSTED && !others_suffice)

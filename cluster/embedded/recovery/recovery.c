@@ -76,7 +76,7 @@ static gboolean somebody_opens(QfsCoordinator *c) {
 }
 
 /* Returns TRUE if a node is about to be reopened for a salvage during a start. A recovery that began
- * now would count it as missing, and so give up each node on which a recent write is corrupt. */
+ * now would count it as missing, and so exclude each node on which a recent write is corrupt. */
 static gboolean salvage_is_due(QfsCoordinator *c) {
   const gint64 now = c->env->now_us(c->env), patience = (gint64)c->config.timeout_ms * 1000;
   for (guint i = 1; !qfs_has_started(c) && i <= c->n_peers; i++) {
@@ -348,6 +348,11 @@ void qfs_recovery_peer_changed(QfsCoordinator *c, QfsPeer *peer) {
   QfsRecovery *r = c->recovery;
   if (r != NULL && qfs_set_has(r->members | r->scanned | r->relied, peer->index))
     qfs_recovery_abort(c);
+}
+
+gboolean qfs_recovery_would_scan_more(QfsCoordinator *c) {
+  return (qfs_peers_intact(c) & c->view.base & ~c->recovery->scanned) != 0 || salvage_is_due(c) ||
+         somebody_opens(c);
 }
 
 void qfs_recovery_abort(QfsCoordinator *c) {

@@ -108,6 +108,8 @@ gboolean qfs_recovery_reply_ok(QfsCoordinator *c, QfsPeer *peer, QfsMessage *rep
 void qfs_recovery_mark(QfsCoordinator *c);
 /* Abandons and frees the running recovery. */
 void qfs_recovery_abort(QfsCoordinator *c);
+/* Returns TRUE if a new recovery would scan a node that this one lacks, or would wait for one. */
+gboolean qfs_recovery_would_scan_more(QfsCoordinator *c);
 /* Finishes the recovery. The nodes of its in-sync set become trusted, and the store starts
  * serving requests. */
 void qfs_recovery_end(QfsCoordinator *c);

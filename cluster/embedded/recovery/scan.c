@@ -115,10 +115,14 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   for (guint i = 0; reply->records != NULL && i < reply->records->len; i++) {
     QfsRecord *record = reply->records->pdata[i];
     /* Other replicas have the corrupt write if it was acknowledged. If some of them are missing at
-     * startup, this node must count as missing too, or the write would be discarded. */
+     * startup, this node must count as missing too, or the write would be discarded. That costs its
+     * whole replica, so first try again if a missing node has just returned or is being salvaged. */
     if (record->is_placeholder && !qfs_has_started(c) &&
         (c->view.base & ~c->recovery->scanned) != 0) {
-      qfs_peer_fail(c, peer, "a recent write is corrupt, and other nodes are missing", TRUE);
+      if (qfs_recovery_would_scan_more(c) && !MUTATION(recovery_rebuilds_node_in_haste))
+        qfs_recovery_abort(c);
+      else
+        qfs_peer_fail(c, peer, "a recent write is corrupt, and other nodes are missing", TRUE);
       return;
     }
     if (record->is_placeholder) {

@@ -283,6 +283,28 @@ static void test_recovery_completes_rename_of_corrupt_row(void) {
   }
 }
 
+static void test_recovery_uses_node_that_returns_during_its_scan(void) {
+  /* Node 1 is missing when a recovery begins, but is back when that finds a corrupt recent write on
+   * node 3. There is then no reason to wipe node 3. */
+  Harness *harness = harness_new(3, 3);
+  put(harness, "key", "value");
+  harness_run(harness, 10000);
+  harness_kill(harness);
+  mem_disk_corrupt_page(disk_of(harness, 3), "key");
+  g_assert_true(mem_disk_salvage(disk_of(harness, 3)));
+  harness->unavailable = NODES(1);
+  harness_slow_down(harness, 3, HARNESS_TYPE(SCAN_RECORDS), HARNESS_SECOND / 4);
+  harness_begin(harness);
+  harness_run(harness, HARNESS_SECOND / 10);
+  harness->unavailable = 0;
+  g_assert_cmpint(harness_node_command(harness, 1, QFS_NODE_UP), ==, QFS_OK);
+  wait_for_all(harness);
+  harness_run_until(harness, is_repaired, NULL);
+  g_assert_cmpuint(harness->sent[3][QFS_MESSAGE_WIPE], ==, 0);
+  harness_assert_value(harness, "key", "value");
+  harness_free(harness);
+}
+
 static void test_placeholders_are_repaired_without_a_scrub(void) {
   /* A node is salvaged, and the daemon is killed before any repair. The next daemon must repair the
    * placeholders although nothing reads them. */
@@ -542,6 +564,8 @@ static void test_older_version_does_not_replace_placeholder(void) {
 }
 
 void directed_salvage_add(void) {
+  harness_add("/salvage/recovery-uses-node-that-returns-during-its-scan",
+              test_recovery_uses_node_that_returns_during_its_scan);
   static const struct {
     const char *path;
     Moment moment;

@@ -407,7 +407,25 @@ static void test_shutdown_does_not_wait_for_suspected_node(void) {
   harness_free(harness);
 }
 
+static void test_returned_nodes_replace_a_silent_one(void) {
+  /* The view without nodes 1 and 5 needs node 2, which has just been cut off. They return before it
+   * is adopted, so four nodes respond and have all data. */
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 5));
+  g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_drop_requests(harness, 2, HARNESS_ALL);
+  harness_crash(harness, 1);
+  harness_crash(harness, 5);
+  harness_run(harness, 30 * HARNESS_SECOND);
+  harness_assert_value(harness, key, "old");
+  g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
+  harness_free(harness);
+}
+
 void directed_slow_add(void) {
+  harness_add("/slow/returned-nodes-replace-a-silent-one",
+              test_returned_nodes_replace_a_silent_one);
   harness_add("/slow/shutdown-does-not-wait-for-suspected-node",
               test_shutdown_does_not_wait_for_suspected_node);
   harness_add("/slow/slow-get-ignores-unacknowledged-put",
