@@ -41,6 +41,9 @@ restores_old() { "$QUORUMFS" restore --at "$1" "$mnt/file" && [ "$(cat "$mnt/fil
 mount_store snapshot_interval=100ms,history_size=3M || exit 1
 echo old >"$mnt/file"
 await_snapshot >/dev/null
+# An automatic snapshot may still be due. It must not follow the named one within the same second, and a remount cancels it.
+unmount_store
+mount_store snapshot_interval=100ms,history_size=3M || exit 1
 before=$(take_named first)
 echo new >"$mnt/file"
 random_bytes $((2 << 20)) >"$mnt/large"
