@@ -143,9 +143,8 @@ typedef struct {
   guint64 history;   /* Old versions that only automatic snapshots keep. */
   guint64 snapshots; /* Old versions that named snapshots keep. */
   guint64 other;     /* Logs, free pages and blocks, tombstones and quarantined replicas. */
-  /* The plain size of the current files in all replicas, for comparison with `live`. It is not a
-   * part of `total`. */
-  guint64 plain;
+  /* The bytes that compression saves in all replicas. They are not a part of `total`. */
+  guint64 saved;
 } QfsDiskUse;
 
 typedef struct {

@@ -88,14 +88,13 @@ static void find_needs(QfsLayout *plan, const QfsRecord *base, guint64 base_end)
 }
 
 /* Returns `tail`, the inline data that starts at `tail_offset` in the value, with `data` written
- * over it at `offset`. Any gap is filled with zeros. */
+ * over it at `offset`. Any gap is filled with zeros. The result is always a copy, because `data` may
+ * be a slice of a large buffer, which a cached record would keep alive. */
 static GBytes *patch_tail(GBytes *tail, guint64 tail_offset, guint64 offset, GBytes *data) {
   gsize tail_len, len;
   const guint8 *old = g_bytes_get_data(tail, &tail_len);
   const guint8 *bytes = g_bytes_get_data(data, &len);
   gsize at = (gsize)(offset - tail_offset);
-  if (at == 0 && len >= tail_len)
-    return g_bytes_ref(data);
   gsize new_len = MAX(tail_len, at + len);
   guint8 *buffer = g_malloc(new_len);
   if (tail_len > 0)
@@ -200,6 +199,12 @@ static GBytes *zeros(gsize len) {
   return g_bytes_new_static(chunk, len);
 }
 
+/* Returns the first `len` bytes of `tail` at most, without keeping the others alive. */
+static GBytes *cut_tail(GBytes *tail, guint64 len) {
+  return len >= g_bytes_get_size(tail) ? g_bytes_ref(tail)
+                                       : g_bytes_new(g_bytes_get_data(tail, NULL), (gsize)len);
+}
+
 static GBytes *zero_tail(GBytes *tail, guint64 tail_offset, guint64 from, guint64 to) {
   guint64 end = tail_offset + g_bytes_get_size(tail);
   from = MAX(from, tail_offset);
@@ -207,7 +212,7 @@ static GBytes *zero_tail(GBytes *tail, guint64 tail_offset, guint64 from, guint6
     return g_bytes_ref(tail);
   if (to >= end)
     /* Shorten the inline data, because missing bytes read as zeros. */
-    return g_bytes_new_from_bytes(tail, 0, (gsize)(from - tail_offset));
+    return cut_tail(tail, from - tail_offset);
   g_autoptr(GBytes) blank = zeros((gsize)(to - from));
   return patch_tail(tail, tail_offset, from, blank);
 }
@@ -244,11 +249,10 @@ QfsLayout *qfs_layout_zero(const QfsRecord *base, guint64 offset, guint64 length
 QfsLayout *qfs_layout_truncate(const QfsRecord *base, guint64 size) {
   QfsLayout *plan = plan_new();
   guint64 base_end = base->tail_offset;
-  gsize tail_len = g_bytes_get_size(base->tail);
   plan->size = size;
   if (size >= base_end) {
     plan->tail_offset = base_end;
-    plan->tail = g_bytes_new_from_bytes(base->tail, 0, (gsize)MIN(tail_len, size - base_end));
+    plan->tail = cut_tail(base->tail, size - base_end);
     extend_by_hole(plan, base);
   } else {
     plan->tail_offset = size;

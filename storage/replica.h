@@ -217,6 +217,9 @@ typedef struct {
   /* Bytes of the database pages and chunk file blocks that hold data. This excludes the logs, free
    * pages and free blocks. */
   guint64 data_bytes;
+  /* Bytes that compression saves in all rows, including old versions. A row counts once it has left
+   * the write buffer. */
+  guint64 saved_bytes;
   guint64 salvage_bytes; /* Free disk space that a salvage of the database would need. */
   /* Free bytes inside the replica's files, which writes use before the files grow. */
   guint64 reusable;

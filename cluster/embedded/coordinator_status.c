@@ -118,6 +118,7 @@ static QfsDiskUse disk_use(const QfsEngineStatus *status) {
         (i >= status->nodes_in_force && node->state == QFS_NODE_STATE_DOWN))
       continue;
     use.total += stats->bytes;
+    use.saved += stats->saved_bytes;
     data +=
         stats->data_bytes - MIN(stats->data_bytes, stats->tombstones * QFS_TOMBSTONE_DISK_BYTES);
     pending += stats->pending_bytes;
@@ -133,7 +134,6 @@ static QfsDiskUse disk_use(const QfsEngineStatus *status) {
   /* The empty tables and the root directory are overhead, which would dominate in a small store. */
   use.live = MIN(use.live, values + (rows - MIN(rows, status->replicas)) * ROW_OVERHEAD_BYTES_MAX);
   use.other = use.total - old - use.live;
-  use.plain = values;
   return use;
 }
 

@@ -73,8 +73,9 @@
 #define BLOCKED_THREAD_WAIT_US 1000000
 #define BUFFERS_MAX 8
 /* A WRITE of at least this many bytes keeps the receive buffer instead of copying it, and the
- * thread gets a new buffer. */
-#define TAKE_MIN 65536
+ * thread gets a new buffer. The limits on pending writes count only their payloads, so a payload
+ * must fill most of the buffer that it keeps alive. */
+#define TAKE_MIN (QFS_MAX_WRITE / 2)
 
 typedef struct {
   QfsSession *session;

@@ -39,6 +39,7 @@
 #define SLOTS (QFS_CHUNK_SIZE / SLOT_BYTES)
 #define SLOT_SHIFT 48
 #define COMPRESSED (G_GUINT64_CONSTANT(1) << 56)
+#define SAVED_SHIFT 57
 
 /* A block of the chunk file that is divided into slots, so that it can hold several patches
  * (writes to part of a chunk) or compressed chunks. */
@@ -110,6 +111,10 @@ static gboolean is_in_slot(guint64 location) {
 
 static guint slot_of(guint64 location) {
   return is_in_slot(location) ? (guint)((location >> SLOT_SHIFT) - 1) % SLOTS : 0;
+}
+
+guint64 qfs_location_saved_bytes(guint64 location) {
+  return (location >> SAVED_SHIFT) % SLOTS * SLOT_BYTES;
 }
 
 static sqlite3_int64 offset_of(guint64 location) {
@@ -358,6 +363,16 @@ static guint slots_for(GBytes *bytes) {
   return (guint)((g_bytes_get_size(bytes) + SLOT_BYTES - 1) / SLOT_BYTES);
 }
 
+guint64 qfs_chunk_file_convert_location(QfsChunkFile *blocks, guint64 location) {
+  if (!(location & COMPRESSED) || qfs_location_saved_bytes(location) != 0)
+    return location;
+  g_autoptr(GBytes) frame = read_stored(blocks, location, NULL);
+  g_autoptr(GBytes) plain = decode(location, frame);
+  if (plain == NULL || slots_for(plain) < slots_for(frame))
+    return location;
+  return location | (guint64)(slots_for(plain) - slots_for(frame)) << SAVED_SHIFT;
+}
+
 static guint64 take_slots(QfsChunkFile *blocks, Filling *filling, GBytes *bytes) {
   const guint n = slots_for(bytes);
   if (n > filling->slots_left) {
@@ -376,12 +391,13 @@ guint64 qfs_chunk_file_write(QfsChunkFile *blocks, const QfsChunk *chunk, gboole
   if (!open_file(blocks))
     return 0;
   g_autoptr(GBytes) frame = compresses && !chunk->is_patch ? qfs_compress(chunk->data) : NULL;
-  if (frame != NULL && slots_for(frame) == slots_for(chunk->data))
+  const guint64 saved = frame != NULL ? slots_for(chunk->data) - slots_for(frame) : 0;
+  if (saved == 0)
     g_clear_pointer(&frame, g_bytes_unref);
-  const guint64 location = frame != NULL ? take_slots(blocks, &blocks->frames, frame) | COMPRESSED
-                           : chunk->is_patch
-                               ? take_slots(blocks, &blocks->patches, chunk->data)
-                               : take_block(blocks) << 17 | g_bytes_get_size(chunk->data);
+  const guint64 location =
+      frame != NULL ? take_slots(blocks, &blocks->frames, frame) | COMPRESSED | saved << SAVED_SHIFT
+      : chunk->is_patch ? take_slots(blocks, &blocks->patches, chunk->data)
+                        : take_block(blocks) << 17 | g_bytes_get_size(chunk->data);
   *owner_of_location(blocks, location) = owner_of(chunk);
   if (write_at(blocks, location, frame != NULL ? frame : chunk->data))
     return location;

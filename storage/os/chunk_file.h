@@ -8,7 +8,7 @@
  * one chunk from its start, or is shared by patches or by compressed chunks, each of which begins at
  * one of the block's 16 slots of 4 KiB. A location is encoded as
  *
- *     compressed << 56 | (slot + 1) << 48 | block << 17 | stored length
+ *     slots saved by compression << 57 | compressed << 56 | (slot + 1) << 48 | block << 17 | stored length
  *
  * where the slot's field is 0 for an unshared block. A location is never 0. A compressed chunk is one
  * Zstandard frame. Readers verify the plain data with the chunk's checksum.
@@ -72,6 +72,9 @@ static inline guint64 qfs_location_length(guint64 location) {
   return location & ((1u << 17) - 1);
 }
 
+/* Returns the bytes of disk space that compression saves for the data at `location`. */
+guint64 qfs_location_saved_bytes(guint64 location);
+
 typedef struct QfsChunkFile QfsChunkFile;
 
 /* Creates the object for the chunk file of the database at `db_path`. Accesses no file. */
@@ -82,6 +85,9 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsChunkFile, qfs_chunk_file_free)
 /* Reads and decompresses the data at a location in the chunk file, without verifying it. Returns
  * NULL if the file is missing, too short or unreadable, or if a frame does not decode. A read error also sets *out_failed (may be NULL). */
 GBytes *qfs_chunk_file_read(QfsChunkFile *blocks, guint64 location, gboolean *out_failed);
+/* Returns `location` with the number of saved slots, which a location of schema 17 lacks. For such a
+ * location, this reads the data, and changes nothing if that fails. */
+guint64 qfs_chunk_file_convert_location(QfsChunkFile *blocks, guint64 location);
 /* Reads and verifies the data of a chunk that the redo log refers to, preferring a copy from the
  * log if there is one. Fails like qfs_chunk_file_read, and also returns NULL if the checksum does
  * not match. */

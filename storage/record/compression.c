@@ -1,6 +1,8 @@
 /* compression.c - compresses and decompresses with libzstd. See compression.h. */
 #include "storage/record/compression.h"
 
+#include "storage/record/record.h"
+
 #include <zstd.h>
 
 /* Higher levels save a few percent more of a source tree, and take twice as long. */
@@ -11,9 +13,9 @@
 #define SAMPLE_RUNS 8
 #define SAMPLE_RUN_BYTES 64
 G_STATIC_ASSERT(SAMPLE_RUNS *SAMPLE_RUN_BYTES <= PLAIN_MIN_BYTES);
-/* The plain bytes that the cache keeps alive. This exceeds the write buffers, which the nodes flush
- * at different times. */
-#define CACHE_BYTES (12u << 20)
+/* The memory that the cache keeps alive. Half of it is plain bytes. That exceeds the write buffers,
+ * which the nodes flush at different times. */
+#define CACHE_BYTES (24u << 20)
 
 /* ---- Contexts ---- */
 
@@ -65,17 +67,18 @@ static GBytes *make_frame(gconstpointer data, gsize len) {
   return ZSTD_isError(n) ? NULL : g_bytes_new_take(g_realloc(g_steal_pointer(&frame), n), n);
 }
 
-/* The result for one GBytes. The reference to `plain` keeps its address from being reused. */
 typedef struct {
-  GBytes *plain;
-  GMutex lock; /* Held while the frame is being made. Protects the next two fields. */
-  gboolean is_done;
+  guint64 digest; /* Of the plain bytes. */
+  gsize cost;     /* An upper limit on the entry's memory, in bytes. */
+  GMutex
+      lock; /* Held while the frame is being made. The next two fields are constant afterwards. */
+  GBytes *plain; /* A copy of the input, or NULL until the frame has been made. */
   GBytes *frame;
 } Entry;
 
 static struct {
   GMutex lock;
-  GHashTable *entries; /* Maps the address of each GBytes to its Entry. */
+  GHashTable *entries; /* Maps each digest to its Entry. */
   GQueue order;        /* The entries, oldest first, with one reference to each. */
   gsize bytes;
 } cache;
@@ -87,24 +90,27 @@ static void entry_clear(gpointer data) {
   g_mutex_clear(&entry->lock);
 }
 
-/* Returns a new reference to the entry of `plain`, which is created if necessary. */
-static Entry *entry_of(GBytes *plain) {
+/* Returns a new reference to the entry for `len` bytes with this digest, which is created if
+ * necessary. */
+static Entry *entry_of(guint64 digest, gsize len) {
   g_autoptr(GMutexLocker) locker = g_mutex_locker_new(&cache.lock);
   if (cache.entries == NULL)
-    cache.entries = g_hash_table_new(NULL, NULL);
-  Entry *entry = g_hash_table_lookup(cache.entries, plain);
+    cache.entries = g_hash_table_new(g_int64_hash, g_int64_equal);
+  Entry *entry = g_hash_table_lookup(cache.entries, &digest);
   if (entry != NULL)
     return g_atomic_rc_box_acquire(entry);
-  for (cache.bytes += g_bytes_get_size(plain); cache.bytes > CACHE_BYTES;) {
+  const gsize cost = sizeof *entry + 2 * len; /* The frame is shorter than the copy. */
+  for (cache.bytes += cost; cache.bytes > CACHE_BYTES;) {
     Entry *oldest = g_queue_pop_head(&cache.order);
-    cache.bytes -= g_bytes_get_size(oldest->plain);
-    g_hash_table_remove(cache.entries, oldest->plain);
+    cache.bytes -= oldest->cost;
+    g_hash_table_remove(cache.entries, &oldest->digest);
     g_atomic_rc_box_release_full(oldest, entry_clear);
   }
   entry = g_atomic_rc_box_new0(Entry);
-  entry->plain = g_bytes_ref(plain);
+  entry->digest = digest;
+  entry->cost = cost;
   g_mutex_init(&entry->lock);
-  g_hash_table_insert(cache.entries, plain, entry);
+  g_hash_table_insert(cache.entries, &entry->digest, entry);
   g_queue_push_tail(&cache.order, entry);
   return g_atomic_rc_box_acquire(entry);
 }
@@ -114,13 +120,17 @@ GBytes *qfs_compress(GBytes *plain) {
   const guint8 *data = g_bytes_get_data(plain, &len);
   if (len < PLAIN_MIN_BYTES || len > PLAIN_MAX_BYTES || looks_random(data, len))
     return NULL;
-  Entry *entry = entry_of(plain);
+  Entry *entry = entry_of(qfs_digest(data, len), len);
   g_mutex_lock(&entry->lock);
-  if (!entry->is_done)
+  if (entry->plain == NULL) {
+    entry->plain = g_bytes_new(data, len);
     entry->frame = make_frame(data, len);
-  entry->is_done = TRUE;
-  GBytes *frame = entry->frame != NULL ? g_bytes_ref(entry->frame) : NULL;
+  }
   g_mutex_unlock(&entry->lock);
+  /* A user can construct different bytes with the same digest. */
+  GBytes *frame = !g_bytes_equal(entry->plain, plain) ? make_frame(data, len)
+                  : entry->frame != NULL              ? g_bytes_ref(entry->frame)
+                                                      : NULL;
   g_atomic_rc_box_release_full(entry, entry_clear);
   return frame;
 }
@@ -141,4 +151,9 @@ GBytes *qfs_decompress(gconstpointer frame, gsize len, guint64 size_max) {
   const gsize n = ZSTD_decompressDCtx(context, plain, size, frame, len);
   pool_return(&decompressors, context);
   return n == size ? g_bytes_new_take(g_steal_pointer(&plain), size) : NULL;
+}
+
+guint64 qfs_frame_saved_bytes(gconstpointer frame, gsize len) {
+  const guint64 size = len > 0 ? ZSTD_getFrameContentSize(frame, len) : 0;
+  return size > len && size <= PLAIN_MAX_BYTES ? size - len : 0;
 }

@@ -146,7 +146,9 @@ typedef struct {
      * entries under that number belong to earlier directories. Otherwise 0. */
     guint64 inherited_until;
   };
-  GBytes *tail;   /* The inline bytes from tail_offset on. May be empty, but is never NULL. */
+  /* The inline bytes from tail_offset on. May be empty, but is never NULL. It must not be a slice of
+   * a larger buffer, because caches keep records and count only their sizes. */
+  GBytes *tail;
   GBytes *xattrs; /* Extended attributes, encoded as in xattrs.h. Never NULL. */
   /* The ranges of write numbers whose chunks belong to this version (spans.h). Never NULL, but
    * empty if the value has no chunks. */

@@ -122,8 +122,12 @@ static QfsChunk row_id(sqlite3_stmt *row) {
 /* Releases the chunk file block, if any, of a row that is being deleted or replaced. */
 static void release_row_block(QfsConnection *connection, sqlite3_stmt *row) {
   const QfsChunk id = row_id(row);
-  if (sqlite3_column_type(row, COLUMN_LOCATION) == SQLITE_INTEGER)
-    qfs_chunk_file_remove(connection->blocks, &id, qfs_column_u64(row, COLUMN_LOCATION));
+  if (sqlite3_column_type(row, COLUMN_LOCATION) != SQLITE_INTEGER)
+    return;
+  const guint64 location = qfs_column_u64(row, COLUMN_LOCATION);
+  guint64 *saved = &connection->counters.chunk_saved_bytes;
+  *saved -= MIN(*saved, qfs_location_saved_bytes(location));
+  qfs_chunk_file_remove(connection->blocks, &id, location);
 }
 
 /* Looks up the stored row that `chunk` is about to replace and releases its block in the chunk
@@ -147,7 +151,11 @@ static gboolean run_with_chunk(QfsConnection *connection, QfsSql id, const QfsCh
   if (statement == NULL)
     return FALSE;
   bind_chunk(statement, chunk, checksum, location);
-  return qfs_connection_run(connection, statement, error);
+  if (!qfs_connection_run(connection, statement, error))
+    return FALSE;
+  if (sqlite3_changes64(connection->db) > 0)
+    connection->counters.chunk_saved_bytes += qfs_location_saved_bytes(location);
+  return TRUE;
 }
 
 static gboolean put(QfsConnection *connection, const QfsChunk *chunk, guint64 checksum,
@@ -455,6 +463,7 @@ gboolean qfs_chunk_store_wipe(QfsConnection *connection, GError **error) {
   if (statement == NULL || !qfs_connection_run(connection, statement, error))
     return FALSE;
   connection->counters.chunk_sum = (QfsRowSum){0};
+  connection->counters.chunk_saved_bytes = 0;
   qfs_chunk_file_remove_all(connection->blocks);
   return TRUE;
 }

@@ -54,6 +54,7 @@ typedef enum {
   QFS_SQL_RECORD_INDEX_CHECK,
   QFS_SQL_RECORD_HEAD,
   QFS_SQL_RECORD_KIND,
+  QFS_SQL_RECORD_FRAME,
   QFS_SQL_RECORD_PUT,
   /* Like QFS_SQL_RECORD_PUT, but updates an existing row only if the kind and file number stay the
    * same, and the new data and extended attributes are at least about half as large as the old. */
@@ -103,7 +104,8 @@ typedef enum {
 extern const char *const qfs_sql_text[QFS_SQL_COUNT];
 
 typedef struct {
-  guint64 records, tombstones, value_bytes; /* See QfsReplicaStats for these counters. */
+  guint64 records, tombstones, value_bytes;      /* See QfsReplicaStats for these counters. */
+  guint64 record_saved_bytes, chunk_saved_bytes; /* The two parts of its saved_bytes. */
   /* Row counts and digests of the tables of records, chunks and intents. A salvage uses them to
    * verify that it has found every row (salvage.h). The digest of an intent's row is its id. */
   QfsRowSum record_sum, chunk_sum, intent_sum;

@@ -11,6 +11,7 @@
  */
 #include "storage/sqlite/record_store.h"
 #include "storage/mutation.h"
+#include "storage/record/compression.h"
 #include "storage/record/expiry.h"
 #include "storage/sqlite/row.h"
 
@@ -86,6 +87,27 @@ static void count_row(QfsConnection *connection, const char *key, QfsCounted row
   }
 }
 
+/* Subtracts the bytes that compression saves in the key's row, which is about to be replaced or
+ * deleted. */
+static gboolean uncount_saved_bytes(QfsConnection *connection, const char *key, QfsCounted row,
+                                    GError **error) {
+  guint64 *saved = &connection->counters.record_saved_bytes;
+  gboolean is_compressed;
+
+  if (*saved == 0 || row.kind != QFS_KIND_VALUE || row.value_bytes == 0)
+    return TRUE;
+  g_autoptr(QfsCursor) cursor =
+      qfs_row_find(connection, QFS_SQL_RECORD_FRAME, key, &is_compressed, error);
+  if (cursor == NULL)
+    return FALSE;
+  if (is_compressed) {
+    const void *frame = sqlite3_column_blob(cursor, 0);
+    const guint64 bytes = qfs_frame_saved_bytes(frame, (gsize)sqlite3_column_bytes(cursor, 0));
+    *saved -= MIN(*saved, bytes);
+  }
+  return TRUE;
+}
+
 static gboolean delete_row(QfsConnection *connection, const char *key, GError **error) {
   sqlite3_stmt *statement = qfs_connection_statement(connection, QFS_SQL_RECORD_REMOVE, error);
 
@@ -101,8 +123,12 @@ static gboolean write_row(QfsConnection *connection, QfsSql sql, const QfsRecord
 
   if (statement == NULL)
     return FALSE;
-  qfs_row_bind(statement, 1, record, connection->compresses);
-  return qfs_connection_run(connection, statement, error);
+  const guint64 saved = qfs_row_bind(statement, 1, record, connection->compresses);
+  if (!qfs_connection_run(connection, statement, error))
+    return FALSE;
+  if (sqlite3_changes(connection->db) > 0)
+    connection->counters.record_saved_bytes += saved;
+  return TRUE;
 }
 
 /* Stores `record` unconditionally in place of the row that `old` describes. SQLite frees a page
@@ -112,6 +138,8 @@ static gboolean write_row(QfsConnection *connection, QfsSql sql, const QfsRecord
 static gboolean put_row(QfsConnection *connection, const QfsRecord *record, QfsCounted old,
                         GError **error) {
   gboolean is_renewed = FALSE;
+  if (!uncount_saved_bytes(connection, record->key, old, error))
+    return FALSE;
   if (old.kind == (int)record->kind) {
     if (!write_row(connection, QFS_SQL_RECORD_PUT_SAME_KIND, record, error))
       return FALSE;
@@ -296,7 +324,7 @@ static gboolean remove_row(QfsConnection *connection, const char *key, GError **
   qfs_version_cache_forget(connection->versions, key);
   if (stored.kind < 0)
     return TRUE;
-  if (!delete_row(connection, key, error))
+  if (!uncount_saved_bytes(connection, key, stored, error) || !delete_row(connection, key, error))
     return FALSE;
   count_row(connection, key, stored, -1);
   return TRUE;
@@ -548,7 +576,7 @@ gboolean qfs_record_store_wipe(QfsConnection *connection, GError **error) {
   if (statement == NULL || !qfs_connection_run(connection, statement, error))
     return FALSE;
   connection->counters.records = connection->counters.tombstones =
-      connection->counters.value_bytes = 0;
+      connection->counters.value_bytes = connection->counters.record_saved_bytes = 0;
   connection->counters.record_sum = (QfsRowSum){0};
   qfs_version_cache_forget_all(connection->versions);
   return TRUE;

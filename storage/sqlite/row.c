@@ -54,8 +54,8 @@ void qfs_row_bind_key(sqlite3_stmt *statement, int first, const char *key) {
   sqlite3_bind_text(statement, first + 1, name, -1, SQLITE_STATIC);
 }
 
-void qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record,
-                  gboolean compresses) {
+guint64 qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record,
+                     gboolean compresses) {
   const QfsAttr *attr = &record->attr;
   g_autoptr(GBytes) frame =
       compresses && record->kind == QFS_KIND_VALUE ? qfs_compress(record->tail) : NULL;
@@ -92,6 +92,7 @@ void qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record,
                         g_bytes_get_size(frame), SQLITE_TRANSIENT);
   else
     qfs_bind_bytes(statement, first + COLUMN_DATA, record->tail);
+  return frame != NULL ? g_bytes_get_size(record->tail) - g_bytes_get_size(frame) : 0;
 }
 
 gboolean qfs_row_is_compressed(sqlite3_stmt *row) {

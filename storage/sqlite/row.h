@@ -36,8 +36,9 @@ sqlite3_stmt *qfs_row_find(QfsConnection *connection, QfsSql id, const char *key
                            GError **error);
 /* Binds all columns of `record`, including its checksums, starting at parameter `first`. The
  * record must stay valid until the statement is reset. With `compresses`, a file's inline data is
- * compressed if that saves space. */
-void qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record, gboolean compresses);
+ * compressed if that saves space. Returns the number of bytes saved. */
+guint64 qfs_row_bind(sqlite3_stmt *statement, int first, const QfsRecord *record,
+                     gboolean compresses);
 /* Returns TRUE if the inline data of the current row is compressed. */
 gboolean qfs_row_is_compressed(sqlite3_stmt *row);
 

@@ -54,6 +54,7 @@ typedef struct {
   Source source;
   const QfsSalvagePeers *peers;
   QfsConnection *target; /* The new database. */
+  QfsChunkFile *blocks;  /* For reading the chunk file. */
   QfsNodeMeta meta;
   QfsCounters expected; /* The counters of the damaged database. */
   gboolean has_digests; /* FALSE for a database of an earlier schema. */
@@ -270,6 +271,7 @@ static void measure_chunk_file(Salvage *s, const char *dir) {
   if (qfs_chunk_file_open(blocks, 0, &damage) && damage == NULL)
     s->expected.blocks = MIN(s->expected.blocks, qfs_chunk_file_count(blocks));
   s->target->counters.blocks = s->expected.blocks;
+  s->blocks = qfs_chunk_file_new(path);
 }
 
 /* ---- intents ---- */
@@ -447,6 +449,7 @@ static gboolean take_chunk(Salvage *s, const QfsRawRow *row, gboolean stores, gu
   *out_seq = located.chunk.seq;
   if (!stores)
     return TRUE;
+  located.location = qfs_chunk_file_convert_location(s->blocks, located.location);
   /* No checksum of the row covers the location, but a wrong one fails the checksum of the data. */
   if (located.location != 0 && qfs_location_block(located.location) < s->expected.blocks)
     qfs_chunk_store_put_located(&s->target->base, &located, &s->error);
@@ -749,6 +752,7 @@ static void copy_database(Salvage *s, const char *dir) {
     copy_table(s, &records, s->expected.record_sum);
   if (s->error == NULL)
     copy_table(s, &chunks, s->expected.chunk_sum);
+  g_clear_pointer(&s->blocks, qfs_chunk_file_free);
   if (s->error == NULL && qfs_connection_commit(s->target, TRUE, &s->error))
     qfs_connection_checkpoint(s->target, TRUE, &s->error);
 }

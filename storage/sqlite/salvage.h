@@ -18,7 +18,7 @@
  * No other node can supply the node's metadata, so it is stored twice in the database (schema.c)
  * and again in a file of its own (meta_pages.h).
  *
- * The salvage also converts a database of schema QFS_SCHEMA_OLDEST. It needs disk space for a
+ * The salvage also converts a database of an earlier schema. It needs disk space for a
  * second copy of the database, and about 100 bytes of memory for each row. It checks
  * the space before it starts, and stops before the disk is full if other programs take it. The redo log and the
  * chunk file stay as they are. A crash leaves either the old or the new database.

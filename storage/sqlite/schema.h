@@ -9,7 +9,7 @@
 
 #include "storage/sqlite/connection.h"
 
-#define QFS_SCHEMA_VERSION 17
+#define QFS_SCHEMA_VERSION 18
 /* The oldest version that can be converted (salvage.h). It has no page checksums. Users
  * are promised that this number never rises. */
 #define QFS_SCHEMA_OLDEST 15

@@ -87,6 +87,8 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
     [QFS_SQL_RECORD_HEAD] = "SELECT " HEAD " FROM record WHERE dir = ?1 AND name = ?2",
     [QFS_SQL_RECORD_KIND] = "SELECT dir, name, kind, size, rdev, seq, length(xattrs) FROM record"
                             " WHERE dir = ?1 AND name = ?2",
+    [QFS_SQL_RECORD_FRAME] =
+        "SELECT data FROM record WHERE dir = ?1 AND name = ?2 AND kind >> 40 & 1",
     /* With an upsert, an existing row keeps its rowid and its entry in the primary key index. */
     [QFS_SQL_RECORD_PUT] = "INSERT INTO record (" BODY ") VALUES (" BODY_PARAMETERS ")"
                            " ON CONFLICT (dir, name) DO UPDATE SET kind = excluded.kind, number = "

@@ -326,6 +326,7 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
       .bytes = qfs_disk_use_of_replica(connection->dir),
       .data_bytes =
           all_pages - MIN(all_pages, free_pages) + qfs_chunk_file_used(connection->blocks),
+      .saved_bytes = counters.record_saved_bytes + counters.chunk_saved_bytes,
       .salvage_bytes = qfs_salvage_bytes(all_pages - MIN(all_pages, free_pages)),
       .reusable = free_pages + qfs_chunk_file_spare(connection->blocks),
       .pending_bytes = pending_bytes(connection, all_pages),

@@ -68,6 +68,22 @@ static void test_replicas_share_one_frame(void) {
   }
 }
 
+static void set_flag(gpointer flag) {
+  *(gboolean *)flag = TRUE;
+}
+
+static void test_cache_keeps_no_input_alive(void) {
+  g_autofree char *text = text_of(7, 1 << 20);
+  gboolean is_released = FALSE;
+  GBytes *buffer = g_bytes_new_with_free_func(text, 1 << 20, set_flag, &is_released);
+  GBytes *slice = g_bytes_new_from_bytes(buffer, 0, 4096);
+  g_autoptr(GBytes) frame = qfs_compress(slice);
+  g_assert_nonnull(frame);
+  g_bytes_unref(slice);
+  g_bytes_unref(buffer);
+  g_assert_true(is_released);
+}
+
 /* ---- Inline values ---- */
 
 static void put_compressed(Fixture *fixture, const char *key, const char *text) {
@@ -257,6 +273,66 @@ static void test_salvage_keeps_the_form_of_rows(Fixture *fixture, gconstpointer 
   assert_chunks(fixture->replica, 0, 5);
 }
 
+/* ---- Saved bytes ---- */
+
+/* Compares the counters with the rows, whose chunks must all be full. Returns the saved bytes. */
+static guint64 checked_saved_bytes(Fixture *fixture) {
+  flush_to_tables(fixture->replica);
+  g_autofree char *expected = raw_text(
+      fixture,
+      "SELECT (SELECT coalesce(sum(size - length(data)), 0) FROM record WHERE kind >> 40) +"
+      " (SELECT coalesce(sum((65536 - bytes) / 4096 * 4096), 0) FROM chunks WHERE compressed)");
+  const guint64 saved = stats_of(fixture->replica).saved_bytes;
+  g_assert_cmpuint(saved, ==, g_ascii_strtoull(expected, NULL, 10));
+  return saved;
+}
+
+static void test_saved_bytes_follow_the_rows(Fixture *fixture, gconstpointer data) {
+  g_autofree char *text = text_of(1, 20000), *similar = text_of(2, 19000), *brief = text_of(3, 600);
+  const char *const values[] = {similar, brief, text, "plain", text};
+  put_compressed(fixture, "other", text);
+  const guint64 of_other = checked_saved_bytes(fixture);
+  g_assert_cmpuint(of_other, >, 10000);
+  for (guint i = 0; i < G_N_ELEMENTS(values); i++) {
+    put_text(fixture->replica, "key", i + 1, i + 1, values[i]);
+    checked_saved_bytes(fixture);
+  }
+  put_chunks(fixture, 0, 5);
+  const guint64 of_all = checked_saved_bytes(fixture);
+  g_assert_cmpuint(of_all, >, 2 * of_other + 5 * QFS_CHUNK_SIZE / 2);
+  put_chunks(fixture, 0, 2);
+  fixture_close(fixture);
+  fixture_open(fixture);
+  g_assert_cmpuint(checked_saved_bytes(fixture), ==, of_all);
+
+  QfsReplica *replica = fixture->replica;
+  for (guint commits = 0; commits <= 1; commits++) {
+    begin(replica);
+    g_assert_true(replica->ops->record_remove(replica, "key", NULL));
+    for (guint i = 0; i < 5; i++)
+      g_assert_true(replica->ops->chunk_remove(replica, OBJECT, i, 1, NULL));
+    if (commits)
+      g_assert_true(replica->ops->commit(replica, TRUE, NULL));
+    else
+      replica->ops->rollback(replica);
+    g_assert_cmpuint(checked_saved_bytes(fixture), ==, commits ? of_other : of_all);
+  }
+}
+
+static void test_conversion_counts_saved_bytes(Fixture *fixture, gconstpointer data) {
+  g_autofree char *text = text_of(1, 20000);
+  store_meta(fixture->replica, &(QfsNodeMeta){.node = 3});
+  put_compressed(fixture, "key", text);
+  put_chunks(fixture, 0, 5);
+  const guint64 saved = checked_saved_bytes(fixture);
+  fixture_close(fixture);
+  raw_sql(fixture, "UPDATE chunk SET data = data & ~(15 << 57);"
+                   "DELETE FROM meta WHERE name GLOB '*_saved_bytes'; PRAGMA user_version = 17");
+  fixture_open(fixture);
+  g_assert_cmpuint(checked_saved_bytes(fixture), ==, saved);
+  assert_chunks(fixture->replica, 0, 5);
+}
+
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_test_add_func("/compression/frames-round-trip", test_frames_round_trip);
@@ -269,5 +345,8 @@ int main(int argc, char **argv) {
   ADD("/compression/chunks-are-recovered", test_chunks_are_recovered);
   ADD("/compression/bad-frame-is-a-corrupt-chunk", test_bad_frame_is_a_corrupt_chunk);
   ADD("/compression/salvage-keeps-the-form-of-rows", test_salvage_keeps_the_form_of_rows);
+  g_test_add_func("/compression/cache-keeps-no-input-alive", test_cache_keeps_no_input_alive);
+  ADD("/compression/saved-bytes-follow-the-rows", test_saved_bytes_follow_the_rows);
+  ADD("/compression/conversion-counts-saved-bytes", test_conversion_counts_saved_bytes);
   return g_test_run();
 }

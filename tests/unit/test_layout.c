@@ -159,6 +159,38 @@ static void test_partial_write_stores_only_affected_chunks(void) {
   qfs_record_unref(record);
 }
 
+static void set_flag(gpointer flag) {
+  *(gboolean *)flag = TRUE;
+}
+
+/* Caches count the size of a record's tail, so it must not keep a larger buffer alive. */
+static void test_tail_keeps_no_larger_buffer_alive(void) {
+  static const guint8 memory[1 << 20];
+  enum { WRITE_NEW, WRITE_ACROSS_CHUNKS, TRUNCATE, ZERO, CASES };
+  for (guint i = 0; i < CASES; i++) {
+    gboolean is_released = FALSE;
+    const gsize len = i == WRITE_ACROSS_CHUNKS ? sizeof memory : QFS_INLINE_MAX;
+    GBytes *data = g_bytes_new_with_free_func(memory, len, set_flag, &is_released);
+    QfsRecord *base = qfs_record_new("key");
+    base->kind = QFS_KIND_VALUE;
+    if (i == WRITE_ACROSS_CHUNKS) {
+      base->attr.size = base->tail_offset = len - 1;
+    } else if (i != WRITE_NEW) {
+      base->attr.size = len;
+      qfs_set_bytes(&base->tail, g_bytes_ref(data));
+    }
+    QfsLayout *plan = i == TRUNCATE ? qfs_layout_truncate(base, 1)
+                      : i == ZERO   ? qfs_layout_zero(base, 1, len, TRUE)
+                                    : qfs_layout_write(base, i == WRITE_NEW, 0, data);
+    g_autoptr(GBytes) tail = g_bytes_ref(plan->tail);
+    qfs_layout_free(plan);
+    qfs_record_unref(base);
+    g_bytes_unref(data);
+    g_assert_cmpuint(g_bytes_get_size(tail), ==, i == WRITE_NEW ? len : 1);
+    g_assert_true(is_released);
+  }
+}
+
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   g_test_add_func("/cluster/plan/small-writes-read-back", test_small_writes_read_back);
@@ -168,5 +200,7 @@ int main(int argc, char **argv) {
                   test_writes_of_many_chunks_read_back);
   g_test_add_func("/cluster/plan/partial-write-stores-only-affected-chunks",
                   test_partial_write_stores_only_affected_chunks);
+  g_test_add_func("/cluster/plan/tail-keeps-no-larger-buffer-alive",
+                  test_tail_keeps_no_larger_buffer_alive);
   return g_test_run();
 }

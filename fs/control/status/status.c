@@ -175,9 +175,10 @@ static void append_log(GString *out, const QfsControl *control) {
                          strlen(command) > 80 - STATUS_LABEL_WIDTH ? "" : "           ", command);
 }
 
-/* Returns the size of the files divided by the disk space of one copy, with its names and indexes. */
+/* Returns the disk space that the data would take without compression, divided by what it takes. */
 static double compression_ratio(const QfsDiskUse *use) {
-  return use->live != 0 ? (double)use->plain / (double)use->live : 1;
+  const guint64 data = use->live + use->history + use->snapshots;
+  return data != 0 ? 1 + (double)use->saved / (double)data : 1;
 }
 
 static void append_disk_use(GString *out, const QfsDiskUse *use) {
@@ -189,10 +190,11 @@ static void append_disk_use(GString *out, const QfsDiskUse *use) {
                          "disk use   %s in all replicas: %s live data, %s history,\n"
                          "           %s named snapshots, %s logs and free pages\n",
                          total, live, history, snapshots, other);
-  if (use->live < use->plain / 10 * 9)
-    g_string_append_printf(
-        out, "compressed each copy of the files takes %.0f %% of their size (ratio %.1f)\n",
-        100 / compression_ratio(use), compression_ratio(use));
+  if (compression_ratio(use) >= 1.1) {
+    g_autofree char *saved = status_size_text(use->saved);
+    g_string_append_printf(out, "compressed %s saved in all replicas (ratio %.1f)\n", saved,
+                           compression_ratio(use));
+  }
 }
 
 /* Appends a line if the budget of disk space has cost the user any history. */
@@ -533,6 +535,7 @@ static void add_replicas(JsonBuilder *json, const QfsControl *control,
   status_add_number(json, "disk_history_bytes", status->disk_use.history);
   status_add_number(json, "disk_snapshots_bytes", status->disk_use.snapshots);
   status_add_number(json, "disk_other_bytes", status->disk_use.other);
+  status_add_number(json, "compression_saved_bytes", status->disk_use.saved);
   json_builder_set_member_name(json, "compression_ratio");
   json_builder_add_double_value(
       json, (double)(guint64)(compression_ratio(&status->disk_use) * 100 + 0.5) / 100);

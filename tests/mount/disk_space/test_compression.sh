@@ -24,7 +24,7 @@ copy() { cp -r "$work/tree" "$mnt/$1" && await_durable; }
 mount_store nodes=3,compression=none,history=0 || exit 1
 copy plain
 is "$(compressed)" 0 "compression=none compresses nothing"
-passes "and status reports no gain" ratio_is '<= 1'
+passes "and status reports no gain" ratio_is '== 1'
 fails_with 2 "'zstd' or 'none'" "an unknown method is refused" "$QUORUMFS" config "$mnt" compression=lz4
 "$QUORUMFS" config "$mnt" compression=zstd >/dev/null
 is "$("$QUORUMFS" config --json "$mnt" | jq -r '.. | .compression?.value // empty')" zstd "config changes the setting"
@@ -41,7 +41,7 @@ is "$(du -sb "$mnt/packed" | cut -f1) $(du -sk "$mnt/packed" | cut -f1)" \
 rm -r "$mnt/plain" && "$QUORUMFS" gc "$mnt" >/dev/null
 within 60 ratio_is '> 3'
 is $? 0 "status --json has the ratio"
-has "$("$QUORUMFS" status "$mnt")" "compressed each copy of the files takes" "and so has status"
+has "$("$QUORUMFS" status "$mnt")" "saved in all replicas (ratio" "and so has status"
 
 # ---- changes in place ----
 for root in "$work/tree" "$mnt/packed"; do
@@ -77,6 +77,20 @@ mount_store nodes=4 || exit 1
 passes "frames that do not decode are read from other nodes" is_intact packed recent
 passes "a scrub repairs them" "$QUORUMFS" scrub "$mnt"
 passes "and counts them" test "$(jq '[.. | .repaired_records? // empty] | add' "$mnt/.quorumfs/status.json")" -gt 50
+unmount_store
+
+# ---- random data ----
+rm -r "$store"
+mount_store nodes=3,history=0 || exit 1
+random_bytes 12M >"$mnt/random"
+passes "random data has no gain while it is being stored" ratio_is '== 1'
+await_durable
+is "$(status_number compression_saved_bytes)" 0 "nor afterwards"
+copy packed
+saves() { test "$(status_number compression_saved_bytes)" "$@"; }
+passes "the two replicas of text each save more than half" within 60 saves -gt "$plain"
+rm -r "$mnt/packed" && "$QUORUMFS" gc "$mnt" >/dev/null
+passes "until it is deleted" within 60 saves -eq 0
 unmount_store
 
 # ---- the trash ----
