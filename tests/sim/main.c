@@ -10,6 +10,7 @@
 #include "storage/record/hash.h"
 #include "tests/sim/faults/faults.h"
 #include "tests/sim/scenarios/harness.h"
+#include "tests/sim/search/search.h"
 #include "trace_summary.h"
 
 #include <string.h>
@@ -22,7 +23,9 @@ static struct {
   char *storage;
   gint jobs, nodes, replicas, tail;
   gint timeout_s; /* CPU seconds after which a seed counts as hanging. */
-  char *tap, *scenario;
+  char *tap, *scenario, *replay;
+  gint depth;
+  gint64 histories;
 } arguments = {.seeds = 100, .start = 1, .seed = -1, .jobs = 2, .tail = 40, .timeout_s = 60};
 
 typedef struct {
@@ -250,6 +253,12 @@ int main(int argc, char **argv) {
        "With --directed: list the scenarios instead of running them", NULL},
       {"scenario", 0, 0, G_OPTION_ARG_STRING, &arguments.scenario,
        "Run only this scenario, or all scenarios below this path", "/PATH"},
+      {"search", 0, 0, G_OPTION_ARG_INT, &arguments.depth,
+       "Run all histories of this many steps, with --nodes and --replicas", "DEPTH"},
+      {"histories", 0, 0, G_OPTION_ARG_INT64, &arguments.histories,
+       "With --search: run only N random histories, drawn from the seeds from --start on", "N"},
+      {"replay", 0, 0, G_OPTION_ARG_STRING, &arguments.replay,
+       "Run one history that --search has printed, and show the store's log", "STEPS"},
       {"break", 0, 0, G_OPTION_ARG_STRING, &qfs_mutation, "Enable this mutation from mutations.txt",
        "RULE"},
       {"tap", 0, 0, G_OPTION_ARG_STRING, &arguments.tap,
@@ -267,6 +276,14 @@ int main(int argc, char **argv) {
   }
   if (arguments.directed || arguments.scenario != NULL)
     return harness_run_directed(argv[0], arguments.scenario, arguments.tap != NULL, arguments.list);
+  if (arguments.depth > 0 || arguments.replay != NULL)
+    return search_run(&(SearchOptions){.nodes = (guint)arguments.nodes,
+                                       .replicas = (guint)arguments.replicas,
+                                       .depth = (guint)arguments.depth,
+                                       .histories = (guint64)arguments.histories,
+                                       .first_seed = (guint64)arguments.start,
+                                       .replay = arguments.replay,
+                                       .until_failure = arguments.until_failure});
   if (arguments.seed >= 0)
     return trace_one();
   if (arguments.tap != NULL)

@@ -20,6 +20,7 @@ sim = executable('sim',
   'scenarios/directed_resize.c', 'scenarios/directed_salvage.c', 'scenarios/directed_slow.c',
   'scenarios/directed_storage.c', 'scenarios/directed_transactions.c', 'scenarios/directed_trash.c',
   'scenarios/directed_expiry.c', 'scenarios/harness.c',
+  'search/outcomes.c', 'search/play.c', 'search/search.c', 'search/state_hash.c', 'search/step.c',
   'workloads/client.c', 'workloads/content.c', 'workloads/expiring.c',
   'workloads/linked.c', 'workloads/linked_check.c',
   'workloads/linked_model.c', 'workloads/snapshots.c', 'workloads/sync_request.c', 'workloads/walk.c',
@@ -48,6 +49,10 @@ sim_tests = {
 foreach name, entry : sim_tests
   test('sim-' + name, sim, args: entry[1], suite: entry[0], protocol: 'tap', priority: 50,
     timeout: 2 * hang_seconds)
+endforeach
+foreach size : [['3', '2'], ['3', '3'], ['5', '3']]
+  test('sim-search-@0@-@1@'.format(size[0], size[1]), sim, suite: 'full', protocol: 'tap', priority: 50,
+    args: ['--nodes', size[0], '--replicas', size[1], '--search', '2'], timeout: 2 * hang_seconds)
 endforeach
 test('sim-etcd-first', sim, args: sim_tests['etcd'][1], env: {'ETCD_SEEDS': '5'},
   suite: 'default', protocol: 'tap', timeout: hang_seconds)

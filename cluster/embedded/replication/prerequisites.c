@@ -37,7 +37,9 @@ static QfsNodeSet lack_intents(QfsCoordinator *c, guint64 hash, guint64 seq) {
   QfsNodeSet lack = 0;
   for (guint i = 0; i < c->writes.intents->len; i++) {
     const QfsReplicatedWrite *intent = c->writes.intents->pdata[i];
-    if (intent->seq < seq && has_hash(intent, hash))
+    /* The coordinator's copy of a transaction's record has the number of its own intent. */
+    const gboolean is_own = intent->seq == seq && !MUTATION(repair_precedes_own_intent);
+    if ((intent->seq < seq || is_own) && has_hash(intent, hash))
       lack |= qfs_write_key_targets(c, hash) & ~intent->acked;
   }
   return lack;

@@ -176,6 +176,7 @@ static Undo *undo_new(MemDisk *disk, UndoKind kind) {
   g_assert(disk->undo != NULL);
   Undo *undo = g_new0(Undo, 1);
   undo->kind = kind;
+  disk->changes++;
   g_ptr_array_add(disk->undo, undo);
   return undo;
 }
@@ -250,6 +251,50 @@ static void undo_one(MemDisk *disk, Undo *undo) {
 static void undo_all(MemDisk *disk, GPtrArray *entries) {
   for (guint i = entries->len; i-- > 0;)
     undo_one(disk, g_ptr_array_index(entries, i));
+}
+
+/* ---- copies ---- */
+
+static MemRow *row_copy(const MemRow *row) {
+  MemRow *copy = g_memdup2(row, sizeof *row);
+  if (row != NULL)
+    qfs_record_ref(row->record);
+  if (row != NULL && row->placeholder != NULL)
+    qfs_record_ref(row->placeholder);
+  return copy;
+}
+
+/* Applies an undo entry of another disk, which keeps the entry. */
+static void undo_on_copy(MemDisk *copy, const Undo *undo) {
+  Undo own = *undo;
+  own.row = row_copy(undo->row);
+  own.old_chunk = undo->old_chunk != NULL ? chunk_copy(undo->old_chunk) : NULL;
+  own.records = undo->records != NULL ? g_ptr_array_ref(undo->records) : NULL;
+  undo_one(copy, &own);
+}
+
+MemDisk *mem_disk_copy(const MemDisk *disk, gboolean loses_power) {
+  g_assert(disk->undo == NULL);
+  MemDisk *copy = mem_disk_new(disk->meta.node);
+  copy->meta = disk->meta;
+  for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n)) {
+    MemRow *row = row_copy(g_tree_node_value(n));
+    place_row(copy, row->record->key, row);
+  }
+  for (GTreeNode *n = g_tree_node_first(disk->chunks); n != NULL; n = g_tree_node_next(n))
+    place_chunk(copy, g_tree_node_value(n), chunk_copy(g_tree_node_value(n)));
+  for (GTreeNode *n = g_tree_node_first(disk->intents); n != NULL; n = g_tree_node_next(n)) {
+    const MemIntent *intent = g_tree_node_value(n);
+    place_intent(copy, intent->id, g_ptr_array_ref(intent->records));
+  }
+  for (guint i = loses_power ? disk->commits->len : 0; i-- > 0;) {
+    const GPtrArray *commit = g_ptr_array_index(disk->commits, i);
+    for (guint j = commit->len; j-- > 0;)
+      undo_on_copy(copy, g_ptr_array_index(commit, j));
+  }
+  if (disk->quarantined != NULL)
+    copy->quarantined = mem_disk_copy(disk->quarantined, FALSE);
+  return copy;
 }
 
 /* ---- transactions ---- */

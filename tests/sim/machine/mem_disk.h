@@ -43,6 +43,7 @@ struct MemDisk {
   GPtrArray *commits; /* Undo arrays of the commits since the last durable one, oldest first. */
   /* Undo arrays of the durable commits since mem_disk_keep_copy, or NULL if no copy was saved. */
   GPtrArray *older;
+  guint64 changes;    /* Number of times that a row, an intent or the metadata was set. */
   guint64 free_bytes; /* Free space that the disk reports. Storing data does not change it. */
   guint64 device;     /* The device number to report, or 0 for one that no other disk has. */
   gboolean open;      /* TRUE while a writer has the disk open. */
@@ -53,6 +54,9 @@ struct MemDisk {
 
 MemDisk *mem_disk_new(guint32 node);
 void mem_disk_free(MemDisk *disk);
+/* Returns a closed disk whose durable contents are those that `disk` would have after a crash, or
+ * with `loses_power` after a power failure. `disk` must have no open transaction. */
+MemDisk *mem_disk_copy(const MemDisk *disk, gboolean loses_power);
 
 void mem_disk_begin(MemDisk *disk);
 /* Commits the open transaction. If `durable` is TRUE, all commits so far survive a power

@@ -548,7 +548,29 @@ static void test_shrinking_a_value_succeeds_on_full_disks(void) {
   harness_free(harness);
 }
 
+static void test_repair_does_not_precede_the_intent(void) {
+  /* The rename reads a corrupt row of node 3, whose repair is durable at once. It must not store the
+   * tombstone on a node that still lacks the intent. */
+  Harness *harness = harness_new(3, 3);
+  g_autofree char *key = harness_key(harness, "a", NODES(1, 2, 3));
+  g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  mem_disk_corrupt_row(harness->node[3].disk, key);
+  harness_drop_requests(harness, 3, HARNESS_TYPE(INTENT));
+  g_assert_cmpint(harness_rename(harness, key, "b"), ==, QFS_OK);
+  harness_run(harness, 10000);
+  g_assert_cmpuint(harness->sent[3][QFS_MESSAGE_INSPECT], >, 0);
+  harness_lose_power(harness, 0);
+  harness_drop_requests(harness, 3, 0);
+  g_assert_true(harness_start(harness));
+  harness_assert_value(harness, key, "value");
+  harness_assert_value(harness, "b", NULL);
+  harness_free(harness);
+}
+
 void directed_transactions_add(void) {
+  harness_add("/transactions/repair-does-not-precede-the-intent",
+              test_repair_does_not_precede_the_intent);
   harness_add("/transactions/intent-includes-earlier-transaction-on-same-key",
               test_intent_includes_earlier_transaction_on_same_key);
   harness_add("/transactions/intent-includes-indirect-dependencies",

@@ -136,8 +136,13 @@ static void env_node_remove(QfsEnv *env, guint node, guint64 incarnation) {
         incarnation);
 }
 
+void (*harness_log)(const Harness *harness, const char *line);
+
 static void env_log(QfsEnv *env, GLogLevelFlags level, const char *line) {
-  g_test_message("%s", line);
+  if (harness_log != NULL)
+    harness_log(harness_of(env), line);
+  else
+    g_test_message("%s", line);
 }
 
 /* ---- nodes ---- */
@@ -306,12 +311,19 @@ void harness_run(Harness *harness, gint64 time_us) {
     step(harness, until_us);
 }
 
-void harness_run_until(Harness *harness, HarnessCondition condition, gconstpointer data) {
-  const gint64 until_us = harness->now_us + PATIENCE_US;
+gboolean harness_run_at_most(Harness *harness, gint64 time_us, HarnessCondition condition,
+                             gconstpointer data) {
+  const gint64 until_us = harness->now_us + time_us;
   while (!condition(harness, data)) {
-    g_assert_cmpint(harness->now_us, <, until_us);
+    if (harness->now_us >= until_us)
+      return FALSE;
     step(harness, until_us);
   }
+  return TRUE;
+}
+
+void harness_run_until(Harness *harness, HarnessCondition condition, gconstpointer data) {
+  g_assert_true(harness_run_at_most(harness, PATIENCE_US, condition, data));
 }
 
 static gboolean is_idle_with(Harness *harness, gconstpointer in_sync) {
@@ -460,6 +472,21 @@ Harness *harness_new(guint nodes, guint replicas) {
   g_assert_true(harness_start(harness));
   harness_wait_idle(harness, qfs_set_all(nodes));
   return harness;
+}
+
+Harness *harness_copy(const Harness *harness, gboolean loses_power) {
+  Harness *copy = g_new0(Harness, 1);
+  copy->env = harness->env;
+  copy->nodes = harness->nodes;
+  copy->replicas = harness->replicas;
+  copy->now_us = harness->now_us;
+  copy->wall_offset_ms = harness->wall_offset_ms;
+  copy->random = harness->random;
+  copy->config = harness->config;
+  copy->kept = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_message_free);
+  for (guint i = 1; i <= harness->nodes; i++)
+    copy->node[i].disk = mem_disk_copy(harness->node[i].disk, loses_power);
+  return copy;
 }
 
 void harness_free(Harness *harness) {

@@ -72,6 +72,11 @@ QfsNodeSet harness_nodes(const guint *numbers);
  * caller frees the result with harness_free. */
 Harness *harness_new(guint nodes, guint replicas);
 void harness_free(Harness *harness);
+/* Returns a new harness without a running daemon. Its disks are those that `harness` would leave
+ * if it were killed now, or with `loses_power` if the power failed. */
+Harness *harness_copy(const Harness *harness, gboolean loses_power);
+/* Receives the store's log instead of GLib's test framework, unless it is NULL. */
+extern void (*harness_log)(const Harness *harness, const char *line);
 
 /* ---- Running the store and injecting faults ---- */
 
@@ -91,6 +96,10 @@ void harness_run(Harness *harness, gint64 time_us);
 typedef gboolean (*HarnessCondition)(Harness *harness, gconstpointer data);
 /* Runs the simulation until `condition` returns TRUE. */
 void harness_run_until(Harness *harness, HarnessCondition condition, gconstpointer data);
+/* Like harness_run_until, but returns FALSE if the condition does not hold within `time_us`. The
+ * condition is tested after every event. */
+gboolean harness_run_at_most(Harness *harness, gint64 time_us, HarnessCondition condition,
+                             gconstpointer data);
 /* Crashes the node, prevents it from reopening, and waits until it has left the in-sync set. */
 void harness_make_unavailable(Harness *harness, guint node);
 /* A HarnessCondition that holds when the node is not in sync. The node number is passed with
