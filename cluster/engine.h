@@ -180,6 +180,7 @@ typedef struct {
   guint resize_progress; /* Progress of the current resize step, in percent. */
   /* Description of what blocks the resize, or NULL if it is making progress. */
   char *resize_waits_for;
+  char *failing_job; /* Description of background work that keeps failing, or NULL. */
   /* Tombstone collection is running or pending, or a command is reclaiming chunks. */
   gboolean tombstone_gc_running;
   /* Description of what blocks the garbage collection of tombstones, or NULL if the collection

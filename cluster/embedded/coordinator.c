@@ -79,7 +79,8 @@ static void after_event(QfsCoordinator *c) {
   qfs_repairs_consider(c);
   if (c->recovered_children != NULL)
     qfs_lost_directories_consider(c);
-  if (c->scrub != NULL || c->scrub_state.forced)
+  if (c->scrub != NULL || c->scrub_state.forced ||
+      c->scrub_state.move_check == QFS_MOVE_CHECK_WANTED)
     qfs_scrub_consider(c);
   if (c->chunk_gc.run != NULL || c->chunk_gc.wanted || c->chunk_gc.proving)
     qfs_chunk_gc_consider(c);
@@ -157,6 +158,7 @@ void qfs_coordinator_free(QfsCoordinator *c) {
   qfs_history_clear(c);
   qfs_repairs_clear(c);
   qfs_scrub_clear(c);
+  qfs_jobs_clear(c);
   qfs_waiters_clear(&c->repair.waiters);
   qfs_waiters_clear(&c->liveness.quorum_waiters);
   for (guint i = 1; i <= QFS_NODES_MAX; i++) {

@@ -158,6 +158,7 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->wanted_nodes = out->resizing ? c->resize.nodes : out->nodes_in_force;
   out->wanted_replicas = out->resizing ? c->resize.replicas : out->replicas;
   out->resize_progress = out->resizing ? resize_progress(c) : 0;
+  out->failing_job = qfs_failing_job(c);
   out->resize_waits_for = qfs_resize_reason(c);
   QfsNodeSet answer = qfs_peers_alive(c) & ~qfs_peers_silent(c);
   out->quorum =

@@ -377,6 +377,21 @@ static void bind_after(sqlite3_stmt *statement, const QfsChunk *location) {
   qfs_bind_ordered(statement, 5, location->version);
 }
 
+/* Fails if the current row of a scan does not match its checksum only because its entry in the index
+ * of sequence numbers is outdated. SQLite takes the indexed columns from that entry. A repair would
+ * find nothing wrong with the row, so the index is reported instead, which leads to a salvage. */
+static gboolean check_seq_entry(QfsConnection *connection, sqlite3_stmt *entry, GError **error) {
+  QfsChunk head;
+  gboolean row;
+  if (read_head(entry, &head))
+    return TRUE;
+  g_autoptr(QfsCursor) cursor = find_exact(connection, QFS_SQL_CHUNK_EXACT, &head, &row, error);
+  if (cursor == NULL)
+    return FALSE;
+  return (row && !read_head(cursor, &head)) ||
+         qfs_row_fail_bad_index(connection, "operations", error);
+}
+
 /* Appends to `out` at most `limit` chunk rows that sort after the chunk `location`. Resets the
  * statement. */
 static gboolean collect(QfsConnection *connection, sqlite3_stmt *statement,
@@ -393,7 +408,7 @@ static gboolean collect(QfsConnection *connection, sqlite3_stmt *statement,
       *out_more = row;
       return TRUE;
     }
-    if (ok)
+    if (ok && (!by_seq || check_seq_entry(connection, cursor, error)))
       chunk = read_chunk(connection, cursor, with_data, TRUE, error);
     /* A corrupt index can return chunks out of order, which could make the caller's paging loop
      * forever. */

@@ -338,6 +338,21 @@ gboolean qfs_record_store_remove(QfsReplica *replica, const char *key, GError **
   return qfs_connection_wrote(connection, remove_row(connection, key, error));
 }
 
+/* Like qfs_row_read, for a row that was found through a secondary index. SQLite takes the indexed
+ * columns from the index, so an outdated entry makes an intact row fail its checksum. A repair would
+ * find nothing wrong with that row, so the index is reported instead, which leads to a salvage. */
+static QfsRecord *read_indexed_row(QfsConnection *connection, sqlite3_stmt *row, QfsRowShape shape,
+                                   GError **error) {
+  QfsRecord *record = qfs_row_read(connection, row, shape, NULL);
+  if (record != NULL)
+    return record;
+  g_autofree char *key = g_strdup(connection->bad_row->key);
+  g_autoptr(QfsRecord) by_key = NULL;
+  if (read_row(connection, key, shape == QFS_ROW_HEAD ? shape : QFS_ROW_WHOLE, &by_key, error))
+    qfs_row_fail_bad_index(connection, "records", error);
+  return NULL;
+}
+
 /* The state of a scan or listing while it collects one page of records. */
 typedef struct {
   GPtrArray *out;
@@ -391,7 +406,7 @@ static gboolean collect(QfsConnection *connection, sqlite3_stmt *statement, Page
       *out_more = row;
       return TRUE;
     }
-    QfsRecord *record = qfs_row_read(connection, cursor, shape, error);
+    QfsRecord *record = read_indexed_row(connection, cursor, shape, error);
     if (record == NULL)
       return FALSE;
     if (lists_deadlines) {
@@ -514,7 +529,7 @@ static gboolean collect_heads(QfsConnection *connection, sqlite3_stmt *statement
       return FALSE;
     if (!row)
       return TRUE;
-    QfsRecord *record = qfs_row_read(connection, cursor, QFS_ROW_HEAD, error);
+    QfsRecord *record = read_indexed_row(connection, cursor, QFS_ROW_HEAD, error);
     if (record == NULL)
       return FALSE;
     g_ptr_array_add(out, record);

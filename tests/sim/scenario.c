@@ -457,6 +457,27 @@ static gboolean has_desired_size(Sim *sim) {
   return sim_daemon_is_up(sim) && sim->asked_in == sim->run;
 }
 
+/* Restarts the daemon with another size that keeps at least two replicas. */
+static void start_resize(Sim *sim) {
+  const guint nodes = 3 + sim_random_below(&sim->random, 3);
+  sim_daemon_resize(sim, nodes, 2 + sim_random_below(&sim->random, 2));
+  sim_faults_restart(sim, FALSE);
+  sim_run_until(sim, has_desired_size, QUIET_TIMEOUT_US);
+}
+
+static gboolean is_resized(Sim *sim) {
+  return has_desired_size(sim) && qfs_coordinator_is_quiet(sim->coordinator);
+}
+
+/* Sometimes resizes the store before a read or a requested scrub can find a lost write. */
+static void maybe_resize(Sim *sim) {
+  if (sim->replicas_k < 2 || sim_random_percent(&sim->random, 50))
+    return;
+  start_resize(sim);
+  SIM_CHECK(sim, sim_run_until(sim, is_resized, QUIET_TIMEOUT_US),
+            "the resize after a lost write did not end");
+}
+
 /* Corrupts pages while the store is idle, or at a random moment of writes that are combined with a
  * catch-up, a rebalance or a recovery. */
 static void corrupt_pages_at_some_moment(Sim *sim) {
@@ -472,10 +493,7 @@ static void corrupt_pages_at_some_moment(Sim *sim) {
   if (moment == CATCHUP) {
     sim_node_crash(sim, 1 + sim_random_below(&sim->random, sim->nodes_n), "injected: crash");
   } else if (moment == REBALANCE) {
-    const guint nodes = 3 + sim_random_below(&sim->random, 3);
-    sim_daemon_resize(sim, nodes, 2 + sim_random_below(&sim->random, 2));
-    sim_faults_restart(sim, FALSE);
-    sim_run_until(sim, has_desired_size, QUIET_TIMEOUT_US);
+    start_resize(sim);
   }
   sim_run_for(sim, sim_random_spread(&sim->random, 100, 300 * SIM_MS));
   sim_faults_corrupt_pages(sim);
@@ -496,10 +514,12 @@ static void damage_pages(Sim *sim) {
     return;
   if (sim->sqlite)
     scrub(sim); /* This moves all rows from the logs into the databases. */
-  if (sim->sqlite && sim_random_percent(&sim->random, 30))
+  if (sim->sqlite && sim_random_percent(&sim->random, 30)) {
     sim_faults_lose_write(sim);
-  else
+    maybe_resize(sim);
+  } else {
     corrupt_pages_at_some_moment(sim);
+  }
   scrub(sim);
   /* A page that the scrub has not found was unused, or has been overwritten. */
   for (guint i = 1; i <= sim->nodes_all; i++)
@@ -522,9 +542,10 @@ static void plant_and_scrub(Sim *sim) {
     read_everything(sim, "with lost chunk rows, again");
   } else {
     sim_faults_plant(sim);
+    maybe_resize(sim);
   }
   scrub(sim);
-  for (guint i = 1; i <= sim->nodes_n; i++)
+  for (guint i = 1; i <= sim->nodes_all; i++)
     /* From now on, the checks treat the planted rows as repaired. */
     g_hash_table_remove_all(sim->disk[i].planted);
   wait_until_idle(sim, "rows were changed silently");

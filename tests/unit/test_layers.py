@@ -14,7 +14,7 @@ LAYERS = [
     "storage/record", "storage/os", "storage/sqlite", "storage/log", "storage",
     "cluster", "cluster/rules",
     "cluster/embedded/protocol", "cluster/embedded/node", "cluster/embedded/core", "cluster/embedded/membership", "cluster/embedded/replication",
-    "cluster/embedded/reads", "cluster/embedded/requests", "cluster/embedded/history", "cluster/embedded/rebalance", "cluster/embedded/repair",
+    "cluster/embedded/reads", "cluster/embedded/requests", "cluster/embedded/history", "cluster/embedded/repair", "cluster/embedded/rebalance",
     "cluster/embedded/gc", "cluster/embedded/recovery", "cluster/embedded", "cluster/embedded/runtime",
     "cluster/etcd/protocol", "cluster/etcd/log", "cluster/etcd/coherence", "cluster/etcd/values", "cluster/etcd/gc", "cluster/etcd/requests", "cluster/etcd",
     "cluster/etcd/client", "cluster/etcd/runtime",

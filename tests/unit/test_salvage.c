@@ -453,6 +453,45 @@ static void outdated_table_and_index_are_refused(Fixture *f, gconstpointer data)
   assert_salvage_fails(f, QFS_REPLICA_ERROR_CORRUPT, "some pages are older");
 }
 
+/* The rows are intact, so a scan that blamed them would cause repairs that never change anything. */
+static void outdated_index_is_not_taken_for_a_corrupt_row(Fixture *f, gconstpointer data) {
+  install(f, sample.image.bytes);
+  fixture_open(f);
+  g_autoptr(QfsRecord) record =
+      qfs_record_copy(sample.records->pdata[(RECORDS - 1) / REWRITTEN * REWRITTEN]);
+  g_autoptr(QfsChunk) chunk = qfs_chunk_copy(sample.chunks->pdata[CHUNKS - 1]);
+  record->seq++;
+  chunk->seq++;
+  begin(f->replica);
+  apply(f->replica, record, FALSE);
+  g_assert_true(f->replica->ops->chunk_put(f->replica, chunk, NULL));
+  commit(f->replica);
+  flush_to_tables(f->replica);
+  fixture_close(f);
+  const Image image = read_image(f);
+  g_autofree guint8 *bytes = image.bytes;
+  for (guint number = 1; number <= sample.image.pages; number++)
+    if (is_in(number, "record_seq") || is_in(number, "chunk_seq"))
+      memcpy(page_of(bytes, number), page_of(sample.image.bytes, number), PAGE);
+  for (guint scans_chunks = 0; scans_chunks < 2; scans_chunks++) {
+    g_autoptr(GPtrArray) rows = scans_chunks ? new_chunks() : new_records();
+    g_autoptr(GError) error = NULL;
+    gboolean more;
+    write_file(f, "replica.db", bytes, (gsize)image.pages * PAGE);
+    fixture_open(f);
+    g_assert_false(
+        scans_chunks
+            ? f->replica->ops->chunk_scan(f->replica, 0, NULL, TRUE, CHUNKS, rows, &more, &error)
+            : f->replica->ops->record_scan(f->replica, 0, NULL, RECORDS, rows, &more, &error));
+    g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+    g_assert_nonnull(strstr(error->message, "the index of"));
+    fixture_close(f);
+  }
+  salvage(f, NULL);
+  fixture_open(f);
+  g_assert_true(verify(f->replica, NULL));
+}
+
 /* The pointer map leads to the children of every interior page. */
 static void interior_pages_cost_no_row(Fixture *f, gconstpointer data) {
   static const char *const deep[] = {"record", "record_seq", "sqlite_autoindex_record_1", "chunk"};
@@ -1170,6 +1209,8 @@ int main(int argc, char **argv) {
   add("parts-of-pages-are-verified", 0, parts_of_pages_are_verified);
   add("lost-write-never-yields-old-rows", 0, lost_write_never_yields_old_rows);
   add("outdated-table-and-index-are-refused", 0, outdated_table_and_index_are_refused);
+  add("outdated-index-is-not-taken-for-a-corrupt-row", 0,
+      outdated_index_is_not_taken_for_a_corrupt_row);
   add("interior-pages-cost-no-row", 0, interior_pages_cost_no_row);
   add("interior-page-without-pointer-map", 0, interior_page_without_pointer_map);
   add("rows-on-free-pages-stay-deleted", 0, rows_on_free_pages_stay_deleted);

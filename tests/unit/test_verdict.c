@@ -75,6 +75,15 @@ static void test_reports_how_many_disks_may_fail(void) {
                "disk; any 1 of the 4 disks may fail");
 }
 
+static void test_failing_job(void) {
+  QfsEngineStatus *status = healthy();
+  status->failing_job = g_strdup("a repair keeps failing on node 2: disk full");
+  assert_verdict(
+      status, CONTROL_DEGRADED,
+      "all 5 nodes are up; any 2 may fail; a repair keeps failing on node 2: disk full",
+      "check the disk of the node on which the background work fails, or replace that node");
+}
+
 static void test_lost_files(void) {
   QfsEngineStatus *status = healthy();
   status->lost_files = 1;
@@ -594,6 +603,7 @@ int main(int argc, char **argv) {
   g_test_add_func("/verdict/warns-about-data-loss-after-evictions",
                   test_warns_about_data_loss_after_evictions);
   g_test_add_func("/verdict/lost-files", test_lost_files);
+  g_test_add_func("/verdict/failing-job", test_failing_job);
   g_test_add_func("/verdict/full-disk-remedy-is-to-free-space",
                   test_full_disk_remedy_is_to_free_space);
   g_test_add_func("/verdict/directory-name-is-not-mistaken-for-a-cause",

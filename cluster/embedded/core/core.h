@@ -156,6 +156,7 @@ struct QfsCoordinator {
   QfsScrub *scrub;            /* The scrub in progress, or NULL. */
   QfsScrubRange *scrub_range; /* The range of rows that the scrub is comparing. */
   QfsScrubState scrub_state;
+  QfsJobFailures job_failures[QFS_JOBS];
   /* Maps the number of each directory that a power failure may have lost to one recovered
    * QfsRecord in it. NULL if there is nothing to check. */
   GHashTable *recovered_children;

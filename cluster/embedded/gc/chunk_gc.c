@@ -112,7 +112,7 @@ static void interrupt(QfsCoordinator *c) {
  * failure the collection is aborted, and a later one starts from the beginning. */
 static gboolean chunk_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
   guint64 id = c->chunk_gc.run->id;
-  gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
+  gboolean ok = qfs_job_reply_ok(c, QFS_JOB_CHUNK_GC, peer, reply);
   if (c->chunk_gc.run == NULL || c->chunk_gc.run->id != id)
     return FALSE;
   if (!ok)
@@ -418,6 +418,7 @@ void qfs_chunk_gc_consider(QfsCoordinator *c) {
     c->chunk_gc.proving = FALSE;
     c->chunk_gc.proven = MAX(c->chunk_gc.proven, c->chunk_gc.proof);
     c->chunk_gc.runs++;
+    qfs_job_succeeded(c, QFS_JOB_CHUNK_GC);
   }
   if (c->chunk_gc.run != NULL && c->chunk_gc.run->garbage != NULL &&
       c->sync_round.done > c->chunk_gc.run->after_round)

@@ -145,7 +145,7 @@ static QfsTombstoneGc *tombstone_gc_of_ticket(QfsCoordinator *c, gpointer data) 
  * collection is aborted, and the next one starts from the beginning. */
 static gboolean tombstone_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
   guint64 id = c->tombstone_gc.run->id;
-  if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
+  if (qfs_job_reply_ok(c, QFS_JOB_TOMBSTONE_GC, peer, reply))
     return c->tombstone_gc.run != NULL && c->tombstone_gc.run->id == id;
   qfs_tombstone_gc_stop(c);
   return FALSE;
@@ -252,6 +252,7 @@ static void tombstone_gc_end(QfsCoordinator *c, QfsTombstoneGc *p) {
   if (c->tombstone_gc.removed > 0)
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "garbage collection purged %" G_GUINT64_FORMAT " tombstones",
             c->tombstone_gc.removed);
+  qfs_job_succeeded(c, QFS_JOB_TOMBSTONE_GC);
   c->tombstone_gc.examined_up_to = p->up_to;
   c->tombstone_gc.last_ms = c->env->wall_ms(c->env);
   c->tombstone_gc.last_removed = c->tombstone_gc.removed;

@@ -184,7 +184,7 @@ static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, const QfsMessage *pag
 
 static void walked(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   const guint64 id = qfs_ticket_redeem(data);
-  const gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
+  const gboolean ok = qfs_job_reply_ok(c, QFS_JOB_HISTORY, peer, reply);
   QfsSweep *sweep = c->history.sweep.run;
   if (sweep == NULL || sweep->id != id)
     return;
@@ -270,6 +270,7 @@ static void sweep_end(QfsCoordinator *c, QfsSweep *sweep) {
     kept->snapshot.space = kept->counted;
     kept->freed_bytes = kept->counted_freed;
   }
+  qfs_job_succeeded(c, QFS_JOB_HISTORY);
   qfs_trash_sweep_end(c->history.trash);
   qfs_usage_free(c->history.usage);
   c->history.usage = g_steal_pointer(&sweep->usage);

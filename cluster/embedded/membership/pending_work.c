@@ -63,6 +63,17 @@ gboolean qfs_resize_marks_leavers(const QfsCoordinator *c) {
   return FALSE;
 }
 
+QfsNodeSet qfs_resize_awaited_nodes(const QfsCoordinator *c) {
+  QfsNodeSet awaited = qfs_view_all(c) & ~c->view.in_sync & ~qfs_evicted(c);
+  for (guint i = 1; i <= qfs_view_nodes(c); i++)
+    if (c->view.left_mark[i - 1] >= QFS_MARK_FILLING(0)) /* Its replica is unusable. */
+      awaited &= ~QFS_NODE_BIT(i);
+  const guint missing = qfs_set_size(awaited | (c->view.base & ~c->view.in_sync));
+  if (MUTATION(resize_trusts_one_replica))
+    return 0;
+  return missing + 2 > qfs_replicas(c) ? awaited : 0;
+}
+
 /* Returns how many of `nodes` may fail before they cease to be a majority of `size` nodes. The
  * result is negative if they are no majority. */
 static int spare_votes(QfsNodeSet nodes, guint size) {
@@ -74,7 +85,8 @@ static int spare_votes(QfsNodeSet nodes, guint size) {
  * store could not start after the loss of one of them. */
 static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
   if (!qfs_resize_is_wanted(c) || c->resize.nodes <= qfs_view_nodes(c) || c->closing ||
-      qfs_has_blocked_keys(c))
+      qfs_has_blocked_keys(c) || qfs_resize_awaited_nodes(c) != 0 ||
+      c->scrub_state.move_check != QFS_MOVE_CHECK_DONE)
     return FALSE;
   /* Do not grow while nodes that have left may still have writes that are not yet durable. */
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
@@ -109,6 +121,9 @@ gboolean qfs_resize_new_nodes_need_view(const QfsCoordinator *c) {
 
 gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out) {
   if (!qfs_resize_is_wanted(c) || c->resize.nodes > qfs_view_nodes(c))
+    return FALSE;
+  /* Keys without any replica prevent the comparison of the replicas, so the takeover comes first. */
+  if (qfs_has_lost_keys(c) || qfs_resize_awaited_nodes(c) != 0)
     return FALSE;
   QfsMoveTarget target = {c->view.in_sync & qfs_set_all(c->resize.nodes), c->resize.nodes,
                           c->resize.replicas};
@@ -148,4 +163,55 @@ QfsNodeSet qfs_rebalance_replica_set(const QfsCoordinator *c, guint64 hash) {
   const QfsMoveTarget *target = &c->rebalance.target;
   return c->rebalance.run != NULL ? qfs_placement_replica_set(hash, target->set, target->replicas)
                                   : 0;
+}
+
+/* ---- Jobs that keep failing ---- */
+
+/* A job is reported when it has failed this often since it last succeeded. */
+#define FAILURES_REPORTED 3
+
+void qfs_job_note_reply(QfsCoordinator *c, QfsJob job, const QfsPeer *peer,
+                        const QfsMessage *reply) {
+  if (reply == NULL || (reply->status != QFS_IO && reply->status != QFS_NO_SPACE))
+    return;
+  QfsJobFailures *failures = &c->job_failures[job];
+  failures->count = MIN(failures->count + 1, FAILURES_REPORTED);
+  failures->node = peer->index;
+  g_free(failures->reason);
+  failures->reason = g_strdup(reply->reason != NULL ? reply->reason : "storage failure");
+}
+
+gboolean qfs_job_reply_ok(QfsCoordinator *c, QfsJob job, QfsPeer *peer, const QfsMessage *reply) {
+  qfs_job_note_reply(c, job, peer, reply);
+  return reply != NULL && qfs_peer_reply_ok(c, peer, reply);
+}
+
+void qfs_job_succeeded(QfsCoordinator *c, QfsJob job) {
+  c->job_failures[job].count = 0;
+}
+
+char *qfs_failing_job(const QfsCoordinator *c) {
+  static const char *const names[QFS_JOBS] = {
+      [QFS_JOB_REBALANCE] = "the rebalance",
+      [QFS_JOB_REPAIR] = "a repair",
+      [QFS_JOB_SCRUB] = "the comparison of the replicas",
+      [QFS_JOB_STRAYS] = "the removal of surplus copies",
+      [QFS_JOB_TOMBSTONE_GC] = "the collection of tombstones",
+      [QFS_JOB_CHUNK_GC] = "the collection of unused chunks",
+      [QFS_JOB_HISTORY] = "the removal of expired history",
+  };
+  for (QfsJob job = 0; job < QFS_JOBS; job++) {
+    const QfsJobFailures *failures = &c->job_failures[job];
+    /* A takeover becomes unnecessary, and so never succeeds, if the missing node returns. */
+    if (failures->count == FAILURES_REPORTED &&
+        (job != QFS_JOB_REBALANCE || qfs_rebalance_is_due(c)))
+      return g_strdup_printf("%s keeps failing on node %u: %s", names[job], failures->node,
+                             failures->reason);
+  }
+  return NULL;
+}
+
+void qfs_jobs_clear(QfsCoordinator *c) {
+  for (QfsJob job = 0; job < QFS_JOBS; job++)
+    g_free(c->job_failures[job].reason);
 }

@@ -38,6 +38,9 @@ gboolean qfs_rebalance_is_due(const QfsCoordinator *c);
 /* Returns the replicas that the key with this hash will have after the rebalance, or 0 if none
  * is running. */
 QfsNodeSet qfs_rebalance_replica_set(const QfsCoordinator *c, guint64 hash);
+/* Returns the unavailable nodes that a resize must wait for, because some key may have only one
+ * replica without them. A write that this replica has lost could then not be noticed. */
+QfsNodeSet qfs_resize_awaited_nodes(const QfsCoordinator *c);
 /* Returns TRUE if a resize that adds nodes is ready to take effect with the next membership
  * change. */
 gboolean qfs_resize_grows(const QfsCoordinator *c);
@@ -50,3 +53,32 @@ gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out);
 /* Returns TRUE if a new cluster view is needed to mark the nodes that are leaving the store as
  * unusable. */
 gboolean qfs_resize_marks_leavers(const QfsCoordinator *c);
+
+/* The background jobs that are repeated after a failure. A catch-up is not among them, because the
+ * status already shows its node as not in sync. */
+typedef enum {
+  QFS_JOB_REBALANCE,
+  QFS_JOB_REPAIR,
+  QFS_JOB_SCRUB,
+  QFS_JOB_STRAYS,
+  QFS_JOB_TOMBSTONE_GC,
+  QFS_JOB_CHUNK_GC,
+  QFS_JOB_HISTORY,
+  QFS_JOBS
+} QfsJob;
+/* The storage errors that a job has met since it last succeeded, and the latest of them. */
+typedef struct {
+  guint count, node;
+  char *reason;
+} QfsJobFailures;
+
+/* Counts `reply`, which may be NULL, as a failure of the job if it reports a storage error. */
+void qfs_job_note_reply(QfsCoordinator *c, QfsJob job, const QfsPeer *peer,
+                        const QfsMessage *reply);
+/* Calls qfs_job_note_reply and qfs_peer_reply_ok. Returns FALSE if `reply` is NULL. */
+gboolean qfs_job_reply_ok(QfsCoordinator *c, QfsJob job, QfsPeer *peer, const QfsMessage *reply);
+/* Forgets the failures of a job that has run to its end. */
+void qfs_job_succeeded(QfsCoordinator *c, QfsJob job);
+/* Returns a newly allocated description of a job that keeps failing, or NULL if there is none. */
+char *qfs_failing_job(const QfsCoordinator *c);
+void qfs_jobs_clear(QfsCoordinator *c);

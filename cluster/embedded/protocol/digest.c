@@ -82,8 +82,11 @@ void qfs_digests_compare(GPtrArray *const *sums, QfsNodeSet nodes, GArray *out) 
  * row. Takes ownership of `one`, which identifies the row. */
 static void add_row(QfsMessage *reply, const QfsMessage *request, guint number, guint64 hash,
                     guint64 digest, QfsDigest *one) {
-  const QfsNodeSet replica_set =
-      qfs_placement_replica_set(hash, request->digest.in_sync, request->digest.replicas);
+  const QfsDigestMessage *asked = &request->digest;
+  QfsNodeSet replica_set =
+      qfs_placement_replica_set(hash, asked->base, asked->replicas) & asked->in_sync;
+  if (asked->future_replicas != 0)
+    replica_set |= qfs_placement_replica_set(hash, asked->future_set, asked->future_replicas);
   one->replica_set = replica_set;
   one->digest = digest;
   one->count = 1;

@@ -219,9 +219,10 @@ typedef struct {
   char *until;       /* In a reply with has_more, the last key covered. */
   guint64 up_to_seq; /* Rows with greater sequence numbers do not count. */
   guint limit;
-  /* A row counts only if this number of replicas among these nodes places it on the node. */
-  guint replicas;
-  QfsNodeSet in_sync;
+  /* A row counts only if the node is in its replica set. That set has those of its `replicas` among
+   * `base` that are in sync, and its future_replicas (0 without a rebalance) among future_set. */
+  guint replicas, future_replicas;
+  QfsNodeSet base, in_sync, future_set;
   /* If 0, the reply has one digest per replica set, and one record without data from each
    * directory in `records`, followed by the files of qfs_record_needs_all_chunks whose lowest replica
    * this node is. Otherwise it has one digest per row of this replica set. */

@@ -4,8 +4,13 @@
  * current placement stays in effect while the data is copied. New writes go to both the current
  * and the future replicas, and are complete only when both have them (write.c).
  * Existing rows are copied page by page. The source of a row is the first in-sync node among its
- * replicas in the base set (the nodes among which all keys were last placed completely). When
- * the copies are durable, one new view makes the target both the in-sync set and the base set.
+ * replicas in the base set (the nodes among which all keys were last placed completely). A corrupt
+ * row is copied as a placeholder, which a repair replaces from another replica.
+ *
+ * The source may have lost a write, so the copies prove nothing yet. When they are durable, the
+ * future replicas are compared with all current ones (scrub.c). The current replicas decide each
+ * difference (repair.c). Only then does one new view make the target both the in-sync set and the
+ * base set.
  *
  * There are two reasons for a rebalance:
  * - Takeover. The in-sync set has become smaller than the base set, and is itself the target.
@@ -17,7 +22,7 @@
  * A change of the in-sync set restarts the rebalance. So does a restart of the daemon, but a
  * node does not rewrite rows that it already has. Rows that end up on the wrong nodes are
  * removed later (strays.c), so before copying begins, the view must record that such rows
- * may exist. A rebalance costs one scan of every in-sync node, plus the copies.
+ * may exist. A rebalance costs one scan of every in-sync node, the copies and the comparison.
  */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
@@ -28,11 +33,6 @@
 #define MOVE_DELAY_US (1000 * 1000)
 #define RECORDS_LIMIT 256
 #define CHUNKS_LIMIT 16
-
-typedef struct {
-  guint node; /* The node that receives the placeholder. */
-  QfsBadRow row;
-} Placeholder;
 
 struct QfsRebalance {
   guint64 id;
@@ -46,8 +46,6 @@ struct QfsRebalance {
   /* For each node, the records held back until the writes they depend on are stored
    * (deferred_copies.c), or NULL. */
   GPtrArray *deferred[QFS_NODES_MAX + 1];
-  GArray *
-      placeholders; /* The placeholders of chunks in the page that is being copied (Placeholder). */
   guint left;
   guint64 round; /* Identifier of the sync round that makes the copies durable. */
 };
@@ -57,6 +55,7 @@ static void copy_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoin
 
 void qfs_rebalance_stop(QfsCoordinator *c) {
   QfsRebalance *r = c->rebalance.run;
+  qfs_scrub_end_move_check(c);
   if (r == NULL)
     return;
   c->rebalance.run = NULL;
@@ -70,7 +69,6 @@ void qfs_rebalance_stop(QfsCoordinator *c) {
     if (r->deferred[i] != NULL)
       g_ptr_array_unref(r->deferred[i]);
   }
-  g_array_unref(r->placeholders);
   g_free(r);
 }
 
@@ -94,9 +92,7 @@ static QfsNodeSet copy_targets(QfsCoordinator *c, const QfsRebalance *r, guint64
   return qfs_rebalance_replica_set(c, hash) & ~have;
 }
 
-/* Stops the rebalance after a failure and retries it after a delay. The failure may be due to a
- * corrupt row. Such a row is repaired only when all writes are durable, which a running
- * rebalance would prevent. */
+/* Stops the rebalance after a failure and retries it after a delay. */
 static void begin_later(QfsCoordinator *c) {
   qfs_rebalance_stop(c);
   c->rebalance.at_us = c->env->now_us(c->env) + MOVE_DELAY_US;
@@ -105,6 +101,7 @@ static void begin_later(QfsCoordinator *c) {
 
 static gboolean rebalance_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
   guint64 id = c->rebalance.run->id;
+  qfs_job_note_reply(c, QFS_JOB_REBALANCE, peer, reply);
   if (qfs_peer_require_reply_ok(c, peer, reply))
     return c->rebalance.run != NULL && c->rebalance.run->id == id;
   begin_later(c);
@@ -120,7 +117,8 @@ static void copy_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoin
 /* Returns TRUE if all replicas of the record's chunks are lost. Such a record must not be
  * copied, although other versions of its key remain valid. */
 static gboolean is_lost_value(QfsCoordinator *c, const QfsRecord *record) {
-  return !qfs_object_is_none(record->object) && qfs_is_lost(c, record->object.placement);
+  return !record->is_placeholder && !qfs_object_is_none(record->object) &&
+         qfs_is_lost(c, record->object.placement);
 }
 
 static void lost_value_removed(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
@@ -239,6 +237,7 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
   QfsRebalance *r = rebalance_of_ticket(c, data);
   if (r == NULL || !rebalance_accepts(c, peer, reply))
     return;
+  qfs_repair_bad_rows(c, peer, reply);
   QfsMessage *messages[QFS_NODES_MAX + 1] = {NULL};
   g_autoptr(GPtrArray) lost = qfs_records_new();
   GPtrArray *rows = r->records ? reply->records : reply->chunks;
@@ -273,9 +272,6 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
         g_ptr_array_add(message->records, qfs_record_ref(copied_record));
       } else {
         g_ptr_array_add(message->chunks, qfs_chunk_copy(chunk));
-        if (chunk->data == NULL && !MUTATION(rebalance_trusts_placeholder))
-          g_array_append_val(r->placeholders,
-                             ((Placeholder){node, {.is_chunk = TRUE, .chunk = *chunk}}));
       }
     }
   }
@@ -300,19 +296,8 @@ static void next_source(QfsRebalance *r) {
   qfs_scan_cursor_reset(&r->at, 0);
 }
 
-/* Each row has only one source, so another replica may have a good copy of a chunk that was copied as
- * a placeholder. The old replicas keep their rows until its repair has ended (strays.c, resize.c). */
-static void repair_placeholders(QfsCoordinator *c, QfsRebalance *r) {
-  for (guint i = 0; i < r->placeholders->len; i++) {
-    const Placeholder *copy = &g_array_index(r->placeholders, Placeholder, i);
-    QFS_ANNOUNCE(bad_row, c, &c->peer[copy->node], &copy->row, NULL);
-  }
-  g_array_set_size(r->placeholders, 0);
-}
-
 static void rebalance_step(QfsCoordinator *c) {
   QfsRebalance *r = c->rebalance.run;
-  repair_placeholders(c, r);
   if (!r->more)
     next_source(r);
   if (r->source == 0 && has_deferred_copies(r)) {
@@ -323,6 +308,7 @@ static void rebalance_step(QfsCoordinator *c) {
    * keys can take effect. */
   if (r->source == 0) {
     r->done = TRUE;
+    qfs_job_succeeded(c, QFS_JOB_REBALANCE);
     r->round = c->sync_round.id + 1;
     qfs_sync_round_start(c);
     return;
@@ -332,6 +318,9 @@ static void rebalance_step(QfsCoordinator *c) {
       qfs_message_new_scan(r->records ? QFS_MESSAGE_SCAN_RECORDS : QFS_MESSAGE_SCAN_CHUNKS,
                            r->source, &r->at, r->records ? RECORDS_LIMIT : CHUNKS_LIMIT);
   message->scan.with_data = !r->records;
+  message->scan.with_placeholders = TRUE;
+  if (MUTATION(rebalance_restarts_at_bad_row))
+    message->scan.with_placeholders = FALSE;
   qfs_rpc_send(c, peer, message, scanned, qfs_ticket_new(r->id));
 }
 
@@ -341,9 +330,24 @@ static gboolean same_target(const QfsMoveTarget *a, const QfsMoveTarget *b) {
   return a->set == b->set && a->nodes == b->nodes && a->replicas == b->replicas;
 }
 
-gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target) {
+static gboolean are_copies_durable(const QfsCoordinator *c) {
   const QfsRebalance *r = c->rebalance.run;
-  if (r == NULL || !r->done || r->set != c->view.in_sync || c->sync_round.done < r->round)
+  return r != NULL && r->done && r->set == c->view.in_sync && c->sync_round.done >= r->round;
+}
+
+/* Keys that have lost all their replicas cannot be repaired before the rebalance has ended. The
+ * replicas are then compared afterwards (qfs_scrub_after_loss). */
+static gboolean needs_comparison(const QfsCoordinator *c) {
+  if (MUTATION(move_without_comparison))
+    return FALSE;
+  if (MUTATION(resize_applied_before_rebalance))
+    return FALSE;
+  return !qfs_has_lost_keys(c) && !MUTATION(rebalance_copies_nothing);
+}
+
+gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target) {
+  if (!are_copies_durable(c) ||
+      (needs_comparison(c) && c->scrub_state.move_check != QFS_MOVE_CHECK_DONE))
     return FALSE;
   *out_target = c->rebalance.target;
   return TRUE;
@@ -402,7 +406,7 @@ static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
   static guint64 ids;
   QfsRebalance *r = g_new0(QfsRebalance, 1);
   r->id = ++ids;
-  r->placeholders = g_array_new(FALSE, FALSE, sizeof(Placeholder));
+  qfs_scrub_end_move_check(c);
   c->rebalance.target = *target;
   r->set = r->sources = c->view.in_sync;
   c->rebalance.run = r;
@@ -433,6 +437,9 @@ void qfs_rebalance_consider(QfsCoordinator *c) {
     qfs_rebalance_stop(c);
   else if (r != NULL && r->source == 0 && r->left == 0 && has_deferred_copies(r))
     send_deferred(c, c->rebalance.run);
+  if (are_copies_durable(c) && needs_comparison(c) &&
+      c->scrub_state.move_check == QFS_MOVE_CHECK_NONE)
+    qfs_scrub_begin_move_check(c);
   if (c->rebalance.run == NULL && due && may_begin(c))
     begin(c, &target);
 }

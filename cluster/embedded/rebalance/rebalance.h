@@ -1,6 +1,7 @@
 /* rebalance.h - copies keys to their future replicas.
  *
- * The placement of keys changes only after the copies are durable. One rebalance runs at a time,
+ * The placement of keys changes only after the copies are durable and have been compared with
+ * the current replicas. One rebalance runs at a time,
  * and one that fails is started again later. All functions run inside a coordinator event and never
  * block.
  */
@@ -15,7 +16,7 @@
 void qfs_rebalance_consider(QfsCoordinator *c);
 /* Ends the rebalance in progress, if any. Rows that were already copied stay in place. */
 void qfs_rebalance_stop(QfsCoordinator *c);
-/* Returns TRUE if the rebalance has copied all rows durably, so that the store may switch to the
+/* Returns TRUE if the rebalance has copied and compared all rows, so that the store may switch to the
  * placement that is returned in *out_target. */
 gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target);
 /* Returns the estimated progress of the rebalance in percent, from 0 to 99. */

@@ -2,8 +2,9 @@
  *
  * Each step ends with a view that a majority stores, so a restart at any time continues from the
  * last completed step:
- * - To add nodes, the new nodes first store the current view, and then a view with the larger N
- *   is proposed. The new nodes start as unusable and join like any node that is rebuilt
+ * - To add nodes, the current replicas are compared (scrub.c), so that no lost write spreads to the
+ *   new nodes. These then store the current view, and a view with the larger N is proposed.
+ *   The new nodes start as unusable and join like any node that is rebuilt
  *   (catchup.c).
  * - To change K or remove nodes, a rebalance copies all data to its future replicas, and then a
  *   view switches to the new placement.
@@ -31,6 +32,8 @@ char *qfs_resize_reason(const QfsCoordinator *c) {
     return NULL;
   if (!qfs_accepts_writes(c))
     return g_strdup("a quorum");
+  if (qfs_resize_awaited_nodes(c) != 0)
+    return g_strdup_printf("node %u", (guint)__builtin_ctzll(qfs_resize_awaited_nodes(c)) + 1);
   QfsNodeSet unavailable = qfs_set_all(MIN(c->resize.nodes, c->n_peers)) & ~c->view.in_sync;
   if (unavailable != 0 && (c->resize.nodes > qfs_view_nodes(c) || !qfs_resize_target(c, &target)))
     return g_strdup_printf("node %u", (guint)__builtin_ctzll(unavailable) + 1);
@@ -96,6 +99,9 @@ void qfs_resize_consider(QfsCoordinator *c) {
     return;
   if (c->resize.nodes > c->n_peers && !c->closing)
     add_peers(c, c->resize.nodes);
+  if (qfs_resize_is_wanted(c) && c->resize.nodes > qfs_view_nodes(c) && c->rebalance.run == NULL &&
+      c->scrub_state.move_check == QFS_MOVE_CHECK_NONE)
+    qfs_scrub_begin_move_check(c);
   retire_peers(c);
   report_resized(c);
 }
@@ -103,6 +109,8 @@ void qfs_resize_consider(QfsCoordinator *c) {
 void qfs_resize_request(QfsCoordinator *c, guint nodes, guint replicas) {
   g_assert(nodes >= 1 && nodes <= QFS_NODES_MAX && replicas >= 1 && replicas <= nodes);
   g_assert(qfs_has_started(c));
+  if (c->rebalance.run == NULL)
+    qfs_scrub_end_move_check(c);
   c->resize.nodes = nodes;
   c->resize.replicas = replicas;
   c->resize.is_reported = FALSE;

@@ -46,7 +46,7 @@ static QfsStrayRemoval *removal_of_ticket(QfsCoordinator *c, gpointer data) {
  * the job has been stopped, and a later one starts from the beginning. */
 static gboolean removal_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
   guint64 id = c->strays.run->id;
-  if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
+  if (qfs_job_reply_ok(c, QFS_JOB_STRAYS, peer, reply))
     return c->strays.run != NULL && c->strays.run->id == id;
   qfs_strays_stop(c);
   return FALSE;
@@ -129,6 +129,7 @@ static void strays_end(QfsCoordinator *c, QfsStrayRemoval *t) {
             t->removed);
   c->stat.strays_removed += t->removed;
   c->strays.done_epoch = t->epoch;
+  qfs_job_succeeded(c, QFS_JOB_STRAYS);
   c->view_dirty = TRUE; /* The next cluster view records that no rows remain on the wrong nodes. */
   qfs_strays_stop(c);
 }

@@ -56,7 +56,7 @@ static gboolean is_idle(QfsCoordinator *c, const Work *work) {
 
 static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   Work *work = data;
-  if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
+  if (qfs_job_reply_ok(c, QFS_JOB_REPAIR, peer, reply))
     c->stat.repaired_chunks += reply->repair.was_replaced && !work->lost;
   else
     work->failed = TRUE;
@@ -68,16 +68,16 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   over(c, work, work->failed ? QFS_NO_QUORUM : work->lost ? QFS_IO : QFS_OK);
 }
 
-static gboolean is_missing(const Work *work, guint node) {
+static gboolean is_missing(const QfsCoordinator *c, const Work *work, guint node) {
   return work->repair->missing && (work->copy != NULL || work->lost) && work->at[node].lacks &&
-         qfs_set_has(work->replica_set, node);
+         qfs_set_has(work->replica_set | qfs_repair_future_replicas(c, work->repair->hash), node);
 }
 
 static void fix(QfsCoordinator *c, Work *work) {
   work->left = 1; /* This extra count keeps the repair alive until all requests are sent. */
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
-    if (!work->at[node].bad && !is_missing(work, node))
+    if (!work->at[node].bad && !is_missing(c, work, node))
       continue;
     if (!work->at[node].bad)
       QFS_ANNOUNCE(chunks_orphaned,
@@ -116,7 +116,7 @@ static void mark_lost(QfsCoordinator *c, Work *work) {
 static void owner_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   Work *work = data;
   QfsRepair *repair = work->repair;
-  const gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
+  const gboolean ok = qfs_job_reply_ok(c, QFS_JOB_REPAIR, peer, reply);
   work->failed = work->failed || !ok;
   for (guint i = 0; ok && i < reply->records->len; i++) {
     const QfsRecord *record = reply->records->pdata[i];
@@ -182,7 +182,7 @@ static void all_inspected(QfsCoordinator *c, Work *work) {
 
 static void inspected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   Work *work = data;
-  if (reply != NULL && qfs_peer_reply_ok(c, peer, reply)) {
+  if (qfs_job_reply_ok(c, QFS_JOB_REPAIR, peer, reply)) {
     Found *found = &work->at[peer->index];
     const QfsChunk *chunk =
         reply->chunks != NULL && reply->chunks->len > 0 ? reply->chunks->pdata[0] : NULL;

@@ -121,6 +121,12 @@ QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash) {
                                                                        : QFS_HOPE_LATER;
 }
 
+QfsNodeSet qfs_repair_future_replicas(const QfsCoordinator *c, guint64 hash) {
+  if (c->scrub_state.move_check == QFS_MOVE_CHECK_NONE || MUTATION(repair_skips_future_replicas))
+    return 0;
+  return qfs_rebalance_replica_set(c, hash);
+}
+
 QfsNodeSet qfs_repair_nodes(const QfsCoordinator *c, const QfsRepair *repair) {
   const QfsNodeSet replicas =
       qfs_replica_set(c, repair->hash) | nodes_with_strays(c) |
@@ -238,7 +244,7 @@ static void work_over(QfsCoordinator *c, QfsOp *op) {
 static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsOp *op = data;
   Work *work = op->extra;
-  gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
+  gboolean ok = qfs_job_reply_ok(c, QFS_JOB_REPAIR, peer, reply);
   /* Readers never got a corrupt row, but they may have got an outdated one. A request without a
    * reply may have replaced that row too. */
   if (work->at[peer->index].placeholder == NULL && !MUTATION(repair_leaves_caches_outdated)) {
@@ -264,7 +270,9 @@ static gboolean belongs_on(const QfsCoordinator *c, guint node, const QfsRecord 
   const gboolean is_recent =
       record->seq > c->view.no_strays_up_to || MUTATION(repair_leaves_old_row_on_stand_in);
   const QfsNodeSet among = (is_recent ? c->view.in_sync : c->view.base) | QFS_NODE_BIT(node);
-  return qfs_set_has(qfs_placement_replica_set(qfs_key_hash(record->key), among, qfs_replicas(c)),
+  const guint64 hash = qfs_key_hash(record->key);
+  return qfs_set_has(qfs_placement_replica_set(hash, among, qfs_replicas(c)) |
+                         qfs_rebalance_replica_set(c, hash),
                      node);
 }
 
@@ -274,7 +282,8 @@ static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRe
   const QfsNodeSet bit = QFS_NODE_BIT(node);
   const int order = qfs_record_compare(found->record, winner);
   const gboolean is_corrupt = found->placeholder != NULL;
-  if (!is_corrupt && ((work->replica_set & bit) == 0 || order == 0))
+  const QfsNodeSet replicas = work->replica_set | qfs_repair_future_replicas(c, op->keys[0]->hash);
+  if (!is_corrupt && ((replicas & bit) == 0 || order == 0))
     return NULL;
   QfsMessage *message = qfs_message_new(is_corrupt  ? QFS_MESSAGE_REPAIR
                                         : order < 0 ? QFS_MESSAGE_APPLY
@@ -476,7 +485,7 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
 static void inspected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsOp *op = data;
   Work *work = op->extra;
-  if (reply != NULL && qfs_peer_reply_ok(c, peer, reply)) {
+  if (qfs_job_reply_ok(c, QFS_JOB_REPAIR, peer, reply)) {
     Found *found = &work->at[peer->index];
     if (reply->bad != NULL)
       found->placeholder = qfs_record_ref(reply->bad->placeholder);
@@ -603,6 +612,10 @@ void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus stat
   if (status == QFS_OK && (repair->subjects & ~repair->subjects_at_start) != 0 &&
       !MUTATION(late_report_of_corrupt_row_dropped))
     status = QFS_NO_QUORUM;
+  /* Likewise, a comparison may have found a difference on a future replica. */
+  if (status == QFS_OK &&
+      (qfs_repair_future_replicas(c, repair->hash) & ~repair->future_at_start) != 0)
+    status = QFS_NO_QUORUM;
   repair->running = FALSE;
   c->repair.running--;
   /* A repair whose nodes are all unavailable is dropped. The damage is found again when a node
@@ -619,6 +632,8 @@ void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus stat
     repair->tries++;
     qfs_wake_at(c, repair->at_us);
   }
+  if (g_queue_is_empty(&c->repair.queue))
+    qfs_job_succeeded(c, QFS_JOB_REPAIR);
   /* Departing nodes are kept until the last repair has ended (rebalance/resize.c). */
   if (g_queue_is_empty(&c->repair.queue) && c->n_peers > qfs_view_nodes(c) &&
       !MUTATION(resize_not_resumed_after_repairs))
@@ -637,6 +652,7 @@ static gboolean is_check_of_chunks(const QfsRepair *repair) {
 static void repair_start(QfsCoordinator *c, QfsRepair *repair) {
   repair->running = TRUE;
   repair->subjects_at_start = repair->subjects;
+  repair->future_at_start = qfs_repair_future_replicas(c, repair->hash);
   c->repair.running++;
   if (is_check_of_chunks(repair)) {
     qfs_lost_chunks_start(c, repair);

@@ -42,6 +42,7 @@ struct QfsRepair {
   guint64 hash;                 /* Placement hash, which determines the row's replicas. */
   QfsNodeSet subjects;          /* Nodes to inspect in addition to the row's replicas. */
   QfsNodeSet subjects_at_start; /* Value of `subjects` when the latest attempt began. */
+  QfsNodeSet future_at_start;   /* Likewise, the result of qfs_repair_future_replicas. */
   QfsNodeSet reported;          /* Nodes that have reported the row as corrupt. */
   /* Nodes that have ever reported the row as corrupt. Unlike `reported`, this set is never
    * cleared. */
@@ -84,6 +85,9 @@ QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash);
 /* Returns the nodes that a repair inspects: the replicas, even if they are catching up, the nodes
  * that may have a stray copy of the row, and the nodes that reported the row. */
 QfsNodeSet qfs_repair_nodes(const QfsCoordinator *c, const QfsRepair *repair);
+/* Returns the future replicas that a repair corrects too, once a rebalance has copied the rows to
+ * them. Their rows came from one replica, so they have no vote on the correct version. */
+QfsNodeSet qfs_repair_future_replicas(const QfsCoordinator *c, guint64 hash);
 /* Ends one attempt at a repair, and may free `repair`. QFS_OK means that the repair is done,
  * QFS_IO that no good copy exists, and any other status that the attempt should be repeated. */
 void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus status);

@@ -17,6 +17,10 @@
  * It starts on request, on schedule (with verification), or after a node has returned (without).
  * A background scrub pauses between steps, and pauses longer while writes are in flight. After a
  * view change, the scrub resumes where it stopped.
+ *
+ * A resize or a takeover runs the same passes, except for the last, before keys move to other nodes
+ * (qfs_scrub_begin_move_check). That comparison covers the nodes that are in sync, and does not
+ * count as a scrub.
  */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
@@ -76,11 +80,19 @@ void qfs_scrub_interrupt(QfsCoordinator *c) {
 
 /* ---- Conditions for running a scrub ---- */
 
+static gboolean checks_move(const QfsCoordinator *c) {
+  return c->scrub_state.move_check == QFS_MOVE_CHECK_WANTED;
+}
+
+static gboolean has_all_in_sync_nodes(const QfsCoordinator *c) {
+  return qfs_is_settled(c) && qfs_accepts_writes(c) &&
+         (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) == 0;
+}
+
 static const char *waits_for(const QfsCoordinator *c) {
   if (!qfs_has_recovered(c))
     return "startup to finish";
-  if (!qfs_is_settled(c) || !qfs_accepts_writes(c) ||
-      (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0)
+  if (!has_all_in_sync_nodes(c))
     return "a quorum";
   if (c->view.base != c->view.in_sync && c->rebalance.run == NULL && !qfs_rebalance_is_due(c))
     return "the unavailable nodes to return";
@@ -94,6 +106,8 @@ const char *qfs_scrub_reason(const QfsCoordinator *c) {
 }
 
 static gboolean may_run(const QfsCoordinator *c) {
+  if (checks_move(c))
+    return !c->closing && has_all_in_sync_nodes(c) && c->tombstone_gc.run == NULL;
   return !c->closing && waits_for(c) == NULL;
 }
 
@@ -163,7 +177,7 @@ static QfsScrub *scrub_of_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *re
   const guint64 id = qfs_ticket_redeem(ticket);
   if (c->scrub == NULL || c->scrub->id != id)
     return NULL;
-  if (reply == NULL || !qfs_peer_reply_ok(c, peer, reply))
+  if (!qfs_job_reply_ok(c, QFS_JOB_SCRUB, peer, reply))
     qfs_scrub_interrupt(c);
   return c->scrub;
 }
@@ -224,6 +238,14 @@ static guint64 total_repaired(const QfsCoordinator *c) {
 
 static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
   QfsScrubState *state = &c->scrub_state;
+  qfs_job_succeeded(c, QFS_JOB_SCRUB);
+  if (checks_move(c)) {
+    qfs_scrub_end_move_check(c);
+    state->move_check = QFS_MOVE_CHECK_DONE;
+    c->view_dirty = TRUE;
+    qfs_wake_at(c, c->env->now_us(c->env));
+    return;
+  }
   state->last_ms = c->env->wall_ms(c->env);
   state->last_verified = s->verify;
   state->last_bad = total_found(c) - state->bad_before;
@@ -264,8 +286,8 @@ static void next_page(QfsCoordinator *c, QfsScrub *s) {
   case QFS_SCRUB_RECORDS:
   case QFS_SCRUB_CHUNKS:
     if (c->scrub_range == NULL)
-      c->scrub_range =
-          qfs_scrub_range_new(s->at.pass, s->verify, s->fast || s->verify || c->scrub_state.lost);
+      c->scrub_range = qfs_scrub_range_new(
+          s->at.pass, s->verify, !checks_move(c) && (s->fast || s->verify || c->scrub_state.lost));
     qfs_scrub_range_begin(c, c->scrub_range, &s->at, s->fast ? PAGE_ROWS_FAST : PAGE_ROWS);
     break;
   case QFS_SCRUB_DATA:
@@ -308,7 +330,7 @@ static void scrub_start(QfsCoordinator *c, gboolean verify, gboolean fast) {
     if (s->at.node != 0 && !qfs_set_has(c->view.in_sync, s->at.node))
       next_node(c, &s->at);
   } else {
-    if (verify && !MUTATION(scrub_ignores_pages))
+    if ((verify || checks_move(c)) && !MUTATION(scrub_ignores_pages))
       next_node(c, &s->at);
     else
       s->at.pass = QFS_SCRUB_RECORDS;
@@ -358,6 +380,11 @@ void qfs_scrub_consider(QfsCoordinator *c) {
   }
   if (state->at_us != 0)
     qfs_wake_at(c, state->at_us);
+  if (checks_move(c)) {
+    if (may_run(c))
+      scrub_start(c, FALSE, TRUE);
+    return;
+  }
   if ((!state->forced && !state->due && !state->compare && !state->resumes) || !may_run(c))
     return;
   gboolean verify =
@@ -373,11 +400,33 @@ void qfs_scrub_reschedule(QfsCoordinator *c) {
   qfs_scrub_consider(c);
 }
 
+void qfs_scrub_begin_move_check(QfsCoordinator *c) {
+  QfsScrubState *state = &c->scrub_state;
+  qfs_scrub_stop(c);
+  /* An interrupted scrub loses its place, so it starts again afterwards. */
+  if (state->resumes && !checks_move(c))
+    *(state->verifying ? &state->due : &state->compare) = TRUE;
+  state->resumes = FALSE;
+  state->move_check = QFS_MOVE_CHECK_WANTED;
+  qfs_wake_at(c, c->env->now_us(c->env));
+}
+
+void qfs_scrub_end_move_check(QfsCoordinator *c) {
+  if (checks_move(c)) {
+    qfs_scrub_stop(c);
+    c->scrub_state.resumes = FALSE;
+  }
+  c->scrub_state.move_check = QFS_MOVE_CHECK_NONE;
+}
+
 /* After a node has returned, compare the replicas to find differences that a catch-up by
  * sequence number cannot detect. */
 void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer) {
   if (qfs_has_started(c))
     c->scrub_state.compare = TRUE;
+  /* The node's rows may have changed, and repairs may have been dropped while it was down. */
+  if (c->scrub_state.move_check != QFS_MOVE_CHECK_NONE)
+    qfs_scrub_begin_move_check(c);
 }
 
 void qfs_scrub_after_loss(QfsCoordinator *c) {

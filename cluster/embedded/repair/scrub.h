@@ -24,7 +24,10 @@ typedef struct {
   QfsChunk chunk;
   guint node; /* While the scrub verifies pages or chunk data: the node that is being read. */
 } QfsScrubPlace;
+/* The state of the comparison that must end before keys move to other nodes. */
+typedef enum { QFS_MOVE_CHECK_NONE, QFS_MOVE_CHECK_WANTED, QFS_MOVE_CHECK_DONE } QfsMoveCheck;
 typedef struct {
+  QfsMoveCheck move_check; /* While it is wanted, no other scrub runs. */
   /* `forced` is set if an operator has requested a scrub, and `forced_verify` if that scrub must
    * also verify all data. */
   gboolean forced, forced_verify;
@@ -54,6 +57,12 @@ void qfs_scrub_reschedule(QfsCoordinator *c);
 /* Suspends the running scrub, which later resumes where it stopped. */
 void qfs_scrub_stop(QfsCoordinator *c);
 void qfs_scrub_clear(QfsCoordinator *c);
+/* Starts the comparison that precedes a move of keys, from the first row. It checks each node's
+ * database, compares the current replicas with each other and with the future replicas of a running
+ * rebalance, and repairs all differences. move_check then becomes QFS_MOVE_CHECK_DONE. */
+void qfs_scrub_begin_move_check(QfsCoordinator *c);
+/* Cancels that comparison, or forgets its result. */
+void qfs_scrub_end_move_check(QfsCoordinator *c);
 /* Schedules a comparison of the replicas after a node is back in sync. */
 void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer);
 /* Called after data was lost. Schedules a new comparison of all rows from the beginning, which

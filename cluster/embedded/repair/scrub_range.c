@@ -111,7 +111,7 @@ static QfsScrubRange *comparison_of_ticket(QfsCoordinator *c, gpointer data) {
 
 static gboolean comparison_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
   guint64 id = c->scrub_range->id;
-  if (reply != NULL && qfs_peer_reply_ok(c, peer, reply))
+  if (qfs_job_reply_ok(c, QFS_JOB_SCRUB, peer, reply))
     return c->scrub_range != NULL && c->scrub_range->id == id;
   qfs_scrub_interrupt(c);
   return FALSE;
@@ -200,7 +200,12 @@ static void ask(QfsCoordinator *c, QfsScrubRange *s, QfsNodeSet nodes, guint lim
     message->digest.up_to_seq = compared_up_to(c, s);
     message->digest.limit = limit;
     message->digest.in_sync = c->view.in_sync;
+    message->digest.base = c->view.base;
     message->digest.replicas = qfs_replicas(c);
+    if (c->rebalance.run != NULL) {
+      message->digest.future_set = c->rebalance.target.set;
+      message->digest.future_replicas = c->rebalance.target.replicas;
+    }
     message->digest.replica_set = s->stage == STAGE_LIST ? s->listing : 0;
     qfs_rpc_send(c, &c->peer[node], message, summed, qfs_ticket_new(s->id));
   }
@@ -329,9 +334,9 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     return;
   for (guint i = 0; reply->records != NULL && i < reply->records->len; i++) {
     QfsRecord *record = reply->records->pdata[i];
-    /* Use only records from the key's replicas. A record on another node may be an outdated
-     * leftover. */
-    if (qfs_set_has(qfs_replica_set(c, qfs_key_hash(record->key)), peer->index) &&
+    /* Use only records from the key's replicas. A record on another node, even on a stand-in, may
+     * be an outdated leftover. */
+    if (qfs_set_has(qfs_readable(c, qfs_key_hash(record->key)), peer->index) &&
         !is_garbage(c, record))
       g_ptr_array_add(s->records, qfs_record_ref(record));
   }

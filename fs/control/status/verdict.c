@@ -420,6 +420,8 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
   if (status->lost_files > 0)
     g_string_append_printf(out, "; %u file%s data with no intact replica", status->lost_files,
                            status->lost_files == 1 ? " has" : "s have");
+  if (status->failing_job != NULL)
+    g_string_append_printf(out, "; %s", status->failing_job);
   append_loss(out, status);
   append_store_fault(out, status);
   return g_string_free(out, FALSE);
@@ -673,6 +675,9 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
                  "%s gc %s",
                  program, path);
   }
+  if (status->failing_job != NULL)
+    add_remedy(
+        out, "check the disk of the node on which the background work fails, or replace that node");
   add_lost_remedy(out, status, program, path);
   if (status->evicted_nodes != 0)
     add_remedy(
@@ -695,8 +700,9 @@ static ControlVerdict *embedded_verdict_new(const QfsEngineStatus *status, const
       irreplaceable_full_nodes(status, NO_SPACE) != 0)
     verdict->health = CONTROL_CANNOT_WRITE;
   else if (up < members(status) || space_of(status) == SPACE_FOR_SMALL_WRITES ||
-           status->store_fault != NULL || lacks_margin(status) || status->lost_files > 0 ||
-           status->evicted_nodes != 0 || nodes_with(status, SPACE_FOR_SMALL_WRITES) != 0)
+           status->store_fault != NULL || status->failing_job != NULL || lacks_margin(status) ||
+           status->lost_files > 0 || status->evicted_nodes != 0 ||
+           nodes_with(status, SPACE_FOR_SMALL_WRITES) != 0)
     verdict->health = CONTROL_DEGRADED;
   else
     verdict->health = CONTROL_HEALTHY;

@@ -299,11 +299,22 @@ static gboolean fault_chunk_print(QfsReplica *self, const QfsChunk *id, guint64 
                                   GError **error) {
   PASS(step, chunk_fingerprint, id, out);
 }
-/* Checks that the simulator removed the missing chunk row that a repair has just restored. A
- * replica never lacks a needed row for any other reason. */
-static void check_was_lost(SimDisk *disk, const QfsChunk *id) {
+static gboolean has_lost(const SimDisk *disk, const QfsChunk *id) {
   for (guint i = 0; i < disk->lost_chunks->len; i++)
     if (qfs_chunk_order(disk->lost_chunks->pdata[i], id) == 0)
+      return TRUE;
+  return disk->had_outdated_page;
+}
+/* Checks that the simulator removed the missing chunk row that a repair has just restored. A
+ * replica never lacks a needed row for any other reason. While a rebalance is running, the row may
+ * have been removed from the node that the copies came from. */
+static void check_was_lost(SimDisk *disk, const QfsChunk *id) {
+  Sim *sim = disk->sim;
+  const gboolean is_new_replica =
+      sim->coordinator == NULL ||
+      !qfs_set_has(qfs_coordinator_chunk_replica_set(sim->coordinator, id->object), disk->node);
+  for (guint node = 1; node <= sim->nodes_all; node++)
+    if ((node == disk->node || is_new_replica) && has_lost(&sim->disk[node], id))
       return;
   SIM_CHECK(disk->sim, FALSE,
             "a repair sent node %u the chunk %" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT
@@ -315,7 +326,7 @@ static gboolean fault_chunk_repair(QfsReplica *self, const QfsChunk *id, guint64
   if (!space(self, "chunk_mend", error) ||
       !inner(self)->ops->chunk_repair(inner(self), id, fingerprint, chunk, done, error))
     return FALSE;
-  if (fingerprint == 0 && *done && !fault(self)->disk->had_outdated_page)
+  if (fingerprint == 0 && *done)
     check_was_lost(fault(self)->disk, id);
   return TRUE;
 }

@@ -557,7 +557,7 @@ static void test_discarded_row_of_a_blocked_key_is_undone(gconstpointer has_late
     harness_write_only_to(harness, NODES(4), harness_put_request(key, "hidden"));
     restart(harness, NODES(4));
     /* After a resize, the other nodes have all keys of node 4, so any two of them can start. */
-    for (guint replicas = 2; replicas <= 3; replicas++) {
+    for (guint replicas = 4; replicas >= 3; replicas--) {
       qfs_coordinator_resize(harness->coordinator, 5, replicas);
       harness_run_until(harness, has_replicas, GUINT_TO_POINTER(replicas));
     }

@@ -100,6 +100,8 @@ static void return_and_delete(Harness *harness, const char *key) {
   purge(harness, key);
   harness_drop_requests(harness, 4, 0);
   harness_run(harness, HARNESS_SECOND);
+  /* The comparison at the end of the takeover would remove the row, and so hide the mistake. */
+  g_assert_null(harness_row(harness, 4, key));
   harness_make_unavailable(harness, 3);
   harness_wait_idle(harness, all & ~NODES(3));
   harness_make_unavailable(harness, 1);

@@ -1,5 +1,5 @@
 /* directed_resize.c - tests changes of the number of nodes or replicas while a node is
- * unavailable (resize.c, recovery.c, catchup.c). */
+ * unavailable or has a bad disk (resize.c, rebalance.c, recovery.c, catchup.c). */
 #include "harness.h"
 
 static gboolean are_3_left(Harness *harness, gconstpointer unused) {
@@ -68,6 +68,10 @@ static gboolean has_3_replicas(Harness *harness, gconstpointer unused) {
   return harness_meta(harness, 1).view.replicas == 3;
 }
 
+static gboolean has_4_replicas(Harness *harness, gconstpointer unused) {
+  return harness_meta(harness, 1).view.replicas == 4;
+}
+
 static gboolean is_with_3(Harness *harness, gconstpointer unused) {
   return qfs_set_has(qfs_coordinator_in_sync(harness->coordinator), 3);
 }
@@ -86,17 +90,18 @@ static void test_returning_node_gets_newly_assigned_keys(void) {
   /* The number of replicas grows while node 3 is unavailable, so that node must store keys that
    * it never had. It returns together with other nodes, when the in-sync nodes alone lack some
    * of those keys. It must have them once it is in sync. */
-  Harness *harness = harness_new(7, 2);
-  const QfsNodeSet others = NODES(1, 2, 4, 5, 6, 7);
+  Harness *harness = harness_new(9, 3);
+  const QfsNodeSet others = NODES(1, 2, 4, 5, 6, 7, 8, 9);
   leave(harness, 3, others);
-  qfs_coordinator_resize(harness->coordinator, 7, 3);
-  harness_run_until(harness, has_3_replicas, NULL);
-  harness->replicas = 3;
-  g_autofree char *key = harness_key_with_next(harness, "key", NODES(2, 3, 6), 3, 7);
+  qfs_coordinator_resize(harness->coordinator, 9, 4);
+  harness_run_until(harness, has_4_replicas, NULL);
+  harness->replicas = 4;
+  g_autofree char *key = harness_key_with_next(harness, "key", NODES(2, 3, 6, 8), 3, 7);
   g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
   harness_wait_idle(harness, others);
-  leave(harness, 6, NODES(1, 2, 4, 5, 7));
-  leave(harness, 7, NODES(1, 2, 4, 5));
+  leave(harness, 6, NODES(1, 2, 4, 5, 7, 8, 9));
+  leave(harness, 7, NODES(1, 2, 4, 5, 8, 9));
+  leave(harness, 8, NODES(1, 2, 4, 5, 9));
   harness_kill(harness);
   harness->unavailable = QFS_NODE_BIT(2);
   g_assert_true(harness_start(harness));
@@ -128,8 +133,11 @@ static void test_reducing_then_raising_replicas_keeps_rows(void) {
   harness_stall(harness, 2, 2 * HARNESS_SECOND);
   harness_run_until(harness, asked_2_for_chunks,
                     GUINT_TO_POINTER(harness->sent[2][QFS_MESSAGE_SCAN_CHUNKS]));
+  const guint discards = harness->sent[2][QFS_MESSAGE_DISCARD];
   qfs_coordinator_resize(harness->coordinator, 3, 3);
   harness_run_until(harness, has_3_replicas, NULL);
+  /* The comparison at the end of the rebalance would restore the rows, and so hide the mistake. */
+  g_assert_cmpuint(harness->sent[2][QFS_MESSAGE_DISCARD], ==, discards);
   harness_wait_idle(harness, qfs_set_all(3));
   harness_make_unavailable(harness, 1);
   harness->unavailable |= NODES(3);
@@ -145,19 +153,20 @@ static gboolean asked_1_to_sync(Harness *harness, gconstpointer before) {
 
 static void test_rebalance_restarts_after_a_late_node_failure(void) {
   /* The number of replicas grows, and a node fails when all copies are made but not yet durable.
-   * The rebalance must restart without that node and finish, so that the key survives two more
+   * The rebalance must restart without that node and finish, so that the key survives three more
    * failures. */
-  Harness *harness = harness_new(7, 2);
-  g_autofree char *key = harness_key(harness, "key", NODES(2, 3));
+  Harness *harness = harness_new(9, 3);
+  g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4));
   g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(7));
+  harness_wait_idle(harness, qfs_set_all(9));
   harness_drop_requests(harness, 1, HARNESS_TYPE(SYNC));
-  qfs_coordinator_resize(harness->coordinator, 7, 3);
+  qfs_coordinator_resize(harness->coordinator, 9, 4);
   harness_run_until(harness, asked_1_to_sync, GUINT_TO_POINTER(harness->sent[1][QFS_MESSAGE_SYNC]));
-  harness_make_unavailable(harness, 7);
+  harness_make_unavailable(harness, 9);
   harness_drop_requests(harness, 1, 0);
-  harness_run_until(harness, has_3_replicas, NULL);
-  harness_wait_idle(harness, qfs_set_all(6));
+  harness_run_until(harness, has_4_replicas, NULL);
+  harness_wait_idle(harness, qfs_set_all(8));
+  harness_make_unavailable(harness, 4);
   harness_make_unavailable(harness, 2);
   harness_make_unavailable(harness, 3);
   harness_assert_value(harness, key, "value");
@@ -188,7 +197,190 @@ static void test_grown_store_survives_the_loss_of_a_node(void) {
   harness_free(harness);
 }
 
+/* ---- Resizes while one disk is bad ---- */
+
+#define LARGE_BYTES 400000
+
+typedef enum {
+  ROW_MISSING,
+  ROW_OUTDATED,
+  ROW_UNDELETED,
+  ROW_CORRUPT,
+  CHUNK_MISSING,
+  CHUNKS_CORRUPT,
+  DAMAGES
+} Damage;
+
+static void set_row(Harness *harness, guint node, const char *key, const QfsRecord *record) {
+  mem_disk_begin(harness->node[node].disk);
+  mem_disk_set_row(harness->node[node].disk, key, record);
+  mem_disk_commit(harness->node[node].disk, TRUE);
+}
+
+static void damage_chunks(MemDisk *disk, Damage damage) {
+  g_autoptr(GPtrArray) chunks = qfs_chunks_new();
+  for (GTreeNode *at = g_tree_node_first(disk->chunks); at != NULL; at = g_tree_node_next(at))
+    g_ptr_array_add(chunks, qfs_chunk_copy(g_tree_node_value(at)));
+  g_assert_cmpuint(chunks->len, >, 3);
+  for (guint i = 0; damage == CHUNKS_CORRUPT && i < chunks->len; i++)
+    mem_disk_corrupt_chunk(disk, chunks->pdata[i]);
+  if (damage == CHUNK_MISSING) {
+    mem_disk_begin(disk);
+    mem_disk_unset_chunk(disk, chunks->pdata[1]);
+    mem_disk_commit(disk, TRUE);
+  }
+}
+
+/* Writes `key` and damages it on `node`. Returns the correct value, which the caller frees. */
+static char *write_and_damage(Harness *harness, const char *key, guint node, Damage damage) {
+  const QfsNodeSet all = qfs_set_all(harness->nodes);
+  char *value = damage == ROW_UNDELETED ? NULL : g_strnfill(LARGE_BYTES, 'v');
+  g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
+  harness_wait_idle(harness, all);
+  g_autoptr(QfsRecord) old = qfs_record_copy(harness_row(harness, node, key));
+  g_assert_cmpint(value != NULL ? harness_put(harness, key, value) : harness_remove(harness, key),
+                  ==, QFS_OK);
+  g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL)), ==,
+                  QFS_OK);
+  harness_run(harness, 12 * HARNESS_SECOND);
+  harness_wait_idle(harness, all);
+  g_assert_true((harness_row(harness, node, key) == NULL) == (value == NULL));
+  if (damage == ROW_CORRUPT)
+    mem_disk_corrupt_row(harness->node[node].disk, key);
+  else if (damage >= CHUNK_MISSING)
+    damage_chunks(harness->node[node].disk, damage);
+  else
+    set_row(harness, node, key, damage == ROW_MISSING ? NULL : old);
+  return value;
+}
+
+static void resize(Harness *harness, guint nodes, guint replicas) {
+  for (; harness->nodes < nodes; harness->nodes++)
+    harness->node[harness->nodes + 1].disk = mem_disk_new(harness->nodes + 1);
+  qfs_coordinator_resize(harness->coordinator, nodes, replicas);
+}
+
+static void assert_large_value(Harness *harness, const char *key, const char *value) {
+  g_autofree char *found = harness_get(harness, key);
+  g_assert_true(g_strcmp0(found, value) == 0);
+}
+
+static void test_shrink_survives_one_bad_disk(void) {
+  static const guint sizes[][2] = {{1, 1}, {2, 2}, {3, 3}, {5, 1}};
+  for (guint size = 0; size < G_N_ELEMENTS(sizes); size++)
+    for (Damage damage = 0; damage < DAMAGES; damage++)
+      for (guint node = 3; node <= 5; node++) {
+        Harness *harness = harness_new(5, 3);
+        g_autofree char *key = harness_key(harness, "key", NODES(3, 4, 5));
+        g_autofree char *value = write_and_damage(harness, key, node, damage);
+        resize(harness, sizes[size][0], sizes[size][1]);
+        harness_wait_idle(harness, qfs_set_all(sizes[size][0]));
+        assert_large_value(harness, key, value);
+        harness_free(harness);
+      }
+}
+
+static void test_growth_survives_one_bad_disk(void) {
+  for (Damage damage = 0; damage < DAMAGES; damage++)
+    for (guint node = 1; node <= 3; node++) {
+      Harness *harness = harness_new(3, 3);
+      g_autofree char *key = NULL;
+      for (guint i = 0; key == NULL || qfs_placement_replica_set(qfs_key_hash(key), qfs_set_all(5),
+                                                                 3) != NODES(node, 4, 5);
+           i++) {
+        g_free(key);
+        key = g_strdup_printf("key%u", i);
+      }
+      g_autofree char *value = write_and_damage(harness, key, node, damage);
+      resize(harness, 5, 3);
+      harness_wait_idle(harness, qfs_set_all(5));
+      assert_large_value(harness, key, value);
+      harness_free(harness);
+    }
+}
+
+static void test_rebalance_continues_after_corrupt_rows(void) {
+  Harness *harness = harness_new(3, 3);
+  g_autofree char *value = write_and_damage(harness, "key", 3, CHUNKS_CORRUPT);
+  const guint scans = harness->sent[1][QFS_MESSAGE_SCAN_CHUNKS];
+  resize(harness, 2, 2);
+  harness_run_until(harness, has_2_nodes, NULL);
+  g_assert_cmpuint(harness->sent[1][QFS_MESSAGE_SCAN_CHUNKS], ==, scans + 1);
+  assert_large_value(harness, "key", value);
+  harness_free(harness);
+}
+
+static QfsEngineStatus *status_of(Harness *harness) {
+  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
+  qfs_coordinator_status(harness->coordinator, status);
+  return status;
+}
+
+static void test_resize_waits_for_a_second_replica(void) {
+  /* The only replica that is available has lost the write. */
+  Harness *harness = harness_new(3, 2);
+  g_autofree char *key = harness_key(harness, "key", NODES(2, 3));
+  g_autofree char *value = write_and_damage(harness, key, 2, ROW_OUTDATED);
+  harness_make_unavailable(harness, 3);
+  resize(harness, 2, 2);
+  harness_run(harness, 20 * HARNESS_SECOND);
+  QfsEngineStatus *status = status_of(harness);
+  g_assert_cmpstr(status->resize_waits_for, ==, "node 3");
+  qfs_engine_status_free(status);
+  harness->unavailable = 0;
+  harness_run_until(harness, has_2_nodes, NULL);
+  harness_wait_idle(harness, qfs_set_all(2));
+  assert_large_value(harness, key, value);
+  harness_free(harness);
+}
+
+static void test_eviction_ends_the_wait_for_a_second_replica(void) {
+  Harness *harness = harness_new(3, 2);
+  g_autofree char *key = harness_key(harness, "key", NODES(2, 3));
+  g_autofree char *value = write_and_damage(harness, key, 3, ROW_OUTDATED);
+  harness_make_unavailable(harness, 3);
+  resize(harness, 2, 2);
+  harness_run(harness, 20 * HARNESS_SECOND);
+  g_assert_cmpint(harness_node_command(harness, 3, QFS_NODE_EVICT), ==, QFS_OK);
+  harness_run_until(harness, has_2_nodes, NULL);
+  assert_large_value(harness, key, value);
+  harness_free(harness);
+}
+
+static gboolean is_failing(Harness *harness, gconstpointer expected) {
+  QfsEngineStatus *status = status_of(harness);
+  const gboolean result = expected != NULL ? status->failing_job != NULL &&
+                                                 g_str_has_prefix(status->failing_job, expected)
+                                           : status->failing_job == NULL;
+  qfs_engine_status_free(status);
+  return result;
+}
+
+static void test_status_shows_a_repair_that_keeps_failing(void) {
+  Harness *harness = harness_new(3, 3);
+  g_autofree char *value = write_and_damage(harness, "key", 1, CHUNK_MISSING);
+  harness->full = NODES(1);
+  harness->full_types = HARNESS_TYPE(REPAIR);
+  resize(harness, 1, 1);
+  harness_run_until(harness, is_failing, "a repair keeps failing on node 1: ");
+  g_assert_cmpuint(qfs_coordinator_nodes(harness->coordinator), ==, 3);
+  harness->full = 0;
+  harness_wait_idle(harness, qfs_set_all(1));
+  g_assert_true(is_failing(harness, NULL));
+  assert_large_value(harness, "key", value);
+  harness_free(harness);
+}
+
 void directed_resize_add(void) {
+  harness_add("/resize/shrink-survives-one-bad-disk", test_shrink_survives_one_bad_disk);
+  harness_add("/resize/growth-survives-one-bad-disk", test_growth_survives_one_bad_disk);
+  harness_add("/resize/rebalance-continues-after-corrupt-rows",
+              test_rebalance_continues_after_corrupt_rows);
+  harness_add("/resize/resize-waits-for-a-second-replica", test_resize_waits_for_a_second_replica);
+  harness_add("/resize/eviction-ends-the-wait-for-a-second-replica",
+              test_eviction_ends_the_wait_for_a_second_replica);
+  harness_add("/resize/status-shows-a-repair-that-keeps-failing",
+              test_status_shows_a_repair_that_keeps_failing);
   harness_add("/resize/departing-node-is-removed-after-a-repair",
               test_departing_node_is_removed_after_a_repair);
   harness_add("/resize/grown-store-survives-the-loss-of-a-node",
