@@ -310,6 +310,26 @@ static void test_rebalance_continues_after_corrupt_rows(void) {
   harness_free(harness);
 }
 
+static gboolean asked_1_for_chunk_digests(Harness *harness, gconstpointer before) {
+  return harness->sent[1][QFS_MESSAGE_DIGEST_CHUNKS] > GPOINTER_TO_UINT(before);
+}
+
+static void test_write_after_the_comparison_reaches_new_replicas(void) {
+  Harness *harness = harness_new(3, 2);
+  g_autofree char *key = harness_key(harness, "key", NODES(2, 3));
+  const guint digests = harness->sent[1][QFS_MESSAGE_DIGEST_CHUNKS];
+  harness_drop_requests(harness, 1, HARNESS_TYPE(DIGEST_CHUNKS));
+  resize(harness, 1, 1);
+  harness_run_until(harness, asked_1_for_chunk_digests, GUINT_TO_POINTER(digests));
+  g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+  harness_run(harness, HARNESS_SECOND / 2);
+  g_assert_nonnull(harness_row(harness, 1, key));
+  harness_drop_requests(harness, 1, 0);
+  harness_wait_idle(harness, qfs_set_all(1));
+  harness_assert_value(harness, key, "value");
+  harness_free(harness);
+}
+
 static QfsEngineStatus *status_of(Harness *harness) {
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
   qfs_coordinator_status(harness->coordinator, status);
@@ -372,6 +392,8 @@ static void test_status_shows_a_repair_that_keeps_failing(void) {
 }
 
 void directed_resize_add(void) {
+  harness_add("/resize/write-after-the-comparison-reaches-new-replicas",
+              test_write_after_the_comparison_reaches_new_replicas);
   harness_add("/resize/shrink-survives-one-bad-disk", test_shrink_survives_one_bad_disk);
   harness_add("/resize/growth-survives-one-bad-disk", test_growth_survives_one_bad_disk);
   harness_add("/resize/rebalance-continues-after-corrupt-rows",
