@@ -437,7 +437,7 @@ static void set_generations(QfsCoordinator *c, QfsView *view) {
   QfsNodeSet alive = qfs_peers_alive(c);
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
-    if (may_stand_in_for_late_disk(c, view, peer))
+    if (may_stand_in_for_late_disk(c, view, peer) && !MUTATION(late_disk_rejected))
       continue;
     if (peer->evicted)
       view->left_mark[i - 1] = QFS_MARK_EVICTED;

@@ -526,7 +526,8 @@ static gboolean has_replicas(Harness *harness, gconstpointer count) {
   return harness_meta(harness, 1).view.replicas == GPOINTER_TO_UINT(count);
 }
 
-/* Lets the closed `nodes` return without their data, and with it at the next start. */
+/* Lets the closed `nodes` return without their data, and with it at the next start. Starts the
+ * daemon first if it is not running. */
 static void return_empty_at_first(Harness *harness, QfsNodeSet nodes) {
   MemDisk *late[QFS_NODES_MAX + 1] = {NULL};
   for (guint i = 1; i <= harness->nodes; i++)
@@ -534,6 +535,8 @@ static void return_empty_at_first(Harness *harness, QfsNodeSet nodes) {
       late[i] = harness->node[i].disk;
       harness->node[i].disk = mem_disk_new(i);
     }
+  if (harness->coordinator == NULL)
+    harness_begin(harness);
   harness_run(harness, 30 * HARNESS_SECOND);
   harness_kill(harness);
   for (guint i = 1; i <= harness->nodes; i++)
@@ -578,6 +581,23 @@ static void test_discarded_row_of_a_blocked_key_is_undone(gconstpointer has_late
     harness_assert_value(harness, key, values[i]);
     harness_free(harness);
   }
+}
+
+static void test_late_disks_are_accepted(void) {
+  /* Only nodes 1 and 4 have an acknowledged write, and a start finds empty replicas in their
+   * place. The views of that start must not disqualify the real replicas. */
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 4, 5));
+  g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_drop_requests(harness, 5, HARNESS_TYPE(APPLY));
+  g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
+  harness_kill(harness);
+  harness_drop_requests(harness, 5, 0);
+  return_empty_at_first(harness, NODES(1, 4));
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_assert_value(harness, key, "new");
+  harness_free(harness);
 }
 
 static void test_resize_finds_no_discarded_row(void) {
@@ -659,6 +679,7 @@ void directed_partial_start_add(void) {
                         test_discarded_row_of_a_blocked_key_is_undone);
   harness_add_with_data("/partial-start/discarded-row-waits-for-late-disks", "",
                         test_discarded_row_of_a_blocked_key_is_undone);
+  harness_add("/partial-start/late-disks-are-accepted", test_late_disks_are_accepted);
   harness_add("/partial-start/write-to-blocked-key-is-kept", test_write_to_blocked_key_is_kept);
   harness_add("/partial-start/first-returning-replica-gets-acknowledged-value",
               test_first_returning_replica_gets_acknowledged_value);
