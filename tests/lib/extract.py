@@ -148,16 +148,32 @@ def decode_record(key, row):
     return None
 
 
+def choose_version(rows, n_absent, copies, settled):
+    """Returns the current version among the intact rows of a key, or None. `n_absent` usable replicas have no row for the key."""
+    def has_survived_deletion(row):
+        n_recreated = sum(other.order < row.order and other.birth & MASK >= row.seq & MASK for other in rows)
+        return row.seq & MASK <= settled and 2 * (n_absent + n_recreated) > copies
+
+    return max((row for row in rows if not has_survived_deletion(row)), key=lambda row: row.order, default=None)
+
+
 def read_records(usable, base, copies):
-    """Returns the newest record of each key as records[dir][name]. It is None if the key has only corrupt rows."""
-    records = collections.defaultdict(dict)
+    """Returns the current record of each key as records[dir][name]. It is None if the key has only corrupt rows."""
+    found = collections.defaultdict(list)  # Maps a key and its number of usable replicas to their rows, with None for a corrupt one.
     for node, replica in usable.items():
-        for row in replica.db.execute("select * from record where dir not like '/past/%'"):
+        for row in replica.db.execute("select * from record where dir not like '/%' or dir = '/link'"):
             key = row.dir + b"/" + row.name if row.dir else row.name
             key_hash = xxh3(key) or 1
-            if node in sorted(base, key=lambda other: mix(key_hash ^ mix(other)))[-copies:]:
-                versions = filter(None, (records[row.dir].get(row.name), decode_record(key, row)))
-                records[row.dir][row.name] = max(versions, key=lambda record: record.order, default=None)
+            replicas = usable.keys() & sorted(base, key=lambda other: mix(key_hash ^ mix(other)))[-copies:]
+            if node in replicas:
+                found[row.dir, row.name, len(replicas)].append(decode_record(key, row))
+    settled = max(replica.meta["settled"] & MASK for replica in usable.values())
+    records = collections.defaultdict(dict)
+    for (directory, name, n_replicas), rows in found.items():
+        n_absent = n_replicas - len(rows)
+        record = choose_version(list(filter(None, rows)), n_absent, copies, settled)
+        if record or 2 * n_absent <= copies:
+            records[directory][name] = record
     return records
 
 

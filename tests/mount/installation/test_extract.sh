@@ -222,6 +222,37 @@ for size in "7 5" "3 2"; do
   matches "a store is extracted after a resize to $size"
 done
 
+# A disk that loses writes has rows of keys whose tombstones were purged, and lacks the rows of new keys.
+store=$work/lost-write
+mount_store nodes=3,replicas=3,history=0 || exit 1
+for name in kept deleted recreated; do "$QUORUMFS" put -q "$mnt/$name" old --timestamp 100; done
+unmount_store
+cp -a "$store" "$work/before"
+mount_store || exit 1
+rm "$mnt/deleted" "$mnt/recreated"
+is_purged() {
+  "$QUORUMFS" gc "$mnt" >/dev/null &&
+    [ -z "$(for i in 1 2 3; do sql $i "select 1 from record where name in ('deleted', 'recreated')"; done)" ]
+}
+passes "the tombstones are purged" within 60 is_purged
+for name in recreated created; do "$QUORUMFS" put -q "$mnt/$name" new --timestamp 5; done
+within 60 is_durable
+close_store
+for node in 1 2 3; do
+  use_copy "$work/lost-write"
+  edit_replica $node "attach '$work/before/node-$node/replica.db' as old;
+    delete from record; insert into record select * from old.record" || exit 1
+  matches "deleted files stay deleted and new ones are kept after node $node has lost writes"
+done
+use_copy "$work/lost-write"
+edit_replica 1 "delete from record where name = 'created'" || exit 1
+rm -r "$store/node-2"
+matches "a missing node does not count as one that lacks a row"
+use_copy "$work/lost-write"
+for node in 1 2 3; do edit_replica $node "update meta set value = 0 where name = 'settled'" || exit 1; done
+for node in 1 2; do edit_replica $node "delete from record where name = 'created'" || exit 1; done
+matches "a row that is not known to have reached all replicas is kept"
+
 store=$work/apart
 mount_store "nodes=1,replicas=1,node1=$work/ own é\\s"$'\xff' || exit 1
 random_bytes 200000 >"$mnt/file"
