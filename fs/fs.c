@@ -13,6 +13,7 @@
 #include "fs/multihost/path_walk.h"
 #include "fs/multihost/rename_race.h"
 #include "fs/open_files/handle.h"
+#include "fs/open_files/orphans.h"
 #include "fs/open_files/page_cache.h"
 #include "fs/open_files/patches.h"
 #include "fs/ops/control.h"
@@ -25,9 +26,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#define LIST_LIMIT 512
 #define READAHEAD_KIB "1024"
-/* Maximum time that the unmount waits for outstanding requests. A request that is blocked on a
+/* Maximum time that a mount or unmount waits for outstanding requests. A request that is blocked on a
  * disk may never finish. */
 #define DRAIN_US (10 * G_USEC_PER_SEC)
 
@@ -64,6 +64,23 @@ static void submit_and_wait(QfsFs *fs, QfsRequest *request) {
   g_mutex_unlock(&waiter.lock);
   g_mutex_clear(&waiter.lock);
   g_cond_clear(&waiter.cond);
+}
+
+static gboolean is_busy(QfsFs *fs) {
+  g_mutex_lock(&fs->calls_lock);
+  gboolean calls = !g_queue_is_empty(&fs->calls);
+  g_mutex_unlock(&fs->calls_lock);
+  return calls || g_atomic_int_get(&fs->in_flight) > 0;
+}
+
+static gboolean drain(QfsFs *fs, gint64 limit_us) {
+  gint64 until = g_get_monotonic_time() + limit_us;
+  while (is_busy(fs)) {
+    if (g_get_monotonic_time() > until)
+      return FALSE;
+    g_usleep(500);
+  }
+  return TRUE;
 }
 
 /* --- The root directory's record --- */
@@ -120,25 +137,6 @@ static void load_root(QfsFs *fs) {
   submit_and_wait(fs, request);
   request->done = root_created;
   root_created(request, fs);
-}
-
-/* Removes the unlinked files that were still open when the previous mount ended. */
-static void remove_orphans(QfsFs *fs) {
-  gboolean more = TRUE;
-  while (more) {
-    QfsRequest *list = qfs_request_new(QFS_REQUEST_LIST, QFS_ORPHAN_DIR, NULL, NULL);
-    list->list.limit = LIST_LIMIT;
-    submit_and_wait(fs, list);
-    more = list->status == QFS_OK && list->list.more && list->list.entries->len > 0;
-    for (guint i = 0; list->status == QFS_OK && i < list->list.entries->len; i++) {
-      QfsRecord *record = list->list.entries->pdata[i];
-      QfsRequest *remove = qfs_request_new(QFS_REQUEST_REMOVE, record->key, NULL, NULL);
-      submit_and_wait(fs, remove);
-      more = more && remove->status == QFS_OK;
-      qfs_fs_request_end(fs, remove);
-    }
-    qfs_fs_request_end(fs, list);
-  }
 }
 
 /* --- Mounting --- */
@@ -341,8 +339,10 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
     listen_to_other_hosts(fs);
   load_root(fs);
   /* The etcd engine itself removes the unlinked open files that terminated hosts left behind. */
-  if (!fs->is_multihost)
-    remove_orphans(fs);
+  if (!fs->is_multihost) {
+    qfs_orphans_remove_old(fs);
+    drain(fs, DRAIN_US);
+  }
   const char *mount_on = config->mount_on != NULL ? config->mount_on : fs->mountpoint;
   if (fuse_session_mount(fs->se, mount_on) != 0) {
     g_set_error(error, QFS_FS_ERROR, QFS_FS_ERROR_MOUNT, "cannot mount on %s", fs->mountpoint);
@@ -393,23 +393,6 @@ static void close_open_handles(QfsFs *fs) {
   for (guint i = 0; i < handles->len; i++)
     qfs_handle_close(fs, handles->pdata[i], FALSE);
   g_ptr_array_unref(handles);
-}
-
-static gboolean is_busy(QfsFs *fs) {
-  g_mutex_lock(&fs->calls_lock);
-  gboolean calls = !g_queue_is_empty(&fs->calls);
-  g_mutex_unlock(&fs->calls_lock);
-  return calls || g_atomic_int_get(&fs->in_flight) > 0;
-}
-
-static gboolean drain(QfsFs *fs, gint64 limit_us) {
-  gint64 until = g_get_monotonic_time() + limit_us;
-  while (is_busy(fs)) {
-    if (g_get_monotonic_time() > until)
-      return FALSE;
-    g_usleep(500);
-  }
-  return TRUE;
 }
 
 /* Ends the FUSE connection without unmounting anything. libfuse would normally unmount the

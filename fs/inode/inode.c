@@ -13,6 +13,7 @@
 #include "fs/multihost/coherence.h"
 #include "fs/multihost/moves.h"
 #include "fs/open_files/handle.h"
+#include "fs/open_files/orphans.h"
 #include "fs/open_files/page_cache.h"
 #include "fs/open_files/value.h"
 #include "fs/util/acl.h"
@@ -234,7 +235,7 @@ void qfs_inode_forget(QfsFs *fs, fuse_ino_t ino, guint64 nlookup) {
   }
   qfs_fs_unlock(fs);
   qfs_fs_drop_pins(fs, pins);
-  qfs_handle_remove_orphan(fs, orphan);
+  qfs_orphans_remove(fs, orphan);
 }
 
 QfsInode *qfs_inode_by_key_locked(QfsFs *fs, const char *key) {

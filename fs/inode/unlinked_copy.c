@@ -8,6 +8,7 @@
  */
 #include "fs/inode/unlinked.h"
 #include "fs/inode/xattr_cache.h"
+#include "fs/open_files/orphans.h"
 
 #define PIECE_BYTES (16 * QFS_CHUNK_SIZE)
 
@@ -38,7 +39,7 @@ static void finish(Copy *copy, QfsStatus status, const QfsRecord *stored) {
   inode->blocked--;
   GSList *woken = qfs_inode_wake_locked(inode);
   qfs_fs_unlock(fs);
-  qfs_handle_remove_orphan(fs, unused);
+  qfs_orphans_remove(fs, unused);
   qfs_record_unref(copy->last);
   g_free(copy);
   if (status == QFS_OK)

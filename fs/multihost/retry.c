@@ -4,6 +4,7 @@
 #include "fs/multihost/coherence.h"
 #include "fs/multihost/moves.h"
 #include "fs/open_files/handle.h"
+#include "fs/open_files/orphans.h"
 
 #include <string.h>
 #include <unistd.h>
@@ -42,7 +43,7 @@ static void finish(gpointer data) {
       tracked->inode != NULL ? qfs_inode_clean_up_if_unused_locked(fs, tracked->inode) : NULL;
   qfs_inode_unref_locked(fs, tracked->inode);
   qfs_fs_unlock(fs);
-  qfs_handle_remove_orphan(fs, orphan);
+  qfs_orphans_remove(fs, orphan);
   g_slice_free(TrackedRequest, tracked);
   g_atomic_int_add(&fs->in_flight, -1);
 }

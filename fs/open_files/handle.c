@@ -2,6 +2,7 @@
  * truncations that were deferred at open. */
 #include "fs/multihost/programs.h"
 #include "fs/open_files/lease.h"
+#include "fs/open_files/orphans.h"
 #include "fs/open_files/page_cache.h"
 
 #include <fcntl.h>
@@ -69,19 +70,6 @@ void qfs_handle_set_writer_locked(QfsFs *fs, QfsHandle *handle, QfsWriterState s
 static void start_deferred_write_locked(QfsFs *fs, QfsInode *inode, QfsHandle *closing,
                                         QfsCall *call);
 
-static void orphan_removed(QfsRequest *request, gpointer user_data) {
-  QfsFs *fs = user_data;
-  qfs_fs_log_failure(fs, "cleanup of an unlinked file", request->key, request->status);
-  qfs_fs_request_end(fs, request);
-}
-
-void qfs_handle_remove_orphan(QfsFs *fs, char *key) {
-  if (key == NULL)
-    return;
-  qfs_fs_submit(fs, qfs_request_new(QFS_REQUEST_REMOVE, key, orphan_removed, fs));
-  g_free(key);
-}
-
 /* The reply to CREATE gave the kernel a directory entry, which must be dropped because the file
  * will never be stored. */
 static void abandon_creation_locked(QfsFs *fs, QfsInode *inode) {
@@ -123,7 +111,7 @@ static void release_closed(gpointer data) {
   QfsFs *fs = closed->fs;
   if (closed->version != NULL)
     qfs_fs_drop_pins(fs, g_slist_prepend(NULL, closed->version));
-  qfs_handle_remove_orphan(fs, closed->orphan);
+  qfs_orphans_remove(fs, closed->orphan);
   fs->hooks->control_close(closed->handle->control);
   qfs_calls_run(closed->woken);
   QFS_LOCK_SCOPE(fs);

@@ -165,11 +165,8 @@ void qfs_fs_drop_pins(QfsFs *fs, GSList *pins);
 /* Cleans up an inode that has no handles and no changes in progress. Call this after a request
  * on the inode has completed or the kernel has forgotten the inode. A new file that was never
  * stored is abandoned. For an unlinked file that the kernel has forgotten, returns the file's
- * hidden key, to be passed to qfs_handle_remove_orphan. Otherwise returns NULL. */
+ * hidden key, to be passed to qfs_orphans_remove. Otherwise returns NULL. */
 char *qfs_inode_clean_up_if_unused_locked(QfsFs *fs, QfsInode *inode);
-/* Asynchronously removes the hidden key of an unlinked file that is no longer open. Takes
- * ownership of `key`, and does nothing if it is NULL. */
-void qfs_handle_remove_orphan(QfsFs *fs, char *key);
 
 /* Adds flags and attributes to the request `write` so that it creates the file of `inode`, which
  * so far exists only in memory. */

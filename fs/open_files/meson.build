@@ -2,6 +2,7 @@ fs_sources += files(
   'write_back.c',
   'handle.c',
   'lease.c',
+  'orphans.c',
   'page_cache.c',
   'patches.c',
   'value.c',

@@ -2,6 +2,7 @@
  * chunk, and compacts them into whole chunks in the background. */
 #include "fs/open_files/patches.h"
 #include "fs/open_files/handle.h"
+#include "fs/open_files/orphans.h"
 
 #define PATCH_MAX_BYTES (QFS_CHUNK_SIZE / 2)
 /* Rewriting a chunk for each patch would write 28 bytes per updated byte. With four it is 10, and a
@@ -138,7 +139,7 @@ static void compaction_done(QfsRequest *request, gpointer user_data) {
   GSList *woken = qfs_inode_wake_locked(inode);
   qfs_inode_unref_locked(fs, inode);
   qfs_fs_unlock(fs);
-  qfs_handle_remove_orphan(fs, orphan);
+  qfs_orphans_remove(fs, orphan);
   qfs_calls_run(woken);
   compact_next(patches);
   qfs_fs_request_end(fs, request);

@@ -15,6 +15,7 @@
 #include "fs/inode/links.h"
 #include "fs/inode/unlinked.h"
 #include "fs/open_files/handle.h"
+#include "fs/open_files/orphans.h"
 #include "fs/ops/control.h"
 #include "fs/ops/due.h"
 
@@ -205,10 +206,10 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
   }
   qfs_fs_unlock(fs);
   qfs_fs_drop_pins(fs, pins);
-  qfs_handle_remove_orphan(fs, orphan);
+  qfs_orphans_remove(fs, orphan);
   if (is_lost) {
     qfs_fs_key_changed(request->key, fs);
-    qfs_handle_remove_orphan(fs, g_strdup(request->remove.removal.keep));
+    qfs_orphans_remove(fs, g_strdup(request->remove.removal.keep));
   }
   reply_removal(call, "remove", request->status, request->key);
   qfs_link_count_wait_end(link_count_wait);
@@ -323,13 +324,13 @@ static void rename_done(QfsCall *call, QfsRequest *request) {
   }
   qfs_fs_unlock(fs);
   qfs_fs_drop_pins(fs, pins);
-  qfs_handle_remove_orphan(fs, orphan);
+  qfs_orphans_remove(fs, orphan);
   if (is_source_lost || is_target_lost) {
     qfs_fs_key_changed(request->key, fs);
     qfs_fs_key_changed(request->rename.key2, fs);
   }
   if (is_target_lost)
-    qfs_handle_remove_orphan(fs, g_strdup(request->rename.removal.keep));
+    qfs_orphans_remove(fs, g_strdup(request->rename.removal.keep));
   requeue_entry_invalidations(call);
   reply_removal(call, "rename", request->status, request->rename.key2);
   qfs_link_count_wait_end(link_count_wait);

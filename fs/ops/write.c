@@ -7,6 +7,7 @@
 #include "fs/ops/write.h"
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
+#include "fs/open_files/orphans.h"
 #include "fs/open_files/page_cache.h"
 #include "fs/open_files/patches.h"
 #include "fs/open_files/value.h"
@@ -84,7 +85,7 @@ static void write_done(QfsCall *call, QfsRequest *request) {
   const gboolean drops = request->status == QFS_OK && !op->io.is_cached &&
                          qfs_page_cache_drop_if_cached_locked(fs, inode, pages_dropped, call);
   qfs_fs_unlock(fs);
-  qfs_handle_remove_orphan(fs, orphan);
+  qfs_orphans_remove(fs, orphan);
   if (!drops)
     op->written(call, request->status);
   qfs_calls_run(woken);

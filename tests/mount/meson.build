@@ -195,6 +195,7 @@ subjects = {
     'restored_node': {'tier': 'full'},
     'slow_nodes': {'tier': 'full', 'soak': ['TIMED=1']},
     'timed_out': {'tier': 'soak'},
+    'unlinked_in_outage': {'tier': 'full'},
   },
   'security': {
     'acl': {'tier': 'full'},
@@ -227,7 +228,7 @@ not_over_etcd = {
   'it is about nodes, their links or their replicas': [
     'nodes', 'partition', 'slow_nodes', 'resize', 'catchup', 'evict', 'replace', 'replaced_nodes', 'restored_node',
     'replica_views', 'lost_offline', 'lost_data', 'lost_directories', 'incidents', 'journal',
-    'terminal', 'conventions', 'close_order', 'timed_out', 'blocked_start'],
+    'terminal', 'conventions', 'close_order', 'timed_out', 'blocked_start', 'unlinked_in_outage'],
   'it damages, fills or stops the disks of nodes': [
     'planted_links', 'hung_disk', 'powerloss', 'redo', 'full_shared_disk', 'full_disks', 'full_start',
     'full_expiry', 'full_history', 'full_value', 'corrupt_index', 'damage', 'failing_disk', 'node_isolation', 'lost_files',
