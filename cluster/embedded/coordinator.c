@@ -6,6 +6,7 @@
 #include "cluster/embedded/history/read.h"
 #include "cluster/embedded/membership/lag.h"
 #include "cluster/embedded/recovery/catchup.h"
+#include "cluster/embedded/recovery/degraded_start.h"
 #include "cluster/embedded/recovery/recovery.h"
 #include "cluster/embedded/repair/lost_directories.h"
 #include "cluster/embedded/requests/list.h"
@@ -53,6 +54,7 @@ static const QfsListenerTable listeners = {
     .catchup_ready = qfs_catchup_ready,
     .catchup_sources = qfs_catchup_sources,
     .catchup_was_full = qfs_catchup_was_full,
+    .can_recover_with = qfs_can_recover_with,
     .rebalance_is_done = qfs_rebalance_is_done,
     .oldest_read_us = qfs_hedged_reads_oldest_us,
 };

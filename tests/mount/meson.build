@@ -189,6 +189,7 @@ subjects = {
     'lost_offline': {'tier': 'default', 'soak': ['LOSSES=all', 'TIMED=1']},
     'node_isolation': {'tier': 'system'},
     'nodes': {'tier': 'default'},
+    'majority': {'tier': 'full'},
     'partition': {'tier': 'full', 'soak': ['PARTITIONS=8', 'TIMED=1']},
     'replaced_nodes': {'tier': 'full'},
     'resize': {'tier': 'full', 'soak': ['QFS_RESIZE_KEYS=3000']},
@@ -226,7 +227,7 @@ endforeach
 # is given here. Tests named etcd_* start a cluster themselves.
 not_over_etcd = {
   'it is about nodes, their links or their replicas': [
-    'nodes', 'partition', 'slow_nodes', 'resize', 'catchup', 'evict', 'replace', 'replaced_nodes', 'restored_node',
+    'nodes', 'majority', 'partition', 'slow_nodes', 'resize', 'catchup', 'evict', 'replace', 'replaced_nodes', 'restored_node',
     'replica_views', 'lost_offline', 'lost_data', 'lost_directories', 'incidents', 'journal',
     'terminal', 'conventions', 'close_order', 'timed_out', 'blocked_start', 'unlinked_in_outage'],
   'it damages, fills or stops the disks of nodes': [

@@ -87,6 +87,8 @@ typedef struct {
   gboolean (*catchup_ready)(const QfsCoordinator *c, const QfsPeer *peer);
   QfsNodeSet (*catchup_sources)(const QfsCoordinator *c, const QfsPeer *peer);
   gboolean (*catchup_was_full)(const QfsPeer *peer);
+  /* See recovery/degraded_start.h. */
+  gboolean (*can_recover_with)(const QfsCoordinator *c, QfsNodeSet nodes);
   /* See rebalance/rebalance.h. */
   gboolean (*rebalance_is_done)(const QfsCoordinator *c, QfsMoveTarget *out_target);
   /* See reads/hedged_reads.h. */

@@ -138,8 +138,12 @@ static gboolean was_idle(const QfsCoordinator *c) {
          qfs_view_is_majority(&c->view, present);
 }
 
+gboolean qfs_idle_marker_holds(const QfsCoordinator *c) {
+  return qfs_has_started(c) ? qfs_is_idle(c) && !qfs_has_blocked_keys(c) : was_idle(c);
+}
+
 void qfs_idle_consider_start(QfsCoordinator *c) {
-  if (qfs_has_started(c) || !was_idle(c) || MUTATION(idle_marker_ignored))
+  if (!qfs_idle_marker_holds(c) || MUTATION(idle_marker_ignored))
     return;
   c->view.n_non_durable_sets = 0;
   /* The nodes will receive `idle_seq` as part of the next cluster view that is proposed. */

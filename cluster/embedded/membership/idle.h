@@ -34,9 +34,11 @@ gboolean qfs_idle_begin(QfsCoordinator *c);
 /* Merges the idle marker (the record that all writes were durable) from the metadata of a newly
  * opened node into the coordinator's state. */
 void qfs_idle_merge_meta(QfsCoordinator *c, const QfsNodeMeta *meta);
-/* During startup, checks whether a majority of the nodes recorded that all writes were durable.
- * If so, clears the list of in-sync sets with non-durable writes, so that the start need not
- * wait for missing nodes. */
+/* Returns TRUE if the idle marker proves that every acknowledged write is durable. During startup,
+ * that takes a majority of intact nodes. */
+gboolean qfs_idle_marker_holds(const QfsCoordinator *c);
+/* Called before a recovery. If the idle marker holds, clears the list of in-sync sets with
+ * non-durable writes, so that the recovery need not wait for missing nodes. */
 void qfs_idle_consider_start(QfsCoordinator *c);
 /* Notes that every in-sync node has received this idle marker. */
 void qfs_idle_note_sent(QfsCoordinator *c, guint64 idle_seq);

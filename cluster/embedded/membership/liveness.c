@@ -6,8 +6,8 @@
  * that does answer is *slow*.
  *
  * - L1. A silent node is suspected after half the request timeout if the other nodes can do
- *   without it. If they cannot, the requests that need it fail at their deadlines, and later
- *   requests fail at once.
+ *   without it, at once or after a catch-up or a recovery. If they cannot, the requests that need
+ *   it fail at their deadlines, and later requests fail at once.
  * - L2. A slow node is suspected only if enough other nodes are several times faster. It still
  *   counts as present, so requests that the others cannot complete alone wait for it.
  * - L3. Request deadlines are paused while the present nodes suffice and one of them waits for
@@ -173,13 +173,12 @@ static void suspect(QfsCoordinator *c, QfsPeer *peer, const char *why, gint64 no
   qfs_peer_lost(c, peer, PEER_SUSPECT);
 }
 
-/* Returns TRUE if `nodes` suffice now, or after a recovery that uses those which were lost and have
- * returned before a cluster view without them was adopted. */
+/* Returns TRUE if `nodes` suffice now, or would after a catch-up or a recovery. Both wait for every
+ * trusted node, so they can finish only if the store stops using the other nodes. */
 static gboolean can_continue_with(const QfsCoordinator *c, QfsNodeSet nodes) {
   return qfs_peers_suffice(c, nodes) ||
          (qfs_view_has_majority(c, qfs_peers_alive(c) & nodes) &&
-          qfs_view_allows(c, qfs_peers_intact(c) & c->view.in_sync & nodes) &&
-          !MUTATION(silent_node_blocks_returned_nodes));
+          c->listeners->can_recover_with(c, nodes) && !MUTATION(silent_node_blocks_returned_nodes));
 }
 
 /* Stops using the nodes that have not responded for half the request timeout, and marks them as
@@ -212,7 +211,11 @@ gboolean qfs_peer_is_too_slow(const QfsCoordinator *c, const QfsPeer *peer, gint
         MUTATION(suspect_nodes_when_all_are_slow))
       quick |= rest & -rest;
   }
-  return qfs_peers_suffice(c, quick);
+  /* Replacing an in-sync node interrupts writes, which is worthwhile only if it holds some up. */
+  if ((peer->state == PEER_TRUSTED && qfs_all_writes_durable(c)) ||
+      MUTATION(slow_node_blocks_returned_nodes))
+    return qfs_peers_suffice(c, quick);
+  return can_continue_with(c, quick);
 }
 
 /* Stops using a slow node, and marks it as suspected, if enough other nodes are several times

@@ -67,7 +67,8 @@ void qfs_recovery_note_non_member_row(QfsCoordinator *c, guint node, QfsRecord *
     g_hash_table_insert(r->non_member_rows, g_strdup(record->key), rows);
   }
   QfsNonMemberRow *foreign = g_new(QfsNonMemberRow, 1);
-  *foreign = (QfsNonMemberRow){node, qfs_record_ref(record), row_discarded_since(c, node, record)};
+  *foreign = (QfsNonMemberRow){node, qfs_record_ref(record), row_discarded_since(c, node, record),
+                               qfs_was_durable_when_left(c, node, record->seq)};
   g_ptr_array_add(rows, foreign);
 }
 
@@ -144,8 +145,11 @@ static gboolean is_of(const QfsNonMemberRow *foreign, const QfsFoundIntent *foun
 }
 
 /* Returns TRUE if the row must be discarded with one of the abandoned transactions. Rows written
- * after the recovery that aborted a transaction are not discarded with it. */
+ * after the recovery that aborted a transaction are not discarded with it. Neither are durable rows:
+ * their transaction has finished, and another node has merely kept its intent. */
 static gboolean is_of_abandoned(const QfsNonMemberRow *foreign, GPtrArray *abandoned) {
+  if (foreign->was_durable && !MUTATION(leftover_intent_discards_durable_row))
+    return FALSE;
   for (guint i = 0; i < abandoned->len; i++) {
     const QfsFoundIntent *found = abandoned->pdata[i];
     if (found->discarded_since != 0 && foreign->record->seq >= found->discarded_since &&

@@ -343,8 +343,10 @@ static void inquiry_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   QfsRecord *row =
       is_ok && reply->records != NULL && reply->records->len > 0 ? reply->records->pdata[0] : NULL;
   /* On a node that is not a replica, a row from before the degraded start may be a leftover. */
-  const gboolean is_recovered = row != NULL && row->seq > c->phase.found_after &&
-                                !MUTATION(catchup_ignores_recovered_version);
+  gboolean is_recovered = row != NULL && row->seq > c->phase.found_after &&
+                          !MUTATION(catchup_ignores_recovered_version);
+  if (is_recovered && !MUTATION(stand_in_vouches_for_discarded_row))
+    is_recovered = !is_discarded(c, peer->index, row);
   const gboolean is_valid = qfs_set_has(base_replicas(c, divergent->key), peer->index)
                                 ? row == NULL || !is_discarded(c, peer->index, row)
                                 : is_recovered;
@@ -865,9 +867,9 @@ void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer) {
   catchup_step(c, u);
 }
 
-gboolean qfs_catchup_may_complete(const QfsCoordinator *c) {
-  QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
-  return trusted != 0 && qfs_view_allows(c, nodes_able_to_catch_up(c, trusted));
+gboolean qfs_catchup_may_complete(const QfsCoordinator *c, QfsNodeSet nodes) {
+  QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED) & nodes;
+  return trusted != 0 && qfs_view_allows(c, nodes_able_to_catch_up(c, trusted) & nodes);
 }
 
 /* Returns TRUE if the catch-up has copied everything except the records that wait for writes

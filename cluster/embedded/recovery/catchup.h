@@ -21,9 +21,9 @@ gboolean qfs_catchup_was_full(const QfsPeer *peer);
 /* Returns the nodes from which this node still has to copy. The catch-up needs every one of
  * them. */
 QfsNodeSet qfs_catchup_sources(const QfsCoordinator *c, const QfsPeer *peer);
-/* Returns TRUE if the trusted nodes, together with the nodes that can catch up from them, would
- * be enough to form an in-sync set. */
-gboolean qfs_catchup_may_complete(const QfsCoordinator *c);
+/* Returns TRUE if the trusted nodes among `nodes`, together with those of `nodes` that can catch up
+ * from them, would be enough to form an in-sync set. */
+gboolean qfs_catchup_may_complete(const QfsCoordinator *c, QfsNodeSet nodes);
 /* Returns the unavailable nodes for which the node's catch-up has paused, or 0. The catch-up
  * continues when one of them returns or all of them are evicted. */
 QfsNodeSet qfs_catchup_waits_for(const QfsCoordinator *c, const QfsPeer *peer);

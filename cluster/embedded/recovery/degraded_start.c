@@ -39,7 +39,7 @@
  *     (U2), and waits for the missing nodes.
  * U4. A durable write is on all K replicas, so all but one of them may be missing. Any other
  *     acknowledged write is on a write quorum of the nodes that have been in sync since the
- *     durable mark.
+ *     durable mark. There is no such write while the idle marker holds (rule T3 in idle.c).
  */
 #include "cluster/embedded/recovery/degraded_start.h"
 #include "cluster/embedded/core/core.h"
@@ -103,29 +103,43 @@ static QfsNodeSet recent_members(const QfsCoordinator *c) {
   return set;
 }
 
-/* Returns the unavailable or damaged nodes that may have data that no available node has. A node
- * that has never been in sync since all keys were last placed cannot have such data. */
-static QfsNodeSet missing_nodes(const QfsCoordinator *c) {
-  return qfs_view_all(c) & (c->view.base | recent_members(c)) & ~qfs_peers_intact(c);
+/* Returns the nodes that may have data that no other node has. A node that has never been in sync
+ * since all keys were last placed cannot have such data. */
+static QfsNodeSet nodes_with_data(const QfsCoordinator *c) {
+  return qfs_view_all(c) & (c->view.base | recent_members(c));
 }
 
-gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet members) {
-  gboolean helped =
-      qfs_has_started(c) && !qfs_recovery_has_unscanned_node(c) && qfs_catchup_may_complete(c);
-  if (helped || !qfs_view_allows(c, named_in_sync(c) | stragglers(c)) ||
+/* Returns those of them that are unavailable or damaged. */
+static QfsNodeSet missing_nodes(const QfsCoordinator *c) {
+  return nodes_with_data(c) & ~qfs_peers_intact(c);
+}
+
+gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet nodes) {
+  gboolean helped = qfs_has_started(c) && !qfs_recovery_has_unscanned_node(c) &&
+                    qfs_catchup_may_complete(c, nodes);
+  if (helped || !qfs_view_allows(c, (named_in_sync(c) | stragglers(c)) & nodes) ||
       MUTATION(degraded_start_disabled))
     return FALSE;
-  const QfsNodeSet missing = missing_nodes(c);
+  const QfsNodeSet missing = nodes_with_data(c) & ~(qfs_peers_intact(c) & nodes);
   const guint replicas = qfs_replicas(c), recent = qfs_set_size(missing & recent_members(c));
-  gboolean has_member = members != 0;
+  gboolean has_member = (qfs_members_present(c) & nodes) != 0;
   if (MUTATION(degraded_start_not_resumed))
     has_member = recent < qfs_set_size(c->view.in_sync);
   /* A durable write is on all K replicas, so fewer than K nodes may be missing. Any other
    * acknowledged write is on a write quorum of the recently in-sync nodes, so fewer than a write
-   * quorum of those may be missing (rule U4). */
-  return qfs_all_evicted(c, missing) ||
-         (missing != c->degraded_start_lacked && has_member &&
-          recent < qfs_write_quorum(replicas) && qfs_set_size(missing) < replicas);
+   * quorum of those may be missing, unless the store is idle (rule U4). */
+  const gboolean has_durable_writes = qfs_set_size(missing) < replicas;
+  const gboolean is_idle =
+      qfs_idle_marker_holds(c) && !MUTATION(degraded_start_ignores_idle_marker);
+  const gboolean has_recent_writes =
+      recent < qfs_write_quorum(replicas) || is_idle || MUTATION(degraded_start_assumes_idle_store);
+  return qfs_all_evicted(c, missing) || (missing != c->degraded_start_lacked && has_member &&
+                                         has_durable_writes && has_recent_writes);
+}
+
+gboolean qfs_can_recover_with(const QfsCoordinator *c, QfsNodeSet nodes) {
+  return qfs_view_allows(c, qfs_members_present(c) & nodes) || qfs_catchup_may_complete(c, nodes) ||
+         qfs_degraded_start_is_possible(c, nodes);
 }
 
 QfsNodeSet qfs_degraded_start_lacks(const QfsCoordinator *c) {
@@ -199,8 +213,7 @@ QfsNodeSet qfs_coordinator_waits_for(const QfsCoordinator *c) {
     return wanted;
   if (!c->views.is_known)
     wanted = silent_about_view(c);
-  else if (qfs_view_allows(c, qfs_members_present(c)) || qfs_catchup_may_complete(c) ||
-           qfs_degraded_start_is_possible(c, qfs_members_present(c)))
+  else if (qfs_can_recover_with(c, qfs_peers_alive(c)))
     return 0;
   else
     wanted = missing_nodes(c);

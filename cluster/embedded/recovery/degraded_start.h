@@ -9,9 +9,12 @@
 /* Returns the in-sync nodes that respond and do not need a rebuild. A provisional member (rule U2)
  * does not count. */
 QfsNodeSet qfs_members_present(const QfsCoordinator *c);
-/* Called when the available in-sync nodes, `members`, are too few for a normal recovery. Returns
- * TRUE if the available nodes, in sync or not, together have every acknowledged write. */
-gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet members);
+/* Called when the available in-sync nodes are too few for a normal recovery. Returns TRUE if the
+ * available nodes among `nodes`, in sync or not, together have every acknowledged write. */
+gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet nodes);
+/* Returns TRUE if the available nodes among `nodes` could form an in-sync set by a recovery, a
+ * catch-up or a degraded start. Does not check that they are a majority. */
+gboolean qfs_can_recover_with(const QfsCoordinator *c, QfsNodeSet nodes);
 /* Returns the sequence number above which a degraded start (a recovery that uses out-of-sync
  * nodes) must scan. */
 guint64 qfs_degraded_start_from(const QfsCoordinator *c);

@@ -393,6 +393,7 @@ gboolean qfs_recovery_has_unscanned_node(const QfsCoordinator *c) {
 }
 
 static void degraded_start(QfsCoordinator *c, QfsNodeSet members) {
+  qfs_idle_consider_start(c);
   QfsNodeSet begin = qfs_degraded_start_begin(c, members);
   qfs_log(c, G_LOG_LEVEL_WARNING,
           "too many in-sync nodes are missing, but other nodes have their data; recovering by "
@@ -424,7 +425,7 @@ void qfs_recovery_consider(QfsCoordinator *c) {
   if (qfs_view_allows(c, members)) {
     qfs_idle_consider_start(c);
     recovery_start(c, members, c->durable_mark);
-  } else if (qfs_degraded_start_is_possible(c, members)) {
+  } else if (qfs_degraded_start_is_possible(c, qfs_peers_alive(c))) {
     degraded_start(c, members);
   } else {
     qfs_degraded_start_log_waiting(c);

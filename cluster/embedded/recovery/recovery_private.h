@@ -43,6 +43,7 @@ typedef struct {
   /* If not 0, an earlier recovery discarded this row, and operations from this sequence number
    * on were made without it. */
   guint64 discarded_since;
+  gboolean was_durable; /* The row was durable when the node left the in-sync set. */
 } QfsNonMemberRow;
 
 struct QfsRecovery {

@@ -181,7 +181,163 @@ static void test_rebuilt_node_learns_that_idle_state_ended(void) {
   end_with_all(harness, key);
 }
 
+/* Returns an idle store in which the nodes `behind` are down and have missed the value "new". */
+static Harness *store_with_stragglers(guint nodes, QfsNodeSet behind) {
+  Harness *harness = harness_new(nodes, 3);
+  put_all(harness, "old");
+  harness_wait_idle(harness, qfs_set_all(nodes));
+  for (guint i = 1; i <= nodes; i++)
+    if (qfs_set_has(behind, i))
+      harness_make_unavailable(harness, i);
+  put_all(harness, "new");
+  harness_wait_idle(harness, qfs_set_all(nodes) & ~behind);
+  return harness;
+}
+
+static void assert_serves(Harness *harness) {
+  harness_wait_idle(harness, qfs_set_all(harness->nodes) & ~harness->unavailable);
+  assert_all(harness, "new");
+  put_all(harness, "newer");
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(harness->nodes));
+  assert_all(harness, "newer");
+}
+
+static void test_other_majority_serves_after_a_restart(void) {
+  for (Way way = CLEAN; way < WAYS; way++)
+    for (QfsNodeSet unavailable = 1; unavailable < qfs_set_all(5); unavailable++) {
+      if (qfs_set_size(unavailable) != 2)
+        continue;
+      Harness *harness = store_with_stragglers(5, NODES(2, 3));
+      end(harness, way);
+      harness->unavailable = unavailable;
+      g_assert_true(harness_start(harness));
+      assert_serves(harness);
+      harness_free(harness);
+    }
+}
+
+static void test_other_majority_takes_over_a_running_store(void) {
+  /* After the restart, the daemon does not know which writes nodes 2 and 3 have missed. */
+  Harness *harness = store_with_stragglers(5, NODES(2, 3));
+  end(harness, CLEAN);
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, NODES(1, 4, 5));
+  harness->unavailable = NODES(4, 5);
+  harness_crash(harness, 4);
+  harness_crash(harness, 5);
+  assert_serves(harness);
+  harness_free(harness);
+}
+
+/* Starts without `unavailable`, and checks that the store serves nothing until those nodes return. */
+static void assert_waits_for(Harness *harness, QfsNodeSet unavailable) {
+  harness->unavailable = unavailable;
+  g_assert_false(harness_start(harness));
+  for (guint i = 0; i < N_KEYS; i++) {
+    g_autofree char *key = some_key(i);
+    g_assert_cmpint(harness_read(harness, key), ==, QFS_NO_QUORUM);
+  }
+  harness->unavailable = 0;
+  assert_serves(harness);
+  harness_free(harness);
+}
+
+static void test_majority_without_any_replica_of_a_key_waits(void) {
+  Harness *harness = store_with_stragglers(7, NODES(1, 2));
+  end(harness, CLEAN);
+  assert_waits_for(harness, NODES(5, 6, 7));
+}
+
+static void test_majority_with_an_emptied_member_waits(void) {
+  Harness *harness = store_with_stragglers(5, NODES(2, 3));
+  end(harness, CLEAN);
+  mem_disk_erase(harness->node[1].disk);
+  assert_waits_for(harness, NODES(4, 5));
+}
+
+static void test_other_majority_waits_for_a_recent_write(void) {
+  Harness *harness = store_with_stragglers(5, NODES(2, 3));
+  harness_drop_requests(harness, 1, HARNESS_TYPE(APPLY));
+  g_assert_cmpint(harness_put(harness, "recent", "value"), ==, QFS_OK);
+  harness_kill(harness);
+  harness_drop_requests(harness, 1, 0);
+  assert_waits_for(harness, NODES(4, 5));
+}
+
+static void test_leftover_intent_does_not_undo_a_rename(void) {
+  /* Node 3 leaves with the intent of a rename that the others finish. In the end, only node 1 has
+   * the new name, and it is not in sync. */
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *from = harness_key(harness, "from", NODES(1, 2, 3));
+  g_autofree char *to = harness_key_with_next(harness, "to", NODES(3, 4, 5), 3, 1);
+  g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_drop_requests(harness, 3, HARNESS_TYPE(COMMIT));
+  harness_make_unavailable(harness, 2);
+  g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
+  harness_make_unavailable(harness, 3);
+  harness_drop_requests(harness, 3, 0);
+  harness_wait_idle(harness, NODES(1, 4, 5));
+  g_assert_cmpuint(harness_intents(harness, 3), ==, 1);
+  harness->unavailable = NODES(1, 3);
+  harness_crash(harness, 1);
+  harness_wait_idle(harness, NODES(2, 4, 5));
+  end(harness, CLEAN);
+  harness->unavailable = NODES(4, 5);
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, NODES(1, 2, 3));
+  harness_assert_value(harness, from, NULL);
+  harness_assert_value(harness, to, "value");
+  harness_free(harness);
+}
+
+static void test_stand_in_gives_up_a_discarded_write(void) {
+  /* Only node 4, which stands in for node 1, gets a write. A start without it discards the write.
+   * Node 4 returns when no replica of the key is in sync. */
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *key = harness_key_with_next(harness, "key", NODES(1, 2, 3), 1, 4);
+  g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_make_unavailable(harness, 1);
+  harness_wait_idle(harness, NODES(2, 3, 4, 5));
+  harness_write_only_to(harness, NODES(4), harness_put_request(key, "discarded"));
+  harness->unavailable = NODES(1, 4);
+  g_assert_true(harness_start(harness));
+  harness_kill(harness);
+  /* An interrupted degraded start leaves only nodes 2 and 5 in sync. */
+  harness->unavailable = NODES(3);
+  harness_drop_requests(harness, 1, HARNESS_TYPE(SCAN_RECORDS));
+  harness_begin(harness);
+  harness_run(harness, HARNESS_SECOND / 100);
+  harness_kill(harness);
+  harness_drop_requests(harness, 1, 0);
+  g_assert_cmpuint(harness_meta(harness, 5).view.in_sync, ==, NODES(2, 5));
+  harness->unavailable = NODES(2);
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, NODES(1, 3, 4, 5));
+  g_assert_null(harness_row(harness, 4, key));
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_assert_value(harness, key, "old");
+  harness_free(harness);
+}
+
 void directed_idle_add(void) {
+  harness_add("/idle/stand-in-gives-up-a-discarded-write",
+              test_stand_in_gives_up_a_discarded_write);
+  harness_add("/idle/other-majority-serves-after-a-restart",
+              test_other_majority_serves_after_a_restart);
+  harness_add("/idle/other-majority-takes-over-a-running-store",
+              test_other_majority_takes_over_a_running_store);
+  harness_add("/idle/majority-without-any-replica-of-a-key-waits",
+              test_majority_without_any_replica_of_a_key_waits);
+  harness_add("/idle/majority-with-an-emptied-member-waits",
+              test_majority_with_an_emptied_member_waits);
+  harness_add("/idle/other-majority-waits-for-a-recent-write",
+              test_other_majority_waits_for_a_recent_write);
+  harness_add("/idle/leftover-intent-does-not-undo-a-rename",
+              test_leftover_intent_does_not_undo_a_rename);
   harness_add("/idle/store-survives-losing-any-two-of-five-nodes",
               test_store_survives_losing_any_two_of_five_nodes);
   harness_add("/idle/store-survives-losing-any-three-of-seven-nodes",

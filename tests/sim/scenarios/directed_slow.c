@@ -423,7 +423,50 @@ static void test_returned_nodes_replace_a_silent_one(void) {
   harness_free(harness);
 }
 
+/* Nodes 4 and 5 return with old data while node 2, one of the three that are in sync, is silent or
+ * has a hanging disk. After a restart, they need a degraded start instead of a plain catch-up. */
+static void check_catchup_without_node(gboolean hangs, gboolean restarts) {
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *key = harness_key(harness, "key", NODES(2, 4, 5));
+  g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
+  harness_make_unavailable(harness, 4);
+  harness_make_unavailable(harness, 5);
+  g_assert_cmpint(harness_put(harness, key, "missed"), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1, 2, 3));
+  if (restarts) {
+    harness_kill(harness);
+    g_assert_true(harness_start(harness));
+  }
+  /* Ending the idle state takes all three nodes. */
+  g_assert_cmpint(harness_put(harness, "recent", "first"), ==, QFS_OK);
+  if (hangs)
+    harness_stall(harness, 2, 3600 * HARNESS_SECOND);
+  else
+    harness_drop_requests(harness, 2, HARNESS_ALL);
+  g_assert_cmpint(harness_put(harness, "recent", "value"), ==, QFS_OK);
+  harness->unavailable = 0;
+  harness_wait_idle(harness, NODES(1, 3, 4, 5));
+  harness_assert_value(harness, key, "missed");
+  harness_assert_value(harness, "recent", "value");
+  g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
+  harness_free(harness);
+}
+
+static void test_catchup_does_not_wait_for_a_silent_node(void) {
+  check_catchup_without_node(FALSE, FALSE);
+  check_catchup_without_node(FALSE, TRUE);
+}
+
+static void test_catchup_does_not_wait_for_a_hanging_disk(void) {
+  check_catchup_without_node(TRUE, FALSE);
+  check_catchup_without_node(TRUE, TRUE);
+}
+
 void directed_slow_add(void) {
+  harness_add("/slow/catchup-does-not-wait-for-a-silent-node",
+              test_catchup_does_not_wait_for_a_silent_node);
+  harness_add("/slow/catchup-does-not-wait-for-a-hanging-disk",
+              test_catchup_does_not_wait_for_a_hanging_disk);
   harness_add("/slow/returned-nodes-replace-a-silent-one",
               test_returned_nodes_replace_a_silent_one);
   harness_add("/slow/shutdown-does-not-wait-for-suspected-node",

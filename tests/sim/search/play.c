@@ -2,6 +2,7 @@
 #include "play.h"
 
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/recovery/degraded_start.h"
 
 #include <stdio.h>
 
@@ -115,8 +116,28 @@ static gboolean take_answer(SearchPlay *play) {
   return TRUE;
 }
 
+static void ignore_answer(QfsRequest *request, gpointer data) {
+  qfs_request_free(request);
+}
+
+static void command(Harness *harness, guint node, QfsNodeAction action) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_NODE, NULL, ignore_answer, NULL);
+  request->node.index = node;
+  request->node.action = action;
+  qfs_coordinator_submit(harness->coordinator, request);
+}
+
+/* A request to take a node down waits for a sync round, so it may take effect after a later step has
+ * asked for the node again. The operator then repeats that request. */
+static void restart_stopped_nodes(Harness *harness) {
+  for (guint i = 1; i <= harness->nodes; i++)
+    if (!harness->coordinator->peer[i].wanted && !qfs_set_has(harness->unavailable, i))
+      command(harness, i, QFS_NODE_UP);
+}
+
 static gboolean after_event(Harness *harness, gconstpointer data) {
   Watch *watch = (Watch *)data;
+  restart_stopped_nodes(harness);
   const guint64 disk_changes = count_disk_changes(harness);
   if (take_answer(watch->play) || disk_changes != watch->disk_changes) {
     watch->disk_changes = disk_changes;
@@ -148,17 +169,6 @@ static gboolean is_resting(Harness *harness, gconstpointer play) {
 
 gboolean search_play_is_at_rest(const SearchPlay *play) {
   return !search_play_is_running(play) || is_resting(play->harness, play);
-}
-
-static void ignore_answer(QfsRequest *request, gpointer data) {
-  qfs_request_free(request);
-}
-
-static void command(Harness *harness, guint node, QfsNodeAction action) {
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_NODE, NULL, ignore_answer, NULL);
-  request->node.index = node;
-  request->node.action = action;
-  qfs_coordinator_submit(harness->coordinator, request);
 }
 
 static void set_down(Harness *harness, QfsNodeSet down) {
@@ -210,13 +220,30 @@ static gboolean accepts_writes(Harness *harness, gconstpointer unused) {
          qfs_set_size(qfs_peers_in(c, PEER_TRUSTED)) >= qfs_write_quorum(harness->replicas);
 }
 
+/* Returns TRUE if each replica of the key except `node` has a row that a recovery has discarded. */
+static gboolean is_overwritten_elsewhere(const Harness *harness, const char *key, QfsNodeSet node) {
+  const QfsCoordinator *c = harness->coordinator;
+  const QfsNodeSet owners = qfs_coordinator_owners(c, key);
+  for (guint i = 1; i <= harness->nodes; i++) {
+    const MemRow *row = mem_disk_row(harness->node[i].disk, key);
+    if (qfs_set_has(owners & ~node, i) && (row == NULL || qfs_set_has(c->view.in_sync, i) ||
+                                           row->record->seq >= c->view.discard_below ||
+                                           qfs_was_durable_when_left(c, i, row->record->seq)))
+      return FALSE;
+  }
+  return (owners & node) != 0;
+}
+
 /* Returns TRUE if the store has one of the two reasons that fs/doc/semantics.md gives for waiting for
- * a single node. Either it was the only node in sync, or the other replica of a key has replaced the
+ * a single node. Either it was the only node in sync, or all other replicas of a key have replaced the
  * valid version with a write that was discarded. */
 static gboolean needs_node(const Harness *harness, QfsNodeSet node) {
   const QfsCoordinator *c = harness->coordinator;
-  return c->view.in_sync == node ||
-         (harness->replicas == 2 && qfs_coordinator_waits_for(c) == node);
+  for (guint key = 0; key < SEARCH_KEYS; key++)
+    if (qfs_coordinator_waits_for(c) == node &&
+        is_overwritten_elsewhere(harness, key_names[key], node))
+      return TRUE;
+  return c->view.in_sync == node;
 }
 
 /* Checks that the store does without the one node that does not answer. */
