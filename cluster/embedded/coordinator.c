@@ -159,6 +159,7 @@ void qfs_coordinator_free(QfsCoordinator *c) {
   qfs_hedged_reads_clear(c);
   qfs_history_clear(c);
   qfs_repairs_clear(c);
+  qfs_undecided_clear(c);
   qfs_scrub_clear(c);
   qfs_jobs_clear(c);
   qfs_waiters_clear(&c->repair.waiters);
@@ -358,5 +359,5 @@ QfsNodeSet qfs_coordinator_owners(const QfsCoordinator *c, const char *key) {
 }
 
 gboolean qfs_coordinator_is_blocked(const QfsCoordinator *c, const char *key) {
-  return qfs_is_blocked(c, qfs_key_hash(key));
+  return qfs_is_blocked(c, qfs_key_hash(key)) || qfs_is_undecided(c, key);
 }

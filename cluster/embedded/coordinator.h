@@ -83,8 +83,8 @@ typedef struct {
    * call back into the coordinator. */
   void (*scrubbed)(gint64 at_ms, gpointer data);
   gpointer scrubbed_data;
-  /* Optional callback, called when the eviction of `nodes` may have lost data permanently. It is
-   * called before the eviction request is answered and must not call back into the coordinator. */
+  /* Optional callback, called when data may have been lost with `nodes`, which were evicted or
+   * had corrupt rows. It is called before an eviction request is answered and must not call back into the coordinator. */
   void (*lost)(QfsNodeSet nodes, gpointer data);
   gpointer lost_data;
 } QfsCoordinatorConfig;
@@ -178,7 +178,7 @@ QfsNodeSet qfs_coordinator_chunk_replica_set(const QfsCoordinator *coordinator, 
 /* Returns the K nodes that store `key` when all nodes are in sync. */
 QfsNodeSet qfs_coordinator_owners(const QfsCoordinator *coordinator, const char *key);
 /* Returns TRUE if `key` is unavailable because the store was not closed cleanly and too many of
- * the nodes that may have the key's newest version are missing. */
+ * the nodes that may have the key's newest version are missing or have a corrupt copy. */
 gboolean qfs_coordinator_is_blocked(const QfsCoordinator *coordinator, const char *key);
 /* Returns a one-line message if the start has failed permanently, for example because the nodes
  * belong to another store. Otherwise returns NULL. The coordinator owns the string. */

@@ -289,8 +289,9 @@ static void fill_entry(QfsFs *fs, QfsDirHandle *dir, QfsRecord *record, gboolean
                        struct fuse_entry_param *entry) {
   QFS_LOCK_SCOPE(fs);
   QfsInode *known = qfs_inode_by_key_locked(fs, record->key);
-  gboolean current =
-      dir->changes == dir->inode->changes && qfs_fs_may_cache_result_locked(fs, dir->generation);
+  /* A placeholder gives only the name of a file that cannot be read now. */
+  gboolean current = !record->is_placeholder && dir->changes == dir->inode->changes &&
+                     qfs_fs_may_cache_result_locked(fs, dir->generation);
   /* On a multi-host store, the listing may be newer than the cached inode, or may show a
    * different file under the same name. */
   if (!fs->sharing->knows_records && known != NULL && !known->control && !known->pending) {

@@ -96,11 +96,27 @@ gboolean qfs_record_is_version_of(const QfsRecord *record, const QfsRecord *plac
          (record->birth == placeholder->birth || MUTATION(placeholder_yields_to_equal_timestamp));
 }
 
+/* Earlier releases stored no birth for snapshots and for the tombstones of historical versions. */
+static gboolean has_birth(const QfsRecord *record) {
+  return record->birth > QFS_BIRTH_UNKNOWN && (!record->is_placeholder || record->timestamp != 0);
+}
+
+gboolean qfs_record_is_certainly_later(const QfsRecord *a, const QfsRecord *b) {
+  return has_birth(a) && a->birth > (has_birth(b) ? b->birth : b->seq);
+}
+
+gboolean qfs_record_is_later(const QfsRecord *a, const QfsRecord *b) {
+  return has_birth(a) && has_birth(b) ? a->birth > b->birth : a->seq > b->seq;
+}
+
 gboolean qfs_record_displaces(const QfsRecord *record, const QfsRecord *stored) {
-  if (!record->is_placeholder)
-    return record->seq >= stored->seq || MUTATION(older_version_replaces_placeholder);
-  return (record->seq > stored->seq && !qfs_record_is_version_of(stored, record)) ||
-         MUTATION(placeholder_replaces_good_copy);
+  if (record->is_placeholder)
+    return qfs_record_is_later(record, stored) || MUTATION(placeholder_replaces_good_copy);
+  /* The record of a lost file is made in order to replace placeholders. */
+  return record->seq == stored->seq || qfs_record_is_version_of(record, stored) ||
+         qfs_record_is_certainly_later(record, stored) ||
+         (qfs_record_is_lost(record) && record->seq > stored->seq) ||
+         MUTATION(older_version_replaces_placeholder);
 }
 
 static gboolean is_value_valid(const QfsRecord *record) {

@@ -275,10 +275,16 @@ int qfs_record_compare(const QfsRecord *a, const QfsRecord *b);
 /* Returns TRUE if `record` is an intact copy of the version that `placeholder` stands for, which has
  * the same timestamp and `birth`. Its sequence number and atime may differ. */
 gboolean qfs_record_is_version_of(const QfsRecord *record, const QfsRecord *placeholder);
+/* Returns TRUE if the births show that version `a` was first written after version `b`. Sequence
+ * numbers cannot show that, because a recovery gives old versions new ones. Either record may be a
+ * placeholder. A version of unknown birth was first written no later than its sequence number. */
+gboolean qfs_record_is_certainly_later(const QfsRecord *a, const QfsRecord *b);
+/* Likewise, but compares the sequence numbers if a birth is unknown. The result is then TRUE if `a`
+ * may be the later write, so `b` must not be served in its place. */
+gboolean qfs_record_is_later(const QfsRecord *a, const QfsRecord *b);
 /* Returns TRUE if `record` must replace `stored`, where at least one of them is a placeholder. The
- * version of a corrupt row is unknown, so sequence numbers decide. An intact record replaces a
- * placeholder with the same or a lower sequence number. A placeholder replaces only a row with a
- * lower sequence number, and never an intact copy of the same version. */
+ * version of a corrupt row is unknown, so the order of the writes decides. An intact record replaces
+ * the placeholder of the same or an earlier write. A placeholder replaces only an earlier write. */
 gboolean qfs_record_displaces(const QfsRecord *record, const QfsRecord *stored);
 
 /* Returns the canonical encoding of the record, which is used for checksums and to order

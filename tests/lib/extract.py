@@ -151,7 +151,8 @@ def decode_record(key, row):
 def choose_version(rows, n_absent, copies, settled):
     """Returns the current version among the intact rows of a key, or None. `n_absent` usable replicas have no row for the key."""
     def has_survived_deletion(row):
-        n_recreated = sum(other.order < row.order and other.birth & MASK >= row.seq & MASK for other in rows)
+        born = (row.birth if row.birth & MASK > 1 else row.seq) & MASK
+        n_recreated = sum(other.order < row.order and other.birth & MASK > born for other in rows)
         return row.seq & MASK <= settled and 2 * (n_absent + n_recreated) > copies
 
     return max((row for row in rows if not has_survived_deletion(row)), key=lambda row: row.order, default=None)

@@ -274,6 +274,14 @@ static gboolean has_overwritten_key(Sim *sim, const QfsView *view, QfsNodeSet lo
   return FALSE;
 }
 
+/* Returns the number of nodes that have lost data or never had any. */
+static guint count_lost_disks(const Sim *sim) {
+  guint lost = 0;
+  for (guint i = 1; i <= sim->nodes_all; i++)
+    lost += sim->disk[i].ever_lost || sim->disk[i].fresh;
+  return lost;
+}
+
 /* Returns TRUE if the store is entitled to wait indefinitely for lost nodes, which may have had
  * the only copies of some keys. This requires a run with --unlimited. Every node that the store
  * waits for must have lost data or never had any. The same must be true of at least W nodes, or
@@ -281,18 +289,15 @@ static gboolean has_overwritten_key(Sim *sim, const QfsView *view, QfsNodeSet lo
 static gboolean may_wait_forever(Sim *sim) {
   QfsNodeSet nodes = sim->coordinator != NULL ? qfs_coordinator_waits_for(sim->coordinator) : 0;
   QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
-  guint lost = 0;
   gboolean all_lost = nodes != 0;
   if (nodes != 0)
     qfs_coordinator_status(sim->coordinator, status);
-  for (guint i = 1; i <= sim->nodes_all; i++) {
-    gboolean empty = sim->disk[i].ever_lost || sim->disk[i].fresh;
-    lost += empty;
-    all_lost = all_lost && (!qfs_set_has(nodes, i) || empty);
-  }
+  for (guint i = 1; i <= sim->nodes_all; i++)
+    all_lost = all_lost && (!qfs_set_has(nodes, i) || sim->disk[i].ever_lost || sim->disk[i].fresh);
   const QfsView view = newest_view(sim);
-  gboolean enough = lost >= MIN(status->write_quorum, qfs_set_size(view.in_sync)) ||
-                    has_overwritten_key(sim, &view, nodes);
+  gboolean enough =
+      count_lost_disks(sim) >= MIN(status->write_quorum, qfs_set_size(view.in_sync)) ||
+      has_overwritten_key(sim, &view, nodes);
   qfs_engine_status_free(status);
   return sim->options.unlimited && all_lost && enough;
 }
@@ -306,10 +311,11 @@ static void end_run(Sim *sim) {
 }
 
 /* Acts as an operator who accepts the data loss and evicts the nodes that the store waits for.
- * The store must then recover with the remaining data. */
+ * The store must then recover with the remaining data. Unless a write quorum of disks was lost, that includes
+ * every acknowledged write. */
 static void accept_loss(Sim *sim) {
   gint64 deadline_us = sim->now_us + QUIET_TIMEOUT_US;
-  sim->loss_accepted = TRUE;
+  sim->loss_accepted = count_lost_disks(sim) >= sim_write_quorum(sim);
   while (!sim_is_healthy(sim)) {
     sim_faults_evict(sim, qfs_coordinator_waits_for(sim->coordinator));
     sim_run_for(sim, SIM_SECOND);

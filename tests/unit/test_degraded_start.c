@@ -78,24 +78,37 @@ static void test_merges_data_from_out_of_sync_nodes(Fixture *f, gconstpointer da
   g_assert_cmpint(put(f, "k0", "first"), ==, QFS_OK);
 }
 
-static void test_waits_until_lost_nodes_are_evicted(Fixture *f, gconstpointer data) {
-  /* Losing two nodes may lose a write that only those two acknowledged. The store therefore
-   * waits until the operator accepts the loss by evicting both. */
+static void test_idle_store_does_without_two_members(Fixture *f, gconstpointer data) {
+  /* Node 2 received all writes while only three nodes were up, and its idle marker shows that the
+   * lost nodes have acknowledged no later one. */
   write_with_two_down(f);
   lose(f, 4);
   lose(f, 5);
   open_engine(f);
-  wait_until(f, waits_for, "nodes 4 5");
+  wait_until(f, is_durable, GUINT_TO_POINTER(5));
+  assert_all(f);
+}
+
+static void test_waits_until_lost_nodes_are_evicted(Fixture *f, gconstpointer data) {
+  /* Losing all three nodes that were in sync loses the later writes. The store therefore waits until
+   * the operator accepts the loss by evicting each of them. */
+  write_with_two_down(f);
+  lose(f, 2);
+  lose(f, 4);
+  lose(f, 5);
+  open_engine(f);
+  wait_until(f, waits_for, "nodes 2 4 5");
   g_assert_cmpint(put(f, "k0", "first"), ==, QFS_NO_QUORUM);
+  g_assert_cmpint(node_action(f, 2, QFS_NODE_EVICT), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 4, QFS_NODE_EVICT), ==, QFS_OK);
   wait_until(f, waits_for, "node 5");
   g_assert_cmpint(node_action(f, 5, QFS_NODE_EVICT), ==, QFS_OK);
   wait_until(f, waits_for, NULL);
+  g_assert_cmpint(node_action(f, 2, QFS_NODE_UP), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 4, QFS_NODE_UP), ==, QFS_OK);
   g_assert_cmpint(node_action(f, 5, QFS_NODE_UP), ==, QFS_OK);
   wait_until(f, is_durable, GUINT_TO_POINTER(5));
-  /* No data was lost, because node 2 received all writes while only three nodes were up. */
-  assert_all(f);
+  g_assert_cmpint(put(f, "k0", "first"), ==, QFS_OK);
 }
 
 int main(int argc, char **argv) {
@@ -104,6 +117,7 @@ int main(int argc, char **argv) {
 #define ADD(path, test)                                                                            \
   g_test_add("/cluster/degraded-start/" path, Fixture, NULL, set_up, test, tear_down)
   ADD("merges-data-from-out-of-sync-nodes", test_merges_data_from_out_of_sync_nodes);
+  ADD("idle-store-does-without-two-members", test_idle_store_does_without_two_members);
   ADD("waits-until-lost-nodes-are-evicted", test_waits_until_lost_nodes_are_evicted);
 #undef ADD
   return g_test_run();

@@ -192,7 +192,7 @@ static QfsRecord *value(const char *key, guint64 timestamp, guint64 seq, const c
   QfsRecord *record = qfs_record_new(key);
   record->kind = QFS_KIND_VALUE;
   record->timestamp = timestamp;
-  record->seq = seq;
+  record->seq = record->birth = seq;
   record->attr.mode = 0100644;
   record->attr.size = strlen(text);
   g_bytes_unref(record->tail);
@@ -605,7 +605,7 @@ static void test_scans_are_limited(Fixture *f, gconstpointer data) {
 
 static QfsRecord *tombstone_of(const char *key, guint64 timestamp, guint64 seq) {
   QfsRecord *tombstone = qfs_record_new_tombstone(key, timestamp);
-  tombstone->seq = seq;
+  tombstone->seq = tombstone->birth = seq;
   return tombstone;
 }
 
@@ -637,12 +637,13 @@ static void test_purge_removes_older_versions_before_the_tombstone(Fixture *f, g
     g_assert_cmpuint(held(f, "gone"), ==, i == 0 ? 20 : 0);
     g_assert_cmpuint(held(f, "new"), ==, 30);
   }
-  /* A tombstone that other nodes have already collected is replaced by a write with a higher
-   * sequence number, but not by one with a lower number. */
+  /* A tombstone that other nodes have already collected is replaced by a later write, but not by an
+   * earlier one, even if a recovery has given that a higher sequence number. */
   apply = add(f, QFS_MESSAGE_APPLY);
   apply->records = qfs_records_new();
   g_ptr_array_add(apply->records, tombstone_of("stayed", 20, 5));
-  add_put(f, "stayed", 15, 4, "earlier");
+  QfsRecord *earlier = add_put(f, "stayed", 15, 4, "earlier")->records->pdata[0];
+  earlier->seq = 7;
   run(f);
   g_assert_cmpuint(held(f, "stayed"), ==, 20);
   add_put(f, "stayed", 15, 6, "later");

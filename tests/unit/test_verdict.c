@@ -151,7 +151,7 @@ static void test_warns_about_data_loss_after_evictions(void) {
   status->evicted_ms = G_GINT64_CONSTANT(1766491200000); /* 2025-12-23 at noon UTC. */
   assert_verdict(status, CONTROL_DEGRADED,
                  "all 5 nodes are up; any 2 may fail; files may be missing or outdated because "
-                 "nodes 1, 2 and 3 were evicted on 2025-12-23",
+                 "nodes 1, 2 and 3 were evicted or damaged on 2025-12-23",
                  "restore any missing files from a backup, then clear this warning with: echo seen "
                  "> '/mnt/my kv'/.quorumfs/status");
 }

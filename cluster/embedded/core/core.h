@@ -21,6 +21,7 @@
 #include "cluster/embedded/membership/liveness.h"
 #include "cluster/embedded/membership/node_rpc.h"
 #include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/undecided.h"
 #include "cluster/embedded/membership/view.h"
 #include "cluster/embedded/protocol/placement.h"
 #include "cluster/embedded/reads/hedged_reads.h"
@@ -99,6 +100,7 @@ struct QfsCoordinator {
   QfsRpcState rpc;
   QfsLiveness liveness;
   QfsIdleState idle;
+  QfsUndecided undecided;
 
   /* ---- replication/ ---- */
 

@@ -252,6 +252,9 @@ void qfs_object_sweep_start(QfsCoordinator *c, GArray *objects, gboolean counts)
                                                         g_free, (GDestroyNotify)g_ptr_array_unref),
                        .waiting = qfs_set_size(c->view.in_sync)};
   g_autoptr(GPtrArray) names = qfs_chunks_new();
+  /* An undecided key may need any chunk. The chunk collector runs once it is decided. */
+  if (c->undecided.keys != NULL)
+    g_array_set_size(objects, 0);
   for (guint i = objects->len; i-- > 0;) {
     const QfsChunk name = {.object = g_array_index(objects, QfsObjectId, i)};
     if (g_hash_table_insert(run->records, g_memdup2(&name.object, sizeof name.object),

@@ -84,18 +84,17 @@ static gboolean has_lost_writes(const QfsCoordinator *c) {
   return FALSE;
 }
 
-/* Reports the possible loss of data. Each new eviction is reported again, because the operator
- * may have dismissed the earlier report. */
-static void report_loss(QfsCoordinator *c) {
+/* Each new eviction is reported again, because the operator may have dismissed the earlier report. */
+void qfs_report_loss(QfsCoordinator *c, QfsNodeSet damaged) {
   const QfsNodeSet nodes = qfs_evicted(c);
-  if (c->config.lost != NULL && (nodes & ~c->losses_reported) != 0)
-    c->config.lost(nodes, c->config.lost_data);
+  if (c->config.lost != NULL && (damaged | (nodes & ~c->losses_reported)) != 0)
+    c->config.lost(nodes | damaged, c->config.lost_data);
   c->losses_reported = nodes;
 }
 
 void qfs_evict_note_view(QfsCoordinator *c) {
   if (qfs_has_lost_keys(c) || has_lost_writes(c))
-    report_loss(c);
+    qfs_report_loss(c, 0);
 }
 
 /* Accepts the loss of keys after the surviving nodes have taken over what remains of them. Every
@@ -106,7 +105,7 @@ void qfs_evict_out_of_sync(QfsCoordinator *c) {
     return;
   QFS_ANNOUNCE(losses_accepted, c);
   /* The run of the daemon that evicted the nodes may have ended before it could report the loss. */
-  report_loss(c);
+  qfs_report_loss(c, 0);
   for (guint i = 1; i <= c->n_peers; i++)
     if (!qfs_set_has(c->view.in_sync, i) && !c->peer[i].evicted) {
       qfs_log(c, G_LOG_LEVEL_WARNING,
@@ -226,7 +225,7 @@ char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
     g_autofree char *writes = describe_recent_writes(c);
     return g_strdup_printf("%s, which may exist only on node%s %s", writes, plural, names->str);
   }
-  if (qfs_set_has(c->degraded_start_lacked, peer->index))
+  if (qfs_set_has(c->degraded_start_lacked | c->undecided.awaited, peer->index))
     return g_strdup("the last acknowledged version of files that were being written at a crash");
   const guint corrupt = count_lost_files_on(c, peer->index);
   return corrupt == 0 ? NULL
@@ -268,7 +267,7 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant) {
   QFS_ANNOUNCE(node_evicted, c);
   gboolean was_blocked = qfs_has_blocked_keys(c);
   if (qfs_has_lost_keys(c) || (was_blocked && has_lost_writes(c)))
-    report_loss(c);
+    qfs_report_loss(c, 0);
   qfs_view_update_blocked(c);
   c->recover_again =
       c->recover_again || (qfs_has_started(c) && was_blocked && !qfs_has_blocked_keys(c));

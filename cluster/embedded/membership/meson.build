@@ -8,5 +8,6 @@ cluster_sources += files(
   'partial_starts.c',
   'peer.c',
   'pending_work.c',
+  'undecided.c',
   'view.c',
 )

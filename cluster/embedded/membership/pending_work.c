@@ -120,7 +120,7 @@ gboolean qfs_resize_new_nodes_need_view(const QfsCoordinator *c) {
 }
 
 gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out) {
-  if (!qfs_resize_is_wanted(c) || c->resize.nodes > qfs_view_nodes(c))
+  if (!qfs_resize_is_wanted(c) || c->resize.nodes > qfs_view_nodes(c) || c->undecided.keys != NULL)
     return FALSE;
   /* Keys without any replica prevent the comparison of the replicas, so the takeover comes first. */
   if (qfs_has_lost_keys(c) || qfs_resize_awaited_nodes(c) != 0)

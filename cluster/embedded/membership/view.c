@@ -425,8 +425,9 @@ static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
  * alone identifies the present replica as unusable. */
 static gboolean may_stand_in_for_late_disk(const QfsCoordinator *c, const QfsView *view,
                                            const QfsPeer *peer) {
-  return (qfs_has_blocked_keys(c) || !qfs_has_started(c)) && peer->rebuild &&
-         !peer->rebuild_started && !peer->evicted &&
+  return (qfs_has_blocked_keys(c) || !qfs_has_started(c) ||
+          qfs_set_has(c->undecided.awaited, peer->index)) &&
+         peer->rebuild && !peer->rebuild_started && !peer->evicted &&
          peer->meta.generation < view->generation[peer->index - 1];
 }
 

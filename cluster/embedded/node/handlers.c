@@ -120,15 +120,13 @@ static gboolean serve_wipe(QfsNode *node, const QfsMessage *request, QfsMessage 
  * created again with a lower timestamp. The check is safe, because no later operation sends an
  * older version while a tombstone is still in effect.
  */
-static gboolean replaces_tombstone(const QfsRecord *stored, const QfsRecord *record,
-                                   const QfsMessage *request) {
-  const guint64 first_seq = request->type == QFS_MESSAGE_APPLY ? request->apply.first_seq : 0;
-  const guint64 seq = first_seq != 0 ? first_seq : record->seq;
-  return stored->kind == QFS_KIND_TOMBSTONE && stored->seq < seq;
+static gboolean replaces_tombstone(const QfsRecord *stored, const QfsRecord *record) {
+  if (stored->kind == QFS_KIND_TOMBSTONE && MUTATION(renumbered_version_replaces_tombstone))
+    return stored->seq < record->seq;
+  return stored->kind == QFS_KIND_TOMBSTONE && qfs_record_is_certainly_later(record, stored);
 }
 
-static gboolean apply_one(QfsNode *node, const QfsRecord *record, const QfsMessage *request,
-                          GError **error) {
+static gboolean apply_one(QfsNode *node, const QfsRecord *record, GError **error) {
   QfsReplica *replica = node->replica;
   QfsApplyResult result;
   if (!replica->ops->record_apply(replica, record, FALSE, &result, error))
@@ -142,7 +140,7 @@ static gboolean apply_one(QfsNode *node, const QfsRecord *record, const QfsMessa
     g_propagate_error(error, g_steal_pointer(&local));
     return FALSE;
   }
-  if (stored != NULL && replaces_tombstone(stored, record, request))
+  if (stored != NULL && replaces_tombstone(stored, record))
     return replica->ops->record_apply(replica, record, TRUE, &result, error);
   return TRUE;
 }
@@ -155,7 +153,7 @@ static gboolean serve_apply(QfsNode *node, const QfsMessage *request, QfsMessage
     return TRUE;
   }
   for (guint i = 0; request->records != NULL && i < request->records->len; i++)
-    if (!apply_one(node, g_ptr_array_index(request->records, i), request, error))
+    if (!apply_one(node, g_ptr_array_index(request->records, i), error))
       return FALSE;
   return TRUE;
 }
@@ -314,15 +312,20 @@ static gboolean serve_remove(QfsNode *node, const QfsMessage *request, QfsMessag
                              GError **error) {
   /* Remove only this exact version, so that a delayed request cannot remove a newer one. */
   g_autoptr(QfsRecord) stored = NULL;
-  if (!node->replica->ops->record_get(node->replica, request->key, &stored, error))
-    return FALSE;
+  g_autoptr(GError) local = NULL;
   const QfsRecord *unwanted = g_ptr_array_index(request->records, 0);
-  if (stored == NULL || qfs_record_compare(stored, unwanted) != 0)
+  if (!node->replica->ops->record_get(node->replica, request->key, &stored, &local) &&
+      !qfs_is_bad_row(local)) {
+    g_propagate_error(error, g_steal_pointer(&local));
+    return FALSE;
+  }
+  if (local != NULL ? node->replica->ops->bad_row(node->replica)->placeholder->seq != unwanted->seq
+                    : qfs_record_compare(stored, unwanted) != 0)
     return TRUE;
   if (!node->replica->ops->record_remove(node->replica, request->key, error))
     return FALSE;
   return request->records->len < 2 ||
-         apply_one(node, g_ptr_array_index(request->records, 1), request, error);
+         apply_one(node, g_ptr_array_index(request->records, 1), error);
 }
 
 /* ---- Corrupt rows ---- */
@@ -426,10 +429,10 @@ static gboolean serve_digest_chunks(QfsNode *node, const QfsMessage *request, Qf
 
 static gboolean serve_walk(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                            GError **error) {
-  g_autoptr(GPtrArray) bad = qfs_bad_rows_new();
+  reply->bad_rows = qfs_bad_rows_new();
   reply->records = qfs_records_new();
   return node->replica->ops->record_walk(node->replica, request->key, request->walk.until, FALSE,
-                                         request->walk.limit, reply->records, bad,
+                                         request->walk.limit, reply->records, reply->bad_rows,
                                          &reply->walk.until, &reply->walk.has_more, error);
 }
 

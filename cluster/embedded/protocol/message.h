@@ -35,7 +35,7 @@ typedef enum {
   QFS_MESSAGE_SCAN_CHUNKS,  /* `scan` */
   QFS_MESSAGE_INTENTS,      /* `intents` */
   /* Removes the row of `key` if it is exactly the version in records[0], and stores the optional
-   * records[1] in its place. Sent to nodes that are not in sync. */
+   * records[1] in its place. A corrupt row is identified by its sequence number. */
   QFS_MESSAGE_REMOVE,
   QFS_MESSAGE_WIPE,            /* `wipe` */
   QFS_MESSAGE_SCAN_TOMBSTONES, /* `scan` */
@@ -111,8 +111,6 @@ typedef struct {
    * and is not yet acknowledged, or 0. If that patch is not the last chunk row that the node
    * stored, the node does nothing and replies QFS_BUSY. */
   guint64 patch_seq;
-  /* If the version is being written again, the sequence number of its first write. Otherwise 0. */
-  guint64 first_seq;
   /* The record is a trash entry, and the coordinator's next write is the tombstone of its file. The
    * coordinator sends both in one message. Nodes ignore this field. */
   gboolean awaits_tombstone;
@@ -170,7 +168,7 @@ typedef struct {
   gboolean has_more; /* Reply. */
 } QfsListChunksMessage;
 
-/* WALK returns the records after `key`, without inline data, and skips corrupt rows. */
+/* WALK returns the records after `key`, without inline data, and the corrupt rows in bad_rows. */
 typedef struct {
   char *until; /* The last key of the range. In a reply with has_more, the last key covered. */
   guint limit;

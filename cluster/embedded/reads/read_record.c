@@ -292,6 +292,11 @@ static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
       fetch_end(c, fetch, QFS_OK, key->acked);
     return;
   }
+  if (fetch->kind != FETCH_ANY && qfs_is_undecided(c, fetch->key) &&
+      !MUTATION(undecided_key_served)) {
+    fetch_end(c, fetch, QFS_IO, NULL);
+    return;
+  }
   if (qfs_is_blocked(c, fetch->hash) || ++fetch->tries > FETCH_TRIES_MAX) {
     fetch_unknown(c, fetch);
     return;

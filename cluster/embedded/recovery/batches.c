@@ -42,6 +42,7 @@ void qfs_recovery_init_batches(QfsRecovery *r) {
   r->non_member_rows =
       g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
   r->intents = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, found_intent_free);
+  r->abandoned = g_ptr_array_new();
 }
 
 /* ---- Deciding which rows and transactions to keep ---- */
@@ -57,6 +58,12 @@ static guint64 row_discarded_since(const QfsCoordinator *c, guint node, const Qf
   if (record->seq < r->discard_below && !MUTATION(discarded_write_revived_by_recovery))
     return r->discard_below;
   return qfs_partial_start_discards(c, record->seq, qfs_key_hash(record->key));
+}
+
+guint64 qfs_recovery_discarded_since(const QfsCoordinator *c, guint node, const QfsRecord *record) {
+  return qfs_set_has(c->recovery->members, node) || qfs_was_durable_when_left(c, node, record->seq)
+             ? 0
+             : row_discarded_since(c, node, record);
 }
 
 void qfs_recovery_note_non_member_row(QfsCoordinator *c, guint node, QfsRecord *record) {
@@ -162,6 +169,24 @@ static gboolean is_of_abandoned(const QfsNonMemberRow *foreign, GPtrArray *aband
   return FALSE;
 }
 
+gboolean qfs_recovery_is_abandoned(const QfsRecovery *r, guint node, const QfsRecord *record) {
+  return is_of_abandoned(&(QfsNonMemberRow){.node = node, .record = (QfsRecord *)record},
+                         r->abandoned);
+}
+
+gboolean qfs_recovery_is_intended(const QfsRecovery *r, const QfsRecord *record) {
+  GHashTableIter iter;
+  gpointer value;
+  g_hash_table_iter_init(&iter, r->intents);
+  while (g_hash_table_iter_next(&iter, NULL, &value)) {
+    const QfsFoundIntent *found = value;
+    for (guint i = 0; !found->abandoned && i < found->records->len; i++)
+      if (((const QfsRecord *)found->records->pdata[i])->birth == record->birth)
+        return TRUE;
+  }
+  return FALSE;
+}
+
 /* Returns TRUE if a discarded row among `rows`, which all have the same key, could be the key's
  * last surviving copy. This can happen only in a recovery that uses out-of-sync nodes (rule U3
  * in degraded_start.c). */
@@ -207,11 +232,13 @@ static gboolean may_hide_version(const QfsCoordinator *c, const GPtrArray *rows)
 static gboolean take_non_member_rows(QfsCoordinator *c, GPtrArray *abandoned) {
   QfsRecovery *r = c->recovery;
   GHashTableIter iter;
-  gpointer value;
+  gpointer key, value;
   g_hash_table_iter_init(&iter, r->non_member_rows);
   /* The order does not matter, because the newest version of each key wins. */
-  while (g_hash_table_iter_next(&iter, NULL, &value)) {
+  while (g_hash_table_iter_next(&iter, &key, &value)) {
     const GPtrArray *rows = value;
+    if (qfs_recovery_doubts(r, key))
+      continue;
     const gboolean may_be_last = are_discarded_needed(r, rows, abandoned);
     const gboolean keep_discarded = may_be_last && r->lacks == 0;
     for (guint i = 0; i < rows->len; i++) {
@@ -246,7 +273,7 @@ static gboolean supersedes(const QfsCoordinator *c, guint node, const QfsRecord 
                            const QfsRecord *record) {
   if (stored == NULL)
     return FALSE;
-  const int order = stored->is_placeholder ? (stored->seq > record->seq ? 1 : -1)
+  const int order = stored->is_placeholder ? (qfs_record_is_later(stored, record) ? 1 : -1)
                                            : qfs_record_compare(stored, record);
   if (qfs_set_has(c->recovery->members, node))
     return order >= 0;
@@ -272,7 +299,7 @@ static void intent_compared(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
     qfs_recovery_take_record(c->recovery, record);
   }
   if (--c->recovery->left == 0)
-    qfs_recovery_everything_found(c);
+    qfs_recovery_decide_doubts(c);
 }
 
 static void compare_at(QfsCoordinator *c, QfsRecord *record, QfsNodeSet nodes) {
@@ -294,7 +321,9 @@ static void compare_intent(QfsCoordinator *c, QfsRecord *record) {
   QfsNodeSet replicas = all & r->members;
   if (replicas == 0 && !MUTATION(degraded_start_applies_superseded_intents))
     replicas = all & r->scanned;
-  if (replicas == 0 || MUTATION(recovery_applies_superseded_intents))
+  if (qfs_recovery_doubts(r, record->key))
+    qfs_recovery_note_intended(c->recovery, record);
+  else if (replicas == 0 || MUTATION(recovery_applies_superseded_intents))
     qfs_recovery_take_record(c->recovery, record);
   else
     compare_at(c, record, replicas);
@@ -305,16 +334,15 @@ static void scan_finished(QfsCoordinator *c) {
   if (--r->left > 0)
     return;
   g_autoptr(GList) ids = g_list_sort(g_hash_table_get_keys(r->intents), by_id);
-  g_autoptr(GPtrArray) abandoned = g_ptr_array_new();
   for (GList *link = ids; link != NULL; link = link->next) {
     QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
     found->discarded_since = discarded_since(c, found);
     found->seen_without = is_seen_without(c, found);
     found->abandoned = is_abandoned(c, found) && !MUTATION(recovery_applies_aborted_intents);
     if (found->abandoned)
-      g_ptr_array_add(abandoned, found);
+      g_ptr_array_add(r->abandoned, found);
   }
-  if (!take_non_member_rows(c, abandoned)) {
+  if (!take_non_member_rows(c, r->abandoned)) {
     c->degraded_start_lacked = r->lacks;
     qfs_recovery_abort(c);
     return;
@@ -326,7 +354,7 @@ static void scan_finished(QfsCoordinator *c) {
       compare_intent(c, found->records->pdata[i]);
   }
   if (r->left == 0)
-    qfs_recovery_everything_found(c);
+    qfs_recovery_decide_doubts(c);
 }
 
 static void intents_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -425,7 +453,6 @@ static QfsNodeSet leaves_from(const QfsCoordinator *c, const QfsFoundIntent *fou
 void qfs_recovery_remove_intents(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
   g_autoptr(GList) ids = g_list_sort(g_hash_table_get_keys(r->intents), by_id);
-  r->removing_intents = TRUE;
   r->left = 1;
   for (GList *link = ids; link != NULL; link = link->next) {
     const QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);

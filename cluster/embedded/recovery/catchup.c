@@ -24,6 +24,7 @@
 #include "cluster/embedded/membership/partial_starts.h"
 #include "cluster/embedded/recovery/degraded_start.h"
 #include "cluster/embedded/recovery/progress.h"
+#include "cluster/embedded/recovery/recovery_private.h"
 #include "cluster/embedded/replication/deferred_copies.h"
 #include "cluster/embedded/replication/prerequisites.h"
 #include "storage/mutation.h"
@@ -258,12 +259,14 @@ static void pause_at_row(QfsCatchup *u) {
 }
 
 /* Replaces the current divergent row by the valid version `record`, or removes it if `record` is
- * NULL. A row that is not newer than the valid version is kept. */
+ * NULL. An intact row that is not newer than the valid version is kept. */
 static void roll_back(QfsCoordinator *c, QfsCatchup *u, QfsRecord *record) {
   QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent - 1];
   QfsKey *key = qfs_key_find(c, divergent->key);
   QfsRecord *newest = key != NULL && key->have_base ? key->newest : record;
-  if (qfs_record_compare(newest, divergent) >= 0) {
+  gboolean is_kept = !divergent->is_placeholder && qfs_record_compare(newest, divergent) >= 0;
+  is_kept |= divergent->is_placeholder && MUTATION(catchup_keeps_corrupt_divergent_row);
+  if (is_kept) {
     check_next_divergent(c, u);
     return;
   }
@@ -300,12 +303,13 @@ static QfsNodeSet base_replicas(const QfsCoordinator *c, const char *key) {
   return qfs_placement_replica_set(qfs_key_hash(key), c->view.base, qfs_replicas(c));
 }
 
-/* Returns TRUE if the catch-up cannot pass `row` before a recovery has unblocked its key. That
- * recovery does not scan old rows, so a discarded row would stay. */
+/* Returns TRUE if the catch-up cannot pass `row` before a recovery has unblocked or decided its
+ * key. That recovery does not scan old rows, so a discarded row would stay. */
 static gboolean awaits_recovery(const QfsCoordinator *c, const QfsCatchup *u,
                                 const QfsRecord *row) {
-  return qfs_is_blocked(c, qfs_key_hash(row->key)) && is_discarded(c, u->node, row) &&
-         !MUTATION(catchup_keeps_row_of_blocked_key);
+  return qfs_set_has(c->undecided.awaited, u->node) ||
+         (qfs_is_blocked(c, qfs_key_hash(row->key)) && is_discarded(c, u->node, row) &&
+          !MUTATION(catchup_keeps_row_of_blocked_key));
 }
 
 /* Pauses the catch-up at the current divergent row until one of the key's missing replicas returns,
@@ -411,6 +415,13 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
     return;
   }
   const guint64 hash = qfs_key_hash(divergent->key);
+  /* The valid version is corrupt, and the discarded row may or may not be its last copy. */
+  if (status == QFS_IO && is_discarded(c, u->node, divergent) && !divergent->is_placeholder &&
+      !qfs_key_is_history(divergent->key) && !qfs_key_is_marker(divergent->key) &&
+      !MUTATION(discarded_row_replaces_corrupt_one)) {
+    qfs_undecided_add(c, divergent->key, QFS_NODE_BIT(u->node));
+    c->view_dirty = TRUE;
+  }
   if (status == QFS_OK)
     roll_back(c, u, record);
   else if (awaits_recovery(c, u, divergent))
@@ -437,10 +448,6 @@ static void send_durable_mark(QfsCoordinator *c, const QfsCatchup *u) {
 }
 
 static void check_next_divergent(QfsCoordinator *c, QfsCatchup *u) {
-  /* A placeholder is never served, and its repair decides which version the key has. */
-  while (u->next_divergent < u->divergent_rows->len &&
-         ((const QfsRecord *)u->divergent_rows->pdata[u->next_divergent])->is_placeholder)
-    u->next_divergent++;
   gboolean has_next =
       u->next_divergent < u->divergent_rows->len && !MUTATION(catchup_keeps_divergent_rows);
   if (c->peer[u->node].rebuild && MUTATION(rebuilt_without_wipe))
@@ -554,6 +561,10 @@ static void source_records(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
   for (guint i = 0; i < n; i++) {
     QfsRecord *record = reply->records->pdata[i];
     guint64 hash = qfs_key_hash(record->key);
+    /* A placeholder may replace the previous version only if its own write is durable, and so has
+     * other copies. Until then the coordinator has that write. */
+    if (record->is_placeholder && !MUTATION(catchup_spreads_repairable_placeholder))
+      record = qfs_write_intact_record(c, record);
     if (should_hold(c, u, hash) && !qfs_deferred_copies_add(c, u->deferred, u->node, record))
       g_ptr_array_add(message->records, qfs_record_ref(record));
   }
@@ -905,18 +916,14 @@ void qfs_catchup_consider(QfsCoordinator *c) {
     }
     if (peer->state != PEER_KNOWN || peer->catchup != NULL || trusted == 0)
       continue;
-    if (qfs_has_blocked_keys(c) && !qfs_set_has(c->seen, i))
+    if ((qfs_has_blocked_keys(c) && !qfs_set_has(c->seen, i)) ||
+        qfs_set_has(c->undecided.awaited, i))
       /* A recovery must scan this node first. After a wipe, the node would count as scanned
        * although its writes were never seen. */
       continue;
     if (qfs_has_lost_keys(c) && (peer->rebuild || !qfs_set_has(c->view.base, i)))
       /* Delay the catch-up until the rebalance has decided what remains of the keys that lost
        * all their replicas. */
-      continue;
-    if (qfs_repairs_follow_recovery(c) && !MUTATION(catchup_spreads_repairable_placeholder))
-      /* A repair takes placeholders on a write quorum as proof that the corrupt write was
-       * acknowledged, and then discards the intact previous version. Copying the placeholder of an
-       * interrupted write would create that proof. */
       continue;
     if (may_catch_up(c, i))
       qfs_catchup_start(c, peer);

@@ -207,6 +207,8 @@ QfsNodeSet qfs_coordinator_waits_for(const QfsCoordinator *c) {
     return 0;
   if (c->views.is_known && qfs_has_blocked_keys(c))
     wanted = qfs_view_blocking_nodes(c) & ~qfs_peers_intact(c) & ~qfs_evicted(c);
+  /* A node that has returned without its data is not rebuilt while an undecided key awaits it. */
+  wanted |= c->undecided.awaited & qfs_peers_alive(c) & ~qfs_peers_intact(c) & ~qfs_evicted(c);
   for (guint i = 1; i <= c->n_peers; i++)
     wanted |= qfs_catchup_waits_for(c, &c->peer[i]);
   if (wanted != 0 || somebody_opens(c))

@@ -1,6 +1,7 @@
 cluster_sources += files(
   'batches.c',
   'catchup.c',
+  'corrupt_writes.c',
   'degraded_start.c',
   'progress.c',
   'recovery.c',

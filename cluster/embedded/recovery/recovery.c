@@ -58,6 +58,8 @@ void qfs_recovery_free(QfsCoordinator *c) {
   g_hash_table_unref(r->winners);
   g_hash_table_unref(r->chunks);
   g_hash_table_unref(r->intents);
+  g_ptr_array_unref(r->abandoned);
+  g_tree_unref(r->doubts);
   g_clear_pointer(&r->todo_records, g_ptr_array_unref);
   g_clear_pointer(&r->todo_chunks, g_ptr_array_unref);
   g_free(r);
@@ -72,21 +74,6 @@ static gboolean somebody_opens(QfsCoordinator *c) {
       qfs_wake_at(c, c->peer[i].opening_since_us + patience);
       return TRUE;
     }
-  return FALSE;
-}
-
-/* Returns TRUE if a node is about to be reopened for a salvage during a start. A recovery that began
- * now would count it as missing, and so exclude each node on which a recent write is corrupt. */
-static gboolean salvage_is_due(QfsCoordinator *c) {
-  const gint64 now = c->env->now_us(c->env), patience = (gint64)c->config.timeout_ms * 1000;
-  for (guint i = 1; !qfs_has_started(c) && i <= c->n_peers; i++) {
-    const QfsPeer *peer = &c->peer[i];
-    if (peer->state == PEER_SUSPECT && peer->salvage == SALVAGE_WANTED &&
-        peer->retry_at_us <= now && now - peer->retry_at_us < patience) {
-      qfs_wake_at(c, peer->retry_at_us + patience);
-      return TRUE;
-    }
-  }
   return FALSE;
 }
 
@@ -254,6 +241,7 @@ void qfs_recovery_end(QfsCoordinator *c) {
         "recovery copied %u records and %u chunks that were written just before the last shutdown",
         r->todo_records->len, r->todo_chunks->len);
   }
+  qfs_recovery_publish_doubts(c);
   r->seen_before = c->seen;
   if (r->is_degraded)
     /* Earlier in-sync sets no longer matter, because the current in-sync nodes now have every
@@ -337,9 +325,14 @@ void qfs_recovery_view_done(QfsCoordinator *c) {
   g_assert((r->relied & ~r->scanned) == 0);
   r->begun_after = c->last_seq;
   r->left = qfs_set_size(r->scanned);
+  /* On fewer members than a write quorum, a write counts as durable although it may have no other
+   * valid copy. A corrupt one must then be decided before the stragglers catch up. */
+  const gboolean are_few = qfs_set_size(r->members) < qfs_write_quorum(qfs_replicas(c)) &&
+                           !MUTATION(corrupt_write_of_only_member_overlooked);
+  const guint64 from = are_few ? MIN(r->from, qfs_degraded_start_from(c)) : r->from;
   for (guint i = 1; i <= c->n_peers; i++)
     if (qfs_set_has(r->scanned, i))
-      qfs_recovery_scan_records(c, &c->peer[i], r->from, NULL);
+      qfs_recovery_scan_records(c, &c->peer[i], qfs_set_has(r->members, i) ? from : r->from, NULL);
 }
 
 /* If a participating node has changed state, the recovery is aborted so that it starts again
@@ -348,11 +341,6 @@ void qfs_recovery_peer_changed(QfsCoordinator *c, QfsPeer *peer) {
   QfsRecovery *r = c->recovery;
   if (r != NULL && qfs_set_has(r->members | r->scanned | r->relied, peer->index))
     qfs_recovery_abort(c);
-}
-
-gboolean qfs_recovery_would_scan_more(QfsCoordinator *c) {
-  return (qfs_peers_intact(c) & c->view.base & ~c->recovery->scanned) != 0 || salvage_is_due(c) ||
-         somebody_opens(c);
 }
 
 void qfs_recovery_abort(QfsCoordinator *c) {
@@ -377,6 +365,7 @@ static void recovery_start(QfsCoordinator *c, QfsNodeSet members, guint64 from) 
   r->seen_before = c->seen;
   qfs_recovery_init_rows(r);
   qfs_recovery_init_batches(r);
+  qfs_recovery_init_doubts(c, r);
   c->recovery = r;
   c->recover_again = FALSE;
   c->degraded_start_lacked = 0;
@@ -389,7 +378,7 @@ gboolean qfs_recovery_has_unscanned_node(const QfsCoordinator *c) {
   for (guint i = 1; qfs_has_blocked_keys(c) && i <= c->n_peers; i++)
     if (c->peer[i].state == PEER_KNOWN && !c->peer[i].rebuild && !qfs_set_has(c->seen, i))
       return TRUE;
-  return FALSE;
+  return (c->undecided.awaited & (qfs_peers_intact(c) | qfs_evicted(c))) != 0;
 }
 
 static void degraded_start(QfsCoordinator *c, QfsNodeSet members) {
@@ -418,7 +407,7 @@ void qfs_recovery_consider(QfsCoordinator *c) {
   if (qfs_has_started(c) && qfs_view_allows(c, trusted) && !qfs_recovery_has_unscanned_node(c) &&
       !c->recover_again)
     return;
-  if (somebody_opens(c) || salvage_is_due(c) ||
+  if (somebody_opens(c) ||
       (!qfs_view_has_majority(c, qfs_peers_alive(c)) && !MUTATION(recovery_from_minority)))
     return;
   QfsNodeSet members = qfs_members_present(c);

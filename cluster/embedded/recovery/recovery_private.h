@@ -1,8 +1,9 @@
 /* recovery_private.h - the state of a recovery, shared by the files that implement it.
  *
- *   recovery.c  chooses the view and the participating nodes, and ends the recovery
- *   scan.c      finds the writes that are not durable and completes them on all replicas
- *   batches.c   decides which intents to roll forward, and which rows of non-members count
+ *   recovery.c        chooses the view and the participating nodes, and ends the recovery
+ *   scan.c            finds the writes that are not durable and completes them on all replicas
+ *   batches.c         decides which intents to roll forward, and which rows of non-members count
+ *   corrupt_writes.c  decides the keys whose recent writes are corrupt
  *
  * The members of a recovery are the nodes that form its new in-sync set. Other available nodes
  * are scanned as well. At most one recovery runs at a time, and the coordinator owns it as
@@ -16,9 +17,8 @@
 #include "cluster/embedded/core/core.h"
 
 typedef struct {
-  QfsChunk id;        /* The name of the chunk row, without data. */
-  QfsNodeSet at;      /* The nodes that have the row and have not reported it as corrupt. */
-  QfsNodeSet corrupt; /* The nodes that have reported it as corrupt. */
+  QfsChunk id;   /* The name of the chunk row, without data. */
+  QfsNodeSet at; /* The nodes that have the row and have not reported it as corrupt. */
 } QfsFoundChunk;
 
 typedef struct {
@@ -49,7 +49,7 @@ typedef struct {
 struct QfsRecovery {
   /* Identifies this recovery attempt, so that callbacks of earlier attempts are ignored. */
   guint64 generation;
-  gboolean removing_intents;
+  gboolean is_written; /* All recovered rows have reached their replicas. */
   /* TRUE while the recovery installs the cluster view that discards all earlier writes that it
    * did not find. */
   gboolean marking;
@@ -70,7 +70,6 @@ struct QfsRecovery {
   guint64 from;        /* Operations above this sequence number are scanned. */
   guint64 begun_after; /* Recovered rows are given new sequence numbers above this one. */
   QfsNodeSet members, scanned;
-  QfsNodeSet with_corrupt_records; /* The nodes whose scan has returned a placeholder. */
   QfsNodeSet seen_before; /* Value to which c->seen is restored if the recovery is aborted. */
   guint left; /* Number of outstanding scans or requests in the current step of the recovery. */
   /* Maps each key to the newest QfsRecord found. Until all scans have finished, only the rows of
@@ -84,6 +83,10 @@ struct QfsRecovery {
   GHashTable *chunks; /* Set of the chunk rows found (QfsFoundChunk). */
   /* Maps the ID of each transaction that the scans found to its QfsFoundIntent. */
   GHashTable *intents;
+  GPtrArray *abandoned; /* Those of them that are not rolled forward. */
+  GTree *doubts;        /* The state of corrupt_writes.c, by key. */
+  /* A corrupt chunk row has been found since the keys were decided, so that is done again. */
+  gboolean has_new_doubts;
   GPtrArray *todo_records, *todo_chunks;
   guint next_record, next_chunk, in_flight;
 };
@@ -109,8 +112,6 @@ gboolean qfs_recovery_reply_ok(QfsCoordinator *c, QfsPeer *peer, QfsMessage *rep
 void qfs_recovery_mark(QfsCoordinator *c);
 /* Abandons and frees the running recovery. */
 void qfs_recovery_abort(QfsCoordinator *c);
-/* Returns TRUE if a new recovery would scan a node that this one lacks, or would wait for one. */
-gboolean qfs_recovery_would_scan_more(QfsCoordinator *c);
 /* Finishes the recovery. The nodes of its in-sync set become trusted, and the store starts
  * serving requests. */
 void qfs_recovery_end(QfsCoordinator *c);
@@ -119,7 +120,7 @@ void qfs_recovery_end(QfsCoordinator *c);
 
 void qfs_recovery_init_rows(QfsRecovery *r);
 /* Scans a node's records that follow sequence number `after_seq` and key `after`, and then its
- * chunk rows and transaction intents. */
+ * chunk rows, markers and transaction intents. */
 void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
                                const char *after);
 /* Keeps `record` as the version to recover for its key, unless a newer version has been found. */
@@ -128,7 +129,7 @@ void qfs_recovery_take_record(QfsRecovery *r, QfsRecord *record);
  * copying the transaction intents to the in-sync nodes. */
 void qfs_recovery_everything_found(QfsCoordinator *c);
 /* Sends further recovered rows to their replicas, chunks before records. Calls
- * qfs_recovery_mark() when all have arrived. */
+ * qfs_recovery_replace_corrupt_rows() when all have arrived. */
 void qfs_recovery_write_more(QfsCoordinator *c);
 
 /* ---- batches.c ---- */
@@ -136,6 +137,13 @@ void qfs_recovery_write_more(QfsCoordinator *c);
 void qfs_recovery_init_batches(QfsRecovery *r);
 /* Notes a row found on `node`, which is not a member of the recovery's in-sync set. */
 void qfs_recovery_note_non_member_row(QfsCoordinator *c, guint node, QfsRecord *record);
+/* If an earlier recovery has discarded this row of `node`, returns the first sequence number issued
+ * after that recovery. Otherwise, and for the rows of members, returns 0. */
+guint64 qfs_recovery_discarded_since(const QfsCoordinator *c, guint node, const QfsRecord *record);
+/* Returns TRUE if this row of `node` belongs to a transaction that is not rolled forward. */
+gboolean qfs_recovery_is_abandoned(const QfsRecovery *r, guint node, const QfsRecord *record);
+/* Returns TRUE if `record` is part of a transaction that is rolled forward. */
+gboolean qfs_recovery_is_intended(const QfsRecovery *r, const QfsRecord *record);
 /* Asks a node for its intents (the stored decisions of transactions). This is the last step in
  * scanning a node. */
 void qfs_recovery_scan_intents(QfsCoordinator *c, QfsPeer *peer);
@@ -146,3 +154,28 @@ void qfs_recovery_spread_intents(QfsCoordinator *c);
 /* Removes the intents (stored decisions) of the recovered transactions from the nodes, and then
  * ends the recovery. */
 void qfs_recovery_remove_intents(QfsCoordinator *c);
+
+/* ---- corrupt_writes.c ---- */
+
+void qfs_recovery_init_doubts(const QfsCoordinator *c, QfsRecovery *r);
+/* Returns TRUE if `key` is that of a marker, which records that another key is undecided. */
+gboolean qfs_key_is_marker(const char *key);
+/* Reads the node's markers after the key `after` (NULL for all), and then scans its intents. */
+void qfs_recovery_scan_markers(QfsCoordinator *c, QfsPeer *peer, const char *after);
+/* Notes a corrupt row that the scan of `node` has returned. */
+void qfs_recovery_note_placeholder(QfsCoordinator *c, guint node, const QfsRecord *placeholder);
+/* Notes that a chunk row of `version` has no intact copy on the scanned nodes. Returns FALSE if the
+ * key has no better version, so that this one must be completed nevertheless. */
+gboolean qfs_recovery_note_corrupt_version(QfsRecovery *r, QfsRecord *version);
+/* Returns TRUE if corrupt_writes.c decides the version of `key`. Valid once all scans have ended. */
+gboolean qfs_recovery_doubts(const QfsRecovery *r, const char *key);
+/* Notes the record of such a key in an intent that is rolled forward. */
+void qfs_recovery_note_intended(QfsRecovery *r, QfsRecord *record);
+/* Puts the versions of those keys and their markers into r->records, and then calls
+ * qfs_recovery_everything_found(). */
+void qfs_recovery_decide_doubts(QfsCoordinator *c);
+/* Replaces the members' corrupt rows by the decided versions, which the other replicas have by now,
+ * and then calls qfs_recovery_mark(). */
+void qfs_recovery_replace_corrupt_rows(QfsCoordinator *c);
+/* Makes exactly those keys undecided that this recovery has left so, and logs them. */
+void qfs_recovery_publish_doubts(QfsCoordinator *c);

@@ -1,5 +1,6 @@
 /* scan.c - scans the nodes during recovery, and sends each write that it finds to all of that
  * write's replicas. See recovery.c. */
+#include "cluster/embedded/membership/pending_work.h"
 #include "cluster/embedded/recovery/recovery_private.h"
 #include "cluster/embedded/requests/requests.h"
 #include "storage/mutation.h"
@@ -53,17 +54,25 @@ void qfs_recovery_everything_found(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
   GHashTableIter iter;
   gpointer value;
-  r->todo_records = g_ptr_array_new();
+  g_clear_pointer(&r->todo_records, g_ptr_array_unref);
+  g_clear_pointer(&r->todo_chunks, g_ptr_array_unref);
+  g_hash_table_remove_all(r->winners);
+  r->next_chunk = 0;
+  r->todo_records = qfs_records_new();
   g_hash_table_iter_init(&iter, r->records);
   while (g_hash_table_iter_next(&iter, NULL, &value)) {
     QfsRecord *record = value;
-    g_ptr_array_add(r->todo_records, record);
+    g_ptr_array_add(r->todo_records, qfs_record_ref(record));
     note_winner(r, record);
   }
   r->todo_chunks = g_ptr_array_new();
   g_hash_table_iter_init(&iter, r->chunks);
-  while (g_hash_table_iter_next(&iter, NULL, &value))
-    g_ptr_array_add(r->todo_chunks, value);
+  while (g_hash_table_iter_next(&iter, NULL, &value)) {
+    const QfsChunk *id = &((const QfsFoundChunk *)value)->id;
+    const QfsRecord *winner = g_hash_table_lookup(r->winners, &id->object);
+    if (id->seq > r->from || (winner != NULL && qfs_recovery_doubts(r, winner->key)))
+      g_ptr_array_add(r->todo_chunks, value);
+  }
   c->seen |= r->scanned;
   qfs_view_update_blocked(c);
   qfs_recovery_spread_intents(c);
@@ -83,6 +92,7 @@ static void chunks_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
       found->id.data = NULL;
       g_hash_table_add(c->recovery->chunks, found);
     }
+    found->id.seq = MAX(found->id.seq, chunk->seq);
     found->at |= QFS_NODE_BIT(peer->index);
   }
   if (reply->scan.has_more && reply->chunks->len > 0) {
@@ -90,7 +100,7 @@ static void chunks_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
     scan_chunks(c, peer, last->seq, last);
     return;
   }
-  qfs_recovery_scan_intents(c, peer);
+  qfs_recovery_scan_markers(c, peer, NULL);
 }
 
 static void scan_chunks(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
@@ -114,23 +124,14 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     return;
   for (guint i = 0; reply->records != NULL && i < reply->records->len; i++) {
     QfsRecord *record = reply->records->pdata[i];
-    /* Other replicas have the corrupt write if it was acknowledged. If some of them are missing at
-     * startup, this node must count as missing too, or the write would be discarded. That costs its
-     * whole replica, so first try again if a missing node has just returned or is being salvaged. */
-    if (record->is_placeholder && !qfs_has_started(c) &&
-        (c->view.base & ~c->recovery->scanned) != 0) {
-      if (qfs_recovery_would_scan_more(c) && !MUTATION(recovery_rebuilds_node_in_haste))
-        qfs_recovery_abort(c);
-      else
-        qfs_peer_fail(c, peer, "a recent write is corrupt, and other nodes are missing", TRUE);
-      return;
-    }
     if (record->is_placeholder) {
       /* A repair may restore the write under its old number, which the durable mark must pass. */
       if (!MUTATION(repaired_write_never_durable))
         c->last_seq = MAX(c->last_seq, MIN(record->seq, QFS_SEQ(c->view.epoch, 0)));
-      c->recovery->with_corrupt_records |= QFS_NODE_BIT(peer->index);
+      qfs_recovery_note_placeholder(c, peer->index, record);
       qfs_repair_bad_rows(c, peer, reply);
+    } else if (record->seq <= c->recovery->from) {
+      continue;
     } else if (qfs_set_has(c->recovery->members, peer->index)) {
       qfs_recovery_take_record(c->recovery, record);
     } else {
@@ -142,7 +143,8 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     qfs_recovery_scan_records(c, peer, last->seq, last->key);
     return;
   }
-  scan_chunks(c, peer, c->recovery->from, NULL);
+  /* An undecided key may get its version from a straggler, with chunks that no member has. */
+  scan_chunks(c, peer, MIN(c->recovery->from, qfs_catchup_from(c, peer)), NULL);
 }
 
 void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
@@ -157,10 +159,22 @@ void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_s
 
 /* ---- Completing the recovered writes ---- */
 
-/* Orders records by key, with historical versions first. A node must have a key's historical
- * versions before it receives the current one. */
+/* The records are written in these phases. A phase begins when the previous one is complete. */
+typedef enum { PHASE_MARKERS, PHASE_VERSIONS, PHASE_DELETED_MARKERS } Phase;
+
+static Phase phase_of(const QfsRecord *record) {
+  return !qfs_key_is_marker(record->key) ? PHASE_VERSIONS
+         : qfs_record_exists(record)     ? PHASE_MARKERS
+                                         : PHASE_DELETED_MARKERS;
+}
+
+/* Orders records by phase and key, with historical versions first. A node must have a key's
+ * historical versions before it receives the current one. */
 static gint by_key(gconstpointer a, gconstpointer b) {
-  const char *x = (*(QfsRecord *const *)a)->key, *y = (*(QfsRecord *const *)b)->key;
+  const QfsRecord *first = *(QfsRecord *const *)a, *second = *(QfsRecord *const *)b;
+  const char *x = first->key, *y = second->key;
+  if (phase_of(first) != phase_of(second))
+    return phase_of(first) < phase_of(second) ? -1 : 1;
   return qfs_key_is_history(x) != qfs_key_is_history(y)
              ? qfs_key_is_history(y) - qfs_key_is_history(x)
              : strcmp(x, y);
@@ -196,17 +210,18 @@ static void write_record(QfsCoordinator *c, const QfsRecord *record) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
   /* Write durably if any transaction is being recovered. The transactions' intents (stored
    * decisions) are removed next, and a power failure after that must not undo half of a
-   * transaction. */
-  message->durable = g_hash_table_size(c->recovery->intents) > 0;
+   * transaction. The order of the phases must survive it too. */
+  message->durable =
+      g_hash_table_size(c->recovery->intents) > 0 || g_tree_nnodes(c->recovery->doubts) > 0;
   message->records = qfs_records_new();
   QfsRecord *copy = qfs_record_copy(record);
   copy->seq = qfs_next_seq(c);
   if (MUTATION(recovery_keeps_old_sequence_numbers))
     copy->seq = record->seq;
-  message->apply.first_seq = record->seq;
   if (MUTATION(recovered_version_gets_new_birth_seq))
     copy->birth = copy->seq;
   g_ptr_array_add(message->records, copy);
+  g_hash_table_replace(c->recovery->records, copy->key, qfs_record_ref(copy));
   guint64 hash = qfs_key_hash(record->key);
   c->recovery->in_flight++;
   qfs_write_start(c, message, &hash, 1, FALSE, qfs_recovery_step(c->recovery, 0), NULL,
@@ -240,18 +255,6 @@ static void fetch_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
   qfs_rpc_send(c, peer, message, chunk_found, step);
 }
 
-/* Returns TRUE if the other nodes have every acknowledged write, and can start without `nodes`. */
-static gboolean can_start_without(const QfsCoordinator *c, QfsNodeSet nodes) {
-  const QfsRecovery *r = c->recovery;
-  /* That start would also exclude the nodes with corrupt records (records_reply). */
-  if (!MUTATION(recovery_gives_up_too_many_nodes))
-    nodes |= r->with_corrupt_records;
-  const QfsNodeSet missing = nodes | (c->view.base & ~r->members);
-  return !qfs_has_started(c) && qfs_set_size(missing) < qfs_write_quorum(qfs_replicas(c)) &&
-         qfs_view_has_majority(c, qfs_peers_alive(c) & ~nodes) &&
-         qfs_view_allows(c, r->members & ~nodes);
-}
-
 /* Returns TRUE if `record` reads the chunk row `id`, because none of its later rows replaces it. */
 static gboolean reads_row(const QfsRecovery *r, const QfsRecord *record, const QfsChunk *id) {
   if (!qfs_object_equal(record->object, id->object) || !qfs_record_owns(record, id->version))
@@ -259,36 +262,33 @@ static gboolean reads_row(const QfsRecovery *r, const QfsRecord *record, const Q
   for (guint i = 0; i < r->todo_chunks->len; i++) {
     const QfsChunk *later = &((const QfsFoundChunk *)r->todo_chunks->pdata[i])->id;
     if (qfs_object_equal(later->object, id->object) && later->index == id->index &&
-        later->version > id->version && !later->is_patch && qfs_record_owns(record, later->version))
+        later->version > id->version && !later->is_patch &&
+        qfs_record_owns(record, later->version) && !MUTATION(recovery_needs_replaced_chunk))
       return FALSE;
   }
   return TRUE;
 }
 
-static gboolean is_needed(const QfsRecovery *r, const QfsChunk *id) {
-  for (guint i = 0; i < r->todo_records->len; i++)
-    if (reads_row(r, r->todo_records->pdata[i], id))
-      return TRUE;
-  return FALSE;
-}
-
-/* Handles a chunk row of which every copy is corrupt. Completing its write would make a part of the
- * file unreadable. If that write cannot have been acknowledged, the recovery starts again without
- * the nodes that have it, and their catch-up restores the previous version. A row that the other
- * replicas have trimmed is left to the repair. */
+/* Handles a chunk row of which every scanned copy is corrupt. Completing its write would make a part
+ * of the file unreadable, so the version that needs the row counts as corrupt. A version that an
+ * intent holds or that was moved has only acknowledged chunks, which are left to the repair. So is a
+ * row that no version reads. */
 static void chunk_is_corrupt(QfsCoordinator *c, const QfsFoundChunk *found) {
-  if (!is_needed(c->recovery, &found->id) && !MUTATION(recovery_needs_replaced_chunk)) {
-    recovery_one_done(c);
-    return;
+  QfsRecovery *r = c->recovery;
+  gboolean is_sent = FALSE;
+  for (guint i = 0; i < r->todo_records->len; i++) {
+    QfsRecord *record = r->todo_records->pdata[i];
+    if (!reads_row(r, record, &found->id))
+      continue;
+    const gboolean is_acknowledged =
+        qfs_key_is_history(record->key) || qfs_record_is_moved(record) ||
+        qfs_recovery_is_intended(r, record) || MUTATION(recovery_completes_corrupt_write);
+    is_sent |= is_acknowledged || !qfs_recovery_note_corrupt_version(r, record);
   }
-  if (!can_start_without(c, found->corrupt) || MUTATION(recovery_completes_corrupt_write)) {
+  if (is_sent)
     send_chunk(c, &found->id);
-    return;
-  }
-  /* The first failure ends the recovery, which frees `found`. */
-  for (QfsNodeSet rest = found->corrupt; rest != 0; rest &= rest - 1)
-    qfs_peer_fail(c, &c->peer[__builtin_ctzll(rest) + 1], "an unacknowledged write is corrupt",
-                  FALSE);
+  else
+    recovery_one_done(c);
 }
 
 static void chunk_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -299,26 +299,33 @@ static void chunk_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
     else
       recovery_one_done(c);
   } else if (reply != NULL && reply->bad != NULL && qfs_recovery_is_current(c, step)) {
-    step->chunk->at &= ~QFS_NODE_BIT(peer->index);
-    step->chunk->corrupt |= QFS_NODE_BIT(peer->index);
-    if (step->chunk->at != 0)
+    /* The last node stays, because the row is read again after its key has been decided. */
+    if (qfs_set_size(step->chunk->at) > 1) {
+      step->chunk->at &= ~QFS_NODE_BIT(peer->index);
       fetch_chunk(c, step->chunk);
-    else
+    } else {
       chunk_is_corrupt(c, step->chunk);
+    }
   }
 }
 
 static void write_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
   QfsRecovery *r = c->recovery;
   const QfsRecord *winner = g_hash_table_lookup(r->winners, &found->id.object);
-  found->at &= qfs_peers_alive(c);
   /* Send the chunk even if all replicas have it. Other nodes may become replicas before the
    * chunk's record is durable. Those nodes then receive the record too, and need the chunk
    * first. */
-  if (winner == NULL || !qfs_record_owns(winner, found->id.version) || found->at == 0)
+  if (winner == NULL || !qfs_record_owns(winner, found->id.version))
     return;
   r->in_flight++;
   fetch_chunk(c, found);
+}
+
+static gboolean may_write_next_record(const QfsRecovery *r) {
+  if (r->next_record == r->todo_records->len || r->in_flight == 0)
+    return r->next_record < r->todo_records->len;
+  return r->in_flight < WRITE_WINDOW && phase_of(r->todo_records->pdata[r->next_record]) ==
+                                            phase_of(r->todo_records->pdata[r->next_record - 1]);
 }
 
 void qfs_recovery_write_more(QfsCoordinator *c) {
@@ -333,12 +340,17 @@ void qfs_recovery_write_more(QfsCoordinator *c) {
    * than the record that refers to them. */
   if (r->next_chunk < r->todo_chunks->len || (r->next_record == 0 && r->in_flight > 0))
     return;
+  if (r->has_new_doubts) {
+    qfs_recovery_decide_doubts(c);
+    return;
+  }
   if (MUTATION(recovery_completes_nothing))
     r->next_record = r->todo_records->len;
-  while (r->in_flight < WRITE_WINDOW && r->next_record < r->todo_records->len)
+  while (may_write_next_record(r))
     write_record(c, r->todo_records->pdata[r->next_record++]);
-  if (r->next_chunk == r->todo_chunks->len && r->next_record == r->todo_records->len &&
-      !r->removing_intents && !r->marking &&
-      (r->in_flight == 0 || MUTATION(recovery_does_not_wait)))
-    qfs_recovery_mark(c);
+  if (r->next_record == r->todo_records->len && !r->is_written &&
+      (r->in_flight == 0 || MUTATION(recovery_does_not_wait))) {
+    r->is_written = TRUE;
+    qfs_recovery_replace_corrupt_rows(c);
+  }
 }

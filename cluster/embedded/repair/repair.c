@@ -143,11 +143,12 @@ static guint lacking(const Work *work, const QfsRecord *version) {
   guint n = 0;
   for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
     const Found *found = &work->at[__builtin_ctzll(rest) + 1];
-    /* A recovery can give an old version a new sequence number, but its birth stays. */
-    guint64 created = found->record != NULL ? found->record->birth : G_MAXUINT64;
+    gboolean was_replaced =
+        found->record != NULL && !qfs_record_is_certainly_later(found->record, version);
     if (found->record != NULL && MUTATION(renumbered_version_outvotes))
-      created = found->record->seq;
-    const gboolean was_replaced = created < version->seq && !MUTATION(lost_writes_outvote);
+      was_replaced = found->record->seq < version->seq;
+    if (MUTATION(lost_writes_outvote))
+      was_replaced = FALSE;
     n += found->placeholder == NULL && !was_replaced &&
          qfs_record_compare(found->record, version) < 0;
   }
@@ -184,7 +185,8 @@ static gboolean lacks_good_copy(const QfsCoordinator *c, const Work *work,
   for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
     const QfsRecord *placeholder = work->at[__builtin_ctzll(rest) + 1].placeholder;
     corrupt += placeholder != NULL;
-    later += placeholder != NULL && placeholder->seq > (winner != NULL ? winner->seq : 0);
+    later += placeholder != NULL &&
+             (winner != NULL ? qfs_record_is_later(placeholder, winner) : placeholder->seq > 0);
   }
   return corrupt == qfs_set_size(work->replica_set) ||
          (later >= qfs_write_quorum(qfs_replicas(c)) && !MUTATION(older_version_hides_loss));
@@ -196,7 +198,7 @@ static const QfsRecord *best_placeholder(const Work *work) {
   const QfsRecord *best = NULL;
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     const QfsRecord *other = work->at[__builtin_ctzll(rest) + 1].placeholder;
-    if (other != NULL && (best == NULL || other->seq > best->seq ||
+    if (other != NULL && (best == NULL || qfs_record_is_later(other, best) ||
                           (other->seq == best->seq && other->timestamp > best->timestamp)))
       best = other;
   }
@@ -600,6 +602,10 @@ GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c) {
   GPtrArray *files = g_ptr_array_new_with_free_func(g_free);
   add_lost(c, seen, files, &c->repair.lost);
   add_lost(c, seen, files, &c->repair.queue);
+  g_autoptr(GList) undecided = qfs_undecided_keys(c);
+  for (const GList *link = undecided; link != NULL; link = link->next)
+    if (!qfs_key_is_old_version(link->data) && g_hash_table_add(seen, link->data))
+      g_ptr_array_add(files, qfs_key_path(c, link->data));
   return files;
 }
 
@@ -689,21 +695,6 @@ gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key) {
   return FALSE;
 }
 
-gboolean qfs_repairs_follow_recovery(QfsCoordinator *c) {
-  /* A repair that waits for a key may be waiting for a write, which in turn needs the catch-up. */
-  for (const GList *link = c->ops.head; link != NULL; link = link->next) {
-    const QfsOp *op = link->data;
-    if (op->own_done != NULL && op->waits_for_requests)
-      return FALSE;
-  }
-  for (const GList *link = c->repair.queue.head; link != NULL; link = link->next) {
-    const QfsRepair *repair = link->data;
-    if (repair->is_recent && !repair->awaits_node && qfs_readable(c, repair->hash) != 0)
-      return qfs_can_replicate(c);
-  }
-  return FALSE;
-}
-
 void qfs_repairs_consider(QfsCoordinator *c) {
   look_at_lost(c);
   if (g_queue_is_empty(&c->repair.queue) || !qfs_is_settled(c) || c->closing ||
@@ -782,8 +773,6 @@ void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad,
   }
   repair->subjects |= bit;
   repair->reported |= bit;
-  repair->is_recent |=
-      c->recovery != NULL && bad->placeholder != NULL && bad->placeholder->seq > c->durable_mark;
   qfs_wake_at(c, c->env->now_us(c->env));
 }
 

@@ -56,8 +56,6 @@ struct QfsRepair {
   /* TRUE if some attempt has found no good copy of the record while a replica that may have one
    * could not be read. The flag is never cleared. */
   gboolean awaits_node;
-  /* A recovery has found the corrupt record, so its write may not have been acknowledged. */
-  gboolean is_recent;
   gboolean running;
   gint64 at_us;
   guint tries;
@@ -100,7 +98,7 @@ void qfs_repairs_consider(QfsCoordinator *c);
 /* Called when `key` has changed. Checks again those rows of the key that had no good copy,
  * because they may no longer be needed. */
 void qfs_repairs_recheck_key(QfsCoordinator *c, const char *key);
-/* Returns the paths of all files that have data without a good copy, each path once. The caller
+/* Returns the paths of all files that have data without a good copy or are undecided, each once. The caller
  * owns the array of strings. */
 GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c);
 /* Returns the number of rows of current files that have no good copy. */
@@ -110,9 +108,6 @@ gboolean qfs_repairs_have_records(const QfsCoordinator *c);
 /* Returns TRUE if a repair of the record of `key` is queued or running and is worth waiting for,
  * because the store can be written and the repair has not had to wait for an unreadable replica. */
 gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key);
-/* Returns TRUE if the repair of a corrupt record that a recovery has found is imminent, as
- * qfs_repair_is_imminent() defines it, and no repair waits for another request. */
-gboolean qfs_repairs_follow_recovery(QfsCoordinator *c);
 void qfs_repairs_clear(QfsCoordinator *c);
 /* The state in c->repair. Code in other folders only reads it. */
 typedef struct {

@@ -98,6 +98,8 @@ static void write_at(QfsCoordinator *c, guint64 seq, GPtrArray *records,
     QfsRecord *record = records->pdata[i];
     QfsKey *key = qfs_key_use(c, record->key);
     record->seq = seq;
+    if (record->birth == 0)
+      record->birth = seq;
     hashes[i] = key->hash;
     /* It is safe for readers to see this record before it is acknowledged. If the record is a
      * historical version, it is correct whether or not the write that replaces the version

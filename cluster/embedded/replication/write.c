@@ -246,6 +246,17 @@ static QfsReplicatedWrite *retained_find(QfsCoordinator *c, guint64 seq) {
   return NULL;
 }
 
+QfsRecord *qfs_write_intact_record(QfsCoordinator *c, QfsRecord *placeholder) {
+  const QfsReplicatedWrite *write = write_find(c, placeholder->seq);
+  if (write == NULL)
+    write = retained_find(c, placeholder->seq);
+  const GPtrArray *records = write != NULL ? write->message->records : NULL;
+  for (guint i = 0; records != NULL && i < records->len; i++)
+    if (g_str_equal(((const QfsRecord *)records->pdata[i])->key, placeholder->key))
+      return records->pdata[i];
+  return placeholder;
+}
+
 /* Handles a late reply from a node that was no longer a replica when the write completed. */
 static void note_late(QfsCoordinator *c, const Sent *sent, QfsNodeSet bit,
                       const QfsMessage *reply) {

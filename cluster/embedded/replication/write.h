@@ -75,6 +75,9 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
 /* Sends each incomplete write to the nodes that still need it, and checks whether it has reached
  * a quorum. Called after the set of in-sync nodes has changed or when a node starts to catch up. */
 void qfs_writes_dispatch(QfsCoordinator *c);
+/* Returns the record (borrowed) that `placeholder` stands for if the coordinator still has its write,
+ * and otherwise `placeholder`. */
+QfsRecord *qfs_write_intact_record(QfsCoordinator *c, QfsRecord *placeholder);
 /* Returns TRUE if the write `seq` has not yet reached all replicas. */
 gboolean qfs_write_is_under_way(QfsCoordinator *c, guint64 seq);
 /* Frees a write that has reached all replicas without waiting until it is durable, so that it is

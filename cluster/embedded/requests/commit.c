@@ -227,7 +227,6 @@ void qfs_commit_confirm(QfsTransaction *t) {
   QfsRecord *record = qfs_record_copy(stored);
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
   message->durable = t->txn.is_durable || c->config.sync;
-  message->apply.first_seq = record->seq;
   record->seq = qfs_next_seq(c);
   message->records = qfs_records_new();
   g_ptr_array_add(message->records, record);

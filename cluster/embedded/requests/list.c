@@ -356,8 +356,9 @@ static void page_start(QfsCoordinator *c, Page *page) {
     page->failed = 0;
     return;
   }
-  page->partial = page->number != 0 && trusted != 0 &&
-                  (qfs_has_blocked_keys(c) || qfs_set_size(trusted) < need);
+  page->partial =
+      page->number != 0 && trusted != 0 &&
+      (qfs_has_blocked_keys(c) || c->undecided.keys != NULL || qfs_set_size(trusted) < need);
   if (page->partial)
     need = MIN(need, qfs_set_size(trusted));
   if (is_abandoned || (qfs_has_blocked_keys(c) && !page->partial) || qfs_set_size(trusted) < need ||
@@ -367,7 +368,19 @@ static void page_start(QfsCoordinator *c, Page *page) {
     page_free(page);
     return;
   }
-  if (try_cache(c, page))
+  /* A user sees the name of an undecided key, and gets an error for the file. The coordinator must
+   * not act on a guess. */
+  g_autoptr(GPtrArray) undecided = c->undecided.keys != NULL && page->number == 0
+                                       ? qfs_undecided_list(c, page->dir, page->after)
+                                       : NULL;
+  const gboolean has_undecided = undecided != NULL && undecided->len > 0;
+  if (has_undecided && !page->is_for_user) {
+    page->done(c, QFS_IO, NULL, FALSE, page->data);
+    page_free(page);
+    return;
+  }
+  page->cache_ticket = 0;
+  if (!has_undecided && try_cache(c, page))
     return;
   gboolean trusts_one = page->is_for_user && MUTATION(list_trusts_one_replica);
   trusts_one |= !page->is_for_user && MUTATION(deletion_trusts_listing_of_one_replica);
@@ -379,6 +392,8 @@ static void page_start(QfsCoordinator *c, Page *page) {
   page->status = QFS_OK;
   page->base_epoch = c->views.base_epoch;
   find_in_memory(c, page);
+  if (has_undecided)
+    found(page, 0, undecided);
   page->left = need;
   const QfsRead what = {.kind = page->number != 0 ? QFS_READ_NUMBERED : QFS_READ_LIST,
                         .index = page->number,

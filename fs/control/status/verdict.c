@@ -370,7 +370,7 @@ static void append_loss(GString *out, const QfsEngineStatus *status) {
   g_autofree char *day = at != NULL ? g_date_time_format(at, "%F") : NULL;
   g_autofree char *names = control_name_nodes(status->evicted_nodes);
   g_string_append_printf(
-      out, "; files may be missing or outdated because %s %s evicted on %s", names,
+      out, "; files may be missing or outdated because %s %s evicted or damaged on %s", names,
       (status->evicted_nodes & (status->evicted_nodes - 1)) != 0 ? "were" : "was",
       day != NULL ? day : "an unknown date");
 }

@@ -176,7 +176,7 @@ is "$wrong" 0 "every key that is left has its value"
 output=$("$QUORUMFS" status "$mnt")
 is $? 1 "status still exits with 1 for possible data loss when all nodes are up"
 # The date may have changed during the test.
-has "${output//$day_before/$(date +%F)}" "files may be missing or outdated because nodes 1, 2 and 3 were evicted on $(date +%F)" \
+has "${output//$day_before/$(date +%F)}" "files may be missing or outdated because nodes 1, 2 and 3 were evicted or damaged on $(date +%F)" \
   "status gives the date of the possible loss and the evicted nodes"
 passes "few files are lost: $absent of $keys small ones, $big of 30 large ones" test "$absent" -lt 20 -a "$big" -lt 12
 loss_is_reported() { [ "$(status_number lost_values)" -ge 1 ] && grep -q 'big[0-9]*: removed the file because its data existed only on evicted nodes' "$work/log"; }

@@ -680,7 +680,7 @@ void sim_check_merge(Sim *sim, guint node, const QfsRecord *old, const QfsRecord
             old != NULL ? (int)old->kind : -1, result, wanted);
 }
 
-/* Returns TRUE if the key is blocked and no in-sync node has its acknowledged version. That is
+/* Returns TRUE if the key is blocked or undecided and no in-sync node has its acknowledged version. That is
  * legal, because a version that is not yet durable is only guaranteed to survive the loss of W-1
  * replicas. The other nodes may count as in sync while the key is unavailable. */
 static gboolean may_be_hidden(Sim *sim, const SimKey *key) {

@@ -292,8 +292,7 @@ void sim_daemon_lose_power(Sim *sim) {
   if (sim->power_losses++ == 0)
     sim->first_power_loss_us = sim->now_us;
   for (guint i = 1; i <= sim->nodes_all; i++)
-    if (!sim_disk_has_last_good_copy(&sim->disk[i]))
-      sim_disk_lose_power(&sim->disk[i]);
+    sim_disk_lose_power(&sim->disk[i]);
   /* After a reboot, the monotonic clock restarts near zero. */
   sim->monotonic_base_us = sim->now_us - sim_random_range(&sim->random, 0, SIM_SECOND);
   sim_history_power_lost(sim);

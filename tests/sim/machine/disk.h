@@ -91,9 +91,6 @@ QfsReplica *sim_disk_open(SimDisk *disk, gboolean create, GError **error);
  * `error` on failure. */
 QfsReplica *sim_disk_open_reader(SimDisk *disk, GError **error);
 
-/* Returns TRUE if, in a run with --unlimited, only this disk has a good copy of a row that was
- * corrupted. Such a row must not be lost (may_corrupt in disk_corrupt.c). */
-gboolean sim_disk_has_last_good_copy(SimDisk *disk);
 /* Simulates a power failure by discarding a random part of the data that is not on stable
  * storage. */
 void sim_disk_lose_power(SimDisk *disk);

@@ -70,32 +70,9 @@ gboolean sim_disk_plant(SimDisk *disk, const char *key, const QfsRecord *record)
   return TRUE;
 }
 
-static gboolean has_record(SimDisk *disk, gconstpointer record) {
-  g_autoptr(QfsRecord) own = sim_disk_record(disk, ((const QfsRecord *)record)->key);
-  return qfs_record_compare(own, record) == 0;
-}
-
-static gboolean has_chunk(SimDisk *disk, gconstpointer chunk);
-
-/* Returns TRUE if the row may be corrupted. The faults leave a good copy of each acknowledged
- * write, but an unacknowledged write may have only one copy. The store discards such a write if it
- * is corrupt, provided that the other replicas show that it was not acknowledged. With --unlimited
- * they may be unable to, and the store rightly reports a loss, which the checks do not model. The
- * scenarios in directed_corruption.c cover that case instead. */
-static gboolean may_corrupt(Sim *sim, gboolean (*has)(SimDisk *, gconstpointer),
-                            gconstpointer row) {
-  guint copies = 0;
-  if (!sim->options.unlimited)
-    return TRUE;
-  for (guint i = 1; i <= sim->nodes_all; i++)
-    copies += has(&sim->disk[i], row);
-  return copies > 1;
-}
-
 gboolean sim_disk_corrupt_row(SimDisk *disk, const char *key) {
   g_autoptr(QfsRecord) record = sim_disk_record(disk, key);
-  if (!disk->writer_open || record == NULL || disk->corrupt ||
-      !may_corrupt(disk->sim, has_record, record))
+  if (!disk->writer_open || record == NULL || disk->corrupt)
     return FALSE;
   if (disk->mem != NULL)
     mem_disk_corrupt_row(disk->mem, key);
@@ -103,7 +80,7 @@ gboolean sim_disk_corrupt_row(SimDisk *disk, const char *key) {
     return FALSE;
   SIM_TRACE(disk->sim, "disk %u: the row of %s is corrupted", disk->node, key);
   g_hash_table_insert(disk->bad_rows, g_strdup(key), g_steal_pointer(&record));
-  disk->lost = disk->ever_lost = disk->rolled_back = TRUE;
+  disk->lost = disk->ever_lost = TRUE;
   return TRUE;
 }
 
@@ -139,17 +116,6 @@ static QfsReplica *looker(SimDisk *disk, QfsReplica **out_own) {
   return disk->mem != NULL ? *out_own : sim_disk_peek(disk);
 }
 
-static gboolean has_chunk(SimDisk *disk, gconstpointer chunk) {
-  g_autoptr(QfsReplica) own = NULL;
-  g_autoptr(QfsChunk) copy = NULL;
-  sim_vfs_set_quiet(TRUE);
-  QfsReplica *from = looker(disk, &own);
-  if (from != NULL)
-    from->ops->chunk_exact(from, chunk, &copy, NULL);
-  sim_vfs_set_quiet(FALSE);
-  return copy != NULL;
-}
-
 /* Applies the SQL statement `change` to one chunk row through a separate SQLite connection. */
 static gboolean change_chunk_in_file(SimDisk *disk, const QfsChunk *id, const char *change) {
   const guint64 sign = G_GUINT64_CONSTANT(1) << 63;
@@ -182,8 +148,6 @@ gboolean sim_disk_corrupt_chunk(SimDisk *disk) {
   if (!has_rows)
     return FALSE;
   const QfsChunk *row = rows->pdata[sim_random_below(&disk->sim->random, rows->len)];
-  if (!may_corrupt(disk->sim, has_chunk, row))
-    return FALSE;
   QfsChunk *id = g_memdup2(row, sizeof *id);
   id->data = NULL;
   if (disk->mem != NULL)
@@ -197,7 +161,7 @@ gboolean sim_disk_corrupt_chunk(SimDisk *disk) {
             " of object %08x is corrupted",
             disk->node, id->index, id->version, (guint)id->object.unique);
   g_ptr_array_add(disk->bad_chunks, id);
-  disk->lost = disk->ever_lost = disk->rolled_back = TRUE;
+  disk->lost = disk->ever_lost = TRUE;
   return ok;
 }
 
@@ -259,28 +223,6 @@ static gboolean is_bad(SimDisk *disk, const char *key) {
   sim_vfs_set_quiet(FALSE);
   qfs_record_unref(record);
   return g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW);
-}
-
-static gboolean is_only_copy(SimDisk *disk, gboolean (*has)(SimDisk *, gconstpointer),
-                             gconstpointer row) {
-  return has(disk, row) && !may_corrupt(disk->sim, has, row);
-}
-
-gboolean sim_disk_has_last_good_copy(SimDisk *disk) {
-  for (guint node = 1; disk->sim->options.unlimited && node <= disk->sim->nodes_all; node++) {
-    SimDisk *other = &disk->sim->disk[node];
-    GHashTableIter iter;
-    gpointer key, record;
-    g_hash_table_iter_init(&iter, other->bad_rows);
-    while (g_hash_table_iter_next(&iter, &key, &record))
-      if (record != NULL && is_bad(other, key) && is_only_copy(disk, has_record, record))
-        return TRUE;
-    for (guint i = 0; i < other->bad_chunks->len; i++)
-      if (is_bad_chunk(other, other->bad_chunks->pdata[i]) &&
-          is_only_copy(disk, has_chunk, other->bad_chunks->pdata[i]))
-        return TRUE;
-  }
-  return FALSE;
 }
 
 gboolean sim_disk_has_bad_rows(SimDisk *disk) {

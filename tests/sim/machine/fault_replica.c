@@ -174,7 +174,12 @@ static gboolean get_old(SimDisk *disk, QfsReplica *real, const char *key, QfsRec
  * compared. An earlier write must not replace a later one, nor a placeholder its own good copy. */
 static void check_displaced(SimDisk *disk, const QfsRecord *old, const QfsRecord *new) {
   const gboolean is_newer = old->timestamp != 0 && new->timestamp > old->timestamp;
-  SIM_CHECK(disk->sim, new->is_placeholder ? new->seq > old->seq : new->seq >= old->seq || is_newer,
+  const gboolean is_same =
+      !new->is_placeholder && (new->seq == old->seq || new->birth == old->birth);
+  const gboolean has_births = old->timestamp != 0 && new->timestamp != 0 &&
+                              (new->is_placeholder || !qfs_record_is_lost(new));
+  SIM_CHECK(disk->sim,
+            is_same || is_newer || new->birth > old->birth || (!has_births && new->seq > old->seq),
             "node %u replaced the %s of %s by the %s of a write that is not later", disk->node,
             old->is_placeholder ? "corrupt row" : "record", old->key,
             new->is_placeholder ? "placeholder" : "record");
@@ -190,11 +195,8 @@ static gboolean fault_record_apply(QfsReplica *self, const QfsRecord *record, gb
     return FALSE;
   if (*out_result == QFS_APPLY_APPLIED)
     sim_check_has_chunks(disk->sim, disk->node, record);
-  if (*out_result == QFS_APPLY_APPLIED && record->is_placeholder) {
+  if (*out_result == QFS_APPLY_APPLIED && record->is_placeholder)
     sim_disk_note_bad_row(disk, &(QfsBadRow){.key = record->key});
-    /* A recovery may distrust the node now, wherever the row was corrupted (recovery/scan.c). */
-    disk->rolled_back = TRUE;
-  }
   if (record->is_placeholder || (old != NULL && old->is_placeholder)) {
     if (old != NULL && !force && *out_result == QFS_APPLY_APPLIED)
       check_displaced(disk, old, record);

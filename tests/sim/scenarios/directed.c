@@ -47,6 +47,7 @@ int harness_run_directed(char *program, const char *path, gboolean tap, gboolean
   directed_resize_add();
   directed_directories_add();
   directed_corruption_add();
+  directed_undecided_add();
   directed_lost_write_add();
   directed_salvage_add();
   directed_purge_add();

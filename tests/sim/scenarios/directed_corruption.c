@@ -825,19 +825,17 @@ static void test_catchup_does_not_spread_corrupt_unacknowledged_record(void) {
   harness_free(harness);
 }
 
-static void test_corrupt_only_replica_in_sync_is_reported_as_lost(void) {
-  /* With two replicas, these are more faults than the store tolerates. It cannot know whether the
-   * corrupt write was acknowledged, so it must not serve the older version of node 1. */
+static void test_stand_in_shows_that_a_write_was_not_acknowledged(void) {
+  /* Node 2 is the only replica in sync. The write needed the stand-in for node 1, which lacks it. */
   Harness *harness = harness_new(4, 2);
   g_autofree char *key = harness_key(harness, "key", NODES(1, 2));
   corrupt_unacknowledged_record(harness, key);
   harness_start(harness);
+  harness_assert_value(harness, key, "old");
   harness_wait_idle(harness, qfs_set_all(4));
-  harness_run(harness, 10 * HARNESS_SECOND);
-  g_assert_true(qfs_record_is_lost(harness_row(harness, 1, key)));
-  g_assert_cmpint(harness_read(harness, key), ==, QFS_IO);
-  g_assert_cmpint(harness_put(harness, key, "again"), ==, QFS_OK);
-  harness_assert_value(harness, key, "again");
+  for (guint node = 1; node <= 2; node++)
+    g_assert_null(mem_disk_row(harness->node[node].disk, key)->placeholder);
+  harness_assert_value(harness, key, "old");
   harness_free(harness);
 }
 
@@ -896,7 +894,7 @@ static void test_recovery_discards_corrupt_unacknowledged_patch(void) {
 
 static void test_corrupt_recent_writes_on_two_nodes_do_not_block(void) {
   /* Node 1 has the only copy of a patch, which is corrupt, and node 2 has a corrupt copy of an
-   * acknowledged write. Recovery cannot do without both nodes, so it must keep both. */
+   * acknowledged write. Each key is decided by itself. */
   Harness *harness = harness_new(3, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
@@ -908,7 +906,7 @@ static void test_corrupt_recent_writes_on_two_nodes_do_not_block(void) {
   harness_start(harness);
   harness_wait_idle(harness, qfs_set_all(3));
   harness_assert_value(harness, "other", "value");
-  g_assert_cmpint(harness_read(harness, "key"), ==, QFS_IO);
+  harness_assert_value(harness, "key", value);
   harness_free(harness);
 }
 
@@ -947,8 +945,8 @@ void directed_corruption_add(void) {
               test_repair_does_not_restore_loser_of_a_tie);
   harness_add("/corruption/catchup-does-not-spread-corrupt-unacknowledged-record",
               test_catchup_does_not_spread_corrupt_unacknowledged_record);
-  harness_add("/corruption/corrupt-only-replica-in-sync-is-reported-as-lost",
-              test_corrupt_only_replica_in_sync_is_reported_as_lost);
+  harness_add("/corruption/stand-in-shows-that-a-write-was-not-acknowledged",
+              test_stand_in_shows_that_a_write_was_not_acknowledged);
   harness_add("/corruption/renumbered-old-version-does-not-outvote",
               test_renumbered_old_version_does_not_outvote);
   harness_add("/corruption/repair-leaves-no-old-row-on-a-stand-in",

@@ -208,6 +208,7 @@ void directed_recovery_add(void);
 void directed_resize_add(void);
 void directed_directories_add(void);
 void directed_corruption_add(void);
+void directed_undecided_add(void);
 void directed_lost_write_add(void);
 void directed_salvage_add(void);
 void directed_purge_add(void);

@@ -57,6 +57,8 @@ SearchPlay *search_play_new(guint nodes, guint replicas, gboolean is_verbose) {
   SearchPlay *play = g_new0(SearchPlay, 1);
   harness_log = log_line;
   Harness *harness = play->harness = harness_new(nodes, replicas);
+  for (guint key = 0; key < SEARCH_KEYS; key++)
+    g_free(key_names[key]);
   key_names[0] = harness_key(harness, "a", qfs_set_all(replicas));
   key_names[1] = harness_key(harness, "b", qfs_set_all(nodes) & ~qfs_set_all(nodes - replicas));
   g_assert_cmpint(harness_put(harness, key_names[0], "v"), ==, QFS_OK);

@@ -21,7 +21,7 @@
 #define QUEUE_MAX (1 << 24)
 #define HISTORIES_PER_CHILD 20000
 #define CHILD_CPU_SECONDS 600
-#define REPORTS_MAX 20
+#define REPORTS_MAX 200
 
 typedef struct {
   SearchOptions options;
@@ -69,8 +69,11 @@ static SearchPlay *play_steps(const SearchPlay *before, const SearchHistory *his
   SearchPlay *play = search_play_crash(before, FALSE);
   if (first == 0)
     search_play_step(&play, &(SearchStep){.kind = STEP_START, .end = END_SOON}, NULL, NULL);
-  for (guint i = first; i < end && search_play_allows(play, &history->steps[i]); i++)
-    search_play_step(&play, &history->steps[i], NULL, NULL);
+  for (guint i = first; i < end && play->violation == NULL; i++)
+    if (search_play_allows(play, &history->steps[i]))
+      search_play_step(&play, &history->steps[i], NULL, NULL);
+    else
+      play->violation = "the history has an impossible step";
   return play;
 }
 
@@ -276,4 +279,14 @@ int search_run(const SearchOptions *options) {
          options->replay != NULL ? search->current.n : options->depth, search->n_histories,
          search->n_states, search->n_failures);
   return search->n_failures > 0;
+}
+
+const char *search_replay(guint nodes, guint replicas, const char *steps) {
+  SearchHistory history;
+  g_assert_true(search_history_parse(steps, &history));
+  g_autoptr(SearchPlay) origin = search_play_new(nodes, replicas, FALSE);
+  g_autoptr(SearchPlay) play = play_steps(origin, &history, 0, history.n);
+  search_play_finish(play);
+  harness_log = NULL;
+  return play->violation;
 }

@@ -25,3 +25,5 @@ typedef struct {
 /* Runs the search in child processes and prints the result as TAP. The result depends only on the
  * options. Returns the exit status: 1 after a violation, and 2 for wrong options. */
 int search_run(const SearchOptions *options);
+/* Runs one history in this process. Returns a static description of the violation, or NULL. */
+const char *search_replay(guint nodes, guint replicas, const char *steps);

@@ -1,0 +1,491 @@
+/* corrupt_writes.c - decides the version of each key whose recent write is corrupt on some node.
+ *
+ * The corrupt row no longer shows what it replaced, or whether its write was acknowledged. For that
+ * key alone, recovery therefore counts the node as missing, and reads the key on all others.
+ *
+ * - D1. If a node has an intact copy of the write or a later one, that version is completed.
+ * - D2. A *witness* is a node with an intact row that no recovery has discarded, or with none. If the
+ *   witnesses include a copy of every acknowledged version, the newest of their versions replaces
+ *   the corrupt row. A version that is not durable is on a write quorum of one of the view's recent
+ *   in-sync sets. A durable one is on every in-sync replica, and on as many nodes as have always
+ *   been in sync, up to K.
+ * - D3. Otherwise the key is undecided (membership/undecided.h) until enough of the missing nodes
+ *   have been read. A recovery runs when one of them returns or is evicted.
+ * - D4. If the witnesses are too few even then, a discarded row may be the last copy and is revived.
+ *   If rows were corrupt or nodes evicted instead, the newest intact version is served, and the
+ *   possible loss is reported. With no intact version at all, the repair reports a lost file.
+ *
+ * The next start may lack the node with the corrupt row, and would discard the copy on a node that
+ * is missing now. A *marker* therefore records each undecided key. It is an ordinary replicated
+ * record in MARKERS_DIR, and is durable before anything replaces the corrupt row. Its deletion
+ * follows once the decided version is durable.
+ *
+ * A corrupt chunk row makes the version that needs it corrupt on all nodes that have that version.
+ * The keys of a transaction are decided together, because its intent has an intact copy of each
+ * record for as long as some replica may lack one (batches.c).
+ */
+#include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/partial_starts.h"
+#include "cluster/embedded/recovery/degraded_start.h"
+#include "cluster/embedded/recovery/recovery_private.h"
+#include "storage/mutation.h"
+#include "storage/record/hash.h"
+
+#include <string.h>
+
+#define MARKERS_DIR "/undecided"
+/* The name of a marker is this letter and the escaped key, which may be empty. */
+#define MARKER_PREFIX MARKERS_DIR "/k"
+#define AFTER_ALL_MARKERS MARKERS_DIR "/l"
+#define WALK_LIMIT 256
+
+/* What a marker records. */
+typedef struct {
+  QfsNodeSet unread; /* The nodes that may have a newer version and have not been read. */
+  /* How many of them need not be witnesses. If it is negative, a version may have been lost. */
+  int spare;
+  gboolean has_durable; /* An in-sync replica was a witness, so every durable version is known. */
+  guint64 valid_from;   /* Writes below this sequence number had been discarded before. */
+  guint64 birth;        /* Of the corrupt write. If that is unknown, its sequence number. */
+} Evidence;
+
+typedef struct {
+  char *key;
+  QfsRecord *marker;  /* The newest valid marker or its tombstone, or NULL. */
+  gboolean is_recent; /* A scan has found a corrupt write, which `marker` does not account for. */
+  gboolean
+      was_undecided; /* The key was undecided when the recovery began, perhaps without a marker. */
+  gboolean is_marker_corrupt;
+  gboolean is_left_to_repair;
+  GPtrArray *corrupt_versions; /* The versions that need a corrupt chunk row. */
+  GPtrArray *intended;         /* The key's records in the intents that are rolled forward. */
+  QfsRecord *rows[QFS_NODES_MAX + 1]; /* Each node's row or placeholder, or NULL. */
+  QfsNodeSet unread;                  /* The outcome: 0 if the key is decided. */
+  QfsNodeSet to_replace;              /* The members whose corrupt rows must be replaced. */
+} Doubt;
+
+typedef struct {
+  QfsRecoveryStep step; /* Must be the first field. */
+  Doubt *doubt;
+} DoubtStep;
+
+static void doubt_free(gpointer data) {
+  Doubt *doubt = data;
+  for (guint i = 1; i <= QFS_NODES_MAX; i++)
+    qfs_record_unref(doubt->rows[i]);
+  qfs_record_unref(doubt->marker);
+  g_ptr_array_unref(doubt->corrupt_versions);
+  g_ptr_array_unref(doubt->intended);
+  g_free(doubt->key);
+  g_free(doubt);
+}
+
+static gint by_key(gconstpointer a, gconstpointer b, gpointer unused) {
+  return strcmp(a, b);
+}
+
+static Doubt *doubt_of(QfsRecovery *r, const char *key) {
+  Doubt *doubt = g_tree_lookup(r->doubts, key);
+  if (doubt == NULL) {
+    doubt = g_new0(Doubt, 1);
+    doubt->key = g_strdup(key);
+    doubt->corrupt_versions = qfs_records_new();
+    doubt->intended = qfs_records_new();
+    g_tree_insert(r->doubts, doubt->key, doubt);
+  }
+  return doubt;
+}
+
+void qfs_recovery_init_doubts(const QfsCoordinator *c, QfsRecovery *r) {
+  r->doubts = g_tree_new_full(by_key, NULL, NULL, doubt_free);
+  g_autoptr(GList) keys = qfs_undecided_keys(c);
+  for (const GList *link = keys; link != NULL; link = link->next)
+    doubt_of(r, link->data)->was_undecided = TRUE;
+}
+
+static gboolean has_marker(const Doubt *doubt) {
+  return doubt->is_marker_corrupt || qfs_record_exists(doubt->marker);
+}
+
+static gboolean has_lost_marker(const Doubt *doubt) {
+  return doubt->is_marker_corrupt && doubt->marker == NULL;
+}
+
+static gboolean is_open(const Doubt *doubt) {
+  return doubt != NULL && (doubt->is_recent || doubt->was_undecided ||
+                           qfs_record_exists(doubt->marker) || has_lost_marker(doubt));
+}
+
+gboolean qfs_recovery_doubts(const QfsRecovery *r, const char *key) {
+  return is_open(g_tree_lookup(r->doubts, key));
+}
+
+/* ---- Markers ---- */
+
+gboolean qfs_key_is_marker(const char *key) {
+  return g_str_has_prefix(key, MARKER_PREFIX);
+}
+
+/* Returns a new marker of `key`, or its tombstone if `evidence` is NULL. The fields are among the
+ * attributes, because a WALK returns no data. */
+static QfsRecord *marker_new(const QfsCoordinator *c, const char *key, const Evidence *evidence) {
+  g_autofree char *name = g_uri_escape_string(key, NULL, FALSE),
+                  *marker_key = g_strconcat(MARKER_PREFIX, name, NULL);
+  QfsRecord *marker = qfs_record_new_tombstone(marker_key, QFS_SEQ(c->view.epoch, 0));
+  marker->birth = marker->timestamp;
+  if (evidence != NULL) {
+    marker->kind = QFS_KIND_VALUE;
+    marker->attr = (QfsAttr){.uid = (guint32)MAX(evidence->spare + 1, 0),
+                             .gid = (guint32)evidence->has_durable,
+                             .atime_ns = (gint64)evidence->unread,
+                             .mtime_ns = (gint64)evidence->valid_from,
+                             .btime_ns = (gint64)evidence->birth};
+  }
+  return marker;
+}
+
+static Evidence marker_evidence(const QfsRecord *marker) {
+  return (Evidence){.spare = (int)MIN(marker->attr.uid, QFS_NODES_MAX) - 1,
+                    .has_durable = marker->attr.gid != 0,
+                    .unread = (QfsNodeSet)marker->attr.atime_ns,
+                    .valid_from = (guint64)marker->attr.mtime_ns,
+                    .birth = (guint64)marker->attr.btime_ns};
+}
+
+static void note_marker(QfsCoordinator *c, guint node, QfsRecord *marker) {
+  g_autofree char *key = qfs_key_is_marker(marker->key)
+                             ? g_uri_unescape_string(marker->key + strlen(MARKER_PREFIX), NULL)
+                             : NULL;
+  if (key == NULL || qfs_recovery_discarded_since(c, node, marker) != 0 ||
+      MUTATION(undecided_key_forgotten))
+    return;
+  Doubt *doubt = doubt_of(c->recovery, key);
+  if (marker->is_placeholder) {
+    doubt->is_marker_corrupt = TRUE;
+  } else if (qfs_record_compare(marker, doubt->marker) > 0) {
+    qfs_record_unref(doubt->marker);
+    doubt->marker = qfs_record_ref(marker);
+  }
+}
+
+static void markers_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  g_autofree QfsRecoveryStep *step = data;
+  if (!qfs_recovery_reply_ok(c, peer, reply, step))
+    return;
+  for (guint i = 0; i < reply->records->len; i++)
+    note_marker(c, peer->index, reply->records->pdata[i]);
+  for (guint i = 0; i < reply->bad_rows->len; i++)
+    note_marker(c, peer->index, ((QfsBadRow *)reply->bad_rows->pdata[i])->placeholder);
+  if (reply->walk.has_more)
+    qfs_recovery_scan_markers(c, peer, reply->walk.until);
+  else
+    qfs_recovery_scan_intents(c, peer);
+}
+
+void qfs_recovery_scan_markers(QfsCoordinator *c, QfsPeer *peer, const char *after) {
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_WALK, peer->index);
+  message->key = g_strdup(after != NULL ? after : MARKERS_DIR "/");
+  message->walk.until = g_strdup(AFTER_ALL_MARKERS);
+  message->walk.limit = WALK_LIMIT;
+  qfs_rpc_send(c, peer, message, markers_found, qfs_recovery_step(c->recovery, peer->index));
+}
+
+/* ---- Collecting the keys ---- */
+
+void qfs_recovery_note_placeholder(QfsCoordinator *c, guint node, const QfsRecord *placeholder) {
+  /* The node's catch-up removes a discarded write, unless a degraded start may need it (U3). */
+  if (!qfs_key_is_marker(placeholder->key) &&
+      (c->recovery->is_degraded || qfs_recovery_discarded_since(c, node, placeholder) == 0))
+    doubt_of(c->recovery, placeholder->key)->is_recent = TRUE;
+}
+
+gboolean qfs_recovery_note_corrupt_version(QfsRecovery *r, QfsRecord *version) {
+  Doubt *doubt = doubt_of(r, version->key);
+  if (doubt->is_left_to_repair)
+    return FALSE;
+  doubt->is_recent = r->has_new_doubts = TRUE;
+  g_ptr_array_add(doubt->corrupt_versions, qfs_record_ref(version));
+  return TRUE;
+}
+
+void qfs_recovery_note_intended(QfsRecovery *r, QfsRecord *record) {
+  g_ptr_array_add(doubt_of(r, record->key)->intended, qfs_record_ref(record));
+}
+
+/* ---- Deciding ---- */
+
+static gboolean is_corrupt(const Doubt *doubt, const QfsRecord *row) {
+  for (guint i = 0; i < doubt->corrupt_versions->len; i++)
+    if (qfs_record_compare(row, doubt->corrupt_versions->pdata[i]) == 0)
+      return TRUE;
+  return row != NULL && row->is_placeholder;
+}
+
+/* The scanned nodes by what they have of a key. The remaining ones are witnesses. */
+typedef struct {
+  QfsNodeSet corrupt, discarded;
+} Rows;
+
+static Rows classify(const QfsCoordinator *c, const Doubt *doubt, guint64 valid_from) {
+  const QfsRecovery *r = c->recovery;
+  Rows rows = {0};
+  for (guint i = 1; i <= c->n_peers; i++) {
+    const QfsRecord *row = doubt->rows[i];
+    if (is_corrupt(doubt, row))
+      rows.corrupt |= QFS_NODE_BIT(i);
+    else if (row != NULL && (!qfs_set_has(r->members, i) || r->is_provisional) &&
+             !qfs_was_durable_when_left(c, i, row->seq) &&
+             (row->seq < valid_from || qfs_recovery_is_abandoned(r, i, row)))
+      rows.discarded |= QFS_NODE_BIT(i);
+  }
+  return rows;
+}
+
+/* Returns the sequence number below which earlier recoveries have discarded the key's writes. */
+static guint64 discard_mark(const QfsCoordinator *c, guint64 hash) {
+  guint64 mark = c->recovery->discard_below;
+  for (guint64 next; (next = qfs_partial_start_discards(c, mark, hash)) != 0;)
+    mark = next;
+  return mark;
+}
+
+/* Returns what rule D2 needs for the corrupt write that this recovery has found, as if no node had
+ * been read yet. */
+static Evidence evidence_new(const QfsCoordinator *c, const Doubt *doubt) {
+  const QfsRecovery *r = c->recovery;
+  const guint64 hash = qfs_key_hash(doubt->key);
+  const guint replicas = qfs_replicas(c);
+  Evidence evidence = {.valid_from = discard_mark(c, hash),
+                       .birth = has_lost_marker(doubt) ? G_MAXINT64 : 0};
+  const Rows rows = classify(c, doubt, evidence.valid_from);
+  for (QfsNodeSet rest = rows.corrupt; rest != 0; rest &= rest - 1)
+    evidence.birth = MAX(evidence.birth, doubt->rows[__builtin_ctzll(rest) + 1]->birth);
+  evidence.has_durable =
+      !has_lost_marker(doubt) && !r->is_provisional &&
+      (qfs_placement_replica_set(hash, c->view.base, replicas) & r->members & ~rows.corrupt) != 0;
+  if (MUTATION(corrupt_write_hides_durable_version))
+    evidence.has_durable = TRUE;
+  const QfsNodeSet witnesses =
+      r->scanned & ~rows.corrupt & ~(evidence.has_durable ? 0 : rows.discarded);
+  const guint base = qfs_set_size(c->view.base);
+  const guint always_in_sync = MIN(qfs_set_size(r->members), base - MIN(base, replicas) + 1);
+  guint copies = MAX(MIN(always_in_sync, replicas), qfs_write_quorum(replicas));
+  evidence.unread = evidence.has_durable ? 0 : qfs_view_all(c);
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++) {
+    const QfsViewSet set = qfs_view_non_durable_set(c, i);
+    if (qfs_view_set_hides(c, i, &hash, witnesses, 0) && !MUTATION(corrupt_write_discarded)) {
+      evidence.unread |=
+          c->view.non_durable[i].nodes != 0 ? qfs_view_set_replica_set(&set, hash) : set.nodes;
+      copies = MIN(copies, qfs_write_quorum(set.replicas));
+    }
+  }
+  /* Without its marker, it is unknown which nodes have since replaced a corrupt row. */
+  evidence.spare = has_lost_marker(doubt) ? 0 : (int)copies - 1;
+  return evidence;
+}
+
+static void take_version(QfsRecovery *r, const Doubt *doubt, QfsRecord *version) {
+  if (version != NULL && !is_corrupt(doubt, version))
+    qfs_recovery_take_record(r, version);
+}
+
+/* Returns TRUE if `row` is the corrupt write. An unknown birth matches only by sequence number. */
+static gboolean is_copy(const QfsRecord *row, const Evidence *evidence) {
+  return row->birth == evidence->birth || row->seq == evidence->birth;
+}
+
+/* Returns TRUE if the corrupt write was durable on one of its replicas that is missing now. */
+static gboolean is_on_missing_replica(const QfsCoordinator *c, const Doubt *doubt,
+                                      const Evidence *evidence) {
+  const QfsNodeSet replicas =
+      qfs_placement_replica_set(qfs_key_hash(doubt->key), c->view.base, qfs_replicas(c));
+  for (QfsNodeSet rest = replicas & ~c->recovery->scanned; rest != 0; rest &= rest - 1)
+    if (qfs_was_durable_when_left(c, (guint)__builtin_ctzll(rest) + 1, evidence->birth))
+      return TRUE;
+  return FALSE;
+}
+
+/* Takes the versions that the scanned nodes have, and removes those nodes from evidence->unread.
+ * Returns the nodes among them that may have lost a version. */
+static QfsNodeSet weigh(QfsCoordinator *c, const Doubt *doubt, Evidence *evidence) {
+  QfsRecovery *r = c->recovery;
+  const Rows rows = classify(c, doubt, evidence->valid_from);
+  const QfsNodeSet lost = evidence->unread & (rows.corrupt | qfs_evicted(c));
+  gboolean has_copy = FALSE, has_later_run = FALSE;
+  for (guint i = 1; i <= c->n_peers; i++) {
+    QfsRecord *row = doubt->rows[i];
+    const gboolean is_discarded = qfs_set_has(rows.discarded, i);
+    if (row == NULL || qfs_set_has(rows.corrupt, i) ||
+        (is_discarded && (evidence->has_durable || !is_copy(row, evidence))))
+      continue;
+    take_version(r, doubt, row);
+    has_copy |= is_copy(row, evidence) || row->birth > evidence->birth;
+    /* While a key is undecided, recoveries give new numbers to versions that may be outdated. */
+    has_later_run |= (has_marker(doubt) ? row->birth : row->seq) >= evidence->valid_from;
+  }
+  for (guint i = 0; i < doubt->intended->len; i++) {
+    QfsRecord *record = doubt->intended->pdata[i];
+    take_version(r, doubt, record);
+    has_copy |= !is_corrupt(doubt, record) && record->birth >= evidence->birth;
+  }
+  if (has_copy) {
+    *evidence = (Evidence){0};
+    return 0;
+  }
+  evidence->spare -= (int)qfs_set_size(lost);
+  /* A discarded row hides nothing that matters if a later run has written the key since. */
+  const gboolean are_needless =
+      evidence->has_durable || has_later_run || is_on_missing_replica(c, doubt, evidence);
+  QfsNodeSet hiding = are_needless ? 0 : rows.discarded & evidence->unread;
+  for (; hiding != 0; hiding &= hiding - 1)
+    if (evidence->spare > 0)
+      evidence->spare--;
+    else if (!MUTATION(last_copy_of_corrupt_write_discarded))
+      take_version(r, doubt, doubt->rows[__builtin_ctzll(hiding) + 1]);
+  evidence->unread &= ~(r->scanned | lost);
+  if ((int)qfs_set_size(evidence->unread) <= evidence->spare)
+    evidence->unread = 0;
+  return lost;
+}
+
+/* Continues with what the marker records, and with any new corrupt write. */
+static QfsNodeSet gather(QfsCoordinator *c, const Doubt *doubt, Evidence *out) {
+  if (!qfs_record_exists(doubt->marker)) {
+    *out = evidence_new(c, doubt);
+    return weigh(c, doubt, out);
+  }
+  *out = marker_evidence(doubt->marker);
+  QfsNodeSet lost = weigh(c, doubt, out);
+  if (!doubt->is_recent)
+    return lost;
+  Evidence recent = evidence_new(c, doubt);
+  lost |= weigh(c, doubt, &recent);
+  if (out->unread == 0 && out->spare >= 0) {
+    *out = recent;
+  } else if (recent.unread != 0) {
+    out->unread |= recent.unread;
+    out->spare = MIN(out->spare, recent.spare);
+    out->has_durable &= recent.has_durable;
+    out->birth = MAX(out->birth, recent.birth);
+  }
+  return lost;
+}
+
+static void decide(QfsCoordinator *c, Doubt *doubt) {
+  QfsRecovery *r = c->recovery;
+  Evidence evidence;
+  g_hash_table_remove(r->records, doubt->key);
+  const QfsNodeSet lost = gather(c, doubt, &evidence), corrupt = classify(c, doubt, 0).corrupt;
+  const gboolean has_version = qfs_record_exists(g_hash_table_lookup(r->records, doubt->key));
+  /* The record of a snapshot is durable before anything relies on it, and every write needs the list
+   * of snapshots. Such a key is therefore never undecided. */
+  const gboolean is_snapshot = qfs_snapshot_key_position(doubt->key) != 0;
+  doubt->is_left_to_repair = !has_marker(doubt) && !doubt->was_undecided && !has_version &&
+                             (is_snapshot ? evidence.unread != 0 && !evidence.has_durable
+                                          : evidence.spare < 0 && (lost & ~corrupt) == 0);
+  doubt->unread = is_snapshot || doubt->is_left_to_repair ? 0 : evidence.unread;
+  doubt->to_replace = doubt->is_left_to_repair ? 0 : corrupt & r->members;
+  for (guint i = 0; doubt->is_left_to_repair && i < doubt->corrupt_versions->len; i++)
+    qfs_recovery_take_record(r, doubt->corrupt_versions->pdata[i]);
+  if (evidence.spare < 0 && evidence.unread == 0 && !doubt->is_left_to_repair &&
+      !MUTATION(loss_of_corrupt_write_not_reported))
+    qfs_report_loss(c, lost);
+  if (doubt->unread != 0 || has_marker(doubt)) {
+    QfsRecord *marker = marker_new(c, doubt->key, doubt->unread != 0 ? &evidence : NULL);
+    g_hash_table_replace(r->records, marker->key, marker);
+  }
+  /* A recovery after the start lets requests read the members, whose rows are about to change. */
+  if (doubt->unread != 0)
+    qfs_undecided_add(c, doubt->key, doubt->unread);
+}
+
+static void one_read(QfsCoordinator *c) {
+  QfsRecovery *r = c->recovery;
+  if (--r->left > 0)
+    return;
+  for (GTreeNode *n = g_tree_node_first(r->doubts); n != NULL; n = g_tree_node_next(n))
+    if (is_open(g_tree_node_value(n)))
+      decide(c, g_tree_node_value(n));
+  qfs_recovery_everything_found(c);
+}
+
+static void row_read(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  g_autofree DoubtStep *read = data;
+  const gboolean is_ok = qfs_recovery_reply_ok(c, peer, reply, &read->step);
+  if (!is_ok && (reply == NULL || reply->bad == NULL || !qfs_recovery_is_current(c, &read->step)))
+    return;
+  const QfsRecord *row = !is_ok                    ? reply->bad->placeholder
+                         : reply->records->len > 0 ? reply->records->pdata[0]
+                                                   : NULL;
+  qfs_record_unref(read->doubt->rows[peer->index]);
+  read->doubt->rows[peer->index] = row != NULL ? qfs_record_ref(row) : NULL;
+  one_read(c);
+}
+
+void qfs_recovery_decide_doubts(QfsCoordinator *c) {
+  QfsRecovery *r = c->recovery;
+  r->has_new_doubts = FALSE;
+  r->left = 1;
+  for (GTreeNode *n = g_tree_node_first(r->doubts); n != NULL; n = g_tree_node_next(n)) {
+    Doubt *doubt = g_tree_node_value(n);
+    for (QfsNodeSet rest = is_open(doubt) ? r->scanned : 0; rest != 0; rest &= rest - 1) {
+      QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+      QfsMessage *message = qfs_message_new(QFS_MESSAGE_READ, peer->index);
+      message->key = g_strdup(doubt->key);
+      DoubtStep *read = g_new(DoubtStep, 1);
+      *read = (DoubtStep){{.generation = r->generation}, doubt};
+      r->left++;
+      qfs_rpc_send(c, peer, message, row_read, read);
+    }
+  }
+  one_read(c);
+}
+
+/* ---- Carrying out the decisions ---- */
+
+static void row_replaced(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  g_autofree QfsRecoveryStep *step = data;
+  if (qfs_recovery_reply_ok(c, peer, reply, step) && --c->recovery->left == 0)
+    qfs_recovery_mark(c);
+}
+
+void qfs_recovery_replace_corrupt_rows(QfsCoordinator *c) {
+  QfsRecovery *r = c->recovery;
+  r->left = 0;
+  for (GTreeNode *n = g_tree_node_first(r->doubts); n != NULL; n = g_tree_node_next(n)) {
+    const Doubt *doubt = g_tree_node_value(n);
+    QfsRecord *version = g_hash_table_lookup(r->records, doubt->key);
+    for (QfsNodeSet rest = doubt->to_replace; rest != 0; rest &= rest - 1) {
+      QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+      QfsMessage *message = qfs_message_new(QFS_MESSAGE_REMOVE, peer->index);
+      message->key = g_strdup(doubt->key);
+      message->durable = TRUE;
+      message->records = qfs_records_new();
+      g_ptr_array_add(message->records, qfs_record_ref(doubt->rows[peer->index]));
+      if (version != NULL && qfs_set_has(qfs_replica_set(c, qfs_key_hash(doubt->key)), peer->index))
+        g_ptr_array_add(message->records, qfs_record_ref(version));
+      r->left++;
+      qfs_rpc_send(c, peer, message, row_replaced, qfs_recovery_step(r, peer->index));
+    }
+  }
+  if (r->left == 0)
+    qfs_recovery_mark(c);
+}
+
+void qfs_recovery_publish_doubts(QfsCoordinator *c) {
+  qfs_undecided_clear(c);
+  for (GTreeNode *n = g_tree_node_first(c->recovery->doubts); n != NULL; n = g_tree_node_next(n)) {
+    const Doubt *doubt = g_tree_node_value(n);
+    if (is_open(doubt))
+      qfs_invalidate_caches(c, doubt->key);
+    if (doubt->unread == 0)
+      continue;
+    qfs_undecided_add(c, doubt->key, doubt->unread);
+    g_autofree char *path = qfs_key_path(c, doubt->key);
+    qfs_log(
+        c, G_LOG_LEVEL_WARNING,
+        "%s is unavailable, because its last write is corrupt and only a missing node can have an "
+        "intact copy; bring the missing nodes back or replace them",
+        path);
+  }
+}

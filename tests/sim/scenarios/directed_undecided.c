@@ -1,0 +1,339 @@
+/* directed_undecided.c - scenarios in which a recent write is corrupt when the store starts, and
+ * histories in which the search (tests/sim/search) has found a fault. */
+#include "harness.h"
+#include "tests/sim/search/search.h"
+
+#include <string.h>
+
+#define LARGE_BYTES (3 * QFS_CHUNK_SIZE)
+
+typedef enum { DAMAGE_ROW, DAMAGE_PAGE, DAMAGE_CHUNK, DAMAGES } Damage;
+
+static void damage(Harness *harness, guint node, const char *key, Damage kind) {
+  MemDisk *disk = harness->node[node].disk;
+  if (kind == DAMAGE_ROW)
+    mem_disk_corrupt_row(disk, key);
+  else if (kind == DAMAGE_PAGE)
+    mem_disk_corrupt_page(disk, key);
+  else
+    mem_disk_corrupt_chunk(disk, g_tree_node_value(g_tree_node_last(disk->chunks_by_seq)));
+}
+
+static void start_without(Harness *harness, QfsNodeSet missing) {
+  harness_kill(harness);
+  harness->unavailable = missing;
+  harness_begin(harness);
+  harness_wait_idle(harness, qfs_set_all(harness->nodes) & ~missing);
+}
+
+static void note_loss(QfsNodeSet nodes, gpointer lost) {
+  *(QfsNodeSet *)lost |= nodes;
+}
+
+/* Returns a stopped store of three nodes in which "key" was "old" and then became `value` on node 1,
+ * which is corrupt, and perhaps on node 2. Reported losses are added to *lost. */
+static Harness *corrupt_recent_write(const char *value, gboolean is_acknowledged, Damage kind,
+                                     QfsNodeSet *lost) {
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_drop_requests(harness, 2, is_acknowledged ? 0 : HARNESS_TYPE(APPLY));
+  harness_drop_requests(harness, 3, HARNESS_TYPE(APPLY) | HARNESS_TYPE(CHUNKS));
+  QfsRequest *put = harness_put_request("key", value);
+  harness_submit(harness, put);
+  harness_run(harness, 10000);
+  g_assert_cmpint(harness_is_answered(put), ==, is_acknowledged);
+  harness_kill(harness);
+  qfs_request_free(put);
+  harness_drop_requests(harness, 2, 0);
+  harness_drop_requests(harness, 3, 0);
+  damage(harness, 1, "key", kind);
+  harness->config.lost = note_loss;
+  harness->config.lost_data = lost;
+  return harness;
+}
+
+static gboolean lists(Harness *harness, const char *key) {
+  QfsRequest *list = qfs_request_new(QFS_REQUEST_LIST, "", NULL, NULL);
+  gboolean is_listed = FALSE;
+  harness_submit(harness, list);
+  harness_run(harness, 10000);
+  g_assert_true(harness_is_answered(list));
+  g_assert_cmpint(list->status, ==, QFS_OK);
+  for (guint i = 0; i < list->list.entries->len; i++)
+    is_listed |= strcmp(((const QfsRecord *)list->list.entries->pdata[i])->key, key) == 0;
+  qfs_request_free(list);
+  return is_listed;
+}
+
+static void assert_only_key_is_unavailable(Harness *harness) {
+  g_assert_cmpint(harness_read(harness, "key"), ==, QFS_IO);
+  g_assert_cmpint(harness_put(harness, "key", "later"), ==, QFS_IO);
+  g_assert_true(lists(harness, "key"));
+  g_assert_cmpint(harness_put(harness, "other", "value"), ==, QFS_OK);
+  harness_assert_value(harness, "other", "value");
+}
+
+static void test_key_waits_for_the_missing_node(gconstpointer is_acknowledged) {
+  g_autofree char *value = g_strnfill(LARGE_BYTES, 'v');
+  for (Damage kind = 0; kind < DAMAGES; kind++)
+    /* The missing node returns to the running store, or to a start without the corrupt node. */
+    for (guint restarts = 0; restarts <= 1; restarts++) {
+      QfsNodeSet lost = 0;
+      Harness *harness = corrupt_recent_write(value, is_acknowledged != NULL, kind, &lost);
+      for (guint starts = 0; starts < 2; starts++) {
+        start_without(harness, NODES(2));
+        assert_only_key_is_unavailable(harness);
+      }
+      if (restarts) {
+        start_without(harness, NODES(1));
+        harness_assert_value(harness, "key", is_acknowledged != NULL ? value : "old");
+      }
+      harness->unavailable = 0;
+      harness_wait_idle(harness, qfs_set_all(3));
+      harness_run(harness, 10 * HARNESS_SECOND);
+      for (guint node = 1; node <= 3; node++) {
+        start_without(harness, NODES(node));
+        harness_assert_value(harness, "key", is_acknowledged != NULL ? value : "old");
+        g_assert_cmpuint(harness->sent[node][QFS_MESSAGE_WIPE], ==, 0);
+      }
+      g_assert_cmpuint(lost, ==, 0);
+      harness_free(harness);
+    }
+}
+
+static void test_eviction_ends_the_wait_and_is_reported(void) {
+  QfsNodeSet lost = 0;
+  Harness *harness = corrupt_recent_write("new", TRUE, DAMAGE_ROW, &lost);
+  start_without(harness, NODES(2));
+  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
+  qfs_coordinator_status(harness->coordinator, status);
+  g_assert_cmpstr(status->lost_names[0], ==, "key");
+  g_assert_nonnull(status->node[1].eviction_loss);
+  qfs_engine_status_free(status);
+  g_assert_cmpint(harness_node_command(harness, 2, QFS_NODE_EVICT), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1, 3));
+  harness_assert_value(harness, "key", "old");
+  g_assert_cmpuint(lost, ==, NODES(2));
+  harness_free(harness);
+}
+
+static void test_corrupt_marker_still_makes_the_key_wait(void) {
+  /* Node 1 is the only member when the marker is written, and then that is corrupted too. */
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_make_unavailable(harness, 3);
+  g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
+  harness_kill(harness);
+  damage(harness, 1, "key", DAMAGE_ROW);
+  harness->unavailable = NODES(2);
+  harness_drop_requests(harness, 3, HARNESS_TYPE(APPLY));
+  g_assert_true(harness_start(harness));
+  harness_kill(harness);
+  harness_drop_requests(harness, 3, 0);
+  damage(harness, 1, "/undecided/kkey", DAMAGE_PAGE);
+  start_without(harness, NODES(2));
+  assert_only_key_is_unavailable(harness);
+  start_without(harness, 0);
+  harness_assert_value(harness, "key", "new");
+  harness_free(harness);
+}
+
+static void test_store_does_not_shrink_meanwhile(void) {
+  Harness *harness = harness_new(4, 2);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 4));
+  g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+  harness_kill(harness);
+  damage(harness, 1, key, DAMAGE_ROW);
+  start_without(harness, NODES(4));
+  qfs_coordinator_resize(harness->coordinator, 3, 2);
+  harness_run(harness, 30 * HARNESS_SECOND);
+  g_assert_cmpuint(qfs_coordinator_nodes(harness->coordinator), ==, 4);
+  harness->unavailable = 0;
+  harness_run(harness, 40 * HARNESS_SECOND);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_assert_value(harness, key, "value");
+  harness_free(harness);
+}
+
+/* Returns a stopped store in which only the replicas 2 and 3 have the version "old" of `*out_key`.
+ * They are out of sync, and an unacknowledged write on node 1 is corrupt. */
+static Harness *corrupt_only_replica_in_sync(char **out_key) {
+  Harness *harness = harness_new(5, 3);
+  char *key = *out_key = harness_key(harness, "a", NODES(1, 2, 3));
+  g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(5));
+  harness_make_unavailable(harness, 2);
+  harness_make_unavailable(harness, 3);
+  harness_wait_idle(harness, NODES(1, 4, 5));
+  harness_write_only_to(harness, NODES(1), harness_put_request(key, "new"));
+  damage(harness, 1, key, DAMAGE_ROW);
+  return harness;
+}
+
+static void test_stand_ins_do_not_show_that_a_key_is_absent(void) {
+  g_autofree char *key = NULL;
+  Harness *harness = corrupt_only_replica_in_sync(&key);
+  start_without(harness, NODES(2, 3));
+  g_assert_cmpint(harness_read(harness, key), ==, QFS_IO);
+  /* The durable version was on three nodes, so one of the two is enough. */
+  harness->unavailable = NODES(3);
+  harness_wait_idle(harness, NODES(1, 2, 4, 5));
+  harness_assert_value(harness, key, "old");
+  harness_free(harness);
+}
+
+static void test_corrupt_row_condemns_no_node(void) {
+  g_autofree char *key = NULL;
+  Harness *harness = corrupt_only_replica_in_sync(&key);
+  const QfsNodeSet missing[] = {0, NODES(4), 0};
+  for (guint i = 0; i < G_N_ELEMENTS(missing); i++) {
+    start_without(harness, missing[i]);
+    harness_assert_value(harness, key, "old");
+    g_assert_cmpint(harness_put(harness, "other", "value"), ==, QFS_OK);
+  }
+  for (guint node = 1; node <= 5; node++)
+    g_assert_cmpuint(harness->sent[node][QFS_MESSAGE_WIPE], ==, 0);
+  harness_free(harness);
+}
+
+static void test_corrupt_write_of_the_only_member(void) {
+  /* A recovery completes a write on node 1 alone, where it counts as durable and is then corrupted.
+   * Node 3 catches up next, and must keep the version that the write has replaced. */
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_make_unavailable(harness, 3);
+  harness_write_only_to(harness, NODES(1), harness_put_request("key", "new"));
+  harness->unavailable = NODES(2);
+  harness_drop_requests(harness, 3, HARNESS_TYPE(APPLY));
+  g_assert_true(harness_start(harness));
+  harness_run(harness, 9 * HARNESS_SECOND / 10);
+  g_assert_cmpuint(harness_meta(harness, 1).durable_mark, >=, harness_row(harness, 1, "key")->seq);
+  harness_kill(harness);
+  harness_drop_requests(harness, 3, 0);
+  damage(harness, 1, "key", DAMAGE_ROW);
+  start_without(harness, NODES(2));
+  g_assert_cmpint(harness_read(harness, "key"), ==, QFS_IO);
+  g_assert_null(mem_disk_row(harness->node[3].disk, "key")->placeholder);
+  start_without(harness, 0);
+  harness_assert_value(harness, "key", "old");
+  harness_free(harness);
+}
+
+static void test_corrupt_discarded_write_is_rolled_back(void) {
+  /* No repair runs, so only the catch-up of node 1 can remove the row. */
+  Harness *harness = harness_new(3, 2);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 2));
+  g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_write_only_to(harness, NODES(1), harness_put_request(key, "new"));
+  damage(harness, 1, key, DAMAGE_ROW);
+  start_without(harness, NODES(1));
+  harness_drop_requests(harness, 1, HARNESS_TYPE(INSPECT));
+  harness->unavailable = 0;
+  g_assert_cmpint(harness_node_command(harness, 1, QFS_NODE_UP), ==, QFS_OK);
+  harness_run(harness, HARNESS_SECOND / 10);
+  g_assert_cmpuint(qfs_coordinator_in_sync(harness->coordinator), ==, qfs_set_all(3));
+  harness_drop_requests(harness, 1, 0);
+  start_without(harness, NODES(2));
+  harness_assert_value(harness, key, "old");
+  harness_free(harness);
+}
+
+static void test_catchup_copies_no_corrupt_write_in_flight(void) {
+  /* The write is complete but not yet durable when node 3 returns, and node 1 has the only copy that
+   * the catch-up reads before the daemon is killed. */
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_make_unavailable(harness, 3);
+  g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
+  damage(harness, 1, "key", DAMAGE_ROW);
+  harness_drop_requests(harness, 2, HARNESS_TYPE(SCAN_RECORDS));
+  harness_drop_requests(harness, 1, HARNESS_TYPE(INSPECT));
+  harness->unavailable = 0;
+  QfsRequest *up = qfs_request_new(QFS_REQUEST_NODE, NULL, NULL, NULL);
+  up->node.index = 3;
+  up->node.action = QFS_NODE_UP;
+  harness_submit(harness, up);
+  harness_run(harness, HARNESS_SECOND / 100);
+  g_assert_cmpuint(harness->sent[2][QFS_MESSAGE_SCAN_RECORDS], >, 1);
+  g_assert_null(mem_disk_row(harness->node[3].disk, "key")->placeholder);
+  harness_free(harness);
+  qfs_request_free(up);
+}
+
+static void test_catchup_does_not_undo_a_deletion(void) {
+  /* A deletion has reached only node 1 when that node fails. The recovery gives the previous version
+   * a higher sequence number, which must not let a catch-up copy it over the tombstone. */
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *key = harness_key(harness, "a", NODES(1, 2, 3));
+  start_without(harness, NODES(2, 3));
+  g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1, 4, 5));
+  QfsRequest *removal = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
+  for (guint node = 4; node <= 5; node++)
+    harness_drop_requests(harness, node, HARNESS_TYPE(APPLY));
+  harness_submit(harness, removal);
+  harness_run(harness, 3000);
+  for (guint node = 4; node <= 5; node++)
+    harness_drop_requests(harness, node, 0);
+  harness->unavailable = NODES(1);
+  harness_crash(harness, 1);
+  for (guint node = 2; node <= 3; node++)
+    g_assert_cmpint(harness_node_command(harness, node, QFS_NODE_UP), ==, QFS_OK);
+  g_assert_cmpint(harness_wait(harness, removal), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(2, 3, 4, 5));
+  start_without(harness, NODES(1));
+  harness_assert_value(harness, key, NULL);
+  harness_free(harness);
+}
+
+/* ---- Histories (tests/sim/search/step.h) ---- */
+
+typedef struct {
+  const char *name;
+  guint nodes, replicas;
+  const char *steps;
+} History;
+
+static const History histories[] = {
+    {"finished-rename-survives-a-corrupt-tombstone", 3, 2,
+     "rename a 3 soon, down - 1 rest, corrupt a 2 kill@0, start - 3 rest"},
+    {"discarded-row-does-not-replace-a-corrupt-one", 3, 2,
+     "down - 2 rest, put a 1 kill@2, start - 3 rest, corrupt a 2 kill@0, start - 1 soon"},
+    {"discarded-row-is-the-last-copy", 3, 2,
+     "down - 3 rest, put a 2 soon, down - 23 soon, corrupt a 1 kill@0, start - 1 rest"},
+};
+
+static void test_history(gconstpointer data) {
+  const History *history = data;
+  g_assert_cmpstr(search_replay(history->nodes, history->replicas, history->steps), ==, NULL);
+}
+
+void directed_undecided_add(void) {
+  harness_add_with_data("/undecided/key-waits-for-the-missing-node/acknowledged", "",
+                        test_key_waits_for_the_missing_node);
+  harness_add_with_data("/undecided/key-waits-for-the-missing-node/unacknowledged", NULL,
+                        test_key_waits_for_the_missing_node);
+  harness_add("/undecided/eviction-ends-the-wait-and-is-reported",
+              test_eviction_ends_the_wait_and_is_reported);
+  harness_add("/undecided/corrupt-marker-still-makes-the-key-wait",
+              test_corrupt_marker_still_makes_the_key_wait);
+  harness_add("/undecided/store-does-not-shrink-meanwhile", test_store_does_not_shrink_meanwhile);
+  harness_add("/undecided/stand-ins-do-not-show-that-a-key-is-absent",
+              test_stand_ins_do_not_show_that_a_key_is_absent);
+  harness_add("/undecided/corrupt-row-condemns-no-node", test_corrupt_row_condemns_no_node);
+  harness_add("/undecided/corrupt-write-of-the-only-member", test_corrupt_write_of_the_only_member);
+  harness_add("/undecided/corrupt-discarded-write-is-rolled-back",
+              test_corrupt_discarded_write_is_rolled_back);
+  harness_add("/undecided/catchup-copies-no-corrupt-write-in-flight",
+              test_catchup_copies_no_corrupt_write_in_flight);
+  harness_add("/catchup/does-not-undo-a-deletion", test_catchup_does_not_undo_a_deletion);
+  for (guint i = 0; i < G_N_ELEMENTS(histories); i++) {
+    g_autofree char *path = g_strconcat("/histories/", histories[i].name, NULL);
+    harness_add_with_data(path, &histories[i], test_history);
+  }
+}
