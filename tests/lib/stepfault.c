@@ -2,7 +2,11 @@
  *
  * $QFS_FAULT_AT is the number of the change, counting from 1. The change fails with ENOSPC or, if
  * $QFS_FAULT_KILLS is set, the process is killed before it. Only one thread may make changes.
+ *
+ * Independently, the shell command $QFS_LOOKUP_RUNS runs before the lookup or listing whose number is
+ * $QFS_LOOKUP_AT.
  */
+#include <dirent.h>
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -38,6 +42,32 @@ int mkdirat(int dir, Name name, mode_t mode) {
   int (*real)(int, Name, mode_t) = (int (*)(int, Name, mode_t))dlsym(RTLD_NEXT, "mkdirat");
   return strstr(name, "before-restore-") == NULL && fails() ? -1 : real(dir, name, mode);
 }
+
+static void count_lookup(void) {
+  static _Atomic long count;
+  const char *at = getenv("QFS_LOOKUP_AT");
+  if (at == NULL || ++count != atol(at))
+    return;
+  dprintf(STDERR_FILENO, "stepfault\n");
+  unsetenv("LD_PRELOAD");
+  if (system(getenv("QFS_LOOKUP_RUNS")) != 0)
+    abort();
+}
+
+#define LOOKUP(name, parameters, ...)                                                              \
+  int name parameters {                                                                            \
+    int(*real) parameters = (int(*) parameters)dlsym(RTLD_NEXT, #name);                            \
+    count_lookup();                                                                                \
+    return real(__VA_ARGS__);                                                                      \
+  }
+
+typedef const struct dirent64 *Entry;
+
+LOOKUP(fstatat64, (int dir, Name name, struct stat64 *st, int flags), dir, name, st, flags)
+LOOKUP(scandirat64,
+       (int dir, Name name, struct dirent64 ***list, int (*filter)(Entry),
+        int (*order)(Entry *, Entry *)),
+       dir, name, list, filter, order)
 
 WRAP(int, symlinkat, (Name target, int dir, Name name), target, dir, name)
 WRAP(int, linkat, (int dir, Name name, int to, Name new, int flags), dir, name, to, new, flags)

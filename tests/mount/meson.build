@@ -137,6 +137,7 @@ subjects = {
     'recipes': {'tier': 'full'},
   },
   'history': {
+    'deleted_snapshot': {'tier': 'full'},
     'diff': {'tier': 'full'},
     'history': {'tier': 'default'},
     'history_budget': {'tier': 'full'},
@@ -150,6 +151,7 @@ subjects = {
     'timeline': {'tier': 'full'},
     'trash': {'tier': 'full'},
     'undelete': {'tier': 'full', 'soak': ['KEYS=3000']},
+    'undelete_sqlite': {'tier': 'full'},
   },
   'installation': {
     'deb': {'tier': 'system'},
@@ -239,7 +241,7 @@ not_over_etcd = {
     'compression', 'gc', 'reclaim', 'patches', 'work_per_operation', 'shrink'],
   'the etcd engine has no snapshots; etcd_trash tests its trash and the error message': [
     'history', 'history_budget', 'history_gap', 'history_model', 'history_space', 'undelete', 'backup', 'paths', 'planted_paths',
-    'restored_protection'],
+    'restored_protection', 'deleted_snapshot'],
   'etcd_expiry runs the same model on several hosts': ['expiry_model'],
   'it copies between stores of its own': ['copy'],
   'size= is an option of the embedded engine': [

@@ -7,9 +7,12 @@
 #include "storage/record/xattrs.h"
 
 #include <string.h>
+#include <unistd.h>
 
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
 #define PAUSE_NS (10 * NS_PER_S)
+
+static const char *const sidecar_suffixes[QFS_SIDECARS] = {"-journal", "-wal", "-shm"};
 
 static gboolean is_directory(const QfsRecord *record) {
   return record != NULL && record->kind == QFS_KIND_DIRECTORY;
@@ -117,6 +120,7 @@ static const QfsRecord *home_of(const QfsDeleted *parent, const QfsRecord *entry
 /* ---- Loading ---- */
 
 typedef struct {
+  const CliStore *store;
   CopyChannel *channel;
   /* Maps the number of each hard-linked file to an array of its replaced values. It is NULL until
    * the first hard link is found. */
@@ -293,6 +297,65 @@ static gboolean load_children(Loader *loader, QfsDeleted *node, const char *only
   return TRUE;
 }
 
+/* A file that cannot be read counts as a database, because a skipped sidecar can still be restored. */
+static gboolean has_sqlite_header(const Loader *loader, const QfsDeleted *node,
+                                  const QfsRecord *version) {
+  static const char header[] = "SQLite format 3";
+  if (version == NULL || is_directory(version))
+    return FALSE;
+  g_autofree char *source = version != node->live ? qfs_deleted_source(node, version) : NULL,
+                  *path = source != NULL ? g_build_filename(QFS_AT_NAME, source, node->name, NULL)
+                                         : qfs_deleted_path(node, "");
+  g_auto(CliFd) found = source != NULL ? cli_open_control(loader->store, path, O_PATH)
+                                       : cli_open_below(loader->store->root, path, O_PATH);
+  struct stat st;
+  if (found < 0 || fstat(found, &st) != 0)
+    return errno != ELOOP;
+  if (!S_ISREG(st.st_mode) || st.st_size < (off_t)sizeof header)
+    return FALSE;
+  g_autofree char *link = g_strdup_printf("/proc/self/fd/%d", found);
+  g_auto(CliFd) fd = open(link, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+  char start[sizeof header] = "";
+  return fd < 0 || read(fd, start, sizeof start) < 0 || memcmp(start, header, sizeof header) == 0;
+}
+
+static gboolean is_database(const Loader *loader, const QfsDeleted *node) {
+  const QfsRecord *version;
+  for (guint n = 1; (version = qfs_deleted_version(node, n)) != NULL; n++)
+    if (has_sqlite_header(loader, node, version))
+      return TRUE;
+  return has_sqlite_header(loader, node, node->live);
+}
+
+/* Connects `node` with those of its loaded siblings that are its deleted sidecars. */
+static void find_sidecars(const Loader *loader, QfsDeleted *node) {
+  gboolean has_header = FALSE;
+  for (QfsSidecar kind = 0; kind < QFS_SIDECARS; kind++) {
+    g_autofree char *name = g_strconcat(node->name, sidecar_suffixes[kind], NULL);
+    QfsDeleted *sibling = g_tree_lookup(node->parent->children, name);
+    if (sibling == NULL || (sibling->entries->len == 0 && sibling->lost == NULL) ||
+        is_directory(sibling->live) || is_directory(qfs_deleted_entry(sibling, 1)))
+      continue;
+    if (!has_header && !(has_header = is_database(loader, node)))
+      return;
+    sibling->is_sidecar = TRUE;
+    node->sidecars[kind] = sibling;
+  }
+}
+
+/* Loads the sidecars of the named path, which lie outside its tree. */
+static gboolean load_sidecars(Loader *loader, QfsDeleted *top, GError **error) {
+  if (top->entries->len == 0 || !is_database(loader, top))
+    return TRUE;
+  for (QfsSidecar kind = 0; kind < QFS_SIDECARS; kind++) {
+    g_autofree char *name = g_strconcat(top->name, sidecar_suffixes[kind], NULL);
+    if (qfs_name_is_valid(name, NULL) && !load_children(loader, top->parent, name, error))
+      return FALSE;
+  }
+  find_sidecars(loader, top);
+  return TRUE;
+}
+
 static gboolean load_tree(Loader *loader, QfsDeleted *node, GError **error) {
   g_autoptr(GPtrArray) intact = g_ptr_array_new();
   if (!load_children(loader, node, NULL, error))
@@ -305,6 +368,7 @@ static gboolean load_tree(Loader *loader, QfsDeleted *node, GError **error) {
     QfsDeleted *child = g_tree_node_value(at);
     if (!load_tree(loader, child, error))
       return FALSE;
+    find_sidecars(loader, child);
     if (child->entries->len + child->replaced->len == 0 && child->lost == NULL &&
         g_tree_nnodes(child->children) == 0)
       g_ptr_array_add(intact, child->name);
@@ -317,7 +381,7 @@ static gboolean load_tree(Loader *loader, QfsDeleted *node, GError **error) {
 QfsDeleted *qfs_deleted_load(const CliHistory *history, gboolean with_tree) {
   g_autoptr(GError) error = NULL;
   g_autoptr(CopyChannel) channel = copy_channel_open(history->store, FALSE, &error);
-  g_auto(Loader) loader = {channel, NULL};
+  g_auto(Loader) loader = {history->store, channel, NULL};
   g_auto(GStrv) way = g_strsplit(history->key, "/", -1);
   g_autoptr(QfsDeleted) node = child_of(NULL, "");
   node->live = qfs_record_new("");
@@ -326,7 +390,8 @@ QfsDeleted *qfs_deleted_load(const CliHistory *history, gboolean with_tree) {
   for (char **name = way;
        *name != NULL && channel != NULL && load_children(&loader, node, *name, &error); name++)
     node = child_of(node, *name);
-  if (error == NULL && (!with_tree || load_tree(&loader, node, &error)))
+  if (error == NULL &&
+      (!with_tree || (load_tree(&loader, node, &error) && load_sidecars(&loader, node, &error))))
     return g_steal_pointer(&node);
   cli_history_fail(history, history->path, error->code);
   return NULL;
@@ -362,15 +427,17 @@ const QfsRecord *qfs_deleted_last(QfsDeleted *top) {
   if (!is_directory(top->live))
     return top->live != NULL ? qfs_deleted_entry(top, 1) : last_deletion(top);
   g_autoptr(GPtrArray) all = qfs_deleted_all(top);
-  const QfsRecord *last[2] = {NULL}; /* Among the files without and with a deadline. */
+  const QfsRecord *last[3] = {NULL}; /* Among ordinary files, keys that expire, and sidecars. */
   for (guint i = 0; i < all->len; i++) {
     const QfsDeleted *node = all->pdata[i];
     const QfsRecord *deletion = last_deletion(node);
-    if (deletion != NULL && (is_missing(node) || is_restored(node->live, deletion)) &&
-        (last[expires(deletion)] == NULL || is_later(deletion, last[expires(deletion)])))
-      last[expires(deletion)] = deletion;
+    if (deletion == NULL || !(is_missing(node) || is_restored(node->live, deletion)))
+      continue;
+    const int rank = node->is_sidecar ? 2 : expires(deletion);
+    if (last[rank] == NULL || is_later(deletion, last[rank]))
+      last[rank] = deletion;
   }
-  return last[FALSE] != NULL ? last[FALSE] : last[TRUE];
+  return last[0] != NULL ? last[0] : last[1] != NULL ? last[1] : last[2];
 }
 
 typedef struct {
@@ -439,7 +506,7 @@ static const QfsRecord *choose_entry(const Selection *selection, const QfsDelete
 static void count_left(QfsRemoval *removal, const QfsDeleted *node) {
   const QfsRecord *entry = node->lost == NULL ? qfs_deleted_entry(node, 1) : NULL;
   if (!is_directory(entry)) {
-    removal->files_left += entry != NULL && !expires(entry);
+    removal->files_left += entry != NULL && !expires(entry) && !node->is_sidecar;
     return;
   }
   removal->directories_left++;
@@ -475,7 +542,8 @@ static gboolean is_exposed(const QfsDeleted *node, const QfsRecord *entry) {
 static void restore_node_free(gpointer data) {
   QfsRestoreNode *node = data;
   g_free(node->source);
-  g_ptr_array_unref(node->children);
+  g_clear_pointer(&node->children, g_ptr_array_unref);
+  g_clear_pointer(&node->sidecars, g_ptr_array_unref);
   g_free(node);
 }
 
@@ -483,15 +551,76 @@ static guint64 ino_of(const QfsRecord *directory) {
   return directory->attr.own_number != 0 ? directory->attr.own_number : directory->number;
 }
 
-/* Adds `entry`, or the current directory if that is NULL, and takes ownership of `children`. */
-static void add_node(GPtrArray *nodes, const QfsDeleted *node, const QfsRecord *entry,
-                     GPtrArray *children) {
+/* Adds `entry`, or the current directory if that is NULL, and returns the new node, borrowed. Takes
+ * ownership of `children`, which may be NULL for a sidecar. */
+static QfsRestoreNode *add_node(GPtrArray *nodes, const QfsDeleted *node, const QfsRecord *entry,
+                                GPtrArray *children) {
   const QfsRestoreNode added = {.name = node->name,
+                                .origin = node,
                                 .source = entry != NULL ? qfs_deleted_source(node, entry) : NULL,
                                 .link = qfs_record_is_link(entry) ? entry->number : 0,
                                 .ino = entry == NULL ? ino_of(node->live) : 0,
                                 .children = children};
   g_ptr_array_add(nodes, g_memdup2(&added, sizeof added));
+  return nodes->pdata[nodes->len - 1];
+}
+
+/* Returns the deletion of the last sidecar that was created before the entry `database` was deleted,
+ * or NULL. The result is a tombstone if the trash may have lost that file. */
+static const QfsRecord *sidecar_of(const QfsDeleted *sidecar, const QfsRecord *database) {
+  const QfsRecord *entry;
+  for (guint n = 1; (entry = qfs_deleted_entry(sidecar, n)) != NULL; n++)
+    if (!is_directory(entry) && entry->attr.btime_ns <= qfs_trash_entry_time(database))
+      break;
+  return sidecar->lost != NULL && (entry == NULL || !is_later(entry, database)) ? sidecar->lost
+                                                                                : entry;
+}
+
+/* Returns TRUE if the sidecar that ended with `deletion` must return with the entry `database`. */
+static gboolean belongs_to(const Selection *selection, QfsSidecar kind, const QfsRecord *deletion,
+                           const QfsRecord *database) {
+  /* Deleting a journal commits its transaction. One that has outlived the database is hot. */
+  if (kind == QFS_SIDECAR_JOURNAL)
+    return is_later(deletion, database);
+  const gint64 time_ns = qfs_trash_entry_time(deletion);
+  const gboolean is_same_removal = ABS(time_ns - qfs_trash_entry_time(database)) < PAUSE_NS ||
+                                   (selection->last != NULL && time_ns >= selection->start_ns &&
+                                    time_ns < qfs_trash_entry_time(selection->last) + PAUSE_NS);
+  /* The mtime would miss a backup that `cp -p` has written over the database. */
+  return is_same_removal && (is_later(deletion, database) || database->attr.ctime_ns <= time_ns);
+}
+
+/* Returns a new array of the sidecars that return with the selected `entry` of `node`, or NULL. */
+static GPtrArray *select_sidecars(Selection *selection, const QfsDeleted *node,
+                                  const QfsRecord *entry) {
+  if (entry == NULL || is_directory(entry) || qfs_trash_entry_is_replaced(entry) ||
+      (selection->in_place && (node->live != NULL || expires(entry))))
+    return NULL;
+  GPtrArray *nodes = NULL;
+  for (QfsSidecar kind = 0; kind < QFS_SIDECARS; kind++) {
+    QfsDeleted *sidecar = node->sidecars[kind];
+    const QfsRecord *deletion = sidecar != NULL ? sidecar_of(sidecar, entry) : NULL;
+    if (deletion == NULL || !belongs_to(selection, kind, deletion, entry))
+      continue;
+    g_hash_table_add(selection->result.sidecars, sidecar);
+    if (deletion == sidecar->lost) {
+      g_ptr_array_add(selection->result.lost, sidecar);
+    } else if (is_exposed(sidecar, deletion)) {
+      g_ptr_array_add(selection->result.exposed, sidecar);
+    } else {
+      nodes = nodes != NULL ? nodes : g_ptr_array_new_with_free_func(restore_node_free);
+      add_node(nodes, sidecar, deletion, NULL);
+      selection->result.count++;
+    }
+  }
+  return nodes;
+}
+
+/* Notes a missing sidecar unless its database, which sorts before it, has selected it. */
+static void withhold(QfsRemoval *removal, const QfsDeleted *sidecar) {
+  if (sidecar->live == NULL && sidecar->lost == NULL &&
+      !g_hash_table_contains(removal->sidecars, sidecar))
+    add_node(removal->withheld, sidecar, qfs_deleted_entry(sidecar, 1), NULL);
 }
 
 static void select_node(Selection *selection, QfsDeleted *node, GPtrArray *nodes);
@@ -502,14 +631,18 @@ static void select_children(Selection *selection, QfsDeleted *node, GPtrArray *n
 }
 
 static void select_node(Selection *selection, QfsDeleted *node, GPtrArray *nodes) {
+  if (node->is_sidecar) {
+    withhold(&selection->result, node);
+    return;
+  }
   if (includes_loss(selection, node)) {
     g_ptr_array_add(selection->result.lost, node);
     return;
   }
   const QfsRecord *entry = choose_entry(selection, node), *newest = qfs_deleted_entry(node, 1);
   /* --into creates the directory, and so can give it the protection of the deleted one. */
-  if (selection->last == NULL && !selection->in_place && is_directory(node->live) &&
-      is_directory(newest) && !grants_no_more(node->live, newest))
+  if (selection->last == NULL && is_directory(node->live) && is_directory(newest) &&
+      !grants_no_more(node->live, newest))
     entry = newest;
   if (entry != NULL && is_exposed(node, entry)) {
     if (!selection->in_place || node->live == NULL) {
@@ -527,7 +660,8 @@ static void select_node(Selection *selection, QfsDeleted *node, GPtrArray *nodes
   if (entry == NULL && node->live == NULL)
     count_left(&selection->result, node);
   if (entry != NULL || children->len > 0)
-    add_node(nodes, node, entry, g_steal_pointer(&children));
+    add_node(nodes, node, entry, g_steal_pointer(&children))->sidecars =
+        select_sidecars(selection, node, entry);
 }
 
 /* Chooses the current directory for each ancestor of `top`, or else the last deleted one. */
@@ -555,10 +689,15 @@ QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean i
                          .in_place = in_place,
                          .result = {.nodes = g_ptr_array_new_with_free_func(restore_node_free),
                                     .lost = g_ptr_array_new(),
-                                    .exposed = g_ptr_array_new()}};
+                                    .exposed = g_ptr_array_new(),
+                                    .withheld = g_ptr_array_new_with_free_func(restore_node_free),
+                                    .sidecars = g_hash_table_new(NULL, NULL)}};
   if (in_place)
     choose_ancestors(top);
   (top->parent != NULL ? select_node : select_children)(&selection, top, selection.result.nodes);
+  for (QfsSidecar kind = 0; kind < QFS_SIDECARS; kind++)
+    if (top->sidecars[kind] != NULL)
+      withhold(&selection.result, top->sidecars[kind]);
   if (in_place && top->parent != NULL && selection.result.nodes->len > 0)
     add_ancestors(&selection.result, top);
   return selection.result;
@@ -568,4 +707,6 @@ void qfs_removal_clear(QfsRemoval *removal) {
   g_ptr_array_unref(removal->nodes);
   g_ptr_array_unref(removal->lost);
   g_ptr_array_unref(removal->exposed);
+  g_ptr_array_unref(removal->withheld);
+  g_hash_table_unref(removal->sidecars);
 }

@@ -11,6 +11,11 @@
  * processes made the deletions. Replaced values are no part of it. Keys that expire neither end nor
  * extend it, because their programs delete them all the time.
  *
+ * X-journal, X-wal and X-shm are sidecars if some version of X begins with SQLite's header. SQLite
+ * applies whichever sidecars it finds, so one from another time damages the database. A sidecar is
+ * therefore selected only together with the version of X to which it belongs, or if it is the named
+ * path. A removal that consists only of sidecars is passed over.
+ *
  * Threading: call these functions from one thread. Only loading blocks or fails.
  */
 #pragma once
@@ -18,6 +23,9 @@
 #include "fs/cli/history/history.h"
 #include "fs/cli/history/restore.h"
 #include "storage/record/trash_entry.h"
+
+/* The kinds of sidecars, in the order in which they return. */
+typedef enum { QFS_SIDECAR_JOURNAL, QFS_SIDECAR_WAL, QFS_SIDECAR_SHM, QFS_SIDECARS } QfsSidecar;
 
 /* A path with its current file and its deletions. */
 typedef struct QfsDeleted QfsDeleted;
@@ -32,12 +40,14 @@ struct QfsDeleted {
   /* The directory that will contain the selected entries below this path, or NULL for one that the
    * user has chosen. qfs_deleted_select sets it. */
   const QfsRecord *destination;
-  GTree *children; /* Maps names to QfsDeleted. */
+  GTree *children;                    /* Maps names to QfsDeleted. */
+  QfsDeleted *sidecars[QFS_SIDECARS]; /* The siblings that are its deleted sidecars, or NULL. */
+  gboolean is_sidecar;                /* Never set for the path that was loaded. */
 };
 
 /* Loads the path `history` with its ancestors, and returns the node of that path. `with_tree` also
- * loads all entries below it, in time proportional to the current and deleted files there. On failure, prints an
- * error and returns NULL. */
+ * loads its sidecars and all entries below it, in time proportional to the current and deleted files
+ * there. On failure, prints an error and returns NULL. */
 QfsDeleted *qfs_deleted_load(const CliHistory *history, gboolean with_tree);
 /* Frees the whole tree that `node` belongs to. */
 void qfs_deleted_free(QfsDeleted *node);
@@ -56,16 +66,19 @@ char *qfs_deleted_source(const QfsDeleted *node, const QfsRecord *entry);
 const QfsRecord *qfs_deleted_last(QfsDeleted *top);
 
 typedef struct {
-  GPtrArray *nodes;   /* The QfsRestoreNodes, which borrow their names from the QfsDeleted tree. */
-  GPtrArray *lost;    /* The QfsDeleted that belong to the removal, but are not in the trash. */
-  GPtrArray *exposed; /* The QfsDeleted that are left out because they would be protected less. */
-  guint count;        /* The number of selected entries. */
+  GPtrArray *nodes;    /* The QfsRestoreNodes, which borrow their names from the QfsDeleted tree. */
+  GPtrArray *lost;     /* The QfsDeleted that belong to the removal, but are not in the trash. */
+  GPtrArray *exposed;  /* The QfsDeleted that are left out because they would be protected less. */
+  GPtrArray *withheld; /* The QfsRestoreNodes of the missing sidecars that must not return. */
+  GHashTable *sidecars; /* The set of the QfsDeleted that are selected as sidecars. */
+  guint count;          /* The number of selected entries. */
   /* The numbers of missing files and directories in the trash that are not part of the removal. */
   guint files_left, directories_left;
 } QfsRemoval;
 
-/* Selects the removal below `top` that ends with `last`, or all missing files if that is NULL. The
- * result starts at the root of the store if it is restored `in_place`, and otherwise at `top`. */
+/* Selects the removal below `top` that ends with `last`. The result starts at the root of the store if
+ * it is restored `in_place`, and otherwise at `top`. In the latter case, a `last` of NULL selects all
+ * missing files. */
 QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean in_place);
 void qfs_removal_clear(QfsRemoval *removal);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(QfsRemoval, qfs_removal_clear)

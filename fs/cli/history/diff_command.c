@@ -84,6 +84,9 @@ static int run(const CliHistory *history, const char *from, const char *to) {
   g_autoptr(GArray) changes = qfs_diff(history, first, second, &status);
   if (status != CLI_OK && changes->len == 0)
     return status;
+  int error = cli_history_check(old);
+  if (error != 0 || (error = cli_history_check(now)) != 0)
+    return cli_history_fail(history, history->path, error);
   return (cli_run.json ? print_json(history, from, to, changes) : print_text(history, changes))
              ? status
              : CLI_FAILED;

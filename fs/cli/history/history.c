@@ -238,6 +238,13 @@ int cli_history_open(const CliHistory *history, const char *when) {
   return fd >= 0 || errno != ENOENT ? fd : open_in(history, QFS_AT_NAME, when, CLI_OPEN_DIRECTORY);
 }
 
+/* The kernel answers for a removed directory by itself: it finds no name there, and lists none. Opening
+ * the directory again asks the daemon, which knows the snapshot by its ID. */
+int cli_history_check(int top) {
+  g_auto(CliFd) root = cli_open_below(top, "", CLI_OPEN_DIRECTORY);
+  return root >= 0 ? 0 : errno == ENOENT ? ESTALE : errno;
+}
+
 /* Fails if the snapshot `found` was selected for `when`, which means `time_s`, only because a later
  * one was discarded. Returns an exit status. */
 static int check_gap(const CliHistory *history, const char *when, gint64 time_s,

@@ -73,6 +73,10 @@ gboolean cli_history_has_snapshot(const CliHistory *history, const char *name);
 /* Opens the root directory of the snapshot `when`, which then does not expire, or of the live tree
  * if `when` is NULL. On failure, returns -1 and sets errno. */
 int cli_history_open(const CliHistory *history, const char *when);
+/* Returns 0 if the snapshot that cli_history_open has opened as `top` still exists, ESTALE if it was
+ * deleted, even if another one has taken its name, or another errno value. A name is known to be absent
+ * from a snapshot only if this succeeds after the lookup or listing. */
+int cli_history_check(int top);
 /* Opens the parent directory of `key` below the directory `top` with O_PATH, as cli_open_below does.
  * On failure, returns -1 and sets errno, which is ENOENT if the parent is not a directory. If `top`
  * is -1, returns -1 and leaves errno unchanged. */

@@ -363,8 +363,9 @@ static gboolean take_deadline(Directory *dir, QfsFileCopy *spec) {
 }
 
 /* Restores the file `node` of `dir`. If that is a directory, returns it, and the caller restores its
- * entries. */
-G_NO_INLINE static Directory *restore_one(Directory *dir, const QfsRestoreNode *node) {
+ * entries. Unless `waits` is set, the thread pool may copy the file later. */
+G_NO_INLINE static Directory *restore_one(Directory *dir, const QfsRestoreNode *node,
+                                          gboolean waits) {
   const char *source = node->source, *name = node->name;
   const gboolean is_open = directory_open(dir) == 0;
   g_auto(CliFd) in_trash =
@@ -390,6 +391,9 @@ G_NO_INLINE static Directory *restore_one(Directory *dir, const QfsRestoreNode *
           fstatat(dir->to, name, &spec.st, AT_SYMLINK_NOFOLLOW) == 0 ? EEXIST : QFS_EEXPOSED);
   } else if (node->link != 0 || spec.st.st_nlink > 1) {
     make_linked(dir, &spec, node->link != 0 ? node->link : spec.st.st_ino);
+  } else if (waits) {
+    g_autofree char *path = path_in(dir, name);
+    count(dir->run, path, qfs_copy_file(&spec));
   } else {
     make_later(dir, &spec);
   }
@@ -399,7 +403,7 @@ G_NO_INLINE static Directory *restore_one(Directory *dir, const QfsRestoreNode *
 /* Restores the entry `name` of `dir`. If `rest` lists further path components, only that path
  * below `name` is restored. `rest` may be NULL. */
 static void restore_name(Directory *dir, const char *name, char **rest) {
-  Directory *below = restore_one(dir, &(QfsRestoreNode){.name = name});
+  Directory *below = restore_one(dir, &(QfsRestoreNode){.name = name}, FALSE);
   if (below != NULL && rest != NULL && rest[0] != NULL)
     restore_name(below, rest[0], rest + 1);
   else if (below != NULL)
@@ -407,11 +411,46 @@ static void restore_name(Directory *dir, const char *name, char **rest) {
   leave(below);
 }
 
+/* Returns 0 if the destination has the file `name`, and otherwise an errno value. */
+static int find_in_destination(Directory *dir, const char *name) {
+  struct stat st;
+  const int error = directory_open(dir);
+  return error != 0 ? error : fstatat(dir->to, name, &st, AT_SYMLINK_NOFOLLOW) != 0 ? errno : 0;
+}
+
+/* Restores the sidecars of `node` and then the file itself, unless that exists. */
+G_NO_INLINE static void restore_with_sidecars(Directory *dir, const QfsRestoreNode *node) {
+  Run *run = dir->run;
+  const int found = find_in_destination(dir, node->name);
+  int error = found == 0 ? EEXIST : found == ENOENT ? 0 : found;
+  for (guint i = 0; i < node->sidecars->len; i++) {
+    const QfsRestoreNode *sidecar = node->sidecars->pdata[i];
+    if (error == 0) {
+      leave(restore_one(dir, sidecar, TRUE));
+      error = find_in_destination(dir, sidecar->name) == 0 ? 0 : QFS_ESIDECAR;
+    } else if (error == EEXIST) {
+      g_mutex_lock(&run->lock);
+      run->counts.n_skipped++;
+      run->what->withheld(sidecar, run->what->data);
+      g_mutex_unlock(&run->lock);
+    }
+  }
+  g_autofree char *path = path_in(dir, node->name);
+  if (error == 0)
+    leave(restore_one(dir, node, TRUE));
+  else
+    count(run, path, error);
+}
+
 static void restore_nodes(Directory *dir, const GPtrArray *nodes) {
   const QfsRestore *what = dir->run->what;
   for (guint i = 0; i < nodes->len && !*what->stop; i++) {
     const QfsRestoreNode *node = nodes->pdata[i];
-    Directory *below = restore_one(dir, node);
+    if (node->sidecars != NULL) {
+      restore_with_sidecars(dir, node);
+      continue;
+    }
+    Directory *below = restore_one(dir, node, FALSE);
     if (below != NULL)
       restore_nodes(below, node->children);
     leave(below);

@@ -15,6 +15,7 @@
  */
 #pragma once
 
+#include <errno.h>
 #include <glib.h>
 #include <signal.h>
 
@@ -26,6 +27,10 @@ typedef struct {
   guint64 link;        /* Names with the same nonzero value are hard links to one file. */
   guint64 ino;         /* The inode number that the source must have, or 0 for any. */
   GPtrArray *children; /* The QfsRestoreNodes to restore in a directory. */
+  /* NULL, or the QfsRestoreNodes of the files in the same directory without which this file must not
+   * appear. They are restored first, and only if this file is missing in the destination. */
+  GPtrArray *sidecars;
+  const struct QfsDeleted *origin; /* The path in the trash, for reports. */
 } QfsRestoreNode;
 
 typedef struct {
@@ -44,6 +49,8 @@ typedef struct {
   /* The paths passed to the callbacks are relative to the destination directory. */
   /* Reports a name that is skipped because it already exists in the destination. */
   void (*skipped)(const char *path, gpointer data);
+  /* Reports a sidecar that is skipped because the file to which it belongs already exists. */
+  void (*withheld)(const QfsRestoreNode *sidecar, gpointer data);
   void (*failed)(const char *path, int error, gpointer data);
   void (*restored)(guint64 count, gpointer data); /* Reports the number of names restored so far. */
   gpointer data;
@@ -51,6 +58,9 @@ typedef struct {
    * ones. */
   const volatile sig_atomic_t *stop;
 } QfsRestore;
+
+/* The errno value for a file that is not restored because one of its sidecars could not be. */
+#define QFS_ESIDECAR ENOLINK
 
 typedef struct {
   guint64 restored, n_skipped, failed; /* Numbers of names restored, skipped and failed. */

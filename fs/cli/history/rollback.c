@@ -16,8 +16,14 @@ static int error_of(long result) {
 
 QfsVersion qfs_rollback_find_old(const QfsRollback *rollback, const char *key) {
   const char *path = rollback->entries != NULL ? g_hash_table_lookup(rollback->entries, key) : key;
-  return path != NULL ? qfs_version_find(rollback->old, path)
-                      : qfs_version_find(rollback->live, key);
+  if (path == NULL)
+    return qfs_version_find(rollback->live, key);
+  QfsVersion old = qfs_version_find(rollback->old, path);
+  if (old.error == ENOENT) { /* An entry of the trash existed when it was selected. */
+    const int error = rollback->entries != NULL ? ESTALE : cli_history_check(rollback->old);
+    old.error = error != 0 ? error : ENOENT;
+  }
+  return old;
 }
 
 static int move(const QfsVersion *from, const QfsVersion *to, guint flags) {
@@ -69,6 +75,8 @@ static int narrow_directory(const QfsVersion *old, int from, int to) {
 
 static int enter(const QfsRollback *rollback, const QfsStep *step, const QfsVersion *live) {
   g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, step->key);
+  if (old.error != 0 && old.error != ENOENT)
+    return old.error;
   g_auto(CliFd) to = cli_open_below(live->parent, live->name, CLI_OPEN_DIRECTORY);
   if (to < 0)
     return errno;

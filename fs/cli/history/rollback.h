@@ -112,7 +112,8 @@ typedef struct {
 #define QFS_ELEASED EUSERS
 
 /* Plans the rollback of `key`, including its missing parents. Fails with EXDEV if another file
- * system is mounted in the tree, with QFS_EEXPOSED or QFS_ELEASED, and with ETIME if `key` itself had a deadline that has passed. Memory
+ * system is mounted in the tree, with QFS_EEXPOSED or QFS_ELEASED, with ESTALE if the snapshot is
+ * deleted meanwhile, and with ETIME if `key` itself had a deadline that has passed. Memory
  * grows with the number of changes and of hard links. */
 int qfs_rollback_plan(QfsRollback *rollback, const char *key);
 /* Fills in rollback->order. This is the last part of qfs_rollback_plan. */
@@ -128,7 +129,8 @@ typedef struct {
 } QfsRollbackSpace;
 QfsRollbackSpace qfs_rollback_space(const QfsRollback *rollback);
 
-/* Looks up the version that `key`, which is borrowed, is rolled back to. */
+/* Looks up the version that `key`, which is borrowed, is rolled back to. Its error is ENOENT only if
+ * the snapshot still existed after the lookup. */
 QfsVersion qfs_rollback_find_old(const QfsRollback *rollback, const char *key);
 /* Returns TRUE if `live` may take the place of `old`, provided that their contents are equal. */
 gboolean qfs_rollback_may_reuse(const QfsVersion *old, const QfsVersion *live);

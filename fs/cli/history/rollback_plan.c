@@ -457,6 +457,11 @@ int qfs_rollback_plan(QfsRollback *rollback, const char *key) {
     else if (step->heir != NULL)
       try_renaming(rollback, step);
   }
+  /* A deleted snapshot also cuts listings short, and makes equal files seem to differ. */
+  if ((error = cli_history_check(rollback->old)) != 0) {
+    rollback->failed_key = g_strdup(key);
+    return error;
+  }
   qfs_rollback_order(rollback);
   return 0;
 }

@@ -15,8 +15,11 @@
 
 /* What all the paths of a command have in common, so that --json can print one object. */
 typedef struct {
-  JsonObject *result; /* Its counts add up those of the paths. */
-  JsonArray *paths;   /* The entries of --list, or else the paths that were skipped. */
+  JsonObject *result;  /* Its counts add up those of the paths. */
+  JsonArray *paths;    /* The entries of --list, or else the paths that were skipped. */
+  JsonArray *withheld; /* The paths of the sidecars that were skipped. */
+  GHashTable
+      *returned; /* The set of the paths of the sidecars that returned with their databases. */
   gboolean has_result;
 } Summary;
 
@@ -99,8 +102,9 @@ static int fail_with_nothing_missing(const Undelete *u) {
   g_auto(QfsVersion) live = qfs_timeline_find(&u->history, QFS_WHEN_NOW);
   g_autofree char *path = qfs_shell_word(u->history.path), *advice = NULL;
   if (u->removal != NULL && u->removal->files_left + u->removal->directories_left > 0)
-    advice = g_strdup_printf(
-        "to restore what was deleted at other times, run: quorumfs undelete --all %s", path);
+    advice = g_strdup_printf("to copy what was deleted at other times to a directory DIR, run: "
+                             "quorumfs undelete --all --into DIR %s",
+                             path);
   else if (live.error == 0 && S_ISDIR(live.st.st_mode) && u->history.is_multihost)
     advice = g_strdup("'quorumfs undelete --into DIR FILE' copies the previous content of a file");
   else if (live.error == 0 && S_ISDIR(live.st.st_mode))
@@ -133,6 +137,20 @@ static void report_skipped(const char *path, gpointer data) {
   cli_confirm(NULL, "skipped (already exists): %s\n", quoted);
 }
 
+static void report_withheld(const QfsRestoreNode *sidecar, gpointer data) {
+  const Undelete *u = data;
+  g_autofree char *path = qfs_deleted_path(sidecar->origin, u->history.root),
+                  *quoted = qfs_shell_word(path);
+  g_hash_table_remove(u->removal->sidecars, sidecar->origin);
+  if (cli_run.json)
+    json_array_add_string_element(u->summary->withheld, path);
+  else
+    cli_confirm(NULL,
+                "skipped (could damage its SQLite database): %s; to restore it anyway, run: "
+                "quorumfs undelete --at %s %s%s\n",
+                quoted, sidecar->source, u->into != NULL ? "--into DIR " : "", quoted);
+}
+
 static void fail_as_exposed(const Undelete *u, const char *path) {
   cli_fail(CLI_CODE_DENIED,
            "undelete: %s: not restored, because a directory above it was replaced by one with "
@@ -148,14 +166,21 @@ static void report_failed(const char *path, int error, gpointer data) {
   u->ran_out_of_space |= error == ENOSPC;
   if (error == QFS_EEXPOSED)
     fail_as_exposed(u, whole);
+  else if (error == QFS_ESIDECAR)
+    cli_fail(CLI_CODE_FAILED,
+             "undelete: %s: not restored, because the database is incomplete without its journal "
+             "or write-ahead log",
+             whole);
   else if (error == ETIME)
     cli_history_fail_expired(&u->history, u->at);
   else
     cli_history_fail(&u->history, whole, error);
 }
 
-/* Reports the files of the removal that were not selected, and returns their number. */
-static guint report_left_out(const Undelete *u) {
+/* Reports and counts the files of the removal that were not selected. */
+static void report_left_out(Undelete *u, QfsRestoreCounts *counts) {
+  for (guint i = 0; i < u->removal->withheld->len; i++)
+    report_withheld(u->removal->withheld->pdata[i], u);
   for (guint i = 0; i < u->removal->exposed->len; i++) {
     g_autofree char *path = qfs_deleted_path(u->removal->exposed->pdata[i], u->history.root);
     fail_as_exposed(u, path);
@@ -166,7 +191,8 @@ static guint report_left_out(const Undelete *u) {
              u->history.is_multihost ? "see 'quorumfs status'"
                                      : "'quorumfs log' shows whether a snapshot has it");
   }
-  return u->removal->exposed->len + u->removal->lost->len;
+  counts->n_skipped += u->removal->withheld->len;
+  counts->failed += u->removal->exposed->len + u->removal->lost->len;
 }
 
 static void add_count(Summary *summary, const char *name, guint64 count) {
@@ -217,8 +243,9 @@ static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
     if (directories > 0)
       g_string_append_printf(text, " and %u director%s", directories,
                              directories == 1 ? "y" : "ies");
-    g_string_append_printf(text, " from other removals remain%s in the trash; --all restores %s\n",
-                           left == 1 && directories == 0 ? "s" : "", left == 1 ? "it" : "them");
+    g_string_append_printf(
+        text, " from other removals remain%s in the trash; --all --into DIR copies %s\n",
+        left == 1 && directories == 0 ? "s" : "", left == 1 ? "it" : "them");
   }
   return cli_confirm(NULL, "%s", text->str) == CLI_OK ? outcome : CLI_FAILED;
 }
@@ -261,6 +288,7 @@ static int restore(Undelete *u) {
                            .named = u->into == NULL ? u->history.key : NULL,
                            .skew_ms = u->skew_ms,
                            .skipped = report_skipped,
+                           .withheld = report_withheld,
                            .failed = report_failed,
                            .restored = report_restored,
                            .data = u,
@@ -270,7 +298,7 @@ static int restore(Undelete *u) {
   cli_stop_at_signals();
   QfsRestoreCounts counts = qfs_restore(&what);
   if (u->removal != NULL)
-    counts.failed += report_left_out(u);
+    report_left_out(u, &counts);
   int status = print_counts(u, &counts);
   if (counts.restored + counts.failed + counts.expiring == 0 && cli_stopped_by == 0)
     status = fail_with_nothing_missing(u);
@@ -345,10 +373,17 @@ static int restore_deleted(Undelete *u, QfsDeleted *top, JsonObject *status) {
   u->removal = &removal;
   const int outcome = restore(u);
   u->removal = NULL;
+  for (QfsSidecar kind = 0; kind < QFS_SIDECARS && outcome == CLI_OK; kind++)
+    if (g_hash_table_contains(removal.sidecars, top->sidecars[kind]))
+      g_hash_table_add(u->summary->returned,
+                       qfs_deleted_path(top->sidecars[kind], u->history.root));
   return outcome;
 }
 
 static int use_trash(Undelete *u) {
+  g_autofree char *path = g_build_filename(u->history.root, u->history.key, NULL);
+  if (g_hash_table_contains(u->summary->returned, path)) /* As in `undelete db db-wal`. */
+    return CLI_OK;
   /* While this directory is open, the restored files cannot push the others out of the trash. */
   g_autofree char *name = qfs_trash_name(QFS_ROOT_NUMBER, 0);
   g_auto(CliFd) hold = cli_history_open(&u->history, name);
@@ -402,7 +437,7 @@ int cli_undelete(int argc, char **argv) {
   int entry = G_MININT;
   const GOptionEntry entries[] = {
       {"list", 'l', 0, G_OPTION_ARG_NONE, &list, "list what the trash has at and below PATH", NULL},
-      {"all", 0, 0, G_OPTION_ARG_NONE, &all, "restore the files of earlier removals too", NULL},
+      {"all", 0, 0, G_OPTION_ARG_NONE, &all, "with --into, include earlier removals", NULL},
       {"entry", 0, 0, G_OPTION_ARG_INT, &entry, "restore this entry of --list; 1 is the newest",
        "N"},
       {"at", 0, 0, G_OPTION_ARG_FILENAME, &at, "restore from this snapshot, not from the trash",
@@ -418,6 +453,8 @@ int cli_undelete(int argc, char **argv) {
           "A file returns exactly as it was when it was deleted. For a directory, the last\n"
           "removal in it is undone, which is all deletions back to a pause of ten seconds.\n"
           "Keys that expire are skipped. If PATH is one, it gets its original deadline.\n"
+          "SQLite's -journal, -wal and -shm files return only with the version of the\n"
+          "database to which they belong, or if you name them.\n"
           "\n" CLI_HELP_WHEN "\n"
           "To undo '>', 'sed -i' or 'mv' over a file, use 'quorumfs log' and 'quorumfs\n"
           "restore'. 'undelete --into DIR FILE' copies the previous content of FILE.\n"
@@ -439,6 +476,11 @@ int cli_undelete(int argc, char **argv) {
         "undelete: give only one of --list, --all, --entry and --at, and no --into with --list");
     return CLI_USAGE;
   }
+  if (all && into == NULL) {
+    cli_fail(CLI_CODE_USAGE, "undelete: --all requires --into DIR, because it would mix files of "
+                             "different times with the current ones");
+    return CLI_USAGE;
+  }
   if (entry != G_MININT && entry < 1) {
     cli_fail(CLI_CODE_USAGE, "undelete: --entry expects a number from 1, as --list shows it");
     return CLI_USAGE;
@@ -450,8 +492,9 @@ int cli_undelete(int argc, char **argv) {
   g_autoptr(GHashTable) snapshots =
       g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, g_free);
   g_autoptr(JsonObject) result = cli_json_result();
-  g_autoptr(JsonArray) paths = json_array_new();
-  Summary summary = {result, paths, FALSE};
+  g_autoptr(JsonArray) paths = json_array_new(), withheld = json_array_new();
+  g_autoptr(GHashTable) returned = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
+  Summary summary = {result, paths, withheld, returned, FALSE};
   for (guint i = 0; arguments[i] != NULL && cli_stopped_by == 0; i++) {
     g_auto(Undelete) u = {.history.command = "undelete",
                           .at = g_strdup(at),
@@ -467,6 +510,7 @@ int cli_undelete(int argc, char **argv) {
   if (!summary.has_result)
     return status;
   json_object_set_array_member(result, "skipped", json_array_ref(paths));
+  json_object_set_array_member(result, "sidecars", json_array_ref(withheld));
   const int printed = list ? cli_undelete_show(paths) : cli_confirm(result, "%s", "");
   return MAX(status, printed);
 }

@@ -56,8 +56,10 @@ undelete "$mnt/t"
 is "$(names "$mnt/t")" "$tree" "rm -r is undone after kill -9, without the files that were deleted before a pause"
 has "$(cat "$work/said")" "3 files and 1 directory from other removals remain in the trash; --all" "undelete says what it has left"
 fails_with 1 "nothing is missing" "repeating the command restores nothing more" undelete "$mnt/t"
-undelete --all "$mnt/t"
-passes "--all restores the earlier deletions" test -e "$mnt/t/lock" -a -e "$mnt/t/empty/lock"
+fails_with 2 "requires --into" "--all does not restore in place" undelete --all "$mnt/t"
+mkdir "$work/all" && undelete --all --into "$work/all" "$mnt/t"
+is "$(names "$work/all/t")" "empty empty/lock lock old old/x" "--all copies the earlier deletions"
+is "$(names "$mnt/t")" "$tree" "and leaves the store alone"
 by_glob() { rm -r "${1:?}"/*; }
 by_rmdir() { by_glob "$1" && rmdir "$1"; }
 by_one_process_each() { find "$1" -depth -exec rm -d {} \;; }
@@ -108,9 +110,9 @@ mkdir -p "$mnt/again/d" && touch "$mnt/again/d/a" && rm -r "$mnt/again/d" && mkd
 rm -r "$mnt/again/d" && undelete "$mnt/again/d"
 is "$(names "$mnt/again")" "d d/a d/b" "a removal includes the files of a directory that was created again during it"
 mkdir -p "$mnt/taken/d" && touch "$mnt/taken/"{c,d/a} && rm -r "$mnt/taken/"* && touch "$mnt/taken/d"
-for option in -- --all; do
-  fails_with 1 "taken/d: Not a directory" "a tree whose name a file has taken is an error ($option)" undelete "$option" "$mnt/taken"
-done
+fails_with 1 "taken/d: Not a directory" "a tree whose name a file has taken is an error" undelete "$mnt/taken"
+undelete --all --into "$work/all" "$mnt/taken"
+passes "--all copies that tree" test -e "$work/all/taken/d/a"
 fails_with 1 "undelete --at trash-" "the advice for a deleted directory names undelete" \
   sh -c 'mkdir "$1" && rmdir "$1" && "$0" undelete --at now "$1"' "$QUORUMFS" "$mnt/advised"
 

@@ -117,12 +117,13 @@ unchanged "a link that is switched during the run redirects nothing"
 
 # ---- A fake control directory, deep paths and odd names ----
 
+mkdir -m 700 "$work/all"
 said=$(
   exec 2>&1
   umask 077
   q put alice/key "a value of root" && q get alice/key >/dev/null && q delete alice/key
   for command in status nodes partition config scrub gc "snapshot list" "top -n 1" log "diff monday --" "undelete --list" \
-    "undelete --at monday" undelete "undelete --all" "undelete --all" "restore --dry-run --at monday"; do
+    "undelete --at monday" undelete "undelete --all --into $work/all" "undelete --all --into $work/all" "restore --dry-run --at monday"; do
     # shellcheck disable=SC2086 # The command may have options.
     limited 120 q $command alice
   done

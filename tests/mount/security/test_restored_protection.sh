@@ -32,7 +32,7 @@ mkdir -m 1777 shared "$work/public" && mkdir "$work"/{last,all}
 as 5002 sh -c 'mkdir -m 700 shared/d && mkdir shared/d/sub && echo salary | tee shared/d/secret >shared/d/sub/secret'
 "$QUORUMFS" snapshot create private "$mnt" >/dev/null
 as 5002 rm -r shared/d && as 5001 mkdir -m 700 shared/d "$work/public/d"
-for arguments in shared/d shared shared/d/secret shared/d/sub/secret "--all shared" "--entry 1 shared/d" \
+for arguments in shared/d shared shared/d/secret shared/d/sub/secret "--all shared/d --into $work/public" "--entry 1 shared/d" \
   "--at private shared/d" "--at private shared/d/sub/secret" "shared/d --into $work/public"; do
   # shellcheck disable=SC2086
   undelete $arguments
