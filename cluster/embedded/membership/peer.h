@@ -93,8 +93,9 @@ typedef struct {
   /* TRUE if the node is reachable but was removed from the in-sync set because of its slow disk,
    * and has not been in sync since. */
   gboolean is_slow;
-  QfsCatchup *catchup; /* The catch-up in progress, or NULL. */
-  gboolean stopping;   /* TRUE if the node was asked to stop and has not closed yet. */
+  guint64 disputed_seq; /* The last row for which its catch-up has asked for a recovery, or 0. */
+  QfsCatchup *catchup;  /* The catch-up in progress, or NULL. */
+  gboolean stopping;    /* TRUE if the node was asked to stop and has not closed yet. */
 } QfsPeer;
 
 /* Marks the node for a rebuild if the current cluster view shows that its replica is empty,

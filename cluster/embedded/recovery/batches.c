@@ -228,6 +228,46 @@ static gboolean may_hide_version(const QfsCoordinator *c, const GPtrArray *rows)
   return FALSE;
 }
 
+/* Returns TRUE if a write of one of the transaction's keys has relied on its absence. */
+static gboolean is_followed(const QfsRecovery *r, const QfsFoundIntent *found) {
+  for (guint i = 0; i < found->records->len; i++) {
+    const char *key = ((const QfsRecord *)found->records->pdata[i])->key;
+    const QfsRecord *at_members = g_hash_table_lookup(r->records, key);
+    const GPtrArray *rows = g_hash_table_lookup(r->non_member_rows, key);
+    guint64 latest = at_members != NULL ? at_members->birth : 0;
+    for (guint j = 0; rows != NULL && j < rows->len; j++)
+      latest = MAX(latest, ((const QfsNonMemberRow *)rows->pdata[j])->record->birth);
+    if (latest >= found->discarded_since)
+      return TRUE;
+  }
+  return FALSE;
+}
+
+/* The transaction gets a new intent, because the next recovery would abandon the old one again, even
+ * if this recovery has been interrupted half-way. */
+void qfs_recovery_revive_transactions(QfsCoordinator *c, guint node, const QfsRecord *row) {
+  QfsRecovery *r = c->recovery;
+  for (guint i = 0; i < r->abandoned->len; i++) {
+    QfsFoundIntent *old = r->abandoned->pdata[i];
+    g_autoptr(GPtrArray) only_old = g_ptr_array_new();
+    g_ptr_array_add(only_old, old);
+    if (old->is_revived || old->discarded_since == 0 || is_followed(r, old) ||
+        !is_of_abandoned(&(QfsNonMemberRow){.node = node, .record = (QfsRecord *)row}, only_old) ||
+        MUTATION(last_copy_splits_transaction))
+      continue;
+    old->is_revived = r->has_new_doubts = TRUE;
+    QfsFoundIntent *found = g_new(QfsFoundIntent, 1);
+    *found = (QfsFoundIntent){.id = qfs_next_seq(c), .records = qfs_records_new()};
+    for (guint j = 0; j < old->records->len; j++) {
+      QfsRecord *copy = qfs_record_copy(old->records->pdata[j]);
+      if (is_own(old, copy))
+        copy->seq = found->id;
+      g_ptr_array_add(found->records, copy);
+    }
+    g_hash_table_insert(r->intents, &found->id, found);
+  }
+}
+
 /* Returns FALSE if the valid version of some key may exist only on missing nodes. */
 static gboolean take_non_member_rows(QfsCoordinator *c, GPtrArray *abandoned) {
   QfsRecovery *r = c->recovery;
@@ -241,8 +281,11 @@ static gboolean take_non_member_rows(QfsCoordinator *c, GPtrArray *abandoned) {
       continue;
     const gboolean may_be_last = are_discarded_needed(r, rows, abandoned);
     const gboolean keep_discarded = may_be_last && r->lacks == 0;
+    const gboolean is_only_source = may_be_last && (r->is_provisional || may_hide_version(c, rows));
     for (guint i = 0; i < rows->len; i++) {
       const QfsNonMemberRow *foreign = rows->pdata[i];
+      if (keep_discarded && foreign->discarded_since != 0 && is_only_source)
+        qfs_recovery_revive_transactions(c, foreign->node, foreign->record);
       if ((foreign->discarded_since == 0 || keep_discarded) &&
           (!is_of_abandoned(foreign, abandoned) || MUTATION(aborted_transaction_half_applied)))
         qfs_recovery_take_record(r, foreign->record);
@@ -329,6 +372,20 @@ static void compare_intent(QfsCoordinator *c, QfsRecord *record) {
     compare_at(c, record, replicas);
 }
 
+void qfs_recovery_choose_versions(QfsCoordinator *c) {
+  QfsRecovery *r = c->recovery;
+  g_autoptr(GList) ids = g_list_sort(g_hash_table_get_keys(r->intents), by_id);
+  r->has_new_doubts = FALSE;
+  for (GList *link = ids; link != NULL; link = link->next) {
+    const QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
+    for (guint i = 0;
+         !found->abandoned && i < found->records->len && !MUTATION(recovery_ignores_intents); i++)
+      compare_intent(c, found->records->pdata[i]);
+  }
+  if (r->left == 0)
+    qfs_recovery_decide_doubts(c);
+}
+
 static void scan_finished(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
   if (--r->left > 0)
@@ -347,14 +404,7 @@ static void scan_finished(QfsCoordinator *c) {
     qfs_recovery_abort(c);
     return;
   }
-  for (GList *link = ids; link != NULL; link = link->next) {
-    const QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
-    for (guint i = 0;
-         !found->abandoned && i < found->records->len && !MUTATION(recovery_ignores_intents); i++)
-      compare_intent(c, found->records->pdata[i]);
-  }
-  if (r->left == 0)
-    qfs_recovery_decide_doubts(c);
+  qfs_recovery_choose_versions(c);
 }
 
 static void intents_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -438,14 +488,14 @@ static void intent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
 
 /* Returns the nodes from which a transaction's intent (its stored decision) is removed now. An
  * abandoned transaction keeps its intent on out-of-sync nodes until a catch-up has undone its
- * rows there (catchup.c), or until its sequence number is below discard_below. Without the
- * intent, the next recovery would mistake those rows for ordinary writes. */
+ * rows there (catchup.c). Without the intent, the next recovery would mistake those rows for
+ * ordinary writes, or could revive only a part of the transaction. */
 static QfsNodeSet leaves_from(const QfsCoordinator *c, const QfsFoundIntent *found) {
   const QfsRecovery *r = c->recovery;
   QfsNodeSet nodes = r->scanned & qfs_peers_alive(c);
   if (MUTATION(aborted_intent_removed_before_undo))
     return nodes;
-  return found->abandoned && found->id >= c->view.discard_below ? nodes & r->members : nodes;
+  return found->abandoned ? nodes & r->members : nodes;
 }
 
 /* All replicas now have the records of the recovered transactions, so their intents (stored

@@ -49,6 +49,7 @@ typedef enum {
 typedef struct {
   QfsNodeSet pending;   /* Nodes that have not replied yet. */
   QfsNodeSet failed;    /* Nodes that were lost or could not read the row. */
+  gboolean is_refused;  /* Some node has failed for another reason than a corrupt row. */
   gboolean has_witness; /* Some node has shown the valid version, or that there is none. */
   QfsRecord *newest;    /* The newest valid row so far, or NULL. */
 } Inquiry;
@@ -323,6 +324,22 @@ static gboolean await_missing_replica(QfsCoordinator *c, QfsCatchup *u, const ch
   return u->awaited != 0;
 }
 
+/* Called if no node can show the valid version of the current divergent row's key. A discarded row
+ * may or may not be its last copy, and may be part of a transaction, so the catch-up pauses until a recovery has decided the key. Returns
+ * FALSE, and does nothing, for any other row or if that has been tried. */
+static gboolean ask_recovery(QfsCoordinator *c, QfsCatchup *u, const QfsRecord *row) {
+  QfsPeer *peer = &c->peer[u->node];
+  if (!is_discarded(c, u->node, row) || row->is_placeholder || row->seq <= peer->disputed_seq ||
+      qfs_key_is_history(row->key) || qfs_key_is_marker(row->key) ||
+      MUTATION(discarded_row_replaces_corrupt_one))
+    return FALSE;
+  peer->disputed_seq = row->seq;
+  qfs_undecided_add(c, row->key, QFS_NODE_BIT(u->node));
+  c->view_dirty = TRUE;
+  pause_at_row(u);
+  return TRUE;
+}
+
 static void inquiry_decide(QfsCoordinator *c, QfsCatchup *u) {
   const QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent - 1];
   g_autoptr(QfsRecord) newest = g_steal_pointer(&u->inquiry.newest);
@@ -332,7 +349,8 @@ static void inquiry_decide(QfsCoordinator *c, QfsCatchup *u) {
              (u->inquiry.has_witness || qfs_record_is_automatic_snapshot(divergent))) {
     /* The record of an automatic snapshot replaces no older version, so it needs no witness. */
     roll_back(c, u, newest);
-  } else if (!await_missing_replica(c, u, divergent->key)) {
+  } else if (!await_missing_replica(c, u, divergent->key) &&
+             (u->inquiry.is_refused || !ask_recovery(c, u, divergent))) {
     check_next_divergent(c, u); /* The row may be the only copy left. */
   }
 }
@@ -356,6 +374,7 @@ static void inquiry_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
                                 : is_recovered;
   if (!is_ok) {
     inquiry->failed |= QFS_NODE_BIT(peer->index);
+    inquiry->is_refused |= reply == NULL || reply->bad == NULL;
   } else if (is_valid) {
     inquiry->has_witness = TRUE;
     if (qfs_record_compare(row, inquiry->newest) > 0) {
@@ -415,13 +434,8 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
     return;
   }
   const guint64 hash = qfs_key_hash(divergent->key);
-  /* The valid version is corrupt, and the discarded row may or may not be its last copy. */
-  if (status == QFS_IO && is_discarded(c, u->node, divergent) && !divergent->is_placeholder &&
-      !qfs_key_is_history(divergent->key) && !qfs_key_is_marker(divergent->key) &&
-      !MUTATION(discarded_row_replaces_corrupt_one)) {
-    qfs_undecided_add(c, divergent->key, QFS_NODE_BIT(u->node));
-    c->view_dirty = TRUE;
-  }
+  if (status == QFS_IO && ask_recovery(c, u, divergent))
+    return;
   if (status == QFS_OK)
     roll_back(c, u, record);
   else if (awaits_recovery(c, u, divergent))

@@ -289,6 +289,11 @@ static void take_version(QfsRecovery *r, const Doubt *doubt, QfsRecord *version)
     qfs_recovery_take_record(r, version);
 }
 
+static void revive(QfsCoordinator *c, const Doubt *doubt, guint node) {
+  qfs_recovery_revive_transactions(c, node, doubt->rows[node]);
+  take_version(c->recovery, doubt, doubt->rows[node]);
+}
+
 /* Returns TRUE if `row` is the corrupt write. An unknown birth matches only by sequence number. */
 static gboolean is_copy(const QfsRecord *row, const Evidence *evidence) {
   return row->birth == evidence->birth || row->seq == evidence->birth;
@@ -318,7 +323,10 @@ static QfsNodeSet weigh(QfsCoordinator *c, const Doubt *doubt, Evidence *evidenc
     if (row == NULL || qfs_set_has(rows.corrupt, i) ||
         (is_discarded && (evidence->has_durable || !is_copy(row, evidence))))
       continue;
-    take_version(r, doubt, row);
+    if (is_discarded)
+      revive(c, doubt, i);
+    else
+      take_version(r, doubt, row);
     has_copy |= is_copy(row, evidence) || row->birth > evidence->birth;
     /* While a key is undecided, recoveries give new numbers to versions that may be outdated. */
     has_later_run |= (has_marker(doubt) ? row->birth : row->seq) >= evidence->valid_from;
@@ -341,7 +349,7 @@ static QfsNodeSet weigh(QfsCoordinator *c, const Doubt *doubt, Evidence *evidenc
     if (evidence->spare > 0)
       evidence->spare--;
     else if (!MUTATION(last_copy_of_corrupt_write_discarded))
-      take_version(r, doubt, doubt->rows[__builtin_ctzll(hiding) + 1]);
+      revive(c, doubt, (guint)__builtin_ctzll(hiding) + 1);
   evidence->unread &= ~(r->scanned | lost);
   if ((int)qfs_set_size(evidence->unread) <= evidence->spare)
     evidence->unread = 0;
@@ -406,7 +414,10 @@ static void one_read(QfsCoordinator *c) {
   for (GTreeNode *n = g_tree_node_first(r->doubts); n != NULL; n = g_tree_node_next(n))
     if (is_open(g_tree_node_value(n)))
       decide(c, g_tree_node_value(n));
-  qfs_recovery_everything_found(c);
+  if (r->has_new_doubts)
+    qfs_recovery_choose_versions(c);
+  else
+    qfs_recovery_everything_found(c);
 }
 
 static void row_read(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -424,7 +435,6 @@ static void row_read(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoint
 
 void qfs_recovery_decide_doubts(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
-  r->has_new_doubts = FALSE;
   r->left = 1;
   for (GTreeNode *n = g_tree_node_first(r->doubts); n != NULL; n = g_tree_node_next(n)) {
     Doubt *doubt = g_tree_node_value(n);

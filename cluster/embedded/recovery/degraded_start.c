@@ -35,7 +35,7 @@
  *     K, and no row of a later run is found. After an eviction one discarded row is enough,
  *     because the version may have been on fewer than K nodes. Snapshots and removed directories
  *     rely on the absence of a discarded row, so it is revived only if all missing nodes were
- *     evicted. Otherwise the recovery stops before it writes a row, which is as safe as a crash
+ *     evicted, and then with its whole transaction. Otherwise the recovery stops before it writes a row, which is as safe as a crash
  *     (U2), and waits for the missing nodes.
  * U4. A durable write is on all K replicas, so all but one of them may be missing. Any other
  *     acknowledged write is on a write quorum of the nodes that have been in sync since the

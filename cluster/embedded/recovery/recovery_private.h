@@ -28,6 +28,7 @@ typedef struct {
   /* TRUE if the transaction is not rolled forward. This is decided once, after all nodes have
    * been scanned. */
   gboolean abandoned;
+  gboolean is_revived; /* It was abandoned, and a new intent rolls it forward after all. */
   /* First sequence number of the earliest run of the daemon that already knew this transaction's
    * outcome, or 0 if no earlier run knew it. */
   guint64 discarded_since;
@@ -85,7 +86,7 @@ struct QfsRecovery {
   GHashTable *intents;
   GPtrArray *abandoned; /* Those of them that are not rolled forward. */
   GTree *doubts;        /* The state of corrupt_writes.c, by key. */
-  /* A corrupt chunk row has been found since the keys were decided, so that is done again. */
+  /* A corrupt chunk row was found or a transaction revived, so the versions are chosen again. */
   gboolean has_new_doubts;
   GPtrArray *todo_records, *todo_chunks;
   guint next_record, next_chunk, in_flight;
@@ -144,6 +145,12 @@ guint64 qfs_recovery_discarded_since(const QfsCoordinator *c, guint node, const 
 gboolean qfs_recovery_is_abandoned(const QfsRecovery *r, guint node, const QfsRecord *record);
 /* Returns TRUE if `record` is part of a transaction that is rolled forward. */
 gboolean qfs_recovery_is_intended(const QfsRecovery *r, const QfsRecord *record);
+/* Called for a discarded row of `node` that is revived as the last copy of its key. Revives the
+ * abandoned transaction that it belongs to as well, unless later writes have relied on its absence. */
+void qfs_recovery_revive_transactions(QfsCoordinator *c, guint node, const QfsRecord *row);
+/* Adds the records of the transactions that are rolled forward to r->records, and then calls
+ * qfs_recovery_decide_doubts(). */
+void qfs_recovery_choose_versions(QfsCoordinator *c);
 /* Asks a node for its intents (the stored decisions of transactions). This is the last step in
  * scanning a node. */
 void qfs_recovery_scan_intents(QfsCoordinator *c, QfsPeer *peer);

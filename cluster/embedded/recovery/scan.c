@@ -341,7 +341,7 @@ void qfs_recovery_write_more(QfsCoordinator *c) {
   if (r->next_chunk < r->todo_chunks->len || (r->next_record == 0 && r->in_flight > 0))
     return;
   if (r->has_new_doubts) {
-    qfs_recovery_decide_doubts(c);
+    qfs_recovery_choose_versions(c);
     return;
   }
   if (MUTATION(recovery_completes_nothing))

@@ -21,7 +21,7 @@
 #define QUEUE_MAX (1 << 24)
 #define HISTORIES_PER_CHILD 20000
 #define CHILD_CPU_SECONDS 600
-#define REPORTS_MAX 200
+#define REPORTS_MAX 20
 
 typedef struct {
   SearchOptions options;
