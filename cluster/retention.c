@@ -52,10 +52,11 @@ gboolean qfs_snapshot_should_keep(gint64 from_s, gint64 until_s, gint64 now_s, g
 }
 
 const QfsSnapshot *qfs_snapshot_list_find_by_time(const GArray *snapshots, gint64 time_s) {
-  for (guint i = snapshots->len; i-- > 0;)
-    if (g_array_index(snapshots, QfsSnapshot, i).time_s <= time_s &&
-        !g_array_index(snapshots, QfsSnapshot, i).is_damaged)
-      return &g_array_index(snapshots, QfsSnapshot, i);
+  for (guint i = snapshots->len; i-- > 0;) {
+    const QfsSnapshot *snapshot = &g_array_index(snapshots, QfsSnapshot, i);
+    if (snapshot->time_s <= time_s && !snapshot->is_damaged)
+      return snapshot->gap_s == 0 || time_s < snapshot->gap_s ? snapshot : NULL;
+  }
   return NULL;
 }
 

@@ -297,6 +297,7 @@ void qfs_coordinator_resize(QfsCoordinator *c, guint nodes, guint replicas) {
 
 void qfs_coordinator_shutdown(QfsCoordinator *c) {
   c->closing = TRUE;
+  qfs_history_close(c);
   qfs_sync_round_start(c);
   after_event(c);
 }

@@ -3,7 +3,8 @@
  *
  * at/ has one directory for each automatic snapshot, named after its time. Any other time
  * resolves to a symbolic link to the newest snapshot at or before that time, which may be a
- * named snapshot. The kernel is not allowed to cache any of these names.
+ * named snapshot. A time in a gap (QfsSnapshot.gap_s) does not exist.
+ * The kernel is not allowed to cache any of these names.
  */
 #include "fs/control/status/format.h"
 #include "fs/history/history_private.h"

@@ -1,10 +1,14 @@
-/* discarded.c - remembers the automatic snapshots that were deleted before they expired. See
- * discarded.h. */
+/* discarded.c - remembers the automatic snapshots that were deleted before they expired, or that
+ * were due and have not been taken. See discarded.h. */
 #include "cluster/embedded/history/discarded.h"
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/history/history.h"
 #include "cluster/embedded/history/snapshot_record.h"
 #include "cluster/embedded/membership/evict.h"
+#include "storage/mutation.h"
+
+/* A snapshot that is taken at most this long after it was due is in time. */
+#define DELAY_S 2
 
 static QfsSnapshotEntry *discarded_at(const QfsCoordinator *c, guint i) {
   return c->history.discarded->pdata[i];
@@ -47,19 +51,113 @@ gint64 qfs_discarded_gap(const QfsCoordinator *c, guint64 position, guint64 next
   return complete_s == 0 || (pending_s != 0 && pending_s < complete_s) ? pending_s : complete_s;
 }
 
+static gboolean may_write(const QfsCoordinator *c) {
+  return !c->config.is_read_only && qfs_history_may_work(c) && !qfs_has_lost_keys(c);
+}
+
 static gboolean may_forget(const QfsCoordinator *c) {
-  return !c->config.is_read_only && !c->closing && qfs_history_may_work(c) && !qfs_has_lost_keys(c);
+  return !c->closing && may_write(c);
+}
+
+static void write_record(QfsCoordinator *c, QfsSnapshotEntry *entry) {
+  GPtrArray *records = qfs_records_new();
+  g_ptr_array_add(records, qfs_snapshot_to_record(entry, c->env->wall_ms(c->env) * 1000000));
+  entry->seq = qfs_history_write(c, records);
 }
 
 /* Nothing waits for the tombstone. If it is lost, the next mount deletes the record again. */
 static void forget(QfsCoordinator *c, guint i) {
   QfsSnapshotEntry *entry = discarded_at(c, i);
+  const gboolean was_written = entry->seq != 0 || entry->timestamp > 1;
   entry->is_discarded = FALSE;
-  GPtrArray *records = qfs_records_new();
-  g_ptr_array_add(records, qfs_snapshot_to_record(entry, c->env->wall_ms(c->env) * 1000000));
+  if (was_written)
+    write_record(c, entry);
   g_ptr_array_remove_index(c->history.discarded, i);
-  qfs_history_write(c, records);
 }
+
+/* ---- Snapshots that are due ---- */
+
+/* Returns the newest snapshot before the position `limit` that a time can select, or NULL. */
+static const QfsSnapshotEntry *newest_before(const QfsCoordinator *c, guint64 limit) {
+  for (guint i = c->history.snapshots->len; i-- > 0;) {
+    const QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+    if (kept->snapshot.position < limit && kept->state != SNAPSHOT_DELETING &&
+        kept->lost_in == NULL && !kept->snapshot.is_damaged)
+      return kept;
+  }
+  return NULL;
+}
+
+static void add_due(QfsCoordinator *c, guint64 position, gint64 changed_ms) {
+  QfsSnapshotEntry *entry = g_new0(QfsSnapshotEntry, 1);
+  entry->snapshot.position = position;
+  entry->snapshot.time_s = (changed_ms + c->config.snapshot_interval_ms + 999) / 1000;
+  entry->state = SNAPSHOT_DELETING;
+  entry->is_discarded = entry->is_due = TRUE;
+  entry->timestamp = 1;
+  entry->taken_us = c->env->now_us(c->env);
+  qfs_discarded_add(c, entry);
+  qfs_discarded_store(c);
+}
+
+void qfs_discarded_note_change(QfsCoordinator *c) {
+  const QfsSnapshotEntry *newest = newest_before(c, G_MAXUINT64);
+  if (newest == NULL && c->history.is_loaded)
+    return;
+  const guint64 position = MAX(newest != NULL ? newest->snapshot.position : 0,
+                               c->history.is_loaded ? 0 : QFS_SEQ(c->views.first_epoch, 0));
+  if (qfs_discarded_gap(c, position, G_MAXUINT64) == 0)
+    add_due(c, qfs_sync_barrier_seq(c), c->env->wall_ms(c->env));
+}
+
+void qfs_discarded_note_start(QfsCoordinator *c) {
+  const guint64 start = QFS_SEQ(c->views.first_epoch, 0);
+  const QfsSnapshotEntry *last = newest_before(c, start);
+  if (last != NULL && !c->idle.was_idle_at_start &&
+      qfs_discarded_gap(c, last->snapshot.position, start) == 0 &&
+      !MUTATION(due_snapshot_lost_in_crash))
+    add_due(c, start, last->snapshot.time_s * 1000);
+}
+
+void qfs_discarded_postpone(QfsCoordinator *c, gint64 longer_ms) {
+  const gint64 now_s = c->env->wall_ms(c->env) / 1000;
+  for (guint i = 0; i < c->history.discarded->len && longer_ms != 0; i++) {
+    QfsSnapshotEntry *entry = discarded_at(c, i);
+    if (entry->snapshot.time_s <= now_s || !entry->is_due)
+      continue;
+    entry->snapshot.time_s = MAX(entry->snapshot.time_s + longer_ms / 1000, now_s + 1);
+    entry->taken_us = c->env->now_us(c->env); /* A loaded record has none. */
+    entry->timestamp++;
+    entry->seq = 0;
+  }
+}
+
+void qfs_discarded_store(QfsCoordinator *c) {
+  for (guint i = 0; i < c->history.discarded->len; i++) {
+    QfsSnapshotEntry *entry = discarded_at(c, i);
+    if (entry->seq != 0)
+      continue;
+    entry->snapshot.uptime_s = qfs_snapshot_uptime(c, entry); /* It is known after loading. */
+    if (c->config.is_read_only || newest_before(c, entry->snapshot.position) == NULL)
+      continue;
+    if (c->history.is_loaded && may_write(c) && !qfs_has_blocked_keys(c))
+      write_record(c, entry);
+    else
+      c->history.is_busy = TRUE;
+  }
+}
+
+void qfs_discarded_note_taken(QfsCoordinator *c, const QfsSnapshotEntry *taken) {
+  /* The snapshot's own time may have been advanced to make it unique. */
+  const gint64 taken_s =
+      (c->env->wall_ms(c->env) - (c->env->now_us(c->env) - taken->taken_us) / 1000) / 1000;
+  for (guint i = index_after(c->history.discarded, taken->snapshot.position);
+       i-- > 0 && may_write(c);)
+    if (taken_s <= discarded_at(c, i)->snapshot.time_s + DELAY_S && discarded_at(c, i)->is_due)
+      forget(c, i);
+}
+
+/* ---- Expiry ---- */
 
 /* Returns the uptime of the first automatic snapshot after `entry`, or G_MAXINT64. */
 static gint64 next_automatic_s(const QfsCoordinator *c, const QfsSnapshotEntry *entry) {
@@ -85,7 +183,15 @@ void qfs_discarded_expire(QfsCoordinator *c, const QfsSnapshotEntry *newest) {
   }
 }
 
+static gboolean continues_gap(const QfsCoordinator *c, guint i) {
+  return index_after(c->history.snapshots, discarded_at(c, i - 1)->snapshot.position) ==
+         index_after(c->history.snapshots, discarded_at(c, i)->snapshot.position);
+}
+
 void qfs_discarded_prune(QfsCoordinator *c) {
+  for (guint i = c->history.discarded->len; c->config.history_s == 0 && i-- > 1 && may_forget(c);)
+    if (continues_gap(c, i))
+      forget(c, i);
   while (c->history.discarded->len > 0 && may_forget(c)) {
     const guint64 position = discarded_at(c, 0)->snapshot.position;
     if (index_after(c->history.snapshots, position) > 0 ||

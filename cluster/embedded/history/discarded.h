@@ -1,4 +1,5 @@
-/* discarded.h - remembers the automatic snapshots that were deleted before they expired.
+/* discarded.h - remembers the automatic snapshots that were deleted before they expired, or that
+ * were due and have not been taken.
  *
  * The budget, `gc --history` and `history=0` *discard* snapshots. A discarded snapshot keeps its
  * record, but no data, until it would have expired. The record has two purposes:
@@ -6,6 +7,11 @@
  * - A lookup by time would find an older snapshot in its place, which may be far older than the
  *   user expects (QfsSnapshot.gap_s).
  * - Trash entries age by the snapshots that follow them, and may outlive those snapshots.
+ *
+ * A snapshot that is *due* gets the same kind of record, with the time at which it is due. That
+ * record is sent just before the first change after a snapshot, and deleted once an automatic
+ * snapshot has been taken in time. Whatever prevents that snapshot, be it a crash, a full disk or
+ * `history=0`, therefore leaves a gap without having to write anything.
  *
  * All functions run inside a coordinator event, never block and cannot fail. */
 #pragma once
@@ -15,10 +21,23 @@
 
 /* Takes ownership of a discarded snapshot whose deletion is on stable storage. */
 void qfs_discarded_add(QfsCoordinator *c, QfsSnapshotEntry *entry);
-/* Returns QfsSnapshot.gap_s for the snapshot at `position`. The next readable snapshot is at
- * `next`, which is G_MAXUINT64 if there is none. */
+/* Records that a snapshot is due, unless that is known since the newest snapshot or there is none.
+ * Must be called before a change gets its sequence number. */
+void qfs_discarded_note_change(QfsCoordinator *c);
+/* Called once the snapshots are loaded. A crash may have kept a change and lost the record that
+ * preceded it. Unless the store was idle, its last snapshot therefore counts as changed at once. */
+void qfs_discarded_note_start(QfsCoordinator *c);
+/* Moves the snapshots that are not due yet by `longer_ms`, which may be negative. */
+void qfs_discarded_postpone(QfsCoordinator *c, gint64 longer_ms);
+/* Writes the records of due snapshots that could not be written so far, if that is possible now. */
+void qfs_discarded_store(QfsCoordinator *c);
+/* Deletes the records of the due snapshots for which `taken`, now readable, was in time. */
+void qfs_discarded_note_taken(QfsCoordinator *c, const QfsSnapshotEntry *taken);
+/* Returns the wall-clock time of the first discarded or due snapshot between the positions
+ * `position` and `next`, or 0 if there is none. */
 gint64 qfs_discarded_gap(const QfsCoordinator *c, guint64 position, guint64 next);
 /* Deletes the records of the snapshots that would have expired now that `newest` is readable. */
 void qfs_discarded_expire(QfsCoordinator *c, const QfsSnapshotEntry *newest);
-/* Deletes the records that neither a snapshot nor a trash entry precedes. */
+/* Deletes the records that neither a snapshot nor a trash entry precedes. With `history=0`, under
+ * which no record expires, also deletes those that only continue a gap. */
 void qfs_discarded_prune(QfsCoordinator *c);

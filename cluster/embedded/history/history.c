@@ -4,9 +4,9 @@
  * stored when all earlier operations are durable, and the snapshot becomes readable when that
  * record is durable. A deleted snapshot is forgotten when its tombstone is on stable storage.
  *
- * An automatic snapshot is taken QFS_SNAPSHOT_INTERVAL_S seconds after a change. One is also
- * taken before the first change of a mount, so that the last changes of the previous mount can
- * be restored, and likewise after history was deleted on request.
+ * An automatic snapshot is taken QFS_SNAPSHOT_INTERVAL_S seconds after a change, or at the unmount
+ * if that comes first. One is also taken before the first change of a mount, so that the last
+ * changes before a crash can be restored, and likewise after history was deleted on request.
  *
  * Old automatic snapshots expire when a new one becomes readable (cluster/retention.h).
  * They are deleted earlier if they exceed their budget of disk space (budget.c). A snapshot that is
@@ -82,13 +82,13 @@ static void delete_snapshot(QfsCoordinator *c, QfsSnapshotEntry *kept, gboolean 
   c->history.is_busy = TRUE;
 }
 
-static gint64 uptime_when_taken(const QfsCoordinator *c, const QfsSnapshotEntry *kept) {
+gint64 qfs_snapshot_uptime(const QfsCoordinator *c, const QfsSnapshotEntry *kept) {
   return MAX(kept->taken_us - c->history.uptime_base_us, 0) / G_USEC_PER_SEC;
 }
 
 void qfs_snapshot_discard(QfsCoordinator *c, QfsSnapshotEntry *kept) {
   if (kept->state == SNAPSHOT_TAKEN)
-    kept->snapshot.uptime_s = uptime_when_taken(c, kept);
+    kept->snapshot.uptime_s = qfs_snapshot_uptime(c, kept);
   delete_snapshot(c, kept, TRUE);
   if (!MUTATION(discarded_snapshot_forgotten))
     kept->is_discarded = TRUE;
@@ -183,7 +183,7 @@ static gboolean may_take_automatic(const QfsCoordinator *c) {
          qfs_budget(c).bytes > 0;
 }
 
-void qfs_history_before_change(QfsCoordinator *c) {
+static void schedule_automatic(QfsCoordinator *c) {
   if (c->config.history_s == 0 || c->history.due_us != 0)
     return;
   if (c->history.needs_first && has_rows(c) && may_take_automatic(c))
@@ -191,6 +191,19 @@ void qfs_history_before_change(QfsCoordinator *c) {
   c->history.needs_first = FALSE;
   c->history.due_us = now_us(c) + (gint64)c->config.snapshot_interval_ms * 1000;
   qfs_wake_at(c, c->history.due_us);
+}
+
+void qfs_history_before_change(QfsCoordinator *c) {
+  schedule_automatic(c);
+  if (c->config.has_history)
+    qfs_discarded_note_change(c);
+}
+
+void qfs_history_close(QfsCoordinator *c) {
+  if (c->history.due_us == 0 || !qfs_history_may_work(c) || !may_take_automatic(c))
+    return;
+  c->history.due_us = 0;
+  take(c)->is_urgent = TRUE;
 }
 
 static gboolean is_automatic_in_progress(const QfsCoordinator *c) {
@@ -309,7 +322,7 @@ static gboolean is_time_taken(const QfsCoordinator *c, const QfsSnapshotEntry *k
 static void store(QfsCoordinator *c, QfsSnapshotEntry *kept) {
   if (kept->state == SNAPSHOT_TAKEN) {
     kept->state = SNAPSHOT_STORED;
-    kept->snapshot.uptime_s = uptime_when_taken(c, kept);
+    kept->snapshot.uptime_s = qfs_snapshot_uptime(c, kept);
     while (qfs_snapshot_is_automatic(kept) && is_time_taken(c, kept))
       kept->snapshot.time_s++;
   }
@@ -343,8 +356,10 @@ static gboolean advance(QfsCoordinator *c, QfsSnapshotEntry *kept) {
       (c->durable_mark >= kept->seq || MUTATION(snapshot_acked_before_durable))) {
     kept->state = SNAPSHOT_READABLE;
     answer(c, kept);
-    if (qfs_snapshot_is_automatic(kept))
+    if (qfs_snapshot_is_automatic(kept)) {
+      qfs_discarded_note_taken(c, kept);
       end_by_age(c, kept);
+    }
     if (kept->is_urgent) /* Wake up any request that waits to list this snapshot. */
       qfs_wake_at(c, now_us(c));
   }
@@ -394,6 +409,8 @@ static void end_loading(QfsCoordinator *c) {
    * when all mounts are short. */
   c->history.uptime_base_us -= (uptime_s + QFS_SNAPSHOT_INTERVAL_S) * G_USEC_PER_SEC;
   c->history.is_loaded = TRUE;
+  qfs_discarded_note_start(c);
+  qfs_discarded_store(c);
   /* The daemon may have stopped before it had deleted all unneeded historical versions. */
   qfs_sweep_want(c, FALSE);
   if (c->config.history_s == 0)
@@ -483,6 +500,7 @@ void qfs_history_consider(QfsCoordinator *c) {
       g_ptr_array_remove_index(c->history.snapshots, i);
   if (!c->history.is_loaded)
     return;
+  qfs_discarded_store(c);
   delete_unneeded_loss_markers(c);
   expire_trash(c, c->history.snapshots);
   expire_trash(c, c->history.discarded);
@@ -495,6 +513,8 @@ void qfs_history_consider(QfsCoordinator *c) {
 }
 
 void qfs_history_reconfigure(QfsCoordinator *c, const QfsCoordinatorConfig *previous) {
+  const gint64 longer_ms = (gint64)c->config.snapshot_interval_ms - previous->snapshot_interval_ms;
+  qfs_discarded_postpone(c, longer_ms);
   if (c->config.history_s == 0) {
     /* If the snapshots are still being loaded, end_loading deletes them. */
     if (c->history.is_loaded)
@@ -503,8 +523,6 @@ void qfs_history_reconfigure(QfsCoordinator *c, const QfsCoordinatorConfig *prev
   } else if (previous->history_s == 0) {
     c->history.needs_first = TRUE;
   } else if (c->history.due_us != 0) {
-    const gint64 longer_ms =
-        (gint64)c->config.snapshot_interval_ms - previous->snapshot_interval_ms;
     c->history.due_us = MAX(c->history.due_us + longer_ms * 1000, now_us(c));
   }
   c->history.is_busy = c->config.has_history;
@@ -524,18 +542,39 @@ gboolean qfs_history_is_quiet(const QfsCoordinator *c) {
 
 /* ---- Requests ---- */
 
+/* Returns QfsSnapshot.gap_s for `kept`. `next` is the next snapshot that a time can select, or NULL. */
+static gint64 gap_after(const QfsCoordinator *c, const QfsSnapshotEntry *kept,
+                        const QfsSnapshot *next) {
+  const QfsSnapshot *snapshot = &kept->snapshot;
+  gint64 gap_s =
+      qfs_discarded_gap(c, snapshot->position, next != NULL ? next->position : G_MAXUINT64);
+  if (kept->hides_changes)
+    gap_s = MIN(gap_s != 0 ? gap_s : G_MAXINT64,
+                snapshot->time_s + (c->config.snapshot_interval_ms + 999) / 1000);
+  if (gap_s == 0)
+    return 0;
+  if (snapshot->name == NULL) /* Its own time is its name. */
+    gap_s = MAX(gap_s, snapshot->time_s + 1);
+  if (next != NULL)
+    return gap_s < next->time_s ? gap_s : 0;
+  return gap_s <= c->env->wall_ms(c->env) / 1000 ? gap_s : 0;
+}
+
 static GArray *readable_snapshots(const QfsCoordinator *c) {
   GArray *snapshots = qfs_snapshot_list_new();
   for (guint i = 0; i < c->history.snapshots->len; i++)
     if (snapshot_at(c, i)->state == SNAPSHOT_READABLE && snapshot_at(c, i)->lost_in == NULL)
       qfs_snapshot_list_add(snapshots, &snapshot_at(c, i)->snapshot);
-  guint64 next = G_MAXUINT64;
-  for (guint i = snapshots->len; i-- > 0;) {
-    QfsSnapshot *snapshot = &g_array_index(snapshots, QfsSnapshot, i);
+  const QfsSnapshot *next = NULL;
+  for (guint i = c->history.snapshots->len, n = snapshots->len; i-- > 0 && n > 0;) {
+    QfsSnapshot *snapshot = &g_array_index(snapshots, QfsSnapshot, n - 1);
+    if (snapshot->position != snapshot_at(c, i)->snapshot.position)
+      continue;
+    n--;
     if (snapshot->is_damaged) /* A lookup by time skips it. */
       continue;
-    snapshot->gap_s = qfs_discarded_gap(c, snapshot->position, next);
-    next = snapshot->position;
+    snapshot->gap_s = gap_after(c, snapshot_at(c, i), next);
+    next = snapshot;
   }
   return snapshots;
 }

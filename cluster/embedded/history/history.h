@@ -30,6 +30,11 @@ gboolean qfs_history_may_lack(const QfsCoordinator *c, guint64 position, const c
 /* Returns TRUE if enough nodes can be read and written to create or delete snapshots and to
  * delete unneeded historical versions. */
 gboolean qfs_history_may_work(const QfsCoordinator *c);
+/* Returns the store's uptime, in seconds, at `kept->taken_us`. Valid once the snapshots are loaded. */
+gint64 qfs_snapshot_uptime(const QfsCoordinator *c, const QfsSnapshotEntry *kept);
+/* Takes the automatic snapshot that is pending, if there are a quorum and space for it. Called when
+ * the shutdown begins. */
+void qfs_history_close(QfsCoordinator *c);
 /* Begins to delete an automatic snapshot before it has expired (discarded.h). The deletion and the
  * sweep that frees its disk space proceed in the background, without the usual delays. */
 void qfs_snapshot_discard(QfsCoordinator *c, QfsSnapshotEntry *kept);

@@ -13,5 +13,6 @@ QfsRecord *qfs_snapshot_to_record(const QfsSnapshotEntry *kept, gint64 now_ns);
 /* Parses a snapshot's record into a newly allocated QfsSnapshotEntry. A tombstone or a discarded
  * snapshot yields one that is being deleted. Returns NULL if the key is not that of a snapshot. */
 QfsSnapshotEntry *qfs_snapshot_from_record(const QfsRecord *record);
-/* Returns TRUE if the record, which may have any key, stores an automatic snapshot. */
+/* Returns TRUE if the record, which may have any key, stores an automatic snapshot, or says that
+ * one is due. */
 gboolean qfs_record_is_automatic_snapshot(const QfsRecord *record);

@@ -143,6 +143,8 @@ gboolean qfs_idle_marker_holds(const QfsCoordinator *c) {
 }
 
 void qfs_idle_consider_start(QfsCoordinator *c) {
+  if (!qfs_has_started(c))
+    c->idle.was_idle_at_start = was_idle(c);
   if (!qfs_idle_marker_holds(c) || MUTATION(idle_marker_ignored))
     return;
   c->view.n_non_durable_sets = 0;

@@ -52,7 +52,8 @@ typedef struct {
   /* Highest value of idle_seq, which marks the store as idle, that every in-sync node has
      * received. */
   guint64 idle_seq_sent;
-  QfsNodeSet wake_acked; /* Nodes that have recorded that writes have resumed. */
+  gboolean was_idle_at_start; /* All writes of the previous run were durable. */
+  QfsNodeSet wake_acked;      /* Nodes that have recorded that writes have resumed. */
   /* Nodes that have recorded on stable storage that the store has left the idle state. */
   QfsNodeSet wake_synced;
   /* TRUE if nodes are asked to record the end of the idle state on stable storage. */

@@ -43,6 +43,9 @@ typedef struct {
   /* In SNAPSHOT_DELETING: a record without data takes the place of the tombstone
    * (history/discarded.h). */
   gboolean is_discarded;
+  gboolean is_due; /* With is_discarded: the snapshot has not been taken at all. */
+  /* The snapshot is from schema 17 or earlier, which did not record when the next one was due. */
+  gboolean hides_changes;
   /* Sequence number of the write that stores the snapshot's record or tombstone, or 0 if that
    * write has not been sent yet. */
   guint64 seq;

@@ -245,30 +245,35 @@ int cli_history_check(int top) {
   return root >= 0 ? 0 : errno == ENOENT ? ESTALE : errno;
 }
 
-/* Fails if the snapshot `found` was selected for `when`, which means `time_s`, only because a later
- * one was discarded. Returns an exit status. */
-static int check_gap(const CliHistory *history, const char *when, gint64 time_s,
-                     const char *found) {
-  g_autoptr(JsonParser) parser = json_parser_new();
-  JsonObject *status = cli_history_status(history, parser);
-  if (status == NULL)
-    return CLI_FAILED;
+/* Explains why no snapshot serves `when`, which means `time_s`. */
+static void explain_refusal(const CliHistory *history, JsonObject *status, const char *when,
+                            gint64 time_s) {
   JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
-  for (guint i = 0; i < json_array_get_length(snapshots); i++) {
+  for (guint i = json_array_get_length(snapshots); i-- > 0;) {
     JsonObject *snapshot = json_array_get_object_element(snapshots, i);
-    const char *gap = json_object_get_string_member_with_default(snapshot, "gap", NULL);
-    gint64 gap_s;
-    if (strcmp(cli_history_when(snapshot), found) != 0 || gap == NULL ||
-        !qfs_snapshot_time_parse(gap, time_s, &gap_s) || gap_s > time_s)
+    const char *taken = json_object_get_string_member(snapshot, "time");
+    gint64 taken_s;
+    if (json_object_get_boolean_member_with_default(snapshot, "damaged", FALSE) ||
+        !qfs_snapshot_time_parse(taken, time_s, &taken_s) || taken_s > time_s)
       continue;
-    cli_fail(
-        CLI_CODE_NOT_FOUND,
-        "%s: the snapshot for %s was discarded; the nearest older one is '%s', taken at %s; to "
-        "use that one, give its name instead of the time",
-        history->command, when, found, json_object_get_string_member(snapshot, "time"));
-    return CLI_FAILED;
+    cli_fail(CLI_CODE_NOT_FOUND,
+             "%s: the snapshot for %s was never taken or was discarded; the nearest older one is "
+             "'%s', taken at %s; to use that one, give its name instead of the time",
+             history->command, when, cli_history_when(snapshot), taken);
+    return;
   }
-  return CLI_OK;
+  cli_fail(CLI_CODE_NOT_FOUND,
+           "%s: no snapshot exists at or before %s; see 'quorumfs snapshot list'", history->command,
+           when);
+}
+
+static void announce(const CliHistory *history, JsonObject *status, const char *found) {
+  JsonObject *snapshot = cli_history_snapshot(status, found);
+  if (snapshot == NULL || json_object_get_null_member(snapshot, "name"))
+    cli_note("%s: using the snapshot taken at %s", history->command, found);
+  else
+    cli_note("%s: using the snapshot '%s', taken at %s", history->command, found,
+             json_object_get_string_member(snapshot, "time"));
 }
 
 static int resolve_time(const CliHistory *history, char **when) {
@@ -289,30 +294,29 @@ static int resolve_time(const CliHistory *history, char **when) {
   const int error =
       at < 0 || readlinkat(at, time == age ? age : exact, target, sizeof target - 1) < 0 ? errno
                                                                                          : 0;
-  if (error == EINVAL) { /* The exact time of an automatic snapshot is a directory. */
-    g_free(*when);
-    *when = g_steal_pointer(&exact);
+  /* The exact time of an automatic snapshot is a directory. */
+  const char *found = error == EINVAL ? exact : cli_name_of(target);
+  if (error == EINVAL && strcmp(*when, exact) == 0) /* The user has named the snapshot. */
     return CLI_OK;
-  }
-  if (error == ENOENT)
-    cli_fail(CLI_CODE_NOT_FOUND,
-             "%s: no snapshot exists at or before %s; see 'quorumfs snapshot list'",
-             history->command, *when);
-  if (error != 0)
-    return error == ENOENT ? CLI_FAILED : cli_history_fail(history, *when, error);
+  if (error != 0 && error != EINVAL && error != ENOENT)
+    return cli_history_fail(history, *when, error);
   /* A time without a date, such as "23:59", refers to today. If the user meant yesterday, the
    * parsed time can lie in the future. */
-  if (time_s > now_s) {
+  if (time_s > now_s && error != EINVAL) {
     cli_fail(CLI_CODE_USAGE,
              "%s: %s is in the future; include the date if you meant an earlier day",
              history->command, *when);
     return CLI_USAGE;
   }
-  const int status = check_gap(history, *when, time_s, cli_name_of(target));
-  if (status != CLI_OK)
-    return status;
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_history_status(history, parser);
+  if (status != NULL && error == ENOENT)
+    explain_refusal(history, status, *when, time_s);
+  if (status == NULL || error == ENOENT)
+    return CLI_FAILED;
+  announce(history, status, found);
   g_free(*when);
-  *when = g_strdup(cli_name_of(target));
+  *when = g_strdup(found);
   return CLI_OK;
 }
 

@@ -56,7 +56,8 @@ void cli_history_append_expiring(GString *text, guint count);
 /* Reads status.json into `parser`, which owns the result. On failure, prints an error and returns NULL. */
 JsonObject *cli_history_status(const CliHistory *history, JsonParser *parser);
 /* Replaces *when, an allocated WHEN from the command line, with the name or exact time of the
- * snapshot that it means now. Refuses a time whose snapshot was discarded. Returns an exit status. */
+ * snapshot that it means now. Prints the snapshot that it chooses for a time, and refuses a time
+ * whose snapshot was discarded or never taken. Returns an exit status. */
 int cli_history_resolve(const CliHistory *history, char **when);
 /* Returns the allocated word with which a text names the version `when`. On a terminal, that of an
  * automatic snapshot is its local time, which selects the same snapshot. */

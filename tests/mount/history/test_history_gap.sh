@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: the history commands refuse a time whose snapshot was discarded, also after a remount. Expiry by age is no reason to refuse.
+# Goal: the history commands and .quorumfs/at refuse a time whose snapshot was discarded or never taken, also after a remount.
+# Expiry by age is no reason to refuse.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=5000
 
@@ -34,6 +35,7 @@ refuses() { # TIME NAME REASON
   fails_with 1 "'$2'" "undelete refuses $3" "$QUORUMFS" undelete --at "$1" "$mnt/file"
   fails_with 2 "'$2'" "get refuses $3" "$QUORUMFS" get --at "$1" "$mnt/file"
   has "$(cd "$mnt" && env -u QUORUMFS "$QUORUMFS" diff "$1" 2>&1)" "was discarded" "diff refuses $3"
+  fails_with 1 "No such file" ".quorumfs/at refuses $3" stat "$mnt/.quorumfs/at/$1"
   is "$(cat "$mnt/file")" new "the file is unchanged"
 }
 restores_old() { "$QUORUMFS" restore --at "$1" "$mnt/file" && [ "$(cat "$mnt/file")" = old ]; }
@@ -41,7 +43,7 @@ restores_old() { "$QUORUMFS" restore --at "$1" "$mnt/file" && [ "$(cat "$mnt/fil
 mount_store snapshot_interval=100ms,history_size=3M || exit 1
 echo old >"$mnt/file"
 await_snapshot >/dev/null
-# An automatic snapshot may still be due. It must not follow the named one within the same second, and a remount cancels it.
+# An automatic snapshot may still be due. It must not follow the named one within the same second, so an unmount takes it now.
 unmount_store
 mount_store snapshot_interval=100ms,history_size=3M || exit 1
 before=$(take_named first)
@@ -73,6 +75,43 @@ export expired
 has_expired() { echo x >>"$mnt/change" && not exists "$expired"; }
 passes "a snapshot expires by age" within 60 has_expired
 passes "its time then selects the older snapshot" restores_old "$expired"
-passes "discarded snapshots are forgotten when they would have expired" jq -e 'all(.snapshots[]; .gap == null)' "$mnt/.quorumfs/status.json"
+# The newest snapshot has a gap while the one that is due is being stored.
+passes "discarded snapshots are forgotten when they would have expired" \
+  jq -e '[.snapshots[] | select(.name | IN("first", "second", "third")) | .gap] == [null, null, null]' "$mnt/.quorumfs/status.json"
+unmount_store
+
+# --- snapshots that are due ---
+# Prints the time that follows the present by two seconds, once it has passed.
+later() {
+  local time
+  time=$(date -u -d '2 seconds' +%FT%TZ)
+  within 60 has_passed "$time"
+  echo "$time"
+}
+mount_store history=1d,snapshot_interval=1h || exit 1
+within 60 has_passed "$(newest)" # The times of frequent snapshots run ahead of the clock.
+echo unmounted >"$mnt/file"
+unmount_store
+time=$(later)
+mount_store snapshot_interval=1h || exit 1
+taken=$(newest)
+echo old >"$mnt/file"
+is "$("$QUORUMFS" get --at "$time" "$mnt/file" 2>"$work/said")" unmounted "an unmount takes the snapshot that is pending"
+has "$(cat "$work/said")" "using the snapshot taken at $taken" "get prints the time of the snapshot"
+has "$("$QUORUMFS" restore --at "$time" "$mnt/file" 2>&1 | head -n 1)" "using the snapshot taken at $taken" "restore prints that time first"
+
+echo old >"$mnt/file"
+"$QUORUMFS" config "$mnt" history=0 >/dev/null 2>&1
+taken=$(take_named fourth)
+has "$("$QUORUMFS" get --at 0s "$mnt/file" 2>&1)" "using the snapshot 'fourth', taken at $taken" "a named snapshot serves while nothing changes"
+echo new >"$mnt/file"
+"$QUORUMFS" config "$mnt" snapshot_interval=100ms >/dev/null
+time=$(later)
+refuses "$time" fourth "a time after a change with history=0"
+unmount_store
+later >/dev/null # A snapshot that is up to two seconds late would be in time.
+mount_store history=1d || exit 1
+await_snapshot >/dev/null
+refuses "$time" fourth "that time after snapshots have resumed"
 unmount_store
 finish

@@ -1043,7 +1043,113 @@ static void test_acknowledged_snapshot_survives_power_failure(void) {
   harness_free(harness);
 }
 
+/* ---- times that no snapshot serves ---- */
+
+/* Returns the seconds from the snapshot "old" to its gap, or -1 if it has none. */
+static gint64 seconds_to_gap(Harness *harness) {
+  g_autoptr(GArray) snapshots = snapshots_of(harness);
+  const QfsSnapshot *old = qfs_snapshot_list_find_by_name(snapshots, "old");
+  return old->gap_s != 0 ? old->gap_s - old->time_s : -1;
+}
+
+/* Returns a store whose last snapshot is 100 seconds old, and which has not changed since. */
+static Harness *harness_with_old_snapshot(guint history_s) {
+  Harness *harness = harness_with_history(history_s);
+  put(harness, "key", "first"); /* The first change of a mount would take a snapshot. */
+  harness_run(harness, 2 * STEP_US);
+  take_snapshot(harness, "old");
+  harness_run(harness, 100 * HARNESS_SECOND);
+  return harness;
+}
+
+static void restart_and_wait(Harness *harness) {
+  harness_kill(harness);
+  g_assert_true(harness_start(harness));
+  harness_run(harness, 3 * STEP_US);
+}
+
+static void assert_gap_follows_change(Harness *harness) {
+  g_assert_cmpint(seconds_to_gap(harness), >=, 100 + QFS_SNAPSHOT_INTERVAL_S);
+  g_assert_cmpint(seconds_to_gap(harness), <=, 103 + QFS_SNAPSHOT_INTERVAL_S);
+}
+
+static void test_no_gap_without_a_missed_snapshot(void) {
+  Harness *harness = harness_with_old_snapshot(3600);
+  restart_and_wait(harness);
+  g_assert_cmpint(seconds_to_gap(harness), ==, -1);
+  for (guint i = 0; i < 80; i++) { /* This is long enough for snapshots to be thinned out. */
+    put(harness, "key", "value");
+    harness_run(harness, STEP_US + HARNESS_SECOND);
+  }
+  harness_run(harness, STEP_US);
+  restart_and_wait(harness);
+  g_autoptr(GArray) snapshots = snapshots_of(harness);
+  g_assert_cmpuint(snapshots->len, <, 80);
+  for (guint i = 0; i < snapshots->len; i++)
+    g_assert_cmpint(g_array_index(snapshots, QfsSnapshot, i).gap_s, ==, 0);
+  harness_free(harness);
+}
+
+static void test_gap_begins_when_snapshot_was_due(gconstpointer has_history) {
+  Harness *harness = harness_with_old_snapshot(has_history != NULL ? 3600 : 0);
+  put(harness, "key", "value");
+  harness_run(harness, 2 * HARNESS_SECOND);
+  g_assert_cmpint(seconds_to_gap(harness), ==, -1);
+  restart_and_wait(harness);
+  assert_gap_follows_change(harness);
+  put(harness, "key", "later"); /* Later snapshots do not close the gap. */
+  harness_run(harness, 2 * STEP_US);
+  restart_and_wait(harness);
+  assert_gap_follows_change(harness);
+  harness_free(harness);
+}
+
+static void test_crash_loses_the_due_record(void) {
+  /* One node keeps its writes in a power failure. It may have the change without the record. */
+  guint n_unknown = 0;
+  for (guint node = 1; node <= 5; node++) {
+    Harness *harness = harness_with_old_snapshot(3600);
+    put(harness, "key", "value");
+    harness_lose_power(harness, QFS_NODE_BIT(node));
+    restart_and_wait(harness);
+    const gint64 gap_s = seconds_to_gap(harness);
+    if (gap_s == -1)
+      harness_assert_value(harness, "key", "first");
+    n_unknown += gap_s == QFS_SNAPSHOT_INTERVAL_S;
+    restart_and_wait(harness);
+    g_assert_cmpint(seconds_to_gap(harness), ==, gap_s);
+    harness_free(harness);
+  }
+  g_assert_cmpuint(n_unknown, >, 0);
+}
+
+static gboolean is_closed(Harness *harness, gconstpointer unused) {
+  return qfs_coordinator_is_quiet(harness->coordinator);
+}
+
+static void test_shutdown_takes_the_due_snapshot(void) {
+  Harness *harness = harness_with_old_snapshot(3600);
+  put(harness, "key", "value");
+  qfs_coordinator_shutdown(harness->coordinator);
+  harness_run_until(harness, is_closed, NULL);
+  harness_lose_power(harness, 0);
+  restart_and_wait(harness);
+  g_autoptr(GArray) snapshots = snapshots_of(harness);
+  const QfsSnapshot *last = &g_array_index(snapshots, QfsSnapshot, snapshots->len - 1);
+  assert_was(harness, last->position, "key", "value");
+  g_assert_cmpint(last->gap_s, ==, 0);
+  g_assert_cmpint(seconds_to_gap(harness), ==, -1);
+  harness_free(harness);
+}
+
 void directed_history_add(void) {
+  harness_add("/history/gap/none-without-a-missed-snapshot", test_no_gap_without_a_missed_snapshot);
+  harness_add_with_data("/history/gap/after-a-crash", "history",
+                        test_gap_begins_when_snapshot_was_due);
+  harness_add_with_data("/history/gap/without-history", NULL,
+                        test_gap_begins_when_snapshot_was_due);
+  harness_add("/history/gap/crash-loses-the-due-record", test_crash_loses_the_due_record);
+  harness_add("/history/gap/shutdown-takes-the-due-snapshot", test_shutdown_takes_the_due_snapshot);
   harness_add("/history/acknowledged-snapshot-survives-power-failure",
               test_acknowledged_snapshot_survives_power_failure);
   harness_add("/history/snapshot-survives-a-lost-write", test_snapshot_survives_a_lost_write);
