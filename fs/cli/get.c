@@ -227,10 +227,10 @@ static int print_earlier_json(const Key *key, const char *at) {
   return cli_show(object, NULL) == CLI_OK ? CLI_OK : GET_ERROR;
 }
 
-static int print_earlier(const char *path, const char *when, guint links);
+static int print_earlier(const char *path, const char *when, guint links, CliPathFlags flags);
 
 static int print_target(const CliHistory *history, const QfsVersion *link, const char *at,
-                        guint links) {
+                        guint links, CliPathFlags flags) {
   char target[PATH_MAX] = "";
   if (links == LINKS_MAX || readlinkat(link->parent, link->name, target, sizeof target - 1) < 0)
     return failed(&(Key){.given = history->path, .store = history->store},
@@ -239,15 +239,17 @@ static int print_target(const CliHistory *history, const QfsVersion *link, const
                   *path = g_path_is_absolute(target)
                               ? g_strdup(target)
                               : g_build_filename(history->root, above, target, NULL);
-  return print_earlier(path, at, links + 1);
+  if (link->st.st_uid != 0 && link->st.st_uid != geteuid())
+    flags |= CLI_PATH_REDIRECTED;
+  return print_earlier(path, at, links + 1, flags);
 }
 
 /* A final link is followed as it was in that version, in which the path may also have been a file.
- * `links` counts the links that have led to `path`. */
-static int print_earlier(const char *path, const char *when, guint links) {
+ * `links` counts the links that have led to `path`, and `flags` says whether to trust them. */
+static int print_earlier(const char *path, const char *when, guint links, CliPathFlags flags) {
   g_auto(CliHistory) history = {.command = "get"};
   g_autofree char *at = g_strdup(when);
-  if (cli_history_find(&history, path, 0) != CLI_OK)
+  if (cli_history_find(&history, path, flags) != CLI_OK)
     return GET_ERROR;
   if (qfs_timeline_resolve(&history, &at) != CLI_OK)
     return GET_ERROR;
@@ -257,7 +259,7 @@ static int print_earlier(const char *path, const char *when, guint links) {
     return GET_NONE;
   }
   if (version.error == 0 && S_ISLNK(version.st.st_mode))
-    return print_target(&history, &version, at, links);
+    return print_target(&history, &version, at, links, flags);
   const Key key = {path, history.store, version};
   return cli_run.json ? print_earlier_json(&key, at) : print_bytes(&key);
 }
@@ -292,7 +294,7 @@ int cli_get(int argc, char **argv) {
   const char *path = arguments[0];
   cli_progress_run_for(STDOUT_FILENO);
   if (at != NULL)
-    return print_earlier(path, at, 0);
+    return print_earlier(path, at, 0, 0);
   g_autoptr(CliPath) found = cli_find_key(path, CLI_PATH_FOLLOW);
   if (found == NULL)
     return GET_ERROR;

@@ -152,12 +152,6 @@ static gboolean is_blocked(const char *dir) {
   return stat(dir, &st) == 0 ? !S_ISDIR(st.st_mode) : errno == ENOTDIR;
 }
 
-/* Prints an error and returns FALSE if `path` leads through a link that must not be followed. */
-static gboolean check_links(const char *path) {
-  g_autoptr(CliPath) resolved = cli_resolve(path, CLI_PATH_FOLLOW | CLI_PATH_CHANGES);
-  return resolved != NULL;
-}
-
 /* Checks the store's directory and the node directories. None of them may contain the mount
  * point or lie inside it. */
 static gboolean check_directories(const char *mountpoint, const QfsEngineConfig *engine) {
@@ -165,7 +159,7 @@ static gboolean check_directories(const char *mountpoint, const QfsEngineConfig 
     const char *dir = i == 0 ? engine->store : engine->node_dirs[i - 1];
     if (dir == NULL)
       continue;
-    if (!check_links(dir))
+    if (!cli_check_links(dir))
       return FALSE;
     g_autofree char *what = g_strdup_printf("node %u:", i), *nearest = NULL;
     /* A node's disk may be broken, so reject only obvious user mistakes and leave other errors
@@ -185,7 +179,7 @@ static gboolean check_directories(const char *mountpoint, const QfsEngineConfig 
 /* Opens the log file. The file must be outside the mount, because a daemon that logged to its
  * own mount would wait for itself. */
 static gboolean open_log(const char *path, const char *mountpoint) {
-  if (path != NULL && !check_links(path))
+  if (path != NULL && !cli_check_links(path))
     return FALSE;
   g_autofree char *real = path != NULL ? qfs_mountpoint_resolve(path) : NULL;
   if (real != NULL && inside(real, mountpoint)) {

@@ -147,7 +147,7 @@ static gboolean is_unmapped(uid_t uid) {
          !g_str_has_suffix(map, " 4294967295\n");
 }
 
-/* How far a command that changes something trusts a link. */
+/* How far a link is trusted. A command that only reads follows all of them, except into /proc. */
 typedef enum {
   LINK_TRUSTED,
   LINK_TO_OWN_TARGET, /* It is followed if its owner owns the target. */
@@ -160,7 +160,7 @@ static LinkTrust trust_of(const Walk *walk, gboolean is_last) {
   const CliPath *at = walk->at;
   const uid_t owner = at->st.stx_uid;
   struct stat dir;
-  if ((walk->flags & CLI_PATH_CHANGES) == 0 || owner == 0 || owner == geteuid())
+  if (owner == 0 || owner == geteuid())
     return LINK_TRUSTED;
   const gboolean is_shared = fstat(at->dir, &dir) != 0 || (dir.st_mode & (S_IWGRP | S_IWOTH)) != 0;
   if (is_unmapped(owner)) {
@@ -180,7 +180,7 @@ static gboolean check_link(const Walk *walk, const char *link, uid_t owner, Link
                                         [LINK_OF_UNKNOWN_USER] =
                                             "who is unknown in this user namespace"};
   const CliPath *target = walk->at;
-  if (trust == LINK_TRUSTED ||
+  if (trust == LINK_TRUSTED || (walk->flags & CLI_PATH_CHANGES) == 0 ||
       (trust == LINK_TO_OWN_TARGET && target->error == 0 && target->st.stx_uid == owner))
     return TRUE;
   cli_fail(
@@ -192,9 +192,20 @@ static gboolean check_link(const Walk *walk, const char *link, uid_t owner, Link
 }
 
 /* Follows a link such as /proc/PID/root, whose text does not describe where it leads. A file is then
- * looked up by its path, because the commands need its directory. */
+ * looked up by its path, because the commands need its directory.
+ *
+ * Such a link may lead into another user's mount namespace, where a directory that she owns says
+ * nothing about what is mounted below it, or to a file that the caller has open. The refusal covers
+ * the whole rest of the path, because her link may end at /proc/PID, which she owns. */
 static gboolean follow_in_kernel(Walk *walk, const char *name) {
   const CliPath *at = walk->at;
+  if ((walk->flags & CLI_PATH_REDIRECTED) != 0) {
+    cli_fail(CLI_CODE_DENIED,
+             "%s: %s (another user's symbolic link leads through %s, a link in /proc; if you trust "
+             "the link, specify the target's path instead)",
+             walk->given, g_strerror(EACCES), walk->text->str);
+    return FALSE;
+  }
   if (!jump(walk, openat(at->dir, name, O_PATH | O_CLOEXEC), NULL))
     return FALSE;
   g_autofree char *path = g_strdup(walk->text->str);
@@ -218,6 +229,8 @@ static gboolean follow(Walk *walk, const char *name, gboolean is_last) {
   if ((is_last && followed < 0 && (errno == EACCES || errno == ELOOP)) ||
       readlinkat(at->file, "", target, PATH_MAX) < 0)
     return fail(walk, errno);
+  if (trust != LINK_TRUSTED)
+    walk->flags |= CLI_PATH_REDIRECTED;
   g_ptr_array_add(at->followed, g_strdup(link));
   g_string_truncate(walk->text, walk->dir_len);
   reach(walk, fcntl(at->dir, F_DUPFD_CLOEXEC, 0));
@@ -262,6 +275,11 @@ CliPath *cli_resolve(const char *path, CliPathFlags flags) {
   at->absolute = g_strdup(text->len > 0 ? text->str : "/");
   at->rest = at->absolute + walk.dir_len + (walk.dir_len < text->len);
   return g_steal_pointer(&at);
+}
+
+gboolean cli_check_links(const char *path) {
+  g_autoptr(CliPath) resolved = cli_resolve(path, CLI_PATH_FOLLOW | CLI_PATH_CHANGES);
+  return resolved != NULL;
 }
 
 void cli_path_free(CliPath *path) {

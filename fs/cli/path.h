@@ -7,6 +7,7 @@
  * - A command that changes something follows a symbolic link only if root, the caller or the owner
  *   of the link's target owns it. Another user's dangling link is therefore never followed. Nor is
  *   a third user's final link in a shared sticky directory.
+ * - After another user's link, no command follows a link in /proc, such as /proc/PID/cwd.
  * - A store is identified by the mount ID of a descriptor and the kernel's mount table. No name
  *   inside a file system is evidence of a mount point.
  * - All later access starts from the descriptor of the mount point, and neither follows links nor
@@ -49,6 +50,8 @@ int cli_open_control(const CliStore *store, const char *name, int flags);
 typedef enum {
   CLI_PATH_FOLLOW = 1 << 0,  /* Follow a final symbolic link. A trailing slash always does. */
   CLI_PATH_CHANGES = 1 << 1, /* The command changes something, so it trusts only some links. */
+  /* Another user's link has led to this path, so links in /proc are refused. */
+  CLI_PATH_REDIRECTED = 1 << 2,
 } CliPathFlags;
 
 /* A resolved path. */
@@ -74,6 +77,8 @@ typedef struct {
 /* Resolves `path`, which may be anywhere. Fails only if it has no meaning: for a loop of links, a
  * link that must not be followed, or ".." after a name that is not a directory. */
 CliPath *cli_resolve(const char *path, CliPathFlags flags);
+/* Checks a path that will be opened by name and changed. Returns FALSE if cli_resolve fails. */
+gboolean cli_check_links(const char *path);
 /* Like cli_resolve, but also opens the store that contains the path. Fails if there is none, or if
  * its daemon is suspended, has died or denies access. */
 CliPath *cli_find(const char *path, CliPathFlags flags);

@@ -105,6 +105,8 @@ static int run_with(char **lists, char **command) {
   gboolean is_right = TRUE;
   for (char **list = lists; is_right && list != NULL && *list != NULL; list++)
     is_right = qfs_options_add(options, *list, &error);
+  if (is_right && options->log != NULL && !cli_check_links(options->log))
+    return WITH_FAILED;
   options->ephemeral = !options->is_etcd;
   if (is_right && qfs_options_finish(options, &error) &&
       qfs_options_resolve_counts(options, &error) && qfs_log_open(options->log, &error))

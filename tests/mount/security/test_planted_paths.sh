@@ -71,6 +71,7 @@ refused 2 mount -o "store=$work/second" alice/to-outside/empty
 for option in store=alice/to-outside/store "store=$work/second,node1=alice/to-outside/node" "store=$work/second,log=alice/to-outside/file"; do
   refused 2 mount -o "$option" "$work/mounted"
 done
+refused 125 with -o log=alice/to-outside/file true
 if unshare -Ur true 2>/dev/null; then
   fails_with 1 "unknown in this user namespace" "a link is not trusted because its owner is unmapped" unshare -Ur "$QUORUMFS" put alice/to-config value
   ln -s "$mnt/alice" "$work/home"
@@ -79,7 +80,7 @@ fi
 unchanged "no link has led a change elsewhere"
 passes "a link to its owner's own directory is followed" q put alice/to-own/file value
 is "$(cat alice/own/file)" value "and the put arrives there"
-passes "a command that only reads follows any link, as ls does" q log alice/to-vault/key
+passes "a command that only reads follows her link to root's directory, as ls does" q log alice/to-vault/key
 
 alice sh -c 'echo planted >shared/password; chmod 666 shared/password'
 fails_with 1 "Permission denied" "put refuses a third user's file in a sticky directory" q put shared/password hunter2
@@ -114,6 +115,54 @@ touch shared/stop
 wait "$switcher"
 is $? 0 "the link was switched until the end"
 unchanged "a link that is switched during the run redirects nothing"
+
+# ---- Links in /proc ----
+
+# Alice owns her process's working directory. If she may have a mount namespace, she mounts root's directories below it.
+alice mkdir -p alice/view/{store,outside}
+namespace=()
+alice unshare -Urm true 2>/dev/null && namespace=(unshare -Urm)
+mkfifo -m 666 "$work/ready" "$work/done"
+alice "${namespace[@]}" bash -c '
+  cd alice/view
+  mount --bind "$1" store; mount --bind "$2/outside" outside
+  ln -s "/proc/$$/cwd" ../to-cwd; ln -s to-cwd ../to-link; ln -s "/proc/$$" ../to-process
+  ln -s /proc/self/cwd/alice/view ../to-self; ln -s /dev/fd/7 ../to-descriptor
+  ln -s "/proc/$$/cwd/store/config" ../to-key
+  echo >"$2/ready"; read -r _ <"$2/done"' bash "$mnt" "$work" 2>/dev/null &
+her_process=$!
+read -r <"$work/ready"
+exec 7<alice/view
+not_through_proc() { # STATUS ARGUMENT...
+  fails_with "$1" "a link in /proc" "root's '${*:2}' is refused" limited 30 q "${@:2}"
+}
+for link in to-cwd to-link to-process/cwd to-self to-descriptor; do
+  not_through_proc 1 put "alice/$link/store/config" value
+  not_through_proc 1 delete "alice/$link/store/config"
+  not_through_proc 2 get "alice/$link/store/config"
+  not_through_proc 1 undelete --into "alice/$link/outside" alice/own
+done
+for command in "restore --at monday" undelete log watch "snapshot create planted" "gc --history" "copy $mnt" umount; do
+  # shellcheck disable=SC2086 # The command may have options.
+  not_through_proc 1 $command alice/to-cwd/store
+done
+not_through_proc 3 status alice/to-cwd/store
+not_through_proc 2 mount -o "store=$work/second" alice/to-cwd/outside/empty
+not_through_proc 2 mount -o store=alice/to-cwd/outside/store "$work/mounted"
+not_through_proc 125 with -o log=alice/to-cwd/outside/file true
+q snapshot create linked "$mnt" >/dev/null
+not_through_proc 2 get --at linked alice/to-key
+q snapshot delete linked "$mnt" >/dev/null
+unchanged "no link through /proc has led a change elsewhere"
+
+ln -s /proc/self/cwd "$work/own-link"
+for path in /dev/fd/7/../own /proc/self/cwd/alice/own /proc/self/cwd/alice/to-own "$work/own-link/alice/own"; do
+  q put "$path/file" "$path" >/dev/null
+  is "$(cat alice/own/file)" "$path" "root's own ${path/$work/} still works"
+done
+passes "and so does Alice's link for herself" alice "$QUORUMFS" put alice/to-self/key value
+exec 7<&-
+echo >"$work/done" && wait "$her_process"
 
 # ---- A fake control directory, deep paths and odd names ----
 
