@@ -25,7 +25,8 @@ enum { GET_NONE = 1, GET_ERROR = 2 };
 typedef struct {
   const char *given; /* The path as the user gave it. */
   const CliStore *store;
-  QfsVersion file; /* Borrows its descriptor. Only the type in `st` is valid. */
+  QfsVersion file;     /* Borrows its descriptor. Only the type in `st` is valid. */
+  const CliPath *live; /* The path of a current key, which is opened by name, or NULL. */
 } Key;
 
 static int failed(const Key *key, int error) {
@@ -63,7 +64,9 @@ static int open_value(const Key *key, int flags) {
     return -1;
   }
   /* The file may have been replaced since. O_NONBLOCK keeps the open of a FIFO from blocking. */
-  const int fd = cli_open_below(file->parent, file->name, flags | O_RDONLY | O_NONBLOCK);
+  const int fd = key->live != NULL ? cli_open_below(key->live->dir, key->live->rest,
+                                                    flags | O_RDONLY | O_NONBLOCK)
+                                   : qfs_version_open(file);
   struct stat st;
   if (fd < 0)
     return -1;
@@ -232,7 +235,7 @@ static int print_earlier(const char *path, const char *when, guint links, CliPat
 static int print_target(const CliHistory *history, const QfsVersion *link, const char *at,
                         guint links, CliPathFlags flags) {
   char target[PATH_MAX] = "";
-  if (links == LINKS_MAX || readlinkat(link->parent, link->name, target, sizeof target - 1) < 0)
+  if (links == LINKS_MAX || readlinkat(link->fd, "", target, sizeof target - 1) < 0)
     return failed(&(Key){.given = history->path, .store = history->store},
                   links == LINKS_MAX ? ELOOP : errno);
   g_autofree char *above = g_path_get_dirname(history->key),
@@ -260,7 +263,7 @@ static int print_earlier(const char *path, const char *when, guint links, CliPat
   }
   if (version.error == 0 && S_ISLNK(version.st.st_mode))
     return print_target(&history, &version, at, links, flags);
-  const Key key = {path, history.store, version};
+  const Key key = {path, history.store, version, NULL};
   return cli_run.json ? print_earlier_json(&key, at) : print_bytes(&key);
 }
 
@@ -306,6 +309,6 @@ int cli_get(int argc, char **argv) {
   if (cli_run.json && cli_is_reserved(path, found->key))
     return GET_ERROR;
   const Key key = {
-      path, found->store, {found->dir, found->rest, found->error, {.st_mode = found->st.stx_mode}}};
+      path, found->store, {found->file, found->error, {.st_mode = found->st.stx_mode}}, found};
   return cli_run.json ? print_version(&key) : print_bytes(&key);
 }

@@ -4,7 +4,8 @@
  * $QFS_FAULT_KILLS is set, the process is killed before it. Only one thread may make changes.
  *
  * Independently, the shell command $QFS_LOOKUP_RUNS runs before the lookup or listing whose number is
- * $QFS_LOOKUP_AT.
+ * $QFS_LOOKUP_AT. If $QFS_PAUSES is set, the process stops itself with SIGSTOP before every change, and
+ * after it has created a directory.
  */
 #include <dirent.h>
 #include <dlfcn.h>
@@ -15,10 +16,17 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
+
+static void pause_here(void) {
+  if (getenv("QFS_PAUSES") != NULL)
+    raise(SIGSTOP);
+}
 
 static int fails(void) {
   static long count;
+  pause_here();
   const char *at = getenv("QFS_FAULT_AT");
   if (at == NULL || ++count != atol(at))
     return 0;
@@ -40,7 +48,12 @@ typedef const char *Name;
 /* `restore` tries names for its snapshot until one is free, so those attempts do not count. */
 int mkdirat(int dir, Name name, mode_t mode) {
   int (*real)(int, Name, mode_t) = (int (*)(int, Name, mode_t))dlsym(RTLD_NEXT, "mkdirat");
-  return strstr(name, "before-restore-") == NULL && fails() ? -1 : real(dir, name, mode);
+  if (strstr(name, "before-restore-") != NULL)
+    return real(dir, name, mode);
+  if (fails() || real(dir, name, mode) != 0)
+    return -1;
+  pause_here();
+  return 0;
 }
 
 static void count_lookup(void) {
@@ -75,5 +88,19 @@ WRAP(int, renameat, (int dir, Name name, int to, Name new), dir, name, to, new)
 WRAP(int, renameat2, (int dir, Name name, int to, Name new, unsigned flags), dir, name, to, new,
      flags)
 WRAP(int, unlinkat, (int dir, Name name, int flags), dir, name, flags)
-WRAP(int, fchmod, (int fd, mode_t mode), fd, mode)
+WRAP(int, chmod, (Name path, mode_t mode), path, mode)
 WRAP(ssize_t, pwrite64, (int fd, const void *bytes, size_t len, off64_t at), fd, bytes, len, at)
+
+#define PAUSE(name, parameters, ...)                                                               \
+  int name parameters {                                                                            \
+    int(*real) parameters = (int(*) parameters)dlsym(RTLD_NEXT, #name);                            \
+    pause_here();                                                                                  \
+    return real(__VA_ARGS__);                                                                      \
+  }
+
+PAUSE(fchownat, (int dir, Name name, uid_t uid, gid_t gid, int flags), dir, name, uid, gid, flags)
+PAUSE(setxattr, (Name path, Name name, const void *value, size_t len, int flags), path, name, value,
+      len, flags)
+PAUSE(removexattr, (Name path, Name name), path, name)
+PAUSE(utimensat, (int dir, Name name, const struct timespec times[2], int flags), dir, name, times,
+      flags)

@@ -209,6 +209,7 @@ subjects = {
     'memory': {'tier': 'full'},
     'planted_links': {'tier': 'full'},
     'planted_paths': {'tier': 'full'},
+    'restore_races': {'tier': 'full'},
     'restored_protection': {'tier': 'full'},
     'setid': {'tier': 'full'},
     'users': {'tier': 'full'},
@@ -241,7 +242,7 @@ not_over_etcd = {
     'compression', 'gc', 'reclaim', 'patches', 'work_per_operation', 'shrink'],
   'the etcd engine has no snapshots; etcd_trash tests its trash and the error message': [
     'history', 'history_budget', 'history_gap', 'history_model', 'history_space', 'undelete', 'backup', 'paths', 'planted_paths',
-    'restored_protection', 'deleted_snapshot'],
+    'restored_protection', 'restore_races', 'deleted_snapshot'],
   'etcd_expiry runs the same model on several hosts': ['expiry_model'],
   'it copies between stores of its own': ['copy'],
   'size= is an option of the embedded engine': [

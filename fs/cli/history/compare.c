@@ -15,23 +15,34 @@
 #define PIECE_BYTES (1 << 17)
 #define SMALL_XATTR_BYTES 64
 
-QfsVersion qfs_version_find(int top, const char *key) {
-  QfsVersion version = {.name = cli_name_of(key)};
-  version.parent = cli_open_parent(top, key);
-  if (version.parent < 0 ||
-      fstatat(version.parent, version.name, &version.st, AT_SYMLINK_NOFOLLOW) != 0)
+QfsVersion qfs_version_of(int fd) {
+  QfsVersion version = {.fd = fd};
+  if (fd < 0 || fstatat(fd, "", &version.st, AT_EMPTY_PATH) != 0)
     version.error = errno;
   return version;
 }
 
+QfsVersion qfs_version_in(int dir, const char *name) {
+  return qfs_version_of(dir >= 0 ? openat(dir, name, O_PATH | O_NOFOLLOW | O_CLOEXEC) : -1);
+}
+
+QfsVersion qfs_version_find(int top, const char *key) {
+  g_auto(CliFd) parent = cli_open_parent(top, key);
+  return qfs_version_in(parent, cli_name_of(key));
+}
+
+char *qfs_descriptor_path(int fd) {
+  return g_strdup_printf("/proc/self/fd/%d", fd);
+}
+
 int qfs_version_open(const QfsVersion *version) {
-  return cli_open_below(version->parent, version->name,
-                        S_ISDIR(version->st.st_mode) ? CLI_OPEN_DIRECTORY : O_RDONLY | O_NONBLOCK);
+  g_autofree char *path = qfs_descriptor_path(version->fd);
+  return open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
 }
 
 void qfs_version_clear(QfsVersion *version) {
-  if (version->parent >= 0)
-    cli_fd_close(g_steal_fd(&version->parent));
+  if (version->fd >= 0)
+    cli_fd_close(g_steal_fd(&version->fd));
 }
 
 gboolean qfs_same_time(struct timespec a, struct timespec b) {
@@ -42,17 +53,12 @@ gboolean qfs_version_has_times(const QfsVersion *version) {
   return version->st.st_ctim.tv_sec != 0;
 }
 
-/* Extended attributes cannot be read through a descriptor of the directory. */
-static char *path_of(const QfsVersion *version) {
-  return g_strdup_printf("/proc/self/fd/%d/%s", version->parent, version->name);
-}
-
 /* Reads an attribute into `value`, which is all zeros and stays terminated. Returns its length, or -1. */
 static gssize read_xattr(const QfsVersion *version, const char *name, char *value) {
   if (version->error != 0 || !(S_ISREG(version->st.st_mode) || S_ISDIR(version->st.st_mode)))
     return -1;
-  g_autofree char *path = path_of(version);
-  return lgetxattr(path, name, value, SMALL_XATTR_BYTES - 1);
+  g_autofree char *path = qfs_descriptor_path(version->fd);
+  return getxattr(path, name, value, SMALL_XATTR_BYTES - 1);
 }
 
 char *qfs_version_xattr(const QfsVersion *version, const char *name) {
@@ -98,20 +104,22 @@ static gboolean have_same_bytes(const QfsVersion *a, const QfsVersion *b) {
   return FALSE;
 }
 
-static gboolean have_same_target(const char *a, const char *b) {
-  g_autofree char *of_a = g_file_read_link(a, NULL), *of_b = g_file_read_link(b, NULL);
-  return of_a != NULL && g_strcmp0(of_a, of_b) == 0;
+static gboolean have_same_target(const QfsVersion *a, const QfsVersion *b) {
+  char of_a[PATH_MAX], of_b[PATH_MAX];
+  const gssize len = readlinkat(a->fd, "", of_a, sizeof of_a);
+  return len >= 0 && readlinkat(b->fd, "", of_b, sizeof of_b) == len &&
+         memcmp(of_a, of_b, (gsize)len) == 0;
 }
 
 static gboolean have_same_xattrs(const char *a, const char *b) {
   g_autofree char *names = g_malloc(XATTR_LIST_MAX), *of_a = g_malloc(XATTR_SIZE_MAX),
                   *of_b = g_malloc(XATTR_SIZE_MAX);
-  const gssize len = llistxattr(a, names, XATTR_LIST_MAX);
-  if (len < 0 || llistxattr(b, NULL, 0) != len)
+  const gssize len = listxattr(a, names, XATTR_LIST_MAX);
+  if (len < 0 || listxattr(b, NULL, 0) != len)
     return FALSE;
   for (const char *name = names; name < names + len; name += strlen(name) + 1) {
-    const gssize size = lgetxattr(a, name, of_a, XATTR_SIZE_MAX);
-    if (size < 0 || lgetxattr(b, name, of_b, XATTR_SIZE_MAX) != size ||
+    const gssize size = getxattr(a, name, of_a, XATTR_SIZE_MAX);
+    if (size < 0 || getxattr(b, name, of_b, XATTR_SIZE_MAX) != size ||
         memcmp(of_a, of_b, (gsize)size) != 0)
       return FALSE;
   }
@@ -122,9 +130,14 @@ static gboolean have_same_mode(const struct stat *x, const struct stat *y) {
   return x->st_mode == y->st_mode && x->st_uid == y->st_uid && x->st_gid == y->st_gid;
 }
 
+gboolean qfs_version_has_same_owner_and_xattrs(const QfsVersion *a, const QfsVersion *b) {
+  g_autofree char *path_a = qfs_descriptor_path(a->fd), *path_b = qfs_descriptor_path(b->fd);
+  return a->st.st_uid == b->st.st_uid && a->st.st_gid == b->st.st_gid &&
+         have_same_xattrs(path_a, path_b);
+}
+
 gboolean qfs_version_has_same_access(const QfsVersion *a, const QfsVersion *b) {
-  g_autofree char *path_a = path_of(a), *path_b = path_of(b);
-  return have_same_mode(&a->st, &b->st) && have_same_xattrs(path_a, path_b);
+  return a->st.st_mode == b->st.st_mode && qfs_version_has_same_owner_and_xattrs(a, b);
 }
 
 QfsDifference qfs_version_compare(const QfsVersion *a, const QfsVersion *b) {
@@ -136,46 +149,42 @@ QfsDifference qfs_version_compare(const QfsVersion *a, const QfsVersion *b) {
   /* Anyone can set the mtime, so only the ctime shows that a file is unchanged. */
   if (same_mtime && have_same_mode(x, y) && qfs_same_time(x->st_ctim, y->st_ctim))
     return QFS_NOTHING_DIFFERS;
-  g_autofree char *path_a = path_of(a), *path_b = path_of(b);
   if ((S_ISREG(x->st_mode) && !have_same_bytes(a, b)) ||
-      (S_ISLNK(x->st_mode) && !have_same_target(path_a, path_b)))
+      (S_ISLNK(x->st_mode) && !have_same_target(a, b)))
     return QFS_CONTENT_DIFFERS;
   if (!qfs_version_has_same_access(a, b))
     return QFS_ATTRIBUTES_DIFFER;
   return same_mtime ? QFS_NOTHING_DIFFERS : QFS_MTIME_DIFFERS;
 }
 
-static gboolean is_same_directory(int from, int to) {
-  char a[32], b[sizeof a];
-  struct stat source, destination;
+static gboolean is_same_directory(const QfsVersion *from, const QfsVersion *to) {
+  g_autofree char *a = qfs_version_xattr(from, QFS_XATTR_BIRTHTIME),
+                  *b = qfs_version_xattr(to, QFS_XATTR_BIRTHTIME);
   /* On another file system, any user could have set this attribute. */
-  if (fstat(from, &source) != 0 || fstat(to, &destination) != 0 ||
-      source.st_dev != destination.st_dev)
-    return FALSE;
-  const gssize len = fgetxattr(from, QFS_XATTR_BIRTHTIME, a, sizeof a);
-  return len > 0 && fgetxattr(to, QFS_XATTR_BIRTHTIME, b, sizeof b) == len &&
-         memcmp(a, b, (gsize)len) == 0;
+  return from->st.st_dev == to->st.st_dev && a != NULL && g_strcmp0(a, b) == 0;
 }
 
 /* `acl` is a buffer of QFS_XATTR_VALUE_MAX bytes, which *out borrows. Returns FALSE on failure. */
 static gboolean read_protection(int dir, char *acl, QfsProtection *out) {
   struct stat st;
-  const gssize len = fgetxattr(dir, QFS_ACL_ACCESS, acl, QFS_XATTR_VALUE_MAX);
+  g_autofree char *path = qfs_descriptor_path(dir);
+  const gssize len = getxattr(path, QFS_ACL_ACCESS, acl, QFS_XATTR_VALUE_MAX);
   if ((len < 0 && errno != ENODATA && errno != EOPNOTSUPP) || fstat(dir, &st) != 0)
     return FALSE;
   *out = (QfsProtection){st.st_uid, st.st_gid, st.st_mode, acl, (gsize)MAX(len, 0)};
   return TRUE;
 }
 
-gboolean qfs_directory_grants_no_more(int to, int from) {
+gboolean qfs_directory_grants_no_more(const QfsVersion *to, const QfsVersion *from) {
   g_autofree char *acls = g_malloc_n(2, QFS_XATTR_VALUE_MAX);
   QfsProtection now, before;
-  return read_protection(to, acls, &now) &&
-         read_protection(from, acls + QFS_XATTR_VALUE_MAX, &before) &&
+  return read_protection(to->fd, acls, &now) &&
+         read_protection(from->fd, acls + QFS_XATTR_VALUE_MAX, &before) &&
          qfs_protection_grants_no_more(&now, &before);
 }
 
-gboolean qfs_directory_exposes(int from, int to, gboolean parent_exposes) {
+gboolean qfs_directory_exposes(const QfsVersion *from, const QfsVersion *to,
+                               gboolean parent_exposes) {
   return !is_same_directory(from, to) &&
          (parent_exposes || !qfs_directory_grants_no_more(to, from));
 }

@@ -8,16 +8,23 @@
 #include <glib.h>
 #include <sys/stat.h>
 
+/* A file that was looked up once. It is read through `fd`, whatever happens to its name. */
 typedef struct {
-  int parent; /* An owned descriptor of the file's directory, or -1. */
-  const char *name;
+  int fd;    /* An owned O_PATH descriptor, or -1. */
   int error; /* 0 if `st` is valid, ENOENT if the file does not exist, or another errno value. */
   struct stat st;
 } QfsVersion;
 
-/* Looks up `key`, which is borrowed, below the directory `top` without following symbolic links. If
- * `top` is -1, the result's error is the current errno. */
+/* Looks up `key` below the directory `top` without following symbolic links. If `top` is -1, the
+ * result's error is the current errno. */
 QfsVersion qfs_version_find(int top, const char *key);
+/* Likewise for a single name in the directory `dir`. */
+QfsVersion qfs_version_in(int dir, const char *name);
+/* Takes ownership of the descriptor `fd`. If that is -1, the result's error is the current errno. */
+QfsVersion qfs_version_of(int fd);
+/* Returns an allocated path that leads to the open file `fd`, even if that is a symbolic link. Most
+ * system calls refuse an O_PATH descriptor, but accept this path. */
+char *qfs_descriptor_path(int fd);
 /* Opens an existing directory or regular file for reading. On failure, returns -1 and sets errno. */
 int qfs_version_open(const QfsVersion *version);
 /* Closes the version's descriptor. */
@@ -34,7 +41,9 @@ typedef enum {
 /* Returns the greatest difference between two existing versions. Anything that cannot be read
  * counts as different. Deadlines and the entries of directories are not compared. */
 QfsDifference qfs_version_compare(const QfsVersion *a, const QfsVersion *b);
-/* Returns TRUE if two existing versions have the same mode, owner, group and extended attributes. */
+/* Returns TRUE if two existing versions have the same owner, group and extended attributes. */
+gboolean qfs_version_has_same_owner_and_xattrs(const QfsVersion *a, const QfsVersion *b);
+/* Likewise, and the same mode. */
 gboolean qfs_version_has_same_access(const QfsVersion *a, const QfsVersion *b);
 /* Returns FALSE for the root directory before its first change, when it has no stored times. */
 gboolean qfs_version_has_times(const QfsVersion *version);
@@ -53,8 +62,9 @@ gboolean qfs_same_time(struct timespec a, struct timespec b);
 
 /* The errno value for a file that is not restored because its destination would protect it less. */
 #define QFS_EEXPOSED ENOTUNIQ
-/* Applies qfs_protection_grants_no_more to two open directories. Returns FALSE on failure. */
-gboolean qfs_directory_grants_no_more(int to, int from);
-/* Returns TRUE if the open directory `to` is not the one that `from` is a version of, and either grants
- * more than `from` or lies in a directory for which this function has returned TRUE. */
-gboolean qfs_directory_exposes(int from, int to, gboolean parent_exposes);
+/* Applies qfs_protection_grants_no_more to two directories as they are now. Returns FALSE on failure. */
+gboolean qfs_directory_grants_no_more(const QfsVersion *to, const QfsVersion *from);
+/* Returns TRUE if the directory `to` is not the one that `from` is a version of, and either grants more
+ * than `from` or lies in a directory for which this function has returned TRUE. */
+gboolean qfs_directory_exposes(const QfsVersion *from, const QfsVersion *to,
+                               gboolean parent_exposes);

@@ -1,6 +1,8 @@
 /* copy_file.c - copies the data and attributes of a single file. See copy_file.h. */
 #include "fs/cli/history/copy_file.h"
 
+#include "fs/cli/history/history.h"
+#include "fs/util/acl.h"
 #include "fs/util/time_xattrs.h"
 
 #include <errno.h>
@@ -24,23 +26,23 @@ static int unless_not_permitted(int error) {
 
 /* ---- Copying attributes ---- */
 
-/* Copies all extended attributes, by descriptor if `from_path` is NULL and otherwise by path.
- * Paths are needed for symbolic links and special files, which cannot be opened. A symbolic link
- * at `from_path` is not followed, but one at `to_path` is. */
-static int copy_xattrs(int from, int to, const char *from_path, const char *to_path) {
-  char names[XATTR_BYTES], value[XATTR_BYTES];
-  const gssize len = from_path != NULL ? llistxattr(from_path, names, sizeof names)
-                                       : flistxattr(from, names, sizeof names);
+static int copy_xattr(const char *from, const char *to, const char *name) {
+  char value[XATTR_BYTES];
+  const gssize size = getxattr(from, name, value, sizeof value);
+  return size < 0 ? errno
+                  : unless_not_permitted(error_of(setxattr(to, name, value, (gsize)size, 0)));
+}
+
+/* Copies all extended attributes except the access ACL, and reports whether the source has one. */
+static int copy_xattrs(const char *from, const char *to, gboolean *out_has_acl) {
+  char names[XATTR_BYTES];
+  const gssize len = listxattr(from, names, sizeof names);
   int error = error_of(len);
-  for (const char *name = names; error == 0 && name < names + len; name += strlen(name) + 1) {
-    const gssize size = from_path != NULL ? lgetxattr(from_path, name, value, sizeof value)
-                                          : fgetxattr(from, name, value, sizeof value);
-    error = size < 0
-                ? errno
-                : unless_not_permitted(error_of(from_path != NULL
-                                                    ? setxattr(to_path, name, value, (gsize)size, 0)
-                                                    : fsetxattr(to, name, value, (gsize)size, 0)));
-  }
+  for (const char *name = names; error == 0 && name < names + len; name += strlen(name) + 1)
+    if (strcmp(name, QFS_ACL_ACCESS) == 0)
+      *out_has_acl = TRUE;
+    else
+      error = copy_xattr(from, to, name);
   return error;
 }
 
@@ -65,24 +67,47 @@ static int give_owner(int to, const struct stat *st, mode_t *out_mode) {
   return QFS_EOWNER;
 }
 
-int qfs_copy_attributes(int from, const struct stat *st, int to, gboolean has_mode) {
-  const struct timespec times[] = {st->st_atim, st->st_mtim};
-  int owner_error = 0;
-  mode_t mode = 0;
-  /* Remove the ACLs inherited from the directory, which could grant more access than the
-   * original file did. */
-  if (!has_mode) {
-    fremovexattr(to, "system.posix_acl_access");
-    if (S_ISDIR(st->st_mode))
-      fremovexattr(to, "system.posix_acl_default");
-    owner_error = give_owner(to, st, &mode);
-  }
-  int error = qfs_is_copied(owner_error) ? copy_xattrs(from, to, NULL, NULL) : owner_error;
-  if (error == 0 && !has_mode)
-    error = error_of(fchmod(to, mode));
+int qfs_copy_times(const QfsVersion *from, int to) {
+  const struct timespec times[] = {from->st.st_atim, from->st.st_mtim};
+  g_autofree char *path = qfs_descriptor_path(to);
+  return qfs_version_has_times(from) ? error_of(utimensat(AT_FDCWD, path, times, 0)) : 0;
+}
+
+/* An inherited ACL could grant more than the original did. */
+static int remove_acl(const char *path, const char *name) {
+  return getxattr(path, name, NULL, 0) < 0 && (errno == ENODATA || errno == EOPNOTSUPP)
+             ? 0
+             : error_of(removexattr(path, name));
+}
+
+/* `has_mode` is set if `to` already has the right owner and mode, and no ACL. */
+static int copy_attributes(const QfsVersion *from, int to, gboolean has_mode) {
+  g_autofree char *source = qfs_descriptor_path(from->fd), *path = qfs_descriptor_path(to);
+  mode_t mode = from->st.st_mode & 07777;
+  int owner_error = has_mode ? 0 : remove_acl(path, QFS_ACL_ACCESS);
+  if (owner_error == 0 && S_ISDIR(from->st.st_mode))
+    owner_error = remove_acl(path, QFS_ACL_DEFAULT);
+  if (owner_error == 0 && !has_mode)
+    owner_error = give_owner(to, &from->st, &mode);
+  gboolean has_acl = FALSE;
+  int error = qfs_is_copied(owner_error) ? copy_xattrs(source, path, &has_acl) : owner_error;
+  /* Setting the ACL opens the file, so it follows the sticky bit. It is left out if the mode had to be
+   * narrowed for another group. */
+  if (error == 0 && has_acl && (mode & S_ISVTX) != 0)
+    error = error_of(chmod(path, S_ISVTX | S_IRWXU));
+  if (has_acl && ((mode ^ from->st.st_mode) & S_IRWXG) != 0)
+    mode &= ~(mode_t)(S_IRWXG | S_IRWXO);
+  else if (error == 0 && has_acl)
+    error = copy_xattr(source, path, QFS_ACL_ACCESS);
+  if (error == 0 && !has_mode && !S_ISLNK(from->st.st_mode))
+    error = error_of(chmod(path, mode));
   if (error == 0)
-    error = error_of(futimens(to, times));
+    error = qfs_copy_times(from, to);
   return error != 0 ? error : owner_error;
+}
+
+int qfs_copy_attributes(const QfsVersion *from, int to) {
+  return copy_attributes(from, to, FALSE);
 }
 
 /* ---- Copying file data ---- */
@@ -119,91 +144,81 @@ static int copy_bytes(int from, int to, const struct stat *st) {
 
 /* ---- Creating each type of file ---- */
 
-static int fill(const QfsFileCopy *spec, int to, gboolean has_mode) {
-  const int from = openat(spec->from, spec->name, O_RDONLY | O_NOFOLLOW | O_CLOEXEC);
-  if (from < 0)
-    return errno;
-  int error = copy_bytes(from, to, &spec->st);
-  if (error == 0 && spec->deadline_ms != 0) {
-    g_autofree char *text = qfs_deadline_text(spec->deadline_ms);
-    error = error_of(fsetxattr(to, QFS_XATTR_EXPIRES, text, strlen(text), 0));
-  }
-  if (error == 0)
-    error = qfs_copy_attributes(from, &spec->st, to, has_mode);
-  close(from);
-  return error;
+static int fill(const QfsFileCopy *spec, int to) {
+  g_auto(CliFd) from = qfs_version_open(spec->from);
+  const int error = from >= 0 ? copy_bytes(from, to, &spec->from->st) : errno;
+  if (error != 0 || spec->deadline_ms == 0)
+    return error;
+  g_autofree char *text = qfs_deadline_text(spec->deadline_ms);
+  return error_of(fsetxattr(to, QFS_XATTR_EXPIRES, text, strlen(text), 0));
 }
 
-static int make_value(const QfsFileCopy *spec, const char *name) {
-  const struct stat *st = &spec->st;
+/* The mode of such a file must not apply before the ACL that restricts it. */
+static gboolean may_have_acl(const QfsVersion *version) {
+  g_autofree char *path = qfs_descriptor_path(version->fd);
+  return getxattr(path, QFS_ACL_ACCESS, NULL, 0) >= 0 || errno != ENODATA;
+}
+
+static int make_value(const QfsFileCopy *spec, struct stat *out_made) {
+  const struct stat *st = &spec->from->st;
   const gboolean has_mode = spec->inherits_nothing && st->st_uid == geteuid() &&
-                            st->st_gid == getegid() && (st->st_mode & (07000 | S_IWUSR)) == S_IWUSR;
+                            st->st_gid == getegid() &&
+                            (st->st_mode & (07000 | S_IWUSR)) == S_IWUSR &&
+                            (spec->is_private || !may_have_acl(spec->from));
   /* Avoid O_EXCL where that is safe, because it makes quorumfs store the empty file in a
    * separate write. Without O_EXCL, the file is stored together with its first data. */
-  const int to = openat(spec->to, name,
+  const int to = openat(spec->to, spec->name,
                         O_WRONLY | O_CREAT | O_CLOEXEC | (spec->is_private ? O_NOFOLLOW : O_EXCL),
                         has_mode ? st->st_mode & 0777 : 0600);
   if (to < 0)
     return errno;
-  const int error = fill(spec, to, has_mode);
+  int error = fill(spec, to);
+  if (error == 0)
+    error = copy_attributes(spec->from, to, has_mode);
+  if (qfs_is_copied(error) && out_made != NULL && fstat(to, out_made) != 0)
+    error = errno;
   return close(to) != 0 && qfs_is_copied(error) ? errno : error;
 }
 
-static int make_symlink(const QfsFileCopy *spec, const char *name) {
-  char target[PATH_MAX + 1];
-  const gssize len = readlinkat(spec->from, spec->name, target, sizeof target - 1);
-  if (len < 0)
-    return errno;
-  target[len] = '\0';
-  return error_of(symlinkat(target, spec->to, name));
+static int make_symlink(const QfsFileCopy *spec) {
+  char target[PATH_MAX + 1] = "";
+  return readlinkat(spec->from->fd, "", target, sizeof target - 1) < 0
+             ? errno
+             : error_of(symlinkat(target, spec->to, spec->name));
 }
 
-/* Applies the source's attributes to the new symbolic link or special file `made`, an O_PATH
- * descriptor. The file type is verified first, because the directory's owner may have swapped in
- * another file. */
-static int give_attributes(const QfsFileCopy *spec, int made) {
-  const struct stat *st = &spec->st;
-  const struct timespec times[] = {st->st_atim, st->st_mtim};
-  struct stat now;
-  if (fstat(made, &now) != 0)
-    return errno;
-  if ((now.st_mode & S_IFMT) != (st->st_mode & S_IFMT) || now.st_rdev != st->st_rdev)
-    return EBUSY;
-  g_autofree char *from = g_strdup_printf("/proc/self/fd/%d/%s", spec->from, spec->name),
-                  *to = g_strdup_printf("/proc/self/fd/%d", made);
-  removexattr(to, "system.posix_acl_access");
-  mode_t mode;
-  const int owner_error = give_owner(made, st, &mode);
-  int error = qfs_is_copied(owner_error) ? copy_xattrs(-1, -1, from, to) : owner_error;
-  if (error == 0 && !S_ISLNK(st->st_mode))
-    error = error_of(chmod(to, mode));
-  if (error == 0)
-    error = error_of(utimensat(AT_FDCWD, to, times, 0));
-  return error != 0 ? error : owner_error;
-}
-
-static int make_other(const QfsFileCopy *spec, const char *name) {
-  const struct stat *st = &spec->st;
+static int make_other(const QfsFileCopy *spec, struct stat *out_made) {
+  const struct stat *st = &spec->from->st;
   int error = S_ISLNK(st->st_mode)
-                  ? make_symlink(spec, name)
-                  : error_of(mknodat(spec->to, name, st->st_mode & S_IFMT, st->st_rdev));
+                  ? make_symlink(spec)
+                  : error_of(mknodat(spec->to, spec->name, st->st_mode & S_IFMT, st->st_rdev));
   if (error != 0)
     return error;
-  const int made = openat(spec->to, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
-  if (made < 0)
-    return errno;
-  error = give_attributes(spec, made);
-  close(made);
+  g_auto(QfsVersion) made = qfs_version_in(spec->to, spec->name);
+  if (made.error != 0)
+    return made.error;
+  /* These calls return no descriptor, so another user may have swapped in another file. */
+  if ((made.st.st_mode & S_IFMT) != (st->st_mode & S_IFMT) || made.st.st_rdev != st->st_rdev ||
+      made.st.st_nlink != 1 || (!spec->is_private && made.st.st_uid != geteuid()))
+    return EAGAIN;
+  error = qfs_copy_attributes(spec->from, made.fd);
+  return qfs_is_copied(error) && out_made != NULL && fstat(made.fd, out_made) != 0 ? errno : error;
+}
+
+int qfs_copy_file(const QfsFileCopy *spec, struct stat *out_made) {
+  const int error = (S_ISREG(spec->from->st.st_mode) ? make_value : make_other)(spec, out_made);
+  if (!qfs_is_copied(error) && error != EEXIST)
+    unlinkat(spec->to, spec->name, 0);
   return error;
 }
 
 /* ---- Temporary and final file names ---- */
 
 char *qfs_draft_name(void) {
-  return g_strdup_printf(".undelete-%08x%08x", g_random_int(), g_random_int());
+  return g_strdup_printf(QFS_DRAFT_PREFIX "%08x%08x", g_random_int(), g_random_int());
 }
 
-static gboolean is_there(int dir, const char *name) {
+gboolean qfs_name_is_taken(int dir, const char *name) {
   struct stat st;
   return fstatat(dir, name, &st, AT_SYMLINK_NOFOLLOW) == 0;
 }
@@ -212,22 +227,5 @@ int qfs_draft_publish(int dir, const char *draft, const char *name) {
   const int error = error_of(renameat2(dir, draft, dir, name, RENAME_NOREPLACE));
   if (error != EINVAL) /* EINVAL means that the file system, such as NFS, lacks RENAME_NOREPLACE. */
     return error;
-  return is_there(dir, name) ? EEXIST : error_of(renameat(dir, draft, dir, name));
-}
-
-int qfs_copy_file(const QfsFileCopy *spec) {
-  if (!spec->is_in_draft && !spec->replaces && is_there(spec->to, spec->name))
-    return EEXIST;
-  g_autofree char *name = spec->is_in_draft ? g_strdup(spec->name) : qfs_draft_name();
-  const int made = S_ISREG(spec->st.st_mode) ? make_value(spec, name) : make_other(spec, name);
-  if (made == EEXIST)
-    return made;
-  int error = qfs_is_copied(made) ? 0 : made;
-  if (error == 0 && spec->replaces)
-    error = error_of(renameat(spec->to, name, spec->to, spec->name));
-  else if (error == 0 && !spec->is_in_draft)
-    error = qfs_draft_publish(spec->to, name, spec->name);
-  if (error != 0)
-    unlinkat(spec->to, name, 0);
-  return error != 0 ? error : made;
+  return qfs_name_is_taken(dir, name) ? EEXIST : error_of(renameat(dir, draft, dir, name));
 }

@@ -2,6 +2,7 @@
 #include "fs/cli/history/deleted.h"
 
 #include "fs/cli/copy/channel.h"
+#include "fs/cli/history/copy_file.h"
 #include "fs/util/acl.h"
 #include "fs/util/snapshot_name.h"
 #include "storage/record/xattrs.h"
@@ -180,6 +181,8 @@ static gboolean take_row(const Listing *listing, QfsRecord *row) {
   const int order = listing->only != NULL ? strcmp(name, listing->only) : 0;
   if (order != 0 || !qfs_name_is_valid(name, NULL))
     return order <= 0;
+  if (listing->only == NULL && g_str_has_prefix(name, QFS_DRAFT_PREFIX))
+    return TRUE; /* A discarded draft must not pass for the user's last removal. */
   if (qfs_record_is_link(row) && (original != NULL ? qfs_record_is_trash_entry(row)
                                                    : listing->directory == listing->node->live))
     g_ptr_array_add(listing->links, qfs_record_ref(row));
@@ -555,8 +558,7 @@ static guint64 ino_of(const QfsRecord *directory) {
  * ownership of `children`, which may be NULL for a sidecar. */
 static QfsRestoreNode *add_node(GPtrArray *nodes, const QfsDeleted *node, const QfsRecord *entry,
                                 GPtrArray *children) {
-  const QfsRestoreNode added = {.name = node->name,
-                                .origin = node,
+  const QfsRestoreNode added = {.origin = node,
                                 .source = entry != NULL ? qfs_deleted_source(node, entry) : NULL,
                                 .link = qfs_record_is_link(entry) ? entry->number : 0,
                                 .ino = entry == NULL ? ino_of(node->live) : 0,
@@ -610,7 +612,6 @@ static GPtrArray *select_sidecars(Selection *selection, const QfsDeleted *node,
     } else {
       nodes = nodes != NULL ? nodes : g_ptr_array_new_with_free_func(restore_node_free);
       add_node(nodes, sidecar, deletion, NULL);
-      selection->result.count++;
     }
   }
   return nodes;
@@ -656,7 +657,6 @@ static void select_node(Selection *selection, QfsDeleted *node, GPtrArray *nodes
   g_autoptr(GPtrArray) children = g_ptr_array_new_with_free_func(restore_node_free);
   if (is_directory(entry != NULL ? entry : node->live))
     select_children(selection, node, children);
-  selection->result.count += entry != NULL;
   if (entry == NULL && node->live == NULL)
     count_left(&selection->result, node);
   if (entry != NULL || children->len > 0)

@@ -21,7 +21,6 @@
 #pragma once
 
 #include "fs/cli/history/history.h"
-#include "fs/cli/history/restore.h"
 #include "storage/record/trash_entry.h"
 
 /* The kinds of sidecars, in the order in which they return. */
@@ -65,13 +64,23 @@ char *qfs_deleted_source(const QfsDeleted *node, const QfsRecord *entry);
 /* Returns the entry or lost tombstone that ends the last removal at or below `top`, or NULL. */
 const QfsRecord *qfs_deleted_last(QfsDeleted *top);
 
+/* A name in the tree that a selection puts together from entries of the trash. */
 typedef struct {
-  GPtrArray *nodes;    /* The QfsRestoreNodes, which borrow their names from the QfsDeleted tree. */
-  GPtrArray *lost;     /* The QfsDeleted that belong to the removal, but are not in the trash. */
-  GPtrArray *exposed;  /* The QfsDeleted that are left out because they would be protected less. */
-  GPtrArray *withheld; /* The QfsRestoreNodes of the missing sidecars that must not return. */
+  const QfsDeleted *origin;
+  /* The directory in .quorumfs/at that has the file, or NULL for a directory that still exists. */
+  char *source;
+  guint64 link;        /* Names with the same nonzero value are hard links to one file. */
+  guint64 ino;         /* The inode number that the source must have, or 0 for any. */
+  GPtrArray *children; /* The QfsRestoreNodes in a directory. */
+  GPtrArray *sidecars; /* NULL, or the QfsRestoreNodes without which this file must not appear. */
+} QfsRestoreNode;
+
+typedef struct {
+  GPtrArray *nodes;     /* The QfsRestoreNodes, which point into the QfsDeleted tree. */
+  GPtrArray *lost;      /* The QfsDeleted that belong to the removal, but are not in the trash. */
+  GPtrArray *exposed;   /* The QfsDeleted that are left out because they would be protected less. */
+  GPtrArray *withheld;  /* The QfsRestoreNodes of the missing sidecars that must not return. */
   GHashTable *sidecars; /* The set of the QfsDeleted that are selected as sidecars. */
-  guint count;          /* The number of selected entries. */
   /* The numbers of missing files and directories in the trash that are not part of the removal. */
   guint files_left, directories_left;
 } QfsRemoval;

@@ -46,6 +46,9 @@ int cli_history_fail(const CliHistory *history, const char *what, int error) {
              "%s: %s: the trash entry was discarded, or its data was changed after the deletion "
              "through an open descriptor or another hard link",
              history->command, what);
+  else if (error == EAGAIN)
+    cli_fail(CLI_CODE_BUSY, "%s: %s: left as it is, because another program is changing it",
+             history->command, what);
   else if (error == QFS_EOWNER)
     cli_fail(CLI_CODE_DENIED,
              "%s: %s: restored without its owner or group, and without set-ID bits; only root can "

@@ -6,7 +6,6 @@ program_sources += files(
   'diff_command.c',
   'history.c',
   'log.c',
-  'restore.c',
   'restore_command.c',
   'rollback.c',
   'rollback_order.c',

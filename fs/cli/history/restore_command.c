@@ -22,12 +22,17 @@ typedef struct {
   QfsWhere where;
   char *undo;            /* The name of the snapshot that was taken first, or NULL. */
   gboolean undo_expires; /* Set once the rollback has succeeded. */
+  QfsDeleted *deleted;   /* The path in the trash, or NULL if a snapshot is restored. */
+  QfsRemoval removal;    /* What is selected from `deleted`. */
   QfsRollback rollback;
   guint failed;
 } Restore;
 
 static void restore_clear(Restore *r) {
   qfs_rollback_clear(&r->rollback);
+  if (r->removal.nodes != NULL)
+    qfs_removal_clear(&r->removal);
+  g_clear_pointer(&r->deleted, qfs_deleted_free);
   cli_history_clear(&r->history);
   g_free(r->at);
   g_free(r->undo);
@@ -52,8 +57,10 @@ static char *word_of(const Restore *r, const char *key, gboolean is_directory) {
 
 static int fail_at(const Restore *r, const char *key, int error) {
   g_autofree char *path = path_of(r, key);
-  if (error == EAGAIN)
-    cli_fail(CLI_CODE_BUSY, "restore: %s: left as it is, because another program is changing it",
+  if (error == QFS_EHOLDS)
+    cli_fail(CLI_CODE_DENIED,
+             "restore: %s: its permissions were not restored, because they would open files that "
+             "the snapshot lacks to more users; remove those files, and run the command again",
              path);
   else if (error == QFS_EEXPOSED)
     cli_fail(
@@ -195,6 +202,8 @@ static gboolean is_listed_removal(const Restore *r) {
 /* Refuses a path that the version lacks, since the user has probably chosen the wrong one. Undoing a
  * restore must remove the path that it has restored, however. Returns an exit status. */
 static int check_path(const Restore *r, JsonObject *snapshot) {
+  if (r->deleted != NULL)
+    return CLI_OK;
   g_auto(QfsVersion) old = qfs_rollback_find_old(&r->rollback, r->history.key);
   const gboolean is_undo =
       snapshot != NULL && json_object_get_boolean_member_with_default(snapshot, "undo", FALSE);
@@ -205,7 +214,7 @@ static int check_path(const Restore *r, JsonObject *snapshot) {
 
 /* Selects the trash entry, and those of the path's missing ancestors. Returns an exit status. */
 static int select_entries(Restore *r) {
-  g_autoptr(QfsDeleted) top = qfs_deleted_load(&r->history, FALSE);
+  QfsDeleted *top = r->deleted = qfs_deleted_load(&r->history, FALSE);
   const QfsRecord *entry = top != NULL ? qfs_timeline_entry(top, r->at) : NULL;
   if (entry == NULL)
     return top != NULL ? qfs_timeline_fail_absent(&r->history, r->at) : CLI_FAILED;
@@ -218,20 +227,9 @@ static int select_entries(Restore *r) {
         r->at, r->at, path);
     return CLI_FAILED;
   }
-  g_auto(QfsRemoval) removal = qfs_deleted_select(top, entry, TRUE);
-  if (removal.nodes->len == 0)
-    return fail_at(r, r->history.key, QFS_EEXPOSED);
-  r->rollback.entries = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, g_free);
-  g_autoptr(GString) key = g_string_new(NULL);
-  for (const GPtrArray *nodes = removal.nodes; nodes->len > 0;) {
-    const QfsRestoreNode *node = nodes->pdata[0];
-    g_string_append_printf(key, "%s%s", key->len > 0 ? "/" : "", node->name);
-    if (node->source != NULL)
-      g_hash_table_insert(r->rollback.entries, g_strdup(key->str),
-                          g_build_filename(node->source, node->name, NULL));
-    nodes = node->children;
-  }
-  return CLI_OK;
+  r->removal = qfs_deleted_select(top, entry, TRUE);
+  r->rollback.nodes = r->removal.nodes;
+  return r->removal.nodes->len > 0 ? CLI_OK : fail_at(r, r->history.key, QFS_EEXPOSED);
 }
 
 /* The files that are replaced stop counting against the setting `size`, but they stay on the disks, in
@@ -291,21 +289,12 @@ static int take_undo_snapshot(Restore *r) {
 }
 
 static void apply(Restore *r, int backup) {
-  const GPtrArray *order = r->rollback.order;
-  gboolean is_full = FALSE;
-  umask(0);
-  cli_stop_at_signals();
-  for (guint i = 0; i < order->len; i++) {
-    QfsStep *step = order->pdata[i];
-    /* A new directory is private until it gets its attributes, so those steps always run. */
-    if ((is_full || cli_stopped_by != 0) && step->kind != QFS_STEP_LEAVE)
-      continue;
-    cli_progress_set(i, order->len);
-    const int error = qfs_rollback_apply(&r->rollback, step, backup);
-    if (error != 0 && error != ECANCELED) {
-      fail_at(r, step->key, error == ETIME ? EAGAIN : error);
+  qfs_rollback_apply(&r->rollback, backup);
+  for (guint i = 0; i < r->rollback.order->len; i++) {
+    const QfsStep *step = r->rollback.order->pdata[i];
+    if (step->error != 0 && step->error != ECANCELED) {
+      fail_at(r, step->key, step->error == ETIME || step->error == EEXIST ? EAGAIN : step->error);
       r->failed++;
-      is_full |= error == ENOSPC;
     }
   }
   g_autofree char *at = qfs_shell_word(r->at);
@@ -325,7 +314,8 @@ static int run(Restore *r) {
   g_auto(CliFd) live = trash >= 0 ? cli_history_open(&r->history, NULL) : -1;
   if (live < 0)
     return cli_history_fail(&r->history, held < 0 ? r->at : r->history.root, errno);
-  r->rollback = (QfsRollback){.old = r->where == QFS_IN_TRASH ? trash : held, .live = live};
+  r->rollback =
+      (QfsRollback){.old = r->where == QFS_IN_TRASH ? live : held, .live = live, .trash = trash};
   if (r->where == QFS_IN_TRASH && select_entries(r) != CLI_OK)
     return CLI_FAILED;
   g_autoptr(JsonParser) parser = json_parser_new();

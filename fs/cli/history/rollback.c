@@ -1,4 +1,8 @@
-/* rollback.c - applies the steps of a rollback. See rollback.h. */
+/* rollback.c - applies the steps of a rollback. See rollback.h.
+ *
+ * One thread takes the steps in order. If the rollback only adds, it hands the files that depend on no
+ * other to a thread pool, which finishes them before the first directory gets its attributes.
+ */
 #include "fs/cli/history/rollback.h"
 #include "fs/cli/history/copy_file.h"
 #include "fs/cli/history/history.h"
@@ -10,91 +14,253 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#define THREADS 4
+#define WAITING_MAX 64
+
 static int error_of(long result) {
   return result < 0 ? errno : 0;
 }
 
-QfsVersion qfs_rollback_find_old(const QfsRollback *rollback, const char *key) {
-  const char *path = rollback->entries != NULL ? g_hash_table_lookup(rollback->entries, key) : key;
-  if (path == NULL)
-    return qfs_version_find(rollback->live, key);
-  QfsVersion old = qfs_version_find(rollback->old, path);
-  if (old.error == ENOENT) { /* An entry of the trash existed when it was selected. */
-    const int error = rollback->entries != NULL ? ESTALE : cli_history_check(rollback->old);
-    old.error = error != 0 ? error : ENOENT;
-  }
-  return old;
+/* ---- Finding the files of a step ---- */
+
+/* A name in a directory that has been checked. */
+typedef struct {
+  int dir; /* An owned descriptor, or -1. */
+  const QfsKnownDirectory *known;
+  const char *name;
+  int error; /* Why the directory could not be opened, or 0. */
+} Slot;
+
+static void slot_clear(Slot *slot) {
+  if (slot->dir >= 0)
+    cli_fd_close(g_steal_fd(&slot->dir));
+}
+G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Slot, slot_clear)
+
+static char *directory_of(const char *key) {
+  const char *slash = strrchr(key, '/');
+  return g_strndup(key, slash != NULL ? (gsize)(slash - key) : 0);
 }
 
-static int move(const QfsVersion *from, const QfsVersion *to, guint flags) {
-  return error_of(renameat2(from->parent, from->name, to->parent, to->name, flags));
+/* Returns 0 if `live` is the expected file. The owner is compared because other file systems reuse inode
+ * numbers; the rollback itself may have taken a directory over. */
+static int check_identity(const QfsVersion *live, guint64 ino, uid_t uid) {
+  if (live->error != 0 && live->error != ENOENT && live->error != ENOTDIR && live->error != ELOOP)
+    return live->error;
+  return live->error == 0 && live->st.st_ino == ino &&
+                 (live->st.st_uid == uid || live->st.st_uid == geteuid())
+             ? 0
+             : EAGAIN;
+}
+
+static int check_directory(const QfsRollback *rollback, const char *key, const QfsVersion *live) {
+  const QfsKnownDirectory *known = g_hash_table_lookup(rollback->directories, key);
+  return known != NULL ? check_identity(live, known->ino, known->uid) : EAGAIN;
+}
+
+/* Opens the directory that contains `key`, which is borrowed. */
+static Slot open_slot(const QfsRollback *rollback, const char *key) {
+  g_autofree char *path = directory_of(key);
+  const QfsKnownDirectory *known = g_hash_table_lookup(rollback->directories, path);
+  const QfsVersion dir = qfs_version_of(cli_open_below(
+      rollback->live, known != NULL && known->draft != NULL ? known->draft : path, O_PATH));
+  return (Slot){dir.fd, known, cli_name_of(key), check_directory(rollback, path, &dir)};
+}
+
+static QfsVersion find_in(const Slot *slot) {
+  errno = slot->error;
+  return qfs_version_in(slot->error == 0 ? slot->dir : -1, slot->name);
+}
+
+static void finish(QfsStep *step, int error) {
+  step->error = error;
+  if (qfs_is_copied(error))
+    step->state = QFS_STEP_DONE;
 }
 
 /* ---- Attributes ---- */
 
-static int remove_new_xattrs(int from, int to) {
-  g_autofree char *names = g_malloc(XATTR_LIST_MAX);
-  const gssize len = flistxattr(to, names, XATTR_LIST_MAX);
+static int set_mode(const QfsVersion *live, mode_t mode) {
+  g_autofree char *path = qfs_descriptor_path(live->fd);
+  return error_of(chmod(path, mode & 07777));
+}
+
+static int set_mtime(const QfsVersion *old, const QfsVersion *live) {
+  QfsVersion times = *old;
+  times.st.st_atim.tv_nsec = UTIME_OMIT;
+  return qfs_same_time(old->st.st_mtim, live->st.st_mtim) ? 0 : qfs_copy_times(&times, live->fd);
+}
+
+/* Leaves access only to the owner, who must be able to set attributes. Any bit for other users could
+ * reach somebody whom the group or the ACL excludes, while those change. */
+static int close_to_others(const QfsVersion *live) {
+  return set_mode(live, (live->st.st_mode & ~(mode_t)(S_IRWXG | S_IRWXO)) | S_IRUSR | S_IWUSR);
+}
+
+/* Leaves a directory only to the caller. */
+static int take_over(const QfsVersion *live) {
+  return fchownat(live->fd, "", geteuid(), (gid_t)-1, AT_EMPTY_PATH) != 0 ? errno
+                                                                          : set_mode(live, S_IRWXU);
+}
+
+static int remove_new_xattrs(const QfsVersion *old, const QfsVersion *live) {
+  g_autofree char *names = g_malloc(XATTR_LIST_MAX), *from = qfs_descriptor_path(old->fd),
+                  *to = qfs_descriptor_path(live->fd);
+  const gssize len = listxattr(to, names, XATTR_LIST_MAX);
   for (gssize at = 0; at < len; at += (gssize)strlen(names + at) + 1)
-    if (fgetxattr(from, names + at, NULL, 0) < 0 &&
-        (errno != ENODATA || fremovexattr(to, names + at) != 0))
+    if (getxattr(from, names + at, NULL, 0) < 0 &&
+        (errno != ENODATA || removexattr(to, names + at) != 0))
       return errno;
   return error_of(len);
 }
 
-/* Gives the open file `to` the attributes of `old`. */
-static int restore_attributes(const QfsVersion *old, int to) {
-  g_auto(CliFd) from = to >= 0 ? qfs_version_open(old) : -1;
-  struct stat st = old->st;
-  if (!qfs_version_has_times(old))
-    st.st_atim.tv_nsec = st.st_mtim.tv_nsec = UTIME_OMIT;
-  const int error = from < 0 ? errno : remove_new_xattrs(from, to);
-  return error != 0 ? error : qfs_copy_attributes(from, &st, to, FALSE);
+/* Gives a file that others may be using the attributes of `old`. */
+static int restore_attributes(const QfsVersion *old, const QfsVersion *live) {
+  int error = 0;
+  if (qfs_version_has_same_owner_and_xattrs(old, live)) {
+    if (old->st.st_mode != live->st.st_mode)
+      error = set_mode(live, old->st.st_mode);
+    return error != 0 ? error : set_mtime(old, live);
+  }
+  if ((error = close_to_others(live)) == 0)
+    error = remove_new_xattrs(old, live);
+  return error != 0 ? error : qfs_copy_attributes(old, live->fd);
 }
 
-static int restore_directory_attributes(const QfsVersion *old, const QfsVersion *live) {
-  if (live->error != 0 || qfs_version_compare(old, live) == QFS_NOTHING_DIFFERS)
-    return live->error;
-  g_auto(CliFd) to = cli_open_below(live->parent, live->name, CLI_OPEN_DIRECTORY);
-  return restore_attributes(old, to);
-}
+/* ---- Directories ---- */
 
-/* Takes from the directory `to` what its old version `from` did not grant, because files return before
- * it gets its attributes. If the two versions serve different users, only the caller may use it. */
-static int narrow_directory(const QfsVersion *old, int from, int to) {
-  struct stat now;
-  if (qfs_directory_grants_no_more(to, from))
+/* Takes from a directory what its old version did not grant, because files return before it gets its
+ * attributes. If the two versions serve different users, only the caller may use it. */
+static int narrow_directory(const QfsVersion *old, const QfsVersion *live) {
+  if (qfs_directory_grants_no_more(live, old))
     return 0;
-  if (fstat(to, &now) != 0 ||
-      fchmod(to, ((now.st_mode & old->st.st_mode) | (old->st.st_mode & S_ISVTX)) & 07777) != 0)
-    return errno;
-  if (qfs_directory_grants_no_more(to, from))
-    return 0;
-  return error_of(fchown(to, geteuid(), (gid_t)-1) != 0 ? -1 : fchmod(to, S_IRWXU));
+  mode_t both = (live->st.st_mode & old->st.st_mode) | (old->st.st_mode & S_ISVTX);
+  if ((both & S_IRWXG) == 0) /* The kernel then ignores an ACL, even if it excludes a user. */
+    both &= ~(mode_t)S_IRWXO;
+  const int error = set_mode(live, both);
+  return error != 0 || qfs_directory_grants_no_more(live, old) ? error : take_over(live);
 }
 
 static int enter(const QfsRollback *rollback, const QfsStep *step, const QfsVersion *live) {
   g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, step->key);
   if (old.error != 0 && old.error != ENOENT)
     return old.error;
-  g_auto(CliFd) to = cli_open_below(live->parent, live->name, CLI_OPEN_DIRECTORY);
-  if (to < 0)
-    return errno;
-  g_auto(CliFd) from = step->contested == 0 && old.error == 0 && S_ISDIR(old.st.st_mode)
-                           ? qfs_version_open(&old)
-                           : -1;
-  /* A user may have exchanged the directory since it was planned. */
-  if (from >= 0 && *step->key != '\0' && qfs_directory_exposes(from, to, FALSE))
-    return EAGAIN;
-  const int error = from >= 0 ? narrow_directory(&old, from, to) : 0;
-  if (error != 0)
-    return error;
+  const gboolean stays = step->contested == 0 && old.error == 0 && S_ISDIR(old.st.st_mode);
+  const int error = stays ? narrow_directory(&old, live) : 0;
   struct stat now;
-  if (fstat(to, &now) != 0)
-    return errno;
+  if (error != 0 || fstat(live->fd, &now) != 0)
+    return error != 0 ? error : errno;
   return now.st_uid == geteuid() && (now.st_mode & S_IWUSR) == 0
-             ? error_of(fchmod(to, (now.st_mode & 07777) | S_IWUSR))
+             ? set_mode(live, now.st_mode | S_IWUSR)
              : 0;
+}
+
+static GPtrArray *list_names(const QfsVersion *directory) {
+  g_auto(CliFd) fd = qfs_version_open(directory);
+  return fd >= 0 ? cli_list_names(fd) : NULL;
+}
+
+static gboolean is_empty(const QfsVersion *directory) {
+  g_autoptr(GPtrArray) names = list_names(directory);
+  return names != NULL && names->len == 0;
+}
+
+static gboolean is_private(const QfsVersion *directory) {
+  return directory->st.st_uid == geteuid() && (directory->st.st_mode & (S_IRWXG | S_IRWXO)) == 0;
+}
+
+/* mkdir returns no descriptor, so another user may have swapped in another directory. One that is empty
+ * and private is as good as the new one. Taking it over fails only where the file system keeps no owners
+ * or modes. */
+static gboolean is_new_directory(const QfsVersion *made) {
+  if (!S_ISDIR(made->st.st_mode) || !is_empty(made))
+    return FALSE;
+  if (is_private(made))
+    return TRUE;
+  if (made->st.st_uid != geteuid() && geteuid() != 0)
+    return FALSE;
+  take_over(made);
+  return is_empty(made);
+}
+
+/* The directory stays private until its QFS_STEP_LEAVE. */
+static int add_directory(QfsRollback *rollback, const QfsStep *step, const Slot *slot) {
+  const QfsKnownDirectory *above = slot->known;
+  g_autofree char *name =
+      rollback->only_adds && above->draft == NULL ? qfs_draft_name() : g_strdup(slot->name);
+  if (mkdirat(slot->dir, name, S_IRWXU) != 0)
+    return errno;
+  g_auto(QfsVersion) made = qfs_version_in(slot->dir, name);
+  if (made.error != 0 || !(above->is_private || is_new_directory(&made)))
+    return made.error != 0 && made.error != ENOENT ? made.error : EAGAIN;
+  QfsKnownDirectory *known = qfs_rollback_know(rollback, step->key, &made);
+  g_autofree char *dir = directory_of(step->key);
+  if (rollback->only_adds) {
+    known->draft = g_build_filename(above->draft != NULL ? above->draft : dir, name, NULL);
+    known->is_private = is_private(&made);
+  }
+  return 0;
+}
+
+/* Completes a directory of a draft, and publishes the draft if this is its top. A draft that cannot be
+ * published is removed. */
+static int leave_draft(const QfsRollback *rollback, QfsStep *step, const Slot *slot,
+                       QfsKnownDirectory *known) {
+  const Slot own = {slot->dir, slot->known, cli_name_of(known->draft), slot->error};
+  g_auto(QfsVersion) live = find_in(&own), old = qfs_rollback_find_old(rollback, step->key);
+  int failure = check_directory(rollback, step->key, &live);
+  const int error = failure != 0     ? failure
+                    : old.error != 0 ? old.error
+                                     : qfs_copy_attributes(&old, live.fd);
+  if (error == 0) /* It may now have another owner. */
+    known->uid = old.st.st_uid;
+  if (slot->known->draft != NULL ||
+      (failure == 0 && (failure = qfs_draft_publish(slot->dir, own.name, slot->name)) == 0))
+    return error;
+  /* The entries go before their directories, and no longer count as restored. */
+  for (guint i = step->index - 1; i > step->next_entry; i--) {
+    QfsStep *inside = rollback->steps->pdata[i];
+    if (!qfs_is_copied(inside->error))
+      continue;
+    inside->error = ECANCELED;
+    g_auto(Slot) at = open_slot(rollback, inside->key);
+    if (at.error == 0 && inside->kind == QFS_STEP_ADD)
+      unlinkat(at.dir, at.name, inside->is_directory ? AT_REMOVEDIR : 0);
+  }
+  if (slot->error != 0 || unlinkat(slot->dir, own.name, AT_REMOVEDIR) != 0)
+    step->from = g_strdup(known->draft);
+  return failure == EEXIST ? EAGAIN : failure;
+}
+
+/* Returns TRUE if a file that the source lacks remains anywhere below the directory of `step`, or has
+ * appeared in it since the plan was made. */
+static gboolean holds_other_files(const QfsRollback *rollback, const QfsStep *step,
+                                  const QfsVersion *live) {
+  for (guint i = step->next_entry; i < step->index; i++) {
+    const QfsStep *inside = rollback->steps->pdata[i];
+    if (inside->is_spared || inside->error == QFS_EHOLDS ||
+        (inside->live.ino != 0 && inside->state != QFS_STEP_DONE))
+      return TRUE;
+  }
+  g_autoptr(GPtrArray) names = list_names(live);
+  for (guint i = 0; names != NULL && i < names->len; i++) {
+    g_autofree char *key = g_build_filename(step->key, names->pdata[i], NULL);
+    g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, key);
+    if (old.error != 0)
+      return TRUE;
+  }
+  return names == NULL;
+}
+
+static int leave(const QfsRollback *rollback, const QfsStep *step, const QfsVersion *old,
+                 const QfsVersion *live) {
+  if (step->reuses) { /* The directory may belong to another user. */
+    set_mtime(old, live);
+    return 0;
+  }
+  if (!qfs_directory_grants_no_more(old, live) && holds_other_files(rollback, step, live))
+    return QFS_EHOLDS;
+  return restore_attributes(old, live);
 }
 
 /* ---- Reusing a file ---- */
@@ -113,101 +279,181 @@ gboolean qfs_rollback_may_reuse(const QfsVersion *old, const QfsVersion *live) {
          g_strcmp0(capability, present) == 0;
 }
 
-/* Opens `live` if it is the `planned` file, and can still take the place of `old`. Otherwise returns -1
- * and sets errno. */
-static int open_reusable(const QfsVersion *old, const QfsVersion *live,
-                         const QfsStepFile *planned) {
-  g_auto(CliFd) fd = live->error == 0 && S_ISREG(live->st.st_mode) ? qfs_version_open(live) : -1;
-  struct stat now;
-  if (fd >= 0 && fstat(fd, &now) == 0 && now.st_ino == planned->ino &&
-      qfs_rollback_may_reuse(old, live) &&
-      (qfs_same_time(now.st_ctim, planned->ctime) ||
-       qfs_version_compare(old, live) != QFS_CONTENT_DIFFERS))
-    return g_steal_fd(&fd);
-  if (fd >= 0 || live->error != 0 || !S_ISREG(live->st.st_mode))
-    errno = live->error != 0 && live->error != ENOENT ? live->error : EAGAIN;
-  return -1;
+/* Returns 0 if `live` is the `planned` file, and can still take the place of `old`. */
+static int check_reusable(const QfsVersion *old, const QfsVersion *live,
+                          const QfsStepFile *planned) {
+  const int error = check_identity(live, planned->ino, planned->uid);
+  return error != 0 ? error
+         : qfs_rollback_may_reuse(old, live) &&
+                 (qfs_same_time(live->st.st_ctim, planned->ctime) ||
+                  qfs_version_compare(old, live) != QFS_CONTENT_DIFFERS)
+             ? 0
+             : EAGAIN;
 }
 
-/* Leaves a file with only the permissions that both of its versions grant, so that nobody gains access
- * while its path, group and ACL change one after the other. Its owner must be able to set attributes. */
-static int narrow(const QfsVersion *old, const QfsVersion *live, int fd) {
-  const mode_t both = old->st.st_mode & live->st.st_mode & 07777;
-  return error_of(fchmod(fd, (both & ~(mode_t)S_IRWXG) | S_IRUSR | S_IWUSR));
+static int move(const Slot *from, const Slot *to, guint flags) {
+  return error_of(renameat2(from->dir, from->name, to->dir, to->name, flags));
 }
 
 /* Checks that a rename has moved the planned file, and undoes it if a user has slipped in another. */
-static int move_planned(const QfsVersion *from, const QfsVersion *to, guint flags, guint64 ino) {
+static int move_planned(const Slot *from, const Slot *to, guint flags, guint64 ino) {
   const int error = move(from, to, flags);
   struct stat now;
   if (error != 0 ||
-      (fstatat(to->parent, to->name, &now, AT_SYMLINK_NOFOLLOW) == 0 && now.st_ino == ino))
+      (fstatat(to->dir, to->name, &now, AT_SYMLINK_NOFOLLOW) == 0 && now.st_ino == ino))
     return error == EEXIST ? EAGAIN : error;
   move(to, from, flags == RENAME_EXCHANGE ? flags : RENAME_NOREPLACE);
   return EAGAIN;
 }
 
 static int reuse_file(const QfsRollback *rollback, const QfsStep *step, const QfsVersion *old,
-                      const QfsVersion *live) {
-  g_auto(QfsVersion) source =
-      qfs_version_find(rollback->live, step->from != NULL ? step->from : step->key);
+                      const Slot *slot, const QfsVersion *live) {
+  g_auto(Slot) from = open_slot(rollback, step->from != NULL ? step->from : step->key);
+  g_auto(QfsVersion) file = find_in(&from);
   const QfsStepFile *planned = step->donor != NULL ? &step->donor->live : &step->live;
-  g_auto(CliFd) fd = open_reusable(old, &source, planned);
-  if (fd < 0)
-    return errno;
-  const gboolean has_access = qfs_version_has_same_access(old, &source);
-  const gboolean swaps = step->donor != NULL && step->donor->donor == step && step->heir == NULL;
-  int error = has_access ? 0 : narrow(old, &source, fd);
-  if (error == 0 && step->from != NULL)
-    error = move_planned(&source, live,
-                         swaps              ? RENAME_EXCHANGE
-                         : live->error == 0 ? 0
-                                            : RENAME_NOREPLACE,
-                         planned->ino);
-  if (error != 0 && !has_access)
-    fchmod(fd, source.st.st_mode & 07777);
-  if (error != 0 || !has_access)
-    return error != 0 ? error : restore_attributes(old, fd);
-  return qfs_same_time(old->st.st_mtim, source.st.st_mtim)
-             ? 0
-             : error_of(
-                   futimens(fd, (struct timespec[]){{.tv_nsec = UTIME_OMIT}, old->st.st_mtim}));
+  int error = check_reusable(old, &file, planned);
+  if (error != 0 || step->from == NULL)
+    return error != 0 ? error : restore_attributes(old, &file);
+  /* The present permissions must not apply at the old path, nor the old ones at the present path. */
+  const gboolean closes = !qfs_version_has_same_access(old, &file);
+  const gboolean swaps = step->donor->donor == step && step->heir == NULL;
+  if (swaps && from.known != slot->known && (error = close_to_others(live)) != 0)
+    return error;
+  if (closes && (error = close_to_others(&file)) != 0)
+    return error;
+  error = move_planned(&from, slot,
+                       swaps              ? RENAME_EXCHANGE
+                       : live->error == 0 ? 0
+                                          : RENAME_NOREPLACE,
+                       planned->ino);
+  if (error != 0 && closes)
+    set_mode(&file, file.st.st_mode);
+  return error != 0                      ? error
+         : fstat(file.fd, &file.st) != 0 ? errno
+                                         : restore_attributes(old, &file);
+}
+
+/* Parks a file, or renames a directory. */
+static int move_step(const QfsRollback *rollback, const QfsStep *step, const Slot *to) {
+  g_auto(Slot) from = open_slot(rollback, step->from);
+  g_auto(QfsVersion) file = find_in(&from);
+  int error = check_identity(&file, step->live.ino, step->live.uid);
+  /* It may still hold newer data, and its present directory may be all that protects that. A file with
+   * other names must keep its mode. */
+  if (error == 0 && from.known != to->known && (step->is_directory || file.st.st_nlink == 1))
+    error = step->is_directory ? take_over(&file) : close_to_others(&file);
+  return error != 0 ? error : move_planned(&from, to, RENAME_NOREPLACE, step->live.ino);
 }
 
 /* ---- Copying a file ---- */
 
-static int link_over(const QfsRollback *rollback, const char *first_key, const QfsVersion *live) {
-  g_auto(CliFd) parent = cli_open_parent(rollback->live, first_key);
-  g_autofree char *draft = qfs_draft_name();
-  if (parent < 0 || linkat(parent, cli_name_of(first_key), live->parent, draft, 0) != 0)
-    return errno;
-  const int error = error_of(renameat(live->parent, draft, live->parent, live->name));
-  if (error != 0)
-    unlinkat(live->parent, draft, 0);
+static int link_to(const QfsRollback *rollback, const QfsStep *first, int dir, const char *name) {
+  g_auto(Slot) slot = open_slot(rollback, first->key);
+  g_auto(QfsVersion) file = find_in(&slot);
+  g_autofree char *path = qfs_descriptor_path(file.fd);
+  const int error = check_identity(&file, first->made.ino, first->made.uid);
+  return error != 0 ? error : error_of(linkat(AT_FDCWD, path, dir, name, AT_SYMLINK_FOLLOW));
+}
+
+/* Creates the file of `step` as `name` in the directory of `slot`. */
+static int make(const QfsRollback *rollback, QfsStep *step, const Slot *slot, const char *name) {
+  const QfsStep *first =
+      step->old.is_linked ? g_hash_table_lookup(rollback->copies, &step->old.ino) : NULL;
+  if (first != NULL)
+    return link_to(rollback, first, slot->dir, name);
+  g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, step->key);
+  const QfsFileCopy copy = {.from = &old,
+                            .to = slot->dir,
+                            .name = name,
+                            .inherits_nothing = slot->known->inherits_nothing,
+                            .is_private = slot->known->is_private,
+                            .deadline_ms = step->deadline_ms};
+  struct stat made = {0};
+  const int error =
+      old.error != 0
+          ? old.error
+          : qfs_copy_file(&copy, step->old.is_linked || step->sidecar != NULL ? &made : NULL);
+  step->made = (QfsStepFile){.ino = made.st_ino, .uid = made.st_uid};
   return error;
 }
 
-static int copy_file(QfsRollback *rollback, const QfsStep *step, const QfsVersion *old,
-                     const QfsVersion *live) {
-  const char *first_key = g_hash_table_lookup(rollback->copies, &step->old.ino);
-  if (first_key != NULL)
-    return link_over(rollback, first_key, live);
-  const QfsFileCopy copy = {.from = old->parent,
-                            .to = live->parent,
-                            .name = old->name,
-                            .st = old->st,
-                            .replaces = live->error == 0,
-                            .deadline_ms = step->deadline_ms};
-  const int error = qfs_copy_file(&copy);
-  if (qfs_is_copied(error) && step->old.is_linked)
-    g_hash_table_insert(rollback->copies, (gpointer)&step->old.ino, step->key);
+/* Publishes the `drafts` of the sidecars of `step`, and then its own `draft`. Everything was copied
+ * beforehand, so only these renames lie between the check for another database and the result. If one
+ * has appeared all the same, the sidecars are taken back. */
+static int publish_with_sidecars(QfsStep *const *sidecars, guint count, char *const *drafts,
+                                 const Slot *slot, const char *draft) {
+  int error = 0;
+  guint published = 0; /* One bit for each sidecar. */
+  for (guint i = 0; i < count && error == 0; i++) {
+    if (qfs_name_is_taken(slot->dir, slot->name))
+      error = EEXIST;
+    const int own = error != 0
+                        ? ECANCELED
+                        : qfs_draft_publish(slot->dir, drafts[i], cli_name_of(sidecars[i]->key));
+    published |= (guint)(own == 0) << i;
+    if (own != 0)
+      sidecars[i]->error = own;
+    if (error == 0 && own != 0 && own != EEXIST) /* An interrupted run has left that one. */
+      error = QFS_ESIDECAR;
+  }
+  if (error == 0)
+    error = qfs_draft_publish(slot->dir, draft, slot->name);
+  for (guint i = 0; i < count && error != 0; i++) {
+    g_auto(QfsVersion) file = qfs_version_in(slot->dir, cli_name_of(sidecars[i]->key));
+    if ((published >> i & 1) != 0 &&
+        check_identity(&file, sidecars[i]->made.ino, sidecars[i]->made.uid) == 0)
+      unlinkat(slot->dir, cli_name_of(sidecars[i]->key), 0);
+  }
   return error;
+}
+
+/* Gives the complete file `draft` its name, after those of its sidecars, if it has any. */
+static int publish(const QfsRollback *rollback, const QfsStep *step, const Slot *slot,
+                   const char *draft) {
+  QfsStep *const *sidecars = (QfsStep **)rollback->steps->pdata + step->index + 1;
+  char *drafts[QFS_SIDECARS];
+  guint count = 0;
+  int error = 0;
+  for (; count < step->sidecars && error == 0; count++) {
+    drafts[count] = qfs_draft_name();
+    finish(sidecars[count], make(rollback, sidecars[count], slot, drafts[count]));
+    error = qfs_is_copied(sidecars[count]->error) ? 0 : QFS_ESIDECAR;
+  }
+  if (error == 0)
+    error = publish_with_sidecars(sidecars, count, drafts, slot, draft);
+  for (guint i = 0; i < count; i++) {
+    if (error != 0 || sidecars[i]->error == EEXIST)
+      unlinkat(slot->dir, drafts[i], 0);
+    if (error != 0 && qfs_is_copied(sidecars[i]->error))
+      sidecars[i]->error = ECANCELED;
+    g_free(drafts[i]);
+  }
+  return error;
+}
+
+static int copy_file(const QfsRollback *rollback, QfsStep *step, const Slot *slot,
+                     gboolean replaces) {
+  const gboolean needs_draft = slot->known->draft == NULL || step->sidecars > 0;
+  g_autofree char *name = needs_draft ? qfs_draft_name() : g_strdup(slot->name);
+  const int made = make(rollback, step, slot, name);
+  if (!qfs_is_copied(made))
+    return made;
+  const int error = !needs_draft ? 0
+                    : replaces   ? error_of(renameat(slot->dir, name, slot->dir, slot->name))
+                                 : publish(rollback, step, slot, name);
+  if (error != 0)
+    unlinkat(slot->dir, name, 0);
+  else if (step->old.is_linked && step->made.ino != 0)
+    g_hash_table_insert(rollback->copies, &step->old.ino, step);
+  return error != 0 ? error : made;
 }
 
 /* ---- Applying a step ---- */
 
 /* Checks that the file at the step's path may be discarded. */
 static int check_discarding(const QfsStep *step, const QfsVersion *live, int backup) {
+  if (check_identity(live, step->live.ino, step->live.uid) != 0)
+    return EAGAIN;
   if (step->deadline_ms == 0 && !qfs_same_time(live->st.st_ctim, step->live.ctime) &&
       qfs_version_deadline(live) != 0)
     return ETIME;
@@ -215,46 +461,45 @@ static int check_discarding(const QfsStep *step, const QfsVersion *live, int bac
   return saved.error == 0 && qfs_version_compare(&saved, live) != QFS_CONTENT_DIFFERS ? 0 : EAGAIN;
 }
 
-static int move_step(const QfsRollback *rollback, const QfsStep *step, const QfsVersion *to) {
-  g_auto(QfsVersion) from = qfs_version_find(rollback->live, step->from);
-  if (from.error != 0)
-    return from.error;
-  return step->is_directory && from.st.st_ino != step->live.ino
-             ? EAGAIN
-             : move_planned(&from, to, RENAME_NOREPLACE, from.st.st_ino);
-}
-
-static int perform(QfsRollback *rollback, const QfsStep *step, int backup) {
-  g_auto(QfsVersion) live =
-      qfs_version_find(rollback->live, step->kind == QFS_STEP_ENTER ? step->live_key : step->key);
-  if (live.parent < 0)
-    return live.error;
-  if (step->kind == QFS_STEP_ENTER)
-    return enter(rollback, step, &live);
+static int perform(QfsRollback *rollback, QfsStep *step, int backup) {
+  const char *key = step->kind == QFS_STEP_ENTER ? step->live_key : step->key;
+  g_auto(Slot) slot = open_slot(rollback, key);
+  QfsKnownDirectory *own = g_hash_table_lookup(rollback->directories, key);
+  if (step->kind == QFS_STEP_LEAVE && own != NULL && own->draft != NULL)
+    return leave_draft(rollback, step, &slot, own);
+  if (slot.error != 0)
+    return slot.error;
   if (step->kind == QFS_STEP_PARK || (step->kind == QFS_STEP_RENAME && step->is_directory))
-    return move_step(rollback, step, &live);
-  const gboolean discards =
-      !step->is_directory && live.error == 0 && (!step->reuses || step->from != NULL);
-  const int error = discards ? check_discarding(step, &live, backup) : 0;
+    return move_step(rollback, step, &slot);
+  if (step->kind == QFS_STEP_ADD && step->is_directory)
+    return add_directory(rollback, step, &slot);
+  if (rollback->only_adds && !step->is_directory)
+    return copy_file(rollback, step, &slot, FALSE);
+  g_auto(QfsVersion) live = find_in(&slot);
+  const gboolean removes = step->kind == QFS_STEP_REMOVE || step->kind == QFS_STEP_DROP;
+  if (removes && live.error == ENOENT)
+    return 0;
+  const gboolean discards = live.error != ENOENT && (!step->reuses || step->from != NULL);
+  const int error = step->is_directory ? check_directory(rollback, key, &live)
+                    : !discards        ? 0
+                    : live.error != 0  ? live.error
+                                       : check_discarding(step, &live, backup);
   if (error != 0)
     return error;
-  if (step->kind == QFS_STEP_REMOVE || step->kind == QFS_STEP_DROP)
-    return live.error == ENOENT
-               ? 0
-               : error_of(unlinkat(live.parent, live.name, step->is_directory ? AT_REMOVEDIR : 0));
-  if (step->kind == QFS_STEP_ADD && step->is_directory)
-    return error_of(mkdirat(live.parent, live.name, 0700));
+  if (removes)
+    return error_of(unlinkat(slot.dir, slot.name, step->is_directory ? AT_REMOVEDIR : 0));
+  if (step->kind == QFS_STEP_ENTER)
+    return enter(rollback, step, &live);
+  if (!step->is_directory && !step->reuses)
+    return copy_file(rollback, step, &slot, discards);
   g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, step->key);
-  if (old.error != 0)
-    return old.error;
-  if (step->is_directory)
-    return restore_directory_attributes(&old, &live);
-  return step->reuses ? reuse_file(rollback, step, &old, &live)
-                      : copy_file(rollback, step, &old, &live);
+  return old.error != 0       ? old.error
+         : step->is_directory ? leave(rollback, step, &old, &live)
+                              : reuse_file(rollback, step, &old, &slot, &live);
 }
 
 /* A directory is entered where it is, before anything moves. */
-static gboolean may_run(const QfsRollback *rollback, const QfsStep *step) {
+static gboolean may_run(const QfsStep *step, gboolean has_failed) {
   const QfsStep *const needed[] = {step->entry, step->parent, step->blocker, step->heir,
                                    step->parking};
   for (gsize i = 0; i < (step->kind == QFS_STEP_ENTER ? 1 : G_N_ELEMENTS(needed)); i++)
@@ -262,15 +507,90 @@ static gboolean may_run(const QfsRollback *rollback, const QfsStep *step) {
       return FALSE;
   const gboolean removes =
       step->kind == QFS_STEP_REMOVE || step->kind == QFS_STEP_PARK || step->kind == QFS_STEP_DROP;
-  return !(removes && rollback->has_failed);
+  return !(removes && has_failed) && step->sidecar == NULL && step->error == ECANCELED;
 }
 
-int qfs_rollback_apply(QfsRollback *rollback, QfsStep *step, int backup) {
-  if (!may_run(rollback, step))
-    return ECANCELED;
-  const int error = step->kind != QFS_STEP_KEEP ? perform(rollback, step, backup) : 0;
-  if (qfs_is_copied(error))
-    step->state = QFS_STEP_DONE;
-  rollback->has_failed |= error != 0;
-  return error;
+/* ---- Copying with several threads ---- */
+
+typedef struct {
+  const QfsRollback *rollback;
+  GThreadPool *threads;
+  Slot slot; /* The directory of the last job, which the next one probably shares. */
+  GMutex lock;
+  GCond has_shrunk;
+  guint waiting; /* The number of unfinished jobs; protected by `lock`. */
+} Pool;
+
+typedef struct {
+  QfsStep *step;
+  Slot slot;
+} Job;
+
+static void do_job(gpointer data, gpointer user_data) {
+  g_autofree Job *job = data;
+  Pool *pool = user_data;
+  if (cli_stopped_by == 0)
+    finish(job->step, copy_file(pool->rollback, job->step, &job->slot, FALSE));
+  slot_clear(&job->slot);
+  g_mutex_lock(&pool->lock);
+  if (--pool->waiting % (WAITING_MAX / 2) == 0)
+    g_cond_signal(&pool->has_shrunk);
+  g_mutex_unlock(&pool->lock);
+}
+
+/* Waits until at most `count` jobs are unfinished, and then counts `added` more. */
+static void await_jobs(Pool *pool, guint count, guint added) {
+  g_mutex_lock(&pool->lock);
+  while (pool->waiting > count)
+    g_cond_wait(&pool->has_shrunk, &pool->lock);
+  pool->waiting += added;
+  g_mutex_unlock(&pool->lock);
+}
+
+static void copy_later(Pool *pool, QfsStep *step) {
+  g_autofree char *path = directory_of(step->key);
+  if (pool->slot.dir < 0 ||
+      pool->slot.known != g_hash_table_lookup(pool->rollback->directories, path)) {
+    slot_clear(&pool->slot);
+    pool->slot = open_slot(pool->rollback, step->key);
+  }
+  const int dir = pool->slot.error == 0 ? fcntl(pool->slot.dir, F_DUPFD_CLOEXEC, 0) : -1;
+  if (dir < 0) {
+    finish(step, pool->slot.error != 0 ? pool->slot.error : errno);
+    return;
+  }
+  const Job job = {step, {dir, pool->slot.known, cli_name_of(step->key), 0}};
+  await_jobs(pool, WAITING_MAX - 1, 1);
+  g_thread_pool_push(pool->threads, g_memdup2(&job, sizeof job), NULL);
+}
+
+void qfs_rollback_apply(QfsRollback *rollback, int backup) {
+  Pool pool = {.rollback = rollback, .slot.dir = -1};
+  g_mutex_init(&pool.lock);
+  g_cond_init(&pool.has_shrunk);
+  pool.threads = g_thread_pool_new(do_job, &pool, THREADS, FALSE, NULL);
+  gboolean has_failed = FALSE, is_full = FALSE;
+  umask(0);
+  cli_stop_at_signals();
+  for (guint i = 0; i < rollback->order->len; i++) {
+    QfsStep *step = rollback->order->pdata[i];
+    /* A new directory is private until it gets its attributes, so those steps always run. */
+    if (((is_full || cli_stopped_by != 0) && step->kind != QFS_STEP_LEAVE) ||
+        !may_run(step, has_failed))
+      continue;
+    cli_progress_set(i, rollback->order->len);
+    if (rollback->only_adds && !step->is_directory && !step->old.is_linked && step->sidecars == 0) {
+      copy_later(&pool, step);
+      continue;
+    }
+    if (step->kind == QFS_STEP_LEAVE)
+      await_jobs(&pool, 0, 0);
+    finish(step, step->kind != QFS_STEP_KEEP ? perform(rollback, step, backup) : 0);
+    has_failed |= step->error != 0;
+    is_full |= step->error == ENOSPC && !rollback->only_adds;
+  }
+  g_thread_pool_free(pool.threads, FALSE, TRUE);
+  slot_clear(&pool.slot);
+  g_cond_clear(&pool.has_shrunk);
+  g_mutex_clear(&pool.lock);
 }

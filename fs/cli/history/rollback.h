@@ -1,4 +1,5 @@
-/* rollback.h - makes a live file or tree equal to its version in a snapshot.
+/* rollback.h - makes a live file or tree equal to its version in a source, which is a snapshot or a
+ * selection from the trash. `restore` runs a whole rollback, and `undelete` one that only adds.
  *
  * A rollback is first planned, which changes nothing, and then applied step by step with ordinary
  * system calls. It follows no symbolic links, replaces each file atomically, and leaves equal files
@@ -15,6 +16,16 @@
  *   failed, nothing is removed.
  * - Only if renames form a cycle, other than a swap of two files, does a file get a temporary name.
  *
+ * Other users may change the tree meanwhile, and gain nothing by it:
+ *
+ * - A step opens its directory and its file, and fails unless they are those that the plan saw or an
+ *   earlier step created. It reads, links and sets attributes only through these descriptors.
+ * - No intermediate state grants more than the state before or after the rollback.
+ * - A directory is not opened to more users while it holds anything that the source lacks.
+ *
+ * A rollback that only adds changes no existing file, and no permissions of an existing directory. It
+ * builds each missing tree in a private draft (copy_file.h), and continues after any failure.
+ *
  * A live file is reused, by renaming it or changing its attributes, only if its content is unchanged,
  * it has one link, and it gains no other owner, set-ID bit or capability. Otherwise it is copied,
  * because a user may still have it open for writing.
@@ -29,11 +40,13 @@
  *
  * Errors: each function that returns an int returns 0 or an errno value.
  *
- * Threading: one thread uses a rollback. The functions block on file I/O.
+ * Threading: one thread uses a rollback. The functions block on file I/O. The number of open
+ * descriptors does not depend on the tree.
  */
 #pragma once
 
 #include "fs/cli/history/compare.h"
+#include "fs/cli/history/deleted.h"
 
 typedef enum {
   QFS_STEP_KEEP,   /* Does nothing, but may have to wait for other steps. */
@@ -58,20 +71,33 @@ typedef enum {
 /* What the plan remembers of a file in one of the trees. All members are 0 if it is absent. */
 typedef struct {
   guint64 ino;
+  uid_t uid;
   guint64 birth; /* Identifies a regular file or a directory in both trees; 0 if it is unknown. */
   guint64 bytes; /* The size without holes. */
   struct timespec ctime;
   gboolean is_linked;
 } QfsStepFile;
 
-/* All paths are relative to the mount point. */
+/* A live directory that the plan saw or a step created. */
+typedef struct {
+  guint64 ino;
+  uid_t uid;
+  char *draft;                           /* Its path while it is in a draft, or NULL. */
+  gboolean inherits_nothing, is_private; /* See QfsFileCopy. */
+} QfsKnownDirectory;
+
+/* All paths are relative to QfsRollback.live. */
 typedef struct QfsStep QfsStep;
 struct QfsStep {
   QfsStepKind kind;
   QfsStepState state;
+  /* The result. It is ECANCELED if the step has not run, or if its draft was not published. A rollback
+   * that only adds records a path that it cannot restore as a QFS_STEP_KEEP with an error. */
+  int error;
   guint index; /* Its position in QfsRollback.steps. */
   gboolean is_directory;
-  gboolean reuses; /* Set if the data is not copied. */
+  gboolean reuses;    /* Set if the data is not copied. A directory then gets only its mtime. */
+  gboolean is_spared; /* Set if a live file stays although the source lacks it. */
   /* If the path or an ancestor has to be removed and added, the length of that path. Otherwise 0. */
   gsize contested;
   char *key;
@@ -79,6 +105,7 @@ struct QfsStep {
       live_key; /* The path of `live` before the rollback, which differs below a renamed directory. */
   char *from; /* For a rename, the file's path just before it. NULL if a swap has moved the file. */
   QfsStepFile old, live;
+  QfsStepFile made;   /* The restored file, if it has further names. */
   gint64 deadline_ms; /* The deadline that the restored file gets, or 0. */
 
   /* The steps that must succeed before this one; each may be NULL. */
@@ -87,34 +114,48 @@ struct QfsStep {
   QfsStep *blocker; /* Removes what is in the way at this path. */
   QfsStep *heir;    /* Takes the live file at this path to where it belongs, or parks it. */
   QfsStep *parking; /* Has parked the file that this step renames. */
-  guint
-      next_entry; /* For the removal of a directory, the first of its steps that is not ordered. */
+  /* For the last step of a directory, the first of its steps. Ordering a removal advances it. */
+  guint next_entry;
+  guint sidecars; /* The number of sidecars. Their steps follow this one, which applies them. */
+  const QfsRestoreNode *sidecar; /* Set in the step of a sidecar. */
 
   const QfsStep *donor; /* For a rename, the step at whose path the file is found. */
 };
 
-/* The caller sets the descriptors, which are borrowed, and zeroes the rest. */
 typedef struct {
-  int old, live; /* The root directories of the snapshot and of the mount. */
-  /* NULL, or the versions to restore from the trash: maps each key to its path below `old`, which is
-   * then .quorumfs/at. Other keys are ancestors that stay as they are. */
-  GHashTable *entries;
-  GPtrArray *steps;   /* The QfsSteps, in the order of their paths. */
-  GPtrArray *order;   /* The same steps, in the order in which they must be applied. */
-  GPtrArray *skipped; /* The paths of the keys that are left alone because they expire. */
+  /* The caller sets these members, which are borrowed, and zeroes the rest. */
+  int old, live; /* The top directories of the source and of the destination. */
+  /* NULL, or the QfsRestoreNodes to restore. `old` is then the root of the store, and `trash` is its
+   * .quorumfs/at. */
+  const GPtrArray *nodes;
+  int trash;
+  gboolean only_adds;
+  gboolean
+      ignores_deadlines; /* Set to copy keys that expire as ordinary files. Needs `only_adds`. */
+  gint64 skew_ms;        /* By how much the wall clock is ahead of the store's clock. */
+
+  GHashTable *entries;     /* Maps the path of each of the `nodes` to that node. */
+  GHashTable *directories; /* Maps the paths that the steps use to QfsKnownDirectory. */
+  GPtrArray *steps;        /* The QfsSteps, in the order of their paths. */
+  GPtrArray *order;        /* The same steps, in the order in which they must be applied. */
+  GPtrArray *skipped;      /* The paths of the keys that are left alone because they expire. */
   GPtrArray *kept;  /* The paths of the files that stay because they cannot return to their own. */
   char *failed_key; /* The file at which planning failed. */
-  gboolean has_failed;
-  GHashTable *copies; /* Maps an `old.ino` to the key of the file's first restored name. */
+  GHashTable *copies; /* Maps an `old.ino` to the step of the file's first restored name. */
 } QfsRollback;
 
 /* A directory must be replaced because it grants too much, but it holds a lease. */
 #define QFS_ELEASED EUSERS
+/* A directory keeps its permissions, because it holds something that the source lacks. */
+#define QFS_EHOLDS EBADSLT
+/* A file is not restored, because one of its sidecars could not be. */
+#define QFS_ESIDECAR ENOLINK
 
 /* Plans the rollback of `key`, including its missing parents. Fails with EXDEV if another file
  * system is mounted in the tree, with QFS_EEXPOSED or QFS_ELEASED, with ESTALE if the snapshot is
- * deleted meanwhile, and with ETIME if `key` itself had a deadline that has passed. Memory
- * grows with the number of changes and of hard links. */
+ * deleted meanwhile, and with ETIME if `key` itself had a deadline that has passed. If the
+ * rollback only adds, all errors but ESTALE go to steps instead. Memory grows with the number of steps
+ * and of hard links. */
 int qfs_rollback_plan(QfsRollback *rollback, const char *key);
 /* Fills in rollback->order. This is the last part of qfs_rollback_plan. */
 void qfs_rollback_order(QfsRollback *rollback);
@@ -129,17 +170,23 @@ typedef struct {
 } QfsRollbackSpace;
 QfsRollbackSpace qfs_rollback_space(const QfsRollback *rollback);
 
-/* Looks up the version that `key`, which is borrowed, is rolled back to. Its error is ENOENT only if
+/* Looks up the version that `key` is rolled back to. Its error is ENOENT only if
  * the snapshot still existed after the lookup. */
 QfsVersion qfs_rollback_find_old(const QfsRollback *rollback, const char *key);
+/* Records that the steps expect the directory `live` at `key`, and returns the record, borrowed. */
+QfsKnownDirectory *qfs_rollback_know(QfsRollback *rollback, const char *key,
+                                     const QfsVersion *live);
 /* Returns TRUE if `live` may take the place of `old`, provided that their contents are equal. */
 gboolean qfs_rollback_may_reuse(const QfsVersion *old, const QfsVersion *live);
 
-/* Applies one step, which is then QFS_STEP_DONE if the result is 0 or QFS_EOWNER. `backup` is the root
- * directory of a snapshot taken before the first step. Fails with EAGAIN if the step would discard a
- * version that this snapshot lacks, with ECANCELED if an earlier failure rules the step out, and with
- * ETIME if the key has got a deadline meanwhile. The umask must be 0. */
-int qfs_rollback_apply(QfsRollback *rollback, QfsStep *step, int backup);
+/* Applies the steps, and sets their errors. A step is then QFS_STEP_DONE if its error is 0 or QFS_EOWNER.
+ * `backup` is the root directory of a snapshot taken before, and is unused if the rollback only adds.
+ * A step fails with EAGAIN if another program has replaced its file or directory, or if it would discard
+ * a version that `backup` lacks, and with ETIME if the key has got a deadline meanwhile. If a draft can be
+ * neither published nor removed, the `from` of its QFS_STEP_LEAVE is its path.
+ *
+ * Shows the progress, sets the umask to 0, and stops early at a signal (cli_stop_at_signals). */
+void qfs_rollback_apply(QfsRollback *rollback, int backup);
 /* Frees the plan. */
 void qfs_rollback_clear(QfsRollback *rollback);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(QfsRollback, qfs_rollback_clear)

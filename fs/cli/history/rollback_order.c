@@ -17,6 +17,7 @@ QfsStep *qfs_rollback_add_step(QfsRollback *rollback, QfsStepKind kind, const ch
                                const char *live_key) {
   QfsStep *step = g_new(QfsStep, 1);
   *step = (QfsStep){.kind = kind,
+                    .error = ECANCELED,
                     .index = rollback->steps->len,
                     .key = g_strdup(key),
                     .live_key = g_strdup(live_key)};
@@ -74,6 +75,7 @@ static void park(QfsRollback *rollback, QfsStep *step) {
   QfsStep *parking = qfs_rollback_add_step(rollback, QFS_STEP_PARK, key, step->live_key);
   parking->from = g_strdup(step->key);
   parking->parent = step->parent;
+  parking->live = step->live;
   append(rollback, parking);
   if (step->heir->donor == step) {
     g_free(step->heir->from);
@@ -83,6 +85,7 @@ static void park(QfsRollback *rollback, QfsStep *step) {
     QfsStep *drop = qfs_rollback_add_step(rollback, QFS_STEP_DROP, key, step->live_key);
     drop->heir = step->heir;
     drop->parking = parking;
+    drop->live = step->live;
   }
   step->heir = parking;
 }

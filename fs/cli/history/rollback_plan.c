@@ -6,9 +6,12 @@
  */
 #include "fs/cli/history/history.h"
 #include "fs/cli/history/rollback.h"
+#include "fs/util/acl.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
+#include <sys/xattr.h>
+#include <unistd.h>
 
 typedef struct {
   QfsRollback *rollback;
@@ -28,7 +31,7 @@ typedef struct {
   gboolean is_exposed; /* The result of qfs_directory_exposes for the parent. */
 } Place;
 
-static const QfsVersion absent = {.parent = -1, .error = ENOENT};
+static const QfsVersion absent = {.fd = -1, .error = ENOENT};
 
 static gboolean is_directory(const QfsVersion *version) {
   return version->error == 0 && S_ISDIR(version->st.st_mode);
@@ -48,6 +51,7 @@ static QfsStepFile remember(const QfsVersion *version) {
     return (QfsStepFile){0};
   return (QfsStepFile){
       .ino = st->st_ino,
+      .uid = st->st_uid,
       .birth = qfs_version_birth(version),
       .bytes = S_ISREG(st->st_mode) ? (guint64)MIN(st->st_size, st->st_blocks * 512) : 0,
       .ctime = st->st_ctim,
@@ -64,7 +68,65 @@ static QfsStep *add_step(const Planner *planner, QfsStepKind kind, const Place *
   return step;
 }
 
-/* ---- Comparing the trees ---- */
+static void known_directory_free(gpointer data) {
+  g_free(((QfsKnownDirectory *)data)->draft);
+  g_free(data);
+}
+
+QfsKnownDirectory *qfs_rollback_know(QfsRollback *rollback, const char *key,
+                                     const QfsVersion *live) {
+  g_autofree char *path = qfs_descriptor_path(live->fd);
+  QfsKnownDirectory *known = g_new(QfsKnownDirectory, 1);
+  *known = (QfsKnownDirectory){.ino = live->st.st_ino,
+                               .uid = live->st.st_uid,
+                               .inherits_nothing = rollback->only_adds &&
+                                                   (live->st.st_mode & S_ISGID) == 0 &&
+                                                   getxattr(path, QFS_ACL_DEFAULT, NULL, 0) < 0};
+  g_hash_table_insert(rollback->directories, g_strdup(key), known);
+  return known;
+}
+
+/* ---- Reading the source ---- */
+
+static void index_nodes(GHashTable *entries, const char *dir, const GPtrArray *nodes) {
+  for (guint i = 0; nodes != NULL && i < nodes->len; i++) {
+    QfsRestoreNode *node = nodes->pdata[i];
+    char *key = g_build_filename(dir, node->origin->name, NULL);
+    g_hash_table_insert(entries, key, node);
+    index_nodes(entries, key, node->children);
+    index_nodes(entries, dir, node->sidecars);
+  }
+}
+
+static const QfsRestoreNode *node_at(const QfsRollback *rollback, const char *key) {
+  return g_hash_table_lookup(rollback->entries, key);
+}
+
+static QfsVersion find_node(const QfsRollback *rollback, const QfsRestoreNode *node) {
+  g_autofree char *path = node->source != NULL
+                              ? g_build_filename(node->source, node->origin->name, NULL)
+                              : qfs_deleted_path(node->origin, "");
+  QfsVersion old = qfs_version_of(cli_open_below(
+      node->source != NULL ? rollback->trash : rollback->old, path, O_PATH | O_NOFOLLOW));
+  if (old.error == ENOENT) /* It existed when it was selected. */
+    old.error = node->source != NULL ? ESTALE : EAGAIN;
+  else if (old.error == 0 && node->ino != 0 && node->ino != old.st.st_ino)
+    old.error = EAGAIN;
+  return old;
+}
+
+QfsVersion qfs_rollback_find_old(const QfsRollback *rollback, const char *key) {
+  if (rollback->nodes != NULL && *key != '\0') {
+    const QfsRestoreNode *node = node_at(rollback, key);
+    return node != NULL ? find_node(rollback, node) : absent;
+  }
+  QfsVersion old = qfs_version_of(cli_open_below(rollback->old, key, O_PATH | O_NOFOLLOW));
+  if (old.error == ENOENT || old.error == ENOTDIR || old.error == ELOOP) {
+    const int error = cli_history_check(rollback->old);
+    old.error = error != 0 ? error : ENOENT;
+  }
+  return old;
+}
 
 static int compare_names(gconstpointer a, gconstpointer b, gpointer unused) {
   return strcmp(a, b);
@@ -81,17 +143,34 @@ static int read_directory(const QfsVersion *version, GTree *names) {
   return entries != NULL ? 0 : errno;
 }
 
+static int read_source(const QfsRollback *rollback, const Place *place, GTree *names) {
+  if (rollback->nodes == NULL || place->old.error != 0)
+    return read_directory(&place->old, names);
+  const GPtrArray *nodes =
+      *place->key != '\0' ? node_at(rollback, place->key)->children : rollback->nodes;
+  for (guint i = 0; i < nodes->len; i++)
+    g_tree_insert(names, g_strdup(((QfsRestoreNode *)nodes->pdata[i])->origin->name), NULL);
+  return 0;
+}
+
+/* ---- Comparing the trees ---- */
+
 static int plan_name(const Planner *planner, const Place *above, const char *name);
 
 /* Plans the entries of a directory, or only the one that leads to the path to roll back. Closes the
  * versions, so that no level of the tree keeps a descriptor. */
 static int plan_entries(const Planner *planner, Place *place) {
+  QfsRollback *rollback = planner->rollback;
   g_autoptr(GTree) names = g_tree_new_full(compare_names, NULL, g_free, NULL);
   int error = cli_is_too_deep(place->key) ? CLI_ETOODEEP : 0;
   if (*place->rest != NULL)
     g_tree_insert(names, g_strdup(*place->rest++), NULL);
-  else if (error == 0 && (error = read_directory(&place->old, names)) == 0)
+  else if (error == 0 && (error = read_source(rollback, place, names)) == 0 && !rollback->only_adds)
     error = read_directory(&place->live, names);
+  if (place->live.error == 0)
+    qfs_rollback_know(rollback, place->live_key, &place->live);
+  if (place->live.error == 0 && strcmp(place->key, place->live_key) != 0)
+    qfs_rollback_know(rollback, place->key, &place->live);
   qfs_version_clear(&place->old);
   qfs_version_clear(&place->live);
   for (GTreeNode *node = g_tree_node_first(names); error == 0 && node != NULL;
@@ -105,7 +184,7 @@ static int plan_added_directory(const Planner *planner, Place *place) {
   place->parent->old = remember(&place->old);
   place->blocker = NULL;
   const int error = plan_entries(planner, place);
-  add_step(planner, QFS_STEP_LEAVE, place);
+  add_step(planner, QFS_STEP_LEAVE, place)->next_entry = place->parent->index;
   return error;
 }
 
@@ -142,11 +221,13 @@ static int plan_existing_directory(const Planner *planner, Place *place) {
   place->entry = NULL;
   if (difference > QFS_MTIME_DIFFERS ||
       (difference == QFS_MTIME_DIFFERS && !has_steps && qfs_version_has_times(&place->old)))
-    add_step(planner, QFS_STEP_CHANGE, place);
+    add_step(planner, QFS_STEP_CHANGE, place)->next_entry = first;
   else if (has_steps)
-    add_step(planner, QFS_STEP_LEAVE, place);
-  else
+    add_step(planner, QFS_STEP_LEAVE, place)->next_entry = first;
+  else {
     g_ptr_array_remove_index(steps, first);
+    g_hash_table_remove(planner->rollback->directories, place->key);
+  }
   return error;
 }
 
@@ -185,7 +266,7 @@ static gboolean is_stranded(const Planner *planner, const Place *place) {
  * changed only because a file is missing. */
 static int spare(const Planner *planner, const Place *place, GPtrArray *paths) {
   g_ptr_array_add(paths, g_strdup(place->live_key));
-  add_step(planner, QFS_STEP_KEEP, place);
+  add_step(planner, QFS_STEP_KEEP, place)->is_spared = place->live.error == 0;
   return place->old.error == 0 ? strand(planner, place) : 0;
 }
 
@@ -200,7 +281,7 @@ G_NO_INLINE static int plan_file(const Planner *planner, const Place *place) {
     return spare(planner, place, planner->rollback->skipped);
   if (is_stranded(planner, place))
     return spare(planner, place, planner->rollback->kept);
-  if (qfs_deadline_has_passed(old_ms, 0))
+  if (qfs_deadline_has_passed(old_ms, planner->rollback->skew_ms))
     return ETIME;
   const QfsDifference difference = has_both && (old_ms == 0 || old_ms == live_ms)
                                        ? qfs_version_compare(old, live)
@@ -245,9 +326,8 @@ G_NO_INLINE static int plan_replacement(const Planner *planner, Place *place) {
 }
 
 /* Both versions are directories. */
-G_NO_INLINE static gboolean exposes(const Place *place) {
-  g_auto(CliFd) old = qfs_version_open(&place->old), live = qfs_version_open(&place->live);
-  return *place->key != '\0' && qfs_directory_exposes(old, live, place->is_exposed);
+static gboolean exposes(const Place *place) {
+  return *place->key != '\0' && qfs_directory_exposes(&place->old, &place->live, place->is_exposed);
 }
 
 static int plan_ancestor(const Planner *planner, Place *place) {
@@ -258,10 +338,72 @@ static int plan_ancestor(const Planner *planner, Place *place) {
   return plan_entries(planner, place);
 }
 
+/* Adding entries changes the mtime of a directory. It is set back if it equals the source's, so that
+ * a run which completes an interrupted one gives the same result as a single run. */
+static int plan_missing_entries(const Planner *planner, Place *place) {
+  const gboolean has_old_time = place->old.st.st_ino != place->live.st.st_ino &&
+                                qfs_same_time(place->old.st.st_mtim, place->live.st.st_mtim);
+  const int error = plan_ancestor(planner, place);
+  if (has_old_time && *place->key != '\0')
+    add_step(planner, QFS_STEP_LEAVE, place)->reuses = TRUE;
+  return error;
+}
+
+/* Plans a file other than a directory, if the rollback only adds. */
+G_NO_INLINE static int plan_missing_file(const Planner *planner, const Place *place) {
+  QfsRollback *rollback = planner->rollback;
+  const QfsVersion *old = &place->old, *live = &place->live;
+  const gint64 deadline_ms = rollback->ignores_deadlines ? 0 : qfs_version_deadline(old);
+  if (deadline_ms != 0 && strcmp(place->key, planner->top) != 0) {
+    g_ptr_array_add(rollback->skipped, g_strdup(place->key));
+    return 0;
+  }
+  if (qfs_deadline_has_passed(deadline_ms, rollback->skew_ms))
+    return ETIME;
+  if (live->error != 0 && place->is_exposed)
+    return QFS_EEXPOSED;
+  const QfsRestoreNode *node = node_at(rollback, place->key);
+  const guint64 link = node != NULL ? node->link : 0;
+  QfsStep *step = add_step(planner, live->error == 0 ? QFS_STEP_KEEP : QFS_STEP_ADD, place);
+  step->old = (QfsStepFile){.ino = link != 0 ? link : old->st.st_ino,
+                            .is_linked = link != 0 || old->st.st_nlink > 1};
+  step->deadline_ms = deadline_ms;
+  if (live->error == 0)
+    step->error = EEXIST;
+  /* An earlier run may have restored this name, but not the others. */
+  if (live->error == 0 && step->old.is_linked && !place->is_exposed &&
+      qfs_version_compare(old, live) == QFS_NOTHING_DIFFERS) {
+    step->made = remember(live);
+    g_hash_table_insert(rollback->copies, &step->old.ino, step);
+  }
+  g_autofree char *dir = g_strndup(place->key, (gsize)(cli_name_of(place->key) - place->key));
+  for (; node != NULL && node->sidecars != NULL && step->sidecars < node->sidecars->len;
+       step->sidecars++) {
+    const QfsRestoreNode *sidecar = node->sidecars->pdata[step->sidecars];
+    g_autofree char *key = g_strconcat(dir, sidecar->origin->name, NULL);
+    qfs_rollback_add_step(rollback, QFS_STEP_ADD, key, key)->sidecar = sidecar;
+  }
+  return 0;
+}
+
+static int plan_missing(const Planner *planner, Place *place) {
+  if (!is_directory(&place->old))
+    return place->old.error == 0 ? plan_missing_file(planner, place) : 0;
+  if (place->live.error != 0)
+    return place->is_exposed ? QFS_EEXPOSED : plan_added_directory(planner, place);
+  if (is_directory(&place->live))
+    return plan_missing_entries(planner, place);
+  /* The name is skipped. That is also a failure, because the entries remain missing. */
+  add_step(planner, QFS_STEP_KEEP, place)->error = EEXIST;
+  return ENOTDIR;
+}
+
 static int plan_place(const Planner *planner, Place *place) {
   const gboolean is_above = *place->rest != NULL;
   if (is_above && !is_directory(&place->old))
     place->old.error = ENOENT;
+  if (planner->rollback->only_adds)
+    return plan_missing(planner, place);
   const gboolean has_old = place->old.error == 0, has_live = place->live.error == 0;
   if (is_above && has_live)
     return plan_ancestor(planner, place);
@@ -281,7 +423,7 @@ static int plan_place(const Planner *planner, Place *place) {
 
 static gboolean is_mount_point(const QfsVersion *live) {
   struct statx st;
-  return live->error == 0 && statx(live->parent, live->name, AT_SYMLINK_NOFOLLOW, 0, &st) == 0 &&
+  return live->error == 0 && statx(live->fd, "", AT_EMPTY_PATH, 0, &st) == 0 &&
          (st.stx_attributes & STATX_ATTR_MOUNT_ROOT) != 0;
 }
 
@@ -318,6 +460,10 @@ static int plan_name(const Planner *planner, const Place *above, const char *nam
     error = plan_place(planner, place);
   qfs_version_clear(&place->old);
   qfs_version_clear(&place->live);
+  if (error != 0 && planner->rollback->only_adds) {
+    add_step(planner, QFS_STEP_KEEP, place)->error = error;
+    return 0;
+  }
   if (error != 0 && planner->rollback->failed_key == NULL)
     planner->rollback->failed_key = g_steal_pointer(&key);
   return error;
@@ -387,13 +533,30 @@ static gboolean moves_as_a_whole(const GPtrArray *steps, const QfsStep *removal)
   return removal->contested == 0 && addition->contested == 0;
 }
 
+/* A file is renamed by its name, so a user who may change its directory can slip in another one. Returns
+ * TRUE if every such user may also change the directory to which the heir of `donor` moves it. */
+static gboolean may_move(const QfsRollback *rollback, const QfsStep *donor) {
+  g_autofree char *source = g_path_get_dirname(donor->live_key),
+                  *origin = g_path_get_dirname(donor->key),
+                  *target = g_path_get_dirname(donor->heir->key);
+  if (strcmp(origin, target) == 0)
+    return TRUE;
+  g_auto(QfsVersion) from = qfs_version_find(rollback->live, source),
+                     to = qfs_rollback_find_old(rollback, target);
+  const uid_t owner = from.st.st_uid;
+  return from.error == 0 && to.error == 0 &&
+         (owner == 0 || owner == geteuid() || owner == to.st.st_uid) &&
+         ((from.st.st_mode & (S_IWGRP | S_IWOTH)) == 0 || qfs_directory_grants_no_more(&from, &to));
+}
+
 /* Chooses the outermost directories that can be renamed. Returns TRUE if there are any. */
 static gboolean find_renamed_directories(const Planner *planner) {
   const GPtrArray *steps = planner->rollback->steps;
   for (guint i = steps->len; i-- > 0;) {
     const QfsStep *step = steps->pdata[i];
     if (!step->is_directory || step->heir == NULL ||
-        g_hash_table_contains(planner->renamed, step->heir->key) || !moves_as_a_whole(steps, step))
+        g_hash_table_contains(planner->renamed, step->heir->key) ||
+        !moves_as_a_whole(steps, step) || !may_move(planner->rollback, step))
       continue;
     g_hash_table_insert(planner->renamed, g_strdup(step->heir->key), g_strdup(step->key));
     g_hash_table_add(planner->vacated, g_strdup(step->key));
@@ -409,7 +572,7 @@ static void try_renaming(const QfsRollback *rollback, QfsStep *donor) {
                      live = qfs_version_find(rollback->live, donor->live_key);
   if (heir->reuses || !qfs_rollback_may_reuse(&old, &live) ||
       !qfs_same_time(live.st.st_ctim, donor->live.ctime) ||
-      qfs_version_compare(&old, &live) == QFS_CONTENT_DIFFERS)
+      qfs_version_compare(&old, &live) == QFS_CONTENT_DIFFERS || !may_move(rollback, donor))
     return;
   heir->kind = QFS_STEP_RENAME;
   heir->reuses = TRUE;
@@ -431,8 +594,10 @@ static int compare_trees(const Planner *planner) {
     g_ptr_array_set_size(rollback->kept, 0);
     error = plan_name(planner, &(Place){.key = "", .live_key = "", .rest = way}, "");
   } while (error == 0 && g_hash_table_size(planner->stranded) > stranded);
-  plan_hard_links(rollback->steps);
-  find_heirs(rollback->steps);
+  if (!rollback->only_adds) {
+    plan_hard_links(rollback->steps);
+    find_heirs(rollback->steps);
+  }
   return error;
 }
 
@@ -441,6 +606,10 @@ int qfs_rollback_plan(QfsRollback *rollback, const char *key) {
   rollback->skipped = g_ptr_array_new_with_free_func(g_free);
   rollback->kept = g_ptr_array_new_with_free_func(g_free);
   rollback->copies = g_hash_table_new(g_int64_hash, g_int64_equal);
+  rollback->directories =
+      g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, known_directory_free);
+  rollback->entries = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
+  index_nodes(rollback->entries, "", rollback->nodes);
   g_autoptr(GHashTable) renamed = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, g_free),
                         vacated = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
   g_autoptr(GHashTable) stranded = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, NULL);
@@ -468,6 +637,7 @@ int qfs_rollback_plan(QfsRollback *rollback, const char *key) {
 
 void qfs_rollback_clear(QfsRollback *rollback) {
   g_clear_pointer(&rollback->entries, g_hash_table_unref);
+  g_clear_pointer(&rollback->directories, g_hash_table_unref);
   g_clear_pointer(&rollback->copies, g_hash_table_unref);
   g_clear_pointer(&rollback->order, g_ptr_array_unref);
   g_clear_pointer(&rollback->steps, g_ptr_array_unref);

@@ -150,7 +150,7 @@ GArray *qfs_timeline_rows(const CliHistory *history, int *out_status) {
   if (node == NULL)
     return rows;
   g_autoptr(GArray) states = list_states(status, node);
-  g_auto(QfsVersion) before = {.parent = -1, .error = ENOENT};
+  g_auto(QfsVersion) before = {.fd = -1, .error = ENOENT};
   const State *previous = NULL;
   for (guint i = 0; i < states->len; i++) {
     const State *state = &g_array_index(states, State, i);
@@ -167,7 +167,7 @@ GArray *qfs_timeline_rows(const CliHistory *history, int *out_status) {
       add_row(rows, &version, change, state, previous);
     qfs_version_clear(&before);
     before = version;
-    version.parent = -1;
+    version.fd = -1;
     previous = state;
   }
   cli_progress_set(0, 0);

@@ -1,5 +1,7 @@
-/* undelete.c - the `quorumfs undelete` command, which selects a removal (deleted.h) or a snapshot, runs the restore
- * (restore.h) and reports the result. */
+/* undelete.c - the `quorumfs undelete` command, which selects a removal (deleted.h) or a snapshot, runs a rollback
+ * that only adds (rollback.h), and reports the result. */
+#include "fs/cli/history/copy_file.h"
+#include "fs/cli/history/rollback.h"
 #include "fs/cli/history/timeline.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
@@ -36,6 +38,8 @@ typedef struct {
   const QfsRecord *last;     /* The last deletion of that removal, or NULL with --all. */
   char *target;              /* Destination directory, to which the restored paths are relative. */
   gint64 skew_ms;            /* By how much the wall clock is ahead of the store's clock. */
+  guint64 restored, skipped, failed; /* Numbers of names. */
+  guint expiring; /* The number of files that were left out because they had a deadline. */
   gboolean ran_out_of_space;
 } Undelete;
 
@@ -121,13 +125,8 @@ static int fail_with_nothing_missing(const Undelete *u) {
 
 /* ---- Restoring ---- */
 
-static void report_restored(guint64 count, gpointer data) {
-  const Undelete *u = data;
-  cli_progress_set(count, u->removal != NULL ? u->removal->count : 0);
-}
-
-static void report_skipped(const char *path, gpointer data) {
-  Undelete *u = data;
+static void report_skipped(Undelete *u, const char *path) {
+  u->skipped++;
   g_autofree char *whole = g_build_filename(u->target, path, NULL);
   if (cli_run.json) {
     json_array_add_string_element(u->summary->paths, whole);
@@ -137,8 +136,8 @@ static void report_skipped(const char *path, gpointer data) {
   cli_confirm(NULL, "skipped (already exists): %s\n", quoted);
 }
 
-static void report_withheld(const QfsRestoreNode *sidecar, gpointer data) {
-  const Undelete *u = data;
+static void report_withheld(Undelete *u, const QfsRestoreNode *sidecar) {
+  u->skipped++;
   g_autofree char *path = qfs_deleted_path(sidecar->origin, u->history.root),
                   *quoted = qfs_shell_word(path);
   g_hash_table_remove(u->removal->sidecars, sidecar->origin);
@@ -160,9 +159,10 @@ static void fail_as_exposed(const Undelete *u, const char *path) {
                            : "name this file, and use --into with an empty directory");
 }
 
-static void report_failed(const char *path, int error, gpointer data) {
-  Undelete *u = data;
-  g_autofree char *whole = g_build_filename(u->target, path, NULL);
+static void report_failed(Undelete *u, const QfsStep *step) {
+  const int error = step->error;
+  g_autofree char *whole = g_build_filename(u->target, step->key, NULL);
+  u->failed++;
   u->ran_out_of_space |= error == ENOSPC;
   if (error == QFS_EEXPOSED)
     fail_as_exposed(u, whole);
@@ -175,12 +175,34 @@ static void report_failed(const char *path, int error, gpointer data) {
     cli_history_fail_expired(&u->history, u->at);
   else
     cli_history_fail(&u->history, whole, error);
+  if (step->from != NULL) {
+    g_autofree char *draft = g_build_filename(u->target, step->from, NULL);
+    cli_fail(CLI_CODE_WARNING, "undelete: the copy of %s remains as %s; rename or delete it", whole,
+             draft);
+  }
+}
+
+static void report_steps(Undelete *u, const GPtrArray *steps) {
+  for (guint i = 0; i < steps->len; i++) {
+    const QfsStep *step = steps->pdata[i];
+    if (step->error == 0) /* A new directory counts when it is complete. */
+      u->restored += step->is_directory ? step->kind == QFS_STEP_LEAVE && !step->reuses : 1;
+    else if (step->error == EEXIST)
+      report_skipped(u, step->key);
+    else if (step->error != ECANCELED)
+      report_failed(u, step);
+    for (guint n = 1; n <= step->sidecars && step->error == EEXIST; n++) {
+      const QfsStep *sidecar = steps->pdata[i + n];
+      if (sidecar->error == ECANCELED)
+        report_withheld(u, sidecar->sidecar);
+    }
+  }
 }
 
 /* Reports and counts the files of the removal that were not selected. */
-static void report_left_out(Undelete *u, QfsRestoreCounts *counts) {
+static void report_left_out(Undelete *u) {
   for (guint i = 0; i < u->removal->withheld->len; i++)
-    report_withheld(u->removal->withheld->pdata[i], u);
+    report_withheld(u, u->removal->withheld->pdata[i]);
   for (guint i = 0; i < u->removal->exposed->len; i++) {
     g_autofree char *path = qfs_deleted_path(u->removal->exposed->pdata[i], u->history.root);
     fail_as_exposed(u, path);
@@ -191,8 +213,7 @@ static void report_left_out(Undelete *u, QfsRestoreCounts *counts) {
              u->history.is_multihost ? "see 'quorumfs status'"
                                      : "'quorumfs log' shows whether a snapshot has it");
   }
-  counts->n_skipped += u->removal->withheld->len;
-  counts->failed += u->removal->exposed->len + u->removal->lost->len;
+  u->failed += u->removal->exposed->len + u->removal->lost->len;
 }
 
 static void add_count(Summary *summary, const char *name, guint64 count) {
@@ -208,8 +229,8 @@ static void add_common(Summary *summary, const char *name, const char *text) {
   json_object_set_string_member(summary->result, name, differs ? NULL : text);
 }
 
-static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
-  const int outcome = counts->failed == 0 ? CLI_OK : CLI_FAILED;
+static int print_counts(const Undelete *u) {
+  const int outcome = u->failed == 0 ? CLI_OK : CLI_FAILED;
   const guint files = u->removal != NULL ? u->removal->files_left : 0,
               directories = u->removal != NULL ? u->removal->directories_left : 0,
               left = files + directories;
@@ -221,23 +242,23 @@ static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
     add_common(u->summary, "at", u->at);
     add_common(u->summary, "deleted", deleted);
     add_count(u->summary, "left", left);
-    add_count(u->summary, "expiring", counts->expiring);
-    add_count(u->summary, "restored", counts->restored);
-    add_count(u->summary, "failed", counts->failed);
+    add_count(u->summary, "expiring", u->expiring);
+    add_count(u->summary, "restored", u->restored);
+    add_count(u->summary, "failed", u->failed);
     u->summary->has_result = TRUE;
     return outcome;
   }
   g_autofree char *at = u->at != NULL ? cli_history_word(&u->history, u->at) : NULL,
                   *time = deleted != NULL ? cli_local_time(deleted) : NULL;
   g_autoptr(GString) text = g_string_new(NULL);
-  g_string_printf(text, "%" G_GUINT64_FORMAT " restored from %s%s", counts->restored,
+  g_string_printf(text, "%" G_GUINT64_FORMAT " restored from %s%s", u->restored,
                   at != NULL ? "snapshot " : "the trash", at != NULL ? at : "");
   if (time != NULL)
     g_string_append_printf(text, " (%s %s)",
                            qfs_trash_entry_is_replaced(u->last) ? "overwritten" : "deleted", time);
   g_string_append_printf(text, ", %" G_GUINT64_FORMAT " skipped, %" G_GUINT64_FORMAT " failed\n",
-                         counts->n_skipped, counts->failed);
-  cli_history_append_expiring(text, counts->expiring);
+                         u->skipped, u->failed);
+  cli_history_append_expiring(text, u->expiring);
   if (left > 0) {
     g_string_append_printf(text, "%u file%s", files, files == 1 ? "" : "s");
     if (directories > 0)
@@ -253,17 +274,17 @@ static int print_counts(const Undelete *u, const QfsRestoreCounts *counts) {
 /* Prints an error and returns TRUE if the --into directory already has an entry with the name of
  * the file to be restored. Merely skipping the file would be wrong, because the user has asked
  * for a particular version in that directory. */
-static gboolean is_name_taken(const Undelete *u, const QfsRestore *what) {
-  struct stat st;
+static gboolean is_name_taken(const Undelete *u, const QfsRollback *rollback, const char *name) {
+  g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, name);
   const gboolean is_tree =
-      what->nodes != NULL
-          ? what->nodes->len == 0 || ((QfsRestoreNode *)what->nodes->pdata[0])->children->len > 0
-          : fstatat(what->from, what->path, &st, AT_SYMLINK_NOFOLLOW) != 0 || S_ISDIR(st.st_mode);
-  if (is_tree || fstatat(what->to, what->path, &st, AT_SYMLINK_NOFOLLOW) != 0)
+      old.error != 0 ||
+      (rollback->nodes != NULL ? ((QfsRestoreNode *)rollback->nodes->pdata[0])->children->len > 0
+                               : S_ISDIR(old.st.st_mode));
+  if (is_tree || !qfs_name_is_taken(rollback->live, name))
     return FALSE;
   cli_fail(cli_code(EEXIST),
            "undelete: %s already contains '%s'; choose another directory for --into", u->target,
-           what->path);
+           name);
   return TRUE;
 }
 
@@ -277,30 +298,29 @@ static int restore(Undelete *u) {
   /* Keeping the snapshot's root open prevents the snapshot from expiring. */
   g_auto(CliFd) trash = cli_open_control(u->history.store, QFS_AT_NAME, O_PATH),
                 top = cli_history_open(&u->history, u->at),
-                from = cli_open_parent(top, is_by_name ? u->history.key : "");
-  if (from < 0 && u->at != NULL)
-    return cli_history_fail(&u->history, u->at, errno);
-  const QfsRestore what = {.from = from >= 0 ? from : top,
-                           .to = to,
-                           .path = is_by_name ? cli_name_of(u->history.key) : u->history.key,
-                           .nodes = u->removal != NULL ? u->removal->nodes : NULL,
-                           .trash = trash,
-                           .named = u->into == NULL ? u->history.key : NULL,
-                           .skew_ms = u->skew_ms,
-                           .skipped = report_skipped,
-                           .withheld = report_withheld,
-                           .failed = report_failed,
-                           .restored = report_restored,
-                           .data = u,
-                           .stop = &cli_stopped_by};
-  if (is_by_name && is_name_taken(u, &what))
+                from = cli_open_parent(top, is_by_name && u->at != NULL ? u->history.key : "");
+  if (from < 0)
+    return cli_history_fail(&u->history, u->at != NULL ? u->at : u->history.root, errno);
+  g_auto(QfsRollback) rollback = {.old = from,
+                                  .live = to,
+                                  .nodes = u->removal != NULL ? u->removal->nodes : NULL,
+                                  .trash = trash,
+                                  .only_adds = TRUE,
+                                  .ignores_deadlines = u->into != NULL,
+                                  .skew_ms = u->skew_ms};
+  const char *key = is_by_name ? cli_name_of(u->history.key) : u->history.key;
+  const int error = qfs_rollback_plan(&rollback, key);
+  if (error != 0)
+    return cli_history_fail(&u->history, u->history.path, error);
+  if (is_by_name && is_name_taken(u, &rollback, key))
     return CLI_FAILED;
-  cli_stop_at_signals();
-  QfsRestoreCounts counts = qfs_restore(&what);
+  qfs_rollback_apply(&rollback, -1);
+  u->expiring = rollback.skipped->len;
+  report_steps(u, rollback.steps);
   if (u->removal != NULL)
-    report_left_out(u, &counts);
-  int status = print_counts(u, &counts);
-  if (counts.restored + counts.failed + counts.expiring == 0 && cli_stopped_by == 0)
+    report_left_out(u);
+  int status = print_counts(u);
+  if (u->restored + u->failed + u->expiring == 0 && cli_stopped_by == 0)
     status = fail_with_nothing_missing(u);
   if (cli_stopped_by != 0) {
     cli_fail(CLI_CODE_FAILED,

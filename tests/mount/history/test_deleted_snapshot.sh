@@ -26,17 +26,17 @@ for command in "restore --at nightly" "undelete --at nightly" "diff nightly --";
   for way in deleted replaced; do
     action="rmdir '$snapshot'"
     [ $way = deleted ] || action+=" && mkdir '$snapshot'"
-    failures=0
+    refusals=0
     for ((step = 1; step < 500; step++)); do
       prepare
       # shellcheck disable=SC2086 # The command has options.
       LD_PRELOAD=$lib/stepfault.so QFS_LOOKUP_AT=$step QFS_LOOKUP_RUNS=$action "$QUORUMFS" $command "$mnt" >"$work/said" 2>"$work/errors"
       status=$?
       grep -q stepfault "$work/errors" || break
-      failures=$((failures + (status != 0)))
+      refusals=$((refusals + (status != 0)))
       "check_${command%% *}" $status | sed "s/^/lookup $step: /"
     done >"$work/wrong"
-    is "$status $((failures > 0)) $(cat "$work/wrong")" "0 1 " "${command%% *} is complete or fails if its snapshot is $way"
+    is "$status $((refusals > 0)) $(cat "$work/wrong")" "0 1 " "${command%% *} is complete or fails if its snapshot is $way"
   done
 done
 unmount_store
