@@ -93,7 +93,7 @@ QfsRecord *qfs_record_new_placeholder(const char *key, guint64 seq, const QfsRec
 gboolean qfs_record_is_version_of(const QfsRecord *record, const QfsRecord *placeholder) {
   /* Explicit timestamps let different versions share a timestamp, so it does not identify one. */
   return !record->is_placeholder && record->timestamp == placeholder->timestamp &&
-         (record->birth == placeholder->birth || MUTATION(placeholder_yields_to_equal_timestamp));
+         record->birth == placeholder->birth;
 }
 
 /* Earlier releases stored no birth for snapshots and for the tombstones of historical versions. */
@@ -110,6 +110,9 @@ gboolean qfs_record_is_later(const QfsRecord *a, const QfsRecord *b) {
 }
 
 gboolean qfs_record_displaces(const QfsRecord *record, const QfsRecord *stored) {
+  if (record->is_placeholder && record->timestamp == stored->timestamp &&
+      MUTATION(placeholder_yields_to_equal_timestamp))
+    return FALSE;
   if (record->is_placeholder)
     return qfs_record_is_later(record, stored) || MUTATION(placeholder_replaces_good_copy);
   /* The record of a lost file is made in order to replace placeholders. */

@@ -19,11 +19,11 @@ const char *qfs_mutation;
 
 static struct {
   gint64 seeds, start, seed;
-  gboolean unlimited, history, verbose, trace, until_failure, directed, list;
+  gboolean unlimited, history, verbose, trace, until_failure, directed, list, coarse;
   char *storage;
   gint jobs, nodes, replicas, tail;
   gint timeout_s; /* CPU seconds after which a seed counts as hanging. */
-  char *tap, *scenario, *replay;
+  char *tap, *scenario, *replay, *only;
   gint depth;
   gint64 histories;
 } arguments = {.seeds = 100, .start = 1, .seed = -1, .jobs = 2, .tail = 40, .timeout_s = 60};
@@ -257,6 +257,10 @@ int main(int argc, char **argv) {
        "Run all histories of this many steps, with --nodes and --replicas", "DEPTH"},
       {"histories", 0, 0, G_OPTION_ARG_INT64, &arguments.histories,
        "With --search: run only N random histories, drawn from the seeds from --start on", "N"},
+      {"coarse", 0, 0, G_OPTION_ARG_NONE, &arguments.coarse,
+       "With --search: continue from only one of several similar states", NULL},
+      {"only", 0, 0, G_OPTION_ARG_STRING, &arguments.only,
+       "With --search: take only these kinds of steps, such as put,down,corrupt", "KINDS"},
       {"replay", 0, 0, G_OPTION_ARG_STRING, &arguments.replay,
        "Run one history that --search has printed, and show the store's log", "STEPS"},
       {"break", 0, 0, G_OPTION_ARG_STRING, &qfs_mutation, "Enable this mutation from mutations.txt",
@@ -282,6 +286,8 @@ int main(int argc, char **argv) {
                                        .depth = (guint)arguments.depth,
                                        .histories = (guint64)arguments.histories,
                                        .first_seed = (guint64)arguments.start,
+                                       .only = arguments.only,
+                                       .is_coarse = arguments.coarse,
                                        .replay = arguments.replay,
                                        .until_failure = arguments.until_failure});
   if (arguments.seed >= 0)

@@ -50,10 +50,21 @@ foreach name, entry : sim_tests
   test('sim-' + name, sim, args: entry[1], suite: entry[0], protocol: 'tap', priority: 50,
     timeout: 2 * hang_seconds)
 endforeach
-foreach size : [['3', '2'], ['3', '3'], ['5', '3']]
-  test('sim-search-@0@-@1@'.format(size[0], size[1]), sim, suite: 'full', protocol: 'tap', priority: 50,
-    args: ['--nodes', size[0], '--replicas', size[1], '--search', '2'], timeout: 2 * hang_seconds)
+# The nodes, the replicas, and the largest depth at which the search of all histories takes less than two minutes.
+foreach size : [[3, 2, 3], [3, 3, 3], [5, 3, 2]]
+  name = 'sim-search-@0@-@1@'.format(size[0], size[1])
+  store = ['--nodes', size[0].to_string(), '--replicas', size[1].to_string()]
+  test(name, sim, args: [store, '--search', size[2].to_string()], suite: 'full', protocol: 'tap', priority: 60,
+    timeout: 4 * hang_seconds)
+  test(name + '-random', sim, args: [store, '--search', '8', '--histories', '2000'], suite: 'default', protocol: 'tap',
+    timeout: hang_seconds)
+  # One more step takes more than an hour.
+  test('soak-' + name, sim, args: [store, '--search', (size[2] + 1).to_string()], suite: 'soak', protocol: 'tap', timeout: 0)
+  test('soak-' + name + '-random', bash, suite: 'soak', protocol: 'tap', timeout: hang_seconds,
+    args: ['-c', 'exec "$@" --start "${SEED:-1}"', 'bash', sim, store, '--search', '10', '--histories', '50000'])
 endforeach
+test('sim-search-mutations', bash, args: [files('search/mutations.sh'), sim], suite: 'full', protocol: 'tap', priority: 60,
+  timeout: 4 * hang_seconds)
 test('sim-etcd-first', sim, args: sim_tests['etcd'][1], env: {'ETCD_SEEDS': '5'},
   suite: 'default', protocol: 'tap', timeout: hang_seconds)
 test('sim-command-line', bash, args: [files('command_line.sh'), sim], suite: 'default', protocol: 'tap',

@@ -769,10 +769,9 @@ static Harness *catch_up_from_corrupt_tie(const char *first, QfsRequest *change)
     return NULL; /* The change has lost the tie. */
   }
   harness_wait_idle(harness, NODES(2, 3));
-  harness_kill(harness);
   mem_disk_corrupt_row(harness->node[2].disk, "key");
   harness->unavailable = NODES(3);
-  g_assert_true(harness_start(harness));
+  harness_crash(harness, 3);
   harness_run_until(harness, has_joined, GUINT_TO_POINTER(1));
   harness_run(harness, 10 * HARNESS_SECOND);
   g_assert_cmpint(harness_read(harness, "key"), ==, QFS_IO);

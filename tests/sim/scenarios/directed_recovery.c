@@ -217,6 +217,8 @@ static void test_degraded_start_ignores_superseded_intent(gconstpointer is_corru
     mem_disk_corrupt_row(harness->node[3].disk, to);
   g_assert_true(harness_start(harness));
   harness_run(harness, 10 * HARNESS_SECOND);
+  /* Node 2 stands in for node 1, and must not have been given the deleted version again. */
+  g_assert_false(qfs_record_exists(harness_row(harness, 2, to)));
   g_assert_cmpint(harness_read(harness, to), ==, is_corrupt != NULL ? QFS_IO : QFS_NOT_FOUND);
   harness->unavailable = 0;
   harness_wait_idle(harness, qfs_set_all(3));

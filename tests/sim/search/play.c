@@ -455,6 +455,8 @@ void search_play_step(SearchPlay **play, const SearchStep *step, SearchCrashPoin
     run(&watch, SOON_US, NULL);
     for (guint i = 1; search_step_is_change(step) && i <= harness->nodes; i++)
       harness_drop_requests(harness, i, 0);
+    if (at_point != NULL)
+      at_point(*play, SEARCH_POINT_SOON, data);
     if (step->end != END_SOON)
       run(&watch, REST_US, is_resting);
     if (step->end == END_REST)

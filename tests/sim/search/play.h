@@ -16,7 +16,9 @@
 #include "tests/sim/scenarios/harness.h"
 
 typedef struct SearchPlay SearchPlay;
-/* Called at each crash point of a step. It may call search_play_crash. */
+/* Called at each crash point of a step. It may call search_play_crash. It is also called with
+ * SEARCH_POINT_SOON at the time at which the step would end with END_SOON. */
+#define SEARCH_POINT_SOON G_MAXUINT
 typedef void (*SearchCrashPoint)(const SearchPlay *play, guint point, gpointer data);
 
 struct SearchPlay {

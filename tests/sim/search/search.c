@@ -32,6 +32,8 @@ typedef struct {
   /* The histories that are still to be extended, and the next step for the first of them. */
   guint64 head, tail;
   guint next_step;
+  gboolean
+      is_new_soon; /* In a coarse search: the current step has led to a new state at END_SOON. */
   SearchHistory queue[QUEUE_MAX];
   guint64 states[STATES_MAX]; /* A hash set with open addressing. */
 } Search;
@@ -79,8 +81,9 @@ static SearchPlay *play_steps(const SearchPlay *before, const SearchHistory *his
 
 /* ---- All histories ---- */
 
-static gboolean is_new_state(Search *search, const SearchPlay *play, gboolean is_running) {
-  const guint64 hash = search_state_hash(play, is_running);
+static gboolean is_new_state(Search *search, const SearchPlay *play, SearchStepEnd end) {
+  const guint64 hash =
+      (search->options.is_coarse ? search_coarse_hash : search_state_hash)(play, end);
   guint64 at = hash % STATES_MAX;
   while (search->states[at] != 0 && search->states[at] != hash)
     at = (at + 1) % STATES_MAX;
@@ -106,13 +109,17 @@ static void enqueue(Search *search, SearchStepEnd end, guint point) {
 
 static void at_crash_point(const SearchPlay *play, guint point, gpointer data) {
   Search *search = data;
-  if (is_new_state(search, play, FALSE))
+  if (point == SEARCH_POINT_SOON) {
+    search->is_new_soon = search->options.is_coarse && is_new_state(search, play, END_SOON);
+    return;
+  }
+  if (is_new_state(search, play, END_KILL))
     enqueue(search, END_KILL, point);
   guint volatile_commits = 0;
   for (guint i = 1; i <= play->harness->nodes; i++)
     volatile_commits += mem_disk_volatile_commits(play->harness->node[i].disk);
   g_autoptr(SearchPlay) stopped = volatile_commits > 0 ? search_play_crash(play, TRUE) : NULL;
-  if (stopped != NULL && is_new_state(search, stopped, FALSE))
+  if (stopped != NULL && is_new_state(search, stopped, END_POWER))
     enqueue(search, END_POWER, point);
 }
 
@@ -131,8 +138,9 @@ static void take_last_step(Search *search, SearchPlay *play) {
   const gboolean goes_on = search->current.n < search->options.depth && step->kind != STEP_SILENT;
   step->end = search_play_would_run(play, step) ? END_REST : END_NONE;
   search_play_step(&play, step, goes_on ? at_crash_point : NULL, search);
-  const gboolean is_new = goes_on && (!search_play_is_at_rest(play) ||
-                                      is_new_state(search, play, step->end == END_REST));
+  const gboolean is_new =
+      goes_on && ((!search->options.is_coarse && !search_play_is_at_rest(play)) ||
+                  is_new_state(search, play, step->end));
   if (step->end == END_NONE) {
     search_play_free(play);
   } else {
@@ -142,7 +150,7 @@ static void take_last_step(Search *search, SearchPlay *play) {
   }
   if (is_new)
     enqueue(search, step->end, 0);
-  if (goes_on && step->end == END_REST)
+  if (goes_on && step->end == END_REST && (!search->options.is_coarse || search->is_new_soon))
     enqueue(search, END_SOON, 0);
 }
 
@@ -159,7 +167,8 @@ static void extend_next(Search *search) {
   while (search->next_step < search->steps->len && !is_over(search)) {
     const SearchStep *step = &g_array_index(search->steps, SearchStep, search->next_step++);
     const gboolean is_last = history.n + 1u == search->options.depth;
-    if (!search_play_allows(before, step) ||
+    const gboolean has_changed = search->options.is_coarse && before->outcomes.n_changes > 0;
+    if (!search_play_allows(before, step) || (has_changed && search_step_is_change(step)) ||
         (is_last && (needs_successor(step) || !search_play_would_run(before, step))))
       continue;
     search->current = history;
@@ -263,7 +272,7 @@ int search_run(const SearchOptions *options) {
     return 2;
   setvbuf(stdout, NULL, _IOLBF, 0);
   search->options = *options;
-  search->steps = search_steps_new(options->nodes);
+  search->steps = search_steps_new(options->nodes, options->only);
   search->origin = search_play_new(options->nodes, options->replicas, options->replay != NULL);
   if (options->replay != NULL) {
     search->n_histories = 1;

@@ -18,7 +18,9 @@ typedef struct {
   guint depth;        /* The number of steps, at most SEARCH_STEPS_MAX. */
   guint64 histories;  /* The number of random histories, or 0 to take all histories. */
   guint64 first_seed; /* Each random history has its own seed. */
+  const char *only;   /* The kinds of steps (search_steps_new), or NULL for all. */
   const char *replay; /* If not NULL, only this history is run, with the store's log. */
+  gboolean is_coarse; /* States are identified by search_coarse_hash, and there is one change. */
   gboolean until_failure;
 } SearchOptions;
 

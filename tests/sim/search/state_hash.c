@@ -1,7 +1,7 @@
 /* state_hash.c - writes a state as a list of words, replaces some by their ranks, and hashes it.
  *
  * A field that is omitted here makes the search skip states without notice. The mutations that the
- * search must catch (tests/sim/meson.build) guard against that.
+ * search must catch (mutations.sh) guard against that.
  */
 #include "state_hash.h"
 
@@ -139,21 +139,61 @@ static void replace_by_ranks(State *state, const Ordered *ordered) {
   }
 }
 
-guint64 search_state_hash(const SearchPlay *play, gboolean is_running) {
-  static State state;
-  state.n = state.epochs.n = state.seqs.n = state.idle_seqs.n = state.timestamps.n = 0;
-  add(&state, play->victim);
-  add(&state, is_running ? play->harness->unavailable : G_MAXUINT64);
+static void add_play(State *state, const SearchPlay *play, SearchStepEnd end) {
+  add(state, play->victim);
+  add(state, end == END_SOON || end == END_REST ? play->harness->unavailable << 8 | end : 0);
   for (guint i = 0; i < play->outcomes.n; i++) {
     const SearchOutcome *outcome = &play->outcomes.all[i];
     if (!outcome->is_replaced)
-      add(&state, (guint64)outcome->values[0] << 16 | outcome->values[1] << 8 | outcome->is_hidden);
+      add(state, (guint64)outcome->values[0] << 16 | outcome->values[1] << 8 | outcome->is_hidden);
   }
+}
+
+guint64 search_state_hash(const SearchPlay *play, SearchStepEnd end) {
+  static State state;
+  state.n = state.epochs.n = state.seqs.n = state.idle_seqs.n = state.timestamps.n = 0;
+  add_play(&state, play, end);
   for (guint i = 1; i <= play->harness->nodes; i++)
     add_disk(&state, play->harness, play->harness->node[i].disk);
   replace_by_ranks(&state, &state.epochs);
   replace_by_ranks(&state, &state.seqs);
   replace_by_ranks(&state, &state.idle_seqs);
   replace_by_ranks(&state, &state.timestamps);
+  return MAX(qfs_digest(state.words, state.n * sizeof state.words[0]), 1);
+}
+
+/* ---- Coarse states ---- */
+
+static const QfsView *newest_view(const Harness *harness) {
+  const QfsView *newest = &harness->node[1].disk->meta.view;
+  for (guint i = 2; i <= harness->nodes; i++)
+    if (harness->node[i].disk->meta.view.epoch > newest->epoch)
+      newest = &harness->node[i].disk->meta.view;
+  return newest;
+}
+
+static void add_coarse_disk(State *state, const MemDisk *disk, const QfsView *view) {
+  const guint64 mark = view->left_mark[disk->meta.node - 1];
+  const gboolean is_in_sync = qfs_set_has(view->in_sync, disk->meta.node);
+  add(state, (guint64)disk->meta.has_view);
+  add(state, mark >> 62);
+  add(state, (guint64)g_tree_nnodes(disk->intents));
+  for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n)) {
+    const MemRow *row = g_tree_node_value(n);
+    const gboolean is_recent = row->record->seq > (is_in_sync ? disk->meta.durable_mark : mark);
+    add(state, qfs_key_hash(row->record->key) + row->record->attr.size);
+    add(state, row->placeholder != NULL);
+    add(state, !is_recent ? 0 : is_in_sync || row->record->seq >= view->discard_below ? 1 : 2);
+  }
+}
+
+guint64 search_coarse_hash(const SearchPlay *play, SearchStepEnd end) {
+  static State state;
+  const QfsView *view = newest_view(play->harness);
+  state.n = 0;
+  add_play(&state, play, end);
+  add(&state, view->in_sync << 32 | view->base);
+  for (guint i = 1; i <= play->harness->nodes; i++)
+    add_coarse_disk(&state, play->harness->node[i].disk, view);
   return MAX(qfs_digest(state.words, state.n * sizeof state.words[0]), 1);
 }

@@ -24,13 +24,21 @@ static gboolean is_listed(const SearchStep *step) {
   return step->kind == STEP_START || step->kind == STEP_DOWN ? n_nodes <= 2 : n_nodes == 1;
 }
 
-GArray *search_steps_new(guint nodes) {
+static gboolean is_wanted(const SearchStep *step, const char *const *words) {
+  return g_strv_contains(words, kind_names[step->kind]) &&
+         (search_step_is_change(step)
+              ? step->nodes == 0 || g_strv_contains(words, "misses")
+              : __builtin_popcount(step->nodes) < 2 || g_strv_contains(words, "pairs"));
+}
+
+GArray *search_steps_new(guint nodes, const char *only) {
+  g_auto(GStrv) words = only != NULL ? g_strsplit(only, ",", -1) : NULL;
   GArray *steps = g_array_new(FALSE, FALSE, sizeof(SearchStep));
   for (guint kind = 0; kind < STEP_KINDS; kind++)
     for (guint key = 0; key < SEARCH_KEYS; key++)
       for (guint set = 0; set < 1u << nodes; set++) {
         const SearchStep step = {.kind = (guint8)kind, .key = (guint8)key, .nodes = (guint8)set};
-        if (is_listed(&step))
+        if (is_listed(&step) && (words == NULL || is_wanted(&step, (const char *const *)words)))
           g_array_append_val(steps, step);
       }
   return steps;

@@ -64,8 +64,10 @@ static inline gboolean search_step_is_damage(const SearchStep *step) {
   return step->kind >= STEP_CORRUPT;
 }
 
-/* Returns a new array of every SearchStep for a store with this many nodes, with END_NONE. */
-GArray *search_steps_new(guint nodes);
+/* Returns a new array of every SearchStep for a store with this many nodes, with END_NONE. If `only`
+ * is not NULL, it lists the names of the kinds, separated by commas. Steps with two nodes then also
+ * need the word "pairs", and changes that miss a node the word "misses". */
+GArray *search_steps_new(guint nodes, const char *only);
 /* These two functions return newly allocated text. */
 char *search_step_text(const SearchStep *step);
 char *search_history_text(const SearchHistory *history);
