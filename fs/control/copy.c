@@ -178,6 +178,10 @@ static void answer(QfsRequest *request, gpointer user_data) {
   } else if (request->type == QFS_REQUEST_LIST && request->list.entries != NULL) {
     found = request->list.entries;
     reply.flag = request->list.more;
+    /* A placeholder has only a name, and the command would act on its other fields. */
+    for (guint i = 0; i < found->len; i++)
+      if (((const QfsRecord *)found->pdata[i])->is_placeholder)
+        reply.error = EIO;
   } else if (request->type == QFS_REQUEST_SNAPSHOTS) {
     reply.data = request->snapshots.report;
     reply.flag = request->snapshots.is_incomplete;

@@ -6,7 +6,8 @@
 
 /* Returns TRUE if the request may succeed later, while this mount still exists. */
 static gboolean should_repeat(QfsFs *fs, QfsStatus status) {
-  return (status == QFS_NO_QUORUM || status == QFS_UNKNOWN || status == QFS_NO_SPACE) &&
+  return (status == QFS_NO_QUORUM || status == QFS_UNKNOWN || status == QFS_NO_SPACE ||
+          status == QFS_IO) &&
          !g_atomic_int_get(&fs->closing);
 }
 

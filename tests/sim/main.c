@@ -24,7 +24,7 @@ static struct {
   gint jobs, nodes, replicas, tail;
   gint timeout_s; /* CPU seconds after which a seed counts as hanging. */
   char *tap, *scenario, *replay, *only;
-  gint depth;
+  gint depth, parts;
   gint64 histories;
 } arguments = {.seeds = 100, .start = 1, .seed = -1, .jobs = 2, .tail = 40, .timeout_s = 60};
 
@@ -257,6 +257,9 @@ int main(int argc, char **argv) {
        "Run all histories of this many steps, with --nodes and --replicas", "DEPTH"},
       {"histories", 0, 0, G_OPTION_ARG_INT64, &arguments.histories,
        "With --search: run only N random histories, drawn from the seeds from --start on", "N"},
+      {"parts", 0, 0, G_OPTION_ARG_INT, &arguments.parts,
+       "With --search: divide the last step into N parts, and run the one that --start selects",
+       "N"},
       {"coarse", 0, 0, G_OPTION_ARG_NONE, &arguments.coarse,
        "With --search: continue from only one of several similar states", NULL},
       {"only", 0, 0, G_OPTION_ARG_STRING, &arguments.only,
@@ -286,6 +289,7 @@ int main(int argc, char **argv) {
                                        .depth = (guint)arguments.depth,
                                        .histories = (guint64)arguments.histories,
                                        .first_seed = (guint64)arguments.start,
+                                       .parts = (guint)arguments.parts,
                                        .only = arguments.only,
                                        .is_coarse = arguments.coarse,
                                        .replay = arguments.replay,

@@ -58,8 +58,9 @@ foreach size : [[3, 2, 3], [3, 3, 3], [5, 3, 2]]
     timeout: 4 * hang_seconds)
   test(name + '-random', sim, args: [store, '--search', '8', '--histories', '2000'], suite: 'default', protocol: 'tap',
     timeout: hang_seconds)
-  # One more step takes more than an hour.
-  test('soak-' + name, sim, args: [store, '--search', (size[2] + 1).to_string()], suite: 'soak', protocol: 'tap', timeout: 0)
+  # One more step takes hours, so each seed selects a part of it.
+  test('soak-' + name, bash, suite: 'soak', protocol: 'tap', timeout: 4 * hang_seconds,
+    args: ['-c', 'exec "$@" --start "${SEED:-1}"', 'bash', sim, store, '--search', (size[2] + 1).to_string(), '--parts', '32'])
   test('soak-' + name + '-random', bash, suite: 'soak', protocol: 'tap', timeout: hang_seconds,
     args: ['-c', 'exec "$@" --start "${SEED:-1}"', 'bash', sim, store, '--search', '10', '--histories', '50000'])
 endforeach

@@ -292,8 +292,10 @@ static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
       fetch_end(c, fetch, QFS_OK, key->acked);
     return;
   }
-  if (fetch->kind != FETCH_ANY && qfs_is_undecided(c, fetch->key) &&
-      !MUTATION(undecided_key_served)) {
+  /* Every access needs the mode of the root directory, so a get returns its last intact version. */
+  const gboolean accepts_older =
+      fetch->kind == FETCH_ANY || (fetch->kind == FETCH_GET && fetch->key[0] == '\0');
+  if (!accepts_older && qfs_is_undecided(c, fetch->key) && !MUTATION(undecided_key_served)) {
     fetch_end(c, fetch, QFS_IO, NULL);
     return;
   }

@@ -169,9 +169,21 @@ static gboolean is_of_abandoned(const QfsNonMemberRow *foreign, GPtrArray *aband
   return FALSE;
 }
 
-gboolean qfs_recovery_is_abandoned(const QfsRecovery *r, guint node, const QfsRecord *record) {
-  return is_of_abandoned(&(QfsNonMemberRow){.node = node, .record = (QfsRecord *)record},
-                         r->abandoned);
+/* A later version does not count. It may be the only intact copy of an acknowledged write, and the
+ * transaction may merely seem abandoned because the members have removed its intent. */
+gboolean qfs_recovery_is_abandoned(const QfsRecovery *r, const QfsRecord *row) {
+  for (guint i = 0; i < r->abandoned->len; i++) {
+    const QfsFoundIntent *found = r->abandoned->pdata[i];
+    const gboolean is_completed = found->discarded_since != 0 && row->seq >= found->discarded_since;
+    for (guint j = 0; !is_completed && j < found->records->len; j++) {
+      const QfsRecord *record = found->records->pdata[j];
+      const int order = qfs_record_compare(row, record);
+      if (is_own(found, record) && strcmp(row->key, record->key) == 0 &&
+          (order == 0 || (order > 0 && MUTATION(leftover_intent_hides_intact_copy))))
+        return TRUE;
+    }
+  }
+  return FALSE;
 }
 
 gboolean qfs_recovery_is_intended(const QfsRecovery *r, const QfsRecord *record) {
@@ -228,16 +240,14 @@ static gboolean may_hide_version(const QfsCoordinator *c, const GPtrArray *rows)
   return FALSE;
 }
 
-/* Returns TRUE if a write of one of the transaction's keys has relied on its absence. */
-static gboolean is_followed(const QfsRecovery *r, const QfsFoundIntent *found) {
+static gboolean is_partly_chosen(const QfsRecovery *r, const QfsFoundIntent *found) {
   for (guint i = 0; i < found->records->len; i++) {
-    const char *key = ((const QfsRecord *)found->records->pdata[i])->key;
-    const QfsRecord *at_members = g_hash_table_lookup(r->records, key);
-    const GPtrArray *rows = g_hash_table_lookup(r->non_member_rows, key);
-    guint64 latest = at_members != NULL ? at_members->birth : 0;
-    for (guint j = 0; rows != NULL && j < rows->len; j++)
-      latest = MAX(latest, ((const QfsNonMemberRow *)rows->pdata[j])->record->birth);
-    if (latest >= found->discarded_since)
+    const QfsRecord *record = found->records->pdata[i];
+    const QfsRecord *chosen = g_hash_table_lookup(r->records, record->key);
+    const int order = qfs_record_compare(chosen, record);
+    const gboolean is_built_on =
+        order > 0 && chosen->birth < found->discarded_since && qfs_recovery_doubts(r, record->key);
+    if (is_own(found, record) && (order == 0 || is_built_on))
       return TRUE;
   }
   return FALSE;
@@ -245,17 +255,14 @@ static gboolean is_followed(const QfsRecovery *r, const QfsFoundIntent *found) {
 
 /* The transaction gets a new intent, because the next recovery would abandon the old one again, even
  * if this recovery has been interrupted half-way. */
-void qfs_recovery_revive_transactions(QfsCoordinator *c, guint node, const QfsRecord *row) {
+gboolean qfs_recovery_revive_transactions(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
+  gboolean is_any = FALSE;
   for (guint i = 0; i < r->abandoned->len; i++) {
     QfsFoundIntent *old = r->abandoned->pdata[i];
-    g_autoptr(GPtrArray) only_old = g_ptr_array_new();
-    g_ptr_array_add(only_old, old);
-    if (old->is_revived || old->discarded_since == 0 || is_followed(r, old) ||
-        !is_of_abandoned(&(QfsNonMemberRow){.node = node, .record = (QfsRecord *)row}, only_old) ||
-        MUTATION(last_copy_splits_transaction))
+    if (old->is_revived || !is_partly_chosen(r, old) || MUTATION(last_copy_splits_transaction))
       continue;
-    old->is_revived = r->has_new_doubts = TRUE;
+    old->is_revived = is_any = TRUE;
     QfsFoundIntent *found = g_new(QfsFoundIntent, 1);
     *found = (QfsFoundIntent){.id = qfs_next_seq(c), .records = qfs_records_new()};
     for (guint j = 0; j < old->records->len; j++) {
@@ -266,6 +273,7 @@ void qfs_recovery_revive_transactions(QfsCoordinator *c, guint node, const QfsRe
     }
     g_hash_table_insert(r->intents, &found->id, found);
   }
+  return is_any;
 }
 
 /* Returns FALSE if the valid version of some key may exist only on missing nodes. */
@@ -284,10 +292,11 @@ static gboolean take_non_member_rows(QfsCoordinator *c, GPtrArray *abandoned) {
     const gboolean is_only_source = may_be_last && (r->is_provisional || may_hide_version(c, rows));
     for (guint i = 0; i < rows->len; i++) {
       const QfsNonMemberRow *foreign = rows->pdata[i];
-      if (keep_discarded && foreign->discarded_since != 0 && is_only_source)
-        qfs_recovery_revive_transactions(c, foreign->node, foreign->record);
+      const gboolean is_last_copy =
+          keep_discarded && is_only_source && foreign->discarded_since != 0;
       if ((foreign->discarded_since == 0 || keep_discarded) &&
-          (!is_of_abandoned(foreign, abandoned) || MUTATION(aborted_transaction_half_applied)))
+          (is_last_copy || !is_of_abandoned(foreign, abandoned) ||
+           MUTATION(aborted_transaction_half_applied)))
         qfs_recovery_take_record(r, foreign->record);
     }
     if (may_be_last && !keep_discarded && may_hide_version(c, rows))
@@ -396,8 +405,10 @@ static void scan_finished(QfsCoordinator *c) {
     found->discarded_since = discarded_since(c, found);
     found->seen_without = is_seen_without(c, found);
     found->abandoned = is_abandoned(c, found) && !MUTATION(recovery_applies_aborted_intents);
-    if (found->abandoned)
+    if (found->abandoned) {
       g_ptr_array_add(r->abandoned, found);
+      qfs_recovery_note_abandoned(r, found->records);
+    }
   }
   if (!take_non_member_rows(c, r->abandoned)) {
     c->degraded_start_lacked = r->lacks;
@@ -447,6 +458,13 @@ static void intent_spread(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     qfs_recovery_write_more(c);
 }
 
+/* Fewer members than a write quorum may all be lost with one disk. The other nodes then keep the
+ * intents too, until they have caught up. */
+static gboolean are_members_few(const QfsCoordinator *c) {
+  return qfs_set_size(c->recovery->members) < qfs_write_quorum(qfs_replicas(c)) &&
+         !MUTATION(only_member_keeps_intent_to_itself);
+}
+
 /* If this recovery is interrupted while it rolls a transaction forward, the next recovery may
  * reach different nodes. Those nodes must have the transaction's intent (its stored decision),
  * or half of the transaction would be mistaken for the whole. */
@@ -457,7 +475,8 @@ void qfs_recovery_spread_intents(QfsCoordinator *c) {
   r->left = 1;
   for (GList *link = ids; link != NULL; link = link->next) {
     QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
-    QfsNodeSet lack = found->abandoned ? 0 : r->members & ~found->at;
+    QfsNodeSet lack =
+        found->abandoned ? 0 : (are_members_few(c) ? r->scanned : r->members) & ~found->at;
     if (MUTATION(recovery_does_not_replicate_intent))
       lack = 0;
     for (; lack != 0; lack &= lack - 1) {
@@ -495,7 +514,7 @@ static QfsNodeSet leaves_from(const QfsCoordinator *c, const QfsFoundIntent *fou
   QfsNodeSet nodes = r->scanned & qfs_peers_alive(c);
   if (MUTATION(aborted_intent_removed_before_undo))
     return nodes;
-  return found->abandoned ? nodes & r->members : nodes;
+  return found->abandoned || are_members_few(c) ? nodes & r->members : nodes;
 }
 
 /* All replicas now have the records of the recovered transactions, so their intents (stored

@@ -38,9 +38,9 @@ typedef enum {
   STAGE_WIPE,
   STAGE_INTENTS,
   STAGE_DIVERGENT,
-  STAGE_REMOVE_INTENTS,
   STAGE_CHUNKS,
   STAGE_RECORDS,
+  STAGE_REMOVE_INTENTS,
   STAGE_SYNC,
   STAGE_READY
 } Stage;
@@ -134,6 +134,7 @@ static gboolean catchup_accepts(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer,
 static void catchup_step(QfsCoordinator *c, QfsCatchup *u);
 static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted);
 static void check_next_divergent(QfsCoordinator *c, QfsCatchup *u);
+static void begin_copying(QfsCoordinator *c, QfsCatchup *u);
 static void copied(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
 
 void qfs_catchup_stop(QfsCoordinator *c, QfsPeer *peer) {
@@ -202,7 +203,7 @@ void qfs_catchup_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeSta
 QfsNodeSet qfs_catchup_sources(const QfsCoordinator *c, const QfsPeer *peer) {
   const QfsCatchup *u = peer->catchup;
   if (u == NULL || u->stage < STAGE_CHUNKS)
-    return qfs_peers_in(c, PEER_TRUSTED);
+    return qfs_peers_in(c, PEER_TRUSTED) | qfs_catchup_waits_for(c, peer);
   if (u->stage == STAGE_CHUNKS)
     return u->all;
   return u->stage == STAGE_RECORDS ? u->sources | (u->source != 0 ? QFS_NODE_BIT(u->source) : 0)
@@ -471,9 +472,10 @@ static void check_next_divergent(QfsCoordinator *c, QfsCatchup *u) {
     qfs_fetch_any(c, divergent->key, divergent_fetched, ticket_new(u));
     return;
   }
-  if (!u->more)
-    u->stage = STAGE_REMOVE_INTENTS;
-  catchup_step(c, u);
+  if (u->more)
+    catchup_step(c, u);
+  else
+    begin_copying(c, u);
 }
 
 static void begin_copying(QfsCoordinator *c, QfsCatchup *u) {
@@ -647,7 +649,7 @@ static void copy_step(QfsCoordinator *c, QfsCatchup *u) {
       return;
     }
     if (u->sources == 0 || (u->sources != u->all && MUTATION(catchup_one_source))) {
-      u->stage = u->stage == STAGE_CHUNKS ? STAGE_RECORDS : STAGE_SYNC;
+      u->stage = u->stage == STAGE_CHUNKS ? STAGE_RECORDS : STAGE_REMOVE_INTENTS;
       u->sources = u->all;
       qfs_scan_cursor_reset(&u->at, u->from);
       catchup_step(c, u);
@@ -690,21 +692,23 @@ static void wipe(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer) {
 /* Handles the reply to the removal of a leftover intent, which is the stored decision of a
  * transaction that ended while the node was unavailable. Whether the transaction was completed
  * or abandoned, its records are compared like all others. The intent must be removed, or a later
- * recovery would roll it forward. It is removed only after the node's unacknowledged rows,
- * because without the intent a row of an abandoned transaction would look like an ordinary
+ * recovery would roll it forward. It is removed only after the rows have been compared and copied,
+ * because until then the node may have a part of the transaction, which would look like an ordinary
  * write. */
 
 static void intent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
   if (u == NULL || !catchup_accepts(c, u, peer, reply) || --u->intents_left > 0)
     return;
-  begin_copying(c, u);
+  u->stage = STAGE_SYNC;
+  catchup_step(c, u);
 }
 
 static void remove_intents(QfsCoordinator *c, QfsCatchup *u) {
   u->intents_left = u->intents->len;
   if (u->intents_left == 0) {
-    begin_copying(c, u);
+    u->stage = STAGE_SYNC;
+    catchup_step(c, u);
     return;
   }
   g_autoptr(GArray) ids = g_array_ref(u->intents);

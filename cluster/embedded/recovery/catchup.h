@@ -18,8 +18,8 @@ void qfs_catchup_consider(QfsCoordinator *c);
 /* Returns TRUE if the node's catch-up copies all data that belongs on the node, and not only the
  * writes that the node missed. */
 gboolean qfs_catchup_was_full(const QfsPeer *peer);
-/* Returns the nodes from which this node still has to copy. The catch-up needs every one of
- * them. */
+/* Returns the nodes from which this node still has to copy, or for which it has paused. The catch-up
+ * needs every one of them. */
 QfsNodeSet qfs_catchup_sources(const QfsCoordinator *c, const QfsPeer *peer);
 /* Returns TRUE if the trusted nodes among `nodes`, together with those of `nodes` that can catch up
  * from them, would be enough to form an in-sync set. */

@@ -22,7 +22,8 @@
  *
  * A corrupt chunk row makes the version that needs it corrupt on all nodes that have that version.
  * The keys of a transaction are decided together, because its intent has an intact copy of each
- * record for as long as some replica may lack one (batches.c).
+ * record for as long as some replica may lack one (batches.c). If it seems to have been abandoned,
+ * its other keys are read too, which shows whether it has taken effect.
  */
 #include "cluster/embedded/membership/evict.h"
 #include "cluster/embedded/membership/partial_starts.h"
@@ -53,12 +54,13 @@ typedef struct {
   char *key;
   QfsRecord *marker;  /* The newest valid marker or its tombstone, or NULL. */
   gboolean is_recent; /* A scan has found a corrupt write, which `marker` does not account for. */
-  gboolean
-      was_undecided; /* The key was undecided when the recovery began, perhaps without a marker. */
+  /* The key was undecided when the recovery began, or shares a transaction with such a key. */
+  gboolean is_requested;
   gboolean is_marker_corrupt;
   gboolean is_left_to_repair;
   GPtrArray *corrupt_versions; /* The versions that need a corrupt chunk row. */
   GPtrArray *intended;         /* The key's records in the intents that are rolled forward. */
+  GPtrArray *abandoned;        /* Its records in the other intents. */
   QfsRecord *rows[QFS_NODES_MAX + 1]; /* Each node's row or placeholder, or NULL. */
   QfsNodeSet unread;                  /* The outcome: 0 if the key is decided. */
   QfsNodeSet to_replace;              /* The members whose corrupt rows must be replaced. */
@@ -76,6 +78,7 @@ static void doubt_free(gpointer data) {
   qfs_record_unref(doubt->marker);
   g_ptr_array_unref(doubt->corrupt_versions);
   g_ptr_array_unref(doubt->intended);
+  g_ptr_array_unref(doubt->abandoned);
   g_free(doubt->key);
   g_free(doubt);
 }
@@ -91,6 +94,7 @@ static Doubt *doubt_of(QfsRecovery *r, const char *key) {
     doubt->key = g_strdup(key);
     doubt->corrupt_versions = qfs_records_new();
     doubt->intended = qfs_records_new();
+    doubt->abandoned = qfs_records_new();
     g_tree_insert(r->doubts, doubt->key, doubt);
   }
   return doubt;
@@ -100,7 +104,7 @@ void qfs_recovery_init_doubts(const QfsCoordinator *c, QfsRecovery *r) {
   r->doubts = g_tree_new_full(by_key, NULL, NULL, doubt_free);
   g_autoptr(GList) keys = qfs_undecided_keys(c);
   for (const GList *link = keys; link != NULL; link = link->next)
-    doubt_of(r, link->data)->was_undecided = TRUE;
+    doubt_of(r, link->data)->is_requested = TRUE;
 }
 
 static gboolean has_marker(const Doubt *doubt) {
@@ -112,7 +116,7 @@ static gboolean has_lost_marker(const Doubt *doubt) {
 }
 
 static gboolean is_open(const Doubt *doubt) {
-  return doubt != NULL && (doubt->is_recent || doubt->was_undecided ||
+  return doubt != NULL && (doubt->is_recent || doubt->is_requested ||
                            qfs_record_exists(doubt->marker) || has_lost_marker(doubt));
 }
 
@@ -212,6 +216,17 @@ void qfs_recovery_note_intended(QfsRecovery *r, QfsRecord *record) {
   g_ptr_array_add(doubt_of(r, record->key)->intended, qfs_record_ref(record));
 }
 
+void qfs_recovery_note_abandoned(QfsRecovery *r, const GPtrArray *records) {
+  gboolean is_doubted = FALSE;
+  for (guint i = 0; i < records->len; i++)
+    is_doubted |= qfs_recovery_doubts(r, ((const QfsRecord *)records->pdata[i])->key);
+  for (guint i = 0; is_doubted && i < records->len; i++) {
+    Doubt *doubt = doubt_of(r, ((const QfsRecord *)records->pdata[i])->key);
+    doubt->is_requested |= !is_open(doubt);
+    g_ptr_array_add(doubt->abandoned, qfs_record_ref(records->pdata[i]));
+  }
+}
+
 /* ---- Deciding ---- */
 
 static gboolean is_corrupt(const Doubt *doubt, const QfsRecord *row) {
@@ -235,7 +250,7 @@ static Rows classify(const QfsCoordinator *c, const Doubt *doubt, guint64 valid_
       rows.corrupt |= QFS_NODE_BIT(i);
     else if (row != NULL && (!qfs_set_has(r->members, i) || r->is_provisional) &&
              !qfs_was_durable_when_left(c, i, row->seq) &&
-             (row->seq < valid_from || qfs_recovery_is_abandoned(r, i, row)))
+             (row->seq < valid_from || qfs_recovery_is_abandoned(r, row)))
       rows.discarded |= QFS_NODE_BIT(i);
   }
   return rows;
@@ -289,11 +304,6 @@ static void take_version(QfsRecovery *r, const Doubt *doubt, QfsRecord *version)
     qfs_recovery_take_record(r, version);
 }
 
-static void revive(QfsCoordinator *c, const Doubt *doubt, guint node) {
-  qfs_recovery_revive_transactions(c, node, doubt->rows[node]);
-  take_version(c->recovery, doubt, doubt->rows[node]);
-}
-
 /* Returns TRUE if `row` is the corrupt write. An unknown birth matches only by sequence number. */
 static gboolean is_copy(const QfsRecord *row, const Evidence *evidence) {
   return row->birth == evidence->birth || row->seq == evidence->birth;
@@ -323,10 +333,7 @@ static QfsNodeSet weigh(QfsCoordinator *c, const Doubt *doubt, Evidence *evidenc
     if (row == NULL || qfs_set_has(rows.corrupt, i) ||
         (is_discarded && (evidence->has_durable || !is_copy(row, evidence))))
       continue;
-    if (is_discarded)
-      revive(c, doubt, i);
-    else
-      take_version(r, doubt, row);
+    take_version(r, doubt, row);
     has_copy |= is_copy(row, evidence) || row->birth > evidence->birth;
     /* While a key is undecided, recoveries give new numbers to versions that may be outdated. */
     has_later_run |= (has_marker(doubt) ? row->birth : row->seq) >= evidence->valid_from;
@@ -336,6 +343,11 @@ static QfsNodeSet weigh(QfsCoordinator *c, const Doubt *doubt, Evidence *evidenc
     take_version(r, doubt, record);
     has_copy |= !is_corrupt(doubt, record) && record->birth >= evidence->birth;
   }
+  for (guint i = 0; i < doubt->abandoned->len && !evidence->has_durable; i++)
+    if (is_copy(doubt->abandoned->pdata[i], evidence)) {
+      take_version(r, doubt, doubt->abandoned->pdata[i]);
+      has_copy = TRUE;
+    }
   if (has_copy) {
     *evidence = (Evidence){0};
     return 0;
@@ -349,7 +361,7 @@ static QfsNodeSet weigh(QfsCoordinator *c, const Doubt *doubt, Evidence *evidenc
     if (evidence->spare > 0)
       evidence->spare--;
     else if (!MUTATION(last_copy_of_corrupt_write_discarded))
-      revive(c, doubt, (guint)__builtin_ctzll(hiding) + 1);
+      take_version(r, doubt, doubt->rows[__builtin_ctzll(hiding) + 1]);
   evidence->unread &= ~(r->scanned | lost);
   if ((int)qfs_set_size(evidence->unread) <= evidence->spare)
     evidence->unread = 0;
@@ -388,7 +400,7 @@ static void decide(QfsCoordinator *c, Doubt *doubt) {
   /* The record of a snapshot is durable before anything relies on it, and every write needs the list
    * of snapshots. Such a key is therefore never undecided. */
   const gboolean is_snapshot = qfs_snapshot_key_position(doubt->key) != 0;
-  doubt->is_left_to_repair = !has_marker(doubt) && !doubt->was_undecided && !has_version &&
+  doubt->is_left_to_repair = !has_marker(doubt) && !doubt->is_requested && !has_version &&
                              (is_snapshot ? evidence.unread != 0 && !evidence.has_durable
                                           : evidence.spare < 0 && (lost & ~corrupt) == 0);
   doubt->unread = is_snapshot || doubt->is_left_to_repair ? 0 : evidence.unread;
@@ -414,7 +426,7 @@ static void one_read(QfsCoordinator *c) {
   for (GTreeNode *n = g_tree_node_first(r->doubts); n != NULL; n = g_tree_node_next(n))
     if (is_open(g_tree_node_value(n)))
       decide(c, g_tree_node_value(n));
-  if (r->has_new_doubts)
+  if (qfs_recovery_revive_transactions(c))
     qfs_recovery_choose_versions(c);
   else
     qfs_recovery_everything_found(c);

@@ -86,7 +86,7 @@ struct QfsRecovery {
   GHashTable *intents;
   GPtrArray *abandoned; /* Those of them that are not rolled forward. */
   GTree *doubts;        /* The state of corrupt_writes.c, by key. */
-  /* A corrupt chunk row was found or a transaction revived, so the versions are chosen again. */
+  /* A corrupt chunk row has been found, so the versions are chosen again. */
   gboolean has_new_doubts;
   GPtrArray *todo_records, *todo_chunks;
   guint next_record, next_chunk, in_flight;
@@ -141,13 +141,13 @@ void qfs_recovery_note_non_member_row(QfsCoordinator *c, guint node, QfsRecord *
 /* If an earlier recovery has discarded this row of `node`, returns the first sequence number issued
  * after that recovery. Otherwise, and for the rows of members, returns 0. */
 guint64 qfs_recovery_discarded_since(const QfsCoordinator *c, guint node, const QfsRecord *record);
-/* Returns TRUE if this row of `node` belongs to a transaction that is not rolled forward. */
-gboolean qfs_recovery_is_abandoned(const QfsRecovery *r, guint node, const QfsRecord *record);
+/* Returns TRUE if `row` is a record of a transaction that is not rolled forward. */
+gboolean qfs_recovery_is_abandoned(const QfsRecovery *r, const QfsRecord *row);
 /* Returns TRUE if `record` is part of a transaction that is rolled forward. */
 gboolean qfs_recovery_is_intended(const QfsRecovery *r, const QfsRecord *record);
-/* Called for a discarded row of `node` that is revived as the last copy of its key. Revives the
- * abandoned transaction that it belongs to as well, unless later writes have relied on its absence. */
-void qfs_recovery_revive_transactions(QfsCoordinator *c, guint node, const QfsRecord *row);
+/* Revives each abandoned transaction of which r->records has a part, as happens if the members had it
+ * or a discarded row was the last copy of its key. Returns TRUE if there was one. */
+gboolean qfs_recovery_revive_transactions(QfsCoordinator *c);
 /* Adds the records of the transactions that are rolled forward to r->records, and then calls
  * qfs_recovery_decide_doubts(). */
 void qfs_recovery_choose_versions(QfsCoordinator *c);
@@ -178,6 +178,8 @@ gboolean qfs_recovery_note_corrupt_version(QfsRecovery *r, QfsRecord *version);
 gboolean qfs_recovery_doubts(const QfsRecovery *r, const char *key);
 /* Notes the record of such a key in an intent that is rolled forward. */
 void qfs_recovery_note_intended(QfsRecovery *r, QfsRecord *record);
+/* Notes the records of an intent that is not rolled forward. */
+void qfs_recovery_note_abandoned(QfsRecovery *r, const GPtrArray *records);
 /* Puts the versions of those keys and their markers into r->records, and then calls
  * qfs_recovery_everything_found(). */
 void qfs_recovery_decide_doubts(QfsCoordinator *c);

@@ -2,6 +2,7 @@
  * node. */
 #include "disk_private.h"
 
+#include "cluster/embedded/membership/undecided.h"
 #include "storage/sqlite/page_checksum.h"
 #include "tests/sim/sim.h"
 
@@ -226,11 +227,14 @@ static gboolean is_bad(SimDisk *disk, const char *key) {
 }
 
 gboolean sim_disk_has_bad_rows(SimDisk *disk) {
+  /* A row counts as bad until its key has been decided, and only a started store knows that. */
+  const QfsCoordinator *coordinator = disk->sim->coordinator;
   GHashTableIter iter;
   gpointer key;
   g_hash_table_iter_init(&iter, disk->bad_rows);
   while (g_hash_table_iter_next(&iter, &key, NULL))
-    if (is_bad(disk, key))
+    if (is_bad(disk, key) || (coordinator != NULL && (!qfs_coordinator_is_serving(coordinator) ||
+                                                      qfs_is_undecided(coordinator, key))))
       return TRUE;
   /* The repair of a chunk that was corrupted on another node may have given this node a
    * placeholder. */

@@ -157,6 +157,11 @@ static void take_last_step(Search *search, SearchPlay *play) {
 /* Extends the first history of the queue by each step. Only its last run has to be repeated. */
 static void extend_next(Search *search) {
   const SearchHistory history = search->queue[search->head];
+  const guint parts = history.n + 1u == search->options.depth ? MAX(search->options.parts, 1) : 1;
+  if ((search->head + search->options.first_seed) % parts != 0) {
+    search->head++;
+    return;
+  }
   guint last_run = history.n;
   while (last_run > 0 && (history.steps[last_run - 1].end == END_SOON ||
                           history.steps[last_run - 1].end == END_REST))

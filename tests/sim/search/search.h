@@ -17,7 +17,8 @@ typedef struct {
   guint nodes, replicas;
   guint depth;        /* The number of steps, at most SEARCH_STEPS_MAX. */
   guint64 histories;  /* The number of random histories, or 0 to take all histories. */
-  guint64 first_seed; /* Each random history has its own seed. */
+  guint64 first_seed; /* That of the first random history. It also chooses the part. */
+  guint parts;        /* If not 0, only one in so many of the longest histories is run. */
   const char *only;   /* The kinds of steps (search_steps_new), or NULL for all. */
   const char *replay; /* If not NULL, only this history is run, with the store's log. */
   gboolean is_coarse; /* States are identified by search_coarse_hash, and there is one change. */
