@@ -431,9 +431,12 @@ static void test_repair_ignores_unacknowledged_version(void) {
   harness->unavailable = NODES(2);
   g_assert_true(harness_start(harness));
   mem_disk_corrupt_row(harness->node[3].disk, key);
+  const guint scans = harness->sent[3][QFS_MESSAGE_INTENTS];
   harness->unavailable = 0;
   harness_wait_idle(harness, qfs_set_all(3));
   harness_assert_value(harness, key, "value");
+  /* The catch-up has waited for the repair, instead of holding up all requests for a recovery. */
+  g_assert_cmpuint(harness->sent[3][QFS_MESSAGE_INTENTS], ==, scans);
   harness_free(harness);
 }
 
@@ -928,6 +931,7 @@ static void test_recovery_ignores_corrupt_replaced_chunk(void) {
   }
   g_assert_true(harness_start(harness));
   g_assert_cmpuint(harness_meta(harness, 2).view.in_sync, ==, qfs_set_all(3));
+  g_assert_cmpuint(bad_chunks(harness, 2), ==, 0);
   harness_run(harness, 10 * HARNESS_SECOND);
   memset(value, 'w', QFS_CHUNK_SIZE);
   harness_assert_value(harness, "key", value);

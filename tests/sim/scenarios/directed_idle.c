@@ -280,6 +280,9 @@ static void test_leftover_intent_does_not_undo_a_rename(void) {
   harness_drop_requests(harness, 3, 0);
   harness_wait_idle(harness, NODES(1, 4, 5));
   g_assert_cmpuint(harness_intents(harness, 3), ==, 1);
+  /* Otherwise the tombstone would show that the rename has taken effect. */
+  g_assert_cmpint(harness_put(harness, from, "again"), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1, 4, 5));
   harness->unavailable = NODES(1, 3);
   harness_crash(harness, 1);
   harness_wait_idle(harness, NODES(2, 4, 5));
@@ -287,7 +290,7 @@ static void test_leftover_intent_does_not_undo_a_rename(void) {
   harness->unavailable = NODES(4, 5);
   g_assert_true(harness_start(harness));
   harness_wait_idle(harness, NODES(1, 2, 3));
-  harness_assert_value(harness, from, NULL);
+  harness_assert_value(harness, from, "again");
   harness_assert_value(harness, to, "value");
   harness_free(harness);
 }

@@ -452,6 +452,24 @@ static void test_running_repair_includes_a_late_node(void) {
   harness_free(harness);
 }
 
+static void test_repair_uses_quarantined_copy_from_before_a_recovery(void) {
+  Harness *harness = harness_new(3, 3);
+  put(harness, "key", "value");
+  harness_run(harness, 10000);
+  harness_kill(harness);
+  disk_of(harness, 3)->quarantined = mem_disk_copy(disk_of(harness, 3), FALSE);
+  const guint64 first_seq = harness_row(harness, 3, "key")->seq;
+  g_assert_true(harness_start(harness));
+  wait_for_all(harness);
+  g_assert_cmpuint(harness_row(harness, 3, "key")->seq, >, first_seq);
+  for (guint node = 1; node <= 3; node++)
+    mem_disk_corrupt_row(disk_of(harness, node), "key");
+  scrub(harness);
+  harness_run_until(harness, is_repaired, NULL);
+  harness_assert_value(harness, "key", "value");
+  harness_free(harness);
+}
+
 static void test_repair_uses_copy_from_before_a_recovery(void) {
   /* A recovery without node 3 renumbers a write, which is then corrupted on nodes 1 and 2. */
   Harness *harness = harness_new(3, 3);
@@ -582,6 +600,8 @@ void directed_salvage_add(void) {
               test_shrink_keeps_the_good_copy_of_a_chunk);
   harness_add("/salvage/running-repair-includes-a-late-node",
               test_running_repair_includes_a_late_node);
+  harness_add("/salvage/repair-uses-quarantined-copy-from-before-a-recovery",
+              test_repair_uses_quarantined_copy_from_before_a_recovery);
   harness_add("/salvage/repair-uses-copy-from-before-a-recovery",
               test_repair_uses_copy_from_before_a_recovery);
   harness_add("/salvage/recovery-completes-rename-of-corrupt-row",

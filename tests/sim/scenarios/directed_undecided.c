@@ -325,7 +325,7 @@ static const History histories[] = {
     {"last-copy-revives-its-rename/overwritten", 3, 2,
      "garble a 1 rest, rename a - power@12, start - 2 rest"},
     {"discarded-row-is-the-last-copy", 3, 2,
-     "down - 3 rest, put a 2 soon, down - 23 soon, corrupt a 1 kill@0, start - 1 rest"},
+     "stop - 3 rest, put a 2 soon, down - 23 soon, corrupt a 2 kill@0, start - 1 rest"},
 };
 
 static void test_history(gconstpointer data) {
