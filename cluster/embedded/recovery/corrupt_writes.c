@@ -17,8 +17,9 @@
  *
  * The next start may lack the node with the corrupt row, and would discard the copy on a node that
  * is missing now. A *marker* therefore records each undecided key. It is an ordinary replicated
- * record in MARKERS_DIR, and is durable before anything replaces the corrupt row. Its deletion
- * follows once the decided version is durable.
+ * record in MARKERS_DIR. Each step is durable before the next begins: the newest version found is
+ * written, which does not displace a later corrupt row; the marker is written or deleted; and the
+ * corrupt row is replaced.
  *
  * A corrupt chunk row makes the version that needs it corrupt on all nodes that have that version.
  * The keys of a transaction are decided together, because its intent has an intact copy of each
@@ -335,8 +336,7 @@ static QfsNodeSet weigh(QfsCoordinator *c, const Doubt *doubt, Evidence *evidenc
       continue;
     take_version(r, doubt, row);
     has_copy |= is_copy(row, evidence) || row->birth > evidence->birth;
-    /* While a key is undecided, recoveries give new numbers to versions that may be outdated. */
-    has_later_run |= (has_marker(doubt) ? row->birth : row->seq) >= evidence->valid_from;
+    has_later_run |= row->birth >= evidence->valid_from;
   }
   for (guint i = 0; i < doubt->intended->len; i++) {
     QfsRecord *record = doubt->intended->pdata[i];

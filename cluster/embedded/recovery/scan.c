@@ -159,22 +159,12 @@ void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_s
 
 /* ---- Completing the recovered writes ---- */
 
-/* The records are written in these phases. A phase begins when the previous one is complete. */
-typedef enum { PHASE_MARKERS, PHASE_VERSIONS, PHASE_DELETED_MARKERS } Phase;
-
-static Phase phase_of(const QfsRecord *record) {
-  return !qfs_key_is_marker(record->key) ? PHASE_VERSIONS
-         : qfs_record_exists(record)     ? PHASE_MARKERS
-                                         : PHASE_DELETED_MARKERS;
-}
-
-/* Orders records by phase and key, with historical versions first. A node must have a key's
+/* Orders records by key, with historical versions first and markers last. A node must have a key's
  * historical versions before it receives the current one. */
 static gint by_key(gconstpointer a, gconstpointer b) {
-  const QfsRecord *first = *(QfsRecord *const *)a, *second = *(QfsRecord *const *)b;
-  const char *x = first->key, *y = second->key;
-  if (phase_of(first) != phase_of(second))
-    return phase_of(first) < phase_of(second) ? -1 : 1;
+  const char *x = (*(QfsRecord *const *)a)->key, *y = (*(QfsRecord *const *)b)->key;
+  if (qfs_key_is_marker(x) != qfs_key_is_marker(y))
+    return qfs_key_is_marker(x) - qfs_key_is_marker(y);
   return qfs_key_is_history(x) != qfs_key_is_history(y)
              ? qfs_key_is_history(y) - qfs_key_is_history(x)
              : strcmp(x, y);
@@ -210,7 +200,7 @@ static void write_record(QfsCoordinator *c, const QfsRecord *record) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
   /* Write durably if any transaction is being recovered. The transactions' intents (stored
    * decisions) are removed next, and a power failure after that must not undo half of a
-   * transaction. The order of the phases must survive it too. */
+   * transaction. Nor may it keep a marker and lose a version. */
   message->durable =
       g_hash_table_size(c->recovery->intents) > 0 || g_tree_nnodes(c->recovery->doubts) > 0;
   message->records = qfs_records_new();
@@ -321,11 +311,14 @@ static void write_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
   fetch_chunk(c, found);
 }
 
+/* A marker says which nodes have been read, so it waits until their versions are on the members. */
 static gboolean may_write_next_record(const QfsRecovery *r) {
   if (r->next_record == r->todo_records->len || r->in_flight == 0)
     return r->next_record < r->todo_records->len;
-  return r->in_flight < WRITE_WINDOW && phase_of(r->todo_records->pdata[r->next_record]) ==
-                                            phase_of(r->todo_records->pdata[r->next_record - 1]);
+  const QfsRecord *previous = r->todo_records->pdata[r->next_record - 1],
+                  *next = r->todo_records->pdata[r->next_record];
+  return r->in_flight < WRITE_WINDOW &&
+         qfs_key_is_marker(next->key) == qfs_key_is_marker(previous->key);
 }
 
 void qfs_recovery_write_more(QfsCoordinator *c) {

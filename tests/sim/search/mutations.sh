@@ -8,13 +8,15 @@ set -u
 sim=$1
 searches=(
   '--nodes 3 --replicas 2 --search 3 --only put,rename,down,silent,misses'
-  '--nodes 3 --replicas 2 --search 4 --only put,down,corrupt'
+  '--nodes 3 --replicas 3 --search 4 --only tie,down,corrupt'
+  '--nodes 3 --replicas 2 --search 5 --coarse --only put,down,start,corrupt,misses'
   '--nodes 3 --replicas 2 --search 4 --coarse --only rename,start,corrupt,evict'
   '--nodes 3 --replicas 3 --search 5 --coarse --only put,down,start,evict'
   '--nodes 3 --replicas 3 --search 5 --coarse --only put,down,start,replace,pairs'
 )
 mutations=(
   silent_node_blocks_returned_nodes repair_forgets_missing_stand_in last_copy_splits_transaction
+  placeholder_yields_to_equal_timestamp catchup_spreads_repairable_placeholder
   write_lost_with_only_member provisional_member_trusted evicted_node_outvotes_missing_node
 )
 

@@ -14,6 +14,7 @@
 #define PATIENCE_US (40 * HARNESS_SECOND)
 
 static char *key_names[SEARCH_KEYS];
+static guint64 first_timestamp;
 static gboolean prints_log;
 
 static void log_line(const Harness *harness, const char *line) {
@@ -64,6 +65,7 @@ SearchPlay *search_play_new(guint nodes, guint replicas, gboolean is_verbose) {
   g_assert_cmpint(harness_put(harness, key_names[0], "v"), ==, QFS_OK);
   harness_wait_idle(harness, qfs_set_all(nodes));
   harness_kill(harness);
+  first_timestamp = harness_row(harness, 1, key_names[0])->timestamp;
   search_outcomes_init(&play->outcomes);
   prints_log = is_verbose;
   return play;
@@ -318,6 +320,7 @@ void search_play_finish(SearchPlay *play) {
 static gboolean allows_change(const SearchPlay *play, const SearchStep *step) {
   const QfsCoordinator *c = play->harness->coordinator;
   if (c == NULL || !qfs_accepts_writes(c) || play->outcomes.is_changing ||
+      (step->kind == STEP_TIE && play->outcomes.n_changes > 0) ||
       (step->kind != STEP_PUT && !search_outcomes_may_exist(&play->outcomes, step->key)))
     return FALSE;
   QfsNodeSet targets = qfs_coordinator_replica_set(c, key_names[step->key]);
@@ -368,6 +371,10 @@ static void request_change(SearchPlay *play, const SearchStep *step) {
   } else if (step->kind == STEP_DELETE) {
     play->change = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
     play->change->flags = QFS_REMOVE_MUST_EXIST;
+  } else if (step->kind == STEP_TIE) {
+    play->change = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
+    play->change->flags = QFS_REMOVE_TIMESTAMP;
+    play->change->remove.timestamp = first_timestamp;
   } else {
     play->change = harness_two_keys(QFS_REQUEST_RENAME, key, key_names[!step->key]);
   }

@@ -5,8 +5,8 @@
 #include <string.h>
 
 static const char *const kind_names[STEP_KINDS] = {
-    "put",    "delete",  "rename", "start", "down",  "stop",
-    "silent", "corrupt", "garble", "erase", "evict", "replace",
+    "put",    "delete",  "tie",    "rename", "start", "down",    "stop",
+    "silent", "corrupt", "garble", "erase",  "evict", "replace",
 };
 static const char *const end_names[STEP_ENDS] = {"-", "soon", "rest", "kill", "power"};
 
@@ -17,7 +17,8 @@ static gboolean has_key(const SearchStep *step) {
 static gboolean is_listed(const SearchStep *step) {
   const int n_nodes = __builtin_popcount(step->nodes);
   /* The key "b" comes into being only as the target of a rename. */
-  if (step->key != 0 && (!has_key(step) || step->kind == STEP_PUT || step->kind == STEP_RENAME))
+  if (step->key != 0 &&
+      (!has_key(step) || (search_step_is_change(step) && step->kind != STEP_DELETE)))
     return FALSE;
   if (search_step_is_change(step))
     return TRUE;
@@ -38,7 +39,8 @@ GArray *search_steps_new(guint nodes, const char *only) {
     for (guint key = 0; key < SEARCH_KEYS; key++)
       for (guint set = 0; set < 1u << nodes; set++) {
         const SearchStep step = {.kind = (guint8)kind, .key = (guint8)key, .nodes = (guint8)set};
-        if (is_listed(&step) && (words == NULL || is_wanted(&step, (const char *const *)words)))
+        if (is_listed(&step) &&
+            (words != NULL ? is_wanted(&step, (const char *const *)words) : kind != STEP_TIE))
           g_array_append_val(steps, step);
       }
   return steps;

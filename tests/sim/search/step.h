@@ -20,6 +20,7 @@ typedef enum {
   /* Changes. The nodes miss the change until it is sent again. */
   STEP_PUT,
   STEP_DELETE,
+  STEP_TIE,    /* Deletes the first value with its own timestamp. Taken only if it is asked for. */
   STEP_RENAME, /* Renames the key to the other one. */
   /* Outages. */
   STEP_START,  /* The daemon starts without the nodes. */
