@@ -289,6 +289,18 @@ static void postpone(Watch *watch, const Line *line, const char *text) {
                    g_get_monotonic_time());
 }
 
+/* Adds a `progress` line to the output. `utc` is a time in the format of the events. */
+static void report_progress(Watch *watch, const char *utc) {
+  g_autofree char *token = current_token(watch), *time = cli_local_time(utc);
+  g_autoptr(JsonObject) object = cli_json_result();
+  json_object_set_string_member(object, "token", token);
+  json_object_set_string_member(object, "time", utc);
+  json_object_set_string_member(object, "change", "progress");
+  g_autofree char *printed =
+      cli_run.json ? cli_json_line(object) : g_strdup_printf("%s %s 0 progress\n", token, time);
+  g_string_append(watch->out, printed);
+}
+
 /* Counts an event of `bytes` bytes that does not concern the watch, and prints a token if it is due. */
 static void note_progress(Watch *watch, const Line *line, gsize bytes) {
   if (!watch->resumes || watch->command != NULL)
@@ -297,14 +309,18 @@ static void note_progress(Watch *watch, const Line *line, gsize bytes) {
   if (++watch->unrelated_lines < PROGRESS_LINES && watch->unrelated_bytes < PROGRESS_BYTES)
     return;
   watch->unrelated_lines = watch->unrelated_bytes = 0;
-  g_autofree char *token = current_token(watch), *time = cli_local_time(line->time);
-  g_autoptr(JsonObject) object = cli_json_result();
-  json_object_set_string_member(object, "token", token);
-  json_object_set_string_member(object, "time", line->time);
-  json_object_set_string_member(object, "change", "progress");
-  g_autofree char *printed =
-      cli_run.json ? cli_json_line(object) : g_strdup_printf("%s %s 0 progress\n", token, time);
-  g_string_append(watch->out, printed);
+  report_progress(watch, line->time);
+}
+
+/* If the event `text` is a rename or link that brings a file to the watched path, returns a `put`
+ * of that path to replace it. Otherwise returns NULL. The other name is usually a temporary one,
+ * which is of no use to a command that reloads the file. */
+static char *as_put(const Watch *watch, const char *text) {
+  g_auto(Line) line = {0};
+  if (!parse_line(text, &line) || line.new_key == NULL || is_loss(&line) ||
+      !cli_watched_path_is_file_at(watch->path, line.new_key))
+    return NULL;
+  return g_strdup_printf("%s %s put %s", line.time, line.timestamp, strchr(text, '\t') + 1);
 }
 
 /* Reports the event `text` if it concerns the watch. Returns FALSE after printing an error. */
@@ -392,7 +408,8 @@ static gboolean take_lines(Watch *watch, GString *text) {
   gboolean taken = poll_outside_links(watch) && refresh_path(watch, from);
   while (taken && (end = strchr(from, '\n')) != NULL) {
     *end = '\0';
-    taken = take_line(watch, from);
+    g_autofree char *put = watch->command != NULL ? as_put(watch, from) : NULL;
+    taken = take_line(watch, put != NULL ? put : from);
     from = end + 1;
   }
   g_string_erase(text, 0, from - text->str);
@@ -544,6 +561,7 @@ int cli_watch(int argc, char **argv) {
           "With --exec, COMMAND runs for one change at a time, which is described by\n"
           "$QUORUMFS_CHANGE, $QUORUMFS_PATH, $QUORUMFS_NEW_PATH and $QUORUMFS_TIMESTAMP.\n"
           "$QUORUMFS_EXPIRED is 1 if a key was deleted because it has expired.\n"
+          "A file that is renamed or linked to PATH itself, as by 'sed -i', is a put.\n"
           "\n"
           "With --debounce, the put and attr changes of a path are merged until it has been\n"
           "quiet for DURATION, such as 500ms, but for at most ten times as long. Any other\n"
@@ -551,6 +569,8 @@ int cli_watch(int argc, char **argv) {
           "\n"
           "With --since, each line starts with a token, from which a watch can resume.\n"
           "A 'progress' line gives a new token at least every 1000 unrelated changes.\n"
+          "With '--since now', one is printed as soon as the watch is listening, even with\n"
+          "--exec. Read the files after that line, and no change is missed.\n"
           "Tokens are also in --json and $QUORUMFS_TOKEN. They do not outlive the mount.\n"
           "\n"
           "Exit status: 0 after --count changes, 1 if the store was unmounted or cannot be\n"
@@ -612,7 +632,11 @@ int cli_watch(int argc, char **argv) {
                  .position = position,
                  .left = left,
                  .out = g_string_new(NULL)};
-  status = run(&watch, fd);
+  if (g_strcmp0(since, "now") == 0) {
+    g_autofree char *time = qfs_snapshot_time_text(g_get_real_time() / G_USEC_PER_SEC);
+    report_progress(&watch, time);
+  }
+  status = flush(&watch) ? run(&watch, fd) : CLI_FAILED;
   g_string_free(watch.out, TRUE);
   close(fd);
   return status;

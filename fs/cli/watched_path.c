@@ -8,6 +8,7 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 /* Returns the key within `absolute`, or NULL if that lies outside the store. */
@@ -76,6 +77,16 @@ void cli_watched_path_await(const CliWatchedPath *path, const char *key) {
   g_autofree char *directory = g_path_get_dirname(key), *name = g_strnfill(NAME_MAX + 1, 'x'),
                   *absent = g_build_filename(path->top, directory, name, NULL);
   g_file_test(absent, G_FILE_TEST_EXISTS);
+}
+
+gboolean cli_watched_path_is_file_at(const CliWatchedPath *path, const char *key) {
+  const gboolean is_target = strcmp(key, path->key) == 0;
+  if (!is_target && !g_ptr_array_find_with_equal_func(path->links, key, g_str_equal, NULL))
+    return FALSE;
+  cli_watched_path_await(path, key);
+  g_autofree char *absolute = g_build_filename(path->top, key, NULL);
+  struct stat status;
+  return lstat(absolute, &status) == 0 ? S_ISREG(status.st_mode) : is_target;
 }
 
 /* Returns the deepest existing directory at or above `key`, newly allocated, if the caller may not

@@ -31,6 +31,10 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(CliWatchedPath, cli_watched_path_free)
 /* Waits until the kernel has finished the system call that has changed `key`, which may be NULL. An
  * event precedes the daemon's reply, so until then the kernel may resolve the name as before. */
 void cli_watched_path_await(const CliWatchedPath *path, const char *key);
+/* Returns TRUE if `key`, which an event has just reported as a new name, is where the path leads or
+ * was a link on its way, and is now a regular file. Events do not give the type, so if the path's
+ * target has disappeared again, it is assumed to have been a file. */
+gboolean cli_watched_path_is_file_at(const CliWatchedPath *path, const char *key);
 /* Resolves the path again. A lookup that fails temporarily changes nothing. Prints an error and
  * returns FALSE if the path no longer leads into the store, or depends on a directory whose changes
  * the caller may not see. */

@@ -102,6 +102,49 @@ is "$(watch "$mnt/quiet" --since "$token" -n 1 --json | jq -r '"\(.token) \(.cha
   "--json has the same progress"
 is "$(watch "$mnt/quiet" --since "$token" -n 1 --exec 'echo $QUORUMFS_CHANGE')" put "--exec runs nothing for progress"
 
+# ---- reloading ----
+
+listen() { # NAME ARGUMENT...: starts a watch with --since now, and sets $token from its first line.
+  watch "$mnt/reload/$1" --since now "${@:2}" >"$work/$1.out" &
+  watcher=$!
+  within 60 test -s "$work/$1.out"
+  token=$(head -n 1 "$work/$1.out" | cut -d ' ' -f 1)
+}
+mkdir "$writer/reload"
+listen text -n 1
+is "$(cut -d ' ' -f 3- "$work/text.out")" "0 progress" "--since now prints a progress line before any change"
+put reload/text
+wait "$watcher"
+is "$(cut -d ' ' -f 4- "$work/text.out" | xargs)" "progress put reload/text" "the next change follows, and only it counts"
+is "$(watch "$mnt/reload" --since "$token" -n 1)" "$(tail -n 1 "$work/text.out")" "the first token resumes, without such a line"
+listen json -n 1 --json
+put reload/json
+wait "$watcher"
+is "$(jq -r .change "$work/json.out" | xargs)" "progress put" "--json starts with progress too"
+
+describe='printf "%s\n" "$QUORUMFS_CHANGE|${QUORUMFS_PATH##*/}|${QUORUMFS_NEW_PATH##*/}"'
+commands_see() { # NAME EXPECTED DESCRIPTION COMMAND...: watches reload/NAME while COMMAND runs in reload.
+  listen "$1" -n 1 --exec "$describe"
+  (cd "$writer/reload" && "${@:4}")
+  wait "$watcher"
+  is "$(sed '1s/.* //' "$work/$1.out" | paste -sd ' ')" "progress $2" "$3"
+}
+mkdir "$writer/reload/directory"
+for name in edited source target; do put "reload/$name"; done
+ln -s target "$writer/reload/alias"
+ln -s target "$writer/reload/pointer"
+commands_see edited "put|edited|" "--exec sees sed -i as a put" sed -i s/x/y/ edited
+sed -i s/y/z/ "$writer/reload/edited"
+rm "$writer/reload/edited"
+is "$(watch "$mnt/reload/edited" --since "$token" -n 2 --debounce 1h --exec "$describe" | xargs)" "put|edited| delete|edited|" \
+  "--debounce merges such puts, even if the file is gone"
+has "$(watch "$mnt/reload/edited" --since "$token" -n 1)" " rename reload/sed" "the printed change remains a rename"
+commands_see 'a\b c' 'put|a\b c|' "--exec sees a link to the path as a put" ln source 'a\b c'
+commands_see alias "put|alias|" "--exec sees a file that replaces a symbolic link as a put" sed -i s/x/y/ alias
+commands_see moved "rename|directory|moved" "a directory that arrives remains a rename" mv directory moved
+commands_see switched "rename|pointer|switched" "a symbolic link that arrives remains a rename" mv pointer switched
+commands_see target "rename|target|away" "a file that leaves remains a rename" mv target away
+
 # ---- debouncing ----
 
 take_token save
@@ -241,7 +284,7 @@ watch_bottom() { # NAME ARGUMENT...: sets $seen to the status and output of a wa
   change_bottom "$1"
   within 60 dead "$watcher" || kill "$watcher"
   wait "$watcher"
-  seen="$? $(sed -E 's/^[^ ]*Z [0-9]+ //' "$work/bottom" | cut -c 1-200 | paste -sd ,)"
+  seen="$? $(sed -E 's/^([0-9a-f-]+ )?[^ ]*Z [0-9]+ //' "$work/bottom" | cut -c 1-200 | paste -sd ,)"
 }
 check_lost_change() { # TOP LEVELS NAME
   start_digging "$@"
@@ -251,9 +294,9 @@ check_lost_change() { # TOP LEVELS NAME
   watch_bottom exec "$mnt/$1" -n 2 --exec 'echo "$QUORUMFS_CHANGE $QUORUMFS_PATH"'
   is "$seen" "0 lost $mnt/$1,mkdir $mnt/$1/exec" "$1: so does --exec"
   watch_bottom since "$mnt/$1" --since now
-  has "$seen" "1 quorumfs: watch: the token is too old: the path" "$1: --since ends"
+  has "$seen" "1 progress,quorumfs: watch: the token is too old: the path" "$1: --since ends"
   watch_bottom other "$mnt/$1/other" --since now -n 1 --exec 'echo "$QUORUMFS_CHANGE"'
-  is "$seen" "0 mkdir" "$1: --since ignores a lost change that lies elsewhere"
+  is "$seen" "0 progress,mkdir" "$1: --since ignores a lost change that lies elsewhere"
   if needs_root "$1: another user's watch reports the loss"; then
     launcher=(setpriv --reuid 65534 --regid 65534 --clear-groups)
     QUORUMFS=$work/quorumfs watch_bottom user "$mnt/$1" -n 2
