@@ -116,7 +116,8 @@ gboolean qfs_record_displaces(const QfsRecord *record, const QfsRecord *stored) 
   if (record->is_placeholder)
     return qfs_record_is_later(record, stored) || MUTATION(placeholder_replaces_good_copy);
   /* The record of a lost file is made in order to replace placeholders. */
-  return record->seq == stored->seq || qfs_record_is_version_of(record, stored) ||
+  return record->seq == stored->seq || record->birth == stored->seq ||
+         qfs_record_is_version_of(record, stored) ||
          qfs_record_is_certainly_later(record, stored) ||
          (qfs_record_is_lost(record) && record->seq > stored->seq) ||
          MUTATION(older_version_replaces_placeholder);

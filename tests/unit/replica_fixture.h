@@ -121,7 +121,7 @@ static inline QfsRecord *value_of(const char *key, guint64 timestamp, guint64 se
                                   const char *text) {
   QfsRecord *record = qfs_record_new(key);
   record->timestamp = timestamp;
-  record->seq = seq;
+  record->seq = record->birth = seq;
   record->kind = QFS_KIND_VALUE;
   record->attr.mode = 0100644;
   record->attr.size = strlen(text);

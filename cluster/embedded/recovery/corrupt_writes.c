@@ -18,8 +18,8 @@
  * The next start may lack the node with the corrupt row, and would discard the copy on a node that
  * is missing now. A *marker* therefore records each undecided key. It is an ordinary replicated
  * record in MARKERS_DIR. Each step is durable before the next begins: the newest version found is
- * written, which does not displace a later corrupt row; the marker is written or deleted; and the
- * corrupt row is replaced.
+ * written, which does not displace a later corrupt row; the marker is written; the corrupt row is
+ * replaced; and the marker of a decided key is deleted.
  *
  * A corrupt chunk row makes the version that needs it corrupt on all nodes that have that version.
  * The keys of a transaction are decided together, because its intent has an intact copy of each
@@ -64,7 +64,7 @@ typedef struct {
   GPtrArray *abandoned;        /* Its records in the other intents. */
   QfsRecord *rows[QFS_NODES_MAX + 1]; /* Each node's row or placeholder, or NULL. */
   QfsNodeSet unread;                  /* The outcome: 0 if the key is decided. */
-  QfsNodeSet to_replace;              /* The members whose corrupt rows must be replaced. */
+  QfsNodeSet to_replace;              /* The nodes whose corrupt rows must be replaced. */
 } Doubt;
 
 typedef struct {
@@ -354,13 +354,13 @@ static QfsNodeSet weigh(QfsCoordinator *c, const Doubt *doubt, Evidence *evidenc
   }
   evidence->spare -= (int)qfs_set_size(lost);
   /* A discarded row hides nothing that matters if a later run has written the key since. */
-  const gboolean are_needless =
-      evidence->has_durable || has_later_run || is_on_missing_replica(c, doubt, evidence);
-  QfsNodeSet hiding = are_needless ? 0 : rows.discarded & evidence->unread;
+  QfsNodeSet hiding =
+      evidence->has_durable || has_later_run ? 0 : rows.discarded & evidence->unread;
+  const gboolean may_be_last = !is_on_missing_replica(c, doubt, evidence);
   for (; hiding != 0; hiding &= hiding - 1)
     if (evidence->spare > 0)
       evidence->spare--;
-    else if (!MUTATION(last_copy_of_corrupt_write_discarded))
+    else if (may_be_last && !MUTATION(last_copy_of_corrupt_write_discarded))
       take_version(r, doubt, doubt->rows[__builtin_ctzll(hiding) + 1]);
   evidence->unread &= ~(r->scanned | lost);
   if ((int)qfs_set_size(evidence->unread) <= evidence->spare)
@@ -381,6 +381,8 @@ static QfsNodeSet gather(QfsCoordinator *c, const Doubt *doubt, Evidence *out) {
   Evidence recent = evidence_new(c, doubt);
   lost |= weigh(c, doubt, &recent);
   if (out->unread == 0 && out->spare >= 0) {
+    /* The version just found may not be stored until the corrupt row is replaced. */
+    recent.valid_from = marker_evidence(doubt->marker).valid_from;
     *out = recent;
   } else if (recent.unread != 0) {
     out->unread |= recent.unread;
@@ -404,7 +406,7 @@ static void decide(QfsCoordinator *c, Doubt *doubt) {
                              (is_snapshot ? evidence.unread != 0 && !evidence.has_durable
                                           : evidence.spare < 0 && (lost & ~corrupt) == 0);
   doubt->unread = is_snapshot || doubt->is_left_to_repair ? 0 : evidence.unread;
-  doubt->to_replace = doubt->is_left_to_repair ? 0 : corrupt & r->members;
+  doubt->to_replace = doubt->is_left_to_repair ? 0 : corrupt;
   for (guint i = 0; doubt->is_left_to_repair && i < doubt->corrupt_versions->len; i++)
     qfs_recovery_take_record(r, doubt->corrupt_versions->pdata[i]);
   if (evidence.spare < 0 && evidence.unread == 0 && !doubt->is_left_to_repair &&
@@ -468,7 +470,7 @@ void qfs_recovery_decide_doubts(QfsCoordinator *c) {
 static void row_replaced(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree QfsRecoveryStep *step = data;
   if (qfs_recovery_reply_ok(c, peer, reply, step) && --c->recovery->left == 0)
-    qfs_recovery_mark(c);
+    qfs_recovery_write_more(c);
 }
 
 void qfs_recovery_replace_corrupt_rows(QfsCoordinator *c) {
@@ -484,6 +486,7 @@ void qfs_recovery_replace_corrupt_rows(QfsCoordinator *c) {
       message->durable = TRUE;
       message->records = qfs_records_new();
       g_ptr_array_add(message->records, qfs_record_ref(doubt->rows[peer->index]));
+      /* A straggler gets the version from its catch-up, after the chunks. */
       if (version != NULL && qfs_set_has(qfs_replica_set(c, qfs_key_hash(doubt->key)), peer->index))
         g_ptr_array_add(message->records, qfs_record_ref(version));
       r->left++;
@@ -491,7 +494,7 @@ void qfs_recovery_replace_corrupt_rows(QfsCoordinator *c) {
     }
   }
   if (r->left == 0)
-    qfs_recovery_mark(c);
+    qfs_recovery_write_more(c);
 }
 
 void qfs_recovery_publish_doubts(QfsCoordinator *c) {

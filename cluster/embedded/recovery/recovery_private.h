@@ -50,7 +50,8 @@ typedef struct {
 struct QfsRecovery {
   /* Identifies this recovery attempt, so that callbacks of earlier attempts are ignored. */
   guint64 generation;
-  gboolean is_written; /* All recovered rows have reached their replicas. */
+  gboolean replaces_corrupt_rows; /* That step has begun. */
+  gboolean is_written;            /* All recovered rows have reached their replicas. */
   /* TRUE while the recovery installs the cluster view that discards all earlier writes that it
    * did not find. */
   gboolean marking;
@@ -130,7 +131,7 @@ void qfs_recovery_take_record(QfsRecovery *r, QfsRecord *record);
  * copying the transaction intents to the in-sync nodes. */
 void qfs_recovery_everything_found(QfsCoordinator *c);
 /* Sends further recovered rows to their replicas, chunks before records. Calls
- * qfs_recovery_replace_corrupt_rows() when all have arrived. */
+ * qfs_recovery_mark() when all have arrived. */
 void qfs_recovery_write_more(QfsCoordinator *c);
 
 /* ---- batches.c ---- */
@@ -183,8 +184,8 @@ void qfs_recovery_note_abandoned(QfsRecovery *r, const GPtrArray *records);
 /* Puts the versions of those keys and their markers into r->records, and then calls
  * qfs_recovery_everything_found(). */
 void qfs_recovery_decide_doubts(QfsCoordinator *c);
-/* Replaces the members' corrupt rows by the decided versions, which the other replicas have by now,
- * and then calls qfs_recovery_mark(). */
+/* Replaces the corrupt rows by the decided versions, which the other replicas have by now,
+ * and then calls qfs_recovery_write_more(). */
 void qfs_recovery_replace_corrupt_rows(QfsCoordinator *c);
 /* Makes exactly those keys undecided that this recovery has left so, and logs them. */
 void qfs_recovery_publish_doubts(QfsCoordinator *c);

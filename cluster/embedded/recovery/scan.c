@@ -159,12 +159,23 @@ void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_s
 
 /* ---- Completing the recovered writes ---- */
 
-/* Orders records by key, with historical versions first and markers last. A node must have a key's
+/* The records are written in these phases, each after the previous one is complete. The corrupt rows
+ * are replaced before the last (corrupt_writes.c). */
+typedef enum { PHASE_VERSIONS, PHASE_MARKERS, PHASE_DELETED_MARKERS } Phase;
+
+static Phase phase_of(const QfsRecord *record) {
+  return !qfs_key_is_marker(record->key) ? PHASE_VERSIONS
+         : qfs_record_exists(record)     ? PHASE_MARKERS
+                                         : PHASE_DELETED_MARKERS;
+}
+
+/* Orders records by phase and key, with historical versions first. A node must have a key's
  * historical versions before it receives the current one. */
 static gint by_key(gconstpointer a, gconstpointer b) {
-  const char *x = (*(QfsRecord *const *)a)->key, *y = (*(QfsRecord *const *)b)->key;
-  if (qfs_key_is_marker(x) != qfs_key_is_marker(y))
-    return qfs_key_is_marker(x) - qfs_key_is_marker(y);
+  const QfsRecord *first = *(QfsRecord *const *)a, *second = *(QfsRecord *const *)b;
+  const char *x = first->key, *y = second->key;
+  if (phase_of(first) != phase_of(second))
+    return phase_of(first) < phase_of(second) ? -1 : 1;
   return qfs_key_is_history(x) != qfs_key_is_history(y)
              ? qfs_key_is_history(y) - qfs_key_is_history(x)
              : strcmp(x, y);
@@ -311,14 +322,14 @@ static void write_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
   fetch_chunk(c, found);
 }
 
-/* A marker says which nodes have been read, so it waits until their versions are on the members. */
 static gboolean may_write_next_record(const QfsRecovery *r) {
-  if (r->next_record == r->todo_records->len || r->in_flight == 0)
-    return r->next_record < r->todo_records->len;
-  const QfsRecord *previous = r->todo_records->pdata[r->next_record - 1],
-                  *next = r->todo_records->pdata[r->next_record];
-  return r->in_flight < WRITE_WINDOW &&
-         qfs_key_is_marker(next->key) == qfs_key_is_marker(previous->key);
+  if (r->next_record == r->todo_records->len)
+    return FALSE;
+  const Phase phase = phase_of(r->todo_records->pdata[r->next_record]);
+  if (phase == PHASE_DELETED_MARKERS && !r->replaces_corrupt_rows)
+    return FALSE;
+  return r->in_flight == 0 || (r->in_flight < WRITE_WINDOW &&
+                               phase == phase_of(r->todo_records->pdata[r->next_record - 1]));
 }
 
 void qfs_recovery_write_more(QfsCoordinator *c) {
@@ -341,9 +352,13 @@ void qfs_recovery_write_more(QfsCoordinator *c) {
     r->next_record = r->todo_records->len;
   while (may_write_next_record(r))
     write_record(c, r->todo_records->pdata[r->next_record++]);
-  if (r->next_record == r->todo_records->len && !r->is_written &&
-      (r->in_flight == 0 || MUTATION(recovery_does_not_wait))) {
-    r->is_written = TRUE;
+  if (r->is_written || (r->in_flight > 0 && !MUTATION(recovery_does_not_wait)))
+    return;
+  if (!r->replaces_corrupt_rows) {
+    r->replaces_corrupt_rows = TRUE;
     qfs_recovery_replace_corrupt_rows(c);
+  } else if (r->next_record == r->todo_records->len) {
+    r->is_written = TRUE;
+    qfs_recovery_mark(c);
   }
 }

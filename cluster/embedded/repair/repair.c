@@ -208,7 +208,8 @@ static const QfsRecord *best_placeholder(const Work *work) {
 /* Returns a new record with the version that `placeholder` stands for, taken from any inspected node
  * or its quarantined replica, or NULL. These may have outdated or unacknowledged versions, so no other
  * will do. A node that has missed a recovery has the version under its earlier sequence number. */
-static QfsRecord *find_version(const Work *work, const QfsRecord *placeholder) {
+static QfsRecord *find_version(const QfsCoordinator *c, const Work *work,
+                               const QfsRecord *placeholder) {
   for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
     const Found *found = &work->at[__builtin_ctzll(rest) + 1];
     const QfsRecord *row = found->record != NULL ? found->record : found->quarantined;
@@ -216,7 +217,11 @@ static QfsRecord *find_version(const Work *work, const QfsRecord *placeholder) {
       continue;
     const gboolean is_renumbered =
         qfs_record_is_version_of(row, placeholder) && !MUTATION(repair_ignores_renumbered_copy);
-    if (row->seq == placeholder->seq || is_renumbered ||
+    /* If the birth is unknown, an in-sync node with a higher number has that version or a later one. */
+    const gboolean is_current = placeholder->timestamp == 0 && placeholder->seq != 0 &&
+                                row == found->record && row->seq > placeholder->seq &&
+                                (rest & -rest & qfs_peers_in(c, PEER_TRUSTED)) != 0;
+    if (row->seq == placeholder->seq || is_renumbered || is_current ||
         MUTATION(repair_uses_unacknowledged_version)) {
       QfsRecord *copy = qfs_record_copy(row);
       copy->seq = MAX(row->seq, placeholder->seq);
@@ -450,7 +455,7 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
   QfsRecord *winner = decide(c, work);
   const QfsRecord *placeholder = best_placeholder(work);
   const gboolean lacks_copy = placeholder != NULL && lacks_good_copy(c, work, winner);
-  g_autoptr(QfsRecord) good_copy = lacks_copy ? find_version(work, placeholder) : NULL;
+  g_autoptr(QfsRecord) good_copy = lacks_copy ? find_version(c, work, placeholder) : NULL;
   /* Writers build on the acknowledged version in memory, so the repair must agree with it. If
    * that version is not yet durable, the replicas may still lack it, and it wins unless they
    * have a newer one. If it is durable, it must equal the version on the replicas. */

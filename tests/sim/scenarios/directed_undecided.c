@@ -322,6 +322,13 @@ static const History histories[] = {
      "garble a 2 rest, rename a - power@13, garble b 2 -, start - 1 rest"},
     {"marker-follows-the-version", 3, 2,
      "put a - kill@1, start - 1 kill@7, corrupt a 2 -, start - 3 kill@13, start - - rest"},
+    {"marker-outlasts-the-corrupt-row", 3, 3,
+     "put a 1 kill@6, garble a 2 -, start - 3 kill@24, garble a 2 -, start - 1 kill@11, start - - "
+     "rest"},
+    {"straggler-loses-its-corrupt-row", 3, 2,
+     "delete a - soon, down - 1 power@10, garble a 2 -, start - - kill@11, start - 1 rest"},
+    {"discarded-row-is-no-witness", 5, 3,
+     "put a - kill@1, start - 1 kill@13, corrupt a 2 -, start - 3 rest"},
     {"last-copy-revives-its-rename/corrupt", 3, 2,
      "rename a - power@11, corrupt a 2 -, start - 1 rest"},
     {"last-copy-revives-its-rename/overwritten", 3, 2,

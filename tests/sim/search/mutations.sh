@@ -1,48 +1,37 @@
 #!/usr/bin/env bash
-# mutations.sh SIM - checks that the search of short histories (search.h) passes, and that it detects the mutations below
-# without a scenario or a seed. That guards the hashes by which it skips states. The output is TAP.
+# mutations.sh SIM - checks that some searches of short histories (search.h) pass, and that they detect the mutations below
+# without being given a history. That guards the hashes by which they skip states. The output is TAP.
 #
 # These searches use few kinds of steps, so that they get deeper than the complete ones in tests/sim/meson.build.
 set -u
 
-sim=$1
-searches=(
-  '--nodes 3 --replicas 2 --search 3 --only put,rename,down,silent,misses'
-  '--nodes 3 --replicas 3 --search 4 --only tie,down,corrupt'
-  '--nodes 3 --replicas 2 --search 5 --coarse --only put,down,start,corrupt,misses'
-  '--nodes 3 --replicas 2 --search 4 --coarse --only rename,start,corrupt,evict'
-  '--nodes 3 --replicas 3 --search 5 --coarse --only put,down,start,evict'
-  '--nodes 3 --replicas 3 --search 5 --coarse --only put,down,start,replace,pairs'
-)
-mutations=(
-  silent_node_blocks_returned_nodes repair_forgets_missing_stand_in last_copy_splits_transaction
-  placeholder_yields_to_equal_timestamp catchup_spreads_repairable_placeholder
-  write_lost_with_only_member provisional_member_trusted evicted_node_outvotes_missing_node
-)
+sim=$1 points=0 status=0
 
-# run SEARCH [OPTION]...
-run() {
-  # shellcheck disable=SC2086 # A search is a list of options.
-  output=$("$sim" $1 --until-failure "${@:2}" 2>&1)
-}
-
-is_caught() {
-  local search
-  for search in "${searches[@]}"; do
-    run "$search" --break "$1" || return 0
-  done
-  return 1
-}
-
-# check NAME COMMAND...
+# check NAME STATUS OPTION...: runs a search, which must exit with STATUS.
 check() {
+  local output result=ok
+  output=$("$sim" --until-failure "${@:3}" 2>&1)
+  [ "$?" -eq "$2" ] || result='not ok' status=1
   points=$((points + 1))
-  if "${@:2}"; then echo "ok $points - $1"; else echo "not ok $points - $1" && status=1; fi
+  echo "$result $points - $1"
   grep '^#' <<<"$output"
 }
 
-points=0 status=0 output=''
-echo "1..$((${#searches[@]} + ${#mutations[@]}))"
-for search in "${searches[@]}"; do check "$search" run "$search"; done
-for name in "${mutations[@]}"; do check "$name is caught" is_caught "$name"; done
+# search NODES REPLICAS OPTIONS MUTATION...
+search() {
+  local -a options
+  local name
+  read -ra options <<<"--nodes $1 --replicas $2 $3"
+  check "${options[*]} passes" 0 "${options[@]}"
+  for name in "${@:4}"; do check "it catches $name" 1 "${options[@]}" --break "$name"; done
+}
+
+search 3 2 '--search 3 --only put,rename,down,silent,misses' silent_node_blocks_returned_nodes
+search 3 3 '--search 4 --only tie,down,corrupt' placeholder_yields_to_equal_timestamp
+search 3 2 '--search 5 --coarse --only put,down,start,corrupt,misses' \
+  repair_forgets_missing_stand_in catchup_spreads_repairable_placeholder
+search 3 2 '--search 4 --coarse --only rename,start,corrupt,evict' last_copy_splits_transaction
+search 3 3 '--search 5 --coarse --only put,down,start,evict' write_lost_with_only_member provisional_member_trusted
+search 3 3 '--search 6 --histories 10000 --only put,down,start,replace,pairs' evicted_node_outvotes_missing_node
+echo "1..$points"
 exit "$status"
