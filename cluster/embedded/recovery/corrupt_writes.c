@@ -380,15 +380,18 @@ static QfsNodeSet gather(QfsCoordinator *c, const Doubt *doubt, Evidence *out) {
     return lost;
   Evidence recent = evidence_new(c, doubt);
   lost |= weigh(c, doubt, &recent);
-  if (out->unread == 0 && out->spare >= 0) {
-    /* The version just found may not be stored until the corrupt row is replaced. */
-    recent.valid_from = marker_evidence(doubt->marker).valid_from;
-    *out = recent;
-  } else if (recent.unread != 0) {
+  if (out->unread == 0 && recent.unread == 0) {
+    out->spare = MIN(out->spare, recent.spare);
+    return lost;
+  }
+  /* The versions just found may not be stored until the corrupt row is replaced, so the marker goes
+   * on awaiting their nodes. The next recovery follows at once and reads them again. */
+  *out = marker_evidence(doubt->marker);
+  if (recent.unread != 0) {
     out->unread |= recent.unread;
     out->spare = MIN(out->spare, recent.spare);
     out->has_durable &= recent.has_durable;
-    out->birth = MAX(out->birth, recent.birth);
+    out->birth = G_MAXINT64; /* A copy of one corrupt write says nothing about the other. */
   }
   return lost;
 }

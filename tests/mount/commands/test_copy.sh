@@ -51,9 +51,10 @@ has "/$(copy "$b" "$a")" "/0 copied (0 bytes), 0 deletions" "a copy in the rever
 passes "a scrub finds nothing wrong with the copy" "$QUORUMFS" scrub "$b"
 
 # ---- stores that are not mounted ----
+# An unmount takes a snapshot, so the summary follows a note that snapshots are not copied.
 copy_through() { # OPTIONS: the mount options of a new intermediate store
   is "$(copy -q "$b.store" "$1")" "" "an unmounted store is copied to a store given by mount options"
-  has "/$(copy "$b.store" "$1")" "/0 copied (0 bytes), 0 deletions" "a second copy between unmounted stores transfers nothing"
+  has "/$(copy "$b.store" "$1" | tail -1)" "/0 copied (0 bytes), 0 deletions" "a second copy between unmounted stores transfers nothing"
   is "$(copy -q "$1" "$(options_of "$c")")" "" "the intermediate store is copied to a third store"
   up "$c"
   is "$(trees compare "$a" "$c")" "" "the third store equals the original"
@@ -165,7 +166,7 @@ kill -KILL "$copier"
 wait "$copier" 2>/dev/null
 delay 0
 is "$(head -c 100 "$b/long")" former "the target keeps its previous value when copy is killed"
-is "$(copy "$a.store" "$b")" "1 copied (40.0 MiB), 0 deletions copied, 1 unchanged, 0 newer in the target, 0 failed" \
+is "$(copy "$a.store" "$b" | tail -1)" "1 copied (40.0 MiB), 0 deletions copied, 1 unchanged, 0 newer in the target, 0 failed" \
   "the next copy transfers only what the killed one had not"
 up "$a"
 is "$(trees compare "$a" "$b")" "" "the target equals the source after the resumed copy"

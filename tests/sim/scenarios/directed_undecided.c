@@ -325,6 +325,9 @@ static const History histories[] = {
     {"marker-outlasts-the-corrupt-row", 3, 3,
      "put a 1 kill@6, garble a 2 -, start - 3 kill@24, garble a 2 -, start - 1 kill@11, start - - "
      "rest"},
+    {"marker-keeps-awaiting-a-node", 3, 3,
+     "put a 1 kill@6, garble a 2 -, start - 3 kill@24, garble a 2 -, start - 1 kill@11, start - 3 "
+     "rest"},
     {"straggler-loses-its-corrupt-row", 3, 2,
      "delete a - soon, down - 1 power@10, garble a 2 -, start - - kill@11, start - 1 rest"},
     {"discarded-row-is-no-witness", 5, 3,
