@@ -98,6 +98,16 @@ static void test_lost_files(void) {
                  "all 5 nodes are up; any 2 may fail; 5 files have data with no intact replica",
                  "restore the damaged files from a backup, or delete them: a, b/c, d and 2 more; "
                  "find them under lost_names with: quorumfs status --json '/mnt/my kv'");
+  status = healthy();
+  status->node[1].state = QFS_NODE_STATE_DOWN;
+  status->lost_files = 1;
+  status->lost_names = g_strsplit("a", "|", -1);
+  assert_verdict(
+      status, CONTROL_DEGRADED,
+      "node 2 is down; the store can tolerate 1 more failure; 1 file has data with no intact "
+      "replica",
+      "start node 2 with: quorumfs nodes '/mnt/my kv' 2 up|if they remain after the missing nodes "
+      "are back or replaced, restore the damaged files from a backup, or delete them: a");
 }
 
 /* Returns a healthy status in which `disks` has one digit per node for that node's disk. The nodes

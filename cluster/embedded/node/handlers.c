@@ -200,8 +200,14 @@ static gboolean serve_intents(QfsNode *node, const QfsMessage *request, QfsMessa
   for (guint i = 0; i < ids->len; i++) {
     QfsIntent *intent = qfs_intent_new(g_array_index(ids, guint64, i), NULL);
     g_ptr_array_add(reply->intents.stored, intent);
-    if (!replica->ops->intent_get(replica, intent->id, &intent->records, error))
+    g_autoptr(GError) failure = NULL;
+    if (!replica->ops->intent_get(replica, intent->id, &intent->records, &failure) &&
+        (request->intents.is_strict ||
+         !g_error_matches(failure, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT) ||
+         MUTATION(corrupt_intent_condemns_node))) {
+      g_propagate_error(error, g_steal_pointer(&failure));
       return FALSE;
+    }
   }
   return TRUE;
 }

@@ -144,9 +144,10 @@ typedef struct {
 
 /* ---- Reading rows. A reply has up to `limit` rows, and sets has_more if others follow. ---- */
 
-/* INTENTS returns all intents that the node has stored. */
+/* INTENTS returns all intents that the node has stored. A corrupt one has no records. */
 typedef struct {
-  GPtrArray *stored; /* Reply: array of QfsIntent. */
+  gboolean is_strict; /* A corrupt intent makes the node fail, so that its replica is rebuilt. */
+  GPtrArray *stored;  /* Reply: array of QfsIntent. */
 } QfsIntentsMessage;
 
 /* SCAN_RECORDS, SCAN_TOMBSTONES and SCAN_CHUNKS return rows in the order of their sequence numbers,

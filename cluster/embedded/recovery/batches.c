@@ -34,7 +34,7 @@ static void non_member_row_free(gpointer data) {
 
 static void found_intent_free(gpointer data) {
   QfsFoundIntent *found = data;
-  g_ptr_array_unref(found->records);
+  g_clear_pointer(&found->records, g_ptr_array_unref);
   g_free(found);
 }
 
@@ -395,11 +395,29 @@ void qfs_recovery_choose_versions(QfsCoordinator *c) {
     qfs_recovery_decide_doubts(c);
 }
 
+static void intents_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
+
+static void read_intents(QfsCoordinator *c, QfsPeer *peer, gboolean is_strict) {
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_INTENTS, peer->index);
+  message->intents.is_strict = is_strict;
+  qfs_rpc_send(c, peer, message, intents_reply, qfs_recovery_step(c->recovery, peer->index));
+}
+
 static void scan_finished(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
   if (--r->left > 0)
     return;
   g_autoptr(GList) ids = g_list_sort(g_hash_table_get_keys(r->intents), by_id);
+  for (GList *link = ids; link != NULL; link = link->next) {
+    const QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
+    if (found->records != NULL)
+      continue;
+    /* Without an intact copy, the keys of the transaction are unknown. Any recent row of the node
+     * may then be half of it, so the node cannot take part in the recovery. */
+    r->left = 1;
+    read_intents(c, &c->peer[__builtin_ctzll(found->at) + 1], TRUE);
+    return;
+  }
   for (GList *link = ids; link != NULL; link = link->next) {
     QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
     found->discarded_since = discarded_since(c, found);
@@ -428,17 +446,19 @@ static void intents_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     if (found == NULL) {
       found = g_new0(QfsFoundIntent, 1);
       found->id = intent->id;
-      found->records = g_ptr_array_ref(intent->records);
       g_hash_table_insert(c->recovery->intents, &found->id, found);
     }
+    if (intent->records == NULL)
+      found->corrupt_at |= QFS_NODE_BIT(peer->index);
+    else if (found->records == NULL)
+      found->records = g_ptr_array_ref(intent->records);
     found->at |= QFS_NODE_BIT(peer->index);
   }
   scan_finished(c);
 }
 
 void qfs_recovery_scan_intents(QfsCoordinator *c, QfsPeer *peer) {
-  QfsMessage *message = qfs_message_new(QFS_MESSAGE_INTENTS, peer->index);
-  qfs_rpc_send(c, peer, message, intents_reply, qfs_recovery_step(c->recovery, peer->index));
+  read_intents(c, peer, FALSE);
 }
 
 /* ---- Copying transaction intents to all in-sync nodes before rolling them forward ---- */
@@ -475,8 +495,8 @@ void qfs_recovery_spread_intents(QfsCoordinator *c) {
   r->left = 1;
   for (GList *link = ids; link != NULL; link = link->next) {
     QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
-    QfsNodeSet lack =
-        found->abandoned ? 0 : (are_members_few(c) ? r->scanned : r->members) & ~found->at;
+    const QfsNodeSet wanted = are_members_few(c) ? r->scanned : r->members;
+    QfsNodeSet lack = found->abandoned ? 0 : (wanted & ~found->at) | found->corrupt_at;
     if (MUTATION(recovery_does_not_replicate_intent))
       lack = 0;
     for (; lack != 0; lack &= lack - 1) {

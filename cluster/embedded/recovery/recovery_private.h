@@ -23,8 +23,9 @@ typedef struct {
 
 typedef struct {
   guint64 id;
-  GPtrArray *records;
+  GPtrArray *records; /* NULL during the scans, as long as every copy found is corrupt. */
   QfsNodeSet at;
+  QfsNodeSet corrupt_at; /* The nodes among `at` whose copy is corrupt. */
   /* TRUE if the transaction is not rolled forward. This is decided once, after all nodes have
    * been scanned. */
   gboolean abandoned;

@@ -602,8 +602,13 @@ static void add_lost_remedy(GPtrArray *out, const QfsEngineStatus *status, const
         names, "%s%u %s; find them under lost_names" CONTROL_COMMAND_MARK "%s status --json %s",
         shown > 0 ? " and " : "", status->lost_files - shown, shown > 0 ? "more" : "in total",
         program, path);
+  /* A file that waits for a missing node (S110) cannot even be deleted until then. */
+  const gboolean may_wait =
+      (guint)__builtin_popcountll(nodes_in(status, QFS_NODE_STATE_UP)) < members(status);
   if (status->lost_files > 0)
-    add_remedy(out, "restore the damaged files from a backup, or delete them: %s", names->str);
+    add_remedy(out, "%srestore the damaged files from a backup, or delete them: %s",
+               may_wait ? "if they remain after the missing nodes are back or replaced, " : "",
+               names->str);
   if (has_lost_names(status))
     add_remedy(out, QFS_LOST_FILES_NAME
                " marks a directory that may have lost files together with their names; "

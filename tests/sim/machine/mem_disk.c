@@ -465,6 +465,9 @@ gboolean mem_disk_salvage(MemDisk *disk) {
   g_assert(!disk->open && disk->undo == NULL);
   if (disk->is_unsalvageable)
     return FALSE;
+  for (GTreeNode *n = g_tree_node_first(disk->intents); n != NULL; n = g_tree_node_next(n))
+    if (((const MemIntent *)g_tree_node_value(n))->is_corrupt)
+      return FALSE;
   for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n))
     ((MemRow *)g_tree_node_value(n))->is_on_corrupt_page = FALSE;
   for (GTreeNode *n = g_tree_node_first(disk->chunks); n != NULL; n = g_tree_node_next(n)) {

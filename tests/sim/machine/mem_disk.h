@@ -26,6 +26,7 @@ typedef struct {
 typedef struct {
   guint64 id;
   GPtrArray *records;
+  gboolean is_corrupt; /* Reading it fails until it is written again. */
 } MemIntent;
 
 typedef struct MemDisk MemDisk;

@@ -606,6 +606,10 @@ static gboolean mem_intent_put(QfsReplica *self, guint64 id, GPtrArray *records,
 static gboolean mem_intent_get(QfsReplica *self, guint64 id, GPtrArray **out_records,
                                GError **error) {
   const MemIntent *intent = mem_disk_intent(disk_of(self), id);
+  if (intent != NULL && intent->is_corrupt) {
+    g_set_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT, "an intent is corrupt");
+    return FALSE;
+  }
   *out_records = intent != NULL ? g_ptr_array_ref(intent->records) : NULL;
   return TRUE;
 }

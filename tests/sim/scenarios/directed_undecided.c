@@ -102,6 +102,52 @@ static void test_key_waits_for_the_missing_node(gconstpointer is_acknowledged) {
     }
 }
 
+/* Returns a stopped store of three nodes that was renaming "from" to "to". Only the nodes `with` have
+ * the intent, and node 1's copy is corrupt. */
+static Harness *corrupt_intent(QfsNodeSet with) {
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "from", "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  for (guint node = 1; node <= 3; node++)
+    harness_drop_requests(harness, node,
+                          HARNESS_TYPE(COMMIT) | HARNESS_TYPE(APPLY) |
+                              (qfs_set_has(with, node) ? 0 : HARNESS_TYPE(INTENT)));
+  QfsRequest *rename = harness_two_keys(QFS_REQUEST_RENAME, "from", "to");
+  harness_submit(harness, rename);
+  harness_run(harness, 10000);
+  harness_kill(harness);
+  qfs_request_free(rename);
+  for (guint node = 1; node <= 3; node++) {
+    harness_drop_requests(harness, node, 0);
+    g_assert_cmpuint(harness_intents(harness, node), ==, qfs_set_has(with, node));
+  }
+  MemIntent *intent = g_tree_node_value(g_tree_node_first(harness->node[1].disk->intents));
+  intent->is_corrupt = TRUE;
+  return harness;
+}
+
+static void test_corrupt_intent_is_taken_from_another_node(void) {
+  Harness *harness = corrupt_intent(NODES(1) | NODES(2));
+  for (guint missing = 3; missing >= 1; missing--) {
+    start_without(harness, NODES(missing));
+    g_assert_cmpint(harness_read(harness, "from"), ==, QFS_NOT_FOUND);
+    harness_assert_value(harness, "to", "value");
+    g_assert_cmpuint(harness->sent[1][QFS_MESSAGE_WIPE], ==, 0);
+    harness->unavailable = 0;
+    harness_wait_idle(harness, qfs_set_all(3));
+  }
+  harness_free(harness);
+}
+
+static void test_only_copy_of_an_intent_is_corrupt(void) {
+  Harness *harness = corrupt_intent(NODES(1));
+  start_without(harness, 0);
+  g_assert_cmpuint(harness->sent[1][QFS_MESSAGE_WIPE], >, 0);
+  harness_assert_value(harness, "from", "value");
+  g_assert_cmpint(harness_read(harness, "to"), ==, QFS_NOT_FOUND);
+  harness_free(harness);
+}
+
 static void test_eviction_ends_the_wait_and_is_reported(void) {
   QfsNodeSet lost = 0;
   Harness *harness = corrupt_recent_write("new", TRUE, DAMAGE_ROW, &lost);
@@ -354,6 +400,10 @@ void directed_undecided_add(void) {
               test_eviction_ends_the_wait_and_is_reported);
   harness_add("/undecided/corrupt-marker-still-makes-the-key-wait",
               test_corrupt_marker_still_makes_the_key_wait);
+  harness_add("/undecided/corrupt-intent-is-taken-from-another-node",
+              test_corrupt_intent_is_taken_from_another_node);
+  harness_add("/undecided/only-copy-of-an-intent-is-corrupt",
+              test_only_copy_of_an_intent_is_corrupt);
   harness_add("/undecided/store-does-not-shrink-meanwhile", test_store_does_not_shrink_meanwhile);
   harness_add("/undecided/stand-ins-do-not-show-that-a-key-is-absent",
               test_stand_ins_do_not_show_that_a_key_is_absent);
