@@ -49,21 +49,21 @@ static int print_nodes(const CliStore *store) {
   return cli_show(result, NULL);
 }
 
-/* Returns the failure reason from a node's state file, newly allocated, or NULL if the node has
- * not failed. */
-static char *read_failure(const CliStore *store, const char *state_name) {
-  g_autofree char *state = cli_read_control(store, state_name, NULL);
-  return state != NULL && g_str_has_prefix(state, "failed: ")
-             ? g_strdup(g_strchomp(state) + strlen("failed: "))
-             : NULL;
-}
-
 /* Returns the borrowed status of node `number`, or NULL if there is no such node. */
 static JsonObject *node_of(JsonObject *status, guint64 number) {
   JsonArray *nodes = status != NULL ? json_object_get_array_member(status, "node") : NULL;
   return nodes != NULL && number <= json_array_get_length(nodes)
              ? json_array_get_object_element(nodes, (guint)number - 1)
              : NULL;
+}
+
+/* Returns the detailed reason for a node's failure, newly allocated, or NULL if the node has not
+ * failed. */
+static char *read_failure(const CliStore *store, guint number) {
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *node = node_of(cli_read_status(store, parser, NULL), number);
+  return node != NULL ? g_strdup(json_object_get_string_member_with_default(node, "reason", NULL))
+                      : NULL;
 }
 
 /* Returns what the eviction of a node may discard, or NULL. */
@@ -83,7 +83,6 @@ static char *state_name(guint number) {
 
 /* Reports why a write to the node's state file has failed, and returns an exit status. */
 static int fail_to_change(const CliStore *store, guint number, int error) {
-  g_autofree char *name = state_name(number);
   if (error == ENOENT)
     return fail_without_node(number);
   /* The daemon's most recent warning explains why it refused the command. */
@@ -95,7 +94,7 @@ static int fail_to_change(const CliStore *store, guint number, int error) {
     cli_fail(cli_code(error), "nodes: %s", warning + 2);
     return CLI_FAILED;
   }
-  g_autofree char *failure = error == EIO ? read_failure(store, name) : NULL;
+  g_autofree char *failure = error == EIO ? read_failure(store, number) : NULL;
   const char *explanation = warning != NULL   ? warning + 2
                             : failure != NULL ? failure
                                               : qfs_control_explain(error);
@@ -183,7 +182,7 @@ static guint write_states(const CliStore *store, const Change *change, const cha
     g_autofree char *name = state_name(number);
     const int error = cli_change_control(store, name, word);
     /* The store no longer waits for the node, which is retried until its disk works. */
-    g_autofree char *failure = rebuilds && error == EIO ? read_failure(store, name) : NULL;
+    g_autofree char *failure = rebuilds && error == EIO ? read_failure(store, number) : NULL;
     if (failure != NULL) {
       cli_fail(CLI_CODE_WARNING,
                "nodes: node %u was evicted, and will be rebuilt once it can start: %s", number,

@@ -2,6 +2,7 @@
 #include "fs/cli/path.h"
 
 #include "fs/cli/cli.h"
+#include "fs/control/control.h"
 #include "fs/daemon/remount.h"
 #include "fs/util/shell.h"
 
@@ -58,7 +59,15 @@ int cli_open_control(const CliStore *store, const char *name, int flags) {
     return -1;
   }
   g_autofree char *path = g_strconcat(".quorumfs/", name, NULL);
-  return cli_open_below(store->root, path, flags);
+  int fd = cli_open_below(store->root, path, flags);
+  if (fd >= 0 || errno != EACCES)
+    return fd;
+  /* Only the daemon knows which file applies, because a user namespace changes the user IDs. */
+  g_autofree char *counterpart = g_strconcat(".quorumfs/" QFS_PUBLIC_PREFIX, name, NULL);
+  fd = cli_open_below(store->root, counterpart, flags);
+  if (fd < 0 && errno == ENOENT)
+    errno = EACCES;
+  return fd;
 }
 
 /* ---- Walking a path ---- */

@@ -44,7 +44,8 @@ G_DEFINE_AUTOPTR_CLEANUP_FUNC(CliStore, cli_store_free)
  * have any length but no "..", and "" means `top` itself. Returns a descriptor, or -1 and sets errno,
  * which is ELOOP or ENOTDIR for a symbolic link and EXDEV for a mount point. */
 int cli_open_below(int top, const char *path, int flags);
-/* Opens .quorumfs/NAME as cli_open_below does. If `store` is NULL, fails with ENOTCONN. */
+/* Opens .quorumfs/NAME as cli_open_below does, or its public counterpart if the caller may not open
+ * NAME. If `store` is NULL, fails with ENOTCONN. */
 int cli_open_control(const CliStore *store, const char *name, int flags);
 
 typedef enum {

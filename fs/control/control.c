@@ -359,6 +359,11 @@ static gboolean is_fault(Entry entry, ControlFault *out_fault) {
   return entry == ENTRY_DELAY || entry == ENTRY_DROP || entry == ENTRY_PARTITION;
 }
 
+/* Returns TRUE if `path` names the public counterpart of a file. */
+static gboolean is_public(const char *path) {
+  return g_str_has_prefix(path, QFS_PUBLIC_PREFIX);
+}
+
 static Entry parse_path(QfsControl *control, const char *path, guint *out_node) {
   static const struct {
     const char *path;
@@ -367,6 +372,10 @@ static Entry parse_path(QfsControl *control, const char *path, guint *out_node) 
       {"", ENTRY_ROOT},
       {"status", ENTRY_STATUS},
       {"status.json", ENTRY_STATUS_JSON},
+      {QFS_PUBLIC_PREFIX "status", ENTRY_STATUS},
+      {QFS_PUBLIC_PREFIX "status.json", ENTRY_STATUS_JSON},
+      {QFS_PUBLIC_PREFIX "rpc", ENTRY_RPC},
+      {QFS_PUBLIC_PREFIX "events", ENTRY_EVENTS},
       {"config", ENTRY_CONFIG},
       {"last-error", ENTRY_LAST_ERROR},
       {"log", ENTRY_LOG},
@@ -405,15 +414,17 @@ mode_t qfs_control_mode(QfsControl *control, const char *path) {
   case ENTRY_NODES:
   case ENTRY_NODE:
     return S_IFDIR | 0555;
-  case ENTRY_STATUS_JSON:
   case ENTRY_METRICS:
-  case ENTRY_EVENTS:
     return S_IFREG | 0444;
+  case ENTRY_STATUS:
+    return S_IFREG | (is_public(path) ? 0444 : 0600);
+  case ENTRY_STATUS_JSON:
+  case ENTRY_EVENTS:
+    return S_IFREG | (is_public(path) ? 0444 : 0400);
   /* The log and the last error can reveal names that directory permissions hide. */
   case ENTRY_LAST_ERROR:
   case ENTRY_LOG:
     return S_IFREG | 0400;
-  case ENTRY_STATUS:
   case ENTRY_CONFIG:
   case ENTRY_GC:
   case ENTRY_SCRUB:
@@ -425,21 +436,37 @@ mode_t qfs_control_mode(QfsControl *control, const char *path) {
   case ENTRY_COPY:
     return S_IFREG | 0600;
   case ENTRY_RPC:
-    return S_IFREG | 0666;
+    return S_IFREG | (is_public(path) ? 0666 : 0600);
   }
   return 0;
 }
 
 guint64 qfs_control_size(QfsControl *control, const char *path) {
-  return strcmp(path, "events") == 0 ? qfs_events_size(control->events) : 0;
+  guint node;
+  return parse_path(control, path, &node) == ENTRY_EVENTS ? qfs_events_size(control->events) : 0;
 }
 
 char **qfs_control_list(QfsControl *control, const char *path) {
-  static const char *const root[] = {
-      "status", "status.json", "metrics", "last-error", "rpc",
-      "nodes",  "partition",   "gc",      "scrub",      "events",
-      "log",    "copy",        "config",  QFS_AT_NAME,  QFS_SNAPSHOTS_NAME,
-      NULL};
+  static const char *const root[] = {"status",
+                                     "status.json",
+                                     "metrics",
+                                     "last-error",
+                                     "rpc",
+                                     "nodes",
+                                     "partition",
+                                     "gc",
+                                     "scrub",
+                                     "events",
+                                     "log",
+                                     "copy",
+                                     "config",
+                                     QFS_AT_NAME,
+                                     QFS_SNAPSHOTS_NAME,
+                                     QFS_PUBLIC_PREFIX "status",
+                                     QFS_PUBLIC_PREFIX "status.json",
+                                     QFS_PUBLIC_PREFIX "rpc",
+                                     QFS_PUBLIC_PREFIX "events",
+                                     NULL};
   static const char *const node_dir[] = {"state", "delay", "drop", "keys", NULL};
   guint node;
   switch (parse_path(control, path, &node)) {
@@ -459,12 +486,12 @@ char **qfs_control_list(QfsControl *control, const char *path) {
   }
 }
 
-/* Removes file names from an engine status that an unprivileged user will see. The status names
+/* Removes file names from an engine status that every user may read. The status names
  * corrupt files, which the user may lack permission to list, and the reason for a node's failure
  * may contain a key. */
 static void hide_names(QfsEngineStatus *status) {
   g_clear_pointer(&status->lost_names, g_strfreev);
-  if (status->multihost != NULL)
+  if (status->multihost != NULL && !status->multihost->is_outdated)
     g_clear_pointer(&status->multihost->last_fault, g_free);
   for (guint i = 0; i < QFS_NODES_MAX; i++) {
     QfsNodeStatus *node = &status->node[i];
@@ -486,7 +513,7 @@ static int refuse_on_multihost(const char *path) {
   return EOPNOTSUPP;
 }
 
-static char *make_text(QfsControl *control, Entry entry, guint node, gboolean trusted) {
+static char *make_text(QfsControl *control, Entry entry, guint node, gboolean with_names) {
   if (!applies(control, entry))
     return g_strdup(QFS_NO_REPLICAS "\n");
   if (entry == ENTRY_LAST_ERROR) {
@@ -503,12 +530,12 @@ static char *make_text(QfsControl *control, Entry entry, guint node, gboolean tr
     return control_fault_text(control, fault, node);
   QfsEngineStatus *status = qfs_engine_status(control->engine);
   char *text;
-  if (!trusted)
+  if (!with_names)
     hide_names(status);
   if (entry == ENTRY_STATUS) {
-    text = control_status_text(control, status, trusted);
+    text = control_status_text(control, status, with_names);
   } else if (entry == ENTRY_STATUS_JSON) {
-    text = control_status_json(control, status, trusted);
+    text = control_status_json(control, status, with_names);
   } else if (entry == ENTRY_METRICS) {
     text = control_metrics_text(control, status);
   } else if (entry == ENTRY_GC) {
@@ -555,7 +582,8 @@ gboolean control_trusts(const QfsCaller *caller) {
 }
 
 gboolean qfs_control_needs_groups(const char *path) {
-  return strcmp(path, "rpc") == 0 || strcmp(path, "events") == 0;
+  return strcmp(path, "rpc") == 0 || strcmp(path, QFS_PUBLIC_PREFIX "rpc") == 0 ||
+         strcmp(path, QFS_PUBLIC_PREFIX "events") == 0;
 }
 
 gboolean qfs_control_is_stream(const QfsControlFile *file) {
@@ -581,7 +609,8 @@ QfsControlFile *qfs_control_open(QfsControl *control, const char *path, int flag
   else if (S_ISDIR(mode))
     *out_errno = EISDIR;
   else if ((writer && (mode & 0222) == 0) ||
-           (!trusted && (mode & (writer ? S_IWOTH : S_IROTH)) == 0))
+           (!trusted && (mode & (writer ? S_IWOTH : S_IROTH)) == 0) ||
+           (trusted && is_public(path) && (entry == ENTRY_RPC || entry == ENTRY_EVENTS)))
     *out_errno = EACCES;
   else if (entry == ENTRY_RPC && (flags & O_ACCMODE) != O_RDWR)
     *out_errno = EINVAL;
@@ -612,8 +641,9 @@ QfsControlFile *qfs_control_open(QfsControl *control, const char *path, int flag
       file->events =
           watcher != NULL ? qfs_watcher_reader(watcher) : qfs_events_open(control->events);
     } else {
+      const gboolean with_names = (mode & S_IROTH) == 0;
       /* The copy has none of the unused capacity of the original. */
-      g_autofree char *text = qfs_printable(make_text(control, entry, node, trusted));
+      g_autofree char *text = qfs_printable(make_text(control, entry, node, with_names));
       file->text = g_bytes_new(text, strlen(text));
     }
     const gsize bytes =

@@ -12,6 +12,12 @@
  * while the replica of node I is not open. Its modes and names come from qfs_control_key_lookup
  * and qfs_control_key_list.
  *
+ * A file grants no more than its mode says, because a program that exports the mount checks the mode
+ * for its client and then opens the file as root. `status`, `status.json`, `rpc` and `events` are
+ * therefore restricted to root and the mounting user, and other users have counterparts whose names
+ * start with QFS_PUBLIC_PREFIX. Those of `rpc` and `events` act with the rights of the opener, so they
+ * refuse root and the mounting user. Any other file that all may read has the same content for all.
+ *
  * These files accept commands:
  *
  *     config                  assignments of settings, such as "history=7d"
@@ -21,7 +27,7 @@
  *     nodes/I/state           "up", "down", "crash", "evict" or "evict --force"
  *     nodes/I/delay, nodes/I/drop, partition     injected faults; they need the option `faults`
  *
- * The `rpc` file is meant for quorumfs's own commands. Every user may open it, with O_RDWR, and
+ * The `rpc` file is meant for quorumfs's own commands. It must be opened with O_RDWR, and
  * the permission rules of fs/inode/access.h apply. Each open handle carries one request, whose
  * first line is one of:
  *
@@ -48,12 +54,11 @@
  *
  * The `copy` file serves `quorumfs copy`; see copy.h.
  *
- * The `events` file reports acknowledged changes; see events.h. Root and the user who mounted
- * the store see all changes, and other users see only those that their permissions allow
- * (watchers.h). Everything else that can reveal file names is restricted to root and the
- * mounting user: `log`, `last-error`, the list of the most requested keys, and the detailed
- * reason for a node's failure. The generated text contains no control characters except newlines
- * and tabs (printable.h).
+ * The `events` file reports acknowledged changes; see events.h. Its public counterpart
+ * shows only those that the reader's permissions allow (watchers.h). Everything else that can
+ * reveal file names is in files that only root and the mounting user may read: the log, the last
+ * error, the list of the most requested keys, and the detailed reason for a node's failure. The
+ * generated text contains no control characters except newlines and tabs (printable.h).
  *
  * Errors: failures are reported as errno values.
  *
@@ -71,6 +76,8 @@
 #include "fs/control/metrics/operations.h"
 
 #include <sys/types.h>
+
+#define QFS_PUBLIC_PREFIX "public-"
 
 typedef struct QfsControl QfsControl;
 typedef struct QfsControlFile QfsControlFile;
@@ -133,7 +140,7 @@ const char *qfs_control_explain(int error);
  * does not exist or lies below nodes/I/keys, where qfs_control_key_lookup applies instead. */
 mode_t qfs_control_mode(QfsControl *control, const char *path);
 /* Returns the size that stat(2) reports for the control file at `path` while it is not open. This
- * is 0 for every file except `events`. */
+ * is 0 for every file except `events` and its public counterpart. */
 guint64 qfs_control_size(QfsControl *control, const char *path);
 /* Returns TRUE if `path` is nodes/I/keys or lies below that directory. *out_node receives the
  * node number I. *out_below points to the rest of `path`, which is "" for nodes/I/keys itself. */

@@ -1,4 +1,4 @@
-/* watchers.h - filters .quorumfs/events for unprivileged readers.
+/* watchers.h - filters the changes for the readers of .quorumfs/public-events.
  *
  * A watcher is a reader of that file who is neither root nor the user who mounted the store.
  * This module tracks the watchers and decides which changes each may see. Formatting and reading

@@ -330,9 +330,9 @@ QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown know
 QfsInode *qfs_inode_new_control_locked(QfsFs *fs, const char *key, mode_t mode) {
   QfsInode *inode = g_hash_table_lookup(fs->by_key, key);
   /* The kernel locks an inode during a write, which the writer can prolong at will, and a put can
-   * wait long for space in etcd. Each lookup of `rpc` therefore gets its own inode, so that such a
-   * write blocks no other command. */
-  if (inode != NULL && g_str_equal(key, QFS_CONTROL_NAME "/rpc")) {
+   * wait long for space in etcd. Each lookup of `rpc` or `public-rpc` therefore gets its own inode,
+   * so that such a write blocks no other command. */
+  if (inode != NULL && g_str_has_suffix(key, "rpc")) {
     g_hash_table_remove(fs->by_key, inode->key);
     inode->named = FALSE;
   } else if (inode != NULL) {

@@ -56,6 +56,10 @@ int LLVMFuzzerTestOneInput(const guint8 *data, gsize size) {
   g_autofree char *path = choice % 8 < G_N_ELEMENTS(paths)
                               ? g_strdup(paths[choice % 8])
                               : fuzz_text(&input, fuzz_number(&input, 1));
+  if (caller.uid != 0 && strcmp(path, "rpc") == 0) {
+    g_free(path);
+    path = g_strdup(QFS_PUBLIC_PREFIX "rpc");
+  }
   int error = 0;
   qfs_control_size(control, path);
   g_strfreev(qfs_control_list(control, path));

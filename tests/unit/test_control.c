@@ -279,9 +279,9 @@ static void test_every_listed_name_exists(Fixture *fixture, gconstpointer data) 
   for (gsize i = 0; i < G_N_ELEMENTS(absent); i++)
     g_assert_cmpuint(qfs_control_mode(fixture->control, absent[i]), ==, 0);
   g_assert_cmpuint(qfs_control_mode(fixture->control, ""), ==, S_IFDIR | 0511);
-  g_assert_cmpuint(qfs_control_mode(fixture->control, "status"), ==, S_IFREG | 0644);
+  g_assert_cmpuint(qfs_control_mode(fixture->control, "status"), ==, S_IFREG | 0600);
   g_assert_cmpuint(qfs_control_mode(fixture->control, "nodes/5/state"), ==, S_IFREG | 0644);
-  g_assert_cmpuint(qfs_control_mode(fixture->control, "rpc"), ==, S_IFREG | 0666);
+  g_assert_cmpuint(qfs_control_mode(fixture->control, "rpc"), ==, S_IFREG | 0600);
   /* Every name in a directory listing must exist. */
   g_auto(GStrv) nodes = qfs_control_list(fixture->control, "nodes");
   g_assert_cmpuint(g_strv_length(nodes), ==, 5);
@@ -346,12 +346,8 @@ static void test_status_needs_no_store_request(Fixture *fixture, gconstpointer d
 static void test_states_are_one_line_each(Fixture *fixture, gconstpointer data) {
   assert_file_says(fixture, "nodes/1/state", "up\n");
   assert_file_says(fixture, "nodes/2/state", "catching-up 41%\n");
-  assert_file_says(fixture, "nodes/3/state", "failed: disk broken\n");
-  int error = 0;
-  QfsControlFile *file = open_as(fixture, "nodes/3/state", O_RDONLY, geteuid() + 1, &error);
-  /* Other users get only a generic reason, because the real one may contain a key name. */
-  assert_reads(file, "failed: storage error (see the log)\n");
-  qfs_control_close(file);
+  /* All users may read this file, and the real reason may contain a key name. */
+  assert_file_says(fixture, "nodes/3/state", "failed: storage error (see the log)\n");
   assert_file_says(fixture, "nodes/4/state", "crashed\n");
   assert_file_says(fixture, "nodes/5/state", "rebuilding 10%\n");
 }
@@ -504,19 +500,26 @@ static void test_other_users_have_read_only_access(Fixture *fixture, gconstpoint
     const char *path;
     int flags, stranger, root;
   } cases[] = {
-      {"status", O_RDONLY, 0, 0},
+      {"status", O_RDONLY, EACCES, 0},
+      {"status.json", O_RDONLY, EACCES, 0},
+      {"public-status", O_RDONLY, 0, 0},
+      {"public-status", O_WRONLY, EACCES, EACCES},
+      {"public-status.json", O_RDONLY, 0, 0},
+      {"public-log", O_RDONLY, ENOENT, ENOENT},
       {"status", O_WRONLY, EACCES, 0},
       {"nodes/1/state", O_RDONLY, 0, 0},
       {"nodes/1/state", O_WRONLY | O_TRUNC, EACCES, 0},
-      {"rpc", O_RDWR, 0, 0},
-      {"rpc", O_RDONLY, EINVAL, EINVAL},
-      {"rpc", O_WRONLY, EINVAL, EINVAL},
+      {"rpc", O_RDWR, EACCES, 0},
+      {"rpc", O_RDONLY, EACCES, EINVAL},
+      {"rpc", O_WRONLY, EACCES, EINVAL},
+      {"public-rpc", O_RDWR, 0, EACCES},
+      {"public-rpc", O_RDONLY, EINVAL, EACCES},
       {"nodes", O_RDONLY, EISDIR, EISDIR},
       {"absent", O_RDONLY, ENOENT, ENOENT},
       {"last-error", O_RDONLY, EACCES, 0},
       {"log", O_RDONLY, EACCES, 0},
-      /* Any user may open `events`, and gets only the events that the user may see. */
-      {"events", O_RDONLY, 0, 0},
+      {"events", O_RDONLY, EACCES, 0},
+      {"public-events", O_RDONLY, 0, EACCES},
   };
   for (gsize i = 0; i < G_N_ELEMENTS(cases); i++) {
     for (int as_root = 0; as_root < 2; as_root++) {
@@ -699,7 +702,7 @@ static void test_other_users_get_a_permission_check(Fixture *fixture, gconstpoin
   const uid_t stranger = geteuid() + 1;
   g_autofree char *piece = g_strnfill(3 << 20, 'x');
   int error = 0;
-  QfsControlFile *file = open_as(fixture, "rpc", O_RDWR, stranger, &error);
+  QfsControlFile *file = open_as(fixture, "public-rpc", O_RDWR, stranger, &error);
   g_assert_cmpint(write_text(file, "put - 22 k\nx"), ==, 0);
   assert_reads(file, "applied 0\n");
   g_assert_nonnull(fake.may);
@@ -708,22 +711,22 @@ static void test_other_users_get_a_permission_check(Fixture *fixture, gconstpoin
   g_assert_null(fake.may); /* Requests by root need no permission check. */
   fake.status = QFS_DENIED;
   g_ptr_array_set_size(fake.log, 0);
-  file = open_as(fixture, "rpc", O_RDWR, stranger, &error);
+  file = open_as(fixture, "public-rpc", O_RDWR, stranger, &error);
   g_assert_cmpint(write_text(file, "put - 22 k\n"), ==, 0);
   g_assert_cmpint(write_text(file, piece), ==, EACCES);
   qfs_control_close(file);
   g_autofree char *expected = g_strdup_printf("write k %d 0", QFS_WRITE_CHECK_ONLY);
   assert_lines(fake.log, expected);
-  file = open_as(fixture, "rpc", O_RDWR, stranger, &error);
+  file = open_as(fixture, "public-rpc", O_RDWR, stranger, &error);
   g_assert_cmpint(write_text(file, "delete 18446744073709551615 k\n"), ==, EPERM);
   qfs_control_close(file);
   QfsControlFile *many[256];
   for (gsize i = 0; i < G_N_ELEMENTS(many); i++)
-    many[i] = open_as(fixture, "rpc", O_RDWR, stranger, &error);
+    many[i] = open_as(fixture, "public-rpc", O_RDWR, stranger, &error);
   g_assert_cmpint(error, ==, 0);
-  g_assert_null(open_as(fixture, "rpc", O_RDWR, stranger, &error));
+  g_assert_null(open_as(fixture, "public-rpc", O_RDWR, stranger, &error));
   g_assert_cmpint(error, ==, EBUSY);
-  file = open_as(fixture, "rpc", O_RDWR, stranger + 1, &error);
+  file = open_as(fixture, "public-rpc", O_RDWR, stranger + 1, &error);
   g_assert_nonnull(file); /* One user's limit on open files does not affect other users. */
   qfs_control_close(file);
   for (gsize i = 0; i < G_N_ELEMENTS(many); i++)
@@ -809,7 +812,7 @@ static GPtrArray *open_all(Fixture *fixture, const char *path, uid_t uid) {
 }
 
 static void test_one_user_cannot_take_everything(Fixture *fixture, gconstpointer data) {
-  static const char *const paths[] = {"metrics", "nodes/1/state", "events"};
+  static const char *const paths[] = {"metrics", "nodes/1/state", "public-events"};
   const uid_t stranger = geteuid() + 1;
   for (gsize i = 0; i < G_N_ELEMENTS(paths); i++) {
     g_autoptr(GPtrArray) first = open_all(fixture, paths[i], stranger);
@@ -828,9 +831,10 @@ static void test_groups_give_no_more_event_logs(Fixture *fixture, gconstpointer 
   g_autoptr(GPtrArray) files = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_control_close);
   int error = 0;
   for (QfsCaller caller = {.uid = geteuid() + 1}; error == 0; caller.gid++)
-    g_ptr_array_add(files, qfs_control_open(fixture->control, "events", O_RDONLY, &caller, &error));
+    g_ptr_array_add(files,
+                    qfs_control_open(fixture->control, "public-events", O_RDONLY, &caller, &error));
   g_assert_cmpint(error, ==, EBUSY);
-  g_autoptr(GPtrArray) others = open_all(fixture, "events", geteuid() + 2);
+  g_autoptr(GPtrArray) others = open_all(fixture, "public-events", geteuid() + 2);
   g_assert_cmpuint(others->len, ==, 64);
 }
 
@@ -841,7 +845,7 @@ static void test_unfinished_puts_are_bounded(Fixture *fixture, gconstpointer dat
   gsize buffered = 0;
   for (guint i = 0; i < 64; i++) {
     int error = 0;
-    QfsControlFile *file = open_as(fixture, "rpc", O_RDWR, geteuid() + 1, &error);
+    QfsControlFile *file = open_as(fixture, "public-rpc", O_RDWR, geteuid() + 1, &error);
     g_assert_cmpint(error, ==, 0);
     g_ptr_array_add(files, file);
     g_assert_cmpint(write_text(file, "put - 22 k\n"), ==, 0);

@@ -7,6 +7,7 @@
 #include "fs/cli/cli.h"
 #include "fs/cli/top/frame.h"
 #include "fs/cli/top/screen.h"
+#include "fs/control/control.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -48,13 +49,16 @@ static void reading_free(Reading *reading) {
  * daemon would prevent this process from exiting. If the child fails, the file is read directly
  * to obtain the error. */
 static JsonObject *read_status(const char *root, JsonParser *parser, GError **error) {
-  g_autofree char *path = g_build_filename(root, ".quorumfs", "status.json", NULL), *text = NULL;
-  char *argv[] = {(char *)"/bin/cat", path, NULL};
-  int status = -1;
-  g_spawn_sync(NULL, argv, NULL, G_SPAWN_STDERR_TO_DEV_NULL, NULL, NULL, &text, NULL, &status,
-               NULL);
-  if (status == 0)
-    return cli_parse_status(text, parser, error);
+  static const char *const names[] = {"status.json", QFS_PUBLIC_PREFIX "status.json"};
+  for (gsize i = 0; i < G_N_ELEMENTS(names); i++) {
+    g_autofree char *path = g_build_filename(root, ".quorumfs", names[i], NULL), *text = NULL;
+    char *argv[] = {(char *)"/bin/cat", path, NULL};
+    int status = -1;
+    g_spawn_sync(NULL, argv, NULL, G_SPAWN_STDERR_TO_DEV_NULL, NULL, NULL, &text, NULL, &status,
+                 NULL);
+    if (status == 0)
+      return cli_parse_status(text, parser, error);
+  }
   g_autoptr(CliStore) store = cli_store_at(root);
   return cli_read_status(store, parser, error);
 }

@@ -84,7 +84,7 @@ if needs_root "another user resumes with the permissions at the time of each cha
   is "$(watch "$mnt" --since "$token" -n 4 | cut -d ' ' -f 4-)" $'put user/d/public\nattr user/d\nput user/moved\nattr user/d' \
     "another user resumes with the permissions at the time of each change"
   as_group=8 fails_with 1 "too old" "a token is refused with other groups" watch "$mnt" --since "$token"
-  for uid in $(seq 2001 2064); do setpriv --reuid "$uid" cat "$mnt/.quorumfs/events"; done
+  for uid in $(seq 2001 2064); do setpriv --reuid "$uid" cat "$mnt/.quorumfs/public-events"; done
   fails_with 1 "too old" "events are kept for at most 64 users" watch "$mnt" --since "$token"
   unset as_group
 fi

@@ -28,6 +28,7 @@ for history in kept compacted; do
   passes "history $history: the host cannot write" not bash -c "echo after >$work/a/file"
   within 120 has_stopped a
   has "$(verdict a)" "converted from format 4 to format 5" "history $history: status says why"
+  has "$(head -1 "$work/a/.quorumfs/public-status")" "converted from format 4 to format 5" "history $history: so does the public status"
   has "$(host_status a .last_error)" "upgrade quorumfs" "history $history: the error says what to do"
   is "$(keys fs/h/guard/)" "" "history $history: the host has no new session"
   is "$(etcd_ctl get --prefix /quorumfs/fs/e/ | cksum)" "$entries" "history $history: no file has changed"

@@ -73,7 +73,7 @@ if [ -n "${IN_NAMESPACE-}" ]; then
   fails_with 1 "Permission denied" "another user cannot read a snapshot" as_nobody cat "$snapshots/first/unchanged"
   fails_with 2 "Permission denied" "another user cannot list the automatic snapshots" as_nobody ls "$at"
   fails_with 1 "Permission denied" "another user cannot remove a snapshot" as_nobody rmdir "$snapshots/first"
-  is "$(as_nobody cat "$mnt/.quorumfs/status" "$mnt/.quorumfs/status.json" | grep -c first)" 0 \
+  is "$(as_nobody cat "$mnt/.quorumfs/public-status" "$mnt/.quorumfs/public-status.json" | grep -c first)" 0 \
     "another user cannot see snapshot names in the status"
 else
   skip "another user cannot read a snapshot" "needs root"

@@ -87,7 +87,8 @@ if mount -t tmpfs -o size=8m none "$disk" 2>/dev/null; then
   unmount_store
   mount -t tmpfs -o size=1m none "$disk"
   mount_store || exit 1
-  has "$(failure_of 2)" "directory $disk/qfs is missing" "a node whose disk is not mounted fails"
+  has "$(failure_of 2)" "its directory is missing" "a node whose disk is not mounted fails"
+  passes "status.json names the missing directory" within 60 grep -qF "directory $disk/qfs is missing" "$mnt/.quorumfs/status.json"
   passes "writes succeed while one disk is not mounted" write_all unmounted
   is "$(ls -A "$disk")" "" "no replica is created at the mount point of the missing disk"
   within 60 umount "$disk" # Retry, because the node accesses the directory periodically.

@@ -36,9 +36,13 @@ def as_user(uid, gid, groups, call):
     return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
 
 
+def control_file(name):
+    return f"{MOUNT}/.quorumfs/{'' if os.geteuid() == 0 else 'public-'}{name}"
+
+
 def ask(text):
     """Sends a request to the daemon. Returns 0, or the errno in the reply."""
-    fd = os.open(f"{MOUNT}/.quorumfs/rpc", os.O_RDWR)
+    fd = os.open(control_file("rpc"), os.O_RDWR)
     try:
         os.write(fd, text)
         answer = os.pread(fd, 512, 0).split()
@@ -159,7 +163,7 @@ def may_list(path):
 
 def watch(out, last):
     """Writes the lines of .quorumfs/events to `out`, without their times and timestamps, up to the change `last`."""
-    with open(f"{MOUNT}/.quorumfs/events", "rb", buffering=0) as events:
+    with open(control_file("events"), "rb", buffering=0) as events:
         os.write(out, b"watching\n")
         text = b""
         while last not in text:

@@ -42,6 +42,15 @@ for said in watched watch put get status last-error kept-log log; do
   fi
 done
 
+# A program that exports the mount opens these files with its own rights, on behalf of any user.
+lent=$(find "$control/" \( -name keys -o -name at -o -name snapshots \) -prune -o -type f -perm -004 -exec cat {} + 2>"$work/refused")
+has "$lent" "since the mount" "the user who mounted the store may read the public status"
+is "$(grep -c secret <<<"$lent")" 0 "no file that all may read shows a private name to the user who mounted the store"
+is "$(sort "$work/refused")" "cat: $control/public-events: Permission denied
+cat: $control/public-rpc: Permission denied" "the public files that act with the opener's rights refuse that user"
+is "$(cd "$control" && stat -c %a status status.json rpc events copy log last-error | xargs)" "600 400 600 400 600 400 400" \
+  "the modes of the privileged files exclude other users"
+
 needs_root "another user sees no name from a private directory" || finish
 as_other() { setpriv --reuid 1234 --regid 1234 --clear-groups "$@"; }
 # Prints every file below .quorumfs that another user can read.

@@ -193,7 +193,7 @@ answers=$(alice python3 -c '
 import os
 for verb in "put - 22", "put-if 5 - 22", "delete -", "delete-if 5 -":
     for path in "key", "directory", "missing", "key/x", "directory/x", "missing/x":
-        fd = os.open(".quorumfs/rpc", os.O_RDWR)
+        fd = os.open(".quorumfs/public-rpc", os.O_RDWR)
         os.write(fd, f"{verb} vault/{path}\n".encode())
         print(*os.pread(fd, 512, 0).decode().split()[:2])
         os.close(fd)' | sort -u)

@@ -83,12 +83,12 @@ is "$(python3 "$top/tests/mount/security/permissions.py" "$mnt" "${PERMISSIONS:-
   "put, delete and watch enforce the same permissions as the kernel, seed $SEED"
 mkdir -m 700 "$mnt/closed"
 mkfifo -m 666 "$work/seen"
-"${as_user[@]}" tail -f "$mnt/.quorumfs/events" >"$work/seen" 2>/dev/null &
+"${as_user[@]}" tail -f "$mnt/.quorumfs/public-events" >"$work/seen" 2>/dev/null &
 tail=$!
 "${as_user[@]}" "$QUORUMFS" watch "$mnt" --count 3 >"$work/watched" &
 watcher=$!
 exec 8<"$work/seen"
-watches() { readlink "/proc/$1"/fd/* | grep -qxF "$mnt/.quorumfs/events"; }
+watches() { readlink "/proc/$1"/fd/* | grep -qxF "$mnt/.quorumfs/public-events"; }
 within 60 watches "$tail" && within 60 watches "$watcher"
 echo x >"$mnt/closed/k"
 "$QUORUMFS" put "$mnt/tmp/d/k" x >/dev/null
@@ -98,7 +98,7 @@ wait "$watcher"
 is "$(cut -d ' ' -f 3- "$work/watched")" $'put tmp/d/k\nput tmp/k\ndelete tmp/k' \
   "watch shows another user only the changes in directories that the user may list"
 is "$(head -n 3 <&8 | cut -d ' ' -f 2-)" "$(cut -d ' ' -f 2- "$work/watched")" \
-  ".quorumfs/events shows another user the same changes as watch"
+  ".quorumfs/public-events shows another user the same changes as watch"
 exec 8<&-
 kill "$tail"
 mkdir -m 711 "$mnt/unlisted" && mkdir -m 755 "$mnt/unlisted/open" && echo x >"$mnt/unlisted/file"
