@@ -305,6 +305,7 @@ QfsFs *qfs_fs_mount(const QfsFsConfig *config, GError **error) {
   g_queue_init(&fs->calls);
   qfs_inode_table_init(fs);
   fs->history = qfs_history_inodes_new();
+  fs->cookies = qfs_cookies_new();
   qfs_atime_init(fs, config);
   fs->patches = qfs_patches_new(fs);
   fs->reaper = qfs_reaper_new(fs);
@@ -461,6 +462,7 @@ void qfs_fs_free(QfsFs *fs) {
   qfs_patches_free(fs->patches);
   qfs_inode_table_free(fs);
   qfs_history_inodes_free(fs->history);
+  qfs_cookies_free(fs->cookies);
   g_queue_clear_full(&fs->lock_owners, g_free);
   g_free(fs->marks);
   g_free(fs->walks);

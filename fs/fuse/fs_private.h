@@ -25,6 +25,7 @@
 
 #include "fs/control/control.h"
 #include "fs/fs.h"
+#include "fs/inode/dir_page.h"
 #include "fs/util/errno_map.h"
 
 #include <errno.h>
@@ -97,6 +98,7 @@ struct QfsFs {
   /* Operation handlers for all inodes that are not in a snapshot. */
   struct fuse_lowlevel_ops live_ops;
   QfsHistoryInodes *history;
+  QfsCookies *cookies;
   QfsSession *session;
   QfsTimer *timer;
   QfsNotify *notify;

@@ -1,8 +1,6 @@
 /* listing.c - directory listings within snapshots.
  *
- * The offset of an entry is its position in the listing, counting "." and "..". An open
- * directory caches one page of entries. If a reader seeks to a position before that page, the
- * listing restarts from the beginning, which yields the same entries.
+ * An open directory caches one page of entries. fs/inode/dir_page.h defines the offsets.
  *
  * A snapshot is pinned while its root directory is open, just as an open file keeps its disk
  * space.
@@ -14,7 +12,6 @@
 #include <string.h>
 
 #define PAGE_ENTRIES 1024
-#define DOTS 2
 
 /* An open directory. It is reference-counted with g_atomic_rc_box: the kernel's handle holds one
  * reference, and each call in progress holds another. */
@@ -22,16 +19,14 @@ typedef struct {
   fuse_ino_t ino;
   HistoryFile dir; /* The directory. Its record is NULL for .quorumfs/at and .quorumfs/snapshots. */
   GMutex lock;
-  GPtrArray *page; /* Cached page of QfsRecord entries; NULL before the first read. */
-  guint64 first;   /* Position of the page's first entry in the listing. */
-  gboolean more;
+  QfsDirPage page;
   gboolean has_marker; /* The pages so far include the name QFS_LOST_FILES_NAME. */
 } Listing;
 
 static void listing_clear(gpointer data) {
   Listing *listing = data;
   qfs_record_unref(listing->dir.record);
-  g_clear_pointer(&listing->page, g_ptr_array_unref);
+  qfs_dir_page_clear(&listing->page);
   g_mutex_clear(&listing->lock);
 }
 
@@ -90,7 +85,8 @@ static void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
   if (ino != HISTORY_AT_INO && ino != HISTORY_SNAPSHOTS_INO && !history_file_of(req, ino, &dir))
     return;
   Listing *listing = g_atomic_rc_box_new(Listing);
-  *listing = (Listing){.ino = ino, .dir = dir};
+  const QfsFs *fs = fuse_req_userdata(req);
+  *listing = (Listing){.ino = ino, .dir = dir, .page = {.cookies = fs->cookies, .dir = ino}};
   g_mutex_init(&listing->lock);
   QfsCall *call = history_call_new(req, NULL, sizeof(QfsOpenCall));
   QfsOpenCall *op = (QfsOpenCall *)call;
@@ -115,8 +111,7 @@ typedef struct {
   gsize size;
   guint64 offset;
   gboolean plus;
-  guint64 page_first;   /* The index of the first entry of the page that is being fetched. */
-  gboolean has_fetched; /* A read from offset 0 has got its fresh page. */
+  char *after; /* The name before the page that is being fetched, or NULL. */
 } Readdir;
 
 typedef struct {
@@ -129,7 +124,7 @@ typedef struct {
 /* Appends one entry to the readdir reply. `record` is NULL for "." and "..". Returns FALSE if
  * the entry does not fit. */
 static gboolean add_entry(Reply *answer, const Listing *listing, const char *name,
-                          const QfsRecord *record, guint64 ordinal) {
+                          const QfsRecord *record, guint64 cookie) {
   const QfsCall *call = &answer->op->call;
   struct fuse_entry_param entry = {.attr = {.st_ino = listing->ino, .st_mode = S_IFDIR}};
   const gsize size = answer->op->plus ? fuse_add_direntry_plus(call->req, NULL, 0, name, &entry, 0)
@@ -150,27 +145,32 @@ static gboolean add_entry(Reply *answer, const Listing *listing, const char *nam
                  record, &entry.attr);
   }
   char *to = answer->bytes + answer->used;
-  answer->used +=
-      answer->op->plus
-          ? fuse_add_direntry_plus(call->req, to, size, name, &entry, (off_t)ordinal + 1)
-          : fuse_add_direntry(call->req, to, size, name, &entry.attr, (off_t)ordinal + 1);
+  answer->used += answer->op->plus
+                      ? fuse_add_direntry_plus(call->req, to, size, name, &entry, (off_t)cookie)
+                      : fuse_add_direntry(call->req, to, size, name, &entry.attr, (off_t)cookie);
   return TRUE;
 }
 
-/* Replies to a readdir call with entries from `page`, which must start at or before the call's
- * offset. */
-static void reply_entries(QfsCall *call, const GPtrArray *page, guint64 first) {
+/* Replies with the entries from page.at on. The caller holds listing->lock, which is released. */
+static void reply_entries_and_unlock(QfsCall *call) {
   const Readdir *op = (Readdir *)call;
-  const Listing *listing = op->listing;
+  Listing *listing = op->listing;
+  g_autoptr(GPtrArray) entries = g_ptr_array_ref(listing->page.entries);
+  const guint64 base = listing->page.base;
+  guint at = listing->page.at;
+  g_mutex_unlock(&listing->lock);
   if (qfs_call_claim(call)) {
     g_autofree char *bytes = g_malloc(op->size);
     g_autoptr(GArray) entered = g_array_new(FALSE, FALSE, sizeof(fuse_ino_t));
     Reply answer = {.op = op, .bytes = bytes, .entered = entered};
-    for (guint64 at = op->offset; at < first + page->len; at++) {
-      const QfsRecord *record = at >= DOTS ? page->pdata[at - first] : NULL;
-      const char *name = record != NULL ? qfs_key_name(record->key) : at == 0 ? "." : "..";
-      if (!add_entry(&answer, listing, name, record, at))
-        break;
+    gboolean fits = TRUE;
+    for (guint64 dot = op->offset; fits && dot < QFS_COOKIE_START; dot++)
+      fits = add_entry(&answer, listing, dot == 0 ? "." : "..", NULL, dot + 1);
+    for (; fits && at < entries->len; at++) {
+      const QfsRecord *record = entries->pdata[at];
+      const char *name = qfs_key_name(record->key);
+      fits = add_entry(&answer, listing, *name != '\0' ? name : QFS_LOST_FILES_NAME, record,
+                       base + at);
     }
     const gboolean has_arrived = fuse_reply_buf(call->req, bytes, answer.used) == 0;
     for (guint i = 0; !has_arrived && i < entered->len; i++)
@@ -181,25 +181,29 @@ static void reply_entries(QfsCall *call, const GPtrArray *page, guint64 first) {
 
 /* ---- pages ---- */
 
-static void run_readdir(QfsCall *call);
+static gint by_key(gconstpointer a, gconstpointer b) {
+  return strcmp((*(QfsRecord *const *)a)->key, (*(QfsRecord *const *)b)->key);
+}
 
-static GPtrArray *page_of_snapshots(const QfsCall *call, fuse_ino_t dir, const GArray *snapshots) {
+static GPtrArray *page_of_snapshots(const Readdir *op, const GArray *snapshots) {
   GPtrArray *page = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   for (guint i = 0; i < snapshots->len; i++) {
     const QfsSnapshot *snapshot = &g_array_index(snapshots, QfsSnapshot, i);
-    g_autofree char *name = history_snapshot_name(dir, snapshot);
-    if (name == NULL)
+    g_autofree char *name = history_snapshot_name(op->listing->ino, snapshot);
+    if (name == NULL || g_strcmp0(name, op->after) <= 0)
       continue;
-    QfsRecord *root = history_placeholder_root(call->fs, name);
+    QfsRecord *root = history_placeholder_root(op->call.fs, name);
     root->birth = snapshot->position;
     g_ptr_array_add(page, root);
   }
+  g_ptr_array_sort(page, by_key);
   return page;
 }
 
 /* If the engine reports that the directory may have lost names, ends the listing with a marker that
  * cannot be read, as in the live tree. After an error from readdir(3), programs such as tar would
- * discard the intact entries too. The caller holds listing->lock. */
+ * discard the intact entries too. The marker is out of order, so its record has an empty name, which
+ * makes its position the end of the listing. The caller holds listing->lock. */
 static void mark_lost_names(Listing *listing, QfsRequest *request) {
   listing->has_marker &= request->list.after != NULL;
   for (guint i = 0; i < request->list.entries->len; i++)
@@ -208,7 +212,7 @@ static void mark_lost_names(Listing *listing, QfsRequest *request) {
                     QFS_LOST_FILES_NAME);
   if (request->status == QFS_OK)
     return;
-  g_autofree char *key = qfs_key_in(listing->dir.record->number, QFS_LOST_FILES_NAME);
+  g_autofree char *key = qfs_key_in(listing->dir.record->number, "");
   if (!listing->has_marker)
     g_ptr_array_add(request->list.entries, qfs_record_new_placeholder(key, 0, NULL));
   request->list.more = FALSE;
@@ -226,44 +230,48 @@ static void got_page(QfsCall *call, QfsRequest *request) {
   g_mutex_lock(&listing->lock);
   if (lists_files)
     mark_lost_names(listing, request);
-  g_clear_pointer(&listing->page, g_ptr_array_unref);
-  listing->page = lists_files ? g_ptr_array_ref(request->list.entries)
-                              : page_of_snapshots(call, listing->ino, request->snapshots.list);
-  listing->first = op->page_first;
-  listing->more = lists_files && request->list.more;
-  g_mutex_unlock(&listing->lock);
-  op->has_fetched = TRUE;
-  run_readdir(call);
+  GPtrArray *entries = lists_files ? g_ptr_array_ref(request->list.entries)
+                                   : page_of_snapshots(op, request->snapshots.list);
+  char *next = lists_files && request->list.more
+                   ? g_strdup(qfs_key_name(((QfsRecord *)entries->pdata[entries->len - 1])->key))
+                   : NULL;
+  qfs_dir_page_set(&listing->page, op->offset, entries, next, call->uid);
+  reply_entries_and_unlock(call);
 }
 
 static void run_readdir(QfsCall *call) {
   Readdir *op = (Readdir *)call;
   Listing *listing = op->listing;
   g_mutex_lock(&listing->lock);
-  g_autoptr(GPtrArray) page = listing->page != NULL ? g_ptr_array_ref(listing->page) : NULL;
-  const guint64 first = listing->first, wanted = MAX(op->offset, DOTS);
-  const gboolean more = listing->more;
+  if (op->offset == 0)
+    qfs_dir_page_clear(&listing->page);
+  g_clear_pointer(&op->after, g_free);
+  const QfsSeek seek = qfs_dir_page_seek(&listing->page, op->offset, &op->after);
+  const gboolean follows_marker = g_strcmp0(op->after, "") == 0;
+  if (follows_marker)
+    qfs_dir_page_set(&listing->page, op->offset, g_ptr_array_new(), NULL, call->uid);
+  if (seek == QFS_SEEK_FOUND || follows_marker) {
+    reply_entries_and_unlock(call);
+    return;
+  }
   g_mutex_unlock(&listing->lock);
-  const gboolean begins = page == NULL || wanted < first || (op->offset == 0 && !op->has_fetched);
-  if (!begins && (wanted < first + page->len || !more)) {
-    reply_entries(call, page, first);
+  if (seek == QFS_SEEK_STALE) {
+    qfs_call_reply_errno(call, ESTALE);
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, NULL, NULL);
   if (listing->dir.record != NULL) {
     request->type = QFS_REQUEST_LIST;
     request->key = qfs_dir_text(listing->dir.record->number);
-    request->list.after =
-        begins ? NULL
-               : g_strdup(qfs_key_name(((const QfsRecord *)page->pdata[page->len - 1])->key));
+    request->list.after = g_strdup(op->after);
     request->list.limit = PAGE_ENTRIES;
     request->snapshot = listing->dir.snapshot;
   }
-  op->page_first = begins ? DOTS : first + page->len;
   qfs_call_submit(call, request, got_page);
 }
 
 static void end_readdir(QfsCall *call) {
+  g_free(((Readdir *)call)->after);
   listing_unref(((Readdir *)call)->listing);
 }
 

@@ -62,7 +62,9 @@ void qfs_effects_of_call_locked(QfsFs *fs, const QfsRequest *request, QfsInode *
     qfs_inode_touch_dir_locked(fs, dir2, request->now_ns);
   const char *added = added_name(request);
   if (added != NULL)
-    qfs_listing_filters_add_locked(fs, added);
+    qfs_listing_filters_note_locked(fs, added, TRUE);
+  if (request->type == QFS_REQUEST_REMOVE || request->type == QFS_REQUEST_RENAME)
+    qfs_listing_filters_note_locked(fs, request->key, FALSE);
 }
 
 void qfs_effects_of_deferred_create_locked(QfsFs *fs, QfsInode *dir, gint64 now_ns) {
@@ -76,6 +78,8 @@ void qfs_effects_of_other_host_locked(QfsFs *fs, const QfsForeignWrite *write) {
       write->kind == QFS_FOREIGN_PUT && write->before != NULL && write->after != NULL;
   if (dir != NULL && !is_put_over_file)
     dir->times_ns = qfs_fs_now_ns();
+  if (write->before != NULL)
+    qfs_listing_filters_note_locked(fs, write->key, FALSE);
 }
 
 /* --- Reads --- */
@@ -215,7 +219,9 @@ void qfs_effects_of_daemon(const char *key, const QfsRequest *request, gpointer 
   fs->generation++;
   QfsInode *inode = qfs_inode_by_key_locked(fs, key);
   if (is_applied && g_strcmp0(added_name(request), key) == 0 && (inode == NULL || !inode->pending))
-    qfs_listing_filters_add_locked(fs, key);
+    qfs_listing_filters_note_locked(fs, key, TRUE);
+  else if (is_name && (!is_applied || qfs_record_exists(request->change.replaced)))
+    qfs_listing_filters_note_locked(fs, key, FALSE);
   const fuse_ino_t touched =
       is_applied && changes_directory(request) ? touch_parent_locked(fs, key) : 0;
   if (is_name)

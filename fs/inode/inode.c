@@ -387,7 +387,7 @@ QfsInode *qfs_inode_new_pending_locked(QfsFs *fs, QfsInode *parent, const char *
   inode->pending_link.data = inode;
   g_queue_push_tail_link(&fs->pending, &inode->pending_link);
   parent->pending_children++;
-  qfs_listing_filters_add_locked(fs, key);
+  qfs_listing_filters_note_locked(fs, key, TRUE);
   if (fs->is_multihost)
     qfs_moves_register_locked(fs, inode, number);
   return inode;

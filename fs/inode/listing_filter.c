@@ -12,7 +12,11 @@
 struct QfsListingFilter {
   QfsFs *fs;
   QfsInode *dir;
-  GTree *keys; /* The keys that were added since the listing began. */
+  /* Maps each key that has changed since the listing began to TRUE if it was absent then. */
+  GTree *keys;
+  char *reached; /* The last key of the latest page, or NULL. */
+  /* Keys up to this one, which may be NULL, may have been removed without an entry in `keys`. */
+  char *uncertain;
   gsize bytes;
   gboolean has_overflowed;
 };
@@ -37,19 +41,34 @@ void qfs_listing_filter_free_locked(QfsListingFilter *filter) {
   filter->dir->listings = g_slist_remove(filter->dir->listings, filter);
   filter->fs->listing_filter_bytes -= filter->bytes;
   g_tree_unref(filter->keys);
+  g_free(filter->reached);
+  g_free(filter->uncertain);
   g_free(filter);
 }
 
-void qfs_listing_filters_add_locked(QfsFs *fs, const char *key) {
+static void doubt_up_to(QfsListingFilter *filter, const char *key) {
+  if (g_strcmp0(key, filter->uncertain) > 0) {
+    g_free(filter->uncertain);
+    filter->uncertain = g_strdup(key);
+  }
+}
+
+void qfs_listing_filters_note_locked(QfsFs *fs, const char *key, gboolean was_absent) {
   const QfsInode *dir = qfs_paths_parent_locked(fs, key);
   for (const GSList *l = dir != NULL ? dir->listings : NULL; l != NULL; l = l->next) {
     QfsListingFilter *filter = l->data;
-    if (filter->bytes >= LISTING_BYTES_MAX || fs->listing_filter_bytes >= MOUNT_BYTES_MAX) {
-      filter->has_overflowed = TRUE;
-    } else if (g_tree_lookup_node(filter->keys, key) == NULL) {
+    if (g_strcmp0(key, filter->uncertain) <= 0 || g_tree_lookup_node(filter->keys, key) != NULL)
+      continue;
+    const gboolean is_full =
+        filter->bytes >= LISTING_BYTES_MAX || fs->listing_filter_bytes >= MOUNT_BYTES_MAX;
+    filter->has_overflowed |= is_full;
+    /* A program that removes the names that it has read needs no memory. */
+    if (!was_absent && (is_full || g_strcmp0(key, filter->reached) <= 0)) {
+      doubt_up_to(filter, key);
+    } else if (!is_full) {
       filter->bytes += cost_of(key);
       fs->listing_filter_bytes += cost_of(key);
-      g_tree_insert(filter->keys, g_strdup(key), NULL);
+      g_tree_insert(filter->keys, g_strdup(key), GINT_TO_POINTER(was_absent));
     }
   }
 }
@@ -60,6 +79,8 @@ static void forget_before(QfsListingFilter *filter, const char *limit) {
     const char *key = g_tree_node_key(node);
     if (strcmp(key, limit) >= 0)
       return;
+    if (!g_tree_node_value(node))
+      doubt_up_to(filter, key);
     filter->bytes -= cost_of(key);
     filter->fs->listing_filter_bytes -= cost_of(key);
     g_tree_remove(filter->keys, key);
@@ -69,7 +90,11 @@ static void forget_before(QfsListingFilter *filter, const char *limit) {
 void qfs_listing_filter_apply_locked(QfsListingFilter *filter, GPtrArray *page) {
   if (filter->has_overflowed && page->len > 0)
     forget_before(filter, ((const QfsRecord *)page->pdata[0])->key);
+  if (page->len > 0) {
+    g_free(filter->reached);
+    filter->reached = g_strdup(((const QfsRecord *)page->pdata[page->len - 1])->key);
+  }
   for (guint i = page->len; filter->bytes > 0 && i-- > 0;)
-    if (g_tree_lookup_node(filter->keys, ((const QfsRecord *)page->pdata[i])->key) != NULL)
+    if (g_tree_lookup(filter->keys, ((const QfsRecord *)page->pdata[i])->key))
       g_ptr_array_remove_index(page, i);
 }

@@ -2,13 +2,11 @@
  * releasedir.
  *
  * A directory handle holds one page of the engine's listing, and possibly the next page, but
- * never the whole directory. Offsets (cookies) are ordinals: 1 and 2 stand for "." and "..", and
- * entry i has cookie i + 3. Each page continues after the last name of the previous page, so
- * concurrent changes cause no entry to be skipped. For seekdir(3), the handle remembers the name
- * at each earlier page boundary. A reply never spans two pages, so entries that the kernel could
- * not deliver and requests again are still in memory. Names that this mount adds during a listing
- * are left out (fs/inode/filter.h), and so are files that are due when their page is fetched.
- * The kernel never caches a listing.
+ * never the whole directory. Each page continues after the last name of the previous page, so
+ * concurrent changes cause no entry to be skipped. fs/inode/dir_page.h defines the offsets. A reply
+ * never spans two pages, so entries that the kernel could not deliver and requests again are still
+ * in memory. Names that this mount adds during a listing are left out (fs/inode/listing_filter.h),
+ * and so are files that are due when their page is fetched. The kernel never caches a listing.
  *
  * READDIRPLUS may use a page that is older than the last change in the directory. It then
  * returns attributes only for inodes that are already in memory, and therefore current. The
@@ -32,22 +30,13 @@
 
 #include <string.h>
 
-#define FIRST_COOKIE 2 /* Offset of the first real entry, which follows "." and "..". */
 #define NESTED_PAGES_MAX 16
-
-typedef struct {
-  /* Index, within the directory listing, of the first entry after this page boundary. */
-  guint64 first;
-  /* Last name on the previous page of the listing, or NULL at the start of the directory. */
-  char *after;
-} PageBoundary;
 
 /* A page of a listing that is fetched before the kernel asks for it. A field whose comment names no
  * lock is constant. */
 typedef struct {
   QfsFs *fs;
   QfsDirHandle *dir; /* The directory handle, referenced until the engine responds. */
-  guint64 first;
   char *key, *after;
   /* The directory's change counter and fs->generation when this page of the listing was
    * requested. */
@@ -70,12 +59,8 @@ struct QfsDirHandle {
   GList link;               /* Under fs->lock: link in fs->dir_handles. */
   QfsListingFilter *filter; /* Under fs->lock: the names to leave out, or NULL. */
   GMutex lock;
-  /* Under lock: the start of each page of the listing seen so far, as PageBoundary structs in
-   * listing order. */
-  GArray *boundaries;
-  GPtrArray *entries; /* Under lock: the records in the current page of the listing, or NULL. */
-  guint64 first;      /* Under lock: index of entries[0] within the whole directory listing. */
-  gboolean more;      /* Under lock: TRUE if more entries follow the current page. */
+  QfsDirPage page; /* Under lock. */
+  guint pages;     /* Under lock: the number of pages since the listing began. */
   /* Under lock: value of inode->changes when the current entries were requested. */
   guint64 changes;
   /* Under lock: value of fs->generation when the current entries were requested. */
@@ -85,10 +70,6 @@ struct QfsDirHandle {
 
 static QfsDirHandle *dir_of(const struct fuse_file_info *fi) {
   return (QfsDirHandle *)(gsize)fi->fh;
-}
-
-static void boundary_clear(gpointer data) {
-  g_free(((PageBoundary *)data)->after);
 }
 
 static void prefetch_free(Prefetch *prefetch) {
@@ -120,8 +101,7 @@ static void dir_handle_unref(QfsFs *fs, QfsDirHandle *dir) {
   if (!last)
     return;
   drop_prefetch_locked(dir);
-  g_clear_pointer(&dir->entries, g_ptr_array_unref);
-  g_array_unref(dir->boundaries);
+  qfs_dir_page_clear(&dir->page);
   g_mutex_clear(&dir->lock);
   g_slice_free(QfsDirHandle, dir);
 }
@@ -142,10 +122,9 @@ static void op_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi
   dir->inode = inode;
   dir->refs = 1;
   dir->link.data = dir;
-  dir->boundaries = g_array_new(FALSE, TRUE, sizeof(PageBoundary));
-  g_array_set_clear_func(dir->boundaries, boundary_clear);
   g_mutex_init(&dir->lock);
   qfs_fs_lock(fs);
+  dir->page = (QfsDirPage){.cookies = fs->cookies, .dir = qfs_inode_reported_ino_locked(inode)};
   g_queue_push_tail_link(&fs->dir_handles, &dir->link);
   qfs_atime_note_locked(fs, inode, fi->flags);
   qfs_fs_unlock(fs);
@@ -205,10 +184,14 @@ static void add_pending(GPtrArray *entries, const GPtrArray *pending, const char
   }
 }
 
-static GPtrArray *control_entries(QfsFs *fs, QfsInode *inode) {
+static GPtrArray *control_entries(QfsFs *fs, QfsInode *inode, const char *after) {
   GPtrArray *entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   char **names = qfs_control_list(fs->control, qfs_control_path(inode));
   for (char **name = names; name != NULL && *name != NULL; name++) {
+    if (after != NULL) { /* The names have a fixed order, but are not sorted. */
+      after = g_str_equal(*name, after) ? NULL : after;
+      continue;
+    }
     char *key = g_strconcat(inode->key, "/", *name, NULL);
     QfsRecord *record = qfs_record_new(key);
     mode_t mode = qfs_control_mode(fs->control, key + strlen(QFS_CONTROL_NAME) + 1);
@@ -241,10 +224,11 @@ static void hide_expired(const QfsFs *fs, GPtrArray *entries) {
       g_ptr_array_remove_index(entries, i - 1);
 }
 
-/* Makes `entries` the current page. It may become empty although more pages follow. The caller
- * holds dir->lock. */
-static void take_page(QfsFs *fs, QfsDirHandle *dir, GPtrArray *entries, guint64 first,
+/* Makes `entries` the current page, which begins at the position `offset`. It may become empty
+ * although more pages follow. The caller holds dir->lock. */
+static void take_page(const QfsCall *call, QfsDirHandle *dir, GPtrArray *entries, guint64 offset,
                       gboolean more) {
+  QfsFs *fs = call->fs;
   char *last =
       more && entries->len > 0 ? g_strdup(entry_name(entries->pdata[entries->len - 1])) : NULL;
   if (!dir->inode->control)
@@ -252,31 +236,10 @@ static void take_page(QfsFs *fs, QfsDirHandle *dir, GPtrArray *entries, guint64 
   qfs_fs_lock(fs);
   if (dir->filter != NULL)
     qfs_listing_filter_apply_locked(dir->filter, entries);
-  if (first == 0 && !more) /* The whole listing is in memory. */
+  if (dir->pages++ == 0 && !more) /* The whole listing is in memory. */
     g_clear_pointer(&dir->filter, qfs_listing_filter_free_locked);
   qfs_fs_unlock(fs);
-  g_clear_pointer(&dir->entries, g_ptr_array_unref);
-  dir->entries = entries;
-  dir->first = first;
-  dir->more = more;
-  /* Forget where the later pages of the listing begin, because this page may have more or fewer
-   * entries than when it was last read. */
-  while (dir->boundaries->len > 0 &&
-         g_array_index(dir->boundaries, PageBoundary, dir->boundaries->len - 1).first > first)
-    g_array_set_size(dir->boundaries, dir->boundaries->len - 1);
-  if (last != NULL) {
-    PageBoundary boundary = {first + entries->len, last};
-    g_array_append_val(dir->boundaries, boundary);
-  }
-}
-
-/* Returns TRUE if the part of the listing that is in memory contains the entry with index
- * `ordinal`, or shows that the directory ends before that entry. The caller holds dir->lock. */
-static gboolean has_page_locked(QfsDirHandle *dir, guint64 ordinal) {
-  if (dir->entries == NULL || ordinal < dir->first)
-    return FALSE;
-  guint64 end = dir->first + dir->entries->len;
-  return ordinal < end || (ordinal >= end && !dir->more);
+  qfs_dir_page_set(&dir->page, offset, entries, last, call->uid);
 }
 
 /* --- Replies --- */
@@ -375,8 +338,8 @@ static void add_dots(QfsFs *fs, QfsDirHandle *dir, Reply *reply, guint64 *cookie
     return;
   *cookie = 1;
   entry.attr.st_ino = parent_ino;
-  if (add_entry(reply, "..", &entry, FIRST_COOKIE))
-    *cookie = FIRST_COOKIE;
+  if (add_entry(reply, "..", &entry, QFS_COOKIE_START))
+    *cookie = QFS_COOKIE_START;
 }
 
 typedef struct {
@@ -385,9 +348,8 @@ typedef struct {
   gsize size;
   guint64 offset;
   gboolean plus;
-  gboolean has_restarted; /* The call has discarded the handle's earlier listing. */
+  guint fetches; /* The number of pages that the engine has returned for this call. */
   /* The following fields describe the page that is being fetched. */
-  guint64 page_first;   /* The index of its first entry within the listing. */
   guint64 page_changes; /* The directory's change counter when it was requested. */
   GPtrArray *pending;   /* The files that were not stored yet at that time, or NULL. */
 } Readdir;
@@ -395,32 +357,30 @@ typedef struct {
 static Prefetch *plan_prefetch_locked(QfsFs *fs, QfsDirHandle *dir);
 static void submit_prefetch(Prefetch *prefetch);
 
-static void reply_entries(QfsCall *call, QfsDirHandle *dir) {
+/* Replies with the entries from dir->page.at on. The caller holds dir->lock, which is released. */
+static void reply_entries_and_unlock(QfsCall *call, QfsDirHandle *dir) {
   Readdir *op = (Readdir *)call;
   QfsFs *fs = call->fs;
   Reply reply = {.req = call->req, .size = op->size, .plus = op->plus};
-  if (!qfs_call_claim_or_end(call))
+  if (!qfs_call_claim(call)) {
+    g_mutex_unlock(&dir->lock);
+    qfs_call_end_late(call);
     return;
+  }
   reply.buf = g_malloc(op->size);
   reply.node_ids = g_array_new(FALSE, FALSE, sizeof(fuse_ino_t));
   guint64 cookie = op->offset;
-  g_mutex_lock(&dir->lock);
-  if (cookie < FIRST_COOKIE)
-    add_dots(fs, dir, &reply, &cookie);
-  while (cookie >= FIRST_COOKIE && has_page_locked(dir, cookie - FIRST_COOKIE)) {
-    guint64 at = cookie - FIRST_COOKIE - dir->first;
-    if (at >= dir->entries->len)
-      break;
-    QfsRecord *record = dir->entries->pdata[at];
+  add_dots(fs, dir, &reply, &cookie);
+  for (guint at = dir->page.at; cookie >= QFS_COOKIE_START && at < dir->page.entries->len; at++) {
+    QfsRecord *record = dir->page.entries->pdata[at];
     struct fuse_entry_param entry;
     fill_entry(fs, dir, record, reply.plus, &entry);
-    if (!add_entry(&reply, entry_name(record), &entry, (off_t)cookie + 1)) {
+    if (!add_entry(&reply, entry_name(record), &entry, (off_t)(dir->page.base + at))) {
       if (entry.ino != 0)
         /* fill_entry has counted a lookup that the kernel will not receive. */
         qfs_inode_forget(fs, entry.ino, 1);
       break;
     }
-    cookie++;
   }
   Prefetch *prefetch = plan_prefetch_locked(fs, dir);
   g_mutex_unlock(&dir->lock);
@@ -440,12 +400,8 @@ static void reply_entries(QfsCall *call, QfsDirHandle *dir) {
  * unnecessary, for example on the first or last page, or if a prefetch has already begun. The
  * caller holds dir->lock. */
 static Prefetch *plan_prefetch_locked(QfsFs *fs, QfsDirHandle *dir) {
-  if (dir->prefetch != NULL || dir->entries == NULL || !dir->more || dir->first == 0 ||
-      dir->inode->control || g_atomic_int_get(&fs->closing))
-    return NULL;
-  const PageBoundary *next =
-      &g_array_index(dir->boundaries, PageBoundary, dir->boundaries->len - 1);
-  if (next->first != dir->first + dir->entries->len)
+  if (dir->prefetch != NULL || dir->page.next == NULL || dir->pages < 2 || dir->inode->control ||
+      g_atomic_int_get(&fs->closing))
     return NULL;
   qfs_fs_lock(fs);
   if (dir->inode->named && dir->inode->pending_children == 0) {
@@ -453,9 +409,8 @@ static Prefetch *plan_prefetch_locked(QfsFs *fs, QfsDirHandle *dir) {
     dir->prefetch = g_slice_new(Prefetch);
     *dir->prefetch = (Prefetch){.fs = fs,
                                 .dir = dir,
-                                .first = next->first,
                                 .key = qfs_dir_text(dir->inode->st_ino),
-                                .after = g_strdup(next->after),
+                                .after = g_strdup(dir->page.next),
                                 .changes = dir->inode->changes,
                                 .generation = fs->generation};
   }
@@ -532,10 +487,10 @@ static void list_done(QfsCall *call, QfsRequest *request) {
   g_mutex_lock(&dir->lock);
   dir->changes = op->page_changes;
   dir->generation = call->generation;
-  take_page(call->fs, dir, entries, op->page_first, request->list.more && entries->len > 0);
+  take_page(call, dir, entries, op->offset, request->list.more);
   g_mutex_unlock(&dir->lock);
   /* The engine may answer on the caller's stack, and any number of pages may be entirely hidden. */
-  if (call->attempts % NESTED_PAGES_MAX == 0)
+  if (++op->fetches % NESTED_PAGES_MAX == 0)
     qfs_timer_add(call->fs->timer, g_get_monotonic_time(), qfs_call_resume, call);
   else
     run_readdir(call);
@@ -543,20 +498,18 @@ static void list_done(QfsCall *call, QfsRequest *request) {
 
 typedef enum { PAGE_MISSING, PAGE_AWAITED, PAGE_TAKEN } PageState;
 
-/* Uses the prefetched page of the listing if it begins at op->page_first and is current. If the
+/* Uses the prefetched page of the listing if it follows the name `after` and is current. If the
  * page has not arrived yet, the call waits for it. The caller holds dir->lock. */
-static PageState take_prefetch_locked(QfsCall *call) {
+static PageState take_prefetch_locked(QfsCall *call, const char *after) {
   Readdir *op = (Readdir *)call;
   QfsFs *fs = call->fs;
   QfsDirHandle *dir = op->dir;
   Prefetch *prefetch = dir->prefetch;
-  if (prefetch == NULL || prefetch->first != op->page_first) {
+  if (prefetch == NULL || g_strcmp0(prefetch->after, after) != 0) {
     drop_prefetch_locked(dir);
     return PAGE_MISSING;
   }
   if (!prefetch->has_arrived) {
-    /* Waiting for a prefetched page does not count against the limit on fetch attempts. */
-    call->attempts--;
     prefetch->calls = g_slist_prepend(prefetch->calls, call);
     return PAGE_AWAITED;
   }
@@ -566,41 +519,34 @@ static PageState take_prefetch_locked(QfsCall *call) {
   if (is_current) {
     dir->changes = prefetch->changes;
     dir->generation = prefetch->generation;
-    take_page(call->fs, dir, g_steal_pointer(&prefetch->entries), prefetch->first, prefetch->more);
+    take_page(call, dir, g_steal_pointer(&prefetch->entries), op->offset, prefetch->more);
   }
   drop_prefetch_locked(dir);
   return is_current ? PAGE_TAKEN : PAGE_MISSING;
 }
 
-/* Synchronously reads one page of a directory from a single replica, and continues the call. */
-static void fetch_replica(QfsCall *call, const char *after) {
+/* Synchronously reads one page of a directory below .quorumfs, and continues the call. */
+static void fetch_control(QfsCall *call, const char *after) {
   Readdir *op = (Readdir *)call;
   QfsDirHandle *dir = op->dir;
   GPtrArray *entries = NULL;
   gboolean more = FALSE;
-  int error = qfs_replica_keys_page(call->fs, dir->inode, after, call->fs->sharing->page_entries,
-                                    &entries, &more);
+  guint node;
+  const char *key;
+  int error = 0;
+  if (qfs_replica_keys_is_dir(call->fs, dir->inode, &node, &key))
+    error = qfs_replica_keys_page(call->fs, dir->inode, after, call->fs->sharing->page_entries,
+                                  &entries, &more);
+  else
+    entries = control_entries(call->fs, dir->inode, after);
   if (error != 0) {
     qfs_call_reply_errno(call, error);
     return;
   }
   g_mutex_lock(&dir->lock);
-  take_page(call->fs, dir, entries, op->page_first, more);
+  take_page(call, dir, entries, op->offset, more);
   g_mutex_unlock(&dir->lock);
   run_readdir(call);
-}
-
-/* Sets op->page_first to the last known page boundary at or before the entry with index
- * `ordinal`. Returns a copy of the name before that boundary, or NULL. The caller holds
- * dir->lock. */
-static char *find_boundary_locked(Readdir *op, guint64 ordinal) {
-  const GArray *boundaries = op->dir->boundaries;
-  const PageBoundary *from = NULL;
-  for (guint i = boundaries->len; i > 0 && from == NULL; i--)
-    if (g_array_index(boundaries, PageBoundary, i - 1).first <= ordinal)
-      from = &g_array_index(boundaries, PageBoundary, i - 1);
-  op->page_first = from != NULL ? from->first : 0;
-  return from != NULL ? g_strdup(from->after) : NULL;
 }
 
 /* Fetches the page of the listing that follows the name `after`, and continues the call. */
@@ -621,58 +567,46 @@ static void fetch(QfsCall *call, const char *after) {
   if (removed) {
     qfs_request_free(request);
     g_mutex_lock(&dir->lock);
-    take_page(call->fs, dir, g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
-              op->page_first, FALSE);
-    g_mutex_unlock(&dir->lock);
-    reply_entries(call, dir);
+    take_page(call, dir, g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
+              op->offset, FALSE);
+    reply_entries_and_unlock(call, dir);
     return;
   }
   qfs_call_submit(call, request, list_done);
 }
 
+/* Discards the handle's earlier listing. The caller holds dir->lock. */
+static void restart_locked(QfsFs *fs, QfsDirHandle *dir) {
+  qfs_dir_page_clear(&dir->page);
+  dir->pages = 0;
+  drop_prefetch_locked(dir);
+  QFS_LOCK_SCOPE(fs);
+  g_clear_pointer(&dir->filter, qfs_listing_filter_free_locked);
+  dir->filter = qfs_listing_filter_new_locked(fs, dir->inode);
+}
+
 static void run_readdir(QfsCall *call) {
   Readdir *op = (Readdir *)call;
   QfsDirHandle *dir = op->dir;
-  guint64 ordinal = op->offset > FIRST_COOKIE ? op->offset - FIRST_COOKIE : 0;
+  g_autofree char *after = NULL;
   g_mutex_lock(&dir->lock);
-  if (op->offset == 0 && !op->has_restarted) { /* A read from offset 0 starts a fresh listing. */
-    op->has_restarted = TRUE;
-    g_clear_pointer(&dir->entries, g_ptr_array_unref);
-    g_array_set_size(dir->boundaries, 0);
-    drop_prefetch_locked(dir);
-    qfs_fs_lock(call->fs);
-    g_clear_pointer(&dir->filter, qfs_listing_filter_free_locked);
-    dir->filter = qfs_listing_filter_new_locked(call->fs, dir->inode);
-    qfs_fs_unlock(call->fs);
+  if (call->attempts++ == 0 && (op->offset == 0 || dir->page.entries == NULL))
+    restart_locked(call->fs, dir);
+  const QfsSeek seek = qfs_dir_page_seek(&dir->page, op->offset, &after);
+  if (seek == QFS_SEEK_FOUND) {
+    reply_entries_and_unlock(call, dir);
+    return;
   }
-  guint node;
-  const char *key;
-  if (dir->inode->control && dir->entries == NULL &&
-      !qfs_replica_keys_is_dir(call->fs, dir->inode, &node, &key))
-    take_page(call->fs, dir, control_entries(call->fs, dir->inode), 0, FALSE);
-  if (has_page_locked(dir, ordinal)) {
-    g_mutex_unlock(&dir->lock);
-    reply_entries(call, dir);
-  } else if (call->attempts++ <= dir->boundaries->len + 1) {
-    /* Earlier pages of the listing may have shrunk, so several fetches may be needed to reach
-     * the requested entry. Each fetch adds a page boundary to dir->boundaries, which raises the
-     * limit on attempts. */
-    g_autofree char *after = find_boundary_locked(op, ordinal);
-    const gboolean is_replica = dir->inode->control;
-    const PageState page = is_replica ? PAGE_MISSING : take_prefetch_locked(call);
-    g_mutex_unlock(&dir->lock);
-    if (is_replica)
-      fetch_replica(call, after);
-    else if (page == PAGE_MISSING)
-      fetch(call, after);
-    else if (page == PAGE_TAKEN)
-      run_readdir(call);
-  } else {
-    /* Repeated fetches have not reached the requested entry. Fail with EIO, because an empty
-     * reply would signal the end of the directory. */
-    g_mutex_unlock(&dir->lock);
-    qfs_call_reply_errno(call, EIO);
-  }
+  const PageState page = seek == QFS_SEEK_FETCH ? take_prefetch_locked(call, after) : PAGE_MISSING;
+  g_mutex_unlock(&dir->lock);
+  if (seek == QFS_SEEK_STALE)
+    qfs_call_reply_errno(call, ESTALE);
+  else if (dir->inode->control)
+    fetch_control(call, after);
+  else if (page == PAGE_MISSING)
+    fetch(call, after);
+  else if (page == PAGE_TAKEN)
+    run_readdir(call);
 }
 
 static void end_readdir(QfsCall *call) {

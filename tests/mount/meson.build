@@ -115,6 +115,7 @@ subjects = {
     'listing': {'tier': 'full', 'soak': ['ENTRIES=50000']},
     'listing_again': {'tier': 'full'},
     'listing_ends': {'tier': 'full'},
+    'listing_positions': {'tier': 'full'},
     'names': {'tier': 'default'},
     'overwrite': {'tier': 'full'},
     'patches': {'tier': 'full'},

@@ -9,7 +9,7 @@ unit_tests = [
     'evict', 'linked', 'link_faults', 'restarts', 'node', 'partial_starts', 'placement', 'layout',
     'chunk_survey', 'repair', 'starts', 'store', 'options', 'units']],
   [fs_dep, [
-    'hot_keys', 'errno_map', 'events', 'log', 'snapshots', 'verdict', 'xattrs',
+    'dir_page', 'hot_keys', 'errno_map', 'events', 'log', 'snapshots', 'verdict', 'xattrs',
     'control', 'mount_users', 'suggest', 'top_frame']],
 ]
 # Sources that a test needs and that are not in its library.

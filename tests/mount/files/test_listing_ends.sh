@@ -30,6 +30,13 @@ with os.scandir(fd) as entries:
         add(f"z{i}")
     for name, replace in zip(old[-3:], [write, put, rename_onto]):
         replace(name)
+    removals = [os.unlink, lambda name: (os.rename(name, name + "~"), os.unlink(name + "~")),
+                lambda name: subprocess.run([quorumfs, "delete", "-q", name], check=True)]
+    for i, name in enumerate(old[-9:-3] + old[-13:-10]):  # These names existed at the first read.
+        removals[i % 3](name)
+        [write, put, rename_onto][i // 3](name)
+    os.unlink("z0")
+    write("z0")
     for i in range(page + 1):  # The second page consists of new names only.
         os.mknod(f"{old[page - 1]}-{i}")
     seen += [entry.name for entry in entries]
