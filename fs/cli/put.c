@@ -22,7 +22,9 @@ int cli_put(int argc, char **argv) {
                  "If VALUE is '-', the value is read from standard input. Missing parent\n"
                  "directories are created, and symbolic links are followed. New files and\n"
                  "directories get the same permissions as with '>' and mkdir(1).\n"
-                 "As with mv(1), processes that have the file open keep the old file.",
+                 "As with mv(1), processes that have the file open keep the old file. An\n"
+                 "inotify watch of the file reports its deletion once nobody has it open, and a\n"
+                 "watch of the directory reports nothing. 'quorumfs watch' has neither limit.",
       .description =
           "Timestamps range from 0 to 2^64-1, and the highest one wins. The command prints\n"
           "'applied', or 'superseded by T' if the key already has a newer version with\n"

@@ -25,6 +25,7 @@ typedef struct {
   /* For JOB_PAGES: the byte range to drop. If both are 0, all pages are dropped. */
   guint64 offset, size;
   char *name;
+  fuse_ino_t deleted; /* For JOB_ENTRY: the file that has lost its last name, or 0. */
   QfsNotifyThen then;
   gpointer data;
 } Job;
@@ -78,7 +79,9 @@ static void run_job(QfsNotify *notify, Job *job) {
       fuse_lowlevel_notify_inval_inode(se, job->ino, -1, 0);
       break;
     case JOB_ENTRY:
-      fuse_lowlevel_notify_inval_entry(se, job->ino, job->name, strlen(job->name));
+      if (job->deleted == 0 || fuse_lowlevel_notify_delete(se, job->ino, job->deleted, job->name,
+                                                           strlen(job->name)) != 0)
+        fuse_lowlevel_notify_inval_entry(se, job->ino, job->name, strlen(job->name));
       break;
     case JOB_ENTRY_EXPIRE:
       /* An older kernel cannot expire an entry without dropping it. */
@@ -290,7 +293,8 @@ static Job *last_job_locked(const Queue *queue, const char *name) {
 
 /* A job that has not started also serves later requests for its name. Otherwise the queue of a
  * directory that stays locked would grow without limit. */
-void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gboolean expire_only) {
+static void post_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gboolean expire_only,
+                       fuse_ino_t deleted) {
   Pool *pool = &notify->names;
   g_mutex_lock(&pool->lock);
   Queue *queue = g_hash_table_lookup(pool->queues, &dir);
@@ -305,7 +309,17 @@ void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gbool
   }
   if (!expire_only)
     job->kind = JOB_ENTRY;
+  if (deleted != 0)
+    job->deleted = deleted;
   g_mutex_unlock(&pool->lock);
+}
+
+void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gboolean expire_only) {
+  post_entry(notify, dir, name, expire_only, 0);
+}
+
+void qfs_notify_delete(QfsNotify *notify, fuse_ino_t dir, const char *name, fuse_ino_t file) {
+  post_entry(notify, dir, name, FALSE, file);
 }
 
 gboolean qfs_notify_is_dropping_entry(QfsNotify *notify, fuse_ino_t dir, const char *name) {

@@ -56,6 +56,9 @@ void qfs_notify_store(QfsNotify *notify, fuse_ino_t ino, guint64 offset, guint8 
  * `expire_only` is TRUE, the entry is only marked as expired, so the kernel looks the name up
  * again without disconnecting a directory from its path. */
 void qfs_notify_entry(QfsNotify *notify, fuse_ino_t dir, const char *name, gboolean expire_only);
+/* Like qfs_notify_entry, but if the entry leads to `file`, the kernel also clears that file's link
+ * count, and so tells its inotify watchers that it is gone. */
+void qfs_notify_delete(QfsNotify *notify, fuse_ino_t dir, const char *name, fuse_ino_t file);
 /* Returns TRUE if a qfs_notify_entry for this name is queued or in progress. */
 gboolean qfs_notify_is_dropping_entry(QfsNotify *notify, fuse_ino_t dir, const char *name);
 /* Notifies the kernel that a polled file has become readable, and takes ownership of `ph`. Poll

@@ -208,6 +208,15 @@ static fuse_ino_t touch_parent_locked(QfsFs *fs, const char *key) {
   return 0;
 }
 
+/* Returns TRUE if the successful `request` has removed the last name of the file of `inode`. */
+static gboolean removes_file(const QfsRequest *request, const QfsInode *inode) {
+  const QfsRecord *last = request->change.replaced, *now = request->record;
+  return inode != NULL && !request->change.superseded && qfs_record_exists(last) &&
+         last->number == inode->st_ino && last->attr.nlink <= 1 &&
+         !(qfs_record_exists(now) && now->number == last->number &&
+           !qfs_key_is_in(now->key, QFS_ORPHAN_DIR));
+}
+
 void qfs_effects_of_daemon(const char *key, const QfsRequest *request, gpointer data) {
   QfsFs *fs = data;
   /* A key that begins with a slash is internal, such as the key of a hard-linked file. */
@@ -224,6 +233,8 @@ void qfs_effects_of_daemon(const char *key, const QfsRequest *request, gpointer 
     qfs_listing_filters_note_locked(fs, key, FALSE);
   const fuse_ino_t touched =
       is_applied && changes_directory(request) ? touch_parent_locked(fs, key) : 0;
+  if (is_applied && removes_file(request, inode))
+    qfs_paths_delete_entry_locked(fs, key, inode);
   if (is_name)
     qfs_paths_forget_name_locked(fs, key, inode != NULL && qfs_inode_is_dir(inode));
   GSList *pins = fs->sharing->rpc_changed_locked(fs, key, request);

@@ -23,6 +23,12 @@ QfsInode *qfs_paths_drop_entry_locked(QfsFs *fs, const char *key, gboolean expir
   return dir;
 }
 
+void qfs_paths_delete_entry_locked(QfsFs *fs, const char *key, const QfsInode *inode) {
+  const QfsInode *dir = qfs_paths_parent_locked(fs, key);
+  if (dir != NULL && inode != NULL && inode->nlookup > 0 && !qfs_inode_is_dir(inode))
+    qfs_notify_delete(fs->notify, dir->ino, qfs_key_name(key), inode->ino);
+}
+
 void qfs_paths_forget_name_locked(QfsFs *fs, const char *key, gboolean expire_only) {
   QfsInode *dir = qfs_paths_drop_entry_locked(fs, key, expire_only);
   if (dir == NULL)

@@ -23,6 +23,10 @@ QfsInode *qfs_paths_parent_locked(const QfsFs *fs, const char *key);
  * parent directory without adding a reference. Returns NULL if the parent is not in memory, in
  * which case the kernel has no such entry. */
 QfsInode *qfs_paths_drop_entry_locked(QfsFs *fs, const char *key, gboolean expire_only);
+/* Tells the kernel that `key` was the last name of `inode`, which may be NULL (qfs_notify_delete).
+ * Call this before the entry is dropped, because the kernel finds the file through it. Ignores a
+ * directory, whose inode can return with the same name and which the kernel would disable for good. */
+void qfs_paths_delete_entry_locked(QfsFs *fs, const char *key, const QfsInode *inode);
 /* Like qfs_paths_drop_entry_locked, but also invalidates the parent directory's cached listing
  * and attributes. */
 void qfs_paths_forget_name_locked(QfsFs *fs, const char *key, gboolean expire_only);

@@ -151,6 +151,18 @@ static void file_left_locked(QfsFs *fs, const QfsRecord *before, const QfsForeig
     qfs_moves_note_locked(fs, before, TRUE);
 }
 
+/* Returns TRUE if the transaction of `writes` leaves the file with this number without a name. */
+static gboolean removes_file(guint64 number, const QfsForeignWrite *writes, guint n) {
+  gboolean has_left = FALSE;
+  for (guint i = 0; i < n; i++) {
+    const QfsRecord *before = writes[i].before, *after = writes[i].after;
+    if (after != NULL && after->number == number && !qfs_key_is_in(after->key, QFS_ORPHAN_DIR))
+      return FALSE;
+    has_left |= is_file(before) && before->number == number;
+  }
+  return has_left;
+}
+
 /* Handles a name that another host has created, removed or assigned to a different file. */
 static GSList *name_changed_locked(QfsFs *fs, const QfsForeignWrite *write, GSList *stale_inos) {
   QfsInode *dir = qfs_paths_parent_locked(fs, write->key);
@@ -234,6 +246,9 @@ void qfs_invalidate_changed(QfsFs *fs, const QfsForeignWrite *writes, guint n) {
       g_usleep(READER_POLL_US);
       qfs_fs_lock(fs);
     }
+  for (guint i = 0; i < n; i++)
+    if (writes[i].before != NULL && removes_file(writes[i].before->number, writes, n))
+      qfs_paths_delete_entry_locked(fs, writes[i].key, inode_of_locked(fs, writes[i].before));
   for (guint i = 0; i < n; i++)
     stale_inos = forget_locked(fs, &writes[i], stale_inos);
   for (guint i = 0; i < n; i++)

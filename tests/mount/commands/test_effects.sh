@@ -21,4 +21,5 @@ is "$(mtime kept) $((changed > 1000))" "$changed 1" "the time that a put gives i
 has_expired() { grep -q ' delete unvisited/below/key$' "$mnt/.quorumfs/events"; }
 within 10 has_expired || test ! -e "$mnt/unvisited/below/key"
 is "$(($(mtime unvisited/below) > 1000))" 1 "an expiry updates a directory that nothing has looked up"
+relay_points python3 "$top/tests/mount/commands/inotify.py" "$mnt" "$mnt"
 finish

@@ -12,5 +12,6 @@ for host in b c; do
       python3 "$top/tests/mount/commands/effects.py" "$work/model" "$work/$host" $way "$work/a"
     rm -r "$work/a/$way"-*
   done
+  relay_points python3 "$top/tests/mount/commands/inotify.py" "$work/$host" "$work/a"
 done
 finish
