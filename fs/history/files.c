@@ -39,7 +39,9 @@ static void op_lookup(fuse_req_t req, fuse_ino_t parent, const char *name) {
   gboolean is_too_long;
   HistoryFile dir;
   /* The kernel looks up "." and ".." only when it resolves a file handle, as it does for NFS. */
-  if (!qfs_name_is_valid(name, &is_too_long)) {
+  if (g_str_equal(name, ".") || g_str_equal(name, "..")) {
+    history_lookup_handle(req, parent, name[1] == '.');
+  } else if (!qfs_name_is_valid(name, &is_too_long)) {
     fuse_reply_err(req, is_too_long ? ENAMETOOLONG : ESTALE);
   } else if (is_top(parent)) {
     history_lookup_snapshot(req, parent, name);

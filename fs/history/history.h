@@ -8,6 +8,7 @@
  *   inodes.c     the snapshot inodes that the kernel knows, and their attributes
  *   snapshots.c  the two top directories; creating and deleting named snapshots
  *   files.c      lookups, reads and extended attributes within a snapshot
+ *   handles.c    finds the file of a file handle
  *   listing.c    directory listings
  *
  * Errors: failures are sent to the kernel as errno replies.

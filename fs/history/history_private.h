@@ -31,6 +31,8 @@ void history_reply_entry(QfsCall *call, guint64 snapshot, const QfsRecord *recor
 /* Stores the file of inode `ino` in *out, with a new reference to its record. If the inode is
  * unknown, replies to `req` with ESTALE and returns FALSE. */
 gboolean history_file_of(fuse_req_t req, fuse_ino_t ino, HistoryFile *out);
+/* Returns the number of the file that has the node ID `ino` in `snapshot`, or 0 if there can be none. */
+guint64 history_number_in(guint64 snapshot, fuse_ino_t ino);
 /* Fills in the stat attributes of a file in a snapshot. */
 void history_stat(const QfsFs *fs, guint64 snapshot, const QfsRecord *record, struct stat *out);
 /* Handles the FUSE getattr request for a snapshot inode. */
@@ -45,6 +47,8 @@ void history_reply_failure(QfsCall *call, const QfsRequest *request);
 
 /* Handles the lookup of `name` directly in .quorumfs/at or .quorumfs/snapshots. */
 void history_lookup_snapshot(fuse_req_t req, fuse_ino_t parent, const char *name);
+/* Replies to the call with the entry of the root directory of `snapshot`, and ends the call. */
+void history_reply_root(QfsCall *call, guint64 snapshot);
 /* Returns the newly allocated name under which a snapshot is listed in `dir`, which is
  * HISTORY_AT_INO or HISTORY_SNAPSHOTS_INO. Returns NULL if the snapshot is not listed in that
  * directory. */
@@ -57,8 +61,10 @@ void history_op_mkdir(fuse_req_t req, fuse_ino_t parent, const char *name, mode_
 /* Handles rmdir in .quorumfs/snapshots by deleting a named snapshot. Fails with EROFS elsewhere. */
 void history_op_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name);
 
-/* ---- files.c, listing.c ---- */
+/* ---- files.c, handles.c, listing.c ---- */
 
+/* Handles the lookup of "." or ".." in `ino`. Fails with ESTALE outside named snapshots. */
+void history_lookup_handle(fuse_req_t req, fuse_ino_t ino, gboolean wants_parent);
 /* Stores the handlers for files in snapshots in `ops`. */
 void history_files_init(struct fuse_lowlevel_ops *ops);
 /* Stores the handlers for directories in snapshots in `ops`. */

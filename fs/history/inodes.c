@@ -2,8 +2,8 @@
  *
  * Inode numbers are 63-bit hashes with the top bit set, so they never collide with those of live
  * files.
- * - The FUSE inode number is a hash of the snapshot and the file's number, so hard links to one
- *   file share it.
+ * - The FUSE inode number is a hash of the snapshot plus the file's number, so hard links to one
+ *   file share it, and a file handle leads back to the number.
  * - A directory's st_ino equals its FUSE inode number and therefore differs between snapshots.
  *   Otherwise `diff -r` would skip the directory as unchanged.
  * - The st_ino of any other file is a hash of the file's number and the operation that created
@@ -20,6 +20,7 @@
 #include <unistd.h>
 
 #define CACHE_TIMEOUT_S (24 * 3600.0)
+#define NUMBER_LIMIT (G_GUINT64_CONSTANT(1) << 44) /* No store allocates this many numbers. */
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
 
 typedef struct {
@@ -58,6 +59,17 @@ static guint64 number_of(guint64 position, guint64 number) {
   return qfs_digest(pair, sizeof pair) | QFS_HISTORY_INO;
 }
 
+/* `number` is that of a directory, or the complement of that of another file. */
+static fuse_ino_t node_id(guint64 snapshot, guint64 number) {
+  return (number_of(snapshot, 0) + number) | QFS_HISTORY_INO;
+}
+
+guint64 history_number_in(guint64 snapshot, fuse_ino_t ino) {
+  const guint64 distance = ino - node_id(snapshot, 0);
+  const guint64 number = MIN(distance & ~QFS_HISTORY_INO, ~distance & ~QFS_HISTORY_INO);
+  return number < NUMBER_LIMIT ? number : 0;
+}
+
 static struct timespec time_of(gint64 ns) {
   const gint64 rest = (ns % NS_PER_S + NS_PER_S) % NS_PER_S;
   return (struct timespec){.tv_sec = (time_t)((ns - rest) / NS_PER_S), .tv_nsec = (long)rest};
@@ -72,7 +84,8 @@ void history_stat(const QfsFs *fs, guint64 snapshot, const QfsRecord *record, st
                       : record->kind == QFS_KIND_SYMLINK ? S_IFLNK
                                                          : attr->mode & S_IFMT;
   *out = (struct stat){
-      .st_ino = number_of(is_directory ? snapshot : record->birth, record->number),
+      .st_ino = is_directory ? node_id(snapshot, record->number)
+                             : number_of(record->birth, record->number),
       .st_mode = type | (attr->mode & 07777),
       .st_nlink = MAX(attr->nlink, 1),
       .st_uid = attr->uid,
@@ -144,7 +157,7 @@ void history_enter(QfsFs *fs, guint64 snapshot, const QfsRecord *record,
                    struct fuse_entry_param *out) {
   /* The trash shows a hard-linked file's replaced value in a directory with the same number. */
   const guint64 number = record->kind == QFS_KIND_DIRECTORY ? record->number : ~record->number;
-  *out = (struct fuse_entry_param){.ino = number_of(snapshot, number),
+  *out = (struct fuse_entry_param){.ino = node_id(snapshot, number),
                                    .attr_timeout = CACHE_TIMEOUT_S,
                                    .entry_timeout = CACHE_TIMEOUT_S};
   history_stat(fs, snapshot, record, &out->attr);
@@ -181,7 +194,7 @@ void qfs_history_invalidate(QfsFs *fs, const char *key) {
     if (key != NULL ? strcmp(key, record->key) != 0 : record->kind == QFS_KIND_DIRECTORY)
       continue;
     qfs_notify_pages(fs->notify, node->ino, NULL, NULL);
-    qfs_notify_entry(fs->notify, number_of(node->file.snapshot, qfs_key_dir(record->key)),
+    qfs_notify_entry(fs->notify, node_id(node->file.snapshot, qfs_key_dir(record->key)),
                      qfs_key_name(record->key), TRUE);
   }
   g_mutex_unlock(&fs->history->lock);

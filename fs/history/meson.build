@@ -1,5 +1,6 @@
 fs_sources += files(
   'files.c',
+  'handles.c',
   'inodes.c',
   'listing.c',
   'routing.c',

@@ -41,7 +41,7 @@ static void got_root(QfsCall *call, QfsRequest *request) {
     history_reply_failure(call, request);
 }
 
-static void reply_root(QfsCall *call, guint64 snapshot) {
+void history_reply_root(QfsCall *call, guint64 snapshot) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, "", NULL, NULL);
   request->snapshot = snapshot;
   call->run = NULL;
@@ -92,7 +92,7 @@ static void found_in_at(QfsCall *call, QfsRequest *request) {
   else if (!qfs_snapshot_time_parse(call->name, g_get_real_time() / G_USEC_PER_SEC, &time_s))
     qfs_call_reply_errno(call, ENOENT);
   else if ((snapshot = automatic_of_time(request->snapshots.list, call->name, time_s)) != NULL)
-    reply_root(call, snapshot->position);
+    history_reply_root(call, snapshot->position);
   else if ((snapshot = qfs_snapshot_list_find_by_time(request->snapshots.list, time_s)) != NULL)
     reply_link(call, snapshot);
   else
@@ -111,7 +111,7 @@ static void found_in_snapshots(QfsCall *call, QfsRequest *request) {
     g_autoptr(QfsRecord) bare = history_placeholder_root(call->fs, "");
     history_reply_entry(call, snapshot->position, bare, FALSE);
   } else {
-    reply_root(call, snapshot->position);
+    history_reply_root(call, snapshot->position);
   }
 }
 
@@ -165,7 +165,7 @@ static QfsFlow await_stored(QfsCall *call, GSList **storing) {
 
 static void made(QfsCall *call, QfsRequest *request) {
   if (request->status == QFS_OK)
-    reply_root(call, request->snapshots.id);
+    history_reply_root(call, request->snapshots.id);
   else
     history_reply_failure(call, request);
 }

@@ -91,4 +91,23 @@ is "$(contents)" put-p "a handle opens a file that put has written"
 mount_again
 put_in_use q
 is "$(contents | sed 's/^put-p$/ESTALE/')" ESTALE "a handle from an earlier mount opens its own file or is stale"
+
+has_nodes "handles into snapshots" || finish
+mkdir -p "$mnt"/tree/{many,deep/er}
+(cd "$mnt/tree/many" && seq 1000 1600 | xargs touch)
+for name in kept changed moved deleted deep/er/linked many/last; do echo "${name##*/}" >"$mnt/tree/$name"; done
+ln "$mnt/tree/deep/er/linked" "$mnt/tree/link"
+mkdir "$mnt"/.quorumfs/snapshots/{earlier,base,later}
+save .quorumfs/snapshots/base/tree/{kept,changed,moved,deleted,link,many/last,deep/er}
+expected="kept changed moved deleted linked last linked"
+mount_again
+ls "$mnt/.quorumfs/snapshots" >/dev/null
+is "$(contents)" "$expected" "handles into a named snapshot survive a remount"
+(cd "$mnt/tree" && echo new >changed && mv moved elsewhere && mv kept moved && rm -r deleted link deep many/last && echo new >deleted)
+mount_again
+ls "$mnt/.quorumfs/snapshots" >/dev/null
+is "$(contents)" "$expected" "they open the snapshot's files after the live ones were changed, moved and deleted"
+rmdir "$mnt/.quorumfs/snapshots/base" && mkdir "$mnt/.quorumfs/snapshots/base"
+mount_again
+is "$(contents | xargs -n 1 | sort -u)" ESTALE "they are stale once the snapshot is deleted, although its name is used again"
 finish
