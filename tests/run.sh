@@ -96,7 +96,7 @@ announce_system_tier() {
     frozen, sync(2) blocks for every process on the machine.
   - It creates mount, PID and network namespaces and a control group. Inside them it installs the
     Debian package on an overlay of the root filesystem, and it starts systemd.
-  - It starts etcd, PostgreSQL and other servers that listen on local addresses.
+  - It starts etcd, PostgreSQL, an NFS server and other servers that listen on local addresses.
   - It drops the page cache of the whole machine for the benchmarks.
 Only the packages and s3rver remain afterwards.
 END

@@ -68,10 +68,13 @@ llvm         libclang-rt-$llvm_version-dev has_sanitizer_runtime
 llvm         clang-format-$llvm_version has_command clang-format-$llvm_version
 llvm         clang-tidy-$llvm_version   has_command clang-tidy-$llvm_version
 llvm         shellcheck           has_command shellcheck
+system       bindfs               has_command bindfs
 system       btrfs-progs          has_command mkfs.btrfs
 system       e2fsprogs            has_command mkfs.ext4
 system       debootstrap          has_command debootstrap
 system       dpkg-dev             has_command dpkg-shlibdeps
+system       nfs-ganesha          has_command ganesha.nfsd
+system       nfs-ganesha-vfs      has_ganesha_vfs
 system       nodejs               has_command node
 system       npm                  has_command npm
 system,bench postgresql           has_command pg_createcluster
@@ -84,6 +87,7 @@ coverage     gcovr                has_command gcovr"
 
 # Debian keeps administrative tools out of an ordinary user's PATH.
 has_command() { PATH=$PATH:/usr/sbin:/sbin command -v "$1"; }
+has_ganesha_vfs() { compgen -G '/usr/lib/*/ganesha/libfsalvfs.so' || compgen -G '/usr/lib*/ganesha/libfsalvfs.so'; }
 has_header() { cc -E - <<<"#include <$1>"; }
 has_library() { pkg-config --atleast-version "$2" "$1"; }
 has_python_module() { /usr/bin/python3 -c "import $1"; }
@@ -156,7 +160,7 @@ packages_disable_services() {
     case $package in
     etcd-server) service=etcd ;;
     glusterfs-server) service=glusterd ;;
-    postgresql | prometheus | redis-server) service=$package ;;
+    nfs-ganesha | postgresql | prometheus | redis-server) service=$package ;;
     *) continue ;;
     esac
     {

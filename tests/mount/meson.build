@@ -8,6 +8,7 @@
 subjects = {
   'applications': {
     'build': {'tier': 'system'},
+    'exports': {'tier': 'system'},
     'idioms': {'tier': 'full'},
     'overlay': {'tier': 'full'},
     'postgres': {'tier': 'system'},
@@ -243,7 +244,7 @@ not_over_etcd = {
     'compression', 'gc', 'reclaim', 'patches', 'work_per_operation', 'shrink'],
   'the etcd engine has no snapshots; etcd_trash tests its trash and the error message': [
     'history', 'history_budget', 'history_gap', 'history_model', 'history_space', 'undelete', 'backup', 'paths', 'planted_paths',
-    'restored_protection', 'restore_races', 'deleted_snapshot'],
+    'restored_protection', 'restore_races', 'deleted_snapshot', 'exports'],
   'etcd_expiry runs the same model on several hosts': ['expiry_model'],
   'it copies between stores of its own': ['copy'],
   'size= is an option of the embedded engine': [
