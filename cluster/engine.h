@@ -166,6 +166,7 @@ typedef struct {
   guint64 quota_refused_bytes;
   /* Number of versions that are not yet on stable storage on all their replicas. */
   guint64 non_durable;
+  gboolean sync_running; /* The nodes have yet to record that the last writes are durable (S10). */
   QfsEngineCounters count;
   /* The names of the engine's message types, static and NULL-terminated, or NULL if it has none. */
   const char *const *message_names;

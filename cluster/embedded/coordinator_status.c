@@ -171,12 +171,9 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->clock_lead_s = qfs_hybrid_clock_lead_s(&c->clock, c->env->wall_ms(c->env));
   out->size_max = c->config.size_max;
   out->quota_refused_bytes = qfs_quota_refused_bytes(c);
-  out->non_durable = c->sync_round.n_issued - MIN(c->sync_round.n_durable, c->sync_round.n_issued);
-  if (out->non_durable == 0 && c->sync_round.n_issued > 0 && !qfs_is_idle(c) &&
-      qfs_may_become_idle(c))
-    /* Report the last write as not yet durable until the nodes have recorded that the store is
-     * idle. */
-    out->non_durable = 1;
+  out->non_durable = c->sync_round.n_issued - c->sync_round.n_synced;
+  out->sync_running = c->sync_round.n_durable < c->sync_round.n_issued ||
+                      (c->sync_round.n_issued > 0 && !qfs_is_idle(c) && qfs_may_become_idle(c));
   out->tombstone_gc_running = c->tombstone_gc.run != NULL || c->tombstone_gc.forced ||
                               c->tombstone_gc.again || c->chunk_gc.forced;
   out->chunk_gc_last_removed = c->chunk_gc.last_removed;

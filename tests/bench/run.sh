@@ -6,6 +6,7 @@
 #   etcd     measures the etcd engine (multihost.py)
 #   everyday measures tar, git and databases (everyday.py)
 #   clients  measures many concurrent clients (clients.py)
+#   wear     measures what a trickle of small puts writes to the disk (wear.py)
 set -eu
 
 here=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")" && pwd)
@@ -16,6 +17,7 @@ case ${1-} in
 scale) program=scale.py && shift ;;
 clients) program=clients.py && shift ;;
 everyday) program=everyday.py && shift ;;
+wear) program=wear.py && shift ;;
 etcd) program=multihost.py && shift ;;
 esac
 

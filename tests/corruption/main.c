@@ -127,7 +127,7 @@ static gboolean is_in_sync(const QfsEngineStatus *status) {
 static gboolean has_buffered_writes(QfsEngine *engine) {
   wait_until(engine, is_in_sync, "all nodes have all writes");
   QfsEngineStatus *status = qfs_engine_status(engine);
-  const gboolean has_some = status->non_durable > 0;
+  const gboolean has_some = status->sync_running;
   qfs_engine_status_free(status);
   return has_some;
 }

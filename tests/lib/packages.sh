@@ -82,6 +82,7 @@ bench        glusterfs-server     has_command glusterd
 bench        gnuplot-nox          has_command gnuplot
 bench        libhiredis-dev       has_library hiredis 0
 bench        redis-server         has_command redis-server
+bench        strace               has_command strace
 coverage     gcovr                has_command gcovr"
 }
 

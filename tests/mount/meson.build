@@ -63,6 +63,7 @@ subjects = {
     'no_hang_after_kill': {'tier': 'full', 'soak': []},
     'paused': {'tier': 'full', 'soak': ['PAUSES=4']},
     'powerloss': {'tier': 'full', 'soak': ['POWER_ROUNDS=16', 'POWER_STARTS=16']},
+    'trickle': {'tier': 'full'},
   },
   'disk_space': {
     'full_disks': {'tier': 'full'},

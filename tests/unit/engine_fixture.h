@@ -183,8 +183,7 @@ G_GNUC_UNUSED static void wait_durable(Fixture *f, guint n_in_sync) {
     guint in_sync = 0;
     for (guint i = 0; i < status->nodes; i++)
       in_sync += status->node[i].in_sync ? 1 : 0;
-    const gboolean durable_mark =
-        in_sync == n_in_sync && status->non_durable == 0 && status->quorum;
+    const gboolean durable_mark = in_sync == n_in_sync && !status->sync_running && status->quorum;
     qfs_engine_status_free(status);
     if (durable_mark)
       return;

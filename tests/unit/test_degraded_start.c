@@ -23,7 +23,7 @@ static gboolean is_durable(const QfsEngineStatus *status, gconstpointer n_in_syn
   guint in_sync = 0;
   for (guint i = 0; i < status->nodes; i++)
     in_sync += status->node[i].in_sync ? 1 : 0;
-  return in_sync == GPOINTER_TO_UINT(n_in_sync) && status->non_durable == 0 && status->quorum;
+  return in_sync == GPOINTER_TO_UINT(n_in_sync) && !status->sync_running && status->quorum;
 }
 
 static gboolean waits_for(const QfsEngineStatus *status, gconstpointer nodes) {

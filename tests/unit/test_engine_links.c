@@ -109,9 +109,9 @@ static gint64 measure(Fixture *f, const char *what, gboolean puts) {
 
 static void wait_until_durable(Fixture *f) {
   const gint64 until_us = g_get_monotonic_time() + DEADLINE_S * G_USEC_PER_SEC;
-  for (guint64 non_durable = 1; non_durable > 0;) {
+  for (gboolean is_running = TRUE; is_running;) {
     QfsEngineStatus *status = qfs_engine_status(f->engine);
-    non_durable = status->non_durable;
+    is_running = status->sync_running;
     qfs_engine_status_free(status);
     g_usleep(10000);
     g_assert_cmpint(g_get_monotonic_time(), <, until_us);

@@ -87,7 +87,7 @@ static gboolean is_durable(Fixture *f, const QfsEngineStatus *status) {
   guint in_sync = 0;
   for (guint i = 0; i < status->nodes; i++)
     in_sync += status->node[i].in_sync ? 1 : 0;
-  return in_sync == status->nodes && status->non_durable == 0 && status->quorum;
+  return in_sync == status->nodes && !status->sync_running && status->quorum;
 }
 
 #define DUMP                                                                                       \

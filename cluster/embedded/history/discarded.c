@@ -39,7 +39,8 @@ static gint64 gap_in(const GPtrArray *entries, guint64 position, guint64 next) {
     const QfsSnapshotEntry *entry = entries->pdata[i];
     if (entry->snapshot.position >= next)
       break;
-    if (entry->is_discarded)
+    const gboolean is_pending = entry->state == SNAPSHOT_STORED && qfs_snapshot_is_automatic(entry);
+    if (entry->is_discarded || (is_pending && !MUTATION(unreadable_snapshot_leaves_no_gap)))
       return entry->snapshot.time_s;
   }
   return 0;
@@ -107,7 +108,7 @@ void qfs_discarded_note_change(QfsCoordinator *c) {
   const guint64 position = MAX(newest != NULL ? newest->snapshot.position : 0,
                                c->history.is_loaded ? 0 : QFS_SEQ(c->views.first_epoch, 0));
   if (qfs_discarded_gap(c, position, G_MAXUINT64) == 0)
-    add_due(c, qfs_sync_barrier_seq(c), c->env->wall_ms(c->env));
+    add_due(c, qfs_next_seq(c), c->env->wall_ms(c->env));
 }
 
 void qfs_discarded_note_start(QfsCoordinator *c) {

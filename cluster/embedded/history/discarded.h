@@ -31,9 +31,11 @@ void qfs_discarded_note_start(QfsCoordinator *c);
 void qfs_discarded_postpone(QfsCoordinator *c, gint64 longer_ms);
 /* Writes the records of due snapshots that could not be written so far, if that is possible now. */
 void qfs_discarded_store(QfsCoordinator *c);
-/* Deletes the records of the due snapshots for which `taken`, now readable, was in time. */
+/* Deletes the records of the due snapshots for which `taken` was in time. Called when the record of
+ * `taken` has been sent, so that one sync round serves both. If a crash loses that record, the store
+ * was not idle (qfs_discarded_note_start). */
 void qfs_discarded_note_taken(QfsCoordinator *c, const QfsSnapshotEntry *taken);
-/* Returns the wall-clock time of the first discarded or due snapshot between the positions
+/* Returns the wall-clock time of the first discarded, due or not yet readable snapshot between the positions
  * `position` and `next`, or 0 if there is none. */
 gint64 qfs_discarded_gap(const QfsCoordinator *c, guint64 position, guint64 next);
 /* Deletes the records of the snapshots that would have expired now that `newest` is readable. */

@@ -66,7 +66,7 @@ gboolean qfs_history_may_work(const QfsCoordinator *c) {
 
 static QfsSnapshotEntry *take(QfsCoordinator *c) {
   QfsSnapshotEntry *kept = g_new0(QfsSnapshotEntry, 1);
-  kept->snapshot.position = qfs_sync_barrier_seq(c);
+  kept->snapshot.position = qfs_next_seq(c);
   kept->snapshot.time_s = c->env->wall_ms(c->env) / 1000;
   kept->timestamp = 1;
   kept->taken_us = now_us(c);
@@ -329,6 +329,8 @@ static void store(QfsCoordinator *c, QfsSnapshotEntry *kept) {
   GPtrArray *records = qfs_records_new();
   g_ptr_array_add(records, qfs_snapshot_to_record(kept, c->env->wall_ms(c->env) * 1000000));
   kept->seq = qfs_history_write(c, records);
+  if (kept->state == SNAPSHOT_STORED && qfs_snapshot_is_automatic(kept))
+    qfs_discarded_note_taken(c, kept);
 }
 
 /* Returns TRUE once the snapshot's tombstone is on stable storage on all replicas. The test
@@ -348,7 +350,7 @@ static gboolean has_ended(QfsCoordinator *c, QfsSnapshotEntry *kept) {
 static gboolean advance(QfsCoordinator *c, QfsSnapshotEntry *kept) {
   const gboolean may_store =
       kept->state != SNAPSHOT_TAKEN || kept->lost_in != NULL ||
-      (c->history.is_loaded && (c->durable_mark >= kept->snapshot.position ||
+      (c->history.is_loaded && (c->durable_mark + 1 >= kept->snapshot.position ||
                                 MUTATION(snapshot_stored_before_writes_durable)));
   if (kept->seq == 0 && may_store && qfs_history_may_work(c))
     store(c, kept);
@@ -356,10 +358,8 @@ static gboolean advance(QfsCoordinator *c, QfsSnapshotEntry *kept) {
       (c->durable_mark >= kept->seq || MUTATION(snapshot_acked_before_durable))) {
     kept->state = SNAPSHOT_READABLE;
     answer(c, kept);
-    if (qfs_snapshot_is_automatic(kept)) {
-      qfs_discarded_note_taken(c, kept);
+    if (qfs_snapshot_is_automatic(kept))
       end_by_age(c, kept);
-    }
     if (kept->is_urgent) /* Wake up any request that waits to list this snapshot. */
       qfs_wake_at(c, now_us(c));
   }
@@ -380,8 +380,8 @@ static gboolean advance(QfsCoordinator *c, QfsSnapshotEntry *kept) {
       !c->sync_round.is_running) {
     kept->sync_requested_state = kept->state + 1;
     qfs_sync_round_schedule_now(c);
-  } else if (kept->state == SNAPSHOT_DELETING) {
-    qfs_sync_round_schedule(c);
+  } else if (!c->sync_round.is_running) {
+    qfs_sync_round_schedule_one(c);
   }
   return FALSE;
 }

@@ -298,6 +298,9 @@ static gboolean is_due(QfsCoordinator *c) {
    * only to count, it waits for them instead. The budget meanwhile relies on estimates. */
   if (!c->history.sweep.has_garbage && c->history.sweep.trashed_us != 0)
     at_us = MAX(at_us, c->history.sweep.trashed_us + DELETIONS_PAUSE_US);
+  /* It also waits until shortly before a trickle ends, so that its writes share the next round. */
+  if (!c->history.sweep.has_garbage)
+    at_us = MAX(at_us, qfs_sync_round_trickle_end_us(c) - QFS_SYNC_DELAY_US);
   if (c->history.sweep.is_urgent || c->env->now_us(c->env) >= at_us)
     return TRUE;
   qfs_wake_at(c, at_us);

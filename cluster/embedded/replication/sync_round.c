@@ -8,6 +8,12 @@
  *
  * A node's own mark is always on stable storage before the durable mark reaches it. A replica
  * whose mark is below the durable mark must therefore be an outdated copy.
+ *
+ * Storing a mark costs every node a SQLite transaction, which is far more than a small write costs.
+ * Rounds are therefore postponed during a *trickle*: small writes that go on beyond the first sync,
+ * with pauses of less than PAUSE_US. The nodes then only sync their redo logs, as for fsync(2), which
+ * is free for a node that has written nothing. The round follows when the trickle pauses, when other
+ * work asks for one, or after POSTPONE_MAX_US.
  */
 #include "cluster/embedded/core/core.h"
 #include "storage/mutation.h"
@@ -15,8 +21,14 @@
 /* An urgent sync round that cannot start is tried again after this delay. Without a delay, the
  * coordinator would spin while the set of in-sync nodes is changing. */
 #define RETRY_US 1000
+/* Two rounds must fit between this pause and the three seconds of S10. */
+#define PAUSE_US (1800 * 1000)
+#define POSTPONE_MAX_US (30 * G_USEC_PER_SEC)
+/* A round is not postponed if more bytes than this are above the durable mark. */
+#define TRICKLE_BYTES (128u << 10)
 
 void qfs_sync_round_schedule_now(QfsCoordinator *c) {
+  c->sync_round.n_wanted = 2;
   if (c->sync_round.is_running)
     return;
   c->sync_round.at_us = c->env->now_us(c->env);
@@ -36,7 +48,38 @@ static void schedule_round(QfsCoordinator *c, gint64 urgent_delay_us) {
 }
 
 void qfs_sync_round_schedule(QfsCoordinator *c) {
+  c->sync_round.n_wanted = 2;
   schedule_round(c, 0);
+}
+
+void qfs_sync_round_schedule_one(QfsCoordinator *c) {
+  c->sync_round.n_wanted = MAX(c->sync_round.n_wanted, 1);
+  schedule_round(c, 0);
+}
+
+void qfs_sync_round_note_write(QfsCoordinator *c, const QfsMessage *message) {
+  QfsSyncRound *s = &c->sync_round;
+  s->n_issued++;
+  if (message->type != QFS_MESSAGE_APPLY) {
+    qfs_sync_round_schedule(c);
+    return;
+  }
+  /* Snapshots, the history and the times of directories are written some time after the change that
+   * causes them, and must not add a pause to the three seconds of S10. */
+  const QfsRecord *record = message->records->pdata[0];
+  const gboolean is_delayed = qfs_key_is_history(record->key) || record->kind == QFS_KIND_DIRECTORY;
+  if (!is_delayed || MUTATION(delayed_write_prolongs_trickle)) {
+    const gint64 now_us = c->env->now_us(c->env);
+    if (now_us >= s->pause_us)
+      s->began_us = now_us;
+    s->is_trickle = now_us - s->began_us >= QFS_SYNC_DELAY_US;
+    s->pause_us = now_us + PAUSE_US;
+  }
+  schedule_round(c, 0);
+}
+
+gint64 qfs_sync_round_trickle_end_us(const QfsCoordinator *c) {
+  return c->sync_round.is_trickle ? c->sync_round.pause_us : 0;
 }
 
 guint64 qfs_sync_barrier_seq(QfsCoordinator *c) {
@@ -53,6 +96,7 @@ static void sync_round_finish(QfsCoordinator *c) {
   c->durable_mark = MAX(c->durable_mark, c->sync_round.mark);
   c->sync_round.durable_ms = c->sync_round.mark_ms;
   c->sync_round.n_durable = c->sync_round.n_issued_at_start;
+  c->sync_round.n_synced = MAX(c->sync_round.n_synced, c->sync_round.n_durable);
   c->sync_round.sent_mark = c->sync_round.sent_mark_next;
   if (c->sync_round.idle_seq != 0)
     qfs_idle_note_sent(c, c->sync_round.idle_seq);
@@ -67,10 +111,17 @@ static void sync_round_finish(QfsCoordinator *c) {
     c->view_dirty = TRUE;
   gboolean again = !qfs_all_writes_durable(c) || c->sync_round.sent_mark < c->durable_mark ||
                    (!qfs_is_idle(c) && qfs_may_become_idle(c)) || qfs_garbage_waits(c);
-  if (again && c->closing && qfs_all_writes_durable(c))
+  /* No time is left after a trickle to wait for further writes. */
+  const gboolean has_paused =
+      c->sync_round.is_trickle && c->env->now_us(c->env) >= c->sync_round.pause_us;
+  const gboolean at_once = (c->closing || has_paused) && qfs_all_writes_durable(c);
+  c->sync_round.is_trickle &= !has_paused;
+  if (!again)
+    c->sync_round.n_wanted = 0;
+  else if (at_once)
     qfs_sync_round_start(c);
-  else if (again)
-    qfs_sync_round_schedule(c);
+  else
+    schedule_round(c, 0);
   QFS_ANNOUNCE(durable_mark, c);
 }
 
@@ -105,23 +156,31 @@ static guint64 complete_mark(QfsCoordinator *c, guint64 *out_issued) {
   return first != NULL ? first->seq - 1 : c->last_seq;
 }
 
+/* All in-sync nodes must take part in a sync round, so wait until unavailable nodes have been
+ * removed from the in-sync set. Also wait while nodes may have promised a newer epoch. Such
+ * nodes may remember an abandoned proposal for a cluster view that listed them as in sync, and
+ * the next recovery may use that proposal. If writes were declared durable without those
+ * nodes, their replicas would look like outdated copies. */
+static gboolean may_start(QfsCoordinator *c) {
+  return !c->sync_round.is_running && c->views.is_stable && !c->views.is_stale &&
+         qfs_knows_all_keys(c) && (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) == 0;
+}
+
 void qfs_sync_round_start(QfsCoordinator *c) {
   c->sync_round.at_us = 0;
   if (!qfs_has_started(c))
     return;
   if (!MUTATION(full_node_blocks_durable_mark))
     qfs_peers_fail_full(c);
-  /* All in-sync nodes must take part in a sync round, so wait until unavailable nodes have been
-   * removed from the in-sync set. Also wait while nodes may have promised a newer epoch. Such
-   * nodes may remember an abandoned proposal for a cluster view that listed them as in sync, and
-   * the next recovery may use that proposal. If writes were declared durable without those
-   * nodes, their replicas would look like outdated copies. */
   QfsNodeSet members = c->view.in_sync;
-  if (c->sync_round.is_running || !c->views.is_stable || c->views.is_stale ||
-      !qfs_knows_all_keys(c) || (members & ~qfs_peers_in(c, PEER_TRUSTED)) != 0) {
+  if (!may_start(c)) {
+    c->sync_round.n_wanted = MAX(c->sync_round.n_wanted, 1);
     schedule_round(c, RETRY_US);
     return;
   }
+  if (c->sync_round.n_wanted > 0 && c->writes.under_way.length == 0)
+    c->sync_round.n_wanted--;
+  c->sync_round.started_us = c->env->now_us(c->env);
   c->sync_round.is_running = TRUE;
   c->sync_round.id++;
   qfs_garbage_round(c);
@@ -143,11 +202,53 @@ void qfs_sync_round_start(QfsCoordinator *c) {
   }
 }
 
+/* ---- Postponing a round during a trickle ---- */
+
+static void log_synced(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer unused) {
+  QfsSyncRound *s = &c->sync_round;
+  s->syncing &= ~QFS_NODE_BIT(peer->index);
+  if (reply == NULL || !qfs_peer_reply_ok(c, peer, reply)) {
+    s->n_syncing = 0;
+    qfs_sync_round_schedule(c);
+  } else if (s->syncing == 0) {
+    s->n_synced = MAX(s->n_synced, s->n_syncing);
+  }
+}
+
+static void sync_logs(QfsCoordinator *c) {
+  c->sync_round.n_syncing = c->sync_round.n_issued;
+  c->sync_round.syncing = c->view.in_sync;
+  for (QfsNodeSet rest = c->view.in_sync; rest != 0; rest &= rest - 1) {
+    QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+    qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_SYNC, peer->index), log_synced, NULL);
+  }
+}
+
+static gboolean may_postpone(QfsCoordinator *c, gint64 now_us) {
+  const QfsSyncRound *s = &c->sync_round;
+  /* Collections and repairs go on only when certain writes are durable. */
+  const gboolean is_awaited = c->closing || qfs_garbage_waits(c) || c->repair.queue.length > 0 ||
+                              (s->n_wanted > 0 && !MUTATION(trickle_postpones_wanted_round));
+  return now_us < qfs_sync_round_trickle_end_us(c) && !is_awaited && may_start(c) &&
+         s->syncing == 0 && c->writes.under_way.length == 0 && c->writes.bytes <= TRICKLE_BYTES &&
+         (now_us < MAX(s->started_us, s->began_us) + POSTPONE_MAX_US ||
+          MUTATION(trickle_postpones_round_for_ever));
+}
+
 void qfs_sync_round_tick(QfsCoordinator *c, gint64 now_us) {
-  if (c->sync_round.at_us != 0 && now_us >= c->sync_round.at_us)
+  QfsSyncRound *s = &c->sync_round;
+  if (s->at_us == 0)
+    return;
+  if (now_us < s->at_us) {
+    qfs_wake_at(c, s->at_us);
+  } else if (!may_postpone(c, now_us)) {
     qfs_sync_round_start(c);
-  else if (c->sync_round.at_us != 0)
-    qfs_wake_at(c, c->sync_round.at_us);
+  } else {
+    s->at_us = s->pause_us;
+    qfs_wake_at(c, s->at_us);
+    if (s->n_synced < s->n_issued && !MUTATION(trickle_not_synced))
+      sync_logs(c);
+  }
 }
 
 /* ---- Durable upper bounds for timestamps and file numbers ---- */
@@ -224,4 +325,7 @@ void qfs_sync_round_view_adopted(QfsCoordinator *c) {
 
 void qfs_sync_round_abandon(QfsCoordinator *c) {
   c->sync_round.is_running = FALSE;
+  /* Writes above the durable mark may get new replicas. */
+  c->sync_round.n_synced = c->sync_round.n_durable;
+  c->sync_round.n_syncing = 0;
 }

@@ -11,8 +11,17 @@
 #define QFS_CEILING_AHEAD_MS 60000
 #define QFS_NUMBERS_AHEAD 65536
 
-/* Schedules a sync round after the usual delay, or at once if many bytes are not yet durable. */
+/* Schedules a sync round after the usual delay, or at once if many bytes are not yet durable. It is
+ * followed by the round that tells the nodes the new durable mark. Code that waits for `durable_mark`,
+ * `sent_mark` or `done` must call this, because a small write alone may get no round for 30 s. */
 void qfs_sync_round_schedule(QfsCoordinator *c);
+/* Like qfs_sync_round_schedule, for a caller that does not wait for `sent_mark`. */
+void qfs_sync_round_schedule_one(QfsCoordinator *c);
+/* Counts a new write, and makes sure that it reaches stable storage after the usual delay. */
+void qfs_sync_round_note_write(QfsCoordinator *c, const QfsMessage *message);
+/* Returns the monotonic time in microseconds until which a trickle of small writes postpones the
+ * next round, unless further writes follow. Without a trickle, the time is 0 or in the past. */
+gint64 qfs_sync_round_trickle_end_us(const QfsCoordinator *c);
 /* Schedules a sync round without the usual delay, unless one is running. Used when non-durable
  * writes make further work expensive. */
 void qfs_sync_round_schedule_now(QfsCoordinator *c);
@@ -51,7 +60,17 @@ typedef struct {
   guint64 at_proposal;
   guint64 n_issued, n_durable; /* Number of writes issued, and number of them that are durable. */
   gint64 durable_ms;           /* QfsNodeMeta.durable_ms of the last round of this mount, or 0. */
-  /* State of the sync round in progress. */
+  /* Number of writes on stable storage on all replicas. A trickle leaves n_durable behind it. */
+  guint64 n_synced;
+  guint n_wanted; /* Number of further rounds that a trickle must not postpone. */
+  /* Times of the first in a series of small writes, and at which the series ends without another. */
+  gint64 began_us, pause_us;
+  gboolean is_trickle; /* The series has outlasted its first sync. */
+  /* The nodes that are syncing their redo logs instead of a round, and n_issued when they began. */
+  QfsNodeSet syncing;
+  guint64 n_syncing;
+  /* State of the sync round in progress, or of the last one. */
+  gint64 started_us;
   gboolean is_running;
   guint64 mark, sent_mark_next, idle_seq, n_issued_at_start;
   gint64 mark_ms;

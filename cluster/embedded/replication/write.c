@@ -469,9 +469,8 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
     g_ptr_array_add(c->writes.intents, write);
     note_intent(c, write);
   }
-  c->sync_round.n_issued++;
   QFS_ANNOUNCE(write_sent, c, message);
-  qfs_sync_round_schedule(c);
+  qfs_sync_round_note_write(c, message);
   send_first_time(c, write);
   /* Later transmissions of the record need no check for its patch (partial chunk write), because
    * they go only to nodes that have acknowledged the patch. */

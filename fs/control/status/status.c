@@ -542,6 +542,7 @@ static void add_replicas(JsonBuilder *json, const QfsControl *control,
       json, (double)(guint64)(compression_ratio(&status->disk_use) * 100 + 0.5) / 100);
   control_add_history(json, status, with_names);
   status_add_number(json, "non_durable_versions", status->non_durable);
+  status_add_flag(json, "sync_running", status->sync_running);
   status_add_number(json, "data_loss_since_ms", (guint64)status->evicted_ms);
   json_builder_set_member_name(json, "node");
   json_builder_begin_array(json);

@@ -1127,6 +1127,30 @@ static gboolean is_closed(Harness *harness, gconstpointer unused) {
   return qfs_coordinator_is_quiet(harness->coordinator);
 }
 
+static void test_snapshot_that_is_not_readable_leaves_a_gap(void) {
+  Harness *harness = harness_with_old_snapshot(3600);
+  put(harness, "key", "value");
+  harness_run(harness, 2 * HARNESS_SECOND);
+  harness_drop_requests(harness, 1, HARNESS_TYPE(SYNC));
+  harness_drop_requests(harness, 2, HARNESS_TYPE(SYNC));
+  harness_drop_requests(harness, 3, HARNESS_TYPE(SYNC));
+  harness_run(harness, STEP_US);
+  assert_gap_follows_change(harness);
+  harness_free(harness);
+}
+
+static void test_snapshot_of_an_idle_store_needs_no_round_before_its_record(void) {
+  Harness *harness = harness_with_old_snapshot(3600);
+  put(harness, "key", "value");
+  harness_run(harness, 2 * HARNESS_SECOND);
+  const guint snapshots = count_snapshots(harness), syncs = harness->sent[1][QFS_MESSAGE_SYNC];
+  harness_run(harness, STEP_US);
+  g_assert_cmpuint(count_snapshots(harness), ==, snapshots + 1);
+  /* One round makes the record durable, and one stores the idle marker. */
+  g_assert_cmpuint(harness->sent[1][QFS_MESSAGE_SYNC] - syncs, ==, 2);
+  harness_free(harness);
+}
+
 static void test_shutdown_takes_the_due_snapshot(void) {
   Harness *harness = harness_with_old_snapshot(3600);
   put(harness, "key", "value");
@@ -1143,6 +1167,10 @@ static void test_shutdown_takes_the_due_snapshot(void) {
 }
 
 void directed_history_add(void) {
+  harness_add("/history/gap/while-the-snapshot-is-not-readable",
+              test_snapshot_that_is_not_readable_leaves_a_gap);
+  harness_add("/history/snapshot-of-an-idle-store-needs-no-round-before-its-record",
+              test_snapshot_of_an_idle_store_needs_no_round_before_its_record);
   harness_add("/history/gap/none-without-a-missed-snapshot", test_no_gap_without_a_missed_snapshot);
   harness_add_with_data("/history/gap/after-a-crash", "history",
                         test_gap_begins_when_snapshot_was_due);

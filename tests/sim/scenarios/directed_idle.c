@@ -326,7 +326,81 @@ static void test_stand_in_gives_up_a_discarded_write(void) {
   harness_free(harness);
 }
 
+/* ---- A trickle of small writes (cluster/embedded/replication/sync_round.c) ---- */
+
+/* Puts "beat" once a second, and returns right after the last put, which writes `value`. */
+static void trickle(Harness *harness, guint seconds, const char *value) {
+  for (guint i = 1; i <= seconds; i++) {
+    harness_run(harness, HARNESS_SECOND);
+    g_assert_cmpint(harness_put(harness, "beat", i < seconds ? "earlier" : value), ==, QFS_OK);
+  }
+}
+
+static guint64 non_durable(Harness *harness) {
+  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
+  qfs_coordinator_status(harness->coordinator, status);
+  const guint64 n = status->non_durable;
+  qfs_engine_status_free(status);
+  return n;
+}
+
+static void test_trickle_is_synced_without_storing_marks(void) {
+  Harness *harness = harness_new(5, 3);
+  trickle(harness, 2, "first");
+  const guint64 mark = harness_meta(harness, 1).mark;
+  trickle(harness, 20, "last");
+  g_assert_cmpuint(non_durable(harness), ==, 1);
+  harness_run(harness, HARNESS_SECOND / 2);
+  g_assert_cmpuint(harness_meta(harness, 1).mark, ==, mark);
+  Harness *after = harness_copy(harness, TRUE);
+  g_assert_true(harness_start(after));
+  harness_assert_value(after, "beat", "last");
+  harness_free(after);
+  g_assert_cmpuint(non_durable(harness), ==, 0);
+  trickle(harness, 11, "later");
+  g_assert_cmpuint(harness_meta(harness, 1).mark, >, mark);
+  harness_free(harness);
+}
+
+static void test_store_is_idle_soon_after_a_trickle(void) {
+  Harness *harness = harness_new(5, 3);
+  trickle(harness, 5, "last");
+  /* This stands for the times of a directory, which the mount stores a second after a change. */
+  harness_run(harness, HARNESS_SECOND);
+  g_assert_cmpint(harness_mkdir(harness, "dir"), ==, QFS_OK);
+  harness_run(harness, HARNESS_SECOND);
+  for (QfsNodeSet lost = 1; lost <= qfs_set_all(5); lost++) {
+    if (qfs_set_size(lost) != 2)
+      continue;
+    Harness *after = harness_copy(harness, TRUE);
+    after->unavailable = lost;
+    g_assert_true(harness_start(after));
+    harness_assert_value(after, "beat", "last");
+    put_all(after, "value");
+    harness_free(after);
+  }
+  harness_free(harness);
+}
+
+static void test_collection_does_not_wait_for_a_trickle(void) {
+  Harness *harness = harness_new(3, 3);
+  trickle(harness, 3, "value");
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  g_assert_cmpint(harness_remove(harness, "key"), ==, QFS_OK);
+  g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL)), ==,
+                  QFS_OK);
+  trickle(harness, 5, "value");
+  g_assert_null(harness_row(harness, 1, "key"));
+  harness_free(harness);
+}
+
 void directed_idle_add(void) {
+  harness_add("/idle/trickle/is-synced-without-storing-marks",
+              test_trickle_is_synced_without_storing_marks);
+  harness_add("/idle/trickle/store-is-idle-soon-afterwards",
+              test_store_is_idle_soon_after_a_trickle);
+  harness_add("/idle/trickle/collection-does-not-wait",
+              test_collection_does_not_wait_for_a_trickle);
   harness_add("/idle/stand-in-gives-up-a-discarded-write",
               test_stand_in_gives_up_a_discarded_write);
   harness_add("/idle/other-majority-serves-after-a-restart",
