@@ -7,12 +7,12 @@
 #define SERIES_PAUSE_US G_USEC_PER_SEC
 
 /* Returns TRUE if the write takes a name from a file by deleting it or renaming another file over it. */
-static gboolean removes_name(const QfsTxn *txn, const QfsTxnWrite *write) {
+static gboolean removes_name(const QfsTxnWrite *writes, guint n, const QfsTxnWrite *write) {
   if (!qfs_record_exists(write->base) || write->base->key[0] == '/' ||
-      (qfs_record_exists(write->record) && txn->n_writes == 1))
+      (qfs_record_exists(write->record) && n == 1))
     return FALSE;
-  for (guint i = 0; i < txn->n_writes; i++) {
-    const QfsRecord *record = txn->writes[i].record;
+  for (guint i = 0; i < n; i++) {
+    const QfsRecord *record = writes[i].record;
     if (qfs_record_exists(record) && record->number == write->base->number &&
         record->key[0] != '/' && !MUTATION(renamed_file_goes_to_trash))
       return FALSE;
@@ -20,14 +20,16 @@ static gboolean removes_name(const QfsTxn *txn, const QfsTxnWrite *write) {
   return TRUE;
 }
 
-gboolean qfs_txn_deletes_file(const QfsTxn *txn, guint i) {
-  const QfsRecord *file = txn->writes[i].base;
-  if (txn->skips_trash || !qfs_record_exists(file))
-    return FALSE;
-  for (const QfsTxnWrite *name = txn->writes; name < txn->writes + txn->n_writes; name++)
-    if (removes_name(txn, name) && name->base->number == file->number)
+gboolean qfs_writes_delete_file(const QfsTxnWrite *writes, guint n, guint i) {
+  const QfsRecord *file = writes[i].base;
+  for (const QfsTxnWrite *name = writes; qfs_record_exists(file) && name < writes + n; name++)
+    if (removes_name(writes, n, name) && name->base->number == file->number)
       return TRUE;
   return FALSE;
+}
+
+gboolean qfs_txn_deletes_file(const QfsTxn *txn, guint i) {
+  return !txn->skips_trash && qfs_writes_delete_file(txn->writes, txn->n_writes, i);
 }
 
 gboolean qfs_replacements_count(QfsReplacements *replacements, guint64 hash, gint64 now_us) {

@@ -12,6 +12,8 @@
 /* Returns TRUE if the `base` of write `i` belongs in the trash as a deleted file. That is a name which
  * is removed or renamed over, or the file of such a name if the name is a hard link. */
 gboolean qfs_txn_deletes_file(const QfsTxn *txn, guint i);
+/* Likewise for the `n` writes of a transaction that does not skip the trash. */
+gboolean qfs_writes_delete_file(const QfsTxnWrite *writes, guint n, guint i);
 
 #define QFS_SERIES_SETS 512
 #define QFS_SERIES_WAYS 8

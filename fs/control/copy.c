@@ -4,7 +4,6 @@
 
 #include "fs/control/control_private.h"
 #include "fs/fuse/fs_private.h"
-#include "storage/record/trash_entry.h"
 #include "storage/record/xattrs.h"
 
 #include <string.h>
@@ -152,18 +151,6 @@ static void end_read(ControlCopy *copy, int error) {
   done(error, data, user_data);
 }
 
-/* The remover of a file means nothing to another store. */
-static GPtrArray *without_removers(const GPtrArray *records) {
-  GPtrArray *plain = g_ptr_array_new_full(records->len, (GDestroyNotify)qfs_record_unref);
-  for (guint i = 0; i < records->len; i++) {
-    const gboolean is_marked = qfs_trash_entry_remover(records->pdata[i]) != 0;
-    g_ptr_array_add(plain, (is_marked ? qfs_record_copy : qfs_record_ref)(records->pdata[i]));
-    if (is_marked)
-      qfs_trash_entry_unmark(plain->pdata[i]);
-  }
-  return plain;
-}
-
 static void answer(QfsRequest *request, gpointer user_data) {
   ControlCopy *copy = user_data;
   g_autoptr(GPtrArray) one = g_ptr_array_new();
@@ -186,10 +173,7 @@ static void answer(QfsRequest *request, gpointer user_data) {
     reply.data = request->snapshots.report;
     reply.flag = request->snapshots.is_incomplete;
   }
-  g_autoptr(GPtrArray) records = request->type == QFS_REQUEST_LIST && copy->message->flag
-                                     ? g_ptr_array_ref(found)
-                                     : without_removers(found);
-  reply.records = records;
+  reply.records = found;
   copy->answer = qfs_copy_message_encode(&reply);
   qfs_request_free(request);
   end_read(copy, 0);

@@ -34,7 +34,7 @@ typedef enum {
   QFS_COPY_BEGIN,
   /* Lists the directory `key` (see qfs_dir_text), starting after the name `key2`, which may be
    * "". The reply has the entries in `records`, including tombstones, and sets `flag` if more
-   * follow. Tombstones show their remover (storage/record/trash_entry.h) only if the request sets `flag`. */
+   * follow. */
   QFS_COPY_LIST,
   /* Returns the file `key` in `records`, and selects that version for later READ and SEEK
    * requests. */

@@ -3,17 +3,15 @@
 
 #include "storage/mutation.h"
 
+#include <sys/stat.h>
+
 #define REMOVER_SHIFT 16
 #define REMOVER_OF_REPLACED G_MAXUINT16
 #define RANK_UNIT_NS (100 * 1000 * 1000)
 
 static void mark(QfsRecord *record, guint32 remover, gint64 time_ns) {
-  if (qfs_record_exists(record)) {
-    record->attr.mode |= remover << REMOVER_SHIFT;
-    record->attr.atime_ns = time_ns;
-  } else {
-    record->attr.btime_ns = remover;
-  }
+  record->attr.mode |= remover << REMOVER_SHIFT;
+  record->attr.atime_ns = time_ns;
 }
 
 void qfs_trash_entry_mark(QfsRecord *record, guint32 process, gint64 time_ns) {
@@ -25,15 +23,11 @@ void qfs_trash_entry_mark_replaced(QfsRecord *record, gint64 time_ns) {
 }
 
 void qfs_trash_entry_unmark(QfsRecord *record) {
-  if (qfs_record_exists(record))
-    record->attr.mode &= G_MAXUINT16;
-  else
-    record->attr.btime_ns = 0;
+  record->attr.mode &= G_MAXUINT16;
 }
 
-guint qfs_trash_entry_remover(const QfsRecord *record) {
-  return qfs_record_exists(record) ? record->attr.mode >> REMOVER_SHIFT
-                                   : (guint16)record->attr.btime_ns;
+static guint remover_of(const QfsRecord *record) {
+  return qfs_record_exists(record) ? record->attr.mode >> REMOVER_SHIFT : 0;
 }
 
 gint64 qfs_trash_entry_time(const QfsRecord *record) {
@@ -41,16 +35,61 @@ gint64 qfs_trash_entry_time(const QfsRecord *record) {
 }
 
 gboolean qfs_record_is_trash_entry(const QfsRecord *record) {
-  return qfs_record_exists(record) && qfs_trash_entry_remover(record) != 0 &&
-         qfs_key_is_history(record->key);
+  return remover_of(record) != 0 && qfs_key_is_history(record->key);
 }
 
 gboolean qfs_trash_entry_is_replaced(const QfsRecord *entry) {
-  return qfs_record_exists(entry) && qfs_trash_entry_remover(entry) == REMOVER_OF_REPLACED;
+  return remover_of(entry) == REMOVER_OF_REPLACED;
 }
 
-/* Returns when a value was written. chmod advances the ctime, and `cp -p` sets any mtime. */
-static gint64 written_ns(const QfsAttr *attr) {
+gboolean qfs_trash_entry_is_for_link(const QfsRecord *entry, const char *key) {
+  return qfs_key_is_in(key, QFS_LINK_DIR) && !qfs_trash_entry_is_replaced(entry) &&
+         !MUTATION(trash_limits_entries_of_links);
+}
+
+/* ---- Losses ---- */
+
+gboolean qfs_trash_entry_leaves_loss(const QfsRecord *entry, const char *key) {
+  return !qfs_trash_entry_is_replaced(entry) && key[0] != '/' && !MUTATION(trash_records_no_loss);
+}
+
+QfsRecord *qfs_loss_new_range(const char *key, gint64 first_ns, gint64 last_ns) {
+  QfsRecord *loss = qfs_record_new(key);
+  loss->attr =
+      (QfsAttr){.atime_ns = last_ns, .mtime_ns = first_ns, .ctime_ns = last_ns, .btime_ns = 1};
+  return loss;
+}
+
+QfsRecord *qfs_loss_new(const QfsRecord *entry) {
+  QfsRecord *loss = qfs_loss_new_range(entry->key, 0, qfs_trash_entry_time(entry));
+  loss->timestamp = entry->timestamp;
+  loss->seq = entry->seq;
+  loss->attr.mode = entry->attr.mode & S_IFMT;
+  return loss;
+}
+
+gboolean qfs_record_is_loss(const QfsRecord *row) {
+  if (!qfs_record_exists(row))
+    return row != NULL && row->attr.btime_ns != 0;
+  return row->kind == QFS_KIND_SPECIAL && row->digest == QFS_LOSS_DIGEST &&
+         qfs_key_is_history(row->key);
+}
+
+gint64 qfs_loss_first_time(const QfsRecord *loss) {
+  return loss->attr.mtime_ns != 0 ? loss->attr.mtime_ns : qfs_trash_entry_time(loss);
+}
+
+gboolean qfs_is_expiry_mark(const QfsRecord *row) {
+  return qfs_record_is_loss(row) && row->attr.mtime_ns == QFS_START_OF_TIME;
+}
+
+gboolean qfs_name_is_range(const char *name) {
+  return g_str_equal(name, QFS_RANGE_OF_DIRECTORY) || g_str_equal(name, QFS_RANGE_OF_STORE);
+}
+
+/* ---- Ranks ---- */
+
+gint64 qfs_attr_written_ns(const QfsAttr *attr) {
   return attr->mtime_ns >= attr->btime_ns ? MIN(attr->mtime_ns, attr->ctime_ns) : attr->ctime_ns;
 }
 
@@ -59,7 +98,7 @@ guint qfs_trash_entry_rank(const QfsRecord *entry) {
   if (MUTATION(trash_ignores_lifetime))
     return rank;
   const gint64 born_ns =
-      qfs_trash_entry_is_replaced(entry) ? written_ns(&entry->attr) : entry->attr.btime_ns;
+      qfs_trash_entry_is_replaced(entry) ? qfs_attr_written_ns(&entry->attr) : entry->attr.btime_ns;
   const gint64 lifetime_ns = qfs_trash_entry_time(entry) - MAX(born_ns, 0);
   for (gint64 left = lifetime_ns / RANK_UNIT_NS; left > 0; left = left * 3 / 4)
     rank++;

@@ -7,14 +7,18 @@
  *   mode, high 16 bits   the remover, a nonzero hash of the ID of the deleting process
  *   atime                the time of the deletion
  *
- * The tombstone of the deleted name has that time as its ctime, and the remover in place of a birth
- * time. This shows that an entry is missing, so that an older one is not mistaken for it.
- *
  * An entry is of one of two kinds: a deleted file, or a value that was replaced while its file kept
  * its name. A replaced value has a reserved remover, and the time of the replacement as its atime.
  * Its entry is under the key that was written. For a file with hard links, that is the key in
  * QFS_LINK_DIR to which the records of its names refer (qfs_link_key). Such an entry is read under
  * any name, with the file's number in place of a directory's (QFS_SNAPSHOT_TRASH).
+ *
+ * A *loss* takes the place of the entry of a deleted file that the trash did not keep or has discarded
+ * early. It shows that a removal is incomplete, and that an older entry is not the last one. It has no
+ * data, and keeps only the time of the deletion and the file's type. In etcd it is a tombstone with a
+ * nonzero birth time. The embedded engine purges tombstones, and stores it as a special file with
+ * QFS_LOSS_DIGEST. A *range* is a loss under a name that no file can have, which stands for any number
+ * of deletions from its mtime up to its own time (cluster/trash_losses.h).
  *
  * The functions are pure and may be called from any thread.
  */
@@ -26,21 +30,47 @@
 #define QFS_TRASH_PER_NAME 3
 #define QFS_TRASH_RANKS 128
 
-/* Marks a historical version or a tombstone as deleted by `process` (0 if unknown) at `time_ns`. A
- * tombstone keeps its own time. */
+#define QFS_LOSS_DIGEST G_MAXUINT64
+/* The name of a range for the files in one directory, and the key of a range for all directories. */
+#define QFS_RANGE_OF_DIRECTORY "."
+#define QFS_RANGE_OF_STORE ".."
+/* The first time of a range which shows that the entries up to its own time have expired, and remain
+ * only because snapshots contain them. */
+#define QFS_START_OF_TIME 1
+
+/* Marks a historical version as deleted by `process` (0 if unknown) at `time_ns`. */
 void qfs_trash_entry_mark(QfsRecord *record, guint32 process, gint64 time_ns);
 /* Marks a historical version as a value that was replaced at `time_ns`. */
 void qfs_trash_entry_mark_replaced(QfsRecord *record, gint64 time_ns);
-/* Removes the remover from a historical version or a tombstone. */
+/* Removes the remover from a historical version. */
 void qfs_trash_entry_unmark(QfsRecord *record);
-/* Returns the remover of a historical version or a tombstone, or 0 if it is not marked. */
-guint qfs_trash_entry_remover(const QfsRecord *record);
-/* Returns the time of a marked record's deletion or replacement, in nanoseconds since 1970. */
+/* Returns the time of the deletion or replacement of an entry or a loss, in nanoseconds since 1970. */
 gint64 qfs_trash_entry_time(const QfsRecord *record);
 /* Returns TRUE if the record, which may have any key, is a trash entry. */
 gboolean qfs_record_is_trash_entry(const QfsRecord *record);
-/* Returns TRUE if the entry is a replaced value, and FALSE for a deleted file or a tombstone. */
+/* Returns TRUE if the entry is a replaced value, and FALSE for a deleted file or a loss. */
 gboolean qfs_trash_entry_is_replaced(const QfsRecord *entry);
+/* Returns TRUE if the entry, whose original key is `key`, is the file of a deleted hard link. Each
+ * deleted name needs its own such entry, so QFS_TRASH_PER_NAME does not apply. */
+gboolean qfs_trash_entry_is_for_link(const QfsRecord *entry, const char *key);
+/* Returns when a value was written. chmod advances the ctime, and `cp -p` sets any mtime. */
+gint64 qfs_attr_written_ns(const QfsAttr *attr);
+
+/* Returns TRUE if an entry of `key` that is not kept must leave a loss. The file of a hard link needs
+ * none, because the entry of the link remains and cannot be read. */
+gboolean qfs_trash_entry_leaves_loss(const QfsRecord *entry, const char *key);
+/* These functions return a new loss in the form of a tombstone. The first takes the key, the timestamp
+ * and the `seq` from `entry`. */
+QfsRecord *qfs_loss_new(const QfsRecord *entry);
+QfsRecord *qfs_loss_new_range(const char *key, gint64 first_ns, gint64 last_ns);
+/* Returns TRUE if a row of the trash, which may be NULL, is a loss. */
+gboolean qfs_record_is_loss(const QfsRecord *row);
+/* Returns the time of the first deletion that a loss stands for. */
+gint64 qfs_loss_first_time(const QfsRecord *loss);
+/* Returns TRUE if a row of the trash is a range that begins at QFS_START_OF_TIME. */
+gboolean qfs_is_expiry_mark(const QfsRecord *row);
+/* Returns TRUE for the names under which ranges are stored. */
+gboolean qfs_name_is_range(const char *name);
 
 /* Returns a number from 1 to QFS_TRASH_RANKS - 2 that grows with the logarithm of the lifetime of
  * the deleted file or the replaced value. Entries of a lower rank are discarded first. Lifetimes

@@ -148,6 +148,7 @@ subjects = {
     'history_model': {'tier': 'full', 'soak': []},
     'history_space': {'tier': 'full'},
     'history_usage': {'tier': 'full'},
+    'losses': {'tier': 'full'},
     'replaced_values': {'tier': 'full'},
     'rollback': {'tier': 'full'},
     'rollback_faults': {'tier': 'full', 'soak': ['ROUNDS=500']},
@@ -155,6 +156,7 @@ subjects = {
     'trash': {'tier': 'full'},
     'undelete': {'tier': 'full', 'soak': ['KEYS=3000']},
     'undelete_sqlite': {'tier': 'full'},
+    'undo_model': {'tier': 'full', 'soak': ['ROUNDS=150']},
   },
   'installation': {
     'deb': {'tier': 'system'},
@@ -245,7 +247,7 @@ not_over_etcd = {
     'compression', 'gc', 'reclaim', 'patches', 'work_per_operation', 'shrink'],
   'the etcd engine has no snapshots; etcd_trash tests its trash and the error message': [
     'history', 'history_budget', 'history_gap', 'history_model', 'history_space', 'undelete', 'backup', 'paths', 'planted_paths',
-    'restored_protection', 'restore_races', 'deleted_snapshot', 'exports'],
+    'restored_protection', 'restore_races', 'deleted_snapshot', 'exports', 'undo_model'],
   'etcd_expiry runs the same model on several hosts': ['expiry_model'],
   'it copies between stores of its own': ['copy'],
   'size= is an option of the embedded engine': [

@@ -187,7 +187,7 @@ static void shorten(QfsCoordinator *c, QfsBudget *budget, const GPtrArray *exces
     qfs_snapshot_discard(c, excess->pdata[i]);
   }
   if (budget->bytes == 0 && c->history.trash_holds == 0)
-    qfs_trash_expire(c->history.trash, c->last_seq);
+    qfs_trash_discard(c->history.trash, c->last_seq);
   c->history.needs_first |= budget->bytes == 0;
   c->history.shortened.snapshots += excess->len;
   c->history.shortened.at_ms = c->env->wall_ms(c->env);
@@ -200,7 +200,7 @@ static void trim_trash(QfsCoordinator *c, const QfsBudget *budget) {
   qfs_log(c, G_LOG_LEVEL_MESSAGE, "trash reduced from %s to %s %s, shortest-lived files first",
           used, allowed, qfs_history_limit_purpose(budget->limit));
   if (budget->bytes == 0)
-    qfs_trash_expire(c->history.trash, c->last_seq);
+    qfs_trash_discard(c->history.trash, c->last_seq);
   else
     qfs_trash_trim(c->history.trash, room, trash_reserve(c, budget), c->last_seq);
   qfs_sweep_want(c, TRUE);

@@ -95,18 +95,22 @@ void qfs_snapshot_discard(QfsCoordinator *c, QfsSnapshotEntry *kept) {
   kept->timestamp++;
 }
 
+static gboolean has_trash(const QfsCoordinator *c) {
+  return qfs_trash_bytes(c->history.trash) > 0 || c->history.has_trash;
+}
+
 static void end_all_automatic(QfsCoordinator *c) {
   for (guint i = 0; i < c->history.snapshots->len; i++)
     if (qfs_snapshot_is_automatic(snapshot_at(c, i)))
       qfs_snapshot_discard(c, snapshot_at(c, i));
   qfs_trash_expire(c->history.trash, MAX(c->last_seq, QFS_SEQ(c->views.first_epoch, 0)));
-  if (qfs_trash_bytes(c->history.trash) > 0)
+  if (has_trash(c))
     qfs_sweep_want(c, TRUE);
 }
 
 /* Expires the trash entries that precede one of `snapshots` which is as old as the history period. */
 static void expire_trash(QfsCoordinator *c, const GPtrArray *snapshots) {
-  const gboolean has_entries = qfs_trash_bytes(c->history.trash) > 0;
+  const gboolean has_entries = has_trash(c);
   if (c->config.is_read_only || c->history.trash_holds > 0)
     return;
   for (guint i = 0; i < snapshots->len; i++) {
@@ -467,6 +471,7 @@ void qfs_history_init(QfsCoordinator *c) {
   c->history.snapshots = g_ptr_array_new_with_free_func(snapshot_free);
   c->history.discarded = g_ptr_array_new_with_free_func(snapshot_free);
   c->history.trash = qfs_trash_new();
+  c->history.losses = qfs_losses_new();
   c->history.uptime_base_us = now_us(c);
   c->history.is_busy = c->config.has_history;
   c->history.needs_first = !c->config.create;
@@ -477,6 +482,7 @@ void qfs_history_clear(QfsCoordinator *c) {
   qfs_object_sweep_stop(c);
   g_queue_clear_full(&c->history.sweep.objects, g_free);
   qfs_trash_free(c->history.trash);
+  qfs_losses_free(c->history.losses);
   qfs_usage_free(c->history.usage);
   g_ptr_array_unref(c->history.snapshots);
   g_ptr_array_unref(c->history.discarded);

@@ -26,8 +26,9 @@
 #include <string.h>
 
 #define HISTORY_PAGE 1024
-/* Number of versions of a hard-linked file that are searched for a trash entry. */
-#define LINKED_VERSIONS 16
+/* The entry of a hard link's file is at most this many sequence numbers after that of the link, because
+ * each other record of the transaction stores at most one version in between. */
+#define LINKED_SPAN (QFS_TXN_WRITES_MAX - 1)
 
 static gboolean existed_at(const QfsRecord *record, guint64 snapshot) {
   return record != NULL && (record->birth <= snapshot || MUTATION(snapshot_shows_later_version));
@@ -211,7 +212,7 @@ static void linked_file_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *r
     guint64 until;
     g_autofree char *key = qfs_history_key_original(record->key, &until);
     if (qfs_record_is_trash_entry(record) && g_strcmp0(key, search->key) == 0 &&
-        (until == search->until || !qfs_trash_entry_is_replaced(record))) {
+        until <= search->until + (qfs_trash_entry_is_replaced(record) ? 0 : LINKED_SPAN)) {
       qfs_fetch(c, record->key, entry_fetched, search);
       return;
     }
@@ -219,8 +220,8 @@ static void linked_file_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *r
   entry_fetched(c, status, NULL, search);
 }
 
-/* The file of a hard link gets an entry directly after that of each removed name. Its replaced
- * values are found only by their exact UNTIL. */
+/* The file of a hard link gets an entry directly after that of each removed name. A later entry
+ * may have other content. Its replaced values are found only by their exact UNTIL. */
 static void fetch_from_trash(QfsCoordinator *c, QfsOp *op, const char *key, QfsFetchDone done,
                              gpointer data) {
   Search *search = g_new(Search, 1);
@@ -228,7 +229,7 @@ static void fetch_from_trash(QfsCoordinator *c, QfsOp *op, const char *key, QfsF
   *search = (Search){op, g_strdup(key), done, data, NULL, until};
   g_autofree char *entry_key = qfs_history_key(key, until);
   if (qfs_key_is_in(key, QFS_LINK_DIR))
-    list_historical(c, op, key, MAX(until, 1) - 1, LINKED_VERSIONS, linked_file_listed, search);
+    list_historical(c, op, key, MAX(until, 1) - 1, LINKED_SPAN + 1, linked_file_listed, search);
   else
     qfs_fetch(c, entry_key, name_fetched, search);
 }

@@ -7,7 +7,10 @@
  * chunks are passed to object_sweep.c. That file then also counts the chunks of the remaining
  * versions.
  *
- * The trash decides on its own entries (replication/trash.h).
+ * The trash decides on its own entries (replication/trash.h), and may replace them by losses.
+ *
+ * A snapshot can hold entries beyond their expiry, when the losses and the other entries of their time
+ * are gone. One range that begins at the start of time, the *expiry mark*, then covers those entries.
  *
  * Tombstones are ordinary writes, so a sweep can run while nodes are unavailable. Its cost is
  * proportional to the number of historical versions. Each sweep is therefore followed by a pause
@@ -51,6 +54,10 @@ struct QfsSweep {
   /* The undecided trash entries of the last name, which may continue on the next page. */
   GPtrArray *namesakes;
   char *name;
+  gboolean has_trash;
+  GPtrArray *marks;                 /* The expiry marks found, oldest first. */
+  guint64 first_held, last_expired; /* UNTILs among the deleted files that snapshots hold. */
+  gint64 expired_ns;                /* The last deletion among those that have expired. */
   QfsUsage *usage;
   guint64 snapshots_bytes, history_bytes;
 };
@@ -63,6 +70,7 @@ void qfs_sweep_stop(QfsCoordinator *c) {
   qfs_usage_free(sweep->usage);
   g_free(sweep->at);
   g_ptr_array_unref(sweep->namesakes);
+  g_ptr_array_unref(sweep->marks);
   g_free(sweep->name);
   g_free(sweep);
 }
@@ -108,14 +116,40 @@ void qfs_sweep_attribute(QfsCoordinator *c, const QfsRecord *version, guint64 bi
 
 /* ---- Scanning the historical versions ---- */
 
+/* The changes that one page causes. */
+typedef struct {
+  GPtrArray *records; /* Tombstones and losses. */
+  GArray *objects;    /* The large values (QfsObjectId) of the versions that they replace. */
+} Garbage;
+
+static void discard(QfsCoordinator *c, const QfsRecord *record, gboolean is_lost,
+                    Garbage *garbage) {
+  QfsRecord *successor = is_lost ? qfs_history_loss_new(record)
+                                 : qfs_record_new_tombstone(record->key, record->timestamp);
+  if (!is_lost)
+    successor->attr.ctime_ns = c->env->wall_ms(c->env) * 1000000;
+  g_ptr_array_add(garbage->records, successor);
+  if (!qfs_object_is_none(record->object))
+    g_array_append_val(garbage->objects, record->object);
+  c->history.sweep.is_wanted |= is_lost; /* The next sweep counts the loss. */
+}
+
 /* Counts a historical version, or adds it to `garbage`. */
 static void decide(QfsCoordinator *c, QfsSweep *sweep, const QfsRecord *record, gboolean is_surplus,
-                   GPtrArray *garbage) {
+                   Garbage *garbage) {
   guint64 until;
   g_autofree char *key = qfs_history_key_original(record->key, &until);
   const gboolean is_in_snapshot = qfs_history_contains(c, record->birth, until);
-  if (!is_in_snapshot && (is_surplus || !qfs_trash_sweep_keeps(c->history.trash, record, until))) {
-    g_ptr_array_add(garbage, qfs_record_ref(record));
+  const QfsSurplusFate fate = is_surplus && !is_in_snapshot
+                                  ? qfs_losses_judge_surplus(c->history.losses, record, until)
+                                  : QFS_SURPLUS_WAITS;
+  if (!is_in_snapshot &&
+      (fate != QFS_SURPLUS_WAITS || !qfs_trash_sweep_keeps(c->history.trash, record, until))) {
+    discard(c, record,
+            fate != QFS_SURPLUS_GOES && qfs_record_is_trash_entry(record) &&
+                qfs_trash_entry_leaves_loss(record, key) &&
+                !qfs_trash_is_expired(c->history.trash, until),
+            garbage);
     return;
   }
   const guint64 bytes = qfs_disk_use_of_record(record);
@@ -129,7 +163,7 @@ static void decide(QfsCoordinator *c, QfsSweep *sweep, const QfsRecord *record, 
 }
 
 /* Decides on the trash entries of the previous name, unless that is `key`, which may be NULL. */
-static void enter_name(QfsCoordinator *c, QfsSweep *sweep, const char *key, GPtrArray *garbage) {
+static void enter_name(QfsCoordinator *c, QfsSweep *sweep, const char *key, Garbage *garbage) {
   if (g_strcmp0(key, sweep->name) == 0)
     return;
   for (guint i = 0; i < sweep->namesakes->len; i++)
@@ -139,24 +173,43 @@ static void enter_name(QfsCoordinator *c, QfsSweep *sweep, const char *key, GPtr
   sweep->name = g_strdup(key);
 }
 
-static void delete_versions(QfsCoordinator *c, QfsSweep *sweep, const GPtrArray *garbage) {
-  GPtrArray *tombstones = qfs_records_new();
-  for (guint i = 0; i < garbage->len; i++) {
-    const QfsRecord *record = garbage->pdata[i];
-    QfsRecord *tombstone = qfs_record_new_tombstone(record->key, record->timestamp);
-    tombstone->attr.ctime_ns = c->env->wall_ms(c->env) * 1000000;
-    g_ptr_array_add(tombstones, tombstone);
+static void note_held(QfsCoordinator *c, QfsSweep *sweep, const QfsRecord *entry, guint64 until) {
+  sweep->first_held = MIN(sweep->first_held, until);
+  if (!qfs_trash_is_expired(c->history.trash, until))
+    return;
+  sweep->last_expired = MAX(sweep->last_expired, until);
+  sweep->expired_ns = MAX(sweep->expired_ns, qfs_trash_entry_time(entry));
+}
+
+static void judge_trash(QfsCoordinator *c, QfsSweep *sweep, const QfsRecord *record,
+                        const char *key, guint64 until, Garbage *garbage) {
+  if (qfs_is_expiry_mark(record)) {
+    g_ptr_array_add(sweep->marks, qfs_record_ref(record));
+    return;
   }
-  sweep->deleted_seq = qfs_history_write(c, tombstones);
-  for (guint i = 0; i < garbage->len; i++) {
-    const QfsRecord *record = garbage->pdata[i];
-    if (!qfs_object_is_none(record->object))
-      qfs_history_sweep_object(c, sweep->deleted_seq, record->object);
+  if (!qfs_trash_entry_is_replaced(record) && qfs_history_contains(c, record->birth, until))
+    note_held(c, sweep, record, until);
+  const gboolean stays = !qfs_trash_is_expired(c->history.trash, until) &&
+                         qfs_losses_note(c->history.losses, record, key, until);
+  sweep->has_trash |= stays;
+  if (qfs_record_is_loss(record)) {
+    if (!stays)
+      discard(c, record, FALSE, garbage);
+  } else if (qfs_trash_entry_is_for_link(record, key)) {
+    decide(c, sweep, record, FALSE, garbage);
+  } else {
+    enter_name(c, sweep, key, garbage);
+    g_ptr_array_add(sweep->namesakes, qfs_record_ref(record));
+    g_autoptr(QfsRecord) surplus = qfs_trash_entry_take_surplus(sweep->namesakes);
+    if (surplus != NULL)
+      decide(c, sweep, surplus, TRUE, garbage);
   }
 }
 
 static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, const QfsMessage *page) {
-  g_autoptr(GPtrArray) garbage = qfs_records_new();
+  g_autoptr(GPtrArray) records = qfs_records_new();
+  g_autoptr(GArray) objects = g_array_new(FALSE, FALSE, sizeof(QfsObjectId));
+  Garbage garbage = {records, objects};
   for (guint i = 0; i < page->records->len; i++) {
     const QfsRecord *record = page->records->pdata[i];
     guint64 until;
@@ -166,20 +219,17 @@ static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, const QfsMessage *pag
     const guint64 hash = qfs_key_hash(key);
     if (qfs_pick(c, hash, qfs_readable(c, hash)) != page->node)
       continue;
-    if (!qfs_record_is_trash_entry(record)) {
-      decide(c, sweep, record, FALSE, garbage);
-    } else if (!qfs_trash_is_unswept(c->history.trash, until)) {
-      enter_name(c, sweep, key, garbage);
-      g_ptr_array_add(sweep->namesakes, qfs_record_ref(record));
-      g_autoptr(QfsRecord) surplus = qfs_trash_entry_take_surplus(sweep->namesakes);
-      if (surplus != NULL)
-        decide(c, sweep, surplus, TRUE, garbage);
-    }
+    if (!qfs_record_is_in_trash(record))
+      decide(c, sweep, record, FALSE, &garbage);
+    else if (!qfs_trash_is_unswept(c->history.trash, until))
+      judge_trash(c, sweep, record, key, until, &garbage);
   }
   if (!page->walk.has_more)
-    enter_name(c, sweep, NULL, garbage);
-  if (garbage->len > 0)
-    delete_versions(c, sweep, garbage);
+    enter_name(c, sweep, NULL, &garbage);
+  if (records->len > 0)
+    sweep->deleted_seq = qfs_history_write(c, g_steal_pointer(&records));
+  for (guint i = 0; i < objects->len; i++)
+    qfs_history_sweep_object(c, sweep->deleted_seq, g_array_index(objects, QfsObjectId, i));
 }
 
 static void walked(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -251,16 +301,58 @@ static void sweep_start(QfsCoordinator *c) {
       .nodes = qfs_listable(c),
       .usage = qfs_usage_new(),
       .namesakes = qfs_records_new(),
+      .marks = qfs_records_new(),
+      .first_held = G_MAXUINT64,
       .objects = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL)};
   c->history.sweep.is_wanted = FALSE;
   const guint64 last_seq = MAX(c->last_seq, QFS_SEQ(c->views.first_epoch, 0));
   if (c->config.history_s == 0)
     qfs_trash_expire(c->history.trash, last_seq);
   qfs_trash_sweep_begin(c->history.trash, last_seq, c->durable_mark);
+  qfs_losses_begin(c->history.losses, c->durable_mark);
   for (guint i = 0; i < c->history.snapshots->len; i++) {
     QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
     kept->counted = kept->counted_freed = 0;
   }
+}
+
+/* A range may replace a narrower one with the same UNTIL, or its tombstone. */
+static void add_range(const QfsCoordinator *c, QfsRecord *range, guint64 until,
+                      GPtrArray *records) {
+  g_autofree char *key = range->key;
+  range->key = qfs_history_key(key, until);
+  range->timestamp = MAX(c->last_seq, QFS_SEQ(c->view.epoch, 0));
+  g_ptr_array_add(records, qfs_history_loss_new(range));
+}
+
+static void update_mark(QfsCoordinator *c, const QfsSweep *sweep, GPtrArray *records) {
+  guint64 needed = sweep->last_expired, until = 0;
+  for (guint i = sweep->marks->len; i-- > 0;) {
+    const QfsRecord *mark = sweep->marks->pdata[i];
+    g_free(qfs_history_key_original(mark->key, &until));
+    if (until >= needed && until >= sweep->first_held)
+      needed = G_MAXUINT64;
+    else
+      discard(c, mark, FALSE, &(Garbage){records, NULL});
+  }
+  if (needed == 0 || needed == G_MAXUINT64)
+    return;
+  g_autoptr(QfsRecord) mark =
+      qfs_loss_new_range(QFS_RANGE_OF_STORE, QFS_START_OF_TIME, sweep->expired_ns);
+  add_range(c, mark, needed, records);
+}
+
+/* A range expires with the last loss that it covers. */
+static void store_ranges(QfsCoordinator *c, const QfsSweep *sweep) {
+  gboolean is_unfinished;
+  g_autoptr(GPtrArray) ranges = qfs_losses_end(c->history.losses, &is_unfinished);
+  g_autoptr(GPtrArray) records = qfs_records_new();
+  for (guint i = 0; i < ranges->len; i++)
+    add_range(c, ranges->pdata[i], ((const QfsRecord *)ranges->pdata[i])->seq, records);
+  update_mark(c, sweep, records);
+  if (records->len > 0)
+    qfs_history_write(c, g_steal_pointer(&records));
+  c->history.sweep.is_wanted |= is_unfinished;
 }
 
 static void sweep_end(QfsCoordinator *c, QfsSweep *sweep) {
@@ -272,6 +364,8 @@ static void sweep_end(QfsCoordinator *c, QfsSweep *sweep) {
   }
   qfs_job_succeeded(c, QFS_JOB_HISTORY);
   qfs_trash_sweep_end(c->history.trash);
+  store_ranges(c, sweep);
+  c->history.has_trash = sweep->has_trash;
   qfs_usage_free(c->history.usage);
   c->history.usage = g_steal_pointer(&sweep->usage);
   c->history.snapshots_bytes = sweep->snapshots_bytes;

@@ -43,6 +43,8 @@ void qfs_recovery_init_batches(QfsRecovery *r) {
       g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
   r->intents = g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, found_intent_free);
   r->abandoned = g_ptr_array_new();
+  r->replaced =
+      g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
 }
 
 /* ---- Deciding which rows and transactions to keep ---- */
@@ -334,21 +336,27 @@ static gboolean supersedes(const QfsCoordinator *c, guint node, const QfsRecord 
   return order > 0 && qfs_was_durable_when_left(c, node, stored->seq);
 }
 
+static void roll_forward(QfsCoordinator *c, guint node, QfsRecord *stored, QfsRecord *record) {
+  if (supersedes(c, node, stored, record))
+    return;
+  qfs_recovery_note_replaced(c->recovery, record, stored);
+  qfs_recovery_take_record(c->recovery, record);
+}
+
 static void intent_compared(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree IntentCheck *check = data;
   g_autoptr(QfsRecord) record = check->record;
   if (qfs_recovery_reply_ok(c, peer, reply, &check->step)) {
     QfsRecord *stored =
         reply->records != NULL && reply->records->len > 0 ? reply->records->pdata[0] : NULL;
-    if (!supersedes(c, peer->index, stored, record))
-      qfs_recovery_take_record(c->recovery, record);
+    roll_forward(c, peer->index, stored, record);
   } else if (reply == NULL || reply->bad == NULL || !qfs_recovery_is_current(c, &check->step) ||
              MUTATION(corrupt_row_stops_recovery)) {
     return;
   } else if (check->others != 0) {
     compare_at(c, record, check->others);
-  } else if (!supersedes(c, peer->index, reply->bad->placeholder, record)) {
-    qfs_recovery_take_record(c->recovery, record);
+  } else {
+    roll_forward(c, peer->index, reply->bad->placeholder, record);
   }
   if (--c->recovery->left == 0)
     qfs_recovery_decide_doubts(c);

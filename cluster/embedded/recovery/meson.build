@@ -5,5 +5,6 @@ cluster_sources += files(
   'degraded_start.c',
   'progress.c',
   'recovery.c',
+  'replaced.c',
   'scan.c',
 )

@@ -58,6 +58,7 @@ void qfs_recovery_free(QfsCoordinator *c) {
   g_hash_table_unref(r->winners);
   g_hash_table_unref(r->chunks);
   g_hash_table_unref(r->intents);
+  g_hash_table_unref(r->replaced);
   g_ptr_array_unref(r->abandoned);
   g_tree_unref(r->doubts);
   g_clear_pointer(&r->todo_records, g_ptr_array_unref);

@@ -4,6 +4,7 @@
  *   scan.c            finds the writes that are not durable and completes them on all replicas
  *   batches.c         decides which intents to roll forward, and which rows of non-members count
  *   corrupt_writes.c  decides the keys whose recent writes are corrupt
+ *   replaced.c        puts the files that a recovered transaction deletes into the trash
  *
  * The members of a recovery are the nodes that form its new in-sync set. Other available nodes
  * are scanned as well. At most one recovery runs at a time, and the coordinator owns it as
@@ -87,7 +88,9 @@ struct QfsRecovery {
   /* Maps the ID of each transaction that the scans found to its QfsFoundIntent. */
   GHashTable *intents;
   GPtrArray *abandoned; /* Those of them that are not rolled forward. */
-  GTree *doubts;        /* The state of corrupt_writes.c, by key. */
+  /* Maps each key that an intent changes to a GPtrArray of its known versions (replaced.c). */
+  GHashTable *replaced;
+  GTree *doubts; /* The state of corrupt_writes.c, by key. */
   /* A corrupt chunk row has been found, so the versions are chosen again. */
   gboolean has_new_doubts;
   GPtrArray *todo_records, *todo_chunks;
@@ -163,6 +166,14 @@ void qfs_recovery_spread_intents(QfsCoordinator *c);
 /* Removes the intents (stored decisions) of the recovered transactions from the nodes, and then
  * ends the recovery. */
 void qfs_recovery_remove_intents(QfsCoordinator *c);
+
+/* ---- replaced.c ---- */
+
+/* Notes that `record` of an intent is rolled forward over `stored`, which may be NULL or a
+ * placeholder. Must be called before qfs_recovery_take_record(). */
+void qfs_recovery_note_replaced(QfsRecovery *r, QfsRecord *record, QfsRecord *stored);
+/* Adds the missing trash entries of the transactions that are rolled forward to r->records. */
+void qfs_recovery_keep_deleted(QfsCoordinator *c);
 
 /* ---- corrupt_writes.c ---- */
 

@@ -57,6 +57,7 @@ void qfs_recovery_everything_found(QfsCoordinator *c) {
   g_clear_pointer(&r->todo_records, g_ptr_array_unref);
   g_clear_pointer(&r->todo_chunks, g_ptr_array_unref);
   g_hash_table_remove_all(r->winners);
+  qfs_recovery_keep_deleted(c);
   r->next_chunk = 0;
   r->todo_records = qfs_records_new();
   g_hash_table_iter_init(&iter, r->records);

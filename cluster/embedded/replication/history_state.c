@@ -140,24 +140,36 @@ guint64 qfs_history_preserve_in_trash(QfsCoordinator *c, const QfsRecord *versio
   const guint64 first_write =
       qfs_object_is_none(version->object) ? 0 : qfs_spans_get(version->spans, 0).lo;
   const gboolean shares_chunks = first_write != 0 && first_write <= qfs_history_newest_snapshot(c);
-  if (!serves_snapshot && (!can_be_preserved(c, version) || qfs_record_is_lost(version) ||
-                           !qfs_trash_admits(c->history.trash, entry, shares_chunks)))
+  const gboolean is_kept =
+      serves_snapshot || (can_be_preserved(c, version) && !qfs_record_is_lost(version) &&
+                          qfs_trash_admits(c->history.trash, entry, shares_chunks));
+  if (!is_kept && (c->config.history_s == 0 || !qfs_trash_entry_leaves_loss(entry, version->key)))
     return 0;
   GPtrArray *records = qfs_records_new();
   const guint64 until = qfs_next_seq(c);
   g_free(entry->key);
   entry->key = qfs_history_key(version->key, until);
-  g_ptr_array_add(records, qfs_record_ref(entry));
+  g_ptr_array_add(records, is_kept ? qfs_record_ref(entry) : qfs_history_loss_new(entry));
   write_at(c, until, records, awaits_tombstone);
   c->history.sweep.is_wanted = TRUE;
   c->history.sweep.trashed_us = c->env->now_us(c->env);
-  c->history.is_busy |= qfs_trash_add(c->history.trash, entry, is_needed);
-  return until;
+  c->history.is_busy |= is_kept && qfs_trash_add(c->history.trash, entry, is_needed);
+  return is_kept ? until : 0;
+}
+
+/* The loss gets the `birth` of its own write, so no snapshot contains it. */
+QfsRecord *qfs_history_loss_new(const QfsRecord *row) {
+  QfsRecord *loss = qfs_record_exists(row) ? qfs_loss_new(row) : qfs_record_copy(row);
+  loss->kind = QFS_KIND_SPECIAL;
+  loss->digest = QFS_LOSS_DIGEST;
+  loss->timestamp += loss->timestamp != G_MAXUINT64;
+  return loss;
 }
 
 gboolean qfs_history_is_only_trash(const QfsCoordinator *c, const QfsRecord *record) {
-  return qfs_record_is_trash_entry(record) &&
-         (record->birth > c->durable_mark || !qfs_history_contains(c, record->birth, record->seq));
+  if (!qfs_record_is_trash_entry(record))
+    return qfs_record_exists(record) && qfs_record_is_loss(record);
+  return record->birth > c->durable_mark || !qfs_history_contains(c, record->birth, record->seq);
 }
 
 /* A version that is newer than every snapshot may still share chunks with a historical version.

@@ -28,6 +28,7 @@
 #include "cluster/embedded/replication/op.h"
 #include "cluster/embedded/replication/trash.h"
 #include "cluster/retention.h"
+#include "cluster/trash_losses.h"
 
 typedef enum {
   SNAPSHOT_TAKEN,    /* The snapshot waits until all operations that precede it are durable. */
@@ -125,7 +126,9 @@ typedef struct {
   QfsBudgetProgress budget;
   QfsShortened shortened;
   QfsTrash *trash;
-  guint trash_holds; /* Number of QFS_SNAPSHOTS_HOLD requests for the trash not yet released. */
+  QfsLosses *losses;
+  gboolean has_trash; /* The last sweep has found unexpired rows, which may count as 0 bytes. */
+  guint trash_holds;  /* Number of QFS_SNAPSHOTS_HOLD requests for the trash not yet released. */
   /* Time since which a write has waited for history to free disk space, or 0 if none is waiting. */
   gint64 freeing_since_us;
   gint64 freed_space_us; /* Time of the last progress in freeing disk space for a waiting write. */
@@ -188,15 +191,18 @@ gboolean qfs_history_contains(const QfsCoordinator *c, guint64 birth, guint64 un
 void qfs_history_preserve(QfsCoordinator *c, const QfsRecord *version);
 /* Like qfs_history_preserve, for a version that goes to the trash. `entry` is a private copy of it that
  * is marked as a trash entry, and that the caller must not change afterwards. Stores the version only if a
- * snapshot needs it or the trash admits it. Returns the UNTIL of its trash entry, or 0. With `awaits_tombstone`,
+ * snapshot needs it or the trash admits it, and otherwise a loss for a deleted file.
+ * Returns the UNTIL of its trash entry, or 0. With `awaits_tombstone`,
  * the caller's next write must be that of the version's tombstone alone, and takes the entry along. */
 guint64 qfs_history_preserve_in_trash(QfsCoordinator *c, const QfsRecord *version, QfsRecord *entry,
                                       gboolean awaits_tombstone);
-/* Returns TRUE if `record` is a trash entry, being written, on which no snapshot depends. */
+/* Returns a new loss that replaces `row`, which is a trash entry or a range under its history key. */
+QfsRecord *qfs_history_loss_new(const QfsRecord *row);
+/* Returns TRUE if `record` is a trash entry or a loss, being written, on which no snapshot depends. */
 gboolean qfs_history_is_only_trash(const QfsCoordinator *c, const QfsRecord *record);
 /* Writes records under the internal keys that hold snapshots and historical versions, and
- * returns the sequence number of the write. No key lock is needed, because each such key gets
- * only one record and later its tombstone. Takes ownership of `records`. May be called only
+ * returns the sequence number of the write. No key lock is needed, because no such record
+ * is derived from one that may still change. Takes ownership of `records`. May be called only
  * while the store accepts writes. */
 guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records);
 /* Called when an acknowledged write has replaced `version`, which may be NULL. If that version may

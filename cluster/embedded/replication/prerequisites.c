@@ -80,8 +80,9 @@ static QfsNodeSet lack_newer(QfsCoordinator *c, const QfsReplicatedWrite *write)
 static gboolean lacks_trash_entries(QfsCoordinator *c, const QfsReplicatedWrite *write) {
   for (guint i = 0; i < c->writes.intents->len; i++) {
     const QfsReplicatedWrite *entry = c->writes.intents->pdata[i];
+    const QfsRecord *first = entry->message->records->pdata[0];
     if (entry->seq < write->seq && has_hash(write, entry->hashes[0]) &&
-        qfs_record_is_trash_entry(entry->message->records->pdata[0]) &&
+        qfs_record_is_in_trash(first) &&
         qfs_set_size(entry->acked) < qfs_write_quorum(qfs_replicas(c)) &&
         !MUTATION(intent_sent_before_trash_entry))
       return TRUE;

@@ -40,7 +40,7 @@ typedef struct {
 struct QfsTrash {
   guint64 room, reserve, total;
   guint64 group_bytes[GROUPS], bytes[GRADES];
-  guint64 expired_until;
+  guint64 expired_until, discarded_until;
   GHashTable *shared;      /* Set of Shared. */
   GHashTable *directories; /* Set of Directory from the last sweep, or NULL before the first. */
   guint64 measured_until;  /* The last sweep covered the entries up to this sequence number. */
@@ -194,8 +194,13 @@ gboolean qfs_trash_expire(QfsTrash *trash, guint64 until) {
   return TRUE;
 }
 
+void qfs_trash_discard(QfsTrash *trash, guint64 until) {
+  trash->discarded_until = until;
+}
+
 gboolean qfs_trash_has(const QfsTrash *trash, const QfsRecord *version, guint64 until) {
-  return qfs_record_is_trash_entry(version) && until > trash->expired_until &&
+  return qfs_record_is_in_trash(version) && until > trash->expired_until &&
+         (until > trash->discarded_until || qfs_record_is_loss(version)) &&
          !MUTATION(trash_swept_at_once);
 }
 

@@ -9,6 +9,9 @@
  * - when history exceeds its budget (history/budget.c), in the order of rank. A directory outranks
  *   the files in it, which would be unreachable without it. A file that alone exceeds the room goes first.
  *
+ * A deleted file that is not admitted, or is discarded for the budget, leaves a loss
+ * (cluster/trash_losses.h). Losses expire like entries, and do not count against the budget.
+ *
  * A part of the budget, the *reserve*, protects small entries whatever their rank. They form groups
  * by size and by kind, which share the reserve equally, except that a group leaves to the others what
  * it does not need. A flood of entries therefore never displaces the few of another small group.
@@ -24,6 +27,12 @@
 #include "storage/record/trash_entry.h"
 
 typedef struct QfsTrash QfsTrash;
+
+/* Returns TRUE if the record, which may be NULL and have any key, is a trash entry or a loss. */
+static inline gboolean qfs_record_is_in_trash(const QfsRecord *record) {
+  return qfs_record_exists(record) &&
+         (qfs_record_is_trash_entry(record) || qfs_record_is_loss(record));
+}
 
 /* The group and the rank of an entry, as one number that is never 0. */
 typedef guint QfsTrashGrade;
@@ -56,9 +65,11 @@ guint64 qfs_trash_shared_until(const QfsTrash *trash, QfsObjectId object, guint6
 
 /* Expires the entries up to the sequence number `until`. Returns FALSE if they already were. */
 gboolean qfs_trash_expire(QfsTrash *trash, guint64 until);
+/* Discards all entries up to `until` for lack of space. */
+void qfs_trash_discard(QfsTrash *trash, guint64 until);
 /* Returns TRUE if all entries up to the sequence number `until` have expired. */
 gboolean qfs_trash_is_expired(const QfsTrash *trash, guint64 until);
-/* Returns TRUE if the historical version with this UNTIL is a trash entry that has not expired. */
+/* Returns TRUE if the historical version with this UNTIL is a trash entry or a loss that stays so far. */
 gboolean qfs_trash_has(const QfsTrash *trash, const QfsRecord *version, guint64 until);
 /* Selects entries up to `until` of the lowest ranks, so that about `bytes` remain. Spares
  * `reserve` bytes of small entries. */

@@ -19,13 +19,16 @@ static void notify_watchers(const QfsTransaction *t) {
     config->changed(&t->txn.events[i], config->changed_data);
 }
 
+/* The engine's clock counts only milliseconds. `log` takes a successor with a later time for a sign
+ * that other values came in between. */
+static gint64 change_time_ns(QfsTransaction *t) {
+  return MAX(t->txn.ops->wall_ns(&t->txn), t->op->request != NULL ? t->op->request->now_ns : 0);
+}
+
 static guint64 keep_deleted(QfsTransaction *t, const QfsTxnWrite *write) {
   const guint32 process = t->op->request != NULL ? qfs_request_removal(t->op->request).process : 0;
-  gint64 time_ns = t->txn.ops->wall_ns(&t->txn);
-  if (!qfs_record_exists(write->record)) {
-    time_ns = write->record->attr.ctime_ns;
-    qfs_trash_entry_mark(write->record, process, time_ns);
-  }
+  const gint64 time_ns =
+      qfs_record_exists(write->record) ? change_time_ns(t) : write->record->attr.ctime_ns;
   QFS_ANNOUNCE(before_deletion, t->c);
   g_autoptr(QfsRecord) entry = qfs_record_copy(write->base);
   qfs_trash_entry_mark(entry, process, time_ns);
@@ -44,7 +47,7 @@ static gboolean count_replacement(const QfsTransaction *t, guint i) {
 
 static guint64 keep_value(QfsTransaction *t, const QfsRecord *value) {
   g_autoptr(QfsRecord) entry = qfs_record_copy(value);
-  qfs_trash_entry_mark_replaced(entry, t->txn.ops->wall_ns(&t->txn));
+  qfs_trash_entry_mark_replaced(entry, change_time_ns(t));
   QFS_ANNOUNCE(before_deletion, t->c);
   return qfs_history_preserve_in_trash(t->c, value, entry, FALSE);
 }

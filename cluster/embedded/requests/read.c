@@ -72,8 +72,8 @@ static void end_with(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
 
 static void trash_entry_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *entry,
                                 gpointer op) {
-  const gboolean is_gone =
-      status == QFS_OK && !qfs_record_exists(entry) && !MUTATION(discarded_trash_entry_readable);
+  const gboolean is_gone = status == QFS_OK && !qfs_record_is_trash_entry(entry) &&
+                           !MUTATION(discarded_trash_entry_readable);
   end_with(c, op, is_gone ? QFS_STALE : status);
   qfs_op_unref(c, op);
 }

@@ -15,15 +15,12 @@
 #define SWEEP_PAUSE_US (2 * G_USEC_PER_SEC)
 #define PAUSE_PER_ENTRY_US 1000
 /* Deletions take space in etcd until the next compaction, which reduces the budget again. A cut
- * therefore leaves this fraction of the budget free of entries. Losses may take half of it. */
+ * therefore leaves this fraction of the budget free of entries. */
 #define SLACK_DIVISOR 8
-/* One row can cause the deletion of an entry and that of a loss. */
-#define OPS_PER_ROW (2 * ETCD_TRASH_ENTRY_OPS)
 
 typedef struct {
   guint64 until;
   EtcdTrashSize size;
-  guint64 loss_bytes; /* The size of the loss that it is or would leave, or 0. */
 } Kept;
 
 /* The share of one directory in the result of QFS_SNAPSHOTS_USAGE. */
@@ -41,11 +38,12 @@ struct EtcdTrashSweep {
    * its EtcdTrashSize. */
   GPtrArray *namesakes;
   GHashTable *sizes;
-  QfsRecord *loss; /* The last deletion of the current name so far if it is a loss, or NULL. */
-  EtcdTxn *batch;  /* The deletions that have not been sent, or NULL. */
-  guint discards;  /* How many entries of `batch` or `future` go for lack of space. */
+  guint losses;      /* The number of losses that stay. */
+  GPtrArray *ranges; /* The ranges that are left to write, or NULL until all rows are judged. */
+  EtcdTxn *batch;    /* The deletions that have not been sent, or NULL. */
+  guint discards;    /* How many entries of `batch` or `future` go for lack of space. */
   EtcdFuture *future;
-  gboolean has_failed;
+  gboolean has_failed, is_unfinished;
   GArray *kept;
   EtcdTrashSummary summary;
   gint64 oldest_ns;
@@ -119,28 +117,6 @@ static void add_size(EtcdTrashSize *sum, EtcdTrashSize size) {
   sum->chunk_bytes += size.chunk_bytes;
 }
 
-/* ---- Losses ---- */
-
-/* Returns the size of the loss for `entry`, or 0 if it leaves none. The file of a hard link needs
- * none, because the entry of the link remains and cannot be read. */
-static guint64 loss_bytes(const QfsRecord *entry) {
-  if (qfs_trash_entry_is_replaced(entry) || qfs_key_is_in(entry->key, QFS_LINK_DIR))
-    return 0;
-  return ENTRY_OVERHEAD_BYTES + strlen(entry->key);
-}
-
-/* Returns a new loss for `entry`, or NULL if it leaves none or etcd is full. */
-static QfsRecord *loss_new(const EtcdTrash *trash, const QfsRecord *entry) {
-  if (loss_bytes(entry) == 0 || loss_bytes(entry) > etcd_space_trash_budget(trash->space) ||
-      trash->space->usage.has_alarm)
-    return NULL;
-  QfsRecord *loss = qfs_record_new_tombstone(entry->key, entry->timestamp);
-  loss->seq = entry->seq;
-  loss->attr.ctime_ns = qfs_trash_entry_time(entry);
-  qfs_trash_entry_mark(loss, 0, loss->attr.ctime_ns);
-  return loss;
-}
-
 /* ---- Adding entries ---- */
 
 static gboolean admits(const EtcdTrash *trash, const GPtrArray *entries, const EtcdTxn *txn) {
@@ -172,9 +148,13 @@ gboolean etcd_trash_add(EtcdTrash *trash, const GPtrArray *entries, gboolean may
     return TRUE;
   const gboolean is_admitted = may_grow && admits(trash, entries, txn);
   for (guint i = 0; i < entries->len; i++) {
-    g_autoptr(QfsRecord) row =
-        is_admitted ? qfs_record_ref(entries->pdata[i]) : loss_new(trash, entries->pdata[i]);
-    if (row != NULL && txn->then->len < ETCD_COMMIT_OPS_MAX)
+    const QfsRecord *entry = entries->pdata[i];
+    g_autoptr(QfsRecord) row = is_admitted ? qfs_record_ref(entry) : qfs_loss_new(entry);
+    if (!is_admitted && !qfs_trash_entry_leaves_loss(entry, entry->key))
+      continue;
+    if (txn->then->len == ETCD_COMMIT_OPS_MAX)
+      qfs_losses_note_unstored(trash->losses, row);
+    else
       add_row(trash, row, txn);
   }
   if (!is_admitted)
@@ -270,41 +250,28 @@ static GArray *batch_of(EtcdTrashSweep *sweep) {
   return sweep->batch->then;
 }
 
-static void count_row(EtcdTrashSweep *sweep, const QfsRecord *row, EtcdTrashSize size) {
-  const Kept kept = {row->seq, size, loss_bytes(row)};
+static void count_entry(EtcdTrashSweep *sweep, const QfsRecord *entry, EtcdTrashSize size) {
+  const Kept kept = {entry->seq, size};
   g_array_append_val(sweep->kept, kept);
-  sweep->summary.entries += qfs_record_exists(row);
+  sweep->summary.entries++;
   add_size(&sweep->summary.size, size);
-  sweep->oldest_ns = MIN(sweep->oldest_ns, qfs_trash_entry_time(row));
+  sweep->oldest_ns = MIN(sweep->oldest_ns, qfs_trash_entry_time(entry));
 }
 
-/* Counts or deletes the loss of the current name before the row `next`, which is NULL after the last row. */
-static void pass_loss(const EtcdTrash *trash, const QfsRecord *next) {
+/* Deletes an entry before it has expired, and leaves its loss if it has one. */
+static void lose(const EtcdTrash *trash, const QfsRecord *entry) {
   EtcdTrashSweep *sweep = trash->sweep;
-  const gboolean is_same_name =
-      sweep->loss != NULL && next != NULL && strcmp(sweep->loss->key, next->key) == 0;
-  if (sweep->loss == NULL || (is_same_name && qfs_trash_entry_is_replaced(next)))
-    return;
-  g_autoptr(QfsRecord) loss = g_steal_pointer(&sweep->loss);
-  if (is_same_name && !is_read_only(trash))
-    etcd_trash_row_delete(batch_of(sweep), loss);
-  else
-    count_row(sweep, loss, size_of(loss, FALSE, FALSE));
-}
-
-/* Deletes an entry for lack of space. etcd does not allow a transaction to delete a key that it
- * puts, so only the next sweep can find the new loss redundant. */
-static void discard(const EtcdTrash *trash, const QfsRecord *entry) {
-  EtcdTrashSweep *sweep = trash->sweep;
-  g_autoptr(QfsRecord) loss = entry->seq > trash->cut.losses_until ? loss_new(trash, entry) : NULL;
-  sweep->discards++;
-  if (loss == NULL) {
-    etcd_trash_row_delete(batch_of(sweep), entry);
+  g_autoptr(QfsRecord) loss =
+      qfs_trash_entry_leaves_loss(entry, entry->key) ? qfs_loss_new(entry) : NULL;
+  sweep->is_unfinished |= loss != NULL;
+  if (loss != NULL && !trash->space->usage.has_alarm) {
+    etcd_trash_row_delete_data(batch_of(sweep), entry);
+    etcd_trash_row_put(batch_of(sweep), loss, FALSE);
     return;
   }
-  etcd_trash_row_delete_data(batch_of(sweep), entry);
-  etcd_trash_row_put(batch_of(sweep), loss, FALSE);
-  count_row(sweep, loss, size_of(loss, FALSE, FALSE));
+  etcd_trash_row_delete(batch_of(sweep), entry);
+  if (loss != NULL)
+    qfs_losses_note_unstored(trash->losses, loss);
 }
 
 /* Counts the entries of the current name as kept. */
@@ -313,7 +280,7 @@ static void end_name(EtcdTrashSweep *sweep) {
   for (guint i = 0; i < sweep->namesakes->len; i++) {
     const QfsRecord *entry = sweep->namesakes->pdata[i];
     const EtcdTrashSize *size = g_hash_table_lookup(sweep->sizes, entry);
-    count_row(sweep, entry, *size);
+    count_entry(sweep, entry, *size);
     bytes += size->bytes;
   }
   if (sweep->usage != NULL)
@@ -325,15 +292,9 @@ static void end_name(EtcdTrashSweep *sweep) {
 /* An entry that alone exceeds the budget cannot stay, so it does not displace any other. */
 static gboolean lacks_space(const EtcdTrash *trash, const QfsRecord *entry, gboolean in_bucket) {
   const gboolean is_cut =
-      entry->seq <= (qfs_record_exists(entry) ? trash->cut.until : trash->cut.losses_until) ||
+      entry->seq <= trash->cut.until ||
       (entry->seq <= trash->cut.chunks_until && !qfs_object_is_none(entry->object));
   return (is_cut || exceeds_budget(trash, size_of(entry, TRUE, in_bucket))) && !is_pinned(trash);
-}
-
-/* The file of a hard link has an entry for each deleted name, and each of them is needed. */
-static gboolean is_for_link(const QfsRecord *entry) {
-  return qfs_key_is_in(entry->key, QFS_LINK_DIR) && !qfs_trash_entry_is_replaced(entry) &&
-         !MUTATION(etcd_trash_limits_entries_of_links);
 }
 
 static void keep(EtcdTrash *trash, const QfsRecord *entry, gboolean in_bucket) {
@@ -343,16 +304,23 @@ static void keep(EtcdTrash *trash, const QfsRecord *entry, gboolean in_bucket) {
   const EtcdTrashSize size = size_of(entry, owns_chunks, in_bucket);
   const QfsRecord *first = sweep->namesakes->len > 0 ? sweep->namesakes->pdata[0] : NULL;
   if (first != NULL &&
-      (strcmp(first->key, entry->key) != 0 || is_for_link(first) || is_for_link(entry)))
+      (strcmp(first->key, entry->key) != 0 || qfs_trash_entry_is_for_link(first, first->key) ||
+       qfs_trash_entry_is_for_link(entry, entry->key)))
     end_name(sweep);
   g_ptr_array_add(sweep->namesakes, qfs_record_ref(entry));
   g_hash_table_insert(sweep->sizes, (gpointer)entry, g_memdup2(&size, sizeof size));
   g_autoptr(QfsRecord) surplus =
       !is_read_only(trash) ? qfs_trash_entry_take_surplus(sweep->namesakes) : NULL;
-  if (surplus != NULL) {
-    g_hash_table_remove(sweep->sizes, surplus);
+  if (surplus == NULL)
+    return;
+  const QfsSurplusFate fate = qfs_losses_judge_surplus(trash->losses, surplus, surplus->seq);
+  if (fate == QFS_SURPLUS_WAITS)
+    count_entry(sweep, surplus, *(EtcdTrashSize *)g_hash_table_lookup(sweep->sizes, surplus));
+  else if (fate == QFS_SURPLUS_IS_LOST)
+    lose(trash, surplus);
+  else
     etcd_trash_row_delete(batch_of(sweep), surplus);
-  }
+  g_hash_table_remove(sweep->sizes, surplus);
 }
 
 /* A corrupt entry has no known age, and stays for the scrub to report until the trash is emptied. */
@@ -372,16 +340,35 @@ static void judge(EtcdTrash *trash, const EtcdRow *row) {
   in_bucket |= etcd_has_bucket(io_of(trash));
   const gboolean is_over =
       entry->seq <= sweep->emptied_until || is_expired(trash, qfs_trash_entry_time(entry));
-  const gboolean stays = is_read_only(trash) || (!is_over && !lacks_space(trash, entry, in_bucket));
-  pass_loss(trash, entry);
-  if (stays && qfs_record_exists(entry))
-    keep(trash, entry, in_bucket);
-  else if (stays)
-    sweep->loss = g_steal_pointer(&entry);
-  else if (!is_over && qfs_record_exists(entry))
-    discard(trash, entry);
-  else
+  if (!is_read_only(trash) &&
+      (is_over || !qfs_losses_note(trash->losses, entry, entry->key, entry->seq))) {
     etcd_trash_row_delete(batch_of(sweep), entry);
+  } else if (!qfs_record_exists(entry)) {
+    sweep->losses++;
+    sweep->oldest_ns = MIN(sweep->oldest_ns, qfs_trash_entry_time(entry));
+  } else if (is_read_only(trash) || !lacks_space(trash, entry, in_bucket)) {
+    keep(trash, entry, in_bucket);
+  } else {
+    sweep->discards++;
+    lose(trash, entry);
+  }
+}
+
+/* Adds the next ranges to the batch, once all rows are judged. Each gets a new UNTIL, so that it
+ * cannot overwrite a wider one from another host. */
+static void write_ranges(EtcdTrash *trash) {
+  EtcdTrashSweep *sweep = trash->sweep;
+  if (sweep->ranges == NULL) {
+    gboolean is_unfinished;
+    sweep->ranges = qfs_losses_end(trash->losses, &is_unfinished);
+    sweep->is_unfinished |= is_unfinished;
+  }
+  for (guint n = 0; n < ETCD_OPS_MAX && sweep->ranges->len > 0 && !trash->space->usage.has_alarm;
+       n++) {
+    g_autoptr(QfsRecord) range = g_ptr_array_steal_index(sweep->ranges, sweep->ranges->len - 1);
+    range->seq = MAX(range->seq, (guint64)io_of(trash)->revision) + 1;
+    etcd_trash_row_put(batch_of(sweep), range, FALSE);
+  }
 }
 
 static gint newest_first(gconstpointer a, gconstpointer b) {
@@ -396,23 +383,18 @@ static struct EtcdTrashCut choose_cut(const EtcdTrash *trash) {
   if (!exceeds_budget(trash, sweep->summary.size) || is_pinned(trash) || is_read_only(trash))
     return cut;
   guint64 budget = etcd_space_trash_budget(trash->space);
-  const guint64 loss_budget = budget / SLACK_DIVISOR / 2;
   if (sweep->summary.size.etcd_bytes > budget)
     budget -= budget / SLACK_DIVISOR;
   if (!MUTATION(etcd_trash_cut_in_name_order))
     g_array_sort(sweep->kept, newest_first);
   EtcdTrashSize size = {0};
-  guint64 losses = 0;
-  for (guint i = 0; i < sweep->kept->len && cut.losses_until == 0; i++) {
+  for (guint i = 0; i < sweep->kept->len; i++) {
     const Kept *kept = &g_array_index(sweep->kept, Kept, i);
     add_size(&size, kept->size);
     if (size.chunk_bytes > chunk_budget(trash) && cut.chunks_until == 0)
       cut.chunks_until = kept->until;
     if (size.etcd_bytes > budget && cut.until == 0)
       cut.until = kept->until;
-    losses += cut.until != 0 ? kept->loss_bytes : 0;
-    if (losses > loss_budget)
-      cut.losses_until = kept->until;
   }
   return cut;
 }
@@ -423,7 +405,7 @@ static void sweep_free(EtcdTrashSweep *sweep) {
   etcd_scan_end(&sweep->scan);
   g_ptr_array_unref(sweep->namesakes);
   g_hash_table_unref(sweep->sizes);
-  qfs_record_unref(sweep->loss);
+  g_clear_pointer(&sweep->ranges, g_ptr_array_unref);
   etcd_txn_free(sweep->batch);
   etcd_drop(&sweep->future);
   g_array_unref(sweep->kept);
@@ -449,7 +431,8 @@ static gboolean is_due(const EtcdTrash *trash, gboolean is_on_duty) {
     return TRUE;
   if (!is_on_duty || paused_us < SWEEP_PAUSE_US)
     return FALSE;
-  if (trash->last.has_failed || (exceeds_budget(trash, summary->size) && !is_pinned(trash)))
+  if (trash->last.has_failed || trash->last.is_unfinished ||
+      (exceeds_budget(trash, summary->size) && !is_pinned(trash)))
     return TRUE;
   return paused_us >= SWEEP_PAUSE_US + (gint64)trash->last.rows * PAUSE_PER_ENTRY_US &&
          (mirror_of(trash)->head != trash->last.head ||
@@ -470,6 +453,7 @@ static void begin_sweep(EtcdTrash *trash) {
     sweep->usage = g_string_new(NULL);
     sweep->directories = g_hash_table_new_full(g_int64_hash, g_int64_equal, directory_free, NULL);
   }
+  qfs_losses_begin(trash->losses, (guint64)io_of(trash)->revision);
   etcd_scan_begin(&sweep->scan, ETCD_TRASH, FALSE);
 }
 
@@ -483,7 +467,8 @@ static void report_sweep(EtcdTrash *trash) {
   trash->last.summary = sweep->summary;
   trash->last.revision = io_of(trash)->revision;
   trash->last.head = sweep->head;
-  trash->last.rows = sweep->kept->len;
+  trash->last.rows = sweep->kept->len + sweep->losses;
+  trash->last.is_unfinished = sweep->is_unfinished;
   trash->last.oldest_ns = sweep->oldest_ns;
   publish(trash, sweep->summary);
   if (sweep->usage == NULL)
@@ -497,7 +482,6 @@ static void report_sweep(EtcdTrash *trash) {
 }
 
 static void end_sweep(EtcdTrash *trash) {
-  pass_loss(trash, NULL);
   end_name(trash->sweep);
   trash->last.ended_us = etcd_now_us(io_of(trash));
   trash->last.has_failed = trash->sweep->has_failed;
@@ -528,9 +512,11 @@ void etcd_trash_step(EtcdTrash *trash, gboolean is_on_duty) {
   if (sweep == NULL || !await_deletion(trash))
     return;
   const EtcdRow *row;
-  while ((sweep->batch == NULL || sweep->batch->then->len + OPS_PER_ROW <= ETCD_OPS_MAX) &&
+  while ((sweep->batch == NULL || sweep->batch->then->len + ETCD_TRASH_ENTRY_OPS <= ETCD_OPS_MAX) &&
          (row = etcd_scan_next(&sweep->scan, io_of(trash))) != NULL)
     judge(trash, row);
+  if (sweep->batch == NULL && sweep->scan.table == NULL)
+    write_ranges(trash);
   if (sweep->batch != NULL)
     sweep->future = etcd_send(io_of(trash), g_steal_pointer(&sweep->batch));
   else if (sweep->scan.table == NULL)
@@ -544,12 +530,14 @@ void etcd_trash_command(EtcdTrash *trash, gboolean empties) {
 
 void etcd_trash_init(EtcdTrash *trash, const EtcdStoreClock *clock, EtcdSpace *space,
                      const QfsSettings *settings) {
-  *trash = (EtcdTrash){.clock = clock, .space = space, .settings = settings};
+  *trash =
+      (EtcdTrash){.clock = clock, .space = space, .settings = settings, .losses = qfs_losses_new()};
 }
 
 void etcd_trash_clear(EtcdTrash *trash) {
   g_clear_pointer(&trash->sweep, sweep_free);
   g_bytes_unref(trash->usage);
+  qfs_losses_free(trash->losses);
 }
 
 void etcd_trash_status(const EtcdTrash *trash, QfsEngineStatus *status) {

@@ -14,13 +14,12 @@
  *   deletes them. A pin on ETCD_TRASH_PIN suspends this rule, so that the files which `undelete` writes
  *   cannot displace those that it has yet to read.
  *
- * A deleted file that is not admitted, or is discarded for lack of space, leaves a "loss" in the place
- * of its entry. That is a marked tombstone, which shows `undelete` that the file is missing even after
- * the name's own tombstone has been purged. A loss lasts like an entry, or until its name is deleted
- * again. It counts towards the budget, but not as an entry.
+ * A deleted file that is not admitted, or is discarded for lack of space, leaves a loss in the place of
+ * its entry (cluster/trash_losses.h). Losses expire like entries, and do not count towards the budget.
  *
  * A sweep leaves its totals in ETCD_TRASH_SUMMARY, where the status of every host finds them. It
- * writes no losses when etcd is full, so that its deletions still work then.
+ * writes no losses when etcd is full, so that its deletions still work then, and adds a range for
+ * them afterwards.
  *
  * Errors: a sweep in which a deletion has failed is repeated.
  *
@@ -34,6 +33,7 @@
 #include "cluster/etcd/log/store_clock.h"
 #include "cluster/etcd/protocol/trash_row.h"
 #include "cluster/etcd/values/pins.h"
+#include "cluster/trash_losses.h"
 
 /* The ID of the pin that protects the whole trash. The root directory is never an orphan. */
 #define ETCD_TRASH_PIN etcd_orphan_id(QFS_ROOT_NUMBER)
@@ -69,11 +69,11 @@ typedef struct {
     gint64 since_us; /* The time of the last command that no sweep has completed, or 0. */
     gboolean empties;
   } command;
-  /* The next sweep discards all entries up to `until`, and those with chunks up to `chunks_until`.
-   * No losses remain up to `losses_until`. */
+  /* The next sweep discards all entries up to `until`, and those with chunks up to `chunks_until`. */
   struct EtcdTrashCut {
-    guint64 until, chunks_until, losses_until;
+    guint64 until, chunks_until;
   } cut;
+  QfsLosses *losses;
   guint64 unpublished_discards;
   struct {
     EtcdTrashSummary summary;
@@ -82,6 +82,7 @@ typedef struct {
     guint64 rows;    /* The number of entries and losses. */
     gint64 oldest_ns, ended_us;
     gboolean has_failed;
+    gboolean is_unfinished; /* It has left work on the losses to the next one. */
   } last;
 } EtcdTrash;
 
@@ -93,8 +94,8 @@ void etcd_trash_clear(EtcdTrash *trash);
 /* Adds `entries`, the marked records (QfsRecord) of one deletion or replacement, to the otherwise
  * complete commit `txn`, and sets their UNTIL. Adds none of them if the trash is disabled, if `may_grow`
  * is FALSE, or if they exceed the limits of the trash, of etcd or of a transaction. Returns FALSE if
- * they were left out although the trash is enabled, and then adds a loss unless etcd is full. Until
- * then a directory is always admitted, because the entries below it cannot be found without it. */
+ * they were left out although the trash is enabled, and then adds a loss. A directory is
+ * admitted while it fits the budget, because the entries below it cannot be found without it. */
 gboolean etcd_trash_add(EtcdTrash *trash, const GPtrArray *entries, gboolean may_grow,
                         EtcdTxn *txn);
 

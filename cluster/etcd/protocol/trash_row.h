@@ -2,7 +2,7 @@
  *
  * An entry consists of a key in ETCD_TRASH, a key in ETCD_TRASH_TAILS if its inline data is stored
  * separately, and a key in ETCD_HOLDS if it has chunks. These keys are created together, never change,
- * and are deleted together, except that a marked tombstone can replace the entry (gc/trash.h).
+ * and are deleted together, except that a loss can replace the entry (gc/trash.h).
  *
  * The UNTIL of an entry is one more than the revision of its writer's mirror. It is therefore at most
  * the revision of its commit, and above the revisions of all changes on which that commit depends. The

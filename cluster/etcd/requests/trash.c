@@ -25,10 +25,8 @@ GPtrArray *etcd_make_trash_entries(QfsTxn *decision, gboolean keeps_value, gint6
       qfs_trash_entry_mark(entry, process, now_ns);
     else
       qfs_trash_entry_mark_replaced(entry, now_ns);
-    if (!qfs_record_exists(write->record)) {
+    if (!qfs_record_exists(write->record))
       write->record->attr.ctime_ns = now_ns; /* The request's time is from this host's clock. */
-      qfs_trash_entry_mark(write->record, process, now_ns);
-    }
   }
   return entries;
 }

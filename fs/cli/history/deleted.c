@@ -24,6 +24,20 @@ static gboolean expires(const QfsRecord *record) {
   return qfs_xattrs_find(record->xattrs, QFS_XATTR_DEADLINE, &len) != NULL;
 }
 
+static gboolean is_range(const QfsRecord *record) {
+  return qfs_record_is_loss(record) && record->attr.mtime_ns != 0;
+}
+
+/* The UNTIL of a range may be that of the sweep that wrote it. */
+static gboolean is_later(const QfsRecord *a, const QfsRecord *b) {
+  return is_range(a) || is_range(b) ? qfs_trash_entry_time(a) > qfs_trash_entry_time(b)
+                                    : a->seq > b->seq;
+}
+
+static GPtrArray *records_new(void) {
+  return g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+}
+
 static gint by_until(gconstpointer a, gconstpointer b) {
   const guint64 x = (*(QfsRecord *const *)a)->seq, y = (*(QfsRecord *const *)b)->seq;
   return (x > y) - (x < y);
@@ -41,7 +55,7 @@ static void node_free(gpointer data) {
   g_ptr_array_unref(node->entries);
   g_ptr_array_unref(node->replaced);
   qfs_record_unref(node->live);
-  qfs_record_unref(node->lost);
+  g_ptr_array_unref(node->losses);
   g_free(node->name);
   g_free(node);
 }
@@ -54,8 +68,9 @@ static QfsDeleted *child_of(QfsDeleted *parent, const char *name) {
   *node = (QfsDeleted){.parent = parent,
                        .depth = parent != NULL ? parent->depth + 1 : 0,
                        .name = g_strdup(name),
-                       .entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
-                       .replaced = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
+                       .entries = records_new(),
+                       .replaced = records_new(),
+                       .losses = records_new(),
                        .children = g_tree_new_full(by_name, NULL, NULL, node_free)};
   if (parent != NULL)
     g_tree_insert(parent->children, node->name, node);
@@ -98,17 +113,37 @@ const QfsRecord *qfs_deleted_version(const QfsDeleted *node, guint n) {
   return n >= 1 && n <= all->len ? all->pdata[all->len - n] : NULL;
 }
 
+const QfsRecord *qfs_deleted_lost(const QfsDeleted *node) {
+  const QfsRecord *loss = node->losses->len > 0 ? node->losses->pdata[node->losses->len - 1] : NULL;
+  return loss != NULL && (node->entries->len == 0 || is_later(loss, qfs_deleted_entry(node, 1)))
+             ? loss
+             : NULL;
+}
+
 char *qfs_deleted_source(const QfsDeleted *node, const QfsRecord *entry) {
   g_autofree char *key = qfs_history_key_original(entry->key, NULL);
   const gboolean is_linked_value = qfs_trash_entry_is_replaced(entry) && entry->attr.nlink > 0;
   return qfs_trash_name(is_linked_value ? entry->number : qfs_key_dir(key), entry->seq);
 }
 
+QfsVersion qfs_deleted_find(const CliStore *store, const QfsDeleted *node,
+                            const QfsRecord *version) {
+  g_autofree char *source = version != node->live ? qfs_deleted_source(node, version) : NULL,
+                  *path = source != NULL ? g_build_filename(QFS_AT_NAME, source, node->name, NULL)
+                                         : qfs_deleted_path(node, "");
+  return qfs_version_of(source != NULL ? cli_open_control(store, path, O_PATH | O_NOFOLLOW)
+                                       : cli_open_below(store->root, path, O_PATH | O_NOFOLLOW));
+}
+
+static guint64 directory_of(const QfsRecord *row) {
+  g_autofree char *key = qfs_history_key_original(row->key, NULL);
+  return MAX(qfs_key_dir(key), QFS_ROOT_NUMBER);
+}
+
 /* Returns the directory of `parent` in which `entry` was deleted, or NULL if it has another path or
  * has left the trash. This also ends the cycles that can result when a number moves between paths. */
 static const QfsRecord *home_of(const QfsDeleted *parent, const QfsRecord *entry) {
-  g_autofree char *key = qfs_history_key_original(entry->key, NULL);
-  const guint64 number = MAX(qfs_key_dir(key), QFS_ROOT_NUMBER);
+  const guint64 number = directory_of(entry);
   for (guint i = 0; i <= parent->entries->len; i++) {
     const QfsRecord *home = i < parent->entries->len ? parent->entries->pdata[i] : parent->live;
     if (is_directory(home) && home->number == number &&
@@ -123,15 +158,10 @@ static const QfsRecord *home_of(const QfsDeleted *parent, const QfsRecord *entry
 typedef struct {
   const CliStore *store;
   CopyChannel *channel;
-  /* Maps the number of each hard-linked file to an array of its replaced values. It is NULL until
-   * the first hard link is found. */
+  /* Maps the number of each hard-linked file to an array of its replaced values. */
   GHashTable *linked_values;
+  gboolean has_linked_values; /* They are loaded when the first hard link is found. */
 } Loader;
-
-static void loader_clear(Loader *loader) {
-  g_clear_pointer(&loader->linked_values, g_hash_table_unref);
-}
-G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Loader, loader_clear)
 
 /* The listing of one of the directories that have had the path `node`. */
 typedef struct {
@@ -142,36 +172,21 @@ typedef struct {
   GPtrArray *links;           /* The current and deleted hard links that it has found. */
 } Listing;
 
+/* Hides the surplus entries that a sweep has yet to discard. A surplus directory stays, because it
+ * leads to its files until the sweep has recorded their loss. */
 static void take_entry(const Listing *listing, const char *name, QfsRecord *entry) {
-  if (home_of(listing->node, entry) == NULL)
+  if (!is_range(entry) && home_of(listing->node, entry) == NULL)
     return;
   QfsDeleted *child = child_of(listing->node, name);
-  if (child->lost != NULL && !qfs_trash_entry_is_replaced(entry) &&
-      qfs_trash_entry_time(entry) >= qfs_trash_entry_time(child->lost))
-    qfs_record_unref(g_steal_pointer(&child->lost));
-  GPtrArray *entries = qfs_trash_entry_is_replaced(entry) ? child->replaced : child->entries;
+  GPtrArray *entries = qfs_record_is_loss(entry)            ? child->losses
+                       : qfs_trash_entry_is_replaced(entry) ? child->replaced
+                                                            : child->entries;
   g_ptr_array_add(entries, qfs_record_ref(entry));
-  g_ptr_array_sort(entries, by_until);
-  qfs_record_unref(qfs_trash_entry_take_surplus(entries));
-}
-
-/* Returns TRUE if the tombstone is from an earlier directory than those of the listing. Tombstones
- * arrive without a sequence number, but a wrong answer only affects the report of lost files. */
-static gboolean is_inherited(const Listing *listing, const QfsRecord *tombstone) {
-  const QfsRecord *oldest = listing->directory, *entry;
-  for (guint n = 1; (entry = qfs_deleted_entry(listing->node, n)) != NULL; n++)
-    if (is_directory(entry) && entry->number == oldest->number)
-      oldest = entry;
-  return oldest->inherited_until != 0 && qfs_trash_entry_time(tombstone) < oldest->attr.btime_ns;
-}
-
-static void take_tombstone(const Listing *listing, const char *name, const QfsRecord *tombstone) {
-  QfsDeleted *child = child_of(listing->node, name);
-  const QfsRecord *known = child->lost != NULL ? child->lost : qfs_deleted_entry(child, 1);
-  if (known != NULL && qfs_trash_entry_time(known) >= qfs_trash_entry_time(tombstone))
-    return;
-  qfs_record_unref(child->lost);
-  child->lost = qfs_record_ref(tombstone);
+  if (entries->len > 1 && is_later(entries->pdata[entries->len - 2], entry))
+    g_ptr_array_sort(entries, by_until);
+  child->was_directory |= is_directory(entry);
+  if (entries == child->replaced || (entries == child->entries && !child->was_directory))
+    qfs_record_unref(qfs_trash_entry_take_surplus(entries));
 }
 
 /* Returns FALSE if the listing has passed the only name that is wanted. */
@@ -179,24 +194,17 @@ static gboolean take_row(const Listing *listing, QfsRecord *row) {
   g_autofree char *original = qfs_history_key_original(row->key, &row->seq);
   const char *name = qfs_key_name(original != NULL ? original : row->key);
   const int order = listing->only != NULL ? strcmp(name, listing->only) : 0;
-  if (order != 0 || !qfs_name_is_valid(name, NULL))
+  if (order != 0 || !(qfs_name_is_valid(name, NULL) || qfs_name_is_range(name)))
     return order <= 0;
   if (listing->only == NULL && g_str_has_prefix(name, QFS_DRAFT_PREFIX))
     return TRUE; /* A discarded draft must not pass for the user's last removal. */
   if (qfs_record_is_link(row) && (original != NULL ? qfs_record_is_trash_entry(row)
                                                    : listing->directory == listing->node->live))
     g_ptr_array_add(listing->links, qfs_record_ref(row));
-  if (original != NULL) {
-    if (qfs_record_is_trash_entry(row))
-      take_entry(listing, name, row);
-    else if (qfs_trash_entry_remover(row) != 0 && home_of(listing->node, row) != NULL)
-      take_tombstone(listing, name, row); /* The trash in etcd has noted a lost file. */
-  } else if (!qfs_record_exists(row)) {
-    if (qfs_trash_entry_remover(row) != 0 && !is_inherited(listing, row))
-      take_tombstone(listing, name, row);
-  } else if (listing->directory == listing->node->live) {
+  if (original != NULL && (qfs_record_is_trash_entry(row) || qfs_record_is_loss(row)))
+    take_entry(listing, name, row);
+  else if (original == NULL && qfs_record_exists(row) && listing->directory == listing->node->live)
     child_of(listing->node, name)->live = qfs_record_ref(row);
-  }
   return TRUE;
 }
 
@@ -208,7 +216,7 @@ static gboolean list_after(const Listing *listing, const char *key, TakeRow take
   qfs_key_split(key, &dir_len, &name);
   g_autofree char *dir = g_strndup(key, dir_len), *after = g_strdup(name);
   for (;;) {
-    const QfsCopyMessage request = {.verb = QFS_COPY_LIST, .key = dir, .key2 = after, .flag = TRUE};
+    const QfsCopyMessage request = {.verb = QFS_COPY_LIST, .key = dir, .key2 = after};
     g_autoptr(QfsCopyMessage) page = copy_channel_call(listing->loader->channel, request, error);
     for (guint i = 0; page != NULL && i < page->records->len; i++)
       if (!take(listing, page->records->pdata[i]))
@@ -227,7 +235,7 @@ static gboolean take_linked_value(const Listing *listing, QfsRecord *row) {
   g_free(qfs_history_key_original(row->key, &row->seq));
   GPtrArray *values = g_hash_table_lookup(listing->loader->linked_values, &row->number);
   if (values == NULL) {
-    values = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+    values = records_new();
     g_hash_table_insert(listing->loader->linked_values, &row->number, values);
   }
   g_ptr_array_add(values, qfs_record_ref(row));
@@ -257,9 +265,8 @@ static void take_values_of_link(const Listing *listing, const QfsRecord *link) {
 
 static gboolean take_linked_values(const Listing *listing, GError **error) {
   Loader *loader = listing->loader;
-  if (listing->links->len > 0 && loader->linked_values == NULL) {
-    loader->linked_values =
-        g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, (GDestroyNotify)g_ptr_array_unref);
+  if (listing->links->len > 0 && !loader->has_linked_values) {
+    loader->has_linked_values = TRUE;
     g_autofree char *first = qfs_history_key(QFS_LINK_DIR "/", 0);
     if (!list_after(listing, first, take_linked_value, error))
       return FALSE;
@@ -278,23 +285,20 @@ static gboolean list_directory(const Listing *listing, GError **error) {
     *last = (char)(*last - (*last - 1 == '/' ? 2 : 1));
   }
   return list_after(listing, history_key, take_row, error) &&
-         list_after(listing, key, take_row, error) && take_linked_values(listing, error);
+         (listing->directory != listing->node->live || list_after(listing, key, take_row, error)) &&
+         take_linked_values(listing, error);
 }
 
 /* Lists each directory that has had the node's path, newest first. */
 static gboolean load_children(Loader *loader, QfsDeleted *node, const char *only, GError **error) {
-  guint64 numbers[QFS_TRASH_PER_NAME + 1] = {0};
+  g_autoptr(GHashTable) listed = g_hash_table_new(g_int64_hash, g_int64_equal);
   for (guint n = 0; n <= node->entries->len; n++) {
-    g_autoptr(GPtrArray) links = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
+    g_autoptr(GPtrArray) links = records_new();
     const Listing listing = {loader, node, n == 0 ? node->live : qfs_deleted_entry(node, n), only,
                              links};
-    if (!is_directory(listing.directory))
-      continue;
-    numbers[n] = listing.directory->number;
-    guint first = 0;
-    while (numbers[first] != numbers[n])
-      first++;
-    if (first == n && !list_directory(&listing, error))
+    if (is_directory(listing.directory) &&
+        g_hash_table_add(listed, (gpointer)&listing.directory->number) &&
+        !list_directory(&listing, error))
       return FALSE;
   }
   return TRUE;
@@ -306,18 +310,12 @@ static gboolean has_sqlite_header(const Loader *loader, const QfsDeleted *node,
   static const char header[] = "SQLite format 3";
   if (version == NULL || is_directory(version))
     return FALSE;
-  g_autofree char *source = version != node->live ? qfs_deleted_source(node, version) : NULL,
-                  *path = source != NULL ? g_build_filename(QFS_AT_NAME, source, node->name, NULL)
-                                         : qfs_deleted_path(node, "");
-  g_auto(CliFd) found = source != NULL ? cli_open_control(loader->store, path, O_PATH)
-                                       : cli_open_below(loader->store->root, path, O_PATH);
-  struct stat st;
-  if (found < 0 || fstat(found, &st) != 0)
-    return errno != ELOOP;
-  if (!S_ISREG(st.st_mode) || st.st_size < (off_t)sizeof header)
+  g_auto(QfsVersion) file = qfs_deleted_find(loader->store, node, version);
+  if (file.error != 0)
+    return file.error != ELOOP;
+  if (!S_ISREG(file.st.st_mode) || file.st.st_size < (off_t)sizeof header)
     return FALSE;
-  g_autofree char *link = g_strdup_printf("/proc/self/fd/%d", found);
-  g_auto(CliFd) fd = open(link, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+  g_auto(CliFd) fd = qfs_version_open(&file);
   char start[sizeof header] = "";
   return fd < 0 || read(fd, start, sizeof start) < 0 || memcmp(start, header, sizeof header) == 0;
 }
@@ -336,7 +334,7 @@ static void find_sidecars(const Loader *loader, QfsDeleted *node) {
   for (QfsSidecar kind = 0; kind < QFS_SIDECARS; kind++) {
     g_autofree char *name = g_strconcat(node->name, sidecar_suffixes[kind], NULL);
     QfsDeleted *sibling = g_tree_lookup(node->parent->children, name);
-    if (sibling == NULL || (sibling->entries->len == 0 && sibling->lost == NULL) ||
+    if (sibling == NULL || sibling->entries->len + sibling->losses->len == 0 ||
         is_directory(sibling->live) || is_directory(qfs_deleted_entry(sibling, 1)))
       continue;
     if (!has_header && !(has_header = is_database(loader, node)))
@@ -348,7 +346,7 @@ static void find_sidecars(const Loader *loader, QfsDeleted *node) {
 
 /* Loads the sidecars of the named path, which lie outside its tree. */
 static gboolean load_sidecars(Loader *loader, QfsDeleted *top, GError **error) {
-  if (top->entries->len == 0 || !is_database(loader, top))
+  if (top->entries->len == 0 || !(top->is_database = is_database(loader, top)))
     return TRUE;
   for (QfsSidecar kind = 0; kind < QFS_SIDECARS; kind++) {
     g_autofree char *name = g_strconcat(top->name, sidecar_suffixes[kind], NULL);
@@ -372,7 +370,7 @@ static gboolean load_tree(Loader *loader, QfsDeleted *node, GError **error) {
     if (!load_tree(loader, child, error))
       return FALSE;
     find_sidecars(loader, child);
-    if (child->entries->len + child->replaced->len == 0 && child->lost == NULL &&
+    if (child->entries->len + child->replaced->len + child->losses->len == 0 &&
         g_tree_nnodes(child->children) == 0)
       g_ptr_array_add(intact, child->name);
   }
@@ -381,12 +379,21 @@ static gboolean load_tree(Loader *loader, QfsDeleted *node, GError **error) {
   return TRUE;
 }
 
+/* Loads the ranges that may cover `top` from outside its tree. */
+static gboolean load_ranges(Loader *loader, QfsDeleted *root, QfsDeleted *top, GError **error) {
+  return top == root || (load_children(loader, root, QFS_RANGE_OF_STORE, error) &&
+                         load_children(loader, top->parent, QFS_RANGE_OF_DIRECTORY, error));
+}
+
 QfsDeleted *qfs_deleted_load(const CliHistory *history, gboolean with_tree) {
   g_autoptr(GError) error = NULL;
   g_autoptr(CopyChannel) channel = copy_channel_open(history->store, FALSE, &error);
-  g_auto(Loader) loader = {history->store, channel, NULL};
+  g_autoptr(GHashTable) linked_values =
+      g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, (GDestroyNotify)g_ptr_array_unref);
+  Loader loader = {history->store, channel, linked_values, FALSE};
   g_auto(GStrv) way = g_strsplit(history->key, "/", -1);
   g_autoptr(QfsDeleted) node = child_of(NULL, "");
+  QfsDeleted *root = node;
   node->live = qfs_record_new("");
   node->live->kind = QFS_KIND_DIRECTORY;
   node->live->number = QFS_ROOT_NUMBER;
@@ -394,7 +401,8 @@ QfsDeleted *qfs_deleted_load(const CliHistory *history, gboolean with_tree) {
        *name != NULL && channel != NULL && load_children(&loader, node, *name, &error); name++)
     node = child_of(node, *name);
   if (error == NULL &&
-      (!with_tree || (load_tree(&loader, node, &error) && load_sidecars(&loader, node, &error))))
+      (!with_tree || (load_tree(&loader, node, &error) && load_sidecars(&loader, node, &error) &&
+                      load_ranges(&loader, root, node, &error))))
     return g_steal_pointer(&node);
   cli_history_fail(history, history->path, error->code);
   return NULL;
@@ -403,27 +411,21 @@ QfsDeleted *qfs_deleted_load(const CliHistory *history, gboolean with_tree) {
 /* ---- Finding a removal ---- */
 
 static const QfsRecord *last_deletion(const QfsDeleted *node) {
-  return node->lost != NULL ? node->lost : qfs_deleted_entry(node, 1);
-}
-
-static gboolean is_later(const QfsRecord *a, const QfsRecord *b) {
-  return qfs_record_exists(a) && qfs_record_exists(b)
-             ? a->seq > b->seq
-             : qfs_trash_entry_time(a) > qfs_trash_entry_time(b);
+  return qfs_deleted_lost(node) != NULL ? qfs_deleted_lost(node) : qfs_deleted_entry(node, 1);
 }
 
 /* A removal that has been undone still counts as the last one, so that repeating the command does
  * not restore ever older files. */
 static gboolean is_restored(const QfsRecord *live, const QfsRecord *entry) {
-  return live->kind == entry->kind &&
-         (is_directory(live) || live->attr.mtime_ns == entry->attr.mtime_ns);
+  return is_directory(live)
+             ? S_ISDIR(entry->attr.mode)
+             : live->kind == entry->kind && live->attr.mtime_ns == entry->attr.mtime_ns;
 }
 
 /* A file that has taken the name of a deleted directory does not replace the files that were in it. */
 static gboolean is_missing(const QfsDeleted *node) {
   return node->live == NULL ||
-         (!is_directory(node->live) && is_directory(qfs_deleted_entry(node, 1)) &&
-          g_tree_nnodes(node->children) > 0);
+         (!is_directory(node->live) && node->was_directory && g_tree_nnodes(node->children) > 0);
 }
 
 const QfsRecord *qfs_deleted_last(QfsDeleted *top) {
@@ -434,7 +436,8 @@ const QfsRecord *qfs_deleted_last(QfsDeleted *top) {
   for (guint i = 0; i < all->len; i++) {
     const QfsDeleted *node = all->pdata[i];
     const QfsRecord *deletion = last_deletion(node);
-    if (deletion == NULL || !(is_missing(node) || is_restored(node->live, deletion)))
+    if (deletion == NULL || qfs_is_expiry_mark(deletion) ||
+        !(is_missing(node) || is_restored(node->live, deletion)))
       continue;
     const int rank = node->is_sidecar ? 2 : expires(deletion);
     if (last[rank] == NULL || is_later(deletion, last[rank]))
@@ -462,8 +465,7 @@ static gint64 find_start(QfsDeleted *top, const QfsRecord *last) {
   for (guint i = 0; i < all->len; i++) {
     const QfsDeleted *node = all->pdata[i];
     g_ptr_array_extend(deletions, node->entries, NULL, NULL);
-    if (node->lost != NULL)
-      g_ptr_array_add(deletions, node->lost);
+    g_ptr_array_extend(deletions, node->losses, NULL, NULL);
   }
   g_ptr_array_sort(deletions, by_time);
   gint64 start_ns = qfs_trash_entry_time(last);
@@ -481,33 +483,70 @@ static gint64 find_start(QfsDeleted *top, const QfsRecord *last) {
 
 /* Keys that expire are included so that they are reported as skipped. */
 static gboolean is_in_removal(const Selection *selection, const QfsRecord *deletion) {
+  if (qfs_is_expiry_mark(deletion))
+    return selection->last != NULL && selection->start_ns <= qfs_trash_entry_time(deletion);
+  if (selection->last == NULL)
+    return TRUE;
+  if (is_range(deletion))
+    return qfs_trash_entry_time(deletion) > selection->start_ns - PAUSE_NS &&
+           qfs_loss_first_time(deletion) < qfs_trash_entry_time(selection->last) + PAUSE_NS;
   return expires(deletion) && !expires(selection->last)
              ? qfs_trash_entry_time(deletion) > selection->start_ns - PAUSE_NS
              : qfs_trash_entry_time(deletion) >= selection->start_ns &&
                    !is_later(deletion, selection->last);
 }
 
-static gboolean includes_loss(const Selection *selection, const QfsDeleted *node) {
-  if (node->lost == NULL || node->live != NULL)
-    return FALSE;
-  return selection->last == NULL ? node->entries->len > 0 : is_in_removal(selection, node->lost);
+/* Returns the newest of a node's entries or losses that is in the removal, or NULL. */
+static const QfsRecord *newest_in(const Selection *selection, const GPtrArray *deletions) {
+  for (guint i = deletions->len; i-- > 0;)
+    if (is_in_removal(selection, deletions->pdata[i]))
+      return deletions->pdata[i];
+  return NULL;
 }
 
-static const QfsRecord *choose_entry(const Selection *selection, const QfsDeleted *node) {
-  if (selection->last == NULL)
-    return is_missing(node) ? qfs_deleted_entry(node, 1) : NULL;
+/* A lost tree matters even if its name has been used again. */
+static gboolean has_lost_tree(const Selection *selection, const QfsDeleted *node) {
+  for (guint i = 0; i < node->losses->len; i++) {
+    const QfsRecord *loss = node->losses->pdata[i];
+    if (S_ISDIR(loss->attr.mode) && is_in_removal(selection, loss))
+      return TRUE;
+  }
+  return FALSE;
+}
+
+static gboolean has_removed_child(const Selection *selection, const QfsDeleted *node) {
+  for (GTreeNode *at = g_tree_node_first(node->children); at != NULL; at = g_tree_node_next(at)) {
+    const QfsDeleted *child = g_tree_node_value(at);
+    if (newest_in(selection, child->entries) != NULL ||
+        newest_in(selection, child->losses) != NULL || has_removed_child(selection, child))
+      return TRUE;
+  }
+  return FALSE;
+}
+
+/* Returns the entry to restore at `node`, or NULL, and notes what the removal lacks at that path. */
+static const QfsRecord *choose_entry(Selection *selection, QfsDeleted *node) {
   if (qfs_trash_entry_is_replaced(selection->last))
     return selection->last;
-  const QfsRecord *entry;
-  for (guint n = 1; (entry = qfs_deleted_entry(node, n)) != NULL; n++)
-    if (is_in_removal(selection, entry))
-      return entry;
-  return NULL;
+  const QfsRecord *entry = selection->last != NULL || is_missing(node)
+                               ? newest_in(selection, node->entries)
+                               : NULL,
+                  *loss = node->live == NULL ? newest_in(selection, node->losses) : NULL;
+  const gboolean is_lost = loss != NULL && (entry == NULL || is_later(loss, entry));
+  if (is_lost || has_lost_tree(selection, node))
+    g_ptr_array_add(selection->result.lost, node);
+  if (entry == NULL || is_directory(entry))
+    return entry;
+  if (has_removed_child(selection, node) && is_directory(node->live))
+    return NULL;
+  if (has_removed_child(selection, node))
+    g_ptr_array_add(selection->result.hidden, node);
+  return is_lost ? NULL : entry;
 }
 
 /* Counts what `undelete --all` would restore at and below a missing path. */
 static void count_left(QfsRemoval *removal, const QfsDeleted *node) {
-  const QfsRecord *entry = node->lost == NULL ? qfs_deleted_entry(node, 1) : NULL;
+  const QfsRecord *entry = qfs_deleted_lost(node) == NULL ? qfs_deleted_entry(node, 1) : NULL;
   if (!is_directory(entry)) {
     removal->files_left += entry != NULL && !expires(entry) && !node->is_sidecar;
     return;
@@ -568,14 +607,14 @@ static QfsRestoreNode *add_node(GPtrArray *nodes, const QfsDeleted *node, const 
 }
 
 /* Returns the deletion of the last sidecar that was created before the entry `database` was deleted,
- * or NULL. The result is a tombstone if the trash may have lost that file. */
+ * or NULL. The result is a loss if the trash may have lost that file. */
 static const QfsRecord *sidecar_of(const QfsDeleted *sidecar, const QfsRecord *database) {
   const QfsRecord *entry;
   for (guint n = 1; (entry = qfs_deleted_entry(sidecar, n)) != NULL; n++)
     if (!is_directory(entry) && entry->attr.btime_ns <= qfs_trash_entry_time(database))
       break;
-  return sidecar->lost != NULL && (entry == NULL || !is_later(entry, database)) ? sidecar->lost
-                                                                                : entry;
+  const QfsRecord *loss = qfs_deleted_lost(sidecar);
+  return loss != NULL && (entry == NULL || !is_later(entry, database)) ? loss : entry;
 }
 
 /* Returns TRUE if the sidecar that ended with `deletion` must return with the entry `database`. */
@@ -605,7 +644,7 @@ static GPtrArray *select_sidecars(Selection *selection, const QfsDeleted *node,
     if (deletion == NULL || !belongs_to(selection, kind, deletion, entry))
       continue;
     g_hash_table_add(selection->result.sidecars, sidecar);
-    if (deletion == sidecar->lost) {
+    if (qfs_record_is_loss(deletion)) {
       g_ptr_array_add(selection->result.lost, sidecar);
     } else if (is_exposed(sidecar, deletion)) {
       g_ptr_array_add(selection->result.exposed, sidecar);
@@ -619,7 +658,7 @@ static GPtrArray *select_sidecars(Selection *selection, const QfsDeleted *node,
 
 /* Notes a missing sidecar unless its database, which sorts before it, has selected it. */
 static void withhold(QfsRemoval *removal, const QfsDeleted *sidecar) {
-  if (sidecar->live == NULL && sidecar->lost == NULL &&
+  if (sidecar->live == NULL && qfs_deleted_lost(sidecar) == NULL &&
       !g_hash_table_contains(removal->sidecars, sidecar))
     add_node(removal->withheld, sidecar, qfs_deleted_entry(sidecar, 1), NULL);
 }
@@ -634,10 +673,6 @@ static void select_children(Selection *selection, QfsDeleted *node, GPtrArray *n
 static void select_node(Selection *selection, QfsDeleted *node, GPtrArray *nodes) {
   if (node->is_sidecar) {
     withhold(&selection->result, node);
-    return;
-  }
-  if (includes_loss(selection, node)) {
-    g_ptr_array_add(selection->result.lost, node);
     return;
   }
   const QfsRecord *entry = choose_entry(selection, node), *newest = qfs_deleted_entry(node, 1);
@@ -668,7 +703,7 @@ static void select_node(Selection *selection, QfsDeleted *node, GPtrArray *nodes
 static void choose_ancestors(QfsDeleted *top) {
   for (QfsDeleted *above = top->parent; above != NULL; above = above->parent) {
     above->destination = above->live;
-    for (guint n = QFS_TRASH_PER_NAME; n > 0 && !is_directory(above->live); n--)
+    for (guint n = above->entries->len; n > 0 && !is_directory(above->live); n--)
       if (is_directory(qfs_deleted_entry(above, n)))
         above->destination = qfs_deleted_entry(above, n);
   }
@@ -683,17 +718,51 @@ static void add_ancestors(QfsRemoval *removal, const QfsDeleted *top) {
   }
 }
 
+/* Returns TRUE if a loss of `node`, which is an ancestor of `top` or holds ranges, may stand for a part of
+ * the removal, or for a later deletion of `top` than the one that passes for its last. A range never
+ * stands for that in the directory of that entry (cluster/trash_losses.h). */
+static gboolean may_cover(const Selection *selection, QfsDeleted *top, const QfsDeleted *node) {
+  const QfsRecord *last = selection->last;
+  const gboolean is_of_store = strcmp(node->name, QFS_RANGE_OF_STORE) == 0,
+                 has_parts = top->is_database ||
+                             (is_of_store && (top->was_directory || is_directory(top->live)));
+  for (guint i = 0; i < node->losses->len; i++) {
+    const QfsRecord *loss = node->losses->pdata[i];
+    const gboolean is_last = last != NULL && top->live == NULL && last == last_deletion(top);
+    if (is_range(loss) && (has_parts || (is_last && qfs_is_expiry_mark(loss))) &&
+        is_in_removal(selection, loss))
+      return TRUE;
+    if (is_last && is_later(loss, last) &&
+        (is_range(loss) ? !is_of_store && directory_of(loss) != directory_of(last)
+                        : S_ISDIR(loss->attr.mode)))
+      return TRUE;
+  }
+  return FALSE;
+}
+
+static void note_losses_above(Selection *selection, QfsDeleted *top) {
+  for (QfsDeleted *above = top->parent; above != NULL; above = above->parent) {
+    QfsDeleted *const nodes[] = {above, g_tree_lookup(above->children, QFS_RANGE_OF_DIRECTORY),
+                                 g_tree_lookup(above->children, QFS_RANGE_OF_STORE)};
+    for (guint i = 0; i < G_N_ELEMENTS(nodes); i++)
+      if (nodes[i] != NULL && may_cover(selection, top, nodes[i]))
+        g_ptr_array_add(selection->result.lost, nodes[i]);
+  }
+}
+
 QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean in_place) {
   Selection selection = {.last = last,
                          .start_ns = last != NULL ? find_start(top, last) : 0,
                          .in_place = in_place,
                          .result = {.nodes = g_ptr_array_new_with_free_func(restore_node_free),
                                     .lost = g_ptr_array_new(),
+                                    .hidden = g_ptr_array_new(),
                                     .exposed = g_ptr_array_new(),
                                     .withheld = g_ptr_array_new_with_free_func(restore_node_free),
                                     .sidecars = g_hash_table_new(NULL, NULL)}};
   if (in_place)
     choose_ancestors(top);
+  note_losses_above(&selection, top);
   (top->parent != NULL ? select_node : select_children)(&selection, top, selection.result.nodes);
   for (QfsSidecar kind = 0; kind < QFS_SIDECARS; kind++)
     if (top->sidecars[kind] != NULL)
@@ -706,6 +775,7 @@ QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean i
 void qfs_removal_clear(QfsRemoval *removal) {
   g_ptr_array_unref(removal->nodes);
   g_ptr_array_unref(removal->lost);
+  g_ptr_array_unref(removal->hidden);
   g_ptr_array_unref(removal->exposed);
   g_ptr_array_unref(removal->withheld);
   g_hash_table_unref(removal->sidecars);

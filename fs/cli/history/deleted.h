@@ -11,6 +11,9 @@
  * processes made the deletions. Replaced values are no part of it. Keys that expire neither end nor
  * extend it, because their programs delete them all the time.
  *
+ * The losses of a name count as its deletions. A range (storage/record/trash_entry.h) appears as a loss
+ * of the name under which it is stored, and affects the removals that it overlaps.
+ *
  * X-journal, X-wal and X-shm are sidecars if some version of X begins with SQLite's header. SQLite
  * applies whichever sidecars it finds, so one from another time damages the database. A sidecar is
  * therefore selected only together with the version of X to which it belongs, or if it is the named
@@ -20,6 +23,7 @@
  */
 #pragma once
 
+#include "fs/cli/history/compare.h"
 #include "fs/cli/history/history.h"
 #include "storage/record/trash_entry.h"
 
@@ -34,13 +38,15 @@ struct QfsDeleted {
   char *name;
   QfsRecord *live;    /* The current file, or NULL. */
   GPtrArray *entries; /* Its deleted files (QfsRecord), oldest first. Their `seq` is their UNTIL. */
-  GPtrArray *replaced; /* Its replaced values, likewise. */
-  QfsRecord *lost;     /* The tombstone of its last deletion if that has no entry, or NULL. */
+  GPtrArray *replaced;    /* Its replaced values, likewise. */
+  GPtrArray *losses;      /* Its deletions that have no entry, likewise. */
+  gboolean was_directory; /* One of its entries is a directory. */
   /* The directory that will contain the selected entries below this path, or NULL for one that the
    * user has chosen. qfs_deleted_select sets it. */
   const QfsRecord *destination;
   GTree *children;                    /* Maps names to QfsDeleted. */
   QfsDeleted *sidecars[QFS_SIDECARS]; /* The siblings that are its deleted sidecars, or NULL. */
+  gboolean is_database;               /* Set only for the path that was loaded. */
   gboolean is_sidecar;                /* Never set for the path that was loaded. */
 };
 
@@ -59,9 +65,14 @@ char *qfs_deleted_path(const QfsDeleted *node, const char *root);
 const QfsRecord *qfs_deleted_entry(const QfsDeleted *node, guint n);
 /* Like qfs_deleted_entry, but counts the replaced values too. */
 const QfsRecord *qfs_deleted_version(const QfsDeleted *node, guint n);
+/* Returns the last deletion of a node if that is a loss, and otherwise NULL. */
+const QfsRecord *qfs_deleted_lost(const QfsDeleted *node);
 /* Returns the allocated name of the directory in .quorumfs/at that has this entry of `node`. */
 char *qfs_deleted_source(const QfsDeleted *node, const QfsRecord *entry);
-/* Returns the entry or lost tombstone that ends the last removal at or below `top`, or NULL. */
+/* Looks up an entry of `node`, or its current file. */
+QfsVersion qfs_deleted_find(const CliStore *store, const QfsDeleted *node,
+                            const QfsRecord *version);
+/* Returns the entry or loss that ends the last removal at or below `top`, or NULL. */
 const QfsRecord *qfs_deleted_last(QfsDeleted *top);
 
 /* A name in the tree that a selection puts together from entries of the trash. */
@@ -69,7 +80,7 @@ typedef struct {
   const QfsDeleted *origin;
   /* The directory in .quorumfs/at that has the file, or NULL for a directory that still exists. */
   char *source;
-  guint64 link;        /* Names with the same nonzero value are hard links to one file. */
+  guint64 link;        /* Names with the same nonzero value were hard links to one file. */
   guint64 ino;         /* The inode number that the source must have, or 0 for any. */
   GPtrArray *children; /* The QfsRestoreNodes in a directory. */
   GPtrArray *sidecars; /* NULL, or the QfsRestoreNodes without which this file must not appear. */
@@ -77,7 +88,8 @@ typedef struct {
 
 typedef struct {
   GPtrArray *nodes;     /* The QfsRestoreNodes, which point into the QfsDeleted tree. */
-  GPtrArray *lost;      /* The QfsDeleted that belong to the removal, but are not in the trash. */
+  GPtrArray *lost;      /* The QfsDeleted that belong to the removal, and have a loss in it. */
+  GPtrArray *hidden;    /* The QfsDeleted that were trees before they were the selected file. */
   GPtrArray *exposed;   /* The QfsDeleted that are left out because they would be protected less. */
   GPtrArray *withheld;  /* The QfsRestoreNodes of the missing sidecars that must not return. */
   GHashTable *sidecars; /* The set of the QfsDeleted that are selected as sidecars. */

@@ -1,8 +1,6 @@
 /* diff_command.c - the `quorumfs diff` command, which prints the changes (diff.h) since a snapshot. */
-#include "fs/cli/history/compare.h"
 #include "fs/cli/history/diff.h"
 #include "fs/cli/history/timeline.h"
-#include "fs/util/shell.h"
 
 #include <errno.h>
 #include <string.h>
@@ -35,17 +33,12 @@ static gboolean print_json(const CliHistory *history, const char *from, const ch
   return cli_show(result, NULL) == CLI_OK;
 }
 
-static char *quoted(const CliHistory *history, const char *key, gboolean is_directory) {
-  g_autofree char *path = g_build_filename(history->root, key, is_directory ? "/" : "", NULL);
-  return qfs_shell_word(path);
-}
-
 static gboolean print_text(const CliHistory *history, const GArray *changes) {
   g_autoptr(GString) text = g_string_new(NULL);
   for (guint i = 0; i < changes->len; i++) {
     const QfsDiffChange *change = &g_array_index(changes, QfsDiffChange, i);
-    g_autofree char *old = quoted(history, change->from, change->is_directory),
-                    *now = quoted(history, change->to, change->is_directory);
+    g_autofree char *old = cli_path_word(history->root, change->from, change->is_directory),
+                    *now = cli_path_word(history->root, change->to, change->is_directory);
     g_string_append_printf(text, "%-10s ", kind_names[change->kind]);
     if (change->kind == QFS_DIFF_RENAMED)
       g_string_append_printf(text, "%s -> ", old);

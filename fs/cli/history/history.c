@@ -86,6 +86,18 @@ JsonObject *cli_history_status(const CliHistory *history, JsonParser *parser) {
   return status;
 }
 
+char *cli_path_word(const char *root, const char *key, gboolean is_directory) {
+  g_autofree char *path = g_build_filename(root, key, is_directory ? "/" : "", NULL);
+  return qfs_shell_word(path);
+}
+
+void cli_set_size(JsonObject *object, gint64 size) {
+  if (size >= 0)
+    json_object_set_int_member(object, "size", size);
+  else
+    json_object_set_null_member(object, "size");
+}
+
 /* ---- Finding a path ---- */
 
 /* Checks access to the history by opening .quorumfs/at, and by listing it if the store keeps

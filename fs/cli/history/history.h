@@ -62,6 +62,10 @@ int cli_history_resolve(const CliHistory *history, char **when);
 /* Returns the allocated word with which a text names the version `when`. On a terminal, that of an
  * automatic snapshot is its local time, which selects the same snapshot. */
 char *cli_history_word(const CliHistory *history, const char *when);
+/* Returns the allocated path of `key` below `root`, quoted for a shell. That of a directory ends in '/'. */
+char *cli_path_word(const char *root, const char *key, gboolean is_directory);
+/* Sets the member "size" of `object`, which is null if `size` is negative. */
+void cli_set_size(JsonObject *object, gint64 size);
 /* Returns the name or time that selects `snapshot`, an element of "snapshots" in status.json. */
 const char *cli_history_when(JsonObject *snapshot);
 /* Returns the element of "snapshots" in `status` that cli_history_open opens for `when`, or NULL. */

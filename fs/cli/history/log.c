@@ -14,12 +14,10 @@ static gboolean print_json(const GArray *rows) {
     JsonObject *object = json_object_new();
     json_object_set_string_member(object, "time", time);
     json_object_set_string_member(object, "change", row->change);
-    if (row->size >= 0)
-      json_object_set_int_member(object, "size", row->size);
-    else
-      json_object_set_null_member(object, "size");
+    cli_set_size(object, row->size);
     json_object_set_string_member(object, "at", row->at);
     json_object_set_string_member(object, "source", places[row->where]);
+    json_object_set_boolean_member(object, "follows_gap", row->follows_gap);
     json_array_add_object_element(list, object);
   }
   return cli_show(result, NULL) == CLI_OK;
@@ -32,6 +30,8 @@ static gboolean print_table(const CliHistory *history, const GArray *rows) {
     g_autofree char *time = cli_time_text(row->time_s), *size = cli_size_text(row->size),
                     *at = cli_history_word(history, row->at);
     cli_table_add(table, time, size, row->change, at);
+    if (row->follows_gap)
+      cli_table_add(table, "", "", "not kept", "");
   }
   g_autofree char *text = cli_table_text(table);
   return cli_print(text);
@@ -60,7 +60,8 @@ int cli_log(int argc, char **argv) {
           "'quorumfs undelete --at NAME --into DIR PATH' instead.\n"
           "\n"
           "A removal happened at or before its time. A directory counts as changed when a\n"
-          "name in it changes. Renames are not followed.\n"
+          "name in it changes. Renames are not followed. A line 'not kept' shows where the\n"
+          "file may have had other values, which the store no longer has.\n"
           "\n"
           "Exit status:\n"
           "  0  the versions were listed\n"

@@ -7,7 +7,6 @@
 #include "fs/control/status/format.h"
 #include "fs/util/shell.h"
 #include "fs/util/snapshot_name.h"
-#include "storage/record/hash.h"
 
 #include <string.h>
 #include <sys/statvfs.h>
@@ -48,11 +47,6 @@ static const char *const change_names[QFS_STEP_KINDS] = {[QFS_STEP_ADD] = "added
 
 static char *path_of(const Restore *r, const char *key) {
   return g_build_filename(r->history.root, key, NULL);
-}
-
-static char *word_of(const Restore *r, const char *key, gboolean is_directory) {
-  g_autofree char *path = g_build_filename(r->history.root, key, is_directory ? "/" : "", NULL);
-  return qfs_shell_word(path);
 }
 
 static int fail_at(const Restore *r, const char *key, int error) {
@@ -137,10 +131,11 @@ static int print_json(const Restore *r) {
 }
 
 static void append_change(const Restore *r, GString *text, const QfsStep *step) {
-  g_autofree char *path = word_of(r, step->key, step->is_directory);
+  g_autofree char *path = cli_path_word(r->history.root, step->key, step->is_directory);
   g_string_append_printf(text, "%-8s ", change_names[step->kind]);
   if (step->kind == QFS_STEP_RENAME) {
-    g_autofree char *old_path = word_of(r, step->donor->live_key, step->is_directory);
+    g_autofree char *old_path =
+        cli_path_word(r->history.root, step->donor->live_key, step->is_directory);
     g_string_append_printf(text, "%s -> ", old_path);
   }
   g_string_append(text, path);
@@ -157,7 +152,7 @@ static int print_text(const Restore *r) {
     if (is_reported(r, r->rollback.steps->pdata[i]))
       append_change(r, text, r->rollback.steps->pdata[i]);
   for (guint i = 0; i < r->rollback.kept->len; i++) {
-    g_autofree char *path = word_of(r, r->rollback.kept->pdata[i], FALSE);
+    g_autofree char *path = cli_path_word(r->history.root, r->rollback.kept->pdata[i], FALSE);
     g_string_append_printf(text, "kept     %s (an expiring key blocks its way back)\n", path);
   }
   const guint planned = count_changes(r, QFS_STEP_PLANNED),
@@ -169,7 +164,7 @@ static int print_text(const Restore *r) {
                          planned == 1 ? "" : "s", cli_run.dry_run ? "would be made" : "made",
                          r->where == QFS_IN_SNAPSHOT ? "snapshot" : "version", at);
   cli_history_append_expiring(text, r->rollback.skipped->len);
-  g_autofree char *path = word_of(r, r->history.key, FALSE),
+  g_autofree char *path = cli_path_word(r->history.root, r->history.key, FALSE),
                   *root = qfs_shell_word(r->history.root);
   if (r->undo != NULL)
     g_string_append_printf(text,

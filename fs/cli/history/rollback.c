@@ -5,7 +5,6 @@
  */
 #include "fs/cli/history/rollback.h"
 #include "fs/cli/history/copy_file.h"
-#include "fs/cli/history/history.h"
 #include "storage/record/xattrs.h"
 
 #include <linux/limits.h>

@@ -4,7 +4,6 @@
  * missing file whose namesake lies elsewhere is renamed. If that holds for a directory, and all that
  * is in it moves along with it, the trees are compared once more as if it were back in place.
  */
-#include "fs/cli/history/history.h"
 #include "fs/cli/history/rollback.h"
 #include "fs/util/acl.h"
 #include "storage/record/hash.h"
@@ -19,6 +18,7 @@ typedef struct {
   GHashTable *renamed;  /* Maps the path of each directory that is renamed to its present path. */
   GHashTable *vacated;  /* The set of those present paths. */
   GHashTable *stranded; /* The birth times of the files whose old paths are left alone. */
+  GHashTable *links; /* Maps a QfsRestoreNode.link to a GPtrArray of one step for each version. */
 } Planner;
 
 /* One path in the two trees. */
@@ -126,6 +126,23 @@ QfsVersion qfs_rollback_find_old(const QfsRollback *rollback, const char *key) {
     old.error = error != 0 ? error : ENOENT;
   }
   return old;
+}
+
+/* The names of a hard-linked file have separate entries in the trash, and the file may have changed
+ * between their deletions. Returns a number that `step` shares only with the steps of equal versions. */
+static guint64 identify_version(const Planner *planner, QfsStep *step, const QfsVersion *old) {
+  const guint64 *link = &node_at(planner->rollback, step->key)->link;
+  GPtrArray *versions = g_hash_table_lookup(planner->links, link);
+  if (versions == NULL)
+    g_hash_table_insert(planner->links, (gpointer)link, versions = g_ptr_array_new());
+  for (guint i = versions->len; i-- > 0;) {
+    const QfsStep *first = versions->pdata[i];
+    g_auto(QfsVersion) other = qfs_rollback_find_old(planner->rollback, first->key);
+    if (other.error == 0 && qfs_version_compare(old, &other) == QFS_NOTHING_DIFFERS)
+      return first->old.ino;
+  }
+  g_ptr_array_add(versions, step);
+  return G_MAXUINT64 - step->index;
 }
 
 static int compare_names(gconstpointer a, gconstpointer b, gpointer unused) {
@@ -363,10 +380,10 @@ G_NO_INLINE static int plan_missing_file(const Planner *planner, const Place *pl
   if (live->error != 0 && place->is_exposed)
     return QFS_EEXPOSED;
   const QfsRestoreNode *node = node_at(rollback, place->key);
-  const guint64 link = node != NULL ? node->link : 0;
+  const gboolean is_link = node != NULL && node->link != 0;
   QfsStep *step = add_step(planner, live->error == 0 ? QFS_STEP_KEEP : QFS_STEP_ADD, place);
-  step->old = (QfsStepFile){.ino = link != 0 ? link : old->st.st_ino,
-                            .is_linked = link != 0 || old->st.st_nlink > 1};
+  step->old = (QfsStepFile){.ino = is_link ? identify_version(planner, step, old) : old->st.st_ino,
+                            .is_linked = is_link || old->st.st_nlink > 1};
   step->deadline_ms = deadline_ms;
   if (live->error == 0)
     step->error = EEXIST;
@@ -589,6 +606,7 @@ static int compare_trees(const Planner *planner) {
   int error;
   do { /* A stranded file may lie at a path that has been planned already. */
     stranded = g_hash_table_size(planner->stranded);
+    g_hash_table_remove_all(planner->links);
     g_ptr_array_set_size(rollback->steps, 0);
     g_ptr_array_set_size(rollback->skipped, 0);
     g_ptr_array_set_size(rollback->kept, 0);
@@ -613,7 +631,9 @@ int qfs_rollback_plan(QfsRollback *rollback, const char *key) {
   g_autoptr(GHashTable) renamed = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, g_free),
                         vacated = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
   g_autoptr(GHashTable) stranded = g_hash_table_new_full(g_int64_hash, g_int64_equal, g_free, NULL);
-  const Planner planner = {rollback, key, renamed, vacated, stranded};
+  g_autoptr(GHashTable) links =
+      g_hash_table_new_full(g_int64_hash, g_int64_equal, NULL, (GDestroyNotify)g_ptr_array_unref);
+  const Planner planner = {rollback, key, renamed, vacated, stranded, links};
   int error = compare_trees(&planner);
   if (error == 0 && find_renamed_directories(&planner))
     error = compare_trees(&planner);

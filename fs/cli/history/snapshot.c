@@ -3,7 +3,6 @@
 #include "fs/util/shell.h"
 #include "storage/record/record.h"
 
-#include <errno.h>
 #include <string.h>
 #include <unistd.h>
 

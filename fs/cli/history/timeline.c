@@ -70,9 +70,9 @@ QfsVersion qfs_timeline_find(const CliHistory *history, const char *when) {
 typedef struct {
   QfsWhere where;
   char *at;
-  guint64 seq;     /* A snapshot's position, or the UNTIL of an entry. */
-  gint64 time_s;   /* The time of the snapshot, the deletion or the replacement. */
-  gboolean is_end; /* Set if the file was deleted directly afterwards. */
+  guint64 seq;            /* A snapshot's position, or the UNTIL of an entry. */
+  gint64 time_s;          /* The time of the snapshot, the deletion or the replacement. */
+  const QfsRecord *entry; /* Its entry or loss in the trash, or NULL. A loss has no `at`. */
 } State;
 
 static void state_clear(gpointer state) {
@@ -93,18 +93,23 @@ static GArray *list_states(JsonObject *status, const QfsDeleted *node) {
   for (guint i = 0; i < json_array_get_length(snapshots); i++) {
     JsonObject *snapshot = json_array_get_object_element(snapshots, i);
     State state = {QFS_IN_SNAPSHOT, g_strdup(cli_history_when(snapshot)),
-                   (guint64)cli_number(snapshot, "id"), now_s, FALSE};
+                   (guint64)cli_number(snapshot, "id"), now_s, NULL};
     qfs_snapshot_time_parse(json_object_get_string_member(snapshot, "time"), now_s, &state.time_s);
     g_array_append_val(states, state);
   }
   const QfsRecord *entry;
   for (guint n = 1; (entry = qfs_deleted_version(node, n)) != NULL; n++) {
     const State state = {QFS_IN_TRASH, qfs_deleted_source(node, entry), entry->seq,
-                         qfs_trash_entry_time(entry) / NS_PER_S,
-                         !qfs_trash_entry_is_replaced(entry)};
+                         qfs_trash_entry_time(entry) / NS_PER_S, entry};
     g_array_append_val(states, state);
   }
-  const State live = {QFS_IN_LIVE_TREE, g_strdup(QFS_WHEN_NOW), G_MAXUINT64, now_s, FALSE};
+  for (guint i = 0; i < node->losses->len; i++) {
+    entry = node->losses->pdata[i];
+    const State state = {QFS_IN_TRASH, NULL, entry->seq, qfs_trash_entry_time(entry) / NS_PER_S,
+                         entry};
+    g_array_append_val(states, state);
+  }
+  const State live = {QFS_IN_LIVE_TREE, g_strdup(QFS_WHEN_NOW), G_MAXUINT64, now_s, NULL};
   g_array_append_val(states, live);
   g_array_sort(states, by_seq);
   return states;
@@ -125,18 +130,33 @@ static void row_clear(gpointer row) {
   g_free(((QfsTimelineRow *)row)->at);
 }
 
+/* Returns TRUE if `version` was written after the value of the `previous` state had been replaced, so
+ * that it is not the one that replaced it. The trash does not record the values that it skips. */
+static gboolean skips_values(const State *previous, const QfsVersion *version, gint64 skew_ms) {
+  const struct stat *st = &version->st;
+  if (previous == NULL || !qfs_trash_entry_is_replaced(previous->entry) || version->error != 0)
+    return FALSE;
+  const QfsAttr attr = {.mtime_ns = st->st_mtim.tv_sec * NS_PER_S + st->st_mtim.tv_nsec,
+                        .ctime_ns = st->st_ctim.tv_sec * NS_PER_S + st->st_ctim.tv_nsec,
+                        .btime_ns = previous->entry->attr.btime_ns};
+  return qfs_attr_written_ns(&attr) - skew_ms * 1000000 > qfs_trash_entry_time(previous->entry);
+}
+
 /* `previous` is the last state before `state`, or NULL. */
 static void add_row(GArray *rows, const QfsVersion *version, const char *change, const State *state,
-                    const State *previous) {
-  const gboolean exists = version->error == 0;
-  const gint64 removed_s = previous != NULL && previous->is_end ? previous->time_s : state->time_s;
+                    const State *previous, gboolean follows_gap) {
+  const gboolean exists = version->error == 0,
+                 was_deleted = previous != NULL && previous->entry != NULL &&
+                               !qfs_trash_entry_is_replaced(previous->entry);
+  const gint64 removed_s = was_deleted ? previous->time_s : state->time_s;
   const QfsTimelineRow row = {.change = change,
                               .at = g_strdup(state->at),
                               .where = state->where,
                               .time_s = exists ? version->st.st_ctim.tv_sec : removed_s,
                               .size = exists && !S_ISDIR(version->st.st_mode) ? version->st.st_size
                                                                               : -1,
-                              .exists = exists};
+                              .seq = state->seq,
+                              .follows_gap = follows_gap};
   g_array_prepend_val(rows, row);
 }
 
@@ -152,9 +172,15 @@ GArray *qfs_timeline_rows(const CliHistory *history, int *out_status) {
   g_autoptr(GArray) states = list_states(status, node);
   g_auto(QfsVersion) before = {.fd = -1, .error = ENOENT};
   const State *previous = NULL;
+  gboolean has_gap = FALSE;
   for (guint i = 0; i < states->len; i++) {
     const State *state = &g_array_index(states, State, i);
     cli_progress_set(i, states->len);
+    if (state->at == NULL) {
+      has_gap = TRUE;
+      previous = state;
+      continue;
+    }
     g_auto(QfsVersion) version = find_in(history, state->where, state->at);
     if (version.error == ESTALE) /* The snapshot or entry has expired meanwhile. */
       continue;
@@ -163,8 +189,12 @@ GArray *qfs_timeline_rows(const CliHistory *history, int *out_status) {
       continue;
     }
     const char *change = change_between(&before, &version);
+    if (change == NULL && has_gap) /* A file that was not kept has come and gone. */
+      change = version.error == 0 ? "added" : "removed";
     if (change != NULL)
-      add_row(rows, &version, change, state, previous);
+      add_row(rows, &version, change, state, previous,
+              has_gap || skips_values(previous, &version, qfs_timeline_skew_ms(status)));
+    has_gap = FALSE;
     qfs_version_clear(&before);
     before = version;
     version.fd = -1;

@@ -31,7 +31,9 @@ typedef struct {
   QfsWhere where;
   gint64 time_s; /* The time of the change. A removal may have happened earlier. */
   gint64 size;   /* In bytes, or -1 for a directory or a removal. */
-  gboolean exists;
+  guint64 seq;   /* Orders the row among the entries and losses of the trash. */
+  gboolean
+      follows_gap; /* Between the next older row and this one, values may not have been kept. */
 } QfsTimelineRow;
 
 /* Returns a new array of the path's QfsTimelineRows, newest first. If a version cannot be read, prints

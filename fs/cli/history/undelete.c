@@ -7,18 +7,13 @@
 #include "fs/util/snapshot_name.h"
 #include "storage/record/hash.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
-#include <unistd.h>
 
 /* What all the paths of a command have in common, so that --json can print one object. */
 typedef struct {
   JsonObject *result;  /* Its counts add up those of the paths. */
   JsonArray *paths;    /* The entries of --list, or else the paths that were skipped. */
+  JsonArray *added;    /* The paths that were restored. */
   JsonArray *withheld; /* The paths of the sidecars that were skipped. */
   GHashTable
       *returned; /* The set of the paths of the sidecars that returned with their databases. */
@@ -39,6 +34,9 @@ typedef struct {
   char *target;              /* Destination directory, to which the restored paths are relative. */
   gint64 skew_ms;            /* By how much the wall clock is ahead of the store's clock. */
   guint64 restored, skipped, failed; /* Numbers of names. */
+  GString *text;                     /* The lines that list the restored files. */
+  guint64 existing; /* The number of skipped names that exist, and the first of them. */
+  char *existing_path;
   guint expiring; /* The number of files that were left out because they had a deadline. */
   gboolean ran_out_of_space;
 } Undelete;
@@ -47,6 +45,8 @@ static void undelete_clear(Undelete *u) {
   g_free(u->at);
   cli_history_clear(&u->history);
   g_free(u->target);
+  g_string_free(u->text, TRUE);
+  g_free(u->existing_path);
 }
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Undelete, undelete_clear)
 
@@ -55,17 +55,33 @@ G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Undelete, undelete_clear)
 static const char *why_not_kept(const Undelete *u, const QfsDeleted *node, JsonObject *status) {
   if (cli_number(status, "history_s") == 0)
     return " (the trash is disabled by history=0)";
-  if (u->history.is_multihost)
-    return node->lost != NULL
-               ? " (it has expired, or the trash had no space; see 'quorumfs status')"
-               : "";
-  if (cli_number(status, "history_shortened_snapshots") > 0 ||
-      cli_number(status, "history_budget_bytes") == 0)
-    return " (history was shortened to save disk space; see 'quorumfs status')";
-  return node->lost != NULL ? " (it has expired, or was discarded to save disk space)" : "";
+  if (qfs_deleted_lost(node) != NULL)
+    return " (history was shortened, or had no space for it; see 'quorumfs status')";
+  return !u->history.is_multihost && (cli_number(status, "history_shortened_snapshots") > 0 ||
+                                      cli_number(status, "history_budget_bytes") == 0)
+             ? " (history was shortened to save disk space; see 'quorumfs status')"
+             : " (it has expired, or was not deleted)";
 }
 
-/* Returns allocated advice on how `command` gets the last version that differs from the current one, or
+/* Editors such as vim save a file by renaming it to FILE~, which they delete afterwards. Returns an
+ * allocated clause that offers this file, or an empty string. */
+static char *offer_backup(const Undelete *u) {
+  g_autofree char *key = g_strconcat(u->history.key, "~", NULL);
+  CliHistory backup = u->history;
+  backup.key = key;
+  g_autoptr(QfsDeleted) node =
+      qfs_name_is_valid(cli_name_of(key), NULL) ? qfs_deleted_load(&backup, FALSE) : NULL;
+  const QfsRecord *entry = node != NULL ? qfs_deleted_entry(node, 1) : NULL;
+  if (entry == NULL || entry->kind == QFS_KIND_DIRECTORY)
+    return g_strdup("");
+  g_autofree char *path = qfs_deleted_path(node, backup.root), *word = qfs_shell_word(path),
+                  *time = cli_time_text(qfs_trash_entry_time(entry) / 1000 / G_USEC_PER_SEC);
+  return g_strdup_printf("the trash has %s (deleted %s), which may be an editor's copy of the "
+                         "previous version; ",
+                         word, time);
+}
+
+/* Returns allocated advice on how `command` gets the newest kept version that differs from the current one, or
  * NULL if there is none. */
 static char *advise(const Undelete *u, const char *command) {
   int status;
@@ -73,38 +89,41 @@ static char *advise(const Undelete *u, const char *command) {
   const QfsTimelineRow *row = qfs_timeline_previous(&u->history, rows);
   if (row == NULL)
     return NULL;
-  g_autofree char *path = qfs_shell_word(u->history.path), *at = qfs_shell_word(row->at);
+  g_autofree char *path = qfs_shell_word(u->history.path), *at = qfs_shell_word(row->at),
+                  *time = cli_time_text(row->time_s);
   g_auto(QfsVersion) version = qfs_timeline_find(&u->history, row->at);
   if (qfs_deadline_has_passed(qfs_version_deadline(&version), u->skew_ms))
-    return g_strdup_printf("its last version has expired; with a directory for DIR, 'quorumfs "
+    return g_strdup_printf("its version of %s has expired; with a directory for DIR, 'quorumfs "
                            "undelete --at %s --into DIR %s' "
                            "copies its bytes",
-                           at, path);
+                           time, at, path);
   if (u->history.is_multihost && g_str_equal(command, "restore"))
     return g_strdup_printf(
         "'quorumfs log %s' lists its versions, and with a directory for DIR, this "
-        "copies the last earlier one: quorumfs undelete --at %s --into DIR %s",
-        path, at, path);
+        "copies the one of %s: quorumfs undelete --at %s --into DIR %s",
+        path, time, at, path);
   return g_strdup_printf(
-      "'quorumfs log %s' lists its versions, and this restores the last earlier one: "
-      "quorumfs %s --at %s %s",
-      path, row->size < 0 && row->where == QFS_IN_TRASH ? "undelete" : command, at, path);
+      "'quorumfs log %s' lists its versions, and this restores the one of %s: quorumfs %s --at %s "
+      "%s",
+      path, time, row->size < 0 && row->where == QFS_IN_TRASH ? "undelete" : command, at, path);
 }
 
 static int fail_not_in_trash(const Undelete *u, const QfsDeleted *node, JsonObject *status) {
   g_autofree char *advice = advise(u, "undelete"), *above = g_path_get_dirname(u->history.path),
-                  *dir = qfs_shell_word(above);
+                  *dir = qfs_shell_word(above), *backup = offer_backup(u);
   if (advice == NULL)
     advice = g_strdup_printf("%s'quorumfs undelete --list %s' shows what can be restored",
                              u->history.is_multihost ? "" : "no snapshot has it either; ", dir);
-  cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s: %snot in the trash%s; %s", u->history.path,
-           node->lost != NULL ? "its last version is " : "", why_not_kept(u, node, status), advice);
+  cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s: %snot in the trash%s; %s%s", u->history.path,
+           qfs_deleted_lost(node) != NULL ? "its last version is " : "",
+           why_not_kept(u, node, status), backup, advice);
   return CLI_FAILED;
 }
 
 static int fail_with_nothing_missing(const Undelete *u) {
   g_auto(QfsVersion) live = qfs_timeline_find(&u->history, QFS_WHEN_NOW);
-  g_autofree char *path = qfs_shell_word(u->history.path), *advice = NULL;
+  g_autofree char *path = qfs_shell_word(u->history.path), *advice = NULL,
+                  *backup = offer_backup(u);
   if (u->removal != NULL && u->removal->files_left + u->removal->directories_left > 0)
     advice = g_strdup_printf("to copy what was deleted at other times to a directory DIR, run: "
                              "quorumfs undelete --all --into DIR %s",
@@ -116,24 +135,28 @@ static int fail_with_nothing_missing(const Undelete *u) {
                       "version of a file from 'quorumfs log'");
   else
     advice = advise(u, "restore");
-  cli_fail(cli_code(EEXIST), "undelete: %s: nothing is missing%s; %s", u->history.path,
+  cli_fail(cli_code(EEXIST), "undelete: %s: nothing is missing%s; %s%s", u->history.path,
            u->last != NULL && live.error == 0 && S_ISDIR(live.st.st_mode) ? " from the last removal"
                                                                           : "",
-           advice != NULL ? advice : "the store has no other version of this file");
+           backup, advice != NULL ? advice : "the store has no other version under this name");
   return CLI_FAILED;
 }
 
 /* ---- Restoring ---- */
 
-static void report_skipped(Undelete *u, const char *path) {
+static void report_added(Undelete *u, const QfsStep *step) {
+  g_autofree char *path = g_build_filename(u->target, step->key, NULL),
+                  *quoted = cli_path_word(u->target, step->key, step->is_directory);
+  json_array_add_string_element(u->summary->added, path);
+  g_string_append_printf(u->text, "added    %s\n", quoted);
+}
+
+static void report_skipped(Undelete *u, const char *key) {
+  g_autofree char *path = g_build_filename(u->target, key, NULL);
   u->skipped++;
-  g_autofree char *whole = g_build_filename(u->target, path, NULL);
-  if (cli_run.json) {
-    json_array_add_string_element(u->summary->paths, whole);
-    return;
-  }
-  g_autofree char *quoted = qfs_shell_word(whole);
-  cli_confirm(NULL, "skipped (already exists): %s\n", quoted);
+  if (u->existing++ == 0)
+    u->existing_path = qfs_shell_word(path);
+  json_array_add_string_element(u->summary->paths, path);
 }
 
 static void report_withheld(Undelete *u, const QfsRestoreNode *sidecar) {
@@ -185,6 +208,8 @@ static void report_failed(Undelete *u, const QfsStep *step) {
 static void report_steps(Undelete *u, const GPtrArray *steps) {
   for (guint i = 0; i < steps->len; i++) {
     const QfsStep *step = steps->pdata[i];
+    if (step->error == 0 && step->kind == QFS_STEP_ADD)
+      report_added(u, step);
     if (step->error == 0) /* A new directory counts when it is complete. */
       u->restored += step->is_directory ? step->kind == QFS_STEP_LEAVE && !step->reuses : 1;
     else if (step->error == EEXIST)
@@ -199,6 +224,22 @@ static void report_steps(Undelete *u, const GPtrArray *steps) {
   }
 }
 
+static void report_lost(Undelete *u, const QfsDeleted *node) {
+  const gboolean is_range = qfs_name_is_range(node->name);
+  g_autofree char *path = qfs_deleted_path(is_range ? node->parent : node, u->history.root);
+  cli_fail(
+      CLI_CODE_NOT_FOUND, "undelete: %s: %sno longer in the trash; %s", path,
+      is_range
+          ? "files that were deleted there at about that time or later, and may belong to this "
+            "removal, are "
+      : node->live != NULL || qfs_deleted_lost(node) == NULL
+          ? "an earlier file or tree of this name is "
+          : "",
+      u->history.is_multihost ? "see 'quorumfs status'"
+                              : "'quorumfs log' shows whether a snapshot has it");
+  u->failed++;
+}
+
 /* Reports and counts the files of the removal that were not selected. */
 static void report_left_out(Undelete *u) {
   for (guint i = 0; i < u->removal->withheld->len; i++)
@@ -207,13 +248,16 @@ static void report_left_out(Undelete *u) {
     g_autofree char *path = qfs_deleted_path(u->removal->exposed->pdata[i], u->history.root);
     fail_as_exposed(u, path);
   }
-  for (guint i = 0; i < u->removal->lost->len; i++) {
-    g_autofree char *path = qfs_deleted_path(u->removal->lost->pdata[i], u->history.root);
-    cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s: no longer in the trash; %s", path,
-             u->history.is_multihost ? "see 'quorumfs status'"
-                                     : "'quorumfs log' shows whether a snapshot has it");
+  for (guint i = 0; i < u->removal->hidden->len; i++) {
+    g_autofree char *path = qfs_deleted_path(u->removal->hidden->pdata[i], u->history.root);
+    cli_fail(CLI_CODE_FAILED,
+             "undelete: %s: the tree of this name was not restored, because a later file had its "
+             "name; select it with --list and --entry, and use --into",
+             path);
   }
-  u->failed += u->removal->exposed->len + u->removal->lost->len;
+  for (guint i = 0; i < u->removal->lost->len; i++)
+    report_lost(u, u->removal->lost->pdata[i]);
+  u->failed += u->removal->exposed->len + u->removal->hidden->len;
 }
 
 static void add_count(Summary *summary, const char *name, guint64 count) {
@@ -250,9 +294,14 @@ static int print_counts(const Undelete *u) {
   }
   g_autofree char *at = u->at != NULL ? cli_history_word(&u->history, u->at) : NULL,
                   *time = deleted != NULL ? cli_local_time(deleted) : NULL;
-  g_autoptr(GString) text = g_string_new(NULL);
-  g_string_printf(text, "%" G_GUINT64_FORMAT " restored from %s%s", u->restored,
-                  at != NULL ? "snapshot " : "the trash", at != NULL ? at : "");
+  GString *text = u->text;
+  if (u->existing == 1)
+    g_string_append_printf(text, "skipped (already exists): %s\n", u->existing_path);
+  else if (u->existing > 1)
+    g_string_append_printf(text, "skipped (already exist): %s and %" G_GUINT64_FORMAT " more\n",
+                           u->existing_path, u->existing - 1);
+  g_string_append_printf(text, "%" G_GUINT64_FORMAT " restored from %s%s", u->restored,
+                         at != NULL ? "snapshot " : "the trash", at != NULL ? at : "");
   if (time != NULL)
     g_string_append_printf(text, " (%s %s)",
                            qfs_trash_entry_is_replaced(u->last) ? "overwritten" : "deleted", time);
@@ -352,19 +401,28 @@ static int check_snapshot(Undelete *u) {
                                    : cli_history_fail(&u->history, u->history.path, version.error);
 }
 
-/* Sets u->at to the last version of an overwritten file, or leaves it NULL. Returns an exit status. */
-static int choose_earlier_version(Undelete *u) {
+/* Sets u->at to the newest kept version of an overwritten file, or leaves it NULL, and reports the newer
+ * ones that were not kept. Returns an exit status. */
+static int choose_earlier_version(Undelete *u, const QfsDeleted *top) {
   int status;
   g_autoptr(GArray) rows = qfs_timeline_rows(&u->history, &status);
   const QfsTimelineRow *row = qfs_timeline_previous(&u->history, rows);
-  u->at = row != NULL ? g_strdup(row->at) : NULL;
+  if (row == NULL)
+    return status;
+  u->at = g_strdup(row->at);
+  g_autofree char *backup = offer_backup(u);
+  if (qfs_deleted_lost(top) != NULL && qfs_deleted_lost(top)->seq > row->seq)
+    report_lost(u, top);
+  else if (*backup != '\0' || (row != (QfsTimelineRow *)rows->data && row[-1].follows_gap))
+    cli_fail(CLI_CODE_WARNING, "undelete: %s: %slater values than this one may not have been kept",
+             u->history.path, backup);
   return status;
 }
 
 static int restore_deleted(Undelete *u, QfsDeleted *top, JsonObject *status) {
   const gboolean is_overwritten = top->live != NULL && top->live->kind != QFS_KIND_DIRECTORY;
   if (is_overwritten && u->into != NULL && u->entry == 0 && u->at == NULL) {
-    if (choose_earlier_version(u) != CLI_OK)
+    if (choose_earlier_version(u, top) != CLI_OK)
       return CLI_FAILED;
     if (u->at == NULL)
       return fail_with_nothing_missing(u);
@@ -383,7 +441,7 @@ static int restore_deleted(Undelete *u, QfsDeleted *top, JsonObject *status) {
              u->history.path, u->entry, path);
     return CLI_FAILED;
   }
-  if (top->live == NULL && !qfs_record_exists(u->last))
+  if (top->live == NULL && (u->last == NULL || qfs_record_is_loss(u->last)))
     return fail_not_in_trash(u, top, status);
   if (u->last == NULL)
     return fail_with_nothing_missing(u);
@@ -468,7 +526,7 @@ int cli_undelete(int argc, char **argv) {
   static const CliUsage usage = {
       .arguments = "PATH...",
       .summary = "Restore deleted files or directories from the trash, with their original\n"
-                 "attributes. Existing files are never overwritten; they are listed as skipped.",
+                 "attributes. Existing files are never overwritten; they are counted as skipped.",
       .description =
           "A file returns exactly as it was when it was deleted. For a directory, the last\n"
           "removal in it is undone, which is all deletions back to a pause of ten seconds.\n"
@@ -481,7 +539,7 @@ int cli_undelete(int argc, char **argv) {
           "\n"
           "Exit status:\n"
           "  0  all missing files were restored\n"
-          "  1  nothing was missing, or some files could not be restored\n"
+          "  1  nothing was missing, or some files were lost or could not be restored\n"
           "  2  usage error, or a path outside a store",
       .min = 1,
       .max = G_MAXINT,
@@ -512,12 +570,14 @@ int cli_undelete(int argc, char **argv) {
   g_autoptr(GHashTable) snapshots =
       g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, g_free);
   g_autoptr(JsonObject) result = cli_json_result();
-  g_autoptr(JsonArray) paths = json_array_new(), withheld = json_array_new();
+  g_autoptr(JsonArray) paths = json_array_new(), added = json_array_new(),
+                       withheld = json_array_new();
   g_autoptr(GHashTable) returned = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
-  Summary summary = {result, paths, withheld, returned, FALSE};
+  Summary summary = {result, paths, added, withheld, returned, FALSE};
   for (guint i = 0; arguments[i] != NULL && cli_stopped_by == 0; i++) {
     g_auto(Undelete) u = {.history.command = "undelete",
                           .at = g_strdup(at),
+                          .text = g_string_new(NULL),
                           .snapshots = snapshots,
                           .into = destination,
                           .summary = &summary,
@@ -529,6 +589,7 @@ int cli_undelete(int argc, char **argv) {
   }
   if (!summary.has_result)
     return status;
+  json_object_set_array_member(result, "added", json_array_ref(added));
   json_object_set_array_member(result, "skipped", json_array_ref(paths));
   json_object_set_array_member(result, "sidecars", json_array_ref(withheld));
   const int printed = list ? cli_undelete_show(paths) : cli_confirm(result, "%s", "");

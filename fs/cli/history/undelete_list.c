@@ -9,11 +9,8 @@ static gint64 size_of(const CliHistory *history, const QfsDeleted *node, const Q
   const gboolean has_chunks = entry->kind == QFS_KIND_VALUE && entry->tail_offset > 0;
   if (!qfs_record_is_link(entry) && !(history->is_multihost && has_chunks))
     return entry->kind == QFS_KIND_DIRECTORY ? -1 : (gint64)entry->attr.size;
-  g_autofree char *source = qfs_deleted_source(node, entry),
-                  *path = g_build_filename(QFS_AT_NAME, source, node->name, NULL);
-  g_auto(CliFd) file = cli_open_control(history->store, path, O_PATH | O_NOFOLLOW);
-  struct stat st;
-  return file >= 0 && fstat(file, &st) == 0 ? st.st_size : -1;
+  g_auto(QfsVersion) file = qfs_deleted_find(history->store, node, entry);
+  return file.error == 0 ? file.st.st_size : -1;
 }
 
 static JsonObject *describe(const CliHistory *history, const QfsDeleted *node, guint n) {
@@ -27,10 +24,7 @@ static JsonObject *describe(const CliHistory *history, const QfsDeleted *node, g
   json_object_set_int_member(object, "entry", n);
   json_object_set_string_member(object, "deleted", time);
   json_object_set_boolean_member(object, "directory", entry->kind == QFS_KIND_DIRECTORY);
-  if (size >= 0)
-    json_object_set_int_member(object, "size", size);
-  else
-    json_object_set_null_member(object, "size");
+  cli_set_size(object, size);
   json_object_set_boolean_member(object, "replaced", qfs_trash_entry_is_replaced(entry));
   json_object_set_boolean_member(object, "exists", node->live != NULL);
   json_object_set_boolean_member(object, "readable",

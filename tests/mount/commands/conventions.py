@@ -406,7 +406,7 @@ def check_names():
         os.unlink(name)
     for words in ["diff", "names", "--"], ["undelete", "--list"], ["restore", "--dry-run", "--at", "names"], ["undelete"]:
         if words == ["undelete"]:
-            run("undelete", directory)  # The second run lists the files as skipped.
+            run("undelete", "-q", directory)  # The second run lists the files as skipped.
         printed = json.loads(run(words[0], "--json", *words[1:], directory).stdout)
         check(sorted(exact_names(printed)) == names, f"{' '.join(words[:2])} --json has the exact bytes of names that are not UTF-8", printed)
 

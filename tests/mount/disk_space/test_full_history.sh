@@ -41,8 +41,10 @@ is "$(sort -u "$work/snapshots")" 0 "no automatic snapshot is taken on a full di
 # Collecting a historical version leaves a tombstone. Wait for that first, because gc removes only existing tombstones.
 passes "history is collected on a full disk" within 60 grep -q '"history_gc_running" : false' "$mnt/.quorumfs/status.json"
 passes "gc succeeds on a full disk" "$QUORUMFS" gc "$mnt"
-has_no_rows() { [ "$(sqlite3 -readonly "$work/disk/store/node-1/replica.db" 'SELECT count(*) FROM record')" -lt 10 ]; }
-passes "gc leaves neither historical versions nor tombstones" within 60 has_no_rows
+has_no_rows() { [ "$(sqlite3 -readonly "$work/disk/store/node-1/replica.db" "SELECT count(*) FROM record WHERE $1")" -lt 10 ]; }
+passes "gc leaves only the losses of the trash" within 60 has_no_rows "NOT (kind = 4 AND dir LIKE '/past/%')"
+passes "gc --history succeeds on a full disk" "$QUORUMFS" gc --history "$mnt"
+passes "it leaves neither losses nor tombstones" within 60 has_no_rows 1
 is "$(grep 'node . failed' "$work/log")" "" "no node has failed"
 
 kill "$taker"

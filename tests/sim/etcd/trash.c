@@ -254,11 +254,30 @@ static void test_loss_lasts_like_an_entry(void) {
   for (guint i = 0; i < 5; i++)
     put_and_remove(site, host, "often", i == 0 ? 1 : SITE_LARGE_BYTES);
   site_run(site, SWEPT_MS);
-  assert_trash(site, host, "again:1 often:1 often:lost");
+  assert_trash(site, host,
+               "again:lost again:1 often:1 often:lost often:lost often:lost often:lost");
   put_and_remove(site, host, "last", SITE_LARGE_BYTES);
   site_run(site, HISTORY_S * 1000 - SWEPT_MS / 2);
   assert_trash(site, host, "last:lost");
   site_run(site, 2 * SWEPT_MS);
+  assert_nothing_is_left(site);
+}
+
+static void test_losses_take_bounded_space(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = mount_with_trash(site, 0);
+  ASSERT_OK(site_put(site, host, "name", 1));
+  ASSERT_OK(site_remove(site, host, "name"));
+  for (guint i = 0; i <= QFS_LOSSES_MAX + 1; i++) {
+    g_autofree char *key = i == 0 ? g_strdup("name") : g_strdup_printf("%u", i);
+    site->live.server->put_bytes_max = G_MAXUINT;
+    ASSERT_OK(site_put(site, host, key, 5000));
+    site->live.server->put_bytes_max = 5000;
+    ASSERT_OK(site_remove(site, host, key));
+  }
+  site_run(site, 2 * SWEPT_MS);
+  assert_trash(site, host, ".:lost name:1 name:lost");
+  site_run(site, HISTORY_S * 1000);
   assert_nothing_is_left(site);
 }
 
@@ -323,6 +342,7 @@ void trash_add(void) {
   harness_add("/etcd/trash/any-host-empties-it", test_any_host_empties_it);
   harness_add("/etcd/trash/oldest-large-files-go-first", test_oldest_large_files_go_first);
   harness_add("/etcd/trash/loss-lasts-like-an-entry", test_loss_lasts_like_an_entry);
+  harness_add("/etcd/trash/losses-take-bounded-space", test_losses_take_bounded_space);
   harness_add("/etcd/trash/takes-a-share-of-etcd", test_takes_a_share_of_etcd);
   harness_add("/etcd/trash/half-full-etcd-keeps-nothing", test_half_full_etcd_keeps_nothing);
   harness_add("/etcd/trash/entry-never-fails-a-deletion", test_entry_never_fails_a_deletion);

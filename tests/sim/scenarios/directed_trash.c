@@ -1,11 +1,12 @@
 /* directed_trash.c - tests what the trash keeps and discards
  * (cluster/embedded/replication/trash.h). */
+#include "cluster/trash_losses.h"
 #include "harness.h"
-#include "storage/record/trash_entry.h"
 
 #define SIZE (3 * QFS_CHUNK_SIZE)
 #define HISTORY_S 200
 #define BUDGET (20 * SIZE)
+#define LIST_LIMIT 4096 /* A single page covers all rows, including the tombstones. */
 
 static Harness *harness_with_trash(void) {
   Harness *harness = harness_new(5, 3);
@@ -55,7 +56,9 @@ static GPtrArray *entries_of(Harness *harness, const char *key) {
   GPtrArray *files = qfs_records_new();
   g_autofree char *dir = qfs_dir_text(qfs_key_dir(key)),
                   *versions = g_strconcat(QFS_HISTORY_PREFIX, dir, NULL);
-  QfsRequest *list = ask(harness, qfs_request_new(QFS_REQUEST_LIST, versions, NULL, NULL));
+  QfsRequest *list = qfs_request_new(QFS_REQUEST_LIST, versions, NULL, NULL);
+  list->list.limit = LIST_LIMIT;
+  ask(harness, list);
   for (guint i = 0; i < list->list.entries->len; i++) {
     const QfsRecord *entry = list->list.entries->pdata[i];
     guint64 until;
@@ -143,7 +146,46 @@ static void test_interrupted_transaction_keeps_file(void) {
   assert_present_or_in_trash(harness, "replaced", large);
   interrupt_transaction(harness, qfs_request_new(QFS_REQUEST_REMOVE, "linked", NULL, NULL));
   assert_present_or_in_trash(harness, "linked", "value");
+  /* Recovery does not make the entry of a file with a deadline again. */
+  QfsRequest *expiring = harness_put_request("expiring", "value");
+  expiring->flags |= QFS_WRITE_PUT;
+  expiring->write.deadline_ms = G_MAXINT64 / 1000000;
+  g_assert_cmpint(harness_wait(harness, expiring), ==, QFS_OK);
+  put(harness, "successor", "new", 0);
+  harness_wait_idle(harness, qfs_set_all(5));
+  interrupt_transaction(harness, harness_two_keys(QFS_REQUEST_RENAME, "successor", "expiring"));
+  assert_present_or_in_trash(harness, "expiring", "value");
   harness_free(harness);
+}
+
+/* Only one node keeps what it has received, and that is the intent alone. Some of these nodes have no
+ * replica of the file that is replaced. */
+static void test_recovered_transaction_keeps_file(void) {
+  g_autofree char *large = g_strnfill(SIZE, 'v');
+  guint completed = 0;
+  for (guint survivor = 1; survivor <= 5; survivor++) {
+    Harness *harness = harness_with_trash();
+    put(harness, "replaced", large, 0);
+    put(harness, "moved", "new", 0);
+    harness_wait_idle(harness, qfs_set_all(5));
+    for (guint node = 1; node <= harness->nodes; node++)
+      harness_drop_requests(harness, node, HARNESS_TYPE(COMMIT) | HARNESS_TYPE(SYNC));
+    QfsRequest *request = harness_two_keys(QFS_REQUEST_RENAME, "moved", "replaced");
+    harness_submit(harness, request);
+    harness_run(harness, 10000);
+    harness_lose_power(harness, QFS_NODE_BIT(survivor));
+    qfs_request_free(request);
+    for (guint node = 1; node <= harness->nodes; node++)
+      harness_drop_requests(harness, node, 0);
+    g_assert_true(harness_start(harness));
+    settle(harness);
+    g_autofree char *current = harness_get(harness, "replaced");
+    completed += g_str_equal(current, "new");
+    assert_present_or_in_trash(harness, "replaced", large);
+    assert_trash(harness, "moved", "");
+    harness_free(harness);
+  }
+  g_assert_cmpuint(completed, >, 3);
 }
 
 static void test_file_changes_after_it_loses_a_name(void) {
@@ -484,7 +526,100 @@ static void test_entry_expires_after_its_snapshots_were_discarded(void) {
   harness_free(harness);
 }
 
+/* ---- Losses ---- */
+
+/* Returns the number of losses of `key` in the root directory, or of all its losses if that is NULL. */
+static guint count_losses(Harness *harness, const char *key) {
+  QfsRequest *list = qfs_request_new(QFS_REQUEST_LIST, QFS_HISTORY_PREFIX, NULL, NULL);
+  guint count = 0;
+  list->list.limit = LIST_LIMIT;
+  ask(harness, list);
+  for (guint i = 0; i < list->list.entries->len; i++) {
+    const QfsRecord *row = list->list.entries->pdata[i];
+    g_autofree char *original = qfs_history_key_original(row->key, NULL);
+    count += qfs_record_is_loss(row) && (key == NULL || g_str_equal(original, key));
+  }
+  qfs_request_free(list);
+  return count;
+}
+
+static void restart_with_budget(Harness *harness, guint64 bytes) {
+  harness_kill(harness);
+  harness->config.history_size = bytes;
+  g_assert_true(harness_start(harness));
+}
+
+static void make_directory(Harness *harness, const char *key, gint64 age_s) {
+  QfsRequest *mkdir = harness_mkdir_request(key);
+  mkdir->create.file.attr.btime_ns = mkdir->now_ns =
+      now_ns(harness) - age_s * HARNESS_SECOND * 1000;
+  g_assert_cmpint(harness_wait(harness, mkdir), ==, QFS_OK);
+}
+
+static void test_loss_lasts_like_an_entry(void) {
+  Harness *harness = harness_with_trash();
+  g_autofree char *huge = g_strnfill(BUDGET, 'h'), *large = g_strnfill(SIZE, 'l');
+  put(harness, "refused", huge, 0);
+  unlink_key(harness, "refused");
+  put(harness, "discarded", large, 0);
+  unlink_key(harness, "discarded");
+  g_assert_cmpuint(count_losses(harness, "refused"), ==, 1);
+  assert_trash(harness, "discarded", large);
+  restart_with_budget(harness, SIZE);
+  settle(harness);
+  g_assert_cmpuint(count_losses(harness, "discarded"), ==, 1);
+  g_assert_cmpuint(count_losses(harness, NULL), ==, 2);
+  for (guint node = 1; node <= harness->nodes; node++)
+    g_assert_true(harness_has_no_chunks(harness, GUINT_TO_POINTER(node)));
+  put(harness, "later", "value", 0);
+  harness_run(harness, HISTORY_S * HARNESS_SECOND);
+  settle(harness);
+  g_assert_cmpuint(count_losses(harness, NULL), ==, 0);
+  harness_free(harness);
+}
+
+static void test_displaced_tree_leaves_loss(void) {
+  Harness *harness = harness_with_trash();
+  g_autofree char *file = harness_child_key("tree", "file");
+  for (guint i = 0; i < 6; i++) {
+    make_directory(harness, "tree", i);
+    if (i == 0) {
+      put(harness, file, "value", 0);
+      unlink_key(harness, file);
+    }
+    g_assert_cmpint(harness_rmdir(harness, "tree"), ==, QFS_OK);
+  }
+  settle(harness);
+  g_autoptr(GPtrArray) entries = entries_of(harness, "tree");
+  g_assert_cmpuint(entries->len, ==, QFS_TRASH_PER_NAME);
+  g_assert_cmpuint(count_losses(harness, "tree"), ==, 1);
+  harness_free(harness);
+}
+
+static void test_losses_take_bounded_space(void) {
+  Harness *harness = harness_with_trash();
+  g_autofree char *value = g_strnfill(20000, 'v');
+  put(harness, "name", "old", 0);
+  unlink_key(harness, "name");
+  restart_with_budget(harness, 40000);
+  for (guint i = 0; i <= QFS_LOSSES_MAX + 1; i++) {
+    g_autofree char *key = i == 0 ? g_strdup("name") : g_strdup_printf("%u", i);
+    put(harness, key, value, 0);
+    unlink_key(harness, key);
+  }
+  settle(harness);
+  g_assert_cmpuint(count_losses(harness, NULL), ==, 2);
+  g_assert_cmpuint(count_losses(harness, QFS_RANGE_OF_DIRECTORY), ==, 1);
+  g_assert_cmpuint(count_losses(harness, "name"), ==, 1);
+  assert_trash(harness, "name", "old");
+  harness_free(harness);
+}
+
 void directed_trash_add(void) {
+  harness_add("/trash/loss-lasts-like-an-entry", test_loss_lasts_like_an_entry);
+  harness_add("/trash/displaced-tree-leaves-loss", test_displaced_tree_leaves_loss);
+  harness_add("/trash/losses-take-bounded-space", test_losses_take_bounded_space);
+  harness_add("/trash/recovered-transaction-keeps-file", test_recovered_transaction_keeps_file);
   harness_add("/trash/replaced-value-is-kept", test_replaced_value_is_kept);
   harness_add("/trash/worthless-value-is-not-kept", test_worthless_value_is_not_kept);
   harness_add("/trash/busy-key-keeps-first-values", test_busy_key_keeps_first_values);

@@ -1,0 +1,92 @@
+/* replaced.c - puts the files that a recovered transaction deletes into the trash.
+ *
+ * A transaction's trash entries are stored before its intent, but are not flushed. A power failure
+ * may therefore keep the intent, on a node that never had the entries, and lose them. The entries are
+ * then made again from the versions that the transaction is about to replace. Like all historical
+ * versions, they reach each node before the transaction's records.
+ */
+#include "cluster/embedded/recovery/recovery_private.h"
+#include "cluster/trash_policy.h"
+#include "storage/mutation.h"
+#include "storage/record/expiry.h"
+
+/* Each record of a transaction stores at most a trash entry and a version for the snapshots. */
+#define ENTRIES_SPAN (2 * QFS_TXN_WRITES_MAX)
+
+void qfs_recovery_note_replaced(QfsRecovery *r, QfsRecord *record, QfsRecord *stored) {
+  GPtrArray *versions = g_hash_table_lookup(r->replaced, record->key);
+  if (versions == NULL) {
+    versions = qfs_records_new();
+    g_hash_table_insert(r->replaced, g_strdup(record->key), versions);
+  }
+  QfsRecord *const known[] = {record, stored, g_hash_table_lookup(r->records, record->key)};
+  for (guint i = 0; i < G_N_ELEMENTS(known); i++)
+    if (known[i] != NULL)
+      g_ptr_array_add(versions, qfs_record_ref(known[i]));
+}
+
+/* Returns the newest known version before `record`, or NULL if there is none or `record` has
+ * already been applied. */
+static QfsRecord *base_of(const QfsRecovery *r, const QfsRecord *record) {
+  GPtrArray *versions = g_hash_table_lookup(r->replaced, record->key);
+  QfsRecord *base = NULL;
+  if (versions == NULL || !g_ptr_array_find(versions, record, NULL))
+    return NULL;
+  for (guint i = 0; i < versions->len; i++)
+    if (qfs_record_compare(versions->pdata[i], record) < 0 &&
+        qfs_record_compare(versions->pdata[i], base) > 0)
+      base = versions->pdata[i];
+  return base;
+}
+
+/* The `birth` of a transaction's record is the number of its intent, and its entries have the
+ * numbers directly before that. The scans do not show durable entries. */
+static gboolean has_entry(const QfsRecovery *r, const QfsRecord *record) {
+  for (guint back = 0; back <= ENTRIES_SPAN && back < record->birth; back++) {
+    g_autofree char *key = qfs_history_key(record->key, record->birth - back);
+    const QfsRecord *found = g_hash_table_lookup(r->records, key);
+    if (qfs_record_is_in_trash(found))
+      return TRUE;
+  }
+  return record->birth - 1 <= r->from;
+}
+
+static void keep(QfsRecovery *r, const QfsTxnWrite *write) {
+  g_autoptr(QfsRecord) entry = qfs_record_copy(write->base);
+  g_free(entry->key);
+  entry->key = qfs_history_key(write->record->key, write->record->birth);
+  qfs_trash_entry_mark(entry, 0, write->record->attr.ctime_ns);
+  /* The chunks of a version that a straggler supplies may have been collected. */
+  const gboolean is_intact =
+      !qfs_record_is_lost(entry) && (!r->is_degraded || qfs_object_is_none(entry->object));
+  g_autoptr(QfsRecord) row = is_intact ? qfs_record_ref(entry) : qfs_history_loss_new(entry);
+  if (!is_intact)
+    row->birth = write->record->birth;
+  if (is_intact || write->record->key[0] != '/')
+    qfs_recovery_take_record(r, row);
+}
+
+static void keep_deleted_by(QfsRecovery *r, const GPtrArray *records) {
+  g_autofree QfsTxnWrite *writes = g_new0(QfsTxnWrite, records->len);
+  guint n = 0;
+  for (guint i = 0; i < records->len; i++) {
+    QfsRecord *record = records->pdata[i];
+    if (record->key[0] != '/' || qfs_key_is_in(record->key, QFS_LINK_DIR))
+      writes[n++] = (QfsTxnWrite){.base = base_of(r, record), .record = record};
+  }
+  /* A file with a deadline may have been deleted by its expiry, which keeps nothing. */
+  for (guint i = 0; i < n; i++)
+    if (qfs_writes_delete_file(writes, n, i) && qfs_expiry_of(writes[i].base) == 0 &&
+        !has_entry(r, writes[i].record))
+      keep(r, &writes[i]);
+}
+
+void qfs_recovery_keep_deleted(QfsCoordinator *c) {
+  if (!c->config.has_history || c->config.history_s == 0 || MUTATION(recovery_skips_trash))
+    return;
+  GHashTableIter iter;
+  const QfsFoundIntent *found;
+  g_hash_table_iter_init(&iter, c->recovery->intents);
+  while (g_hash_table_iter_next(&iter, NULL, (gpointer *)&found))
+    keep_deleted_by(c->recovery, found->records);
+}

@@ -1,0 +1,142 @@
+#!/usr/bin/env bash
+# Goal: `undelete` exits with 0 only if its result is complete and exact. What the trash has lost is reported after the
+# tombstones are gone, also once ranges have replaced the names. `log` and the advice show which values were not kept.
+. "$(dirname "$0")/../../lib/tap.sh"
+request_timeout_ms=30000
+overwrite_wait=60s
+mount_later() { # SECONDS: mounts the store with a clock that is ahead, in place of a pause.
+  printf '%-31d\n' "$1" >"$work/clock"
+  QFS_CLOCK=$work/clock LD_PRELOAD=$(dirname "$QUORUMFS")/tests/lib/clockjump.so mount_store snapshot_interval=1h
+}
+mount_later 0 || exit 1
+undelete() { "$QUORUMFS" undelete "$@" >"$work/said"; }
+names() { (cd "$1" && find . -mindepth 1 -printf '%P\n' | LC_ALL=C sort | xargs); }
+count_entries() { "$QUORUMFS" undelete --list --json "$1" | jq '.entries | length'; }
+has_entries() { [ "$(count_entries "$2")" = "$1" ]; }
+gaps() { "$QUORUMFS" log --json "$1" | jq -c '[.versions[].follows_gap]'; }
+collect() { within 60 is_durable && "$QUORUMFS" gc "$mnt" >/dev/null 2>&1; }
+mkdir "$work/into"
+
+# --- what is printed ---
+mkdir -p "$mnt/t/sub" && touch "$mnt"/t/{a,b,c,sub/d} && rm -r "$mnt"/t/* && touch "$mnt"/t/{a,b} && undelete "$mnt/t"
+is "$(head -n -1 "$work/said")" "added    $mnt/t/c
+added    $mnt/t/sub/
+added    $mnt/t/sub/d
+skipped (already exist): $mnt/t/a and 1 more" "undelete lists what it has restored, and sums up what exists"
+rm "$mnt/t/c"
+is "$("$QUORUMFS" undelete --json "$mnt/t/c" | jq -r '.added[]')" "$mnt/t/c" "--json lists it too"
+
+# --- values that were not kept ---
+for value in 1 2; do echo $value >"$mnt/calm"; done
+is_over_etcd || is "$(gaps "$mnt/calm")" "[false,false]" "log marks no gap if every value was kept"
+python3 -c 'import sys, time
+for value in range(1, 10):
+    with open(sys.argv[1], "w") as file: file.write(str(value))
+    time.sleep(0.02)' "$mnt/busy"
+"$QUORUMFS" log --json "$mnt/busy" | jq -r '.versions[] | "\(.at) \(.follows_gap)"' | tac >"$work/rows"
+previous=0 unmarked=''
+while read -r at follows_gap; do
+  value=$("$QUORUMFS" get --at "$at" "$mnt/busy")
+  [ "$value" = $((previous + 1)) ] || [ "$follows_gap" = true ] || unmarked+=" $value"
+  previous=$value
+done <"$work/rows"
+is "$previous$unmarked" 9 "log marks every gap in the values of a busy key"
+has "$("$QUORUMFS" log "$mnt/busy")" "not kept" "so does its table"
+advice=$(TZ=UTC "$QUORUMFS" undelete "$mnt/busy" 2>&1 >/dev/null)
+at=${advice##*--at } && at=${at%% *}
+time=$("$QUORUMFS" log --json "$mnt/busy" | jq -r --arg at "$at" '.versions[] | select(.at == $at).time')
+has "$advice" "the one of ${time%Z}" "the advice gives the time of the version that it offers"
+has "$("$QUORUMFS" undelete --into "$work/into" "$mnt/busy" 2>&1)" "may not have been kept" "--into warns of the gap"
+echo good >"$mnt/edited" && mv "$mnt/edited" "$mnt/edited~" && echo bad >"$mnt/edited" && rm "$mnt/edited~"
+fails_with 1 "edited~" "the advice mentions the backup that an editor has deleted" undelete --into "$work/into" "$mnt/edited"
+
+# --- hard links ---
+mkdir "$mnt/links" && echo old >"$mnt/links/a"
+for name in b c d e f g; do ln "$mnt/links/a" "$mnt/links/$name"; done
+rm "$mnt"/links/{a,b} && echo new >>"$mnt/links/c" && rm "$mnt"/links/{c,d} && chmod 600 "$mnt/links/e" && rm -r "$mnt/links"
+collect && undelete "$mnt/links"
+is "$? $(cd "$mnt/links" && stat -c %s:%h -- * | xargs) $(stat -c %a "$mnt/links/e")" "0 4:2 4:2 8:2 8:2 8:3 8:3 8:3 600" \
+  "each name returns as it was deleted, linked only to the same version"
+
+# --- a tree whose name is used again ---
+mkdir -p "$mnt/reused/d" && touch "$mnt/reused/"{x,d/f} && rm -r "$mnt/reused/d" && touch "$mnt/reused/d" && rm -r "$mnt/reused"
+fails_with 1 "reused/d: the tree of this name was not restored" "a tree that a later file hides is named" undelete "$mnt/reused"
+is "$(names "$mnt/reused")" "d x" "the rest returns"
+touch "$mnt/grown" && rm "$mnt/grown" && mkdir "$mnt/grown" && touch "$mnt/grown/f" && rm "$mnt/grown/f" && undelete "$mnt/grown"
+is "$? $(names "$mnt/grown")" "0 f" "an earlier file does not hide the files of a directory"
+mkdir "$mnt/tree" && touch "$mnt/tree/f" && rm -r "$mnt/tree"
+# The shortest-lived directory is displaced, so the later ones must outlive the first.
+for _ in 1 2 3; do mkdir "$mnt/tree" && sleep 1 && rmdir "$mnt/tree"; done
+within 120 has_entries 3 "$mnt/tree"
+fails_with 1 "tree: an earlier file or tree" "a tree that later directories have displaced is named" undelete "$mnt/tree"
+
+# --- files that were not kept, or were discarded ---
+"$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
+"$QUORUMFS" config "$mnt" history_size=30M tombstone_grace=1s >/dev/null 2>&1
+mkdir "$mnt"/{refused,discarded} && random_bytes 2000000 >"$work/large"
+for name in refused/large discarded/large over; do echo old >"$mnt/$name" && rm "$mnt/$name"; done
+cp "$work/large" "$mnt/discarded/" && touch "$mnt/discarded/small" && rm -r "$mnt/discarded"
+"$QUORUMFS" config "$mnt" history_size="$(is_over_etcd && echo 1M || echo 3M)" >/dev/null 2>&1
+cp "$work/large" "$mnt/refused/" && touch "$mnt/refused/small" && rm -r "$mnt/refused"
+cp "$work/large" "$mnt/over" && echo new >"$mnt/new" && mv "$mnt/new" "$mnt/over"
+within 120 has_entries 1 "$mnt/discarded/large"
+collect
+kill_daemon
+mount_later 0 || exit 1
+for name in refused discarded; do
+  fails_with 1 "last version is not in the trash" "an older file does not stand in for a $name one" undelete "$mnt/$name/large"
+  fails_with 1 "$name/large: no longer in the trash" "--all reports a $name file" undelete --all --into "$work/into" "$mnt/$name"
+  fails_with 1 "$name/large: no longer in the trash" "undelete reports a $name file" undelete "$mnt/$name"
+  is "$(names "$mnt/$name") $(names "$work/into/$name")" "small small" "both restore the rest"
+done
+is "$(gaps "$mnt/refused/large")" "[true,false]" "log marks the loss"
+fails_with 1 "no longer in the trash" "--into fails if the file that was renamed over is lost" undelete --into "$work/into" "$mnt/over"
+"$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
+fails_with 1 "large: not in the trash" "gc --history deletes the losses" undelete "$mnt/refused/large"
+
+# --- entries that only a snapshot still holds ---
+if ! is_over_etcd; then
+  mkdir "$mnt/held" && echo old | tee "$mnt/held/a" >"$mnt/outdated" && mkdir "$mnt/.quorumfs/snapshots/keeper"
+  rm "$mnt/outdated" && echo new | tee "$mnt/held/b" >"$mnt/outdated" && rm -r "$mnt/held" "$mnt/outdated"
+  "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
+  unmount_store
+  mount_later 0 || exit 1
+  collect
+  fails_with 1 "no longer in the trash" "a held entry does not pass for the last deletion" undelete "$mnt/outdated"
+  fails_with 1 "no longer in the trash" "nor for the whole removal" undelete "$mnt/held"
+  mkdir "$mnt/fresh" && rmdir "$mnt/fresh"
+  passes "a later removal is not affected" undelete "$mnt/fresh"
+  rmdir "$mnt/.quorumfs/snapshots/keeper" && "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
+fi
+
+# --- ranges; the simulator tests them over etcd, which keeps small files whatever history_size is ---
+if ! is_over_etcd; then
+  # flood PATTERN: creates and deletes 1,100 files that the trash refuses.
+  flood() {
+    python3 -c 'import os, sys
+for i in range(1100):
+    path = sys.argv[1] % i
+    os.makedirs(os.path.dirname(path), exist_ok=True)
+    with open(path, "wb") as file: file.write(b"x" * 60000)
+    os.unlink(path)' "$1"
+  }
+  reports_range() { "$QUORUMFS" undelete --all --into "$(mktemp -d -p "$work")" "$1" 2>&1 | grep -q "at about that time"; }
+  "$QUORUMFS" config "$mnt" history_size=150K >/dev/null 2>&1
+  mkdir "$mnt"/{flooded,other} && touch "$mnt"/{flooded,other}/during "$mnt"/{flooded,other}/after
+  flood "$mnt/flooded/%d" && rm "$mnt"/{flooded,other}/during
+  passes "a range replaces the losses of a directory" within 120 reports_range "$mnt/flooded"
+  passes "it does not affect another directory" undelete "$mnt/other"
+  passes "nor a file that has an entry" undelete --into "$work/into" "$mnt/flooded/during"
+  undelete "$mnt/flooded" 2>"$work/errors"
+  is "$? $(names "$mnt/flooded")" "1 after during" "a removal in the range fails, and the rest of it returns"
+  touch "$mnt/other/during" && flood "$mnt/many/%d/file" && rm "$mnt/other/during"
+  passes "a range for the whole store replaces the losses of many directories" within 120 reports_range "$mnt/other"
+  unmount_store
+  mount_later 30 || exit 1
+  for name in flooded other; do
+    rm "$mnt/$name/after"
+    passes "a later removal in the $name directory is outside the ranges" undelete "$mnt/$name"
+  done
+fi
+unmount_store
+finish
