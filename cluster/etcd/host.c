@@ -260,7 +260,7 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, const char 
 
 gboolean etcd_host_is_ready(EtcdHost *host) {
   return has_joined(host) && etcd_ownership_is_known(&host->ownership) &&
-         (host->session.id == 0 || etcd_store_clock_is_known(&host->clock));
+         etcd_store_clock_is_ready(&host->clock);
 }
 
 void etcd_host_stop(EtcdHost *host, const char *reason) {

@@ -25,6 +25,10 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, const char 
 /* Returns TRUE once the host has joined the store, has its time, and has checked who owns the bucket. A host that
  * has found etcd too full to join is ready too, but can only read. */
 gboolean etcd_host_is_ready(EtcdHost *host);
+/* Returns the name of a host whose silence keeps this one from learning the store's time, which the
+ * caller frees. Returns NULL if there is none, or if this host has lost contact with etcd. The wait
+ * ends at the latest with the silent host's lease. */
+char *etcd_host_awaited_for_time(const EtcdHost *host);
 /* Stops the host permanently, because the store in etcd is no longer the one that the host opened.
  * The listener is notified that any key may have changed, and all requests fail from now on.
  * `reason` is copied. The host also stops by itself if it notices a restore or a takeover. */

@@ -37,7 +37,8 @@ static void list_hosts(const EtcdHost *host, GArray *hosts) {
                                  .version = version != NULL ? text_of(version) : NULL,
                                  .is_this = session == host->session.id,
                                  .clock_skew_ms = etcd_store_clock_skew_ms(&host->clock, session),
-                                 .is_awaited = session == awaited};
+                                 .is_awaited = session == awaited ||
+                                               session == etcd_store_clock_awaited(&host->clock)};
     g_array_append_val(hosts, other);
     g_array_append_val(sessions, session);
   }
@@ -55,6 +56,15 @@ static gboolean is_in_touch(const EtcdHost *host) {
   const gint64 heard_us = MAX(confirmed_us, host->awake_since_us);
   return host->session.full_us != 0 || host->stepped_us < host->session.valid_until_us ||
          host->stepped_us < heard_us + patience_ms * 1000;
+}
+
+char *etcd_host_awaited_for_time(const EtcdHost *host) {
+  if (host->is_closed || !is_in_touch(host))
+    return NULL;
+  ETCD_FOR_EACH_SEAT (seat, &host->mirror)
+    if (etcd_session_of(seat->key) == etcd_store_clock_awaited(&host->clock))
+      return text_of(seat);
+  return NULL;
 }
 
 /* Says what blocks a collection or a scrub that a command has started. */

@@ -12,12 +12,15 @@
 #define LOOK_US (50 * 1000)
 
 typedef struct {
+  guint64 session;
   gint64 time_us;  /* The store's time when the sample was taken. */
   gint64 wall_us;  /* The writer's wall-clock time then. */
   gint64 revision; /* The writer had seen all questions up to this revision. */
   gboolean is_set; /* The writer had the store's time. */
   /* The writer's EtcdEnv.clock_id, and its monotonic time when the sample was taken. */
   guint64 clock_id, monotonic_us;
+  gboolean is_read_only; /* The writer is a read-only mount. */
+  gboolean is_legacy; /* The writer has version 0.8, in which a read-only mount offers its time. */
   /* The revision that wrote the sample, or 0 if there is none, and when the mirror received it. */
   gint64 written, seen_us;
 } Sample;
@@ -35,9 +38,13 @@ static gint64 wall_us(const EtcdStoreClock *clock) {
   return env->wall_ns(env) / 1000;
 }
 
+static gint64 wall_offset_us(const EtcdStoreClock *clock) {
+  return wall_us(clock) - monotonic_us(clock);
+}
+
 void etcd_store_clock_init(EtcdStoreClock *clock, EtcdSession *session) {
   *clock = (EtcdStoreClock){.session = session};
-  clock->offset_us = wall_us(clock) - monotonic_us(clock);
+  clock->offset_us = wall_offset_us(clock);
 }
 
 void etcd_store_clock_clear(EtcdStoreClock *clock) {
@@ -55,6 +62,14 @@ gboolean etcd_store_clock_is_known(const EtcdStoreClock *clock) {
          (clock->is_set || MUTATION(etcd_clock_used_before_answer));
 }
 
+gboolean etcd_store_clock_is_ready(const EtcdStoreClock *clock) {
+  return clock->session->id == 0 || clock->is_full || etcd_store_clock_is_known(clock);
+}
+
+guint64 etcd_store_clock_awaited(const EtcdStoreClock *clock) {
+  return clock->awaited;
+}
+
 /* ---- Samples ---- */
 
 static Sample sample_of(const EtcdStoreClock *clock, guint64 session) {
@@ -62,13 +77,18 @@ static Sample sample_of(const EtcdStoreClock *clock, guint64 session) {
   if (slot == NULL)
     return (Sample){0};
   EtcdReader in = etcd_reader(slot->value);
-  Sample sample = {.written = slot->revision, .seen_us = slot->seen_us};
+  Sample sample = {.session = session, .written = slot->revision, .seen_us = slot->seen_us};
   sample.time_us = (gint64)etcd_read_number(&in);
   sample.wall_us = (gint64)etcd_read_number(&in);
   sample.revision = (gint64)etcd_read_number(&in);
   sample.is_set = etcd_read_number(&in) != 0;
   sample.clock_id = etcd_read_number(&in);
   sample.monotonic_us = etcd_read_number(&in) & G_MAXINT64 >> 2;
+  sample.is_legacy = !etcd_has_more(&in);
+  if (!sample.is_legacy) {
+    sample.is_read_only = etcd_read_number(&in) != 0;
+    sample.is_set = etcd_read_number(&in) != 0;
+  }
   /* The times must stay in range when they are converted to nanoseconds. */
   const gboolean is_valid = !in.is_damaged &&
                             (guint64)MAX(sample.time_us, sample.wall_us) < G_MAXINT64 / 2000 &&
@@ -76,38 +96,48 @@ static Sample sample_of(const EtcdStoreClock *clock, guint64 session) {
   return is_valid ? sample : (Sample){0};
 }
 
-static void write_sample(EtcdStoreClock *clock) {
+/* Sends `txn` with a sample of a clock that has the offset `offset_us`. Takes ownership of `txn`. */
+static void write_sample(EtcdStoreClock *clock, EtcdTxn *txn, gint64 offset_us, gboolean is_set) {
   GByteArray *out = g_byte_array_new();
   const gint64 now_us = monotonic_us(clock);
-  etcd_write_number(out, (guint64)MAX(now_us + clock->offset_us, 0));
+  const gboolean is_read_only = clock->session->is_read_only;
+  etcd_write_number(out, (guint64)MAX(now_us + offset_us, 0));
   etcd_write_number(out, (guint64)MAX(wall_us(clock), 0));
   etcd_write_number(out, (guint64)mirror_of(clock)->applied);
-  etcd_write_number(out, clock->is_set);
+  /* Version 0.8 reads only this copy of `is_set`, and would follow a read-only mount. */
+  etcd_write_number(out, is_set && !is_read_only);
   etcd_write_number(out, mirror_of(clock)->io->env->clock_id);
   etcd_write_number(out, (guint64)now_us);
-  EtcdTxn *txn = etcd_txn_new();
+  etcd_write_number(out, is_read_only);
+  etcd_write_number(out, is_set);
   etcd_session_guard(clock->session, txn);
+  /* A delayed write must not replace the sample with which the session has published its time. */
+  if (!clock->is_set)
+    etcd_if_revision(txn, ETCD_REVISION_BELOW, etcd_session_key(clock->session, ETCD_CLOCKS).text,
+                     NULL, mirror_of(clock)->applied + 1);
   etcd_session_put(clock->session, txn->then, ETCD_CLOCKS, etcd_seal(out));
   clock->future = etcd_send(mirror_of(clock)->io, txn);
 }
 
 gint64 etcd_store_clock_skew_ms(const EtcdStoreClock *clock, guint64 session) {
   if (session == clock->session->id)
-    return (wall_us(clock) - monotonic_us(clock) - clock->offset_us) / 1000;
+    return (wall_offset_us(clock) - clock->offset_us) / 1000;
   const Sample sample = sample_of(clock, session);
   return sample.is_set ? (sample.wall_us - sample.time_us) / 1000 : 0;
 }
 
 /* ---- Following the other sessions ---- */
 
-/* What the mirror shows of the other sessions. */
+/* What the mirror shows of the other sessions. A source is a writable session that has the time. */
 typedef struct {
-  gboolean has_older;       /* Some session is older than this one. */
-  Sample source;            /* The sample of the oldest session that has the time, if any. */
-  gboolean is_source_older; /* That session is older than this one. */
-  Sample answer;        /* The first sample with the time that answers this session's question. */
-  gint64 last_question; /* The revision of the newest sample of a session that has the time. */
-  gint64 last_newcomer; /* The same for the sessions that lack it. */
+  guint64 older;           /* The oldest writable session if it is older than this one, or 0. */
+  Sample source;           /* The sample of the oldest source, if any. */
+  gint64 source_age;       /* The revision at which that session began. */
+  gboolean follows_source; /* That session is older than this one, or this one is read-only. */
+  Sample neighbour;        /* The sample of a source that has this host's monotonic clock. */
+  Sample answer;           /* The first sample of a source that answers this session's question. */
+  gint64 last_question;    /* The revision of the newest sample of a session that has the time. */
+  gint64 last_newcomer;    /* The same for the sessions that lack it. */
 } Others;
 
 static gboolean is_answer(const EtcdStoreClock *clock, const Sample *sample) {
@@ -115,67 +145,174 @@ static gboolean is_answer(const EtcdStoreClock *clock, const Sample *sample) {
          (sample->revision >= clock->asked_revision || MUTATION(etcd_old_sample_is_an_answer));
 }
 
+/* Unless the sample says so, the seat shows whether a session is read-only, because read-only
+ * mounts take their clock IDs from the top (session.h). */
+static gboolean is_writable(const EtcdSlot *seat, const Sample *sample) {
+  if (MUTATION(etcd_read_only_host_gives_time))
+    return TRUE;
+  if (sample->written != 0 && !sample->is_legacy)
+    return !sample->is_read_only;
+  return etcd_key_number(ETCD_SEATS, seat->key, 0) < 1u << (QFS_CLOCK_ID_BITS - 1);
+}
+
+/* A seat is written only once, so its revision orders the sessions by age. */
+static gint64 own_age(const EtcdStoreClock *clock) {
+  ETCD_FOR_EACH_SEAT (seat, mirror_of(clock))
+    if (etcd_session_of(seat->key) == clock->session->id)
+      return seat->revision;
+  return G_MAXINT64;
+}
+
+static void note_source(const EtcdStoreClock *clock, Others *others, const Sample *sample,
+                        gint64 age) {
+  if (!others->source.is_set || age < others->source_age) {
+    others->source_age = age;
+    others->source = *sample;
+  }
+  if (sample->clock_id != 0 && sample->clock_id == mirror_of(clock)->io->env->clock_id &&
+      sample->written > others->neighbour.written)
+    others->neighbour = *sample;
+  if (is_answer(clock, sample) &&
+      (!others->answer.is_set || sample->written < others->answer.written))
+    others->answer = *sample;
+}
+
 static Others look_at_others(const EtcdStoreClock *clock) {
   Others others = {0};
-  gint64 own_age = 0, oldest = G_MAXINT64, source_age = G_MAXINT64;
-  /* A seat is written only once, so its revision orders the sessions by age. */
+  const gint64 age = own_age(clock);
+  gint64 oldest = age;
   ETCD_FOR_EACH_SEAT (seat, mirror_of(clock)) {
-    if (etcd_session_of(seat->key) == clock->session->id) {
-      own_age = seat->revision;
+    const guint64 session = etcd_session_of(seat->key);
+    if (session == clock->session->id)
       continue;
-    }
-    const Sample sample = sample_of(clock, etcd_session_of(seat->key));
+    const Sample sample = sample_of(clock, session);
+    const gboolean may_write = is_writable(seat, &sample);
+    /* An older read-only mount of version 0.8 answers this session. If its answers counted as
+     * questions, the two would never stop. */
+    if (!may_write && sample.is_legacy && sample.is_set && seat->revision < age)
+      continue;
     gint64 *last = sample.is_set ? &others.last_question : &others.last_newcomer;
     *last = MAX(*last, sample.written);
-    oldest = MIN(oldest, seat->revision);
-    if (sample.is_set && seat->revision < source_age) {
-      source_age = seat->revision;
-      others.source = sample;
+    if (may_write && seat->revision < oldest) {
+      oldest = seat->revision;
+      others.older = session;
     }
-    if (is_answer(clock, &sample) &&
-        (!others.answer.is_set || sample.written < others.answer.written))
-      others.answer = sample;
+    if (may_write && sample.is_set)
+      note_source(clock, &others, &sample, seat->revision);
   }
-  others.has_older = oldest < own_age;
-  others.is_source_older = source_age < own_age;
+  const gboolean follows_any =
+      clock->session->is_read_only && !MUTATION(etcd_read_only_host_ignores_younger);
+  others.follows_source = others.source.is_set && (others.source_age < age || follows_any);
   return others;
 }
 
-/* Corrects the offset unless it agrees with `sample`, which was taken at most `age_max_us` before the
- * mirror received it. Of the possible times, the earliest is chosen so that no key expires early. */
-static void agree_with(EtcdStoreClock *clock, const Sample *sample, gint64 age_max_us) {
-  const gint64 earliest_us = sample->time_us - sample->seen_us;
-  if (clock->offset_us < earliest_us || clock->offset_us - earliest_us > age_max_us)
-    clock->offset_us = earliest_us;
+/* Returns the lowest offset that `sample` allows. */
+static gint64 earliest_us(const Sample *sample) {
+  return sample->time_us - sample->seen_us;
 }
 
-static void adjust(EtcdStoreClock *clock, const Sample *sample) {
-  agree_with(clock, sample,
-             is_answer(clock, sample) ? sample->seen_us - clock->asked_us : G_MAXINT64);
+/* Returns the offset of the clock from which `sample` was taken. */
+static gint64 writer_offset_us(const Sample *sample) {
+  return sample->time_us - (gint64)sample->monotonic_us;
 }
 
-/* Corrects the offset without an answer (C3). */
-static void estimate(EtcdStoreClock *clock, const Sample *source) {
-  if (source->clock_id != 0 && source->clock_id == mirror_of(clock)->io->env->clock_id)
-    clock->offset_us = source->time_us - (gint64)source->monotonic_us;
-  if (source->is_set && !MUTATION(etcd_unanswered_host_keeps_wall_clock))
-    agree_with(clock, source, PERIOD_US + (gint64)clock->session->config->lease_s * G_USEC_PER_SEC);
+/* Returns `offset_us` if it agrees with `sample`. Otherwise returns the lowest offset that does, so
+ * that no key expires early. Only an answer sets an upper limit. */
+static gint64 adjusted_us(const EtcdStoreClock *clock, gint64 offset_us, const Sample *sample) {
+  const gint64 lead_us = offset_us - earliest_us(sample);
+  const gboolean is_ahead = is_answer(clock, sample) && lead_us > sample->seen_us - clock->asked_us;
+  return lead_us < 0 || is_ahead ? earliest_us(sample) : offset_us;
 }
 
-static void follow_others(EtcdStoreClock *clock, const Others *others) {
-  if (clock->is_set) {
-    if (others->is_source_older)
-      adjust(clock, &others->source);
+/* Returns the offset that the host has without any other host: that of its previous session, or
+ * else that of its wall clock. */
+static gint64 own_offset_us(const EtcdStoreClock *clock) {
+  return clock->was_set ? clock->offset_us : wall_offset_us(clock);
+}
+
+/* Finds the offset without an answer (C3), and returns the sample that supports it. If there is
+ * none, returns NULL and leaves *offset_us, which holds the host's own offset, unchanged. */
+static const Sample *estimate(const EtcdStoreClock *clock, const Others *others,
+                              gint64 *offset_us) {
+  if (others->neighbour.is_set && !MUTATION(etcd_sample_of_same_boot_ignored)) {
+    *offset_us = writer_offset_us(&others->neighbour);
+    return &others->neighbour;
+  }
+  /* A younger source would follow this session, and so adopt the error of the estimate. */
+  if (!others->follows_source)
+    return NULL;
+  const Sample *source = &others->source;
+  const gint64 bound_us = PERIOD_US + (gint64)clock->session->config->lease_s * G_USEC_PER_SEC;
+  if (ABS(*offset_us - earliest_us(source)) <= bound_us && !MUTATION(etcd_plausible_clock_waits))
+    *offset_us = MAX(*offset_us, earliest_us(source));
+  else if (MUTATION(etcd_revived_sample_is_recent))
+    *offset_us = earliest_us(source);
+  else if (!MUTATION(etcd_unanswered_host_keeps_wall_clock))
+    return NULL;
+  return source;
+}
+
+/* A host that finds etcd too full to ask still reads, and must know which keys are due. In doubt it
+ * takes the last sample, which hides no key early. Its session never inherits that guess. */
+static void guess(EtcdStoreClock *clock, const Others *others) {
+  gint64 offset_us = wall_offset_us(clock);
+  if (estimate(clock, others, &offset_us) == NULL && others->source.is_set)
+    offset_us = earliest_us(&others->source);
+  clock->offset_us = offset_us;
+}
+
+/* Finds the offset for a new session, and adds the condition of C4 to `txn`. Returns FALSE if the
+ * session must wait. */
+static gboolean find_time(EtcdStoreClock *clock, const Others *others, EtcdTxn *txn,
+                          gint64 *out_offset_us) {
+  const Sample *basis = NULL;
+  *out_offset_us = own_offset_us(clock);
+  if (others->older == 0 && !others->source.is_set)
+    return TRUE;
+  /* An answer that took longer than a period says too little, and the question is repeated. */
+  if (others->answer.is_set && others->answer.seen_us - clock->asked_us <= PERIOD_US) {
+    basis = &others->answer;
+    *out_offset_us = adjusted_us(clock, *out_offset_us, basis);
+  } else if (monotonic_us(clock) - clock->joined_us >= PATIENCE_US) {
+    basis = estimate(clock, others, out_offset_us);
+    if (basis == NULL && !others->source.is_set && MUTATION(etcd_session_without_sample_ignored))
+      return TRUE;
+    if (basis == NULL)
+      clock->awaited = others->older != 0 ? others->older : others->source.session;
+  }
+  if (basis != NULL && !MUTATION(etcd_time_of_ended_session_published))
+    etcd_if_revision(txn, ETCD_REVISION_ABOVE, etcd_key(ETCD_CLOCKS, basis->session).text, NULL, 0);
+  return basis != NULL;
+}
+
+static void set(EtcdStoreClock *clock, gint64 offset_us) {
+  clock->offset_us = offset_us;
+  clock->is_set = clock->was_set = TRUE;
+}
+
+static gboolean may_send(const EtcdStoreClock *clock) {
+  return clock->future == NULL && etcd_session_may_write(clock->session);
+}
+
+/* Takes one step towards giving a new session the time. */
+static void acquire(EtcdStoreClock *clock, const Others *others) {
+  const Sample own = sample_of(clock, clock->session->id);
+  if (own.is_set) {
+    set(clock, writer_offset_us(&own));
     return;
   }
-  const gboolean is_first = !others->has_older && !others->source.is_set;
-  if (others->answer.is_set)
-    adjust(clock, &others->answer);
-  else if (is_first || monotonic_us(clock) - clock->joined_us >= PATIENCE_US)
-    estimate(clock, &others->source);
-  else
+  /* Only the watch can end the wait, so it is restarted if it stays silent. */
+  if (monotonic_us(clock) - clock->joined_us >= PATIENCE_US)
+    etcd_mirror_reach(mirror_of(clock), G_MAXINT64);
+  g_autoptr(EtcdTxn) txn = etcd_txn_new();
+  gint64 offset_us;
+  if (!find_time(clock, others, txn, &offset_us))
     return;
-  clock->is_set = TRUE;
+  /* A full etcd accepts no sample, but the session needs the time for the deletions that free space. */
+  if (clock->is_full)
+    set(clock, offset_us);
+  else if (may_send(clock) && own.written >= clock->asked_revision)
+    write_sample(clock, g_steal_pointer(&txn), offset_us, TRUE);
 }
 
 /* ---- Publishing ---- */
@@ -183,27 +320,32 @@ static void follow_others(EtcdStoreClock *clock, const Others *others) {
 static gboolean must_write(const EtcdStoreClock *clock, const Others *others) {
   const Sample own = sample_of(clock, clock->session->id);
   const gint64 age_us = monotonic_us(clock) - clock->asked_us;
-  const gint64 skew_us = wall_us(clock) - monotonic_us(clock) - clock->offset_us;
+  const gint64 skew_us = wall_offset_us(clock) - clock->offset_us;
   if (clock->asked_revision == 0 || age_us >= PERIOD_US)
     return TRUE;
   if (!clock->is_set || own.written < clock->asked_revision)
     return FALSE;
-  if (!own.is_set || ABS(skew_us - (own.wall_us - own.time_us)) > SKEW_CHANGE_US ||
-      others->last_newcomer > own.revision)
+  if (!own.is_set || ABS(skew_us - (own.wall_us - own.time_us)) > SKEW_CHANGE_US)
     return TRUE;
-  return !others->is_source_older && others->last_question > own.revision;
+  /* A read-only session answers nobody. It asks a source that has joined since its last question. */
+  if (clock->session->is_read_only && !MUTATION(etcd_read_only_host_gives_time))
+    return others->source_age > clock->asked_revision;
+  return others->last_newcomer > own.revision ||
+         (!others->follows_source && others->last_question > own.revision);
 }
 
 static void await_write(EtcdStoreClock *clock) {
-  const EtcdReply *reply = clock->future != NULL ? etcd_await_ok(&clock->future) : NULL;
-  if (reply == NULL)
+  const EtcdReply *reply = etcd_await(&clock->future);
+  if (reply != NULL)
+    clock->is_full = reply->outcome == ETCD_NO_SPACE;
+  if (reply == NULL || etcd_await_ok(&clock->future) == NULL)
     return;
   if (reply->succeeded) {
     clock->asked_us = clock->future->sent_us;
     clock->asked_revision = reply->revision;
+    clock->look_us = 0;
   }
   etcd_drop(&clock->future);
-  clock->look_us = 0;
 }
 
 void etcd_store_clock_follow(EtcdStoreClock *clock, const GArray *events) {
@@ -219,7 +361,7 @@ void etcd_store_clock_step(EtcdStoreClock *clock) {
   if (clock->session_id != clock->session->id) {
     etcd_drop(&clock->future);
     clock->session_id = clock->session->id;
-    clock->is_set = FALSE;
+    clock->is_set = clock->is_full = FALSE;
     clock->joined_us = now_us;
     clock->asked_revision = clock->look_us = 0;
   }
@@ -228,13 +370,13 @@ void etcd_store_clock_step(EtcdStoreClock *clock) {
     return;
   clock->look_us = now_us + LOOK_US;
   const Others others = look_at_others(clock);
-  if (clock->session_id == 0) {
-    /* A host that finds etcd too full to join still reads, and must know which keys are due. */
-    if (clock->session->count == 0 && clock->session->full_us != 0)
-      estimate(clock, &others.source);
-    return;
-  }
-  follow_others(clock, &others);
-  if (clock->future == NULL && etcd_session_may_write(clock->session) && must_write(clock, &others))
-    write_sample(clock);
+  clock->awaited = 0;
+  if (clock->is_set && others.follows_source)
+    clock->offset_us = adjusted_us(clock, clock->offset_us, &others.source);
+  else if (!clock->is_set && clock->session_id != 0)
+    acquire(clock, &others);
+  if (!clock->was_set && (clock->is_full || clock->session->full_us != 0))
+    guess(clock, &others);
+  if (may_send(clock) && must_write(clock, &others))
+    write_sample(clock, etcd_txn_new(), clock->offset_us, clock->is_set);
 }

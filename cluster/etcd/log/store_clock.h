@@ -1,11 +1,12 @@
 /* store_clock.h - the store's clock, on which all hosts agree whatever their wall clocks say.
  *
- * A host reads the store's clock as its monotonic clock plus an offset. The first session takes the
- * time from its wall clock, and every later one takes it from the sessions that exist. The clock
- * therefore outlives the host that started it, and restarts only when no session is left.
+ * A host reads the store's clock as its monotonic clock plus an offset. The first writable session
+ * takes the time from its wall clock, and every later one takes it from the writable sessions that
+ * exist. The clock therefore outlives the host that started it, and restarts only when no writable
+ * session is left.
  *
  * Each session writes a sample of the clock to its key in ETCD_CLOCKS. That write is also a
- * question, which the oldest session answers with a sample of its own. The answer was taken after
+ * question, which the oldest writable session answers with a sample. The answer was taken after
  * the question was sent and before the answer arrived, so it bounds the offset from both sides. The
  * host changes its offset only if that is outside those bounds. Source: Cristian,
  * "Probabilistic clock synchronization", 1989.
@@ -13,11 +14,17 @@
  * Invariants:
  * - C1. After an answer, the clock differs from the oldest session's by at most the round trip of
  *   the question, plus the drift of the monotonic clocks until the next question.
- * - C2. Every host that has the time answers a new session, because the oldest may have died.
- * - C3. If no host answers, for example after a crash of the only one, the new session uses the
- *   oldest session's periodic samples as bounds. They are at most a period and a lease apart, so a
- *   correct wall clock is kept and a wrong one is off by no more than that. A sample from the
- *   same machine, as after a remount, gives the exact time instead.
+ * - C2. Every writable host that has the time answers a new session, because the oldest may have died.
+ * - C3. A session's existence does not show that its sample is recent, because etcd revives all
+ *   leases when it restarts or is restored. If no host answers, a sample from the same boot gives
+ *   the exact time, and a clock within a period and a lease of the oldest session's sample is kept.
+ *   Otherwise the new session waits until a host answers, or until the writable sessions that are
+ *   older or have the time have all ended.
+ * - C4. A session has the time only once it has published it, and that write fails if the session
+ *   that gave the time has ended. A host that sees no session with the time can therefore restart
+ *   the clock, however slow the others are. The exception is a full etcd, which accepts no sample.
+ * - C5. A read-only session gives the time to nobody, and follows the oldest writable session even
+ *   if that is younger.
  *
  * Threading: only the environment's thread (env.h) may call these functions, except that any thread
  * may call etcd_store_clock_now_ns. None of them blocks. Failed writes are repeated.
@@ -34,6 +41,9 @@ typedef struct {
   /* FALSE while a new session waits for an answer. The clock then continues from the host's previous
    * session or from its wall clock, and no commit may depend on it. */
   gboolean is_set;
+  gboolean was_set;   /* Some session of this host has had the time. */
+  gboolean is_full;   /* etcd has refused the session's last sample for lack of space. */
+  guint64 awaited;    /* See etcd_store_clock_awaited. */
   guint64 session_id; /* The session to which `is_set` applies. */
   gint64 joined_us;   /* When that session was established. */
   /* The last write of the session's key that etcd has confirmed: when it was sent, and its revision,
@@ -55,6 +65,11 @@ void etcd_store_clock_step(EtcdStoreClock *clock);
 gint64 etcd_store_clock_now_ns(const EtcdStoreClock *clock);
 /* Returns TRUE if the host has a session, and the time of that session. */
 gboolean etcd_store_clock_is_known(const EtcdStoreClock *clock);
+/* Returns FALSE while a new session is finding out the time. If etcd is too full for that, the host
+ * may read with an estimate, and the result is TRUE. */
+gboolean etcd_store_clock_is_ready(const EtcdStoreClock *clock);
+/* Returns a session whose answer or end this host must wait for (C3), or 0 if there is none. */
+guint64 etcd_store_clock_awaited(const EtcdStoreClock *clock);
 /* Returns by how many milliseconds the wall clock of `session` is ahead of the store's clock, or 0
  * if that session has not said. */
 gint64 etcd_store_clock_skew_ms(const EtcdStoreClock *clock, guint64 session);

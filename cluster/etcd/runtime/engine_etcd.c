@@ -171,6 +171,25 @@ static gboolean has_joined(const Runtime *runtime) {
   return etcd_host_is_ready(runtime->host) && (!must_own || etcd_host_owns_bucket(runtime->host));
 }
 
+/* Runs the host until it has joined or has timed out. The wait for a silent host does not count,
+ * because it lasts as long as that host's lease. */
+static void await_joining(Runtime *runtime) {
+  const gint64 timeout_us = 2 * etcd_open_timeout_us(&runtime->engine.config);
+  gint64 deadline_us = qfs_boottime_us() + timeout_us;
+  gboolean has_warned = FALSE;
+  while (!has_joined(runtime) && network_turn(deadline_us)) {
+    g_autofree char *silent = etcd_host_awaited_for_time(runtime->host);
+    if (silent == NULL)
+      continue;
+    deadline_us = qfs_boottime_us() + timeout_us;
+    if (!has_warned)
+      g_warning("no host confirms the store's time; waiting until host %s responds or its lease "
+                "expires",
+                silent);
+    has_warned = TRUE;
+  }
+}
+
 static gboolean join_store(Runtime *runtime, GError **error) {
   const QfsEngineConfig *config = &runtime->engine.config;
   runtime->host =
@@ -179,9 +198,7 @@ static gboolean join_store(Runtime *runtime, GError **error) {
   if (runtime->store.is_copy)
     etcd_host_note_copy(runtime->host, runtime->store.owner_revision);
   on_tick(runtime);
-  const gint64 deadline_us = qfs_boottime_us() + 2 * etcd_open_timeout_us(config);
-  while (!has_joined(runtime) && network_turn(deadline_us))
-    continue;
+  await_joining(runtime);
   QfsEngineStatus *status = status_locked(runtime);
   const char *fault = status->multihost->last_fault;
   gboolean may_serve = FALSE;

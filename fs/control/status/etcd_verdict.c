@@ -115,17 +115,22 @@ static void judge_hosts(Findings *found, const QfsMultihostStatus *multihost) {
   }
 }
 
+/* Returns the size of a skew as text, which is rounded because the measurement is not exact. */
+static char *skew_text(gint64 skew_ms) {
+  const guint64 exact_s = (guint64)(ABS(skew_ms) + 500) / 1000;
+  return qfs_unit_format(QFS_UNIT_SECONDS, exact_s < 120 ? exact_s : (exact_s + 30) / 60 * 60);
+}
+
 /* A wrong clock harms neither deadlines nor the trash, so it leaves the store healthy. */
 static void warn_of_clocks(Findings *found, const QfsMultihostStatus *multihost) {
   guint n = 0;
+  gint64 lead_ms = 0;
   for (guint i = 0; i < multihost->hosts->len; i++) {
     const QfsHostStatus *host = &g_array_index(multihost->hosts, QfsHostStatus, i);
     if (ABS(host->clock_skew_ms) <= CLOCK_SKEW_MAX_MS)
       continue;
-    /* Round, because the measurement is not exact. */
-    const guint64 exact_s = (guint64)(ABS(host->clock_skew_ms) + 500) / 1000;
-    g_autofree char *skew =
-        qfs_unit_format(QFS_UNIT_SECONDS, exact_s < 120 ? exact_s : (exact_s + 30) / 60 * 60);
+    lead_ms = MAX(lead_ms, host->clock_skew_ms);
+    g_autofree char *skew = skew_text(host->clock_skew_ms);
     g_string_append_printf(found->summary, "%sthe clock of host %s is %s %s the store's",
                            n++ == 0 ? " (warning: " : "; ", host->name, skew,
                            host->clock_skew_ms > 0 ? "ahead of" : "behind");
@@ -133,9 +138,16 @@ static void warn_of_clocks(Findings *found, const QfsMultihostStatus *multihost)
   if (n == 0)
     return;
   g_string_append_c(found->summary, ')');
-  g_strv_builder_add(found->remedies,
-                     "synchronize the clocks of all hosts; if the store's clock is the wrong one, "
-                     "then unmount the store on all hosts before mounting it again");
+  g_autofree char *lead = skew_text(lead_ms);
+  g_autofree char *effect =
+      lead_ms > 0 ? g_strdup_printf(
+                        "at once expires the keys and trash entries that have up to %s left", lead)
+                  : g_strdup("expires nothing, but makes keys and trash entries last longer");
+  g_autofree char *remedy =
+      g_strconcat("synchronize the clocks of all hosts; if the store's clock is the wrong one, "
+                  "then unmount the store on all hosts before mounting it again, which ",
+                  effect, NULL);
+  g_strv_builder_add(found->remedies, remedy);
 }
 
 static void judge_ownership(Findings *found, const QfsMultihostStatus *multihost) {

@@ -24,6 +24,8 @@ for host in fast slow; do
   passes "status names the $host host" within 60 says right "$work/$host is 2h"
 done
 has "$(verdict right)" "ahead of the store's" "and says which way it is wrong"
+has "$("$QUORUMFS" status "$work/right")" "expires the keys and trash entries that have up to 2h left" \
+  "and what a restart of the clock would expire"
 passes "the store stays healthy" "$QUORUMFS" status "$work/right"
 
 check_keys() { # WHEN HOST...
@@ -60,4 +62,30 @@ is $? 0 "a slow host deletes a due key by itself"
 unmount_host slow
 mount_skewed right 0 || exit 1
 check_keys "after all hosts have left" right
+
+unmount_host right
+set_clock viewer 172800 && CLOCK_FILE=$work/viewer.clock mount_host viewer ro || exit 1
+mount_skewed right 0 || exit 1
+passes "a read-only mount follows a younger writable one" within 60 says right "$work/viewer is 2d ahead"
+check_keys "next to a fast read-only mount" right viewer
+unmount_host viewer
+
+# A power failure of three days. A time namespace stands for the reboot.
+if unshare -T --boottime 1000 true 2>/dev/null; then
+  kill_host right
+  restart_member 1 || exit 1
+  set_clock rebooted 259200 && mkdir "$work/rebooted"
+  CLOCK_FILE=$work/rebooted.clock unshare -T --boottime 1000 \
+    "$QUORUMFS" mount -q -o "$(etcd_options)" "$work/rebooted" 2>"$work/rebooted.err" &
+  mounting=$!
+  passes "after an outage, a mount says that it waits for the revived session" \
+    within 60 grep -q "waiting until host .*$work/right responds" "$work/rebooted.err"
+  expire_host right
+  wait "$mounting"
+  is $? 0 "and succeeds when that session has ended"
+  is "$(ls "$work/rebooted")" "" "the keys have expired during the outage"
+  "$QUORUMFS" umount -q "$work/rebooted"
+else
+  skip "the clock after an outage" "needs time namespaces"
+fi
 finish

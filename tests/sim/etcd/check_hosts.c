@@ -20,6 +20,10 @@
  *      file's content.
  *  J9. The commit that deletes a file also puts it in the trash. The chunks of an entry are not
  *      collected, and all entries expire.
+ *  J10. If the wall clock of every writable host is right, the store's clock on those hosts is the
+ *      true time, so that nothing expires early or late.
+ *  J11. While a writable host keeps its session, the store's clock on every writable host stays
+ *      within 30 seconds plus the lease of the clock that this host had.
  */
 #include "world.h"
 
@@ -501,6 +505,40 @@ void judge_event(const QfsChange *change, gpointer data) {
   }
   if (host->next_event > first + 1)
     g_assert_cmpuint(host->gaps--, >, 0);
+}
+
+/* ---- The store's clock ---- */
+
+static gboolean keeps_time(const Host *host) {
+  const EtcdKey guard = etcd_key(ETCD_GUARDS, host->product->session.id);
+  return !host->is_dead && !host->config.is_read_only &&
+         etcd_store_clock_is_known(&host->product->clock) &&
+         server_value(host->world->server, guard.text, G_MAXINT64) != NULL;
+}
+
+static gint64 lead_us(const Host *host) {
+  const World *world = host->world;
+  return etcd_host_now_ns(host->product) / 1000 - world->now_us - world->outage_ms * MS;
+}
+
+void judge_clocks(World *world) {
+  Host *hosts[MACHINES_MAX];
+  guint n = 0;
+  for (guint i = 0; i < world->n_machines; i++)
+    if (keeps_time(world->machines[i]))
+      hosts[n++] = world->machines[i];
+  for (guint i = 0; i < n; i++) {
+    Host *host = hosts[i];
+    if (host->timed_session != host->product->session.id) {
+      host->timed_session = host->product->session.id;
+      host->first_lead_us = lead_us(host);
+    }
+    if (world->has_right_clocks)
+      g_assert_cmpint(lead_us(host), ==, 0);
+    const gint64 bound_us = (30 + (gint64)host->config.etcd.lease_s) * 1000 * MS;
+    for (guint j = 0; j < n; j++)
+      g_assert_cmpint(ABS(lead_us(hosts[j]) - host->first_lead_us), <=, bound_us);
+  }
 }
 
 /* ---- Checking for garbage and missing blobs ---- */

@@ -385,6 +385,8 @@ void clients_start(Host *host) {
       g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)qfs_record_unref);
   for (guint i = 0; i < CLIENTS; i++) {
     host->clients[i].host = host;
+    if (host->config.is_read_only)
+      continue;
     host->world->busy++;
     pause_client(&host->clients[i]);
   }

@@ -127,13 +127,14 @@ static void test_silent_hosts(void) {
 
   /* A correct clock is kept. */
   site_unmount(site, mount_skewed(site, 0, 0));
-  /* A wrong one falls back to the last sample, so that nothing expires early. */
+  g_assert_cmpint(site->live.now_us, <, first->asleep_until_us);
+  /* A wrong one waits for the answer. */
   Host *fast = site_begin_mount(&site->live, 0, HOUR_MS);
-  site_run(site, 1000);
+  site_run(site, 3000);
+  g_assert_false(etcd_host_is_ready(fast->product));
+  g_assert_cmpuint(etcd_store_clock_awaited(&fast->product->clock), ==, first->product->session.id);
+  site_run(site, 3000);
   g_assert_true(etcd_host_is_ready(fast->product));
-  g_assert_cmpint(lead_ms(fast), <=, 0);
-  g_assert_cmpint(lead_ms(fast), >, -30000);
-  site_run(site, 5000);
   assert_lead(fast, 0);
 
   /* Any host answers for an oldest one that is silent. */
@@ -153,6 +154,100 @@ static void test_remount_continues_exactly(void) {
   site_run(site, 1000);
   g_assert_true(etcd_host_is_ready(second->product));
   assert_lead(second, 0);
+}
+
+/* Ends a host without telling etcd, whose restart gives the host's lease its full time again. */
+static void fail_power(Site *site, Host *host) {
+  host->is_dead = TRUE;
+  site_unmount(site, host);
+  network_restart_etcd(&site->live);
+}
+
+static void test_clock_survives_an_outage(void) {
+  for (guint is_restored = 0; is_restored <= 1; is_restored++) {
+    g_autoptr(Site) site = site_at_noon();
+    Host *before = mount_skewed(site, -5 * HOUR_MS, -5 * HOUR_MS);
+    ASSERT_STATUS(put_expiring(site, before, HOUR_MS), QFS_OK);
+    fail_power(site, before);
+    if (is_restored)
+      site_restore(site, server_restore(site->live.server, 1000));
+    Host *reader = site_begin_mount(&site->live, MOUNT_READ_ONLY, 0);
+    Host *first = site_begin_mount(&site->live, 0, 0);
+    site_run(site, 100);
+    Host *second = mount_skewed(site, HOUR_MS, 0);
+    assert_lead(first, 0);
+    assert_lead(reader, 0);
+    ASSERT_STATUS(expire(site, second), QFS_OK);
+  }
+}
+
+static void test_guess_of_a_full_store_is_not_inherited(void) {
+  g_autoptr(Site) site = site_at_noon();
+  fail_power(site, mount_skewed(site, -5 * HOUR_MS, -5 * HOUR_MS));
+  site->live.server->is_full = TRUE;
+  Host *host = site_begin_mount(&site->live, 0, 0);
+  site_run(site, 500);
+  g_assert_true(etcd_host_is_ready(host->product));
+  g_assert_cmpint(lead_ms(host), <, -4 * HOUR_MS);
+  site->live.server->is_full = FALSE;
+  site_run(site, 10000);
+  g_assert_true(etcd_store_clock_is_known(&host->product->clock));
+  assert_lead(host, 0);
+}
+
+/* Mounts a host, and pauses it for `pause_ms` as soon as it has a session. */
+static Host *mount_paused(Site *site, gint64 skew_ms, gint64 pause_ms) {
+  Host *host = site_begin_mount(&site->live, MOUNT_LONG_LEASE, skew_ms);
+  while (server_value(site->live.server,
+                      etcd_session_key(&host->product->session, ETCD_GUARDS).text,
+                      G_MAXINT64) == NULL)
+    site_run(site, 1);
+  host->asleep_until_us = site->live.now_us + pause_ms * MS;
+  return host;
+}
+
+static void test_slow_first_host_is_awaited(void) {
+  g_autoptr(Site) site = site_at_noon();
+  Host *slow = mount_paused(site, 0, 5000);
+  mount_skewed(site, HOUR_MS, 0);
+  assert_lead(slow, 0);
+}
+
+/* The last host with the time leaves while two others, of which the older is wrong, are joining. */
+static void test_one_clock_at_a_time(void) {
+  for (guint delay_ms = 0; delay_ms < 400; delay_ms += 10) {
+    g_autoptr(Site) site = site_at_noon();
+    Host *leaving = site_mount(site, &site->live, MOUNT_LONG_LEASE);
+    leaving->cut_until_us = G_MAXINT64;
+    Host *wrong = site_begin_mount(&site->live, MOUNT_LONG_LEASE, 3 * HOUR_MS);
+    site_run(site, 100);
+    Host *right = site_begin_mount(&site->live, MOUNT_LONG_LEASE, 0);
+    site_run(site, 300);
+    wrong->latency_us = right->latency_us = 50 * MS;
+    site_run(site, delay_ms);
+    server_revoke(site->live.server, (gint64)leaving->product->session.id);
+    network_spread(&site->live);
+    for (guint i = 0; i < 2000; i++, site_run(site, 1))
+      judge_clocks(&site->live);
+    g_assert_true(etcd_host_is_ready(wrong->product) && etcd_host_is_ready(right->product));
+    leaving->is_dead = TRUE;
+  }
+}
+
+static void test_read_only_host_follows(void) {
+  for (gint64 skew_ms = 5000; skew_ms <= 48 * HOUR_MS; skew_ms *= 100) {
+    g_autoptr(Site) site = site_at_noon();
+    Host *reader = site_begin_mount(&site->live, MOUNT_READ_ONLY, skew_ms);
+    site_run(site, 10000);
+    assert_lead(reader, skew_ms);
+    Host *writer = mount_skewed(site, 0, 0);
+    assert_lead(reader, 0);
+    g_assert_cmpint(ABS(reported_skew_ms(writer, reader) - skew_ms), <=, ERROR_MS);
+    /* Nor does it hand on the time that it has followed. */
+    site_unmount(site, writer);
+    mount_skewed(site, HOUR_MS, HOUR_MS);
+    assert_lead(reader, HOUR_MS);
+  }
 }
 
 static void test_idle_hosts_write_rarely(void) {
@@ -192,6 +287,12 @@ void clocks_add(void) {
   harness_add("/etcd/clocks/returning-host-adopts-a-restarted-clock",
               test_returning_host_adopts_a_restarted_clock);
   harness_add("/etcd/clocks/remount-continues-exactly", test_remount_continues_exactly);
+  harness_add("/etcd/clocks/clock-survives-an-outage", test_clock_survives_an_outage);
+  harness_add("/etcd/clocks/guess-of-a-full-store-is-not-inherited",
+              test_guess_of_a_full_store_is_not_inherited);
+  harness_add("/etcd/clocks/slow-first-host-is-awaited", test_slow_first_host_is_awaited);
+  harness_add("/etcd/clocks/one-clock-at-a-time", test_one_clock_at_a_time);
+  harness_add("/etcd/clocks/read-only-host-follows", test_read_only_host_follows);
   harness_add("/etcd/clocks/silent-hosts", test_silent_hosts);
   harness_add("/etcd/clocks/idle-hosts-write-rarely", test_idle_hosts_write_rarely);
 }

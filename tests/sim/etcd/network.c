@@ -106,6 +106,13 @@ void network_spread(World *world) {
 
 /* ---- the servers ---- */
 
+void network_restart_etcd(World *world) {
+  server_revive(world->server, world->now_us);
+  for (guint i = 0; i < world->n_machines; i++)
+    if (!world->machines[i]->is_dead)
+      network_end_watch(world->machines[i], ETCD_UNKNOWN);
+}
+
 static EtcdReply get_blob(const Message *message) {
   World *world = message->host->world;
   GBytes *blob = g_tree_lookup(world->bucket, message->name);

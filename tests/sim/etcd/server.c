@@ -230,6 +230,11 @@ EtcdReply server_revoke(Server *server, gint64 id) {
   return end_revision(server);
 }
 
+void server_revive(Server *server, gint64 now_us) {
+  for (guint id = 1; id <= server->leases->len; id++)
+    server_renew(server, id, now_us);
+}
+
 void server_expire(Server *server, gint64 now_us) {
   for (guint id = 1; id <= server->leases->len; id++)
     if (lease_of(server, id)->ttl_s != 0 && lease_of(server, id)->until_us <= now_us)

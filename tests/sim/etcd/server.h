@@ -43,6 +43,8 @@ EtcdReply server_grant(Server *server, gint64 ttl_s, gint64 now_us);
 EtcdReply server_renew(Server *server, gint64 lease, gint64 now_us);
 /* Ends a lease and deletes the keys that are attached to it. */
 EtcdReply server_revoke(Server *server, gint64 lease);
+/* Gives every lease that has not been revoked its full time to live, as etcd does when it starts. */
+void server_revive(Server *server, gint64 now_us);
 /* Revokes all leases that have expired by `now_us`. */
 void server_expire(Server *server, gint64 now_us);
 

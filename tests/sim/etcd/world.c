@@ -16,6 +16,7 @@
 /* The time until a sweep of the trash, which grows with the number of entries. */
 #define SWEEP_S 4
 #define SCRUB_PAUSE_MS 200
+#define OUTAGES "/etcd/outages"
 
 // clang-format off
 static const Mix mixes[] = {
@@ -35,6 +36,8 @@ static const Mix mixes[] = {
     {"/etcd/expiry", 60, FALSE, 2, 5, 5000, 200, 1500,
      {[GET] = 10, [OPEN] = 10, [PUT] = 3, [PUT_TTL] = 25, [APPEND] = 5, [DELETE] = 3, [EXPIRE] = 25,
       [RENAME] = 8, [EXCHANGE] = 4, [LINK] = 2}},
+    {OUTAGES, 200, FALSE, 2, 0, 15000, 1500, 1500,
+     {[GET] = 10, [PUT] = 5, [PUT_TTL] = 10, [DELETE] = 3, [EXPIRE] = 10}},
     {"/etcd/locks", 100, FALSE, 2, 0, 10000, 1000, 1500, {[LOCK] = 30, [PUT] = 60, [GET] = 10}},
     {"/etcd/programs", 40, FALSE, 1, 0, 10000, 500, 1500,
      {[RUN] = 30, [PUT] = 10, [APPEND] = 10, [TRUNCATE] = 5, [GET] = 10}},
@@ -50,6 +53,12 @@ static const Mix mixes[] = {
     {"/etcd/appends", 10, TRUE, 1, 0, 600, 1, 300, {[APPEND] = 100}},
 };
 // clang-format on
+
+/* In this workload etcd restarts, alone or with all hosts, and some mounts are read-only. In every
+ * second run, the wall clocks of the writable hosts are right. */
+static gboolean has_outages(const Mix *mix) {
+  return strcmp(mix->path, OUTAGES) == 0;
+}
 
 /* ---- hosts ---- */
 
@@ -87,7 +96,18 @@ static void tick(Sim *sim, gpointer data) {
   judge_note_commits(host);
   keep_scrubbing(host);
   check_clock(host);
+  judge_clocks(host->world);
   world_at(host->world, ETCD_TICK_MS * MS, tick, host);
+}
+
+/* Makes some hosts read-only while there are faults, and gives more hosts a wrong wall clock. */
+static void draw_role(Host *host) {
+  World *world = host->world;
+  host->config.is_read_only = world->has_faults && sim_random_percent(&world->random, 20);
+  if (world->has_right_clocks && !host->config.is_read_only)
+    host->skew_ms = 0;
+  else if (sim_random_percent(&world->random, 50))
+    host->skew_ms = sim_random_range(&world->random, 0, SKEW_MAX_MS);
 }
 
 /* The wall clock of the host is ahead by `lead_ms` plus a random skew. */
@@ -98,7 +118,9 @@ static Host *host_new(World *world, gboolean has_bucket, gint64 lead_ms) {
   host->latency_us = sim_random_spread(random, 100, 4 * MS);
   host->skew_ms = sim_random_percent(random, 20) ? sim_random_range(random, -5000, SKEW_MAX_MS)
                                                  : sim_random_range(random, -500, 500);
-  host->skew_ms += lead_ms;
+  if (has_outages(world->mix))
+    draw_role(host);
+  host->skew_ms += world->outage_ms + lead_ms;
   host->config.timeout_ms = world->mix->timeout_ms;
   qfs_settings_set(&host->config.settings, QFS_SETTING_TOMBSTONE_GRACE, 4);
   qfs_settings_set(&host->config.settings, QFS_SETTING_HISTORY, HISTORY_S);
@@ -146,6 +168,31 @@ static void restart(Host **machine, gboolean is_killed) {
 static void make_space(Sim *sim, gpointer data) {
   Server *server = data;
   server->is_full = server->is_filling = FALSE;
+}
+
+/* Stops etcd and all hosts for up to an hour. Their monotonic clocks do not count that time. */
+static void fail_power(World *world) {
+  for (guint i = 0; i < world->n_machines; i++)
+    host_end(world->machines[i], TRUE);
+  world->outage_ms += sim_random_spread(&world->random, 1000, SKEW_MAX_MS);
+  world->tally->outages++;
+  network_restart_etcd(world);
+  for (guint i = 0; i < world->n_machines; i++)
+    world->machines[i] = host_new(world, world->machines[i]->env.blob_put != NULL, 0);
+}
+
+static void inject_outage(Sim *sim, gpointer data) {
+  World *world = data;
+  if (!world->has_faults)
+    return;
+  const guint roll = sim_random_below(&world->random, 100);
+  if (roll < 25)
+    fail_power(world);
+  else if (roll < 50)
+    network_restart_etcd(world);
+  else
+    restart(&world->machines[sim_random_below(&world->random, world->n_machines)], roll < 75);
+  world_at(world, sim_random_range(&world->random, MS, 4000 * MS), inject_outage, world);
 }
 
 static void inject_fault(Sim *sim, gpointer data) {
@@ -200,6 +247,8 @@ static void check_recovery(World *world) {
   make_space(NULL, world->server);
   run_until_idle(world);
   for (guint i = 0; i < world->n_machines; i++) {
+    if (world->machines[i]->config.is_read_only)
+      restart(&world->machines[i], FALSE);
     world->machines[i]->config.timeout_ms = 30000;
     clients_probe(world->machines[i]);
   }
@@ -255,6 +304,7 @@ static void run_seed(const Mix *mix, guint64 seed, Tally *tally) {
   World world = {mix, tally, {seed}, .now_us = 10000 * MS, .server = server_new()};
   world.has_faults = !mix->is_calm;
   world.has_clients = TRUE;
+  world.has_right_clocks = has_outages(mix) && seed % 2 == 0;
   world.bucket = g_tree_new_full(compare_names, NULL, g_free, (GDestroyNotify)g_bytes_unref);
   world.hosts = g_ptr_array_new_with_free_func(host_free);
   world.ops = g_ptr_array_new_with_free_func(op_free);
@@ -265,6 +315,8 @@ static void run_seed(const Mix *mix, guint64 seed, Tally *tally) {
   for (guint i = 0; i < world.n_machines; i++)
     world.machines[i] = host_new(&world, seed % 4 != 0, 0);
   world_at(&world, 300 * MS, inject_fault, &world);
+  if (has_outages(mix))
+    world_at(&world, 1000 * MS, inject_outage, &world);
   run_for(&world, mix->run_ms);
   check_recovery(&world);
   if (!mix->is_calm)
@@ -309,6 +361,7 @@ static void test_mix(gconstpointer data) {
                  seeds, done, tally.failed, tally.done_unknown, tally.locks_lost, tally.from_memory,
                  tally.sessions_lost, tally.gaps);
   g_assert_true(seeds < mix->seeds || mix->weight[RUN] == 0 || tally.programs_spared > 0);
+  g_assert_true(seeds < mix->seeds || !has_outages(mix) || tally.outages > 0);
   /* Verify that the runs exercised unknown outcomes, lost sessions and gaps in watches. */
   g_assert_true(seeds < mix->seeds || mix->is_calm ||
                 (tally.done_unknown > 0 && tally.sessions_lost > 0 && tally.gaps > 0));

@@ -51,7 +51,7 @@ typedef struct {
 typedef struct {
   guint done[ACTIONS];
   guint programs_spared;
-  guint failed, done_unknown, from_memory, gaps, sessions_lost, locks_lost;
+  guint failed, done_unknown, from_memory, gaps, sessions_lost, locks_lost, outages;
 } Tally;
 
 typedef struct World World;
@@ -80,6 +80,9 @@ struct Host {
   gint64 latency_us, skew_ms;
   gint64 asleep_until_us, cut_until_us;
   gboolean is_dead;
+  /* The last session in which the host had the store's time, and its first lead over the true time. */
+  guint64 timed_session;
+  gint64 first_lead_us;
   struct {
     EtcdWatchFunc func; /* Watch callback, or NULL if there is no watch or it was silently lost. */
     gpointer user_data;
@@ -115,6 +118,9 @@ struct World {
   SimQueue queue;
   gint64 now_us;
   gboolean has_faults, has_clients;
+  /* The total length of the power failures. The true time is ahead of `now_us` by this much. */
+  gint64 outage_ms;
+  gboolean has_right_clocks; /* The wall clock of every writable host shows the true time. */
   gboolean is_operated; /* A scenario submits the requests and checks the results (operator.h). */
   Server *server;
   GTree *bucket;          /* The simulated S3 bucket, which maps object names to GBytes. */
@@ -148,6 +154,9 @@ void network_connect(Host *host, gboolean has_bucket);
 void network_spread(World *world);
 /* Ends the host's watch and reports `outcome` to its callback. */
 void network_end_watch(Host *host, EtcdOutcome outcome);
+
+/* Restarts etcd, which revives all leases and ends all watches. */
+void network_restart_etcd(World *world);
 
 /* These functions register the scenarios of the files with the same names. */
 void clocks_add(void);
@@ -191,6 +200,8 @@ void judge_cached_read(World *world, const char *key, const QfsRecord *record);
 void judge_event(const QfsChange *change, gpointer host);
 /* Checks that a host may upload the blob `name` to the bucket. */
 void judge_blob(const World *world, const char *name);
+/* Checks the store's clock on all hosts. */
+void judge_clocks(World *world);
 /* Checks that etcd and the bucket contain no garbage and lack no blob. */
 void judge_garbage(World *world);
 /* Returns a new reference to the record of `key` at `revision`, or NULL if there is none. */
