@@ -127,15 +127,42 @@ static void follow_removed_locked(TrackedRequest *tracked) {
 
 /* --- Requests for a file whose move this host has missed --- */
 
-/* Handles a file that no longer exists under any key. If the inode has the file's complete last
- * version cached, it keeps showing that version. Otherwise the inode is detached from its name. */
+/* Returns a new version of `record` that has the same attributes and no data. */
+static QfsRecord *emptied(const QfsRecord *record) {
+  QfsRecord *empty = qfs_record_copy(record);
+  empty->attr.size = empty->attr.holes = empty->tail_offset = 0;
+  empty->object = (QfsObjectId){0};
+  empty->digest = qfs_digest("", 0);
+  qfs_set_bytes(&empty->tail, qfs_bytes_none());
+  qfs_set_bytes(&empty->spans, qfs_bytes_none());
+  return empty;
+}
+
+/* Handles a file that no longer exists under any key. If the inode has a pending truncation, which
+ * needs no old value, or has the file's complete last version cached, it stays usable as a removed
+ * file. Otherwise the inode is detached from its name. */
 static void lose_locked(QfsFs *fs, QfsInode *inode) {
   if (inode->multihost.last != NULL || inode->key == NULL)
     return;
-  if (inode->known == QFS_KNOWN_ALL)
+  const gboolean truncates =
+      qfs_inode_has_deferred_change_locked(inode) || qfs_inode_is_committing_locked(inode);
+  /* The chunks of a large value may have been collected since the removal. */
+  if (truncates && inode->record != NULL &&
+      (inode->known != QFS_KNOWN_ALL || !qfs_object_is_none(inode->record->object))) {
+    g_autoptr(QfsRecord) empty = emptied(inode->record);
+    qfs_moves_note_locked(fs, empty, TRUE);
+  } else if (inode->known == QFS_KNOWN_ALL) {
     qfs_moves_note_locked(fs, inode->record, TRUE);
+  }
   if (inode->multihost.last == NULL)
     qfs_inode_unname_locked(fs, inode, NULL);
+}
+
+/* Returns TRUE if the search has found a preserved file under the key that the request had used. Such
+ * a file never moves, so the request has reached it. The rule has refused it for having no name. */
+static gboolean was_refused(const QfsRequest *request, const QfsRequest *search) {
+  return search->status == QFS_OK && qfs_key_is_in(search->record->key, QFS_ORPHAN_DIR) &&
+         strcmp(search->record->key, request->key) == 0;
 }
 
 static void searched(QfsRequest *search, gpointer user_data) {
@@ -144,6 +171,8 @@ static void searched(QfsRequest *search, gpointer user_data) {
   QFS_LOCK_SCOPE(fs);
   if (search->status != QFS_OK && search->status != QFS_NOT_FOUND) {
     finish_as_locked(tracked, search->status, NULL);
+  } else if (was_refused(tracked->request, search)) {
+    finish_as_locked(tracked, tracked->request->status, NULL);
   } else {
     if (search->status == QFS_OK && !qfs_key_is_in(search->record->key, QFS_ORPHAN_DIR))
       qfs_moves_seen_locked(fs, tracked->inode, search->record, tracked->latest);

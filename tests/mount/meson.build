@@ -97,6 +97,7 @@ subjects = {
     'etcd_open': {'tier': 'full'},
     'etcd_quota': {'tier': 'full'},
     'etcd_clocks': {'tier': 'full'},
+    'etcd_removed': {'tier': 'full'},
     'etcd_renewals': {'tier': 'full'},
     'etcd_format': {'tier': 'full'},
     'etcd_restore': {'tier': 'full', 'soak': ['DRILLS=all']},
