@@ -1,7 +1,7 @@
 /* world.c - runs the simulations of the etcd engine, with their workloads, faults and final
  * checks. Set ETCD_SEEDS=N in the environment to run N seeds of each workload, and ETCD_START to
  * choose the first seed. */
-#include "world.h"
+#include "operator.h"
 
 #include "tests/sim/scenarios/harness.h"
 
@@ -367,9 +367,31 @@ static void test_mix(gconstpointer data) {
                 (tally.done_unknown > 0 && tally.sessions_lost > 0 && tally.gaps > 0));
 }
 
+static void count_writes(const QfsForeignWrite *writes, guint n, gpointer count) {
+  *(guint *)count += n;
+}
+
+/* The answer to a request that has timed out cannot report its change, so the listener must. The
+ * workloads reach this case in only one of several hundred seeds. */
+static void test_late_commit_is_reported(void) {
+  guint reported = 0;
+  g_autoptr(Site) site = site_new();
+  Host *host = site_mount(site, &site->live, MOUNT_LONG_LEASE);
+  host->product->subscribers.listener = count_writes;
+  host->product->subscribers.user_data = &reported;
+  g_assert_cmpint(site_put(site, host, "key", 1), ==, QFS_OK);
+  host->config.timeout_ms = 100;
+  host->latency_us = 200 * MS;
+  g_assert_cmpint(site_put(site, host, "key", 2), ==, QFS_UNKNOWN);
+  g_assert_cmpuint(reported, ==, 0);
+  site_run(site, 2000);
+  g_assert_cmpuint(reported, ==, 1);
+}
+
 void directed_etcd_add(void) {
   for (guint i = 0; i < G_N_ELEMENTS(mixes); i++)
     harness_add_with_data(mixes[i].path, &mixes[i], test_mix);
+  harness_add("/etcd/late-commit-is-reported", test_late_commit_is_reported);
   clocks_add();
   locks_add();
   quota_add();
