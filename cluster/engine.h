@@ -26,9 +26,9 @@ typedef struct {
   /* Directory of each node. NULL selects the default, STORE/node-I. */
   char *node_dirs[QFS_NODES_MAX];
   guint timeout_ms; /* Time limit for one request. */
-  /* Settings that override those of the store when it is opened. They are not saved. With
-   * the etcd engine, saved settings take precedence instead. Use qfs_engine_settings to read the
-   * settings that are in effect. */
+  /* Settings that override those of the store when it is opened. They are not saved. The
+   * etcd engine instead saves them if it creates the store, and otherwise uses only etcd_quota, for this
+   * host's writes. Use qfs_engine_settings to read the settings that are in effect. */
   QfsSettings settings;
   gboolean faults; /* Allow fault injection. */
   /* Open only an existing store, and never create one. For the embedded engine, the caller

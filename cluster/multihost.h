@@ -180,6 +180,11 @@ static inline guint64 qfs_etcd_usable_bytes(guint64 quota_bytes) {
   return MIN(80 * percent, 90 * percent - copied_by_compaction);
 }
 
+/* Returns the lower of two quotas, of which 0 stands for none. */
+static inline guint64 qfs_etcd_lower_quota(guint64 a, guint64 b) {
+  return a != 0 && b != 0 ? MIN(a, b) : MAX(a, b);
+}
+
 typedef struct {
   /* URLs of the etcd members, such as "https://a:2379". NULL selects the embedded engine. */
   char **endpoints;
@@ -206,7 +211,4 @@ typedef struct {
   /* If TRUE, opening the engine makes this etcd cluster the owner of the store
    * (`quorumfs takeover`). */
   gboolean takes_over;
-  /* The quota of etcd in bytes, or 0 if it is not configured. If etcd also reports a quota, the
-   * lower one applies. */
-  guint64 quota_bytes;
 } QfsEtcdConfig;

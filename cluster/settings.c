@@ -6,6 +6,7 @@
 
 #include <string.h>
 
+#define ETCD_QUOTA_MIN (1 << 20)
 #define DAY_S 86400
 #define MONTH_S (G_GUINT64_CONSTANT(30) * DAY_S)
 /* 100 years in seconds, which fits in a guint. */
@@ -58,6 +59,10 @@ const QfsSettingInfo qfs_setting_table[QFS_N_SETTINGS] = {
                              .default_value = 300,
                              .scope = QFS_SETTING_OF_ETCD,
                              .help = "compact older etcd revisions; 0: never"},
+    [QFS_SETTING_ETCD_QUOTA] = {.name = "etcd_quota",
+                                .range = {QFS_UNIT_BYTES, 0, G_GUINT64_CONSTANT(1) << 40},
+                                .scope = QFS_SETTING_OF_ETCD,
+                                .help = "a lower quota than etcd's own; 0: none"},
 };
 
 GQuark qfs_settings_error_quark(void) {
@@ -76,6 +81,23 @@ gboolean qfs_setting_find(const char *name, QfsSetting *out) {
 gboolean qfs_setting_applies(QfsSetting setting, gboolean is_etcd) {
   return qfs_setting_table[setting].scope !=
          (is_etcd ? QFS_SETTING_OF_EMBEDDED : QFS_SETTING_OF_ETCD);
+}
+
+gboolean qfs_setting_discards(const QfsSettings *settings, QfsSetting setting) {
+  const guint64 value = qfs_settings_get(settings, setting);
+  const gboolean is_lower = value < qfs_setting_table[setting].default_value;
+  switch (setting) {
+  case QFS_SETTING_HISTORY:
+  case QFS_SETTING_TOMBSTONE_GRACE:
+  case QFS_SETTING_GC_DELAY:
+    return is_lower;
+  case QFS_SETTING_HISTORY_SIZE:
+    return is_lower && value != 0;
+  case QFS_SETTING_ETCD_QUOTA:
+    return value != 0;
+  default:
+    return FALSE;
+  }
 }
 
 gboolean qfs_settings_check_engine(const QfsSettings *settings, gboolean is_etcd, GError **error) {
@@ -113,6 +135,11 @@ gboolean qfs_settings_parse(QfsSettings *settings, QfsSetting setting, const cha
     g_autofree char *expected = qfs_range_describe(&info->range);
     g_set_error(error, QFS_SETTINGS_ERROR, 0, "invalid setting %s=%s: expected %s", info->name,
                 text, expected);
+    return FALSE;
+  }
+  if (setting == QFS_SETTING_ETCD_QUOTA && value != 0 && value < ETCD_QUOTA_MIN) {
+    g_set_error(error, QFS_SETTINGS_ERROR, 0, "invalid setting %s=%s: expected at least 1M, or 0",
+                info->name, text);
     return FALSE;
   }
   qfs_settings_set(settings, setting, value);

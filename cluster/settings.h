@@ -24,6 +24,7 @@ typedef enum {
   QFS_SETTING_SCRUB_INTERVAL,
   QFS_SETTING_GC_DELAY,
   QFS_SETTING_COMPACT,
+  QFS_SETTING_ETCD_QUOTA,
   QFS_N_SETTINGS
 } QfsSetting;
 
@@ -56,6 +57,9 @@ GQuark qfs_settings_error_quark(void);
 gboolean qfs_setting_find(const char *name, QfsSetting *out);
 /* Returns TRUE if a store of the etcd engine (`is_etcd`) or of the embedded engine has `setting`. */
 gboolean qfs_setting_applies(QfsSetting setting, gboolean is_etcd);
+/* Returns TRUE if `settings` has a value for `setting` with which a store in etcd may discard data
+ * that it keeps by default. */
+gboolean qfs_setting_discards(const QfsSettings *settings, QfsSetting setting);
 /* Fails if a setting that is set in `settings` does not apply to the given engine. */
 gboolean qfs_settings_check_engine(const QfsSettings *settings, gboolean is_etcd, GError **error);
 

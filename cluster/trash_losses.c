@@ -167,22 +167,23 @@ static void add_range(GPtrArray *ranges, const Directory *directory) {
 }
 
 /* Aims at half of the limit, so that the next few losses keep their names. */
-static void summarize(GPtrArray *directories, guint64 count, Directory *store, GPtrArray *ranges) {
+static void summarize(GPtrArray *directories, guint64 count, guint limit, Directory *store,
+                      GPtrArray *ranges) {
   g_ptr_array_sort(directories, newest_first);
-  while (directories->len > QFS_LOSSES_MAX / 2) {
+  while (directories->len > limit / 2) {
     const Directory *oldest = g_ptr_array_steal_index(directories, directories->len - 1);
     extend(&store->losses, oldest->losses);
     count -= oldest->losses.count;
   }
   g_ptr_array_sort(directories, most_first);
-  for (guint i = 0; i < directories->len && count > QFS_LOSSES_MAX / 2; i++) {
+  for (guint i = 0; i < directories->len && count > limit / 2; i++) {
     const Directory *directory = directories->pdata[i];
     add_range(ranges, directory);
     count -= directory->losses.count - 1;
   }
 }
 
-GPtrArray *qfs_losses_end(QfsLosses *losses, gboolean *out_is_unfinished) {
+GPtrArray *qfs_losses_end(QfsLosses *losses, guint limit, gboolean *out_is_unfinished) {
   GPtrArray *ranges = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   g_autoptr(GPtrArray) directories = g_ptr_array_new();
   Directory *store = current_directory(losses, WHOLE_STORE), *directory;
@@ -194,9 +195,9 @@ GPtrArray *qfs_losses_end(QfsLosses *losses, gboolean *out_is_unfinished) {
       g_ptr_array_add(directories, directory);
       count += directory->losses.count;
     }
-  const gboolean has_too_many = count > QFS_LOSSES_MAX && !MUTATION(losses_are_unbounded);
+  const gboolean has_too_many = count > limit && !MUTATION(losses_are_unbounded);
   if (has_too_many)
-    summarize(directories, count, store, ranges);
+    summarize(directories, count, limit, store, ranges);
   if (covers(store->durable_range, losses->unstored))
     losses->unstored = (Extent){0};
   extend(&store->losses, losses->unstored);

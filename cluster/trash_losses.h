@@ -43,5 +43,6 @@ typedef enum {
 QfsSurplusFate qfs_losses_judge_surplus(QfsLosses *losses, const QfsRecord *entry, guint64 until);
 
 /* Ends a sweep that has seen all rows. Returns a new array of the ranges to store (QfsRecord), each
- * with the highest UNTIL that it covers as its `seq`. Sets *out_is_unfinished if another sweep is needed. */
-GPtrArray *qfs_losses_end(QfsLosses *losses, gboolean *out_is_unfinished);
+ * with the highest UNTIL that it covers as its `seq`. Sets *out_is_unfinished if another sweep is needed.
+ * `limit` is the number of losses that may stay, at most QFS_LOSSES_MAX. */
+GPtrArray *qfs_losses_end(QfsLosses *losses, guint limit, gboolean *out_is_unfinished);

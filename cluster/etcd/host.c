@@ -110,12 +110,16 @@ static void follow(GArray *events, gpointer data) {
 
 /* ---- Requests ---- */
 
-/* Serves the requests that are answered immediately. SYNC is one of them, because etcd and the
+/* Serves the requests that need no commit. SYNC is one of them, because etcd and the
  * object store acknowledge only durable writes. */
 static void step_at_once(EtcdCall *call) {
   const QfsRequest *request = call->request;
-  if (request->type == QFS_REQUEST_GC)
+  if (request->type == QFS_REQUEST_GC) {
+    /* A host that is cut off refuses the command, instead of applying it to later deletions. */
+    if (!etcd_mirror_confirm(&call->host->mirror, call->since_us))
+      return;
     etcd_collector_command(&call->host->collector);
+  }
   const gboolean scrubs = request->type == QFS_REQUEST_SCRUB && (request->flags & QFS_SCRUB_VERIFY);
   if (scrubs)
     etcd_scrub_begin(&call->host->scrub, call->host->mirror.applied);
@@ -250,9 +254,10 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, const char 
                        MAX((gint64)config->timeout_ms * 500, G_USEC_PER_SEC));
   etcd_cache_init(&host->chunks, env->cache_bytes);
   etcd_pins_init(&host->pins, &host->session);
-  etcd_space_init(&host->space, &host->mirror, &host->settings.current);
-  etcd_collector_init(&host->collector, &host->commits, &host->clock, &host->settings.current);
-  etcd_trash_init(&host->trash, &host->clock, &host->space, &host->settings.current);
+  etcd_space_init(&host->space, &host->mirror, &host->settings.current,
+                  qfs_settings_get(&config->settings, QFS_SETTING_ETCD_QUOTA));
+  etcd_collector_init(&host->collector, &host->commits, &host->clock, &host->settings);
+  etcd_trash_init(&host->trash, &host->clock, &host->space, &host->settings);
   etcd_scrub_init(&host->scrub, &host->io);
   etcd_ownership_init(&host->ownership, &host->mirror, config, &host->settings.current);
   return host;

@@ -250,7 +250,7 @@ JsonObject *cli_read_measured_status(const CliStore *store, JsonParser *parser);
 gint64 cli_number(JsonObject *status, const char *name);
 
 /* Says on standard error how much data `command` is about to discard by applying `changes` to the
- * settings history, history_size and size. Says nothing if no old versions are affected. Blocks
+ * settings that limit history. Says nothing if no old versions are affected. Blocks
  * for up to ten seconds while the daemon measures the history. */
 void cli_announce_history_loss(const char *command, const CliStore *store,
                                const QfsSettings *changes);

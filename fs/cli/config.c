@@ -76,8 +76,11 @@ static const char *explain_write_error(int error, gboolean is_etcd) {
 static gboolean check_writes(const CliStore *store, const QfsSettings *changes, gboolean force) {
   g_autoptr(JsonParser) parser = json_parser_new();
   JsonObject *status = cli_read_status(store, parser, NULL);
-  const QfsEngineStatus figures = {
-      .value_bytes = status != NULL ? (guint64)cli_number(status, "value_bytes") : 0};
+  if (status == NULL)
+    return TRUE;
+  QfsMultihostStatus etcd = {.db_used_bytes = (guint64)cli_number(status, "db_used_bytes")};
+  const QfsEngineStatus figures = {.value_bytes = (guint64)cli_number(status, "value_bytes"),
+                                   .multihost = &etcd};
   g_autofree char *problem = qfs_setting_effects_writes(&figures, changes);
   if (problem != NULL && force)
     cli_fail(CLI_CODE_WARNING, "config: warning: %s", problem);
@@ -102,8 +105,7 @@ static int run(const CliStore *store, const QfsSettings *changes, QfsSetting onl
   }
   if (!check_writes(store, changes, force))
     return CLI_FAILED;
-  if (!is_etcd)
-    cli_announce_history_loss("config", store, changes);
+  cli_announce_history_loss("config", store, changes);
   const int code = *list != '\0' ? cli_change_control(store, "config", list) : 0;
   if (code != 0 && code != ENOENT) {
     cli_fail(cli_code(code), "config: cannot change the settings: %s",
@@ -165,8 +167,9 @@ int cli_config(int argc, char **argv) {
       "tenth of each disk free. Named snapshots are never deleted automatically.\n"
       "The command first says on standard error how much history a change discards.\n"
       "\n"
-      "A store in etcd has only history, history_size, tombstone_grace, gc_delay and\n"
-      "compact. A change applies to all hosts, and no mount option overrides it.\n"
+      "A store in etcd has only history, history_size, tombstone_grace, gc_delay,\n"
+      "compact and etcd_quota. A change applies to all hosts, and no mount option\n"
+      "overrides it.\n"
       "\n"
       "Exit status: 0 success, 1 failure, 2 invalid arguments. After an error, no\n"
       "setting has changed, unless a request to etcd timed out.",

@@ -74,7 +74,7 @@ static GArray *automatic_snapshots(JsonObject *status) {
 void cli_announce_history_loss(const char *command, const CliStore *store,
                                const QfsSettings *changes) {
   if (!changes->is_set[QFS_SETTING_HISTORY] && !changes->is_set[QFS_SETTING_HISTORY_SIZE] &&
-      !changes->is_set[QFS_SETTING_SIZE])
+      !changes->is_set[QFS_SETTING_SIZE] && !changes->is_set[QFS_SETTING_ETCD_QUOTA])
     return;
   /* The daemon will refuse the command of any other user, so nothing will be lost. */
   if (cli_run.quiet || faccessat(store->root, ".quorumfs/config", W_OK, 0) != 0)
@@ -85,7 +85,10 @@ void cli_announce_history_loss(const char *command, const CliStore *store,
   if (status == NULL || cli_number(status, used) == 0)
     return;
   g_autoptr(GArray) snapshots = automatic_snapshots(status);
+  QfsMultihostStatus etcd = {.db_used_bytes = (guint64)cli_number(status, "db_used_bytes"),
+                             .trash.etcd_bytes = (guint64)cli_number(status, "trash_etcd_bytes")};
   const QfsEngineStatus figures = {
+      .multihost = cli_is_multihost(store) ? &etcd : NULL,
       .snapshots = snapshots,
       .history_s = (guint)cli_number(status, "history_s"),
       .disk_use.history = (guint64)cli_number(status, used),

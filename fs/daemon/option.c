@@ -20,7 +20,6 @@
 typedef enum {
   FLAG,           /* An option without a value that sets a gboolean to TRUE. */
   NUMBER,         /* A number, stored as a guint in the unit of the option's range. */
-  SIZE,           /* A number of bytes, stored as a guint64. */
   PATH,           /* A path, made absolute and stored as a char *. */
   NODE_DIRECTORY, /* The path in an option nodeI=, stored in an array of char * at index I - 1. */
   TEXT,           /* A string, stored as a char * without a trailing slash. */
@@ -38,7 +37,7 @@ struct QfsOption {
   /* TRUE if the option selects the store or its layout. Such an option is not added to
    * options->others, the list that is saved for remounting. */
   gboolean describes_store;
-  QfsRange range; /* Valid values of a NUMBER or a SIZE. */
+  QfsRange range; /* Valid values of a NUMBER. */
   /* The option's default in the syntax of -o, or NULL if the default is zero. */
   const char *default_value;
   /* A regular expression that valid values match, and its description for error messages. */
@@ -134,9 +133,6 @@ static const QfsOption table[] = {
      .help = "allow reads to return cached data up to this age"},
     {"lease", "DURATION", NUMBER, ETCD(lease_s), .range = {QFS_UNIT_SECONDS, 2, 3600},
      .default_value = "10s", .help = "time after which an unreachable host loses its locks"},
-    {"etcd_quota", "SIZE", SIZE, ETCD(quota_bytes),
-     .range = {QFS_UNIT_BYTES, 1 << 20, G_GUINT64_CONSTANT(1) << 40},
-     .help = "etcd's quota, if etcd does not report it or reports a higher one"},
 };
 
 GQuark qfs_options_error_quark(void) {
@@ -221,10 +217,7 @@ static gboolean set_number(gpointer member, const QfsOption *option, const char 
     return qfs_option_fail(error, "invalid option %s=%s: expected %s", option->name, value,
                            expected);
   }
-  if (option->kind == SIZE)
-    *(guint64 *)member = parsed;
-  else
-    *(guint *)member = (guint)parsed;
+  *(guint *)member = (guint)parsed;
   return TRUE;
 }
 
@@ -299,7 +292,6 @@ static gboolean set_member(QfsOptions *options, const QfsOption *option, const c
     *(gboolean *)member = TRUE;
     break;
   case NUMBER:
-  case SIZE:
     return set_number(member, option, value, error);
   case PATH:
     set_path(member, value);

@@ -303,9 +303,7 @@ static gboolean finish_etcd(QfsOptions *options, GError **error) {
   if (options->embedded_option != NULL)
     return qfs_option_fail(error, "option %s does not apply to engine=etcd",
                            options->embedded_option);
-  /* A read-only mount cannot save its options, and shows the values that the other hosts use. */
-  if (!options->engine.is_read_only)
-    options->engine.settings = options->settings;
+  options->engine.settings = options->settings;
   /* Default to noatime, because updating atime is a write that evicts the file from every host's
    * cache. */
   if (!options->wants_atime)

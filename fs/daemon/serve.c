@@ -422,21 +422,24 @@ static void apply_settings(Serve *serve) {
   engine->ops->configure(engine, settings, FALSE, NULL);
 }
 
-/* Saves in etcd the settings that were given as mount options and were never saved, and warns about
- * the options that differ from the settings of the store. A read-only mount and the source of a
- * copy save nothing. */
+/* Saves in etcd the settings that were given as mount options, were never saved and discard nothing.
+ * The others were saved only if this mount has created the store. Warns about the options that differ
+ * from the settings of the store. A read-only mount and the source of a copy save nothing. */
 static void offer_settings(Serve *serve) {
   const QfsOptions *options = serve->options;
   const QfsSettings *given = &options->settings;
+  QfsSettings harmless = *given;
+  for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
+    harmless.is_set[i] &= !qfs_setting_discards(given, i);
   if (!options->engine.is_read_only && !(options->is_for_one_command && options->engine.existing)) {
     g_autoptr(GAsyncQueue) queue = g_async_queue_new();
-    QfsRequest *request = qfs_configure_request_new(given, pass_to_queue, queue);
+    QfsRequest *request = qfs_configure_request_new(&harmless, pass_to_queue, queue);
     request->flags = QFS_CONFIGURE_UNSAVED;
     qfs_engine_submit(serve->engine, request);
     g_async_queue_pop(queue);
     if (request->status != QFS_OK) {
       g_autofree char *reason = qfs_failure_describe(serve->engine, request->status);
-      g_warning("cannot save the given settings, so they apply to this mount only: %s", reason);
+      g_warning("cannot save the given settings: %s", reason);
     }
     qfs_request_free(request);
   }
@@ -447,9 +450,11 @@ static void offer_settings(Serve *serve) {
       continue;
     const char *name = qfs_setting_table[i].name;
     g_autofree char *wanted = qfs_settings_text(given, i), *actual = qfs_settings_text(&current, i);
-    g_warning("option %s=%s is ignored, because the store has %s=%s; remove the option, or change "
+    g_warning("option %s=%s %s, because the store has %s=%s; remove the option, or change "
               "the setting for all hosts with 'quorumfs config'",
-              name, wanted, name, actual);
+              name, wanted,
+              i == QFS_SETTING_ETCD_QUOTA ? "limits only this host's writes" : "is ignored", name,
+              actual);
   }
 }
 

@@ -279,7 +279,8 @@ static void test_etcd_options_are_parsed_and_stored(void) {
       (guint)qfs_settings_get(&options->engine.settings, QFS_SETTING_COMPACT));
   g_assert_cmpstr(all, ==, "/kv /a /b d /e s3+https://f/g/h i /j /k 1 1 2 3 4");
   g_assert_cmpstr(etcd->key, ==, key);
-  g_assert_cmpuint(etcd->quota_bytes, ==, G_GUINT64_CONSTANT(8) << 30);
+  g_assert_cmpuint(qfs_settings_get(&options->engine.settings, QFS_SETTING_ETCD_QUOTA), ==,
+                   G_GUINT64_CONSTANT(8) << 30);
   g_assert_null(strstr(list, "key=c"));
   g_assert_false(qfs_options_has_fuse(options, "noatime"));
 }

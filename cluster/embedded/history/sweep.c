@@ -345,7 +345,7 @@ static void update_mark(QfsCoordinator *c, const QfsSweep *sweep, GPtrArray *rec
 /* A range expires with the last loss that it covers. */
 static void store_ranges(QfsCoordinator *c, const QfsSweep *sweep) {
   gboolean is_unfinished;
-  g_autoptr(GPtrArray) ranges = qfs_losses_end(c->history.losses, &is_unfinished);
+  g_autoptr(GPtrArray) ranges = qfs_losses_end(c->history.losses, QFS_LOSSES_MAX, &is_unfinished);
   g_autoptr(GPtrArray) records = qfs_records_new();
   for (guint i = 0; i < ranges->len; i++)
     add_range(c, ranges->pdata[i], ((const QfsRecord *)ranges->pdata[i])->seq, records);

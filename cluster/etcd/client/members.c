@@ -108,20 +108,12 @@ void members_tick(Members *members, guint tick_ms, gboolean hurry) {
   }
 }
 
-/* Returns the lower of the chosen member's quota and the configured one, or 0 if both are
- * unknown. */
-static guint64 quota_of(const Members *members) {
-  const guint64 reported = members->chosen->quota_bytes;
-  const guint64 configured = members->shared.config->etcd.quota_bytes;
-  return reported != 0 && configured != 0 ? MIN(reported, configured) : MAX(reported, configured);
-}
-
 EtcdUsage members_usage(Members *members, gint64 age_max_us) {
   Member *member = members->chosen;
   if (member == NULL || members->loss != NULL)
     return (EtcdUsage){0};
   member_measure(member, age_max_us);
-  return (EtcdUsage){member->db_used_bytes, quota_of(members), member->measured_us,
+  return (EtcdUsage){member->db_used_bytes, member->quota_bytes, member->measured_us,
                      .has_alarm = member->is_full};
 }
 
@@ -136,9 +128,10 @@ static void warn_about_space(const Members *members, QfsMultihostStatus *multiho
     qfs_multihost_status_warn(multihost,
                               "etcd does not reveal its size, so this mount may fill it; let the "
                               "mount read /metrics at etcd's client URLs");
-  else if (quota_of(members) == 0)
-    qfs_multihost_status_warn(multihost, "etcd does not reveal its quota, so the default of 2 GiB "
-                                         "is assumed; if it differs, mount with etcd_quota=");
+  else if (multihost->quota_bytes == 0)
+    qfs_multihost_status_warn(multihost,
+                              "etcd does not reveal its quota, so the default of 2 GiB "
+                              "is assumed; if it differs, set etcd_quota with 'quorumfs config'");
 }
 
 void members_status(const Members *members, QfsEngineStatus *status) {
@@ -174,7 +167,8 @@ void members_status(const Members *members, QfsEngineStatus *status) {
   if (members->chosen != NULL) {
     multihost->db_bytes = members->chosen->db_bytes;
     multihost->db_used_bytes = members->chosen->db_used_bytes;
-    multihost->quota_bytes = quota_of(members);
+    multihost->quota_bytes =
+        qfs_etcd_lower_quota(multihost->quota_bytes, members->chosen->quota_bytes);
     multihost->is_full = members->chosen->is_full;
   }
   if (has_usable && members->chosen != NULL && members->chosen->metrics == NULL)

@@ -38,8 +38,12 @@ static gint64 store_ns(const EtcdCollector *collector) {
   return etcd_store_clock_now_ns(collector->clock);
 }
 
+static EtcdGuard take_guard(const EtcdCollector *collector) {
+  return etcd_guard_take(collector->commits->session, collector->settings);
+}
+
 void etcd_collector_init(EtcdCollector *collector, EtcdCommits *commits,
-                         const EtcdStoreClock *clock, const QfsSettings *settings) {
+                         const EtcdStoreClock *clock, const EtcdSettings *settings) {
   *collector = (EtcdCollector){commits, clock, settings, .unused = unused_new()};
   collector->unused_before = unused_new();
   collector->held = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
@@ -55,6 +59,7 @@ void etcd_collector_clear(EtcdCollector *collector) {
   g_hash_table_unref(collector->abandoned_locks);
   g_ptr_array_unref(collector->disposals);
   etcd_tombstones_clear(&collector->tombstones);
+  etcd_drop(&collector->compaction_guard);
   etcd_drop(&collector->compaction);
 }
 
@@ -75,7 +80,7 @@ static gboolean is_forced(const EtcdCollector *collector) {
 /* ---- Collecting garbage ---- */
 
 static gint64 delay_us(const EtcdCollector *collector) {
-  const guint64 delay_s = qfs_settings_get(collector->settings, QFS_SETTING_GC_DELAY);
+  const guint64 delay_s = qfs_settings_get(&collector->settings->current, QFS_SETTING_GC_DELAY);
   const gboolean hurries = collector->command.is_running || collector->needs_blob_space;
   return SECONDS(hurries ? MIN(delay_s, HURRIED_DELAY_S) : delay_s);
 }
@@ -100,8 +105,9 @@ static void consider(EtcdCollector *collector, const EtcdRow *row) {
    * paused. */
   if ((now_us >= unused.since_us + delay_us(collector) && unused.rounds >= ROUNDS_PER_DELAY - 1) ||
       MUTATION(etcd_gc_without_delay))
-    g_ptr_array_add(collector->disposals, etcd_disposal_new(collector->commits, row->key,
-                                                            row->revision, &collector->blobs));
+    g_ptr_array_add(collector->disposals,
+                    etcd_disposal_new(collector->commits, take_guard(collector), row->key,
+                                      row->revision, &collector->blobs));
 }
 
 /* Deletes the file locks of hosts that have been without a session for a long time, or for any time
@@ -120,9 +126,14 @@ static void collect_abandoned_locks(EtcdCollector *collector) {
                               : (Unused){slot->revision, now_us, 0};
     g_hash_table_insert(collector->abandoned_locks, g_strdup(slot->key),
                         g_memdup2(&unused, sizeof unused));
-    if (is_forced(collector) || now_us >= unused.since_us + SECONDS(ABANDONED_LOCKS_S) ||
-        MUTATION(etcd_abandoned_lock_collected_early))
-      etcd_mirror_remove(mirror, slot);
+    if (!is_forced(collector) && now_us < unused.since_us + SECONDS(ABANDONED_LOCKS_S) &&
+        !MUTATION(etcd_abandoned_lock_collected_early))
+      continue;
+    EtcdTxn *txn = etcd_txn_new();
+    etcd_guard_add(take_guard(collector), txn);
+    etcd_if_revision(txn, ETCD_REVISION_IS, slot->key, NULL, slot->revision);
+    etcd_delete(txn->then, slot->key, NULL);
+    etcd_post(mirror->io, txn);
   }
 }
 
@@ -179,19 +190,28 @@ static void collect_garbage(EtcdCollector *collector, gboolean on_duty) {
 /* Compacts etcd's history up to the revision that was current one compaction period ago. */
 static void compact(EtcdCollector *collector, gboolean low_on_space) {
   EtcdIo *io = io_of(collector);
-  const guint64 period_s = qfs_settings_get(collector->settings, QFS_SETTING_COMPACT);
+  const guint64 period_s = qfs_settings_get(&collector->settings->current, QFS_SETTING_COMPACT);
   const gboolean hurries = low_on_space || is_forced(collector);
   if (collector->compaction != NULL && collector->compaction->is_done) {
     collector->compactions += collector->compaction->reply.outcome == ETCD_OK;
     etcd_drop(&collector->compaction);
   }
+  if (collector->compaction_guard != NULL && collector->compaction_guard->is_done) {
+    if (collector->compaction_guard->reply.succeeded || MUTATION(etcd_compaction_unguarded)) {
+      collector->compaction = etcd_future_new(io);
+      io->env->compact(io->env, collector->fixed_revision, etcd_future_done, collector->compaction);
+    }
+    etcd_drop(&collector->compaction_guard);
+  }
   const gint64 period_us = SECONDS(hurries ? MIN(period_s, LOW_SPACE_HISTORY_S) : period_s);
-  if (period_s == 0 || collector->compaction != NULL ||
+  if (period_s == 0 || collector->compaction_guard != NULL || collector->compaction != NULL ||
       (collector->marked_revision != 0 && etcd_now_us(io) < collector->marked_us + period_us))
     return;
   if (collector->marked_revision != 0) {
-    collector->compaction = etcd_future_new(io);
-    io->env->compact(io->env, collector->marked_revision, etcd_future_done, collector->compaction);
+    EtcdTxn *txn = etcd_txn_new();
+    etcd_guard_add(take_guard(collector), txn);
+    collector->fixed_revision = collector->marked_revision;
+    collector->compaction_guard = etcd_send(io, txn);
   }
   collector->marked_revision = io->revision;
   collector->marked_us = etcd_now_us(io);
@@ -211,7 +231,7 @@ static void touch_database(EtcdCollector *collector) {
 /* ---- Purging tombstones ---- */
 
 static gint64 grace_s(const EtcdCollector *collector) {
-  return (gint64)qfs_settings_get(collector->settings, QFS_SETTING_TOMBSTONE_GRACE);
+  return (gint64)qfs_settings_get(&collector->settings->current, QFS_SETTING_TOMBSTONE_GRACE);
 }
 
 /* Starts a pass if one is due. If tombstones crowd out files, it removes about the older half of
@@ -228,7 +248,7 @@ static void schedule_tombstones(EtcdCollector *collector, const EtcdSpace *space
   if (collector->tombstones_us != 0 && now_us < collector->tombstones_us + period_us)
     return;
   collector->tombstones_us = now_us;
-  etcd_tombstones_begin(&collector->tombstones,
+  etcd_tombstones_begin(&collector->tombstones, take_guard(collector),
                         store_ns(collector) - SECONDS(grace_s(collector)) * 1000,
                         is_crowded ? (gint64)kept->mean_revision : 0);
 }
@@ -255,7 +275,9 @@ void etcd_collector_command(EtcdCollector *collector) {
   collector->command.blobs_before = collector->blobs;
   collector->command.tombstones_before = collector->tombstones.removed;
   collector->round_ended_us = 0;
-  etcd_tombstones_begin(&collector->tombstones, G_MAXINT64, 0);
+  /* The command covers the tombstones that exist now, whatever the session and the settings become. */
+  etcd_tombstones_begin(&collector->tombstones, ETCD_GUARD_NONE, 0,
+                        collector->commits->session->mirror->applied);
 }
 
 static void end_command(EtcdCollector *collector) {
@@ -281,7 +303,8 @@ void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space) {
   if (collector->command.is_running && collector->command.rounds_left == 0 &&
       !collector->is_in_round && !collector->is_blocked)
     end_command(collector);
-  schedule_tombstones(collector, space);
+  if (etcd_store_clock_is_known(collector->clock))
+    schedule_tombstones(collector, space);
 }
 
 void etcd_collector_status(const EtcdCollector *collector, QfsEngineStatus *status) {

@@ -2,7 +2,7 @@
  *
  * The host with the lowest clock ID (its seat, see schema.h) collects periodically, and any host
  * collects on command. It is safe for two hosts to collect concurrently. Work that fails is
- * retried in a later round.
+ * retried in a later round. Every deletion is guarded (guard.h).
  *
  * Invariant:
  * - G1. Garbage is deleted only after this host has seen it unused for `gc_delay`, measured
@@ -17,6 +17,7 @@
 #pragma once
 
 #include "cluster/engine.h"
+#include "cluster/etcd/gc/guard.h"
 #include "cluster/etcd/gc/space.h"
 #include "cluster/etcd/gc/tombstones.h"
 #include "cluster/etcd/log/store_clock.h"
@@ -24,7 +25,7 @@
 typedef struct {
   EtcdCommits *commits;
   const EtcdStoreClock *clock;
-  const QfsSettings *settings;
+  const EtcdSettings *settings;
 
   /* State of the periodic rounds that scan the list of garbage. */
   EtcdScan scan;
@@ -49,7 +50,8 @@ typedef struct {
 
   /* State of the compaction of etcd's history. */
   gint64 marked_revision, marked_us, touch_us;
-  EtcdFuture *compaction;
+  gint64 fixed_revision; /* The revision to compact once `compaction_guard` has succeeded. */
+  EtcdFuture *compaction_guard, *compaction;
   guint64 compactions;
 
   struct {
@@ -64,7 +66,7 @@ typedef struct {
 /* These functions initialize a collector, which borrows the other arguments, and free its
  * memory. */
 void etcd_collector_init(EtcdCollector *collector, EtcdCommits *commits,
-                         const EtcdStoreClock *clock, const QfsSettings *settings);
+                         const EtcdStoreClock *clock, const EtcdSettings *settings);
 void etcd_collector_clear(EtcdCollector *collector);
 /* Returns TRUE if this host should collect garbage, because it has the lowest clock ID or
  * received a command. If no host has a session because etcd is full, every host collects. */
@@ -72,8 +74,8 @@ gboolean etcd_collector_is_on_duty(const EtcdCollector *collector);
 /* Advances garbage collection. If `space` is low, compacts etcd's history early, purges the oldest
  * tombstones if they take much of it and, unless there is an object store, deletes garbage early. */
 void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space);
-/* Starts a collection for QFS_REQUEST_GC. It removes tombstones and abandoned file locks of any
- * age, and other garbage after a delay of at most a few seconds. */
+/* Starts a collection for QFS_REQUEST_GC. It removes the tombstones up to the mirror's revision,
+ * abandoned file locks of any age, and other garbage after a delay of at most a few seconds. */
 void etcd_collector_command(EtcdCollector *collector);
 /* Fills in the garbage collection and compaction fields of `status`. */
 void etcd_collector_status(const EtcdCollector *collector, QfsEngineStatus *status);

@@ -21,6 +21,7 @@ struct EtcdDisposal {
   EtcdIo *io;
   EtcdKey key;
   gint64 revision;
+  EtcdGuard guard;
   guint64 *blobs;
   Next next; /* The next step, or NULL when the deletion has ended. */
   EtcdFuture *future;
@@ -37,6 +38,7 @@ struct EtcdDisposal {
 };
 
 static void ask(EtcdDisposal *disposal, EtcdTxn *txn, Next next) {
+  etcd_guard_add(disposal->guard, txn);
   disposal->future = etcd_send(disposal->io, txn);
   disposal->next = next;
 }
@@ -162,6 +164,7 @@ static void remove_orphan(EtcdDisposal *disposal, const EtcdReply *reply) {
     etcd_delete(txn->then, etcd_key(ETCD_PLACES, file->number).text, NULL);
   if (file != NULL && !qfs_object_is_none(file->object))
     etcd_put(txn->then, etcd_object_key(ETCD_GARBAGE_OBJECTS, file->object).text, qfs_bytes_none());
+  etcd_guard_add(disposal->guard, txn);
   disposal->future = etcd_commit_detach(etcd_commit_send(disposal->commits, txn, NULL));
   disposal->next = stop;
 }
@@ -218,11 +221,11 @@ static void read_first(EtcdDisposal *disposal, const char *key, Next next) {
   ask(disposal, txn, next);
 }
 
-EtcdDisposal *etcd_disposal_new(EtcdCommits *commits, const char *key, gint64 revision,
-                                guint64 *blobs) {
+EtcdDisposal *etcd_disposal_new(EtcdCommits *commits, EtcdGuard guard, const char *key,
+                                gint64 revision, guint64 *blobs) {
   EtcdDisposal *disposal = g_new(EtcdDisposal, 1);
-  *disposal = (EtcdDisposal){commits, commits->session->mirror->io, etcd_join(key, ""), revision,
-                             .blobs = blobs};
+  *disposal = (EtcdDisposal){
+      commits, commits->session->mirror->io, etcd_join(key, ""), revision, guard, .blobs = blobs};
   disposal->to_delete = g_ptr_array_new_with_free_func(g_free);
   disposal->listed = g_ptr_array_new_with_free_func(g_free);
   if (g_str_has_prefix(key, ETCD_GARBAGE_OBJECTS))

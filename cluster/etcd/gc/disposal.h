@@ -12,6 +12,7 @@
  */
 #pragma once
 
+#include "cluster/etcd/gc/guard.h"
 #include "cluster/etcd/log/commit.h"
 
 typedef struct EtcdDisposal EtcdDisposal;
@@ -22,10 +23,10 @@ typedef struct EtcdDisposal EtcdDisposal;
 gboolean etcd_garbage_is_used(const EtcdMirror *mirror, const char *key);
 
 /* Starts deleting the item that the garbage list names under `key`. `revision` is the
- * mod_revision of that key. *blobs is incremented for each deleted blob. Free the result with
- * etcd_disposal_free. */
-EtcdDisposal *etcd_disposal_new(EtcdCommits *commits, const char *key, gint64 revision,
-                                guint64 *blobs);
+ * mod_revision of that key. *blobs is incremented for each deleted blob. The deletion is abandoned if
+ * `guard` fails. Free the result with etcd_disposal_free. */
+EtcdDisposal *etcd_disposal_new(EtcdCommits *commits, EtcdGuard guard, const char *key,
+                                gint64 revision, guint64 *blobs);
 /* Advances the deletion of one item of garbage. Returns TRUE when the deletion has finished, or
  * has been abandoned until a later collection round. */
 gboolean etcd_disposal_step(EtcdDisposal *disposal);

@@ -1,6 +1,7 @@
 etcd_host_sources += files(
   'collector.c',
   'disposal.c',
+  'guard.c',
   'ownership.c',
   'scan.c',
   'scrub.c',

@@ -23,21 +23,49 @@
 #define MEASURE_US (2 * G_USEC_PER_SEC)
 #define MEASURE_SOON_US (G_USEC_PER_SEC / 10)
 
-void etcd_space_init(EtcdSpace *space, EtcdMirror *mirror, const QfsSettings *settings) {
-  *space = (EtcdSpace){.mirror = mirror, .settings = settings};
+void etcd_space_init(EtcdSpace *space, EtcdMirror *mirror, const QfsSettings *settings,
+                     guint64 own_quota) {
+  *space = (EtcdSpace){.mirror = mirror, .settings = settings, .own_quota = own_quota};
 }
 
-static gint64 share_of_limit(const EtcdSpace *space, guint share) {
-  const guint64 quota = space->usage.quota_bytes;
+static guint64 saved_quota(const EtcdSpace *space) {
+  return qfs_settings_get(space->settings, QFS_SETTING_ETCD_QUOTA);
+}
+
+/* Returns the quota that limits this host's writes, or 0 if it is unknown. */
+static guint64 write_quota(const EtcdSpace *space) {
+  return qfs_etcd_lower_quota(qfs_etcd_lower_quota(space->usage.quota_bytes, saved_quota(space)),
+                              space->own_quota);
+}
+
+/* Returns the quota that decides what the store discards. A mount option can only raise it, and only
+ * above a mere guess. */
+static guint64 store_quota(const EtcdSpace *space) {
+  const guint64 quota = qfs_etcd_lower_quota(space->usage.quota_bytes, saved_quota(space));
+  if (MUTATION(etcd_quota_option_discards))
+    return write_quota(space);
+  return quota != 0 ? quota : MAX(space->own_quota, QFS_ETCD_QUOTA_DEFAULT);
+}
+
+static gint64 share_of(guint64 quota, guint share) {
   guint64 limit = qfs_etcd_usable_bytes(quota);
   if (MUTATION(etcd_compaction_copies_ignored))
     limit = quota / 100 * 80;
   return (gint64)(limit * share / LIMIT_SHARE);
 }
 
-/* Returns the number of bytes until the usage reaches a share of the limit, or 0 if it has. */
+static gint64 share_of_limit(const EtcdSpace *space, guint share) {
+  return share_of(write_quota(space), share);
+}
+
+/* These two functions return the number of bytes until the usage reaches a share of this host's limit
+ * and of the store's limit, or 0 if it has. */
 static gint64 bytes_below(const EtcdSpace *space, guint share) {
   return MAX(share_of_limit(space, share) - (gint64)space->usage.used_bytes, 0);
+}
+
+static gint64 store_bytes_below(const EtcdSpace *space, guint share) {
+  return MAX(share_of(store_quota(space), share) - (gint64)space->usage.used_bytes, 0);
 }
 
 static gboolean is_measured(const EtcdSpace *space) {
@@ -105,21 +133,21 @@ void etcd_space_step(EtcdSpace *space) {
 }
 
 gboolean etcd_space_is_low(const EtcdSpace *space) {
-  return is_measured(space) && bytes_below(space, HURRY_SHARE) == 0;
+  return is_measured(space) && store_bytes_below(space, HURRY_SHARE) == 0;
 }
 
 gboolean etcd_space_admits_trash(const EtcdSpace *space) {
-  return bytes_below(space, TRASH_SHARE) > 0 || MUTATION(etcd_trash_grows_when_half_full);
+  return store_bytes_below(space, TRASH_SHARE) > 0 || MUTATION(etcd_trash_grows_when_half_full);
 }
 
 guint64 etcd_space_trash_budget(const EtcdSpace *space) {
   if (MUTATION(etcd_trash_has_no_share))
     return G_MAXUINT64;
-  return (guint64)bytes_below(space, LIMIT_SHARE) / TRASH_DIVISOR;
+  return (guint64)store_bytes_below(space, LIMIT_SHARE) / TRASH_DIVISOR;
 }
 
 gboolean etcd_space_is_substantial(const EtcdSpace *space, guint64 bytes) {
-  return (gint64)bytes >= share_of_limit(space, SUBSTANTIAL_SHARE);
+  return (gint64)bytes >= share_of(store_quota(space), SUBSTANTIAL_SHARE);
 }
 
 gboolean etcd_space_is_at_limit(const EtcdSpace *space) {
@@ -152,6 +180,7 @@ void etcd_space_charge(EtcdSpace *space, EtcdGrowth kind, gsize bytes) {
 }
 
 void etcd_space_status(const EtcdSpace *space, QfsMultihostStatus *status) {
+  status->quota_bytes = qfs_etcd_lower_quota(saved_quota(space), space->own_quota);
   status->is_nearly_full = etcd_space_is_exhausted(space);
   status->cannot_compact = cannot_compact(space);
   if (status->cannot_compact && !status->is_nearly_full && is_measured(space) &&

@@ -23,6 +23,9 @@
  * - At the limit, data waits. If the collector cannot free enough within a few seconds, all changes
  *   that need space are refused.
  *
+ * The limit follows from the lower of etcd's quota and the setting `etcd_quota`. A mount option that
+ * is lower still applies to the last two rules only, so that it discards nothing.
+ *
  * The size of the database is measured only periodically. Each measurement gives the host a credit,
  * which is the number of bytes that it may write (a token bucket). The credit is small enough that
  * all hosts together cannot exceed a limit by much before the next measurement.
@@ -62,14 +65,17 @@ typedef struct {
   const QfsSettings *settings;
 
   /* The remaining fields are private to space.c. */
+  guint64 own_quota;
   EtcdUsage usage;
   /* Time since which the usage has been at or above the limit, or 0 if it is below. */
   gint64 at_limit_us;
   EtcdCredit credit[ETCD_GROWTH_KINDS];
 } EtcdSpace;
 
-/* Initializes a state without any measurement, which admits all changes. The arguments are borrowed. */
-void etcd_space_init(EtcdSpace *space, EtcdMirror *mirror, const QfsSettings *settings);
+/* Initializes a state without any measurement, which admits all changes. `own_quota` is the mount
+ * option etcd_quota in bytes, or 0. The other arguments are borrowed. */
+void etcd_space_init(EtcdSpace *space, EtcdMirror *mirror, const QfsSettings *settings,
+                     guint64 own_quota);
 /* Takes the environment's newest measurement, and asks for the next one early if the credit is
  * running out. */
 void etcd_space_step(EtcdSpace *space);
@@ -97,5 +103,5 @@ gboolean etcd_space_has_credit(const EtcdSpace *space, EtcdGrowth kind);
 /* Deducts `bytes`, the estimated size in etcd of a change that is about to begin, from the
  * credit for its kind. */
 void etcd_space_charge(EtcdSpace *space, EtcdGrowth kind, gsize bytes);
-/* Fills in `is_nearly_full` and `cannot_compact`, and warns if writers wait for a compaction. */
+/* Fills in `is_nearly_full`, `cannot_compact` and the configured `quota_bytes`, and warns if writers wait for a compaction. */
 void etcd_space_status(const EtcdSpace *space, QfsMultihostStatus *status);

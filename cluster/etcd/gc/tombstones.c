@@ -7,12 +7,14 @@
 
 /* What etcd stores for a key besides its name and value, including a typical prefix. */
 #define ROW_OVERHEAD_BYTES 80
-/* A commit also writes ETCD_CLOCK_FLOOR and ETCD_PURGED_EARLY. */
-#define BATCH_MAX (ETCD_COMMIT_OPS_MAX - 2)
+/* A commit also has conditions on ETCD_CLOCK_FLOOR and for its guard, and fewer further writes. */
+#define BATCH_MAX (ETCD_COMMIT_OPS_MAX - 3)
 /* A deletion gets its ctime when it is requested, and its timestamp when it is decided. */
 #define DECISION_DELAY_MS 60000
 
-void etcd_tombstones_begin(EtcdTombstones *tombstones, gint64 before_ns, gint64 revision_max) {
+void etcd_tombstones_begin(EtcdTombstones *tombstones, EtcdGuard guard, gint64 before_ns,
+                           gint64 revision_max) {
+  tombstones->guard = guard;
   tombstones->before_ns = before_ns;
   tombstones->revision_max = revision_max;
   tombstones->kept = (EtcdKeptTombstones){0};
@@ -73,7 +75,7 @@ static EtcdPurge next_purge(EtcdTombstones *tombstones, const EtcdSession *sessi
     /* A directory's tombstone is not batched, because its additional condition often fails. */
     EtcdPurge alone = {0}, *purge = tombstone->number != 0 ? &alone : &tombstones->batch;
     add_removal(purge, row, tombstone, &session->clock);
-    if (is_early)
+    if (is_early && tombstones->before_ns != 0)
       purge->early_ns = MAX(purge->early_ns, tombstone->attr.ctime_ns);
     if (purge == &alone)
       return alone;
@@ -123,11 +125,13 @@ gboolean etcd_tombstones_step(EtcdTombstones *tombstones, EtcdCommits *commits) 
   const EtcdPurge purge = next_purge(tombstones, commits->session);
   if (purge.txn != NULL) {
     tombstones->in_future = purge.txn->then->len;
+    etcd_guard_add(tombstones->guard, purge.txn);
     tombstones->future = send_purge(commits, purge);
   } else if (tombstones->scan.table == NULL && tombstones->has_removed && tombstones->has_failed) {
     /* Scan again. A directory's tombstone cannot be deleted while there are tombstones inside
      * the directory, and this scan may have removed those. */
-    etcd_tombstones_begin(tombstones, tombstones->before_ns, tombstones->revision_max);
+    etcd_tombstones_begin(tombstones, tombstones->guard, tombstones->before_ns,
+                          tombstones->revision_max);
   }
   return tombstones->scan.table == NULL && tombstones->future == NULL;
 }

@@ -13,6 +13,7 @@
  */
 #pragma once
 
+#include "cluster/etcd/gc/guard.h"
 #include "cluster/etcd/gc/scan.h"
 #include "cluster/etcd/log/commit.h"
 
@@ -34,6 +35,7 @@ typedef struct {
   EtcdKeptTombstones kept; /* Describes the current or the last pass. */
 
   /* The remaining fields are private to tombstones.c. */
+  EtcdGuard guard;
   gint64 before_ns, revision_max;
   EtcdScan scan;
   EtcdPurge batch;
@@ -45,8 +47,10 @@ typedef struct {
 } EtcdTombstones;
 
 /* Starts a pass that removes the tombstones created before the wall-clock time `before_ns`, and
- * also those that were written at or before `revision_max`. */
-void etcd_tombstones_begin(EtcdTombstones *tombstones, gint64 before_ns, gint64 revision_max);
+ * also those that were written at or before `revision_max`. The latter count as purged early,
+ * unless `before_ns` is 0. The pass removes none once `guard` fails. */
+void etcd_tombstones_begin(EtcdTombstones *tombstones, EtcdGuard guard, gint64 before_ns,
+                           gint64 revision_max);
 /* Advances the current pass over the tombstones. Returns TRUE if no pass is in progress, or if
  * etcd is too full to grant a session. */
 gboolean etcd_tombstones_step(EtcdTombstones *tombstones, EtcdCommits *commits);

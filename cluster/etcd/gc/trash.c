@@ -10,6 +10,9 @@
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
 /* What etcd stores for an entry besides its name, its inline data and its extended attributes. */
 #define ENTRY_OVERHEAD_BYTES 256
+/* Losses give way to files too. These are the space that one can take, and the number that always stays. */
+#define LOSS_BYTES_MAX 1024
+#define LOSSES_MIN 16
 /* Sweeps of a store that changes are this far apart, plus a pause for each entry, which limits their
  * load on etcd. A trash that is known to exceed its limits does not get the second pause. */
 #define SWEEP_PAUSE_US (2 * G_USEC_PER_SEC)
@@ -34,6 +37,8 @@ struct EtcdTrashSweep {
   EtcdScan scan;
   gint64 head, command_us;
   guint64 emptied_until;
+  EtcdGuard guard;
+  gboolean only_measures;
   /* The entries of the current name that stay so far, oldest first, and a map from each of them to
    * its EtcdTrashSize. */
   GPtrArray *namesakes;
@@ -68,7 +73,7 @@ static gboolean is_read_only(const EtcdTrash *trash) {
 /* ---- The limits ---- */
 
 static guint64 setting(const EtcdTrash *trash, QfsSetting which) {
-  return qfs_settings_get(trash->settings, which);
+  return qfs_settings_get(&trash->settings->current, which);
 }
 
 static guint64 chunk_budget(const EtcdTrash *trash) {
@@ -310,7 +315,7 @@ static void keep(EtcdTrash *trash, const QfsRecord *entry, gboolean in_bucket) {
   g_ptr_array_add(sweep->namesakes, qfs_record_ref(entry));
   g_hash_table_insert(sweep->sizes, (gpointer)entry, g_memdup2(&size, sizeof size));
   g_autoptr(QfsRecord) surplus =
-      !is_read_only(trash) ? qfs_trash_entry_take_surplus(sweep->namesakes) : NULL;
+      !sweep->only_measures ? qfs_trash_entry_take_surplus(sweep->namesakes) : NULL;
   if (surplus == NULL)
     return;
   const QfsSurplusFate fate = qfs_losses_judge_surplus(trash->losses, surplus, surplus->seq);
@@ -340,13 +345,13 @@ static void judge(EtcdTrash *trash, const EtcdRow *row) {
   in_bucket |= etcd_has_bucket(io_of(trash));
   const gboolean is_over =
       entry->seq <= sweep->emptied_until || is_expired(trash, qfs_trash_entry_time(entry));
-  if (!is_read_only(trash) &&
+  if (!sweep->only_measures &&
       (is_over || !qfs_losses_note(trash->losses, entry, entry->key, entry->seq))) {
     etcd_trash_row_delete(batch_of(sweep), entry);
   } else if (!qfs_record_exists(entry)) {
     sweep->losses++;
     sweep->oldest_ns = MIN(sweep->oldest_ns, qfs_trash_entry_time(entry));
-  } else if (is_read_only(trash) || !lacks_space(trash, entry, in_bucket)) {
+  } else if (sweep->only_measures || !lacks_space(trash, entry, in_bucket)) {
     keep(trash, entry, in_bucket);
   } else {
     sweep->discards++;
@@ -360,7 +365,9 @@ static void write_ranges(EtcdTrash *trash) {
   EtcdTrashSweep *sweep = trash->sweep;
   if (sweep->ranges == NULL) {
     gboolean is_unfinished;
-    sweep->ranges = qfs_losses_end(trash->losses, &is_unfinished);
+    const guint64 limit = etcd_space_trash_budget(trash->space) / LOSS_BYTES_MAX;
+    sweep->ranges = qfs_losses_end(trash->losses, (guint)CLAMP(limit, LOSSES_MIN, QFS_LOSSES_MAX),
+                                   &is_unfinished);
     sweep->is_unfinished |= is_unfinished;
   }
   for (guint n = 0; n < ETCD_OPS_MAX && sweep->ranges->len > 0 && !trash->space->usage.has_alarm;
@@ -379,8 +386,8 @@ static gint newest_first(gconstpointer a, gconstpointer b) {
 /* Chooses the oldest of the kept entries, so that the others fit. */
 static struct EtcdTrashCut choose_cut(const EtcdTrash *trash) {
   const EtcdTrashSweep *sweep = trash->sweep;
-  struct EtcdTrashCut cut = {0};
-  if (!exceeds_budget(trash, sweep->summary.size) || is_pinned(trash) || is_read_only(trash))
+  struct EtcdTrashCut cut = {.guard = sweep->guard};
+  if (!exceeds_budget(trash, sweep->summary.size) || is_pinned(trash) || sweep->only_measures)
     return cut;
   guint64 budget = etcd_space_trash_budget(trash->space);
   if (sweep->summary.size.etcd_bytes > budget)
@@ -425,8 +432,8 @@ static gboolean is_due(const EtcdTrash *trash, gboolean is_on_duty) {
   if (trash->last.has_failed && paused_us < SWEEP_PAUSE_US)
     return FALSE;
   /* A command covers all entries that were committed before it. */
-  if (trash->command.since_us != 0)
-    return etcd_mirror_confirm(mirror_of(trash), trash->command.since_us);
+  if (trash->command_us != 0)
+    return etcd_mirror_confirm(mirror_of(trash), trash->command_us);
   if (has_cut(trash) || (is_on_duty && trash->last.ended_us == 0))
     return TRUE;
   if (!is_on_duty || paused_us < SWEEP_PAUSE_US)
@@ -439,16 +446,23 @@ static gboolean is_due(const EtcdTrash *trash, gboolean is_on_duty) {
           (trash->last.rows > 0 && is_expired(trash, trash->last.oldest_ns)));
 }
 
-static void begin_sweep(EtcdTrash *trash) {
+static void begin_sweep(EtcdTrash *trash, gboolean is_on_duty) {
+  const EtcdGuard guard = etcd_guard_take(trash->clock->session, trash->settings);
+  if (!etcd_guard_equal(guard, trash->cut.guard))
+    trash->cut = (struct EtcdTrashCut){0};
+  const gboolean may_delete =
+      is_on_duty || trash->empty_until != 0 || MUTATION(etcd_measuring_deletes);
   EtcdTrashSweep *sweep = trash->sweep = g_new(EtcdTrashSweep, 1);
-  *sweep = (EtcdTrashSweep){
-      .head = mirror_of(trash)->head,
-      .command_us = trash->command.since_us,
-      .emptied_until = trash->command.empties ? (guint64)mirror_of(trash)->applied : 0,
-      .namesakes = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
-      .sizes = g_hash_table_new_full(NULL, NULL, NULL, g_free),
-      .kept = g_array_new(FALSE, FALSE, sizeof(Kept)),
-      .oldest_ns = G_MAXINT64};
+  *sweep = (EtcdTrashSweep){.head = mirror_of(trash)->head,
+                            .command_us = trash->command_us,
+                            .emptied_until = trash->empty_until,
+                            .guard = guard,
+                            .only_measures = !may_delete || is_read_only(trash),
+                            .namesakes =
+                                g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
+                            .sizes = g_hash_table_new_full(NULL, NULL, NULL, g_free),
+                            .kept = g_array_new(FALSE, FALSE, sizeof(Kept)),
+                            .oldest_ns = G_MAXINT64};
   if (sweep->command_us != 0) {
     sweep->usage = g_string_new(NULL);
     sweep->directories = g_hash_table_new_full(g_int64_hash, g_int64_equal, directory_free, NULL);
@@ -468,17 +482,17 @@ static void report_sweep(EtcdTrash *trash) {
   trash->last.revision = io_of(trash)->revision;
   trash->last.head = sweep->head;
   trash->last.rows = sweep->kept->len + sweep->losses;
-  trash->last.is_unfinished = sweep->is_unfinished;
+  trash->last.is_unfinished = sweep->is_unfinished || sweep->only_measures;
   trash->last.oldest_ns = sweep->oldest_ns;
   publish(trash, sweep->summary);
   if (sweep->usage == NULL)
     return;
   g_bytes_unref(trash->usage);
   trash->usage = finish_usage(sweep);
-  if (trash->command.since_us == sweep->command_us && !has_cut(trash)) {
-    trash->command.since_us = 0;
-    trash->command.empties = FALSE;
-  }
+  if (trash->empty_until == sweep->emptied_until)
+    trash->empty_until = 0;
+  if (trash->command_us == sweep->command_us && !has_cut(trash))
+    trash->command_us = 0;
 }
 
 static void end_sweep(EtcdTrash *trash) {
@@ -496,7 +510,7 @@ static gboolean await_deletion(EtcdTrash *trash) {
   EtcdTrashSweep *sweep = trash->sweep;
   if (sweep->future == NULL || !sweep->future->is_done)
     return sweep->future == NULL;
-  if (sweep->future->reply.outcome == ETCD_OK)
+  if (sweep->future->reply.outcome == ETCD_OK && sweep->future->reply.succeeded)
     trash->unpublished_discards += sweep->discards;
   else
     sweep->has_failed = TRUE;
@@ -505,9 +519,19 @@ static gboolean await_deletion(EtcdTrash *trash) {
   return TRUE;
 }
 
+static void send_batch(EtcdTrash *trash) {
+  EtcdTrashSweep *sweep = trash->sweep;
+  const EtcdKey pins = etcd_object_table(ETCD_PINS, ETCD_TRASH_PIN);
+  etcd_guard_add(sweep->guard, sweep->batch);
+  /* The mirror may not show a new pin yet. */
+  if (sweep->discards > 0 && !MUTATION(etcd_trash_pin_ignored))
+    etcd_if_revision(sweep->batch, ETCD_REVISION_IS, pins.text, etcd_end_of(pins.text).text, 0);
+  sweep->future = etcd_send(io_of(trash), g_steal_pointer(&sweep->batch));
+}
+
 void etcd_trash_step(EtcdTrash *trash, gboolean is_on_duty) {
   if (trash->sweep == NULL && is_due(trash, is_on_duty))
-    begin_sweep(trash);
+    begin_sweep(trash, is_on_duty);
   EtcdTrashSweep *sweep = trash->sweep;
   if (sweep == NULL || !await_deletion(trash))
     return;
@@ -518,18 +542,24 @@ void etcd_trash_step(EtcdTrash *trash, gboolean is_on_duty) {
   if (sweep->batch == NULL && sweep->scan.table == NULL)
     write_ranges(trash);
   if (sweep->batch != NULL)
-    sweep->future = etcd_send(io_of(trash), g_steal_pointer(&sweep->batch));
+    send_batch(trash);
   else if (sweep->scan.table == NULL)
     end_sweep(trash);
 }
 
-void etcd_trash_command(EtcdTrash *trash, gboolean empties) {
-  trash->command.since_us = MAX(etcd_now_us(io_of(trash)), trash->command.since_us + 1);
-  trash->command.empties |= empties && !is_read_only(trash);
+void etcd_trash_measure(EtcdTrash *trash) {
+  trash->command_us = MAX(etcd_now_us(io_of(trash)), trash->command_us + 1);
+}
+
+void etcd_trash_empty(EtcdTrash *trash, guint64 until) {
+  if (trash->sweep != NULL && trash->sweep->emptied_until != 0)
+    g_clear_pointer(&trash->sweep, sweep_free);
+  trash->empty_until = until;
+  etcd_trash_measure(trash);
 }
 
 void etcd_trash_init(EtcdTrash *trash, const EtcdStoreClock *clock, EtcdSpace *space,
-                     const QfsSettings *settings) {
+                     const EtcdSettings *settings) {
   *trash =
       (EtcdTrash){.clock = clock, .space = space, .settings = settings, .losses = qfs_losses_new()};
 }
@@ -543,7 +573,7 @@ void etcd_trash_clear(EtcdTrash *trash) {
 void etcd_trash_status(const EtcdTrash *trash, QfsEngineStatus *status) {
   const EtcdTrashSummary summary = newest_summary(trash);
   status->history_s = (guint)setting(trash, QFS_SETTING_HISTORY);
-  status->history_gc_running = trash->command.since_us != 0;
+  status->history_gc_running = trash->command_us != 0;
   status->trash_bytes = status->disk_use.history = summary.size.bytes;
   status->multihost->trash = (QfsTrashStatus){
       .entries = summary.entries,

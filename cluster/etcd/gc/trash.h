@@ -4,8 +4,8 @@
  * entry shares the chunks of its file. Its hold keeps the collector from deleting them, and the usual
  * delay for garbage begins when the last hold is gone.
  *
- * The host that collects garbage sweeps the trash, and any host does so on command. Two hosts may sweep
- * concurrently. A sweep reads all entries, and discards an entry
+ * The host that collects garbage sweeps the trash, and so does any host that is asked to empty it. Two hosts
+ * may sweep concurrently, and their deletions are guarded (guard.h). A sweep reads all entries, and discards an entry
  *
  * - when it is as old as the setting `history`;
  * - when its name has too many entries;
@@ -15,7 +15,8 @@
  *   cannot displace those that it has yet to read.
  *
  * A deleted file that is not admitted, or is discarded for lack of space, leaves a loss in the place of
- * its entry (cluster/trash_losses.h). Losses expire like entries, and do not count towards the budget.
+ * its entry (cluster/trash_losses.h). Losses expire like entries, and do not count towards the budget,
+ * but a small budget has more of them summarized.
  *
  * A sweep leaves its totals in ETCD_TRASH_SUMMARY, where the status of every host finds them. It
  * writes no losses when etcd is full, so that its deletions still work then, and adds a range for
@@ -28,6 +29,7 @@
 #pragma once
 
 #include "cluster/engine.h"
+#include "cluster/etcd/gc/guard.h"
 #include "cluster/etcd/gc/scan.h"
 #include "cluster/etcd/gc/space.h"
 #include "cluster/etcd/log/store_clock.h"
@@ -56,22 +58,22 @@ typedef struct EtcdTrashSweep EtcdTrashSweep;
 typedef struct {
   const EtcdStoreClock *clock; /* Entries are marked and aged by this clock. */
   EtcdSpace *space;
-  const QfsSettings *settings;
+  const EtcdSettings *settings;
   /* The number of this host's deletions and replacements whose entries were not admitted. The
    * writer counts them. */
   guint64 not_kept;
   /* The result of QFS_SNAPSHOTS_USAGE from the last sweep on command, or NULL. */
   GBytes *usage;
+  /* The revision up to which etcd_trash_empty is discarding all entries, or 0 once that is done. */
+  guint64 empty_until;
 
   /* The remaining fields are private to trash.c. */
   EtcdTrashSweep *sweep; /* The sweep in progress, or NULL. */
-  struct {
-    gint64 since_us; /* The time of the last command that no sweep has completed, or 0. */
-    gboolean empties;
-  } command;
+  gint64 command_us;     /* The time of the last command that no sweep has completed, or 0. */
   /* The next sweep discards all entries up to `until`, and those with chunks up to `chunks_until`. */
   struct EtcdTrashCut {
     guint64 until, chunks_until;
+    EtcdGuard guard;
   } cut;
   QfsLosses *losses;
   guint64 unpublished_discards;
@@ -88,7 +90,7 @@ typedef struct {
 
 /* These functions initialize the state, which borrows its arguments, and free its memory. */
 void etcd_trash_init(EtcdTrash *trash, const EtcdStoreClock *clock, EtcdSpace *space,
-                     const QfsSettings *settings);
+                     const EtcdSettings *settings);
 void etcd_trash_clear(EtcdTrash *trash);
 
 /* Adds `entries`, the marked records (QfsRecord) of one deletion or replacement, to the otherwise
@@ -101,8 +103,10 @@ gboolean etcd_trash_add(EtcdTrash *trash, const GPtrArray *entries, gboolean may
 
 /* Advances the sweep. A host that `is_on_duty` also starts sweeps without a command. */
 void etcd_trash_step(EtcdTrash *trash, gboolean is_on_duty);
-/* Schedules a sweep, which also discards all existing entries if `empties` is set. On a read-only
- * host a sweep only measures. */
-void etcd_trash_command(EtcdTrash *trash, gboolean empties);
+/* Schedules a sweep that measures the trash. It deletes nothing, unless the host is on duty and would
+ * do so anyway. */
+void etcd_trash_measure(EtcdTrash *trash);
+/* Schedules a sweep that discards all entries up to the revision `until`. With 0, it cancels that. */
+void etcd_trash_empty(EtcdTrash *trash, guint64 until);
 /* Fills in history_s, history_gc_running, trash_bytes, disk_use.history and multihost->trash. */
 void etcd_trash_status(const EtcdTrash *trash, QfsEngineStatus *status);

@@ -19,15 +19,21 @@ static void load_saved(EtcdSettings *settings, QfsSetting setting, GBytes *value
 }
 
 static void load(EtcdSettings *settings) {
-  settings->current = settings->config->settings;
+  settings->current = (QfsSettings){0};
+  settings->revision = 0;
   settings->damaged = NULL;
+  if (MUTATION(etcd_unsaved_option_applies))
+    settings->current = settings->config->settings;
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
     const EtcdSlot *slot = etcd_mirror_find(settings->mirror, key_of(i).text);
-    if (settings->current.is_set[i] && MUTATION(etcd_option_overrides_setting))
-      continue;
     if (slot != NULL && qfs_setting_applies(i, TRUE))
       load_saved(settings, i, slot->value);
   }
+  /* Another version may have settings that this one does not know. */
+  ETCD_FOR_EACH (slot, settings->mirror, ETCD_SETTINGS)
+    settings->revision = MAX(settings->revision, slot->revision);
+  if (MUTATION(etcd_option_overrides_setting))
+    qfs_settings_merge(&settings->current, &settings->config->settings);
 }
 
 void etcd_settings_init(EtcdSettings *settings, const EtcdMirror *mirror,
@@ -44,14 +50,13 @@ void etcd_settings_follow(EtcdSettings *settings, const GArray *events) {
     load(settings);
 }
 
-void etcd_settings_put(const EtcdSettings *settings, EtcdTxn *txn, const QfsSettings *changes,
-                       gboolean only_unsaved) {
+void etcd_settings_put(const EtcdMirror *unless_in, EtcdTxn *txn, const QfsSettings *changes) {
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
     const EtcdKey key = key_of(i);
     if (!changes->is_set[i] || !qfs_setting_applies(i, TRUE) ||
-        (only_unsaved && etcd_mirror_find(settings->mirror, key.text) != NULL))
+        (unless_in != NULL && etcd_mirror_find(unless_in, key.text) != NULL))
       continue;
-    if (only_unsaved && !MUTATION(etcd_setting_filled_twice))
+    if (unless_in != NULL && !MUTATION(etcd_setting_filled_twice))
       etcd_if_revision(txn, ETCD_REVISION_IS, key.text, NULL, 0);
     char *text = qfs_settings_text(changes, i);
     etcd_put(txn->then, key.text, g_bytes_new_take(text, strlen(text)));

@@ -5,6 +5,7 @@
  * names, a write to its chunks therefore makes the entry unreadable.
  */
 #include "cluster/etcd/requests/transaction.h"
+#include "storage/mutation.h"
 #include "storage/record/history_key.h"
 
 #include <string.h>
@@ -185,7 +186,7 @@ static QfsStatus serve_command(EtcdHost *host, QfsRequest *request) {
   switch (request->snapshots.action) {
   case QFS_SNAPSHOTS_REMOVE_AUTOMATIC:
   case QFS_SNAPSHOTS_MEASURE:
-    etcd_trash_command(&host->trash, request->snapshots.action == QFS_SNAPSHOTS_REMOVE_AUTOMATIC);
+    etcd_trash_measure(&host->trash);
     return QFS_OK;
   case QFS_SNAPSHOTS_HOLD:
   case QFS_SNAPSHOTS_RELEASE:
@@ -203,8 +204,40 @@ static QfsStatus serve_command(EtcdHost *host, QfsRequest *request) {
   }
 }
 
-static void step_command(EtcdCall *call) {
-  etcd_call_answer(call, serve_command(call->host, call->request));
+typedef struct {
+  EtcdCall call;
+  guint64
+      until; /* The revision up to which the call empties the trash, or 0 before it has begun. */
+} Command;
+
+/* The request lasts until the trash is empty, so that a failure can cancel the rest. */
+static void step_empty(Command *command) {
+  EtcdCall *call = &command->call;
+  EtcdHost *host = call->host;
+  if (command->until == 0 && etcd_mirror_confirm(&host->mirror, call->since_us) &&
+      host->trash.empty_until == 0) {
+    command->until = (guint64)host->mirror.applied;
+    etcd_trash_empty(&host->trash, command->until);
+  }
+  if (command->until != 0 && host->trash.empty_until != command->until)
+    etcd_call_answer(call, QFS_OK);
+  else
+    etcd_call_progress_while_in_touch(call);
 }
 
-const EtcdCallKind etcd_call_trash_command = {sizeof(EtcdCall), step_command, NULL};
+static void step_command(EtcdCall *call) {
+  if (call->request->snapshots.action == QFS_SNAPSHOTS_REMOVE_AUTOMATIC &&
+      !call->host->config->is_read_only)
+    step_empty((Command *)call);
+  else
+    etcd_call_answer(call, serve_command(call->host, call->request));
+}
+
+static void clear_command(EtcdCall *call) {
+  const guint64 until = ((Command *)call)->until;
+  if (until != 0 && call->host->trash.empty_until == until &&
+      !MUTATION(etcd_failed_command_empties_trash))
+    etcd_trash_empty(&call->host->trash, 0);
+}
+
+const EtcdCallKind etcd_call_trash_command = {sizeof(Command), step_command, clear_command};

@@ -3,6 +3,7 @@
 #include "cluster/etcd/runtime/open_store.h"
 
 #include "cluster/etcd/log/commit.h"
+#include "cluster/etcd/log/settings.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/protocol/format.h"
 #include "cluster/etcd/protocol/future.h"
@@ -350,6 +351,7 @@ static gboolean ensure_store(Opening *opening, GError **error) {
   etcd_if_revision(txn, ETCD_REVISION_IS, "", "", 0);
   put_text(txn, ETCD_FORMAT_KEY, format);
   etcd_put(txn->then, ETCD_OWNER, etcd_owner_encode(&owner));
+  etcd_settings_put(NULL, txn, &opening->config->settings);
   /* If a store is created around this one meanwhile, the second check reports it. */
   return check_not_nested(opening, txn, error) && run(opening, txn, error) &&
          (opening->succeeded || check_not_nested(opening, NULL, error)) &&

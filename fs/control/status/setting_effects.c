@@ -18,6 +18,15 @@ static guint64 new_budget(const QfsEngineStatus *status, const QfsSettings *chan
                                                                         : budget;
 }
 
+/* Returns the bytes that the changed etcd_quota leaves for writes, or G_MAXUINT64 if it is not lowered. */
+static guint64 left_in_etcd(const QfsEngineStatus *status, const QfsSettings *changes) {
+  const guint64 quota = qfs_settings_get(changes, QFS_SETTING_ETCD_QUOTA),
+                usable = qfs_etcd_usable_bytes(quota);
+  return quota == 0 || status->multihost == NULL
+             ? G_MAXUINT64
+             : usable - MIN(usable, status->multihost->db_used_bytes);
+}
+
 char *qfs_setting_effects_history(const QfsEngineStatus *status, const QfsSettings *changes) {
   const guint64 used = status->disk_use.history, budget = new_budget(status, changes),
                 keep_s = qfs_settings_get(changes, QFS_SETTING_HISTORY);
@@ -34,8 +43,12 @@ char *qfs_setting_effects_history(const QfsEngineStatus *status, const QfsSettin
   if (used == 0)
     return NULL;
   g_autofree char *all = status_size_text(used);
+  /* The trash in etcd ages by the clock, and may take a quarter of the space that is left there. */
+  const gboolean is_cut_in_etcd =
+      status->multihost != NULL &&
+      (is_shortened || status->multihost->trash.etcd_bytes > left_in_etcd(status, changes) / 4);
   if (automatic == 0)
-    return used > budget || (is_shortened && keep_s == 0)
+    return used > budget || (is_shortened && keep_s == 0) || is_cut_in_etcd
                ? g_strdup_printf("discarding up to %s of files and values in the trash", all)
                : NULL;
   if (used > budget && expired < automatic) {
@@ -53,6 +66,12 @@ char *qfs_setting_effects_history(const QfsEngineStatus *status, const QfsSettin
 
 char *qfs_setting_effects_writes(const QfsEngineStatus *status, const QfsSettings *changes) {
   const guint64 size = qfs_settings_get(changes, QFS_SETTING_SIZE);
+  if (left_in_etcd(status, changes) == 0) {
+    g_autofree char *quota = qfs_settings_text(changes, QFS_SETTING_ETCD_QUOTA),
+                    *held = status_size_text(status->multihost->db_used_bytes);
+    return g_strdup_printf("etcd_quota=%s leaves no space for writes, because etcd holds %s", quota,
+                           held);
+  }
   if (size == 0 || size >= status->value_bytes + SMALL_WRITE_BYTES)
     return NULL;
   g_autofree char *limit = qfs_settings_text(changes, QFS_SETTING_SIZE),

@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 start_etcd single || exit 1
-defaults="history=1d history_size=2G tombstone_grace=1d gc_delay=1m compact=5m"
+defaults="history=1d history_size=2G tombstone_grace=1d gc_delay=1m compact=5m etcd_quota=0"
 
 settings() { paste -s -d ' ' "$work/$1/.quorumfs/config"; }
 config() { "$QUORUMFS" config "$work/$1" "${@:2}"; }
@@ -24,6 +24,22 @@ touch "$work/file"
 passes "a mount on a file fails" not "$QUORUMFS" mount -o "$(etcd_options),gc_delay=8h" "$work/file"
 is "$(saved)" "" "a failed mount saves nothing"
 
+echo value >"$work/a/deleted" && rm "$work/a/deleted"
+warning=$("$QUORUMFS" mount -q -o "$(etcd_options),history=0,history_size=1,tombstone_grace=0,gc_delay=3s,etcd_quota=64M" "$work/b" 2>&1)
+is "$? $(saved)|$(settings b)" "0 |$defaults" "options that could discard data are neither saved nor used"
+is "$(grep -c "quorumfs config" <<<"$warning")" 5 "the mount warns of each and names the remedy"
+"$QUORUMFS" gc --history --dry-run "$work/b" &>/dev/null
+has "$(config b --dry-run history=1h 2>&1)" "in the trash" "config says what a shorter history would discard"
+passes "the trash is intact" "$QUORUMFS" undelete "$work/b/deleted"
+"$QUORUMFS" umount "$work/b" >/dev/null
+"$QUORUMFS" mount -q -o "$(etcd_options),prefix=/new,history=0,etcd_quota=64M" "$work/b"
+is "$(config b history) $(config b etcd_quota)" "0 64M" "the mount that creates a store saves them"
+random_bytes 1M >"$work/b/large"
+within 120 host_shows b '.db_used_bytes > 1000000'
+fails_with 1 "leaves no space" "config refuses a quota that is already used up" config b etcd_quota=1M
+fails_with 2 "at least 1M" "config refuses a tiny quota" config b etcd_quota=64
+"$QUORUMFS" umount "$work/b" >/dev/null
+
 mount_host b gc_delay=6h,sync || exit 1
 is "$(saved)" "gc_delay=6h" "an option fills a setting that was never saved"
 passes "a host that was already mounted follows" within 120 has_setting a gc_delay=6h
@@ -39,12 +55,12 @@ is "$(config b gc_delay)" 6h "the mount uses the saved value"
 # ---- quorumfs config ----
 mount_host b gc_delay=6h || exit 1
 passes "config changes several settings" config b gc_delay=3s compact=0 tombstone_grace=1h history_size=1.5G
-given="history=2d history_size=1.5G tombstone_grace=1h gc_delay=3s compact=0"
+given="history=2d history_size=1.5G tombstone_grace=1h gc_delay=3s compact=0 etcd_quota=0"
 is "$(settings b)" "$given" "the change applies at once, whatever the mount's options were"
 within 120 has_setting a compact=0
 is "$(settings a)" "$given" "the other host gets the whole change"
 is "$(config a --json | jq -c '.settings | [keys, .gc_delay.value]')" \
-  '[["compact","gc_delay","history","history_size","tombstone_grace"],3]' "config --json has the settings of this engine"
+  '[["compact","etcd_quota","gc_delay","history","history_size","tombstone_grace"],3]' "config --json has the settings of this engine"
 random_bytes 200K >"$work/b/large" && rm "$work/b/large" && "$QUORUMFS" gc --history "$work/b" &>/dev/null
 passes "the collecting host uses the new gc_delay" within 50 host_shows a '.blobs_collected > 0'
 

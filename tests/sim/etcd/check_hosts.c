@@ -360,7 +360,28 @@ static void judge_commit(World *world, Op *op, gint64 revision) {
 
 /* Checks a change that no client request has made. Garbage collection may remove only unlinked
  * files, and tombstones that have no other tombstones below them. */
+/* Checks a deletion under settings that let nothing expire. Only the surplus entries of a name may go,
+ * and what a command collects. */
+static void judge_early_deletion(const World *world, const EtcdRow *event) {
+  if (world->mix->weight[GC] == 0)
+    g_assert_false(g_str_has_prefix(event->key, ETCD_TOMBSTONES) ||
+                   g_str_has_prefix(event->key, ETCD_OBJECTS));
+  if (!g_str_has_prefix(event->key, ETCD_TRASH))
+    return;
+  guint64 until;
+  gboolean has_other = FALSE;
+  g_autofree char *key = etcd_trash_key_parse(event->key, &until);
+  g_autoptr(GArray) rows = server_rows(world->server, ETCD_TRASH, event->revision);
+  for (guint i = 0; i < rows->len; i++) {
+    g_autofree char *other = etcd_trash_key_parse(g_array_index(rows, EtcdRow, i).key, &until);
+    has_other |= strcmp(other, key) == 0;
+  }
+  g_assert_true(has_other);
+}
+
 static void judge_collected(const World *world, const EtcdRow *event) {
+  if (world->keeps_all && event->value == NULL)
+    judge_early_deletion(world, event);
   if (g_str_has_prefix(event->key, ETCD_ENTRIES))
     g_assert_true(event->value == NULL && qfs_key_is_in(etcd_key_file(event->key), QFS_ORPHAN_DIR));
   if (g_str_has_prefix(event->key, ETCD_OBJECTS) && event->value == NULL)

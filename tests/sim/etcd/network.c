@@ -282,6 +282,16 @@ static void blob_list(EtcdEnv *env, const char *prefix, const char *after, EtcdD
       env, (Message){BLOB_LIST, done, data, .name = g_strdup(prefix), .after = g_strdup(after)});
 }
 
+void network_create_store(Host *host) {
+  World *world = host->world;
+  if (world->hosts->len > 0 || server_value(world->server, ETCD_HEAD, G_MAXINT64) != NULL)
+    return;
+  g_autoptr(EtcdTxn) txn = etcd_txn_new();
+  etcd_settings_put(NULL, txn, &host->config.settings);
+  g_ptr_array_unref(server_txn(world->server, txn).ranges);
+  network_spread(world);
+}
+
 void network_connect(Host *host, gboolean has_bucket) {
   host->env = (EtcdEnv){.now_us = now_us,
                         .wall_ns = wall_ns,

@@ -113,6 +113,9 @@ Host *site_begin_mount(World *world, MountFlags flags, gint64 skew_ms) {
     qfs_settings_set(&host->config.settings, QFS_SETTING_COMPACT, 0);
     qfs_settings_set(&host->config.settings, QFS_SETTING_HISTORY, 0);
   }
+  if (flags & MOUNT_SMALL_QUOTA)
+    qfs_settings_set(&host->config.settings, QFS_SETTING_ETCD_QUOTA, 1 << 20);
+  network_create_store(host);
   network_connect(host, !(flags & MOUNT_NO_BUCKET));
   host->product =
       etcd_host_new(&host->env, &host->config, SERVER_FORMAT, ignore_writes, ignore_change, host);

@@ -25,6 +25,7 @@ typedef enum {
   MOUNT_READ_LEASES = 8,
   /* `gc_delay`, `compact` and `history` have their defaults, not SITE_GARBAGE_DELAY_S, 0 and 0. */
   MOUNT_DEFAULT_SETTINGS = 16,
+  MOUNT_SMALL_QUOTA = 1024, /* The host has the option etcd_quota=1M. */
 } MountFlags;
 
 /* Creates a site with an empty live cluster. site_free unmounts the remaining hosts. */

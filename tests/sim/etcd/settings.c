@@ -54,7 +54,8 @@ static void note_delay(QfsRequest *request, gpointer data) {
 
 static void test_one_of_two_options_is_saved(void) {
   g_autoptr(Site) site = site_new();
-  Host *hosts[] = {site_mount(site, &site->live, 0), site_mount(site, &site->live, 0)};
+  Host *hosts[] = {site_mount(site, &site->live, MOUNT_DEFAULT_SETTINGS),
+                   site_mount(site, &site->live, 0)};
   QfsRequest *requests[2];
   for (guint i = 0; i < 2; i++) {
     requests[i] = delay_request(HOUR_S + i, QFS_CONFIGURE_UNSAVED);
@@ -70,7 +71,164 @@ static void test_one_of_two_options_is_saved(void) {
   }
 }
 
+/* ---- Deletions by a host that is out of date (cluster/etcd/gc/guard.h) ---- */
+
+static void save(Site *site, Host *host, QfsSetting setting, guint64 value) {
+  QfsSettings changes = {0};
+  qfs_settings_set(&changes, setting, value);
+  QfsRequest *request = qfs_configure_request_new(&changes, NULL, NULL);
+  g_assert_cmpint(site_submit(site, host, request), ==, QFS_OK);
+  qfs_request_free(request);
+}
+
+static guint count_rows(const Site *site, const char *table, gint64 revision) {
+  g_autoptr(GArray) rows = server_rows(site->live.server, table, revision);
+  return rows->len;
+}
+
+static guint count_keys(const Site *site, const char *table) {
+  return count_rows(site, table, G_MAXINT64);
+}
+
+static void put_and_remove(Site *site, Host *host, const char *key, gsize size) {
+  g_assert_cmpint(site_put(site, host, key, size), ==, QFS_OK);
+  g_assert_cmpint(site_remove(site, host, key), ==, QFS_OK);
+}
+
+static const QfsSetting periods[] = {QFS_SETTING_HISTORY, QFS_SETTING_TOMBSTONE_GRACE,
+                                     QFS_SETTING_GC_DELAY, QFS_SETTING_COMPACT};
+
+static void test_old_settings_delete_nothing(void) {
+  g_autoptr(Site) site = site_new();
+  Host *collector = site_mount(site, &site->live, MOUNT_LONG_LEASE);
+  Host *other = site_mount(site, &site->live, 0);
+  put_and_remove(site, other, "garbage", SITE_LARGE_BYTES);
+  for (guint i = 0; i < G_N_ELEMENTS(periods); i++)
+    save(site, other, periods[i], SITE_GARBAGE_DELAY_S);
+  put_and_remove(site, other, "entry", 1);
+  site_run(site, (SITE_GARBAGE_DELAY_S - 1) * 1000);
+  g_autofree char *before = site_objects(site, FALSE);
+
+  collector->watch.func = NULL;
+  collector->asleep_until_us = site->live.now_us + 2 * SITE_GARBAGE_DELAY_S * 1000 * MS;
+  for (guint i = 0; i < G_N_ELEMENTS(periods); i++)
+    save(site, other, periods[i], HOUR_S);
+  const gint64 compacted = site->live.server->compacted;
+  site_run(site, SITE_COLLECTED_MS);
+  g_autofree char *after = site_objects(site, FALSE);
+  g_assert_cmpstr(before, !=, "");
+  g_assert_cmpstr(after, ==, before);
+  g_assert_cmpuint(count_keys(site, ETCD_TRASH), ==, 1);
+  g_assert_cmpuint(count_keys(site, ETCD_TOMBSTONES), ==, 2);
+  g_assert_cmpint(site->live.server->compacted, ==, compacted);
+}
+
+static void test_host_without_a_session_deletes_nothing(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = site_mount(site, &site->live, 0);
+  save(site, host, QFS_SETTING_HISTORY, SITE_GARBAGE_DELAY_S);
+  put_and_remove(site, host, "entry", 1);
+  site_run(site, 3000);
+  host->watch.func = NULL;
+  host->asleep_until_us = site->live.now_us + 2 * SITE_GARBAGE_DELAY_S * 1000 * MS;
+  site_run(site, SITE_COLLECTED_MS);
+  g_assert_cmpuint(count_keys(site, ETCD_TRASH), ==, 0);
+  gint64 deleted = site->live.server->revision;
+  while (count_rows(site, ETCD_TRASH, deleted - 1) == 0)
+    deleted--;
+  g_assert_cmpuint(count_rows(site, ETCD_GUARDS, deleted), ==, 1);
+}
+
+static void test_full_etcd_is_emptied_without_a_session(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = site_mount(site, &site->live, MOUNT_NO_BUCKET);
+  put_and_remove(site, host, "garbage", SITE_LARGE_BYTES);
+  site_unmount(site, host);
+  site_run(site, 100);
+  site->live.server->is_full = TRUE;
+  g_assert_cmpuint(count_keys(site, ETCD_BLOBS), >, 0);
+  site_mount(site, &site->live, MOUNT_NO_BUCKET);
+  site_run(site, SITE_COLLECTED_MS);
+  g_assert_cmpuint(count_keys(site, ETCD_BLOBS), ==, 0);
+}
+
+static QfsStatus trash_command(Site *site, Host *host, QfsSnapshotAction action) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, NULL, NULL);
+  request->snapshots.action = action;
+  const QfsStatus status = site_submit(site, host, request);
+  qfs_request_free(request);
+  return status;
+}
+
+static void cut_off(Sim *sim, gpointer data) {
+  Host *host = data;
+  host->cut_until_us = host->world->now_us + 30000 * MS;
+}
+
+static void test_failed_command_does_nothing_later(void) {
+  /* The host is cut off before the command, or after it has fixed its bound. */
+  for (guint cut_ms = 0; cut_ms <= 4; cut_ms++) {
+    g_autoptr(Site) site = site_new();
+    Host *other = site_mount(site, &site->live, MOUNT_DEFAULT_SETTINGS);
+    Host *host = site_mount(site, &site->live, MOUNT_LONG_LEASE);
+    put_and_remove(site, other, "before", 1);
+    world_at(&site->live, cut_ms * MS, cut_off, host);
+    site_run(site, cut_ms == 0);
+    const QfsStatus status = trash_command(site, host, QFS_SNAPSHOTS_REMOVE_AUTOMATIC);
+    QfsRequest *gc = qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL);
+    g_assert_cmpint(site_submit(site, host, gc), ==, QFS_NO_QUORUM);
+    qfs_request_free(gc);
+    const guint left = count_keys(site, ETCD_TRASH);
+    g_assert_true(status != QFS_OK || left == 0);
+    put_and_remove(site, other, "after", 1);
+    site_run(site, 2 * SITE_COLLECTED_MS);
+    g_assert_cmpuint(count_keys(site, ETCD_TRASH), ==, left + 1);
+    g_assert_cmpuint(count_keys(site, ETCD_TOMBSTONES), ==, 2);
+  }
+}
+
+static void test_measuring_deletes_nothing(void) {
+  g_autoptr(Site) site = site_new();
+  Host *collector = site_mount(site, &site->live, MOUNT_LONG_LEASE);
+  Host *host = site_mount(site, &site->live, 0);
+  save(site, host, QFS_SETTING_HISTORY, 1);
+  collector->asleep_until_us = site->live.now_us + 20000 * MS;
+  put_and_remove(site, host, "entry", 1);
+  site_run(site, 3000);
+  g_assert_cmpint(trash_command(site, host, QFS_SNAPSHOTS_MEASURE), ==, QFS_OK);
+  site_run(site, 3000);
+  g_assert_cmpuint(count_keys(site, ETCD_TRASH), ==, 1);
+}
+
+/* ---- Mount options ---- */
+
+static void test_options_discard_nothing(void) {
+  g_autoptr(Site) site = site_new();
+  site->live.server->quota_bytes = 1 << 30;
+  Host *creator = site_mount(site, &site->live, MOUNT_DEFAULT_SETTINGS | MOUNT_NO_BUCKET);
+  g_assert_cmpint(site_put(site, creator, "live", 1 << 20), ==, QFS_OK);
+  put_and_remove(site, creator, "entry", 1);
+  site_unmount(site, creator);
+  Host *host = site_mount(site, &site->live, MOUNT_NO_BUCKET | MOUNT_SMALL_QUOTA);
+  site_run(site, SITE_COLLECTED_MS);
+  g_autoptr(GArray) rows = server_rows(site->live.server, ETCD_TRASH, G_MAXINT64);
+  g_assert_cmpuint(rows->len, ==, 1);
+  g_autoptr(QfsRecord) entry =
+      etcd_trash_row_decode(&g_array_index(rows, EtcdRow, 0), NULL, NULL, NULL);
+  g_assert_true(qfs_record_exists(entry));
+  g_assert_cmpint(site_put(site, host, "more", 1000), ==, QFS_NO_SPACE);
+}
+
 void settings_add(void) {
+  harness_add("/etcd/settings/old-settings-delete-nothing", test_old_settings_delete_nothing);
+  harness_add("/etcd/settings/host-without-a-session-deletes-nothing",
+              test_host_without_a_session_deletes_nothing);
+  harness_add("/etcd/settings/full-etcd-is-emptied-without-a-session",
+              test_full_etcd_is_emptied_without_a_session);
+  harness_add("/etcd/settings/failed-command-does-nothing-later",
+              test_failed_command_does_nothing_later);
+  harness_add("/etcd/settings/measuring-deletes-nothing", test_measuring_deletes_nothing);
+  harness_add("/etcd/settings/options-discard-nothing", test_options_discard_nothing);
   harness_add("/etcd/settings/saved-delay-binds-the-collector",
               test_saved_delay_binds_the_collector);
   harness_add("/etcd/settings/one-of-two-options-is-saved", test_one_of_two_options_is_saved);

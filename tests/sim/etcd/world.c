@@ -13,6 +13,7 @@
 #define LEASE_S 2
 #define GARBAGE_DELAY_S 3
 #define HISTORY_S 4
+#define LONG_PERIOD_S 86400
 /* The time until a sweep of the trash, which grows with the number of entries. */
 #define SWEEP_S 4
 #define SCRUB_PAUSE_MS 200
@@ -129,6 +130,7 @@ static Host *host_new(World *world, gboolean has_bucket, gint64 lead_ms) {
   host->config.etcd = (QfsEtcdConfig){.host_name = g_strdup_printf("%u", world->hosts->len),
                                       .read_leases = sim_random_percent(random, 60),
                                       .lease_s = LEASE_S};
+  network_create_store(host);
   network_connect(host, has_bucket);
   if (world->mix->names > 10 && sim_random_percent(random, 70))
     host->env.cache_bytes = world->mix->weight[MKDIR] > 0 ? 20000 : 2500;
@@ -195,6 +197,33 @@ static void inject_outage(Sim *sim, gpointer data) {
   world_at(world, sim_random_range(&world->random, MS, 4000 * MS), inject_outage, world);
 }
 
+static void save_periods(World *world, gboolean are_long) {
+  QfsSettings settings = world->machines[0]->config.settings;
+  for (QfsSetting i = 0; are_long && i < QFS_N_SETTINGS; i++)
+    settings.value[i] = LONG_PERIOD_S;
+  g_autoptr(EtcdTxn) txn = etcd_txn_new();
+  etcd_settings_put(NULL, txn, &settings);
+  g_ptr_array_unref(server_txn(world->server, txn).ranges);
+  network_spread(world);
+  world->keeps_all = are_long;
+}
+
+static void shorten_periods(Sim *sim, gpointer data) {
+  World *world = data;
+  if (world->server->is_full || world->server->is_filling)
+    world_at(world, 100 * MS, shorten_periods, world);
+  else
+    save_periods(world, FALSE);
+}
+
+/* Lets the store keep everything until some time after a host that was cut off has returned. */
+static void lengthen_periods(World *world, gint64 span_us) {
+  if (world->keeps_all || world->server->is_full || world->server->is_filling)
+    return;
+  save_periods(world, TRUE);
+  world_at(world, span_us + 1000 * MS, shorten_periods, world);
+}
+
 static void inject_fault(Sim *sim, gpointer data) {
   World *world = data;
   if (!world->has_faults)
@@ -206,6 +235,8 @@ static void inject_fault(Sim *sim, gpointer data) {
     (*machine)->asleep_until_us = world->now_us + span_us;
   } else if (roll < 45) {
     (*machine)->cut_until_us = world->now_us + span_us;
+    if (roll < 35)
+      lengthen_periods(world, span_us);
   } else if (roll < 55) {
     network_end_watch(*machine, ETCD_UNKNOWN);
   } else if (roll < 65) {
@@ -245,6 +276,7 @@ static void run_until_idle(World *world) {
 static void check_recovery(World *world) {
   world->has_faults = world->has_clients = FALSE;
   make_space(NULL, world->server);
+  save_periods(world, FALSE);
   run_until_idle(world);
   for (guint i = 0; i < world->n_machines; i++) {
     if (world->machines[i]->config.is_read_only)

@@ -121,6 +121,7 @@ struct World {
   /* The total length of the power failures. The true time is ahead of `now_us` by this much. */
   gint64 outage_ms;
   gboolean has_right_clocks; /* The wall clock of every writable host shows the true time. */
+  gboolean keeps_all;        /* The saved settings let nothing expire during the run. */
   gboolean is_operated; /* A scenario submits the requests and checks the results (operator.h). */
   Server *server;
   GTree *bucket;          /* The simulated S3 bucket, which maps object names to GBytes. */
@@ -150,6 +151,8 @@ gboolean host_defers(Host *host, SimEventFn fn, gpointer data);
 /* ---- Functions of network.c ---- */
 /* Connects the host's environment to the simulated etcd and, if `has_bucket` is TRUE, to S3. */
 void network_connect(Host *host, gboolean has_bucket);
+/* Saves the host's mount options if it is the first to mount the store, as the creation does. */
+void network_create_store(Host *host);
 /* Checks any new revisions of the server and schedules their delivery to the hosts' watches. */
 void network_spread(World *world);
 /* Ends the host's watch and reports `outcome` to its callback. */
