@@ -21,8 +21,9 @@
 /* An urgent sync round that cannot start is tried again after this delay. Without a delay, the
  * coordinator would spin while the set of in-sync nodes is changing. */
 #define RETRY_US 1000
-/* Two rounds must fit between this pause and the three seconds of S10. */
 #define PAUSE_US (1800 * 1000)
+/* The rest of the three seconds of S10, in which rounds follow each other without the usual delay. */
+#define HURRY_US (1200 * 1000)
 #define POSTPONE_MAX_US (30 * G_USEC_PER_SEC)
 /* A round is not postponed if more bytes than this are above the durable mark. */
 #define TRICKLE_BYTES (128u << 10)
@@ -39,8 +40,11 @@ void qfs_sync_round_schedule_now(QfsCoordinator *c) {
  * round is due after `urgent_delay_us` instead of the usual delay. */
 static void schedule_round(QfsCoordinator *c, gint64 urgent_delay_us) {
   const gboolean is_urgent = c->writes.bytes > QFS_WRITE_BYTES_MAX / 2 && !c->sync_round.is_running;
-  const gint64 usual_delay_us = c->closing ? QFS_CLOSING_DELAY_US : QFS_SYNC_DELAY_US;
-  const gint64 at_us = c->env->now_us(c->env) + (is_urgent ? urgent_delay_us : usual_delay_us);
+  const gint64 now_us = c->env->now_us(c->env), paused_us = now_us - c->sync_round.pause_us;
+  const gboolean hurries =
+      c->closing || (c->sync_round.is_trickle && paused_us >= 0 && paused_us < HURRY_US);
+  const gint64 usual_delay_us = hurries ? QFS_CLOSING_DELAY_US : QFS_SYNC_DELAY_US;
+  const gint64 at_us = now_us + (is_urgent ? urgent_delay_us : usual_delay_us);
   if (c->sync_round.at_us != 0 && c->sync_round.at_us <= at_us)
     return;
   c->sync_round.at_us = at_us;
@@ -111,14 +115,9 @@ static void sync_round_finish(QfsCoordinator *c) {
     c->view_dirty = TRUE;
   gboolean again = !qfs_all_writes_durable(c) || c->sync_round.sent_mark < c->durable_mark ||
                    (!qfs_is_idle(c) && qfs_may_become_idle(c)) || qfs_garbage_waits(c);
-  /* No time is left after a trickle to wait for further writes. */
-  const gboolean has_paused =
-      c->sync_round.is_trickle && c->env->now_us(c->env) >= c->sync_round.pause_us;
-  const gboolean at_once = (c->closing || has_paused) && qfs_all_writes_durable(c);
-  c->sync_round.is_trickle &= !has_paused;
   if (!again)
     c->sync_round.n_wanted = 0;
-  else if (at_once)
+  else if (c->closing && qfs_all_writes_durable(c))
     qfs_sync_round_start(c);
   else
     schedule_round(c, 0);
