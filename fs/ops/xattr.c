@@ -108,7 +108,7 @@ static char *replicas_of(QfsFs *fs, const char *key) {
   return g_string_free(text, FALSE);
 }
 
-/* cluster/README.md lists the steps for adding an attribute. */
+/* fs/README.md lists the steps for adding an attribute. */
 static const VirtualXattr virtual_xattrs[] = {
     {"timestamp", timestamp_of, NULL},
     {"version", version_of, NULL},

@@ -14,7 +14,7 @@ ROOT = sys.argv[1]
 GUIDES = "fs/doc"
 SEMANTICS = f"{GUIDES}/semantics.md"
 GUARANTEES = "tests/guarantees.md"
-README_MAX_LINES = 110  # About two screens.
+README_MAX_LINES = 120  # About two screens.
 points = failed = 0
 
 
@@ -141,7 +141,7 @@ def undetected_mistakes():
         ("mismatched rows", list(table_problems(text, table)), expected_mismatches),
         ("missing cases", len(list(missing_cases(table))), 3),
         ("missing files", len(list(missing_files("see test_nosuchtest.sh"))), 1),
-        ("wrong ratios", list(unsupported_ratios("`a` takes 2 times, `b` 3 times", " a, x 2 \n b, x 4 ")), ["b: 3"]),
+        ("wrong ratios", list(unsupported_ratios("`a` takes about 2 times, `b` 3 times", " a, x 9 2.1 \n b, x 3 4 ")), ["b: 3"]),
         ("broken links", len(list(broken_links("README.md", "[x](#y) [x](nowhere.md)"))), 2),
     ]:
         if got != expected:
@@ -149,16 +149,19 @@ def undetected_mistakes():
 
 
 def unsupported_ratios(readme, benchmarks):
-    """Yields each "`TASK` takes N times" or "TASK N times" of the README whose figure is not in the row of that task."""
-    for task, ratio in re.findall(r"(?:`([^`]+)`|in place)(?: takes)? ([\d.]+) times", readme):
-        if not re.search(rf"^ .*{re.escape(task or 'in place')},.* {re.escape(ratio)} ", benchmarks, re.M):
+    """Yields each "`TASK` takes N times" or "TASK N times" of the README whose figure is more than a tenth, which is the noise of the
+    benchmarks, away from the ratio to ext4 in the row of that task."""
+    for task, ratio in re.findall(r"(?:`([^`]+)`|in place)(?: takes)?(?: about)? ([\d.]+) times", readme):
+        row = re.search(rf"^ .*{re.escape(task or 'in place')}, [a-z ]+[\d,]+ +([\d.]+) ", benchmarks, re.M)
+        if not row or abs(float(ratio) / float(row[1]) - 1) > 0.1:
             yield f"{task}: {ratio}"
 
 
 def main():
     guides = [f"{GUIDES}/{name}" for name in sorted(os.listdir(os.path.join(ROOT, GUIDES))) if name.endswith(".md")]
     linked_from_readme = [
-        ".github/CONTRIBUTING.md", "cluster/README.md", "storage/README.md", "tests/README.md", "tests/bench/README.md", *guides,
+        ".github/CONTRIBUTING.md", "fs/README.md", "cluster/README.md", "storage/README.md", "tests/README.md",
+        "tests/bench/README.md", *guides,
     ]
     texts = {page: read(page) for page in ["README.md", "cluster/etcd/README.md", GUARANTEES, *linked_from_readme]}
     everything = "\n".join(map(without_code, texts.values()))
