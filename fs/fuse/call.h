@@ -36,6 +36,10 @@
 #include "fs/inode/inode.h"
 
 #define QFS_INTERRUPT_GRACE_US 150000
+/* How often an engine request is repeated because a concurrent change has outdated its result. Each
+ * repetition needs another change within one request, so more than a few are rare. Without a bound, a
+ * process that changes the file in a loop could starve the caller. */
+#define QFS_RACE_RETRIES 8
 
 typedef void (*QfsCallRun)(QfsCall *call);
 typedef void (*QfsCallDone)(QfsCall *call, QfsRequest *request);
@@ -164,6 +168,11 @@ QfsFlow qfs_call_submit_locked(QfsCall *call, QfsRequest *request, QfsCallDone d
  * unless `inode` is NULL. */
 QfsFlow qfs_call_submit_mutation_locked(QfsCall *call, QfsInode *inode, QfsRequest *request,
                                         QfsCallDone done);
+
+/* Counts a lost race, and returns TRUE if the call may repeat its request (QFS_RACE_RETRIES). */
+static inline gboolean qfs_call_may_retry(QfsCall *call) {
+  return call->attempts++ < QFS_RACE_RETRIES;
+}
 
 /* Parks the call until the state of `inode` changes. If limit_us is positive, the call also wakes
  * after that time, with `waited` set; only one such timer is started per call. The caller must not

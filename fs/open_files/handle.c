@@ -285,7 +285,8 @@ static void deferred_write_done(QfsRequest *request, gpointer user_data) {
   qfs_fs_lock(fs);
   qfs_inode_mutated_locked(fs, inode, request, job->generation);
   if (status == QFS_STALE && inode->record != NULL && qfs_inode_has_deferred_change_locked(inode) &&
-      inode->record->timestamp != request->write.if_timestamp && job->attempts++ < 8) {
+      inode->record->timestamp != request->write.if_timestamp &&
+      job->attempts++ < QFS_RACE_RETRIES) {
     /* A change that was submitted before the truncation has completed in the meantime. Retry the
      * truncation on top of that version. */
     submit_deferred_write_locked(job);

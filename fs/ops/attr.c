@@ -106,7 +106,7 @@ static void lookup_done(QfsCall *call, QfsRequest *request) {
       qfs_inode_lose_name_locked(fs, inode, request->key);
     qfs_fs_unlock(fs);
     /* The file was created in memory during the request, so the name exists after all. */
-    if (pending && call->attempts++ < 8)
+    if (pending && qfs_call_may_retry(call))
       qfs_call_run(call);
     else
       reply_absent(call);
@@ -117,7 +117,8 @@ static void lookup_done(QfsCall *call, QfsRequest *request) {
     return;
   }
   qfs_fs_lock(fs);
-  if (qfs_names_result_is_stale_locked(fs, request->key, request->record) && call->attempts++ < 8) {
+  if (qfs_names_result_is_stale_locked(fs, request->key, request->record) &&
+      qfs_call_may_retry(call)) {
     qfs_fs_unlock(fs);
     qfs_call_run(call);
     return;

@@ -117,7 +117,7 @@ static void open_record_done(QfsCall *call, QfsRequest *request) {
   gboolean moved =
       inode->blocked > 0 || inode->key == NULL || strcmp(inode->key, request->key) != 0;
   qfs_fs_unlock(fs);
-  if (moved && call->attempts++ < 8) {
+  if (moved && qfs_call_may_retry(call)) {
     op->has_fetched = FALSE;
     run_open(call);
   } else {
@@ -132,7 +132,7 @@ static QfsFlow get_first_locked(QfsCall *call) {
   QfsInode *inode = call->inode;
   if (inode->pending || inode->key == NULL || (op->has_fetched && inode->known == QFS_KNOWN_ALL))
     return QFS_PROCEED;
-  if (op->has_fetched && call->attempts++ >= 8)
+  if (op->has_fetched && !qfs_call_may_retry(call))
     return QFS_PROCEED;
   op->has_fetched = TRUE;
   op->validity = qfs_engine_validity(call->fs->engine);
@@ -388,7 +388,8 @@ static void create_pending_locked(QfsCall *call, const char *key, guint64 number
  * limit, because other hosts may create and remove the name any number of times between two
  * requests. */
 static gboolean may_create_again(QfsCall *call) {
-  return call->fs->sharing->knows_names ? call->attempts++ < 8 : !g_atomic_int_get(&call->answered);
+  return call->fs->sharing->knows_names ? qfs_call_may_retry(call)
+                                        : !g_atomic_int_get(&call->answered);
 }
 
 static void create_done(QfsCall *call, QfsRequest *request) {
@@ -442,7 +443,8 @@ static void create_found(QfsCall *call, QfsRequest *request) {
     return;
   }
   qfs_fs_lock(fs);
-  if (qfs_names_result_is_stale_locked(fs, request->key, request->record) && call->attempts++ < 8) {
+  if (qfs_names_result_is_stale_locked(fs, request->key, request->record) &&
+      qfs_call_may_retry(call)) {
     qfs_fs_unlock(fs);
     run_create(call);
     return;
