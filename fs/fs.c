@@ -166,6 +166,7 @@ static void op_init(void *userdata, struct fuse_conn_info *conn) {
         conn->capable & (FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_POSIX_LOCKS | FUSE_CAP_FLOCK_LOCKS);
     conn->want &= ~(unsigned)FUSE_CAP_READDIRPLUS_AUTO;
   }
+  qfs_init_flags_request(userdata, conn);
   ((QfsFs *)userdata)->protocol_minor = conn->proto_minor;
   conn->max_write = QFS_MAX_WRITE;
   /* RELEASE counts as a background request. On a multi-host store it frees file locks, so it must

@@ -1,4 +1,4 @@
-/* init_flags.c - intercepts the reply of libfuse to INIT. See init_flags.h. */
+/* init_flags.c - requests the flags of INIT that depend on the version of libfuse. */
 #include "fs/fuse/init_flags.h"
 #include "fs/fuse/sharing.h"
 
@@ -6,9 +6,26 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-/* A bit of the flags2 field of INIT. It is needed because a reader of a file
- * that is being replaced bypasses the page cache, and must still be able to map the file. That
- * reader's read(2) calls see one fixed version, whereas its mapped pages get the newest version. */
+#if defined(FUSE_CAP_DIRECT_IO_ALLOW_MMAP) && defined(FUSE_CAP_HANDLE_KILLPRIV_V2)
+
+void qfs_init_flags_install(QfsFs *fs) {}
+
+void qfs_init_flags_request(const QfsFs *fs, struct fuse_conn_info *conn) {
+  conn->want |= conn->capable & FUSE_CAP_DIRECT_IO_ALLOW_MMAP;
+  if (fs->sharing->clears_setid)
+    conn->want |= conn->capable & FUSE_CAP_HANDLE_KILLPRIV_V2;
+  else
+    conn->want &= ~(unsigned)FUSE_CAP_HANDLE_KILLPRIV_V2;
+#ifdef FUSE_CAP_OVER_IO_URING
+  conn->want &= ~(unsigned)FUSE_CAP_OVER_IO_URING;
+#endif
+}
+
+#else
+
+void qfs_init_flags_request(const QfsFs *fs, struct fuse_conn_info *conn) {}
+
+/* A bit of the flags2 field of INIT. */
 #define DIRECT_IO_ALLOW_MMAP (1u << (36 - 32))
 
 static void add_flags(QfsFs *fs, const struct fuse_out_header *header, const struct iovec *body) {
@@ -47,3 +64,5 @@ void qfs_init_flags_install(QfsFs *fs) {
             "files that another process is overwriting: %s",
             g_strerror(-result));
 }
+
+#endif
