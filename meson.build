@@ -5,6 +5,13 @@ project('quorumfs', 'c',
   default_options: ['c_std=gnu11', 'warning_level=3', 'buildtype=release', 'b_ndebug=false'])
 
 cc = meson.get_compiler('c')
+# Inode numbers and other 64-bit values are stored in pointers, for example as keys of hash tables.
+if cc.sizeof('void *') < 8
+  error('quorumfs needs a 64-bit system, but this compiler produces 32-bit programs')
+endif
+if not cc.has_header_symbol('sys/mount.h', 'fsopen')
+  error('quorumfs needs glibc 2.36 or later; this C library lacks fsopen')
+endif
 add_project_arguments('-D_GNU_SOURCE', '-DG_LOG_DOMAIN="quorumfs"',
   cc.get_supported_arguments('-Wno-unused-parameter', '-Wno-pedantic', '-Wshadow',
                              '-Wstrict-prototypes', '-Wmissing-prototypes'),

@@ -3,6 +3,7 @@
 #include "fs/daemon/inherited.h"
 #include "fs/daemon/options.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -154,9 +155,20 @@ static void remove_suffix(char *text, const char *suffix) {
     text[strlen(text) - strlen(suffix)] = '\0';
 }
 
+/* Prints an error and returns FALSE if the kernel is too old. close_range is the newest system call
+ * for which there is no fallback. It is probed with an empty range, because the kernel's version
+ * number says nothing about backports. */
+static gboolean check_kernel(char **argv) {
+  if (close_range(1, 0, 0) == 0 || errno != ENOSYS)
+    return TRUE;
+  cli_run.json = cli_asks_for_json(argv);
+  cli_error("Linux 5.9 or later is required; this kernel lacks the system call close_range");
+  return FALSE;
+}
+
 static int run(const Command *command, int argc, char **argv) {
   cli_run = (CliRun){.command = command->name, .traits = command->traits};
-  const int status = command->run(argc, argv);
+  const int status = check_kernel(argv) ? command->run(argc, argv) : CLI_FAILED;
   cli_progress_run(FALSE);
   return cli_exit_status(status);
 }
@@ -174,7 +186,7 @@ int main(int argc, char **argv) {
     remove_suffix(argv[4], ",dev");
   }
   if (is_by_mount_fuse || g_strcmp0(name, "mount.fuse.quorumfs") == 0)
-    return status_for_mount8(run_for_mount8(argc, argv));
+    return status_for_mount8(check_kernel(argv) ? run_for_mount8(argc, argv) : CLI_FAILED);
   if (g_strcmp0(name, "umount.fuse.quorumfs") == 0)
     return status_for_mount8(cli_umount_for_umount8(argc, argv));
   if (argc < 2) {

@@ -11,7 +11,6 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#define PAGE 4096u
 /* SQLite maps the WAL index in regions of this size. */
 #define REGION_BYTES 32768
 #define HITS_KEPT 1024
@@ -22,6 +21,8 @@
 static guintptr hits[HITS_KEPT];
 static guint n_hits; /* Total number of replaced pages. Atomic. */
 static gint is_busy; /* Spin lock held by the thread that is handling a fault. */
+/* The size of a page of memory. Atomic. A signal handler may not call sysconf. */
+static gsize system_page_bytes;
 
 /* ---- identifying the mapping of an address ---- */
 
@@ -83,32 +84,34 @@ static Owner owner_of(guintptr page) {
 
 /* Replaces a mapped page with a private copy. The replacement is atomic, because other threads
  * may be reading the page. */
-static gboolean replace(guintptr page) {
-  void *fresh = mmap(NULL, PAGE, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+static gboolean replace(guintptr page, gsize page_bytes) {
+  void *fresh = mmap(NULL, page_bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
   if (fresh == MAP_FAILED)
     return FALSE;
-  const struct iovec to = {fresh, PAGE}, from = {(void *)page, PAGE};
+  const struct iovec to = {fresh, page_bytes}, from = {(void *)page, page_bytes};
   /* Copy the page with a system call, which returns an error where a direct read would raise
    * another SIGBUS. */
-  const gboolean is_whole = process_vm_readv(getpid(), &to, 1, &from, 1, 0) == (gssize)PAGE;
+  const gboolean is_whole = process_vm_readv(getpid(), &to, 1, &from, 1, 0) == (gssize)page_bytes;
   /* Record the fault before remapping, so that any thread that reads the new page also sees the
    * fault when it checks afterwards. */
   const guint hit = __atomic_load_n(&n_hits, __ATOMIC_RELAXED);
   __atomic_store_n(&hits[hit % HITS_KEPT], page | (is_whole ? 0 : LOST_BIT), __ATOMIC_RELAXED);
   __atomic_store_n(&n_hits, hit + 1, __ATOMIC_SEQ_CST);
-  return mremap(fresh, PAGE, PAGE, MREMAP_MAYMOVE | MREMAP_FIXED, (void *)page) != MAP_FAILED;
+  return mremap(fresh, page_bytes, page_bytes, MREMAP_MAYMOVE | MREMAP_FIXED, (void *)page) !=
+         MAP_FAILED;
 }
 
 static void on_bus(int number, siginfo_t *info, void *context) {
-  const guintptr page = (guintptr)info->si_addr & ~(guintptr)(PAGE - 1);
+  const gsize page_bytes = __atomic_load_n(&system_page_bytes, __ATOMIC_SEQ_CST);
+  const guintptr page = (guintptr)info->si_addr & ~(guintptr)(page_bytes - 1);
   const int saved_errno = errno;
   while (!g_atomic_int_compare_and_exchange(&is_busy, 0, 1))
     sched_yield();
   const Owner owner = owner_of(page);
   /* If the page is already anonymous memory, another thread faulted on it too and has replaced
    * it. */
-  const gboolean goes_on =
-      info->si_code == BUS_ADRERR && (owner == OF_MEMORY || (owner == OF_INDEX && replace(page)));
+  const gboolean goes_on = info->si_code == BUS_ADRERR &&
+                           (owner == OF_MEMORY || (owner == OF_INDEX && replace(page, page_bytes)));
   g_atomic_int_set(&is_busy, 0);
   if (!goes_on)
     signal(SIGBUS, SIG_DFL); /* The access faults again and terminates the process. */
@@ -117,6 +120,7 @@ static void on_bus(int number, siginfo_t *info, void *context) {
 
 void qfs_shm_guard_install(void) {
   struct sigaction action = {.sa_sigaction = on_bus, .sa_flags = SA_SIGINFO | SA_RESTART};
+  __atomic_store_n(&system_page_bytes, (gsize)sysconf(_SC_PAGESIZE), __ATOMIC_SEQ_CST);
   sigemptyset(&action.sa_mask);
   sigaction(SIGBUS, &action, NULL);
 }

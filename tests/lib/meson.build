@@ -1,6 +1,6 @@
 # Libraries that tests preload into the program to inject faults into its system calls.
 preloads = []
-foreach name : ['powerloss', 'clockjump', 'diskfault', 'slowfuse', 'stepfault']
+foreach name : ['powerloss', 'clockjump', 'diskfault', 'slowfuse', 'stepfault', 'largepages']
   preloads += shared_module(name, name + '.c', name_prefix: '', dependencies: cc.find_library('dl', required: false))
 endforeach
 

@@ -164,6 +164,7 @@ subjects = {
     'earlier_store': {'tier': 'system'},
     'extract': {'tier': 'full'},
     'install': {'tier': 'full'},
+    'machines': {'tier': 'full'},
     'schemas': {'tier': 'full'},
     'upgrade': {'tier': 'full'},
   },
@@ -259,7 +260,7 @@ not_over_etcd = {
   'it expects figures of nodes; etcd_status is its counterpart': [
     'metrics', 'status', 'top'],
   'it tests what is installed or documented, with stores of its own': [
-    'install', 'deb', 'completion', 'help', 'recipes', 'documents', 'encryption', 'bench'],
+    'install', 'machines', 'deb', 'completion', 'help', 'recipes', 'documents', 'encryption', 'bench'],
   'it applies, but takes minutes: run it by hand': [
     'build', 'programs', 'postgres'],
   'it has an engine of its own': ['fs_memory'],
@@ -300,7 +301,7 @@ one_key_exe = executable('one_key', 'concurrency/one_key.c', dependencies: glib_
 # The FUSE front end alone, over an engine in memory.
 fs_memory_exe = executable('fs_memory', 'files/fs_memory_main.c', '../lib/engine_memory.c', '../lib/kv_table.c',
   dependencies: fs_dep)
-mount_programs = [quorumfs_exe, load_exe, exercise_exe, one_key_exe, crossing_exe, fs_memory_exe, reseal_exe] + preloads
+mount_programs = [quorumfs_exe, load_exe, exercise_exe, one_key_exe, crossing_exe, fs_memory_exe, reseal_exe, test_shm_exe] + preloads
 
 foreach name, entry : mount_tests
   # The runs of this script. Each has a name, a tier and further variables.

@@ -31,6 +31,9 @@ foreach group : unit_tests
     program = executable('test_' + name, 'test_' + name + '.c', further_sources.get(name, []),
       dependencies: group[0])
     test('unit-' + name, program, env: unit_env, suite: 'default', protocol: 'tap', timeout: hang_seconds)
+    if name == 'shm'
+      test_shm_exe = program # mount-machines runs it with larger pages.
+    endif
     if name in also_in_soak
       test('soak-unit-' + name, program, env: ['TIMED=1'], suite: 'soak', protocol: 'tap', timeout: hang_seconds)
     endif

@@ -262,6 +262,10 @@ static void cut_file_brings_nothing_back(Fixture *fixture, gconstpointer data) {
 static void lost_page_brings_nothing_back(Fixture *fixture, gconstpointer data) {
   g_autofree char *index = g_build_filename(fixture->dir, "replica.db-shm", NULL);
   GStatBuf st;
+  if (sysconf(_SC_PAGESIZE) > 4096) {
+    g_test_skip("a page of memory holds more than the first 4 KiB of the WAL index");
+    return;
+  }
   put_and_delete(fixture->replica);
   QfsReplica *reader = fixture_reader(fixture);
   g_assert_cmpint(g_stat(index, &st), ==, 0);

@@ -1,0 +1,43 @@
+#!/usr/bin/env bash
+# Goal: on a machine that differs from this one, quorumfs either works or says what it needs.
+. "$(dirname "$0")/../../lib/tap.sh"
+build=$(dirname "$QUORUMFS")
+
+passes "a truncated WAL index is survived with pages of 64 KiB" \
+  env LD_PRELOAD="$build/tests/lib/largepages.so" "$build/tests/unit/test_shm" -p /storage/shm/truncated-file-resurrects-no-key
+
+# Runs a command with a seccomp filter under which close_range and all later system calls fail with ENOSYS.
+on_old_kernel() {
+  python3 - "$@" <<'END'
+import ctypes, errno, os, struct, sys
+LOAD, JUMP_IF_AT_LEAST, RETURN, ERRNO, ALLOW, CLOSE_RANGE = 0x20, 0x35, 0x06, 0x50000, 0x7fff0000, 436
+SET_SECCOMP, SET_NO_NEW_PRIVS, MODE_FILTER = 22, 38, 2
+steps = [(LOAD, 0, 0, 0), (JUMP_IF_AT_LEAST, 0, 1, CLOSE_RANGE), (RETURN, 0, 0, ERRNO | errno.ENOSYS), (RETURN, 0, 0, ALLOW)]
+code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
+prctl = ctypes.CDLL(None).prctl
+assert prctl(SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0
+assert prctl(SET_SECCOMP, MODE_FILTER, struct.pack("HP", len(steps), ctypes.addressof(code))) == 0
+os.execv(sys.argv[1], sys.argv[1:])
+END
+}
+needs="Linux 5.9 or later is required"
+said=$(on_old_kernel "$QUORUMFS" mount -o "store=$store" "$mnt" 2>&1)
+has "$? $said" "1 quorumfs: $needs" "mount names the kernel that it needs"
+said=$(on_old_kernel "$QUORUMFS" "$store" "$mnt" -o rw 2>&1)
+has "$? $said" "32 quorumfs: $needs" "the helper of mount(8) names the kernel that it needs"
+passes "the refused mounts create no store" test ! -e "$store"
+has "$(on_old_kernel "$QUORUMFS" get --json "$mnt/colour" 2>&1 | jq -r .message)" "$needs" "a command gives that error in JSON"
+passes "--version works on an old kernel" on_old_kernel "$QUORUMFS" --version
+
+# A 32-bit C library need not be installed, so this compiler only reports a smaller size for pointers.
+cat >"$work/cc32" <<'END'
+#!/bin/sh
+for file; do
+  case $file in *.c) sed -i 's/sizeof *(void \*)/4/' "$file" ;; esac
+done
+exec cc "$@"
+END
+chmod +x "$work/cc32"
+has "$(CC=$work/cc32 meson setup "$work/build32" "$top" 2>&1)" "ERROR: Problem encountered: quorumfs needs a 64-bit system" \
+  "a build with 32-bit pointers stops"
+finish
