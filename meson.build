@@ -41,10 +41,13 @@ subdir('storage')   # storage_lib, storage_dep
 subdir('cluster')   # cluster_lib, cluster_dep
 subdir('fs')        # fs_lib, fs_dep
 
-etcd_module = shared_module('quorumfs-etcd', etcd_build, name_prefix: '', link_whole: etcd_lib,
-  dependencies: [cluster_dep, etcd_libraries], gnu_symbol_visibility: 'hidden',
-  link_args: get_option('b_lundef') ? '-Wl,--no-undefined' : [],
-  install: true, install_dir: 'lib/quorumfs', install_mode: 'rw-r--r--', install_tag: 'runtime')
+etcd_module = []
+if has_etcd
+  etcd_module = shared_module('quorumfs-etcd', etcd_build, name_prefix: '', link_whole: etcd_lib,
+    dependencies: [cluster_dep, etcd_libraries], gnu_symbol_visibility: 'hidden',
+    link_args: get_option('b_lundef') ? '-Wl,--no-undefined' : [],
+    install: true, install_dir: 'lib/quorumfs', install_mode: 'rw-r--r--', install_tag: 'runtime')
+endif
 quorumfs_exe = executable('quorumfs', program_sources, etcd_build,
   dependencies: [fs_dep, fuse_dep, json_dep, microhttpd_dep], link_args: '-Wl,--build-id=sha1',
   link_depends: etcd_module, install: true)

@@ -39,7 +39,8 @@ Options for -o, separated by commas (for all options: build/quorumfs mount --hel
   sync          put every write on stable storage before acknowledging it
   ephemeral     use a temporary store that is deleted at unmount
   engine=etcd,endpoints=URL+URL+URL
-                keep the store in etcd, shared by several machines (fs/doc/etcd.md)
+                keep the store in etcd, shared by several machines (fs/doc/etcd.md);
+                this installs further packages and builds the etcd engine
 
 Exit status: 0 mounted or already mounted, 1 failure, 2 usage error or missing packages.
 END
@@ -84,6 +85,9 @@ build_program() {
   if [ ! -e "$build/build.ninja" ]; then
     echo "mount.sh: building quorumfs; the first build takes about a minute" >&2
     quietly meson setup --buildtype=release "$build" "$top"
+  elif [ "$engine" = etcd ] && ! build_has_etcd "$build"; then
+    echo "mount.sh: building the etcd engine" >&2
+    quietly meson setup --reconfigure "$build" "$top"
   fi
   quietly ninja -C "$build" quorumfs
   exec 9<&-
@@ -137,6 +141,12 @@ if [ "$mode" = unmount ]; then
   unmount "$mountpoint"
 fi
 problem=$(check_fuse) || fail "$problem"
-packages_require build || exit 2
+engine=embedded
+for list in "${options[@]}"; do
+  [[ ! ,$list =~ .*,engine=([^,]*) ]] || engine=${BASH_REMATCH[1]}
+done
+groups=(build)
+[ "$engine" != etcd ] || groups+=(module)
+packages_require "${groups[@]}" || exit 2
 build_program
 QUORUMFS_UNMOUNT="$(printf %q "$0") -u" exec "$program" mount --reuse ${options[@]+"${options[@]}"} -- "$mountpoint"

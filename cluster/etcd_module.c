@@ -20,6 +20,14 @@ QfsEngine *qfs_engine_open_etcd(const QfsEngineConfig *config, GError **error) {
   g_autofree char *path = find_module(error);
   if (path == NULL)
     return NULL;
+  if (!g_file_test(path, G_FILE_TEST_EXISTS)) {
+    g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED,
+                "the etcd engine is not installed (%s is missing); to build it, mount with "
+                "'./mount.sh -o engine=etcd,...' in the source tree, or follow \"Try it on one "
+                "machine\" in etcd.md",
+                path);
+    return NULL;
+  }
   /* The module is never unloaded, because its libraries start threads. */
   void *handle = dlopen(path, RTLD_NOW | RTLD_LOCAL);
   const QfsEtcdModule *module = handle != NULL ? dlsym(handle, "qfs_etcd_module") : NULL;

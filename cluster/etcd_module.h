@@ -2,7 +2,8 @@
  *
  * The etcd engine is a separate module so that the program loads its libraries only when it
  * mounts an etcd store. The program and the module share structure layouts, so both must come
- * from the same build. Loading a module from another build fails with an error.
+ * from the same build. Loading a module from another build fails with an error. A build that lacks
+ * those libraries has no module.
  */
 #pragma once
 

@@ -86,7 +86,7 @@ parse_duration() {
 
 announce_system_tier() {
   local answer missing
-  missing=$(packages_missing build default full etcd llvm system | paste -sd ' ')
+  missing=$(packages_missing build default module full etcd llvm system | paste -sd ' ')
   cat <<END
 --system does the following to this machine:
   - It installs the missing packages with apt: ${missing:-none}.
@@ -153,12 +153,13 @@ select_tests() {
 
 # Installs what the selected tests need beyond the default tier.
 install_tier_packages() {
-  local -a groups=(full)
+  local -a groups=(module full)
   [ "$tier" != default ] || return 0
   [[ ${tests[*]} != *etcd* ]] || groups+=(etcd)
   [[ ! ${tests[*]} =~ lint|sanitize|soak-fuzz ]] || groups+=(llvm)
   [ "$tier" != system ] || groups+=(system)
   packages_require "${groups[@]}" || return
+  build_has_etcd "$build" || build_step meson setup --reconfigure "$build" "$top"
   if [ "$tier" = system ]; then
     export S3_SERVER=s3rver
     packages_install_s3rver

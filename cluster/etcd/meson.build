@@ -14,19 +14,30 @@ subdir('requests')
 subdir('runtime')
 subdir('values')
 
+# The engine is built only if all of these are found. tests/lib/packages.sh names their packages.
 etcd_libraries = [
-  dependency('gio-2.0', version: '>= 2.74'),
-  dependency('libcurl', version: '>= 7.88'),
-  dependency('libnghttp2', version: '>= 1.52'),
-  dependency('libprotobuf-c', version: '>= 1.4'),
+  dependency('gio-2.0', version: '>= 2.74', required: false),
+  dependency('libcurl', version: '>= 7.88', required: false, method: 'pkg-config'),
+  dependency('libnghttp2', version: '>= 1.52', required: false, method: 'pkg-config'),
+  dependency('libprotobuf-c', version: '>= 1.4', required: false, method: 'pkg-config'),
 ]
-# The top level links this library into a module (cluster/etcd_module.h), next to the program.
-etcd_lib = static_library('etcd', etcd_host_sources, etcd_io_sources, etcd_rpc_code,
-  dependencies: [cluster_dep, etcd_libraries], gnu_symbol_visibility: 'hidden')
+has_etcd = protoc.found()
+foreach library : etcd_libraries
+  has_etcd = has_etcd and library.found()
+endforeach
+summary('etcd engine', has_etcd, bool_yn: true)
+
+module_libs = [cluster_lib, storage_lib]
+if has_etcd
+  # The top level links this library into a module (cluster/etcd_module.h), next to the program.
+  etcd_lib = static_library('etcd', etcd_host_sources, etcd_io_sources, etcd_rpc_code,
+    dependencies: [cluster_dep, etcd_libraries], gnu_symbol_visibility: 'hidden')
+  module_libs += etcd_lib
+endif
 
 # A hash of the module's code, with which the program recognises a module from another build.
 etcd_objects = []
-foreach lib : [etcd_lib, cluster_lib, storage_lib]
+foreach lib : module_libs
   etcd_objects += lib.extract_all_objects(recursive: false)
 endforeach
 etcd_build = custom_target(input: etcd_objects, output: 'etcd_build.c', capture: true,

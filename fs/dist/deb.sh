@@ -16,6 +16,15 @@ for tool in dpkg-deb:dpkg dpkg-shlibdeps:dpkg-dev gzip:gzip; do
   }
 done
 
+# The package always contains the etcd engine.
+# shellcheck source=tests/lib/packages.sh
+. "$source/tests/lib/packages.sh"
+if ! build_has_etcd "$build"; then
+  packages_require module
+  meson setup --reconfigure "$build" "$source"
+  ninja -C "$build" quorumfs
+fi
+
 work=$(mktemp -d)
 log=$build/meson-logs/install-log.txt
 trap 'rm -rf "$work"; [ ! -e "$log.own" ] || mv -f "$log.own" "$log"' EXIT

@@ -26,7 +26,7 @@ esac
 case " $* " in
 *" --help "* | *" -h "*) ;;
 *)
-  packages_require build bench || exit 2
+  packages_require build module bench || exit 2
   [ -e "$build/build.ninja" ] || meson setup --buildtype=release "$build" "$top" >/dev/null
   meson setup --reconfigure "$build" "$top" >/dev/null # Detect client libraries that were just installed.
   ninja -C "$build" >/dev/null

@@ -11,6 +11,7 @@ llvm_version=19
 #
 #   build     mount.sh and every tier
 #   default   every tier of tests/run.sh
+#   module    the etcd engine, for mount.sh -o engine=etcd, the Debian package and the other tiers
 #   full      the mount tests of the other tiers
 #   etcd      the tests that start etcd and an S3 server
 #   llvm      the linters, the sanitizers and the fuzzers
@@ -33,11 +34,11 @@ build        libxxhash-dev        has_library libxxhash 0.8
 build        libzstd-dev          has_library libzstd 1.5
 build        libmount-dev         has_library mount 2.38
 build        libmicrohttpd-dev    has_library libmicrohttpd 0.9.75
-build        libcurl4-openssl-dev has_library libcurl 7.88
-build        libnghttp2-dev       has_library libnghttp2 1.52
-build        libprotobuf-c-dev    has_library libprotobuf-c 1.4
-build        protobuf-c-compiler  has_command protoc-c
-build        glib-networking      has_gio_tls
+module       libcurl4-openssl-dev has_library libcurl 7.88
+module       libnghttp2-dev       has_library libnghttp2 1.52
+module       libprotobuf-c-dev    has_library libprotobuf-c 1.4
+module       protobuf-c-compiler  has_command protoc-c
+module       glib-networking      has_gio_tls
 default      acl                  has_command setfacl
 default      attr                 has_command getfattr
 default      jq                   has_command jq
@@ -135,6 +136,10 @@ packages_require() {
   fi
   packages_disable_services "${missing[@]}"
 }
+
+# build_has_etcd BUILD: succeeds if this build directory is configured to build the etcd engine. If
+# it is not, install the group `module` and run `meson setup --reconfigure`.
+build_has_etcd() { grep -qs '^build quorumfs-etcd\.so:' "$1/build.ninja"; }
 
 # packages_may_install PACKAGE...: succeeds for root and for a user who can use sudo. Only on a
 # terminal does sudo get the chance to ask for a password.

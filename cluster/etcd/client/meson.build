@@ -12,6 +12,8 @@ etcd_io_sources += files(
   'watch.c',
 )
 
-etcd_rpc_code = custom_target(input: 'rpc.proto', output: ['rpc.pb-c.c', 'rpc.pb-c.h'],
-  command: [find_program('protoc-c'), '--proto_path=' + meson.current_source_dir(),
-    '--c_out=@OUTDIR@', 'rpc.proto'])
+protoc = find_program('protoc-c', required: false)
+if protoc.found()
+  etcd_rpc_code = custom_target(input: 'rpc.proto', output: ['rpc.pb-c.c', 'rpc.pb-c.h'],
+    command: [protoc, '--proto_path=' + meson.current_source_dir(), '--c_out=@OUTDIR@', 'rpc.proto'])
+endif

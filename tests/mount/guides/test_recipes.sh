@@ -49,7 +49,7 @@ is "$?" 1 "'quorumfs with' returns the exit status of a failed bats run"
 # --- the container recipe, checked without a container runtime ---
 # With an empty PATH, packages_missing lists all packages that the build needs.
 wanted=$(unset -f command_not_found_handle && PATH=/nonexistent packages_missing build 2>"$work/none" | sort | tr '\n' ' ')
-given=$(sed -n '/apt-get install/,/[^\\]$/p' Dockerfile | tr -s ' \\' '\n' | grep -xE 'gcc|fuse3|meson|ninja-build|pkg-config|protobuf-c-compiler|glib-networking|lib.*-dev' | sort | tr '\n' ' ')
+given=$(sed -n '/apt-get install/,/[^\\]$/p' Dockerfile | tr -s ' \\' '\n' | grep -xE 'gcc|fuse3|meson|ninja-build|pkg-config|lib.*-dev' | sort | tr '\n' ' ')
 is "$given" "$wanted" "the Dockerfile installs the packages that the build needs"
 built=$(sed -n '/meson setup/,$p' Dockerfile | tr -d '\\\n' | tr -s ' ' | sed 's/.*cd .src && //; s,/build,build-install,g')
 installed=$(grep -E '^(meson setup|sudo meson install) ' "$top/fs/doc/operations.md" | sed 's/sudo //; 1s/$/ \&\&/' | paste -sd ' ')

@@ -40,4 +40,36 @@ END
 chmod +x "$work/cc32"
 has "$(CC=$work/cc32 meson setup "$work/build32" "$top" 2>&1)" "ERROR: Problem encountered: quorumfs needs a 64-bit system" \
   "a build with 32-bit pointers stops"
+
+# ---- a machine without the libraries of the etcd engine ----
+# shellcheck source=tests/lib/packages.sh
+. "$top/tests/lib/packages.sh"
+mkdir "$work/tools"
+cat >"$work/tools/pkg-config" <<END
+#!/bin/sh
+case "\$*" in *libnghttp2*) [ -e "$work/installed" ] || exit 1 ;; esac
+exec $(command -v pkg-config) "\$@"
+END
+cat >"$work/tools/apt-get" <<END
+#!/bin/sh
+case "\$*" in *install*) echo "\$*" >>"$work/installed" ;; esac
+END
+printf '#!/bin/sh\n[ "$1" = -n ] || exec "$@"\n' >"$work/tools/sudo"
+# Compiling would take a minute, so this ninja only provides a program that has no module.
+cat >"$work/tools/ninja" <<END
+#!/bin/sh
+[ "\$1" = -C ] || exec $(command -v ninja) "\$@"
+cp "$QUORUMFS" "\$2"
+END
+chmod +x "$work/tools"/*
+mount_sh() { PATH=$work/tools:$PATH QUORUMFS_BUILD_DIR=$work/build "$top/mount.sh" "$@" 2>&1; }
+
+has "$(mount_sh -o "store=$store,wibble" "$mnt")" wibble "mount.sh builds and runs the program without those libraries"
+passes "mount.sh installs nothing for the embedded engine" test ! -e "$work/installed"
+passes "the build has no etcd engine" not build_has_etcd "$work/build"
+passes "the build has the etcd simulator" grep -q sim-etcd-first "$work/build/meson-info/intro-tests.json"
+has "$(mount_sh -o ro -o engine=etcd,endpoints=http://127.0.0.1:1 "$mnt")" "to build it, mount with './mount.sh -o engine=etcd" \
+  "a program without the module says how to get it"
+has "$(cat "$work/installed")" libnghttp2-dev "mount.sh installs the libraries for engine=etcd"
+passes "mount.sh adds the etcd engine to the existing build" build_has_etcd "$work/build"
 finish
