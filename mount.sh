@@ -26,7 +26,7 @@ Usage: mount.sh [-o OPTIONS] MOUNTPOINT     mount a store in the background
        mount.sh --help
 
 Installs missing packages, builds quorumfs in build/, mounts the store, and returns
-when it is ready. Without root or sudo, it lists the missing packages instead.
+when it is ready. Without apt-get, or without root or sudo, it lists what is missing.
 A missing MOUNTPOINT is created, and removed again at unmount. Each key is a file:
   echo blue > MOUNTPOINT/colour; cat MOUNTPOINT/colour; rm MOUNTPOINT/colour
 

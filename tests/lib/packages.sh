@@ -101,27 +101,60 @@ has_gio_tls() {
     { [ -e "$modules/libgiognutls.so" ] || [ -e "$modules/libgioopenssl.so" ]; }
 }
 
-# packages_missing GROUP...: prints the packages of these groups that are missing, one per line.
-packages_missing() {
+# packages_failing GROUP...: prints the name and the probe of each missing package of these groups.
+packages_failing() {
   local -a row
   local group
   while read -ra row; do
     for group in "$@"; do
       [[ ,${row[0]}, == *",$group,"* ]] || continue
-      "${row[@]:2}" >/dev/null 2>&1 </dev/null || echo "${row[1]}"
+      "${row[@]:2}" >/dev/null 2>&1 </dev/null || echo "${row[*]:1}"
       break
     done
   done < <(packages_table)
 }
 
+# packages_missing GROUP...: prints the packages of these groups that are missing, one per line.
+packages_missing() {
+  local package _
+  packages_failing "$@" | while read -r package _; do echo "$package"; done
+}
+
+# packages_describe GROUP...: lists what is missing or too old, in terms that apply to any distribution.
+packages_describe() {
+  local package probe name minimum version
+  packages_failing "$@" | while read -r package probe name minimum; do
+    case $probe in
+    has_library)
+      if version=$(pkg-config --modversion "$name" 2>/dev/null); then
+        echo "  the library $name $version is too old; version $minimum or later is required"
+      else
+        echo "  the library $name (its pkg-config name), version $minimum or later, with its headers"
+      fi
+      ;;
+    has_command) echo "  the command $name" ;;
+    has_header) echo "  the header $name" ;;
+    has_python_module) echo "  the Python module $name" ;;
+    *) echo "  what Debian calls $package" ;;
+    esac
+  done
+}
+
 # packages_require GROUP...: installs the missing packages of these groups, as root or with sudo.
-# If neither is possible, it prints the command that installs them. Fails if any remain missing.
+# If neither is possible, it prints the command that installs them. Without apt-get, or if a library
+# is too old, it lists what is needed. Fails if any packages remain missing.
 packages_require() {
   local -a missing as_root=()
+  local needs
   mapfile -t missing < <(packages_missing "$@")
   [ "${#missing[@]}" -gt 0 ] || return 0
+  needs=$(packages_describe "$@")
+  if ! command -v apt-get >/dev/null || [[ $needs == *" is too old;"* ]]; then
+    printf 'quorumfs: install or upgrade the following, and try again:\n%s\n' "$needs" >&2
+    return 1
+  fi
   [ "$(id -u)" -eq 0 ] || as_root=(sudo)
-  if ! command -v apt-get >/dev/null || ! packages_may_install "${missing[@]}"; then
+  if ! packages_may_install "${missing[@]}"; then
     echo "quorumfs: packages are missing; install them with:" \
       "sudo apt-get update && sudo apt-get install -y --no-install-recommends ${missing[*]}" >&2
     return 1
@@ -135,6 +168,11 @@ packages_require() {
     return 1
   fi
   packages_disable_services "${missing[@]}"
+  # An older distribution installs versions that are too old.
+  needs=$(packages_describe "$@")
+  [ -n "$needs" ] || return 0
+  printf 'quorumfs: the packages of this system do not provide the following:\n%s\n' "$needs" >&2
+  return 1
 }
 
 # build_has_etcd BUILD: succeeds if this build directory is configured to build the etcd engine. If

@@ -63,8 +63,27 @@ done
 ln -sf "$(command -v false)" "$work/bin/sudo"
 printf '#!%s\necho 1000\n' "$(command -v bash)" >"$work/bin/fake-id"
 rm "$work/bin/id" && mv "$work/bin/fake-id" "$work/bin/id" && chmod 755 "$work/bin/id"
+said=$(PATH=$work/bin "$script" "$mnt" 2>&1)
+is "$? $(grep -c apt-get <<<"$said")" "2 0" "without apt-get, mount.sh fails and does not advise it"
+has "$said" "the library fuse3 (its pkg-config name), version 3.14 or later" "without apt-get, mount.sh names libraries and versions"
+has "$said" "the command meson" "without apt-get, mount.sh names commands"
+ln -s "$(type -P false)" "$work/bin/apt-get"
 fails_with 2 "apt-get install -y --no-install-recommends gcc meson ninja-build pkg-config fuse3 libc6-dev libfuse3-dev libglib2.0-dev" \
   "mount.sh lists the missing packages if it cannot install them" env PATH="$work/bin" "$script" "$mnt"
+
+# A library that is too old stops the script, whether it was there before or apt-get has just installed it.
+mkdir "$work/old" "$work/pc"
+printf 'Name: fuse3\nDescription: FUSE\nVersion: 3.10.5\n' >"$work/fuse3.pc"
+printf '#!/bin/sh\necho >>"%s/apt.log"; cp "%s/fuse3.pc" "%s/pc"\n' "$work" "$work" "$work" >"$work/old/apt-get"
+printf '#!/bin/sh\n[ "$1" = -n ] || exec "$@"\n' >"$work/old/sudo"
+chmod +x "$work/old"/*
+for when in "apt-get installs it" "it is already installed"; do
+  rm -f "$work/apt.log"
+  said=$(PATH=$work/old:$PATH PKG_CONFIG_LIBDIR=$work/pc PKG_CONFIG_PATH='' "$script" -o "store=$store" "$mnt" 2>&1)
+  is "$? $(grep fuse3.3 <<<"$said")" "2   the library fuse3 3.10.5 is too old; version 3.14 or later is required" \
+    "mount.sh calls a library too old if $when"
+done
+passes "mount.sh installs nothing if a library is too old" test ! -e "$work/apt.log"
 
 # Without /dev/fuse, mount.sh builds nothing. This check uses a private /dev.
 without_fuse() {
