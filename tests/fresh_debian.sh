@@ -3,6 +3,8 @@
 # system, as root or as a user with sudo, and then the named tests of --full. The output is TAP,
 # with the time that each command took and the packages that it installed. Only root can run this.
 #
+# fresh_debian.sh RELEASE arm64 - runs tests/cross_arm64.sh in such a system instead.
+#
 # debootstrap creates the system in a temporary directory, from a mirror that apt uses here. All
 # mounts and processes belong to namespaces that end with this script, however it ends.
 set -u
@@ -64,7 +66,7 @@ check() {
   points=$((points + 1))
   if chroot "$root" env -i /bin/su --login "$account" -c "cd quorumfs && export CFLAGS=-Werror && $1" >"$work/log" 2>&1; then
     echo "ok $points - $1"
-    { grep '^quorumfs: installing' "$work/log"; tail -1 "$work/log"; } | sed 's/^/# /'
+    { grep -E '^quorumfs: (installing|skipped)' "$work/log"; tail -1 "$work/log"; } | sed 's/^/# /'
   else
     echo "not ok $points - $1"
     tail -150 "$work/log" | sed 's/^/# /'
@@ -73,29 +75,35 @@ check() {
 }
 
 if [ "${1-}" = --in-namespace ]; then
-  work=$2 mirror=$3 release=$4 account=$5 root=$2/root home=/root points=0
+  work=$2 mirror=$3 release=$4 mode=$5 account=$5 root=$2/root home=/root points=0
   shift 5
+  [ "$mode" != arm64 ] || account=root
   [ "$account" = root ] || home=/home/user
   if ! make_system >"$work/log" 2>&1; then
     tail -20 "$work/log" | sed 's/^/# /'
     echo "Bail out! Debian $release could not be installed"
     exit 1
   fi
-  check './mount.sh ~/kv'
-  check 'echo blue >~/kv/colour && grep -qx blue ~/kv/colour'
-  check 'tests/run.sh --strict'
-  check './mount.sh -u ~/kv'
-  [ $# -eq 0 ] || check "tests/run.sh --full --strict $*"
+  if [ "$mode" = arm64 ]; then
+    check tests/cross_arm64.sh
+  else
+    check './mount.sh ~/kv'
+    check 'echo blue >~/kv/colour && grep -qx blue ~/kv/colour'
+    check 'tests/run.sh --strict'
+    check './mount.sh -u ~/kv'
+    [ $# -eq 0 ] || check "tests/run.sh --full --strict $*"
+  fi
   echo "1..$points"
   exit 0
 fi
 
-if [[ ! ${2-} =~ ^(root|user)$ ]]; then
-  echo "Usage: tests/fresh_debian.sh RELEASE root|user [NAME]..." >&2
+if [[ ! ${2-} =~ ^(root|user|arm64)$ ]]; then
+  echo "Usage: tests/fresh_debian.sh RELEASE root|user|arm64 [NAME]..." >&2
   exit 2
 fi
 release=$1
 [ "$(id -u)" -eq 0 ] || skip_all "needs root"
+[[ $2 != arm64 || $(uname -m) == x86_64 ]] || skip_all "the cross build needs an x86-64 machine"
 command -v debootstrap >/dev/null || skip_all "needs debootstrap"
 
 # /tmp is often mounted with nodev and nosuid, which would break the new system.

@@ -28,6 +28,9 @@ script_tests = {
     'mount-semantics', 'mount-options', 'mount-acl', 'mount-stored_xattrs', 'mount-virtual_xattrs',
     'mount-hidden_names', 'mount-events']],
   'debian13-user': ['system', 'fresh_debian.sh', ['trixie', 'user']],
+  # The newest compiler and libraries. The additional tests depend on the flags of INIT (fs/fuse/init_flags.h).
+  'debian-unstable': ['system', 'fresh_debian.sh', ['sid', 'root', 'mount-setid', 'mount-semantics']],
+  'debian13-arm64': ['system', 'fresh_debian.sh', ['trixie', 'arm64']],
 }
 foreach name : ['acl', 'conf', 'replica', 'requests']
   script_tests += {'soak-fuzz-' + name: ['soak', 'sanitize.sh', ['fuzz', name, '-max_total_time=45']]}

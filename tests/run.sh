@@ -91,7 +91,7 @@ announce_system_tier() {
 --system does the following to this machine:
   - It installs the missing packages with apt: ${missing:-none}.
   - It installs the S3 server s3rver with npm in $s3rver_dir.
-  - It downloads Debian 12 and 13 with debootstrap into temporary directories (about 4 GB).
+  - It downloads Debian 12, 13 and unstable with debootstrap into temporary directories (about 6 GB).
   - It attaches loop devices, and it mounts, fills and freezes filesystems on them. While one is
     frozen, sync(2) blocks for every process on the machine.
   - It creates mount, PID and network namespaces and a control group. Inside them it installs the
