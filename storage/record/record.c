@@ -311,7 +311,7 @@ char *qfs_key_to_path(const char *key, const char *(*directory)(guint64 number, 
   guint64 number = 0;
   for (; key != NULL && (number = qfs_key_dir(key)) > QFS_ROOT_NUMBER;
        key = names->len < QFS_DEPTH_MAX ? directory(number, data) : NULL)
-    g_ptr_array_add(names, strchr(key, '/') + 1);
+    g_ptr_array_add(names, (gpointer)(strchr(key, '/') + 1));
   if (key == NULL)
     g_string_printf(path, "#%" G_GUINT64_FORMAT, number);
   else
