@@ -54,7 +54,7 @@ emulated() {
 check() {
   if timeout 1800 "${@:2}" >"$build/log" 2>&1 </dev/null && ! grep -q '^not ok' "$build/log"; then
     passed=$((passed + 1))
-    sed -n "s/^ok [0-9]* \(.*# SKIP\)/quorumfs: skipped in $1: \1/p" "$build/log"
+    sed -n "s|^ok [0-9]* \(.*# SKIP\)|quorumfs: skipped in $1: \1|p" "$build/log"
   else
     failed=$((failed + 1))
     echo "$1 failed:"
