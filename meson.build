@@ -16,6 +16,9 @@ add_project_arguments('-D_GNU_SOURCE', '-DG_LOG_DOMAIN="quorumfs"',
   cc.get_supported_arguments('-Wno-unused-parameter', '-Wno-pedantic', '-Wshadow',
                              '-Wstrict-prototypes', '-Wmissing-prototypes'),
   language: 'c')
+if not get_option('debug')
+  add_project_arguments('-g1', language: 'c') # Line tables make a backtrace useful.
+endif
 
 glib_dep = dependency('glib-2.0', version: '>= 2.74')
 sqlite_dep = dependency('sqlite3', version: '>= 3.40')
