@@ -53,6 +53,17 @@ gboolean qfs_version_has_times(const QfsVersion *version) {
   return version->st.st_ctim.tv_sec != 0;
 }
 
+gboolean qfs_version_is_database(const QfsVersion *version) {
+  static const char header[] = "SQLite format 3";
+  if (version->error != 0)
+    return version->error != ELOOP && version->error != ENOENT;
+  if (!S_ISREG(version->st.st_mode) || version->st.st_size < (off_t)sizeof header)
+    return FALSE;
+  g_auto(CliFd) fd = qfs_version_open(version);
+  char start[sizeof header] = "";
+  return fd < 0 || read(fd, start, sizeof start) < 0 || memcmp(start, header, sizeof header) == 0;
+}
+
 /* Reads an attribute into `value`, which is all zeros and stays terminated. Returns its length, or -1. */
 static gssize read_xattr(const QfsVersion *version, const char *name, char *value) {
   if (version->error != 0 || !(S_ISREG(version->st.st_mode) || S_ISDIR(version->st.st_mode)))

@@ -48,6 +48,10 @@ gboolean qfs_version_has_same_access(const QfsVersion *a, const QfsVersion *b);
 /* Returns FALSE for the root directory before its first change, when it has no stored times. */
 gboolean qfs_version_has_times(const QfsVersion *version);
 
+/* Returns TRUE if the version begins with SQLite's header. A file that cannot be read counts as a
+ * database, because a skipped sidecar can still be restored. */
+gboolean qfs_version_is_database(const QfsVersion *version);
+
 /* Returns the allocated value of a small extended attribute in base64, or NULL. */
 char *qfs_version_xattr(const QfsVersion *version, const char *name);
 /* Returns a hash of the birth time of a regular file or directory, or 0 if that is unknown. */

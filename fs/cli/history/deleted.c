@@ -8,12 +8,11 @@
 #include "storage/record/xattrs.h"
 
 #include <string.h>
-#include <unistd.h>
 
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
 #define PAUSE_NS (10 * NS_PER_S)
 
-static const char *const sidecar_suffixes[QFS_SIDECARS] = {"-journal", "-wal", "-shm"};
+const char *const qfs_sidecar_suffixes[QFS_SIDECARS] = {"-journal", "-wal", "-shm"};
 
 static gboolean is_directory(const QfsRecord *record) {
   return record != NULL && record->kind == QFS_KIND_DIRECTORY;
@@ -140,6 +139,16 @@ static guint64 directory_of(const QfsRecord *row) {
   return MAX(qfs_key_dir(key), QFS_ROOT_NUMBER);
 }
 
+/* Returns a new array that borrows those of `entries` which were in the directory `number`. Only they
+ * compete for the places of their name. */
+static GPtrArray *entries_in(const GPtrArray *entries, guint64 number) {
+  GPtrArray *found = g_ptr_array_new();
+  for (guint i = 0; i < entries->len; i++)
+    if (directory_of(entries->pdata[i]) == number)
+      g_ptr_array_add(found, entries->pdata[i]);
+  return found;
+}
+
 /* Returns the directory of `parent` in which `entry` was deleted, or NULL if it has another path or
  * has left the trash. This also ends the cycles that can result when a number moves between paths. */
 static const QfsRecord *home_of(const QfsDeleted *parent, const QfsRecord *entry) {
@@ -185,8 +194,11 @@ static void take_entry(const Listing *listing, const char *name, QfsRecord *entr
   if (entries->len > 1 && is_later(entries->pdata[entries->len - 2], entry))
     g_ptr_array_sort(entries, by_until);
   child->was_directory |= is_directory(entry);
-  if (entries == child->replaced || (entries == child->entries && !child->was_directory))
-    qfs_record_unref(qfs_trash_entry_take_surplus(entries));
+  if (entries->len > QFS_TRASH_PER_NAME &&
+      (entries == child->replaced || (entries == child->entries && !child->was_directory))) {
+    g_autoptr(GPtrArray) rivals = entries_in(entries, directory_of(entry));
+    g_ptr_array_remove(entries, qfs_trash_entry_take_surplus(rivals));
+  }
 }
 
 /* Returns FALSE if the listing has passed the only name that is wanted. */
@@ -304,20 +316,12 @@ static gboolean load_children(Loader *loader, QfsDeleted *node, const char *only
   return TRUE;
 }
 
-/* A file that cannot be read counts as a database, because a skipped sidecar can still be restored. */
 static gboolean has_sqlite_header(const Loader *loader, const QfsDeleted *node,
                                   const QfsRecord *version) {
-  static const char header[] = "SQLite format 3";
   if (version == NULL || is_directory(version))
     return FALSE;
   g_auto(QfsVersion) file = qfs_deleted_find(loader->store, node, version);
-  if (file.error != 0)
-    return file.error != ELOOP;
-  if (!S_ISREG(file.st.st_mode) || file.st.st_size < (off_t)sizeof header)
-    return FALSE;
-  g_auto(CliFd) fd = qfs_version_open(&file);
-  char start[sizeof header] = "";
-  return fd < 0 || read(fd, start, sizeof start) < 0 || memcmp(start, header, sizeof header) == 0;
+  return file.error == ENOENT || qfs_version_is_database(&file);
 }
 
 static gboolean is_database(const Loader *loader, const QfsDeleted *node) {
@@ -328,13 +332,15 @@ static gboolean is_database(const Loader *loader, const QfsDeleted *node) {
   return has_sqlite_header(loader, node, node->live);
 }
 
-/* Connects `node` with those of its loaded siblings that are its deleted sidecars. */
+/* Connects `node` with those of its loaded siblings that are its sidecars, unless both are intact. */
 static void find_sidecars(const Loader *loader, QfsDeleted *node) {
   gboolean has_header = FALSE;
   for (QfsSidecar kind = 0; kind < QFS_SIDECARS; kind++) {
-    g_autofree char *name = g_strconcat(node->name, sidecar_suffixes[kind], NULL);
+    g_autofree char *name = g_strconcat(node->name, qfs_sidecar_suffixes[kind], NULL);
     QfsDeleted *sibling = g_tree_lookup(node->parent->children, name);
-    if (sibling == NULL || sibling->entries->len + sibling->losses->len == 0 ||
+    if (sibling == NULL ||
+        (sibling->entries->len + sibling->losses->len == 0 &&
+         (sibling->live == NULL || qfs_deleted_version(node, 1) == NULL)) ||
         is_directory(sibling->live) || is_directory(qfs_deleted_entry(sibling, 1)))
       continue;
     if (!has_header && !(has_header = is_database(loader, node)))
@@ -346,10 +352,10 @@ static void find_sidecars(const Loader *loader, QfsDeleted *node) {
 
 /* Loads the sidecars of the named path, which lie outside its tree. */
 static gboolean load_sidecars(Loader *loader, QfsDeleted *top, GError **error) {
-  if (top->entries->len == 0 || !(top->is_database = is_database(loader, top)))
+  if (qfs_deleted_version(top, 1) == NULL || !(top->is_database = is_database(loader, top)))
     return TRUE;
   for (QfsSidecar kind = 0; kind < QFS_SIDECARS; kind++) {
-    g_autofree char *name = g_strconcat(top->name, sidecar_suffixes[kind], NULL);
+    g_autofree char *name = g_strconcat(top->name, qfs_sidecar_suffixes[kind], NULL);
     if (qfs_name_is_valid(name, NULL) && !load_children(loader, top->parent, name, error))
       return FALSE;
   }
@@ -371,7 +377,7 @@ static gboolean load_tree(Loader *loader, QfsDeleted *node, GError **error) {
       return FALSE;
     find_sidecars(loader, child);
     if (child->entries->len + child->replaced->len + child->losses->len == 0 &&
-        g_tree_nnodes(child->children) == 0)
+        g_tree_nnodes(child->children) == 0 && !child->is_sidecar)
       g_ptr_array_add(intact, child->name);
   }
   for (guint i = 0; i < intact->len; i++)
@@ -385,7 +391,7 @@ static gboolean load_ranges(Loader *loader, QfsDeleted *root, QfsDeleted *top, G
                          load_children(loader, top->parent, QFS_RANGE_OF_DIRECTORY, error));
 }
 
-QfsDeleted *qfs_deleted_load(const CliHistory *history, gboolean with_tree) {
+QfsDeleted *qfs_deleted_load(const CliHistory *history, QfsLoad extent) {
   g_autoptr(GError) error = NULL;
   g_autoptr(CopyChannel) channel = copy_channel_open(history->store, FALSE, &error);
   g_autoptr(GHashTable) linked_values =
@@ -400,9 +406,9 @@ QfsDeleted *qfs_deleted_load(const CliHistory *history, gboolean with_tree) {
   for (char **name = way;
        *name != NULL && channel != NULL && load_children(&loader, node, *name, &error); name++)
     node = child_of(node, *name);
-  if (error == NULL &&
-      (!with_tree || (load_tree(&loader, node, &error) && load_sidecars(&loader, node, &error) &&
-                      load_ranges(&loader, root, node, &error))))
+  if (error == NULL && (extent < QFS_LOAD_TREE || load_tree(&loader, node, &error)) &&
+      (extent < QFS_LOAD_SIDECARS ||
+       (load_sidecars(&loader, node, &error) && load_ranges(&loader, root, node, &error))))
     return g_steal_pointer(&node);
   cli_history_fail(history, history->path, error->code);
   return NULL;
@@ -504,6 +510,26 @@ static const QfsRecord *newest_in(const Selection *selection, const GPtrArray *d
   return NULL;
 }
 
+/* The trash records no loss for a file that later ones of its name displace. Returns TRUE if that could
+ * have happened to a file in the directory `number`, which lived from `born_ns` at least until `deletion`. */
+static gboolean may_be_displaced(const QfsDeleted *node, guint64 number, gint64 born_ns,
+                                 const QfsRecord *deletion) {
+  g_autoptr(GPtrArray) rivals = entries_in(node->entries, number);
+  const QfsRecord *newest = rivals->len > 0 ? rivals->pdata[rivals->len - 1] : NULL;
+  if (newest == NULL || !is_later(newest, deletion))
+    return FALSE;
+  g_autoptr(QfsRecord) file = qfs_record_copy(newest);
+  file->seq = deletion->seq;
+  file->attr.btime_ns = born_ns;
+  file->attr.atime_ns = qfs_trash_entry_time(deletion);
+  g_ptr_array_add(rivals, file);
+  g_ptr_array_sort(rivals, by_until);
+  for (const QfsRecord *surplus; (surplus = qfs_trash_entry_take_surplus(rivals)) != NULL;)
+    if (surplus == file)
+      return TRUE;
+  return FALSE;
+}
+
 /* A lost tree matters even if its name has been used again. */
 static gboolean has_lost_tree(const Selection *selection, const QfsDeleted *node) {
   for (guint i = 0; i < node->losses->len; i++) {
@@ -593,28 +619,18 @@ static guint64 ino_of(const QfsRecord *directory) {
   return directory->attr.own_number != 0 ? directory->attr.own_number : directory->number;
 }
 
-/* Adds `entry`, or the current directory if that is NULL, and returns the new node, borrowed. Takes
+/* Adds `entry`, or the current file if that is NULL, and returns the new node, borrowed. Takes
  * ownership of `children`, which may be NULL for a sidecar. */
 static QfsRestoreNode *add_node(GPtrArray *nodes, const QfsDeleted *node, const QfsRecord *entry,
                                 GPtrArray *children) {
-  const QfsRestoreNode added = {.origin = node,
-                                .source = entry != NULL ? qfs_deleted_source(node, entry) : NULL,
-                                .link = qfs_record_is_link(entry) ? entry->number : 0,
-                                .ino = entry == NULL ? ino_of(node->live) : 0,
-                                .children = children};
+  const QfsRestoreNode added = {
+      .origin = node,
+      .source = entry != NULL ? qfs_deleted_source(node, entry) : NULL,
+      .link = qfs_record_is_link(entry) ? entry->number : 0,
+      .ino = entry == NULL && is_directory(node->live) ? ino_of(node->live) : 0,
+      .children = children};
   g_ptr_array_add(nodes, g_memdup2(&added, sizeof added));
   return nodes->pdata[nodes->len - 1];
-}
-
-/* Returns the deletion of the last sidecar that was created before the entry `database` was deleted,
- * or NULL. The result is a loss if the trash may have lost that file. */
-static const QfsRecord *sidecar_of(const QfsDeleted *sidecar, const QfsRecord *database) {
-  const QfsRecord *entry;
-  for (guint n = 1; (entry = qfs_deleted_entry(sidecar, n)) != NULL; n++)
-    if (!is_directory(entry) && entry->attr.btime_ns <= qfs_trash_entry_time(database))
-      break;
-  const QfsRecord *loss = qfs_deleted_lost(sidecar);
-  return loss != NULL && (entry == NULL || !is_later(entry, database)) ? loss : entry;
 }
 
 /* Returns TRUE if the sidecar that ended with `deletion` must return with the entry `database`. */
@@ -631,26 +647,57 @@ static gboolean belongs_to(const Selection *selection, QfsSidecar kind, const Qf
   return is_same_removal && (is_later(deletion, database) || database->attr.ctime_ns <= time_ns);
 }
 
-/* Returns a new array of the sidecars that return with the selected `entry` of `node`, or NULL. */
+/* Returns the entry or the current file of a sidecar that must return with the entry `database`, or
+ * NULL. Notes if the trash may lack the right one. */
+static const QfsRecord *choose_sidecar(Selection *selection, QfsSidecar kind, QfsDeleted *sidecar,
+                                       const QfsRecord *database) {
+  const guint64 number = directory_of(database);
+  const gint64 time_ns = qfs_trash_entry_time(database);
+  g_autoptr(GPtrArray) entries = entries_in(sidecar->entries, number),
+                       losses = entries_in(sidecar->losses, number);
+  const QfsRecord *entry = NULL, *live = sidecar->live;
+  for (guint i = 0; i < entries->len; i++) {
+    const QfsRecord *other = entries->pdata[i];
+    if (!is_directory(other) && other->attr.btime_ns <= time_ns)
+      entry = other;
+  }
+  if (entry != NULL && is_later(entry, database))
+    return belongs_to(selection, kind, entry, database) ? entry : NULL;
+  const gboolean has_stayed = live != NULL && live->attr.btime_ns <= time_ns &&
+                              MAX(qfs_key_dir(live->key), QFS_ROOT_NUMBER) == number;
+  if (has_stayed && live->attr.ctime_ns <= time_ns)
+    return live;
+  gboolean is_lost = has_stayed;
+  for (guint i = 0; i < losses->len; i++)
+    is_lost |= (entry == NULL || is_later(losses->pdata[i], entry)) &&
+               belongs_to(selection, kind, losses->pdata[i], database);
+  /* A journal matters only if the database was written while it existed. SQLite rebuilds the index. */
+  const gint64 born_ns = kind == QFS_SIDECAR_JOURNAL ? database->attr.ctime_ns : time_ns;
+  if (kind != QFS_SIDECAR_SHM && (is_lost || may_be_displaced(sidecar, number, born_ns, database)))
+    g_ptr_array_add(selection->result.lost, sidecar);
+  return !is_lost && entry != NULL && belongs_to(selection, kind, entry, database) ? entry : NULL;
+}
+
+/* Returns a new array of the sidecars that return with the selected `entry` of `node`, or NULL. The
+ * named database gets them even if it exists, because `restore` replaces it. */
 static GPtrArray *select_sidecars(Selection *selection, const QfsDeleted *node,
                                   const QfsRecord *entry) {
-  if (entry == NULL || is_directory(entry) || qfs_trash_entry_is_replaced(entry) ||
-      (selection->in_place && (node->live != NULL || expires(entry))))
+  if (entry == NULL || is_directory(entry) ||
+      (selection->in_place && !node->is_database && (node->live != NULL || expires(entry))))
     return NULL;
   GPtrArray *nodes = NULL;
   for (QfsSidecar kind = 0; kind < QFS_SIDECARS; kind++) {
     QfsDeleted *sidecar = node->sidecars[kind];
-    const QfsRecord *deletion = sidecar != NULL ? sidecar_of(sidecar, entry) : NULL;
-    if (deletion == NULL || !belongs_to(selection, kind, deletion, entry))
+    const QfsRecord *file =
+        sidecar != NULL ? choose_sidecar(selection, kind, sidecar, entry) : NULL;
+    if (file == NULL)
       continue;
     g_hash_table_add(selection->result.sidecars, sidecar);
-    if (qfs_record_is_loss(deletion)) {
-      g_ptr_array_add(selection->result.lost, sidecar);
-    } else if (is_exposed(sidecar, deletion)) {
+    if (file != sidecar->live && is_exposed(sidecar, file)) {
       g_ptr_array_add(selection->result.exposed, sidecar);
     } else {
       nodes = nodes != NULL ? nodes : g_ptr_array_new_with_free_func(restore_node_free);
-      add_node(nodes, sidecar, deletion, NULL);
+      add_node(nodes, sidecar, file != sidecar->live ? file : NULL, NULL);
     }
   }
   return nodes;

@@ -29,6 +29,7 @@
 
 /* The kinds of sidecars, in the order in which they return. */
 typedef enum { QFS_SIDECAR_JOURNAL, QFS_SIDECAR_WAL, QFS_SIDECAR_SHM, QFS_SIDECARS } QfsSidecar;
+extern const char *const qfs_sidecar_suffixes[QFS_SIDECARS];
 
 /* A path with its current file and its deletions. */
 typedef struct QfsDeleted QfsDeleted;
@@ -45,15 +46,17 @@ struct QfsDeleted {
    * user has chosen. qfs_deleted_select sets it. */
   const QfsRecord *destination;
   GTree *children;                    /* Maps names to QfsDeleted. */
-  QfsDeleted *sidecars[QFS_SIDECARS]; /* The siblings that are its deleted sidecars, or NULL. */
+  QfsDeleted *sidecars[QFS_SIDECARS]; /* The siblings that are its sidecars, or NULL. */
   gboolean is_database;               /* Set only for the path that was loaded. */
   gboolean is_sidecar;                /* Never set for the path that was loaded. */
 };
 
-/* Loads the path `history` with its ancestors, and returns the node of that path. `with_tree` also
- * loads its sidecars and all entries below it, in time proportional to the current and deleted files
- * there. On failure, prints an error and returns NULL. */
-QfsDeleted *qfs_deleted_load(const CliHistory *history, gboolean with_tree);
+/* Each value includes the previous ones. */
+typedef enum { QFS_LOAD_PATH, QFS_LOAD_SIDECARS, QFS_LOAD_TREE } QfsLoad;
+
+/* Loads the path `history` with its ancestors, and returns the node of that path. A tree takes time
+ * proportional to its current and deleted files. On failure, prints an error and returns NULL. */
+QfsDeleted *qfs_deleted_load(const CliHistory *history, QfsLoad extent);
 /* Frees the whole tree that `node` belongs to. */
 void qfs_deleted_free(QfsDeleted *node);
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsDeleted, qfs_deleted_free)
@@ -78,7 +81,7 @@ const QfsRecord *qfs_deleted_last(QfsDeleted *top);
 /* A name in the tree that a selection puts together from entries of the trash. */
 typedef struct {
   const QfsDeleted *origin;
-  /* The directory in .quorumfs/at that has the file, or NULL for a directory that still exists. */
+  /* The directory in .quorumfs/at that has the file, or NULL for a file that still exists. */
   char *source;
   guint64 link;        /* Names with the same nonzero value were hard links to one file. */
   guint64 ino;         /* The inode number that the source must have, or 0 for any. */
@@ -88,7 +91,7 @@ typedef struct {
 
 typedef struct {
   GPtrArray *nodes;     /* The QfsRestoreNodes, which point into the QfsDeleted tree. */
-  GPtrArray *lost;      /* The QfsDeleted that belong to the removal, and have a loss in it. */
+  GPtrArray *lost;      /* The QfsDeleted that belong to the removal, and may have a loss in it. */
   GPtrArray *hidden;    /* The QfsDeleted that were trees before they were the selected file. */
   GPtrArray *exposed;   /* The QfsDeleted that are left out because they would be protected less. */
   GPtrArray *withheld;  /* The QfsRestoreNodes of the missing sidecars that must not return. */

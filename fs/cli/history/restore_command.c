@@ -70,6 +70,13 @@ static int fail_at(const Restore *r, const char *key, int error) {
         "group, or with wider permissions, and that holds an expiring key; wait until the key is "
         "gone, or use 'quorumfs undelete --at WHEN --into DIR'",
         path);
+  else if (error == QFS_EFOREIGN || error == QFS_ESIDECAR)
+    cli_fail(
+        CLI_CODE_FAILED,
+        "restore: %s: not restored, because this SQLite database would lack the -journal or -wal "
+        "file of that version, or have another one; restore its directory from a snapshot, or use "
+        "'quorumfs undelete --at WHEN --into DIR'",
+        path);
   else if (error == EXDEV)
     cli_fail(CLI_CODE_BUSY, "restore: %s is a mount point; unmount it first", path);
   else
@@ -209,7 +216,7 @@ static int check_path(const Restore *r, JsonObject *snapshot) {
 
 /* Selects the trash entry, and those of the path's missing ancestors. Returns an exit status. */
 static int select_entries(Restore *r) {
-  QfsDeleted *top = r->deleted = qfs_deleted_load(&r->history, FALSE);
+  QfsDeleted *top = r->deleted = qfs_deleted_load(&r->history, QFS_LOAD_SIDECARS);
   const QfsRecord *entry = top != NULL ? qfs_timeline_entry(top, r->at) : NULL;
   if (entry == NULL)
     return top != NULL ? qfs_timeline_fail_absent(&r->history, r->at) : CLI_FAILED;
@@ -224,7 +231,10 @@ static int select_entries(Restore *r) {
   }
   r->removal = qfs_deleted_select(top, entry, TRUE);
   r->rollback.nodes = r->removal.nodes;
-  return r->removal.nodes->len > 0 ? CLI_OK : fail_at(r, r->history.key, QFS_EEXPOSED);
+  if (r->removal.nodes->len == 0 || r->removal.exposed->len > 0)
+    return fail_at(r, r->history.key, QFS_EEXPOSED);
+  return top->is_database && r->removal.lost->len > 0 ? fail_at(r, r->history.key, QFS_ESIDECAR)
+                                                      : CLI_OK;
 }
 
 /* The files that are replaced stop counting against the setting `size`, but they stay on the disks, in

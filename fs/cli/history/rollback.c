@@ -369,9 +369,8 @@ static int make(const QfsRollback *rollback, QfsStep *step, const Slot *slot, co
                             .deadline_ms = step->deadline_ms};
   struct stat made = {0};
   const int error =
-      old.error != 0
-          ? old.error
-          : qfs_copy_file(&copy, step->old.is_linked || step->sidecar != NULL ? &made : NULL);
+      old.error != 0 ? old.error
+                     : qfs_copy_file(&copy, step->old.is_linked || step->is_sidecar ? &made : NULL);
   step->made = (QfsStepFile){.ino = made.st_ino, .uid = made.st_uid};
   return error;
 }
@@ -392,7 +391,7 @@ static int publish_with_sidecars(QfsStep *const *sidecars, guint count, char *co
     published |= (guint)(own == 0) << i;
     if (own != 0)
       sidecars[i]->error = own;
-    if (error == 0 && own != 0 && own != EEXIST) /* An interrupted run has left that one. */
+    if (error == 0 && own != 0)
       error = QFS_ESIDECAR;
   }
   if (error == 0)
@@ -421,7 +420,7 @@ static int publish(const QfsRollback *rollback, const QfsStep *step, const Slot 
   if (error == 0)
     error = publish_with_sidecars(sidecars, count, drafts, slot, draft);
   for (guint i = 0; i < count; i++) {
-    if (error != 0 || sidecars[i]->error == EEXIST)
+    if (error != 0)
       unlinkat(slot->dir, drafts[i], 0);
     if (error != 0 && qfs_is_copied(sidecars[i]->error))
       sidecars[i]->error = ECANCELED;
@@ -506,7 +505,7 @@ static gboolean may_run(const QfsStep *step, gboolean has_failed) {
       return FALSE;
   const gboolean removes =
       step->kind == QFS_STEP_REMOVE || step->kind == QFS_STEP_PARK || step->kind == QFS_STEP_DROP;
-  return !(removes && has_failed) && step->sidecar == NULL && step->error == ECANCELED;
+  return !(removes && has_failed) && !step->is_sidecar && step->error == ECANCELED;
 }
 
 /* ---- Copying with several threads ---- */

@@ -38,6 +38,9 @@
  * It is skipped unless it is the very path that is rolled back, and its directory then stays too. So
  * does a renamed file whose old path a lease has taken.
  *
+ * An SQLite database gets the sidecars (deleted.h) that the source has for it, or is left alone. A
+ * sidecar is added only together with its database, unless it is the very path that is rolled back.
+ *
  * Errors: each function that returns an int returns 0 or an errno value.
  *
  * Threading: one thread uses a rollback. The functions block on file I/O. The number of open
@@ -117,7 +120,7 @@ struct QfsStep {
   /* For the last step of a directory, the first of its steps. Ordering a removal advances it. */
   guint next_entry;
   guint sidecars; /* The number of sidecars. Their steps follow this one, which applies them. */
-  const QfsRestoreNode *sidecar; /* Set in the step of a sidecar. */
+  gboolean is_sidecar; /* It stays ECANCELED unless the step of its database succeeds. */
 
   const QfsStep *donor; /* For a rename, the step at whose path the file is found. */
 };
@@ -150,10 +153,14 @@ typedef struct {
 #define QFS_EHOLDS EBADSLT
 /* A file is not restored, because one of its sidecars could not be. */
 #define QFS_ESIDECAR ENOLINK
+/* A database is not restored, because the journal or log at its destination is not that of the source. */
+#define QFS_EFOREIGN EBADE
+/* A sidecar is skipped, because its database exists. */
+#define QFS_EWITHHELD EBADR
 
 /* Plans the rollback of `key`, including its missing parents. Fails with EXDEV if another file
- * system is mounted in the tree, with QFS_EEXPOSED or QFS_ELEASED, with ESTALE if the snapshot is
- * deleted meanwhile, and with ETIME if `key` itself had a deadline that has passed. If the
+ * system is mounted in the tree, with QFS_EEXPOSED, QFS_ELEASED or QFS_EFOREIGN, with ESTALE if the
+ * snapshot is deleted meanwhile, and with ETIME if `key` itself had a deadline that has passed. If the
  * rollback only adds, all errors but ESTALE go to steps instead. Memory grows with the number of steps
  * and of hard links. */
 int qfs_rollback_plan(QfsRollback *rollback, const char *key);

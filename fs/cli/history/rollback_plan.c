@@ -8,6 +8,7 @@
 #include "fs/util/acl.h"
 #include "storage/record/hash.h"
 
+#include <linux/limits.h>
 #include <string.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -29,6 +30,7 @@ typedef struct {
   QfsStep *parent, *entry, *blocker;
   gsize contested;
   gboolean is_exposed; /* The result of qfs_directory_exposes for the parent. */
+  GTree *siblings; /* The names in the parent in either tree, or NULL if they were not listed. */
 } Place;
 
 static const QfsVersion absent = {.fd = -1, .error = ENOENT};
@@ -170,6 +172,63 @@ static int read_source(const QfsRollback *rollback, const Place *place, GTree *n
   return 0;
 }
 
+/* ---- The files of SQLite ---- */
+
+/* Plans the sidecars of a file whose directory is not rolled back as a whole. They follow `step` if that
+ * adds the file, and must be in place already if `step` is NULL. */
+G_NO_INLINE static int plan_sidecars(const Planner *planner, const Place *place, QfsStep *step) {
+  QfsRollback *rollback = planner->rollback;
+  for (QfsSidecar kind = 0; kind < QFS_SIDECARS; kind++) {
+    g_autofree char *key = g_strconcat(place->key, qfs_sidecar_suffixes[kind], NULL);
+    const QfsRestoreNode *node = node_at(rollback, key);
+    const gboolean is_selected = node != NULL && node->origin->is_sidecar;
+    if (strlen(cli_name_of(key)) > NAME_MAX ||
+        (!is_selected && place->siblings != NULL &&
+         g_tree_lookup_node(place->siblings, cli_name_of(key)) == NULL))
+      continue;
+    g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, key),
+                       live = qfs_version_find(rollback->live, key);
+    const gboolean has_old = old.error != ENOENT && !is_directory(&old),
+                   has_live = live.error != ENOENT && !is_directory(&live);
+    if ((!has_old && !has_live) || !(is_selected || qfs_version_is_database(&place->old)))
+      continue;
+    if (!has_live && step != NULL) {
+      QfsStep *sidecar = qfs_rollback_add_step(rollback, QFS_STEP_ADD, key, key);
+      sidecar->is_sidecar = TRUE;
+      sidecar->old.bytes = remember(&old).bytes;
+      step->sidecars++;
+    } else if (kind != QFS_SIDECAR_SHM && /* SQLite rebuilds the index. */
+               (old.error != 0 || live.error != 0 ||
+                qfs_version_compare(&old, &live) == QFS_CONTENT_DIFFERS)) {
+      return QFS_EFOREIGN;
+    }
+  }
+  return 0;
+}
+
+/* Returns the allocated path of the database whose sidecar `key` would be, or NULL. */
+static char *database_of(const char *key) {
+  for (QfsSidecar kind = 0; kind < QFS_SIDECARS; kind++)
+    if (g_str_has_suffix(key, qfs_sidecar_suffixes[kind]) &&
+        strcmp(cli_name_of(key), qfs_sidecar_suffixes[kind]) != 0)
+      return g_strndup(key, strlen(key) - strlen(qfs_sidecar_suffixes[kind]));
+  return NULL;
+}
+
+/* Returns TRUE if a missing file is a sidecar, which only the step of its database may add. */
+static gboolean withhold(const Planner *planner, const Place *place) {
+  g_autofree char *key = strcmp(place->key, planner->top) != 0 ? database_of(place->key) : NULL;
+  if (key == NULL)
+    return FALSE;
+  g_auto(QfsVersion) old = qfs_rollback_find_old(planner->rollback, key),
+                     live = qfs_version_find(planner->rollback->live, key);
+  if (!qfs_version_is_database(&old) && !qfs_version_is_database(&live))
+    return FALSE;
+  if (live.error != ENOENT)
+    add_step(planner, QFS_STEP_KEEP, place)->error = QFS_EWITHHELD;
+  return TRUE;
+}
+
 /* ---- Comparing the trees ---- */
 
 static int plan_name(const Planner *planner, const Place *above, const char *name);
@@ -180,10 +239,19 @@ static int plan_entries(const Planner *planner, Place *place) {
   QfsRollback *rollback = planner->rollback;
   g_autoptr(GTree) names = g_tree_new_full(compare_names, NULL, g_free, NULL);
   int error = cli_is_too_deep(place->key) ? CLI_ETOODEEP : 0;
-  if (*place->rest != NULL)
+  const gboolean is_above = *place->rest != NULL;
+  if (is_above)
     g_tree_insert(names, g_strdup(*place->rest++), NULL);
   else if (error == 0 && (error = read_source(rollback, place, names)) == 0 && !rollback->only_adds)
     error = read_directory(&place->live, names);
+  /* One listing costs less than looking for the sidecars of each file. */
+  g_autoptr(GTree) siblings = g_tree_new_full(compare_names, NULL, g_free, NULL);
+  place->siblings = rollback->only_adds && !is_above && read_directory(&place->live, siblings) == 0
+                        ? siblings
+                        : NULL;
+  for (GTreeNode *node = g_tree_node_first(names); place->siblings != NULL && node != NULL;
+       node = g_tree_node_next(node))
+    g_tree_insert(siblings, g_strdup(g_tree_node_key(node)), NULL);
   if (place->live.error == 0)
     qfs_rollback_know(rollback, place->live_key, &place->live);
   if (place->live.error == 0 && strcmp(place->key, place->live_key) != 0)
@@ -300,6 +368,10 @@ G_NO_INLINE static int plan_file(const Planner *planner, const Place *place) {
     return spare(planner, place, planner->rollback->kept);
   if (qfs_deadline_has_passed(old_ms, planner->rollback->skew_ms))
     return ETIME;
+  const gboolean is_alone = old->error == 0 && strcmp(place->key, planner->top) == 0;
+  const int error = is_alone && has_both ? plan_sidecars(planner, place, NULL) : 0;
+  if (error != 0)
+    return error;
   const QfsDifference difference = has_both && (old_ms == 0 || old_ms == live_ms)
                                        ? qfs_version_compare(old, live)
                                        : QFS_CONTENT_DIFFERS;
@@ -315,7 +387,7 @@ G_NO_INLINE static int plan_file(const Planner *planner, const Place *place) {
   step->live = remember(live);
   step->deadline_ms = old_ms != 0 ? old_ms : live_ms;
   step->reuses = difference != QFS_CONTENT_DIFFERS && qfs_rollback_may_reuse(old, live);
-  return 0;
+  return is_alone && !has_both ? plan_sidecars(planner, place, step) : 0;
 }
 
 /* Plans a path at which at least one tree has a directory as a removal and an addition. */
@@ -379,6 +451,8 @@ G_NO_INLINE static int plan_missing_file(const Planner *planner, const Place *pl
     return ETIME;
   if (live->error != 0 && place->is_exposed)
     return QFS_EEXPOSED;
+  if (live->error != 0 && withhold(planner, place))
+    return 0;
   const QfsRestoreNode *node = node_at(rollback, place->key);
   const gboolean is_link = node != NULL && node->link != 0;
   QfsStep *step = add_step(planner, live->error == 0 ? QFS_STEP_KEEP : QFS_STEP_ADD, place);
@@ -393,12 +467,11 @@ G_NO_INLINE static int plan_missing_file(const Planner *planner, const Place *pl
     step->made = remember(live);
     g_hash_table_insert(rollback->copies, &step->old.ino, step);
   }
-  g_autofree char *dir = g_strndup(place->key, (gsize)(cli_name_of(place->key) - place->key));
-  for (; node != NULL && node->sidecars != NULL && step->sidecars < node->sidecars->len;
-       step->sidecars++) {
-    const QfsRestoreNode *sidecar = node->sidecars->pdata[step->sidecars];
-    g_autofree char *key = g_strconcat(dir, sidecar->origin->name, NULL);
-    qfs_rollback_add_step(rollback, QFS_STEP_ADD, key, key)->sidecar = sidecar;
+  /* The sidecars that were selected for an existing file get steps only so that they are reported. */
+  if (live->error != 0 || (node != NULL && node->sidecars != NULL)) {
+    const int error = plan_sidecars(planner, place, step);
+    if (error != 0 && live->error != 0)
+      step->error = error;
   }
   return 0;
 }

@@ -46,7 +46,7 @@ int qfs_timeline_resolve(const CliHistory *history, char **when) {
   const QfsWhere where = qfs_timeline_where(history, *when);
   if (where != QFS_IN_TRASH)
     return where == QFS_IN_SNAPSHOT ? cli_history_resolve(history, when) : CLI_OK;
-  g_autoptr(QfsDeleted) node = qfs_deleted_load(history, FALSE);
+  g_autoptr(QfsDeleted) node = qfs_deleted_load(history, QFS_LOAD_PATH);
   if (node == NULL)
     return CLI_FAILED;
   return qfs_timeline_entry(node, *when) != NULL ? CLI_OK
@@ -165,7 +165,7 @@ GArray *qfs_timeline_rows(const CliHistory *history, int *out_status) {
   g_array_set_clear_func(rows, row_clear);
   g_autoptr(JsonParser) parser = json_parser_new();
   JsonObject *status = cli_history_status(history, parser);
-  g_autoptr(QfsDeleted) node = status != NULL ? qfs_deleted_load(history, FALSE) : NULL;
+  g_autoptr(QfsDeleted) node = status != NULL ? qfs_deleted_load(history, QFS_LOAD_PATH) : NULL;
   *out_status = node != NULL ? CLI_OK : CLI_FAILED;
   if (node == NULL)
     return rows;

@@ -70,7 +70,7 @@ static char *offer_backup(const Undelete *u) {
   CliHistory backup = u->history;
   backup.key = key;
   g_autoptr(QfsDeleted) node =
-      qfs_name_is_valid(cli_name_of(key), NULL) ? qfs_deleted_load(&backup, FALSE) : NULL;
+      qfs_name_is_valid(cli_name_of(key), NULL) ? qfs_deleted_load(&backup, QFS_LOAD_PATH) : NULL;
   const QfsRecord *entry = node != NULL ? qfs_deleted_entry(node, 1) : NULL;
   if (entry == NULL || entry->kind == QFS_KIND_DIRECTORY)
     return g_strdup("");
@@ -159,18 +159,31 @@ static void report_skipped(Undelete *u, const char *key) {
   json_array_add_string_element(u->summary->paths, path);
 }
 
-static void report_withheld(Undelete *u, const QfsRestoreNode *sidecar) {
+/* `at` is the version that has the sidecar, or NULL if that is the current one, which needs no report. */
+static void report_withheld(Undelete *u, const char *path, const char *at) {
+  if (at == NULL)
+    return;
   u->skipped++;
-  g_autofree char *path = qfs_deleted_path(sidecar->origin, u->history.root),
-                  *quoted = qfs_shell_word(path);
-  g_hash_table_remove(u->removal->sidecars, sidecar->origin);
+  g_autofree char *quoted = qfs_shell_word(path), *when = qfs_shell_word(at);
   if (cli_run.json)
     json_array_add_string_element(u->summary->withheld, path);
   else
     cli_confirm(NULL,
                 "skipped (could damage its SQLite database): %s; to restore it anyway, run: "
                 "quorumfs undelete --at %s %s%s\n",
-                quoted, sidecar->source, u->into != NULL ? "--into DIR " : "", quoted);
+                quoted, when, u->into != NULL ? "--into DIR " : "", quoted);
+}
+
+static void report_sidecar(Undelete *u, const QfsRollback *rollback, const QfsStep *step) {
+  const char *key = u->history.key;
+  const gboolean is_by_name = u->into != NULL && *key != '\0';
+  g_autofree char *above = g_strndup(key, is_by_name ? (gsize)(cli_name_of(key) - key) : 0),
+                  *path = g_build_filename(u->history.root, above, step->key, NULL);
+  const QfsRestoreNode *node = g_hash_table_lookup(rollback->entries, step->key);
+  if (step->error == 0)
+    g_hash_table_add(u->summary->returned, g_steal_pointer(&path));
+  else
+    report_withheld(u, path, node != NULL ? node->source : u->at);
 }
 
 static void fail_as_exposed(const Undelete *u, const char *path) {
@@ -194,6 +207,12 @@ static void report_failed(Undelete *u, const QfsStep *step) {
              "undelete: %s: not restored, because the database is incomplete without its journal "
              "or write-ahead log",
              whole);
+  else if (error == QFS_EFOREIGN)
+    cli_fail(CLI_CODE_FAILED,
+             "undelete: %s: not restored, because the -journal or -wal file next to it is from "
+             "another time, and would damage the database; move that file away, or use --into with "
+             "an empty directory",
+             whole);
   else if (error == ETIME)
     cli_history_fail_expired(&u->history, u->at);
   else
@@ -205,7 +224,8 @@ static void report_failed(Undelete *u, const QfsStep *step) {
   }
 }
 
-static void report_steps(Undelete *u, const GPtrArray *steps) {
+static void report_steps(Undelete *u, const QfsRollback *rollback) {
+  const GPtrArray *steps = rollback->steps;
   for (guint i = 0; i < steps->len; i++) {
     const QfsStep *step = steps->pdata[i];
     if (step->error == 0 && step->kind == QFS_STEP_ADD)
@@ -214,12 +234,14 @@ static void report_steps(Undelete *u, const GPtrArray *steps) {
       u->restored += step->is_directory ? step->kind == QFS_STEP_LEAVE && !step->reuses : 1;
     else if (step->error == EEXIST)
       report_skipped(u, step->key);
+    else if (step->error == QFS_EWITHHELD)
+      report_sidecar(u, rollback, step);
     else if (step->error != ECANCELED)
       report_failed(u, step);
-    for (guint n = 1; n <= step->sidecars && step->error == EEXIST; n++) {
+    for (guint n = 1; n <= step->sidecars; n++) {
       const QfsStep *sidecar = steps->pdata[i + n];
-      if (sidecar->error == ECANCELED)
-        report_withheld(u, sidecar->sidecar);
+      if (sidecar->error == 0 || (step->error == EEXIST && sidecar->error == ECANCELED))
+        report_sidecar(u, rollback, sidecar);
     }
   }
 }
@@ -232,6 +254,8 @@ static void report_lost(Undelete *u, const QfsDeleted *node) {
       is_range
           ? "files that were deleted there at about that time or later, and may belong to this "
             "removal, are "
+      : node->is_sidecar
+          ? "its database may be incomplete, because the file that belongs to it may be "
       : node->live != NULL || qfs_deleted_lost(node) == NULL
           ? "an earlier file or tree of this name is "
           : "",
@@ -242,8 +266,11 @@ static void report_lost(Undelete *u, const QfsDeleted *node) {
 
 /* Reports and counts the files of the removal that were not selected. */
 static void report_left_out(Undelete *u) {
-  for (guint i = 0; i < u->removal->withheld->len; i++)
-    report_withheld(u, u->removal->withheld->pdata[i]);
+  for (guint i = 0; i < u->removal->withheld->len; i++) {
+    const QfsRestoreNode *sidecar = u->removal->withheld->pdata[i];
+    g_autofree char *path = qfs_deleted_path(sidecar->origin, u->history.root);
+    report_withheld(u, path, sidecar->source);
+  }
   for (guint i = 0; i < u->removal->exposed->len; i++) {
     g_autofree char *path = qfs_deleted_path(u->removal->exposed->pdata[i], u->history.root);
     fail_as_exposed(u, path);
@@ -365,7 +392,7 @@ static int restore(Undelete *u) {
     return CLI_FAILED;
   qfs_rollback_apply(&rollback, -1);
   u->expiring = rollback.skipped->len;
-  report_steps(u, rollback.steps);
+  report_steps(u, &rollback);
   if (u->removal != NULL)
     report_left_out(u);
   int status = print_counts(u);
@@ -451,17 +478,10 @@ static int restore_deleted(Undelete *u, QfsDeleted *top, JsonObject *status) {
   u->removal = &removal;
   const int outcome = restore(u);
   u->removal = NULL;
-  for (QfsSidecar kind = 0; kind < QFS_SIDECARS && outcome == CLI_OK; kind++)
-    if (g_hash_table_contains(removal.sidecars, top->sidecars[kind]))
-      g_hash_table_add(u->summary->returned,
-                       qfs_deleted_path(top->sidecars[kind], u->history.root));
   return outcome;
 }
 
 static int use_trash(Undelete *u) {
-  g_autofree char *path = g_build_filename(u->history.root, u->history.key, NULL);
-  if (g_hash_table_contains(u->summary->returned, path)) /* As in `undelete db db-wal`. */
-    return CLI_OK;
   /* While this directory is open, the restored files cannot push the others out of the trash. */
   g_autofree char *name = qfs_trash_name(QFS_ROOT_NUMBER, 0);
   g_auto(CliFd) hold = cli_history_open(&u->history, name);
@@ -469,7 +489,7 @@ static int use_trash(Undelete *u) {
     return cli_history_fail(&u->history, u->history.path, errno == ENOENT ? EPROTO : errno);
   g_autoptr(JsonParser) parser = json_parser_new();
   JsonObject *status = cli_history_status(&u->history, parser);
-  g_autoptr(QfsDeleted) top = status != NULL ? qfs_deleted_load(&u->history, TRUE) : NULL;
+  g_autoptr(QfsDeleted) top = status != NULL ? qfs_deleted_load(&u->history, QFS_LOAD_TREE) : NULL;
   if (top == NULL)
     return CLI_FAILED;
   u->skew_ms = qfs_timeline_skew_ms(status);
@@ -500,6 +520,10 @@ static CliPath *resolve_into(const char *into) {
 
 static int run(Undelete *u, const char *path) {
   int status = cli_history_find(&u->history, path, u->list ? 0 : CLI_PATH_CHANGES);
+  g_autofree char *whole =
+      status == CLI_OK ? g_build_filename(u->history.root, u->history.key, NULL) : NULL;
+  if (whole != NULL && g_hash_table_contains(u->summary->returned, whole))
+    return CLI_OK; /* As in `undelete db db-wal`. */
   const QfsWhere where =
       status == CLI_OK && u->at != NULL ? qfs_timeline_where(&u->history, u->at) : QFS_IN_TRASH;
   if (status == CLI_OK && where != QFS_IN_SNAPSHOT)

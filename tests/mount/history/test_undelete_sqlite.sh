@@ -78,6 +78,75 @@ for mode in delete wal; do
   is "$((step > 2 && step < 100)) $(cat "$work/incomplete")" "1 " "$mode: the database never appears without its sidecars"
 done
 
+# ---- Every source keeps the files of a database together ----
+
+snapshot() { mkdir "$mnt/.quorumfs/snapshots/$1"; }
+newest_entry() { "$QUORUMFS" log "$1" | grep -o 'trash-[0-9-]*' | head -n 1; }
+restore() { "$QUORUMFS" restore "$@" >"$work/said"; }
+for mode in delete wal; do
+  d=$mnt/foreign-$mode
+  crash "$d" $mode && rm "$d"/* && create "$d" $mode 'delete from t' begin 'insert into t values (5, 5)' kill && rm "$d/db"
+  before=$(names "$d")
+  fails_with 1 "from another time" "$mode: a database does not return next to the sidecar of another" undelete --entry 2 "$d/db"
+  is "$(names "$d")" "$before" "$mode: nothing is added"
+
+  d=$mnt/stayed-$mode
+  crash "$d" $mode && rm "$d/db" && mkdir "$work/$mode/stayed" && undelete --into "$work/$mode/stayed" "$d/db"
+  is "$? $(rows "$work/$mode/stayed/db")" "0 $committed" "$mode: --into copies a sidecar that was not deleted"
+  undelete "$d/db"
+  is "$? $(rows "$d/db")" "0 $committed" "$mode: the database returns next to that sidecar"
+
+  is_over_etcd && continue
+  d=$mnt/source-$mode
+  crash "$d" $mode && rm "$d"/* && restore --at "$(newest_entry "$d/db")" "$d/db"
+  is "$? $(rows "$d/db")" "0 $committed" "$mode: restore of a trash entry brings the sidecars"
+  d=$mnt/snapshot-$mode
+  crash "$d" $mode && snapshot $mode && rm "$d"/*
+  for way in "restore --at $mode $d/db" "undelete --at $mode $d/db" \
+    "undelete --at $mode $d" "undelete --at $mode $d/db $d/db-${mode/delete/journal}"; do
+    $way
+    is "$? $(rows "$d/db")" "0 $committed" "$mode: ${way//$mnt/} brings the sidecars"
+    rm -f "$d"/*
+  done
+  create "$d" $mode 'update t set n = 3' && undelete --at $mode "$d" 2>/dev/null
+  is "$(names "$d") $(grep -c "could damage.*--at $mode $d/db-[jw]" "$work/said")" "db 1" \
+    "$mode: the sidecar in a snapshot is skipped if the database exists"
+  fails_with 1 "restore its directory" "$mode: restore does not replace a database without its sidecar" restore --at $mode "$d/db"
+  snapshot clean-$mode && sql "$d/db" 'update t set n = 4' begin 'update t set n = 5' kill
+  fails_with 1 "restore its directory" "$mode: nor under a later sidecar" restore --at clean-$mode "$d/db"
+  rm "$d/db"
+  fails_with 1 "from another time" "$mode: nor does undelete --at" undelete --at clean-$mode "$d"
+  restore --at $mode "$d"
+  is "$? $(rows "$d/db")" "0 $committed" "$mode: the whole directory can be restored"
+  rmdir "$mnt/.quorumfs/snapshots/"*
+done
+
+# ---- A sidecar that later ones have displaced ----
+
+# Files with the right names suffice. The shortest-lived one is displaced, so the later ones must outlive the first.
+mkdir "$mnt"/{displaced,committed}
+python3 -c 'import os, sys, time
+os.chdir(sys.argv[1])
+def create(*names):
+    for name in names:
+        with open(name, "w") as file: file.write("SQLite format 3\0")
+sidecars = "displaced/db-journal", "displaced/db-wal"
+create("committed/db", *sidecars, "displaced/db")
+for name in "displaced/db", *sidecars: os.unlink(name)
+for _ in range(3):
+    create(*sidecars)
+    time.sleep(1)
+    for name in sidecars: os.unlink(name)
+os.unlink("committed/db")
+for _ in range(4):
+    create("committed/db-journal")
+    os.unlink("committed/db-journal")' "$mnt"
+is_over_etcd || fails_with 1 "would lack" "restore refuses a database whose sidecar may have been displaced" \
+  restore --at "$(newest_entry "$mnt/displaced/db")" "$mnt/displaced/db"
+undelete "$mnt/displaced/db" 2>"$work/errors"
+is "$? $(grep -c 'database may be incomplete' "$work/errors")" "1 2" "undelete names the journal and the log"
+passes "later journals do not matter if a hot one would have outranked them" undelete "$mnt/committed/db"
+
 # ---- A database that was written after its log was deleted ----
 
 create "$mnt/written" wal && create "$work/backup" wal 'delete from t where rowid > 10'
@@ -90,7 +159,7 @@ is "$(jq -r '.sidecars[]' "$work/said" | sed 's|.*/||' | xargs)" "db-journal db-
 
 mkdir -p "$mnt/text/db-shm" && echo "this is no database at all" | tee "$mnt"/text/{db,db-journal,lone-wal} >/dev/null
 rm "$mnt/text/db-journal" && rm -r "$mnt/text" && undelete "$mnt/text"
-is "$? $(names "$mnt/text")" "0 db db-journal db-shm lone-wal" "without SQLite's header, the names mean nothing"
+is "$? $(names "$mnt/text") $(grep -c ' 0 skipped' "$work/said")" "0 db db-journal db-shm lone-wal 1" "without SQLite's header, the names mean nothing"
 
 # ---- Removals at different times ----
 
