@@ -10,7 +10,7 @@
 #include <string.h>
 
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
-#define PAUSE_NS (10 * NS_PER_S)
+#define PAUSE_NS (QFS_REMOVAL_PAUSE_S * NS_PER_S)
 
 const char *const qfs_sidecar_suffixes[QFS_SIDECARS] = {"-journal", "-wal", "-shm"};
 
@@ -387,8 +387,10 @@ static gboolean load_tree(Loader *loader, QfsDeleted *node, GError **error) {
 
 /* Loads the ranges that may cover `top` from outside its tree. */
 static gboolean load_ranges(Loader *loader, QfsDeleted *root, QfsDeleted *top, GError **error) {
-  return top == root || (load_children(loader, root, QFS_RANGE_OF_STORE, error) &&
-                         load_children(loader, top->parent, QFS_RANGE_OF_DIRECTORY, error));
+  for (QfsDeleted *above = top->parent; above != NULL; above = above->parent)
+    if (!load_children(loader, above, QFS_RANGE_OF_DIRECTORY, error))
+      return FALSE;
+  return top == root || load_children(loader, root, QFS_RANGE_OF_STORE, error);
 }
 
 QfsDeleted *qfs_deleted_load(const CliHistory *history, QfsLoad extent) {
@@ -420,6 +422,17 @@ static const QfsRecord *last_deletion(const QfsDeleted *node) {
   return qfs_deleted_lost(node) != NULL ? qfs_deleted_lost(node) : qfs_deleted_entry(node, 1);
 }
 
+/* Like last_deletion, but passes over the keys that expire if the name has had another file. */
+static const QfsRecord *last_permanent_deletion(const QfsDeleted *node) {
+  const QfsRecord *entry,
+      *loss = node->losses->len > 0 ? node->losses->pdata[node->losses->len - 1] : NULL;
+  for (guint n = 1; (entry = qfs_deleted_entry(node, n)) != NULL && expires(entry);)
+    n++;
+  return loss != NULL && (entry == NULL || is_later(loss, entry)) ? loss
+         : entry != NULL                                          ? entry
+                                                                  : qfs_deleted_entry(node, 1);
+}
+
 /* A removal that has been undone still counts as the last one, so that repeating the command does
  * not restore ever older files. */
 static gboolean is_restored(const QfsRecord *live, const QfsRecord *entry) {
@@ -441,7 +454,7 @@ const QfsRecord *qfs_deleted_last(QfsDeleted *top) {
   const QfsRecord *last[3] = {NULL}; /* Among ordinary files, keys that expire, and sidecars. */
   for (guint i = 0; i < all->len; i++) {
     const QfsDeleted *node = all->pdata[i];
-    const QfsRecord *deletion = last_deletion(node);
+    const QfsRecord *deletion = last_permanent_deletion(node);
     if (deletion == NULL || qfs_is_expiry_mark(deletion) ||
         !(is_missing(node) || is_restored(node->live, deletion)))
       continue;
@@ -453,6 +466,7 @@ const QfsRecord *qfs_deleted_last(QfsDeleted *top) {
 }
 
 typedef struct {
+  const QfsDeleted *top;
   const QfsRecord *last; /* The last deletion of the removal, or NULL to select everything. */
   gint64 start_ns;       /* The time of its first deletion. */
   gboolean in_place;
@@ -487,27 +501,43 @@ static gint64 find_start(QfsDeleted *top, const QfsRecord *last) {
 
 /* ---- Selecting its files ---- */
 
-/* Keys that expire are included so that they are reported as skipped. */
+/* Returns TRUE if no pause separates the removal from the deletions that a loss stands for. */
+static gboolean is_near_removal(const Selection *selection, const QfsRecord *loss) {
+  return selection->last == NULL ||
+         (qfs_trash_entry_time(loss) > selection->start_ns - PAUSE_NS &&
+          qfs_loss_first_time(loss) < qfs_trash_entry_time(selection->last) + PAUSE_NS);
+}
+
+/* Returns TRUE for a key that expires, if it is in the removal only to be reported as skipped. */
+static gboolean is_bystander(const Selection *selection, const QfsRecord *deletion) {
+  return selection->last != NULL && expires(deletion) && !expires(selection->last);
+}
+
 static gboolean is_in_removal(const Selection *selection, const QfsRecord *deletion) {
   if (qfs_is_expiry_mark(deletion))
     return selection->last != NULL && selection->start_ns <= qfs_trash_entry_time(deletion);
   if (selection->last == NULL)
     return TRUE;
   if (is_range(deletion))
-    return qfs_trash_entry_time(deletion) > selection->start_ns - PAUSE_NS &&
-           qfs_loss_first_time(deletion) < qfs_trash_entry_time(selection->last) + PAUSE_NS;
-  return expires(deletion) && !expires(selection->last)
+    return is_near_removal(selection, deletion);
+  return is_bystander(selection, deletion)
              ? qfs_trash_entry_time(deletion) > selection->start_ns - PAUSE_NS
              : qfs_trash_entry_time(deletion) >= selection->start_ns &&
                    !is_later(deletion, selection->last);
 }
 
-/* Returns the newest of a node's entries or losses that is in the removal, or NULL. */
+/* Returns the newest of a node's entries or losses that is in the removal, or NULL. A bystander hides
+ * no other file. */
 static const QfsRecord *newest_in(const Selection *selection, const GPtrArray *deletions) {
-  for (guint i = deletions->len; i-- > 0;)
-    if (is_in_removal(selection, deletions->pdata[i]))
+  const QfsRecord *bystander = NULL;
+  for (guint i = deletions->len; i-- > 0;) {
+    if (!is_in_removal(selection, deletions->pdata[i]))
+      continue;
+    if (!is_bystander(selection, deletions->pdata[i]))
       return deletions->pdata[i];
-  return NULL;
+    bystander = bystander != NULL ? bystander : deletions->pdata[i];
+  }
+  return bystander;
 }
 
 /* The trash records no loss for a file that later ones of its name displace. Returns TRUE if that could
@@ -550,17 +580,33 @@ static gboolean has_removed_child(const Selection *selection, const QfsDeleted *
   return FALSE;
 }
 
+/* Returns TRUE if files that were deleted after the removal may have displaced the one that it had at
+ * `node`, which lies below the named path. Keys that expire are ignored, or each lease would count. */
+static gboolean may_lack_file(const Selection *selection, const QfsDeleted *node) {
+  const QfsRecord *last = selection->last, *newest = qfs_deleted_entry(node, 1),
+                  *home = newest_in(selection, node->parent->entries);
+  home = is_directory(home) ? home : node->parent->live;
+  return last != NULL && node != selection->top && newest != NULL && !expires(newest) &&
+         is_directory(home) && !node->was_directory &&
+         may_be_displaced(node, home->number, qfs_trash_entry_time(last), last);
+}
+
 /* Returns the entry to restore at `node`, or NULL, and notes what the removal lacks at that path. */
 static const QfsRecord *choose_entry(Selection *selection, QfsDeleted *node) {
   if (qfs_trash_entry_is_replaced(selection->last))
     return selection->last;
+  const gboolean is_wanted =
+      node->live == NULL || (!selection->in_place && selection->last != NULL);
   const QfsRecord *entry = selection->last != NULL || is_missing(node)
                                ? newest_in(selection, node->entries)
                                : NULL,
-                  *loss = node->live == NULL ? newest_in(selection, node->losses) : NULL;
-  const gboolean is_lost = loss != NULL && (entry == NULL || is_later(loss, entry));
+                  *loss = is_wanted ? newest_in(selection, node->losses) : NULL;
+  const gboolean is_lost =
+      loss != NULL && (entry == NULL || is_bystander(selection, entry) || is_later(loss, entry));
   if (is_lost || has_lost_tree(selection, node))
     g_ptr_array_add(selection->result.lost, node);
+  else if (is_wanted && (entry != NULL || node->live == NULL) && may_lack_file(selection, node))
+    g_ptr_array_add(selection->result.uncertain, node);
   if (entry == NULL || is_directory(entry))
     return entry;
   if (has_removed_child(selection, node) && is_directory(node->live))
@@ -674,7 +720,7 @@ static const QfsRecord *choose_sidecar(Selection *selection, QfsSidecar kind, Qf
   /* A journal matters only if the database was written while it existed. SQLite rebuilds the index. */
   const gint64 born_ns = kind == QFS_SIDECAR_JOURNAL ? database->attr.ctime_ns : time_ns;
   if (kind != QFS_SIDECAR_SHM && (is_lost || may_be_displaced(sidecar, number, born_ns, database)))
-    g_ptr_array_add(selection->result.lost, sidecar);
+    g_ptr_array_add(selection->result.uncertain, sidecar);
   return !is_lost && entry != NULL && belongs_to(selection, kind, entry, database) ? entry : NULL;
 }
 
@@ -771,16 +817,19 @@ static void add_ancestors(QfsRemoval *removal, const QfsDeleted *top) {
 static gboolean may_cover(const Selection *selection, QfsDeleted *top, const QfsDeleted *node) {
   const QfsRecord *last = selection->last;
   const gboolean is_of_store = strcmp(node->name, QFS_RANGE_OF_STORE) == 0,
-                 has_parts = top->is_database ||
-                             (is_of_store && (top->was_directory || is_directory(top->live)));
+                 is_beside = node->parent == top->parent,
+                 is_tree = top->was_directory || is_directory(top->live),
+                 has_parts = is_tree || (top->is_database && (is_of_store || is_beside));
   for (guint i = 0; i < node->losses->len; i++) {
     const QfsRecord *loss = node->losses->pdata[i];
     const gboolean is_last = last != NULL && top->live == NULL && last == last_deletion(top);
     if (is_range(loss) && (has_parts || (is_last && qfs_is_expiry_mark(loss))) &&
         is_in_removal(selection, loss))
       return TRUE;
+    if (is_tree && S_ISDIR(loss->attr.mode) && is_near_removal(selection, loss))
+      return TRUE;
     if (is_last && is_later(loss, last) &&
-        (is_range(loss) ? !is_of_store && directory_of(loss) != directory_of(last)
+        (is_range(loss) ? !is_of_store && is_beside && directory_of(loss) != directory_of(last)
                         : S_ISDIR(loss->attr.mode)))
       return TRUE;
   }
@@ -798,15 +847,18 @@ static void note_losses_above(Selection *selection, QfsDeleted *top) {
 }
 
 QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean in_place) {
-  Selection selection = {.last = last,
+  Selection selection = {.top = top,
+                         .last = last,
                          .start_ns = last != NULL ? find_start(top, last) : 0,
                          .in_place = in_place,
                          .result = {.nodes = g_ptr_array_new_with_free_func(restore_node_free),
                                     .lost = g_ptr_array_new(),
+                                    .uncertain = g_ptr_array_new(),
                                     .hidden = g_ptr_array_new(),
                                     .exposed = g_ptr_array_new(),
                                     .withheld = g_ptr_array_new_with_free_func(restore_node_free),
                                     .sidecars = g_hash_table_new(NULL, NULL)}};
+  selection.result.start_ns = selection.start_ns;
   if (in_place)
     choose_ancestors(top);
   note_losses_above(&selection, top);
@@ -822,6 +874,7 @@ QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean i
 void qfs_removal_clear(QfsRemoval *removal) {
   g_ptr_array_unref(removal->nodes);
   g_ptr_array_unref(removal->lost);
+  g_ptr_array_unref(removal->uncertain);
   g_ptr_array_unref(removal->hidden);
   g_ptr_array_unref(removal->exposed);
   g_ptr_array_unref(removal->withheld);

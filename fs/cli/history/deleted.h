@@ -12,7 +12,8 @@
  * extend it, because their programs delete them all the time.
  *
  * The losses of a name count as its deletions. A range (storage/record/trash_entry.h) appears as a loss
- * of the name under which it is stored, and affects the removals that it overlaps.
+ * of the name under which it is stored, and affects the removals that it overlaps. A file that later ones of
+ * its name have displaced leaves no loss, so the selection infers from those whether there can be one.
  *
  * X-journal, X-wal and X-shm are sidecars if some version of X begins with SQLite's header. SQLite
  * applies whichever sidecars it finds, so one from another time damages the database. A sidecar is
@@ -26,6 +27,8 @@
 #include "fs/cli/history/compare.h"
 #include "fs/cli/history/history.h"
 #include "storage/record/trash_entry.h"
+
+#define QFS_REMOVAL_PAUSE_S 10
 
 /* The kinds of sidecars, in the order in which they return. */
 typedef enum { QFS_SIDECAR_JOURNAL, QFS_SIDECAR_WAL, QFS_SIDECAR_SHM, QFS_SIDECARS } QfsSidecar;
@@ -91,13 +94,15 @@ typedef struct {
 
 typedef struct {
   GPtrArray *nodes;     /* The QfsRestoreNodes, which point into the QfsDeleted tree. */
-  GPtrArray *lost;      /* The QfsDeleted that belong to the removal, and may have a loss in it. */
+  GPtrArray *lost;      /* The QfsDeleted that belong to the removal, and have a loss in it. */
+  GPtrArray *uncertain; /* The QfsDeleted whose right version may be gone without a loss. */
   GPtrArray *hidden;    /* The QfsDeleted that were trees before they were the selected file. */
   GPtrArray *exposed;   /* The QfsDeleted that are left out because they would be protected less. */
   GPtrArray *withheld;  /* The QfsRestoreNodes of the missing sidecars that must not return. */
   GHashTable *sidecars; /* The set of the QfsDeleted that are selected as sidecars. */
   /* The numbers of missing files and directories in the trash that are not part of the removal. */
   guint files_left, directories_left;
+  gint64 start_ns; /* The time of the first deletion that the trash has, or 0 for all removals. */
 } QfsRemoval;
 
 /* Selects the removal below `top` that ends with `last`. The result starts at the root of the store if

@@ -233,8 +233,9 @@ static int select_entries(Restore *r) {
   r->rollback.nodes = r->removal.nodes;
   if (r->removal.nodes->len == 0 || r->removal.exposed->len > 0)
     return fail_at(r, r->history.key, QFS_EEXPOSED);
-  return top->is_database && r->removal.lost->len > 0 ? fail_at(r, r->history.key, QFS_ESIDECAR)
-                                                      : CLI_OK;
+  return top->is_database && r->removal.lost->len + r->removal.uncertain->len > 0
+             ? fail_at(r, r->history.key, QFS_ESIDECAR)
+             : CLI_OK;
 }
 
 /* The files that are replaced stop counting against the setting `size`, but they stay on the disks, in

@@ -231,8 +231,24 @@ static int leave_draft(const QfsRollback *rollback, QfsStep *step, const Slot *s
   return failure == EEXIST ? EAGAIN : failure;
 }
 
+/* Returns TRUE if the file `key` is as the source has it, as far as its type, size and mtime show. Appends
+ * the paths of a directory's entries to `pending`. */
+static gboolean is_from_source(const QfsRollback *rollback, const char *key, const QfsVersion *live,
+                               GPtrArray *pending) {
+  g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, key);
+  if (old.error != 0 || live->error != 0 || ((old.st.st_mode ^ live->st.st_mode) & S_IFMT) != 0)
+    return FALSE;
+  if (!S_ISDIR(live->st.st_mode))
+    return !S_ISREG(live->st.st_mode) ||
+           (old.st.st_size == live->st.st_size && qfs_same_time(old.st.st_mtim, live->st.st_mtim));
+  g_autoptr(GPtrArray) names = list_names(live);
+  for (guint i = 0; names != NULL && i < names->len; i++)
+    g_ptr_array_add(pending, g_build_filename(key, names->pdata[i], NULL));
+  return names != NULL;
+}
+
 /* Returns TRUE if a file that the source lacks remains anywhere below the directory of `step`, or has
- * appeared in it since the plan was made. */
+ * appeared there since the plan was made. */
 static gboolean holds_other_files(const QfsRollback *rollback, const QfsStep *step,
                                   const QfsVersion *live) {
   for (guint i = step->next_entry; i < step->index; i++) {
@@ -241,14 +257,14 @@ static gboolean holds_other_files(const QfsRollback *rollback, const QfsStep *st
         (inside->live.ino != 0 && inside->state != QFS_STEP_DONE))
       return TRUE;
   }
-  g_autoptr(GPtrArray) names = list_names(live);
-  for (guint i = 0; names != NULL && i < names->len; i++) {
-    g_autofree char *key = g_build_filename(step->key, names->pdata[i], NULL);
-    g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, key);
-    if (old.error != 0)
-      return TRUE;
+  g_autoptr(GPtrArray) pending = g_ptr_array_new_with_free_func(g_free);
+  gboolean is_known = is_from_source(rollback, step->key, live, pending);
+  while (is_known && pending->len > 0) {
+    g_autofree char *key = g_ptr_array_steal_index(pending, pending->len - 1);
+    g_auto(QfsVersion) file = qfs_version_find(rollback->live, key);
+    is_known = is_from_source(rollback, key, &file, pending);
   }
-  return names == NULL;
+  return !is_known;
 }
 
 static int leave(const QfsRollback *rollback, const QfsStep *step, const QfsVersion *old,

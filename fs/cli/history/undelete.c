@@ -39,6 +39,7 @@ typedef struct {
   char *existing_path;
   guint expiring; /* The number of files that were left out because they had a deadline. */
   gboolean ran_out_of_space;
+  gboolean may_be_cut; /* The first deletions of the removal may have expired. */
 } Undelete;
 
 static void undelete_clear(Undelete *u) {
@@ -254,8 +255,6 @@ static void report_lost(Undelete *u, const QfsDeleted *node) {
       is_range
           ? "files that were deleted there at about that time or later, and may belong to this "
             "removal, are "
-      : node->is_sidecar
-          ? "its database may be incomplete, because the file that belongs to it may be "
       : node->live != NULL || qfs_deleted_lost(node) == NULL
           ? "an earlier file or tree of this name is "
           : "",
@@ -284,7 +283,24 @@ static void report_left_out(Undelete *u) {
   }
   for (guint i = 0; i < u->removal->lost->len; i++)
     report_lost(u, u->removal->lost->pdata[i]);
-  u->failed += u->removal->exposed->len + u->removal->hidden->len;
+  for (guint i = 0; i < u->removal->uncertain->len; i++) {
+    const QfsDeleted *node = u->removal->uncertain->pdata[i];
+    g_autofree char *path = qfs_deleted_path(node, u->history.root);
+    cli_fail(
+        CLI_CODE_NOT_FOUND, "undelete: %s: %s; 'quorumfs log' lists the versions that remain", path,
+        node->is_sidecar ? "its database may be incomplete, because the right version of this "
+                           "file may have changed or left the trash"
+                         : "later files of this name may have displaced the one of this removal "
+                           "from the trash");
+  }
+  if (u->may_be_cut)
+    cli_fail(
+        CLI_CODE_NOT_FOUND,
+        "undelete: %s: the removal is about as old as the setting history, so its first files may "
+        "have expired; check the result",
+        u->history.path);
+  u->failed += u->removal->exposed->len + u->removal->hidden->len + u->removal->uncertain->len +
+               (guint)u->may_be_cut;
 }
 
 static void add_count(Summary *summary, const char *name, guint64 count) {
@@ -446,6 +462,25 @@ static int choose_earlier_version(Undelete *u, const QfsDeleted *top) {
   return status;
 }
 
+/* Returns TRUE if entries that directly precede the deletion at `start_ns` may have expired. The embedded
+ * engine counts only the time for which it is mounted, so its entries can be much older than `history`.
+ * It expires them up to a snapshot, however, and so has cut nothing if it took none at that time. */
+static gboolean may_have_expired(const Undelete *u, JsonObject *status, gint64 start_ns) {
+  const gint64 now_s = (g_get_real_time() / 1000 - u->skew_ms) / 1000,
+               start_s = start_ns / 1000 / G_USEC_PER_SEC, from_s = start_s - QFS_REMOVAL_PAUSE_S;
+  gboolean may_have = now_s - from_s >= cli_number(status, "history_s");
+  JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
+  for (guint i = json_array_get_length(snapshots); may_have && i-- > 0;) {
+    JsonObject *snapshot = json_array_get_object_element(snapshots, i);
+    gint64 time_s = start_s;
+    qfs_snapshot_time_parse(json_object_get_string_member(snapshot, "time"), now_s, &time_s);
+    if (time_s <= start_s)
+      return time_s >= from_s || !json_object_get_null_member(snapshot, "name") ||
+             !json_object_get_null_member(snapshot, "gap");
+  }
+  return may_have;
+}
+
 static int restore_deleted(Undelete *u, QfsDeleted *top, JsonObject *status) {
   const gboolean is_overwritten = top->live != NULL && top->live->kind != QFS_KIND_DIRECTORY;
   if (is_overwritten && u->into != NULL && u->entry == 0 && u->at == NULL) {
@@ -476,6 +511,9 @@ static int restore_deleted(Undelete *u, QfsDeleted *top, JsonObject *status) {
     u->last = NULL;
   g_auto(QfsRemoval) removal = qfs_deleted_select(top, u->last, u->into == NULL);
   u->removal = &removal;
+  u->may_be_cut = u->last != NULL &&
+                  (top->is_database || g_tree_nnodes(top->children) > 0 || top->was_directory) &&
+                  may_have_expired(u, status, removal.start_ns);
   const int outcome = restore(u);
   u->removal = NULL;
   return outcome;

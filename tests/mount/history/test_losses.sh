@@ -64,11 +64,22 @@ fails_with 1 "reused/d: the tree of this name was not restored" "a tree that a l
 is "$(names "$mnt/reused")" "d x" "the rest returns"
 touch "$mnt/grown" && rm "$mnt/grown" && mkdir "$mnt/grown" && touch "$mnt/grown/f" && rm "$mnt/grown/f" && undelete "$mnt/grown"
 is "$? $(names "$mnt/grown")" "0 f" "an earlier file does not hide the files of a directory"
-mkdir "$mnt/tree" && touch "$mnt/tree/f" && rm -r "$mnt/tree"
+mkdir -p "$mnt/tree/sub" && touch "$mnt/tree/sub/f" && rm -r "$mnt/tree"
 # The shortest-lived directory is displaced, so the later ones must outlive the first.
-for _ in 1 2 3; do mkdir "$mnt/tree" && sleep 1 && rmdir "$mnt/tree"; done
-within 120 has_entries 3 "$mnt/tree"
+for _ in 1 2 3; do mkdir -p "$mnt/tree/sub" && sleep 1 && rm -r "$mnt/tree"; done
+within 120 has_entries 6 "$mnt/tree"
+fails_with 1 "tree: an earlier file or tree" "a displaced tree affects its subdirectories" undelete --into "$work/into" "$mnt/tree/sub"
 fails_with 1 "tree: an earlier file or tree" "a tree that later directories have displaced is named" undelete "$mnt/tree"
+
+# --- a file whose name is used again after the removal ---
+mkdir "$mnt"/{leased,crowded} && echo permanent | tee "$mnt/leased/a" >"$mnt/leased/b" && rm "$mnt"/leased/{b,a}
+"$QUORUMFS" put -q --ttl 1h "$mnt/leased/a" lease && rm "$mnt/leased/a" && undelete "$mnt/leased"
+is "$? $(cat "$mnt"/leased/{a,b} | xargs)" "0 permanent permanent" "a key that expires does not hide an earlier file"
+for _ in 1 2; do echo old >"$mnt/crowded/f" && sleep 1 && rm "$mnt/crowded/f"; done
+echo last >"$mnt/crowded/f" && rm -r "$mnt/crowded" && mkdir "$mnt/crowded" && touch "$mnt/crowded/f" && rm -r "$mnt/crowded"
+fails_with 1 "crowded/f: later files of this name may have displaced" "an older file does not pass for a displaced one" \
+  undelete --entry 2 --into "$work/into" "$mnt/crowded"
+passes "the last removal is not affected" undelete "$mnt/crowded"
 
 # --- files that were not kept, or were discarded ---
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
@@ -89,6 +100,9 @@ for name in refused discarded; do
   fails_with 1 "$name/large: no longer in the trash" "undelete reports a $name file" undelete "$mnt/$name"
   is "$(names "$mnt/$name") $(names "$work/into/$name")" "small small" "both restore the rest"
 done
+echo new >"$mnt/discarded/large" && mkdir "$work/again"
+fails_with 1 "discarded/large: an earlier file" "--into reports a lost file whose name exists again" undelete --into "$work/again" "$mnt/discarded"
+is "$(names "$work/again/discarded")" small "it does not copy an older one"
 is "$(gaps "$mnt/refused/large")" "[true,false]" "log marks the loss"
 fails_with 1 "no longer in the trash" "--into fails if the file that was renamed over is lost" undelete --into "$work/into" "$mnt/over"
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
@@ -123,12 +137,15 @@ for i in range(1100):
   reports_range() { "$QUORUMFS" undelete --all --into "$(mktemp -d -p "$work")" "$1" 2>&1 | grep -q "at about that time"; }
   "$QUORUMFS" config "$mnt" history_size=150K >/dev/null 2>&1
   mkdir "$mnt"/{flooded,other} && touch "$mnt"/{flooded,other}/during "$mnt"/{flooded,other}/after
-  flood "$mnt/flooded/%d" && rm "$mnt"/{flooded,other}/during
+  flood "$mnt/flooded/%d" && rm "$mnt"/{flooded,other}/during && mkdir -p "$mnt/flooded/d/sub" && rm -r "$mnt/flooded/d"
   passes "a range replaces the losses of a directory" within 120 reports_range "$mnt/flooded"
   passes "it does not affect another directory" undelete "$mnt/other"
   passes "nor a file that has an entry" undelete --into "$work/into" "$mnt/flooded/during"
+  for name in d d/sub; do
+    fails_with 1 "at about that time" "it may stand for an earlier tree at $name" undelete --into "$(mktemp -d -p "$work")" "$mnt/flooded/$name"
+  done
   undelete "$mnt/flooded" 2>"$work/errors"
-  is "$? $(names "$mnt/flooded")" "1 after during" "a removal in the range fails, and the rest of it returns"
+  is "$? $(names "$mnt/flooded")" "1 after d d/sub during" "a removal in the range fails, and the rest of it returns"
   touch "$mnt/other/during" && flood "$mnt/many/%d/file" && rm "$mnt/other/during"
   passes "a range for the whole store replaces the losses of many directories" within 120 reports_range "$mnt/other"
   unmount_store
@@ -137,6 +154,19 @@ for i in range(1100):
     rm "$mnt/$name/after"
     passes "a later removal in the $name directory is outside the ranges" undelete "$mnt/$name"
   done
+fi
+
+# --- a removal at the edge of the history period ---
+"$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
+"$QUORUMFS" config "$mnt" history_size=30M >/dev/null 2>&1
+printf '%-31d\n' 90000 >"$work/tomorrow"
+undelete_tomorrow() { QFS_CLOCK=$work/tomorrow LD_PRELOAD=$(dirname "$QUORUMFS")/tests/lib/clockjump.so undelete "$@"; }
+mkdir "$mnt"/{edge,whole} && touch "$mnt"/{edge,whole}/{first,second} && rm -r "$mnt/edge"
+fails_with 1 "may have expired" "a removal whose beginning may have expired is reported" undelete_tomorrow "$mnt/edge"
+is "$(names "$mnt/edge")" "first second" "what remains of it returns"
+if ! is_over_etcd; then
+  printf '%-31d\n' 60 1<>"$work/clock" && rm -r "$mnt/whole"
+  passes "an old removal is whole if no snapshot directly precedes it" undelete_tomorrow "$mnt/whole"
 fi
 unmount_store
 finish

@@ -24,13 +24,18 @@ meanwhile() {
   wait $!
 }
 
-mkdir -m 755 leased leased/sub busy late && echo old | tee busy/{first,key} >/dev/null && q snapshot create open "$mnt" >/dev/null
+mkdir -m 755 leased leased/sub busy late nested nested/sub && echo old | tee busy/{first,key} nested/sub/conf >/dev/null
+q snapshot create open "$mnt" >/dev/null
 chmod 700 leased busy late && q put -q --ttl 1h leased/sub/token secret && echo new | tee busy/{first,key} >late/junk
 fails_with 1 "permissions were not restored" "a directory is not opened around a key that expires" q restore --at open leased
 meanwhile "echo secret >busy/key" restore --at open busy
 is "$? $(stat -c %a leased busy | xargs)" "1 700 700" "nor around a file that could not be replaced"
 meanwhile "echo secret >late/key" restore --at open late
 is "$? $(stat -c %a late)" "1 700" "nor around a file that has appeared during the rollback"
+for name in token conf; do
+  chmod 700 nested && touch nested/junk && meanwhile "echo secret >nested/sub/$name" restore --at open nested
+  is "$? $(stat -c %a nested)" "1 700" "nor around the $name that was written in a subdirectory meanwhile"
+done
 rm leased/sub/token && q restore --at open leased >/dev/null
 is "$? $(stat -c %a leased)" "0 755" "it is opened once that file is gone"
 
