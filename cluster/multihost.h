@@ -211,4 +211,8 @@ typedef struct {
   /* If TRUE, opening the engine makes this etcd cluster the owner of the store
    * (`quorumfs takeover`). */
   gboolean takes_over;
+  /* Unless it is NULL, the engine's thread polls this function while the host joins the store. The
+   * opening fails once it returns TRUE. */
+  gboolean (*is_cancelled)(gpointer data);
+  gpointer cancel_data;
 } QfsEtcdConfig;

@@ -174,6 +174,9 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->non_durable = c->sync_round.n_issued - c->sync_round.n_synced;
   out->sync_running = c->sync_round.n_durable < c->sync_round.n_issued ||
                       (c->sync_round.n_issued > 0 && !qfs_is_idle(c) && qfs_may_become_idle(c));
+  /* Unless a trickle postpones it, the idle marker belongs to the sync of the last write. */
+  if (out->sync_running && !c->sync_round.is_trickle)
+    out->non_durable = MAX(out->non_durable, 1);
   out->tombstone_gc_running = c->tombstone_gc.run != NULL || c->tombstone_gc.forced ||
                               c->tombstone_gc.again || c->chunk_gc.forced;
   out->chunk_gc_last_removed = c->chunk_gc.last_removed;

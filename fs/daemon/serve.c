@@ -23,6 +23,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
@@ -544,10 +545,22 @@ static gboolean listen_for_metrics(Serve *serve, GError **error) {
   return serve->metrics != NULL;
 }
 
+/* Returns TRUE after a signal, or if the command that waits for this daemon has ended. */
+static gboolean is_interrupted(gpointer data) {
+  Serve *serve = data;
+  struct pollfd launcher = {.fd = serve->daemon->pipe_fd};
+  g_rw_lock_reader_lock(&serve->lock);
+  const gboolean is_ending = serve->ending;
+  g_rw_lock_reader_unlock(&serve->lock);
+  return is_ending || poll(&launcher, 1, 0) > 0;
+}
+
 static QfsEngine *open_etcd(Serve *serve, GError **error) {
   QfsEngineConfig *config = &serve->options->engine;
   config->etcd.host_name = g_strdup_printf("%s:%s", g_get_host_name(), serve->point->path);
   config->etcd.host_version = QFS_VERSION;
+  config->etcd.is_cancelled = is_interrupted;
+  config->etcd.cancel_data = serve;
   QfsEngine *engine = qfs_engine_open_etcd(config, error);
   if (engine == NULL)
     return NULL;

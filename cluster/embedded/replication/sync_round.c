@@ -27,6 +27,8 @@
 #define POSTPONE_MAX_US (30 * G_USEC_PER_SEC)
 /* A round is not postponed if more bytes than this are above the durable mark. */
 #define TRICKLE_BYTES (128u << 10)
+/* More writes than this between two syncs are a burst, for which a round costs little. */
+#define TRICKLE_WRITES 32
 
 void qfs_sync_round_schedule_now(QfsCoordinator *c) {
   c->sync_round.n_wanted = 2;
@@ -74,7 +76,7 @@ void qfs_sync_round_note_write(QfsCoordinator *c, const QfsMessage *message) {
   const gboolean is_delayed = qfs_key_is_history(record->key) || record->kind == QFS_KIND_DIRECTORY;
   if (!is_delayed || MUTATION(delayed_write_prolongs_trickle)) {
     const gint64 now_us = c->env->now_us(c->env);
-    if (now_us >= s->pause_us)
+    if (now_us >= s->pause_us || s->n_issued - s->n_synced > TRICKLE_WRITES)
       s->began_us = now_us;
     s->is_trickle = now_us - s->began_us >= QFS_SYNC_DELAY_US;
     s->pause_us = now_us + PAUSE_US;

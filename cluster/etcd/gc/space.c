@@ -20,12 +20,16 @@
 #define AUTO_COMPACTION_S 720
 /* Below this rate a single write would block for minutes, and an error is more useful. */
 #define SLOW_BYTES_PER_SECOND_MIN (64 << 10)
+#define GUESS_AFTER_US (G_GINT64_CONSTANT(300) * G_USEC_PER_SEC)
 #define MEASURE_US (2 * G_USEC_PER_SEC)
 #define MEASURE_SOON_US (G_USEC_PER_SEC / 10)
 
 void etcd_space_init(EtcdSpace *space, EtcdMirror *mirror, const QfsSettings *settings,
                      guint64 own_quota) {
-  *space = (EtcdSpace){.mirror = mirror, .settings = settings, .own_quota = own_quota};
+  *space = (EtcdSpace){.mirror = mirror,
+                       .settings = settings,
+                       .own_quota = own_quota,
+                       .guess_from_us = etcd_now_us(mirror->io) + GUESS_AFTER_US};
 }
 
 static guint64 saved_quota(const EtcdSpace *space) {
@@ -34,17 +38,22 @@ static guint64 saved_quota(const EtcdSpace *space) {
 
 /* Returns the quota that limits this host's writes, or 0 if it is unknown. */
 static guint64 write_quota(const EtcdSpace *space) {
-  return qfs_etcd_lower_quota(qfs_etcd_lower_quota(space->usage.quota_bytes, saved_quota(space)),
+  return qfs_etcd_lower_quota(qfs_etcd_lower_quota(space->reported_quota, saved_quota(space)),
                               space->own_quota);
 }
 
 /* Returns the quota that decides what the store discards. A mount option can only raise it, and only
- * above a mere guess. */
+ * above a mere guess. That guess applies once etcd has had ample time to report its quota. */
 static guint64 store_quota(const EtcdSpace *space) {
-  const guint64 quota = qfs_etcd_lower_quota(space->usage.quota_bytes, saved_quota(space));
+  const guint64 quota = qfs_etcd_lower_quota(space->reported_quota, saved_quota(space));
   if (MUTATION(etcd_quota_option_discards))
     return write_quota(space);
-  return quota != 0 ? quota : MAX(space->own_quota, QFS_ETCD_QUOTA_DEFAULT);
+  if (quota != 0)
+    return quota;
+  if (etcd_now_us(space->mirror->io) < space->guess_from_us &&
+      !MUTATION(etcd_quota_guessed_at_once))
+    return qfs_setting_table[QFS_SETTING_ETCD_QUOTA].range.max;
+  return MAX(space->own_quota, QFS_ETCD_QUOTA_DEFAULT);
 }
 
 static gint64 share_of(guint64 quota, guint share) {
@@ -116,6 +125,11 @@ void etcd_space_step(EtcdSpace *space) {
   EtcdEnv *env = space->mirror->io->env;
   const EtcdUsage previous = space->usage;
   space->usage = env->usage(env, is_running_out(space) ? MEASURE_SOON_US : MEASURE_US);
+  if (space->usage.quota_bytes != 0)
+    space->reported_quota = space->usage.quota_bytes;
+  /* An option that the store has saved must follow later changes of the setting. */
+  if (space->own_quota == saved_quota(space))
+    space->own_quota = 0;
   /* The quota can become known after the size, and the credit must then shrink at once. */
   const gboolean is_new = space->usage.measured_us != previous.measured_us ||
                           space->usage.quota_bytes != previous.quota_bytes;

@@ -66,6 +66,8 @@ typedef struct {
 
   /* The remaining fields are private to space.c. */
   guint64 own_quota;
+  guint64 reported_quota; /* The last quota that etcd has reported, or 0. */
+  gint64 guess_from_us;
   EtcdUsage usage;
   /* Time since which the usage has been at or above the limit, or 0 if it is below. */
   gint64 at_limit_us;

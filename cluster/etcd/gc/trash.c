@@ -36,7 +36,7 @@ typedef struct {
 struct EtcdTrashSweep {
   EtcdScan scan;
   gint64 head, command_us;
-  guint64 emptied_until;
+  EtcdTrashBound emptied;
   EtcdGuard guard;
   gboolean only_measures;
   /* The entries of the current name that stay so far, oldest first, and a map from each of them to
@@ -328,6 +328,12 @@ static void keep(EtcdTrash *trash, const QfsRecord *entry, gboolean in_bucket) {
   g_hash_table_remove(sweep->sizes, surplus);
 }
 
+static gboolean is_within(EtcdTrashBound bound, const QfsRecord *entry) {
+  return entry->seq <= bound.seen ||
+         (entry->seq <= bound.until && (qfs_trash_entry_time(entry) <= bound.time_ns ||
+                                        MUTATION(etcd_late_command_empties_more)));
+}
+
 /* A corrupt entry has no known age, and stays for the scrub to report until the trash is emptied. */
 static void judge(EtcdTrash *trash, const EtcdRow *row) {
   EtcdTrashSweep *sweep = trash->sweep;
@@ -336,7 +342,7 @@ static void judge(EtcdTrash *trash, const EtcdRow *row) {
   if (entry == NULL) {
     guint64 until;
     g_autofree char *key = etcd_trash_key_parse(row->key, &until);
-    if (sweep->emptied_until != 0) {
+    if (sweep->emptied.until != 0) {
       etcd_delete(batch_of(sweep), row->key, NULL);
       etcd_delete(batch_of(sweep), etcd_trash_key(ETCD_TRASH_TAILS, key, until).text, NULL);
     }
@@ -344,7 +350,7 @@ static void judge(EtcdTrash *trash, const EtcdRow *row) {
   }
   in_bucket |= etcd_has_bucket(io_of(trash));
   const gboolean is_over =
-      entry->seq <= sweep->emptied_until || is_expired(trash, qfs_trash_entry_time(entry));
+      is_within(sweep->emptied, entry) || is_expired(trash, qfs_trash_entry_time(entry));
   if (!sweep->only_measures &&
       (is_over || !qfs_losses_note(trash->losses, entry, entry->key, entry->seq))) {
     etcd_trash_row_delete(batch_of(sweep), entry);
@@ -451,11 +457,11 @@ static void begin_sweep(EtcdTrash *trash, gboolean is_on_duty) {
   if (!etcd_guard_equal(guard, trash->cut.guard))
     trash->cut = (struct EtcdTrashCut){0};
   const gboolean may_delete =
-      is_on_duty || trash->empty_until != 0 || MUTATION(etcd_measuring_deletes);
+      is_on_duty || trash->emptying.until != 0 || MUTATION(etcd_measuring_deletes);
   EtcdTrashSweep *sweep = trash->sweep = g_new(EtcdTrashSweep, 1);
   *sweep = (EtcdTrashSweep){.head = mirror_of(trash)->head,
                             .command_us = trash->command_us,
-                            .emptied_until = trash->empty_until,
+                            .emptied = trash->emptying,
                             .guard = guard,
                             .only_measures = !may_delete || is_read_only(trash),
                             .namesakes =
@@ -489,8 +495,8 @@ static void report_sweep(EtcdTrash *trash) {
     return;
   g_bytes_unref(trash->usage);
   trash->usage = finish_usage(sweep);
-  if (trash->empty_until == sweep->emptied_until)
-    trash->empty_until = 0;
+  if (trash->emptying.until == sweep->emptied.until)
+    trash->emptying = (EtcdTrashBound){0};
   if (trash->command_us == sweep->command_us && !has_cut(trash))
     trash->command_us = 0;
 }
@@ -551,10 +557,10 @@ void etcd_trash_measure(EtcdTrash *trash) {
   trash->command_us = MAX(etcd_now_us(io_of(trash)), trash->command_us + 1);
 }
 
-void etcd_trash_empty(EtcdTrash *trash, guint64 until) {
-  if (trash->sweep != NULL && trash->sweep->emptied_until != 0)
+void etcd_trash_empty(EtcdTrash *trash, EtcdTrashBound bound) {
+  if (trash->sweep != NULL && trash->sweep->emptied.until != 0)
     g_clear_pointer(&trash->sweep, sweep_free);
-  trash->empty_until = until;
+  trash->emptying = bound;
   etcd_trash_measure(trash);
 }
 

@@ -53,6 +53,13 @@ typedef struct {
   gint64 discarded_ns;
 } EtcdTrashSummary;
 
+/* The entries that existed when a command was given: those up to the revision `seen`, and those up to
+ * `until` that were made by `time_ns`. A host that was cut off learns of the latter only later. */
+typedef struct {
+  guint64 seen, until;
+  gint64 time_ns;
+} EtcdTrashBound;
+
 typedef struct EtcdTrashSweep EtcdTrashSweep;
 
 typedef struct {
@@ -64,8 +71,8 @@ typedef struct {
   guint64 not_kept;
   /* The result of QFS_SNAPSHOTS_USAGE from the last sweep on command, or NULL. */
   GBytes *usage;
-  /* The revision up to which etcd_trash_empty is discarding all entries, or 0 once that is done. */
-  guint64 empty_until;
+  EtcdTrashBound
+      emptying; /* What etcd_trash_empty is discarding. Its `until` is 0 once that is done. */
 
   /* The remaining fields are private to trash.c. */
   EtcdTrashSweep *sweep; /* The sweep in progress, or NULL. */
@@ -106,7 +113,7 @@ void etcd_trash_step(EtcdTrash *trash, gboolean is_on_duty);
 /* Schedules a sweep that measures the trash. It deletes nothing, unless the host is on duty and would
  * do so anyway. */
 void etcd_trash_measure(EtcdTrash *trash);
-/* Schedules a sweep that discards all entries up to the revision `until`. With 0, it cancels that. */
-void etcd_trash_empty(EtcdTrash *trash, guint64 until);
+/* Schedules a sweep that discards all entries within `bound`. A bound of zeros cancels that. */
+void etcd_trash_empty(EtcdTrash *trash, EtcdTrashBound bound);
 /* Fills in history_s, history_gc_running, trash_bytes, disk_use.history and multihost->trash. */
 void etcd_trash_status(const EtcdTrash *trash, QfsEngineStatus *status);

@@ -224,14 +224,8 @@ static gint64 adjusted_us(const EtcdStoreClock *clock, gint64 offset_us, const S
   return lead_us < 0 || is_ahead ? earliest_us(sample) : offset_us;
 }
 
-/* Returns the offset that the host has without any other host: that of its previous session, or
- * else that of its wall clock. */
-static gint64 own_offset_us(const EtcdStoreClock *clock) {
-  return clock->was_set ? clock->offset_us : wall_offset_us(clock);
-}
-
 /* Finds the offset without an answer (C3), and returns the sample that supports it. If there is
- * none, returns NULL and leaves *offset_us, which holds the host's own offset, unchanged. */
+ * none, returns NULL and leaves *offset_us, which holds that of the wall clock, unchanged. */
 static const Sample *estimate(const EtcdStoreClock *clock, const Others *others,
                               gint64 *offset_us) {
   if (others->neighbour.is_set && !MUTATION(etcd_sample_of_same_boot_ignored)) {
@@ -266,7 +260,10 @@ static void guess(EtcdStoreClock *clock, const Others *others) {
 static gboolean find_time(EtcdStoreClock *clock, const Others *others, EtcdTxn *txn,
                           gint64 *out_offset_us) {
   const Sample *basis = NULL;
-  *out_offset_us = own_offset_us(clock);
+  /* The time of this host's previous session may be long out of date, or have been replaced. */
+  *out_offset_us = wall_offset_us(clock);
+  if (clock->was_set && MUTATION(etcd_time_of_previous_session_kept))
+    *out_offset_us = clock->offset_us;
   if (others->older == 0 && !others->source.is_set)
     return TRUE;
   /* An answer that took longer than a period says too little, and the question is repeated. */

@@ -204,22 +204,28 @@ static QfsStatus serve_command(EtcdHost *host, QfsRequest *request) {
   }
 }
 
+/* By how much the clock of another host may be ahead. */
+#define CLOCK_ERROR_NS 500000000
+
 typedef struct {
   EtcdCall call;
-  guint64
-      until; /* The revision up to which the call empties the trash, or 0 before it has begun. */
+  EtcdTrashBound bound; /* Its `until` is 0 before the call has begun to empty the trash. */
 } Command;
 
 /* The request lasts until the trash is empty, so that a failure can cancel the rest. */
 static void step_empty(Command *command) {
   EtcdCall *call = &command->call;
   EtcdHost *host = call->host;
-  if (command->until == 0 && etcd_mirror_confirm(&host->mirror, call->since_us) &&
-      host->trash.empty_until == 0) {
-    command->until = (guint64)host->mirror.applied;
-    etcd_trash_empty(&host->trash, command->until);
+  if (command->bound.seen == 0) {
+    command->bound.seen = (guint64)host->mirror.applied;
+    command->bound.time_ns = etcd_store_clock_now_ns(&host->clock) + CLOCK_ERROR_NS;
   }
-  if (command->until != 0 && host->trash.empty_until != command->until)
+  if (command->bound.until == 0 && etcd_mirror_confirm(&host->mirror, call->since_us) &&
+      host->trash.emptying.until == 0) {
+    command->bound.until = (guint64)host->mirror.applied;
+    etcd_trash_empty(&host->trash, command->bound);
+  }
+  if (command->bound.until != 0 && host->trash.emptying.until != command->bound.until)
     etcd_call_answer(call, QFS_OK);
   else
     etcd_call_progress_while_in_touch(call);
@@ -234,10 +240,10 @@ static void step_command(EtcdCall *call) {
 }
 
 static void clear_command(EtcdCall *call) {
-  const guint64 until = ((Command *)call)->until;
-  if (until != 0 && call->host->trash.empty_until == until &&
+  const guint64 until = ((Command *)call)->bound.until;
+  if (until != 0 && call->host->trash.emptying.until == until &&
       !MUTATION(etcd_failed_command_empties_trash))
-    etcd_trash_empty(&call->host->trash, 0);
+    etcd_trash_empty(&call->host->trash, (EtcdTrashBound){0});
 }
 
 const EtcdCallKind etcd_call_trash_command = {sizeof(Command), step_command, clear_command};

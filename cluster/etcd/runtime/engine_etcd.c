@@ -171,13 +171,18 @@ static gboolean has_joined(const Runtime *runtime) {
   return etcd_host_is_ready(runtime->host) && (!must_own || etcd_host_owns_bucket(runtime->host));
 }
 
+static gboolean is_cancelled(const Runtime *runtime) {
+  const QfsEtcdConfig *config = &runtime->engine.config.etcd;
+  return config->is_cancelled != NULL && config->is_cancelled(config->cancel_data);
+}
+
 /* Runs the host until it has joined or has timed out. The wait for a silent host does not count,
  * because it lasts as long as that host's lease. */
 static void await_joining(Runtime *runtime) {
   const gint64 timeout_us = 2 * etcd_open_timeout_us(&runtime->engine.config);
   gint64 deadline_us = qfs_boottime_us() + timeout_us;
   gboolean has_warned = FALSE;
-  while (!has_joined(runtime) && network_turn(deadline_us)) {
+  while (!has_joined(runtime) && !is_cancelled(runtime) && network_turn(deadline_us)) {
     g_autofree char *silent = etcd_host_awaited_for_time(runtime->host);
     if (silent == NULL)
       continue;
@@ -200,7 +205,7 @@ static gboolean join_store(Runtime *runtime, GError **error) {
   on_tick(runtime);
   await_joining(runtime);
   QfsEngineStatus *status = status_locked(runtime);
-  const char *fault = status->multihost->last_fault;
+  const char *fault = is_cancelled(runtime) ? "interrupted" : status->multihost->last_fault;
   gboolean may_serve = FALSE;
   if (!has_joined(runtime))
     g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED,

@@ -117,10 +117,11 @@ void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *so
 }
 
 /* Returns the allocated options with which the store is mounted. A dry run must neither change nor
- * create a store, so an empty temporary one stands in for a new target. */
+ * create a store, so an empty temporary one stands in for a new target. A source in etcd is always read-only,
+ * because a writable host may delete keys and trash entries by its own wall clock. */
 static char *mount_options(const CopyEndpoint *endpoint) {
   guint nodes, replicas;
-  if (!cli_run.dry_run)
+  if (!cli_run.dry_run && (endpoint->is_target || endpoint->store != NULL))
     return g_strdup(endpoint->options);
   if (endpoint->is_target && endpoint->store != NULL &&
       !qfs_store_probe(endpoint->store, NULL, &nodes, &replicas))

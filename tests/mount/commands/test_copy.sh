@@ -47,7 +47,7 @@ has "$(cat "$b/.quorumfs/events")" " wide/599" "the copied paths appear in the t
 is "$(copy --json "$a" "$b" | sed 's/"unchanged":[1-9][0-9]*/N/')" \
   '{"command":"copy","copied":0,"deleted":0,N,"superseded":0,"failed":0,"bytes":0}' \
   "a second copy between mounts transfers nothing"
-has "/$(copy "$b" "$a")" "/0 copied (0 bytes), 0 deletions" "a copy in the reverse direction transfers nothing"
+has "/$(copy "$b" "$a" | tail -1)" "/0 copied (0 bytes), 0 deletions" "a copy in the reverse direction transfers nothing"
 passes "a scrub finds nothing wrong with the copy" "$QUORUMFS" scrub "$b"
 
 # ---- stores that are not mounted ----

@@ -15,7 +15,6 @@ rows() { # WHERE: counts the matching rows in all replicas.
 }
 tombstones() { rows "kind = 0"; }
 none_left() { [ "$(tombstones)" -eq 0 ]; }
-is_durable() { grep -qx 'unsynced   0 writes .*' "$mnt/.quorumfs/status"; }
 
 mkdir "$mnt/d"
 for ((i = 0; i < 300; i++)); do echo "$i" >"$mnt/d/$i"; done

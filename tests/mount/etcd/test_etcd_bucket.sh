@@ -25,7 +25,7 @@ is "$(etcd_ctl get --prefix '' --keys-only)$(count_objects)" 0 "the refused moun
 
 random_bytes 5M >"$work/long"
 mount_host a && cp "$work/long" "$work/a/early" && unmount_host a || exit 1
-mount_host a "$signed,gc_delay=3s,history=0" || exit 1
+mount_host a "$signed" && "$QUORUMFS" config -q "$work/a" gc_delay=3s history=0 || exit 1
 passes "a store keeps its values when a bucket is added" cmp "$work/long" "$work/a/early"
 mount_is_refused "$etcd" "in an S3 bucket" "a store that has a bucket cannot be mounted without it"
 mount_is_refused "$etcd,$signed,s3=$server/bucket" "a different S3 bucket" "a store cannot be mounted with a different bucket"

@@ -63,7 +63,7 @@ has "$(verdict look)" "converted" "a returning host of the earlier format stops 
 is "$(host_status a '.hosts | length')" 1 "status lists only the host that has a session"
 unmount_host look
 unmount_host a
-mount_host a gc_delay=3s,history=0 && rm "$work/a/large" || exit 1
+mount_host a && "$QUORUMFS" config -q "$work/a" gc_delay=3s history=0 && rm "$work/a/large" || exit 1
 within 120 host_shows a '.blobs_collected > 0'
 is $? 0 "a converted store collects garbage"
 unmount_host a

@@ -93,7 +93,10 @@ cp -a /backing/kv /disk2
 quorumfs mount -q ~/kv
 head -c 100m /dev/zero 2>/dev/null >/disk2/ballast
 # PATTERN: writes to the store and checks the status. A node notices a fault only when it is used.
-use() { cp ~/long ~/kv/long && echo blue >~/kv/colour && says "$1"; }
+use() {
+  [ ! -e /disk2/ballast ] || head -c 100m /dev/zero 2>/dev/null >>/disk2/ballast # A restart of the node frees some space.
+  cp ~/long ~/kv/long && echo blue >~/kv/colour && says "$1"
+}
 passes "status notices that the disk of node 2 is full" within 60 use "its disk is full"
 # A failed node is restarted periodically and then shows as "starting", so wait for the output that the guide shows.
 failure() { # TITLE PATTERN

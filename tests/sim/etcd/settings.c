@@ -187,6 +187,26 @@ static void test_failed_command_does_nothing_later(void) {
   }
 }
 
+static void assert_success(QfsRequest *request, gpointer data) {
+  g_assert_cmpint(request->status, ==, QFS_OK);
+  qfs_request_free(request);
+}
+
+static void test_late_command_keeps_later_entries(void) {
+  g_autoptr(Site) site = site_new();
+  Host *other = site_mount(site, &site->live, MOUNT_DEFAULT_SETTINGS);
+  Host *host = site_mount(site, &site->live, MOUNT_LONG_LEASE);
+  host->cut_until_us = site->live.now_us + 2000 * MS;
+  put_and_remove(site, other, "before", 1);
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, assert_success, NULL);
+  request->snapshots.action = QFS_SNAPSHOTS_REMOVE_AUTOMATIC;
+  etcd_host_submit(host->product, request);
+  site_run(site, 1000);
+  put_and_remove(site, other, "after", 1);
+  site_run(site, SITE_COLLECTED_MS);
+  g_assert_cmpuint(count_keys(site, ETCD_TRASH), ==, 1);
+}
+
 static void test_measuring_deletes_nothing(void) {
   g_autoptr(Site) site = site_new();
   Host *collector = site_mount(site, &site->live, MOUNT_LONG_LEASE);
@@ -219,7 +239,43 @@ static void test_options_discard_nothing(void) {
   g_assert_cmpint(site_put(site, host, "more", 1000), ==, QFS_NO_SPACE);
 }
 
+static void test_saved_quota_option_follows_the_setting(void) {
+  g_autoptr(Site) site = site_new();
+  site->live.server->quota_bytes = 1 << 30;
+  Host *creator = site_mount(site, &site->live, MOUNT_NO_BUCKET | MOUNT_SMALL_QUOTA);
+  save(site, creator, QFS_SETTING_ETCD_QUOTA, 0);
+  for (guint i = 0; i < 2; i++, site_run(site, 3000))
+    g_assert_cmpint(site_put(site, creator, "large", 1 << 20), ==, QFS_OK);
+}
+
+static void test_quota_is_not_guessed_at_once(void) {
+  g_autoptr(Site) site = site_new();
+  const EtcdSpace *space = &site_mount(site, &site->live, 0)->product->space;
+  g_assert_cmpuint(etcd_space_trash_budget(space), >, QFS_ETCD_QUOTA_DEFAULT);
+  site_run(site, 301 * 1000);
+  g_assert_cmpuint(etcd_space_trash_budget(space), <, QFS_ETCD_QUOTA_DEFAULT);
+}
+
+/* The wall clock is right after a long pause, while the monotonic clock has not counted it. */
+static void test_returning_host_restarts_from_its_wall_clock(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = site_mount(site, &site->live, 0);
+  host->asleep_until_us = site->live.now_us + 5000 * MS;
+  host->skew_ms += HOUR_S * 1000;
+  site_run(site, 10000);
+  g_assert_true(etcd_store_clock_is_known(&host->product->clock));
+  g_assert_cmpint(ABS(host->env.wall_ns(&host->env) - etcd_host_now_ns(host->product)), <,
+                  1000000000);
+}
+
 void settings_add(void) {
+  harness_add("/etcd/settings/late-command-keeps-later-entries",
+              test_late_command_keeps_later_entries);
+  harness_add("/etcd/settings/saved-quota-option-follows-the-setting",
+              test_saved_quota_option_follows_the_setting);
+  harness_add("/etcd/settings/quota-is-not-guessed-at-once", test_quota_is_not_guessed_at_once);
+  harness_add("/etcd/settings/returning-host-restarts-from-its-wall-clock",
+              test_returning_host_restarts_from_its_wall_clock);
   harness_add("/etcd/settings/old-settings-delete-nothing", test_old_settings_delete_nothing);
   harness_add("/etcd/settings/host-without-a-session-deletes-nothing",
               test_host_without_a_session_deletes_nothing);
