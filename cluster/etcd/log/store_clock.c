@@ -224,8 +224,19 @@ static gint64 adjusted_us(const EtcdStoreClock *clock, gint64 offset_us, const S
   return lead_us < 0 || is_ahead ? earliest_us(sample) : offset_us;
 }
 
+/* Returns the offset that the host has without any other host. That is the one of its previous session,
+ * which even a host with a wrong wall clock can continue, unless it may be out of date: a paused machine
+ * sees its wall clock step, and a host that has committed meanwhile may have restarted the clock. */
+static gint64 own_offset_us(const EtcdStoreClock *clock) {
+  const gboolean is_current = mirror_of(clock)->head == clock->seen_head &&
+                              ABS(wall_offset_us(clock) - clock->wall_offset_us) < PERIOD_US;
+  if (clock->was_set && (is_current || MUTATION(etcd_time_of_previous_session_kept)))
+    return clock->offset_us;
+  return wall_offset_us(clock);
+}
+
 /* Finds the offset without an answer (C3), and returns the sample that supports it. If there is
- * none, returns NULL and leaves *offset_us, which holds that of the wall clock, unchanged. */
+ * none, returns NULL and leaves *offset_us, which holds the host's own offset, unchanged. */
 static const Sample *estimate(const EtcdStoreClock *clock, const Others *others,
                               gint64 *offset_us) {
   if (others->neighbour.is_set && !MUTATION(etcd_sample_of_same_boot_ignored)) {
@@ -260,10 +271,7 @@ static void guess(EtcdStoreClock *clock, const Others *others) {
 static gboolean find_time(EtcdStoreClock *clock, const Others *others, EtcdTxn *txn,
                           gint64 *out_offset_us) {
   const Sample *basis = NULL;
-  /* The time of this host's previous session may be long out of date, or have been replaced. */
-  *out_offset_us = wall_offset_us(clock);
-  if (clock->was_set && MUTATION(etcd_time_of_previous_session_kept))
-    *out_offset_us = clock->offset_us;
+  *out_offset_us = own_offset_us(clock);
   if (others->older == 0 && !others->source.is_set)
     return TRUE;
   /* An answer that took longer than a period says too little, and the question is repeated. */
@@ -368,6 +376,11 @@ void etcd_store_clock_step(EtcdStoreClock *clock) {
   clock->look_us = now_us + LOOK_US;
   const Others others = look_at_others(clock);
   clock->awaited = 0;
+  if (clock->is_set && now_us < clock->session->valid_until_us) {
+    const Sample own = sample_of(clock, clock->session->id);
+    clock->seen_head = mirror_of(clock)->head;
+    clock->wall_offset_us = own.wall_us - (gint64)own.monotonic_us;
+  }
   if (clock->is_set && others.follows_source)
     clock->offset_us = adjusted_us(clock, clock->offset_us, &others.source);
   else if (!clock->is_set && clock->session_id != 0)
