@@ -67,6 +67,7 @@ void qfs_sync_round_note_write(QfsCoordinator *c, const QfsMessage *message) {
   QfsSyncRound *s = &c->sync_round;
   s->n_issued++;
   if (message->type != QFS_MESSAGE_APPLY) {
+    s->is_trickle = FALSE;
     qfs_sync_round_schedule(c);
     return;
   }

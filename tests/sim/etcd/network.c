@@ -289,7 +289,7 @@ void network_create_store(Host *host) {
   g_autoptr(EtcdTxn) txn = etcd_txn_new();
   etcd_settings_put(NULL, txn, &host->config.settings);
   g_ptr_array_unref(server_txn(world->server, txn).ranges);
-  network_spread(world);
+  world->judged = world->server->revision;
 }
 
 void network_connect(Host *host, gboolean has_bucket) {
