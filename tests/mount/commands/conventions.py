@@ -188,7 +188,7 @@ def is_error(line, code=None):
     return list(error)[:2] == ["code", "message"] and code in (None, error["code"])
 
 
-def state():
+def state(name):
     """Returns everything that a command can discard."""
     status = result("status", MOUNT)
     is_mounted = os.path.ismount(SECOND)
@@ -196,7 +196,9 @@ def state():
     files = {str(path): path.read_bytes() for top in (MOUNT, SECOND) for path in pathlib.Path(top).iterdir()}
     if not is_mounted:
         without_second()
-    return (files, [snapshot["name"] for snapshot in status["snapshots"] if snapshot["name"]], status["gc_collected"],
+    # The periodic collection raises this count too, whichever command is running.
+    collected = status["gc_collected"] if name == "gc" else None
+    return (files, [snapshot["name"] for snapshot in status["snapshots"] if snapshot["name"]], collected,
             [node["state"] for node in status["node"]], result("config", MOUNT), result("undelete", "--list", MOUNT))
 
 
@@ -225,16 +227,16 @@ def check_form(name, command, effect, prepare, arguments):
     title = " ".join([name, *arguments]).replace(WORK + "/", "")
     prepare()
     if effect == DISCARDS:
-        before, plain, as_json = state(), run(name, "--dry-run", *arguments), run(name, "--dry-run", "--json", *arguments)
+        before, plain, as_json = state(name), run(name, "--dry-run", *arguments), run(name, "--dry-run", "--json", *arguments)
         check(plain.returncode == 0 and "would" in plain.stdout and one_object(as_json.stdout).get("dry_run") is True,
               f"{title} --dry-run says what it would do", (plain, as_json))
-        changes = [pair for pair in zip(before, state()) if pair[0] != pair[1]]
+        changes = [pair for pair in zip(before, state(name)) if pair[0] != pair[1]]
         check(not changes, f"{title} --dry-run changes nothing", changes)
     done = run(name, *arguments)
     check(done.returncode == 0 and done.stdout != "" and not re.search(r"\033|\r|:\d\d\+05:30", done.stdout + done.stderr),
           f"{title} prints plain text in UTC to a pipe", done)
     if effect == DISCARDS:
-        check(state() != before, f"{title} makes a change that the check of --dry-run would notice")
+        check(state(name) != before, f"{title} makes a change that the check of --dry-run would notice")
     prepare()
     seen = on_terminal(name, *arguments)
     check(seen.endswith("\n") and not re.search(UTC_TIME, re.sub(r"before-restore-\S+", "", seen)),
