@@ -39,7 +39,7 @@ static const Mix mixes[] = {
       [RENAME] = 8, [EXCHANGE] = 4, [LINK] = 2}},
     {OUTAGES, 200, FALSE, 2, 0, 15000, 1500, 1500,
      {[GET] = 10, [PUT] = 5, [PUT_TTL] = 10, [DELETE] = 3, [EXPIRE] = 10}},
-    {"/etcd/locks", 100, FALSE, 2, 0, 10000, 1000, 1500, {[LOCK] = 30, [PUT] = 60, [GET] = 10}},
+    {"/etcd/locks", 400, FALSE, 2, 0, 10000, 1000, 1500, {[LOCK] = 30, [PUT] = 60, [GET] = 10}},
     {"/etcd/programs", 40, FALSE, 1, 0, 10000, 500, 1500,
      {[RUN] = 30, [PUT] = 10, [APPEND] = 10, [TRUNCATE] = 5, [GET] = 10}},
     {"/etcd/large-values", 40, FALSE, 2, 50, 8000, 1500, 1500,
