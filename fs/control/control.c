@@ -462,10 +462,10 @@ char **qfs_control_list(QfsControl *control, const char *path) {
                                      "config",
                                      QFS_AT_NAME,
                                      QFS_SNAPSHOTS_NAME,
-                                     QFS_PUBLIC_PREFIX "status",
-                                     QFS_PUBLIC_PREFIX "status.json",
-                                     QFS_PUBLIC_PREFIX "rpc",
-                                     QFS_PUBLIC_PREFIX "events",
+                                     (QFS_PUBLIC_PREFIX "status"),
+                                     (QFS_PUBLIC_PREFIX "status.json"),
+                                     (QFS_PUBLIC_PREFIX "rpc"),
+                                     (QFS_PUBLIC_PREFIX "events"),
                                      NULL};
   static const char *const node_dir[] = {"state", "delay", "drop", "keys", NULL};
   guint node;
