@@ -9,7 +9,7 @@ key=$work/a/leader
 : >"$work/a/other"
 timestamp() { getfattr --absolute-names --only-values -n user.quorumfs.timestamp "$key"; }
 revision() { etcd_ctl get /quorumfs/fs/e/1/leader -w json | jq '.kvs[0].mod_revision // 0'; }
-is_decided() { [ "$(revision)" != "$1" ] || has_ended "$2"; } # REVISION PID
+is_decided() { [ "$1" = 0 ] || [ "$(revision)" != "$1" ] || has_ended "$2"; } # REVISION PID
 has_read_lease() {
   local i
   for ((i = 0; i < 50; i++)); do : <"$work/reader/other"; done # A host takes a lease only for frequent reads.
@@ -20,12 +20,15 @@ await_ms() { while (($(now_ms) < $1)); do sleep 0.1; done; }
 # answered_late TTL_MS COMMAND...: runs a change whose answer a dead reader holds back until the time to live has ended.
 answered_late() {
   local before change
+  # The directory's new mtime is committed a second after a creation. If the reader were dead by then, that commit would hold back
+  # the command's lookup, and the time to live would begin only after the reader has expired.
+  sync "$work/a" || exit 1
   mount_host reader read_leases && within 60 has_read_lease || exit 1
   kill_host reader
   before=$(revision)
   "${@:2}" >"$work/reply" 2>&1 &
   change=$!
-  within 60 is_decided "$before" $change
+  within 60 is_decided "$before" $change || not_ok "the change is committed while the reader is dead"
   await_ms $(($(now_ms) + $1 + 10))
   expire_host reader
   wait $change
