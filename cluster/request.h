@@ -500,6 +500,9 @@ typedef struct {
   guint64 id;    /* The snapshot's QfsSnapshot.position. */
   guint64 until; /* The id of a later snapshot, or 0 for the current state. */
   QfsUndo undo;
+  /* The time since the user gave the command QFS_SNAPSHOTS_REMOVE_AUTOMATIC. A multi-host store keeps
+   * what was deleted in that time. */
+  gint64 age_us;
   GArray *list;           /* Output. An array of QfsSnapshot. */
   GBytes *report;         /* Output. */
   gboolean is_incomplete; /* Output. */

@@ -1,6 +1,12 @@
 /* background_job.c - starts a background job in the daemon (gc or scrub) and waits for
  * it to finish. */
+#include "cluster/multihost.h"
 #include "fs/cli/cli.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <unistd.h>
 
 #define POLL_US (50 * 1000)
 /* Number of consecutive status polls for which a job may be blocked before the command fails. A
@@ -42,7 +48,24 @@ static gboolean poll_job(const char *mountpoint, const CliJob *run, guint *waite
   return TRUE;
 }
 
+/* Returns 0 or an errno value. The age is taken after the last path lookup, because those block while
+ * the host is cut off. Unlike a time, it means the same in the daemon's time namespace. */
+static int start_job(const CliStore *store, const CliJob *run, gint64 given_us) {
+  if (!run->sends_age || cli_run.dry_run)
+    return cli_change_control(store, run->command, run->word != NULL ? run->word : "now");
+  g_auto(CliFd) fd = cli_open_control(store, run->command, O_WRONLY);
+  if (fd < 0)
+    return errno;
+  g_autofree char *line = g_strdup_printf("%s %" G_GINT64_FORMAT "\n", run->word,
+                                          (qfs_boottime_us() - given_us) / 1000);
+  if (write(fd, line, strlen(line)) >= 0)
+    return 0;
+  /* The daemon of an earlier release knows only the word. */
+  return errno == EINVAL ? cli_write_control(store, run->command, run->word) : errno;
+}
+
 int cli_run_job(const char *path, const CliJob *run) {
+  const gint64 given_us = qfs_boottime_us();
   g_autofree char *chosen = cli_choose_mount(run->command, path, run->access);
   if (chosen == NULL)
     return CLI_USAGE;
@@ -52,7 +75,7 @@ int cli_run_job(const char *path, const CliJob *run) {
     return CLI_FAILED;
   if (run->on_start != NULL)
     run->on_start(store);
-  const int error = cli_change_control(store, run->command, run->word != NULL ? run->word : "now");
+  const int error = start_job(store, run, given_us);
   if (error != 0) {
     cli_fail(cli_code(error), "%s: %s", run->command, cli_control_strerror(error));
     return CLI_FAILED;

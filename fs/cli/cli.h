@@ -264,6 +264,7 @@ typedef struct {
   const char *command;
   /* Word that starts the job when written to its control file; NULL means "now". */
   const char *word;
+  gboolean sends_age; /* The age of the command in milliseconds follows the word. */
   /* Names of the status.json members that report whether the job is running, what blocks it, and
    * its progress. `percent` may be NULL. */
   const char *running, *waits_for, *percent;

@@ -45,20 +45,16 @@ static int print_result(JsonObject *status) {
 /* On a busy store a measurement may never be current. An earlier one is then used. */
 #define MEASURE_POLLS_MAX (10 * G_USEC_PER_SEC / MEASURE_POLL_US)
 
-static JsonObject *measure(const CliStore *store, JsonParser *parser, guint polls_max) {
+JsonObject *cli_read_measured_status(const CliStore *store, JsonParser *parser) {
   const gboolean is_measuring = cli_write_control(store, "gc", "measure") == 0;
   for (guint polls = 0;; polls++) {
     JsonObject *status = cli_read_status(store, parser, NULL);
-    if (status == NULL || !is_measuring || polls == polls_max ||
+    if (status == NULL || !is_measuring || polls == MEASURE_POLLS_MAX ||
         !json_object_get_boolean_member_with_default(status, "history_gc_running", FALSE) ||
         json_object_get_string_member_with_default(status, "history_gc_waits_for", NULL) != NULL)
       return status;
     g_usleep(MEASURE_POLL_US);
   }
-}
-
-JsonObject *cli_read_measured_status(const CliStore *store, JsonParser *parser) {
-  return measure(store, parser, MEASURE_POLLS_MAX);
 }
 
 /* Returns the automatic snapshots in `status`, as QfsSnapshots of which only the time is set. */
@@ -84,9 +80,7 @@ void cli_announce_history_loss(const char *command, const CliStore *store,
   if (cli_run.quiet || faccessat(store->root, ".quorumfs/config", W_OK, 0) != 0)
     return;
   g_autoptr(JsonParser) parser = json_parser_new();
-  /* What other hosts delete during this wait would be discarded too, so it is short over etcd. */
-  JsonObject *status =
-      measure(store, parser, MEASURE_POLLS_MAX / (cli_is_multihost(store) ? 10 : 1));
+  JsonObject *status = cli_read_measured_status(store, parser);
   const char *used = cli_is_multihost(store) ? "trash_bytes" : "disk_history_bytes";
   if (status == NULL || cli_number(status, used) == 0)
     return;
@@ -170,6 +164,7 @@ int cli_gc(int argc, char **argv) {
                              .on_finished = print_result};
   static const CliJob history_job = {.command = "gc",
                                      .word = "history",
+                                     .sends_age = TRUE,
                                      .running = "history_gc_running",
                                      .waits_for = "history_gc_waits_for",
                                      .access = CLI_DISRUPTS,

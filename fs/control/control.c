@@ -769,13 +769,21 @@ static gboolean parse_action(GBytes *data, QfsNodeAction *out_action, guint *out
   return TRUE;
 }
 
+/* Accepts "history", which the age of the command may follow. */
+static gboolean parse_history(const char *word, gint64 *out_age_ms) {
+  if (word == NULL || !g_str_has_prefix(word, "history "))
+    return g_strcmp0(word, "history") == 0;
+  return g_ascii_string_to_signed(word + strlen("history "), 10, 0, G_MAXINT32, out_age_ms, NULL);
+}
+
 /* Handles a write to the `gc` or `scrub` file by starting that job. */
 static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done,
                     gpointer user_data) {
   g_autofree char *word = parse_word(data);
   const char *name = file->entry == ENTRY_GC ? "gc" : "scrub";
   const gboolean is_quick = file->entry == ENTRY_SCRUB && g_strcmp0(word, "quick") == 0;
-  const gboolean is_history = file->entry == ENTRY_GC && g_strcmp0(word, "history") == 0;
+  gint64 age_ms = 0;
+  const gboolean is_history = file->entry == ENTRY_GC && parse_history(word, &age_ms);
   const gboolean measures = file->entry == ENTRY_GC && g_strcmp0(word, "measure") == 0;
   if (g_strcmp0(word, "now") != 0 && !is_history && !measures && !is_quick) {
     g_log(G_LOG_DOMAIN, QFS_LOG_REFUSAL, ".quorumfs/%s: invalid command; write 'now'%s", name,
@@ -801,6 +809,7 @@ static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done
   if (is_history || measures) {
     request->type = QFS_REQUEST_SNAPSHOTS;
     request->snapshots.action = measures ? QFS_SNAPSHOTS_MEASURE : QFS_SNAPSHOTS_REMOVE_AUTOMATIC;
+    request->snapshots.age_us = age_ms * 1000;
   }
   qfs_engine_submit(file->control->engine, request);
 }

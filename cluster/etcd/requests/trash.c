@@ -216,9 +216,11 @@ typedef struct {
 static void step_empty(Command *command) {
   EtcdCall *call = &command->call;
   EtcdHost *host = call->host;
-  if (command->bound.seen == 0) {
-    command->bound.seen = (guint64)host->mirror.applied;
-    command->bound.time_ns = etcd_store_clock_now_ns(&host->clock) + CLOCK_ERROR_NS;
+  if (command->bound.time_ns == 0) {
+    const gint64 age_ns =
+        (call->request->snapshots.age_us + etcd_now_us(&host->io) - call->since_us) * 1000;
+    command->bound.seen = age_ns <= CLOCK_ERROR_NS ? (guint64)host->mirror.applied : 0;
+    command->bound.time_ns = etcd_store_clock_now_ns(&host->clock) - age_ns + CLOCK_ERROR_NS;
   }
   if (command->bound.until == 0 && etcd_mirror_confirm(&host->mirror, call->since_us) &&
       host->trash.emptying.until == 0) {

@@ -100,6 +100,20 @@ has "$("$QUORUMFS" undelete --list "$b/open")" "open/removed  (unreadable)" "--l
 has "$("$QUORUMFS" gc --history "$b" 2>&1)" "emptied the trash" "gc --history empties the trash"
 is "$(count_keys data/t) $(host_status b .trash_bytes)" "0 0" "no entry is left"
 
+# ---- gc --history reaches its daemon late; a full pipe delays it at its announcement ----
+mkfifo "$work/pipe" && exec 3<>"$work/pipe"
+dd if=/dev/zero of="$work/pipe" bs=4096 oflag=nonblock 2>/dev/null
+mkdir "$b/cut" && touch "$b"/cut/{before,after} && rm "$b/cut/before"
+"$QUORUMFS" gc --history "$b" >/dev/null 2>&3 &
+emptying=$!
+# The pause exceeds the error that is allowed between the clocks of two hosts.
+within 60 grep -q pipe_w "/proc/$emptying/wchan" && sleep 1 && rm "$b/cut/after"
+head -c 4096 <&3 >/dev/null
+wait "$emptying"
+is "$? $("$QUORUMFS" undelete --list --json "$b" | jq -r '.entries[].path')" "0 $b/cut/after" \
+  "gc --history keeps what was deleted after the command was given"
+exec 3<&-
+
 # ---- a host whose wall clock is an hour ahead ----
 printf '%-31d\n' 3600 >"$work/offset"
 shim=$(dirname "$QUORUMFS")/tests/lib/clockjump.so
