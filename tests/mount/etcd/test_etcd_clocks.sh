@@ -64,6 +64,12 @@ mount_skewed right 0 || exit 1
 check_keys "after all hosts have left" right
 
 unmount_host right
+set_clock copier 172800
+QFS_CLOCK=$work/copier.clock LD_PRELOAD=$work/bin/shim.so \
+  "$QUORUMFS" copy "$(etcd_options),timeout=120000ms" "store=$work/copied,nodes=1" >/dev/null
+is $? 0 "a fast host copies the store"
+is "$(etcd_ctl get --prefix --keys-only /quorumfs/fs/e/ | grep -c by-)" 3 "and deletes no key of its source"
+
 set_clock viewer 172800 && CLOCK_FILE=$work/viewer.clock mount_host viewer ro || exit 1
 mount_skewed right 0 || exit 1
 passes "a read-only mount follows a younger writable one" within 60 says right "$work/viewer is 2d ahead"
@@ -75,11 +81,21 @@ if unshare -T --boottime 1000 true 2>/dev/null; then
   kill_host right
   restart_member 1 || exit 1
   set_clock rebooted 259200 && mkdir "$work/rebooted"
-  CLOCK_FILE=$work/rebooted.clock unshare -T --boottime 1000 \
-    "$QUORUMFS" mount -q -o "$(etcd_options)" "$work/rebooted" 2>"$work/rebooted.err" &
-  mounting=$!
-  passes "after an outage, a mount says that it waits for the revived session" \
-    within 60 grep -q "waiting until host .*$work/right responds" "$work/rebooted.err"
+  begin_mount() { # OPTION...
+    rm -f "$work/rebooted.err"
+    CLOCK_FILE=$work/rebooted.clock unshare -T --boottime 1000 \
+      "$QUORUMFS" mount "$@" -o "$(etcd_options)" "$work/rebooted" 2>"$work/rebooted.err" &
+    mounting=$!
+    passes "after an outage, 'mount $*' says that it waits for the revived session" \
+      within 60 grep -q "waiting until host .*$work/right responds" "$work/rebooted.err"
+  }
+  for option in -f -q; do
+    begin_mount "$option"
+    kill "$mounting"
+    within 60 not pgrep -f "$work/rebooted"
+    is $? 0 "a signal ends the command and its daemon"
+  done
+  begin_mount -q
   expire_host right
   wait "$mounting"
   is $? 0 "and succeeds when that session has ended"
