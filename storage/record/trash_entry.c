@@ -2,6 +2,7 @@
 #include "storage/record/trash_entry.h"
 
 #include "storage/mutation.h"
+#include "storage/record/xattrs.h"
 
 #include <sys/stat.h>
 
@@ -45,6 +46,20 @@ gboolean qfs_trash_entry_is_replaced(const QfsRecord *entry) {
 gboolean qfs_trash_entry_is_for_link(const QfsRecord *entry, const char *key) {
   return qfs_key_is_in(key, QFS_LINK_DIR) && !qfs_trash_entry_is_replaced(entry) &&
          !MUTATION(trash_limits_entries_of_links);
+}
+
+typedef enum { DELETED_FILE, REPLACED_VALUE, DELETED_WITH_DEADLINE, ENTRY_KINDS } EntryKind;
+
+static EntryKind kind_of(const QfsRecord *entry) {
+  gsize len;
+  if (qfs_trash_entry_is_replaced(entry))
+    return REPLACED_VALUE;
+  return qfs_xattrs_find(entry->xattrs, QFS_XATTR_DEADLINE, &len) != NULL ? DELETED_WITH_DEADLINE
+                                                                          : DELETED_FILE;
+}
+
+gboolean qfs_trash_entry_extends_removal(const QfsRecord *row) {
+  return kind_of(row) == DELETED_FILE && !qfs_is_expiry_mark(row);
 }
 
 /* ---- Losses ---- */
@@ -115,11 +130,11 @@ static guint worth_of(const QfsRecord *const *entries, guint count, guint i) {
   return tier * QFS_TRASH_RANKS + qfs_trash_entry_rank(entries[i]);
 }
 
-static QfsRecord *take_surplus_of_kind(GPtrArray *entries, gboolean is_replaced) {
+static QfsRecord *take_surplus_of_kind(GPtrArray *entries, EntryKind kind) {
   g_autofree const QfsRecord **alike = g_new(const QfsRecord *, entries->len);
   guint count = 0, lowest = 0;
   for (guint i = 0; i < entries->len; i++)
-    if (qfs_trash_entry_is_replaced(entries->pdata[i]) == is_replaced)
+    if (kind_of(entries->pdata[i]) == kind)
       alike[count++] = entries->pdata[i];
   if (count <= QFS_TRASH_PER_NAME)
     return NULL;
@@ -133,6 +148,8 @@ static QfsRecord *take_surplus_of_kind(GPtrArray *entries, gboolean is_replaced)
 QfsRecord *qfs_trash_entry_take_surplus(GPtrArray *entries) {
   if (entries->len <= QFS_TRASH_PER_NAME || MUTATION(trash_keeps_all_entries_of_a_name))
     return NULL;
-  QfsRecord *surplus = take_surplus_of_kind(entries, FALSE);
-  return surplus != NULL ? surplus : take_surplus_of_kind(entries, TRUE);
+  QfsRecord *surplus = NULL;
+  for (EntryKind kind = 0; kind < ENTRY_KINDS && surplus == NULL; kind++)
+    surplus = take_surplus_of_kind(entries, kind);
+  return surplus;
 }

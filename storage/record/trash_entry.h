@@ -26,16 +26,20 @@
 
 #include "storage/record/record.h"
 
-/* The number of entries of each kind that a name keeps. It may have twice as many in total. */
+/* The number of entries of each kind that a name keeps. Deleted keys with a deadline count as a third
+ * kind, so that they displace no permanent file. */
 #define QFS_TRASH_PER_NAME 3
 #define QFS_TRASH_RANKS 128
+/* Deletions belong to one removal unless a pause of this length separates them. */
+#define QFS_REMOVAL_PAUSE_S 10
+#define QFS_REMOVAL_PAUSE_NS (QFS_REMOVAL_PAUSE_S * G_GINT64_CONSTANT(1000000000))
 
 #define QFS_LOSS_DIGEST G_MAXUINT64
 /* The name of a range for the files in one directory, and the key of a range for all directories. */
 #define QFS_RANGE_OF_DIRECTORY "."
 #define QFS_RANGE_OF_STORE ".."
-/* The first time of a range which shows that the entries up to its own time have expired, and remain
- * only because snapshots contain them. */
+/* The first time of an *expiry mark*. That range shows that the entries up to its UNTIL have expired,
+ * and that a removal which begins by its own time may have lost some of them. */
 #define QFS_START_OF_TIME 1
 
 /* Marks a historical version as deleted by `process` (0 if unknown) at `time_ns`. */
@@ -53,6 +57,9 @@ gboolean qfs_trash_entry_is_replaced(const QfsRecord *entry);
 /* Returns TRUE if the entry, whose original key is `key`, is the file of a deleted hard link. Each
  * deleted name needs its own such entry, so QFS_TRASH_PER_NAME does not apply. */
 gboolean qfs_trash_entry_is_for_link(const QfsRecord *entry, const char *key);
+/* Returns TRUE for an entry or a loss that can extend a removal, unlike a replaced value, a key with
+ * a deadline or an expiry mark. */
+gboolean qfs_trash_entry_extends_removal(const QfsRecord *row);
 /* Returns when a value was written. chmod advances the ctime, and `cp -p` sets any mtime. */
 gint64 qfs_attr_written_ns(const QfsAttr *attr);
 

@@ -11,6 +11,7 @@
  *
  * A snapshot can hold entries beyond their expiry, when the losses and the other entries of their time
  * are gone. One range that begins at the start of time, the *expiry mark*, then covers those entries.
+ * If entries expire in the middle of a removal, the mark also covers the start of what remains.
  *
  * Tombstones are ordinary writes, so a sweep can run while nodes are unavailable. Its cost is
  * proportional to the number of historical versions. Each sweep is therefore followed by a pause
@@ -55,9 +56,10 @@ struct QfsSweep {
   GPtrArray *namesakes;
   char *name;
   gboolean has_trash;
-  GPtrArray *marks;                 /* The expiry marks found, oldest first. */
-  guint64 first_held, last_expired; /* UNTILs among the deleted files that snapshots hold. */
-  gint64 expired_ns;                /* The last deletion among those that have expired. */
+  GPtrArray *marks;     /* The expiry marks found, oldest first. */
+  guint64 first_held;   /* The lowest UNTIL among the deleted files that snapshots hold. */
+  guint64 last_expired; /* The highest UNTIL among the deletions that have expired. */
+  gint64 expired_ns, unexpired_ns; /* The times of the last of those, and of the first other one. */
   QfsUsage *usage;
   guint64 snapshots_bytes, history_bytes;
 };
@@ -173,12 +175,18 @@ static void enter_name(QfsCoordinator *c, QfsSweep *sweep, const char *key, Garb
   sweep->name = g_strdup(key);
 }
 
-static void note_held(QfsCoordinator *c, QfsSweep *sweep, const QfsRecord *entry, guint64 until) {
-  sweep->first_held = MIN(sweep->first_held, until);
-  if (!qfs_trash_is_expired(c->history.trash, until))
+/* Collects what update_mark needs to know about an entry or a loss. */
+static void note_for_mark(QfsCoordinator *c, QfsSweep *sweep, const QfsRecord *row, guint64 until) {
+  if (!qfs_trash_entry_is_replaced(row) && qfs_history_contains(c, row->birth, until))
+    sweep->first_held = MIN(sweep->first_held, until);
+  else if (!qfs_trash_entry_extends_removal(row))
     return;
-  sweep->last_expired = MAX(sweep->last_expired, until);
-  sweep->expired_ns = MAX(sweep->expired_ns, qfs_trash_entry_time(entry));
+  if (qfs_trash_is_expired(c->history.trash, until)) {
+    sweep->last_expired = MAX(sweep->last_expired, until);
+    sweep->expired_ns = MAX(sweep->expired_ns, qfs_trash_entry_time(row));
+  } else {
+    sweep->unexpired_ns = MIN(sweep->unexpired_ns, qfs_trash_entry_time(row));
+  }
 }
 
 static void judge_trash(QfsCoordinator *c, QfsSweep *sweep, const QfsRecord *record,
@@ -187,8 +195,7 @@ static void judge_trash(QfsCoordinator *c, QfsSweep *sweep, const QfsRecord *rec
     g_ptr_array_add(sweep->marks, qfs_record_ref(record));
     return;
   }
-  if (!qfs_trash_entry_is_replaced(record) && qfs_history_contains(c, record->birth, until))
-    note_held(c, sweep, record, until);
+  note_for_mark(c, sweep, record, until);
   const gboolean stays = !qfs_trash_is_expired(c->history.trash, until) &&
                          qfs_losses_note(c->history.losses, record, key, until);
   sweep->has_trash |= stays;
@@ -223,6 +230,8 @@ static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, const QfsMessage *pag
       decide(c, sweep, record, FALSE, &garbage);
     else if (!qfs_trash_is_unswept(c->history.trash, until))
       judge_trash(c, sweep, record, key, until, &garbage);
+    else
+      note_for_mark(c, sweep, record, until);
   }
   if (!page->walk.has_more)
     enter_name(c, sweep, NULL, &garbage);
@@ -303,6 +312,7 @@ static void sweep_start(QfsCoordinator *c) {
       .namesakes = qfs_records_new(),
       .marks = qfs_records_new(),
       .first_held = G_MAXUINT64,
+      .unexpired_ns = G_MAXINT64,
       .objects = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL)};
   c->history.sweep.is_wanted = FALSE;
   const guint64 last_seq = MAX(c->last_seq, QFS_SEQ(c->views.first_epoch, 0));
@@ -325,12 +335,20 @@ static void add_range(const QfsCoordinator *c, QfsRecord *range, guint64 until,
   g_ptr_array_add(records, qfs_history_loss_new(range));
 }
 
+static gboolean is_near_unexpired(const QfsSweep *sweep, gint64 time_ns) {
+  return ABS(sweep->unexpired_ns - time_ns) <= QFS_REMOVAL_PAUSE_NS;
+}
+
 static void update_mark(QfsCoordinator *c, const QfsSweep *sweep, GPtrArray *records) {
-  guint64 needed = sweep->last_expired, until = 0;
+  const gboolean cuts_removal = is_near_unexpired(sweep, sweep->expired_ns);
+  guint64 needed =
+              cuts_removal || sweep->first_held <= sweep->last_expired ? sweep->last_expired : 0,
+          until = 0;
   for (guint i = sweep->marks->len; i-- > 0;) {
     const QfsRecord *mark = sweep->marks->pdata[i];
     g_free(qfs_history_key_original(mark->key, &until));
-    if (until >= needed && until >= sweep->first_held)
+    if (until >= needed &&
+        (until >= sweep->first_held || is_near_unexpired(sweep, qfs_trash_entry_time(mark))))
       needed = G_MAXUINT64;
     else
       discard(c, mark, FALSE, &(Garbage){records, NULL});
@@ -338,7 +356,8 @@ static void update_mark(QfsCoordinator *c, const QfsSweep *sweep, GPtrArray *rec
   if (needed == 0 || needed == G_MAXUINT64)
     return;
   g_autoptr(QfsRecord) mark =
-      qfs_loss_new_range(QFS_RANGE_OF_STORE, QFS_START_OF_TIME, sweep->expired_ns);
+      qfs_loss_new_range(QFS_RANGE_OF_STORE, QFS_START_OF_TIME,
+                         sweep->expired_ns + (cuts_removal ? QFS_REMOVAL_PAUSE_NS : 0));
   add_range(c, mark, needed, records);
 }
 

@@ -52,6 +52,8 @@ struct EtcdTrashSweep {
   GArray *kept;
   EtcdTrashSummary summary;
   gint64 oldest_ns;
+  struct EtcdTrashExpired expired; /* Includes the deletions in `batch` and `future`. */
+  gint64 unexpired_ns;             /* The time of the first deletion that stays. */
   /* The items for files, and the set of Directory. Both are NULL unless a command asked for the
    * sweep. */
   GString *usage;
@@ -330,8 +332,18 @@ static void keep(EtcdTrash *trash, const QfsRecord *entry, gboolean in_bucket) {
 
 static gboolean is_within(EtcdTrashBound bound, const QfsRecord *entry) {
   return entry->seq <= bound.seen ||
-         (entry->seq <= bound.until && (qfs_trash_entry_time(entry) <= bound.time_ns ||
-                                        MUTATION(etcd_late_command_empties_more)));
+         (entry->seq <= bound.until &&
+          (qfs_is_expiry_mark(entry) || qfs_trash_entry_time(entry) <= bound.time_ns ||
+           MUTATION(etcd_late_command_empties_more)));
+}
+
+static void note_for_mark(EtcdTrashSweep *sweep, const QfsRecord *row, gboolean is_over) {
+  const gint64 time_ns = qfs_trash_entry_time(row);
+  if (is_over)
+    sweep->expired = (struct EtcdTrashExpired){MAX(sweep->expired.until, row->seq),
+                                               MAX(sweep->expired.time_ns, time_ns)};
+  else
+    sweep->unexpired_ns = MIN(sweep->unexpired_ns, time_ns);
 }
 
 /* A corrupt entry has no known age, and stays for the scrub to report until the trash is emptied. */
@@ -351,6 +363,8 @@ static void judge(EtcdTrash *trash, const EtcdRow *row) {
   in_bucket |= etcd_has_bucket(io_of(trash));
   const gboolean is_over =
       is_within(sweep->emptied, entry) || is_expired(trash, qfs_trash_entry_time(entry));
+  if (!sweep->only_measures && qfs_trash_entry_extends_removal(entry))
+    note_for_mark(sweep, entry, is_over);
   if (!sweep->only_measures &&
       (is_over || !qfs_losses_note(trash->losses, entry, entry->key, entry->seq))) {
     etcd_trash_row_delete(batch_of(sweep), entry);
@@ -365,6 +379,17 @@ static void judge(EtcdTrash *trash, const EtcdRow *row) {
   }
 }
 
+/* The mark expires by its time, and so outlasts the entries that it covers. */
+static void write_mark(EtcdTrash *trash) {
+  const gint64 time_ns = trash->expired.time_ns + QFS_REMOVAL_PAUSE_NS;
+  if (trash->expired.until == 0 || trash->sweep->unexpired_ns >= time_ns ||
+      trash->space->usage.has_alarm || MUTATION(etcd_cut_removal_not_marked))
+    return;
+  g_autoptr(QfsRecord) mark = qfs_loss_new_range(QFS_RANGE_OF_STORE, QFS_START_OF_TIME, time_ns);
+  mark->seq = trash->expired.until;
+  etcd_trash_row_put(batch_of(trash->sweep), mark, FALSE);
+}
+
 /* Adds the next ranges to the batch, once all rows are judged. Each gets a new UNTIL, so that it
  * cannot overwrite a wider one from another host. */
 static void write_ranges(EtcdTrash *trash) {
@@ -375,9 +400,10 @@ static void write_ranges(EtcdTrash *trash) {
     sweep->ranges = qfs_losses_end(trash->losses, (guint)CLAMP(limit, LOSSES_MIN, QFS_LOSSES_MAX),
                                    &is_unfinished);
     sweep->is_unfinished |= is_unfinished;
+    write_mark(trash);
   }
-  for (guint n = 0; n < ETCD_OPS_MAX && sweep->ranges->len > 0 && !trash->space->usage.has_alarm;
-       n++) {
+  for (guint n = 0;
+       n < ETCD_OPS_MAX - 1 && sweep->ranges->len > 0 && !trash->space->usage.has_alarm; n++) {
     g_autoptr(QfsRecord) range = g_ptr_array_steal_index(sweep->ranges, sweep->ranges->len - 1);
     range->seq = MAX(range->seq, (guint64)io_of(trash)->revision) + 1;
     etcd_trash_row_put(batch_of(sweep), range, FALSE);
@@ -462,13 +488,15 @@ static void begin_sweep(EtcdTrash *trash, gboolean is_on_duty) {
   *sweep = (EtcdTrashSweep){.head = mirror_of(trash)->head,
                             .command_us = trash->command_us,
                             .emptied = trash->emptying,
+                            .expired = trash->expired,
                             .guard = guard,
                             .only_measures = !may_delete || is_read_only(trash),
                             .namesakes =
                                 g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
                             .sizes = g_hash_table_new_full(NULL, NULL, NULL, g_free),
                             .kept = g_array_new(FALSE, FALSE, sizeof(Kept)),
-                            .oldest_ns = G_MAXINT64};
+                            .oldest_ns = G_MAXINT64,
+                            .unexpired_ns = G_MAXINT64};
   if (sweep->command_us != 0) {
     sweep->usage = g_string_new(NULL);
     sweep->directories = g_hash_table_new_full(g_int64_hash, g_int64_equal, directory_free, NULL);
@@ -484,6 +512,8 @@ static void report_sweep(EtcdTrash *trash) {
   sweep->summary.discarded_ns =
       trash->unpublished_discards > 0 ? etcd_store_clock_now_ns(trash->clock) : before.discarded_ns;
   trash->unpublished_discards = 0;
+  if (!sweep->only_measures && !trash->space->usage.has_alarm)
+    trash->expired = (struct EtcdTrashExpired){0};
   trash->last.summary = sweep->summary;
   trash->last.revision = io_of(trash)->revision;
   trash->last.head = sweep->head;
@@ -520,6 +550,8 @@ static gboolean await_deletion(EtcdTrash *trash) {
     trash->unpublished_discards += sweep->discards;
   else
     sweep->has_failed = TRUE;
+  if (sweep->future->reply.outcome != ETCD_OK || sweep->future->reply.succeeded)
+    trash->expired = sweep->expired; /* The batch may have been applied. */
   sweep->discards = 0;
   etcd_drop(&sweep->future);
   return TRUE;

@@ -16,7 +16,8 @@
  *
  * A deleted file that is not admitted, or is discarded for lack of space, leaves a loss in the place of
  * its entry (cluster/trash_losses.h). Losses expire like entries, and do not count towards the budget,
- * but a small budget has more of them summarized.
+ * but a small budget has more of them summarized. A sweep that may have expired or emptied only the
+ * first part of a removal leaves an expiry mark (storage/record/trash_entry.h).
  *
  * A sweep leaves its totals in ETCD_TRASH_SUMMARY, where the status of every host finds them. It
  * writes no losses when etcd is full, so that its deletions still work then, and adds a range for
@@ -83,6 +84,11 @@ typedef struct {
     EtcdGuard guard;
   } cut;
   QfsLosses *losses;
+  /* The last deletion that has expired or was emptied since a sweep last succeeded, or zeros. */
+  struct EtcdTrashExpired {
+    guint64 until;
+    gint64 time_ns;
+  } expired;
   guint64 unpublished_discards;
   struct {
     EtcdTrashSummary summary;

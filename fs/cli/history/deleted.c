@@ -9,9 +9,6 @@
 
 #include <string.h>
 
-#define NS_PER_S G_GINT64_CONSTANT(1000000000)
-#define PAUSE_NS (QFS_REMOVAL_PAUSE_S * NS_PER_S)
-
 const char *const qfs_sidecar_suffixes[QFS_SIDECARS] = {"-journal", "-wal", "-shm"};
 
 static gboolean is_directory(const QfsRecord *record) {
@@ -491,9 +488,9 @@ static gint64 find_start(QfsDeleted *top, const QfsRecord *last) {
   gint64 start_ns = qfs_trash_entry_time(last);
   for (guint i = deletions->len; i-- > 0;) {
     const gint64 time_ns = qfs_trash_entry_time(deletions->pdata[i]);
-    if (start_ns - time_ns >= PAUSE_NS)
+    if (start_ns - time_ns >= QFS_REMOVAL_PAUSE_NS)
       break;
-    if (!expires(deletions->pdata[i]))
+    if (qfs_trash_entry_extends_removal(deletions->pdata[i]))
       start_ns = MIN(start_ns, time_ns);
   }
   return start_ns;
@@ -504,8 +501,8 @@ static gint64 find_start(QfsDeleted *top, const QfsRecord *last) {
 /* Returns TRUE if no pause separates the removal from the deletions that a loss stands for. */
 static gboolean is_near_removal(const Selection *selection, const QfsRecord *loss) {
   return selection->last == NULL ||
-         (qfs_trash_entry_time(loss) > selection->start_ns - PAUSE_NS &&
-          qfs_loss_first_time(loss) < qfs_trash_entry_time(selection->last) + PAUSE_NS);
+         (qfs_trash_entry_time(loss) > selection->start_ns - QFS_REMOVAL_PAUSE_NS &&
+          qfs_loss_first_time(loss) < qfs_trash_entry_time(selection->last) + QFS_REMOVAL_PAUSE_NS);
 }
 
 /* Returns TRUE for a key that expires, if it is in the removal only to be reported as skipped. */
@@ -521,7 +518,7 @@ static gboolean is_in_removal(const Selection *selection, const QfsRecord *delet
   if (is_range(deletion))
     return is_near_removal(selection, deletion);
   return is_bystander(selection, deletion)
-             ? qfs_trash_entry_time(deletion) > selection->start_ns - PAUSE_NS
+             ? qfs_trash_entry_time(deletion) > selection->start_ns - QFS_REMOVAL_PAUSE_NS
              : qfs_trash_entry_time(deletion) >= selection->start_ns &&
                    !is_later(deletion, selection->last);
 }
@@ -545,7 +542,10 @@ static const QfsRecord *newest_in(const Selection *selection, const GPtrArray *d
 static gboolean may_be_displaced(const QfsDeleted *node, guint64 number, gint64 born_ns,
                                  const QfsRecord *deletion) {
   g_autoptr(GPtrArray) rivals = entries_in(node->entries, number);
-  const QfsRecord *newest = rivals->len > 0 ? rivals->pdata[rivals->len - 1] : NULL;
+  const QfsRecord *newest = NULL;
+  for (guint i = 0; i < rivals->len; i++)
+    if (!expires(rivals->pdata[i]))
+      newest = rivals->pdata[i];
   if (newest == NULL || !is_later(newest, deletion))
     return FALSE;
   g_autoptr(QfsRecord) file = qfs_record_copy(newest);
@@ -581,13 +581,11 @@ static gboolean has_removed_child(const Selection *selection, const QfsDeleted *
 }
 
 /* Returns TRUE if files that were deleted after the removal may have displaced the one that it had at
- * `node`, which lies below the named path. Keys that expire are ignored, or each lease would count. */
+ * `node`, which lies below the named path. */
 static gboolean may_lack_file(const Selection *selection, const QfsDeleted *node) {
-  const QfsRecord *last = selection->last, *newest = qfs_deleted_entry(node, 1),
-                  *home = newest_in(selection, node->parent->entries);
+  const QfsRecord *last = selection->last, *home = newest_in(selection, node->parent->entries);
   home = is_directory(home) ? home : node->parent->live;
-  return last != NULL && node != selection->top && newest != NULL && !expires(newest) &&
-         is_directory(home) && !node->was_directory &&
+  return last != NULL && node != selection->top && is_directory(home) && !node->was_directory &&
          may_be_displaced(node, home->number, qfs_trash_entry_time(last), last);
 }
 
@@ -686,9 +684,10 @@ static gboolean belongs_to(const Selection *selection, QfsSidecar kind, const Qf
   if (kind == QFS_SIDECAR_JOURNAL)
     return is_later(deletion, database);
   const gint64 time_ns = qfs_trash_entry_time(deletion);
-  const gboolean is_same_removal = ABS(time_ns - qfs_trash_entry_time(database)) < PAUSE_NS ||
-                                   (selection->last != NULL && time_ns >= selection->start_ns &&
-                                    time_ns < qfs_trash_entry_time(selection->last) + PAUSE_NS);
+  const gboolean is_same_removal =
+      ABS(time_ns - qfs_trash_entry_time(database)) < QFS_REMOVAL_PAUSE_NS ||
+      (selection->last != NULL && time_ns >= selection->start_ns &&
+       time_ns < qfs_trash_entry_time(selection->last) + QFS_REMOVAL_PAUSE_NS);
   /* The mtime would miss a backup that `cp -p` has written over the database. */
   return is_same_removal && (is_later(deletion, database) || database->attr.ctime_ns <= time_ns);
 }
@@ -823,7 +822,8 @@ static gboolean may_cover(const Selection *selection, QfsDeleted *top, const Qfs
   for (guint i = 0; i < node->losses->len; i++) {
     const QfsRecord *loss = node->losses->pdata[i];
     const gboolean is_last = last != NULL && top->live == NULL && last == last_deletion(top);
-    if (is_range(loss) && (has_parts || (is_last && qfs_is_expiry_mark(loss))) &&
+    if (is_range(loss) &&
+        (has_parts || (is_last && qfs_is_expiry_mark(loss) && last->seq <= loss->seq)) &&
         is_in_removal(selection, loss))
       return TRUE;
     if (is_tree && S_ISDIR(loss->attr.mode) && is_near_removal(selection, loss))

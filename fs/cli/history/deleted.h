@@ -28,8 +28,6 @@
 #include "fs/cli/history/history.h"
 #include "storage/record/trash_entry.h"
 
-#define QFS_REMOVAL_PAUSE_S 10
-
 /* The kinds of sidecars, in the order in which they return. */
 typedef enum { QFS_SIDECAR_JOURNAL, QFS_SIDECAR_WAL, QFS_SIDECAR_SHM, QFS_SIDECARS } QfsSidecar;
 extern const char *const qfs_sidecar_suffixes[QFS_SIDECARS];

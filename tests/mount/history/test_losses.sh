@@ -75,6 +75,10 @@ fails_with 1 "tree: an earlier file or tree" "a tree that later directories have
 mkdir "$mnt"/{leased,crowded} && echo permanent | tee "$mnt/leased/a" >"$mnt/leased/b" && rm "$mnt"/leased/{b,a}
 "$QUORUMFS" put -q --ttl 1h "$mnt/leased/a" lease && rm "$mnt/leased/a" && undelete "$mnt/leased"
 is "$? $(cat "$mnt"/leased/{a,b} | xargs)" "0 permanent permanent" "a key that expires does not hide an earlier file"
+mkdir "$mnt/renewed" && echo permanent | tee "$mnt/renewed/a" >"$mnt/renewed/b" && rm "$mnt"/renewed/{a,b}
+for _ in 1 2 3 4; do "$QUORUMFS" put -q --ttl 1h "$mnt/renewed/a" lease && sleep 0.3 && rm "$mnt/renewed/a"; done
+"$QUORUMFS" gc --history --dry-run "$mnt" >/dev/null && undelete "$mnt/renewed" # The dry run waits for a sweep.
+is "$? $(cat "$mnt"/renewed/{a,b} | xargs)" "0 permanent permanent" "nor do many such keys displace it"
 for _ in 1 2; do echo old >"$mnt/crowded/f" && sleep 1 && rm "$mnt/crowded/f"; done
 echo last >"$mnt/crowded/f" && rm -r "$mnt/crowded" && mkdir "$mnt/crowded" && touch "$mnt/crowded/f" && rm -r "$mnt/crowded"
 fails_with 1 "crowded/f: later files of this name may have displaced" "an older file does not pass for a displaced one" \
@@ -167,6 +171,20 @@ is "$(names "$mnt/edge")" "first second" "what remains of it returns"
 if ! is_over_etcd; then
   printf '%-31d\n' 60 1<>"$work/clock" && rm -r "$mnt/whole"
   passes "an old removal is whole if no snapshot directly precedes it" undelete_tomorrow "$mnt/whole"
+fi
+
+# --- history is raised after a part of a removal has expired; the simulator tests that over etcd ---
+if ! is_over_etcd; then
+  mkdir "$mnt/cut" && touch "$mnt"/cut/{first,second,third} && rm "$mnt/cut/first"
+  mkdir "$mnt/.quorumfs/snapshots/between" && rm "$mnt"/cut/{second,third}
+  "$QUORUMFS" config "$mnt" history=1s >/dev/null 2>&1
+  within 120 has_entries 2 "$mnt/cut" && "$QUORUMFS" gc --history --dry-run "$mnt" >/dev/null
+  "$QUORUMFS" config "$mnt" history=1d >/dev/null 2>&1
+  unmount_store
+  mount_later 120 || exit 1
+  passes "a single file of a partly expired removal returns" undelete "$mnt/cut/third"
+  fails_with 1 "no longer in the trash" "the removal is reported although history was raised" undelete "$mnt/cut"
+  is "$(names "$mnt/cut")" "second third" "the rest of it returns"
 fi
 unmount_store
 finish

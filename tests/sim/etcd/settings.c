@@ -204,7 +204,13 @@ static void test_late_command_keeps_later_entries(void) {
   site_run(site, 1000);
   put_and_remove(site, other, "after", 1);
   site_run(site, SITE_COLLECTED_MS);
-  g_assert_cmpuint(count_keys(site, ETCD_TRASH), ==, 1);
+  g_autoptr(GArray) rows = server_rows(site->live.server, ETCD_TRASH, G_MAXINT64);
+  g_assert_cmpuint(rows->len, ==, 2);
+  for (guint i = 0; i < rows->len; i++) {
+    g_autoptr(QfsRecord) row =
+        etcd_trash_row_decode(&g_array_index(rows, EtcdRow, i), NULL, NULL, NULL);
+    g_assert_true(i == 0 ? qfs_is_expiry_mark(row) : g_str_equal(row->key, "after"));
+  }
 }
 
 static void test_measuring_deletes_nothing(void) {

@@ -145,6 +145,22 @@ static void test_entries_outlive_their_host_and_expire(void) {
   }
 }
 
+static void test_partly_expired_removal_is_marked(void) {
+  for (guint pause_s = 8; pause_s <= 12; pause_s += 4) {
+    g_autoptr(Site) site = site_new();
+    Host *host = mount_with_trash(site, 0);
+    put_and_remove(site, host, "first", 1);
+    site_run(site, pause_s * 1000);
+    put_and_remove(site, host, "second", 1);
+    site_run(site, (HISTORY_S - 3) * 1000);
+    configure(site, host, QFS_SETTING_HISTORY, 2 * HISTORY_S);
+    site_run(site, HISTORY_S * 1000);
+    assert_trash(site, host, pause_s < QFS_REMOVAL_PAUSE_S ? "..:lost second:1" : "second:1");
+    site_run(site, HISTORY_S * 1000);
+    assert_nothing_is_left(site);
+  }
+}
+
 static void test_name_keeps_few_entries(void) {
   g_autoptr(Site) site = site_new();
   Host *host = mount_with_trash(site, 0);
@@ -258,7 +274,8 @@ static void test_loss_lasts_like_an_entry(void) {
                "again:lost again:1 often:1 often:lost often:lost often:lost often:lost");
   put_and_remove(site, host, "last", SITE_LARGE_BYTES);
   site_run(site, HISTORY_S * 1000 - SWEPT_MS / 2);
-  assert_trash(site, host, "last:lost");
+  /* The earlier rows have expired in two sweeps, of which the first has left an expiry mark. */
+  assert_trash(site, host, "..:lost last:lost");
   site_run(site, 2 * SWEPT_MS);
   assert_nothing_is_left(site);
 }
@@ -334,6 +351,8 @@ static void test_entry_never_fails_a_deletion(void) {
 void trash_add(void) {
   harness_add("/etcd/trash/entries-outlive-their-host-and-expire",
               test_entries_outlive_their_host_and_expire);
+  harness_add("/etcd/trash/partly-expired-removal-is-marked",
+              test_partly_expired_removal_is_marked);
   harness_add("/etcd/trash/name-keeps-few-entries", test_name_keeps_few_entries);
   harness_add("/etcd/trash/every-hard-link-finds-its-file", test_every_hard_link_finds_its_file);
   harness_add("/etcd/trash/later-write-is-never-shown", test_later_write_is_never_shown);
