@@ -5,11 +5,11 @@
  * Clocks", 2014, simplified to one issuer.
  *
  * Invariants:
- * - K1. Every timestamp issued is greater than all earlier ones, even if the wall clock jumps.
- * - K2. The clock issues no timestamp above its ceiling. The caller stores a new ceiling durably
+ * - HC1. Every timestamp issued is greater than all earlier ones, even if the wall clock jumps.
+ * - HC2. The clock issues no timestamp above its ceiling. The caller stores a new ceiling durably
  *   on a majority of the nodes before raising it here, and a new clock starts above the stored
  *   ceiling. Timestamps therefore also increase across restarts.
- * - K3. Timestamps supplied by users never advance the clock, even if they are far in the
+ * - HC3. Timestamps supplied by users never advance the clock, even if they are far in the
  *   future.
  *
  * Threading: the caller must serialize access to a clock. No function blocks.

@@ -13,31 +13,31 @@
  * time (etcd/requests/transaction.c). Source: the retry loop of FoundationDB's transactions.
  *
  * An engine guarantees:
- * - T1. All answers given to the last run of the rule are true at one point in time, and the
+ * - KV1. All answers given to the last run of the rule are true at one point in time, and the
  *   writes take effect at that point.
- * - T2. Either all writes of a transaction happen or none does. QFS_NO_QUORUM and QFS_NO_SPACE
+ * - KV2. Either all writes of a transaction happen or none does. QFS_NO_QUORUM and QFS_NO_SPACE
  *   mean that none happened. QFS_UNKNOWN may mean either.
- * - T3. A rule may see a version that is not acknowledged yet, so that appends can be pipelined.
+ * - KV3. A rule may see a version that is not acknowledged yet, so that appends can be pipelined.
  *   A decision without events takes effect only when that version is acknowledged.
- * - T4. Chunks are stored before the record that refers to them, and are removed when no record
+ * - KV4. Chunks are stored before the record that refers to them, and are removed when no record
  *   refers to them.
- * - T5. Watchers receive each event once, after the writes are acknowledged and before the
+ * - KV5. Watchers receive each event once, after the writes are acknowledged and before the
  *   request is answered.
  *
  * A rule guarantees:
- * - T6. It modifies nothing except the transaction.
- * - T7. It makes its queries in a fixed order, so that locks cannot deadlock: names, the files
+ * - KV6. It modifies nothing except the transaction.
+ * - KV7. It makes its queries in a fixed order, so that locks cannot deadlock: names, the files
  *   that these names refer to, the directory that receives a new entry, the directory that must
  *   be empty, and ancestors. Queries with QFS_HOLD_NOTHING are allowed at any time.
- * - T8. Every record that it writes is newer than the version that it read, in the order of
+ * - KV8. Every record that it writes is newer than the version that it read, in the order of
  *   qfs_record_compare.
  *
  * History is optional (`has_history`, cluster/retention.h). An engine without history answers
  * QFS_UNSUPPORTED. An engine with history guarantees:
- * - T9. A snapshot contains every transaction that was answered before the snapshot was
+ * - KV9. A snapshot contains every transaction that was answered before the snapshot was
  *   requested, and no transaction that began after it was taken. It contains a transaction
  *   completely or not at all.
- * - T10. For the snapshot in request->snapshot, `get` always returns the version that the key had
+ * - KV10. For the snapshot in request->snapshot, `get` always returns the version that the key had
  *   at that time, except that its atime may be later. A lost version results in QFS_IO.
  *
  * An engine serves requests that need no rule directly (engine.h): listing keys by name or

@@ -43,7 +43,8 @@ typedef struct {
   /* Maximum number of files that the kernel may cache (fs/inode/inode_lru.h); 0 selects the
    * default. */
   guint cached_names;
-  /* How long a truncation is deferred and opens wait for a handle (fs/open_files/lease.h). */
+  /* How long a truncation is deferred and opens wait for a handle
+   * (fs/open_files/overwrite_hold.h). */
   guint overwrite_wait_ms;
   /* TRUE if all readers of files of up to 1 MiB bypass the page cache (fs/open_files/value.h). */
   gboolean direct_reads;

@@ -6,19 +6,19 @@
  * environment (env.h). All durable state belongs to the nodes (node.h, storage/).
  *
  * Invariants (assertions cite these labels):
- * - C1. An operation is acknowledged only when a write quorum of the key's replicas has it. The
+ * - CO1. An operation is acknowledged only when a write quorum of the key's replicas has it. The
  *   replicas are chosen from the in-sync set of a view that a majority of the nodes has on
  *   stable storage.
- * - C2. A version is sent only if it wins over every acknowledged or in-flight version of its
+ * - CO2. A version is sent only if it wins over every acknowledged or in-flight version of its
  *   key. For each key, the order of sequence numbers is therefore the order of versions.
- * - C3. A get returns an acknowledged version that was the newest at some time between the start
+ * - CO3. A get returns an acknowledged version that was the newest at some time between the start
  *   and the end of the get. The version comes from memory, or from an in-sync replica while no
  *   write of the key was in flight before or after the read.
- * - C4. A write that was sent to any node is driven to completion on a write quorum, even after
+ * - CO4. A write that was sent to any node is driven to completion on a write quorum, even after
  *   its request ended with QFS_UNKNOWN. No other request on that key is answered until then.
- * - C5. The durable mark passes an operation only when all of its in-sync replicas have it on
+ * - CO5. The durable mark passes an operation only when all of its in-sync replicas have it on
  *   stable storage.
- * - C6. While an acknowledged write is not yet durable, a majority of the nodes knows that the
+ * - CO6. While an acknowledged write is not yet durable, a majority of the nodes knows that the
  *   store is not idle (membership/idle.c). A start may assume that missing nodes have nothing
  *   newer only if the nodes show that the store was idle.
  *

@@ -29,9 +29,9 @@ static gboolean has_joined(const EtcdHost *host) {
 }
 
 static void step_parts(EtcdHost *host) {
-  etcd_session_step(&host->session, !etcd_read_leases_are_overdue(&host->read_leases));
+  etcd_session_step(&host->session, !etcd_read_permits_are_overdue(&host->read_permits));
   etcd_store_clock_step(&host->clock);
-  etcd_read_leases_step(&host->read_leases);
+  etcd_read_permits_step(&host->read_permits);
   etcd_visibility_step(&host->visibility);
   etcd_locks_step(&host->locks);
   etcd_programs_step(&host->programs);
@@ -105,7 +105,7 @@ static void follow(GArray *events, gpointer data) {
   const gboolean is_commit = events == NULL || host->mirror.head == host->mirror.applied;
   const gboolean is_own = is_commit && follow_commit(host, events);
   if (events != NULL)
-    etcd_read_leases_follow(&host->read_leases, events, is_own);
+    etcd_read_permits_follow(&host->read_permits, events, is_own);
 }
 
 /* ---- Requests ---- */
@@ -216,7 +216,7 @@ guint64 etcd_host_number(EtcdHost *host) {
 gint64 etcd_host_current_us(EtcdHost *host, const char *key, gint64 since_us) {
   if (g_atomic_int_get(&host->is_stopped))
     return -1;
-  return etcd_read_leases_current_us(&host->read_leases, key, since_us);
+  return etcd_read_permits_current_us(&host->read_permits, key, since_us);
 }
 
 gint64 etcd_host_now_ns(EtcdHost *host) {
@@ -247,7 +247,7 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, const char 
   etcd_store_clock_init(&host->clock, &host->session);
   etcd_commits_init(&host->commits, &host->session);
   etcd_numbers_init(&host->numbers, &host->commits);
-  etcd_read_leases_init(&host->read_leases, &host->session);
+  etcd_read_permits_init(&host->read_permits, &host->session);
   etcd_locks_init(&host->locks, &host->commits);
   etcd_programs_init(&host->programs, &host->commits);
   etcd_lock_queue_init(&host->lock_queue, &host->locks,
@@ -299,7 +299,7 @@ void etcd_host_free(EtcdHost *host) {
   etcd_programs_clear(&host->programs);
   etcd_lock_queue_clear(&host->lock_queue);
   etcd_locks_clear(&host->locks);
-  etcd_read_leases_clear(&host->read_leases);
+  etcd_read_permits_clear(&host->read_permits);
   etcd_visibility_clear(&host->visibility);
   etcd_numbers_clear(&host->numbers);
   etcd_commits_clear(&host->commits);

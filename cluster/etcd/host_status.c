@@ -42,8 +42,8 @@ static void list_hosts(const EtcdHost *host, GArray *hosts) {
     g_array_append_val(hosts, other);
     g_array_append_val(sessions, session);
   }
-  count_keys(&host->mirror, ETCD_READ_LEASES, session_in_key, sessions, hosts,
-             G_STRUCT_OFFSET(QfsHostStatus, read_leases));
+  count_keys(&host->mirror, ETCD_READ_PERMITS, session_in_key, sessions, hosts,
+             G_STRUCT_OFFSET(QfsHostStatus, read_permits));
   count_keys(&host->mirror, ETCD_LOCKS, etcd_locks_session_of, sessions, hosts,
              G_STRUCT_OFFSET(QfsHostStatus, locked_files));
 }

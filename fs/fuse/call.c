@@ -1,7 +1,7 @@
 /* call.c - the lifetime of a FUSE request: interruption, replies, submission to the engine,
  * and parking (waiting on an inode without occupying a thread). */
 #include "fs/open_files/handle.h"
-#include "fs/open_files/lease.h"
+#include "fs/open_files/overwrite_hold.h"
 #include "fs/open_files/page_cache.h"
 
 #include <linux/fuse.h>
@@ -299,7 +299,7 @@ void qfs_call_end(QfsCall *call) {
     GSList *woken = qfs_call_release_hold_locked(call);
     if (call->inode != NULL)
       woken = g_slist_concat(woken, qfs_page_cache_shrink_ends_locked(call));
-    woken = g_slist_concat(woken, qfs_lease_call_ended_locked(call));
+    woken = g_slist_concat(woken, qfs_overwrite_hold_call_ended_locked(call));
     if (call->handle != NULL)
       qfs_handle_unref_locked(fs, call->handle);
     qfs_inode_unref_locked(fs, call->inode);
@@ -406,7 +406,7 @@ static void on_done(QfsRequest *request, gpointer user_data) {
 static void send_request(gpointer data) {
   QfsCall *call = data;
   QfsRequest *request = call->next.request;
-  /* This ends the loop of an operation that takes any number of requests (C4). */
+  /* This ends the loop of an operation that takes any number of requests (CA4). */
   if ((request->type == QFS_REQUEST_SEEK || request->type == QFS_REQUEST_LIST) &&
       g_atomic_int_get(&call->is_interrupted)) {
     request->status = QFS_CANCELED;

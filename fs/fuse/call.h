@@ -4,16 +4,17 @@
  * in an inode's queue without occupying a thread.
  *
  * Invariants
- *   C1. Every request gets exactly one reply. The operation, the interrupt timer and the unmount
- *       compete to claim the call, and the winner sends the reply.
- *   C2. An operation is a `run` function that examines the current state from scratch each time
- *       it runs. Each run ends by replying, by submitting an engine request, or by parking. The
- *       reason for a wakeup is therefore irrelevant.
- *   C3. If an interrupt causes an early reply, the engine request still runs to completion. The
- *       data that it changed is then dropped from the kernel's caches, because the kernel
- *       believes that the call failed.
- *   C4. An operation that takes any number of requests finds each next piece with a SEEK or a LIST.
- *       After an interrupt or at the unmount, these fail with QFS_CANCELED, which ends the loop.
+ *   CA1. Every request gets exactly one reply. The operation, the interrupt timer and the unmount
+ *        compete to claim the call, and the winner sends the reply.
+ *   CA2. An operation is a `run` function that examines the current state from scratch each time
+ *        it runs. Each run ends by replying, by submitting an engine request, or by parking. The
+ *        reason for a wakeup is therefore irrelevant.
+ *   CA3. If an interrupt causes an early reply, the engine request still runs to completion. The
+ *        data that it changed is then dropped from the kernel's caches, because the kernel
+ *        believes that the call failed.
+ *   CA4. An operation that takes any number of requests finds each next piece with a SEEK or a
+ *        LIST. After an interrupt or at the unmount, these fail with QFS_CANCELED, which ends the
+ *        loop.
  *
  * Each operation keeps its arguments and progress in a struct of its own, whose first member is the
  * QfsCall. Its functions cast the call to that struct.
@@ -53,7 +54,7 @@ struct QfsCall {
   QfsCallRun run;
   QfsCallDone done;
   QfsCallRun end; /* Releases what the operation's struct owns, without fs->lock; may be NULL. */
-  /* If set, runs after any failure, and replaces the dropping of all of the file's pages (C3). */
+  /* If set, runs after any failure, and replaces the dropping of all of the file's pages (CA3). */
   QfsCallRun drop_pages;
   uid_t uid;
   gid_t gid;

@@ -2,14 +2,14 @@
  * fs.h.
  *
  * Invariants
- *   F1. fs->lock protects all inodes, handles, parked calls and inode tables. It is never held
- *       across an engine call, a FUSE reply or a kernel notification, and no thread blocks while
- *       holding it. Engine functions that take only a leaf lock are exempt: `current_us`, and
- *       the pin functions of the multi-host engine.
- *   F2. Every engine request is counted in `in_flight` from before its submission until its
- *       `done` callback has returned. The QfsFs outlives all such requests.
- *   F3. A kernel notification that can block is sent only by a notification thread. Rule N2 in
- *       notify.h lists the only replies that may wait for a notification.
+ *   FP1. fs->lock protects all inodes, handles, parked calls and inode tables. It is never held
+ *        across an engine call, a FUSE reply or a kernel notification, and no thread blocks while
+ *        holding it. Engine functions that take only a leaf lock are exempt: `current_us`, and
+ *        the pin functions of the multi-host engine.
+ *   FP2. Every engine request is counted in `in_flight` from before its submission until its
+ *        `done` callback has returned. The QfsFs outlives all such requests.
+ *   FP3. A kernel notification that can block is sent only by a notification thread. Rule NI2 in
+ *        notify.h lists the only replies that may wait for a notification.
  *
  * Threading: fs->lock is the outermost lock. calls_lock and the locks of the timer and the
  * notification queues are leaves. A function whose name ends in _locked requires fs->lock. A
@@ -59,8 +59,8 @@ typedef struct QfsRenameRaces QfsRenameRaces;
  * invalidates these caches explicitly. A multi-host store uses the shorter timeouts of
  * fs/multihost/coherence.h. */
 #define QFS_CACHE_SECONDS 3600.0
-/* How long a change that no lease announces is expected to recur: an append, a write by another
- * host, or a removal that races with an open (QfsInode.contended_until_us). */
+/* How long a change that no overwrite hold announces is expected to recur: an append, a write by
+ * another host, or a removal that races with an open (QfsInode.contended_until_us). */
 #define QFS_CONTENDED_US G_USEC_PER_SEC
 /* Maximum size of a WRITE request in bytes. */
 #define QFS_MAX_WRITE 1048576
@@ -175,10 +175,11 @@ struct QfsFs {
   /* Whether atime is maintained for files and for directories; constant. */
   gboolean atime_files, atime_dirs;
   GQueue dir_handles; /* Under lock: the handles of all open directories. */
-  /* Under lock: the handles that have a lease, earliest deadline first (fs/open_files/lease.h). */
-  GQueue leases;
-  gboolean leases_armed;    /* Under lock: TRUE while a timer is set to expire leases. */
-  gint64 overwrite_wait_us; /* Length of a lease; constant. */
+  /* Under lock: the handles that have an overwrite hold, earliest deadline first
+   * (fs/open_files/overwrite_hold.h). */
+  GQueue holds;
+  gboolean holds_armed;     /* Under lock: TRUE while a timer is set to expire holds. */
+  gint64 overwrite_wait_us; /* Length of an overwrite hold; constant. */
   gboolean direct_reads;    /* See QfsFsConfig; constant. */
   QfsInode *root;           /* The pointer is constant. */
 

@@ -48,7 +48,7 @@ static gboolean is_import(const QfsRequest *request) {
          (request->type == QFS_REQUEST_LINK && (request->flags & QFS_LINK_IMPORT));
 }
 
-/* Returns TRUE if the successful `request` changes the times of a directory (E1). */
+/* Returns TRUE if the successful `request` changes the times of a directory (EE1). */
 static gboolean changes_directory(const QfsRequest *request) {
   if (request->type == QFS_REQUEST_REMOVE)
     return qfs_record_exists(request->change.replaced);
@@ -256,7 +256,7 @@ static void invalidated(gpointer data) {
   g_free(change->key);
 }
 
-/* Waits for no directory that does not contain the file (N3 in notify.h). */
+/* Waits for no directory that does not contain the file (NI3 in notify.h). */
 static void await_invalidations(gpointer data) {
   QfsDaemonChange *change = data;
   g_autoptr(GArray) inos = g_steal_pointer(&change->inos);

@@ -8,26 +8,26 @@
  * its last name also stays writable; see fs/ops/namespace.c.)
  *
  * Invariants
- *   O1. A detached inode has no key, and its record is the last version under its name. If
- *       `known` is QFS_KNOWN_ALL, the data is available, either in memory or in chunks that stay
- *       pinned from before the change until the kernel forgets the inode. Otherwise OPEN and
- *       READ fail with ESTALE, which makes open(2) look the name up again. They never return
- *       zeros in place of missing data.
+ *   UN1. A detached inode has no key, and its record is the last version under its name. If
+ *        `known` is QFS_KNOWN_ALL, the data is available, either in memory or in chunks that stay
+ *        pinned from before the change until the kernel forgets the inode. Otherwise OPEN and
+ *        READ fail with ESTALE, which makes open(2) look the name up again. They never return
+ *        zeros in place of missing data.
  *
- *   O2. A write never reaches the file that now has the name. The first change to the data stores
- *       the last version under a hidden key, after which the inode is that of an ordinary unlinked
- *       open file. If the file's number is still in use, as after a put to a file with hard links,
- *       the change fails with ESTALE instead.
+ *   UN2. A write never reaches the file that now has the name. The first change to the data stores
+ *        the last version under a hidden key, after which the inode is that of an ordinary unlinked
+ *        open file. If the file's number is still in use, as after a put to a file with hard links,
+ *        the change fails with ESTALE instead.
  *
- *   O3. The kernel retries an open(2) only once after ESTALE. For a short time after such a
- *       failure, files that are removed from the same directory are therefore preserved as if
- *       they were open. An open for writing first fails with ESTALE, because the retry usually
- *       finds the file that now has the name. If that file has also been replaced, as by a second
- *       `quorumfs put`, the retry succeeds as if it had come just before the name was lost.
+ *   UN3. The kernel retries an open(2) only once after ESTALE. For a short time after such a
+ *        failure, files that are removed from the same directory are therefore preserved as if
+ *        they were open. An open for writing first fails with ESTALE, because the retry usually
+ *        finds the file that now has the name. If that file has also been replaced, as by a second
+ *        `quorumfs put`, the retry succeeds as if it had come just before the name was lost.
  *
- *   O4. chmod, utime, truncate, setxattr and getxattr on a path also identify the file by node
- *       ID. If the caller resolved the name in time, the operation applies to the detached
- *       inode, as if it had happened before the name changed.
+ *   UN4. chmod, utime, truncate, setxattr and getxattr on a path also identify the file by node
+ *        ID. If the caller resolved the name in time, the operation applies to the detached
+ *        inode, as if it had happened before the name changed.
  *
  * Threading: all functions are called with fs->lock held.
  */
@@ -61,7 +61,7 @@ GSList *qfs_unlinked_end_locked(QfsInode *inode);
  * data must be available. An open that writes or truncates must also be the kernel's retry. */
 gboolean qfs_unlinked_may_open_locked(const QfsCall *call, int flags);
 /* Records that an OPEN is about to fail with ESTALE because its inode has lost its name, and
- * prepares for the kernel's single retry (O3). */
+ * prepares for the kernel's single retry (UN3). */
 void qfs_unlinked_open_failed_locked(const QfsCall *call);
 /* Records that an OPEN or CREATE has succeeded, so that the thread's next one is not a retry. */
 void qfs_unlinked_open_succeeded_locked(const QfsCall *call);

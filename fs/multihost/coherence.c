@@ -243,7 +243,7 @@ void qfs_coherence_before_change(const QfsCall *call, const char *key, const cha
   GSList *stale_inos = NULL;
   qfs_fs_lock(fs);
   /* Expire the directory entries too. A renamed entry keeps its timeout, and might move into a
-   * directory for which this host has no read lease. */
+   * directory for which this host has no read permit. */
   for (guint i = 0; i < G_N_ELEMENTS(inodes); i++) {
     stale_inos = qfs_coherence_forget_attr_locked(inodes[i], stale_inos);
     stale_inos = qfs_coherence_forget_entry_locked(fs, inodes[i], key, TRUE, stale_inos);

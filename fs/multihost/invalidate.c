@@ -14,7 +14,7 @@
 
 /* When another host replaces a file, this host briefly waits for processes that are reading it
  * from the page cache. The wait delays all changes from other hosts, so it ends this long after
- * the reader's open(2) even if the reader's lease is longer. */
+ * the reader's open(2) even if the reader's overwrite hold is longer. */
 #define READER_WAIT_MAX_US 500000
 #define READER_POLL_US 200
 
@@ -38,7 +38,7 @@ static gboolean has_new_cached_reader_locked(const QfsInode *inode) {
     const QfsHandle *handle = l->data;
     const gint64 age_us = g_get_monotonic_time() - handle->opened_us;
     if (handle->cached && !handle->closed && age_us < READER_WAIT_MAX_US &&
-        handle->lease != QFS_LEASE_NONE)
+        handle->hold != QFS_OVERWRITE_HOLD_NONE)
       return TRUE;
   }
   return FALSE;
@@ -79,7 +79,7 @@ static void bytes_changed_locked(QfsFs *fs, QfsInode *inode, const QfsForeignWri
   inode->multihost.written = timestamp;
   if (write->kind == QFS_FOREIGN_IN_PLACE) {
     qfs_value_updated_locked(inode, timestamp);
-    qfs_value_unleased_write_locked(inode, timestamp);
+    qfs_value_write_without_hold_locked(inode, timestamp);
     return;
   }
   qfs_value_replaced_locked(inode, timestamp);

@@ -1,8 +1,8 @@
 /* handle.c - manages open file handles. It covers their lifetime, and the storing of creations and
  * truncations that were deferred at open. */
 #include "fs/multihost/programs.h"
-#include "fs/open_files/lease.h"
 #include "fs/open_files/orphans.h"
+#include "fs/open_files/overwrite_hold.h"
 #include "fs/open_files/page_cache.h"
 
 #include <fcntl.h>
@@ -17,7 +17,7 @@ QfsHandle *qfs_handle_new_locked(QfsFs *fs, QfsInode *inode, QfsHandleKind kind,
   handle->opened_us = g_get_monotonic_time();
   handle->flags = flags;
   handle->link.data = handle;
-  handle->lease_link.data = handle;
+  handle->hold_link.data = handle;
   handle->closing_link.data = handle;
   g_queue_push_tail_link(&inode->handles, &handle->link);
   return handle;
@@ -42,7 +42,7 @@ void qfs_handle_note_release(QfsFs *fs, guint64 fh) {
   handle->closed = TRUE;
   if (handle->writer == QFS_WRITER_PENDING) {
     /* Another thread may serve a later request before this RELEASE is served, so the inode is
-     * blocked from now on (H4). */
+     * blocked from now on (HA4). */
     handle->blocks_inode = TRUE;
     handle->inode->blocked++;
     handle->closing = ++fs->last_closing;
@@ -121,7 +121,7 @@ static void release_closed(gpointer data) {
 
 static void finish_close_locked(QfsFs *fs, QfsHandle *handle) {
   QfsInode *inode = handle->inode;
-  qfs_lease_end_locked(fs, handle);
+  qfs_overwrite_hold_end_locked(fs, handle);
   qfs_program_end(fs, &handle->program);
   g_queue_unlink(&inode->handles, &handle->link);
   if (handle->blocks_inode)
@@ -204,7 +204,7 @@ gboolean qfs_inode_must_store_deferred_locked(const QfsInode *inode, pid_t threa
   for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
     const QfsHandle *handle = l->data;
     if (handle->writer == QFS_WRITER_PENDING &&
-        (handle->closed || handle->lease == QFS_LEASE_NONE ||
+        (handle->closed || handle->hold == QFS_OVERWRITE_HOLD_NONE ||
          qfs_handle_was_opened_by(handle, thread)))
       return TRUE;
   }
@@ -229,12 +229,12 @@ void qfs_inode_end_replacing_locked(QfsFs *fs, QfsInode *inode, const QfsHandle 
   }
 }
 
-/* Cancels the truncations that could not be stored when their leases expired, so that the old
+/* Cancels the truncations that could not be stored when their holds expired, so that the old
  * value is visible again. A new file has no old value, so its creation stays deferred. */
 static void cancel_expired_locked(QfsFs *fs, QfsInode *inode, QfsStatus status) {
   for (GList *l = inode->handles.head; l != NULL && !inode->pending; l = l->next) {
     QfsHandle *handle = l->data;
-    if (handle->writer != QFS_WRITER_PENDING || handle->lease != QFS_LEASE_NONE)
+    if (handle->writer != QFS_WRITER_PENDING || handle->hold != QFS_OVERWRITE_HOLD_NONE)
       continue;
     qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_FAILED);
     handle->expiry_failure = status;
@@ -361,7 +361,8 @@ static void submit_deferred_write_locked(DeferredWrite *job) {
   if (keeps_setid_locked(inode))
     request->flags |= QFS_WRITE_KEEP_SETID;
   if (inode->pending) {
-    /* An empty file must not replace a value that another writer has stored since the open (H1). */
+    /* An empty file must not replace a value that another writer has stored since the open
+     * (HA1). */
     request->flags |= QFS_WRITE_EXCLUSIVE;
     qfs_write_add_creation_locked(fs, inode, request);
   } else if (inode->record != NULL && (!fs->is_multihost || inode->mutations > 0)) {
@@ -377,7 +378,7 @@ static void submit_deferred_write_locked(DeferredWrite *job) {
 }
 
 /* Starts storing the inode's deferred creation or truncation. `closing` is the handle whose close
- * triggered this, and `call` is a request that must wait for the result. Both are NULL if a lease
+ * triggered this, and `call` is a request that must wait for the result. Both are NULL if a hold
  * has expired. */
 static void start_deferred_write_locked(QfsFs *fs, QfsInode *inode, QfsHandle *closing,
                                         QfsCall *call) {
@@ -398,7 +399,7 @@ void qfs_inode_store_deferred_locked(QfsFs *fs, QfsInode *inode) {
   start_deferred_write_locked(fs, inode, NULL, NULL);
 }
 
-/* Only the files that were closed before the call arrived delay it (H4), so later closes cannot
+/* Only the files that were closed before the call arrived delay it (HA4), so later closes cannot
  * starve it. */
 static void run_after_closings(QfsCall *call) {
   qfs_fs_lock(call->fs);

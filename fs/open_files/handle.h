@@ -1,25 +1,25 @@
 /* handle.h - open files, and their deferred creation and truncation.
  *
  * A write-only open that creates or truncates a file does not store that change at once, because
- * readers would see an empty file. The change is deferred for the length of the handle's lease
- * (lease.h), so that it and the first write become one put.
+ * readers would see an empty file. The change is deferred for the length of the handle's hold
+ * (overwrite_hold.h), so that it and the first write become one put.
  *
  * Invariants
- *   H1. A deferred change is stored by the first of these: a WRITE through any handle (in the same
- *       put), RELEASE, fsync, any other change to the file or its attributes, an open by the same
- *       thread, and the expiry of the lease. A deferred creation is also stored by an fsync of the
- *       directory. A newer value from another source (rpc, another host) supersedes the change,
- *       and a failed first WRITE cancels it.
- *   H2. The first WRITE of a truncating handle replaces the whole value (value.h), and later
- *       WRITEs modify it in place. If the truncation was already stored, the first WRITE still
- *       replaces, so that concurrent overwrites do not mix, provided that it starts at offset 0
- *       within the lease and does not append.
- *   H3. Such a second replacement undoes only the overwrites of other threads and hosts. After any
- *       other change to the data, the handle writes in place. The handles of `>f 2>f` therefore
- *       share one replacement.
- *   H4. The kernel sends RELEASE after close(2) has returned. Any change that arrives after
- *       that RELEASE, to any file, waits until the closed handle's deferred change has been
- *       stored. So do unlocks on a multi-host store, and direct reads of the same file.
+ *   HA1. A deferred change is stored by the first of these: a WRITE through any handle (in the same
+ *        put), RELEASE, fsync, any other change to the file or its attributes, an open by the same
+ *        thread, and the expiry of the hold. A deferred creation is also stored by an fsync of the
+ *        directory. A newer value from another source (rpc, another host) supersedes the change,
+ *        and a failed first WRITE cancels it.
+ *   HA2. The first WRITE of a truncating handle replaces the whole value (value.h), and later
+ *        WRITEs modify it in place. If the truncation was already stored, the first WRITE still
+ *        replaces, so that concurrent overwrites do not mix, provided that it starts at offset 0
+ *        within the hold and does not append.
+ *   HA3. Such a second replacement undoes only the overwrites of other threads and hosts. After any
+ *        other change to the data, the handle writes in place. The handles of `>f 2>f` therefore
+ *        share one replacement.
+ *   HA4. The kernel sends RELEASE after close(2) has returned. Any change that arrives after
+ *        that RELEASE, to any file, waits until the closed handle's deferred change has been
+ *        stored. So do unlocks on a multi-host store, and direct reads of the same file.
  *
  * Threading: fs->lock protects all fields that are not constant. Functions whose names end in
  * _locked are called with it held.
@@ -50,9 +50,14 @@ typedef enum {
 /* The outcome of a handle's last read(2) that bypassed the page cache. */
 typedef enum { QFS_READER_UNUSED, QFS_READER_READING, QFS_READER_AT_END } QfsReaderState;
 
-/* The kinds of lease (lease.h). QFS_LEASE_CREATE is the write lease of a handle that creates its
- * file without O_TRUNC. */
-typedef enum { QFS_LEASE_NONE, QFS_LEASE_READ, QFS_LEASE_CREATE, QFS_LEASE_WRITE } QfsLease;
+/* The kinds of hold (overwrite_hold.h). QFS_OVERWRITE_HOLD_CREATE is the write hold of a handle
+ * that creates its file without O_TRUNC. */
+typedef enum {
+  QFS_OVERWRITE_HOLD_NONE,
+  QFS_OVERWRITE_HOLD_READ,
+  QFS_OVERWRITE_HOLD_CREATE,
+  QFS_OVERWRITE_HOLD_WRITE
+} QfsOverwriteHold;
 
 struct QfsHandle {
   QfsInode *inode;    /* The open file's inode, to which the handle holds a reference. */
@@ -71,7 +76,7 @@ struct QfsHandle {
   GList link; /* Link in inode->handles until the handle is closed. */
 
   QfsWriterState writer; /* Changed only by qfs_handle_set_writer_locked. */
-  /* The error of a truncation that failed when the lease expired. fsync reports it for as long as
+  /* The error of a truncation that failed when the hold expired. fsync reports it for as long as
    * the state is QFS_WRITER_FAILED. */
   QfsStatus expiry_failure;
   /* Wall-clock time of the open with O_TRUNC, or 0. It is reported as the file's mtime until
@@ -92,9 +97,9 @@ struct QfsHandle {
   guint64 program;
   gint64 opened_us; /* Monotonic time of the open; constant. */
 
-  QfsLease lease;
-  gint64 lease_until_us; /* Monotonic deadline of the lease. */
-  GList lease_link;      /* Link in fs->leases while the handle has a lease. */
+  QfsOverwriteHold hold;
+  gint64 hold_until_us; /* Monotonic deadline of the hold. */
+  GList hold_link;      /* Link in fs->holds while the handle has a hold. */
 
   /* For an O_TRUNC writer: the inode's count of page cache fills at the time of the open
    * (page_cache.h). */
@@ -142,7 +147,7 @@ gboolean qfs_inode_has_deferred_change_locked(const QfsInode *inode);
 /* Returns TRUE if a WRITE that replaces the inode's value is in progress. */
 gboolean qfs_inode_is_committing_locked(const QfsInode *inode);
 /* Returns TRUE if the inode has a deferred change that must be stored before `thread` looks at
- * the file, because that thread made the change or its handle is closed or has no lease. Pass 0
+ * the file, because that thread made the change or its handle is closed or has no hold. Pass 0
  * to disregard the thread. */
 gboolean qfs_inode_must_store_deferred_locked(const QfsInode *inode, pid_t thread);
 /* Starts storing the deferred change of an inode that is not blocked. A failure is logged and

@@ -1,7 +1,7 @@
 fs_sources += files(
   'write_back.c',
   'handle.c',
-  'lease.c',
+  'overwrite_hold.c',
   'orphans.c',
   'page_cache.c',
   'patches.c',

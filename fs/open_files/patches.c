@@ -24,7 +24,7 @@ typedef struct {
 struct QfsPatches {
   QfsFs *fs;
   GHashTable *files; /* Maps the QfsInode of each file that has patches to its Patched struct. */
-  guint total;       /* Sum of the counts of all files, which J2 limits. */
+  guint total;       /* Sum of the counts of all files, which PT2 limits. */
   gboolean is_armed; /* TRUE while a timer is set to look for files to compact. */
   /* A reference to the inode whose patches are being compacted, or NULL if there is none. */
   QfsInode *compacting;

@@ -30,8 +30,8 @@ void qfs_value_updated_locked(QfsInode *inode, guint64 timestamp) {
   inode->value.updated = MAX(inode->value.updated, timestamp);
 }
 
-void qfs_value_unleased_write_locked(QfsInode *inode, guint64 timestamp) {
-  inode->value.unleased_write = MAX(inode->value.unleased_write, timestamp);
+void qfs_value_write_without_hold_locked(QfsInode *inode, guint64 timestamp) {
+  inode->value.write_without_hold = MAX(inode->value.write_without_hold, timestamp);
 }
 
 void qfs_value_unknown_change_locked(QfsInode *inode) {
@@ -39,7 +39,7 @@ void qfs_value_unknown_change_locked(QfsInode *inode) {
     return;
   /* The timestamp of the change is unknown, but it is later than that of the cached version. */
   qfs_value_replaced_locked(inode, inode->record->timestamp + 1);
-  qfs_value_unleased_write_locked(inode, inode->record->timestamp + 1);
+  qfs_value_write_without_hold_locked(inode, inode->record->timestamp + 1);
 }
 
 /* Hands `version` to the readers of the same value that already protect its chunks. A change in
@@ -87,7 +87,8 @@ gboolean qfs_reader_keeps_version_locked(const QfsHandle *handle, guint64 offset
   if (is_being_replaced_locked(inode))
     return TRUE;
   if (is_replaced(handle))
-    return handle->reader != QFS_READER_AT_END || inode->value.unleased_write < inode->value.began;
+    return handle->reader != QFS_READER_AT_END ||
+           inode->value.write_without_hold < inode->value.began;
   return handle->version->timestamp >= inode->value.updated;
 }
 

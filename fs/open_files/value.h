@@ -13,7 +13,8 @@
  *   - Otherwise it keeps its value, without a time limit and past the end of the file, and sees the
  *     changes that are made to that value.
  *   - After it has been told of the end of a replaced value, it moves on only if the current value
- *     has been written without a lease, as a log is. This lets `tail -f` follow a restarted log.
+ *     has been written without an overwrite hold, as a log is. This lets `tail -f` follow a
+ *     restarted log.
  *   - Page fills and all other handles get the current value.
  *
  * Threading: functions whose names end in _locked are called with fs->lock held. None of them
@@ -27,8 +28,8 @@
 void qfs_value_replaced_locked(QfsInode *inode, guint64 timestamp);
 /* Records that the version with `timestamp` has changed a value in place. */
 void qfs_value_updated_locked(QfsInode *inode, guint64 timestamp);
-/* Records that the version with `timestamp` was written without a lease of this mount. */
-void qfs_value_unleased_write_locked(QfsInode *inode, guint64 timestamp);
+/* Records that the version with `timestamp` was written without an overwrite hold of this mount. */
+void qfs_value_write_without_hold_locked(QfsInode *inode, guint64 timestamp);
 /* Records that the file may have changed in any way since its cached version. Its readers finish
  * their versions and then move on. */
 void qfs_value_unknown_change_locked(QfsInode *inode);

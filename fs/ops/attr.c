@@ -61,7 +61,7 @@ static void look_up_again(QfsCall *call) {
     find_by_number(call, qfs_node_id_number(((Lookup *)call)->handle_ino));
 }
 
-/* Deletes the expired file `key` before the LOOKUP reports it as absent (D1 in due.h). Takes
+/* Deletes the expired file `key` before the LOOKUP reports it as absent (DU1 in due.h). Takes
  * ownership of `key`. */
 static void found_expired(QfsCall *call, char *key) {
   if (!call->fs->engine->config.is_read_only) {

@@ -181,7 +181,8 @@ static void copy_next_piece(Copy *copy) {
   piece->write.io.data = g_steal_pointer(&copy->read.io.data);
   piece->write.written = copy_written;
   piece->copy = copy;
-  /* Each fetch counts as a new READ, or a long copy would keep the source's lease from expiring. */
+  /* Each fetch counts as a new READ, or a long copy would keep the source's overwrite hold from
+   * expiring. */
   g_mutex_lock(&reader->fs->calls_lock);
   reader->arrived_us = writer->arrived_us;
   g_mutex_unlock(&reader->fs->calls_lock);

@@ -10,8 +10,8 @@ static void run_fsync(QfsCall *call) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   QFS_LOCK_SCOPE(fs);
-  /* No call was waiting when the truncation failed at the end of the lease, so fsync reports the
-   * error. */
+  /* No call was waiting when the truncation failed at the end of the overwrite hold, so fsync
+   * reports the error. */
   if (call->failure == QFS_OK)
     call->failure = call->handle->expiry_failure;
   if (qfs_call_store_deferred_first_locked(call, inode, QFS_DEFERRED_ALL) == QFS_SUSPENDED)

@@ -9,7 +9,7 @@
 #include "fs/inode/setid.h"
 #include "fs/inode/unlinked.h"
 #include "fs/multihost/programs.h"
-#include "fs/open_files/lease.h"
+#include "fs/open_files/overwrite_hold.h"
 #include "fs/open_files/page_cache.h"
 #include "fs/ops/control.h"
 #include "fs/ops/lock.h"
@@ -76,7 +76,7 @@ static void reply_handle_locked(QfsCall *call, QfsHandle *handle) {
   QfsOpenCall *op = (QfsOpenCall *)call;
   QfsFs *fs = call->fs;
   handle->thread = call->thread;
-  qfs_lease_grant_locked(op, handle);
+  qfs_overwrite_hold_grant_locked(op, handle);
   handle->program = op->program;
   op->program = 0;
   qfs_unlinked_open_succeeded_locked(call);
@@ -292,7 +292,7 @@ static void run_open(QfsCall *call) {
   }
   if (fs->sharing->prepare_open_locked(call) == QFS_SUSPENDED)
     return;
-  if (qfs_lease_wait_locked(op) == QFS_SUSPENDED)
+  if (qfs_overwrite_hold_wait_locked(op) == QFS_SUSPENDED)
     return;
   const gboolean is_read_write = access != O_WRONLY && (access != O_RDONLY || truncates);
   const gboolean stores_deferred =

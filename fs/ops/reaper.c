@@ -165,7 +165,8 @@ static gboolean reap_batch(QfsReaper *reaper, char **after) {
 }
 
 /* Deletes one batch of the files that became due after `since_ms`, unless the pass has reached them
- * at the name `after`. A lease then does not have to wait for a backlog of older deadlines. */
+ * at the name `after`. A short-lived key then does not have to wait for a backlog of older
+ * deadlines. */
 static void reap_recent(QfsReaper *reaper, const char *after, gint64 since_ms) {
   g_autofree char *from = qfs_expiry_name_before(since_ms);
   if (g_strcmp0(after, from) < 0)

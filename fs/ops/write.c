@@ -43,10 +43,10 @@ static void apply_write_result_locked(QfsWriteCall *op, const QfsRequest *reques
     qfs_inode_end_pending_locked(fs, inode);
   }
   qfs_inode_end_replacing_locked(fs, inode, handle);
-  /* A value that is written without a lease is treated as a log, which readers of the replaced
-   * value may move on to (value.h). */
-  if (handle->lease == QFS_LEASE_NONE && qfs_record_exists(request->record))
-    qfs_value_unleased_write_locked(inode, request->record->timestamp);
+  /* A value that is written without an overwrite hold is treated as a log, which readers of the
+   * replaced value may move on to (value.h). */
+  if (handle->hold == QFS_OVERWRITE_HOLD_NONE && qfs_record_exists(request->record))
+    qfs_value_write_without_hold_locked(inode, request->record->timestamp);
   if (!handle->truncates && !op->io.is_cached)
     /* More direct writes are likely, so new readers should bypass the page cache. */
     inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
@@ -108,7 +108,7 @@ static QfsRequest *write_request_locked(QfsCall *call) {
     request->flags |= QFS_WRITE_APPEND;
   if (op->is_writeback)
     /* The file may have been truncated since the page was modified, so writeback must not extend it
-     * (P5 in page_cache.h). */
+     * (PC5 in page_cache.h). */
     request->flags |= QFS_WRITE_KEEP_SIZE;
   else if (op->replaces || qfs_inode_has_deferred_change_locked(inode))
     request->flags |= QFS_WRITE_REPLACE; /* This write also carries out the deferred truncation. */
@@ -125,10 +125,10 @@ static QfsRequest *write_request_locked(QfsCall *call) {
 
 /* Returns TRUE if a WRITE must modify the value in place rather than replace it, because the
  * handle's truncation is already stored and the write appends, starts at a nonzero offset or comes
- * after the lease. */
+ * after the overwrite hold. */
 static gboolean must_write_in_place_locked(const QfsWriteCall *op) {
   return op->io.call.handle->writer == QFS_WRITER_TRUNCATED && !op->is_writeback &&
-         (op->io.offset != 0 || op->appends || op->io.call.handle->lease == QFS_LEASE_NONE);
+         (op->io.offset != 0 || op->appends || op->io.call.handle->hold == QFS_OVERWRITE_HOLD_NONE);
 }
 
 static void run_write(QfsCall *call) {
@@ -148,7 +148,7 @@ static void run_write(QfsCall *call) {
   if (must_write_in_place_locked(op))
     qfs_handle_set_writer_locked(fs, handle, QFS_WRITER_WRITING);
   /* The kernel may write back a mapped page at any time, so writeback is ordered before a deferred
-   * truncation and never carries it out (P5 in page_cache.h). */
+   * truncation and never carries it out (PC5 in page_cache.h). */
   const gboolean replaces =
       handle->truncates && handle->writer != QFS_WRITER_WRITING && !op->is_writeback;
   const gboolean is_in_place =
@@ -156,7 +156,7 @@ static void run_write(QfsCall *call) {
   /* Wait for any exclusive operation on the inode, such as a rename, because it may change the key.
    * A write in place also waits until a deferred creation or truncation is stored, because that
    * change came first. Any other write(2) stores the change in the same put, so that readers
-   * never see the file empty (H1 in handle.h). */
+   * never see the file empty (HA1 in handle.h). */
   if (qfs_call_store_deferred_first_locked(
           call, inode, is_in_place ? QFS_DEFERRED_ALL : QFS_DEFERRED_NONE) == QFS_SUSPENDED)
     return;
@@ -205,7 +205,7 @@ void qfs_write_call_start(QfsWriteCall *op) {
   call->run = run_write;
   call->drop_pages = op->io.is_cached ? drop_range : NULL;
   /* qfs_call_start_change waits for the deferred changes of files that were closed earlier, because
-   * their close(2) has already returned (H4 in handle.h). */
+   * their close(2) has already returned (HA4 in handle.h). */
   if (call->handle->kind == QFS_HANDLE_CONTROL)
     qfs_call_start_change(call, qfs_control_write_call);
   else if (op->io.offset + op->io.size > QFS_VALUE_MAX)

@@ -17,7 +17,7 @@ typedef struct {
    * with its id. */
   GPtrArray *intents;
   /* Those elements of `records` (borrowed) whose tails the redo log replaces by a reference to the
-   * database (R9 in redo.h). */
+   * database (RE9 in redo.h). */
   GPtrArray *references;
 } QfsChanges;
 

@@ -18,10 +18,11 @@
  * frame has the file id of its database, or 0 for a new page. That reveals another node's WAL.
  *
  * Invariants
- *  P1. Reading a corrupt page or any part of it through the VFS fails with SQLITE_IOERR_DATA.
- *  P2. A checkpoint copies a corrupt frame to the database with an invalid checksum. The
- *      checkpoint thus completes, and the page stays recognizable as corrupt.
- *  P3. A database without trailers, such as one of an earlier version, is passed through unchanged.
+ *  PG1. Reading a corrupt page or any part of it through the VFS fails with SQLITE_IOERR_DATA.
+ *  PG2. A checkpoint copies a corrupt frame to the database with an invalid checksum. The
+ *       checkpoint thus completes, and the page stays recognizable as corrupt.
+ *  PG3. A database without trailers, such as one of an earlier version, is passed through
+ *       unchanged.
  *
  * Threading: any thread may call these functions.
  */

@@ -124,6 +124,15 @@ def broken_links(page, text):
             yield f"{page}: {link}: the target is not installed with the guides"
 
 
+def repeated_labels(sources):
+    """Yields the prefixes of invariant labels, such as KV in "KV3.", that several of these texts define. S numbers the guarantees."""
+    owners = collections.defaultdict(set, S={SEMANTICS})
+    for path, text in sources.items():
+        for prefix in re.findall(r"^ \* +(?:- )?([A-Z]{1,2})1\. ", text, re.M):
+            owners[prefix].add(path)
+    return (f"{prefix}: {', '.join(sorted(paths))}" for prefix, paths in owners.items() if len(paths) > 1)
+
+
 def undetected_mistakes():
     """Runs the checks on text with deliberate mistakes, and yields each result that differs from the expected one."""
     text = without_code("    code\n\nOne. [S1]\n\nTwo.\n\n- Three. [S2]\n- Four. [S2]\n\n| head |\n|---|\n| five [S3] |\n| six [S4] |\n")
@@ -142,6 +151,7 @@ def undetected_mistakes():
         ("missing cases", len(list(missing_cases(table))), 3),
         ("missing files", len(list(missing_files("see test_nosuchtest.sh"))), 1),
         ("wrong ratios", list(unsupported_ratios("`a` takes about 2 times, `b` 3 times", " a, x 9 2.1 \n b, x 3 4 ")), ["b: 3"]),
+        ("repeated labels", list(repeated_labels({"a": " * - AB1. x", "b": " *  AB1. y", "c": " * AC1. z"})), ["AB: a, b"]),
         ("broken links", len(list(broken_links("README.md", "[x](#y) [x](nowhere.md)"))), 2),
     ]:
         if got != expected:
@@ -168,6 +178,7 @@ def main():
     semantics = without_code(texts[SEMANTICS])
     details = semantics[semantics.index("\n## Guarantees\n"):]  # The introduction and the tenets only summarise these.
     case_count = len(cited_cases(texts[GUARANTEES]))
+    sources = [path for top in ("cluster", "fs", "storage", "tests") for path in glob.glob(f"{top}/**/*.[ch]", root_dir=ROOT, recursive=True)]
     readme_lines = texts["README.md"].count("\n")
 
     check("every test file that a document names exists", missing_files(everything))
@@ -179,6 +190,7 @@ def main():
     check("the README links to every page", (page for page in linked_from_readme if f"]({page})" not in texts["README.md"]))
     check("the README's ratios are those of the benchmarks", unsupported_ratios(texts["README.md"], texts["tests/bench/README.md"]))
     check("the README fits on two screens", [] if readme_lines <= README_MAX_LINES else [f"it has {readme_lines} lines"])
+    check("the labels of invariants are unique", repeated_labels({path: read(path) for path in sources}))
     check("these checks detect deliberate mistakes", undetected_mistakes())
     print(f"1..{points}")
     return 1 if failed else 0

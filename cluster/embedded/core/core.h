@@ -174,7 +174,7 @@ struct QfsCoordinator {
   gboolean recover_again;
   QfsNodeSet waits_logged; /* Missing nodes that the log has already named as being waited for. */
   /* The nodes that were missing when the last recovery stopped at a discarded row, or 0. It is
-   * tried again when that set changes or is evicted (rule U3 in recovery/degraded_start.c). */
+   * tried again when that set changes or is evicted (rule DS3 in recovery/degraded_start.c). */
   QfsNodeSet degraded_start_lacked;
   /* Numbers of records and chunks copied to nodes whose replicas were damaged. */
   guint64 restored_records, restored_chunks;

@@ -5,15 +5,15 @@
  * not answer the heartbeat is *silent*, meaning that its process or its link is gone. A node
  * that does answer is *slow*.
  *
- * - L1. A silent node is suspected after half the request timeout if the other nodes can do
+ * - LI1. A silent node is suspected after half the request timeout if the other nodes can do
  *   without it, at once or after a catch-up or a recovery. If they cannot, the requests that need
  *   it fail at their deadlines, and later requests fail at once.
- * - L2. A slow node is suspected only if enough other nodes are several times faster. It still
+ * - LI2. A slow node is suspected only if enough other nodes are several times faster. It still
  *   counts as present, so requests that the others cannot complete alone wait for it.
- * - L3. Request deadlines are paused while the present nodes suffice and one of them waits for
+ * - LI3. Request deadlines are paused while the present nodes suffice and one of them waits for
  *   its disk. A suspected node does not count for this while a node from which it must catch up
  *   is silent, or while the store is closing, because it cannot catch up then.
- * - L4. The deadlines of requests that wait for other requests, for example for the lock of a
+ * - LI4. The deadlines of requests that wait for other requests, for example for the lock of a
  *   key, are also paused while the present nodes suffice, because no node is at fault. They keep
  *   running while a write waits for disk space, which may never become free.
  *

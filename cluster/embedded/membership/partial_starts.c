@@ -9,11 +9,11 @@
  * version from before that start is discarded.
  *
  * Invariants:
- * - P1. While keys are blocked, the view's list of in-sync sets with non-durable writes keeps
+ * - PA1. While keys are blocked, the view's list of in-sync sets with non-durable writes keeps
  *   its order. The first n_sets entries are therefore those that existed at the partial start.
  *   The list is cleared only when all writes are durable, and discard_below then replaces the
  *   records of partial starts.
- * - P2. A record is dropped when a later one covers all the keys that it covered. If there are
+ * - PA2. A record is dropped when a later one covers all the keys that it covered. If there are
  *   still too many records, all keys are blocked instead, so that nothing can rely on what
  *   recovery found.
  */
@@ -25,7 +25,7 @@
 static gboolean accounted_for(const QfsCoordinator *c, const QfsPartialStart *passed,
                               guint64 hash) {
   /* The view's list of in-sync sets does not shrink while partial starts are recorded (invariant
-   * P1). */
+   * PA1). */
   g_assert(passed->n_sets <= c->view.n_non_durable_sets);
   for (guint i = 0; i < passed->n_sets; i++)
     if (qfs_view_set_hides(c, i, &hash, passed->seen, passed->evicted) &&
@@ -68,7 +68,7 @@ void qfs_partial_start_note(const QfsCoordinator *c, QfsView *view) {
   if (n < QFS_PARTIAL_STARTS_MAX)
     view->partial_starts[n++] = now;
   else
-    /* There are too many partial starts to record, so block all keys instead (invariant P2). */
+    /* There are too many partial starts to record, so block all keys instead (invariant PA2). */
     qfs_view_add_all(view);
   view->n_partial_starts = n;
 }

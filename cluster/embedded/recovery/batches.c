@@ -202,7 +202,7 @@ gboolean qfs_recovery_is_intended(const QfsRecovery *r, const QfsRecord *record)
 }
 
 /* Returns TRUE if a discarded row among `rows`, which all have the same key, could be the key's
- * last surviving copy. This can happen only in a recovery that uses out-of-sync nodes (rule U3
+ * last surviving copy. This can happen only in a recovery that uses out-of-sync nodes (rule DS3
  * in degraded_start.c). */
 static gboolean are_discarded_needed(const QfsRecovery *r, const GPtrArray *rows,
                                      GPtrArray *abandoned) {

@@ -3,17 +3,18 @@
  * The corrupt row no longer shows what it replaced, or whether its write was acknowledged. For that
  * key alone, recovery therefore counts the node as missing, and reads the key on all others.
  *
- * - D1. If a node has an intact copy of the write or a later one, that version is completed.
- * - D2. A *witness* is a node with an intact row that no recovery has discarded, or with none. If the
- *   witnesses include a copy of every acknowledged version, the newest of their versions replaces
- *   the corrupt row. A version that is not durable is on a write quorum of one of the view's recent
- *   in-sync sets. A durable one is on every in-sync replica, and on as many nodes as have always
- *   been in sync, up to K.
- * - D3. Otherwise the key is undecided (membership/undecided.h) until enough of the missing nodes
+ * - CW1. If a node has an intact copy of the write or a later one, that version is completed.
+ * - CW2. A *witness* is a node with an intact row that no recovery has discarded, or with none. If
+ *   the witnesses include a copy of every acknowledged version, the newest of their versions
+ *   replaces the corrupt row. A version that is not durable is on a write quorum of one of the
+ *   view's recent in-sync sets. A durable one is on every in-sync replica, and on as many nodes as
+ *   have always been in sync, up to K.
+ * - CW3. Otherwise the key is undecided (membership/undecided.h) until enough of the missing nodes
  *   have been read. A recovery runs when one of them returns or is evicted.
- * - D4. If the witnesses are too few even then, a discarded row may be the last copy and is revived.
- *   If rows were corrupt or nodes evicted instead, the newest intact version is served, and the
- *   possible loss is reported. With no intact version at all, the repair reports a lost file.
+ * - CW4. If the witnesses are too few even then, a discarded row may be the last copy and is
+ *   revived. If rows were corrupt or nodes evicted instead, the newest intact version is served,
+ *   and the possible loss is reported. With no intact version at all, the repair reports a lost
+ *   file.
  *
  * The next start may lack the node with the corrupt row, and would discard the copy on a node that
  * is missing now. A *marker* therefore records each undecided key. It is an ordinary replicated
@@ -198,7 +199,7 @@ void qfs_recovery_scan_markers(QfsCoordinator *c, QfsPeer *peer, const char *aft
 /* ---- Collecting the keys ---- */
 
 void qfs_recovery_note_placeholder(QfsCoordinator *c, guint node, const QfsRecord *placeholder) {
-  /* The node's catch-up removes a discarded write, unless a degraded start may need it (U3). */
+  /* The node's catch-up removes a discarded write, unless a degraded start may need it (DS3). */
   if (!qfs_key_is_marker(placeholder->key) &&
       (c->recovery->is_degraded || qfs_recovery_discarded_since(c, node, placeholder) == 0))
     doubt_of(c->recovery, placeholder->key)->is_recent = TRUE;
@@ -265,7 +266,7 @@ static guint64 discard_mark(const QfsCoordinator *c, guint64 hash) {
   return mark;
 }
 
-/* Returns what rule D2 needs for the corrupt write that this recovery has found, as if no node had
+/* Returns what rule CW2 needs for the corrupt write that this recovery has found, as if no node had
  * been read yet. */
 static Evidence evidence_new(const QfsCoordinator *c, const Doubt *doubt) {
   const QfsRecovery *r = c->recovery;

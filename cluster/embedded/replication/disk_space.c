@@ -5,13 +5,13 @@
  * its backlog would grow with each write until nothing more could be sent, and a recovery would
  * have to wait for that node. These rules prevent that:
  *
- * R1. A write that needs space is sent only if each replica has the space or can be replaced.
- * R2. A node can be replaced if enough nodes on other disks have space for the write and for
- *     their share of the node's data.
- * R3. A write fails with QFS_NO_SPACE only on the basis of fresh disk statistics. While garbage
- *     is being collected, the write waits for up to half of its timeout. Automatic snapshots are
- *     deleted first (history/budget.c), and each step in freeing their space restarts that wait.
- * R4. A garbage collector deletes only as many rows at once as the nodes' logs have space for.
+ * DI1. A write that needs space is sent only if each replica has the space or can be replaced.
+ * DI2. A node can be replaced if enough nodes on other disks have space for the write and for
+ *      their share of the node's data.
+ * DI3. A write fails with QFS_NO_SPACE only on the basis of fresh disk statistics. While garbage
+ *      is being collected, the write waits for up to half of its timeout. Automatic snapshots are
+ *      deleted first (history/budget.c), and each step in freeing their space restarts that wait.
+ * DI4. A garbage collector deletes only as many rows at once as the nodes' logs have space for.
  */
 #include "cluster/embedded/replication/disk_space.h"
 #include "cluster/embedded/core/core.h"

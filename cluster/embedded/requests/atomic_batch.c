@@ -19,14 +19,14 @@
 
 /* Keeps every key that the transaction writes in memory until the commit has reached all
  * replicas, including the keys that the transaction did not read. */
-static void use_keys(const QfsTransaction *t) {
+static void use_keys(const QfsQuorumTxn *t) {
   for (guint i = 0; i < t->txn.n_writes; i++)
     qfs_key_set_base(qfs_key_use(t->c, t->txn.writes[i].record->key), t->txn.writes[i].base);
 }
 
-static void release_keys(const QfsTransaction *t) {
+static void release_keys(const QfsQuorumTxn *t) {
   for (guint i = 0; i < t->txn.n_writes; i++)
-    qfs_key_done(t->c, qfs_transaction_key(t, i));
+    qfs_key_done(t->c, qfs_quorum_txn_key(t, i));
 }
 
 static void committed(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
@@ -64,10 +64,10 @@ static void intended(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data
 
 static void refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsOp *op = data;
-  const QfsTransaction *t = op->extra;
+  const QfsQuorumTxn *t = op->extra;
   /* The new versions can be rolled back, because no later write has built on them. */
   for (guint i = 0; i < t->txn.n_writes; i++)
-    qfs_key_take_back(c, qfs_transaction_key(t, i), write);
+    qfs_key_take_back(c, qfs_quorum_txn_key(t, i), write);
   release_keys(t);
   qfs_op_finish(c, op, QFS_NO_SPACE);
   qfs_op_release(c, op);
@@ -183,14 +183,14 @@ static QfsNodeSet targets_of(QfsCoordinator *c, const guint64 *hashes, guint n) 
   return qfs_write_targets(c, &probe);
 }
 
-void qfs_commit_batch(QfsTransaction *t) {
+void qfs_commit_batch(QfsQuorumTxn *t) {
   QfsCoordinator *c = t->c;
   const QfsNodeSet missing = qfs_peers_missing(c, qfs_peers_silent(c));
   const guint n = t->txn.n_writes;
   guint64 hashes[QFS_TXN_WRITES_MAX];
   use_keys(t);
   for (guint i = 0; i < n; i++) {
-    const QfsKey *key = qfs_transaction_key(t, i);
+    const QfsKey *key = qfs_quorum_txn_key(t, i);
     hashes[i] = key->hash;
     if (!qfs_key_has_quorum(c, key, missing)) {
       release_keys(t);

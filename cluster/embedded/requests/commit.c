@@ -5,13 +5,13 @@
 #include "cluster/trash_policy.h"
 #include "storage/mutation.h"
 
-void qfs_commit_answer(QfsTransaction *t) {
+void qfs_commit_answer(QfsQuorumTxn *t) {
   if (t->op->request != NULL)
     qfs_txn_fill_in(&t->txn, t->op->request);
   qfs_op_finish(t->c, t->op, t->txn.status);
 }
 
-static void notify_watchers(const QfsTransaction *t) {
+static void notify_watchers(const QfsQuorumTxn *t) {
   const QfsCoordinatorConfig *config = &t->c->config;
   if (t->txn.n_writes > 1 && t->op->request != NULL && MUTATION(rename_not_notified))
     return;
@@ -21,11 +21,11 @@ static void notify_watchers(const QfsTransaction *t) {
 
 /* The engine's clock counts only milliseconds. `log` takes a successor with a later time for a sign
  * that other values came in between. */
-static gint64 change_time_ns(QfsTransaction *t) {
+static gint64 change_time_ns(QfsQuorumTxn *t) {
   return MAX(t->txn.ops->wall_ns(&t->txn), t->op->request != NULL ? t->op->request->now_ns : 0);
 }
 
-static guint64 keep_deleted(QfsTransaction *t, const QfsTxnWrite *write) {
+static guint64 keep_deleted(QfsQuorumTxn *t, const QfsTxnWrite *write) {
   const guint32 process = t->op->request != NULL ? qfs_request_removal(t->op->request).process : 0;
   const gint64 time_ns =
       qfs_record_exists(write->record) ? change_time_ns(t) : write->record->attr.ctime_ns;
@@ -36,16 +36,16 @@ static guint64 keep_deleted(QfsTransaction *t, const QfsTxnWrite *write) {
 }
 
 /* Counts the write if it replaces a whole value. Returns TRUE if that value goes to the trash. */
-static gboolean count_replacement(const QfsTransaction *t, guint i) {
+static gboolean count_replacement(const QfsQuorumTxn *t, guint i) {
   QfsCoordinator *c = t->c;
   if (MUTATION(replaced_value_skips_trash))
     return FALSE;
   return t->txn.replaces_value && c->config.history_s != 0 &&
-         qfs_trash_count_replacement(c->history.trash, qfs_transaction_key(t, i)->hash,
+         qfs_trash_count_replacement(c->history.trash, qfs_quorum_txn_key(t, i)->hash,
                                      c->env->now_us(c->env));
 }
 
-static guint64 keep_value(QfsTransaction *t, const QfsRecord *value) {
+static guint64 keep_value(QfsQuorumTxn *t, const QfsRecord *value) {
   g_autoptr(QfsRecord) entry = qfs_record_copy(value);
   qfs_trash_entry_mark_replaced(entry, change_time_ns(t));
   QFS_ANNOUNCE(before_deletion, t->c);
@@ -54,7 +54,7 @@ static guint64 keep_value(QfsTransaction *t, const QfsRecord *value) {
 
 /* Stores the replaced versions that snapshots or the trash need. This must happen before the new
  * versions are sent. */
-static void keep_replaced(QfsTransaction *t) {
+static void keep_replaced(QfsQuorumTxn *t) {
   QfsCoordinator *c = t->c;
   QFS_ANNOUNCE(before_change, c);
   t->snapshot = qfs_history_newest_snapshot(c);
@@ -74,7 +74,7 @@ static void keep_replaced(QfsTransaction *t) {
   }
 }
 
-QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
+QfsMessage *qfs_commit_message(QfsQuorumTxn *t, QfsMessageType type) {
   QfsCoordinator *c = t->c;
   if (!t->is_atime_update)
     keep_replaced(t);
@@ -84,7 +84,7 @@ QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
   t->is_sent_durably = message->durable;
   message->records = qfs_records_new();
   for (guint i = 0; i < t->txn.n_writes; i++) {
-    QfsKey *key = qfs_transaction_key(t, i);
+    QfsKey *key = qfs_quorum_txn_key(t, i);
     QfsRecord *record = t->txn.writes[i].record;
     /* A version is sent only if it wins over all earlier versions of its key. */
     g_assert(qfs_record_compare(record, key->newest) > 0);
@@ -107,7 +107,7 @@ QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type) {
  * more. If some of the chunks were written before a snapshot, historical versions may still use
  * them. The value is then queued for a search for unneeded chunks instead of being deleted as a
  * whole. */
-static void drop_object(const QfsTransaction *t, guint64 seq, const QfsRecord *base) {
+static void drop_object(const QfsQuorumTxn *t, guint64 seq, const QfsRecord *base) {
   if (t->snapshot != 0 && qfs_spans_get(base->spans, 0).lo <= t->snapshot &&
       !MUTATION(history_object_discarded))
     qfs_history_sweep_object(t->c, seq, base->object);
@@ -115,7 +115,7 @@ static void drop_object(const QfsTransaction *t, guint64 seq, const QfsRecord *b
     qfs_garbage_add(t->c, seq, QFS_DISCARD_OBJECT, base->object, NULL);
 }
 
-void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq) {
+void qfs_commit_acknowledged(QfsQuorumTxn *t, guint64 seq) {
   QfsCoordinator *c = t->c;
   const QfsTxn *txn = &t->txn;
   /* Old chunks become garbage only after the acknowledgement, because a refused write must leave
@@ -135,7 +135,7 @@ void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq) {
   for (guint i = 0; i < txn->n_writes; i++) {
     qfs_history_note_replaced(c, txn->writes[i].base, t->snapshot);
     qfs_directory_note(c, txn->writes[i].record);
-    qfs_key_acked(c, qfs_transaction_key(t, i), txn->writes[i].record);
+    qfs_key_acked(c, qfs_quorum_txn_key(t, i), txn->writes[i].record);
     QFS_ANNOUNCE(key_changed, c, txn->writes[i].record->key);
   }
   qfs_commit_answer(t);
@@ -153,24 +153,24 @@ static gboolean frees_space(const QfsTxnWrite *write) {
          g_bytes_get_size(record->xattrs) <= g_bytes_get_size(base->xattrs);
 }
 
-gboolean qfs_commit_has_space(QfsTransaction *t) {
+gboolean qfs_commit_has_space(QfsQuorumTxn *t) {
   const QfsTxnWrite *write = &t->txn.writes[0];
   if (!qfs_quota_admits(t->c, t->op, write))
     return FALSE;
   return !qfs_record_exists(write->record) || frees_space(write) || t->txn.is_promised ||
-         qfs_disk_space_for(t->c, t->op, qfs_transaction_key(t, 0)->hash,
+         qfs_disk_space_for(t->c, t->op, qfs_quorum_txn_key(t, 0)->hash,
                             g_bytes_get_size(write->record->tail));
 }
 
 static void record_on_quorum(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
-  QfsTransaction *t = ((QfsOp *)data)->extra;
+  QfsQuorumTxn *t = ((QfsOp *)data)->extra;
   if (t->chunks.rows != NULL)
     qfs_chunks_retire(t);
   qfs_commit_acknowledged(t, write->seq);
 }
 
 static void record_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
-  QfsTransaction *t = ((QfsOp *)data)->extra;
+  QfsQuorumTxn *t = ((QfsOp *)data)->extra;
   qfs_chunks_close(t);
   qfs_object_unstage(c, t->txn.writes[0].record->object);
   qfs_op_unref(c, t->op);
@@ -181,8 +181,8 @@ static void record_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpoint
  * QFS_UNKNOWN instead of QFS_NO_SPACE. */
 static void record_refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
   QfsOp *op = data;
-  const QfsTransaction *t = op->extra;
-  QfsKey *key = qfs_transaction_key(t, 0);
+  const QfsQuorumTxn *t = op->extra;
+  QfsKey *key = qfs_quorum_txn_key(t, 0);
   const gboolean is_last = key->newest == t->txn.writes[0].record;
   const gboolean is_built_on = !is_last || (key->lock_owner != NULL && key->lock_owner->sent);
   if (is_last)
@@ -192,7 +192,7 @@ static void record_refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointe
   qfs_op_unref(c, op);
 }
 
-void qfs_commit_record(QfsTransaction *t) {
+void qfs_commit_record(QfsQuorumTxn *t) {
   QfsMessage *message = qfs_commit_message(t, QFS_MESSAGE_APPLY);
   /* A record whose chunks are already stored cannot be refused. It uses the nodes' reserved disk
    * space, or waits for space. */
@@ -200,7 +200,7 @@ void qfs_commit_record(QfsTransaction *t) {
   message->may_use_reserve = has_chunks || t->txn.is_promised;
   message->apply.patch_seq = t->chunks.patch_seq;
   message->apply.makes_space = !has_chunks && frees_space(&t->txn.writes[0]);
-  qfs_write_start(t->c, message, &qfs_transaction_key(t, 0)->hash, 1, FALSE, qfs_op_ref(t->op),
+  qfs_write_start(t->c, message, &qfs_quorum_txn_key(t, 0)->hash, 1, FALSE, qfs_op_ref(t->op),
                   record_on_quorum, record_complete, has_chunks ? NULL : record_refused);
   qfs_op_unlock_keys(t->c, t->op);
 }
@@ -217,7 +217,7 @@ static void confirmed_everywhere(QfsCoordinator *c, QfsReplicatedWrite *write, g
 
 /* A replica may have been lost since the version was acknowledged. In that case the version is
  * sent again before the request is answered. */
-void qfs_commit_confirm(QfsTransaction *t) {
+void qfs_commit_confirm(QfsQuorumTxn *t) {
   QfsCoordinator *c = t->c;
   const QfsRecord *stored = t->txn.record;
   const guint64 hash = qfs_key_hash(stored->key);

@@ -26,13 +26,13 @@ gboolean qfs_record_is_moved(const QfsRecord *record) {
          record->object.placement != qfs_key_hash(record->key);
 }
 
-static gboolean begin_sync(QfsTransaction *t, const char *key, guint64 seq) {
+static gboolean begin_sync(QfsQuorumTxn *t, const char *key, guint64 seq) {
   t->synced = seq;
-  qfs_transaction_flush(t, key);
+  qfs_quorum_txn_flush(t, key);
   return FALSE;
 }
 
-static gboolean leaves_home_unsynced(const QfsTransaction *t, const QfsRecord *base) {
+static gboolean leaves_home_unsynced(const QfsQuorumTxn *t, const QfsRecord *base) {
   if (base == NULL || qfs_object_is_none(base->object) ||
       base->seq <= MAX(t->c->durable_mark, t->synced) || MUTATION(moved_chunks_not_synced))
     return FALSE;
@@ -44,7 +44,7 @@ static gboolean leaves_home_unsynced(const QfsTransaction *t, const QfsRecord *b
   return owner != NULL && (qfs_record_is_moved(owner) || !MUTATION(intent_before_chunks_synced));
 }
 
-gboolean qfs_chunks_may_move(QfsTransaction *t) {
+gboolean qfs_chunks_may_move(QfsQuorumTxn *t) {
   const QfsTxn *txn = &t->txn;
   if (txn->n_writes == 1) {
     const gboolean is_staged =
@@ -62,7 +62,7 @@ gboolean qfs_chunks_may_move(QfsTransaction *t) {
       continue;
     /* Wait until the key's newest version is acknowledged, because a SYNC request flushes only
      * acknowledged writes. */
-    if (!qfs_key_wait_acked(qfs_transaction_key(t, i), t->op))
+    if (!qfs_key_wait_acked(qfs_quorum_txn_key(t, i), t->op))
       return FALSE;
     only = newest == 0 ? base->key : NULL;
     newest = MAX(newest, base->seq);

@@ -14,7 +14,7 @@
 
 #include <string.h>
 
-static gboolean stop(QfsTransaction *t) {
+static gboolean stop(QfsQuorumTxn *t) {
   t->is_stopped = TRUE;
   return FALSE;
 }
@@ -22,11 +22,11 @@ static gboolean stop(QfsTransaction *t) {
 /* Finishes a read that the transaction's decision function (rule) asked for, and runs that
  * function again unless it is still executing. */
 static void read_ended(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
-  const QfsTransaction *t = op->extra;
+  const QfsQuorumTxn *t = op->extra;
   if (status != QFS_OK)
     qfs_op_finish(c, op, status);
   else if (!t->is_deciding)
-    qfs_transaction_run(c, op);
+    qfs_quorum_txn_run(c, op);
   qfs_op_unref(c, op);
 }
 
@@ -42,12 +42,12 @@ static gboolean comes_after(const char *key, const char *other) {
 static void key_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
   QfsOp *op = data;
   if (status == QFS_OK && !op->dead)
-    qfs_key_set_base(((QfsTransaction *)op->extra)->fetching, record);
+    qfs_key_set_base(((QfsQuorumTxn *)op->extra)->fetching, record);
   read_ended(c, op, status);
 }
 
 static gboolean ask_keys(QfsTxn *txn, const char *const *names, guint n, const QfsRecord **out) {
-  QfsTransaction *t = (QfsTransaction *)txn;
+  QfsQuorumTxn *t = (QfsQuorumTxn *)txn;
   QfsKey *keys[2];
   g_assert(n <= G_N_ELEMENTS(keys));
   const guint first = n == 2 && comes_after(names[0], names[1]);
@@ -69,7 +69,7 @@ static gboolean ask_keys(QfsTxn *txn, const char *const *names, guint n, const Q
   return TRUE;
 }
 
-QfsKey *qfs_transaction_key(const QfsTransaction *t, guint i) {
+QfsKey *qfs_quorum_txn_key(const QfsQuorumTxn *t, guint i) {
   if (t->op->n_keys == 1 && t->txn.n_writes == 1)
     return t->op->keys[0];
   return qfs_key_find(t->c, t->txn.writes[i].record->key);
@@ -97,7 +97,7 @@ static void answer_free(gpointer data) {
 /* Returns the cached result of a directory query if the previous run of the transaction's
  * decision function made the same query at the same point. Otherwise returns a new, empty
  * result. */
-static Answer *next_answer(QfsTransaction *t, int question, guint64 number) {
+static Answer *next_answer(QfsQuorumTxn *t, int question, guint64 number) {
   if (t->answers == NULL)
     t->answers = g_ptr_array_new_with_free_func(answer_free);
   const guint i = t->n_asked++;
@@ -112,7 +112,7 @@ static Answer *next_answer(QfsTransaction *t, int question, guint64 number) {
 }
 
 static Answer *awaited_answer(const QfsOp *op) {
-  const GPtrArray *answers = ((const QfsTransaction *)op->extra)->answers;
+  const GPtrArray *answers = ((const QfsQuorumTxn *)op->extra)->answers;
   return answers->pdata[answers->len - 1];
 }
 
@@ -124,13 +124,13 @@ static void directory_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
   read_ended(c, data, status);
 }
 
-static gboolean wait_for_claim(QfsTransaction *t) {
+static gboolean wait_for_claim(QfsQuorumTxn *t) {
   qfs_op_park_behind_others(t->c, t->op);
   return stop(t);
 }
 
 static gboolean ask_directory(QfsTxn *txn, guint64 number, QfsHold hold, const QfsRecord **out) {
-  QfsTransaction *t = (QfsTransaction *)txn;
+  QfsQuorumTxn *t = (QfsQuorumTxn *)txn;
   const Answer *answer = next_answer(t, (int)hold, number);
   if (!answer->is_known) {
     if ((hold == QFS_HOLD_EXISTS && !qfs_claim_creating(t->c, &t->claims, number)) ||
@@ -151,7 +151,7 @@ static void directory_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *ent
 }
 
 static gboolean ask_is_empty(QfsTxn *txn, guint64 number, gboolean *out) {
-  QfsTransaction *t = (QfsTransaction *)txn;
+  QfsQuorumTxn *t = (QfsQuorumTxn *)txn;
   const Answer *answer = next_answer(t, IS_EMPTY, number);
   if (!answer->is_known) {
     if (!qfs_claim_removing(t->c, &t->claims, number))
@@ -165,7 +165,7 @@ static gboolean ask_is_empty(QfsTxn *txn, guint64 number, gboolean *out) {
 
 /* ---- Timestamps and file numbers ---- */
 
-static gboolean wait_for_ceiling(QfsTransaction *t) {
+static gboolean wait_for_ceiling(QfsQuorumTxn *t) {
   qfs_ceiling_raise(t->c);
   if (t->c->raising_ceiling)
     qfs_op_park(t->c, t->op);
@@ -175,7 +175,7 @@ static gboolean wait_for_ceiling(QfsTransaction *t) {
 }
 
 static gboolean ask_timestamp(QfsTxn *txn, guint64 *out) {
-  QfsTransaction *t = (QfsTransaction *)txn;
+  QfsQuorumTxn *t = (QfsQuorumTxn *)txn;
   if (MUTATION(clock_exceeds_stored_ceiling))
     t->c->clock.ceiling = G_MAXUINT64;
   *out = qfs_hybrid_clock_next(&t->c->clock, t->c->env->wall_ms(t->c->env));
@@ -183,7 +183,7 @@ static gboolean ask_timestamp(QfsTxn *txn, guint64 *out) {
 }
 
 static gboolean ask_number(QfsTxn *txn, guint64 *out) {
-  QfsTransaction *t = (QfsTransaction *)txn;
+  QfsQuorumTxn *t = (QfsQuorumTxn *)txn;
   /* Allocate the file number only once, even if the transaction is retried, to keep file numbers
    * small. */
   if (t->number == 0)
@@ -193,7 +193,7 @@ static gboolean ask_number(QfsTxn *txn, guint64 *out) {
 }
 
 static gint64 ask_wall_ns(QfsTxn *txn) {
-  QfsEnv *env = ((QfsTransaction *)txn)->c->env;
+  QfsEnv *env = ((QfsQuorumTxn *)txn)->c->env;
   return env->wall_ms(env) * 1000000;
 }
 
@@ -203,7 +203,7 @@ static gint64 ask_wall_ns(QfsTxn *txn) {
  * operation waits for their acknowledgement. A transaction may read a version that is still in
  * flight, and an outcome that changes nothing may be reported only once that version is
  * acknowledged. */
-static gboolean has_read_acknowledged(const QfsTransaction *t) {
+static gboolean has_read_acknowledged(const QfsQuorumTxn *t) {
   if (t->txn.confirms && MUTATION(superseded_before_acknowledged))
     return TRUE;
   if (!t->txn.confirms && t->txn.n_writes == 0 && MUTATION(refusal_based_on_pending_write))
@@ -216,7 +216,7 @@ static gboolean has_read_acknowledged(const QfsTransaction *t) {
 
 /* Returns TRUE if the transaction replaces a version that a snapshot needs. That version must be
  * acknowledged before it is stored as history, because a version in flight may still be refused. */
-static gboolean preserves_history(const QfsTransaction *t) {
+static gboolean preserves_history(const QfsQuorumTxn *t) {
   for (guint i = 0; i < t->txn.n_writes; i++)
     if (qfs_history_needs(t->c, t->txn.writes[i].base))
       return TRUE;
@@ -225,18 +225,18 @@ static gboolean preserves_history(const QfsTransaction *t) {
 
 static void synced(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
   if (request->status == QFS_OK)
-    qfs_transaction_run(c, data);
+    qfs_quorum_txn_run(c, data);
   else
     /* The transaction has sent no record yet, so it has certainly not taken effect. */
     qfs_op_finish(c, data, QFS_NO_QUORUM);
   qfs_op_unref(c, data);
 }
 
-void qfs_transaction_flush(QfsTransaction *t, const char *key) {
+void qfs_quorum_txn_flush(QfsQuorumTxn *t, const char *key) {
   qfs_op_sync(t->c, qfs_request_new(QFS_REQUEST_SYNC, key, NULL, NULL), synced, qfs_op_ref(t->op));
 }
 
-static void carry_out(QfsTransaction *t) {
+static void carry_out(QfsQuorumTxn *t) {
   const QfsTxn *txn = &t->txn;
   if (((txn->n_events == 0 || preserves_history(t)) && !has_read_acknowledged(t)) ||
       !qfs_tree_order_may_change(t) || !qfs_chunks_may_move(t))
@@ -253,13 +253,13 @@ static void carry_out(QfsTransaction *t) {
     qfs_commit_record(t);
 }
 
-void qfs_transaction_run(QfsCoordinator *c, QfsOp *op) {
-  QfsTransaction *t = op->extra;
+void qfs_quorum_txn_run(QfsCoordinator *c, QfsOp *op) {
+  QfsQuorumTxn *t = op->extra;
   if (qfs_op_is_dead(c, op))
     return;
   g_assert(!op->sent && !t->is_deciding);
   qfs_op_ref(op);
-  op->step = qfs_transaction_run;
+  op->step = qfs_quorum_txn_run;
   qfs_txn_reset(&t->txn, op->request);
   t->n_asked = 0;
   t->is_stopped = FALSE;
@@ -275,11 +275,11 @@ void qfs_transaction_run(QfsCoordinator *c, QfsOp *op) {
 /* ---- Creating and freeing a transaction ---- */
 
 static void end_claims(QfsCoordinator *c, QfsOp *op) {
-  qfs_claims_end(c, &((QfsTransaction *)op->extra)->claims);
+  qfs_claims_end(c, &((QfsQuorumTxn *)op->extra)->claims);
 }
 
 static void transaction_free(gpointer data) {
-  QfsTransaction *t = data;
+  QfsQuorumTxn *t = data;
   qfs_chunks_close(t);
   qfs_txn_reset(&t->txn, NULL);
   g_clear_pointer(&t->answers, g_ptr_array_unref);
@@ -296,14 +296,14 @@ void qfs_op_change(QfsCoordinator *c, QfsRequest *request, QfsInternalDone done,
       .wall_ns = ask_wall_ns,
       .name_chunks = qfs_chunks_name,
   };
-  QfsOp *op = qfs_op_new(c, request, qfs_transaction_run);
-  QfsTransaction *t = g_new(QfsTransaction, 1);
-  *t = (QfsTransaction){.txn.ops = &questions, .c = c, .op = op};
+  QfsOp *op = qfs_op_new(c, request, qfs_quorum_txn_run);
+  QfsQuorumTxn *t = g_new(QfsQuorumTxn, 1);
+  *t = (QfsQuorumTxn){.txn.ops = &questions, .c = c, .op = op};
   op->own_done = done;
   op->own_data = data;
   op->on_release = end_claims;
   op->extra = t;
   op->extra_free = transaction_free;
   qfs_wake_at(c, op->deadline_us);
-  qfs_transaction_run(c, op);
+  qfs_quorum_txn_run(c, op);
 }

@@ -77,42 +77,42 @@ typedef struct {
   /* The following fields belong to tree_order.c. */
   gboolean changes_parent;   /* The transaction moves or links a file into another directory. */
   gboolean has_flushed_tree; /* The changes that it depends on are flushed or being flushed. */
-} QfsTransaction;
+} QfsQuorumTxn;
 
 /* ---- transaction.c ---- */
 
 /* Runs the function (rule) that decides the transaction's request, and carries out the decision.
  * This is the first step of the operation. */
-void qfs_transaction_run(QfsCoordinator *c, QfsOp *op);
+void qfs_quorum_txn_run(QfsCoordinator *c, QfsOp *op);
 /* Returns the in-memory state of the key that the transaction's write `i` changes. */
-QfsKey *qfs_transaction_key(const QfsTransaction *t, guint i);
+QfsKey *qfs_quorum_txn_key(const QfsQuorumTxn *t, guint i);
 /* Flushes the acknowledged writes of `key`, or of all keys if it is NULL, and then runs the
  * transaction again. If the flush fails, the request fails with QFS_NO_QUORUM. */
-void qfs_transaction_flush(QfsTransaction *t, const char *key);
+void qfs_quorum_txn_flush(QfsQuorumTxn *t, const char *key);
 
 /* ---- commit.c ---- */
 
 /* Answers the request with the result that the transaction has decided on. */
-void qfs_commit_answer(QfsTransaction *t);
+void qfs_commit_answer(QfsQuorumTxn *t);
 /* Answers the request once txn.record, a version that is already stored, is on a write quorum. */
-void qfs_commit_confirm(QfsTransaction *t);
+void qfs_commit_confirm(QfsQuorumTxn *t);
 /* Returns TRUE if the transaction's single write fits within the size limit and on the disks.
  * Otherwise the operation has been queued for a retry or has failed with QFS_NO_SPACE. */
-gboolean qfs_commit_has_space(QfsTransaction *t);
+gboolean qfs_commit_has_space(QfsQuorumTxn *t);
 /* Sends the transaction's single record to its replicas and releases the key locks. */
-void qfs_commit_record(QfsTransaction *t);
+void qfs_commit_record(QfsQuorumTxn *t);
 /* Returns a new message with all records of the transaction, and makes them the newest versions
  * of their keys. First stores the replaced versions that a snapshot needs. */
-QfsMessage *qfs_commit_message(QfsTransaction *t, QfsMessageType type);
+QfsMessage *qfs_commit_message(QfsQuorumTxn *t, QfsMessageType type);
 /* Finishes a transaction whose records have reached a write quorum in operation `seq`. Notifies
  * watchers, answers the request and releases the operation's locks. */
-void qfs_commit_acknowledged(QfsTransaction *t, guint64 seq);
+void qfs_commit_acknowledged(QfsQuorumTxn *t, guint64 seq);
 
 /* ---- atomic_batch.c ---- */
 
 /* Sends several records as one atomic batch. Their keys stay locked until the batch is
  * acknowledged. */
-void qfs_commit_batch(QfsTransaction *t);
+void qfs_commit_batch(QfsQuorumTxn *t);
 
 /* ---- write_chunks.c ---- */
 
@@ -121,24 +121,24 @@ void qfs_commit_batch(QfsTransaction *t);
  * QfsTxnOps.name_chunks. */
 void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base);
 /* Builds and sends the chunks in the transaction's plan, and then commits the record. */
-void qfs_chunks_write(QfsTransaction *t);
+void qfs_chunks_write(QfsQuorumTxn *t);
 /* Called when the record has been acknowledged. Queues the rows that the new chunks replace for
  * garbage collection. */
-void qfs_chunks_retire(QfsTransaction *t);
+void qfs_chunks_retire(QfsQuorumTxn *t);
 /* Ends the transaction's chunk write. Called when the record has reached all replicas, or when
  * no record will ever refer to the chunks. */
-void qfs_chunks_close(QfsTransaction *t);
+void qfs_chunks_close(QfsQuorumTxn *t);
 
 /* ---- moved_chunks.c ---- */
 
 /* Returns TRUE if all chunks that the transaction moves to another key would survive a power
  * failure. Otherwise the operation is resumed after the chunks have been flushed, or fails. */
-gboolean qfs_chunks_may_move(QfsTransaction *t);
+gboolean qfs_chunks_may_move(QfsQuorumTxn *t);
 
 /* ---- tree_order.c ---- */
 
 /* Returns TRUE if the changes to the directory tree that the transaction depends on would survive
  * a power failure. Otherwise the operation is resumed after they have been flushed, or fails. */
-gboolean qfs_tree_order_may_change(QfsTransaction *t);
+gboolean qfs_tree_order_may_change(QfsQuorumTxn *t);
 /* Notes the changes to the tree of a transaction that was acknowledged as operation `seq`. */
-void qfs_tree_order_note_commit(const QfsTransaction *t, guint64 seq);
+void qfs_tree_order_note_commit(const QfsQuorumTxn *t, guint64 seq);

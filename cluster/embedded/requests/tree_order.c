@@ -40,7 +40,7 @@ static gboolean is_other_directory(const QfsRecord *record, const QfsRecord *oth
          !(qfs_record_exists(other) && other->number == record->number);
 }
 
-void qfs_tree_order_note_commit(const QfsTransaction *t, guint64 seq) {
+void qfs_tree_order_note_commit(const QfsQuorumTxn *t, guint64 seq) {
   if (t->is_sent_durably)
     return;
   if (t->changes_parent)
@@ -58,7 +58,7 @@ static gboolean removes_directory(const QfsTxn *txn, const QfsRecord *base) {
   return TRUE;
 }
 
-static gboolean depends_on_unstable_change(const QfsTransaction *t) {
+static gboolean depends_on_unstable_change(const QfsQuorumTxn *t) {
   const QfsCoordinator *c = t->c;
   const QfsTxn *txn = &t->txn;
   const gboolean is_durable =
@@ -76,7 +76,7 @@ static gboolean depends_on_unstable_change(const QfsTransaction *t) {
   return needs_path && txn->confirms && !qfs_tree_order_path_is_stable(c, txn->record->key);
 }
 
-gboolean qfs_tree_order_may_change(QfsTransaction *t) {
+gboolean qfs_tree_order_may_change(QfsQuorumTxn *t) {
   const QfsRequest *request = t->txn.request;
   t->changes_parent = t->txn.n_writes > 0 &&
                       (request->type == QFS_REQUEST_RENAME || request->type == QFS_REQUEST_LINK) &&
@@ -86,6 +86,6 @@ gboolean qfs_tree_order_may_change(QfsTransaction *t) {
   if (t->has_flushed_tree || !depends_on_unstable_change(t))
     return TRUE;
   t->has_flushed_tree = TRUE;
-  qfs_transaction_flush(t, NULL);
+  qfs_quorum_txn_flush(t, NULL);
   return FALSE;
 }

@@ -22,7 +22,7 @@
 #define EXTRA_ROWS_MAX 2 /* Enough for a small write that crosses the end of a chunk. */
 
 void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
-  QfsTransaction *t = (QfsTransaction *)txn;
+  QfsQuorumTxn *t = (QfsQuorumTxn *)txn;
   QfsCoordinator *c = t->c;
   const guint64 number = t->chunks.number = qfs_next_write(c);
   g_autoptr(GBytes) previous = g_steal_pointer(&record->spans);
@@ -57,14 +57,14 @@ void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
   }
 }
 
-static QfsChunk *chunk_new(const QfsTransaction *t, guint64 index) {
+static QfsChunk *chunk_new(const QfsQuorumTxn *t, guint64 index) {
   QfsChunk *chunk = g_new(QfsChunk, 1);
   *chunk = (QfsChunk){
       .object = t->txn.writes[0].record->object, .index = index, .version = t->chunks.number};
   return chunk;
 }
 
-void qfs_chunks_retire(QfsTransaction *t) {
+void qfs_chunks_retire(QfsQuorumTxn *t) {
   const QfsTxnWrite *write = &t->txn.writes[0];
   const GArray *planned = t->txn.plan->chunks;
   if (write->base == NULL || !qfs_object_equal(write->base->object, write->record->object))
@@ -82,7 +82,7 @@ void qfs_chunks_retire(QfsTransaction *t) {
     qfs_garbage_add_older(t->c, write->record->seq, from, g_steal_pointer(&newer));
 }
 
-void qfs_chunks_close(QfsTransaction *t) {
+void qfs_chunks_close(QfsQuorumTxn *t) {
   if (t->chunks.rows != NULL && t->op->sent)
     qfs_objects_close_write(t->c);
   g_clear_pointer(&t->chunks.rows, g_ptr_array_unref);
@@ -92,7 +92,7 @@ void qfs_chunks_close(QfsTransaction *t) {
 
 /* Abandons a write after some of its chunks were refused for lack of disk space. All of its
  * chunks are queued as garbage, because no record will refer to them. */
-static void abandon_write(QfsTransaction *t) {
+static void abandon_write(QfsQuorumTxn *t) {
   const GPtrArray *rows = t->chunks.rows;
   const QfsObjectId object = t->txn.writes[0].record->object;
   for (guint from = 0; from < rows->len; from += CHUNKS_PER_MESSAGE) {
@@ -115,7 +115,7 @@ static void commit_in_stable_view(QfsCoordinator *c, QfsOp *op) {
 }
 
 static void message_ended(QfsCoordinator *c, QfsOp *op) {
-  QfsTransaction *t = op->extra;
+  QfsQuorumTxn *t = op->extra;
   if (--t->chunks.unanswered == 0) {
     if (t->chunks.is_refused)
       abandon_write(t);
@@ -131,7 +131,7 @@ static void message_on_quorum(QfsCoordinator *c, QfsReplicatedWrite *write, gpoi
 }
 
 static void message_refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
-  QfsTransaction *t = ((QfsOp *)data)->extra;
+  QfsQuorumTxn *t = ((QfsOp *)data)->extra;
   t->chunks.is_refused = TRUE;
   message_ended(c, data);
 }
@@ -148,15 +148,15 @@ static void keep_names(GPtrArray *rows, guint from, guint end) {
 /* Returns the hash whose replicas get the chunks in addition to those of the object. The record of
  * a renamed file may be on other nodes than its chunks (moved_chunks.c). For a small write, extra
  * copies on those nodes cost less than a flush. */
-static guint64 second_hash(const QfsTransaction *t) {
+static guint64 second_hash(const QfsQuorumTxn *t) {
   const gboolean is_flushed =
       t->c->config.sync || t->txn.is_durable || t->chunks.rows->len > EXTRA_ROWS_MAX;
-  return is_flushed ? t->txn.writes[0].record->object.placement : qfs_transaction_key(t, 0)->hash;
+  return is_flushed ? t->txn.writes[0].record->object.placement : qfs_quorum_txn_key(t, 0)->hash;
 }
 
 /* Sends a single patch (partial chunk write), immediately followed by the record that refers to
  * it. Neither write fails for lack of disk space; both wait until there is space. */
-static void send_patch_and_record(QfsTransaction *t, guint64 hash, gboolean durable) {
+static void send_patch_and_record(QfsQuorumTxn *t, guint64 hash, gboolean durable) {
   GPtrArray *patch = qfs_chunks_new();
   g_ptr_array_add(patch, t->chunks.rows->pdata[0]);
   const QfsObjectId object = t->txn.writes[0].record->object;
@@ -168,11 +168,11 @@ static void send_patch_and_record(QfsTransaction *t, guint64 hash, gboolean dura
 
 /* Returns the element of `patches` for chunk `index`. Only the first and the last chunk of a
  * write can be changed in part. */
-static guint end_of_write(const QfsTransaction *t, guint64 index) {
+static guint end_of_write(const QfsQuorumTxn *t, guint64 index) {
   return index != t->chunks.first_index;
 }
 
-static void report_patches(QfsTransaction *t) {
+static void report_patches(QfsQuorumTxn *t) {
   QfsRequest *request = t->op->request;
   memset(request->write.patches, 0, sizeof request->write.patches);
   for (guint i = 0; i < t->chunks.rows->len; i++) {
@@ -184,12 +184,12 @@ static void report_patches(QfsTransaction *t) {
   }
 }
 
-static void send_chunks(QfsTransaction *t) {
+static void send_chunks(QfsQuorumTxn *t) {
   const QfsRecord *record = t->txn.writes[0].record;
   guint64 hash = second_hash(t);
   if (MUTATION(renamed_file_update_unprotected))
     hash = record->object.placement;
-  const gboolean is_with_record = hash == qfs_transaction_key(t, 0)->hash;
+  const gboolean is_with_record = hash == qfs_quorum_txn_key(t, 0)->hash;
   const gboolean needs_flush = !is_with_record && !MUTATION(renamed_file_update_unprotected);
   const gboolean durable = t->c->config.sync || t->txn.is_durable || needs_flush;
   GPtrArray *rows = t->chunks.rows;
@@ -216,7 +216,7 @@ static void send_chunks(QfsTransaction *t) {
 
 /* Returns TRUE if the chunks fit within the size limit and on the disks. Otherwise the operation
  * has been queued for a retry or has failed with QFS_NO_SPACE. */
-static gboolean has_space(QfsTransaction *t) {
+static gboolean has_space(QfsQuorumTxn *t) {
   const GPtrArray *rows = t->chunks.rows;
   gsize payload = 0;
   for (guint i = 0; i < MIN(rows->len, CHUNKS_PER_MESSAGE); i++)
@@ -231,29 +231,29 @@ static gboolean has_space(QfsTransaction *t) {
 
 static void make_chunks(QfsCoordinator *c, QfsOp *op);
 
-static const QfsLayoutChunk *next_planned(const QfsTransaction *t) {
+static const QfsLayoutChunk *next_planned(const QfsQuorumTxn *t) {
   return &g_array_index(t->txn.plan->chunks, QfsLayoutChunk, t->chunks.rows->len);
 }
 
 /* Returns TRUE if the next chunk, whose existing row has `stored` bytes, may be written as a
  * patch that contains only the changed bytes. A value with a new object ID has no existing rows
  * to patch. */
-static gboolean may_patch(const QfsTransaction *t, gsize stored) {
+static gboolean may_patch(const QfsQuorumTxn *t, gsize stored) {
   const QfsTxnWrite *write = &t->txn.writes[0];
   return t->chunks.may_patch && qfs_layout_is_patch(next_planned(t), stored) &&
          qfs_object_equal(write->base->object, write->record->object);
 }
 
 /* Returns the number of patches that the next chunk has, or QFS_PATCHES_UNKNOWN. */
-static guint next_patches(const QfsTransaction *t) {
+static guint next_patches(const QfsQuorumTxn *t) {
   return t->chunks.patches[end_of_write(t, next_planned(t)->index)];
 }
 
-static void set_next_patches(QfsTransaction *t, guint count) {
+static void set_next_patches(QfsQuorumTxn *t, guint count) {
   t->chunks.patches[end_of_write(t, next_planned(t)->index)] = (guint8)MIN(count, QFS_PATCHES_MAX);
 }
 
-static void add_patch(QfsTransaction *t) {
+static void add_patch(QfsQuorumTxn *t) {
   const QfsLayoutChunk *planned = next_planned(t);
   QfsChunk *patch = chunk_new(t, planned->index);
   patch->is_patch = TRUE;
@@ -263,7 +263,7 @@ static void add_patch(QfsTransaction *t) {
 }
 
 /* Adds the next chunk to the write. `stored` is its current content, or NULL. */
-static void add_chunk(QfsTransaction *t, const QfsChunk *stored) {
+static void add_chunk(QfsQuorumTxn *t, const QfsChunk *stored) {
   GBytes *base = stored != NULL ? stored->data : NULL;
   const QfsLayoutChunk *planned = next_planned(t);
   t->op->tries = 0;
@@ -282,7 +282,7 @@ static void add_chunk(QfsTransaction *t, const QfsChunk *stored) {
  * needed to count the value's holes, the count is marked as unknown. A value must never wrongly
  * appear to have no holes, or a later partial write (patch) could be stored for a chunk that has
  * no row to overlay. */
-static void add_chunk_unread(QfsTransaction *t) {
+static void add_chunk_unread(QfsQuorumTxn *t) {
   if (qfs_layout_wants_row(t->txn.plan, next_planned(t)) &&
       !MUTATION(uncounted_holes_recorded_as_none))
     t->txn.plan->is_uncounted = TRUE;
@@ -291,7 +291,7 @@ static void add_chunk_unread(QfsTransaction *t) {
 
 static void base_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   QfsOp *op = data;
-  QfsTransaction *t = op->extra;
+  QfsQuorumTxn *t = op->extra;
   if (read->status == QFS_OK && read->chunks[0] == NULL &&
       qfs_record_is_dense(t->txn.writes[0].base) && !MUTATION(write_builds_on_missing_chunk)) {
     qfs_op_finish(c, op, QFS_IO); /* The chunk is lost, and must not be replaced by zeros. */
@@ -313,7 +313,7 @@ static void base_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
 
 static void patches_counted(QfsCoordinator *c, QfsRead *read, gpointer data) {
   QfsOp *op = data;
-  QfsTransaction *t = op->extra;
+  QfsQuorumTxn *t = op->extra;
   /* After a failure, the chunk is read like one that is to be stored whole, which handles errors. */
   if (!op->dead)
     set_next_patches(t, read->status == QFS_OK ? read->n_patches : QFS_PATCHES_MAX);
@@ -322,7 +322,7 @@ static void patches_counted(QfsCoordinator *c, QfsRead *read, gpointer data) {
 }
 
 /* Asks one of `nodes` how many patches the next chunk has, which is cheaper than reading it. */
-static void count_patches(QfsTransaction *t, QfsNodeSet nodes) {
+static void count_patches(QfsQuorumTxn *t, QfsNodeSet nodes) {
   const QfsRecord *base = t->txn.writes[0].base;
   const QfsRead what = {.kind = QFS_READ_PATCHES,
                         .object = base->object,
@@ -332,7 +332,7 @@ static void count_patches(QfsTransaction *t, QfsNodeSet nodes) {
                        qfs_op_ref(t->op));
 }
 
-static void restart_search(QfsTransaction *t) {
+static void restart_search(QfsQuorumTxn *t) {
   t->search.asked = t->search.answered = 0;
   t->search.holes_end = t->txn.plan->clear_end;
   t->search.found = FALSE;
@@ -340,7 +340,7 @@ static void restart_search(QfsTransaction *t) {
 
 /* Returns TRUE if the search may advance. One replica may have lost a row, and the data would
  * reappear if that chunk were skipped, so a second replica must confirm every hole. */
-static gboolean is_search_confirmed(const QfsTransaction *t) {
+static gboolean is_search_confirmed(const QfsQuorumTxn *t) {
   guint needed = MIN(2, qfs_write_quorum(qfs_replicas(t->c)));
   if (MUTATION(cut_skips_unconfirmed_hole))
     needed = 1;
@@ -350,7 +350,7 @@ static gboolean is_search_confirmed(const QfsTransaction *t) {
 
 static void data_searched(QfsCoordinator *c, QfsRead *read, gpointer data) {
   QfsOp *op = data;
-  QfsTransaction *t = op->extra;
+  QfsQuorumTxn *t = op->extra;
   t->search.asked |= qfs_read_bit(read);
   /* A search stops at a corrupt row, which is removed like data. */
   const gboolean is_corrupt = read->status != QFS_OK && read->bad != NULL;
@@ -376,7 +376,7 @@ static void data_searched(QfsCoordinator *c, QfsRead *read, gpointer data) {
 
 /* Adds the chunks with data in the range that the plan clears to the plan. Returns TRUE when the
  * plan is complete. Otherwise the operation continues later. */
-static gboolean complete_plan(QfsTransaction *t) {
+static gboolean complete_plan(QfsQuorumTxn *t) {
   QfsLayout *plan = t->txn.plan;
   const QfsRecord *base = t->txn.writes[0].base;
   if (plan->clear_from == plan->clear_end)
@@ -405,18 +405,18 @@ static gboolean complete_plan(QfsTransaction *t) {
 }
 
 static void make_chunks(QfsCoordinator *c, QfsOp *op) {
-  QfsTransaction *t = op->extra;
+  QfsQuorumTxn *t = op->extra;
   const QfsLayout *plan = t->txn.plan;
   QfsRecord *base = t->txn.writes[0].base;
   if (qfs_op_is_dead(c, op))
     return;
   const gboolean is_base_refused =
-      base != qfs_transaction_key(t, 0)->newest && !MUTATION(append_at_old_end);
+      base != qfs_quorum_txn_key(t, 0)->newest && !MUTATION(append_at_old_end);
   if (is_base_refused && !MUTATION(write_builds_on_refused_version)) {
     /* The version that this write builds on has been refused for lack of disk space, so run the
      * transaction again from the start. */
     qfs_chunks_close(t);
-    qfs_transaction_run(c, op);
+    qfs_quorum_txn_run(c, op);
     return;
   }
   if (!complete_plan(t))
@@ -454,7 +454,7 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
     send_chunks(t);
 }
 
-void qfs_chunks_write(QfsTransaction *t) {
+void qfs_chunks_write(QfsQuorumTxn *t) {
   const QfsRequest *request = t->op->request;
   t->chunks.may_patch = request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_PATCH);
   if (t->chunks.may_patch) {

@@ -11,13 +11,13 @@
  * thread detects those that are blocked. env_thread.c defines what the effects mean.
  *
  * Invariants:
- * - F1. At most QFS_DISK_THREADS_MAX threads are between qfs_effects_enter_disk and
+ * - EF1. At most QFS_DISK_THREADS_MAX threads are between qfs_effects_enter_disk and
  *   qfs_effects_leave_disk, so the others keep serving requests even if disks hang.
- * - F2. The watcher takes over a thread's pending work after one disk access has lasted between
+ * - EF2. The watcher takes over a thread's pending work after one disk access has lasted between
  *   QFS_DISK_BLOCKED_US and twice that.
- * - F3. The name of such a thread is changed to show which node's disk blocks it
+ * - EF3. The name of such a thread is changed to show which node's disk blocks it
  *   (storage/os/process.h).
- * - F4. Each effect runs once, and the effects of one thread run in the order in which they were
+ * - EF4. Each effect runs once, and the effects of one thread run in the order in which they were
  *   pushed.
  *
  * Threading: a QfsEffects may be passed to these functions only by the thread that owns it. The

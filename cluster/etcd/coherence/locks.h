@@ -7,15 +7,15 @@
  * etcd has compacted the events that the host missed.
  *
  * Invariants:
- * - X1. A lock is granted only once it is published. The publishing commit checks that no host
+ * - LC1. A lock is granted only once it is published. The publishing commit checks that no host
  *   has published locks on the file since the mirror (the host's copy of the keys) showed no
  *   conflicting lock, not even an abandoned one.
- * - X2. A new session publishes the locks again if their key still exists, and the host changes
+ * - LC2. A new session publishes the locks again if their key still exists, and the host changes
  *   no file until then. Every commit also checks that its session is alive, so each change happens
  *   while the host holds all its locks.
- * - X3. The locks on a file are lost if another host has deleted their key, which it does only
+ * - LC3. The locks on a file are lost if another host has deleted their key, which it does only
  *   while they are abandoned. They stay lost until they are released.
- * - X4. The locks in a host's key always include those that its processes hold, but may include
+ * - LC4. The locks in a host's key always include those that its processes hold, but may include
  *   more. While etcd is full, it accepts deletions but no writes, so a release that leaves other
  *   locks on the file is published later. No host can take a lock during that time anyway.
  *
@@ -89,7 +89,7 @@ gboolean etcd_locks_release(EtcdLocks *locks, guint64 number, const QfsLock *ran
 /* Marks this host's locks on the file as ETCD_LOCK_CLOSING for the next 200 ms. */
 void etcd_locks_mark_closing(EtcdLocks *locks, guint64 number);
 /* Returns TRUE if etcd reflects all calls of etcd_locks_release and etcd_locks_mark_closing for the
- * file, or if the update is postponed because etcd is full (X4). */
+ * file, or if the update is postponed because etcd is full (LC4). */
 gboolean etcd_locks_are_flushed(EtcdLocks *locks, guint64 number);
 
 /* Returns TRUE if the current session has published locks for every file that this host has

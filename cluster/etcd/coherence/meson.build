@@ -5,6 +5,6 @@ etcd_host_sources += files(
   'locks.c',
   'notify.c',
   'programs.c',
-  'read_leases.c',
+  'read_permits.c',
   'visibility.c',
 )

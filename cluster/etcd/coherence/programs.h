@@ -4,11 +4,11 @@
  * attached to its session. The kernel of that host refuses local writers itself.
  *
  * Invariants:
- * - R1. A program starts only once it is announced.
- * - R2. A commit that changes a file's content in place checks that no other host has announced the
- *   file. Renames, attribute changes and `quorumfs put` need no check, because they do not alter
- *   the data that a running program reads.
- * - R3. A new session announces the programs again. Other hosts can write to the files between the
+ * - PR1. A program starts only once it is announced.
+ * - PR2. A commit that changes a file's content in place checks that no other host has announced
+ *   the file. Renames, attribute changes and `quorumfs put` need no check, because they do not
+ *   alter the data that a running program reads.
+ * - PR3. A new session announces the programs again. Other hosts can write to the files between the
  *   end of the old session and the new announcement.
  *
  * Threading: only the environment's thread (env.h) may call these functions. None of them blocks.

@@ -1,6 +1,6 @@
-/* visibility.c - queues each commit until the hosts with read leases have acknowledged it. */
+/* visibility.c - queues each commit until the hosts with read permits have acknowledged it. */
 #include "cluster/etcd/coherence/visibility.h"
-#include "cluster/etcd/coherence/read_leases.h"
+#include "cluster/etcd/coherence/read_permits.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "storage/mutation.h"
 
@@ -47,14 +47,14 @@ void etcd_visibility_add(EtcdVisibility *visibility, GArray *events, const EtcdH
   g_queue_push_tail(&visibility->hidden, hidden);
 }
 
-/* Returns a session that has a read lease under the prefix `table` and still has to acknowledge
+/* Returns a session that has a read permit under the prefix `table` and still has to acknowledge
  * the commit, or 0 if there is none. */
 static guint64 awaited_in(const EtcdVisibility *visibility, const Hidden *hidden,
                           const char *table) {
   const EtcdMirror *mirror = visibility->session->mirror;
-  ETCD_FOR_EACH (lease, mirror, table) {
-    const guint64 holder = etcd_session_of(lease->key);
-    if (lease->revision > hidden->revision || holder == hidden->writer ||
+  ETCD_FOR_EACH (permit, mirror, table) {
+    const guint64 holder = etcd_session_of(permit->key);
+    if (permit->revision > hidden->revision || holder == hidden->writer ||
         holder == visibility->session->id)
       continue;
     if (etcd_acknowledged_by(mirror, holder) < hidden->revision)
@@ -65,11 +65,11 @@ static guint64 awaited_in(const EtcdVisibility *visibility, const Hidden *hidden
 
 static guint64 awaited(const EtcdVisibility *visibility, const Hidden *hidden) {
   if (hidden->events == NULL)
-    return awaited_in(visibility, hidden, ETCD_READ_LEASES);
+    return awaited_in(visibility, hidden, ETCD_READ_PERMITS);
   guint64 holder = 0, directory;
   for (guint i = 0; holder == 0 && i < hidden->events->len; i++)
     if (etcd_event_directory(&g_array_index(hidden->events, EtcdRow, i), &directory))
-      holder = awaited_in(visibility, hidden, etcd_table(ETCD_READ_LEASES, directory).text);
+      holder = awaited_in(visibility, hidden, etcd_table(ETCD_READ_PERMITS, directory).text);
   return holder;
 }
 

@@ -1,18 +1,18 @@
-/* visibility.h - hides a commit until all hosts with a read lease on it have invalidated their
+/* visibility.h - hides a commit until all hosts with a read permit on it have invalidated their
  * caches.
  *
  * Each host computes visibility from its own mirror (its copy of the keys).
  *
  * Invariants:
- * - V1. A commit is visible when all earlier commits are visible, and every host that had a read
- *   lease on one of its directories has acknowledged it or lost that lease. The host whose
- *   request made the commit need not acknowledge it, because a read lease does not cover the
+ * - VI1. A commit is visible when all earlier commits are visible, and every host that had a read
+ *   permit on one of its directories has acknowledged it or lost that permit. The host whose
+ *   request made the commit need not acknowledge it, because a read permit does not cover the
  *   host's own writes.
- * - V2. No answer and no event reveals a commit before it is visible. This applies to readers as
+ * - VI2. No answer and no event reveals a commit before it is visible. This applies to readers as
  *   well as to the writer. Otherwise one host could show the new version, and another host could
  *   show the old one afterwards.
- * - V3. A host whose mirror has skipped commits does not know which directories they changed. It
- *   rewrites its guard key (session.h), and every host with any read lease acknowledges that
+ * - VI3. A host whose mirror has skipped commits does not know which directories they changed. It
+ *   rewrites its guard key (session.h), and every host with any read permit acknowledges that
  *   write.
  *
  * Threading: only the environment's thread (env.h) may call these functions. None of them
@@ -37,15 +37,15 @@ guint64 etcd_requester_of(const EtcdHead *head);
 
 /* Frees the queue of commits that are not visible yet. */
 void etcd_visibility_clear(EtcdVisibility *visibility);
-/* Queues a commit that the etcd watch has delivered, until the hosts with read leases have
+/* Queues a commit that the etcd watch has delivered, until the hosts with read permits have
  * acknowledged it. `events` are its watch events and `head` is its value of ETCD_HEAD. `events`
  * is NULL if this host has missed commits. */
 void etcd_visibility_add(EtcdVisibility *visibility, GArray *events, const EtcdHead *head);
-/* Reports queued commits to the change feed once all hosts with read leases have acknowledged
+/* Reports queued commits to the change feed once all hosts with read permits have acknowledged
  * them. */
 void etcd_visibility_step(EtcdVisibility *visibility);
 /* Returns TRUE if all commits up to `revision` may be shown to users, because the hosts with
- * read leases have acknowledged them. This host's copy of the keys must have reached that
+ * read permits have acknowledged them. This host's copy of the keys must have reached that
  * revision. */
 gboolean etcd_is_visible(const EtcdVisibility *visibility, gint64 revision);
 /* Returns the ID of a session that is delaying a commit by not acknowledging it, if that commit

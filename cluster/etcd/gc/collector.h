@@ -5,7 +5,7 @@
  * retried in a later round. Every deletion is guarded (guard.h).
  *
  * Invariant:
- * - G1. Garbage is deleted only after this host has seen it unused for `gc_delay`, measured
+ * - CL1. Garbage is deleted only after this host has seen it unused for `gc_delay`, measured
  *   by its own clock. Readers on other hosts thus have time to finish or to pin the data
  *   (values/pins.h). The delay is reduced to a few seconds during QFS_REQUEST_GC, and while a store
  *   without an object store is low on space in etcd. A large value that the trash holds (trash.h)

@@ -11,22 +11,22 @@
  * 3. If its cluster is the owner, it adds a claim for the newest commit and deletes the older ones.
  *
  * Invariants:
- * - O1. A host deletes garbage from the bucket only for a limited time after a successful check,
+ * - OW1. A host deletes garbage from the bucket only for a limited time after a successful check,
  *   and only if the bucket has a claim of the host's generation. That time ends at
  *   io->may_delete_until_us.
- * - O2. A read-only host never writes to the bucket, and neither does a host whose cluster has
+ * - OW2. A read-only host never writes to the bucket, and neither does a host whose cluster has
  *   never passed its check.
- * - O3. A claim is deleted only after the bucket has a claim that supersedes it: one for a later
+ * - OW3. A claim is deleted only after the bucket has a claim that supersedes it: one for a later
  *   commit of the same cluster, or one of a later generation. Claims are never overwritten, so the
  *   bucket needs no conditional writes.
- * - O4. An exact copy of an idle etcd passes the check, because it has every commit. Once the two
+ * - OW4. An exact copy of an idle etcd passes the check, because it has every commit. Once the two
  *   clusters diverge, a host of one finds a claim for a commit that only the other has. The host
  *   then records a dispute, which stops both clusters from deleting objects until one of them takes
  *   over. Detection takes two check periods, whereas `gc_delay` lasts at least four.
  *   QFS_REQUEST_GC does not wait that long (collector.h).
- * - O5. Only a takeover adds a new generation to a folder that has claims. A cluster that has taken
- *   over a copy of the folder therefore does not own the original.
- * - O6. The time in O1 is shorter than QFS_TAKEOVER_WAIT_S, so no host of an earlier generation
+ * - OW5. Only a takeover adds a new generation to a folder that has claims. A cluster that has
+ *   taken over a copy of the folder therefore does not own the original.
+ * - OW6. The time in OW1 is shorter than QFS_TAKEOVER_WAIT_S, so no host of an earlier generation
  *   begins a deletion after `quorumfs takeover` has returned.
  *
  * Errors: a check that fails is repeated later. If another cluster has taken over, a writable host

@@ -6,7 +6,7 @@
  *
  * A key that is created again must get a higher timestamp than its purged tombstone had. The commit
  * that removes a tombstone therefore raises ETCD_CLOCK_FLOOR to at least its timestamp, unless that
- * is an explicit timestamp in the future (K3 in cluster/hybrid_clock.h).
+ * is an explicit timestamp in the future (HC3 in cluster/hybrid_clock.h).
  *
  * Threading: only the environment's thread (env.h) may call these functions. None of them
  * blocks.

@@ -2,19 +2,19 @@
  * a clock ID.
  *
  * Invariants:
- * - L1. Every commit checks the guard, a key that is attached to the lease. A host whose lease
+ * - SE1. Every commit checks the guard, a key that is attached to the lease. A host whose lease
  *   has ended therefore cannot commit, however late its requests arrive.
- * - L2. The guard holds an epoch. Fencing raises the epoch, which makes all of the host's
+ * - SE2. The guard holds an epoch. Fencing raises the epoch, which makes all of the host's
  *   in-flight commits fail. Source: the sequencers of Burrows, "The Chubby lock service", 2006.
- * - L3. The lease lasts at least until `valid_until_us`, which is computed from the time at
+ * - SE3. The lease lasts at least until `valid_until_us`, which is computed from the time at
  *   which the last successful renewal was sent.
- * - L4. An established session ends when the mirror (the host's copy of the keys) shows that its
+ * - SE4. An established session ends when the mirror (the host's copy of the keys) shows that its
  *   guard is gone. The host then starts a new session.
- * - L5. A host renews its lease only while its mirror keeps up with etcd, because other hosts
+ * - SE5. A host renews its lease only while its mirror keeps up with etcd, because other hosts
  *   may be waiting for its acknowledgements.
- * - L6. A host never ends an established session because etcd is full, since that would release
+ * - SE6. A host never ends an established session because etcd is full, since that would release
  *   its file locks.
- * - L7. A session begins only if the store still has the format that the host has opened.
+ * - SE7. A session begins only if the store still has the format that the host has opened.
  *   Otherwise the host stops (protocol/format.h).
  *
  * Threading: only the environment's thread (env.h) may call these functions, and none of them

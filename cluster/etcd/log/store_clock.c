@@ -235,7 +235,7 @@ static gint64 own_offset_us(const EtcdStoreClock *clock) {
   return wall_offset_us(clock);
 }
 
-/* Finds the offset without an answer (C3), and returns the sample that supports it. If there is
+/* Finds the offset without an answer (SC3), and returns the sample that supports it. If there is
  * none, returns NULL and leaves *offset_us, which holds the host's own offset, unchanged. */
 static const Sample *estimate(const EtcdStoreClock *clock, const Others *others,
                               gint64 *offset_us) {
@@ -266,7 +266,7 @@ static void guess(EtcdStoreClock *clock, const Others *others) {
   clock->offset_us = offset_us;
 }
 
-/* Finds the offset for a new session, and adds the condition of C4 to `txn`. Returns FALSE if the
+/* Finds the offset for a new session, and adds the condition of SC4 to `txn`. Returns FALSE if the
  * session must wait. */
 static gboolean find_time(EtcdStoreClock *clock, const Others *others, EtcdTxn *txn,
                           gint64 *out_offset_us) {

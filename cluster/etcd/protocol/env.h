@@ -3,11 +3,11 @@
  * The real implementation uses sockets (runtime/), and the simulator uses tables in memory.
  *
  * The environment guarantees:
- * - E1. Each `done` callback is called exactly once, within a deadline, and never before the
+ * - EX1. Each `done` callback is called exactly once, within a deadline, and never before the
  *   function that started the request has returned.
- * - E2. A transaction that writes is resent only if the previous attempt certainly had no
+ * - EX2. A transaction that writes is resent only if the previous attempt certainly had no
  *   effect.
- * - E3. Reads are linearizable.
+ * - EX3. Reads are linearizable.
  *
  * Errors: every reply carries an EtcdOutcome (txn.h).
  *

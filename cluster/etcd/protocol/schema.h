@@ -49,8 +49,8 @@
 #define ETCD_VERSIONS "fs/h/version/" /* Maps a SESSION to its host's version of quorumfs. */
 /* Maps a SESSION to its latest sample of the store's clock (see log/store_clock.h). */
 #define ETCD_CLOCKS "fs/h/clock/"
-/* A key DIRECTORY/SESSION gives the session a read lease on the directory. */
-#define ETCD_READ_LEASES "fs/h/read/"
+/* A key DIRECTORY/SESSION gives the session a read permit on the directory. */
+#define ETCD_READ_PERMITS "fs/h/read/"
 /* Maps a SESSION to the revision up to which it has acknowledged commits. */
 #define ETCD_ACKS "fs/h/ack/"
 /* Maps NUMBER/HOST to the host's locks on the file with that number. HOST is the ID of the host's

@@ -12,7 +12,7 @@
 
 #include "cluster/etcd/coherence/lock_queue.h"
 #include "cluster/etcd/coherence/programs.h"
-#include "cluster/etcd/coherence/read_leases.h"
+#include "cluster/etcd/coherence/read_permits.h"
 #include "cluster/etcd/coherence/visibility.h"
 #include "cluster/etcd/gc/collector.h"
 #include "cluster/etcd/gc/ownership.h"
@@ -40,7 +40,7 @@ struct EtcdHost {
   /* The components in coherence/, which coordinate caches and locks between hosts. */
   EtcdSubscribers subscribers;
   EtcdVisibility visibility;
-  EtcdReadLeases read_leases;
+  EtcdReadPermits read_permits;
   EtcdLocks locks;
   EtcdPrograms programs;
   EtcdLockQueue lock_queue;
@@ -127,7 +127,7 @@ void etcd_call_progress(EtcdCall *call);
  * unreachable. */
 void etcd_call_progress_while_in_touch(EtcdCall *call);
 /* Returns TRUE if the answer to a request may reveal the commits up to `revision`, because all
- * hosts with read leases have acknowledged those commits. As long as etcd responds, a request
+ * hosts with read permits have acknowledged those commits. As long as etcd responds, a request
  * that waits for this does not time out, since an unresponsive host eventually loses its lease. */
 gboolean etcd_call_may_show(EtcdCall *call, gint64 revision);
 /* Returns TRUE if no other host is known to run the file with the given number as a program.

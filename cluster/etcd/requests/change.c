@@ -21,7 +21,7 @@
 typedef struct {
   EtcdCall call;
   enum { DECIDING, STORING, COMMITTING, SHOWING } phase;
-  EtcdTransaction transaction;
+  EtcdMirrorTxn transaction;
   guint64 session;    /* ID of the host's session at the time when the writes were decided. */
   EtcdUpload *upload; /* Uploads the chunks of the write, or is NULL if there are none. */
   /* Verifies that chunks which this write takes off the garbage list have not been collected
@@ -32,7 +32,7 @@ typedef struct {
   guint conflicts, misses;
   gboolean needs_confirmation;
   gboolean awaits_credit; /* The last decision needed space in etcd, and had to wait for it. */
-  gboolean is_writing;  /* The written keys are currently excluded from this host's read leases. */
+  gboolean is_writing;  /* The written keys are currently excluded from this host's read permits. */
   gboolean may_be_done; /* TRUE if a commit was sent and is not known to have failed. */
   /* Whether the trash wants the replaced value. A request counts once, however often it is decided. */
   enum { VALUE_UNCOUNTED, VALUE_WANTED, VALUE_UNWANTED } value;
@@ -43,8 +43,8 @@ typedef struct {
 static void set_writing(Change *change, gboolean is_writing) {
   const QfsTxn *decision = &change->transaction.decision;
   for (guint i = 0; is_writing != change->is_writing && i < decision->n_writes; i++)
-    etcd_read_leases_note_write(&change->call.host->read_leases, decision->writes[i].record->key,
-                                is_writing ? 1 : -1);
+    etcd_read_permits_note_write(&change->call.host->read_permits, decision->writes[i].record->key,
+                                 is_writing ? 1 : -1);
   change->is_writing = is_writing;
 }
 
@@ -55,7 +55,7 @@ static void forget_decision(Change *change) {
                      !change->may_be_done && !change->call.host->is_closed);
   g_clear_pointer(&change->adopted, etcd_download_free);
   g_clear_pointer(&change->call.commit, etcd_commit_free);
-  etcd_transaction_clear(&change->transaction);
+  etcd_mirror_txn_clear(&change->transaction);
   change->phase = DECIDING;
 }
 
@@ -162,7 +162,7 @@ static gboolean decide(Change *change) {
   if (!etcd_call_is_first(call) || !may_commit(call) ||
       (change->awaits_credit && !etcd_call_may_grow(call)) ||
       (change->needs_confirmation && !etcd_mirror_confirm(&host->mirror, call->since_us)) ||
-      !etcd_transaction_run(&change->transaction, call))
+      !etcd_mirror_txn_run(&change->transaction, call))
     return FALSE;
   if (decision->status == QFS_OK && decision->n_writes > 0) {
     if (!spares_programs(change) ||
@@ -282,7 +282,7 @@ static gboolean await_commit(Change *change) {
   if (status == QFS_OK) {
     for (guint i = 0; i < decision->n_writes; i++)
       decision->writes[i].record->seq = (guint64)call->commit->revision;
-    etcd_transaction_note_commit(&change->transaction, call->commit->revision);
+    etcd_mirror_txn_note_commit(&change->transaction, call->commit->revision);
     change->transaction.revision = call->commit->revision;
     if (MUTATION(etcd_ack_before_invalidation))
       change->transaction.revision = 0;

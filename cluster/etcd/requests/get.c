@@ -1,4 +1,4 @@
-/* get.c - serves GET from the host's cached copy of the etcd keys, either under a read lease or
+/* get.c - serves GET from the host's cached copy of the etcd keys, either under a read permit or
  * after confirming with etcd that the copy is current. */
 #include "cluster/etcd/requests/transaction.h"
 
@@ -9,21 +9,21 @@ static gboolean is_confirmed(EtcdCall *call) {
 
 typedef struct {
   EtcdCall call;
-  EtcdTransaction transaction;
+  EtcdMirrorTxn transaction;
   gboolean needs_confirmation, is_decided;
 } Get;
 
 static gboolean decide(Get *get) {
   if ((get->needs_confirmation && !is_confirmed(&get->call)) ||
-      !etcd_transaction_run(&get->transaction, &get->call))
+      !etcd_mirror_txn_run(&get->transaction, &get->call))
     return FALSE;
-  get->needs_confirmation = !get->transaction.is_leased && !MUTATION(etcd_get_not_confirmed);
+  get->needs_confirmation = !get->transaction.has_permits && !MUTATION(etcd_get_not_confirmed);
   return !get->needs_confirmation || is_confirmed(&get->call);
 }
 
 static void step_get(EtcdCall *call) {
   Get *get = (Get *)call;
-  const EtcdTransaction *transaction = &get->transaction;
+  const EtcdMirrorTxn *transaction = &get->transaction;
   get->is_decided = get->is_decided || decide(get);
   if (!get->is_decided)
     return;
@@ -36,7 +36,7 @@ static void step_get(EtcdCall *call) {
 }
 
 static void clear_get(EtcdCall *call) {
-  etcd_transaction_clear(&((Get *)call)->transaction);
+  etcd_mirror_txn_clear(&((Get *)call)->transaction);
 }
 
 const EtcdCallKind etcd_call_get = {sizeof(Get), step_get, clear_get};

@@ -11,13 +11,13 @@
 #define DIRECTORIES_BYTES_MAX 16384
 #define DIRECTORY_BYTES 80
 
-static EtcdMirror *mirror_of(const EtcdTransaction *t) {
+static EtcdMirror *mirror_of(const EtcdMirrorTxn *t) {
   return &t->call->host->mirror;
 }
 
 /* ---- Reading from the host's copy of the etcd keys ---- */
 
-static void want(EtcdTransaction *t, const char *key) {
+static void want(EtcdMirrorTxn *t, const char *key) {
   if (etcd_mirror_get(mirror_of(t), key) == NULL)
     g_ptr_array_add(t->wanted, g_strdup(key));
   t->waits = TRUE;
@@ -26,8 +26,7 @@ static void want(EtcdTransaction *t, const char *key) {
 /* Returns the cached entry for the etcd key `key`, or NULL if it is not cached. If `holds` is
  * set, the commit will require the key to be unchanged. `directory` is the number of the directory
  * to which the key belongs, or 0. */
-static const EtcdSlot *look(EtcdTransaction *t, const char *key, guint64 directory,
-                            gboolean holds) {
+static const EtcdSlot *look(EtcdMirrorTxn *t, const char *key, guint64 directory, gboolean holds) {
   const EtcdSlot *slot = etcd_mirror_get(mirror_of(t), key);
   if (slot == NULL && directory != 0)
     slot = etcd_mirror_get_uncached(mirror_of(t), directory);
@@ -39,19 +38,19 @@ static const EtcdSlot *look(EtcdTransaction *t, const char *key, guint64 directo
   return slot;
 }
 
-static gboolean want_record(EtcdTransaction *t, const char *key) {
+static gboolean want_record(EtcdMirrorTxn *t, const char *key) {
   want(t, etcd_file_key(ETCD_ENTRIES, key).text);
   want(t, etcd_file_key(ETCD_TOMBSTONES, key).text);
   want(t, etcd_file_key(ETCD_TAILS, key).text);
   return FALSE;
 }
 
-static gboolean refuse_damaged(EtcdTransaction *t, const EtcdSlot *slot) {
+static gboolean refuse_damaged(EtcdMirrorTxn *t, const EtcdSlot *slot) {
   etcd_note_fault(mirror_of(t)->io, "the etcd key %s is corrupt", slot->key);
   return qfs_txn_refuse(&t->decision, QFS_IO);
 }
 
-static gboolean read_record(EtcdTransaction *t, const char *key, gboolean holds,
+static gboolean read_record(EtcdMirrorTxn *t, const char *key, gboolean holds,
                             const QfsRecord **out) {
   const QfsRequest *request = t->decision.request;
   const EtcdSlot *slot = look(t, etcd_file_key(ETCD_ENTRIES, key).text, qfs_key_dir(key), holds);
@@ -77,11 +76,11 @@ static gboolean read_record(EtcdTransaction *t, const char *key, gboolean holds,
          want_record(t, key);
 }
 
-static gboolean read_numbered(EtcdTransaction *t, guint64 number, gboolean holds,
+static gboolean read_numbered(EtcdMirrorTxn *t, guint64 number, gboolean holds,
                               const QfsRecord **out) {
   const EtcdKey place = etcd_key(ETCD_PLACES, number);
   const EtcdSlot *slot = look(t, place.text, 0, holds);
-  t->is_leased = FALSE;
+  t->has_permits = FALSE;
   *out = NULL;
   if (slot == NULL)
     want(t, place.text);
@@ -95,8 +94,8 @@ static gboolean read_numbered(EtcdTransaction *t, guint64 number, gboolean holds
 /* ---- The queries of QfsTxnOps ---- */
 
 static gboolean ask_keys(QfsTxn *txn, const char *const *keys, guint n, const QfsRecord **out) {
-  EtcdTransaction *t = (EtcdTransaction *)txn;
-  EtcdReadLeases *leases = &t->call->host->read_leases;
+  EtcdMirrorTxn *t = (EtcdMirrorTxn *)txn;
+  EtcdReadPermits *permits = &t->call->host->read_permits;
   gboolean are_known = TRUE;
   for (guint i = 0; i < n; i++) {
     gboolean is_compared = TRUE;
@@ -104,21 +103,21 @@ static gboolean ask_keys(QfsTxn *txn, const char *const *keys, guint n, const Qf
       is_compared = FALSE;
     are_known = read_record(t, keys[i], is_compared, &out[i]) && are_known;
     if (txn->request->type == QFS_REQUEST_GET)
-      etcd_read_leases_note_read(leases, keys[i], t->call->since_us);
-    t->is_leased = t->is_leased && etcd_read_leases_cover(leases, keys[i]);
+      etcd_read_permits_note_read(permits, keys[i], t->call->since_us);
+    t->has_permits = t->has_permits && etcd_read_permits_cover(permits, keys[i]);
   }
   return are_known;
 }
 
 static gboolean ask_numbered(QfsTxn *txn, guint64 number, const QfsRecord **out) {
-  return read_numbered((EtcdTransaction *)txn, number, FALSE, out);
+  return read_numbered((EtcdMirrorTxn *)txn, number, FALSE, out);
 }
 
 /* Looks up a directory by its number. However many ancestor directories a request reads, one
  * condition on the key ETCD_MOVES is enough to ensure that none of them has moved to another
  * parent. */
 static gboolean ask_directory(QfsTxn *txn, guint64 number, QfsHold hold, const QfsRecord **out) {
-  EtcdTransaction *t = (EtcdTransaction *)txn;
+  EtcdMirrorTxn *t = (EtcdMirrorTxn *)txn;
   if (hold == QFS_HOLD_PARENT && !t->holds_parents && !MUTATION(etcd_moves_not_compared))
     etcd_if_revision(t->txn, ETCD_REVISION_BELOW, ETCD_MOVES, NULL, mirror_of(t)->applied + 1);
   t->holds_parents |= hold == QFS_HOLD_PARENT;
@@ -129,7 +128,7 @@ static gboolean ask_directory(QfsTxn *txn, guint64 number, QfsHold hold, const Q
   return TRUE;
 }
 
-static void probe(EtcdTransaction *t, guint64 number, const char *table) {
+static void probe(EtcdMirrorTxn *t, guint64 number, const char *table) {
   EtcdTxn *txn = etcd_txn_new();
   etcd_get(txn->then, table, etcd_end_of(table).text)->limit = 1;
   t->probe.future = etcd_mirror_ask(mirror_of(t), txn);
@@ -140,11 +139,11 @@ static void probe(EtcdTransaction *t, guint64 number, const char *table) {
 /* Checks whether a directory is empty. The host caches only some keys, so its cache can prove
  * that an entry exists, but only a read from etcd can prove that none does. */
 static gboolean ask_is_empty(QfsTxn *txn, guint64 number, gboolean *out) {
-  EtcdTransaction *t = (EtcdTransaction *)txn;
+  EtcdMirrorTxn *t = (EtcdMirrorTxn *)txn;
   g_autofree char *dir = qfs_dir_text(number);
   const EtcdKey table = etcd_directory_table(ETCD_ENTRIES, dir);
   const EtcdSlot *entry = t->probe.entry != NULL ? look(t, t->probe.entry, 0, FALSE) : NULL;
-  t->is_leased = FALSE;
+  t->has_permits = FALSE;
   *out = t->probe.entry == NULL;
   if (t->probe.number != number || (!*out && (entry == NULL || entry->value == NULL))) {
     probe(t, number, table.text);
@@ -156,18 +155,18 @@ static gboolean ask_is_empty(QfsTxn *txn, guint64 number, gboolean *out) {
 }
 
 static gint64 ask_wall_ns(QfsTxn *txn) {
-  EtcdEnv *env = mirror_of((EtcdTransaction *)txn)->io->env;
+  EtcdEnv *env = mirror_of((EtcdMirrorTxn *)txn)->io->env;
   return env->wall_ns(env);
 }
 
 static gint64 ask_store_ns(QfsTxn *txn) {
-  return etcd_store_clock_now_ns(&((EtcdTransaction *)txn)->call->host->clock);
+  return etcd_store_clock_now_ns(&((EtcdMirrorTxn *)txn)->call->host->clock);
 }
 
 /* The commit requires the same floor, because the key may be created, deleted and purged while the
  * commit is in flight. */
 static gboolean ask_timestamp(QfsTxn *txn, guint64 *out) {
-  EtcdTransaction *t = (EtcdTransaction *)txn;
+  EtcdMirrorTxn *t = (EtcdMirrorTxn *)txn;
   QfsHybridClock *clock = &t->call->host->session.clock;
   if (!MUTATION(etcd_clock_floor_ignored)) {
     clock->last = MAX(clock->last, etcd_mirror_counter(mirror_of(t), ETCD_CLOCK_FLOOR));
@@ -179,7 +178,7 @@ static gboolean ask_timestamp(QfsTxn *txn, guint64 *out) {
 }
 
 static gboolean ask_number(QfsTxn *txn, guint64 *out) {
-  EtcdTransaction *t = (EtcdTransaction *)txn;
+  EtcdMirrorTxn *t = (EtcdMirrorTxn *)txn;
   EtcdNumbers *numbers = &t->call->host->numbers;
   if (t->number == 0)
     t->number = etcd_numbers_take(numbers);
@@ -191,7 +190,7 @@ static gboolean ask_number(QfsTxn *txn, guint64 *out) {
 }
 
 static void name_chunks(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
-  EtcdTransaction *t = (EtcdTransaction *)txn;
+  EtcdMirrorTxn *t = (EtcdMirrorTxn *)txn;
   const QfsRecord *staged = etcd_staged_find(t->call->host, record->object);
   t->names_chunks = txn->plan != NULL;
   if (txn->plan == NULL && staged != NULL)
@@ -202,7 +201,7 @@ static void name_chunks(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
 
 /* ---- Deciding a request ---- */
 
-static gboolean add_directories_above(EtcdTransaction *t, const char *key) {
+static gboolean add_directories_above(EtcdMirrorTxn *t, const char *key) {
   gsize bytes = 0;
   for (const QfsRecord *dir; qfs_key_dir(key) != 0 && bytes < DIRECTORIES_BYTES_MAX;
        key = dir->key) {
@@ -216,13 +215,13 @@ static gboolean add_directories_above(EtcdTransaction *t, const char *key) {
   return TRUE;
 }
 
-static void find_directories(EtcdTransaction *t) {
+static void find_directories(EtcdMirrorTxn *t) {
   const char *key = t->decision.request->key, *key2 = qfs_request_key2(t->decision.request);
   if (add_directories_above(t, key) && key2 != NULL && qfs_key_dir(key2) != qfs_key_dir(key))
     add_directories_above(t, key2);
 }
 
-static gboolean await_probe(EtcdTransaction *t) {
+static gboolean await_probe(EtcdMirrorTxn *t) {
   const EtcdReply *reply = etcd_mirror_await(mirror_of(t), &t->probe.future);
   if (reply == NULL)
     return t->probe.future == NULL;
@@ -236,7 +235,7 @@ static gboolean await_probe(EtcdTransaction *t) {
   return TRUE;
 }
 
-static gboolean await_fetch(EtcdTransaction *t) {
+static gboolean await_fetch(EtcdMirrorTxn *t) {
   const EtcdReply *reply = etcd_mirror_await(mirror_of(t), &t->fetch);
   if (reply == NULL)
     return t->fetch == NULL;
@@ -246,14 +245,14 @@ static gboolean await_fetch(EtcdTransaction *t) {
   return TRUE;
 }
 
-static void fetch(EtcdTransaction *t) {
+static void fetch(EtcdMirrorTxn *t) {
   EtcdTxn *txn = etcd_txn_new();
   for (guint i = 0; i < t->wanted->len; i++)
     etcd_get(txn->then, t->wanted->pdata[i], NULL);
   t->fetch = etcd_mirror_ask(mirror_of(t), txn);
 }
 
-static void forget_run(EtcdTransaction *t) {
+static void forget_run(EtcdMirrorTxn *t) {
   qfs_txn_reset(&t->decision, NULL);
   g_clear_pointer(&t->txn, etcd_txn_free);
   g_clear_pointer(&t->records, g_ptr_array_unref);
@@ -263,7 +262,7 @@ static void forget_run(EtcdTransaction *t) {
   t->waits = t->holds_parents = t->names_chunks = t->lacks_tail = FALSE;
 }
 
-static void begin_run(EtcdTransaction *t, const QfsRequest *request) {
+static void begin_run(EtcdMirrorTxn *t, const QfsRequest *request) {
   static const QfsTxnOps questions = {
       .get = ask_keys,
       .numbered = ask_numbered,
@@ -282,10 +281,10 @@ static void begin_run(EtcdTransaction *t, const QfsRequest *request) {
   t->records = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   t->directories = g_ptr_array_new();
   t->wanted = g_ptr_array_new_with_free_func(g_free);
-  t->is_leased = request->type == QFS_REQUEST_GET;
+  t->has_permits = request->type == QFS_REQUEST_GET;
 }
 
-gboolean etcd_transaction_run(EtcdTransaction *t, EtcdCall *call) {
+gboolean etcd_mirror_txn_run(EtcdMirrorTxn *t, EtcdCall *call) {
   t->call = call;
   if (!await_probe(t) || !await_fetch(t))
     return FALSE;
@@ -298,14 +297,14 @@ gboolean etcd_transaction_run(EtcdTransaction *t, EtcdCall *call) {
   return !t->waits;
 }
 
-void etcd_transaction_note_commit(EtcdTransaction *t, gint64 revision) {
+void etcd_mirror_txn_note_commit(EtcdMirrorTxn *t, gint64 revision) {
   const QfsRecord *record = t->decision.writes[0].record;
   if (record->kind == QFS_KIND_DIRECTORY &&
       (record->number == t->number || MUTATION(etcd_old_directory_taken_for_new)))
     etcd_mirror_note_new_directory(mirror_of(t), record->number, revision);
 }
 
-void etcd_transaction_clear(EtcdTransaction *t) {
+void etcd_mirror_txn_clear(EtcdMirrorTxn *t) {
   forget_run(t);
   etcd_drop(&t->fetch);
   etcd_drop(&t->probe.future);

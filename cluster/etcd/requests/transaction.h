@@ -24,8 +24,8 @@ typedef struct {
    * unchanged. NULL for a GET. */
   EtcdTxn *txn;
   gint64 revision; /* Revision of the newest commit that the decision depends on. */
-  /* TRUE if this host's read leases cover all keys that were read for the decision. */
-  gboolean is_leased;
+  /* TRUE if this host's read permits cover all keys that were read for the decision. */
+  gboolean has_permits;
   gboolean lacks_tail; /* The record's inline data was not fetched, as QFS_GET_ATTRS allows. */
   gboolean names_chunks;
   GPtrArray *directories; /* Records of the ancestor directories of the changed keys. */
@@ -45,16 +45,16 @@ typedef struct {
     guint64 asked;  /* The directory whose emptiness check is in flight. */
     EtcdFuture *future;
   } probe;
-} EtcdTransaction;
+} EtcdMirrorTxn;
 
 /* Decides what call->request writes, by running its rule from cluster/rules. The transaction
  * must be zeroed before its first use. Returns FALSE if data must first be fetched from etcd, in
  * which case the caller tries again at its next step. */
-gboolean etcd_transaction_run(EtcdTransaction *transaction, EtcdCall *call);
+gboolean etcd_mirror_txn_run(EtcdMirrorTxn *transaction, EtcdCall *call);
 /* Records that the decided writes were committed at `revision`, which the mirror has reached. */
-void etcd_transaction_note_commit(EtcdTransaction *transaction, gint64 revision);
+void etcd_mirror_txn_note_commit(EtcdMirrorTxn *transaction, gint64 revision);
 /* Frees the resources of the transaction, which can then be run again. */
-void etcd_transaction_clear(EtcdTransaction *transaction);
+void etcd_mirror_txn_clear(EtcdMirrorTxn *transaction);
 
 /* Adds the etcd puts and deletes for the records that `decision` writes to `txn`. Changes of the
  * chunk map are added separately by etcd_upload_add_to. */

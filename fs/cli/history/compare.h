@@ -4,6 +4,8 @@
  */
 #pragma once
 
+#include "fs/cli/history/errors.h"
+
 #include <errno.h>
 #include <glib.h>
 #include <sys/stat.h>
@@ -64,8 +66,6 @@ gboolean qfs_deadline_has_passed(gint64 deadline_ms, gint64 skew_ms);
 /* Returns TRUE if two times are equal to the nanosecond. */
 gboolean qfs_same_time(struct timespec a, struct timespec b);
 
-/* The errno value for a file that is not restored because its destination would protect it less. */
-#define QFS_EEXPOSED ENOTUNIQ
 /* Applies qfs_protection_grants_no_more to two directories as they are now. Returns FALSE on failure. */
 gboolean qfs_directory_grants_no_more(const QfsVersion *to, const QfsVersion *from);
 /* Returns TRUE if the directory `to` is not the one that `from` is a version of, and either grants more

@@ -10,10 +10,6 @@
 
 #include "fs/cli/history/compare.h"
 
-/* The errno value for a copy that is complete, except that the caller may not give it the original's
- * owner or group. It has no set-ID bits, and another group gets no more access than other users. */
-#define QFS_EOWNER EOWNERDEAD
-
 /* Returns TRUE if the copy exists after qfs_copy_file or qfs_copy_attributes returned `error`. */
 static inline gboolean qfs_is_copied(int error) {
   return error == 0 || error == QFS_EOWNER;

@@ -365,7 +365,7 @@ static gboolean load_tree(Loader *loader, QfsDeleted *node, GError **error) {
   if (!load_children(loader, node, NULL, error))
     return FALSE;
   if (node->depth > CLI_DEPTH_MAX && g_tree_nnodes(node->children) > 0) {
-    g_set_error_literal(error, QFS_COPY_ERROR, CLI_ETOODEEP, "the tree is too deep");
+    g_set_error_literal(error, QFS_COPY_ERROR, QFS_ETOODEEP, "the tree is too deep");
     return FALSE;
   }
   for (GTreeNode *at = g_tree_node_first(node->children); at != NULL; at = g_tree_node_next(at)) {

@@ -24,7 +24,7 @@ static const char *explain(int error) {
     return "another filesystem is mounted there; unmount it first";
   case EPROTO:
     return "the daemon runs a different version of quorumfs; mount the store again";
-  case CLI_ETOODEEP:
+  case QFS_ETOODEEP:
     return "the tree has more than " G_STRINGIFY(
         CLI_DEPTH_MAX) " levels, or a path longer than "
                        "256 KiB; move that part away, or name another directory";

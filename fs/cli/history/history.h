@@ -8,6 +8,7 @@
 #pragma once
 
 #include "fs/cli/cli.h"
+#include "fs/cli/history/errors.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -24,7 +25,6 @@
  * memory of a walk. */
 #define CLI_DEPTH_MAX 4096
 #define CLI_KEY_BYTES_MAX (256 << 10)
-#define CLI_ETOODEEP E2BIG /* The errno value for a tree that exceeds them. */
 
 /* A path in a store that keeps history. The caller sets `command` and zeroes the rest. */
 typedef struct {

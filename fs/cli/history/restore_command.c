@@ -63,7 +63,7 @@ static int fail_at(const Restore *r, const char *key, int error) {
         "owner or group, or with wider permissions; restore that directory, or use 'quorumfs "
         "undelete --at WHEN --into DIR'",
         path);
-  else if (error == QFS_ELEASED)
+  else if (error == QFS_EEXPIRING)
     cli_fail(
         CLI_CODE_DENIED,
         "restore: %s: not restored, because it was replaced by a directory with another owner or "

@@ -34,9 +34,9 @@
  * have it open. Such a directory is removed and created again, or fails the rollback if it lies above
  * the path. A directory whose permissions have widened is narrowed before a file returns to it.
  *
- * A key that has a deadline in either tree is a lease, which belongs to the program that renews it.
+ * A key that has a deadline in either tree belongs to the program that renews it.
  * It is skipped unless it is the very path that is rolled back, and its directory then stays too. So
- * does a renamed file whose old path a lease has taken.
+ * does a renamed file whose old path an expiring key has taken.
  *
  * An SQLite database gets the sidecars (deleted.h) that the source has for it, or is left alone. A
  * sidecar is added only together with its database, unless it is the very path that is rolled back.
@@ -147,22 +147,11 @@ typedef struct {
   GHashTable *copies; /* Maps an `old.ino` to the step of the file's first restored name. */
 } QfsRollback;
 
-/* A directory must be replaced because it grants too much, but it holds a lease. */
-#define QFS_ELEASED EUSERS
-/* A directory keeps its permissions, because it holds something that the source lacks. */
-#define QFS_EHOLDS EBADSLT
-/* A file is not restored, because one of its sidecars could not be. */
-#define QFS_ESIDECAR ENOLINK
-/* A database is not restored, because the journal or log at its destination is not that of the source. */
-#define QFS_EFOREIGN EBADE
-/* A sidecar is skipped, because its database exists. */
-#define QFS_EWITHHELD EBADR
-
 /* Plans the rollback of `key`, including its missing parents. Fails with EXDEV if another file
- * system is mounted in the tree, with QFS_EEXPOSED, QFS_ELEASED or QFS_EFOREIGN, with ESTALE if the
- * snapshot is deleted meanwhile, and with ETIME if `key` itself had a deadline that has passed. If the
- * rollback only adds, all errors but ESTALE go to steps instead. Memory grows with the number of steps
- * and of hard links. */
+ * system is mounted in the tree, with QFS_EEXPOSED, QFS_EEXPIRING or QFS_EFOREIGN, with ESTALE if
+ * the snapshot is deleted meanwhile, and with ETIME if `key` itself had a deadline that has passed.
+ * If the rollback only adds, all errors but ESTALE go to steps instead. Memory grows with the
+ * number of steps and of hard links. */
 int qfs_rollback_plan(QfsRollback *rollback, const char *key);
 /* Fills in rollback->order. This is the last part of qfs_rollback_plan. */
 void qfs_rollback_order(QfsRollback *rollback);

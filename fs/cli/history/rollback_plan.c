@@ -238,7 +238,7 @@ static int plan_name(const Planner *planner, const Place *above, const char *nam
 static int plan_entries(const Planner *planner, Place *place) {
   QfsRollback *rollback = planner->rollback;
   g_autoptr(GTree) names = g_tree_new_full(compare_names, NULL, g_free, NULL);
-  int error = cli_is_too_deep(place->key) ? CLI_ETOODEEP : 0;
+  int error = cli_is_too_deep(place->key) ? QFS_ETOODEEP : 0;
   const gboolean is_above = *place->rest != NULL;
   if (is_above)
     g_tree_insert(names, g_strdup(*place->rest++), NULL);
@@ -408,7 +408,7 @@ G_NO_INLINE static int plan_replacement(const Planner *planner, Place *place) {
   if (error != 0)
     return error;
   if (count_spared(planner) > spared)
-    return is_exposing ? QFS_ELEASED : strand(planner, place);
+    return is_exposing ? QFS_EEXPIRING : strand(planner, place);
   place->blocker = rollback->steps->pdata[rollback->steps->len - 1];
   place->old = qfs_rollback_find_old(rollback, place->key);
   return place->old.error != 0 ? place->old.error : plan_place(planner, place);

@@ -302,12 +302,12 @@ static void add_members_and_hosts(GPtrArray *lines, const TopView *view) {
     add(lines, view->width, up ? TOP_PLAIN : TOP_WARNING, "%-11s  %12s  %s", text(member, "state"),
         time, text(member, "endpoint"));
   }
-  add(lines, view->width, TOP_HEADER, "read leases  locked files  host");
+  add(lines, view->width, TOP_HEADER, "read permits  locked files  host");
   for (guint i = 0; i < json_array_get_length(hosts); i++) {
     JsonObject *host = json_array_get_object_element(hosts, i);
     add(lines, view->width,
         json_object_get_boolean_member(host, "delays_writes") ? TOP_WARNING : TOP_PLAIN,
-        "%11d  %12d  %s", (int)number(host, "read_leases"), (int)number(host, "locked_files"),
+        "%12d  %12d  %s", (int)number(host, "read_leases"), (int)number(host, "locked_files"),
         text(host, "name"));
   }
 }

@@ -25,7 +25,7 @@ static void append_session(GString *out, const QfsEtcdConfig *config,
                            config->stale_reads_ms);
   else
     g_string_append_printf(out, "caching    reads are never stale: %s\n",
-                           config->read_leases ? "read leases" : "each read is checked with etcd");
+                           config->read_leases ? "read permits" : "each read is checked with etcd");
 }
 
 static void append_space(GString *out, const QfsEtcdConfig *config,
@@ -111,10 +111,10 @@ void control_etcd_append_summary(GString *out, const QfsEtcdConfig *config,
   g_string_append(out, "\nstate     version     latency  etcd member\n");
   for (guint i = 0; i < multihost->members->len; i++)
     append_member(out, &g_array_index(multihost->members, QfsMemberStatus, i));
-  g_string_append(out, "\nread leases  locked files  version     host\n");
+  g_string_append(out, "\nread permits  locked files  version     host\n");
   for (guint i = 0; i < multihost->hosts->len; i++) {
     const QfsHostStatus *host = &g_array_index(multihost->hosts, QfsHostStatus, i);
-    g_string_append_printf(out, "%11u  %12u  %-10s  %s%s\n", host->read_leases, host->locked_files,
+    g_string_append_printf(out, "%12u  %12u  %-10s  %s%s\n", host->read_permits, host->locked_files,
                            host->version != NULL ? host->version : "earlier", host->name,
                            host->is_this      ? " (this host)"
                            : host->is_awaited ? " (delaying writes)"
@@ -153,7 +153,7 @@ static void add_hosts(JsonBuilder *json, GArray *hosts) {
     json_builder_add_int_value(json, host->clock_skew_ms);
     status_add_flag(json, "this", host->is_this);
     status_add_flag(json, "delays_writes", host->is_awaited);
-    status_add_number(json, "read_leases", host->read_leases);
+    status_add_number(json, "read_leases", host->read_permits);
     status_add_number(json, "locked_files", host->locked_files);
     json_builder_end_object(json);
   }

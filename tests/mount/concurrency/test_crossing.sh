@@ -22,13 +22,13 @@ crosses() {
   fi
 }
 
-# Cached readers that keep their descriptor would hold an overwrite up for the whole lease, so they take no part in the first run.
+# Cached readers that keep their descriptor would delay an overwrite for the whole hold, so they take no part in the first run.
 mount_store overwrite_wait=60s || exit 1
 for pair in {replace,pieces}:open,stat-read,{direct,kept-direct}; do
-  crosses "within the lease, readers get whole values during overwrites ($pair)" "$mnt/crossed" --rounds $(((few + 1) / 2)) \
-    --long-lease --writer "${pair%:*}" --reader "${pair#*:}"
+  crosses "within the hold, readers get whole values during overwrites ($pair)" "$mnt/crossed" --rounds $(((few + 1) / 2)) \
+    --long-hold --writer "${pair%:*}" --reader "${pair#*:}"
 done
-crosses "within the lease, a new file is never read empty" "$mnt/crossed" --rounds "$few" --long-lease --writer unlink
+crosses "within the hold, a new file is never read empty" "$mnt/crossed" --rounds "$few" --long-hold --writer unlink
 unmount_store
 mount_store || exit 1
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Goal: no read is empty, cut or mixed while four writers overwrite the file within their leases.
+# Goal: no read is empty, cut or mixed while four writers overwrite the file within their holds.
 #
-# READS is the number of reads. A short OVERWRITE_WAIT measures how often this machine's processes outlast a lease.
+# READS is the number of reads. A short OVERWRITE_WAIT measures how often this machine's processes outlast a hold.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=60000
 overwrite_wait=${OVERWRITE_WAIT:-60s}

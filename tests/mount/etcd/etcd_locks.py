@@ -96,7 +96,7 @@ def duplicate(here, there):
 
 def cached(here, there):
     """A POSIX lock that was set through a descriptor with cached pages ends with its process. `here` has read_leases."""
-    def holds_lease():
+    def holds_permit():
         with open(f"{here}/cached") as file:
             file.read()
         with open(f"{here}/.quorumfs/status.json") as status:
@@ -104,7 +104,7 @@ def cached(here, there):
 
     with open(f"{there}/cached", "w") as file:
         file.write("short")
-    wait_until(holds_lease)
+    wait_until(holds_permit)
     ended, running = os.pipe()
     if os.fork() == 0:
         fcntl.lockf(os.open(f"{here}/cached", os.O_RDONLY), fcntl.LOCK_SH)

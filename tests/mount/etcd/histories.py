@@ -7,7 +7,7 @@ Each value is written only once, so linearizability can be decided exactly with 
 Source: Gibbons and Korach, "Testing Shared Memories", 1997.
 
 An overwrite with `>` waits only 0.5 s for a reader of the kernel's cache, and a slower reader may get parts of two values
-(fs/doc/etcd.md). Mounts with read leases therefore read only the keys that are replaced by a rename. With TIMED=1 they read all
+(fs/doc/etcd.md). Mounts with read permits therefore read only the keys that are replaced by a rename. With TIMED=1 they read all
 keys, and slow mixed reads are excused. Each worker draws its operations from $SEED.
 """
 import bisect
@@ -177,7 +177,7 @@ def main():
     mounts = sys.argv[3:]
     test_checkers()
     caching = {os.path.basename(mount) for mount in mounts
-               if "never stale: read leases" in read(f"{mount}/.quorumfs/status")}
+               if "never stale: read permits" in read(f"{mount}/.quorumfs/status")}
     by_key, wrong = collections.defaultdict(list), []
     for key in BUSY + CALM:
         os.makedirs(os.path.dirname(f"{mounts[0]}/{key}"), exist_ok=True)

@@ -1,5 +1,5 @@
 #!/bin/bash
-# Goal: several mounts of one store in etcd are coherent with the default options, with read leases, and after a pause.
+# Goal: several mounts of one store in etcd are coherent with the default options, with read permits, and after a pause.
 # TIMED=1 adds the cases of two_hosts.py that excuse a wrong result on a slow machine.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
@@ -42,8 +42,8 @@ least_cost() {
   without=$(for _ in {1..20}; do costs "$1" 1000 true && echo "$cost"; done | sort -n | head -1)
   echo $((with - without))
 }
-# A host asks for read leases in the background, when it reads a directory repeatedly.
-takes_read_leases() { # HOST
+# A host asks for read permits in the background, when it reads a directory repeatedly.
+takes_read_permits() { # HOST
   read_20 "$work/$1/1/2/3/f" && host_shows "$1" '.hosts[] | select(.this).read_leases >= 4'
 }
 open_once() { : <"$1"; }
@@ -71,9 +71,9 @@ unmount_host a
 unmount_host b
 
 mount_host a read_leases && mount_host b "read_leases${allow_other:+,allow_other}" || exit 1
-within 120 takes_read_leases b
-is $? 0 "a host takes a read lease on each directory of a path that it reads often"
-cheap "repeated reads under a read lease cost no etcd request" b 0 read_20 "$work/b/1/2/3/f"
+within 120 takes_read_permits b
+is $? 0 "a host takes a read permit on each directory of a path that it reads often"
+cheap "repeated reads under a read permit cost no etcd request" b 0 read_20 "$work/b/1/2/3/f"
 cases read_leases
 
 mount_host c stale_reads=3600000ms || exit 1
@@ -90,8 +90,8 @@ unmount_host c
 mount_host c lease=5s,read_leases || exit 1
 echo old >"$work/a/locked"
 echo old >"$work/a/moved"
-within 120 takes_read_leases c
-is $? 0 "the host that is about to be stopped holds read leases"
+within 120 takes_read_permits c
+is $? 0 "the host that is about to be stopped holds read permits"
 # A separate process holds the files open. Otherwise each child of the test would block when it closes them, because the daemon
 # is stopped.
 coproc HOLDER {

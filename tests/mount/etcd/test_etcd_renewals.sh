@@ -10,9 +10,9 @@ key=$work/a/leader
 timestamp() { getfattr --absolute-names --only-values -n user.quorumfs.timestamp "$key"; }
 revision() { etcd_ctl get /quorumfs/fs/e/1/leader -w json | jq '.kvs[0].mod_revision // 0'; }
 is_decided() { [ "$1" = 0 ] || [ "$(revision)" != "$1" ] || has_ended "$2"; } # REVISION PID
-has_read_lease() {
+has_read_permit() {
   local i
-  for ((i = 0; i < 50; i++)); do : <"$work/reader/other"; done # A host takes a lease only for frequent reads.
+  for ((i = 0; i < 50; i++)); do : <"$work/reader/other"; done # A host takes a permit only for frequent reads.
   host_shows a 'any(.hosts[]; .read_leases > 0)'
 }
 await_ms() { while (($(now_ms) < $1)); do sleep 0.1; done; }
@@ -23,7 +23,7 @@ answered_late() {
   # The directory's new mtime is committed a second after a creation. If the reader were dead by then, that commit would hold back
   # the command's lookup, and the time to live would begin only after the reader has expired.
   sync "$work/a" || exit 1
-  mount_host reader read_leases && within 60 has_read_lease || exit 1
+  mount_host reader read_leases && within 60 has_read_permit || exit 1
   kill_host reader
   before=$(revision)
   "${@:2}" >"$work/reply" 2>&1 &

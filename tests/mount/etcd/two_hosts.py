@@ -61,12 +61,12 @@ def wait_until(condition):
         time.sleep(0.01)
 
 
-def has_read_leases(directory):
-    return "never stale: read leases" in (directory.parent / ".quorumfs/status").read_text()
+def has_read_permits(directory):
+    return "never stale: read permits" in (directory.parent / ".quorumfs/status").read_text()
 
 
 def warm(call, *args):
-    """Repeats a read, so that the mount can acquire a read lease and the kernel can fill its caches."""
+    """Repeats a read, so that the mount can acquire a read permit and the kernel can fill its caches."""
     for _ in range(8):
         outcome(call, *args)
         time.sleep(0.004)
@@ -512,8 +512,8 @@ RENAMES = "echo 111 >$0/g; mv $0/g $0/f; echo 22 >$0/g; mv $0/g $0/f"
 
 @case
 def whole_values(a, b):
-    """a reader gets whole values during renames, and without read leases also during `echo >`"""
-    _, wrong = read_during(a, b, RENAMES if has_read_leases(b) else OVERWRITES_AND_RENAMES)
+    """a reader gets whole values during renames, and without read permits also during `echo >`"""
+    _, wrong = read_during(a, b, RENAMES if has_read_permits(b) else OVERWRITES_AND_RENAMES)
     same(wrong, [])
 
 
@@ -523,7 +523,7 @@ def whole_cached_values(a, b):
     reads, wrong = read_during(a, b, OVERWRITES_AND_RENAMES)
     # A `>` waits only 0.5 s for a reader of the kernel's cache (etcd.md).
     slow = [(got, seconds) for got, seconds in wrong
-            if has_read_leases(b) and isinstance(got, bytes) and seconds >= 0.5]
+            if has_read_permits(b) and isinstance(got, bytes) and seconds >= 0.5]
     print(f"excused: {len(slow)} of {reads} reads were slow and mixed two values")
     same(wrong, slow)
 

@@ -717,14 +717,14 @@ def test_slow_engine():
         check("the mount is gone after the shutdown", not os.path.ismount(mnt))
 
 
-def test_lease_expiry():
+def test_hold_expiry():
     with Mount(overwrite_wait_ms=1) as mount:
         put("k", b"old")
         mount.fail_twice()
         fd = os.open(p("k"), os.O_WRONLY | os.O_TRUNC)
-        check("a truncation that fails at the end of the lease leaves the old value",
+        check("a truncation that fails at the end of the hold leaves the old value",
               subprocess.check_output(["cat", p("k")]) == b"old" and os.stat(p("k")).st_size == 3)
-        check("fsync reports a truncation that failed at the end of the lease", error(os.fsync, fd) == "ETIMEDOUT")
+        check("fsync reports a truncation that failed at the end of the hold", error(os.fsync, fd) == "ETIMEDOUT")
         results = [error(os.write, fd, b"2") for _ in range(2)]
         check("a write after a failed truncation still replaces the value", results == ["ETIMEDOUT", None] and get("k") == b"2")
         os.close(fd)
@@ -763,7 +763,7 @@ def main():
     test_page_that_is_written()
     test_interruption()
     test_slow_engine()
-    test_lease_expiry()
+    test_hold_expiry()
     test_shutdown()
 
 

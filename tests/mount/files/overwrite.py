@@ -1,4 +1,4 @@
-"""overwrite.py MOUNTPOINT within_the_lease|after_the_lease|direct_readers: checks fs/open_files/lease.h and value.h."""
+"""overwrite.py MOUNTPOINT within_the_hold|after_the_hold|direct_readers: checks fs/open_files/overwrite_hold.h and value.h."""
 import os
 import subprocess
 import sys
@@ -70,7 +70,7 @@ def writers_wait():
     os.write(fd, b"a")
     second = start(write, b"b", b"b")
     os.write(fd, b"aaaa")
-    check("a thread waits neither for its own lease nor behind an open that waits for it", read(), b"aaaaa")
+    check("a thread waits neither for its own hold nor behind an open that waits for it", read(), b"aaaaa")
     os.close(fd)
     second.result(HANG_SECONDS)
     check("an overwrite waits for an earlier one", read(), b"bb")
@@ -153,7 +153,7 @@ def buffered_races():
               seen - {b"pppppppppp\n" * line_count, b"ssssssssss\n" * line_count}, set())
 
 
-def within_the_lease():
+def within_the_hold():
     readers_wait()
     writers_wait()
     commits()
@@ -161,7 +161,7 @@ def within_the_lease():
     buffered_races()
 
 
-def after_the_lease():
+def after_the_hold():
     write(b"ready")
     fd = os.open("f", OVERWRITE)
     check("a slow writer empties the file", elsewhere(read), b"")
@@ -176,13 +176,13 @@ def after_the_lease():
     elsewhere(write, b"quick")
     os.write(fd, b"S")
     os.close(fd)
-    check("a first write after the lease does not truncate the file again", read(), b"Suick")
+    check("a first write after the hold does not truncate the file again", read(), b"Suick")
     for name, change in ("f", "truncation"), ("new", "creation"):
         before, deadline = puts(), time.monotonic() + HANG_SECONDS
         fd = os.open(name, OVERWRITE)
         while puts() == before and time.monotonic() < deadline:
             time.sleep(0.01)
-        check(f"the end of the lease stores a deferred {change}", puts(), before + 1)
+        check(f"the end of the hold stores a deferred {change}", puts(), before + 1)
         os.close(fd)
 
 
@@ -207,4 +207,4 @@ def direct_readers():
 
 
 os.chdir(sys.argv[1])
-{"within_the_lease": within_the_lease, "after_the_lease": after_the_lease, "direct_readers": direct_readers}[sys.argv[2]]()
+{"within_the_hold": within_the_hold, "after_the_hold": after_the_hold, "direct_readers": direct_readers}[sys.argv[2]]()

@@ -212,7 +212,7 @@ static void test_acknowledgement_while_full(void) {
   g_autoptr(Site) site = site_new();
   Host *holder = mount_holder(site, 0), *other = mount_other(site, 0);
   holder->config.etcd.read_leases = TRUE;
-  while (count_keys(site, ETCD_READ_LEASES) == 0) {
+  while (count_keys(site, ETCD_READ_PERMITS) == 0) {
     ASSERT_STATUS(site_get(site, holder, "read"), QFS_NOT_FOUND);
     site_run(site, 10);
   }

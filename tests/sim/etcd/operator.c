@@ -107,7 +107,7 @@ Host *site_begin_mount(World *world, MountFlags flags, gint64 skew_ms) {
   host->config.timeout_ms = 5000;
   host->config.is_read_only = (flags & MOUNT_READ_ONLY) != 0;
   host->config.etcd = (QfsEtcdConfig){.lease_s = flags & MOUNT_LONG_LEASE ? 3600 : 2,
-                                      .read_leases = (flags & MOUNT_READ_LEASES) != 0};
+                                      .read_leases = (flags & MOUNT_READ_PERMITS) != 0};
   if (!(flags & MOUNT_DEFAULT_SETTINGS)) {
     qfs_settings_set(&host->config.settings, QFS_SETTING_GC_DELAY, SITE_GARBAGE_DELAY_S);
     qfs_settings_set(&host->config.settings, QFS_SETTING_COMPACT, 0);

@@ -22,7 +22,7 @@ typedef enum {
   MOUNT_READ_ONLY = 1,
   MOUNT_LONG_LEASE = 2, /* The session outlasts the scenario. Otherwise the lease is 2 seconds. */
   MOUNT_NO_BUCKET = 4,
-  MOUNT_READ_LEASES = 8,
+  MOUNT_READ_PERMITS = 8,
   /* `gc_delay`, `compact` and `history` have their defaults, not SITE_GARBAGE_DELAY_S, 0 and 0. */
   MOUNT_DEFAULT_SETTINGS = 16,
   MOUNT_SMALL_QUOTA = 1024, /* The host has the option etcd_quota=1M. */

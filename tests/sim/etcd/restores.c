@@ -83,13 +83,13 @@ static void test_compaction_is_no_restore(void) {
   ASSERT_OK(site_put(site, sleeper, "saved", 2));
 }
 
-/* A host that has missed commits waits for the acknowledgements of all hosts with read leases. It
+/* A host that has missed commits waits for the acknowledgements of all hosts with read permits. It
  * asks for them without a commit, so a host whose watch has silently died must notice that by other
  * means than the head. */
 static void test_return_after_compaction_is_acknowledged(void) {
   g_autoptr(Site) site = site_new();
   Host *sleeper = site_mount(site, &site->live, MOUNT_LONG_LEASE);
-  Host *reader = site_mount(site, &site->live, MOUNT_READ_LEASES);
+  Host *reader = site_mount(site, &site->live, MOUNT_READ_PERMITS);
   for (guint i = 0; i < 10; i++)
     g_assert_cmpint(site_get(site, reader, "later"), ==, QFS_NOT_FOUND);
   sleeper->asleep_until_us = site->live.now_us + 500 * MS;

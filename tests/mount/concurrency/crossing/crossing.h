@@ -17,7 +17,7 @@
  * come from a single version.
  *
  * If the writer uses O_TRUNC or creates the file, the stronger guarantees of that table hold
- * only within a lease. They are checked with --long-lease, on a mount whose overwrite_wait outlasts
+ * only within a hold. They are checked with --long-hold, on a mount whose overwrite_wait outlasts
  * any stall. Without that option, such reads need only meet level `b` (each byte comes from some
  * valid version).
  *
@@ -44,7 +44,7 @@ typedef struct {
 typedef struct {
   const char *path;     /* Path of the file under test. */
   const char *quorumfs; /* Path of the program that runs `quorumfs put`, or NULL. */
-  gboolean ordinary, long_lease;
+  gboolean ordinary, long_hold;
   /* TRUE if the filesystem supports O_DIRECT, as tmpfs does since Linux 6.6. */
   gboolean has_direct;
   guint64 seed;

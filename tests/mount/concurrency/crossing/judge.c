@@ -37,7 +37,7 @@ static gboolean depends_on_speed(const Look *look) {
 /* Returns the weakest guarantee that the concurrent writes give to this kind of reader. */
 static char promise_of(const Look *look) {
   static const char from_least[] = "bpew";
-  if (look->crossing->ordinary || (depends_on_speed(look) && !look->crossing->long_lease))
+  if (look->crossing->ordinary || (depends_on_speed(look) && !look->crossing->long_hold))
     return 'b';
   const char *least = from_least + 3;
   for (guint32 i = look->finished + 1; i <= look->to; i++)

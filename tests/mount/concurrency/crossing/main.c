@@ -22,12 +22,12 @@ static const guint32 sizes[] = {1,     20,    255,   256,    257,    900,    409
 static int rounds = 100, changes = 50;
 static gint64 seed_option = 1, size_option;
 static char *writer_option, *reader_option, *quorumfs;
-static gboolean ordinary, long_lease;
+static gboolean ordinary, long_hold;
 
 static const GOptionEntry options[] = {
     {"rounds", 0, 0, G_OPTION_ARG_INT, &rounds, "Number of files (100)", "N"},
     {"changes", 0, 0, G_OPTION_ARG_INT, &changes, "Number of changes to each file (50)", "N"},
-    {"long-lease", 0, 0, G_OPTION_ARG_NONE, &long_lease, "Assume that no lease expires", NULL},
+    {"long-hold", 0, 0, G_OPTION_ARG_NONE, &long_hold, "Assume that no hold expires", NULL},
     {"seed", 0, 0, G_OPTION_ARG_INT64, &seed_option, "Seed of the random choices (1)", "N"},
     {"writer", 0, 0, G_OPTION_ARG_STRING, &writer_option, "Only this way to write", "NAME"},
     {"reader", 0, 0, G_OPTION_ARG_STRING, &reader_option, "Only these ways to read", "NAME,..."},
@@ -171,10 +171,8 @@ int main(int argc, char **argv) {
     return 2;
   }
   setvbuf(stdout, NULL, _IOLBF, 0);
-  Crossing crossing = {.quorumfs = quorumfs,
-                       .ordinary = ordinary,
-                       .long_lease = long_lease,
-                       .history = history_new()};
+  Crossing crossing = {
+      .quorumfs = quorumfs, .ordinary = ordinary, .long_hold = long_hold, .history = history_new()};
   crossing.seed = (guint64)seed_option;
   crossing.cell = mmap(NULL, WAYS_MAX * sizeof *crossing.cell, PROT_READ | PROT_WRITE,
                        MAP_SHARED | MAP_ANONYMOUS, -1, 0);

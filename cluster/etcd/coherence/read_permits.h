@@ -1,0 +1,79 @@
+/* read_permits.h - this host's read permits on directories, which let it read from its cache
+ * without contacting etcd.
+ *
+ * In return, the host must acknowledge each commit by another host in such a directory.
+ * visibility.h describes how the other hosts wait for that. Source: Gray and Cheriton, "Leases",
+ * 1989, and the caches of Chubby. A permit is safe only if the holder's clock keeps running, so a
+ * host takes none without the option read_leases.
+ *
+ * Invariants:
+ * - RL1. A read permit is effective once the mirror (the host's copy of the keys) shows it, and
+ *   only while the session is valid according to this host's clock.
+ * - RL2. The host acknowledges a commit only after it has notified the listener, which
+ *   invalidates the caches.
+ * - RL3. A read permit does not cover a key that this host is writing, because other hosts may
+ *   show that write before this host learns of its success.
+ * - RL4. The host returns a read permit only after all cache timeouts that it gave the kernel
+ *   under that permit have expired.
+ *
+ * Threading: any thread may call etcd_read_permits_current_us. Only the environment's thread
+ * (env.h) may call the other functions. None of them blocks.
+ */
+#pragma once
+
+#include "cluster/etcd/log/session.h"
+
+typedef struct {
+  EtcdSession *session;
+  guint64 session_id; /* The session under which the read permits were taken. */
+  /* Last seen value of mirror->reloads, used to detect that the host's copy of the keys was
+   * reloaded. */
+  guint reloads;
+  gint64
+      pending_ack; /* A revision that this host still has to acknowledge, or 0 if there is none. */
+  /* Time since which this host has had commits to acknowledge, and no acknowledgement has
+   * reached etcd. */
+  gint64 pending_ack_us;
+  gint64 sent; /* The revision in the acknowledgement that is in flight. */
+  EtcdFuture *ack;
+  gint64 sweep_us;
+
+  GMutex lock;
+  GHashTable *permits; /* Maps a directory number to its read permit. Protected by `lock`. */
+  /* Maps a key to the number of this host's in-flight writes of it. Protected by `lock`. */
+  GHashTable *writing;
+} EtcdReadPermits;
+
+/* These functions initialize an empty set of read permits, which borrows `session`, and free its
+ * memory. */
+void etcd_read_permits_init(EtcdReadPermits *permits, EtcdSession *session);
+void etcd_read_permits_clear(EtcdReadPermits *permits);
+/* Updates the read permits from the watch events in `events`, and schedules an acknowledgement if
+ * one is needed. The host's caches must already have been invalidated for these events. `is_own`
+ * means that a request of this session caused them. */
+void etcd_read_permits_follow(EtcdReadPermits *permits, const GArray *events, gboolean is_own);
+/* Sends pending acknowledgements of other hosts' commits, and releases read permits that are no
+ * longer used. */
+void etcd_read_permits_step(EtcdReadPermits *permits);
+/* Returns TRUE if other hosts have waited a whole lease period for an acknowledgement from this
+ * host. */
+gboolean etcd_read_permits_are_overdue(const EtcdReadPermits *permits);
+
+/* Records a read of `key` by a system call that began at `since_us`. The host requests a read
+ * permit on a directory as soon as a second system call reads in that directory. */
+void etcd_read_permits_note_read(EtcdReadPermits *permits, const char *key, gint64 since_us);
+/* Counts this host's in-flight writes of `key`, during which no read permit covers the key. Pass
+ * a `delta` of 1 before sending a write, and -1 after reporting its outcome. */
+void etcd_read_permits_note_write(EtcdReadPermits *permits, const char *key, int delta);
+
+/* Returns TRUE if a valid read permit covers `key`, and marks that permit as used. */
+gboolean etcd_read_permits_cover(EtcdReadPermits *permits, const char *key);
+/* Returns the number of microseconds for which the cached state of `key` stays valid, or a
+ * negative number if it must be revalidated. See QfsEngineOps.current_us. */
+gint64 etcd_read_permits_current_us(EtcdReadPermits *permits, const char *key, gint64 since_us);
+
+/* Returns TRUE if the event changes a directory entry or a tombstone. *out is then the number of
+ * the directory whose read permit covers that name. */
+gboolean etcd_event_directory(const EtcdRow *event, guint64 *out);
+/* Returns the revision up to which a session has acknowledged commits. */
+gint64 etcd_acknowledged_by(const EtcdMirror *mirror, guint64 session);
