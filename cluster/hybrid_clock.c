@@ -1,6 +1,5 @@
 /* hybrid_clock.c - issues strictly increasing timestamps that follow the wall clock. */
 #include "cluster/hybrid_clock.h"
-#include "storage/mutation.h"
 
 /* A clock that is ahead of the wall clock advances only by counting, and this much time holds 1.6
  * million timestamps. A large reserve would push the clock further ahead at every restart. */
@@ -27,14 +26,11 @@ static guint64 successor(const QfsHybridClock *clock) {
 
 guint64 qfs_hybrid_clock_next(QfsHybridClock *clock, gint64 wall_ms) {
   guint64 next = MAX(at_wall(clock, wall_ms), successor(clock));
-  if (MUTATION(clock_follows_wall))
-    next = at_wall(clock, wall_ms);
   if (next > clock->ceiling)
     return 0;
   /* Timestamps must increase even if the wall clock goes backwards. */
-  g_assert(next > clock->last || MUTATION(clock_follows_wall));
-  if (!MUTATION(timestamps_reused))
-    clock->last = next;
+  g_assert(next > clock->last);
+  clock->last = next;
   return next;
 }
 

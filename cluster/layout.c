@@ -1,7 +1,6 @@
 /* layout.c - plans how writes and truncations change a value's chunks and inline data, and
  * assembles values from chunks. */
 #include "cluster/layout.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -231,8 +230,6 @@ QfsLayout *qfs_layout_zero(const QfsRecord *base, guint64 offset, guint64 length
     QfsLayoutChunk *chunk = chunk_at(plan, index, base_end);
     if (stop == chunk_end) {
       chunk->cut = within;
-      if (MUTATION(zero_keeps_end))
-        chunk->cut = QFS_CHUNK_SIZE;
     } else {
       chunk->is_erased = TRUE;
       chunk->part[chunk->n_parts].offset = within;

@@ -1,8 +1,6 @@
 /* trash_losses.c - summarizes the losses of a trash by ranges. See trash_losses.h. */
 #include "cluster/trash_losses.h"
 
-#include "storage/mutation.h"
-
 #include <string.h>
 
 /* The directory number under which the ranges of the whole store are counted. */
@@ -111,7 +109,7 @@ gboolean qfs_losses_note(QfsLosses *losses, const QfsRecord *row, const char *ke
     return TRUE;
   g_free(losses->entry_key);
   losses->entry_key = qfs_record_is_loss(row) ? NULL : g_strdup(key);
-  if (!qfs_record_is_loss(row) || (follows_entry && !MUTATION(range_hides_loss_after_entry)))
+  if (!qfs_record_is_loss(row) || follows_entry)
     return TRUE;
   const Extent loss = extent_of(row, until);
   if (is_covered(losses, directory->number, loss, is_range))
@@ -129,7 +127,7 @@ void qfs_losses_note_unstored(QfsLosses *losses, const QfsRecord *loss) {
 }
 
 QfsSurplusFate qfs_losses_judge_surplus(QfsLosses *losses, const QfsRecord *entry, guint64 until) {
-  if (entry->kind != QFS_KIND_DIRECTORY || MUTATION(displaced_tree_leaves_no_loss))
+  if (entry->kind != QFS_KIND_DIRECTORY)
     return QFS_SURPLUS_GOES;
   if (until > losses->last.horizon) {
     losses->has_waiting_surplus = TRUE;
@@ -195,7 +193,7 @@ GPtrArray *qfs_losses_end(QfsLosses *losses, guint limit, gboolean *out_is_unfin
       g_ptr_array_add(directories, directory);
       count += directory->losses.count;
     }
-  const gboolean has_too_many = count > limit && !MUTATION(losses_are_unbounded);
+  const gboolean has_too_many = count > limit;
   if (has_too_many)
     summarize(directories, count, limit, store, ranges);
   if (covers(store->durable_range, losses->unstored))

@@ -1,7 +1,6 @@
 /* trash_policy.c - recognizes deletions, and counts replacements. See trash_policy.h. */
 #include "cluster/trash_policy.h"
 
-#include "storage/mutation.h"
 #include "storage/record/trash_entry.h"
 
 #define SERIES_PAUSE_US G_USEC_PER_SEC
@@ -13,8 +12,7 @@ static gboolean removes_name(const QfsTxnWrite *writes, guint n, const QfsTxnWri
     return FALSE;
   for (guint i = 0; i < n; i++) {
     const QfsRecord *record = writes[i].record;
-    if (qfs_record_exists(record) && record->number == write->base->number &&
-        record->key[0] != '/' && !MUTATION(renamed_file_goes_to_trash))
+    if (qfs_record_exists(record) && record->number == write->base->number && record->key[0] != '/')
       return FALSE;
   }
   return TRUE;
@@ -40,7 +38,7 @@ gboolean qfs_replacements_count(QfsReplacements *replacements, guint64 hash, gin
   if (series->hash != hash || now_us - series->last_us >= SERIES_PAUSE_US)
     *series = (QfsSeries){.hash = hash};
   series->last_us = now_us;
-  if (series->kept == QFS_TRASH_PER_NAME && !MUTATION(busy_key_keeps_every_value))
+  if (series->kept == QFS_TRASH_PER_NAME)
     return FALSE;
   series->kept++;
   return TRUE;

@@ -1,6 +1,5 @@
 /* replica_chunk.c - implements qfs_replica_chunk, which assembles a chunk from its last complete
  * copy and the later partial writes (patches) to it. */
-#include "storage/mutation.h"
 #include "storage/replica.h"
 
 #include <string.h>
@@ -15,7 +14,7 @@ static gboolean next_row(QfsReplica *replica, QfsObjectId object, guint64 index,
       return FALSE;
     if (row == NULL || !qfs_spans_floor(spans, row->version, &wanted))
       return TRUE;
-    if (wanted == row->version || MUTATION(read_ignores_spans)) {
+    if (wanted == row->version) {
       *out_row = g_steal_pointer(&row);
       return TRUE;
     }
@@ -30,8 +29,6 @@ static void apply_patches(QfsChunk *chunk, const GPtrArray *patches) {
   guint8 *bytes = g_bytes_unref_to_data(chunk->data, &size);
   for (guint i = patches->len; i-- > 0;) {
     const QfsChunk *patch = patches->pdata[i];
-    if (MUTATION(older_patch_wins))
-      patch = patches->pdata[patches->len - 1 - i];
     gconstpointer data = g_bytes_get_data(patch->data, &len);
     if (patch->offset < size && len > 0)
       memcpy(bytes + patch->offset, data, MIN(len, size - patch->offset));

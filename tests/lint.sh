@@ -58,7 +58,6 @@ trap 'rm -rf "$work"' EXIT
 renice -n 10 -p $$ >/dev/null 2>&1 # Other tests run at the same time.
 points=0 status=0
 check "the C files are formatted (tests/lint.sh --format formats them)" format --dry-run --Werror
-check "mutations do not obscure the real conditions" python3 tests/lib/lint_mutations.py .
 check "shellcheck accepts the scripts" check_scripts
 check "clang-tidy accepts the product" check_product
 echo "1..$points"

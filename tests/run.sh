@@ -230,7 +230,9 @@ if [ "$only_list" = yes ]; then
 fi
 install_tier_packages || exit 2
 echo "building in $build"
-build_step ninja -C "$build"
+targets=(all)
+[[ ${tests[*]} != *-mutations* ]] || targets+=(tests/sim/sim-mutated)
+build_step ninja -C "$build" "${targets[@]}"
 grep 'warning:' "$work/build.log"
 problem=$(check_fuse) || echo "The mount tests will be skipped, because FUSE is unusable: $problem"
 

@@ -42,7 +42,7 @@ static void step_parts(EtcdHost *host) {
   if (has_joined(host))
     etcd_ownership_step(&host->ownership);
   if ((host->session.id == 0 || etcd_store_clock_is_known(&host->clock)) &&
-      (!host->config->is_read_only || MUTATION(etcd_read_only_host_collects)))
+      !host->config->is_read_only)
     etcd_collector_step(&host->collector, &host->space);
   etcd_trash_step(&host->trash,
                   !host->config->is_read_only && etcd_collector_is_on_duty(&host->collector));
@@ -87,7 +87,7 @@ static gboolean follow_commit(EtcdHost *host, GArray *events) {
   host->mirror.witness = head.witness;
   if (head.clock < ETCD_CLOCK_FOLLOWED_MAX)
     host->session.clock.last = MAX(host->session.clock.last, head.clock);
-  if (own == NULL || !(own->is_reported || MUTATION(etcd_late_commit_not_reported)))
+  if (own == NULL || !own->is_reported)
     etcd_notify_listener(&host->subscribers, events, head.note);
   etcd_visibility_add(&host->visibility, events, &head);
   const gboolean is_own = etcd_requester_of(&head) == host->session.id;

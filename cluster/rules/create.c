@@ -62,8 +62,6 @@ static gboolean require_orphans(QfsTxn *txn) {
   gboolean is_empty;
   if (!txn->ops->is_empty(txn, txn->request->create.file.number, &is_empty))
     return FALSE;
-  if (MUTATION(removed_directory_recreated))
-    return TRUE;
   return !is_empty || qfs_txn_refuse(txn, QFS_NOT_FOUND);
 }
 
@@ -77,8 +75,7 @@ void qfs_rule_create(QfsTxn *txn) {
    * directory with this name, so that keys deleted in that directory stay deleted. */
   const QfsRecord *last = request->create.kind == QFS_KIND_DIRECTORY ? name.entry : NULL;
   guint64 timestamp, number = 0;
-  if (last != NULL && request->create.file.number == 0 &&
-      !MUTATION(recreated_directory_gets_new_inode))
+  if (last != NULL && request->create.file.number == 0)
     number = last->number;
   if ((number == 0 && !qfs_choose_number(txn, &number)) ||
       !qfs_choose_timestamp(txn, qfs_name_timestamp(&name), &timestamp))

@@ -5,8 +5,6 @@
 gboolean qfs_require_parent(QfsTxn *txn, const char *key) {
   const guint64 number = qfs_key_dir(key);
   QfsHold hold = QFS_HOLD_EXISTS;
-  if (MUTATION(parent_not_locked))
-    hold = QFS_HOLD_NOTHING;
   const QfsRecord *parent;
   if (number <= QFS_ROOT_NUMBER) /* The root is never removed or replaced. */
     return TRUE;
@@ -24,8 +22,6 @@ gboolean qfs_read_floor(QfsTxn *txn, const char *key, guint64 *out) {
     if (above == NULL)
       break;
     *out = MAX(*out, qfs_floor_of(above));
-    if (MUTATION(floor_of_parent_only))
-      break;
   }
   return TRUE;
 }
@@ -53,13 +49,11 @@ gboolean qfs_require_empty(QfsTxn *txn, const QfsRecord *directory) {
 
 gboolean qfs_require_no_loop(QfsTxn *txn, const QfsRecord *moved, const char *key) {
   QfsHold hold = QFS_HOLD_PARENT;
-  if (MUTATION(ancestors_not_locked))
-    hold = QFS_HOLD_NOTHING;
   if (!qfs_is_directory(moved) || qfs_key_dir(key) == qfs_key_dir(moved->key))
     return TRUE;
   const QfsRecord *above;
   for (guint64 at = qfs_key_dir(key); at != 0; at = qfs_key_dir(above->key)) {
-    if (at == moved->number && !MUTATION(directory_below_itself))
+    if (at == moved->number)
       return qfs_txn_refuse(txn, QFS_INVALID);
     if (!txn->ops->directory(txn, at, hold, &above))
       return FALSE;

@@ -9,7 +9,7 @@ static gboolean require_expirable(QfsTxn *txn, const QfsRecord *file) {
   if (qfs_key_is_nameless(file->key))
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
   /* No transaction could find and remove all the names of a file with hard links. */
-  if (qfs_key_is_in(file->key, QFS_LINK_DIR) && !MUTATION(linked_file_accepts_expiry))
+  if (qfs_key_is_in(file->key, QFS_LINK_DIR))
     return qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
   return TRUE;
 }
@@ -20,11 +20,11 @@ static gboolean is_due(QfsTxn *txn, gint64 deadline_ms) {
 
 gboolean qfs_files_is_too_late(QfsTxn *txn, const QfsRequest *request) {
   return request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_TTL) &&
-         is_due(txn, request->write.deadline_ms) && !MUTATION(late_put_commits);
+         is_due(txn, request->write.deadline_ms);
 }
 
 gboolean qfs_set_deadline(QfsTxn *txn, QfsRecord *record, gint64 deadline_ms) {
-  if (deadline_ms == 0 && (qfs_expiry_of(record) == 0 || MUTATION(expiry_not_cleared)))
+  if (deadline_ms == 0 && qfs_expiry_of(record) == 0)
     return TRUE;
   if (!require_expirable(txn, record))
     return FALSE;
@@ -41,7 +41,7 @@ gboolean qfs_set_deadline(QfsTxn *txn, QfsRecord *record, gint64 deadline_ms) {
 }
 
 gboolean qfs_require_not_due(QfsTxn *txn, const QfsRecord *file) {
-  if (is_due(txn, qfs_expiry_of(file)) && !MUTATION(due_file_renewed))
+  if (is_due(txn, qfs_expiry_of(file)))
     return qfs_txn_refuse(txn, QFS_EXPIRED);
   return TRUE;
 }
@@ -50,9 +50,9 @@ static gboolean require_due(QfsTxn *txn, const QfsRecord *file) {
   const gint64 deadline_ms = qfs_expiry_of(file);
   if (!qfs_record_exists(file))
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
-  if (deadline_ms == 0 && !MUTATION(file_without_deadline_expires))
+  if (deadline_ms == 0)
     return qfs_txn_refuse(txn, QFS_STALE);
-  if (deadline_ms != 0 && !is_due(txn, deadline_ms) && !MUTATION(file_expires_early))
+  if (deadline_ms != 0 && !is_due(txn, deadline_ms))
     return qfs_txn_refuse(txn, QFS_STALE);
   return TRUE;
 }
@@ -68,8 +68,7 @@ void qfs_rule_expire(QfsTxn *txn) {
    * supersede a renewal in another store that `quorumfs copy` has yet to deliver. */
   const guint64 timestamp = MIN(file->timestamp, G_MAXUINT64 - 1) + 1;
   const QfsRecord *tombstone = qfs_txn_put(txn, file, qfs_tombstone(txn, key, timestamp));
-  if (!MUTATION(expired_file_goes_to_trash))
-    txn->skips_trash = TRUE;
+  txn->skips_trash = TRUE;
   qfs_txn_add_event(txn, QFS_CHANGE_DELETE, tombstone, NULL);
   txn->events[0].is_expiry = TRUE;
   txn->events[0].directories = g_steal_pointer(&ancestors);

@@ -57,14 +57,13 @@ guint64 qfs_name_timestamp(const QfsName *name) {
 }
 
 static gboolean has_other_names(const QfsName *name) {
-  return name->file != name->entry &&
-         (name->file->attr.nlink > 1 || MUTATION(linked_file_not_deleted));
+  return name->file != name->entry && name->file->attr.nlink > 1;
 }
 
 static gboolean is_kept(const QfsTxn *txn, const QfsName *name) {
   const QfsRemovalArgs removal = qfs_request_removal(txn->request);
   return removal.keep != NULL && qfs_is_expected_file(removal.keep_number, name->file) &&
-         !qfs_is_directory(name->file) && !MUTATION(link_not_kept);
+         !qfs_is_directory(name->file);
 }
 
 gboolean qfs_file_survives_unlink(const QfsTxn *txn, const QfsName *name) {
@@ -78,8 +77,7 @@ const QfsRecord *qfs_name_drop(QfsTxn *txn, const QfsName *name, guint64 timesta
     return NULL;
   if (has_other_names(name)) {
     next = qfs_txn_put(txn, file, qfs_next_version(txn, file, file->key, timestamp));
-    if (!MUTATION(link_count_not_decremented))
-      next->attr.nlink--;
+    next->attr.nlink--;
     return next;
   }
   if (is_kept(txn, name)) {
@@ -106,7 +104,7 @@ gboolean qfs_name_drop_imported(QfsTxn *txn, const QfsName *name) {
 
 /* Checks that `file` may get one more name. */
 static gboolean require_another_name(QfsTxn *txn, const QfsRecord *file) {
-  if (qfs_expiry_of(file) != 0 && !MUTATION(expiring_file_linked))
+  if (qfs_expiry_of(file) != 0)
     return qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
   return file->attr.nlink < QFS_LINKS_MAX || qfs_txn_refuse(txn, QFS_TOO_MANY_LINKS);
 }

@@ -12,8 +12,6 @@ static gboolean require_removable(QfsTxn *txn, const QfsRecord *entry) {
     return !(flags & QFS_REMOVE_DIRECTORY) || qfs_txn_refuse(txn, QFS_NOT_DIRECTORY);
   if (flags & QFS_REMOVE_NON_DIRECTORY)
     return qfs_txn_refuse(txn, QFS_IS_DIRECTORY);
-  if (MUTATION(rmdir_removes_nonempty_directory))
-    return TRUE;
   return qfs_require_empty(txn, entry);
 }
 
@@ -93,7 +91,7 @@ static gboolean require_permission_to_remove(QfsTxn *txn, const QfsName *name) {
 static void reserve_directory(QfsTxn *txn, const QfsName *name) {
   const QfsRecord *entry = name->entry;
   guint64 number = entry != NULL ? entry->number : 0;
-  if (qfs_record_exists(entry) || (number != 0 && MUTATION(reserved_inode_expires_early))) {
+  if (qfs_record_exists(entry)) {
     qfs_txn_answer(txn, entry, NULL);
     return;
   }

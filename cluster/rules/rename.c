@@ -15,7 +15,7 @@ static QfsStatus check_kinds(guint flags, const QfsRecord *from, const QfsRecord
     return qfs_record_exists(to) ? QFS_OK : QFS_NOT_FOUND;
   if (!qfs_record_exists(to))
     return QFS_OK;
-  if ((flags & QFS_RENAME_NOREPLACE) && !MUTATION(rename_replaces))
+  if (flags & QFS_RENAME_NOREPLACE)
     return QFS_EXISTS;
   if (qfs_is_directory(from))
     return qfs_is_directory(to) ? QFS_OK : QFS_NOT_DIRECTORY;
@@ -44,8 +44,7 @@ static gboolean require_tree(QfsTxn *txn, const QfsName *from, const QfsName *to
            qfs_require_no_loop(txn, to->entry, from->key);
   if (!qfs_require_parent(txn, to->key))
     return FALSE;
-  const gboolean must_be_empty =
-      qfs_is_directory(to->entry) && !MUTATION(nonempty_directory_replaced);
+  const gboolean must_be_empty = qfs_is_directory(to->entry);
   if (must_be_empty && !qfs_require_empty(txn, to->entry))
     return FALSE;
   return qfs_require_no_loop(txn, from->entry, to->key);
@@ -56,8 +55,7 @@ static gboolean require_tree(QfsTxn *txn, const QfsName *from, const QfsName *to
  * floor (deletion timestamp). */
 static gboolean read_is_used(QfsTxn *txn, const QfsName *from, const QfsName *to, gboolean *out) {
   guint64 floor = 0;
-  const gboolean needs_floor = to->entry == NULL && qfs_is_directory(from->entry) &&
-                               !MUTATION(moved_directory_gets_no_floor);
+  const gboolean needs_floor = to->entry == NULL && qfs_is_directory(from->entry);
   if (needs_floor && !qfs_read_floor(txn, to->key, &floor))
     return FALSE;
   *out = to->entry != NULL || floor != 0;
@@ -78,8 +76,6 @@ static const QfsRecord *move(QfsTxn *txn, const QfsName *from, const QfsName *to
       qfs_txn_put(txn, to->entry, qfs_next_version(txn, from->entry, to->key, timestamp));
   if (qfs_is_directory(moved)) {
     moved->digest = is_used ? timestamp : 0;
-    if (MUTATION(replaced_directory_leaves_no_floor))
-      moved->digest = 0;
   }
   if (!qfs_key_is_nameless(to->key))
     qfs_add_event(txn, QFS_CHANGE_RENAME, moved, from->key);
@@ -110,7 +106,7 @@ void qfs_rule_rename(QfsTxn *txn) {
   if (!read_movable(txn, &from, &to) || !require_tree(txn, &from, &to) ||
       !read_is_used(txn, &from, &to, &is_used))
     return;
-  const gboolean leaves_whiteout = (flags & QFS_RENAME_WHITEOUT) && !MUTATION(whiteout_not_left);
+  const gboolean leaves_whiteout = flags & QFS_RENAME_WHITEOUT;
   if (leaves_whiteout && !qfs_choose_number(txn, &whiteout))
     return;
   if (!qfs_choose_timestamp(txn, MAX(qfs_name_timestamp(&from), qfs_name_timestamp(&to)),

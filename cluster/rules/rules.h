@@ -10,7 +10,6 @@
 #pragma once
 
 #include "cluster/rules/files.h"
-#include "storage/mutation.h"
 #include "storage/record/expiry.h"
 
 void qfs_rule_write(QfsTxn *txn);   /* Handles a WRITE request (write.c). */

@@ -7,14 +7,11 @@ gboolean qfs_choose_timestamp(QfsTxn *txn, guint64 stored, guint64 *out) {
     return qfs_txn_refuse(txn, QFS_OVERFLOW);
   if (!txn->ops->timestamp(txn, out))
     return FALSE;
-  if (!MUTATION(timestamp_below_stored))
-    *out = MAX(*out, stored + 1);
+  *out = MAX(*out, stored + 1);
   return TRUE;
 }
 
 gboolean qfs_require_timestamp(QfsTxn *txn, const QfsRecord *stored, guint64 expected) {
-  if (MUTATION(condition_ignored))
-    return TRUE;
   if (expected == (qfs_record_exists(stored) ? stored->timestamp : 0))
     return TRUE;
   qfs_txn_answer(txn, stored, NULL);

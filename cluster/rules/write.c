@@ -9,8 +9,6 @@
 static gboolean read_file(QfsTxn *txn, QfsName *name) {
   if (!qfs_name_read(txn, name))
     return FALSE;
-  if (MUTATION(write_replaces_hard_link))
-    name->file = name->entry;
   return !qfs_name_dangles(name) || qfs_txn_refuse(txn, QFS_IO);
 }
 
@@ -67,8 +65,6 @@ static gboolean has_same_bytes(const QfsRecord *a, const QfsRecord *b) {
 gboolean qfs_value_is_worth_keeping(const QfsRecord *base, const QfsRecord *record) {
   if (!qfs_record_exists(base) || base->kind != QFS_KIND_VALUE)
     return FALSE;
-  if (MUTATION(every_replaced_value_is_kept))
-    return TRUE;
   return base->attr.size > 0 && qfs_expiry_of(base) == 0 && !has_same_bytes(base, record);
 }
 
@@ -81,8 +77,7 @@ static void put_file(QfsTxn *txn, const QfsName *name, QfsRecord *record, QfsCha
 /* ---- WRITE requests ---- */
 
 static gboolean keeps_size(const QfsRequest *request) {
-  return request->write.data != NULL && (request->flags & QFS_WRITE_KEEP_SIZE) &&
-         !MUTATION(size_not_kept);
+  return request->write.data != NULL && (request->flags & QFS_WRITE_KEEP_SIZE);
 }
 
 static guint64 offset_of(const QfsRequest *request, const QfsRecord *base) {
@@ -115,7 +110,7 @@ static gboolean require_writable(QfsTxn *txn, const QfsRecord *base) {
   const gboolean exists = qfs_record_exists(base);
   if (exists && (request->flags & QFS_WRITE_OWN) && base->attr.uid != request->write.file.attr.uid)
     return qfs_txn_refuse(txn, QFS_DENIED);
-  if (exists && (request->flags & QFS_WRITE_EXCLUSIVE) && !MUTATION(exclusive_ignored))
+  if (exists && (request->flags & QFS_WRITE_EXCLUSIVE))
     return finish_unchanged(txn, base, QFS_EXISTS);
   if (exists && !qfs_is_expected_file(request->write.expected_number, base))
     return finish_unchanged(txn, base, QFS_STALE);
@@ -142,7 +137,7 @@ static gboolean require_place(QfsTxn *txn) {
   if (!qfs_require_parent(txn, request->key) ||
       ((request->flags & QFS_WRITE_TIMESTAMP) && !qfs_read_floor(txn, request->key, &floor)))
     return FALSE;
-  if (floor != 0 && request->write.timestamp <= floor && !MUTATION(rename_leaves_no_floor))
+  if (floor != 0 && request->write.timestamp <= floor)
     return qfs_superseded(txn, NULL, floor);
   return TRUE;
 }
@@ -245,7 +240,7 @@ void qfs_rule_write(QfsTxn *txn) {
   QfsRecord *record = begin_version(txn, name.file);
   if (record == NULL)
     return;
-  const gboolean sets_deadline = (flags & QFS_WRITE_PUT) || MUTATION(write_clears_expiry);
+  const gboolean sets_deadline = flags & QFS_WRITE_PUT;
   if (sets_deadline && !qfs_set_deadline(txn, record, txn->request->write.deadline_ms)) {
     qfs_record_unref(record);
     return;
@@ -273,8 +268,7 @@ static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
   const guint64 size = request->setattr.attr.size;
   if (!qfs_record_exists(base))
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
-  if (request->setattr.expected_number != 0 && request->setattr.expected_number != base->number &&
-      !MUTATION(setattr_changes_replacement_file))
+  if (request->setattr.expected_number != 0 && request->setattr.expected_number != base->number)
     return finish_unchanged(txn, base, QFS_STALE);
   if ((request->setattr.mask & QFS_ATTR_DEADLINE) && !qfs_require_not_due(txn, base))
     return FALSE;
@@ -333,8 +327,7 @@ void qfs_rule_setattr(QfsTxn *txn) {
   /* An atime update needs no new version timestamp, because at equal timestamps the version with
    * the later atime wins. The exception is a stored atime before 1970, which is negative and
    * would win that unsigned comparison. */
-  const gboolean keeps_timestamp =
-      is_atime_update && base->attr.atime_ns >= 0 && !MUTATION(atime_update_gets_new_timestamp);
+  const gboolean keeps_timestamp = is_atime_update && base->attr.atime_ns >= 0;
   guint64 timestamp = base->timestamp;
   if (!keeps_timestamp && !qfs_choose_timestamp(txn, base->timestamp, &timestamp))
     return;

@@ -2,7 +2,6 @@
  * format. */
 #include "storage/log/redo.h"
 
-#include "storage/mutation.h"
 #include "storage/os/side_file.h"
 #include "storage/record/checksum.h"
 
@@ -108,8 +107,7 @@ void qfs_redo_restart(QfsRedo *redo, guint64 salt) {
   redo->longest = qfs_redo_file_size(redo);
   redo->at = redo->copies_bytes = redo->mirrored = 0;
   g_array_set_size(redo->unsynced, 0);
-  if (!MUTATION(storage_redo_refers_to_previous_log))
-    g_clear_pointer(&redo->last, qfs_record_unref);
+  g_clear_pointer(&redo->last, qfs_record_unref);
   redo->chain = redo->salt = salt;
   redo->has_stale_tail = FALSE;
   redo->is_synced = TRUE;
@@ -494,8 +492,7 @@ static void update_mirror(QfsRedo *redo) {
  * creation, so the log's name becomes durable too. */
 gboolean qfs_redo_sync(QfsRedo *redo, QfsChunkFile *blocks) {
   const int flags = SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY;
-  const gboolean must_sync_data = redo->unsynced->len > 0 && !copy_unsynced(redo, blocks) &&
-                                  !MUTATION(storage_neither_copied_nor_synced);
+  const gboolean must_sync_data = redo->unsynced->len > 0 && !copy_unsynced(redo, blocks);
   if (must_sync_data && !qfs_chunk_file_sync(blocks))
     return FALSE;
   g_array_set_size(redo->unsynced, 0);
@@ -577,7 +574,7 @@ static gboolean take_parts(QfsRedo *redo, const guint8 *from, const guint8 *end,
           &g_array_index(out->chunks, QfsLocatedChunk, out->chunks->len - 1);
       g_autoptr(GBytes) bytes =
           qfs_chunk_file_read_verified(source->blocks, located, &source->failed);
-      if (bytes == NULL && !MUTATION(storage_entry_without_bytes))
+      if (bytes == NULL)
         return FALSE;
     } else if (kind == (QFS_KIND_VALUE | KIND_REFERENCE)) {
       if (!take_reference(redo, &from, end, out))
@@ -677,7 +674,7 @@ QfsRedoState qfs_redo_load(QfsRedo *redo, guint64 salt, QfsChunkFile *blocks, Qf
   }
   g_array_append_vals(redo->unsynced, changes->chunks->data, changes->chunks->len);
   set_last(redo, NULL); /* The last decoded record may belong to an invalid entry. */
-  if (source.failed && !MUTATION(storage_redo_ends_at_read_error))
+  if (source.failed)
     return QFS_REDO_UNREADABLE;
   g_autoptr(GBytes) mirror = read_file(redo->mirror_path);
   return was_synced_further(redo, data, size) || valid_bytes(mirror, salt) > redo->at

@@ -9,7 +9,6 @@
  */
 #include "storage/log/write_buffer_private.h"
 
-#include "storage/mutation.h"
 #include "storage/sqlite/chunk.h"
 #include "storage/sqlite/meta.h"
 #include "storage/sqlite/record_store.h"
@@ -59,12 +58,8 @@
 
 static gboolean put_intent(QfsWriteBuffer *self, const QfsIntent *intent, GError **error) {
   if (intent->records != NULL) {
-    if (MUTATION(storage_intent_lost))
-      return TRUE;
     return qfs_buffer_ops(self)->intent_put(self->tables, intent->id, intent->records, error);
   }
-  if (MUTATION(storage_intent_stays))
-    return TRUE;
   return qfs_buffer_ops(self)->intent_remove(self->tables, intent->id, error);
 }
 
@@ -109,12 +104,8 @@ static gboolean begin_in_sqlite(QfsWriteBuffer *self, GError **error) {
   }
   /* Choose a new salt (checksum seed) for the redo log, so that later log entries are valid only
    * if this SQLite transaction survives a crash. */
-  gboolean reuses_salt = qfs_redo_size(self->redo) == 0 && MUTATION(storage_redo_for_older_tables);
-  if (MUTATION(storage_redo_not_invalidated))
-    reuses_salt = TRUE;
+  gboolean reuses_salt = qfs_redo_size(self->redo) == 0 && FALSE;
   self->next_salt = reuses_salt && self->salt != 0 && !self->in_doubt ? self->salt : new_salt();
-  if (MUTATION(storage_write_buffer_overtaken))
-    qfs_changes_clear(buffer);
   if (put_into_tables(self, buffer, error) && put_into_tables(self, self->staged, error) &&
       qfs_meta_store_salt(qfs_connection(self->tables), self->next_salt, error))
     return TRUE;
@@ -140,9 +131,7 @@ static void check_disk_space(QfsWriteBuffer *self) {
 }
 
 static gboolean commit_in_sqlite(QfsWriteBuffer *self, gboolean durable, GError **error) {
-  const gboolean syncs =
-      durable || self->sync_always ||
-      (self->log_has_durable_commit && !MUTATION(storage_durable_redo_overwritten));
+  const gboolean syncs = durable || self->sync_always || self->log_has_durable_commit;
   self->are_tables_synced = FALSE;
   self->in_doubt = !qfs_buffer_ops(self)->commit(self->tables, syncs, error);
   if (self->in_doubt)
@@ -243,8 +232,7 @@ static gboolean fits_in_buffer(const QfsWriteBuffer *self) {
  * that must reach stable storage may do so only if all earlier SQLite commits are already
  * synced. */
 static gboolean may_buffer(const QfsWriteBuffer *self, gboolean durable) {
-  return !self->in_sqlite_transaction &&
-         (!durable || self->are_tables_synced || MUTATION(storage_redo_before_its_tables));
+  return !self->in_sqlite_transaction && (!durable || self->are_tables_synced);
 }
 
 /* Makes the write buffer durable by syncing the redo log. The tables must already be synced. */
@@ -275,8 +263,7 @@ static gboolean commit(QfsReplica *replica, gboolean durable, GError **error) {
       may_buffer(self, durable) &&
       (qfs_changes_count(self->staged) == 0 ||
        (fits_in_buffer(self) && qfs_redo_append(self->redo, self->staged)));
-  const gboolean syncs_buffer =
-      is_buffered && durable && !MUTATION(storage_write_buffer_not_synced);
+  const gboolean syncs_buffer = is_buffered && durable;
   if (syncs_buffer && !sync_buffer(self, error)) {
     return FALSE;
   } else if (is_buffered) {
@@ -329,9 +316,7 @@ static gboolean stage(QfsWriteBuffer *self, const QfsRecord *record, QfsApplyRes
                       GError **error) {
   g_autoptr(QfsRecord) known = qfs_buffer_find(self, record->key);
   QfsVerdict verdict;
-  if (known != NULL && MUTATION(storage_timestamp_order_ignored))
-    verdict = (QfsVerdict){QFS_APPLY_APPLIED, TRUE, qfs_record_counted(known), FALSE};
-  else if (known != NULL)
+  if (known != NULL)
     verdict = qfs_record_store_compare(record, known);
   else if (!qfs_record_store_judge(self->tables, record, &verdict, error))
     return FALSE;
@@ -699,9 +684,8 @@ static gboolean recover_redo_log(QfsWriteBuffer *self, GError **error) {
   if (!qfs_meta_load_salt(qfs_connection(self->tables), &self->salt, error))
     return FALSE;
   self->base.repaired_pages = qfs_redo_repair(self->redo, self->salt) ? 1 : 0;
-  if (!MUTATION(storage_redo_not_replayed))
-    if (!qfs_buffer_load_log(self, self->redo, self->salt, left, error))
-      return FALSE;
+  if (!qfs_buffer_load_log(self, self->redo, self->salt, left, error))
+    return FALSE;
   qfs_redo_truncate(self->redo);
   for (guint i = 0; i < left->chunks->len; i++)
     if (!qfs_chunk_file_rewrite_recovered(qfs_buffer_blocks(self),
@@ -711,8 +695,7 @@ static gboolean recover_redo_log(QfsWriteBuffer *self, GError **error) {
   qfs_chunk_file_forget_copies(qfs_buffer_blocks(self));
   put_in_buffer(self, left);
   /* The previous writer may have reported these changes as durable. */
-  self->log_has_durable_commit =
-      qfs_changes_count(left) > 0 && !MUTATION(storage_inherited_redo_not_synced);
+  self->log_has_durable_commit = qfs_changes_count(left) > 0;
   check_disk_space(self);
   if (flush(self, &local))
     return TRUE;

@@ -6,7 +6,6 @@
  * Only one thread at a time may use an object.
  */
 #include "storage/log/write_buffer_private.h"
-#include "storage/mutation.h"
 #include "storage/record/checksum.h"
 #include "storage/record/expiry.h"
 #include "storage/sqlite/chunk.h"
@@ -99,8 +98,7 @@ static gboolean read_record(QfsReplica *replica, const char *key, gboolean whole
   if (!qfs_buffer_prepare_read(self, error))
     return FALSE;
   const gboolean skips_buffer =
-      self->in_sqlite_transaction ||
-      (!qfs_buffer_is_writer(self) && MUTATION(storage_write_buffer_not_read));
+      self->in_sqlite_transaction || (!qfs_buffer_is_writer(self) && FALSE);
   QfsRecord *record = skips_buffer ? NULL : qfs_buffer_find(self, key);
   if (record == NULL)
     return whole ? qfs_buffer_ops(self)->record_get(self->tables, key, out_record, error)

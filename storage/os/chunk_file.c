@@ -10,7 +10,6 @@
  */
 #include "storage/os/chunk_file.h"
 
-#include "storage/mutation.h"
 #include "storage/os/plain_file.h"
 #include "storage/os/side_file.h"
 #include "storage/record/checksum.h"
@@ -236,8 +235,6 @@ static GBytes *decode_verified(const QfsLocatedChunk *located, GBytes *stored) {
 static GBytes *read_verified(QfsChunkFile *blocks, const QfsLocatedChunk *located,
                              gboolean as_stored, gboolean *out_failed) {
   GBytes *copy = g_hash_table_lookup(blocks->copies, &located->location);
-  if (MUTATION(storage_copy_unused))
-    copy = NULL;
   g_autoptr(GBytes) plain = decode_verified(located, copy);
   g_autoptr(GBytes) stored =
       plain != NULL ? g_bytes_ref(copy) : read_stored(blocks, located->location, out_failed);
@@ -349,13 +346,11 @@ gboolean qfs_chunk_file_rewrite_recovered(QfsChunkFile *blocks, const QfsLocated
     return FALSE;
   /* The block lies beyond the end of the chunk file, so the end of the file was lost. Extend the
    * block table, and let the search for unreferenced blocks reclaim the unused ones. */
-  if (block >= blocks->owners->len && !MUTATION(storage_restored_blocks_reallocated)) {
+  if (block >= blocks->owners->len) {
     g_array_set_size(blocks->owners, (guint)block + 1);
     blocks->is_searching = TRUE;
   }
   qfs_chunk_file_found(blocks, &located->chunk, located->location);
-  if (MUTATION(storage_bytes_not_inherited))
-    return TRUE;
   return write_at(blocks, located->location, bytes);
 }
 
@@ -382,8 +377,6 @@ static guint64 take_slots(QfsChunkFile *blocks, Filling *filling, GBytes *bytes)
   }
   const guint64 slot = SLOTS - filling->slots_left;
   filling->slots_left -= n;
-  if (MUTATION(storage_patches_overlap))
-    filling->slots_left += n - 1;
   return (slot + 1) << SLOT_SHIFT | filling->block << 17 | g_bytes_get_size(bytes);
 }
 
@@ -425,18 +418,14 @@ void qfs_chunk_file_evict_from_cache(QfsChunkFile *blocks) {
 static gboolean is_shared_block_empty(QfsChunkFile *blocks, guint64 block) {
   static const Shared nobody;
   const Shared *shared = g_hash_table_lookup(blocks->shared, GUINT_TO_POINTER(block));
-  return shared != NULL && memcmp(shared, &nobody, sizeof nobody) == 0 &&
-         (!blocks->is_searching || MUTATION(storage_shared_block_free_early));
+  return shared != NULL && memcmp(shared, &nobody, sizeof nobody) == 0 && !blocks->is_searching;
 }
 
 static void release_block(QfsChunkFile *blocks, guint64 block) {
   if (*owner_at(blocks, block) == NOBODY)
     return;
   set_owner(blocks, block, NOBODY);
-  if (MUTATION(storage_block_free_at_once))
-    g_array_append_vals(blocks->free, &block, 1);
-  else
-    g_array_append_vals(blocks->pending_free, &block, 1);
+  g_array_append_vals(blocks->pending_free, &block, 1);
 }
 
 static void release_location(QfsChunkFile *blocks, guint64 location) {

@@ -9,7 +9,6 @@
  * Splitting is thus reversible for any sequence of bytes.
  */
 #include "storage/record/record.h"
-#include "storage/mutation.h"
 #include "storage/record/decimal.h"
 
 #include <string.h>
@@ -110,17 +109,13 @@ gboolean qfs_record_is_later(const QfsRecord *a, const QfsRecord *b) {
 }
 
 gboolean qfs_record_displaces(const QfsRecord *record, const QfsRecord *stored) {
-  if (record->is_placeholder && record->timestamp == stored->timestamp &&
-      MUTATION(placeholder_yields_to_equal_timestamp))
-    return FALSE;
   if (record->is_placeholder)
-    return qfs_record_is_later(record, stored) || MUTATION(placeholder_replaces_good_copy);
+    return qfs_record_is_later(record, stored);
   /* The record of a lost file is made in order to replace placeholders. */
   return record->seq == stored->seq || record->birth == stored->seq ||
          qfs_record_is_version_of(record, stored) ||
          qfs_record_is_certainly_later(record, stored) ||
-         (qfs_record_is_lost(record) && record->seq > stored->seq) ||
-         MUTATION(older_version_replaces_placeholder);
+         (qfs_record_is_lost(record) && record->seq > stored->seq);
 }
 
 static gboolean is_value_valid(const QfsRecord *record) {
@@ -220,23 +215,17 @@ int qfs_record_compare(const QfsRecord *a, const QfsRecord *b) {
   if (a == NULL || b == NULL)
     return a == NULL ? -1 : 1;
   if (a->timestamp != b->timestamp) {
-    if (MUTATION(timestamps_signed))
-      return ((gint64)a->timestamp < (gint64)b->timestamp) ? -1 : 1;
     return (a->timestamp < b->timestamp) ? -1 : 1;
   }
 
   gboolean a_is_tombstone = a->kind == QFS_KIND_TOMBSTONE;
   gboolean b_is_tombstone = b->kind == QFS_KIND_TOMBSTONE;
   if (a_is_tombstone != b_is_tombstone) {
-    if (MUTATION(tombstone_loses_ties))
-      return b_is_tombstone ? 1 : -1;
     return b_is_tombstone ? -1 : 1;
   }
   if (a->kind != b->kind)
     return a->kind < b->kind ? -1 : 1;
   if (a->digest != b->digest) {
-    if (MUTATION(ties_reversed))
-      return a->digest < b->digest ? 1 : -1;
     return a->digest < b->digest ? -1 : 1;
   }
 

@@ -1,7 +1,6 @@
 /* trash_entry.c - marks and ranks the entries of the trash. See trash_entry.h. */
 #include "storage/record/trash_entry.h"
 
-#include "storage/mutation.h"
 #include "storage/record/xattrs.h"
 
 #include <sys/stat.h>
@@ -44,8 +43,7 @@ gboolean qfs_trash_entry_is_replaced(const QfsRecord *entry) {
 }
 
 gboolean qfs_trash_entry_is_for_link(const QfsRecord *entry, const char *key) {
-  return qfs_key_is_in(key, QFS_LINK_DIR) && !qfs_trash_entry_is_replaced(entry) &&
-         !MUTATION(trash_limits_entries_of_links);
+  return qfs_key_is_in(key, QFS_LINK_DIR) && !qfs_trash_entry_is_replaced(entry);
 }
 
 typedef enum { DELETED_FILE, REPLACED_VALUE, DELETED_WITH_DEADLINE, ENTRY_KINDS } EntryKind;
@@ -65,7 +63,7 @@ gboolean qfs_trash_entry_extends_removal(const QfsRecord *row) {
 /* ---- Losses ---- */
 
 gboolean qfs_trash_entry_leaves_loss(const QfsRecord *entry, const char *key) {
-  return !qfs_trash_entry_is_replaced(entry) && key[0] != '/' && !MUTATION(trash_records_no_loss);
+  return !qfs_trash_entry_is_replaced(entry) && key[0] != '/';
 }
 
 QfsRecord *qfs_loss_new_range(const char *key, gint64 first_ns, gint64 last_ns) {
@@ -110,8 +108,6 @@ gint64 qfs_attr_written_ns(const QfsAttr *attr) {
 
 guint qfs_trash_entry_rank(const QfsRecord *entry) {
   guint rank = 1;
-  if (MUTATION(trash_ignores_lifetime))
-    return rank;
   const gint64 born_ns =
       qfs_trash_entry_is_replaced(entry) ? qfs_attr_written_ns(&entry->attr) : entry->attr.btime_ns;
   const gint64 lifetime_ns = qfs_trash_entry_time(entry) - MAX(born_ns, 0);
@@ -146,7 +142,7 @@ static QfsRecord *take_surplus_of_kind(GPtrArray *entries, EntryKind kind) {
 }
 
 QfsRecord *qfs_trash_entry_take_surplus(GPtrArray *entries) {
-  if (entries->len <= QFS_TRASH_PER_NAME || MUTATION(trash_keeps_all_entries_of_a_name))
+  if (entries->len <= QFS_TRASH_PER_NAME)
     return NULL;
   QfsRecord *surplus = NULL;
   for (EntryKind kind = 0; kind < ENTRY_KINDS && surplus == NULL; kind++)

@@ -22,7 +22,6 @@
  *
  * Threading: only the writer's thread calls these functions.
  */
-#include "storage/mutation.h"
 #include "storage/sqlite/connection.h"
 
 #include <fcntl.h>
@@ -237,8 +236,6 @@ void qfs_connection_set_low_on_space(QfsConnection *connection, gboolean low_on_
 
 static gboolean sync_log(QfsConnection *connection, GError **error) {
   sqlite3_file *log = log_file(connection);
-  if (MUTATION(storage_log_not_synced))
-    return TRUE;
   const int code = log->pMethods->xSync(log, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY);
   if (code == SQLITE_OK)
     return TRUE;

@@ -15,7 +15,6 @@
  */
 #include "storage/sqlite/chunk.h"
 
-#include "storage/mutation.h"
 #include "storage/record/checksum.h"
 #include "storage/sqlite/bad_row.h"
 #include "storage/sqlite/row.h"
@@ -170,7 +169,7 @@ static gboolean put(QfsConnection *connection, const QfsChunk *chunk, guint64 ch
     qfs_row_sum_add(&connection->counters.chunk_sum, qfs_chunk_row_digest(chunk), +1);
     return TRUE;
   }
-  if (checksum == QFS_PLACEHOLDER_CHECKSUM && !MUTATION(lost_chunk_overwrites_good_copy))
+  if (checksum == QFS_PLACEHOLDER_CHECKSUM)
     /* A placeholder for a lost chunk must not replace an existing row, which may be a good copy. */
     return TRUE;
   return qfs_connection_wrote(connection, release_replaced_block(connection, chunk, error) &&
@@ -195,8 +194,7 @@ gboolean qfs_chunk_store_put_located(QfsReplica *replica, const QfsLocatedChunk 
 }
 
 static gboolean is_sum(const QfsChunk *chunk, guint64 checksum) {
-  return chunk->data != NULL &&
-         (checksum == qfs_chunk_checksum(chunk, chunk->data) || MUTATION(storage_chunk_unchecked));
+  return chunk->data != NULL && checksum == qfs_chunk_checksum(chunk, chunk->data);
 }
 
 /* Records `chunk` as the latest corrupt row and sets QFS_REPLICA_ERROR_BAD_ROW. Always returns

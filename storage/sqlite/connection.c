@@ -9,7 +9,6 @@
  * Only one thread at a time may use a connection. Connections share no state.
  */
 #include "storage/sqlite/connection.h"
-#include "storage/mutation.h"
 #include "storage/os/owner.h"
 #include "storage/os/plain_file.h"
 #include "storage/os/side_file.h"
@@ -71,8 +70,7 @@ static gboolean describe_failure(QfsConnection *connection, const char *what, GE
     return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error, BAD_PAGE);
   /* SQLite itself syncs during checkpoints and when it starts a new WAL. Any failed sync makes
    * the connection unusable. */
-  if ((code == SQLITE_IOERR_FSYNC || code == SQLITE_IOERR_DIR_FSYNC) &&
-      !MUTATION(storage_after_failed_sync))
+  if (code == SQLITE_IOERR_FSYNC || code == SQLITE_IOERR_DIR_FSYNC)
     connection->has_failed = TRUE;
   g_set_error(error, QFS_REPLICA_ERROR, error_code(code, system_errno),
               "%s: %s: %s (SQLite %d%s%s)", connection->path, what, sqlite3_errmsg(connection->db),
@@ -83,7 +81,7 @@ static gboolean describe_failure(QfsConnection *connection, const char *what, GE
 
 gboolean qfs_connection_fail(QfsConnection *connection, const char *what, GError **error) {
   if (connection->in_transaction && connection->aborted_by == NULL &&
-      sqlite3_get_autocommit(connection->db) && !MUTATION(storage_aborted_transaction_continues))
+      sqlite3_get_autocommit(connection->db))
     describe_failure(connection, what, &connection->aborted_by);
   return describe_failure(connection, what, error);
 }
@@ -99,8 +97,7 @@ gboolean qfs_connection_fail_with(QfsConnection *connection, QfsReplicaError cod
 }
 
 gboolean qfs_connection_fail_sync(QfsConnection *connection, GError **error, const char *what) {
-  if (!MUTATION(storage_after_failed_sync))
-    connection->has_failed = TRUE;
+  connection->has_failed = TRUE;
   return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_IO, error, "%s", what);
 }
 
@@ -522,7 +519,7 @@ gboolean qfs_connection_commit(QfsConnection *connection, gboolean durable, GErr
   if (!qfs_connection_may_write(connection, error))
     return FALSE;
   /* Chunk data must be on stable storage before SQLite commits rows that refer to it. */
-  const gboolean syncs_data = qfs_sqlite_replica_syncs() && !MUTATION(storage_bytes_not_synced);
+  const gboolean syncs_data = qfs_sqlite_replica_syncs();
   if (syncs_data && !qfs_chunk_file_sync(connection->blocks))
     return qfs_connection_fail_sync(connection, error, "cannot sync the chunk data file");
   if (!qfs_meta_store_counters(connection, error) || !run_id(connection, QFS_SQL_COMMIT, error))

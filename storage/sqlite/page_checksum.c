@@ -5,7 +5,6 @@
  */
 #include "storage/sqlite/page_checksum.h"
 
-#include "storage/mutation.h"
 #include "storage/os/side_file.h"
 #include "storage/record/checksum.h"
 #include "storage/sqlite/meta_pages.h"
@@ -165,7 +164,7 @@ static int read_page(File *file, guint8 *page, sqlite3_int64 offset) {
   const int code = INNER(file, xRead, page, QFS_PAGE_BYTES, offset);
   /* While SQLite creates a table, it reads a new page beyond the end of the file. If the file was
    * truncated instead, SQLite rejects the zeros that it gets. */
-  if (code != SQLITE_OK || MUTATION(storage_page_unchecked))
+  if (code != SQLITE_OK)
     return code;
   return qfs_page_is_intact(page, file->id, page_at(offset)) ? SQLITE_OK : SQLITE_IOERR_DATA;
 }
@@ -226,8 +225,7 @@ static int read_frame(File *file, guint8 *page, sqlite3_int64 frame_at) {
   const gboolean is_foreign = identify(file->database) == SQLITE_OK &&
                               file->database->kind == FILE_DATABASE &&
                               qfs_frame_is_foreign(bytes + before, file->database->id);
-  if ((qfs_frame_is_valid(bytes + before, bytes) && !is_foreign) ||
-      MUTATION(storage_frame_unchecked))
+  if (qfs_frame_is_valid(bytes + before, bytes) && !is_foreign)
     return code;
   file->database->next_write_is_corrupt = file->database->in_checkpoint;
   return file->database->in_checkpoint ? SQLITE_OK : SQLITE_IOERR_DATA;

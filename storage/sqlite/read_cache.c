@@ -1,7 +1,6 @@
 /* read_cache.c - a direct-mapped cache of records, in which the hash of a key selects its slot. */
 #include "storage/sqlite/read_cache.h"
 
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
@@ -83,8 +82,7 @@ static gboolean log_state(const QfsReadCache *read_cache, LogState *out) {
 
 static gboolean is_as_before(const QfsReadCache *read_cache, LogState *out_state) {
   return log_state(read_cache, out_state) && read_cache->is_known &&
-         (memcmp(out_state, &read_cache->state, sizeof *out_state) == 0 ||
-          MUTATION(storage_read_cache_not_invalidated));
+         memcmp(out_state, &read_cache->state, sizeof *out_state) == 0;
 }
 
 /* Obtains the address of the WAL index. SQLite mapped the index when it read the schema, and

@@ -10,7 +10,6 @@
  * Only one thread at a time may use a connection.
  */
 #include "storage/sqlite/record_store.h"
-#include "storage/mutation.h"
 #include "storage/record/compression.h"
 #include "storage/record/expiry.h"
 #include "storage/sqlite/row.h"
@@ -245,8 +244,7 @@ static gboolean judge_by_version(QfsConnection *connection, const QfsRecord *rec
       return FALSE;
   }
   if (stored.kind < 0 || (timestamp != record->timestamp && !record->is_placeholder)) {
-    const gboolean newer = stored.kind < 0 || record->timestamp > timestamp ||
-                           MUTATION(storage_timestamp_order_ignored);
+    const gboolean newer = stored.kind < 0 || record->timestamp > timestamp;
     *out_verdict =
         (QfsVerdict){newer ? QFS_APPLY_APPLIED : QFS_APPLY_SUPERSEDED, newer, stored, FALSE};
     return TRUE;
@@ -541,8 +539,6 @@ static gboolean collect_heads(QfsConnection *connection, sqlite3_stmt *statement
 static gboolean require_no_placeholder(QfsConnection *connection, GError **error) {
   g_autoptr(GPtrArray) lost = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   sqlite3_stmt *statement = qfs_connection_statement(connection, QFS_SQL_RECORD_LOST, error);
-  if (MUTATION(placeholder_hides_object))
-    return statement != NULL;
   return statement != NULL && collect_heads(connection, statement, lost, error);
 }
 

@@ -8,7 +8,6 @@
  */
 #include "storage/sqlite/row.h"
 
-#include "storage/mutation.h"
 #include "storage/record/checksum.h"
 #include "storage/record/compression.h"
 #include "storage/sqlite/bad_row.h"
@@ -187,7 +186,7 @@ QfsRecord *qfs_row_read(QfsConnection *connection, sqlite3_stmt *row, QfsRowShap
   g_autoptr(QfsRecord) record = read_columns(row, with_tail);
 
   const gboolean has_head = has_intact_head(row, record);
-  if ((has_head && has_intact_data(row, record, with_tail)) || MUTATION(storage_record_unchecked))
+  if (has_head && has_intact_data(row, record, with_tail))
     return g_steal_pointer(&record);
   g_autofree char *key = g_strescape(record->key, NULL);
   qfs_bad_row_note_record(

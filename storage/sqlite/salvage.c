@@ -11,7 +11,6 @@
 #include "storage/sqlite/salvage.h"
 
 #include "storage/log/write_buffer.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 #include "storage/sqlite/chunk.h"
 #include "storage/sqlite/intent.h"
@@ -634,7 +633,7 @@ static void add_rows_of_peer(Census *census, const char *dir) {
 
 static void add_rows_of_peers(Census *census) {
   const Salvage *s = census->salvage;
-  if (s->peers == NULL || !s->meta.has_view || MUTATION(salvage_ignores_peers))
+  if (s->peers == NULL || !s->meta.has_view)
     return;
   for (guint i = 0; i < QFS_NODES_MAX && s->peers->dirs[i] != NULL; i++)
     if (i + 1 != s->meta.node && (s->meta.view.in_sync >> i & 1) != 0)
@@ -655,8 +654,7 @@ static gboolean choose_rows(Census *census, gboolean is_undamaged, QfsRowSum exp
   if (try_places(census, AT(IN_TABLE), expected) || try_places(census, AT(IN_INDEX), expected) ||
       try_places(census, TRUSTED, expected))
     return TRUE;
-  if (sum_of(census, TRUSTED).rows > expected.rows ||
-      (is_undamaged && !MUTATION(salvage_trusts_outdated_rows))) {
+  if (sum_of(census, TRUSTED).rows > expected.rows || is_undamaged) {
     give_up(s, "some pages are older than the rest of the database");
     return TRUE;
   }
@@ -691,8 +689,7 @@ static void store_rows(Census *census) {
     qfs_raw_reader_walk_stray_leaves(s->source.reader, copy_row, census);
   for (g_hash_table_iter_init(&iter, census->rows); g_hash_table_iter_next(&iter, &name, &value);) {
     const Mentions *row = value;
-    if ((row->places & census->believed) != 0 && !row->is_stored &&
-        !MUTATION(salvage_drops_corrupt_rows))
+    if ((row->places & census->believed) != 0 && !row->is_stored)
       census->table->store_placeholder(s, name, seq_in(row, census->believed), row->is_tombstone);
   }
 }

@@ -23,7 +23,6 @@
  * Threading: one thread at a time may use an object. Objects share no state.
  */
 #include "storage/log/write_buffer.h"
-#include "storage/mutation.h"
 #include "storage/os/lock_file.h"
 #include "storage/os/owner.h"
 #include "storage/os/plain_file.h"
@@ -203,8 +202,6 @@ static gboolean prepare_file(QfsConnection *connection, QfsSchemaState state, gu
     break;
   }
   g_autoptr(GError) local = NULL;
-  if (MUTATION(storage_after_failed_sync))
-    return TRUE;
   if (qfs_connection_checkpoint(connection, TRUE, &local))
     return TRUE;
   /* On a full disk, open the replica without a checkpoint. The WAL is still readable, and

@@ -1,7 +1,6 @@
 /* verify.c - runs SQLite's integrity check on the disk's copy of a database; see verify.h. */
 #include "storage/sqlite/verify.h"
 
-#include "storage/mutation.h"
 #include "storage/os/plain_file.h"
 
 #include <fcntl.h>

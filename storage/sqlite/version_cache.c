@@ -2,7 +2,6 @@
  * selects its slot. */
 #include "storage/sqlite/version_cache.h"
 
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
@@ -65,8 +64,7 @@ const QfsHead *qfs_version_cache_find(QfsVersionCache *versions, const char *key
   if (versions == NULL)
     return NULL;
   const QfsHead *head = &versions->place[place_of(key)];
-  if (head->key != NULL && strcmp(head->key, key) == 0 &&
-      !MUTATION(storage_stale_absent_range_trusted))
+  if (head->key != NULL && strcmp(head->key, key) == 0)
     return head;
   return is_in_range(versions, key) ? &no_row : NULL;
 }

@@ -6,7 +6,7 @@
  * points.
  */
 #include "jobs.h"
-#include "storage/mutation.h"
+#include "mutation.h"
 #include "storage/record/hash.h"
 #include "tests/sim/faults/faults.h"
 #include "tests/sim/scenarios/harness.h"
@@ -15,7 +15,7 @@
 
 #include <string.h>
 
-const char *qfs_mutation;
+const char *sim_mutation;
 
 static struct {
   gint64 seeds, start, seed;
@@ -266,8 +266,8 @@ int main(int argc, char **argv) {
        "With --search: take only these kinds of steps, such as put,down,corrupt", "KINDS"},
       {"replay", 0, 0, G_OPTION_ARG_STRING, &arguments.replay,
        "Run one history that --search has printed, and show the store's log", "STEPS"},
-      {"break", 0, 0, G_OPTION_ARG_STRING, &qfs_mutation, "Enable this mutation from mutations.txt",
-       "RULE"},
+      {"break", 0, 0, G_OPTION_ARG_STRING, &sim_mutation,
+       "Enable this mutation from tests/sim/mutations", "NAME"},
       {"tap", 0, 0, G_OPTION_ARG_STRING, &arguments.tap,
        "Print TAP under this name; the name \"same\" checks that runs are deterministic", "NAME"},
       {NULL},
@@ -279,6 +279,12 @@ int main(int argc, char **argv) {
   g_option_context_add_main_entries(context, entries, NULL);
   if (!g_option_context_parse(context, &argc, &argv, &error)) {
     fprintf(stderr, "sim: %s\n", error->message);
+    return 2;
+  }
+  if (sim_mutation != NULL && !g_strv_contains(sim_mutation_names, sim_mutation)) {
+    fprintf(stderr, "sim: this program has no mutation '%s'; %s\n", sim_mutation,
+            sim_mutation_names[0] == NULL ? "use tests/sim/run.sh --break NAME"
+                                          : "see tests/sim/mutations");
     return 2;
   }
   if (arguments.directed || arguments.scenario != NULL)

@@ -1,7 +1,5 @@
-# A second build of the store, in which a test can deliberately break a rule of the protocol by name (storage/mutation.h).
-with_mutations = static_library('with_mutations', storage_sources, cluster_sources, etcd_host_sources, c_args: '-DQFS_MUTATIONS',
-  dependencies: [glib_dep, sqlite_dep, xxhash_dep, zstd_dep, thread_dep], include_directories: root_inc)
-sim = executable('sim',
+sim_libraries = [glib_dep, sqlite_dep, xxhash_dep, zstd_dep, thread_dep]
+sim_lib = static_library('simulator',
   'jobs.c', 'main.c', 'queue.c', 'scenario.c', 'trace.c', 'trace_summary.c',
   'checks/check.c', 'checks/check_cache.c', 'checks/check_changes.c', 'checks/check_chunks.c',
   'checks/check_content.c', 'checks/check_final.c', 'checks/check_list.c', 'checks/history.c',
@@ -29,8 +27,16 @@ sim = executable('sim',
   'etcd/clocks.c', 'etcd/settings.c',
   'etcd/operator.c', 'etcd/locks.c', 'etcd/quota.c', 'etcd/restores.c', 'etcd/scrubs.c',
   'etcd/trash.c',
-  link_args: '-Wl,--wrap=rename,--wrap=remove,--wrap=g_unlink,--wrap=g_file_test', # See sim_vfs.h.
-  link_with: with_mutations, dependencies: [glib_dep, sqlite_dep, xxhash_dep, zstd_dep, thread_dep], include_directories: root_inc)
+  dependencies: sim_libraries, include_directories: root_inc)
+sim_dep = declare_dependency(link_whole: sim_lib, dependencies: sim_libraries, include_directories: root_inc,
+  link_args: '-Wl,--wrap=rename,--wrap=remove,--wrap=g_unlink,--wrap=g_file_test') # See sim_vfs.h.
+sim = executable('sim', 'no_mutations.c', has_etcd ? [] : etcd_host_sources,
+  objects: has_etcd ? etcd_lib.extract_objects(etcd_host_sources) : [], dependencies: [sim_dep, cluster_dep])
+
+# The simulator with the option --break NAME. tests/run.sh builds it when a selected test needs it. The tests get only its path,
+# because meson would otherwise build it for every tier.
+subdir('mutations')
+sim_mutated = executable('sim-mutated', mutated_sources, dependencies: sim_dep, build_by_default: false).full_path()
 
 # The tier and the arguments of each run. Every 20th seed runs on SQLite.
 sim_tests = {
@@ -64,14 +70,14 @@ foreach size : [[3, 2, 3], [3, 3, 3], [5, 3, 2]]
   test('soak-' + name + '-random', bash, suite: 'soak', protocol: 'tap', timeout: hang_seconds,
     args: ['-c', 'exec "$@" --start "${SEED:-1}"', 'bash', sim, store, '--search', '10', '--histories', '50000'])
 endforeach
-test('sim-search-mutations', bash, args: [files('search/mutations.sh'), sim], suite: 'full', protocol: 'tap', priority: 60,
+test('sim-search-mutations', bash, args: [files('search/mutations.sh'), sim_mutated], suite: 'full', protocol: 'tap', priority: 60,
   timeout: 4 * hang_seconds)
 test('sim-etcd-first', sim, args: sim_tests['etcd'][1], env: {'ETCD_SEEDS': '5'},
   suite: 'default', protocol: 'tap', timeout: hang_seconds)
 test('sim-command-line', bash, args: [files('command_line.sh'), sim], suite: 'default', protocol: 'tap',
   timeout: hang_seconds)
-test('sim-mutations', find_program('mutations.sh'), args: ['--tap'], depends: sim,
-  env: {'SIM': sim.full_path()}, suite: 'full', protocol: 'tap', priority: 50, timeout: 2 * hang_seconds)
+test('sim-mutations', find_program('mutations.sh'), args: ['--tap'],
+  env: {'SIM': sim_mutated}, suite: 'full', protocol: 'tap', priority: 50, timeout: 2 * hang_seconds)
 
 # The soak tier starts from the fresh seed in the environment.
 foreach name, options : {'survivable': [], 'unlimited': ['--unlimited'], 'history': ['--history']}

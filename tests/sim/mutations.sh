@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # mutations.sh - checks that the simulator detects each deliberately broken rule of the store. See the usage text below.
 #
-# mutations.txt has one line for each rule that can be broken by name (storage/mutation.h):
+# Each mutation in mutations/*.txt begins with this line (tests/README.md describes the rest):
 #   NAME: what the store then does wrong. [HINT]
 # The hint is the scenario, or the seed with its options, that detected the mutation in the last run with --hints. It only saves
 # time. If the hint no longer detects the mutation, the script tries all scenarios and then random seeds.
@@ -9,7 +9,7 @@ set -u
 
 here=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")" && pwd)
 top=${here%/tests/sim}
-table=$here/mutations.txt
+tables=("$here"/mutations/*.txt)
 sim=${SIM:-}
 seeds=1500 jobs=$(nproc) tap='' hints=''
 only=()
@@ -18,13 +18,13 @@ usage() {
   cat <<END
 Usage: tests/sim/mutations.sh [--seeds N] [--jobs J] [--hints] [--tap] [NAME]...
 
-Breaks the rules of cluster/ and storage/, one at a time (tests/sim/mutations.txt), and runs the simulator on each until
+Breaks the rules of cluster/ and storage/, one at a time (tests/sim/mutations), and runs the simulator on each until
 something fails that passes with the rule: a scenario that is written out (sim --directed), or one of at most N seeds
 (default $seeds) of survivable faults and as many of unlimited ones (a fifth of that on SQLite, for rules of storage/).
 Prints a line for each with what caught it; the last line is "N mutations, M caught". J of them run at a time. --hints
-notes what was found in mutations.txt.
+notes what was found in the mutation's first line.
 
-Exit status: 0 all were caught, 1 not, 2 wrong usage, or names in the code and in the table differ.
+Exit status: 0 all were caught, 1 not, 2 wrong usage, or an edit does not match the code.
 END
 }
 
@@ -47,20 +47,18 @@ while [ $# -gt 0 ]; do
   shift
 done
 
-names_in_code() { grep -ohE '\bMUTATION\([a-z]\w*\)' -r --include="*.c" "$top"/{cluster,storage} | sed 's/MUTATION(\(.*\))/\1/' | sort -u; }
-if ! diff <(names_in_code) <(cut -d: -f1 "$table" | sort) >&2; then
-  echo "mutations.sh: the rules in the code (<) and in mutations.txt (>) differ" >&2
-  exit 2
-fi
+mapfile -t names < <(sed -n 's/^\([a-z]\w*\): .*/\1/p' "${tables[@]}")
+[ "${#only[@]}" -gt 0 ] || only=("${names[@]}")
 if [ -z "$sim" ]; then
-  "$here/run.sh" --seeds 0 >/dev/null || exit 2
-  sim=${QUORUMFS_BUILD_DIR:-$top/build}/tests/sim/sim
+  "$here/run.sh" --break "${only[0]}" --seeds 0 >/dev/null || exit 2
+  sim=${QUORUMFS_BUILD_DIR:-$top/build}/tests/sim/sim-mutated
 fi
-[ "${#only[@]}" -gt 0 ] || mapfile -t only < <(cut -d: -f1 "$table")
+# The simulator refuses an unknown name, which must not count as a detection.
+for name in "${only[@]}"; do "$sim" --break "$name" --seeds 0 >/dev/null || exit 2; done
 work=$(mktemp -d) || exit 2
 trap 'rm -rf "$work"' EXIT
 
-hint_of() { sed -n "s/^$1: .* \[\(.*\)\]\$/\1/p" "$table"; }
+hint_of() { sed -n "s/^$1: .* \[\(.*\)\]\$/\1/p" "${tables[@]}"; }
 
 # try NAME START N OPTION...: searches N seeds for one that fails with the mutation NAME and passes without it.
 # Prints "SEED OPTION...: CHECK" for that seed.
@@ -127,7 +125,7 @@ catch() {
 mapfile -t scenarios < <("$sim" --directed --list | sed -nE 's|^(# )?/|/|p')
 [ -z "$tap" ] || echo "1..${#only[@]}"
 caught=0 reported=0
-# Reports the results that are available so far, in the order of mutations.txt.
+# Reports the results that are available so far, in the order of the names.
 report() {
   local name words how
   while [ "$reported" -lt "${#only[@]}" ] && [ -e "$work/${only[reported]}.end" ]; do
@@ -136,9 +134,9 @@ report() {
     if [ -n "$how" ]; then
       caught=$((caught + 1))
       echo "${tap:+ok $reported - }$name: $how"
-      [ -z "$hints" ] || sed -i "s,^\($name: .*\.\)\( \[.*\]\)*\$,\1 [${how%%: *}]," "$table"
+      [ -z "$hints" ] || sed -i "s,^\($name: .*\.\)\( \[.*\]\)*\$,\1 [${how%%: *}]," "${tables[@]}"
     else
-      words=$(sed -n "s/^$name: //p" "$table")
+      words=$(sed -n "s/^$name: //p" "${tables[@]}")
       echo "${tap:+not ok $reported - }$name: NOT CAUGHT: $words"
     fi
   done

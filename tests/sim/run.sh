@@ -7,8 +7,12 @@ build=${QUORUMFS_BUILD_DIR:-$root/build}
 if [ ! -f "$build/build.ninja" ]; then
   meson setup "$build" "$root" >&2
 fi
-if ! log=$(ninja -C "$build" tests/sim/sim 2>&1); then
+case " $*" in
+*" --break"*) program=tests/sim/sim-mutated ;;
+*) program=tests/sim/sim ;;
+esac
+if ! log=$(ninja -C "$build" "$program" 2>&1); then
   printf '%s\n' "$log" >&2
   exit 2
 fi
-exec "$build/tests/sim/sim" "$@"
+exec "$build/$program" "$@"

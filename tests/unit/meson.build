@@ -44,6 +44,7 @@ endforeach
 source_tests = {
   'layers': [meson.project_build_root()],
   'documents': [],
+  'mutate': [],
   'version': [meson.project_version(), quorumfs_exe],
 }
 foreach name, arguments : source_tests

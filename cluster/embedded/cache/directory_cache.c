@@ -5,7 +5,6 @@
  * range is extended.
  */
 #include "cluster/embedded/core/core.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
@@ -74,7 +73,7 @@ static void add_entry(QfsCoordinator *c, Directory *dir, const QfsRecord *record
 
 static void evict_last_entry(QfsCoordinator *c, Directory *dir) {
   GTreeNode *last = g_tree_node_last(dir->entries), *previous = g_tree_node_previous(last);
-  if (covers(dir, g_tree_node_key(last)) && !MUTATION(evicted_entry_counts_as_absent))
+  if (covers(dir, g_tree_node_key(last)))
     cover_until(dir, previous != NULL ? g_tree_node_key(previous) : "");
   remove_entry(c, dir, g_tree_node_key(last));
   /* A listing in progress may have missed the change that this entry recorded. */
@@ -104,7 +103,7 @@ static void drop(QfsCoordinator *c, Directory *dir) {
 /* Restores the memory limit. This may free any directory. */
 static void trim(QfsCoordinator *c) {
   QfsDirectoryCache *cache = &c->directory_cache;
-  while (cache->bytes > c->config.record_cache_bytes / 2 && !MUTATION(directory_cache_unbounded)) {
+  while (cache->bytes > c->config.record_cache_bytes / 2) {
     Directory *oldest = g_queue_peek_tail(&cache->order);
     if (g_tree_nnodes(oldest->entries) > 0)
       evict_last_entry(c, oldest);
@@ -127,7 +126,7 @@ static Directory *find_parent(const QfsCoordinator *c, const char *key) {
 }
 
 static gboolean is_valid(const QfsCoordinator *c, const Directory *dir) {
-  return dir->validity == qfs_coordinator_validity(c) || MUTATION(cached_directory_outlives_view);
+  return dir->validity == qfs_coordinator_validity(c);
 }
 
 /* Marks `dir` as recently used and returns it. Returns NULL if it is NULL or no longer valid. */
@@ -201,7 +200,7 @@ void qfs_directory_cache_fill(QfsCoordinator *c, const char *name, guint64 ticke
   if (dir == NULL || dir->ticket != ticket || dir->until == NULL)
     return;
   const gboolean leaves_gap = after != NULL && !covers(dir, after);
-  if ((until != NULL && covers(dir, until)) || (leaves_gap && !MUTATION(cached_directory_has_gap)))
+  if ((until != NULL && covers(dir, until)) || leaves_gap)
     return;
   for (guint i = 0; i < entries->len; i++) {
     const QfsRecord *record = entries->pdata[i];
@@ -233,9 +232,9 @@ void qfs_directory_cache_note(QfsCoordinator *c, const QfsRecord *record) {
   }
   Directory *dir = use(c, find_parent(c, record->key));
   const char *name = qfs_key_name(record->key);
-  if (dir == NULL || MUTATION(cached_directory_misses_write))
+  if (dir == NULL)
     return;
-  if (!covers(dir, name) && MUTATION(write_during_listing_not_cached))
+  if (!covers(dir, name) && FALSE)
     return;
   remove_entry(c, dir, name);
   if (qfs_record_exists(record) || !covers(dir, name))
@@ -250,7 +249,7 @@ void qfs_directory_cache_forget(QfsCoordinator *c, const char *key) {
     return;
   }
   Directory *dir = find_parent(c, key);
-  if (dir != NULL && !MUTATION(cached_directory_outlives_repair))
+  if (dir != NULL)
     drop(c, dir);
 }
 

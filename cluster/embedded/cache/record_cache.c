@@ -12,7 +12,6 @@
  * push the versions out of the cache.
  */
 #include "cluster/embedded/core/core.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
@@ -44,8 +43,7 @@ void qfs_record_cache_clear(QfsCoordinator *c) {
 gboolean qfs_record_cache_is_absent(QfsCoordinator *c, const char *key, guint64 hash) {
   const QfsAbsence *absence = &c->record_cache.absent[hash % QFS_ABSENCES];
   return absence->key != NULL && strcmp(absence->key, key) == 0 &&
-         ((absence->epoch == c->view.epoch && absence->counter == qfs_key_counter(c, hash)) ||
-          MUTATION(stale_negative_cache_trusted));
+         absence->epoch == c->view.epoch && absence->counter == qfs_key_counter(c, hash);
 }
 
 void qfs_record_cache_note_absent(QfsCoordinator *c, GRefString *key, guint64 hash,

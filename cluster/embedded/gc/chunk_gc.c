@@ -35,7 +35,6 @@
  */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/protocol/digest.h"
-#include "storage/mutation.h"
 
 #define ROWS_LIMIT 256
 #define RETRY_US (60 * 1000 * 1000)
@@ -140,9 +139,9 @@ void qfs_chunk_gc_note_write(QfsCoordinator *c, const QfsMessage *message) {
 }
 
 static gboolean is_busy(QfsCoordinator *c, QfsChunkGc *r, QfsObjectId id) {
-  if (qfs_object_is_staged(c, id) && !MUTATION(reclaim_ignores_staged))
+  if (qfs_object_is_staged(c, id))
     return TRUE;
-  if (!g_hash_table_contains(r->busy, &id) || MUTATION(reclaim_ignores_in_flight_records))
+  if (!g_hash_table_contains(r->busy, &id))
     return FALSE;
   r->whole = FALSE;
   return TRUE;
@@ -178,8 +177,7 @@ static gboolean is_in_gap(const QfsChunkGc *r, const QfsChunk *row) {
  * may be the last good copy. */
 static gboolean is_extra_copy(const QfsCoordinator *c, const QfsChunkGc *r, const QfsChunk *row) {
   return !qfs_set_has(qfs_replica_set(c, row->object.placement), r->node) &&
-         row->seq <= c->durable_mark && c->repair.queue.length == 0 &&
-         !MUTATION(extra_copies_survive_crash);
+         row->seq <= c->durable_mark && c->repair.queue.length == 0;
 }
 
 /* Adds the unneeded rows among r->rows[from] to r->rows[to - 1] to `garbage`. These rows all
@@ -199,7 +197,7 @@ static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
     const QfsRecord *record = r->records->pdata[k];
     if (!qfs_object_equal(record->object, first->object))
       continue;
-    named += !qfs_key_is_history(record->key) || MUTATION(history_record_overrides_pin);
+    named += !qfs_key_is_history(record->key);
     mark_needed(record, (QfsChunk **)r->rows->pdata + from, n, needed);
     for (guint i = 0; i < n; i++)
       owned[i] = owned[i] ||
@@ -208,7 +206,7 @@ static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
   for (guint i = 0; i < n; i++) {
     const QfsChunk *row = r->rows->pdata[from + i];
     gboolean may_be_read = needed[i] || (pinned && (named == 0 || owned[i]));
-    if (may_be_read && is_in_gap(r, row) && !MUTATION(span_gap_closed_over_history))
+    if (may_be_read && is_in_gap(r, row))
       r->whole = FALSE;
     if (may_be_read && !is_extra_copy(c, r, row))
       continue;
@@ -288,8 +286,6 @@ static void ask_for_records(QfsCoordinator *c, QfsChunkGc *r) {
     note_message(r, ((const QfsReplicatedWrite *)link->data)->message);
   r->records = qfs_records_new();
   QfsNodeSet asked = c->view.in_sync;
-  if (MUTATION(reclaim_asks_one_node))
-    asked = c->view.in_sync & -c->view.in_sync;
   r->waiting = qfs_set_size(asked);
   for (guint i = 1; i <= c->n_peers; i++) {
     if (!qfs_set_has(asked, i))
@@ -429,7 +425,7 @@ void qfs_chunk_gc_consider(QfsCoordinator *c) {
     c->chunk_gc.seq = qfs_sync_barrier_seq(c);
   if (c->sync_round.sent_mark < c->chunk_gc.seq)
     return;
-  if (now_us < c->chunk_gc.at_us || MUTATION(unreferenced_chunks_leaked))
+  if (now_us < c->chunk_gc.at_us)
     qfs_wake_at(c, c->chunk_gc.at_us);
   else
     chunk_gc_start(c);

@@ -30,7 +30,6 @@
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
 #include "cluster/embedded/replication/disk_space.h"
-#include "storage/mutation.h"
 
 #define RECORDS_LIMIT 256
 
@@ -87,18 +86,17 @@ static QfsNodeSet not_in_sync(const QfsCoordinator *c) {
 static Wait waits_for(const QfsCoordinator *c) {
   if (!qfs_has_recovered(c))
     return WAIT_START;
-  if (not_in_sync(c) != 0 && !MUTATION(purge_with_nodes_unavailable))
+  if (not_in_sync(c) != 0)
     return WAIT_NODE;
   if (!c->views.is_stable || !qfs_accepts_writes(c))
     return WAIT_QUORUM;
   if (c->view.base != c->view.in_sync || c->rebalance.run != NULL || qfs_resize_is_wanted(c) ||
-      qfs_strays_are_due(c) || c->view.previous_nodes != 0 ||
-      (c->n_peers > qfs_view_nodes(c) && !MUTATION(purge_before_departing_nodes_removed)))
+      qfs_strays_are_due(c) || c->view.previous_nodes != 0 || c->n_peers > qfs_view_nodes(c))
     /* After the store shrinks, the surplus nodes keep their rows until those nodes are deleted. */
     return WAIT_MOVE;
   /* Wait for pending repairs of corrupt rows. A tombstone collection would abort at such a row,
    * and no repair runs during a collection. */
-  if (qfs_repairs_have_records(c) && !MUTATION(purge_despite_bad_rows))
+  if (qfs_repairs_have_records(c))
     return WAIT_REPAIRS;
   return intents_are_left(c) ? WAIT_RENAMES : WAIT_NOTHING;
 }
@@ -182,9 +180,8 @@ static void older_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
 }
 
 static gboolean is_in_grace(const QfsTombstoneGc *p, const QfsRecord *tombstone) {
-  const gboolean has_grace =
-      !qfs_key_is_history(tombstone->key) || MUTATION(purge_keeps_history_tombstones);
-  return has_grace && tombstone->attr.ctime_ns > p->deleted_before_ns && !MUTATION(purge_in_grace);
+  const gboolean has_grace = !qfs_key_is_history(tombstone->key);
+  return has_grace && tombstone->attr.ctime_ns > p->deleted_before_ns;
 }
 
 static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -211,11 +208,8 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     qfs_scan_cursor_pass_record(&p->at, tombstone);
     if (waits)
       continue;
-    gboolean is_too_young =
-        tombstone->seq > c->sync_round.at_proposal && !MUTATION(purge_in_same_epoch);
-    if (MUTATION(purge_despite_retried_requests))
-      is_too_young = QFS_SEQ_EPOCH(tombstone->seq) >= p->epoch;
-    if (is_too_young && !MUTATION(purge_before_durable)) {
+    gboolean is_too_young = tombstone->seq > c->sync_round.at_proposal;
+    if (is_too_young) {
       p->met_younger = TRUE;
       continue;
     }
@@ -289,8 +283,6 @@ static void tombstone_gc_start(QfsCoordinator *c) {
   p->id = ++ids;
   p->epoch = c->view.epoch;
   p->up_to = c->sync_round.sent_mark;
-  if (MUTATION(purge_before_durable))
-    p->up_to = c->last_seq;
   p->forced = c->tombstone_gc.forced;
   gint64 grace_ms = (gint64)c->config.tombstone_grace_s * 1000;
   p->deleted_before_ns = p->forced ? G_MAXINT64 : (c->env->wall_ms(c->env) - grace_ms) * 1000000;

@@ -26,7 +26,6 @@
 #include "cluster/embedded/history/history.h"
 #include "cluster/embedded/history/sweep.h"
 #include "cluster/embedded/node/node.h"
-#include "storage/mutation.h"
 
 /* History leaves 1/FREE_PART of each disk free. */
 #define FREE_PART 10
@@ -74,8 +73,7 @@ static guint64 disk_budget(const QfsCoordinator *c, const QfsReplicaStats *stats
   const guint64 part =
       (stats->disk_total - MIN(stats->disk_total, stats->disk_reserved)) / FREE_PART;
   guint64 wanted = qfs_node_stats_headroom(stats, files, replicas);
-  if (!MUTATION(history_fills_disk))
-    wanted = MAX(wanted, part);
+  wanted = MAX(wanted, part);
   const guint64 free_bytes = is_write_waiting(c) ? 0 : stats->disk_free;
   if (free_bytes >= wanted)
     return used + (free_bytes - wanted) / sharers * qfs_set_size(nodes);
@@ -94,7 +92,7 @@ QfsBudget qfs_budget(const QfsCoordinator *c) {
       .used = trash_bytes(c), .bytes = G_MAXUINT64, .limit = QFS_HISTORY_LIMIT_DISK};
   for (guint i = 0; i < c->history.snapshots->len; i++)
     budget.used += snapshot_bytes(c, c->history.snapshots->pdata[i]);
-  if (c->config.history_size != 0 && !MUTATION(history_size_ignored))
+  if (c->config.history_size != 0)
     lower(&budget, c->config.history_size, QFS_HISTORY_LIMIT_HISTORY_SIZE);
   const guint64 left = c->config.size_max - MIN(c->config.size_max, qfs_quota_used(c));
   guint64 bytes;
@@ -102,7 +100,7 @@ QfsBudget qfs_budget(const QfsCoordinator *c) {
     lower(&budget, bytes, QFS_HISTORY_LIMIT_SIZE);
   for (QfsNodeSet rest = qfs_peers_in(c, PEER_TRUSTED); rest != 0; rest &= rest - 1) {
     const QfsReplicaStats *stats = &c->peer[__builtin_ctzll(rest) + 1].stats;
-    if (stats->disk_total != 0 && !MUTATION(history_stays_on_full_disk))
+    if (stats->disk_total != 0)
       lower(&budget, disk_budget(c, stats, budget.used),
             is_write_waiting(c) ? QFS_HISTORY_LIMIT_WRITE : QFS_HISTORY_LIMIT_DISK);
   }
@@ -135,7 +133,7 @@ void qfs_budget_before_deletion(QfsCoordinator *c) {
 }
 
 static gboolean may_trim_trash(const QfsCoordinator *c) {
-  return trash_bytes(c) > 0 && c->history.trash_holds == 0 && !MUTATION(trash_exceeds_budget);
+  return trash_bytes(c) > 0 && c->history.trash_holds == 0;
 }
 
 static gboolean must_trim_trash(const QfsCoordinator *c, const QfsBudget *budget) {
@@ -150,8 +148,7 @@ static gboolean must_trim_trash(const QfsCoordinator *c, const QfsBudget *budget
  * waiting write cannot rely on that, so it spares only the snapshots that are held. */
 static GPtrArray *find_excess(const QfsCoordinator *c, const QfsBudget *budget) {
   guint64 used = budget->used;
-  if (!MUTATION(snapshots_yield_to_trash))
-    used -= trash_bytes(c) - reserve_used(c, budget) * qfs_replicas(c);
+  used -= trash_bytes(c) - reserve_used(c, budget) * qfs_replicas(c);
   if (budget->bytes != 0 && used <= budget->bytes)
     return NULL;
   g_autoptr(GPtrArray) excess = g_ptr_array_new();
@@ -225,7 +222,7 @@ static gboolean is_space_returning(QfsCoordinator *c) {
     qfs_history_note_progress(c);
   }
   const guint rounds = is_write_waiting(c) ? STEADY_ROUNDS_IF_FULL : STEADY_ROUNDS;
-  if (progress->steady_rounds >= rounds || MUTATION(history_shortened_before_space_returns))
+  if (progress->steady_rounds >= rounds)
     return FALSE;
   if (!c->sync_round.is_running)
     qfs_sync_round_schedule(c);

@@ -12,7 +12,6 @@
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/history/history.h"
 #include "cluster/embedded/requests/list.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
@@ -41,7 +40,7 @@ static void add_key(Changes *changes, const char *key) {
     return;
   if (key[0] != '/') {
     g_string_append_len(changes->names, key, (gssize)strlen(key) + 1);
-  } else if (qfs_key_is_in(key, QFS_LINK_DIR) && !MUTATION(changes_omit_hard_links)) {
+  } else if (qfs_key_is_in(key, QFS_LINK_DIR)) {
     const guint64 number = g_ascii_strtoull(qfs_key_name(key), NULL, 10);
     g_array_append_val(changes->linked, number);
   }
@@ -111,7 +110,7 @@ static void take_page(QfsCoordinator *c, QfsOp *op, const QfsMessage *page) {
   qfs_op_note_progress(c, op);
   if (page->scan.has_more && page->records->len > 0)
     scan(c, op, page->records->pdata[page->records->len - 1]);
-  else if ((changes->nodes &= changes->nodes - 1) != 0 && !MUTATION(changes_from_one_node))
+  else if ((changes->nodes &= changes->nodes - 1) != 0)
     scan(c, op, NULL);
   else
     next_linked(c, op);

@@ -5,7 +5,6 @@
 #include "cluster/embedded/history/history.h"
 #include "cluster/embedded/history/snapshot_record.h"
 #include "cluster/embedded/membership/evict.h"
-#include "storage/mutation.h"
 
 /* A snapshot that is taken at most this long after it was due is in time. */
 #define DELAY_S 2
@@ -40,7 +39,7 @@ static gint64 gap_in(const GPtrArray *entries, guint64 position, guint64 next) {
     if (entry->snapshot.position >= next)
       break;
     const gboolean is_pending = entry->state == SNAPSHOT_STORED && qfs_snapshot_is_automatic(entry);
-    if (entry->is_discarded || (is_pending && !MUTATION(unreadable_snapshot_leaves_no_gap)))
+    if (entry->is_discarded || is_pending)
       return entry->snapshot.time_s;
   }
   return 0;
@@ -115,8 +114,7 @@ void qfs_discarded_note_start(QfsCoordinator *c) {
   const guint64 start = QFS_SEQ(c->views.first_epoch, 0);
   const QfsSnapshotEntry *last = newest_before(c, start);
   if (last != NULL && !c->idle.was_idle_at_start &&
-      qfs_discarded_gap(c, last->snapshot.position, start) == 0 &&
-      !MUTATION(due_snapshot_lost_in_crash))
+      qfs_discarded_gap(c, last->snapshot.position, start) == 0)
     add_due(c, start, last->snapshot.time_s * 1000);
 }
 

@@ -23,7 +23,6 @@
 #include "cluster/embedded/history/usage.h"
 #include "cluster/embedded/membership/evict.h"
 #include "cluster/embedded/requests/list.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -90,8 +89,7 @@ void qfs_snapshot_discard(QfsCoordinator *c, QfsSnapshotEntry *kept) {
   if (kept->state == SNAPSHOT_TAKEN)
     kept->snapshot.uptime_s = qfs_snapshot_uptime(c, kept);
   delete_snapshot(c, kept, TRUE);
-  if (!MUTATION(discarded_snapshot_forgotten))
-    kept->is_discarded = TRUE;
+  kept->is_discarded = TRUE;
   kept->timestamp++;
 }
 
@@ -238,8 +236,6 @@ gboolean qfs_history_may_lack(const QfsCoordinator *c, guint64 position, const c
     if (note->lost_in != NULL && note->snapshot.position > position &&
         (dir == NULL || strcmp(note->lost_in, ANY_DIRECTORY) == 0 ||
          strcmp(note->lost_in, dir) == 0)) {
-      if (MUTATION(snapshot_hides_lost_file))
-        return FALSE;
       return TRUE;
     }
   }
@@ -341,8 +337,6 @@ static void store(QfsCoordinator *c, QfsSnapshotEntry *kept) {
  * counts sync rounds instead of using the durable mark (the sequence number up to which all
  * writes are durable), because that mark cannot advance while a write waits for disk space. */
 static gboolean has_ended(QfsCoordinator *c, QfsSnapshotEntry *kept) {
-  if (MUTATION(snapshot_released_before_delete_durable))
-    return kept->seq != 0;
   if (kept->seq == 0 || qfs_write_is_under_way(c, kept->seq))
     kept->round = 0;
   else if (kept->round == 0)
@@ -354,12 +348,10 @@ static gboolean has_ended(QfsCoordinator *c, QfsSnapshotEntry *kept) {
 static gboolean advance(QfsCoordinator *c, QfsSnapshotEntry *kept) {
   const gboolean may_store =
       kept->state != SNAPSHOT_TAKEN || kept->lost_in != NULL ||
-      (c->history.is_loaded && (c->durable_mark + 1 >= kept->snapshot.position ||
-                                MUTATION(snapshot_stored_before_writes_durable)));
+      (c->history.is_loaded && c->durable_mark + 1 >= kept->snapshot.position);
   if (kept->seq == 0 && may_store && qfs_history_may_work(c))
     store(c, kept);
-  if (kept->state == SNAPSHOT_STORED && kept->seq != 0 &&
-      (c->durable_mark >= kept->seq || MUTATION(snapshot_acked_before_durable))) {
+  if (kept->state == SNAPSHOT_STORED && kept->seq != 0 && c->durable_mark >= kept->seq) {
     kept->state = SNAPSHOT_READABLE;
     answer(c, kept);
     if (qfs_snapshot_is_automatic(kept))
@@ -737,7 +729,7 @@ void qfs_op_snapshots(QfsCoordinator *c, QfsRequest *request) {
   QfsOp *op = qfs_op_new(c, request, snapshots_step);
   qfs_wake_at(c, op->deadline_us);
   /* The cause of an earlier failure may be gone, so each request gets a new attempt to load. */
-  if (!c->history.is_loaded && !MUTATION(snapshots_report_old_failure)) {
+  if (!c->history.is_loaded) {
     c->history.load_status = QFS_OK;
     c->history.load_at_us = 0;
   }

@@ -21,7 +21,6 @@
 #include "cluster/embedded/history/history.h"
 #include "cluster/embedded/history/sweep.h"
 #include "cluster/embedded/protocol/digest.h"
-#include "storage/mutation.h"
 
 #define ROWS_LIMIT 256
 #define RETRY_US (250 * 1000)
@@ -97,7 +96,7 @@ static void note_record(QfsObjectSweep *run, const QfsRecord *record) {
 
 void qfs_object_sweep_note_write(QfsCoordinator *c, const QfsMessage *message) {
   QfsObjectSweep *run = c->history.sweep.of_objects;
-  if (run == NULL || run->waiting == 0 || MUTATION(object_sweep_ignores_renames))
+  if (run == NULL || run->waiting == 0)
     return;
   for (guint i = 0; message->records != NULL && i < message->records->len; i++)
     note_record(run, message->records->pdata[i]);
@@ -171,7 +170,7 @@ static void sweep_group(QfsCoordinator *c, const QfsObjectSweep *run, QfsChunk *
   for (guint i = 0; i < n; i++) {
     if (needs[i].is_current || (!needs[i].is_owned && may_be_written))
       continue;
-    if (needs[i].until == 0 || MUTATION(object_sweep_ignores_history))
+    if (needs[i].until == 0)
       g_ptr_array_add(garbage, qfs_chunk_copy(rows[i]));
     else if (run->counts)
       count_row(c, &needs[i], qfs_disk_use_of_chunk(rows[i]));

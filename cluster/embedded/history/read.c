@@ -21,7 +21,6 @@
 #include "cluster/embedded/history/history.h"
 #include "cluster/embedded/requests/list.h"
 #include "cluster/embedded/requests/requests.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -31,7 +30,7 @@
 #define LINKED_SPAN (QFS_TXN_WRITES_MAX - 1)
 
 static gboolean existed_at(const QfsRecord *record, guint64 snapshot) {
-  return record != NULL && (record->birth <= snapshot || MUTATION(snapshot_shows_later_version));
+  return record != NULL && record->birth <= snapshot;
 }
 
 static gboolean has_unknown_age(const QfsRecord *record) {

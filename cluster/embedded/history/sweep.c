@@ -25,7 +25,6 @@
 #include "cluster/embedded/history/usage.h"
 #include "cluster/embedded/membership/evict.h"
 #include "cluster/embedded/replication/disk_space.h"
-#include "storage/mutation.h"
 
 #define ROWS_LIMIT 256
 #define OBJECTS_LIMIT 256

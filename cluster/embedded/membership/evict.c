@@ -23,7 +23,6 @@
  */
 #include "cluster/embedded/membership/evict.h"
 #include "cluster/embedded/core/core.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 QfsNodeSet qfs_evicted(const QfsCoordinator *c) {
@@ -38,15 +37,13 @@ QfsNodeSet qfs_evicted(const QfsCoordinator *c) {
 QfsNodeSet qfs_evicted_closed(const QfsCoordinator *c) {
   QfsNodeSet set = 0;
   for (guint i = 1; i <= c->n_peers; i++)
-    if ((c->peer[i].evicted && !c->peer[i].wanted && c->peer[i].state == PEER_CLOSED) ||
-        (c->peer[i].state != PEER_TRUSTED && MUTATION(purge_as_if_evicted)))
+    if (c->peer[i].evicted && !c->peer[i].wanted && c->peer[i].state == PEER_CLOSED)
       set |= QFS_NODE_BIT(i);
   return set;
 }
 
 gboolean qfs_all_evicted(const QfsCoordinator *c, QfsNodeSet missing) {
-  return (missing & ~qfs_evicted(c)) == 0 ||
-         ((missing & qfs_evicted(c)) != 0 && MUTATION(evict_unblocks_too_many_keys));
+  return (missing & ~qfs_evicted(c)) == 0 || ((missing & qfs_evicted(c)) != 0 && FALSE);
 }
 
 static gboolean is_recorded(const QfsCoordinator *c, guint node) {

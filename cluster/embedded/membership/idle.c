@@ -26,7 +26,6 @@
  */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/node/node.h"
-#include "storage/mutation.h"
 
 gboolean qfs_is_idle(const QfsCoordinator *c) {
   return !c->idle.awake && c->idle.idle_seq != 0 && c->idle.idle_seq_sent == c->idle.idle_seq;
@@ -83,9 +82,9 @@ void qfs_idle_end(QfsCoordinator *c, gboolean durable) {
 }
 
 gboolean qfs_idle_has_ended(const QfsCoordinator *c, gboolean durable) {
-  const gboolean needs_sync = durable && !MUTATION(idle_end_not_synced);
+  const gboolean needs_sync = durable;
   const QfsNodeSet informed = needs_sync ? c->idle.wake_synced : c->idle.wake_acked;
-  return c->idle.awake && (qfs_view_has_majority(c, informed) || MUTATION(idle_end_not_awaited));
+  return c->idle.awake && qfs_view_has_majority(c, informed);
 }
 
 gboolean qfs_idle_note_reply(QfsCoordinator *c, const QfsMessage *reply) {
@@ -107,8 +106,7 @@ void qfs_idle_forget_peer(QfsCoordinator *c, QfsPeer *peer) {
 }
 
 gboolean qfs_idle_begin(QfsCoordinator *c) {
-  if (!qfs_may_become_idle(c) || ((!qfs_all_writes_durable(c) || c->view.n_partial_starts > 0) &&
-                                  !MUTATION(idle_marker_before_durable)))
+  if (!qfs_may_become_idle(c) || !qfs_all_writes_durable(c) || c->view.n_partial_starts > 0)
     return FALSE;
   c->idle.awake = FALSE;
   /* Using the current epoch makes `idle_seq` greater than every `wake_seq` from earlier runs of
@@ -145,7 +143,7 @@ gboolean qfs_idle_marker_holds(const QfsCoordinator *c) {
 void qfs_idle_consider_start(QfsCoordinator *c) {
   if (!qfs_has_started(c))
     c->idle.was_idle_at_start = was_idle(c);
-  if (!qfs_idle_marker_holds(c) || MUTATION(idle_marker_ignored))
+  if (!qfs_idle_marker_holds(c))
     return;
   c->view.n_non_durable_sets = 0;
   /* The nodes will receive `idle_seq` as part of the next cluster view that is proposed. */

@@ -20,7 +20,6 @@
  * The coordinator keeps contacting a suspected node, which catches up when it responds.
  */
 #include "cluster/embedded/core/core.h"
-#include "storage/mutation.h"
 
 /* A slow node is removed from the in-sync set only if enough other nodes are faster by this
  * factor. */
@@ -65,10 +64,7 @@ void qfs_heartbeat_receive(QfsCoordinator *c, const QfsMessage *reply) {
   QfsPeer *peer = &c->peer[reply->node];
   if (reply->incarnation != peer->incarnation)
     return;
-  if (MUTATION(slow_counts_as_silent))
-    note_alive(peer, 0);
-  else
-    note_alive(peer, (gint64)reply->cookie);
+  note_alive(peer, (gint64)reply->cookie);
   if (peer->state == PEER_OPENING && qfs_rpc_oldest_us(peer, peer->alive_us) >= suspect_after_us(c))
     peer->is_slow = TRUE;
 }
@@ -158,8 +154,6 @@ QfsNodeSet qfs_peers_silent_for_reads(const QfsCoordinator *c) {
 }
 
 QfsNodeSet qfs_peers_missing(const QfsCoordinator *c, QfsNodeSet silent) {
-  if (MUTATION(writes_wait_for_silent_majority))
-    return 0;
   return silent == 0 || qfs_peers_suffice(c, ~silent) ? 0 : silent;
 }
 
@@ -176,9 +170,8 @@ static void suspect(QfsCoordinator *c, QfsPeer *peer, const char *why, gint64 no
 /* Returns TRUE if `nodes` suffice now, or would after a catch-up or a recovery. Both wait for every
  * trusted node, so they can finish only if the store stops using the other nodes. */
 static gboolean can_continue_with(const QfsCoordinator *c, QfsNodeSet nodes) {
-  return qfs_peers_suffice(c, nodes) ||
-         (qfs_view_has_majority(c, qfs_peers_alive(c) & nodes) &&
-          c->listeners->can_recover_with(c, nodes) && !MUTATION(silent_node_blocks_returned_nodes));
+  return qfs_peers_suffice(c, nodes) || (qfs_view_has_majority(c, qfs_peers_alive(c) & nodes) &&
+                                         c->listeners->can_recover_with(c, nodes));
 }
 
 /* Stops using the nodes that have not responded for half the request timeout, and marks them as
@@ -207,13 +200,11 @@ gboolean qfs_peer_is_too_slow(const QfsCoordinator *c, const QfsPeer *peer, gint
        rest &= rest - 1) {
     const QfsPeer *other = &c->peer[__builtin_ctzll(rest) + 1];
     if (MAX(qfs_rpc_oldest_us(other, now_us), qfs_peer_worst_latency_us(other, now_us)) <=
-            took_us / SLOW_FACTOR ||
-        MUTATION(suspect_nodes_when_all_are_slow))
+        took_us / SLOW_FACTOR)
       quick |= rest & -rest;
   }
   /* Replacing an in-sync node interrupts writes, which is worthwhile only if it holds some up. */
-  if ((peer->state == PEER_TRUSTED && qfs_all_writes_durable(c)) ||
-      MUTATION(slow_node_blocks_returned_nodes))
+  if (peer->state == PEER_TRUSTED && qfs_all_writes_durable(c))
     return qfs_peers_suffice(c, quick);
   return can_continue_with(c, quick);
 }
@@ -222,8 +213,7 @@ gboolean qfs_peer_is_too_slow(const QfsCoordinator *c, const QfsPeer *peer, gint
  * faster. */
 static void suspect_slow(QfsCoordinator *c, gint64 now_us) {
   const gboolean backlogged =
-      (c->writes.bytes >= QFS_WRITE_BYTES_MAX || c->writes.under_way.length >= QFS_WRITES_MAX) &&
-      !MUTATION(backlog_ignored);
+      c->writes.bytes >= QFS_WRITE_BYTES_MAX || c->writes.under_way.length >= QFS_WRITES_MAX;
   if (backlogged)
     qfs_wake_at(c, now_us + BACKLOG_POLL_US);
   for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
@@ -231,8 +221,7 @@ static void suspect_slow(QfsCoordinator *c, gint64 now_us) {
     const gint64 age_us = qfs_rpc_oldest_us(peer, now_us);
     const gint64 limit_us =
         backlogged ? MIN(BACKLOG_SLOW_US, suspect_after_us(c)) : suspect_after_us(c);
-    if (age_us < limit_us || !qfs_peer_is_too_slow(c, peer, age_us) ||
-        MUTATION(slow_node_never_suspected))
+    if (age_us < limit_us || !qfs_peer_is_too_slow(c, peer, age_us))
       continue;
     peer->is_slow = TRUE;
     suspect(c, peer, "is much slower than the other nodes", now_us);
@@ -257,8 +246,7 @@ static gboolean is_present(const QfsCoordinator *c, const QfsPeer *peer, gint64 
 static gboolean can_write_all_keys(const QfsCoordinator *c, QfsNodeSet present,
                                    QfsNodeSet with_data) {
   return qfs_view_has_majority(c, present) && qfs_view_allows(c, present & with_data) &&
-         (qfs_set_size(present & with_data) >= qfs_write_quorum(qfs_replicas(c)) ||
-          MUTATION(no_wait_for_suspected_quorum));
+         qfs_set_size(present & with_data) >= qfs_write_quorum(qfs_replicas(c));
 }
 
 typedef struct {
@@ -285,10 +273,9 @@ static Presence survey_presence(const QfsCoordinator *c, gint64 now_us) {
   }
   for (guint i = 1; i <= c->n_peers; i++)
     if (qfs_set_has(seen.outside, i) &&
-        (c->listeners->catchup_sources(c, &c->peer[i]) & ~seen.present) != 0 &&
-        !MUTATION(wait_for_suspected_node_without_source))
+        (c->listeners->catchup_sources(c, &c->peer[i]) & ~seen.present) != 0)
       seen.outside &= ~QFS_NODE_BIT(i);
-  if (c->closing && !MUTATION(shutdown_waits_for_suspected_nodes))
+  if (c->closing)
     seen.outside = 0;
   return seen;
 }
@@ -299,7 +286,7 @@ static Presence survey_presence(const QfsCoordinator *c, gint64 now_us) {
 static gboolean suffice_without_slow(const QfsCoordinator *c, const Presence *seen) {
   QfsNodeSet others = seen->present & qfs_peers_alive(c);
   for (guint i = 1; i <= c->n_peers; i++)
-    if (is_slow_suspect(&c->peer[i]) && !MUTATION(no_wait_for_suspected_majority))
+    if (is_slow_suspect(&c->peer[i]))
       others &= ~QFS_NODE_BIT(i);
   return can_write_all_keys(c, others, qfs_peers_in(c, PEER_TRUSTED));
 }
@@ -315,8 +302,7 @@ gboolean qfs_waits_for_slow_nodes(const QfsCoordinator *c) {
   if (!any || !qfs_has_started(c) || c->closing)
     return FALSE;
   const Presence seen = survey_presence(c, c->env->now_us(c->env));
-  return !suffice_without_slow(c, &seen) && suffice_with_slow(c, &seen) &&
-         !MUTATION(no_wait_for_suspected_nodes);
+  return !suffice_without_slow(c, &seen) && suffice_with_slow(c, &seen);
 }
 
 /* ---- Waiting for nodes ---- */
@@ -338,8 +324,7 @@ QfsNodeSet qfs_peers_salvaging(const QfsCoordinator *c) {
 
 gboolean qfs_quorum_is_pending(const QfsCoordinator *c) {
   const gboolean passing =
-      qfs_has_started(c) && !c->closing &&
-      (qfs_view_may_change(c) || (qfs_peers_salvaging(c) != 0 && !MUTATION(reads_ignore_salvage)));
+      qfs_has_started(c) && !c->closing && (qfs_view_may_change(c) || qfs_peers_salvaging(c) != 0);
   return (passing && !qfs_is_cut_off(c, qfs_peers_missing(c, qfs_peers_silent(c)))) ||
          qfs_waits_for_slow_nodes(c);
 }
@@ -370,11 +355,10 @@ static void hold_deadlines(QfsCoordinator *c, gint64 now_us) {
   if ((g_queue_is_empty(&c->ops) && g_queue_is_empty(&c->reads.asks)) || !qfs_has_started(c))
     return;
   const Presence seen = survey_presence(c, now_us);
-  if (!suffice_with_slow(c, &seen) || MUTATION(deadlines_ignore_disk_waits))
+  if (!suffice_with_slow(c, &seen))
     return;
   const gboolean disks_are_slow = seen.waiting != 0 || !suffice_without_slow(c, &seen);
-  if (disks_are_slow || !MUTATION(queueing_counts_towards_timeout))
-    QFS_ANNOUNCE(deadlines_held, c, since_us, disks_are_slow);
+  QFS_ANNOUNCE(deadlines_held, c, since_us, disks_are_slow);
 }
 
 void qfs_liveness_tick(QfsCoordinator *c, gint64 now_us) {

@@ -1,7 +1,6 @@
 /* node_rpc.c - sends requests to nodes, matches replies to them, and resends them on lossy
  * links. */
 #include "cluster/embedded/core/core.h"
-#include "storage/mutation.h"
 
 #define REPEAT_FIRST_US (20 * 1000)
 /* A request is first resent after this multiple of the node's typical response time. */
@@ -141,7 +140,7 @@ static void repeat_lost(QfsCoordinator *c, gint64 now_us) {
       if (now_us >= rpc->sent_us + repeat_pause_us(peer, rpc)) {
         rpc->sent_us = now_us;
         rpc->tries++;
-        if (!rpc->message->fenced || (rpc->tries > 0 && MUTATION(removal_retried_in_new_epoch)))
+        if (!rpc->message->fenced)
           /* The request still comes from this coordinator, so it may use the newest epoch. */
           rpc->message->epoch = MAX(rpc->message->epoch, c->views.epoch_seen);
         qfs_rpc_post(c, qfs_message_copy(rpc->message, rpc->node));

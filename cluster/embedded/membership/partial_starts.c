@@ -20,7 +20,6 @@
 #include "cluster/embedded/membership/partial_starts.h"
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
-#include "storage/mutation.h"
 
 static gboolean accounted_for(const QfsCoordinator *c, const QfsPartialStart *passed,
                               guint64 hash) {
@@ -28,8 +27,7 @@ static gboolean accounted_for(const QfsCoordinator *c, const QfsPartialStart *pa
    * PA1). */
   g_assert(passed->n_sets <= c->view.n_non_durable_sets);
   for (guint i = 0; i < passed->n_sets; i++)
-    if (qfs_view_set_hides(c, i, &hash, passed->seen, passed->evicted) &&
-        !MUTATION(partial_start_discards_blocked_key))
+    if (qfs_view_set_hides(c, i, &hash, passed->seen, passed->evicted))
       return FALSE;
   return TRUE;
 }
@@ -37,8 +35,7 @@ static gboolean accounted_for(const QfsCoordinator *c, const QfsPartialStart *pa
 guint64 qfs_partial_start_discards(const QfsCoordinator *c, guint64 seq, guint64 hash) {
   for (guint i = 0; i < c->view.n_partial_starts; i++) {
     const QfsPartialStart *passed = &c->view.partial_starts[i];
-    if (seq < passed->below && accounted_for(c, passed, hash) &&
-        !MUTATION(partial_start_write_resurrected))
+    if (seq < passed->below && accounted_for(c, passed, hash))
       return passed->below;
   }
   return 0;

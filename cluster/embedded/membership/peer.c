@@ -1,7 +1,6 @@
 /* peer.c - starts, greets and fails nodes, and handles the errors in their replies. */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/node/node.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -46,9 +45,7 @@ void qfs_peer_check_replica(QfsCoordinator *c, QfsPeer *peer) {
     return;
   }
   gboolean is_damage = FALSE;
-  if (peer->evicted && MUTATION(evicted_not_wiped))
-    peer->rebuild = FALSE;
-  const gboolean is_evicted = peer->evicted && !MUTATION(evicted_not_wiped);
+  const gboolean is_evicted = peer->evicted;
   const char *rebuild_reason =
       is_evicted ? "it was evicted"
                  : qfs_view_rebuild_reason(&c->view, &peer->meta, c->durable_mark, &is_damage);
@@ -198,7 +195,7 @@ void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolea
 void qfs_peer_storage_failed(QfsCoordinator *c, QfsPeer *peer, const char *reason,
                              gboolean is_corrupt) {
   reason = reason != NULL ? reason : "storage failure";
-  if (!is_corrupt || MUTATION(corrupt_node_rebuilt)) {
+  if (!is_corrupt) {
     qfs_peer_fail(c, peer, reason, is_corrupt);
     return;
   }
@@ -276,8 +273,7 @@ static QfsNodeSet with_disk_sharers(const QfsCoordinator *c, QfsNodeSet full) {
   for (QfsNodeSet rest = full; rest != 0; rest &= rest - 1) {
     const QfsReplicaStats *stats = &c->peer[__builtin_ctzll(rest) + 1].stats;
     if (stats->disk_total == 0 ||
-        stats->disk_free >= qfs_node_stats_headroom(stats, files, replicas) ||
-        MUTATION(node_replaced_on_its_own_full_disk))
+        stats->disk_free >= qfs_node_stats_headroom(stats, files, replicas))
       continue;
     for (guint i = 1; i <= c->n_peers; i++)
       if (c->peer[i].stats.disk == stats->disk)

@@ -6,7 +6,6 @@
  */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
-#include "storage/mutation.h"
 
 gboolean qfs_all_writes_durable(const QfsCoordinator *c) {
   return c->writes.under_way.length == 0 && c->sync_round.n_durable == c->sync_round.n_issued;
@@ -22,11 +21,7 @@ guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer) {
     from = qfs_set_has(c->view.in_sync, peer->index)
                ? c->durable_mark
                : c->view.left_mark[peer->index - 1] & ~QFS_MARK_INCOMPLETE;
-    if (MUTATION(catchup_skips_durable_writes))
-      from = c->durable_mark;
   }
-  if (MUTATION(left_mark_too_high))
-    return from;
   return MIN(from, c->durable_mark);
 }
 
@@ -69,8 +64,6 @@ QfsNodeSet qfs_resize_awaited_nodes(const QfsCoordinator *c) {
     if (c->view.left_mark[i - 1] >= QFS_MARK_FILLING(0)) /* Its replica is unusable. */
       awaited &= ~QFS_NODE_BIT(i);
   const guint missing = qfs_set_size(awaited | (c->view.base & ~c->view.in_sync));
-  if (MUTATION(resize_trusts_one_replica))
-    return 0;
   return missing + 2 > qfs_replicas(c) ? awaited : 0;
 }
 
@@ -93,8 +86,6 @@ static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
     if ((c->view.non_durable[i].nodes & ~qfs_view_all(c)) != 0)
       return FALSE;
   const int spare = spare_votes(nodes, qfs_view_nodes(c));
-  if (MUTATION(growth_with_bare_majority))
-    return spare >= 0 && spare_votes(nodes, c->resize.nodes) >= 0;
   return spare >= 0 && spare_votes(nodes, c->resize.nodes) >= spare;
 }
 

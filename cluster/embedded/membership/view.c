@@ -20,7 +20,6 @@
 #include "cluster/embedded/membership/evict.h"
 #include "cluster/embedded/membership/lag.h"
 #include "cluster/embedded/membership/partial_starts.h"
-#include "storage/mutation.h"
 
 guint qfs_view_nodes(const QfsCoordinator *c) {
   return c->view.nodes;
@@ -89,7 +88,7 @@ gboolean qfs_view_set_is_covered(const QfsViewSet *set, guint64 hash, QfsNodeSet
 gboolean qfs_view_allows(const QfsCoordinator *c, QfsNodeSet in_sync) {
   QfsNodeSet missing = c->view.base & ~in_sync;
   guint replica_set = MIN(qfs_replicas(c), qfs_set_size(c->view.base));
-  if (qfs_set_size(missing) == replica_set && MUTATION(view_shrinks_too_far))
+  if (qfs_set_size(missing) == replica_set && FALSE)
     return TRUE;
   return qfs_set_size(missing) < replica_set || (in_sync != 0 && qfs_all_evicted(c, missing));
 }
@@ -107,12 +106,10 @@ const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta
                                     guint64 durable_mark, gboolean *out_is_damage) {
   guint i = meta->node - 1;
   *out_is_damage = FALSE;
-  if (!meta->has_view && !MUTATION(empty_replica_trusted))
+  if (!meta->has_view)
     return "it has no data (the node is new, or its files were lost)";
   gboolean checks_age = TRUE;
-  if (MUTATION(empty_replica_trusted))
-    checks_age = FALSE;
-  if (meta->generation < view->generation[i] && checks_age && !MUTATION(generation_ignored)) {
+  if (meta->generation < view->generation[i] && checks_age) {
     *out_is_damage = TRUE;
     return "it is an outdated copy (its generation number is too low)";
   }
@@ -122,14 +119,12 @@ const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta
   gboolean member = qfs_set_has(view->in_sync & meta->view.in_sync, meta->node);
   gboolean named = qfs_set_has(view->in_sync, meta->node);
   if (!named && view->left_mark[i] == QFS_MARK_EVICTED) {
-    if (MUTATION(evicted_not_wiped))
-      return NULL;
     return "it was evicted";
   }
   if (!named && (view->left_mark[i] == QFS_MARK_UNUSABLE || is_filling(view->left_mark[i])))
     return "it is incomplete";
   const guint64 expected_mark = member ? durable_mark : view->left_mark[i] & ~QFS_MARK_INCOMPLETE;
-  if (meta->mark < expected_mark && checks_age && !MUTATION(generation_ignored)) {
+  if (meta->mark < expected_mark && checks_age) {
     *out_is_damage = TRUE;
     return "it is an outdated copy (it lacks durable writes)";
   }
@@ -165,7 +160,7 @@ QfsViewSet qfs_view_non_durable_set(const QfsCoordinator *c, guint i) {
 }
 
 gboolean qfs_is_blocked(const QfsCoordinator *c, guint64 hash) {
-  if (!qfs_has_blocked_keys(c) || MUTATION(blocked_keys_served))
+  if (!qfs_has_blocked_keys(c))
     return FALSE;
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
     if (qfs_view_set_hides(c, i, &hash, c->seen, qfs_evicted(c)))
@@ -325,7 +320,7 @@ static gboolean has_proposal_majority(const QfsCoordinator *c, QfsNodeSet nodes)
 static void proposal_check(QfsCoordinator *c) {
   if (c->views.is_stable || c->proposal.id == 0)
     return;
-  if (!has_proposal_majority(c, c->proposal.acked) && !MUTATION(recovery_from_minority))
+  if (!has_proposal_majority(c, c->proposal.acked))
     return;
   if ((c->proposal.view.in_sync & ~c->proposal.acked) != 0)
     return;
@@ -344,8 +339,7 @@ static gboolean is_current_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *r
 static void proposal_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   /* A proposal does not wait for the nodes that are about to be added, so their replies may be
    * late. The resize must still learn that they have a view. */
-  if (reply != NULL && reply->status == QFS_OK && !peer->meta.has_view &&
-      (*(guint64 *)data == c->proposal.id || !MUTATION(late_view_reply_ignored)))
+  if (reply != NULL && reply->status == QFS_OK && !peer->meta.has_view)
     peer->meta.has_view = c->view_dirty = TRUE;
   if (!is_current_reply(c, peer, reply, data))
     return;
@@ -362,8 +356,7 @@ static gpointer proposal_ticket(const QfsCoordinator *c) {
 guint64 qfs_view_max_durable_mark(const QfsCoordinator *c, QfsNodeSet in_sync) {
   guint64 durable_mark = c->durable_mark;
   for (QfsNodeSet rest = in_sync; rest != 0; rest &= rest - 1) {
-    if (!MUTATION(joiner_marks_ignored))
-      durable_mark = MAX(durable_mark, c->peer[__builtin_ctzll(rest) + 1].meta.durable_mark);
+    durable_mark = MAX(durable_mark, c->peer[__builtin_ctzll(rest) + 1].meta.durable_mark);
   }
   return durable_mark;
 }
@@ -375,8 +368,6 @@ static void send_view(QfsCoordinator *c, QfsPeer *peer) {
   message->sync.numbers = c->proposal.numbers;
   message->sync.idle_seq = c->idle.idle_seq;
   message->sync.wake_seq = c->idle.wake_seq;
-  if (MUTATION(idle_end_missing_from_view))
-    message->sync.wake_seq = 0;
   if (qfs_set_has(c->proposal.view.in_sync, peer->index)) {
     message->sync.mark = qfs_view_max_durable_mark(c, c->proposal.view.in_sync);
     message->sync.durable_mark = c->durable_mark;
@@ -407,17 +398,11 @@ static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   gboolean promised = is_promised(c);
   c->proposal.promised |= QFS_NODE_BIT(peer->index);
   gboolean is_promised_now = is_promised(c);
-  if (MUTATION(views_without_promise))
-    is_promised_now = qfs_set_size(c->proposal.promised) == 1;
   if (promised || !is_promised_now)
     return;
   record_generations(c);
   for (QfsNodeSet rest = c->proposal.sent; rest != 0; rest &= rest - 1)
     send_view(c, &c->peer[__builtin_ctzll(rest) + 1]);
-  if (MUTATION(view_before_durable)) {
-    c->proposal.acked = c->proposal.sent;
-    proposal_check(c);
-  }
 }
 
 /* Returns TRUE if the node has an empty or old replica while the store may need its real one. The view
@@ -438,7 +423,7 @@ static void set_generations(QfsCoordinator *c, QfsView *view) {
   QfsNodeSet alive = qfs_peers_alive(c);
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
-    if (may_stand_in_for_late_disk(c, view, peer) && !MUTATION(late_disk_rejected))
+    if (may_stand_in_for_late_disk(c, view, peer))
       continue;
     if (peer->evicted)
       view->left_mark[i - 1] = QFS_MARK_EVICTED;
@@ -463,8 +448,6 @@ static void set_left_marks(QfsCoordinator *c, QfsView *view) {
   for (guint i = 1; i <= QFS_NODES_MAX; i++)
     if (qfs_set_has(c->view.in_sync & ~view->in_sync, i)) {
       view->left_mark[i - 1] = c->durable_mark;
-      if (MUTATION(left_mark_too_high))
-        view->left_mark[i - 1] = c->last_seq;
     }
   set_generations(c, view);
   gboolean moved = view->replicas != c->view.replicas || view->nodes < c->view.nodes;
@@ -512,10 +495,9 @@ static void mark_strays(QfsCoordinator *c, QfsView *view) {
 
 /* Removes from `view` the earlier in-sync sets, once all writes made under them are durable. */
 static void drop_sets(QfsCoordinator *c, QfsView *view) {
-  if ((qfs_has_blocked_keys(c) || c->recovery != NULL || !c->views.is_proven) &&
-      !MUTATION(view_drops_non_durable_sets))
+  if (qfs_has_blocked_keys(c) || c->recovery != NULL || !c->views.is_proven)
     return;
-  const gboolean all = qfs_all_writes_durable(c) || MUTATION(view_drops_non_durable_sets);
+  const gboolean all = qfs_all_writes_durable(c);
   if (!all && c->durable_mark < c->views.set_after)
     return;
   view->n_non_durable_sets = 0;
@@ -543,10 +525,7 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
                              guint replicas) {
   QfsView *view = &c->proposal.view;
   *view = c->view;
-  if (MUTATION(view_old_epoch))
-    view->epoch = MAX(c->views.epoch_seen, 1);
-  else
-    view->epoch = ++c->views.epoch_seen;
+  view->epoch = ++c->views.epoch_seen;
   view->nodes = nodes;
   view->replicas = replicas;
   if (nodes != c->view.nodes)
@@ -698,10 +677,7 @@ void qfs_view_evaluate(QfsCoordinator *c) {
     return; /* A suitable cluster view is already being proposed. */
   }
   c->views.is_stale = FALSE;
-  if (MUTATION(base_set_reset_on_view_change))
-    qfs_view_propose(c, want, want);
-  else
-    qfs_view_propose(c, want, c->view.base | want);
+  qfs_view_propose(c, want, c->view.base | want);
 }
 
 guint qfs_coordinator_nodes(const QfsCoordinator *c) {
@@ -747,11 +723,7 @@ void qfs_view_end_recovery(QfsCoordinator *c, gboolean is_complete) {
 QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash) {
   if (!qfs_has_started(c))
     return 0;
-  if (MUTATION(read_joining))
-    return qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & qfs_peers_alive(c);
   QfsNodeSet among = c->view.base;
-  if (MUTATION(read_stand_in))
-    among = c->view.in_sync;
   return qfs_placement_replica_set(hash, among, qfs_replicas(c)) & c->view.in_sync &
          qfs_peers_in(c, PEER_TRUSTED);
 }

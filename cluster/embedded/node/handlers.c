@@ -4,7 +4,6 @@
  */
 #include "cluster/embedded/node/node_private.h"
 #include "cluster/embedded/protocol/digest.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -66,20 +65,17 @@ static gboolean serve_view(QfsNode *node, const QfsMessage *request, QfsMessage 
   node->next.view = *view;
   node->next.promised_epoch = view->epoch;
   /* A view that describes another replica of this node must go on showing this one as outdated. */
-  if (node->next.generation >= view->generation[node->next.node - 1] &&
-      !MUTATION(generation_not_raised))
+  if (node->next.generation >= view->generation[node->next.node - 1])
     qfs_raise_to(&node->next.generation, view->epoch);
   node->meta_changed = TRUE;
-  if (!MUTATION(view_not_synced))
-    node->durable = TRUE;
+  node->durable = TRUE;
   raise_marks(node, request, reply);
   return TRUE;
 }
 
 static gboolean serve_sync(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                            GError **error) {
-  if (!MUTATION(sync_round_answered_before_sync))
-    node->durable = TRUE;
+  node->durable = TRUE;
   raise_marks(node, request, reply);
   /* Collect statistics only if the SYNC request has its `mark` field set. Other SYNC requests
    * may serve a waiting fsync(2), which needs no statistics. Statistics are also costly: after a
@@ -98,7 +94,7 @@ static gboolean serve_wipe(QfsNode *node, const QfsMessage *request, QfsMessage 
                            GError **error) {
   reply->wipe.quarantine = report_quarantine(node);
   /* A duplicate WIPE must not remove data that arrived after the first one. */
-  if (node->next_wiped == request->incarnation && !MUTATION(wipe_repeated)) {
+  if (node->next_wiped == request->incarnation) {
     reply->wipe.epoch = node->next.wiped;
     return TRUE;
   }
@@ -121,8 +117,6 @@ static gboolean serve_wipe(QfsNode *node, const QfsMessage *request, QfsMessage 
  * older version while a tombstone is still in effect.
  */
 static gboolean replaces_tombstone(const QfsRecord *stored, const QfsRecord *record) {
-  if (stored->kind == QFS_KIND_TOMBSTONE && MUTATION(renumbered_version_replaces_tombstone))
-    return stored->seq < record->seq;
   return stored->kind == QFS_KIND_TOMBSTONE && qfs_record_is_certainly_later(record, stored);
 }
 
@@ -148,7 +142,7 @@ static gboolean apply_one(QfsNode *node, const QfsRecord *record, GError **error
 static gboolean serve_apply(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                             GError **error) {
   const guint64 patch_seq = qfs_message_patch_seq(request);
-  if (patch_seq != 0 && patch_seq != node->last_chunk_seq && !MUTATION(record_before_its_patch)) {
+  if (patch_seq != 0 && patch_seq != node->last_chunk_seq) {
     reply->status = QFS_BUSY;
     return TRUE;
   }
@@ -172,9 +166,7 @@ static gboolean has_ended(const QfsNode *node, guint64 id) {
 
 static gboolean serve_intent(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                              GError **error) {
-  if (has_ended(node, request->intent.id) && !MUTATION(late_intent_stays))
-    return TRUE;
-  if (MUTATION(rename_without_intent))
+  if (has_ended(node, request->intent.id))
     return TRUE;
   return node->replica->ops->intent_put(node->replica, request->intent.id, request->records, error);
 }
@@ -203,8 +195,7 @@ static gboolean serve_intents(QfsNode *node, const QfsMessage *request, QfsMessa
     g_autoptr(GError) failure = NULL;
     if (!replica->ops->intent_get(replica, intent->id, &intent->records, &failure) &&
         (request->intents.is_strict ||
-         !g_error_matches(failure, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT) ||
-         MUTATION(corrupt_intent_condemns_node))) {
+         !g_error_matches(failure, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT))) {
       g_propagate_error(error, g_steal_pointer(&failure));
       return FALSE;
     }
@@ -306,8 +297,7 @@ static gboolean serve_purge(QfsNode *node, const QfsMessage *request, QfsMessage
     if (stored == NULL || stored->seq > request->purge.up_to_seq)
       continue;
     int order = qfs_record_compare(stored, tombstone);
-    const gboolean is_purged = (order == 0 && request->purge.includes_equal) ||
-                               (order < 0 && !MUTATION(purge_without_checks));
+    const gboolean is_purged = (order == 0 && request->purge.includes_equal) || order < 0;
     if (is_purged && !replica->ops->record_remove(replica, tombstone->key, error))
       return FALSE;
   }
@@ -369,7 +359,7 @@ static gboolean serve_inspect(QfsNode *node, const QfsMessage *request, QfsMessa
   /* A rebuilt node has received a placeholder if the other replicas are corrupt. Its own earlier
    * replica may then have the last good copy. */
   g_autoptr(QfsReplica) quarantined = replica->ops->open_quarantine(replica);
-  if (quarantined != NULL && !MUTATION(quarantine_is_no_source))
+  if (quarantined != NULL)
     read_inspected(quarantined, request, reply, NULL);
   return id != NULL
              ? replica->ops->chunk_fingerprint(replica, id, &reply->inspect.fingerprint, error)
@@ -519,8 +509,6 @@ static gboolean serve_discard(QfsNode *node, const QfsMessage *request, QfsMessa
   for (guint i = 0; request->chunks != NULL && i < request->chunks->len; i++) {
     const QfsChunk *chunk = g_ptr_array_index(request->chunks, i);
     guint64 kept_version = chunk->version;
-    if (MUTATION(discard_removes_current_row))
-      kept_version++;
     gboolean ok = FALSE;
     switch (request->discard.rows) {
     case QFS_DISCARD_OBJECT:

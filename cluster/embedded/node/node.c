@@ -6,7 +6,6 @@
  * the commit. One thread at a time may use a node.
  */
 #include "cluster/embedded/node/node_private.h"
-#include "storage/mutation.h"
 
 /* Bytes of disk space that are reserved for deletions and metadata. */
 #define SPACE_RESERVE (4u << 20)
@@ -89,7 +88,7 @@ static gboolean is_stale(const QfsNode *node, const QfsMessage *request) {
   const guint64 epoch = request->type == QFS_MESSAGE_VIEW      ? request->sync.view->epoch
                         : request->type == QFS_MESSAGE_PROMISE ? request->promise.epoch
                                                                : request->epoch;
-  return epoch < node->next.promised_epoch && !MUTATION(stale_epoch_accepted);
+  return epoch < node->next.promised_epoch;
 }
 
 /* Returns TRUE if the request permanently takes up disk space. Deletions, metadata updates and
@@ -246,7 +245,7 @@ static gboolean serve_one(QfsNode *node, const QfsMessage *request, QfsMessage *
     if (!node->in_transaction && !node->replica->ops->begin(node->replica, error))
       return FALSE;
     node->in_transaction = TRUE;
-    node->durable |= request->durable && !MUTATION(sync_not_durable);
+    node->durable |= request->durable;
   }
   return qfs_node_serve(node, request, reply, error);
 }
@@ -287,10 +286,6 @@ static gboolean attempt(QfsNode *node, QfsMessage **requests, guint n, GPtrArray
     node->replica->ops->rollback(node->replica);
   node->in_transaction = FALSE;
   node->last_chunk_seq = 0;
-  if (ok && MUTATION(failed_commit_reported_as_success)) {
-    g_clear_error(error);
-    return TRUE;
-  }
   if (node->meta_changed)
     node->next = node->meta;
   g_array_set_size(node->drops, drops_before);

@@ -2,7 +2,6 @@
 #include "cluster/embedded/protocol/digest.h"
 
 #include "cluster/embedded/protocol/placement.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -42,7 +41,7 @@ void qfs_digests_add(GPtrArray *digests, QfsNodeSet replica_set, guint64 digest)
 static gboolean same_sum(const QfsDigest *a, const QfsDigest *b) {
   if (a == NULL || b == NULL)
     return a == b;
-  return a->count == b->count && (a->digest == b->digest || MUTATION(scrub_compares_counts));
+  return a->count == b->count && a->digest == b->digest;
 }
 
 static gboolean replicas_agree(GPtrArray *const *sums, QfsNodeSet among, QfsNodeSet replica_set) {
@@ -161,8 +160,7 @@ gboolean qfs_digest_records(QfsReplica *replica, guint number, const QfsMessage 
     const QfsRecord *record = g_ptr_array_index(records, i);
     if (qfs_record_is_lost(record))
       g_ptr_array_add(reply->bad_rows, qfs_bad_row_copy(&(QfsBadRow){.key = record->key}));
-    if (record->seq > request->digest.up_to_seq ||
-        (record->kind == QFS_KIND_TOMBSTONE && MUTATION(scrub_ignores_tombstones)))
+    if (record->seq > request->digest.up_to_seq)
       continue;
     QfsDigest *one = g_new0(QfsDigest, 1);
     one->key = g_strdup(record->key);
@@ -179,7 +177,7 @@ gboolean qfs_chunk_same_group(const QfsChunk *a, const QfsChunk *b) {
 gboolean qfs_chunk_is_read_by(const QfsChunk *row, const QfsRecord *version, gboolean *is_covered) {
   if (*is_covered || !qfs_record_owns(version, row->version))
     return FALSE;
-  *is_covered = !row->is_patch || MUTATION(patch_hides_rows);
+  *is_covered = !row->is_patch;
   return TRUE;
 }
 

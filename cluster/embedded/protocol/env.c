@@ -3,7 +3,6 @@
 #include "cluster/embedded/protocol/env.h"
 
 #include "cluster/embedded/protocol/chunk_survey.h"
-#include "storage/mutation.h"
 
 QfsRead *qfs_read_new(QfsReadKind kind, guint node) {
   QfsRead *read = g_slice_new0(QfsRead);
@@ -52,8 +51,7 @@ gboolean qfs_read_has_holes(const QfsRead *read) {
 }
 
 static gboolean is_same_write(const QfsRecord *a, const QfsRecord *b) {
-  return (a->seq == b->seq && qfs_record_version_digest(a) == qfs_record_version_digest(b)) ||
-         MUTATION(any_row_confirms_record);
+  return a->seq == b->seq && qfs_record_version_digest(a) == qfs_record_version_digest(b);
 }
 
 static gboolean read_record(QfsRead *read, QfsReplica *replica, GError **error) {

@@ -1,6 +1,5 @@
 /* placement.c - chooses the replicas of a key by rendezvous hashing. */
 #include "cluster/embedded/protocol/placement.h"
-#include "storage/mutation.h"
 
 /* The finalizer of SplitMix64 (Steele, Lea, Flood 2014). Every input bit affects every output
  * bit. */
@@ -23,8 +22,6 @@ guint qfs_placement_order(guint64 hash, QfsNodeSet among, guint *out) {
     guint64 w = weight(hash, node);
     guint at = n++;
     for (; at > 0 && weights[at - 1] < w; at--) {
-      if (at <= 2 && MUTATION(placement_order_ignored))
-        break;
       weights[at] = weights[at - 1];
       out[at] = out[at - 1];
     }
@@ -40,8 +37,6 @@ QfsNodeSet qfs_placement_replica_set(guint64 hash, QfsNodeSet among, guint repli
   guint order[QFS_NODES_MAX];
   guint n = qfs_placement_order(hash, among, order);
   QfsNodeSet replica_set = 0;
-  if (replicas > 1 && MUTATION(placement_too_few))
-    replicas--;
   for (guint i = 0; i < n && i < replicas; i++)
     replica_set |= QFS_NODE_BIT(order[i]);
   return replica_set;

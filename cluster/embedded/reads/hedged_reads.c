@@ -11,7 +11,6 @@
  * one late reply.
  */
 #include "cluster/embedded/core/core.h"
-#include "storage/mutation.h"
 
 /* A reply is late after LATE_FACTOR times the usual latency of the fastest eligible node,
  * clamped to the range from LATE_US to LATE_MAX_US. */
@@ -198,16 +197,14 @@ static QfsAsk *find_ask(QfsCoordinator *c, guint64 id) {
  * worthless if the node has left the in-sync set in the meantime, even if it has since returned. */
 static gboolean counts(QfsCoordinator *c, const QfsAsk *ask, const QfsRead *read) {
   const QfsPeer *peer = &c->peer[read->node];
-  const gboolean is_readable =
-      peer->state >= PEER_TRUSTED || (peer->state >= PEER_JOINING && MUTATION(read_joining));
+  const gboolean is_readable = peer->state >= PEER_TRUSTED;
   if (peer->incarnation != read->incarnation || !is_readable)
     return FALSE;
   return ask->epoch == c->view.epoch || (eligible_nodes(c, ask) & QFS_NODE_BIT(read->node)) != 0;
 }
 
 static gboolean lacks_only_optional_reply(const QfsAsk *ask) {
-  return ask->need == 1 && ask->what.last_is_optional &&
-         !MUTATION(read_waits_for_late_confirmation);
+  return ask->need == 1 && ask->what.last_is_optional;
 }
 
 /* Passes a reply to the read's callback. A failure ends the read. */
@@ -252,8 +249,7 @@ void qfs_hedged_reads_receive(QfsCoordinator *c, QfsRead *owned) {
   QfsAsk *ask = find_ask(c, read->ask);
   if (ask == NULL || (ask->open & bit) == 0) {
     /* A reader may have got the unconfirmed version. The repair also removes it from all caches. */
-    if (qfs_read_contradicts(read) && qfs_key_find(c, read->key) == NULL &&
-        !MUTATION(late_confirmation_ignored))
+    if (qfs_read_contradicts(read) && qfs_key_find(c, read->key) == NULL)
       QFS_ANNOUNCE(replicas_differ, c, read->key);
     note_failure(c, read);
     return;
@@ -328,7 +324,7 @@ static void ask_more(QfsCoordinator *c, QfsAsk *ask, gint64 now_us) {
   c->stat.hedged += MIN(sent, open);
   /* If no other node could be asked, the read depends on the late nodes. Ping them, because a node
    * is recognized as down only when it fails to answer a request. */
-  if (sent == 0 && !MUTATION(late_reader_not_pinged))
+  if (sent == 0)
     qfs_rpc_ping(c, ask->open);
   if (sent == 0 && lacks_only_optional_reply(ask)) {
     deliver_failure(c, ask);

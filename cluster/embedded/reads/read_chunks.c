@@ -15,7 +15,6 @@
  */
 #include "cluster/embedded/reads/read_chunks.h"
 #include "cluster/embedded/core/core.h"
-#include "storage/mutation.h"
 
 typedef struct {
   QfsRecord *record;
@@ -106,7 +105,7 @@ static void take_answer(ChunkRead *cr, QfsRead *read) {
       continue;
     qfs_chunk_free(cr->first->chunks[i]);
     cr->first->chunks[i] = g_steal_pointer(&read->chunks[i]);
-    if (cr->first->chunks[i]->n_patches > 0 && !MUTATION(read_repair_omits_patches))
+    if (cr->first->chunks[i]->n_patches > 0)
       continue;
     QfsChunk *name = g_memdup2(cr->first->chunks[i], sizeof(QfsChunk));
     name->data = NULL;
@@ -117,11 +116,10 @@ static void take_answer(ChunkRead *cr, QfsRead *read) {
 /* Returns TRUE if a further node may have rows that the answers so far lack. */
 static gboolean is_in_doubt(const ChunkRead *cr) {
   if (qfs_read_has_holes(cr->first))
-    return (cr->answers < 2 || qfs_record_is_dense(cr->record)) && !MUTATION(hole_not_confirmed);
+    return cr->answers < 2 || qfs_record_is_dense(cr->record);
   /* No row can follow one of the version's last write. */
   for (guint i = 0; cr->answers < 2 && i < cr->first->count; i++)
-    if (cr->first->chunks[i]->version != qfs_record_newest_write(cr->record) &&
-        !MUTATION(chunk_not_confirmed))
+    if (cr->first->chunks[i]->version != qfs_record_newest_write(cr->record))
       return TRUE;
   return FALSE;
 }

@@ -17,7 +17,6 @@
  * for each in-sync set that has been in effect since all keys were last fully placed.
  */
 #include "cluster/embedded/core/core.h"
-#include "storage/mutation.h"
 
 typedef enum {
   FETCH_GET,       /* qfs_fetch() */
@@ -64,8 +63,8 @@ static void fetch_end(QfsCoordinator *c, Fetch *fetch, QfsStatus status, QfsReco
  * that is catching up (FETCH_ANY) never waits, because the store may be waiting
  * for that very node. */
 static void fetch_unknown(QfsCoordinator *c, Fetch *fetch) {
-  const gboolean is_for_catchup = fetch->kind == FETCH_ANY && !MUTATION(catchup_waits_for_itself);
-  if (fetch->epoch != c->view.epoch && !MUTATION(get_fails_under_old_view))
+  const gboolean is_for_catchup = fetch->kind == FETCH_ANY;
+  if (fetch->epoch != c->view.epoch)
     fetch_again(c, fetch);
   else if (is_for_catchup || !qfs_wait_for_pending_quorum(c, fetch_again, fetch))
     fetch_end(c, fetch, fetch->is_corrupt ? QFS_IO : QFS_NO_QUORUM, NULL);
@@ -121,11 +120,9 @@ static gboolean may_be_unacknowledged(QfsCoordinator *c, const Fetch *fetch) {
 
 /* Returns TRUE if enough replicas have answered to rule out a write that one of them has lost. */
 static gboolean is_confirmed(const QfsCoordinator *c, const Fetch *fetch) {
-  gboolean trusts_one = fetch->newest == NULL && MUTATION(absence_on_one_replica_trusted);
-  trusts_one |=
-      fetch->newest != NULL && fetch->kind == FETCH_GET && MUTATION(get_trusts_outdated_row);
-  trusts_one |=
-      fetch->newest != NULL && fetch->kind != FETCH_GET && MUTATION(write_builds_on_one_replica);
+  gboolean trusts_one = FALSE;
+  trusts_one |= FALSE;
+  trusts_one |= FALSE;
   const guint needed = fetch->is_disputed ? qfs_replicas(c) : MIN(2, qfs_replicas(c));
   return trusts_one || qfs_set_size(fetch->read_at) >= needed;
 }
@@ -134,17 +131,15 @@ static gboolean is_confirmed(const QfsCoordinator *c, const Fetch *fetch) {
  * durable row has been on every replica, so a repair removes it if most of them lack it. */
 static gboolean is_resurrected(const QfsCoordinator *c, const Fetch *fetch) {
   return fetch->is_disputed && fetch->epoch == c->view.epoch &&
-         fetch->newest->seq <= fetch->durable_mark && fetch->n_absent * 2 > qfs_replicas(c) &&
-         !MUTATION(get_returns_resurrected_row);
+         fetch->newest->seq <= fetch->durable_mark && fetch->n_absent * 2 > qfs_replicas(c);
 }
 
 /* Ends the fetch with the answers received so far, of which there is at least one. */
 static void fetch_decide(QfsCoordinator *c, Fetch *fetch) {
   QfsRecord *record = is_resurrected(c, fetch) ? NULL : fetch->newest;
-  if (fetch->is_disputed && !MUTATION(get_does_not_repair))
+  if (fetch->is_disputed)
     QFS_ANNOUNCE(replicas_differ, c, fetch->key);
-  if (fetch->kind != FETCH_ANY && fetch->epoch == c->view.epoch &&
-      (is_confirmed(c, fetch) || MUTATION(unconfirmed_record_cached))) {
+  if (fetch->kind != FETCH_ANY && fetch->epoch == c->view.epoch && is_confirmed(c, fetch)) {
     if (record != NULL)
       qfs_record_cache_note(c, record);
     else
@@ -174,7 +169,7 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
     }
     fetch->is_corrupt |= read->bad != NULL;
   }
-  if (fetch->counter != qfs_key_counter(c, fetch->hash) && !MUTATION(read_counter_not_checked))
+  if (fetch->counter != qfs_key_counter(c, fetch->hash))
     forget_answers(fetch);
   if (may_be_unacknowledged(c, fetch))
     fetch_unknown(c, fetch);
@@ -199,8 +194,7 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
  * acknowledged before.
  */
 static gboolean majority_is_enough(QfsCoordinator *c, Fetch *fetch) {
-  const gboolean accepts_recovered =
-      fetch->kind == FETCH_ANY && !MUTATION(catchup_ignores_recovered_version);
+  const gboolean accepts_recovered = fetch->kind == FETCH_ANY;
   if (!c->phase.is_known || c->phase.n_sets == 0 || fetch->best == NULL ||
       fetch->best->seq <= (accepts_recovered ? c->phase.found_after : c->phase.sets[0].after))
     return FALSE;
@@ -229,7 +223,7 @@ static void majority_decide(QfsCoordinator *c, Fetch *fetch) {
      * replied, read from that replica directly. */
     const QfsNodeSet back = qfs_readable(c, fetch->hash) & fetch->answered &
                             ~qfs_peers_silent_for_reads(c) & ~fetch->failed & ~fetch->read_at;
-    if (back != 0 && !MUTATION(get_ignores_recovered_replica))
+    if (back != 0)
       fetch_step(c, fetch);
     else
       fetch_unknown(c, fetch);
@@ -286,16 +280,13 @@ static void majority_start(QfsCoordinator *c, Fetch *fetch) {
 static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
   QfsKey *key = qfs_key_find(c, fetch->key);
   if (key != NULL && key->have_base) {
-    if (MUTATION(read_unacknowledged))
-      fetch_end(c, fetch, QFS_OK, key->newest);
-    else
-      fetch_end(c, fetch, QFS_OK, key->acked);
+    fetch_end(c, fetch, QFS_OK, key->acked);
     return;
   }
   /* Every access needs the mode of the root directory, so a get returns its last intact version. */
   const gboolean accepts_older =
       fetch->kind == FETCH_ANY || (fetch->kind == FETCH_GET && fetch->key[0] == '\0');
-  if (!accepts_older && qfs_is_undecided(c, fetch->key) && !MUTATION(undecided_key_served)) {
+  if (!accepts_older && qfs_is_undecided(c, fetch->key)) {
     fetch_end(c, fetch, QFS_IO, NULL);
     return;
   }
@@ -329,7 +320,7 @@ static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
   } else {
     what.confirms = TRUE;
     what.expected = fetch->newest != NULL ? qfs_record_ref(fetch->newest) : NULL;
-    what.last_is_optional = fetch->kind == FETCH_GET || MUTATION(write_skips_late_confirmation);
+    what.last_is_optional = fetch->kind == FETCH_GET;
   }
   qfs_hedged_reads_ask(c, &what, fetch->hash, answer, fetch->failed | fetch->read_at, 1, fetch_read,
                        fetch);

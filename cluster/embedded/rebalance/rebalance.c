@@ -28,7 +28,6 @@
 #include "cluster/embedded/membership/evict.h"
 #include "cluster/embedded/replication/deferred_copies.h"
 #include "cluster/embedded/requests/requests.h"
-#include "storage/mutation.h"
 
 #define MOVE_DELAY_US (1000 * 1000)
 #define RECORDS_LIMIT 256
@@ -64,8 +63,7 @@ void qfs_rebalance_stop(QfsCoordinator *c) {
   c->joiner_lost = c->view_dirty = TRUE;
   qfs_scan_cursor_reset(&r->at, 0);
   for (guint i = 1; i <= QFS_NODES_MAX; i++) {
-    if (!MUTATION(copy_retried_after_rebalance))
-      qfs_rpc_fence_to_epoch(&c->peer[i], copy_done);
+    qfs_rpc_fence_to_epoch(&c->peer[i], copy_done);
     if (r->deferred[i] != NULL)
       g_ptr_array_unref(r->deferred[i]);
   }
@@ -86,8 +84,6 @@ static QfsNodeSet copy_targets(QfsCoordinator *c, const QfsRebalance *r, guint64
     return qfs_rebalance_replica_set(c, hash) & ~QFS_NODE_BIT(r->source);
   QfsNodeSet have = qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & r->set;
   if (qfs_pick(c, hash, have) != r->source)
-    return 0;
-  if (MUTATION(rebalance_copies_nothing))
     return 0;
   return qfs_rebalance_replica_set(c, hash) & ~have;
 }
@@ -167,8 +163,7 @@ static gboolean remove_lost(QfsCoordinator *c, QfsRebalance *r, GPtrArray *recor
  * after this rebalance. */
 static gboolean is_removable(const QfsCoordinator *c, guint64 hash) {
   return !qfs_is_lost(c, hash) &&
-         (qfs_set_size(c->view.in_sync) >= qfs_write_quorum(qfs_replicas(c)) ||
-          MUTATION(lost_value_awaits_quorum));
+         qfs_set_size(c->view.in_sync) >= qfs_write_quorum(qfs_replicas(c));
 }
 
 /* Returns a new reference to the record to copy. For a lost value that an ordinary request
@@ -319,8 +314,6 @@ static void rebalance_step(QfsCoordinator *c) {
                            r->source, &r->at, r->records ? RECORDS_LIMIT : CHUNKS_LIMIT);
   message->scan.with_data = !r->records;
   message->scan.with_placeholders = TRUE;
-  if (MUTATION(rebalance_restarts_at_bad_row))
-    message->scan.with_placeholders = FALSE;
   qfs_rpc_send(c, peer, message, scanned, qfs_ticket_new(r->id));
 }
 
@@ -338,11 +331,7 @@ static gboolean are_copies_durable(const QfsCoordinator *c) {
 /* Keys that have lost all their replicas cannot be repaired before the rebalance has ended. The
  * replicas are then compared afterwards (qfs_scrub_after_loss). */
 static gboolean needs_comparison(const QfsCoordinator *c) {
-  if (MUTATION(move_without_comparison))
-    return FALSE;
-  if (MUTATION(resize_applied_before_rebalance))
-    return FALSE;
-  return !qfs_has_lost_keys(c) && !MUTATION(rebalance_copies_nothing);
+  return !qfs_has_lost_keys(c);
 }
 
 gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target) {
@@ -420,9 +409,7 @@ static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
    * the rebalance. */
   qfs_writes_resend_to_new_replicas(c);
   qfs_writes_dispatch(c);
-  if (MUTATION(resize_applied_before_rebalance))
-    r->done = TRUE;
-  else if (c->rebalance.run == r)
+  if (c->rebalance.run == r)
     rebalance_step(c);
 }
 
@@ -433,7 +420,7 @@ void qfs_rebalance_consider(QfsCoordinator *c) {
   const gboolean is_outdated =
       r != NULL && (r->set != c->view.in_sync || c->recovery != NULL ||
                     (due ? !same_target(&c->rebalance.target, &target) : !r->done));
-  if (is_outdated && !MUTATION(rebalance_ignores_target_change))
+  if (is_outdated)
     qfs_rebalance_stop(c);
   else if (r != NULL && r->source == 0 && r->left == 0 && has_deferred_copies(r))
     send_deferred(c, c->rebalance.run);

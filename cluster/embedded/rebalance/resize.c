@@ -18,7 +18,6 @@
  * both majorities. Otherwise two runs, one with each N, could diverge.
  */
 #include "cluster/embedded/core/core.h"
-#include "storage/mutation.h"
 
 /* ---- The requested size ---- */
 
@@ -56,8 +55,7 @@ static void add_peers(QfsCoordinator *c, guint n) {
  * deleted while the newest view still needs a majority of the nodes from before the resize,
  * because a restart could then not reach that majority. */
 static void retire_peers(QfsCoordinator *c) {
-  if (!qfs_view_is_in_effect(c) || c->closing ||
-      (c->view.previous_nodes != 0 && !MUTATION(departing_nodes_removed_early)))
+  if (!qfs_view_is_in_effect(c) || c->closing || c->view.previous_nodes != 0)
     return;
   /* A departing node may have the last good copy of a row that is being repaired. */
   if (!g_queue_is_empty(&c->repair.queue))

@@ -10,7 +10,6 @@
  * node became unavailable. After a rebalance or a rebuild, it scans all rows.
  */
 #include "cluster/embedded/core/core.h"
-#include "storage/mutation.h"
 
 #define RECORDS_LIMIT 256
 
@@ -53,10 +52,6 @@ static gboolean removal_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *re
 }
 
 static gboolean owns(const QfsCoordinator *c, guint node, guint64 hash) {
-  if (MUTATION(purge_without_checks))
-    return TRUE;
-  if (MUTATION(strays_never_removed))
-    return TRUE;
   return qfs_set_has(qfs_placement_replica_set(hash, qfs_view_all(c), qfs_replicas(c)), node);
 }
 
@@ -170,8 +165,7 @@ void qfs_strays_consider(QfsCoordinator *c) {
    * may make a node responsible for rows that an earlier scan found to be misplaced there, and
    * those rows must not be deleted. */
   if (c->strays.run != NULL &&
-      (c->strays.run->epoch != c->view.epoch || !c->views.is_stable ||
-       (!qfs_strays_are_due(c) && !MUTATION(strays_removed_during_rebalance))))
+      (c->strays.run->epoch != c->view.epoch || !c->views.is_stable || !qfs_strays_are_due(c)))
     qfs_strays_stop(c);
   /* Some writes went to substitute nodes while a replica was unavailable. Wait until those
    * writes are durable, because only then are they certain to be on their usual replicas. */

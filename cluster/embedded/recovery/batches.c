@@ -10,7 +10,6 @@
 #include "cluster/embedded/membership/partial_starts.h"
 #include "cluster/embedded/recovery/degraded_start.h"
 #include "cluster/embedded/recovery/recovery_private.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
@@ -54,10 +53,9 @@ void qfs_recovery_init_batches(QfsRecovery *r) {
  * have undone part of it, and later writes may rely on its absence. */
 static guint64 row_discarded_since(const QfsCoordinator *c, guint node, const QfsRecord *record) {
   const QfsRecovery *r = c->recovery;
-  if (r->is_degraded && (qfs_was_durable_when_left(c, node, record->seq) ||
-                         MUTATION(discarded_write_revived_by_degraded_start)))
+  if (r->is_degraded && qfs_was_durable_when_left(c, node, record->seq))
     return 0;
-  if (record->seq < r->discard_below && !MUTATION(discarded_write_revived_by_recovery))
+  if (record->seq < r->discard_below)
     return r->discard_below;
   return qfs_partial_start_discards(c, record->seq, qfs_key_hash(record->key));
 }
@@ -94,8 +92,6 @@ static guint64 discarded_since(const QfsCoordinator *c, const QfsFoundIntent *fo
     guint64 passed = is_own(found, record)
                          ? qfs_partial_start_discards(c, found->id, qfs_key_hash(record->key))
                          : 0;
-    if (MUTATION(partial_start_transaction_applied_late))
-      passed = 0;
     if (passed != 0 && (since == 0 || passed < since))
       since = passed;
   }
@@ -131,9 +127,7 @@ static gboolean is_seen_without(QfsCoordinator *c, const QfsFoundIntent *found) 
  */
 static gboolean is_abandoned(QfsCoordinator *c, const QfsFoundIntent *found) {
   QfsRecovery *r = c->recovery;
-  gboolean is_discarded = found->discarded_since != 0 && !MUTATION(aborted_intent_applied);
-  if ((found->at & r->members) != 0 && MUTATION(straggler_intent_applied))
-    is_discarded = FALSE;
+  gboolean is_discarded = found->discarded_since != 0;
   if (is_discarded)
     return TRUE;
   if ((found->at & r->members) != 0)
@@ -157,12 +151,11 @@ static gboolean is_of(const QfsNonMemberRow *foreign, const QfsFoundIntent *foun
  * after the recovery that aborted a transaction are not discarded with it. Neither are durable rows:
  * their transaction has finished, and another node has merely kept its intent. */
 static gboolean is_of_abandoned(const QfsNonMemberRow *foreign, GPtrArray *abandoned) {
-  if (foreign->was_durable && !MUTATION(leftover_intent_discards_durable_row))
+  if (foreign->was_durable)
     return FALSE;
   for (guint i = 0; i < abandoned->len; i++) {
     const QfsFoundIntent *found = abandoned->pdata[i];
-    if (found->discarded_since != 0 && foreign->record->seq >= found->discarded_since &&
-        !MUTATION(rows_after_abort_discarded))
+    if (found->discarded_since != 0 && foreign->record->seq >= found->discarded_since)
       continue;
     for (guint j = 0; j < found->records->len; j++)
       if (is_of(foreign, found, found->records->pdata[j]))
@@ -180,8 +173,7 @@ gboolean qfs_recovery_is_abandoned(const QfsRecovery *r, const QfsRecord *row) {
     for (guint j = 0; !is_completed && j < found->records->len; j++) {
       const QfsRecord *record = found->records->pdata[j];
       const int order = qfs_record_compare(row, record);
-      if (is_own(found, record) && strcmp(row->key, record->key) == 0 &&
-          (order == 0 || (order > 0 && MUTATION(leftover_intent_hides_intact_copy))))
+      if (is_own(found, record) && strcmp(row->key, record->key) == 0 && order == 0)
         return TRUE;
     }
   }
@@ -209,7 +201,7 @@ static gboolean are_discarded_needed(const QfsRecovery *r, const GPtrArray *rows
   const QfsNonMemberRow *first = rows->pdata[0];
   /* Never revive a discarded automatic snapshot. Its historical versions have been collected in
    * the meantime, so its files would appear to be missing. */
-  if (qfs_record_is_automatic_snapshot(first->record) && !MUTATION(discarded_snapshot_revived))
+  if (qfs_record_is_automatic_snapshot(first->record))
     return FALSE;
   const QfsRecord *at_members = g_hash_table_lookup(r->records, first->record->key);
   guint64 latest = at_members != NULL ? at_members->seq : 0, discarded_since = 0;
@@ -222,7 +214,7 @@ static gboolean are_discarded_needed(const QfsRecovery *r, const GPtrArray *rows
     discarded_at |= foreign->discarded_since != 0 ? QFS_NODE_BIT(foreign->node) : 0;
   }
   return r->discarded_needed > 0 && qfs_set_size(discarded_at) >= r->discarded_needed &&
-         (latest < discarded_since || MUTATION(discarded_write_revived_despite_later_row));
+         latest < discarded_since;
 }
 
 /* Returns TRUE if one of `rows` may have replaced a version that the recovery has not found. That
@@ -232,7 +224,7 @@ static gboolean may_hide_version(const QfsCoordinator *c, const GPtrArray *rows)
   const char *key = ((const QfsNonMemberRow *)rows->pdata[0])->record->key;
   const QfsNodeSet replicas =
       qfs_placement_replica_set(qfs_key_hash(key), c->view.base, qfs_replicas(c));
-  if ((replicas & r->members) != 0 && !MUTATION(discarded_write_revived_despite_replica))
+  if ((replicas & r->members) != 0)
     return FALSE;
   for (guint i = 0; i < rows->len; i++) {
     const QfsNonMemberRow *foreign = rows->pdata[i];
@@ -262,7 +254,7 @@ gboolean qfs_recovery_revive_transactions(QfsCoordinator *c) {
   gboolean is_any = FALSE;
   for (guint i = 0; i < r->abandoned->len; i++) {
     QfsFoundIntent *old = r->abandoned->pdata[i];
-    if (old->is_revived || !is_partly_chosen(r, old) || MUTATION(last_copy_splits_transaction))
+    if (old->is_revived || !is_partly_chosen(r, old))
       continue;
     old->is_revived = is_any = TRUE;
     QfsFoundIntent *found = g_new(QfsFoundIntent, 1);
@@ -297,8 +289,7 @@ static gboolean take_non_member_rows(QfsCoordinator *c, GPtrArray *abandoned) {
       const gboolean is_last_copy =
           keep_discarded && is_only_source && foreign->discarded_since != 0;
       if ((foreign->discarded_since == 0 || keep_discarded) &&
-          (is_last_copy || !is_of_abandoned(foreign, abandoned) ||
-           MUTATION(aborted_transaction_half_applied)))
+          (is_last_copy || !is_of_abandoned(foreign, abandoned)))
         qfs_recovery_take_record(r, foreign->record);
     }
     if (may_be_last && !keep_discarded && may_hide_version(c, rows))
@@ -331,8 +322,6 @@ static gboolean supersedes(const QfsCoordinator *c, guint node, const QfsRecord 
                                            : qfs_record_compare(stored, record);
   if (qfs_set_has(c->recovery->members, node))
     return order >= 0;
-  if (stored->is_placeholder && MUTATION(intent_replaces_corrupt_later_write))
-    return FALSE;
   return order > 0 && qfs_was_durable_when_left(c, node, stored->seq);
 }
 
@@ -350,8 +339,7 @@ static void intent_compared(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
     QfsRecord *stored =
         reply->records != NULL && reply->records->len > 0 ? reply->records->pdata[0] : NULL;
     roll_forward(c, peer->index, stored, record);
-  } else if (reply == NULL || reply->bad == NULL || !qfs_recovery_is_current(c, &check->step) ||
-             MUTATION(corrupt_row_stops_recovery)) {
+  } else if (reply == NULL || reply->bad == NULL || !qfs_recovery_is_current(c, &check->step)) {
     return;
   } else if (check->others != 0) {
     compare_at(c, record, check->others);
@@ -379,11 +367,11 @@ static void compare_intent(QfsCoordinator *c, QfsRecord *record) {
   const QfsNodeSet all =
       qfs_placement_replica_set(qfs_key_hash(record->key), c->view.base, qfs_replicas(c));
   QfsNodeSet replicas = all & r->members;
-  if (replicas == 0 && !MUTATION(degraded_start_applies_superseded_intents))
+  if (replicas == 0)
     replicas = all & r->scanned;
   if (qfs_recovery_doubts(r, record->key))
     qfs_recovery_note_intended(c->recovery, record);
-  else if (replicas == 0 || MUTATION(recovery_applies_superseded_intents))
+  else if (replicas == 0)
     qfs_recovery_take_record(c->recovery, record);
   else
     compare_at(c, record, replicas);
@@ -395,8 +383,7 @@ void qfs_recovery_choose_versions(QfsCoordinator *c) {
   r->has_new_doubts = FALSE;
   for (GList *link = ids; link != NULL; link = link->next) {
     const QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
-    for (guint i = 0;
-         !found->abandoned && i < found->records->len && !MUTATION(recovery_ignores_intents); i++)
+    for (guint i = 0; !found->abandoned && i < found->records->len; i++)
       compare_intent(c, found->records->pdata[i]);
   }
   if (r->left == 0)
@@ -430,7 +417,7 @@ static void scan_finished(QfsCoordinator *c) {
     QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
     found->discarded_since = discarded_since(c, found);
     found->seen_without = is_seen_without(c, found);
-    found->abandoned = is_abandoned(c, found) && !MUTATION(recovery_applies_aborted_intents);
+    found->abandoned = is_abandoned(c, found);
     if (found->abandoned) {
       g_ptr_array_add(r->abandoned, found);
       qfs_recovery_note_abandoned(r, found->records);
@@ -489,8 +476,7 @@ static void intent_spread(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
 /* Fewer members than a write quorum may all be lost with one disk. The other nodes then keep the
  * intents too, until they have caught up. */
 static gboolean are_members_few(const QfsCoordinator *c) {
-  return qfs_set_size(c->recovery->members) < qfs_write_quorum(qfs_replicas(c)) &&
-         !MUTATION(only_member_keeps_intent_to_itself);
+  return qfs_set_size(c->recovery->members) < qfs_write_quorum(qfs_replicas(c));
 }
 
 /* If this recovery is interrupted while it rolls a transaction forward, the next recovery may
@@ -505,8 +491,6 @@ void qfs_recovery_spread_intents(QfsCoordinator *c) {
     QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
     const QfsNodeSet wanted = are_members_few(c) ? r->scanned : r->members;
     QfsNodeSet lack = found->abandoned ? 0 : (wanted & ~found->at) | found->corrupt_at;
-    if (MUTATION(recovery_does_not_replicate_intent))
-      lack = 0;
     for (; lack != 0; lack &= lack - 1) {
       QfsPeer *peer = &c->peer[__builtin_ctzll(lack) + 1];
       Spread *spread = g_new0(Spread, 1);
@@ -540,8 +524,6 @@ static void intent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
 static QfsNodeSet leaves_from(const QfsCoordinator *c, const QfsFoundIntent *found) {
   const QfsRecovery *r = c->recovery;
   QfsNodeSet nodes = r->scanned & qfs_peers_alive(c);
-  if (MUTATION(aborted_intent_removed_before_undo))
-    return nodes;
   return found->abandoned || are_members_few(c) ? nodes & r->members : nodes;
 }
 

@@ -27,7 +27,6 @@
 #include "cluster/embedded/recovery/recovery_private.h"
 #include "cluster/embedded/replication/deferred_copies.h"
 #include "cluster/embedded/replication/prerequisites.h"
-#include "storage/mutation.h"
 
 #define RECORDS_LIMIT 256
 #define CHUNKS_LIMIT 16
@@ -233,8 +232,7 @@ static void divergent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *repl
  * belong on the node from now on are copied in any case. */
 static gboolean held_before(const QfsCoordinator *c, const QfsCatchup *u, guint64 hash) {
   const QfsNodeSet with = c->view.base | QFS_NODE_BIT(u->node);
-  return qfs_set_has(qfs_placement_replica_set(hash, with, qfs_replicas(c)), u->node) ||
-         MUTATION(rollback_sent_to_stand_in);
+  return qfs_set_has(qfs_placement_replica_set(hash, with, qfs_replicas(c)), u->node);
 }
 
 /* Returns TRUE if a node that substituted for a replica must receive the version that it missed
@@ -243,8 +241,7 @@ static gboolean held_before(const QfsCoordinator *c, const QfsCatchup *u, guint6
  * start. */
 static gboolean is_needed_for_quorum(const QfsCoordinator *c, const QfsCatchup *u,
                                      const QfsRecord *record) {
-  return qfs_set_size(c->view.in_sync) < qfs_write_quorum(qfs_replicas(c)) &&
-         record->seq > u->from && !MUTATION(stand_in_leaves_quorum);
+  return qfs_set_size(c->view.in_sync) < qfs_write_quorum(qfs_replicas(c)) && record->seq > u->from;
 }
 
 /* Returns TRUE if an in-sync node has the key, even if that node is not responding now. Waiting
@@ -267,7 +264,7 @@ static void roll_back(QfsCoordinator *c, QfsCatchup *u, QfsRecord *record) {
   QfsKey *key = qfs_key_find(c, divergent->key);
   QfsRecord *newest = key != NULL && key->have_base ? key->newest : record;
   gboolean is_kept = !divergent->is_placeholder && qfs_record_compare(newest, divergent) >= 0;
-  is_kept |= divergent->is_placeholder && MUTATION(catchup_keeps_corrupt_divergent_row);
+  is_kept |= FALSE;
   if (is_kept) {
     check_next_divergent(c, u);
     return;
@@ -278,8 +275,7 @@ static void roll_back(QfsCoordinator *c, QfsCatchup *u, QfsRecord *record) {
   /* The replacement record must wait until the node has the writes that it depends on
    * (prerequisites.c). Keep the node's unacknowledged row until then, so that the key is never
    * missing from the node. */
-  if (record != NULL && qfs_set_has(qfs_prerequisites_missing(c, record), u->node) &&
-      !MUTATION(rollback_record_before_chunks)) {
+  if (record != NULL && qfs_set_has(qfs_prerequisites_missing(c, record), u->node)) {
     pause_at_row(u);
     qfs_deferred_copies_wait(c);
     return;
@@ -310,16 +306,13 @@ static QfsNodeSet base_replicas(const QfsCoordinator *c, const char *key) {
 static gboolean awaits_recovery(const QfsCoordinator *c, const QfsCatchup *u,
                                 const QfsRecord *row) {
   return qfs_set_has(c->undecided.awaited, u->node) ||
-         (qfs_is_blocked(c, qfs_key_hash(row->key)) && is_discarded(c, u->node, row) &&
-          !MUTATION(catchup_keeps_row_of_blocked_key));
+         (qfs_is_blocked(c, qfs_key_hash(row->key)) && is_discarded(c, u->node, row));
 }
 
 /* Pauses the catch-up at the current divergent row until one of the key's missing replicas returns,
  * or all of them are evicted. Returns FALSE, and does nothing, if there is no such replica. */
 static gboolean await_missing_replica(QfsCoordinator *c, QfsCatchup *u, const char *key) {
   u->awaited = base_replicas(c, key) & ~qfs_peers_alive(c) & ~qfs_evicted(c);
-  if (MUTATION(catchup_does_not_wait_for_witness))
-    u->awaited = 0;
   if (u->awaited != 0)
     pause_at_row(u);
   return u->awaited != 0;
@@ -331,8 +324,7 @@ static gboolean await_missing_replica(QfsCoordinator *c, QfsCatchup *u, const ch
 static gboolean ask_recovery(QfsCoordinator *c, QfsCatchup *u, const QfsRecord *row) {
   QfsPeer *peer = &c->peer[u->node];
   if (!is_discarded(c, u->node, row) || row->is_placeholder || row->seq <= peer->disputed_seq ||
-      qfs_key_is_history(row->key) || qfs_key_is_marker(row->key) ||
-      MUTATION(discarded_row_replaces_corrupt_one))
+      qfs_key_is_history(row->key) || qfs_key_is_marker(row->key))
     return FALSE;
   peer->disputed_seq = row->seq;
   qfs_undecided_add(c, row->key, QFS_NODE_BIT(u->node));
@@ -366,9 +358,8 @@ static void inquiry_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   QfsRecord *row =
       is_ok && reply->records != NULL && reply->records->len > 0 ? reply->records->pdata[0] : NULL;
   /* On a node that is not a replica, a row from before the degraded start may be a leftover. */
-  gboolean is_recovered = row != NULL && row->seq > c->phase.found_after &&
-                          !MUTATION(catchup_ignores_recovered_version);
-  if (is_recovered && !MUTATION(stand_in_vouches_for_discarded_row))
+  gboolean is_recovered = row != NULL && row->seq > c->phase.found_after;
+  if (is_recovered)
     is_recovered = !is_discarded(c, peer->index, row);
   const gboolean is_valid = qfs_set_has(base_replicas(c, divergent->key), peer->index)
                                 ? row == NULL || !is_discarded(c, peer->index, row)
@@ -424,11 +415,8 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
     catchup_restart(c, u);
     return;
   }
-  const gboolean awaits_repair = status == QFS_IO && qfs_repair_is_imminent(c, divergent->key) &&
-                                 !MUTATION(catchup_does_not_wait_for_repair);
-  const gboolean may_be_answered =
-      awaits_repair ||
-      (status == QFS_NO_QUORUM && !MUTATION(catchup_treats_silent_replica_as_lost));
+  const gboolean awaits_repair = status == QFS_IO && qfs_repair_is_imminent(c, divergent->key);
+  const gboolean may_be_answered = awaits_repair || status == QFS_NO_QUORUM;
   if (may_be_answered && is_at_others(c, divergent->key)) {
     pause_at_row(u);
     qfs_wake_at(c, c->env->now_us(c->env) + SILENT_PAUSE_US);
@@ -443,8 +431,7 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
     pause_at_row(u);
   else if (qfs_readable(c, hash) == 0 && !qfs_is_blocked(c, hash) &&
            is_discarded(c, u->node, divergent) &&
-           few_suffice(c, u->node, qfs_peers_in(c, PEER_TRUSTED)) &&
-           !MUTATION(catchup_keeps_discarded_row))
+           few_suffice(c, u->node, qfs_peers_in(c, PEER_TRUSTED)))
     inquire(c, u, divergent->key);
   else
     /* No other node can answer for the key, so the row may be the only copy left. */
@@ -463,10 +450,7 @@ static void send_durable_mark(QfsCoordinator *c, const QfsCatchup *u) {
 }
 
 static void check_next_divergent(QfsCoordinator *c, QfsCatchup *u) {
-  gboolean has_next =
-      u->next_divergent < u->divergent_rows->len && !MUTATION(catchup_keeps_divergent_rows);
-  if (c->peer[u->node].rebuild && MUTATION(rebuilt_without_wipe))
-    has_next = FALSE;
+  gboolean has_next = u->next_divergent < u->divergent_rows->len;
   if (has_next) {
     QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent++];
     qfs_fetch_any(c, divergent->key, divergent_fetched, ticket_new(u));
@@ -552,7 +536,7 @@ static void source_chunks(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   qfs_progress_read(&u->progress, (QfsRows){.chunks = n}, c->env->now_us(c->env));
   for (guint i = 0; i < n; i++) {
     QfsChunk *chunk = reply->chunks->pdata[i];
-    if (!should_hold(c, u, chunk->object.placement) || MUTATION(catchup_skips_chunks))
+    if (!should_hold(c, u, chunk->object.placement))
       continue;
     g_ptr_array_add(message->chunks, qfs_chunk_copy(chunk));
   }
@@ -579,7 +563,7 @@ static void source_records(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
     guint64 hash = qfs_key_hash(record->key);
     /* A placeholder may replace the previous version only if its own write is durable, and so has
      * other copies. Until then the coordinator has that write. */
-    if (record->is_placeholder && !MUTATION(catchup_spreads_repairable_placeholder))
+    if (record->is_placeholder)
       record = qfs_write_intact_record(c, record);
     if (should_hold(c, u, hash) && !qfs_deferred_copies_add(c, u->deferred, u->node, record))
       g_ptr_array_add(message->records, qfs_record_ref(record));
@@ -648,7 +632,7 @@ static void copy_step(QfsCoordinator *c, QfsCatchup *u) {
       copy_held(c, u);
       return;
     }
-    if (u->sources == 0 || (u->sources != u->all && MUTATION(catchup_one_source))) {
+    if (u->sources == 0) {
       u->stage = u->stage == STAGE_CHUNKS ? STAGE_RECORDS : STAGE_REMOVE_INTENTS;
       u->sources = u->all;
       qfs_scan_cursor_reset(&u->at, u->from);
@@ -673,7 +657,7 @@ static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   c->stat.rebuilt += peer->restored; /* A new node had no data, so it does not count as rebuilt. */
   peer->rebuild_started = TRUE;
   peer->damaged = FALSE;
-  peer->rebuild = peer->rebuild && !MUTATION(wiped_node_trusted_early);
+  peer->rebuild = peer->rebuild;
   peer->meta.wiped = reply->wipe.epoch;
   peer->meta.durable_mark = 0;
   qfs_peer_note_quarantine(c, peer, &reply->wipe.quarantine);
@@ -730,8 +714,7 @@ static gboolean still_counts(const QfsCoordinator *c, guint64 intent) {
     const QfsMessageType type = write->message->type;
     if ((type == QFS_MESSAGE_INTENT || type == QFS_MESSAGE_COMMIT) &&
         write->message->intent.id == intent &&
-        (write->seq == intent || !write->quorum || qfs_garbage_has_intent(c, intent) ||
-         MUTATION(resent_commit_keeps_intent)))
+        (write->seq == intent || !write->quorum || qfs_garbage_has_intent(c, intent)))
       return TRUE;
   }
   for (const GList *link = c->writes.retained.head; link != NULL; link = link->next)
@@ -746,8 +729,8 @@ static void intents_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     return;
   for (guint i = 0; reply->intents.stored != NULL && i < reply->intents.stored->len; i++) {
     const QfsIntent *intent = reply->intents.stored->pdata[i];
-    const gboolean is_obsolete = !still_counts(c, intent->id) && !MUTATION(catchup_keeps_intents);
-    if (is_obsolete || MUTATION(catchup_drops_intents))
+    const gboolean is_obsolete = !still_counts(c, intent->id);
+    if (is_obsolete)
       g_array_append_val(u->intents, intent->id);
   }
   u->stage = STAGE_DIVERGENT;
@@ -781,7 +764,7 @@ static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trus
   const gboolean has_its_keys =
       qfs_set_has(c->view.base, node) && (qfs_set_has(c->view.in_sync, node) ||
                                           (c->view.left_mark[node - 1] & QFS_MARK_INCOMPLETE) == 0);
-  if (!has_its_keys && !MUTATION(too_few_catchup_sources_after_resize))
+  if (!has_its_keys)
     return FALSE;
   return !c->peer[node].rebuild && sources_suffice(c, node, trusted);
 }
@@ -821,20 +804,17 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
   case STAGE_DIVERGENT: {
     /* The node starts receiving new writes only now, so that a wipe cannot erase any of them. */
     if (peer->state == PEER_KNOWN) {
-      if (!may_catch_up(c, u->node) && !MUTATION(catchup_finishes_without_sources)) {
+      if (!may_catch_up(c, u->node)) {
         /* The nodes that were to serve as sources are no longer available. */
         catchup_restart(c, u);
         return;
       }
       peer->state = PEER_JOINING;
       u->until = c->last_seq;
-      if (MUTATION(catchup_copies_only_durable_writes))
-        u->until = c->durable_mark;
       u->durable_at_join = c->durable_mark;
       /* Choose the nodes to copy from only now. A node that came into sync after this catch-up
        * began may have writes made since then. */
-      if (!MUTATION(catchup_ignores_new_sources))
-        u->all = qfs_peers_in(c, PEER_TRUSTED);
+      u->all = qfs_peers_in(c, PEER_TRUSTED);
       qfs_writes_join(c);
       if (peer->catchup != u)
         return;
@@ -854,14 +834,10 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
     break;
   case STAGE_SYNC: {
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, u->node);
-    if (MUTATION(catchup_not_synced))
-      message->type = QFS_MESSAGE_WAKE;
     /* Make the node record a durable sequence number at least as high as the next cluster view
      * will expect of it. That view may never reach this node, although other nodes act on it. */
     u->mark = message->sync.mark =
         qfs_view_max_durable_mark(c, c->view.in_sync | qfs_peers_in(c, PEER_JOINING));
-    if (MUTATION(joiner_mark_too_low))
-      u->mark = message->sync.mark = c->durable_mark;
     qfs_rpc_send(c, peer, message, synced, ticket_new(u));
     break;
   }
@@ -879,13 +855,9 @@ void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer) {
   u->id = ++ids;
   u->node = peer->index;
   u->stage = peer->rebuild && !peer->rebuild_started ? STAGE_WIPE : STAGE_INTENTS;
-  if (MUTATION(rebuilt_without_wipe))
-    u->stage = STAGE_INTENTS;
   u->everything = peer->rebuild || (c->view.left_mark[peer->index - 1] & QFS_MARK_INCOMPLETE) != 0;
   u->from = qfs_catchup_from(c, peer);
   qfs_scan_cursor_reset(&u->at, u->from);
-  if (MUTATION(catchup_ignores_new_sources))
-    u->all = trusted;
   u->deferred = qfs_records_new();
   u->intents = g_array_new(FALSE, FALSE, sizeof(guint64));
   peer->catchup = u;

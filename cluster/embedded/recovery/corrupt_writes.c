@@ -31,7 +31,6 @@
 #include "cluster/embedded/membership/partial_starts.h"
 #include "cluster/embedded/recovery/degraded_start.h"
 #include "cluster/embedded/recovery/recovery_private.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
@@ -162,8 +161,7 @@ static void note_marker(QfsCoordinator *c, guint node, QfsRecord *marker) {
   g_autofree char *key = qfs_key_is_marker(marker->key)
                              ? g_uri_unescape_string(marker->key + strlen(MARKER_PREFIX), NULL)
                              : NULL;
-  if (key == NULL || qfs_recovery_discarded_since(c, node, marker) != 0 ||
-      MUTATION(undecided_key_forgotten))
+  if (key == NULL || qfs_recovery_discarded_since(c, node, marker) != 0)
     return;
   Doubt *doubt = doubt_of(c->recovery, key);
   if (marker->is_placeholder) {
@@ -280,8 +278,6 @@ static Evidence evidence_new(const QfsCoordinator *c, const Doubt *doubt) {
   evidence.has_durable =
       !has_lost_marker(doubt) && !r->is_provisional &&
       (qfs_placement_replica_set(hash, c->view.base, replicas) & r->members & ~rows.corrupt) != 0;
-  if (MUTATION(corrupt_write_hides_durable_version))
-    evidence.has_durable = TRUE;
   const QfsNodeSet witnesses =
       r->scanned & ~rows.corrupt & ~(evidence.has_durable ? 0 : rows.discarded);
   const guint base = qfs_set_size(c->view.base);
@@ -290,7 +286,7 @@ static Evidence evidence_new(const QfsCoordinator *c, const Doubt *doubt) {
   evidence.unread = evidence.has_durable ? 0 : qfs_view_all(c);
   for (guint i = 0; i < c->view.n_non_durable_sets; i++) {
     const QfsViewSet set = qfs_view_non_durable_set(c, i);
-    if (qfs_view_set_hides(c, i, &hash, witnesses, 0) && !MUTATION(corrupt_write_discarded)) {
+    if (qfs_view_set_hides(c, i, &hash, witnesses, 0)) {
       evidence.unread |=
           c->view.non_durable[i].nodes != 0 ? qfs_view_set_replica_set(&set, hash) : set.nodes;
       copies = MIN(copies, qfs_write_quorum(set.replicas));
@@ -361,7 +357,7 @@ static QfsNodeSet weigh(QfsCoordinator *c, const Doubt *doubt, Evidence *evidenc
   for (; hiding != 0; hiding &= hiding - 1)
     if (evidence->spare > 0)
       evidence->spare--;
-    else if (may_be_last && !MUTATION(last_copy_of_corrupt_write_discarded))
+    else if (may_be_last)
       take_version(r, doubt, doubt->rows[__builtin_ctzll(hiding) + 1]);
   evidence->unread &= ~(r->scanned | lost);
   if ((int)qfs_set_size(evidence->unread) <= evidence->spare)
@@ -413,8 +409,7 @@ static void decide(QfsCoordinator *c, Doubt *doubt) {
   doubt->to_replace = doubt->is_left_to_repair ? 0 : corrupt;
   for (guint i = 0; doubt->is_left_to_repair && i < doubt->corrupt_versions->len; i++)
     qfs_recovery_take_record(r, doubt->corrupt_versions->pdata[i]);
-  if (evidence.spare < 0 && evidence.unread == 0 && !doubt->is_left_to_repair &&
-      !MUTATION(loss_of_corrupt_write_not_reported))
+  if (evidence.spare < 0 && evidence.unread == 0 && !doubt->is_left_to_repair)
     qfs_report_loss(c, lost);
   if (doubt->unread != 0 || has_marker(doubt)) {
     QfsRecord *marker = marker_new(c, doubt->key, doubt->unread != 0 ? &evidence : NULL);

@@ -46,7 +46,6 @@
 #include "cluster/embedded/membership/evict.h"
 #include "cluster/embedded/recovery/catchup.h"
 #include "cluster/embedded/recovery/recovery.h"
-#include "storage/mutation.h"
 
 static gboolean is_plain(guint64 mark) {
   return mark < QFS_MARK_INCOMPLETE;
@@ -58,13 +57,10 @@ static QfsNodeSet named_in_sync(const QfsCoordinator *c) {
 
 static gboolean is_provisional(const QfsCoordinator *c) {
   return qfs_set_size(c->view.in_sync) == 1 &&
-         (c->view.left_mark[__builtin_ctzll(c->view.in_sync)] & QFS_MARK_INCOMPLETE) != 0 &&
-         !MUTATION(provisional_member_trusted);
+         (c->view.left_mark[__builtin_ctzll(c->view.in_sync)] & QFS_MARK_INCOMPLETE) != 0;
 }
 
 QfsNodeSet qfs_members_present(const QfsCoordinator *c) {
-  if (MUTATION(recovery_trusts_stale_node))
-    return qfs_peers_intact(c);
   return is_provisional(c) ? 0 : named_in_sync(c);
 }
 
@@ -82,10 +78,7 @@ guint64 qfs_degraded_start_from(const QfsCoordinator *c) {
   guint64 from = c->durable_mark;
   for (guint i = 1; i <= qfs_view_nodes(c); i++)
     if (!qfs_set_has(c->view.in_sync, i) && is_plain(c->view.left_mark[i - 1])) {
-      if (MUTATION(degraded_start_skips_durable_writes))
-        from = MIN(from, c->durable_mark);
-      else
-        from = MIN(from, c->view.left_mark[i - 1]);
+      from = MIN(from, c->view.left_mark[i - 1]);
     }
   return from;
 }
@@ -117,22 +110,17 @@ static QfsNodeSet missing_nodes(const QfsCoordinator *c) {
 gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet nodes) {
   gboolean helped = qfs_has_started(c) && !qfs_recovery_has_unscanned_node(c) &&
                     qfs_catchup_may_complete(c, nodes);
-  if (helped || !qfs_view_allows(c, (named_in_sync(c) | stragglers(c)) & nodes) ||
-      MUTATION(degraded_start_disabled))
+  if (helped || !qfs_view_allows(c, (named_in_sync(c) | stragglers(c)) & nodes))
     return FALSE;
   const QfsNodeSet missing = nodes_with_data(c) & ~(qfs_peers_intact(c) & nodes);
   const guint replicas = qfs_replicas(c), recent = qfs_set_size(missing & recent_members(c));
   gboolean has_member = (qfs_members_present(c) & nodes) != 0;
-  if (MUTATION(degraded_start_not_resumed))
-    has_member = recent < qfs_set_size(c->view.in_sync);
   /* A durable write is on all K replicas, so fewer than K nodes may be missing. Any other
    * acknowledged write is on a write quorum of the recently in-sync nodes, so fewer than a write
    * quorum of those may be missing, unless the store is idle (rule DS4). */
   const gboolean has_durable_writes = qfs_set_size(missing) < replicas;
-  const gboolean is_idle =
-      qfs_idle_marker_holds(c) && !MUTATION(degraded_start_ignores_idle_marker);
-  const gboolean has_recent_writes =
-      recent < qfs_write_quorum(replicas) || is_idle || MUTATION(degraded_start_assumes_idle_store);
+  const gboolean is_idle = qfs_idle_marker_holds(c);
+  const gboolean has_recent_writes = recent < qfs_write_quorum(replicas) || is_idle;
   return qfs_all_evicted(c, missing) || (missing != c->degraded_start_lacked && has_member &&
                                          has_durable_writes && has_recent_writes);
 }
@@ -144,8 +132,6 @@ gboolean qfs_can_recover_with(const QfsCoordinator *c, QfsNodeSet nodes) {
 
 QfsNodeSet qfs_degraded_start_lacks(const QfsCoordinator *c) {
   const QfsNodeSet missing = missing_nodes(c);
-  if (MUTATION(discarded_write_revived_without_eviction))
-    return 0;
   return qfs_all_evicted(c, missing) ? 0 : missing;
 }
 
@@ -153,12 +139,9 @@ guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c) {
   const guint replicas = qfs_replicas(c), missing = qfs_set_size(missing_nodes(c));
   /* An earlier recovery renumbered the acknowledged writes only on its members, which may have been
    * fewer than a write quorum. */
-  const gboolean has_member = qfs_members_present(c) != 0 || MUTATION(write_lost_with_only_member);
-  if ((has_member && missing + qfs_write_quorum(replicas) <= replicas) ||
-      MUTATION(discarded_last_copy_ignored))
+  const gboolean has_member = qfs_members_present(c) != 0;
+  if (has_member && missing + qfs_write_quorum(replicas) <= replicas)
     return 0;
-  if (MUTATION(discarded_write_revived_despite_replica))
-    return 1;
   return qfs_evicted(c) != 0 ? 1 : replicas - missing;
 }
 

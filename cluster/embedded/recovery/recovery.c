@@ -26,7 +26,6 @@
 #include "cluster/embedded/recovery/degraded_start.h"
 #include "cluster/embedded/recovery/recovery_private.h"
 #include "cluster/embedded/repair/lost_directories.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -99,12 +98,8 @@ static void adopt_view(QfsCoordinator *c, const QfsView *view) {
   qfs_scrub_after_recovery(c);
   qfs_sync_round_resume_from(c, c->durable_mark);
   c->last_seq = MAX(c->last_seq, c->durable_mark);
-  if (MUTATION(clock_ceiling_ignored_after_restart))
-    ceiling = 0;
   qfs_hybrid_clock_init(&c->clock, c->config.coordinator_id, ceiling, ceiling);
   c->next_number = c->number_ceiling = numbers;
-  if (MUTATION(inode_numbers_reused_after_restart))
-    c->next_number = c->number_ceiling = QFS_ROOT_NUMBER;
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
     if (peer->state == PEER_KNOWN)
@@ -131,11 +126,9 @@ static gboolean choose_new_store(QfsCoordinator *c) {
 static QfsNodeSet reliable_witnesses(const QfsCoordinator *c, const QfsView *view,
                                      QfsNodeSet remember) {
   for (guint i = 1; i <= c->n_peers; i++)
-    if (!c->peer[i].evicted && c->peer[i].meta.generation < view->generation[i - 1] &&
-        !MUTATION(older_copy_makes_majority))
+    if (!c->peer[i].evicted && c->peer[i].meta.generation < view->generation[i - 1])
       remember &= ~QFS_NODE_BIT(i);
-  if (!MUTATION(evicted_node_outvotes_missing_node))
-    remember &= ~qfs_evicted(c);
+  remember &= ~qfs_evicted(c);
   return remember;
 }
 
@@ -153,11 +146,9 @@ static gboolean is_newest_view(const QfsCoordinator *c, const QfsView *view, Qfs
  * a majority only by counting evicted nodes, it may have missed whole runs of the daemon. Their
  * bounds cannot be known, so this function skips a generous range. */
 static void skip_lost_bounds(QfsCoordinator *c) {
-  if (!MUTATION(timestamps_reused_after_eviction))
-    c->clock.last = c->clock.ceiling =
-        qfs_hybrid_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), LOST_CLOCK_MS);
-  if (!MUTATION(inode_numbers_reused_after_eviction))
-    c->next_number = c->number_ceiling += LOST_NUMBERS;
+  c->clock.last = c->clock.ceiling =
+      qfs_hybrid_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), LOST_CLOCK_MS);
+  c->next_number = c->number_ceiling += LOST_NUMBERS;
 }
 
 static gboolean choose_view(QfsCoordinator *c) {
@@ -173,10 +164,7 @@ static gboolean choose_view(QfsCoordinator *c) {
     if (newest == NULL || peer->meta.view.epoch > newest->epoch)
       newest = &peer->meta.view;
   }
-  gboolean has_majority =
-      newest != NULL && (is_newest_view(c, newest, remember) || MUTATION(recovery_from_minority));
-  if (newest != NULL && newest->nodes > c->n_peers && MUTATION(straggler_fails_start))
-    has_majority = TRUE;
+  gboolean has_majority = newest != NULL && is_newest_view(c, newest, remember);
   if (!has_majority)
     return FALSE;
   /* Check the number of nodes only after a majority has confirmed the cluster view. The first
@@ -219,8 +207,6 @@ gboolean qfs_recovery_reply_ok(QfsCoordinator *c, QfsPeer *peer, QfsMessage *rep
                                QfsRecoveryStep *step) {
   if (!qfs_recovery_is_current(c, step))
     return FALSE;
-  if (MUTATION(full_node_awaited))
-    return reply != NULL && qfs_peer_reply_ok(c, peer, reply) && qfs_recovery_is_current(c, step);
   return qfs_peer_require_reply_ok(c, peer, reply) && qfs_recovery_is_current(c, step);
 }
 
@@ -321,15 +307,13 @@ void qfs_recovery_view_done(QfsCoordinator *c) {
     if (qfs_set_has(r->members, i))
       c->peer[i].state = PEER_JOINING;
   r->scanned |= r->members;
-  if (!MUTATION(recovery_scans_only_in_sync_nodes))
-    r->scanned |= qfs_peers_intact(c);
+  r->scanned |= qfs_peers_intact(c);
   g_assert((r->relied & ~r->scanned) == 0);
   r->begun_after = c->last_seq;
   r->left = qfs_set_size(r->scanned);
   /* On fewer members than a write quorum, a write counts as durable although it may have no other
    * valid copy. A corrupt one must then be decided before the stragglers catch up. */
-  const gboolean are_few = qfs_set_size(r->members) < qfs_write_quorum(qfs_replicas(c)) &&
-                           !MUTATION(corrupt_write_of_only_member_overlooked);
+  const gboolean are_few = qfs_set_size(r->members) < qfs_write_quorum(qfs_replicas(c));
   const guint64 from = are_few ? MIN(r->from, qfs_degraded_start_from(c)) : r->from;
   for (guint i = 1; i <= c->n_peers; i++)
     if (qfs_set_has(r->scanned, i))
@@ -408,8 +392,7 @@ void qfs_recovery_consider(QfsCoordinator *c) {
   if (qfs_has_started(c) && qfs_view_allows(c, trusted) && !qfs_recovery_has_unscanned_node(c) &&
       !c->recover_again)
     return;
-  if (somebody_opens(c) ||
-      (!qfs_view_has_majority(c, qfs_peers_alive(c)) && !MUTATION(recovery_from_minority)))
+  if (somebody_opens(c) || !qfs_view_has_majority(c, qfs_peers_alive(c)))
     return;
   QfsNodeSet members = qfs_members_present(c);
   if (qfs_view_allows(c, members)) {

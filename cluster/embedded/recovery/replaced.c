@@ -7,7 +7,6 @@
  */
 #include "cluster/embedded/recovery/recovery_private.h"
 #include "cluster/trash_policy.h"
-#include "storage/mutation.h"
 #include "storage/record/expiry.h"
 
 /* Each record of a transaction stores at most a trash entry and a version for the snapshots. */
@@ -82,7 +81,7 @@ static void keep_deleted_by(QfsRecovery *r, const GPtrArray *records) {
 }
 
 void qfs_recovery_keep_deleted(QfsCoordinator *c) {
-  if (!c->config.has_history || c->config.history_s == 0 || MUTATION(recovery_skips_trash))
+  if (!c->config.has_history || c->config.history_s == 0)
     return;
   GHashTableIter iter;
   const QfsFoundIntent *found;

@@ -3,7 +3,6 @@
 #include "cluster/embedded/membership/pending_work.h"
 #include "cluster/embedded/recovery/recovery_private.h"
 #include "cluster/embedded/requests/requests.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
@@ -127,8 +126,7 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     QfsRecord *record = reply->records->pdata[i];
     if (record->is_placeholder) {
       /* A repair may restore the write under its old number, which the durable mark must pass. */
-      if (!MUTATION(repaired_write_never_durable))
-        c->last_seq = MAX(c->last_seq, MIN(record->seq, QFS_SEQ(c->view.epoch, 0)));
+      c->last_seq = MAX(c->last_seq, MIN(record->seq, QFS_SEQ(c->view.epoch, 0)));
       qfs_recovery_note_placeholder(c, peer->index, record);
       qfs_repair_bad_rows(c, peer, reply);
     } else if (record->seq <= c->recovery->from) {
@@ -218,10 +216,6 @@ static void write_record(QfsCoordinator *c, const QfsRecord *record) {
   message->records = qfs_records_new();
   QfsRecord *copy = qfs_record_copy(record);
   copy->seq = qfs_next_seq(c);
-  if (MUTATION(recovery_keeps_old_sequence_numbers))
-    copy->seq = record->seq;
-  if (MUTATION(recovered_version_gets_new_birth_seq))
-    copy->birth = copy->seq;
   g_ptr_array_add(message->records, copy);
   g_hash_table_replace(c->recovery->records, copy->key, qfs_record_ref(copy));
   guint64 hash = qfs_key_hash(record->key);
@@ -264,8 +258,7 @@ static gboolean reads_row(const QfsRecovery *r, const QfsRecord *record, const Q
   for (guint i = 0; i < r->todo_chunks->len; i++) {
     const QfsChunk *later = &((const QfsFoundChunk *)r->todo_chunks->pdata[i])->id;
     if (qfs_object_equal(later->object, id->object) && later->index == id->index &&
-        later->version > id->version && !later->is_patch &&
-        qfs_record_owns(record, later->version) && !MUTATION(recovery_needs_replaced_chunk))
+        later->version > id->version && !later->is_patch && qfs_record_owns(record, later->version))
       return FALSE;
   }
   return TRUE;
@@ -282,9 +275,9 @@ static void chunk_is_corrupt(QfsCoordinator *c, const QfsFoundChunk *found) {
     QfsRecord *record = r->todo_records->pdata[i];
     if (!reads_row(r, record, &found->id))
       continue;
-    const gboolean is_acknowledged =
-        qfs_key_is_history(record->key) || qfs_record_is_moved(record) ||
-        qfs_recovery_is_intended(r, record) || MUTATION(recovery_completes_corrupt_write);
+    const gboolean is_acknowledged = qfs_key_is_history(record->key) ||
+                                     qfs_record_is_moved(record) ||
+                                     qfs_recovery_is_intended(r, record);
     is_sent |= is_acknowledged || !qfs_recovery_note_corrupt_version(r, record);
   }
   if (is_sent)
@@ -349,11 +342,9 @@ void qfs_recovery_write_more(QfsCoordinator *c) {
     qfs_recovery_choose_versions(c);
     return;
   }
-  if (MUTATION(recovery_completes_nothing))
-    r->next_record = r->todo_records->len;
   while (may_write_next_record(r))
     write_record(c, r->todo_records->pdata[r->next_record++]);
-  if (r->is_written || (r->in_flight > 0 && !MUTATION(recovery_does_not_wait)))
+  if (r->is_written || r->in_flight > 0)
     return;
   if (!r->replaces_corrupt_rows) {
     r->replaces_corrupt_rows = TRUE;

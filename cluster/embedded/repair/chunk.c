@@ -14,7 +14,6 @@
  * never return.
  */
 #include "cluster/embedded/core/core.h"
-#include "storage/mutation.h"
 
 typedef struct {
   gboolean bad;
@@ -102,7 +101,7 @@ static void fix(QfsCoordinator *c, Work *work) {
 static void mark_lost(QfsCoordinator *c, Work *work) {
   const gboolean is_final =
       work->repair->reported != 0 && qfs_repair_hope(c, work->repair->hash) == QFS_HOPE_NONE;
-  if ((!is_final && !work->repair->missing) || MUTATION(lost_chunk_not_marked)) {
+  if (!is_final && !work->repair->missing) {
     over(c, work, QFS_IO);
     return;
   }

@@ -16,7 +16,6 @@
 #include "cluster/embedded/repair/lost_directories.h"
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/requests/requests.h"
-#include "storage/mutation.h"
 
 #include <sys/stat.h>
 
@@ -101,7 +100,7 @@ static void place_made(QfsCoordinator *c, const QfsRequest *request, gpointer da
 }
 
 static void fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
-  if (status == QFS_OK && record == NULL && !MUTATION(orphans_stay_lost))
+  if (status == QFS_OK && record == NULL)
     make(c, data, g_strdup(LOST_AND_FOUND), 0, 0, place_made);
   else
     over(c, data, status);
@@ -131,7 +130,7 @@ void qfs_lost_directories_search(QfsCoordinator *c, GHashTable *children, QfsOrp
 /* ---- After a recovery ---- */
 
 void qfs_lost_directories_note_recovered(QfsCoordinator *c, const GPtrArray *records) {
-  for (guint i = 0; i < records->len && !MUTATION(recovery_ignores_orphans); i++) {
+  for (guint i = 0; i < records->len; i++) {
     QfsRecord *record = records->pdata[i];
     const guint64 dir = qfs_key_dir(record->key);
     if (dir <= QFS_ROOT_NUMBER || !qfs_record_exists(record))

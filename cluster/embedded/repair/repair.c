@@ -28,7 +28,6 @@
 #include "cluster/embedded/membership/evict.h"
 #include "cluster/embedded/replication/prerequisites.h"
 #include "cluster/embedded/requests/directories.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
@@ -90,8 +89,6 @@ void qfs_repairs_clear(QfsCoordinator *c) {
  * stood in for a replica or were replicas before a resize (strays.c). */
 static QfsNodeSet nodes_with_strays(const QfsCoordinator *c) {
   const gboolean are_none = c->view.no_strays_up_to == QFS_NO_STRAYS;
-  if (MUTATION(repair_ignores_stray_rows))
-    return 0;
   return are_none ? 0 : qfs_set_all(c->n_peers);
 }
 
@@ -110,19 +107,17 @@ QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash) {
     return QFS_HOPE_SOON;
   /* A write that a replica has missed may be intact only on the node that stood in for it. */
   QfsNodeSet missing_stand_ins = nodes_with_strays(c) & qfs_view_all(c) & ~qfs_peers_alive(c);
-  if (MUTATION(repair_forgets_missing_stand_in))
-    missing_stand_ins = 0;
   const QfsNodeSet unread =
       (qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) | missing_stand_ins) &
       ~qfs_readable(c, hash) & ~qfs_evicted(c);
-  if (unread == 0 || MUTATION(record_declared_lost_early))
+  if (unread == 0)
     return QFS_HOPE_NONE;
   return (unread & (qfs_peers_alive(c) | qfs_peers_salvaging(c))) != 0 ? QFS_HOPE_SOON
                                                                        : QFS_HOPE_LATER;
 }
 
 QfsNodeSet qfs_repair_future_replicas(const QfsCoordinator *c, guint64 hash) {
-  if (c->scrub_state.move_check == QFS_MOVE_CHECK_NONE || MUTATION(repair_skips_future_replicas))
+  if (c->scrub_state.move_check == QFS_MOVE_CHECK_NONE)
     return 0;
   return qfs_rebalance_replica_set(c, hash);
 }
@@ -132,8 +127,6 @@ QfsNodeSet qfs_repair_nodes(const QfsCoordinator *c, const QfsRepair *repair) {
       qfs_replica_set(c, repair->hash) | nodes_with_strays(c) |
       qfs_placement_replica_set(repair->hash, c->view.base, qfs_replicas(c));
   QfsNodeSet others = repair->subjects | replicas;
-  if (MUTATION(repair_asks_only_readable_nodes))
-    others = repair->subjects;
   return qfs_readable(c, repair->hash) | (others & qfs_peers_alive(c));
 }
 
@@ -145,10 +138,6 @@ static guint lacking(const Work *work, const QfsRecord *version) {
     const Found *found = &work->at[__builtin_ctzll(rest) + 1];
     gboolean was_replaced =
         found->record != NULL && !qfs_record_is_certainly_later(found->record, version);
-    if (found->record != NULL && MUTATION(renumbered_version_outvotes))
-      was_replaced = found->record->seq < version->seq;
-    if (MUTATION(lost_writes_outvote))
-      was_replaced = FALSE;
     n += found->placeholder == NULL && !was_replaced &&
          qfs_record_compare(found->record, version) < 0;
   }
@@ -165,12 +154,9 @@ static QfsRecord *decide(QfsCoordinator *c, const Work *work) {
     if (found->record == NULL)
       continue;
     int order = qfs_record_compare(found->record, winner);
-    gboolean spreads = found->record->seq > c->durable_mark ||
-                       lacking(work, found->record) * 2 <= n ||
-                       MUTATION(repair_spreads_minority_row);
+    gboolean spreads =
+        found->record->seq > c->durable_mark || lacking(work, found->record) * 2 <= n;
     gboolean is_better = order > 0;
-    if (MUTATION(repair_uses_oldest_version))
-      is_better = winner == NULL || order < 0;
     if (spreads && (is_better || (order == 0 && found->record->seq > winner->seq)))
       winner = found->record;
   }
@@ -188,8 +174,7 @@ static gboolean lacks_good_copy(const QfsCoordinator *c, const Work *work,
     later += placeholder != NULL &&
              (winner != NULL ? qfs_record_is_later(placeholder, winner) : placeholder->seq > 0);
   }
-  return corrupt == qfs_set_size(work->replica_set) ||
-         (later >= qfs_write_quorum(qfs_replicas(c)) && !MUTATION(older_version_hides_loss));
+  return corrupt == qfs_set_size(work->replica_set) || later >= qfs_write_quorum(qfs_replicas(c));
 }
 
 /* Returns the placeholder (borrowed) that knows most about the latest corrupt write, or NULL if no
@@ -215,14 +200,12 @@ static QfsRecord *find_version(const QfsCoordinator *c, const Work *work,
     const QfsRecord *row = found->record != NULL ? found->record : found->quarantined;
     if (row == NULL)
       continue;
-    const gboolean is_renumbered =
-        qfs_record_is_version_of(row, placeholder) && !MUTATION(repair_ignores_renumbered_copy);
+    const gboolean is_renumbered = qfs_record_is_version_of(row, placeholder);
     /* If the birth is unknown, an in-sync node with a higher number has that version or a later one. */
     const gboolean is_current = placeholder->timestamp == 0 && placeholder->seq != 0 &&
                                 row == found->record && row->seq > placeholder->seq &&
                                 (rest & -rest & qfs_peers_in(c, PEER_TRUSTED)) != 0;
-    if (row->seq == placeholder->seq || is_renumbered || is_current ||
-        MUTATION(repair_uses_unacknowledged_version)) {
+    if (row->seq == placeholder->seq || is_renumbered || is_current) {
       QfsRecord *copy = qfs_record_copy(row);
       copy->seq = MAX(row->seq, placeholder->seq);
       return copy;
@@ -254,7 +237,7 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   gboolean ok = qfs_job_reply_ok(c, QFS_JOB_REPAIR, peer, reply);
   /* Readers never got a corrupt row, but they may have got an outdated one. A request without a
    * reply may have replaced that row too. */
-  if (work->at[peer->index].placeholder == NULL && !MUTATION(repair_leaves_caches_outdated)) {
+  if (work->at[peer->index].placeholder == NULL) {
     qfs_key_bump(c, op->keys[0]);
     qfs_invalidate_caches(c, op->keys[0]->key);
   }
@@ -274,8 +257,7 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
 /* Returns TRUE if `node` stores `record`. A node that only stands in for a replica takes no version
  * from before that time, because strays.c would never remove it. */
 static gboolean belongs_on(const QfsCoordinator *c, guint node, const QfsRecord *record) {
-  const gboolean is_recent =
-      record->seq > c->view.no_strays_up_to || MUTATION(repair_leaves_old_row_on_stand_in);
+  const gboolean is_recent = record->seq > c->view.no_strays_up_to;
   const QfsNodeSet among = (is_recent ? c->view.in_sync : c->view.base) | QFS_NODE_BIT(node);
   const guint64 hash = qfs_key_hash(record->key);
   return qfs_set_has(qfs_placement_replica_set(hash, among, qfs_replicas(c)) |
@@ -303,8 +285,7 @@ static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRe
   message->records = qfs_records_new();
   if (message->type == QFS_MESSAGE_REMOVE)
     g_ptr_array_add(message->records, qfs_record_ref(found->record));
-  if (winner != NULL && belongs_on(c, node, winner) &&
-      !(is_corrupt && MUTATION(repair_removes_repairable_row)))
+  if (winner != NULL && belongs_on(c, node, winner))
     g_ptr_array_add(message->records, qfs_record_ref(winner));
   return message;
 }
@@ -370,8 +351,7 @@ static QfsRecord *new_lost_file(QfsCoordinator *c, const QfsRecord *placeholder,
   record->attr.ctime_ns = now_ns;
   g_autofree char *original = qfs_history_key_original(record->key, NULL);
   /* A version of unknown age may belong to any snapshot that was taken before it was replaced. */
-  if (placeholder->timestamp == 0 && qfs_snapshot_key_position(record->key) == 0 &&
-      !MUTATION(lost_version_of_unknown_age_hidden))
+  if (placeholder->timestamp == 0 && qfs_snapshot_key_position(record->key) == 0)
     record->birth = QFS_BIRTH_UNKNOWN;
   if (record->kind == QFS_KIND_TOMBSTONE || record->number != 0)
     return g_steal_pointer(&record);
@@ -424,17 +404,15 @@ static void log_removed(QfsCoordinator *c, const char *path, gpointer data) {
 static gboolean is_visible(const char *key) {
   g_autofree char *original = qfs_history_key_original(key, NULL);
   const char *file = original != NULL ? original : key;
-  if (MUTATION(lost_version_vanishes))
-    file = key;
   return qfs_key_dir(file) != 0 || qfs_key_is_in(file, QFS_LINK_DIR) ||
-         (qfs_snapshot_key_position(key) != 0 && !MUTATION(lost_snapshot_vanishes));
+         qfs_snapshot_key_position(key) != 0;
 }
 
 /* Handles a record of which no good copy will ever be found. */
 static void give_up(QfsCoordinator *c, QfsOp *op, const QfsRecord *placeholder,
                     const QfsRecord *older) {
   const char *key = placeholder->key;
-  if (is_visible(key) && !MUTATION(lost_file_vanishes)) {
+  if (is_visible(key)) {
     write_lost_file(c, op, placeholder, older);
   } else {
     qfs_key_find_path(c, key, log_removed, NULL);
@@ -620,8 +598,7 @@ void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus stat
   const guint limit = file != NULL && qfs_key_is_old_version(file) ? LOST_MAX / 2 : LOST_MAX;
   const gboolean is_lost = status == QFS_IO && (repair->lost || c->repair.lost.length < limit);
   /* A node that has reported the row since the attempt began may not have been inspected. */
-  if (status == QFS_OK && (repair->subjects & ~repair->subjects_at_start) != 0 &&
-      !MUTATION(late_report_of_corrupt_row_dropped))
+  if (status == QFS_OK && (repair->subjects & ~repair->subjects_at_start) != 0)
     status = QFS_NO_QUORUM;
   /* Likewise, a comparison may have found a difference on a future replica. */
   if (status == QFS_OK &&
@@ -646,8 +623,7 @@ void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus stat
   if (g_queue_is_empty(&c->repair.queue))
     qfs_job_succeeded(c, QFS_JOB_REPAIR);
   /* Departing nodes are kept until the last repair has ended (rebalance/resize.c). */
-  if (g_queue_is_empty(&c->repair.queue) && c->n_peers > qfs_view_nodes(c) &&
-      !MUTATION(resize_not_resumed_after_repairs))
+  if (g_queue_is_empty(&c->repair.queue) && c->n_peers > qfs_view_nodes(c))
     c->view_dirty = TRUE;
   qfs_waiters_resume(c, &c->repair.waiters);
 }
@@ -793,7 +769,7 @@ void qfs_repair_bad_rows(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *rep
 }
 
 void qfs_repair_known_damage(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
-  for (guint i = 0; i < reply->bad_rows->len && !MUTATION(known_damage_ignored); i++)
+  for (guint i = 0; i < reply->bad_rows->len; i++)
     qfs_repair_bad_row(c, peer, g_ptr_array_index(reply->bad_rows, i), NULL);
   if (reply->bad_rows->len == QFS_KNOWN_DAMAGE_MAX)
     c->scrub_state.compare = TRUE; /* The comparison of the replicas finds the remaining rows. */

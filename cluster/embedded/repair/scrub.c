@@ -25,7 +25,6 @@
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
 #include "cluster/embedded/repair/scrub_range.h"
-#include "storage/mutation.h"
 
 #define PAGE_ROWS 256
 #define PAGE_ROWS_FAST 1000
@@ -144,8 +143,6 @@ static void next_pass(QfsCoordinator *c, QfsScrub *s) {
   g_clear_pointer(&c->scrub_range, qfs_scrub_range_free);
   g_free(s->at.key);
   s->at = (QfsScrubPlace){.pass = s->at.pass + 1};
-  if (MUTATION(scrub_ignores_chunks))
-    s->at.pass = QFS_SCRUB_DATA;
   if (s->at.pass == QFS_SCRUB_DATA && !s->verify)
     s->at.pass = QFS_SCRUB_OVER;
   else if (s->at.pass == QFS_SCRUB_DATA)
@@ -330,7 +327,7 @@ static void scrub_start(QfsCoordinator *c, gboolean verify, gboolean fast) {
     if (s->at.node != 0 && !qfs_set_has(c->view.in_sync, s->at.node))
       next_node(c, &s->at);
   } else {
-    if ((verify || checks_move(c)) && !MUTATION(scrub_ignores_pages))
+    if (verify || checks_move(c))
       next_node(c, &s->at);
     else
       s->at.pass = QFS_SCRUB_RECORDS;
@@ -349,8 +346,6 @@ static void scrub_start(QfsCoordinator *c, gboolean verify, gboolean fast) {
  * restarts; otherwise a store that is restarted daily would never be scrubbed. */
 static gint64 first_wait_s(const QfsCoordinator *c) {
   const gint64 period_s = c->config.scrub_period_s, last_ms = c->scrub_state.scrubbed_ms;
-  if (MUTATION(scrub_period_restarts))
-    return period_s;
   const gint64 age_s = last_ms != 0 ? MAX((c->env->wall_ms(c->env) - last_ms) / 1000, 0) : period_s;
   return MAX(period_s - age_s, MIN(period_s, AFTER_START_S));
 }

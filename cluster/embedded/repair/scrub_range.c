@@ -16,7 +16,6 @@
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/protocol/digest.h"
 #include "cluster/embedded/repair/lost_directories.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 /* Row limit for the nodes other than the one that chose the end of the compared range. These
@@ -143,7 +142,7 @@ static void note_records(QfsScrubRange *s, const QfsMessage *reply) {
     const guint64 dir = qfs_key_dir(child->key);
     if (dir > QFS_ROOT_NUMBER && !g_hash_table_contains(s->children, (gpointer)(gsize)dir))
       g_hash_table_insert(s->children, (gpointer)(gsize)dir, qfs_record_ref(child));
-    if (qfs_record_needs_all_chunks(child) && !MUTATION(scrub_ignores_lost_chunks))
+    if (qfs_record_needs_all_chunks(child))
       g_ptr_array_add(s->large_files, qfs_record_ref(child));
   }
 }
@@ -183,8 +182,6 @@ static void set_range(const QfsScrubRange *s, QfsMessage *message) {
  * flight to some replicas. Records from earlier runs of the daemon are always compared, because
  * recovery has sent all valid ones to all replicas. */
 static guint64 compared_up_to(const QfsCoordinator *c, const QfsScrubRange *s) {
-  if (MUTATION(compare_skips_earlier_runs))
-    return c->durable_mark;
   return s->pass == QFS_SCRUB_RECORDS ? MAX(c->durable_mark, QFS_SEQ(c->views.first_epoch, 0))
                                       : c->durable_mark;
 }
@@ -289,10 +286,6 @@ static void repair_group(QfsCoordinator *c, const QfsScrubRange *s, guint from, 
     if (!qfs_object_equal(record->object, object))
       continue;
     guint i = to;
-    if (MUTATION(scrub_restores_oldest_row))
-      for (i = from + 1;
-           i < to && !qfs_record_owns(record, g_array_index(s->rows, Row, i - 1).name.version);)
-        i++;
     for (gboolean is_covered = FALSE; i > from; i--) {
       Row *row = &g_array_index(s->rows, Row, i - 1);
       if (qfs_chunk_is_read_by(&row->name, record, &is_covered) &&
@@ -325,7 +318,7 @@ static gboolean is_garbage(const QfsCoordinator *c, const QfsRecord *record) {
   guint64 until;
   g_autofree char *original_key = qfs_history_key_original(record->key, &until);
   return original_key != NULL && !qfs_history_contains(c, record->birth, until) &&
-         !qfs_trash_has(c->history.trash, record, until) && !MUTATION(scrub_restores_garbage);
+         !qfs_trash_has(c->history.trash, record, until);
 }
 
 static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {

@@ -8,10 +8,9 @@
 #include "cluster/embedded/replication/deferred_copies.h"
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/replication/prerequisites.h"
-#include "storage/mutation.h"
 
 static gboolean must_wait(QfsCoordinator *c, guint node, const QfsRecord *record) {
-  return qfs_set_has(qfs_prerequisites_missing(c, record), node) && !MUTATION(copied_before_chunks);
+  return qfs_set_has(qfs_prerequisites_missing(c, record), node);
 }
 
 gboolean qfs_deferred_copies_add(QfsCoordinator *c, GPtrArray *deferred, guint node,

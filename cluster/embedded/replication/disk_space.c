@@ -16,7 +16,6 @@
 #include "cluster/embedded/replication/disk_space.h"
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/node/node.h"
-#include "storage/mutation.h"
 
 #define LOOK_US (50 * 1000)
 /* Time allowed for a node to free the disk space of discarded chunks. The node does this when it
@@ -72,7 +71,7 @@ guint qfs_disk_space_rows(const QfsCoordinator *c, guint wanted) {
 /* Returns the replicas of `hash` that have no space for the payload and cannot be replaced. */
 static QfsNodeSet lacking(QfsCoordinator *c, guint64 hash, gsize payload) {
   QfsNodeSet full = qfs_peers_in(c, PEER_TRUSTED) & ~nodes_with_space(c, payload, 0);
-  if (full == 0 || MUTATION(writes_pile_up_for_full_replica))
+  if (full == 0)
     return 0;
   full &= qfs_replica_set(c, hash);
   for (QfsNodeSet rest = full; rest != 0; rest &= rest - 1)
@@ -95,8 +94,7 @@ gboolean qfs_disk_space_may_come(const QfsCoordinator *c, gint64 since_us) {
       c->chunks.garbage.length > 0 || c->history.freeing_since_us != 0 ||
       (c->chunks.discarded_us != 0 && now_us - c->chunks.discarded_us < GIVING_BACK_US);
   since_us = MAX(since_us, c->history.freed_space_us);
-  return is_collecting && now_us - since_us < (gint64)c->config.timeout_ms * 1000 / 2 &&
-         !MUTATION(write_does_not_wait_for_gc);
+  return is_collecting && now_us - since_us < (gint64)c->config.timeout_ms * 1000 / 2;
 }
 
 gboolean qfs_disk_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload) {

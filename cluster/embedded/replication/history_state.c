@@ -2,16 +2,13 @@
  * history_state.h. */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
-#include "storage/mutation.h"
 
 guint64 qfs_history_newest_snapshot(const QfsCoordinator *c) {
-  const gboolean is_unknown = c->config.has_history && !c->history.is_loaded &&
-                              !MUTATION(no_history_until_snapshots_loaded);
+  const gboolean is_unknown = c->config.has_history && !c->history.is_loaded;
   const guint64 start = is_unknown ? QFS_SEQ(c->views.first_epoch, 0) : 0;
   for (guint i = c->history.snapshots->len; i-- > 0;) {
     const QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
-    if (kept->lost_in == NULL &&
-        (kept->state != SNAPSHOT_TAKEN || !MUTATION(no_history_until_snapshot_stored)))
+    if (kept->lost_in == NULL)
       return MAX(start, kept->snapshot.position);
   }
   return start;
@@ -35,8 +32,6 @@ QfsStatus qfs_history_use_snapshot(QfsCoordinator *c, guint64 position) {
       return kept->snapshot.is_damaged ? QFS_IO : QFS_OK;
     }
   }
-  if (MUTATION(deleted_snapshot_readable))
-    return QFS_OK;
   return QFS_STALE;
 }
 
@@ -63,8 +58,6 @@ gboolean qfs_snapshot_contains(const QfsSnapshotEntry *kept, guint64 birth, guin
 }
 
 gboolean qfs_history_contains(const QfsCoordinator *c, guint64 birth, guint64 until) {
-  if (MUTATION(history_collected_early))
-    birth = until;
   for (guint i = c->history.snapshots->len; i-- > 0;)
     if (qfs_snapshot_contains(c->history.snapshots->pdata[i], birth, until))
       return TRUE;
@@ -176,7 +169,7 @@ gboolean qfs_history_is_only_trash(const QfsCoordinator *c, const QfsRecord *rec
  * Replacing it then enlarges the history, which must be measured again. */
 void qfs_history_note_replaced(QfsCoordinator *c, const QfsRecord *version, guint64 snapshot) {
   if (snapshot != 0 && version != NULL && !qfs_object_is_none(version->object) &&
-      qfs_spans_get(version->spans, 0).lo <= snapshot && !MUTATION(shared_chunks_not_measured))
+      qfs_spans_get(version->spans, 0).lo <= snapshot)
     c->history.sweep.is_wanted = TRUE;
 }
 

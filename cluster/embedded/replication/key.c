@@ -6,7 +6,6 @@
  * but their writes may be in flight together.
  */
 #include "cluster/embedded/core/core.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
@@ -88,7 +87,7 @@ static void wake_ack_waiters(QfsCoordinator *c, QfsKey *key) {
 }
 
 void qfs_key_acked(QfsCoordinator *c, QfsKey *key, QfsRecord *record) {
-  if (qfs_record_compare(record, key->acked) > 0 || MUTATION(older_version_wins_acked)) {
+  if (qfs_record_compare(record, key->acked) > 0) {
     qfs_quota_acked(c, key->acked, record);
     qfs_record_unref(key->acked);
     key->acked = qfs_record_ref(record);
@@ -104,8 +103,7 @@ void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsReplicatedWrite 
   QfsRecord *newest = key->acked;
   for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
     const QfsReplicatedWrite *write = link->data;
-    if (write == refused || write->message->type != QFS_MESSAGE_APPLY ||
-        MUTATION(refusal_hides_in_flight_write))
+    if (write == refused || write->message->type != QFS_MESSAGE_APPLY)
       continue;
     QfsRecord *record = write->message->records->pdata[0];
     if (strcmp(record->key, key->key) == 0 && qfs_record_compare(record, newest) > 0)
@@ -115,8 +113,7 @@ void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsReplicatedWrite 
     qfs_record_ref(newest);
   qfs_record_unref(key->newest);
   key->newest = newest;
-  if (!MUTATION(refusal_does_not_wake_waiters))
-    wake_ack_waiters(c, key);
+  wake_ack_waiters(c, key);
 }
 
 void qfs_key_set_base(QfsKey *key, QfsRecord *record) {
@@ -134,8 +131,7 @@ guint64 qfs_key_counter(QfsCoordinator *c, guint64 hash) {
 void qfs_key_bump(QfsCoordinator *c, const QfsKey *key) {
   c->key_counters[qfs_int64_hash(&key->hash) % QFS_KEY_COUNTERS]++;
   qfs_new_directories_note_key(&c->new_directories, key->key, key->hash);
-  if (!MUTATION(stale_cached_record_trusted))
-    qfs_record_cache_forget(c, key->key);
+  qfs_record_cache_forget(c, key->key);
 }
 
 static const char *place_of(guint64 number, gconstpointer places) {

@@ -8,7 +8,6 @@
  * the directories of those keys too, and so proves that the other new directories are empty.
  */
 #include "cluster/embedded/core/core.h"
-#include "storage/mutation.h"
 
 #define BITS (1u << 20)
 /* When more bits than this are set, the Bloom filter is cleared, and the directories created so
@@ -39,7 +38,7 @@ static guint bit_of_directory(guint64 number) {
 }
 
 static void set(QfsNewDirectories *dirs, guint bit) {
-  if (dirs->changed == NULL || is_set(dirs, bit) || MUTATION(new_directory_stays_empty))
+  if (dirs->changed == NULL || is_set(dirs, bit))
     return;
   dirs->changed[bit / 8] |= (guint8)(1u << bit % 8);
   dirs->n_set++;
@@ -47,13 +46,11 @@ static void set(QfsNewDirectories *dirs, guint bit) {
 
 void qfs_new_directories_note_key(QfsNewDirectories *dirs, const char *key, guint64 hash) {
   set(dirs, bit_of(hash));
-  if (!MUTATION(changed_directory_cached_as_empty))
-    set(dirs, bit_of_directory(qfs_key_dir(key)));
+  set(dirs, bit_of_directory(qfs_key_dir(key)));
 }
 
 static gboolean is_new(const QfsNewDirectories *dirs, guint64 dir) {
-  return dir > QFS_ROOT_NUMBER && dir <= dirs->last &&
-         (dir >= dirs->first || MUTATION(old_directory_treated_as_new));
+  return dir > QFS_ROOT_NUMBER && dir <= dirs->last && dir >= dirs->first;
 }
 
 gboolean qfs_new_directories_is_empty(const QfsNewDirectories *dirs, guint64 number) {

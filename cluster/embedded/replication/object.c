@@ -12,7 +12,6 @@
  * garbage queue.
  */
 #include "cluster/embedded/core/core.h"
-#include "storage/mutation.h"
 
 typedef struct {
   guint64 seq;
@@ -161,8 +160,7 @@ void qfs_object_discard_extra_copies(QfsCoordinator *c) {
   GPtrArray *rows[QFS_NODES_MAX + 1] = {NULL};
   for (const GList *link = c->writes.retained.head; link != NULL; link = link->next) {
     const QfsReplicatedWrite *write = link->data;
-    if (write->message->chunks == NULL || write->n_hashes == 1 || write->seq > c->durable_mark ||
-        MUTATION(extra_copies_stay))
+    if (write->message->chunks == NULL || write->n_hashes == 1 || write->seq > c->durable_mark)
       continue;
     for (QfsNodeSet rest = nodes_with_extra_copies(c, write); rest != 0; rest &= rest - 1) {
       const guint node = (guint)__builtin_ctzll(rest) + 1;
@@ -196,8 +194,7 @@ QfsNodeSet qfs_object_readable(QfsCoordinator *c, QfsObjectId id, guint64 versio
     QfsReplicatedWrite *write = object->writes->pdata[i];
     const QfsChunk *first = write->message->chunks->pdata[0];
     if (first->version <= version) {
-      if (!MUTATION(chunks_read_anywhere))
-        nodes &= write->acked;
+      nodes &= write->acked;
     }
   }
   return nodes;
@@ -251,15 +248,14 @@ gboolean qfs_garbage_has_intent(const QfsCoordinator *c, guint64 id) {
 static void intent_left(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree guint64 *id = data;
   c->intents_leaving--;
-  if (reply != NULL && !qfs_peer_reply_ok(c, peer, reply) && !MUTATION(intent_removal_not_repeated))
+  if (reply != NULL && !qfs_peer_reply_ok(c, peer, reply))
     qfs_garbage_add_intent(c, c->last_seq, *id);
 }
 
 static void intent_send(QfsCoordinator *c, guint64 id) {
   /* Forget the write that stored this transaction intent. Otherwise a node that later becomes a
    * replica would receive the intent after its removal. */
-  if (!MUTATION(intent_sent_again))
-    qfs_write_forget(c, id);
+  qfs_write_forget(c, id);
   for (QfsNodeSet nodes = qfs_peers_alive(c); nodes != 0; nodes &= nodes - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_COMMIT, peer->index);
@@ -275,7 +271,7 @@ static void garbage_send(QfsCoordinator *c, Garbage *garbage) {
     intent_send(c, garbage->intent);
     return;
   }
-  if (garbage->discard == QFS_DISCARD_OBJECT && !MUTATION(chunks_after_discard))
+  if (garbage->discard == QFS_DISCARD_OBJECT)
     qfs_writes_end_chunks(c, garbage->id);
   QfsNodeSet nodes =
       qfs_replica_set(c, garbage->id.placement) |
@@ -300,8 +296,7 @@ static void garbage_send(QfsCoordinator *c, Garbage *garbage) {
  * space from being freed. */
 static gboolean is_still_needed(QfsCoordinator *c, const Garbage *garbage) {
   return (garbage->intent != 0 && qfs_write_is_under_way(c, garbage->intent)) ||
-         (qfs_write_is_under_way(c, garbage->seq) &&
-          !MUTATION(chunks_discarded_before_new_replica));
+         qfs_write_is_under_way(c, garbage->seq);
 }
 
 void qfs_garbage_round(QfsCoordinator *c) {
@@ -326,11 +321,9 @@ void qfs_garbage_collect(QfsCoordinator *c) {
     GList *next = link->next;
     Garbage *garbage = link->data;
     QfsObject *object = qfs_object_find(c, garbage->id);
-    gboolean pinned = object != NULL && object->pins > 0 && !MUTATION(pinned_chunks_discarded);
-    gboolean durable = (garbage->round != 0 && garbage->round <= c->sync_round.done) ||
-                       MUTATION(chunks_discarded_before_durable);
-    if (durable && !pinned && is_still_needed(c, garbage) &&
-        !MUTATION(chunks_discarded_before_durable)) {
+    gboolean pinned = object != NULL && object->pins > 0;
+    gboolean durable = garbage->round != 0 && garbage->round <= c->sync_round.done;
+    if (durable && !pinned && is_still_needed(c, garbage)) {
       garbage->round = 0;
     } else if (durable && !pinned) {
       garbage_send(c, garbage);
@@ -366,8 +359,7 @@ void qfs_object_abandon_write(QfsCoordinator *c, QfsObjectId id, guint64 number)
 
 gboolean qfs_object_may_extend(QfsCoordinator *c, QfsObjectId id, guint64 newest) {
   const guint64 *number = g_hash_table_lookup(c->chunks.abandoned, &id);
-  return newest > c->chunks.extend_above &&
-         (number == NULL || newest > *number || MUTATION(refused_write_chunks_included));
+  return newest > c->chunks.extend_above && (number == NULL || newest > *number);
 }
 
 void qfs_object_stage(QfsCoordinator *c, QfsObjectId id) {

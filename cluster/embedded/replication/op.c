@@ -1,6 +1,5 @@
 /* op.c - deadlines, key locks and parking of operations. See op.h. */
 #include "cluster/embedded/core/core.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -24,8 +23,6 @@ QfsOp *qfs_op_new(QfsCoordinator *c, QfsRequest *request, QfsOpStep step) {
   guint factor = request->type == QFS_REQUEST_NODE ? QFS_NODE_TIMEOUT_FACTOR : 1;
   op->began_us = c->env->now_us(c->env);
   op->deadline_us = op->began_us + (gint64)c->config.timeout_ms * 1000 * factor;
-  if (MUTATION(deadline_ignored))
-    op->deadline_us += 3 * G_USEC_PER_SEC;
   op->link.data = op;
   insert_by_deadline(c, op);
   request->op = op;
@@ -110,8 +107,6 @@ void qfs_op_finish(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
   } else {
     c->env->complete(c->env, request);
   }
-  if (op->on_release != NULL && MUTATION(directory_lock_released_early))
-    op->on_release(c, op);
   if (!op->sent) {
     op->dead = TRUE;
     qfs_op_release(c, op);
@@ -202,15 +197,13 @@ static gboolean keys_have_quorum(QfsCoordinator *c, const QfsOp *op, QfsNodeSet 
  * flight, because it adds almost no data, and the writes in flight may be waiting for the disk
  * space that it frees. */
 static gboolean removes(const QfsOp *op) {
-  return op->request != NULL && op->request->type == QFS_REQUEST_REMOVE &&
-         !MUTATION(delete_waits_for_disk_space);
+  return op->request != NULL && op->request->type == QFS_REQUEST_REMOVE;
 }
 
 gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
   QfsNodeSet silent = qfs_peers_silent(c), missing = qfs_peers_missing(c, silent);
   /* While any key is blocked, no sync round runs (sync_round.c), so no write could become durable. */
-  if (!qfs_is_cut_off(c, missing) && qfs_is_settled(c) &&
-      (!qfs_has_blocked_keys(c) || MUTATION(blocked_store_accepts_writes))) {
+  if (!qfs_is_cut_off(c, missing) && qfs_is_settled(c) && !qfs_has_blocked_keys(c)) {
     if (keys_have_quorum(c, op, silent)) {
       if ((c->writes.bytes < QFS_WRITE_BYTES_MAX || removes(op)) &&
           c->writes.under_way.length < QFS_WRITES_MAX)
@@ -236,8 +229,7 @@ gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
 /* Requests to start or stop a node keep their deadline, because the operator may need a timely
  * answer in order to deal with the slow nodes. */
 void qfs_ops_extend_deadlines(QfsCoordinator *c, gint64 by_us, gboolean all) {
-  const gboolean turns_come =
-      !qfs_writes_lack_space(c) || MUTATION(queued_behind_full_disk_without_deadline);
+  const gboolean turns_come = !qfs_writes_lack_space(c);
   GQueue ops = c->ops;
   g_queue_init(&c->ops);
   for (GList *link = g_queue_pop_head_link(&ops); link != NULL;
@@ -252,7 +244,7 @@ void qfs_ops_extend_deadlines(QfsCoordinator *c, gint64 by_us, gboolean all) {
 void qfs_ops_tick(QfsCoordinator *c, gint64 now_us) {
   QfsOp *op;
   while ((op = g_queue_peek_head(&c->ops)) != NULL && op->deadline_us <= now_us) {
-    const gboolean may_apply = op->sent && !MUTATION(refused_after_sent);
+    const gboolean may_apply = op->sent;
     qfs_op_finish(c, op, may_apply ? QFS_UNKNOWN : QFS_NO_QUORUM);
   }
   if (op != NULL)

@@ -13,14 +13,13 @@
  */
 #include "cluster/embedded/replication/prerequisites.h"
 #include "cluster/embedded/core/core.h"
-#include "storage/mutation.h"
 
 QfsNodeSet qfs_prerequisite_chunks_missing(QfsCoordinator *c, QfsObjectId id, guint64 seq) {
   const QfsObject *object = qfs_object_is_none(id) ? NULL : qfs_object_find(c, id);
   QfsNodeSet lack = 0;
   for (guint i = 0; object != NULL && i < object->writes->len; i++) {
     QfsReplicatedWrite *chunks = object->writes->pdata[i];
-    if (chunks->seq < seq && !(chunks->acked != 0 && MUTATION(chunks_acked_by_one_replica)))
+    if (chunks->seq < seq)
       lack |= qfs_write_targets(c, chunks) & ~chunks->acked;
   }
   return lack;
@@ -38,7 +37,7 @@ static QfsNodeSet lack_intents(QfsCoordinator *c, guint64 hash, guint64 seq) {
   for (guint i = 0; i < c->writes.intents->len; i++) {
     const QfsReplicatedWrite *intent = c->writes.intents->pdata[i];
     /* The coordinator's copy of a transaction's record has the number of its own intent. */
-    const gboolean is_own = intent->seq == seq && !MUTATION(repair_precedes_own_intent);
+    const gboolean is_own = intent->seq == seq;
     if ((intent->seq < seq || is_own) && has_hash(intent, hash))
       lack |= qfs_write_key_targets(c, hash) & ~intent->acked;
   }
@@ -83,8 +82,7 @@ static gboolean lacks_trash_entries(QfsCoordinator *c, const QfsReplicatedWrite 
     const QfsRecord *first = entry->message->records->pdata[0];
     if (entry->seq < write->seq && has_hash(write, entry->hashes[0]) &&
         qfs_record_is_in_trash(first) &&
-        qfs_set_size(entry->acked) < qfs_write_quorum(qfs_replicas(c)) &&
-        !MUTATION(intent_sent_before_trash_entry))
+        qfs_set_size(entry->acked) < qfs_write_quorum(qfs_replicas(c)))
       return TRUE;
   }
   return FALSE;
@@ -93,8 +91,6 @@ static gboolean lacks_trash_entries(QfsCoordinator *c, const QfsReplicatedWrite 
 QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicatedWrite *write) {
   const GPtrArray *records = write->message->records;
   QfsNodeSet lack = write->obsolete ? lack_newer(c, write) : 0;
-  if (MUTATION(obsolete_record_sent_first))
-    lack = 0;
   if (write->message->type == QFS_MESSAGE_INTENT)
     return lacks_trash_entries(c, write) ? ~(QfsNodeSet)0 : 0;
   /* The record need not wait for the patch (partial chunk write) that was sent with it, because
@@ -102,18 +98,16 @@ QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicate
   const guint64 patch_seq = qfs_message_patch_seq(write->message);
   const guint64 before = patch_seq != 0 ? patch_seq : write->seq;
   for (guint i = 0; records != NULL && i < records->len; i++) {
-    if (!MUTATION(record_before_chunks))
-      lack |= qfs_prerequisite_chunks_missing(c, ((const QfsRecord *)records->pdata[i])->object,
-                                              before);
+    lack |=
+        qfs_prerequisite_chunks_missing(c, ((const QfsRecord *)records->pdata[i])->object, before);
   }
   for (guint i = 0; records != NULL && i < c->writes.intents->len; i++) {
     const QfsReplicatedWrite *intent = c->writes.intents->pdata[i];
     /* A transaction's commit waits for its own intent (stored decision), which goes to the same
      * nodes. */
     if (is_part_of(write, intent)) {
-      if (!MUTATION(part_before_intent))
-        lack |= ~intent->acked;
-    } else if (intent->seq < write->seq && !MUTATION(write_before_intent))
+      lack |= ~intent->acked;
+    } else if (intent->seq < write->seq)
       for (guint k = 0; k < write->n_hashes; k++)
         if (has_hash(intent, write->hashes[k]))
           lack |= qfs_write_key_targets(c, write->hashes[k]) & ~intent->acked;

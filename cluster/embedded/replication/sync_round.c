@@ -16,7 +16,6 @@
  * work asks for one, or after POSTPONE_MAX_US.
  */
 #include "cluster/embedded/core/core.h"
-#include "storage/mutation.h"
 
 /* An urgent sync round that cannot start is tried again after this delay. Without a delay, the
  * coordinator would spin while the set of in-sync nodes is changing. */
@@ -75,7 +74,7 @@ void qfs_sync_round_note_write(QfsCoordinator *c, const QfsMessage *message) {
    * causes them, and must not add a pause to the three seconds of S10. */
   const QfsRecord *record = message->records->pdata[0];
   const gboolean is_delayed = qfs_key_is_history(record->key) || record->kind == QFS_KIND_DIRECTORY;
-  if (!is_delayed || MUTATION(delayed_write_prolongs_trickle)) {
+  if (!is_delayed) {
     const gint64 now_us = c->env->now_us(c->env);
     if (now_us >= s->pause_us || s->n_issued - s->n_synced > TRICKLE_WRITES)
       s->began_us = now_us;
@@ -139,22 +138,20 @@ static void sync_round_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply
     qfs_sync_round_schedule(c);
     return;
   }
-  if ((reply == NULL || c->views.is_stale) && !MUTATION(sync_round_counts_failed_node)) {
+  if (reply == NULL || c->views.is_stale) {
     /* Abort the sync round, and retry after the set of in-sync nodes has been updated. */
     c->sync_round.is_running = FALSE;
     qfs_sync_round_schedule(c);
     return;
   }
   c->sync_round.waiting &= ~QFS_NODE_BIT(peer->index);
-  if (c->sync_round.waiting == 0 || MUTATION(sync_round_ends_after_one_reply))
+  if (c->sync_round.waiting == 0)
     sync_round_finish(c);
 }
 
 static guint64 complete_mark(QfsCoordinator *c, guint64 *out_issued) {
   QfsReplicatedWrite *first = g_queue_peek_head(&c->writes.under_way);
   *out_issued = c->sync_round.n_issued - g_queue_get_length(&c->writes.under_way);
-  if (MUTATION(durable_mark_passes_in_flight_writes))
-    return c->last_seq;
   return first != NULL ? first->seq - 1 : c->last_seq;
 }
 
@@ -172,8 +169,7 @@ void qfs_sync_round_start(QfsCoordinator *c) {
   c->sync_round.at_us = 0;
   if (!qfs_has_started(c))
     return;
-  if (!MUTATION(full_node_blocks_durable_mark))
-    qfs_peers_fail_full(c);
+  qfs_peers_fail_full(c);
   QfsNodeSet members = c->view.in_sync;
   if (!may_start(c)) {
     c->sync_round.n_wanted = MAX(c->sync_round.n_wanted, 1);
@@ -229,12 +225,11 @@ static void sync_logs(QfsCoordinator *c) {
 static gboolean may_postpone(QfsCoordinator *c, gint64 now_us) {
   const QfsSyncRound *s = &c->sync_round;
   /* Collections and repairs go on only when certain writes are durable. */
-  const gboolean is_awaited = c->closing || qfs_garbage_waits(c) || c->repair.queue.length > 0 ||
-                              (s->n_wanted > 0 && !MUTATION(trickle_postpones_wanted_round));
+  const gboolean is_awaited =
+      c->closing || qfs_garbage_waits(c) || c->repair.queue.length > 0 || s->n_wanted > 0;
   return now_us < qfs_sync_round_trickle_end_us(c) && !is_awaited && may_start(c) &&
          s->syncing == 0 && c->writes.under_way.length == 0 && c->writes.bytes <= TRICKLE_BYTES &&
-         (now_us < MAX(s->started_us, s->began_us) + POSTPONE_MAX_US ||
-          MUTATION(trickle_postpones_round_for_ever));
+         now_us < MAX(s->started_us, s->began_us) + POSTPONE_MAX_US;
 }
 
 void qfs_sync_round_tick(QfsCoordinator *c, gint64 now_us) {
@@ -248,7 +243,7 @@ void qfs_sync_round_tick(QfsCoordinator *c, gint64 now_us) {
   } else {
     s->at_us = s->pause_us;
     qfs_wake_at(c, s->at_us);
-    if (s->n_synced < s->n_issued && !MUTATION(trickle_not_synced))
+    if (s->n_synced < s->n_issued)
       sync_logs(c);
   }
 }

@@ -3,7 +3,6 @@
 
 #include "cluster/embedded/replication/object.h"
 #include "cluster/trash_policy.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -83,7 +82,7 @@ static guint group_of(const QfsRecord *entry) {
   guint fits = 0;
   while (fits < G_N_ELEMENTS(small_sizes) && size <= small_sizes[fits])
     fits++;
-  if (fits == 0 || MUTATION(trash_has_no_reserve))
+  if (fits == 0)
     return LARGE;
   return qfs_trash_entry_is_replaced(entry) ? 2 * fits - 1 : 2 * fits;
 }
@@ -174,7 +173,7 @@ gboolean qfs_trash_add(QfsTrash *trash, const QfsRecord *entry, gboolean is_in_s
 }
 
 guint64 qfs_trash_shared_until(const QfsTrash *trash, QfsObjectId object, guint64 start) {
-  if (qfs_object_is_none(object) || MUTATION(trash_chunks_discarded))
+  if (qfs_object_is_none(object))
     return 0;
   const Shared *shared = g_hash_table_lookup(trash->shared, &object);
   const guint64 known = shared != NULL ? shared->until : 0;
@@ -188,7 +187,7 @@ gboolean qfs_trash_is_expired(const QfsTrash *trash, guint64 until) {
 }
 
 gboolean qfs_trash_expire(QfsTrash *trash, guint64 until) {
-  if (until <= trash->expired_until || MUTATION(trash_never_expires))
+  if (until <= trash->expired_until)
     return FALSE;
   trash->expired_until = until;
   return TRUE;
@@ -200,8 +199,7 @@ void qfs_trash_discard(QfsTrash *trash, guint64 until) {
 
 gboolean qfs_trash_has(const QfsTrash *trash, const QfsRecord *version, guint64 until) {
   return qfs_record_is_in_trash(version) && until > trash->expired_until &&
-         (until > trash->discarded_until || qfs_record_is_loss(version)) &&
-         !MUTATION(trash_swept_at_once);
+         (until > trash->discarded_until || qfs_record_is_loss(version));
 }
 
 void qfs_trash_trim(QfsTrash *trash, guint64 bytes, guint64 reserve, guint64 until) {
@@ -276,7 +274,7 @@ gboolean qfs_trash_sweep_keeps(QfsTrash *trash, const QfsRecord *entry, guint64 
     return FALSE;
   if (until > trash->cut_until)
     return TRUE;
-  if (entry->kind == QFS_KIND_DIRECTORY && !MUTATION(trash_discards_directory_before_files))
+  if (entry->kind == QFS_KIND_DIRECTORY)
     return directory_survives(trash, entry, until);
   return survives(&trash->cuts[group_of(entry)], rank_of(trash, entry), estimate(entry));
 }

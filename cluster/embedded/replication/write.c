@@ -12,7 +12,6 @@
 #include "cluster/embedded/replication/deferred_copies.h"
 #include "cluster/embedded/replication/disk_space.h"
 #include "cluster/embedded/replication/prerequisites.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #define FULL_RETRY_US (250 * 1000)
@@ -21,10 +20,6 @@
  * the running rebalance has finished. */
 static QfsNodeSet joining(QfsCoordinator *c, guint64 hash) {
   QfsNodeSet result = qfs_rebalance_replica_set(c, hash);
-  if (MUTATION(resize_writes_skip_future_replicas))
-    result = 0;
-  if (MUTATION(no_new_writes_during_catchup))
-    return result;
   for (QfsNodeSet rest = qfs_peers_in(c, PEER_JOINING); rest != 0; rest &= rest - 1) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
     QfsNodeSet with = c->view.in_sync | QFS_NODE_BIT(node);
@@ -57,7 +52,7 @@ static char *dependent_key(const QfsRecord *record) {
 }
 
 static gboolean precedes_versions(const QfsMessage *message) {
-  if (message->type != QFS_MESSAGE_APPLY || MUTATION(version_sent_before_its_history))
+  if (message->type != QFS_MESSAGE_APPLY)
     return message->type == QFS_MESSAGE_INTENT;
   const QfsRecord *record = message->records->pdata[0];
   return qfs_key_is_history(record->key) && qfs_record_exists(record) &&
@@ -108,8 +103,7 @@ static QfsMessage *message_for(QfsCoordinator *c, QfsReplicatedWrite *write, gui
   g_ptr_array_unref(message->records);
   message->records = qfs_records_new();
   for (guint i = 0; i < write->n_hashes; i++) {
-    if ((qfs_write_key_targets(c, write->hashes[i]) & bit) &&
-        !(message->records->len > 0 && MUTATION(rename_stores_one_record)))
+    if (qfs_write_key_targets(c, write->hashes[i]) & bit)
       g_ptr_array_add(message->records,
                       qfs_record_ref(g_ptr_array_index(write->message->records, i)));
   }
@@ -133,20 +127,10 @@ static QfsNodeSet complete_nodes(const QfsCoordinator *c) {
 
 static gboolean write_has_quorum(QfsCoordinator *c, QfsReplicatedWrite *write) {
   QfsNodeSet acked = write->acked & complete_nodes(c);
-  if (MUTATION(ack_counts_joining))
-    acked = write->acked;
-  if (MUTATION(ack_counts_returning_member))
-    acked = write->acked;
   guint needed = qfs_write_quorum(qfs_replicas(c));
-  if (MUTATION(ack_below_quorum))
-    needed--;
-  if (write->message->chunks != NULL && MUTATION(chunks_acked_by_one_replica))
-    needed = 1;
   for (guint i = 0; i < write->n_hashes; i++) {
     const guint64 hash = write->hashes[i];
     QfsNodeSet replica_set = qfs_replica_set(c, hash);
-    if (MUTATION(ack_counts_joining))
-      replica_set = qfs_write_key_targets(c, hash);
     if (qfs_set_size(replica_set & acked) < needed)
       return FALSE;
   }
@@ -171,11 +155,8 @@ static gboolean write_is_refused(QfsCoordinator *c, QfsReplicatedWrite *write) {
        is_stopped_by_full(c, write, write->hashes[write->n_hashes - 1])))
     return TRUE;
   QfsNodeSet done = write->full;
-  if (MUTATION(refused_although_stored))
-    done = write->full | write->acked;
   return write->outstanding == 0 && write->full != 0 &&
-         (qfs_write_targets(c, write) & ~done) == 0 &&
-         ((!write->tainted && write->acked == 0) || MUTATION(refused_although_stored));
+         (qfs_write_targets(c, write) & ~done) == 0 && !write->tainted && write->acked == 0;
 }
 
 static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {
@@ -189,8 +170,7 @@ static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {
     write->on_quorum = NULL;
   }
   if ((write->quorum || (write->recovery && may_count)) &&
-      ((qfs_write_targets(c, write) & ~write->acked) == 0 ||
-       (write->quorum && MUTATION(write_complete_at_quorum)))) {
+      (qfs_write_targets(c, write) & ~write->acked) == 0) {
     if (write->on_complete != NULL)
       write->on_complete(c, write, write->data);
     write->on_complete = NULL;
@@ -412,8 +392,7 @@ static void send_pair(QfsCoordinator *c, QfsReplicatedWrite *entry, QfsReplicate
   entry->outstanding |= now;
   tombstone->outstanding |= now;
   g_autoptr(GPtrArray) records = qfs_records_new();
-  if (!MUTATION(tombstone_sent_without_trash_entry))
-    g_ptr_array_add(records, qfs_record_ref(entry->message->records->pdata[0]));
+  g_ptr_array_add(records, qfs_record_ref(entry->message->records->pdata[0]));
   g_ptr_array_add(records, qfs_record_ref(tombstone->message->records->pdata[0]));
   const Sent sent[] = {{entry->seq, entry->round}, {tombstone->seq, tombstone->round}};
   for (; now != 0; now &= now - 1) {
@@ -451,7 +430,7 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
    * records with a lower sequence number than the write itself. */
   for (guint i = 0; message->records != NULL && i < message->records->len; i++)
     g_assert(((QfsRecord *)message->records->pdata[i])->seq >= write->seq ||
-             message->type == QFS_MESSAGE_INTENT || MUTATION(recovery_keeps_old_sequence_numbers));
+             message->type == QFS_MESSAGE_INTENT);
   write->n_hashes = n_hashes;
   write->hashes = g_memdup2(hashes, n_hashes * sizeof *hashes);
   write->split = split;
@@ -488,7 +467,7 @@ static gboolean fail_full_node(QfsCoordinator *c, const QfsReplicatedWrite *writ
   const gboolean is_late =
       write->quorum && now_us - MAX(write->full_since_us, c->history.freed_space_us) >
                            (gint64)c->config.timeout_ms * 1000;
-  if (!is_late && (c->recovery == NULL || MUTATION(full_node_delays_recovery)))
+  if (!is_late && c->recovery == NULL)
     return FALSE;
   for (QfsNodeSet full = write->full; full != 0; full &= full - 1) {
     guint node = (guint)__builtin_ctzll(full) + 1;
@@ -579,10 +558,8 @@ static void new_round(GQueue *writes) {
     QfsReplicatedWrite *write = link->data;
     if (!write->split)
       continue;
-    if (!MUTATION(split_acks_kept)) {
-      write->round++;
-      write->acked = 0;
-    }
+    write->round++;
+    write->acked = 0;
     write->outstanding = write->full = 0;
   }
 }
@@ -595,8 +572,7 @@ void qfs_writes_join(QfsCoordinator *c) {
   for (GList *link = c->writes.retained.head; link != NULL;) {
     GList *next = link->next;
     QfsReplicatedWrite *write = link->data;
-    if (is_prerequisite(write) && (qfs_write_targets(c, write) & ~write->acked) != 0 &&
-        !(write->message->chunks == NULL && MUTATION(join_without_intents)))
+    if (is_prerequisite(write) && (qfs_write_targets(c, write) & ~write->acked) != 0)
       write_revive(c, write);
     link = next;
   }
@@ -616,9 +592,8 @@ static void leave_in_their_epoch(QfsCoordinator *c) {
       const QfsReplicatedWrite *write = write_find(c, sent->seq);
       if (write == NULL)
         write = retained_find(c, sent->seq);
-      if ((write == NULL || write->round != sent->round ||
-           !qfs_set_has(qfs_write_targets(c, write), i)) &&
-          !MUTATION(retry_sent_to_previous_stand_in))
+      if (write == NULL || write->round != sent->round ||
+          !qfs_set_has(qfs_write_targets(c, write), i))
         rpc->message->fenced = TRUE;
     }
 }
@@ -631,8 +606,7 @@ void qfs_writes_resend_to_new_replicas(QfsCoordinator *c) {
   for (GList *link = c->writes.retained.head; link != NULL;) {
     GList *next = link->next;
     QfsReplicatedWrite *write = link->data;
-    if ((qfs_write_targets(c, write) & ~write->acked) != 0 &&
-        !MUTATION(write_not_sent_to_new_replicas))
+    if ((qfs_write_targets(c, write) & ~write->acked) != 0)
       write_revive(c, write);
     link = next;
   }
@@ -668,7 +642,7 @@ void qfs_writes_end_chunks(QfsCoordinator *c, QfsObjectId id) {
     QfsReplicatedWrite *write = object->writes->pdata[i];
     /* Skip chunk writes that may still fail for lack of disk space. A patch (partial chunk
      * write) whose record has already been sent cannot fail in that way, so it is not skipped. */
-    if (!write->quorum && (write->on_refused != NULL || MUTATION(patch_after_discard)))
+    if (!write->quorum && write->on_refused != NULL)
       continue;
     /* Treat the chunks as delivered, but only to the nodes that currently need them. A node that
      * becomes a replica later still receives the chunks before the record. */

@@ -9,7 +9,6 @@
  * value stay on the nodes that its object ID determines.
  */
 #include "cluster/embedded/requests/transaction.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 /* A transaction's intent repeats records of earlier transactions that are not yet durable, and
@@ -122,11 +121,6 @@ static void carry_records(Carrier *carrier, const GPtrArray *earlier) {
 
 static gboolean is_to_be_carried(const QfsCoordinator *c, const QfsReplicatedWrite *intent,
                                  QfsNodeSet targets) {
-  if (MUTATION(intent_omits_dependencies))
-    return FALSE;
-  if (MUTATION(intent_omits_non_durable_intent))
-    if (!g_ptr_array_find(c->writes.intents, intent, NULL))
-      return FALSE;
   return (targets & ~intent->acked) != 0 &&
          !qfs_history_is_only_trash(c, intent->message->records->pdata[0]);
 }
@@ -169,8 +163,7 @@ static void carry_earlier(QfsCoordinator *c, QfsMessage *message, QfsNodeSet tar
   find_earlier(c, &carrier, message->records, carrier.n_own, G_MAXUINT64);
   for (const QfsReplicatedWrite *intent; (intent = g_queue_pop_head(&carrier.to_carry)) != NULL;) {
     carry_records(&carrier, intent->message->records);
-    if (!MUTATION(intent_omits_indirect_dependencies))
-      find_earlier(c, &carrier, intent->message->records, intent->n_hashes, intent->seq);
+    find_earlier(c, &carrier, intent->message->records, intent->n_hashes, intent->seq);
   }
   if (carrier.records->len - carrier.n_own > CARRIED_MAX)
     qfs_sync_round_schedule_now(c);

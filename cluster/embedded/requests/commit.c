@@ -3,7 +3,6 @@
 #include "cluster/embedded/replication/disk_space.h"
 #include "cluster/embedded/requests/transaction.h"
 #include "cluster/trash_policy.h"
-#include "storage/mutation.h"
 
 void qfs_commit_answer(QfsQuorumTxn *t) {
   if (t->op->request != NULL)
@@ -13,8 +12,6 @@ void qfs_commit_answer(QfsQuorumTxn *t) {
 
 static void notify_watchers(const QfsQuorumTxn *t) {
   const QfsCoordinatorConfig *config = &t->c->config;
-  if (t->txn.n_writes > 1 && t->op->request != NULL && MUTATION(rename_not_notified))
-    return;
   for (guint i = 0; config->changed != NULL && i < t->txn.n_events; i++)
     config->changed(&t->txn.events[i], config->changed_data);
 }
@@ -38,8 +35,6 @@ static guint64 keep_deleted(QfsQuorumTxn *t, const QfsTxnWrite *write) {
 /* Counts the write if it replaces a whole value. Returns TRUE if that value goes to the trash. */
 static gboolean count_replacement(const QfsQuorumTxn *t, guint i) {
   QfsCoordinator *c = t->c;
-  if (MUTATION(replaced_value_skips_trash))
-    return FALSE;
   return t->txn.replaces_value && c->config.history_s != 0 &&
          qfs_trash_count_replacement(c->history.trash, qfs_quorum_txn_key(t, i)->hash,
                                      c->env->now_us(c->env));
@@ -80,7 +75,7 @@ QfsMessage *qfs_commit_message(QfsQuorumTxn *t, QfsMessageType type) {
     keep_replaced(t);
   const guint64 seq = qfs_next_seq(c);
   QfsMessage *message = qfs_message_new(type, 0);
-  message->durable = (t->txn.is_durable || c->config.sync) && !MUTATION(durable_flag_not_sent);
+  message->durable = t->txn.is_durable || c->config.sync;
   t->is_sent_durably = message->durable;
   message->records = qfs_records_new();
   for (guint i = 0; i < t->txn.n_writes; i++) {
@@ -94,12 +89,8 @@ QfsMessage *qfs_commit_message(QfsQuorumTxn *t, QfsMessageType type) {
     key->newest = qfs_record_ref(record);
     qfs_key_bump(c, key);
     g_ptr_array_add(message->records, qfs_record_ref(record));
-    if (MUTATION(explicit_timestamp_advances_clock))
-      c->clock.last = c->clock.ceiling = MAX(c->clock.ceiling, record->timestamp);
   }
   t->op->sent = TRUE;
-  if (MUTATION(notify_before_quorum))
-    notify_watchers(t);
   return message;
 }
 
@@ -108,8 +99,7 @@ QfsMessage *qfs_commit_message(QfsQuorumTxn *t, QfsMessageType type) {
  * them. The value is then queued for a search for unneeded chunks instead of being deleted as a
  * whole. */
 static void drop_object(const QfsQuorumTxn *t, guint64 seq, const QfsRecord *base) {
-  if (t->snapshot != 0 && qfs_spans_get(base->spans, 0).lo <= t->snapshot &&
-      !MUTATION(history_object_discarded))
+  if (t->snapshot != 0 && qfs_spans_get(base->spans, 0).lo <= t->snapshot)
     qfs_history_sweep_object(t->c, seq, base->object);
   else
     qfs_garbage_add(t->c, seq, QFS_DISCARD_OBJECT, base->object, NULL);
@@ -123,15 +113,12 @@ void qfs_commit_acknowledged(QfsQuorumTxn *t, guint64 seq) {
   for (guint i = 0; i < txn->n_writes; i++)
     if (qfs_txn_drops_object(txn, i) && !qfs_trash_is_unswept(c->history.trash, t->trashed[i]))
       drop_object(t, seq, txn->writes[i].base);
-  if (txn->replaces_value && qfs_txn_drops_object(txn, 0) && MUTATION(replaced_value_loses_chunks))
+  if (txn->replaces_value && qfs_txn_drops_object(txn, 0) && FALSE)
     qfs_garbage_add(c, seq, QFS_DISCARD_OBJECT, txn->writes[0].base->object, NULL);
-  if (MUTATION(chunks_discarded_before_durable))
-    qfs_garbage_collect(c);
   qfs_quota_release(c, t->op);
   qfs_tree_order_note_commit(t, seq);
   /* Notify watchers before the operations that wait for these keys are answered. */
-  if (!MUTATION(notify_before_quorum))
-    notify_watchers(t);
+  notify_watchers(t);
   for (guint i = 0; i < txn->n_writes; i++) {
     qfs_history_note_replaced(c, txn->writes[i].base, t->snapshot);
     qfs_directory_note(c, txn->writes[i].record);

@@ -2,7 +2,6 @@
  * paths for messages. See directories.h. */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/requests/list.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
@@ -80,8 +79,7 @@ static gboolean is_wanted(const Search *search, const QfsRecord *record) {
     return TRUE;
   return qfs_record_exists(record) && record->number == search->number &&
          qfs_record_is_link(record) == (search->wanted == WANTS_LINK) &&
-         (record->kind == QFS_KIND_DIRECTORY ||
-          (search->wanted != WANTS_DIRECTORY && !MUTATION(inode_lookup_finds_only_directories)));
+         (record->kind == QFS_KIND_DIRECTORY || search->wanted != WANTS_DIRECTORY);
 }
 
 static void next_key(QfsCoordinator *c, Search *search);
@@ -163,7 +161,7 @@ static void count(GHashTable *table, guint64 number, int change) {
 gboolean qfs_claim_creating(QfsCoordinator *c, QfsClaims *claims, guint64 number) {
   if (claims->creating_in != 0)
     return TRUE;
-  if (g_hash_table_contains(c->directories.removing, by_number(number)) && !MUTATION(rmdir_races))
+  if (g_hash_table_contains(c->directories.removing, by_number(number)))
     return FALSE;
   count(c->directories.creating, number, +1);
   claims->creating_in = number;
@@ -175,12 +173,11 @@ gboolean qfs_claim_removing(QfsCoordinator *c, QfsClaims *claims, guint64 number
     count(c->directories.removing, number, +1);
     claims->removing = number;
   }
-  return !g_hash_table_contains(c->directories.creating, by_number(number)) ||
-         MUTATION(rmdir_races);
+  return !g_hash_table_contains(c->directories.creating, by_number(number));
 }
 
 gboolean qfs_claim_moving(QfsCoordinator *c, QfsClaims *claims) {
-  if (c->directories.moving == NULL || MUTATION(directory_renames_not_serialized))
+  if (c->directories.moving == NULL)
     c->directories.moving = claims;
   return c->directories.moving == claims;
 }

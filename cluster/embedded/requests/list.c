@@ -20,7 +20,6 @@
 #include "cluster/embedded/requests/list.h"
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/requests/requests.h"
-#include "storage/mutation.h"
 #include "storage/record/expiry.h"
 
 #include <string.h>
@@ -104,8 +103,6 @@ static const char *name_at(const Page *page, const GPtrArray *records, guint i) 
 /* Returns the newer of two versions and releases the reference to the other. */
 static QfsRecord *newer(QfsRecord *a, QfsRecord *b) {
   gboolean first = qfs_record_compare(a, b) >= 0;
-  if (MUTATION(list_takes_older))
-    first = !first;
   qfs_record_unref(first ? b : a);
   return first ? a : b;
 }
@@ -176,7 +173,7 @@ static GPtrArray *keys_in_memory(QfsCoordinator *c, Page *page) {
     const char *name;
     gsize dir_len;
     qfs_key_split(key->key, &dir_len, &name);
-    if (!key->have_base || MUTATION(list_ignores_in_flight_writes))
+    if (!key->have_base)
       continue;
     if (page->number != 0) {
       if (!qfs_key_is_history(key->key))
@@ -184,8 +181,6 @@ static GPtrArray *keys_in_memory(QfsCoordinator *c, Page *page) {
       continue;
     }
     int last_skipped = 0;
-    if (MUTATION(list_page_repeats_last_name))
-      last_skipped = -1;
     if (dir_len != len || memcmp(key->key, page->dir, len) != 0 || name[0] == '\0' ||
         (page->after != NULL && strcmp(name, page->after) <= last_skipped))
       continue;
@@ -242,8 +237,7 @@ static gboolean fill(Page *page, const GPtrArray *keys, guint limit, GPtrArray *
 /* Returns TRUE if two replicas of each key have answered, or the only one. */
 static gboolean is_confirmed(const QfsCoordinator *c, const Page *page) {
   const guint missing = qfs_set_size(c->view.base & ~page->answered);
-  return missing + MIN(2, qfs_replicas(c)) <= MIN(qfs_set_size(c->view.base), qfs_replicas(c)) ||
-         MUTATION(unconfirmed_listing_cached);
+  return missing + MIN(2, qfs_replicas(c)) <= MIN(qfs_set_size(c->view.base), qfs_replicas(c));
 }
 
 /* Caches all entries that were read, including those beyond the page's limit. */
@@ -254,8 +248,7 @@ static void cache_page(QfsCoordinator *c, Page *page, const GPtrArray *keys) {
 }
 
 static void page_end(QfsCoordinator *c, Page *page) {
-  const gboolean compares =
-      page->number == 0 && !qfs_expiry_is_index(page->dir) && !MUTATION(list_does_not_repair);
+  const gboolean compares = page->number == 0 && !qfs_expiry_is_index(page->dir);
   const gboolean differs = compares && report_differences(c, page);
   g_autoptr(GPtrArray) keys = keys_in_memory(c, page);
   if (page->cache_ticket != 0 && !differs && is_confirmed(c, page))
@@ -340,8 +333,6 @@ static void page_start(QfsCoordinator *c, Page *page) {
   QfsNodeSet trusted = qfs_listable(c) & ~page->failed & ~qfs_peers_silent_for_reads(c);
   const guint base = qfs_set_size(c->view.base);
   guint need = base - MIN(base, qfs_replicas(c)) + 1;
-  if (MUTATION(list_asks_too_few_nodes))
-    need--;
   if (qfs_set_size(trusted) < need && page->repairing && qfs_repairs_may_succeed(c) &&
       (page->op == NULL || !page->op->dead)) {
     page->repairing = FALSE;
@@ -382,10 +373,9 @@ static void page_start(QfsCoordinator *c, Page *page) {
   page->cache_ticket = 0;
   if (!has_undecided && try_cache(c, page))
     return;
-  gboolean trusts_one = page->is_for_user && MUTATION(list_trusts_one_replica);
-  trusts_one |= !page->is_for_user && MUTATION(deletion_trusts_listing_of_one_replica);
-  const gboolean confirms =
-      qfs_set_size(trusted) > need && !trusts_one && !MUTATION(list_asks_too_few_nodes);
+  gboolean trusts_one = FALSE;
+  trusts_one |= FALSE;
+  const gboolean confirms = qfs_set_size(trusted) > need && !trusts_one;
   need += confirms;
   page->answered = 0;
   page->durable_mark = c->durable_mark;

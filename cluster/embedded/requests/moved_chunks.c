@@ -19,7 +19,6 @@
  */
 #include "cluster/embedded/requests/requests.h"
 #include "cluster/embedded/requests/transaction.h"
-#include "storage/mutation.h"
 
 gboolean qfs_record_is_moved(const QfsRecord *record) {
   return !qfs_object_is_none(record->object) &&
@@ -34,14 +33,13 @@ static gboolean begin_sync(QfsQuorumTxn *t, const char *key, guint64 seq) {
 
 static gboolean leaves_home_unsynced(const QfsQuorumTxn *t, const QfsRecord *base) {
   if (base == NULL || qfs_object_is_none(base->object) ||
-      base->seq <= MAX(t->c->durable_mark, t->synced) || MUTATION(moved_chunks_not_synced))
+      base->seq <= MAX(t->c->durable_mark, t->synced))
     return FALSE;
-  const gboolean may_have_extra_copies =
-      t->c->chunks.extra_copies_seq > t->c->durable_mark && !MUTATION(second_rename_not_flushed);
+  const gboolean may_have_extra_copies = t->c->chunks.extra_copies_seq > t->c->durable_mark;
   if (qfs_record_is_moved(base) && !may_have_extra_copies)
     return FALSE;
   const QfsRecord *owner = qfs_txn_owner_of(&t->txn, base->object);
-  return owner != NULL && (qfs_record_is_moved(owner) || !MUTATION(intent_before_chunks_synced));
+  return owner != NULL && (qfs_record_is_moved(owner) || TRUE);
 }
 
 gboolean qfs_chunks_may_move(QfsQuorumTxn *t) {
@@ -49,8 +47,7 @@ gboolean qfs_chunks_may_move(QfsQuorumTxn *t) {
   if (txn->n_writes == 1) {
     const gboolean is_staged =
         txn->request->type == QFS_REQUEST_WRITE && (txn->request->flags & QFS_WRITE_STAGED);
-    if (!is_staged || t->synced > 0 || !qfs_record_is_moved(txn->writes[0].record) ||
-        MUTATION(staged_not_synced))
+    if (!is_staged || t->synced > 0 || !qfs_record_is_moved(txn->writes[0].record))
       return TRUE;
     return begin_sync(t, NULL, G_MAXUINT64);
   }

@@ -2,7 +2,6 @@
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
 #include "cluster/embedded/requests/requests.h"
-#include "storage/mutation.h"
 
 /* ---- NODE: starting and stopping nodes ---- */
 
@@ -241,7 +240,7 @@ static void sync_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
     sync->synced |= QFS_NODE_BIT(peer->index);
   if (sync->op->request != NULL && c->views.is_stable && sync->epoch == c->view.epoch &&
       sync_enough(c, sync)) {
-    if (sync->everywhere || MUTATION(sync_of_one_key_counts_for_tree))
+    if (sync->everywhere)
       c->tree.n_flushed = MAX(c->tree.n_flushed, sync->n_tree_changes);
     qfs_op_finish(c, sync->op, QFS_OK);
   }
@@ -283,7 +282,7 @@ static void note_lagging(QfsCoordinator *c, Sync *sync) {
 static void sync_send(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
   Sync *sync = g_new0(Sync, 1);
   /* A file that a user syncs must also keep its path (tree_order.c). */
-  const gboolean needs_path = op->own_done == NULL && !MUTATION(fsync_ignores_directories);
+  const gboolean needs_path = op->own_done == NULL;
   sync->everywhere = op->request->key == NULL ||
                      (needs_path && !qfs_tree_order_path_is_stable(c, op->request->key));
   sync->n_tree_changes = c->tree.n_changes;

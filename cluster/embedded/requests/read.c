@@ -3,7 +3,6 @@
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/reads/read_chunks.h"
 #include "cluster/embedded/requests/requests.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -32,8 +31,7 @@ gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object,
   /* The read can fail on every node although each chunk has a good copy, because the nodes may have
    * different corrupt chunks in the range. */
   if (op->bad_at != 0 && qfs_repairs_may_succeed(c) &&
-      (qfs_can_replicate(c) || qfs_quorum_is_pending(c)) &&
-      !MUTATION(read_does_not_wait_for_repair))
+      (qfs_can_replicate(c) || qfs_quorum_is_pending(c)))
     qfs_waiters_add(&c->repair.waiters, read_after_repair, qfs_op_ref(op));
   else
     qfs_op_finish(c, op, read->status);
@@ -72,8 +70,7 @@ static void end_with(QfsCoordinator *c, QfsOp *op, QfsStatus status) {
 
 static void trash_entry_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *entry,
                                 gpointer op) {
-  const gboolean is_gone = status == QFS_OK && !qfs_record_is_trash_entry(entry) &&
-                           !MUTATION(discarded_trash_entry_readable);
+  const gboolean is_gone = status == QFS_OK && !qfs_record_is_trash_entry(entry);
   end_with(c, op, is_gone ? QFS_STALE : status);
   qfs_op_unref(c, op);
 }
@@ -107,8 +104,7 @@ static gboolean may_be_discarded(QfsCoordinator *c, const QfsRecord *record) {
  * version, but leaves still older rows that a snapshot needs. */
 static gboolean may_have_read_older(QfsCoordinator *c, const QfsRead *read,
                                     const QfsRecord *record) {
-  return read->is_overwritten && may_be_discarded(c, record) &&
-         !MUTATION(read_returns_history_chunks);
+  return read->is_overwritten && may_be_discarded(c, record);
 }
 
 /* Returns TRUE if the read found a chunk without a row, and that row may have been discarded.
@@ -116,7 +112,7 @@ static gboolean may_have_read_older(QfsCoordinator *c, const QfsRead *read,
 static gboolean may_have_missed_rows(QfsCoordinator *c, const QfsRead *read,
                                      const QfsRequest *request) {
   return request->snapshot == 0 && qfs_read_has_holes(read) &&
-         may_be_discarded(c, request->read.version) && !MUTATION(discarded_chunks_read_as_holes);
+         may_be_discarded(c, request->read.version);
 }
 
 /* Accepts chunks without a row as holes only if the newest version still covers the same chunks.
@@ -156,8 +152,7 @@ static void chunks_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   if (read->status != QFS_OK) {
     if (qfs_op_may_read_again(c, op, record->object, read))
       read_step(c, op);
-  } else if (qfs_read_has_holes(read) && qfs_record_is_dense(record) &&
-             !MUTATION(missing_chunk_read_as_zeros)) {
+  } else if (qfs_read_has_holes(read) && qfs_record_is_dense(record)) {
     if (request->snapshot == 0)
       qfs_fetch_confirmed(c, record->key, loss_compared, qfs_op_ref(op));
     else
@@ -318,7 +313,7 @@ static void seek_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
     QfsNodeSet nodes = qfs_object_readable(c, request->read.version->object,
                                            qfs_record_newest_write(request->read.version)) &
                        ~qfs_peers_silent_for_reads(c);
-    if (seek->answers == 1 && (nodes & ~seek->not_at) != 0 && !MUTATION(seek_not_confirmed))
+    if (seek->answers == 1 && (nodes & ~seek->not_at) != 0)
       seek_ask(c, op);
     else if (seek->found && seek_in_chunk(request, seek, &at))
       seek_done(c, op, at);

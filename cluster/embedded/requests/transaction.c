@@ -10,7 +10,6 @@
 #include "cluster/embedded/requests/list.h"
 #include "cluster/embedded/requests/requests.h"
 #include "cluster/rules/files.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -62,8 +61,7 @@ static gboolean ask_keys(QfsTxn *txn, const char *const *names, guint n, const Q
     }
     if (t->op->dead || !keys[i]->have_base)
       return stop(t);
-    const gboolean is_blind =
-        (txn->request->flags & QFS_WRITE_APPEND) && MUTATION(append_at_old_end);
+    const gboolean is_blind = FALSE;
     out[i] = is_blind ? keys[i]->acked : keys[i]->newest;
   }
   return TRUE;
@@ -176,8 +174,6 @@ static gboolean wait_for_ceiling(QfsQuorumTxn *t) {
 
 static gboolean ask_timestamp(QfsTxn *txn, guint64 *out) {
   QfsQuorumTxn *t = (QfsQuorumTxn *)txn;
-  if (MUTATION(clock_exceeds_stored_ceiling))
-    t->c->clock.ceiling = G_MAXUINT64;
   *out = qfs_hybrid_clock_next(&t->c->clock, t->c->env->wall_ms(t->c->env));
   return *out != 0 || wait_for_ceiling(t);
 }
@@ -204,10 +200,6 @@ static gint64 ask_wall_ns(QfsTxn *txn) {
  * flight, and an outcome that changes nothing may be reported only once that version is
  * acknowledged. */
 static gboolean has_read_acknowledged(const QfsQuorumTxn *t) {
-  if (t->txn.confirms && MUTATION(superseded_before_acknowledged))
-    return TRUE;
-  if (!t->txn.confirms && t->txn.n_writes == 0 && MUTATION(refusal_based_on_pending_write))
-    return TRUE;
   for (guint i = 0; i < t->op->n_keys; i++)
     if (!qfs_key_wait_acked(t->op->keys[i], t->op))
       return FALSE;
@@ -263,7 +255,7 @@ void qfs_quorum_txn_run(QfsCoordinator *c, QfsOp *op) {
   qfs_txn_reset(&t->txn, op->request);
   t->n_asked = 0;
   t->is_stopped = FALSE;
-  t->is_atime_update = qfs_is_atime_update(op->request) && !MUTATION(atime_update_creates_history);
+  t->is_atime_update = qfs_is_atime_update(op->request);
   t->is_deciding = TRUE;
   qfs_files_decide(&t->txn);
   t->is_deciding = FALSE;

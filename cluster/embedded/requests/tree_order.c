@@ -13,7 +13,6 @@
  * unsynced file may thus outlive its new directory; repair/lost_directories.c gives it a path.
  */
 #include "cluster/embedded/requests/transaction.h"
-#include "storage/mutation.h"
 
 static gboolean is_stable(const QfsCoordinator *c, QfsTreeChange change) {
   return change.seq <= c->durable_mark || change.position <= c->tree.n_flushed;
@@ -28,8 +27,6 @@ gboolean qfs_tree_order_path_is_stable(const QfsCoordinator *c, const char *key)
 }
 
 void qfs_tree_order_note_recovery(QfsCoordinator *c) {
-  if (MUTATION(recovered_tree_counts_as_stable))
-    return;
   note(c, &c->tree.last_directory, c->last_seq);
   note(c, &c->tree.last_move, c->last_seq);
 }
@@ -46,8 +43,7 @@ void qfs_tree_order_note_commit(const QfsQuorumTxn *t, guint64 seq) {
   if (t->changes_parent)
     note(t->c, &t->c->tree.last_move, seq);
   for (guint i = 0; i < t->txn.n_writes; i++)
-    if (is_other_directory(t->txn.writes[i].record, t->txn.writes[i].base) &&
-        !(t->txn.n_writes > 1 && MUTATION(moved_directory_counts_as_stable)))
+    if (is_other_directory(t->txn.writes[i].record, t->txn.writes[i].base))
       note(t->c, &t->c->tree.last_directory, seq);
 }
 
@@ -61,16 +57,13 @@ static gboolean removes_directory(const QfsTxn *txn, const QfsRecord *base) {
 static gboolean depends_on_unstable_change(const QfsQuorumTxn *t) {
   const QfsCoordinator *c = t->c;
   const QfsTxn *txn = &t->txn;
-  const gboolean is_durable =
-      (txn->is_durable || c->config.sync) && !MUTATION(durable_write_before_directory_synced);
-  const gboolean needs_path =
-      is_durable || (t->changes_parent && !MUTATION(move_before_directory_synced));
+  const gboolean is_durable = txn->is_durable || c->config.sync;
+  const gboolean needs_path = is_durable || t->changes_parent;
   for (guint i = 0; i < txn->n_writes; i++) {
     const QfsRecord *record = txn->writes[i].record;
     if (needs_path && qfs_record_exists(record) && !qfs_tree_order_path_is_stable(c, record->key))
       return TRUE;
-    if (!is_stable(c, c->tree.last_move) && removes_directory(txn, txn->writes[i].base) &&
-        !MUTATION(rmdir_before_move_synced))
+    if (!is_stable(c, c->tree.last_move) && removes_directory(txn, txn->writes[i].base))
       return TRUE;
   }
   return needs_path && txn->confirms && !qfs_tree_order_path_is_stable(c, txn->record->key);

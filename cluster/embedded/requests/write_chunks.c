@@ -14,7 +14,6 @@
 #include "cluster/embedded/replication/disk_space.h"
 #include "cluster/embedded/requests/requests.h"
 #include "cluster/embedded/requests/transaction.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -43,14 +42,11 @@ void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
      * version's and the new one. The record's ranges of write numbers (spans) must not include
      * those rows. */
     guint64 proven = c->chunk_gc.proven;
-    if (MUTATION(spans_merged_unproven))
-      proven = G_MAXUINT64;
     /* A compaction, which rewrites chunks without changing the value, must not merge the ranges
      * of write numbers. Its record would then compare as older than the record that it replaces. */
     g_autoptr(GBytes) merged =
         qfs_spans_merge(previous, qfs_is_compaction(txn->request) ? 0 : proven);
-    const gboolean has_no_gap =
-        qfs_object_may_extend(c, record->object, newest) || MUTATION(span_extended_over_gap);
+    const gboolean has_no_gap = qfs_object_may_extend(c, record->object, newest);
     record->spans =
         has_no_gap ? qfs_spans_extend(merged, number) : qfs_spans_append(merged, number);
     QFS_ANNOUNCE(spans_grew, c, record->spans);
@@ -72,12 +68,10 @@ void qfs_chunks_retire(QfsQuorumTxn *t) {
   g_autoptr(GPtrArray) newer = qfs_chunks_new();
   for (guint i = 0; i < planned->len; i++)
     if (g_array_index(planned, QfsLayoutChunk, i).had_base &&
-        (!((const QfsChunk *)t->chunks.rows->pdata[i])->is_patch || MUTATION(patch_retires_chunk)))
+        !((const QfsChunk *)t->chunks.rows->pdata[i])->is_patch)
       g_ptr_array_add(newer, chunk_new(t, g_array_index(planned, QfsLayoutChunk, i).index));
   /* Keep the rows written up to the newest snapshot, because a historical version may use them. */
   guint64 from = t->snapshot != 0 ? t->snapshot + 1 : 0;
-  if (MUTATION(history_chunks_discarded))
-    from = 0;
   if (newer->len > 0)
     qfs_garbage_add_older(t->c, write->record->seq, from, g_steal_pointer(&newer));
 }
@@ -187,10 +181,8 @@ static void report_patches(QfsQuorumTxn *t) {
 static void send_chunks(QfsQuorumTxn *t) {
   const QfsRecord *record = t->txn.writes[0].record;
   guint64 hash = second_hash(t);
-  if (MUTATION(renamed_file_update_unprotected))
-    hash = record->object.placement;
   const gboolean is_with_record = hash == qfs_quorum_txn_key(t, 0)->hash;
-  const gboolean needs_flush = !is_with_record && !MUTATION(renamed_file_update_unprotected);
+  const gboolean needs_flush = !is_with_record;
   const gboolean durable = t->c->config.sync || t->txn.is_durable || needs_flush;
   GPtrArray *rows = t->chunks.rows;
   t->op->sent = TRUE;
@@ -283,8 +275,7 @@ static void add_chunk(QfsQuorumTxn *t, const QfsChunk *stored) {
  * appear to have no holes, or a later partial write (patch) could be stored for a chunk that has
  * no row to overlay. */
 static void add_chunk_unread(QfsQuorumTxn *t) {
-  if (qfs_layout_wants_row(t->txn.plan, next_planned(t)) &&
-      !MUTATION(uncounted_holes_recorded_as_none))
+  if (qfs_layout_wants_row(t->txn.plan, next_planned(t)))
     t->txn.plan->is_uncounted = TRUE;
   add_chunk(t, NULL);
 }
@@ -293,7 +284,7 @@ static void base_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   QfsOp *op = data;
   QfsQuorumTxn *t = op->extra;
   if (read->status == QFS_OK && read->chunks[0] == NULL &&
-      qfs_record_is_dense(t->txn.writes[0].base) && !MUTATION(write_builds_on_missing_chunk)) {
+      qfs_record_is_dense(t->txn.writes[0].base)) {
     qfs_op_finish(c, op, QFS_IO); /* The chunk is lost, and must not be replaced by zeros. */
   } else if (read->status == QFS_OK) {
     qfs_op_note_progress(c, op);
@@ -342,8 +333,6 @@ static void restart_search(QfsQuorumTxn *t) {
  * reappear if that chunk were skipped, so a second replica must confirm every hole. */
 static gboolean is_search_confirmed(const QfsQuorumTxn *t) {
   guint needed = MIN(2, qfs_write_quorum(qfs_replicas(t->c)));
-  if (MUTATION(cut_skips_unconfirmed_hole))
-    needed = 1;
   return t->search.holes_end == t->txn.plan->clear_from ||
          qfs_set_size(t->search.answered) >= needed;
 }
@@ -410,9 +399,8 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
   QfsRecord *base = t->txn.writes[0].base;
   if (qfs_op_is_dead(c, op))
     return;
-  const gboolean is_base_refused =
-      base != qfs_quorum_txn_key(t, 0)->newest && !MUTATION(append_at_old_end);
-  if (is_base_refused && !MUTATION(write_builds_on_refused_version)) {
+  const gboolean is_base_refused = base != qfs_quorum_txn_key(t, 0)->newest;
+  if (is_base_refused) {
     /* The version that this write builds on has been refused for lack of disk space, so run the
      * transaction again from the start. */
     qfs_chunks_close(t);
@@ -423,8 +411,7 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
     return;
   while (t->chunks.rows->len < plan->chunks->len) {
     const QfsLayoutChunk *planned = next_planned(t);
-    const gboolean fits_patch =
-        may_patch(t, planned->base_max) && (!plan->sparse || MUTATION(hole_patched));
+    const gboolean fits_patch = may_patch(t, planned->base_max) && !plan->sparse;
     if (fits_patch && next_patches(t) < QFS_PATCHES_MAX) {
       add_patch(t);
       continue;

@@ -1,6 +1,5 @@
 /* fairness.c - requests and checks the turns of hosts that compete to write one key. */
 #include "cluster/etcd/coherence/fairness.h"
-#include "storage/mutation.h"
 
 /* A request for a turn to write is ignored after this time, because its host may have died. */
 #define TURN_US G_USEC_PER_SEC
@@ -15,8 +14,7 @@ gboolean etcd_turn_has_come(const EtcdSession *session, const char *key) {
   ETCD_FOR_EACH (turn, session->mirror, table.text)
     if (counts(session, turn) && (first == NULL || turn->revision < first->revision))
       first = turn;
-  return first == NULL || etcd_session_of(first->key) == session->id ||
-         MUTATION(etcd_slow_host_starved);
+  return first == NULL || etcd_session_of(first->key) == session->id;
 }
 
 void etcd_turn_ask(EtcdTurn *turn, const EtcdSession *session, const char *key, EtcdTxn *txn) {

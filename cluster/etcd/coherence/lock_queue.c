@@ -1,7 +1,6 @@
 /* lock_queue.c - creates, orders and deletes the keys of requests that wait for a file lock. */
 #include "cluster/etcd/coherence/lock_queue.h"
 #include "cluster/etcd/coherence/lock_list.h"
-#include "storage/mutation.h"
 
 #define JOIN_AGAIN_US (G_USEC_PER_SEC / 2)
 
@@ -37,7 +36,7 @@ static gboolean has_left(const EtcdLockQueue *queue, const EtcdSlot *place) {
 
 void etcd_lock_queue_step(EtcdLockQueue *queue) {
   ETCD_FOR_EACH (place, session_of(queue)->mirror, ETCD_LOCK_WAITERS)
-    if (has_left(queue, place) && !MUTATION(etcd_lock_waiter_leaked))
+    if (has_left(queue, place))
       etcd_mirror_remove(session_of(queue)->mirror, place);
 }
 
@@ -75,15 +74,14 @@ gboolean etcd_lock_queue_is_first(EtcdLockQueue *queue, EtcdLockWaiter *waiter) 
     if ((first == NULL || place->revision < first->revision) && !has_left(queue, place) &&
         is_available(queue, waiter->number, place))
       first = place;
-  if (first == own || MUTATION(etcd_lock_waiters_unordered))
+  if (first == own)
     return TRUE;
   const gint64 now_us = etcd_now_us(mirror->io);
   if (waiter->ahead != first->revision) {
     waiter->ahead = first->revision;
     waiter->ahead_since_us = now_us;
   }
-  if (now_us >= waiter->ahead_since_us + queue->patience_us &&
-      !MUTATION(etcd_silent_waiter_awaited))
+  if (now_us >= waiter->ahead_since_us + queue->patience_us)
     etcd_mirror_remove(mirror, first);
   return FALSE;
 }

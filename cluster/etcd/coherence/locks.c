@@ -1,7 +1,6 @@
 /* locks.c - publishes this host's file locks in etcd, and detects conflicting and lost locks. */
 #include "cluster/etcd/coherence/locks.h"
 #include "cluster/etcd/coherence/lock_list.h"
-#include "storage/mutation.h"
 
 /* The time that the kernel is given to report the last close of a file. */
 #define CLOSING_US 200000
@@ -159,8 +158,7 @@ static gboolean is_published(EtcdLocks *locks, const File *file) {
 static EtcdCommit *publish(EtcdLocks *locks, const File *file, GBytes *value, EtcdTxn *txn) {
   const EtcdKey key = key_of(locks, file);
   const EtcdSlot *slot = published(locks, file);
-  if (!MUTATION(etcd_lost_lock_restored))
-    etcd_if_revision(txn, ETCD_REVISION_IS, key.text, NULL, slot != NULL ? slot->revision : 0);
+  etcd_if_revision(txn, ETCD_REVISION_IS, key.text, NULL, slot != NULL ? slot->revision : 0);
   if (value != NULL)
     etcd_put(txn->then, key.text, value);
   else
@@ -187,8 +185,6 @@ static gboolean await_commit(EtcdLocks *locks, File *file) {
     etcd_mirror_reach(mirror_of(locks), G_MAXINT64);
   g_clear_pointer(&file->commit, etcd_commit_free);
   file->full_us = status == QFS_NO_SPACE ? etcd_now_us(mirror_of(locks)->io) : 0;
-  if (status == QFS_NO_SPACE && MUTATION(etcd_full_unlock_ends_session))
-    etcd_session_end(locks->commits->session);
   return TRUE;
 }
 
@@ -196,7 +192,7 @@ static void send_changes(EtcdLocks *locks, File *file) {
   EtcdSession *session = locks->commits->session;
   const gboolean is_full = file->full_us != 0 || session->full_us != 0;
   g_autoptr(GBytes) value = value_of(locks, file);
-  if (is_full && value == NULL && !MUTATION(etcd_full_unlock_postponed))
+  if (is_full && value == NULL)
     /* A full etcd refuses every commit, but it accepts a plain deletion. */
     etcd_mirror_remove(session->mirror, published(locks, file));
   else if (etcd_session_may_write(session) &&
@@ -205,7 +201,7 @@ static void send_changes(EtcdLocks *locks, File *file) {
 }
 
 static void publish_changes(EtcdLocks *locks, File *file) {
-  if (file->held->len > 0 && published(locks, file) == NULL && !MUTATION(etcd_lost_lock_kept))
+  if (file->held->len > 0 && published(locks, file) == NULL)
     lose(locks, file);
   if (etcd_now_us(mirror_of(locks)->io) >= file->closing_until_us)
     file->closing_until_us = 0;
@@ -262,7 +258,7 @@ gboolean etcd_locks_prepare_taking(EtcdLocks *locks, guint64 number, const QfsLo
   gboolean is_ready = file == NULL || (!file->is_taking && file->commit == NULL);
   ETCD_FOR_EACH (slot, mirror_of(locks), table.text) {
     QfsLock other;
-    if (!conflicts_with(locks, slot, wanted, &other, NULL) || MUTATION(etcd_abandoned_lock_left))
+    if (!conflicts_with(locks, slot, wanted, &other, NULL))
       continue;
     etcd_mirror_remove(mirror_of(locks), slot);
     is_ready = FALSE;
@@ -279,9 +275,8 @@ EtcdCommit *etcd_locks_begin_taking(EtcdLocks *locks, guint64 number, const QfsL
     g_hash_table_insert(locks->files, &file->number, file);
   }
   const EtcdKey table = etcd_table(ETCD_LOCKS, number);
-  if (!MUTATION(etcd_lock_not_compared))
-    etcd_if_revision(txn, ETCD_REVISION_BELOW, table.text, etcd_end_of(table.text).text,
-                     mirror_of(locks)->applied + 1);
+  etcd_if_revision(txn, ETCD_REVISION_BELOW, table.text, etcd_end_of(table.text).text,
+                   mirror_of(locks)->applied + 1);
   g_autoptr(GArray) list = g_array_copy(file->held);
   etcd_lock_list_set(list, wanted);
   file->is_taking = TRUE;
@@ -294,8 +289,7 @@ void etcd_locks_end_taking(EtcdLocks *locks, guint64 number, const QfsLock *want
   file->is_taking = FALSE;
   if (result == ETCD_TAKING_GRANTED)
     etcd_lock_list_set(file->held, wanted);
-  else if (result == ETCD_TAKING_UNCERTAIN && wanted->mode == QFS_LOCK_SHARED &&
-           !MUTATION(etcd_uncertain_downgrade_undone))
+  else if (result == ETCD_TAKING_UNCERTAIN && wanted->mode == QFS_LOCK_SHARED)
     /* The commit may have replaced exclusive locks, and other hosts may rely on that already. */
     etcd_lock_list_downgrade(file->held, wanted);
   mark_unpublished(NULL, file, locks);
@@ -321,7 +315,7 @@ gboolean etcd_locks_release(EtcdLocks *locks, guint64 number, const QfsLock *ran
 
 void etcd_locks_mark_closing(EtcdLocks *locks, guint64 number) {
   File *file = file_of(locks, number);
-  if (file == NULL || MUTATION(etcd_closing_not_announced))
+  if (file == NULL)
     return;
   file->closing_until_us = etcd_now_us(mirror_of(locks)->io) + CLOSING_US;
   mark_unpublished(NULL, file, locks);

@@ -1,6 +1,5 @@
 /* programs.c - announces this host's running programs in etcd, and finds those of other hosts. */
 #include "cluster/etcd/coherence/programs.h"
-#include "storage/mutation.h"
 
 /* Pause before the next attempt to change an announcement in a full etcd. */
 #define FULL_PAUSE_US (G_USEC_PER_SEC / 4)
@@ -31,8 +30,7 @@ void etcd_programs_clear(EtcdPrograms *programs) {
 /* ---- This host's programs ---- */
 
 static gboolean is_announced(const EtcdSession *session, const File *file) {
-  return file->announced_in != 0 &&
-         (file->announced_in == session->id || MUTATION(etcd_program_not_announced_again));
+  return file->announced_in != 0 && file->announced_in == session->id;
 }
 
 /* Brings one announcement a step closer to its count. Returns TRUE if the file needs no entry
@@ -104,7 +102,6 @@ gboolean etcd_programs_runs_elsewhere(const EtcdPrograms *programs, guint64 numb
 
 void etcd_programs_guard(const EtcdPrograms *programs, guint64 number, EtcdTxn *txn) {
   const EtcdKey table = etcd_table(ETCD_PROGRAMS, number);
-  if (!MUTATION(etcd_program_not_compared))
-    etcd_if_revision(txn, ETCD_REVISION_BELOW, table.text, etcd_end_of(table.text).text,
-                     programs->commits->session->mirror->applied + 1);
+  etcd_if_revision(txn, ETCD_REVISION_BELOW, table.text, etcd_end_of(table.text).text,
+                   programs->commits->session->mirror->applied + 1);
 }

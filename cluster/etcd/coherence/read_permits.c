@@ -2,7 +2,6 @@
  * hosts. */
 #include "cluster/etcd/coherence/read_permits.h"
 #include "cluster/etcd/protocol/codec.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 /* Maximum number of directories on which a host holds read permits. Each read in any other
@@ -83,14 +82,11 @@ static gint64 use_locked(EtcdReadPermits *permits, const char *key, gint64 now_u
     return 0;
   permit->used_us = MAX(permit->used_us, now_us);
   const gint64 left_us = permits->session->valid_until_us - now_us;
-  if (MUTATION(etcd_answer_after_lease))
-    return PROMISE_US;
   return MIN(left_us, PROMISE_US);
 }
 
 static gboolean is_writing_locked(EtcdReadPermits *permits, const char *key) {
-  return g_hash_table_contains(permits->writing, key) &&
-         !MUTATION(etcd_cache_served_during_own_write);
+  return g_hash_table_contains(permits->writing, key);
 }
 
 gboolean etcd_read_permits_cover(EtcdReadPermits *permits, const char *key) {
@@ -262,7 +258,7 @@ static void mark_ending(gpointer directory, gpointer permit, gpointer unused) {
 
 static void acknowledge(EtcdReadPermits *permits) {
   const EtcdReply *reply = etcd_await(&permits->ack);
-  if (reply != NULL && reply->outcome == ETCD_NO_SPACE && !MUTATION(etcd_full_ack_ends_session)) {
+  if (reply != NULL && reply->outcome == ETCD_NO_SPACE) {
     /* A full etcd still accepts deletions. Release all read permits, so that other hosts stop
      * waiting for this host. */
     g_mutex_lock(&permits->lock);

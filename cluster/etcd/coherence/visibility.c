@@ -2,7 +2,6 @@
 #include "cluster/etcd/coherence/visibility.h"
 #include "cluster/etcd/coherence/read_permits.h"
 #include "cluster/etcd/protocol/codec.h"
-#include "storage/mutation.h"
 
 typedef struct {
   gint64 revision, since_us;
@@ -22,8 +21,6 @@ static void hidden_free(gpointer data) {
 
 guint64 etcd_requester_of(const EtcdHead *head) {
   const gboolean has_note = g_bytes_get_size(head->note) > 0;
-  if (MUTATION(etcd_collector_not_awaited))
-    return head->commit.placement;
   return has_note ? head->commit.placement : 0;
 }
 
@@ -33,8 +30,6 @@ void etcd_visibility_clear(EtcdVisibility *visibility) {
 
 void etcd_visibility_add(EtcdVisibility *visibility, GArray *events, const EtcdHead *head) {
   const EtcdMirror *mirror = visibility->session->mirror;
-  if (events == NULL && MUTATION(etcd_missed_commits_visible))
-    return;
   Hidden *hidden = g_new(Hidden, 1);
   *hidden = (Hidden){.revision = mirror->head, .since_us = etcd_now_us(mirror->io)};
   if (events != NULL) {

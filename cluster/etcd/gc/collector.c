@@ -4,7 +4,6 @@
 #include "cluster/etcd/coherence/locks.h"
 #include "cluster/etcd/gc/disposal.h"
 #include "cluster/etcd/values/blobs.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #define SECONDS(n) ((gint64)(n) * G_USEC_PER_SEC)
@@ -103,8 +102,7 @@ static void consider(EtcdCollector *collector, const EtcdRow *row) {
   /* Delete an item only if it has been unused both for long enough and in several collection
    * rounds. Time alone is not enough, because readers cannot pin their data while the machine is
    * paused. */
-  if ((now_us >= unused.since_us + delay_us(collector) && unused.rounds >= ROUNDS_PER_DELAY - 1) ||
-      MUTATION(etcd_gc_without_delay))
+  if (now_us >= unused.since_us + delay_us(collector) && unused.rounds >= ROUNDS_PER_DELAY - 1)
     g_ptr_array_add(collector->disposals,
                     etcd_disposal_new(collector->commits, take_guard(collector), row->key,
                                       row->revision, &collector->blobs));
@@ -126,8 +124,7 @@ static void collect_abandoned_locks(EtcdCollector *collector) {
                               : (Unused){slot->revision, now_us, 0};
     g_hash_table_insert(collector->abandoned_locks, g_strdup(slot->key),
                         g_memdup2(&unused, sizeof unused));
-    if (!is_forced(collector) && now_us < unused.since_us + SECONDS(ABANDONED_LOCKS_S) &&
-        !MUTATION(etcd_abandoned_lock_collected_early))
+    if (!is_forced(collector) && now_us < unused.since_us + SECONDS(ABANDONED_LOCKS_S))
       continue;
     EtcdTxn *txn = etcd_txn_new();
     etcd_guard_add(take_guard(collector), txn);
@@ -172,8 +169,7 @@ static void collect_garbage(EtcdCollector *collector, gboolean on_duty) {
   for (guint i = collector->disposals->len; i-- > 0;) {
     if (!etcd_disposal_step(collector->disposals->pdata[i]))
       continue;
-    if (etcd_disposal_bucket_failed(collector->disposals->pdata[i]) &&
-        !MUTATION(etcd_gc_ignores_bucket_failure))
+    if (etcd_disposal_bucket_failed(collector->disposals->pdata[i]))
       collector->round_fails = collector->is_blocked = TRUE;
     g_ptr_array_remove_index_fast(collector->disposals, i);
   }
@@ -197,7 +193,7 @@ static void compact(EtcdCollector *collector, gboolean low_on_space) {
     etcd_drop(&collector->compaction);
   }
   if (collector->compaction_guard != NULL && collector->compaction_guard->is_done) {
-    if (collector->compaction_guard->reply.succeeded || MUTATION(etcd_compaction_unguarded)) {
+    if (collector->compaction_guard->reply.succeeded) {
       collector->compaction = etcd_future_new(io);
       io->env->compact(io->env, collector->fixed_revision, etcd_future_done, collector->compaction);
     }
@@ -220,8 +216,7 @@ static void compact(EtcdCollector *collector, gboolean low_on_space) {
 /* etcd counts the pages that a compaction has freed only after later writes. While no change is
  * admitted there might be none, so this function makes some. */
 static void touch_database(EtcdCollector *collector) {
-  if (!etcd_is_due(io_of(collector), &collector->touch_us, G_USEC_PER_SEC) ||
-      MUTATION(etcd_freed_space_not_counted))
+  if (!etcd_is_due(io_of(collector), &collector->touch_us, G_USEC_PER_SEC))
     return;
   EtcdTxn *txn = etcd_txn_new();
   etcd_put(txn->then, ETCD_TOUCHED, qfs_bytes_none());
@@ -238,7 +233,7 @@ static gint64 grace_s(const EtcdCollector *collector) {
  * those that the last pass has kept. Revisions give their age, because clocks may be wrong. */
 static void schedule_tombstones(EtcdCollector *collector, const EtcdSpace *space) {
   const EtcdKeptTombstones *kept = &collector->tombstones.kept;
-  const gboolean is_low = etcd_space_is_low(space) && !MUTATION(etcd_tombstones_kept_when_low);
+  const gboolean is_low = etcd_space_is_low(space);
   const gboolean is_crowded = is_low && etcd_space_is_substantial(space, kept->bytes);
   const gint64 pause_us = is_crowded ? 0 : (gint64)kept->count * PAUSE_PER_TOMBSTONE_US;
   gint64 period_us = SECONDS(CLAMP(grace_s(collector) / 4, 1, 3600));
@@ -291,8 +286,7 @@ static void end_command(EtcdCollector *collector) {
 
 void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space) {
   const gboolean on_duty = etcd_collector_is_on_duty(collector);
-  collector->needs_blob_space = etcd_space_is_low(space) && !etcd_has_bucket(io_of(collector)) &&
-                                !MUTATION(etcd_garbage_kept_when_low);
+  collector->needs_blob_space = etcd_space_is_low(space) && !etcd_has_bucket(io_of(collector));
   collect_garbage(collector, on_duty);
   if (on_duty)
     compact(collector, etcd_space_is_low(space));

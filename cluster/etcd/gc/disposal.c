@@ -7,7 +7,6 @@
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/values/blobs.h"
 #include "cluster/etcd/values/pins.h"
-#include "storage/mutation.h"
 
 #define REGIONS_AT_ONCE 16
 #define DELETES_AT_ONCE 4
@@ -178,8 +177,7 @@ static void queue_unreferenced_blobs(EtcdDisposal *disposal, const EtcdReply *re
     const EtcdRow *row = etcd_row(reply, i, 0);
     g_autofree EtcdRegion *region = etcd_region_decode(0, row != NULL ? row->value : NULL);
     const char *name = disposal->listed->pdata[i];
-    if (region != NULL &&
-        (!etcd_region_has_blob(region, name) || MUTATION(etcd_referenced_blob_deleted)))
+    if (region != NULL && !etcd_region_has_blob(region, name))
       g_ptr_array_add(disposal->to_delete, g_strdup(name));
   }
   g_ptr_array_remove_range(disposal->listed, 0, reply->ranges->len);
@@ -209,8 +207,6 @@ static void next_blobs(EtcdDisposal *disposal, const EtcdReply *reply) {
 static void sweep_session(EtcdDisposal *disposal, const EtcdReply *reply) {
   disposal->in_bucket = etcd_counter_read(etcd_row(reply, 0, 0)->value) != 0;
   disposal->next = next_blobs;
-  if (MUTATION(etcd_dead_session_blobs_leaked))
-    disposal->next = remove_key;
 }
 
 /* ---- Starting and advancing a deletion ---- */

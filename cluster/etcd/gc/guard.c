@@ -1,10 +1,8 @@
 /* guard.c - the conditions of a deletion by background work. See guard.h. */
 #include "cluster/etcd/gc/guard.h"
-#include "storage/mutation.h"
 
 EtcdGuard etcd_guard_take(const EtcdSession *session, const EtcdSettings *settings) {
-  const gboolean is_full =
-      session->id == 0 && session->full_us != 0 && !MUTATION(etcd_full_etcd_stops_collection);
+  const gboolean is_full = session->id == 0 && session->full_us != 0;
   return (EtcdGuard){session->id, is_full, settings->revision};
 }
 
@@ -14,9 +12,8 @@ gboolean etcd_guard_equal(EtcdGuard a, EtcdGuard b) {
 
 void etcd_guard_add(EtcdGuard guard, EtcdTxn *txn) {
   /* The session's epoch does not matter, because a full etcd may keep the host from raising it. */
-  if (!guard.is_full && !MUTATION(etcd_collection_without_session))
+  if (!guard.is_full)
     etcd_if_revision(txn, ETCD_REVISION_ABOVE, etcd_key(ETCD_GUARDS, guard.session).text, NULL, 0);
-  if (!MUTATION(etcd_collection_with_old_settings))
-    etcd_if_revision(txn, ETCD_REVISION_BELOW, ETCD_SETTINGS, etcd_end_of(ETCD_SETTINGS).text,
-                     guard.settings_revision + 1);
+  etcd_if_revision(txn, ETCD_REVISION_BELOW, ETCD_SETTINGS, etcd_end_of(ETCD_SETTINGS).text,
+                   guard.settings_revision + 1);
 }

@@ -2,7 +2,6 @@
 #include "cluster/etcd/gc/ownership.h"
 #include "cluster/etcd/protocol/format.h"
 #include "cluster/etcd/values/blobs.h"
-#include "storage/mutation.h"
 
 #define CHECKS_PER_DELAY 4
 #define PERIOD_US_MAX ((gint64)15 * G_USEC_PER_SEC)
@@ -153,18 +152,17 @@ static gboolean is_claimed_by(const EtcdOwnership *ownership, guint64 generation
 static QfsOwnership judge(const EtcdOwnership *ownership, guint64 generation,
                           const EtcdReply *reply) {
   /* A generation that began with a takeover of another folder has no claim in this one. */
-  const gboolean is_foreign = ownership->claims->len > 0 && !is_claimed_by(ownership, generation) &&
-                              !MUTATION(etcd_takeover_applies_to_any_folder);
+  const gboolean is_foreign = ownership->claims->len > 0 && !is_claimed_by(ownership, generation);
   QfsOwnership state = is_foreign ? QFS_OWNERSHIP_COPY : QFS_OWNERSHIP_OWNER;
   for (guint i = 0; i < ownership->claims->len; i++) {
     const EtcdClaim *claim = listed(ownership, i);
-    if (claim->generation > generation && !MUTATION(etcd_takeover_unnoticed))
+    if (claim->generation > generation)
       state = ownership->has_passed ? QFS_OWNERSHIP_SUPERSEDED : QFS_OWNERSHIP_COPY;
     else if (claim->generation != generation)
       continue;
     else if (claim->revision == ETCD_DISPUTE_REVISION)
       state = QFS_OWNERSHIP_DISPUTED;
-    else if (!holds(claim, reply) && !MUTATION(etcd_claim_not_verified))
+    else if (!holds(claim, reply))
       state = QFS_OWNERSHIP_COPY;
   }
   return state;
@@ -192,7 +190,7 @@ static void conclude(EtcdOwnership *ownership, const EtcdReply *reply) {
   ownership->state = judge(ownership, generation, reply);
   ownership->is_known = TRUE;
   enter(ownership, ETCD_CHECK_IDLE, NULL);
-  if (ownership->config->is_read_only && !MUTATION(etcd_read_only_host_claims))
+  if (ownership->config->is_read_only)
     return;
   if (ownership->state == QFS_OWNERSHIP_OWNER) {
     ownership->has_passed = TRUE;
@@ -204,7 +202,7 @@ static void conclude(EtcdOwnership *ownership, const EtcdReply *reply) {
     etcd_note_loss(io, "another etcd cluster has taken over the store; unmount the store and mount "
                        "it with the endpoints of that cluster");
   } else if (ownership->state == QFS_OWNERSHIP_COPY && ownership->has_passed &&
-             is_claimed_by(ownership, generation) && !MUTATION(etcd_dispute_not_recorded)) {
+             is_claimed_by(ownership, generation)) {
     ownership->state = QFS_OWNERSHIP_DISPUTED;
     post_claim(io, (EtcdClaim){generation, ETCD_DISPUTE_REVISION, 0});
   }
@@ -235,8 +233,7 @@ void etcd_ownership_step(EtcdOwnership *ownership) {
 void etcd_ownership_close(EtcdOwnership *ownership) {
   const EtcdClaim last = claim_of_head(ownership->mirror, ownership->newest.generation);
   if (ownership->has_passed && ownership->state == QFS_OWNERSHIP_OWNER &&
-      ownership->mirror->io->loss == NULL && last.revision > ownership->newest.revision &&
-      !MUTATION(etcd_no_claim_at_unmount))
+      ownership->mirror->io->loss == NULL && last.revision > ownership->newest.revision)
     post_claim(ownership->mirror->io, last);
 }
 

@@ -3,7 +3,6 @@
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/protocol/trash_row.h"
 #include "cluster/etcd/values/blobs.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
@@ -162,7 +161,7 @@ static EtcdFuture *send_entry(Check *check) {
 
 static void take_entry(Check *check, const EtcdReply *reply) {
   /* An entry that has just been written was checked by its writer. */
-  if (revision_of(reply, 0) != check->revision && !MUTATION(etcd_scrub_judges_old_entry))
+  if (revision_of(reply, 0) != check->revision)
     return;
   g_autofree char *place = read_place(value_of(reply, 2));
   g_autofree char *file = qfs_record_is_link(check->record) ? qfs_record_link_target(check->record)
@@ -259,8 +258,7 @@ static void take_blob(Check *check, const EtcdReply *reply) {
   g_autoptr(GBytes) bytes =
       etcd_blob_bytes(reply, check->region->place[check->first].offset, length_to_read(check));
   check->blob_fault = bytes == NULL ? "missing or too short" : "corrupt";
-  if (bytes != NULL && (has_right_checksums(check, g_bytes_get_data(bytes, NULL)) ||
-                        MUTATION(etcd_scrub_skips_checksums)))
+  if (bytes != NULL && has_right_checksums(check, g_bytes_get_data(bytes, NULL)))
     next_chunks(check);
   else
     go_to(check, &confirm_blob);
@@ -292,8 +290,7 @@ static EtcdFuture *send_confirmation(Check *check) {
 static void take_confirmation(Check *check, const EtcdReply *reply) {
   const EtcdKey name = blob_name(check);
   g_autofree EtcdRegion *region = etcd_region_decode(0, value_of(reply, 2));
-  if ((is_in_use(check, reply) && region != NULL && etcd_region_has_blob(region, name.text)) ||
-      MUTATION(etcd_scrub_reports_collected_blob))
+  if (is_in_use(check, reply) && region != NULL && etcd_region_has_blob(region, name.text))
     add_problem(check, "the %s%s is %s",
                 etcd_blob_is_in_bucket(name.text) ? "S3 object " : "etcd key " ETCD_BLOBS,
                 name.text, check->blob_fault);
@@ -371,8 +368,7 @@ static void check_link_count(Check *check) {
   const Links *links = g_hash_table_lookup(check->scrub->links, &check->number);
   const guint count = links != NULL ? links->count : 0;
   if (qfs_key_is_in(check->key, QFS_LINK_DIR) && count != check->record->attr.nlink &&
-      (check->revision <= check->scrub->begun_revision ||
-       MUTATION(etcd_scrub_counts_changed_links)))
+      check->revision <= check->scrub->begun_revision)
     add_problem(check, "its link count is %u, but it has %u name%s", check->record->attr.nlink,
                 count, count == 1 ? "" : "s");
 }
@@ -447,8 +443,7 @@ static const Step check_trash_entry = {send_trash_entry, take_trash_entry};
 
 static void begin_trash_entry(Check *check, const EtcdRow *row) {
   check->key = etcd_trash_key_parse(row->key, &check->until);
-  if (!MUTATION(etcd_scrub_skips_trash))
-    go_to(check, &check_trash_entry);
+  go_to(check, &check_trash_entry);
 }
 
 /* ---- Running the checks ---- */

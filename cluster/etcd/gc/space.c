@@ -1,7 +1,6 @@
 /* space.c - turns measurements of etcd's size into a credit of bytes for this host. */
 #include "cluster/etcd/gc/space.h"
 #include "cluster/etcd/log/session.h"
-#include "storage/mutation.h"
 
 /* These shares of the limit are in eightieths, which are percentages of a large quota. */
 #define LIMIT_SHARE 80
@@ -46,20 +45,15 @@ static guint64 write_quota(const EtcdSpace *space) {
  * above a mere guess. That guess applies once etcd has had ample time to report its quota. */
 static guint64 store_quota(const EtcdSpace *space) {
   const guint64 quota = qfs_etcd_lower_quota(space->reported_quota, saved_quota(space));
-  if (MUTATION(etcd_quota_option_discards))
-    return write_quota(space);
   if (quota != 0)
     return quota;
-  if (etcd_now_us(space->mirror->io) < space->guess_from_us &&
-      !MUTATION(etcd_quota_guessed_at_once))
+  if (etcd_now_us(space->mirror->io) < space->guess_from_us)
     return qfs_setting_table[QFS_SETTING_ETCD_QUOTA].range.max;
   return MAX(space->own_quota, QFS_ETCD_QUOTA_DEFAULT);
 }
 
 static gint64 share_of(guint64 quota, guint share) {
   guint64 limit = qfs_etcd_usable_bytes(quota);
-  if (MUTATION(etcd_compaction_copies_ignored))
-    limit = quota / 100 * 80;
   return (gint64)(limit * share / LIMIT_SHARE);
 }
 
@@ -96,7 +90,7 @@ static gboolean cannot_compact(const EtcdSpace *space) {
 /* Returns the rate at which the space above SLOW_SHARE lasts until garbage has been freed. */
 static gint64 slow_bytes_per_second(const EtcdSpace *space) {
   const gint64 usual = share_of_limit(space, SLOW_SHARE_PER_SECOND);
-  if (!cannot_compact(space) || MUTATION(etcd_auto_compaction_not_awaited))
+  if (!cannot_compact(space))
     return usual;
   const gint64 lasting = share_of_limit(space, LIMIT_SHARE - SLOW_SHARE) / AUTO_COMPACTION_S;
   return MIN(usual, MAX(lasting, SLOW_BYTES_PER_SECOND_MIN));
@@ -139,8 +133,7 @@ void etcd_space_step(EtcdSpace *space) {
     else if (is_new)
       add_credit(space, kind, MAX(space->usage.measured_us - previous.measured_us, 0));
   }
-  if (!is_measured(space) || bytes_below(space, LIMIT_SHARE) > 0 ||
-      MUTATION(etcd_quota_not_reserved))
+  if (!is_measured(space) || bytes_below(space, LIMIT_SHARE) > 0)
     space->at_limit_us = 0;
   else if (space->at_limit_us == 0)
     space->at_limit_us = space->usage.measured_us;
@@ -151,12 +144,10 @@ gboolean etcd_space_is_low(const EtcdSpace *space) {
 }
 
 gboolean etcd_space_admits_trash(const EtcdSpace *space) {
-  return store_bytes_below(space, TRASH_SHARE) > 0 || MUTATION(etcd_trash_grows_when_half_full);
+  return store_bytes_below(space, TRASH_SHARE) > 0;
 }
 
 guint64 etcd_space_trash_budget(const EtcdSpace *space) {
-  if (MUTATION(etcd_trash_has_no_share))
-    return G_MAXUINT64;
   return (guint64)store_bytes_below(space, LIMIT_SHARE) / TRASH_DIVISOR;
 }
 
@@ -185,7 +176,7 @@ gboolean etcd_space_fits(const EtcdSpace *space, guint64 bytes) {
 gboolean etcd_space_has_credit(const EtcdSpace *space, EtcdGrowth kind) {
   if (kind == ETCD_GROWTH_DATA ? etcd_space_is_at_limit(space) : etcd_space_is_exhausted(space))
     return FALSE;
-  return !is_measured(space) || space->credit[kind].bytes > 0 || MUTATION(etcd_writers_not_slowed);
+  return !is_measured(space) || space->credit[kind].bytes > 0;
 }
 
 void etcd_space_charge(EtcdSpace *space, EtcdGrowth kind, gsize bytes) {

@@ -1,7 +1,6 @@
 /* tombstones.c - scans the tombstones in etcd and deletes the expired ones in batches. */
 #include "cluster/etcd/gc/tombstones.h"
 #include "cluster/etcd/protocol/codec.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -47,7 +46,7 @@ static void add_removal(EtcdPurge *purge, const EtcdRow *row, const QfsRecord *t
   etcd_delete(purge->txn->then, row->key, NULL);
   if (may_be_automatic(tombstone, clock))
     purge->timestamp = MAX(purge->timestamp, tombstone->timestamp);
-  if (tombstone->number != 0 && !MUTATION(etcd_directory_tombstone_early)) {
+  if (tombstone->number != 0) {
     g_autofree char *dir = qfs_dir_text(tombstone->number);
     const EtcdKey table = etcd_directory_table(ETCD_TOMBSTONES, dir);
     etcd_if_revision(purge->txn, ETCD_REVISION_IS, table.text, etcd_end_of(table.text).text, 0);

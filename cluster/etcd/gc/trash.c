@@ -3,7 +3,6 @@
 #include "cluster/etcd/log/commit.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/values/blobs.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -80,8 +79,6 @@ static guint64 setting(const EtcdTrash *trash, QfsSetting which) {
 
 static guint64 chunk_budget(const EtcdTrash *trash) {
   const guint64 size = setting(trash, QFS_SETTING_HISTORY_SIZE);
-  if (MUTATION(etcd_trash_ignores_history_size))
-    return G_MAXUINT64;
   return size != 0 ? size : G_MAXUINT64;
 }
 
@@ -92,8 +89,6 @@ static gboolean exceeds_budget(const EtcdTrash *trash, EtcdTrashSize size) {
 
 static gboolean is_expired(const EtcdTrash *trash, gint64 time_ns) {
   const gint64 history_s = (gint64)setting(trash, QFS_SETTING_HISTORY);
-  if (MUTATION(etcd_trash_never_expires))
-    return FALSE;
   return history_s == 0 ||
          (etcd_store_clock_is_known(trash->clock) &&
           (etcd_store_clock_now_ns(trash->clock) - time_ns) / NS_PER_S >= history_s);
@@ -101,8 +96,7 @@ static gboolean is_expired(const EtcdTrash *trash, gint64 time_ns) {
 
 static gboolean is_pinned(const EtcdTrash *trash) {
   const EtcdKey pins = etcd_object_table(ETCD_PINS, ETCD_TRASH_PIN);
-  return etcd_mirror_next(mirror_of(trash), pins.text, NULL) != NULL &&
-         !MUTATION(etcd_trash_pin_ignored);
+  return etcd_mirror_next(mirror_of(trash), pins.text, NULL) != NULL;
 }
 
 /* Works without the entry's inline data. `with_chunks` is FALSE to count only the record. */
@@ -333,8 +327,7 @@ static void keep(EtcdTrash *trash, const QfsRecord *entry, gboolean in_bucket) {
 static gboolean is_within(EtcdTrashBound bound, const QfsRecord *entry) {
   return entry->seq <= bound.seen ||
          (entry->seq <= bound.until &&
-          (qfs_is_expiry_mark(entry) || qfs_trash_entry_time(entry) <= bound.time_ns ||
-           MUTATION(etcd_late_command_empties_more)));
+          (qfs_is_expiry_mark(entry) || qfs_trash_entry_time(entry) <= bound.time_ns));
 }
 
 static void note_for_mark(EtcdTrashSweep *sweep, const QfsRecord *row, gboolean is_over) {
@@ -383,7 +376,7 @@ static void judge(EtcdTrash *trash, const EtcdRow *row) {
 static void write_mark(EtcdTrash *trash) {
   const gint64 time_ns = trash->expired.time_ns + QFS_REMOVAL_PAUSE_NS;
   if (trash->expired.until == 0 || trash->sweep->unexpired_ns >= time_ns ||
-      trash->space->usage.has_alarm || MUTATION(etcd_cut_removal_not_marked))
+      trash->space->usage.has_alarm)
     return;
   g_autoptr(QfsRecord) mark = qfs_loss_new_range(QFS_RANGE_OF_STORE, QFS_START_OF_TIME, time_ns);
   mark->seq = trash->expired.until;
@@ -424,8 +417,7 @@ static struct EtcdTrashCut choose_cut(const EtcdTrash *trash) {
   guint64 budget = etcd_space_trash_budget(trash->space);
   if (sweep->summary.size.etcd_bytes > budget)
     budget -= budget / SLACK_DIVISOR;
-  if (!MUTATION(etcd_trash_cut_in_name_order))
-    g_array_sort(sweep->kept, newest_first);
+  g_array_sort(sweep->kept, newest_first);
   EtcdTrashSize size = {0};
   for (guint i = 0; i < sweep->kept->len; i++) {
     const Kept *kept = &g_array_index(sweep->kept, Kept, i);
@@ -482,8 +474,7 @@ static void begin_sweep(EtcdTrash *trash, gboolean is_on_duty) {
   const EtcdGuard guard = etcd_guard_take(trash->clock->session, trash->settings);
   if (!etcd_guard_equal(guard, trash->cut.guard))
     trash->cut = (struct EtcdTrashCut){0};
-  const gboolean may_delete =
-      is_on_duty || trash->emptying.until != 0 || MUTATION(etcd_measuring_deletes);
+  const gboolean may_delete = is_on_duty || trash->emptying.until != 0;
   EtcdTrashSweep *sweep = trash->sweep = g_new(EtcdTrashSweep, 1);
   *sweep = (EtcdTrashSweep){.head = mirror_of(trash)->head,
                             .command_us = trash->command_us,
@@ -562,7 +553,7 @@ static void send_batch(EtcdTrash *trash) {
   const EtcdKey pins = etcd_object_table(ETCD_PINS, ETCD_TRASH_PIN);
   etcd_guard_add(sweep->guard, sweep->batch);
   /* The mirror may not show a new pin yet. */
-  if (sweep->discards > 0 && !MUTATION(etcd_trash_pin_ignored))
+  if (sweep->discards > 0)
     etcd_if_revision(sweep->batch, ETCD_REVISION_IS, pins.text, etcd_end_of(pins.text).text, 0);
   sweep->future = etcd_send(io_of(trash), g_steal_pointer(&sweep->batch));
 }

@@ -1,7 +1,6 @@
 /* commit.c - sends commits, and determines their outcome from the reply or from the watch. */
 #include "cluster/etcd/log/commit.h"
 #include "cluster/etcd/protocol/codec.h"
-#include "storage/mutation.h"
 
 GBytes *etcd_head_encode(const EtcdHead *head) {
   GByteArray *out = g_byte_array_new();
@@ -104,8 +103,6 @@ static gboolean is_fenced(const EtcdCommit *commit) {
  * because the commit may have succeeded unnoticed. */
 static QfsStatus unless_missed(const EtcdCommit *commit, QfsStatus status) {
   const gboolean has_missed = commit->gaps != commit->session->mirror->gaps;
-  if (MUTATION(etcd_retry_after_watch_gap))
-    return status;
   return has_missed ? QFS_UNKNOWN : status;
 }
 
@@ -126,14 +123,12 @@ gboolean etcd_commit_await(EtcdCommit *commit, QfsStatus *out) {
     return etcd_mirror_await(mirror, &commit->future) != NULL;
   case ETCD_UNKNOWN:
     *out = unless_missed(commit, QFS_STALE);
-    if (is_fenced(commit) || MUTATION(etcd_retry_without_fence))
+    if (is_fenced(commit))
       return TRUE;
     etcd_session_fence(commit->session);
     return FALSE;
   case ETCD_NO_SPACE:
     *out = unless_missed(commit, QFS_NO_SPACE);
-    if (MUTATION(etcd_applied_write_reported_no_space))
-      return TRUE;
     return etcd_mirror_confirm(mirror, commit->future->done_us);
   case ETCD_TOO_BIG:
     *out = QFS_TOO_BIG;

@@ -3,7 +3,6 @@
 #include "cluster/etcd/log/mirror.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/protocol/format.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -48,8 +47,6 @@ void etcd_mirror_note_new_directory(EtcdMirror *mirror, guint64 number, gint64 r
 /* All keys of a new directory are cached as long as no entry from its lifetime was evicted. */
 const EtcdSlot *etcd_mirror_get_uncached(EtcdMirror *mirror, guint64 directory) {
   const EtcdSlot *created = etcd_mirror_get(mirror, etcd_key(NEW_DIRECTORIES, directory).text);
-  if (MUTATION(etcd_new_directory_trusted_after_eviction))
-    return created;
   return created != NULL && (mirror->cache.evicted_revision < created->revision) ? created : NULL;
 }
 
@@ -118,7 +115,7 @@ static gboolean is_in_history(const EtcdMirror *mirror, const EtcdFuture *future
 }
 
 void etcd_mirror_guard(const EtcdMirror *mirror, EtcdTxn *txn) {
-  if (mirror->witness != 0 && !MUTATION(etcd_restore_accepts_commit))
+  if (mirror->witness != 0)
     etcd_if_revision(txn, ETCD_REVISION_ABOVE, etcd_key(ETCD_WITNESSES, mirror->witness).text, NULL,
                      mirror->head - 1);
 }
@@ -150,8 +147,7 @@ static void on_events(EtcdOutcome outcome, const GArray *events, gpointer data) 
   if (revision <= mirror->applied || mirror->io->loss != NULL)
     return;
   const EtcdRow *head = etcd_event_of(events, etcd_mirror_head_key(mirror));
-  if (head != NULL && !is_known_head(mirror, head->before) &&
-      !MUTATION(etcd_restore_unnoticed_by_watch)) {
+  if (head != NULL && !is_known_head(mirror, head->before)) {
     note_restore(mirror);
     mirror->io->wake(mirror->io->user_data);
     return;
@@ -169,8 +165,7 @@ static void reload_mirror(EtcdMirror *mirror) {
   if (mirror->reload == NULL) {
     EtcdTxn *txn = etcd_txn_new();
     etcd_get(txn->then, ETCD_HOSTS, etcd_end_of(ETCD_HOSTS).text);
-    if (!MUTATION(etcd_restore_unnoticed_by_reload))
-      etcd_mirror_guard(mirror, txn);
+    etcd_mirror_guard(mirror, txn);
     etcd_get(txn->otherwise, ETCD_FORMAT_KEY, NULL);
     mirror->reload = etcd_send(mirror->io, txn);
   }
@@ -193,10 +188,8 @@ static void reload_mirror(EtcdMirror *mirror) {
   etcd_drop(&mirror->reload);
   if (mirror->head == previous_head)
     return;
-  if (!MUTATION(etcd_cache_kept_over_gap)) {
-    etcd_cache_clear(&mirror->cache);
-    etcd_cache_init(&mirror->cache, mirror->io->env->cache_bytes);
-  }
+  etcd_cache_clear(&mirror->cache);
+  etcd_cache_init(&mirror->cache, mirror->io->env->cache_bytes);
   mirror->cache.evicted_revision = mirror->head;
   mirror->gaps++;
   mirror->on_applied(NULL, mirror->io->user_data);
@@ -226,7 +219,7 @@ void etcd_mirror_step(EtcdMirror *mirror) {
 gboolean etcd_mirror_reach(EtcdMirror *mirror, gint64 revision) {
   if (mirror->applied != 0 && mirror->applied >= revision)
     return TRUE;
-  if (mirror->restart_watch_us == G_MAXINT64 && !MUTATION(etcd_stalled_watch_kept))
+  if (mirror->restart_watch_us == G_MAXINT64)
     mirror->restart_watch_us = etcd_now_us(mirror->io) + (STALL_US << mirror->stalls);
   return FALSE;
 }
@@ -260,17 +253,13 @@ EtcdFuture *etcd_mirror_ask(EtcdMirror *mirror, EtcdTxn *txn) {
 const EtcdReply *etcd_mirror_await(EtcdMirror *mirror, EtcdFuture **future) {
   const EtcdReply *reply = etcd_await_ok(future);
   gboolean awaits_watch = TRUE;
-  if (MUTATION(etcd_watch_not_awaited))
-    awaits_watch = FALSE;
   if (reply == NULL || !etcd_mirror_reach(mirror, awaits_watch ? etcd_head_of(reply) : 0))
     return NULL;
-  if (!is_in_history(mirror, *future) && awaits_watch && !MUTATION(etcd_restore_unnoticed_by_read))
+  if (!is_in_history(mirror, *future) && awaits_watch)
     note_restore(mirror);
   if (mirror->io->loss != NULL)
     return NULL;
   gint64 at_us = (*future)->sent_us;
-  if (MUTATION(etcd_confirmed_at_reply))
-    at_us = (*future)->done_us;
   if (at_us > mirror->confirmed_us)
     mirror->confirmed_us = at_us;
   return reply;
@@ -291,9 +280,9 @@ gboolean etcd_mirror_confirm(EtcdMirror *mirror, gint64 since_us) {
 void etcd_mirror_learn(EtcdMirror *mirror, const EtcdReply *reply, const char *key,
                        const EtcdRow *row) {
   const gint64 head = etcd_head_of(reply);
-  if (mirror->cache.evicted_revision > head && !MUTATION(etcd_stale_reply_cached_after_eviction))
+  if (mirror->cache.evicted_revision > head)
     return;
-  if (etcd_cache_get(&mirror->cache, key) == NULL || MUTATION(etcd_stale_reply_overwrites_cache))
+  if (etcd_cache_get(&mirror->cache, key) == NULL)
     etcd_cache_put(&mirror->cache, key, row != NULL ? row->value : NULL,
                    row != NULL ? row->revision : head);
 }

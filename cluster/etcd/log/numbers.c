@@ -7,7 +7,6 @@
  */
 #include "cluster/etcd/log/numbers.h"
 #include "cluster/etcd/protocol/schema.h"
-#include "storage/mutation.h"
 
 #define BLOCK 1024
 
@@ -34,10 +33,7 @@ void etcd_numbers_step(EtcdNumbers *numbers) {
     EtcdTxn *txn = etcd_txn_new();
     etcd_put(txn->then, ETCD_NUMBERS, qfs_bytes_none());
     etcd_get(txn->then, ETCD_NUMBERS, NULL);
-    if (MUTATION(etcd_numbers_not_witnessed))
-      numbers->future = etcd_send(session->mirror->io, txn);
-    else
-      numbers->future = etcd_commit_detach(etcd_commit_send(numbers->commits, txn, NULL));
+    numbers->future = etcd_commit_detach(etcd_commit_send(numbers->commits, txn, NULL));
   }
   if (numbers->future->reply.outcome == ETCD_NO_SPACE)
     numbers->full_us = numbers->future->sent_us;
@@ -50,9 +46,8 @@ void etcd_numbers_step(EtcdNumbers *numbers) {
       etcd_drop(&numbers->future);
     return;
   }
-  if (!MUTATION(etcd_numbers_not_witnessed))
-    if (!etcd_mirror_reach(session->mirror, reply->revision))
-      return;
+  if (!etcd_mirror_reach(session->mirror, reply->revision))
+    return;
   numbers->has_reserved = TRUE;
   g_mutex_lock(&numbers->lock);
   numbers->spare = QFS_ROOT_NUMBER + 1 + (guint64)(etcd_row(reply, 0, 0)->version - 1) * BLOCK;

@@ -2,7 +2,6 @@
  * commits. */
 #include "cluster/etcd/log/session.h"
 #include "cluster/etcd/protocol/codec.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -68,8 +67,6 @@ static void ask_for_lease(EtcdSession *session) {
 static void extend(EtcdSession *session, const EtcdFuture *future) {
   const gint64 ttl_us = future->reply.ttl_s * G_USEC_PER_SEC;
   gint64 from_us = future->sent_us;
-  if (MUTATION(etcd_lease_from_reply))
-    from_us = future->done_us;
   if (session->lease == 0)
     session->lease = future->reply.lease;
   session->full_us = 0;
@@ -92,9 +89,8 @@ static gboolean mirror_keeps_up(EtcdSession *session) {
     return FALSE;
   const EtcdRow *guard;
   for (guint i = 0; (guard = etcd_row(reply, 0, i)) != NULL; i++)
-    if (!MUTATION(etcd_renewal_without_guards))
-      if (!etcd_mirror_reach(session->mirror, guard->revision))
-        return FALSE;
+    if (!etcd_mirror_reach(session->mirror, guard->revision))
+      return FALSE;
   etcd_drop(&session->all_guards_future);
   return TRUE;
 }
@@ -202,8 +198,7 @@ static void write_guard(EtcdSession *session) {
   etcd_mirror_reach(session->mirror, G_MAXINT64);
   if (reply->outcome == ETCD_OK && !reply->succeeded && session->id == 0)
     check_format(session, reply);
-  if (reply->outcome == ETCD_NO_SPACE && session->id != 0 &&
-      !MUTATION(etcd_full_fence_ends_session)) {
+  if (reply->outcome == ETCD_NO_SPACE && session->id != 0) {
     session->full_us = session->guard_future->sent_us;
     etcd_await_ok(&session->guard_future);
   } else if (reply->outcome != ETCD_OK) {
@@ -248,9 +243,8 @@ gboolean etcd_session_may_write(const EtcdSession *session) {
 }
 
 void etcd_session_guard(const EtcdSession *session, EtcdTxn *txn) {
-  if (!MUTATION(etcd_guard_skipped))
-    etcd_if_value(txn, ETCD_VALUE_IS, etcd_session_key(session, ETCD_GUARDS).text,
-                  etcd_counter_new(session->epoch));
+  etcd_if_value(txn, ETCD_VALUE_IS, etcd_session_key(session, ETCD_GUARDS).text,
+                etcd_counter_new(session->epoch));
 }
 
 void etcd_session_fence(EtcdSession *session) {

@@ -1,6 +1,5 @@
 /* settings.c - reads the store's settings from the mirror, and builds the writes that save them. */
 #include "cluster/etcd/log/settings.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -22,8 +21,6 @@ static void load(EtcdSettings *settings) {
   settings->current = (QfsSettings){0};
   settings->revision = 0;
   settings->damaged = NULL;
-  if (MUTATION(etcd_unsaved_option_applies))
-    settings->current = settings->config->settings;
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++) {
     const EtcdSlot *slot = etcd_mirror_find(settings->mirror, key_of(i).text);
     if (slot != NULL && qfs_setting_applies(i, TRUE))
@@ -32,8 +29,6 @@ static void load(EtcdSettings *settings) {
   /* Another version may have settings that this one does not know. */
   ETCD_FOR_EACH (slot, settings->mirror, ETCD_SETTINGS)
     settings->revision = MAX(settings->revision, slot->revision);
-  if (MUTATION(etcd_option_overrides_setting))
-    qfs_settings_merge(&settings->current, &settings->config->settings);
 }
 
 void etcd_settings_init(EtcdSettings *settings, const EtcdMirror *mirror,
@@ -56,7 +51,7 @@ void etcd_settings_put(const EtcdMirror *unless_in, EtcdTxn *txn, const QfsSetti
     if (!changes->is_set[i] || !qfs_setting_applies(i, TRUE) ||
         (unless_in != NULL && etcd_mirror_find(unless_in, key.text) != NULL))
       continue;
-    if (unless_in != NULL && !MUTATION(etcd_setting_filled_twice))
+    if (unless_in != NULL)
       etcd_if_revision(txn, ETCD_REVISION_IS, key.text, NULL, 0);
     char *text = qfs_settings_text(changes, i);
     etcd_put(txn->then, key.text, g_bytes_new_take(text, strlen(text)));

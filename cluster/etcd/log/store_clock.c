@@ -1,7 +1,6 @@
 /* store_clock.c - publishes and follows the store's clock. See store_clock.h. */
 #include "cluster/etcd/log/store_clock.h"
 #include "cluster/etcd/protocol/codec.h"
-#include "storage/mutation.h"
 
 /* Every session writes a sample at least this often, which corrects the drift. */
 #define PERIOD_US (G_GINT64_CONSTANT(30) * G_USEC_PER_SEC)
@@ -52,14 +51,11 @@ void etcd_store_clock_clear(EtcdStoreClock *clock) {
 }
 
 gint64 etcd_store_clock_now_ns(const EtcdStoreClock *clock) {
-  if (MUTATION(etcd_wall_clock_used))
-    return wall_us(clock) * 1000;
   return (monotonic_us(clock) + clock->offset_us) * 1000;
 }
 
 gboolean etcd_store_clock_is_known(const EtcdStoreClock *clock) {
-  return clock->session->id != 0 && clock->session_id == clock->session->id &&
-         (clock->is_set || MUTATION(etcd_clock_used_before_answer));
+  return clock->session->id != 0 && clock->session_id == clock->session->id && clock->is_set;
 }
 
 gboolean etcd_store_clock_is_ready(const EtcdStoreClock *clock) {
@@ -141,15 +137,12 @@ typedef struct {
 } Others;
 
 static gboolean is_answer(const EtcdStoreClock *clock, const Sample *sample) {
-  return sample->is_set && clock->asked_revision != 0 &&
-         (sample->revision >= clock->asked_revision || MUTATION(etcd_old_sample_is_an_answer));
+  return sample->is_set && clock->asked_revision != 0 && sample->revision >= clock->asked_revision;
 }
 
 /* Unless the sample says so, the seat shows whether a session is read-only, because read-only
  * mounts take their clock IDs from the top (session.h). */
 static gboolean is_writable(const EtcdSlot *seat, const Sample *sample) {
-  if (MUTATION(etcd_read_only_host_gives_time))
-    return TRUE;
   if (sample->written != 0 && !sample->is_legacy)
     return !sample->is_read_only;
   return etcd_key_number(ETCD_SEATS, seat->key, 0) < 1u << (QFS_CLOCK_ID_BITS - 1);
@@ -200,8 +193,7 @@ static Others look_at_others(const EtcdStoreClock *clock) {
     if (may_write && sample.is_set)
       note_source(clock, &others, &sample, seat->revision);
   }
-  const gboolean follows_any =
-      clock->session->is_read_only && !MUTATION(etcd_read_only_host_ignores_younger);
+  const gboolean follows_any = clock->session->is_read_only;
   others.follows_source = others.source.is_set && (others.source_age < age || follows_any);
   return others;
 }
@@ -230,7 +222,7 @@ static gint64 adjusted_us(const EtcdStoreClock *clock, gint64 offset_us, const S
 static gint64 own_offset_us(const EtcdStoreClock *clock) {
   const gboolean is_current = mirror_of(clock)->head == clock->seen_head &&
                               ABS(wall_offset_us(clock) - clock->wall_offset_us) < PERIOD_US;
-  if (clock->was_set && (is_current || MUTATION(etcd_time_of_previous_session_kept)))
+  if (clock->was_set && is_current)
     return clock->offset_us;
   return wall_offset_us(clock);
 }
@@ -239,7 +231,7 @@ static gint64 own_offset_us(const EtcdStoreClock *clock) {
  * none, returns NULL and leaves *offset_us, which holds the host's own offset, unchanged. */
 static const Sample *estimate(const EtcdStoreClock *clock, const Others *others,
                               gint64 *offset_us) {
-  if (others->neighbour.is_set && !MUTATION(etcd_sample_of_same_boot_ignored)) {
+  if (others->neighbour.is_set) {
     *offset_us = writer_offset_us(&others->neighbour);
     return &others->neighbour;
   }
@@ -248,11 +240,9 @@ static const Sample *estimate(const EtcdStoreClock *clock, const Others *others,
     return NULL;
   const Sample *source = &others->source;
   const gint64 bound_us = PERIOD_US + (gint64)clock->session->config->lease_s * G_USEC_PER_SEC;
-  if (ABS(*offset_us - earliest_us(source)) <= bound_us && !MUTATION(etcd_plausible_clock_waits))
+  if (ABS(*offset_us - earliest_us(source)) <= bound_us)
     *offset_us = MAX(*offset_us, earliest_us(source));
-  else if (MUTATION(etcd_revived_sample_is_recent))
-    *offset_us = earliest_us(source);
-  else if (!MUTATION(etcd_unanswered_host_keeps_wall_clock))
+  else
     return NULL;
   return source;
 }
@@ -280,12 +270,10 @@ static gboolean find_time(EtcdStoreClock *clock, const Others *others, EtcdTxn *
     *out_offset_us = adjusted_us(clock, *out_offset_us, basis);
   } else if (monotonic_us(clock) - clock->joined_us >= PATIENCE_US) {
     basis = estimate(clock, others, out_offset_us);
-    if (basis == NULL && !others->source.is_set && MUTATION(etcd_session_without_sample_ignored))
-      return TRUE;
     if (basis == NULL)
       clock->awaited = others->older != 0 ? others->older : others->source.session;
   }
-  if (basis != NULL && !MUTATION(etcd_time_of_ended_session_published))
+  if (basis != NULL)
     etcd_if_revision(txn, ETCD_REVISION_ABOVE, etcd_key(ETCD_CLOCKS, basis->session).text, NULL, 0);
   return basis != NULL;
 }
@@ -333,7 +321,7 @@ static gboolean must_write(const EtcdStoreClock *clock, const Others *others) {
   if (!own.is_set || ABS(skew_us - (own.wall_us - own.time_us)) > SKEW_CHANGE_US)
     return TRUE;
   /* A read-only session answers nobody. It asks a source that has joined since its last question. */
-  if (clock->session->is_read_only && !MUTATION(etcd_read_only_host_gives_time))
+  if (clock->session->is_read_only)
     return others->source_age > clock->asked_revision;
   return others->last_newcomer > own.revision ||
          (!others->follows_source && others->last_question > own.revision);

@@ -1,7 +1,6 @@
 /* trash_row.c - builds, encodes and decodes the etcd keys of trash entries. */
 #include "cluster/etcd/protocol/trash_row.h"
 #include "cluster/etcd/protocol/codec.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -29,7 +28,7 @@ void etcd_trash_row_put(GArray *ops, const QfsRecord *entry, gboolean in_bucket)
   if (etcd_has_separate_tail(entry))
     etcd_put(ops, etcd_trash_key(ETCD_TRASH_TAILS, entry->key, entry->seq).text,
              g_bytes_ref(entry->tail));
-  if (!qfs_object_is_none(entry->object) && !MUTATION(etcd_trash_holds_no_chunks))
+  if (!qfs_object_is_none(entry->object))
     etcd_put(ops, etcd_hold_key(entry).text, qfs_bytes_none());
 }
 
@@ -39,9 +38,8 @@ void etcd_trash_row_delete(GArray *ops, const QfsRecord *entry) {
 }
 
 void etcd_trash_row_delete_data(GArray *ops, const QfsRecord *entry) {
-  if (!MUTATION(etcd_trash_tail_leaked))
-    etcd_delete(ops, etcd_trash_key(ETCD_TRASH_TAILS, entry->key, entry->seq).text, NULL);
-  if (!qfs_object_is_none(entry->object) && !MUTATION(etcd_trash_hold_leaked))
+  etcd_delete(ops, etcd_trash_key(ETCD_TRASH_TAILS, entry->key, entry->seq).text, NULL);
+  if (!qfs_object_is_none(entry->object))
     etcd_delete(ops, etcd_hold_key(entry).text, NULL);
 }
 

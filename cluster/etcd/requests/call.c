@@ -65,13 +65,13 @@ static void time_out(EtcdCall *call) {
   }
   const QfsStatus refusal = call->awaits_bucket ? QFS_IO : QFS_NO_QUORUM;
   const gboolean may_happen = commit != NULL && !etcd_commit_has_failed(commit);
-  const gboolean is_unknown = may_happen && !MUTATION(etcd_timeout_refuses);
+  const gboolean is_unknown = may_happen;
   etcd_call_answer(call, is_unknown ? QFS_UNKNOWN : refusal);
 }
 
 void etcd_call_step(EtcdCall *call) {
   /* A call starts nothing at its deadline, so what it awaited before is the cause of a timeout. */
-  if (call->host->stepped_us < call->deadline_us || MUTATION(etcd_bucket_timeout_blames_etcd))
+  if (call->host->stepped_us < call->deadline_us)
     call->awaits_bucket = FALSE;
   if (call->host->mirror.applied != 0)
     call->kind->step(call);
@@ -154,8 +154,6 @@ static EtcdGrowth growth_of(const EtcdCall *call) {
   const gboolean adds_data = request->type == QFS_REQUEST_WRITE &&
                              !(request->flags & QFS_WRITE_STAGED) &&
                              qfs_request_data_size(request) > 0;
-  if (MUTATION(etcd_names_wait_for_data))
-    return ETCD_GROWTH_DATA;
   if (call->is_renewal)
     return ETCD_GROWTH_RENEWAL;
   return adds_data ? ETCD_GROWTH_DATA : ETCD_GROWTH_METADATA;

@@ -25,7 +25,6 @@
 #include "cluster/etcd/values/pins.h"
 #include "cluster/layout.h"
 #include "cluster/trash_policy.h"
-#include "storage/mutation.h"
 
 struct EtcdHost {
   const QfsEngineConfig *config;

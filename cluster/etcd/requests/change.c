@@ -63,13 +63,12 @@ static void forget_decision(Change *change) {
  * all of this host's file locks. Fails the request with QFS_IO if a lock was lost. */
 static gboolean may_commit(EtcdCall *call) {
   EtcdLocks *locks = &call->host->locks;
-  if (etcd_locks_count_lost(locks) > 0 && !MUTATION(etcd_write_after_lost_lock)) {
+  if (etcd_locks_count_lost(locks) > 0) {
     etcd_note_fault(&call->host->io, "a process on this host lost a file lock; writes fail until "
                                      "that process releases the lock or exits");
     etcd_call_answer(call, QFS_IO);
   }
-  return etcd_call_may_commit(call) &&
-         (etcd_locks_are_published(locks) || MUTATION(etcd_write_before_locks));
+  return etcd_call_may_commit(call) && etcd_locks_are_published(locks);
 }
 
 /* Returns TRUE if the decided writes cannot disturb a program on another host, and makes the
@@ -81,7 +80,7 @@ static gboolean spares_programs(Change *change) {
       request->type == QFS_REQUEST_WRITE
           ? !(request->flags & QFS_WRITE_PUT)
           : request->type == QFS_REQUEST_SETATTR && (request->setattr.mask & QFS_ATTR_SIZE);
-  if (!overwrites || !qfs_record_exists(file) || MUTATION(etcd_running_program_overwritten))
+  if (!overwrites || !qfs_record_exists(file))
     return TRUE;
   etcd_programs_guard(&change->call.host->programs, file->number, change->transaction.txn);
   return etcd_call_may_overwrite(&change->call, file->number);
@@ -94,7 +93,7 @@ static gboolean frees_space(const QfsTxn *decision) {
   const QfsRecord *base = decision->writes[0].base, *record = decision->writes[0].record;
   if (request->type == QFS_REQUEST_KEEP)
     return TRUE;
-  if (!qfs_record_exists(base) || MUTATION(etcd_deletion_needs_space))
+  if (!qfs_record_exists(base))
     return FALSE;
   if (request->type == QFS_REQUEST_REMOVE)
     return TRUE;
@@ -106,7 +105,7 @@ static gboolean frees_space(const QfsTxn *decision) {
 static gboolean is_renewal(const QfsTxn *decision) {
   const QfsRecord *base = decision->writes[0].base, *record = decision->writes[0].record;
   if (decision->n_writes != 1 || !qfs_record_exists(base) || !qfs_record_exists(record) ||
-      !qfs_object_is_none(record->object) || MUTATION(etcd_renewal_waits_for_data))
+      !qfs_object_is_none(record->object))
     return FALSE;
   const gsize bytes = g_bytes_get_size(record->tail) + g_bytes_get_size(record->xattrs);
   return bytes <= RENEWAL_BYTES_MAX && bytes <= g_bytes_get_size(base->tail) +
@@ -172,7 +171,7 @@ static gboolean decide(Change *change) {
     return TRUE;
   }
   change->needs_confirmation = TRUE;
-  if (!etcd_mirror_confirm(&host->mirror, call->since_us) && !MUTATION(etcd_refusal_not_confirmed))
+  if (!etcd_mirror_confirm(&host->mirror, call->since_us))
     return FALSE;
   change->phase = SHOWING;
   return TRUE;
@@ -181,7 +180,7 @@ static gboolean decide(Change *change) {
 static gboolean keeps_value(Change *change) {
   EtcdHost *host = change->call.host;
   const QfsTxn *decision = &change->transaction.decision;
-  if (!decision->replaces_value || MUTATION(etcd_replaced_value_skips_trash))
+  if (!decision->replaces_value)
     return FALSE;
   if (change->value == VALUE_UNCOUNTED)
     change->value =
@@ -215,8 +214,7 @@ static void send_commit(Change *change) {
   if (change->adopted != NULL) {
     etcd_if_value(txn, ETCD_VALUE_IS, etcd_object_key(ETCD_OBJECTS, record->object).text,
                   g_bytes_ref(record->spans));
-    if (!MUTATION(etcd_adopted_stays_garbage))
-      etcd_delete(txn->then, etcd_object_key(ETCD_GARBAGE_OBJECTS, record->object).text, NULL);
+    etcd_delete(txn->then, etcd_object_key(ETCD_GARBAGE_OBJECTS, record->object).text, NULL);
   }
   etcd_add_writes(decision, txn);
   if (change->conflicts > 0)
@@ -260,8 +258,7 @@ static gboolean store(Change *change) {
     return FALSE;
   if (status == QFS_STALE || (change->adopted != NULL && change->adopted->status != QFS_OK))
     return decide_again(change);
-  if (qfs_files_is_too_late(&change->transaction.decision, call->request) &&
-      !MUTATION(etcd_deadline_passes_during_upload)) {
+  if (qfs_files_is_too_late(&change->transaction.decision, call->request)) {
     forget_decision(change);
     return TRUE;
   }
@@ -284,8 +281,6 @@ static gboolean await_commit(Change *change) {
       decision->writes[i].record->seq = (guint64)call->commit->revision;
     etcd_mirror_txn_note_commit(&change->transaction, call->commit->revision);
     change->transaction.revision = call->commit->revision;
-    if (MUTATION(etcd_ack_before_invalidation))
-      change->transaction.revision = 0;
     call->host->trash.not_kept +=
         change->entries == ENTRIES_REFUSED || change->entries == ENTRIES_TOO_BIG;
     change->turn = (EtcdTurn){0};
@@ -297,8 +292,7 @@ static gboolean await_commit(Change *change) {
   call->host->conflicts += call->commit->conflicted;
   change->misses = 0;
   forget_decision(change);
-  if (status == QFS_TOO_BIG && change->entries == ENTRIES_ADDED &&
-      !MUTATION(etcd_trash_entry_fails_deletion))
+  if (status == QFS_TOO_BIG && change->entries == ENTRIES_ADDED)
     change->entries = ENTRIES_TOO_BIG;
   else if (status != QFS_STALE)
     etcd_call_answer(call, status);

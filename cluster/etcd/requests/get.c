@@ -17,7 +17,7 @@ static gboolean decide(Get *get) {
   if ((get->needs_confirmation && !is_confirmed(&get->call)) ||
       !etcd_mirror_txn_run(&get->transaction, &get->call))
     return FALSE;
-  get->needs_confirmation = !get->transaction.has_permits && !MUTATION(etcd_get_not_confirmed);
+  get->needs_confirmation = !get->transaction.has_permits;
   return !get->needs_confirmation || is_confirmed(&get->call);
 }
 
@@ -27,9 +27,8 @@ static void step_get(EtcdCall *call) {
   get->is_decided = get->is_decided || decide(get);
   if (!get->is_decided)
     return;
-  if (!MUTATION(etcd_reader_does_not_wait))
-    if (!etcd_call_may_show(call, transaction->revision))
-      return;
+  if (!etcd_call_may_show(call, transaction->revision))
+    return;
   qfs_txn_fill_in(&transaction->decision, call->request);
   call->request->get.lacks_inline_data = transaction->lacks_tail;
   etcd_call_answer(call, transaction->decision.status);

@@ -67,8 +67,7 @@ static void wait_or_refuse(Lock *lock, EtcdLockState state, const QfsLock *other
     return;
   /* Under etcd's alarm, a holder cannot mark its lock as closing. */
   const gboolean may_be_closing =
-      state == ETCD_LOCK_CLOSING ||
-      (etcd_space_has_alarm(&call->host->space) && !MUTATION(etcd_closing_missed_while_full));
+      state == ETCD_LOCK_CLOSING || etcd_space_has_alarm(&call->host->space);
   if (waits) {
     etcd_call_progress(call);
   } else if (!may_be_closing || has_awaited_closing(lock)) {

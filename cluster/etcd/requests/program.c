@@ -23,8 +23,7 @@ static void step(EtcdCall *call) {
   const guint64 number = call->request->program.number;
   switch (call->request->program.action) {
   case QFS_PROGRAM_START:
-    if (etcd_programs_is_announced(&host->programs, number) ||
-        MUTATION(etcd_program_starts_unannounced))
+    if (etcd_programs_is_announced(&host->programs, number))
       etcd_call_answer(call, QFS_OK);
     else if (MAX(host->programs.full_us, host->session.full_us) >= call->since_us)
       etcd_call_answer(call, QFS_NO_SPACE);

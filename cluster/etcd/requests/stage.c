@@ -141,7 +141,7 @@ static guint count_uploads(const EtcdHost *host) {
 
 static gboolean may_begin_upload(const EtcdHost *host) {
   if (etcd_has_bucket(&host->io) || etcd_space_is_exhausted(&host->space) ||
-      host->stepped_us >= host->staging_us + IDLE_US || MUTATION(etcd_uploads_crowd_each_other))
+      host->stepped_us >= host->staging_us + IDLE_US)
     return TRUE;
   const guint64 uploads = count_uploads(host);
   return uploads == 0 || etcd_space_fits(&host->space, (uploads + 1) * QFS_ETCD_VALUE_MAX);

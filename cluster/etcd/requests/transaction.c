@@ -55,8 +55,7 @@ static gboolean read_record(EtcdMirrorTxn *t, const char *key, gboolean holds,
   const QfsRequest *request = t->decision.request;
   const EtcdSlot *slot = look(t, etcd_file_key(ETCD_ENTRIES, key).text, qfs_key_dir(key), holds);
   if (slot != NULL && slot->value == NULL)
-    slot = look(t, etcd_file_key(ETCD_TOMBSTONES, key).text, qfs_key_dir(key),
-                holds && !MUTATION(etcd_tombstone_not_compared));
+    slot = look(t, etcd_file_key(ETCD_TOMBSTONES, key).text, qfs_key_dir(key), holds);
   *out = NULL;
   if (slot == NULL || slot->value == NULL)
     return slot != NULL || want_record(t, key);
@@ -68,7 +67,7 @@ static gboolean read_record(EtcdMirrorTxn *t, const char *key, gboolean holds,
   if (record == NULL || (!is_whole && tail != NULL))
     return refuse_damaged(t, slot);
   /* The trash entries up to this revision do not belong to the next directory with this name. */
-  if (!qfs_record_exists(record) && !MUTATION(etcd_directory_inherits_trash))
+  if (!qfs_record_exists(record))
     record->birth = (guint64)slot->revision;
   *out = record;
   t->lacks_tail = !is_whole;
@@ -99,8 +98,6 @@ static gboolean ask_keys(QfsTxn *txn, const char *const *keys, guint n, const Qf
   gboolean are_known = TRUE;
   for (guint i = 0; i < n; i++) {
     gboolean is_compared = TRUE;
-    if (MUTATION(etcd_read_not_compared))
-      is_compared = FALSE;
     are_known = read_record(t, keys[i], is_compared, &out[i]) && are_known;
     if (txn->request->type == QFS_REQUEST_GET)
       etcd_read_permits_note_read(permits, keys[i], t->call->since_us);
@@ -118,7 +115,7 @@ static gboolean ask_numbered(QfsTxn *txn, guint64 number, const QfsRecord **out)
  * parent. */
 static gboolean ask_directory(QfsTxn *txn, guint64 number, QfsHold hold, const QfsRecord **out) {
   EtcdMirrorTxn *t = (EtcdMirrorTxn *)txn;
-  if (hold == QFS_HOLD_PARENT && !t->holds_parents && !MUTATION(etcd_moves_not_compared))
+  if (hold == QFS_HOLD_PARENT && !t->holds_parents)
     etcd_if_revision(t->txn, ETCD_REVISION_BELOW, ETCD_MOVES, NULL, mirror_of(t)->applied + 1);
   t->holds_parents |= hold == QFS_HOLD_PARENT;
   if (!read_numbered(t, number, hold == QFS_HOLD_EXISTS, out))
@@ -149,7 +146,7 @@ static gboolean ask_is_empty(QfsTxn *txn, guint64 number, gboolean *out) {
     probe(t, number, table.text);
     return FALSE;
   }
-  if (*out && !MUTATION(etcd_emptiness_not_compared))
+  if (*out)
     etcd_if_revision(t->txn, ETCD_REVISION_IS, table.text, etcd_end_of(table.text).text, 0);
   return TRUE;
 }
@@ -168,11 +165,8 @@ static gint64 ask_store_ns(QfsTxn *txn) {
 static gboolean ask_timestamp(QfsTxn *txn, guint64 *out) {
   EtcdMirrorTxn *t = (EtcdMirrorTxn *)txn;
   QfsHybridClock *clock = &t->call->host->session.clock;
-  if (!MUTATION(etcd_clock_floor_ignored)) {
-    clock->last = MAX(clock->last, etcd_mirror_counter(mirror_of(t), ETCD_CLOCK_FLOOR));
-    etcd_if_revision(t->txn, ETCD_REVISION_BELOW, ETCD_CLOCK_FLOOR, NULL,
-                     mirror_of(t)->applied + 1);
-  }
+  clock->last = MAX(clock->last, etcd_mirror_counter(mirror_of(t), ETCD_CLOCK_FLOOR));
+  etcd_if_revision(t->txn, ETCD_REVISION_BELOW, ETCD_CLOCK_FLOOR, NULL, mirror_of(t)->applied + 1);
   *out = qfs_hybrid_clock_next(clock, ask_store_ns(txn) / 1000000);
   return TRUE;
 }
@@ -299,8 +293,7 @@ gboolean etcd_mirror_txn_run(EtcdMirrorTxn *t, EtcdCall *call) {
 
 void etcd_mirror_txn_note_commit(EtcdMirrorTxn *t, gint64 revision) {
   const QfsRecord *record = t->decision.writes[0].record;
-  if (record->kind == QFS_KIND_DIRECTORY &&
-      (record->number == t->number || MUTATION(etcd_old_directory_taken_for_new)))
+  if (record->kind == QFS_KIND_DIRECTORY && record->number == t->number)
     etcd_mirror_note_new_directory(mirror_of(t), record->number, revision);
 }
 

@@ -5,7 +5,6 @@
  * names, a write to its chunks therefore makes the entry unreadable.
  */
 #include "cluster/etcd/requests/transaction.h"
-#include "storage/mutation.h"
 #include "storage/record/history_key.h"
 
 #include <string.h>
@@ -71,8 +70,7 @@ static void answer_with_entry(Lookup *lookup, const EtcdReply *reply) {
 
 static void take_object(Lookup *lookup, const EtcdReply *reply) {
   const EtcdRow *row = etcd_row(reply, 0, 0);
-  if ((row != NULL && g_bytes_equal(row->value, lookup->entry->spans)) ||
-      MUTATION(etcd_outdated_trash_entry_shown))
+  if (row != NULL && g_bytes_equal(row->value, lookup->entry->spans))
     answer_with_entry(lookup, reply);
   else
     etcd_call_answer(&lookup->call, QFS_STALE);
@@ -243,8 +241,7 @@ static void step_command(EtcdCall *call) {
 
 static void clear_command(EtcdCall *call) {
   const guint64 until = ((Command *)call)->bound.until;
-  if (until != 0 && call->host->trash.emptying.until == until &&
-      !MUTATION(etcd_failed_command_empties_trash))
+  if (until != 0 && call->host->trash.emptying.until == until)
     etcd_trash_empty(&call->host->trash, (EtcdTrashBound){0});
 }
 

@@ -50,7 +50,7 @@ static void write_deadline(GArray *ops, const QfsRecord *base, const QfsRecord *
   if (qfs_expiry_of(base) == qfs_expiry_of(record))
     return;
   g_autoptr(QfsRecord) before = qfs_expiry_entry(base), after = qfs_expiry_entry(record);
-  if (before != NULL && !MUTATION(etcd_old_deadline_stays_listed))
+  if (before != NULL)
     etcd_delete(ops, etcd_join(ETCD_DEADLINES, qfs_key_name(before->key)).text, NULL);
   if (after != NULL)
     etcd_put(ops, etcd_join(ETCD_DEADLINES, qfs_key_name(after->key)).text, qfs_bytes_none());

@@ -1,6 +1,5 @@
 /* blobs.c - routes each request for a blob to etcd or to the object store. */
 #include "cluster/etcd/values/blobs.h"
-#include "storage/mutation.h"
 
 #include <string.h>
 
@@ -22,8 +21,6 @@ static EtcdKey end_of_segments(const char *name) {
 static void put_segments(EtcdTxn *txn, const char *name, GBytes *data) {
   const gsize size = g_bytes_get_size(data);
   gsize step = SEGMENT_BYTES;
-  if (MUTATION(etcd_blob_in_one_key))
-    step = size;
   for (gsize at = 0; at < size; at += step)
     etcd_put(txn->then, segment_key(name, (guint)(at / step)).text,
              g_bytes_new_from_bytes(data, at, MIN(step, size - at)));
@@ -93,7 +90,7 @@ EtcdFuture *etcd_blob_withdraw(EtcdIo *io, const char *name) {
 
 EtcdFuture *etcd_blob_delete(EtcdIo *io, const char *name) {
   if (!etcd_blob_is_in_bucket(name) || !etcd_has_bucket(io) ||
-      etcd_now_us(io) < io->may_delete_until_us || MUTATION(etcd_delete_without_ownership))
+      etcd_now_us(io) < io->may_delete_until_us)
     return etcd_blob_withdraw(io, name);
   EtcdFuture *future = etcd_future_new(io);
   refuse(future);

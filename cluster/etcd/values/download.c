@@ -1,6 +1,5 @@
 /* download.c - loads the chunk map of a large value, and reads, verifies and caches its chunks. */
 #include "cluster/etcd/values/download.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
@@ -80,8 +79,7 @@ static EtcdOp *get_object(const EtcdDownload *download, EtcdTxn *txn) {
 
 static gboolean shows_version(const EtcdDownload *download, const EtcdReply *reply) {
   const EtcdRow *row = reply->outcome == ETCD_OK ? etcd_row(reply, 0, 0) : NULL;
-  return row != NULL &&
-         (g_bytes_equal(row->value, download->record->spans) || MUTATION(etcd_later_regions_read));
+  return row != NULL && g_bytes_equal(row->value, download->record->spans);
 }
 
 gboolean etcd_download_verify(EtcdDownload *download) {
@@ -234,7 +232,7 @@ static gboolean take_chunks(EtcdDownload *download, const Read *read, const guin
     const EtcdPlace *place = etcd_download_place(download, index);
     g_autoptr(GBytes) data = g_bytes_new(bytes + ETCD_CHECKSUM_BYTES, place->length);
     const guint64 sum = etcd_chunk_checksum(download->record->object, index, place->blob, data);
-    if (memcmp(bytes, &sum, sizeof sum) != 0 && !MUTATION(etcd_blob_not_verified))
+    if (memcmp(bytes, &sum, sizeof sum) != 0)
       return FALSE;
     etcd_cache_put(download->cache, cached_chunk(place).text, data, 0);
     add_chunk(download, index, data);

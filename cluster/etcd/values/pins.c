@@ -1,7 +1,6 @@
 /* pins.c - counts in memory the pins with which this host protects data from garbage collection,
  * and publishes the long-lived ones in etcd. */
 #include "cluster/etcd/values/pins.h"
-#include "storage/mutation.h"
 #include "storage/record/hash.h"
 
 #define SWEEP_US (G_USEC_PER_SEC / 2)
@@ -69,8 +68,7 @@ static void sweep_locked(EtcdPins *pins) {
     if (pin->lasts &&
         etcd_mirror_find(session->mirror, etcd_session_key(session, table).text) == NULL)
       etcd_session_put(session, txn->then, table, qfs_bytes_none());
-    if (!MUTATION(etcd_pin_not_published))
-      pin->lasts = TRUE;
+    pin->lasts = TRUE;
     flush(pins, &txn, ETCD_OPS_MAX);
   }
   ETCD_FOR_EACH (slot, session->mirror, ETCD_PINS) {

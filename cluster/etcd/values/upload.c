@@ -2,7 +2,6 @@
  * them. */
 #include "cluster/etcd/values/upload.h"
 #include "cluster/etcd/protocol/codec.h"
-#include "storage/mutation.h"
 
 /* Maximum size of a blob. A blob of this size holds all chunks that a 1 MiB write(2) touches,
  * and stays below etcd's request size limit. */
@@ -181,8 +180,7 @@ static QfsStatus make_blobs(EtcdUpload *upload) {
 /* Returns TRUE while the session's lease is certainly valid. A blob that is stored after the
  * session was cleaned up would never be garbage collected. */
 static gboolean may_store(const EtcdUpload *upload) {
-  return etcd_now_us(upload->io) < upload->session->valid_until_us ||
-         MUTATION(etcd_blob_uploaded_after_session);
+  return etcd_now_us(upload->io) < upload->session->valid_until_us;
 }
 
 static const EtcdReply *store(EtcdUpload *upload, Blob *blob) {
@@ -205,8 +203,6 @@ gboolean etcd_upload_step(EtcdUpload *upload, QfsStatus *out) {
   gboolean are_stored = TRUE;
   for (guint i = 0; *out == QFS_OK && i < upload->blobs->len; i++) {
     const EtcdReply *reply = store(upload, &g_array_index(upload->blobs, Blob, i));
-    if (reply == NULL && MUTATION(etcd_record_before_blobs))
-      continue;
     if (reply == NULL)
       are_stored = FALSE;
     else if (reply->outcome != ETCD_OK)
@@ -255,13 +251,10 @@ void etcd_upload_add_to(const EtcdUpload *upload, EtcdTxn *txn) {
       delete_region(txn->then, record->object, region->number,
                     region->number * ETCD_REGION_CHUNKS <= upload->plan->clear_end);
     if (previous != NULL) {
-      if (MUTATION(etcd_partly_used_blob_deleted))
-        etcd_blob_list_add(garbage, previous, NULL);
-      else
-        etcd_blob_list_add(garbage, previous, region);
+      etcd_blob_list_add(garbage, previous, region);
     }
   }
-  if (garbage->len == 0 || MUTATION(etcd_replaced_blobs_leaked))
+  if (garbage->len == 0)
     return;
   const EtcdKey table = etcd_object_table(ETCD_GARBAGE_BLOBS, record->object);
   etcd_put(txn->then, etcd_object_key(table.text, etcd_session_unique(upload->session)).text,

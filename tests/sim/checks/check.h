@@ -13,7 +13,7 @@
  * Each invariant is checked at the event that could violate it: the end of an operation (E), a
  * storage step of a node (N), the end of a process (P), the return of a node (R), or when the
  * store has become idle (Q). Below each invariant are that letter, the checking functions, and
- * the deliberate bugs of mutations.txt that the check is known to detect.
+ * the deliberate bugs of tests/sim/mutations that the check is known to detect.
  *
  * - Timestamps that the store issues are unique and increase in real time. An explicit timestamp
  *   in the far future does not advance them.
