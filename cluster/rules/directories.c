@@ -4,11 +4,10 @@
 
 gboolean qfs_require_parent(QfsTxn *txn, const char *key) {
   const guint64 number = qfs_key_dir(key);
-  QfsHold hold = QFS_HOLD_EXISTS;
   const QfsRecord *parent;
   if (number <= QFS_ROOT_NUMBER) /* The root is never removed or replaced. */
     return TRUE;
-  if (!txn->ops->directory(txn, number, hold, &parent))
+  if (!txn->ops->directory(txn, number, QFS_HOLD_EXISTS, &parent))
     return FALSE;
   return parent != NULL || qfs_txn_refuse(txn, QFS_NOT_FOUND);
 }
@@ -48,14 +47,13 @@ gboolean qfs_require_empty(QfsTxn *txn, const QfsRecord *directory) {
 }
 
 gboolean qfs_require_no_loop(QfsTxn *txn, const QfsRecord *moved, const char *key) {
-  QfsHold hold = QFS_HOLD_PARENT;
   if (!qfs_is_directory(moved) || qfs_key_dir(key) == qfs_key_dir(moved->key))
     return TRUE;
   const QfsRecord *above;
   for (guint64 at = qfs_key_dir(key); at != 0; at = qfs_key_dir(above->key)) {
     if (at == moved->number)
       return qfs_txn_refuse(txn, QFS_INVALID);
-    if (!txn->ops->directory(txn, at, hold, &above))
+    if (!txn->ops->directory(txn, at, QFS_HOLD_PARENT, &above))
       return FALSE;
     if (above == NULL)
       return at == QFS_ROOT_NUMBER || qfs_txn_refuse(txn, QFS_NOT_FOUND);

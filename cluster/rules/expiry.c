@@ -50,9 +50,7 @@ static gboolean require_due(QfsTxn *txn, const QfsRecord *file) {
   const gint64 deadline_ms = qfs_expiry_of(file);
   if (!qfs_record_exists(file))
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
-  if (deadline_ms == 0)
-    return qfs_txn_refuse(txn, QFS_STALE);
-  if (deadline_ms != 0 && !is_due(txn, deadline_ms))
+  if (deadline_ms == 0 || !is_due(txn, deadline_ms))
     return qfs_txn_refuse(txn, QFS_STALE);
   return TRUE;
 }

@@ -44,8 +44,7 @@ static gboolean require_tree(QfsTxn *txn, const QfsName *from, const QfsName *to
            qfs_require_no_loop(txn, to->entry, from->key);
   if (!qfs_require_parent(txn, to->key))
     return FALSE;
-  const gboolean must_be_empty = qfs_is_directory(to->entry);
-  if (must_be_empty && !qfs_require_empty(txn, to->entry))
+  if (qfs_is_directory(to->entry) && !qfs_require_empty(txn, to->entry))
     return FALSE;
   return qfs_require_no_loop(txn, from->entry, to->key);
 }

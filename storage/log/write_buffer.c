@@ -57,9 +57,8 @@
 /* ---- flushing the write buffer into the tables ---- */
 
 static gboolean put_intent(QfsWriteBuffer *self, const QfsIntent *intent, GError **error) {
-  if (intent->records != NULL) {
+  if (intent->records != NULL)
     return qfs_buffer_ops(self)->intent_put(self->tables, intent->id, intent->records, error);
-  }
   return qfs_buffer_ops(self)->intent_remove(self->tables, intent->id, error);
 }
 
@@ -104,8 +103,7 @@ static gboolean begin_in_sqlite(QfsWriteBuffer *self, GError **error) {
   }
   /* Choose a new salt (checksum seed) for the redo log, so that later log entries are valid only
    * if this SQLite transaction survives a crash. */
-  gboolean reuses_salt = qfs_redo_size(self->redo) == 0 && FALSE;
-  self->next_salt = reuses_salt && self->salt != 0 && !self->in_doubt ? self->salt : new_salt();
+  self->next_salt = new_salt();
   if (put_into_tables(self, buffer, error) && put_into_tables(self, self->staged, error) &&
       qfs_meta_store_salt(qfs_connection(self->tables), self->next_salt, error))
     return TRUE;
@@ -263,8 +261,7 @@ static gboolean commit(QfsReplica *replica, gboolean durable, GError **error) {
       may_buffer(self, durable) &&
       (qfs_changes_count(self->staged) == 0 ||
        (fits_in_buffer(self) && qfs_redo_append(self->redo, self->staged)));
-  const gboolean syncs_buffer = is_buffered && durable;
-  if (syncs_buffer && !sync_buffer(self, error)) {
+  if (is_buffered && durable && !sync_buffer(self, error)) {
     return FALSE;
   } else if (is_buffered) {
     put_in_buffer(self, self->staged);

@@ -97,9 +97,7 @@ static gboolean read_record(QfsReplica *replica, const char *key, gboolean whole
   QfsWriteBuffer *self = qfs_buffer_of(replica);
   if (!qfs_buffer_prepare_read(self, error))
     return FALSE;
-  const gboolean skips_buffer =
-      self->in_sqlite_transaction || (!qfs_buffer_is_writer(self) && FALSE);
-  QfsRecord *record = skips_buffer ? NULL : qfs_buffer_find(self, key);
+  QfsRecord *record = self->in_sqlite_transaction ? NULL : qfs_buffer_find(self, key);
   if (record == NULL)
     return whole ? qfs_buffer_ops(self)->record_get(self->tables, key, out_record, error)
                  : qfs_buffer_ops(self)->record_head(self->tables, key, out_record, error);

@@ -214,20 +214,17 @@ int qfs_record_compare(const QfsRecord *a, const QfsRecord *b) {
     return 0;
   if (a == NULL || b == NULL)
     return a == NULL ? -1 : 1;
-  if (a->timestamp != b->timestamp) {
+  if (a->timestamp != b->timestamp)
     return (a->timestamp < b->timestamp) ? -1 : 1;
-  }
 
   gboolean a_is_tombstone = a->kind == QFS_KIND_TOMBSTONE;
   gboolean b_is_tombstone = b->kind == QFS_KIND_TOMBSTONE;
-  if (a_is_tombstone != b_is_tombstone) {
+  if (a_is_tombstone != b_is_tombstone)
     return b_is_tombstone ? -1 : 1;
-  }
   if (a->kind != b->kind)
     return a->kind < b->kind ? -1 : 1;
-  if (a->digest != b->digest) {
+  if (a->digest != b->digest)
     return a->digest < b->digest ? -1 : 1;
-  }
 
   if (is_same_state(a, b))
     return 0;

@@ -519,8 +519,7 @@ gboolean qfs_connection_commit(QfsConnection *connection, gboolean durable, GErr
   if (!qfs_connection_may_write(connection, error))
     return FALSE;
   /* Chunk data must be on stable storage before SQLite commits rows that refer to it. */
-  const gboolean syncs_data = qfs_sqlite_replica_syncs();
-  if (syncs_data && !qfs_chunk_file_sync(connection->blocks))
+  if (qfs_sqlite_replica_syncs() && !qfs_chunk_file_sync(connection->blocks))
     return qfs_connection_fail_sync(connection, error, "cannot sync the chunk data file");
   if (!qfs_meta_store_counters(connection, error) || !run_id(connection, QFS_SQL_COMMIT, error))
     return qfs_connection_wrote(connection, FALSE);

@@ -234,8 +234,6 @@ void qfs_directory_cache_note(QfsCoordinator *c, const QfsRecord *record) {
   const char *name = qfs_key_name(record->key);
   if (dir == NULL)
     return;
-  if (!covers(dir, name) && FALSE)
-    return;
   remove_entry(c, dir, name);
   if (qfs_record_exists(record) || !covers(dir, name))
     add_entry(c, dir, record);

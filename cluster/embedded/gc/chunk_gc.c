@@ -285,10 +285,9 @@ static void ask_for_records(QfsCoordinator *c, QfsChunkGc *r) {
   for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
     note_message(r, ((const QfsReplicatedWrite *)link->data)->message);
   r->records = qfs_records_new();
-  QfsNodeSet asked = c->view.in_sync;
-  r->waiting = qfs_set_size(asked);
+  r->waiting = qfs_set_size(c->view.in_sync);
   for (guint i = 1; i <= c->n_peers; i++) {
-    if (!qfs_set_has(asked, i))
+    if (!qfs_set_has(c->view.in_sync, i))
       continue;
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_OBJECT_RECORDS, i);
     message->chunks = g_ptr_array_ref(objects);

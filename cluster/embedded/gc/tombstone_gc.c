@@ -208,8 +208,7 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     qfs_scan_cursor_pass_record(&p->at, tombstone);
     if (waits)
       continue;
-    gboolean is_too_young = tombstone->seq > c->sync_round.at_proposal;
-    if (is_too_young) {
+    if (tombstone->seq > c->sync_round.at_proposal) {
       p->met_younger = TRUE;
       continue;
     }

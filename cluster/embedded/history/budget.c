@@ -72,8 +72,8 @@ static guint64 disk_budget(const QfsCoordinator *c, const QfsReplicaStats *stats
   /* Like df, disregard the part of the disk that is reserved for root. */
   const guint64 part =
       (stats->disk_total - MIN(stats->disk_total, stats->disk_reserved)) / FREE_PART;
-  guint64 wanted = qfs_node_stats_headroom(stats, files, replicas);
-  wanted = MAX(wanted, part);
+  const guint64 headroom = qfs_node_stats_headroom(stats, files, replicas);
+  const guint64 wanted = MAX(headroom, part);
   const guint64 free_bytes = is_write_waiting(c) ? 0 : stats->disk_free;
   if (free_bytes >= wanted)
     return used + (free_bytes - wanted) / sharers * qfs_set_size(nodes);
@@ -147,8 +147,7 @@ static gboolean must_trim_trash(const QfsCoordinator *c, const QfsBudget *budget
  * A snapshot that is in use is deleted later, and newer ones are not deleted in its place. A
  * waiting write cannot rely on that, so it spares only the snapshots that are held. */
 static GPtrArray *find_excess(const QfsCoordinator *c, const QfsBudget *budget) {
-  guint64 used = budget->used;
-  used -= trash_bytes(c) - reserve_used(c, budget) * qfs_replicas(c);
+  guint64 used = budget->used - (trash_bytes(c) - reserve_used(c, budget) * qfs_replicas(c));
   if (budget->bytes != 0 && used <= budget->bytes)
     return NULL;
   g_autoptr(GPtrArray) excess = g_ptr_array_new();

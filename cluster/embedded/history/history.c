@@ -235,9 +235,8 @@ gboolean qfs_history_may_lack(const QfsCoordinator *c, guint64 position, const c
     const QfsSnapshotEntry *note = snapshot_at(c, i);
     if (note->lost_in != NULL && note->snapshot.position > position &&
         (dir == NULL || strcmp(note->lost_in, ANY_DIRECTORY) == 0 ||
-         strcmp(note->lost_in, dir) == 0)) {
+         strcmp(note->lost_in, dir) == 0))
       return TRUE;
-    }
   }
   return qfs_has_lost_keys(c);
 }

@@ -43,7 +43,7 @@ QfsNodeSet qfs_evicted_closed(const QfsCoordinator *c) {
 }
 
 gboolean qfs_all_evicted(const QfsCoordinator *c, QfsNodeSet missing) {
-  return (missing & ~qfs_evicted(c)) == 0 || ((missing & qfs_evicted(c)) != 0 && FALSE);
+  return (missing & ~qfs_evicted(c)) == 0;
 }
 
 static gboolean is_recorded(const QfsCoordinator *c, guint node) {

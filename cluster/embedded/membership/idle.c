@@ -82,8 +82,7 @@ void qfs_idle_end(QfsCoordinator *c, gboolean durable) {
 }
 
 gboolean qfs_idle_has_ended(const QfsCoordinator *c, gboolean durable) {
-  const gboolean needs_sync = durable;
-  const QfsNodeSet informed = needs_sync ? c->idle.wake_synced : c->idle.wake_acked;
+  const QfsNodeSet informed = durable ? c->idle.wake_synced : c->idle.wake_acked;
   return c->idle.awake && qfs_view_has_majority(c, informed);
 }
 

@@ -45,10 +45,9 @@ void qfs_peer_check_replica(QfsCoordinator *c, QfsPeer *peer) {
     return;
   }
   gboolean is_damage = FALSE;
-  const gboolean is_evicted = peer->evicted;
   const char *rebuild_reason =
-      is_evicted ? "it was evicted"
-                 : qfs_view_rebuild_reason(&c->view, &peer->meta, c->durable_mark, &is_damage);
+      peer->evicted ? "it was evicted"
+                    : qfs_view_rebuild_reason(&c->view, &peer->meta, c->durable_mark, &is_damage);
   if (!peer->damaged && !peer->evicted && qfs_view_is_rebuilding(&c->view, &peer->meta) &&
       peer->meta.generation >= c->view.generation[peer->index - 1]) {
     peer->rebuild = peer->rebuild_started = TRUE; /* The node resumes its interrupted rebuild. */

@@ -88,8 +88,6 @@ gboolean qfs_view_set_is_covered(const QfsViewSet *set, guint64 hash, QfsNodeSet
 gboolean qfs_view_allows(const QfsCoordinator *c, QfsNodeSet in_sync) {
   QfsNodeSet missing = c->view.base & ~in_sync;
   guint replica_set = MIN(qfs_replicas(c), qfs_set_size(c->view.base));
-  if (qfs_set_size(missing) == replica_set && FALSE)
-    return TRUE;
   return qfs_set_size(missing) < replica_set || (in_sync != 0 && qfs_all_evicted(c, missing));
 }
 
@@ -108,8 +106,7 @@ const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta
   *out_is_damage = FALSE;
   if (!meta->has_view)
     return "it has no data (the node is new, or its files were lost)";
-  gboolean checks_age = TRUE;
-  if (meta->generation < view->generation[i] && checks_age) {
+  if (meta->generation < view->generation[i]) {
     *out_is_damage = TRUE;
     return "it is an outdated copy (its generation number is too low)";
   }
@@ -118,13 +115,12 @@ const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta
    * its data. */
   gboolean member = qfs_set_has(view->in_sync & meta->view.in_sync, meta->node);
   gboolean named = qfs_set_has(view->in_sync, meta->node);
-  if (!named && view->left_mark[i] == QFS_MARK_EVICTED) {
+  if (!named && view->left_mark[i] == QFS_MARK_EVICTED)
     return "it was evicted";
-  }
   if (!named && (view->left_mark[i] == QFS_MARK_UNUSABLE || is_filling(view->left_mark[i])))
     return "it is incomplete";
   const guint64 expected_mark = member ? durable_mark : view->left_mark[i] & ~QFS_MARK_INCOMPLETE;
-  if (meta->mark < expected_mark && checks_age) {
+  if (meta->mark < expected_mark) {
     *out_is_damage = TRUE;
     return "it is an outdated copy (it lacks durable writes)";
   }
@@ -355,9 +351,8 @@ static gpointer proposal_ticket(const QfsCoordinator *c) {
 
 guint64 qfs_view_max_durable_mark(const QfsCoordinator *c, QfsNodeSet in_sync) {
   guint64 durable_mark = c->durable_mark;
-  for (QfsNodeSet rest = in_sync; rest != 0; rest &= rest - 1) {
+  for (QfsNodeSet rest = in_sync; rest != 0; rest &= rest - 1)
     durable_mark = MAX(durable_mark, c->peer[__builtin_ctzll(rest) + 1].meta.durable_mark);
-  }
   return durable_mark;
 }
 
@@ -397,8 +392,7 @@ static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     return;
   gboolean promised = is_promised(c);
   c->proposal.promised |= QFS_NODE_BIT(peer->index);
-  gboolean is_promised_now = is_promised(c);
-  if (promised || !is_promised_now)
+  if (promised || !is_promised(c))
     return;
   record_generations(c);
   for (QfsNodeSet rest = c->proposal.sent; rest != 0; rest &= rest - 1)
@@ -446,9 +440,8 @@ static void set_generations(QfsCoordinator *c, QfsView *view) {
  * catch-up starts. */
 static void set_left_marks(QfsCoordinator *c, QfsView *view) {
   for (guint i = 1; i <= QFS_NODES_MAX; i++)
-    if (qfs_set_has(c->view.in_sync & ~view->in_sync, i)) {
+    if (qfs_set_has(c->view.in_sync & ~view->in_sync, i))
       view->left_mark[i - 1] = c->durable_mark;
-    }
   set_generations(c, view);
   gboolean moved = view->replicas != c->view.replicas || view->nodes < c->view.nodes;
   for (guint i = 1; i <= MAX(view->nodes, c->view.nodes); i++) {
@@ -723,7 +716,6 @@ void qfs_view_end_recovery(QfsCoordinator *c, gboolean is_complete) {
 QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash) {
   if (!qfs_has_started(c))
     return 0;
-  QfsNodeSet among = c->view.base;
-  return qfs_placement_replica_set(hash, among, qfs_replicas(c)) & c->view.in_sync &
+  return qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & c->view.in_sync &
          qfs_peers_in(c, PEER_TRUSTED);
 }

@@ -508,7 +508,6 @@ static gboolean serve_discard(QfsNode *node, const QfsMessage *request, QfsMessa
   QfsReplica *replica = node->replica;
   for (guint i = 0; request->chunks != NULL && i < request->chunks->len; i++) {
     const QfsChunk *chunk = g_ptr_array_index(request->chunks, i);
-    guint64 kept_version = chunk->version;
     gboolean ok = FALSE;
     switch (request->discard.rows) {
     case QFS_DISCARD_OBJECT:
@@ -516,7 +515,7 @@ static gboolean serve_discard(QfsNode *node, const QfsMessage *request, QfsMessa
       break;
     case QFS_DISCARD_OLDER:
       ok = replica->ops->chunk_trim(replica, chunk->object, chunk->index,
-                                    request->discard.from_version, kept_version, error);
+                                    request->discard.from_version, chunk->version, error);
       break;
     case QFS_DISCARD_VERSION:
       ok = replica->ops->chunk_remove(replica, chunk->object, chunk->index, chunk->version, error);

@@ -120,11 +120,8 @@ static gboolean may_be_unacknowledged(QfsCoordinator *c, const Fetch *fetch) {
 
 /* Returns TRUE if enough replicas have answered to rule out a write that one of them has lost. */
 static gboolean is_confirmed(const QfsCoordinator *c, const Fetch *fetch) {
-  gboolean trusts_one = FALSE;
-  trusts_one |= FALSE;
-  trusts_one |= FALSE;
   const guint needed = fetch->is_disputed ? qfs_replicas(c) : MIN(2, qfs_replicas(c));
-  return trusts_one || qfs_set_size(fetch->read_at) >= needed;
+  return qfs_set_size(fetch->read_at) >= needed;
 }
 
 /* Returns TRUE if the newest row remains from a deleted key whose tombstone has been collected. A

@@ -127,8 +127,7 @@ static gboolean is_seen_without(QfsCoordinator *c, const QfsFoundIntent *found) 
  */
 static gboolean is_abandoned(QfsCoordinator *c, const QfsFoundIntent *found) {
   QfsRecovery *r = c->recovery;
-  gboolean is_discarded = found->discarded_since != 0;
-  if (is_discarded)
+  if (found->discarded_since != 0)
     return TRUE;
   if ((found->at & r->members) != 0)
     return FALSE;

@@ -263,9 +263,7 @@ static void roll_back(QfsCoordinator *c, QfsCatchup *u, QfsRecord *record) {
   QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent - 1];
   QfsKey *key = qfs_key_find(c, divergent->key);
   QfsRecord *newest = key != NULL && key->have_base ? key->newest : record;
-  gboolean is_kept = !divergent->is_placeholder && qfs_record_compare(newest, divergent) >= 0;
-  is_kept |= FALSE;
-  if (is_kept) {
+  if (!divergent->is_placeholder && qfs_record_compare(newest, divergent) >= 0) {
     check_next_divergent(c, u);
     return;
   }
@@ -358,9 +356,8 @@ static void inquiry_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   QfsRecord *row =
       is_ok && reply->records != NULL && reply->records->len > 0 ? reply->records->pdata[0] : NULL;
   /* On a node that is not a replica, a row from before the degraded start may be a leftover. */
-  gboolean is_recovered = row != NULL && row->seq > c->phase.found_after;
-  if (is_recovered)
-    is_recovered = !is_discarded(c, peer->index, row);
+  const gboolean is_recovered =
+      row != NULL && row->seq > c->phase.found_after && !is_discarded(c, peer->index, row);
   const gboolean is_valid = qfs_set_has(base_replicas(c, divergent->key), peer->index)
                                 ? row == NULL || !is_discarded(c, peer->index, row)
                                 : is_recovered;
@@ -450,8 +447,7 @@ static void send_durable_mark(QfsCoordinator *c, const QfsCatchup *u) {
 }
 
 static void check_next_divergent(QfsCoordinator *c, QfsCatchup *u) {
-  gboolean has_next = u->next_divergent < u->divergent_rows->len;
-  if (has_next) {
+  if (u->next_divergent < u->divergent_rows->len) {
     QfsRecord *divergent = u->divergent_rows->pdata[u->next_divergent++];
     qfs_fetch_any(c, divergent->key, divergent_fetched, ticket_new(u));
     return;
@@ -657,7 +653,6 @@ static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   c->stat.rebuilt += peer->restored; /* A new node had no data, so it does not count as rebuilt. */
   peer->rebuild_started = TRUE;
   peer->damaged = FALSE;
-  peer->rebuild = peer->rebuild;
   peer->meta.wiped = reply->wipe.epoch;
   peer->meta.durable_mark = 0;
   qfs_peer_note_quarantine(c, peer, &reply->wipe.quarantine);
@@ -729,8 +724,7 @@ static void intents_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     return;
   for (guint i = 0; reply->intents.stored != NULL && i < reply->intents.stored->len; i++) {
     const QfsIntent *intent = reply->intents.stored->pdata[i];
-    const gboolean is_obsolete = !still_counts(c, intent->id);
-    if (is_obsolete)
+    if (!still_counts(c, intent->id))
       g_array_append_val(u->intents, intent->id);
   }
   u->stage = STAGE_DIVERGENT;

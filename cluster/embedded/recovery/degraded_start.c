@@ -77,9 +77,8 @@ static QfsNodeSet stragglers(const QfsCoordinator *c) {
 guint64 qfs_degraded_start_from(const QfsCoordinator *c) {
   guint64 from = c->durable_mark;
   for (guint i = 1; i <= qfs_view_nodes(c); i++)
-    if (!qfs_set_has(c->view.in_sync, i) && is_plain(c->view.left_mark[i - 1])) {
+    if (!qfs_set_has(c->view.in_sync, i) && is_plain(c->view.left_mark[i - 1]))
       from = MIN(from, c->view.left_mark[i - 1]);
-    }
   return from;
 }
 

@@ -128,8 +128,7 @@ static QfsNodeSet reliable_witnesses(const QfsCoordinator *c, const QfsView *vie
   for (guint i = 1; i <= c->n_peers; i++)
     if (!c->peer[i].evicted && c->peer[i].meta.generation < view->generation[i - 1])
       remember &= ~QFS_NODE_BIT(i);
-  remember &= ~qfs_evicted(c);
-  return remember;
+  return remember & ~qfs_evicted(c);
 }
 
 /* Returns TRUE if no missing node can know of an adopted cluster view that is newer than `view`.
@@ -164,8 +163,7 @@ static gboolean choose_view(QfsCoordinator *c) {
     if (newest == NULL || peer->meta.view.epoch > newest->epoch)
       newest = &peer->meta.view;
   }
-  gboolean has_majority = newest != NULL && is_newest_view(c, newest, remember);
-  if (!has_majority)
+  if (newest == NULL || !is_newest_view(c, newest, remember))
     return FALSE;
   /* Check the number of nodes only after a majority has confirmed the cluster view. The first
    * reply may come from a node that was unavailable when the store shrank, and that still
@@ -306,8 +304,7 @@ void qfs_recovery_view_done(QfsCoordinator *c) {
   for (guint i = 1; i <= c->n_peers; i++)
     if (qfs_set_has(r->members, i))
       c->peer[i].state = PEER_JOINING;
-  r->scanned |= r->members;
-  r->scanned |= qfs_peers_intact(c);
+  r->scanned |= r->members | qfs_peers_intact(c);
   g_assert((r->relied & ~r->scanned) == 0);
   r->begun_after = c->last_seq;
   r->left = qfs_set_size(r->scanned);

@@ -156,8 +156,7 @@ static QfsRecord *decide(QfsCoordinator *c, const Work *work) {
     int order = qfs_record_compare(found->record, winner);
     gboolean spreads =
         found->record->seq > c->durable_mark || lacking(work, found->record) * 2 <= n;
-    gboolean is_better = order > 0;
-    if (spreads && (is_better || (order == 0 && found->record->seq > winner->seq)))
+    if (spreads && (order > 0 || (order == 0 && found->record->seq > winner->seq)))
       winner = found->record;
   }
   return winner;

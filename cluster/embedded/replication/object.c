@@ -193,9 +193,8 @@ QfsNodeSet qfs_object_readable(QfsCoordinator *c, QfsObjectId id, guint64 versio
   for (guint i = 0; i < object->writes->len; i++) {
     QfsReplicatedWrite *write = object->writes->pdata[i];
     const QfsChunk *first = write->message->chunks->pdata[0];
-    if (first->version <= version) {
+    if (first->version <= version)
       nodes &= write->acked;
-    }
   }
   return nodes;
 }

@@ -244,8 +244,7 @@ void qfs_ops_extend_deadlines(QfsCoordinator *c, gint64 by_us, gboolean all) {
 void qfs_ops_tick(QfsCoordinator *c, gint64 now_us) {
   QfsOp *op;
   while ((op = g_queue_peek_head(&c->ops)) != NULL && op->deadline_us <= now_us) {
-    const gboolean may_apply = op->sent;
-    qfs_op_finish(c, op, may_apply ? QFS_UNKNOWN : QFS_NO_QUORUM);
+    qfs_op_finish(c, op, op->sent ? QFS_UNKNOWN : QFS_NO_QUORUM);
   }
   if (op != NULL)
     qfs_wake_at(c, op->deadline_us);

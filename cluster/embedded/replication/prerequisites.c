@@ -97,17 +97,16 @@ QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicate
    * the node itself checks that it has that patch. */
   const guint64 patch_seq = qfs_message_patch_seq(write->message);
   const guint64 before = patch_seq != 0 ? patch_seq : write->seq;
-  for (guint i = 0; records != NULL && i < records->len; i++) {
+  for (guint i = 0; records != NULL && i < records->len; i++)
     lack |=
         qfs_prerequisite_chunks_missing(c, ((const QfsRecord *)records->pdata[i])->object, before);
-  }
   for (guint i = 0; records != NULL && i < c->writes.intents->len; i++) {
     const QfsReplicatedWrite *intent = c->writes.intents->pdata[i];
     /* A transaction's commit waits for its own intent (stored decision), which goes to the same
      * nodes. */
-    if (is_part_of(write, intent)) {
+    if (is_part_of(write, intent))
       lack |= ~intent->acked;
-    } else if (intent->seq < write->seq)
+    else if (intent->seq < write->seq)
       for (guint k = 0; k < write->n_hashes; k++)
         if (has_hash(intent, write->hashes[k]))
           lack |= qfs_write_key_targets(c, write->hashes[k]) & ~intent->acked;

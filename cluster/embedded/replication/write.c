@@ -154,9 +154,8 @@ static gboolean write_is_refused(QfsCoordinator *c, QfsReplicatedWrite *write) {
       (is_stopped_by_full(c, write, write->hashes[0]) ||
        is_stopped_by_full(c, write, write->hashes[write->n_hashes - 1])))
     return TRUE;
-  QfsNodeSet done = write->full;
   return write->outstanding == 0 && write->full != 0 &&
-         (qfs_write_targets(c, write) & ~done) == 0 && !write->tainted && write->acked == 0;
+         (qfs_write_targets(c, write) & ~write->full) == 0 && !write->tainted && write->acked == 0;
 }
 
 static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {

@@ -113,8 +113,6 @@ void qfs_commit_acknowledged(QfsQuorumTxn *t, guint64 seq) {
   for (guint i = 0; i < txn->n_writes; i++)
     if (qfs_txn_drops_object(txn, i) && !qfs_trash_is_unswept(c->history.trash, t->trashed[i]))
       drop_object(t, seq, txn->writes[i].base);
-  if (txn->replaces_value && qfs_txn_drops_object(txn, 0) && FALSE)
-    qfs_garbage_add(c, seq, QFS_DISCARD_OBJECT, txn->writes[0].base->object, NULL);
   qfs_quota_release(c, t->op);
   qfs_tree_order_note_commit(t, seq);
   /* Notify watchers before the operations that wait for these keys are answered. */

@@ -180,9 +180,8 @@ static GPtrArray *keys_in_memory(QfsCoordinator *c, Page *page) {
         g_ptr_array_add(keys, key);
       continue;
     }
-    int last_skipped = 0;
     if (dir_len != len || memcmp(key->key, page->dir, len) != 0 || name[0] == '\0' ||
-        (page->after != NULL && strcmp(name, page->after) <= last_skipped))
+        (page->after != NULL && strcmp(name, page->after) <= 0))
       continue;
     if (key->key[0] == '/' && len == 0)
       continue;
@@ -373,9 +372,7 @@ static void page_start(QfsCoordinator *c, Page *page) {
   page->cache_ticket = 0;
   if (!has_undecided && try_cache(c, page))
     return;
-  gboolean trusts_one = FALSE;
-  trusts_one |= FALSE;
-  const gboolean confirms = qfs_set_size(trusted) > need && !trusts_one;
+  const gboolean confirms = qfs_set_size(trusted) > need;
   need += confirms;
   page->answered = 0;
   page->durable_mark = c->durable_mark;

@@ -38,8 +38,7 @@ static gboolean leaves_home_unsynced(const QfsQuorumTxn *t, const QfsRecord *bas
   const gboolean may_have_extra_copies = t->c->chunks.extra_copies_seq > t->c->durable_mark;
   if (qfs_record_is_moved(base) && !may_have_extra_copies)
     return FALSE;
-  const QfsRecord *owner = qfs_txn_owner_of(&t->txn, base->object);
-  return owner != NULL && (qfs_record_is_moved(owner) || TRUE);
+  return qfs_txn_owner_of(&t->txn, base->object) != NULL;
 }
 
 gboolean qfs_chunks_may_move(QfsQuorumTxn *t) {

@@ -61,8 +61,7 @@ static gboolean ask_keys(QfsTxn *txn, const char *const *names, guint n, const Q
     }
     if (t->op->dead || !keys[i]->have_base)
       return stop(t);
-    const gboolean is_blind = FALSE;
-    out[i] = is_blind ? keys[i]->acked : keys[i]->newest;
+    out[i] = keys[i]->newest;
   }
   return TRUE;
 }

@@ -41,11 +41,10 @@ void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
     /* An unfinished write may have left chunk rows with write numbers between the previous
      * version's and the new one. The record's ranges of write numbers (spans) must not include
      * those rows. */
-    guint64 proven = c->chunk_gc.proven;
     /* A compaction, which rewrites chunks without changing the value, must not merge the ranges
      * of write numbers. Its record would then compare as older than the record that it replaces. */
     g_autoptr(GBytes) merged =
-        qfs_spans_merge(previous, qfs_is_compaction(txn->request) ? 0 : proven);
+        qfs_spans_merge(previous, qfs_is_compaction(txn->request) ? 0 : c->chunk_gc.proven);
     const gboolean has_no_gap = qfs_object_may_extend(c, record->object, newest);
     record->spans =
         has_no_gap ? qfs_spans_extend(merged, number) : qfs_spans_append(merged, number);

@@ -53,8 +53,7 @@ static guint64 store_quota(const EtcdSpace *space) {
 }
 
 static gint64 share_of(guint64 quota, guint share) {
-  guint64 limit = qfs_etcd_usable_bytes(quota);
-  return (gint64)(limit * share / LIMIT_SHARE);
+  return (gint64)(qfs_etcd_usable_bytes(quota) * share / LIMIT_SHARE);
 }
 
 static gint64 share_of_limit(const EtcdSpace *space, guint share) {

@@ -252,16 +252,14 @@ EtcdFuture *etcd_mirror_ask(EtcdMirror *mirror, EtcdTxn *txn) {
 
 const EtcdReply *etcd_mirror_await(EtcdMirror *mirror, EtcdFuture **future) {
   const EtcdReply *reply = etcd_await_ok(future);
-  gboolean awaits_watch = TRUE;
-  if (reply == NULL || !etcd_mirror_reach(mirror, awaits_watch ? etcd_head_of(reply) : 0))
+  if (reply == NULL || !etcd_mirror_reach(mirror, etcd_head_of(reply)))
     return NULL;
-  if (!is_in_history(mirror, *future) && awaits_watch)
+  if (!is_in_history(mirror, *future))
     note_restore(mirror);
   if (mirror->io->loss != NULL)
     return NULL;
-  gint64 at_us = (*future)->sent_us;
-  if (at_us > mirror->confirmed_us)
-    mirror->confirmed_us = at_us;
+  if ((*future)->sent_us > mirror->confirmed_us)
+    mirror->confirmed_us = (*future)->sent_us;
   return reply;
 }
 

@@ -66,12 +66,11 @@ static void ask_for_lease(EtcdSession *session) {
 
 static void extend(EtcdSession *session, const EtcdFuture *future) {
   const gint64 ttl_us = future->reply.ttl_s * G_USEC_PER_SEC;
-  gint64 from_us = future->sent_us;
   if (session->lease == 0)
     session->lease = future->reply.lease;
   session->full_us = 0;
-  session->valid_until_us = from_us + ttl_us * TRUSTED_PERCENT / 100;
-  session->renew_us = from_us + ttl_us / RENEWALS_PER_LEASE;
+  session->valid_until_us = future->sent_us + ttl_us * TRUSTED_PERCENT / 100;
+  session->renew_us = future->sent_us + ttl_us / RENEWALS_PER_LEASE;
 }
 
 /* Returns TRUE once the host's copy of the etcd keys includes the latest commit and the latest

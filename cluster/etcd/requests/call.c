@@ -65,8 +65,7 @@ static void time_out(EtcdCall *call) {
   }
   const QfsStatus refusal = call->awaits_bucket ? QFS_IO : QFS_NO_QUORUM;
   const gboolean may_happen = commit != NULL && !etcd_commit_has_failed(commit);
-  const gboolean is_unknown = may_happen;
-  etcd_call_answer(call, is_unknown ? QFS_UNKNOWN : refusal);
+  etcd_call_answer(call, may_happen ? QFS_UNKNOWN : refusal);
 }
 
 void etcd_call_step(EtcdCall *call) {

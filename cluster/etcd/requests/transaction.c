@@ -97,8 +97,7 @@ static gboolean ask_keys(QfsTxn *txn, const char *const *keys, guint n, const Qf
   EtcdReadPermits *permits = &t->call->host->read_permits;
   gboolean are_known = TRUE;
   for (guint i = 0; i < n; i++) {
-    gboolean is_compared = TRUE;
-    are_known = read_record(t, keys[i], is_compared, &out[i]) && are_known;
+    are_known = read_record(t, keys[i], TRUE, &out[i]) && are_known;
     if (txn->request->type == QFS_REQUEST_GET)
       etcd_read_permits_note_read(permits, keys[i], t->call->since_us);
     t->has_permits = t->has_permits && etcd_read_permits_cover(permits, keys[i]);

@@ -20,10 +20,9 @@ static EtcdKey end_of_segments(const char *name) {
 
 static void put_segments(EtcdTxn *txn, const char *name, GBytes *data) {
   const gsize size = g_bytes_get_size(data);
-  gsize step = SEGMENT_BYTES;
-  for (gsize at = 0; at < size; at += step)
-    etcd_put(txn->then, segment_key(name, (guint)(at / step)).text,
-             g_bytes_new_from_bytes(data, at, MIN(step, size - at)));
+  for (gsize at = 0; at < size; at += SEGMENT_BYTES)
+    etcd_put(txn->then, segment_key(name, (guint)(at / SEGMENT_BYTES)).text,
+             g_bytes_new_from_bytes(data, at, MIN(SEGMENT_BYTES, size - at)));
 }
 
 /* Returns `length` bytes at `offset` of the concatenated rows of `reply`, or NULL if the rows are

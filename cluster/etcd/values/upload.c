@@ -250,9 +250,8 @@ void etcd_upload_add_to(const EtcdUpload *upload, EtcdTxn *txn) {
     else
       delete_region(txn->then, record->object, region->number,
                     region->number * ETCD_REGION_CHUNKS <= upload->plan->clear_end);
-    if (previous != NULL) {
+    if (previous != NULL)
       etcd_blob_list_add(garbage, previous, region);
-    }
   }
   if (garbage->len == 0)
     return;
