@@ -1,4 +1,26 @@
-/* retry.c - resubmits engine requests whose file another host has renamed or removed. */
+/* retry.c - resubmits engine requests whose file another host has renamed or removed.
+ *
+ * A descriptor refers to a file, but a request is addressed to a key, which is a name. Suppose that
+ * a process has "log" open while another host renames it to "log.1" and creates a new "log". The
+ * next write must reach "log.1", although this host may not have heard of the rename yet.
+ *
+ * The rule is that a request which finds no file, or a file with another number, has missed its
+ * file and must follow it. Until the deadline, follow_locked() takes the first case that applies:
+ * 1. The inode has no key, or its file was never stored. The request fails.
+ * 2. The file is known to be removed. A LINK fails. A GET is answered from memory, unless the file
+ *    is open and either has chunks or was preserved by another host. Otherwise the file is
+ *    preserved under its orphan key, and the request is sent there.
+ * 3. The inode has a new key, or its key was marked as changed since the request was submitted. The
+ *    request is submitted again.
+ * 4. The request is a GET, and this host is changing the file's name. It is retried after a pause.
+ * 5. This host has missed the move, so it searches the store for the file's number and then
+ *    retries. A file that has no name any more counts as removed if the cached record suffices to
+ *    go on using it (lose_locked). Otherwise the inode loses its key.
+ *
+ * A reply may also be older than a move that this host has already seen. Moves are therefore
+ * remembered as long as an earlier request is outstanding, and are replayed after the requester has
+ * handled its result.
+ */
 #include "fs/multihost/retry.h"
 #include "fs/inode/access.h"
 #include "fs/multihost/coherence.h"

@@ -1,21 +1,26 @@
-/* liveness.c - distinguishes nodes that are unreachable from nodes that only wait for their
- * disks.
+/* liveness.c - decides whether to wait for a node that is late or to continue without it.
  *
- * A node with overdue replies is sent a heartbeat, which needs no disk access. A node that does
- * not answer the heartbeat is *silent*, meaning that its process or its link is gone. A node
- * that does answer is *slow*.
+ * A timeout alone cannot distinguish a dead node from a busy disk. If three nodes share a disk that
+ * another program saturates, all of them reply late. Dropping them would lose the quorum and fail
+ * writes that only needed more time. But waiting without a limit would let one dead node keep all
+ * writes from becoming durable.
+ *
+ * The rule is that requests wait for disks, but not for unreachable nodes. A node with overdue
+ * replies is sent a heartbeat, which needs no disk access. A node that does not answer it is
+ * *silent*, meaning that its process or its link is gone. A node that does answer is *slow*. To
+ * *suspect* a node is to continue without it.
  *
  * - LI1. A silent node is suspected after half the request timeout if the other nodes can do
  *   without it, at once or after a catch-up or a recovery. If they cannot, the requests that need
  *   it fail at their deadlines, and later requests fail at once.
  * - LI2. A slow node is suspected only if enough other nodes are several times faster. It still
  *   counts as present, so requests that the others cannot complete alone wait for it.
- * - LI3. Request deadlines are paused while the present nodes suffice and one of them waits for
- *   its disk. A suspected node does not count for this while a node from which it must catch up
- *   is silent, or while the store is closing, because it cannot catch up then.
- * - LI4. The deadlines of requests that wait for other requests, for example for the lock of a
- *   key, are also paused while the present nodes suffice, because no node is at fault. They keep
- *   running while a write waits for disk space, which may never become free.
+ * - LI3. Request deadlines are paused while the present nodes suffice and one of them waits for its
+ *   disk. A suspected node does not count for this while a node from which it must catch up is
+ *   silent, or while the store is closing, because it cannot catch up then.
+ * - LI4. The deadlines of requests that wait for other requests, for example for the lock of a key,
+ *   are also paused while the present nodes suffice, because no node is at fault. They keep running
+ *   while a write waits for disk space, which may never become free.
  *
  * The coordinator keeps contacting a suspected node, which catches up when it responds.
  */

@@ -1,20 +1,28 @@
-/* view.c - changes the cluster view (the membership and the in-sync set). A new view takes
- * effect only after a majority has stored it.
+/* view.c - changes the cluster view (the membership and the in-sync set).
  *
- * A proposal carries a new epoch and a new in-sync set. It takes two rounds, as in Paxos
- * (Lamport, "Paxos Made Simple", 2001). First a majority promises the epoch durably, and only
- * then is the view sent. Meanwhile no write is sent or acknowledged. The proposal becomes the
- * view when a majority of all nodes and every in-sync node have it on stable storage. The writes
- * in flight are then re-examined under the new in-sync set.
+ * A node cannot know from its own files that it has missed writes. Suppose that node 3 fails, nodes
+ * 1 and 2 go on writing, and the store later restarts with nodes 2 and 3. Had the failure been
+ * noted only in memory, node 3 would count as in sync and serve old values.
  *
- * The promises make epochs unique. Without them, a crashed coordinator could leave its view on
- * one node, and the next coordinator, not seeing that node, could reuse the same epoch and
- * sequence numbers.
+ * The rule is that a change is stored before the coordinator acts on it, on a majority, so that the
+ * majority of any later start includes a node that knows of it. A proposal has a new epoch and
+ * takes two rounds, as in Paxos (Lamport, "Paxos Made Simple", 2001). Each round waits for a
+ * majority and for all proposed in-sync nodes:
+ * 1. The nodes promise the epoch durably. This makes epochs unique. Otherwise a crashed coordinator
+ *    could leave its view on one node, and the next coordinator, not seeing that node, could reuse
+ *    the same epoch and sequence numbers.
+ * 2. The nodes store the view.
+ * Meanwhile no write is sent or acknowledged. The writes in flight are then re-examined under the
+ * new in-sync set. A change of the number of nodes needs both an old and a new majority.
  *
- * The base set consists of the nodes among which all keys were last placed completely. Every key
- * must keep at least one of its replicas from the base set in the in-sync set, unless all
- * missing nodes were evicted. If a new view would break this rule, the old view stays, writes
- * are refused, and the remaining in-sync nodes continue to serve reads.
+ * The view also records what is needed to judge a returning node. Its left mark, the durable mark
+ * at which it left, is where its catch-up begins. Its generation, the last epoch that it promised
+ * with a usable replica, exposes a replica that has been restored from an older copy.
+ *
+ * A node that substitutes for a missing replica has only the recent writes. Every key must
+ * therefore keep one of its replicas from the base set in the in-sync set, unless all missing nodes
+ * were evicted. If a new view would break this rule, the old view stays, writes are refused, and
+ * the remaining in-sync nodes continue to serve reads.
  */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"

@@ -1,10 +1,27 @@
-/* batches.c - decides during recovery which atomic batches are rolled forward and which rows are
- * discarded.
+/* batches.c - decides which interrupted transactions a recovery completes.
  *
- * A batch is a transaction on several keys, and its intent is the stored decision with all of
- * the batch's records. Intents are collected from all scanned nodes. If an in-sync node has part
- * of a batch, the batch has been completed or is completed now. For rows on other nodes, the
- * intents decide whether the rows are kept. See also recovery.c.
+ * A batch is a transaction on several keys, which may have different replicas. A crash during "mv a
+ * b" can leave the tombstone of "a" on one node and the record of "b" on none. Keeping the newest
+ * row of each key would then lose the file. A transaction therefore first stores an intent, which
+ * holds all of its records (atomic_batch.c). But completing every intent is wrong too. The only
+ * node that has it may return after the store has run without the rename and a user has written "a"
+ * again, so that only half of the rename would take effect.
+ *
+ * The rule is that an intent is rolled forward unless an earlier recovery may have gone on without
+ * it. Once all nodes are scanned, a transaction is abandoned in two cases:
+ * - The view records that an earlier run of the daemon has decided its outcome.
+ * - No member (a node of the new in-sync set) has the intent, and so many scanned replicas lack it
+ *   that it cannot have reached a write quorum.
+ *
+ * Every other intent is stored durably on all members before its records are written, in case this
+ * recovery is interrupted too. A record is skipped if its key has that version or a newer one. The
+ * intents are removed last. An abandoned one stays on a non-member until that node has caught up,
+ * because its rows there would otherwise look like ordinary writes.
+ *
+ * A row of a non-member is ignored if it belongs to an abandoned transaction or if an earlier
+ * recovery has discarded it. The exception is a discarded row that may be the last copy of its key
+ * (DS3 in degraded_start.c). If the chosen versions include a part of an abandoned transaction
+ * after all, the whole transaction is revived under a new intent.
  */
 #include "cluster/embedded/history/snapshot_record.h"
 #include "cluster/embedded/membership/partial_starts.h"

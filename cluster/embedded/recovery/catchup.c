@@ -1,21 +1,30 @@
-/* catchup.c - brings a returning node back into sync by copying the versions that it missed.
+/* catchup.c - brings a returning node back into sync while the store keeps running.
  *
- * As soon as the node is JOINING, it also receives every new write that belongs on it. The
- * catch-up then handles the sequence numbers above the mark at which the node left, in three
- * steps:
- * 1. Divergent rows, which are newer on this node than on the others, are removed key by key.
- *    Such a row was never acknowledged: recovery scanned enough replicas without finding it, or
- *    ran again with this node while keys were blocked. Writes of the current run are completed
- *    on other nodes anyway. The chunks of removed rows become orphans
- *    (cluster/embedded/gc/chunk_gc.c). After a degraded start, no replica of a key may be in sync.
- *    A discarded row is then compared with the replicas that are catching up too.
- * 2. The chunks and records that belong on the node are copied from the trusted nodes. A corrupt
- *    row is copied as a placeholder, which a good copy from another node replaces.
- * 3. The node flushes everything to stable storage, and a view that includes it in the in-sync
- *    set is proposed.
+ * A returning node lacks the writes that it missed, and it may also have rows that it should not
+ * have. Suppose that a write reaches only node 3 before a crash, and the store restarts without
+ * that node. Readers see the old value. If node 3 later just copied what it lacks, its own row
+ * would win as the newest, and the value would change although nobody has written it.
  *
- * A node that must be rebuilt is wiped first and starts from mark 0. The cost is proportional to
- * the data that the node missed or, for a rebuild, to all of its data.
+ * The rule is that a node rolls back such divergent rows, and then copies, before it counts as in
+ * sync. As soon as it is JOINING, it receives every new write that belongs on it, so it cannot fall
+ * behind again. The sequence numbers above the mark at which it left take three steps:
+ * 1. Each row that is newer than the valid version of its key is replaced or removed. It was never
+ *    acknowledged: recovery scanned enough replicas without finding it, or ran again with this node
+ *    while keys were blocked. Writes of the current run are completed on other nodes anyway. The
+ *    chunks of removed rows are left to gc/chunk_gc.c.
+ * 2. The chunks and then the records that belong on the node are copied from the trusted nodes. A
+ *    corrupt row is copied as a placeholder, which a good copy from another node replaces.
+ * 3. The intents of finished transactions are removed, the node syncs, and view.c proposes an
+ *    in-sync set that includes it.
+ *
+ * Step 1 must not destroy the last copy of a key. After a degraded start, no replica of the key may
+ * be in sync, so a discarded row is also compared with the replicas that are catching up. If no
+ * node can show the valid version, the catch-up waits for a missing replica or for a recovery, and
+ * keeps the row if neither can help.
+ *
+ * The cost is normally proportional to the data that the node missed. Everything is copied if the
+ * node has been assigned further keys, or if it must be rebuilt, in which case it is wiped first. A
+ * catch-up starts again if it loses a node from which it still has to copy.
  */
 #include "cluster/embedded/recovery/catchup.h"
 #include "cluster/embedded/core/core.h"

@@ -1,22 +1,25 @@
-/* recovery.c - makes the replicas consistent when the store starts, or after too many trusted
- * nodes were lost at once.
+/* recovery.c - makes the replicas consistent at a start, or after too many nodes were lost.
  *
- * Recovery begins with the newest view that a majority of the nodes remembers. The available
- * nodes of that view's in-sync set form the in-sync set of a new epoch. Every operation above
- * the durable mark that any node has is then completed on all replicas, before any node counts
- * as in sync. A key stays blocked if too few of its replicas were scanned. If too few in-sync
- * nodes are available, other nodes may help; see degraded_start.c.
+ * A crash leaves recent writes on only some of their replicas, and no record of which ones were
+ * acknowledged. Suppose that node 1 has a new version of a key, node 2 has the old one, and node 3
+ * is missing. Nodes 1 and 3 may have acknowledged the write, so it must not be dropped. Node 3 may
+ * also have a write that no other node has, which must not appear after readers have seen the store
+ * without it.
  *
- * If a recovery has accounted for every acknowledged write without reaching all nodes, it makes
- * its results durable and stores a discard mark (discard_below) in the view. From then on, a write
- * below that mark counts only if in-sync nodes have it. While some keys are blocked, the mark
- * applies only to the other keys; see partial_starts.c.
+ * The rule is to complete the writes that are found, and to discard the others permanently:
+ * 1. Recovery begins with the newest view that a majority of the nodes reports. The available nodes
+ *    of its in-sync set form the in-sync set of a new epoch. If they are too few, other nodes may
+ *    help (degraded_start.c).
+ * 2. The intact nodes are scanned above the durable mark, and the newest valid version of each key
+ *    is written to all its replicas (scan.c). batches.c decides which rows are valid.
+ * 3. If an unscanned node or a leftover intent could still bring up an old write, the results are
+ *    synced and a discard mark (discard_below) is stored in the view. From then on, a write below
+ *    that mark counts only if in-sync nodes have it.
+ * 4. The intents are removed, and the in-sync nodes become trusted.
  *
- * A node that has a record also has all of the record's chunk rows that are not yet durable
- * (write.c), unless those rows are on stable storage on a write quorum of other nodes
- * (moved_chunks.c). Recovery therefore finds every row that a winning record owns, and sends it
- * to all replicas before the record. Rows that no winning record owns are left in place. No
- * later version can adopt them, and cluster/embedded/gc/chunk_gc.c removes them.
+ * Discarding is safe only if the scanned nodes intersect every write quorum of the key. Otherwise
+ * the key stays blocked, and the recovery runs again when an unscanned node returns. Meanwhile,
+ * only the writes of the other keys are discarded (partial_starts.c).
  */
 #include "cluster/embedded/recovery/recovery.h"
 #include "cluster/embedded/membership/evict.h"

@@ -1,5 +1,25 @@
-/* scan.c - scans the nodes during recovery, and sends each write that it finds to all of that
- * write's replicas. See recovery.c. */
+/* scan.c - finds the recent writes during a recovery, and completes them on their replicas.
+ *
+ * Copying the newest record of each key is not enough, because records depend on other rows and a
+ * recovery can itself be interrupted. If the record of a large file reached node 2 before its
+ * chunks, the next recovery might reach only that copy, and choose a version that cannot be read.
+ *
+ * The rule is that a node that has a record also has all of the record's chunk rows that are not
+ * yet durable (replication/write.c), unless those rows are on stable storage on a write quorum of
+ * other nodes (moved_chunks.c). The scans therefore find every such row that a winning record owns.
+ * To preserve the rule, the rows are written in this order, under new sequence numbers:
+ * 1. The chunk rows that winning records own. Other chunk rows are left in place. No later version
+ *    can adopt them, and gc/chunk_gc.c removes them.
+ * 2. The records, with historical versions before current ones.
+ * 3. The markers of undecided keys (corrupt_writes.c). Then the corrupt rows are replaced, and
+ *    finally the markers that are no longer needed are deleted.
+ * Each step begins only when the previous one has reached all replicas.
+ *
+ * The scans list chunk rows without their data, so a corrupt one may be noticed only in step 1. If
+ * no scanned node has an intact copy, the version that needs the row counts as corrupt, and the
+ * versions are chosen again before any record is written. If the chunk is known to have been
+ * acknowledged, or the key has no better version, a placeholder is sent and left to the repair.
+ */
 #include "cluster/embedded/membership/pending_work.h"
 #include "cluster/embedded/recovery/recovery_private.h"
 #include "cluster/embedded/requests/requests.h"

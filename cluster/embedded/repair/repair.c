@@ -1,28 +1,30 @@
-/* repair.c - makes one key identical on all of its replicas, after a checksum error or a
- * difference was found.
+/* repair.c - makes one key identical on its replicas, after a checksum error or a difference.
  *
- * The repair takes the key's lock, so that no write is prepared in the meantime, and asks the
- * in-sync replicas for their rows. The correct version is chosen as follows:
+ * Copying the newest row to all replicas can spread the damage. Suppose that a file was deleted and
+ * its tombstone collected, but one disk has lost these writes. Its row is now the only one, and
+ * copying it would restore the deleted file. A plain majority vote is wrong too, because a recent
+ * write may have reached only one replica so far.
  *
- * - A version above the durable mark is in flight to all replicas or has been recovered. The
- *   newest one wins.
- * - A version below the durable mark has been on stable storage on every replica. The newest one
- *   wins, unless more than half of the replicas show that it was deleted and its tombstone
- *   collected. A replica shows this by having no row, or an older version that was created
- *   later. An unreadable row proves nothing, and neither does a version that the candidate
- *   replaced. In this way neither a lost write nor a resurrected row spreads.
+ * The rule depends on the durable mark. The repair takes the key's lock, so that no write is
+ * prepared in the meantime, and compares the rows of the in-sync replicas:
+ * - A version above the mark is in flight to all replicas or has been recovered. The newest wins.
+ * - Any other version has been on stable storage on every replica. The newest wins, unless more
+ *   than half of the replicas show that it was deleted and its tombstone collected. A replica shows
+ *   this by having no row, or an older version that was created later. An unreadable row proves
+ *   nothing, and neither does a version that the candidate replaced.
+ * Writers build on the acknowledged version in the coordinator's memory. If there is one, the
+ * repair either uses that version or tries again later.
  *
- * Every replica is then brought to that version. A corrupt row is replaced only if it is still
- * the row that was inspected (storage/sqlite/bad_row.c). Older rows are replaced by the usual
- * merge rule, and a row that more than half of the replicas lack is removed. Each change is
- * written durably, because the durable mark already covers it.
+ * Every replica is then brought to the result: corrupt rows (storage/sqlite/bad_row.c) and older
+ * rows are replaced, and outvoted rows are removed. Each change is written durably, because the
+ * durable mark may already cover it.
  *
- * A reader that meets a corrupt row tries another node. If no replica has a good copy, a copy of
- * the same write is taken from a stand-in or from a quarantined replica. Failing that, the row
- * stays in place while an unavailable replica may still have one. Once that is ruled out, the
- * record is replaced by that of a lost file (QFS_LOST_OBJECT). The name thus stays visible, reading
- * the file fails, and the user can delete or overwrite it. The same applies to a historical version
- * and to the record of a snapshot. For chunks, see chunk.c.
+ * If no replica has a good copy, a copy of the same write is taken from a stand-in or from a
+ * quarantined replica. Failing that, the row stays while an unavailable node may still have one.
+ * Once that is ruled out, the record is replaced by that of a lost file (QFS_LOST_OBJECT). The name
+ * thus stays visible, reading the file fails, and the user can delete or overwrite it. Historical
+ * versions and the records of snapshots are replaced likewise, and internal records are removed.
+ * For chunks, see chunk.c.
  */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"

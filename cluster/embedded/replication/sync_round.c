@@ -1,19 +1,27 @@
-/* sync_round.c - runs sync rounds, which advance the durable mark, the sequence number up to which all
- * writes are durable.
+/* sync_round.c - establishes which writes are on stable storage on all their replicas.
  *
- * A sync round takes the sequence number m up to which every write has reached all replicas. It
- * asks all in-sync nodes to flush everything to stable storage and to store m as their own mark.
- * When all of them have done so, m becomes the durable mark. The nodes learn the new durable
- * mark in the next round; one extra round is run when the writes stop.
+ * An ordinary write is acknowledged before the nodes sync it. After a power failure, one replica
+ * may thus have the writes up to number 100, and another only those up to 90. Without a known point
+ * up to which they agree, recovery would have to compare the whole store, and the coordinator could
+ * never free the writes that it keeps for resending.
  *
- * A node's own mark is always on stable storage before the durable mark reaches it. A replica
- * whose mark is below the durable mark must therefore be an outdated copy.
+ * That point is the durable mark, and the rule is that it advances only when every in-sync node has
+ * synced. A round takes the sequence number m up to which every write has reached all replicas. It
+ * asks the nodes to flush everything and to store m as their own mark. When all have done so, m
+ * becomes the durable mark. A failed reply or a view change aborts the round. The nodes learn the
+ * new durable mark in the next round; one extra round is run when the writes stop.
+ *
+ * An in-sync node's own mark is thus on stable storage before the durable mark reaches it. If its
+ * mark is found to be lower, its replica must be an outdated copy.
  *
  * Storing a mark costs every node a SQLite transaction, which is far more than a small write costs.
  * Rounds are therefore postponed during a *trickle*: small writes that go on beyond the first sync,
- * with pauses of less than PAUSE_US. The nodes then only sync their redo logs, as for fsync(2), which
- * is free for a node that has written nothing. The round follows when the trickle pauses, when other
- * work asks for one, or after POSTPONE_MAX_US.
+ * with pauses of less than PAUSE_US. The nodes then only sync their redo logs, as for fsync(2),
+ * which is free for a node that has written nothing. The round follows when the trickle pauses,
+ * when other work asks for one, or after POSTPONE_MAX_US.
+ *
+ * This file also raises the ceilings of timestamps and file numbers. A majority stores a ceiling
+ * before the values below it are issued, so that a restart does not issue them again.
  */
 #include "cluster/embedded/core/core.h"
 

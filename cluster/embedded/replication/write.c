@@ -1,10 +1,24 @@
-/* write.c - drives each write from its start until all replicas have it.
+/* write.c - drives each write from its start until it is durable on all replicas.
  *
- * A write is sent to the key's replicas and to its future replicas, which are the nodes that are
- * catching up and the targets of a running rebalance. The write is acknowledged when a write
- * quorum of the current replicas has it, under a view that is durable on a majority of the
- * nodes. It is complete when all current and future replicas have it, and is then retained until
- * it is durable. A write is never abandoned while some node may have applied it.
+ * Sending a write once is not enough, because a key's replicas can change before the write is
+ * durable. Suppose that nodes 1, 2 and 3 have applied a write, and node 4 replaces node 3 before
+ * the next sync round. That round would declare the write durable with only two of its three
+ * copies. Nor can a write be dropped when its request times out: one node may have applied it, and
+ * the replicas would then differ below the durable mark, where recovery does not look.
+ *
+ * The rule is that the coordinator keeps a write until it is durable, and computes its targets
+ * again whenever it sends or checks it. The targets are the key's replicas and its future replicas,
+ * which are catching up or are the destination of a rebalance.
+ * - Only current replicas count towards the write quorum, and only while no view is proposed.
+ * - A write that all targets have moves from `under_way` to `retained`. It moves back if a view
+ *   change gives it a target that lacks it. A sync round stops short of the first write under way.
+ * - The acknowledgements of a lost node are forgotten, because it may return without the data.
+ *
+ * A write of a record is never abandoned while some node may have applied it. It fails for lack of
+ * disk space only if every target has refused it and no earlier attempt can have succeeded. Chunks
+ * to which no record refers yet may fail once a quorum is impossible. Otherwise the write is
+ * retried. A node that stays too full for an acknowledged write is marked as failed if the store
+ * can do without it.
  */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/lag.h"

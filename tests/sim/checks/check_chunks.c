@@ -2,7 +2,7 @@
  * rows that are not yet durable.
  *
  * This is necessary because the node may be the only one with the record after a power failure
- * (recovery.c, write.c). A record whose key differs from the key for which its object
+ * (recovery/scan.c, write.c). A record whose key differs from the key for which its object
  * was created is exempt. Its chunks reach stable storage on a quorum before the key changes
  * (moved_chunks.c).
  */
