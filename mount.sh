@@ -59,6 +59,9 @@ quietly() {
   if ! setpriv --pdeathsig TERM "$@" 2>&1 </dev/null | tee "$log" | show_progress; then
     cat "$log" >&2
     printf 'mount.sh: the build failed: %s\n' "$*" >&2
+    if build_has_etcd "$build" && [ -n "$(packages_missing module)" ]; then
+      echo "mount.sh: libraries of the etcd engine are missing; to build without it, delete $build" >&2
+    fi
     exit 1
   fi
   rm -f "$log" # The trap does not run when the script ends with exec.

@@ -85,6 +85,17 @@ mkdir -p "${installed%/*}"
 perl -0777 -pe 's/[0-9a-f]{40}\0/"0" x 40 . "\0"/ge' "$module" >"$installed"
 fails_with 1 "a different build" "mount refuses an etcd module from another build" "$QUORUMFS" mount -f -o "$good" "$mnt"
 cp "$module" "$installed"
+if [ "$(id -u)" -eq 0 ]; then
+  cp "$module" "$work/usr/bin"
+  for planted in bin/quorumfs-etcd.so lib lib/quorumfs lib/quorumfs/quorumfs-etcd.so; do
+    chown nobody "$work/usr/$planted"
+    fails_with 1 "$planted belongs to another user" "mount loads no module from another user's $planted" \
+      "$QUORUMFS" mount -f -o "$good" "$mnt"
+    chown root "$work/usr/$planted" && rm -f "$work/usr/bin/quorumfs-etcd.so"
+  done
+else
+  skip "mount loads no module of another user" "needs root"
+fi
 mount_host b prefix=/own || exit 1
 is "$(cat "$work/b/colour")" red "the installed program finds the installed module"
 unmount_host a

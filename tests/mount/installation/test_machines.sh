@@ -72,4 +72,6 @@ has "$(mount_sh -o ro -o engine=etcd,endpoints=http://127.0.0.1:1 "$mnt")" "to b
   "a program without the module says how to get it"
 has "$(cat "$work/installed")" libnghttp2-dev "mount.sh installs the libraries for engine=etcd"
 passes "mount.sh adds the etcd engine to the existing build" build_has_etcd "$work/build"
+rm "$work/installed" && ln -sf /bin/false "$work/tools/ninja"
+has "$(mount_sh -o "store=$store" "$mnt")" "to build without it, delete $work/build" "mount.sh says what to do once those libraries are gone"
 finish
