@@ -7,9 +7,10 @@ start_etcd single && start_s3 && mount_host a gc_delay=3s && mount_host b || exi
 a=$work/a b=$work/b
 empty=$(count_objects)
 count_keys() { etcd_ctl get --prefix --keys-only "/quorumfs/$1/" | grep -c .; }
+# `rm -r` changes the mtime of a directory before it deletes it, unless the directory is empty.
 describe() {
-  (cd "$1" && find . -printf '%P %y %m %l %T@\n' -type f -printf '%P %s %n\n' -exec sha1sum {} \; | LC_ALL=C sort &&
-    getfattr -d small)
+  (cd "$1" && find . -printf '%P %y %m %l\n' \( ! -type d -o -empty \) -printf '%P %T@\n' \
+    -type f -printf '%P %s %n\n' -exec sha1sum {} \; | LC_ALL=C sort && getfattr -d small)
 }
 
 # ---- a host deletes a tree and is killed ----
