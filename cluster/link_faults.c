@@ -94,6 +94,7 @@ static gboolean read_cut(Reader *reader, guint from, QfsLinkFaults *links) {
   reader->at++;
   if (!read_node(reader, &to))
     return FALSE;
+  g_assert(to >= 1 && to <= QFS_NODES_MAX);
   if (from == to)
     return complain(reader->out_why, "%u>%u: a node cannot be disconnected from itself", from, to);
   links->cut[from - 1] |= QFS_NODE_BIT(to);
@@ -121,6 +122,7 @@ static gboolean read_partition(Reader *reader, QfsLinkFaults *links) {
     }
     if (!read_node(reader, &node))
       return FALSE;
+    g_assert(node >= 1 && node <= QFS_NODES_MAX);
     if (next(reader) == '>') {
       if (group == 0 && links->groups > 0 && !cuts)
         return complain(reader->out_why, "a group of nodes is empty");

@@ -20,6 +20,7 @@ subdir('mount')
 script_tests = {
   'lint': ['full', 'lint.sh', []],
   'sanitize-address': ['full', 'sanitize.sh', ['address']],
+  'sanitize-mounts': ['full', 'sanitize.sh', ['mounts']],
   'sanitize-thread': ['system', 'sanitize.sh', ['thread']],
   'debian12-root': ['system', 'fresh_debian.sh', ['bookworm', 'root']],
   'debian12-user': ['system', 'fresh_debian.sh', ['bookworm', 'user']],

@@ -11,20 +11,22 @@ build=$(realpath -m "${QUORUMFS_BUILD_DIR:-$top/build}")
 
 usage() {
   cat <<'END'
-Usage: tests/sanitize.sh address | thread
+Usage: tests/sanitize.sh address | mounts | thread
        tests/sanitize.sh fuzz acl|conf|replica|requests [ARGUMENT]...
 
   address  Runs the unit tests, the fuzz corpus and some simulator seeds
            with AddressSanitizer and UndefinedBehaviorSanitizer. This is the test sanitize-address
            of `tests/run.sh --full`.
-  thread   Runs the tests that use threads with ThreadSanitizer. This is the test sanitize-thread
+  mounts   Runs a few mount tests with ThreadSanitizer. This is the test sanitize-mounts of
+           `tests/run.sh --full`.
+  thread   Runs all tests that use threads with ThreadSanitizer. This is the test sanitize-thread
            of `tests/run.sh --system`.
   fuzz     Runs one fuzzer, starting from $SEED, until it finds a failure or reaches a limit given
            as a libFuzzer argument, such as -max_total_time=3600. A failing input is saved in
            build-fuzz/ and printed in Base64. `tests/run.sh --soak` runs each fuzzer.
 
-The output is TAP. Each mode builds in a directory of its own: build-address, build-thread or
-build-fuzz, next to build/ or $QUORUMFS_BUILD_DIR.
+The output is TAP. Each mode builds in a directory of its own, such as
+build-address, next to build/ or $QUORUMFS_BUILD_DIR.
 END
 }
 
@@ -67,6 +69,12 @@ run_address() {
   run_and_report "${tests[@]}"
 }
 
+run_mounts() {
+  configure gcc -Db_sanitize=thread -Doptimization=0
+  build_step ninja -C "$variant" quorumfs
+  run_and_report mount-{concurrency,events,expiry}
+}
+
 run_thread() {
   configure gcc -Db_sanitize=thread
   build_step ninja -C "$variant"
@@ -97,7 +105,7 @@ run_fuzzer() {
 case "$#:${1-}" in
 1:-h | 1:--help) usage && exit 0 ;;
 1:address) packages_require build default llvm || exit 2 ;;
-1:thread)
+1:mounts | 1:thread)
   # ThreadSanitizer does not start if the kernel randomises addresses more than it expects.
   if (($(sed 's/^/0x/' /proc/self/personality) & 0x40000)) || ! setarch -R true 2>/dev/null; then
     packages_require build default || exit 2
@@ -117,6 +125,7 @@ work=$(mktemp -d) || exit 2
 trap 'rm -rf "$work"' EXIT
 case $1 in
 address) run_address ;;
+mounts) run_mounts ;;
 thread) run_thread ;;
 fuzz) run_fuzzer "${@:2}" ;;
 esac

@@ -198,8 +198,8 @@ static JsonObject *object_of(GByteArray *bytes) {
 
 static int print_version(const Key *key) {
   g_autoptr(GByteArray) value = g_byte_array_new();
-  QfsReadVersion version;
-  Deadline deadline;
+  QfsReadVersion version = {0};
+  Deadline deadline = {0};
   int error = EAGAIN;
   for (guint i = 0; i < TRIES_MAX && error == EAGAIN; i++)
     error = read_version(key, value, &version, &deadline);

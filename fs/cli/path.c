@@ -369,7 +369,7 @@ CliStore *cli_store_at(const char *mountpoint) {
   g_auto(CliFd) fd = open(mountpoint, O_PATH | O_CLOEXEC);
   g_autofree char *root = NULL;
   g_autoptr(QfsMount) mount = fd >= 0 ? find_mount(fd, &root) : NULL;
-  if (qfs_mount_is_ours(mount) && !qfs_mount_is_partial(mount))
+  if (mount != NULL && qfs_mount_is_ours(mount) && !qfs_mount_is_partial(mount))
     return open_store(mountpoint, mount);
   errno = ENOTCONN;
   return NULL;

@@ -211,7 +211,7 @@ static int check_path(const char *path) {
     if (!qfs_name_is_valid(*name, &is_too_long))
       return is_too_long ? ENAMETOOLONG : EINVAL;
   }
-  return strcmp(names[0], QFS_CONTROL_NAME) == 0 ? EINVAL : 0;
+  return names[0] == NULL || strcmp(names[0], QFS_CONTROL_NAME) == 0 ? EINVAL : 0;
 }
 
 static int parse_path(ControlRpc *rpc, const char *escaped) {

@@ -515,6 +515,7 @@ QfsFlow qfs_call_hold_locked(QfsCall *call, QfsInode *inode, QfsInode *target) {
 GSList *qfs_call_release_hold_locked(QfsCall *call) {
   if (!call->holding)
     return NULL;
+  g_assert(call->inode != NULL);
   call->holding = FALSE;
   call->inode->blocked--;
   GSList *woken = qfs_inode_wake_locked(call->inode);

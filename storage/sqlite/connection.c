@@ -201,7 +201,7 @@ gboolean qfs_connection_step(QfsConnection *connection, sqlite3_stmt *statement,
 }
 
 gboolean qfs_connection_run(QfsConnection *connection, sqlite3_stmt *statement, GError **error) {
-  gboolean row;
+  gboolean row = FALSE;
 
   if (!qfs_connection_step(connection, statement, &row, error))
     return FALSE;

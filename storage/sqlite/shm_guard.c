@@ -58,7 +58,7 @@ static Owner owner_by(const char *line, gsize len) {
 }
 
 static Owner owner_of(guintptr page) {
-  char line[8192], block[1024];
+  char line[8192] = "", block[1024];
   gsize len = 0;
   Owner owner = OF_OTHERS;
   const int fd = open("/proc/self/maps", O_RDONLY | O_CLOEXEC);

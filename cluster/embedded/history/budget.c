@@ -69,6 +69,7 @@ static guint64 disk_budget(const QfsCoordinator *c, const QfsReplicaStats *stats
   guint sharers = 0;
   for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
     sharers += c->peer[__builtin_ctzll(rest) + 1].stats.disk == stats->disk;
+  g_assert(sharers > 0);
   /* Like df, disregard the part of the disk that is reserved for root. */
   const guint64 part =
       (stats->disk_total - MIN(stats->disk_total, stats->disk_reserved)) / FREE_PART;

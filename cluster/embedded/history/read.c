@@ -40,6 +40,7 @@ static gboolean has_unknown_age(const QfsRecord *record) {
 /* Returns a copy of a historical version under its original key. The copy's `seq` is set to the
  * sequence number up to which the version was valid, from which its history key can be rebuilt. */
 static QfsRecord *under_original_key(const QfsRecord *history) {
+  g_assert(history != NULL);
   QfsRecord *record = qfs_record_copy(history);
   g_free(record->key);
   record->key = qfs_history_key_original(history->key, &record->seq);

@@ -146,6 +146,7 @@ guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c) {
 
 /* Returns a set that contains only the node of `nodes` that left the in-sync set last. */
 static QfsNodeSet latest(const QfsCoordinator *c, QfsNodeSet nodes) {
+  g_assert(nodes != 0);
   guint best = 0;
   for (; nodes != 0; nodes &= nodes - 1) {
     guint node = (guint)__builtin_ctzll(nodes) + 1;

@@ -115,7 +115,7 @@ static void chunks_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gp
     found->id.seq = MAX(found->id.seq, chunk->seq);
     found->at |= QFS_NODE_BIT(peer->index);
   }
-  if (reply->scan.has_more && reply->chunks->len > 0) {
+  if (reply->scan.has_more && reply->chunks != NULL && reply->chunks->len > 0) {
     QfsChunk *last = reply->chunks->pdata[reply->chunks->len - 1];
     scan_chunks(c, peer, last->seq, last);
     return;
@@ -157,7 +157,7 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
       qfs_recovery_note_non_member_row(c, peer->index, record);
     }
   }
-  if (reply->scan.has_more && reply->records->len > 0) {
+  if (reply->scan.has_more && reply->records != NULL && reply->records->len > 0) {
     QfsRecord *last = reply->records->pdata[reply->records->len - 1];
     qfs_recovery_scan_records(c, peer, last->seq, last->key);
     return;

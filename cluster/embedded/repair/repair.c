@@ -156,6 +156,7 @@ static QfsRecord *decide(QfsCoordinator *c, const Work *work) {
     if (found->record == NULL)
       continue;
     int order = qfs_record_compare(found->record, winner);
+    g_assert(winner != NULL || order != 0);
     gboolean spreads =
         found->record->seq > c->durable_mark || lacking(work, found->record) * 2 <= n;
     if (spreads && (order > 0 || (order == 0 && found->record->seq > winner->seq)))

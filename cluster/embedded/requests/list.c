@@ -215,6 +215,7 @@ static gboolean fill(Page *page, const GPtrArray *keys, guint limit, GPtrArray *
     const char *in_memory = key != NULL ? name_in(page, key->key) : NULL,
                *read = name_at(page, page->found, i);
     const int next = next_of(read, in_memory);
+    g_assert(next < 0 || key != NULL);
     QfsRecord *record = next < 0 ? page->found->pdata[i] : key->acked;
     if (page->cut != NULL && strcmp(next < 0 ? read : in_memory, page->cut) > 0)
       return FALSE;

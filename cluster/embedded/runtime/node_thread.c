@@ -316,7 +316,7 @@ static gboolean quarantine(QfsNodeThread *self, const char *reason, const QfsNod
 }
 
 static gboolean is_corrupt(const GError *error) {
-  return g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+  return error != NULL && g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
 }
 
 static gboolean needs_quarantine(const GError *error) {

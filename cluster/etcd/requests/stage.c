@@ -71,6 +71,7 @@ static void begin(Stage *stage, const QfsRecord *base) {
 }
 
 static void send_commit(Stage *stage) {
+  g_assert(stage->record != NULL);
   const QfsObjectId object = stage->record->object;
   EtcdTxn *txn = etcd_txn_new();
   if (stage->base != NULL)

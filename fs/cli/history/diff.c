@@ -290,6 +290,7 @@ GArray *qfs_diff(const CliHistory *history, QfsDiffState from, QfsDiffState to, 
                CLI_OK};
   g_array_set_clear_func(diff.changes, change_clear);
   const int error = found != NULL ? read_names(&diff, found->data) : failure->code;
+  g_assert(found != NULL || error != 0);
   if (error == 0)
     list_changes(&diff);
   if (error == EAGAIN)

@@ -68,7 +68,7 @@ QfsMetricsHttp *qfs_metrics_http_listen(const struct sockaddr *address, socklen_
                 "cannot serve metrics on %s: %s", text, g_strerror(code));
     return NULL;
   }
-  struct sockaddr_storage taken;
+  struct sockaddr_storage taken = {0};
   socklen_t taken_len = sizeof taken;
   getsockname(fd, (struct sockaddr *)&taken, &taken_len);
   g_autofree char *text = address_text((struct sockaddr *)&taken, taken_len);
