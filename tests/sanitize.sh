@@ -72,7 +72,7 @@ run_address() {
 run_mounts() {
   configure gcc -Db_sanitize=thread -Doptimization=0
   build_step ninja -C "$variant" quorumfs
-  run_and_report mount-{concurrency,events,expiry}
+  ROUNDS=100 run_and_report mount-{basics,concurrency,expiry}
 }
 
 run_thread() {

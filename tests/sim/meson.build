@@ -76,6 +76,8 @@ test('sim-etcd-first', sim, args: sim_tests['etcd'][1], env: {'ETCD_SEEDS': '5'}
   suite: 'default', protocol: 'tap', timeout: hang_seconds)
 test('sim-command-line', bash, args: [files('command_line.sh'), sim], suite: 'default', protocol: 'tap',
   timeout: hang_seconds)
+test('sim-disabled-mutations', bash, args: [files('disabled_mutations.sh'), sim, sim_mutated], suite: 'full', protocol: 'tap',
+  timeout: hang_seconds)
 test('sim-mutations', find_program('mutations.sh'), args: ['--tap'],
   env: {'SIM': sim_mutated}, suite: 'full', protocol: 'tap', priority: 50, timeout: 2 * hang_seconds)
 

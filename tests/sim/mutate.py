@@ -81,7 +81,7 @@ def name_mistakes(mutations, edits):
     """Yields the mismatches between the mutations that are described and those that the edits use."""
     unused = dict(mutations)
     for edit in edits:
-        names = re.findall(r"\bMUTATION\((\w+)\)", edit.replacement)
+        names = re.findall(r"MUTATION\((\w+)\)", "".join(token[0] for token in tokenize(edit.replacement)))
         if not names:
             yield f"{edit.place}: the replacement lacks MUTATION(name)"
         for name in names:

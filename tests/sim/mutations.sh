@@ -110,7 +110,7 @@ catch() {
     ;;
   ?*) if try "$name" "${hint[0]}" 1 "${hint[@]:1}"; then return 0; fi ;;
   esac
-  echo "# the hint for $name is out of date; 'tests/sim/mutations.sh --hints $name' updates it" >&2
+  [ -n "$hints" ] || echo "# the hint for $name is missing or out of date; 'tests/sim/mutations.sh --hints $name' updates it" >&2
   if directed "$name" "${scenarios[@]}"; then return 0; fi
   # Mutations of the storage layer need SQLite, because the simulator's storage model does not contain them.
   case $name in storage_*) storage=(--storage sqlite) n=$((seeds / 5)) first=20 ;; esac

@@ -45,12 +45,10 @@ def objects(source, build):
 def symbols(path):
     """Returns the symbols that an object file defines, and the external symbols that it uses."""
     defined, used = set(), set()
-    for line in subprocess.run(["nm", path], check=True, capture_output=True, text=True).stdout.splitlines():
-        *_, kind, name = line.split()
-        if kind == "U":
-            used.add(name)
-        elif kind in "TDBRCV":
-            defined.add(name)
+    # nm takes far longer to start, because it loads the linker's plugins.
+    table = subprocess.run(["readelf", "--symbols", "--wide", path], check=True, capture_output=True, text=True).stdout
+    for section, name in re.findall(r" (?:GLOBAL|WEAK) .* (\w+) (\S+)$", table, re.M):
+        (used if section == "UND" else defined).add(name)
     return defined, used
 
 

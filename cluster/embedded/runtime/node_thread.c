@@ -316,7 +316,7 @@ static gboolean quarantine(QfsNodeThread *self, const char *reason, const QfsNod
 }
 
 static gboolean is_corrupt(const GError *error) {
-  return error != NULL && g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+  return g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
 }
 
 static gboolean needs_quarantine(const GError *error) {
@@ -371,7 +371,7 @@ static gboolean open_node(QfsNodeThread *self, guint64 incarnation, OpenMode mod
   const gboolean is_damaged = mode == OPEN_DAMAGED && file_in(self->dir).inode != 0;
   if (!is_damaged && parent_is_there(self->dir, &error))
     self->node = try_open(self, incarnation, &owner, &error);
-  if (is_corrupt(error))
+  if (error != NULL && is_corrupt(error))
     g_warning("node %u: %s", self->number, error->message);
   if (is_damaged || is_corrupt(error)) {
     g_clear_error(&error);
@@ -379,7 +379,7 @@ static gboolean open_node(QfsNodeThread *self, guint64 incarnation, OpenMode mod
   }
   if (self->node == NULL && owner != self->number)
     look_elsewhere(self, incarnation, owner, &error);
-  if (needs_quarantine(error) && quarantine(self, error->message, NULL)) {
+  if (error != NULL && needs_quarantine(error) && quarantine(self, error->message, NULL)) {
     g_clear_error(&error);
     is_quarantine_new = TRUE;
     self->node = try_open(self, incarnation, &owner, &error);
