@@ -2,6 +2,7 @@
  * that replica. No call may hang, and no file outside the directory may be changed. An unusable
  * replica must be quarantined and replaced by a new one. */
 #include "replica_fixture.h"
+#include "storage/log/write_buffer_private.h"
 #include "storage/sqlite/quarantine.h"
 
 #include <sys/stat.h>
@@ -127,6 +128,10 @@ static void crafted_tree_does_not_hang(Fixture *fixture, gconstpointer data) {
     qfs_page_seal(file + (gsize)i * PAGE, qfs_page_file_id((const guint8 *)bytes), i + 1);
   g_assert_true(g_file_set_contents(path, (const char *)file, (gssize)(len + LEVELS * PAGE), NULL));
   fixture_open(fixture);
+  /* Reaching the real limit takes more than ten minutes under an emulator. */
+  QfsConnection *connection = qfs_connection(qfs_buffer_of(fixture->replica)->tables);
+  g_assert_cmpuint(connection->work_max, <=, 500);
+  connection->work_max /= 100;
   g_autoptr(GError) error = NULL;
   g_assert_false(fixture->replica->ops->meta_load(fixture->replica, &meta, &error));
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
