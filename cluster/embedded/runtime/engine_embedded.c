@@ -27,7 +27,8 @@ typedef struct {
   /* Guards `settings`. A thread that holds this lock never writes to a disk or takes another
    * lock. */
   GMutex settings_lock;
-  QfsSettings settings; /* The settings in effect. Guarded by settings_lock. */
+  QfsSettings settings;         /* The settings in effect. Guarded by settings_lock. */
+  _Atomic gint64 history_cut_s; /* A copy of the store's, so that the status waits for no disk. */
 } Embedded;
 
 static void embedded_submit(QfsEngine *engine, QfsRequest *request) {
@@ -94,6 +95,7 @@ static QfsEngineStatus *embedded_status(QfsEngine *engine) {
   status->store_dir = g_strdup(qfs_store_dir(self->store));
   status->store_fault = qfs_store_fault(self->store);
   status->evicted_nodes = qfs_store_loss(self->store, &status->evicted_ms);
+  status->history_cut_s = self->history_cut_s;
   QfsLinkFaults links;
   qfs_env_thread_read_links(self->threads, &links);
   anticipate_partition(&links, status);
@@ -127,6 +129,7 @@ static gboolean embedded_configure(QfsEngine *engine, const QfsSettings *changes
   g_autoptr(GMutexLocker) locker G_GNUC_UNUSED = g_mutex_locker_new(&self->configure_lock);
   if (save && !qfs_store_save_settings(self->store, changes, error))
     return FALSE;
+  self->history_cut_s = qfs_store_history_cut(self->store);
   g_mutex_lock(&self->settings_lock);
   qfs_settings_merge(&self->settings, changes);
   const QfsSettings settings = self->settings;
@@ -316,6 +319,7 @@ QfsEngine *qfs_engine_open_embedded(const QfsEngineConfig *config, QfsEngineWatc
   self->nodes = config->nodes;
   g_mutex_init(&self->configure_lock);
   g_mutex_init(&self->settings_lock);
+  self->history_cut_s = qfs_store_history_cut(store);
   self->settings = qfs_store_settings(store);
   qfs_settings_merge(&self->settings, &config->settings);
   self->engine.config.nodes = qfs_store_places(store);

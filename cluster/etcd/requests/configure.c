@@ -2,17 +2,32 @@
  *
  * The commit needs no credit (gc/space.h), because it is tiny and may be what frees space.
  */
+#include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/requests/call.h"
+
+/* Saves the history cut, on condition that the settings from which it follows are still current. */
+static void put_history_cut(const EtcdHost *host, const QfsSettings *changes, EtcdTxn *txn) {
+  if (!changes->is_set[QFS_SETTING_HISTORY])
+    return;
+  const gint64 now_s = etcd_store_clock_now_ns(&host->clock) / 1000 / G_USEC_PER_SEC;
+  const guint64 cut_s = (guint64)qfs_settings_history_cut(&host->settings.current, changes, now_s);
+  etcd_if_revision(txn, ETCD_REVISION_BELOW, ETCD_SETTINGS, etcd_end_of(ETCD_SETTINGS).text,
+                   host->settings.revision + 1);
+  if (cut_s > etcd_mirror_counter(&host->mirror, ETCD_HISTORY_CUT))
+    etcd_put(txn->then, ETCD_HISTORY_CUT, etcd_counter_new(cut_s));
+}
 
 static void send_commit(EtcdCall *call) {
   const QfsRequest *request = call->request;
   g_autoptr(EtcdTxn) txn = etcd_txn_new();
   etcd_settings_put(request->flags & QFS_CONFIGURE_UNSAVED ? &call->host->mirror : NULL, txn,
                     request->configure.changes);
-  if (!etcd_txn_writes(txn))
+  if (!etcd_txn_writes(txn)) {
     etcd_call_answer(call, QFS_OK);
-  else if (etcd_call_may_commit(call))
+  } else if (etcd_call_may_commit(call)) {
+    put_history_cut(call->host, request->configure.changes, txn);
     call->commit = etcd_commit_send(&call->host->commits, g_steal_pointer(&txn), NULL);
+  }
 }
 
 static void step(EtcdCall *call) {

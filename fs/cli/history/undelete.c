@@ -294,11 +294,10 @@ static void report_left_out(Undelete *u) {
                            "from the trash");
   }
   if (u->may_be_cut)
-    cli_fail(
-        CLI_CODE_NOT_FOUND,
-        "undelete: %s: the removal is about as old as the setting history, so its first files may "
-        "have expired; check the result",
-        u->history.path);
+    cli_fail(CLI_CODE_NOT_FOUND,
+             "undelete: %s: the removal has been about as old as the setting history, so its first "
+             "files may have expired; check the result",
+             u->history.path);
   u->failed += u->removal->exposed->len + u->removal->hidden->len + u->removal->uncertain->len +
                (guint)u->may_be_cut;
 }
@@ -468,7 +467,8 @@ static int choose_earlier_version(Undelete *u, const QfsDeleted *top) {
 static gboolean may_have_expired(const Undelete *u, JsonObject *status, gint64 start_ns) {
   const gint64 now_s = (g_get_real_time() / 1000 - u->skew_ms) / 1000,
                start_s = start_ns / 1000 / G_USEC_PER_SEC, from_s = start_s - QFS_REMOVAL_PAUSE_S;
-  gboolean may_have = now_s - from_s >= cli_number(status, "history_s");
+  gboolean may_have = now_s - from_s >= cli_number(status, "history_s") ||
+                      from_s <= cli_number(status, "history_cut_s");
   JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
   for (guint i = json_array_get_length(snapshots); may_have && i-- > 0;) {
     JsonObject *snapshot = json_array_get_object_element(snapshots, i);

@@ -163,6 +163,7 @@ static void add_hosts(JsonBuilder *json, GArray *hosts) {
 static void add_trash(JsonBuilder *json, const QfsEngineStatus *status) {
   const QfsTrashStatus *trash = &status->multihost->trash;
   status_add_number(json, "history_s", status->history_s);
+  status_add_number(json, "history_cut_s", (guint64)status->history_cut_s);
   status_add_flag(json, "history_gc_running", status->history_gc_running);
   status_add_text(json, "history_gc_waits_for", status->quorum ? NULL : "etcd");
   status_add_number(json, "trash_bytes", status->trash_bytes);

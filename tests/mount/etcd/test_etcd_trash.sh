@@ -113,7 +113,8 @@ head -c 4096 <&3 >/dev/null
 wait "$emptying"
 is "$? $("$QUORUMFS" undelete --list --json "$b" | jq -r '.entries[].path')" "0 $b/cut/after" \
   "gc --history keeps what was deleted after the command was given"
-fails_with 1 "no longer in the trash" "undelete reports the removal that it has cut in two" "$QUORUMFS" undelete "$b/cut"
+output=$("$QUORUMFS" undelete "$b/cut" 2>&1)
+is "$? $(grep -c "no longer in the trash" <<<"$output")" "1 1" "undelete reports the removal that it has cut in two"
 exec 3<&-
 
 # ---- a host whose wall clock is an hour ahead ----

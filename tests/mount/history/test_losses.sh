@@ -183,8 +183,21 @@ if ! is_over_etcd; then
   unmount_store
   mount_later 120 || exit 1
   passes "a single file of a partly expired removal returns" undelete "$mnt/cut/third"
-  fails_with 1 "no longer in the trash" "the removal is reported although history was raised" undelete "$mnt/cut"
+  undelete "$mnt/cut" 2>"$work/errors"
+  is "$? $(grep -c "no longer in the trash" "$work/errors")" "1 1" "the removal is reported although history was raised"
   is "$(names "$mnt/cut")" "second third" "the rest of it returns"
 fi
+
+# --- the same if no sweep has recorded an expiry, as after a crash during one ---
+mkdir "$mnt/raised" && touch "$mnt"/raised/{first,second}
+is_over_etcd || mkdir "$mnt/.quorumfs/snapshots/raised"
+rm "$mnt"/raised/*
+for period in 9s 1h 1d; do "$QUORUMFS" config "$mnt" history=$period >/dev/null 2>&1; done
+cut=$(status_number history_cut_s)
+unmount_store
+mount_later "$(xargs <"$work/clock")" || exit 1
+is "$((cut > 0)) $(status_number history_cut_s)" "1 $cut" "the store saves up to when a shorter history applied"
+undelete "$mnt/raised" 2>/dev/null
+is $? 1 "a removal that the shorter history may have cut is reported"
 unmount_store
 finish
