@@ -235,14 +235,16 @@ static void suspect_slow(QfsCoordinator *c, gint64 now_us) {
 
 /* ---- Nodes that are reachable, even if slow ---- */
 
-/* Returns TRUE if the node has responded recently or has no overdue reply. */
-static gboolean is_present(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us) {
+/* Returns TRUE if the node has responded recently, or has had no reply outstanding for
+ * `patience_us`. */
+static gboolean is_present(const QfsCoordinator *c, const QfsPeer *peer, gint64 patience_us,
+                           gint64 now_us) {
   if (peer->state == PEER_CLOSED || (peer->state == PEER_SUSPECT && !peer->is_slow))
     return FALSE;
   if (now_us - peer->alive_us <= 2 * beat_us(c) + usual_us(c))
     return TRUE;
   return !is_slow_suspect(peer) && peer->state != PEER_OPENING &&
-         oldest_pending_us(c, peer, now_us) < usual_us(c);
+         oldest_pending_us(c, peer, now_us) < patience_us;
 }
 
 /* Returns TRUE if the nodes in `present` suffice to write every key. Being a valid in-sync set
@@ -262,12 +264,12 @@ typedef struct {
   QfsNodeSet waiting;
 } Presence;
 
-static Presence survey_presence(const QfsCoordinator *c, gint64 now_us) {
+static Presence survey_presence(const QfsCoordinator *c, gint64 patience_us, gint64 now_us) {
   Presence seen = {0};
   for (guint i = 1; i <= c->n_peers; i++) {
     const QfsPeer *peer = &c->peer[i];
     const QfsNodeSet bit = QFS_NODE_BIT(i);
-    if (!is_present(c, peer, now_us))
+    if (!is_present(c, peer, patience_us, now_us))
       continue;
     seen.present |= bit;
     if (is_slow_suspect(peer) && !peer->rebuild)
@@ -306,7 +308,8 @@ gboolean qfs_waits_for_slow_nodes(const QfsCoordinator *c) {
     any = any || is_slow_suspect(&c->peer[i]);
   if (!any || !qfs_has_started(c) || c->closing)
     return FALSE;
-  const Presence seen = survey_presence(c, c->env->now_us(c->env));
+  /* Requests fail if a node is absent, so one that was idle gets the time to answer a heartbeat. */
+  const Presence seen = survey_presence(c, 2 * beat_us(c) + usual_us(c), c->env->now_us(c->env));
   return !suffice_without_slow(c, &seen) && suffice_with_slow(c, &seen);
 }
 
@@ -359,7 +362,7 @@ static void hold_deadlines(QfsCoordinator *c, gint64 now_us) {
   c->liveness.looked_us = now_us;
   if ((g_queue_is_empty(&c->ops) && g_queue_is_empty(&c->reads.asks)) || !qfs_has_started(c))
     return;
-  const Presence seen = survey_presence(c, now_us);
+  const Presence seen = survey_presence(c, usual_us(c), now_us);
   if (!suffice_with_slow(c, &seen))
     return;
   const gboolean disks_are_slow = seen.waiting != 0 || !suffice_without_slow(c, &seen);
