@@ -190,6 +190,26 @@ static void test_write_waits_for_suspected_nodes_it_needs(void) {
   harness_free(harness);
 }
 
+static void test_write_waits_when_an_idle_disk_hangs_too(void) {
+  /* A write waits for the disks of nodes 4 and 5 while node 3 is down. Then the disk of node 1 hangs,
+   * which has had nothing to answer for a while. It must not count as absent before it has had a
+   * heartbeat. */
+  for (gint64 idle_us = HARNESS_SECOND; idle_us <= 4 * HARNESS_SECOND; idle_us += 330 * MS) {
+    g_autofree char *key = NULL;
+    Harness *harness = harness_with_value(&key);
+    stall(harness, 4, 5, 15 * HARNESS_SECOND);
+    g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
+    harness_make_unavailable(harness, 3);
+    QfsRequest *request = harness_put_request(key, "newer");
+    harness_submit(harness, request);
+    harness_run(harness, idle_us);
+    harness_stall(harness, 1, 5 * HARNESS_SECOND);
+    g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
+    harness_assert_value(harness, key, "newer");
+    harness_free(harness);
+  }
+}
+
 static void test_write_waits_if_too_few_nodes_are_in_sync(void) {
   /* All three nodes store every key. Node 1 is removed from the in-sync set because its disk
    * hangs. When it returns, node 2 is removed for the same reason, and node 1 stalls again
@@ -490,6 +510,8 @@ void directed_slow_add(void) {
   harness_add("/slow/requests-wait-when-all-disks-hang", test_requests_wait_when_all_disks_hang);
   harness_add("/slow/write-waits-for-suspected-nodes-it-needs",
               test_write_waits_for_suspected_nodes_it_needs);
+  harness_add("/slow/write-waits-when-an-idle-disk-hangs-too",
+              test_write_waits_when_an_idle_disk_hangs_too);
   harness_add("/slow/write-waits-if-too-few-nodes-are-in-sync",
               test_write_waits_if_too_few_nodes_are_in_sync);
   harness_add("/slow/write-waits-for-a-node-that-is-catching-up",
