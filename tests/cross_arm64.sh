@@ -44,10 +44,14 @@ END
 
 # emulated PROGRAM: creates a script that runs the program under qemu, and prints its path. The program gets that path as
 # its name, so that it can start itself again without binfmt_misc, which is a setting of the whole machine.
+# The script and a link to qemu both have the program's name, by which the tests recognise a daemon.
 emulated() {
-  printf '#!/bin/sh\nexec qemu-aarch64 -0 "$0" "%s" "$@"\n' "$build/$1" >"$build/$1.sh"
-  chmod +x "$build/$1.sh"
-  echo "$build/$1.sh"
+  local script=$build/emulated/${1##*/} qemu=$build/qemu/${1##*/}
+  mkdir -p "$build"/{emulated,qemu}
+  ln -sf "$(command -v qemu-aarch64)" "$qemu"
+  printf '#!/bin/sh\nexec "%s" -0 "$0" "%s" "$@"\n' "$qemu" "$build/$1" >"$script"
+  chmod +x "$script"
+  echo "$script"
 }
 
 # check NAME COMMAND...: runs a test that prints TAP, and shows its output if it fails.
