@@ -88,8 +88,8 @@ later() {
   within 60 has_passed "$time"
   echo "$time"
 }
+store=$work/second # The times of the first store's frequent snapshots have run ahead of the clock.
 mount_store history=1d,snapshot_interval=1h || exit 1
-within 60 has_passed "$(newest)" # The times of frequent snapshots run ahead of the clock.
 echo unmounted >"$mnt/file"
 unmount_store
 time=$(later)
