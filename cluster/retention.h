@@ -59,7 +59,7 @@ typedef struct {
    * Never 0. */
   guint64 position;
   /* Wall-clock time of the snapshot, in seconds since 1970. No two automatic snapshots have the
-   * same time. */
+   * same time, so it may have been rounded up. */
   gint64 time_s;
   /* Seconds for which the store had been mounted when the snapshot was taken. The age of a
    * snapshot is measured with this clock, because it never jumps. */

@@ -8,6 +8,10 @@
  * if that comes first. One is also taken before the first change of a mount, so that the last
  * changes before a crash can be restored, and likewise after history was deleted on request.
  *
+ * The name of an automatic snapshot is its second, so there can be only one per second. If names ran
+ * ahead of the clock, a time would select an older state. A periodic snapshot therefore waits for a
+ * free second. The other two kinds cannot wait, and may round their time up (name_automatic).
+ *
  * Old automatic snapshots expire when a new one becomes readable (cluster/retention.h).
  * They are deleted earlier if they exceed their budget of disk space (budget.c). A snapshot that is
  * held (QFS_SNAPSHOTS_HOLD) is deleted only on request.
@@ -38,6 +42,15 @@ static gint64 now_us(const QfsCoordinator *c) {
   return c->env->now_us(c->env);
 }
 
+static gint64 wall_s(const QfsCoordinator *c) {
+  return c->env->wall_ms(c->env) / 1000;
+}
+
+/* Returns the monotonic time at which the next second of the wall clock begins. */
+static gint64 next_second_us(const QfsCoordinator *c) {
+  return now_us(c) + (1000 - c->env->wall_ms(c->env) % 1000) * 1000;
+}
+
 static QfsSnapshotEntry *snapshot_at(const QfsCoordinator *c, guint i) {
   return c->history.snapshots->pdata[i];
 }
@@ -66,7 +79,7 @@ gboolean qfs_history_may_work(const QfsCoordinator *c) {
 static QfsSnapshotEntry *take(QfsCoordinator *c) {
   QfsSnapshotEntry *kept = g_new0(QfsSnapshotEntry, 1);
   kept->snapshot.position = qfs_next_seq(c);
-  kept->snapshot.time_s = c->env->wall_ms(c->env) / 1000;
+  kept->snapshot.time_s = wall_s(c);
   kept->timestamp = 1;
   kept->taken_us = now_us(c);
   g_ptr_array_add(c->history.snapshots, kept);
@@ -134,7 +147,7 @@ static void expire_undo_snapshots(QfsCoordinator *c) {
     QfsSnapshotEntry *kept = snapshot_at(c, i);
     if (kept->snapshot.undo != QFS_UNDO_EXPIRING || kept->state != SNAPSHOT_READABLE)
       continue;
-    const gint64 left_s = kept->snapshot.time_s + QFS_UNDO_S - c->env->wall_ms(c->env) / 1000;
+    const gint64 left_s = kept->snapshot.time_s + QFS_UNDO_S - wall_s(c);
     if (left_s <= 0 && kept->op == NULL && !qfs_snapshot_is_in_use(c, kept)) {
       qfs_log(c, G_LOG_LEVEL_MESSAGE, "the snapshot '%s' of a restore has expired",
               kept->snapshot.name);
@@ -185,6 +198,34 @@ static gboolean may_take_automatic(const QfsCoordinator *c) {
          qfs_budget(c).bytes > 0;
 }
 
+static gboolean is_time_taken(const QfsCoordinator *c, gint64 time_s) {
+  for (guint i = 0; i < c->history.snapshots->len; i++) {
+    const QfsSnapshotEntry *kept = snapshot_at(c, i);
+    if (qfs_snapshot_is_automatic(kept) && kept->state != SNAPSHOT_TAKEN &&
+        kept->snapshot.time_s == time_s)
+      return TRUE;
+  }
+  return FALSE;
+}
+
+/* Gives a new automatic snapshot its own second or else the next one. If both are in use, another
+ * snapshot is less than a second older, and this one is dropped. Only the snapshot of the unmount,
+ * which no other will follow, may go one second further; the unmount then waits (is_ahead). */
+static void name_automatic(QfsCoordinator *c, QfsSnapshotEntry *kept) {
+  const gboolean is_final = c->closing && kept == snapshot_at(c, c->history.snapshots->len - 1);
+  const gint64 latest_s = kept->snapshot.time_s + (is_final ? 2 : 1);
+  while (is_time_taken(c, kept->snapshot.time_s))
+    kept->snapshot.time_s++;
+  if (kept->snapshot.time_s > latest_s)
+    delete_snapshot(c, kept, kept->is_urgent);
+}
+
+/* Returns TRUE if the unmount must wait for the next second, so that the next one finds a name. */
+static gboolean is_ahead(const QfsCoordinator *c) {
+  const guint n = c->history.snapshots->len;
+  return c->closing && n > 0 && snapshot_at(c, n - 1)->snapshot.time_s == wall_s(c) + 2;
+}
+
 static void schedule_automatic(QfsCoordinator *c) {
   if (c->config.history_s == 0 || c->history.due_us != 0)
     return;
@@ -217,6 +258,8 @@ static gboolean is_automatic_in_progress(const QfsCoordinator *c) {
 static void take_automatic_if_due(QfsCoordinator *c) {
   if (c->history.due_us == 0 || c->closing)
     return;
+  if (now_us(c) >= c->history.due_us && is_time_taken(c, wall_s(c)))
+    c->history.due_us = next_second_us(c);
   if (now_us(c) >= c->history.due_us) {
     const gboolean may =
         qfs_history_may_work(c) && may_take_automatic(c) && !is_automatic_in_progress(c);
@@ -310,20 +353,12 @@ static void answer(QfsCoordinator *c, QfsSnapshotEntry *kept) {
   qfs_op_unref(c, op);
 }
 
-static gboolean is_time_taken(const QfsCoordinator *c, const QfsSnapshotEntry *kept) {
-  for (guint i = 0; snapshot_at(c, i) != kept; i++)
-    if (qfs_snapshot_is_automatic(snapshot_at(c, i)) &&
-        snapshot_at(c, i)->snapshot.time_s == kept->snapshot.time_s)
-      return TRUE;
-  return FALSE;
-}
-
 static void store(QfsCoordinator *c, QfsSnapshotEntry *kept) {
+  if (kept->state == SNAPSHOT_TAKEN && qfs_snapshot_is_automatic(kept))
+    name_automatic(c, kept);
   if (kept->state == SNAPSHOT_TAKEN) {
     kept->state = SNAPSHOT_STORED;
     kept->snapshot.uptime_s = qfs_snapshot_uptime(c, kept);
-    while (qfs_snapshot_is_automatic(kept) && is_time_taken(c, kept))
-      kept->snapshot.time_s++;
   }
   GPtrArray *records = qfs_records_new();
   g_ptr_array_add(records, qfs_snapshot_to_record(kept, c->env->wall_ms(c->env) * 1000000));
@@ -505,6 +540,8 @@ void qfs_history_consider(QfsCoordinator *c) {
   expire_undo_snapshots(c);
   qfs_sweep_consider(c);
   qfs_budget_consider(c);
+  if (is_ahead(c))
+    qfs_wake_at(c, next_second_us(c));
   if (c->history.is_busy)
     qfs_wake_at(c, now_us(c) + RETRY_US);
 }
@@ -532,7 +569,7 @@ gboolean qfs_history_is_quiet(const QfsCoordinator *c) {
   for (guint i = 0; i < c->history.snapshots->len; i++)
     if (snapshot_at(c, i)->state != SNAPSHOT_READABLE)
       return FALSE;
-  return c->history.is_loaded && c->history.sweep.objects.length == 0 &&
+  return c->history.is_loaded && !is_ahead(c) && c->history.sweep.objects.length == 0 &&
          c->history.sweep.of_objects == NULL &&
          (c->closing || (c->history.sweep.run == NULL && !c->history.sweep.is_wanted));
 }
@@ -554,7 +591,7 @@ static gint64 gap_after(const QfsCoordinator *c, const QfsSnapshotEntry *kept,
     gap_s = MAX(gap_s, snapshot->time_s + 1);
   if (next != NULL)
     return gap_s < next->time_s ? gap_s : 0;
-  return gap_s <= c->env->wall_ms(c->env) / 1000 ? gap_s : 0;
+  return gap_s <= wall_s(c) ? gap_s : 0;
 }
 
 static GArray *readable_snapshots(const QfsCoordinator *c) {

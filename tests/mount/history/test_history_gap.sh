@@ -88,7 +88,6 @@ later() {
   within 60 has_passed "$time"
   echo "$time"
 }
-store=$work/second # The times of the first store's frequent snapshots have run ahead of the clock.
 mount_store history=1d,snapshot_interval=1h || exit 1
 echo unmounted >"$mnt/file"
 unmount_store
@@ -113,5 +112,16 @@ later >/dev/null # A snapshot that is up to two seconds late would be in time.
 mount_store history=1d || exit 1
 await_snapshot >/dev/null
 refuses "$time" fourth "that time after snapshots have resumed"
+unmount_store
+
+# --- more mounts than seconds ---
+for value in 1 2 3 4 5 6; do
+  mount_store snapshot_interval=1h || exit 1
+  echo "$value" >"$mnt/file"
+  unmount_store
+done
+time=$(later)
+mount_store || exit 1
+is "$("$QUORUMFS" get --at "$time" "$mnt/file" 2>/dev/null)" 6 "a time after many short mounts selects the last of them"
 unmount_store
 finish

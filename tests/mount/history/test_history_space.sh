@@ -37,7 +37,7 @@ overwrite_in_place
 is $? 0 "repeated in-place writes cause no ENOSPC on a small disk"
 passes "the log reports that automatic snapshots were removed to free space" grep -q "deleting .* automatic snapshots" "$work/log"
 passes "some automatic snapshots remain after space was freed" test "$(ls "$at" | wc -l)" -gt 0
-within 60 test -e "$at/-0s" # Each automatic snapshot gets a distinct second, so their times can be ahead of the clock.
+within 60 test -e "$at/-0s"
 passes "the newest automatic snapshot is intact after space was freed" cmp "$at/-0s/hot" "$work/value"
 set_state 5 up
 within 60 is_up 5

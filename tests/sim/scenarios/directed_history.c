@@ -1166,7 +1166,70 @@ static void test_shutdown_takes_the_due_snapshot(void) {
   harness_free(harness);
 }
 
+/* ---- more changes and mounts than seconds ---- */
+
+typedef enum { STAYS_MOUNTED, UNMOUNTS, CRASHES } Interruption;
+
+static gint64 wall_ms(Harness *harness) {
+  return harness->env.wall_ms(&harness->env);
+}
+
+/* Stores the wall-clock time, in milliseconds, as the value of "key", and returns it. */
+static gint64 put_time(Harness *harness) {
+  const gint64 time_ms = wall_ms(harness);
+  g_autofree char *value = g_strdup_printf("%" G_GINT64_FORMAT, time_ms);
+  put(harness, "key", value);
+  return time_ms;
+}
+
+static gint64 time_stored_in(Harness *harness, const QfsSnapshot *snapshot) {
+  g_autofree char *found = describe_at(serve_by_store, harness, snapshot->position, "key");
+  g_assert_true(g_str_has_prefix(found, "1:"));
+  return g_ascii_strtoll(found + 2, NULL, 10);
+}
+
+static void test_times_do_not_run_ahead(gconstpointer data) {
+  const Interruption interruption = GPOINTER_TO_UINT(data);
+  Harness *harness = harness_with_history(3600);
+  harness->config.snapshot_interval_ms = interruption == STAYS_MOUNTED ? 100 : 3600 * 1000;
+  put_time(harness);
+  restart_and_wait(harness);
+  gint64 written_ms[30];
+  for (guint i = 0; i < G_N_ELEMENTS(written_ms); i++) {
+    written_ms[i] = put_time(harness);
+    harness_run(harness, HARNESS_SECOND / 8);
+    count_snapshots(harness); /* A listing completes the newest snapshot. */
+    if (interruption == UNMOUNTS) {
+      qfs_coordinator_shutdown(harness->coordinator);
+      harness_run_until(harness, is_closed, NULL);
+    }
+    if (interruption != STAYS_MOUNTED) {
+      harness_kill(harness);
+      g_assert_true(harness_start(harness));
+    }
+    g_autoptr(GArray) snapshots = snapshots_of(harness);
+    const QfsSnapshot *last = &g_array_index(snapshots, QfsSnapshot, snapshots->len - 1);
+    g_assert_cmpint(last->time_s, <=, wall_ms(harness) / 1000 + (interruption != STAYS_MOUNTED));
+    if (interruption == UNMOUNTS)
+      g_assert_cmpint(time_stored_in(harness, last), ==, written_ms[i]);
+  }
+  harness_run(harness, STEP_US);
+  g_autoptr(GArray) snapshots = snapshots_of(harness);
+  for (guint i = 0; i < G_N_ELEMENTS(written_ms) && interruption != CRASHES; i++) {
+    const QfsSnapshot *found = qfs_snapshot_list_find_by_time(snapshots, written_ms[i] / 1000 + 2);
+    g_assert_nonnull(found);
+    g_assert_cmpint(time_stored_in(harness, found), >=, written_ms[i]);
+  }
+  harness_free(harness);
+}
+
 void directed_history_add(void) {
+  harness_add_with_data("/history/times/with-a-short-interval", GUINT_TO_POINTER(STAYS_MOUNTED),
+                        test_times_do_not_run_ahead);
+  harness_add_with_data("/history/times/with-short-mounts", GUINT_TO_POINTER(UNMOUNTS),
+                        test_times_do_not_run_ahead);
+  harness_add_with_data("/history/times/with-frequent-crashes", GUINT_TO_POINTER(CRASHES),
+                        test_times_do_not_run_ahead);
   harness_add("/history/gap/while-the-snapshot-is-not-readable",
               test_snapshot_that_is_not_readable_leaves_a_gap);
   harness_add("/history/snapshot-of-an-idle-store-needs-no-round-before-its-record",
