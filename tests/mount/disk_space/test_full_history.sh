@@ -45,7 +45,8 @@ has_no_rows() { [ "$(sqlite3 -readonly "$work/disk/store/node-1/replica.db" "SEL
 # Each discarded snapshot keeps a row of kind 3, and a slow machine has taken more of them.
 passes "gc leaves only the losses of the trash and of the snapshots" within 60 has_no_rows "NOT (kind IN (3, 4) AND dir LIKE '/past/%')"
 passes "gc --history succeeds on a full disk" "$QUORUMFS" gc --history "$mnt"
-passes "it leaves neither losses nor tombstones" within 60 has_no_rows 1
+# The tombstones go with the next periodic collection, which can be a whole minute away.
+passes "it leaves neither losses nor tombstones" within 180 has_no_rows 1
 is "$(grep 'node . failed' "$work/log")" "" "no node has failed"
 
 kill "$taker"
