@@ -20,8 +20,26 @@ packages_require default llvm || exit 2
 
 format() { find cluster fs storage tests -name '*.[ch]' -exec "clang-format-$llvm_version" "$@" {} +; }
 
+run_shellcheck() { xargs shellcheck -x --severity=warning; }
+
+# outline_of LIBRARY...: prints a script that only assigns, reads and defines the same names as the libraries.
+outline_of() {
+  local code
+  code=$(grep -hv '^ *#' "$@")
+  grep -oP '(^|[\s;])\K[a-zA-Z_]\w*=\(?' <<<"$code" | sort -u | sed 's/($/()/' | paste -sd ' '
+  grep -oP '\bread -r \K\w+' <<<"$code" | sort -u | sed 's/$/=/' | paste -sd ' '
+  echo ": \"$(grep -oP '\$\{?#?\K[a-zA-Z_]\w*' <<<"$code" | sort -u | sed 's/^/$/' | paste -sd ' ')\""
+  grep -oP '^\w+\(\)' <<<"$code" | sed 's/$/ { :; }/'
+}
+
+# A library is analysed again for each script that sources it, which takes ten times as long as a mount test itself. Those tests
+# are therefore checked in a copy, against outlines of their libraries.
 check_scripts() {
-  { printf '%s\n' mount.sh .ci/run fs/dist/quorumfs.bash && find fs tests -name '*.sh'; } | xargs shellcheck -x --severity=warning
+  { printf '%s\n' mount.sh .ci/run fs/dist/quorumfs.bash && find fs tests -name '*.sh' ! -path 'tests/mount/*'; } | run_shellcheck || return
+  cp -r --parents .shellcheckrc tests/lib tests/mount "$work" || return
+  outline_of tests/lib/{tap,etcd,fuse}.sh >"$work/tests/lib/tap.sh"
+  : >"$work/tests/lib/etcd.sh" # tap.sh sources it.
+  (cd "$work" && find tests/mount -name '*.sh' | run_shellcheck)
 }
 
 # The tests compile many of the product's files a second time. Their commands are left out, so that

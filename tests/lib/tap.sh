@@ -392,14 +392,13 @@ END
 }
 
 # write_all writes "TEXT I" to the file keyI, for each I below $keys. read_all succeeds if all files have that content.
-# shellcheck disable=SC2154 # The test sets `keys`.
 write_all() { # TEXT
   local i
-  for ((i = 0; i < keys; i++)); do echo "$1 $i" >"$mnt/key$i" || return 1; done
+  for ((i = 0; i < ${keys:?}; i++)); do echo "$1 $i" >"$mnt/key$i" || return 1; done
 }
 read_all() { # TEXT
   local i
-  for ((i = 0; i < keys; i++)); do [ "$(cat "$mnt/key$i")" = "$1 $i" ] || return 1; done
+  for ((i = 0; i < ${keys:?}; i++)); do [ "$(cat "$mnt/key$i")" = "$1 $i" ] || return 1; done
 }
 
 # Waits until recent writes are in the replicas' SQLite tables. A write stays in the write buffer (storage/log/write_buffer.h)
