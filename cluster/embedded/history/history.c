@@ -36,6 +36,8 @@
 #define AWAITED_US (2 * G_USEC_PER_SEC)
 /* The wall clock can jump, so a time on it is checked at least this often. */
 #define WALL_CHECK_S 3600
+/* The time of an unmount's snapshot can be this far ahead of the clock until the unmount ends. */
+#define FINAL_LEAD_S 2
 #define ANY_DIRECTORY "*"
 
 static gint64 now_us(const QfsCoordinator *c) {
@@ -198,32 +200,54 @@ static gboolean may_take_automatic(const QfsCoordinator *c) {
          qfs_budget(c).bytes > 0;
 }
 
-static gboolean is_time_taken(const QfsCoordinator *c, gint64 time_s) {
-  for (guint i = 0; i < c->history.snapshots->len; i++) {
-    const QfsSnapshotEntry *kept = snapshot_at(c, i);
-    if (qfs_snapshot_is_automatic(kept) && kept->state != SNAPSHOT_TAKEN &&
-        kept->snapshot.time_s == time_s)
-      return TRUE;
+static gboolean has_name(const QfsSnapshotEntry *kept) {
+  return qfs_snapshot_is_automatic(kept) && kept->state != SNAPSHOT_TAKEN;
+}
+
+static QfsSnapshotEntry *automatic_of_time(const QfsCoordinator *c, gint64 time_s) {
+  for (guint i = 0; i < c->history.snapshots->len; i++)
+    if (has_name(snapshot_at(c, i)) && snapshot_at(c, i)->snapshot.time_s == time_s)
+      return snapshot_at(c, i);
+  return NULL;
+}
+
+/* Returns the seconds by which `time_s` must advance to follow the last automatic snapshot, or 0 if the
+ * clock has gone back since that was taken. */
+static gint64 lead_of(const QfsCoordinator *c, gint64 time_s) {
+  for (guint i = c->history.snapshots->len; i-- > 0;) {
+    const gint64 ahead_s = snapshot_at(c, i)->snapshot.time_s - time_s;
+    if (has_name(snapshot_at(c, i)))
+      return ahead_s >= 0 && ahead_s <= FINAL_LEAD_S ? ahead_s + 1 : 0;
   }
-  return FALSE;
+  return 0;
 }
 
 /* Gives a new automatic snapshot its own second or else the next one. If both are in use, another
- * snapshot is less than a second older, and this one is dropped. Only the snapshot of the unmount,
- * which no other will follow, may go one second further; the unmount then waits (is_ahead). */
+ * snapshot is less than a second older, and this one is dropped. The snapshot of the unmount is never
+ * dropped, because no other will follow it; the unmount waits instead (is_ahead). */
 static void name_automatic(QfsCoordinator *c, QfsSnapshotEntry *kept) {
   const gboolean is_final = c->closing && kept == snapshot_at(c, c->history.snapshots->len - 1);
-  const gint64 latest_s = kept->snapshot.time_s + (is_final ? 2 : 1);
-  while (is_time_taken(c, kept->snapshot.time_s))
-    kept->snapshot.time_s++;
-  if (kept->snapshot.time_s > latest_s)
+  const gint64 lead_s = lead_of(c, kept->snapshot.time_s);
+  if (lead_s > 1 && !is_final) {
     delete_snapshot(c, kept, kept->is_urgent);
+    return;
+  }
+  kept->snapshot.time_s += lead_s;
+  /* After the clock has gone back, earlier snapshots can be in the way. Those in consecutive seconds are
+   * thinned out, because skipping them all would again put the name far ahead. */
+  QfsSnapshotEntry *earlier;
+  while ((earlier = automatic_of_time(c, kept->snapshot.time_s)) != NULL)
+    if (automatic_of_time(c, kept->snapshot.time_s + 1) != NULL &&
+        !qfs_snapshot_is_in_use(c, earlier))
+      delete_snapshot(c, earlier, FALSE);
+    else
+      kept->snapshot.time_s++;
 }
 
 /* Returns TRUE if the unmount must wait for the next second, so that the next one finds a name. */
 static gboolean is_ahead(const QfsCoordinator *c) {
   const guint n = c->history.snapshots->len;
-  return c->closing && n > 0 && snapshot_at(c, n - 1)->snapshot.time_s == wall_s(c) + 2;
+  return c->closing && n > 0 && snapshot_at(c, n - 1)->snapshot.time_s == wall_s(c) + FINAL_LEAD_S;
 }
 
 static void schedule_automatic(QfsCoordinator *c) {
@@ -258,7 +282,7 @@ static gboolean is_automatic_in_progress(const QfsCoordinator *c) {
 static void take_automatic_if_due(QfsCoordinator *c) {
   if (c->history.due_us == 0 || c->closing)
     return;
-  if (now_us(c) >= c->history.due_us && is_time_taken(c, wall_s(c)))
+  if (now_us(c) >= c->history.due_us && lead_of(c, wall_s(c)) > 0)
     c->history.due_us = next_second_us(c);
   if (now_us(c) >= c->history.due_us) {
     const gboolean may =

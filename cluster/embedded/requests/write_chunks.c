@@ -181,8 +181,7 @@ static void send_chunks(QfsQuorumTxn *t) {
   const QfsRecord *record = t->txn.writes[0].record;
   guint64 hash = second_hash(t);
   const gboolean is_with_record = hash == qfs_quorum_txn_key(t, 0)->hash;
-  const gboolean needs_flush = !is_with_record;
-  const gboolean durable = t->c->config.sync || t->txn.is_durable || needs_flush;
+  const gboolean durable = t->c->config.sync || t->txn.is_durable || !is_with_record;
   GPtrArray *rows = t->chunks.rows;
   t->op->sent = TRUE;
   t->op->step = commit_in_stable_view;

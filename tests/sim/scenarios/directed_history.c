@@ -1223,7 +1223,42 @@ static void test_times_do_not_run_ahead(gconstpointer data) {
   harness_free(harness);
 }
 
+static void assert_present_has(Harness *harness, gint64 written_ms) {
+  harness_run(harness, 3 * HARNESS_SECOND);
+  g_autoptr(GArray) snapshots = snapshots_of(harness);
+  const QfsSnapshot *found = qfs_snapshot_list_find_by_time(snapshots, wall_ms(harness) / 1000);
+  g_assert_nonnull(found);
+  g_assert_cmpint(time_stored_in(harness, found), ==, written_ms);
+  for (guint i = 0; i + 1 < snapshots->len; i++)
+    g_assert_cmpint(g_array_index(snapshots, QfsSnapshot, i).time_s, !=, found->time_s);
+}
+
+static void test_times_after_the_clock_goes_back(void) {
+  for (gint64 back_s = 1; back_s <= 20; back_s += back_s < 5 ? 1 : 15) {
+    Harness *harness = harness_with_history(3600);
+    harness->config.snapshot_interval_ms = 100;
+    restart_and_wait(harness);
+    for (guint i = 0; i < 100; i++) {
+      put_time(harness);
+      harness_run(harness, HARNESS_SECOND / 4);
+      count_snapshots(harness);
+    }
+    harness->wall_offset_ms -= back_s * 1000;
+    gint64 written_ms = put_time(harness);
+    harness_run(harness, HARNESS_SECOND);
+    assert_present_has(harness, written_ms);
+    written_ms = put_time(harness);
+    qfs_coordinator_shutdown(harness->coordinator);
+    harness_run_until(harness, is_closed, NULL);
+    harness_kill(harness);
+    g_assert_true(harness_start(harness));
+    assert_present_has(harness, written_ms);
+    harness_free(harness);
+  }
+}
+
 void directed_history_add(void) {
+  harness_add("/history/times/after-the-clock-goes-back", test_times_after_the_clock_goes_back);
   harness_add_with_data("/history/times/with-a-short-interval", GUINT_TO_POINTER(STAYS_MOUNTED),
                         test_times_do_not_run_ahead);
   harness_add_with_data("/history/times/with-short-mounts", GUINT_TO_POINTER(UNMOUNTS),
