@@ -306,9 +306,10 @@ static int resolve_time(const CliHistory *history, char **when) {
   g_auto(CliFd) at = cli_open_control(history->store, QFS_AT_NAME, O_PATH);
   char target[PATH_MAX] = "";
   g_autofree char *exact = qfs_snapshot_time_text(time_s);
+  /* An age is passed on as such. Its second could be the name of a snapshot that is not the newest. */
   const int error =
-      at < 0 || readlinkat(at, time == age ? age : exact, target, sizeof target - 1) < 0 ? errno
-                                                                                         : 0;
+      at < 0 || readlinkat(at, time[0] == '-' ? time : exact, target, sizeof target - 1) < 0 ? errno
+                                                                                             : 0;
   /* The exact time of an automatic snapshot is a directory. */
   const char *found = error == EINVAL ? exact : cli_name_of(target);
   if (error == EINVAL && strcmp(*when, exact) == 0) /* The user has named the snapshot. */

@@ -124,4 +124,12 @@ time=$(later)
 mount_store || exit 1
 is "$("$QUORUMFS" get --at "$time" "$mnt/file" 2>/dev/null)" 6 "a time after many short mounts selects the last of them"
 unmount_store
+
+# --- a clock that goes back to the seconds of those mounts ---
+printf '%-31d\n' $(($(date -d "$time" +%s) - 6 - EPOCHSECONDS)) >"$work/clock"
+earlier() { QFS_CLOCK=$work/clock LD_PRELOAD=$(dirname "$QUORUMFS")/tests/lib/clockjump.so "$@"; }
+earlier mount_store || exit 1
+echo 7 >"$mnt/file" && mkdir "$mnt/.quorumfs/snapshots/fifth"
+is "$(earlier "$QUORUMFS" get --at -0s "$mnt/file" 2>/dev/null)" 7 "an age selects the newest snapshot, not the one that has its second as a name"
+unmount_store
 finish
