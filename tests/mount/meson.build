@@ -287,11 +287,14 @@ endforeach
 # --full runs these tests with tests/lib/s3_server.py, and --system repeats them as s3rver-NAME.
 also_over_s3rver = ['etcd_values']
 
+# These tests take long and would otherwise start last, which leaves processors idle at the end of a tier.
+start_early = ['history_gap', 'history_model', 'lost_offline', 'restore_races', 'rollback_faults']
+
 embedded_only = []
 foreach reason, names : not_over_etcd
   embedded_only += names
 endforeach
-foreach name : embedded_only + etcd_core + etcd_setups.keys() + etcd_options.keys()
+foreach name : embedded_only + start_early + etcd_core + etcd_setups.keys() + etcd_options.keys()
   assert(name in mount_tests, 'there is no mount test ' + name)
 endforeach
 
@@ -321,7 +324,7 @@ foreach name, entry : mount_tests
     test(run[0] + '-' + name, bash, args: entry['script'], suite: run[1],
       env: run[2] + ['QUORUMFS=' + quorumfs_exe.full_path(),
         'WATCHDOG_SECONDS=@0@'.format(hang_seconds - 60)],
-      depends: mount_programs, protocol: 'tap', timeout: hang_seconds,
+      depends: mount_programs, protocol: 'tap', timeout: hang_seconds, priority: name in start_early ? 10 : 0,
       is_parallel: not entry.get('alone', false))
   endforeach
 endforeach

@@ -80,10 +80,13 @@ try() {
   return 1
 }
 
-# passes_with_all_rules SCENARIO: many mutations share a scenario, so a pass is remembered.
+# passes_with_all_rules SCENARIO: many mutations share a scenario, so a pass is remembered, and concurrent jobs wait for it.
 passes_with_all_rules() {
   local passed=$work/passed${1//\//-}
-  [ -e "$passed" ] || { "$sim" --scenario "$1" >/dev/null 2>&1 && : >"$passed"; }
+  {
+    flock 3
+    [ -s "$passed" ] || { "$sim" --scenario "$1" >/dev/null 2>&1 && echo yes >&3; }
+  } 3>>"$passed"
 }
 
 # directed NAME SCENARIO...: prints the first scenario that fails with the mutation and passes without it, and its failure.
