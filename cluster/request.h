@@ -86,7 +86,8 @@ typedef enum {
    */
   QFS_REQUEST_LINK,
   /* Waits until every change acknowledged so far for `key`, or for all keys if `key` is NULL, is
-   * on stable storage on a write quorum. */
+   * on stable storage on a write quorum. An undecided key (embedded/membership/undecided.h) fails
+   * with QFS_IO if it is named, and is otherwise left out. */
   QFS_REQUEST_SYNC,
   /* Applies `action` to the node with the given `index`, and completes when the action is done.
    * - QFS_NODE_UP completes when the node is open. The node then catches up in the background.

@@ -3,6 +3,7 @@
 #include "history.h"
 
 #include "check.h"
+#include "cluster/embedded/membership/undecided.h"
 #include "tests/sim/faults/triggers.h"
 
 static const char *const kind_names[] = {
@@ -293,7 +294,10 @@ static void end_sync(Sim *sim, SimOp *op, const QfsRequest *request) {
     return;
   for (guint i = 0; i < sim->history->keys->len; i++) {
     SimKey *key = g_ptr_array_index(sim->history->keys, i);
-    if (op->key == NULL || op->key == key) {
+    /* The only intact copy of an undecided key is on a node that no sync can reach (S110). */
+    const gboolean is_undecided =
+        sim->coordinator != NULL && qfs_is_undecided(sim->coordinator, key->name);
+    if (op->key == key || (op->key == NULL && !is_undecided)) {
       sim_check_durable(sim, op, key, op->floors[i].record);
       raise_durable(key, &op->floors[i]);
     }

@@ -74,6 +74,24 @@ static void assert_only_key_is_unavailable(Harness *harness) {
   harness_assert_value(harness, "other", "value");
 }
 
+static QfsStatus sync_key(Harness *harness, const char *key) {
+  return harness_wait(harness, qfs_request_new(QFS_REQUEST_SYNC, key, NULL, NULL));
+}
+
+static void test_only_a_sync_of_the_key_fails(void) {
+  QfsNodeSet lost = 0;
+  Harness *harness = corrupt_recent_write("new", TRUE, DAMAGE_ROW, &lost);
+  start_without(harness, NODES(2));
+  g_assert_cmpint(sync_key(harness, "key"), ==, QFS_IO);
+  g_assert_cmpint(sync_key(harness, NULL), ==, QFS_OK);
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_lose_power(harness, 0);
+  start_without(harness, NODES(2));
+  harness_assert_value(harness, "key", "new");
+  harness_free(harness);
+}
+
 static void test_key_waits_for_the_missing_node(gconstpointer is_acknowledged) {
   g_autofree char *value = g_strnfill(LARGE_BYTES, 'v');
   for (Damage kind = 0; kind < DAMAGES; kind++)
@@ -392,6 +410,7 @@ static void test_history(gconstpointer data) {
 }
 
 void directed_undecided_add(void) {
+  harness_add("/undecided/only-a-sync-of-the-key-fails", test_only_a_sync_of_the_key_fails);
   harness_add_with_data("/undecided/key-waits-for-the-missing-node/acknowledged", "",
                         test_key_waits_for_the_missing_node);
   harness_add_with_data("/undecided/key-waits-for-the-missing-node/unacknowledged", NULL,
