@@ -9,10 +9,12 @@ while IFS='|' read -r arguments symptom defect; do
   read -ra arguments <<<"$arguments"
   read -r symptom <<<"$symptom"
   points=$((points + 1))
-  if ! output=$("$sim" "${arguments[@]}" 2>&1) && [[ $output == *"$symptom"* ]]; then
-    echo "not ok $points - tests/sim/run.sh ${arguments[*]} # TODO$defect"
+  variables=()
+  while [[ ${arguments[0]} == [A-Z]*=* ]]; do variables+=("${arguments[0]}") arguments=("${arguments[@]:1}"); done
+  if ! output=$(env "${variables[@]}" "$sim" "${arguments[@]}" 2>&1) && [[ $output == *"$symptom"* ]]; then
+    echo "not ok $points - ${variables[*]} tests/sim/run.sh ${arguments[*]} # TODO$defect"
   else
-    echo "not ok $points - tests/sim/run.sh ${arguments[*]} no longer fails with '$symptom'"
+    echo "not ok $points - ${variables[*]} tests/sim/run.sh ${arguments[*]} no longer fails with '$symptom'"
     tail -5 <<<"$output" | sed 's/^/# /'
     status=1
   fi

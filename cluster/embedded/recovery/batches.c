@@ -263,6 +263,29 @@ static gboolean is_partly_chosen(const QfsRecovery *r, const QfsFoundIntent *fou
   return FALSE;
 }
 
+static gboolean have_same_records(const QfsFoundIntent *a, const QfsFoundIntent *b) {
+  if (a->records->len != b->records->len)
+    return FALSE;
+  for (guint i = 0; i < a->records->len; i++) {
+    const QfsRecord *x = a->records->pdata[i], *y = b->records->pdata[i];
+    if (strcmp(x->key, y->key) != 0 || qfs_record_compare(x, y) != 0 ||
+        is_own(a, x) != is_own(b, y))
+      return FALSE;
+  }
+  return TRUE;
+}
+
+/* Returns TRUE if this recovery has revived the transaction from one of its intents. An interrupted
+ * recovery leaves both the old intent and the new one, so reviving each would double their number. */
+static gboolean is_revived(const QfsRecovery *r, const QfsFoundIntent *found) {
+  for (guint i = 0; i < r->abandoned->len; i++) {
+    const QfsFoundIntent *other = r->abandoned->pdata[i];
+    if (other->is_revived && have_same_records(other, found))
+      return TRUE;
+  }
+  return FALSE;
+}
+
 /* The transaction gets a new intent, because the next recovery would abandon the old one again, even
  * if this recovery has been interrupted half-way. */
 gboolean qfs_recovery_revive_transactions(QfsCoordinator *c) {
@@ -270,7 +293,7 @@ gboolean qfs_recovery_revive_transactions(QfsCoordinator *c) {
   gboolean is_any = FALSE;
   for (guint i = 0; i < r->abandoned->len; i++) {
     QfsFoundIntent *old = r->abandoned->pdata[i];
-    if (old->is_revived || !is_partly_chosen(r, old))
+    if (is_revived(r, old) || !is_partly_chosen(r, old))
       continue;
     old->is_revived = is_any = TRUE;
     QfsFoundIntent *found = g_new(QfsFoundIntent, 1);

@@ -333,6 +333,9 @@ static gboolean ask_recovery(QfsCoordinator *c, QfsCatchup *u, const QfsRecord *
   if (!is_discarded(c, u->node, row) || row->is_placeholder || row->seq <= peer->disputed_seq ||
       qfs_key_is_history(row->key) || qfs_key_is_marker(row->key))
     return FALSE;
+  /* A recovery does not read a node that is being rebuilt, so the key would wait forever. */
+  if (!qfs_set_has(qfs_peers_intact(c), u->node))
+    return FALSE;
   peer->disputed_seq = row->seq;
   qfs_undecided_add(c, row->key, QFS_NODE_BIT(u->node));
   c->view_dirty = TRUE;

@@ -669,13 +669,23 @@ gboolean qfs_repairs_have_records(const QfsCoordinator *c) {
   return FALSE;
 }
 
+/* Returns TRUE if the repair needs the lock of a request that may itself wait for a catch-up. */
+static gboolean is_locked_out(QfsCoordinator *c, const QfsRepair *repair) {
+  const QfsKey *key = repair->running && repair->key != NULL ? qfs_key_find(c, repair->key) : NULL;
+  return key != NULL && key->lock_owner != NULL && key->lock_owner->step != repair_step &&
+         qfs_quorum_is_pending(c);
+}
+
 gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key) {
+  const QfsRepair *repair = NULL;
+  guint locked_out = 0;
   for (const GList *link = c->repair.queue.head; link != NULL; link = link->next) {
-    const QfsRepair *repair = link->data;
-    if (g_strcmp0(repair->key, key) == 0)
-      return !repair->awaits_node && qfs_can_replicate(c);
+    locked_out += (guint)is_locked_out(c, link->data);
+    if (g_strcmp0(((const QfsRepair *)link->data)->key, key) == 0)
+      repair = link->data;
   }
-  return FALSE;
+  return repair != NULL && !repair->awaits_node && qfs_can_replicate(c) &&
+         !is_locked_out(c, repair) && locked_out < RUNNING_MAX;
 }
 
 void qfs_repairs_consider(QfsCoordinator *c) {

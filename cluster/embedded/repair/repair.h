@@ -106,7 +106,8 @@ guint qfs_repairs_lost_rows(const QfsCoordinator *c);
 /* Returns TRUE if the repair of some record is queued or running. */
 gboolean qfs_repairs_have_records(const QfsCoordinator *c);
 /* Returns TRUE if a repair of the record of `key` is queued or running and is worth waiting for,
- * because the store can be written and the repair has not had to wait for an unreadable replica. */
+ * because the store can be written and the repair has not had to wait for an unreadable replica,
+ * and is not held up by a request that waits for a quorum. */
 gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key);
 void qfs_repairs_clear(QfsCoordinator *c);
 /* The state in c->repair. Code in other folders only reads it. */

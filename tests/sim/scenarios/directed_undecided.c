@@ -1,6 +1,7 @@
 /* directed_undecided.c - scenarios in which a recent write is corrupt when the store starts, and
  * histories in which the search (tests/sim/search) has found a fault. */
 #include "harness.h"
+#include "tests/sim/search/play.h"
 #include "tests/sim/search/search.h"
 
 #include <string.h>
@@ -409,7 +410,98 @@ static void test_history(gconstpointer data) {
   g_assert_cmpstr(search_replay(history->nodes, history->replicas, history->steps), ==, NULL);
 }
 
+/* ---- Recoveries and catch-ups that must end ---- */
+
+/* Three nodes salvage their replicas at once, and "key" is corrupt on the other two. */
+static void test_write_does_not_block_the_catchup(void) {
+  for (gint64 delay_us = 0; delay_us < 3000; delay_us += 100) {
+    Harness *harness = harness_new(5, 5);
+    g_assert_cmpint(harness_put(harness, "other", "value"), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_set_all(5));
+    g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
+    harness_kill(harness); /* The write stays recent, but leaves the cache. */
+    g_assert_true(harness_start(harness));
+    damage(harness, 1, "key", DAMAGE_ROW);
+    damage(harness, 2, "key", DAMAGE_ROW);
+    for (guint node = 2; node <= 5; node++)
+      damage(harness, node, "other", node == 2 ? DAMAGE_ROW : DAMAGE_PAGE);
+    QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, "other", NULL, NULL);
+    harness_submit(harness, get);
+    harness_run(harness, delay_us);
+    const QfsStatus status = harness_put(harness, "key", "new");
+    g_assert_cmpint(harness_wait(harness, get), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_set_all(5));
+    harness_assert_value(harness, "key", status == QFS_OK ? "new" : "old");
+    harness_free(harness);
+  }
+}
+
+static gboolean third_node_has_key(Harness *harness, gconstpointer key) {
+  return harness_row(harness, 3, key) != NULL;
+}
+
+static void test_key_awaits_no_rebuilt_node(void) {
+  Harness *harness = harness_new(3, 3);
+  harness_make_unavailable(harness, 3);
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1, 2));
+  harness_drop_requests(harness, 3, HARNESS_TYPE(SYNC));
+  mem_disk_quarantine(harness->node[3].disk, NULL);
+  harness->unavailable = 0;
+  harness_run_until(harness, third_node_has_key, "key");
+  harness_kill(harness);
+  harness_drop_requests(harness, 3, 0);
+  /* The catch-up's read of the key fails only after the repair has ended. */
+  for (guint node = 1; node <= 2; node++) {
+    damage(harness, node, "key", DAMAGE_ROW);
+    harness_slow_down(harness, node, HARNESS_TYPE(READ), HARNESS_SECOND / 20);
+  }
+  start_without(harness, 0);
+  harness_assert_value(harness, "key", "value");
+  harness_free(harness);
+}
+
+/* Adds an intent like the disk's last one, as an interrupted recovery that revives it does. */
+static void repeat_intent(MemDisk *disk) {
+  const MemIntent *last = g_tree_node_value(g_tree_node_last(disk->intents));
+  g_autoptr(GPtrArray) records = qfs_records_new();
+  for (guint i = 0; i < last->records->len; i++) {
+    QfsRecord *copy = qfs_record_copy(last->records->pdata[i]);
+    copy->seq = last->id + 1;
+    g_ptr_array_add(records, copy);
+  }
+  mem_disk_begin(disk);
+  mem_disk_set_intent(disk, last->id + 1, records);
+  mem_disk_commit(disk, TRUE);
+}
+
+/* Returns the number of intents that a recovery stores to revive a rename with `repeats` further intents. */
+static guint intents_to_revive(guint repeats) {
+  SearchHistory history;
+  g_assert_true(search_history_parse(
+      "start - - soon, rename a - power@11, corrupt a 2 -, start - 1 rest", &history));
+  g_autoptr(SearchPlay) play = search_play_new(3, 2, FALSE);
+  for (guint i = 0; i + 1 < history.n; i++)
+    search_play_step(&play, &history.steps[i], NULL, NULL);
+  for (guint node = 1; node <= 3; node++)
+    for (guint i = 0; i < repeats && harness_intents(play->harness, node) > 0; i++)
+      repeat_intent(play->harness->node[node].disk);
+  search_play_step(&play, &history.steps[history.n - 1], NULL, NULL);
+  search_play_finish(play);
+  harness_log = NULL;
+  g_assert_cmpstr(play->violation, ==, NULL);
+  return play->harness->sent[3][QFS_MESSAGE_INTENT];
+}
+
+static void test_transaction_is_revived_once(void) {
+  g_assert_cmpuint(intents_to_revive(0), >, 0);
+  g_assert_cmpuint(intents_to_revive(3), ==, intents_to_revive(0));
+}
+
 void directed_undecided_add(void) {
+  harness_add("/undecided/write-does-not-block-the-catchup", test_write_does_not_block_the_catchup);
+  harness_add("/undecided/key-awaits-no-rebuilt-node", test_key_awaits_no_rebuilt_node);
+  harness_add("/undecided/transaction-is-revived-once", test_transaction_is_revived_once);
   harness_add("/undecided/only-a-sync-of-the-key-fails", test_only_a_sync_of_the_key_fails);
   harness_add_with_data("/undecided/key-waits-for-the-missing-node/acknowledged", "",
                         test_key_waits_for_the_missing_node);
