@@ -29,6 +29,7 @@ incident() {
 }
 over() { # NAME: checks that the store is healthy again and that its files are intact.
   passes "$1: the store is healthy again" within 60 is_healthy
+  is_healthy || diag "$(quorumfs status ~/kv 2>&1; tail ~/kv/.quorumfs/log)"
   is "$(cat ~/kv/colour) $(cmp ~/long ~/kv/long && echo whole)" "blue whole" "$1: every file is intact"
   passes "$1: a file can be written" cp ~/long ~/kv/long
   passes "$1: all writes become durable" within 60 is_durable
@@ -86,6 +87,10 @@ incident "A node is down" "node 2 is down"
 do_as_status_says
 over "after one node crashed"
 
+# Node 2 moves to a small disk. The large files, which it may still have as history or garbage, would fill that disk without the ballast.
+is_small() { [ "$(du -sm /disk2/kv | cut -f 1)" -le 16 ]; }
+passes "gc discards what is left of the large files" quorumfs gc --history ~/kv
+passes "node 2 returns their space" within 60 is_small
 quorumfs umount ~/kv
 umount /disk2
 small_disk /disk2 30m

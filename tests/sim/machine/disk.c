@@ -26,6 +26,7 @@ void sim_disk_init(SimDisk *disk, Sim *sim, guint node, char *dir) {
   *disk = (SimDisk){.sim = sim, .node = node, .dir = dir};
   disk->bad_chunks = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_chunk_free);
   disk->lost_chunks = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_chunk_free);
+  disk->reinstated = qfs_records_new();
   disk->planted = g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL);
   disk->bad_rows =
       g_hash_table_new_full(g_str_hash, g_str_equal, g_free, (GDestroyNotify)qfs_record_unref);
@@ -47,6 +48,7 @@ void sim_disk_clear(SimDisk *disk) {
   g_hash_table_unref(disk->planted);
   g_ptr_array_unref(disk->bad_chunks);
   g_ptr_array_unref(disk->lost_chunks);
+  g_ptr_array_unref(disk->reinstated);
 }
 
 QfsReplica *sim_disk_open(SimDisk *disk, gboolean create, GError **error) {

@@ -68,6 +68,9 @@ typedef struct {
   GPtrArray *bad_chunks;  /* Chunk rows that were ever corrupt, as QfsChunk without data. */
   GHashTable *planted;    /* Keys whose rows sim_disk_plant has changed. */
   GPtrArray *lost_chunks; /* Chunk rows removed by sim_disk_lose_chunk, as QfsChunk without data. */
+  /* The older versions (QfsRecord) that have replaced corrupt records. The node may already have
+   * discarded their chunk rows. */
+  GPtrArray *reinstated;
   /* Maps each key whose row was ever corrupt to the QfsRecord that it had before, or to NULL if
    * that is unknown. */
   GHashTable *bad_rows;

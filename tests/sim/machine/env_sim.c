@@ -225,6 +225,11 @@ static void env_reply(QfsEnv *env, QfsMessage *message) {
   qfs_message_free(message);
 }
 
+static void note_replacement(SimDisk *disk, const QfsRecord *removed, QfsRecord *replacement) {
+  if (removed->is_placeholder && replacement->timestamp < removed->timestamp)
+    g_ptr_array_add(disk->reinstated, qfs_record_ref(replacement));
+}
+
 /* ---- Handling batches on a node ---- */
 
 static void on_node_works(Sim *sim, gpointer data) {
@@ -260,6 +265,9 @@ static void on_node_works(Sim *sim, gpointer data) {
       if (message->type == QFS_MESSAGE_WIPE && message->wipe.quarantine_for != NULL &&
           node->node != NULL)
         sim_node_quarantine(sim, node, message);
+      if (message->type == QFS_MESSAGE_REMOVE && message->records->len == 2)
+        note_replacement(&sim->disk[node->number], message->records->pdata[0],
+                         message->records->pdata[1]);
       if (message->type == QFS_MESSAGE_HELLO && message->hello.salvage && node->node != NULL)
         sim_node_salvage(sim, node, message);
     }

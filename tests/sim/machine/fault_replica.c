@@ -305,9 +305,14 @@ static gboolean has_lost(const SimDisk *disk, const QfsChunk *id) {
   for (guint i = 0; i < disk->lost_chunks->len; i++)
     if (qfs_chunk_order(disk->lost_chunks->pdata[i], id) == 0)
       return TRUE;
+  for (guint i = 0; i < disk->reinstated->len; i++) {
+    const QfsRecord *record = disk->reinstated->pdata[i];
+    if (qfs_object_equal(record->object, id->object) && qfs_record_owns(record, id->version))
+      return TRUE;
+  }
   return disk->had_outdated_page;
 }
-/* Checks that the simulator removed the missing chunk row that a repair has just restored. A
+/* Checks that a fault has cost the node the missing chunk row that a repair has just restored. A
  * replica never lacks a needed row for any other reason. While a rebalance is running, the row may
  * have been removed from the node that the copies came from. */
 static void check_was_lost(SimDisk *disk, const QfsChunk *id) {

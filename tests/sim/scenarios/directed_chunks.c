@@ -44,6 +44,35 @@ static void test_gc_keeps_staged_chunks(void) {
   harness_free(harness);
 }
 
+static gboolean is_discarding_at_3(Harness *harness, gconstpointer before) {
+  return harness->sent[3][QFS_MESSAGE_DISCARD] > GPOINTER_TO_UINT(before);
+}
+
+static void test_gc_collects_orphans_of_an_earlier_run(void) {
+  /* The daemon stops before it has collected the chunks of a file that was deleted during an
+   * outage. The store is idle, so the next start has nothing to recover. */
+  Harness *harness = harness_new(3, 3);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_make_unavailable(harness, 3);
+  g_assert_cmpint(harness_remove(harness, "key"), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1, 2));
+  harness_drop_requests(harness, 3, HARNESS_TYPE(DISCARD));
+  harness->unavailable = 0;
+  harness_run_until(harness, is_discarding_at_3,
+                    GUINT_TO_POINTER(harness->sent[3][QFS_MESSAGE_DISCARD]));
+  harness_kill(harness);
+  g_assert_false(harness_has_no_chunks(harness, GUINT_TO_POINTER(3)));
+  harness_drop_requests(harness, 3, 0);
+  harness->config.tombstone_gc_period_s = 10;
+  g_assert_true(harness_start(harness));
+  harness_run(harness, 60 * HARNESS_SECOND);
+  g_assert_true(harness_has_no_chunks(harness, GUINT_TO_POINTER(3)));
+  g_assert_cmpuint(chunk_gc_runs(harness), ==, 1);
+  harness_free(harness);
+}
+
 static gboolean asked_1(Harness *harness, gconstpointer before) {
   return harness->sent[1][QFS_MESSAGE_OBJECT_RECORDS] > GPOINTER_TO_UINT(before);
 }
@@ -334,6 +363,8 @@ void directed_chunks_add(void) {
                         test_update_of_renamed_value);
   harness_add_with_data("/chunks/update-of-renamed-value/renamed-again",
                         GUINT_TO_POINTER(UPDATE_RENAMED_AGAIN), test_update_of_renamed_value);
+  harness_add("/chunks/gc-collects-orphans-of-an-earlier-run",
+              test_gc_collects_orphans_of_an_earlier_run);
   harness_add("/chunks/gc-keeps-staged-chunks", test_gc_keeps_staged_chunks);
   harness_add("/chunks/gc-keeps-chunks-during-a-rename", test_gc_keeps_chunks_during_a_rename);
   harness_add("/chunks/keep-size-write-does-not-extend-the-value",

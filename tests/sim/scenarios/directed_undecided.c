@@ -167,6 +167,43 @@ static void test_only_copy_of_an_intent_is_corrupt(void) {
   harness_free(harness);
 }
 
+static gboolean has_discarded_at_1(Harness *harness, gconstpointer rows) {
+  return harness->sent[1][QFS_MESSAGE_DISCARD] > 0 &&
+         g_tree_nnodes(harness->node[1].disk->chunks) == GPOINTER_TO_INT(rows);
+}
+
+/* Nodes 1 and 2 overwrite a chunk and discard its old row. Then node 1's record is corrupt and node
+ * 2 is missing, so node 1 gets the old record from node 3, without the row that it needs. */
+static void test_older_version_regains_its_chunks(gconstpointer is_evicted) {
+  g_autofree char *old = g_strnfill(LARGE_BYTES, 'o'), *new = g_strdup(old);
+  memset(new, 'n', QFS_CHUNK_SIZE);
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_put(harness, "key", old), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  const gint rows = g_tree_nnodes(harness->node[1].disk->chunks);
+  harness_make_unavailable(harness, 3);
+  QfsRequest *write = qfs_request_new(QFS_REQUEST_WRITE, "key", NULL, NULL);
+  write->write.data = g_bytes_new(new, QFS_CHUNK_SIZE);
+  g_assert_cmpint(harness_wait(harness, write), ==, QFS_OK);
+  harness_run_until(harness, has_discarded_at_1, GINT_TO_POINTER(rows));
+  harness_kill(harness);
+  damage(harness, 1, "key", DAMAGE_ROW);
+  start_without(harness, NODES(2));
+  assert_only_key_is_unavailable(harness);
+  if (is_evicted != NULL)
+    harness_replace(harness, NODES(2));
+  harness->unavailable = 0;
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_run(harness, 30 * HARNESS_SECOND);
+  for (guint node = 1; node <= 3; node++)
+    g_assert_cmpint(g_tree_nnodes(harness->node[node].disk->chunks), ==, rows);
+  for (guint node = 1; node <= 3; node++) {
+    start_without(harness, NODES(node));
+    harness_assert_value(harness, "key", is_evicted != NULL ? old : new);
+  }
+  harness_free(harness);
+}
+
 static void test_eviction_ends_the_wait_and_is_reported(void) {
   QfsNodeSet lost = 0;
   Harness *harness = corrupt_recent_write("new", TRUE, DAMAGE_ROW, &lost);
@@ -507,6 +544,10 @@ void directed_undecided_add(void) {
                         test_key_waits_for_the_missing_node);
   harness_add_with_data("/undecided/key-waits-for-the-missing-node/unacknowledged", NULL,
                         test_key_waits_for_the_missing_node);
+  harness_add_with_data("/undecided/older-version-regains-its-chunks/evicted", "",
+                        test_older_version_regains_its_chunks);
+  harness_add_with_data("/undecided/older-version-regains-its-chunks/returned", NULL,
+                        test_older_version_regains_its_chunks);
   harness_add("/undecided/eviction-ends-the-wait-and-is-reported",
               test_eviction_ends_the_wait_and_is_reported);
   harness_add("/undecided/corrupt-marker-still-makes-the-key-wait",
