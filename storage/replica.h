@@ -314,6 +314,9 @@ typedef struct {
    * If a count exceeds one million, the total number of stored rows may be returned instead. */
   gboolean (*count_after)(QfsReplica *self, guint64 after_seq, guint64 *out_records,
                           guint64 *out_chunks, GError **error);
+  /* Fails with QFS_REPLICA_ERROR_CORRUPT if a lost write of a page hides rows from record_scan or
+   * chunk_scan. Reads two whole indexes, at most once a minute. Must be called on a writer. */
+  gboolean (*verify_scans)(QfsReplica *self, GError **error);
   /* Works like record_scan, but returns only tombstones. */
   gboolean (*tombstone_scan)(QfsReplica *self, guint64 after_seq, const char *after_key,
                              guint limit, GPtrArray *out, gboolean *out_more, GError **error);

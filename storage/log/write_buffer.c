@@ -452,6 +452,9 @@ static gboolean count_after(QfsReplica *replica, guint64 after_seq, guint64 *out
                             guint64 *out_chunks, GError **error) {
   READ_THROUGH(count_after, after_seq, out_records, out_chunks, error);
 }
+static gboolean verify_scans(QfsReplica *replica, GError **error) {
+  READ_THROUGH(verify_scans, error);
+}
 static gboolean tombstone_scan(QfsReplica *replica, guint64 after_seq, const char *after_key,
                                guint limit, GPtrArray *out, gboolean *out_more, GError **error) {
   READ_THROUGH(tombstone_scan, after_seq, after_key, limit, out, out_more, error);
@@ -619,6 +622,7 @@ static const QfsReplicaOps buffer_ops = {
     .record_list = qfs_buffer_record_list,
     .numbered = qfs_buffer_numbered,
     .count_after = count_after,
+    .verify_scans = verify_scans,
     .tombstone_scan = tombstone_scan,
     .chunk_put = chunk_put,
     .chunk_get = qfs_buffer_chunk_get,

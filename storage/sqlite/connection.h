@@ -63,6 +63,7 @@ typedef enum {
   QFS_SQL_RECORD_SCAN_EQUAL,
   QFS_SQL_RECORD_SCAN_ABOVE,
   QFS_SQL_RECORD_COUNT_ABOVE,
+  QFS_SQL_RECORD_SEQ_INDEX,
   QFS_SQL_TOMBSTONE_SCAN_EQUAL,
   QFS_SQL_TOMBSTONE_SCAN_ABOVE,
   QFS_SQL_RECORD_LIST,
@@ -87,6 +88,7 @@ typedef enum {
   QFS_SQL_CHUNK_SCAN,
   QFS_SQL_CHUNK_SCAN_DATA,
   QFS_SQL_CHUNK_COUNT_ABOVE,
+  QFS_SQL_CHUNK_SEQ_INDEX,
   QFS_SQL_CHUNK_LIST,
   QFS_SQL_CHUNK_SKIP_EMPTY,
   QFS_SQL_CHUNK_PLACEHOLDERS,
@@ -144,9 +146,10 @@ typedef struct {
   /* Work done by the latest statement, and its limit, in units of WORK_STEP instructions of
    * SQLite's virtual machine. */
   guint64 work, work_max;
-  QfsShmState shm_state;     /* State of the WAL index. */
-  guint shm_hits;            /* Value of qfs_shm_guard_hits when shm_state was last updated. */
-  gboolean is_beyond_repair; /* The database is too corrupt even to be emptied. */
+  gint64 scans_verified_until_us; /* Monotonic time until which qfs_verify_scans does nothing. */
+  QfsShmState shm_state;          /* State of the WAL index. */
+  guint shm_hits;                 /* Value of qfs_shm_guard_hits when shm_state was last updated. */
+  gboolean is_beyond_repair;      /* The database is too corrupt even to be emptied. */
 
   QfsChunkFile *blocks; /* The chunk file, for chunk data that is not stored in rows. */
   /* Rowid of the last chunk that the search for unreferenced blocks has examined. */

@@ -107,6 +107,8 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
                                   " ORDER BY seq, " QFS_SCHEMA_KEY,
     [QFS_SQL_RECORD_COUNT_ABOVE] =
         "SELECT count(*) FROM (SELECT 1 FROM record WHERE seq > ?1 LIMIT ?2)",
+    [QFS_SQL_RECORD_SEQ_INDEX] =
+        "SELECT seq, " QFS_SCHEMA_KEY " FROM record INDEXED BY record_seq ORDER BY seq",
     [QFS_SQL_TOMBSTONE_SCAN_EQUAL] = "SELECT " BODY " FROM record WHERE kind = 0 AND seq = ?1"
                                      " AND " QFS_SCHEMA_KEY " > ?2 ORDER BY " QFS_SCHEMA_KEY,
     [QFS_SQL_TOMBSTONE_SCAN_ABOVE] = "SELECT " BODY " FROM record WHERE kind = 0 AND seq > ?1"
@@ -166,6 +168,8 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
     [QFS_SQL_CHUNK_SCAN_DATA] = "SELECT " CHUNK_HEAD ", data" CHUNK_AFTER,
     [QFS_SQL_CHUNK_COUNT_ABOVE] =
         "SELECT count(*) FROM (SELECT 1 FROM chunk WHERE seq > ?1 LIMIT ?2)",
+    [QFS_SQL_CHUNK_SEQ_INDEX] = "SELECT object_placement, object_unique, idx, version"
+                                " FROM chunk INDEXED BY chunk_seq ORDER BY seq",
     [QFS_SQL_CHUNK_LIST] =
         "SELECT " CHUNK_HEAD ", " CHUNK_LENGTH " FROM chunk"
         " WHERE (object_placement, object_unique, idx, version) > (?2, ?3, ?4, ?5)"

@@ -400,6 +400,7 @@ static const QfsReplicaOps sqlite_ops = {
     .record_remove = qfs_record_store_remove,
     .record_scan = qfs_record_store_scan,
     .count_after = count_after,
+    .verify_scans = qfs_verify_scans,
     .tombstone_scan = qfs_record_store_tombstone_scan,
     .record_list = qfs_record_store_list,
     .numbered = qfs_record_store_numbered,

@@ -11,6 +11,9 @@
 #define INLINE_PAGES_MAX 2048
 /* The check looks for a cancellation after this many instructions of SQLite's virtual machine. */
 #define CANCEL_STEP 10000
+/* Reading a large index can make the node seem slow, which restarts the catch-up that asked for it.
+ * The result therefore stays valid for this long. */
+#define SCANS_VERIFIED_US (60 * G_USEC_PER_SEC)
 
 struct QfsVerify {
   QfsConnection *reader;
@@ -86,4 +89,57 @@ gboolean qfs_verify_step(QfsReplica *replica, gboolean *out_done, GError **error
   if (result != NULL)
     g_propagate_error(error, result);
   return result == NULL;
+}
+
+/* ---- The indexes of sequence numbers ---- */
+
+static guint64 record_entry_digest(sqlite3_stmt *entry) {
+  const char *key = (const char *)sqlite3_column_text(entry, 1);
+  return qfs_record_row_digest(key != NULL ? key : "", qfs_column_u64(entry, 0));
+}
+
+static guint64 chunk_entry_digest(sqlite3_stmt *entry) {
+  const QfsChunk id = {
+      .object = {.placement = qfs_column_ordered(entry, 0), .unique = qfs_column_ordered(entry, 1)},
+      .index = qfs_column_u64(entry, 2),
+      .version = qfs_column_ordered(entry, 3)};
+  return qfs_chunk_row_digest(&id);
+}
+
+/* Sets *differs if the entries that `sql` selects do not add up to `expected`. */
+static gboolean compare_index(QfsConnection *connection, QfsSql sql,
+                              guint64 (*digest)(sqlite3_stmt *), QfsRowSum expected,
+                              gboolean *differs, GError **error) {
+  g_autoptr(QfsCursor) cursor = qfs_connection_statement(connection, sql, error);
+  QfsRowSum sum = {0};
+  for (gboolean has_row = TRUE; has_row && sum.rows <= expected.rows;) {
+    if (cursor == NULL || !qfs_connection_step(connection, cursor, &has_row, error))
+      return FALSE;
+    if (has_row)
+      qfs_row_sum_add(&sum, digest(cursor), +1);
+  }
+  *differs |= sum.rows != expected.rows || sum.digest != expected.digest;
+  return TRUE;
+}
+
+/* The sums in the metadata only spare most replicas the far slower integrity check. They cannot prove
+ * damage, because they stay wrong after the repair of a row that had changed or vanished. */
+gboolean qfs_verify_scans(QfsReplica *replica, GError **error) {
+  QfsConnection *connection = qfs_connection(replica);
+  if (g_get_monotonic_time() < connection->scans_verified_until_us)
+    return TRUE;
+  const QfsCounters *sums = &connection->counters;
+  const guint64 work_max = connection->work_max;
+  connection->work_max = G_MAXUINT64;
+  gboolean differs = FALSE;
+  const gboolean is_intact =
+      compare_index(connection, QFS_SQL_RECORD_SEQ_INDEX, record_entry_digest, sums->record_sum,
+                    &differs, error) &&
+      compare_index(connection, QFS_SQL_CHUNK_SEQ_INDEX, chunk_entry_digest, sums->chunk_sum,
+                    &differs, error) &&
+      (!differs || qfs_connection_check_integrity(connection, error));
+  connection->work_max = work_max;
+  if (is_intact)
+    connection->scans_verified_until_us = g_get_monotonic_time() + SCANS_VERIFIED_US;
+  return is_intact;
 }

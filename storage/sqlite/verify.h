@@ -17,5 +17,7 @@
 
 /* Implements verify of QfsReplicaOps. */
 gboolean qfs_verify_step(QfsReplica *replica, gboolean *out_done, GError **error);
+/* Implements verify_scans of QfsReplicaOps. */
+gboolean qfs_verify_scans(QfsReplica *replica, GError **error);
 /* Cancels the check, waits for its thread and frees it. Accepts NULL. */
 void qfs_verify_free(QfsVerify *verify);

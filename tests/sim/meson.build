@@ -15,7 +15,8 @@ sim_lib = static_library('simulator',
   'scenarios/directed_history.c', 'scenarios/directed_idle.c', 'scenarios/directed_listing.c',
   'scenarios/directed_lost_write.c', 'scenarios/directed_one_node.c', 'scenarios/directed_orphans.c',
   'scenarios/directed_partial_start.c', 'scenarios/directed_purge.c', 'scenarios/directed_recovery.c',
-  'scenarios/directed_resize.c', 'scenarios/directed_salvage.c', 'scenarios/directed_slow.c',
+  'scenarios/directed_resize.c', 'scenarios/directed_resize_histories.c',
+  'scenarios/directed_salvage.c', 'scenarios/directed_slow.c',
   'scenarios/directed_storage.c', 'scenarios/directed_transactions.c', 'scenarios/directed_trash.c',
   'scenarios/directed_expiry.c', 'scenarios/directed_undecided.c', 'scenarios/harness.c',
   'search/outcomes.c', 'search/play.c', 'search/search.c', 'search/state_hash.c', 'search/step.c',
@@ -91,5 +92,8 @@ foreach name : ['hosts', 'etcd']
     args: ['-c', 'HOSTS_START=${SEED:-1} ETCD_START=${SEED:-1} exec "$@"', 'bash', sim,
       '--scenario', '/' + name, '--tap', 'directed'])
 endforeach
+test('soak-sim-resize-histories', bash, suite: 'soak', protocol: 'tap', timeout: hang_seconds,
+  args: ['-c', 'RESIZE_START=${SEED:-1} RESIZE_SEEDS=20000 exec "$@"', 'bash', sim,
+    '--scenario', '/resize-histories/random', '--tap', 'directed'])
 test('soak-known-failures', bash, args: [files('known_failures.sh'), sim], suite: 'soak', protocol: 'tap',
   timeout: hang_seconds)

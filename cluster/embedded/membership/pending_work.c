@@ -64,7 +64,7 @@ QfsNodeSet qfs_resize_awaited_nodes(const QfsCoordinator *c) {
     if (c->view.left_mark[i - 1] >= QFS_MARK_FILLING(0)) /* Its replica is unusable. */
       awaited &= ~QFS_NODE_BIT(i);
   const guint missing = qfs_set_size(awaited | (c->view.base & ~c->view.in_sync));
-  return missing + 2 > qfs_replicas(c) ? awaited : 0;
+  return missing + 2 > qfs_replicas(c) || c->repair.awaits_return ? awaited : 0;
 }
 
 /* Returns how many of `nodes` may fail before they cease to be a majority of `size` nodes. The

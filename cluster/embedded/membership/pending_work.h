@@ -39,7 +39,8 @@ gboolean qfs_rebalance_is_due(const QfsCoordinator *c);
  * is running. */
 QfsNodeSet qfs_rebalance_replica_set(const QfsCoordinator *c, guint64 hash);
 /* Returns the unavailable nodes that a resize must wait for, because some key may have only one
- * replica without them. A write that this replica has lost could then not be noticed. */
+ * replica without them. A write that this replica has lost could then not be noticed. They are
+ * also needed if no other node has an intact copy of some row. */
 QfsNodeSet qfs_resize_awaited_nodes(const QfsCoordinator *c);
 /* Returns TRUE if a resize that adds nodes is ready to take effect with the next membership
  * change. */

@@ -257,6 +257,8 @@ static gboolean reply_with_placeholder(const QfsBadRow *bad, const QfsMessage *r
  * repeated with half the limit until it ends before that row, or that row is the only one. */
 static gboolean scan(QfsReplica *replica, const QfsMessage *request, QfsMessage *reply,
                      GError **error) {
+  if (request->scan.is_only_source && !replica->ops->verify_scans(replica, error))
+    return FALSE;
   for (guint limit = request->scan.limit != 0 ? request->scan.limit : SCAN_LIMIT_DEFAULT;;
        limit /= 2) {
     g_autoptr(GError) local = NULL;

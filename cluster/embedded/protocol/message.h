@@ -157,6 +157,8 @@ typedef struct {
   guint limit;
   /* Return a placeholder for a corrupt row and list it in bad_rows, instead of failing. */
   gboolean with_placeholders;
+  /* No other scanned node may have some of the rows, so first verify that the scan misses none. */
+  gboolean is_only_source;
   gboolean with_data;          /* Include the bytes of chunks. */
   gboolean with_count;         /* Fill in n_records and n_chunks. Only for SCAN_CHUNKS. */
   gboolean has_more;           /* Reply. */

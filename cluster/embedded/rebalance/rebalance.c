@@ -418,8 +418,9 @@ void qfs_rebalance_consider(QfsCoordinator *c) {
   gboolean due = qfs_rebalance_target(c, &target);
   const QfsRebalance *r = c->rebalance.run;
   const gboolean is_outdated =
-      r != NULL && (r->set != c->view.in_sync || c->recovery != NULL ||
-                    (due ? !same_target(&c->rebalance.target, &target) : !r->done));
+      r != NULL &&
+      (r->set != c->view.in_sync || c->recovery != NULL ||
+       (due ? !same_target(&c->rebalance.target, &target) : !r->done || c->repair.awaits_return));
   if (is_outdated)
     qfs_rebalance_stop(c);
   else if (r != NULL && r->source == 0 && r->left == 0 && has_deferred_copies(r))

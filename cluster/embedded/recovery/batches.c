@@ -250,13 +250,13 @@ static gboolean may_hide_version(const QfsCoordinator *c, const GPtrArray *rows)
   return FALSE;
 }
 
-static gboolean is_partly_chosen(const QfsRecovery *r, const QfsFoundIntent *found) {
+static gboolean is_partly_chosen(const QfsCoordinator *c, const QfsFoundIntent *found) {
   for (guint i = 0; i < found->records->len; i++) {
     const QfsRecord *record = found->records->pdata[i];
-    const QfsRecord *chosen = g_hash_table_lookup(r->records, record->key);
+    const QfsRecord *chosen = g_hash_table_lookup(c->recovery->records, record->key);
     const int order = qfs_record_compare(chosen, record);
     const gboolean is_built_on =
-        order > 0 && chosen->birth < found->discarded_since && qfs_recovery_doubts(r, record->key);
+        order > 0 && chosen->birth < found->discarded_since && qfs_recovery_is_late_find(c, chosen);
     if (is_own(found, record) && (order == 0 || is_built_on))
       return TRUE;
   }
@@ -293,7 +293,7 @@ gboolean qfs_recovery_revive_transactions(QfsCoordinator *c) {
   gboolean is_any = FALSE;
   for (guint i = 0; i < r->abandoned->len; i++) {
     QfsFoundIntent *old = r->abandoned->pdata[i];
-    if (is_revived(r, old) || !is_partly_chosen(r, old))
+    if (is_revived(r, old) || !is_partly_chosen(c, old))
       continue;
     old->is_revived = is_any = TRUE;
     QfsFoundIntent *found = g_new(QfsFoundIntent, 1);
@@ -365,6 +365,10 @@ static gboolean supersedes(const QfsCoordinator *c, guint node, const QfsRecord 
 }
 
 static void roll_forward(QfsCoordinator *c, guint node, QfsRecord *stored, QfsRecord *record) {
+  /* The scan has normally found such a row, but a lost write of an index page can hide it. */
+  if (stored != NULL && !stored->is_placeholder && stored->seq > c->recovery->from &&
+      qfs_set_has(c->recovery->members, node))
+    qfs_recovery_take_record(c->recovery, stored);
   if (supersedes(c, node, stored, record))
     return;
   qfs_recovery_note_replaced(c->recovery, record, stored);

@@ -20,7 +20,8 @@
  * Step 1 must not destroy the last copy of a key. After a degraded start, no replica of the key may
  * be in sync, so a discarded row is also compared with the replicas that are catching up. If no
  * node can show the valid version, the catch-up waits for a missing replica or for a recovery, and
- * keeps the row if neither can help.
+ * keeps the row if neither can help. A node that is being rebuilt counts for no quorum and no
+ * recovery, so it keeps such a row only if a trusted node has the same write, which may be corrupt.
  *
  * The cost is normally proportional to the data that the node missed. Everything is copied if the
  * node has been assigned further keys, or if it must be rebuilt, in which case it is wiped first. A
@@ -53,12 +54,13 @@ typedef enum {
   STAGE_READY
 } Stage;
 
-/* The search for the valid version of a key that has no in-sync replica. */
+/* The search for the valid version of a key that no in-sync replica can read. */
 typedef struct {
   QfsNodeSet pending;   /* Nodes that have not replied yet. */
   QfsNodeSet failed;    /* Nodes that were lost or could not read the row. */
   gboolean is_refused;  /* Some node has failed for another reason than a corrupt row. */
   gboolean has_witness; /* Some node has shown the valid version, or that there is none. */
+  gboolean is_copy;     /* A trusted node has the write of the divergent row, even if corrupt. */
   QfsRecord *newest;    /* The newest valid row so far, or NULL. */
 } Inquiry;
 
@@ -141,6 +143,8 @@ static gboolean catchup_accepts(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer,
 
 static void catchup_step(QfsCoordinator *c, QfsCatchup *u);
 static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted);
+static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted,
+                                guint copies);
 static void check_next_divergent(QfsCoordinator *c, QfsCatchup *u);
 static void begin_copying(QfsCoordinator *c, QfsCatchup *u);
 static void copied(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
@@ -333,9 +337,6 @@ static gboolean ask_recovery(QfsCoordinator *c, QfsCatchup *u, const QfsRecord *
   if (!is_discarded(c, u->node, row) || row->is_placeholder || row->seq <= peer->disputed_seq ||
       qfs_key_is_history(row->key) || qfs_key_is_marker(row->key))
     return FALSE;
-  /* A recovery does not read a node that is being rebuilt, so the key would wait forever. */
-  if (!qfs_set_has(qfs_peers_intact(c), u->node))
-    return FALSE;
   peer->disputed_seq = row->seq;
   qfs_undecided_add(c, row->key, QFS_NODE_BIT(u->node));
   c->view_dirty = TRUE;
@@ -348,6 +349,13 @@ static void inquiry_decide(QfsCoordinator *c, QfsCatchup *u) {
   g_autoptr(QfsRecord) newest = g_steal_pointer(&u->inquiry.newest);
   if ((u->inquiry.failed & ~qfs_peers_alive(c)) != 0) {
     catchup_restart(c, u);
+  } else if (c->peer[u->node].rebuild) {
+    if (u->inquiry.is_copy)
+      check_next_divergent(c, u);
+    else if (u->inquiry.is_refused)
+      catchup_restart(c, u);
+    else
+      roll_back(c, u, NULL);
   } else if ((u->inquiry.failed & c->view.in_sync) == 0 &&
              (u->inquiry.has_witness || qfs_record_is_automatic_snapshot(divergent))) {
     /* The record of an automatic snapshot replaces no older version, so it needs no witness. */
@@ -373,6 +381,9 @@ static void inquiry_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   const gboolean is_valid = qfs_set_has(base_replicas(c, divergent->key), peer->index)
                                 ? row == NULL || !is_discarded(c, peer->index, row)
                                 : is_recovered;
+  const QfsRecord *known = reply != NULL && reply->bad != NULL ? reply->bad->placeholder : row;
+  inquiry->is_copy |= known != NULL && peer->state == PEER_TRUSTED &&
+                      (known->seq == divergent->seq || qfs_record_is_version_of(divergent, known));
   if (!is_ok) {
     inquiry->failed |= QFS_NODE_BIT(peer->index);
     inquiry->is_refused |= reply == NULL || reply->bad == NULL;
@@ -388,9 +399,9 @@ static void inquiry_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     inquiry_decide(c, u);
 }
 
-/* Looks for the valid version of a key that has a discarded row and no in-sync replica. The
- * degraded start gave the trusted nodes every version that some replica has missed. Any earlier
- * version is on each replica where no discarded row has replaced it. */
+/* Looks for the valid version of a key that has a discarded row and that no in-sync replica can
+ * read. A degraded start gave the trusted nodes every version that some replica has missed. Any
+ * earlier version is on each replica where no discarded row has replaced it. */
 static void inquire(QfsCoordinator *c, QfsCatchup *u, const char *key) {
   const QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED),
                    replicas = base_replicas(c, key) & qfs_peers_intact(c);
@@ -432,6 +443,10 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
     return;
   }
   const guint64 hash = qfs_key_hash(divergent->key);
+  if (status == QFS_IO && c->peer[u->node].rebuild && is_discarded(c, u->node, divergent)) {
+    inquire(c, u, divergent->key);
+    return;
+  }
   if (status == QFS_IO && ask_recovery(c, u, divergent))
     return;
   if (status == QFS_OK)
@@ -586,6 +601,13 @@ static void source_records(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
   copy_on(c, u, message, message->records->len);
 }
 
+/* Returns TRUE if all but one copy of some missed write may be on other nodes that are out of sync. A
+ * row that this copy's scan missed would later be outvoted, or removed as a stray. */
+static gboolean may_have_one_source(const QfsCoordinator *c, const QfsCatchup *u) {
+  return (c->view.base & ~u->all & ~QFS_NODE_BIT(u->node)) != 0 &&
+         (u->everything || !sources_suffice(c, u->node, u->all, 2));
+}
+
 static void ask_source(QfsCoordinator *c, QfsCatchup *u) {
   QfsPeer *peer = &c->peer[u->source];
   if (u->stage == STAGE_CHUNKS) {
@@ -593,6 +615,7 @@ static void ask_source(QfsCoordinator *c, QfsCatchup *u) {
         qfs_message_new_scan(QFS_MESSAGE_SCAN_CHUNKS, peer->index, &u->at, CHUNKS_LIMIT);
     message->scan.with_data = message->scan.with_placeholders = TRUE;
     message->scan.with_count = u->at.chunk == NULL;
+    message->scan.is_only_source = u->at.chunk == NULL && may_have_one_source(c, u);
     qfs_rpc_send(c, peer, message, source_chunks, ticket_new(u));
   } else {
     QfsMessage *message =
@@ -745,17 +768,18 @@ static void intents_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
 
 /* ---- Which nodes can catch up ---- */
 
-/* Returns TRUE if the trusted nodes have every write made while `node` was unavailable. Each
- * write went to all K replicas under the in-sync set of its time, or is still in flight. Any K
- * nodes of each such set must therefore include a trusted node. Sets that contain `node` are
- * skipped, because the node was present then. */
-static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted) {
+/* Returns TRUE if the trusted nodes have this many copies of every write made while `node` was
+ * unavailable. Each write went to all K replicas under the in-sync set of its time, or is still in
+ * flight. Any K nodes of each such set must therefore include as many trusted nodes. Sets that
+ * contain `node` are skipped, because the node was present then. */
+static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted,
+                                guint copies) {
   if (!c->phase.is_known)
     return FALSE;
   for (guint i = 0; i < c->phase.n_sets; i++) {
     QfsViewSet set = c->phase.sets[i].set;
     guint replica_set = MIN(set.replicas, qfs_set_size(set.nodes));
-    if (!qfs_set_has(set.nodes, node) && qfs_set_size(set.nodes & ~trusted) >= replica_set)
+    if (!qfs_set_has(set.nodes, node) && qfs_set_size(set.nodes & ~trusted) + copies > replica_set)
       return FALSE;
   }
   return TRUE;
@@ -772,7 +796,7 @@ static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trus
                                           (c->view.left_mark[node - 1] & QFS_MARK_INCOMPLETE) == 0);
   if (!has_its_keys)
     return FALSE;
-  return !c->peer[node].rebuild && sources_suffice(c, node, trusted);
+  return !c->peer[node].rebuild && sources_suffice(c, node, trusted, 1);
 }
 
 /* Returns the nodes in `trusted`, plus the nodes that can catch up from them even if they are
@@ -828,6 +852,8 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
     QfsMessage *message =
         qfs_message_new_scan(QFS_MESSAGE_SCAN_RECORDS, u->node, &u->at, RECORDS_LIMIT);
     message->scan.with_placeholders = TRUE;
+    /* A row that the scan missed could remain as half of a discarded transaction. */
+    message->scan.is_only_source = u->divergent_rows == NULL && u->intents->len > 0;
     qfs_rpc_send(c, peer, message, divergent_rows_found, ticket_new(u));
     break;
   }

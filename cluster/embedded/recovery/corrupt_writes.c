@@ -125,6 +125,25 @@ gboolean qfs_recovery_doubts(const QfsRecovery *r, const char *key) {
   return is_open(g_tree_lookup(r->doubts, key));
 }
 
+/* Returns TRUE if no recovery can have discarded this row of `node`. */
+static gboolean is_established(const QfsCoordinator *c, guint node, const QfsRecord *row) {
+  return (qfs_set_has(c->recovery->members, node) && !c->recovery->is_provisional) ||
+         qfs_was_durable_when_left(c, node, row->seq);
+}
+
+gboolean qfs_recovery_is_late_find(const QfsCoordinator *c, const QfsRecord *version) {
+  const QfsRecovery *r = c->recovery;
+  const Doubt *doubt = g_tree_lookup(r->doubts, version->key);
+  if (!is_open(doubt))
+    return FALSE;
+  for (guint i = 1; i <= c->n_peers; i++) {
+    const QfsRecord *row = doubt->rows[i];
+    if (row != NULL && qfs_record_is_version_of(row, version) && is_established(c, i, row))
+      return FALSE;
+  }
+  return TRUE;
+}
+
 /* ---- Markers ---- */
 
 gboolean qfs_key_is_marker(const char *key) {
@@ -239,6 +258,9 @@ static gboolean is_corrupt(const Doubt *doubt, const QfsRecord *row) {
 /* The scanned nodes by what they have of a key. The remaining ones are witnesses. */
 typedef struct {
   QfsNodeSet corrupt, discarded;
+  /* Those of `discarded` whose row is recent, but part of an abandoned transaction. Unlike the row
+   * of an earlier run, it may have replaced any valid version. */
+  QfsNodeSet abandoned;
 } Rows;
 
 static Rows classify(const QfsCoordinator *c, const Doubt *doubt, guint64 valid_from) {
@@ -248,10 +270,11 @@ static Rows classify(const QfsCoordinator *c, const Doubt *doubt, guint64 valid_
     const QfsRecord *row = doubt->rows[i];
     if (is_corrupt(doubt, row))
       rows.corrupt |= QFS_NODE_BIT(i);
-    else if (row != NULL && (!qfs_set_has(r->members, i) || r->is_provisional) &&
-             !qfs_was_durable_when_left(c, i, row->seq) &&
+    else if (row != NULL && !is_established(c, i, row) &&
              (row->seq < valid_from || qfs_recovery_is_abandoned(r, row)))
       rows.discarded |= QFS_NODE_BIT(i);
+    if (row != NULL && row->seq >= valid_from)
+      rows.abandoned |= rows.discarded & QFS_NODE_BIT(i);
   }
   return rows;
 }
@@ -279,7 +302,7 @@ static Evidence evidence_new(const QfsCoordinator *c, const Doubt *doubt) {
       !has_lost_marker(doubt) && !r->is_provisional &&
       (qfs_placement_replica_set(hash, c->view.base, replicas) & r->members & ~rows.corrupt) != 0;
   const QfsNodeSet witnesses =
-      r->scanned & ~rows.corrupt & ~(evidence.has_durable ? 0 : rows.discarded);
+      r->scanned & ~rows.corrupt & ~(evidence.has_durable ? rows.abandoned : rows.discarded);
   const guint base = qfs_set_size(c->view.base);
   const guint always_in_sync = MIN(qfs_set_size(r->members), base - MIN(base, replicas) + 1);
   guint copies = MAX(MIN(always_in_sync, replicas), qfs_write_quorum(replicas));
@@ -352,7 +375,7 @@ static QfsNodeSet weigh(QfsCoordinator *c, const Doubt *doubt, Evidence *evidenc
   evidence->spare -= (int)qfs_set_size(lost);
   /* A discarded row hides nothing that matters if a later run has written the key since. */
   QfsNodeSet hiding =
-      evidence->has_durable || has_later_run ? 0 : rows.discarded & evidence->unread;
+      evidence->unread & (evidence->has_durable || has_later_run ? rows.abandoned : rows.discarded);
   const gboolean may_be_last = !is_on_missing_replica(c, doubt, evidence);
   for (; hiding != 0; hiding &= hiding - 1)
     if (evidence->spare > 0)

@@ -19,7 +19,7 @@
 
 typedef struct {
   QfsChunk id;   /* The name of the chunk row, without data. */
-  QfsNodeSet at; /* The nodes that have the row and have not reported it as corrupt. */
+  QfsNodeSet at; /* The nodes whose scans have listed the row. */
 } QfsFoundChunk;
 
 typedef struct {
@@ -102,6 +102,7 @@ typedef struct {
   guint64 generation;
   guint node;
   QfsFoundChunk *chunk; /* The chunk that the request reads, or NULL. The recovery owns it. */
+  QfsNodeSet tried;     /* The nodes that have already failed to supply `chunk`. */
 } QfsRecoveryStep;
 
 /* Returns new callback data for this recovery attempt. The callback frees it with g_free(). */
@@ -189,6 +190,9 @@ void qfs_recovery_note_placeholder(QfsCoordinator *c, guint node, const QfsRecor
 gboolean qfs_recovery_note_corrupt_version(QfsRecovery *r, QfsRecord *version);
 /* Returns TRUE if corrupt_writes.c decides the version of `key`. Valid once all scans have ended. */
 gboolean qfs_recovery_doubts(const QfsRecovery *r, const char *key);
+/* Returns TRUE if `version` was chosen for such a key, and is neither on a member nor known to have
+ * been durable. An earlier recovery may then have gone on without it. */
+gboolean qfs_recovery_is_late_find(const QfsCoordinator *c, const QfsRecord *version);
 /* Notes the record of such a key in an intent that is rolled forward. */
 void qfs_recovery_note_intended(QfsRecovery *r, QfsRecord *record);
 /* Notes the records of an intent that is not rolled forward. */

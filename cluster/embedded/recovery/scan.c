@@ -166,6 +166,12 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   scan_chunks(c, peer, MIN(c->recovery->from, qfs_catchup_from(c, peer)), NULL);
 }
 
+/* Returns TRUE if the recovery may have writes to complete of which it can reach only one copy. */
+static gboolean may_lack_copies(const QfsCoordinator *c) {
+  return (c->view.base & ~c->recovery->scanned) != 0 &&
+         (c->recovery->is_degraded || !qfs_idle_marker_holds(c));
+}
+
 void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
                                const char *after) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_RECORDS, peer->index);
@@ -173,6 +179,7 @@ void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_s
   message->key = g_strdup(after);
   message->scan.limit = SCAN_LIMIT;
   message->scan.with_placeholders = TRUE;
+  message->scan.is_only_source = after == NULL && may_lack_copies(c);
   qfs_rpc_send(c, peer, message, records_reply, qfs_recovery_step(c->recovery, peer->index));
 }
 
@@ -261,13 +268,16 @@ static void send_chunk(QfsCoordinator *c, const QfsChunk *chunk) {
 
 static void chunk_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
 
-/* Asks one of the nodes that have the chunk for its data. */
-static void fetch_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
-  QfsPeer *peer = &c->peer[__builtin_ctzll(found->at) + 1];
+/* Asks a scanned node other than `tried` for the chunk's data. A node that has not listed the row may
+ * still have it, under the sequence number that it had before an earlier recovery. */
+static void fetch_chunk(QfsCoordinator *c, QfsFoundChunk *found, QfsNodeSet tried) {
+  const QfsNodeSet nodes = (found->at & ~tried) != 0 ? found->at : c->recovery->scanned;
+  QfsPeer *peer = &c->peer[__builtin_ctzll(nodes & ~tried) + 1];
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_CHUNK_GET, peer->index);
   QfsRecoveryStep *step = qfs_recovery_step(c->recovery, peer->index);
   message->chunks = chunk_name(&found->id);
   step->chunk = found;
+  step->tried = tried;
   qfs_rpc_send(c, peer, message, chunk_found, step);
 }
 
@@ -308,20 +318,18 @@ static void chunk_is_corrupt(QfsCoordinator *c, const QfsFoundChunk *found) {
 
 static void chunk_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree QfsRecoveryStep *step = data;
-  if (qfs_recovery_reply_ok(c, peer, reply, step)) {
-    if (reply->chunks != NULL && reply->chunks->len > 0)
-      send_chunk(c, reply->chunks->pdata[0]);
-    else
-      recovery_one_done(c);
-  } else if (reply != NULL && reply->bad != NULL && qfs_recovery_is_current(c, step)) {
-    /* The last node stays, because the row is read again after its key has been decided. */
-    if (qfs_set_size(step->chunk->at) > 1) {
-      step->chunk->at &= ~QFS_NODE_BIT(peer->index);
-      fetch_chunk(c, step->chunk);
-    } else {
-      chunk_is_corrupt(c, step->chunk);
-    }
-  }
+  const gboolean is_ok = qfs_recovery_reply_ok(c, peer, reply, step);
+  if (!is_ok && (reply == NULL || reply->bad == NULL || !qfs_recovery_is_current(c, step)))
+    return;
+  const QfsNodeSet tried = step->tried | QFS_NODE_BIT(peer->index);
+  if (is_ok && reply->chunks != NULL && reply->chunks->len > 0)
+    send_chunk(c, reply->chunks->pdata[0]);
+  else if (is_ok && qfs_set_has(step->chunk->at, peer->index))
+    recovery_one_done(c); /* The row has been discarded since the scan. */
+  else if ((c->recovery->scanned & ~tried) != 0)
+    fetch_chunk(c, step->chunk, tried);
+  else
+    chunk_is_corrupt(c, step->chunk);
 }
 
 static void write_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
@@ -333,7 +341,7 @@ static void write_chunk(QfsCoordinator *c, QfsFoundChunk *found) {
   if (winner == NULL || !qfs_record_owns(winner, found->id.version))
     return;
   r->in_flight++;
-  fetch_chunk(c, found);
+  fetch_chunk(c, found, 0);
 }
 
 static gboolean may_write_next_record(const QfsRecovery *r) {

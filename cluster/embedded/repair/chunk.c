@@ -101,6 +101,7 @@ static void fix(QfsCoordinator *c, Work *work) {
 static void mark_lost(QfsCoordinator *c, Work *work) {
   const gboolean is_final =
       work->repair->reported != 0 && qfs_repair_hope(c, work->repair->hash) == QFS_HOPE_NONE;
+  qfs_repair_note_no_copy(c, work->repair->hash);
   if (!is_final && !work->repair->missing) {
     over(c, work, QFS_IO);
     return;

@@ -107,8 +107,11 @@ static QfsNodeSet busy_salvaging(const QfsCoordinator *c) {
 QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash) {
   if ((nodes_with_strays(c) & busy_salvaging(c)) != 0)
     return QFS_HOPE_SOON;
-  /* A write that a replica has missed may be intact only on the node that stood in for it. */
-  QfsNodeSet missing_stand_ins = nodes_with_strays(c) & qfs_view_all(c) & ~qfs_peers_alive(c);
+  /* A write that a replica has missed may be intact only on the node that stood in for it. That node
+   * may also have replaced it by a discarded write, which its catch-up must first examine. */
+  const QfsNodeSet pending =
+      ~qfs_peers_alive(c) | (qfs_peers_intact(c) & ~qfs_peers_in(c, PEER_TRUSTED));
+  QfsNodeSet missing_stand_ins = nodes_with_strays(c) & qfs_view_all(c) & pending;
   const QfsNodeSet unread =
       (qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) | missing_stand_ins) &
       ~qfs_readable(c, hash) & ~qfs_evicted(c);
@@ -116,6 +119,11 @@ QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash) {
     return QFS_HOPE_NONE;
   return (unread & (qfs_peers_alive(c) | qfs_peers_salvaging(c))) != 0 ? QFS_HOPE_SOON
                                                                        : QFS_HOPE_LATER;
+}
+
+void qfs_repair_note_no_copy(QfsCoordinator *c, guint64 hash) {
+  if (!c->repair.awaits_return && qfs_repair_hope(c, hash) == QFS_HOPE_LATER)
+    c->repair.awaits_return = c->view_dirty = TRUE;
 }
 
 QfsNodeSet qfs_repair_future_replicas(const QfsCoordinator *c, guint64 hash) {
@@ -463,6 +471,7 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
     give_up(c, op, placeholder, winner);
   } else {
     work->repair->awaits_node = TRUE;
+    qfs_repair_note_no_copy(c, key->hash);
     qfs_op_finish(c, op, qfs_repair_hope(c, key->hash) == QFS_HOPE_SOON ? QFS_NO_QUORUM : QFS_IO);
   }
 }
@@ -784,7 +793,7 @@ void qfs_repair_known_damage(QfsCoordinator *c, QfsPeer *peer, const QfsMessage 
   for (guint i = 0; i < reply->bad_rows->len; i++)
     qfs_repair_bad_row(c, peer, g_ptr_array_index(reply->bad_rows, i), NULL);
   if (reply->bad_rows->len == QFS_KNOWN_DAMAGE_MAX)
-    c->scrub_state.compare = TRUE; /* The comparison of the replicas finds the remaining rows. */
+    qfs_scrub_after_loss(c); /* The comparison of the replicas finds the remaining rows. */
 }
 
 /* Moves the report of missing chunks to the key of `record`, in case its file is being renamed. */

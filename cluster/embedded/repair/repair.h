@@ -80,6 +80,9 @@ typedef enum {
 } QfsHope;
 /* Returns the QfsHope for the rows with this placement hash. */
 QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash);
+/* Notes that no available node has an intact copy of such a row. If a missing node may have one,
+ * neither a resize nor the removal of stray rows discards it before it has been looked for. */
+void qfs_repair_note_no_copy(QfsCoordinator *c, guint64 hash);
 /* Returns the nodes that a repair inspects: the replicas, even if they are catching up, the nodes
  * that may have a stray copy of the row, and the nodes that reported the row. */
 QfsNodeSet qfs_repair_nodes(const QfsCoordinator *c, const QfsRepair *repair);
@@ -115,6 +118,7 @@ typedef struct {
   GQueue queue; /* Pending repairs (QfsRepair), in the order in which the damage was found. */
   guint running;
   GQueue lost; /* Repairs (QfsRepair) that found no good copy. They are retried one at a time. */
-  gint64 lost_at_us; /* Time of the next retry of a repair that found no good copy. */
-  GQueue waiters;    /* Callbacks that are resumed whenever a repair ends. */
+  gboolean awaits_return; /* Only a missing node can have an intact copy of some row. */
+  gint64 lost_at_us;      /* Time of the next retry of a repair that found no good copy. */
+  GQueue waiters;         /* Callbacks that are resumed whenever a repair ends. */
 } QfsRepairs;

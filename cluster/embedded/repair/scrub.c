@@ -265,6 +265,7 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
             "recreated %" G_GUINT64_FORMAT " lost directories; check their owners and permissions",
             c->stat.recreated_directories - state->recreated_logged);
   state->recreated_logged = c->stat.recreated_directories;
+  c->view_dirty |= state->lost; /* The removal of stray rows has waited. */
   state->lost = FALSE;
   if (s->fast)
     state->forced = FALSE;
@@ -395,14 +396,18 @@ void qfs_scrub_reschedule(QfsCoordinator *c) {
   qfs_scrub_consider(c);
 }
 
-void qfs_scrub_begin_move_check(QfsCoordinator *c) {
+/* Makes a running or interrupted scrub start again from the first row. */
+static void forget_place(QfsCoordinator *c) {
   QfsScrubState *state = &c->scrub_state;
   qfs_scrub_stop(c);
-  /* An interrupted scrub loses its place, so it starts again afterwards. */
   if (state->resumes && !checks_move(c))
     *(state->verifying ? &state->due : &state->compare) = TRUE;
   state->resumes = FALSE;
-  state->move_check = QFS_MOVE_CHECK_WANTED;
+}
+
+void qfs_scrub_begin_move_check(QfsCoordinator *c) {
+  forget_place(c);
+  c->scrub_state.move_check = QFS_MOVE_CHECK_WANTED;
   qfs_wake_at(c, c->env->now_us(c->env));
 }
 
@@ -419,14 +424,17 @@ void qfs_scrub_end_move_check(QfsCoordinator *c) {
 void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer) {
   if (qfs_has_started(c))
     c->scrub_state.compare = TRUE;
+  /* The node may have the rows of which no intact copy was found. Not all of them are remembered. */
+  if (c->repair.awaits_return)
+    qfs_scrub_after_loss(c);
+  c->repair.awaits_return &= c->view.in_sync != qfs_view_all(c);
   /* The node's rows may have changed, and repairs may have been dropped while it was down. */
   if (c->scrub_state.move_check != QFS_MOVE_CHECK_NONE)
     qfs_scrub_begin_move_check(c);
 }
 
 void qfs_scrub_after_loss(QfsCoordinator *c) {
-  qfs_scrub_stop(c);
-  c->scrub_state.resumes = FALSE;
+  forget_place(c);
   c->scrub_state.lost = c->scrub_state.compare = TRUE;
 }
 

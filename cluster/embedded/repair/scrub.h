@@ -33,7 +33,7 @@ typedef struct {
   gboolean forced, forced_verify;
   gboolean due;     /* A scheduled scrub is due. */
   gboolean compare; /* A comparison of the replicas is due because a node has returned. */
-  /* Nodes have been evicted since the last complete scrub, so directories may be lost. */
+  /* Nodes or rows have been lost since the last complete scrub, and with them perhaps directories. */
   gboolean lost;
   guint64 recreated_logged; /* Number of recreated directories that have been logged. */
   gint64 at_us;             /* Time of the next scheduled scrub. */

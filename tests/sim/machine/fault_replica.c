@@ -358,6 +358,10 @@ static gboolean fault_count_after(QfsReplica *self, guint64 seq, guint64 *record
                                   GError **error) {
   return inner(self)->ops->count_after(inner(self), seq, records, chunks, error);
 }
+/* A scan follows, into which the faults are injected. */
+static gboolean fault_verify_scans(QfsReplica *self, GError **error) {
+  return inner(self)->ops->verify_scans(inner(self), error);
+}
 static gboolean fault_tombstone_scan(QfsReplica *self, guint64 seq, const char *key, guint limit,
                                      GPtrArray *out, gboolean *more, GError **error) {
   PASS(step, tombstone_scan, seq, key, limit, out, more);
@@ -463,6 +467,7 @@ static const QfsReplicaOps fault_ops = {
     .record_remove = fault_record_remove,
     .record_scan = fault_record_scan,
     .count_after = fault_count_after,
+    .verify_scans = fault_verify_scans,
     .tombstone_scan = fault_tombstone_scan,
     .record_list = fault_record_list,
     .numbered = fault_numbered,

@@ -452,6 +452,17 @@ gboolean mem_chunk_is_on_corrupt_page(const QfsChunk *chunk) {
   return chunk->data == unreadable();
 }
 
+void mem_disk_lose_index_entry(MemDisk *disk, const char *key) {
+  find_row(disk, key)->is_unindexed = disk->has_corrupt_index = TRUE;
+}
+
+gboolean mem_disk_lacks_index_entries(const MemDisk *disk) {
+  for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n))
+    if (((const MemRow *)g_tree_node_value(n))->is_unindexed)
+      return TRUE;
+  return FALSE;
+}
+
 guint mem_disk_corrupt_pages(const MemDisk *disk) {
   guint pages = disk->has_corrupt_index ? 1 : 0;
   for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n))
@@ -468,8 +479,10 @@ gboolean mem_disk_salvage(MemDisk *disk) {
   for (GTreeNode *n = g_tree_node_first(disk->intents); n != NULL; n = g_tree_node_next(n))
     if (((const MemIntent *)g_tree_node_value(n))->is_corrupt)
       return FALSE;
-  for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n))
-    ((MemRow *)g_tree_node_value(n))->is_on_corrupt_page = FALSE;
+  for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n)) {
+    MemRow *row = g_tree_node_value(n);
+    row->is_on_corrupt_page = row->is_unindexed = FALSE;
+  }
   for (GTreeNode *n = g_tree_node_first(disk->chunks); n != NULL; n = g_tree_node_next(n)) {
     QfsChunk *chunk = g_tree_node_value(n);
     if (!mem_chunk_is_on_corrupt_page(chunk))

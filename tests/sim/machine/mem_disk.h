@@ -21,6 +21,7 @@ typedef struct {
   /* If the row is corrupt, what the replica still knows of it. Otherwise NULL. */
   QfsRecord *placeholder;
   gboolean is_on_corrupt_page; /* TRUE if every access to the row fails until a salvage. */
+  gboolean is_unindexed;       /* TRUE if scans by sequence number miss the row until a salvage. */
 } MemRow;
 
 typedef struct {
@@ -89,6 +90,9 @@ void mem_disk_corrupt_row(MemDisk *disk, const char *key);
  * page. Reading or overwriting the row fails with QFS_REPLICA_ERROR_CORRUPT. */
 void mem_disk_corrupt_page(MemDisk *disk, const char *key);
 void mem_disk_corrupt_chunk_page(MemDisk *disk, const QfsChunk *id);
+/* Undoes the write of the index page through which scans find the existing row of `key`. */
+void mem_disk_lose_index_entry(MemDisk *disk, const char *key);
+gboolean mem_disk_lacks_index_entries(const MemDisk *disk);
 /* Returns the number of corrupt pages. */
 guint mem_disk_corrupt_pages(const MemDisk *disk);
 /* Models qfs_replica_salvage. The row on each corrupt page becomes a placeholder, and all commits

@@ -153,15 +153,22 @@ static gboolean mem_record_scan(QfsReplica *self, guint64 after_seq, const char 
   guint n = 0;
   gsize bytes = 0;
   GTreeNode *at = mem_disk_rows_after_seq(disk_of(self), after_seq, after_key);
-  for (; at != NULL && n < limit && bytes < SCAN_BYTES; at = g_tree_node_next(at), n++) {
+  for (; at != NULL && n < limit && bytes < SCAN_BYTES; at = g_tree_node_next(at)) {
     const MemRow *row = g_tree_node_value(at);
+    if (row->is_unindexed)
+      continue;
     if (!is_readable(self, row, error))
       return cut_back(out, start);
     bytes += sizeof *row->record + g_bytes_get_size(row->record->tail);
     g_ptr_array_add(out, qfs_record_ref(row->record));
+    n++;
   }
   *out_more = at != NULL;
   return TRUE;
+}
+
+static gboolean mem_verify_scans(QfsReplica *self, GError **error) {
+  return !mem_disk_lacks_index_entries(disk_of(self)) || fail_at_page(error);
 }
 
 static gboolean mem_count_after(QfsReplica *self, guint64 after_seq, guint64 *out_records,
@@ -693,6 +700,7 @@ static const QfsReplicaOps mem_ops = {
     .record_remove = mem_record_remove,
     .record_scan = mem_record_scan,
     .count_after = mem_count_after,
+    .verify_scans = mem_verify_scans,
     .tombstone_scan = mem_tombstone_scan,
     .record_list = mem_record_list,
     .numbered = mem_numbered,

@@ -45,6 +45,7 @@ int harness_run_directed(char *program, const char *path, gboolean tap, gboolean
   directed_transactions_add();
   directed_recovery_add();
   directed_resize_add();
+  directed_resize_histories_add();
   directed_directories_add();
   directed_corruption_add();
   directed_undecided_add();

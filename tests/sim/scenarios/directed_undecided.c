@@ -477,7 +477,8 @@ static gboolean third_node_has_key(Harness *harness, gconstpointer key) {
   return harness_row(harness, 3, key) != NULL;
 }
 
-static void test_key_awaits_no_rebuilt_node(void) {
+/* Returns a stopped store in which "key" is intact only on node 3, whose rebuild was interrupted. */
+static Harness *last_copy_on_rebuilt_node(void) {
   Harness *harness = harness_new(3, 3);
   harness_make_unavailable(harness, 3);
   g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
@@ -488,13 +489,87 @@ static void test_key_awaits_no_rebuilt_node(void) {
   harness_run_until(harness, third_node_has_key, "key");
   harness_kill(harness);
   harness_drop_requests(harness, 3, 0);
-  /* The catch-up's read of the key fails only after the repair has ended. */
-  for (guint node = 1; node <= 2; node++) {
+  for (guint node = 1; node <= 2; node++)
     damage(harness, node, "key", DAMAGE_ROW);
+  return harness;
+}
+
+static void test_key_awaits_no_rebuilt_node(void) {
+  Harness *harness = last_copy_on_rebuilt_node();
+  /* The catch-up's read of the key fails only after the repair has ended. */
+  for (guint node = 1; node <= 2; node++)
     harness_slow_down(harness, node, HARNESS_TYPE(READ), HARNESS_SECOND / 20);
-  }
   start_without(harness, 0);
   harness_assert_value(harness, "key", "value");
+  harness_free(harness);
+}
+
+static void test_rebuilt_node_keeps_the_last_copy(void) {
+  Harness *harness = last_copy_on_rebuilt_node();
+  start_without(harness, NODES(3));
+  g_assert_cmpint(harness_read(harness, "key"), ==, QFS_IO);
+  harness_run(harness, HARNESS_SECOND / 2);
+  /* The catch-up reaches the row before the repair does. */
+  harness_slow_down(harness, 3, HARNESS_TYPE(INSPECT), HARNESS_SECOND / 20);
+  harness_set_down(harness, 0);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_assert_value(harness, "key", "value");
+  harness_free(harness);
+}
+
+/* ---- Discarded renames next to a corrupt row ---- */
+
+static gboolean fourth_node_joins(Harness *harness, gconstpointer unused) {
+  return harness->sent[4][QFS_MESSAGE_SCAN_RECORDS] > 0;
+}
+
+static void test_new_node_drops_a_discarded_row(void) {
+  for (Damage kind = DAMAGE_ROW; kind <= DAMAGE_PAGE; kind++) {
+    Harness *harness = harness_new(3, 2);
+    harness->node[4].disk = mem_disk_new(4);
+    harness->nodes = harness->config.nodes = 4;
+    g_autofree char *from = harness_key_with_next(harness, "from", NODES(1, 4), 4, 2);
+    g_autofree char *to = harness_key(harness, "to", NODES(1, 3));
+    g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_set_all(3));
+    harness_drop_requests(harness, 1, HARNESS_TYPE(SCAN_CHUNKS));
+    qfs_coordinator_resize(harness->coordinator, 4, 2);
+    harness_run_until(harness, fourth_node_joins, NULL);
+    harness_run(harness, 20000);
+    g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
+    harness_lose_power(harness, NODES(4));
+    g_assert_nonnull(harness_row(harness, 4, from));
+    harness_drop_requests(harness, 1, 0);
+    damage(harness, 1, from, kind);
+    start_without(harness, NODES(2));
+    g_assert_cmpint(harness_read(harness, from), ==, QFS_IO);
+    harness_set_down(harness, 0);
+    harness_wait_idle(harness, qfs_set_all(4));
+    harness_assert_value(harness, from, "value");
+    harness_assert_value(harness, to, NULL);
+    harness_free(harness);
+  }
+}
+
+/* The tombstone of a key is corrupt on node 2, and a rename has replaced it on node 1. */
+static void test_abandoned_row_may_hide_the_corrupt_write(void) {
+  Harness *harness = harness_new(3, 2);
+  g_autofree char *from = harness_key(harness, "from", NODES(2, 3));
+  g_autofree char *to = harness_key(harness, "to", NODES(1, 3));
+  g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
+  g_assert_cmpint(harness_put(harness, to, "deleted"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_make_unavailable(harness, 3);
+  g_assert_cmpint(harness_remove(harness, to), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1, 2));
+  g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
+  harness_lose_power(harness, NODES(1));
+  damage(harness, 2, to, DAMAGE_PAGE);
+  start_without(harness, NODES(1));
+  g_assert_cmpint(harness_read(harness, to), ==, QFS_IO);
+  start_without(harness, 0);
+  harness_assert_value(harness, to, "value");
+  harness_assert_value(harness, from, NULL);
   harness_free(harness);
 }
 
@@ -538,6 +613,10 @@ static void test_transaction_is_revived_once(void) {
 void directed_undecided_add(void) {
   harness_add("/undecided/write-does-not-block-the-catchup", test_write_does_not_block_the_catchup);
   harness_add("/undecided/key-awaits-no-rebuilt-node", test_key_awaits_no_rebuilt_node);
+  harness_add("/undecided/rebuilt-node-keeps-the-last-copy", test_rebuilt_node_keeps_the_last_copy);
+  harness_add("/undecided/new-node-drops-a-discarded-row", test_new_node_drops_a_discarded_row);
+  harness_add("/undecided/abandoned-row-may-hide-the-corrupt-write",
+              test_abandoned_row_may_hide_the_corrupt_write);
   harness_add("/undecided/transaction-is-revived-once", test_transaction_is_revived_once);
   harness_add("/undecided/only-a-sync-of-the-key-fails", test_only_a_sync_of_the_key_fails);
   harness_add_with_data("/undecided/key-waits-for-the-missing-node/acknowledged", "",

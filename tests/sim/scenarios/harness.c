@@ -626,6 +626,31 @@ QfsStatus harness_node_command(Harness *harness, guint node, QfsNodeAction actio
   return harness_wait(harness, request);
 }
 
+static void ignore_answer(QfsRequest *request, gpointer data) {
+  qfs_request_free(request);
+}
+
+void harness_submit_command(Harness *harness, guint node, QfsNodeAction action) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_NODE, NULL, ignore_answer, NULL);
+  request->node.index = node;
+  request->node.action = action;
+  qfs_coordinator_submit(harness->coordinator, request);
+}
+
+void harness_set_down(Harness *harness, QfsNodeSet down) {
+  const QfsNodeSet before = harness->unavailable;
+  harness->unavailable = down;
+  if (harness->coordinator == NULL) {
+    harness_begin(harness);
+    return;
+  }
+  for (guint i = 1; i <= harness->nodes; i++)
+    if (qfs_set_has(down & ~before, i))
+      harness_crash(harness, i);
+    else if (qfs_set_has(before & ~down, i))
+      harness_submit_command(harness, i, QFS_NODE_UP);
+}
+
 void harness_replace(Harness *harness, QfsNodeSet nodes) {
   for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
     g_assert_cmpint(harness_node_command(harness, (guint)__builtin_ctzll(rest) + 1, QFS_NODE_EVICT),
@@ -660,7 +685,7 @@ char *harness_get(Harness *harness, const char *key) {
   return value;
 }
 
-QfsStatus harness_read(Harness *harness, const char *key) {
+QfsStatus harness_try_get(Harness *harness, const char *key, char **out_value) {
   QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
   finish(harness, get);
   if (get->status != QFS_OK)
@@ -669,7 +694,15 @@ QfsStatus harness_read(Harness *harness, const char *key) {
   read->read.version = qfs_record_ref(get->record);
   read->read.length = get->record->attr.size;
   qfs_request_free(get);
+  finish(harness, read);
+  if (read->status == QFS_OK && out_value != NULL)
+    *out_value =
+        g_strndup(g_bytes_get_data(read->read.data, NULL), g_bytes_get_size(read->read.data));
   return harness_wait(harness, read);
+}
+
+QfsStatus harness_read(Harness *harness, const char *key) {
+  return harness_try_get(harness, key, NULL);
 }
 
 guint harness_links(Harness *harness, const char *key) {
@@ -701,6 +734,29 @@ char *harness_key(Harness *harness, const char *prefix, QfsNodeSet owners) {
 const QfsRecord *harness_row(Harness *harness, guint node, const char *key) {
   const MemRow *row = mem_disk_row(harness->node[node].disk, key);
   return row != NULL ? row->record : NULL;
+}
+
+guint64 harness_disk_changes(const Harness *harness) {
+  guint64 changes = 0;
+  for (guint i = 1; i <= harness->nodes; i++)
+    changes += harness->node[i].disk->changes;
+  return changes;
+}
+
+char *harness_disk_text(const Harness *harness, guint node) {
+  const MemDisk *disk = harness->node[node].disk;
+  g_autoptr(GString) rows = g_string_new(NULL);
+  for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n)) {
+    const MemRow *row = g_tree_node_value(n);
+    g_string_append_printf(
+        rows, "; %s=%u%s seq %" G_GINT64_MODIFIER "x birth %" G_GINT64_MODIFIER "x",
+        row->record->key, (guint)row->record->attr.size,
+        row->placeholder != NULL ? " (corrupt)" : "", row->record->seq, row->record->birth);
+  }
+  return g_strdup_printf(
+      "disk %u: view %u with the set %x, durable %" G_GINT64_MODIFIER "x, %d intents, %d chunks%s",
+      node, (guint)disk->meta.view.epoch, (guint)disk->meta.view.in_sync, disk->meta.durable_mark,
+      g_tree_nnodes(disk->intents), g_tree_nnodes(disk->chunks), rows->str);
 }
 
 guint harness_intents(Harness *harness, guint node) {

@@ -159,6 +159,11 @@ guint64 harness_number_at(Harness *harness, const char *key);
 QfsStatus harness_rmdir(Harness *harness, const char *key);
 /* Runs an operator command on a node and returns its status. */
 QfsStatus harness_node_command(Harness *harness, guint node, QfsNodeAction action);
+/* Submits such a command, and ignores its answer. */
+void harness_submit_command(Harness *harness, guint node, QfsNodeAction action);
+/* Crashes or starts nodes so that exactly `down` are unavailable. Starts the daemon if it is not
+ * running. Does not wait. */
+void harness_set_down(Harness *harness, QfsNodeSet down);
 /* Evicts the nodes and brings them up again empty. Afterwards all nodes can be opened. */
 void harness_replace(Harness *harness, QfsNodeSet nodes);
 /* Reads the complete value of `key` into a newly allocated string. Returns NULL if the key does
@@ -166,6 +171,8 @@ void harness_replace(Harness *harness, QfsNodeSet nodes);
 char *harness_get(Harness *harness, const char *key);
 /* Reads the complete value of `key`, and returns the status of the first request that fails. */
 QfsStatus harness_read(Harness *harness, const char *key);
+/* Likewise, and on success sets *out_value to a newly allocated string, unless it is NULL. */
+QfsStatus harness_try_get(Harness *harness, const char *key, char **out_value);
 /* Returns the link count of the file at `key`, or 0 if there is no such file. */
 guint harness_links(Harness *harness, const char *key);
 
@@ -179,6 +186,10 @@ char *harness_key_with_next(Harness *harness, const char *prefix, QfsNodeSet own
                             guint next);
 /* Returns the node's committed record of `key`, or NULL. The node's disk owns the record. */
 const QfsRecord *harness_row(Harness *harness, guint node, const char *key);
+/* Returns how often the disks have changed so far. */
+guint64 harness_disk_changes(const Harness *harness);
+/* Returns a newly allocated line that describes the node's view and rows. */
+char *harness_disk_text(const Harness *harness, guint node);
 /* Returns the number of intents that the node has stored. */
 guint harness_intents(Harness *harness, guint node);
 QfsNodeMeta harness_meta(Harness *harness, guint node);
@@ -206,6 +217,7 @@ void harness_add_known_failure(const char *path, GTestFunc scenario);
 void directed_transactions_add(void);
 void directed_recovery_add(void);
 void directed_resize_add(void);
+void directed_resize_histories_add(void);
 void directed_directories_add(void);
 void directed_corruption_add(void);
 void directed_undecided_add(void);

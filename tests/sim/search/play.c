@@ -34,18 +34,8 @@ G_GNUC_PRINTF(2, 3) static void note(const SearchPlay *play, const char *format,
 
 static void note_disks(const SearchPlay *play) {
   for (guint i = 1; prints_log && i <= play->harness->nodes; i++) {
-    const MemDisk *disk = play->harness->node[i].disk;
-    g_autoptr(GString) rows = g_string_new(NULL);
-    for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n)) {
-      const MemRow *row = g_tree_node_value(n);
-      g_string_append_printf(
-          rows, "; %s=%u%s seq %" G_GINT64_MODIFIER "x birth %" G_GINT64_MODIFIER "x",
-          row->record->key, (guint)row->record->attr.size,
-          row->placeholder != NULL ? " (corrupt)" : "", row->record->seq, row->record->birth);
-    }
-    note(play, "disk %u: view %u with the set %x, durable %" G_GINT64_MODIFIER "x, %d intents%s", i,
-         (guint)disk->meta.view.epoch, (guint)disk->meta.view.in_sync, disk->meta.durable_mark,
-         g_tree_nnodes(disk->intents), rows->str);
+    g_autofree char *text = harness_disk_text(play->harness, i);
+    log_line(play->harness, text);
   }
 }
 
@@ -96,13 +86,6 @@ typedef struct {
   guint n_points, last_point;
 } Watch;
 
-static guint64 count_disk_changes(const Harness *harness) {
-  guint64 changes = 0;
-  for (guint i = 1; i <= harness->nodes; i++)
-    changes += harness->node[i].disk->changes;
-  return changes;
-}
-
 static gboolean has_crashed(const Watch *watch) {
   return watch->n_points > watch->last_point;
 }
@@ -120,29 +103,18 @@ static gboolean take_answer(SearchPlay *play) {
   return TRUE;
 }
 
-static void ignore_answer(QfsRequest *request, gpointer data) {
-  qfs_request_free(request);
-}
-
-static void command(Harness *harness, guint node, QfsNodeAction action) {
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_NODE, NULL, ignore_answer, NULL);
-  request->node.index = node;
-  request->node.action = action;
-  qfs_coordinator_submit(harness->coordinator, request);
-}
-
 /* A request to take a node down waits for a sync round, so it may take effect after a later step has
  * asked for the node again. The operator then repeats that request. */
 static void restart_stopped_nodes(Harness *harness) {
   for (guint i = 1; i <= harness->nodes; i++)
     if (!harness->coordinator->peer[i].wanted && !qfs_set_has(harness->unavailable, i))
-      command(harness, i, QFS_NODE_UP);
+      harness_submit_command(harness, i, QFS_NODE_UP);
 }
 
 static gboolean after_event(Harness *harness, gconstpointer data) {
   Watch *watch = (Watch *)data;
   restart_stopped_nodes(harness);
-  const guint64 disk_changes = count_disk_changes(harness);
+  const guint64 disk_changes = harness_disk_changes(harness);
   if (take_answer(watch->play) || disk_changes != watch->disk_changes) {
     watch->disk_changes = disk_changes;
     if (watch->at_point != NULL && watch->n_points < G_MAXUINT8)
@@ -173,20 +145,6 @@ static gboolean is_resting(Harness *harness, gconstpointer play) {
 
 gboolean search_play_is_at_rest(const SearchPlay *play) {
   return !search_play_is_running(play) || is_resting(play->harness, play);
-}
-
-static void set_down(Harness *harness, QfsNodeSet down) {
-  const QfsNodeSet before = harness->unavailable;
-  harness->unavailable = down;
-  if (harness->coordinator == NULL) {
-    harness_begin(harness);
-    return;
-  }
-  for (guint i = 1; i <= harness->nodes; i++)
-    if (qfs_set_has(down & ~before, i))
-      harness_crash(harness, i);
-    else if (qfs_set_has(before & ~down, i))
-      command(harness, i, QFS_NODE_UP);
 }
 
 /* ---- Checks ---- */
@@ -293,14 +251,14 @@ void search_play_finish(SearchPlay *play) {
   note(play, "== all nodes return");
   for (guint i = 1; i <= harness->nodes; i++)
     harness_drop_requests(harness, i, 0);
-  set_down(harness, 0);
+  harness_set_down(harness, 0);
   run_unwatched(play, PATIENCE_US, is_resting_or_waits_for_victim);
   if (play->victim != 0 && !is_resting(harness, play)) {
     note(play, "== the operator replaces node %u", play->victim);
-    set_down(harness, QFS_NODE_BIT(play->victim));
-    command(harness, play->victim, QFS_NODE_EVICT);
+    harness_set_down(harness, QFS_NODE_BIT(play->victim));
+    harness_submit_command(harness, play->victim, QFS_NODE_EVICT);
     run_unwatched(play, SOON_US, NULL);
-    set_down(harness, 0);
+    harness_set_down(harness, 0);
   }
   if (!run_unwatched(play, PATIENCE_US, is_resting))
     violate(play, "the store does not become idle with all nodes");
@@ -394,15 +352,15 @@ static void begin_step(Watch *watch, const SearchStep *step) {
   switch (step->kind) {
   case STEP_START:
   case STEP_DOWN:
-    set_down(harness, step->nodes);
+    harness_set_down(harness, step->nodes);
     break;
   case STEP_STOP:
     harness->unavailable |= step->nodes;
-    command(harness, node, QFS_NODE_DOWN);
+    harness_submit_command(harness, node, QFS_NODE_DOWN);
     break;
   case STEP_SILENT:
     harness_drop_requests(harness, node, HARNESS_ALL);
-    set_down(harness, 0);
+    harness_set_down(harness, 0);
     play->is_over = TRUE;
     break;
   case STEP_CORRUPT:
@@ -417,12 +375,12 @@ static void begin_step(Watch *watch, const SearchStep *step) {
     break;
   case STEP_EVICT:
   case STEP_REPLACE:
-    set_down(harness, harness->unavailable | step->nodes);
+    harness_set_down(harness, harness->unavailable | step->nodes);
     run(watch, SOON_US, NULL);
     if (!has_crashed(watch))
-      command(harness, node, QFS_NODE_EVICT);
+      harness_submit_command(harness, node, QFS_NODE_EVICT);
     if (step->kind == STEP_REPLACE && !run(watch, SOON_US, NULL))
-      set_down(harness, harness->unavailable & ~step->nodes);
+      harness_set_down(harness, harness->unavailable & ~step->nodes);
     break;
   default:
     request_change(play, step);
@@ -451,7 +409,7 @@ void search_play_step(SearchPlay **play, const SearchStep *step, SearchCrashPoin
   Watch watch = {.play = *play,
                  .at_point = at_point,
                  .data = data,
-                 .disk_changes = count_disk_changes(harness) - 1,
+                 .disk_changes = harness_disk_changes(harness) - 1,
                  .last_point = crashes ? step->point : G_MAXUINT};
   if (prints_log) {
     g_autofree char *text = search_step_text(step);
