@@ -87,12 +87,6 @@ void qfs_chunk_gc_want(QfsCoordinator *c) {
   c->chunk_gc.seq = 0;
 }
 
-void qfs_chunk_gc_want_once(QfsCoordinator *c) {
-  if (c->chunk_gc.runs == 0 && c->chunk_gc.run == NULL && !c->chunk_gc.wanted &&
-      !c->chunk_gc.proving)
-    qfs_chunk_gc_want(c);
-}
-
 static gboolean may_run(const QfsCoordinator *c) {
   return qfs_tombstone_gc_may_run(c) && c->tombstone_gc.run == NULL && !c->tombstone_gc.again;
 }

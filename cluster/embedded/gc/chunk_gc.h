@@ -8,9 +8,6 @@
 /* Requests a run of the chunk collector, after an event that may have left chunk rows that no
  * record refers to. */
 void qfs_chunk_gc_want(QfsCoordinator *c);
-/* Requests a run unless this daemon has already requested one. Requests are not stored, so an
- * earlier daemon may have stopped before it could collect its orphans. */
-void qfs_chunk_gc_want_once(QfsCoordinator *c);
 /* Starts or continues a run of the chunk collector if one was requested and is possible now. */
 void qfs_chunk_gc_consider(QfsCoordinator *c);
 /* Aborts the current run of the chunk collector, if there is one. */

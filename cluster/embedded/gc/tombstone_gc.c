@@ -309,9 +309,6 @@ void qfs_tombstone_gc_consider(QfsCoordinator *c) {
     c->tombstone_gc.at_us = now_us + (gint64)c->config.tombstone_gc_period_s * G_USEC_PER_SEC;
     qfs_wake_at(c, c->tombstone_gc.at_us);
   }
-  /* This is not done at the start, so that a short mount need not list all chunks. */
-  if (due)
-    qfs_chunk_gc_want_once(c);
   /* A collection that the operator requested waits until all earlier deletions are known to be
    * durable. */
   if (c->tombstone_gc.forced)

@@ -299,7 +299,11 @@ static gboolean suffice_without_slow(const QfsCoordinator *c, const Presence *se
 }
 
 static gboolean suffice_with_slow(const QfsCoordinator *c, const Presence *seen) {
-  return can_write_all_keys(c, seen->present, qfs_peers_in(c, PEER_TRUSTED) | seen->outside);
+  QfsNodeSet with_data = qfs_peers_in(c, PEER_TRUSTED) | seen->outside;
+  /* No node is trusted during a recovery, which may itself be waiting for a disk. */
+  if (c->recovery != NULL && (seen->outside | seen->waiting) != 0)
+    with_data |= c->view.in_sync & qfs_peers_intact(c);
+  return can_write_all_keys(c, seen->present, with_data);
 }
 
 gboolean qfs_waits_for_slow_nodes(const QfsCoordinator *c) {

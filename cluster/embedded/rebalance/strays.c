@@ -174,9 +174,10 @@ void qfs_strays_consider(QfsCoordinator *c) {
       (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0 ||
       c->sync_round.sent_mark < c->views.set_after)
     return;
-  /* A stray row may be the last good copy of a row that is being repaired, or that the comparison
-   * after a loss has yet to find. */
-  if (!g_queue_is_empty(&c->repair.queue) || (c->scrub_state.lost && c->scrub_state.compare))
+  /* A stray row may be the last good copy of a row that is being repaired, or that a comparison
+   * has yet to find. */
+  if (!g_queue_is_empty(&c->repair.queue) ||
+      (c->scrub_state.needs_strays && c->scrub_state.compare))
     return;
   QfsStrayRemoval *t = g_new0(QfsStrayRemoval, 1);
   t->id = ++ids;

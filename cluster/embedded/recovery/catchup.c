@@ -852,8 +852,9 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
     QfsMessage *message =
         qfs_message_new_scan(QFS_MESSAGE_SCAN_RECORDS, u->node, &u->at, RECORDS_LIMIT);
     message->scan.with_placeholders = TRUE;
-    /* A row that the scan missed could remain as half of a discarded transaction. */
-    message->scan.is_only_source = u->divergent_rows == NULL && u->intents->len > 0;
+    /* A discarded row that the scan missed would return, perhaps as half of a transaction. */
+    message->scan.is_only_source = u->divergent_rows == NULL && (u->from < c->view.discard_below ||
+                                                                 c->view.n_partial_starts > 0);
     qfs_rpc_send(c, peer, message, divergent_rows_found, ticket_new(u));
     break;
   }

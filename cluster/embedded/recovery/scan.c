@@ -166,12 +166,6 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   scan_chunks(c, peer, MIN(c->recovery->from, qfs_catchup_from(c, peer)), NULL);
 }
 
-/* Returns TRUE if the recovery may have writes to complete of which it can reach only one copy. */
-static gboolean may_lack_copies(const QfsCoordinator *c) {
-  return (c->view.base & ~c->recovery->scanned) != 0 &&
-         (c->recovery->is_degraded || !qfs_idle_marker_holds(c));
-}
-
 void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
                                const char *after) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_RECORDS, peer->index);
@@ -179,7 +173,7 @@ void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_s
   message->key = g_strdup(after);
   message->scan.limit = SCAN_LIMIT;
   message->scan.with_placeholders = TRUE;
-  message->scan.is_only_source = after == NULL && may_lack_copies(c);
+  message->scan.is_only_source = after == NULL && (c->view.base & ~c->recovery->scanned) != 0;
   qfs_rpc_send(c, peer, message, records_reply, qfs_recovery_step(c->recovery, peer->index));
 }
 

@@ -123,7 +123,7 @@ QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash) {
 
 void qfs_repair_note_no_copy(QfsCoordinator *c, guint64 hash) {
   if (!c->repair.awaits_return && qfs_repair_hope(c, hash) == QFS_HOPE_LATER)
-    c->repair.awaits_return = c->view_dirty = TRUE;
+    c->repair.awaits_return = c->scrub_state.needs_strays = c->view_dirty = TRUE;
 }
 
 QfsNodeSet qfs_repair_future_replicas(const QfsCoordinator *c, guint64 hash) {
@@ -633,6 +633,10 @@ void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus stat
   }
   if (g_queue_is_empty(&c->repair.queue))
     qfs_job_succeeded(c, QFS_JOB_REPAIR);
+  if (c->repair.awaits_return && c->repair.queue.length + c->repair.lost.length == 0) {
+    c->repair.awaits_return = FALSE;
+    c->view_dirty = TRUE;
+  }
   /* Departing nodes are kept until the last repair has ended (rebalance/resize.c). */
   if (g_queue_is_empty(&c->repair.queue) && c->n_peers > qfs_view_nodes(c))
     c->view_dirty = TRUE;
@@ -792,8 +796,9 @@ void qfs_repair_bad_rows(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *rep
 void qfs_repair_known_damage(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
   for (guint i = 0; i < reply->bad_rows->len; i++)
     qfs_repair_bad_row(c, peer, g_ptr_array_index(reply->bad_rows, i), NULL);
+  /* The comparison of the replicas finds the remaining rows. */
   if (reply->bad_rows->len == QFS_KNOWN_DAMAGE_MAX)
-    qfs_scrub_after_loss(c); /* The comparison of the replicas finds the remaining rows. */
+    c->scrub_state.compare = c->scrub_state.needs_strays = TRUE;
 }
 
 /* Moves the report of missing chunks to the key of `record`, in case its file is being renamed. */

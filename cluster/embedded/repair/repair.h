@@ -118,7 +118,9 @@ typedef struct {
   GQueue queue; /* Pending repairs (QfsRepair), in the order in which the damage was found. */
   guint running;
   GQueue lost; /* Repairs (QfsRepair) that found no good copy. They are retried one at a time. */
-  gboolean awaits_return; /* Only a missing node can have an intact copy of some row. */
-  gint64 lost_at_us;      /* Time of the next retry of a repair that found no good copy. */
-  GQueue waiters;         /* Callbacks that are resumed whenever a repair ends. */
+  /* Only a missing node can have an intact copy of some row. This is cleared as soon as it may be
+   * false, because the comparison that ends a rebalance finds such rows again. */
+  gboolean awaits_return;
+  gint64 lost_at_us; /* Time of the next retry of a repair that found no good copy. */
+  GQueue waiters;    /* Callbacks that are resumed whenever a repair ends. */
 } QfsRepairs;

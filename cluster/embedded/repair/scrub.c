@@ -265,7 +265,14 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
             "recreated %" G_GUINT64_FORMAT " lost directories; check their owners and permissions",
             c->stat.recreated_directories - state->recreated_logged);
   state->recreated_logged = c->stat.recreated_directories;
-  c->view_dirty |= state->lost; /* The removal of stray rows has waited. */
+  if (state->needs_strays && c->view.in_sync == qfs_view_all(c)) {
+    state->needs_strays = FALSE;
+    c->view_dirty = TRUE;
+  }
+  /* An earlier daemon may have stopped before it could collect its orphans. The collector trusts an
+   * index, so this is not done at the start, but now that the indexes are verified. */
+  if (s->verify && !s->fast)
+    QFS_ANNOUNCE(chunks_orphaned, c);
   state->lost = FALSE;
   if (s->fast)
     state->forced = FALSE;
@@ -424,17 +431,18 @@ void qfs_scrub_end_move_check(QfsCoordinator *c) {
 void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer) {
   if (qfs_has_started(c))
     c->scrub_state.compare = TRUE;
-  /* The node may have the rows of which no intact copy was found. Not all of them are remembered. */
-  if (c->repair.awaits_return)
-    qfs_scrub_after_loss(c);
-  c->repair.awaits_return &= c->view.in_sync != qfs_view_all(c);
+  /* The node may have the rows of which no intact copy was found. */
+  if (c->scrub_state.needs_strays)
+    forget_place(c);
+  c->repair.awaits_return = FALSE;
   /* The node's rows may have changed, and repairs may have been dropped while it was down. */
   if (c->scrub_state.move_check != QFS_MOVE_CHECK_NONE)
     qfs_scrub_begin_move_check(c);
 }
 
 void qfs_scrub_after_loss(QfsCoordinator *c) {
-  forget_place(c);
+  qfs_scrub_stop(c);
+  c->scrub_state.resumes = FALSE;
   c->scrub_state.lost = c->scrub_state.compare = TRUE;
 }
 

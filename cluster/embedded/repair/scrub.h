@@ -33,8 +33,11 @@ typedef struct {
   gboolean forced, forced_verify;
   gboolean due;     /* A scheduled scrub is due. */
   gboolean compare; /* A comparison of the replicas is due because a node has returned. */
-  /* Nodes or rows have been lost since the last complete scrub, and with them perhaps directories. */
+  /* Nodes have been evicted since the last complete scrub, so directories may be lost. */
   gboolean lost;
+  /* A stray row may be the last intact copy of a row that only a comparison of all nodes will find,
+   * because the list of damaged rows is bounded. */
+  gboolean needs_strays;
   guint64 recreated_logged; /* Number of recreated directories that have been logged. */
   gint64 at_us;             /* Time of the next scheduled scrub. */
   /* `resumes` is set if a scrub was interrupted and will continue from the row saved in `at`.

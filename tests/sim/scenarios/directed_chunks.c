@@ -65,7 +65,7 @@ static void test_gc_collects_orphans_of_an_earlier_run(void) {
   harness_kill(harness);
   g_assert_false(harness_has_no_chunks(harness, GUINT_TO_POINTER(3)));
   harness_drop_requests(harness, 3, 0);
-  harness->config.tombstone_gc_period_s = 10;
+  harness->config.scrub_period_s = 40;
   g_assert_true(harness_start(harness));
   harness_run(harness, 60 * HARNESS_SECOND);
   g_assert_true(harness_has_no_chunks(harness, GUINT_TO_POINTER(3)));

@@ -482,7 +482,21 @@ static void test_catchup_does_not_wait_for_a_hanging_disk(void) {
   check_catchup_without_node(TRUE, TRUE);
 }
 
+static void test_put_waits_for_a_slow_recovery(void) {
+  Harness *harness = harness_new(3, 3);
+  harness_set_down(harness, qfs_set_all(3));
+  harness_run(harness, 10000);
+  for (guint node = 1; node <= 3; node++)
+    harness_slow_down(harness, node, HARNESS_TYPE(SCAN_RECORDS), 10 * HARNESS_SECOND);
+  harness_set_down(harness, 0);
+  harness_run(harness, 10000);
+  g_assert_true(qfs_coordinator_is_recovering(harness->coordinator));
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  harness_free(harness);
+}
+
 void directed_slow_add(void) {
+  harness_add("/slow/put-waits-for-a-slow-recovery", test_put_waits_for_a_slow_recovery);
   harness_add("/slow/catchup-does-not-wait-for-a-silent-node",
               test_catchup_does_not_wait_for_a_silent_node);
   harness_add("/slow/catchup-does-not-wait-for-a-hanging-disk",
