@@ -271,7 +271,7 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
   }
   /* An earlier daemon may have stopped before it could collect its orphans. The collector trusts an
    * index, so this is not done at the start, but now that the indexes are verified. */
-  if (s->verify && !s->fast)
+  if (s->verify && !s->fast && c->chunk_gc.runs == 0)
     QFS_ANNOUNCE(chunks_orphaned, c);
   state->lost = FALSE;
   if (s->fast)
