@@ -3,7 +3,7 @@
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mkdir "$work/disk"
-disks=node2=$work/disk/node2,node3=$work/disk/node3
+node_dirs=node2=$work/disk/node2,node3=$work/disk/node3
 
 save() { mkdir "$work/$1" && cp -a "$store" "$work/$1/store" && cp -a "$work/disk" "$work/$1/disk"; }
 is_healthy() { "$QUORUMFS" status "$mnt"; }
@@ -28,7 +28,7 @@ check_files() { # NAME
   unmount_store
 }
 
-mount_store "history=0,$disks" || exit 1
+mount_store "history=0,$node_dirs" || exit 1
 unmount_store
 save old
 mount_store || exit 1
