@@ -330,7 +330,7 @@ static const struct {
 } regressions[] = {
     {"stray-row-repairs-its-replicas", 522},
     {"shrink-waits-for-the-last-intact-copy", 224541},
-    {"repair-waits-for-a-former-replica", 154197},
+    {"repair-waits-for-a-previous-replica", 154197},
     {"chunk-is-taken-from-an-older-copy", 128866},
     {"later-write-revives-no-rename", 297244},
     {"recovery-verifies-its-only-source", 3364},
