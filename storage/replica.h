@@ -315,8 +315,10 @@ typedef struct {
   gboolean (*count_after)(QfsReplica *self, guint64 after_seq, guint64 *out_records,
                           guint64 *out_chunks, GError **error);
   /* Fails with QFS_REPLICA_ERROR_CORRUPT if a lost write of a page hides rows from record_scan or
-   * chunk_scan. Reads two whole indexes, at most once a minute. Must be called on a writer. */
-  gboolean (*verify_scans)(QfsReplica *self, GError **error);
+   * chunk_scan. *out_has_lost_writes is TRUE if the database is consistent, but its
+   * rows are not those that were stored. Reads whole indexes, at most once a minute. Must be called
+   * on a writer. */
+  gboolean (*verify_scans)(QfsReplica *self, gboolean *out_has_lost_writes, GError **error);
   /* Works like record_scan, but returns only tombstones. */
   gboolean (*tombstone_scan)(QfsReplica *self, guint64 after_seq, const char *after_key,
                              guint limit, GPtrArray *out, gboolean *out_more, GError **error);
@@ -414,6 +416,7 @@ typedef struct {
    * NULL if there is no such transaction. */
   gboolean (*intent_get)(QfsReplica *self, guint64 id, GPtrArray **out_records, GError **error);
   gboolean (*intent_remove)(QfsReplica *self, guint64 id, GError **error);
+  /* On a writer, fails with QFS_REPLICA_ERROR_CORRUPT if a lost write hides or restores an intent. */
   gboolean (*intent_list)(QfsReplica *self, GArray *out_ids /* array of guint64 */, GError **error);
 
   /* Deletes all of the replica's data as part of the open transaction. Only the node's metadata
@@ -432,8 +435,13 @@ typedef struct {
   gboolean (*shrink)(QfsReplica *self, gint64 *out_wait_us, GError **error);
   /* Starts or continues a check of the database as it is on the disk (sqlite/verify.h), and sets
    * *out_done if the check has passed. The next call then starts a new check. Fails with
-   * QFS_REPLICA_ERROR_CORRUPT if the check finds damage. Must be called outside a transaction. */
-  gboolean (*verify)(QfsReplica *self, gboolean *out_done, GError **error);
+   * QFS_REPLICA_ERROR_CORRUPT if the check finds damage. A check that has passed also sets
+   * *out_has_lost_writes, as verify_scans does. Must be called outside a transaction. */
+  gboolean (*verify)(QfsReplica *self, gboolean *out_done, gboolean *out_has_lost_writes,
+                     GError **error);
+  /* Records, in the open transaction, that the lost writes which the last `verify` on this object
+   * found have been repaired. Writes that were lost since then are still reported. */
+  gboolean (*correct_sums)(QfsReplica *self, GError **error);
   gboolean (*stats)(QfsReplica *self, QfsReplicaStats *out_stats, GError **error);
   /* Returns the object (borrowed) that detects changes to the database file by other programs,
    * or NULL if there is none. */

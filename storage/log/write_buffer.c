@@ -438,6 +438,9 @@ static gboolean intent_remove(QfsReplica *replica, guint64 id, GError **error) {
          wrote(self, begin_in_sqlite(self, error) &&
                          qfs_buffer_ops(self)->intent_remove(self->tables, id, error));
 }
+static gboolean correct_sums(QfsReplica *replica, GError **error) {
+  WRITE(correct_sums, error);
+}
 static gboolean wipe(QfsReplica *replica, GError **error) {
   WRITE(wipe, error);
 }
@@ -452,8 +455,8 @@ static gboolean count_after(QfsReplica *replica, guint64 after_seq, guint64 *out
                             guint64 *out_chunks, GError **error) {
   READ_THROUGH(count_after, after_seq, out_records, out_chunks, error);
 }
-static gboolean verify_scans(QfsReplica *replica, GError **error) {
-  READ_THROUGH(verify_scans, error);
+static gboolean verify_scans(QfsReplica *replica, gboolean *out_has_lost_writes, GError **error) {
+  READ_THROUGH(verify_scans, out_has_lost_writes, error);
 }
 static gboolean tombstone_scan(QfsReplica *replica, guint64 after_seq, const char *after_key,
                                guint limit, GPtrArray *out, gboolean *out_more, GError **error) {
@@ -534,7 +537,8 @@ static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **er
 
 /* A check begins by moving both logs into the database, so that their copies on the disk no longer
  * matter. On a full disk the check goes ahead without that. */
-static gboolean verify(QfsReplica *replica, gboolean *out_done, GError **error) {
+static gboolean verify(QfsReplica *replica, gboolean *out_done, gboolean *out_has_lost_writes,
+                       GError **error) {
   g_autoptr(GError) local = NULL;
   if (qfs_connection(qfs_buffer_of(replica)->tables)->verify == NULL &&
       !checkpoint(replica, TRUE, &local) &&
@@ -542,7 +546,7 @@ static gboolean verify(QfsReplica *replica, gboolean *out_done, GError **error) 
     g_propagate_error(error, g_steal_pointer(&local));
     return FALSE;
   }
-  PASS(verify, out_done, error);
+  PASS(verify, out_done, out_has_lost_writes, error);
 }
 
 /* Computes how the buffered changes affect the replica's row and byte counts. This is needed in
@@ -622,6 +626,7 @@ static const QfsReplicaOps buffer_ops = {
     .record_list = qfs_buffer_record_list,
     .numbered = qfs_buffer_numbered,
     .count_after = count_after,
+    .correct_sums = correct_sums,
     .verify_scans = verify_scans,
     .tombstone_scan = tombstone_scan,
     .chunk_put = chunk_put,

@@ -31,6 +31,9 @@ static inline void qfs_row_sum_add(QfsRowSum *sum, guint64 row_digest, int chang
   sum->rows += (guint64)change;
   sum->digest += (guint64)change * row_digest;
 }
+static inline gboolean qfs_row_sum_equal(QfsRowSum a, QfsRowSum b) {
+  return a.rows == b.rows && a.digest == b.digest;
+}
 /* These two functions return the digest of a row for QfsRowSum. It covers only the columns that an
  * index has too: the key and sequence number of a record, or the id of a chunk. */
 guint64 qfs_record_row_digest(const char *key, guint64 seq);

@@ -110,8 +110,7 @@ static void bind_chunk(sqlite3_stmt *statement, const QfsChunk *chunk, guint64 c
     qfs_bind_bytes(statement, 9, chunk->data);
 }
 
-/* Returns the object, index and version of the current chunk row. */
-static QfsChunk row_id(sqlite3_stmt *row) {
+QfsChunk qfs_chunk_row_id(sqlite3_stmt *row) {
   return (QfsChunk){.object = {.placement = qfs_column_ordered(row, COLUMN_OBJECT_PLACEMENT),
                                .unique = qfs_column_ordered(row, COLUMN_OBJECT_UNIQUE)},
                     .index = qfs_column_u64(row, COLUMN_INDEX),
@@ -120,7 +119,7 @@ static QfsChunk row_id(sqlite3_stmt *row) {
 
 /* Releases the chunk file block, if any, of a row that is being deleted or replaced. */
 static void release_row_block(QfsConnection *connection, sqlite3_stmt *row) {
-  const QfsChunk id = row_id(row);
+  const QfsChunk id = qfs_chunk_row_id(row);
   if (sqlite3_column_type(row, COLUMN_LOCATION) != SQLITE_INTEGER)
     return;
   const guint64 location = qfs_column_u64(row, COLUMN_LOCATION);
@@ -223,7 +222,7 @@ QfsChunk *qfs_chunk_store_read_located(QfsReplica *replica, const QfsLocatedChun
 /* Reads all columns of the current row except the data. Returns TRUE if they match their
  * checksum. */
 static gboolean read_head(sqlite3_stmt *row, QfsChunk *chunk) {
-  *chunk = row_id(row);
+  *chunk = qfs_chunk_row_id(row);
   chunk->seq = qfs_column_u64(row, COLUMN_SEQ);
   chunk->is_patch = sqlite3_column_type(row, COLUMN_PATCH_OFFSET) != SQLITE_NULL;
   chunk->offset = (guint32)qfs_column_u64(row, COLUMN_PATCH_OFFSET);
@@ -319,7 +318,7 @@ static gboolean delete_rows(QfsConnection *connection, QfsSql id, QfsObjectId ob
     if (!qfs_connection_step(connection, statement, &row, error))
       return qfs_connection_wrote(connection, FALSE);
     if (row) {
-      const QfsChunk removed = row_id(statement);
+      const QfsChunk removed = qfs_chunk_row_id(statement);
       qfs_row_sum_add(&connection->counters.chunk_sum, qfs_chunk_row_digest(&removed), -1);
       release_row_block(connection, statement);
     }
@@ -502,7 +501,7 @@ gboolean qfs_chunk_store_search(QfsConnection *connection, gboolean to_the_end, 
       qfs_chunk_file_end_search(connection->blocks);
       return TRUE;
     }
-    const QfsChunk id = row_id(cursor);
+    const QfsChunk id = qfs_chunk_row_id(cursor);
     if (sqlite3_column_type(cursor, COLUMN_LOCATION) == SQLITE_INTEGER)
       qfs_chunk_file_found(connection->blocks, &id, qfs_column_u64(cursor, COLUMN_LOCATION));
     connection->searched = qfs_column_u64(cursor, COLUMN_LOCATION + 1);

@@ -59,3 +59,5 @@ gboolean qfs_chunk_store_repair(QfsReplica *replica, const QfsChunk *id, guint64
 gboolean qfs_chunk_store_walk(QfsReplica *replica, const QfsChunk *after, const QfsChunk *until,
                               gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
                               gboolean *out_more, GError **error);
+/* Returns the object, index and version in the first four columns of the current row. */
+QfsChunk qfs_chunk_row_id(sqlite3_stmt *row);

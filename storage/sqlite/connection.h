@@ -105,13 +105,20 @@ typedef enum {
 
 extern const char *const qfs_sql_text[QFS_SQL_COUNT];
 
+/* The amounts by which the stored sums exceed those of the rows, modulo 2^64. Later writes change
+ * both alike, so only a lost write changes these. */
+typedef struct {
+  QfsRowSum records, chunks;
+} QfsSumErrors;
+
 typedef struct {
   guint64 records, tombstones, value_bytes;      /* See QfsReplicaStats for these counters. */
   guint64 record_saved_bytes, chunk_saved_bytes; /* The two parts of its saved_bytes. */
   /* Row counts and digests of the tables of records, chunks and intents. A salvage uses them to
    * verify that it has found every row (salvage.h). The digest of an intent's row is its id. */
   QfsRowSum record_sum, chunk_sum, intent_sum;
-  guint64 blocks; /* Minimum number of blocks that the chunk file must have. */
+  QfsSumErrors sum_errors; /* As the last qfs_verify_step found them. They are not stored. */
+  guint64 blocks;          /* Minimum number of blocks that the chunk file must have. */
 } QfsCounters;
 
 typedef struct QfsVerify QfsVerify;
@@ -146,10 +153,12 @@ typedef struct {
   /* Work done by the latest statement, and its limit, in units of WORK_STEP instructions of
    * SQLite's virtual machine. */
   guint64 work, work_max;
-  gint64 scans_verified_until_us; /* Monotonic time until which qfs_verify_scans does nothing. */
-  QfsShmState shm_state;          /* State of the WAL index. */
-  guint shm_hits;                 /* Value of qfs_shm_guard_hits when shm_state was last updated. */
-  gboolean is_beyond_repair;      /* The database is too corrupt even to be emptied. */
+  /* The result of qfs_verify_scans, and the monotonic time until which it is reused. */
+  gboolean has_lost_writes;
+  gint64 scans_verified_until_us;
+  QfsShmState shm_state;     /* State of the WAL index. */
+  guint shm_hits;            /* Value of qfs_shm_guard_hits when shm_state was last updated. */
+  gboolean is_beyond_repair; /* The database is too corrupt even to be emptied. */
 
   QfsChunkFile *blocks; /* The chunk file, for chunk data that is not stored in rows. */
   /* Rowid of the last chunk that the search for unreferenced blocks has examined. */

@@ -121,6 +121,7 @@ gboolean qfs_intent_store_list(QfsReplica *replica, GArray *out_ids, GError **er
   QfsConnection *connection = qfs_connection(replica);
   g_autoptr(GArray) ids = g_array_new(FALSE, FALSE, sizeof(guint64));
   sqlite3_stmt *statement = qfs_connection_statement(connection, QFS_SQL_INTENT_LIST, error);
+  QfsRowSum sum = {0};
   gboolean row;
 
   if (statement == NULL)
@@ -133,7 +134,11 @@ gboolean qfs_intent_store_list(QfsReplica *replica, GArray *out_ids, GError **er
       break;
     guint64 id = qfs_column_u64(cursor, 0);
     g_array_append_val(ids, id);
+    qfs_row_sum_add(&sum, id, sqlite3_column_int(cursor, 1));
   }
+  if (connection->is_writer && !qfs_row_sum_equal(sum, connection->counters.intent_sum))
+    return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
+                                    "the list of multi-key transactions has lost a write");
   g_array_sort(ids, compare_ids);
   if (ids->len > 0)
     g_array_append_vals(out_ids, ids->data, ids->len);

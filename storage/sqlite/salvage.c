@@ -144,10 +144,6 @@ static void give_up(Salvage *s, const char *reason) {
                         reason);
 }
 
-static gboolean is_same_sum(QfsRowSum a, QfsRowSum b) {
-  return a.rows == b.rows && a.digest == b.digest;
-}
-
 /* ---- finding the B-trees ---- */
 
 static void note_root(const QfsRawRow *row, gpointer roots) {
@@ -297,7 +293,7 @@ static gboolean are_intents_readable(Salvage *s) {
  * table is nearly always empty. */
 static void copy_intents(Salvage *s) {
   const gboolean is_intact = walk(&s->source, "intent", copy_intent_row, NULL, s);
-  if (!(s->has_digests ? is_same_sum(s->target->counters.intent_sum, s->expected.intent_sum)
+  if (!(s->has_digests ? qfs_row_sum_equal(s->target->counters.intent_sum, s->expected.intent_sum)
                        : is_intact) ||
       !are_intents_readable(s))
     give_up(s, "an unfinished multi-key transaction is corrupt");
@@ -604,7 +600,7 @@ static QfsRowSum sum_of(const Census *census, guint places) {
 /* Believes `places` if the rows that they mention match the stored digest. */
 static gboolean try_places(Census *census, guint places, QfsRowSum expected) {
   census->believed = places;
-  return is_same_sum(sum_of(census, places), expected);
+  return qfs_row_sum_equal(sum_of(census, places), expected);
 }
 
 /* Adds the rows of another node that belong on this one too. A version that this node was never

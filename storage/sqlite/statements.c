@@ -189,6 +189,6 @@ const char *const qfs_sql_text[QFS_SQL_COUNT] = {
         "INSERT INTO intent (id, pos, total, " BODY ") VALUES (?, ?, ?, " BODY_PARAMETERS ")",
     [QFS_SQL_INTENT_GET] = "SELECT " BODY ", pos, total FROM intent WHERE id = ?1 ORDER BY pos",
     [QFS_SQL_INTENT_REMOVE] = "DELETE FROM intent WHERE id = ?1",
-    [QFS_SQL_INTENT_LIST] = "SELECT DISTINCT id FROM intent",
+    [QFS_SQL_INTENT_LIST] = "SELECT id, count(*) FROM intent GROUP BY id",
     [QFS_SQL_INTENT_CLEAR] = "DELETE FROM intent",
 };

@@ -250,6 +250,7 @@ static gboolean wipe(QfsReplica *replica, GError **error) {
 
   if (!qfs_connection_may_write(connection, error))
     return FALSE;
+  qfs_verify_forget(connection);
   g_autoptr(GError) local = NULL;
   gboolean ok = qfs_record_store_wipe(connection, &local) &&
                 qfs_chunk_store_wipe(connection, &local) &&
@@ -400,6 +401,7 @@ static const QfsReplicaOps sqlite_ops = {
     .record_remove = qfs_record_store_remove,
     .record_scan = qfs_record_store_scan,
     .count_after = count_after,
+    .correct_sums = qfs_verify_correct_sums,
     .verify_scans = qfs_verify_scans,
     .tombstone_scan = qfs_record_store_tombstone_scan,
     .record_list = qfs_record_store_list,

@@ -1,7 +1,9 @@
-/* verify.c - runs SQLite's integrity check on the disk's copy of a database; see verify.h. */
+/* verify.c - looks for corrupt pages and lost writes in a database; see verify.h. */
 #include "storage/sqlite/verify.h"
 
 #include "storage/os/plain_file.h"
+#include "storage/sqlite/chunk.h"
+#include "storage/sqlite/meta.h"
 
 #include <fcntl.h>
 #include <unistd.h>
@@ -14,11 +16,62 @@
 /* Reading a large index can make the node seem slow, which restarts the catch-up that asked for it.
  * The result therefore stays valid for this long. */
 #define SCANS_VERIFIED_US (60 * G_USEC_PER_SEC)
+#define COUNT_KEYS "SELECT count(*) FROM record INDEXED BY sqlite_autoindex_record_1"
+
+/* ---- The row sums ---- */
+
+static guint64 record_entry_digest(sqlite3_stmt *entry) {
+  const char *key = (const char *)sqlite3_column_text(entry, 1);
+  return qfs_record_row_digest(key != NULL ? key : "", qfs_column_u64(entry, 0));
+}
+
+static guint64 chunk_entry_digest(sqlite3_stmt *entry) {
+  const QfsChunk id = qfs_chunk_row_id(entry);
+  return qfs_chunk_row_digest(&id);
+}
+
+static void subtract(QfsRowSum *sum, QfsRowSum amount) {
+  sum->rows -= amount.rows;
+  sum->digest -= amount.digest;
+}
+
+static gboolean subtract_index(QfsConnection *connection, QfsSql sql,
+                               guint64 (*digest)(sqlite3_stmt *), guint64 limit, QfsRowSum *sum,
+                               GError **error) {
+  g_autoptr(QfsCursor) cursor = qfs_connection_statement(connection, sql, error);
+  gboolean has_row = TRUE;
+  for (guint64 n = 0; has_row && n <= limit; n++) {
+    if (cursor == NULL || !qfs_connection_step(connection, cursor, &has_row, error))
+      return FALSE;
+    if (has_row)
+      qfs_row_sum_add(sum, digest(cursor), -1);
+  }
+  return TRUE;
+}
+
+/* Compares the indexes that scans use with the `stored` sums. A damaged index may be endless, so each
+ * is read only until it has shown more than `limit` entries. */
+static gboolean measure_sums(QfsConnection *connection, const QfsCounters *stored, guint64 limit,
+                             QfsSumErrors *errors, GError **error) {
+  *errors = (QfsSumErrors){stored->record_sum, stored->chunk_sum};
+  return subtract_index(connection, QFS_SQL_RECORD_SEQ_INDEX, record_entry_digest, limit,
+                        &errors->records, error) &&
+         subtract_index(connection, QFS_SQL_CHUNK_SEQ_INDEX, chunk_entry_digest, limit,
+                        &errors->chunks, error);
+}
+
+static gboolean has_errors(const QfsSumErrors *errors) {
+  const QfsRowSum none = {0};
+  return !qfs_row_sum_equal(errors->records, none) || !qfs_row_sum_equal(errors->chunks, none);
+}
+
+/* ---- The full check ---- */
 
 struct QfsVerify {
   QfsConnection *reader;
   GThread *thread;            /* NULL if the check runs on the writer's thread. */
   GError *error;              /* The result, which is valid once is_done is set. */
+  QfsSumErrors sum_errors;    /* Likewise, unless `error` is set. */
   gint is_done, is_cancelled; /* Atomic. */
 };
 
@@ -28,8 +81,15 @@ static int is_cancelled(void *data) {
 
 static gpointer run(gpointer data) {
   QfsVerify *verify = data;
-  sqlite3_progress_handler(verify->reader->db, CANCEL_STEP, is_cancelled, verify);
-  qfs_connection_check_integrity(verify->reader, &verify->error);
+  QfsConnection *reader = verify->reader;
+  QfsCounters stored;
+  gboolean opened = FALSE;
+  sqlite3_progress_handler(reader->db, CANCEL_STEP, is_cancelled, verify);
+  if (qfs_connection_begin_read(reader, &opened, &verify->error) &&
+      qfs_connection_check_integrity(reader, &verify->error) &&
+      qfs_meta_load_counters(reader, &stored, &verify->error))
+    measure_sums(reader, &stored, G_MAXUINT64, &verify->sum_errors, &verify->error);
+  qfs_connection_end_read(reader, opened);
   g_atomic_int_set(&verify->is_done, TRUE);
   return NULL;
 }
@@ -77,7 +137,8 @@ static gboolean start(QfsConnection *connection, GError **error) {
   return TRUE;
 }
 
-gboolean qfs_verify_step(QfsReplica *replica, gboolean *out_done, GError **error) {
+gboolean qfs_verify_step(QfsReplica *replica, gboolean *out_done, gboolean *out_has_lost_writes,
+                         GError **error) {
   QfsConnection *connection = qfs_connection(replica);
   if (connection->verify == NULL && !start(connection, error))
     return FALSE;
@@ -85,61 +146,60 @@ gboolean qfs_verify_step(QfsReplica *replica, gboolean *out_done, GError **error
   if (!*out_done)
     return TRUE;
   GError *result = g_steal_pointer(&connection->verify->error);
-  g_clear_pointer(&connection->verify, qfs_verify_free);
-  if (result != NULL)
+  const QfsSumErrors errors = connection->verify->sum_errors;
+  qfs_verify_forget(connection);
+  if (result != NULL) {
     g_propagate_error(error, result);
-  return result == NULL;
-}
-
-/* ---- The indexes of sequence numbers ---- */
-
-static guint64 record_entry_digest(sqlite3_stmt *entry) {
-  const char *key = (const char *)sqlite3_column_text(entry, 1);
-  return qfs_record_row_digest(key != NULL ? key : "", qfs_column_u64(entry, 0));
-}
-
-static guint64 chunk_entry_digest(sqlite3_stmt *entry) {
-  const QfsChunk id = {
-      .object = {.placement = qfs_column_ordered(entry, 0), .unique = qfs_column_ordered(entry, 1)},
-      .index = qfs_column_u64(entry, 2),
-      .version = qfs_column_ordered(entry, 3)};
-  return qfs_chunk_row_digest(&id);
-}
-
-/* Sets *differs if the entries that `sql` selects do not add up to `expected`. */
-static gboolean compare_index(QfsConnection *connection, QfsSql sql,
-                              guint64 (*digest)(sqlite3_stmt *), QfsRowSum expected,
-                              gboolean *differs, GError **error) {
-  g_autoptr(QfsCursor) cursor = qfs_connection_statement(connection, sql, error);
-  QfsRowSum sum = {0};
-  for (gboolean has_row = TRUE; has_row && sum.rows <= expected.rows;) {
-    if (cursor == NULL || !qfs_connection_step(connection, cursor, &has_row, error))
-      return FALSE;
-    if (has_row)
-      qfs_row_sum_add(&sum, digest(cursor), +1);
+    return FALSE;
   }
-  *differs |= sum.rows != expected.rows || sum.digest != expected.digest;
+  connection->counters.sum_errors = connection->committed_counters.sum_errors = errors;
+  *out_has_lost_writes = has_errors(&errors);
   return TRUE;
 }
 
-/* The sums in the metadata only spare most replicas the far slower integrity check. They cannot prove
- * damage, because they stay wrong after the repair of a row that had changed or vanished. */
-gboolean qfs_verify_scans(QfsReplica *replica, GError **error) {
+void qfs_verify_forget(QfsConnection *connection) {
+  g_clear_pointer(&connection->verify, qfs_verify_free);
+  connection->counters.sum_errors = (QfsSumErrors){0};
+  connection->scans_verified_until_us = 0;
+}
+
+gboolean qfs_verify_correct_sums(QfsReplica *replica, GError **error) {
   QfsConnection *connection = qfs_connection(replica);
-  if (g_get_monotonic_time() < connection->scans_verified_until_us)
-    return TRUE;
-  const QfsCounters *sums = &connection->counters;
+  QfsCounters *counters = &connection->counters;
+  if (!qfs_connection_may_write(connection, error))
+    return FALSE;
+  subtract(&counters->record_sum, counters->sum_errors.records);
+  subtract(&counters->chunk_sum, counters->sum_errors.chunks);
+  qfs_verify_forget(connection);
+  return TRUE;
+}
+
+/* ---- The quick check ---- */
+
+/* The far slower integrity check runs only after a difference, to see whether a salvage can help. */
+static gboolean check_indexes(QfsConnection *connection, GError **error) {
+  const QfsCounters *stored = &connection->counters;
+  const guint64 rows = stored->record_sum.rows + stored->chunk_sum.rows;
+  QfsSumErrors errors;
+  gint64 keys;
+  if (!measure_sums(connection, stored, rows, &errors, error) ||
+      !qfs_connection_number(connection, COUNT_KEYS, &keys, error))
+    return FALSE;
+  connection->has_lost_writes = has_errors(&errors) || (guint64)keys != stored->record_sum.rows;
+  if (connection->has_lost_writes && !qfs_connection_check_integrity(connection, error))
+    return FALSE;
+  connection->scans_verified_until_us = g_get_monotonic_time() + SCANS_VERIFIED_US;
+  return TRUE;
+}
+
+gboolean qfs_verify_scans(QfsReplica *replica, gboolean *out_has_lost_writes, GError **error) {
+  QfsConnection *connection = qfs_connection(replica);
   const guint64 work_max = connection->work_max;
   connection->work_max = G_MAXUINT64;
-  gboolean differs = FALSE;
-  const gboolean is_intact =
-      compare_index(connection, QFS_SQL_RECORD_SEQ_INDEX, record_entry_digest, sums->record_sum,
-                    &differs, error) &&
-      compare_index(connection, QFS_SQL_CHUNK_SEQ_INDEX, chunk_entry_digest, sums->chunk_sum,
-                    &differs, error) &&
-      (!differs || qfs_connection_check_integrity(connection, error));
+  const gboolean ok = g_get_monotonic_time() < connection->scans_verified_until_us ||
+                      check_indexes(connection, error);
   connection->work_max = work_max;
-  if (is_intact)
-    connection->scans_verified_until_us = g_get_monotonic_time() + SCANS_VERIFIED_US;
-  return is_intact;
+  if (ok)
+    *out_has_lost_writes = connection->has_lost_writes;
+  return ok;
 }

@@ -6,6 +6,10 @@
  * each index with its table, which reveals a lost write. The data of chunks is verified later, by
  * chunk_walk, whose reads then come from the disk too.
  *
+ * A write that is lost in a table and in all its indexes passes that check. The rows are therefore
+ * also compared with their sums in the metadata (QfsCounters). The sums go on differing after the
+ * rows have been repaired, until qfs_verify_correct_sums is called.
+ *
  * SQLite cannot pause its check, so a large database is checked by a separate thread. The WAL
  * cannot restart while that thread runs.
  *
@@ -15,9 +19,12 @@
 
 #include "storage/sqlite/connection.h"
 
-/* Implements verify of QfsReplicaOps. */
-gboolean qfs_verify_step(QfsReplica *replica, gboolean *out_done, GError **error);
-/* Implements verify_scans of QfsReplicaOps. */
-gboolean qfs_verify_scans(QfsReplica *replica, GError **error);
+/* These functions implement verify, verify_scans and correct_sums of QfsReplicaOps. */
+gboolean qfs_verify_step(QfsReplica *replica, gboolean *out_done, gboolean *out_has_lost_writes,
+                         GError **error);
+gboolean qfs_verify_scans(QfsReplica *replica, gboolean *out_has_lost_writes, GError **error);
+gboolean qfs_verify_correct_sums(QfsReplica *replica, GError **error);
+/* Cancels a running check and forgets all results. Must be called when the sums are replaced. */
+void qfs_verify_forget(QfsConnection *connection);
 /* Cancels the check, waits for its thread and frees it. Accepts NULL. */
 void qfs_verify_free(QfsVerify *verify);

@@ -206,7 +206,8 @@ static void make_sample(void) {
 /* ---- assertions ---- */
 
 static gboolean verify(QfsReplica *replica, GError **error) {
-  for (gboolean done = FALSE; replica->ops->verify(replica, &done, error); g_usleep(1000))
+  for (gboolean done = FALSE, lost; replica->ops->verify(replica, &done, &lost, error);
+       g_usleep(1000))
     if (done)
       return TRUE;
   return FALSE;
@@ -451,6 +452,58 @@ static void outdated_table_and_index_are_refused(Fixture *f, gconstpointer data)
       memcpy(page_of(bytes, number), page_of(sample.earlier.bytes, number), PAGE);
   install(f, bytes);
   assert_salvage_fails(f, QFS_REPLICA_ERROR_CORRUPT, "some pages are older");
+}
+
+static gboolean has_lost_writes(QfsReplica *replica) {
+  gboolean result;
+  g_assert_true(replica->ops->verify_scans(replica, &result, NULL));
+  return result;
+}
+
+static void correct_sums(QfsReplica *replica) {
+  begin(replica);
+  g_assert_true(replica->ops->correct_sums(replica, NULL));
+  commit(replica);
+}
+
+static void sums_show_lost_writes_until_corrected(Fixture *f, gconstpointer data) {
+  static const char *const losses[] = {"DELETE FROM record WHERE seq = 200",
+                                       "UPDATE record SET seq = 1 WHERE seq = 200",
+                                       "DELETE FROM chunk WHERE rowid = 1"};
+  for (guint i = 0; i < G_N_ELEMENTS(losses); i++) {
+    install(f, sample.image.bytes);
+    raw_sql(f, losses[i]);
+    fixture_open(f);
+    correct_sums(f->replica); /* No check has measured the loss yet. */
+    g_assert_true(has_lost_writes(f->replica));
+    g_assert_true(verify(f->replica, NULL));
+    begin(f->replica);
+    apply(f->replica, sample.records->pdata[0], TRUE);
+    commit(f->replica);
+    g_assert_true(has_lost_writes(f->replica));
+    correct_sums(f->replica);
+    correct_sums(f->replica); /* Requests may be repeated. */
+    g_assert_false(has_lost_writes(f->replica));
+    fixture_close(f);
+    salvage(f, NULL);
+  }
+}
+
+static void lost_intent_is_noticed(Fixture *f, gconstpointer data) {
+  g_autoptr(GArray) ids = g_array_new(FALSE, FALSE, sizeof(guint64));
+  g_autoptr(GError) error = NULL;
+  g_autofree guint8 *bytes = copy_sample();
+  const guint index = root_of("sqlite_autoindex_intent_1");
+  memcpy(page_of(bytes, index), page_of(sample.earlier.bytes, index), PAGE);
+  install(f, bytes);
+  fixture_open(f);
+  g_assert_false(f->replica->ops->intent_list(f->replica, ids, &error));
+  g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+  fixture_close(f);
+  salvage(f, NULL);
+  fixture_open(f);
+  g_assert_true(f->replica->ops->intent_list(f->replica, ids, NULL));
+  g_assert_cmpuint(ids->len, ==, 1);
 }
 
 /* The rows are intact, so a scan that blamed them would cause repairs that never change anything. */
@@ -1119,7 +1172,7 @@ static void large_database_is_verified_by_a_thread(Fixture *f, gconstpointer dat
   watcher.reads = 0;
   watcher.has_started = FALSE;
   watcher.is_slow = TRUE;
-  g_assert_true(f->replica->ops->verify(f->replica, &done, NULL));
+  g_assert_true(f->replica->ops->verify(f->replica, &done, &(gboolean){FALSE}, NULL));
   g_assert_false(done);
   while (!g_atomic_int_get(&watcher.has_started))
     g_usleep(1000);
@@ -1211,6 +1264,8 @@ int main(int argc, char **argv) {
   add("outdated-table-and-index-are-refused", 0, outdated_table_and_index_are_refused);
   add("outdated-index-is-not-taken-for-a-corrupt-row", 0,
       outdated_index_is_not_taken_for_a_corrupt_row);
+  add("sums-show-lost-writes-until-corrected", 0, sums_show_lost_writes_until_corrected);
+  add("lost-intent-is-noticed", 0, lost_intent_is_noticed);
   add("interior-pages-cost-no-row", 0, interior_pages_cost_no_row);
   add("interior-page-without-pointer-map", 0, interior_page_without_pointer_map);
   add("rows-on-free-pages-stay-deleted", 0, rows_on_free_pages_stay_deleted);

@@ -127,7 +127,7 @@ static gboolean has_data(const QfsCoordinator *c, const QfsPeer *peer) {
 
 static gboolean is_last(const QfsCoordinator *c, guint node) {
   for (guint i = 1; i <= c->n_peers; i++)
-    if (i != node && has_data(c, &c->peer[i]))
+    if (i != node && (has_data(c, &c->peer[i]) || (c->peer[i].is_excluded && !c->peer[i].evicted)))
       return FALSE;
   return TRUE;
 }

@@ -4,6 +4,7 @@ cluster_sources += files(
   'idle.c',
   'lag.c',
   'liveness.c',
+  'lost_writes.c',
   'node_rpc.c',
   'partial_starts.c',
   'peer.c',

@@ -1,5 +1,6 @@
 /* peer.c - starts, greets and fails nodes, and handles the errors in their replies. */
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/node/node.h"
 
 #include <string.h>
@@ -57,6 +58,9 @@ void qfs_peer_check_replica(QfsCoordinator *c, QfsPeer *peer) {
   if (rebuild_reason == NULL || peer->rebuild)
     return;
   peer->rebuild = peer->restored = TRUE;
+  /* Requests have waited for the salvage, but a rebuild may need nodes that never return. */
+  if (peer->salvage == SALVAGE_DONE)
+    peer->is_slow = FALSE;
   if (is_damage)
     want_quarantine(peer, rebuild_reason);
   if (c->view.epoch != 0)
@@ -133,7 +137,7 @@ void qfs_peer_send_hello(QfsCoordinator *c, QfsPeer *peer) {
 void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer) {
   g_assert(peer->state == PEER_CLOSED && !peer->stopping);
   peer->state = PEER_OPENING;
-  peer->crashed = FALSE;
+  peer->crashed = peer->is_excluded = FALSE;
   peer->hello_sent_us = 0;
   peer->is_slow = FALSE;
   qfs_rpc_drop_peer(c, peer); /* Fail the requests that were sent while the node was closed. */
@@ -227,6 +231,7 @@ static gboolean brings_data(QfsMessageType type) {
 gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
   switch (reply->status) {
   case QFS_OK:
+    qfs_lost_writes_note(c, peer, reply);
     return TRUE;
   /* The node refused the request because it has promised to follow a newer epoch of the cluster
    * view. Propose a still higher epoch, unless the coordinator has already reached the node's

@@ -86,6 +86,9 @@ static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
     if ((c->view.non_durable[i].nodes & ~qfs_view_all(c)) != 0)
       return FALSE;
   const int spare = spare_votes(nodes, qfs_view_nodes(c));
+  /* Without a spare vote, a start after an eviction needs a view from every other node (EV2). */
+  if (spare == 0 && (qfs_set_all(c->resize.nodes) & ~qfs_view_all(c) & ~nodes) != 0)
+    return FALSE;
   return spare >= 0 && spare_votes(nodes, c->resize.nodes) >= spare;
 }
 

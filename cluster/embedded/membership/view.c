@@ -27,6 +27,7 @@
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
 #include "cluster/embedded/membership/lag.h"
+#include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/membership/partial_starts.h"
 
 guint qfs_view_nodes(const QfsCoordinator *c) {
@@ -156,10 +157,20 @@ gboolean qfs_view_set_hides(const QfsCoordinator *c, guint i, const guint64 *has
                     evicted);
 }
 
+QfsNodeSet qfs_view_holders(const QfsCoordinator *c) {
+  QfsNodeSet nodes = c->view.base | c->view.in_sync;
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++)
+    nodes |= c->view.non_durable[i].nodes;
+  for (guint i = 1; i <= c->view.nodes; i++)
+    if (c->view.left_mark[i - 1] != QFS_MARK_UNUSABLE && !is_filling(c->view.left_mark[i - 1]))
+      nodes |= QFS_NODE_BIT(i);
+  return nodes;
+}
+
 QfsViewSet qfs_view_non_durable_set(const QfsCoordinator *c, guint i) {
   QfsViewSet set = c->view.non_durable[i];
   if (set.nodes == 0)
-    set.nodes = qfs_set_all(c->n_peers);
+    set.nodes = qfs_set_all(c->n_peers) & qfs_view_holders(c);
   return set;
 }
 
@@ -396,7 +407,7 @@ static void record_generations(QfsCoordinator *c) {
 }
 
 static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  if (!is_current_reply(c, peer, reply, data))
+  if (!is_current_reply(c, peer, reply, data) || !qfs_accept_only_source(c, peer, reply))
     return;
   gboolean promised = is_promised(c);
   c->proposal.promised |= QFS_NODE_BIT(peer->index);
@@ -560,6 +571,9 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_PROMISE, peer->index);
     message->promise.epoch = view->epoch;
+    /* Once a node is the only one in sync, nothing but its eviction lets the store do without it. */
+    message->is_only_source =
+        in_sync == QFS_NODE_BIT(peer->index) && in_sync != c->view.in_sync && in_sync != base;
     /* Do not raise the generation number of a replica that must be rebuilt. If the membership
      * change then failed, the outdated replica would look current. */
     message->promise.is_usable = !peer->rebuild;

@@ -85,8 +85,11 @@ QfsNodeSet qfs_replica_set(const QfsCoordinator *c, guint64 hash);
 gboolean qfs_is_blocked(const QfsCoordinator *c, guint64 hash);
 /* Returns the missing nodes that may have acknowledged versions that recovery has not seen. */
 QfsNodeSet qfs_view_blocking_nodes(const QfsCoordinator *c);
+/* Returns the nodes that may have, or may have lost, a needed copy of a write. A node that is still
+ * being added is not among them, because it has counted for no write quorum. */
+QfsNodeSet qfs_view_holders(const QfsCoordinator *c);
 /* Returns entry `i` of the list of in-sync sets whose writes may not be durable yet. If the list
- * overflowed, the overflow entry is returned as the set of all nodes. */
+ * overflowed, the overflow entry is returned as qfs_view_holders(). */
 QfsViewSet qfs_view_non_durable_set(const QfsCoordinator *c, guint i);
 /* Returns TRUE if a recovery that has read only the nodes in `seen` may have missed a version
  * acknowledged under the in-sync set c->view.non_durable[i]. `hash` selects one key, and NULL

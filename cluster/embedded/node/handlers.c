@@ -257,8 +257,6 @@ static gboolean reply_with_placeholder(const QfsBadRow *bad, const QfsMessage *r
  * repeated with half the limit until it ends before that row, or that row is the only one. */
 static gboolean scan(QfsReplica *replica, const QfsMessage *request, QfsMessage *reply,
                      GError **error) {
-  if (request->scan.is_only_source && !replica->ops->verify_scans(replica, error))
-    return FALSE;
   for (guint limit = request->scan.limit != 0 ? request->scan.limit : SCAN_LIMIT_DEFAULT;;
        limit /= 2) {
     g_autoptr(GError) local = NULL;
@@ -410,8 +408,12 @@ static gboolean serve_verify(QfsNode *node, const QfsMessage *request, QfsMessag
 
 static gboolean serve_verify_pages(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                                    GError **error) {
+  if (request->verify_pages.corrects_sums)
+    return request->verify_pages.check != node->verify_passed ||
+           node->replica->ops->correct_sums(node->replica, error);
   qfs_raise_to(&node->verify_wanted, request->verify_pages.check);
   reply->verify_pages.is_pending = node->verify_passed < request->verify_pages.check;
+  reply->has_lost_writes = !reply->verify_pages.is_pending && node->has_lost_writes;
   return TRUE;
 }
 
@@ -571,5 +573,6 @@ gboolean qfs_node_serve(QfsNode *node, const QfsMessage *request, QfsMessage *re
 
 gboolean qfs_node_writes(const QfsMessage *request) {
   g_assert((guint)request->type < G_N_ELEMENTS(handlers));
-  return handlers[request->type].writes;
+  return handlers[request->type].writes ||
+         (request->type == QFS_MESSAGE_VERIFY_PAGES && request->verify_pages.corrects_sums);
 }

@@ -157,8 +157,6 @@ typedef struct {
   guint limit;
   /* Return a placeholder for a corrupt row and list it in bad_rows, instead of failing. */
   gboolean with_placeholders;
-  /* No other scanned node may have some of the rows, so first verify that the scan misses none. */
-  gboolean is_only_source;
   gboolean with_data;          /* Include the bytes of chunks. */
   gboolean with_count;         /* Fill in n_records and n_chunks. Only for SCAN_CHUNKS. */
   gboolean has_more;           /* Reply. */
@@ -206,7 +204,9 @@ typedef struct {
 /* VERIFY_PAGES checks the database as it is on the disk (storage/sqlite/verify.h). The check runs
  * in the background, and the sender polls by repeating the request. */
 typedef struct {
-  guint64 check;       /* Only a higher number than before starts a new check. */
+  guint64 check; /* Only a higher number than before starts a new check. */
+  /* Start no check, but record that the lost writes which `check` found have been repaired. */
+  gboolean corrects_sums;
   gboolean is_pending; /* Reply: the check has not passed yet. */
 } QfsVerifyPagesMessage;
 
@@ -250,13 +250,17 @@ typedef struct {
   /* TRUE if the request is valid only in the current epoch of the cluster view, and so must
    * never be resent with a later epoch. */
   gboolean fenced;
+  /* TRUE if no other node may be able to confirm this one's rows, so that it must first check itself
+   * for lost writes (verify_scans in storage/replica.h). */
+  gboolean is_only_source;
 
   /* ---- The outcome, in a reply ---- */
   QfsStatus status; /* QFS_OK, QFS_STALE (outdated epoch), QFS_BUSY, QFS_IO or QFS_NO_SPACE. */
   char *reason;     /* Human-readable cause of QFS_IO or QFS_NO_SPACE. */
   /* TRUE if the request was sent more than once, so an earlier copy may have succeeded. */
   gboolean repeated;
-  gboolean corrupt; /* With QFS_IO: the node's stored data is corrupt. */
+  gboolean corrupt;         /* With QFS_IO: the node's stored data is corrupt. */
+  gboolean has_lost_writes; /* The result of is_only_source or of VERIFY_PAGES. */
   /* With QFS_IO: the corrupt row if only one is affected. The request then changed nothing. */
   QfsBadRow *bad;
   QfsReplicaStats stats; /* With QFS_NO_SPACE, and where the type says so. */

@@ -4,7 +4,8 @@
  * Otherwise it is read from one in-sync replica and confirmed by a second, because a write that a
  * disk has lost leaves a valid old page, which hides a row or shows an older one. If the two
  * disagree, the remaining replicas are asked too and the key is repaired. The newest row wins,
- * unless most replicas have no row although it is durable: it has then survived its own deletion.
+ * unless most replicas have no row although it is durable: it has then survived its own deletion. If one
+ * replica has it and one does not, it wins unless only its disk has lost writes, as in repair.c.
  *
  * One answer suffices if no other replica is available, or for a get if the others are late. Such
  * a result is not cached.
@@ -17,6 +18,7 @@
  * for each in-sync set that has been in effect since all keys were last fully placed.
  */
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/lost_writes.h"
 
 typedef enum {
   FETCH_GET,       /* qfs_fetch() */
@@ -32,7 +34,9 @@ typedef struct {
   QfsNodeSet read_at;   /* Nodes that have reported the key's row or its absence. */
   QfsRecord *newest;    /* The newest of those rows, or NULL. */
   QfsNodeSet failed;    /* Nodes whose read failed and that are not asked again. */
-  guint n_absent;       /* Number of nodes in `read_at` that have no row. */
+  QfsNodeSet absent_at; /* The nodes in `read_at` that have no row. */
+  /* The nodes that have been checked for lost writes after a tie, and those that have some. */
+  QfsNodeSet verified, with_lost_writes;
   gboolean is_disputed; /* The nodes in `read_at` disagree. */
   guint64 durable_mark; /* The durable mark when the first of them was asked. */
   guint tries;
@@ -104,7 +108,7 @@ gboolean qfs_read_contradicts(const QfsRead *read) {
 
 static void forget_answers(Fetch *fetch) {
   fetch->read_at = 0;
-  fetch->n_absent = 0;
+  fetch->absent_at = 0;
   fetch->is_disputed = FALSE;
   g_clear_pointer(&fetch->newest, qfs_record_unref);
 }
@@ -124,15 +128,41 @@ static gboolean is_confirmed(const QfsCoordinator *c, const Fetch *fetch) {
   return qfs_set_size(fetch->read_at) >= needed;
 }
 
+static gboolean disputes_durable_row(const QfsCoordinator *c, const Fetch *fetch) {
+  return fetch->is_disputed && fetch->epoch == c->view.epoch &&
+         fetch->newest->seq <= fetch->durable_mark;
+}
+
+static gboolean is_tie(const QfsCoordinator *c, const Fetch *fetch) {
+  return disputes_durable_row(c, fetch) && qfs_set_size(fetch->read_at) == 2 &&
+         fetch->absent_at != 0;
+}
+
 /* Returns TRUE if the newest row remains from a deleted key whose tombstone has been collected. A
  * durable row has been on every replica, so a repair removes it if most of them lack it. */
 static gboolean is_resurrected(const QfsCoordinator *c, const Fetch *fetch) {
-  return fetch->is_disputed && fetch->epoch == c->view.epoch &&
-         fetch->newest->seq <= fetch->durable_mark && fetch->n_absent * 2 > qfs_replicas(c);
+  if (is_tie(c, fetch))
+    return fetch->with_lost_writes == (fetch->read_at & ~fetch->absent_at);
+  return disputes_durable_row(c, fetch) && qfs_set_size(fetch->absent_at) * 2 > qfs_replicas(c);
+}
+
+static void replica_verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  Fetch *fetch = data;
+  fetch->verified |= QFS_NODE_BIT(peer->index);
+  if (reply != NULL && qfs_peer_reply_ok(c, peer, reply) && reply->has_lost_writes)
+    fetch->with_lost_writes |= QFS_NODE_BIT(peer->index);
+  fetch_again(c, fetch);
 }
 
 /* Ends the fetch with the answers received so far, of which there is at least one. */
 static void fetch_decide(QfsCoordinator *c, Fetch *fetch) {
+  if (is_tie(c, fetch) && (fetch->read_at & ~fetch->verified) != 0) {
+    if ((fetch->read_at & ~qfs_peers_in(c, PEER_TRUSTED)) != 0)
+      fetch_again(c, fetch);
+    else
+      qfs_lost_writes_check(c, fetch->read_at & ~fetch->verified, replica_verified, fetch);
+    return;
+  }
   QfsRecord *record = is_resurrected(c, fetch) ? NULL : fetch->newest;
   if (fetch->is_disputed)
     QFS_ANNOUNCE(replicas_differ, c, fetch->key);
@@ -153,7 +183,7 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
       fetch->newest = qfs_record_ref(read->record);
     }
     fetch->read_at |= QFS_NODE_BIT(read->node);
-    fetch->n_absent += read->record == NULL;
+    fetch->absent_at |= read->record == NULL ? QFS_NODE_BIT(read->node) : 0;
     fetch->is_disputed |= qfs_read_contradicts(read);
   } else if (!read->is_late) {
     fetch->failed |= qfs_read_bit(read);

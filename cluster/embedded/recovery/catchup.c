@@ -31,6 +31,7 @@
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/history/snapshot_record.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/membership/partial_starts.h"
 #include "cluster/embedded/recovery/degraded_start.h"
 #include "cluster/embedded/recovery/progress.h"
@@ -90,6 +91,7 @@ struct QfsCatchup {
    * transaction intent in flight, for a replica to respond, or for a recovery. */
   gboolean pauses;
   Inquiry inquiry;
+  QfsNodeSet verified; /* The witnesses that have checked themselves for lost writes. */
   /* Unavailable replicas that may have the version which the current divergent row replaced. */
   QfsNodeSet awaited;
   /* Records that are copied only after the node has the writes that they depend on
@@ -132,7 +134,8 @@ static void catchup_restart(QfsCoordinator *c, QfsCatchup *u);
 static gboolean catchup_accepts(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer,
                                 QfsMessage *reply) {
   guint node = u->node;
-  if (qfs_peer_require_reply_ok(c, peer, reply)) {
+  if (qfs_peer_require_reply_ok(c, peer, reply) &&
+      (peer->index == node || qfs_accept_only_source(c, peer, reply))) {
     qfs_repair_bad_rows(c, peer, reply);
     return c->peer[node].catchup == u;
   }
@@ -270,6 +273,25 @@ static void pause_at_row(QfsCatchup *u) {
   u->pauses = TRUE;
 }
 
+static void witness_verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  QfsCatchup *u = ticket_use(c, data);
+  if (u == NULL || !catchup_accepts(c, u, peer, reply))
+    return;
+  u->verified |= QFS_NODE_BIT(peer->index);
+  u->next_divergent--;
+  check_next_divergent(c, u);
+}
+
+/* A rollback would copy a witness's lost write to a second replica. If a node that may have shown the
+ * valid version of `key` has not been checked for lost writes, starts that check and returns TRUE. */
+static gboolean verify_witness(QfsCoordinator *c, QfsCatchup *u, const char *key) {
+  const QfsNodeSet readable = qfs_readable(c, qfs_key_hash(key));
+  const QfsNodeSet rest = (readable != 0 ? readable : qfs_peers_intact(c)) & ~u->verified;
+  if (rest != 0)
+    qfs_lost_writes_check(c, rest, witness_verified, ticket_new(u));
+  return rest != 0;
+}
+
 /* Replaces the current divergent row by the valid version `record`, or removes it if `record` is
  * NULL. An intact row that is not newer than the valid version is kept. */
 static void roll_back(QfsCoordinator *c, QfsCatchup *u, QfsRecord *record) {
@@ -280,6 +302,8 @@ static void roll_back(QfsCoordinator *c, QfsCatchup *u, QfsRecord *record) {
     check_next_divergent(c, u);
     return;
   }
+  if (verify_witness(c, u, divergent->key))
+    return;
   if (record != NULL && !held_before(c, u, qfs_key_hash(divergent->key)) &&
       !is_needed_for_quorum(c, u, record))
     record = NULL;
@@ -615,7 +639,7 @@ static void ask_source(QfsCoordinator *c, QfsCatchup *u) {
         qfs_message_new_scan(QFS_MESSAGE_SCAN_CHUNKS, peer->index, &u->at, CHUNKS_LIMIT);
     message->scan.with_data = message->scan.with_placeholders = TRUE;
     message->scan.with_count = u->at.chunk == NULL;
-    message->scan.is_only_source = u->at.chunk == NULL && may_have_one_source(c, u);
+    message->is_only_source = u->at.chunk == NULL && may_have_one_source(c, u);
     qfs_rpc_send(c, peer, message, source_chunks, ticket_new(u));
   } else {
     QfsMessage *message =
@@ -688,6 +712,7 @@ static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   c->stat.rebuilt += peer->restored; /* A new node had no data, so it does not count as rebuilt. */
   peer->rebuild_started = TRUE;
   peer->damaged = FALSE;
+  peer->has_lost_writes = FALSE;
   peer->meta.wiped = reply->wipe.epoch;
   peer->meta.durable_mark = 0;
   qfs_peer_note_quarantine(c, peer, &reply->wipe.quarantine);
@@ -853,8 +878,8 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
         qfs_message_new_scan(QFS_MESSAGE_SCAN_RECORDS, u->node, &u->at, RECORDS_LIMIT);
     message->scan.with_placeholders = TRUE;
     /* A discarded row that the scan missed would return, perhaps as half of a transaction. */
-    message->scan.is_only_source = u->divergent_rows == NULL && (u->from < c->view.discard_below ||
-                                                                 c->view.n_partial_starts > 0);
+    message->is_only_source = u->divergent_rows == NULL &&
+                              (u->from < c->view.discard_below || c->view.n_partial_starts > 0);
     qfs_rpc_send(c, peer, message, divergent_rows_found, ticket_new(u));
     break;
   }

@@ -40,6 +40,9 @@
  * DS4. A durable write is on all K replicas, so all but one of them may be missing. Any other
  *      acknowledged write is on a write quorum of the nodes that have been in sync since the
  *      durable mark. There is no such write while the idle marker holds (rule ID3 in idle.c).
+ * DS5. A node that is still being added votes, but cannot keep an intent for too few members as a
+ *      straggler does (batches.c). A transaction that they complete would then depend on one disk.
+ *      Recovery therefore needs a write quorum of other nodes, as it did before the store grew.
  */
 #include "cluster/embedded/recovery/degraded_start.h"
 #include "cluster/embedded/core/core.h"
@@ -60,8 +63,16 @@ static gboolean is_provisional(const QfsCoordinator *c) {
          (c->view.left_mark[__builtin_ctzll(c->view.in_sync)] & QFS_MARK_INCOMPLETE) != 0;
 }
 
+/* Returns TRUE if too few nodes respond, apart from those that are being added (rule DS5). */
+static gboolean awaits_filled_nodes(const QfsCoordinator *c) {
+  const QfsNodeSet holders = qfs_view_holders(c),
+                   present = holders & (qfs_peers_alive(c) | qfs_evicted(c));
+  return (qfs_view_all(c) & ~holders) != 0 && (c->view.base & ~present) != 0 &&
+         qfs_set_size(present) < qfs_write_quorum(qfs_replicas(c));
+}
+
 QfsNodeSet qfs_members_present(const QfsCoordinator *c) {
-  return is_provisional(c) ? 0 : named_in_sync(c);
+  return is_provisional(c) || awaits_filled_nodes(c) ? 0 : named_in_sync(c);
 }
 
 static QfsNodeSet stragglers(const QfsCoordinator *c) {

@@ -7,7 +7,7 @@
 #include "cluster/embedded/core/types.h"
 
 /* Returns the in-sync nodes that respond and do not need a rebuild. A provisional member (rule DS2)
- * does not count. */
+ * does not count, and neither do members that must wait for more nodes (rule DS5). */
 QfsNodeSet qfs_members_present(const QfsCoordinator *c);
 /* Called when the available in-sync nodes are too few for a normal recovery. Returns TRUE if the
  * available nodes among `nodes`, in sync or not, together have every acknowledged write. */

@@ -20,6 +20,7 @@
  * versions are chosen again before any record is written. If the chunk is known to have been
  * acknowledged, or the key has no better version, a placeholder is sent and left to the repair.
  */
+#include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/membership/pending_work.h"
 #include "cluster/embedded/recovery/recovery_private.h"
 #include "cluster/embedded/requests/requests.h"
@@ -100,7 +101,7 @@ void qfs_recovery_everything_found(QfsCoordinator *c) {
 
 static void chunks_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree QfsRecoveryStep *step = data;
-  if (!qfs_recovery_reply_ok(c, peer, reply, step))
+  if (!qfs_recovery_reply_ok(c, peer, reply, step) || !qfs_accept_only_source(c, peer, reply))
     return;
   for (guint i = 0; reply->chunks != NULL && i < reply->chunks->len; i++) {
     QfsChunk *chunk = reply->chunks->pdata[i];
@@ -129,6 +130,10 @@ static void scan_chunks(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
   message->scan.after_seq = after_seq;
   message->scan.limit = SCAN_LIMIT;
   message->scan.with_placeholders = TRUE;
+  /* After a power failure, one node may have the only copy of a write. If it has lost a chunk row, the
+   * record would replace an intact version on the others. */
+  message->is_only_source =
+      after == NULL && qfs_replicas(c) > 1 && qfs_set_has(c->recovery->with_chunks, peer->index);
   if (after != NULL) {
     message->chunks = qfs_chunks_new();
     QfsChunk *position = g_memdup2(after, sizeof *after);
@@ -138,9 +143,20 @@ static void scan_chunks(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
   qfs_rpc_send(c, peer, message, chunks_reply, qfs_recovery_step(c->recovery, peer->index));
 }
 
+/* Returns TRUE if this recovery would discard a write that `node` has lost. */
+static gboolean relies_on(const QfsCoordinator *c, guint node) {
+  const QfsNodeSet others = c->recovery->scanned & ~QFS_NODE_BIT(node);
+  for (guint i = 0; i < c->view.n_non_durable_sets; i++)
+    if (qfs_view_set_hides(c, i, NULL, others, 0))
+      return TRUE;
+  return c->recovery->is_degraded;
+}
+
 static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree QfsRecoveryStep *step = data;
   if (!qfs_recovery_reply_ok(c, peer, reply, step))
+    return;
+  if (relies_on(c, peer->index) && !qfs_accept_only_source(c, peer, reply))
     return;
   for (guint i = 0; reply->records != NULL && i < reply->records->len; i++) {
     QfsRecord *record = reply->records->pdata[i];
@@ -156,6 +172,8 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     } else {
       qfs_recovery_note_non_member_row(c, peer->index, record);
     }
+    if (!qfs_object_is_none(record->object))
+      c->recovery->with_chunks |= QFS_NODE_BIT(peer->index);
   }
   if (reply->scan.has_more && reply->records != NULL && reply->records->len > 0) {
     QfsRecord *last = reply->records->pdata[reply->records->len - 1];
@@ -173,7 +191,7 @@ void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_s
   message->key = g_strdup(after);
   message->scan.limit = SCAN_LIMIT;
   message->scan.with_placeholders = TRUE;
-  message->scan.is_only_source = after == NULL && (c->view.base & ~c->recovery->scanned) != 0;
+  message->is_only_source = after == NULL && (c->view.base & ~c->recovery->scanned) != 0;
   qfs_rpc_send(c, peer, message, records_reply, qfs_recovery_step(c->recovery, peer->index));
 }
 

@@ -11,7 +11,8 @@
  * - Any other version has been on stable storage on every replica. The newest wins, unless more
  *   than half of the replicas show that it was deleted and its tombstone collected. A replica shows
  *   this by having no row, or an older version that was created later. An unreadable row proves
- *   nothing, and neither does a version that the candidate replaced.
+ *   nothing, and neither does a version that the candidate replaced. If exactly half of them show
+ *   it, the version wins unless it is on the only disk that has lost writes.
  * Writers build on the acknowledged version in the coordinator's memory. If there is one, the
  * repair either uses that version or tries again later.
  *
@@ -28,6 +29,7 @@
  */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/replication/prerequisites.h"
 #include "cluster/embedded/requests/directories.h"
 #include "storage/record/hash.h"
@@ -59,6 +61,7 @@ typedef struct {
   QfsNodeSet replica_set, asked, changed;
   /* The replicas that only lack a write that is still in flight. Sending it to them is no repair. */
   QfsNodeSet lagging;
+  QfsNodeSet with_lost_writes; /* The nodes are asked for this only after a tie. */
   guint left;
   QfsStatus status; /* The result of the attempt so far (qfs_repair_end_attempt). */
   Found at[QFS_NODES_MAX + 1];
@@ -154,6 +157,11 @@ static guint lacking(const Work *work, const QfsRecord *version) {
   return n;
 }
 
+static gboolean is_tie(const QfsCoordinator *c, const Work *work, const QfsRecord *version) {
+  return qfs_record_exists(version) && version->seq <= c->durable_mark &&
+         lacking(work, version) * 2 == qfs_set_size(work->replica_set);
+}
+
 /* Returns the correct version (borrowed) among the replicas' intact rows, or NULL if they show that
  * the key should have no row. */
 static QfsRecord *decide(QfsCoordinator *c, const Work *work) {
@@ -165,9 +173,11 @@ static QfsRecord *decide(QfsCoordinator *c, const Work *work) {
       continue;
     int order = qfs_record_compare(found->record, winner);
     g_assert(winner != NULL || order != 0);
+    const gboolean loses_tie =
+        work->with_lost_writes == (rest & -rest) && is_tie(c, work, found->record);
     gboolean spreads =
         found->record->seq > c->durable_mark || lacking(work, found->record) * 2 <= n;
-    if (spreads && (order > 0 || (order == 0 && found->record->seq > winner->seq)))
+    if (spreads && !loses_tie && (order > 0 || (order == 0 && found->record->seq > winner->seq)))
       winner = found->record;
   }
   return winner;
@@ -283,6 +293,10 @@ static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRe
   const gboolean is_corrupt = found->placeholder != NULL;
   const QfsNodeSet replicas = work->replica_set | qfs_repair_future_replicas(c, op->keys[0]->hash);
   if (!is_corrupt && ((replicas & bit) == 0 || order == 0))
+    return NULL;
+  /* A future replica may have stood in for the write that the only current one has lost. */
+  if (order > 0 && (work->replica_set & ~qfs_lost_writes_nodes(c)) == 0 &&
+      (work->replica_set & bit) == 0)
     return NULL;
   QfsMessage *message = qfs_message_new(is_corrupt  ? QFS_MESSAGE_REPAIR
                                         : order < 0 ? QFS_MESSAGE_APPLY
@@ -441,6 +455,11 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
     return;
   }
   QfsRecord *winner = decide(c, work);
+  if (is_tie(c, work, winner) && !work->repair->has_met_tie) {
+    work->repair->has_met_tie = TRUE;
+    qfs_op_finish(c, op, QFS_NO_QUORUM);
+    return;
+  }
   const QfsRecord *placeholder = best_placeholder(work);
   const gboolean lacks_copy = placeholder != NULL && lacks_good_copy(c, work, winner);
   g_autoptr(QfsRecord) good_copy = lacks_copy ? find_version(c, work, placeholder) : NULL;
@@ -485,6 +504,8 @@ static void inspected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoin
     Found *found = &work->at[peer->index];
     if (reply->bad != NULL)
       found->placeholder = qfs_record_ref(reply->bad->placeholder);
+    if (reply->has_lost_writes)
+      work->with_lost_writes |= QFS_NODE_BIT(peer->index);
     found->fingerprint = reply->inspect.fingerprint;
     if (reply->records != NULL && reply->records->len > 0)
       *(reply->bad != NULL ? &found->quarantined : &found->record) =
@@ -515,6 +536,7 @@ static void repair_step(QfsCoordinator *c, QfsOp *op) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_INSPECT, node);
     message->key = g_strdup(op->keys[0]->key);
+    message->is_only_source = work->repair->has_met_tie;
     qfs_rpc_send(c, &c->peer[node], message, inspected, qfs_op_ref(op));
   }
 }

@@ -43,6 +43,7 @@ struct QfsRepair {
   QfsNodeSet subjects;          /* Nodes to inspect in addition to the row's replicas. */
   QfsNodeSet subjects_at_start; /* Value of `subjects` when the latest attempt began. */
   QfsNodeSet future_at_start;   /* Likewise, the result of qfs_repair_future_replicas. */
+  gboolean has_met_tie;         /* As many replicas had the row as lacked it. */
   QfsNodeSet reported;          /* Nodes that have reported the row as corrupt. */
   /* Nodes that have ever reported the row as corrupt. Unlike `reported`, this set is never
    * cleared. */

@@ -18,13 +18,19 @@
  * A background scrub pauses between steps, and pauses longer while writes are in flight. After a
  * view change, the scrub resumes where it stopped.
  *
+ * While a node is known to have lost writes (membership/lost_writes.h), a comparison is due, and it
+ * too begins with the check of the databases.
+ *
  * A resize or a takeover runs the same passes, except for the last, before keys move to other nodes
  * (qfs_scrub_begin_move_check). That comparison covers the nodes that are in sync, and does not
  * count as a scrub.
  */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/repair/scrub_range.h"
+
+#include <string.h>
 
 #define PAGE_ROWS 256
 #define PAGE_ROWS_FAST 1000
@@ -183,8 +189,15 @@ static void pages_verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
   QfsScrub *s = scrub_of_reply(c, peer, reply, data);
   if (s == NULL)
     return;
-  if (!reply->verify_pages.is_pending)
+  if (reply->has_lost_writes) {
+    c->scrub_state.lost_writes_check[peer->index] = s->id;
+    /* Only durable writes are compared, and a lost one may be recent. */
+    c->scrub_state.awaited_seq = qfs_sync_barrier_seq(c);
+  }
+  if (!reply->verify_pages.is_pending) {
+    peer->has_lost_writes = reply->has_lost_writes;
     next_node(c, &s->at);
+  }
   take_pause(c, s);
   if (reply->verify_pages.is_pending)
     s->next_us = MAX(s->next_us, c->env->now_us(c->env) + VERIFY_POLL_US);
@@ -233,6 +246,36 @@ static guint64 total_repaired(const QfsCoordinator *c) {
   return c->stat.bad_pages + c->stat.repaired_records + c->stat.repaired_chunks;
 }
 
+/* Returns TRUE if every node that may have data has been in sync since `since_us`. */
+static gboolean has_had_all_nodes(const QfsCoordinator *c, gint64 since_us) {
+  for (guint i = 1; i <= qfs_view_nodes(c); i++) {
+    const QfsPeer *peer = &c->peer[i];
+    if (!peer->evicted && (peer->state != PEER_TRUSTED || peer->trusted_since_us > since_us))
+      return FALSE;
+  }
+  return TRUE;
+}
+
+static void sums_corrected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+  qfs_job_reply_ok(c, QFS_JOB_SCRUB, peer, reply);
+}
+
+/* Tells the nodes that had lost writes that these are repaired. A repair proves nothing if it ran
+ * while a node was away, so the scrub is then repeated instead. */
+static void correct_sums(QfsCoordinator *c) {
+  if (!has_had_all_nodes(c, c->scrub_state.began_us))
+    return;
+  for (guint i = 1; i <= c->n_peers; i++) {
+    if (c->scrub_state.lost_writes_check[i] == 0)
+      continue;
+    QfsMessage *message = qfs_message_new(QFS_MESSAGE_VERIFY_PAGES, i);
+    message->verify_pages.check = c->scrub_state.lost_writes_check[i];
+    message->verify_pages.corrects_sums = message->durable = TRUE;
+    c->peer[i].has_lost_writes = FALSE;
+    qfs_rpc_send(c, &c->peer[i], message, sums_corrected, NULL);
+  }
+}
+
 static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
   QfsScrubState *state = &c->scrub_state;
   qfs_job_succeeded(c, QFS_JOB_SCRUB);
@@ -243,6 +286,7 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
     qfs_wake_at(c, c->env->now_us(c->env));
     return;
   }
+  correct_sums(c);
   state->last_ms = c->env->wall_ms(c->env);
   state->last_verified = s->verify;
   state->last_bad = total_found(c) - state->bad_before;
@@ -310,7 +354,8 @@ static void step(QfsCoordinator *c) {
   QfsScrub *s = c->scrub;
   if (!qfs_scrub_may_continue(c) || s->stage == STAGE_WAITING)
     return;
-  if (s->stage == STAGE_PAUSE && c->repair.queue.length <= REPAIRS_MAX) {
+  if (s->stage == STAGE_PAUSE && c->repair.queue.length <= REPAIRS_MAX &&
+      c->durable_mark >= c->scrub_state.awaited_seq) {
     next_page(c, s);
   } else if (s->stage == STAGE_REPAIRING && g_queue_is_empty(&c->repair.queue)) {
     scrub_end(c, s);
@@ -335,12 +380,14 @@ static void scrub_start(QfsCoordinator *c, gboolean verify, gboolean fast) {
     if (s->at.node != 0 && !qfs_set_has(c->view.in_sync, s->at.node))
       next_node(c, &s->at);
   } else {
-    if (verify || checks_move(c))
+    if (verify || checks_move(c) || qfs_lost_writes_nodes(c) != 0)
       next_node(c, &s->at);
     else
       s->at.pass = QFS_SCRUB_RECORDS;
     g_clear_pointer(&state->at.key, g_free);
-    state->rows = 0;
+    state->rows = state->awaited_seq = 0;
+    state->began_us = c->env->now_us(c->env);
+    memset(state->lost_writes_check, 0, sizeof state->lost_writes_check);
     state->bad_before = total_found(c);
     state->repaired_before = total_repaired(c);
   }
@@ -388,6 +435,7 @@ void qfs_scrub_consider(QfsCoordinator *c) {
       scrub_start(c, FALSE, TRUE);
     return;
   }
+  state->compare |= qfs_lost_writes_nodes(c) != 0 && has_had_all_nodes(c, now_us);
   if ((!state->forced && !state->due && !state->compare && !state->resumes) || !may_run(c))
     return;
   gboolean verify =

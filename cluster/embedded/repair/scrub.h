@@ -45,6 +45,10 @@ typedef struct {
   gboolean resumes, verifying;
   QfsScrubPlace at;
   guint64 rows; /* Number of rows examined in the current scrub. */
+  /* For each node, the check in which the current scrub has found lost writes there, or 0. */
+  guint64 lost_writes_check[QFS_NODES_MAX + 1];
+  guint64 awaited_seq; /* The scrub pauses until the writes up to this one are durable. */
+  gint64 began_us;
   guint64 bad_before, repaired_before;
   guint64 runs;   /* Number of completed scrubs. */
   gint64 last_ms; /* Wall-clock time at which the last scrub ended, or 0 if none has. */

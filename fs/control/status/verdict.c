@@ -26,6 +26,7 @@ const char *control_health_code(ControlHealth health) {
 /* A lead of a minute or two is normal after a mount (cluster/hybrid_clock.h). */
 #define CLOCK_LEAD_WARNING_S 600
 
+#define LOST_WRITES "its disk has lost writes"
 #define MISSING "its directory is missing"
 #define OTHERS "its files belong to another node"
 #define DELETED "its files were deleted"
@@ -50,6 +51,7 @@ const char *control_plain_reason(const char *reason, const char *dir) {
     const char *part, *words;
   } table[] = {
       {QFS_SALVAGE_NEEDS, "its database is corrupt, and its disk lacks the space for the repair"},
+      {LOST_WRITES, LOST_WRITES},
       {"full", "its disk is full"},
       {"No space", "its disk is full"},
       {"quota", "its disk quota is exceeded"},
@@ -452,6 +454,8 @@ static void add_disk_remedy(GPtrArray *out, const char *reason, const char *dir,
         out,
         "raise the daemon's resource limit and remount, or stop the programs that exhaust it; %s",
         then);
+  else if (strcmp(reason, LOST_WRITES) == 0)
+    add_remedy(out, "bring all other nodes back; %s, and must be replaced if it does not", then);
   else if (strcmp(reason, OTHERS) == 0)
     add_remedy(out, "put the node's own directory or disk back at the path of any node; %s", then);
   else
@@ -559,6 +563,16 @@ static void add_backup_remedy(GPtrArray *out, const QfsEngineStatus *status, con
       program, path, store, store, program, word, path);
 }
 
+/* Returns the awaited nodes, except for one that has merely lost some writes while others are awaited
+ * too. Its remaining data is used as soon as they are replaced. */
+static QfsNodeSet to_replace_first(const QfsEngineStatus *status) {
+  QfsNodeSet nodes = status->waited_for;
+  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
+    if (strcmp(reason_of(&status->node[__builtin_ctzll(rest)]), LOST_WRITES) == 0)
+      nodes &= ~(rest & -rest);
+  return nodes != 0 ? nodes : status->waited_for;
+}
+
 static void add_replacement_remedy(GPtrArray *out, const QfsEngineStatus *status, QfsNodeSet nodes,
                                    const char *program, const char *path) {
   const char *loss = NULL;
@@ -653,7 +667,8 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
                     "and mount it again");
   if (is_all_lost(status))
     add_backup_remedy(out, status, program, path);
-  const QfsNodeSet maybe_lost = status->waited_for & ~newer & ~cut_off & ~salvaging_nodes(status);
+  const QfsNodeSet maybe_lost =
+      to_replace_first(status) & ~newer & ~cut_off & ~salvaging_nodes(status);
   if (maybe_lost != 0 && !is_all_lost(status) && repairable == 0)
     add_replacement_remedy(out, status, maybe_lost, program, path);
   if (space_in_size(status) != SPACE_FOR_ALL) {

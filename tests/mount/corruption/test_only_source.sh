@@ -9,6 +9,7 @@ save() { mkdir "$work/$1" && cp -a "$store" "$work/$1/store" && cp -a "$work/dis
 is_healthy() { "$QUORUMFS" status "$mnt"; }
 have_caught_up() { is_up 1 && is_up 4 && is_up 5; }
 waits() { "$QUORUMFS" status "$mnt" | grep -q "waiting for data"; }
+is_excluded() { "$QUORUMFS" status "$mnt" | grep -q "node 1 failed: its disk has lost writes"; }
 
 # lose_write TREE...: restores the newest state, except for the only page of each of these tables or indexes on node 1.
 lose_write() {
@@ -50,6 +51,22 @@ lose_write record record_seq
 mount_without_2_and_3 || exit 1
 passes "the store waits if its only source cannot be salvaged" within 60 waits
 mount_with_all || exit 1
-passes "that node is replaced" "$QUORUMFS" nodes "$mnt" 1 replace --force
 check_files "both trees"
+
+all_trees=(record record_seq record_number sqlite_autoindex_record_1)
+lose_write "${all_trees[@]}"
+is "$(sqlite3 "file:$store/node-1/replica.db?immutable=1" 'pragma integrity_check')" ok "a write that all trees lose leaves a valid database"
+mount_without_2_and_3 || exit 1
+passes "an only source that has lost such a write is stopped" within 60 is_excluded
+has "$("$QUORUMFS" status "$mnt")" "$mnt 2 3 replace" "status does not suggest discarding its other data"
+mount_with_all || exit 1
+check_files "all trees"
+
+mount_store || exit 1
+for node in 4 5; do passes "node $node goes down again" "$QUORUMFS" nodes "$mnt" "$node" down; done
+echo later >"$mnt/later"
+unmount_store
+mount_without_2_and_3 || exit 1
+passes "the scrub has made node 1 a usable source again" within 60 have_caught_up
+is "$(cat "$mnt"/f{0..19} "$mnt/later" 2>&1)" "$(seq 0 19; echo later)" "and all files are served"
 finish

@@ -277,6 +277,8 @@ MemDisk *mem_disk_copy(const MemDisk *disk, gboolean loses_power) {
   g_assert(disk->undo == NULL);
   MemDisk *copy = mem_disk_new(disk->meta.node);
   copy->meta = disk->meta;
+  copy->lacks_intent = disk->lacks_intent;
+  copy->lost_writes = disk->lost_writes;
   for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n)) {
     MemRow *row = row_copy(g_tree_node_value(n));
     place_row(copy, row->record->key, row);
@@ -463,6 +465,30 @@ gboolean mem_disk_lacks_index_entries(const MemDisk *disk) {
   return FALSE;
 }
 
+static void commit_loss(MemDisk *disk) {
+  mem_disk_commit(disk, TRUE);
+  disk->lost_writes++;
+}
+
+void mem_disk_lose_write(MemDisk *disk, const char *key, const QfsRecord *older) {
+  mem_disk_begin(disk);
+  mem_disk_set_row(disk, key, older);
+  commit_loss(disk);
+}
+
+void mem_disk_lose_chunk(MemDisk *disk, const QfsChunk *id) {
+  mem_disk_begin(disk);
+  mem_disk_unset_chunk(disk, id);
+  commit_loss(disk);
+}
+
+void mem_disk_lose_intent(MemDisk *disk, guint64 id) {
+  mem_disk_begin(disk);
+  mem_disk_set_intent(disk, id, NULL);
+  disk->lacks_intent = TRUE;
+  commit_loss(disk);
+}
+
 guint mem_disk_corrupt_pages(const MemDisk *disk) {
   guint pages = disk->has_corrupt_index ? 1 : 0;
   for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n))
@@ -474,7 +500,7 @@ guint mem_disk_corrupt_pages(const MemDisk *disk) {
 
 gboolean mem_disk_salvage(MemDisk *disk) {
   g_assert(!disk->open && disk->undo == NULL);
-  if (disk->is_unsalvageable)
+  if (disk->is_unsalvageable || disk->lost_writes > 0)
     return FALSE;
   for (GTreeNode *n = g_tree_node_first(disk->intents); n != NULL; n = g_tree_node_next(n))
     if (((const MemIntent *)g_tree_node_value(n))->is_corrupt)

@@ -51,7 +51,10 @@ struct MemDisk {
   gboolean open;      /* TRUE while a writer has the disk open. */
   gboolean has_corrupt_index; /* TRUE if a page is corrupt that only the op `verify` reads. */
   gboolean is_unsalvageable;  /* TRUE if a salvage fails, so that the replica must be rebuilt. */
-  MemDisk *quarantined;       /* The contents before the latest mem_disk_quarantine, or NULL. */
+  /* The number of lost writes that the row sums show, now and at the last `verify`. */
+  guint lost_writes, verified_lost_writes;
+  gboolean lacks_intent; /* One of them was an intent, so that listing the intents fails. */
+  MemDisk *quarantined;  /* The contents before the latest mem_disk_quarantine, or NULL. */
 };
 
 MemDisk *mem_disk_new(guint32 node);
@@ -93,6 +96,11 @@ void mem_disk_corrupt_chunk_page(MemDisk *disk, const QfsChunk *id);
 /* Undoes the write of the index page through which scans find the existing row of `key`. */
 void mem_disk_lose_index_entry(MemDisk *disk, const char *key);
 gboolean mem_disk_lacks_index_entries(const MemDisk *disk);
+/* These functions lose a write in a table and in all its indexes. The row of `key` becomes `older`,
+ * which may be NULL, and the chunk row or the intent vanishes. All commits become durable. */
+void mem_disk_lose_write(MemDisk *disk, const char *key, const QfsRecord *older);
+void mem_disk_lose_chunk(MemDisk *disk, const QfsChunk *id);
+void mem_disk_lose_intent(MemDisk *disk, guint64 id);
 /* Returns the number of corrupt pages. */
 guint mem_disk_corrupt_pages(const MemDisk *disk);
 /* Models qfs_replica_salvage. The row on each corrupt page becomes a placeholder, and all commits

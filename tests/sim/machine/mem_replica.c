@@ -167,7 +167,8 @@ static gboolean mem_record_scan(QfsReplica *self, guint64 after_seq, const char 
   return TRUE;
 }
 
-static gboolean mem_verify_scans(QfsReplica *self, GError **error) {
+static gboolean mem_verify_scans(QfsReplica *self, gboolean *out_has_lost_writes, GError **error) {
+  *out_has_lost_writes = disk_of(self)->lost_writes > 0;
   return !mem_disk_lacks_index_entries(disk_of(self)) || fail_at_page(error);
 }
 
@@ -629,6 +630,8 @@ static gboolean mem_intent_remove(QfsReplica *self, guint64 id, GError **error) 
 }
 
 static gboolean mem_intent_list(QfsReplica *self, GArray *out_ids, GError **error) {
+  if (disk_of(self)->lacks_intent)
+    return fail_at_page(error);
   for (GTreeNode *n = g_tree_node_first(disk_of(self)->intents); n != NULL; n = g_tree_node_next(n))
     g_array_append_val(out_ids, ((const MemIntent *)g_tree_node_value(n))->id);
   return TRUE;
@@ -636,6 +639,8 @@ static gboolean mem_intent_list(QfsReplica *self, GArray *out_ids, GError **erro
 
 static gboolean mem_wipe(QfsReplica *self, GError **error) {
   MemDisk *disk = writable(self);
+  disk->lost_writes = disk->verified_lost_writes = 0;
+  disk->lacks_intent = FALSE;
   for (GTreeNode *n; (n = g_tree_node_first(disk->rows)) != NULL;) {
     g_autofree char *key = g_strdup(((const MemRow *)g_tree_node_value(n))->record->key);
     mem_disk_set_row(disk, key, NULL);
@@ -651,7 +656,17 @@ static gboolean mem_checkpoint(QfsReplica *self, gboolean everything, GError **e
   return TRUE;
 }
 
-static gboolean mem_verify(QfsReplica *self, gboolean *out_done, GError **error) {
+static gboolean mem_correct_sums(QfsReplica *self, GError **error) {
+  MemDisk *disk = writable(self);
+  disk->lost_writes -= disk->verified_lost_writes;
+  disk->verified_lost_writes = 0;
+  return TRUE;
+}
+
+static gboolean mem_verify(QfsReplica *self, gboolean *out_done, gboolean *out_has_lost_writes,
+                           GError **error) {
+  disk_of(self)->verified_lost_writes = disk_of(self)->lost_writes;
+  *out_has_lost_writes = disk_of(self)->lost_writes > 0;
   *out_done = TRUE;
   return mem_disk_corrupt_pages(disk_of(self)) == 0 || fail_at_page(error);
 }
@@ -700,6 +715,7 @@ static const QfsReplicaOps mem_ops = {
     .record_remove = mem_record_remove,
     .record_scan = mem_record_scan,
     .count_after = mem_count_after,
+    .correct_sums = mem_correct_sums,
     .verify_scans = mem_verify_scans,
     .tombstone_scan = mem_tombstone_scan,
     .record_list = mem_record_list,

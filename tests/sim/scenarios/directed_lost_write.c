@@ -167,7 +167,72 @@ static void test_cache_serves_gets_until_the_key_changes(void) {
   }
 }
 
+/* ---- Lost writes that the row sums show (cluster/embedded/membership/lost_writes.h) ---- */
+
+static gboolean has_correct_sums(Harness *harness, gconstpointer disk) {
+  return ((const MemDisk *)disk)->lost_writes == 0;
+}
+
+/* Nodes 1 and 2 have stored KEY and "other" without node 3. Node 1 has lost KEY, and the store has
+ * been started without node 2. */
+static Harness *harness_with_bad_source(void) {
+  Harness *harness = harness_new(3, 3);
+  harness_make_unavailable(harness, 3);
+  g_assert_cmpint(harness_put(harness, KEY, "value"), ==, QFS_OK);
+  g_assert_cmpint(harness_put(harness, "other", "value"), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1, 2));
+  harness_kill(harness);
+  mem_disk_lose_write(harness->node[1].disk, KEY, NULL);
+  harness_set_down(harness, NODES(2));
+  harness_run(harness, 10 * HARNESS_SECOND);
+  g_assert_cmpint(harness_read(harness, KEY), ==, QFS_NO_QUORUM);
+  return harness;
+}
+
+static void test_only_source_waits_for_the_other_nodes(void) {
+  Harness *harness = harness_with_bad_source();
+  harness_set_down(harness, 0);
+  harness_run_until(harness, has_correct_sums, harness->node[1].disk);
+  g_assert_true(replicas_agree(harness, NULL));
+  harness_assert_value(harness, KEY, "value");
+  harness_free(harness);
+}
+
+static void test_only_source_serves_after_an_eviction(void) {
+  Harness *harness = harness_with_bad_source();
+  g_assert_cmpint(harness_node_command(harness, 2, QFS_NODE_EVICT), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1, 3));
+  harness_assert_value(harness, "other", "value");
+  harness_run_until(harness, has_correct_sums, harness->node[1].disk);
+  harness_free(harness);
+}
+
+static void test_intact_disk_wins_a_tie(void) {
+  for (guint node = 1; node <= 2; node++) {
+    Harness *harness = harness_new(2, 2);
+    g_assert_cmpint(harness_put(harness, KEY, "deleted"), ==, QFS_OK);
+    g_assert_cmpint(harness_put(harness, "other", "kept"), ==, QFS_OK);
+    g_autoptr(QfsRecord) old = qfs_record_ref(harness_row(harness, node, KEY));
+    g_assert_cmpint(harness_remove(harness, KEY), ==, QFS_OK);
+    harness_wait(harness, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL));
+    harness_run(harness, 10 * HARNESS_SECOND);
+    g_assert_null(harness_row(harness, node, KEY));
+    mem_disk_lose_write(harness->node[node].disk, KEY, old);
+    mem_disk_lose_write(harness->node[node].disk, "other", NULL);
+    harness_assert_value(harness, KEY, NULL);
+    harness_run_until(harness, has_correct_sums, harness->node[node].disk);
+    g_assert_null(harness_row(harness, node, KEY));
+    g_assert_nonnull(harness_row(harness, node, "other"));
+    harness_free(harness);
+  }
+}
+
 void directed_lost_write_add(void) {
+  harness_add("/lost-write/only-source-waits-for-the-other-nodes",
+              test_only_source_waits_for_the_other_nodes);
+  harness_add("/lost-write/only-source-serves-after-an-eviction",
+              test_only_source_serves_after_an_eviction);
+  harness_add("/lost-write/intact-disk-wins-a-tie", test_intact_disk_wins_a_tie);
   harness_add("/lost-write/get-returns-newest-version-and-repairs",
               test_get_returns_newest_version_and_repairs);
   harness_add("/lost-write/deleted-key-stays-deleted", test_deleted_key_stays_deleted);

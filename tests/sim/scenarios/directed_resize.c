@@ -260,6 +260,35 @@ static void resize(Harness *harness, guint nodes, guint replicas) {
   qfs_coordinator_resize(harness->coordinator, nodes, replicas);
 }
 
+static void test_rename_needs_two_filled_nodes(void) {
+  Harness *harness = harness_new(2, 2);
+  g_assert_cmpint(harness_put(harness, "from", "value"), ==, QFS_OK);
+  harness_wait_idle(harness, NODES(1, 2));
+  /* The new node is never filled, because its sources do not answer. */
+  for (guint i = 1; i <= 2; i++)
+    harness_drop_replies(harness, i, HARNESS_TYPE(SCAN_CHUNKS));
+  resize(harness, 3, 2);
+  harness->config.nodes = 3;
+  harness_run(harness, HARNESS_SECOND / 10);
+  g_assert_cmpuint(harness_meta(harness, 2).view.nodes, ==, 3);
+  harness_write_only_to(harness, NODES(2), harness_two_keys(QFS_REQUEST_RENAME, "from", "to"));
+  g_assert_cmpuint(harness_intents(harness, 2), ==, 1);
+  for (guint i = 1; i <= 2; i++)
+    harness_drop_replies(harness, i, 0);
+  harness_drop_requests(harness, 3, HARNESS_TYPE(INTENTS) | HARNESS_TYPE(WIPE));
+  harness_set_down(harness, NODES(1));
+  harness_run(harness, HARNESS_SECOND / 2);
+  harness_kill(harness);
+  if (harness_row(harness, 2, "to") != NULL)
+    mem_disk_corrupt_page(harness->node[2].disk, "to");
+  harness_drop_requests(harness, 3, 0);
+  harness_set_down(harness, 0);
+  harness_wait_idle(harness, NODES(1, 2, 3));
+  harness_assert_value(harness, "to", "value");
+  harness_assert_value(harness, "from", NULL);
+  harness_free(harness);
+}
+
 static void assert_large_value(Harness *harness, const char *key, const char *value) {
   g_autofree char *found = harness_get(harness, key);
   g_assert_true(g_strcmp0(found, value) == 0);
@@ -392,6 +421,7 @@ static void test_status_shows_a_repair_that_keeps_failing(void) {
 }
 
 void directed_resize_add(void) {
+  harness_add("/resize/rename-needs-two-filled-nodes", test_rename_needs_two_filled_nodes);
   harness_add("/resize/write-after-the-comparison-reaches-new-replicas",
               test_write_after_the_comparison_reaches_new_replicas);
   harness_add("/resize/shrink-survives-one-bad-disk", test_shrink_survives_one_bad_disk);

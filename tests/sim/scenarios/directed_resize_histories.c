@@ -21,18 +21,20 @@ typedef struct {
   guint nodes, replicas;
 } Layout;
 
-static const Layout layouts[] = {{2, 2}, {3, 2}, {3, 3}, {4, 2}, {4, 3}, {5, 3}};
+static const Layout layouts[] = {{2, 2}, {3, 2}, {3, 3}, {4, 2}, {4, 3}, {5, 3}, {5, 2}};
+/* Seeds from this one on also lose whole writes, and use the last layout, which has takeovers. */
+#define LOST_WRITES_FROM 1000000000
 
 typedef struct {
   Harness *harness;
   GRand *random;
   Layout target;
-  QfsNodeSet unfilled;    /* The new nodes that have not been in sync yet. */
   gboolean has_requested; /* The running daemon has been asked to resize. */
   char keys[SEARCH_KEYS][8];
   gsize value_bytes; /* Value number N consists of this many copies of the digit N. */
   guint victim;      /* The only node whose disk may be damaged. */
-  gboolean is_damaged;
+  gboolean is_damaged, loses_writes;
+  QfsRecord *older[SEARCH_KEYS]; /* The victim's durable rows when the round began. */
   SearchOutcomes outcomes;
   QfsRequest *change;    /* The change that has not been answered yet, or NULL. */
   guint64 until_changes; /* A run ends once the disks have changed this many times. */
@@ -93,7 +95,6 @@ static void take_answer(History *h) {
 static gboolean after_event(Harness *harness, gconstpointer data) {
   History *h = (History *)data;
   take_answer(h);
-  h->unfilled &= ~qfs_peers_in(harness->coordinator, PEER_TRUSTED);
   if (!h->has_requested && qfs_coordinator_is_serving(harness->coordinator)) {
     h->has_requested = TRUE;
     qfs_coordinator_resize(harness->coordinator, h->target.nodes, h->target.replicas);
@@ -145,13 +146,18 @@ static gboolean read_key(History *h, guint key) {
   return TRUE;
 }
 
+/* A read may show what a lost write has left (S109), so only puts are checked meanwhile. */
+static gboolean may_read_old_rows(const History *h) {
+  return h->harness->node[h->victim].disk->lost_writes > 0;
+}
+
 static void change(History *h) {
   static const SearchStepKind kinds[] = {STEP_PUT, STEP_DELETE, STEP_RENAME, STEP_RENAME};
   if (h->outcomes.is_changing || !qfs_accepts_writes(h->harness->coordinator))
     return;
   SearchStep step = {.kind = (guint8)kinds[below(h, G_N_ELEMENTS(kinds))]};
   step.key = (guint8)below(h, SEARCH_KEYS);
-  if (!search_outcomes_may_exist(&h->outcomes, step.key))
+  if (!search_outcomes_may_exist(&h->outcomes, step.key) || may_read_old_rows(h))
     step.kind = STEP_PUT;
   search_outcomes_begin_change(&h->outcomes, &step);
   g_autofree char *text = search_step_text(&step), *value = value_new(h, h->outcomes.last_value);
@@ -165,6 +171,27 @@ static void change(History *h) {
     h->change = harness_two_keys(QFS_REQUEST_RENAME, h->keys[step.key], h->keys[!step.key]);
   }
   harness_submit(h->harness, h->change);
+}
+
+/* The loss shows when the node is reopened, because it reads from its cache until then. */
+static void lose_write(History *h) {
+  MemDisk *disk = h->harness->node[h->victim].disk;
+  const guint key = below(h, SEARCH_KEYS), kind = below(h, 4);
+  if (h->change != NULL)
+    return;
+  harness_crash(h->harness, h->victim);
+  if (kind == 0 && g_tree_nnodes(disk->chunks) > 0) {
+    note(h, "== disk %u loses its last chunk", h->victim);
+    mem_disk_lose_chunk(disk, g_tree_node_value(g_tree_node_last(disk->chunks_by_seq)));
+  } else if (kind == 1 && g_tree_nnodes(disk->intents) > 0) {
+    note(h, "== disk %u loses its last intent", h->victim);
+    const MemIntent *intent = g_tree_node_value(g_tree_node_last(disk->intents));
+    mem_disk_lose_intent(disk, intent->id);
+  } else {
+    note(h, "== disk %u loses writes of %s", h->victim, h->keys[key]);
+    mem_disk_lose_write(disk, h->keys[key], kind == 2 ? NULL : h->older[key]);
+  }
+  h->is_damaged = TRUE;
 }
 
 static void damage(History *h) {
@@ -227,6 +254,11 @@ static void sync_changes(History *h) {
 
 /* Changes, a crash, damage and an outage follow each other, and each may be left out. */
 static void play_round(History *h) {
+  for (guint key = 0; key < SEARCH_KEYS; key++) {
+    const QfsRecord *row = mem_disk_durable_record(h->harness->node[h->victim].disk, h->keys[key]);
+    qfs_record_unref(h->older[key]);
+    h->older[key] = row != NULL ? qfs_record_ref(row) : NULL;
+  }
   slow_down(h);
   run_briefly(h);
   for (guint n = below(h, 3); n > 0; n--) {
@@ -238,7 +270,7 @@ static void play_round(History *h) {
   if (below(h, 3) > 0)
     crash(h);
   if (below(h, 2) > 0)
-    damage(h);
+    (h->loses_writes && below(h, 4) > 0 ? lose_write : damage)(h);
   note_disks(h);
   QfsNodeSet missing = 0;
   for (guint n = h->harness->nodes < 5 ? 1 : 2; n > 0; n--)
@@ -246,30 +278,37 @@ static void play_round(History *h) {
   set_down(h, missing & qfs_set_all(h->harness->nodes));
   if (below(h, 2) > 0) {
     rest(h, REST_US);
-    for (guint key = 0; key < SEARCH_KEYS; key++)
+    for (guint key = 0; key < SEARCH_KEYS && !may_read_old_rows(h); key++)
       read_key(h, key);
   }
 }
 
-static void replace(History *h, QfsNodeSet nodes) {
+static void replace_victim(History *h) {
   note_disks(h);
-  note(h, "== the operator replaces the nodes %x", (guint)nodes);
-  set_down(h, nodes);
-  for (; nodes != 0; nodes &= nodes - 1)
-    harness_submit_command(h->harness, (guint)__builtin_ctzll(nodes) + 1, QFS_NODE_EVICT);
+  note(h, "== the operator replaces node %u", h->victim);
+  set_down(h, QFS_NODE_BIT(h->victim));
+  harness_submit_command(h->harness, h->victim, QFS_NODE_EVICT);
   rest(h, REST_US);
   set_down(h, 0);
 }
 
+static void scrub(History *h) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
+  request->flags = QFS_SCRUB_VERIFY;
+  note(h, "== a scrub");
+  harness_wait(h->harness, request);
+  harness_run(h->harness, REST_US);
+  require(h, rest(h, PATIENCE_US) && (h->victim > h->target.nodes || !may_read_old_rows(h)),
+          "a scrub leaves a disk with lost writes");
+}
+
 static void finish(History *h) {
   set_down(h, 0);
-  if (!rest(h, PATIENCE_US) && h->is_damaged) {
-    replace(h, QFS_NODE_BIT(h->victim));
-    /* A node that is still being added looks like a second bad disk (S109). */
-    if (!rest(h, PATIENCE_US))
-      replace(h, qfs_coordinator_waits_for(h->harness->coordinator) & h->unfilled);
-  }
+  if (!rest(h, PATIENCE_US) && h->is_damaged)
+    replace_victim(h);
   require(h, rest(h, PATIENCE_US), "the resize does not end with all nodes");
+  if (h->violation == NULL && h->loses_writes)
+    scrub(h);
   for (guint key = 0; key < SEARCH_KEYS; key++)
     require(h, read_key(h, key), "a key cannot be read although all nodes are back");
   note_disks(h);
@@ -278,8 +317,10 @@ static void finish(History *h) {
 /* Returns a static description of the violation, or NULL. */
 static const char *play(guint32 seed) {
   History history = {.random = g_rand_new_with_seed(seed)}, *h = &history;
-  const Layout from = layouts[below(h, G_N_ELEMENTS(layouts))];
-  h->target = layouts[below(h, G_N_ELEMENTS(layouts))];
+  h->loses_writes = seed >= LOST_WRITES_FROM;
+  const guint n_layouts = G_N_ELEMENTS(layouts) - !h->loses_writes;
+  const Layout from = layouts[below(h, n_layouts)];
+  h->target = layouts[below(h, n_layouts)];
   h->value_bytes = below(h, 4) == 0 ? QFS_CHUNK_SIZE + 1 : 1;
   for (guint key = 0; key < SEARCH_KEYS; key++)
     g_snprintf(h->keys[key], sizeof h->keys[key], "%c%u", 'a' + key, below(h, 1000));
@@ -291,7 +332,6 @@ static const char *play(guint32 seed) {
   for (; harness->nodes < h->target.nodes; harness->nodes++)
     harness->node[harness->nodes + 1].disk = mem_disk_new(harness->nodes + 1);
   harness->config.nodes = harness->nodes;
-  h->unfilled = qfs_set_all(harness->nodes) & ~qfs_set_all(from.nodes);
   h->victim = 1 + below(h, harness->nodes);
   note(h, "== from %u/%u to %u/%u, with values of %zu bytes", from.nodes, from.replicas,
        h->target.nodes, h->target.replicas, h->value_bytes);
@@ -301,6 +341,8 @@ static const char *play(guint32 seed) {
     finish(h);
   harness_free(harness);
   g_clear_pointer(&h->change, qfs_request_free);
+  for (guint key = 0; key < SEARCH_KEYS; key++)
+    qfs_record_unref(h->older[key]);
   g_rand_free(h->random);
   return h->violation;
 }
@@ -330,13 +372,22 @@ static const struct {
 } regressions[] = {
     {"stray-row-repairs-its-replicas", 522},
     {"shrink-waits-for-the-last-intact-copy", 224541},
-    {"repair-waits-for-a-previous-replica", 154197},
+    {"repair-waits-for-a-previous-replica", 28204},
     {"chunk-is-taken-from-an-older-copy", 128866},
     {"later-write-revives-no-rename", 297244},
     {"recovery-verifies-its-only-source", 3364},
-    {"catchup-verifies-its-only-source", 10101},
+    {"catchup-verifies-its-only-source", 1000066319},
     {"unindexed-half-is-completed", 164188},
     {"unindexed-half-is-undone", 149272},
+    {"new-node-leaves-no-key-undecided", 40478},
+    {"new-node-gets-a-view-first", 876},
+    {"new-node-blocks-no-key", 1000015551},
+    {"failed-salvage-holds-no-request", 1000002782},
+    {"rollback-verifies-its-witness", 1000013753},
+    {"stand-in-keeps-a-lost-write", 1000062768},
+    {"lost-chunk-spoils-no-older-version", 1000045266},
+    {"recovery-excludes-a-node-with-lost-writes", 1000004498},
+    {"takeover-waits-for-lost-writes", 1000060947},
 };
 
 static void test_seed(gconstpointer seed) {
@@ -347,7 +398,12 @@ static void test_random(void) {
   play_seeds(setting("RESIZE_START", 1), setting("RESIZE_SEEDS", DEFAULT_SEEDS));
 }
 
+static void test_lost_writes(void) {
+  play_seeds(LOST_WRITES_FROM, DEFAULT_SEEDS);
+}
+
 void directed_resize_histories_add(void) {
+  harness_add("/resize-histories/lost-writes", test_lost_writes);
   harness_add("/resize-histories/random", test_random);
   for (guint i = 0; i < G_N_ELEMENTS(regressions); i++) {
     g_autofree char *path = g_strconcat("/resize-histories/", regressions[i].name, NULL);

@@ -1,0 +1,55 @@
+/* lost_writes.c - excludes a node that has lost writes while it is an only source; see
+ * lost_writes.h. */
+#include "cluster/embedded/membership/lost_writes.h"
+#include "cluster/embedded/core/core.h"
+
+void qfs_lost_writes_check(QfsCoordinator *c, QfsNodeSet nodes, QfsRpcDone done, gpointer data) {
+  QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
+  QfsMessage *message = qfs_message_new(QFS_MESSAGE_PING, peer->index);
+  message->is_only_source = TRUE;
+  qfs_rpc_send(c, peer, message, done, data);
+}
+
+void qfs_lost_writes_note(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
+  if (!reply->has_lost_writes || peer->has_lost_writes)
+    return;
+  peer->has_lost_writes = TRUE;
+  qfs_log(c, G_LOG_LEVEL_WARNING,
+          "node %u: its disk has lost writes; a scrub compares it with the other nodes as soon as "
+          "all of them are up",
+          peer->index);
+}
+
+QfsNodeSet qfs_lost_writes_nodes(const QfsCoordinator *c) {
+  QfsNodeSet nodes = 0;
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (c->peer[i].has_lost_writes)
+      nodes |= QFS_NODE_BIT(i);
+  return nodes & c->view.in_sync;
+}
+
+gboolean qfs_lost_writes_are_elsewhere(const QfsCoordinator *c, QfsNodeSet nodes) {
+  for (QfsNodeSet rest = c->view.base & ~nodes; rest != 0; rest &= rest - 1) {
+    const QfsPeer *other = &c->peer[__builtin_ctzll(rest) + 1];
+    if (other->evicted || other->rebuild || other->has_lost_writes)
+      return FALSE;
+  }
+  return qfs_set_size(nodes) == 1 && qfs_replicas(c) > 1;
+}
+
+gboolean qfs_accept_only_source(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
+  if (!reply->has_lost_writes || !qfs_lost_writes_are_elsewhere(c, QFS_NODE_BIT(peer->index)))
+    return TRUE;
+  peer->is_excluded = TRUE;
+  qfs_peer_fail(
+      c, peer,
+      "its disk has lost writes; bring all other nodes back, and replace this one only if "
+      "the store still waits for it then",
+      FALSE);
+  return FALSE;
+}
+
+gboolean qfs_stays_excluded(const QfsCoordinator *c, const QfsPeer *peer) {
+  return peer->is_excluded && !qfs_accepts_writes(c) &&
+         qfs_lost_writes_are_elsewhere(c, QFS_NODE_BIT(peer->index));
+}

@@ -1,0 +1,33 @@
+/* lost_writes.h - keeps a node whose disk has lost writes from being the only source of any data.
+ *
+ * A disk that loses the same write in a table and in all its indexes leaves a valid database. Only
+ * the row sums in its metadata show the loss (storage/sqlite/verify.h), and they do not say which
+ * rows it affects. If other nodes caught up from that disk alone, they would later outvote the
+ * intact copies.
+ *
+ * Such a node is therefore *excluded* when it would be an only source. It counts as down until the
+ * store accepts writes without it, and then catches up. Nothing is deleted from it. Once all nodes
+ * are back, a scrub repairs its rows and corrects its sums (repair/scrub.c).
+ *
+ * If a second disk is bad or evicted, or keys have only one replica, waiting may never bring a better
+ * copy, so the node is used as it is.
+ *
+ * All functions run inside a coordinator event and never block. */
+#pragma once
+
+#include "cluster/embedded/membership/node_rpc.h"
+
+/* Asks the lowest of `nodes`, which must be responding, whether it has lost writes. `done` receives
+ * the reply as from qfs_rpc_send(). */
+void qfs_lost_writes_check(QfsCoordinator *c, QfsNodeSet nodes, QfsRpcDone done, gpointer data);
+/* Records and logs that the node has lost writes, if its successful `reply` says so. */
+void qfs_lost_writes_note(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
+/* Returns the in-sync nodes that are known to have lost writes. */
+QfsNodeSet qfs_lost_writes_nodes(const QfsCoordinator *c);
+/* Returns TRUE if `nodes` is a single node, and other nodes must have what it has lost. */
+gboolean qfs_lost_writes_are_elsewhere(const QfsCoordinator *c, QfsNodeSet nodes);
+/* Called with a successful reply that is about to be used as an only source. Returns FALSE if the
+ * node has been excluded instead, which has the effects of qfs_peer_fail(). */
+gboolean qfs_accept_only_source(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
+/* Returns TRUE if the node has been excluded and must not be restarted yet. */
+gboolean qfs_stays_excluded(const QfsCoordinator *c, const QfsPeer *peer);
