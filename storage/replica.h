@@ -316,9 +316,11 @@ typedef struct {
                           guint64 *out_chunks, GError **error);
   /* Fails with QFS_REPLICA_ERROR_CORRUPT if a lost write of a page hides rows from record_scan or
    * chunk_scan. *out_has_lost_writes is TRUE if the database is consistent, but its
-   * rows are not those that were stored. Reads whole indexes, at most once a minute. Must be called
-   * on a writer. */
-  gboolean (*verify_scans)(QfsReplica *self, gboolean *out_has_lost_writes, GError **error);
+   * rows are not those that were stored. Reads two whole indexes, or with is_thorough the whole
+   * database, which also finds every other outdated page. The result for a large database is reused for
+   * a minute. Must be called on a writer. */
+  gboolean (*verify_scans)(QfsReplica *self, gboolean is_thorough, gboolean *out_has_lost_writes,
+                           GError **error);
   /* Works like record_scan, but returns only tombstones. */
   gboolean (*tombstone_scan)(QfsReplica *self, guint64 after_seq, const char *after_key,
                              guint limit, GPtrArray *out, gboolean *out_more, GError **error);
@@ -416,7 +418,8 @@ typedef struct {
    * NULL if there is no such transaction. */
   gboolean (*intent_get)(QfsReplica *self, guint64 id, GPtrArray **out_records, GError **error);
   gboolean (*intent_remove)(QfsReplica *self, guint64 id, GError **error);
-  /* On a writer, fails with QFS_REPLICA_ERROR_CORRUPT if a lost write hides or restores an intent. */
+  /* On a writer, fails with QFS_REPLICA_ERROR_CORRUPT if a lost write hides or restores an intent,
+   * unless keys have only one replica. */
   gboolean (*intent_list)(QfsReplica *self, GArray *out_ids /* array of guint64 */, GError **error);
 
   /* Deletes all of the replica's data as part of the open transaction. Only the node's metadata

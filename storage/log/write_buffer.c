@@ -455,8 +455,9 @@ static gboolean count_after(QfsReplica *replica, guint64 after_seq, guint64 *out
                             guint64 *out_chunks, GError **error) {
   READ_THROUGH(count_after, after_seq, out_records, out_chunks, error);
 }
-static gboolean verify_scans(QfsReplica *replica, gboolean *out_has_lost_writes, GError **error) {
-  READ_THROUGH(verify_scans, out_has_lost_writes, error);
+static gboolean verify_scans(QfsReplica *replica, gboolean is_thorough,
+                             gboolean *out_has_lost_writes, GError **error) {
+  READ_THROUGH(verify_scans, is_thorough, out_has_lost_writes, error);
 }
 static gboolean tombstone_scan(QfsReplica *replica, guint64 after_seq, const char *after_key,
                                guint limit, GPtrArray *out, gboolean *out_more, GError **error) {

@@ -154,7 +154,7 @@ typedef struct {
    * SQLite's virtual machine. */
   guint64 work, work_max;
   /* The result of qfs_verify_scans, and the monotonic time until which it is reused. */
-  gboolean has_lost_writes;
+  gboolean has_lost_writes, was_verified_thoroughly;
   gint64 scans_verified_until_us;
   QfsShmState shm_state;     /* State of the WAL index. */
   guint shm_hits;            /* Value of qfs_shm_guard_hits when shm_state was last updated. */

@@ -16,7 +16,8 @@
 /* Reading a large index can make the node seem slow, which restarts the catch-up that asked for it.
  * The result therefore stays valid for this long. */
 #define SCANS_VERIFIED_US (60 * G_USEC_PER_SEC)
-#define COUNT_KEYS "SELECT count(*) FROM record INDEXED BY sqlite_autoindex_record_1"
+/* An intact database with up to this many rows is checked each time, which takes milliseconds. */
+#define SMALL_ROWS 2000
 
 /* ---- The row sums ---- */
 
@@ -174,30 +175,33 @@ gboolean qfs_verify_correct_sums(QfsReplica *replica, GError **error) {
   return TRUE;
 }
 
-/* ---- The quick check ---- */
+/* ---- The check on the writer's thread ---- */
 
-/* The far slower integrity check runs only after a difference, to see whether a salvage can help. */
-static gboolean check_indexes(QfsConnection *connection, GError **error) {
+/* After a difference, the far slower integrity check shows whether a salvage can help. */
+static gboolean check_indexes(QfsConnection *connection, gboolean is_thorough, GError **error) {
   const QfsCounters *stored = &connection->counters;
   const guint64 rows = stored->record_sum.rows + stored->chunk_sum.rows;
   QfsSumErrors errors;
-  gint64 keys;
-  if (!measure_sums(connection, stored, rows, &errors, error) ||
-      !qfs_connection_number(connection, COUNT_KEYS, &keys, error))
+  connection->scans_verified_until_us = 0;
+  if (!measure_sums(connection, stored, rows, &errors, error))
     return FALSE;
-  connection->has_lost_writes = has_errors(&errors) || (guint64)keys != stored->record_sum.rows;
-  if (connection->has_lost_writes && !qfs_connection_check_integrity(connection, error))
+  connection->has_lost_writes = has_errors(&errors);
+  connection->was_verified_thoroughly = is_thorough || connection->has_lost_writes;
+  if (connection->was_verified_thoroughly && !qfs_connection_check_integrity(connection, error))
     return FALSE;
-  connection->scans_verified_until_us = g_get_monotonic_time() + SCANS_VERIFIED_US;
+  if (rows > SMALL_ROWS || connection->has_lost_writes)
+    connection->scans_verified_until_us = g_get_monotonic_time() + SCANS_VERIFIED_US;
   return TRUE;
 }
 
-gboolean qfs_verify_scans(QfsReplica *replica, gboolean *out_has_lost_writes, GError **error) {
+gboolean qfs_verify_scans(QfsReplica *replica, gboolean is_thorough, gboolean *out_has_lost_writes,
+                          GError **error) {
   QfsConnection *connection = qfs_connection(replica);
   const guint64 work_max = connection->work_max;
   connection->work_max = G_MAXUINT64;
-  const gboolean ok = g_get_monotonic_time() < connection->scans_verified_until_us ||
-                      check_indexes(connection, error);
+  const gboolean is_known = g_get_monotonic_time() < connection->scans_verified_until_us &&
+                            (connection->was_verified_thoroughly || !is_thorough);
+  const gboolean ok = is_known || check_indexes(connection, is_thorough, error);
   connection->work_max = work_max;
   if (ok)
     *out_has_lost_writes = connection->has_lost_writes;

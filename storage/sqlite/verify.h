@@ -22,7 +22,8 @@
 /* These functions implement verify, verify_scans and correct_sums of QfsReplicaOps. */
 gboolean qfs_verify_step(QfsReplica *replica, gboolean *out_done, gboolean *out_has_lost_writes,
                          GError **error);
-gboolean qfs_verify_scans(QfsReplica *replica, gboolean *out_has_lost_writes, GError **error);
+gboolean qfs_verify_scans(QfsReplica *replica, gboolean is_thorough, gboolean *out_has_lost_writes,
+                          GError **error);
 gboolean qfs_verify_correct_sums(QfsReplica *replica, GError **error);
 /* Cancels a running check and forgets all results. Must be called when the sums are replaced. */
 void qfs_verify_forget(QfsConnection *connection);

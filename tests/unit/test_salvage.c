@@ -456,7 +456,7 @@ static void outdated_table_and_index_are_refused(Fixture *f, gconstpointer data)
 
 static gboolean has_lost_writes(QfsReplica *replica) {
   gboolean result;
-  g_assert_true(replica->ops->verify_scans(replica, &result, NULL));
+  g_assert_true(replica->ops->verify_scans(replica, FALSE, &result, NULL));
   return result;
 }
 
@@ -487,6 +487,35 @@ static void sums_show_lost_writes_until_corrected(Fixture *f, gconstpointer data
     fixture_close(f);
     salvage(f, NULL);
   }
+}
+
+static void thorough_check_finds_each_outdated_tree(Fixture *f, gconstpointer data) {
+  static const char *const trees[] = {"record", "record_seq", "sqlite_autoindex_record_1"};
+  for (guint i = 0; i < G_N_ELEMENTS(trees); i++) {
+    g_autofree guint8 *bytes = copy_sample();
+    g_autoptr(GError) error = NULL;
+    for (guint number = 1; number <= sample.earlier.pages; number++)
+      if (is_in(number, trees[i]))
+        memcpy(page_of(bytes, number), page_of(sample.earlier.bytes, number), PAGE);
+    install(f, bytes);
+    fixture_open(f);
+    g_assert_false(f->replica->ops->verify_scans(f->replica, TRUE, &(gboolean){FALSE}, &error));
+    g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+    fixture_close(f);
+  }
+}
+
+static void only_replica_survives_a_lost_intent(Fixture *f, gconstpointer data) {
+  g_autoptr(GArray) ids = g_array_new(FALSE, FALSE, sizeof(guint64));
+  QfsNodeMeta meta = sample.meta;
+  install(f, sample.image.bytes);
+  raw_sql(f, "DELETE FROM intent");
+  fixture_open(f);
+  meta.view.replicas = 1;
+  store_meta(f->replica, &meta);
+  g_assert_true(f->replica->ops->intent_list(f->replica, ids, NULL));
+  store_meta(f->replica, &sample.meta);
+  g_assert_false(f->replica->ops->intent_list(f->replica, ids, NULL));
 }
 
 static void lost_intent_is_noticed(Fixture *f, gconstpointer data) {
@@ -1265,6 +1294,8 @@ int main(int argc, char **argv) {
   add("outdated-index-is-not-taken-for-a-corrupt-row", 0,
       outdated_index_is_not_taken_for_a_corrupt_row);
   add("sums-show-lost-writes-until-corrected", 0, sums_show_lost_writes_until_corrected);
+  add("thorough-check-finds-each-outdated-tree", 0, thorough_check_finds_each_outdated_tree);
+  add("only-replica-survives-a-lost-intent", 0, only_replica_survives_a_lost_intent);
   add("lost-intent-is-noticed", 0, lost_intent_is_noticed);
   add("interior-pages-cost-no-row", 0, interior_pages_cost_no_row);
   add("interior-page-without-pointer-map", 0, interior_page_without_pointer_map);

@@ -3,10 +3,12 @@
 #include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/core/core.h"
 
-void qfs_lost_writes_check(QfsCoordinator *c, QfsNodeSet nodes, QfsRpcDone done, gpointer data) {
+void qfs_lost_writes_check(QfsCoordinator *c, QfsNodeSet nodes, gboolean is_disputed,
+                           QfsRpcDone done, gpointer data) {
   QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_PING, peer->index);
   message->is_only_source = TRUE;
+  message->is_disputed = is_disputed;
   qfs_rpc_send(c, peer, message, done, data);
 }
 
@@ -52,4 +54,22 @@ gboolean qfs_accept_only_source(QfsCoordinator *c, QfsPeer *peer, const QfsMessa
 gboolean qfs_stays_excluded(const QfsCoordinator *c, const QfsPeer *peer) {
   return peer->is_excluded && !qfs_accepts_writes(c) &&
          qfs_lost_writes_are_elsewhere(c, QFS_NODE_BIT(peer->index));
+}
+
+/* A check blocks its node, so it begins with those that are more likely to be at fault. */
+QfsNodeSet qfs_dispute_unchecked(const QfsCoordinator *c, const QfsDispute *dispute,
+                                 QfsNodeSet single, QfsNodeSet others) {
+  if ((others & (dispute->with_lost_writes | qfs_lost_writes_nodes(c))) != 0)
+    return 0;
+  return ((others & ~dispute->checked) != 0 ? others : single) & ~dispute->checked;
+}
+
+void qfs_dispute_note(QfsDispute *dispute, guint node, gboolean has_lost_writes) {
+  dispute->checked |= QFS_NODE_BIT(node);
+  if (has_lost_writes)
+    dispute->with_lost_writes |= QFS_NODE_BIT(node);
+}
+
+gboolean qfs_dispute_rejects(const QfsDispute *dispute, QfsNodeSet single, QfsNodeSet others) {
+  return (others & ~dispute->checked) == 0 && dispute->with_lost_writes == single;
 }

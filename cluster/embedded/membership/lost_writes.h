@@ -18,8 +18,9 @@
 #include "cluster/embedded/membership/node_rpc.h"
 
 /* Asks the lowest of `nodes`, which must be responding, whether it has lost writes. `done` receives
- * the reply as from qfs_rpc_send(). */
-void qfs_lost_writes_check(QfsCoordinator *c, QfsNodeSet nodes, QfsRpcDone done, gpointer data);
+ * the reply as from qfs_rpc_send(). For is_disputed, see QfsMessage. */
+void qfs_lost_writes_check(QfsCoordinator *c, QfsNodeSet nodes, gboolean is_disputed,
+                           QfsRpcDone done, gpointer data);
 /* Records and logs that the node has lost writes, if its successful `reply` says so. */
 void qfs_lost_writes_note(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
 /* Returns the in-sync nodes that are known to have lost writes. */
@@ -31,3 +32,19 @@ gboolean qfs_lost_writes_are_elsewhere(const QfsCoordinator *c, QfsNodeSet nodes
 gboolean qfs_accept_only_source(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);
 /* Returns TRUE if the node has been excluded and must not be restarted yet. */
 gboolean qfs_stays_excluded(const QfsCoordinator *c, const QfsPeer *peer);
+
+/* A durable version has been on all its replicas. If only one has it now, either the others have lost
+ * its write, or that one has lost its removal. The version is invalid only if its disk is shown to
+ * have lost writes and the others to be intact. A zeroed struct is a new dispute. */
+typedef struct {
+  QfsNodeSet checked, with_lost_writes;
+} QfsDispute;
+
+/* Returns the nodes to check next, or 0 if the dispute is decided. `single` has the version, and
+ * `others` contradict it. */
+QfsNodeSet qfs_dispute_unchecked(const QfsCoordinator *c, const QfsDispute *dispute,
+                                 QfsNodeSet single, QfsNodeSet others);
+/* Records the result of a check of `node`. */
+void qfs_dispute_note(QfsDispute *dispute, guint node, gboolean has_lost_writes);
+/* Returns TRUE if the version on `single` is invalid. */
+gboolean qfs_dispute_rejects(const QfsDispute *dispute, QfsNodeSet single, QfsNodeSet others);

@@ -157,7 +157,7 @@ gboolean qfs_view_set_hides(const QfsCoordinator *c, guint i, const guint64 *has
                     evicted);
 }
 
-QfsNodeSet qfs_view_holders(const QfsCoordinator *c) {
+QfsNodeSet qfs_view_data_nodes(const QfsCoordinator *c) {
   QfsNodeSet nodes = c->view.base | c->view.in_sync;
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
     nodes |= c->view.non_durable[i].nodes;
@@ -170,7 +170,7 @@ QfsNodeSet qfs_view_holders(const QfsCoordinator *c) {
 QfsViewSet qfs_view_non_durable_set(const QfsCoordinator *c, guint i) {
   QfsViewSet set = c->view.non_durable[i];
   if (set.nodes == 0)
-    set.nodes = qfs_set_all(c->n_peers) & qfs_view_holders(c);
+    set.nodes = qfs_set_all(c->n_peers) & qfs_view_data_nodes(c);
   return set;
 }
 
@@ -505,9 +505,15 @@ static void mark_strays(QfsCoordinator *c, QfsView *view) {
   }
 }
 
+gboolean qfs_view_awaits_departed_node(const QfsCoordinator *c) {
+  return (c->undecided.awaited & ~qfs_view_all(c)) != 0;
+}
+
 /* Removes from `view` the earlier in-sync sets, once all writes made under them are durable. */
 static void drop_sets(QfsCoordinator *c, QfsView *view) {
   if (qfs_has_blocked_keys(c) || c->recovery != NULL || !c->views.is_proven)
+    return;
+  if (qfs_view_awaits_departed_node(c))
     return;
   const gboolean all = qfs_all_writes_durable(c);
   if (!all && c->durable_mark < c->views.set_after)
@@ -595,7 +601,7 @@ static QfsNodeSet ready_nodes(QfsCoordinator *c) {
 /* Returns TRUE if a new cluster view must be stored although the in-sync set is unchanged. */
 static gboolean needs_new_view(QfsCoordinator *c) {
   gboolean fold = (c->view.n_non_durable_sets > 1 || c->view.n_partial_starts > 0) &&
-                  !qfs_has_blocked_keys(c) &&
+                  !qfs_has_blocked_keys(c) && !qfs_view_awaits_departed_node(c) &&
                   (qfs_all_writes_durable(c) || c->durable_mark >= c->views.set_after);
   if (c->closing)
     return fold;

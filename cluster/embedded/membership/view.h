@@ -87,9 +87,12 @@ gboolean qfs_is_blocked(const QfsCoordinator *c, guint64 hash);
 QfsNodeSet qfs_view_blocking_nodes(const QfsCoordinator *c);
 /* Returns the nodes that may have, or may have lost, a needed copy of a write. A node that is still
  * being added is not among them, because it has counted for no write quorum. */
-QfsNodeSet qfs_view_holders(const QfsCoordinator *c);
+QfsNodeSet qfs_view_data_nodes(const QfsCoordinator *c);
+/* Returns TRUE if an undecided key awaits a node that a shrink has removed. The earlier in-sync sets
+ * must then stay in the view, because only they keep that node's replica from being deleted. */
+gboolean qfs_view_awaits_departed_node(const QfsCoordinator *c);
 /* Returns entry `i` of the list of in-sync sets whose writes may not be durable yet. If the list
- * overflowed, the overflow entry is returned as qfs_view_holders(). */
+ * overflowed, the overflow entry is returned as qfs_view_data_nodes(). */
 QfsViewSet qfs_view_non_durable_set(const QfsCoordinator *c, guint i);
 /* Returns TRUE if a recovery that has read only the nodes in `seen` may have missed a version
  * acknowledged under the in-sync set c->view.non_durable[i]. `hash` selects one key, and NULL

@@ -239,8 +239,9 @@ static gboolean serve_one(QfsNode *node, const QfsMessage *request, QfsMessage *
                 "an earlier write failed because the disk was full");
     return FALSE;
   }
-  if (request->is_only_source &&
-      !node->replica->ops->verify_scans(node->replica, &reply->has_lost_writes, error))
+  if ((request->is_only_source || request->is_disputed) &&
+      !node->replica->ops->verify_scans(node->replica, request->is_disputed,
+                                        &reply->has_lost_writes, error))
     return FALSE;
   if (brings_data(request) && !has_space(node, request, error))
     return FALSE;

@@ -253,6 +253,7 @@ typedef struct {
   /* TRUE if no other node may be able to confirm this one's rows, so that it must first check itself
    * for lost writes (verify_scans in storage/replica.h). */
   gboolean is_only_source;
+  gboolean is_disputed; /* Likewise, but thoroughly, because its row contradicts another replica. */
 
   /* ---- The outcome, in a reply ---- */
   QfsStatus status; /* QFS_OK, QFS_STALE (outdated epoch), QFS_BUSY, QFS_IO or QFS_NO_SPACE. */
@@ -260,7 +261,7 @@ typedef struct {
   /* TRUE if the request was sent more than once, so an earlier copy may have succeeded. */
   gboolean repeated;
   gboolean corrupt;         /* With QFS_IO: the node's stored data is corrupt. */
-  gboolean has_lost_writes; /* The result of is_only_source or of VERIFY_PAGES. */
+  gboolean has_lost_writes; /* The result of those checks or of VERIFY_PAGES. */
   /* With QFS_IO: the corrupt row if only one is affected. The request then changed nothing. */
   QfsBadRow *bad;
   QfsReplicaStats stats; /* With QFS_NO_SPACE, and where the type says so. */

@@ -4,11 +4,11 @@
  * Otherwise it is read from one in-sync replica and confirmed by a second, because a write that a
  * disk has lost leaves a valid old page, which hides a row or shows an older one. If the two
  * disagree, the remaining replicas are asked too and the key is repaired. The newest row wins,
- * unless most replicas have no row although it is durable: it has then survived its own deletion. If one
- * replica has it and one does not, it wins unless only its disk has lost writes, as in repair.c.
+ * unless most replicas have no row although it is durable: it has then survived its own deletion. A
+ * durable row on a single replica is judged by the state of the disks (membership/lost_writes.h).
  *
  * One answer suffices if no other replica is available, or for a get if the others are late. Such
- * a result is not cached.
+ * a result is not cached, and no change of a file builds on it if that disk has lost writes.
  *
  * The key's change counter is compared before and after the reads. If it has changed, they are
  * repeated, so that the result was the newest acknowledged version at some point during the call.
@@ -33,10 +33,10 @@ typedef struct {
   guint64 epoch;        /* Epoch of the cluster view under which the fetch began. */
   QfsNodeSet read_at;   /* Nodes that have reported the key's row or its absence. */
   QfsRecord *newest;    /* The newest of those rows, or NULL. */
+  QfsNodeSet newest_at; /* The nodes that have that row. */
+  QfsDispute dispute;
   QfsNodeSet failed;    /* Nodes whose read failed and that are not asked again. */
-  QfsNodeSet absent_at; /* The nodes in `read_at` that have no row. */
-  /* The nodes that have been checked for lost writes after a tie, and those that have some. */
-  QfsNodeSet verified, with_lost_writes;
+  guint n_absent;       /* Number of nodes in `read_at` that have no row. */
   gboolean is_disputed; /* The nodes in `read_at` disagree. */
   guint64 durable_mark; /* The durable mark when the first of them was asked. */
   guint tries;
@@ -107,8 +107,8 @@ gboolean qfs_read_contradicts(const QfsRead *read) {
 }
 
 static void forget_answers(Fetch *fetch) {
-  fetch->read_at = 0;
-  fetch->absent_at = 0;
+  fetch->read_at = fetch->newest_at = 0;
+  fetch->n_absent = 0;
   fetch->is_disputed = FALSE;
   g_clear_pointer(&fetch->newest, qfs_record_unref);
 }
@@ -128,44 +128,79 @@ static gboolean is_confirmed(const QfsCoordinator *c, const Fetch *fetch) {
   return qfs_set_size(fetch->read_at) >= needed;
 }
 
-static gboolean disputes_durable_row(const QfsCoordinator *c, const Fetch *fetch) {
-  return fetch->is_disputed && fetch->epoch == c->view.epoch &&
-         fetch->newest->seq <= fetch->durable_mark;
-}
-
-static gboolean is_tie(const QfsCoordinator *c, const Fetch *fetch) {
-  return disputes_durable_row(c, fetch) && qfs_set_size(fetch->read_at) == 2 &&
-         fetch->absent_at != 0;
-}
-
 /* Returns TRUE if the newest row remains from a deleted key whose tombstone has been collected. A
  * durable row has been on every replica, so a repair removes it if most of them lack it. */
 static gboolean is_resurrected(const QfsCoordinator *c, const Fetch *fetch) {
-  if (is_tie(c, fetch))
-    return fetch->with_lost_writes == (fetch->read_at & ~fetch->absent_at);
-  return disputes_durable_row(c, fetch) && qfs_set_size(fetch->absent_at) * 2 > qfs_replicas(c);
+  return fetch->is_disputed && fetch->epoch == c->view.epoch &&
+         fetch->newest->seq <= fetch->durable_mark && fetch->n_absent * 2 > qfs_replicas(c);
 }
 
-static void replica_verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+static void replica_checked(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   Fetch *fetch = data;
-  fetch->verified |= QFS_NODE_BIT(peer->index);
-  if (reply != NULL && qfs_peer_reply_ok(c, peer, reply) && reply->has_lost_writes)
-    fetch->with_lost_writes |= QFS_NODE_BIT(peer->index);
+  if (reply == NULL || !qfs_peer_reply_ok(c, peer, reply)) {
+    fetch->failed |= QFS_NODE_BIT(peer->index);
+    forget_answers(fetch);
+    fetch_step(c, fetch);
+    return;
+  }
+  peer->checked_us = c->env->now_us(c->env);
+  if (fetch->is_disputed)
+    qfs_dispute_note(&fetch->dispute, peer->index, reply->has_lost_writes);
   fetch_again(c, fetch);
+}
+
+static void check_replica(QfsCoordinator *c, Fetch *fetch, QfsNodeSet nodes) {
+  if ((nodes & ~qfs_peers_in(c, PEER_TRUSTED)) != 0)
+    fetch_again(c, fetch);
+  else
+    qfs_lost_writes_check(c, nodes, fetch->is_disputed, replica_checked, fetch);
+}
+
+/* Returns FALSE if the newest row stands. Otherwise the fetch continues, with a check of a disk or
+ * without that row. */
+static gboolean challenge_single_copy(QfsCoordinator *c, Fetch *fetch) {
+  const QfsNodeSet single = fetch->newest_at, others = fetch->read_at & ~single;
+  if (!fetch->is_disputed || fetch->newest->seq > fetch->durable_mark || qfs_set_size(single) != 1)
+    return FALSE;
+  const QfsNodeSet unchecked = qfs_dispute_unchecked(c, &fetch->dispute, single, others);
+  if (unchecked != 0) {
+    check_replica(c, fetch, unchecked);
+  } else if (qfs_dispute_rejects(&fetch->dispute, single, others)) {
+    fetch->failed |= single;
+    forget_answers(fetch);
+    fetch_step(c, fetch);
+  } else {
+    return FALSE;
+  }
+  return TRUE;
+}
+
+/* A change of an outdated row would replace the lost version, or free chunks that a renamed file now
+ * owns. Returns FALSE if the row may be used. Otherwise the fetch fails, or continues with a check
+ * of the only replica, which is made once per outage. */
+static gboolean challenge_only_source(QfsCoordinator *c, Fetch *fetch) {
+  if (fetch->kind != FETCH_CONFIRMED || !qfs_record_exists(fetch->newest) ||
+      fetch->newest->kind == QFS_KIND_DIRECTORY || qfs_key_is_history(fetch->key) ||
+      fetch->read_at != qfs_readable(c, fetch->hash) ||
+      !qfs_lost_writes_are_elsewhere(c, fetch->read_at))
+    return FALSE;
+  const QfsPeer *peer = &c->peer[__builtin_ctzll(fetch->read_at) + 1];
+  if (peer->has_lost_writes)
+    fetch_unknown(c, fetch);
+  else if (peer->checked_us < MAX(c->views.changed_us, peer->trusted_since_us))
+    check_replica(c, fetch, fetch->read_at);
+  else
+    return FALSE;
+  return TRUE;
 }
 
 /* Ends the fetch with the answers received so far, of which there is at least one. */
 static void fetch_decide(QfsCoordinator *c, Fetch *fetch) {
-  if (is_tie(c, fetch) && (fetch->read_at & ~fetch->verified) != 0) {
-    if ((fetch->read_at & ~qfs_peers_in(c, PEER_TRUSTED)) != 0)
-      fetch_again(c, fetch);
-    else
-      qfs_lost_writes_check(c, fetch->read_at & ~fetch->verified, replica_verified, fetch);
-    return;
-  }
   QfsRecord *record = is_resurrected(c, fetch) ? NULL : fetch->newest;
   if (fetch->is_disputed)
     QFS_ANNOUNCE(replicas_differ, c, fetch->key);
+  if (record != NULL && (challenge_single_copy(c, fetch) || challenge_only_source(c, fetch)))
+    return;
   if (fetch->kind != FETCH_ANY && fetch->epoch == c->view.epoch && is_confirmed(c, fetch)) {
     if (record != NULL)
       qfs_record_cache_note(c, record);
@@ -181,9 +216,12 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
     if (qfs_record_compare(read->record, fetch->newest) > 0) {
       qfs_record_unref(fetch->newest);
       fetch->newest = qfs_record_ref(read->record);
+      fetch->newest_at = 0;
     }
+    if (qfs_record_compare(read->record, fetch->newest) == 0)
+      fetch->newest_at |= QFS_NODE_BIT(read->node);
     fetch->read_at |= QFS_NODE_BIT(read->node);
-    fetch->absent_at |= read->record == NULL ? QFS_NODE_BIT(read->node) : 0;
+    fetch->n_absent += read->record == NULL;
     fetch->is_disputed |= qfs_read_contradicts(read);
   } else if (!read->is_late) {
     fetch->failed |= qfs_read_bit(read);

@@ -288,7 +288,7 @@ static gboolean verify_witness(QfsCoordinator *c, QfsCatchup *u, const char *key
   const QfsNodeSet readable = qfs_readable(c, qfs_key_hash(key));
   const QfsNodeSet rest = (readable != 0 ? readable : qfs_peers_intact(c)) & ~u->verified;
   if (rest != 0)
-    qfs_lost_writes_check(c, rest, witness_verified, ticket_new(u));
+    qfs_lost_writes_check(c, rest, FALSE, witness_verified, ticket_new(u));
   return rest != 0;
 }
 

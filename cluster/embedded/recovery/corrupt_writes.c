@@ -306,7 +306,7 @@ static Evidence evidence_new(const QfsCoordinator *c, const Doubt *doubt) {
   const guint base = qfs_set_size(c->view.base);
   const guint always_in_sync = MIN(qfs_set_size(r->members), base - MIN(base, replicas) + 1);
   guint copies = MAX(MIN(always_in_sync, replicas), qfs_write_quorum(replicas));
-  evidence.unread = evidence.has_durable ? 0 : qfs_view_all(c) & qfs_view_holders(c);
+  evidence.unread = evidence.has_durable ? 0 : qfs_view_all(c) & qfs_view_data_nodes(c);
   for (guint i = 0; i < c->view.n_non_durable_sets; i++) {
     const QfsViewSet set = qfs_view_non_durable_set(c, i);
     if (qfs_view_set_hides(c, i, &hash, witnesses, 0)) {

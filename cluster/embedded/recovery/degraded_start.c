@@ -65,9 +65,9 @@ static gboolean is_provisional(const QfsCoordinator *c) {
 
 /* Returns TRUE if too few nodes respond, apart from those that are being added (rule DS5). */
 static gboolean awaits_filled_nodes(const QfsCoordinator *c) {
-  const QfsNodeSet holders = qfs_view_holders(c),
-                   present = holders & (qfs_peers_alive(c) | qfs_evicted(c));
-  return (qfs_view_all(c) & ~holders) != 0 && (c->view.base & ~present) != 0 &&
+  const QfsNodeSet filled = qfs_view_data_nodes(c),
+                   present = filled & (qfs_peers_alive(c) | qfs_evicted(c));
+  return (qfs_view_all(c) & ~filled) != 0 && (c->view.base & ~present) != 0 &&
          qfs_set_size(present) < qfs_write_quorum(qfs_replicas(c));
 }
 

@@ -47,6 +47,7 @@ void qfs_recovery_init_rows(QfsRecovery *r) {
   r->records =
       g_hash_table_new_full(qfs_str_hash, g_str_equal, NULL, (GDestroyNotify)qfs_record_unref);
   r->winners = g_hash_table_new(qfs_object_id_hash, qfs_object_id_equal);
+  r->large_writes = g_hash_table_new(NULL, NULL);
   r->chunks = g_hash_table_new_full(found_hash, found_equal, g_free, NULL);
 }
 
@@ -70,6 +71,30 @@ static void note_winner(QfsRecovery *r, QfsRecord *record) {
     g_hash_table_replace(r->winners, &record->object, record);
 }
 
+static QfsNodeSet nodes_with_write(const QfsRecovery *r, const QfsRecord *record) {
+  return GPOINTER_TO_SIZE(g_hash_table_lookup(r->large_writes, GSIZE_TO_POINTER(record->birth)));
+}
+
+static void note_large_write(QfsRecovery *r, guint node, const QfsRecord *record) {
+  r->with_chunks |= QFS_NODE_BIT(node);
+  g_hash_table_insert(r->large_writes, GSIZE_TO_POINTER(record->birth),
+                      GSIZE_TO_POINTER(nodes_with_write(r, record) | QFS_NODE_BIT(node)));
+}
+
+static gboolean has_acknowledged_chunks(const QfsRecovery *r, const QfsRecord *record) {
+  return qfs_key_is_history(record->key) || qfs_record_is_moved(record) ||
+         qfs_recovery_is_intended(r, record);
+}
+
+/* Returns TRUE if the only copy of a recent write is on a disk that has lost writes. After a power
+ * failure no other node may have its chunks, so it must not replace an intact version. */
+static gboolean may_lack_chunks(const QfsCoordinator *c, const QfsRecord *record) {
+  const QfsNodeSet nodes = nodes_with_write(c->recovery, record);
+  return qfs_set_size(nodes) == 1 && c->peer[__builtin_ctzll(nodes) + 1].has_lost_writes &&
+         qfs_lost_writes_are_elsewhere(c, nodes) && record->seq == record->birth &&
+         record->seq > c->durable_mark && !has_acknowledged_chunks(c->recovery, record);
+}
+
 void qfs_recovery_everything_found(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
   GHashTableIter iter;
@@ -85,6 +110,8 @@ void qfs_recovery_everything_found(QfsCoordinator *c) {
     QfsRecord *record = value;
     g_ptr_array_add(r->todo_records, qfs_record_ref(record));
     note_winner(r, record);
+    if (may_lack_chunks(c, record))
+      qfs_recovery_note_corrupt_version(r, record);
   }
   r->todo_chunks = g_ptr_array_new();
   g_hash_table_iter_init(&iter, r->chunks);
@@ -101,7 +128,7 @@ void qfs_recovery_everything_found(QfsCoordinator *c) {
 
 static void chunks_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree QfsRecoveryStep *step = data;
-  if (!qfs_recovery_reply_ok(c, peer, reply, step) || !qfs_accept_only_source(c, peer, reply))
+  if (!qfs_recovery_reply_ok(c, peer, reply, step))
     return;
   for (guint i = 0; reply->chunks != NULL && i < reply->chunks->len; i++) {
     QfsChunk *chunk = reply->chunks->pdata[i];
@@ -130,8 +157,7 @@ static void scan_chunks(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
   message->scan.after_seq = after_seq;
   message->scan.limit = SCAN_LIMIT;
   message->scan.with_placeholders = TRUE;
-  /* After a power failure, one node may have the only copy of a write. If it has lost a chunk row, the
-   * record would replace an intact version on the others. */
+  /* may_lack_chunks() needs to know whether the node has lost writes. */
   message->is_only_source =
       after == NULL && qfs_replicas(c) > 1 && qfs_set_has(c->recovery->with_chunks, peer->index);
   if (after != NULL) {
@@ -172,8 +198,8 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     } else {
       qfs_recovery_note_non_member_row(c, peer->index, record);
     }
-    if (!qfs_object_is_none(record->object))
-      c->recovery->with_chunks |= QFS_NODE_BIT(peer->index);
+    if (!record->is_placeholder && !qfs_object_is_none(record->object))
+      note_large_write(c->recovery, peer->index, record);
   }
   if (reply->scan.has_more && reply->records != NULL && reply->records->len > 0) {
     QfsRecord *last = reply->records->pdata[reply->records->len - 1];
@@ -317,9 +343,7 @@ static void chunk_is_corrupt(QfsCoordinator *c, const QfsFoundChunk *found) {
     QfsRecord *record = r->todo_records->pdata[i];
     if (!reads_row(r, record, &found->id))
       continue;
-    const gboolean is_acknowledged = qfs_key_is_history(record->key) ||
-                                     qfs_record_is_moved(record) ||
-                                     qfs_recovery_is_intended(r, record);
+    const gboolean is_acknowledged = has_acknowledged_chunks(r, record);
     is_sent |= is_acknowledged || !qfs_recovery_note_corrupt_version(r, record);
   }
   if (is_sent)

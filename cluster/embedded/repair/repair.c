@@ -11,8 +11,8 @@
  * - Any other version has been on stable storage on every replica. The newest wins, unless more
  *   than half of the replicas show that it was deleted and its tombstone collected. A replica shows
  *   this by having no row, or an older version that was created later. An unreadable row proves
- *   nothing, and neither does a version that the candidate replaced. If exactly half of them show
- *   it, the version wins unless it is on the only disk that has lost writes.
+ *   nothing, and neither does a version that the candidate replaced. A version on a single replica
+ *   also loses if only that disk has lost writes (membership/lost_writes.h).
  * Writers build on the acknowledged version in the coordinator's memory. If there is one, the
  * repair either uses that version or tries again later.
  *
@@ -29,7 +29,6 @@
  */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
-#include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/replication/prerequisites.h"
 #include "cluster/embedded/requests/directories.h"
 #include "storage/record/hash.h"
@@ -61,7 +60,6 @@ typedef struct {
   QfsNodeSet replica_set, asked, changed;
   /* The replicas that only lack a write that is still in flight. Sending it to them is no repair. */
   QfsNodeSet lagging;
-  QfsNodeSet with_lost_writes; /* The nodes are asked for this only after a tie. */
   guint left;
   QfsStatus status; /* The result of the attempt so far (qfs_repair_end_attempt). */
   Found at[QFS_NODES_MAX + 1];
@@ -157,9 +155,52 @@ static guint lacking(const Work *work, const QfsRecord *version) {
   return n;
 }
 
-static gboolean is_tie(const QfsCoordinator *c, const Work *work, const QfsRecord *version) {
-  return qfs_record_exists(version) && version->seq <= c->durable_mark &&
-         lacking(work, version) * 2 == qfs_set_size(work->replica_set);
+/* If `node` is the only replica with its version although that is durable, returns the replicas whose
+ * intact rows contradict it. Otherwise returns 0. */
+static QfsNodeSet contradicting(const QfsCoordinator *c, const Work *work, guint node) {
+  const QfsRecord *version = work->at[node].record;
+  QfsNodeSet others = 0;
+  if (version == NULL || version->seq > c->durable_mark)
+    return 0;
+  for (QfsNodeSet rest = work->replica_set & ~QFS_NODE_BIT(node); rest != 0; rest &= rest - 1) {
+    const Found *found = &work->at[__builtin_ctzll(rest) + 1];
+    if (qfs_record_compare(found->record, version) >= 0)
+      return 0;
+    if (found->placeholder == NULL &&
+        (qfs_record_exists(version) || qfs_record_exists(found->record)))
+      others |= rest & -rest;
+  }
+  return others;
+}
+
+static gboolean is_rejected(const QfsCoordinator *c, const Work *work, guint node) {
+  const QfsNodeSet others = contradicting(c, work, node);
+  return others != 0 && qfs_dispute_rejects(&work->repair->dispute, QFS_NODE_BIT(node), others);
+}
+
+/* Returns the only replica with an intact row, if the corrupt rows of all others stand for a later
+ * write. Otherwise returns 0. */
+static QfsNodeSet only_witness(const Work *work, const QfsRecord *winner) {
+  QfsNodeSet nodes = 0;
+  for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
+    const QfsRecord *placeholder = work->at[__builtin_ctzll(rest) + 1].placeholder;
+    if (placeholder == NULL || (winner != NULL && !qfs_record_is_later(placeholder, winner)))
+      nodes |= rest & -rest;
+  }
+  return qfs_set_size(nodes) == 1 && nodes != work->replica_set ? nodes : 0;
+}
+
+/* Returns the nodes that must be checked for lost writes before `winner` is accepted. */
+static QfsNodeSet nodes_to_check(const QfsCoordinator *c, const Work *work,
+                                 const QfsRecord *winner) {
+  const QfsDispute *dispute = &work->repair->dispute;
+  for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
+    const guint node = (guint)__builtin_ctzll(rest) + 1;
+    const QfsNodeSet others = work->at[node].record == winner ? contradicting(c, work, node) : 0;
+    if (others != 0)
+      return qfs_dispute_unchecked(c, dispute, QFS_NODE_BIT(node), others);
+  }
+  return only_witness(work, winner) & ~dispute->checked;
 }
 
 /* Returns the correct version (borrowed) among the replicas' intact rows, or NULL if they show that
@@ -169,15 +210,13 @@ static QfsRecord *decide(QfsCoordinator *c, const Work *work) {
   QfsRecord *winner = NULL;
   for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
     const Found *found = &work->at[__builtin_ctzll(rest) + 1];
-    if (found->record == NULL)
+    if (found->record == NULL || is_rejected(c, work, (guint)__builtin_ctzll(rest) + 1))
       continue;
     int order = qfs_record_compare(found->record, winner);
     g_assert(winner != NULL || order != 0);
-    const gboolean loses_tie =
-        work->with_lost_writes == (rest & -rest) && is_tie(c, work, found->record);
     gboolean spreads =
         found->record->seq > c->durable_mark || lacking(work, found->record) * 2 <= n;
-    if (spreads && !loses_tie && (order > 0 || (order == 0 && found->record->seq > winner->seq)))
+    if (spreads && (order > 0 || (order == 0 && found->record->seq > winner->seq)))
       winner = found->record;
   }
   return winner;
@@ -194,6 +233,7 @@ static gboolean lacks_good_copy(const QfsCoordinator *c, const Work *work,
     later += placeholder != NULL &&
              (winner != NULL ? qfs_record_is_later(placeholder, winner) : placeholder->seq > 0);
   }
+  later += (only_witness(work, winner) & work->repair->dispute.with_lost_writes) != 0;
   return corrupt == qfs_set_size(work->replica_set) || later >= qfs_write_quorum(qfs_replicas(c));
 }
 
@@ -266,6 +306,8 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     if (op->request != NULL) /* After a timeout, the repair may have been freed. */
       work->repair->repaired |= QFS_NODE_BIT(peer->index);
     c->stat.repaired_records += !qfs_set_has(work->lagging, peer->index);
+    c->scrub_state.suspects_lost_writes |=
+        reply->type != QFS_MESSAGE_REPAIR && !qfs_set_has(work->lagging, peer->index);
   } else {
     work->status = QFS_NO_QUORUM; /* The request failed or the row has changed. */
   }
@@ -455,8 +497,8 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
     return;
   }
   QfsRecord *winner = decide(c, work);
-  if (is_tie(c, work, winner) && !work->repair->has_met_tie) {
-    work->repair->has_met_tie = TRUE;
+  work->repair->unchecked = nodes_to_check(c, work, winner);
+  if (work->repair->unchecked != 0) {
     qfs_op_finish(c, op, QFS_NO_QUORUM);
     return;
   }
@@ -504,8 +546,8 @@ static void inspected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoin
     Found *found = &work->at[peer->index];
     if (reply->bad != NULL)
       found->placeholder = qfs_record_ref(reply->bad->placeholder);
-    if (reply->has_lost_writes)
-      work->with_lost_writes |= QFS_NODE_BIT(peer->index);
+    if (op->request != NULL && qfs_set_has(work->repair->unchecked, peer->index))
+      qfs_dispute_note(&work->repair->dispute, peer->index, reply->has_lost_writes);
     found->fingerprint = reply->inspect.fingerprint;
     if (reply->records != NULL && reply->records->len > 0)
       *(reply->bad != NULL ? &found->quarantined : &found->record) =
@@ -536,7 +578,7 @@ static void repair_step(QfsCoordinator *c, QfsOp *op) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_INSPECT, node);
     message->key = g_strdup(op->keys[0]->key);
-    message->is_only_source = work->repair->has_met_tie;
+    message->is_disputed = qfs_set_has(work->repair->unchecked, node);
     qfs_rpc_send(c, &c->peer[node], message, inspected, qfs_op_ref(op));
   }
 }
@@ -566,6 +608,7 @@ static void keep_lost(QfsCoordinator *c, QfsRepair *repair) {
   repair->lost = TRUE;
   repair->subjects = repair->reported = 0;
   repair->missing = FALSE;
+  repair->dispute = (QfsDispute){0};
   repair->tries = 0;
   repair->at_us = 0;
   g_queue_remove(&c->repair.queue, repair);

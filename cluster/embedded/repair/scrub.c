@@ -18,7 +18,7 @@
  * A background scrub pauses between steps, and pauses longer while writes are in flight. After a
  * view change, the scrub resumes where it stopped.
  *
- * While a node is known to have lost writes (membership/lost_writes.h), a comparison is due, and it
+ * While a node may have lost writes (membership/lost_writes.h), a comparison is due, and it
  * too begins with the check of the databases.
  *
  * A resize or a takeover runs the same passes, except for the last, before keys move to other nodes
@@ -256,15 +256,33 @@ static gboolean has_had_all_nodes(const QfsCoordinator *c, gint64 since_us) {
   return TRUE;
 }
 
+static gboolean are_sums_due(const QfsCoordinator *c) {
+  return (c->scrub_state.suspects_lost_writes || qfs_lost_writes_nodes(c) != 0) &&
+         has_had_all_nodes(c, G_MAXINT64);
+}
+
+static void begin_with_pages(QfsCoordinator *c, QfsScrub *s) {
+  c->scrub_state.began_us = c->env->now_us(c->env);
+  s->at.pass = QFS_SCRUB_PAGES;
+  next_node(c, &s->at);
+}
+
 static void sums_corrected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   qfs_job_reply_ok(c, QFS_JOB_SCRUB, peer, reply);
 }
 
-/* Tells the nodes that had lost writes that these are repaired. A repair proves nothing if it ran
- * while a node was away, so the scrub is then repeated instead. */
+/* Notifies the nodes that had lost writes that these are repaired. A repair proves nothing if it ran
+ * while a node was down, so the scrub is then repeated instead. */
 static void correct_sums(QfsCoordinator *c) {
   if (!has_had_all_nodes(c, c->scrub_state.began_us))
     return;
+  c->scrub_state.suspects_lost_writes = FALSE;
+  /* No comparison finds a write that all its replicas have lost. Unless the scrub has named a loss,
+   * the sums are its only trace. */
+  const QfsNodeSet damaged = qfs_lost_writes_nodes(c);
+  if (qfs_set_size(damaged) >= qfs_replicas(c) &&
+      c->stat.lost_rows + c->stat.recreated_directories == 0)
+    qfs_report_loss(c, damaged);
   for (guint i = 1; i <= c->n_peers; i++) {
     if (c->scrub_state.lost_writes_check[i] == 0)
       continue;
@@ -357,6 +375,9 @@ static void step(QfsCoordinator *c) {
   if (s->stage == STAGE_PAUSE && c->repair.queue.length <= REPAIRS_MAX &&
       c->durable_mark >= c->scrub_state.awaited_seq) {
     next_page(c, s);
+  } else if (s->stage == STAGE_REPAIRING && c->scrub_state.began_us < 0 && are_sums_due(c)) {
+    begin_with_pages(c, s);
+    take_pause(c, s);
   } else if (s->stage == STAGE_REPAIRING && g_queue_is_empty(&c->repair.queue)) {
     scrub_end(c, s);
   } else {
@@ -380,13 +401,13 @@ static void scrub_start(QfsCoordinator *c, gboolean verify, gboolean fast) {
     if (s->at.node != 0 && !qfs_set_has(c->view.in_sync, s->at.node))
       next_node(c, &s->at);
   } else {
-    if (verify || checks_move(c) || qfs_lost_writes_nodes(c) != 0)
-      next_node(c, &s->at);
+    state->began_us = -1;
+    if (verify || checks_move(c) || are_sums_due(c))
+      begin_with_pages(c, s);
     else
       s->at.pass = QFS_SCRUB_RECORDS;
     g_clear_pointer(&state->at.key, g_free);
     state->rows = state->awaited_seq = 0;
-    state->began_us = c->env->now_us(c->env);
     memset(state->lost_writes_check, 0, sizeof state->lost_writes_check);
     state->bad_before = total_found(c);
     state->repaired_before = total_repaired(c);
@@ -435,7 +456,7 @@ void qfs_scrub_consider(QfsCoordinator *c) {
       scrub_start(c, FALSE, TRUE);
     return;
   }
-  state->compare |= qfs_lost_writes_nodes(c) != 0 && has_had_all_nodes(c, now_us);
+  state->compare |= are_sums_due(c);
   if ((!state->forced && !state->due && !state->compare && !state->resumes) || !may_run(c))
     return;
   gboolean verify =

@@ -48,7 +48,8 @@ typedef struct {
   /* For each node, the check in which the current scrub has found lost writes there, or 0. */
   guint64 lost_writes_check[QFS_NODES_MAX + 1];
   guint64 awaited_seq; /* The scrub pauses until the writes up to this one are durable. */
-  gint64 began_us;
+  gint64 began_us;     /* Time at which the current scrub began to check the databases, or -1. */
+  gboolean suspects_lost_writes; /* A repair has met an outdated or missing row. */
   guint64 bad_before, repaired_before;
   guint64 runs;   /* Number of completed scrubs. */
   gint64 last_ms; /* Wall-clock time at which the last scrub ended, or 0 if none has. */

@@ -359,9 +359,9 @@ static gboolean fault_count_after(QfsReplica *self, guint64 seq, guint64 *record
   return inner(self)->ops->count_after(inner(self), seq, records, chunks, error);
 }
 /* A scan follows, into which the faults are injected. */
-static gboolean fault_verify_scans(QfsReplica *self, gboolean *out_has_lost_writes,
-                                   GError **error) {
-  return inner(self)->ops->verify_scans(inner(self), out_has_lost_writes, error);
+static gboolean fault_verify_scans(QfsReplica *self, gboolean is_thorough,
+                                   gboolean *out_has_lost_writes, GError **error) {
+  return inner(self)->ops->verify_scans(inner(self), is_thorough, out_has_lost_writes, error);
 }
 static gboolean fault_tombstone_scan(QfsReplica *self, guint64 seq, const char *key, guint limit,
                                      GPtrArray *out, gboolean *more, GError **error) {

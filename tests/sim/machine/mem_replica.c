@@ -167,8 +167,11 @@ static gboolean mem_record_scan(QfsReplica *self, guint64 after_seq, const char 
   return TRUE;
 }
 
-static gboolean mem_verify_scans(QfsReplica *self, gboolean *out_has_lost_writes, GError **error) {
+static gboolean mem_verify_scans(QfsReplica *self, gboolean is_thorough,
+                                 gboolean *out_has_lost_writes, GError **error) {
   *out_has_lost_writes = disk_of(self)->lost_writes > 0;
+  if (is_thorough && mem_disk_corrupt_pages(disk_of(self)) > 0)
+    return fail_at_page(error);
   return !mem_disk_lacks_index_entries(disk_of(self)) || fail_at_page(error);
 }
 

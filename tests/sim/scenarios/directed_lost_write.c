@@ -89,6 +89,7 @@ static void test_deleted_key_stays_deleted(void) {
   for (guint rank = 0; rank < 2; rank++) {
     const guint node = asked_node(KEY, rank);
     Harness *harness = harness_with_lost_write(node, "old", NULL);
+    harness_slow_down(harness, node, HARNESS_TYPE(INSPECT), SLOW_US); /* The get ends first. */
     harness_assert_value(harness, KEY, NULL);
     harness_run_until(harness, replicas_agree, NULL);
     g_assert_null(harness_row(harness, node, KEY));
@@ -227,7 +228,56 @@ static void test_intact_disk_wins_a_tie(void) {
   }
 }
 
+static void note_loss(QfsNodeSet nodes, gpointer reported) {
+  *(QfsNodeSet *)reported = nodes;
+}
+
+/* Returns the nodes for which a scrub with these flags reports a loss, after node 1 has lost KEY. */
+static QfsNodeSet scrub_after_loss(guint nodes, guint flags) {
+  QfsNodeSet reported = 0;
+  Harness *harness = harness_new(nodes, nodes);
+  g_assert_cmpint(harness_put(harness, KEY, "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(nodes));
+  harness_kill(harness);
+  mem_disk_lose_write(harness->node[1].disk, KEY, NULL);
+  harness->config.lost = note_loss;
+  harness->config.lost_data = &reported;
+  g_assert_true(harness_start(harness));
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
+  request->flags = flags;
+  harness_wait(harness, request);
+  harness_run_until(harness, has_correct_sums, harness->node[1].disk);
+  harness_free(harness);
+  return reported;
+}
+
+static void test_quick_scrub_corrects_the_sums(void) {
+  g_assert_cmpuint(scrub_after_loss(3, 0), ==, 0);
+}
+
+static void test_loss_on_all_replicas_is_reported(void) {
+  g_assert_cmpuint(scrub_after_loss(1, QFS_SCRUB_VERIFY), ==, NODES(1));
+}
+
+static void test_crash_with_all_nodes_needs_no_operator(void) {
+  Harness *harness = harness_new(2, 2);
+  g_autofree char *value = g_strnfill(QFS_CHUNK_SIZE + 1, 'v');
+  g_assert_cmpint(harness_put(harness, KEY, value), ==, QFS_OK);
+  harness_kill(harness);
+  MemDisk *disk = harness->node[1].disk;
+  mem_disk_lose_chunk(disk, g_tree_node_value(g_tree_node_last(disk->chunks)));
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, NODES(1, 2));
+  harness_assert_value(harness, KEY, value);
+  harness_free(harness);
+}
+
 void directed_lost_write_add(void) {
+  harness_add("/lost-write/quick-scrub-corrects-the-sums", test_quick_scrub_corrects_the_sums);
+  harness_add("/lost-write/loss-on-all-replicas-is-reported",
+              test_loss_on_all_replicas_is_reported);
+  harness_add("/lost-write/crash-with-all-nodes-needs-no-operator",
+              test_crash_with_all_nodes_needs_no_operator);
   harness_add("/lost-write/only-source-waits-for-the-other-nodes",
               test_only_source_waits_for_the_other_nodes);
   harness_add("/lost-write/only-source-serves-after-an-eviction",

@@ -388,6 +388,11 @@ static const struct {
     {"lost-chunk-spoils-no-older-version", 1000045266},
     {"recovery-excludes-a-node-with-lost-writes", 1000004498},
     {"takeover-waits-for-lost-writes", 1000060947},
+    {"write-verifies-its-only-source", 1000305327},
+    {"lost-write-outvotes-no-corrupt-row", 1000377043},
+    {"lost-rollback-revives-no-half", 1000411465},
+    {"corrupt-row-is-no-large-write", 1000254304},
+    {"shrink-keeps-an-awaited-node", 1000369201},
 };
 
 static void test_seed(gconstpointer seed) {
