@@ -26,7 +26,8 @@ within 60 is_up 2
 random_bytes 300000 >"$mnt/large"
 is "$(find "$store" "$work/moved" ! -user nobody)" "" "the files that root creates in a store belong to its owner"
 rm -r "$store/node-3"
-is_noticed() { echo x >"$mnt/k$RANDOM" && grep -q "node 3.*deleted" "$work/log"; }
+# Either the check of the files or that of the free space notices the deletion first.
+is_noticed() { echo x >"$mnt/k$RANDOM" && grep -Eq "node 3.*(deleted|free disk space: No such file)" "$work/log"; }
 within 60 is_noticed && within 60 is_up 3
 is "$? $(grep -c "corrupt database" "$work/log")" "0 0" "a deleted node directory is not logged as corruption"
 unmount_store
