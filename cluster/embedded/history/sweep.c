@@ -46,8 +46,8 @@ struct QfsSweep {
   QfsNodeSet nodes;
   char *at; /* The last key handled on the current node, or NULL before the first page. */
   gboolean is_asking;
-  /* Sequence number of the last write of tombstones. The next page of keys is read only after
-   * that write has completed. */
+  /* Sequence number of the last write of tombstones or ranges. The next page of keys is read only
+   * after that write has completed. */
   guint64 deleted_seq;
   /* Set of the large values (QfsObjectId) that belong to historical versions that are kept. */
   GHashTable *objects;
@@ -307,6 +307,7 @@ static void sweep_start(QfsCoordinator *c) {
       .epoch = c->view.epoch,
       .began_us = c->env->now_us(c->env),
       .nodes = qfs_listable(c),
+      .deleted_seq = c->history.sweep.ranges_seq,
       .usage = qfs_usage_new(),
       .namesakes = qfs_records_new(),
       .marks = qfs_records_new(),
@@ -369,7 +370,7 @@ static void store_ranges(QfsCoordinator *c, const QfsSweep *sweep) {
     add_range(c, ranges->pdata[i], ((const QfsRecord *)ranges->pdata[i])->seq, records);
   update_mark(c, sweep, records);
   if (records->len > 0)
-    qfs_history_write(c, g_steal_pointer(&records));
+    c->history.sweep.ranges_seq = qfs_history_write(c, g_steal_pointer(&records));
   c->history.sweep.is_wanted |= is_unfinished;
 }
 

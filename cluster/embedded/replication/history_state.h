@@ -154,6 +154,8 @@ typedef struct {
     gint64 trashed_us;
     /* After a failure, historical versions are not collected again before this time. */
     gint64 failed_until_us;
+    /* Sequence number of the last write of ranges. The next sweep must see them, so it waits for it. */
+    guint64 ranges_seq;
     /* Large values that are waiting to be searched for unneeded chunks (QfsSweepCandidate). */
     GQueue objects;
     QfsObjectSweep *of_objects;
