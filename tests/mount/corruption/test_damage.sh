@@ -92,9 +92,12 @@ garbage() { # FILE: overwrites the middle third of the file with random bytes.
 repaired_rows() { echo $(($(status_number repaired_records) + $(status_number repaired_chunks))); }
 more_rows_than() { [ "$(repaired_rows)" -gt "$1" ]; }
 # A repair stores chunks in the database, so the data file may be unused after one. New versions of the large values fill it again.
+# Each fill has its own round. Otherwise a refilled data file could equal old.data, and restoring that would damage nothing.
+fill_round=1000
 fill_data_file() {
   local i
-  for ((i = 0; i < keys; i += 20)); do value $i 0 >"$mnt/k$i"; done
+  fill_round=$((fill_round + 1))
+  for ((i = 0; i < keys; i += 20)); do value $i $fill_round >"$mnt/k$i"; done
   within 60 all_up
 }
 while_running() { # NAME COMMAND...
