@@ -46,6 +46,8 @@ make_system() {
   cp -L /etc/resolv.conf /etc/hosts "$root/etc/"
   [ ! -e /etc/ssl/certs/ca-certificates.crt ] || cp -L --parents /etc/ssl/certs/ca-certificates.crt "$root/"
   { apt-config dump | grep '^Acquire::' && echo 'Acquire::Languages "none";'; } >"$root/etc/apt/apt.conf.d/90host"
+  # systemd or a container runtime creates this link, without which fusermount3 cannot unmount for a user.
+  ln -sf ../proc/self/mounts "$root/etc/mtab"
   # On an installed system, udev makes /dev/fuse accessible to all users.
   mknod -m 666 "$root/dev/fuse" c 10 229 && mount -t tmpfs -o mode=1777 none "$root/dev/shm" &&
     mount -t proc proc "$root/proc" && mount --rbind /sys "$root/sys" || return
