@@ -615,7 +615,47 @@ static void test_losses_take_bounded_space(void) {
   harness_free(harness);
 }
 
+static QfsRequest *snapshots_request(QfsSnapshotAction action, const char *name) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, name, NULL, NULL);
+  request->snapshots.action = action;
+  return request;
+}
+
+static void empty_trash(Harness *harness) {
+  qfs_request_free(ask(harness, snapshots_request(QFS_SNAPSHOTS_REMOVE_AUTOMATIC, NULL)));
+}
+
+/* An expired entry needs an expiry mark while a snapshot keeps it. The snapshot is deleted just before
+ * a sweep replaces the mark, and that write is slower than the whole next sweep. */
+static void test_expiry_mark_goes_with_last_snapshot(void) {
+  Harness *harness = harness_with_trash();
+  /* The mark is read from node 5, which a sweep visits last. The entries do not depend on it. */
+  g_autofree char *first = harness_key(harness, "a", NODES(1, 2, 3)),
+                  *second = harness_key(harness, "b", NODES(1, 2, 3));
+  put(harness, first, "value", 0);
+  put(harness, second, "value", 0);
+  qfs_request_free(ask(harness, snapshots_request(QFS_SNAPSHOTS_CREATE, "kept")));
+  unlink_key(harness, first);
+  settle(harness);
+  empty_trash(harness);
+  settle(harness);
+  g_assert_cmpuint(count_losses(harness, QFS_RANGE_OF_STORE), ==, 1);
+  unlink_key(harness, second);
+  settle(harness);
+
+  harness_slow_down(harness, 5, HARNESS_TYPE(WALK), HARNESS_SECOND / 4);
+  empty_trash(harness);
+  harness_run(harness, HARNESS_SECOND / 100);
+  qfs_request_free(ask(harness, snapshots_request(QFS_SNAPSHOTS_REMOVE, "kept")));
+  harness_slow_down(harness, 5, HARNESS_TYPE(APPLY), HARNESS_SECOND / 10);
+  settle(harness);
+  g_assert_cmpuint(count_losses(harness, NULL), ==, 0);
+  harness_free(harness);
+}
+
 void directed_trash_add(void) {
+  harness_add("/trash/expiry-mark-goes-with-last-snapshot",
+              test_expiry_mark_goes_with_last_snapshot);
   harness_add("/trash/loss-lasts-like-an-entry", test_loss_lasts_like_an_entry);
   harness_add("/trash/displaced-tree-leaves-loss", test_displaced_tree_leaves_loss);
   harness_add("/trash/losses-take-bounded-space", test_losses_take_bounded_space);
