@@ -34,8 +34,11 @@ static int print_result(JsonObject *status) {
   g_autofree char *names = lost_text(status);
   g_autofree char *line = g_strdup_printf(
       "%" G_GINT64_FORMAT " corrupt pages, records or chunks found, %" G_GINT64_FORMAT
-      " repaired, %" G_GINT64_FORMAT " unrecoverable%s%s",
-      bad, repaired, lost, lost > 0 ? " " : "", names);
+      " repaired, %" G_GINT64_FORMAT " unrecoverable%s%s%s",
+      bad, repaired, lost, *names != '\0' ? " " : "", names,
+      cli_number(status, "data_loss_since_ms") > 0
+          ? "; files may be missing or outdated, see 'quorumfs status'"
+          : "");
   const gboolean is_etcd = g_str_equal(json_object_get_string_member(status, "engine"), "etcd");
   g_autofree char *more = g_strdup_printf(
       "%" G_GINT64_FORMAT " unrecoverable in old file versions that exist only in %s\n", old,
@@ -62,8 +65,8 @@ int cli_scrub(int argc, char **argv) {
       "\n"
       "Exit status:\n"
       "  0  the run finished, and every problem that it found was repaired\n"
-      "  1  a current file has no intact copy, or the run failed, or it is blocked\n"
-      "     and will resume in the background\n"
+      "  1  a current file has no intact copy or may have been lost, or the run failed,\n"
+      "     or it is blocked and will resume in the background\n"
       "  2  usage error, or no store could be chosen",
       .min = 0,
       .max = 1,

@@ -199,13 +199,17 @@ static gboolean scrub_is_done(Fixture *f, const QfsEngineStatus *status) {
   return status->scrub_runs > 0 && !status->scrub_wanted;
 }
 
-static void assert_scrubbed(Fixture *f, guint bad, guint repaired) {
+static void assert_scrub_result(Fixture *f, guint bad, guint repaired, guint lost) {
   wait_until(f, scrub_is_done);
   QfsEngineStatus *status = qfs_engine_status(f->engine);
   g_assert_cmpuint(status->scrub_last_bad, ==, bad);
   g_assert_cmpuint(status->scrub_last_repaired, ==, repaired);
-  g_assert_cmpuint(status->scrub_last_lost, ==, 0);
+  g_assert_cmpuint(status->scrub_last_lost, ==, lost);
   qfs_engine_status_free(status);
+}
+
+static void assert_scrubbed(Fixture *f, guint bad, guint repaired) {
+  assert_scrub_result(f, bad, repaired, 0);
 }
 
 /* Flushes the nodes' write buffers into their tables, by making a new write and waiting for the
@@ -450,7 +454,7 @@ static void test_unreferenced_chunks_are_not_restored(Fixture *f, gconstpointer 
     records += run_sql(f, node, sql);
   g_assert_cmpint(records, ==, 3);
   scrub(f, QFS_SCRUB_VERIFY);
-  assert_scrubbed(f, 0, 0);
+  assert_scrub_result(f, 0, 0, 1); /* All replicas have lost the record. */
   g_autofree char *after = query(f, 2, CHUNK_DUMP);
   g_assert_cmpstr(after, ==, before);
 }

@@ -277,12 +277,16 @@ static void correct_sums(QfsCoordinator *c) {
   if (!has_had_all_nodes(c, c->scrub_state.began_us))
     return;
   c->scrub_state.suspects_lost_writes = FALSE;
-  /* No comparison finds a write that all its replicas have lost. Unless the scrub has named a loss,
-   * the sums are its only trace. */
+  /* No comparison finds a write that all its replicas have lost. Unless the scrub has named a new
+   * loss, the sums are its only trace. */
   const QfsNodeSet damaged = qfs_lost_writes_nodes(c);
-  if (qfs_set_size(damaged) >= qfs_replicas(c) &&
-      c->stat.lost_rows + c->stat.recreated_directories == 0)
+  const guint64 named = c->stat.lost_rows + c->stat.recreated_directories;
+  if (qfs_set_size(damaged) >= qfs_replicas(c) && named == c->scrub_state.named_losses) {
+    /* After repairs, the disks may just as well have lost different writes. */
+    c->scrub_state.last_lost += c->scrub_state.last_repaired == 0;
     qfs_report_loss(c, damaged);
+  }
+  c->scrub_state.named_losses = named;
   for (guint i = 1; i <= c->n_peers; i++) {
     if (c->scrub_state.lost_writes_check[i] == 0)
       continue;
@@ -304,13 +308,13 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
     qfs_wake_at(c, c->env->now_us(c->env));
     return;
   }
-  correct_sums(c);
   state->last_ms = c->env->wall_ms(c->env);
   state->last_verified = s->verify;
   state->last_bad = total_found(c) - state->bad_before;
   state->last_repaired = total_repaired(c) - state->repaired_before;
   state->last_lost = qfs_repairs_lost_rows(c);
   state->last_lost_history = c->repair.lost.length - state->last_lost;
+  correct_sums(c);
   state->runs++;
   if (s->verify) {
     state->scrubbed_ms = state->last_ms;

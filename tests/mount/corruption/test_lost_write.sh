@@ -119,6 +119,17 @@ is $? 1 "scrub fails if all nodes lack a chunk"
 has "$("$QUORUMFS" status --json "$mnt")" '"replaced1"' "and status then names the file"
 has "$output" "unrecoverable in" "scrub counts it as unrecoverable"
 
+# No replica contradicts another, so only the row sums show these losses. The loss above must not hide the first one.
+rm "$mnt"/{updated,patched,sparse,replaced}?
+within 60 is_durable
+for kind in "after an earlier loss" "in a new daemon"; do
+  lose_file=(undo_on "delete from record where name = 'small1'" 1 2 3)
+  if [ "$kind" = "in a new daemon" ]; then mount_after "${lose_file[@]}"; else "${lose_file[@]}"; fi
+  fails_with 1 "files may be missing" "scrub fails if all nodes have lost a record, $kind" "$QUORUMFS" scrub -q "$mnt"
+  has "$(cat "$mnt/.quorumfs/status")" "files may be missing" "status keeps the warning, $kind"
+  passes "the next scrub finds no further loss, $kind" "$QUORUMFS" scrub "$mnt"
+done
+
 # ---- caches ----
 # Two nodes lose the writes and the third is down, so that every read certainly returns the older state. Storing an
 # atime would be a new write of that state.
