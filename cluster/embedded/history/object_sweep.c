@@ -20,6 +20,7 @@
 #include "cluster/embedded/history/budget.h"
 #include "cluster/embedded/history/history.h"
 #include "cluster/embedded/history/sweep.h"
+#include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/protocol/digest.h"
 
 #define ROWS_LIMIT 256
@@ -102,6 +103,12 @@ void qfs_object_sweep_note_write(QfsCoordinator *c, const QfsMessage *message) {
     note_record(run, message->records->pdata[i]);
 }
 
+/* Returns the nodes that may be the only available replica of some key. */
+static QfsNodeSet only_sources(const QfsCoordinator *c) {
+  const guint missing = qfs_set_size(c->view.base & ~c->view.in_sync);
+  return missing + 1 >= qfs_replicas(c) ? qfs_listable(c) : 0;
+}
+
 static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsObjectSweep *run = accepted(c, peer, reply, data);
   if (run == NULL)
@@ -113,8 +120,14 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     if (qfs_set_has(qfs_replica_set(c, qfs_key_hash(record->key)), peer->index))
       note_record(run, record);
   }
-  if (--run->waiting == 0)
-    next_object(c, run);
+  if (--run->waiting > 0)
+    return;
+  /* A lost record may need any chunk. The chunk collector runs once all nodes are back. */
+  if (qfs_has_bad_source(c, only_sources(c))) {
+    g_array_set_size(run->objects, 0);
+    QFS_ANNOUNCE(chunks_orphaned, c);
+  }
+  next_object(c, run);
 }
 
 /* ---- Examining the chunk rows of one large value ---- */
@@ -264,10 +277,12 @@ void qfs_object_sweep_start(QfsCoordinator *c, GArray *objects, gboolean counts)
   }
   for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next)
     qfs_object_sweep_note_write(c, ((const QfsReplicatedWrite *)link->data)->message);
+  const QfsNodeSet unchecked = qfs_unchecked_sources(c, only_sources(c));
   for (QfsNodeSet rest = c->view.in_sync; rest != 0; rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_OBJECT_RECORDS, peer->index);
     message->chunks = g_ptr_array_ref(names);
+    message->is_only_source = qfs_set_has(unchecked, peer->index);
     qfs_rpc_send(c, peer, message, records_found, qfs_ticket_new(run->id));
   }
 }

@@ -205,6 +205,10 @@ char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
   for (guint i = 1; i <= c->n_peers; i++)
     if (!has_data(c, &c->peer[i]))
       away |= QFS_NODE_BIT(i);
+  const char *more = "";
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (i != peer->index && c->peer[i].is_excluded && !c->peer[i].evicted)
+      more = ", and any number of writes that a bad disk has lost";
   const char *plural = qfs_set_size(away) > 1 ? "s" : "";
   g_autoptr(GString) names = g_string_new(NULL);
   for (QfsNodeSet rest = away; rest != 0; rest &= rest - 1)
@@ -215,12 +219,13 @@ char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
                            __builtin_ctzll(rest) + 1);
   if (qfs_set_has(placed, peer->index) && qfs_set_size(away & placed) >= copies) {
     g_autofree char *files = describe_files_on(c, away & placed, placed, copies);
-    return g_strdup_printf("%s stored only on node%s %s", files, plural, names->str);
+    return g_strdup_printf("%s stored only on node%s %s%s", files, plural, names->str, more);
   }
   /* Until the store accepts writes again, it has not found all the acknowledged ones. */
   if (!qfs_accepts_writes(c) && qfs_set_size(away) >= qfs_write_quorum(replicas)) {
     g_autofree char *writes = describe_recent_writes(c);
-    return g_strdup_printf("%s, which may exist only on node%s %s", writes, plural, names->str);
+    return g_strdup_printf("%s, which may exist only on node%s %s%s", writes, plural, names->str,
+                           more);
   }
   if (qfs_set_has(c->degraded_start_lacked | c->undecided.awaited, peer->index))
     return g_strdup("the last acknowledged version of files that were being written at a crash");

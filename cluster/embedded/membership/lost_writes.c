@@ -2,6 +2,7 @@
  * lost_writes.h. */
 #include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/evict.h"
 
 void qfs_lost_writes_check(QfsCoordinator *c, QfsNodeSet nodes, gboolean is_disputed,
                            QfsRpcDone done, gpointer data) {
@@ -13,6 +14,8 @@ void qfs_lost_writes_check(QfsCoordinator *c, QfsNodeSet nodes, gboolean is_disp
 }
 
 void qfs_lost_writes_note(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
+  if (reply->is_only_source)
+    peer->checked_us = c->env->now_us(c->env);
   if (!reply->has_lost_writes || peer->has_lost_writes)
     return;
   peer->has_lost_writes = TRUE;
@@ -39,9 +42,32 @@ gboolean qfs_lost_writes_are_elsewhere(const QfsCoordinator *c, QfsNodeSet nodes
   return qfs_set_size(nodes) == 1 && qfs_replicas(c) > 1;
 }
 
+QfsNodeSet qfs_unchecked_sources(const QfsCoordinator *c, QfsNodeSet nodes) {
+  QfsNodeSet unchecked = 0;
+  for (; nodes != 0; nodes &= nodes - 1) {
+    const QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
+    if (!peer->has_lost_writes &&
+        peer->checked_us < MAX(c->views.changed_us, peer->trusted_since_us) &&
+        qfs_lost_writes_are_elsewhere(c, QFS_NODE_BIT(peer->index)))
+      unchecked |= QFS_NODE_BIT(peer->index);
+  }
+  return unchecked;
+}
+
+gboolean qfs_has_bad_source(const QfsCoordinator *c, QfsNodeSet nodes) {
+  for (; nodes != 0; nodes &= nodes - 1)
+    if (c->peer[__builtin_ctzll(nodes) + 1].has_lost_writes)
+      return qfs_lost_writes_are_elsewhere(c, nodes & -nodes);
+  return FALSE;
+}
+
 gboolean qfs_accept_only_source(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
-  if (!reply->has_lost_writes || !qfs_lost_writes_are_elsewhere(c, QFS_NODE_BIT(peer->index)))
+  if (!reply->has_lost_writes)
     return TRUE;
+  if (!qfs_lost_writes_are_elsewhere(c, QFS_NODE_BIT(peer->index))) {
+    qfs_report_loss(c, QFS_NODE_BIT(peer->index));
+    return TRUE;
+  }
   peer->is_excluded = TRUE;
   qfs_peer_fail(
       c, peer,

@@ -9,8 +9,12 @@
  * store accepts writes without it, and then catches up. Nothing is deleted from it. Once all nodes
  * are back, a scrub repairs its rows and corrects its sums (repair/scrub.c).
  *
+ * Likewise, nothing is changed or deleted on the evidence of one replica until its node has been checked
+ * (qfs_unchecked_sources, qfs_has_bad_source). This applies to the record and the chunks on which a write
+ * builds, to the coordinator's own listings, and to the search for the owners of chunks.
+ *
  * If a second disk is bad or evicted, or keys have only one replica, waiting may never bring a better
- * copy, so the node is used as it is.
+ * copy, so the node is used as it is, and a catch-up from it reports the possible loss.
  *
  * All functions run inside a coordinator event and never block. */
 #pragma once
@@ -27,6 +31,11 @@ void qfs_lost_writes_note(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *re
 QfsNodeSet qfs_lost_writes_nodes(const QfsCoordinator *c);
 /* Returns TRUE if `nodes` is a single node, and other nodes must have what it has lost. */
 gboolean qfs_lost_writes_are_elsewhere(const QfsCoordinator *c, QfsNodeSet nodes);
+/* Returns those of `nodes` that must be checked before a change relies on one of them alone. A check
+ * is valid until the in-sync set changes. */
+QfsNodeSet qfs_unchecked_sources(const QfsCoordinator *c, QfsNodeSet nodes);
+/* Returns TRUE if one of `nodes` is known to have lost writes that other nodes must have. */
+gboolean qfs_has_bad_source(const QfsCoordinator *c, QfsNodeSet nodes);
 /* Called with a successful reply that is about to be used as an only source. Returns FALSE if the
  * node has been excluded instead, which has the effects of qfs_peer_fail(). */
 gboolean qfs_accept_only_source(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply);

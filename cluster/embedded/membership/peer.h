@@ -53,7 +53,7 @@ typedef struct {
   char *quarantine_wanted;
   QfsSalvageState salvage;
   gboolean has_lost_writes, is_excluded; /* See lost_writes.h. */
-  gint64 checked_us; /* Time at which a write last had the node check itself for lost writes. */
+  gint64 checked_us; /* Time at which the node last checked itself as an only source. */
   /* TRUE if the node's data cannot be trusted, so that it must be wiped before it joins. */
   gboolean rebuild;
   /* TRUE if the node was already wiped for its rebuild, and the data copied since then may be

@@ -30,11 +30,14 @@ gboolean qfs_resize_is_wanted(const QfsCoordinator *c) {
          (c->resize.nodes != qfs_view_nodes(c) || c->resize.replicas != qfs_replicas(c));
 }
 
-gboolean qfs_strays_are_due(const QfsCoordinator *c) {
+gboolean qfs_rows_are_in_place(const QfsCoordinator *c) {
   QfsNodeSet all = qfs_view_all(c);
-  return qfs_accepts_writes(c) && !c->closing && c->view.no_strays_up_to != QFS_NO_STRAYS &&
-         c->rebalance.run == NULL && !qfs_resize_is_wanted(c) && c->view.in_sync == all &&
-         c->view.base == all;
+  return qfs_accepts_writes(c) && !c->closing && c->rebalance.run == NULL &&
+         !qfs_resize_is_wanted(c) && c->view.in_sync == all && c->view.base == all;
+}
+
+gboolean qfs_strays_are_due(const QfsCoordinator *c) {
+  return c->view.no_strays_up_to != QFS_NO_STRAYS && qfs_rows_are_in_place(c);
 }
 
 gboolean qfs_strays_are_removed(const QfsCoordinator *c) {

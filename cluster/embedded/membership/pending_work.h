@@ -16,6 +16,8 @@ gboolean qfs_resize_is_wanted(const QfsCoordinator *c);
 /* Returns TRUE if the removal of stray rows (rows on nodes that are not their replicas) should
  * start or is in progress. */
 gboolean qfs_strays_are_due(const QfsCoordinator *c);
+/* Returns TRUE if the store accepts writes, all nodes are in sync, and no keys are about to move. */
+gboolean qfs_rows_are_in_place(const QfsCoordinator *c);
 /* Returns TRUE if all rows have been removed from nodes that are not their replicas, so that the
  * next cluster view may record this fact. */
 gboolean qfs_strays_are_removed(const QfsCoordinator *c);

@@ -101,6 +101,8 @@ typedef struct {
    * a row from a newer write. */
   gboolean newer;
   gboolean is_overwritten; /* TRUE if any chunk of a CHUNKS read has a row from a newer write. */
+  /* TRUE if qfs_chunks_read() needed a second replica to confirm this result, but none answered. */
+  gboolean is_unconfirmed;
 } QfsRead;
 /* Allocates an empty read of the given kind for `node`. */
 QfsRead *qfs_read_new(QfsReadKind kind, guint node);

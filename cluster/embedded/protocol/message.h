@@ -251,7 +251,7 @@ typedef struct {
    * never be resent with a later epoch. */
   gboolean fenced;
   /* TRUE if no other node may be able to confirm this one's rows, so that it must first check itself
-   * for lost writes (verify_scans in storage/replica.h). */
+   * for lost writes (verify_scans in storage/replica.h). The reply repeats it. */
   gboolean is_only_source;
   gboolean is_disputed; /* Likewise, but thoroughly, because its row contradicts another replica. */
 

@@ -143,7 +143,6 @@ static void replica_checked(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
     fetch_step(c, fetch);
     return;
   }
-  peer->checked_us = c->env->now_us(c->env);
   if (fetch->is_disputed)
     qfs_dispute_note(&fetch->dispute, peer->index, reply->has_lost_writes);
   fetch_again(c, fetch);
@@ -181,13 +180,11 @@ static gboolean challenge_single_copy(QfsCoordinator *c, Fetch *fetch) {
 static gboolean challenge_only_source(QfsCoordinator *c, Fetch *fetch) {
   if (fetch->kind != FETCH_CONFIRMED || !qfs_record_exists(fetch->newest) ||
       fetch->newest->kind == QFS_KIND_DIRECTORY || qfs_key_is_history(fetch->key) ||
-      fetch->read_at != qfs_readable(c, fetch->hash) ||
-      !qfs_lost_writes_are_elsewhere(c, fetch->read_at))
+      qfs_set_size(fetch->read_at) > 1)
     return FALSE;
-  const QfsPeer *peer = &c->peer[__builtin_ctzll(fetch->read_at) + 1];
-  if (peer->has_lost_writes)
+  if (qfs_has_bad_source(c, fetch->read_at))
     fetch_unknown(c, fetch);
-  else if (peer->checked_us < MAX(c->views.changed_us, peer->trusted_since_us))
+  else if (qfs_unchecked_sources(c, fetch->read_at) != 0)
     check_replica(c, fetch, fetch->read_at);
   else
     return FALSE;

@@ -7,7 +7,8 @@
  *
  * The cluster view records the sequence number up to which no stray rows can exist
  * (QfsView.no_strays_up_to). This job therefore normally scans only the rows written since a
- * node became unavailable. After a rebalance or a rebuild, it scans all rows.
+ * node became unavailable. After a rebalance or a rebuild, it scans all rows. It also does so for a
+ * scrub that repairs a disk with lost writes.
  */
 #include "cluster/embedded/core/core.h"
 
@@ -15,9 +16,10 @@
 
 struct QfsStrayRemoval {
   guint64 id;
-  guint64 epoch; /* Epoch of the cluster view in which this job runs. */
-  guint64 up_to; /* Rows with a higher sequence number than this are not examined. */
-  guint node;    /* The node that is being scanned. */
+  guint64 epoch;  /* Epoch of the cluster view in which this job runs. */
+  guint64 search; /* The QfsScrubState.stray_search that the job answers, or 0. */
+  guint64 up_to;  /* Rows with a higher sequence number than this are not examined. */
+  guint node;     /* The node that is being scanned. */
   /* FALSE while the node's chunks are scanned, and TRUE afterwards for its records. */
   gboolean records;
   gboolean more;
@@ -26,6 +28,19 @@ struct QfsStrayRemoval {
 };
 
 static void strays_step(QfsCoordinator *c);
+
+static gboolean is_current(const QfsCoordinator *c, const QfsStrayRemoval *t) {
+  return t->epoch == c->view.epoch && t->search == c->scrub_state.stray_search;
+}
+
+/* A stray row may be the last good copy of a row that a comparison has yet to find. A scrub asks only
+ * after its comparison. */
+static gboolean is_wanted(const QfsCoordinator *c) {
+  if (c->scrub_state.stray_search != 0)
+    return qfs_rows_are_in_place(c) && c->strays.done_search != c->scrub_state.stray_search;
+  return qfs_strays_are_due(c) && c->strays.done_epoch != c->view.epoch &&
+         !(c->scrub_state.needs_strays && c->scrub_state.compare);
+}
 
 void qfs_strays_stop(QfsCoordinator *c) {
   QfsStrayRemoval *t = c->strays.run;
@@ -124,6 +139,7 @@ static void strays_end(QfsCoordinator *c, QfsStrayRemoval *t) {
             t->removed);
   c->stat.strays_removed += t->removed;
   c->strays.done_epoch = t->epoch;
+  c->strays.done_search = t->search;
   qfs_job_succeeded(c, QFS_JOB_STRAYS);
   c->view_dirty = TRUE; /* The next cluster view records that no rows remain on the wrong nodes. */
   qfs_strays_stop(c);
@@ -136,12 +152,12 @@ static void next_pass(QfsCoordinator *c, QfsStrayRemoval *t) {
     t->records = FALSE;
     t->node++;
   }
-  qfs_scan_cursor_reset(&t->at, c->view.no_strays_up_to);
+  qfs_scan_cursor_reset(&t->at, t->search != 0 ? 0 : c->view.no_strays_up_to);
 }
 
 static void strays_step(QfsCoordinator *c) {
   QfsStrayRemoval *t = c->strays.run;
-  if (t->epoch != c->view.epoch || !qfs_strays_are_due(c)) {
+  if (!is_current(c, t) || !qfs_rows_are_in_place(c)) {
     qfs_strays_stop(c);
     return;
   }
@@ -154,6 +170,8 @@ static void strays_step(QfsCoordinator *c) {
   QfsMessage *message =
       qfs_message_new_scan(t->records ? QFS_MESSAGE_SCAN_RECORDS : QFS_MESSAGE_SCAN_CHUNKS, t->node,
                            &t->at, RECORDS_LIMIT);
+  /* A corrupt row that is in its place must not keep the scrub from ending. */
+  message->scan.with_placeholders = t->search != 0;
   qfs_rpc_send(c, &c->peer[t->node], message, t->records ? records_found : chunks_found,
                qfs_ticket_new(t->id));
 }
@@ -165,23 +183,21 @@ void qfs_strays_consider(QfsCoordinator *c) {
    * may make a node responsible for rows that an earlier scan found to be misplaced there, and
    * those rows must not be deleted. */
   if (c->strays.run != NULL &&
-      (c->strays.run->epoch != c->view.epoch || !c->views.is_stable || !qfs_strays_are_due(c)))
+      (!is_current(c, c->strays.run) || !c->views.is_stable || !qfs_rows_are_in_place(c)))
     qfs_strays_stop(c);
   /* Some writes went to substitute nodes while a replica was unavailable. Wait until those
    * writes are durable, because only then are they certain to be on their usual replicas. */
-  if (c->strays.run != NULL || !qfs_strays_are_due(c) || !c->views.is_stable ||
-      c->strays.done_epoch == c->view.epoch ||
+  if (c->strays.run != NULL || !is_wanted(c) || !c->views.is_stable ||
       (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0 ||
       c->sync_round.sent_mark < c->views.set_after)
     return;
-  /* A stray row may be the last good copy of a row that is being repaired, or that a comparison
-   * has yet to find. */
-  if (!g_queue_is_empty(&c->repair.queue) ||
-      (c->scrub_state.needs_strays && c->scrub_state.compare))
+  /* A stray row may be the last good copy of a row that is being repaired. */
+  if (!g_queue_is_empty(&c->repair.queue))
     return;
   QfsStrayRemoval *t = g_new0(QfsStrayRemoval, 1);
   t->id = ++ids;
   t->epoch = c->view.epoch;
+  t->search = c->scrub_state.stray_search;
   t->up_to = c->sync_round.sent_mark;
   c->strays.run = t;
   strays_step(c);

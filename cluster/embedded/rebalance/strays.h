@@ -19,6 +19,7 @@ typedef struct {
   /* Epoch in which the removal of stray rows (rows on nodes that are no longer their replicas)
      * last completed. */
   guint64 done_epoch;
+  guint64 done_search; /* The QfsScrubState.stray_search that this removal has answered, or 0. */
   /* TRUE if the next cluster view must record that nodes may still hold rows of keys for which
      * they are no longer replicas. */
   gboolean are_expected;

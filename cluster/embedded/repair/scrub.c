@@ -70,6 +70,7 @@ void qfs_scrub_stop(QfsCoordinator *c) {
   g_clear_pointer(&c->scrub_range, qfs_scrub_range_free);
   if (s == NULL)
     return;
+  c->scrub_state.stray_search = 0;
   /* Save how far the scrub has got, so that it can resume there. */
   g_free(c->scrub_state.at.key);
   c->scrub_state.at = s->at;
@@ -372,6 +373,15 @@ static void next_page(QfsCoordinator *c, QfsScrub *s) {
   }
 }
 
+/* A node may also have lost the removal of stray rows, which no comparison of replicas finds. Requests
+ * their removal (rebalance/strays.c), and returns TRUE until it has ended. */
+static gboolean await_stray_search(QfsCoordinator *c, const QfsScrub *s) {
+  const gboolean waits = qfs_lost_writes_nodes(c) != 0 && !checks_move(c) &&
+                         qfs_rows_are_in_place(c) && c->strays.done_search != s->id;
+  c->scrub_state.stray_search = waits ? s->id : 0;
+  return waits;
+}
+
 static void step(QfsCoordinator *c) {
   QfsScrub *s = c->scrub;
   if (!qfs_scrub_may_continue(c) || s->stage == STAGE_WAITING)
@@ -382,7 +392,8 @@ static void step(QfsCoordinator *c) {
   } else if (s->stage == STAGE_REPAIRING && c->scrub_state.began_us < 0 && are_sums_due(c)) {
     begin_with_pages(c, s);
     take_pause(c, s);
-  } else if (s->stage == STAGE_REPAIRING && g_queue_is_empty(&c->repair.queue)) {
+  } else if (s->stage == STAGE_REPAIRING && g_queue_is_empty(&c->repair.queue) &&
+             !await_stray_search(c, s)) {
     scrub_end(c, s);
   } else {
     s->next_us = c->env->now_us(c->env) + LOOK_US;

@@ -49,6 +49,8 @@ typedef struct {
   guint64 lost_writes_check[QFS_NODES_MAX + 1];
   guint64 awaited_seq; /* The scrub pauses until the writes up to this one are durable. */
   gint64 began_us;     /* Time at which the current scrub began to check the databases, or -1. */
+  /* ID of the running scrub while it waits for a search of all rows for strays, or 0. */
+  guint64 stray_search;
   /* Lost rows and directories that were known when the sums were last corrected. */
   guint64 named_losses;
   gboolean suspects_lost_writes; /* A repair has met an outdated or missing row. */

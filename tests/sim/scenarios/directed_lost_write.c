@@ -174,9 +174,13 @@ static gboolean has_correct_sums(Harness *harness, gconstpointer disk) {
   return ((const MemDisk *)disk)->lost_writes == 0;
 }
 
+static void note_loss(QfsNodeSet nodes, gpointer reported) {
+  *(QfsNodeSet *)reported = nodes;
+}
+
 /* Nodes 1 and 2 have stored KEY and "other" without node 3. Node 1 has lost KEY, and the store has
  * been started without node 2. */
-static Harness *harness_with_bad_source(void) {
+static Harness *harness_with_bad_source(QfsNodeSet *out_reported) {
   Harness *harness = harness_new(3, 3);
   harness_make_unavailable(harness, 3);
   g_assert_cmpint(harness_put(harness, KEY, "value"), ==, QFS_OK);
@@ -184,6 +188,8 @@ static Harness *harness_with_bad_source(void) {
   harness_wait_idle(harness, NODES(1, 2));
   harness_kill(harness);
   mem_disk_lose_write(harness->node[1].disk, KEY, NULL);
+  harness->config.lost = note_loss;
+  harness->config.lost_data = out_reported;
   harness_set_down(harness, NODES(2));
   harness_run(harness, 10 * HARNESS_SECOND);
   g_assert_cmpint(harness_read(harness, KEY), ==, QFS_NO_QUORUM);
@@ -191,19 +197,23 @@ static Harness *harness_with_bad_source(void) {
 }
 
 static void test_only_source_waits_for_the_other_nodes(void) {
-  Harness *harness = harness_with_bad_source();
+  QfsNodeSet reported = 0;
+  Harness *harness = harness_with_bad_source(&reported);
   harness_set_down(harness, 0);
   harness_run_until(harness, has_correct_sums, harness->node[1].disk);
   g_assert_true(replicas_agree(harness, NULL));
+  g_assert_cmpuint(reported, ==, 0);
   harness_assert_value(harness, KEY, "value");
   harness_free(harness);
 }
 
 static void test_only_source_serves_after_an_eviction(void) {
-  Harness *harness = harness_with_bad_source();
+  QfsNodeSet reported = 0;
+  Harness *harness = harness_with_bad_source(&reported);
   g_assert_cmpint(harness_node_command(harness, 2, QFS_NODE_EVICT), ==, QFS_OK);
   harness_wait_idle(harness, NODES(1, 3));
   harness_assert_value(harness, "other", "value");
+  g_assert_cmpuint(reported, ==, NODES(1, 2));
   harness_run_until(harness, has_correct_sums, harness->node[1].disk);
   harness_free(harness);
 }
@@ -226,10 +236,6 @@ static void test_intact_disk_wins_a_tie(void) {
     g_assert_nonnull(harness_row(harness, node, "other"));
     harness_free(harness);
   }
-}
-
-static void note_loss(QfsNodeSet nodes, gpointer reported) {
-  *(QfsNodeSet *)reported = nodes;
 }
 
 /* Returns the nodes for which a scrub with these flags reports a loss, after node 1 has lost KEY. */
@@ -272,7 +278,156 @@ static void test_crash_with_all_nodes_needs_no_operator(void) {
   harness_free(harness);
 }
 
+/* ---- Changes that would rely on a bad disk alone ---- */
+
+static Harness *harness_with_snapshots(void) {
+  Harness *harness = harness_new(3, 2);
+  harness_kill(harness);
+  harness->config.has_history = TRUE;
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, qfs_set_all(3));
+  return harness;
+}
+
+/* Creates or removes the only snapshot, and returns its ID. */
+static guint64 change_snapshot(Harness *harness, QfsSnapshotAction action) {
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, "name", NULL, NULL);
+  request->snapshots.action = action;
+  harness_submit(harness, request);
+  harness_run(harness, 10 * HARNESS_SECOND);
+  const guint64 id = request->snapshots.id;
+  g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
+  return id;
+}
+
+static void bring_all_back(Harness *harness) {
+  harness_set_down(harness, 0);
+  harness_wait_idle(harness, qfs_set_all(3));
+}
+
+static QfsStatus overwrite(Harness *harness, const char *key, guint64 offset, const char *text) {
+  QfsRequest *request = harness_put_request(key, text);
+  request->flags = 0;
+  request->write.offset = offset;
+  return harness_wait(harness, request);
+}
+
+/* After a rename, the record and the chunks of a file have different replicas. */
+static void test_write_checks_the_source_of_its_chunk(void) {
+  Harness *harness = harness_with_snapshots();
+  g_autofree char *from = harness_key(harness, "from", NODES(1, 2)),
+                  *to = harness_key(harness, "to", NODES(1, 3)),
+                  *value = g_strnfill(QFS_CHUNK_SIZE + 1, 'v');
+  g_assert_cmpint(harness_put(harness, from, value), ==, QFS_OK);
+  g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
+  change_snapshot(harness, QFS_SNAPSHOTS_CREATE); /* It keeps the older row of the chunk. */
+  g_assert_cmpint(overwrite(harness, to, 0, "a"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  MemDisk *disk = harness->node[1].disk;
+  mem_disk_lose_chunk(disk, g_tree_node_value(g_tree_node_last(disk->chunks_by_seq)));
+  harness_make_unavailable(harness, 2);
+  g_assert_cmpint(overwrite(harness, to, 1, "b"), ==, QFS_NO_QUORUM);
+  bring_all_back(harness);
+  g_assert_cmpint(overwrite(harness, to, 2, "c"), ==, QFS_OK);
+  value[0] = 'a';
+  value[2] = 'c';
+  harness_assert_value(harness, to, value);
+  harness_free(harness);
+}
+
+static void test_chunks_survive_their_lost_record(void) {
+  Harness *harness = harness_with_snapshots();
+  g_autofree char *from = harness_key(harness, "from", NODES(1, 3)),
+                  *to = harness_key(harness, "to", NODES(1, 2)),
+                  *value = g_strnfill(QFS_CHUNK_SIZE + 1, 'v');
+  g_assert_cmpint(harness_put(harness, from, value), ==, QFS_OK);
+  change_snapshot(harness, QFS_SNAPSHOTS_CREATE);
+  g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  mem_disk_lose_write(harness->node[1].disk, to, NULL);
+  harness_make_unavailable(harness, 2);
+  change_snapshot(harness, QFS_SNAPSHOTS_REMOVE);
+  bring_all_back(harness);
+  harness_assert_value(harness, to, value);
+  harness_free(harness);
+}
+
+/* Returns the newly allocated key of the oldest snapshot's record. */
+static char *snapshot_key(Harness *harness) {
+  QfsRequest *list = qfs_request_new(QFS_REQUEST_LIST, QFS_SNAPSHOTS_DIR, NULL, NULL);
+  harness_submit(harness, list);
+  harness_run(harness, HARNESS_SECOND);
+  g_assert_cmpuint(list->list.entries->len, >, 0);
+  char *key = g_strdup(((const QfsRecord *)list->list.entries->pdata[0])->key);
+  harness_wait(harness, list);
+  return key;
+}
+
+static void test_snapshot_survives_its_lost_record(void) {
+  Harness *harness = harness_with_snapshots();
+  g_assert_cmpint(harness_put(harness, KEY, "value"), ==, QFS_OK);
+  QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, KEY, NULL, NULL);
+  get->snapshot = change_snapshot(harness, QFS_SNAPSHOTS_CREATE);
+  g_assert_cmpint(harness_remove(harness, KEY), ==, QFS_OK);
+  g_autofree char *key = snapshot_key(harness);
+  harness_run(harness, 10 * HARNESS_SECOND);
+  harness_kill(harness);
+  mem_disk_lose_write(harness->node[asked_node(key, 0)].disk, key, NULL);
+  harness_set_down(harness, NODES(asked_node(key, 1)));
+  harness_run(harness, 10 * HARNESS_SECOND);
+  g_assert_cmpint(harness_put(harness, "other", "value"), ==, QFS_OK);
+  harness_kill(harness);
+  bring_all_back(harness);
+  g_assert_cmpint(harness_wait(harness, get), ==, QFS_OK);
+  harness_free(harness);
+}
+
+static void test_rmdir_checks_its_sources(void) {
+  Harness *harness = harness_new(3, 2);
+  g_autofree char *child = harness_child_key("dir", "child");
+  g_assert_cmpint(harness_mkdir(harness, "dir"), ==, QFS_OK);
+  g_assert_cmpint(harness_put(harness, child, "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_kill(harness);
+  bring_all_back(harness);
+  mem_disk_lose_write(harness->node[asked_node(child, 0)].disk, child, NULL);
+  harness_make_unavailable(harness, asked_node(child, 1));
+  g_assert_cmpint(harness_rmdir(harness, "dir"), ==, QFS_NO_QUORUM);
+  harness_free(harness);
+}
+
+static void test_scrub_removes_returned_strays(void) {
+  Harness *harness = harness_new(3, 2);
+  g_autofree char *key = harness_key(harness, KEY, NODES(2, 3));
+  harness_make_unavailable(harness, 3);
+  g_assert_cmpint(harness_put(harness, key, "deleted"), ==, QFS_OK);
+  g_autoptr(QfsRecord) stray = qfs_record_ref(harness_row(harness, 1, key));
+  bring_all_back(harness);
+  g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
+  harness_wait(harness, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL));
+  harness_run(harness, 10 * HARNESS_SECOND);
+  g_assert_null(harness_row(harness, 2, key));
+  mem_disk_lose_write(harness->node[1].disk, key, stray);
+  QfsRequest *scrub = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
+  scrub->flags = QFS_SCRUB_VERIFY;
+  harness_wait(harness, scrub);
+  harness_run_until(harness, has_correct_sums, harness->node[1].disk);
+  harness_make_unavailable(harness, 3);
+  harness_replace(harness, NODES(3));
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_assert_value(harness, key, NULL);
+  harness_free(harness);
+}
+
 void directed_lost_write_add(void) {
+  harness_add("/lost-write/write-checks-the-source-of-its-chunk",
+              test_write_checks_the_source_of_its_chunk);
+  harness_add("/lost-write/snapshot-survives-its-lost-record",
+              test_snapshot_survives_its_lost_record);
+  harness_add("/lost-write/chunks-survive-their-lost-record",
+              test_chunks_survive_their_lost_record);
+  harness_add("/lost-write/rmdir-checks-its-sources", test_rmdir_checks_its_sources);
+  harness_add("/lost-write/scrub-removes-returned-strays", test_scrub_removes_returned_strays);
   harness_add("/lost-write/quick-scrub-corrects-the-sums", test_quick_scrub_corrects_the_sums);
   harness_add("/lost-write/loss-on-all-replicas-is-reported",
               test_loss_on_all_replicas_is_reported);
