@@ -129,8 +129,11 @@ void qfs_budget_before_deletion(QfsCoordinator *c) {
   const gboolean is_open =
       c->config.history_s != 0 && !is_write_waiting(c) && c->writes.full_retry_us == 0;
   const QfsBudget budget = is_open ? qfs_budget(c) : (QfsBudget){0};
-  qfs_trash_set_room(c->history.trash, is_open ? trash_room(c, &budget) : 0,
-                     trash_reserve(c, &budget));
+  guint64 room = is_open ? trash_room(c, &budget) : 0;
+  /* No sweep can make room for an entry while the snapshots are unknown. */
+  if (c->history.load_status != QFS_OK)
+    room -= MIN(room, qfs_trash_bytes(c->history.trash));
+  qfs_trash_set_room(c->history.trash, room, trash_reserve(c, &budget));
 }
 
 static gboolean may_trim_trash(const QfsCoordinator *c) {

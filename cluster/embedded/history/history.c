@@ -643,7 +643,7 @@ void qfs_history_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->history_bytes = c->history.history_bytes + qfs_trash_bytes(c->history.trash);
   out->trash_bytes = qfs_trash_bytes(c->history.trash);
   out->snapshots_bytes = c->history.snapshots_bytes;
-  out->history_gc_running = qfs_history_is_collecting(c);
+  out->history_gc_running = c->history.load_status == QFS_OK && qfs_history_is_collecting(c);
   out->history_budget = qfs_budget(c);
   out->history_shortened = c->history.shortened;
 }

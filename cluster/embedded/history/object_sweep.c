@@ -38,6 +38,8 @@ struct QfsObjectSweep {
   guint waiting; /* Number of nodes that have not yet replied with their records. */
   QfsChunk at;   /* The last chunk row examined in the current large value. */
   guint limit;
+  /* Rows up to this write number are kept, because a lost record may own them. Normally 0. */
+  guint64 kept_up_to;
 };
 
 static void next_object(QfsCoordinator *c, QfsObjectSweep *run);
@@ -122,9 +124,10 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   }
   if (--run->waiting > 0)
     return;
-  /* A lost record may need any chunk. The chunk collector runs once all nodes are back. */
+  /* The records that own later rows are on two of the nodes that have answered. The chunk collector
+   * judges the earlier rows once all nodes are back. */
   if (qfs_has_bad_source(c, only_sources(c))) {
-    g_array_set_size(run->objects, 0);
+    run->kept_up_to = MAX(c->views.set_after, QFS_SEQ(c->views.first_epoch, 0));
     QFS_ANNOUNCE(chunks_orphaned, c);
   }
   next_object(c, run);
@@ -181,7 +184,8 @@ static void sweep_group(QfsCoordinator *c, const QfsObjectSweep *run, QfsChunk *
     }
   }
   for (guint i = 0; i < n; i++) {
-    if (needs[i].is_current || (!needs[i].is_owned && may_be_written))
+    if (needs[i].is_current || (!needs[i].is_owned && may_be_written) ||
+        (rows[i]->version <= run->kept_up_to && needs[i].until == 0))
       continue;
     if (needs[i].until == 0)
       g_ptr_array_add(garbage, qfs_chunk_copy(rows[i]));
@@ -237,11 +241,13 @@ static void next_object(QfsCoordinator *c, QfsObjectSweep *run) {
   for (; run->objects->len > 0; g_array_set_size(run->objects, run->objects->len - 1)) {
     const QfsObjectId object = current(run);
     const GPtrArray *records = g_hash_table_lookup(run->records, &object);
-    if (records->len == 0) {
+    if (records->len == 0 && run->kept_up_to == 0) {
       qfs_garbage_add(c, c->last_seq, QFS_DISCARD_OBJECT, object, NULL);
       continue;
     }
-    const guint64 n_chunks = ((const QfsRecord *)records->pdata[0])->tail_offset / QFS_CHUNK_SIZE;
+    const guint64 n_chunks =
+        records->len == 0 ? ROWS_LIMIT
+                          : ((const QfsRecord *)records->pdata[0])->tail_offset / QFS_CHUNK_SIZE;
     run->limit = (guint)MIN(n_chunks + 8, ROWS_LIMIT);
     run->at = (QfsChunk){.object = {object.placement, object.unique - 1},
                          .index = G_MAXINT64,

@@ -23,6 +23,7 @@
 typedef enum {
   FETCH_GET,       /* qfs_fetch() */
   FETCH_CONFIRMED, /* qfs_fetch_confirmed() */
+  FETCH_BASE,      /* qfs_fetch_base() */
   FETCH_ANY,       /* qfs_fetch_any() */
 } FetchKind;
 
@@ -174,12 +175,11 @@ static gboolean challenge_single_copy(QfsCoordinator *c, Fetch *fetch) {
   return TRUE;
 }
 
-/* A change of an outdated row would replace the lost version, or free chunks that a renamed file now
- * owns. Returns FALSE if the row may be used. Otherwise the fetch fails, or continues with a check
+/* A change of an outdated or missing row would replace the lost version, or free chunks that a renamed
+ * file now owns. Returns FALSE if the row may be used. Otherwise the fetch fails, or continues with a check
  * of the only replica, which is made once per outage. */
 static gboolean challenge_only_source(QfsCoordinator *c, Fetch *fetch) {
-  if (fetch->kind != FETCH_CONFIRMED || !qfs_record_exists(fetch->newest) ||
-      fetch->newest->kind == QFS_KIND_DIRECTORY || qfs_key_is_history(fetch->key) ||
+  if (fetch->kind != FETCH_BASE || qfs_key_is_history(fetch->key) ||
       qfs_set_size(fetch->read_at) > 1)
     return FALSE;
   if (qfs_has_bad_source(c, fetch->read_at))
@@ -196,7 +196,7 @@ static void fetch_decide(QfsCoordinator *c, Fetch *fetch) {
   QfsRecord *record = is_resurrected(c, fetch) ? NULL : fetch->newest;
   if (fetch->is_disputed)
     QFS_ANNOUNCE(replicas_differ, c, fetch->key);
-  if (record != NULL && (challenge_single_copy(c, fetch) || challenge_only_source(c, fetch)))
+  if ((record != NULL && challenge_single_copy(c, fetch)) || challenge_only_source(c, fetch))
     return;
   if (fetch->kind != FETCH_ANY && fetch->epoch == c->view.epoch && is_confirmed(c, fetch)) {
     if (record != NULL)
@@ -416,6 +416,10 @@ void qfs_fetch(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer d
 
 void qfs_fetch_confirmed(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data) {
   fetch_start(c, key, FETCH_CONFIRMED, done, data);
+}
+
+void qfs_fetch_base(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data) {
+  fetch_start(c, key, FETCH_BASE, done, data);
 }
 
 void qfs_fetch_any(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data) {

@@ -111,10 +111,15 @@ static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboo
   next_key(c, search);
 }
 
+/* An outdated ancestor could let a directory move into its own subtree. */
+static void try_key(QfsCoordinator *c, Search *search, const char *key) {
+  (c->directories.moving != NULL ? qfs_fetch_base : qfs_fetch_confirmed)(c, key, fetched, search);
+}
+
 static void go_to_place(QfsCoordinator *c, Search *search) {
   search->place = g_strdup(last_place(c, search));
   if (search->place != NULL)
-    qfs_fetch_confirmed(c, search->place, fetched, search);
+    try_key(c, search, search->place);
   else
     next_key(c, search);
 }
@@ -132,7 +137,7 @@ static void next_key(QfsCoordinator *c, Search *search) {
     end(c, search, search->is_partial ? QFS_NO_QUORUM : QFS_OK, NULL);
   } else {
     g_autofree char *key = g_ptr_array_steal_index(search->keys, search->keys->len - 1);
-    qfs_fetch_confirmed(c, key, fetched, search);
+    try_key(c, search, key);
   }
 }
 

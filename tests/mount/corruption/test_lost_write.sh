@@ -169,4 +169,25 @@ passes "the outdated node is evicted" "$QUORUMFS" nodes "$mnt" 1 evict
 set_state 1 up
 within 60 is_up 1
 becomes_current "nothing that the node has served stays cached after it is rebuilt"
+
+# ---- a bad disk as the only available replica ----
+unmount_store
+rm -r "$store"
+mount_store nodes=3,replicas=2,history=0 || exit 1
+for name in lost{1..12} full{1..12}; do echo value >"$mnt/$name"; done
+within 60 is_durable && unmount_store
+edit_replica 1 "delete from record where name like 'lost%'"
+mount_store || exit 1
+set_state 2 down
+emptied=() refused=()
+for name in full{1..12} new{1..12}; do
+  if (: >"$mnt/$name") 2>/dev/null; then emptied+=("$name"); else refused+=("$name"); fi
+done
+for name in lost{1..12}; do echo more >>"$mnt/$name"; done 2>/dev/null
+set_state 2 up
+within 60 is_up 2
+passes "a scrub repairs the disk after the outage" "$QUORUMFS" scrub "$mnt"
+passes "some truncations and creations were refused" grep -q 'full.*new' <<<"${refused[*]}"
+is "$(cd "$mnt" && stat -c %s "${emptied[@]}" 2>&1 | sort -u)" 0 "all the others have taken effect"
+is "$(head -qn1 "$mnt"/lost{1..12} | sort -u)" value "no append has replaced a file that the disk had lost"
 finish

@@ -375,7 +375,9 @@ static void test_snapshot_survives_its_lost_record(void) {
   mem_disk_lose_write(harness->node[asked_node(key, 0)].disk, key, NULL);
   harness_set_down(harness, NODES(asked_node(key, 1)));
   harness_run(harness, 10 * HARNESS_SECOND);
-  g_assert_cmpint(harness_put(harness, "other", "value"), ==, QFS_OK);
+  g_autofree char *other =
+      harness_key(harness, "other", NODES(asked_node(key, 0), asked_node(key, 2)));
+  g_assert_cmpint(harness_put(harness, other, "value"), ==, QFS_OK);
   harness_kill(harness);
   bring_all_back(harness);
   g_assert_cmpint(harness_wait(harness, get), ==, QFS_OK);
@@ -419,7 +421,89 @@ static void test_scrub_removes_returned_strays(void) {
   harness_free(harness);
 }
 
+/* Node 1 has lost both halves of the move of `from` into `top`, and the creation of `hidden`. */
+static void test_no_change_builds_on_a_lost_directory(void) {
+  Harness *harness = harness_new(3, 2);
+  g_autofree char *from = harness_key(harness, "from", NODES(1, 2)),
+                  *hidden = harness_key(harness, "hidden", NODES(1, 2)),
+                  *top = harness_key(harness, "top", NODES(1, 3)),
+                  *in_top = harness_child_key(top, "name"),
+                  *in_from = harness_child_key(from, "name"),
+                  *to = harness_key(harness, in_top, NODES(1, 2)),
+                  *child = harness_key(harness, in_from, NODES(1, 3));
+  g_assert_cmpint(harness_mkdir(harness, from), ==, QFS_OK);
+  g_assert_cmpint(harness_mkdir(harness, hidden), ==, QFS_OK);
+  g_assert_cmpint(harness_mkdir(harness, top), ==, QFS_OK);
+  g_autoptr(QfsRecord) old = qfs_record_ref(harness_row(harness, 1, from));
+  g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_kill(harness);
+  bring_all_back(harness);
+  mem_disk_lose_write(harness->node[1].disk, from, old);
+  mem_disk_lose_write(harness->node[1].disk, to, NULL);
+  mem_disk_lose_write(harness->node[1].disk, hidden, NULL);
+  harness_make_unavailable(harness, 2);
+  g_assert_cmpint(harness_mkdir(harness, hidden), ==, QFS_NO_QUORUM);
+  g_assert_cmpint(harness_rename(harness, from, top), ==, QFS_NO_QUORUM);
+  g_assert_cmpint(harness_rename(harness, top, child), ==, QFS_NO_QUORUM);
+  g_assert_cmpint(harness_put(harness, child, "value"), ==, QFS_OK);
+  harness_free(harness);
+}
+
+/* Leaked chunks could take the space that the missing node needs to catch up. After a restart, the
+ * snapshots cannot be loaded either. */
+static void test_outage_with_a_bad_disk_leaks_no_new_chunks(void) {
+  const guint budget_chunks = 20;
+  g_autofree char *value = g_strnfill(2 * QFS_CHUNK_SIZE, 'v');
+  for (guint restarts = 0; restarts < 2; restarts++) {
+    Harness *harness = harness_with_snapshots();
+    g_autofree char *lost = harness_key(harness, "lost", NODES(1, 2));
+    g_assert_cmpint(harness_put(harness, lost, "value"), ==, QFS_OK);
+    harness_kill(harness);
+    harness->config.history_s = 3600;
+    harness->config.history_size = budget_chunks * QFS_CHUNK_SIZE;
+    harness->config.snapshot_interval_ms = QFS_SNAPSHOT_INTERVAL_S * 1000;
+    bring_all_back(harness);
+    harness_run(harness, 30 * HARNESS_SECOND);
+    if (restarts > 0)
+      harness_kill(harness);
+    mem_disk_lose_write(harness->node[1].disk, lost, NULL);
+    harness_set_down(harness, NODES(2));
+    harness_run(harness, 10 * HARNESS_SECOND);
+    for (guint i = 0; i < 2 * budget_chunks; i++) {
+      g_autofree char *prefix = g_strdup_printf("%u-", i),
+                      *key = harness_key(harness, prefix, NODES(1, 3));
+      g_assert_cmpint(harness_put(harness, key, value), ==, QFS_OK);
+      harness_run(harness, 15 * HARNESS_SECOND);
+      g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
+    }
+    g_assert_cmpuint(g_tree_nnodes(harness->node[3].disk->chunks), <=, budget_chunks);
+    harness_free(harness);
+  }
+}
+
+/* The comparison before the takeover finds the write only on the node that stood in for node 2. */
+static void test_stand_in_keeps_a_lost_write(void) {
+  Harness *harness = harness_new(5, 2);
+  g_autofree char *key = harness_key(harness, KEY, NODES(1, 2));
+  harness_make_unavailable(harness, 2);
+  g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+  g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_SYNC, NULL, NULL, NULL)), ==,
+                  QFS_OK);
+  mem_disk_lose_write(harness->node[1].disk, key, NULL);
+  harness_run(harness, 10 * HARNESS_SECOND);
+  harness_set_down(harness, 0);
+  harness_run_until(harness, has_correct_sums, harness->node[1].disk);
+  harness_assert_value(harness, key, "value");
+  harness_free(harness);
+}
+
 void directed_lost_write_add(void) {
+  harness_add("/lost-write/stand-in-keeps-a-lost-write", test_stand_in_keeps_a_lost_write);
+  harness_add("/lost-write/no-change-builds-on-a-lost-directory",
+              test_no_change_builds_on_a_lost_directory);
+  harness_add("/lost-write/outage-with-a-bad-disk-leaks-no-new-chunks",
+              test_outage_with_a_bad_disk_leaks_no_new_chunks);
   harness_add("/lost-write/write-checks-the-source-of-its-chunk",
               test_write_checks_the_source_of_its_chunk);
   harness_add("/lost-write/snapshot-survives-its-lost-record",

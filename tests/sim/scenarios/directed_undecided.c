@@ -421,7 +421,7 @@ static const History histories[] = {
     {"leftover-intent-does-not-hide-an-intact-copy", 3, 3,
      "rename a - soon, put a 3 kill@3, corrupt a 1 -, start - 2 rest"},
     {"paused-catchup-does-not-hold-up-a-get", 3, 2,
-     "garble a 2 rest, rename a - power@13, garble b 2 -, start - 1 rest"},
+     "garble a 2 soon, rename a - power@15, garble b 2 -, start - 1 rest"},
     {"marker-follows-the-version", 3, 2,
      "put a - kill@1, start - 1 kill@7, corrupt a 2 -, start - 3 kill@13, start - - rest"},
     {"marker-outlasts-the-corrupt-row", 3, 3,
