@@ -18,6 +18,9 @@
 #include "cluster/request.h"
 #include "cluster/retention.h"
 #include "cluster/settings.h"
+#include "storage/os/activity.h"
+
+typedef struct QfsEngineStatus QfsEngineStatus;
 
 typedef struct {
   char *store;    /* Directory that contains the store. */
@@ -41,6 +44,10 @@ typedef struct {
    * their limit on disk space (QfsBudget), unless an internal write lacks space. The etcd
    * engine creates no store, collects no garbage, and changes nothing in the bucket. */
   gboolean is_read_only;
+  /* If not NULL, qfs_engine_open_embedded calls this in its own thread after each second that it has
+   * waited for the nodes. The open fails if the function returns FALSE. */
+  gboolean (*keep_waiting)(const QfsEngineStatus *status, gpointer data);
+  gpointer waiting_data;
   /* Options of the etcd engine, which also uses timeout_ms and `settings`. */
   QfsEtcdConfig etcd;
 } QfsEngineConfig;
@@ -70,7 +77,11 @@ typedef gboolean (*QfsReaderFunc)(QfsReplica *reader, gpointer user_data, GError
 
 typedef struct {
   QfsNodeState state;
-  guint progress; /* Progress of a catch-up or rebuild, in percent. */
+  QfsTask task; /* The long task of a node in the state QFS_NODE_STATE_OPENING. */
+  /* TRUE if the node is unavailable only because it is still opening, or because its disk is slow
+   * but has not hung. It is expected to return with its data. */
+  gboolean is_busy;
+  guint progress; /* Progress of a catch-up, a rebuild or `task`, in percent. */
   /* Number of rows that the node has copied from other replicas while catching up or rebuilding,
    * and the total number to copy. Chunks are copied first. Both are 0 unless copying is in
    * progress. */
@@ -147,7 +158,7 @@ typedef struct {
   guint64 saved;
 } QfsDiskUse;
 
-typedef struct {
+struct QfsEngineStatus {
   guint nodes, replicas, write_quorum;
   guint64 epoch;
   guint64 clock_lead_s; /* Seconds by which new timestamps are ahead of the wall clock. */
@@ -244,7 +255,7 @@ typedef struct {
   QfsNodeStatus node[QFS_NODES_MAX]; /* Status of each node. Node i is at index i - 1. */
   /* Status of a multi-host store, which has no nodes. NULL for other stores. */
   QfsMultihostStatus *multihost;
-} QfsEngineStatus;
+};
 
 typedef struct QfsEngine QfsEngine;
 
@@ -352,6 +363,7 @@ typedef void (*QfsEngineWatch)(const char *key, gpointer user_data);
 /* Opens or creates an embedded store, and blocks until it serves requests. A store that lacks a
  * majority of its nodes opens too, but answers QFS_NO_QUORUM. If the configured number of nodes
  * or replicas differs from the store's, the store is resized in the background.
+ * There is no time limit while nodes that the store needs are opening and make progress.
  *
  * Returns NULL with a one-line error message, and changes nothing, if:
  * - the configuration is invalid, or a directory cannot be created;

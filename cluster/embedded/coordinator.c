@@ -319,6 +319,21 @@ gboolean qfs_coordinator_is_stuck(const QfsCoordinator *c) {
   return !qfs_knows_all_keys(c) && c->recovery == NULL && opening == 0;
 }
 
+gboolean qfs_coordinator_awaits_opening(const QfsCoordinator *c) {
+  if (qfs_knows_all_keys(c) || c->failure != NULL)
+    return FALSE;
+  const gboolean has_majority = c->views.is_known && qfs_view_has_majority(c, qfs_peers_alive(c));
+  for (guint i = 1; i <= c->n_peers; i++) {
+    const QfsPeer *peer = &c->peer[i];
+    /* The attempts of such nodes could overlap forever. */
+    const gboolean keeps_failing = peer->retries + peer->suspicions > 1;
+    if (qfs_peer_is_opening(c, peer) && !keeps_failing &&
+        !(has_majority && qfs_peer_stalled_us(c, peer) >= QFS_STALLED_US))
+      return TRUE;
+  }
+  return FALSE;
+}
+
 gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *c) {
   const QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
   const gboolean lacks_nodes =

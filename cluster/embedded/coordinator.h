@@ -147,6 +147,9 @@ gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *coordinator);
  * are not a majority, or they include no in-sync replica, or some keys are unavailable because a
  * missing node may have newer versions of them. Such a store cannot make any write durable. */
 gboolean qfs_coordinator_is_stuck(const QfsCoordinator *coordinator);
+/* Returns TRUE if the store cannot serve all keys yet, and a node that is opening is worth waiting
+ * for. The result can change without an event. */
+gboolean qfs_coordinator_awaits_opening(const QfsCoordinator *coordinator);
 /* Returns TRUE if no write is in flight, all writes are durable and no background work is
  * pending. */
 gboolean qfs_coordinator_is_quiet(const QfsCoordinator *coordinator);

@@ -22,7 +22,9 @@ static guint resize_progress(const QfsCoordinator *c) {
 
 /* ---- Status of the nodes ---- */
 
-static const char *silence_reason(const QfsPeer *peer) {
+static const char *silence_reason(const QfsCoordinator *c, const QfsPeer *peer) {
+  if (qfs_peer_is_hung(c, peer))
+    return "its disk has hung";
   return peer->is_slow ? "waiting for its disk" : "not responding";
 }
 
@@ -42,6 +44,8 @@ static gboolean is_salvaging(const QfsPeer *peer) {
 }
 
 static QfsNodeState state_of(const QfsCoordinator *c, const QfsPeer *peer) {
+  if (qfs_peer_is_hung(c, peer))
+    return QFS_NODE_STATE_FAILED;
   if (is_salvaging(peer))
     return QFS_NODE_STATE_OPENING;
   switch (peer->state) {
@@ -69,6 +73,13 @@ QfsNodeSet qfs_coordinator_in_sync(const QfsCoordinator *c) {
   return qfs_peers_in(c, PEER_TRUSTED);
 }
 
+static gboolean is_busy(const QfsCoordinator *c, const QfsPeer *peer) {
+  if (peer->is_slow && (peer->state == PEER_OPENING || peer->state == PEER_SUSPECT))
+    return !qfs_peer_is_hung(c, peer);
+  /* A failed node is opened again and again, and keeps its reason until that succeeds. */
+  return state_of(c, peer) == QFS_NODE_STATE_OPENING && peer->reason == NULL;
+}
+
 static void node_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeStatus *out) {
   out->state = state_of(c, peer);
   out->in_sync = peer->state == PEER_TRUSTED;
@@ -83,12 +94,18 @@ static void node_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeSta
       &peer->stats, MAX(qfs_coordinator_nodes(c), qfs_replicas(c)), qfs_replicas(c));
   out->is_irreplaceable = !qfs_disk_space_can_replace_node(c, peer, 0);
   out->is_silent = out->state == QFS_NODE_STATE_FAILED && peer->state != PEER_CLOSED;
-  out->reason = g_strdup(out->is_silent ? silence_reason(peer) : peer->reason);
+  out->reason = g_strdup(out->is_silent ? silence_reason(c, peer) : peer->reason);
   /* The operator may have deleted the quarantined replica after examining it. */
   out->quarantine = peer->stats.is_quarantine_gone ? NULL : g_strdup(peer->quarantine);
-  out->is_evictable = !qfs_evict_is_in_use(peer);
+  out->is_evictable = !qfs_evict_is_in_use(c, peer);
   out->eviction_loss = qfs_eviction_loss(c, peer);
-  out->is_salvaging = is_salvaging(peer);
+  const QfsActivity *activity = qfs_peer_activity(c, peer);
+  if (activity != NULL && out->state == QFS_NODE_STATE_OPENING) {
+    out->task = activity->task;
+    out->progress = qfs_activity_percent(activity);
+  }
+  out->is_busy = is_busy(c, peer) || out->task != QFS_TASK_NONE;
+  out->is_salvaging = is_salvaging(peer) && out->state == QFS_NODE_STATE_OPENING;
   if (out->is_salvaging && out->reason == NULL)
     out->reason = g_strdup(peer->salvage_reason);
   out->left_s = -1;

@@ -142,7 +142,8 @@ static int check(const CliStore *store, const Change *change) {
   for (guint i = 0; change->action >= EVICT && i < change->count; i++) {
     JsonObject *node = node_of(status, change->numbers[i]);
     if (!daemon_checks && !json_object_get_boolean_member_with_default(node, "evictable", FALSE)) {
-      cli_fail(CLI_CODE_BUSY, "nodes: node %u cannot be %s while it is in use; take it down first",
+      cli_fail(CLI_CODE_BUSY,
+               "nodes: node %u cannot be %s while it is in use; 'quorumfs status' shows its state",
                change->numbers[i], done);
       return CLI_FAILED;
     }
@@ -151,7 +152,7 @@ static int check(const CliStore *store, const Change *change) {
   if (loss != NULL && !change->force && !daemon_checks) {
     cli_fail(CLI_CODE_BUSY,
              "nodes: nothing was %s, because that may discard %s; bring a node back, or "
-             "accept the loss with --force",
+             "see 'quorumfs status'",
              done, loss);
     return CLI_FAILED;
   }

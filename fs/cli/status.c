@@ -3,6 +3,7 @@
 #include "fs/cli/wrap.h"
 #include "fs/control/status/format.h"
 #include "fs/control/status/verdict.h"
+#include "fs/daemon/starting.h"
 
 #include <string.h>
 #include <sys/ioctl.h>
@@ -107,6 +108,33 @@ static int show_json(const CliStore *store) {
   return HEALTH_UNKNOWN;
 }
 
+/* Returns the progress of a mount on `path` that still waits for its nodes, or NULL. Without a path,
+ * a store that is mounted takes precedence. */
+static char *find_starting(const char *path) {
+  g_autofree char *any = qfs_starting_find(NULL);
+  if (any == NULL)
+    return NULL;
+  path = path != NULL ? path : g_getenv("QUORUMFS");
+  if (path == NULL || *path == '\0') {
+    g_autoptr(GPtrArray) mounts = qfs_mounts_list();
+    return mounts->len == 0 ? g_steal_pointer(&any) : NULL;
+  }
+  if (cli_probe(path) == CLI_PROBE_TIMEOUT) /* Resolving the path would block. */
+    return NULL;
+  g_autofree char *resolved = qfs_mountpoint_resolve(path);
+  return qfs_starting_find(resolved);
+}
+
+static int show_starting(const char *line) {
+  const ControlHealth health = CONTROL_CANNOT_WRITE;
+  g_autofree char *text = g_strdup_printf("%s: %s\n", control_health_title(health), line);
+  g_autoptr(JsonObject) result = cli_json_result();
+  json_object_set_string_member(result, "health", control_health_code(health));
+  json_object_set_string_member(result, "summary", line);
+  const gboolean is_shown = cli_run.json ? cli_show(result, NULL) == CLI_OK : print_text(text);
+  return is_shown ? (int)health : HEALTH_UNKNOWN;
+}
+
 int cli_status(int argc, char **argv) {
   gboolean verbose = FALSE;
   const GOptionEntry entries[] = {
@@ -132,6 +160,9 @@ int cli_status(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status == CLI_OK ? CLI_OK : HEALTH_UNKNOWN;
+  g_autofree char *starting = find_starting(arguments[0]);
+  if (starting != NULL)
+    return show_starting(starting);
   g_autofree char *path = cli_choose_mount("status", arguments[0], CLI_READS);
   if (path == NULL || !cli_check_responsive("status", path))
     return HEALTH_UNKNOWN;

@@ -16,6 +16,19 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+/* Lines that begin with this byte, which is no exit status, may precede the startup report. */
+#define PROGRESS_MARK 'P'
+
+/* Prints and removes the complete lines of progress at the start of `report`. */
+static void take_progress(const QfsDaemon *daemon, GString *report) {
+  for (const char *end;
+       report->str[0] == PROGRESS_MARK && (end = strchr(report->str, '\n')) != NULL;) {
+    if (daemon->print_progress != NULL)
+      daemon->print_progress("%.*s", (int)(end - report->str - 1), report->str + 1);
+    g_string_erase(report, 0, end + 1 - report->str);
+  }
+}
+
 /* Reads the daemon's startup report from the pipe `fd`, prints it, and returns the exit status.
  * The report is one byte with the exit status, followed by text that ends when the pipe is
  * closed. */
@@ -30,6 +43,7 @@ static int wait_for_report(const QfsDaemon *daemon, int fd) {
       g_string_append_len(report, buffer, got);
     else if (got == 0 || errno != EINTR)
       break;
+    take_progress(daemon, report);
   }
   if (daemon->set_waiting != NULL)
     daemon->set_waiting(FALSE);
@@ -123,6 +137,16 @@ static void notify_systemd(const QfsDaemon *daemon, const char *state) {
     g_warning("cannot send the notification %s to systemd: %s", state, g_strerror(errno));
   if (fd >= 0)
     close(fd);
+}
+
+void qfs_daemon_progress(QfsDaemon *daemon, const char *line) {
+  notify_systemd(daemon, "EXTEND_TIMEOUT_USEC=90000000");
+  if (line == NULL)
+    return;
+  g_message("%s", line);
+  g_autofree char *text = g_strconcat(line, "\n", NULL);
+  if (daemon->pipe_fd >= 0)
+    report(daemon, PROGRESS_MARK, text);
 }
 
 gboolean qfs_daemon_ready(QfsDaemon *daemon, const char *text) {

@@ -24,6 +24,8 @@ typedef struct {
   void (*print_error)(const char *format, ...) G_GNUC_PRINTF(1, 2);
   /* Called in the parent when it starts and stops waiting for the report. May be NULL. */
   void (*set_waiting)(gboolean waits);
+  /* Called in the parent with each line of qfs_daemon_progress. May be NULL. */
+  void (*print_progress)(const char *format, ...) G_GNUC_PRINTF(1, 2);
 } QfsDaemon;
 
 /* Forks the daemon unless `foreground` is set. Returns TRUE in the process that must serve the
@@ -34,6 +36,10 @@ gboolean qfs_daemon_start(QfsDaemon *daemon, gboolean foreground, int *out_statu
 /* Makes the calling child process receive SIGTERM when `parent` exits. If the parent has already
  * exited, the child exits immediately. */
 void qfs_end_with_parent(pid_t parent);
+
+/* Reports that the startup continues, so that systemd waits for another 90 seconds. Unless `line` is
+ * NULL, it is logged and a waiting parent prints it. It must not contain a newline. */
+void qfs_daemon_progress(QfsDaemon *daemon, const char *line);
 
 /* Reports a successful startup and has `text` printed to standard output. In the background, it
  * also redirects standard input, output and error to /dev/null and sends the log to the system

@@ -11,6 +11,7 @@
 #include "fs/daemon/mount_users.h"
 #include "fs/daemon/process_limits.h"
 #include "fs/daemon/remount.h"
+#include "fs/daemon/starting.h"
 #include "fs/daemon/watchdog.h"
 #include "fs/fs.h"
 #include "fs/util/failure.h"
@@ -45,6 +46,7 @@
  * back, the daemon exits without finishing it. The store is designed to survive such an exit. */
 #define SHUTDOWN_TIMEOUT_US (30 * G_USEC_PER_SEC)
 #define MEASURE_TIMEOUT_US (10 * G_USEC_PER_SEC)
+#define PROGRESS_INTERVAL_S 5
 
 typedef struct {
   QfsOptions *options;
@@ -56,6 +58,8 @@ typedef struct {
   char *dropped;   /* Options that the previous mount had and this mount lacks, or NULL. */
   char *unsaved;   /* Settings that were given but could not be saved, or NULL. */
   mode_t umask;    /* The user's original umask. */
+  guint waited_s;  /* Time for which the start has waited for the nodes. */
+  char *progress;  /* The last line of progress that was printed, or NULL. */
   QfsEngine *engine;
   QfsMetricsHttp *metrics; /* HTTP metrics server; NULL unless metrics= was given. */
   /* Set if threads are still blocked on unresponsive disks after the engine was closed. They
@@ -570,8 +574,28 @@ static QfsEngine *open_etcd(Serve *serve, GError **error) {
   return engine;
 }
 
+/* Shows the progress of a slow start. Returns FALSE if the start should be abandoned. */
+static gboolean keep_waiting(const QfsEngineStatus *status, gpointer data) {
+  Serve *serve = data;
+  g_autofree char *nodes = control_describe_nodes(status);
+  g_autofree char *line =
+      g_strconcat("the store is starting", *nodes != '\0' ? ": " : "", nodes, NULL);
+  qfs_starting_publish(serve->point->path, line);
+  if (++serve->waited_s % PROGRESS_INTERVAL_S == 0) {
+    qfs_daemon_progress(serve->daemon, g_strcmp0(line, serve->progress) != 0 ? line : NULL);
+    g_free(serve->progress);
+    serve->progress = g_steal_pointer(&line);
+  }
+  if (!is_interrupted(serve))
+    return TRUE;
+  serve->has_blocked_threads = TRUE; /* A conversion ends only with the process. */
+  return FALSE;
+}
+
 static QfsEngine *open_embedded(Serve *serve, GError **error) {
   QfsEngineConfig *config = &serve->options->engine;
+  config->keep_waiting = keep_waiting;
+  config->waiting_data = serve;
   /* If a limit on history was given, use its maximum until apply_settings runs, so that neither the
    * saved nor the new value removes a snapshot before the mount has succeeded. */
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
@@ -634,6 +658,7 @@ static int run(Serve *serve, GError **error) {
   qfs_remount_save(serve->options, serve->point->path);
   int result = CLI_FAILED;
   if (serve_metrics(serve, error) && mount_store(serve, error)) {
+    qfs_starting_withdraw();
     if (serve->options->is_etcd) {
       offer_settings(serve);
     } else {
@@ -692,6 +717,7 @@ int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboo
   serve.watchdog = qfs_watchdog_start();
   g_thread_unref(g_thread_new("signals", handle_signals, &serve));
   int status = is_prepared ? run(&serve, &error) : CLI_FAILED;
+  qfs_starting_withdraw();
   qfs_metrics_http_free(serve.metrics);
   qfs_ephemeral_remove(serve.temporary);
   /* Report a failure only after cleaning up, because the caller may retry immediately. */

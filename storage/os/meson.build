@@ -1,4 +1,5 @@
 storage_sources += files(
+  'activity.c',
   'checked_file.c',
   'chunk_file.c',
   'process.c',

@@ -9,6 +9,7 @@
  * Only one thread at a time may use a connection. Connections share no state.
  */
 #include "storage/sqlite/connection.h"
+#include "storage/os/activity.h"
 #include "storage/os/owner.h"
 #include "storage/os/plain_file.h"
 #include "storage/os/side_file.h"
@@ -309,6 +310,7 @@ static ssize_t write_for_sqlite(int fd, const void *data, size_t len) {
 }
 
 static ssize_t pwrite_for_sqlite(int fd, const void *data, size_t len, off_t offset) {
+  qfs_activity_advance(0);
   return full_if_limited(pwrite(fd, data, len, offset));
 }
 

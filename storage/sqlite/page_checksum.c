@@ -5,6 +5,7 @@
  */
 #include "storage/sqlite/page_checksum.h"
 
+#include "storage/os/activity.h"
 #include "storage/os/side_file.h"
 #include "storage/record/checksum.h"
 #include "storage/sqlite/meta_pages.h"
@@ -270,6 +271,7 @@ static int write_wal(File *file, const guint8 *bytes, int len, sqlite3_int64 off
 }
 
 static int file_read(sqlite3_file *base, void *bytes, int len, sqlite3_int64 offset) {
+  qfs_activity_advance(0);
   File *file = (File *)base;
   const sqlite3_int64 frame_at = offset - QFS_FRAME_HEADER_BYTES;
   const int code = write_pending(file);

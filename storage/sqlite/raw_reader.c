@@ -2,6 +2,7 @@
  * refer to sqlite.org/fileformat2.html. Every length and page number from the file is untrusted. */
 #include "storage/sqlite/raw_reader.h"
 
+#include "storage/os/activity.h"
 #include "storage/os/side_file.h"
 #include "storage/sqlite/meta_pages.h"
 #include "storage/sqlite/schema.h"
@@ -68,6 +69,7 @@ static gboolean read_at(QfsRawReader *reader, sqlite3_file *file, guint8 *bytes,
   int code = file->pMethods->xRead(file, bytes, len, offset);
   if (code != SQLITE_OK && code != SQLITE_IOERR_SHORT_READ)
     code = file->pMethods->xRead(file, bytes, len, offset);
+  qfs_activity_advance((guint64)len);
   reader->has_failed |= code != SQLITE_OK && code != SQLITE_IOERR_SHORT_READ;
   return code == SQLITE_OK;
 }

@@ -11,6 +11,7 @@
 #include "storage/sqlite/salvage.h"
 
 #include "storage/log/write_buffer.h"
+#include "storage/os/activity.h"
 #include "storage/record/hash.h"
 #include "storage/sqlite/chunk.h"
 #include "storage/sqlite/intent.h"
@@ -61,6 +62,51 @@ typedef struct {
   gsize uncommitted_bytes;
   GError *error; /* The first failure. Nothing is stored after it. */
 } Salvage;
+
+/* ---- taking turns ---- */
+
+#define TURN_POLL_US (10 * 1000)
+
+/* Salvages take turns, which limits the extra disk space and memory to that of one replica. */
+static struct {
+  pthread_mutex_t lock;
+  const Salvage *holder;       /* NULL if the turn is free. */
+  const QfsActivity *activity; /* The holder's activity, or NULL. */
+} turn = {.lock = PTHREAD_MUTEX_INITIALIZER};
+
+/* Keeps a database from being replaced while another salvage searches it for names. Replacements
+ * share the lock, so that one that hangs does not block the others. */
+static pthread_rwlock_t search_lock = PTHREAD_RWLOCK_INITIALIZER;
+
+/* A stalled holder loses its turn, or else one hung disk would keep all nodes from opening. */
+static gboolean try_take_turn(const Salvage *s) {
+  pthread_mutex_lock(&turn.lock);
+  const gboolean takes =
+      turn.holder == NULL || turn.holder == s ||
+      (turn.activity != NULL && qfs_activity_idle_us(turn.activity) >= QFS_STALLED_US);
+  if (takes) {
+    turn.holder = s;
+    turn.activity = qfs_activity_current();
+  }
+  pthread_mutex_unlock(&turn.lock);
+  return takes;
+}
+
+static void await_turn(const Salvage *s) {
+  while (!try_take_turn(s)) {
+    qfs_activity_begin(QFS_TASK_QUEUED, 0);
+    g_usleep(TURN_POLL_US);
+  }
+  qfs_activity_begin(QFS_TASK_NONE, 0);
+}
+
+static void end_turn(const Salvage *s) {
+  pthread_mutex_lock(&turn.lock);
+  if (turn.holder == s)
+    turn.holder = NULL;
+  pthread_mutex_unlock(&turn.lock);
+  qfs_activity_begin(QFS_TASK_NONE, 0);
+}
 
 /* ---- disk space ---- */
 
@@ -654,7 +700,9 @@ static gboolean choose_rows(Census *census, gboolean is_undamaged, QfsRowSum exp
     give_up(s, "some pages are older than the rest of the database");
     return TRUE;
   }
+  pthread_rwlock_wrlock(&search_lock);
   add_rows_of_peers(census);
+  pthread_rwlock_unlock(&search_lock);
   census->believed = TRUSTED | AT(IN_PEER);
   return sum_of(census, census->believed).rows >= expected.rows;
 }
@@ -736,6 +784,12 @@ static void copy_database(Salvage *s, const char *dir) {
   if (s->error != NULL || (schema != 0 && !qfs_schema_is_supported(schema, &s->error)) ||
       !qfs_connection_begin(s->target, &s->error))
     return;
+  /* While a shared disk stalls, each salvage takes the turn from the previous one. */
+  await_turn(s);
+  /* The tables are read twice, for the census and for the copy. */
+  qfs_activity_begin(schema != 0 && schema < QFS_SCHEMA_VERSION ? QFS_TASK_CONVERTING
+                                                                : QFS_TASK_SALVAGING,
+                     2 * qfs_raw_reader_used_bytes(s->source.reader));
   s->has_digests = schema != QFS_SCHEMA_OLDEST;
   copy_metadata(s);
   measure_chunk_file(s, dir);
@@ -750,9 +804,8 @@ static void copy_database(Salvage *s, const char *dir) {
     qfs_connection_checkpoint(s->target, TRUE, &s->error);
 }
 
-static gboolean salvage_locked(const char *dir, guint32 node, const QfsSalvagePeers *peers,
-                               guint *out_pages, GError **error) {
-  g_autofree Salvage *s = g_new0(Salvage, 1);
+static gboolean salvage_locked(Salvage *s, const char *dir, guint32 node,
+                               const QfsSalvagePeers *peers, guint *out_pages, GError **error) {
   g_autofree char *new_dir = qfs_replica_begin_replacement(dir, error);
   if (new_dir == NULL)
     return FALSE;
@@ -772,8 +825,12 @@ static gboolean salvage_locked(const char *dir, guint32 node, const QfsSalvagePe
   if (s->error == NULL && qfs_raw_reader_has_failed(s->source.reader))
     qfs_replica_keep_database(dir, "the disk could not read some pages of the database");
   close_source(&s->source);
-  if (s->error == NULL)
-    return qfs_replica_replace_database(dir, error);
+  if (s->error == NULL) {
+    pthread_rwlock_rdlock(&search_lock);
+    const gboolean is_replaced = qfs_replica_replace_database(dir, error);
+    pthread_rwlock_unlock(&search_lock);
+    return is_replaced;
+  }
   qfs_replica_cancel_replacement(dir);
   if (g_error_matches(s->error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_NO_SPACE))
     g_prefix_error(&s->error, QFS_SALVAGE_NEEDS "%" G_GUINT64_FORMAT " MiB of free space: ",
@@ -784,15 +841,13 @@ static gboolean salvage_locked(const char *dir, guint32 node, const QfsSalvagePe
 
 gboolean qfs_replica_salvage(const char *dir, guint32 node, const QfsSalvagePeers *peers,
                              guint *out_pages, GError **error) {
-  /* The lock keeps another node's database from being replaced while it is searched for names. It
-   * also limits the extra disk space and memory to that of one replica. */
-  static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
   const int lock_fd = qfs_tables_lock(dir, node, error);
   if (lock_fd < 0)
     return FALSE;
-  pthread_mutex_lock(&lock);
-  const gboolean ok = salvage_locked(dir, node, peers, out_pages, error);
-  pthread_mutex_unlock(&lock);
+  g_autofree Salvage *s = g_new0(Salvage, 1);
+  await_turn(s);
+  const gboolean ok = salvage_locked(s, dir, node, peers, out_pages, error);
+  end_turn(s);
   close(lock_fd);
   return ok;
 }

@@ -24,7 +24,8 @@
  * chunk file stay as they are. A crash leaves either the old or the new database.
  *
  * Threading: this process must not have a connection to the replica open. The call blocks until
- * the database is rewritten, and only one salvage runs at a time in a process.
+ * the database is rewritten, and only one salvage runs at a time in a process, unless the disk of
+ * that one stalls. It reports its progress to the thread's activity (storage/os/activity.h).
  */
 #pragma once
 

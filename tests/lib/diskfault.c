@@ -9,6 +9,9 @@
  *   s  sync
  *   r  read
  *   o  open
+ *   m  rename
+ *
+ * If ERRNO is 0, the calls instead block for as long as the rule selects them.
  *
  * Access through memory mappings is not affected. The library is thread-safe.
  */
@@ -44,8 +47,8 @@ __attribute__((constructor)) static void begin(void) {
     rule = mapped;
 }
 
-/* Returns nonzero and sets errno if the current rule makes `call` fail on `path`. */
-static int fails_path(char call, const char *path) {
+/* Returns nonzero and sets errno if the current rule selects `call` on `path`. */
+static int is_selected(char call, const char *path) {
   char copy[LENGTH + 1] = "", calls[16] = "", prefix[LENGTH] = "";
   int code = 0;
   if (rule == NULL || rule[0] == '-')
@@ -56,6 +59,15 @@ static int fails_path(char call, const char *path) {
     return 0;
   errno = code;
   return 1;
+}
+
+static int fails_path(char call, const char *path) {
+  while (is_selected(call, path)) {
+    if (errno != 0)
+      return 1;
+    usleep(10000);
+  }
+  return 0;
 }
 
 static int fails(char call, int fd) {
@@ -126,7 +138,7 @@ int unlink(const char *path) {
 
 int rename(const char *from, const char *to) {
   REAL(rename, int, const char *, const char *);
-  return fails_path('w', to) ? -1 : real_rename(from, to);
+  return fails_path('w', to) || fails_path('m', to) ? -1 : real_rename(from, to);
 }
 
 int open(const char *path, int flags, ...) {

@@ -205,6 +205,7 @@ subjects = {
     'replaced_nodes': {'tier': 'full'},
     'resize': {'tier': 'full', 'soak': ['QFS_RESIZE_KEYS=3000']},
     'restored_node': {'tier': 'full'},
+    'slow_start': {'tier': 'full'},
     'slow_nodes': {'tier': 'full', 'soak': ['TIMED=1']},
     'timed_out': {'tier': 'soak'},
     'unlinked_in_outage': {'tier': 'full'},
@@ -241,7 +242,7 @@ not_over_etcd = {
   'it is about nodes, their links or their replicas': [
     'nodes', 'majority', 'partition', 'slow_nodes', 'resize', 'catchup', 'evict', 'replace', 'replaced_nodes', 'restored_node',
     'replica_views', 'lost_offline', 'lost_data', 'lost_directories', 'incidents', 'journal',
-    'terminal', 'conventions', 'close_order', 'timed_out', 'blocked_start', 'unlinked_in_outage'],
+    'terminal', 'conventions', 'close_order', 'timed_out', 'blocked_start', 'slow_start', 'unlinked_in_outage'],
   'it damages, fills or stops the disks of nodes': [
     'planted_links', 'hung_disk', 'powerloss', 'redo', 'full_shared_disk', 'full_disks', 'full_start',
     'full_expiry', 'full_history', 'full_value', 'corrupt_index', 'damage', 'failing_disk', 'node_isolation', 'lost_files',

@@ -78,10 +78,9 @@ static void test_reports_how_many_disks_may_fail(void) {
 static void test_failing_job(void) {
   QfsEngineStatus *status = healthy();
   status->failing_job = g_strdup("a repair keeps failing on node 2: disk full");
-  assert_verdict(
-      status, CONTROL_DEGRADED,
-      "all 5 nodes are up; any 2 may fail; a repair keeps failing on node 2: disk full",
-      "check the disk of the node on which the background work fails, or replace that node");
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "all 5 nodes are up; any 2 may fail; a repair keeps failing on node 2: disk full",
+                 "check the disk of the node on which the background work fails");
 }
 
 static void test_lost_files(void) {
@@ -510,6 +509,25 @@ static void test_evicting_is_the_last_resort(void) {
       "'/mnt/my kv' 4 replace --force");
 }
 
+static void test_working_nodes_are_not_called_lost(void) {
+  QfsEngineStatus *status = healthy();
+  status->quorum = FALSE;
+  status->waited_for = 0x1f;
+  for (guint i = 0; i < 4; i++) {
+    status->node[i].state = QFS_NODE_STATE_OPENING;
+    status->node[i].is_busy = TRUE;
+  }
+  status->node[0].task = QFS_TASK_CONVERTING;
+  status->node[0].progress = 40;
+  status->node[1].task = status->node[2].task = QFS_TASK_QUEUED;
+  status->node[4].state = QFS_NODE_STATE_CRASHED;
+  assert_verdict(
+      status, CONTROL_CANNOT_WRITE,
+      "node 5 is down, node 1 is converting its database (40%), nodes 2 and 3 are waiting for "
+      "their turn, node 4 is starting; writes need 3 of 5 nodes, and reads fail too",
+      "start node 5 with: quorumfs nodes '/mnt/my kv' 5 up");
+}
+
 /* A node that rewrites its corrupt database has not failed, and the user need not act. */
 static void test_salvage_needs_no_action(void) {
   QfsEngineStatus *status = healthy();
@@ -643,6 +661,8 @@ int main(int argc, char **argv) {
                   test_unavailable_node_reduces_redundancy);
   g_test_add_func("/verdict/reports-that-writes-fail-without-a-majority",
                   test_reports_that_writes_fail_without_a_majority);
+  g_test_add_func("/verdict/working-nodes-are-not-called-lost",
+                  test_working_nodes_are_not_called_lost);
   g_test_add_func("/verdict/salvage-needs-no-action", test_salvage_needs_no_action);
   g_test_add_func("/verdict/evicting-is-the-last-resort", test_evicting_is_the_last_resort);
   g_test_add_func("/verdict/remaining-time-is-human-readable",

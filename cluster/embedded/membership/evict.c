@@ -132,14 +132,13 @@ static gboolean is_last(const QfsCoordinator *c, guint node) {
   return TRUE;
 }
 
-gboolean qfs_evict_is_in_use(const QfsPeer *peer) {
+gboolean qfs_evict_is_in_use(const QfsCoordinator *c, const QfsPeer *peer) {
   switch (peer->state) {
   case PEER_CLOSED:
   case PEER_SUSPECT:
     return FALSE;
   case PEER_OPENING:
-    /* A node that is being contacted again after a silence is not in use. */
-    return peer->hello_sent_us == 0;
+    return qfs_peer_is_opening(c, peer);
   case PEER_KNOWN:
   case PEER_JOINING:
     return !peer->rebuild && peer->meta.has_view;
@@ -239,9 +238,10 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant) {
   guint node = peer->index;
   if (peer->evicted && !peer->wanted)
     return QFS_OK;
-  if (qfs_evict_is_in_use(peer)) {
+  if (qfs_evict_is_in_use(c, peer)) {
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "node %u cannot be evicted while it is in use; take it down first", node);
+            "node %u cannot be evicted while it is in use; 'quorumfs status' shows its state",
+            node);
     return QFS_BUSY;
   }
   if (is_last(c, node)) {
@@ -252,8 +252,8 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant) {
   g_autofree char *loss = only_redundant ? qfs_eviction_loss(c, peer) : NULL;
   if (loss != NULL) {
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "node %u was not evicted, because that may discard %s; bring the node back, or accept "
-            "the loss with 'evict --force'",
+            "node %u was not evicted, because that may discard %s; bring the node back, or see "
+            "'quorumfs status'",
             node, loss);
     return QFS_BUSY;
   }

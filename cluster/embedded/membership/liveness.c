@@ -40,6 +40,7 @@
 /* The count of how often a node was suspected of failure is reset after the node has been in
  * sync for this long. */
 #define SUSPICION_RESET_US (30 * G_USEC_PER_SEC)
+#define HUNG_US (600 * G_USEC_PER_SEC)
 
 static gint64 suspect_after_us(const QfsCoordinator *c) {
   return (gint64)c->config.timeout_ms * 500;
@@ -231,6 +232,30 @@ static void suspect_slow(QfsCoordinator *c, gint64 now_us) {
     peer->is_slow = TRUE;
     suspect(c, peer, "is much slower than the other nodes", now_us);
   }
+}
+
+/* ---- Working and hung nodes ---- */
+
+const QfsActivity *qfs_peer_activity(const QfsCoordinator *c, const QfsPeer *peer) {
+  return c->env->node_activity != NULL ? c->env->node_activity(c->env, peer->index) : NULL;
+}
+
+gint64 qfs_peer_stalled_us(const QfsCoordinator *c, const QfsPeer *peer) {
+  const QfsActivity *activity = qfs_peer_activity(c, peer);
+  const gint64 pending_us = qfs_rpc_oldest_us(peer, c->env->now_us(c->env)),
+               idle_us = activity != NULL ? qfs_activity_idle_us(activity) : G_MAXINT64;
+  return MIN(pending_us, idle_us);
+}
+
+gboolean qfs_peer_is_hung(const QfsCoordinator *c, const QfsPeer *peer) {
+  return peer->state == PEER_OPENING && peer->is_slow && qfs_peer_stalled_us(c, peer) >= HUNG_US;
+}
+
+gboolean qfs_peer_is_opening(const QfsCoordinator *c, const QfsPeer *peer) {
+  /* A node that is being contacted again after a silence has its replica open already. */
+  return peer->state == PEER_OPENING &&
+         (peer->hello_sent_us == 0 || peer->salvage == SALVAGE_WANTED) &&
+         !qfs_peer_is_hung(c, peer);
 }
 
 /* ---- Nodes that are reachable, even if slow ---- */

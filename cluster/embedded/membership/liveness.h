@@ -59,3 +59,14 @@ typedef struct {
   /* Latest time at which the callbacks in quorum_waiters are resumed, even without a quorum. */
   gint64 quorum_wait_until_us;
 } QfsLiveness;
+
+/* Returns the activity of the node's thread, or NULL if the environment reports none. */
+const QfsActivity *qfs_peer_activity(const QfsCoordinator *c, const QfsPeer *peer);
+/* Returns the microseconds for which the node has had a request pending without any progress. */
+gint64 qfs_peer_stalled_us(const QfsCoordinator *c, const QfsPeer *peer);
+/* Returns TRUE if the node is reachable, but its disk has kept it from answering a HELLO and has
+ * completed nothing for ten minutes. */
+gboolean qfs_peer_is_hung(const QfsCoordinator *c, const QfsPeer *peer);
+/* Returns TRUE if the node is opening, converting or salvaging its replica, or waiting for its turn
+ * to do so, and is not hung. */
+gboolean qfs_peer_is_opening(const QfsCoordinator *c, const QfsPeer *peer);

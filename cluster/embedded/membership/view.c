@@ -204,9 +204,8 @@ void qfs_view_update_blocked(QfsCoordinator *c) {
   else if (blocked && !qfs_has_blocked_keys(c))
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "some keys are unavailable and all writes will fail, because the newest version of "
-            "those keys may exist only on nodes that are missing or have lost their data; bring "
-            "those nodes back or "
-            "replace them");
+            "those keys may exist only on nodes that are not up; "
+            "'quorumfs status' shows what to do");
   c->availability.is_blocked = blocked;
 }
 

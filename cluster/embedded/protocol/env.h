@@ -18,6 +18,7 @@
 
 #include "cluster/embedded/protocol/message.h"
 #include "cluster/request.h"
+#include "storage/os/activity.h"
 
 typedef enum {
   QFS_READ_RECORD,
@@ -149,6 +150,8 @@ struct QfsEnv {
   /* Stops the node if it is running and deletes its replica. The environment then calls
    * qfs_coordinator_node_gone with `incarnation`. */
   void (*node_remove)(QfsEnv *env, guint node, guint64 incarnation);
+  /* Returns the activity of the node's thread. NULL in an environment that has no threads. */
+  const QfsActivity *(*node_activity)(QfsEnv *env, guint node);
   /* Logs one line for the operator. */
   void (*log)(QfsEnv *env, GLogLevelFlags level, const char *line);
 };

@@ -532,7 +532,7 @@ void qfs_recovery_publish_doubts(QfsCoordinator *c) {
     qfs_log(
         c, G_LOG_LEVEL_WARNING,
         "%s is unavailable, because its last write is corrupt and only a missing node can have an "
-        "intact copy; bring the missing nodes back or replace them",
+        "intact copy; 'quorumfs status' shows what to do",
         path);
   }
 }

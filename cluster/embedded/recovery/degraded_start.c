@@ -234,7 +234,5 @@ void qfs_degraded_start_log_waiting(QfsCoordinator *c) {
   g_autofree char *text = qfs_waits_for_text(c);
   if (text != NULL)
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "too many in-sync nodes are missing; waiting for %s to return with intact data or to "
-            "be evicted",
-            text);
+            "too many in-sync nodes are missing; waiting for %s to return with intact data", text);
 }

@@ -73,12 +73,11 @@ static void log_needed(QfsCoordinator *c, const QfsPeer *peer) {
   if (nodes_returning(c) != 0)
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "node %u cannot be taken down yet: writes would fail until the nodes that are catching "
-            "up are in sync (use 'crash' to force it)",
+            "up are in sync",
             peer->index);
   else
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "node %u cannot be taken down: writes need %u of %u nodes, and only %u would remain up "
-            "(use 'crash' to force it)",
+            "node %u cannot be taken down: writes need %u of %u nodes, and only %u would remain up",
             peer->index, nodes / 2 + 1, nodes, others);
 }
 

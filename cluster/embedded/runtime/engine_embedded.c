@@ -8,8 +8,8 @@
 #include "cluster/embedded/runtime/env_thread.h"
 #include "cluster/embedded/runtime/store.h"
 
-/* Maximum time that opening a store waits for nodes that neither respond nor fail. */
-#define OPEN_TIMEOUT_MS 30000
+/* Maximum time that opening a store waits once no node that it needs is opening. */
+#define OPEN_TIMEOUT_S 30
 /* Maximum time that opening a store waits for nodes that must catch up before requests can be
  * served. If they take longer, `quorumfs status` shows that. */
 #define CATCH_UP_TIMEOUT_MS 10000
@@ -229,6 +229,8 @@ static const QfsEngineOps embedded_ops = {.submit = embedded_submit,
                                           .close = embedded_close};
 
 static gboolean start_is_over(const QfsCoordinator *coordinator) {
+  if (qfs_coordinator_awaits_opening(coordinator))
+    return FALSE;
   return qfs_coordinator_is_serving(coordinator) || qfs_coordinator_is_stuck(coordinator) ||
          qfs_coordinator_failure(coordinator) != NULL;
 }
@@ -273,12 +275,28 @@ static void lost(QfsNodeSet nodes, gpointer data) {
   qfs_store_note_loss(((Embedded *)data)->store, nodes);
 }
 
+/* Waits until the start is over or has stalled. Returns FALSE if the caller has cancelled it. */
+static gboolean wait_for_nodes(Embedded *self) {
+  const QfsEngineConfig *config = &self->engine.config;
+  guint idle_s = 0;
+  gboolean continues = TRUE;
+  while (continues && idle_s < OPEN_TIMEOUT_S &&
+         !qfs_env_thread_wait(self->threads, start_is_over, 1000)) {
+    idle_s = qfs_env_thread_wait(self->threads, qfs_coordinator_awaits_opening, 0) ? 0 : idle_s + 1;
+    QfsEngineStatus *status = embedded_status(&self->engine);
+    continues = config->keep_waiting == NULL || config->keep_waiting(status, config->waiting_data);
+    qfs_engine_status_free(status);
+  }
+  return continues;
+}
+
 /* Waits for the store to start. An existing store opens with whichever nodes are available. A
  * new store, or one that is being resized, fails to open unless it can serve. */
 static gboolean wait_for_start(Embedded *self, GError **error) {
-  qfs_env_thread_wait(self->threads, start_is_over, OPEN_TIMEOUT_MS);
   const char *dir = qfs_store_dir(self->store);
-  g_autofree char *failure = qfs_env_thread_failure(self->threads);
+  g_autofree char *failure = wait_for_nodes(self)
+                                 ? qfs_env_thread_failure(self->threads)
+                                 : g_strdup("interrupted while its nodes were starting");
   if (failure != NULL) {
     g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED, "cannot open store %s: %s", dir,
                 failure);

@@ -437,6 +437,10 @@ static void env_complete(QfsEnv *env, QfsRequest *request) {
   emit((QfsEnvThread *)env, EFFECT_COMPLETE, request, 0);
 }
 
+static const QfsActivity *env_node_activity(QfsEnv *env, guint node) {
+  return qfs_node_thread_activity(((QfsEnvThread *)env)->node[node - 1]);
+}
+
 static void env_log(QfsEnv *env, GLogLevelFlags level, const char *line) {
   emit((QfsEnvThread *)env, EFFECT_LOG, g_strdup(line), level);
 }
@@ -644,6 +648,7 @@ QfsEnvThread *qfs_env_thread_new(guint nodes, char *const *dirs, const QfsSettin
                        .node_start = env_node_start,
                        .node_stop = env_node_stop,
                        .node_remove = env_node_remove,
+                       .node_activity = env_node_activity,
                        .log = env_log};
   self->nodes = nodes;
   self->watch = watch;

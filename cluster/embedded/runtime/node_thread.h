@@ -66,6 +66,8 @@ void qfs_node_thread_free(QfsNodeThread *thread);
 /* Returns the directory of the node's replica as a newly allocated string. Any thread may call
  * this. */
 char *qfs_node_thread_dir(QfsNodeThread *thread);
+/* Returns the activity of the node's own thread. Any thread may call this and read the result. */
+const QfsActivity *qfs_node_thread_activity(const QfsNodeThread *thread);
 
 /* Queues `message` and takes ownership of it. Returns TRUE if the caller must wake the node's
  * thread. */

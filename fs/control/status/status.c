@@ -388,6 +388,8 @@ static void add_node(JsonBuilder *json, guint number, const QfsNodeStatus *node)
     if (node->left_s >= 0)
       status_add_number(json, "seconds_left", (guint64)node->left_s);
   }
+  if (node->task != QFS_TASK_NONE)
+    status_add_number(json, "progress_percent", node->progress);
   if (node->state == QFS_NODE_STATE_FAILED)
     status_add_text(json, "reason", node->reason);
   status_add_text(json, "quarantine_reason", node->quarantine);

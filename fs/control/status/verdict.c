@@ -209,21 +209,50 @@ static QfsNodeSet salvaging_nodes(const QfsEngineStatus *status) {
   return nodes;
 }
 
-static char *describe_nodes(const QfsEngineStatus *status) {
+static QfsNodeSet busy_nodes(const QfsEngineStatus *status) {
+  QfsNodeSet nodes = salvaging_nodes(status);
+  for (guint i = 0; i < members(status); i++)
+    if (status->node[i].is_busy)
+      nodes |= (QfsNodeSet)1 << i;
+  return nodes;
+}
+
+/* Describes the nodes that rewrite their databases or wait to do so, and returns them. */
+static QfsNodeSet append_tasks(GString *out, const QfsEngineStatus *status) {
+  QfsNodeSet rewriting = 0, queued = 0;
+  for (guint i = 0; i < members(status); i++) {
+    const QfsNodeStatus *node = &status->node[i];
+    if (node->task == QFS_TASK_QUEUED) {
+      queued |= (QfsNodeSet)1 << i;
+    } else if (node->task != QFS_TASK_NONE) {
+      rewriting |= (QfsNodeSet)1 << i;
+      append_clause(out, "node %u is %s (%u%%)", i + 1,
+                    node->task == QFS_TASK_CONVERTING ? "converting its database"
+                                                      : "recovering from corruption",
+                    node->progress);
+    }
+  }
+  append_state(out, queued,
+               (queued & (queued - 1)) != 0 ? "waiting for their turn" : "waiting for its turn");
+  return rewriting | queued;
+}
+
+char *control_describe_nodes(const QfsEngineStatus *status) {
   GString *out = g_string_new(NULL);
   append_failures(out, status);
   append_state(out,
                nodes_in(status, QFS_NODE_STATE_DOWN) | nodes_in(status, QFS_NODE_STATE_CRASHED),
                "down");
   append_state(out, nodes_in(status, QFS_NODE_STATE_EVICTED), "evicted");
-  append_state(out, nodes_in(status, QFS_NODE_STATE_OPENING) & ~salvaging_nodes(status),
-               "starting");
+  const QfsNodeSet described = append_tasks(out, status),
+                   salvaging = salvaging_nodes(status) & ~described;
+  append_state(out, nodes_in(status, QFS_NODE_STATE_OPENING) & ~salvaging & ~described, "starting");
   QfsNodeSet deleted = 0;
-  for (QfsNodeSet rest = salvaging_nodes(status); rest != 0; rest &= rest - 1)
+  for (QfsNodeSet rest = salvaging; rest != 0; rest &= rest - 1)
     if (control_files_are_gone(&status->node[__builtin_ctzll(rest)]))
       deleted |= rest & -rest;
   const QfsNodeSet empty = came_back_empty(status), stalled = stalled_nodes(status);
-  append_state(out, salvaging_nodes(status) & ~deleted, "recovering from corruption");
+  append_state(out, salvaging & ~deleted, "recovering from corruption");
   append_state(out, nodes_in(status, QFS_NODE_STATE_CATCHING_UP) & ~stalled, "catching up");
   append_state(out, (nodes_in(status, QFS_NODE_STATE_REBUILDING) & ~stalled) | deleted,
                "being rebuilt");
@@ -384,13 +413,13 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
                            by_size ? "the store has reached its size limit" : "the disks are full");
   if (is_all_lost(status))
     return g_strdup("all nodes have lost their data");
-  if (came_back_empty(status) != 0 && !has_unavailable_keys(status)) {
+  if (came_back_empty(status) != 0 && busy_nodes(status) == 0 && !has_unavailable_keys(status)) {
     g_autofree char *names = control_name_nodes(status->waited_for);
     return g_strdup_printf("waiting for data that may exist only on %s; reads fail too", names);
   }
   GString *out = g_string_new(NULL);
   append_unserved(out, status);
-  g_autofree char *nodes = describe_nodes(status);
+  g_autofree char *nodes = control_describe_nodes(status);
   /* If all nodes are up but redundancy is below target, the store is rebalancing to more nodes
    * or replicas. */
   const gboolean is_moving = *nodes == '\0' && lacks_margin(status);
@@ -668,8 +697,10 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
   if (is_all_lost(status))
     add_backup_remedy(out, status, program, path);
   const QfsNodeSet maybe_lost =
-      to_replace_first(status) & ~newer & ~cut_off & ~salvaging_nodes(status);
-  if (maybe_lost != 0 && !is_all_lost(status) && repairable == 0)
+      to_replace_first(status) & ~newer & ~cut_off & ~nodes_in(status, QFS_NODE_STATE_DOWN);
+  /* Once a busy node is back, the store may not need the missing ones. */
+  const gboolean may_recover = (status->waited_for & busy_nodes(status)) != 0;
+  if (maybe_lost != 0 && !may_recover && !is_all_lost(status) && repairable == 0)
     add_replacement_remedy(out, status, maybe_lost, program, path);
   if (space_in_size(status) != SPACE_FOR_ALL) {
     g_autofree char *size = g_format_size_full(status->size_max, G_FORMAT_SIZE_IEC_UNITS);
@@ -696,8 +727,7 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
                  program, path);
   }
   if (status->failing_job != NULL)
-    add_remedy(
-        out, "check the disk of the node on which the background work fails, or replace that node");
+    add_remedy(out, "check the disk of the node on which the background work fails");
   add_lost_remedy(out, status, program, path);
   if (status->evicted_nodes != 0)
     add_remedy(

@@ -39,6 +39,10 @@ typedef struct {
 
 /* Appends the health and the summary as one line, and each recommendation as another. */
 void control_verdict_append(GString *out, const ControlVerdict *verdict);
+/* Describes the nodes that are not up, with the progress of those that are opening. Returns a newly
+ * allocated line, which is empty if all nodes are up. */
+char *control_describe_nodes(const QfsEngineStatus *status);
+
 /* Returns the static text to show instead of the progress of the node with this index, if that node
  * cannot be filled because the store waits for missing data. Otherwise returns NULL. */
 const char *control_stalled_state(const QfsEngineStatus *status, guint index);

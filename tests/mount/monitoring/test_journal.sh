@@ -59,7 +59,7 @@ has_line() { # NAME LINE
 has_line "a journal entry has fields for the priority and the mount point" \
   "MESSAGE=unmounted $mnt|PRIORITY=5|$about|SYSLOG_IDENTIFIER=quorumfs"
 has_line "a journal entry about a node has the field QUORUMFS_NODE" \
-  "MESSAGE=node 2 cannot be evicted while it is in use; take it down first|PRIORITY=4|$about|QUORUMFS_NODE=2|SYSLOG_IDENTIFIER=quorumfs"
+  "MESSAGE=node 2 cannot be evicted while it is in use; 'quorumfs status' shows its state|PRIORITY=4|$about|QUORUMFS_NODE=2|SYSLOG_IDENTIFIER=quorumfs"
 is "$(grep -c "^MESSAGE=put of 'colour' failed: .*|PRIORITY=4|QUORUMFS_KEY=colour|$about|SYSLOG" "$work/messages")" 1 \
   "a journal entry about a key has the field QUORUMFS_KEY"
 is "$(grep -c "^MESSAGE=unmounted $mnt|" "$work/messages")" 2 \

@@ -57,7 +57,7 @@ else
   is "$?" 0 "the daemon exits with status 0 on SIGTERM while a file is open"
   exec 8<&-
   within 60 grep -qx STOPPING=1 "$work/told" # The listener may not have written the message yet.
-  is "$(cat "$work/told")" "listening
+  is "$(grep -v ^EXTEND_TIMEOUT_USEC= "$work/told")" "listening
 READY=1
 STOPPING=1" "the daemon sends STOPPING=1 when it shuts down"
   passes "the daemon unmounts the store when it shuts down" not is_mounted "$work/unit"
@@ -72,7 +72,7 @@ unmount_store
 NOTIFY_SOCKET=@quorumfs-test-$$ "$QUORUMFS" mount -q -o "store=$store" "$mnt"
 "$QUORUMFS" umount "$mnt"
 within 60 grep -qx STOPPING=1 "$work/told2"
-is "$(tail -n +2 "$work/told2")" "READY=1
+is "$(tail -n +2 "$work/told2" | grep -v ^EXTEND_TIMEOUT_USEC=)" "READY=1
 STOPPING=1" "a background mount sends no notification"
 stop_listening
 NOTIFY_SOCKET=$work/nobody mount_store

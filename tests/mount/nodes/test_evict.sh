@@ -27,7 +27,7 @@ export keys
 passes "all keys are written" write_all first
 within 60 is_durable
 remember_owners
-fails_with 1 "in use; take it down first" "evicting a node that is up is refused" "$QUORUMFS" nodes "$mnt" 2 evict
+fails_with 1 "in use; 'quorumfs status' shows its state" "evicting a node that is up is refused" "$QUORUMFS" nodes "$mnt" 2 evict
 fails_with 1 "Device or resource busy" "evicting a node that is up through its state file is refused" \
   bash -c "echo evict >'$mnt/.quorumfs/nodes/2/state'"
 is "$(state 2)" up "the node stays up after the refused evictions"

@@ -495,7 +495,41 @@ static void test_put_waits_for_a_slow_recovery(void) {
   harness_free(harness);
 }
 
+static const QfsActivity *steady_activity(QfsEnv *env, guint node) {
+  static QfsActivity activity;
+  activity.progress_us = g_get_monotonic_time();
+  return &activity;
+}
+
+static void assert_first_node_is_awaited(Harness *harness, gboolean is_awaited) {
+  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
+  qfs_coordinator_status(harness->coordinator, status);
+  g_assert_cmpint(status->node[0].state, ==,
+                  is_awaited ? QFS_NODE_STATE_OPENING : QFS_NODE_STATE_FAILED);
+  g_assert_cmpint(status->node[0].is_busy, ==, is_awaited);
+  g_assert_cmpint(status->node[0].is_evictable, ==, !is_awaited);
+  g_assert_cmpint(qfs_coordinator_awaits_opening(harness->coordinator), ==, is_awaited);
+  qfs_engine_status_free(status);
+}
+
+static void test_hung_after_ten_minutes_without_progress(void) {
+  Harness *harness = harness_new(3, 3);
+  harness_kill(harness);
+  harness_drop_requests(harness, 1, HARNESS_TYPE(HELLO));
+  harness_drop_requests(harness, 2, HARNESS_TYPE(HELLO));
+  harness_begin(harness);
+  harness_run(harness, 590 * HARNESS_SECOND);
+  assert_first_node_is_awaited(harness, TRUE);
+  harness_run(harness, 20 * HARNESS_SECOND);
+  assert_first_node_is_awaited(harness, FALSE);
+  harness->env.node_activity = steady_activity;
+  assert_first_node_is_awaited(harness, TRUE);
+  harness_free(harness);
+}
+
 void directed_slow_add(void) {
+  harness_add("/slow/hung-after-ten-minutes-without-progress",
+              test_hung_after_ten_minutes_without_progress);
   harness_add("/slow/put-waits-for-a-slow-recovery", test_put_waits_for_a_slow_recovery);
   harness_add("/slow/catchup-does-not-wait-for-a-silent-node",
               test_catchup_does_not_wait_for_a_silent_node);
