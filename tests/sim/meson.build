@@ -10,6 +10,7 @@ sim_lib = static_library('simulator',
   'hosts/hosts.c', 'hosts/hosts_model.c', '../lib/kv_table.c',
   'machine/daemon.c', 'machine/disk.c', 'machine/disk_corrupt.c', 'machine/env_sim.c',
   'machine/fault_replica.c', 'machine/mem_disk.c', 'machine/mem_replica.c', 'machine/sim_vfs.c',
+  'scenarios/busy_store.c', 'scenarios/directed_busy.c',
   'scenarios/directed.c', 'scenarios/directed_catchup.c', 'scenarios/directed_chunks.c',
   'scenarios/directed_corruption.c', 'scenarios/directed_directories.c', 'scenarios/directed_disk_space.c',
   'scenarios/directed_history.c', 'scenarios/directed_idle.c', 'scenarios/directed_listing.c',
@@ -75,6 +76,9 @@ test('sim-search-mutations', bash, args: [files('search/mutations.sh'), sim_muta
   timeout: 4 * hang_seconds)
 test('sim-etcd-first', sim, args: sim_tests['etcd'][1], env: {'ETCD_SEEDS': '5'},
   suite: 'default', protocol: 'tap', timeout: hang_seconds)
+busy_env = {'BUSY_EXCEPT': meson.current_source_dir() / 'known_failures.txt'}
+test('sim-busy', sim, args: ['--scenario', '/busy', '--tap', 'directed'], env: busy_env,
+  suite: 'full', protocol: 'tap', priority: 50, timeout: hang_seconds)
 test('sim-command-line', bash, args: [files('command_line.sh'), sim], suite: 'default', protocol: 'tap',
   timeout: hang_seconds)
 test('sim-disabled-mutations', bash, args: [files('disabled_mutations.sh'), sim, sim_mutated], suite: 'full', protocol: 'tap',
@@ -95,5 +99,7 @@ endforeach
 test('soak-sim-resize-histories', bash, suite: 'soak', protocol: 'tap', timeout: hang_seconds,
   args: ['-c', 'RESIZE_START=${SEED:-1} RESIZE_SEEDS=20000 exec "$@"', 'bash', sim,
     '--scenario', '/resize-histories/random', '--tap', 'directed'])
+test('soak-sim-busy', bash, suite: 'soak', protocol: 'tap', timeout: 2 * hang_seconds, env: busy_env,
+  args: ['-c', 'BUSY_START=${SEED:-1} BUSY_SEEDS=5 exec "$@"', 'bash', sim, '--scenario', '/busy', '--tap', 'directed'])
 test('soak-known-failures', bash, args: [files('known_failures.sh'), sim], suite: 'soak', protocol: 'tap',
   timeout: hang_seconds)

@@ -1,5 +1,6 @@
 /* mem_disk.c - implements the in-memory disk with its indexes and its undo log. */
 #include "mem_disk.h"
+#include "storage/record/expiry.h"
 
 #include <string.h>
 
@@ -79,6 +80,7 @@ MemDisk *mem_disk_new(guint32 node) {
   disk->free_bytes = 1 << 29;
   disk->row_of = g_hash_table_new(g_str_hash, g_str_equal);
   disk->rows = g_tree_new_full(compare_rows, NULL, NULL, NULL);
+  disk->special_rows = g_tree_new_full(compare_rows, NULL, NULL, NULL);
   disk->rows_by_seq = g_tree_new_full(compare_rows_by_seq, NULL, NULL, NULL);
   disk->chunks = g_tree_new_full(compare_chunks, NULL, NULL, NULL);
   disk->chunks_by_seq = g_tree_new_full(compare_chunks_by_seq, NULL, NULL, NULL);
@@ -101,6 +103,7 @@ void mem_disk_free(MemDisk *disk) {
   }
   g_hash_table_unref(disk->row_of);
   g_tree_unref(disk->rows);
+  g_tree_unref(disk->special_rows);
   g_tree_unref(disk->rows_by_seq);
   g_tree_unref(disk->chunks);
   g_tree_unref(disk->chunks_by_seq);
@@ -118,11 +121,18 @@ static MemRow *find_row(const MemDisk *disk, const char *key) {
   return g_hash_table_lookup(disk->row_of, key);
 }
 
+static gboolean is_special(const MemRow *row) {
+  return row->placeholder != NULL || !qfs_object_is_none(row->record->object) ||
+         qfs_expiry_of(row->record) != 0;
+}
+
 static void take_row(MemDisk *disk, MemRow *row) {
   disk->tombstones -= row->record->kind == QFS_KIND_TOMBSTONE;
   disk->value_bytes -= qfs_record_value_bytes(row->record);
   g_hash_table_remove(disk->row_of, row->record->key);
   g_tree_remove(disk->rows, row);
+  if (is_special(row))
+    g_tree_remove(disk->special_rows, row);
   g_tree_remove(disk->rows_by_seq, row);
 }
 
@@ -135,6 +145,8 @@ static MemRow *place_row(MemDisk *disk, const char *key, MemRow *row) {
     disk->value_bytes += qfs_record_value_bytes(row->record);
     g_hash_table_insert(disk->row_of, row->record->key, row);
     g_tree_insert(disk->rows, row, row);
+    if (is_special(row))
+      g_tree_insert(disk->special_rows, row, row);
     g_tree_insert(disk->rows_by_seq, row, row);
   }
   return old;
@@ -393,19 +405,20 @@ guint mem_disk_volatile_commits(const MemDisk *disk) {
 /* ---- corruption ---- */
 
 /* `head` is NULL if only the name and the sequence number of the row are still known. */
-static void set_placeholder(MemRow *row, const QfsRecord *head) {
+static void set_placeholder(MemDisk *disk, MemRow *row, const QfsRecord *head) {
+  g_tree_insert(disk->special_rows, row, row);
   qfs_record_unref(row->placeholder);
   row->placeholder = qfs_record_new_placeholder(row->record->key, row->record->seq, head);
 }
 
 void mem_disk_corrupt_row(MemDisk *disk, const char *key) {
   MemRow *row = find_row(disk, key);
-  set_placeholder(row, row->record);
+  set_placeholder(disk, row, row->record);
 }
 
 void mem_disk_corrupt_page(MemDisk *disk, const char *key) {
   MemRow *row = find_row(disk, key);
-  set_placeholder(row, NULL);
+  set_placeholder(disk, row, NULL);
   if (row->record->kind == QFS_KIND_TOMBSTONE) /* An index lists the tombstones. */
     row->placeholder->kind = QFS_KIND_TOMBSTONE;
   row->is_on_corrupt_page = TRUE;

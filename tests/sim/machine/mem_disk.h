@@ -30,6 +30,18 @@ typedef struct {
   gboolean is_corrupt; /* Reading it fails until it is written again. */
 } MemIntent;
 
+/* Counts what is read from a disk, and makes a small disk act like a large one. */
+typedef struct {
+  guint page_divisor;   /* If not 0, a node's scans return only this fraction of a page. */
+  gint64 check_us;      /* Duration of a check of the whole database (the op `verify`). */
+  const gint64 *now_us; /* The clock for `check_us`. */
+  guint64 old_seq;      /* Rows up to this sequence number count as old. */
+  guint64 scanned,
+      old_scanned; /* Rows that the node's scans have read, and the old ones among them. */
+  guint64 fetched; /* Rows that were read by lookups, listings and direct reads. */
+  guint checks;    /* Checks of the whole database that have begun. */
+} MemMeter;
+
 typedef struct MemDisk MemDisk;
 struct MemDisk {
   QfsNodeMeta meta;
@@ -38,7 +50,9 @@ struct MemDisk {
   guint tombstones;   /* Number of rows that are tombstones. */
   guint64 value_bytes;
   GTree *rows_by_seq; /* All MemRow values, sorted by sequence number and key. */
-  GTree *chunks;      /* All QfsChunk rows, sorted by object, index and version. */
+  /* The part of `rows` that has chunks, a deadline or a placeholder, for faster searches. */
+  GTree *special_rows;
+  GTree *chunks; /* All QfsChunk rows, sorted by object, index and version. */
   GTree *chunks_by_seq;
   GTree *intents;     /* All MemIntent values, sorted by id. */
   GPtrArray *undo;    /* Undo entries of the open transaction, or NULL if none is open. */
@@ -54,6 +68,7 @@ struct MemDisk {
   /* The number of lost writes that the row sums show, now and at the last `verify`. */
   guint lost_writes, verified_lost_writes;
   gboolean lacks_intent; /* One of them was an intent, so that listing the intents fails. */
+  MemMeter *meter;       /* Borrowed. May be NULL. */
   MemDisk *quarantined;  /* The contents before the latest mem_disk_quarantine, or NULL. */
 };
 

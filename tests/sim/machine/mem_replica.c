@@ -6,12 +6,14 @@
 
 /* Approximate maximum number of bytes that one scan returns. */
 #define SCAN_BYTES (1024 * 1024)
+#define PAGE_ROWS_MIN 4
 
 typedef struct {
   QfsReplica base;
   MemDisk *disk;
   gboolean reader;
   QfsBadRow *bad;
+  gint64 check_ends_us; /* End of the running check of the database, or 0. */
 } MemReplica;
 
 static MemDisk *disk_of(QfsReplica *self) {
@@ -22,6 +24,28 @@ static MemDisk *writable(QfsReplica *self) {
   MemDisk *disk = disk_of(self);
   g_assert(!((MemReplica *)self)->reader && disk->undo != NULL);
   return disk;
+}
+
+static guint page_limit(QfsReplica *self, guint limit) {
+  const MemMeter *meter = disk_of(self)->meter;
+  if (meter == NULL || meter->page_divisor == 0 || ((MemReplica *)self)->reader)
+    return limit;
+  return MAX(limit / meter->page_divisor, MIN(limit, PAGE_ROWS_MIN));
+}
+
+static void count_fetched(QfsReplica *self) {
+  if (disk_of(self)->meter != NULL)
+    disk_of(self)->meter->fetched++;
+}
+
+static void count_scanned(QfsReplica *self, guint64 seq) {
+  MemMeter *meter = disk_of(self)->meter;
+  if (meter == NULL || ((MemReplica *)self)->reader) {
+    count_fetched(self);
+    return;
+  }
+  meter->scanned++;
+  meter->old_scanned += seq <= meter->old_seq;
 }
 
 static gboolean fail_at_page(GError **error) {
@@ -96,6 +120,7 @@ static gboolean mem_meta_store(QfsReplica *self, const QfsNodeMeta *meta, GError
 static gboolean mem_record_get(QfsReplica *self, const char *key, QfsRecord **out_record,
                                GError **error) {
   const MemRow *row = mem_disk_row(disk_of(self), key);
+  count_fetched(self);
   if (!is_readable(self, row, error))
     return FALSE;
   *out_record = row != NULL ? qfs_record_ref(row->record) : NULL;
@@ -153,10 +178,12 @@ static gboolean mem_record_scan(QfsReplica *self, guint64 after_seq, const char 
   guint n = 0;
   gsize bytes = 0;
   GTreeNode *at = mem_disk_rows_after_seq(disk_of(self), after_seq, after_key);
+  limit = page_limit(self, limit);
   for (; at != NULL && n < limit && bytes < SCAN_BYTES; at = g_tree_node_next(at)) {
     const MemRow *row = g_tree_node_value(at);
     if (row->is_unindexed)
       continue;
+    count_scanned(self, row->record->seq);
     if (!is_readable(self, row, error))
       return cut_back(out, start);
     bytes += sizeof *row->record + g_bytes_get_size(row->record->tail);
@@ -197,10 +224,12 @@ static gboolean mem_tombstone_scan(QfsReplica *self, guint64 after_seq, const ch
   const guint start = out->len;
   guint n = 0;
   GTreeNode *at = mem_disk_rows_after_seq(disk_of(self), after_seq, after_key);
+  limit = page_limit(self, limit);
   for (; at != NULL && n < limit; at = g_tree_node_next(at)) {
     const MemRow *row = g_tree_node_value(at);
     if (row->record->kind != QFS_KIND_TOMBSTONE)
       continue;
+    count_scanned(self, row->record->seq);
     if (!is_readable(self, row, error))
       return cut_back(out, start);
     g_ptr_array_add(out, qfs_record_ref(row->record));
@@ -236,12 +265,13 @@ static int by_record_key(gconstpointer a, gconstpointer b) {
 static gboolean list_deadlines(QfsReplica *self, const char *after, guint limit, GPtrArray *out,
                                gboolean *out_more, GError **error) {
   g_autoptr(GPtrArray) entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
-  for (GTreeNode *at = g_tree_node_first(disk_of(self)->rows); at != NULL;
+  for (GTreeNode *at = g_tree_node_first(disk_of(self)->special_rows); at != NULL;
        at = g_tree_node_next(at)) {
     const MemRow *row = g_tree_node_value(at);
     g_autoptr(QfsRecord) entry = qfs_expiry_entry(row->record);
     if (entry == NULL || g_strcmp0(qfs_key_name(entry->key), after) <= 0)
       continue;
+    count_fetched(self);
     if (!is_readable(self, row, error))
       return FALSE;
     g_ptr_array_add(entries, g_steal_pointer(&entry));
@@ -266,6 +296,7 @@ static gboolean mem_record_list(QfsReplica *self, const char *dir, const char *a
     const MemRow *row = g_tree_node_value(at);
     if (!is_in(row->record->key, dir))
       break;
+    count_fetched(self);
     if (!is_readable(self, row, error))
       return cut_back(out, start);
     g_ptr_array_add(out, whole ? qfs_record_ref(row->record) : listed(row->record));
@@ -282,7 +313,7 @@ static gboolean is_placeholder(const MemRow *row) {
 }
 
 static gboolean has_no_placeholder(QfsReplica *self, GError **error) {
-  for (GTreeNode *at = g_tree_node_first(disk_of(self)->rows); at != NULL;
+  for (GTreeNode *at = g_tree_node_first(disk_of(self)->special_rows); at != NULL;
        at = g_tree_node_next(at))
     if (is_placeholder(g_tree_node_value(at)))
       return is_readable(self, g_tree_node_value(at), error);
@@ -314,6 +345,7 @@ static gboolean mem_record_walk(QfsReplica *self, const char *after_key, const c
   const char *last = after_key;
   GTreeNode *at = after_key != NULL ? mem_disk_rows_after(disk_of(self), after_key)
                                     : g_tree_node_first(disk_of(self)->rows);
+  limit = page_limit(self, limit);
   for (guint n = 0; at != NULL; at = g_tree_node_next(at), n++) {
     const MemRow *row = g_tree_node_value(at);
     if (until_key != NULL && qfs_key_order(row->record->key, until_key) > 0)
@@ -324,6 +356,7 @@ static gboolean mem_record_walk(QfsReplica *self, const char *after_key, const c
       return TRUE;
     }
     last = row->record->key;
+    count_scanned(self, row->record->seq);
     if (!is_reachable(row, error))
       return FALSE;
     if (is_readable(self, row, NULL))
@@ -427,12 +460,14 @@ static gboolean mem_chunk_walk(QfsReplica *self, const QfsChunk *after, const Qf
                                gboolean *out_more, GError **error) {
   GTree *chunks = disk_of(self)->chunks;
   GTreeNode *at = after != NULL ? g_tree_upper_bound(chunks, after) : g_tree_node_first(chunks);
+  limit = page_limit(self, limit);
   for (guint n = 0; at != NULL && n < limit; at = g_tree_node_next(at), n++) {
     const QfsChunk *chunk = g_tree_node_value(at);
     if (until != NULL && qfs_chunk_order(chunk, until) > 0) {
       *out_more = FALSE;
       return TRUE;
     }
+    count_scanned(self, chunk->seq);
     if (!is_chunk_reachable(chunk, error))
       return FALSE;
     if ((!whole && chunk->data != mem_chunk_lost()) || is_chunk_readable(self, chunk, NULL))
@@ -467,6 +502,7 @@ static gboolean mem_chunk_get(QfsReplica *self, QfsObjectId object, guint64 inde
   GTreeNode *below = above != NULL ? g_tree_node_previous(above) : g_tree_node_last(chunks);
   const QfsChunk *newer = above != NULL ? g_tree_node_value(above) : NULL;
   const QfsChunk *found = below != NULL ? g_tree_node_value(below) : NULL;
+  count_fetched(self);
   if (found != NULL && same_place(found, object, index) && !is_chunk_readable(self, found, error))
     return FALSE;
   *out_chunk = found != NULL && same_place(found, object, index) ? chunk_dup(found, TRUE) : NULL;
@@ -531,8 +567,10 @@ static gboolean mem_chunk_scan(QfsReplica *self, guint64 after_seq, const QfsChu
   guint n = 0;
   gsize bytes = 0;
   GTreeNode *at = g_tree_upper_bound(disk_of(self)->chunks_by_seq, &probe);
+  limit = page_limit(self, limit);
   for (; at != NULL && n < limit && bytes < SCAN_BYTES; at = g_tree_node_next(at), n++) {
     const QfsChunk *chunk = g_tree_node_value(at);
+    count_scanned(self, chunk->seq);
     const gboolean include_data = with_data && chunk->data != mem_chunk_lost();
     if (include_data ? !is_chunk_readable(self, chunk, error) : !is_chunk_reachable(chunk, error))
       return cut_back(out, start);
@@ -548,7 +586,9 @@ static gboolean mem_chunk_list(QfsReplica *self, const QfsChunk *after, guint li
   const QfsChunk first = {.index = 0};
   guint n = 0;
   GTreeNode *at = g_tree_upper_bound(disk_of(self)->chunks, after != NULL ? after : &first);
+  limit = page_limit(self, limit);
   for (; at != NULL && n < limit; at = g_tree_node_next(at), n++) {
+    count_scanned(self, ((const QfsChunk *)g_tree_node_value(at))->seq);
     if (!is_chunk_reachable(g_tree_node_value(at), error))
       return cut_back(out, out->len - n);
     g_ptr_array_add(out, chunk_dup(g_tree_node_value(at), FALSE));
@@ -580,7 +620,8 @@ static gboolean mem_object_records(QfsReplica *self, QfsObjectId object, GPtrArr
                                    GError **error) {
   if (!has_no_placeholder(self, error))
     return FALSE;
-  for (GTreeNode *n = g_tree_node_first(disk_of(self)->rows); n != NULL; n = g_tree_node_next(n)) {
+  for (GTreeNode *n = g_tree_node_first(disk_of(self)->special_rows); n != NULL;
+       n = g_tree_node_next(n)) {
     const MemRow *row = g_tree_node_value(n);
     if (!is_placeholder(row) && qfs_object_equal(row->record->object, object))
       g_ptr_array_add(out, listed(row->record));
@@ -666,11 +707,28 @@ static gboolean mem_correct_sums(QfsReplica *self, GError **error) {
   return TRUE;
 }
 
+/* Begins a check of the database unless one is running, and returns TRUE when its time is over. */
+static gboolean advance_check(MemReplica *replica) {
+  MemMeter *meter = replica->disk->meter;
+  if (meter == NULL)
+    return TRUE;
+  if (replica->check_ends_us == 0) {
+    meter->checks++;
+    replica->check_ends_us = *meter->now_us + meter->check_us;
+  }
+  if (*meter->now_us < replica->check_ends_us)
+    return FALSE;
+  replica->check_ends_us = 0;
+  return TRUE;
+}
+
 static gboolean mem_verify(QfsReplica *self, gboolean *out_done, gboolean *out_has_lost_writes,
                            GError **error) {
+  *out_done = advance_check((MemReplica *)self);
+  if (!*out_done)
+    return TRUE;
   disk_of(self)->verified_lost_writes = disk_of(self)->lost_writes;
   *out_has_lost_writes = disk_of(self)->lost_writes > 0;
-  *out_done = TRUE;
   return mem_disk_corrupt_pages(disk_of(self)) == 0 || fail_at_page(error);
 }
 

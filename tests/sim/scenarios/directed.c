@@ -66,9 +66,11 @@ int harness_run_directed(char *program, const char *path, gboolean tap, gboolean
   directed_listing_add();
   directed_storage_add();
   directed_hosts_add();
-  /* The etcd simulations are slow, so they run only on request, as a separate test. */
-  if (path != NULL || list)
+  /* These simulations are slow, so they run only on request, as separate tests. */
+  if (path != NULL || list) {
+    directed_busy_add();
     directed_etcd_add();
+  }
   if (n_registered == 0) {
     g_printerr("sim: no scenario matches '%s'; --directed --list shows all scenarios\n", path);
     return 2;

@@ -95,12 +95,24 @@ static void env_send(QfsEnv *env, QfsMessage *message) {
           node->process);
 }
 
+/* Keeps the node busy for `work_us` and for the rows that it has scanned since the last call. Returns
+ * the time until it has done all its work. */
+static gint64 occupy(const Harness *harness, HarnessNode *node, gint64 work_us) {
+  work_us += (gint64)(node->meter.scanned - node->timed_rows) * harness->row_us;
+  node->timed_rows = node->meter.scanned;
+  node->busy_until_us = MAX(node->busy_until_us, harness->now_us) + work_us;
+  return node->busy_until_us - harness->now_us;
+}
+
 static void env_reply(QfsEnv *env, QfsMessage *message) {
   Harness *harness = harness_of(env);
+  const gint64 disk_us = message->type == QFS_MESSAGE_HEARTBEAT
+                             ? 0
+                             : occupy(harness, &harness->node[message->node], 0);
   if ((harness->node[message->node].from_lost >> message->type & 1) != 0)
     qfs_message_free(message);
   else
-    after(harness, LATENCY_US, EVENT_REPLY, message, message->node, 0);
+    after(harness, LATENCY_US + disk_us, EVENT_REPLY, message, message->node, 0);
 }
 
 static void env_read(QfsEnv *env, QfsRead *read) {
@@ -164,6 +176,8 @@ static void on_open(Harness *harness, const Event *event) {
                               "injected: the node is unavailable");
     return;
   }
+  node->meter.now_us = &harness->now_us;
+  node->disk->meter = &node->meter;
   node->node = qfs_node_new(&harness->env, event->node, event->process,
                             mem_replica_open(node->disk), &error);
   g_assert_no_error(error);
@@ -202,6 +216,7 @@ static void replace_replica(Harness *harness, const QfsMessage *message) {
   const gboolean is_salvaged = message->type == QFS_MESSAGE_HELLO && mem_disk_salvage(node->disk);
   if (!is_salvaged)
     mem_disk_quarantine(node->disk, message->type == QFS_MESSAGE_HELLO ? NULL : &meta);
+  node->disk->meter = &node->meter;
   node->process = process;
   node->node = qfs_node_new(&harness->env, message->node, message->incarnation,
                             mem_replica_open(node->disk), NULL);
@@ -230,11 +245,16 @@ static void on_request(Harness *harness, Event *event) {
   if ((message->type == QFS_MESSAGE_HELLO && message->hello.salvage) ||
       (message->type == QFS_MESSAGE_WIPE && message->wipe.quarantine_for != NULL))
     replace_replica(harness, message);
-  const gboolean starts_check = message->type == QFS_MESSAGE_VERIFY_PAGES;
+  const QfsMessageType type = message->type;
+  const guint64 old_scanned = node->meter.old_scanned;
+  if (message->durable || type == QFS_MESSAGE_SYNC)
+    occupy(harness, node, harness->sync_us);
   g_autoptr(GPtrArray) batch = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_message_free);
   g_ptr_array_add(batch, g_steal_pointer(&event->object));
   qfs_node_handle(node->node, batch);
-  if (starts_check)
+  harness->old_scanned[type] += node->meter.old_scanned - old_scanned;
+  /* A check that takes time continues whether or not the coordinator asks for its result. */
+  if (type == QFS_MESSAGE_VERIFY_PAGES || node->meter.check_us != 0)
     qfs_node_idle(node->node);
 }
 

@@ -30,6 +30,9 @@ typedef struct {
   gint64 read_us;  /* Additional delay of each direct read of this node. */
   guint salvages;  /* Number of times that the node has rewritten its database. */
   gint64 still_us; /* Requests other than heartbeats do not arrive before this time. */
+  MemMeter meter;
+  guint64 timed_rows;   /* The part of meter.scanned that busy_until_us includes. */
+  gint64 busy_until_us; /* Replies wait for the slow disk until this time. */
 } HarnessNode;
 
 typedef struct {
@@ -59,6 +62,9 @@ typedef struct {
   /* Number of requests sent to each node by type, including dropped requests. */
   guint sent[QFS_NODES_MAX + 1][QFS_MESSAGE_TYPES];
   guint longest_intent; /* Largest number of records that one intent has contained. */
+  /* Time for which a node is busy with each row that it scans, and with each sync. */
+  gint64 row_us, sync_us;
+  guint64 old_scanned[QFS_MESSAGE_TYPES]; /* MemMeter.old_scanned of all nodes, by request type. */
 } Harness;
 
 #define HARNESS_TYPE(NAME) (1u << QFS_MESSAGE_##NAME)
@@ -204,7 +210,7 @@ QfsNodeMeta harness_meta(Harness *harness, guint node);
 /* ---- directed.c ---- */
 
 /* Runs the scenarios under `path` and returns the exit status. If `path` is NULL, runs all
- * scenarios except those of the etcd engine. If `list` is TRUE, only prints the names of the
+ * scenarios except /etcd and /busy. If `list` is TRUE, only prints the names of the
  * scenarios in running order. If no scenario matches `path`, prints an error and returns 2. */
 int harness_run_directed(char *program, const char *path, gboolean tap, gboolean list);
 /* These two functions register a scenario with GLib's test framework, provided that it is under
@@ -225,6 +231,7 @@ void directed_lost_write_add(void);
 void directed_salvage_add(void);
 void directed_purge_add(void);
 void directed_partial_start_add(void);
+void directed_busy_add(void);
 void directed_catchup_add(void);
 void directed_chunks_add(void);
 void directed_listing_add(void);
