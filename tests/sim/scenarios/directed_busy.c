@@ -264,6 +264,18 @@ static gboolean are_strays_gone(BusyStore *store) {
          count_rows(store, "", NULL, G_MAXUINT) == FILES * BUSY_REPLICAS;
 }
 
+/* One disk hangs, long after all disks were slow for a moment. */
+static void hang_after_common_stall(BusyStore *store) {
+  for (guint i = 1; i <= BUSY_NODES; i++)
+    harness_stall(store->harness, i, 10 * HARNESS_SECOND);
+  busy_run(store, BUSY_MINUTE, NULL);
+  harness_stall(store->harness, store->pausing_node, BUSY_MINUTE / 2);
+}
+
+static gboolean is_node_dropped(BusyStore *store) {
+  return !are_all_in_sync(store);
+}
+
 /* ---- Situations in which no job has a reason to read the old rows ---- */
 
 static void put_beside_history(BusyStore *store) {
@@ -384,7 +396,8 @@ static char *check_growth(BusyStore *store, const Scenario *scenario) {
 }
 
 /* The limits on passes allow for the jobs that follow. A rebuild or a resize, for example, copies the
- * rows, compares them, and searches them for strays. */
+ * rows, compares them, and searches them for strays. A node that returns during a repair causes
+ * another comparison, and the small puts add up to enough changes for one sweep. */
 static const Scenario scenarios[] = {
     {"tombstones", check_job, leave_tombstones, are_tombstones_gone, 20, .passes = 2},
     {"chunks", check_job, collect_orphans, is_collected, 20, .passes = 1.6},
@@ -392,7 +405,7 @@ static const Scenario scenarios[] = {
     {"expiry", check_job, set_deadlines, have_files_expired, 10, .passes = 0.5},
     {"compaction", check_job, leave_patches, are_patches_gone, 20, .passes = 5},
     {"scrub", check_job, scrub, is_scrubbed, 25, .passes = 2, .checks = 1},
-    {"repair", check_job, repair, is_repaired, 20, .passes = 3, .checks = 1},
+    {"repair", check_job, repair, is_repaired, 20, .passes = 4, .checks = 1},
     {"catch-up", check_job, catch_up_pausing_node, are_all_in_sync, 15, .passes = 4},
     {"catch-up-source", check_job, catch_up_steady_node, are_all_in_sync, 15, .passes = 4},
     {"rebuild", check_job, rebuild_pausing_node, are_all_in_sync, 15, .passes = 4.5},
@@ -401,10 +414,10 @@ static const Scenario scenarios[] = {
     {"grow", check_job, grow, is_resized, 30, .passes = 5.5, .checks = 1},
     {"shrink", check_job, shrink, is_resized, 30, .passes = 4.5, .checks = 1},
     {"strays", check_job, leave_strays, are_strays_gone, 15, .passes = 1.5},
+    {"hung-disk", check_job, hang_after_common_stall, is_node_dropped, 1, .passes = 20},
     {"untouched-files", check_no_job, fill, NULL, 5, .passes = 0.25},
     {"outage", check_no_job, stop_node_briefly, NULL, 5, .passes = 0.5},
-    {"small-puts", check_no_job, put_beside_history, NULL, 10, .passes = 0.25,
-     .retention_s = DAY_S},
+    {"small-puts", check_no_job, put_beside_history, NULL, 10, .passes = 0.6, .retention_s = DAY_S},
     {"caches", check_caches, leave_tombstones, NULL, 8, .retention_s = DAY_S},
     {"growth", check_growth, await_snapshot, .minutes = 24},
 };
@@ -450,6 +463,8 @@ static gboolean applies(const Scenario *scenario, BusyPauses pauses) {
   /* An epoch in which a node leaves or returns is not routine, and may empty the caches. */
   if (scenario->check == check_caches)
     return pauses != BUSY_LONG_PAUSES;
+  if (scenario->prepare == hang_after_common_stall)
+    return pauses == BUSY_NO_PAUSES;
   /* Without pauses, these would repeat the scenarios in which the joining node pauses. */
   return pauses != BUSY_NO_PAUSES || !g_str_has_suffix(scenario->name, "-source");
 }
