@@ -264,7 +264,7 @@ static gboolean are_strays_gone(BusyStore *store) {
          count_rows(store, "", NULL, G_MAXUINT) == FILES * BUSY_REPLICAS;
 }
 
-/* One disk hangs, long after all disks were slow for a moment. */
+/* One disk hangs, long after all disks were briefly slow. */
 static void hang_after_common_stall(BusyStore *store) {
   for (guint i = 1; i <= BUSY_NODES; i++)
     harness_stall(store->harness, i, 10 * HARNESS_SECOND);
