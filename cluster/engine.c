@@ -22,6 +22,7 @@ void qfs_engine_status_free(QfsEngineStatus *status) {
   g_free(status->waits_for);
   g_free(status->resize_waits_for);
   g_free(status->failing_job);
+  g_free(status->stalled_job);
   qfs_multihost_status_free(status->multihost);
   g_free(status);
 }

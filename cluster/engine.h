@@ -193,6 +193,10 @@ struct QfsEngineStatus {
   /* Description of what blocks the resize, or NULL if it is making progress. */
   char *resize_waits_for;
   char *failing_job; /* Description of background work that keeps failing, or NULL. */
+  /* Description of a job that is due but has made no progress for ten minutes, or NULL. That is
+   * expected if another job comes first and is advancing. */
+  char *stalled_job;
+  gboolean is_stall_expected;
   /* Tombstone collection is running or pending, or a command is reclaiming chunks. */
   gboolean tombstone_gc_running;
   /* Description of what blocks the garbage collection of tombstones, or NULL if the collection

@@ -220,6 +220,8 @@ typedef struct {
   /* Bytes that compression saves in all rows, including old versions. A row counts once it has left
    * the write buffer. */
   guint64 saved_bytes;
+  /* Pages of the database, and reads of pages by the check that `verify` is running, if any. */
+  guint64 pages, checked_pages;
   guint64 salvage_bytes; /* Free disk space that a salvage of the database would need. */
   /* Free bytes inside the replica's files, which writes use before the files grow. */
   guint64 reusable;

@@ -11,13 +11,14 @@
 #include "cluster/embedded/repair/lost_directories.h"
 #include "cluster/embedded/requests/list.h"
 #include "cluster/embedded/requests/requests.h"
+#include "cluster/embedded/stalled_jobs.h"
 #include "storage/record/hash.h"
 
 /* The functions that handle each internal event (core/listeners.h), in calling order. */
 static const QfsListenerTable listeners = {
     .rebalance_accepted = {qfs_rebalance_stop},
     .view_drafted = {qfs_recovery_mark_view},
-    .view_proposed = {qfs_sync_round_abandon},
+    .view_proposed = {qfs_sync_round_abandon, qfs_scrub_view_proposed},
     .view_adopted = {qfs_sync_round_view_adopted, qfs_tombstone_gc_view_adopted,
                      qfs_strays_view_adopted},
     .keys_reassigned = {qfs_catchup_restart_all},
@@ -31,7 +32,7 @@ static const QfsListenerTable listeners = {
     .rows_changed = {qfs_invalidate_caches},
     .node_full = {qfs_sync_round_schedule},
     .wake_refused = {qfs_writes_retry_later},
-    .node_leaving = {qfs_catchup_stop},
+    .node_leaving = {qfs_catchup_stop, qfs_scrub_node_leaving},
     .node_lost = {qfs_hedged_reads_peer_lost, qfs_writes_forget_peer, qfs_idle_forget_peer,
                   qfs_recovery_peer_changed},
     .node_evicted = {qfs_scrub_after_loss, qfs_writes_uncertain},
@@ -76,7 +77,7 @@ static void after_event(QfsCoordinator *c) {
       qfs_writes_dispatch(c);
     }
   }
-  if (c->tombstone_gc.run != NULL || c->tombstone_gc.forced || c->tombstone_gc.again)
+  if (c->tombstone_gc.is_due || c->tombstone_gc.forced)
     qfs_tombstone_gc_consider(c);
   qfs_repairs_consider(c);
   if (c->recovered_children != NULL)
@@ -117,6 +118,7 @@ QfsCoordinator *qfs_coordinator_new(QfsEnv *env, const QfsCoordinatorConfig *con
   qfs_writes_init(c);
   qfs_objects_init(c);
   qfs_history_init(c);
+  qfs_jobs_tick(c);
   return c;
 }
 
@@ -161,6 +163,8 @@ void qfs_coordinator_free(QfsCoordinator *c) {
   qfs_repairs_clear(c);
   qfs_undecided_clear(c);
   qfs_scrub_clear(c);
+  qfs_tombstone_gc_stop(c);
+  qfs_chunk_gc_stop(c);
   qfs_jobs_clear(c);
   qfs_waiters_clear(&c->repair.waiters);
   qfs_waiters_clear(&c->liveness.quorum_waiters);
@@ -169,6 +173,7 @@ void qfs_coordinator_free(QfsCoordinator *c) {
     g_free(c->peer[i].quarantine);
     g_free(c->peer[i].salvage_reason);
     g_free(c->peer[i].quarantine_wanted);
+    g_free(c->peer[i].interrupted);
     qfs_lag_forget(&c->peer[i]);
   }
   g_free(c->failure);
@@ -255,6 +260,7 @@ void qfs_coordinator_tick(QfsCoordinator *c) {
   qfs_tombstone_gc_consider(c);
   qfs_scrub_consider(c);
   qfs_chunk_gc_consider(c);
+  qfs_jobs_tick(c);
   c->history.is_busy = c->config.has_history;
   after_event(c);
 }
@@ -350,9 +356,8 @@ gboolean qfs_coordinator_is_quiet(const QfsCoordinator *c) {
   if (!qfs_is_idle(c) && qfs_may_become_idle(c) && qfs_accepts_writes(c))
     return FALSE;
   return c->sync_round.sent_mark >= c->durable_mark && !c->sync_round.is_running &&
-         !qfs_garbage_waits(c) && c->tombstone_gc.run == NULL && !c->tombstone_gc.again &&
-         qfs_history_is_quiet(c) && (c->closing || !qfs_chunk_gc_is_due(c)) &&
-         qfs_peers_in(c, PEER_JOINING) == 0 &&
+         !qfs_garbage_waits(c) && !qfs_tombstone_gc_is_active(c) && qfs_history_is_quiet(c) &&
+         (c->closing || !qfs_chunk_gc_is_due(c)) && qfs_peers_in(c, PEER_JOINING) == 0 &&
          (qfs_peers_in(c, PEER_KNOWN) & qfs_view_all(c)) == 0 && !c->view_dirty &&
          (c->closing ||
           (!qfs_rebalance_is_due(c) && !qfs_strays_are_due(c) && qfs_resize_is_over(c)));

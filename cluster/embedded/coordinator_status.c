@@ -7,6 +7,7 @@
 #include "cluster/embedded/recovery/catchup.h"
 #include "cluster/embedded/recovery/degraded_start.h"
 #include "cluster/embedded/replication/disk_space.h"
+#include "cluster/embedded/stalled_jobs.h"
 
 #include <string.h>
 
@@ -176,6 +177,7 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->wanted_replicas = out->resizing ? c->resize.replicas : out->replicas;
   out->resize_progress = out->resizing ? resize_progress(c) : 0;
   out->failing_job = qfs_failing_job(c);
+  qfs_stalled_jobs_status(c, out);
   out->resize_waits_for = qfs_resize_reason(c);
   QfsNodeSet answer = qfs_peers_alive(c) & ~qfs_peers_silent(c);
   out->quorum =
@@ -194,8 +196,8 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   /* Unless a trickle postpones it, the idle marker belongs to the sync of the last write. */
   if (out->sync_running && !c->sync_round.is_trickle)
     out->non_durable = MAX(out->non_durable, 1);
-  out->tombstone_gc_running = c->tombstone_gc.run != NULL || c->tombstone_gc.forced ||
-                              c->tombstone_gc.again || c->chunk_gc.forced;
+  out->tombstone_gc_running =
+      qfs_tombstone_gc_is_active(c) || c->tombstone_gc.forced || c->chunk_gc.forced;
   out->chunk_gc_last_removed = c->chunk_gc.last_removed;
   out->chunk_gc_runs = c->chunk_gc.runs;
   out->tombstone_gc_waits_for = qfs_tombstone_gc_reason(c);

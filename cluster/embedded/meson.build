@@ -1,6 +1,7 @@
 cluster_sources += files(
   'coordinator.c',
   'coordinator_status.c',
+  'stalled_jobs.c',
 )
 subdir('cache')
 subdir('core')

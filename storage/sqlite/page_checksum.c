@@ -105,7 +105,8 @@ typedef struct File {
   /* These fields are used for a database. */
   const char *path; /* SQLite keeps the name until the file is closed. */
   guint32 id;
-  guint32 written; /* Bit N is set if page N was written since the last sync. */
+  guint32 written;  /* Bit N is set if page N was written since the last sync. */
+  guint pages_read; /* Atomic. */
   gboolean in_checkpoint;
   gboolean next_write_is_corrupt; /* The checkpoint has just read a corrupt frame. */
   /* Uncommitted frames that are still to be written to the WAL at `pending_at`, or NULL. */
@@ -167,6 +168,7 @@ static int read_page(File *file, guint8 *page, sqlite3_int64 offset) {
    * truncated instead, SQLite rejects the zeros that it gets. */
   if (code != SQLITE_OK)
     return code;
+  g_atomic_int_inc(&file->pages_read);
   return qfs_page_is_intact(page, file->id, page_at(offset)) ? SQLITE_OK : SQLITE_IOERR_DATA;
 }
 
@@ -326,6 +328,10 @@ static int file_close(sqlite3_file *file) {
   g_free(((File *)file)->inner);
   g_clear_pointer(&((File *)file)->pending, g_byte_array_unref);
   return code;
+}
+
+guint qfs_pages_read(sqlite3_file *database) {
+  return g_atomic_int_get(&((File *)database)->pages_read);
 }
 
 gboolean qfs_page_checksums_are_used(sqlite3_file *database) {

@@ -78,6 +78,8 @@ gboolean qfs_wal_header_is_valid(const guint8 *header);
 const char *qfs_page_checksum_vfs(void);
 /* Returns TRUE if the pages of `database`, a file of that VFS, have trailers. */
 gboolean qfs_page_checksums_are_used(sqlite3_file *database);
+/* Returns the number of verified reads from `database`, modulo 2^32. Another thread may be using it. */
+guint qfs_pages_read(sqlite3_file *database);
 
 /* Returns the big-endian number at `bytes`. */
 static inline guint32 qfs_get_u32(const guint8 *bytes) {

@@ -325,6 +325,8 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
       .data_bytes =
           all_pages - MIN(all_pages, free_pages) + qfs_chunk_file_used(connection->blocks),
       .saved_bytes = counters.record_saved_bytes + counters.chunk_saved_bytes,
+      .pages = all_pages / MAX(page_size, 1),
+      .checked_pages = qfs_verify_pages_read(connection->verify),
       .salvage_bytes = qfs_salvage_bytes(all_pages - MIN(all_pages, free_pages)),
       .reusable = free_pages + qfs_chunk_file_spare(connection->blocks),
       .pending_bytes = pending_bytes(connection, all_pages),

@@ -4,6 +4,7 @@
 #include "storage/os/plain_file.h"
 #include "storage/sqlite/chunk.h"
 #include "storage/sqlite/meta.h"
+#include "storage/sqlite/page_checksum.h"
 
 #include <fcntl.h>
 #include <unistd.h>
@@ -70,6 +71,7 @@ static gboolean has_errors(const QfsSumErrors *errors) {
 
 struct QfsVerify {
   QfsConnection *reader;
+  sqlite3_file *file;         /* The reader's database file. */
   GThread *thread;            /* NULL if the check runs on the writer's thread. */
   GError *error;              /* The result, which is valid once is_done is set. */
   QfsSumErrors sum_errors;    /* Likewise, unless `error` is set. */
@@ -93,6 +95,10 @@ static gpointer run(gpointer data) {
   qfs_connection_end_read(reader, opened);
   g_atomic_int_set(&verify->is_done, TRUE);
   return NULL;
+}
+
+guint qfs_verify_pages_read(const QfsVerify *verify) {
+  return verify != NULL ? qfs_pages_read(verify->file) : 0;
 }
 
 void qfs_verify_free(QfsVerify *verify) {
@@ -131,6 +137,7 @@ static gboolean start(QfsConnection *connection, GError **error) {
     return FALSE;
   connection->verify = g_new0(QfsVerify, 1);
   connection->verify->reader = reader;
+  connection->verify->file = qfs_connection_file(reader);
   if (pages > INLINE_PAGES_MAX)
     connection->verify->thread = g_thread_new("qfs-verify", run, connection->verify);
   else

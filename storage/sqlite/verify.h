@@ -25,6 +25,8 @@ gboolean qfs_verify_step(QfsReplica *replica, gboolean *out_done, gboolean *out_
 gboolean qfs_verify_scans(QfsReplica *replica, gboolean is_thorough, gboolean *out_has_lost_writes,
                           GError **error);
 gboolean qfs_verify_correct_sums(QfsReplica *replica, GError **error);
+/* Returns how often the check has read a page so far, or 0 if `verify` is NULL. */
+guint qfs_verify_pages_read(const QfsVerify *verify);
 /* Cancels a running check and forgets all results. Must be called when the sums are replaced. */
 void qfs_verify_forget(QfsConnection *connection);
 /* Cancels the check, waits for its thread and frees it. Accepts NULL. */

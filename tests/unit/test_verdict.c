@@ -83,6 +83,16 @@ static void test_failing_job(void) {
                  "check the disk of the node on which the background work fails");
 }
 
+static void test_stalled_job(void) {
+  for (int is_expected = 0; is_expected <= 1; is_expected++) {
+    QfsEngineStatus *status = healthy();
+    status->stalled_job = g_strdup("a repair has made no progress");
+    status->is_stall_expected = is_expected;
+    assert_verdict(status, is_expected ? CONTROL_HEALTHY : CONTROL_DEGRADED,
+                   "all 5 nodes are up; any 2 may fail; a repair has made no progress", "");
+  }
+}
+
 static void test_lost_files(void) {
   QfsEngineStatus *status = healthy();
   status->lost_files = 1;
@@ -632,6 +642,7 @@ int main(int argc, char **argv) {
                   test_warns_about_data_loss_after_evictions);
   g_test_add_func("/verdict/lost-files", test_lost_files);
   g_test_add_func("/verdict/failing-job", test_failing_job);
+  g_test_add_func("/verdict/stalled-job", test_stalled_job);
   g_test_add_func("/verdict/full-disk-remedy-is-to-free-space",
                   test_full_disk_remedy_is_to_free_space);
   g_test_add_func("/verdict/directory-name-is-not-mistaken-for-a-cause",

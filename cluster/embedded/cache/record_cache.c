@@ -3,8 +3,8 @@
  * The cache serves gets and the versions that writes build on. Each hit saves reading two replicas.
  * It shares its memory limit with the cached directories (directory_cache.h).
  *
- * An entry is valid until its key or the epoch changes, and is used only when a direct read would
- * be possible. Tombstones are not cached, because only the nodes know whether a tombstone has been
+ * An entry is valid until its key or the in-sync set changes, and is used only when a direct read
+ * would be possible. Tombstones are not cached, because only the nodes know whether a tombstone has been
  * collected. While a record is cached, only a scrub finds corruption in its rows.
  *
  * The kernel looks up a name before it creates it, so recent keys without a row are cached too.
@@ -43,7 +43,7 @@ void qfs_record_cache_clear(QfsCoordinator *c) {
 gboolean qfs_record_cache_is_absent(QfsCoordinator *c, const char *key, guint64 hash) {
   const QfsAbsence *absence = &c->record_cache.absent[hash % QFS_ABSENCES];
   return absence->key != NULL && strcmp(absence->key, key) == 0 &&
-         absence->epoch == c->view.epoch && absence->counter == qfs_key_counter(c, hash);
+         absence->epoch == c->views.members_epoch && absence->counter == qfs_key_counter(c, hash);
 }
 
 void qfs_record_cache_note_absent(QfsCoordinator *c, GRefString *key, guint64 hash,
@@ -52,7 +52,7 @@ void qfs_record_cache_note_absent(QfsCoordinator *c, GRefString *key, guint64 ha
   if (c->config.record_cache_bytes == 0)
     return;
   g_clear_pointer(&absence->key, g_ref_string_release);
-  *absence = (QfsAbsence){g_ref_string_acquire(key), counter, c->view.epoch};
+  *absence = (QfsAbsence){g_ref_string_acquire(key), counter, c->views.members_epoch};
 }
 
 static void drop(QfsCoordinator *c, Cached *recent) {
@@ -71,7 +71,7 @@ QfsRecord *qfs_record_cache_find(QfsCoordinator *c, const char *key) {
   Cached *recent = g_hash_table_lookup(c->record_cache.by_key, key);
   if (recent == NULL)
     return NULL;
-  if (recent->epoch != c->view.epoch) {
+  if (recent->epoch != c->views.members_epoch) {
     drop(c, recent);
     return NULL;
   }
@@ -82,7 +82,7 @@ QfsRecord *qfs_record_cache_find(QfsCoordinator *c, const char *key) {
 
 const QfsRecord *qfs_record_cache_peek(const QfsCoordinator *c, const char *key) {
   const Cached *recent = g_hash_table_lookup(c->record_cache.by_key, key);
-  return recent != NULL && recent->epoch == c->view.epoch ? recent->record : NULL;
+  return recent != NULL && recent->epoch == c->views.members_epoch ? recent->record : NULL;
 }
 
 gsize qfs_record_cache_cost(const QfsRecord *record) {
@@ -99,7 +99,7 @@ void qfs_record_cache_note(QfsCoordinator *c, QfsRecord *record) {
   qfs_record_cache_forget(c, record->key);
   Cached *recent = g_slice_new0(Cached);
   recent->record = qfs_record_ref(record);
-  recent->epoch = c->view.epoch;
+  recent->epoch = c->views.members_epoch;
   recent->size = size;
   recent->link.data = recent;
   g_hash_table_insert(c->record_cache.by_key, record->key, recent);

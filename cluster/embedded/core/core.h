@@ -121,9 +121,6 @@ struct QfsCoordinator {
   QfsHistoryState history;
 
   QfsWrites writes;
-  /* Number of unanswered requests that ask a node to remove the intent (stored decision) of a
-   * finished transaction. */
-  guint intents_leaving;
 
   QfsRecordCache record_cache;
   QfsDirectoryCache directory_cache;
@@ -158,7 +155,7 @@ struct QfsCoordinator {
   QfsScrub *scrub;            /* The scrub in progress, or NULL. */
   QfsScrubRange *scrub_range; /* The range of rows that the scrub is comparing. */
   QfsScrubState scrub_state;
-  QfsJobFailures job_failures[QFS_JOBS];
+  QfsJobState jobs[QFS_JOBS];
   /* Maps the number of each directory that a power failure may have lost to one recovered
    * QfsRecord in it. NULL if there is nothing to check. */
   GHashTable *recovered_children;

@@ -15,35 +15,43 @@
  * strays.c, except for the extra copies of a renamed file (requests/moved_chunks.c).
  *
  * A row is kept in any of these cases:
- * - A write that refers to the row's object is in flight or began after the nodes were asked. (A
+ * - A record that was in flight when the nodes were asked, or has been sent since, needs it. (A
  *   renamed record may briefly be found under neither key.)
+ * - Its write is at least as new as some write of chunks that was in flight then.
  * - The object is staged, which means that a put has stored its chunks but not yet its record.
  * - A reader has pinned the object, and some record of the object has owned the row.
  *
  * A row whose record has not arrived yet is therefore safe, because some write of its object is
  * in flight from the first chunk until the record is stored. The exception is a change of the
- * cluster view, which ends the collection and makes nodes refuse its earlier requests. Nothing
- * is discarded until a sync round has made the reported records durable, because a power failure
- * must not restore an older record without its chunks.
+ * cluster view, which interrupts the collection and makes nodes refuse its earlier requests. It
+ * repeats its current page once the earlier writes are durable.
  *
- * A collection that skipped nothing proves that all rows written in earlier epochs belong to
+ * Nothing is discarded until a sync round has made the reported records durable, because a power
+ * failure must not restore an older record without its chunks. For the same reason, the intents of
+ * finished renames do not matter: each of their records has been reported, or has been replaced
+ * durably on all replicas, in which case a recovery skips it.
+ *
+ * A collection that skipped nothing proves that all rows written before its first epoch belong to
  * some record, since nodes refuse messages from those epochs. The gaps between a record's spans
  * can then be closed (qfs_spans_merge), once a sync round has made the discards durable and an
  * older copy of a replica would be recognized as outdated. A record therefore has few spans
  * apart from those of the current epoch, unless the daemon never runs long enough to finish a
- * collection.
+ * collection. There is no proof if a node has left or joined meanwhile, because it may have lost
+ * its discards or copied orphans from a node that had not been searched yet.
  */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/protocol/digest.h"
 
 #define ROWS_LIMIT 256
 #define RETRY_US (60 * 1000 * 1000)
+#define RETRY_DOUBLINGS_MAX 10
 #define SPANS_MANY 8
 
 struct QfsChunkGc {
-  guint64 id;
-  guint64 epoch;    /* Epoch of the cluster view in which this collection runs. */
-  gboolean whole;   /* TRUE while the collection has skipped no chunk row that may be an orphan. */
+  guint64 id;     /* 0 while the collection is interrupted. */
+  guint64 began;  /* A sequence number of the collection's first epoch, above all earlier writes. */
+  guint64 epoch;  /* Epoch of the cluster view in which this collection runs. */
+  gboolean whole; /* TRUE while the collection has skipped no chunk row that may be an orphan. */
   QfsNodeSet nodes; /* Nodes that still have to be searched for orphaned chunks. */
   guint node;       /* The node that is being searched for orphaned chunks. */
   /* The last chunk row examined on the current node. Its object ID is unset before the first
@@ -55,9 +63,8 @@ struct QfsChunkGc {
   GPtrArray *rows;
   /* The records that refer to the large values whose chunk rows are on the current page. */
   GPtrArray *records;
-  /* Set of the large values (QfsObjectId) that are being written. Their chunks are kept even if
-   * no node reports a record for them. */
-  GHashTable *busy;
+  /* The lowest write number among the chunks that were in flight when the nodes were asked. */
+  guint64 open_from;
   guint waiting;
   /* The unneeded chunk rows of the current page. They are discarded when a sync round later than
    * `after_round` has completed. */
@@ -68,16 +75,16 @@ struct QfsChunkGc {
 
 static void chunk_gc_step(QfsCoordinator *c);
 
-void qfs_chunk_gc_stop(QfsCoordinator *c) {
-  QfsChunkGc *r = c->chunk_gc.run;
-  if (r == NULL)
-    return;
-  c->chunk_gc.run = NULL;
+static void forget_page(QfsChunkGc *r) {
   g_clear_pointer(&r->rows, g_ptr_array_unref);
   g_clear_pointer(&r->records, g_ptr_array_unref);
   g_clear_pointer(&r->garbage, g_ptr_array_unref);
-  g_hash_table_unref(r->busy);
-  g_free(r);
+}
+
+void qfs_chunk_gc_stop(QfsCoordinator *c) {
+  if (c->chunk_gc.run != NULL)
+    forget_page(c->chunk_gc.run);
+  g_clear_pointer(&c->chunk_gc.run, g_free);
 }
 
 /* ---- Conditions for collecting orphaned chunks ---- */
@@ -87,12 +94,8 @@ void qfs_chunk_gc_want(QfsCoordinator *c) {
   c->chunk_gc.seq = 0;
 }
 
-static gboolean may_run(const QfsCoordinator *c) {
-  return qfs_tombstone_gc_may_run(c) && c->tombstone_gc.run == NULL && !c->tombstone_gc.again;
-}
-
 gboolean qfs_chunk_gc_is_due(const QfsCoordinator *c) {
-  return c->chunk_gc.run != NULL || (c->chunk_gc.wanted && qfs_tombstone_gc_may_run(c));
+  return (c->chunk_gc.run != NULL || c->chunk_gc.wanted) && qfs_tombstone_gc_may_run(c);
 }
 
 /* ---- Requests to the nodes ---- */
@@ -103,12 +106,12 @@ static QfsChunkGc *chunk_gc_of_ticket(QfsCoordinator *c, gpointer data) {
 }
 
 static void interrupt(QfsCoordinator *c) {
-  qfs_chunk_gc_stop(c);
-  qfs_chunk_gc_want(c);
+  forget_page(c->chunk_gc.run);
+  c->chunk_gc.run->id = c->chunk_gc.seq = 0;
 }
 
 /* Returns TRUE if the node's reply is usable and the chunk collection is still running. After a
- * failure the collection is aborted, and a later one starts from the beginning. */
+ * failure the collection is interrupted. */
 static gboolean chunk_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
   guint64 id = c->chunk_gc.run->id;
   gboolean ok = qfs_job_reply_ok(c, QFS_JOB_CHUNK_GC, peer, reply);
@@ -121,30 +124,28 @@ static gboolean chunk_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *r
 
 /* ---- Deciding which chunk rows to keep ---- */
 
-static void note_busy(QfsChunkGc *r, QfsObjectId id) {
-  if (!qfs_object_is_none(id) && !g_hash_table_contains(r->busy, &id))
-    g_hash_table_add(r->busy, g_memdup2(&id, sizeof id));
-}
-
-static void note_message(QfsChunkGc *r, const QfsMessage *message) {
-  for (guint i = 0; message->records != NULL && i < message->records->len; i++)
-    note_busy(r, ((const QfsRecord *)message->records->pdata[i])->object);
-  if (message->chunks != NULL && message->chunks->len > 0)
-    note_busy(r, ((const QfsChunk *)message->chunks->pdata[0])->object);
-}
-
 void qfs_chunk_gc_note_write(QfsCoordinator *c, const QfsMessage *message) {
-  if (c->chunk_gc.run != NULL)
-    note_message(c->chunk_gc.run, message);
+  GPtrArray *records = c->chunk_gc.run != NULL ? c->chunk_gc.run->records : NULL;
+  for (guint i = 0; records != NULL && message->records != NULL && i < message->records->len; i++)
+    if (!qfs_object_is_none(((const QfsRecord *)message->records->pdata[i])->object))
+      g_ptr_array_add(records, qfs_record_ref(message->records->pdata[i]));
 }
 
-static gboolean is_busy(QfsCoordinator *c, QfsChunkGc *r, QfsObjectId id) {
-  if (qfs_object_is_staged(c, id))
-    return TRUE;
-  if (!g_hash_table_contains(r->busy, &id))
-    return FALSE;
-  r->whole = FALSE;
-  return TRUE;
+/* Returns the lowest write number of the chunks in flight that are not staged, or G_MAXUINT64. */
+static guint64 first_open_write(const QfsCoordinator *c) {
+  guint64 first = G_MAXUINT64;
+  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
+    const GPtrArray *chunks = ((const QfsReplicatedWrite *)link->data)->message->chunks;
+    const guint64 number = chunks != NULL ? ((const QfsChunk *)chunks->pdata[0])->version : 0;
+    if (number != 0)
+      first = MIN(first, number);
+  }
+  return first;
+}
+
+/* Returns the write number below which a complete collection proves that there are no orphans. */
+static guint64 proof_of(const QfsChunkGc *r) {
+  return QFS_SEQ(QFS_SEQ_EPOCH(r->began), 0);
 }
 
 /* Sets needed[i] for each of the `n` rows of one chunk that `record` reads. Rows beyond the end
@@ -185,7 +186,7 @@ static gboolean is_extra_copy(const QfsCoordinator *c, const QfsChunkGc *r, cons
 static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
                         GPtrArray *garbage) {
   const QfsChunk *first = r->rows->pdata[from];
-  if (is_busy(c, r, first->object))
+  if (qfs_object_is_staged(c, first->object))
     return;
   QfsObject *object = qfs_object_find(c, first->object);
   gboolean pinned = object != NULL && object->pins > 0;
@@ -207,7 +208,11 @@ static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
     const QfsChunk *row = r->rows->pdata[from + i];
     gboolean may_be_read = needed[i] || (pinned && (named == 0 || owned[i]));
     if (may_be_read && is_in_gap(r, row))
-      r->whole = FALSE;
+      r->whole &= row->version > proof_of(r);
+    if (row->version >= r->open_from) {
+      r->whole &= may_be_read || row->version > r->began;
+      continue;
+    }
     if (may_be_read && !is_extra_copy(c, r, row))
       continue;
     if (may_be_read)
@@ -222,9 +227,8 @@ static void sweep_group(QfsCoordinator *c, QfsChunkGc *r, guint from, guint to,
 
 static void page_done(QfsCoordinator *c, QfsChunkGc *r) {
   r->at = *(const QfsChunk *)r->rows->pdata[r->rows->len - 1];
-  g_clear_pointer(&r->rows, g_ptr_array_unref);
-  g_clear_pointer(&r->records, g_ptr_array_unref);
-  g_hash_table_remove_all(r->busy);
+  forget_page(r);
+  qfs_job_note_progress(c, QFS_JOB_CHUNK_GC);
   chunk_gc_step(c);
 }
 
@@ -246,6 +250,7 @@ static void sweep_page(QfsCoordinator *c, QfsChunkGc *r) {
     page_done(c, r);
     return;
   }
+  g_clear_pointer(&r->records, g_ptr_array_unref);
   r->garbage = g_steal_pointer(&garbage);
   r->after_round = c->sync_round.id;
   qfs_sync_round_start(c);
@@ -282,9 +287,10 @@ static void ask_for_records(QfsCoordinator *c, QfsChunkGc *r) {
     name->object = row->object;
     g_ptr_array_add(objects, name);
   }
-  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
-    note_message(r, ((const QfsReplicatedWrite *)link->data)->message);
   r->records = qfs_records_new();
+  r->open_from = first_open_write(c);
+  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
+    qfs_chunk_gc_note_write(c, ((const QfsReplicatedWrite *)link->data)->message);
   r->waiting = qfs_set_size(c->view.in_sync);
   for (guint i = 1; i <= c->n_peers; i++) {
     if (!qfs_set_has(c->view.in_sync, i))
@@ -325,16 +331,17 @@ static void chunk_gc_end(QfsCoordinator *c, QfsChunkGc *r) {
     qfs_log(c, G_LOG_LEVEL_MESSAGE,
             "garbage collection removed %" G_GUINT64_FORMAT " unused chunks", r->removed);
   c->chunk_gc.last_removed = r->removed;
-  /* The operator's request is complete unless another collection was requested meanwhile. */
-  if (!c->chunk_gc.wanted)
-    c->chunk_gc.forced = FALSE;
+  c->chunk_gc.forced = FALSE;
   if (r->whole) {
     c->chunk_gc.proving = TRUE;
-    c->chunk_gc.proof = QFS_SEQ(r->epoch, 0);
+    c->chunk_gc.proof = proof_of(r);
+    c->chunk_gc.retries = 0;
     c->chunk_gc.proof_seq = qfs_sync_barrier_seq(c);
   } else {
     qfs_chunk_gc_want(c);
-    c->chunk_gc.at_us = c->env->now_us(c->env) + RETRY_US;
+    /* A row in a gap stays for as long as its snapshot, and each attempt reads everything. */
+    c->chunk_gc.at_us = c->env->now_us(c->env) + ((gint64)RETRY_US << c->chunk_gc.retries);
+    c->chunk_gc.retries = MIN(c->chunk_gc.retries + 1, RETRY_DOUBLINGS_MAX);
     qfs_wake_at(c, c->chunk_gc.at_us);
   }
   qfs_chunk_gc_stop(c);
@@ -355,6 +362,7 @@ static void chunk_gc_step(QfsCoordinator *c) {
     r->nodes &= r->nodes - 1;
     r->at = (QfsChunk){.seq = 0};
     r->limit = ROWS_LIMIT;
+    r->more = TRUE;
   }
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_LIST_CHUNKS, r->node);
   message->list_chunks.limit = r->limit;
@@ -365,22 +373,26 @@ static void chunk_gc_step(QfsCoordinator *c) {
   qfs_rpc_send(c, &c->peer[r->node], message, listed, qfs_ticket_new(r->id));
 }
 
+/* Resumes the interrupted collection unless keys have moved since, and otherwise starts a new one. */
 static void chunk_gc_start(QfsCoordinator *c) {
   static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
-  c->chunk_gc.wanted = FALSE;
-  QfsChunkGc *r = g_new0(QfsChunkGc, 1);
+  QfsChunkGc *r = c->chunk_gc.run;
+  if (r == NULL || QFS_SEQ_EPOCH(r->began) < c->views.base_epoch) {
+    qfs_chunk_gc_stop(c);
+    c->chunk_gc.wanted = FALSE;
+    r = c->chunk_gc.run = g_new0(QfsChunkGc, 1);
+    r->began = MAX(c->chunk_gc.seq, QFS_SEQ(c->view.epoch, 0));
+    r->nodes = c->view.in_sync;
+    /* A write in flight may still deliver orphans to nodes that the collector has visited. */
+    r->whole = first_open_write(c) > proof_of(r);
+  }
   r->id = ++ids;
   r->epoch = c->view.epoch;
-  r->whole = TRUE;
-  r->nodes = c->view.in_sync;
-  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
-    if (((const QfsReplicatedWrite *)link->data)->message->chunks != NULL)
-      /* This write in flight may still deliver orphaned chunk rows to nodes that the collector
-       * has already visited. */
-      r->whole = FALSE;
-  r->busy = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL);
-  c->chunk_gc.run = r;
   chunk_gc_step(c);
+}
+
+static gboolean is_running(const QfsCoordinator *c) {
+  return c->chunk_gc.run != NULL && c->chunk_gc.run->id != 0;
 }
 
 /* Requests a chunk collection if that would shorten a record's long list of spans (the ranges of
@@ -406,19 +418,20 @@ void qfs_chunk_gc_unprove(QfsCoordinator *c) {
 
 void qfs_chunk_gc_consider(QfsCoordinator *c) {
   gint64 now_us = c->env->now_us(c->env);
-  if (c->chunk_gc.run != NULL &&
+  if (is_running(c) &&
       (c->chunk_gc.run->epoch != c->view.epoch || !c->views.is_stable || c->closing))
     interrupt(c);
   if (c->chunk_gc.proving && c->sync_round.sent_mark >= c->chunk_gc.proof_seq) {
     c->chunk_gc.proving = FALSE;
-    c->chunk_gc.proven = MAX(c->chunk_gc.proven, c->chunk_gc.proof);
+    if (QFS_SEQ_EPOCH(c->chunk_gc.proof) >= c->views.members_epoch)
+      c->chunk_gc.proven = MAX(c->chunk_gc.proven, c->chunk_gc.proof);
     c->chunk_gc.runs++;
     qfs_job_succeeded(c, QFS_JOB_CHUNK_GC);
   }
   if (c->chunk_gc.run != NULL && c->chunk_gc.run->garbage != NULL &&
       c->sync_round.done > c->chunk_gc.run->after_round)
     discard_page(c, c->chunk_gc.run);
-  if (c->chunk_gc.run != NULL || !c->chunk_gc.wanted || !may_run(c))
+  if (is_running(c) || !qfs_chunk_gc_is_due(c) || qfs_tombstone_gc_is_active(c))
     return;
   if (c->chunk_gc.seq == 0)
     c->chunk_gc.seq = qfs_sync_barrier_seq(c);

@@ -14,14 +14,18 @@
  * 2. The tombstones are removed.
  *
  * It is harmless if step 2 does not reach every node: a leftover tombstone yields to any later
- * write (node.c), and the next collection finds it. Any change of the cluster view ends the
- * collection, and nodes then refuse its requests because of their old epoch.
+ * write (node.c), and the next collection finds it. Any change of the cluster view interrupts
+ * the collection, and nodes then refuse its requests because of their old epoch. It later resumes
+ * with the batch that was interrupted.
  *
  * A delayed copy of a request that wrote an older version could also restore the key. A
  * tombstone is therefore collected only if it was durable before the current epoch was proposed.
  * No older write was unanswered at that time, so none has been retransmitted in this epoch, and
  * nodes refuse messages from earlier epochs. A collection that meets newer tombstones requests a
- * new epoch and starts again.
+ * new epoch and resumes in it.
+ *
+ * So could a recovery that finds the intent of a rename. An intent has no records that were durable
+ * when it was made (requests/atomic_batch.c), so only those of earlier epochs are waited for.
  *
  * None of this depends on the age of a tombstone. The grace period exists for users, who may still
  * put a version with an older timestamp or copy the deletion to another store. The tombstones of
@@ -35,15 +39,15 @@
 
 struct QfsTombstoneGc {
   guint64 id;
-  guint64 epoch; /* Epoch of the cluster view in which this collection runs. */
-  guint64 up_to; /* Only tombstones up to this sequence number are considered. */
+  guint64 epoch;      /* Epoch of the cluster view in which this collection runs. */
+  guint64 base_epoch; /* QfsViews.base_epoch at its start. */
+  guint64 up_to;      /* Only tombstones up to this sequence number are considered. */
   gint64 deleted_before_ns;
   gboolean forced;
-  /* Some tombstones were skipped because they can be collected only in a new epoch. */
-  gboolean met_younger;
   QfsNodeSet sources; /* Nodes that still have to be scanned. */
   guint source; /* The node being scanned for tombstones, or 0 if the next node must be chosen. */
   QfsScanCursor at;
+  guint64 handled; /* The node's tombstones up to this sequence number need no further look. */
   gboolean more;
   GPtrArray *batch; /* The tombstones that are being removed. */
   guint64 last_seq; /* Rows of operations after this sequence number are not removed. */
@@ -52,31 +56,35 @@ struct QfsTombstoneGc {
 
 static void tombstone_gc_step(QfsCoordinator *c);
 
-void qfs_tombstone_gc_stop(QfsCoordinator *c) {
-  QfsTombstoneGc *p = c->tombstone_gc.run;
+static void interrupt(QfsCoordinator *c) {
+  QfsTombstoneGc *p = g_steal_pointer(&c->tombstone_gc.run);
   if (p == NULL)
     return;
-  c->tombstone_gc.run = NULL;
-  qfs_scan_cursor_reset(&p->at, 0);
+  qfs_scan_cursor_reset(&p->at, p->handled);
   g_clear_pointer(&p->batch, g_ptr_array_unref);
-  g_free(p);
+  c->tombstone_gc.interrupted = p;
+}
+
+void qfs_tombstone_gc_stop(QfsCoordinator *c) {
+  interrupt(c);
+  g_clear_pointer(&c->tombstone_gc.interrupted, g_free);
+}
+
+/* The period counts from the end of a collection, because repairs and scrubs wait meanwhile. */
+static void schedule(QfsCoordinator *c) {
+  c->tombstone_gc.is_due = FALSE;
+  c->tombstone_gc.at_us =
+      c->env->now_us(c->env) + (gint64)c->config.tombstone_gc_period_s * G_USEC_PER_SEC;
+  qfs_wake_at(c, c->tombstone_gc.at_us);
 }
 
 /* ---- Conditions for collecting tombstones ---- */
 
 static gboolean intents_are_left(const QfsCoordinator *c) {
-  return c->intents_leaving > 0 || qfs_garbage_has_intent(c, QFS_ANY_INTENT);
+  return qfs_has_intent_before(c, QFS_SEQ(c->view.epoch, 0));
 }
 
-typedef enum {
-  WAIT_NOTHING,
-  WAIT_START,
-  WAIT_NODE,
-  WAIT_QUORUM,
-  WAIT_MOVE,
-  WAIT_RENAMES,
-  WAIT_REPAIRS
-} Wait;
+typedef enum { WAIT_NOTHING, WAIT_START, WAIT_NODE, WAIT_QUORUM, WAIT_MOVE, WAIT_REPAIRS } Wait;
 
 static QfsNodeSet not_in_sync(const QfsCoordinator *c) {
   return qfs_view_all(c) & ~(c->view.in_sync & qfs_peers_in(c, PEER_TRUSTED)) &
@@ -98,13 +106,13 @@ static Wait waits_for(const QfsCoordinator *c) {
    * and no repair runs during a collection. */
   if (qfs_repairs_have_records(c))
     return WAIT_REPAIRS;
-  return intents_are_left(c) ? WAIT_RENAMES : WAIT_NOTHING;
+  return WAIT_NOTHING;
 }
 
 char *qfs_tombstone_gc_reason(const QfsCoordinator *c) {
   switch (waits_for(c)) {
   case WAIT_NOTHING:
-    return NULL;
+    return intents_are_left(c) ? g_strdup("renames to finish") : NULL;
   case WAIT_START:
     return g_strdup("startup to finish");
   case WAIT_NODE:
@@ -113,8 +121,6 @@ char *qfs_tombstone_gc_reason(const QfsCoordinator *c) {
     return g_strdup("a quorum");
   case WAIT_MOVE:
     return g_strdup("rebalancing to finish");
-  case WAIT_RENAMES:
-    return g_strdup("renames to finish");
   case WAIT_REPAIRS:
     return g_strdup("corrupt rows to be repaired");
   }
@@ -123,6 +129,11 @@ char *qfs_tombstone_gc_reason(const QfsCoordinator *c) {
 
 gboolean qfs_tombstone_gc_may_run(const QfsCoordinator *c) {
   return !c->closing && waits_for(c) == WAIT_NOTHING;
+}
+
+gboolean qfs_tombstone_gc_is_active(const QfsCoordinator *c) {
+  return c->tombstone_gc.run != NULL || c->tombstone_gc.wants_epoch ||
+         (c->tombstone_gc.is_due && qfs_tombstone_gc_may_run(c));
 }
 
 static gboolean anything_to_do(const QfsCoordinator *c) {
@@ -139,13 +150,15 @@ static QfsTombstoneGc *tombstone_gc_of_ticket(QfsCoordinator *c, gpointer data) 
   return c->tombstone_gc.run != NULL && c->tombstone_gc.run->id == id ? c->tombstone_gc.run : NULL;
 }
 
-/* Returns TRUE if the reply is usable and the collection is still running. After a failure the
- * collection is aborted, and the next one starts from the beginning. */
+/* Returns TRUE if the reply is usable and the collection is still running. Otherwise the
+ * collection is interrupted, and after a storage error it waits for its next turn. */
 static gboolean tombstone_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
   guint64 id = c->tombstone_gc.run->id;
   if (qfs_job_reply_ok(c, QFS_JOB_TOMBSTONE_GC, peer, reply))
     return c->tombstone_gc.run != NULL && c->tombstone_gc.run->id == id;
-  qfs_tombstone_gc_stop(c);
+  interrupt(c);
+  if (reply != NULL && reply->status != QFS_STALE)
+    schedule(c);
   return FALSE;
 }
 
@@ -157,14 +170,22 @@ static void to_all(QfsCoordinator *c, QfsTombstoneGc *p, QfsMessage *message, Qf
   qfs_message_free(message);
 }
 
+static void batch_done(QfsCoordinator *c, QfsTombstoneGc *p) {
+  g_clear_pointer(&p->batch, g_ptr_array_unref);
+  qfs_scan_mark_advance(&p->handled, &p->at, p->more, p->up_to);
+  qfs_job_note_progress(c, QFS_JOB_TOMBSTONE_GC);
+  if (!p->more)
+    p->source = 0;
+  tombstone_gc_step(c);
+}
+
 static void removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsTombstoneGc *p = tombstone_gc_of_ticket(c, data);
   if (p == NULL || !tombstone_gc_accepts(c, peer, reply) || --p->waiting > 0)
     return;
   c->tombstone_gc.removed += p->batch->len;
   c->stat.tombstones_collected += p->batch->len;
-  g_clear_pointer(&p->batch, g_ptr_array_unref);
-  tombstone_gc_step(c);
+  batch_done(c, p);
 }
 
 static void older_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -209,8 +230,9 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     if (waits)
       continue;
     if (tombstone->seq > c->sync_round.at_proposal) {
-      p->met_younger = TRUE;
-      continue;
+      c->tombstone_gc.wants_epoch = c->view_dirty = TRUE;
+      interrupt(c);
+      return;
     }
     /* Collect a tombstone only if it was found on one of the key's replicas, where it is the
      * newest version. On any other node it may be an outdated leftover. Skip keys that are in
@@ -219,11 +241,8 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
         qfs_key_find(c, tombstone->key) == NULL)
       g_ptr_array_add(p->batch, qfs_record_ref(tombstone));
   }
-  if (!p->more)
-    p->source = 0;
   if (p->batch->len == 0) {
-    g_clear_pointer(&p->batch, g_ptr_array_unref);
-    tombstone_gc_step(c);
+    batch_done(c, p);
     return;
   }
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_PURGE, 0);
@@ -235,13 +254,6 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
 }
 
 static void tombstone_gc_end(QfsCoordinator *c, QfsTombstoneGc *p) {
-  if (p->met_younger) {
-    c->tombstone_gc.again = TRUE;
-    c->tombstone_gc.wants_epoch = TRUE;
-    c->view_dirty = TRUE;
-    qfs_tombstone_gc_stop(c);
-    return;
-  }
   if (c->tombstone_gc.removed > 0)
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "garbage collection purged %" G_GUINT64_FORMAT " tombstones",
             c->tombstone_gc.removed);
@@ -253,12 +265,13 @@ static void tombstone_gc_end(QfsCoordinator *c, QfsTombstoneGc *p) {
   if (p->forced)
     c->tombstone_gc.forced = FALSE;
   qfs_tombstone_gc_stop(c);
+  schedule(c);
 }
 
 static void tombstone_gc_step(QfsCoordinator *c) {
   QfsTombstoneGc *p = c->tombstone_gc.run;
   if (p->epoch != c->view.epoch || !qfs_tombstone_gc_may_run(c)) {
-    qfs_tombstone_gc_stop(c);
+    interrupt(c);
     return;
   }
   if (p->source == 0) {
@@ -268,6 +281,7 @@ static void tombstone_gc_step(QfsCoordinator *c) {
     }
     p->source = (guint)__builtin_ctzll(p->sources) + 1;
     p->sources &= p->sources - 1;
+    p->handled = 0;
     qfs_scan_cursor_reset(&p->at, 0);
   }
   QfsMessage *message = qfs_message_new_scan(QFS_MESSAGE_SCAN_TOMBSTONES, p->source, &p->at,
@@ -275,52 +289,62 @@ static void tombstone_gc_step(QfsCoordinator *c) {
   qfs_rpc_send(c, &c->peer[p->source], message, found, qfs_ticket_new(p->id));
 }
 
+static QfsTombstoneGc *collection_new(const QfsCoordinator *c) {
+  QfsTombstoneGc *p = g_new0(QfsTombstoneGc, 1);
+  p->base_epoch = c->views.base_epoch;
+  p->up_to = G_MAXUINT64;
+  p->forced = c->tombstone_gc.forced;
+  p->sources = c->view.in_sync;
+  return p;
+}
+
+/* Resumes the interrupted collection unless keys have moved since, and otherwise starts a new one. */
 static void tombstone_gc_start(QfsCoordinator *c) {
   static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
-  c->tombstone_gc.again = FALSE;
-  QfsTombstoneGc *p = g_new0(QfsTombstoneGc, 1);
+  QfsTombstoneGc *p = g_steal_pointer(&c->tombstone_gc.interrupted);
+  if (p == NULL || p->base_epoch != c->views.base_epoch) {
+    g_free(p);
+    p = collection_new(c);
+  }
   p->id = ++ids;
   p->epoch = c->view.epoch;
-  p->up_to = c->sync_round.sent_mark;
-  p->forced = c->tombstone_gc.forced;
-  gint64 grace_ms = (gint64)c->config.tombstone_grace_s * 1000;
+  p->up_to = MIN(p->up_to, c->sync_round.sent_mark);
+  const gint64 grace_ms = (gint64)c->config.tombstone_grace_s * 1000;
   p->deleted_before_ns = p->forced ? G_MAXINT64 : (c->env->wall_ms(c->env) - grace_ms) * 1000000;
-  p->sources = c->view.in_sync;
   c->tombstone_gc.run = p;
   tombstone_gc_step(c);
 }
 
 void qfs_tombstone_gc_consider(QfsCoordinator *c) {
-  gint64 now_us = c->env->now_us(c->env);
-  if (c->tombstone_gc.run != NULL &&
-      (c->tombstone_gc.run->epoch != c->view.epoch || !c->views.is_stable || c->closing))
-    qfs_tombstone_gc_stop(c);
-  if (c->closing ||
-      (c->tombstone_gc.again && !c->tombstone_gc.wants_epoch && !qfs_tombstone_gc_may_run(c)))
-    /* Cancel the immediate retry of the tombstone collection. The next scheduled collection will
-     * do the work. */
-    c->tombstone_gc.again = c->tombstone_gc.wants_epoch = FALSE;
-  if (c->tombstone_gc.run != NULL || c->closing)
+  QfsTombstoneGcState *state = &c->tombstone_gc;
+  if (state->run != NULL &&
+      (state->run->epoch != c->view.epoch || !c->views.is_stable || c->closing))
+    interrupt(c);
+  if (c->closing)
+    state->wants_epoch = FALSE;
+  if (state->run != NULL || c->closing || state->wants_epoch)
     return;
-  gboolean due = c->tombstone_gc.at_us != 0 && now_us >= c->tombstone_gc.at_us;
-  if (c->tombstone_gc.again && c->tombstone_gc.wants_epoch)
-    return; /* The collection needs a new epoch, which has been requested but has not begun yet. */
-  if (due || c->tombstone_gc.at_us == 0) {
-    c->tombstone_gc.at_us = now_us + (gint64)c->config.tombstone_gc_period_s * G_USEC_PER_SEC;
-    qfs_wake_at(c, c->tombstone_gc.at_us);
+  if (state->forced) {
+    /* The operator's request covers all earlier deletions, which must be known to be durable. */
+    state->is_due = c->sync_round.sent_mark >= state->forced_seq;
+  } else if (state->at_us == 0) {
+    schedule(c);
+  } else if (!state->is_due && c->env->now_us(c->env) >= state->at_us) {
+    schedule(c);
+    state->is_due = anything_to_do(c);
   }
-  /* A collection that the operator requested waits until all earlier deletions are known to be
-   * durable. */
-  if (c->tombstone_gc.forced)
-    due = c->sync_round.sent_mark >= c->tombstone_gc.forced_seq;
-  due = due || c->tombstone_gc.again;
-  if (due && (c->tombstone_gc.forced || anything_to_do(c)) && qfs_tombstone_gc_may_run(c))
+  if (!state->is_due || !qfs_tombstone_gc_may_run(c))
+    return;
+  if (intents_are_left(c))
+    qfs_sync_round_schedule_one(c);
+  else
     tombstone_gc_start(c);
 }
 
 void qfs_op_gc(QfsCoordinator *c, QfsRequest *request) {
   c->tombstone_gc.forced = TRUE;
   c->tombstone_gc.forced_seq = c->last_seq;
+  qfs_chunk_gc_stop(c);
   qfs_chunk_gc_want(c);
   c->chunk_gc.at_us = 0;
   c->chunk_gc.forced = TRUE;

@@ -5,10 +5,12 @@
 
 #include "cluster/embedded/core/types.h"
 
-/* Starts a collection of tombstones if one is due and allowed. */
+/* Starts or resumes a collection of tombstones if one is due and allowed. */
 void qfs_tombstone_gc_consider(QfsCoordinator *c);
-/* Ends the collection of tombstones in progress, if any. */
+/* Ends any collection of tombstones, and forgets its progress. */
 void qfs_tombstone_gc_stop(QfsCoordinator *c);
+/* Returns TRUE if a collection is running, or is about to start or resume. */
+gboolean qfs_tombstone_gc_is_active(const QfsCoordinator *c);
 /* Returns TRUE if tombstones may be collected, because every node is in sync or evicted and no
  * data is being moved. */
 gboolean qfs_tombstone_gc_may_run(const QfsCoordinator *c);
@@ -22,11 +24,9 @@ void qfs_tombstone_gc_view_adopted(QfsCoordinator *c);
 
 /* The state in c->tombstone_gc. Code in other folders only reads it. */
 typedef struct {
-  QfsTombstoneGc *run;
-  gint64 at_us; /* Time of the next scheduled collection of tombstones. */
-  /* TRUE if the tombstone collector has requested a new epoch and is to run again in that
-     * epoch. */
-  gboolean again;
+  QfsTombstoneGc *run, *interrupted; /* At most one of them is set. */
+  gint64 at_us;                      /* Time of the next scheduled collection of tombstones. */
+  gboolean is_due;                   /* A collection is running, or is to run as soon as it can. */
   /* TRUE while the tombstone collector waits for the new epoch that it has requested. */
   gboolean wants_epoch;
   /* TRUE if an operator requested the garbage collection, which then ignores the age of

@@ -273,6 +273,8 @@ void qfs_budget_consider(QfsCoordinator *c) {
 /* ---- Writes that wait for space ---- */
 
 void qfs_budget_out_of_space(QfsCoordinator *c) {
+  if (!is_write_waiting(c))
+    c->history.sweep.awaited_seq = c->last_seq;
   if (c->history.sweep.has_garbage && !c->history.sweep.is_urgent)
     qfs_sweep_want(c, TRUE);
   gboolean may_free =

@@ -183,7 +183,7 @@ gboolean qfs_history_is_collecting(const QfsCoordinator *c) {
   for (guint i = 0; i < c->history.snapshots->len; i++)
     if (snapshot_at(c, i)->state == SNAPSHOT_DELETING)
       return TRUE;
-  return c->history.sweep.is_urgent || qfs_history_has_sweep_candidates(c);
+  return c->history.sweep.is_urgent || qfs_sweep_has_awaited_objects(c);
 }
 
 /* ---- Automatic snapshots ---- */
@@ -418,6 +418,7 @@ static gboolean advance(QfsCoordinator *c, QfsSnapshotEntry *kept) {
       qfs_wake_at(c, now_us(c));
   }
   if (kept->state == SNAPSHOT_DELETING && has_ended(c, kept)) {
+    qfs_history_note_change(c, kept->last_holds);
     qfs_sweep_want(c, kept->is_urgent || c->history.freeing_since_us != 0);
     qfs_history_note_progress(c);
     answer(c, kept);
@@ -594,8 +595,7 @@ gboolean qfs_history_is_quiet(const QfsCoordinator *c) {
     if (snapshot_at(c, i)->state != SNAPSHOT_READABLE)
       return FALSE;
   return c->history.is_loaded && !is_ahead(c) && c->history.sweep.objects.length == 0 &&
-         c->history.sweep.of_objects == NULL &&
-         (c->closing || (c->history.sweep.run == NULL && !c->history.sweep.is_wanted));
+         c->history.sweep.of_objects == NULL && (c->closing || !qfs_sweep_is_pending(c));
 }
 
 /* ---- Requests ---- */

@@ -39,8 +39,8 @@ void qfs_history_close(QfsCoordinator *c);
  * sweep that frees its disk space proceed in the background, without the usual delays. */
 void qfs_snapshot_discard(QfsCoordinator *c, QfsSnapshotEntry *kept);
 /* Returns TRUE while disk space is being freed: a snapshot is being deleted, an urgent sweep
- * (qfs_sweep_want) has not finished, or large values are queued to be searched for unneeded
- * chunks. */
+ * (qfs_sweep_want) has not finished, or the large values that were queued by then are still to be
+ * searched for unneeded chunks. */
 gboolean qfs_history_is_collecting(const QfsCoordinator *c);
 
 /* Called before each change to the store. Schedules the next automatic snapshot. Before the

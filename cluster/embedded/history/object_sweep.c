@@ -27,7 +27,7 @@
 #define RETRY_US (250 * 1000)
 
 struct QfsObjectSweep {
-  guint64 id;
+  guint64 id;    /* 0 while the sweep is interrupted. */
   guint64 epoch; /* Epoch of the cluster view in which this sweep runs. */
   gboolean counts;
   /* The large values (QfsObjectId) that remain to be searched for unneeded chunks. The last one
@@ -58,7 +58,7 @@ static QfsObjectId current(const QfsObjectSweep *run) {
 }
 
 /* Returns the running sweep if the node's reply belongs to it and is usable, and NULL otherwise.
- * An unusable reply also ends the sweep. Frees `ticket`. */
+ * An unusable reply also interrupts the sweep. Frees `ticket`. */
 static QfsObjectSweep *accepted(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
                                 gpointer ticket) {
   const guint64 id = qfs_ticket_redeem(ticket);
@@ -67,19 +67,19 @@ static QfsObjectSweep *accepted(QfsCoordinator *c, QfsPeer *peer, QfsMessage *re
   if (run == NULL || run->id != id)
     return NULL;
   if (ok && run->epoch == c->view.epoch && qfs_history_may_work(c)) {
+    qfs_job_note_progress(c, QFS_JOB_HISTORY);
     qfs_history_note_progress(c);
     return run;
   }
+  run->id = run->waiting = 0;
+  c->history.sweep.failed_until_us = c->env->now_us(c->env) + RETRY_US;
   /* A corrupt row may never be repaired, and retrying it would block the sweep of all other
    * values. Leave these values to the chunk garbage collector. */
-  if (reply != NULL && reply->bad != NULL)
+  if (reply != NULL && reply->bad != NULL) {
     QFS_ANNOUNCE(chunks_orphaned, c);
-  else
-    for (guint i = 0; i < run->objects->len; i++)
-      qfs_history_sweep_object(c, 0, g_array_index(run->objects, QfsObjectId, i));
-  c->history.sweep.is_wanted |= run->counts;
-  c->history.sweep.failed_until_us = c->env->now_us(c->env) + RETRY_US;
-  qfs_object_sweep_stop(c);
+    c->history.sweep.is_wanted |= run->counts;
+    qfs_object_sweep_stop(c);
+  }
   return NULL;
 }
 
@@ -217,6 +217,7 @@ static void rows_listed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
     qfs_garbage_add(c, c->last_seq, QFS_DISCARD_VERSION, current(run), g_steal_pointer(&garbage));
   if (!more) {
     g_array_set_size(run->objects, run->objects->len - 1);
+    run->at = (QfsChunk){0};
     next_object(c, run);
     return;
   }
@@ -243,15 +244,17 @@ static void next_object(QfsCoordinator *c, QfsObjectSweep *run) {
     const GPtrArray *records = g_hash_table_lookup(run->records, &object);
     if (records->len == 0 && run->kept_up_to == 0) {
       qfs_garbage_add(c, c->last_seq, QFS_DISCARD_OBJECT, object, NULL);
+      run->at = (QfsChunk){0};
       continue;
     }
     const guint64 n_chunks =
         records->len == 0 ? ROWS_LIMIT
                           : ((const QfsRecord *)records->pdata[0])->tail_offset / QFS_CHUNK_SIZE;
     run->limit = (guint)MIN(n_chunks + 8, ROWS_LIMIT);
-    run->at = (QfsChunk){.object = {object.placement, object.unique - 1},
-                         .index = G_MAXINT64,
-                         .version = G_MAXUINT64};
+    if (!qfs_object_equal(run->at.object, object))
+      run->at = (QfsChunk){.object = {object.placement, object.unique - 1},
+                           .index = G_MAXINT64,
+                           .version = G_MAXUINT64};
     list_rows(c, run);
     return;
   }
@@ -259,16 +262,25 @@ static void next_object(QfsCoordinator *c, QfsObjectSweep *run) {
 }
 
 void qfs_object_sweep_start(QfsCoordinator *c, GArray *objects, gboolean counts) {
+  QfsObjectSweep *run = c->history.sweep.of_objects = g_new0(QfsObjectSweep, 1);
+  run->counts = counts;
+  run->objects = objects;
+  run->records = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free,
+                                       (GDestroyNotify)g_ptr_array_unref);
+  qfs_object_sweep_resume(c);
+}
+
+void qfs_object_sweep_resume(QfsCoordinator *c) {
   static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
-  QfsObjectSweep *run = c->history.sweep.of_objects = g_new(QfsObjectSweep, 1);
-  *run =
-      (QfsObjectSweep){.id = ++ids,
-                       .epoch = c->view.epoch,
-                       .counts = counts,
-                       .objects = objects,
-                       .records = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal,
-                                                        g_free, (GDestroyNotify)g_ptr_array_unref),
-                       .waiting = qfs_set_size(c->view.in_sync)};
+  QfsObjectSweep *run = c->history.sweep.of_objects;
+  GArray *objects = run->objects;
+  if (run->id != 0)
+    return;
+  run->id = ++ids;
+  run->epoch = c->view.epoch;
+  run->waiting = qfs_set_size(c->view.in_sync);
+  run->kept_up_to = 0;
+  g_hash_table_remove_all(run->records);
   g_autoptr(GPtrArray) names = qfs_chunks_new();
   /* An undecided key may need any chunk. The chunk collector runs once it is decided. */
   if (c->undecided.keys != NULL)

@@ -11,6 +11,8 @@
  * chunks is counted. Only one such sweep may run at a time, and its state is
  * c->history.sweep.of_objects. */
 void qfs_object_sweep_start(QfsCoordinator *c, GArray *objects, gboolean counts);
+/* Continues the sweep at its current row if it was interrupted. Needs qfs_history_may_work. */
+void qfs_object_sweep_resume(QfsCoordinator *c);
 void qfs_object_sweep_stop(QfsCoordinator *c);
 /* Called for each write, so that a running search for unneeded chunks also sees the records that
  * are written during the search. */

@@ -1,8 +1,9 @@
 /* sweep.c - deletes the historical versions that no snapshot needs, and counts the disk space of
  * the rest.
  *
- * A sweep walks the historical versions on each node without reading their data. Each key is
- * handled at its first replica. If no snapshot was taken while a version was valid (from its
+ * A sweep walks the historical versions node by node without reading their data. Each key is
+ * handled at the first of its replicas whose walk reaches it, so the sweep goes on when nodes leave
+ * and return. If no snapshot was taken while a version was valid (from its
  * `birth` to the sequence number in its history key), the version gets a tombstone and its
  * chunks are passed to object_sweep.c. That file then also counts the chunks of the remaining
  * versions.
@@ -14,8 +15,9 @@
  * If entries expire in the middle of a removal, the mark also covers the start of what remains.
  *
  * Tombstones are ordinary writes, so a sweep can run while nodes are unavailable. Its cost is
- * proportional to the number of historical versions. Each sweep is therefore followed by a pause
- * twenty times as long, up to one minute, unless a request is waiting for disk space.
+ * proportional to the number of historical versions. It therefore runs only when an eighth of their
+ * rows or bytes has changed or may have expired, or an hour after the last one if anything has. It is
+ * followed by a pause twenty times as long, up to one minute. An urgent sweep starts at once.
  */
 #include "cluster/embedded/history/sweep.h"
 #include "cluster/embedded/core/core.h"
@@ -36,15 +38,28 @@
 /* Deletions count as paused after this time. */
 #define DELETIONS_PAUSE_US (250 * 1000)
 
+/* A sweep is worth its cost when 1/CHANGED_PART of the history has changed. */
+#define CHANGED_PART 8
+/* Reading this many rows costs no more than the change that has caused the sweep. */
+#define CHEAP_ROWS 64
+#define INTERVAL_MAX_US (G_GINT64_CONSTANT(3600) * G_USEC_PER_SEC)
+
+/* The trash entries that expire with the snapshot at `position`. */
+typedef struct {
+  guint64 position;
+  QfsHistoryAmount amount;
+} Cohort;
+
 struct QfsSweep {
   guint64 id;
-  guint64 epoch; /* Epoch of the cluster view in which this sweep runs. */
-  gint64 began_us;
-  /* TRUE if a snapshot was deleted during this sweep, so that another sweep is needed. */
-  gboolean is_outdated;
-  /* Nodes that still have to be scanned. The one with the lowest number is being scanned now. */
-  QfsNodeSet nodes;
-  char *at; /* The last key handled on the current node, or NULL before the first page. */
+  guint64 base_epoch;  /* QfsViews.base_epoch at the start of the sweep. */
+  guint64 asked_epoch; /* QfsViews.members_epoch when the current page was requested. */
+  /* What has been requested during this sweep, and so remains for the next one. */
+  gboolean leaves_garbage, leaves_urgency;
+  QfsNodeSet walked;           /* The nodes that have been walked to the end. */
+  char *at[QFS_NODES_MAX + 1]; /* The last key passed on each other node, or NULL. */
+  QfsHistoryAmount kept;
+  GArray *cohorts; /* Array of Cohort, sorted by position. */
   gboolean is_asking;
   /* Sequence number of the last write of tombstones or ranges. The next page of keys is read only
    * after that write has completed. */
@@ -69,17 +84,71 @@ void qfs_sweep_stop(QfsCoordinator *c) {
     return;
   g_hash_table_unref(sweep->objects);
   qfs_usage_free(sweep->usage);
-  g_free(sweep->at);
+  for (guint i = 1; i <= QFS_NODES_MAX; i++)
+    g_free(sweep->at[i]);
+  g_array_unref(sweep->cohorts);
   g_ptr_array_unref(sweep->namesakes);
   g_ptr_array_unref(sweep->marks);
   g_free(sweep->name);
   g_free(sweep);
 }
 
-static void begin_again(QfsCoordinator *c) {
-  qfs_sweep_stop(c);
-  c->history.sweep.is_wanted = c->history.is_busy = TRUE;
-  c->history.sweep.failed_until_us = c->env->now_us(c->env) + PAUSE_US / 4;
+/* ---- Deciding whether a sweep is worth its cost ---- */
+
+/* Makes the next sweep due without further changes. */
+static void want_another(QfsCoordinator *c) {
+  qfs_history_note_change(c, c->history.sweep.kept);
+}
+
+static gboolean is_fair_share(const QfsCoordinator *c, QfsHistoryAmount amount) {
+  const QfsHistoryAmount kept = c->history.sweep.kept;
+  /* Named snapshots may be far larger than the budget, which must still be measured in time. */
+  const guint64 budget = qfs_budget(c).bytes / qfs_replicas(c);
+  return amount.rows * CHANGED_PART + CHEAP_ROWS >= kept.rows ||
+         amount.bytes > (budget != 0 ? MIN(kept.bytes, budget) : kept.bytes) / CHANGED_PART;
+}
+
+static gboolean is_worthwhile(const QfsCoordinator *c) {
+  return c->history.sweep.is_wanted &&
+         (c->env->now_us(c->env) >= c->history.sweep.began_us + INTERVAL_MAX_US ||
+          qfs_trash_is_expired(c->history.trash, c->history.sweep.worthwhile_expiry) ||
+          is_fair_share(c, c->history.sweep.changed));
+}
+
+gboolean qfs_sweep_is_pending(const QfsCoordinator *c) {
+  return c->history.sweep.run != NULL || c->history.sweep.is_urgent || is_worthwhile(c);
+}
+
+static gint by_position(gconstpointer a, gconstpointer b) {
+  const guint64 x = ((const Cohort *)a)->position, y = ((const Cohort *)b)->position;
+  return (x > y) - (x < y);
+}
+
+static void add_cohorts(GArray *cohorts, const GPtrArray *snapshots) {
+  for (guint i = 0; i < snapshots->len; i++) {
+    const QfsSnapshotEntry *kept = snapshots->pdata[i];
+    g_array_append_vals(cohorts, &(Cohort){.position = kept->snapshot.position}, 1);
+  }
+}
+
+/* Notes a row of the trash that stays until the entries up to `until` expire. */
+static void note_expiry(const QfsCoordinator *c, QfsSweep *sweep, guint64 until, guint64 bytes) {
+  Cohort *cohort = &g_array_index(sweep->cohorts, Cohort, 0);
+  for (guint left = sweep->cohorts->len; left > 1 && cohort->position < until; left--)
+    cohort++;
+  if (!qfs_trash_is_expired(c->history.trash, until))
+    qfs_history_amount_add(&cohort->amount, (QfsHistoryAmount){1, bytes});
+}
+
+static guint64 worthwhile_expiry(const QfsCoordinator *c, const QfsSweep *sweep) {
+  QfsHistoryAmount expired = {0};
+  for (guint i = 0; i < sweep->cohorts->len; i++) {
+    const Cohort *cohort = &g_array_index(sweep->cohorts, Cohort, i);
+    qfs_history_amount_add(&expired, cohort->amount);
+    if (expired.rows > 0 && is_fair_share(c, expired))
+      return cohort->position;
+  }
+  return G_MAXUINT64;
 }
 
 /* ---- Counting the disk space of snapshots ---- */
@@ -87,16 +156,19 @@ static void begin_again(QfsCoordinator *c) {
 void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 bytes) {
   QfsSweep *sweep = c->history.sweep.run;
   gboolean is_in_snapshot = FALSE;
-  QfsSnapshotEntry *newest_automatic = NULL;
+  QfsSnapshotEntry *newest = NULL, *newest_automatic = NULL;
   for (guint i = 0; sweep != NULL && i < c->history.snapshots->len; i++) {
     QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
     if (qfs_snapshot_contains(kept, birth, until)) {
       kept->counted += bytes;
+      newest = kept;
       is_in_snapshot |= kept->snapshot.name != NULL;
       if (qfs_snapshot_is_automatic(kept))
         newest_automatic = kept;
     }
   }
+  if (newest != NULL && !is_in_snapshot)
+    qfs_history_amount_add(&newest->last_holds, (QfsHistoryAmount){1, bytes});
   if (newest_automatic != NULL && !is_in_snapshot)
     newest_automatic->counted_freed += bytes;
   if (sweep != NULL)
@@ -105,14 +177,18 @@ void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 by
 
 void qfs_sweep_attribute(QfsCoordinator *c, const QfsRecord *version, guint64 birth, guint64 until,
                          guint64 bytes) {
-  if (c->history.sweep.run == NULL)
+  QfsSweep *sweep = c->history.sweep.run;
+  if (sweep == NULL)
     return;
+  qfs_history_amount_add(&sweep->kept, (QfsHistoryAmount){1, bytes});
+  if (qfs_record_is_trash_entry(version))
+    note_expiry(c, sweep, until, bytes);
   for (guint i = 0; i < c->history.snapshots->len; i++) {
     const QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
     if (kept->snapshot.name != NULL && qfs_snapshot_contains(kept, birth, until))
       bytes = 0;
   }
-  qfs_usage_add(c->history.sweep.run->usage, version, bytes);
+  qfs_usage_add(sweep->usage, version, bytes);
 }
 
 /* ---- Scanning the historical versions ---- */
@@ -199,8 +275,12 @@ static void judge_trash(QfsCoordinator *c, QfsSweep *sweep, const QfsRecord *rec
                          qfs_losses_note(c->history.losses, record, key, until);
   sweep->has_trash |= stays;
   if (qfs_record_is_loss(record)) {
-    if (!stays)
+    if (stays) {
+      qfs_history_amount_add(&sweep->kept, (QfsHistoryAmount){1, qfs_disk_use_of_record(record)});
+      note_expiry(c, sweep, until, qfs_disk_use_of_record(record));
+    } else {
       discard(c, record, FALSE, garbage);
+    }
   } else if (qfs_trash_entry_is_for_link(record, key)) {
     decide(c, sweep, record, FALSE, garbage);
   } else {
@@ -212,6 +292,23 @@ static void judge_trash(QfsCoordinator *c, QfsSweep *sweep, const QfsRecord *rec
   }
 }
 
+/* Returns TRUE if `node` is the first replica of `key` whose walk has reached `history_key`. */
+static gboolean is_first_visit(const QfsCoordinator *c, const QfsSweep *sweep, guint node,
+                               const char *key, const char *history_key) {
+  const QfsNodeSet replicas =
+      qfs_placement_replica_set(qfs_key_hash(key), c->view.base, qfs_replicas(c));
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (qfs_set_has(replicas, i) && sweep->at[i] != NULL &&
+        qfs_key_order(history_key, sweep->at[i]) <= 0)
+      return FALSE;
+  return qfs_set_has(replicas, node) && (replicas & sweep->walked) == 0;
+}
+
+/* Returns TRUE if every key has a replica that has been walked to the end. */
+static gboolean is_walk_over(const QfsCoordinator *c, const QfsSweep *sweep) {
+  return sweep->walked != 0 && qfs_set_size(c->view.base & ~sweep->walked) < qfs_replicas(c);
+}
+
 static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, const QfsMessage *page) {
   g_autoptr(GPtrArray) records = qfs_records_new();
   g_autoptr(GArray) objects = g_array_new(FALSE, FALSE, sizeof(QfsObjectId));
@@ -220,11 +317,14 @@ static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, const QfsMessage *pag
     const QfsRecord *record = page->records->pdata[i];
     guint64 until;
     g_autofree char *key = qfs_history_key_original(record->key, &until);
-    if (key == NULL || !qfs_record_exists(record))
+    if (key == NULL || !is_first_visit(c, sweep, page->node, key, record->key))
       continue;
-    const guint64 hash = qfs_key_hash(key);
-    if (qfs_pick(c, hash, qfs_readable(c, hash)) != page->node)
+    if (!qfs_record_exists(record)) {
+      /* Tombstones stay during an outage, and add to the cost of each sweep. */
+      if (c->view.in_sync != c->view.base)
+        qfs_history_amount_add(&sweep->kept, (QfsHistoryAmount){1, QFS_TOMBSTONE_DISK_BYTES});
       continue;
+    }
     if (!qfs_record_is_in_trash(record))
       decide(c, sweep, record, FALSE, &garbage);
     else if (!qfs_trash_is_unswept(c->history.trash, until))
@@ -246,26 +346,29 @@ static void walked(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
   QfsSweep *sweep = c->history.sweep.run;
   if (sweep == NULL || sweep->id != id)
     return;
-  if (!ok || sweep->epoch != c->view.epoch || !qfs_history_may_work(c)) {
-    begin_again(c);
+  sweep->is_asking = FALSE;
+  if (!ok || sweep->asked_epoch != c->views.members_epoch || !qfs_history_may_work(c)) {
+    c->history.sweep.failed_until_us = c->env->now_us(c->env) + PAUSE_US / 4;
     return;
   }
-  sweep->is_asking = FALSE;
   sweep_page(c, sweep, reply);
-  g_free(sweep->at);
-  sweep->at = reply->walk.has_more ? g_strdup(reply->walk.until) : NULL;
+  g_free(sweep->at[peer->index]);
+  sweep->at[peer->index] = reply->walk.has_more ? g_strdup(reply->walk.until) : NULL;
   if (!reply->walk.has_more)
-    sweep->nodes &= sweep->nodes - 1;
+    sweep->walked |= QFS_NODE_BIT(peer->index);
+  qfs_job_note_progress(c, QFS_JOB_HISTORY);
   qfs_history_note_progress(c);
 }
 
 static void walk_on(QfsCoordinator *c, QfsSweep *sweep) {
-  QfsPeer *peer = &c->peer[__builtin_ctzll(sweep->nodes) + 1];
+  QfsPeer *peer = &c->peer[__builtin_ctzll(qfs_listable(c) & ~sweep->walked) + 1];
+  const char *at = sweep->at[peer->index];
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_WALK, peer->index);
-  message->key = g_strdup(sweep->at != NULL ? sweep->at : QFS_HISTORY_PREFIX);
+  message->key = g_strdup(at != NULL ? at : QFS_HISTORY_PREFIX);
   message->walk.until = g_strdup(QFS_AFTER_ALL_HISTORY);
   message->walk.limit = qfs_disk_space_rows(c, ROWS_LIMIT);
   sweep->is_asking = TRUE;
+  sweep->asked_epoch = c->views.members_epoch;
   qfs_rpc_send(c, peer, message, walked, qfs_ticket_new(sweep->id));
 }
 
@@ -276,7 +379,16 @@ static gboolean has_ripe_object(QfsCoordinator *c) {
   return first != NULL && !qfs_write_is_under_way(c, first->seq);
 }
 
+gboolean qfs_sweep_has_awaited_objects(const QfsCoordinator *c) {
+  const GList *first = c->history.sweep.objects.head;
+  const guint64 awaited = c->history.sweep.awaited_seq;
+  return (first != NULL && ((const QfsSweepCandidate *)first->data)->seq <= awaited) ||
+         (c->history.sweep.of_objects != NULL && c->history.sweep.searched_seq <= awaited);
+}
+
 static void sweep_queued_objects(QfsCoordinator *c) {
+  c->history.sweep.searched_seq =
+      ((const QfsSweepCandidate *)c->history.sweep.objects.head->data)->seq;
   GArray *objects = g_array_new(FALSE, FALSE, sizeof(QfsObjectId));
   while (objects->len < OBJECTS_LIMIT && has_ripe_object(c)) {
     g_autofree QfsSweepCandidate *suspect = g_queue_pop_head(&c->history.sweep.objects);
@@ -294,6 +406,7 @@ static void count_objects(QfsCoordinator *c, QfsSweep *sweep) {
     g_array_append_vals(objects, object, 1);
     g_hash_table_iter_remove(&iter);
   }
+  c->history.sweep.searched_seq = QFS_SWEEP_COUNTS;
   qfs_object_sweep_start(c, objects, TRUE);
 }
 
@@ -304,9 +417,8 @@ static void sweep_start(QfsCoordinator *c) {
   QfsSweep *sweep = c->history.sweep.run = g_new(QfsSweep, 1);
   *sweep = (QfsSweep){
       .id = ++ids,
-      .epoch = c->view.epoch,
-      .began_us = c->env->now_us(c->env),
-      .nodes = qfs_listable(c),
+      .base_epoch = c->views.base_epoch,
+      .cohorts = g_array_new(FALSE, FALSE, sizeof(Cohort)),
       .deleted_seq = c->history.sweep.ranges_seq,
       .usage = qfs_usage_new(),
       .namesakes = qfs_records_new(),
@@ -315,6 +427,9 @@ static void sweep_start(QfsCoordinator *c) {
       .unexpired_ns = G_MAXINT64,
       .objects = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL)};
   c->history.sweep.is_wanted = FALSE;
+  c->history.sweep.changed = (QfsHistoryAmount){0};
+  c->history.sweep.began_us = c->env->now_us(c->env);
+  c->history.sweep.due_us = 0;
   const guint64 last_seq = MAX(c->last_seq, QFS_SEQ(c->views.first_epoch, 0));
   if (c->config.history_s == 0)
     qfs_trash_expire(c->history.trash, last_seq);
@@ -323,7 +438,12 @@ static void sweep_start(QfsCoordinator *c) {
   for (guint i = 0; i < c->history.snapshots->len; i++) {
     QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
     kept->counted = kept->counted_freed = 0;
+    kept->last_holds = (QfsHistoryAmount){0};
   }
+  add_cohorts(sweep->cohorts, c->history.snapshots);
+  add_cohorts(sweep->cohorts, c->history.discarded);
+  g_array_append_vals(sweep->cohorts, &(Cohort){.position = last_seq}, 1);
+  g_array_sort(sweep->cohorts, by_position);
 }
 
 /* A range may replace a narrower one with the same UNTIL, or its tombstone. */
@@ -371,7 +491,8 @@ static void store_ranges(QfsCoordinator *c, const QfsSweep *sweep) {
   update_mark(c, sweep, records);
   if (records->len > 0)
     c->history.sweep.ranges_seq = qfs_history_write(c, g_steal_pointer(&records));
-  c->history.sweep.is_wanted |= is_unfinished;
+  if (is_unfinished)
+    want_another(c);
 }
 
 static void sweep_end(QfsCoordinator *c, QfsSweep *sweep) {
@@ -383,6 +504,8 @@ static void sweep_end(QfsCoordinator *c, QfsSweep *sweep) {
   }
   qfs_job_succeeded(c, QFS_JOB_HISTORY);
   qfs_trash_sweep_end(c->history.trash);
+  c->history.sweep.kept = sweep->kept;
+  c->history.sweep.worthwhile_expiry = worthwhile_expiry(c, sweep);
   store_ranges(c, sweep);
   c->history.has_trash = sweep->has_trash;
   qfs_usage_free(c->history.usage);
@@ -390,22 +513,28 @@ static void sweep_end(QfsCoordinator *c, QfsSweep *sweep) {
   c->history.snapshots_bytes = sweep->snapshots_bytes;
   c->history.history_bytes = sweep->history_bytes;
   c->history.sweep.at_us =
-      now_us + CLAMP((now_us - sweep->began_us) * PAUSE_FACTOR, PAUSE_US, PAUSE_MAX_US);
-  if (!sweep->is_outdated)
-    c->history.sweep.has_garbage = c->history.sweep.is_urgent = FALSE;
+      now_us + CLAMP((now_us - c->history.sweep.began_us) * PAUSE_FACTOR, PAUSE_US, PAUSE_MAX_US);
+  if (c->history.sweep.is_urgent)
+    c->history.sweep.awaited_seq = c->last_seq;
+  c->history.sweep.has_garbage = sweep->leaves_garbage;
+  c->history.sweep.is_urgent = sweep->leaves_urgency;
   qfs_sweep_stop(c);
 }
 
 void qfs_sweep_want(QfsCoordinator *c, gboolean is_urgent) {
   c->history.sweep.is_urgent |= is_urgent;
   c->history.sweep.is_wanted = c->history.sweep.has_garbage = c->history.is_busy = TRUE;
-  if (c->history.sweep.run != NULL)
-    c->history.sweep.run->is_outdated = TRUE;
+  if (c->history.sweep.run != NULL) {
+    c->history.sweep.run->leaves_garbage = TRUE;
+    c->history.sweep.run->leaves_urgency |= is_urgent;
+  }
 }
 
 static gboolean is_due(QfsCoordinator *c) {
-  if (c->closing || (!c->history.sweep.is_wanted && !c->history.sweep.is_urgent))
+  if (c->closing || !qfs_sweep_is_pending(c))
     return FALSE;
+  if (c->history.sweep.due_us == 0)
+    c->history.sweep.due_us = c->env->now_us(c->env);
   gint64 at_us = c->history.sweep.at_us;
   /* A sweep makes each node flush its write buffer, for which deletions would have to wait. If it has
    * only to count, it waits for them instead. The budget meanwhile relies on estimates. */
@@ -414,16 +543,37 @@ static gboolean is_due(QfsCoordinator *c) {
   /* It also waits until shortly before a trickle ends, so that its writes share the next round. */
   if (!c->history.sweep.has_garbage)
     at_us = MAX(at_us, qfs_sync_round_trickle_end_us(c) - QFS_SYNC_DELAY_US);
+  /* Neither may ever end. */
+  at_us = MIN(at_us, MIN(c->history.sweep.due_us + PAUSE_MAX_US,
+                         c->history.sweep.began_us + INTERVAL_MAX_US));
   if (c->history.sweep.is_urgent || c->env->now_us(c->env) >= at_us)
     return TRUE;
   qfs_wake_at(c, at_us);
   return FALSE;
 }
 
+/* Counting takes turns with the search of the queued large values, which may never run out. */
+static void sweep_step(QfsCoordinator *c, QfsSweep *sweep) {
+  const gboolean has_turn =
+      c->history.sweep.of_objects == NULL &&
+      (c->history.sweep.searched_seq != QFS_SWEEP_COUNTS || !has_ripe_object(c));
+  if (!is_walk_over(c, sweep))
+    walk_on(c, sweep);
+  else if (has_turn && g_hash_table_size(sweep->objects) > 0)
+    count_objects(c, sweep);
+  else if (has_turn)
+    sweep_end(c, sweep);
+}
+
 void qfs_sweep_consider(QfsCoordinator *c) {
   QfsSweep *sweep = c->history.sweep.run;
-  if (sweep != NULL && (c->closing || sweep->epoch != c->view.epoch))
-    begin_again(c);
+  if (sweep != NULL &&
+      (c->closing || c->recovery != NULL || sweep->base_epoch != c->views.base_epoch)) {
+    if (c->history.sweep.searched_seq == QFS_SWEEP_COUNTS)
+      qfs_object_sweep_stop(c);
+    qfs_sweep_stop(c);
+    want_another(c);
+  }
   const gboolean has_objects = c->history.sweep.objects.length > 0;
   if (c->history.sweep.run == NULL && c->history.sweep.of_objects == NULL && !has_objects &&
       !is_due(c))
@@ -432,17 +582,13 @@ void qfs_sweep_consider(QfsCoordinator *c) {
   if (!qfs_history_may_work(c) || qfs_has_lost_keys(c) ||
       c->env->now_us(c->env) < c->history.sweep.failed_until_us)
     return;
-  if (c->history.sweep.of_objects == NULL && has_ripe_object(c))
-    sweep_queued_objects(c);
   if (c->history.sweep.run == NULL && is_due(c))
     sweep_start(c);
   sweep = c->history.sweep.run;
-  if (sweep == NULL || sweep->is_asking || qfs_write_is_under_way(c, sweep->deleted_seq))
-    return;
-  if (sweep->nodes != 0)
-    walk_on(c, sweep);
-  else if (c->history.sweep.of_objects == NULL && g_hash_table_size(sweep->objects) > 0)
-    count_objects(c, sweep);
-  else if (c->history.sweep.of_objects == NULL)
-    sweep_end(c, sweep);
+  if (sweep != NULL && !sweep->is_asking && !qfs_write_is_under_way(c, sweep->deleted_seq))
+    sweep_step(c, sweep);
+  if (c->history.sweep.of_objects != NULL)
+    qfs_object_sweep_resume(c);
+  else if (has_ripe_object(c))
+    sweep_queued_objects(c);
 }

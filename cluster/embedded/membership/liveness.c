@@ -31,6 +31,8 @@
 #define SLOW_FACTOR 4
 /* Half-life of a node's recent worst response time, by which the speeds of nodes are compared. */
 #define HALF_LIFE_US (2 * G_USEC_PER_SEC)
+/* The same while the node keeps answering. Busy nodes pause in turn, for example for checkpoints. */
+#define BUSY_HALF_LIFE_US (15 * G_USEC_PER_SEC)
 /* While new writes are blocked because too many are in flight, a node counts as slow once a
  * reply has been outstanding for this long. */
 #define BACKLOG_SLOW_US (250 * 1000)
@@ -77,6 +79,8 @@ void qfs_heartbeat_receive(QfsCoordinator *c, const QfsMessage *reply) {
 
 void qfs_peer_answered(QfsPeer *peer, gint64 took_us, gint64 now_us) {
   note_alive(peer, now_us);
+  if (now_us / BUSY_HALF_LIFE_US != peer->worst_at_us / BUSY_HALF_LIFE_US)
+    peer->worst_us /= 2;
   peer->worst_us = MAX(took_us, qfs_peer_worst_latency_us(peer, now_us));
   peer->worst_at_us = now_us;
 }

@@ -45,6 +45,9 @@ void qfs_peer_check_replica(QfsCoordinator *c, QfsPeer *peer) {
     peer->rebuild_started = peer->restored = FALSE;
     return;
   }
+  /* The view does not record the wipe of an evicted node, but this is still the wiped replica. */
+  if (peer->rebuild_started && peer->interrupted != NULL)
+    return;
   gboolean is_damage = FALSE;
   const char *rebuild_reason =
       peer->evicted ? "it was evicted"
@@ -78,6 +81,7 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
     return;
   }
   c->stat.bad_pages += reply->hello.salvaged_pages;
+  peer->is_merely_away &= reply->hello.salvaged_pages == 0;
   /* The damage may have been a lost write, and it is unknown which rows that affected. */
   if (peer->salvage == SALVAGE_WANTED || reply->hello.salvaged_pages > 0)
     QFS_ANNOUNCE(rows_changed, c, NULL);
@@ -137,6 +141,7 @@ void qfs_peer_send_hello(QfsCoordinator *c, QfsPeer *peer) {
 void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer) {
   g_assert(peer->state == PEER_CLOSED && !peer->stopping);
   peer->state = PEER_OPENING;
+  peer->is_merely_away &= !peer->crashed;
   peer->crashed = peer->is_excluded = FALSE;
   peer->hello_sent_us = 0;
   peer->is_slow = FALSE;
@@ -151,6 +156,7 @@ void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer) {
 void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state) {
   QFS_ANNOUNCE(node_leaving, c, peer);
   c->joiner_lost = c->joiner_lost || peer->state == PEER_JOINING;
+  peer->is_merely_away = qfs_peer_keeps_rows(peer) && peer->salvage != SALVAGE_WANTED;
   peer->state = state;
   if (peer->salvage == SALVAGE_DONE)
     peer->salvage = SALVAGE_NONE;
@@ -187,6 +193,7 @@ void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolea
   qfs_wake_at(c, peer->retry_at_us);
   if (peer->state != PEER_CLOSED)
     qfs_peer_lost(c, peer, PEER_CLOSED);
+  peer->is_merely_away = FALSE;
   if (peer->process != 0 && !peer->stopping) {
     peer->stopping = TRUE;
     c->env->node_stop(c->env, peer->index);

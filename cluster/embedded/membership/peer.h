@@ -95,6 +95,13 @@ typedef struct {
   /* TRUE if the node is reachable but was removed from the in-sync set because of its slow disk,
    * and has not been in sync since. */
   gboolean is_slow;
+  /* For a node that is not in sync: it was in sync earlier in this mount and has only been stopped
+   * or slow since. There has been no crash, storage error or recovery, and it has missed no repair. */
+  gboolean is_merely_away;
+  /* A catch-up whose progress the next one may use, or NULL. The replica has stayed open since. */
+  QfsCatchup *interrupted;
+  /* The node's catch-up only has to store the durable mark, which must not advance meanwhile. */
+  gboolean holds_mark;
   guint64 disputed_seq; /* The last row for which its catch-up has asked for a recovery, or 0. */
   QfsCatchup *catchup;  /* The catch-up in progress, or NULL. */
   gboolean stopping;    /* TRUE if the node was asked to stop and has not closed yet. */
@@ -103,6 +110,10 @@ typedef struct {
 /* Marks the node for a rebuild if the current cluster view shows that its replica is empty,
  * outdated, incomplete or evicted. */
 void qfs_peer_check_replica(QfsCoordinator *c, QfsPeer *peer);
+/* Returns TRUE unless the node is out of sync and may have lost rows that it had when it left. */
+static inline gboolean qfs_peer_keeps_rows(const QfsPeer *peer) {
+  return peer->state == PEER_TRUSTED || (peer->is_merely_away && !peer->rebuild);
+}
 /* Starts a closed node with a new incarnation and sends it a HELLO. */
 void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer);
 /* Sends a running node another HELLO with a new incarnation number. The node's unanswered

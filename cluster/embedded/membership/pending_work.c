@@ -162,7 +162,17 @@ QfsNodeSet qfs_rebalance_replica_set(const QfsCoordinator *c, guint64 hash) {
                                   : 0;
 }
 
-/* ---- Jobs that keep failing ---- */
+/* ---- The progress and the failures of jobs ---- */
+
+void qfs_scan_mark_advance(guint64 *mark, const QfsScanCursor *at, gboolean has_more,
+                           guint64 limit) {
+  /* Further rows may have the sequence number of the last one. */
+  *mark = MAX(*mark, has_more ? MIN(MAX(at->seq, 1) - 1, limit) : limit);
+}
+
+void qfs_job_note_progress(QfsCoordinator *c, QfsJob job) {
+  c->jobs[job].progress_us = c->env->now_us(c->env);
+}
 
 /* A job is reported when it has failed this often since it last succeeded. */
 #define FAILURES_REPORTED 3
@@ -171,11 +181,11 @@ void qfs_job_note_reply(QfsCoordinator *c, QfsJob job, const QfsPeer *peer,
                         const QfsMessage *reply) {
   if (reply == NULL || (reply->status != QFS_IO && reply->status != QFS_NO_SPACE))
     return;
-  QfsJobFailures *failures = &c->job_failures[job];
-  failures->count = MIN(failures->count + 1, FAILURES_REPORTED);
-  failures->node = peer->index;
-  g_free(failures->reason);
-  failures->reason = g_strdup(reply->reason != NULL ? reply->reason : "storage failure");
+  QfsJobState *state = &c->jobs[job];
+  state->failures = MIN(state->failures + 1, FAILURES_REPORTED);
+  state->node = peer->index;
+  g_free(state->reason);
+  state->reason = g_strdup(reply->reason != NULL ? reply->reason : "storage failure");
 }
 
 gboolean qfs_job_reply_ok(QfsCoordinator *c, QfsJob job, QfsPeer *peer, const QfsMessage *reply) {
@@ -184,11 +194,12 @@ gboolean qfs_job_reply_ok(QfsCoordinator *c, QfsJob job, QfsPeer *peer, const Qf
 }
 
 void qfs_job_succeeded(QfsCoordinator *c, QfsJob job) {
-  c->job_failures[job].count = 0;
+  c->jobs[job].failures = 0;
 }
 
-char *qfs_failing_job(const QfsCoordinator *c) {
+const char *qfs_job_name(QfsJob job) {
   static const char *const names[QFS_JOBS] = {
+      [QFS_JOB_CATCHUP] = "the catch-up of a node",
       [QFS_JOB_REBALANCE] = "the rebalance",
       [QFS_JOB_REPAIR] = "a repair",
       [QFS_JOB_SCRUB] = "the comparison of the replicas",
@@ -197,18 +208,22 @@ char *qfs_failing_job(const QfsCoordinator *c) {
       [QFS_JOB_CHUNK_GC] = "the collection of unused chunks",
       [QFS_JOB_HISTORY] = "the removal of expired history",
   };
+  return names[job];
+}
+
+char *qfs_failing_job(const QfsCoordinator *c) {
   for (QfsJob job = 0; job < QFS_JOBS; job++) {
-    const QfsJobFailures *failures = &c->job_failures[job];
+    const QfsJobState *state = &c->jobs[job];
     /* A takeover becomes unnecessary, and so never succeeds, if the missing node returns. */
-    if (failures->count == FAILURES_REPORTED &&
+    if (state->failures == FAILURES_REPORTED &&
         (job != QFS_JOB_REBALANCE || qfs_rebalance_is_due(c)))
-      return g_strdup_printf("%s keeps failing on node %u: %s", names[job], failures->node,
-                             failures->reason);
+      return g_strdup_printf("%s keeps failing on node %u: %s", qfs_job_name(job), state->node,
+                             state->reason);
   }
   return NULL;
 }
 
 void qfs_jobs_clear(QfsCoordinator *c) {
   for (QfsJob job = 0; job < QFS_JOBS; job++)
-    g_free(c->job_failures[job].reason);
+    g_free(c->jobs[job].reason);
 }

@@ -1,5 +1,11 @@
 /* pending_work.h - reports which background work remains under the current cluster view.
  *
+ * A store may be large and never idle, so every background job follows three rules:
+ * - It waits only for work that began before it, never for a quiet moment.
+ * - An interruption keeps whatever progress is still valid.
+ * - Its cost follows what has changed, not what is stored. A scrub, a rebuild, a rebalance, the
+ *   collection of chunks and the removal of strays may read everything, once for each cause.
+ *
  * All functions run inside a coordinator event and never block. */
 #pragma once
 
@@ -57,9 +63,20 @@ gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out);
  * unusable. */
 gboolean qfs_resize_marks_leavers(const QfsCoordinator *c);
 
-/* The background jobs that are repeated after a failure. A catch-up is not among them, because the
- * status already shows its node as not in sync. */
+/* The progress of a job that scans a node's chunks and records in the order of their sequence
+ * numbers. All rows up to these numbers have been handled, so the job can resume after them. */
+typedef struct {
+  guint64 chunks, records;
+} QfsScanMarks;
+
+/* Advances one of these marks after the page that ends at `at` has been handled, but not beyond
+ * `limit`. The limit must be durable, so that no earlier row can still arrive on the node. */
+void qfs_scan_mark_advance(guint64 *mark, const QfsScanCursor *at, gboolean has_more,
+                           guint64 limit);
+
+/* The background jobs. If several are in trouble, the status names the first. */
 typedef enum {
+  QFS_JOB_CATCHUP, /* Its failures are not counted, because the status shows them at its node. */
   QFS_JOB_REBALANCE,
   QFS_JOB_REPAIR,
   QFS_JOB_SCRUB,
@@ -69,12 +86,17 @@ typedef enum {
   QFS_JOB_HISTORY,
   QFS_JOBS
 } QfsJob;
-/* The storage errors that a job has met since it last succeeded, and the latest of them. */
 typedef struct {
-  guint count, node;
+  /* The storage errors that the job has met since it last succeeded, and the latest of them. */
+  guint failures, node;
   char *reason;
-} QfsJobFailures;
+  gint64 progress_us; /* The last time at which the job advanced or was not due. */
+} QfsJobState;
 
+/* Returns a static phrase such as "the collection of tombstones". */
+const char *qfs_job_name(QfsJob job);
+/* Notes that the job has completed a step that it will not have to repeat. */
+void qfs_job_note_progress(QfsCoordinator *c, QfsJob job);
 /* Counts `reply`, which may be NULL, as a failure of the job if it reports a storage error. */
 void qfs_job_note_reply(QfsCoordinator *c, QfsJob job, const QfsPeer *peer,
                         const QfsMessage *reply);

@@ -282,6 +282,8 @@ static void proposal_done(QfsCoordinator *c) {
   c->view = c->proposal.view;
   c->views.is_known = c->views.is_proven = TRUE;
   c->views.is_stable = TRUE;
+  if (!c->proposal.is_routine)
+    c->views.members_epoch = c->view.epoch;
   QFS_ANNOUNCE(view_adopted, c);
   c->clock.ceiling = MAX(c->clock.ceiling, c->proposal.ceiling);
   c->number_ceiling = MAX(c->number_ceiling, c->proposal.numbers);
@@ -295,6 +297,7 @@ static void proposal_done(QfsCoordinator *c) {
   for (guint i = 1; i <= c->n_peers; i++)
     if (c->recovery == NULL && qfs_set_has(c->view.in_sync, i) &&
         c->peer[i].state == PEER_JOINING) {
+      c->peer[i].is_merely_away &= !c->listeners->catchup_was_full(&c->peer[i]);
       c->peer[i].evicted = FALSE;
       /* The rebuild flags are cleared only now that the node is in sync, because a cluster view
        * without this node could have been installed first. */
@@ -565,6 +568,7 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
   QFS_ANNOUNCE(view_proposed, c);
   c->views.is_stable = FALSE;
   c->proposal.id = view->epoch;
+  c->proposal.is_routine = FALSE;
   c->proposal.acked = 0;
   c->proposal.ceiling =
       qfs_hybrid_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), QFS_CEILING_AHEAD_MS);
@@ -686,8 +690,9 @@ void qfs_view_evaluate(QfsCoordinator *c) {
   }
   /* A node that comes back is trusted again only after a new cluster view has been stored, even
    * if it was gone too briefly to be removed from the in-sync set. */
-  if (c->views.is_stable && want == c->view.in_sync && !c->views.is_stale && ready == 0 &&
-      qfs_evictions_are_recorded(c)) {
+  const gboolean is_routine = c->views.is_stable && want == c->view.in_sync && !c->views.is_stale &&
+                              ready == 0 && qfs_evictions_are_recorded(c);
+  if (is_routine) {
     if (propose_layout(c) || !needs_new_view(c))
       return;
   } else if (!c->views.is_stable && c->proposal.view.epoch == c->views.epoch_seen &&
@@ -698,6 +703,7 @@ void qfs_view_evaluate(QfsCoordinator *c) {
   }
   c->views.is_stale = FALSE;
   qfs_view_propose(c, want, c->view.base | want);
+  c->proposal.is_routine = is_routine;
 }
 
 guint qfs_coordinator_nodes(const QfsCoordinator *c) {
@@ -705,24 +711,26 @@ guint qfs_coordinator_nodes(const QfsCoordinator *c) {
 }
 
 guint64 qfs_coordinator_validity(const QfsCoordinator *c) {
-  if (!qfs_knows_all_keys(c) || !c->views.is_stable)
+  if (!qfs_knows_all_keys(c) || (!c->views.is_stable && !c->proposal.is_routine))
     return 0;
   /* The multiplier is odd, so different epochs give different products. */
   const guint64 spread = G_GUINT64_CONSTANT(0x9e3779b97f4a7c15);
-  return MAX(c->view.epoch * spread ^ qfs_peers_in(c, PEER_TRUSTED), 1);
+  return MAX(c->views.members_epoch * spread ^ qfs_peers_in(c, PEER_TRUSTED), 1);
 }
 
 void qfs_view_assume(QfsCoordinator *c, const QfsView *view) {
   c->view = *view;
   c->views.is_known = c->views.is_stable = TRUE;
   c->views.is_proven = FALSE;
-  c->views.chosen_epoch = view->epoch;
+  c->views.chosen_epoch = c->views.members_epoch = view->epoch;
 }
 
 void qfs_view_begin_recovery(QfsCoordinator *c) {
   /* The epoch that the recovery is about to propose is newer than any that the nodes have
    * promised. */
   c->views.is_stale = FALSE;
+  for (guint i = 1; i <= c->n_peers; i++)
+    c->peer[i].is_merely_away = FALSE;
   if (qfs_has_started(c))
     qfs_availability_enter(c, QFS_STORE_RECOVERING);
 }

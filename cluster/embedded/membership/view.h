@@ -126,6 +126,9 @@ typedef struct {
   gint64 changed_us; /* Time at which the in-sync set last changed. */
   /* Epoch in which the current node count, replica count and base set took effect. */
   guint64 base_epoch;
+  /* Epoch of the last view that was not routine (QfsProposal). Since then, no node has joined or
+   * left the in-sync set and no recovery has run. */
+  guint64 members_epoch;
   /* Operations with a higher sequence number were sent under the current in-sync set. */
   guint64 set_after;
   guint64 chosen_epoch; /* Epoch of the view that recovery found on the nodes at startup. */
@@ -141,6 +144,9 @@ typedef struct {
   /* Nodes whose replicas are usable. These nodes store the proposed epoch as the generation
      * number of their replica. */
   QfsNodeSet usable;
+  /* The proposal only begins a new epoch or records the state of a job. It changes neither the
+   * nodes that serve a key nor their rows. */
+  gboolean is_routine;
 } QfsProposal;
 
 /* The state in c->phase. Code in other folders only reads it. */

@@ -19,7 +19,9 @@
  * - Resize (resize.c). K changes or N shrinks, and the target is the in-sync set without the
  *   nodes that are leaving.
  *
- * A change of the in-sync set restarts the rebalance. So does a restart of the daemon, but a
+ * A change of the in-sync set changes the target, and so starts another rebalance. If the missing
+ * nodes return with their rows, the first one resumes. The writes that its future replicas have
+ * missed meanwhile are above its marks. After a restart of the daemon it starts again, but a
  * node does not rewrite rows that it already has. Rows that end up on the wrong nodes are
  * removed later (strays.c), so before copying begins, the view must record that such rows
  * may exist. A rebalance costs one scan of every in-sync node, the copies and the comparison.
@@ -43,6 +45,8 @@ struct QfsRebalance {
   gboolean records;
   gboolean more, done;
   QfsScanCursor at;
+  guint64 until; /* Writes after this sequence number go to the future replicas by themselves. */
+  guint64 first_deferred; /* The lowest sequence number that has been in `deferred`. */
   /* For each node, the records held back until the writes they depend on are stored
    * (deferred_copies.c), or NULL. */
   GPtrArray *deferred[QFS_NODES_MAX + 1];
@@ -204,7 +208,10 @@ static void send_copies(QfsCoordinator *c, QfsRebalance *r, QfsMessage **message
 static gboolean defer_copy(QfsCoordinator *c, QfsRebalance *r, guint node, QfsRecord *record) {
   if (r->deferred[node] == NULL)
     r->deferred[node] = qfs_records_new();
-  return qfs_deferred_copies_add(c, r->deferred[node], node, record);
+  if (!qfs_deferred_copies_add(c, r->deferred[node], node, record))
+    return FALSE;
+  r->first_deferred = MIN(r->first_deferred, record->seq);
+  return TRUE;
 }
 
 static gboolean has_deferred_copies(const QfsRebalance *r) {
@@ -279,23 +286,38 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
     QfsChunk *last = rows->pdata[n - 1];
     qfs_scan_cursor_pass_chunk(&r->at, last);
   }
+  r->more &= r->at.seq <= r->until;
   send_copies(c, r, messages, lost);
 }
 
-static void next_source(QfsRebalance *r) {
+/* Returns the mark of the current scan, or NULL if the saved progress is that of another rebalance. */
+static guint64 *current_mark(QfsCoordinator *c, const QfsRebalance *r) {
+  QfsScanMarks *marks = &c->rebalance.saved.copied[r->source];
+  if (c->rebalance.saved.set != r->set || r->source == 0)
+    return NULL;
+  return r->records ? &marks->records : &marks->chunks;
+}
+
+static void next_source(QfsCoordinator *c, QfsRebalance *r) {
   if (r->sources == 0 && !r->records) {
     r->records = TRUE;
     r->sources = r->set;
   }
   r->source = r->sources != 0 ? (guint)__builtin_ctzll(r->sources) + 1 : 0;
   r->sources &= r->sources - 1;
-  qfs_scan_cursor_reset(&r->at, 0);
+  const guint64 *mark = current_mark(c, r);
+  qfs_scan_cursor_reset(&r->at, mark != NULL ? *mark : 0);
 }
 
 static void rebalance_step(QfsCoordinator *c) {
   QfsRebalance *r = c->rebalance.run;
+  guint64 *mark = current_mark(c, r);
+  if (mark != NULL)
+    qfs_scan_mark_advance(mark, &r->at, r->more, MIN(c->durable_mark, r->first_deferred - 1));
+  if (r->source != 0)
+    qfs_job_note_progress(c, QFS_JOB_REBALANCE);
   if (!r->more)
-    next_source(r);
+    next_source(c, r);
   if (r->source == 0 && has_deferred_copies(r)) {
     send_deferred(c, r);
     return;
@@ -398,6 +420,29 @@ static gboolean may_begin(QfsCoordinator *c) {
   return TRUE;
 }
 
+/* Returns TRUE if the copies of the saved progress are still there and still needed. Once no keys are
+ * to move, they may be removed as strays, and tombstones that they lack may be collected. */
+static gboolean is_saved_valid(const QfsCoordinator *c) {
+  const QfsRebalanceProgress *saved = &c->rebalance.saved;
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (qfs_set_has(saved->set, i) && !qfs_peer_keeps_rows(&c->peer[i]))
+      return FALSE;
+  return saved->base_epoch == c->views.base_epoch && c->recovery == NULL && !qfs_has_lost_keys(c) &&
+         (c->view.in_sync & ~saved->set) == 0 &&
+         (c->view.in_sync != c->view.base || qfs_resize_is_wanted(c));
+}
+
+/* Makes the saved progress that of a new rebalance to `target`, unless it waits for missing nodes. */
+static void claim_saved(QfsCoordinator *c, const QfsMoveTarget *target) {
+  QfsRebalanceProgress *saved = &c->rebalance.saved;
+  if (saved->set == c->view.in_sync && same_target(&saved->target, target))
+    return;
+  qfs_scrub_forget_move_place(c);
+  if (saved->set == 0 || saved->set == c->view.in_sync)
+    *saved = (QfsRebalanceProgress){
+        .set = c->view.in_sync, .target = *target, .base_epoch = c->views.base_epoch};
+}
+
 static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
   /* Rebalance identifiers are only compared for equality, so all stores can share one counter. */
   static guint64 ids;
@@ -406,6 +451,10 @@ static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
   qfs_scrub_end_move_check(c);
   c->rebalance.target = *target;
   r->set = r->sources = c->view.in_sync;
+  /* A later write may give a lost value another name, under which it must be found too. */
+  r->until = qfs_has_lost_keys(c) ? G_MAXUINT64 : MAX(c->last_seq, QFS_SEQ(c->view.epoch, 0));
+  r->first_deferred = G_MAXUINT64;
+  claim_saved(c, target);
   c->rebalance.run = r;
   if (target->nodes != qfs_view_nodes(c) || target->replicas != qfs_replicas(c))
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "rebalancing the data to %u nodes with %u replicas of each key",
@@ -425,6 +474,8 @@ void qfs_rebalance_consider(QfsCoordinator *c) {
   QfsMoveTarget target;
   gboolean due = qfs_rebalance_target(c, &target);
   const QfsRebalance *r = c->rebalance.run;
+  if (c->rebalance.saved.set != 0 && !is_saved_valid(c))
+    c->rebalance.saved.set = 0;
   const gboolean is_outdated =
       r != NULL &&
       (r->set != c->view.in_sync || c->recovery != NULL ||

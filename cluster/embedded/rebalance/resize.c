@@ -110,6 +110,7 @@ void qfs_resize_request(QfsCoordinator *c, guint nodes, guint replicas) {
   g_assert(qfs_has_started(c));
   if (c->rebalance.run == NULL)
     qfs_scrub_end_move_check(c);
+  qfs_scrub_forget_move_place(c);
   c->resize.nodes = nodes;
   c->resize.replicas = replicas;
   c->resize.is_reported = FALSE;

@@ -9,8 +9,13 @@
  * (QfsView.no_strays_up_to). This job therefore normally scans only the rows written since a
  * node became unavailable. After a rebalance or a rebuild, it scans all rows. It also does so for a
  * scrub that repairs a disk with lost writes.
+ *
+ * An outage leaves only strays above the durable mark, so a job that it has interrupted resumes
+ * where it stopped.
  */
 #include "cluster/embedded/core/core.h"
+
+#include <string.h>
 
 #define RECORDS_LIMIT 256
 
@@ -57,7 +62,7 @@ static QfsStrayRemoval *removal_of_ticket(QfsCoordinator *c, gpointer data) {
 }
 
 /* Returns TRUE if the job that removes misplaced rows may continue after this reply. Otherwise
- * the job has been stopped, and a later one starts from the beginning. */
+ * the job has been stopped, and a later one repeats the page. */
 static gboolean removal_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
   guint64 id = c->strays.run->id;
   if (qfs_job_reply_ok(c, QFS_JOB_STRAYS, peer, reply))
@@ -70,19 +75,31 @@ static gboolean owns(const QfsCoordinator *c, guint node, guint64 hash) {
   return qfs_set_has(qfs_placement_replica_set(hash, qfs_view_all(c), qfs_replicas(c)), node);
 }
 
+static guint64 *current_mark(QfsCoordinator *c, const QfsStrayRemoval *t) {
+  QfsScanMarks *marks = &c->strays.removed[t->node];
+  return t->records ? &marks->records : &marks->chunks;
+}
+
+static void page_done(QfsCoordinator *c, const QfsStrayRemoval *t) {
+  qfs_scan_mark_advance(current_mark(c, t), &t->at, t->more, t->up_to);
+  qfs_job_note_progress(c, QFS_JOB_STRAYS);
+  strays_step(c);
+}
+
 static void removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsStrayRemoval *t = removal_of_ticket(c, data);
   if (t != NULL && removal_accepts(c, peer, reply))
-    strays_step(c);
+    page_done(c, t);
 }
 
 static void remove_rows(QfsCoordinator *c, QfsStrayRemoval *t, QfsMessage *message, guint n) {
   if (n == 0) {
     qfs_message_free(message);
-    strays_step(c);
+    page_done(c, t);
     return;
   }
   t->removed += n;
+  c->stat.strays_removed += n;
   c->removing_epoch = t->epoch;
   qfs_rpc_send(c, &c->peer[t->node], message, removed, qfs_ticket_new(t->id));
 }
@@ -137,7 +154,6 @@ static void strays_end(QfsCoordinator *c, QfsStrayRemoval *t) {
     qfs_log(c, G_LOG_LEVEL_INFO,
             "removed %" G_GUINT64_FORMAT " rows from nodes that are no longer responsible for them",
             t->removed);
-  c->stat.strays_removed += t->removed;
   c->strays.done_epoch = t->epoch;
   c->strays.done_search = t->search;
   qfs_job_succeeded(c, QFS_JOB_STRAYS);
@@ -152,7 +168,9 @@ static void next_pass(QfsCoordinator *c, QfsStrayRemoval *t) {
     t->records = FALSE;
     t->node++;
   }
-  qfs_scan_cursor_reset(&t->at, t->search != 0 ? 0 : c->view.no_strays_up_to);
+  const guint64 from = t->search != 0 ? 0 : c->view.no_strays_up_to;
+  if (t->node <= qfs_view_nodes(c))
+    qfs_scan_cursor_reset(&t->at, MAX(from, *current_mark(c, t)));
 }
 
 static void strays_step(QfsCoordinator *c) {
@@ -176,6 +194,16 @@ static void strays_step(QfsCoordinator *c) {
                qfs_ticket_new(t->id));
 }
 
+/* Forgets the progress on the nodes that may get old rows again. A removal is not synced, so it
+ * counts only while the replica stays open. */
+static void forget_invalid_progress(QfsCoordinator *c) {
+  const gboolean rows_move =
+      c->recovery != NULL || c->rebalance.run != NULL || c->view.base != qfs_view_all(c);
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (rows_move || c->peer[i].state == PEER_CLOSED || !qfs_peer_keeps_rows(&c->peer[i]))
+      c->strays.removed[i] = (QfsScanMarks){0};
+}
+
 void qfs_strays_consider(QfsCoordinator *c) {
   /* Job identifiers are only compared for equality, so all stores can share one counter. */
   static guint64 ids;
@@ -185,6 +213,7 @@ void qfs_strays_consider(QfsCoordinator *c) {
   if (c->strays.run != NULL &&
       (!is_current(c, c->strays.run) || !c->views.is_stable || !qfs_rows_are_in_place(c)))
     qfs_strays_stop(c);
+  forget_invalid_progress(c);
   /* Some writes went to substitute nodes while a replica was unavailable. Wait until those
    * writes are durable, because only then are they certain to be on their usual replicas. */
   if (c->strays.run != NULL || !is_wanted(c) || !c->views.is_stable ||
@@ -198,6 +227,9 @@ void qfs_strays_consider(QfsCoordinator *c) {
   t->id = ++ids;
   t->epoch = c->view.epoch;
   t->search = c->scrub_state.stray_search;
+  if (t->search != c->strays.removed_search)
+    memset(c->strays.removed, 0, sizeof c->strays.removed);
+  c->strays.removed_search = t->search;
   t->up_to = c->sync_round.sent_mark;
   c->strays.run = t;
   strays_step(c);

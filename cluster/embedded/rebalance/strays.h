@@ -3,7 +3,7 @@
  * All functions run inside a coordinator event and never block. */
 #pragma once
 
-#include "cluster/embedded/core/types.h"
+#include "cluster/embedded/membership/pending_work.h"
 
 /* Starts the job that removes rows from nodes that are not their replicas, if it is due. Stops a
  * running job if the membership has changed or a rebalance has begun. */
@@ -20,6 +20,9 @@ typedef struct {
      * last completed. */
   guint64 done_epoch;
   guint64 done_search; /* The QfsScrubState.stray_search that this removal has answered, or 0. */
+  /* For each node, how far the strays have been removed, and for which stray_search. */
+  QfsScanMarks removed[QFS_NODES_MAX + 1];
+  guint64 removed_search;
   /* TRUE if the next cluster view must record that nodes may still hold rows of keys for which
      * they are no longer replicas. */
   gboolean are_expected;

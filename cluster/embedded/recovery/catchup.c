@@ -24,8 +24,12 @@
  * recovery, so it keeps such a row only if a trusted node has the same write, which may be corrupt.
  *
  * The cost is normally proportional to the data that the node missed. Everything is copied if the
- * node has been assigned further keys, or if it must be rebuilt, in which case it is wiped first. A
- * catch-up starts again if it loses a node from which it still has to copy.
+ * node has been assigned further keys, or if it must be rebuilt, in which case it is wiped first.
+ *
+ * A catch-up is interrupted if it loses its node, or a node from which it still has to copy. The
+ * next one skips step 1 and the rows that have been copied, provided that the replica has stayed
+ * open and that there has been no recovery and no move of keys. Rows above the durable mark at which
+ * the node joined are copied again, because it may have missed some of them.
  */
 #include "cluster/embedded/recovery/catchup.h"
 #include "cluster/embedded/core/core.h"
@@ -38,6 +42,8 @@
 #include "cluster/embedded/recovery/recovery_private.h"
 #include "cluster/embedded/replication/deferred_copies.h"
 #include "cluster/embedded/replication/prerequisites.h"
+
+#include <string.h>
 
 #define RECORDS_LIMIT 256
 #define CHUNKS_LIMIT 16
@@ -73,6 +79,12 @@ struct QfsCatchup {
   /* The sequence number up to which all writes were durable when the node began to join. All
    * writes that the node has received since then have greater sequence numbers. */
   guint64 durable_at_join;
+  guint64 live_after;      /* Rows above this sequence number were written after the node joined. */
+  gboolean is_rolled_back; /* Step 1 is complete. */
+  /* For each source, how far its rows have been copied. The marks do not exceed marks_limit. */
+  QfsScanMarks copied[QFS_NODES_MAX + 1];
+  guint64 marks_limit;
+  QfsNodeSet counted; /* The sources whose rows are included in `progress`. */
   /* TRUE if all rows must be copied, because the node may also lack rows written before it fell
    * out of sync. */
   gboolean everything;
@@ -163,7 +175,8 @@ void qfs_catchup_stop(QfsCoordinator *c, QfsPeer *peer) {
   qfs_record_unref(u->inquiry.newest);
   g_ptr_array_unref(u->deferred);
   g_array_unref(u->intents);
-  g_free(u);
+  peer->holds_mark = FALSE;
+  peer->interrupted = u;
 }
 
 /* Aborts a catch-up that cannot continue, for example because a source node was lost. The node
@@ -181,13 +194,12 @@ static void catchup_restart(QfsCoordinator *c, QfsCatchup *u) {
 void qfs_catchup_restart_all(QfsCoordinator *c) {
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
-    if (peer->catchup == NULL)
-      continue;
-    qfs_catchup_stop(c, peer);
-    if (peer->state == PEER_JOINING) {
+    if (peer->catchup != NULL && peer->state == PEER_JOINING) {
       peer->state = PEER_KNOWN;
       c->joiner_lost = TRUE;
     }
+    qfs_catchup_stop(c, peer);
+    g_clear_pointer(&peer->interrupted, g_free);
   }
 }
 
@@ -200,9 +212,7 @@ gboolean qfs_catchup_ready(const QfsCoordinator *c, const QfsPeer *peer) {
 
 guint qfs_catchup_progress(const QfsPeer *peer) {
   const QfsCatchup *u = peer->catchup;
-  return u == NULL || u->stage < STAGE_CHUNKS ? 0
-         : u->stage > STAGE_RECORDS           ? 99
-                                              : qfs_progress_percent(&u->progress);
+  return u == NULL ? 0 : u->stage > STAGE_RECORDS ? 99 : qfs_progress_percent(&u->progress);
 }
 
 void qfs_catchup_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeStatus *out) {
@@ -511,6 +521,7 @@ static void check_next_divergent(QfsCoordinator *c, QfsCatchup *u) {
 
 static void begin_copying(QfsCoordinator *c, QfsCatchup *u) {
   u->stage = STAGE_CHUNKS;
+  u->marks_limit = u->durable_at_join;
   /* If keys were reassigned from nodes that are still unavailable, this node must store keys
    * that it never had. Copy everything. */
   if ((c->view.base | QFS_NODE_BIT(u->node)) != qfs_view_all(c))
@@ -521,7 +532,9 @@ static void begin_copying(QfsCoordinator *c, QfsCatchup *u) {
   qfs_scan_cursor_reset(&u->at, u->from);
   u->sources = u->all;
   u->source = 0;
-  qfs_progress_begin(&u->progress, qfs_set_size(u->all), c->env->now_us(c->env));
+  if (!u->is_rolled_back)
+    qfs_progress_begin(&u->progress, qfs_set_size(u->all), c->env->now_us(c->env));
+  u->is_rolled_back = TRUE;
   catchup_step(c, u);
 }
 
@@ -538,23 +551,39 @@ static void divergent_rows_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *r
     QfsRecord *last = u->divergent_rows->pdata[u->divergent_rows->len - 1];
     qfs_scan_cursor_pass_record(&u->at, last);
   }
+  u->more &= u->at.seq <= u->live_after;
+  qfs_job_note_progress(c, QFS_JOB_CATCHUP);
   check_next_divergent(c, u);
 }
 
 /* ---- Step 2: copying ---- */
+
+static guint64 *current_mark(QfsCatchup *u) {
+  QfsScanMarks *marks = &u->copied[u->source];
+  return u->stage == STAGE_RECORDS ? &marks->records : &marks->chunks;
+}
+
+static void page_done(QfsCoordinator *c, QfsCatchup *u) {
+  if (u->source != 0)
+    qfs_scan_mark_advance(current_mark(u), &u->at, u->more, u->marks_limit);
+  if (!u->more)
+    u->source = 0;
+  qfs_job_note_progress(c, QFS_JOB_CATCHUP);
+  catchup_step(c, u);
+}
 
 static void copied(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
   if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
   u->copying = FALSE;
-  catchup_step(c, u);
+  page_done(c, u);
 }
 
 static void copy_on(QfsCoordinator *c, QfsCatchup *u, QfsMessage *message, guint n) {
   if (n == 0) {
     qfs_message_free(message);
-    catchup_step(c, u);
+    page_done(c, u);
     return;
   }
   u->sent += n;
@@ -565,12 +594,6 @@ static void copy_on(QfsCoordinator *c, QfsCatchup *u, QfsMessage *message, guint
   qfs_rpc_send(c, &c->peer[u->node], message, copied, ticket_new(u));
 }
 
-static void page_end(QfsCatchup *u, guint64 last_seq, gboolean more) {
-  u->more = more && last_seq <= u->until;
-  if (!u->more)
-    u->source = 0;
-}
-
 static void source_chunks(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsCatchup *u = ticket_use(c, data);
   if (u == NULL || !catchup_accepts(c, u, peer, reply))
@@ -578,8 +601,9 @@ static void source_chunks(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_CHUNKS, u->node);
   message->chunks = qfs_chunks_new();
   guint n = reply->chunks != NULL ? reply->chunks->len : 0;
-  if (u->at.chunk == NULL)
+  if (!qfs_set_has(u->counted, peer->index))
     qfs_progress_count(&u->progress, (QfsRows){reply->scan.n_records, reply->scan.n_chunks});
+  u->counted |= QFS_NODE_BIT(peer->index);
   qfs_progress_read(&u->progress, (QfsRows){.chunks = n}, c->env->now_us(c->env));
   for (guint i = 0; i < n; i++) {
     QfsChunk *chunk = reply->chunks->pdata[i];
@@ -587,13 +611,11 @@ static void source_chunks(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
       continue;
     g_ptr_array_add(message->chunks, qfs_chunk_copy(chunk));
   }
-  guint64 last_seq = 0;
   if (n > 0) {
     QfsChunk *last = reply->chunks->pdata[n - 1];
-    last_seq = last->seq;
     qfs_scan_cursor_pass_chunk(&u->at, last);
   }
-  page_end(u, last_seq, reply->scan.has_more && n > 0);
+  u->more = reply->scan.has_more && n > 0 && u->at.seq <= u->until;
   copy_on(c, u, message, message->chunks->len);
 }
 
@@ -612,16 +634,18 @@ static void source_records(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
      * other copies. Until then the coordinator has that write. */
     if (record->is_placeholder)
       record = qfs_write_intact_record(c, record);
-    if (should_hold(c, u, hash) && !qfs_deferred_copies_add(c, u->deferred, u->node, record))
+    if (!should_hold(c, u, hash))
+      continue;
+    if (qfs_deferred_copies_add(c, u->deferred, u->node, record))
+      u->marks_limit = MIN(u->marks_limit, record->seq - 1);
+    else
       g_ptr_array_add(message->records, qfs_record_ref(record));
   }
-  guint64 last_seq = 0;
   if (n > 0) {
     QfsRecord *last = reply->records->pdata[n - 1];
-    last_seq = last->seq;
     qfs_scan_cursor_pass_record(&u->at, last);
   }
-  page_end(u, last_seq, reply->scan.has_more && n > 0);
+  u->more = reply->scan.has_more && n > 0 && u->at.seq <= u->until;
   copy_on(c, u, message, message->records->len);
 }
 
@@ -638,7 +662,7 @@ static void ask_source(QfsCoordinator *c, QfsCatchup *u) {
     QfsMessage *message =
         qfs_message_new_scan(QFS_MESSAGE_SCAN_CHUNKS, peer->index, &u->at, CHUNKS_LIMIT);
     message->scan.with_data = message->scan.with_placeholders = TRUE;
-    message->scan.with_count = u->at.chunk == NULL;
+    message->scan.with_count = !qfs_set_has(u->counted, peer->index);
     message->is_only_source = u->at.chunk == NULL && may_have_one_source(c, u);
     qfs_rpc_send(c, peer, message, source_chunks, ticket_new(u));
   } else {
@@ -655,8 +679,10 @@ static void synced(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
   QfsCatchup *u = ticket_use(c, data);
   if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
-  /* If more writes have become durable in the meantime, ask the node to flush again. */
-  if (u->mark < c->durable_mark) {
+  /* If more writes have become durable in the meantime, ask the node to flush again. In a busy
+   * store, a node that is slower than the others would never draw level unless the mark waited. */
+  peer->holds_mark = u->mark < c->durable_mark;
+  if (peer->holds_mark) {
     catchup_step(c, u);
     return;
   }
@@ -696,7 +722,7 @@ static void copy_step(QfsCoordinator *c, QfsCatchup *u) {
     }
     u->source = (guint)__builtin_ctzll(u->sources) + 1;
     u->sources &= u->sources - 1;
-    qfs_scan_cursor_reset(&u->at, u->from);
+    qfs_scan_cursor_reset(&u->at, MAX(u->from, *current_mark(u)));
   }
   if (c->peer[u->source].state != PEER_TRUSTED) {
     catchup_restart(c, u);
@@ -866,6 +892,7 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
       }
       peer->state = PEER_JOINING;
       u->until = c->last_seq;
+      u->live_after = MAX(c->last_seq, QFS_SEQ(c->view.epoch, 0));
       u->durable_at_join = c->durable_mark;
       /* Choose the nodes to copy from only now. A node that came into sync after this catch-up
        * began may have writes made since then. */
@@ -873,6 +900,10 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
       qfs_writes_join(c);
       if (peer->catchup != u)
         return;
+    }
+    if (u->is_rolled_back) {
+      begin_copying(c, u);
+      return;
     }
     QfsMessage *message =
         qfs_message_new_scan(QFS_MESSAGE_SCAN_RECORDS, u->node, &u->at, RECORDS_LIMIT);
@@ -904,6 +935,25 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
   }
 }
 
+/* Forgets the progress that the state of the nodes has made invalid. */
+static void forget_invalid_progress(QfsCoordinator *c, QfsPeer *peer) {
+  if (peer->state == PEER_CLOSED || peer->state == PEER_TRUSTED || peer->salvage == SALVAGE_WANTED)
+    g_clear_pointer(&peer->interrupted, g_free);
+  /* A damaged source may have hidden rows from its scan. */
+  QfsCatchup *u = peer->catchup != NULL ? peer->catchup : peer->interrupted;
+  for (guint i = 1; u != NULL && i <= c->n_peers; i++)
+    if (!qfs_peer_keeps_rows(&c->peer[i]))
+      u->copied[i] = (QfsScanMarks){0};
+}
+
+static void inherit_progress(QfsCatchup *u, const QfsCatchup *earlier) {
+  u->is_rolled_back = earlier->is_rolled_back;
+  u->everything |= earlier->everything;
+  u->counted = earlier->counted;
+  u->progress = earlier->progress;
+  memcpy(u->copied, earlier->copied, sizeof u->copied);
+}
+
 void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer) {
   static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
@@ -918,6 +968,9 @@ void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer) {
   qfs_scan_cursor_reset(&u->at, u->from);
   u->deferred = qfs_records_new();
   u->intents = g_array_new(FALSE, FALSE, sizeof(guint64));
+  if (peer->interrupted != NULL && u->stage != STAGE_WIPE)
+    inherit_progress(u, peer->interrupted);
+  g_clear_pointer(&peer->interrupted, g_free);
   peer->catchup = u;
   qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u %s", peer->index,
           peer->rebuild_started ? "is resuming its rebuild from the other nodes"
@@ -945,6 +998,8 @@ static gboolean may_resume(const QfsCoordinator *c, const QfsPeer *peer) {
 }
 
 void qfs_catchup_consider(QfsCoordinator *c) {
+  for (guint i = 1; i <= c->n_peers; i++)
+    forget_invalid_progress(c, &c->peer[i]);
   if (!qfs_view_is_in_effect(c) || c->closing)
     return;
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);

@@ -668,6 +668,24 @@ GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c) {
   return files;
 }
 
+static gboolean is_check_of_chunks(const QfsRepair *repair) {
+  return repair->key == NULL && repair->chunk.index == QFS_REPAIR_ALL_CHUNKS;
+}
+
+gboolean qfs_repairs_are_pending(const QfsCoordinator *c) {
+  for (const GList *link = c->repair.queue.head; link != NULL; link = link->next)
+    if (!is_check_of_chunks(link->data) || ((const QfsRepair *)link->data)->lost)
+      return TRUE;
+  return c->repair.lost.length > 0;
+}
+
+/* Makes sure that the nodes which this repair should have reached are compared when they return. */
+static void note_missed(QfsCoordinator *c, const QfsRepair *repair) {
+  for (guint i = 1; i <= c->n_peers && !is_check_of_chunks(repair); i++)
+    if (qfs_set_has(repair->subjects, i) || repair->ever_reported != 0)
+      c->peer[i].is_merely_away = FALSE;
+}
+
 void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus status) {
   /* Historical versions must leave space in the list for the files that must be reported. */
   const char *file = qfs_repair_file(repair);
@@ -685,9 +703,12 @@ void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus stat
   /* A repair whose nodes are all unavailable is dropped. The damage is found again when a node
    * returns. */
   if (is_lost) {
+    qfs_job_note_progress(c, QFS_JOB_REPAIR);
     keep_lost(c, repair);
   } else if (status == QFS_OK || status == QFS_IO ||
              (!repair->lost && (repair->subjects & qfs_peers_alive(c)) == 0)) {
+    note_missed(c, repair);
+    qfs_job_note_progress(c, QFS_JOB_REPAIR);
     g_queue_remove(&c->repair.queue, repair);
     repair_free(repair);
   } else {
@@ -710,10 +731,6 @@ void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus stat
 
 static void repair_over(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
   qfs_repair_end_attempt(c, data, request->status);
-}
-
-static gboolean is_check_of_chunks(const QfsRepair *repair) {
-  return repair->key == NULL && repair->chunk.index == QFS_REPAIR_ALL_CHUNKS;
 }
 
 static void repair_start(QfsCoordinator *c, QfsRepair *repair) {

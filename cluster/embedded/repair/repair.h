@@ -108,6 +108,8 @@ void qfs_repairs_recheck_key(QfsCoordinator *c, const char *key);
 GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c);
 /* Returns the number of rows of current files that have no good copy. */
 guint qfs_repairs_lost_rows(const QfsCoordinator *c);
+/* Returns TRUE if some row is lost, or is known or suspected to be damaged and not yet repaired. */
+gboolean qfs_repairs_are_pending(const QfsCoordinator *c);
 /* Returns TRUE if the repair of some record is queued or running. */
 gboolean qfs_repairs_have_records(const QfsCoordinator *c);
 /* Returns TRUE if a repair of the record of `key` is queued or running and is worth waiting for,

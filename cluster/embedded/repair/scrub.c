@@ -14,7 +14,8 @@
  * first comparison after an eviction.
  *
  * A scrub runs only while all in-sync nodes are available and have all their data (waits_for).
- * It starts on request, on schedule (with verification), or after a node has returned (without).
+ * It starts on request, on schedule (with verification), or after a node has returned from a
+ * failure (without).
  * A background scrub pauses between steps, and pauses longer while writes are in flight. After a
  * view change, the scrub resumes where it stopped.
  *
@@ -111,18 +112,35 @@ const char *qfs_scrub_reason(const QfsCoordinator *c) {
   return c->scrub != NULL || c->scrub_state.forced ? waits_for(c) : NULL;
 }
 
+char *qfs_scrub_stall_reason(const QfsCoordinator *c) {
+  if (c->scrub != NULL && c->scrub->at.pass == QFS_SCRUB_PAGES)
+    return g_strdup_printf("node %u to check its database", c->scrub->at.node);
+  return g_strdup(checks_move(c) ? NULL : waits_for(c));
+}
+
 static gboolean may_run(const QfsCoordinator *c) {
   if (checks_move(c))
     return !c->closing && has_all_in_sync_nodes(c) && c->tombstone_gc.run == NULL;
   return !c->closing && waits_for(c) == NULL;
 }
 
+/* Returns the number of rows that the check of a node's database counts as. */
+static guint64 rows_of(const QfsPeer *peer) {
+  return peer->stats.records + peer->stats.tombstones + peer->stats.chunks;
+}
+
 guint qfs_scrub_progress(const QfsCoordinator *c) {
-  guint64 total = 0;
+  const QfsScrubState *state = &c->scrub_state;
+  const QfsScrubPlace *at = c->scrub != NULL ? &c->scrub->at : &state->at;
+  guint64 total = 0, done = state->rows;
   for (guint i = 1; i <= c->n_peers; i++)
-    total += c->peer[i].stats.records + c->peer[i].stats.tombstones +
-             c->peer[i].stats.chunks * (c->scrub_state.verifying ? 2 : 1);
-  return (guint)MIN(c->scrub_state.rows * 100 / MAX(total, 1), 99);
+    total += rows_of(&c->peer[i]) * (state->began_us >= 0 ? 2 : 1) +
+             (state->verifying ? c->peer[i].stats.chunks : 0);
+  /* The check reads pages several times, so its share is approached but never exceeded. */
+  if (at->pass == QFS_SCRUB_PAGES)
+    done += rows_of(&c->peer[at->node]) * state->checked_pages /
+            MAX(state->checked_pages + c->peer[at->node].stats.pages, 1);
+  return (guint)MIN(done * 100 / MAX(total, 1), 99);
 }
 
 /* ---- The state machine ---- */
@@ -165,6 +183,7 @@ gboolean qfs_scrub_may_continue(QfsCoordinator *c) {
 
 void qfs_scrub_range_done(QfsCoordinator *c, const QfsScrubPlace *end) {
   QfsScrub *s = c->scrub;
+  qfs_job_note_progress(c, QFS_JOB_SCRUB);
   if (end == NULL) {
     next_pass(c, s);
   } else {
@@ -191,11 +210,15 @@ static void pages_verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
   if (s == NULL)
     return;
   if (reply->has_lost_writes) {
-    c->scrub_state.lost_writes_check[peer->index] = s->id;
+    c->scrub_state.lost_writes_check[peer->index] = c->scrub_state.check;
     /* Only durable writes are compared, and a lost one may be recent. */
     c->scrub_state.awaited_seq = qfs_sync_barrier_seq(c);
   }
+  if (!reply->verify_pages.is_pending || peer->stats.checked_pages != c->scrub_state.checked_pages)
+    qfs_job_note_progress(c, QFS_JOB_SCRUB);
+  c->scrub_state.checked_pages = reply->verify_pages.is_pending ? peer->stats.checked_pages : 0;
   if (!reply->verify_pages.is_pending) {
+    c->scrub_state.rows += rows_of(peer);
     peer->has_lost_writes = reply->has_lost_writes;
     next_node(c, &s->at);
   }
@@ -206,7 +229,7 @@ static void pages_verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
 
 static void verify_pages(QfsCoordinator *c, QfsScrub *s) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_VERIFY_PAGES, s->at.node);
-  message->verify_pages.check = s->id;
+  message->verify_pages.check = c->scrub_state.check;
   qfs_rpc_send(c, &c->peer[s->at.node], message, pages_verified, qfs_ticket_new(s->id));
 }
 
@@ -216,6 +239,7 @@ static void verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoint
     return;
   qfs_repair_bad_rows(c, peer, reply);
   c->scrub_state.rows += reply->verify.n_examined;
+  qfs_job_note_progress(c, QFS_JOB_SCRUB);
   const QfsChunk *last =
       reply->chunks != NULL && reply->chunks->len > 0 ? reply->chunks->pdata[0] : NULL;
   if (reply->verify.has_more && last != NULL && qfs_chunk_order(last, &s->at.chunk) <= 0) {
@@ -344,7 +368,7 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
   if (s->fast)
     state->forced = FALSE;
   if (s->verify || !s->fast)
-    state->compare = FALSE;
+    state->compare = state->compare_again;
   qfs_scrub_stop(c);
   state->resumes = FALSE;
 }
@@ -375,10 +399,10 @@ static void next_page(QfsCoordinator *c, QfsScrub *s) {
 
 /* A node may also have lost the removal of stray rows, which no comparison of replicas finds. Requests
  * their removal (rebalance/strays.c), and returns TRUE until it has ended. */
-static gboolean await_stray_search(QfsCoordinator *c, const QfsScrub *s) {
+static gboolean await_stray_search(QfsCoordinator *c) {
   const gboolean waits = qfs_lost_writes_nodes(c) != 0 && !checks_move(c) &&
-                         qfs_rows_are_in_place(c) && c->strays.done_search != s->id;
-  c->scrub_state.stray_search = waits ? s->id : 0;
+                         qfs_rows_are_in_place(c) && c->strays.done_search != c->scrub_state.check;
+  c->scrub_state.stray_search = waits ? c->scrub_state.check : 0;
   return waits;
 }
 
@@ -393,7 +417,7 @@ static void step(QfsCoordinator *c) {
     begin_with_pages(c, s);
     take_pause(c, s);
   } else if (s->stage == STAGE_REPAIRING && g_queue_is_empty(&c->repair.queue) &&
-             !await_stray_search(c, s)) {
+             !await_stray_search(c)) {
     scrub_end(c, s);
   } else {
     s->next_us = c->env->now_us(c->env) + LOOK_US;
@@ -417,12 +441,14 @@ static void scrub_start(QfsCoordinator *c, gboolean verify, gboolean fast) {
       next_node(c, &s->at);
   } else {
     state->began_us = -1;
+    state->check = s->id;
+    state->compare_again = FALSE;
     if (verify || checks_move(c) || are_sums_due(c))
       begin_with_pages(c, s);
     else
       s->at.pass = QFS_SCRUB_RECORDS;
     g_clear_pointer(&state->at.key, g_free);
-    state->rows = state->awaited_seq = 0;
+    state->rows = state->checked_pages = state->awaited_seq = 0;
     memset(state->lost_writes_check, 0, sizeof state->lost_writes_check);
     state->bad_before = total_found(c);
     state->repaired_before = total_repaired(c);
@@ -496,9 +522,65 @@ static void forget_place(QfsCoordinator *c) {
   state->resumes = FALSE;
 }
 
+/* ---- The comparison before a move ---- */
+
+/* Returns TRUE if damage is known that a node may have too, or may have the remedy for. */
+static gboolean is_damage_pending(const QfsCoordinator *c) {
+  return qfs_repairs_are_pending(c) || c->scrub_state.needs_strays ||
+         c->scrub_state.suspects_lost_writes || qfs_lost_writes_nodes(c) != 0;
+}
+
+/* Returns the nodes whose comparison may resume at the saved place, or 0. Damage ends that, because
+ * its repair has reached neither the missing node nor the future replicas. */
+static QfsNodeSet nodes_of_move_place(const QfsCoordinator *c) {
+  const QfsMovePlace *saved = &c->scrub_state.move_place;
+  const gboolean is_valid = saved->base_epoch == c->views.base_epoch &&
+                            saved->damage == total_found(c) + total_repaired(c);
+  return is_valid ? saved->nodes : 0;
+}
+
+void qfs_scrub_node_leaving(QfsCoordinator *c, QfsPeer *peer) {
+  QfsScrubState *state = &c->scrub_state;
+  if (peer->state != PEER_TRUSTED || state->move_check == QFS_MOVE_CHECK_NONE)
+    return;
+  if (checks_move(c))
+    qfs_scrub_stop(c);
+  if (nodes_of_move_place(c) != 0 || is_damage_pending(c) || (checks_move(c) && !state->resumes))
+    return;
+  g_free(state->move_place.at.key);
+  state->move_place =
+      (QfsMovePlace){.nodes = c->view.in_sync,
+                     .at = checks_move(c) ? state->at : (QfsScrubPlace){.pass = QFS_SCRUB_OVER},
+                     .check = state->check,
+                     .rows = state->rows,
+                     .base_epoch = c->views.base_epoch,
+                     .damage = total_found(c) + total_repaired(c)};
+  state->move_place.at.key = g_strdup(state->move_place.at.key);
+}
+
+void qfs_scrub_view_proposed(QfsCoordinator *c) {
+  if (c->recovery != NULL)
+    c->scrub_state.move_place.nodes = 0;
+}
+
+void qfs_scrub_forget_move_place(QfsCoordinator *c) {
+  if (c->scrub_state.move_place.nodes == c->view.in_sync)
+    c->scrub_state.move_place.nodes = 0;
+}
+
 void qfs_scrub_begin_move_check(QfsCoordinator *c) {
+  QfsScrubState *state = &c->scrub_state;
   forget_place(c);
-  c->scrub_state.move_check = QFS_MOVE_CHECK_WANTED;
+  state->move_check = QFS_MOVE_CHECK_WANTED;
+  if (nodes_of_move_place(c) == c->view.in_sync) {
+    g_free(state->at.key);
+    state->at = state->move_place.at;
+    state->check = state->move_place.check;
+    state->rows = state->move_place.rows;
+    state->move_place = (QfsMovePlace){0};
+    state->resumes = TRUE;
+    state->verifying = FALSE;
+  }
   qfs_wake_at(c, c->env->now_us(c->env));
 }
 
@@ -510,16 +592,20 @@ void qfs_scrub_end_move_check(QfsCoordinator *c) {
   c->scrub_state.move_check = QFS_MOVE_CHECK_NONE;
 }
 
+/* ---- Events ---- */
+
 /* After a node has returned, compare the replicas to find differences that a catch-up by
  * sequence number cannot detect. */
 void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer) {
-  if (qfs_has_started(c))
-    c->scrub_state.compare = TRUE;
+  if (!peer->is_merely_away || is_damage_pending(c)) {
+    c->scrub_state.compare = c->scrub_state.compare_again = TRUE;
+    c->scrub_state.move_place.nodes = 0;
+  }
   /* The node may have the rows of which no intact copy was found. */
   if (c->scrub_state.needs_strays)
     forget_place(c);
   c->repair.awaits_return = FALSE;
-  /* The node's rows may have changed, and repairs may have been dropped while it was down. */
+  /* The rows that were compared in the meantime have not been compared with this node. */
   if (c->scrub_state.move_check != QFS_MOVE_CHECK_NONE)
     qfs_scrub_begin_move_check(c);
 }
@@ -535,6 +621,7 @@ void qfs_scrub_clear(QfsCoordinator *c) {
   if (c->scrub != NULL)
     scrub_free(g_steal_pointer(&c->scrub));
   g_clear_pointer(&c->scrub_state.at.key, g_free);
+  g_clear_pointer(&c->scrub_state.move_place.at.key, g_free);
 }
 
 void qfs_op_scrub(QfsCoordinator *c, QfsRequest *request) {

@@ -24,15 +24,24 @@ typedef struct {
   QfsChunk chunk;
   guint node; /* While the scrub verifies pages or chunk data: the node that is being read. */
 } QfsScrubPlace;
+/* How far the comparison before a move had got when one of its nodes left. */
+typedef struct {
+  QfsNodeSet nodes; /* The in-sync set at that time, or 0 if there is no such comparison. */
+  QfsScrubPlace at;
+  guint64 check, rows, base_epoch;
+  guint64 damage; /* The number of rows that had been found corrupt or repaired. */
+} QfsMovePlace;
 /* The state of the comparison that must end before keys move to other nodes. */
 typedef enum { QFS_MOVE_CHECK_NONE, QFS_MOVE_CHECK_WANTED, QFS_MOVE_CHECK_DONE } QfsMoveCheck;
 typedef struct {
   QfsMoveCheck move_check; /* While it is wanted, no other scrub runs. */
+  QfsMovePlace move_place;
   /* `forced` is set if an operator has requested a scrub, and `forced_verify` if that scrub must
    * also verify all data. */
   gboolean forced, forced_verify;
-  gboolean due;     /* A scheduled scrub is due. */
-  gboolean compare; /* A comparison of the replicas is due because a node has returned. */
+  gboolean due;           /* A scheduled scrub is due. */
+  gboolean compare;       /* A comparison of the replicas is due because a node has returned. */
+  gboolean compare_again; /* The node has returned after the current scrub began. */
   /* Nodes have been evicted since the last complete scrub, so directories may be lost. */
   gboolean lost;
   /* A stray row may be the last intact copy of a row that only a comparison of all nodes will find,
@@ -45,11 +54,14 @@ typedef struct {
   gboolean resumes, verifying;
   QfsScrubPlace at;
   guint64 rows; /* Number of rows examined in the current scrub. */
+  /* Identifies the current scrub's check of the databases, which outlasts interruptions. */
+  guint64 check;
+  guint64 checked_pages; /* The pages that this check has read so far on its current node. */
   /* For each node, the check in which the current scrub has found lost writes there, or 0. */
   guint64 lost_writes_check[QFS_NODES_MAX + 1];
   guint64 awaited_seq; /* The scrub pauses until the writes up to this one are durable. */
   gint64 began_us;     /* Time at which the current scrub began to check the databases, or -1. */
-  /* ID of the running scrub while it waits for a search of all rows for strays, or 0. */
+  /* The `check` of the running scrub while it waits for a search of all rows for strays, or 0. */
   guint64 stray_search;
   /* Lost rows and directories that were known when the sums were last corrected. */
   guint64 named_losses;
@@ -69,13 +81,20 @@ void qfs_scrub_reschedule(QfsCoordinator *c);
 /* Suspends the running scrub, which later resumes where it stopped. */
 void qfs_scrub_stop(QfsCoordinator *c);
 void qfs_scrub_clear(QfsCoordinator *c);
-/* Starts the comparison that precedes a move of keys, from the first row. It checks each node's
- * database, compares the current replicas with each other and with the future replicas of a running
+/* Starts the comparison that precedes a move of keys, or resumes it at move_place. It checks each
+ * node's database, compares the current replicas with each other and with the future replicas of a running
  * rebalance, and repairs all differences. move_check then becomes QFS_MOVE_CHECK_DONE. */
 void qfs_scrub_begin_move_check(QfsCoordinator *c);
 /* Cancels that comparison, or forgets its result. */
 void qfs_scrub_end_move_check(QfsCoordinator *c);
-/* Schedules a comparison of the replicas after a node is back in sync. */
+/* Saves the place of that comparison, so that it can resume there when the node is back. */
+void qfs_scrub_node_leaving(QfsCoordinator *c, QfsPeer *peer);
+/* Forgets the saved place if the view is that of a recovery. */
+void qfs_scrub_view_proposed(QfsCoordinator *c);
+/* Forgets a place that was saved for the current in-sync set, because a new move begins. */
+void qfs_scrub_forget_move_place(QfsCoordinator *c);
+/* Schedules a comparison of the replicas after a node is back in sync, unless the node was merely
+ * stopped or slow and no damage is pending. */
 void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer);
 /* Called after data was lost. Schedules a new comparison of all rows from the beginning, which
  * also recreates lost directories. */
@@ -83,6 +102,8 @@ void qfs_scrub_after_loss(QfsCoordinator *c);
 /* Returns a static text that names the condition a running or requested scrub is waiting for, or
  * NULL if it is not waiting. */
 const char *qfs_scrub_reason(const QfsCoordinator *c);
+/* Returns a new description of what a scrub of any kind is waiting for, or NULL if that is unknown. */
+char *qfs_scrub_stall_reason(const QfsCoordinator *c);
 /* Returns the progress of the current scrub in percent. */
 guint qfs_scrub_progress(const QfsCoordinator *c);
 /* Serves an operator's request for a scrub. The request is answered at once, and the scrub runs

@@ -73,12 +73,16 @@ void qfs_history_preserve(QfsCoordinator *c, const QfsRecord *version) {
   qfs_history_write(c, records);
 }
 
+void qfs_history_note_change(QfsCoordinator *c, QfsHistoryAmount amount) {
+  c->history.sweep.is_wanted = TRUE;
+  qfs_history_amount_add(&c->history.sweep.changed, amount);
+}
+
 static void written(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
-  /* A new historical version requires a sweep (a pass over all historical versions), which
-   * counts the disk space that they use. */
-  c->history.sweep.is_wanted |= write->precedes_versions;
   for (guint i = 0; i < write->message->records->len; i++) {
     const QfsRecord *record = write->message->records->pdata[i];
+    if (qfs_record_exists(record) && qfs_key_is_old_version(record->key))
+      qfs_history_note_change(c, (QfsHistoryAmount){1, qfs_disk_use_of_record(record)});
     qfs_key_done(c, qfs_key_find(c, record->key));
     QFS_ANNOUNCE(key_changed, c, record->key);
   }
@@ -167,10 +171,15 @@ gboolean qfs_history_is_only_trash(const QfsCoordinator *c, const QfsRecord *rec
 
 /* A version that is newer than every snapshot may still share chunks with a historical version.
  * Replacing it then enlarges the history, which must be measured again. */
-void qfs_history_note_replaced(QfsCoordinator *c, const QfsRecord *version, guint64 snapshot) {
-  if (snapshot != 0 && version != NULL && !qfs_object_is_none(version->object) &&
-      qfs_spans_get(version->spans, 0).lo <= snapshot)
-    c->history.sweep.is_wanted = TRUE;
+void qfs_history_note_replaced(QfsCoordinator *c, const QfsRecord *version, guint64 n_chunks,
+                               guint64 snapshot) {
+  if (snapshot == 0 || version == NULL || qfs_object_is_none(version->object) ||
+      qfs_spans_get(version->spans, 0).lo > snapshot)
+    return;
+  const guint64 stored = qfs_record_stored(version);
+  qfs_history_note_change(c, (QfsHistoryAmount){.bytes = n_chunks > stored / QFS_CHUNK_SIZE
+                                                             ? stored
+                                                             : n_chunks * QFS_CHUNK_SIZE});
 }
 
 void qfs_history_sweep_object(QfsCoordinator *c, guint64 seq, QfsObjectId object) {

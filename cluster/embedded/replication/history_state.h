@@ -38,6 +38,16 @@ typedef enum {
   SNAPSHOT_DELETING,
 } QfsSnapshotState;
 
+/* An amount of history. The bytes are disk space on one replica. */
+typedef struct {
+  guint64 rows, bytes;
+} QfsHistoryAmount;
+
+static inline void qfs_history_amount_add(QfsHistoryAmount *sum, QfsHistoryAmount amount) {
+  sum->rows += amount.rows;
+  sum->bytes += amount.bytes;
+}
+
 typedef struct {
   QfsSnapshot snapshot;
   QfsSnapshotState state;
@@ -71,6 +81,9 @@ typedef struct {
   guint64 freed_bytes;
   /* snapshot.space and freed_bytes, as counted so far by the running sweep. */
   guint64 counted, counted_freed;
+  /* The history that this snapshot is the newest to contain, as counted by the latest sweep. At most
+   * this becomes garbage when the snapshot is deleted. */
+  QfsHistoryAmount last_holds;
   /* NULL for a real snapshot. Otherwise this entry only records that rows of the named directory
    * were lost, so that earlier snapshots may lack those rows. The name "*" stands for any
    * directory. */
@@ -103,6 +116,8 @@ typedef struct {
   guint steady_rounds;
 } QfsBudgetProgress;
 
+/* Stands for the large values whose chunks a sweep only has to count. */
+#define QFS_SWEEP_COUNTS G_MAXUINT64
 typedef struct QfsSweep QfsSweep;
 typedef struct QfsUsage QfsUsage;
 typedef struct QfsObjectSweep QfsObjectSweep;
@@ -141,7 +156,15 @@ typedef struct {
 
   struct {
     QfsSweep *run;
-    gboolean is_wanted;
+    gboolean is_wanted; /* Something has changed since the last sweep began. */
+    /* The times at which the last sweep began, and at which the next became worth its cost, or 0. */
+    gint64 began_us, due_us;
+    /* What the last sweep has kept, and an estimate of what has been added or become garbage since. */
+    QfsHistoryAmount kept, changed;
+    /* When the trash expires up to this sequence number, a sweep is worth its cost. */
+    guint64 worthwhile_expiry;
+    /* A request for disk space waits for the `objects` that were queued up to this sequence number. */
+    guint64 awaited_seq;
     /* Snapshots have been deleted since unneeded historical versions were last collected in
      * full. */
     gboolean has_garbage;
@@ -159,6 +182,8 @@ typedef struct {
     /* Large values that are waiting to be searched for unneeded chunks (QfsSweepCandidate). */
     GQueue objects;
     QfsObjectSweep *of_objects;
+    /* The QfsSweepCandidate.seq of the first value of the latest `of_objects`, or QFS_SWEEP_COUNTS. */
+    guint64 searched_seq;
   } sweep;
 } QfsHistoryState;
 
@@ -207,11 +232,14 @@ gboolean qfs_history_is_only_trash(const QfsCoordinator *c, const QfsRecord *rec
  * is derived from one that may still change. Takes ownership of `records`. May be called only
  * while the store accepts writes. */
 guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records);
-/* Called when an acknowledged write has replaced `version`, which may be NULL. If that version may
- * share chunks with a snapshot, requests a sweep to measure the snapshots' disk space again.
- * `snapshot` is the position of the newest snapshot when the write was sent, or 0 if there was
- * none. */
-void qfs_history_note_replaced(QfsCoordinator *c, const QfsRecord *version, guint64 snapshot);
+/* Notes that about this much history has been added or has become garbage, so that a sweep has to
+ * measure it again (history/sweep.c). */
+void qfs_history_note_change(QfsCoordinator *c, QfsHistoryAmount amount);
+/* Called when an acknowledged write has replaced `version`, which may be NULL, and `n_chunks` of its
+ * chunks (G_MAXUINT64 for all). A snapshot may keep these. `snapshot` is the position of the newest
+ * snapshot when the write was sent, or 0 if there was none. */
+void qfs_history_note_replaced(QfsCoordinator *c, const QfsRecord *version, guint64 n_chunks,
+                               guint64 snapshot);
 /* Queues the large value `object` to be searched for chunks that no record needs any more after
  * operation `seq`. */
 void qfs_history_sweep_object(QfsCoordinator *c, guint64 seq, QfsObjectId object);

@@ -233,7 +233,7 @@ void qfs_garbage_add_intent(QfsCoordinator *c, guint64 seq, guint64 id) {
 gboolean qfs_garbage_has_intent(const QfsCoordinator *c, guint64 id) {
   for (const GList *link = c->chunks.garbage.head; link != NULL; link = link->next) {
     const guint64 intent = ((const Garbage *)link->data)->intent;
-    if (intent != 0 && (id == QFS_ANY_INTENT || id == intent))
+    if (intent != 0 && id == intent)
       return TRUE;
   }
   return FALSE;
@@ -246,9 +246,29 @@ gboolean qfs_garbage_has_intent(const QfsCoordinator *c, guint64 id) {
  * returns. */
 static void intent_left(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree guint64 *id = data;
-  c->intents_leaving--;
   if (reply != NULL && !qfs_peer_reply_ok(c, peer, reply))
     qfs_garbage_add_intent(c, c->last_seq, *id);
+}
+
+gboolean qfs_has_intent_before(const QfsCoordinator *c, guint64 seq) {
+  for (const GList *link = c->chunks.garbage.head; link != NULL; link = link->next) {
+    const guint64 intent = ((const Garbage *)link->data)->intent;
+    if (intent != 0 && intent < seq)
+      return TRUE;
+  }
+  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
+    const QfsMessage *message = ((const QfsReplicatedWrite *)link->data)->message;
+    if ((message->type == QFS_MESSAGE_INTENT || message->type == QFS_MESSAGE_COMMIT) &&
+        message->intent.id < seq)
+      return TRUE;
+  }
+  for (guint i = 1; i <= c->n_peers; i++)
+    for (const GList *link = c->peer[i].rpcs.head; link != NULL; link = link->next) {
+      const QfsRpc *rpc = link->data;
+      if (rpc->done == intent_left && *(const guint64 *)rpc->data < seq)
+        return TRUE;
+    }
+  return FALSE;
 }
 
 static void intent_send(QfsCoordinator *c, guint64 id) {
@@ -260,7 +280,6 @@ static void intent_send(QfsCoordinator *c, guint64 id) {
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_COMMIT, peer->index);
     message->intent.id = id;
     message->records = qfs_records_new();
-    c->intents_leaving++;
     qfs_rpc_send(c, peer, message, intent_left, g_memdup2(&id, sizeof id));
   }
 }

@@ -62,10 +62,12 @@ void qfs_garbage_add_older(QfsCoordinator *c, guint64 seq, guint64 from, GPtrArr
 void qfs_garbage_add_intent(QfsCoordinator *c, guint64 seq, guint64 id);
 /* Sends the deletion requests for all queued garbage that is now safe to delete. */
 void qfs_garbage_collect(QfsCoordinator *c);
-#define QFS_ANY_INTENT 0
 /* Returns TRUE if a request to remove the transaction intent `id` is queued and has not been
- * sent to the nodes yet. QFS_ANY_INTENT matches every intent. */
+ * sent to the nodes yet. */
 gboolean qfs_garbage_has_intent(const QfsCoordinator *c, guint64 id);
+/* Returns TRUE if a responding node may have, or may still receive, an intent whose ID is lower than
+ * `seq`. The cost is proportional to the number of writes that are not yet durable. */
+gboolean qfs_has_intent_before(const QfsCoordinator *c, guint64 seq);
 /* Returns TRUE if some queued garbage needs another sync round before it can be deleted. Garbage
  * that only waits for a reader to finish does not count. */
 gboolean qfs_garbage_waits(const QfsCoordinator *c);

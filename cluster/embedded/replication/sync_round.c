@@ -163,6 +163,16 @@ static guint64 complete_mark(QfsCoordinator *c, guint64 *out_issued) {
   return first != NULL ? first->seq - 1 : c->last_seq;
 }
 
+/* Lets the new round sync the nodes without advancing the mark, if a catch-up needs that. */
+static void hold_mark_for_joiners(QfsCoordinator *c) {
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (c->peer[i].holds_mark) {
+      c->sync_round.mark = c->durable_mark;
+      c->sync_round.mark_ms = c->sync_round.durable_ms;
+      c->sync_round.n_issued_at_start = c->sync_round.n_durable;
+    }
+}
+
 /* All in-sync nodes must take part in a sync round, so wait until unavailable nodes have been
  * removed from the in-sync set. Also wait while nodes may have promised a newer epoch. Such
  * nodes may remember an abandoned proposal for a cluster view that listed them as in sync, and
@@ -193,6 +203,7 @@ void qfs_sync_round_start(QfsCoordinator *c) {
   c->sync_round.mark = complete_mark(c, &c->sync_round.n_issued_at_start);
   const QfsReplicatedWrite *first = g_queue_peek_head(&c->writes.under_way);
   c->sync_round.mark_ms = first != NULL ? first->issued_ms : c->env->wall_ms(c->env);
+  hold_mark_for_joiners(c);
   c->sync_round.sent_mark_next = c->durable_mark;
   c->sync_round.idle_seq = qfs_idle_begin(c) ? c->idle.idle_seq : 0;
   c->sync_round.waiting = members;

@@ -96,7 +96,7 @@ static guint carrier_find(const Carrier *carrier, const QfsRecord *record) {
   return GPOINTER_TO_UINT(g_hash_table_lookup(carrier->at, record->key));
 }
 
-static void carry_records(Carrier *carrier, const GPtrArray *earlier) {
+static void carry_records(const QfsCoordinator *c, Carrier *carrier, const GPtrArray *earlier) {
   if (carrier->at == NULL) {
     carrier->at = g_hash_table_new(qfs_str_hash, g_str_equal);
     for (guint place = 1; place <= carrier->n_own; place++)
@@ -104,6 +104,10 @@ static void carry_records(Carrier *carrier, const GPtrArray *earlier) {
   }
   for (guint i = 0; i < earlier->len; i++) {
     QfsRecord *record = earlier->pdata[i];
+    /* A series of renames would otherwise pass a record on for ever, even after its key has been
+     * deleted and the tombstone collected. */
+    if (record->seq <= c->durable_mark)
+      continue;
     guint place = carrier_find(carrier, record);
     if (place == 0) {
       g_ptr_array_add(carrier->records, qfs_record_ref(record));
@@ -162,7 +166,7 @@ static void carry_earlier(QfsCoordinator *c, QfsMessage *message, QfsNodeSet tar
       .records = message->records, .n_own = message->records->len, .targets = targets};
   find_earlier(c, &carrier, message->records, carrier.n_own, G_MAXUINT64);
   for (const QfsReplicatedWrite *intent; (intent = g_queue_pop_head(&carrier.to_carry)) != NULL;) {
-    carry_records(&carrier, intent->message->records);
+    carry_records(c, &carrier, intent->message->records);
     find_earlier(c, &carrier, intent->message->records, intent->n_hashes, intent->seq);
   }
   if (carrier.records->len - carrier.n_own > CARRIED_MAX)

@@ -105,6 +105,17 @@ static void drop_object(const QfsQuorumTxn *t, guint64 seq, const QfsRecord *bas
     qfs_garbage_add(t->c, seq, QFS_DISCARD_OBJECT, base->object, NULL);
 }
 
+/* Returns how many chunks of the version that write `i` replaces it no longer uses, or G_MAXUINT64. */
+static guint64 replaced_chunks(const QfsQuorumTxn *t, guint i) {
+  if (qfs_txn_drops_object(&t->txn, i))
+    return G_MAXUINT64;
+  guint64 n = 0;
+  for (guint k = 0; t->chunks.rows != NULL && k < t->chunks.rows->len; k++)
+    n += g_array_index(t->txn.plan->chunks, QfsLayoutChunk, k).had_base &&
+         !((const QfsChunk *)t->chunks.rows->pdata[k])->is_patch;
+  return n;
+}
+
 void qfs_commit_acknowledged(QfsQuorumTxn *t, guint64 seq) {
   QfsCoordinator *c = t->c;
   const QfsTxn *txn = &t->txn;
@@ -118,7 +129,7 @@ void qfs_commit_acknowledged(QfsQuorumTxn *t, guint64 seq) {
   /* Notify watchers before the operations that wait for these keys are answered. */
   notify_watchers(t);
   for (guint i = 0; i < txn->n_writes; i++) {
-    qfs_history_note_replaced(c, txn->writes[i].base, t->snapshot);
+    qfs_history_note_replaced(c, txn->writes[i].base, replaced_chunks(t, i), t->snapshot);
     qfs_directory_note(c, txn->writes[i].record);
     qfs_key_acked(c, qfs_quorum_txn_key(t, i), txn->writes[i].record);
     QFS_ANNOUNCE(key_changed, c, txn->writes[i].record->key);

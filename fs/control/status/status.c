@@ -526,6 +526,7 @@ static void add_replicas(JsonBuilder *json, const QfsControl *control,
   status_add_number(json, "rebalance_percent", status->resize_progress);
   status_add_text(json, "rebalance_waits_for", status->resize_waits_for);
   status_add_text(json, "failing_job", status->failing_job);
+  status_add_text(json, "stalled_job", status->stalled_job);
   status_add_flag(json, "recovering", status->recovering);
   status_add_text(json, "waits_for", status->waits_for);
   status_add_number(json, "shared_disk_nodes",

@@ -453,6 +453,8 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
                            status->lost_files == 1 ? " has" : "s have");
   if (status->failing_job != NULL)
     g_string_append_printf(out, "; %s", status->failing_job);
+  else if (status->stalled_job != NULL)
+    g_string_append_printf(out, "; %s", status->stalled_job);
   append_loss(out, status);
   append_store_fault(out, status);
   return g_string_free(out, FALSE);
@@ -751,8 +753,8 @@ static ControlVerdict *embedded_verdict_new(const QfsEngineStatus *status, const
     verdict->health = CONTROL_CANNOT_WRITE;
   else if (up < members(status) || space_of(status) == SPACE_FOR_SMALL_WRITES ||
            status->store_fault != NULL || status->failing_job != NULL || lacks_margin(status) ||
-           status->lost_files > 0 || status->evicted_nodes != 0 ||
-           nodes_with(status, SPACE_FOR_SMALL_WRITES) != 0)
+           (status->stalled_job != NULL && !status->is_stall_expected) || status->lost_files > 0 ||
+           status->evicted_nodes != 0 || nodes_with(status, SPACE_FOR_SMALL_WRITES) != 0)
     verdict->health = CONTROL_DEGRADED;
   else
     verdict->health = CONTROL_HEALTHY;

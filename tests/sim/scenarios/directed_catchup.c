@@ -381,7 +381,47 @@ static void test_stand_in_keeps_a_row_that_the_quorum_needs(void) {
   harness_free(harness);
 }
 
+static void test_slow_node_draws_level(void) {
+  /* The other nodes complete several sync rounds during each sync of the returning node. */
+  Harness *harness = harness_new(3, 3);
+  g_autofree char *value = g_strnfill(100000, 'v');
+  harness_make_unavailable(harness, 3);
+  harness_slow_down(harness, 3, HARNESS_TYPE(SYNC), HARNESS_SECOND);
+  harness->unavailable = 0;
+  for (guint i = 0; harness_is_out_of_sync(harness, GUINT_TO_POINTER(3)); i++) {
+    g_assert_cmpuint(i, <, 1500);
+    g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
+    harness_run(harness, HARNESS_SECOND / 100);
+  }
+  harness_wait_idle(harness, qfs_set_all(3));
+  harness_free(harness);
+}
+
+/* Returns the number of ranges that are compared after node 3 has been away because of `action`. */
+static guint ranges_compared_after(Harness *harness, QfsNodeAction action) {
+  const guint before = harness->sent[3][QFS_MESSAGE_DIGEST];
+  if (action == QFS_NODE_EVICT)
+    g_assert_cmpint(harness_node_command(harness, 3, QFS_NODE_DOWN), ==, QFS_OK);
+  g_assert_cmpint(harness_node_command(harness, 3, action), ==, QFS_OK);
+  g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+  g_assert_cmpint(harness_node_command(harness, 3, QFS_NODE_UP), ==, QFS_OK);
+  harness_run(harness, 20 * HARNESS_SECOND);
+  return harness->sent[3][QFS_MESSAGE_DIGEST] - before;
+}
+
+static void test_only_a_failure_causes_a_comparison(void) {
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpuint(ranges_compared_after(harness, QFS_NODE_DOWN), ==, 0);
+  g_assert_cmpuint(ranges_compared_after(harness, QFS_NODE_CRASH), >, 0);
+  g_assert_cmpuint(ranges_compared_after(harness, QFS_NODE_EVICT), >, 0);
+  g_assert_cmpuint(ranges_compared_after(harness, QFS_NODE_DOWN), ==, 0);
+  harness_free(harness);
+}
+
 void directed_catchup_add(void) {
+  harness_add("/catchup/slow-node-draws-level", test_slow_node_draws_level);
+  harness_add("/catchup/only-a-failure-causes-a-comparison",
+              test_only_a_failure_causes_a_comparison);
   harness_add("/catchup/stand-in-keeps-a-row-that-the-quorum-needs",
               test_stand_in_keeps_a_row_that_the_quorum_needs);
   harness_add("/catchup/stand-in-is-not-sent-an-older-version",

@@ -1,5 +1,6 @@
 /* directed_chunks.c - tests chunks whose record is missing, not yet written or deleted
  * (object.c, cluster/embedded/gc/chunk_gc.c). */
+#include "cluster/embedded/core/core.h"
 #include "harness.h"
 
 #include <string.h>
@@ -105,6 +106,61 @@ static void test_gc_keeps_chunks_during_a_rename(void) {
   harness_wait_idle(harness, qfs_set_all(6));
   g_assert_cmpint(g_tree_nnodes(harness->node[1].disk->chunks), ==, chunks);
   harness_assert_value(harness, to, value);
+  harness_free(harness);
+}
+
+static gboolean has_listed_3(Harness *harness, gconstpointer before) {
+  return harness->sent[3][QFS_MESSAGE_LIST_CHUNKS] > GPOINTER_TO_UINT(before);
+}
+
+/* Starts a collection, and holds it at the first page of node 3. */
+static void reclaim_until_node_3(Harness *harness) {
+  const guint before = harness->sent[3][QFS_MESSAGE_LIST_CHUNKS];
+  harness_drop_requests(harness, 3, HARNESS_TYPE(LIST_CHUNKS));
+  reclaim(harness);
+  harness_run_until(harness, has_listed_3, GUINT_TO_POINTER(before));
+}
+
+static void test_gc_keeps_chunks_in_flight(void) {
+  /* Only node 3 has the chunks of a put when it is searched, and no record has been sent yet. */
+  Harness *harness = harness_new(3, 3);
+  g_autofree char *value = g_strnfill(SIZE, 'v');
+  reclaim_until_node_3(harness);
+  for (guint i = 1; i <= 2; i++)
+    harness_drop_requests(harness, i, HARNESS_TYPE(CHUNKS));
+  QfsRequest *put = harness_put_request("key", value);
+  harness_submit(harness, put);
+  harness_run(harness, HARNESS_SECOND / 10);
+  const gint chunks = g_tree_nnodes(harness->node[3].disk->chunks);
+  g_assert_cmpint(chunks, >, 1);
+  harness_drop_requests(harness, 3, 0);
+  harness_run(harness, HARNESS_SECOND);
+  g_assert_cmpint(g_tree_nnodes(harness->node[3].disk->chunks), ==, chunks);
+  for (guint i = 1; i <= 2; i++)
+    harness_drop_requests(harness, i, 0);
+  g_assert_cmpint(harness_wait(harness, put), ==, QFS_OK);
+  harness_free(harness);
+}
+
+static gboolean has_more_runs(Harness *harness, gconstpointer before) {
+  return chunk_gc_runs(harness) > GPOINTER_TO_UINT(before);
+}
+
+static void test_gc_proves_nothing_after_an_outage(void) {
+  /* Node 1 has been searched when it crashes, so it may return with rows that it had discarded. */
+  Harness *harness = harness_new(3, 3);
+  reclaim_until_node_3(harness);
+  const guint64 runs = chunk_gc_runs(harness), proven = harness->coordinator->chunk_gc.proven;
+  harness_make_unavailable(harness, 1);
+  harness_drop_requests(harness, 3, 0);
+  harness_drop_requests(harness, 1,
+                        HARNESS_TYPE(LIST_CHUNKS)); /* This holds the next collection. */
+  harness->unavailable = 0;
+  harness_run_until(harness, has_more_runs, GUINT_TO_POINTER(runs));
+  g_assert_cmpuint(harness->coordinator->chunk_gc.proven, ==, proven);
+  harness_drop_requests(harness, 1, 0);
+  harness_wait_idle(harness, qfs_set_all(3));
+  g_assert_cmpuint(harness->coordinator->chunk_gc.proven, >, proven);
   harness_free(harness);
 }
 
@@ -355,6 +411,8 @@ static void test_full_node_does_not_resurrect_renamed_value(void) {
 }
 
 void directed_chunks_add(void) {
+  harness_add("/chunks/gc-keeps-chunks-in-flight", test_gc_keeps_chunks_in_flight);
+  harness_add("/chunks/gc-proves-nothing-after-an-outage", test_gc_proves_nothing_after_an_outage);
   harness_add_with_data("/chunks/update-of-renamed-value/settles", GUINT_TO_POINTER(UPDATE_SETTLES),
                         test_update_of_renamed_value);
   harness_add_with_data("/chunks/update-of-renamed-value/small", GUINT_TO_POINTER(UPDATE_SMALL),

@@ -201,7 +201,51 @@ static void test_waits_until_departing_nodes_are_removed(void) {
   harness_free(harness);
 }
 
+static void test_intents_carry_no_durable_records(void) {
+  /* Each rename repeats the records of earlier ones that are not yet durable. A recovery would restore
+   * any older record whose tombstone has been collected. */
+  Harness *harness = harness_new(9, 3);
+  for (guint i = 1; i <= 9; i++)
+    harness_slow_down(harness, i, HARNESS_TYPE(SYNC), HARNESS_SECOND / 10);
+  for (guint i = 0; i < 400; i++) {
+    g_autofree char *name = g_strdup_printf("state.%u", i);
+    g_assert_cmpint(harness_put(harness, name, "alive"), ==, QFS_OK);
+    g_assert_cmpint(harness_rename(harness, name, "state"), ==, QFS_OK);
+    harness_run(harness, HARNESS_SECOND / 50);
+  }
+  g_assert_cmpuint(harness->longest_intent, <, 100);
+  harness_free(harness);
+}
+
+static void assert_stalled(Harness *harness, const char *expected) {
+  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
+  qfs_coordinator_status(harness->coordinator, status);
+  g_assert_cmpstr(status->stalled_job, ==, expected);
+  g_assert_null(status->failing_job);
+  qfs_engine_status_free(status);
+}
+
+static void test_stalled_collection_is_reported(void) {
+  Harness *harness = harness_new(3, 3);
+  g_assert_cmpint(harness_node_command(harness, 2, QFS_NODE_DOWN), ==, QFS_OK);
+  harness_run(harness, 700 * HARNESS_SECOND);
+  assert_stalled(harness, NULL);
+  g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL)), ==,
+                  QFS_OK);
+  harness_run(harness, 590 * HARNESS_SECOND);
+  assert_stalled(harness, NULL);
+  harness_run(harness, 20 * HARNESS_SECOND);
+  assert_stalled(harness, "the collection of tombstones has made no progress for 10 minutes and is "
+                          "waiting for node 2 to be in sync");
+  g_assert_cmpint(harness_node_command(harness, 2, QFS_NODE_UP), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_set_all(3));
+  assert_stalled(harness, NULL);
+  harness_free(harness);
+}
+
 void directed_purge_add(void) {
+  harness_add("/purge/intents-carry-no-durable-records", test_intents_carry_no_durable_records);
+  harness_add("/purge/stalled-collection-is-reported", test_stalled_collection_is_reported);
   harness_add("/purge/waits-until-departing-nodes-are-removed",
               test_waits_until_departing_nodes_are_removed);
   harness_add("/purge/duplicate-put-does-not-resurrect-key",
