@@ -126,8 +126,8 @@ static guint64 trash_room(const QfsCoordinator *c, const QfsBudget *budget) {
 
 void qfs_budget_before_deletion(QfsCoordinator *c) {
   /* An entry would wait for chunks that a full node has refused, and delay the deletion. */
-  const gboolean is_open =
-      c->config.history_s != 0 && !is_write_waiting(c) && c->writes.full_retry_us == 0;
+  const gboolean is_open = c->config.history_s != 0 && !is_write_waiting(c) &&
+                           (c->writes.full_retry_us == 0 || !qfs_writes_lack_space(c));
   const QfsBudget budget = is_open ? qfs_budget(c) : (QfsBudget){0};
   guint64 room = is_open ? trash_room(c, &budget) : 0;
   /* No sweep can make room for an entry while the snapshots are unknown. */

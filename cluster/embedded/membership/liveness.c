@@ -398,7 +398,11 @@ static void hold_deadlines(QfsCoordinator *c, gint64 now_us) {
   const Presence seen = survey_presence(c, usual_us(c), now_us);
   if (!suffice_with_slow(c, &seen))
     return;
-  const gboolean disks_are_slow = seen.waiting != 0 || !suffice_without_slow(c, &seen);
+  /* A view change waits for each node that rejoins, even if the others would suffice. */
+  const QfsNodeSet rejoining =
+      c->views.is_stable ? 0 : seen.outside & c->proposal.view.in_sync & ~c->proposal.acked;
+  const gboolean disks_are_slow =
+      (seen.waiting | rejoining) != 0 || !suffice_without_slow(c, &seen);
   QFS_ANNOUNCE(deadlines_held, c, since_us, disks_are_slow);
 }
 

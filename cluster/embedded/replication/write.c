@@ -344,7 +344,11 @@ static void write_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
     if (c->views.is_stable && (reply->status == QFS_BUSY ||
                                (reply->status == QFS_STALE && reply->epoch <= c->views.epoch_seen)))
       write_send(c, write);
-    if (reply->status == QFS_NO_SPACE) {
+    if (reply->status == QFS_NO_SPACE && peer->catchup != NULL) {
+      /* The store has been doing without this node, so it gives up no history for it. */
+      write->tainted |= reply->repeated;
+      qfs_peer_fail(c, peer, "disk full", FALSE);
+    } else if (reply->status == QFS_NO_SPACE) {
       write->full |= QFS_NODE_BIT(peer->index);
       if (reply->stats.disk_total != 0)
         peer->stats = reply->stats;
@@ -701,6 +705,7 @@ void qfs_writes_clear(QfsCoordinator *c) {
 }
 
 void qfs_writes_retry_later(QfsCoordinator *c) {
-  c->writes.full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US;
+  if (c->writes.full_retry_us == 0)
+    c->writes.full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US;
   qfs_wake_at(c, c->writes.full_retry_us);
 }

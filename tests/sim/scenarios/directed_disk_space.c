@@ -154,7 +154,22 @@ static void test_node_on_a_shared_full_disk_stays_in_sync(void) {
   harness_free(harness);
 }
 
+static void test_full_node_fails_under_steady_writes(void) {
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 3));
+  harness->full = NODES(1);
+  harness->full_types = HARNESS_TYPE(APPLY);
+  for (guint i = 0; !harness_is_out_of_sync(harness, GUINT_TO_POINTER(1)); i++) {
+    g_assert_cmpuint(i, <, 100);
+    g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+    harness_run(harness, HARNESS_SECOND / 10);
+  }
+  harness_free(harness);
+}
+
 void directed_disk_space_add(void) {
+  harness_add("/disk-space/full-node-fails-under-steady-writes",
+              test_full_node_fails_under_steady_writes);
   harness_add("/disk-space/node-on-a-shared-full-disk-stays-in-sync",
               test_node_on_a_shared_full_disk_stays_in_sync);
   harness_add("/disk-space/refused-write-does-not-affect-queued-requests",

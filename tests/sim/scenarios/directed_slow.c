@@ -527,7 +527,28 @@ static void test_hung_after_ten_minutes_without_progress(void) {
   harness_free(harness);
 }
 
+static void test_put_waits_while_a_slow_node_rejoins(void) {
+  /* The other disks were slow a moment ago, so node 1 is not dropped again. Its view change takes
+   * longer than the timeout. */
+  Harness *harness = harness_new(3, 3);
+  const gint64 timeout_us = (gint64)harness->config.timeout_ms * MS;
+  harness_stall(harness, 1, 20 * timeout_us);
+  g_assert_cmpint(harness_put(harness, "key", "first"), ==, QFS_OK);
+  harness_run(harness, 2 * timeout_us);
+  g_assert_true(harness_is_out_of_sync(harness, GUINT_TO_POINTER(1)));
+  stall(harness, 2, 3, 17 * timeout_us);
+  harness_slow_down(harness, 1, HARNESS_TYPE(PROMISE) | HARNESS_TYPE(VIEW), timeout_us * 3 / 4);
+  for (guint i = 0; harness_is_out_of_sync(harness, GUINT_TO_POINTER(1)); i++) {
+    g_assert_cmpuint(i, <, 1000);
+    g_assert_cmpint(harness_put(harness, "key", "next"), ==, QFS_OK);
+    harness_run(harness, 50 * MS);
+  }
+  harness_free(harness);
+}
+
 void directed_slow_add(void) {
+  harness_add("/slow/put-waits-while-a-slow-node-rejoins",
+              test_put_waits_while_a_slow_node_rejoins);
   harness_add("/slow/hung-after-ten-minutes-without-progress",
               test_hung_after_ten_minutes_without_progress);
   harness_add("/slow/put-waits-for-a-slow-recovery", test_put_waits_for_a_slow_recovery);

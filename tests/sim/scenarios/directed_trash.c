@@ -653,7 +653,27 @@ static void test_expiry_mark_goes_with_last_snapshot(void) {
   harness_free(harness);
 }
 
+static void test_full_node_outside_discards_nothing(void) {
+  /* A failed node is tried again and again, and refuses the writes that arrive during its catch-up. */
+  Harness *harness = harness_with_trash();
+  harness_make_unavailable(harness, 1);
+  put(harness, "report", "precious", 0);
+  unlink_key(harness, "report");
+  g_autofree char *busy = harness_key(harness, "busy", NODES(1, 2, 3));
+  harness->full = NODES(1);
+  harness->full_types = HARNESS_TYPE(APPLY);
+  harness_slow_down(harness, 1, HARNESS_TYPE(SCAN_RECORDS), HARNESS_SECOND / 2);
+  harness->unavailable = 0;
+  for (guint i = 0; i < 200; i++) {
+    put(harness, busy, "value", 0);
+    harness_run(harness, HARNESS_SECOND / 10);
+  }
+  assert_trash(harness, "report", "precious");
+  harness_free(harness);
+}
+
 void directed_trash_add(void) {
+  harness_add("/trash/full-node-outside-discards-nothing", test_full_node_outside_discards_nothing);
   harness_add("/trash/expiry-mark-goes-with-last-snapshot",
               test_expiry_mark_goes_with_last_snapshot);
   harness_add("/trash/loss-lasts-like-an-entry", test_loss_lasts_like_an_entry);
