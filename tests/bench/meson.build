@@ -19,3 +19,4 @@ if has_etcd
 endif
 executable('minimal_fuse', 'minimal_fuse.c', dependencies: [fuse_dep, glib_dep])
 shared_module('lock_times', 'lock_times.c', name_prefix: '', dependencies: [glib_dep, cc.find_library('dl', required: false)])
+shared_module('slow_disk', 'slow_disk.c', name_prefix: '')

@@ -7,6 +7,7 @@
 #   everyday measures tar, git and databases (everyday.py)
 #   clients  measures many concurrent clients (clients.py)
 #   wear     measures what a trickle of small puts writes to the disk (wear.py)
+#   endurance stops, rebuilds, scrubs and grows a large store that never rests (endurance.py)
 set -eu
 
 here=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")" && pwd)
@@ -18,6 +19,7 @@ scale) program=scale.py && shift ;;
 clients) program=clients.py && shift ;;
 everyday) program=everyday.py && shift ;;
 wear) program=wear.py && shift ;;
+endurance) program=endurance.py && shift ;;
 etcd) program=multihost.py && shift ;;
 esac
 
