@@ -13,7 +13,7 @@ import bulk
 import cases
 import peers
 import report
-from measuring import Progress, drop_caches, measure, summary
+from measuring import Progress, drop_caches, measure, rotated, summary, wait_until_idle
 
 
 def run_case(build, running, case, rounds, progress, problems):
@@ -27,12 +27,12 @@ def run_case(build, running, case, rounds, progress, problems):
         except RuntimeError as error:
             problems.append(str(error))
     for number in range(rounds):
-        turn = number % max(len(taking_part), 1)
-        for peer in taking_part[turn:] + taking_part[:turn]:
+        for peer in rotated(taking_part, number):
             progress.step(f"{case.title}: {peer.name}")
             if peer.name not in results:
                 continue
             try:
+                wait_until_idle(running.values())
                 if case.cold:
                     drop_caches()
                 results[peer.name].append(measure(build, peer, case, tag=f"{case.id}-{number}"))
@@ -114,6 +114,7 @@ def main():
         progress.end()
         for name in bulk_wanted:
             try:
+                wait_until_idle(running.values())
                 figures[name] = bulk.run(name, running, given.rounds, summary)
             # Report the failure and continue, because the other results are still useful.
             except (OSError, subprocess.CalledProcessError, peers.Unavailable) as error:

@@ -7,6 +7,7 @@ import time
 
 import cases
 import peers
+from measuring import rotated, turns, wait_until_idle
 
 IDS = ["write-1g", "read-1g", "ls", "history"]
 TITLES = {"write-1g": "write 1 GiB and fsync, s", "read-1g": "read 1 GiB, cached, s", "ls": "ls -l of 100,000 files, s",
@@ -39,10 +40,12 @@ def write_rounds(running, rounds):
     places = directories(running, cases.without(cases.FILES, "minimal FUSE"))
     took = {name: [] for name in places}
     took["ext4, 3 times"] = []
-    for _ in range(rounds):
-        for name, place in places.items():
+    for number in range(rounds):
+        for name, place in rotated(places.items(), number):
+            wait_until_idle(running.values())
             took[name].append(write(os.path.join(place, "big")))
         if "ext4" in places:
+            wait_until_idle(running.values())
             took["ext4, 3 times"].append(sum(write(os.path.join(places["ext4"], f"big{i}")) for i in range(3)))
     return took
 
@@ -55,9 +58,9 @@ def read_rounds(running, rounds):
             write(os.path.join(place, "big"))
         timed(command[name])
     took = {name: [] for name in places}
-    for _ in range(rounds):
-        for name in places:
-            took[name].append(timed(command[name]))
+    wait_until_idle(running.values())
+    for name in turns(places, rounds):
+        took[name].append(timed(command[name]))
     return took
 
 
@@ -74,8 +77,9 @@ def list_rounds(running, rounds):
         os.makedirs(places[name])
         fill("file:" + places[name], running["quorumfs"].build)
     took = {name: [] for name in places}
+    wait_until_idle(running.values())
     for number in range(rounds + 1):
-        for name, place in places.items():
+        for name, place in rotated(places.items(), number):
             seconds = timed(["env", "LC_ALL=C", "ls", "-ln", place])
             if number > 0:  # The first round only fills the caches.
                 took[name].append(seconds)
@@ -107,9 +111,8 @@ def overwrite(peer, options):
 
 def history_rounds(running, rounds):
     took = {"quorumfs": [], "history=0": []}
-    for _ in range(rounds):
-        took["quorumfs"].append(overwrite(running["quorumfs"], ""))
-        took["history=0"].append(overwrite(running["quorumfs"], ",history=0"))
+    for name, options in turns([("quorumfs", ""), ("history=0", ",history=0")], rounds):
+        took[name].append(overwrite(running["quorumfs"], options))
     return took
 
 

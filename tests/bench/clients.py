@@ -14,7 +14,7 @@ import types
 
 import peers
 import report
-from measuring import measure
+from measuring import measure, wait_until_idle
 
 CLIENTS = [1, 2, 4, 16]
 PROCESSORS = 16
@@ -68,6 +68,7 @@ def run(given, stack):
                                          seconds=given.seconds, random=False)
             for peer in pair if operation == "get" else []:
                 measure(given.build, peer, case, "fill")
+            wait_until_idle(pair)
             rounds = [one_round(given.build, *pair, case) for _ in range(given.rounds)]
             rate, daemon, client, *locks = map(statistics.median, zip(*rounds))
             title = f"{operation} of {size:,} B"

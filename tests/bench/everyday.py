@@ -20,7 +20,7 @@ import time
 
 import peers
 import report
-from measuring import Progress
+from measuring import Progress, turns, wait_until_idle
 
 PEERS = [peers.Quorumfs, peers.Disk, peers.Passthrough, peers.Gluster]
 OWN = peers.Quorumfs.name
@@ -61,6 +61,13 @@ def command(timed, before=":", operations=lambda given: given.files):
         shell(inputs + before, place)
         yield lambda: shell(inputs + timed, place), operations(given)
     return task
+
+
+def clone(given, place):
+    if not given.repository:
+        return command(CLONE)(given, place)
+    files = len(shell("git ls-tree -r HEAD", given.repository).splitlines())
+    return command(f"{GIT} clone -q file://{shlex.quote(given.repository)} tree", operations=lambda _: files)(given, place)
 
 
 def small_files(mode):
@@ -156,7 +163,7 @@ TASKS = [
     Task("copy", "cp -a", "file", command("cp -a tree copy", UNTAR), 1.3),
     Task("rsync", "rsync -a", "file", command("rsync -a $in/tree ."), None),
     Task("remove", "rm -r", "file", command("rm -r tree", UNTAR), 1.3),
-    Task("clone", "git clone", "file", command(CLONE), 1.3),
+    Task("clone", "git clone", "file", clone, 1.3),
     Task("status", "git status", "file", command(f"{GIT} -C tree status -s", CLONE), None),
     Task("commit", "git commit", "changed file",
          command(f"{GIT} -C tree commit -qam next", CLONE + "; for f in tree/0/*; do echo >>$f; done", first_directory), None),
@@ -184,10 +191,11 @@ def counters(peer):
             for families in ("quorumfs_fuse_requests_total", ("quorumfs_messages_sent_total", "quorumfs_node_reads_total"))]
 
 
-def measure(given, task, peer, counts):
+def measure(given, task, peer, running, counts):
     """Returns the microseconds per operation and, if `counts` is true, the FUSE requests and node steps per operation."""
     place = tempfile.mkdtemp(dir=peer.mount or peer.files)
     with task.task(given, place) as (work, operations):
+        wait_until_idle(running)
         before = counters(peer) if counts else []
         began = time.monotonic()
         work()
@@ -253,10 +261,10 @@ def run(given, stack):
     times, costs = collections.defaultdict(list), {}
     progress = Progress(given.rounds * len(tasks) * len(running))
     for task in tasks:
-        for peer in running * given.rounds:
+        for peer in turns(running, given.rounds):
             counts = peer.name == OWN and task.id not in costs
             try:
-                took, cost = measure(given, task, peer, counts)
+                took, cost = measure(given, task, peer, running, counts)
             except (peers.Unavailable, OSError, sqlite3.Error) as why:
                 if peer.name == OWN:
                     raise peers.Unavailable(f"{task.id}: {why}") from why
@@ -288,6 +296,8 @@ def main():
                         help="of the tree (2000). All tasks grow with it: 1,000 small files, 500 commits, files of 62.5 and 125 MiB")
     parser.add_argument("--only", action="append", choices=[task.id for task in TASKS], help="this task; may be repeated")
     parser.add_argument("--peer", action="append", choices=[kind.name for kind in PEERS[1:]], help="this peer; may be repeated")
+    parser.add_argument("--repository", metavar="DIR", type=os.path.abspath,
+                        help="the git repository for the task clone, instead of the generated tree")
     parser.add_argument("--before", metavar="DIR", help="the directory of another build of quorumfs, as one more peer")
     parser.add_argument("-o", "--options", action="append", default=[],
                         help="mount options for quorumfs and for the build of --before, such as history=0; may be repeated")

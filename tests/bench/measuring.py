@@ -38,6 +38,30 @@ def measure(build, peer, case, operation=None, tag=""):
     return result
 
 
+def rotated(items, number):
+    """Returns the order of `items` in round `number`, so that each is first equally often."""
+    items = list(items)
+    first = number % max(len(items), 1)
+    return items[first:] + items[:first]
+
+
+def turns(items, rounds):
+    """Returns each of `items` once for each round, in a rotating order."""
+    return [item for number in range(rounds) for item in rotated(items, number)]
+
+
+def wait_until_idle(running):
+    """Waits until the peers and the kernel have done the background work of earlier measurements, for a minute at most."""
+    deadline = time.monotonic() + 60
+    while busy := [peer.name for peer in running if peer.is_busy()]:
+        if time.monotonic() > deadline:
+            print(f"still busy, which may distort the next result: {', '.join(busy)}", file=sys.stderr)
+            break
+        time.sleep(0.1)
+    # sync(2) would also wait for unrelated filesystems.
+    subprocess.run(["sync", "--file-system", *(peer.dir for peer in running)], check=True)
+
+
 def drop_caches():
     subprocess.run(["sync"])
     with open("/proc/sys/vm/drop_caches", "w") as file:

@@ -18,7 +18,7 @@ import types
 import peers
 import report
 from cases import Case
-from measuring import Progress, measure
+from measuring import Progress, measure, turns
 
 TOP = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 DEFAULT, LEASES, EMBEDDED, GLUSTER, GRPC = "over etcd", "read_leases", "embedded", "GlusterFS", "gRPC"
@@ -87,10 +87,10 @@ def measure_all(given, work, mounts, client):
         measure(given.build, peer, GET, "fill")
     short = ([(GET, peer) for peer in mounts] + [(PUT, peer) for peer in mounts + [client]]) * 5
     progress = Progress((len(short) + len(mounts)) * given.rounds)
-    for case, peer in short * given.rounds:
+    for case, peer in turns(short, given.rounds):
         figures[case.title].setdefault(peer.name, []).append(measure(given.build, peer, case)["median_us"])
         progress.step(f"{case.id}: {peer.name}")
-    for peer in mounts * given.rounds:
+    for peer in turns(mounts, given.rounds):
         clone, unpacked = tempfile.mkdtemp(dir=peer.mount), tempfile.mkdtemp(dir=peer.mount)
         measure_tree(figures, CLONE, peer, clone, ["git", "clone", "file://" + repository, clone])
         measure_tree(figures, TAR, peer, unpacked, ["tar", "-C", unpacked, "-xf", archive])

@@ -4,6 +4,7 @@ A peer has a `name`. While it runs, it has a `target` for the program `measure` 
 whose files are its keys. start() raises Unavailable with the reason if the peer cannot run on this machine. stop() ends every
 process that start() created, by process ID, and removes the peer's mounts.
 """
+import json
 import os
 import re
 import signal
@@ -54,6 +55,10 @@ class Peer:
     def __init__(self, work, build):
         self.dir, self.build, self.processes = os.path.join(work, re.sub(r'\W+', '-', self.name)), build, []
         os.makedirs(self.dir)
+
+    def is_busy(self):
+        """Returns true if the peer is known to have background work left."""
+        return False
 
     def path(self, *parts):
         return os.path.join(self.dir, *parts)
@@ -145,6 +150,18 @@ class Quorumfs(Mounted):
         self.mounted(os.path.join(self.build, "quorumfs"), "mount", "-f", "-o", self.options, self.path("mnt"))
         wait_for(lambda: os.path.exists(os.path.join(self.mount, ".quorumfs/status")), self.name)
         self.values()
+
+    def processor_ticks(self):
+        with open(f"/proc/{self.pid}/stat") as file:
+            return sum(map(int, file.read().rpartition(")")[2].split()[11:13]))
+
+    def is_busy(self):
+        ticks = self.processor_ticks()
+        time.sleep(0.1)  # The status does not show checkpoints and compaction, but they use the processor.
+        if self.processor_ticks() > ticks:
+            return True
+        with open(os.path.join(self.mount, ".quorumfs/status.json")) as file:
+            return any(value for name, value in json.load(file).items() if name.endswith("_running"))
 
 
 class Before(Quorumfs):
