@@ -96,6 +96,9 @@ typedef struct {
    * record's chunks were uploaded earlier with QFS_WRITE_STAGE. */
   void (*name_chunks)(QfsTxn *txn, QfsRecord *record, const QfsRecord *base);
   gboolean has_history; /* TRUE if the engine keeps history and can read from snapshots. */
+  /* Returns TRUE if an append to the tail of `base` would store only the new bytes, so that a long
+   * tail costs little. NULL if the engine always stores the whole tail. */
+  gboolean (*is_append_cheap)(QfsTxn *txn, const QfsRecord *base);
   /* Returns the time on which all hosts agree, in nanoseconds since 1970. NULL if the store has only
    * one host. Use qfs_txn_store_ns. */
   gint64 (*store_ns)(QfsTxn *txn);

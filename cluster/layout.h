@@ -62,6 +62,10 @@ typedef struct {
  * from an empty value and stays inline up to QFS_INLINE_MAX bytes. Otherwise the inline tail may
  * grow to QFS_TAIL_MAX bytes before it moves into chunks. */
 QfsLayout *qfs_layout_write(const QfsRecord *base, gboolean replace, guint64 offset, GBytes *data);
+/* Like qfs_layout_write, but appends of 4 KiB or more collect in the tail until they fill a chunk,
+ * once the value has chunks. The tail never exceeds QFS_INLINE_MAX bytes. */
+QfsLayout *qfs_layout_write_collecting(const QfsRecord *base, gboolean replace, guint64 offset,
+                                       GBytes *data);
 /* Plans one step of an upload (QFS_WRITE_STAGE), which stores all of `data` as chunks at
  * `offset`. `stored` is the number of bytes that were uploaded before this step. */
 QfsLayout *qfs_layout_stage(guint64 offset, GBytes *data, guint64 stored);

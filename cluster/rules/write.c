@@ -212,7 +212,11 @@ static void write_bytes(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
   g_autoptr(GBytes) data =
       len > 0 ? g_bytes_new_from_bytes(request->write.data, 0, len) : qfs_bytes_none();
   txn->offset = offset_of(request, base);
-  lay_out(txn, record, base, qfs_layout_write(base, replace, txn->offset, data));
+  const gboolean collects =
+      !replace && txn->ops->is_append_cheap != NULL && txn->ops->is_append_cheap(txn, base);
+  lay_out(txn, record, base,
+          collects ? qfs_layout_write_collecting(base, replace, txn->offset, data)
+                   : qfs_layout_write(base, replace, txn->offset, data));
   const guint64 digest = request->write.data_digest != 0 && !keeps_size(request)
                              ? request->write.data_digest
                              : qfs_digest(g_bytes_get_data(data, NULL), len);

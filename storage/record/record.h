@@ -42,7 +42,7 @@
  * it is larger. */
 #define QFS_INLINE_MAX 65536
 /* When appends or partial writes grow a value's inline data beyond this many bytes, that data is
- * moved into chunks. */
+ * moved into chunks. A stream of large appends may first collect a whole chunk. */
 #define QFS_TAIL_MAX 16384
 /* Number of bytes that one chunk covers. SQLite blobs stop being efficient at 64 to 128 KiB. */
 #define QFS_CHUNK_SIZE 65536

@@ -65,7 +65,7 @@ static void store_read(Store *store, guint8 *out) {
     memcpy(out + store->record->tail_offset, tail, tail_len);
 }
 
-static void run(guint32 seed, guint max_len, guint max_offset) {
+static void run_with(guint32 seed, guint max_len, guint max_offset, gboolean collects) {
   GRand *rand = g_rand_new_with_seed(seed);
   Store store = {qfs_record_new("k"),
                  g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)g_bytes_unref)};
@@ -101,7 +101,8 @@ static void run(guint32 seed, guint max_len, guint max_offset) {
       for (gsize i = 0; i < len; i++)
         bytes[i] = (guint8)g_rand_int(rand);
       g_autoptr(GBytes) data = g_bytes_new_take(bytes, len);
-      plan = qfs_layout_write(store.record, replace, offset, data);
+      plan = collects ? qfs_layout_write_collecting(store.record, replace, offset, data)
+                      : qfs_layout_write(store.record, replace, offset, data);
       if (replace) {
         memset(model, 0, space);
         size = 0;
@@ -119,6 +120,11 @@ static void run(guint32 seed, guint max_len, guint max_offset) {
   qfs_record_unref(store.record);
   g_hash_table_unref(store.chunks);
   g_rand_free(rand);
+}
+
+static void run(guint32 seed, guint max_len, guint max_offset) {
+  run_with(seed, max_len, max_offset, FALSE);
+  run_with(seed, max_len, max_offset, TRUE);
 }
 
 static void test_small_writes_read_back(void) {
@@ -157,6 +163,53 @@ static void test_partial_write_stores_only_affected_chunks(void) {
   g_assert_cmpuint(append->chunks->len, ==, 0);
   g_assert_cmpuint(g_bytes_get_size(append->tail), ==, 1);
   qfs_record_unref(record);
+}
+
+/* Appends pieces of `len` bytes until 16 chunks are full, and checks the content and that no tail exceeds
+ * `tail_max`. Returns the number of chunks written. */
+static guint append_stream(gsize len, gboolean collects, gsize tail_max) {
+  static guint8 model[17 * QFS_CHUNK_SIZE], seen[sizeof model];
+  g_autoptr(GHashTable) chunks =
+      g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)g_bytes_unref);
+  Store store = {qfs_record_new("k"), chunks};
+  guint written = 0;
+  gsize size = 0;
+  for (gsize i = 0; i < sizeof model; i++)
+    model[i] = (guint8)(i % 251);
+  for (; size < 16 * QFS_CHUNK_SIZE; size += len) {
+    g_autoptr(GBytes) data = g_bytes_new_static(model + size, len);
+    g_autoptr(QfsLayout) plan = collects
+                                    ? qfs_layout_write_collecting(store.record, FALSE, size, data)
+                                    : qfs_layout_write(store.record, FALSE, size, data);
+    g_assert_cmpuint(g_bytes_get_size(plan->tail), <=, tail_max);
+    written += plan->chunks->len;
+    store_apply(&store, plan);
+  }
+  store_read(&store, seen);
+  g_assert_cmpmem(seen, store.record->attr.size, model, size);
+  qfs_record_unref(store.record);
+  return written;
+}
+
+static void test_stream_writes_each_chunk_once(void) {
+  const gsize lengths[] = {4096, 5000, 8192, 10240, 16384};
+  /* Only the first chunk is written twice, because a stream begins once the value has chunks. */
+  for (guint i = 0; i < G_N_ELEMENTS(lengths); i++)
+    g_assert_cmpuint(append_stream(lengths[i], TRUE, QFS_INLINE_MAX), ==, 16 + 1);
+}
+
+static void test_other_writes_keep_the_tail_short(void) {
+  static const guint8 bytes[2 * QFS_TAIL_MAX];
+  append_stream(4095, TRUE, QFS_TAIL_MAX);
+  append_stream(4096, FALSE, QFS_TAIL_MAX);
+  g_autoptr(QfsRecord) base = qfs_record_new("k");
+  base->kind = QFS_KIND_VALUE;
+  base->tail_offset = QFS_CHUNK_SIZE;
+  base->attr.size = QFS_CHUNK_SIZE + sizeof bytes;
+  qfs_set_bytes(&base->tail, g_bytes_new_static(bytes, sizeof bytes));
+  g_autoptr(GBytes) byte = g_bytes_new_static("x", 1);
+  g_autoptr(QfsLayout) in_place = qfs_layout_write_collecting(base, FALSE, 0, byte);
+  g_assert_cmpuint(in_place->tail_offset, ==, base->attr.size);
 }
 
 static void set_flag(gpointer flag) {
@@ -202,5 +255,9 @@ int main(int argc, char **argv) {
                   test_partial_write_stores_only_affected_chunks);
   g_test_add_func("/cluster/plan/tail-keeps-no-larger-buffer-alive",
                   test_tail_keeps_no_larger_buffer_alive);
+  g_test_add_func("/cluster/plan/stream-writes-each-chunk-once",
+                  test_stream_writes_each_chunk_once);
+  g_test_add_func("/cluster/plan/other-writes-keep-the-tail-short",
+                  test_other_writes_keep_the_tail_short);
   return g_test_run();
 }

@@ -115,6 +115,8 @@ gboolean qfs_disk_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize pa
         op->space.again_us == 0 && qfs_history_can_free_space(c);
     op->space.is_last = !history_may_free_space && !qfs_disk_space_may_come(c, op->began_us);
     op->space.again_us = now_us + LOOK_US;
+    if (qfs_garbage_waits(c))
+      qfs_sync_round_schedule(c); /* The write waits for this garbage. */
     for (; nodes != 0; nodes &= nodes - 1) {
       QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
       op->space.asked++;

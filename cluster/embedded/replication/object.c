@@ -201,8 +201,8 @@ QfsNodeSet qfs_object_readable(QfsCoordinator *c, QfsObjectId id, guint64 versio
 
 /* ---- Garbage ---- */
 
-void qfs_garbage_add(QfsCoordinator *c, guint64 seq, QfsDiscard discard, QfsObjectId id,
-                     GPtrArray *chunks) {
+static Garbage *garbage_push(QfsCoordinator *c, guint64 seq, QfsDiscard discard, QfsObjectId id,
+                             GPtrArray *chunks) {
   Garbage *garbage = g_slice_new(Garbage);
   garbage->seq = seq;
   garbage->round = 0;
@@ -217,6 +217,12 @@ void qfs_garbage_add(QfsCoordinator *c, guint64 seq, QfsDiscard discard, QfsObje
     g_ptr_array_add(garbage->chunks, chunk);
   }
   g_queue_push_tail(&c->chunks.garbage, garbage);
+  return garbage;
+}
+
+void qfs_garbage_add(QfsCoordinator *c, guint64 seq, QfsDiscard discard, QfsObjectId id,
+                     GPtrArray *chunks) {
+  garbage_push(c, seq, discard, id, chunks);
   qfs_sync_round_schedule(c);
 }
 
@@ -226,8 +232,7 @@ void qfs_garbage_add_older(QfsCoordinator *c, guint64 seq, guint64 from, GPtrArr
 }
 
 void qfs_garbage_add_intent(QfsCoordinator *c, guint64 seq, guint64 id) {
-  qfs_garbage_add(c, seq, QFS_DISCARD_OBJECT, (QfsObjectId){0, 0}, NULL);
-  ((Garbage *)g_queue_peek_tail(&c->chunks.garbage))->intent = id;
+  garbage_push(c, seq, QFS_DISCARD_OBJECT, (QfsObjectId){0, 0}, NULL)->intent = id;
 }
 
 gboolean qfs_garbage_has_intent(const QfsCoordinator *c, guint64 id) {
@@ -246,8 +251,10 @@ gboolean qfs_garbage_has_intent(const QfsCoordinator *c, guint64 id) {
  * returns. */
 static void intent_left(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree guint64 *id = data;
-  if (reply != NULL && !qfs_peer_reply_ok(c, peer, reply))
+  if (reply != NULL && !qfs_peer_reply_ok(c, peer, reply)) {
     qfs_garbage_add_intent(c, c->last_seq, *id);
+    qfs_sync_round_schedule(c);
+  }
 }
 
 gboolean qfs_has_intent_before(const QfsCoordinator *c, guint64 seq) {
@@ -331,6 +338,15 @@ gboolean qfs_garbage_waits(const QfsCoordinator *c) {
   for (GList *link = c->chunks.garbage.head; link != NULL; link = link->next)
     if (((const Garbage *)link->data)->round == 0)
       return TRUE;
+  return FALSE;
+}
+
+gboolean qfs_garbage_chunks_wait(const QfsCoordinator *c) {
+  for (const GList *link = c->chunks.garbage.head; link != NULL; link = link->next) {
+    const Garbage *garbage = link->data;
+    if (garbage->round == 0 && garbage->intent == 0)
+      return TRUE;
+  }
   return FALSE;
 }
 

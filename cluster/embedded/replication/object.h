@@ -58,7 +58,7 @@ void qfs_garbage_add(QfsCoordinator *c, guint64 seq, QfsDiscard discard, QfsObje
 void qfs_garbage_add_older(QfsCoordinator *c, guint64 seq, guint64 from, GPtrArray *chunks);
 /* Queues the intent `id` (the stored decision of a multi-key transaction) for removal from all
  * nodes. The intent is removed once operation `seq`, which commits the transaction, is durable
- * on all replicas. */
+ * on all replicas. This asks for no sync round, so the intent may stay for 30 s during a trickle. */
 void qfs_garbage_add_intent(QfsCoordinator *c, guint64 seq, guint64 id);
 /* Sends the deletion requests for all queued garbage that is now safe to delete. */
 void qfs_garbage_collect(QfsCoordinator *c);
@@ -71,6 +71,8 @@ gboolean qfs_has_intent_before(const QfsCoordinator *c, guint64 seq);
 /* Returns TRUE if some queued garbage needs another sync round before it can be deleted. Garbage
  * that only waits for a reader to finish does not count. */
 gboolean qfs_garbage_waits(const QfsCoordinator *c);
+/* Like qfs_garbage_waits(), but ignores intents, whose removal frees hardly any space. */
+gboolean qfs_garbage_chunks_wait(const QfsCoordinator *c);
 /* Called when a sync round begins. Each queued deletion whose triggering write has reached all
  * replicas is marked as safe to carry out once this round has ended. */
 void qfs_garbage_round(QfsCoordinator *c);

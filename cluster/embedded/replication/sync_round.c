@@ -18,7 +18,8 @@
  * Rounds are therefore postponed during a *trickle*: small writes that go on beyond the first sync,
  * with pauses of less than PAUSE_US. The nodes then only sync their redo logs, as for fsync(2),
  * which is free for a node that has written nothing. The round follows when the trickle pauses,
- * when other work asks for one, or after POSTPONE_MAX_US.
+ * when other work asks for one, or after POSTPONE_MAX_US. Renames and other atomic batches are small
+ * writes too. Chunks are not, and obsolete chunks ask for a round, so that their space returns soon.
  *
  * This file also raises the ceilings of timestamps and file numbers. A majority stores a ceiling
  * before the values below it are issued, so that a restart does not issue them again.
@@ -73,7 +74,9 @@ void qfs_sync_round_schedule_one(QfsCoordinator *c) {
 void qfs_sync_round_note_write(QfsCoordinator *c, const QfsMessage *message) {
   QfsSyncRound *s = &c->sync_round;
   s->n_issued++;
-  if (message->type != QFS_MESSAGE_APPLY) {
+  const gboolean is_batch =
+      message->type == QFS_MESSAGE_INTENT || message->type == QFS_MESSAGE_COMMIT;
+  if (message->type != QFS_MESSAGE_APPLY && !is_batch) {
     s->is_trickle = FALSE;
     qfs_sync_round_schedule(c);
     return;
@@ -81,7 +84,8 @@ void qfs_sync_round_note_write(QfsCoordinator *c, const QfsMessage *message) {
   /* Snapshots, the history and the times of directories are written some time after the change that
    * causes them, and must not add a pause to the three seconds of S10. */
   const QfsRecord *record = message->records->pdata[0];
-  const gboolean is_delayed = qfs_key_is_history(record->key) || record->kind == QFS_KIND_DIRECTORY;
+  const gboolean is_delayed =
+      !is_batch && (qfs_key_is_history(record->key) || record->kind == QFS_KIND_DIRECTORY);
   if (!is_delayed) {
     const gint64 now_us = c->env->now_us(c->env);
     if (now_us >= s->pause_us || s->n_issued - s->n_synced > TRICKLE_WRITES)
@@ -245,7 +249,7 @@ static gboolean may_postpone(QfsCoordinator *c, gint64 now_us) {
   const QfsSyncRound *s = &c->sync_round;
   /* Collections and repairs go on only when certain writes are durable. */
   const gboolean is_awaited =
-      c->closing || qfs_garbage_waits(c) || c->repair.queue.length > 0 || s->n_wanted > 0;
+      c->closing || qfs_garbage_chunks_wait(c) || c->repair.queue.length > 0 || s->n_wanted > 0;
   return now_us < qfs_sync_round_trickle_end_us(c) && !is_awaited && may_start(c) &&
          s->syncing == 0 && c->writes.under_way.length == 0 && c->writes.bytes <= TRICKLE_BYTES &&
          now_us < MAX(s->started_us, s->began_us) + POSTPONE_MAX_US;

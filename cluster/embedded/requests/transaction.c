@@ -187,6 +187,11 @@ static gboolean ask_number(QfsTxn *txn, guint64 *out) {
   return *out != 0 || wait_for_ceiling(t);
 }
 
+/* A redo log omits only the bytes that a record shares with the one logged just before it. */
+static gboolean ask_is_append_cheap(QfsTxn *txn, const QfsRecord *base) {
+  return base->seq == ((QfsQuorumTxn *)txn)->c->last_seq;
+}
+
 static gint64 ask_wall_ns(QfsTxn *txn) {
   QfsEnv *env = ((QfsQuorumTxn *)txn)->c->env;
   return env->wall_ms(env) * 1000000;
@@ -286,6 +291,7 @@ void qfs_op_change(QfsCoordinator *c, QfsRequest *request, QfsInternalDone done,
       .number = ask_number,
       .wall_ns = ask_wall_ns,
       .name_chunks = qfs_chunks_name,
+      .is_append_cheap = ask_is_append_cheap,
   };
   QfsOp *op = qfs_op_new(c, request, qfs_quorum_txn_run);
   QfsQuorumTxn *t = g_new(QfsQuorumTxn, 1);

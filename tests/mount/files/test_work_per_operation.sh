@@ -42,6 +42,17 @@ mount_store noatime,history=0 || exit 1
 passes "the value survives kill -9" cmp "$mnt/value" "$work/value"
 is "$(stat -c %a "$mnt/value") $(xargs <"$mnt/log")" "640 more 1 2 3" "the mode change and the appends survive kill -9"
 
+# chunk_messages FILES: appends 2 MiB in pieces of 4 KiB to so many files in turn, and prints the number of chunk messages.
+chunk_messages() {
+  local before name='quorumfs_messages_sent_total{type="chunks"}'
+  before=$(metric "$name")
+  written "files = [open(f'stream-$1-{i}', 'ab', 0) for i in range($1)]
+for i in range(512): files[i % $1].write(os.urandom(4096))" >/dev/null
+  echo $(($(metric "$name") - before))
+}
+is $(($(chunk_messages 1) / (32 * 3))) 1 "a stream of appends sends each of its 32 chunks to three replicas about once"
+passes "interleaved appends, which log their whole tails, do not collect whole chunks" test "$(chunk_messages 2)" -ge $((2 * 32 * 3))
+
 asked() { metric 'quorumfs_fuse_requests_total{operation="getxattr"}'; }
 before=$(asked)
 python3 -c 'import os, sys; file = os.open(sys.argv[1], os.O_RDWR); [os.pwrite(file, b"x", i) for i in range(500)]' "$mnt/log"

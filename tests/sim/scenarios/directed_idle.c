@@ -362,9 +362,49 @@ static void test_trickle_is_synced_without_storing_marks(void) {
   harness_free(harness);
 }
 
-static void test_store_is_idle_soon_after_a_trickle(void) {
+/* Like trickle, but replaces "beat" by a rename. Returns how often node 1 stored a new mark. */
+static guint trickle_of_renames(Harness *harness, guint seconds, const char *value) {
+  guint marks = 0;
+  for (guint i = 1; i <= seconds; i++) {
+    const guint64 mark = harness_meta(harness, 1).mark;
+    harness_run(harness, HARNESS_SECOND);
+    g_assert_cmpint(harness_put(harness, "new", i < seconds ? "earlier" : value), ==, QFS_OK);
+    g_assert_cmpint(harness_rename(harness, "new", "beat"), ==, QFS_OK);
+    marks += harness_meta(harness, 1).mark != mark;
+  }
+  return marks;
+}
+
+static void test_renames_are_synced_without_storing_marks(void) {
   Harness *harness = harness_new(5, 3);
-  trickle(harness, 5, "last");
+  trickle_of_renames(harness, 2, "first");
+  g_assert_cmpuint(trickle_of_renames(harness, 40, "last"), ==, 1);
+  harness_run(harness, HARNESS_SECOND / 2);
+  Harness *after = harness_copy(harness, TRUE);
+  g_assert_true(harness_start(after));
+  harness_assert_value(after, "beat", "last");
+  g_assert_cmpint(harness_read(after, "new"), ==, QFS_NOT_FOUND);
+  harness_free(after);
+  harness_run(harness, 2 * HARNESS_SECOND);
+  for (guint node = 1; node <= 5; node++)
+    g_assert_cmpuint(harness_intents(harness, node), ==, 0);
+  harness_free(harness);
+}
+
+static void test_space_returns_during_a_trickle(void) {
+  Harness *harness = harness_new(3, 3);
+  g_autofree char *large = g_strnfill(2 * QFS_CHUNK_SIZE, 'x');
+  g_assert_cmpint(harness_put(harness, "large", large), ==, QFS_OK);
+  trickle_of_renames(harness, 5, "value");
+  g_assert_false(harness_has_no_chunks(harness, GUINT_TO_POINTER(1)));
+  g_assert_cmpint(harness_remove(harness, "large"), ==, QFS_OK);
+  trickle_of_renames(harness, 1, "value");
+  g_assert_true(harness_has_no_chunks(harness, GUINT_TO_POINTER(1)));
+  harness_free(harness);
+}
+
+/* Checks S10 after a trickle that ended with the value "last", and frees the harness. */
+static void check_idle_soon(Harness *harness) {
   /* This stands for the times of a directory, which the mount stores a second after a change. */
   harness_run(harness, HARNESS_SECOND);
   g_assert_cmpint(harness_mkdir(harness, "dir"), ==, QFS_OK);
@@ -382,6 +422,18 @@ static void test_store_is_idle_soon_after_a_trickle(void) {
   harness_free(harness);
 }
 
+static void test_store_is_idle_soon_after_a_trickle(void) {
+  Harness *harness = harness_new(5, 3);
+  trickle(harness, 5, "last");
+  check_idle_soon(harness);
+}
+
+static void test_store_is_idle_soon_after_renames(void) {
+  Harness *harness = harness_new(5, 3);
+  trickle_of_renames(harness, 5, "last");
+  check_idle_soon(harness);
+}
+
 static void test_collection_does_not_wait_for_a_trickle(void) {
   Harness *harness = harness_new(3, 3);
   trickle(harness, 3, "value");
@@ -395,6 +447,11 @@ static void test_collection_does_not_wait_for_a_trickle(void) {
 }
 
 void directed_idle_add(void) {
+  harness_add("/idle/trickle/renames-are-synced-without-storing-marks",
+              test_renames_are_synced_without_storing_marks);
+  harness_add("/idle/trickle/store-is-idle-soon-after-renames",
+              test_store_is_idle_soon_after_renames);
+  harness_add("/idle/trickle/space-returns", test_space_returns_during_a_trickle);
   harness_add("/idle/trickle/is-synced-without-storing-marks",
               test_trickle_is_synced_without_storing_marks);
   harness_add("/idle/trickle/store-is-idle-soon-afterwards",
