@@ -36,7 +36,10 @@ class Store(peers.Mounted):
 
     def remount(self, nodes, delay_ms):
         """Mounts the store again, with none of its files in the page cache."""
-        self.command("umount")
+        daemon = self.processes[-1]
+        daemon.terminate()  # Unlike umount, this works even if a new mount namespace has copied the mount.
+        if daemon.wait(self.given.limit) != 0:
+            raise ChildProcessError(f"the daemon exited with status {daemon.returncode}")
         os.rmdir(self.mount)
         for path in filter(Path.is_file, Path(self.path("store")).rglob("*")):
             with open(path) as file:
