@@ -27,24 +27,32 @@ static guint64 signal_set(const int *signals, guint n) {
   return set;
 }
 
-/* Returns TRUE if the caller has a pending signal that will terminate it or asks it to
- * terminate. Stop and continue signals, ignored signals, and routinely handled signals such as
- * SIGALRM do not count. No other filesystem's write(2) returns EINTR for those signals, and a
- * restarted system call would be carried out twice. */
-static gboolean caller_is_terminating(const QfsCall *call) {
-  static const int termination_requests[] = {SIGINT, SIGTERM, SIGQUIT, SIGHUP};
+typedef enum {
+  CALLER_WAITS,
+  CALLER_MAY_QUIT, /* A user may have pressed Ctrl-C, but the process may also live on. */
+  CALLER_DIES
+} CallerFate;
+
+/* Returns what the caller's pending signals mean for it. */
+static CallerFate caller_fate(const QfsCall *call) {
+  static const int keyboard[] = {SIGINT, SIGQUIT}, unstoppable[] = {SIGKILL};
   static const int harmless[] = {SIGSTOP, SIGTSTP, SIGTTIN, SIGTTOU,
                                  SIGCONT, SIGCHLD, SIGURG,  SIGWINCH};
   g_autofree char *path = g_strdup_printf("/proc/%d/status", (int)call->thread);
   g_autofree char *status = NULL;
   if (call->thread == 0 || !g_file_get_contents(path, &status, NULL, NULL))
-    return TRUE;
+    return CALLER_MAY_QUIT;
   const guint64 pending = signal_mask(status, "\nSigPnd:") | signal_mask(status, "\nShdPnd:");
   const guint64 quiet = signal_mask(status, "\nSigBlk:") | signal_mask(status, "\nSigIgn:") |
                         signal_set(harmless, G_N_ELEMENTS(harmless));
-  const guint64 handled = signal_mask(status, "\nSigCgt:") &
-                          ~signal_set(termination_requests, G_N_ELEMENTS(termination_requests));
-  return (pending & ~quiet & ~handled) != 0;
+  const guint64 unhandled = pending & ~quiet & ~signal_mask(status, "\nSigCgt:");
+  /* A debugger may suppress any signal but SIGKILL. */
+  const gboolean is_traced = signal_mask(status, "\nTracerPid:") != 0;
+  if ((unhandled & (is_traced ? signal_set(unstoppable, 1) : G_MAXUINT64)) != 0)
+    return CALLER_DIES;
+  return unhandled != 0 || (pending & ~quiet & signal_set(keyboard, G_N_ELEMENTS(keyboard))) != 0
+             ? CALLER_MAY_QUIT
+             : CALLER_WAITS;
 }
 
 /* Returns the thread's state letter from /proc (R means running or runnable), or 0 if the thread
@@ -90,18 +98,26 @@ static gboolean unpark(QfsCall *call) {
   return inode != NULL;
 }
 
-/* Runs when the grace period of an interrupted call ends. If the caller is terminating, it gets
- * EINTR, and any engine request in progress continues without it. */
+static gboolean must_give_up(QfsCall *call) {
+  const CallerFate fate = caller_fate(call);
+  const gint64 now_us = g_get_monotonic_time();
+  if (fate == CALLER_MAY_QUIT && call->give_up_us == 0)
+    call->give_up_us = now_us + call->fs->engine->config.timeout_ms * G_TIME_SPAN_MILLISECOND;
+  return fate == CALLER_DIES || (call->give_up_us != 0 && now_us >= call->give_up_us);
+}
+
+/* Runs when the grace period of an interrupted call ends. If the call is given up, any engine request
+ * in progress continues without it, so its outcome is unknown. */
 static void grace_period_ended(gpointer data) {
   QfsCall *call = data;
-  if (g_atomic_int_get(&call->answered) == 0 && !caller_is_terminating(call)) {
+  if (g_atomic_int_get(&call->answered) == 0 && !must_give_up(call)) {
     start_grace_period(call); /* The kernel reports an interrupt only once, so check again later. */
     return;
   }
   const gboolean parked = unpark(call);
   if (claim(call)) {
     g_atomic_int_set(&call->is_interrupted, 1);
-    fuse_reply_err(call->req, EINTR);
+    fuse_reply_err(call->req, ETIMEDOUT);
   }
   if (parked)
     qfs_call_end(call);
@@ -463,20 +479,22 @@ QfsFlow qfs_call_submit_mutation_locked(QfsCall *call, QfsInode *inode, QfsReque
 
 /* --- Parking: making a call wait on an inode without occupying a thread --- */
 
-static void park_timed_out(gpointer data) {
-  QfsCall *call = data;
-  QfsFs *fs = call->fs;
-  qfs_fs_lock(fs);
-  call->waited = TRUE;
-  gboolean parked = call->parked_on != NULL;
-  if (parked) {
-    g_queue_unlink(&call->parked_on->parked, &call->park_link);
-    call->parked_on = NULL;
-  }
-  qfs_fs_unlock(fs);
-  if (parked)
+static void wake(gpointer call) {
+  if (unpark(call))
     qfs_call_run(call);
   qfs_call_unref(call);
+}
+
+void qfs_call_wake_at(QfsCall *call, gint64 at_us) {
+  qfs_timer_add(call->fs->timer, at_us, wake, qfs_call_ref(call));
+}
+
+static void park_timed_out(gpointer data) {
+  QfsCall *call = data;
+  qfs_fs_lock(call->fs);
+  call->waited = TRUE;
+  qfs_fs_unlock(call->fs);
+  wake(call);
 }
 
 QfsFlow qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us) {

@@ -24,10 +24,10 @@
  * finishes with a _locked reply or submission. That takes effect when the lock is released, after
  * which the function must not use the call.
  *
- * Errors: if the caller receives a fatal signal or a termination request (SIGINT, SIGTERM,
- * SIGQUIT, SIGHUP), the call fails with EINTR after a grace period of QFS_INTERRUPT_GRACE_US.
- * Other handled signals (such as SIGALRM and SIGCHLD) and stop signals (Ctrl-Z) do not interrupt
- * a call.
+ * Errors: programs repeat a call that has failed with EINTR, so only a wait for a lock, which has had
+ * no effect, ends that way. A fatal signal ends any other call after QFS_INTERRUPT_GRACE_US. After a
+ * handled SIGINT or SIGQUIT, or any signal to an unknown caller, the call fails with ETIMEDOUT if it
+ * is still waiting one timeout of the engine later. All other signals leave it alone.
  *
  * Threading: only one thread at a time runs a given call.
  */
@@ -67,10 +67,11 @@ struct QfsCall {
   gint64 arrived_us;
   /* Start time of the system call, passed to each engine request (cluster/request.h). */
   gint64 since_us;
-  /* TRUE if the call sets a file lock. Such a call never gets an early EINTR reply, because it
+  /* TRUE if the call sets a file lock. Such a call never gets an early reply, because it
    * could still acquire the lock afterwards. */
   gboolean sets_lock;
   gint is_interrupted; /* Atomic: set when a signal or the unmount has ended the wait. */
+  gint64 give_up_us;   /* Time at which a signal ends the wait, or 0. Only the timer uses it. */
   guint64 generation;  /* Value of fs->generation when the last engine request was submitted. */
 
   /* The following fields describe a call that is waiting on an inode. fs->lock protects them. */
@@ -179,6 +180,8 @@ static inline gboolean qfs_call_may_retry(QfsCall *call) {
  * after that time, with `waited` set; only one such timer is started per call. The caller must not
  * use the call after releasing fs->lock. */
 QfsFlow qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us);
+/* Runs the call again at the monotonic time `at_us`, if it is parked then. */
+void qfs_call_wake_at(QfsCall *call, gint64 at_us);
 
 /* Gives the call exclusive use of `inode`, and of `target` unless it is NULL. Marks the inodes
  * as blocked and waits for their outstanding changes, so that the call's next engine request is

@@ -172,6 +172,8 @@ struct QfsInode {
   /* The open calls that are waiting for holds or for each other, in order of
    * arrival (fs/open_files/overwrite_hold.h). */
   GQueue openers;
+  /* Monotonic time of the first open that has found the file empty since its last write, or 0. */
+  gint64 empty_since_us;
 
   guint64 fills; /* Number of READs and WRITEs that may have put pages into the page cache. */
   /* Number of the READs and WRITEs counted in `fills` whose pages are known to have been dropped

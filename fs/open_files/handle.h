@@ -109,6 +109,7 @@ struct QfsHandle {
   QfsRecord *version;
   QfsReaderState reader;
   guint64 next_offset; /* Offset at which a sequential read continues. */
+  gint64 ended_us;     /* Monotonic time at which `reader` last became QFS_READER_AT_END. */
 
   /* For O_DIRECT: the version that the last read at offset 0 used (fs/ops/read_version.h). */
   QfsRecord *seen;

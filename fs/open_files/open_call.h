@@ -9,6 +9,7 @@ typedef struct {
   gboolean has_fetched; /* The record has been requested, or is known to be current. */
   guint64 validity;     /* Value of qfs_engine_validity before the record was requested. */
   gboolean is_queued; /* The call is in inode->openers (overwrite_hold.h); protected by fs->lock. */
+  gint64 wake_us;     /* The latest time for which the queued call has set a timer, or 0. */
   gboolean has_truncated;      /* The file has been truncated, and O_TRUNC removed from `fi`. */
   gboolean is_key_checked;     /* The call has asked whether its key can be written. */
   gboolean is_program_checked; /* The call has submitted its QFS_REQUEST_PROGRAM. */

@@ -6,6 +6,8 @@
 
 /* Interval at which a hold that has outlasted its deadline is examined again. */
 #define OVERDUE_POLL_US 5000
+/* A writer counts as idle after 1/IDLE_PART of overwrite_wait. */
+#define IDLE_PART 10
 
 /* --- Waiting --- */
 
@@ -52,11 +54,36 @@ static gboolean must_wait_locked(const QfsOpenCall *open) {
   return is_behind_conflicting_open_locked(open) && own_hold_locked(open) == NULL;
 }
 
+static gboolean is_empty_locked(const QfsInode *inode) {
+  return inode->direct_writes == 0 && inode->cached_write == NULL &&
+         (inode->pending || (inode->record != NULL && inode->record->attr.size == 0));
+}
+
+/* Returns the monotonic time at which an idle writer ends the wait of `open`, or G_MAXINT64. */
+static gint64 idle_deadline_locked(const QfsOpenCall *open) {
+  const QfsInode *inode = open->call.inode;
+  const gint64 wait_us = open->call.fs->overwrite_wait_us;
+  if (inode->empty_since_us == 0 || !is_empty_locked(inode))
+    return G_MAXINT64;
+  if (!truncates(open))
+    return inode->pending ? G_MAXINT64
+                          : MAX(inode->empty_since_us, open->call.arrived_us) + wait_us;
+  for (const GList *l = inode->handles.head; l != NULL; l = l->next) {
+    const QfsHandle *handle = l->data;
+    if (handle->kind != QFS_HANDLE_READER && !handle->closed)
+      return MAX(inode->empty_since_us, handle->opened_us) + wait_us / IDLE_PART;
+  }
+  return G_MAXINT64;
+}
+
 QfsFlow qfs_overwrite_hold_wait_locked(QfsOpenCall *open) {
   const gboolean is_write_only = (open->fi.flags & O_ACCMODE) == O_WRONLY;
   if (open->has_truncated || (is_write_only && !truncates(open)))
     return QFS_PROCEED;
-  const gboolean waits = must_wait_locked(open);
+  const gint64 until_us = must_wait_locked(open) ? idle_deadline_locked(open) : 0;
+  const gboolean waits = until_us != 0 && g_get_monotonic_time() < until_us;
+  if (waits && until_us != G_MAXINT64 && until_us != open->wake_us)
+    qfs_call_wake_at(&open->call, open->wake_us = until_us);
   /* An open that truncates immediately gets its hold only afterwards. Until then, its place in
    * the queue keeps readers away from the empty file. */
   if (!open->is_queued && (waits || (truncates(open) && !is_write_only))) {
@@ -129,6 +156,10 @@ void qfs_overwrite_hold_grant_locked(const QfsOpenCall *open, QfsHandle *handle)
                                 : handle->writer == QFS_WRITER_PENDING ? QFS_OVERWRITE_HOLD_CREATE
                                 : handle->kind == QFS_HANDLE_READER    ? QFS_OVERWRITE_HOLD_READ
                                                                        : QFS_OVERWRITE_HOLD_NONE;
+  if (!is_empty_locked(handle->inode))
+    handle->inode->empty_since_us = 0;
+  else if (handle->inode->empty_since_us == 0)
+    handle->inode->empty_since_us = handle->opened_us;
   if (hold == QFS_OVERWRITE_HOLD_NONE)
     return;
   /* A thread that has overtaken waiting opens keeps its earlier deadline, or it could starve them

@@ -13,6 +13,10 @@
  *   read-write               write holds     nothing
  *   write-only               nothing         a write hold while its creation is deferred
  *
+ * A file that a writer has had open and empty for a tenth of overwrite_wait is probably a lock file.
+ * Opens with O_TRUNC then wait for nothing, or `flock -n` would find the lock free after the wait.
+ * They cannot starve the other opens, which wait for such a file for at most overwrite_wait.
+ *
  * Invariants
  *   - Only opens wait for a hold. Conflicting opens are served in order of arrival.
  *   - A thread waits neither for its own hold nor behind other opens while it has one, because

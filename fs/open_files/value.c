@@ -75,7 +75,7 @@ void qfs_value_mutated_locked(QfsInode *inode, const QfsRequest *request) {
 
 /* --- Readers --- */
 
-gboolean qfs_reader_keeps_version_locked(const QfsHandle *handle, guint64 offset) {
+gboolean qfs_reader_keeps_version_locked(const QfsFs *fs, const QfsHandle *handle, guint64 offset) {
   const QfsInode *inode = handle->inode;
   if (handle->version == NULL || offset != handle->next_offset)
     return FALSE;
@@ -88,7 +88,8 @@ gboolean qfs_reader_keeps_version_locked(const QfsHandle *handle, guint64 offset
     return TRUE;
   if (is_replaced(handle))
     return handle->reader != QFS_READER_AT_END ||
-           inode->value.write_without_hold < inode->value.began;
+           (inode->value.write_without_hold < inode->value.began &&
+            g_get_monotonic_time() < handle->ended_us + fs->overwrite_wait_us);
   return handle->version->timestamp >= inode->value.updated;
 }
 
@@ -107,5 +108,7 @@ QfsFlow qfs_reader_take_version_locked(QfsCall *call) {
 
 void qfs_reader_advance_locked(QfsHandle *handle, guint64 offset, gsize length) {
   handle->next_offset = offset + length;
+  if (length == 0 && handle->reader != QFS_READER_AT_END)
+    handle->ended_us = g_get_monotonic_time();
   handle->reader = length > 0 ? QFS_READER_READING : QFS_READER_AT_END;
 }

@@ -10,11 +10,11 @@
  * Invariants
  *   - A direct reader takes the current value at its first read(2), at offset 0, and whenever it
  *     does not continue where its last read ended.
- *   - Otherwise it keeps its value, without a time limit and past the end of the file, and sees the
- *     changes that are made to that value.
- *   - After it has been told of the end of a replaced value, it moves on only if the current value
- *     has been written without an overwrite hold, as a log is. This lets `tail -f` follow a
- *     restarted log.
+ *   - Otherwise it keeps its value, without a time limit, and sees the changes that are made to it.
+ *   - Libraries often read once more after the end. A reader that has been told of the end of a
+ *     replaced value therefore moves on only after overwrite_wait, or if the current value has been
+ *     written without an overwrite hold, as a log is. `tail -F` stops following a name for as long
+ *     as read(2) and fstat(2) disagree.
  *   - Page fills and all other handles get the current value.
  *
  * Threading: functions whose names end in _locked are called with fs->lock held. None of them
@@ -42,7 +42,7 @@ static inline gboolean qfs_handle_is_direct_reader(const QfsHandle *handle) {
 
 /* Returns TRUE if a read(2) at `offset` must use handle->version, or FALSE if it must use the
  * inode's newest version. */
-gboolean qfs_reader_keeps_version_locked(const QfsHandle *handle, guint64 offset);
+gboolean qfs_reader_keeps_version_locked(const QfsFs *fs, const QfsHandle *handle, guint64 offset);
 /* Makes the direct reader of the READ `call` hold the inode's cached version. */
 QfsFlow qfs_reader_take_version_locked(QfsCall *call);
 /* Records that a read(2) at `offset` has returned `length` bytes. */

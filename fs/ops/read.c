@@ -165,7 +165,7 @@ void qfs_read_call_run(QfsCall *call) {
     return;
   if (op->io.is_cached && qfs_page_cache_wait_before_fill_locked(&op->io) == QFS_SUSPENDED)
     return;
-  if (is_direct_reader && qfs_reader_keeps_version_locked(call->handle, op->io.offset)) {
+  if (is_direct_reader && qfs_reader_keeps_version_locked(fs, call->handle, op->io.offset)) {
     read_version_locked(call, call->handle->version);
   } else if (inode->known != QFS_KNOWN_ALL && inode->key == NULL) {
     /* This inode has lost its name, and its data was not preserved (fs/inode/unlinked.h). */

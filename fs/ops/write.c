@@ -177,6 +177,7 @@ static void run_write(QfsCall *call) {
   if ((handle->kind == QFS_HANDLE_WRITER || (!fs->sharing->knows_records && !op->io.is_cached)) &&
       qfs_xattr_stored_drop_capability_locked(call) == QFS_SUSPENDED)
     return;
+  inode->empty_since_us = 0;
   if (op->io.is_cached) {
     qfs_page_cache_fill_locked(inode);
     /* The kernel does not drop a page during writeback, so writeback needs no tracking. */

@@ -588,13 +588,17 @@ def interrupted(function, *args):
     return errno.errorcode.get(os.waitstatus_to_exitcode(status))
 
 
+HANDLED = signal.SIGCHLD, signal.SIGALRM, signal.SIGURG, signal.SIGUSR1, signal.SIGHUP, signal.SIGTERM
+
+
 def disturbed(mount, signals, function, *args):
     """Returns the errno of a call in a child process that receives these signals several times while the call waits."""
+    handlers = {number: signal.signal(number, lambda *unused: None) for number in HANDLED}
     pid = os.fork()
     if pid == 0:
-        for number in (signal.SIGCHLD, signal.SIGALRM, signal.SIGURG, signal.SIGUSR1):
-            signal.signal(number, lambda *unused: None)
         os._exit(0 if function(*args) >= 0 else ctypes.get_errno())
+    for number, handler in handlers.items():
+        signal.signal(number, handler)
     for _ in range(5):
         for number in signals:
             time.sleep(0.1)
@@ -668,7 +672,7 @@ def test_page_that_is_written():
 def test_interruption():
     with Mount(UNTIL_QUICK_US) as mount:
         result = interrupted(LIBC.mkdir, p("d").encode(), 0o755)
-        check("SIGINT interrupts a blocked mkdir", result == "EINTR", result)
+        check("a blocked mkdir times out after a handled SIGINT", result == "ETIMEDOUT", result)
         with mount.quick():
             check("an interrupted mkdir becomes visible when it completes later",
                   wait_for(lambda: os.path.isdir(p("d"))))
@@ -677,10 +681,14 @@ def test_interruption():
             return LIBC.write(os.open(p("k"), CREATE, 0o644), b"hello", 5)
 
         result = interrupted(write)
-        check("SIGINT interrupts a blocked write", result == "EINTR", result)
+        check("a blocked write times out after a handled SIGINT", result == "ETIMEDOUT", result)
         with mount.quick():
             check("an interrupted write becomes visible when it completes later",
                   wait_for(lambda: os.path.exists(p("k")) and get("k") == b"hello"))
+        with subprocess.Popen(["mkdir", p("killed")]) as process:
+            time.sleep(0.3)
+            process.terminate()
+            check("a fatal signal ends a blocked call", process.wait() == -signal.SIGTERM)
         mount.switch(signal.SIGALRM)  # Turn the delay off, so that the cleanup is fast.
 
 
@@ -689,7 +697,7 @@ def test_slow_engine():
         result = disturbed(mount, (signal.SIGSTOP, signal.SIGCONT), LIBC.mkdir, p("stopped").encode(), 0o755)
         check("a call completes although its process is stopped and resumed",
               result is None and os.path.isdir(p("stopped")), result)
-        result = disturbed(mount, (signal.SIGCHLD, signal.SIGALRM, signal.SIGURG, signal.SIGUSR1), LIBC.mkdir, p("signalled").encode(), 0o755)
+        result = disturbed(mount, HANDLED, LIBC.mkdir, p("signalled").encode(), 0o755)
         check("a call completes although its process handles other signals meanwhile",
               result is None and os.path.isdir(p("signalled")), result)
         fd = os.open(p("pending"), CREATE, 0o644)

@@ -1,4 +1,5 @@
-"""overwrite.py MOUNTPOINT within_the_hold|after_the_hold|direct_readers: checks fs/open_files/overwrite_hold.h and value.h."""
+"""overwrite.py MOUNTPOINT within_the_hold|after_the_hold|direct_readers|lock_files|follower: checks fs/open_files/overwrite_hold.h and value.h."""
+import fcntl
 import os
 import subprocess
 import sys
@@ -129,6 +130,19 @@ def races():
     check("readers beside four writers get only whole values", seen - {half * 2 for half in halves}, set())
 
 
+def races_on_an_empty_file():
+    """Writers find the file empty, because it is new or because `w+` has truncated it."""
+    halves = [b"a" * 3, b"b" * 50, b"c" * 3000, b"d" * 9000]
+    for name, flags in (">", OVERWRITE), ("w+", os.O_RDWR | os.O_CREAT | os.O_TRUNC):
+        seen = set()
+        for _ in range(15):
+            write()
+            with ThreadPoolExecutor(4) as pool:
+                list(pool.map(lambda half: write(half, half, flags=flags), halves))
+            seen.add(read())
+        check(f"quick writers of an empty file do not mix ({name})", seen - {half * 2 for half in halves}, set())
+
+
 def buffered_races():
     """Python and stdio write a value that is larger than their buffers in several calls."""
     rounds = 20 // min(int(os.environ.get("SMALLER", 1)), 4)
@@ -158,7 +172,47 @@ def within_the_hold():
     writers_wait()
     commits()
     races()
+    races_on_an_empty_file()
     buffered_races()
+
+
+def lock_files():
+    """If each opener waited for a whole hold, or even for a tenth of one, they would take longer than HANG_SECONDS."""
+    def try_lock(name, flags):
+        fd = os.open(name, flags)
+        try:
+            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            return fd, True
+        except BlockingIOError:
+            return fd, False
+
+    os.mknod("existing")
+    for name, flags in ("new", OVERWRITE), ("existing", OVERWRITE), ("read-write", os.O_RDWR | os.O_CREAT | os.O_TRUNC):
+        pools = [ThreadPoolExecutor(1) for _ in range(60)]
+        done, waiting = wait([pool.submit(try_lock, name, flags) for pool in pools], HANG_SECONDS)
+        results = [future.result() for future in done]
+        check(f"60 openers of a lock file do not queue, and one gets the lock ({name})",
+              (len(waiting), sum(has_lock for _, has_lock in results)), (0, 1))
+        for fd, _ in results:
+            os.close(fd)
+
+    write()
+    late = os.open("f", OVERWRITE)
+    reader = start(read)
+    elsewhere(write, b"a quick value")
+    os.write(late, b"late")
+    os.close(late)
+    check("a reader waits for a late writer, whose single write still replaces the value", reader.result(HANG_SECONDS), b"late")
+
+
+def follower():
+    write(b"ok")
+    fd = os.open("f", os.O_RDONLY | os.O_DIRECT)
+    got = [os.read(fd, 9), os.read(fd, 9)]
+    write(b"degraded")
+    time.sleep(2.1)  # This outlasts overwrite_wait.
+    check("a direct reader moves on some time after the end", got + [os.read(fd, 9)], [b"ok", b"", b"graded"])
+    os.close(fd)
 
 
 def after_the_hold():
@@ -207,4 +261,5 @@ def direct_readers():
 
 
 os.chdir(sys.argv[1])
-{"within_the_hold": within_the_hold, "after_the_hold": after_the_hold, "direct_readers": direct_readers}[sys.argv[2]]()
+{"within_the_hold": within_the_hold, "after_the_hold": after_the_hold, "direct_readers": direct_readers,
+ "lock_files": lock_files, "follower": follower}[sys.argv[2]]()

@@ -12,4 +12,10 @@ relay_points python3 "$top/tests/mount/files/overwrite.py" "$mnt" after_the_hold
 unmount_store
 mount_store overwrite_wait=10m,direct_reads || exit 1
 relay_points python3 "$top/tests/mount/files/overwrite.py" "$mnt" direct_readers
+unmount_store
+mount_store overwrite_wait=25s || exit 1
+relay_points python3 "$top/tests/mount/files/overwrite.py" "$mnt" lock_files
+unmount_store
+mount_store overwrite_wait=2s || exit 1
+relay_points python3 "$top/tests/mount/files/overwrite.py" "$mnt" follower
 finish
