@@ -111,6 +111,7 @@ typedef struct {
   gsize size;
   guint64 offset;
   gboolean plus;
+  QfsDirSearch search;
   char *after; /* The name before the page that is being fetched, or NULL. */
 } Readdir;
 
@@ -156,7 +157,7 @@ static void reply_entries_and_unlock(QfsCall *call) {
   const Readdir *op = (Readdir *)call;
   Listing *listing = op->listing;
   g_autoptr(GPtrArray) entries = g_ptr_array_ref(listing->page.entries);
-  const guint64 base = listing->page.base;
+  g_autoptr(GArray) positions = g_array_ref(listing->page.positions);
   guint at = listing->page.at;
   g_mutex_unlock(&listing->lock);
   if (qfs_call_claim(call)) {
@@ -170,7 +171,7 @@ static void reply_entries_and_unlock(QfsCall *call) {
       const QfsRecord *record = entries->pdata[at];
       const char *name = qfs_key_name(record->key);
       fits = add_entry(&answer, listing, *name != '\0' ? name : QFS_LOST_FILES_NAME, record,
-                       base + at);
+                       g_array_index(positions, guint64, at));
     }
     const gboolean has_arrived = fuse_reply_buf(call->req, bytes, answer.used) == 0;
     for (guint i = 0; !has_arrived && i < entered->len; i++)
@@ -235,6 +236,13 @@ static void got_page(QfsCall *call, QfsRequest *request) {
   char *next = lists_files && request->list.more
                    ? g_strdup(qfs_key_name(((QfsRecord *)entries->pdata[entries->len - 1])->key))
                    : NULL;
+  if (op->search.is_running) {
+    qfs_dir_page_search(&listing->page, op->offset, &op->search, entries, next, call->uid);
+    g_mutex_unlock(&listing->lock);
+    /* The engine may answer on the caller's stack, and the search may take any number of pages. */
+    qfs_timer_add(call->fs->timer, g_get_monotonic_time(), qfs_call_resume, call);
+    return;
+  }
   qfs_dir_page_set(&listing->page, op->offset, entries, next, call->uid);
   reply_entries_and_unlock(call);
 }
@@ -246,7 +254,7 @@ static void run_readdir(QfsCall *call) {
   if (op->offset == 0)
     qfs_dir_page_clear(&listing->page);
   g_clear_pointer(&op->after, g_free);
-  const QfsSeek seek = qfs_dir_page_seek(&listing->page, op->offset, &op->after);
+  const QfsSeek seek = qfs_dir_page_seek(&listing->page, op->offset, &op->search, &op->after);
   const gboolean follows_marker = g_strcmp0(op->after, "") == 0;
   if (follows_marker)
     qfs_dir_page_set(&listing->page, op->offset, g_ptr_array_new(), NULL, call->uid);
@@ -272,12 +280,13 @@ static void run_readdir(QfsCall *call) {
 
 static void end_readdir(QfsCall *call) {
   g_free(((Readdir *)call)->after);
+  g_free(((Readdir *)call)->search.after);
   listing_unref(((Readdir *)call)->listing);
 }
 
 static void list(fuse_req_t req, size_t size, off_t offset, struct fuse_file_info *fi,
                  gboolean plus) {
-  QfsCall *call = history_call_new(req, NULL, sizeof(Readdir));
+  QfsCall *call = history_call_new(req, run_readdir, sizeof(Readdir));
   Readdir *op = (Readdir *)call;
   op->listing = g_atomic_rc_box_acquire(listing_of(fi));
   call->end = end_readdir;

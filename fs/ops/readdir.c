@@ -68,6 +68,19 @@ struct QfsDirHandle {
   Prefetch *prefetch; /* Under lock: the page of the listing that is being prefetched, or NULL. */
 };
 
+typedef struct {
+  QfsCall call;
+  QfsDirHandle *dir; /* The call holds a reference. */
+  gsize size;
+  guint64 offset;
+  gboolean plus;
+  QfsDirSearch search;
+  guint fetches; /* The number of pages that the engine has returned for this call. */
+  /* The following fields describe the page that is being fetched. */
+  guint64 page_changes; /* The directory's change counter when it was requested. */
+  GPtrArray *pending;   /* The files that were not stored yet at that time, or NULL. */
+} Readdir;
+
 static QfsDirHandle *dir_of(const struct fuse_file_info *fi) {
   return (QfsDirHandle *)(gsize)fi->fh;
 }
@@ -224,13 +237,18 @@ static void hide_expired(const QfsFs *fs, GPtrArray *entries) {
       g_ptr_array_remove_index(entries, i - 1);
 }
 
-/* Makes `entries` the current page, which begins at the position `offset`. It may become empty
- * although more pages follow. The caller holds dir->lock. */
-static void take_page(const QfsCall *call, QfsDirHandle *dir, GPtrArray *entries, guint64 offset,
-                      gboolean more) {
+/* Makes `entries` the current page, which begins at the call's position, unless the call is still
+ * searching for that. The page may become empty although more follow. The caller holds dir->lock. */
+static void take_page(QfsCall *call, GPtrArray *entries, gboolean more) {
+  Readdir *op = (Readdir *)call;
+  QfsDirHandle *dir = op->dir;
   QfsFs *fs = call->fs;
   char *last =
       more && entries->len > 0 ? g_strdup(entry_name(entries->pdata[entries->len - 1])) : NULL;
+  if (op->search.is_running) {
+    qfs_dir_page_search(&dir->page, op->offset, &op->search, entries, last, call->uid);
+    return;
+  }
   if (!dir->inode->control)
     hide_expired(fs, entries);
   qfs_fs_lock(fs);
@@ -239,7 +257,7 @@ static void take_page(const QfsCall *call, QfsDirHandle *dir, GPtrArray *entries
   if (dir->pages++ == 0 && !more) /* The whole listing is in memory. */
     g_clear_pointer(&dir->filter, qfs_listing_filter_free_locked);
   qfs_fs_unlock(fs);
-  qfs_dir_page_set(&dir->page, offset, entries, last, call->uid);
+  qfs_dir_page_set(&dir->page, op->offset, entries, last, call->uid);
 }
 
 /* --- Replies --- */
@@ -342,18 +360,6 @@ static void add_dots(QfsFs *fs, QfsDirHandle *dir, Reply *reply, guint64 *cookie
     *cookie = QFS_COOKIE_START;
 }
 
-typedef struct {
-  QfsCall call;
-  QfsDirHandle *dir; /* The call holds a reference. */
-  gsize size;
-  guint64 offset;
-  gboolean plus;
-  guint fetches; /* The number of pages that the engine has returned for this call. */
-  /* The following fields describe the page that is being fetched. */
-  guint64 page_changes; /* The directory's change counter when it was requested. */
-  GPtrArray *pending;   /* The files that were not stored yet at that time, or NULL. */
-} Readdir;
-
 static Prefetch *plan_prefetch_locked(QfsFs *fs, QfsDirHandle *dir);
 static void submit_prefetch(Prefetch *prefetch);
 
@@ -375,7 +381,8 @@ static void reply_entries_and_unlock(QfsCall *call, QfsDirHandle *dir) {
     QfsRecord *record = dir->page.entries->pdata[at];
     struct fuse_entry_param entry;
     fill_entry(fs, dir, record, reply.plus, &entry);
-    if (!add_entry(&reply, entry_name(record), &entry, (off_t)(dir->page.base + at))) {
+    if (!add_entry(&reply, entry_name(record), &entry,
+                   (off_t)g_array_index(dir->page.positions, guint64, at))) {
       if (entry.ino != 0)
         /* fill_entry has counted a lookup that the kernel will not receive. */
         qfs_inode_forget(fs, entry.ino, 1);
@@ -485,9 +492,11 @@ static void list_done(QfsCall *call, QfsRequest *request) {
   entries = trim_page(entries);
   add_pending(entries, pending, request->list.after, request->list.more);
   g_mutex_lock(&dir->lock);
-  dir->changes = op->page_changes;
-  dir->generation = call->generation;
-  take_page(call, dir, entries, op->offset, request->list.more);
+  if (!op->search.is_running) {
+    dir->changes = op->page_changes;
+    dir->generation = call->generation;
+  }
+  take_page(call, entries, request->list.more);
   g_mutex_unlock(&dir->lock);
   /* The engine may answer on the caller's stack, and any number of pages may be entirely hidden. */
   if (++op->fetches % NESTED_PAGES_MAX == 0)
@@ -519,7 +528,7 @@ static PageState take_prefetch_locked(QfsCall *call, const char *after) {
   if (is_current) {
     dir->changes = prefetch->changes;
     dir->generation = prefetch->generation;
-    take_page(call, dir, g_steal_pointer(&prefetch->entries), op->offset, prefetch->more);
+    take_page(call, g_steal_pointer(&prefetch->entries), prefetch->more);
   }
   drop_prefetch_locked(dir);
   return is_current ? PAGE_TAKEN : PAGE_MISSING;
@@ -544,7 +553,7 @@ static void fetch_control(QfsCall *call, const char *after) {
     return;
   }
   g_mutex_lock(&dir->lock);
-  take_page(call, dir, entries, op->offset, more);
+  take_page(call, entries, more);
   g_mutex_unlock(&dir->lock);
   run_readdir(call);
 }
@@ -567,8 +576,8 @@ static void fetch(QfsCall *call, const char *after) {
   if (removed) {
     qfs_request_free(request);
     g_mutex_lock(&dir->lock);
-    take_page(call, dir, g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
-              op->offset, FALSE);
+    op->search.is_running = FALSE;
+    take_page(call, g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref), FALSE);
     reply_entries_and_unlock(call, dir);
     return;
   }
@@ -592,7 +601,7 @@ static void run_readdir(QfsCall *call) {
   g_mutex_lock(&dir->lock);
   if (call->attempts++ == 0 && (op->offset == 0 || dir->page.entries == NULL))
     restart_locked(call->fs, dir);
-  const QfsSeek seek = qfs_dir_page_seek(&dir->page, op->offset, &after);
+  const QfsSeek seek = qfs_dir_page_seek(&dir->page, op->offset, &op->search, &after);
   if (seek == QFS_SEEK_FOUND) {
     reply_entries_and_unlock(call, dir);
     return;
@@ -612,6 +621,7 @@ static void run_readdir(QfsCall *call) {
 static void end_readdir(QfsCall *call) {
   Readdir *op = (Readdir *)call;
   g_clear_pointer(&op->pending, g_ptr_array_unref);
+  g_free(op->search.after);
   dir_handle_unref(call->fs, op->dir);
 }
 

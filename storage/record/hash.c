@@ -48,14 +48,17 @@ static inline void absorb(guint64 v[4], guint64 word) {
   v[0] ^= word;
 }
 
-static guint sip_hash(const guint8 *bytes, gsize len) {
+/* Hashes `bytes`, preceded by `*prefix` unless that is NULL. */
+static inline guint64 sip_hash(const guint64 *prefix, const guint8 *bytes, gsize len) {
   if (g_once_init_enter(&has_key)) {
     draw_key();
     g_once_init_leave(&has_key, TRUE);
   }
   guint64 v[4] = {key[0] ^ 0x736f6d6570736575, key[1] ^ 0x646f72616e646f6d,
                   key[0] ^ 0x6c7967656e657261, key[1] ^ 0x7465646279746573};
-  guint64 last = (guint64)len << 56;
+  guint64 last = (guint64)(len + (prefix != NULL ? sizeof *prefix : 0)) << 56;
+  if (prefix != NULL)
+    absorb(v, *prefix);
   for (guint64 word; len >= sizeof word; bytes += sizeof word, len -= sizeof word) {
     memcpy(&word, bytes, sizeof word);
     absorb(v, GUINT64_FROM_LE(word));
@@ -67,13 +70,17 @@ static guint sip_hash(const guint8 *bytes, gsize len) {
   sip_round(v);
   sip_round(v);
   sip_round(v);
-  return (guint)(v[0] ^ v[1] ^ v[2] ^ v[3]);
+  return v[0] ^ v[1] ^ v[2] ^ v[3];
 }
 
 guint qfs_str_hash(gconstpointer string) {
-  return sip_hash(string, strlen(string));
+  return (guint)sip_hash(NULL, string, strlen(string));
 }
 
 guint qfs_int64_hash(gconstpointer number) {
-  return sip_hash(number, sizeof(guint64));
+  return (guint)sip_hash(NULL, number, sizeof(guint64));
+}
+
+guint64 qfs_salted_hash(guint64 salt, const char *string) {
+  return sip_hash(&salt, (const guint8 *)string, strlen(string));
 }

@@ -15,6 +15,9 @@
 guint qfs_str_hash(gconstpointer string);
 /* A GHashFunc for pointers to 64-bit integers. */
 guint qfs_int64_hash(gconstpointer number);
+/* Returns a 64-bit hash of `salt` and `string`. If the salt is secret, users may see the result, because
+ * it says nothing about the other hashes. */
+guint64 qfs_salted_hash(guint64 salt, const char *string);
 /* Replaces the random key, so that tables have the same order in every run of the simulator. Call
  * this before the process computes its first hash. */
 void qfs_hash_set_key(guint64 low, guint64 high);

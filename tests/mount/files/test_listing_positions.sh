@@ -62,6 +62,7 @@ def live(page):
     entries = rest(fd, 0, 32)[2:]
     check("a buffer for one entry gets every name", names(entries) == files)
     check("positions are positive and distinct", len({position for _, position in entries if position > 2}) == len(files))
+    check("every listing gives a name the same position", rest(os.open("d", os.O_RDONLY), 0)[2:] == entries)
     for name in files[:50] + files[-2:]:
         os.unlink(f"d/{name}")
     check("a handle that goes back omits the names that it has removed", names(rest(fd, entries[-5][1])) == files[-4:-2])
@@ -95,6 +96,23 @@ def snapshots():
     check("a position from another snapshot is stale", is_stale(f"{top}/b/moved", read_once(f"{top}/a/moved", 2)[0][1]))
     check("a reader that removes the snapshots gets all of them", hop(top, 32, lambda name: os.rmdir(f"{top}/{name}")) == list("abcd"))
 
+def forgotten():
+    """Each snapshot of a directory has its own positions, so listing many of them overflows the cache."""
+    top, files = ".quorumfs/snapshots", [f"{i:0255}" for i in range(1500)]
+    os.mkdir("long")
+    for name in files:
+        os.mknod(f"long/{name}")
+    for i in range(35):
+        os.mkdir(f"{top}/{i}")
+    paths = {"live": "long", "snapshot": f"{top}/0/long", "control": ".quorumfs"}
+    entries = {kind: rest(os.open(path, os.O_RDONLY), 0) for kind, path in paths.items()}
+    os.unlink(f"long/{files[0]}")
+    for i in range(1, 35):
+        os.listdir(f"{top}/{i}/long")
+    check("a name that is both removed and forgotten is stale", is_stale("long", entries["live"][2][1]))
+    for kind, path in paths.items():
+        check(f"a forgotten position is found again ({kind})", read_once(path, entries[kind][-3][1]) == entries[kind][-2:])
+
 os.chdir(sys.argv[1])
 globals()[sys.argv[2]](*sys.argv[3:])
 END
@@ -104,4 +122,5 @@ relay_points python3 "$work/positions.py" "$mnt" live $page
 unmount_store && mount_store || exit 1
 relay_points python3 "$work/positions.py" "$mnt" remounted
 is_over_etcd || relay_points python3 "$work/positions.py" "$mnt" snapshots
+is_over_etcd || relay_points python3 "$work/positions.py" "$mnt" forgotten
 finish

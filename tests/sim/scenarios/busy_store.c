@@ -197,7 +197,9 @@ static void take_answer(BusyStore *store, BusyClientKind kind) {
 /* Returns the time at which the client acts next unless it gets an answer. */
 static gint64 advance_client(BusyStore *store, BusyClientKind kind) {
   BusyClient *client = &store->client[kind];
-  const gint64 now_us = store->harness->now_us, interval_us = clients[kind].interval_us;
+  const gint64 now_us = store->harness->now_us;
+  const gint64 interval_us =
+      kind == BUSY_RENAMER && store->has_fast_renames ? 100 * MS : clients[kind].interval_us;
   if (client->request != NULL && harness_is_answered(client->request))
     take_answer(store, kind);
   if (client->request != NULL && now_us > client->at_us + BUSY_MINUTE)

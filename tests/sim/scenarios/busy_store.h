@@ -48,8 +48,9 @@ typedef struct {
   GTree *model; /* Maps each key that was ever used to its value, or to NULL if it is deleted. */
   guint sparse_files, patched_files, compacted_files;
   BusyClient client[BUSY_CLIENTS];
-  guint idle_clients; /* Bit mask of the clients that submit nothing. */
-  GQueue due_keys;    /* The keys that the reaper is going to delete. */
+  guint idle_clients;        /* Bit mask of the clients that submit nothing. */
+  gboolean has_fast_renames; /* Five renames a second leave no moment without an intent. */
+  GQueue due_keys;           /* The keys that the reaper is going to delete. */
   guint64 operations;
   BusyPauses pauses;
   guint pausing_node;

@@ -103,6 +103,11 @@ static void leave_tombstones(BusyStore *store) {
   busy_remove_files(store, 2 * FILES);
 }
 
+static void rename_beside_tombstones(BusyStore *store) {
+  busy_remove_files(store, FILES / 10);
+  store->has_fast_renames = TRUE;
+}
+
 static gboolean are_tombstones_gone(BusyStore *store) {
   return count_rows(store, "", NULL, 1) == 0;
 }
@@ -400,6 +405,7 @@ static char *check_growth(BusyStore *store, const Scenario *scenario) {
  * another comparison, and the small puts add up to enough changes for one sweep. */
 static const Scenario scenarios[] = {
     {"tombstones", check_job, leave_tombstones, are_tombstones_gone, 20, .passes = 2},
+    {"renames", check_job, rename_beside_tombstones, are_tombstones_gone, 8, .passes = 5},
     {"chunks", check_job, collect_orphans, is_collected, 20, .passes = 1.6},
     {"history", check_job, leave_history, is_history_gone, 20, .passes = 2},
     {"expiry", check_job, set_deadlines, have_files_expired, 10, .passes = 0.5},
@@ -463,7 +469,7 @@ static gboolean applies(const Scenario *scenario, BusyPauses pauses) {
   /* An epoch in which a node leaves or returns is not routine, and may empty the caches. */
   if (scenario->check == check_caches)
     return pauses != BUSY_LONG_PAUSES;
-  if (scenario->prepare == hang_after_common_stall)
+  if (scenario->prepare == hang_after_common_stall || scenario->prepare == rename_beside_tombstones)
     return pauses == BUSY_NO_PAUSES;
   /* Without pauses, these would repeat the scenarios in which the joining node pauses. */
   return pauses != BUSY_NO_PAUSES || !g_str_has_suffix(scenario->name, "-source");
