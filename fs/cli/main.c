@@ -38,6 +38,7 @@ static const Command commands[] = {
     {"nodes", cli_nodes, DISCARDS, "List the nodes, or start, stop, evict or replace them"},
     {"top", cli_top, CLI_STREAMS, "Show live operations, latency, nodes and the busiest keys"},
     {"watch", cli_watch, READS | CLI_STREAMS, "Print changes to files as they happen"},
+    {"lock", cli_lock, CLI_STREAMS, "Run a command under a lock, and stop it if the lock is lost"},
     {"gc", cli_gc, DISCARDS, "Purge deleted keys, or show and free the space of history"},
     {"scrub", cli_scrub, CHANGES, "Verify all checksums and repair corrupt data"},
     {"copy", cli_copy, DISCARDS, "Copy a whole store into another"},

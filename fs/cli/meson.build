@@ -1,5 +1,6 @@
 program_sources += files(
   'background_job.c',
+  'child.c',
   'cli.c',
   'config.c',
   'debounce.c',
@@ -32,4 +33,5 @@ program_sources += files(
 )
 subdir('copy')
 subdir('history')
+subdir('lock')
 subdir('top')

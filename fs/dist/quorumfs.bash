@@ -41,6 +41,7 @@ _quorumfs_options() {
   scrub) echo '--quick' ;;
   with | takeover) echo '-o --options=' ;;
   watch) echo '-n --count= --exec= --since= --debounce=' ;;
+  lock) echo '--wait=' ;;
   top) echo '-d --delay= -n --count=' ;;
   esac
   case $1 in
@@ -57,11 +58,11 @@ _quorumfs_count_arguments() {
   count=0 first=''
   for ((i = 2; i < COMP_CWORD; i++)); do
     if [ -n "$skip" ]; then
-      skip=''
+      [ "${COMP_WORDS[i]}" = = ] || skip=''
       continue
     fi
     case ${COMP_WORDS[i]} in
-    -o | -t | -i | -n | -d | --options | --timestamp | --if-timestamp | --ttl | --count | --delay | =) skip=yes ;;
+    -o | -t | -i | -n | -d | --options | --timestamp | --if-timestamp | --ttl | --count | --delay | --wait | =) skip=yes ;;
     -*) ;;
     *)
       [ "$count" -gt 0 ] || first=${COMP_WORDS[i]}
@@ -76,7 +77,7 @@ _quorumfs() {
   local count first
   COMPREPLY=()
   if [ "$COMP_CWORD" -eq 1 ]; then
-    COMPREPLY=($(compgen -W 'mount umount put get delete undelete status config nodes top watch with gc scrub partition copy
+    COMPREPLY=($(compgen -W 'mount umount put get delete undelete status config nodes top watch lock with gc scrub partition copy
       snapshot log diff restore takeover --help --version' -- "$cur"))
     return
   fi
@@ -91,7 +92,7 @@ _quorumfs() {
     _quorumfs_complete_mount_options
     return
     ;;
-  put/-[ti] | delete/-[ti] | watch/-n | watch/--exec | watch/--since | watch/--debounce | top/-[dn] | */--timestamp | */--if-timestamp | */--ttl | */--count | */--delay) return ;;
+  put/-[ti] | delete/-[ti] | watch/-n | watch/--exec | watch/--since | watch/--debounce | lock/--wait | top/-[dn] | */--timestamp | */--if-timestamp | */--ttl | */--count | */--delay) return ;;
   esac
   if [[ $cur == -* ]]; then
     COMPREPLY=($(compgen -W "$(_quorumfs_options "$command")" -- "$cur"))
@@ -114,6 +115,7 @@ _quorumfs() {
     compopt -o nospace
     [ "$count" -gt 0 ] || compopt -o plusdirs
     ;;
+  lock/1) COMPREPLY=($(compgen -c -- "$cur")) ;;
   snapshot/0) COMPREPLY=($(compgen -W 'create list delete' -- "$cur")) ;;
   partition/1) COMPREPLY=($(compgen -W heal -- "$cur")) ;;
   mount/0 | umount/0 | status/0 | top/0 | nodes/0 | gc/0 | scrub/0 | partition/0 | copy/[01] | snapshot/[12])
@@ -121,7 +123,7 @@ _quorumfs() {
     local IFS=$'\n'
     COMPREPLY=($(compgen -d -- "$cur"))
     ;;
-  put/0 | get/0 | delete/0 | undelete/* | log/0 | diff/[12] | restore/* | watch/0)
+  put/0 | get/0 | delete/0 | undelete/* | log/0 | diff/[12] | restore/* | watch/0 | lock/*)
     compopt -o filenames
     local IFS=$'\n'
     COMPREPLY=($(compgen -f -- "$cur"))

@@ -48,7 +48,7 @@ function __quorumfs_arguments
         case 'mount -o' 'mount --options' 'with -o' 'with --options' 'takeover -o' 'takeover --options'
             __quorumfs_mount_options $token
             return
-        case 'put -t' 'put -i' 'delete -t' 'delete -i' 'watch -n' 'watch --exec' 'watch --since' 'watch --debounce' 'top -n' 'top -d' '* --timestamp' '* --if-timestamp' '* --ttl' '* --count' '* --delay'
+        case 'put -t' 'put -i' 'delete -t' 'delete -i' 'watch -n' 'watch --exec' 'watch --since' 'watch --debounce' 'lock --wait' 'top -n' 'top -d' '* --timestamp' '* --if-timestamp' '* --ttl' '* --count' '* --delay'
             return
     end
     switch $token
@@ -60,6 +60,7 @@ function __quorumfs_arguments
             return
     end
     set -l arguments (string match -v -- '-*' $words[3..-1])
+    test "$words[2] $words[3]" = 'lock --wait'; and set -e arguments[1]
     # In "nodes N STATE" the path is omitted, so the state comes one position earlier.
     string match -qr '^nodes/[0-9]' -- "$words[2]/$arguments[1]"; and set -p arguments .
     switch $words[2](count $arguments)
@@ -74,7 +75,9 @@ function __quorumfs_arguments
             printf '%s\n' create list delete
         case partition1
             echo heal
-        case put0 get0 delete0 'undelete*' log0 diff1 diff2 'restore*' watch0
+        case lock1
+            __fish_complete_command
+        case put0 get0 delete0 'undelete*' log0 diff1 diff2 'restore*' watch0 'lock*'
             __fish_complete_path $token
         case 'takeover*'
         case 'with*'

@@ -80,6 +80,7 @@ _quorumfs() {
   undelete) specs+=('*:key:_files') ;;
   copy) specs+=('1:source:_directories' '2:target:_directories') ;;
   takeover) ;;
+  lock) specs+=('(-)1:key:_files' '2:command:_command_names -e' '*:argument:_files') ;;
   with) specs+=('(-)1:command:_command_names -e' '*::argument:_normal') ;;
   *) specs+=('1:store:_directories') ;;
   esac

@@ -28,6 +28,7 @@ subjects = {
     'events': {'tier': 'full'},
     'help': {'tier': 'full'},
     'json': {'tier': 'full'},
+    'lock': {'tier': 'full', 'soak': ['TIMED=1']},
     'paths': {'tier': 'full'},
     'put': {'tier': 'default'},
     'setting_costs': {'tier': 'full'},
@@ -84,7 +85,7 @@ subjects = {
     'etcd_bucket': {'tier': 'full'},
     'etcd_claims': {'tier': 'full', 'soak': ['JOBS=300', 'KILLS=100']},
     'etcd_config': {'tier': 'full'},
-    'etcd_election': {'tier': 'full', 'soak': ['TERMS=20']},
+    'etcd_election': {'tier': 'full', 'soak': ['TIMED=1']},
     'etcd_effects': {'tier': 'full'},
     'etcd_expiry': {'tier': 'full', 'soak': []},
     'etcd_failover': {'tier': 'full'},
@@ -140,6 +141,7 @@ subjects = {
     'encryption': {'tier': 'full'},
     'expiry_recipes': {'tier': 'full'},
     'incidents': {'tier': 'full'},
+    'lock_recipes': {'tier': 'full'},
     'recipes': {'tier': 'full'},
   },
   'history': {
@@ -254,6 +256,7 @@ not_over_etcd = {
     'history', 'history_budget', 'history_gap', 'history_model', 'history_space', 'undelete', 'backup', 'paths', 'planted_paths',
     'restored_protection', 'restore_races', 'deleted_snapshot', 'exports', 'undo_model'],
   'etcd_expiry runs the same model on several hosts': ['expiry_model'],
+  'etcd_election is its counterpart': ['lock'],
   'it copies between stores of its own': ['copy'],
   'size= is an option of the embedded engine': [
     'size_limit'],

@@ -26,7 +26,7 @@ LAYER_OF = {
     "fs/fuse": "fs/inode", "fs/open_files": "fs/inode", "fs/multihost": "fs/inode",
     "fs/control/metrics/hot_keys.c": "fs/inode", "fs/control/metrics/operations.c": "fs/inode", "fs/control/metrics/sampler.c": "fs/inode",
     "fs/control/metrics": "fs/control", "fs/control/status": "fs/control", "fs/daemon/serve.c": "fs",
-    "fs/cli/copy": "fs/cli", "fs/cli/top": "fs/cli", "fs/cli/history": "fs/cli",
+    "fs/cli/copy": "fs/cli", "fs/cli/lock": "fs/cli", "fs/cli/top": "fs/cli", "fs/cli/history": "fs/cli",
 }
 # The number of source files in the largest cycle of direct calls. Lower it when you can; never raise it.
 LARGEST_CYCLE = {"storage": 10, "cluster": 12, "fs": 14}

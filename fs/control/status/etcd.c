@@ -194,6 +194,7 @@ void control_etcd_add_json(JsonBuilder *json, const QfsEtcdConfig *config,
   status_add_text(json, "bucket_error", multihost->bucket_fault);
   status_add_flag(json, "full", multihost->is_full);
   status_add_flag(json, "nearly_full", multihost->is_nearly_full);
+  status_add_number(json, "lease_ms", (guint64)config->lease_s * 1000);
   status_add_number(json, "lease_left_ms", (guint64)MAX(multihost->lease_left_ms, 0));
   status_add_number(json, "revision", multihost->revision);
   status_add_number(json, "db_bytes", multihost->db_bytes);

@@ -166,6 +166,7 @@ COMMANDS = {
     "copy": Command([OUTSIDE, MOUNT], [(DISCARDS, with_news_for_second, [MOUNT, SECOND]),
                                        (DISCARDS, with_news_for_target, [MOUNT, TARGET])]),
     "takeover": Command(None, [], effect=DISCARDS),  # test_etcd_restore.sh runs it.
+    "lock": Command(None, [], has_json=False, refusal=125),
     "with": Command(None, [], has_json=False, refusal=125),
     "partition": Command([OUTSIDE], [(CHANGES, all_up, [MOUNT, "1 2 3 4 5"]), (CHANGES, nothing, [MOUNT, "heal"]),
                                      (READS, nothing, [MOUNT])]),

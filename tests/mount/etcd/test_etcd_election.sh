@@ -1,52 +1,48 @@
 #!/usr/bin/env bash
-# Goal: three hosts elect a leader by the recipe in fs/doc/scripting.md while the leaders are paused and killed. No fencing token
-# has two leaders, and each term begins after the previous one has expired. TERMS=20 takes about two minutes.
+# Goal: hosts elect a leader with `quorumfs lock`. A leader whose host fails is stopped before its successor starts.
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
-. "$top/tests/lib/recipe.sh"
-declare -A candidate
+. "$top/tests/lib/lock.sh"
 
-start_candidate() { # HOST
-  sh -c "$(recipe "Leader election"); act() { echo \$1 $1 \$\$; }; lead '$work/$1/leader' act" >>"$work/acts" 2>>"$work/errors" &
-  candidate[$1]=$!
-  echo $! >>"$work/pids"
-}
-kill_candidate() { kill -KILL "${candidate[$1]}" && wait "${candidate[$1]}" 2>/dev/null; }
-# Sets `token` and `leader` to the newest term, and succeeds if another host than HOST leads in it.
-has_successor() { read -r token leader _ < <(sort -n "$work/acts" | tail -1) && [ "$leader" != "$1" ]; }
+start_etcd single && mount_host a && mount_host b || exit 1
+contend "$work"/{a,b}{,,,,}
 
-start_etcd && mount_host observer || exit 1
-for host in a b c; do
-  mount_host $host || exit 1
-  start_candidate $host
-done
-within 120 has_successor none
-is "$?" 0 "a leader is elected"
-for ((term = 0; term < ${TERMS:-3}; term++)); do
-  victim=$leader
-  case $((term % 3)) in
-  0) fault="its script is paused" && kill -STOP "${candidate[$victim]}" ;;
-  1) fault="its daemon is paused" && daemon=${host_pid[$victim]} pause_daemon ;;
-  2) fault="its host is killed" && kill_host "$victim" ;;
-  esac
-  within 120 has_successor "$victim"
-  is "$?" 0 "a leader is replaced when $fault"
-  if ((term % 3 == 2)); then
-    kill_candidate "$victim"
-    mount_host "$victim" || exit 1
-    start_candidate "$victim"
-  else
-    kill -CONT "${candidate[$victim]}" "${host_pid[$victim]}"
-  fi
-done
-for host in a b c; do kill_candidate $host; done
+mount_host frozen lease=10s || exit 1
+start_candidate "$work/frozen"
+takes_over "a leader is elected"
+is "$("$QUORUMFS" lock --wait 10s "$work/a/leader" echo ran; echo $?)" 123 "another host waits in vain for a whole lease"
+passes "the leader has outlasted its first deadline" not is_gone "$actor"
 
-has_successor none
-events=$work/observer/.quorumfs/events
-within 60 grep -q " $token put leader$" "$events"
-is "$(sort -u "$work/acts" | cut -d' ' -f1 | uniq -d)" "" "no fencing token has two leaders"
-awk '$3 == "put" && previous != "put" { print $2 } { previous = $3 }' "$events" >"$work/creations"
-is "$(cut -d' ' -f1 "$work/acts" | grep -vxFf "$work/creations")" "" "each token is that of a put which created the key"
-passes "the tokens increase from term to term" sort -cnu "$work/creations"
-diag "$(wc -l <"$work/creations") terms in $SECONDS seconds"
+start_candidate "$work/a"
+daemon=${host_pid[frozen]} pause_daemon
+takes_over "a leader is stopped and replaced while its daemon is frozen"
+no_overlap
+kill -CONT "${host_pid[frozen]}"
+reports_loss "$previous" "no renewal"
+
+# These locks vanish without notice, so a stall of one second would use up the margin.
+start_candidate "$work/b"
+expire_host a
+takes_over "a leader is replaced when its lease is revoked"
+! is_timed || no_overlap
+reports_loss "$previous" "session has ended"
+
+start_candidate "$work/a"
+unmount_host b
+takes_over "a leader is replaced when its daemon is terminated"
+! is_timed || no_overlap
+reports_loss "$previous" "daemon has ended|session has ended"
+
+mount_host b && rm "$work/b/leader" || exit 1
+reports_loss "$holder" "removed or replaced"
+
+lease=10s
+! is_timed || lease=2s
+mount_host brief lease=$lease || exit 1
+start_candidate "$work/brief"
+takes_over "a host with a lease of $lease can lead"
+pause_member 1
+passes "a leader is stopped while etcd does not answer" within 60 is_gone "$actor"
+resume_member 1
+reports_loss "$holder" "no renewal|session has ended"
 finish

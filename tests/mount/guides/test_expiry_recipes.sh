@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: the recipes in fs/doc/scripting.md for a cache, a heartbeat and leader election work as written.
+# Goal: the recipes in fs/doc/scripting.md for a cache and a heartbeat work as written.
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/recipe.sh"
 request_timeout_ms=30000
@@ -24,14 +24,4 @@ passes "a worker renews its key" within 60 has_beaten_twice
 kill -KILL $worker
 wait $worker 2>/dev/null
 passes "the key of a killed worker disappears" within 60 test ! -e "$mnt/alive/worker-1"
-
-elect() { limited "$HANG_SECONDS" sh -c "$(recipe "Leader election"); once() { echo \$1; false; }; \"\$@\"" sh "$@"; }
-old=$(elect lead "$mnt/leader" once)
-new=$(elect lead "$mnt/leader" once)
-passes "the next leader has a higher token" test "$new" -gt "$old"
-elect fenced_put "$mnt/resource" first "$old" && elect fenced_put "$mnt/resource" second "$new" &&
-  elect fenced_put "$mnt/resource" third "$new"
-is "$?" 0 "each leader writes with its token"
-elect fenced_put "$mnt/resource" late "$old"
-is "$? $(cat "$mnt/resource")" "1 $new third" "the former leader's write is refused"
 finish

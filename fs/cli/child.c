@@ -1,0 +1,49 @@
+/* child.c - runs the user's command on behalf of a subcommand. See child.h. */
+#include "fs/cli/child.h"
+
+#include "fs/cli/cli.h"
+#include "fs/daemon/inherited.h"
+
+#include <errno.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+enum { NOT_EXECUTABLE = 126, NOT_FOUND = 127, SIGNALLED = 128 };
+
+void cli_child_block_signals(sigset_t *out_blocked) {
+  static const int forwarded[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGALRM, SIGUSR1, SIGUSR2};
+  sigemptyset(out_blocked);
+  sigaddset(out_blocked, SIGCHLD);
+  for (gsize i = 0; i < G_N_ELEMENTS(forwarded); i++)
+    sigaddset(out_blocked, forwarded[i]);
+  sigprocmask(SIG_BLOCK, out_blocked, NULL);
+}
+
+gboolean cli_child_is_from_terminal(const siginfo_t *info) {
+  return (info->si_signo == SIGINT || info->si_signo == SIGQUIT) && info->si_code == SI_KERNEL;
+}
+
+void cli_child_execute(char **command) {
+  /* A script's background jobs ignore these two signals, which would make forwarding them useless. */
+  signal(SIGINT, SIG_DFL);
+  signal(SIGQUIT, SIG_DFL);
+  qfs_inherited_restore();
+  execvp(command[0], command);
+  const int error = errno;
+  cli_error("%s: cannot run %s: %s", cli_run.command, command[0], g_strerror(error));
+  _exit(error == ENOENT ? NOT_FOUND : NOT_EXECUTABLE);
+}
+
+int cli_child_end_like(int status) {
+  if (!WIFSIGNALED(status))
+    return WEXITSTATUS(status);
+  sigset_t set;
+  sigemptyset(&set);
+  sigaddset(&set, WTERMSIG(status));
+  prctl(PR_SET_DUMPABLE, 0); /* A second core dump would overwrite that of the command. */
+  signal(WTERMSIG(status), SIG_DFL);
+  sigprocmask(SIG_UNBLOCK, &set, NULL);
+  raise(WTERMSIG(status));
+  return SIGNALLED + WTERMSIG(status); /* The init process of a container survives the signal. */
+}

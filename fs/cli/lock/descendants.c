@@ -1,0 +1,68 @@
+/* descendants.c - finds the descendants of this process in /proc. See descendants.h.
+ *
+ * Killing only the children, again and again, would not be enough. A killed process blocks while it
+ * closes a file of a frozen daemon, and until then its own children are not reparented.
+ */
+#include "fs/cli/lock/descendants.h"
+
+#include "fs/cli/path.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+typedef struct {
+  int pid, parent;
+} Process;
+
+/* The descriptor also serves as a pidfd, which never refers to a later process with the same ID. */
+static int open_process(int pid) {
+  g_autofree char *path = g_strdup_printf("/proc/%d", pid);
+  return open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+}
+
+/* Returns 0 if the process has gone. The file `stat` is avoided, because reading it waits for a process
+ * that is closing files in execve(2). */
+static int parent_of(int process) {
+  static const char label[] = "\nPPid:";
+  char text[512] = "";
+  g_auto(CliFd) fd = openat(process, "status", O_RDONLY | O_CLOEXEC);
+  const char *line = fd >= 0 && read(fd, text, sizeof text - 1) > 0 ? strstr(text, label) : NULL;
+  return line != NULL ? atoi(line + strlen(label)) : 0;
+}
+
+static GArray *list_processes(void) {
+  GArray *all = g_array_new(FALSE, FALSE, sizeof(Process));
+  g_autoptr(GDir) dir = g_dir_open("/proc", 0, NULL);
+  for (const char *name; dir != NULL && (name = g_dir_read_name(dir)) != NULL;) {
+    g_auto(CliFd) fd = g_ascii_isdigit(*name) ? open_process(atoi(name)) : -1;
+    if (fd >= 0)
+      g_array_append_vals(all, &(Process){atoi(name), parent_of(fd)}, 1);
+  }
+  return all;
+}
+
+void lock_signal_descendants(int number) {
+  /* This differs from getpid() if /proc belongs to an outer PID namespace. */
+  g_autofree char *self = g_file_read_link("/proc/self", NULL);
+  if (self == NULL)
+    return;
+  g_autoptr(GArray) all = list_processes();
+  g_autoptr(GHashTable) tree = g_hash_table_new(NULL, NULL);
+  g_hash_table_add(tree, GINT_TO_POINTER(atoi(self)));
+  for (guint known = 0; known < g_hash_table_size(tree);) {
+    known = g_hash_table_size(tree);
+    for (guint i = 0; i < all->len; i++) {
+      const Process *process = &g_array_index(all, Process, i);
+      if (!g_hash_table_contains(tree, GINT_TO_POINTER(process->parent)) ||
+          !g_hash_table_add(tree, GINT_TO_POINTER(process->pid)))
+        continue;
+      /* The ID may have passed to an unrelated process since it was listed. */
+      g_auto(CliFd) fd = open_process(process->pid);
+      if (fd >= 0 && g_hash_table_contains(tree, GINT_TO_POINTER(parent_of(fd))))
+        syscall(SYS_pidfd_send_signal, fd, number, NULL, 0);
+    }
+  }
+}

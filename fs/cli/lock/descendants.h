@@ -1,0 +1,7 @@
+/* descendants.h - signals all descendants of this process. */
+#pragma once
+
+/* Sends the signal `number` to every descendant that this process may signal. A process that is created
+ * meanwhile may be missed, so repeat the call until no child is left. The caller must be a subreaper (see
+ * prctl(2)), or else orphans escape. Reads only /proc, never waits for a process, and reports no errors. */
+void lock_signal_descendants(int number);

@@ -1,0 +1,37 @@
+/* guard.h - runs a command, and stops it with all its descendants by a deadline.
+ *
+ * Any call to a mount can block, so the time is kept by a separate process, the guard, which never makes
+ * one. It is the child of the calling process, the supervisor, and the parent of the command. If either
+ * of the two is killed, the other one stops the command. The guard inherits all descriptors and closes
+ * none of the mount, so the supervisor's locks last until the command has been stopped.
+ *
+ * To stop the command, the guard sends SIGTERM to all its descendants, and SIGKILL after a grace period
+ * or at the deadline, whichever comes first. It does the same to those that outlive the command.
+ *
+ * Threading: call lock_guard_start while the process has one thread, and lock_guard_wait from that
+ * thread. Any thread may call the other functions, which do not block.
+ */
+#pragma once
+
+#include <glib.h>
+
+#define LOCK_NEVER G_MAXINT64 /* A deadline that does not pass. */
+
+typedef struct LockGuard LockGuard;
+
+/* Returns the time in milliseconds by the clock of the deadlines, which also runs during a suspend. */
+gint64 lock_now_ms(void);
+
+/* Starts `command`, and blocks the signals that are passed on to it. The result is valid until the process
+ * exits. On failure, returns NULL and sets errno. */
+LockGuard *lock_guard_start(char **command, gint64 deadline_ms, gint64 grace_ms);
+
+/* Moves the deadline, unless the guard has begun to stop the command. */
+void lock_guard_extend(LockGuard *guard, gint64 deadline_ms);
+
+/* Has the command stopped now. `reason` must be a string literal. */
+void lock_guard_stop(LockGuard *guard, const char *reason);
+
+/* Passes signals on until the command and all its descendants have ended, and then unblocks them. Returns
+ * the reason why the command was stopped, or else returns NULL and stores its wait status. */
+const char *lock_guard_wait(LockGuard *guard, int *out_status);

@@ -1,0 +1,303 @@
+/* lock.c - the `quorumfs lock` command, which runs another command while it holds an exclusive flock(2),
+ * and stops that command before the next holder starts its own.
+ *
+ * A lock can end without its holder's consent in two ways:
+ * - The host's etcd lease expires. The time is known in advance, and the guard (guard.h) stops the
+ *   command before it.
+ * - The lock vanishes at once, because the daemon ends or the lease is revoked. The holder notices only
+ *   afterwards. It therefore marks the file while it runs, and a successor that finds the mark waits.
+ *
+ * The mount is reached only through descriptors, because its path may later lead to another daemon or
+ * to the bare mount point. The steps and checks return 0 or an errno value.
+ */
+#include "cluster/units.h"
+#include "fs/cli/child.h"
+#include "fs/cli/cli.h"
+#include "fs/cli/lock/guard.h"
+#include "fs/control/control.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/time.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+enum { LOCK_NOT_OBTAINED = 123, LOCK_LOST = 124 };
+
+#define HOLDER_MARK "user.lock-holder"
+#define WAIT_RANGE (&(const QfsRange){QFS_UNIT_MILLISECONDS, 0, 365 * G_TIME_SPAN_DAY / 1000})
+#define SESSION_POLL_MS 250
+#define NAME_POLL_MS 1000
+#define GRACE_MAX_MS 2000
+#define GRACES_PER_LEASE 5
+/* The wait for a holder that left its mark. It must suffice for the holders of all other versions too. */
+#define TAKEOVER_MS 3000
+G_STATIC_ASSERT(SESSION_POLL_MS + GRACE_MAX_MS < TAKEOVER_MS);
+
+/* The daemon's etcd session. The embedded engine counts as one session that never ends. */
+typedef struct {
+  gint64 number;
+  gint64 until_ms; /* The lease does not expire before this time. */
+  gint64 grace_ms;
+} Session;
+
+typedef struct {
+  CliPath *path;
+  int fd;
+  Session session; /* The session in which the lock was taken. */
+  char fence[32];
+  LockGuard *guard;
+} Lock;
+
+static void sleep_ms(gulong ms) {
+  g_usleep(ms * 1000);
+}
+
+static int read_session(const Lock *lock, Session *out) {
+  const gint64 asked_ms = lock_now_ms(); /* A late answer must not extend the lease. */
+  g_auto(CliFd) fd = cli_open_control(lock->path->store, QFS_PUBLIC_PREFIX "status.json", O_RDONLY);
+  g_autoptr(GString) text = g_string_new(NULL);
+  char piece[16384];
+  gssize got = -1;
+  while (fd >= 0 && (got = read(fd, piece, sizeof piece)) > 0)
+    g_string_append_len(text, piece, got);
+  if (got < 0)
+    return errno;
+  g_autoptr(JsonParser) parser = json_parser_new();
+  JsonObject *status = cli_parse_status(text->str, parser, NULL);
+  if (status == NULL)
+    return EPROTO;
+  *out = (Session){.until_ms = LOCK_NEVER, .grace_ms = GRACE_MAX_MS};
+  if (json_object_has_member(status, "lease_left_ms")) {
+    const gint64 left_ms = cli_number(status, "lease_left_ms");
+    /* A daemon of version 0.9 does not report the length of its lease. */
+    const gint64 lease_ms = json_object_get_int_member_with_default(status, "lease_ms", left_ms);
+    *out = (Session){.number = cli_number(status, "sessions"),
+                     .until_ms = asked_ms + left_ms,
+                     .grace_ms = MIN(GRACE_MAX_MS, lease_ms / GRACES_PER_LEASE)};
+  }
+  return 0;
+}
+
+/* Fails with EHOSTDOWN unless the lock's session lasts for more than `margin_ms`. */
+static int check_session(const Lock *lock, gint64 margin_ms, Session *out) {
+  const int error = read_session(lock, out);
+  if (error != 0)
+    return error;
+  return out->number == lock->session.number && out->until_ms - lock_now_ms() > margin_ms
+             ? 0
+             : EHOSTDOWN;
+}
+
+/* Fails with ESTALE if the path no longer names the open file. */
+static int check_name(const Lock *lock) {
+  g_auto(CliFd) fd = cli_open_below(lock->path->store->root, lock->path->key, O_PATH);
+  struct stat named, held;
+  if (fd < 0 || fstat(fd, &named) != 0 || fstat(lock->fd, &held) != 0)
+    return errno == ENOENT || errno == ENOTDIR || errno == ELOOP ? ESTALE : errno;
+  return named.st_ino == held.st_ino ? 0 : ESTALE;
+}
+
+/* ---- Taking the lock ---- */
+
+/* The command inherits the descriptor. Fails with EINVAL for a special file, whose locks would not reach
+ * other hosts. */
+static int open_file(Lock *lock) {
+  g_autofree char *parent = g_path_get_dirname(lock->path->key),
+                  *name = g_path_get_basename(lock->path->key);
+  g_auto(CliFd) dir = cli_open_below(lock->path->store->root, parent, O_PATH | O_DIRECTORY);
+  if (dir < 0)
+    return errno;
+  lock->fd = openat(dir, name, O_RDONLY | O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_NOCTTY, 0666);
+  struct stat st;
+  if (lock->fd < 0 || fstat(lock->fd, &st) != 0)
+    return errno;
+  if (!S_ISREG(st.st_mode))
+    return EINVAL;
+  /* A standby must not find out only at a failover that it cannot set the mark. */
+  return faccessat(lock->fd, "", W_OK, AT_EMPTY_PATH | AT_EACCESS) == 0 ? 0 : errno;
+}
+
+static void interrupt(int number G_GNUC_UNUSED) {}
+
+/* Fails with EWOULDBLOCK if another process still holds the lock at `until_ms`. */
+static int flock_until(int fd, gint64 until_ms) {
+  const gint64 left_ms = until_ms - lock_now_ms();
+  if (until_ms == LOCK_NEVER || left_ms <= 0)
+    return flock(fd, left_ms > 0 ? LOCK_EX : LOCK_EX | LOCK_NB) == 0 ? 0 : errno;
+  /* The timer repeats, because its first signal may come before the call. */
+  const struct itimerval timer = {.it_value = {left_ms / 1000, left_ms % 1000 * 1000},
+                                  .it_interval = {.tv_usec = 100000}};
+  struct sigaction previous;
+  sigaction(SIGALRM, &(struct sigaction){.sa_handler = interrupt}, &previous);
+  setitimer(ITIMER_REAL, &timer, NULL);
+  const int error = flock(fd, LOCK_EX) == 0 ? 0 : errno;
+  setitimer(ITIMER_REAL, &(struct itimerval){0}, NULL);
+  sigaction(SIGALRM, &previous, NULL);
+  return error == EINTR ? EWOULDBLOCK : error;
+}
+
+/* Waits for a previous holder that may still be stopping, and then marks the file. The timestamp of that
+ * change is the fencing token. */
+static int mark_file(Lock *lock) {
+  if (fgetxattr(lock->fd, HOLDER_MARK, NULL, 0) >= 0)
+    sleep_ms(TAKEOVER_MS);
+  else if (errno != ENODATA)
+    return errno;
+  g_autofree char *holder = g_strdup_printf("%s %d", g_get_host_name(), getpid());
+  if (fsetxattr(lock->fd, HOLDER_MARK, holder, strlen(holder), 0) != 0)
+    return errno;
+  /* A power failure must not undo the change, or the next token could be lower. */
+  if (fsync(lock->fd) != 0)
+    return errno;
+  const gssize len =
+      fgetxattr(lock->fd, "user.quorumfs.timestamp", lock->fence, sizeof lock->fence - 1);
+  if (len < 0)
+    return errno == ENODATA ? ESTALE : errno; /* A removed file has no timestamp. */
+  lock->fence[len] = '\0';
+  return 0;
+}
+
+static int try_to_acquire(Lock *lock, gint64 until_ms) {
+  Session current = {0};
+  int error;
+  if ((error = open_file(lock)) != 0 || (error = read_session(lock, &lock->session)) != 0 ||
+      (error = flock_until(lock->fd, until_ms)) != 0 || (error = mark_file(lock)) != 0 ||
+      (error = check_name(lock)) != 0 ||
+      (error = check_session(lock, 2 * lock->session.grace_ms, &current)) != 0)
+    return error;
+  lock->session = current;
+  return 0;
+}
+
+static gboolean is_temporary(int error) {
+  return error == EWOULDBLOCK || error == EINTR || error == EHOSTDOWN || error == ETIMEDOUT ||
+         error == ESTALE;
+}
+
+static int acquire(Lock *lock, gint64 until_ms) {
+  int error;
+  while ((error = try_to_acquire(lock, until_ms)) != 0) {
+    if (lock->fd >= 0)
+      close(g_steal_fd(&lock->fd));
+    if (!is_temporary(error) || lock_now_ms() >= until_ms)
+      break;
+    sleep_ms(SESSION_POLL_MS);
+  }
+  return error;
+}
+
+/* ---- Holding the lock ---- */
+
+static gpointer watch_session(gpointer data) {
+  const Lock *lock = data;
+  int error;
+  do {
+    sleep_ms(SESSION_POLL_MS);
+    Session current = {0};
+    if ((error = check_session(lock, 0, &current)) == 0)
+      lock_guard_extend(lock->guard, current.until_ms);
+  } while (error != EHOSTDOWN && error != ENOTCONN && error != ECONNABORTED);
+  lock_guard_stop(lock->guard,
+                  error == EHOSTDOWN ? "the etcd session has ended" : "the daemon has ended");
+  return NULL;
+}
+
+/* This has its own thread because a lookup, unlike the status, waits while the store is unavailable. */
+static gpointer watch_name(gpointer data) {
+  const Lock *lock = data;
+  do
+    sleep_ms(NAME_POLL_MS);
+  while (check_name(lock) != ESTALE);
+  lock_guard_stop(lock->guard, "the file was removed or replaced");
+  return NULL;
+}
+
+/* If the session is uncertain, the mark may already be that of a successor, and must stay. */
+static void release(const Lock *lock) {
+  Session current = {0};
+  if (check_session(lock, lock->session.grace_ms, &current) != 0)
+    return;
+  fremovexattr(lock->fd, HOLDER_MARK);
+  flock(lock->fd, LOCK_UN);
+}
+
+static int supervise(Lock *lock, const char *file, char **command) {
+  g_setenv("QUORUMFS_FENCE", lock->fence, TRUE);
+  lock->guard = lock_guard_start(command, lock->session.until_ms, lock->session.grace_ms);
+  if (lock->guard == NULL) {
+    cli_error("lock: cannot start %s: %s", command[0], g_strerror(errno));
+    release(lock);
+    return CLI_CHILD_NOT_STARTED;
+  }
+  g_thread_unref(g_thread_new("lock-session", watch_session, lock));
+  g_thread_unref(g_thread_new("lock-name", watch_name, lock));
+  int status;
+  const char *loss = lock_guard_wait(lock->guard, &status);
+  if (loss != NULL)
+    cli_error("lock: %s: the lock was lost and the command was stopped, because %s", file, loss);
+  release(lock);
+  return loss != NULL ? LOCK_LOST : cli_child_end_like(status);
+}
+
+static int run_locked(const char *file, char **command, gint64 until_ms) {
+  static Lock lock = {.fd = -1}; /* The threads use it until the process exits. */
+  lock.path = cli_find_key(file, CLI_PATH_FOLLOW | CLI_PATH_CHANGES);
+  if (lock.path == NULL || cli_is_reserved(file, lock.path->key))
+    return CLI_CHILD_NOT_STARTED;
+  const int error = g_str_has_suffix(file, "/") ? EINVAL : acquire(&lock, until_ms);
+  if (error == 0)
+    return supervise(&lock, file, command);
+  if (error == EINVAL || error == EISDIR)
+    cli_error("lock: %s: not a regular file", file);
+  else if (error != EWOULDBLOCK && error != ESTALE) /* Losing a race is not an error. */
+    cli_error("lock: %s: %s", file, g_strerror(error));
+  return is_temporary(error) ? LOCK_NOT_OBTAINED : CLI_CHILD_NOT_STARTED;
+}
+
+int cli_lock(int argc, char **argv) {
+  g_autofree char *wait = NULL;
+  const GOptionEntry entries[] = {
+      {"wait", 0, 0, G_OPTION_ARG_FILENAME, &wait,
+       "give up after DURATION, such as 30s; 0 tries once", "DURATION"},
+      {NULL, 0, 0, 0, NULL, NULL, NULL},
+  };
+  static const CliUsage usage = {
+      .arguments = "FILE COMMAND [ARGUMENT...]",
+      .summary = "Wait for an exclusive lock on FILE, and run COMMAND. If the lock is lost, stop\n"
+                 "COMMAND and all its descendants before the next holder starts, on any host.",
+      .description =
+          "FILE is created if necessary. Do not remove or replace it while it is in use.\n"
+          "$QUORUMFS_FENCE is set to a number that rises with each holder.\n"
+          "\n"
+          "The exit status is that of COMMAND, or:\n"
+          "  123    the lock was not obtained within --wait\n"
+          "  124    the lock was lost, and COMMAND was stopped\n"
+          "  125    FILE cannot be locked, or usage error\n"
+          "  126    COMMAND could not be executed\n"
+          "  127    COMMAND was not found\n"
+          "  128+N  COMMAND was killed by signal N",
+      .min = 2,
+      .max = G_MAXINT,
+      .runs_command = TRUE,
+  };
+  int status = CLI_USAGE;
+  g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
+  if (arguments == NULL)
+    return status == CLI_OK ? CLI_OK : CLI_CHILD_NOT_STARTED;
+  guint64 wait_ms = 0;
+  if (wait != NULL && !qfs_range_parse(WAIT_RANGE, wait, &wait_ms)) {
+    g_autofree char *expected = qfs_range_describe(WAIT_RANGE);
+    cli_fail(CLI_CODE_USAGE, "lock: invalid --wait '%s': expected %s", wait, expected);
+    return CLI_CHILD_NOT_STARTED;
+  }
+  char **command = arguments + (strcmp(arguments[1], "--") == 0 ? 2 : 1);
+  if (*command == NULL || **command == '-') {
+    cli_fail(CLI_CODE_USAGE, "lock: expected COMMAND after FILE; put options before FILE");
+    return CLI_CHILD_NOT_STARTED;
+  }
+  return run_locked(arguments[0], command,
+                    wait != NULL ? lock_now_ms() + (gint64)wait_ms : LOCK_NEVER);
+}

@@ -1,0 +1,1 @@
+program_sources += files('descendants.c', 'guard.c', 'lock.c')

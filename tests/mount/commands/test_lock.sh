@@ -1,0 +1,78 @@
+#!/usr/bin/env bash
+# Goal: `quorumfs lock` stands in for its command, and stops it with all its descendants when the lock or one of its own processes is lost.
+# shellcheck disable=SC2016
+. "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/lib/lock.sh"
+request_timeout_ms=30000
+mount_store || exit 1
+lock() { "$QUORUMFS" lock "$@"; }
+
+# ---- arguments and exit statuses ----
+is "$(echo in | lock "$mnt/k" sh -c 'cat; echo "$@"; exit 7' sh --wait -- x; echo $?)" $'in\n--wait -- x\n7' \
+  "the command gets its input and arguments, and its status is kept"
+is "$(getfattr -d "$mnt/k" 2>&1)" "" "the file stays, without a mark that would delay the next holder"
+is "$(lock "$mnt/k" -- sh -c 'kill $$'; echo $?)" 143 "a command's death by a signal is passed on"
+fails_with 127 "cannot run" "a missing command is reported" lock "$mnt/k" "$work/missing"
+fails_with 126 "cannot run" "a command that is not executable is reported" lock "$mnt/k" "$mnt/k"
+fails_with 125 "missing argument COMMAND" "a command is required" lock "$mnt/k"
+fails_with 125 "invalid --wait" "a duration needs a unit" lock --wait 5 "$mnt/k" true
+fails_with 125 "put options before FILE" "an option is not taken for the command" lock "$mnt/k" --wait 0 true
+fails_with 125 "not in a mounted" "a file outside a store is refused" lock "$work/k" true
+fails_with 125 "reserved" "a control file is refused" lock "$mnt/.quorumfs/status" true
+fails_with 125 "No such file" "a missing directory is reported" lock "$mnt/no/k" true
+mkdir "$mnt/directory" && mkfifo "$mnt/fifo"
+for name in directory fifo new/; do
+  fails_with 125 "not a regular file" "$name is refused" lock "$mnt/$name" true
+done
+for wait in 0 200ms; do
+  is "$(flock "$mnt/k" "$QUORUMFS" lock --wait $wait "$mnt/k" echo ran 2>&1; echo $?)" 123 "--wait $wait gives up silently"
+done
+is "$(lock "$mnt/k" flock -n -E 9 "$mnt/k" true; echo $?)" 9 "flock(1) is excluded"
+passes "neither a write to the file nor the end of --wait stops the command" \
+  lock --wait 500ms "$mnt/k" sh -c 'echo me >"$0"; sleep 1.5' "$mnt/k"
+contend "$mnt"{,,,}{,,,,}
+
+for signal in TERM HUP INT; do
+  "$QUORUMFS" lock "$mnt/k" sh -c 'trap "exit 5" $0; setsid sleep 600 & echo $! >"$1"; wait' $signal "$work/$signal" &
+  within 60 test -s "$work/$signal"
+  kill -$signal $!
+  within 60 dead $! && reap $!
+  is $? 5 "SIG$signal is passed to the command"
+  passes "the process that it left behind has ended" is_gone "$(cat "$work/$signal")"
+done
+
+setfattr -n user.lock-holder -v "elsewhere 1" "$mnt/k"
+started=$(now_ms)
+passes "a holder that did not release gets three seconds to stop" test "$(lock --wait 0 "$mnt/k" date +%s%3N)" -ge $((started + 3000))
+
+# ---- losses ----
+for change in 'rm "$0"' 'mv "$0" "$0.old"' '"$1" put -q "$0" new'; do
+  fails_with 124 "removed or replaced" "the command is stopped after $change" lock "$mnt/k" sh -c "$change; exec sleep 60" "$mnt/k" "$QUORUMFS"
+done
+
+start_candidate "$mnt"
+takes_over "the first candidate runs"
+is "$(getfattr --absolute-names --only-values -n user.lock-holder "$mnt/leader")" "$(uname -n) $holder" "the file names its holder"
+start_candidate "$mnt"
+kill -KILL "$(pgrep -P "$holder")"
+takes_over "a holder is replaced when its guard is killed"
+no_overlap
+reports_loss "$previous" "guard process was killed"
+
+start_candidate "$mnt"
+kill -KILL -- "-$holder" && reap "$holder"
+takes_over "a holder is replaced when its process group is killed"
+no_overlap
+
+kill_daemon
+mount_store || exit 1
+start_candidate "$mnt"
+takes_over "a holder is replaced when the daemon is killed and started again"
+! is_timed || no_overlap # A stall of one second would use up the margin.
+reports_loss "$previous" "daemon has ended"
+unmount_store
+reports_loss "$holder" "daemon has ended"
+
+mount_store ro || exit 1
+fails_with 125 "Read-only" "a read-only mount is refused" lock "$mnt/k" true
+finish
