@@ -33,6 +33,8 @@ void history_reply_entry(QfsCall *call, guint64 snapshot, const QfsRecord *recor
 gboolean history_file_of(fuse_req_t req, fuse_ino_t ino, HistoryFile *out);
 /* Returns the number of the file that has the node ID `ino` in `snapshot`, or 0 if there can be none. */
 guint64 history_number_in(guint64 snapshot, fuse_ino_t ino);
+/* Returns the st_ino for a FUSE inode number, or for the hash of a version. */
+guint64 history_reported_ino(guint64 ino);
 /* Fills in the stat attributes of a file in a snapshot. */
 void history_stat(const QfsFs *fs, guint64 snapshot, const QfsRecord *record, struct stat *out);
 /* Handles the FUSE getattr request for a snapshot inode. */

@@ -1,10 +1,10 @@
 /* inodes.c - the table of snapshot inodes that the kernel knows, and their attributes.
  *
- * Inode numbers are 63-bit hashes with the top bit set, so they never collide with those of live
- * files.
+ * FUSE inode numbers have the top bit set, and st_ino lies between 2^52 and 2^53, so neither collides
+ * with that of a live file. JavaScript could not tell higher values of st_ino apart.
  * - The FUSE inode number is a hash of the snapshot plus the file's number, so hard links to one
  *   file share it, and a file handle leads back to the number.
- * - A directory's st_ino equals its FUSE inode number and therefore differs between snapshots.
+ * - A directory's st_ino comes from its FUSE inode number and therefore differs between snapshots.
  *   Otherwise `diff -r` would skip the directory as unchanged.
  * - The st_ino of any other file is a hash of the file's number and the operation that created
  *   its version (`birth`). It stays the same across snapshots while the file is unchanged, so
@@ -21,6 +21,7 @@
 
 #define CACHE_TIMEOUT_S (24 * 3600.0)
 #define NUMBER_LIMIT (G_GUINT64_CONSTANT(1) << 44) /* No store allocates this many numbers. */
+#define FIRST_REPORTED_INO (G_GUINT64_CONSTANT(1) << 52)
 #define NS_PER_S G_GINT64_CONSTANT(1000000000)
 
 typedef struct {
@@ -64,6 +65,10 @@ static fuse_ino_t node_id(guint64 snapshot, guint64 number) {
   return (number_of(snapshot, 0) + number) | QFS_HISTORY_INO;
 }
 
+guint64 history_reported_ino(guint64 ino) {
+  return FIRST_REPORTED_INO + ino % FIRST_REPORTED_INO;
+}
+
 guint64 history_number_in(guint64 snapshot, fuse_ino_t ino) {
   const guint64 distance = ino - node_id(snapshot, 0);
   const guint64 number = MIN(distance & ~QFS_HISTORY_INO, ~distance & ~QFS_HISTORY_INO);
@@ -83,9 +88,10 @@ void history_stat(const QfsFs *fs, guint64 snapshot, const QfsRecord *record, st
                       : record->kind == QFS_KIND_VALUE   ? S_IFREG
                       : record->kind == QFS_KIND_SYMLINK ? S_IFLNK
                                                          : attr->mode & S_IFMT;
+  const guint64 stored = type == S_IFREG ? qfs_record_stored(record) : attr->size;
   *out = (struct stat){
-      .st_ino = is_directory ? node_id(snapshot, record->number)
-                             : number_of(record->birth, record->number),
+      .st_ino = history_reported_ino(is_directory ? node_id(snapshot, record->number)
+                                                  : number_of(record->birth, record->number)),
       .st_mode = type | (attr->mode & 07777),
       .st_nlink = MAX(attr->nlink, 1),
       .st_uid = attr->uid,
@@ -93,7 +99,7 @@ void history_stat(const QfsFs *fs, guint64 snapshot, const QfsRecord *record, st
       .st_rdev = record->kind == QFS_KIND_SPECIAL ? attr->rdev : 0,
       .st_size = (off_t)attr->size,
       .st_blksize = QFS_BLOCK_SIZE,
-      .st_blocks = type == S_IFREG ? (blkcnt_t)((qfs_record_stored(record) + 511) / 512) : 0,
+      .st_blocks = is_directory ? 0 : (blkcnt_t)((stored + 511) / 512),
       .st_atim = time_of(attr->mtime_ns),
       .st_mtim = time_of(attr->mtime_ns),
       .st_ctim = time_of(attr->ctime_ns)};
@@ -104,7 +110,7 @@ void history_stat(const QfsFs *fs, guint64 snapshot, const QfsRecord *record, st
  * a snapshot. */
 static void top_stat(const QfsFs *fs, fuse_ino_t ino, struct stat *out) {
   const struct timespec mounted = time_of(fs->mounted_ns);
-  *out = (struct stat){.st_ino = ino,
+  *out = (struct stat){.st_ino = history_reported_ino(ino),
                        .st_mode = S_IFDIR | (ino == HISTORY_AT_INO ? 0500 : 0700),
                        .st_nlink = 1,
                        .st_uid = geteuid(),

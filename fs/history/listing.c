@@ -127,7 +127,8 @@ typedef struct {
 static gboolean add_entry(Reply *answer, const Listing *listing, const char *name,
                           const QfsRecord *record, guint64 cookie) {
   const QfsCall *call = &answer->op->call;
-  struct fuse_entry_param entry = {.attr = {.st_ino = listing->ino, .st_mode = S_IFDIR}};
+  struct fuse_entry_param entry = {
+      .attr = {.st_ino = history_reported_ino(listing->ino), .st_mode = S_IFDIR}};
   const gsize size = answer->op->plus ? fuse_add_direntry_plus(call->req, NULL, 0, name, &entry, 0)
                                       : fuse_add_direntry(call->req, NULL, 0, name, &entry.attr, 0);
   if (answer->used + size > answer->op->size)

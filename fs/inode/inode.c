@@ -329,10 +329,10 @@ QfsInode *qfs_inode_of_record_locked(QfsFs *fs, QfsRecord *record, QfsKnown know
 
 QfsInode *qfs_inode_new_control_locked(QfsFs *fs, const char *key, mode_t mode) {
   QfsInode *inode = g_hash_table_lookup(fs->by_key, key);
-  /* The kernel locks an inode during a write, which the writer can prolong at will, and a put can
-   * wait long for space in etcd. Each lookup of `rpc` or `public-rpc` therefore gets its own inode,
-   * so that such a write blocks no other command. */
-  if (inode != NULL && g_str_has_suffix(key, "rpc")) {
+  /* Each lookup of a file gets its own inode. Each open has its own text, which needs its own size and
+   * page cache. Also, the kernel locks an inode during a write, and a write to `rpc` may take long.
+   * Only the events keep their inode, because `tail -F` and `quorumfs umount` recognise them by it. */
+  if (inode != NULL && S_ISREG(mode) && !g_str_has_suffix(key, "events")) {
     g_hash_table_remove(fs->by_key, inode->key);
     inode->named = FALSE;
   } else if (inode != NULL) {
@@ -719,6 +719,7 @@ static void fill_control(QfsFs *fs, const QfsInode *inode, struct stat *st) {
   st->st_mode = fs->hooks->control_mode(fs->control, *path == '/' ? path + 1 : path);
   if (st->st_mode == 0)
     st->st_mode = inode->mode;
+  st->st_nlink = 1; /* Even if a later lookup has taken the name. */
   st->st_uid = fs->uid;
   st->st_gid = fs->gid;
   st->st_size = (off_t)fs->hooks->control_size(fs->control, *path == '/' ? path + 1 : path);

@@ -70,10 +70,11 @@ struct QfsHandle {
    * kernel may still reset its cached size to 0. */
   gboolean is_opening;
   QfsControlFile *control; /* The open control file, which the handle owns; constant. */
-  /* For a control file with a text: its length, rounded up to whole pages; constant. */
+  /* For a control file with a text: the size that the kernel is told (fs/ops/control.c). */
   gsize text_size;
-  guint refs; /* Number of references from the kernel and from calls. */
-  GList link; /* Link in inode->handles until the handle is closed. */
+  gboolean caches_text; /* No other text has been open in this inode since the handle was opened. */
+  guint refs;           /* Number of references from the kernel and from calls. */
+  GList link;           /* Link in inode->handles until the handle is closed. */
 
   QfsWriterState writer; /* Changed only by qfs_handle_set_writer_locked. */
   /* The error of a truncation that failed when the hold expired. fsync reports it for as long as

@@ -67,13 +67,34 @@ gboolean qfs_call_find_groups(const QfsCall *call, QfsCaller *caller) {
   return count == 0;
 }
 
+/* A text usually has an inode to itself, with its exact size, and can be mapped. Opens through
+ * /proc/PID/fd or a bind mount of the file share one. As in sysfs, the size is then a whole number of
+ * pages, on which wc(1) and tail(1) do not rely, and no text may enter the page cache. */
+static void set_text_size_locked(QfsHandle *handle, const QfsInode *inode) {
+  const gsize page = (gsize)sysconf(_SC_PAGESIZE);
+  handle->text_size = qfs_control_text_length(handle->control);
+  handle->caches_text = handle->text_size > 0;
+  for (GList *l = inode->handles.head; inode->handles.length > 1 && l != NULL; l = l->next) {
+    QfsHandle *sharer = l->data;
+    sharer->text_size = (sharer->text_size + page - 1) / page * page;
+    sharer->caches_text = FALSE;
+  }
+}
+
+static gboolean may_fill_page_cache(const QfsCall *call) {
+  qfs_fs_lock(call->fs);
+  const gboolean may_fill = call->inode->replica || call->handle->caches_text;
+  qfs_fs_unlock(call->fs);
+  return may_fill;
+}
+
 /* sendfile(2) and splice(2) stop at the kernel's size without asking the daemon, so with size 0
- * they would copy nothing and succeed. While a text is open, its file therefore has a size. As in
- * sysfs, that is a whole number of pages, on which wc(1) and tail(1) do not rely. */
+ * they would copy nothing and succeed. Storing the text's final newline sets the size. */
 static void reply_open_with_size(gpointer data) {
   QfsCall *call = data;
   QfsHandle *handle = qfs_handle_of(&((QfsOpenCall *)call)->fi);
-  qfs_notify_store(call->fs->notify, call->inode->ino, handle->text_size - 1, 0);
+  qfs_notify_store(call->fs->notify, call->inode->ino, qfs_control_text_length(handle->control) - 1,
+                   '\n');
   qfs_reply_open(call);
 }
 
@@ -93,17 +114,17 @@ void qfs_control_open_call(QfsCall *call) {
     qfs_call_reply_errno(call, error);
     return;
   }
-  const gsize page = (gsize)sysconf(_SC_PAGESIZE);
   qfs_fs_lock(fs);
   QfsHandle *handle = qfs_handle_new_locked(fs, call->inode, QFS_HANDLE_CONTROL, op->fi.flags);
   handle->control = file;
   if ((op->fi.flags & O_ACCMODE) != O_WRONLY)
-    handle->text_size = (qfs_control_text_length(file) + page - 1) / page * page;
+    set_text_size_locked(handle, call->inode);
+  const gboolean has_text = handle->text_size > 0;
   qfs_fs_unlock(fs);
   op->fi.direct_io = 1;
   op->fi.nonseekable = qfs_control_is_stream(file);
   op->fi.fh = (guint64)(gsize)handle;
-  if (handle->text_size == 0)
+  if (!has_text)
     qfs_reply_open(call);
   else
     qfs_notify_after_pages(fs->notify, call->inode->ino, reply_open_with_size, call);
@@ -135,9 +156,8 @@ void qfs_control_read_call(fuse_req_t req, size_t size, off_t offset, struct fus
   QfsCall *call = qfs_call_new_on_handle(req, NULL, fi, sizeof(QfsControlRead));
   qfs_io_call_init((QfsIoCall *)call, fi, (guint64)offset, size);
   call->end = end_read;
-  if (((QfsIoCall *)call)->is_cached && !call->inode->replica)
-    /* Each descriptor has its own contents, so they must not enter the shared page cache. After
-     * this error, a caller of sendfile(2) falls back to read(2). */
+  if (((QfsIoCall *)call)->is_cached && !may_fill_page_cache(call))
+    /* After this error, a caller of sendfile(2) falls back to read(2). */
     qfs_call_reply_errno(call, EINVAL);
   else if (qfs_rpc_read_call(call) == QFS_PROCEED && qfs_copy_read_call(call) == QFS_PROCEED)
     qfs_control_read_now(call);

@@ -1,4 +1,4 @@
-"""trusted_attributes.py MOUNTPOINT: checks st_blocks of mapped files, and sendfile(2) of control files."""
+"""trusted_attributes.py MOUNTPOINT: checks st_blocks of mapped files, and sendfile(2) and mmap(2) of control files."""
 import errno
 import json
 import mmap
@@ -52,6 +52,17 @@ def control_files():
         check("wc and tail do not rely on the size of an open control file",
               [subprocess.check_output(f"{tool} <.quorumfs/config", shell=True) for tool in ("wc -c", "tail -c 9", "tail -n 1")],
               [b"%d\n" % len(text), text[-9:], text.splitlines(True)[-1]])
+    for name in ("status", "status.json", "metrics", "config"):
+        with open(f".quorumfs/{name}", "rb") as first, open(f".quorumfs/{name}", "rb") as second:
+            check(f"each open of {name} maps its own text",
+                  [mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ)[:] for file in (first, second)], [first.read(), second.read()])
+    with open(".quorumfs/metrics", "rb") as first, tempfile.TemporaryDirectory() as out:
+        old = mmap.mmap(first.fileno(), 0, prot=mmap.PROT_READ)[:]
+        os.mkdir("counted")
+        shutil.copyfile(f"/proc/self/fd/{first.fileno()}", f"{out}/copy")
+        with open(f"{out}/copy", "rb") as copy:
+            new = copy.read()
+        check("an open that shares the inode still gets a fresh text", (new != old, new[-1:], first.read()), (True, b"\n", old))
 
 
 os.chdir(sys.argv[1])

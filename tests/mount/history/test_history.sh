@@ -48,6 +48,9 @@ Only in first: symlink" "diff -r of two snapshots finds each change"
 
 # --- inode numbers ---
 number() { stat -c %i "$1"; }
+is "$(find "$snapshots" -printf '%i\n' | while read -r ino; do echo $((ino >> 52)); done | sort -u)" 1 \
+  "inode numbers in snapshots lie between 2^52 and 2^53, where a double is exact"
+is "$(find "$snapshots/first" -type l -printf '%b\n' | sort -u)" 1 "a symbolic link in a snapshot has a block, as in the live tree"
 is "$(number "$snapshots/first/unchanged")" "$(number "$snapshots/second/unchanged")" \
   "an unchanged file has the same inode number in two snapshots"
 is "$(stat -c %i "$mnt/short" "$snapshots"/*/short "$mnt/unchanged" "$snapshots/first/unchanged" | sort -u | wc -l)" 5 \
