@@ -15,6 +15,7 @@ program_sources += files(
   'output.c',
   'partition.c',
   'path.c',
+  'process_group.c',
   'probe.c',
   'progress.c',
   'put.c',

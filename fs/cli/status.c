@@ -1,4 +1,5 @@
 /* status.c - the `quorumfs status` command, which prints the health and state of a store. */
+#include "cluster/units.h"
 #include "fs/cli/cli.h"
 #include "fs/cli/wrap.h"
 #include "fs/control/status/format.h"
@@ -12,6 +13,10 @@
 /* Exit status when the store's health cannot be determined. The statuses 0 to 2 are the values
  * of ControlHealth, for use by monitoring. */
 #define HEALTH_UNKNOWN 3
+/* The result of a check that has printed nothing, because the caller waits for a healthy store. */
+#define NOT_YET (-1)
+#define WAIT_RANGE (&(const QfsRange){QFS_UNIT_MILLISECONDS, 0, 365 * G_TIME_SPAN_DAY / 1000})
+#define POLL_US (100 * G_TIME_SPAN_MILLISECOND)
 
 /* Returns the health that the status report `text` starts with, or HEALTH_UNKNOWN. */
 static int health_of(const char *text) {
@@ -74,11 +79,13 @@ static int fail_to_read(const GError *error) {
   return HEALTH_UNKNOWN;
 }
 
-static int show_text(const CliStore *store, gboolean verbose) {
+static int show_text(const CliStore *store, gboolean verbose, gboolean waits) {
   g_autoptr(GError) error = NULL;
   g_autofree char *report = cli_read_control(store, "status", &error);
   if (report == NULL)
     return fail_to_read(error);
+  if (waits && health_of(report) != CONTROL_HEALTHY)
+    return NOT_YET;
   g_autofree char *text = cli_local_times(report, STDOUT_FILENO),
                   *shown = verbose ? g_strdup(text) : summary_of(text);
   if (!print_text(shown))
@@ -91,17 +98,19 @@ static void copy_member(JsonObject *from, const char *name, JsonNode *value, gpo
   json_object_set_member(to, name, json_node_copy(value));
 }
 
-static int show_json(const CliStore *store) {
+static int show_json(const CliStore *store, gboolean waits) {
   g_autoptr(GError) error = NULL;
   g_autoptr(JsonParser) parser = json_parser_new();
   JsonObject *status = cli_read_status(store, parser, &error);
   if (status == NULL)
     return fail_to_read(error);
+  const char *code = json_object_get_string_member_with_default(status, "health", NULL);
+  if (waits && g_strcmp0(code, control_health_code(CONTROL_HEALTHY)) != 0)
+    return NOT_YET;
   g_autoptr(JsonObject) result = cli_json_result();
   json_object_foreach_member(status, copy_member, result);
   if (cli_show(result, NULL) != CLI_OK)
     return HEALTH_UNKNOWN;
-  const char *code = json_object_get_string_member_with_default(status, "health", NULL);
   for (ControlHealth health = CONTROL_HEALTHY; health <= CONTROL_CANNOT_WRITE; health++)
     if (g_strcmp0(code, control_health_code(health)) == 0)
       return (int)health;
@@ -135,11 +144,40 @@ static int show_starting(const char *line) {
   return is_shown ? (int)health : HEALTH_UNKNOWN;
 }
 
+/* Returns TRUE if `path` is in a mount whose daemon responds. */
+static gboolean is_served(const char *path) {
+  if (cli_probe(path) == CLI_PROBE_TIMEOUT)
+    return FALSE;
+  g_autofree char *resolved = qfs_mountpoint_resolve(path);
+  g_autoptr(QfsMount) mount = cli_mount_of(resolved);
+  return mount != NULL && cli_probe(mount->path) == CLI_PROBE_OK;
+}
+
+/* Checks the store once. *path is the argument or NULL, and becomes the path that is chosen. */
+static int check(char **path, gboolean verbose, gboolean waits) {
+  g_autofree char *starting = find_starting(*path);
+  if (starting != NULL)
+    return waits ? NOT_YET : show_starting(starting);
+  g_autofree char *given = *path;
+  *path = cli_choose_mount("status", given, CLI_READS);
+  if (*path != NULL && waits && !is_served(*path))
+    return NOT_YET;
+  if (*path == NULL || !cli_check_responsive("status", *path))
+    return HEALTH_UNKNOWN;
+  g_autoptr(CliStore) store = cli_find_store("status", *path, CLI_READS, NULL);
+  if (store == NULL)
+    return HEALTH_UNKNOWN;
+  return cli_run.json ? show_json(store, waits) : show_text(store, verbose, waits);
+}
+
 int cli_status(int argc, char **argv) {
+  g_autofree char *wait = NULL;
   gboolean verbose = FALSE;
   const GOptionEntry entries[] = {
       {"verbose", 'v', 0, G_OPTION_ARG_NONE, &verbose,
        "also show snapshots, statistics and the log command", NULL},
+      {"wait", 0, 0, G_OPTION_ARG_FILENAME, &wait, "wait up to DURATION until the store is healthy",
+       "DURATION"},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
   };
   static const CliUsage usage = {
@@ -160,14 +198,15 @@ int cli_status(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, entries, &status);
   if (arguments == NULL)
     return status == CLI_OK ? CLI_OK : HEALTH_UNKNOWN;
-  g_autofree char *starting = find_starting(arguments[0]);
-  if (starting != NULL)
-    return show_starting(starting);
-  g_autofree char *path = cli_choose_mount("status", arguments[0], CLI_READS);
-  if (path == NULL || !cli_check_responsive("status", path))
+  guint64 wait_ms = 0;
+  if (wait != NULL && !qfs_range_parse(WAIT_RANGE, wait, &wait_ms)) {
+    g_autofree char *expected = qfs_range_describe(WAIT_RANGE);
+    cli_fail(CLI_CODE_USAGE, "status: --wait %s: expected %s", wait, expected);
     return HEALTH_UNKNOWN;
-  g_autoptr(CliStore) store = cli_find_store("status", path, CLI_READS, NULL);
-  if (store == NULL)
-    return HEALTH_UNKNOWN;
-  return cli_run.json ? show_json(store) : show_text(store, verbose);
+  }
+  g_autofree char *path = g_strdup(arguments[0]);
+  const gint64 until_us = g_get_monotonic_time() + (gint64)wait_ms * 1000;
+  while ((status = check(&path, verbose, g_get_monotonic_time() < until_us)) == NOT_YET)
+    g_usleep(POLL_US);
+  return status;
 }

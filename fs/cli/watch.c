@@ -1,8 +1,9 @@
 /* watch.c - the `quorumfs watch` command, which reads .quorumfs/events (see events.h) and prints
- * changes as they are acknowledged, or runs a command for each. */
+ * changes as they are acknowledged, or runs a command for each, or for each burst. */
 #include "cluster/units.h"
 #include "fs/cli/cli.h"
 #include "fs/cli/debounce.h"
+#include "fs/cli/process_group.h"
 #include "fs/cli/watched_path.h"
 #include "fs/control/events.h"
 #include "fs/daemon/mount_users.h"
@@ -28,9 +29,12 @@ typedef struct {
   char *command;    /* Shell command to run for each change, or NULL to print the changes. */
   CliWatchedPath *path;
   gboolean has_switched; /* Set once an event may have changed where the path leads. */
-  CliDebounce *debounce; /* The pending events. It stays empty without --debounce. */
+  CliDebounce *debounce; /* The pending events. It stays empty without --debounce and --batch. */
   gboolean debounces;
-  gboolean resumes; /* Set by --since: lines start with their token, and a gap is an error. */
+  gboolean
+      batches; /* Set by --batch: all events merge into one that is pending under the key "". */
+  gboolean has_failed; /* The command has failed for the last batch. */
+  gboolean resumes;    /* Set by --since: lines start with their token, and a gap is an error. */
   QfsEventsPosition position;             /* The place after the last line taken. */
   guint64 left;                           /* Number of changes to report before exiting. */
   gsize unrelated_lines, unrelated_bytes; /* The events since the last token. */
@@ -58,6 +62,10 @@ G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Line, line_clear)
 
 static gboolean is_loss(const Line *line) {
   return strcmp(line->kind, "lost") == 0;
+}
+
+static gboolean is_batch(const Line *line) {
+  return strcmp(line->kind, "batch") == 0;
 }
 
 /* Returns the number of lines that this reader has skipped if `line` reports them, or else 0. */
@@ -147,14 +155,16 @@ static gboolean may_switch(const CliWatchedPath *path, const Line *line) {
 
 static char *json_of(const Line *line) {
   g_autoptr(JsonObject) object = cli_json_result();
-  json_object_set_string_member(object, "token", line->token);
+  if (!is_batch(line))
+    json_object_set_string_member(object, "token", line->token);
   json_object_set_string_member(object, "time", line->time);
   if (is_loss(line)) {
     json_object_set_string_member(object, "change", line->kind);
     json_object_set_int_member(object, "lost", (gint64)line->lost);
     return cli_json_line(object);
   }
-  json_object_set_string_member(object, "timestamp", line->timestamp);
+  if (!is_batch(line))
+    json_object_set_string_member(object, "timestamp", line->timestamp);
   json_object_set_string_member(object, "change", line->kind);
   if (line->is_expiry)
     json_object_set_boolean_member(object, "expired", TRUE);
@@ -164,13 +174,9 @@ static char *json_of(const Line *line) {
   return cli_json_line(object);
 }
 
-static void unblock_signals(gpointer unused) {
-  sigset_t none;
-  sigemptyset(&none);
-  sigprocmask(SIG_SETMASK, &none, NULL);
-}
-
 static char *path_of(const Watch *watch, const Line *line) {
+  if (is_batch(line))
+    return g_strdup(watch->path->given);
   return g_build_filename(watch->root, is_loss(line) ? watch->path->key : line->key, NULL);
 }
 
@@ -190,11 +196,7 @@ static gboolean spawn_command(const Watch *watch, const Line *line, GError **err
   env = g_environ_setenv(env, "QUORUMFS_TOKEN", line->token, TRUE);
   char shell[] = "/bin/sh", option[] = "-c";
   char *argv[] = {shell, option, watch->command, NULL};
-  int status = 0;
-  signal(SIGCHLD, SIG_DFL); /* An inherited SIG_IGN would discard the exit status. */
-  return g_spawn_sync(NULL, argv, env, G_SPAWN_LEAVE_DESCRIPTORS_OPEN, unblock_signals, NULL, NULL,
-                      NULL, &status, error) &&
-         g_spawn_check_wait_status(status, error);
+  return cli_process_group_run(argv, env, error);
 }
 
 /* Runs the command for `line`. A change whose paths do not fit in the environment counts as lost.
@@ -255,11 +257,43 @@ static gboolean report(Watch *watch, Line *line, const char *text) {
   return TRUE;
 }
 
+static int fail(int error) {
+  const CliCode code = cli_code(error);
+  cli_fail(code, "watch: %s",
+           code == CLI_CODE_NOT_MOUNTED ? "the store was unmounted" : g_strerror(error));
+  return CLI_FAILED;
+}
+
+/* Prints a batch or runs the command for it, whose failure does not end the watch. Returns FALSE
+ * after printing an error. */
+static gboolean report_batch(Watch *watch) {
+  /* The events outlast a lazy unmount, after which a backup would mirror an empty directory. */
+  g_autoptr(QfsMount) mount = cli_mount_of(watch->root);
+  if (mount == NULL) {
+    fail(ENOTCONN);
+    return FALSE;
+  }
+  g_autofree char *time = qfs_snapshot_time_text(g_get_real_time() / G_USEC_PER_SEC);
+  g_autoptr(GString) text = g_string_new(time);
+  g_string_append(text, " 0 batch ");
+  qfs_events_escape(text, *watch->path->key != '\0' ? watch->path->key : ".");
+  g_auto(Line) line = {0};
+  watch->has_failed = !parse_line(text->str, &line) || !report(watch, &line, text->str);
+  return TRUE;
+}
+
+static void postpone_batch(Watch *watch) {
+  cli_debounce_put(watch->debounce, "", g_strdup(""), watch->position.lines,
+                   g_get_monotonic_time());
+}
+
 /* Reports the pending events that are due at `now_us`, which is G_MAXINT64 for all of them. Returns
  * FALSE after printing an error. `is_current` is as for cli_debounce_take. */
 static gboolean release(Watch *watch, gint64 now_us, gboolean is_current) {
   while (watch->left > 0) {
     g_autofree char *text = cli_debounce_take(watch->debounce, now_us, is_current);
+    if (text != NULL && watch->batches)
+      return report_batch(watch);
     g_auto(Line) line = {0};
     if (text == NULL || !parse_line(text, &line))
       break;
@@ -271,8 +305,9 @@ static gboolean release(Watch *watch, gint64 now_us, gboolean is_current) {
   return TRUE;
 }
 
+/* A batch is never released early: not for another event, and not when the store has gone. */
 static gboolean release_all(Watch *watch) {
-  return release(watch, G_MAXINT64, FALSE);
+  return watch->batches || release(watch, G_MAXINT64, FALSE);
 }
 
 /* Adds the `put` or `attr` event `text` to the pending ones. A merged event has the time and the
@@ -330,8 +365,8 @@ static gboolean take_line(Watch *watch, const char *text) {
     return TRUE;
   const gboolean switches = may_switch(watch->path, &line);
   const gboolean is_related = switches || affects(&line, watch->path->key);
-  const gboolean waits = is_related && !switches && watch->debounces &&
-                         (strcmp(line.kind, "put") == 0 || strcmp(line.kind, "attr") == 0);
+  const gboolean keeps_names = strcmp(line.kind, "put") == 0 || strcmp(line.kind, "attr") == 0;
+  const gboolean waits = is_related && !switches && watch->debounces && keeps_names;
   /* The position advances afterwards, so that the tokens of pending events precede this one. */
   if (waits)
     postpone(watch, &line, text);
@@ -349,11 +384,13 @@ static gboolean take_line(Watch *watch, const char *text) {
     return FALSE;
   }
   watch->has_switched |= switches;
-  if (switches) {
+  if (switches || (watch->batches && !keeps_names)) {
     cli_watched_path_await(watch->path, line.key);
     cli_watched_path_await(watch->path, line.new_key);
   }
-  return report(watch, &line, text) &&
+  if (watch->batches)
+    postpone_batch(watch);
+  return (watch->batches || report(watch, &line, text)) &&
          (!switches || watch->left == 0 || cli_watched_path_resolve(watch->path));
 }
 
@@ -365,7 +402,9 @@ static gboolean poll_outside_links(Watch *watch) {
     return FALSE;
   if (switched && !release_all(watch))
     return FALSE;
-  if (!switched || watch->left == 0)
+  if (switched && watch->batches)
+    postpone_batch(watch);
+  if (!switched || watch->batches || watch->left == 0)
     return TRUE;
   if (watch->resumes) {
     fail_too_old("a symbolic link outside the store was switched");
@@ -378,19 +417,19 @@ static gboolean poll_outside_links(Watch *watch) {
 }
 
 /* An event precedes the reply to its change, so the kernel may still have had the old link when the
- * path was resolved. The path is therefore resolved again before each batch of events, unless the
- * batch has a switch, before which the old target applies. Returns FALSE after printing an error. */
-static gboolean refresh_path(Watch *watch, const char *batch) {
+ * path was resolved. The path is therefore resolved again before the events of each read, unless they
+ * include a switch, before which the old target applies. Returns FALSE after printing an error. */
+static gboolean refresh_path(Watch *watch, const char *lines) {
   if (!watch->has_switched && watch->path->links->len == 0)
     return TRUE;
-  const char *from = batch;
+  const char *from = lines;
   for (const char *end; (end = strchr(from, '\n')) != NULL; from = end + 1) {
     g_autofree char *text = g_strndup(from, (gsize)(end - from));
     g_auto(Line) line = {0};
     if (parse_line(text, &line) && may_switch(watch->path, &line))
       return TRUE;
   }
-  return from == batch || cli_watched_path_resolve(watch->path);
+  return from == lines || cli_watched_path_resolve(watch->path);
 }
 
 /* Returns the first line of `text` that is intact. The daemon reports skipped lines in a read of
@@ -408,7 +447,7 @@ static gboolean take_lines(Watch *watch, GString *text) {
   gboolean taken = poll_outside_links(watch) && refresh_path(watch, from);
   while (taken && (end = strchr(from, '\n')) != NULL) {
     *end = '\0';
-    g_autofree char *put = watch->command != NULL ? as_put(watch, from) : NULL;
+    g_autofree char *put = watch->command != NULL && !watch->batches ? as_put(watch, from) : NULL;
     taken = take_line(watch, put != NULL ? put : from);
     from = end + 1;
   }
@@ -453,13 +492,6 @@ static gboolean wait_for_changes(int fd, gint64 timeout_us) {
   return (fds[1].revents & (POLLERR | POLLHUP)) == 0;
 }
 
-static int fail(int error) {
-  const CliCode code = cli_code(error);
-  cli_fail(code, "watch: %s",
-           code == CLI_CODE_NOT_MOUNTED ? "the store was unmounted" : g_strerror(error));
-  return CLI_FAILED;
-}
-
 static gint64 idle_time_us(const Watch *watch) {
   const gint64 due_us = cli_debounce_next_due_us(watch->debounce);
   const gint64 idle_us = due_us < G_MAXINT64 ? MAX(due_us - g_get_monotonic_time(), 0) : G_MAXINT64;
@@ -470,6 +502,8 @@ static gint64 idle_time_us(const Watch *watch) {
 static int run(Watch *watch, int fd) {
   g_autoptr(GString) text = g_string_new(NULL);
   g_autofree char *buffer = g_malloc(READ_BYTES);
+  if (watch->batches && (!report_batch(watch) || !flush(watch)))
+    return CLI_FAILED;
   while (watch->left > 0) {
     const gint64 now_us = g_get_monotonic_time();
     ssize_t got = read(fd, buffer, READ_BYTES);
@@ -490,7 +524,7 @@ static int run(Watch *watch, int fd) {
     if (got == 0 && watch->left > 0 && !wait_for_changes(fd, idle_time_us(watch)))
       return CLI_OK;
   }
-  return CLI_OK;
+  return watch->has_failed ? CLI_FAILED : CLI_OK;
 }
 
 /* Opens the events of `store` at *position; see qfs_events_start_at. Returns the
@@ -530,11 +564,13 @@ static void warn_of_missing_parent(const CliPath *path) {
 }
 
 int cli_watch(int argc, char **argv) {
-  g_autofree char *count = NULL, *command = NULL, *since = NULL, *debounce = NULL;
+  g_autofree char *count = NULL, *command = NULL, *since = NULL, *debounce = NULL, *batch = NULL;
   const GOptionEntry entries[] = {
       {"count", 'n', 0, G_OPTION_ARG_FILENAME, &count, "exit after N changes", "N"},
       {"exec", 0, 0, G_OPTION_ARG_FILENAME, &command, "run a shell command for each change",
        "COMMAND"},
+      {"batch", 0, 0, G_OPTION_ARG_FILENAME, &batch,
+       "run or print at the start and after each burst", "DURATION"},
       {"since", 0, 0, G_OPTION_ARG_FILENAME, &since,
        "resume after TOKEN, or start 'now'; fail at a gap", "TOKEN"},
       {"debounce", 0, 0, G_OPTION_ARG_FILENAME, &debounce,
@@ -562,6 +598,12 @@ int cli_watch(int argc, char **argv) {
           "$QUORUMFS_CHANGE, $QUORUMFS_PATH, $QUORUMFS_NEW_PATH and $QUORUMFS_TIMESTAMP.\n"
           "$QUORUMFS_EXPIRED is 1 if a key was deleted because it has expired.\n"
           "A file that is renamed or linked to PATH itself, as by 'sed -i', is a put.\n"
+          "A signal that stops the watch is passed to COMMAND, and the watch waits for it.\n"
+          "\n"
+          "To reload a service, use --batch, as in --batch 500ms --exec 'nginx -s reload'.\n"
+          "COMMAND then runs at the start, and after changes once PATH has been quiet for\n"
+          "DURATION, or after ten times as long. If it fails, the watch goes on. Without\n"
+          "--exec, 'TIME 0 batch KEY' is printed. --count then counts batches.\n"
           "\n"
           "With --debounce, the put and attr changes of a path are merged until it has been\n"
           "quiet for DURATION, such as 500ms, but for at most ten times as long. Any other\n"
@@ -591,10 +633,16 @@ int cli_watch(int argc, char **argv) {
     cli_fail(CLI_CODE_USAGE, "watch: --exec: the command is empty");
     return CLI_USAGE;
   }
+  if (batch != NULL && (since != NULL || debounce != NULL)) {
+    cli_fail(CLI_CODE_USAGE, "watch: --batch cannot be combined with --since or --debounce");
+    return CLI_USAGE;
+  }
+  const char *quiet = batch != NULL ? batch : debounce;
   guint64 quiet_ms = 0;
-  if (debounce != NULL && !qfs_range_parse(DEBOUNCE_RANGE, debounce, &quiet_ms)) {
+  if (quiet != NULL && !qfs_range_parse(DEBOUNCE_RANGE, quiet, &quiet_ms)) {
     g_autofree char *expected = qfs_range_describe(DEBOUNCE_RANGE);
-    cli_fail(CLI_CODE_USAGE, "watch: --debounce %s: expected %s", debounce, expected);
+    cli_fail(CLI_CODE_USAGE, "watch: --%s %s: expected %s", batch != NULL ? "batch" : "debounce",
+             quiet, expected);
     return CLI_USAGE;
   }
   QfsEventsPosition position = {0};
@@ -628,6 +676,7 @@ int cli_watch(int argc, char **argv) {
                  .path = path,
                  .debounce = pending,
                  .debounces = debounce != NULL,
+                 .batches = batch != NULL,
                  .resumes = since != NULL,
                  .position = position,
                  .left = left,

@@ -6,10 +6,10 @@
  * Anything that is still left behind is removed when the next temporary store is created
  * (fs/daemon/ephemeral.h).
  */
+#include "fs/cli/child.h"
 #include "fs/cli/cli.h"
 #include "fs/daemon/daemon.h"
 #include "fs/daemon/ephemeral.h"
-#include "fs/daemon/inherited.h"
 #include "fs/daemon/mountpoint.h"
 #include "fs/daemon/options.h"
 #include "fs/daemon/serve.h"
@@ -19,26 +19,8 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
-
-/* These exit statuses follow the convention of env(1) and timeout(1). */
-enum { WITH_FAILED = 125, WITH_NOT_EXECUTABLE = 126, WITH_NOT_FOUND = 127, WITH_SIGNAL = 128 };
-
-static const int forwarded[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGALRM, SIGUSR1, SIGUSR2};
-
-G_GNUC_NORETURN static void execute(char **command, pid_t parent) {
-  qfs_end_with_parent(parent);
-  /* A script's background jobs ignore these two signals, which would make forwarding them useless. */
-  signal(SIGINT, SIG_DFL);
-  signal(SIGQUIT, SIG_DFL);
-  qfs_inherited_restore();
-  execvp(command[0], command);
-  const int error = errno;
-  cli_error("with: cannot run %s: %s", command[0], g_strerror(error));
-  _exit(error == ENOENT ? WITH_NOT_FOUND : WITH_NOT_EXECUTABLE);
-}
 
 /* Runs the command, forwards signals to it, and returns its wait status. The signals stay blocked
  * afterwards, so that they cannot interrupt the removal of the store. */
@@ -46,42 +28,23 @@ static int run_command(char **command, const char *path) {
   const pid_t parent = getpid();
   g_setenv("QUORUMFS", path, TRUE);
   sigset_t awaited;
-  sigemptyset(&awaited);
-  sigaddset(&awaited, SIGCHLD);
-  for (gsize i = 0; i < G_N_ELEMENTS(forwarded); i++)
-    sigaddset(&awaited, forwarded[i]);
-  sigprocmask(SIG_BLOCK, &awaited, NULL);
+  cli_child_block_signals(&awaited);
   const pid_t child = fork();
-  if (child == 0)
-    execute(command, parent);
-  int status = W_EXITCODE(WITH_FAILED, 0);
+  if (child == 0) {
+    qfs_end_with_parent(parent);
+    cli_child_execute(command);
+  }
+  int status = W_EXITCODE(CLI_CHILD_NOT_STARTED, 0);
   if (child < 0)
     cli_error("with: cannot create a process: %s", g_strerror(errno));
   while (child > 0 && waitpid(child, &status, WNOHANG) == 0) {
     siginfo_t info;
     const int number = sigwaitinfo(&awaited, &info);
-    /* The terminal sends these signals to the whole process group. */
-    const gboolean is_delivered = (number == SIGINT || number == SIGQUIT) &&
-                                  info.si_code == SI_KERNEL && getpgid(child) == getpgrp();
-    if (number > 0 && number != SIGCHLD && !is_delivered)
+    if (number > 0 && number != SIGCHLD &&
+        !(cli_child_is_from_terminal(&info) && getpgid(child) == getpgrp()))
       kill(child, number);
   }
   return status;
-}
-
-/* Returns the exit status for the command's wait status. If a signal killed the command, this
- * process dies by the same signal instead, because only that makes a shell stop a loop at Ctrl-C. */
-static int end_like_command(int status) {
-  if (!WIFSIGNALED(status))
-    return WEXITSTATUS(status);
-  sigset_t set;
-  sigemptyset(&set);
-  sigaddset(&set, WTERMSIG(status));
-  prctl(PR_SET_DUMPABLE, 0); /* A second core dump would overwrite that of the command. */
-  signal(WTERMSIG(status), SIG_DFL);
-  sigprocmask(SIG_UNBLOCK, &set, NULL);
-  raise(WTERMSIG(status));
-  return WITH_SIGNAL + WTERMSIG(status); /* The init process of a container survives the signal. */
 }
 
 /* Starts a daemon that serves the store until this process stops it. On failure, prints an error
@@ -106,18 +69,19 @@ static int run_with(char **lists, char **command) {
   for (char **list = lists; is_right && list != NULL && *list != NULL; list++)
     is_right = qfs_options_add(options, *list, &error);
   if (is_right && options->log != NULL && !cli_check_links(options->log))
-    return WITH_FAILED;
+    return CLI_CHILD_NOT_STARTED;
   options->ephemeral = !options->is_etcd;
+  options->engine.faults |= !options->is_etcd;
   if (is_right && qfs_options_finish(options, &error) &&
       qfs_options_resolve_counts(options, &error) && qfs_log_open(options->log, &error))
     options->temporary = qfs_ephemeral_make(&error);
   if (options->temporary == NULL) {
     cli_error("with: %s", error->message);
     g_error_free(error);
-    return WITH_FAILED;
+    return CLI_CHILD_NOT_STARTED;
   }
   g_autofree char *path = g_build_filename(options->temporary, QFS_TEMPORARY_MOUNTPOINT, NULL);
-  int status = W_EXITCODE(WITH_FAILED, 0);
+  int status = W_EXITCODE(CLI_CHILD_NOT_STARTED, 0);
   pid_t daemon = 0;
   if (start_daemon(options, path, &daemon)) {
     status = run_command(command, path);
@@ -125,7 +89,7 @@ static int run_with(char **lists, char **command) {
     waitpid(daemon, NULL, 0);
   }
   qfs_ephemeral_remove(options->temporary); /* The daemon does this itself unless it is killed. */
-  return end_like_command(status);
+  return cli_child_end_like(status);
 }
 
 int cli_with(int argc, char **argv) {
@@ -139,7 +103,7 @@ int cli_with(int argc, char **argv) {
       .arguments = "COMMAND [ARGUMENT...]",
       .summary = "Mount a new temporary store, and run COMMAND with $QUORUMFS set to its mount\n"
                  "point. The store is deleted when COMMAND exits or is killed. It is meant for\n"
-                 "tests, and it is fast because it never syncs to disk.",
+                 "tests: it never syncs to disk, and it allows fault injection (-o faults).",
       .description =
           "With '-o engine=etcd,...', that store is mounted while COMMAND runs, and its\n"
           "files are kept afterwards.\n"
@@ -156,6 +120,6 @@ int cli_with(int argc, char **argv) {
   int status = CLI_USAGE;
   g_auto(GStrv) command = cli_parse(argc, argv, &usage, entries, &status);
   if (command == NULL)
-    return status == CLI_OK ? CLI_OK : WITH_FAILED;
+    return status == CLI_OK ? CLI_OK : CLI_CHILD_NOT_STARTED;
   return run_with(lists, command);
 }

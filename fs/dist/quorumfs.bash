@@ -36,11 +36,11 @@ _quorumfs_options() {
   get | restore) echo '--at' ;;
   undelete) echo '-l --list --all --entry --at --into' ;;
   gc) echo '--history' ;;
-  status) echo '-v --verbose' ;;
+  status) echo '-v --verbose --wait=' ;;
   config | nodes) echo '--force' ;;
   scrub) echo '--quick' ;;
   with | takeover) echo '-o --options=' ;;
-  watch) echo '-n --count= --exec= --since= --debounce=' ;;
+  watch) echo '-n --count= --exec= --batch= --since= --debounce=' ;;
   lock) echo '--wait=' ;;
   top) echo '-d --delay= -n --count=' ;;
   esac
@@ -92,7 +92,7 @@ _quorumfs() {
     _quorumfs_complete_mount_options
     return
     ;;
-  put/-[ti] | delete/-[ti] | watch/-n | watch/--exec | watch/--since | watch/--debounce | lock/--wait | top/-[dn] | */--timestamp | */--if-timestamp | */--ttl | */--count | */--delay) return ;;
+  put/-[ti] | delete/-[ti] | watch/-n | watch/--exec | watch/--since | watch/--debounce | watch/--batch | */--wait | top/-[dn] | */--timestamp | */--if-timestamp | */--ttl | */--count | */--delay) return ;;
   esac
   if [[ $cur == -* ]]; then
     COMPREPLY=($(compgen -W "$(_quorumfs_options "$command")" -- "$cur"))

@@ -48,7 +48,7 @@ function __quorumfs_arguments
         case 'mount -o' 'mount --options' 'with -o' 'with --options' 'takeover -o' 'takeover --options'
             __quorumfs_mount_options $token
             return
-        case 'put -t' 'put -i' 'delete -t' 'delete -i' 'watch -n' 'watch --exec' 'watch --since' 'watch --debounce' 'lock --wait' 'top -n' 'top -d' '* --timestamp' '* --if-timestamp' '* --ttl' '* --count' '* --delay'
+        case 'put -t' 'put -i' 'delete -t' 'delete -i' 'watch -n' 'watch --exec' 'watch --since' 'watch --debounce' 'watch --batch' '* --wait' 'top -n' 'top -d' '* --timestamp' '* --if-timestamp' '* --ttl' '* --count' '* --delay'
             return
     end
     switch $token

@@ -34,6 +34,7 @@ subjects = {
     'setting_costs': {'tier': 'full'},
     'terminal': {'tier': 'full'},
     'watch': {'tier': 'full'},
+    'watch_batch': {'tier': 'full'},
     'with': {'tier': 'full'},
   },
   'concurrency': {
@@ -141,6 +142,7 @@ subjects = {
     'encryption': {'tier': 'full'},
     'expiry_recipes': {'tier': 'full'},
     'incidents': {'tier': 'full'},
+    'fault_recipes': {'tier': 'full'},
     'lock_recipes': {'tier': 'full'},
     'recipes': {'tier': 'full'},
   },
@@ -273,7 +275,7 @@ not_over_etcd = {
   'it tests the test scripts': ['harness'],
 }
 # --full runs these tests over etcd, and --system runs the others.
-etcd_core = ['basics', 'timestamps', 'put', 'names', 'overwrite', 'watch', 'expiry', 'due_keys', 'effects']
+etcd_core = ['basics', 'timestamps', 'put', 'names', 'overwrite', 'watch', 'watch_batch', 'expiry', 'due_keys', 'effects']
 # A write over etcd takes milliseconds, so the tests do less work there.
 etcd_sizes = ['SMALLER=20', 'CRASH_ROUNDS=1', 'ENTRIES=600',
   'EXERCISE_SEEDS=1', 'KILLS=3', 'KILL_ROUNDS=2', 'LARGE_MIB=16', 'NAMES=100',

@@ -1,0 +1,16 @@
+/* process_group.h - runs a command in a process group of its own, which ends with this process.
+ *
+ * Threading: call this function from the main thread of a process that has no other children.
+ */
+#pragma once
+
+#include <glib.h>
+
+/* Runs the NULL-terminated `argv` with the environment `env` and without standard input, and waits
+ * for it. A command that prompts at the terminal gets the terminal until it ends.
+ *
+ * If SIGHUP, SIGINT, SIGQUIT or SIGTERM arrives and is not ignored, passes it to the group, waits
+ * for all members, and dies by that signal.
+ *
+ * Returns FALSE with a G_SPAWN_ERROR or G_SPAWN_EXIT_ERROR unless the command exits with 0. */
+gboolean cli_process_group_run(char **argv, char **env, GError **error);
