@@ -203,7 +203,7 @@ is_mounted() { grep -qF " ${1:-$mnt} " /proc/self/mountinfo; }
 
 # alive PID: succeeds if the process is a running daemon, or the shell that is about to execute one.
 alive() {
-  case $(cat "/proc/$1/comm" 2>/dev/null) in quorumfs | bash) ;; *) return 1 ;; esac
+  case $(cat "/proc/$1/comm" 2>/dev/null) in quorumfs | mount.fuse.quor | bash) ;; *) return 1 ;; esac
   ! grep -q '^State:.Z' "/proc/$1/status" 2>/dev/null
 }
 dead() { ! alive "$1"; }

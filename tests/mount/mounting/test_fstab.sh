@@ -13,34 +13,35 @@ if [ -z "${IN_NAMESPACE-}" ] || ! mount -t overlay -o "lowerdir=$work/sbin:$sbin
 fi
 mount_all() { mount -T "$work/fstab" -a && daemon=$(status_number pid) && echo "$daemon" >>"$work/pids"; }
 
+# Without -c, umount(8) takes the type from statfs(2), which says only "fuse", and calls no helper.
 for entry in "kv ephemeral" "$store fsname=kv" "kv store=$store" "$work/link/store defaults"; do
   echo "${entry% *} $mnt fuse.quorumfs ${entry#* },timeout=1m 0 0" >"$work/fstab"
   mount_all
   is "$(mount -T "$work/fstab" -a 2>&1; echo $?) $(status_number pid)" "0 $daemon" "${entry//$work/}: a second mount -a changes nothing"
   echo value >"$mnt/key"
-  umount "$mnt" && dead "$daemon"
+  alive "$daemon" && umount -c "$mnt" && dead "$daemon"
   is $? 0 "${entry//$work/}: umount returns when the daemon has exited"
 done
 
 mount_all
 fails_with 1 "already mounted" "another store does not pass for the mounted one" mount -t fuse.quorumfs "$work/other" "$mnt"
 fails_with 1 "already mounted" "a writable mount does not pass for a read-only one" mount -t fuse.quorumfs -o ro "$store" "$mnt"
-passes "umount in another mount namespace does not wait for the daemon" unshare -m umount "$mnt"
+passes "umount in another mount namespace does not wait for the daemon" unshare -m umount -c "$mnt"
 mkdir "$mnt/directory"
 mount --bind "$mnt/directory" "$work/bound"
-passes "umount does not wait while a bind mount remains" umount "$mnt"
-umount "$work/bound" && dead "$daemon"
+passes "umount does not wait while a bind mount remains" umount -c "$mnt"
+umount -c "$work/bound" && dead "$daemon"
 is $? 0 "umount of the last bind mount waits for the daemon"
 
 mount_all
 exec 7<"$mnt/key"
-fails_with 32 busy "umount of a busy mount fails" umount "$mnt"
+fails_with 32 busy "umount of a busy mount fails" umount -c "$mnt"
 passes "a lazy umount does not wait" umount -l "$mnt"
 exec 7<&-
 mount_all
 kill_daemon
 within 60 dead "$daemon"
-passes "umount removes a dead mount" umount "$mnt"
+passes "umount removes a dead mount" umount -c "$mnt"
 
 restrictions() { findmnt -n -o VFS-OPTIONS "$mnt" | grep -o 'nosuid\|nodev' | xargs; }
 # restricted_as HOW: checks the flags that each fstab entry and each remount results in.

@@ -951,6 +951,7 @@ static void test_scrub_does_not_restore_garbage(void) {
   g_assert_cmpuint(g_tree_nnodes(harness->node[3].disk->chunks), ==, chunks - 1);
   g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL)), ==,
                   QFS_OK);
+  harness_run(harness, 5 * HARNESS_SECOND);
   g_assert_cmpuint(harness->sent[3][QFS_MESSAGE_REPAIR], ==, 0);
   harness_free(harness);
 }

@@ -420,7 +420,23 @@ static void test_status_shows_a_repair_that_keeps_failing(void) {
   harness_free(harness);
 }
 
+static void test_keys_spread_over_all_nodes(void) {
+  Harness *harness = harness_new(5, 3);
+  guint rows[6] = {0};
+  for (guint i = 0; i < 200; i++) {
+    g_autofree char *key = g_strdup_printf("key%u", i);
+    g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+    harness_run(harness, HARNESS_SECOND / 10);
+    for (guint node = 1; node <= 5; node++)
+      rows[node] += harness_row(harness, node, key) != NULL;
+  }
+  for (guint node = 1; node <= 5; node++)
+    g_assert_cmpfloat_with_epsilon(rows[node], 200.0 * 3 / 5, 30);
+  harness_free(harness);
+}
+
 void directed_resize_add(void) {
+  harness_add("/resize/keys-spread-over-all-nodes", test_keys_spread_over_all_nodes);
   harness_add("/resize/rename-needs-two-filled-nodes", test_rename_needs_two_filled_nodes);
   harness_add("/resize/write-after-the-comparison-reaches-new-replicas",
               test_write_after_the_comparison_reaches_new_replicas);

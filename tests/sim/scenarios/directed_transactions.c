@@ -97,6 +97,7 @@ static void test_intent_is_kept_until_new_replicas_apply_it(void) {
   g_autofree char *to = harness_key(harness, "to", NODES(1, 2, 5));
   g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
   harness_wait_idle(harness, qfs_set_all(5));
+  harness_run(harness, 2 * HARNESS_SECOND); /* A trickle would postpone the round. */
   harness_drop_replies(harness, 3, HARNESS_TYPE(SYNC));
   g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
   harness_run(harness, HARNESS_SECOND / 2);

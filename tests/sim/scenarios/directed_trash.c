@@ -627,11 +627,12 @@ static void empty_trash(Harness *harness) {
 
 /* An expired entry needs an expiry mark while a snapshot keeps it. The snapshot is deleted just before
  * a sweep replaces the mark, and that write is slower than the whole next sweep. */
-static void test_expiry_mark_goes_with_last_snapshot(void) {
+static void check_expiry_mark_goes(guint slow_node) {
   Harness *harness = harness_with_trash();
-  /* The mark is read from node 5, which a sweep visits last. The entries do not depend on it. */
-  g_autofree char *first = harness_key(harness, "a", NODES(1, 2, 3)),
-                  *second = harness_key(harness, "b", NODES(1, 2, 3));
+  /* A sweep visits nodes 1 to 3. The entries do not depend on the slow one. */
+  const QfsNodeSet others = NODES(slow_node == 1 ? 2 : 1, 4, 5);
+  g_autofree char *first = harness_key(harness, "a", others),
+                  *second = harness_key(harness, "b", others);
   put(harness, first, "value", 0);
   put(harness, second, "value", 0);
   qfs_request_free(ask(harness, snapshots_request(QFS_SNAPSHOTS_CREATE, "kept")));
@@ -643,14 +644,20 @@ static void test_expiry_mark_goes_with_last_snapshot(void) {
   unlink_key(harness, second);
   settle(harness);
 
-  harness_slow_down(harness, 5, HARNESS_TYPE(WALK), HARNESS_SECOND / 4);
+  harness_slow_down(harness, 3, HARNESS_TYPE(WALK), HARNESS_SECOND / 4);
   empty_trash(harness);
   harness_run(harness, HARNESS_SECOND / 100);
   qfs_request_free(ask(harness, snapshots_request(QFS_SNAPSHOTS_REMOVE, "kept")));
-  harness_slow_down(harness, 5, HARNESS_TYPE(APPLY), HARNESS_SECOND / 10);
-  settle(harness);
+  harness_slow_down(harness, 3, 0, 0);
+  harness_slow_down(harness, slow_node, HARNESS_TYPE(APPLY), HARNESS_SECOND / 10);
+  harness_run(harness, HARNESS_SECOND); /* In a large store, no third sweep would follow soon. */
   g_assert_cmpuint(count_losses(harness, NULL), ==, 0);
   harness_free(harness);
+}
+
+static void test_expiry_mark_goes_with_last_snapshot(void) {
+  for (guint node = 1; node <= 3; node++)
+    check_expiry_mark_goes(node);
 }
 
 static void test_full_node_outside_discards_nothing(void) {
