@@ -616,7 +616,8 @@ int cli_watch(int argc, char **argv) {
           "Tokens are also in --json and $QUORUMFS_TOKEN. They do not outlive the mount.\n"
           "\n"
           "Exit status: 0 after --count changes, 1 if the store was unmounted or cannot be\n"
-          "watched, COMMAND failed or TOKEN is too old, 2 for invalid usage.",
+          "watched, TOKEN is too old or COMMAND failed (with --batch: in the last run of\n"
+          "--count), 2 for invalid usage.",
       .min = 0,
       .max = 1,
   };

@@ -133,6 +133,7 @@ subjects = {
     'stored_xattrs': {'tier': 'full'},
     'times': {'tier': 'full'},
     'timestamps': {'tier': 'default'},
+    'trusted_attributes': {'tier': 'full'},
     'virtual_xattrs': {'tier': 'full'},
     'work_per_operation': {'tier': 'full'},
   },

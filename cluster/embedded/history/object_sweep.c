@@ -184,6 +184,8 @@ static void sweep_group(QfsCoordinator *c, const QfsObjectSweep *run, QfsChunk *
     }
   }
   for (guint i = 0; i < n; i++) {
+    if (needs[i].is_current && run->counts)
+      qfs_sweep_note_cost(c);
     if (needs[i].is_current || (!needs[i].is_owned && may_be_written) ||
         (rows[i]->version <= run->kept_up_to && needs[i].until == 0))
       continue;

@@ -175,6 +175,12 @@ void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 by
     *(is_in_snapshot ? &sweep->snapshots_bytes : &sweep->history_bytes) += bytes;
 }
 
+void qfs_sweep_note_cost(QfsCoordinator *c) {
+  if (c->history.sweep.run != NULL)
+    qfs_history_amount_add(&c->history.sweep.run->kept,
+                           (QfsHistoryAmount){1, QFS_TOMBSTONE_DISK_BYTES});
+}
+
 void qfs_sweep_attribute(QfsCoordinator *c, const QfsRecord *version, guint64 birth, guint64 until,
                          guint64 bytes) {
   QfsSweep *sweep = c->history.sweep.run;
@@ -320,9 +326,9 @@ static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, const QfsMessage *pag
     if (key == NULL || !is_first_visit(c, sweep, page->node, key, record->key))
       continue;
     if (!qfs_record_exists(record)) {
-      /* Tombstones stay during an outage, and add to the cost of each sweep. */
-      if (c->view.in_sync != c->view.base)
-        qfs_history_amount_add(&sweep->kept, (QfsHistoryAmount){1, QFS_TOMBSTONE_DISK_BYTES});
+      /* Tombstones stay during an outage or a resize. */
+      if ((c->view.in_sync & c->view.base) != qfs_set_all(c->n_peers) || qfs_resize_is_wanted(c))
+        qfs_sweep_note_cost(c);
       continue;
     }
     if (!qfs_record_is_in_trash(record))

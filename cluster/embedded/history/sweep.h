@@ -22,6 +22,8 @@ void qfs_sweep_want(QfsCoordinator *c, gboolean is_urgent);
 /* Adds `bytes` to the disk usage of each snapshot taken between the sequence numbers `birth` and
  * `until`. Does nothing unless a history sweep is running. */
 void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 bytes);
+/* Notes a row that holds no history, but that each sweep must read. Does nothing unless one is running. */
+void qfs_sweep_note_cost(QfsCoordinator *c);
 /* Notes a row of `bytes` that stays. Attributes them to the file of the historical version `version`
  * (usage.h), unless a named snapshot was taken between `birth` and `until`.
  * Does nothing unless a history sweep is running. */

@@ -59,6 +59,10 @@ static void copy_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoin
 
 void qfs_rebalance_stop(QfsCoordinator *c) {
   QfsRebalance *r = c->rebalance.run;
+  QfsMoveTarget target;
+  /* The proposal of the new layout fails if a node pauses just then. */
+  if (c->recovery == NULL && qfs_rebalance_is_done(c, &target))
+    qfs_scrub_save_move_place(c);
   qfs_scrub_end_move_check(c);
   if (r == NULL)
     return;
@@ -290,10 +294,11 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
   send_copies(c, r, messages, lost);
 }
 
-/* Returns the mark of the current scan, or NULL if the saved progress is that of another rebalance. */
+/* Returns the mark of the current scan, or NULL if its progress is not saved. */
 static guint64 *current_mark(QfsCoordinator *c, const QfsRebalance *r) {
-  QfsScanMarks *marks = &c->rebalance.saved.copied[r->source];
-  if (c->rebalance.saved.set != r->set || r->source == 0)
+  QfsRebalanceProgress *saved = &c->rebalance.saved[qfs_set_size(r->set)];
+  QfsScanMarks *marks = &saved->copied[r->source];
+  if (saved->set != r->set || r->source == 0)
     return NULL;
   return r->records ? &marks->records : &marks->chunks;
 }
@@ -422,8 +427,7 @@ static gboolean may_begin(QfsCoordinator *c) {
 
 /* Returns TRUE if the copies of the saved progress are still there and still needed. Once no keys are
  * to move, they may be removed as strays, and tombstones that they lack may be collected. */
-static gboolean is_saved_valid(const QfsCoordinator *c) {
-  const QfsRebalanceProgress *saved = &c->rebalance.saved;
+static gboolean is_saved_valid(const QfsCoordinator *c, const QfsRebalanceProgress *saved) {
   for (guint i = 1; i <= c->n_peers; i++)
     if (qfs_set_has(saved->set, i) && !qfs_peer_keeps_rows(&c->peer[i]))
       return FALSE;
@@ -432,15 +436,14 @@ static gboolean is_saved_valid(const QfsCoordinator *c) {
          (c->view.in_sync != c->view.base || qfs_resize_is_wanted(c));
 }
 
-/* Makes the saved progress that of a new rebalance to `target`, unless it waits for missing nodes. */
+/* Resets the saved progress of the in-sync set, unless it is that of a rebalance to `target`. */
 static void claim_saved(QfsCoordinator *c, const QfsMoveTarget *target) {
-  QfsRebalanceProgress *saved = &c->rebalance.saved;
+  QfsRebalanceProgress *saved = &c->rebalance.saved[qfs_set_size(c->view.in_sync)];
   if (saved->set == c->view.in_sync && same_target(&saved->target, target))
     return;
   qfs_scrub_forget_move_place(c);
-  if (saved->set == 0 || saved->set == c->view.in_sync)
-    *saved = (QfsRebalanceProgress){
-        .set = c->view.in_sync, .target = *target, .base_epoch = c->views.base_epoch};
+  *saved = (QfsRebalanceProgress){
+      .set = c->view.in_sync, .target = *target, .base_epoch = c->views.base_epoch};
 }
 
 static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
@@ -474,8 +477,9 @@ void qfs_rebalance_consider(QfsCoordinator *c) {
   QfsMoveTarget target;
   gboolean due = qfs_rebalance_target(c, &target);
   const QfsRebalance *r = c->rebalance.run;
-  if (c->rebalance.saved.set != 0 && !is_saved_valid(c))
-    c->rebalance.saved.set = 0;
+  for (guint n = 1; n <= c->n_peers; n++)
+    if (c->rebalance.saved[n].set != 0 && !is_saved_valid(c, &c->rebalance.saved[n]))
+      c->rebalance.saved[n].set = 0;
   const gboolean is_outdated =
       r != NULL &&
       (r->set != c->view.in_sync || c->recovery != NULL ||

@@ -35,5 +35,6 @@ typedef struct {
   QfsRebalance *run;
   QfsMoveTarget target; /* The target of `run`. */
   gint64 at_us;         /* Earliest time at which a rebalance may start again after a failure. */
-  QfsRebalanceProgress saved;
+  /* Indexed by the size of the set, because each valid set contains all smaller ones. */
+  QfsRebalanceProgress saved[QFS_NODES_MAX + 1];
 } QfsRebalanceState;

@@ -530,54 +530,69 @@ static gboolean is_damage_pending(const QfsCoordinator *c) {
          c->scrub_state.suspects_lost_writes || qfs_lost_writes_nodes(c) != 0;
 }
 
-/* Returns the nodes whose comparison may resume at the saved place, or 0. Damage ends that, because
- * its repair has reached neither the missing node nor the future replicas. */
-static QfsNodeSet nodes_of_move_place(const QfsCoordinator *c) {
-  const QfsMovePlace *saved = &c->scrub_state.move_place;
-  const gboolean is_valid = saved->base_epoch == c->views.base_epoch &&
-                            saved->damage == total_found(c) + total_repaired(c);
-  return is_valid ? saved->nodes : 0;
+static QfsMovePlace *move_place(QfsCoordinator *c) {
+  return &c->scrub_state.move_place[qfs_set_size(c->view.in_sync)];
 }
 
-void qfs_scrub_node_leaving(QfsCoordinator *c, QfsPeer *peer) {
+static void forget_move_places(QfsCoordinator *c) {
+  for (guint n = 0; n <= QFS_NODES_MAX; n++) {
+    c->scrub_state.move_place[n].nodes = 0;
+    g_clear_pointer(&c->scrub_state.move_place[n].at.key, g_free);
+  }
+}
+
+/* Returns TRUE if the comparison of the in-sync nodes may resume at `saved`. Damage ends that, because
+ * its repair has reached neither the missing node nor the future replicas. */
+static gboolean may_resume_at(const QfsCoordinator *c, const QfsMovePlace *saved) {
+  return saved->nodes == c->view.in_sync && saved->base_epoch == c->views.base_epoch &&
+         saved->damage == total_found(c) + total_repaired(c);
+}
+
+void qfs_scrub_save_move_place(QfsCoordinator *c) {
   QfsScrubState *state = &c->scrub_state;
-  if (peer->state != PEER_TRUSTED || state->move_check == QFS_MOVE_CHECK_NONE)
+  if (state->move_check == QFS_MOVE_CHECK_NONE)
     return;
   if (checks_move(c))
     qfs_scrub_stop(c);
-  if (nodes_of_move_place(c) != 0 || is_damage_pending(c) || (checks_move(c) && !state->resumes))
+  QfsMovePlace *saved = move_place(c);
+  if (may_resume_at(c, saved) || is_damage_pending(c) || (checks_move(c) && !state->resumes))
     return;
-  g_free(state->move_place.at.key);
-  state->move_place =
+  g_free(saved->at.key);
+  *saved =
       (QfsMovePlace){.nodes = c->view.in_sync,
                      .at = checks_move(c) ? state->at : (QfsScrubPlace){.pass = QFS_SCRUB_OVER},
                      .check = state->check,
                      .rows = state->rows,
                      .base_epoch = c->views.base_epoch,
                      .damage = total_found(c) + total_repaired(c)};
-  state->move_place.at.key = g_strdup(state->move_place.at.key);
+  saved->at.key = g_strdup(saved->at.key);
+}
+
+void qfs_scrub_node_leaving(QfsCoordinator *c, QfsPeer *peer) {
+  if (peer->state == PEER_TRUSTED)
+    qfs_scrub_save_move_place(c);
 }
 
 void qfs_scrub_view_proposed(QfsCoordinator *c) {
   if (c->recovery != NULL)
-    c->scrub_state.move_place.nodes = 0;
+    forget_move_places(c);
 }
 
 void qfs_scrub_forget_move_place(QfsCoordinator *c) {
-  if (c->scrub_state.move_place.nodes == c->view.in_sync)
-    c->scrub_state.move_place.nodes = 0;
+  move_place(c)->nodes = 0;
 }
 
 void qfs_scrub_begin_move_check(QfsCoordinator *c) {
   QfsScrubState *state = &c->scrub_state;
   forget_place(c);
   state->move_check = QFS_MOVE_CHECK_WANTED;
-  if (nodes_of_move_place(c) == c->view.in_sync) {
+  QfsMovePlace *saved = move_place(c);
+  if (may_resume_at(c, saved)) {
     g_free(state->at.key);
-    state->at = state->move_place.at;
-    state->check = state->move_place.check;
-    state->rows = state->move_place.rows;
-    state->move_place = (QfsMovePlace){0};
+    state->at = saved->at;
+    state->check = saved->check;
+    state->rows = saved->rows;
+    *saved = (QfsMovePlace){0};
     state->resumes = TRUE;
     state->verifying = FALSE;
   }
@@ -599,7 +614,7 @@ void qfs_scrub_end_move_check(QfsCoordinator *c) {
 void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer) {
   if (!peer->is_merely_away || is_damage_pending(c)) {
     c->scrub_state.compare = c->scrub_state.compare_again = TRUE;
-    c->scrub_state.move_place.nodes = 0;
+    forget_move_places(c);
   }
   /* The node may have the rows of which no intact copy was found. */
   if (c->scrub_state.needs_strays)
@@ -621,7 +636,7 @@ void qfs_scrub_clear(QfsCoordinator *c) {
   if (c->scrub != NULL)
     scrub_free(g_steal_pointer(&c->scrub));
   g_clear_pointer(&c->scrub_state.at.key, g_free);
-  g_clear_pointer(&c->scrub_state.move_place.at.key, g_free);
+  forget_move_places(c);
 }
 
 void qfs_op_scrub(QfsCoordinator *c, QfsRequest *request) {

@@ -34,8 +34,8 @@ typedef struct {
 /* The state of the comparison that must end before keys move to other nodes. */
 typedef enum { QFS_MOVE_CHECK_NONE, QFS_MOVE_CHECK_WANTED, QFS_MOVE_CHECK_DONE } QfsMoveCheck;
 typedef struct {
-  QfsMoveCheck move_check; /* While it is wanted, no other scrub runs. */
-  QfsMovePlace move_place;
+  QfsMoveCheck move_check;                    /* While it is wanted, no other scrub runs. */
+  QfsMovePlace move_place[QFS_NODES_MAX + 1]; /* Indexed by the number of nodes. */
   /* `forced` is set if an operator has requested a scrub, and `forced_verify` if that scrub must
    * also verify all data. */
   gboolean forced, forced_verify;
@@ -93,6 +93,8 @@ void qfs_scrub_node_leaving(QfsCoordinator *c, QfsPeer *peer);
 void qfs_scrub_view_proposed(QfsCoordinator *c);
 /* Forgets a place that was saved for the current in-sync set, because a new move begins. */
 void qfs_scrub_forget_move_place(QfsCoordinator *c);
+/* Saves how far the in-sync nodes have been compared for a move, unless damage is pending. */
+void qfs_scrub_save_move_place(QfsCoordinator *c);
 /* Schedules a comparison of the replicas after a node is back in sync, unless the node was merely
  * stopped or slow and no damage is pending. */
 void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer);

@@ -269,7 +269,13 @@ int cli_lock(int argc, char **argv) {
       .summary = "Wait for an exclusive lock on FILE, and run COMMAND. If the lock is lost, stop\n"
                  "COMMAND and all its descendants before the next holder starts, on any host.",
       .description =
-          "FILE is created if necessary. Do not remove or replace it while it is in use.\n"
+          "To elect a leader, run the same command for each candidate. COMMAND is stopped\n"
+          "with SIGTERM, and with SIGKILL at most 2 seconds later, so the successor of a\n"
+          "holder that was killed waits for 3 seconds.\n"
+          "'getfattr -n user.lock-holder FILE' shows the holder.\n"
+          "\n"
+          "FILE is created if necessary. If it is removed or replaced while in use, two\n"
+          "commands may run at once for up to 3 seconds.\n"
           "$QUORUMFS_FENCE is set to a number that rises with each holder.\n"
           "\n"
           "The exit status is that of COMMAND, or:\n"

@@ -250,6 +250,19 @@ static gboolean is_resized(BusyStore *store) {
   return !status->resizing;
 }
 
+static void lose_node_during_resize(BusyStore *store) {
+  fill(store);
+  busy_slow_down(store);
+  qfs_coordinator_resize(store->harness->coordinator, BUSY_NODES, BUSY_REPLICAS + 1);
+  harness_run(store->harness, 10 * HARNESS_SECOND);
+  g_assert_cmpint(harness_node_command(store->harness, steady_node(store), QFS_NODE_DOWN), ==,
+                  QFS_OK);
+}
+
+static gboolean has_more_replicas(BusyStore *store) {
+  return harness_meta(store->harness, store->pausing_node).view.replicas > BUSY_REPLICAS;
+}
+
 static gboolean has_fewer_replicas(Harness *harness, gconstpointer unused) {
   return harness_meta(harness, 1).view.replicas == BUSY_REPLICAS;
 }
@@ -419,6 +432,8 @@ static const Scenario scenarios[] = {
     {"takeover", check_job, evict, is_taken_over, 25, .passes = 4.5, .checks = 1},
     {"grow", check_job, grow, is_resized, 30, .passes = 5.5, .checks = 1},
     {"shrink", check_job, shrink, is_resized, 30, .passes = 4.5, .checks = 1},
+    {"degraded-resize", check_job, lose_node_during_resize, has_more_replicas, 30, .passes = 5.5,
+     .checks = 1},
     {"strays", check_job, leave_strays, are_strays_gone, 15, .passes = 1.5},
     {"hung-disk", check_job, hang_after_common_stall, is_node_dropped, 1, .passes = 20},
     {"untouched-files", check_no_job, fill, NULL, 5, .passes = 0.25},
@@ -471,6 +486,8 @@ static gboolean applies(const Scenario *scenario, BusyPauses pauses) {
     return pauses != BUSY_LONG_PAUSES;
   if (scenario->prepare == hang_after_common_stall || scenario->prepare == rename_beside_tombstones)
     return pauses == BUSY_NO_PAUSES;
+  if (scenario->prepare == lose_node_during_resize)
+    return pauses == BUSY_LONG_PAUSES;
   /* Without pauses, these would repeat the scenarios in which the joining node pauses. */
   return pauses != BUSY_NO_PAUSES || !g_str_has_suffix(scenario->name, "-source");
 }

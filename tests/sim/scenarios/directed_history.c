@@ -929,6 +929,25 @@ static void test_discarded_snapshot_does_not_reappear(void) {
   harness_free(harness);
 }
 
+static void test_small_puts_do_not_reread_a_large_file(void) {
+  /* A sweep lists all chunks of a file that has an old version, however little that version holds. */
+  Harness *harness = harness_with_history(3600);
+  g_autofree char *key = harness_key(harness, "large", NODES(1, 2, 3));
+  put(harness, key, "x");
+  for (guint64 i = 1; i <= 600; i++)
+    patch(harness, key, i * QFS_CHUNK_SIZE, "x");
+  harness_run(harness, 2 * STEP_US);
+  patch(harness, key, 600 * QFS_CHUNK_SIZE + 1, "y");
+  harness_run(harness, 12 * STEP_US);
+  const guint walks = harness->sent[1][QFS_MESSAGE_WALK];
+  for (guint i = 0; i < 5; i++) {
+    put(harness, "small", "value");
+    harness_run(harness, STEP_US);
+  }
+  g_assert_cmpuint(harness->sent[1][QFS_MESSAGE_WALK], ==, walks);
+  harness_free(harness);
+}
+
 static void test_scrub_does_not_restore_garbage(void) {
   /* A historical version that no snapshot needs is waiting for garbage collection, and one
    * replica has already discarded one of its chunks. A scrub must not restore that chunk. */
@@ -1259,6 +1278,8 @@ static void test_times_after_the_clock_goes_back(void) {
 }
 
 void directed_history_add(void) {
+  harness_add("/history/small-puts-do-not-reread-a-large-file",
+              test_small_puts_do_not_reread_a_large_file);
   harness_add("/history/times/after-the-clock-goes-back", test_times_after_the_clock_goes_back);
   harness_add_with_data("/history/times/with-a-short-interval", GUINT_TO_POINTER(STAYS_MOUNTED),
                         test_times_do_not_run_ahead);
