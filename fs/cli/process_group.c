@@ -19,7 +19,7 @@ static void enter_own_group(gpointer parent) {
 }
 
 static void block_signals(sigset_t *out_blocked, sigset_t *out_before) {
-  static const int passed[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM};
+  static const int passed[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTSTP};
   sigemptyset(out_blocked);
   sigaddset(out_blocked, SIGCHLD);
   for (gsize i = 0; i < G_N_ELEMENTS(passed); i++) {
@@ -40,12 +40,30 @@ static gboolean pass_terminal(pid_t from, pid_t to) {
   return is_passed;
 }
 
+/* Stops this process by the signal `number` until it is continued. Returns FALSE if the signal has no
+ * effect, as in an orphaned process group. */
+static gboolean suspend(int number) {
+  sigset_t before, continued;
+  sigemptyset(&continued);
+  sigaddset(&continued, SIGCONT);
+  sigprocmask(SIG_BLOCK, &continued, &before);
+  sigset_t stop;
+  sigemptyset(&stop);
+  sigaddset(&stop, number);
+  raise(number);
+  sigprocmask(SIG_UNBLOCK, &stop, NULL);
+  const gboolean has_stopped = sigtimedwait(&continued, NULL, &(struct timespec){0}) == SIGCONT;
+  sigprocmask(SIG_SETMASK, &before, NULL);
+  return has_stopped;
+}
+
 /* Handles the stop of `group` by the signal `number`. The user's shell knows only this process, so it
  * stops too, unless it can give the command the terminal for which that waits. */
 static void resume(pid_t group, int number) {
   if (number == SIGTSTP || !pass_terminal(getpgrp(), group)) {
     pass_terminal(group, getpgrp());
-    raise(number);
+    if (!suspend(number) && number != SIGTSTP)
+      kill(-group, SIGHUP); /* Nobody will ever give it the terminal. */
   }
   kill(-group, SIGCONT);
 }
@@ -76,7 +94,11 @@ static int supervise(pid_t group, const sigset_t *blocked) {
   gboolean has_ended = FALSE;
   while (!has_ended || (fatal != 0 && has_members(group))) {
     const int number = sigwaitinfo(blocked, NULL);
-    if (number > 0 && number != SIGCHLD) {
+    const gboolean is_repeated = number == fatal;
+    if (number == SIGTSTP) {
+      kill(-group, number);
+      resume(group, number);
+    } else if (number > 0 && number != SIGCHLD) {
       fatal = number;
       kill(-group, number);
       kill(-group, SIGCONT);
@@ -86,6 +108,9 @@ static int supervise(pid_t group, const sigset_t *blocked) {
     if (has_ended && pass_terminal(group, getpgrp()) && WIFSIGNALED(status) &&
         WTERMSIG(status) == SIGINT)
       fatal = SIGINT;
+    /* The background jobs of a shell ignore these two signals. */
+    if (has_ended && (fatal == SIGINT || fatal == SIGQUIT) && is_repeated)
+      kill(-group, SIGTERM);
   }
   if (fatal != 0)
     _exit(cli_child_end_like(W_EXITCODE(0, fatal)));

@@ -10,7 +10,7 @@
  * for it. A command that prompts at the terminal gets the terminal until it ends.
  *
  * If SIGHUP, SIGINT, SIGQUIT or SIGTERM arrives and is not ignored, passes it to the group, waits
- * for all members, and dies by that signal.
+ * for all members, and dies by that signal. Ctrl-Z suspends both.
  *
  * Returns FALSE with a G_SPAWN_ERROR or G_SPAWN_EXIT_ERROR unless the command exits with 0. */
 gboolean cli_process_group_run(char **argv, char **env, GError **error);

@@ -8,6 +8,7 @@
 #include "fs/cli/path.h"
 
 #include <fcntl.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
@@ -44,6 +45,18 @@ static GArray *list_processes(void) {
   return all;
 }
 
+/* With hidepid, /proc omits a process that has gained capabilities. Its parent's list still names it,
+ * and its ID is not reused until it is reaped. Deeper ones become children when their parents die. */
+static void signal_hidden_children(GHashTable *signalled, int number) {
+  g_autofree char *children = NULL;
+  if (!g_file_get_contents("/proc/thread-self/children", &children, NULL, NULL))
+    return;
+  char *rest = children;
+  for (int pid; (pid = (int)strtol(rest, &rest, 10)) > 0;)
+    if (!g_hash_table_contains(signalled, GINT_TO_POINTER(pid)))
+      kill(pid, number);
+}
+
 void lock_signal_descendants(int number) {
   /* This differs from getpid() if /proc belongs to an outer PID namespace. */
   g_autofree char *self = g_file_read_link("/proc/self", NULL);
@@ -65,4 +78,6 @@ void lock_signal_descendants(int number) {
         syscall(SYS_pidfd_send_signal, fd, number, NULL, 0);
     }
   }
+  if (atoi(self) == getpid())
+    signal_hidden_children(tree, number);
 }

@@ -35,6 +35,7 @@ struct LockGuard {
   _Atomic pid_t command; /* 0 unless the command is running. */
   int status;
   const char *stop_reason;
+  gboolean has_leftovers; /* Descendants had to be stopped although the command has succeeded. */
 };
 
 gint64 lock_now_ms(void) {
@@ -58,6 +59,9 @@ static gboolean reap(LockGuard *guard) {
 static void kill_descendants(LockGuard *guard) {
   while (reap(guard)) {
     lock_signal_descendants(SIGKILL);
+    const pid_t command = guard->command;
+    if (command > 0) /* This works without /proc. */
+      kill(command, SIGKILL);
     g_usleep(KILL_INTERVAL_MS * G_TIME_SPAN_MILLISECOND);
   }
 }
@@ -76,19 +80,25 @@ static void await_event(const LockGuard *guard, gint64 until_ms, int fd) {
   (void)!read(guard->child_events, &event, sizeof event);
 }
 
-/* Returns NULL when the command has ended, or the reason why it must be stopped. */
+/* Returns NULL when the command has ended, or the reason why it must be stopped. Helpers that outlive it,
+ * as in `tar cf >(gzip >file)`, get one grace period to finish. */
 static const char *watch_command(LockGuard *guard) {
-  while (reap(guard) && guard->command != 0) {
+  gint64 finished_ms = LOCK_NEVER;
+  while (reap(guard) && lock_now_ms() < finished_ms) {
+    if (guard->command == 0 && !WIFEXITED(guard->status))
+      return NULL;
+    if (guard->command == 0 && finished_ms == LOCK_NEVER)
+      finished_ms = lock_now_ms() + guard->grace_ms;
     const gint64 stop_ms = guard->deadline_ms - guard->grace_ms;
     if (guard->stop_request != NULL)
       return guard->stop_request;
     if (lock_now_ms() >= stop_ms)
       return "no renewal of the etcd lease was confirmed in time";
-    await_event(guard, stop_ms, guard->pipe[0]);
+    await_event(guard, MIN(stop_ms, finished_ms), guard->pipe[0]);
     guint8 number = 0;
     if (read(guard->pipe[0], &number, 1) == 0)
       return "the supervisor was killed";
-    if (number != 0)
+    if (number != 0 && guard->command != 0)
       kill(guard->command, number);
   }
   return NULL;
@@ -132,6 +142,7 @@ G_GNUC_NORETURN static void run_guard(LockGuard *guard, char **command) {
   }
   setsid(); /* A SIGKILL or SIGSTOP for the caller's process group must spare the guard. */
   guard->stop_reason = watch_command(guard);
+  guard->has_leftovers = guard->stop_reason == NULL && guard->status == 0 && reap(guard);
   stop_descendants(guard);
   _exit(0);
 }
@@ -179,6 +190,8 @@ const char *lock_guard_wait(LockGuard *guard, int *out_status) {
   if (status != 0)
     kill_descendants(guard);
   pthread_sigmask(SIG_UNBLOCK, &guard->blocked, NULL);
+  if (guard->has_leftovers)
+    cli_error("lock: warning: the command left processes running, which were stopped");
   *out_status = guard->status;
   return status != 0 ? "the guard process was killed" : guard->stop_reason;
 }

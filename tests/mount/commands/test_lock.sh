@@ -30,6 +30,12 @@ done
 is "$(lock "$mnt/k" flock -n -E 9 "$mnt/k" true; echo $?)" 9 "flock(1) is excluded"
 passes "neither a write to the file nor the end of --wait stops the command" \
   lock --wait 500ms "$mnt/k" sh -c 'echo me >"$0"; sleep 1.5' "$mnt/k"
+if is_timed; then
+  is "$(lock "$mnt/k" bash -c 'echo piped > >(sleep 0.2; cat)' 2>&1)" piped "a helper may finish after the command"
+fi
+started=$(now_ms)
+has "$(lock "$mnt/k" sh -c 'sleep 600 &' 2>&1)" "left processes running" "stopping what a command left behind is reported"
+passes "it first gets two seconds to finish" test "$(now_ms)" -ge $((started + 2000))
 contend "$mnt"{,,,}{,,,,}
 
 for signal in TERM HUP INT; do
@@ -72,6 +78,16 @@ takes_over "a holder is replaced when the daemon is killed and started again"
 reports_loss "$previous" "daemon has ended"
 unmount_store
 reports_loss "$holder" "daemon has ended"
+
+if is_root; then
+  mount_store allow_other || exit 1
+  chmod 755 "$work" && mkdir -m 777 "$mnt/public" && cp "$QUORUMFS" "$work/quorumfs"
+  install -m 711 /bin/sleep "$work/hidden" # A program that its user cannot read is not dumpable.
+  fails_with 124 "removed or replaced" "a process that /proc hides is stopped too" \
+    timeout -s KILL 60 unshare -m sh -c 'mount -t proc -o hidepid=2 proc /proc && exec setpriv --reuid 65534 --regid 65534 --clear-groups "$@"' sh \
+    "$work/quorumfs" lock "$mnt/public/k" sh -c 'rm "$0"; "$1" 90; :' "$mnt/public/k" "$work/hidden"
+  unmount_store
+fi
 
 mount_store ro || exit 1
 fails_with 125 "Read-only" "a read-only mount is refused" lock "$mnt/k" true
