@@ -15,8 +15,11 @@ typedef struct {
 static char *own_path;
 static int own_fd = -1;
 
+/* g_get_user_runtime_dir would create ~/.cache, even for a command that only reads. */
 static char *notice_dir(void) {
-  return g_build_filename(geteuid() == 0 ? "/run" : g_get_user_runtime_dir(), "quorumfs", NULL);
+  const char *dir = geteuid() == 0 ? "/run" : g_getenv("XDG_RUNTIME_DIR");
+  return g_build_filename(dir != NULL && *dir != '\0' ? dir : g_get_user_cache_dir(), "quorumfs",
+                          NULL);
 }
 
 static char *name_prefix(void) {
