@@ -440,7 +440,7 @@ static const Scenario scenarios[] = {
     {"outage", check_no_job, stop_node_briefly, NULL, 5, .passes = 0.5},
     {"small-puts", check_no_job, put_beside_history, NULL, 10, .passes = 0.6, .retention_s = DAY_S},
     {"caches", check_caches, leave_tombstones, NULL, 8, .retention_s = DAY_S},
-    {"growth", check_growth, await_snapshot, .minutes = 24},
+    {"growth", check_growth, await_snapshot, .minutes = 60},
 };
 
 /* ---- Running the seeds ---- */
