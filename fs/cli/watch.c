@@ -150,6 +150,8 @@ static gboolean may_switch(const CliWatchedPath *path, const Line *line) {
     return TRUE;
   if (line->new_key != NULL)
     return is_below(path->key, line->new_key);
+  if (strcmp(line->kind, "delete") == 0 && g_strcmp0(line->key, path->former_link) == 0)
+    return is_below(path->key, line->key);
   return (is_loss(line) || strcmp(line->kind, "symlink") == 0) && is_below(path->key, line->key);
 }
 
@@ -429,7 +431,13 @@ static gboolean refresh_path(Watch *watch, const char *lines) {
     if (parse_line(text, &line) && may_switch(watch->path, &line))
       return TRUE;
   }
-  return from == lines || cli_watched_path_resolve(watch->path);
+  g_autofree char *before = g_strdup(watch->path->key);
+  if (from != lines && !cli_watched_path_resolve(watch->path))
+    return FALSE;
+  /* The events that explain the new target may no longer match it. */
+  if (watch->batches && strcmp(before, watch->path->key) != 0)
+    postpone_batch(watch);
+  return TRUE;
 }
 
 /* Returns the first line of `text` that is intact. The daemon reports skipped lines in a read of

@@ -22,6 +22,13 @@ static const char *key_in(const CliWatchedPath *path, const char *absolute) {
 static void adopt(CliWatchedPath *path, const CliPath *resolved) {
   g_free(path->key);
   path->key = g_strdup(key_in(path, resolved->absolute));
+  for (guint i = 0; i < path->links->len; i++) {
+    g_autofree char *below = g_strconcat(path->links->pdata[i], "/", NULL);
+    if (g_str_has_prefix(path->key, below)) {
+      g_free(path->former_link);
+      path->former_link = g_strdup(path->links->pdata[i]);
+    }
+  }
   g_ptr_array_set_size(path->links, 0);
   g_hash_table_remove_all(path->outside_links);
   for (guint i = 0; i < resolved->followed->len; i++) {
@@ -52,6 +59,7 @@ void cli_watched_path_free(CliWatchedPath *path) {
   g_free(path->given);
   g_free(path->top);
   g_free(path->key);
+  g_free(path->former_link);
   g_ptr_array_unref(path->links);
   g_hash_table_unref(path->outside_links);
   g_free(path);

@@ -21,6 +21,9 @@ typedef struct {
   GPtrArray *links; /* The keys of the store's symbolic links on the way. */
   GHashTable *outside_links; /* The targets of the other links on the way, by absolute path. */
   gboolean has_missed_switch;
+  /* The key of the last link that has vanished from the way, or NULL. The path is resolved in the
+   * present, so the event that deleted the link may be still to come. */
+  char *former_link;
 } CliWatchedPath;
 
 /* Starts to track `given`, for which cli_find has returned `found`. */

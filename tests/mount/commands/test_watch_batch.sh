@@ -62,6 +62,20 @@ mv "$writer/away" "$writer/top" && loads c && rm -r "$writer/top"
 passes "so does a removal" loads none
 stop
 
+# More unrelated events than fit into one read precede the removal, so the watch resolves its path too early.
+deep=$mnt/$(printf '%0250d/' {1..12})
+mkdir -p "$deep" "$mnt/target"
+for option in --batch=1ms --since=now; do
+  rm -f loaded resumed && echo old >"$mnt/target/f" && ln -s target "$mnt/link"
+  quorumfs watch "$mnt/link/f" "$option" \
+    --exec 'cat ~/kv/link/f >loaded || echo none >loaded; echo; until [ -e resumed ]; do sleep 0.1; done' >"started$option" 2>errors &
+  watcher=$!
+  within 60 test -s "started$option" && { [ -e loaded ] || chmod 600 "$mnt/target/f"; } && loads old &&
+    touch "$deep/$option"{1..30} && rm "$mnt/link" && touch resumed
+  passes "a watch with $option that has fallen behind notices the removal of a link" loads none
+  stop
+done
+
 start nginx 200ms 'ls $QUORUMFS_PATH | wc -l >>loaded; until [ -e go ]; do sleep 0.1; done'
 loads 51 && rm "$writer"/nginx/{1..50} && ls "$mnt/nginx" >/dev/null && touch go && loads 1
 is "$(paste -s loaded)" $'51\t1' "50 changes during a run cause one more run"
