@@ -67,8 +67,10 @@ gboolean cli_check_fuse(const QfsOptions *options, const char *mountpoint);
 /* Mounts a store for the duration of one command. The effect is that of `quorumfs mount -q
  * -o LIST PATH`, except that the daemon is a child process that exits when this process
  * does. If `existing` is set, a missing store is an error and is not created. Returns the exit
- * status of the mount. *out_daemon receives the daemon's PID, or 0 if no daemon was started. */
-int cli_mount_for_command(const char *list, gboolean existing, const char *path, pid_t *out_daemon);
+ * status of the mount. *out_daemon receives the daemon's PID, or 0 if no daemon was started.
+ * If the mount creates a store in etcd, `initial` has the settings that LIST does not name. */
+int cli_mount_for_command(const char *list, gboolean existing, const QfsSettings *initial,
+                          const char *path, pid_t *out_daemon);
 
 /* Error categories that scripts see with --json. error.c maps each category to its JSON string. */
 typedef enum {

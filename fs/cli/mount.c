@@ -27,7 +27,8 @@ typedef struct {
   gboolean foreground, reuse;
   gboolean is_for_mount8; /* See cli_mount_for_mount8. */
   gboolean existing;
-  pid_t *out_child; /* Receives the daemon's PID for cli_mount_for_command; otherwise NULL. */
+  QfsSettings initial; /* See cli_mount_for_command. */
+  pid_t *out_child;    /* Receives the daemon's PID for cli_mount_for_command; otherwise NULL. */
 } Flags;
 
 static int usage_error(GError *error) {
@@ -392,6 +393,11 @@ static gboolean parse_options(const Flags *flags, QfsOptions *options, const cha
     return FALSE;
   if (!qfs_options_finish(options, error))
     return FALSE;
+  /* The engine saves these with a new store, whereas an existing one is offered only the options. */
+  if (options->is_etcd) {
+    options->engine.settings = flags->initial;
+    qfs_settings_merge(&options->engine.settings, &options->settings);
+  }
   if (options->engine.store != NULL &&
       qfs_store_probe(options->engine.store, options->engine.node_dirs, &nodes, &replicas))
     qfs_options_adopt_store(options, nodes, replicas);
@@ -448,11 +454,13 @@ static int mount_at(const Flags *flags, const char *given) {
   return qfs_serve(options, point, &daemon, cli_run.quiet);
 }
 
-int cli_mount_for_command(const char *list, gboolean existing, const char *path,
-                          pid_t *out_daemon) {
+int cli_mount_for_command(const char *list, gboolean existing, const QfsSettings *initial,
+                          const char *path, pid_t *out_daemon) {
   char *lists[] = {(char *)list, NULL};
   *out_daemon = 0;
-  return mount_at(&(Flags){.lists = lists, .existing = existing, .out_child = out_daemon}, path);
+  return mount_at(
+      &(Flags){.lists = lists, .existing = existing, .initial = *initial, .out_child = out_daemon},
+      path);
 }
 
 static int parse_and_mount(int argc, char **argv, gboolean is_for_mount8) {

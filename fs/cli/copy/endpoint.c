@@ -106,12 +106,20 @@ int copy_endpoint_examine(CopyEndpoint *endpoint, const char *argument) {
 void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *source) {
   guint nodes, replicas;
   QfsSettings settings = {0};
-  if (target->store == NULL || qfs_store_probe(target->store, NULL, &nodes, &replicas) ||
+  const gboolean is_etcd = target->store == NULL;
+  if (target->options == NULL ||
+      (!is_etcd && qfs_store_probe(target->store, NULL, &nodes, &replicas)) ||
       !cli_read_settings(source->mounted, &settings, NULL))
     return;
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
     settings.is_set[i] &=
-        settings.value[i] != qfs_setting_table[i].default_value && qfs_setting_applies(i, FALSE);
+        settings.value[i] != qfs_setting_table[i].default_value && qfs_setting_applies(i, is_etcd);
+  if (is_etcd) {
+    /* These two describe the source's cluster. */
+    settings.is_set[QFS_SETTING_COMPACT] = settings.is_set[QFS_SETTING_ETCD_QUOTA] = FALSE;
+    target->inherited = settings;
+    return;
+  }
   g_autofree char *inherited = qfs_settings_to_list(&settings), *given = target->options;
   target->options = g_strconcat(inherited, ",", given, NULL);
 }
@@ -141,8 +149,8 @@ int copy_endpoint_mount(CopyEndpoint *endpoint) {
   g_autofree char *mountpoint =
                       g_build_filename(endpoint->temporary, QFS_TEMPORARY_MOUNTPOINT, NULL),
                   *options = mount_options(endpoint);
-  const int status =
-      cli_mount_for_command(options, !endpoint->is_target, mountpoint, &endpoint->daemon);
+  const int status = cli_mount_for_command(options, !endpoint->is_target, &endpoint->inherited,
+                                           mountpoint, &endpoint->daemon);
   if (status != CLI_OK)
     return status;
   endpoint->mounted = cli_find_store("copy", mountpoint, CLI_READS, NULL);

@@ -18,6 +18,7 @@ typedef struct {
   CliStore *mounted; /* NULL until the store is mounted. */
   char *temporary;   /* Temporary directory that contains the mount point created for the copy. */
   pid_t daemon;      /* PID of the daemon started for the copy; 0 if there is none. */
+  QfsSettings inherited; /* The settings for a store in etcd, if its mount creates it. */
 } CopyEndpoint;
 
 /* Determines whether `argument` names a mount, a store directory or mount options, and fills in
@@ -26,7 +27,7 @@ int copy_endpoint_examine(CopyEndpoint *endpoint, const char *argument);
 /* Mounts the store unless the argument named an existing mount. The store is unmounted by
  * copy_endpoint_clear, or when this process dies. */
 int copy_endpoint_mount(CopyEndpoint *endpoint);
-/* If the copy is going to create `target` as a new embedded store, makes the target inherit the
+/* If the copy is going to create `target` as a new store, makes the target inherit the
  * settings of the mounted `source`. Settings in the target's own mount options take precedence.
  * Call this before mounting `target`. */
 void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *source);

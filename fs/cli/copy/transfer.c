@@ -77,6 +77,9 @@ static gboolean change(CopyWorker *worker, CopyEntry *entry, QfsCopyMessage requ
 
 gboolean copy_import(CopyWorker *worker, CopyEntry *entry, QfsRecord *version,
                      QfsCopyCount *out_count, GError **error) {
+  /* Version 0.8 noted the deleting process in this field, which means nothing to another store. */
+  if (!qfs_record_exists(version))
+    version->attr.btime_ns = 0;
   return change(worker, entry, (QfsCopyMessage){.verb = QFS_COPY_IMPORT}, version, out_count,
                 error);
 }

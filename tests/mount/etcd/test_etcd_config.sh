@@ -89,5 +89,13 @@ restart_member 1
 "$QUORUMFS" copy "$work/a" "store=$work/embedded" >/dev/null && store=$work/embedded mount_store || exit 1
 is "$("$QUORUMFS" config "$mnt" history)" 2d "copy passes on the settings that both engines have"
 fails_with 2 "gc_delay applies only" "the embedded engine refuses a setting of etcd" "$QUORUMFS" config "$mnt" gc_delay=1h
+copied_settings() { # OPTIONS
+  "$QUORUMFS" copy "$mnt" "$(etcd_options),timeout=${request_timeout_ms}ms,prefix=/moved,$1" >/dev/null &&
+    etcd_ctl get --prefix /moved/fs/h/setting/ | sed 's,.*/,,' | paste -d = - - | paste -s -d ' '
+}
+"$QUORUMFS" config -q "$mnt" history=1d size=1G 2>/dev/null
+is "$(copied_settings history_size=1G)" "history_size=1G tombstone_grace=1h" "a new store in etcd inherits what its options do not name"
+"$QUORUMFS" config -q "$mnt" history=30d
+is "$(copied_settings existing)" "history_size=1G tombstone_grace=1h" "an existing store inherits nothing"
 unmount_store
 finish
