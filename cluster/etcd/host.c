@@ -36,6 +36,7 @@ static void step_parts(EtcdHost *host) {
   etcd_locks_step(&host->locks);
   etcd_programs_step(&host->programs);
   etcd_lock_queue_step(&host->lock_queue);
+  etcd_turns_step(&host->turns);
   etcd_numbers_step(&host->numbers);
   etcd_pins_step(&host->pins);
   etcd_scrub_step(&host->scrub);
@@ -236,6 +237,7 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, const char 
   host->io = (EtcdIo){.env = env, .wake = step, .user_data = host};
   host->subscribers = (EtcdSubscribers){listener, watcher, user_data};
   host->visibility = (EtcdVisibility){&host->session, &host->subscribers, G_QUEUE_INIT};
+  host->turns = (EtcdTurns){&host->session, (gint64)config->timeout_ms * 1000, NULL};
   host->write_queues =
       g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, (GDestroyNotify)g_queue_free);
   host->staged =

@@ -1,38 +1,86 @@
 /* fairness.c - requests and checks the turns of hosts that compete to write one key. */
 #include "cluster/etcd/coherence/fairness.h"
 
-/* A request for a turn to write is ignored after this time, because its host may have died. */
-#define TURN_US G_USEC_PER_SEC
-
-static gboolean counts(const EtcdSession *session, const EtcdSlot *turn) {
-  return turn != NULL && etcd_now_us(session->mirror->io) < turn->seen_us + TURN_US;
-}
-
-gboolean etcd_turn_has_come(const EtcdSession *session, const char *key) {
-  const EtcdKey table = etcd_table(ETCD_TURNS, qfs_key_hash(key));
+/* Returns the oldest request for the key with this hash, or NULL. Starts its time if it is new in
+ * that place. */
+static const EtcdSlot *current_turn(const EtcdMirror *mirror, guint64 hash) {
+  const EtcdKey table = etcd_table(ETCD_TURNS, hash);
   const EtcdSlot *first = NULL;
-  ETCD_FOR_EACH (turn, session->mirror, table.text)
-    if (counts(session, turn) && (first == NULL || turn->revision < first->revision))
-      first = turn;
-  return first == NULL || etcd_session_of(first->key) == session->id;
+  ETCD_FOR_EACH (slot, mirror, table.text)
+    if (first == NULL || slot->revision < first->revision)
+      first = slot;
+  if (first != NULL && first->first_us == 0)
+    ((EtcdSlot *)first)->first_us = etcd_now_us(mirror->io);
+  return first;
 }
 
-void etcd_turn_ask(EtcdTurn *turn, const EtcdSession *session, const char *key, EtcdTxn *txn) {
-  if (turn->hash != qfs_key_hash(key))
-    etcd_turn_withdraw(turn, session);
-  turn->hash = qfs_key_hash(key);
+static gboolean is_wanted(const EtcdTurns *turns, guint64 hash) {
+  for (const GSList *link = turns->wanted; link != NULL; link = link->next)
+    if (((const EtcdTurn *)link->data)->hash == hash)
+      return TRUE;
+  return FALSE;
+}
+
+void etcd_turns_step(const EtcdTurns *turns) {
+  EtcdMirror *mirror = turns->session->mirror;
+  guint64 previous = 0;
+  ETCD_FOR_EACH (slot, mirror, ETCD_TURNS) {
+    const guint64 hash = etcd_key_number(ETCD_TURNS, slot->key, 0);
+    if (hash != previous)
+      current_turn(mirror, hash);
+    previous = hash;
+    if (etcd_session_of(slot->key) == turns->session->id && !is_wanted(turns, hash))
+      etcd_mirror_remove(mirror, slot);
+  }
+}
+
+static gboolean is_first(const EtcdTurns *turns, guint64 hash) {
+  const EtcdSession *session = turns->session;
+  const EtcdSlot *first = current_turn(session->mirror, hash);
+  if (first == NULL || etcd_session_of(first->key) == session->id)
+    return TRUE;
+  if (etcd_now_us(session->mirror->io) >= first->first_us + turns->turn_us)
+    etcd_mirror_remove(session->mirror, first);
+  return FALSE;
+}
+
+gboolean etcd_turn_has_come(const EtcdTurns *turns, const EtcdTurn *turn, const QfsTxn *decision) {
+  if (turn->hash != 0)
+    return is_first(turns, turn->hash);
+  for (guint i = 0; i < decision->n_writes; i++)
+    if (!is_first(turns, qfs_key_hash(decision->writes[i].record->key)))
+      return FALSE;
+  return TRUE;
+}
+
+/* Returns the written key that has changed last. A rename may compete for either of its names. */
+static const char *contended_key(EtcdMirror *mirror, const QfsTxn *decision) {
+  const char *contended = decision->writes[0].record->key;
+  gint64 newest = 0;
+  for (guint i = 0; i < decision->n_writes; i++) {
+    const char *key = decision->writes[i].record->key;
+    const EtcdSlot *slot = etcd_mirror_get(mirror, etcd_file_key(ETCD_ENTRIES, key).text);
+    if (slot != NULL && slot->revision > newest) {
+      newest = slot->revision;
+      contended = key;
+    }
+  }
+  return contended;
+}
+
+void etcd_turn_ask(EtcdTurns *turns, EtcdTurn *turn, const QfsTxn *decision, EtcdTxn *txn) {
+  const EtcdSession *session = turns->session;
+  etcd_turn_end(turns, turn);
+  turn->hash = qfs_key_hash(contended_key(session->mirror, decision));
+  turns->wanted = g_slist_prepend(turns->wanted, turn);
   const EtcdKey table = etcd_table(ETCD_TURNS, turn->hash);
   const EtcdKey own = etcd_session_key(session, table.text);
   etcd_delete(txn->then, own.text, NULL);
-  if (!counts(session, etcd_mirror_find(session->mirror, own.text)))
+  if (etcd_mirror_find(session->mirror, own.text) == NULL)
     etcd_session_put(session, txn->otherwise, table.text, qfs_bytes_none());
 }
 
-void etcd_turn_withdraw(const EtcdTurn *turn, const EtcdSession *session) {
-  if (turn->hash == 0 || session->id == 0)
-    return;
-  const EtcdKey table = etcd_table(ETCD_TURNS, turn->hash);
-  EtcdTxn *txn = etcd_txn_new();
-  etcd_delete(txn->then, etcd_session_key(session, table.text).text, NULL);
-  etcd_post(session->mirror->io, txn);
+void etcd_turn_end(EtcdTurns *turns, EtcdTurn *turn) {
+  turns->wanted = g_slist_remove(turns->wanted, turn);
+  turn->hash = 0;
 }

@@ -4,12 +4,24 @@
  * that requests a turn. Other writers then wait for the host with the oldest request. Turns are
  * advisory, and correctness does not depend on them.
  *
+ * A turn lasts for a limited time from when it comes first in its queue. A waiting host then deletes
+ * it, so a dead host delays the others once. A write that has requested a turn waits in no other
+ * queue, which rules out deadlocks.
+ *
  * Threading: only the environment's thread (env.h) may call these functions. None of them
  * blocks.
  */
 #pragma once
 
 #include "cluster/etcd/log/session.h"
+#include "cluster/kv.h"
+
+/* The turns of one host. The owner sets the first two fields, and zeroes the last. */
+typedef struct {
+  const EtcdSession *session;
+  gint64 turn_us; /* How long this host waits for one turn of another host. */
+  GSList *wanted; /* The EtcdTurn of each write in progress that has requested one. */
+} EtcdTurns;
 
 typedef struct {
   /* Hash of the key that several hosts are competing to write, or 0 if this write has not
@@ -17,12 +29,15 @@ typedef struct {
   guint64 hash;
 } EtcdTurn;
 
-/* Returns TRUE if no other host is ahead of this one in the queue to write `key`. */
-gboolean etcd_turn_has_come(const EtcdSession *session, const char *key);
-/* Extends `txn`, a write of a key that several hosts compete for. If the transaction succeeds,
- * it removes this host from the queue of writers of `key`. If it fails, it adds this host to
- * that queue. */
-void etcd_turn_ask(EtcdTurn *turn, const EtcdSession *session, const char *key, EtcdTxn *txn);
-/* Removes this host from the queue of hosts that are waiting to write a key, if it is queued.
- * Call this when a write ends without success. */
-void etcd_turn_withdraw(const EtcdTurn *turn, const EtcdSession *session);
+/* Notes which turns have come first, and deletes those of this host that no write wants. */
+void etcd_turns_step(const EtcdTurns *turns);
+
+/* Returns TRUE if no other host is ahead of this one in a queue for the keys that `decision` writes.
+ * Otherwise ends the turn of that host if it is overdue. */
+gboolean etcd_turn_has_come(const EtcdTurns *turns, const EtcdTurn *turn, const QfsTxn *decision);
+/* Extends `txn`, the commit of a `decision` whose earlier attempts have conflicted. If the
+ * transaction succeeds, it removes this host from the queue of writers. If it fails, it adds this
+ * host to that queue. `turns` refers to `turn` until etcd_turn_end. */
+void etcd_turn_ask(EtcdTurns *turns, EtcdTurn *turn, const QfsTxn *decision, EtcdTxn *txn);
+/* Gives up the turn, if the write has requested one. */
+void etcd_turn_end(EtcdTurns *turns, EtcdTurn *turn);

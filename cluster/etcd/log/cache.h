@@ -15,6 +15,7 @@ typedef struct {
   gint64 revision;
   gint64 seen_us;   /* When this host received the value. Set only for keys under ETCD_HOSTS. */
   gint64 remove_us; /* Earliest time at which etcd_mirror_remove sends another request. */
+  gint64 first_us;  /* When a key of ETCD_TURNS came first in its queue, or 0. */
   GList link;
   char key[];
 } EtcdSlot;

@@ -10,6 +10,7 @@
  */
 #pragma once
 
+#include "cluster/etcd/coherence/fairness.h"
 #include "cluster/etcd/coherence/lock_queue.h"
 #include "cluster/etcd/coherence/programs.h"
 #include "cluster/etcd/coherence/read_permits.h"
@@ -43,6 +44,7 @@ struct EtcdHost {
   EtcdLocks locks;
   EtcdPrograms programs;
   EtcdLockQueue lock_queue;
+  EtcdTurns turns;
   /* The components in values/ and gc/, which cache and collect the data of large values. */
   EtcdCache chunks;
   EtcdPins pins;

@@ -5,7 +5,6 @@
  * could detect outdated reads. Such a decision is therefore accepted only after etcd has
  * confirmed that the host's copy of the keys is current.
  */
-#include "cluster/etcd/coherence/fairness.h"
 #include "cluster/etcd/requests/transaction.h"
 #include "cluster/etcd/values/upload.h"
 #include "cluster/rules/files.h"
@@ -86,6 +85,15 @@ static gboolean spares_programs(Change *change) {
   return etcd_call_may_overwrite(&change->call, file->number);
 }
 
+/* Returns TRUE if no other host is to write first. Each turn ends in time, so the wait does not count
+ * against the request. */
+static gboolean has_turn(Change *change) {
+  if (etcd_turn_has_come(&change->call.host->turns, &change->turn, &change->transaction.decision))
+    return TRUE;
+  etcd_call_progress_while_in_touch(&change->call);
+  return FALSE;
+}
+
 /* Returns TRUE if the decision removes a name or shortens a file, or preserves an open file whose
  * name was removed. Such a change is always admitted, because it is the way out of a full store. */
 static gboolean frees_space(const QfsTxn *decision) {
@@ -164,8 +172,7 @@ static gboolean decide(Change *change) {
       !etcd_mirror_txn_run(&change->transaction, call))
     return FALSE;
   if (decision->status == QFS_OK && decision->n_writes > 0) {
-    if (!spares_programs(change) ||
-        !etcd_turn_has_come(&host->session, decision->writes[0].record->key) || !admit(change))
+    if (!spares_programs(change) || !has_turn(change) || !admit(change))
       return FALSE;
     begin_storing(change);
     return TRUE;
@@ -218,7 +225,7 @@ static void send_commit(Change *change) {
   }
   etcd_add_writes(decision, txn);
   if (change->conflicts > 0)
-    etcd_turn_ask(&change->turn, &host->session, record->key, txn);
+    etcd_turn_ask(&host->turns, &change->turn, decision, txn);
   add_trash_entries(change, entries, txn);
   set_writing(change, TRUE);
   change->call.commit = etcd_commit_send(&host->commits, txn,
@@ -283,13 +290,16 @@ static gboolean await_commit(Change *change) {
     change->transaction.revision = call->commit->revision;
     call->host->trash.not_kept +=
         change->entries == ENTRIES_REFUSED || change->entries == ENTRIES_TOO_BIG;
-    change->turn = (EtcdTurn){0};
+    etcd_turn_end(&call->host->turns, &change->turn);
     change->phase = SHOWING;
     etcd_call_progress(call);
     return TRUE;
   }
   change->conflicts += call->commit->conflicted;
   call->host->conflicts += call->commit->conflicted;
+  /* A conflict shows that etcd answers, and that another write has succeeded. */
+  if (call->commit->conflicted)
+    etcd_call_progress(call);
   change->misses = 0;
   forget_decision(change);
   if (status == QFS_TOO_BIG && change->entries == ENTRIES_ADDED)
@@ -340,7 +350,7 @@ static void step(EtcdCall *call) {
 static void clear(EtcdCall *call) {
   Change *change = (Change *)call;
   forget_decision(change);
-  etcd_turn_withdraw(&change->turn, &call->host->session);
+  etcd_turn_end(&call->host->turns, &change->turn);
   etcd_staged_forget(call->host, change->staged);
 }
 

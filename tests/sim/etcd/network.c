@@ -201,7 +201,7 @@ static void arrive(Sim *sim, gpointer data) {
 static void send_message(EtcdEnv *env, Message values) {
   Host *host = values.host = (Host *)env;
   Message *message = g_rc_box_dup(sizeof values, &values);
-  const gint64 there_us = draw_delay_us(host);
+  const gint64 there_us = draw_delay_us(host) + (values.kind == BLOB_PUT ? host->upload_us : 0);
   gint64 end_us = there_us + (message->back_us = draw_delay_us(host));
   const gboolean is_lost = is_cut_off(host) || happens(host, 10);
   if (!is_lost)

@@ -430,5 +430,6 @@ void directed_etcd_add(void) {
   settings_add();
   restores_add();
   scrubs_add();
+  steady_add();
   trash_add();
 }

@@ -10,6 +10,7 @@
  *   settings.c  scenarios in which hosts share settings
  *   restores.c  scenarios with restored copies of etcd
  *   scrubs.c    scenarios for the scrub, and for failures of the object store
+ *   steady.c    scenarios with clients that never pause
  *   trash.c     scenarios for the trash
  *   check_hosts.c     the invariants
  *
@@ -78,6 +79,7 @@ struct Host {
   QfsEngineConfig config;
   EtcdHost *product;
   gint64 latency_us, skew_ms;
+  gint64 upload_us; /* The additional latency of an upload to the bucket. */
   gint64 asleep_until_us, cut_until_us;
   gboolean is_dead;
   /* The last session in which the host had the store's time, and its first lead over the true time. */
@@ -165,6 +167,7 @@ void network_restart_etcd(World *world);
 void clocks_add(void);
 void locks_add(void);
 void quota_add(void);
+void steady_add(void);
 /* Registers the scenarios of settings.c. */
 void settings_add(void);
 void restores_add(void);
