@@ -218,11 +218,23 @@ static guint granted_to(const Grants *grants, const Entry *wanted, guint otherwi
 }
 
 gboolean qfs_protection_grants_no_more(const QfsProtection *now, const QfsProtection *before) {
+  return now->uid == before->uid && now->gid == before->gid &&
+         qfs_protection_admits_no_more(now, before);
+}
+
+gboolean qfs_protection_admits_no_more(const QfsProtection *now, const QfsProtection *before) {
   const gboolean allows_more_removals =
       (before->mode & ~now->mode & S_ISVTX) != 0 && (now->mode & (S_IWGRP | S_IWOTH)) != 0;
-  if (now->uid != before->uid || now->gid != before->gid || allows_more_removals)
+  if (allows_more_removals)
     return FALSE;
   g_auto(Grants) new = grants_of(now), old = grants_of(before);
+  if (now->gid != before->gid) { /* Any user may be in either group. */
+    for (guint i = 0; i < new.entries->len; i++)
+      new.most |= perm_of(&g_array_index(new.entries, Entry, i));
+    for (guint i = 0; i < old.entries->len; i++)
+      old.least &= perm_of(&g_array_index(old.entries, Entry, i));
+    return (new.most & ~old.least) == 0;
+  }
   guint gained = new.other & ~old.other;
   for (guint i = 0; i < new.entries->len; i++) {
     const Entry *entry = &g_array_index(new.entries, Entry, i);

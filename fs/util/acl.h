@@ -38,6 +38,8 @@ typedef struct {
 /* Returns TRUE if both have the same owner and group, and `now` gives no other user a permission
  * that `before` denies, whichever groups that user is in. */
 gboolean qfs_protection_grants_no_more(const QfsProtection *now, const QfsProtection *before);
+/* Likewise, but the groups may differ, and the owners are not considered. */
+gboolean qfs_protection_admits_no_more(const QfsProtection *now, const QfsProtection *before);
 /* Returns a copy of the extended attributes `xattrs` whose access ACL is updated for a chmod to
  * `mode`. Returns NULL if there is no ACL to update. */
 GBytes *qfs_acl_chmod(GBytes *xattrs, mode_t mode);

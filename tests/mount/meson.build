@@ -150,6 +150,7 @@ subjects = {
   'history': {
     'deleted_snapshot': {'tier': 'full'},
     'diff': {'tier': 'full'},
+    'failed_restore': {'tier': 'full'},
     'history': {'tier': 'default'},
     'history_budget': {'tier': 'full'},
     'history_gap': {'tier': 'default'},
@@ -257,7 +258,7 @@ not_over_etcd = {
     'compression', 'gc', 'reclaim', 'patches', 'work_per_operation', 'shrink'],
   'the etcd engine has no snapshots; etcd_trash tests its trash and the error message': [
     'history', 'history_budget', 'history_gap', 'history_model', 'history_space', 'undelete', 'backup', 'paths', 'planted_paths',
-    'restored_protection', 'restore_races', 'deleted_snapshot', 'exports', 'undo_model'],
+    'restored_protection', 'restore_races', 'deleted_snapshot', 'exports', 'undo_model', 'failed_restore'],
   'etcd_expiry runs the same model on several hosts': ['expiry_model'],
   'etcd_election is its counterpart': ['lock'],
   'it copies between stores of its own': ['copy'],

@@ -194,6 +194,15 @@ gboolean qfs_directory_grants_no_more(const QfsVersion *to, const QfsVersion *fr
          qfs_protection_grants_no_more(&now, &before);
 }
 
+gboolean qfs_directory_admits_no_more(const QfsVersion *to, const QfsVersion *from) {
+  g_autofree char *acls = g_malloc_n(2, QFS_XATTR_VALUE_MAX);
+  QfsProtection now, before;
+  return read_protection(to->fd, acls, &now) &&
+         read_protection(from->fd, acls + QFS_XATTR_VALUE_MAX, &before) &&
+         (now.uid == before.uid || now.uid == geteuid()) &&
+         qfs_protection_admits_no_more(&now, &before);
+}
+
 gboolean qfs_directory_exposes(const QfsVersion *from, const QfsVersion *to,
                                gboolean parent_exposes) {
   return !is_same_directory(from, to) &&

@@ -68,6 +68,8 @@ gboolean qfs_same_time(struct timespec a, struct timespec b);
 
 /* Applies qfs_protection_grants_no_more to two directories as they are now. Returns FALSE on failure. */
 gboolean qfs_directory_grants_no_more(const QfsVersion *to, const QfsVersion *from);
+/* Likewise, but the groups may differ, and `to` may belong to the caller instead. */
+gboolean qfs_directory_admits_no_more(const QfsVersion *to, const QfsVersion *from);
 /* Returns TRUE if the directory `to` is not the one that `from` is a version of, and either grants more
  * than `from` or lies in a directory for which this function has returned TRUE. */
 gboolean qfs_directory_exposes(const QfsVersion *from, const QfsVersion *to,

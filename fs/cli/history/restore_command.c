@@ -49,14 +49,23 @@ static char *path_of(const Restore *r, const char *key) {
   return g_build_filename(r->history.root, key, NULL);
 }
 
+static void fail_as_closed(const Restore *r, const QfsStep *step) {
+  g_autofree char *path = path_of(r, step->key);
+  g_autoptr(GString) files = g_string_new(NULL);
+  for (guint i = 0; i < step->held->len; i++) {
+    g_autofree char *word = cli_path_word(r->history.root, step->held->pdata[i], FALSE);
+    g_string_append_printf(files, " %s", word);
+  }
+  cli_fail(CLI_CODE_DENIED,
+           "restore: %s: its permissions were not restored, and it stays closed to some users, "
+           "because they would gain access to data that the snapshot lacks:%s%s; stop the programs "
+           "that write those files or move the files away, and run the command again",
+           path, files->str, step->held->len == QFS_HELD_MAX ? " ..." : "");
+}
+
 static int fail_at(const Restore *r, const char *key, int error) {
   g_autofree char *path = path_of(r, key);
-  if (error == QFS_EHOLDS)
-    cli_fail(CLI_CODE_DENIED,
-             "restore: %s: its permissions were not restored, because they would open files that "
-             "the snapshot lacks to more users; remove those files, and run the command again",
-             path);
-  else if (error == QFS_EEXPOSED)
+  if (error == QFS_EEXPOSED)
     cli_fail(
         CLI_CODE_DENIED,
         "restore: %s: not restored, because a directory above it was replaced by one with another "
@@ -299,7 +308,10 @@ static void apply(Restore *r, int backup) {
   for (guint i = 0; i < r->rollback.order->len; i++) {
     const QfsStep *step = r->rollback.order->pdata[i];
     if (step->error != 0 && step->error != ECANCELED) {
-      fail_at(r, step->key, step->error == ETIME || step->error == EEXIST ? EAGAIN : step->error);
+      if (step->error == QFS_EHOLDS)
+        fail_as_closed(r, step);
+      else
+        fail_at(r, step->key, step->error == ETIME || step->error == EEXIST ? EAGAIN : step->error);
       r->failed++;
     }
   }

@@ -129,23 +129,37 @@ static int restore_attributes(const QfsVersion *old, const QfsVersion *live) {
 /* ---- Directories ---- */
 
 /* Takes from a directory what its old version did not grant, because files return before it gets its
- * attributes. If the two versions serve different users, only the caller may use it. */
-static int narrow_directory(const QfsVersion *old, const QfsVersion *live) {
-  if (qfs_directory_grants_no_more(live, old))
+ * attributes. It keeps as much as its mode can express, since a failure may leave it in this state. If the
+ * two versions have different owners, it belongs to the caller meanwhile. */
+static int narrow_directory(QfsStep *step, const QfsVersion *old, const QfsVersion *live) {
+  if (qfs_directory_admits_no_more(live, old))
     return 0;
-  mode_t both = (live->st.st_mode & old->st.st_mode) | (old->st.st_mode & S_ISVTX);
+  step->has_narrowed = TRUE;
+  step->was_as_open = qfs_directory_admits_no_more(old, live);
+  if (live->st.st_uid != old->st.st_uid &&
+      fchownat(live->fd, "", geteuid(), (gid_t)-1, AT_EMPTY_PATH) != 0)
+    return errno;
+  mode_t both = (live->st.st_mode & old->st.st_mode) |
+                ((live->st.st_mode | old->st.st_mode) & S_ISVTX) | S_IRWXU;
   if ((both & S_IRWXG) == 0) /* The kernel then ignores an ACL, even if it excludes a user. */
     both &= ~(mode_t)S_IRWXO;
-  const int error = set_mode(live, both);
-  return error != 0 || qfs_directory_grants_no_more(live, old) ? error : take_over(live);
+  const mode_t for_owner = both & ~(mode_t)(S_IRWXG | S_IRWXO),
+               for_all = both & both >> 3 & S_IRWXO,
+               modes[] = {both, for_owner | for_all << 3 | for_all, for_owner};
+  for (gsize i = 0; i < G_N_ELEMENTS(modes); i++) {
+    const int error = set_mode(live, modes[i]);
+    if (error != 0 || qfs_directory_admits_no_more(live, old))
+      return error;
+  }
+  return take_over(live);
 }
 
-static int enter(const QfsRollback *rollback, const QfsStep *step, const QfsVersion *live) {
+static int enter(const QfsRollback *rollback, QfsStep *step, const QfsVersion *live) {
   g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, step->key);
   if (old.error != 0 && old.error != ENOENT)
     return old.error;
   const gboolean stays = step->contested == 0 && old.error == 0 && S_ISDIR(old.st.st_mode);
-  const int error = stays ? narrow_directory(&old, live) : 0;
+  const int error = stays ? narrow_directory(step, &old, live) : 0;
   struct stat now;
   if (error != 0 || fstat(live->fd, &now) != 0)
     return error != 0 ? error : errno;
@@ -247,33 +261,48 @@ static gboolean is_from_source(const QfsRollback *rollback, const char *key, con
   return names != NULL;
 }
 
-/* Returns TRUE if a file that the source lacks remains anywhere below the directory of `step`, or has
- * appeared there since the plan was made. */
-static gboolean holds_other_files(const QfsRollback *rollback, const QfsStep *step,
-                                  const QfsVersion *live) {
-  for (guint i = step->next_entry; i < step->index; i++) {
-    const QfsStep *inside = rollback->steps->pdata[i];
-    if (inside->is_spared || inside->error == QFS_EHOLDS ||
-        (inside->live.ino != 0 && inside->state != QFS_STEP_DONE))
-      return TRUE;
-  }
-  g_autoptr(GPtrArray) pending = g_ptr_array_new_with_free_func(g_free);
-  gboolean is_known = is_from_source(rollback, step->key, live, pending);
-  while (is_known && pending->len > 0) {
-    g_autofree char *key = g_ptr_array_steal_index(pending, pending->len - 1);
-    g_auto(QfsVersion) file = qfs_version_find(rollback->live, key);
-    is_known = is_from_source(rollback, key, &file, pending);
-  }
-  return !is_known;
+static void note_held(QfsStep *step, const char *key) {
+  if (step->held->len < QFS_HELD_MAX &&
+      !g_ptr_array_find_with_equal_func(step->held, key, g_str_equal, NULL))
+    g_ptr_array_add(step->held, g_strdup(key));
 }
 
-static int leave(const QfsRollback *rollback, const QfsStep *step, const QfsVersion *old,
+/* Returns TRUE if a file that the source lacks remains anywhere below the directory of `step`, or has
+ * appeared there since the plan was made. Sets step->held. */
+static gboolean holds_other_files(const QfsRollback *rollback, QfsStep *step,
+                                  const QfsVersion *live) {
+  step->held = g_ptr_array_new_with_free_func(g_free);
+  for (guint i = step->next_entry; i < step->index; i++) {
+    const QfsStep *inside = rollback->steps->pdata[i];
+    if (inside->error == QFS_EHOLDS)
+      note_held(step, inside->held->pdata[0]);
+    else if (inside->is_spared || (inside->live.ino != 0 && inside->state != QFS_STEP_DONE))
+      note_held(step, inside->key);
+  }
+  g_autoptr(GPtrArray) pending = g_ptr_array_new_with_free_func(g_free);
+  if (step->held->len == 0 && !is_from_source(rollback, step->key, live, pending))
+    note_held(step, step->key);
+  while (step->held->len < QFS_HELD_MAX && pending->len > 0) {
+    g_autofree char *key = g_ptr_array_steal_index(pending, pending->len - 1);
+    g_auto(QfsVersion) file = qfs_version_find(rollback->live, key);
+    if (!is_from_source(rollback, key, &file, pending))
+      note_held(step, key);
+  }
+  return step->held->len > 0;
+}
+
+static const QfsStep *first_step_of(const QfsRollback *rollback, const QfsStep *last) {
+  return rollback->steps->pdata[last->next_entry];
+}
+
+static int leave(const QfsRollback *rollback, QfsStep *step, const QfsVersion *old,
                  const QfsVersion *live) {
   if (step->reuses) { /* The directory may belong to another user. */
     set_mtime(old, live);
     return 0;
   }
-  if (!qfs_directory_grants_no_more(old, live) && holds_other_files(rollback, step, live))
+  if (!first_step_of(rollback, step)->was_as_open && !qfs_directory_admits_no_more(old, live) &&
+      holds_other_files(rollback, step, live))
     return QFS_EHOLDS;
   return restore_attributes(old, live);
 }
@@ -357,6 +386,10 @@ static int move_step(const QfsRollback *rollback, const QfsStep *step, const Slo
    * other names must keep its mode. */
   if (error == 0 && from.known != to->known && (step->is_directory || file.st.st_nlink == 1))
     error = step->is_directory ? take_over(&file) : close_to_others(&file);
+  if (from.known != to->known && step->is_directory) {
+    step->entry->has_narrowed = TRUE;
+    step->entry->was_as_open = FALSE;
+  }
   return error != 0 ? error : move_planned(&from, to, RENAME_NOREPLACE, step->live.ino);
 }
 
@@ -524,6 +557,81 @@ static gboolean may_run(const QfsStep *step, gboolean has_failed) {
   return !(removes && has_failed) && !step->is_sidecar && step->error == ECANCELED;
 }
 
+/* ---- Changing the files of a database together ---- */
+
+typedef struct {
+  QfsStep *step;
+  const char *from, *to;
+} Rename;
+
+/* Makes all the renames in `dir`. If one fails, sets the error of its step and undoes the others. */
+static gboolean rename_all(int dir, const Rename *renames, guint count) {
+  guint done = 0;
+  while (done < count &&
+         renameat2(dir, renames[done].from, dir, renames[done].to, RENAME_NOREPLACE) == 0)
+    done++;
+  if (done == count)
+    return TRUE;
+  renames[done].step->error = errno;
+  while (done-- > 0)
+    renameat2(dir, renames[done].to, dir, renames[done].from, RENAME_NOREPLACE);
+  return FALSE;
+}
+
+/* Everything is copied and checked first. The database then leaves its name before its sidecars and returns
+ * after them, so that not even a crash puts it next to those of another time. */
+static void replace_database(const QfsRollback *rollback, QfsStep *leader, int backup) {
+  struct {
+    QfsStep *step;
+    char *draft, *aside; /* The temporary names of the old and of the present file, or NULL. */
+    int error;
+  } files[1 + QFS_SIDECARS] = {0};
+  Rename renames[2 * G_N_ELEMENTS(files)];
+  guint count = 0, moves = 0;
+  g_auto(Slot) slot = open_slot(rollback, leader->key);
+  gboolean ok = TRUE;
+  for (QfsStep *step = leader; ok && step != NULL; step = step->follower, count++) {
+    files[count].step = step;
+    files[count].error = slot.error;
+    if (slot.error == 0 && step->kind != QFS_STEP_REMOVE)
+      files[count].error = make(rollback, step, &slot, files[count].draft = qfs_draft_name());
+    ok = qfs_is_copied(files[count].error);
+  }
+  for (guint i = 0; ok && i < count; i++) {
+    const char *name = cli_name_of(files[i].step->key);
+    g_auto(QfsVersion) live = qfs_version_in(slot.dir, name);
+    if (live.error == ENOENT)
+      continue;
+    const int error = live.error != 0 ? live.error : check_discarding(files[i].step, &live, backup);
+    if (!(ok = error == 0))
+      files[i].error = error;
+    renames[moves++] = (Rename){files[i].step, name, files[i].aside = qfs_draft_name()};
+  }
+  for (guint i = count; i-- > 0;)
+    if (files[i].draft != NULL)
+      renames[moves++] = (Rename){files[i].step, files[i].draft, cli_name_of(files[i].step->key)};
+  ok = ok && rename_all(slot.dir, renames, moves);
+  for (guint i = 0; i < count; i++) {
+    QfsStep *step = files[i].step;
+    g_autofree char *draft = files[i].draft, *aside = files[i].aside;
+    const char *unused = ok ? aside : draft;
+    if (ok || !qfs_is_copied(files[i].error))
+      finish(step, files[i].error);
+    if (unused != NULL && unlinkat(slot.dir, unused, 0) != 0 && ok)
+      step->error = errno;
+    if (ok && step->old.is_linked && step->made.ino != 0)
+      g_hash_table_insert(rollback->copies, &step->old.ino, step);
+  }
+}
+
+/* A sidecar that is in the way of the old database is removed even after a failure. */
+static gboolean may_all_run(const QfsStep *leader, gboolean has_failed) {
+  for (const QfsStep *step = leader; step != NULL; step = step->follower)
+    if (!may_run(step, has_failed && step == leader))
+      return FALSE;
+  return TRUE;
+}
+
 /* ---- Copying with several threads ---- */
 
 typedef struct {
@@ -588,9 +696,12 @@ void qfs_rollback_apply(QfsRollback *rollback, int backup) {
   cli_stop_at_signals();
   for (guint i = 0; i < rollback->order->len; i++) {
     QfsStep *step = rollback->order->pdata[i];
-    /* A new directory is private until it gets its attributes, so those steps always run. */
-    if (((is_full || cli_stopped_by != 0) && step->kind != QFS_STEP_LEAVE) ||
-        !may_run(step, has_failed))
+    /* A new or narrowed directory excludes users until it gets its attributes, so those steps always run. */
+    const gboolean reopens =
+        step->kind == QFS_STEP_LEAVE || (step->kind == QFS_STEP_CHANGE && step->is_directory &&
+                                         first_step_of(rollback, step)->has_narrowed);
+    if (((is_full || cli_stopped_by != 0) && !reopens) ||
+        (step->leader != NULL && step->leader != step) || !may_all_run(step, has_failed))
       continue;
     cli_progress_set(i, rollback->order->len);
     if (rollback->only_adds && !step->is_directory && !step->old.is_linked && step->sidecars == 0) {
@@ -599,9 +710,14 @@ void qfs_rollback_apply(QfsRollback *rollback, int backup) {
     }
     if (step->kind == QFS_STEP_LEAVE)
       await_jobs(&pool, 0, 0);
-    finish(step, step->kind != QFS_STEP_KEEP ? perform(rollback, step, backup) : 0);
-    has_failed |= step->error != 0;
-    is_full |= step->error == ENOSPC && !rollback->only_adds;
+    if (step->leader != NULL)
+      replace_database(rollback, step, backup);
+    else
+      finish(step, step->kind != QFS_STEP_KEEP ? perform(rollback, step, backup) : 0);
+    for (; step != NULL; step = step->follower) {
+      has_failed |= step->error != 0;
+      is_full |= step->error == ENOSPC && !rollback->only_adds;
+    }
   }
   g_thread_pool_free(pool.threads, FALSE, TRUE);
   slot_clear(&pool.slot);

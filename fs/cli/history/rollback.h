@@ -13,15 +13,17 @@
  *
  * - A file is replaced or removed only after its data has returned to the path where it belongs.
  * - Removals come last, except for a file that is in the way of one of another type. Once a step has
- *   failed, nothing is removed.
- * - Only if renames form a cycle, other than a swap of two files, does a file get a temporary name.
+ *   failed, nothing is removed but the sidecars of a database that is replaced.
+ * - A file gets a temporary name only if renames form a cycle, other than a swap of two files, or while a
+ *   database changes together with its sidecars.
  *
  * Other users may change the tree meanwhile, and gain nothing by it:
  *
  * - A step opens its directory and its file, and fails unless they are those that the plan saw or an
  *   earlier step created. It reads, links and sets attributes only through these descriptors.
  * - No intermediate state grants more than the state before or after the rollback.
- * - A directory is not opened to more users while it holds anything that the source lacks.
+ * - A directory is not opened to more users than before the rollback while it holds anything that the
+ *   source lacks.
  *
  * A rollback that only adds changes no existing file, and no permissions of an existing directory. It
  * builds each missing tree in a private draft (copy_file.h), and continues after any failure.
@@ -50,6 +52,8 @@
 
 #include "fs/cli/history/compare.h"
 #include "fs/cli/history/deleted.h"
+
+#define QFS_HELD_MAX 10
 
 typedef enum {
   QFS_STEP_KEEP,   /* Does nothing, but may have to wait for other steps. */
@@ -121,6 +125,14 @@ struct QfsStep {
   guint next_entry;
   guint sidecars; /* The number of sidecars. Their steps follow this one, which applies them. */
   gboolean is_sidecar; /* It stays ECANCELED unless the step of its database succeeds. */
+
+  /* If several files of one database change in a tree, their steps form a list, which succeeds or fails as
+   * a whole. `leader` is its first step, which applies them all. Both are NULL for any other step. */
+  QfsStep *leader, *follower;
+
+  /* For a QFS_STEP_ENTER: it has taken permissions away, and the directory had all those of the source. */
+  gboolean has_narrowed, was_as_open;
+  GPtrArray *held; /* With QFS_EHOLDS, up to QFS_HELD_MAX of the paths that are the reason. */
 
   const QfsStep *donor; /* For a rename, the step at whose path the file is found. */
 };

@@ -47,12 +47,18 @@ static gboolean is_pending(const QfsStep *step) {
   return step != NULL && step->state < QFS_STEP_ORDERED;
 }
 
-/* Returns a step that must precede `step` and is not in order yet, or NULL. */
+static QfsStep *leader_of(QfsStep *step) {
+  return step->leader != NULL ? step->leader : step;
+}
+
+/* Returns a step that must precede `step` or its followers and is not in order yet, or NULL. */
 static QfsStep *next_needed(const QfsRollback *rollback, QfsStep *step) {
-  QfsStep *const needed[] = {step->parent, step->blocker, step->heir};
-  for (gsize i = 0; i < G_N_ELEMENTS(needed); i++)
-    if (is_pending(needed[i]))
-      return needed[i];
+  for (const QfsStep *member = step; member != NULL; member = member->follower) {
+    QfsStep *const needed[] = {member->parent, member->blocker, member->heir};
+    for (gsize i = 0; i < G_N_ELEMENTS(needed); i++)
+      if (is_pending(needed[i]))
+        return needed[i];
+  }
   if (step->kind == QFS_STEP_REMOVE && step->is_directory)
     for (; step->next_entry < step->index; step->next_entry++)
       if (is_pending(rollback->steps->pdata[step->next_entry]))
@@ -61,8 +67,10 @@ static QfsStep *next_needed(const QfsRollback *rollback, QfsStep *step) {
 }
 
 static void append(QfsRollback *rollback, QfsStep *step) {
-  step->state = QFS_STEP_ORDERED;
-  g_ptr_array_add(rollback->order, step);
+  for (; step != NULL; step = step->follower) {
+    step->state = QFS_STEP_ORDERED;
+    g_ptr_array_add(rollback->order, step);
+  }
 }
 
 /* Moves the live file of `step` to a temporary name in the nearest directory that stays, so that the
@@ -94,10 +102,11 @@ static void park(QfsRollback *rollback, QfsStep *step) {
 static void break_cycle(QfsRollback *rollback, GPtrArray *stack) {
   for (;;) {
     QfsStep *step = stack->pdata[stack->len - 1];
-    if (step->heir != NULL && next_needed(rollback, step) == step->heir) {
-      park(rollback, step);
-      return;
-    }
+    for (QfsStep *member = step; member != NULL; member = member->follower)
+      if (member->heir != NULL && next_needed(rollback, step) == member->heir) {
+        park(rollback, member);
+        return;
+      }
     step->state = QFS_STEP_PLANNED;
     g_ptr_array_remove_index(stack, stack->len - 1);
   }
@@ -105,7 +114,7 @@ static void break_cycle(QfsRollback *rollback, GPtrArray *stack) {
 
 static void put_in_order(QfsRollback *rollback, QfsStep *first) {
   g_autoptr(GPtrArray) stack = g_ptr_array_new();
-  g_ptr_array_add(stack, first);
+  g_ptr_array_add(stack, leader_of(first));
   while (stack->len > 0) {
     QfsStep *step = stack->pdata[stack->len - 1];
     /* A directory is made writable where it is now, before anything moves. */
@@ -113,10 +122,10 @@ static void put_in_order(QfsRollback *rollback, QfsStep *first) {
     step->state = QFS_STEP_WAITING;
     if (needed == NULL)
       append(rollback, g_ptr_array_steal_index(stack, stack->len - 1));
-    else if (needed->state == QFS_STEP_WAITING)
+    else if (leader_of(needed)->state == QFS_STEP_WAITING)
       break_cycle(rollback, stack);
     else
-      g_ptr_array_add(stack, needed);
+      g_ptr_array_add(stack, leader_of(needed));
   }
 }
 

@@ -44,6 +44,7 @@ static void step_free(gpointer data) {
   g_free(step->key);
   g_free(step->live_key);
   g_free(step->from);
+  g_clear_pointer(&step->held, g_ptr_array_unref);
   g_free(step);
 }
 
@@ -227,6 +228,31 @@ static gboolean withhold(const Planner *planner, const Place *place) {
   if (live.error != ENOENT)
     add_step(planner, QFS_STEP_KEEP, place)->error = QFS_EWITHHELD;
   return TRUE;
+}
+
+static gboolean is_of_database(const QfsRollback *rollback, const QfsStep *sidecar) {
+  g_autofree char *key = database_of(sidecar->key), *live_key = database_of(sidecar->live_key);
+  g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, key),
+                     live = qfs_version_find(rollback->live, live_key);
+  return qfs_version_is_database(&old) || qfs_version_is_database(&live);
+}
+
+/* Joins the steps that change the data of one database. Its own step sorts before those of its sidecars. */
+static void join_databases(const QfsRollback *rollback) {
+  g_autoptr(GHashTable) last_of = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
+  for (guint i = 0; i < rollback->steps->len; i++) {
+    QfsStep *step = rollback->steps->pdata[i];
+    if (step->kind < QFS_STEP_ADD || step->is_directory || step->reuses || step->is_sidecar)
+      continue;
+    char *database = database_of(step->key);
+    QfsStep *last = database != NULL ? g_hash_table_lookup(last_of, database) : NULL;
+    /* A directory that is replaced has separate steps for its present and its old files. */
+    if (last != NULL && last->parent == step->parent && is_of_database(rollback, step)) {
+      step->leader = last->leader = last->leader != NULL ? last->leader : last;
+      last->follower = step;
+    }
+    g_hash_table_insert(last_of, database != NULL ? database : g_strdup(step->key), step);
+  }
 }
 
 /* ---- Comparing the trees ---- */
@@ -712,11 +738,13 @@ int qfs_rollback_plan(QfsRollback *rollback, const char *key) {
     error = compare_trees(&planner);
   if (error != 0)
     return error;
+  if (!rollback->only_adds)
+    join_databases(rollback);
   for (guint i = 0; i < rollback->steps->len; i++) {
     QfsStep *step = rollback->steps->pdata[i];
     if (step->is_directory)
       step->heir = NULL;
-    else if (step->heir != NULL)
+    else if (step->heir != NULL && step->leader == NULL && step->heir->leader == NULL)
       try_renaming(rollback, step);
   }
   /* A deleted snapshot also cuts listings short, and makes equal files seem to differ. */
