@@ -13,6 +13,8 @@
  * several times as long as a host needs to announce in etcd that it still uses the data. */
 #define HURRIED_DELAY_S 3
 #define LOW_SPACE_HISTORY_S 2
+/* The time to mark a revision, to compact up to it, and for etcd to count the freed pages. */
+#define EARLY_COMPACTION_S (4 * LOW_SPACE_HISTORY_S)
 /* While space is low, passes over the tombstones are this far apart, plus a pause for each
  * tombstone, which limits the load of passes that remove nothing. */
 #define LOW_SPACE_PASS_S 2
@@ -213,8 +215,24 @@ static void compact(EtcdCollector *collector, gboolean low_on_space) {
   collector->marked_us = etcd_now_us(io);
 }
 
-/* etcd counts the pages that a compaction has freed only after later writes. While no change is
- * admitted there might be none, so this function makes some. */
+/* Returns TRUE while history should be compacted early for the sake of the trash. That ends soon
+ * after its cause, because the files themselves may take the space. */
+static gboolean makes_room_for_trash(EtcdCollector *collector, const EtcdSpace *space) {
+  const QfsSettings *settings = &collector->settings->current;
+  const EtcdIo *io = io_of(collector);
+  if (qfs_settings_get(settings, QFS_SETTING_HISTORY) == 0 ||
+      qfs_settings_get(settings, QFS_SETTING_COMPACT) == 0)
+    return FALSE;
+  const guint64 changes = (guint64)io->head + collector->blobs;
+  if (etcd_space_approaches_trash(space, &collector->early.lowest_bytes) ||
+      (!etcd_space_admits_trash(space) && changes != collector->early.changes))
+    collector->early.until_us = etcd_now_us(io) + SECONDS(EARLY_COMPACTION_S);
+  collector->early.changes = changes;
+  return etcd_now_us(io) < collector->early.until_us;
+}
+
+/* etcd counts the pages that a compaction has freed only after later writes. There might be none,
+ * so this function makes some. */
 static void touch_database(EtcdCollector *collector) {
   if (!etcd_is_due(io_of(collector), &collector->touch_us, G_USEC_PER_SEC))
     return;
@@ -288,9 +306,10 @@ void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space) {
   const gboolean on_duty = etcd_collector_is_on_duty(collector);
   collector->needs_blob_space = etcd_space_is_low(space) && !etcd_has_bucket(io_of(collector));
   collect_garbage(collector, on_duty);
+  const gboolean is_early = on_duty && makes_room_for_trash(collector, space);
   if (on_duty)
-    compact(collector, etcd_space_is_low(space));
-  if (on_duty && etcd_space_is_at_limit(space))
+    compact(collector, is_early || etcd_space_is_low(space));
+  if (is_early || (on_duty && etcd_space_is_at_limit(space)))
     touch_database(collector);
   if (!etcd_tombstones_step(&collector->tombstones, collector->commits) || !on_duty)
     return;

@@ -53,6 +53,12 @@ typedef struct {
   gint64 fixed_revision; /* The revision to compact once `compaction_guard` has succeeded. */
   EtcdFuture *compaction_guard, *compaction;
   guint64 compactions;
+  /* State of the early compactions that keep the trash working (space.h). */
+  struct {
+    guint64 lowest_bytes;
+    guint64 changes; /* A number that rises with each commit and each deleted blob. */
+    gint64 until_us;
+  } early;
 
   struct {
     gboolean is_running;

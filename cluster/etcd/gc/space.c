@@ -142,6 +142,17 @@ gboolean etcd_space_is_low(const EtcdSpace *space) {
   return is_measured(space) && store_bytes_below(space, HURRY_SHARE) == 0;
 }
 
+gboolean etcd_space_approaches_trash(const EtcdSpace *space, guint64 *lowest_bytes) {
+  if (!is_measured(space))
+    return FALSE;
+  const gint64 growth = (gint64)space->usage.used_bytes - (gint64)*lowest_bytes;
+  const gboolean was_below = (gint64)*lowest_bytes < share_of(store_quota(space), TRASH_SHARE);
+  const gboolean approaches = was_below && growth >= store_bytes_below(space, TRASH_SHARE);
+  if (approaches || growth < 0)
+    *lowest_bytes = space->usage.used_bytes;
+  return approaches;
+}
+
 gboolean etcd_space_admits_trash(const EtcdSpace *space) {
   return store_bytes_below(space, TRASH_SHARE) > 0;
 }

@@ -14,6 +14,8 @@
  * reach the limit with a single small file. Hosts therefore react to the share of the limit that is
  * in use:
  *
+ * - Whenever the usage has risen half of the way to 1/2, history is compacted within seconds, so that
+ *   old revisions give way before the trash does. Above 1/2, every change has that effect.
  * - From 1/2, the trash takes no entries (trash.h). An entry is a copy, so deleting all files below
  *   that mark at most doubles the size.
  * - From 5/8, garbage is collected and history is compacted within seconds (collector.h).
@@ -84,6 +86,10 @@ void etcd_space_step(EtcdSpace *space);
 
 /* Returns TRUE if garbage and history should be removed early. */
 gboolean etcd_space_is_low(const EtcdSpace *space);
+/* Returns TRUE if the usage has risen half of the way from *lowest_bytes to the point at which the
+ * trash stops. The function keeps *lowest_bytes, initially 0, at the lowest usage since it last
+ * returned TRUE. */
+gboolean etcd_space_approaches_trash(const EtcdSpace *space, guint64 *lowest_bytes);
 /* Returns TRUE if new trash entries may be written. */
 gboolean etcd_space_admits_trash(const EtcdSpace *space);
 /* Returns the number of bytes that the trash may occupy, which is a quarter of the space that is left

@@ -100,6 +100,23 @@ static void judge_space(Findings *found, const QfsMultihostStatus *multihost) {
                      "--quota-backend-bytes and repeat the commands");
 }
 
+/* Only the host that collects garbage learns that etcd denies compactions, so the others name that
+ * possibility too. */
+static void advise_on_trash(Findings *found, const QfsMultihostStatus *multihost) {
+  if (!multihost->trash.is_suspended || multihost->is_nearly_full || multihost->is_full)
+    return;
+  g_autofree char *compact = g_strdup_printf(
+      "%s, shorten its --auto-compaction-retention, or compact as etcd's root "
+      "user" CONTROL_COMMAND_MARK "etcdctl compact %" G_GUINT64_FORMAT,
+      multihost->cannot_compact ? "the hosts do not compact etcd's history; to free that space"
+                                : "if etcd has authentication enabled",
+      multihost->revision);
+  g_strv_builder_add(found->remedies,
+                     "the trash resumes when etcd is below half of its limit; restart the etcd "
+                     "members with a higher --quota-backend-bytes, or delete files");
+  g_strv_builder_add(found->remedies, compact);
+}
+
 static void judge_hosts(Findings *found, const QfsMultihostStatus *multihost) {
   if (multihost->lost_locks > 0)
     note(found, CONTROL_CANNOT_WRITE,
@@ -207,6 +224,7 @@ ControlVerdict *control_etcd_verdict_new(const QfsEngineStatus *status) {
     note(&found, CONTROL_HEALTHY, NULL, "%u of %u etcd members are up; %u host%s the store mounted",
          multihost->members->len, multihost->members->len, multihost->hosts->len,
          multihost->hosts->len == 1 ? " has" : "s have");
+  advise_on_trash(&found, multihost);
   warn_of_clocks(&found, multihost);
   ControlVerdict *verdict = g_new(ControlVerdict, 1);
   *verdict = (ControlVerdict){found.health, g_string_free(found.summary, FALSE),

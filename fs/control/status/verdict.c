@@ -775,14 +775,25 @@ char *control_clock_warning(guint64 lead_s) {
   return g_strdup_printf("the store's timestamps are %s ahead of the system clock", lead);
 }
 
+static gboolean is_trash_suspended(const QfsEngineStatus *status) {
+  if (status->multihost != NULL)
+    return status->multihost->trash.is_suspended;
+  return status->quorum && status->history_s != 0 && status->history_budget.bytes == 0;
+}
+
+static void add_warning(ControlVerdict *verdict, const char *warning) {
+  g_autofree char *summary = verdict->summary;
+  verdict->summary = g_strdup_printf("%s (warning: %s)", summary, warning);
+}
+
 ControlVerdict *control_verdict_new(const QfsEngineStatus *status, const char *mountpoint) {
   ControlVerdict *verdict = status->multihost != NULL ? control_etcd_verdict_new(status)
                                                       : embedded_verdict_new(status, mountpoint);
   g_autofree char *warning = control_clock_warning(status->clock_lead_s);
-  if (warning != NULL) {
-    g_autofree char *summary = verdict->summary;
-    verdict->summary = g_strdup_printf("%s (warning: %s)", summary, warning);
-  }
+  if (warning != NULL)
+    add_warning(verdict, warning);
+  if (is_trash_suspended(status))
+    add_warning(verdict, "the trash is suspended, so rm cannot be undone");
   return verdict;
 }
 

@@ -91,7 +91,8 @@ is "$(used)" "$(sum)" "the metric of used bytes equals the sum of the file sizes
 kill_daemon
 mount_store size=2M || exit 1
 is "$(space | cut -d' ' -f1,3)" "2097152 0" "df reports no free space when size= is lower than the space in use"
-is "$(health)" "CANNOT WRITE: the store has reached its size limit; files can still be read and deleted (warning: all nodes share one disk)
+is "$(health)" "CANNOT WRITE: the store has reached its size limit; files can still be read and deleted (warning: all nodes share one disk) \
+(warning: the trash is suspended, so rm cannot be undone)
 2" "status reports CANNOT WRITE when the store exceeds its limit"
 fails_with 1 "$full" "a new key is refused when the store exceeds its limit" "$QUORUMFS" put "$mnt/new" x
 counts_right() { is_durable && [ "$(used)" = "$(sum)" ]; }

@@ -337,6 +337,38 @@ static void test_half_full_etcd_keeps_nothing(void) {
   g_assert_cmpuint(status_of(host).not_kept, ==, 1);
 }
 
+static void test_old_revisions_give_way_first(void) {
+  g_autoptr(Site) site = site_new();
+  site->live.server->quota_bytes = QUOTA_BYTES;
+  Host *host = mount_with_trash(site, MOUNT_DEFAULT_SETTINGS);
+  for (guint i = 0; i < QUOTA_BYTES / MEDIUM_BYTES; i++, site_run(site, 300)) {
+    ASSERT_OK(site_put(site, host, "state", MEDIUM_BYTES));
+    put_and_remove(site, host, "document", 1);
+  }
+  g_assert_cmpuint(status_of(host).not_kept + status_of(host).discarded, ==, 0);
+}
+
+static void test_early_compaction_follows_change(void) {
+  g_autoptr(Site) site = site_new();
+  const Server *server = site->live.server;
+  site->live.server->quota_bytes = QUOTA_BYTES;
+  Host *host = mount_with_trash(site, MOUNT_DEFAULT_SETTINGS);
+  for (guint i = 0; i <= LIMIT_BYTES / 2 / MEDIUM_BYTES; i++) {
+    g_autofree char *key = g_strdup_printf("%u", i);
+    ASSERT_OK(site_put(site, host, key, MEDIUM_BYTES));
+  }
+  site_run(site, 2 * SWEPT_MS);
+  const gint64 compacted = server->compacted;
+  site_run(site, 2 * SWEPT_MS);
+  g_assert_cmpint(server->compacted, ==, compacted);
+  g_assert_true(status_of(host).is_suspended);
+  for (char key[] = "0"; *key <= '9'; ++*key)
+    ASSERT_OK(site_remove(site, host, key));
+  site_run(site, SWEPT_MS);
+  g_assert_false(status_of(host).is_suspended);
+  g_assert_cmpuint(count_keys(site, ETCD_TOMBSTONES), ==, 10);
+}
+
 static void test_entry_never_fails_a_deletion(void) {
   g_autoptr(Site) site = site_new();
   Host *host = mount_with_trash(site, 0);
@@ -364,5 +396,7 @@ void trash_add(void) {
   harness_add("/etcd/trash/losses-take-bounded-space", test_losses_take_bounded_space);
   harness_add("/etcd/trash/takes-a-share-of-etcd", test_takes_a_share_of_etcd);
   harness_add("/etcd/trash/half-full-etcd-keeps-nothing", test_half_full_etcd_keeps_nothing);
+  harness_add("/etcd/trash/old-revisions-give-way-first", test_old_revisions_give_way_first);
+  harness_add("/etcd/trash/early-compaction-follows-change", test_early_compaction_follows_change);
   harness_add("/etcd/trash/entry-never-fails-a-deletion", test_entry_never_fails_a_deletion);
 }
