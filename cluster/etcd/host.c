@@ -90,6 +90,7 @@ static gboolean follow_commit(EtcdHost *host, GArray *events) {
     host->session.clock.last = MAX(host->session.clock.last, head.clock);
   if (own == NULL || !own->is_reported)
     etcd_notify_listener(&host->subscribers, events, head.note);
+  etcd_trash_follow(&host->trash, events, head.note);
   etcd_visibility_add(&host->visibility, events, &head);
   const gboolean is_own = etcd_requester_of(&head) == host->session.id;
   g_bytes_unref(head.note);

@@ -1,8 +1,10 @@
 /* trash.c - admits entries to the trash, and sweeps it. See trash.h. */
 #include "cluster/etcd/gc/trash.h"
+#include "cluster/etcd/coherence/notify.h"
 #include "cluster/etcd/log/commit.h"
 #include "cluster/etcd/protocol/codec.h"
 #include "cluster/etcd/values/blobs.h"
+#include "cluster/trash_policy.h"
 
 #include <string.h>
 
@@ -12,10 +14,17 @@
 /* Losses give way to files too. These are the space that one can take, and the number that always stays. */
 #define LOSS_BYTES_MAX 1024
 #define LOSSES_MIN 16
-/* Sweeps of a store that changes are this far apart, plus a pause for each entry, which limits their
+/* Sweeps of a store that changes are at least this far apart, plus a pause for each entry, which limits their
  * load on etcd. A trash that is known to exceed its limits does not get the second pause. */
 #define SWEEP_PAUSE_US (2 * G_USEC_PER_SEC)
 #define PAUSE_PER_ENTRY_US 1000
+/* A sweep is worth its cost when this fraction of the rows or bytes is new or has expired. In a small
+ * trash, a single row is. */
+#define SHARE_DIVISOR 8
+#define SMALL_TRASH_ROWS 64
+#define SWEEP_DELAY_US_MAX (G_GINT64_CONSTANT(3600) * G_USEC_PER_SEC)
+/* Summarizing losses takes two more sweeps. Beyond that, new rows could prolong the work forever. */
+#define FOLLOW_UPS_MAX 2
 /* Deletions take space in etcd until the next compaction, which reduces the budget again. A cut
  * therefore leaves this fraction of the budget free of entries. */
 #define SLACK_DIVISOR 8
@@ -24,6 +33,11 @@ typedef struct {
   guint64 until;
   EtcdTrashSize size;
 } Kept;
+
+typedef struct {
+  gint64 time_ns;
+  guint64 bytes;
+} Age;
 
 /* The share of one directory in the result of QFS_SNAPSHOTS_USAGE. */
 typedef struct {
@@ -42,7 +56,7 @@ struct EtcdTrashSweep {
    * its EtcdTrashSize. */
   GPtrArray *namesakes;
   GHashTable *sizes;
-  guint losses;      /* The number of losses that stay. */
+  GArray *ages;      /* The Age of each entry and loss that stays. */
   GPtrArray *ranges; /* The ranges that are left to write, or NULL until all rows are judged. */
   EtcdTxn *batch;    /* The deletions that have not been sent, or NULL. */
   guint discards;    /* How many entries of `batch` or `future` go for lack of space. */
@@ -50,7 +64,6 @@ struct EtcdTrashSweep {
   gboolean has_failed, is_unfinished;
   GArray *kept;
   EtcdTrashSummary summary;
-  gint64 oldest_ns;
   struct EtcdTrashExpired expired; /* Includes the deletions in `batch` and `future`. */
   gint64 unexpired_ns;             /* The time of the first deletion that stays. */
   /* The items for files, and the set of Directory. Both are NULL unless a command asked for the
@@ -251,12 +264,17 @@ static GArray *batch_of(EtcdTrashSweep *sweep) {
   return sweep->batch->then;
 }
 
+static void count_row(EtcdTrashSweep *sweep, const QfsRecord *row, guint64 bytes) {
+  const Age age = {qfs_trash_entry_time(row), bytes};
+  g_array_append_val(sweep->ages, age);
+}
+
 static void count_entry(EtcdTrashSweep *sweep, const QfsRecord *entry, EtcdTrashSize size) {
   const Kept kept = {entry->seq, size};
   g_array_append_val(sweep->kept, kept);
   sweep->summary.entries++;
   add_size(&sweep->summary.size, size);
-  sweep->oldest_ns = MIN(sweep->oldest_ns, qfs_trash_entry_time(entry));
+  count_row(sweep, entry, size.bytes);
 }
 
 /* Deletes an entry before it has expired, and leaves its loss if it has one. */
@@ -362,8 +380,7 @@ static void judge(EtcdTrash *trash, const EtcdRow *row) {
       (is_over || !qfs_losses_note(trash->losses, entry, entry->key, entry->seq))) {
     etcd_trash_row_delete(batch_of(sweep), entry);
   } else if (!qfs_record_exists(entry)) {
-    sweep->losses++;
-    sweep->oldest_ns = MIN(sweep->oldest_ns, qfs_trash_entry_time(entry));
+    count_row(sweep, entry, 0);
   } else if (sweep->only_measures || !lacks_space(trash, entry, in_bucket)) {
     keep(trash, entry, in_bucket);
   } else {
@@ -381,6 +398,7 @@ static void write_mark(EtcdTrash *trash) {
   g_autoptr(QfsRecord) mark = qfs_loss_new_range(QFS_RANGE_OF_STORE, QFS_START_OF_TIME, time_ns);
   mark->seq = trash->expired.until;
   etcd_trash_row_put(batch_of(trash->sweep), mark, FALSE);
+  count_row(trash->sweep, mark, 0);
 }
 
 /* Adds the next ranges to the batch, once all rows are judged. Each gets a new UNTIL, so that it
@@ -417,17 +435,95 @@ static struct EtcdTrashCut choose_cut(const EtcdTrash *trash) {
   guint64 budget = etcd_space_trash_budget(trash->space);
   if (sweep->summary.size.etcd_bytes > budget)
     budget -= budget / SLACK_DIVISOR;
+  /* Without slack for chunks too, each further large file would cause a cut. */
+  guint64 enough_chunks = G_MAXUINT64;
+  if (sweep->summary.size.chunk_bytes > chunk_budget(trash))
+    enough_chunks = chunk_budget(trash) - chunk_budget(trash) / SLACK_DIVISOR;
   g_array_sort(sweep->kept, newest_first);
   EtcdTrashSize size = {0};
   for (guint i = 0; i < sweep->kept->len; i++) {
     const Kept *kept = &g_array_index(sweep->kept, Kept, i);
+    const gboolean has_enough = size.chunk_bytes >= enough_chunks;
     add_size(&size, kept->size);
-    if (size.chunk_bytes > chunk_budget(trash) && cut.chunks_until == 0)
+    if ((has_enough || size.chunk_bytes > chunk_budget(trash)) && cut.chunks_until == 0)
       cut.chunks_until = kept->until;
     if (size.etcd_bytes > budget && cut.until == 0)
       cut.until = kept->until;
   }
   return cut;
+}
+
+/* ---- Estimating the work for a sweep ---- */
+
+static void count_added(const QfsForeignWrite *writes, guint n, gpointer data) {
+  EtcdTrash *trash = data;
+  if (n == 0) /* The host has missed commits. */
+    trash->added.rows += trash->last.rows + 1;
+  g_autofree QfsTxnWrite *changes = g_new(QfsTxnWrite, n);
+  for (guint i = 0; i < n; i++)
+    changes[i] = (QfsTxnWrite){(QfsRecord *)writes[i].before, (QfsRecord *)writes[i].after};
+  for (guint i = 0; i < n; i++) {
+    const QfsRecord *before = writes[i].before, *after = writes[i].after;
+    if (before == NULL)
+      continue;
+    const gboolean is_emptied = after != NULL && after->attr.size == 0 && before->attr.size > 0;
+    if (writes[i].kind != QFS_FOREIGN_IN_PLACE || is_emptied ||
+        qfs_writes_delete_file(changes, n, i)) {
+      trash->added.rows++;
+      add_size(&trash->added.size, size_of(before, TRUE, etcd_has_bucket(io_of(trash))));
+    }
+  }
+}
+
+void etcd_trash_follow(EtcdTrash *trash, const GArray *events, GBytes *note) {
+  /* Most hosts never sweep, and a host's first sweep needs no reason. */
+  if (trash->sweep != NULL || trash->last.ended_us != 0)
+    etcd_notify_listener(&(EtcdSubscribers){count_added, NULL, trash}, events, note);
+}
+
+static gboolean is_fair_share(const EtcdTrash *trash, guint64 rows, guint64 bytes) {
+  const guint64 all_rows = trash->last.rows;
+  const guint64 all_bytes = MAX(trash->last.summary.size.bytes, all_rows * ENTRY_OVERHEAD_BYTES);
+  return rows > 0 && (all_rows <= SMALL_TRASH_ROWS || rows >= all_rows / SHARE_DIVISOR ||
+                      bytes >= all_bytes / SHARE_DIVISOR);
+}
+
+static gint oldest_first(gconstpointer a, gconstpointer b) {
+  const gint64 x = ((const Age *)a)->time_ns, y = ((const Age *)b)->time_ns;
+  return (x > y) - (x < y);
+}
+
+/* Records when the rows that a sweep has left will be due. */
+static void note_ages(EtcdTrash *trash, GArray *ages) {
+  g_array_sort(ages, oldest_first);
+  trash->last.rows = ages->len;
+  trash->last.oldest_ns = ages->len > 0 ? g_array_index(ages, Age, 0).time_ns : 0;
+  guint64 bytes = 0;
+  for (guint i = 0; i < ages->len && !is_fair_share(trash, i, bytes); i++) {
+    bytes += g_array_index(ages, Age, i).bytes;
+    trash->last.share_ns = g_array_index(ages, Age, i).time_ns;
+  }
+}
+
+/* Returns TRUE if enough has happened since the last sweep to read the whole trash again. */
+static gboolean has_enough_work(const EtcdTrash *trash) {
+  EtcdTrashSize size = trash->last.summary.size;
+  add_size(&size, trash->added.size);
+  const gboolean was_emptied_elsewhere =
+      newest_summary(trash).entries < trash->last.summary.entries;
+  if (is_fair_share(trash, trash->added.rows, trash->added.size.bytes) || was_emptied_elsewhere ||
+      (exceeds_budget(trash, size) && !is_pinned(trash)) ||
+      !etcd_guard_equal(trash->last.guard, etcd_guard_take(trash->clock->session, trash->settings)))
+    return TRUE;
+  const gboolean is_late = etcd_now_us(io_of(trash)) >= trash->last.ended_us + SWEEP_DELAY_US_MAX;
+  return (is_late && mirror_of(trash)->head != trash->last.head) ||
+         (trash->last.rows > 0 &&
+          is_expired(trash, is_late ? trash->last.oldest_ns : trash->last.share_ns));
+}
+
+static gboolean needs_follow_up(const EtcdTrash *trash) {
+  return trash->last.is_unfinished &&
+         (trash->follow_ups < FOLLOW_UPS_MAX || trash->added.rows == 0);
 }
 
 /* ---- Scheduling the sweeps ---- */
@@ -440,6 +536,7 @@ static void sweep_free(EtcdTrashSweep *sweep) {
   etcd_txn_free(sweep->batch);
   etcd_drop(&sweep->future);
   g_array_unref(sweep->kept);
+  g_array_unref(sweep->ages);
   if (sweep->usage != NULL)
     g_string_free(sweep->usage, TRUE);
   g_clear_pointer(&sweep->directories, g_hash_table_unref);
@@ -462,18 +559,20 @@ static gboolean is_due(const EtcdTrash *trash, gboolean is_on_duty) {
     return TRUE;
   if (!is_on_duty || paused_us < SWEEP_PAUSE_US)
     return FALSE;
-  if (trash->last.has_failed || trash->last.is_unfinished ||
+  if (trash->last.has_failed || needs_follow_up(trash) ||
       (exceeds_budget(trash, summary->size) && !is_pinned(trash)))
     return TRUE;
   return paused_us >= SWEEP_PAUSE_US + (gint64)trash->last.rows * PAUSE_PER_ENTRY_US &&
-         (mirror_of(trash)->head != trash->last.head ||
-          (trash->last.rows > 0 && is_expired(trash, trash->last.oldest_ns)));
+         has_enough_work(trash);
 }
 
 static void begin_sweep(EtcdTrash *trash, gboolean is_on_duty) {
   const EtcdGuard guard = etcd_guard_take(trash->clock->session, trash->settings);
   if (!etcd_guard_equal(guard, trash->cut.guard))
     trash->cut = (struct EtcdTrashCut){0};
+  const gboolean follows_up = needs_follow_up(trash) && !has_cut(trash) && trash->command_us == 0;
+  trash->follow_ups = follows_up ? trash->follow_ups + 1 : 0;
+  trash->added = (struct EtcdTrashAdded){0};
   const gboolean may_delete = is_on_duty || trash->emptying.until != 0;
   EtcdTrashSweep *sweep = trash->sweep = g_new(EtcdTrashSweep, 1);
   *sweep = (EtcdTrashSweep){.head = mirror_of(trash)->head,
@@ -486,7 +585,7 @@ static void begin_sweep(EtcdTrash *trash, gboolean is_on_duty) {
                                 g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref),
                             .sizes = g_hash_table_new_full(NULL, NULL, NULL, g_free),
                             .kept = g_array_new(FALSE, FALSE, sizeof(Kept)),
-                            .oldest_ns = G_MAXINT64,
+                            .ages = g_array_new(FALSE, FALSE, sizeof(Age)),
                             .unexpired_ns = G_MAXINT64};
   if (sweep->command_us != 0) {
     sweep->usage = g_string_new(NULL);
@@ -508,9 +607,9 @@ static void report_sweep(EtcdTrash *trash) {
   trash->last.summary = sweep->summary;
   trash->last.revision = io_of(trash)->revision;
   trash->last.head = sweep->head;
-  trash->last.rows = sweep->kept->len + sweep->losses;
+  trash->last.guard = sweep->guard;
   trash->last.is_unfinished = sweep->is_unfinished || sweep->only_measures;
-  trash->last.oldest_ns = sweep->oldest_ns;
+  note_ages(trash, sweep->ages);
   publish(trash, sweep->summary);
   if (sweep->usage == NULL)
     return;

@@ -19,6 +19,10 @@
  * but a small budget has more of them summarized. A sweep that may have expired or emptied only the
  * first part of a removal leaves an expiry mark (storage/record/trash_entry.h).
  *
+ * The cost of sweeping follows the changes. A sweep begins when an eighth of the rows or bytes is new or has
+ * expired, when a budget may be exceeded or a setting has changed, and within an hour of any other change.
+ * No host watches the entries, so the new ones are estimated from the commits.
+ *
  * A sweep leaves its totals in ETCD_TRASH_SUMMARY, where the status of every host finds them. It
  * writes no losses when etcd is full, so that its deletions still work then, and adds a range for
  * them afterwards.
@@ -90,12 +94,20 @@ typedef struct {
     gint64 time_ns;
   } expired;
   guint64 unpublished_discards;
+  /* An upper estimate of what has been added since the last sweep began. */
+  struct EtcdTrashAdded {
+    guint64 rows;
+    EtcdTrashSize size;
+  } added;
+  guint follow_ups; /* The number of consecutive sweeps that only continued an unfinished one. */
   struct {
     EtcdTrashSummary summary;
     gint64 revision; /* The revision at which the sweep ended. */
     gint64 head;     /* The last commit that it is certain to have seen. */
     guint64 rows;    /* The number of entries and losses. */
     gint64 oldest_ns, ended_us;
+    gint64 share_ns; /* The rows up to this time are worth a sweep once they have expired. */
+    EtcdGuard guard;
     gboolean has_failed;
     gboolean is_unfinished; /* It has left work on the losses to the next one. */
   } last;
@@ -114,6 +126,8 @@ void etcd_trash_clear(EtcdTrash *trash);
 gboolean etcd_trash_add(EtcdTrash *trash, const GPtrArray *entries, gboolean may_grow,
                         EtcdTxn *txn);
 
+/* Notes a commit of any host. The arguments are those of etcd_notify_listener. */
+void etcd_trash_follow(EtcdTrash *trash, const GArray *events, GBytes *note);
 /* Advances the sweep. A host that `is_on_duty` also starts sweeps without a command. */
 void etcd_trash_step(EtcdTrash *trash, gboolean is_on_duty);
 /* Schedules a sweep that measures the trash. It deletes nothing, unless the host is on duty and would

@@ -142,13 +142,30 @@ static GBytes *text_value(const char *text) {
   return g_bytes_new(text, text != NULL ? strlen(text) : 0);
 }
 
+static gboolean is_taken(const EtcdMirror *mirror, guint seat) {
+  return etcd_mirror_next(mirror, etcd_table(ETCD_SEATS, seat).text, NULL) != NULL;
+}
+
+/* Returns a free clock ID, or at least SEATS if there is none. The lowest seat collects garbage, and
+ * a new collector starts all delays again, so a writable host prefers a seat above it. That seat must
+ * be in the lower half, because the read-only hosts in the upper half collect nothing. */
+static guint choose_seat(const EtcdSession *session) {
+  const EtcdSlot *collector = etcd_next_seat(session->mirror, NULL);
+  if (collector != NULL && !session->is_read_only)
+    for (guint64 above = etcd_key_number(ETCD_SEATS, collector->key, 0); above < SEATS / 2; above++)
+      if (!is_taken(session->mirror, (guint)above))
+        return (guint)above;
+  guint seat = session->is_read_only ? SEATS - 1 : 0;
+  while (is_taken(session->mirror, seat))
+    seat = session->is_read_only ? seat - 1 : seat + 1;
+  return seat;
+}
+
 /* Builds the transaction that establishes the session and reserves a free clock ID.
  * Returns NULL if all clock IDs are taken. */
 static EtcdTxn *join_txn(EtcdSession *session) {
   EtcdIo *io = session->mirror->io;
-  guint seat = session->is_read_only ? SEATS - 1 : 0;
-  while (etcd_mirror_next(session->mirror, etcd_table(ETCD_SEATS, seat).text, NULL) != NULL)
-    seat = session->is_read_only ? seat - 1 : seat + 1;
+  const guint seat = choose_seat(session);
   if (seat >= SEATS) {
     etcd_note_fault(io, "the store already has %u mounts, which is the maximum", SEATS);
     return NULL;

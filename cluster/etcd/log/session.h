@@ -41,7 +41,7 @@ typedef struct {
   /* Time at which etcd last refused a lease or a new epoch for lack of space, or 0 if the session
    * has made progress since. */
   gint64 full_us;
-  /* The host is mounted read-only. It then takes the highest free clock ID instead of the lowest,
+  /* The host is mounted read-only. It then takes the highest free clock ID instead of a low one,
    * because the host with the lowest one collects garbage. The session's owner sets this field. */
   gboolean is_read_only;
   guint64 count; /* Number of sessions that this host has established. */

@@ -12,17 +12,18 @@ overwrite() {
 }
 undoes_rm() { echo work >"$a/$1" && rm "$a/$1" && "$QUORUMFS" undelete "$a/$1"; }
 # etcd counts freed pages only after further writes.
-has_shrunk() { touch "$a/beat" && host_shows a ".db_used_bytes < $((4 << 20))"; }
+has_shrunk() { touch "$a/beat" && host_shows a ".db_used_bytes < $((8 << 20))"; }
 
-overwrite 150
+overwrite 170
 passes "undelete works after many overwrites" undoes_rm first
 is_compacted() { host_shows a '.compactions > 0' && has_shrunk; }
 passes "the old revisions are compacted before the trash stops" within 120 is_compacted
-overwrite 120
+overwrite 85
 passes "undelete works after more overwrites than half of the limit holds" undoes_rm second
 
-"$QUORUMFS" config -q "$a" compact=0 && overwrite 250
-within 120 host_shows a .trash_suspended
+"$QUORUMFS" config -q "$a" compact=0
+fills_up() { overwrite 10 && host_shows a .trash_suspended; }
+within 120 fills_up
 status=$("$QUORUMFS" status "$a")
 has "${status%%$'\n'*}" "warning: the trash is suspended" "without compaction, the first line of status warns"
 etcd_ctl compact "$(sed -n 's/.*the hosts do not compact.*etcdctl compact //p' <<<"$status")" >/dev/null

@@ -137,10 +137,20 @@ static EtcdReply list_blobs(GTree *bucket, const char *prefix, const char *after
   return (EtcdReply){.names = names};
 }
 
+static EtcdReply serve_txn(World *world, const EtcdTxn *txn) {
+  const EtcdReply reply = server_txn(world->server, txn);
+  for (guint i = 0; reply.ranges != NULL && i < reply.ranges->len; i++) {
+    const GArray *rows = reply.ranges->pdata[i];
+    if (rows->len > 0 && g_str_has_prefix(g_array_index(rows, EtcdRow, 0).key, ETCD_TRASH))
+      world->trash_rows_read += rows->len;
+  }
+  return reply;
+}
+
 static EtcdReply serve(World *world, const Message *message) {
   switch (message->kind) {
   case TXN:
-    return server_txn(world->server, message->txn);
+    return serve_txn(world, message->txn);
   case GRANT:
     return server_grant(world->server, message->number, world->now_us);
   case RENEW:

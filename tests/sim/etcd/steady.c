@@ -3,6 +3,8 @@
 
 #include "tests/sim/scenarios/harness.h"
 
+#include <sys/stat.h>
+
 #define TIMEOUT_MS 5000 /* That of site_mount. */
 
 #define ASSERT_OK(status) g_assert_cmpint(status, ==, QFS_OK)
@@ -94,7 +96,144 @@ static void test_dead_host_delays_once(void) {
   g_assert_cmpuint(count_keys(site, ETCD_TURNS), ==, 0);
 }
 
+/* ---- Background work ---- */
+
+#define OLD_FILES 1000
+#define QUEUE_LENGTH 5
+#define VISIT_S 3 /* The time between short mounts, which is less than SITE_GARBAGE_DELAY_S. */
+
+static void configure(Site *site, Host *host, QfsSetting setting, guint64 value) {
+  QfsSettings changes = {0};
+  qfs_settings_set(&changes, setting, value);
+  g_autoptr(QfsRequest) request = qfs_configure_request_new(&changes, NULL, NULL);
+  ASSERT_OK(site_submit(site, host, request));
+}
+
+static void append_line(Site *site, Host *host) {
+  g_autoptr(QfsRequest) request = qfs_request_new(QFS_REQUEST_WRITE, "log", NULL, NULL);
+  request->flags = QFS_WRITE_CREATE | QFS_WRITE_APPEND;
+  request->write.data = g_bytes_new_static("\n", 1);
+  ASSERT_OK(site_submit(site, host, request));
+}
+
+/* Takes one step of each client: two heartbeats, a queue, a log and a lock directory. That adds four
+ * rows to the trash. */
+static void work(Site *site, Host *host, guint step) {
+  g_autofree char *job = g_strdup_printf("job-%u", step),
+                  *done = g_strdup_printf("job-%u", step - QUEUE_LENGTH);
+  ASSERT_OK(site_put(site, host, "beat", 1 + step % 7));
+  ASSERT_OK(site_put(site, host, "new", 1));
+  rename_file(site, host, "new", "renamed-beat");
+  ASSERT_OK(site_put(site, host, "new", 1));
+  rename_file(site, host, "new", job);
+  if (step >= QUEUE_LENGTH)
+    ASSERT_OK(site_remove(site, host, done));
+  append_line(site, host);
+  g_autoptr(QfsRequest) lock = qfs_request_new(QFS_REQUEST_CREATE, "lock", NULL, NULL);
+  lock->create.kind = QFS_KIND_DIRECTORY;
+  lock->create.file.attr.mode = S_IFDIR | 0755;
+  ASSERT_OK(site_submit(site, host, lock));
+  ASSERT_OK(site_remove(site, host, "lock"));
+}
+
+/* Takes the steps from `first` to before `end`, about one a second, some of them on short mounts. */
+static void work_with_visitors(Site *site, Host *host, guint first, guint end) {
+  for (guint step = first; step < end; step++, site_run(site, 1000)) {
+    Host *worker = step % VISIT_S == 0 ? site_mount(site, &site->live, 0) : host;
+    work(site, worker, step);
+    if (worker != host)
+      site_unmount(site, worker);
+  }
+}
+
+/* Mounts a host that has a free seat below its own. */
+static Host *mount_successor(Site *site, guint history_s) {
+  Host *first = site_mount(site, &site->live, 0),
+       *host = site_mount(site, &site->live, MOUNT_LONG_LEASE);
+  site_unmount(site, first);
+  configure(site, host, QFS_SETTING_HISTORY, history_s);
+  return host;
+}
+
+static void fill_trash(Site *site, Host *host) {
+  for (guint i = 0; i < OLD_FILES; i++) {
+    g_autofree char *key = g_strdup_printf("old-%u", i);
+    ASSERT_OK(site_put(site, host, key, 1));
+    ASSERT_OK(site_remove(site, host, key));
+  }
+  etcd_trash_measure(&host->product->trash);
+  site_run(site, 10000);
+  site->live.trash_rows_read = 0;
+}
+
+static void test_jobs_end_while_hosts_come_and_go(void) {
+  const guint retention_s = 20;
+  g_autoptr(Site) site = site_new();
+  Host *host = mount_successor(site, retention_s);
+  configure(site, host, QFS_SETTING_TOMBSTONE_GRACE, retention_s);
+  configure(site, host, QFS_SETTING_COMPACT, retention_s);
+  for (guint step = 0; step < 180; step += 60) {
+    ASSERT_OK(site_put(site, host, "large", SITE_LARGE_BYTES));
+    ASSERT_OK(site_remove(site, host, "large"));
+    const gint64 revision = site->live.server->revision;
+    work_with_visitors(site, host, step, step + 60);
+    g_autofree char *objects = site_objects(site, FALSE);
+    g_assert_cmpstr(objects, ==, "");
+    g_assert_cmpint(site->live.server->compacted, >=, revision);
+    g_assert_cmpuint(count_keys(site, ETCD_TRASH), <, 3 * retention_s);
+    g_assert_cmpuint(count_keys(site, ETCD_TOMBSTONES), <, 2 * retention_s);
+    g_assert_cmpuint(count_keys(site, ETCD_GARBAGE), <, retention_s);
+  }
+}
+
+static void test_sweeps_follow_change(void) {
+  const guint steps = 120, added_rows = 4 * steps;
+  g_autoptr(Site) site = site_new();
+  Host *host = mount_successor(site, 86400);
+  fill_trash(site, host);
+  for (guint i = 0; i < OLD_FILES / 4; i++, site_run(site, 100))
+    append_line(site, host);
+  g_assert_cmpuint(site->live.trash_rows_read, ==, 0);
+  work_with_visitors(site, host, 0, steps);
+  /* An eighth of new rows causes up to three sweeps. */
+  g_assert_cmpuint(site->live.trash_rows_read, <=, 3 * 9 * added_rows);
+  g_assert_cmpuint(count_keys(site, ETCD_TRASH), <, (OLD_FILES + steps) * 5 / 4);
+}
+
+static void test_small_change_is_swept_within_an_hour(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = mount_successor(site, 86400);
+  fill_trash(site, host);
+  for (gsize size = 1; size <= 10; size++, site_run(site, 2000))
+    ASSERT_OK(site_put(site, host, "beat", size));
+  g_assert_cmpuint(site->live.trash_rows_read, ==, 0);
+  site_run(site, 3600 * 1000);
+  g_assert_cmpuint(count_keys(site, ETCD_TRASH), ==, OLD_FILES + QFS_TRASH_PER_NAME);
+}
+
+/* Each new host takes a higher seat, until the seats of the writable hosts are used up. */
+static void test_rolling_restarts_leave_a_collector(void) {
+  g_autoptr(Site) site = site_new();
+  Host *top = site_mount(site, &site->live, MOUNT_READ_ONLY);
+  site_mount(site, &site->live, MOUNT_READ_ONLY);
+  site_unmount(site, top);
+  Host *host = site_mount(site, &site->live, 0);
+  for (guint i = 0; i <= 1u << QFS_CLOCK_ID_BITS; i++) {
+    g_assert_true(etcd_collector_is_on_duty(&host->product->collector));
+    Host *next = site_mount(site, &site->live, 0);
+    site_unmount(site, host);
+    host = next;
+  }
+}
+
 void steady_add(void) {
+  harness_add("/etcd/steady/jobs-end-while-hosts-come-and-go",
+              test_jobs_end_while_hosts_come_and_go);
+  harness_add("/etcd/steady/sweeps-follow-change", test_sweeps_follow_change);
+  harness_add("/etcd/steady/small-change-is-swept-within-an-hour",
+              test_small_change_is_swept_within_an_hour);
+  harness_add("/etcd/steady/rolling-restarts-leave-a-collector",
+              test_rolling_restarts_leave_a_collector);
   harness_add("/etcd/steady/writers-take-turns", test_writers_take_turns);
   harness_add("/etcd/steady/rename-gets-a-turn", test_rename_gets_a_turn);
   harness_add("/etcd/steady/dead-host-delays-once", test_dead_host_delays_once);

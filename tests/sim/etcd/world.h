@@ -126,8 +126,9 @@ struct World {
   gboolean keeps_all;        /* The saved settings let nothing expire during the run. */
   gboolean is_operated; /* A scenario submits the requests and checks the results (operator.h). */
   Server *server;
-  GTree *bucket;          /* The simulated S3 bucket, which maps object names to GBytes. */
-  gint64 corrupt_read_us; /* Time at which a read from the bucket last returned corrupt data. */
+  GTree *bucket;           /* The simulated S3 bucket, which maps object names to GBytes. */
+  gint64 corrupt_read_us;  /* Time at which a read from the bucket last returned corrupt data. */
+  guint64 trash_rows_read; /* The number of trash entries and losses that etcd has sent. */
   guint n_machines;
   Host *machines[MACHINES_MAX];
   GPtrArray *hosts; /* All hosts, including those that have ended. */
