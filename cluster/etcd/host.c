@@ -267,7 +267,7 @@ EtcdHost *etcd_host_new(EtcdEnv *env, const QfsEngineConfig *config, const char 
 }
 
 gboolean etcd_host_is_ready(EtcdHost *host) {
-  return has_joined(host) && etcd_ownership_is_known(&host->ownership) &&
+  return has_joined(host) && etcd_ownership_is_ready(&host->ownership) &&
          etcd_store_clock_is_ready(&host->clock);
 }
 
@@ -278,6 +278,10 @@ void etcd_host_stop(EtcdHost *host, const char *reason) {
 
 void etcd_host_note_copy(EtcdHost *host, gint64 owner_revision) {
   host->ownership.copy_revision = owner_revision;
+}
+
+void etcd_host_note_bucket_outage(EtcdHost *host) {
+  host->io.is_bucket_unchecked = TRUE;
 }
 
 gboolean etcd_host_owns_bucket(const EtcdHost *host) {

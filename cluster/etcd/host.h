@@ -36,6 +36,9 @@ void etcd_host_stop(EtcdHost *host, const char *reason);
 /* Records that etcd is a restored copy. `owner_revision` is the current mod_revision of the key
  * ETCD_OWNER. The status reports QFS_OWNERSHIP_COPY until a takeover rewrites that key. */
 void etcd_host_note_copy(EtcdHost *host, gint64 owner_revision);
+/* Lets the host become ready although the bucket does not answer. Until it has checked who owns the
+ * bucket, its only requests to it are the listings of that check, one at a time. Call this before the first tick. */
+void etcd_host_note_bucket_outage(EtcdHost *host);
 /* Returns TRUE if a recent check (gc/ownership.h) has shown that this host's etcd owns the bucket,
  * so that the host may delete objects. */
 gboolean etcd_host_owns_bucket(const EtcdHost *host);

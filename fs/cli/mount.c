@@ -20,7 +20,7 @@
 static const char exit_status_help[] =
     "Exit status: 0 mounted (with -f: unmounted again), 1 failed, 2 refused without\n"
     "changing anything: the arguments are invalid, the store or the mount point is in\n"
-    "use, or etcd or the object store cannot be used.";
+    "use, etcd or a new object store cannot be used, or the object store refuses it.";
 
 typedef struct {
   char **lists; /* The arguments of all -o options. */

@@ -98,6 +98,7 @@ subjects = {
     'etcd_mounting': {'tier': 'full'},
     'etcd_nesting': {'tier': 'full', 'soak': ['RACES=50']},
     'etcd_open': {'tier': 'full'},
+    'etcd_outage': {'tier': 'full'},
     'etcd_overwrites': {'tier': 'full'},
     'etcd_quota': {'tier': 'full'},
     'etcd_clocks': {'tier': 'full'},

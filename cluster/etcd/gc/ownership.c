@@ -182,6 +182,11 @@ static void renew_claim(EtcdOwnership *ownership, guint64 generation) {
     enter(ownership, ETCD_CHECK_CLAIMING, put_claim(ownership->mirror->io, ownership->newest));
 }
 
+static void stop_host(EtcdOwnership *ownership, const char *reason) {
+  ownership->state = QFS_OWNERSHIP_SUPERSEDED;
+  etcd_note_loss(ownership->mirror->io, reason);
+}
+
 static void conclude(EtcdOwnership *ownership, const EtcdReply *reply) {
   EtcdIo *io = ownership->mirror->io;
   const EtcdRow *row = etcd_row(reply, 0, 0);
@@ -190,6 +195,16 @@ static void conclude(EtcdOwnership *ownership, const EtcdReply *reply) {
   ownership->state = judge(ownership, generation, reply);
   ownership->is_known = TRUE;
   enter(ownership, ETCD_CHECK_IDLE, NULL);
+  if (io->is_bucket_unchecked && !ownership->config->is_read_only &&
+      ownership->state != QFS_OWNERSHIP_OWNER) {
+    stop_host(ownership,
+              "this etcd seems to be a restored copy, because the S3 bucket belongs to a "
+              "cluster with other changes; unmount the store, mount it with -o ro to save the "
+              "files that were written here, "
+              "and then use the endpoints of the other cluster");
+    return;
+  }
+  io->is_bucket_unchecked = FALSE;
   if (ownership->config->is_read_only)
     return;
   if (ownership->state == QFS_OWNERSHIP_OWNER) {
@@ -199,13 +214,26 @@ static void conclude(EtcdOwnership *ownership, const EtcdReply *reply) {
   }
   io->may_delete_until_us = 0;
   if (ownership->state == QFS_OWNERSHIP_SUPERSEDED) {
-    etcd_note_loss(io, "another etcd cluster has taken over the store; unmount the store and mount "
-                       "it with the endpoints of that cluster");
+    stop_host(ownership,
+              "another etcd cluster has taken over the store; unmount the store and mount "
+              "it with the endpoints of the new etcd cluster");
   } else if (ownership->state == QFS_OWNERSHIP_COPY && ownership->has_passed &&
              is_claimed_by(ownership, generation)) {
     ownership->state = QFS_OWNERSHIP_DISPUTED;
     post_claim(io, (EtcdClaim){generation, ETCD_DISPUTE_REVISION, 0});
   }
+}
+
+static void take_failure(EtcdOwnership *ownership, EtcdOutcome outcome) {
+  if (ownership->phase == ETCD_CHECK_CLAIMING)
+    ownership->newest.revision = 0;
+  else if (ownership->phase == ETCD_CHECK_LISTING && outcome == ETCD_NOT_FOUND)
+    stop_host(ownership, "the store keeps its large values in a different S3 bucket or folder; "
+                         "unmount the store and mount it with the same s3= as on the other hosts");
+  else if (ownership->phase == ETCD_CHECK_LISTING && outcome == ETCD_UNKNOWN &&
+           !ownership->is_known)
+    ownership->mirror->io->is_bucket_unchecked = TRUE;
+  enter(ownership, ETCD_CHECK_IDLE, NULL);
 }
 
 void etcd_ownership_step(EtcdOwnership *ownership) {
@@ -216,9 +244,7 @@ void etcd_ownership_step(EtcdOwnership *ownership) {
   if (future == NULL) {
     begin_if_due(ownership);
   } else if (future->reply.outcome != ETCD_OK) {
-    if (ownership->phase == ETCD_CHECK_CLAIMING)
-      ownership->newest.revision = 0;
-    enter(ownership, ETCD_CHECK_IDLE, NULL);
+    take_failure(ownership, future->reply.outcome);
   } else if (ownership->phase == ETCD_CHECK_LISTING) {
     take_page(ownership, future->reply.names);
   } else if (ownership->phase == ETCD_CHECK_CLAIMING) {
@@ -237,8 +263,9 @@ void etcd_ownership_close(EtcdOwnership *ownership) {
     post_claim(ownership->mirror->io, last);
 }
 
-gboolean etcd_ownership_is_known(const EtcdOwnership *ownership) {
-  return ownership->is_known || !etcd_has_bucket(ownership->mirror->io);
+gboolean etcd_ownership_is_ready(const EtcdOwnership *ownership) {
+  const EtcdIo *io = ownership->mirror->io;
+  return ownership->is_known || !etcd_has_bucket(io) || io->is_bucket_unchecked;
 }
 
 QfsOwnership etcd_ownership_state(const EtcdOwnership *ownership) {

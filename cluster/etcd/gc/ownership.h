@@ -28,6 +28,8 @@
  *   taken over a copy of the folder therefore does not own the original.
  * - OW6. The time in OW1 is shorter than QFS_TAKEOVER_WAIT_S, so no host of an earlier generation
  *   begins a deletion after `quorumfs takeover` has returned.
+ * - OW7. If the bucket does not answer the first check, the host starts without it, and sends it nothing
+ *   else until a check is complete. The host stops if that result would have refused the mount.
  *
  * Errors: a check that fails is repeated later. If another cluster has taken over, a writable host
  * stops (etcd_note_loss).
@@ -71,8 +73,8 @@ void etcd_ownership_step(EtcdOwnership *ownership);
 /* Sends a last claim if there were commits since the previous one, and does not wait for the
  * reply. */
 void etcd_ownership_close(EtcdOwnership *ownership);
-/* Returns TRUE if a check has completed, or if the host has no bucket. */
-gboolean etcd_ownership_is_known(const EtcdOwnership *ownership);
+/* Returns TRUE if a check has completed, or if the host has no bucket or starts without it. */
+gboolean etcd_ownership_is_ready(const EtcdOwnership *ownership);
 /* Returns QFS_OWNERSHIP_COPY if the mount found that etcd is a restored copy and ETCD_OWNER has not
  * changed since. Otherwise returns the result of the last complete check. */
 QfsOwnership etcd_ownership_state(const EtcdOwnership *ownership);

@@ -73,7 +73,7 @@ struct EtcdEnv {
   void (*blob_delete)(EtcdEnv *env, const char *name, EtcdDone done, gpointer user_data);
   /* Lists one page of the blob names that begin with `prefix`, in order, starting after `after`
    * (from the beginning if NULL). An empty `names` array in the reply marks the end of the
-   * listing. */
+   * listing. ETCD_NOT_FOUND means that the bucket is not the store's. */
   void (*blob_list)(EtcdEnv *env, const char *prefix, const char *after, EtcdDone done,
                     gpointer user_data);
 };

@@ -32,6 +32,8 @@ typedef struct {
   gboolean is_outdated; /* The reason for `loss` is, or may be, a conversion of the store. */
   /* Objects may be deleted from the bucket only before this time (gc/ownership.h). */
   gint64 may_delete_until_us;
+  /* The host has started during an outage of the bucket, and may not use it yet (gc/ownership.h). */
+  gboolean is_bucket_unchecked;
   gint64 uploaded_us; /* Time at which this host last sent a blob to the bucket. */
   /* The following fields record failures for the status report (QfsMultihostStatus). */
   char *last_fault;

@@ -202,12 +202,14 @@ static gboolean join_store(Runtime *runtime, GError **error) {
                     on_foreign, on_change, runtime);
   if (runtime->store.is_copy)
     etcd_host_note_copy(runtime->host, runtime->store.owner_revision);
+  if (runtime->network->unchecked_marker != NULL)
+    etcd_host_note_bucket_outage(runtime->host);
   on_tick(runtime);
   await_joining(runtime);
   QfsEngineStatus *status = status_locked(runtime);
   const char *fault = is_cancelled(runtime) ? "interrupted" : status->multihost->last_fault;
   gboolean may_serve = FALSE;
-  if (!has_joined(runtime))
+  if (!has_joined(runtime) || status->multihost->is_lost)
     g_set_error(error, QFS_ENGINE_ERROR, QFS_ENGINE_ERROR_FAILED,
                 "cannot register this host with the store: %s",
                 fault != NULL ? fault : "etcd did not respond in time");
@@ -216,6 +218,9 @@ static gboolean join_store(Runtime *runtime, GError **error) {
     etcd_refuse_copy(error, "the S3 bucket belongs to a cluster with other changes");
   else
     may_serve = TRUE;
+  if (may_serve && status->multihost->bucket_fault != NULL)
+    g_warning("large files are unavailable until the object store works again: %s",
+              status->multihost->bucket_fault);
   qfs_engine_status_free(status);
   return may_serve;
 }

@@ -77,9 +77,37 @@ static void env_blob_delete(EtcdEnv *env, const char *name, EtcdDone done, gpoin
   bucket_delete(network_of(env)->bucket, name, done, user_data);
 }
 
+/* A listing that waits for the check of the marker. */
+typedef struct {
+  Network *network;
+  char *prefix, *after;
+  EtcdDone done;
+  gpointer user_data;
+} Listing;
+
+static void on_marker(const EtcdReply *reply, gpointer data) {
+  g_autofree Listing *listing = data;
+  g_autofree char *prefix = listing->prefix, *after = listing->after;
+  Network *network = listing->network;
+  if (reply->outcome != ETCD_OK) {
+    listing->done(reply, listing->user_data);
+    return;
+  }
+  g_clear_pointer(&network->unchecked_marker, g_free);
+  bucket_enter(network->bucket, network->subfolder);
+  bucket_list(network->bucket, prefix, after, listing->done, listing->user_data);
+}
+
 static void env_blob_list(EtcdEnv *env, const char *prefix, const char *after, EtcdDone done,
                           gpointer user_data) {
-  bucket_list(network_of(env)->bucket, prefix, after, done, user_data);
+  Network *network = network_of(env);
+  if (network->unchecked_marker == NULL) {
+    bucket_list(network->bucket, prefix, after, done, user_data);
+    return;
+  }
+  const Listing listing = {network, g_strdup(prefix), g_strdup(after), done, user_data};
+  bucket_get(network->bucket, network->unchecked_marker, 0, 1, on_marker,
+             g_memdup2(&listing, sizeof listing));
 }
 
 static gboolean add_bucket(Network *network, const QfsEngineConfig *config, GError **error) {
@@ -122,6 +150,8 @@ void network_free(Network *network) {
   network_abort(network);
   g_clear_pointer(&network->members, members_free);
   http_free(network->http);
+  g_free(network->unchecked_marker);
+  g_free(network->subfolder);
   g_free(network);
   dialer_drain();
 }

@@ -17,6 +17,9 @@ typedef struct {
   Calls calls;
   Watch watch;
   Bucket *bucket; /* The client of the object store, or NULL if none is configured. */
+  /* If the store was opened during an outage of the bucket, the object that identifies the bucket
+   * (open_store.h), and otherwise NULL. A listing first looks for it, and then enters `subfolder`. */
+  char *unchecked_marker, *subfolder;
 } Network;
 
 /* Reads the certificates and secrets, and starts connecting to etcd. `config` is borrowed.

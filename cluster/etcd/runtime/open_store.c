@@ -399,7 +399,7 @@ static gboolean adopt_bucket(Opening *opening, GError **error) {
   return has_store;
 }
 
-static gboolean open_with_bucket(Opening *opening, GError **error) {
+static gboolean check_bucket(Opening *opening, GError **error) {
   Bucket *bucket = opening->network->bucket;
   g_autofree char *any_marker = marker_name("");
   bucket_list(bucket, any_marker, NULL, on_reply, opening);
@@ -412,6 +412,18 @@ static gboolean open_with_bucket(Opening *opening, GError **error) {
   g_autofree char *marker = marker_name(opening->bucket_id);
   bucket_get(bucket, marker, 0, 1, on_reply, opening);
   return await_bucket(opening, error);
+}
+
+/* Small files and locks need no bucket, so an outage of a known one only postpones its check. */
+static gboolean open_with_bucket(Opening *opening, GError **error) {
+  const gboolean may_postpone = opening->bucket_id != NULL && !opening->config->etcd.takes_over;
+  if (check_bucket(opening, error))
+    return TRUE;
+  if (!may_postpone || opening->outcome != ETCD_UNKNOWN)
+    return FALSE;
+  g_clear_error(error);
+  opening->network->unchecked_marker = marker_name(opening->bucket_id);
+  return TRUE;
 }
 
 static gboolean open_without_bucket(Opening *opening, GError **error) {
@@ -588,7 +600,9 @@ static gboolean open_store(Opening *opening, GError **error) {
   const char *uuid = NULL;
   etcd_format_parse(opening->format, &uuid);
   g_strlcpy(opening->result.uuid, uuid, sizeof opening->result.uuid);
-  if (bucket != NULL)
+  if (opening->network->unchecked_marker != NULL)
+    opening->network->subfolder = g_strdup(opening->result.uuid);
+  else if (bucket != NULL)
     bucket_enter(bucket, opening->result.uuid);
   if (!(opening->config->etcd.takes_over ? take_over : update_owner)(opening, error))
     return FALSE;

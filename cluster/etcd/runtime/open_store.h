@@ -33,6 +33,7 @@ gboolean etcd_refuse_copy(GError **error, const char *evidence);
 
 /* Opens, creates or takes over the store, and fills in *out. Returns FALSE with a one-line error
  * on failure. The endpoints, login, permissions and bucket are checked before anything is written
- * to etcd. While it waits, this function runs the main loop, which must call network_tick
+ * to etcd, except for a known bucket that does not answer (Network.unchecked_marker).
+ * While it waits, this function runs the main loop, which must call network_tick
  * periodically. */
 gboolean etcd_open_store(Network *network, EtcdOpened *out, GError **error);

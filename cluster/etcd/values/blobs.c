@@ -49,9 +49,13 @@ static void refuse(EtcdFuture *future) {
 }
 
 /* Creates the future for a request to the object store in *out. If this host has no object
- * store, fails that future and returns FALSE. */
+ * store or may not use it yet, fails that future and returns FALSE. */
 static gboolean for_bucket(EtcdIo *io, EtcdFuture **out) {
   EtcdFuture *future = *out = etcd_future_new(io);
+  if (io->is_bucket_unchecked) {
+    refuse(future);
+    return FALSE;
+  }
   if (etcd_has_bucket(io))
     return TRUE;
   etcd_note_fault(

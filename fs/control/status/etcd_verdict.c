@@ -181,14 +181,18 @@ static void judge_ownership(Findings *found, const QfsMultihostStatus *multihost
         "two copies of etcd have used the S3 bucket, so no objects are deleted from it");
 }
 
+/* `reason` has the form "CAUSE; REMEDY". */
+static void note_stop(Findings *found, const char *reason) {
+  g_auto(GStrv) parts = g_strsplit(reason, "; ", 2);
+  note(found, CONTROL_CANNOT_WRITE, parts[1], "%s", parts[0]);
+}
+
 ControlVerdict *control_etcd_verdict_new(const QfsEngineStatus *status) {
   const QfsMultihostStatus *multihost = status->multihost;
   g_autoptr(GStrvBuilder) remedies = g_strv_builder_new();
   Findings found = {CONTROL_HEALTHY, g_string_new(NULL), remedies};
   if (multihost->is_lost && multihost->ownership == QFS_OWNERSHIP_SUPERSEDED)
-    note(&found, CONTROL_CANNOT_WRITE,
-         "unmount the store and mount it with the endpoints of the new etcd cluster",
-         "another etcd cluster has taken over the store");
+    note_stop(&found, multihost->last_fault);
   else if (multihost->is_outdated)
     note(&found, CONTROL_CANNOT_WRITE,
          "unmount the store, install the version of quorumfs that the other hosts run, and mount "

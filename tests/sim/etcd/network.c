@@ -213,7 +213,8 @@ static void send_message(EtcdEnv *env, Message values) {
   Message *message = g_rc_box_dup(sizeof values, &values);
   const gint64 there_us = draw_delay_us(host) + (values.kind == BLOB_PUT ? host->upload_us : 0);
   gint64 end_us = there_us + (message->back_us = draw_delay_us(host));
-  const gboolean is_lost = is_cut_off(host) || happens(host, 10);
+  const gboolean is_lost =
+      is_cut_off(host) || (values.kind == BLOB_LIST && host->loses_listings) || happens(host, 10);
   if (!is_lost)
     world_at(host->world, there_us, arrive, g_rc_box_acquire(message));
   if (is_lost && happens(host, 500)) {

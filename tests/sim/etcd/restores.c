@@ -279,7 +279,43 @@ static void test_read_only_host_changes_nothing(void) {
   assert_objects(site, FALSE, "");
 }
 
+/* ---- A mount that cannot check the bucket ---- */
+
+static Host *mount_unchecked(Site *site, World *world, MountFlags flags) {
+  Host *host = site_begin_mount(world, flags, 0);
+  host->loses_listings = TRUE;
+  site_run(site, SLEEP_MS);
+  g_assert_true(etcd_host_is_ready(host->product));
+  ASSERT_OK(site_get(site, host, "saved"));
+  return host;
+}
+
+static void test_unchecked_bucket_is_left_alone(void) {
+  g_autoptr(Site) site = site_new();
+  Host *first = site_mount(site, &site->live, 0);
+  ASSERT_OK(site_put(site, first, "saved", SITE_LARGE_BYTES));
+  site_start_copy(site, server_restore(site->live.server, 0));
+  ASSERT_OK(site_put(site, first, "later", SITE_LARGE_BYTES));
+  site_unmount(site, first);
+  g_autofree char *objects = site_objects(site, TRUE);
+  Host *owner = mount_unchecked(site, &site->live, 0),
+       *copy = mount_unchecked(site, &site->copy, 0);
+  Host *reader = mount_unchecked(site, &site->copy, MOUNT_READ_ONLY);
+  ASSERT_OK(site_put(site, owner, "small", 1));
+  ASSERT_OK(site_put(site, copy, "saved", 1));
+  g_assert_cmpint(site_put(site, copy, "large", SITE_LARGE_BYTES), ==, QFS_IO);
+  copy->loses_listings = reader->loses_listings = FALSE;
+  site_run(site, SITE_COLLECTED_MS);
+  assert_stopped(site, copy);
+  ASSERT_OK(site_get(site, reader, "saved"));
+  g_assert_cmpint(ownership_of(reader), ==, QFS_OWNERSHIP_COPY);
+  assert_objects(site, TRUE, objects);
+  owner->loses_listings = FALSE;
+  ASSERT_OK(site_put(site, owner, "large", SITE_LARGE_BYTES));
+}
+
 void restores_add(void) {
+  harness_add("/etcd/unchecked-bucket-is-left-alone", test_unchecked_bucket_is_left_alone);
   harness_add("/etcd/restores/sleeper-stops", test_sleeper_stops);
   harness_add("/etcd/restores/sleeper-cannot-commit", test_sleeper_cannot_commit);
   harness_add("/etcd/restores/compaction-is-no-restore", test_compaction_is_no_restore);

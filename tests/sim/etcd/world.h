@@ -82,6 +82,7 @@ struct Host {
   gint64 upload_us; /* The additional latency of an upload to the bucket. */
   gint64 asleep_until_us, cut_until_us;
   gboolean is_dead;
+  gboolean loses_listings; /* The bucket does not answer this host's listings. */
   /* The last session in which the host had the store's time, and its first lead over the true time. */
   guint64 timed_session;
   gint64 first_lead_us;
