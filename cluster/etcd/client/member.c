@@ -94,10 +94,13 @@ static void on_member_list(const GrpcResult *result, gpointer data) {
   if (list == NULL)
     return;
   g_autoptr(GStrvBuilder) urls = g_strv_builder_new();
+  g_array_set_size(member->url_owners, 0);
   for (gsize i = 0; i < list->n_members; i++) {
     member->voters += !list->members[i]->is_learner;
-    for (gsize j = 0; j < list->members[i]->n_client_urls; j++)
+    for (gsize j = 0; j < list->members[i]->n_client_urls; j++) {
       g_strv_builder_add(urls, list->members[i]->client_urls[j]);
+      g_array_append_val(member->url_owners, list->members[i]->id);
+    }
   }
   g_strfreev(member->client_urls);
   member->client_urls = g_strv_builder_end(urls);
@@ -232,6 +235,7 @@ static void on_format(const GrpcResult *result, gpointer data) {
   }
   if (member->shared->cluster_id == 0)
     member->shared->cluster_id = range->header->cluster_id;
+  member->id = range->header->member_id;
   const char *difference = find_difference(member, range);
   member->is_verified = difference == NULL;
   if (difference != NULL) {
@@ -337,6 +341,7 @@ Member *member_new(MemberShared *shared, const char *endpoint, GError **error) {
   *member = (Member){.shared = shared,
                      .endpoint = endpoint,
                      .dialer = dialer,
+                     .url_owners = g_array_new(FALSE, FALSE, sizeof(guint64)),
                      .channel = grpc_channel_new(dialer),
                      .fault = g_strdup(NO_ANSWER)};
   member->login = login_new(member->channel, shared->config->etcd.user, shared->password);
@@ -355,5 +360,6 @@ void member_free(Member *member) {
   g_free(member->fault);
   g_free(member->version);
   g_strfreev(member->client_urls);
+  g_array_unref(member->url_owners);
   g_free(member);
 }

@@ -90,6 +90,8 @@ typedef struct {
   LogPosition position; /* From the member's last status reply. */
   /* The client URLs that the members of the cluster advertise, or NULL if they are unknown. */
   char **client_urls;
+  GArray *url_owners; /* The ID (guint64) of the member that advertises each of those URLs. */
+  guint64 id;         /* This member's ID, or 0 if it has never answered. */
   gboolean is_leader, is_full;
   char *version;
   guint voters; /* Number of voting members in the cluster, or 0 if unknown. */

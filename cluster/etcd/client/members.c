@@ -134,6 +134,28 @@ static void warn_about_space(const Members *members, QfsMultihostStatus *multiho
                               "is assumed; if it differs, set etcd_quota with 'quorumfs config'");
 }
 
+/* An endpoint may be another name for `url`, so a member that answers is recognized by its ID. */
+static gboolean is_accounted_for(const Members *members, const char *url, guint64 id) {
+  FOR_EACH_MEMBER(member, members) {
+    if (g_str_equal(member->endpoint, url) || (member->id == id && member_fault(member) == NULL))
+      return TRUE;
+  }
+  return FALSE;
+}
+
+static void warn_of_moved_members(const Members *members, QfsMultihostStatus *multihost) {
+  const Member *source = members->chosen;
+  if (!is_usable(members, source) || members_count(members, MEMBER_UP) == members->all->len)
+    return;
+  for (guint i = 0; i < source->url_owners->len; i++)
+    if (!is_accounted_for(members, source->client_urls[i],
+                          g_array_index(source->url_owners, guint64, i)))
+      qfs_multihost_status_warn(multihost,
+                                "etcd lists a member at %s; if an unavailable member has moved "
+                                "there, correct endpoints= and mount again",
+                                source->client_urls[i]);
+}
+
 void members_status(const Members *members, QfsEngineStatus *status) {
   QfsMultihostStatus *multihost = status->multihost;
   gboolean has_usable = FALSE;
@@ -178,6 +200,7 @@ void members_status(const Members *members, QfsEngineStatus *status) {
                               "the etcd cluster has %u members, but endpoints= lists only %u; list "
                               "all of them so that the mount can fail over",
                               members->chosen->voters, members->all->len);
+  warn_of_moved_members(members, multihost);
   multihost->is_lost |= members->loss != NULL;
   multihost->failovers = members->failovers;
   /* If a member is usable although the last response is old, this process was paused and the

@@ -39,5 +39,5 @@ gboolean etcd_turn_has_come(const EtcdTurns *turns, const EtcdTurn *turn, const 
  * transaction succeeds, it removes this host from the queue of writers. If it fails, it adds this
  * host to that queue. `turns` refers to `turn` until etcd_turn_end. */
 void etcd_turn_ask(EtcdTurns *turns, EtcdTurn *turn, const QfsTxn *decision, EtcdTxn *txn);
-/* Gives up the turn, if the write has requested one. */
+/* Releases the turn, if the write has requested one. */
 void etcd_turn_end(EtcdTurns *turns, EtcdTurn *turn);

@@ -60,6 +60,12 @@ is "$(host_status a '.warning // "" | contains("stale")')" \
   "$(host_status a '[.members[].version | values][0] | split(".") | map(tonumber) |
      . < [3, 5, 28] or (. >= [3, 6] and . < [3, 6, 9])')" "status warns if the etcd version is too old"
 
+etcd_endpoints=$(member_url 1)+$(member_url 2)+https://$etcd_host:1 mount_host moved prefix=/own || exit 1
+names_address() { [ "$("$QUORUMFS" status "$work/moved" | grep -o 'lists a member at [^;]*')" = "lists a member at $(member_url 3)" ]; }
+within 120 names_address
+is $? 0 "status names the address of a member that is not at its endpoint"
+unmount_host moved
+
 for file in crt key; do mv "$certs/alice.$file" "$work" && cp "$certs/bob.$file" "$certs/alice.$file"; done
 restart_member 3 && within 60 host_shows a '.members[3].error | contains("no access")'
 is $? 0 "a new connection reloads the client certificate"
@@ -85,7 +91,18 @@ mkdir -p "${installed%/*}"
 perl -0777 -pe 's/[0-9a-f]{40}\0/"0" x 40 . "\0"/ge' "$module" >"$installed"
 fails_with 1 "a different build" "mount refuses an etcd module from another build" "$QUORUMFS" mount -f -o "$good" "$mnt"
 cp "$module" "$installed"
+mkdir "$work/linked" && mv "$installed" "$work/linked/module" && ln -s "$work/linked/module" "$installed"
+for writable in usr/lib linked linked/module; do
+  chmod o+w "$work/$writable"
+  fails_with 1 "$writable can be written by all users" "mount loads no module if all users can write $writable" \
+    "$QUORUMFS" mount -f -o "$good" "$mnt"
+  chmod o-w "$work/$writable"
+done
 if [ "$(id -u)" -eq 0 ]; then
+  chown nobody "$work/linked/module"
+  fails_with 1 "linked/module belongs to another user" "mount follows no link to another user's module" \
+    "$QUORUMFS" mount -f -o "$good" "$mnt"
+  cp --remove-destination "$module" "$installed"
   cp "$module" "$work/usr/bin"
   for planted in bin/quorumfs-etcd.so lib lib/quorumfs lib/quorumfs/quorumfs-etcd.so; do
     chown nobody "$work/usr/$planted"
