@@ -81,7 +81,8 @@ typedef enum {
   CLI_CODE_NO_ANSWER,   /* The daemon does not respond. */
   CLI_CODE_NOT_A_KEY,   /* The path cannot hold a value (a directory, for example). */
   CLI_CODE_NOT_FOUND,
-  CLI_CODE_CONFLICT, /* The stored timestamp differs from the one given with --if-timestamp. */
+  CLI_CODE_CONFLICT,  /* The stored timestamp differs from the one given with --if-timestamp. */
+  CLI_CODE_AMBIGUOUS, /* The user must choose among several moments or versions. */
   CLI_CODE_NO_QUORUM,
   CLI_CODE_TIMEOUT, /* The request timed out, and its outcome is unknown. */
   CLI_CODE_BLOCKED, /* A background job is blocked and will resume automatically. */
@@ -104,6 +105,9 @@ void cli_fail(CliCode code, const char *format, ...) G_GNUC_PRINTF(2, 3);
 /* Like cli_fail, for a failed --if-timestamp condition. The JSON object also contains
  * `timestamp`, which is the stored timestamp, or "0" if the key does not exist. */
 void cli_fail_conflict(const char *timestamp, const char *format, ...) G_GNUC_PRINTF(2, 3);
+/* Like cli_fail, with CLI_CODE_AMBIGUOUS. The JSON object also contains `choices`. In text, the message
+ * is followed by `lines`, which are not escaped. */
+void cli_fail_ambiguous(const char *message, JsonArray *choices, const char *lines);
 /* Prints the usage error for an unknown `word`. The message suggests the most similar of the
  * NULL-terminated `candidates`. If no candidate is close, the message gives `hint` (which may be
  * NULL) and refers to the help.

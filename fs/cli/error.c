@@ -21,6 +21,7 @@ static const char *const words[] = {
     [CLI_CODE_NOT_A_KEY] = "not-a-key",
     [CLI_CODE_NOT_FOUND] = "not-found",
     [CLI_CODE_CONFLICT] = "conflict",
+    [CLI_CODE_AMBIGUOUS] = "ambiguous",
     [CLI_CODE_NO_QUORUM] = "no-quorum",
     [CLI_CODE_TIMEOUT] = "timeout",
     [CLI_CODE_BLOCKED] = "waits",
@@ -76,12 +77,14 @@ CliCode cli_code(int error) {
   }
 }
 
-static char *json_of(CliCode code, const char *timestamp, const char *message) {
+static char *json_of(CliCode code, const char *timestamp, JsonArray *choices, const char *message) {
   g_autoptr(JsonObject) object = json_object_new();
   json_object_set_string_member(object, "code", words[code]);
   json_object_set_string_member(object, "message", message);
   if (timestamp != NULL)
     json_object_set_string_member(object, "timestamp", timestamp);
+  if (choices != NULL)
+    json_object_set_array_member(object, "choices", json_array_ref(choices));
   return cli_json_line(object);
 }
 
@@ -94,7 +97,7 @@ static char *text_of(const char *message) {
 
 static void report(CliCode code, const char *timestamp, const char *format, va_list args) {
   g_autofree char *message = g_strdup_vprintf(format, args);
-  g_autofree char *line = cli_run.json ? json_of(code, timestamp, message) : text_of(message);
+  g_autofree char *line = cli_run.json ? json_of(code, timestamp, NULL, message) : text_of(message);
   if (code == CLI_CODE_USAGE || code == CLI_CODE_OUTSIDE)
     g_atomic_int_set(&was_misused, TRUE);
   cli_progress_suspend();
@@ -129,6 +132,14 @@ void cli_fail_conflict(const char *timestamp, const char *format, ...) {
   va_start(args, format);
   report(CLI_CODE_CONFLICT, timestamp, format, args);
   va_end(args);
+}
+
+void cli_fail_ambiguous(const char *message, JsonArray *choices, const char *lines) {
+  g_autofree char *line =
+      cli_run.json ? json_of(CLI_CODE_AMBIGUOUS, NULL, choices, message) : text_of(message);
+  cli_progress_suspend();
+  fprintf(stderr, "%s%s", line, cli_run.json ? "" : lines);
+  cli_progress_resume();
 }
 
 /* Returns what `word` stands for if it is a name from another tool or an earlier version, which a

@@ -18,6 +18,7 @@
 #include "fs/open_files/orphans.h"
 #include "fs/ops/control.h"
 #include "fs/ops/due.h"
+#include "storage/record/trash_entry.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -156,7 +157,7 @@ static void submit_removal_locked(QfsCall *call, const QfsInode *dir, QfsInode *
 /* Returns the ID of the calling process. FUSE reports only that of the thread. */
 static guint32 process_of(const QfsCall *call) {
   static _Thread_local pid_t thread, process;
-  if (call->thread == thread || qfs_engine_is_multihost(call->fs->engine))
+  if (call->thread == thread)
     return (guint32)process;
   process = thread = call->thread;
   /* Signal 0 sends nothing. It shows cheaply whether this is the main thread. */
@@ -167,6 +168,13 @@ static guint32 process_of(const QfsCall *call) {
   if (line != NULL)
     process = (pid_t)g_ascii_strtoull(line + strlen("\nTgid:"), NULL, 10);
   return (guint32)process;
+}
+
+/* Returns the number by which the trash knows the calling process, or 0. The time of the mount separates
+ * the processes of different hosts. */
+static guint32 remover_of(const QfsCall *call) {
+  const guint64 process = process_of(call), host = (guint64)call->fs->mounted_ns / 1000;
+  return process != 0 ? (guint32)((process + host) % (QFS_PROCESS_RENAME - 1)) + 1 : 0;
 }
 
 /* Replies to a request that was to take the name `key` away. If that is a directory whose files may
@@ -219,7 +227,7 @@ static void remove_done(QfsCall *call, QfsRequest *request) {
 static void run_remove(QfsCall *call) {
   Removal *op = (Removal *)call;
   QfsFs *fs = call->fs;
-  const guint32 process = process_of(call);
+  const guint32 process = remover_of(call);
   g_autofree char *key = NULL;
   QFS_LOCK_SCOPE(fs);
   int error = qfs_inode_child_key_locked(call->dir, call->name, &key);
@@ -372,7 +380,6 @@ static int rename_inodes_locked(QfsCall *call, char **key, char **key2, QfsInode
 static void run_rename(QfsCall *call) {
   Removal *op = (Removal *)call;
   QfsFs *fs = call->fs;
-  const guint32 process = process_of(call);
   g_autofree char *key = NULL, *key2 = NULL;
   QfsInode *source = NULL, *target = NULL;
   QFS_LOCK_SCOPE(fs);
@@ -397,7 +404,7 @@ static void run_rename(QfsCall *call) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_RENAME, key, NULL, NULL);
   request->rename.key2 = g_steal_pointer(&key2);
   request->flags = op->flags;
-  request->rename.removal.process = process;
+  request->rename.removal.process = QFS_PROCESS_RENAME;
   if (op->flags & QFS_RENAME_WHITEOUT)
     /* A whiteout is a character device 0/0 with mode 0, which overlayfs treats as a deleted
      * name. */

@@ -30,6 +30,10 @@ static guint remover_of(const QfsRecord *record) {
   return qfs_record_exists(record) ? record->attr.mode >> REMOVER_SHIFT : 0;
 }
 
+guint qfs_trash_entry_process(const QfsRecord *row) {
+  return qfs_record_is_loss(row) ? 0 : MAX(remover_of(row), 1) - 1;
+}
+
 gint64 qfs_trash_entry_time(const QfsRecord *record) {
   return MAX(qfs_record_exists(record) ? record->attr.atime_ns : record->attr.ctime_ns, 0);
 }

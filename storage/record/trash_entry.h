@@ -30,7 +30,7 @@
  * kind, so that they displace no permanent file. */
 #define QFS_TRASH_PER_NAME 3
 #define QFS_TRASH_RANKS 128
-/* Deletions belong to one removal unless a pause of this length separates them. */
+/* A loss or an expiry that precedes a removal by less than this may have been a part of it. */
 #define QFS_REMOVAL_PAUSE_S 10
 #define QFS_REMOVAL_PAUSE_NS (QFS_REMOVAL_PAUSE_S * G_GINT64_CONSTANT(1000000000))
 
@@ -42,6 +42,9 @@
  * and that a removal which begins by its own time may have lost some of them. */
 #define QFS_START_OF_TIME 1
 
+/* Stands for the process of a file that was renamed over. The numbers of real processes are lower. */
+#define QFS_PROCESS_RENAME (G_MAXUINT16 - 2)
+
 /* Marks a historical version as deleted by `process` (0 if unknown) at `time_ns`. */
 void qfs_trash_entry_mark(QfsRecord *record, guint32 process, gint64 time_ns);
 /* Marks a historical version as a value that was replaced at `time_ns`. */
@@ -50,6 +53,8 @@ void qfs_trash_entry_mark_replaced(QfsRecord *record, gint64 time_ns);
 void qfs_trash_entry_unmark(QfsRecord *record);
 /* Returns the time of the deletion or replacement of an entry or a loss, in nanoseconds since 1970. */
 gint64 qfs_trash_entry_time(const QfsRecord *record);
+/* Returns the number of the process that deleted a file, which is 0 if it is unknown and for a loss. */
+guint qfs_trash_entry_process(const QfsRecord *row);
 /* Returns TRUE if the record, which may have any key, is a trash entry. */
 gboolean qfs_record_is_trash_entry(const QfsRecord *record);
 /* Returns TRUE if the entry is a replaced value, and FALSE for a deleted file or a loss. */

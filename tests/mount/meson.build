@@ -150,6 +150,7 @@ subjects = {
     'recipes': {'tier': 'full'},
   },
   'history': {
+    'accidents': {'tier': 'full'},
     'deleted_snapshot': {'tier': 'full'},
     'diff': {'tier': 'full'},
     'failed_restore': {'tier': 'full'},
@@ -279,7 +280,7 @@ not_over_etcd = {
   'it tests the test scripts': ['harness'],
 }
 # --full runs these tests over etcd, and --system runs the others.
-etcd_core = ['basics', 'timestamps', 'put', 'names', 'overwrite', 'watch', 'watch_batch', 'expiry', 'due_keys', 'effects']
+etcd_core = ['basics', 'timestamps', 'put', 'names', 'overwrite', 'watch', 'watch_batch', 'expiry', 'due_keys', 'effects', 'accidents']
 # A write over etcd takes milliseconds, so the tests do less work there.
 etcd_sizes = ['SMALLER=20', 'CRASH_ROUNDS=1', 'ENTRIES=600',
   'EXERCISE_SEEDS=1', 'KILLS=3', 'KILL_ROUNDS=2', 'LARGE_MIB=16', 'NAMES=100',

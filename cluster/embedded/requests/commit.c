@@ -17,18 +17,16 @@ static void notify_watchers(const QfsQuorumTxn *t) {
 }
 
 /* The engine's clock counts only milliseconds. `log` takes a successor with a later time for a sign
- * that other values came in between. */
+ * that other values came in between, and `undelete` compares deletions with birth times. */
 static gint64 change_time_ns(QfsQuorumTxn *t) {
   return MAX(t->txn.ops->wall_ns(&t->txn), t->op->request != NULL ? t->op->request->now_ns : 0);
 }
 
 static guint64 keep_deleted(QfsQuorumTxn *t, const QfsTxnWrite *write) {
   const guint32 process = t->op->request != NULL ? qfs_request_removal(t->op->request).process : 0;
-  const gint64 time_ns =
-      qfs_record_exists(write->record) ? change_time_ns(t) : write->record->attr.ctime_ns;
   QFS_ANNOUNCE(before_deletion, t->c);
   g_autoptr(QfsRecord) entry = qfs_record_copy(write->base);
-  qfs_trash_entry_mark(entry, process, time_ns);
+  qfs_trash_entry_mark(entry, process, change_time_ns(t));
   return qfs_history_preserve_in_trash(t->c, write->base, entry, t->txn.n_writes == 1);
 }
 

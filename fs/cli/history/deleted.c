@@ -384,9 +384,8 @@ static gboolean load_tree(Loader *loader, QfsDeleted *node, GError **error) {
 
 /* Loads the ranges that may cover `top` from outside its tree. */
 static gboolean load_ranges(Loader *loader, QfsDeleted *root, QfsDeleted *top, GError **error) {
-  for (QfsDeleted *above = top->parent; above != NULL; above = above->parent)
-    if (!load_children(loader, above, QFS_RANGE_OF_DIRECTORY, error))
-      return FALSE;
+  if (top->is_database && !load_children(loader, top->parent, QFS_RANGE_OF_DIRECTORY, error))
+    return FALSE;
   return top == root || load_children(loader, root, QFS_RANGE_OF_STORE, error);
 }
 
@@ -413,205 +412,77 @@ QfsDeleted *qfs_deleted_load(const CliHistory *history, QfsLoad extent) {
   return NULL;
 }
 
-/* ---- Finding a removal ---- */
+/* ---- The file of a name at a moment ---- */
 
-static const QfsRecord *last_deletion(const QfsDeleted *node) {
-  return qfs_deleted_lost(node) != NULL ? qfs_deleted_lost(node) : qfs_deleted_entry(node, 1);
-}
-
-/* Like last_deletion, but passes over the keys that expire if the name has had another file. */
-static const QfsRecord *last_permanent_deletion(const QfsDeleted *node) {
-  const QfsRecord *entry,
-      *loss = node->losses->len > 0 ? node->losses->pdata[node->losses->len - 1] : NULL;
-  for (guint n = 1; (entry = qfs_deleted_entry(node, n)) != NULL && expires(entry);)
-    n++;
-  return loss != NULL && (entry == NULL || is_later(loss, entry)) ? loss
-         : entry != NULL                                          ? entry
-                                                                  : qfs_deleted_entry(node, 1);
-}
-
-/* A removal that has been undone still counts as the last one, so that repeating the command does
- * not restore ever older files. */
-static gboolean is_restored(const QfsRecord *live, const QfsRecord *entry) {
-  return is_directory(live)
-             ? S_ISDIR(entry->attr.mode)
-             : live->kind == entry->kind && live->attr.mtime_ns == entry->attr.mtime_ns;
-}
-
-/* A file that has taken the name of a deleted directory does not replace the files that were in it. */
-static gboolean is_missing(const QfsDeleted *node) {
+gboolean qfs_deleted_is_missing(const QfsDeleted *node) {
   return node->live == NULL ||
          (!is_directory(node->live) && node->was_directory && g_tree_nnodes(node->children) > 0);
 }
 
-const QfsRecord *qfs_deleted_last(QfsDeleted *top) {
-  if (!is_directory(top->live))
-    return top->live != NULL ? qfs_deleted_entry(top, 1) : last_deletion(top);
-  g_autoptr(GPtrArray) all = qfs_deleted_all(top);
-  const QfsRecord *last[3] = {NULL}; /* Among ordinary files, keys that expire, and sidecars. */
-  for (guint i = 0; i < all->len; i++) {
-    const QfsDeleted *node = all->pdata[i];
-    const QfsRecord *deletion = last_permanent_deletion(node);
-    if (deletion == NULL || qfs_is_expiry_mark(deletion) ||
-        !(is_missing(node) || is_restored(node->live, deletion)))
-      continue;
-    const int rank = node->is_sidecar ? 2 : expires(deletion);
-    if (last[rank] == NULL || is_later(deletion, last[rank]))
-      last[rank] = deletion;
-  }
-  return last[0] != NULL ? last[0] : last[1] != NULL ? last[1] : last[2];
+/* Entries from before version 0.10 show a rename only by their times. */
+gboolean qfs_deleted_was_renamed_over(const QfsDeleted *node, guint i) {
+  const QfsRecord *entry = node->entries->pdata[i],
+                  *next = i + 1 < node->entries->len ? node->entries->pdata[i + 1] : node->live;
+  return next != NULL && !is_directory(entry) && !is_directory(next) &&
+         (qfs_trash_entry_process(entry) == QFS_PROCESS_RENAME ||
+          next->attr.btime_ns < qfs_trash_entry_time(entry));
 }
+
+/* A birth after the deletion was dated by another clock, and proves nothing. */
+gint64 qfs_deleted_named_ns(const QfsDeleted *node, guint i) {
+  const QfsRecord *entry = node->entries->pdata[i];
+  return entry->attr.btime_ns > qfs_trash_entry_time(entry) ||
+                 (i > 0 && qfs_deleted_was_renamed_over(node, i - 1))
+             ? 0
+             : MAX(entry->attr.btime_ns, 0);
+}
+
+const QfsRecord *qfs_deleted_entry_at(const QfsDeleted *node, gint64 time_ns) {
+  for (guint i = 0; i < node->entries->len; i++)
+    if (time_ns <= qfs_trash_entry_time(node->entries->pdata[i]) &&
+        qfs_deleted_named_ns(node, i) <= time_ns)
+      return node->entries->pdata[i];
+  return NULL;
+}
+
+/* ---- Selecting the files ---- */
 
 typedef struct {
   const QfsDeleted *top;
-  const QfsRecord *last; /* The last deletion of the removal, or NULL to select everything. */
-  gint64 start_ns;       /* The time of its first deletion. */
+  const QfsRecord *first; /* The deletion that names the moment, or NULL to select everything. */
+  gint64 time_ns;         /* Its time, or 0. */
   gboolean in_place;
   QfsRemoval result;
 } Selection;
 
-static gint by_time(gconstpointer a, gconstpointer b) {
-  const gint64 x = qfs_trash_entry_time(*(QfsRecord *const *)a),
-               y = qfs_trash_entry_time(*(QfsRecord *const *)b);
-  return (x > y) - (x < y);
+/* A loss has neither a birth time nor a process, so one shortly before the moment counts too. */
+static gboolean affects(const Selection *selection, const QfsRecord *loss) {
+  if (qfs_is_expiry_mark(loss))
+    return selection->first != NULL && selection->time_ns <= qfs_trash_entry_time(loss);
+  return qfs_trash_entry_time(loss) > selection->time_ns - QFS_REMOVAL_PAUSE_NS;
 }
 
-/* Returns the time of the first deletion of the removal that ends with `last`. */
-static gint64 find_start(QfsDeleted *top, const QfsRecord *last) {
-  g_autoptr(GPtrArray) all = qfs_deleted_all(top), deletions = g_ptr_array_new();
-  for (guint i = 0; i < all->len; i++) {
-    const QfsDeleted *node = all->pdata[i];
-    g_ptr_array_extend(deletions, node->entries, NULL, NULL);
-    g_ptr_array_extend(deletions, node->losses, NULL, NULL);
-  }
-  g_ptr_array_sort(deletions, by_time);
-  gint64 start_ns = qfs_trash_entry_time(last);
-  for (guint i = deletions->len; i-- > 0;) {
-    const gint64 time_ns = qfs_trash_entry_time(deletions->pdata[i]);
-    if (start_ns - time_ns >= QFS_REMOVAL_PAUSE_NS)
-      break;
-    if (qfs_trash_entry_extends_removal(deletions->pdata[i]))
-      start_ns = MIN(start_ns, time_ns);
-  }
-  return start_ns;
-}
-
-/* ---- Selecting its files ---- */
-
-/* Returns TRUE if no pause separates the removal from the deletions that a loss stands for. */
-static gboolean is_near_removal(const Selection *selection, const QfsRecord *loss) {
-  return selection->last == NULL ||
-         (qfs_trash_entry_time(loss) > selection->start_ns - QFS_REMOVAL_PAUSE_NS &&
-          qfs_loss_first_time(loss) < qfs_trash_entry_time(selection->last) + QFS_REMOVAL_PAUSE_NS);
-}
-
-/* Returns TRUE for a key that expires, if it is in the removal only to be reported as skipped. */
-static gboolean is_bystander(const Selection *selection, const QfsRecord *deletion) {
-  return selection->last != NULL && expires(deletion) && !expires(selection->last);
-}
-
-static gboolean is_in_removal(const Selection *selection, const QfsRecord *deletion) {
-  if (qfs_is_expiry_mark(deletion))
-    return selection->last != NULL && selection->start_ns <= qfs_trash_entry_time(deletion);
-  if (selection->last == NULL)
-    return TRUE;
-  if (is_range(deletion))
-    return is_near_removal(selection, deletion);
-  return is_bystander(selection, deletion)
-             ? qfs_trash_entry_time(deletion) > selection->start_ns - QFS_REMOVAL_PAUSE_NS
-             : qfs_trash_entry_time(deletion) >= selection->start_ns &&
-                   !is_later(deletion, selection->last);
-}
-
-/* Returns the newest of a node's entries or losses that is in the removal, or NULL. A bystander hides
- * no other file. */
-static const QfsRecord *newest_in(const Selection *selection, const GPtrArray *deletions) {
-  const QfsRecord *bystander = NULL;
-  for (guint i = deletions->len; i-- > 0;) {
-    if (!is_in_removal(selection, deletions->pdata[i]))
-      continue;
-    if (!is_bystander(selection, deletions->pdata[i]))
-      return deletions->pdata[i];
-    bystander = bystander != NULL ? bystander : deletions->pdata[i];
-  }
-  return bystander;
-}
-
-/* The trash records no loss for a file that later ones of its name displace. Returns TRUE if that could
- * have happened to a file in the directory `number`, which lived from `born_ns` at least until `deletion`. */
-static gboolean may_be_displaced(const QfsDeleted *node, guint64 number, gint64 born_ns,
-                                 const QfsRecord *deletion) {
-  g_autoptr(GPtrArray) rivals = entries_in(node->entries, number);
-  const QfsRecord *newest = NULL;
-  for (guint i = 0; i < rivals->len; i++)
-    if (!expires(rivals->pdata[i]))
-      newest = rivals->pdata[i];
-  if (newest == NULL || !is_later(newest, deletion))
-    return FALSE;
-  g_autoptr(QfsRecord) file = qfs_record_copy(newest);
-  file->seq = deletion->seq;
-  file->attr.btime_ns = born_ns;
-  file->attr.atime_ns = qfs_trash_entry_time(deletion);
-  g_ptr_array_add(rivals, file);
-  g_ptr_array_sort(rivals, by_until);
-  for (const QfsRecord *surplus; (surplus = qfs_trash_entry_take_surplus(rivals)) != NULL;)
-    if (surplus == file)
-      return TRUE;
-  return FALSE;
-}
-
-/* A lost tree matters even if its name has been used again. */
-static gboolean has_lost_tree(const Selection *selection, const QfsDeleted *node) {
+/* Returns the entry to restore at `node`, or NULL, and notes if the trash may have lost it. */
+static const QfsRecord *choose_entry(Selection *selection, QfsDeleted *node) {
+  const QfsRecord *first = selection->first;
+  if (node == selection->top &&
+      (qfs_trash_entry_is_replaced(first) || g_ptr_array_find(node->entries, first, NULL)))
+    return first;
+  const gboolean is_missing = qfs_deleted_is_missing(node);
+  const QfsRecord *entry = first != NULL ? qfs_deleted_entry_at(node, selection->time_ns)
+                           : is_missing && qfs_deleted_lost(node) == NULL
+                               ? qfs_deleted_entry(node, 1)
+                               : NULL;
   for (guint i = 0; i < node->losses->len; i++) {
     const QfsRecord *loss = node->losses->pdata[i];
-    if (S_ISDIR(loss->attr.mode) && is_in_removal(selection, loss))
-      return TRUE;
+    const gboolean is_needed =
+        first != NULL ? entry == NULL : S_ISDIR(loss->attr.mode) || (is_missing && entry == NULL);
+    if (is_needed && affects(selection, loss)) {
+      g_ptr_array_add(selection->result.lost, node);
+      break;
+    }
   }
-  return FALSE;
-}
-
-static gboolean has_removed_child(const Selection *selection, const QfsDeleted *node) {
-  for (GTreeNode *at = g_tree_node_first(node->children); at != NULL; at = g_tree_node_next(at)) {
-    const QfsDeleted *child = g_tree_node_value(at);
-    if (newest_in(selection, child->entries) != NULL ||
-        newest_in(selection, child->losses) != NULL || has_removed_child(selection, child))
-      return TRUE;
-  }
-  return FALSE;
-}
-
-/* Returns TRUE if files that were deleted after the removal may have displaced the one that it had at
- * `node`, which lies below the named path. */
-static gboolean may_lack_file(const Selection *selection, const QfsDeleted *node) {
-  const QfsRecord *last = selection->last, *home = newest_in(selection, node->parent->entries);
-  home = is_directory(home) ? home : node->parent->live;
-  return last != NULL && node != selection->top && is_directory(home) && !node->was_directory &&
-         may_be_displaced(node, home->number, qfs_trash_entry_time(last), last);
-}
-
-/* Returns the entry to restore at `node`, or NULL, and notes what the removal lacks at that path. */
-static const QfsRecord *choose_entry(Selection *selection, QfsDeleted *node) {
-  if (qfs_trash_entry_is_replaced(selection->last))
-    return selection->last;
-  const gboolean is_wanted =
-      node->live == NULL || (!selection->in_place && selection->last != NULL);
-  const QfsRecord *entry = selection->last != NULL || is_missing(node)
-                               ? newest_in(selection, node->entries)
-                               : NULL,
-                  *loss = is_wanted ? newest_in(selection, node->losses) : NULL;
-  const gboolean is_lost =
-      loss != NULL && (entry == NULL || is_bystander(selection, entry) || is_later(loss, entry));
-  if (is_lost || has_lost_tree(selection, node))
-    g_ptr_array_add(selection->result.lost, node);
-  else if (is_wanted && (entry != NULL || node->live == NULL) && may_lack_file(selection, node))
-    g_ptr_array_add(selection->result.uncertain, node);
-  if (entry == NULL || is_directory(entry))
-    return entry;
-  if (has_removed_child(selection, node) && is_directory(node->live))
-    return NULL;
-  if (has_removed_child(selection, node))
-    g_ptr_array_add(selection->result.hidden, node);
-  return is_lost ? NULL : entry;
+  return entry;
 }
 
 /* Counts what `undelete --all` would restore at and below a missing path. */
@@ -686,8 +557,7 @@ static gboolean belongs_to(const Selection *selection, QfsSidecar kind, const Qf
   const gint64 time_ns = qfs_trash_entry_time(deletion);
   const gboolean is_same_removal =
       ABS(time_ns - qfs_trash_entry_time(database)) < QFS_REMOVAL_PAUSE_NS ||
-      (selection->last != NULL && time_ns >= selection->start_ns &&
-       time_ns < qfs_trash_entry_time(selection->last) + QFS_REMOVAL_PAUSE_NS);
+      (selection->first != NULL && time_ns > selection->time_ns - QFS_REMOVAL_PAUSE_NS);
   /* The mtime would miss a backup that `cp -p` has written over the database. */
   return is_same_removal && (is_later(deletion, database) || database->attr.ctime_ns <= time_ns);
 }
@@ -716,9 +586,7 @@ static const QfsRecord *choose_sidecar(Selection *selection, QfsSidecar kind, Qf
   for (guint i = 0; i < losses->len; i++)
     is_lost |= (entry == NULL || is_later(losses->pdata[i], entry)) &&
                belongs_to(selection, kind, losses->pdata[i], database);
-  /* A journal matters only if the database was written while it existed. SQLite rebuilds the index. */
-  const gint64 born_ns = kind == QFS_SIDECAR_JOURNAL ? database->attr.ctime_ns : time_ns;
-  if (kind != QFS_SIDECAR_SHM && (is_lost || may_be_displaced(sidecar, number, born_ns, database)))
+  if (kind != QFS_SIDECAR_SHM && is_lost) /* SQLite rebuilds the index. */
     g_ptr_array_add(selection->result.uncertain, sidecar);
   return !is_lost && entry != NULL && belongs_to(selection, kind, entry, database) ? entry : NULL;
 }
@@ -769,7 +637,7 @@ static void select_node(Selection *selection, QfsDeleted *node, GPtrArray *nodes
   }
   const QfsRecord *entry = choose_entry(selection, node), *newest = qfs_deleted_entry(node, 1);
   /* --into creates the directory, and so can give it the protection of the deleted one. */
-  if (selection->last == NULL && is_directory(node->live) && is_directory(newest) &&
+  if (selection->first == NULL && is_directory(node->live) && is_directory(newest) &&
       !grants_no_more(node->live, newest))
     entry = newest;
   if (entry != NULL && is_exposed(node, entry)) {
@@ -810,55 +678,37 @@ static void add_ancestors(QfsRemoval *removal, const QfsDeleted *top) {
   }
 }
 
-/* Returns TRUE if a loss of `node`, which is an ancestor of `top` or holds ranges, may stand for a part of
- * the removal, or for a later deletion of `top` than the one that passes for its last. A range never
- * stands for that in the directory of that entry (cluster/trash_losses.h). */
-static gboolean may_cover(const Selection *selection, QfsDeleted *top, const QfsDeleted *node) {
-  const QfsRecord *last = selection->last;
-  const gboolean is_of_store = strcmp(node->name, QFS_RANGE_OF_STORE) == 0,
-                 is_beside = node->parent == top->parent,
-                 is_tree = top->was_directory || is_directory(top->live),
-                 has_parts = is_tree || (top->is_database && (is_of_store || is_beside));
-  for (guint i = 0; i < node->losses->len; i++) {
-    const QfsRecord *loss = node->losses->pdata[i];
-    const gboolean is_last = last != NULL && top->live == NULL && last == last_deletion(top);
-    if (is_range(loss) &&
-        (has_parts || (is_last && qfs_is_expiry_mark(loss) && last->seq <= loss->seq)) &&
-        is_in_removal(selection, loss))
-      return TRUE;
-    if (is_tree && S_ISDIR(loss->attr.mode) && is_near_removal(selection, loss))
-      return TRUE;
-    if (is_last && is_later(loss, last) &&
-        (is_range(loss) ? !is_of_store && is_beside && directory_of(loss) != directory_of(last)
-                        : S_ISDIR(loss->attr.mode)))
-      return TRUE;
-  }
-  return FALSE;
-}
-
-static void note_losses_above(Selection *selection, QfsDeleted *top) {
+/* Notes the ranges outside the tree that may stand for a part of it. For a single file, only an expiry can
+ * hide a later deletion (cluster/trash_losses.h). */
+static void note_losses_above(Selection *selection, const QfsDeleted *top) {
+  const gboolean has_parts = top->was_directory || is_directory(top->live) || top->is_database,
+                 is_last = top->live == NULL && selection->first == qfs_deleted_entry(top, 1);
   for (QfsDeleted *above = top->parent; above != NULL; above = above->parent) {
-    QfsDeleted *const nodes[] = {above, g_tree_lookup(above->children, QFS_RANGE_OF_DIRECTORY),
+    QfsDeleted *const nodes[] = {g_tree_lookup(above->children, QFS_RANGE_OF_DIRECTORY),
                                  g_tree_lookup(above->children, QFS_RANGE_OF_STORE)};
     for (guint i = 0; i < G_N_ELEMENTS(nodes); i++)
-      if (nodes[i] != NULL && may_cover(selection, top, nodes[i]))
-        g_ptr_array_add(selection->result.lost, nodes[i]);
+      for (guint k = 0; nodes[i] != NULL && k < nodes[i]->losses->len; k++) {
+        const QfsRecord *loss = nodes[i]->losses->pdata[k];
+        if (affects(selection, loss) && (has_parts || (is_last && qfs_is_expiry_mark(loss) &&
+                                                       selection->first->seq <= loss->seq))) {
+          g_ptr_array_add(selection->result.lost, nodes[i]);
+          break;
+        }
+      }
   }
 }
 
-QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean in_place) {
+QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *first, gboolean in_place) {
   Selection selection = {.top = top,
-                         .last = last,
-                         .start_ns = last != NULL ? find_start(top, last) : 0,
+                         .first = first,
+                         .time_ns = first != NULL ? qfs_trash_entry_time(first) : 0,
                          .in_place = in_place,
                          .result = {.nodes = g_ptr_array_new_with_free_func(restore_node_free),
                                     .lost = g_ptr_array_new(),
                                     .uncertain = g_ptr_array_new(),
-                                    .hidden = g_ptr_array_new(),
                                     .exposed = g_ptr_array_new(),
                                     .withheld = g_ptr_array_new_with_free_func(restore_node_free),
                                     .sidecars = g_hash_table_new(NULL, NULL)}};
-  selection.result.start_ns = selection.start_ns;
   if (in_place)
     choose_ancestors(top);
   note_losses_above(&selection, top);
@@ -875,7 +725,6 @@ void qfs_removal_clear(QfsRemoval *removal) {
   g_ptr_array_unref(removal->nodes);
   g_ptr_array_unref(removal->lost);
   g_ptr_array_unref(removal->uncertain);
-  g_ptr_array_unref(removal->hidden);
   g_ptr_array_unref(removal->exposed);
   g_ptr_array_unref(removal->withheld);
   g_hash_table_unref(removal->sidecars);

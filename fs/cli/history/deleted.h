@@ -7,18 +7,16 @@
  * An entry belongs to one lifetime of its directory, and appears only at the path where that directory
  * is or was deleted. It is restored into another directory only if that protects it as well.
  *
- * A removal ends with a given deletion, and reaches back until a pause of ten seconds, whichever
- * processes made the deletions. Replaced values are no part of it. Keys that expire neither end nor
- * extend it, because their programs delete them all the time.
+ * A selection goes back to one moment (moments.h): each name gets its oldest entry that existed then. A file
+ * that replaced another by a rename counts as having always existed. Replaced values are no part of it.
  *
  * The losses of a name count as its deletions. A range (storage/record/trash_entry.h) appears as a loss
- * of the name under which it is stored, and affects the removals that it overlaps. A file that later ones of
- * its name have displaced leaves no loss, so the selection infers from those whether there can be one.
+ * of the name under which it is stored. A file that others of its name have displaced leaves no loss.
  *
  * X-journal, X-wal and X-shm are sidecars if some version of X begins with SQLite's header. SQLite
  * applies whichever sidecars it finds, so one from another time damages the database. A sidecar is
  * therefore selected only together with the version of X to which it belongs, or if it is the named
- * path. A removal that consists only of sidecars is passed over.
+ * path. It follows the deletion of its database, and not the moment, which could roll back a commit.
  *
  * Threading: call these functions from one thread. Only loading blocks or fails.
  */
@@ -27,6 +25,9 @@
 #include "fs/cli/history/compare.h"
 #include "fs/cli/history/history.h"
 #include "storage/record/trash_entry.h"
+
+/* The shortest pause that separates two actions of one program. */
+#define QFS_RUN_PAUSE_NS G_GINT64_CONSTANT(2000000000)
 
 /* The kinds of sidecars, in the order in which they return. */
 typedef enum { QFS_SIDECAR_JOURNAL, QFS_SIDECAR_WAL, QFS_SIDECAR_SHM, QFS_SIDECARS } QfsSidecar;
@@ -76,8 +77,14 @@ char *qfs_deleted_source(const QfsDeleted *node, const QfsRecord *entry);
 /* Looks up an entry of `node`, or its current file. */
 QfsVersion qfs_deleted_find(const CliStore *store, const QfsDeleted *node,
                             const QfsRecord *version);
-/* Returns the entry or loss that ends the last removal at or below `top`, or NULL. */
-const QfsRecord *qfs_deleted_last(QfsDeleted *top);
+/* Returns TRUE if the name is free, or a file has taken it from a deleted directory that had files. */
+gboolean qfs_deleted_is_missing(const QfsDeleted *node);
+/* Returns TRUE if node->entries[i] gave way to a later file by a rename. */
+gboolean qfs_deleted_was_renamed_over(const QfsDeleted *node, guint i);
+/* Returns from when node->entries[i] counts as existing, in nanoseconds since 1970. */
+gint64 qfs_deleted_named_ns(const QfsDeleted *node, guint i);
+/* Returns the oldest entry of a node that existed at `time_ns`, or NULL. */
+const QfsRecord *qfs_deleted_entry_at(const QfsDeleted *node, gint64 time_ns);
 
 /* A name in the tree that a selection puts together from entries of the trash. */
 typedef struct {
@@ -93,20 +100,18 @@ typedef struct {
 typedef struct {
   GPtrArray *nodes;     /* The QfsRestoreNodes, which point into the QfsDeleted tree. */
   GPtrArray *lost;      /* The QfsDeleted that belong to the removal, and have a loss in it. */
-  GPtrArray *uncertain; /* The QfsDeleted whose right version may be gone without a loss. */
-  GPtrArray *hidden;    /* The QfsDeleted that were trees before they were the selected file. */
+  GPtrArray *uncertain; /* The sidecars (QfsDeleted) whose right version may not be selected. */
   GPtrArray *exposed;   /* The QfsDeleted that are left out because they would be protected less. */
   GPtrArray *withheld;  /* The QfsRestoreNodes of the missing sidecars that must not return. */
   GHashTable *sidecars; /* The set of the QfsDeleted that are selected as sidecars. */
   /* The numbers of missing files and directories in the trash that are not part of the removal. */
   guint files_left, directories_left;
-  gint64 start_ns; /* The time of the first deletion that the trash has, or 0 for all removals. */
 } QfsRemoval;
 
-/* Selects the removal below `top` that ends with `last`. The result starts at the root of the store if
- * it is restored `in_place`, and otherwise at `top`. In the latter case, a `last` of NULL selects all
- * missing files. */
-QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *last, gboolean in_place);
+/* Selects what existed at and below `top` just before the entry or loss `first`. The result starts at the
+ * root of the store if it is restored `in_place`, and otherwise at `top`. In the latter case, a `first` of
+ * NULL selects all missing files. */
+QfsRemoval qfs_deleted_select(QfsDeleted *top, const QfsRecord *first, gboolean in_place);
 void qfs_removal_clear(QfsRemoval *removal);
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(QfsRemoval, qfs_removal_clear)
 

@@ -6,6 +6,7 @@ program_sources += files(
   'diff_command.c',
   'history.c',
   'log.c',
+  'moments.c',
   'restore_command.c',
   'rollback.c',
   'rollback_order.c',

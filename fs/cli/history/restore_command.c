@@ -230,12 +230,15 @@ static int select_entries(Restore *r) {
   if (entry == NULL)
     return top != NULL ? qfs_timeline_fail_absent(&r->history, r->at) : CLI_FAILED;
   if (entry->kind == QFS_KIND_DIRECTORY) {
+    guint n = 1;
+    while (qfs_deleted_version(top, n) != entry)
+      n++;
     g_autofree char *path = qfs_shell_word(r->history.path);
     cli_fail(
         CLI_CODE_NOT_A_KEY,
         "restore: %s is a deleted directory; to restore it with its files, run: quorumfs undelete "
-        "--at %s %s",
-        r->at, r->at, path);
+        "--entry %u %s",
+        r->at, n, path);
     return CLI_FAILED;
   }
   r->removal = qfs_deleted_select(top, entry, TRUE);

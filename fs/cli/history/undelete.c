@@ -1,6 +1,7 @@
-/* undelete.c - the `quorumfs undelete` command, which selects a removal (deleted.h) or a snapshot, runs a rollback
+/* undelete.c - the `quorumfs undelete` command, which selects a moment (moments.h) or a snapshot, runs a rollback
  * that only adds (rollback.h), and reports the result. */
 #include "fs/cli/history/copy_file.h"
+#include "fs/cli/history/moments.h"
 #include "fs/cli/history/rollback.h"
 #include "fs/cli/history/timeline.h"
 #include "fs/util/shell.h"
@@ -9,12 +10,15 @@
 
 #include <string.h>
 
+#define SAMPLE_NAMES 3
+
 /* What all the paths of a command have in common, so that --json can print one object. */
 typedef struct {
   JsonObject *result;  /* Its counts add up those of the paths. */
   JsonArray *paths;    /* The entries of --list, or else the paths that were skipped. */
   JsonArray *added;    /* The paths that were restored. */
   JsonArray *withheld; /* The paths of the sidecars that were skipped. */
+  JsonArray *later;    /* The paths that were deleted after the moment, and stay missing. */
   GHashTable
       *returned; /* The set of the paths of the sidecars that returned with their databases. */
   gboolean has_result;
@@ -30,7 +34,10 @@ typedef struct {
   gboolean list, all;
   int entry;                 /* The argument of --entry, or 0. */
   const QfsRemoval *removal; /* What is restored from the trash, or NULL if `at` is used. */
-  const QfsRecord *last;     /* The last deletion of that removal, or NULL with --all. */
+  const QfsRecord *first;    /* The first deletion of that removal, or NULL with --all. */
+  QfsDeleted *top;           /* The path in the trash, or NULL. */
+  GArray *moments;           /* The QfsMoments at and below it, or NULL. */
+  const QfsMoment *moment;   /* The one to which a tree returns, or NULL. */
   char *target;              /* Destination directory, to which the restored paths are relative. */
   gint64 skew_ms;            /* By how much the wall clock is ahead of the store's clock. */
   guint64 restored, skipped, failed; /* Numbers of names. */
@@ -39,7 +46,6 @@ typedef struct {
   char *existing_path;
   guint expiring; /* The number of files that were left out because they had a deadline. */
   gboolean ran_out_of_space;
-  gboolean may_be_cut; /* The first deletions of the removal may have expired. */
 } Undelete;
 
 static void undelete_clear(Undelete *u) {
@@ -48,6 +54,8 @@ static void undelete_clear(Undelete *u) {
   g_free(u->target);
   g_string_free(u->text, TRUE);
   g_free(u->existing_path);
+  g_clear_pointer(&u->moments, g_array_unref);
+  g_clear_pointer(&u->top, qfs_deleted_free);
 }
 G_DEFINE_AUTO_CLEANUP_CLEAR_FUNC(Undelete, undelete_clear)
 
@@ -137,9 +145,78 @@ static int fail_with_nothing_missing(const Undelete *u) {
   else
     advice = advise(u, "restore");
   cli_fail(cli_code(EEXIST), "undelete: %s: nothing is missing%s; %s%s", u->history.path,
-           u->last != NULL && live.error == 0 && S_ISDIR(live.st.st_mode) ? " from the last removal"
-                                                                          : "",
+           u->first != NULL && live.error == 0 && S_ISDIR(live.st.st_mode) ? " from that moment"
+                                                                           : "",
            backup, advice != NULL ? advice : "the store has no other version under this name");
+  return CLI_FAILED;
+}
+
+/* ---- Offering moments ---- */
+
+/* Returns the allocated command that goes back to `moment`. */
+static char *command_for(const Undelete *u, const QfsMoment *moment) {
+  g_autofree char *id = qfs_deleted_source(moment->node, moment->row),
+                  *path = cli_path_word(*u->history.path == '-' ? "." : "", u->history.path, FALSE),
+                  *into = u->into != NULL ? qfs_shell_word(u->into->absolute) : NULL;
+  return g_strconcat("quorumfs undelete ", path, " --at ", id, into != NULL ? " --into " : NULL,
+                     into, NULL);
+}
+
+/* Counts the names that `moment` restores, or else those that it has `lost`. Describes the first of them in
+ * `text` and in `choice`. */
+static void describe_names(const Undelete *u, const QfsMoment *moment, gboolean lost,
+                           JsonObject *choice, GString *text) {
+  g_autoptr(GHashTable) seen = g_hash_table_new(NULL, NULL);
+  g_autoptr(GString) words = g_string_new(NULL);
+  JsonArray *names = json_array_new();
+  for (guint i = 0; i < u->moments->len; i++) {
+    const QfsMoment *m = &g_array_index(u->moments, QfsMoment, i);
+    if (!m->is_wanted || qfs_record_is_loss(m->row) != lost ||
+        m->time_ns < moment->time_ns - (lost ? QFS_REMOVAL_PAUSE_NS : 0) ||
+        qfs_moment_returns(moment, m, u->top) == lost ||
+        !g_hash_table_add(seen, (gpointer)m->node) || g_hash_table_size(seen) > SAMPLE_NAMES)
+      continue;
+    g_autofree char *key = qfs_deleted_path(m->node, "");
+    const char *name =
+        m->node == u->top ? "." : key + strlen(u->history.key) + (u->top->parent != NULL);
+    g_autofree char *word = qfs_shell_word(name);
+    g_string_append_printf(words, " %s", word);
+    json_array_add_string_element(names, name);
+  }
+  const guint count = g_hash_table_size(seen);
+  json_object_set_int_member(choice, lost ? "lost" : "restores", count);
+  json_object_set_array_member(choice, lost ? "lost_names" : "names", names);
+  if (count > 0)
+    g_string_append_printf(text, "  %s %u:%s%s", lost ? "has lost" : "restores", count, words->str,
+                           count > SAMPLE_NAMES ? " ..." : "");
+}
+
+/* Appends the two lines that offer `moment` to `text`, and returns the same as a new object. */
+static JsonObject *offer(const Undelete *u, const QfsMoment *moment, GString *text) {
+  JsonObject *choice = json_object_new();
+  g_autofree char *time = qfs_snapshot_time_text(moment->time_ns / 1000 / G_USEC_PER_SEC),
+                  *local = cli_local_time(time),
+                  *id = qfs_deleted_source(moment->node, moment->row),
+                  *command = command_for(u, moment);
+  json_object_set_string_member(choice, "at", id);
+  json_object_set_string_member(choice, "time", time);
+  json_object_set_string_member(choice, "command", command);
+  g_string_append_printf(text, "  %s", local);
+  describe_names(u, moment, FALSE, choice, text);
+  describe_names(u, moment, TRUE, choice, text);
+  g_string_append_printf(text, "\n    %s\n", command);
+  return choice;
+}
+
+static int ask(const Undelete *u, const QfsMoment *likely) {
+  g_autoptr(GPtrArray) offers = qfs_moments_offer(u->moments, likely);
+  g_autoptr(JsonArray) choices = json_array_new();
+  g_autoptr(GString) text = g_string_new(NULL);
+  for (guint i = 0; i < offers->len; i++)
+    json_array_add_object_element(choices, offer(u, offers->pdata[i], text));
+  g_autofree char *message =
+      g_strdup_printf("undelete: %s: nothing was changed; choose a moment:", u->history.path);
+  cli_fail_ambiguous(message, choices, text->str);
   return CLI_FAILED;
 }
 
@@ -155,8 +232,11 @@ static void report_added(Undelete *u, const QfsStep *step) {
 static void report_skipped(Undelete *u, const char *key) {
   g_autofree char *path = g_build_filename(u->target, key, NULL);
   u->skipped++;
-  if (u->existing++ == 0)
-    u->existing_path = qfs_shell_word(path);
+  g_autofree char *word = qfs_shell_word(path);
+  if (u->removal != NULL) /* Unlike most files of a snapshot, this one has been deleted. */
+    g_string_append_printf(u->text, "skipped (already exists): %s\n", word);
+  else if (u->existing++ == 0)
+    u->existing_path = g_steal_pointer(&word);
   json_array_add_string_element(u->summary->paths, path);
 }
 
@@ -263,6 +343,21 @@ static void report_lost(Undelete *u, const QfsDeleted *node) {
   u->failed++;
 }
 
+static void report_later(Undelete *u) {
+  g_autoptr(GHashTable) seen = g_hash_table_new(NULL, NULL);
+  for (guint i = 0; i < u->moments->len; i++) {
+    const QfsMoment *m = &g_array_index(u->moments, QfsMoment, i);
+    if (m < u->moment || !m->is_wanted || qfs_record_is_loss(m->row) ||
+        qfs_moment_returns(u->moment, m, u->top) || !g_hash_table_add(seen, (gpointer)m->node))
+      continue;
+    g_autofree char *path = qfs_deleted_path(m->node, u->history.root),
+                    *word = qfs_shell_word(path);
+    json_array_add_string_element(u->summary->later, path);
+    g_string_append_printf(u->text, "skipped (created and deleted later): %s\n", word);
+    u->skipped++;
+  }
+}
+
 /* Reports and counts the files of the removal that were not selected. */
 static void report_left_out(Undelete *u) {
   for (guint i = 0; i < u->removal->withheld->len; i++) {
@@ -274,32 +369,19 @@ static void report_left_out(Undelete *u) {
     g_autofree char *path = qfs_deleted_path(u->removal->exposed->pdata[i], u->history.root);
     fail_as_exposed(u, path);
   }
-  for (guint i = 0; i < u->removal->hidden->len; i++) {
-    g_autofree char *path = qfs_deleted_path(u->removal->hidden->pdata[i], u->history.root);
-    cli_fail(CLI_CODE_FAILED,
-             "undelete: %s: the tree of this name was not restored, because a later file had its "
-             "name; select it with --list and --entry, and use --into",
-             path);
-  }
+  if (u->moment != NULL)
+    report_later(u);
   for (guint i = 0; i < u->removal->lost->len; i++)
     report_lost(u, u->removal->lost->pdata[i]);
   for (guint i = 0; i < u->removal->uncertain->len; i++) {
     const QfsDeleted *node = u->removal->uncertain->pdata[i];
     g_autofree char *path = qfs_deleted_path(node, u->history.root);
-    cli_fail(
-        CLI_CODE_NOT_FOUND, "undelete: %s: %s; 'quorumfs log' lists the versions that remain", path,
-        node->is_sidecar ? "its database may be incomplete, because the right version of this "
-                           "file may have changed or left the trash"
-                         : "later files of this name may have displaced the one of this removal "
-                           "from the trash");
-  }
-  if (u->may_be_cut)
     cli_fail(CLI_CODE_NOT_FOUND,
-             "undelete: %s: the removal has been about as old as the setting history, so its first "
-             "files may have expired; check the result",
-             u->history.path);
-  u->failed += u->removal->exposed->len + u->removal->hidden->len + u->removal->uncertain->len +
-               (guint)u->may_be_cut;
+             "undelete: %s: its database may be incomplete, because the right version of this file "
+             "may have changed or left the trash",
+             path);
+  }
+  u->failed += u->removal->exposed->len + u->removal->uncertain->len;
 }
 
 static void add_count(Summary *summary, const char *name, guint64 count) {
@@ -321,8 +403,8 @@ static int print_counts(const Undelete *u) {
               directories = u->removal != NULL ? u->removal->directories_left : 0,
               left = files + directories;
   g_autofree char *deleted =
-      u->last != NULL
-          ? qfs_snapshot_time_text(qfs_trash_entry_time(u->last) / 1000 / G_USEC_PER_SEC)
+      u->first != NULL
+          ? qfs_snapshot_time_text(qfs_trash_entry_time(u->first) / 1000 / G_USEC_PER_SEC)
           : NULL;
   if (cli_run.json) {
     add_common(u->summary, "at", u->at);
@@ -346,7 +428,7 @@ static int print_counts(const Undelete *u) {
                          at != NULL ? "snapshot " : "the trash", at != NULL ? at : "");
   if (time != NULL)
     g_string_append_printf(text, " (%s %s)",
-                           qfs_trash_entry_is_replaced(u->last) ? "overwritten" : "deleted", time);
+                           qfs_trash_entry_is_replaced(u->first) ? "overwritten" : "deleted", time);
   g_string_append_printf(text, ", %" G_GUINT64_FORMAT " skipped, %" G_GUINT64_FORMAT " failed\n",
                          u->skipped, u->failed);
   cli_history_append_expiring(text, u->expiring);
@@ -358,6 +440,16 @@ static int print_counts(const Undelete *u) {
     g_string_append_printf(
         text, " from other removals remain%s in the trash; --all --into DIR copies %s\n",
         left == 1 && directories == 0 ? "s" : "", left == 1 ? "it" : "them");
+  }
+  const QfsMoment *other =
+      left > 0 && u->moment != NULL ? qfs_moments_remaining(u->moments, u->moment, u->top) : NULL;
+  if (other != NULL) {
+    g_autofree char *command = command_for(u, other),
+                    *when = cli_time_text(other->time_ns / 1000 / G_USEC_PER_SEC),
+                    *path = qfs_deleted_path(other->node, u->history.root),
+                    *word = qfs_shell_word(path);
+    g_string_append_printf(text, "the largest began at %s with %s; to undo it too, run: %s\n", when,
+                           word, command);
   }
   return cli_confirm(NULL, "%s", text->str) == CLI_OK ? outcome : CLI_FAILED;
 }
@@ -461,24 +553,24 @@ static int choose_earlier_version(Undelete *u, const QfsDeleted *top) {
   return status;
 }
 
-/* Returns TRUE if entries that directly precede the deletion at `start_ns` may have expired. The embedded
- * engine counts only the time for which it is mounted, so its entries can be much older than `history`.
- * It expires them up to a snapshot, however, and so has cut nothing if it took none at that time. */
-static gboolean may_have_expired(const Undelete *u, JsonObject *status, gint64 start_ns) {
-  const gint64 now_s = (g_get_real_time() / 1000 - u->skew_ms) / 1000,
-               start_s = start_ns / 1000 / G_USEC_PER_SEC, from_s = start_s - QFS_REMOVAL_PAUSE_S;
-  gboolean may_have = now_s - from_s >= cli_number(status, "history_s") ||
-                      from_s <= cli_number(status, "history_cut_s");
-  JsonArray *snapshots = json_object_get_array_member(status, "snapshots");
-  for (guint i = json_array_get_length(snapshots); may_have && i-- > 0;) {
-    JsonObject *snapshot = json_array_get_object_element(snapshots, i);
-    gint64 time_s = start_s;
-    qfs_snapshot_time_parse(json_object_get_string_member(snapshot, "time"), now_s, &time_s);
-    if (time_s <= start_s)
-      return time_s >= from_s || !json_object_get_null_member(snapshot, "name") ||
-             !json_object_get_null_member(snapshot, "gap");
-  }
-  return may_have;
+/* Sets u->moment for a tree, unless nothing is missing in it. `at` may be NULL. Returns an exit status. */
+static int choose_moment(Undelete *u, const char *at) {
+  u->moments = qfs_moments_find(u->top, u->into == NULL);
+  const gboolean is_gone = u->first != NULL;
+  g_autofree char *id = is_gone ? qfs_deleted_source(u->top, u->first) : g_strdup(at);
+  const QfsMoment *end =
+      id != NULL ? qfs_moments_lookup(u->moments, id) : qfs_moments_last(u->moments);
+  if (end == NULL && id == NULL && u->moments->len > 0) /* Its names are reported as skipped. */
+    u->first = g_array_index(u->moments, QfsMoment, u->moments->len - 1).run->row;
+  if (end == NULL)
+    return CLI_OK;
+  /* The directory's own entry stands for the run that removed it, unless it is all of that run. */
+  const gboolean is_chosen = at != NULL && (!is_gone || end->run == end);
+  if (!is_chosen && !qfs_moments_is_certain(u->moments, end, u->top, is_gone))
+    return ask(u, end->run);
+  u->moment = is_chosen ? end : end->run;
+  u->first = u->moment->row;
+  return CLI_OK;
 }
 
 static int restore_deleted(Undelete *u, QfsDeleted *top, JsonObject *status) {
@@ -492,28 +584,29 @@ static int restore_deleted(Undelete *u, QfsDeleted *top, JsonObject *status) {
       return restore(u);
   }
   g_autofree char *at = g_steal_pointer(&u->at);
-  u->last = at != NULL      ? qfs_timeline_entry(top, at)
-            : u->entry != 0 ? qfs_deleted_version(top, (guint)u->entry)
-                            : qfs_deleted_last(top);
-  if (at != NULL && u->last == NULL)
-    return qfs_timeline_fail_absent(&u->history, at);
-  if (u->entry != 0 && u->last == NULL) {
+  const gboolean has_last = is_overwritten || (top->live == NULL && qfs_deleted_lost(top) == NULL);
+  u->first = at != NULL      ? qfs_timeline_entry(top, at)
+             : u->entry != 0 ? qfs_deleted_version(top, (guint)u->entry)
+             : has_last      ? qfs_deleted_entry(top, 1)
+                             : NULL;
+  if (u->entry != 0 && u->first == NULL) {
     g_autofree char *path = qfs_shell_word(u->history.path);
     cli_fail(CLI_CODE_NOT_FOUND, "undelete: %s has no entry %d; see 'quorumfs undelete --list %s'",
              u->history.path, u->entry, path);
     return CLI_FAILED;
   }
-  if (top->live == NULL && (u->last == NULL || qfs_record_is_loss(u->last)))
+  if (top->live == NULL && u->first == NULL && at == NULL)
     return fail_not_in_trash(u, top, status);
-  if (u->last == NULL)
-    return fail_with_nothing_missing(u);
+  const gboolean is_tree =
+      u->first != NULL ? u->first->kind == QFS_KIND_DIRECTORY : at != NULL || !is_overwritten;
+  if (is_tree && !u->all && choose_moment(u, at) != CLI_OK)
+    return CLI_FAILED;
   if (u->all && !is_overwritten)
-    u->last = NULL;
-  g_auto(QfsRemoval) removal = qfs_deleted_select(top, u->last, u->into == NULL);
+    u->first = NULL;
+  else if (u->first == NULL)
+    return at != NULL ? qfs_timeline_fail_absent(&u->history, at) : fail_with_nothing_missing(u);
+  g_auto(QfsRemoval) removal = qfs_deleted_select(top, u->first, u->into == NULL);
   u->removal = &removal;
-  u->may_be_cut = u->last != NULL &&
-                  (top->is_database || g_tree_nnodes(top->children) > 0 || top->was_directory) &&
-                  may_have_expired(u, status, removal.start_ns);
   const int outcome = restore(u);
   u->removal = NULL;
   return outcome;
@@ -527,7 +620,7 @@ static int use_trash(Undelete *u) {
     return cli_history_fail(&u->history, u->history.path, errno == ENOENT ? EPROTO : errno);
   g_autoptr(JsonParser) parser = json_parser_new();
   JsonObject *status = cli_history_status(&u->history, parser);
-  g_autoptr(QfsDeleted) top = status != NULL ? qfs_deleted_load(&u->history, QFS_LOAD_TREE) : NULL;
+  QfsDeleted *top = u->top = status != NULL ? qfs_deleted_load(&u->history, QFS_LOAD_TREE) : NULL;
   if (top == NULL)
     return CLI_FAILED;
   u->skew_ms = qfs_timeline_skew_ms(status);
@@ -580,7 +673,7 @@ int cli_undelete(int argc, char **argv) {
       {"all", 0, 0, G_OPTION_ARG_NONE, &all, "with --into, include earlier removals", NULL},
       {"entry", 0, 0, G_OPTION_ARG_INT, &entry, "restore this entry of --list; 1 is the newest",
        "N"},
-      {"at", 0, 0, G_OPTION_ARG_FILENAME, &at, "restore from this snapshot, not from the trash",
+      {"at", 0, 0, G_OPTION_ARG_FILENAME, &at, "use this snapshot, or a moment that was offered",
        "WHEN"},
       {"into", 0, 0, G_OPTION_ARG_FILENAME, &into, "restore into this existing directory", "DIR"},
       {NULL, 0, 0, 0, NULL, NULL, NULL},
@@ -590,8 +683,9 @@ int cli_undelete(int argc, char **argv) {
       .summary = "Restore deleted files or directories from the trash, with their original\n"
                  "attributes. Existing files are never overwritten; they are counted as skipped.",
       .description =
-          "A file returns exactly as it was when it was deleted. For a directory, the last\n"
-          "removal in it is undone, which is all deletions back to a pause of ten seconds.\n"
+          "A file returns exactly as it was when it was deleted. For a directory, the\n"
+          "missing files that existed just before a removal return. If several moments\n"
+          "could be meant, nothing is changed, and the commands to choose from are printed.\n"
           "Keys that expire are skipped. If PATH is one, it gets its original deadline.\n"
           "SQLite's -journal, -wal and -shm files return only with the version of the\n"
           "database to which they belong, or if you name them.\n"
@@ -601,7 +695,7 @@ int cli_undelete(int argc, char **argv) {
           "\n"
           "Exit status:\n"
           "  0  all missing files were restored\n"
-          "  1  nothing was missing, or some files were lost or could not be restored\n"
+          "  1  nothing was missing, a moment must be chosen, or some files did not return\n"
           "  2  usage error, or a path outside a store",
       .min = 1,
       .max = G_MAXINT,
@@ -633,9 +727,9 @@ int cli_undelete(int argc, char **argv) {
       g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, g_free);
   g_autoptr(JsonObject) result = cli_json_result();
   g_autoptr(JsonArray) paths = json_array_new(), added = json_array_new(),
-                       withheld = json_array_new();
+                       withheld = json_array_new(), later = json_array_new();
   g_autoptr(GHashTable) returned = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
-  Summary summary = {result, paths, added, withheld, returned, FALSE};
+  Summary summary = {result, paths, added, withheld, later, returned, FALSE};
   for (guint i = 0; arguments[i] != NULL && cli_stopped_by == 0; i++) {
     g_auto(Undelete) u = {.history.command = "undelete",
                           .at = g_strdup(at),
@@ -654,6 +748,7 @@ int cli_undelete(int argc, char **argv) {
   json_object_set_array_member(result, "added", json_array_ref(added));
   json_object_set_array_member(result, "skipped", json_array_ref(paths));
   json_object_set_array_member(result, "sidecars", json_array_ref(withheld));
+  json_object_set_array_member(result, "later", json_array_ref(later));
   const int printed = list ? cli_undelete_show(paths) : cli_confirm(result, "%s", "");
   return MAX(status, printed);
 }

@@ -23,7 +23,7 @@ if needs_root "directories of other users"; then
     mkdir -m "$mode" "$name" && touch "$name/log" && chown -R 5001:5001 "$name" && mkdir ".quorumfs/snapshots/$name"
     $accident "$name" && restore_while_writing "$name" log
     is "$? $(stat -c %u:%g:%a "$name") $(grep -c "/$name: .*stays closed.*/$name/log;" "$work/said")" "1 $expected $is_named" \
-      "undoing $accident beside a growing log leaves a directory of mode $mode as $expected"
+      "undoing $accident while a log grows leaves a directory of mode $mode as $expected"
   done <<'END'
 public 755 5001:5001:755 0 chgrp -R 5002
 acl 750 5001:5001:750 0 setfacl -m u:5002:rwx

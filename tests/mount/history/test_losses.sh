@@ -2,6 +2,7 @@
 # Goal: `undelete` exits with 0 only if its result is complete and exact. What the trash has lost is reported after the
 # tombstones are gone, also once ranges have replaced the names. `log` and the advice show which values were not kept.
 . "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/mount/history/choose.sh"
 request_timeout_ms=30000
 overwrite_wait=60s
 mount_later() { # SECONDS: mounts the store with a clock that is ahead, in place of a pause.
@@ -19,10 +20,11 @@ mkdir "$work/into"
 
 # --- what is printed ---
 mkdir -p "$mnt/t/sub" && touch "$mnt"/t/{a,b,c,sub/d} && rm -r "$mnt"/t/* && touch "$mnt"/t/{a,b} && undelete "$mnt/t"
-is "$(head -n -1 "$work/said")" "added    $mnt/t/c
+is "$(head -n -1 "$work/said")" "skipped (already exists): $mnt/t/a
+skipped (already exists): $mnt/t/b
+added    $mnt/t/c
 added    $mnt/t/sub/
-added    $mnt/t/sub/d
-skipped (already exist): $mnt/t/a and 1 more" "undelete lists what it has restored, and sums up what exists"
+added    $mnt/t/sub/d" "undelete lists what it has restored, and what exists again"
 rm "$mnt/t/c"
 is "$("$QUORUMFS" undelete --json "$mnt/t/c" | jq -r '.added[]')" "$mnt/t/c" "--json lists it too"
 
@@ -54,36 +56,31 @@ fails_with 1 "edited~" "the advice mentions the backup that an editor has delete
 mkdir "$mnt/links" && echo old >"$mnt/links/a"
 for name in b c d e f g; do ln "$mnt/links/a" "$mnt/links/$name"; done
 rm "$mnt"/links/{a,b} && echo new >>"$mnt/links/c" && rm "$mnt"/links/{c,d} && chmod 600 "$mnt/links/e" && rm -r "$mnt/links"
-collect && undelete "$mnt/links"
+collect && undelete_most "$mnt/links"
 is "$? $(cd "$mnt/links" && stat -c %s:%h -- * | xargs) $(stat -c %a "$mnt/links/e")" "0 4:2 4:2 8:2 8:2 8:3 8:3 8:3 600" \
   "each name returns as it was deleted, linked only to the same version"
 
 # --- a tree whose name is used again ---
 mkdir -p "$mnt/reused/d" && touch "$mnt/reused/"{x,d/f} && rm -r "$mnt/reused/d" && touch "$mnt/reused/d" && rm -r "$mnt/reused"
-fails_with 1 "reused/d: the tree of this name was not restored" "a tree that a later file hides is named" undelete "$mnt/reused"
-is "$(names "$mnt/reused")" "d x" "the rest returns"
+undelete_most "$mnt/reused"
+is "$? $(names "$mnt/reused")" "0 d d/f x" "a later file does not hide a tree"
 touch "$mnt/grown" && rm "$mnt/grown" && mkdir "$mnt/grown" && touch "$mnt/grown/f" && rm "$mnt/grown/f" && undelete "$mnt/grown"
 is "$? $(names "$mnt/grown")" "0 f" "an earlier file does not hide the files of a directory"
 mkdir -p "$mnt/tree/sub" && touch "$mnt/tree/sub/f" && rm -r "$mnt/tree"
 # The shortest-lived directory is displaced, so the later ones must outlive the first.
 for _ in 1 2 3; do mkdir -p "$mnt/tree/sub" && sleep 1 && rm -r "$mnt/tree"; done
 within 120 has_entries 6 "$mnt/tree"
-fails_with 1 "tree: an earlier file or tree" "a displaced tree affects its subdirectories" undelete --into "$work/into" "$mnt/tree/sub"
-fails_with 1 "tree: an earlier file or tree" "a tree that later directories have displaced is named" undelete "$mnt/tree"
+fails_with 1 "tree: an earlier file or tree" "a tree that later directories have displaced is named" \
+  undelete_choosing 'max_by(.lost)' "$mnt/tree"
 
 # --- a file whose name is used again after the removal ---
-mkdir "$mnt"/{leased,crowded} && echo permanent | tee "$mnt/leased/a" >"$mnt/leased/b" && rm "$mnt"/leased/{b,a}
+mkdir "$mnt/leased" && echo permanent | tee "$mnt/leased/a" >"$mnt/leased/b" && rm "$mnt"/leased/{b,a}
 "$QUORUMFS" put -q --ttl 1h "$mnt/leased/a" lease && rm "$mnt/leased/a" && undelete "$mnt/leased"
 is "$? $(cat "$mnt"/leased/{a,b} | xargs)" "0 permanent permanent" "a key that expires does not hide an earlier file"
 mkdir "$mnt/renewed" && echo permanent | tee "$mnt/renewed/a" >"$mnt/renewed/b" && rm "$mnt"/renewed/{a,b}
 for _ in 1 2 3 4; do "$QUORUMFS" put -q --ttl 1h "$mnt/renewed/a" lease && sleep 0.3 && rm "$mnt/renewed/a"; done
 "$QUORUMFS" gc --history --dry-run "$mnt" >/dev/null && undelete "$mnt/renewed" # The dry run waits for a sweep.
 is "$? $(cat "$mnt"/renewed/{a,b} | xargs)" "0 permanent permanent" "nor do many such keys displace it"
-for _ in 1 2; do echo old >"$mnt/crowded/f" && sleep 1 && rm "$mnt/crowded/f"; done
-echo last >"$mnt/crowded/f" && rm -r "$mnt/crowded" && mkdir "$mnt/crowded" && touch "$mnt/crowded/f" && rm -r "$mnt/crowded"
-fails_with 1 "crowded/f: later files of this name may have displaced" "an older file does not pass for a displaced one" \
-  undelete --entry 2 --into "$work/into" "$mnt/crowded"
-passes "the last removal is not affected" undelete "$mnt/crowded"
 
 # --- files that were not kept, or were discarded ---
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
@@ -101,11 +98,12 @@ mount_later 0 || exit 1
 for name in refused discarded; do
   fails_with 1 "last version is not in the trash" "an older file does not stand in for a $name one" undelete "$mnt/$name/large"
   fails_with 1 "$name/large: no longer in the trash" "--all reports a $name file" undelete --all --into "$work/into" "$mnt/$name"
-  fails_with 1 "$name/large: no longer in the trash" "undelete reports a $name file" undelete "$mnt/$name"
+  fails_with 1 "$name/large: no longer in the trash" "undelete reports a $name file" undelete_most "$mnt/$name"
   is "$(names "$mnt/$name") $(names "$work/into/$name")" "small small" "both restore the rest"
 done
 echo new >"$mnt/discarded/large" && mkdir "$work/again"
-fails_with 1 "discarded/large: an earlier file" "--into reports a lost file whose name exists again" undelete --into "$work/again" "$mnt/discarded"
+fails_with 1 "discarded/large: an earlier file" "--into reports a lost file whose name exists again" \
+  undelete_most --into "$work/again" "$mnt/discarded"
 is "$(names "$work/again/discarded")" small "it does not copy an older one"
 is "$(gaps "$mnt/refused/large")" "[true,false]" "log marks the loss"
 fails_with 1 "no longer in the trash" "--into fails if the file that was renamed over is lost" undelete --into "$work/into" "$mnt/over"
@@ -141,14 +139,12 @@ for i in range(1100):
   reports_range() { "$QUORUMFS" undelete --all --into "$(mktemp -d -p "$work")" "$1" 2>&1 | grep -q "at about that time"; }
   "$QUORUMFS" config "$mnt" history_size=150K >/dev/null 2>&1
   mkdir "$mnt"/{flooded,other} && touch "$mnt"/{flooded,other}/during "$mnt"/{flooded,other}/after
-  flood "$mnt/flooded/%d" && rm "$mnt"/{flooded,other}/during && mkdir -p "$mnt/flooded/d/sub" && rm -r "$mnt/flooded/d"
+  flood "$mnt/flooded/%d" && mkdir -p "$mnt/flooded/d/sub" && rm -r "$mnt"/{flooded,other}/during "$mnt/flooded/d"
   passes "a range replaces the losses of a directory" within 120 reports_range "$mnt/flooded"
   passes "it does not affect another directory" undelete "$mnt/other"
   passes "nor a file that has an entry" undelete --into "$work/into" "$mnt/flooded/during"
-  for name in d d/sub; do
-    fails_with 1 "at about that time" "it may stand for an earlier tree at $name" undelete --into "$(mktemp -d -p "$work")" "$mnt/flooded/$name"
-  done
-  undelete "$mnt/flooded" 2>"$work/errors"
+  passes "nor a tree in that directory" undelete --into "$(mktemp -d -p "$work")" "$mnt/flooded/d"
+  undelete_most "$mnt/flooded" 2>"$work/errors"
   is "$? $(names "$mnt/flooded")" "1 after d d/sub during" "a removal in the range fails, and the rest of it returns"
   touch "$mnt/other/during" && flood "$mnt/many/%d/file" && rm "$mnt/other/during"
   passes "a range for the whole store replaces the losses of many directories" within 120 reports_range "$mnt/other"
@@ -156,7 +152,7 @@ for i in range(1100):
   mount_later 30 || exit 1
   for name in flooded other; do
     rm "$mnt/$name/after"
-    passes "a later removal in the $name directory is outside the ranges" undelete "$mnt/$name"
+    passes "a later removal in the $name directory is outside the ranges" undelete_latest "$mnt/$name"
   done
 fi
 
@@ -165,13 +161,9 @@ fi
 "$QUORUMFS" config "$mnt" history_size=30M >/dev/null 2>&1
 printf '%-31d\n' 90000 >"$work/tomorrow"
 undelete_tomorrow() { QFS_CLOCK=$work/tomorrow LD_PRELOAD=$(dirname "$QUORUMFS")/tests/lib/clockjump.so undelete "$@"; }
-mkdir "$mnt"/{edge,whole} && touch "$mnt"/{edge,whole}/{first,second} && rm -r "$mnt/edge"
-fails_with 1 "may have expired" "a removal whose beginning may have expired is reported" undelete_tomorrow "$mnt/edge"
-is "$(names "$mnt/edge")" "first second" "what remains of it returns"
-if ! is_over_etcd; then
-  printf '%-31d\n' 60 1<>"$work/clock" && rm -r "$mnt/whole"
-  passes "an old removal is whole if no snapshot directly precedes it" undelete_tomorrow "$mnt/whole"
-fi
+mkdir "$mnt/edge" && touch "$mnt"/edge/{first,second} && rm -r "$mnt/edge" && undelete_tomorrow "$mnt/edge"
+is "$? $(names "$mnt/edge")" "0 first second" "the age of a complete removal is no reason to fail"
+is_over_etcd || printf '%-31d\n' 60 1<>"$work/clock"
 
 # --- history is raised after a part of a removal has expired; the simulator tests that over etcd ---
 if ! is_over_etcd; then
@@ -188,16 +180,11 @@ if ! is_over_etcd; then
   is "$(names "$mnt/cut")" "second third" "the rest of it returns"
 fi
 
-# --- the same if no sweep has recorded an expiry, as after a crash during one ---
-mkdir "$mnt/raised" && touch "$mnt"/raised/{first,second}
-is_over_etcd || mkdir "$mnt/.quorumfs/snapshots/raised"
-rm "$mnt"/raised/*
+# --- hosts of version 0.9 read when history was raised ---
 for period in 9s 1h 1d; do "$QUORUMFS" config "$mnt" history=$period >/dev/null 2>&1; done
 cut=$(status_number history_cut_s)
 unmount_store
 mount_later "$(xargs <"$work/clock")" || exit 1
 is "$((cut > 0)) $(status_number history_cut_s)" "1 $cut" "the store saves up to when a shorter history applied"
-undelete "$mnt/raised" 2>/dev/null
-is $? 1 "a removal that the shorter history may have cut is reported"
 unmount_store
 finish

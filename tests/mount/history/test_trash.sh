@@ -2,6 +2,7 @@
 # Goal: `undelete` returns the last bytes of a deleted file, and a tree as it was before `rm -r`, without any snapshot. If the
 # trash no longer has a file, the command fails instead of returning an older one.
 . "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/mount/history/choose.sh"
 request_timeout_ms=30000
 mount_store snapshot_interval=1h || exit 1
 undelete() { "$QUORUMFS" undelete "$@" >"$work/said"; }
@@ -55,7 +56,9 @@ mount_later 11 || exit 1
 undelete "$mnt/t"
 is "$(names "$mnt/t")" "$tree" "rm -r is undone after kill -9, without the files that were deleted before a pause"
 has "$(cat "$work/said")" "3 files and 1 directory from other removals remain in the trash; --all" "undelete says what it has left"
-fails_with 1 "nothing is missing" "repeating the command restores nothing more" undelete "$mnt/t"
+has "$(cat "$work/said")" "with $mnt/t/lock; to undo it too, run: quorumfs undelete $mnt/t --at trash-" "and offers the largest of those removals"
+undelete "$mnt/t" 2>/dev/null
+is "$? $(names "$mnt/t")" "1 $tree" "repeating the command restores nothing more"
 fails_with 2 "requires --into" "--all does not restore in place" undelete --all "$mnt/t"
 mkdir "$work/all" && undelete --all --into "$work/all" "$mnt/t"
 is "$(names "$work/all/t")" "empty empty/lock lock old old/x" "--all copies the earlier deletions"
@@ -73,12 +76,12 @@ for path in glob.glob(sys.argv[1] + "/*"):
     threading.Thread(target=shutil.rmtree if os.path.isdir(path) else os.unlink, args=[path]).start()' "$1"
 }
 for way in by_loop_over_files by_glob by_rmdir by_one_process_each by_loop_of_trees by_xargs by_rm_and_mkdir by_threads; do
-  make_tree "$mnt/$way" && $way "$mnt/$way" && undelete "$mnt/$way"
+  make_tree "$mnt/$way" && $way "$mnt/$way" && undelete_most "$mnt/$way"
   is "$? $(names "$mnt/$way")" "0 $tree" "a removal $way is undone"
 done
 make_tree "$mnt/old" && rm -r "$mnt/old/sub" && mv "$mnt/old" "$mnt/new" && undelete "$mnt/new/sub/deep/c"
 is "$(names "$mnt/new/sub")" "deep deep/c" "one file returns with its directories, below a renamed parent"
-undelete "$mnt"
+undelete_choosing 'map(select(.names == ["new/sub/b"]))[0]' "$mnt"
 is "$(names "$mnt/new")" "$tree" "undelete of the mount point completes the last removal"
 
 # --- directories that were created again ---
@@ -107,8 +110,8 @@ fi
 
 # --- a name that is used again ---
 mkdir -p "$mnt/again/d" && touch "$mnt/again/d/a" && rm -r "$mnt/again/d" && mkdir "$mnt/again/d" && touch "$mnt/again/d/b"
-rm -r "$mnt/again/d" && undelete "$mnt/again/d"
-is "$(names "$mnt/again")" "d d/a d/b" "a removal includes the files of a directory that was created again during it"
+rm -r "$mnt/again/d" && undelete_choosing 'map(select(.names[0] == "a"))[0]' "$mnt/again/d"
+is "$(names "$mnt/again")" "d d/a" "the files of two directories of one name are not mixed"
 mkdir -p "$mnt/taken/d" && touch "$mnt/taken/"{c,d/a} && rm -r "$mnt/taken/"* && touch "$mnt/taken/d"
 fails_with 1 "taken/d: Not a directory" "a tree whose name a file has taken is an error" undelete "$mnt/taken"
 undelete --all --into "$work/all" "$mnt/taken"
@@ -123,7 +126,7 @@ is "$(entries "$mnt" path) $(status_number trash_bytes)" "[] 0" "gc --history em
 mkdir "$mnt/part" && echo old >"$mnt/part/large" && rm "$mnt/part/large"
 random_bytes 2000000 >"$mnt/part/large" && echo kept >"$mnt/part/small" && rm -r "$mnt/part"
 fails_with 1 "last version is not in the trash" "an older entry does not stand in for a discarded one" undelete "$mnt/part/large"
-fails_with 1 "part/large: no longer in the trash" "an incomplete tree is an error" undelete "$mnt/part"
+fails_with 1 "part/large: no longer in the trash" "an incomplete tree is an error" undelete_most "$mnt/part"
 is "$(names "$mnt/part")" small "the rest of that tree returns"
 "$QUORUMFS" config "$mnt" history=0 >/dev/null 2>&1
 if is_over_etcd; then

@@ -2,6 +2,7 @@
 # Goal: after `undelete`, an SQLite database has all committed rows and no others. A journal, write-ahead log or index of
 # that log returns only with the version of the database to which it belongs, or if it is named.
 . "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/mount/history/choose.sh"
 request_timeout_ms=30000
 lib=$(dirname "$QUORUMFS")/tests/lib
 mount_store snapshot_interval=1h || exit 1
@@ -121,32 +122,6 @@ for mode in delete wal; do
   rmdir "$mnt/.quorumfs/snapshots/"*
 done
 
-# ---- A sidecar that later ones have displaced ----
-
-# Files with the right names suffice. The shortest-lived one is displaced, so the later ones must outlive the first.
-mkdir "$mnt"/{displaced,committed}
-python3 -c 'import os, sys, time
-os.chdir(sys.argv[1])
-def create(*names):
-    for name in names:
-        with open(name, "w") as file: file.write("SQLite format 3\0")
-sidecars = "displaced/db-journal", "displaced/db-wal"
-create("committed/db", *sidecars, "displaced/db")
-for name in "displaced/db", *sidecars: os.unlink(name)
-for _ in range(3):
-    create(*sidecars)
-    time.sleep(1)
-    for name in sidecars: os.unlink(name)
-os.unlink("committed/db")
-for _ in range(4):
-    create("committed/db-journal")
-    os.unlink("committed/db-journal")' "$mnt"
-is_over_etcd || fails_with 1 "would lack" "restore refuses a database whose sidecar may have been displaced" \
-  restore --at "$(newest_entry "$mnt/displaced/db")" "$mnt/displaced/db"
-undelete "$mnt/displaced/db" 2>"$work/errors"
-is "$? $(grep -c 'database may be incomplete' "$work/errors")" "1 2" "undelete names the journal and the log"
-passes "later journals do not matter if a hot one would have outranked them" undelete "$mnt/committed/db"
-
 # ---- A database that was written after its log was deleted ----
 
 create "$mnt/written" wal && create "$work/backup" wal 'delete from t where rowid > 10'
@@ -158,8 +133,8 @@ is "$(jq -r '.sidecars[]' "$work/said" | sed 's|.*/||' | xargs)" "db-journal db-
 # ---- Files that only have such names ----
 
 mkdir -p "$mnt/text/db-shm" && echo "this is no database at all" | tee "$mnt"/text/{db,db-journal,lone-wal} >/dev/null
-rm "$mnt/text/db-journal" && rm -r "$mnt/text" && undelete "$mnt/text"
-is "$? $(names "$mnt/text") $(grep -c ' 0 skipped' "$work/said")" "0 db db-journal db-shm lone-wal 1" "without SQLite's header, the names mean nothing"
+rm "$mnt/text/db-journal" && rm -r "$mnt/text" && undelete_most "$mnt/text"
+is "$? $(names "$mnt/text")" "0 db db-journal db-shm lone-wal" "without SQLite's header, the names mean nothing"
 
 # ---- Removals at different times ----
 

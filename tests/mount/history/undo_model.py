@@ -2,7 +2,8 @@
 
 The command `remove` changes the store at random, checks `log`, `restore` and `undelete --at`, and then removes a tree name by
 name while its files go on changing. It saves each file as it was at its deletion. The command `undelete` expects exactly those
-files. With the BUDGET `tight`, or if the tree's name was used again, `undelete` may instead fail and name what it lacks.
+files, at once or from an offered moment. With the BUDGET `tight`, or if the tree's name was used again, `undelete` may instead
+fail and name what it lacks.
 """
 import hashlib
 import json
@@ -14,6 +15,7 @@ import stat
 import subprocess
 import sys
 import tempfile
+import time
 from collections import namedtuple
 
 MOUNT, QUORUMFS, WORK, COMMAND, SEED, BUDGET = sys.argv[1:]
@@ -87,6 +89,11 @@ def pause():
         seconds = int(clock.read()) + 25
         clock.seek(0)
         clock.write(f"{seconds:<31}\n")
+
+
+def store_time():
+    with open(f"{WORK}/clock") as clock:
+        return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + int(clock.read())))
 
 
 # ---- Random changes ----
@@ -188,6 +195,7 @@ def remove():
     os.makedirs(at("tree"), exist_ok=True)
     top = max(rng.choices(paths_of("d"), k=4), key=lambda path: len(paths_of("-dlp", path)))
     pause()
+    began = store_time()
     deleted = State({}, {})
     for path in reversed([top] + paths_of("-dlp", top)):
         if stat.S_ISREG(os.lstat(at(path)).st_mode) and rng.random() < 0.4:
@@ -199,13 +207,17 @@ def remove():
         os.mkdir(at(top), deleted.files[top].mode)
         os.rmdir(at(top))
     with open(f"{WORK}/removal", "wb") as file:
-        pickle.dump((top, deleted, reuses), file)
+        pickle.dump((top, deleted, reuses, began), file)
 
 
 def undelete():
     with open(f"{WORK}/removal", "rb") as file:
-        top, deleted, reuses = pickle.load(file)
+        top, deleted, reuses, began = pickle.load(file)
     status, _, errors = run("undelete", at(top))
+    if '"ambiguous"' in errors:
+        assert status == 1 and not os.path.lexists(at(top)), "undelete has asked after a change"
+        since = [choice["at"] for choice in json.loads(errors)["choices"] if choice["time"] >= began]
+        status, _, errors = run("undelete", "--at", min(since, key=lambda name: int(name.split("-")[2])), at(top))
     found = scan(top=top)
     if status == 0:
         expect_same("undelete", deleted, found)

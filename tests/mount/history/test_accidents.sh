@@ -1,0 +1,86 @@
+#!/usr/bin/env bash
+# Goal: in a busy store, `undelete DIR` undoes everyday accidents exactly, at once or with one of the commands that it offers.
+# If it asks, it has changed nothing.
+. "$(dirname "$0")/../../lib/tap.sh"
+request_timeout_ms=30000
+mount_store || exit 1
+cd "$mnt" || exit 1
+quorumfs() { "$QUORUMFS" "$@"; }
+describe() { find "$1" -name beat -prune -o -printf '%p %y %m\n' -type f -exec cksum {} + 2>/dev/null | LC_ALL=C sort; }
+heartbeat() { echo "$2" >"$mnt/new" && mv "$mnt/new" "$1"; }
+temporary() { echo temporary >"$1" && rm "$1"; }
+mkdir elsewhere
+while [ ! -e "$work/stop" ]; do echo >elsewhere/new && mv elsewhere/{new,beat} && temporary "elsewhere/$((++count))" && sleep 0.1; done &
+noise=$!
+
+# recover DIRECTORY: runs undelete and, if that asks, the offered command that restores the most.
+recover() {
+  local damaged
+  damaged=$(describe "$1")
+  quorumfs undelete --json "$1" >"$work/said" 2>"$work/error" && return
+  [ "$? $(jq -r .code "$work/error") $(describe "$1")" = "1 ambiguous $damaged" ] &&
+    eval "$(jq -r '.choices | max_by(.restores).command' "$work/error") --json" >"$work/said"
+}
+
+# ---- Accidents in a directory that has its own heartbeat and temporary files ----
+
+before_repository() { git init -q --template= "$1" && git -C "$1" add . && git -C "$1" status >/dev/null; }
+by_repository() { rm -rf "$1"; }
+before_git_clean() { before_repository "$1"; }
+by_git_clean() { git -C "$1" clean -qfdx && git -C "$1" status >/dev/null; }
+before_spool() { for job in 1 2 3 4 5 6 7; do temporary "$1/job$job"; done; }
+by_spool() { rm -rf "$1"; }
+by_glob() { rm "$1"/*.conf; }
+by_rsync() { mkdir -p "$work/empty" && rsync -r --delete "$work/empty/" "$1"; }
+by_find() { find "$1" -type f -exec rm {} \;; }
+by_xargs() { find "$1" -type f -print0 | xargs -0 -n 2 -P 4 rm; }
+by_threads() {
+  python3 -c 'import concurrent.futures, glob, os, sys
+list(concurrent.futures.ThreadPoolExecutor(4).map(os.unlink, glob.glob(sys.argv[1] + "/**/*.conf", recursive=True)))' "$1"
+}
+by_two_steps() { rm -r "${1:?}"/* && sleep 2.1 && rm -r "$1"; } # The pause ends the first removal.
+by_service() { rm -r "$1" && mkdir "$1"; }
+for accident in repository git_clean spool glob rsync find xargs threads two_steps service; do
+  mkdir -p $accident/{sub,empty} && for name in .env a.conf data sub/b.conf; do echo $name >$accident/$name; done
+  for i in 1 2; do heartbeat $accident/beat $i && temporary $accident/before$i; done
+  ! declare -F before_$accident >/dev/null || before_$accident $accident
+  for name in {c,d,sub/e,sub/f}.conf; do echo "$name" >"$accident/$name"; done
+  expected=$(describe $accident)
+  by_$accident $accident
+  [ ! -d $accident ] || for i in 3 4 5; do heartbeat $accident/beat $i && temporary $accident/after$i; done
+  recover $accident
+  is "$? $(describe $accident)" "0 $expected" "the accident $accident is undone"
+done
+is "$(jq -r '.skipped[], .later[]' "$work/said" | sed 's|.*/||' | xargs)" "beat after3 after4 after5" \
+  "the names that exist again, and those that were deleted later and stay missing, are reported"
+
+# ---- When it asks ----
+
+mkdir demo && echo blue >demo/colour && rm -rf demo && quorumfs undelete -q demo
+is "$? $(cat demo/colour)" "0 blue" "a single removal is undone at once, however busy the rest of the store is"
+mkdir "two ways" "$work/in to" && touch "two ways"/{first,second} && rm "two ways/first" && rm "two ways/second" && temporary "two ways/lock"
+quorumfs undelete "two ways" --into "$work/in to" 2>"$work/error"
+is "$? $(ls "$work/in to")" "1 " "the deletions of several processes are not joined unasked"
+said=$(eval "$(grep -A 1 'restores 2: first second$' "$work/error" | tail -n 1)")
+is "$? $(ls -m "$work/in to/two ways")" "0 first, second" "the printed command is quoted, and repeats --into"
+has "$said" "skipped (created and deleted later): '$mnt/two ways/lock'" "it names what stays missing"
+
+# ---- A long removal, during which state files are replaced more often than the trash keeps versions ----
+
+files=$(scaled 10000)
+mkdir -p large/{a,z} && (cd large/a && seq "$files" | xargs touch) && touch large/z/beat
+expected=$(describe large)
+python3 -c 'import os
+for count, name in enumerate(os.listdir("large/a")):
+    os.unlink(f"large/a/{name}")
+    if count % 100 == 0:
+        os.system("touch large/z/new && mv large/z/new large/z/beat")
+os.unlink("large/z/beat")
+for name in "large/a", "large/z", "large":
+    os.rmdir(name)'
+recover large
+is "$? $(describe large | cksum) $(ls large/z)" "0 $(cksum <<<"$expected") beat" "a removal of $files files is undone with its state file"
+
+touch "$work/stop" && wait $noise
+cd / && unmount_store
+finish
