@@ -552,14 +552,26 @@ static QfsRestoreNode *add_node(GPtrArray *nodes, const QfsDeleted *node, const 
 static gboolean belongs_to(const Selection *selection, QfsSidecar kind, const QfsRecord *deletion,
                            const QfsRecord *database) {
   /* Deleting a journal commits its transaction. One that has outlived the database is hot. */
-  if (kind == QFS_SIDECAR_JOURNAL)
+  if (kind == QFS_SIDECAR_JOURNAL || is_later(deletion, database))
     return is_later(deletion, database);
   const gint64 time_ns = qfs_trash_entry_time(deletion);
   const gboolean is_same_removal =
       ABS(time_ns - qfs_trash_entry_time(database)) < QFS_REMOVAL_PAUSE_NS ||
       (selection->first != NULL && time_ns > selection->time_ns - QFS_REMOVAL_PAUSE_NS);
   /* The mtime would miss a backup that `cp -p` has written over the database. */
-  return is_same_removal && (is_later(deletion, database) || database->attr.ctime_ns <= time_ns);
+  return is_same_removal && database->attr.ctime_ns <= time_ns;
+}
+
+/* Returns TRUE if the deletion of `journal`, before that of its database, may not have been a commit. A commit
+ * directly follows a write, whereas this deletion is closer to that of the database. */
+static gboolean may_be_hot(const QfsRecord *journal, const QfsRecord *database) {
+  const gint64 written_ns = qfs_attr_written_ns(&database->attr),
+               time_ns = qfs_trash_entry_time(journal);
+  const guint process = qfs_trash_entry_process(journal);
+  const gboolean has_same_remover = process != 0 && process == qfs_trash_entry_process(database);
+  return journal->attr.size > 0 && journal->attr.btime_ns <= written_ns &&
+         time_ns - written_ns > qfs_trash_entry_time(database) - time_ns +
+                                    (has_same_remover ? 0 : QFS_REMOVAL_PAUSE_NS);
 }
 
 /* Returns the entry or the current file of a sidecar that must return with the entry `database`, or
@@ -577,17 +589,21 @@ static const QfsRecord *choose_sidecar(Selection *selection, QfsSidecar kind, Qf
       entry = other;
   }
   if (entry != NULL && is_later(entry, database))
-    return belongs_to(selection, kind, entry, database) ? entry : NULL;
+    return entry;
   const gboolean has_stayed = live != NULL && live->attr.btime_ns <= time_ns &&
                               MAX(qfs_key_dir(live->key), QFS_ROOT_NUMBER) == number;
   if (has_stayed && live->attr.ctime_ns <= time_ns)
     return live;
-  gboolean is_lost = has_stayed;
+  gboolean is_lost =
+      has_stayed || (kind == QFS_SIDECAR_JOURNAL && entry != NULL && may_be_hot(entry, database));
   for (guint i = 0; i < losses->len; i++)
     is_lost |= (entry == NULL || is_later(losses->pdata[i], entry)) &&
                belongs_to(selection, kind, losses->pdata[i], database);
   if (kind != QFS_SIDECAR_SHM && is_lost) /* SQLite rebuilds the index. */
     g_ptr_array_add(selection->result.uncertain, sidecar);
+  /* The database's own program may have gone on writing to it. A copy puts no original at risk. */
+  if (has_stayed && !selection->in_place)
+    return live;
   return !is_lost && entry != NULL && belongs_to(selection, kind, entry, database) ? entry : NULL;
 }
 

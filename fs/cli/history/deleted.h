@@ -26,9 +26,6 @@
 #include "fs/cli/history/history.h"
 #include "storage/record/trash_entry.h"
 
-/* The shortest pause that separates two actions of one program. */
-#define QFS_RUN_PAUSE_NS G_GINT64_CONSTANT(2000000000)
-
 /* The kinds of sidecars, in the order in which they return. */
 typedef enum { QFS_SIDECAR_JOURNAL, QFS_SIDECAR_WAL, QFS_SIDECAR_SHM, QFS_SIDECARS } QfsSidecar;
 extern const char *const qfs_sidecar_suffixes[QFS_SIDECARS];

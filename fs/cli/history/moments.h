@@ -15,6 +15,9 @@
 
 #include "fs/cli/history/deleted.h"
 
+/* The shortest pause that separates two actions of one program. */
+#define QFS_RUN_PAUSE_NS G_GINT64_CONSTANT(2000000000)
+
 typedef struct QfsMoment QfsMoment;
 struct QfsMoment {
   const QfsDeleted *node;

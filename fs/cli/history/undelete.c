@@ -290,9 +290,9 @@ static void report_failed(Undelete *u, const QfsStep *step) {
              whole);
   else if (error == QFS_EFOREIGN)
     cli_fail(CLI_CODE_FAILED,
-             "undelete: %s: not restored, because the -journal or -wal file next to it is from "
-             "another time, and would damage the database; move that file away, or use --into with "
-             "an empty directory",
+             "undelete: %s: not restored, because the -journal or -wal file next to it may be from "
+             "another time, and would then damage the database; it may also hold the last commits, "
+             "so leave it where it is, and use --into with an empty directory",
              whole);
   else if (error == ETIME)
     cli_history_fail_expired(&u->history, u->at);
@@ -377,9 +377,14 @@ static void report_left_out(Undelete *u) {
     const QfsDeleted *node = u->removal->uncertain->pdata[i];
     g_autofree char *path = qfs_deleted_path(node, u->history.root);
     cli_fail(CLI_CODE_NOT_FOUND,
-             "undelete: %s: its database may be incomplete, because the right version of this file "
-             "may have changed or left the trash",
-             path);
+             "undelete: %s: %s; check the database's rows, and run PRAGMA integrity_check, before "
+             "you rely on it",
+             path,
+             g_hash_table_contains(u->removal->sidecars, node)
+                 ? "the copy of this file may not match its database, because the file has changed "
+                   "since that was deleted"
+                 : "its database may be incomplete, because the version of this file that it may "
+                   "need was deleted before it, has changed or has left the trash");
   }
   u->failed += u->removal->exposed->len + u->removal->uncertain->len;
 }

@@ -9,13 +9,16 @@ mount_store snapshot_interval=1h || exit 1
 undelete() { "$QUORUMFS" undelete "$@" >"$work/said"; }
 names() { (cd "$1" && find . -mindepth 1 -printf '%P\n' | LC_ALL=C sort | xargs); }
 
-# sql DATABASE STATEMENT...: prints the rows. The statement "kill" ends the process as a crash would.
+# sql DATABASE STATEMENT...: prints the rows. The statement "kill" ends the process as a crash would, and "unlink" deletes the database.
 sql() {
   python3 -c 'import os, sqlite3, sys
 db = sqlite3.connect(sys.argv[1], isolation_level=None)
 for statement in sys.argv[2:]:
     if statement == "kill":
         os._exit(0)
+    if statement == "unlink":
+        os.unlink(sys.argv[1])
+        continue
     for row in db.execute(statement):
         print(*row)
 db.close()' "$@"
@@ -122,6 +125,16 @@ for mode in delete wal; do
   rmdir "$mnt/.quorumfs/snapshots/"*
 done
 
+# ---- Doubts ----
+
+mkdir "$work/running" && create "$mnt/running" wal unlink 'insert into t values (1, 1)' kill
+undelete "$mnt/running/db" 2>"$work/errors"
+is "$? $(names "$mnt/running")" "1 db-shm db-wal" "a database does not return next to a log that has changed since"
+has "$(cat "$work/errors")" "leave it where it is, and use --into" "the advice keeps that log"
+fails_with 1 "may not match" "--into states the doubt" undelete --into "$work/running" "$mnt/running/db"
+is "$(rows "$work/running/db")" "ok 41 41" "and copies the log with all commits"
+crash "$mnt/hot" delete # It is removed after the pause below.
+
 # ---- A database that was written after its log was deleted ----
 
 create "$mnt/written" wal && create "$work/backup" wal 'delete from t where rowid > 10'
@@ -153,5 +166,9 @@ rm "$mnt/late/db-journal" && undelete "$mnt/late"
 is "$? $(rows "$mnt/late/db")" "0 $committed" "a hot journal returns even if it was deleted much later"
 rm -r "$mnt/early" && mkdir "$work/early" && undelete --all --into "$work/early" "$mnt/early"
 is "$? $(names "$work/early/early")" "0 db logo" "--all leaves out the sidecars of earlier removals"
+rm "$mnt"/hot/db{-journal,}
+fails_with 1 "database may be incomplete" "a hot journal that was deleted before its database is a doubt" undelete "$mnt/hot"
+undelete "$mnt/hot/db-journal"
+is "$(rows "$mnt/hot/db")" "$committed" "naming that journal completes the database"
 unmount_store
 finish
