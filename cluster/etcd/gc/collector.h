@@ -38,6 +38,13 @@ typedef struct {
   GHashTable *unused, *unused_before;
   /* The keys in ETCD_GARBAGE_OBJECTS for which the current round has found a hold of the trash. */
   GHashTable *held;
+  /* A large trash holds many objects. If a round has found all objects held, later rounds skip them
+   * and their holds, and only ask etcd whether another object has been listed. */
+  struct {
+    gint64 revision; /* The objects up to this revision are held, or 0 if they must be read. */
+    gint64 until_us;
+    EtcdFuture *check;
+  } settled;
   GHashTable *abandoned_locks; /* Like `unused`, for the file locks of ended sessions. */
   GPtrArray *disposals;
   guint64 blobs;
@@ -80,6 +87,8 @@ gboolean etcd_collector_is_on_duty(const EtcdCollector *collector);
 /* Advances garbage collection. If `space` is low, compacts etcd's history early, purges the oldest
  * tombstones if they take much of it and, unless there is an object store, deletes garbage early. */
 void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space);
+/* Notes that a sweep of the trash may have released objects. */
+void etcd_collector_note_sweep(EtcdCollector *collector);
 /* Starts a collection for QFS_REQUEST_GC. It removes the tombstones up to the mirror's revision,
  * abandoned file locks of any age, and other garbage after a delay of at most a few seconds. */
 void etcd_collector_command(EtcdCollector *collector);

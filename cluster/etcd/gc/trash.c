@@ -657,12 +657,12 @@ static void send_batch(EtcdTrash *trash) {
   sweep->future = etcd_send(io_of(trash), g_steal_pointer(&sweep->batch));
 }
 
-void etcd_trash_step(EtcdTrash *trash, gboolean is_on_duty) {
+gboolean etcd_trash_step(EtcdTrash *trash, gboolean is_on_duty) {
   if (trash->sweep == NULL && is_due(trash, is_on_duty))
     begin_sweep(trash, is_on_duty);
   EtcdTrashSweep *sweep = trash->sweep;
   if (sweep == NULL || !await_deletion(trash))
-    return;
+    return FALSE;
   const EtcdRow *row;
   while ((sweep->batch == NULL || sweep->batch->then->len + ETCD_TRASH_ENTRY_OPS <= ETCD_OPS_MAX) &&
          (row = etcd_scan_next(&sweep->scan, io_of(trash))) != NULL)
@@ -673,6 +673,7 @@ void etcd_trash_step(EtcdTrash *trash, gboolean is_on_duty) {
     send_batch(trash);
   else if (sweep->scan.table == NULL)
     end_sweep(trash);
+  return trash->sweep == NULL;
 }
 
 void etcd_trash_measure(EtcdTrash *trash) {

@@ -141,7 +141,8 @@ static EtcdReply serve_txn(World *world, const EtcdTxn *txn) {
   const EtcdReply reply = server_txn(world->server, txn);
   for (guint i = 0; reply.ranges != NULL && i < reply.ranges->len; i++) {
     const GArray *rows = reply.ranges->pdata[i];
-    if (rows->len > 0 && g_str_has_prefix(g_array_index(rows, EtcdRow, 0).key, ETCD_TRASH))
+    const char *first = rows->len > 0 ? g_array_index(rows, EtcdRow, 0).key : "";
+    if (g_str_has_prefix(first, ETCD_TRASH) || g_str_has_prefix(first, ETCD_HOLDS))
       world->trash_rows_read += rows->len;
   }
   return reply;

@@ -116,7 +116,7 @@ static void append_line(Site *site, Host *host) {
   ASSERT_OK(site_submit(site, host, request));
 }
 
-/* Takes one step of each client: two heartbeats, a queue, a log and a lock directory. That adds four
+/* Takes one step of each client: two heartbeats, a queue, a log and a lock directory. That adds six
  * rows to the trash. */
 static void work(Site *site, Host *host, guint step) {
   g_autofree char *job = g_strdup_printf("job-%u", step),
@@ -129,11 +129,13 @@ static void work(Site *site, Host *host, guint step) {
   if (step >= QUEUE_LENGTH)
     ASSERT_OK(site_remove(site, host, done));
   append_line(site, host);
-  g_autoptr(QfsRequest) lock = qfs_request_new(QFS_REQUEST_CREATE, "lock", NULL, NULL);
-  lock->create.kind = QFS_KIND_DIRECTORY;
-  lock->create.file.attr.mode = S_IFDIR | 0755;
-  ASSERT_OK(site_submit(site, host, lock));
-  ASSERT_OK(site_remove(site, host, "lock"));
+  for (guint i = 0; i < 3; i++) {
+    g_autoptr(QfsRequest) lock = qfs_request_new(QFS_REQUEST_CREATE, "lock", NULL, NULL);
+    lock->create.kind = QFS_KIND_DIRECTORY;
+    lock->create.file.attr.mode = S_IFDIR | 0755;
+    ASSERT_OK(site_submit(site, host, lock));
+    ASSERT_OK(site_remove(site, host, "lock"));
+  }
 }
 
 /* Takes the steps from `first` to before `end`, about one a second, some of them on short mounts. */
@@ -187,7 +189,7 @@ static void test_jobs_end_while_hosts_come_and_go(void) {
 }
 
 static void test_sweeps_follow_change(void) {
-  const guint steps = 120, added_rows = 4 * steps;
+  const guint steps = 120, added_rows = 6 * steps;
   g_autoptr(Site) site = site_new();
   Host *host = mount_successor(site, 86400);
   fill_trash(site, host);
@@ -211,6 +213,32 @@ static void test_small_change_is_swept_within_an_hour(void) {
   g_assert_cmpuint(count_keys(site, ETCD_TRASH), ==, OLD_FILES + QFS_TRASH_PER_NAME);
 }
 
+static void test_held_objects_are_not_reread(void) {
+  g_autoptr(Site) site = site_new();
+  Host *host = mount_successor(site, 86400);
+  ASSERT_OK(site_put(site, host, "held", SITE_LARGE_BYTES));
+  ASSERT_OK(site_remove(site, host, "held"));
+  ASSERT_OK(site_put(site, host, "large", SITE_LARGE_BYTES));
+  site_run(site, SITE_COLLECTED_MS);
+  site->live.trash_rows_read = 0;
+  for (guint i = 0; i < 20; i++, site_run(site, 1000))
+    append_line(site, host);
+  g_assert_cmpuint(site->live.trash_rows_read, ==, 0);
+
+  /* An abandoned upload is garbage that causes no sweep. */
+  g_autoptr(QfsRequest) upload = qfs_request_new(QFS_REQUEST_WRITE, "upload", NULL, NULL);
+  upload->flags = QFS_WRITE_STAGE;
+  upload->write.data = g_bytes_new_take(g_strnfill(SITE_LARGE_BYTES, 'x'), SITE_LARGE_BYTES);
+  ASSERT_OK(site_submit(site, host, upload));
+  g_assert_cmpuint(count_keys(site, ETCD_OBJECTS), ==, 3);
+  etcd_host_discard(host->product, upload->write.object);
+  site_run(site, 3 * SITE_GARBAGE_DELAY_S * 1000);
+  g_assert_cmpuint(count_keys(site, ETCD_OBJECTS), ==, 2);
+  configure(site, host, QFS_SETTING_HISTORY, 1);
+  site_run(site, 3 * SITE_GARBAGE_DELAY_S * 1000);
+  g_assert_cmpuint(count_keys(site, ETCD_OBJECTS), ==, 1);
+}
+
 /* Each new host takes a higher seat, until the seats of the writable hosts are used up. */
 static void test_rolling_restarts_leave_a_collector(void) {
   g_autoptr(Site) site = site_new();
@@ -229,6 +257,7 @@ static void test_rolling_restarts_leave_a_collector(void) {
 void steady_add(void) {
   harness_add("/etcd/steady/jobs-end-while-hosts-come-and-go",
               test_jobs_end_while_hosts_come_and_go);
+  harness_add("/etcd/steady/held-objects-are-not-reread", test_held_objects_are_not_reread);
   harness_add("/etcd/steady/sweeps-follow-change", test_sweeps_follow_change);
   harness_add("/etcd/steady/small-change-is-swept-within-an-hour",
               test_small_change_is_swept_within_an_hour);

@@ -129,7 +129,7 @@ struct World {
   Server *server;
   GTree *bucket;           /* The simulated S3 bucket, which maps object names to GBytes. */
   gint64 corrupt_read_us;  /* Time at which a read from the bucket last returned corrupt data. */
-  guint64 trash_rows_read; /* The number of trash entries and losses that etcd has sent. */
+  guint64 trash_rows_read; /* The rows of all replies that begin with a trash entry or a hold. */
   guint n_machines;
   Host *machines[MACHINES_MAX];
   GPtrArray *hosts; /* All hosts, including those that have ended. */
