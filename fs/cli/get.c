@@ -261,8 +261,10 @@ static int print_earlier(const char *path, const char *when, guint links, CliPat
     qfs_timeline_fail_absent(&history, at);
     return GET_NONE;
   }
+  /* A time selects a version of the target by itself, since the link may be much older. */
   if (version.error == 0 && S_ISLNK(version.st.st_mode))
-    return print_target(&history, &version, at, links, flags);
+    return print_target(&history, &version, g_str_equal(when, QFS_WHEN_PREVIOUS) ? at : when, links,
+                        flags);
   const Key key = {path, history.store, version, NULL};
   return cli_run.json ? print_earlier_json(&key, at) : print_bytes(&key);
 }

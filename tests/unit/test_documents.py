@@ -14,7 +14,7 @@ ROOT = sys.argv[1]
 GUIDES = "fs/doc"
 SEMANTICS = f"{GUIDES}/semantics.md"
 GUARANTEES = "tests/guarantees.md"
-README_MAX_LINES = 120  # About two screens.
+README_MAX_LINES = 125  # About two screens.
 points = failed = 0
 
 

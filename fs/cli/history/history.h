@@ -19,7 +19,10 @@
 #define CLI_HELP_WHEN                                                                              \
   "WHEN is the name of a snapshot, an age such as 2h, or a time such as 10:30 or\n"                \
   "2026-12-18T10:00:00Z. An age or time means the last snapshot taken by then.\n"
-#define CLI_HELP_VERSION "WHEN may also be any version that 'quorumfs log PATH' lists.\n"
+#define CLI_HELP_VERSION                                                                           \
+  "For a file, it means the last version that 'quorumfs log PATH' lists by then.\n"                \
+  "WHEN may also be any version in that list, or 'previous' for the one before the\n"              \
+  "current one.\n"
 
 /* The maximum depth of a tree, and the maximum length of a path in it. They bound the stack and the
  * memory of a walk. */

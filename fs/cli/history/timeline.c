@@ -42,17 +42,6 @@ const QfsRecord *qfs_timeline_entry(const QfsDeleted *node, const char *when) {
   return entry;
 }
 
-int qfs_timeline_resolve(const CliHistory *history, char **when) {
-  const QfsWhere where = qfs_timeline_where(history, *when);
-  if (where != QFS_IN_TRASH)
-    return where == QFS_IN_SNAPSHOT ? cli_history_resolve(history, when) : CLI_OK;
-  g_autoptr(QfsDeleted) node = qfs_deleted_load(history, QFS_LOAD_PATH);
-  if (node == NULL)
-    return CLI_FAILED;
-  return qfs_timeline_entry(node, *when) != NULL ? CLI_OK
-                                                 : qfs_timeline_fail_absent(history, *when);
-}
-
 static QfsVersion find_in(const CliHistory *history, QfsWhere where, const char *when) {
   g_auto(CliFd) top = cli_history_open(history, where != QFS_IN_LIVE_TREE ? when : NULL);
   if (top < 0 && errno == ENOENT)
@@ -149,10 +138,24 @@ static void add_row(GArray *rows, const QfsVersion *version, const char *change,
                  was_deleted = previous != NULL && previous->entry != NULL &&
                                !qfs_trash_entry_is_replaced(previous->entry);
   const gint64 removed_s = was_deleted ? previous->time_s : state->time_s;
+  const gint64 time_s = exists ? version->st.st_ctim.tv_sec : removed_s;
+  /* Renaming a directory leaves the ctimes of its files, which then precede a state without them. */
+  const gboolean was_moved = previous != NULL && time_s + 1 < previous->time_s;
+  /* If the older row's snapshot is named after this second, a later state gives that row a clearer name. */
+  QfsTimelineRow *older = (QfsTimelineRow *)rows->data;
+  g_autofree char *time = qfs_snapshot_time_text(time_s);
+  if (rows->len > 0 && previous != NULL && previous->at != NULL && g_str_equal(older->at, time)) {
+    g_free(older->at);
+    older->at = g_strdup(previous->at);
+    older->where = previous->where;
+    older->seen_s = previous->time_s;
+  }
   const QfsTimelineRow row = {.change = change,
                               .at = g_strdup(state->at),
                               .where = state->where,
-                              .time_s = exists ? version->st.st_ctim.tv_sec : removed_s,
+                              .time_s = time_s,
+                              .seen_s = state->time_s,
+                              .since_s = was_moved ? state->time_s : time_s,
                               .size = exists && !S_ISDIR(version->st.st_mode) ? version->st.st_size
                                                                               : -1,
                               .seq = state->seq,
@@ -194,6 +197,9 @@ GArray *qfs_timeline_rows(const CliHistory *history, int *out_status) {
     if (change != NULL)
       add_row(rows, &version, change, state, previous,
               has_gap || skips_values(previous, &version, qfs_timeline_skew_ms(status)));
+    if (rows->len > 0)
+      g_array_index(rows, QfsTimelineRow, 0).until_s =
+          state->entry != NULL ? state->time_s : G_MAXINT64;
     has_gap = FALSE;
     qfs_version_clear(&before);
     before = version;
@@ -230,4 +236,124 @@ int qfs_timeline_fail_absent(const CliHistory *history, const char *when) {
                                     : "does not exist ",
            when, advice);
   return CLI_FAILED;
+}
+
+/* ---- Resolving a WHEN ---- */
+
+static gboolean is_removal(const QfsTimelineRow *row) {
+  return g_str_equal(row->change, "removed");
+}
+
+static int use_row(const CliHistory *history, const QfsTimelineRow *row, char **when) {
+  g_autofree char *time = qfs_snapshot_time_text(row->time_s);
+  if (!is_removal(row))
+    cli_note("%s: using the version of %s", history->command, time);
+  g_free(*when);
+  *when = g_strdup(row->at);
+  return CLI_OK;
+}
+
+static int use_previous(const CliHistory *history, const GArray *rows, char **when) {
+  for (guint i = 1; i < rows->len; i++) {
+    const QfsTimelineRow *row = &g_array_index(rows, QfsTimelineRow, i);
+    if (row[-1].follows_gap)
+      cli_fail(CLI_CODE_WARNING,
+               "%s: %s: later values than the previous version in its log may not have been kept",
+               history->command, history->path);
+    if (row->size >= 0)
+      return use_row(history, row, when);
+    if (!is_removal(row))
+      break;
+  }
+  cli_fail(CLI_CODE_NOT_FOUND, "%s: %s is not a file with a previous version; see 'quorumfs log'",
+           history->command, history->path);
+  return CLI_FAILED;
+}
+
+static int fail_between(const CliHistory *history, const char *when, const QfsTimelineRow *newest,
+                        const QfsTimelineRow *oldest) {
+  g_autoptr(JsonArray) choices = json_array_new();
+  g_autoptr(GString) text = g_string_new(NULL);
+  for (const QfsTimelineRow *row = newest; row <= oldest; row++) {
+    g_autofree char *time = qfs_snapshot_time_text(row->time_s), *local = cli_local_time(time),
+                    *size = cli_size_text(row->size), *at = cli_history_word(history, row->at);
+    JsonObject *choice = json_object_new();
+    json_object_set_string_member(choice, "at", row->at);
+    json_object_set_string_member(choice, "time", time);
+    json_array_add_object_element(choices, choice);
+    g_string_append_printf(text, "  %s  %s  %s  --at %s\n", local, size, row->change, at);
+  }
+  g_autofree char *message = g_strdup_printf(
+      "%s: %s: its version at %s is not certain; choose one of the nearest:", history->command,
+      history->path, when);
+  cli_fail_ambiguous(message, choices, text->str);
+  return CLI_FAILED;
+}
+
+/* Returns the newest row whose change was made in the second `time_s`, or NULL. */
+static const QfsTimelineRow *row_of_second(const GArray *rows, gint64 time_s) {
+  for (guint i = 0; i < rows->len; i++)
+    if (g_array_index(rows, QfsTimelineRow, i).time_s == time_s)
+      return &g_array_index(rows, QfsTimelineRow, i);
+  return NULL;
+}
+
+/* A time that `log` prints stands for the row that has it, as its name or else as its time. */
+static int use_time(const CliHistory *history, const GArray *rows, gint64 time_s, gboolean is_age,
+                    char **when) {
+  g_autofree char *name = qfs_snapshot_time_text(time_s);
+  const QfsTimelineRow *listed = is_age ? NULL : row_of_second(rows, time_s), *row = listed,
+                       *oldest = listed;
+  gboolean has_directory = FALSE;
+  for (guint i = 0; i < rows->len; i++) {
+    const QfsTimelineRow *other = &g_array_index(rows, QfsTimelineRow, i);
+    if (!is_age && g_str_equal(other->at, name))
+      return cli_history_resolve(history, when);
+    has_directory |= other->size < 0 && !is_removal(other);
+    if (row == NULL && other->since_s <= time_s)
+      row = other;
+    if (listed != NULL && other->time_s == time_s)
+      oldest = other;
+  }
+  if (row == NULL || has_directory)
+    return cli_history_resolve(history, when);
+  if (oldest != listed)
+    return fail_between(history, *when, listed, oldest);
+  if (listed == NULL && time_s > row->until_s)
+    return fail_between(history, *when, row - (row != (QfsTimelineRow *)rows->data), row);
+  /* The snapshot for that time has the same version, and also the sidecars that it had then. */
+  return listed == NULL && row->where == QFS_IN_SNAPSHOT && row->seen_s <= time_s
+             ? cli_history_resolve(history, when)
+             : use_row(history, row, when);
+}
+
+static int resolve_by_rows(const CliHistory *history, char **when) {
+  const gint64 now_s = g_get_real_time() / G_USEC_PER_SEC;
+  gint64 time_s = 0;
+  g_autofree char *age = g_strconcat(**when == '-' ? "" : "-", *when, NULL);
+  const gboolean is_previous = g_str_equal(*when, QFS_WHEN_PREVIOUS),
+                 is_age = qfs_snapshot_time_parse(age, now_s, &time_s),
+                 is_past =
+                     (is_age || qfs_snapshot_time_parse(*when, now_s, &time_s)) && time_s <= now_s;
+  if (!(is_previous || is_past) || cli_history_has_snapshot(history, *when))
+    return cli_history_resolve(history, when);
+  g_auto(QfsVersion) live = find_in(history, QFS_IN_LIVE_TREE, NULL);
+  if (is_past && live.error == 0 && S_ISDIR(live.st.st_mode))
+    return cli_history_resolve(history, when);
+  int status;
+  g_autoptr(GArray) rows = qfs_timeline_rows(history, &status);
+  return status != CLI_OK ? status
+         : is_previous    ? use_previous(history, rows, when)
+                          : use_time(history, rows, time_s, is_age, when);
+}
+
+int qfs_timeline_resolve(const CliHistory *history, char **when) {
+  const QfsWhere where = qfs_timeline_where(history, *when);
+  if (where != QFS_IN_TRASH)
+    return where == QFS_IN_SNAPSHOT ? resolve_by_rows(history, when) : CLI_OK;
+  g_autoptr(QfsDeleted) node = qfs_deleted_load(history, QFS_LOAD_PATH);
+  if (node == NULL)
+    return CLI_FAILED;
+  return qfs_timeline_entry(node, *when) != NULL ? CLI_OK
+                                                 : qfs_timeline_fail_absent(history, *when);
 }

@@ -13,12 +13,15 @@
 #include "fs/cli/history/deleted.h"
 
 #define QFS_WHEN_NOW "now"
+#define QFS_WHEN_PREVIOUS "previous"
 
 typedef enum { QFS_IN_SNAPSHOT, QFS_IN_TRASH, QFS_IN_LIVE_TREE } QfsWhere;
 
 /* Returns where the version `when` is. */
 QfsWhere qfs_timeline_where(const CliHistory *history, const char *when);
-/* Like cli_history_resolve, but also accepts "now" and the path's trash entries. */
+/* Like cli_history_resolve, but also accepts "now" and the path's trash entries. For a file, a time selects
+ * the last of its rows by then, and "previous" the one before the current version. If the rows leave the
+ * version at that time in doubt, fails and names the candidates. */
 int qfs_timeline_resolve(const CliHistory *history, char **when);
 /* Looks the path up in the version `when`, which has been resolved. */
 QfsVersion qfs_timeline_find(const CliHistory *history, const char *when);
@@ -32,6 +35,10 @@ typedef struct {
   gint64 time_s; /* The time of the change. A removal may have happened earlier. */
   gint64 size;   /* In bytes, or -1 for a directory or a removal. */
   guint64 seq;   /* Orders the row among the entries and losses of the trash. */
+  gint64 seen_s; /* The time of the state `at`. */
+  gint64
+      since_s; /* From when the path had this version. That is `time_s` unless it came with its directory. */
+  gint64 until_s; /* When the version went to the trash, or G_MAXINT64. */
   gboolean
       follows_gap; /* Between the next older row and this one, values may not have been kept. */
 } QfsTimelineRow;

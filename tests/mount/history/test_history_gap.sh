@@ -31,23 +31,25 @@ take_named() {
   echo "$time"
 }
 refuses() { # TIME NAME REASON
-  fails_with 1 "discarded; the nearest older one is '$2'" "restore refuses $3" "$QUORUMFS" restore --at "$1" "$mnt/file"
-  fails_with 1 "'$2'" "undelete refuses $3" "$QUORUMFS" undelete --at "$1" "$mnt/file"
-  fails_with 2 "'$2'" "get refuses $3" "$QUORUMFS" get --at "$1" "$mnt/file"
+  fails_with 1 "discarded; the nearest older one is '$2'" "restore refuses $3" "$QUORUMFS" restore --at "$1" "$mnt/d"
+  fails_with 1 "'$2'" "undelete refuses $3" "$QUORUMFS" undelete --at "$1" "$mnt/d/file"
+  echo x >>"$mnt/appended" # Only snapshots have its earlier versions.
+  fails_with 2 "'$2'" "get refuses $3" "$QUORUMFS" get --at "$1" "$mnt/appended"
   has "$(cd "$mnt" && env -u QUORUMFS "$QUORUMFS" diff "$1" 2>&1)" "was discarded" "diff refuses $3"
   fails_with 1 "No such file" ".quorumfs/at refuses $3" stat "$mnt/.quorumfs/at/$1"
-  is "$(cat "$mnt/file")" new "the file is unchanged"
+  is "$(cat "$mnt/d/file")" new "the file is unchanged"
 }
-restores_old() { "$QUORUMFS" restore --at "$1" "$mnt/file" && [ "$(cat "$mnt/file")" = old ]; }
+restores_old() { "$QUORUMFS" restore --at "$1" "$mnt/d" && [ "$(cat "$mnt/d/file")" = old ]; }
 
 mount_store snapshot_interval=100ms,history_size=3M || exit 1
-echo old >"$mnt/file"
+mkdir "$mnt/d" && touch "$mnt/appended"
+echo old >"$mnt/d/file"
 await_snapshot >/dev/null
 # An automatic snapshot may still be due. It must not follow the named one within the same second, so an unmount takes it now.
 unmount_store
 mount_store snapshot_interval=100ms,history_size=3M || exit 1
 before=$(take_named first)
-echo new >"$mnt/file"
+echo new >"$mnt/d/file"
 random_bytes $((2 << 20)) >"$mnt/large"
 lost=$(await_snapshot)
 rm "$mnt/large"
@@ -60,15 +62,15 @@ passes "a time before the first discarded snapshot is accepted" restores_old "$b
 passes "the older snapshot is accepted by its name" restores_old first
 
 take_named second >/dev/null
-echo new >"$mnt/file"
+echo new >"$mnt/d/file"
 lost=$(await_snapshot)
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
 refuses "$lost" second "a time whose snapshot gc --history discarded"
 
-echo old >"$mnt/file"
+echo old >"$mnt/d/file"
 await_snapshot >/dev/null
 take_named third >/dev/null
-echo new >"$mnt/file"
+echo new >"$mnt/d/file"
 expired=$(await_snapshot)
 export expired
 "$QUORUMFS" config "$mnt" history=1s >/dev/null 2>&1
@@ -89,24 +91,25 @@ later() {
   echo "$time"
 }
 mount_store history=1d,snapshot_interval=1h || exit 1
-echo unmounted >"$mnt/file"
+echo unmounted >"$mnt/d/file"
 unmount_store
 time=$(later)
 mount_store snapshot_interval=1h || exit 1
 taken=$(newest)
-echo old >"$mnt/file"
-is "$("$QUORUMFS" get --at "$time" "$mnt/file" 2>"$work/said")" unmounted "an unmount takes the snapshot that is pending"
+echo old >"$mnt/d/file"
+is "$("$QUORUMFS" get --at "$time" "$mnt/d/file" 2>"$work/said")" unmounted "an unmount takes the snapshot that is pending"
 has "$(cat "$work/said")" "using the snapshot taken at $taken" "get prints the time of the snapshot"
-has "$("$QUORUMFS" restore --at "$time" "$mnt/file" 2>&1 | head -n 1)" "using the snapshot taken at $taken" "restore prints that time first"
+has "$("$QUORUMFS" restore --at "$time" "$mnt/d/file" 2>&1 | head -n 1)" "using the snapshot taken at $taken" "restore prints that time first"
 
-echo old >"$mnt/file"
+echo old >"$mnt/d/file"
 "$QUORUMFS" config "$mnt" history=0 >/dev/null 2>&1
 taken=$(take_named fourth)
-has "$("$QUORUMFS" get --at 0s "$mnt/file" 2>&1)" "using the snapshot 'fourth', taken at $taken" "a named snapshot serves while nothing changes"
-echo new >"$mnt/file"
+has "$("$QUORUMFS" get --at 0s "$mnt/d/file" 2>&1)" "using the snapshot 'fourth', taken at $taken" "a named snapshot serves while nothing changes"
+echo new >"$mnt/d/file"
 "$QUORUMFS" config "$mnt" snapshot_interval=100ms >/dev/null
 time=$(later)
 refuses "$time" fourth "a time after a change with history=0"
+is "$("$QUORUMFS" get --at "$time" "$mnt/d/file" 2>/dev/null)" new "a file that has not changed since then needs no snapshot"
 unmount_store
 later >/dev/null # A snapshot that is up to two seconds late would be in time.
 mount_store history=1d || exit 1
@@ -117,19 +120,19 @@ unmount_store
 # --- more mounts than seconds ---
 for value in 1 2 3 4 5 6; do
   mount_store snapshot_interval=1h || exit 1
-  echo "$value" >"$mnt/file"
+  echo "$value" >"$mnt/d/file"
   unmount_store
 done
 time=$(later)
 mount_store || exit 1
-is "$("$QUORUMFS" get --at "$time" "$mnt/file" 2>/dev/null)" 6 "a time after many short mounts selects the last of them"
+is "$("$QUORUMFS" get --at "$time" "$mnt/d/file" 2>/dev/null)" 6 "a time after many short mounts selects the last of them"
 unmount_store
 
 # --- a clock that goes back to the seconds of those mounts ---
 printf '%-31d\n' $(($(date -d "$time" +%s) - 6 - EPOCHSECONDS)) >"$work/clock"
 earlier() { QFS_CLOCK=$work/clock LD_PRELOAD=$(dirname "$QUORUMFS")/tests/lib/clockjump.so "$@"; }
 earlier mount_store || exit 1
-echo 7 >"$mnt/file" && mkdir "$mnt/.quorumfs/snapshots/fifth"
-is "$(earlier "$QUORUMFS" get --at -0s "$mnt/file" 2>/dev/null)" 7 "an age selects the newest snapshot, not the one that has its second as a name"
+echo 7 >"$mnt/d/file" && mkdir "$mnt/.quorumfs/snapshots/fifth"
+is "$(earlier "$QUORUMFS" get --at -0s "$mnt/d/file" 2>/dev/null)" 7 "an age selects the newest snapshot, not the one that has its second as a name"
 unmount_store
 finish

@@ -46,7 +46,7 @@ fails_with 1 "quorumfs restore" "undelete of an overwritten file names the comma
 fails_with 2 "--at WHEN is required" "restore needs --at" "$QUORUMFS" restore "$mnt/f"
 fails_with 2 "invalid time" "an age needs a unit" "$QUORUMFS" restore --at 2 "$mnt/f"
 fails_with 1 "no snapshot exists" "restore refuses an age before the first snapshot" "$QUORUMFS" restore --at 2d "$mnt/f"
-fails_with 1 "does not exist in snapshot v4" "an age selects a snapshot, which must have the path" "$QUORUMFS" restore --quiet --at 0s "$mnt/f"
+fails_with 1 "does not exist in snapshot v4" "an age selects a snapshot, which must have the path" "$QUORUMFS" restore --quiet --at 0s "$mnt/never"
 has "$(q restore --dry-run --at v1 "$mnt/f")" "changed  $mnt/f" "a dry run lists the change"
 is "$(state "$mnt")$(names)" "$before" "refusals and dry runs change nothing"
 

@@ -3,7 +3,7 @@
 # advice in an error works.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
-mount_store snapshot_interval=1h || exit 1
+mount_store snapshot_interval=1h,overwrite_wait=60s || exit 1
 cd "$mnt" || exit 1
 q() { env -u QUORUMFS "$QUORUMFS" "$@"; }
 rows() { q log --json "$1" | jq -r ".versions[] | $2" | xargs; }
@@ -44,6 +44,33 @@ q restore --at "$(rows a/b/c .at | cut -d' ' -f2)" a/b/c >/dev/null
 is "$(cat a/b/c) $(stat -c %a a/b)" "deep 750" "an entry returns with its missing parents"
 ln -s other link && q snapshot create linked >/dev/null && ln -sfn a/b/c link
 is "$(q get --at linked link)" Other "get --at follows a link as it was then"
+
+# ---- Times and "previous" ----
+
+has_passed() { [ "$EPOCHSECONDS" -gt "$1" ]; }
+next_second() { within 60 has_passed "$EPOCHSECONDS"; }
+# Prints a second in which nothing changes.
+quiet_time() { next_second && date -u -d "@$EPOCHSECONDS" +%FT%TZ && next_second; }
+mkdir current next && echo current >current/f && echo next >next/f
+echo ancient >timed && ln -s timed to-timed && q snapshot create timed >/dev/null && next_second
+echo good >timed && echo first >absent && rm absent && between=$(quiet_time) && echo bad >absent && echo bad >timed
+read -ra times <<<"$(rows timed .time)"
+is "$(for time in "${times[@]}" "$between" 0s; do q get --at "$time" timed; done 2>/dev/null | xargs)" "bad good ancient good bad" \
+  "a time selects the last version that log lists by then"
+is "$(q get --at "$between" to-timed 2>/dev/null)" good "also through an older link"
+is "$(q get --json --at "$between" absent 2>&1 | jq -r '.code, .choices[].at' | xargs)" "ambiguous $(rows absent .at)" \
+  "a time between two versions is refused with both candidates"
+q snapshot create unswapped >/dev/null && mv current former && mv next current
+is "$(q get --at "$between" current/f 2>/dev/null)" current "a file does not count before its directory was moved there"
+is "$(q get --at previous timed 2>&1 | xargs)" "quorumfs: get: using the version of ${times[1]} good" "previous prints its time"
+q restore -q --at "${times[1]}" timed
+is "$? $(cat timed)" "0 good" "restore accepts the time of a version in the trash"
+echo oops >timed && q restore -q --at previous timed
+is "$? $(cat timed)" "0 good" "previous undoes a redirection"
+q snapshot create previous >/dev/null
+is "$(q get --at previous timed)" good "a snapshot of that name takes precedence"
+q snapshot delete previous >/dev/null
+fails_with 1 "not a file with a previous version" "a directory has no previous version" q restore --at previous current
 
 # ---- Advice ----
 
