@@ -96,6 +96,7 @@ typedef struct {
   gboolean is_evictable; /* TRUE unless the node is in use. */
   /* TRUE while the node rewrites its corrupt database. Its state is then QFS_NODE_STATE_OPENING. */
   gboolean is_salvaging;
+  QfsNodeSet awaited; /* The missing nodes without which it cannot do so. The state is the same. */
   gboolean is_silent; /* TRUE if the node has failed only in that it does not answer. */
   char *dir;
   gboolean in_sync;

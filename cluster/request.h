@@ -295,9 +295,6 @@ enum { QFS_GET_ATTRS = 1 << 0 };
 /* The caller suspects that an earlier GET has returned an outdated version. An engine with replicas
  * then waits for two of them however slow they are, because one may have lost a write. */
 enum { QFS_GET_CONFIRMED = 1 << 1 };
-/* Fails with QFS_NO_QUORUM if a write could not build on the result, because the only available
- * replica has lost writes. */
-enum { QFS_GET_FOR_WRITE = 1 << 2 };
 enum { QFS_SEEK_HOLE = 1 << 0 };
 /* Includes tombstones in the listing. They are sorted by name with the other entries and count
  * towards `limit`. The directory need not exist: `key` may be a directory number that is stored

@@ -21,8 +21,8 @@
  *       QFS_REPLICA_ERROR_BAD_ROW, and bad_row identifies the row. A stored placeholder (record.h)
  *       is a corrupt row. Its file number and object are unknown, so `numbered` and object_records
  *       fail while the replica has any placeholder of a record.
- *  RI5. A corrupt page yields QFS_REPLICA_ERROR_CORRUPT. It never makes a row look absent or older.
- *       sqlite/salvage.h turns such a page into corrupt rows.
+ *  RI5. A page that is corrupt or has lost a write yields QFS_REPLICA_ERROR_CORRUPT. It never makes a
+ *       row look absent or older. sqlite/salvage.h turns such a page into corrupt rows.
  *
  * Threading: any thread may use an object, but only one at a time. Calls block on disk I/O. A
  * writer object is used by its node's thread. Reader objects see only committed data and are
@@ -316,13 +316,6 @@ typedef struct {
    * If a count exceeds one million, the total number of stored rows may be returned instead. */
   gboolean (*count_after)(QfsReplica *self, guint64 after_seq, guint64 *out_records,
                           guint64 *out_chunks, GError **error);
-  /* Fails with QFS_REPLICA_ERROR_CORRUPT if a lost write of a page hides rows from record_scan or
-   * chunk_scan. *out_has_lost_writes is TRUE if the database is consistent, but its
-   * rows are not those that were stored. Reads two whole indexes, or with is_thorough the whole
-   * database, which also finds every other outdated page. The result for a large database is reused for
-   * a minute. Must be called on a writer. */
-  gboolean (*verify_scans)(QfsReplica *self, gboolean is_thorough, gboolean *out_has_lost_writes,
-                           GError **error);
   /* Works like record_scan, but returns only tombstones. */
   gboolean (*tombstone_scan)(QfsReplica *self, guint64 after_seq, const char *after_key,
                              guint limit, GPtrArray *out, gboolean *out_more, GError **error);
@@ -420,8 +413,7 @@ typedef struct {
    * NULL if there is no such transaction. */
   gboolean (*intent_get)(QfsReplica *self, guint64 id, GPtrArray **out_records, GError **error);
   gboolean (*intent_remove)(QfsReplica *self, guint64 id, GError **error);
-  /* On a writer, fails with QFS_REPLICA_ERROR_CORRUPT if a lost write hides or restores an intent,
-   * unless keys have only one replica. */
+  /* On a writer, fails with QFS_REPLICA_ERROR_CORRUPT if the intents do not match their sum. */
   gboolean (*intent_list)(QfsReplica *self, GArray *out_ids /* array of guint64 */, GError **error);
 
   /* Deletes all of the replica's data as part of the open transaction. Only the node's metadata
@@ -440,13 +432,8 @@ typedef struct {
   gboolean (*shrink)(QfsReplica *self, gint64 *out_wait_us, GError **error);
   /* Starts or continues a check of the database as it is on the disk (sqlite/verify.h), and sets
    * *out_done if the check has passed. The next call then starts a new check. Fails with
-   * QFS_REPLICA_ERROR_CORRUPT if the check finds damage. A check that has passed also sets
-   * *out_has_lost_writes, as verify_scans does. Must be called outside a transaction. */
-  gboolean (*verify)(QfsReplica *self, gboolean *out_done, gboolean *out_has_lost_writes,
-                     GError **error);
-  /* Records, in the open transaction, that the lost writes which the last `verify` on this object
-   * found have been repaired. Writes that were lost since then are still reported. */
-  gboolean (*correct_sums)(QfsReplica *self, GError **error);
+   * QFS_REPLICA_ERROR_CORRUPT if the check finds damage. Must be called outside a transaction. */
+  gboolean (*verify)(QfsReplica *self, gboolean *out_done, GError **error);
   gboolean (*stats)(QfsReplica *self, QfsReplicaStats *out_stats, GError **error);
   /* Returns the object (borrowed) that detects changes to the database file by other programs,
    * or NULL if there is none. */
@@ -484,7 +471,7 @@ gboolean qfs_replica_chunk(QfsReplica *replica, QfsObjectId object, guint64 inde
 /* The files of a replica are replica.db and its side files, whose names have these suffixes after
  * "replica.db". Any side file may be absent. */
 #define QFS_REPLICA_SIDE_SUFFIXES                                                                  \
-  "-wal", "-shm", "-synced", "-journal", "-redo", "-mirror", "-meta", "-data"
+  "-wal", "-shm", "-synced", "-journal", "-redo", "-mirror", "-meta", "-pages", "-data"
 
 /* Opens the SQLite replica `dir`/replica.db as its only writer; a lock file enforces this. With
  * `create`, a missing directory and database are created, and a new database gets `node` as its
@@ -506,6 +493,8 @@ guint qfs_sqlite_replica_schema(void);
 /* Returns TRUE if a database with this schema version can be opened. One with an earlier version is
  * converted when it is opened. */
 gboolean qfs_sqlite_replica_supports_schema(guint schema);
+/* Returns TRUE if that conversion rewrites the database, and so needs space for a second copy. */
+gboolean qfs_sqlite_replica_rewrites_schema(guint schema);
 
 /* Disables all syncs to disk in this process. This is meant for a process whose only store is
  * deleted when it exits. Must be called before any replica is opened. */

@@ -117,9 +117,10 @@ void qfs_coordinator_resize(QfsCoordinator *coordinator, guint nodes, guint repl
 /* Replaces the settings. Requests that are in progress may use the old or the new values. */
 void qfs_coordinator_configure(QfsCoordinator *coordinator, const QfsSettings *settings);
 /* Reports that a node has closed. `reason` is NULL if the node was stopped on command. Otherwise
- * it says why the node's replica failed or could not be opened. */
+ * it says why the node's replica failed or could not be opened. `awaited` is 0 unless the node's salvage
+ * waits for these nodes (storage/sqlite/salvage.h). */
 void qfs_coordinator_node_gone(QfsCoordinator *coordinator, guint node, guint64 incarnation,
-                               const char *reason);
+                               const char *reason, QfsNodeSet awaited);
 /* Starts to make all writes durable and to mark the store as cleanly closed. The shutdown is
  * complete when qfs_coordinator_is_quiet returns TRUE. */
 void qfs_coordinator_shutdown(QfsCoordinator *coordinator);

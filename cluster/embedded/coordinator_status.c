@@ -32,7 +32,7 @@ static const char *silence_reason(const QfsCoordinator *c, const QfsPeer *peer) 
 static QfsNodeState closed_state(const QfsPeer *peer) {
   if (peer->evicted && !peer->wanted)
     return QFS_NODE_STATE_EVICTED;
-  if (peer->reason != NULL)
+  if (peer->reason != NULL && peer->awaited == 0)
     return QFS_NODE_STATE_FAILED;
   if (peer->crashed)
     return QFS_NODE_STATE_CRASHED;
@@ -78,7 +78,8 @@ static gboolean is_busy(const QfsCoordinator *c, const QfsPeer *peer) {
   if (peer->is_slow && (peer->state == PEER_OPENING || peer->state == PEER_SUSPECT))
     return !qfs_peer_is_hung(c, peer);
   /* A failed node is opened again and again, and keeps its reason until that succeeds. */
-  return state_of(c, peer) == QFS_NODE_STATE_OPENING && peer->reason == NULL;
+  return state_of(c, peer) == QFS_NODE_STATE_OPENING &&
+         (peer->awaited != 0 ? qfs_peer_awaited(c, peer) == 0 : peer->reason == NULL);
 }
 
 static void node_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeStatus *out) {
@@ -109,6 +110,7 @@ static void node_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeSta
   out->is_salvaging = is_salvaging(peer) && out->state == QFS_NODE_STATE_OPENING;
   if (out->is_salvaging && out->reason == NULL)
     out->reason = g_strdup(peer->salvage_reason);
+  out->awaited = qfs_peer_awaited(c, peer);
   out->left_s = -1;
   if (peer->state == PEER_JOINING)
     qfs_catchup_status(c, peer, out);

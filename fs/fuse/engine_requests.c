@@ -50,17 +50,15 @@ gboolean qfs_fs_may_write(QfsFs *fs) {
     return TRUE;
   QfsEngineStatus *status = qfs_engine_status(fs->engine);
   gboolean quorum = status->quorum;
-  guint full = 0, down = 0;
+  guint full = 0;
   gboolean has_ample_space = TRUE;
   for (guint i = 0; i < status->nodes; i++) {
     const QfsNodeStatus *node = &status->node[i];
-    down += node->state != QFS_NODE_STATE_UP;
     full += node->is_full || node->is_nearly_full;
     if (node->state == QFS_NODE_STATE_UP && node->replica.disk_total != 0)
       has_ample_space = has_ample_space && node->replica.disk_free >= AMPLE_SPACE_BYTES;
   }
   g_atomic_int_set(&fs->has_ample_space, has_ample_space);
-  g_atomic_int_set(&fs->has_single_replicas, down > 0 && down + 1 >= status->replicas);
   /* With replicas, a write can be refused only once the full nodes can deny it a write quorum. */
   g_atomic_int_set(&fs->low_on_space,
                    status->multihost != NULL

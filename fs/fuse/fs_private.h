@@ -216,8 +216,6 @@ struct QfsFs {
   gint page_writes;
   /* Atomic: every disk had at least 1 GiB free when qfs_fs_may_write last checked. */
   gint has_ample_space;
-  /* Atomic: at that time, an outage may have left some keys with a single replica. */
-  gint has_single_replicas;
   /* Under calls_lock: until this time, qfs_fs_may_write assumes without checking that a quorum
    * is available. */
   gint64 quorum_until_us;

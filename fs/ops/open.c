@@ -229,31 +229,11 @@ static gboolean bypasses_cache(const QfsOpenCall *op) {
          ((op->fi.flags & O_APPEND) != 0 && (op->fi.flags & O_ACCMODE) != O_RDONLY);
 }
 
-static void key_checked(QfsCall *call, QfsRequest *request) {
-  if (request->status == QFS_NO_QUORUM)
-    qfs_call_reply_status(call, "open for writing", request->status);
-  else
-    qfs_call_run(call);
-}
-
-/* During an outage, the store may refuse to write some keys. The open must fail then, because the
- * failure of a deferred creation or truncation goes unreported if no write follows. */
-static QfsFlow check_key_first_locked(QfsOpenCall *op, const char *key) {
-  if (op->is_key_checked || !g_atomic_int_get(&op->call.fs->has_single_replicas))
-    return QFS_PROCEED;
-  op->is_key_checked = TRUE;
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, key, NULL, NULL);
-  request->flags = QFS_GET_FOR_WRITE;
-  return qfs_call_submit_locked(&op->call, request, key_checked);
-}
-
 static void open_writer_locked(QfsCall *call) {
   QfsOpenCall *op = (QfsOpenCall *)call;
   QfsInode *inode = call->inode;
   gboolean truncates = (op->fi.flags & O_TRUNC) != 0;
   if (inode->known == QFS_KNOWN_NOTHING && get_first_locked(call) == QFS_SUSPENDED)
-    return;
-  if (truncates && check_key_first_locked(op, inode->key) == QFS_SUSPENDED)
     return;
   if (truncates && inode->record != NULL && inode->record->timestamp == G_MAXUINT64) {
     /* The timestamp cannot increase any further. Fail now, because the failure of a deferred
@@ -536,8 +516,6 @@ static void run_create(QfsCall *call) {
     qfs_inode_child_attr_locked(fs, call->dir, mode, call->uid, call->gid, &op->attr);
   }
   const gboolean defers = inode == NULL && may_defer(op);
-  if (defers && check_key_first_locked(&op->open, key) == QFS_SUSPENDED)
-    return;
   const guint64 number = defers ? qfs_engine_number(fs->engine) : 0;
   if (defers && (number != 0 || fs->sharing->knows_names)) {
     create_pending_locked(call, key, number);

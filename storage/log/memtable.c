@@ -1,6 +1,7 @@
 /* memtable.c - the in-memory table of buffered changes, and the process-wide registry through
  * which a replica's writer and readers share it. */
 #include "storage/log/memtable.h"
+#include "storage/os/plain_file.h"
 #include "storage/record/expiry.h"
 #include "storage/record/hash.h"
 
@@ -17,6 +18,7 @@ struct QfsMemtable {
   GTree *intents;  /* Set of QfsIntent, sorted by id. Protected by `lock`. */
   gint size;       /* Total number of entries in `records`, `chunks` and `intents`. Atomic. */
   gint has_writer; /* TRUE while a writer has the replica open. Atomic. */
+  guint writer_changes; /* Atomic. */
 };
 
 static pthread_mutex_t tables_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -44,7 +46,8 @@ static QfsMemtable *table_new(const char *file) {
   return table;
 }
 
-QfsMemtable *qfs_memtable_get(const char *file) {
+QfsMemtable *qfs_memtable_get(const char *path) {
+  g_autofree char *file = path != NULL ? qfs_plain_file_key(path) : NULL;
   pthread_mutex_lock(&tables_lock);
   if (tables == NULL)
     tables = g_hash_table_new(qfs_str_hash, g_str_equal);
@@ -78,8 +81,14 @@ void qfs_memtable_release(QfsMemtable *table) {
 }
 
 void qfs_memtable_set_writer(QfsMemtable *table, gboolean has_writer) {
-  qfs_memtable_clear(table);
   g_atomic_int_set(&table->has_writer, has_writer);
+  g_atomic_int_inc(&table->writer_changes);
+  if (!has_writer)
+    qfs_memtable_clear(table);
+}
+
+guint qfs_memtable_writer_changes(QfsMemtable *table) {
+  return g_atomic_int_get(&table->writer_changes);
 }
 
 gboolean qfs_memtable_has_writer(QfsMemtable *table) {

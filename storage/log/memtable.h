@@ -8,7 +8,7 @@
  *       with a higher sequence number.
  *  MM2. An entry is removed only after SQLite has committed it. A reader that checks the memtable
  *       first and the database second therefore misses nothing.
- *  MM3. The memtable is empty while the replica has no writer. Readers then load the redo log
+ *  MM3. The memtable is not used while the replica has no writer. Readers then load the redo log
  *       from disk (write_buffer_read.c).
  *
  * Threading: any thread may call these functions. They cannot fail.
@@ -20,15 +20,17 @@
 
 typedef struct QfsMemtable QfsMemtable;
 
-/* Returns the shared memtable of the database that `file` identifies, or a private memtable if
- * `file` is NULL. Each call must be paired with qfs_memtable_release. */
-QfsMemtable *qfs_memtable_get(const char *file);
+/* Returns the shared memtable of the database at `path`, or a private memtable if
+ * `path` is NULL. Each call must be paired with qfs_memtable_release. */
+QfsMemtable *qfs_memtable_get(const char *path);
 void qfs_memtable_release(QfsMemtable *table); /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsMemtable, qfs_memtable_release)
 
-/* Records that a writer has opened or closed the replica. In both cases the memtable is emptied. */
+/* Records that a writer has loaded the redo log, or has closed the replica, which empties the memtable. */
 void qfs_memtable_set_writer(QfsMemtable *table, gboolean has_writer);
 gboolean qfs_memtable_has_writer(QfsMemtable *table);
+/* Returns how often a writer has opened or closed the replica, modulo 2^32. */
+guint qfs_memtable_writer_changes(QfsMemtable *table);
 
 /* Adds all `changes` atomically. Chunks that they replace are appended to `replaced` (an array
  * of QfsLocatedChunk). */

@@ -438,9 +438,6 @@ static gboolean intent_remove(QfsReplica *replica, guint64 id, GError **error) {
          wrote(self, begin_in_sqlite(self, error) &&
                          qfs_buffer_ops(self)->intent_remove(self->tables, id, error));
 }
-static gboolean correct_sums(QfsReplica *replica, GError **error) {
-  WRITE(correct_sums, error);
-}
 static gboolean wipe(QfsReplica *replica, GError **error) {
   WRITE(wipe, error);
 }
@@ -454,10 +451,6 @@ static gboolean record_scan(QfsReplica *replica, guint64 after_seq, const char *
 static gboolean count_after(QfsReplica *replica, guint64 after_seq, guint64 *out_records,
                             guint64 *out_chunks, GError **error) {
   READ_THROUGH(count_after, after_seq, out_records, out_chunks, error);
-}
-static gboolean verify_scans(QfsReplica *replica, gboolean is_thorough,
-                             gboolean *out_has_lost_writes, GError **error) {
-  READ_THROUGH(verify_scans, is_thorough, out_has_lost_writes, error);
 }
 static gboolean tombstone_scan(QfsReplica *replica, guint64 after_seq, const char *after_key,
                                guint limit, GPtrArray *out, gboolean *out_more, GError **error) {
@@ -538,8 +531,7 @@ static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **er
 
 /* A check begins by moving both logs into the database, so that their copies on the disk no longer
  * matter. On a full disk the check goes ahead without that. */
-static gboolean verify(QfsReplica *replica, gboolean *out_done, gboolean *out_has_lost_writes,
-                       GError **error) {
+static gboolean verify(QfsReplica *replica, gboolean *out_done, GError **error) {
   g_autoptr(GError) local = NULL;
   if (qfs_connection(qfs_buffer_of(replica)->tables)->verify == NULL &&
       !checkpoint(replica, TRUE, &local) &&
@@ -547,7 +539,7 @@ static gboolean verify(QfsReplica *replica, gboolean *out_done, gboolean *out_ha
     g_propagate_error(error, g_steal_pointer(&local));
     return FALSE;
   }
-  PASS(verify, out_done, out_has_lost_writes, error);
+  PASS(verify, out_done, error);
 }
 
 /* Computes how the buffered changes affect the replica's row and byte counts. This is needed in
@@ -627,8 +619,6 @@ static const QfsReplicaOps buffer_ops = {
     .record_list = qfs_buffer_record_list,
     .numbered = qfs_buffer_numbered,
     .count_after = count_after,
-    .correct_sums = correct_sums,
-    .verify_scans = verify_scans,
     .tombstone_scan = tombstone_scan,
     .chunk_put = chunk_put,
     .chunk_get = qfs_buffer_chunk_get,
@@ -662,23 +652,12 @@ static const QfsReplicaOps buffer_ops = {
     .verify = verify,
 };
 
-/* Returns a string that identifies the database file by device and inode. The path would not do,
- * because directories may be swapped while they are open. */
-static char *identify(const char *dir) {
-  g_autofree char *path = g_build_filename(dir, "replica.db", NULL);
-  GStatBuf st;
-  return g_stat(path, &st) == 0 ? g_strdup_printf("%" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT,
-                                                  (guint64)st.st_dev, (guint64)st.st_ino)
-                                : g_strdup(dir); /* An in-memory VFS has no inodes. */
-}
-
 static QfsWriteBuffer *buffer_new(const char *dir, QfsReplica *tables) {
-  g_autofree char *file = identify(dir);
   QfsWriteBuffer *self = g_new0(QfsWriteBuffer, 1);
   self->base.ops = &buffer_ops;
   self->tables = tables;
   self->dir = g_strdup(dir);
-  self->buffer = qfs_memtable_get(file);
+  self->buffer = qfs_memtable_get(qfs_connection(tables)->path);
   return self;
 }
 
@@ -701,6 +680,7 @@ static gboolean recover_redo_log(QfsWriteBuffer *self, GError **error) {
                                       "cannot rewrite chunk data from the redo log");
   qfs_chunk_file_forget_copies(qfs_buffer_blocks(self));
   put_in_buffer(self, left);
+  qfs_memtable_set_writer(self->buffer, TRUE);
   /* The previous writer may have reported these changes as durable. */
   self->log_has_durable_commit = qfs_changes_count(left) > 0;
   check_disk_space(self);
@@ -724,7 +704,6 @@ QfsReplica *qfs_sqlite_replica_open(const char *dir, guint32 node, gboolean crea
   self->sync_always = sync_always;
   self->due = BUFFER_DUE_BYTES + BUFFER_DUE_STAGGER * (node % STAGGERED);
   self->data_due = DATA_DUE_BYTES + DATA_DUE_STAGGER * (node % STAGGERED);
-  qfs_memtable_set_writer(self->buffer, TRUE);
   if (recover_redo_log(self, error))
     return &self->base;
   /* The changes stay in the redo log until the replica is next opened. */

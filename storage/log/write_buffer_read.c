@@ -19,7 +19,7 @@
 static gboolean resolve_reference(QfsWriteBuffer *self, QfsRecord **logged, GError **error) {
   QfsRecord *record = *logged;
   const guint8 *bytes = g_bytes_get_data(record->tail, NULL);
-  const guint64 checksum = (guint64)qfs_get_u32(bytes) << 32 | qfs_get_u32(bytes + 4);
+  const guint64 checksum = qfs_get_u64(bytes);
   g_autofree char *key = qfs_history_key_original(record->key, NULL);
   g_autoptr(QfsRecord) row = NULL;
   g_autoptr(GError) local = NULL;

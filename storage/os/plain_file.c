@@ -44,3 +44,8 @@ char *qfs_plain_file_identity(const char *path, int flags) {
                          st.stx_dev_minor, (guint64)st.stx_ino, (gint64)st.stx_btime.tv_sec,
                          st.stx_btime.tv_nsec);
 }
+
+char *qfs_plain_file_key(const char *path) {
+  char *identity = qfs_plain_file_identity(path, 0);
+  return identity != NULL ? identity : g_strdup(path); /* An in-memory VFS has no inodes. */
+}

@@ -22,3 +22,6 @@ const char *qfs_plain_file_strerror(int code);
  * it does not exist. `flags` are those of statx(2). A copy or a replacement may get the same inode
  * number, but is very unlikely to get the same creation time. */
 char *qfs_plain_file_identity(const char *path, int flags);
+/* Returns a newly allocated key under which the users of an open file in this process share state. The
+ * path would not do, because directories may be swapped while they are open. */
+char *qfs_plain_file_key(const char *path);

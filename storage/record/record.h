@@ -114,6 +114,9 @@ typedef struct {
 /* If corruption has destroyed even the names of some files, a lost file with this name is created
  * in the affected directories to make the loss visible (storage/sqlite/salvage.h). */
 #define QFS_LOST_FILES_NAME "quorumfs-lost-files"
+/* The key of the placeholder with which a salvage reports that any file may be missing or outdated. The
+ * coordinator records the loss, and a repair then removes the placeholder. */
+#define QFS_POSSIBLE_LOSS_KEY "/salvage/loss"
 
 typedef struct {
   gatomicrefcount refs;

@@ -369,6 +369,7 @@ QfsConnection *qfs_connection_open(const char *dir, const char *name, gboolean i
       qfs_connection_fail(connection, "cannot open the database", error);
     return NULL;
   }
+  connection->map = is_writer ? qfs_page_map_get(connection->path) : NULL;
   sqlite3_busy_timeout(connection->db, is_writer ? WRITER_BUSY_MS : READER_BUSY_MS);
   harden(connection);
   if (sqlite3_exec(connection->db, set_up_sql(is_writer), NULL, NULL, NULL) != SQLITE_OK) {
@@ -439,6 +440,9 @@ void qfs_connection_close(QfsConnection *connection) {
    * the close if another process has it open, so discard its content. */
   if (connection->is_writer && connection->shm_state != QFS_SHM_SHARED)
     discard_index(connection);
+  if (connection->map != NULL)
+    qfs_page_map_stop(connection->map);
+  qfs_page_map_release(connection->map);
   qfs_side_file_close(connection->synced_file);
   if (connection->cache_fd >= 0)
     close(connection->cache_fd);
@@ -523,9 +527,11 @@ gboolean qfs_connection_commit(QfsConnection *connection, gboolean durable, GErr
   /* Chunk data must be on stable storage before SQLite commits rows that refer to it. */
   if (qfs_sqlite_replica_syncs() && !qfs_chunk_file_sync(connection->blocks))
     return qfs_connection_fail_sync(connection, error, "cannot sync the chunk data file");
+  connection->counters.commits = qfs_page_map_next_commit(connection->map);
   if (!qfs_meta_store_counters(connection, error) || !run_id(connection, QFS_SQL_COMMIT, error))
     return qfs_connection_wrote(connection, FALSE);
   connection->in_transaction = FALSE;
+  qfs_page_map_note_commit(connection->map);
   connection->data_version = data_version(connection);
   connection->committed_counters = connection->counters;
   qfs_chunk_file_committed(connection->blocks);
@@ -549,4 +555,14 @@ void qfs_connection_rollback(QfsConnection *connection) {
   qfs_chunk_file_rolled_back(connection->blocks);
   qfs_version_cache_forget_all(connection->versions);
   g_clear_pointer(&connection->meta, g_bytes_unref);
+}
+
+gboolean qfs_connection_change(QfsConnection *connection, const char *sql, GError **error) {
+  if (connection->in_transaction)
+    return qfs_connection_exec(connection, sql, error);
+  if (qfs_connection_begin(connection, error) && qfs_connection_exec(connection, sql, error) &&
+      qfs_connection_commit(connection, FALSE, error))
+    return TRUE;
+  qfs_connection_rollback(connection);
+  return FALSE;
 }

@@ -26,6 +26,7 @@
 #include "storage/record/checksum.h"
 #include "storage/replica.h"
 #include "storage/sqlite/page_checksum.h"
+#include "storage/sqlite/page_map.h"
 #include "storage/sqlite/read_cache.h"
 #include "storage/sqlite/shm_guard.h"
 #include "storage/sqlite/version_cache.h"
@@ -105,20 +106,14 @@ typedef enum {
 
 extern const char *const qfs_sql_text[QFS_SQL_COUNT];
 
-/* The amounts by which the stored sums exceed those of the rows, modulo 2^64. Later writes change
- * both alike, so only a lost write changes these. */
-typedef struct {
-  QfsRowSum records, chunks;
-} QfsSumErrors;
-
 typedef struct {
   guint64 records, tombstones, value_bytes;      /* See QfsReplicaStats for these counters. */
   guint64 record_saved_bytes, chunk_saved_bytes; /* The two parts of its saved_bytes. */
   /* Row counts and digests of the tables of records, chunks and intents. A salvage uses them to
    * verify that it has found every row (salvage.h). The digest of an intent's row is its id. */
   QfsRowSum record_sum, chunk_sum, intent_sum;
-  QfsSumErrors sum_errors; /* As the last qfs_verify_step found them. They are not stored. */
-  guint64 blocks;          /* Minimum number of blocks that the chunk file must have. */
+  guint64 blocks; /* Minimum number of blocks that the chunk file must have. */
+  QfsCommitRange commits;
 } QfsCounters;
 
 typedef struct QfsVerify QfsVerify;
@@ -153,13 +148,11 @@ typedef struct {
   /* Work done by the latest statement, and its limit, in units of WORK_STEP instructions of
    * SQLite's virtual machine. */
   guint64 work, work_max;
-  /* The result of qfs_verify_scans, and the monotonic time until which it is reused. */
-  gboolean has_lost_writes, was_verified_thoroughly;
-  gint64 scans_verified_until_us;
   QfsShmState shm_state;     /* State of the WAL index. */
   guint shm_hits;            /* Value of qfs_shm_guard_hits when shm_state was last updated. */
   gboolean is_beyond_repair; /* The database is too corrupt even to be emptied. */
 
+  QfsPageMap *map;      /* The map of the pages; NULL in a reader. */
   QfsChunkFile *blocks; /* The chunk file, for chunk data that is not stored in rows. */
   /* Rowid of the last chunk that the search for unreferenced blocks has examined. */
   guint64 searched;
@@ -261,6 +254,9 @@ void qfs_connection_end_read(QfsConnection *connection, gboolean opened);
 gboolean qfs_connection_begin(QfsConnection *connection, GError **error);
 gboolean qfs_connection_commit(QfsConnection *connection, gboolean durable, GError **error);
 void qfs_connection_rollback(QfsConnection *connection);
+/* Executes `sql` in the open transaction, or else in one of its own, which is not durable. Unlike SQLite's
+ * implicit transactions, that one has a number (page_map.h). */
+gboolean qfs_connection_change(QfsConnection *connection, const char *sql, GError **error);
 /* Asserts that a write transaction is open, and fails if an earlier call in it has failed. Every
  * writing function calls this first. */
 gboolean qfs_connection_may_write(QfsConnection *connection, GError **error);

@@ -8,7 +8,6 @@
  * Only one thread at a time may use a connection.
  */
 #include "storage/sqlite/intent.h"
-#include "storage/sqlite/meta.h"
 #include "storage/sqlite/row.h"
 
 QfsIntent *qfs_intent_new(guint64 id, GPtrArray *records) {
@@ -118,12 +117,6 @@ static int compare_ids(gconstpointer a, gconstpointer b) {
   return x < y ? -1 : x > y;
 }
 
-/* A node whose intents are unknown may have to be rebuilt, which would lose all its files then. */
-static gboolean is_only_replica(QfsReplica *replica) {
-  QfsNodeMeta meta;
-  return qfs_meta_load(replica, &meta, NULL) && meta.view.replicas == 1;
-}
-
 gboolean qfs_intent_store_list(QfsReplica *replica, GArray *out_ids, GError **error) {
   QfsConnection *connection = qfs_connection(replica);
   g_autoptr(GArray) ids = g_array_new(FALSE, FALSE, sizeof(guint64));
@@ -143,8 +136,7 @@ gboolean qfs_intent_store_list(QfsReplica *replica, GArray *out_ids, GError **er
     g_array_append_val(ids, id);
     qfs_row_sum_add(&sum, id, sqlite3_column_int(cursor, 1));
   }
-  if (connection->is_writer && !qfs_row_sum_equal(sum, connection->counters.intent_sum) &&
-      !is_only_replica(replica))
+  if (connection->is_writer && !qfs_row_sum_equal(sum, connection->counters.intent_sum))
     return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
                                     "the list of multi-key transactions has lost a write");
   g_array_sort(ids, compare_ids);

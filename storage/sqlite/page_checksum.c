@@ -9,6 +9,7 @@
 #include "storage/os/side_file.h"
 #include "storage/record/checksum.h"
 #include "storage/sqlite/meta_pages.h"
+#include "storage/sqlite/page_map.h"
 
 #include <string.h>
 
@@ -19,6 +20,7 @@
 #define DATABASE_HEADER_BYTES 100
 /* The file id is taken from this many pages at the start of a database. */
 #define IDENTIFYING_PAGES 8
+#define INDEX_SALT_AT 32 /* See sqlite.org/walformat.html, "The WAL-Index Header". */
 #define WAL_WRITE_LOCK 0 /* See sqlite.org/walformat.html, "WAL Locks". */
 
 /* ---- the format ---- */
@@ -105,8 +107,10 @@ typedef struct File {
   /* These fields are used for a database. */
   const char *path; /* SQLite keeps the name until the file is closed. */
   guint32 id;
-  guint32 written;  /* Bit N is set if page N was written since the last sync. */
-  guint pages_read; /* Atomic. */
+  QfsPageMap *map;
+  const volatile guint8 *wal_index; /* Its first region, or NULL while the WAL is not in use. */
+  guint32 written;                  /* Bit N is set if page N was written since the last sync. */
+  guint pages_read;                 /* Atomic. */
   gboolean in_checkpoint;
   gboolean next_write_is_corrupt; /* The checkpoint has just read a corrupt frame. */
   /* Uncommitted frames that are still to be written to the WAL at `pending_at`, or NULL. */
@@ -169,7 +173,10 @@ static int read_page(File *file, guint8 *page, sqlite3_int64 offset) {
   if (code != SQLITE_OK)
     return code;
   g_atomic_int_inc(&file->pages_read);
-  return qfs_page_is_intact(page, file->id, page_at(offset)) ? SQLITE_OK : SQLITE_IOERR_DATA;
+  /* A connection that does not use the WAL cannot keep a checkpoint from replacing the page. */
+  const gboolean is_current = file->wal_index == NULL || qfs_page_map_accepts(file->map, page);
+  return qfs_page_is_intact(page, file->id, page_at(offset)) && is_current ? SQLITE_OK
+                                                                           : SQLITE_IOERR_DATA;
 }
 
 /* Since version 3.45, SQLite also reads parts of overflow pages. The whole page is then read, so
@@ -204,6 +211,7 @@ static int write_database(File *file, const guint8 *bytes, sqlite3_int64 offset)
   memcpy(page, bytes, sizeof page);
   if (file->kind == FILE_DATABASE) {
     qfs_page_seal(page, file->id, page_at(offset));
+    qfs_page_map_set(file->map, page);
     file->written |= page_at(offset) < 32 ? 1u << page_at(offset) : 0;
     page[CHECKSUM_AT] ^= (guint8)file->next_write_is_corrupt;
   }
@@ -213,6 +221,14 @@ static int write_database(File *file, const guint8 *bytes, sqlite3_int64 offset)
 
 static gboolean is_frame_start(sqlite3_int64 offset) {
   return offset >= QFS_WAL_HEADER_BYTES && (offset - QFS_WAL_HEADER_BYTES) % QFS_FRAME_BYTES == 0;
+}
+
+/* The WAL cannot restart while a connection reads its frames, so the salt in its index is stable. */
+static gboolean has_current_salt(const File *database, const guint8 *frame) {
+  for (guint i = 0; database->wal_index != NULL && i < QFS_WAL_SALT_BYTES; i++)
+    if (frame[QFS_FRAME_SALT_AT + i] != database->wal_index[INDEX_SALT_AT + i])
+      return FALSE;
+  return TRUE;
 }
 
 /* Reads and verifies the page of the frame at `frame_at`. A single read also fetches the frame's
@@ -228,8 +244,11 @@ static int read_frame(File *file, guint8 *page, sqlite3_int64 frame_at) {
   const gboolean is_foreign = identify(file->database) == SQLITE_OK &&
                               file->database->kind == FILE_DATABASE &&
                               qfs_frame_is_foreign(bytes + before, file->database->id);
-  if (qfs_frame_is_valid(bytes + before, bytes) && !is_foreign)
-    return code;
+  if (qfs_frame_is_valid(bytes + before, bytes) && !is_foreign) {
+    if (has_current_salt(file->database, bytes + before))
+      return code;
+    memset(page, 0, QFS_PAGE_BYTES); /* A salvage would take its rows for current ones. */
+  }
   file->database->next_write_is_corrupt = file->database->in_checkpoint;
   return file->database->in_checkpoint ? SQLITE_OK : SQLITE_IOERR_DATA;
 }
@@ -306,6 +325,14 @@ static int file_sync(sqlite3_file *base, int flags) {
   return code;
 }
 
+/* SQLite truncates the database at the end of every complete checkpoint, even if it syncs nothing. */
+static int file_truncate(sqlite3_file *base, sqlite3_int64 size) {
+  File *file = (File *)base;
+  if (file->kind == FILE_DATABASE)
+    qfs_page_map_note_checkpoint(file->map, (guint32)(size / QFS_PAGE_BYTES));
+  return INNER(file, xTruncate, size);
+}
+
 static int file_control(sqlite3_file *base, int operation, void *argument) {
   File *file = (File *)base;
   if (operation == SQLITE_FCNTL_CKPT_START || operation == SQLITE_FCNTL_CKPT_DONE) {
@@ -313,6 +340,18 @@ static int file_control(sqlite3_file *base, int operation, void *argument) {
     file->next_write_is_corrupt = FALSE;
   }
   return INNER(file, xFileControl, operation, argument);
+}
+
+static int shm_map(sqlite3_file *file, int region, int size, int extend, volatile void **out) {
+  const int code = INNER(file, xShmMap, region, size, extend, out);
+  if (region == 0 && code == SQLITE_OK)
+    ((File *)file)->wal_index = *out;
+  return code;
+}
+
+static int shm_unmap(sqlite3_file *file, int deletes) {
+  ((File *)file)->wal_index = NULL;
+  return INNER(file, xShmUnmap, deletes);
 }
 
 static int shm_lock(sqlite3_file *base, int offset, int n, int flags) {
@@ -324,10 +363,15 @@ static int shm_lock(sqlite3_file *base, int offset, int n, int flags) {
 }
 
 static int file_close(sqlite3_file *file) {
+  qfs_page_map_release(((File *)file)->map);
   const int code = INNER(file, xClose);
   g_free(((File *)file)->inner);
   g_clear_pointer(&((File *)file)->pending, g_byte_array_unref);
   return code;
+}
+
+guint32 qfs_database_file_id(sqlite3_file *database) {
+  return ((File *)database)->id;
 }
 
 guint qfs_pages_read(sqlite3_file *database) {
@@ -341,9 +385,6 @@ gboolean qfs_page_checksums_are_used(sqlite3_file *database) {
 
 /* ---- methods that are only forwarded ---- */
 
-static int file_truncate(sqlite3_file *file, sqlite3_int64 size) {
-  return INNER(file, xTruncate, size);
-}
 static int file_size(sqlite3_file *file, sqlite3_int64 *out_size) {
   return INNER(file, xFileSize, out_size);
 }
@@ -362,14 +403,8 @@ static int file_sector_size(sqlite3_file *file) {
 static int file_characteristics(sqlite3_file *file) {
   return INNER(file, xDeviceCharacteristics);
 }
-static int shm_map(sqlite3_file *file, int region, int size, int extend, volatile void **out) {
-  return INNER(file, xShmMap, region, size, extend, out);
-}
 static void shm_barrier(sqlite3_file *file) {
   INNER(file, xShmBarrier);
-}
-static int shm_unmap(sqlite3_file *file, int deletes) {
-  return INNER(file, xShmUnmap, deletes);
 }
 
 /* Version 2 has no memory-mapped reads, which would bypass the verification. */
@@ -410,6 +445,8 @@ static int vfs_open(sqlite3_vfs *vfs, const char *name, sqlite3_file *base, int 
   if (file->kind == FILE_WAL)
     file->database = (File *)sqlite3_database_file_object(name);
   const int code = DEFAULT_VFS(xOpen, name, file->inner, flags, out_flags);
+  if (code == SQLITE_OK && file->kind == FILE_UNIDENTIFIED)
+    file->map = qfs_page_map_get(name);
   if (file->inner->pMethods != NULL)
     base->pMethods = &file_methods; /* SQLite now closes the file, even after a failure. */
   else

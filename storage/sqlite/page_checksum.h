@@ -10,12 +10,13 @@
  *   bytes 4088 to 4095   XXH3 of bytes 0 to 4087
  *
  * All numbers are big-endian. The file id and the page number reveal a misdirected write. A lost
- * write leaves a valid old page, which only a scrub can find.
+ * write leaves a valid old page, which the map of the pages reveals (page_map.h).
  *
  * A page in the WAL has no valid trailer, because SQLite computes the checksum of a WAL frame
  * before the VFS sees the page. SQLite checks that checksum only when it recovers the WAL. The VFS
  * of this module checks it at every read. SQLite preserves the trailer with which it read a page, so a
- * frame has the file id of its database, or 0 for a new page. That reveals another node's WAL.
+ * frame has the file id of its database, or 0 for a new page. That reveals another node's WAL. The
+ * salt in its header reveals a frame from before the WAL's last restart, which a lost write has left.
  *
  * Invariants
  *  PG1. Reading a corrupt page or any part of it through the VFS fails with SQLITE_IOERR_DATA.
@@ -78,10 +79,15 @@ gboolean qfs_wal_header_is_valid(const guint8 *header);
 const char *qfs_page_checksum_vfs(void);
 /* Returns TRUE if the pages of `database`, a file of that VFS, have trailers. */
 gboolean qfs_page_checksums_are_used(sqlite3_file *database);
+/* Returns the file id of `database`, from which a page must have been read. */
+guint32 qfs_database_file_id(sqlite3_file *database);
 /* Returns the number of verified reads from `database`, modulo 2^32. Another thread may be using it. */
 guint qfs_pages_read(sqlite3_file *database);
 
 /* Returns the big-endian number at `bytes`. */
 static inline guint32 qfs_get_u32(const guint8 *bytes) {
   return (guint32)bytes[0] << 24 | (guint32)bytes[1] << 16 | (guint32)bytes[2] << 8 | bytes[3];
+}
+static inline guint64 qfs_get_u64(const guint8 *bytes) {
+  return (guint64)qfs_get_u32(bytes) << 32 | qfs_get_u32(bytes + 4);
 }

@@ -140,9 +140,12 @@ static gboolean put_new_in_place(const char *dir) {
   g_autofree char *to = live_path(dir, "");
   if (!remove_live(dir, "-wal") || !remove_live(dir, "-shm") || g_rename(from, to) != 0)
     return FALSE;
-  /* If this fails, the old copy is ignored for its file id, and the next checkpoint replaces it. */
-  g_autofree char *new_meta = live_path(fresh, "-meta"), *meta = live_path(dir, "-meta");
-  g_rename(new_meta, meta);
+  /* If this fails, the old files are ignored for their file id, and the next checkpoint replaces them. */
+  static const char *const derived[] = {"-meta", "-pages"};
+  for (guint i = 0; i < G_N_ELEMENTS(derived); i++) {
+    g_autofree char *new_file = live_path(fresh, derived[i]), *file = live_path(dir, derived[i]);
+    g_rename(new_file, file);
+  }
   qfs_replica_cancel_replacement(dir);
   return sync_directory(dir);
 }

@@ -38,8 +38,9 @@ enum { INDEX_INTERIOR = 2, TABLE_INTERIOR = 5, INDEX_LEAF = 10, TABLE_LEAF = 13 
 
 typedef enum {
   PAGE_INTACT,
-  PAGE_ALTERED, /* The page fails its checksum, but parts of it may be right. */
-  PAGE_MISSING, /* The page is unreadable, or another page has taken its place. */
+  PAGE_ALTERED,  /* The page fails its checksum, but parts of it may be right. */
+  PAGE_OUTDATED, /* The page is intact, but the map is in use and rejects it. */
+  PAGE_MISSING,  /* The page is unreadable, or another page has taken its place. */
 } PageState;
 
 struct QfsRawReader {
@@ -53,12 +54,14 @@ struct QfsRawReader {
   guint32 file_id;
   guint usable;        /* Bytes of a page without the trailer. */
   GHashTable *corrupt; /* Set of the numbers of the corrupt pages met so far. */
-  GHashTable *walked;  /* Set of the numbers of the pages that any tree has led to so far. */
   /* Maps a page number to a GArray of the numbers of its children. NULL until it is needed. */
   GHashTable *children;
   gboolean has_failed;
   gboolean has_foreign_wal;
   QfsMetaPages *spare; /* Replacements for corrupt pages of the database, or NULL. */
+  QfsPageMap *map;     /* NULL if there is no valid one. */
+  gboolean uses_spare, uses_map;
+  guint8 wal_header[QFS_WAL_HEADER_BYTES];
 };
 
 /* ---- pages ---- */
@@ -78,6 +81,10 @@ static gboolean read_from_database(QfsRawReader *reader, guint32 number, guint8 
   return read_at(reader, reader->file, page, QFS_PAGE_BYTES, (gint64)(number - 1) * QFS_PAGE_BYTES);
 }
 
+static gboolean is_current(const QfsRawReader *reader, const guint8 *page) {
+  return !reader->uses_map || qfs_page_map_accepts(reader->map, page);
+}
+
 static PageState fetch_page(QfsRawReader *reader, guint32 number, guint8 *page) {
   const guint frame =
       GPOINTER_TO_UINT(g_hash_table_lookup(reader->frames, GUINT_TO_POINTER(number)));
@@ -94,9 +101,9 @@ static PageState fetch_page(QfsRawReader *reader, guint32 number, guint8 *page) 
     return PAGE_INTACT;
   if (!qfs_page_is_sealed(page))
     return PAGE_ALTERED;
-  return qfs_page_file_id(page) == reader->file_id && qfs_page_number(page) == number
-             ? PAGE_INTACT
-             : PAGE_MISSING;
+  if (qfs_page_file_id(page) != reader->file_id || qfs_page_number(page) != number)
+    return PAGE_MISSING;
+  return is_current(reader, page) ? PAGE_INTACT : PAGE_OUTDATED;
 }
 
 static gboolean is_in_wal(const QfsRawReader *reader, guint32 number) {
@@ -107,37 +114,24 @@ static gboolean is_in_wal(const QfsRawReader *reader, guint32 number) {
 static gboolean fetch_spare(const QfsRawReader *reader, guint32 number, guint8 *page) {
   for (guint slot = 0; reader->spare != NULL && slot < QFS_META_PAGES; slot++)
     if (qfs_meta_pages_number(slot) == number && !is_in_wal(reader, number) &&
-        qfs_page_is_intact(reader->spare->page[slot], reader->file_id, number)) {
+        qfs_page_is_intact(reader->spare->page[slot], reader->file_id, number) &&
+        is_current(reader, reader->spare->page[slot])) {
       memcpy(page, reader->spare->page[slot], QFS_PAGE_BYTES);
       return TRUE;
     }
   return FALSE;
 }
 
-/* Discards the spare pages if one contradicts an intact page, so that one of the files is outdated.
- * Also does so if the database ends before them. It then has nothing to salvage, and is rebuilt. */
-static void check_spare(QfsRawReader *reader) {
-  guint8 page[QFS_PAGE_BYTES], spare[QFS_PAGE_BYTES];
-  sqlite3_int64 size = 0;
-  if (reader->file->pMethods->xFileSize(reader->file, &size) == SQLITE_OK &&
-      size / QFS_PAGE_BYTES < qfs_meta_pages_number(QFS_META_PAGES - 1))
-    g_clear_pointer(&reader->spare, g_free);
-  for (guint slot = 0; slot < QFS_META_PAGES; slot++) {
-    const guint32 number = qfs_meta_pages_number(slot);
-    if (fetch_spare(reader, number, spare) && fetch_page(reader, number, page) == PAGE_INTACT &&
-        memcmp(page, spare, sizeof page) != 0)
-      g_clear_pointer(&reader->spare, g_free);
-  }
-}
-
 /* Reads a page and counts it if it is corrupt. A missing page reads as zeros. */
 static PageState read_page(QfsRawReader *reader, guint32 number, guint8 *page) {
+  if (reader->uses_spare && fetch_spare(reader, number, page))
+    return PAGE_INTACT;
   const PageState state = fetch_page(reader, number, page);
   if (state == PAGE_MISSING)
     memset(page, 0, QFS_PAGE_BYTES);
   if (state != PAGE_INTACT && number <= reader->n_pages)
     g_hash_table_add(reader->corrupt, GUINT_TO_POINTER(number));
-  return state != PAGE_INTACT && fetch_spare(reader, number, page) ? PAGE_INTACT : state;
+  return state;
 }
 
 /* Finds the committed frames. Beyond the sync point they end at the first invalid one, as in SQLite
@@ -149,12 +143,16 @@ static void read_wal(QfsRawReader *reader) {
   guint committed = 0;
   if (!read_at(reader, reader->wal, header, sizeof header, 0))
     return;
+  memcpy(reader->wal_header, header, sizeof header);
   const QfsWalPosition synced = qfs_wal_sync_load(reader->path, reader->wal);
   const guint8 *salt = synced.frames > 0 ? synced.salt : header + QFS_WAL_SALT_AT;
+  gboolean had_salt = memcmp(header + QFS_WAL_SALT_AT, salt, QFS_WAL_SALT_BYTES) == 0;
   memcpy(previous, header + sizeof header - sizeof previous, sizeof previous);
   while (read_at(reader, reader->wal, frame, sizeof frame, qfs_frame_offset(pages->len))) {
     const gboolean has_salt = memcmp(frame + QFS_FRAME_SALT_AT, salt, QFS_WAL_SALT_BYTES) == 0;
-    const gboolean is_valid = qfs_frame_is_valid(frame, previous);
+    /* A valid frame with a wrong salt is from before the last restart, unless it follows a current one. */
+    const gboolean is_valid = qfs_frame_is_valid(frame, previous) && (has_salt || had_salt);
+    had_salt = has_salt;
     if (pages->len >= synced.frames && !(has_salt && is_valid))
       break;
     const gboolean is_foreign =
@@ -233,7 +231,6 @@ QfsRawReader *qfs_raw_reader_open(const char *dir) {
   reader->frames = g_hash_table_new(NULL, NULL);
   reader->corrupt_frames = g_hash_table_new(NULL, NULL);
   reader->corrupt = g_hash_table_new(NULL, NULL);
-  reader->walked = g_hash_table_new(NULL, NULL);
   reader->file = g_malloc0((gsize)vfs->szOsFile);
   if (reader->name == NULL ||
       vfs->xOpen(vfs, reader->name, reader->file, flags, &flags) != SQLITE_OK ||
@@ -247,8 +244,12 @@ QfsRawReader *qfs_raw_reader_open(const char *dir) {
   if (qfs_side_file_exists(reader->wal_path) && !open_wal(reader))
     return NULL;
   reader->n_pages = MIN(reader->n_pages + g_hash_table_size(reader->frames), G_MAXINT32);
-  reader->spare = qfs_meta_pages_load(reader->path);
-  check_spare(reader);
+  /* A database that ends before its metadata has nothing to salvage, and is rebuilt. */
+  if (size / QFS_PAGE_BYTES >= qfs_meta_pages_number(QFS_META_PAGES - 1))
+    reader->spare = qfs_meta_pages_load(reader->path);
+  reader->map = qfs_page_map_get(NULL);
+  if (!qfs_page_map_load(reader->map, reader->path, reader->file_id))
+    g_clear_pointer(&reader->map, qfs_page_map_release);
   return g_steal_pointer(&reader);
 }
 
@@ -261,12 +262,30 @@ void qfs_raw_reader_close(QfsRawReader *reader) {
   g_hash_table_unref(reader->frames);
   g_hash_table_unref(reader->corrupt_frames);
   g_hash_table_unref(reader->corrupt);
-  g_hash_table_unref(reader->walked);
+  qfs_page_map_release(reader->map);
   g_clear_pointer(&reader->children, g_hash_table_unref);
   g_free(reader->spare);
   g_free(reader->path);
   g_free(reader->wal_path);
   g_free(reader);
+}
+
+const QfsPageMap *qfs_raw_reader_map(const QfsRawReader *reader) {
+  return reader->map;
+}
+
+void qfs_raw_reader_use_map(QfsRawReader *reader, gboolean uses) {
+  reader->uses_map = uses;
+  g_clear_pointer(&reader->children, g_hash_table_unref);
+}
+
+void qfs_raw_reader_use_spare(QfsRawReader *reader, gboolean uses) {
+  reader->uses_spare = uses;
+}
+
+void qfs_raw_reader_drop_spare(QfsRawReader *reader) {
+  g_clear_pointer(&reader->spare, g_free);
+  g_clear_pointer(&reader->children, g_hash_table_unref);
 }
 
 guint qfs_raw_reader_schema(QfsRawReader *reader) {
@@ -287,6 +306,18 @@ guint64 qfs_raw_reader_used_bytes(QfsRawReader *reader) {
 
 gboolean qfs_raw_reader_has_foreign_wal(const QfsRawReader *reader) {
   return reader->has_foreign_wal;
+}
+
+gboolean qfs_raw_reader_has_corrupt_wal(const QfsRawReader *reader) {
+  return g_hash_table_size(reader->corrupt_frames) > 0;
+}
+
+gboolean qfs_raw_reader_is_outdated(QfsRawReader *reader) {
+  guint8 header[QFS_WAL_HEADER_BYTES] = {0};
+  if (reader->wal != NULL)
+    read_at(reader, reader->wal, header, sizeof header, 0);
+  return qfs_get_u32(reader->wal_header) != 0 &&
+         memcmp(header, reader->wal_header, sizeof header) != 0;
 }
 
 guint qfs_raw_reader_corrupt_pages(const QfsRawReader *reader) {
@@ -416,7 +447,7 @@ static GHashTable *read_pointer_map(QfsRawReader *reader) {
   for (guint32 place = 2; place < reader->n_pages; place += step) {
     const guint32 map = place + (place == LOCK_BYTE_PAGE);
     const PageState state = fetch_page(reader, map, page);
-    if (state != PAGE_INTACT && !fetch_spare(reader, map, page) && state == PAGE_MISSING)
+    if (state != PAGE_INTACT && !fetch_spare(reader, map, page) && state != PAGE_ALTERED)
       continue;
     for (guint32 child = map + 1; child < place + step; child++) {
       const guint8 *entry = page + (gsize)(child - map - 1) * MAP_ENTRY_BYTES;
@@ -455,10 +486,13 @@ static void walk_page(Walk *walk, guint32 number, guint depth) {
   guint8 page[QFS_PAGE_BYTES];
   if (depth > DEPTH_MAX || !g_hash_table_add(walk->visited, GUINT_TO_POINTER(number)))
     return;
-  const gboolean is_intact = read_page(walk->reader, number, page) == PAGE_INTACT;
+  const PageState state = read_page(walk->reader, number, page);
+  const gboolean is_intact = state == PAGE_INTACT;
   if (!is_intact)
     note_gap(walk);
   const gboolean follows_pointers = is_intact || !walk_mapped_children(walk, number, depth);
+  if (state == PAGE_OUTDATED)
+    return;
 
   const guint8 *header = page + (number == 1 ? DATABASE_HEADER_BYTES : 0);
   const guint8 *end = page + walk->reader->usable;
@@ -488,21 +522,16 @@ static void walk_page(Walk *walk, guint32 number, guint depth) {
 gboolean qfs_raw_reader_walk(QfsRawReader *reader, guint32 root, QfsRawVisit visit, QfsRawVisit gap,
                              gpointer data) {
   Walk walk = {reader, visit, gap, data, g_hash_table_new(NULL, NULL), 0, TRUE};
-  GHashTableIter iter;
-  gpointer number;
   walk_page(&walk, root, 0);
-  for (g_hash_table_iter_init(&iter, walk.visited); g_hash_table_iter_next(&iter, &number, NULL);)
-    g_hash_table_add(reader->walked, number);
   g_hash_table_unref(walk.visited);
   return walk.is_intact;
 }
 
-void qfs_raw_reader_walk_stray_leaves(QfsRawReader *reader, QfsRawVisit visit, gpointer data) {
+void qfs_raw_reader_walk_all_leaves(QfsRawReader *reader, QfsRawVisit visit, gpointer data) {
   Walk walk = {reader, visit, NULL, data, g_hash_table_new(NULL, NULL), 0, TRUE};
   guint8 page[QFS_PAGE_BYTES];
   for (guint32 number = 2; number <= reader->n_pages; number++)
-    if (!g_hash_table_contains(reader->walked, GUINT_TO_POINTER(number)) &&
-        fetch_page(reader, number, page) == PAGE_INTACT && page[0] == TABLE_LEAF)
+    if (fetch_page(reader, number, page) == PAGE_INTACT && page[0] == TABLE_LEAF)
       walk_page(&walk, number, 0);
   g_hash_table_unref(walk.visited);
 }

@@ -16,7 +16,7 @@
  */
 #pragma once
 
-#include "storage/sqlite/page_checksum.h"
+#include "storage/sqlite/page_map.h"
 
 /* A row with more columns than this cannot be decoded and is not reported. */
 #define QFS_RAW_COLUMNS_MAX 32
@@ -27,6 +27,11 @@ typedef struct {
   const guint8 *bytes; /* The bytes of a text or blob, without a terminator. */
   gsize len;
 } QfsRawValue;
+
+/* Returns the bytes of `value` as a newly allocated string. */
+static inline char *qfs_raw_text(const QfsRawValue *value) {
+  return g_strndup(value->len > 0 ? (const char *)value->bytes : "", value->len);
+}
 
 /* A row of a table, or an entry of an index. The last column of an entry identifies its row. */
 typedef struct {
@@ -46,6 +51,17 @@ QfsRawReader *qfs_raw_reader_open(const char *dir);
 void qfs_raw_reader_close(QfsRawReader *reader); /* Accepts NULL. */
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsRawReader, qfs_raw_reader_close)
 
+/* Returns the database's saved map of pages (borrowed), or NULL if it has no valid one. */
+const QfsPageMap *qfs_raw_reader_map(const QfsRawReader *reader);
+/* Says whether later walks treat the pages of B-trees that this map rejects as missing. At first they do
+ * not. */
+void qfs_raw_reader_use_map(QfsRawReader *reader, gboolean uses);
+/* Says whether later walks take pages from replica.db-meta (meta_pages.h) if it has them. At first they
+ * do so only for a corrupt page of the pointer map. */
+void qfs_raw_reader_use_spare(QfsRawReader *reader, gboolean uses);
+/* Ignores replica.db-meta from now on, because it is outdated. */
+void qfs_raw_reader_drop_spare(QfsRawReader *reader);
+
 /* Returns the schema version in the database header, or 0 if the header is corrupt or does not
  * belong to a replica. */
 guint qfs_raw_reader_schema(QfsRawReader *reader);
@@ -59,14 +75,16 @@ guint64 qfs_raw_reader_used_bytes(QfsRawReader *reader);
 gboolean qfs_raw_reader_walk(QfsRawReader *reader, guint32 root, QfsRawVisit visit, QfsRawVisit gap,
                              gpointer data);
 
-/* Calls `visit` for each row on every intact leaf page of a table that no earlier call of
- * qfs_raw_reader_walk has reached. This finds the rows below a lost interior page. It also reports
- * rows of tables that were not walked, and outdated rows on free pages, which the caller must
- * filter out. */
-void qfs_raw_reader_walk_stray_leaves(QfsRawReader *reader, QfsRawVisit visit, gpointer data);
+/* Calls `visit` for each row on every intact leaf page of any table. This finds the rows below a lost
+ * interior page. It also reports outdated rows on free pages, which the caller must filter out. */
+void qfs_raw_reader_walk_all_leaves(QfsRawReader *reader, QfsRawVisit visit, gpointer data);
 
 /* Returns TRUE if the WAL was written for another database. The reader ignores such a WAL. */
 gboolean qfs_raw_reader_has_foreign_wal(const QfsRawReader *reader);
+/* Returns TRUE if the WAL has corrupt frames, so that even a page that the map accepts may be outdated. */
+gboolean qfs_raw_reader_has_corrupt_wal(const QfsRawReader *reader);
+/* Returns TRUE if the WAL has been restarted or emptied since the reader found its frames. */
+gboolean qfs_raw_reader_is_outdated(QfsRawReader *reader);
 /* Returns the number of distinct corrupt pages that the reader has met so far. */
 guint qfs_raw_reader_corrupt_pages(const QfsRawReader *reader);
 /* Returns TRUE if the operating system has failed to read some page. Such a page counts as

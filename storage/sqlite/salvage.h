@@ -9,14 +9,17 @@
  * To store a placeholder, the salvage needs the row's name, which is the key of a record or the id
  * of a chunk. Each name is stored three times, in the table and in two indexes, and the node's
  * metadata has a digest of all names and of the records' sequence numbers. The digest proves that a
- * list of names is complete and current, whichever pages it came from. If a name is unreadable in
- * all three places, it is taken from the databases of the other nodes. If they do not have a
- * record's key either, each directory that may have lost a file gets a placeholder named
- * QFS_LOST_FILES_NAME, which makes the loss visible. If there are many such directories, only the
- * root gets one.
+ * list of names is complete and current, whichever pages it came from. Without that proof, the names
+ * are completed from the other nodes, and the salvage waits for those that are missing: a row without a
+ * placeholder would look deleted.
+ *
+ * If so many nodes are damaged or evicted that a row may be on none of the others, the salvage keeps
+ * every row that it finds, and reports the possible loss with the placeholder QFS_POSSIBLE_LOSS_KEY. If
+ * names have certainly been destroyed, each directory that may have lost a file gets a placeholder named
+ * QFS_LOST_FILES_NAME instead. If there are many such directories, only the root gets one.
  *
  * No other node can supply the node's metadata, so it is stored twice in the database (schema.c)
- * and again in a file of its own (meta_pages.h).
+ * and twice in a file of its own (meta_pages.h). The newest valid copy is used.
  *
  * The salvage also converts a database of an earlier schema. It needs disk space for a
  * second copy of the database, and about 100 bytes of memory for each row. It checks
@@ -35,9 +38,15 @@
 typedef struct {
   /* The directories of all nodes, NULL-terminated. Element i-1 is that of node i. */
   char *const *dirs;
-  /* Returns TRUE if the node with this metadata is a replica of the rows with this hash. */
-  gboolean (*is_replica)(const QfsNodeMeta *meta, guint64 hash);
+  /* Returns TRUE if the node with this metadata stores the row with this hash and sequence number. */
+  gboolean (*is_replica)(const QfsNodeMeta *meta, guint64 hash, guint64 seq);
+  QfsNodeSet evicted; /* These nodes are neither read nor awaited, and never wait themselves. */
 } QfsSalvagePeers;
+
+typedef struct {
+  guint pages;        /* After a success, the number of corrupt pages that were met. */
+  QfsNodeSet awaited; /* After a failure, the nodes that must return or be evicted first. */
+} QfsSalvageReport;
 
 /* The message of a salvage that lacks disk space contains this text, followed by the number of MiB
  * that must be free. */
@@ -57,14 +66,14 @@ typedef struct {
  * 0 if the database cannot be read, and `available` is G_MAXUINT64 if it is unknown. */
 QfsSalvageSpace qfs_salvage_measure(const char *dir);
 
-/* Rewrites the database in `dir`. `peers` may be NULL. Sets *out_pages, which may be NULL, to the
- * number of corrupt pages that were met. A failure loses nothing. Either the replica is unchanged,
+/* Rewrites the database in `dir`. If `peers` is NULL, its rows must match their sums. *out_report
+ * must be zeroed, unless it is NULL. A failure loses nothing. Either the replica is unchanged,
  * or only the last step has failed, which moves the complete new database into the place of the
  * deleted one; the next opening or salvage then finishes that step. The error is:
  *
  * - QFS_REPLICA_ERROR_CORRUPT if the replica must be rebuilt from the other nodes, because its
- *   metadata is lost, its rows are outdated, or the names of some chunks are unknown;
+ *   metadata or an intent is lost, or the names of some chunks are unknown;
  * - QFS_REPLICA_ERROR_FORMAT if it has an unsupported schema version;
  * - QFS_REPLICA_ERROR_NO_SPACE or QFS_REPLICA_ERROR_IO if a later attempt may succeed. */
 gboolean qfs_replica_salvage(const char *dir, guint32 node, const QfsSalvagePeers *peers,
-                             guint *out_pages, GError **error);
+                             QfsSalvageReport *out_report, GError **error);

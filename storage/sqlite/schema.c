@@ -251,8 +251,10 @@ gboolean qfs_schema_check(QfsConnection *connection, GError **error) {
                                 "NOT NULL AND type <> 'trigger'"
                                 " AND lower(tbl_name) IN ('record', 'chunk', 'intent', 'meta', "
                                 "'view_node', 'view_unsettled')";
-  g_autoptr(GString) drop = g_string_new(NULL);
+  g_autoptr(GString) changes = g_string_new(NULL);
   g_autofree char *foreign = NULL;
+  gboolean has_expiry_index = FALSE;
+  gint64 version;
   sqlite3_stmt *statement = NULL;
   if (sqlite3_prepare_v2(connection->db, sql_all, -1, &statement, NULL) != SQLITE_OK)
     return qfs_connection_fail(connection, "cannot read the database schema", error);
@@ -260,11 +262,13 @@ gboolean qfs_schema_check(QfsConnection *connection, GError **error) {
   while ((code = sqlite3_step(statement)) == SQLITE_ROW) {
     const char *name = (const char *)sqlite3_column_text(statement, 1),
                *sql = (const char *)sqlite3_column_text(statement, 2);
-    if (name == NULL || sql == NULL || is_schema_statement(sql))
+    if (name == NULL || sql == NULL || is_schema_statement(sql)) {
+      has_expiry_index |= g_strcmp0(name, "record_expiry") == 0;
       continue;
+    }
     char *quoted = sqlite3_mprintf("%w", name);
     if (sqlite3_column_int(statement, 0))
-      g_string_append_printf(drop, "DROP INDEX \"%s\";", quoted);
+      g_string_append_printf(changes, "DROP INDEX \"%s\";", quoted);
     else if (foreign == NULL)
       foreign = g_strescape(name, NULL);
     sqlite3_free(quoted);
@@ -277,10 +281,15 @@ gboolean qfs_schema_check(QfsConnection *connection, GError **error) {
   if (foreign != NULL)
     return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
                                     "the definition of table %s has been altered", foreign);
-  if (drop->len > 0 && !qfs_connection_exec(connection, drop->str, error))
+  if (!qfs_connection_number(connection, "PRAGMA user_version", &version, error))
+    return FALSE;
+  if (version < QFS_SCHEMA_VERSION)
+    g_string_append(changes, "PRAGMA user_version = " G_STRINGIFY(QFS_SCHEMA_VERSION));
+  if (changes->len > 0 && !qfs_connection_change(connection, changes->str, error))
     return FALSE;
   /* A full disk must not keep the replica from opening. Without the index, listings are only slower. */
-  qfs_connection_exec(connection, "CREATE INDEX IF NOT EXISTS " EXPIRY_INDEX, NULL);
+  if (!has_expiry_index)
+    qfs_connection_change(connection, "CREATE INDEX " EXPIRY_INDEX, NULL);
   return TRUE;
 }
 
@@ -317,11 +326,11 @@ gboolean qfs_schema_inspect(QfsConnection *connection, QfsSchemaState *out_state
     g_prefix_error(error, "%s: ", connection->path);
     return FALSE;
   }
-  if (version == QFS_SCHEMA_VERSION &&
+  if (version >= QFS_SCHEMA_SAME_TABLES &&
       !qfs_page_checksums_are_used(qfs_connection_file(connection)))
     return qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
                                     "the pages of the database have no checksums");
-  *out_state = version == QFS_SCHEMA_VERSION ? QFS_SCHEMA_CURRENT : QFS_SCHEMA_EARLIER;
+  *out_state = version >= QFS_SCHEMA_SAME_TABLES ? QFS_SCHEMA_CURRENT : QFS_SCHEMA_EARLIER;
   return TRUE;
 }
 

@@ -9,7 +9,9 @@
 
 #include "storage/sqlite/connection.h"
 
-#define QFS_SCHEMA_VERSION 18
+#define QFS_SCHEMA_VERSION 19
+/* The oldest version whose tables are those of the current one, so that it is upgraded in place. */
+#define QFS_SCHEMA_SAME_TABLES 18
 /* The oldest version that can be converted (salvage.h). It has no page checksums. Users
  * are promised that this number never rises. */
 #define QFS_SCHEMA_OLDEST 15
@@ -29,7 +31,7 @@
 typedef enum {
   /* The database has no tables, because it is new or its creation never committed. */
   QFS_SCHEMA_EMPTY,
-  QFS_SCHEMA_CURRENT, /* The database has the current schema version. */
+  QFS_SCHEMA_CURRENT, /* The database has the tables of the current version. */
   QFS_SCHEMA_EARLIER, /* The database must be converted before it is used. */
 } QfsSchemaState;
 
@@ -42,9 +44,10 @@ gboolean qfs_schema_is_supported(gint64 version, GError **error);
  * (QFS_REPLICA_ERROR_FORMAT). */
 gboolean qfs_schema_inspect(QfsConnection *connection, QfsSchemaState *out_state, GError **error);
 /* Verifies that the tables of a database of the current version are defined as this program
- * creates them, and fails with QFS_REPLICA_ERROR_CORRUPT otherwise. Indexes that were added to
- * these tables are dropped, and the index of deadlines is created if it is missing. Other tables are ignored, and so are triggers and views, which
- * connection.c disables. */
+ * creates them, and fails with QFS_REPLICA_ERROR_CORRUPT otherwise. Other tables are ignored, and so
+ * are triggers and views, which connection.c disables. Indexes that were added are dropped, the index
+ * of deadlines is created if it is missing, and the schema version is raised. Outside a transaction,
+ * such a change is committed at once. */
 gboolean qfs_schema_check(QfsConnection *connection, GError **error);
 /* Creates the tables and sets the schema version and application id, within the caller's
  * transaction. */

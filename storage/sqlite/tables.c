@@ -6,6 +6,7 @@
  *   replica.db, -wal, -shm  the database, its WAL and the WAL index (schema.c)
  *   replica.db-synced       how much of the WAL is on stable storage (wal_sync.h)
  *   replica.db-meta         a copy of the pages with the node's metadata (meta_pages.h)
+ *   replica.db-pages        the checksum that each page must have (page_map.h)
  *   replica.db-redo         changes that are not yet in the database (write_buffer.h, redo.h)
  *   replica.db-mirror       a second copy of the synced part of the redo log (redo.h)
  *   replica.db-data         the data of chunks (chunk_file.h)
@@ -168,6 +169,7 @@ static gboolean fill_new_file(QfsConnection *connection, guint32 node, GError **
   QfsNodeMeta meta = {.node = node};
   int trailer_bytes = QFS_PAGE_TRAILER_BYTES;
 
+  qfs_page_map_start(connection->map, connection->path, 0);
   /* These settings take effect only before the first page is written. */
   if (!qfs_connection_exec(connection, "PRAGMA page_size = " G_STRINGIFY(QFS_PAGE_BYTES), error))
     return FALSE;
@@ -197,7 +199,8 @@ static gboolean prepare_file(QfsConnection *connection, QfsSchemaState state, gu
       return FALSE;
     break;
   case QFS_SCHEMA_CURRENT:
-    if (!qfs_connection_start_log(connection, error) || !qfs_schema_check(connection, error))
+    if (!qfs_connection_start_log(connection, error) || !qfs_verify_start_map(connection, error) ||
+        !qfs_schema_check(connection, error))
       return FALSE;
     break;
   }
@@ -250,7 +253,7 @@ static gboolean wipe(QfsReplica *replica, GError **error) {
 
   if (!qfs_connection_may_write(connection, error))
     return FALSE;
-  qfs_verify_forget(connection);
+  g_clear_pointer(&connection->verify, qfs_verify_free);
   g_autoptr(GError) local = NULL;
   gboolean ok = qfs_record_store_wipe(connection, &local) &&
                 qfs_chunk_store_wipe(connection, &local) &&
@@ -403,8 +406,6 @@ static const QfsReplicaOps sqlite_ops = {
     .record_remove = qfs_record_store_remove,
     .record_scan = qfs_record_store_scan,
     .count_after = count_after,
-    .correct_sums = qfs_verify_correct_sums,
-    .verify_scans = qfs_verify_scans,
     .tombstone_scan = qfs_record_store_tombstone_scan,
     .record_list = qfs_record_store_list,
     .numbered = qfs_record_store_numbered,
@@ -506,10 +507,8 @@ QfsReplica *qfs_tables_open(const char *dir, guint32 node, gboolean create, gboo
                ? qfs_tables_open(dir, node, FALSE, sync_always, error)
                : NULL;
   }
-  if (!prepare_file(connection, state, node, create, error) ||
-      !qfs_meta_load_counters(connection, &connection->counters, error))
+  if (!prepare_file(connection, state, node, create, error))
     return NULL;
-  connection->committed_counters = connection->counters;
   /* The cached pages of a new database have no trailers yet, so their frames would lack the file id. */
   sqlite3_db_release_memory(connection->db);
   const char *damage = NULL;
@@ -546,6 +545,10 @@ QfsReplica *qfs_tables_open_reader(const char *dir, GError **error) {
 
 gboolean qfs_sqlite_replica_supports_schema(guint schema) {
   return qfs_schema_is_supported(schema, NULL);
+}
+
+gboolean qfs_sqlite_replica_rewrites_schema(guint schema) {
+  return schema >= QFS_SCHEMA_OLDEST && schema < QFS_SCHEMA_SAME_TABLES;
 }
 
 guint qfs_sqlite_replica_schema(void) {

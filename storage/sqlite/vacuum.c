@@ -43,11 +43,7 @@ QfsSpace qfs_connection_page_space(QfsConnection *connection) {
 
 static gboolean remove_pages(QfsConnection *connection, guint64 pages, GError **error) {
   g_autofree char *sql = g_strdup_printf("PRAGMA incremental_vacuum(%" G_GUINT64_FORMAT ")", pages);
-  if (qfs_connection_begin(connection, error) && qfs_connection_exec(connection, sql, error) &&
-      qfs_connection_commit(connection, FALSE, error))
-    return TRUE;
-  qfs_connection_rollback(connection);
-  return FALSE;
+  return qfs_connection_change(connection, sql, error);
 }
 
 gboolean qfs_connection_vacuum(QfsConnection *connection, guint64 disk_free, GError **error) {

@@ -1,6 +1,7 @@
 /* verify.c - looks for corrupt pages and lost writes in a database; see verify.h. */
 #include "storage/sqlite/verify.h"
 
+#include "storage/os/activity.h"
 #include "storage/os/plain_file.h"
 #include "storage/sqlite/chunk.h"
 #include "storage/sqlite/meta.h"
@@ -14,11 +15,8 @@
 #define INLINE_PAGES_MAX 2048
 /* The check looks for a cancellation after this many instructions of SQLite's virtual machine. */
 #define CANCEL_STEP 10000
-/* Reading a large index can make the node seem slow, which restarts the catch-up that asked for it.
- * The result therefore stays valid for this long. */
-#define SCANS_VERIFIED_US (60 * G_USEC_PER_SEC)
-/* An intact database with up to this many rows is checked each time, which takes milliseconds. */
-#define SMALL_ROWS 2000
+/* Checking this many pages takes less than one unit of QfsConnection.work. */
+#define PAGES_PER_WORK 16
 
 /* ---- The row sums ---- */
 
@@ -32,49 +30,42 @@ static guint64 chunk_entry_digest(sqlite3_stmt *entry) {
   return qfs_chunk_row_digest(&id);
 }
 
-static void subtract(QfsRowSum *sum, QfsRowSum amount) {
-  sum->rows -= amount.rows;
-  sum->digest -= amount.digest;
-}
-
-static gboolean subtract_index(QfsConnection *connection, QfsSql sql,
-                               guint64 (*digest)(sqlite3_stmt *), guint64 limit, QfsRowSum *sum,
-                               GError **error) {
-  g_autoptr(QfsCursor) cursor = qfs_connection_statement(connection, sql, error);
-  gboolean has_row = TRUE;
-  for (guint64 n = 0; has_row && n <= limit; n++) {
+static gboolean check_sum(QfsConnection *connection, QfsSql index,
+                          guint64 (*digest)(sqlite3_stmt *), QfsRowSum stored, GError **error) {
+  g_autoptr(QfsCursor) cursor = qfs_connection_statement(connection, index, error);
+  QfsRowSum sum = {0};
+  for (gboolean has_row = TRUE; has_row;) {
     if (cursor == NULL || !qfs_connection_step(connection, cursor, &has_row, error))
       return FALSE;
     if (has_row)
-      qfs_row_sum_add(sum, digest(cursor), -1);
+      qfs_row_sum_add(&sum, digest(cursor), +1);
   }
-  return TRUE;
+  return qfs_row_sum_equal(sum, stored) ||
+         qfs_connection_fail_with(connection, QFS_REPLICA_ERROR_CORRUPT, error,
+                                  "the integrity check failed: the rows do not match their sums");
 }
 
-/* Compares the indexes that scans use with the `stored` sums. A damaged index may be endless, so each
- * is read only until it has shown more than `limit` entries. */
-static gboolean measure_sums(QfsConnection *connection, const QfsCounters *stored, guint64 limit,
-                             QfsSumErrors *errors, GError **error) {
-  *errors = (QfsSumErrors){stored->record_sum, stored->chunk_sum};
-  return subtract_index(connection, QFS_SQL_RECORD_SEQ_INDEX, record_entry_digest, limit,
-                        &errors->records, error) &&
-         subtract_index(connection, QFS_SQL_CHUNK_SEQ_INDEX, chunk_entry_digest, limit,
-                        &errors->chunks, error);
+static gboolean check_database(QfsConnection *connection, GError **error) {
+  QfsCounters stored;
+  gboolean opened = FALSE;
+  const gboolean ok =
+      qfs_connection_begin_read(connection, &opened, error) &&
+      qfs_connection_check_integrity(connection, error) &&
+      qfs_meta_load_counters(connection, &stored, error) &&
+      check_sum(connection, QFS_SQL_RECORD_SEQ_INDEX, record_entry_digest, stored.record_sum,
+                error) &&
+      check_sum(connection, QFS_SQL_CHUNK_SEQ_INDEX, chunk_entry_digest, stored.chunk_sum, error);
+  qfs_connection_end_read(connection, opened);
+  return ok;
 }
 
-static gboolean has_errors(const QfsSumErrors *errors) {
-  const QfsRowSum none = {0};
-  return !qfs_row_sum_equal(errors->records, none) || !qfs_row_sum_equal(errors->chunks, none);
-}
-
-/* ---- The full check ---- */
+/* ---- The check of a scrub ---- */
 
 struct QfsVerify {
   QfsConnection *reader;
   sqlite3_file *file;         /* The reader's database file. */
   GThread *thread;            /* NULL if the check runs on the writer's thread. */
   GError *error;              /* The result, which is valid once is_done is set. */
-  QfsSumErrors sum_errors;    /* Likewise, unless `error` is set. */
   gint is_done, is_cancelled; /* Atomic. */
 };
 
@@ -84,15 +75,8 @@ static int is_cancelled(void *data) {
 
 static gpointer run(gpointer data) {
   QfsVerify *verify = data;
-  QfsConnection *reader = verify->reader;
-  QfsCounters stored;
-  gboolean opened = FALSE;
-  sqlite3_progress_handler(reader->db, CANCEL_STEP, is_cancelled, verify);
-  if (qfs_connection_begin_read(reader, &opened, &verify->error) &&
-      qfs_connection_check_integrity(reader, &verify->error) &&
-      qfs_meta_load_counters(reader, &stored, &verify->error))
-    measure_sums(reader, &stored, G_MAXUINT64, &verify->sum_errors, &verify->error);
-  qfs_connection_end_read(reader, opened);
+  sqlite3_progress_handler(verify->reader->db, CANCEL_STEP, is_cancelled, verify);
+  check_database(verify->reader, &verify->error);
   g_atomic_int_set(&verify->is_done, TRUE);
   return NULL;
 }
@@ -145,8 +129,7 @@ static gboolean start(QfsConnection *connection, GError **error) {
   return TRUE;
 }
 
-gboolean qfs_verify_step(QfsReplica *replica, gboolean *out_done, gboolean *out_has_lost_writes,
-                         GError **error) {
+gboolean qfs_verify_step(QfsReplica *replica, gboolean *out_done, GError **error) {
   QfsConnection *connection = qfs_connection(replica);
   if (connection->verify == NULL && !start(connection, error))
     return FALSE;
@@ -154,63 +137,51 @@ gboolean qfs_verify_step(QfsReplica *replica, gboolean *out_done, gboolean *out_
   if (!*out_done)
     return TRUE;
   GError *result = g_steal_pointer(&connection->verify->error);
-  const QfsSumErrors errors = connection->verify->sum_errors;
-  qfs_verify_forget(connection);
-  if (result != NULL) {
+  g_clear_pointer(&connection->verify, qfs_verify_free);
+  if (result != NULL)
     g_propagate_error(error, result);
+  return result == NULL;
+}
+
+/* ---- The check of a database without a map ---- */
+
+/* The pages are entered first, because one sequential pass brings them into the kernel's cache. */
+static gboolean build_map(QfsConnection *connection, GError **error) {
+  sqlite3_file *file = qfs_connection_file(connection);
+  guint8 page[QFS_PAGE_BYTES];
+  gint64 pages;
+  qfs_page_map_clear(connection->map);
+  if (!qfs_connection_number(connection, "PRAGMA page_count", &pages, error))
+    return FALSE;
+  qfs_activity_begin(QFS_TASK_CHECKING, (guint64)pages * sizeof page);
+  for (gint64 i = 0; i < pages; i++) {
+    if (file->pMethods->xRead(file, page, sizeof page, i * QFS_PAGE_BYTES) == SQLITE_OK)
+      qfs_page_map_set(connection->map, page);
+    qfs_activity_advance(sizeof page);
+  }
+  const guint64 work_max = connection->work_max;
+  connection->work_max += (guint64)pages / PAGES_PER_WORK;
+  const gboolean ok = check_database(connection, error) &&
+                      qfs_meta_load_counters(connection, &connection->counters, error);
+  connection->work_max = work_max;
+  qfs_activity_begin(QFS_TASK_NONE, 0);
+  return ok;
+}
+
+gboolean qfs_verify_start_map(QfsConnection *connection, GError **error) {
+  const guint32 file_id = qfs_database_file_id(qfs_connection_file(connection));
+  sqlite3_db_release_memory(connection->db); /* The cached pages were read without the map. */
+  const gboolean fits = qfs_page_map_load(connection->map, connection->path, file_id) &&
+                        qfs_meta_load_counters(connection, &connection->counters, NULL) &&
+                        qfs_page_map_is_in(connection->map, connection->counters.commits);
+  if (!fits && !build_map(connection, error)) {
+    sqlite3_db_config(connection->db, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);
     return FALSE;
   }
-  connection->counters.sum_errors = connection->committed_counters.sum_errors = errors;
-  *out_has_lost_writes = has_errors(&errors);
+  connection->committed_counters = connection->counters;
+  qfs_page_map_start(connection->map, connection->path, connection->counters.commits.last);
+  /* Only a checkpoint that has a commit to copy saves the new map. A failure costs another check. */
+  if (!fits)
+    qfs_connection_change(connection, "", NULL);
   return TRUE;
-}
-
-void qfs_verify_forget(QfsConnection *connection) {
-  g_clear_pointer(&connection->verify, qfs_verify_free);
-  connection->counters.sum_errors = (QfsSumErrors){0};
-  connection->scans_verified_until_us = 0;
-}
-
-gboolean qfs_verify_correct_sums(QfsReplica *replica, GError **error) {
-  QfsConnection *connection = qfs_connection(replica);
-  QfsCounters *counters = &connection->counters;
-  if (!qfs_connection_may_write(connection, error))
-    return FALSE;
-  subtract(&counters->record_sum, counters->sum_errors.records);
-  subtract(&counters->chunk_sum, counters->sum_errors.chunks);
-  qfs_verify_forget(connection);
-  return TRUE;
-}
-
-/* ---- The check on the writer's thread ---- */
-
-/* After a difference, the far slower integrity check shows whether a salvage can help. */
-static gboolean check_indexes(QfsConnection *connection, gboolean is_thorough, GError **error) {
-  const QfsCounters *stored = &connection->counters;
-  const guint64 rows = stored->record_sum.rows + stored->chunk_sum.rows;
-  QfsSumErrors errors;
-  connection->scans_verified_until_us = 0;
-  if (!measure_sums(connection, stored, rows, &errors, error))
-    return FALSE;
-  connection->has_lost_writes = has_errors(&errors);
-  connection->was_verified_thoroughly = is_thorough || connection->has_lost_writes;
-  if (connection->was_verified_thoroughly && !qfs_connection_check_integrity(connection, error))
-    return FALSE;
-  if (rows > SMALL_ROWS || connection->has_lost_writes)
-    connection->scans_verified_until_us = g_get_monotonic_time() + SCANS_VERIFIED_US;
-  return TRUE;
-}
-
-gboolean qfs_verify_scans(QfsReplica *replica, gboolean is_thorough, gboolean *out_has_lost_writes,
-                          GError **error) {
-  QfsConnection *connection = qfs_connection(replica);
-  const guint64 work_max = connection->work_max;
-  connection->work_max = G_MAXUINT64;
-  const gboolean is_known = g_get_monotonic_time() < connection->scans_verified_until_us &&
-                            (connection->was_verified_thoroughly || !is_thorough);
-  const gboolean ok = is_known || check_indexes(connection, is_thorough, error);
-  connection->work_max = work_max;
-  if (ok)
-    *out_has_lost_writes = connection->has_lost_writes;
-  return ok;
 }

@@ -118,15 +118,13 @@ static QfsStatus run(QfsEngine *engine, QfsRequest *request) {
 }
 
 gint patience_s = 60;
-static gboolean changes_may_fail;
 
-/* Runs a request that changes something. Returns FALSE if it was refused and that is allowed. */
-static gboolean change(QfsEngine *engine, QfsRequest *request) {
+/* Runs a request that changes something. It must succeed. */
+static void change(QfsEngine *engine, QfsRequest *request) {
   const QfsStatus status = run(engine, request);
-  if (status != QFS_OK && (!changes_may_fail || status == QFS_UNKNOWN))
+  if (status != QFS_OK)
     fail("a change fails with %s: request type %d, key %.12s", qfs_status_name(status),
          request->type, request->key != NULL ? request->key : "none");
-  return status == QFS_OK;
 }
 
 void request_simply(QfsEngine *engine, QfsRequestType type, guint flags) {
@@ -160,7 +158,7 @@ static char *key_of(QfsEngine *engine, const char *path) {
     return g_strdup(path);
   g_autofree char *dir = g_strndup(path, (gsize)(slash - path));
   g_autoptr(QfsRequest) get = qfs_request_new(QFS_REQUEST_GET, dir, NULL, NULL);
-  if (run(engine, get) != QFS_OK && !changes_may_fail)
+  if (run(engine, get) != QFS_OK)
     fail("a lookup fails with %s: %s", qfs_status_name(get->status), dir);
   return qfs_key_in(get->status == QFS_OK ? get->record->number : G_MAXUINT32, slash + 1);
 }
@@ -185,8 +183,8 @@ static void create(QfsEngine *engine, const char *path, QfsKind kind) {
   request->create.kind = kind;
   request->create.file.attr.mode = kind == QFS_KIND_DIRECTORY ? S_IFDIR | 0755 : S_IFLNK | 0777;
   request->create.target = kind == QFS_KIND_SYMLINK ? g_bytes_new_static("target", 6) : NULL;
-  if (change(engine, request))
-    add_file(path, kind, request->create.file.attr.mode, request->create.target);
+  change(engine, request);
+  add_file(path, kind, request->create.file.attr.mode, request->create.target);
 }
 
 static void put_bytes(QfsEngine *engine, const char *path, GBytes *data, guint flags) {
@@ -194,8 +192,7 @@ static void put_bytes(QfsEngine *engine, const char *path, GBytes *data, guint f
   request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE | flags;
   request->write.file.attr.mode = S_IFREG | 0644;
   request->write.data = g_bytes_ref(data);
-  if (!change(engine, request))
-    return;
+  change(engine, request);
   if (file_at(path) == NULL)
     add_file(path, QFS_KIND_VALUE, S_IFREG | 0644, NULL);
   File *file = new_version(path);
@@ -215,8 +212,8 @@ static void write_at(QfsEngine *engine, const char *path, guint64 offset, gsize 
   request->flags = flags;
   request->write.offset = offset;
   request->write.data = g_bytes_ref(data);
-  if (change(engine, request))
-    add_extent(new_version(path), offset, data);
+  change(engine, request);
+  add_extent(new_version(path), offset, data);
 }
 
 static void append(QfsEngine *engine, const char *path, gsize len) {
@@ -227,8 +224,8 @@ static void set_mode(QfsEngine *engine, const char *path, guint32 mode) {
   g_autoptr(QfsRequest) request = request_for(engine, QFS_REQUEST_SETATTR, path);
   request->setattr.mask = QFS_ATTR_MODE;
   request->setattr.attr.mode = mode;
-  if (change(engine, request))
-    new_version(path)->mode = S_IFREG | mode;
+  change(engine, request);
+  new_version(path)->mode = S_IFREG | mode;
 }
 
 static void set_attribute(QfsEngine *engine, const char *path, gsize len) {
@@ -238,23 +235,22 @@ static void set_attribute(QfsEngine *engine, const char *path, gsize len) {
   qfs_xattrs_change(NULL, "user.note", g_bytes_get_data(value, NULL), len, QFS_XATTR_SET, &xattrs);
   request->setattr.mask = QFS_ATTR_XATTRS;
   request->setattr.xattrs = g_bytes_ref(xattrs);
-  if (change(engine, request))
-    new_version(path)->xattrs = xattrs;
+  change(engine, request);
+  new_version(path)->xattrs = xattrs;
 }
 
 static void delete(QfsEngine *engine, const char *path) {
   g_autoptr(QfsRequest) request = request_for(engine, QFS_REQUEST_REMOVE, path);
   request->flags = QFS_REMOVE_MUST_EXIST;
-  if (change(engine, request))
-    set_file(path, NULL);
+  change(engine, request);
+  set_file(path, NULL);
 }
 
 /* Renames or links a file. */
 static void add_name(QfsEngine *engine, QfsRequestType type, const char *from, const char *to) {
   g_autoptr(QfsRequest) request = request_for(engine, type, from);
   *(type == QFS_REQUEST_LINK ? &request->link.key2 : &request->rename.key2) = key_of(engine, to);
-  if (!change(engine, request))
-    return;
+  change(engine, request);
   set_file(to, file_at(from));
   if (type == QFS_REQUEST_RENAME)
     set_file(from, NULL);
@@ -388,7 +384,7 @@ static void change_randomly(QfsEngine *engine, GRand *rand, const char *path, gu
   }
 }
 
-void content_write_randomly(QfsEngine *engine, GRand *rand, GBytes *damaged, gboolean may_fail) {
+void content_write_randomly(QfsEngine *engine, GRand *rand, GBytes *damaged) {
   g_autoptr(GPtrArray) all = g_ptr_array_new(), named = g_ptr_array_new();
   gsize len;
   const void *bytes = g_bytes_get_data(damaged, &len);
@@ -401,14 +397,12 @@ void content_write_randomly(QfsEngine *engine, GRand *rand, GBytes *damaged, gbo
     if (len > 0 && memmem(bytes, len, name, MIN(strlen(name), UNIQUE_BYTES)) != NULL)
       g_ptr_array_add(named, g_tree_node_key(node));
   }
-  changes_may_fail = may_fail;
   for (guint i = 0; i < RANDOM_CHANGES; i++) {
     const GPtrArray *paths = named->len > 0 && i % 3 != 2 ? named : all;
     const char *path = paths->pdata[g_rand_int_range(rand, 0, (gint32)paths->len)];
     if (file_at(path) != NULL)
       change_randomly(engine, rand, path, i);
   }
-  changes_may_fail = FALSE;
 }
 
 /* ---- comparing the store with the model ---- */

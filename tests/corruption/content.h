@@ -32,9 +32,8 @@ void content_write_step(QfsEngine *engine, guint step);
 void content_write_recent(QfsEngine *engine);
 /* Writes the last of those changes again, with the same result. */
 void content_repeat_last_write(QfsEngine *engine);
-/* Changes some random files, preferring those whose names occur in `damaged`. If `may_fail`, a
- * refused change is left out of the model. */
-void content_write_randomly(QfsEngine *engine, GRand *rand, GBytes *damaged, gboolean may_fail);
+/* Changes some random files, preferring those whose names occur in `damaged`. */
+void content_write_randomly(QfsEngine *engine, GRand *rand, GBytes *damaged);
 
 /* Reads and lists all files, and with `with_snapshots` all snapshots too. Returns NULL if they agree
  * with the model, and otherwise a newly allocated description of the first difference. */

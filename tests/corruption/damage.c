@@ -192,9 +192,7 @@ static guint choose_fault(Plan *plan, guint node, const Damage *first, Fault *ou
   for (guint tries = 0; tries < TRIES_MAX; tries++) {
     if (tries % SIMILAR_TRIES == 0) {
       const gboolean is_similar = first != NULL && tries == 0;
-      /* Lost writes on several nodes can outvote the newest copy, so they are not combined. */
-      *out_fault =
-          is_similar ? first->fault : below(plan, on_all_nodes ? FAULT_LOST_WRITE : FAULTS);
+      *out_fault = is_similar ? first->fault : below(plan, FAULTS);
       /* The leaves of tables and indexes are the most numerous and most varied pages. */
       const guint draw = below(plan, PART_KINDS + 5);
       kind = is_similar              ? first->part.kind

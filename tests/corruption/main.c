@@ -6,8 +6,7 @@
  * 1. It damages one node or all nodes (damage.h), while the store is open, after it was closed, or
  *    after its process was killed.
  * 2. It reads everything and changes some files, in either order, or it does neither. No request may
- *    fail or give a wrong answer. Only a lost write, which leaves a valid page, may show in a read
- *    until it is scrubbed; such cases are counted.
+ *    fail or give a wrong answer.
  * 3. It scrubs the store. A second scrub must find nothing, and everything must read correctly.
  * 4. It closes the store and compares the replicas (replicas.h).
  *
@@ -60,7 +59,6 @@ typedef struct {
   gboolean is_damaged; /* The next two fields are set. */
   Fault fault;
   PartKind kind;
-  gboolean was_stale; /* A lost write showed in a read before the scrub. */
   char failure[400];
 } Case;
 
@@ -154,14 +152,10 @@ static void build_stores(guint layout) {
 
 /* ---- one case ---- */
 
-static void expect_content(QfsEngine *engine, gboolean with_snapshots, gboolean may_be_stale,
-                           const char *when) {
+static void expect_content(QfsEngine *engine, gboolean with_snapshots, const char *when) {
   g_autofree char *difference = content_compare(engine, with_snapshots);
-  if (difference != NULL && !may_be_stale)
-    fail("%s, %s", when, difference);
   if (difference != NULL)
-    g_printerr("%s, %s\n", when, difference);
-  this_case->was_stale |= difference != NULL;
+    fail("%s, %s", when, difference);
 }
 
 static gboolean is_scrubbed(const QfsEngineStatus *status) {
@@ -214,8 +208,6 @@ static void run_case(Case *c, const char *store, GRand *rand) {
     write_recent(engine);
 
   const Damage damage = damage_store(&target, rand);
-  const gboolean is_lost_write =
-      damage.fault == FAULT_LOST_WRITE && damage.part.kind < PART_FREE_LEAF;
   c->fault = damage.fault;
   c->kind = damage.part.kind;
   c->is_damaged = TRUE;
@@ -223,18 +215,19 @@ static void run_case(Case *c, const char *store, GRand *rand) {
   if (engine == NULL)
     engine = open_store(store, c->layout);
   if (c->order == READ_FIRST)
-    expect_content(engine, TRUE, is_lost_write, "before the scrub");
+    expect_content(engine, TRUE, "before the scrub");
   if (c->order != SCRUB_FIRST) {
-    content_write_randomly(engine, rand, damage.replaced, is_lost_write);
-    expect_content(engine, c->order == WRITE_FIRST, is_lost_write, "after further writes");
+    content_write_randomly(engine, rand, damage.replaced);
+    expect_content(engine, c->order == WRITE_FIRST, "after further writes");
   }
   const guint64 found = scrub(engine);
   /* In other cases a cache or a log may still have the page, or it may be freed without a read. */
-  if (found == 0 && c->state == WHILE_CLOSED && c->kind < PART_OVERFLOW && !is_lost_write)
+  if (found == 0 && c->state == WHILE_CLOSED && c->kind < PART_OVERFLOW &&
+      damage.fault != FAULT_LOST_WRITE)
     fail("the damage is not counted");
   if (scrub(engine) != found)
     fail("the second scrub finds more damage");
-  expect_content(engine, TRUE, FALSE, "after the scrub");
+  expect_content(engine, TRUE, "after the scrub");
   qfs_engine_close(engine, REQUEST_TIMEOUT_MS);
   expect_page_replaced(store, &damage);
   check_replicas(store, layout.nodes, layout.replicas);
@@ -332,7 +325,6 @@ static gboolean build_all_stores(Case *slots) {
 typedef struct {
   guint by_kind[PART_KINDS][FAULTS], by_state[PART_KINDS][STORE_STATES];
   guint run[2][LAYOUTS], failed[2][LAYOUTS]; /* The first index is Case.on_all_nodes. */
-  guint stale;
 } Totals;
 
 static void count_case(Totals *totals, const Case *c) {
@@ -340,7 +332,6 @@ static void count_case(Totals *totals, const Case *c) {
   totals->by_state[c->kind][c->state] += c->is_damaged;
   totals->run[c->on_all_nodes][c->layout]++;
   totals->failed[c->on_all_nodes][c->layout] += c->failure[0] != '\0';
-  totals->stale += c->was_stale;
 }
 
 static void print_table(const Totals *totals) {
@@ -354,8 +345,7 @@ static void print_table(const Totals *totals) {
   }
   struct rusage usage;
   getrusage(RUSAGE_CHILDREN, &usage);
-  printf("\n# In %u cases a lost write showed in a read before the scrub.\n", totals->stale);
-  printf("# The cases took %ld s of processor time.\n",
+  printf("\n# The cases took %ld s of processor time.\n",
          (long)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec));
 }
 

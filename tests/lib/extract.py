@@ -23,7 +23,7 @@ import urllib.parse
 import zstandard
 from xxhash import xxh3_64_intdigest as xxh3
 
-APPLICATION_ID, SCHEMAS = 0x51465372, (15, 16, 17, 18)
+APPLICATION_ID, SCHEMAS = 0x51465372, (15, 16, 17, 18, 19)
 CHUNK, PAGE, MASK, BIT63 = 65536, 4096, (1 << 64) - 1, 1 << 63
 TOMBSTONE, FILE, DIRECTORY, SYMLINK, SPECIAL, HARD_LINK = range(6)
 # These are the exceptions that malformed bytes or columns can cause.

@@ -417,7 +417,7 @@ sql() {
 # corrupt page.
 reseal() { "${QUORUMFS%/*}/tests/lib/reseal" "$store/node-$1/replica.db"; }
 
-# edit_replica NODE SQL: changes the rows of a node without corrupting a page, as a lost write or a fault in memory would. If the
+# edit_replica NODE SQL: changes the rows of a node without corrupting a page, as a fault in memory would. If the
 # node is running, the change stays in the WAL, and the node seals the pages at its next checkpoint.
 edit_replica() {
   sqlite3 -cmd '.timeout 60000' -cmd '.output /dev/null' -cmd 'pragma wal_autocheckpoint = 0' -cmd '.output' \

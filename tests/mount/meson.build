@@ -50,6 +50,7 @@ subjects = {
     'lost_data': {'tier': 'full'},
     'lost_directories': {'tier': 'full'},
     'lost_files': {'tier': 'full'},
+    'lost_pages': {'tier': 'full'},
     'lost_write': {'tier': 'full'},
     'only_source': {'tier': 'full'},
     'recent_write': {'tier': 'full'},
@@ -256,7 +257,7 @@ not_over_etcd = {
   'it damages, fills or stops the disks of nodes': [
     'planted_links', 'hung_disk', 'powerloss', 'redo', 'full_shared_disk', 'full_disks', 'full_start',
     'full_expiry', 'full_history', 'full_value', 'corrupt_index', 'damage', 'failing_disk', 'node_isolation', 'lost_files',
-    'lost_write', 'node_files', 'only_source', 'recent_write', 'salvage_space', 'scrub_disk', 'shrink_full', 'trim'],
+    'lost_pages', 'lost_write', 'node_files', 'only_source', 'recent_write', 'salvage_space', 'scrub_disk', 'shrink_full', 'trim'],
   'it counts the rows that replicas keep': [
     'compression', 'gc', 'reclaim', 'patches', 'work_per_operation', 'shrink'],
   'the etcd engine has no snapshots; etcd_trash tests its trash and the error message': [

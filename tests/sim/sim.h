@@ -85,6 +85,8 @@ typedef struct {
   guint64 process;                /* The incarnation with which the process was started. */
   guint64 quarantine_incarnation; /* Incarnation in which a WIPE request quarantined the replica. */
   guint64 salvage_incarnation;    /* Incarnation of the last HELLO that asked for a salvage. */
+  QfsNodeSet evicted;             /* As that HELLO or the start has given them. */
+  QfsSalvageReport salvage;       /* The result of the last salvage since the start. */
   QfsNode *node;                  /* The node, or NULL if it is not open. */
   QfsReplica *reader;             /* Replica for direct reads, opened on first use. */
   GPtrArray *inbox; /* Messages (QfsMessage) that have arrived but are not yet handled. */
@@ -227,7 +229,7 @@ guint sim_write_quorum(const Sim *sim);
 /* Returns TRUE if the daemon is running and accepts client requests. */
 gboolean sim_daemon_is_up(const Sim *sim);
 /* These functions implement the node_start, node_stop and node_remove callbacks of QfsEnv. */
-void sim_node_start(Sim *sim, guint number, guint64 incarnation);
+void sim_node_start(Sim *sim, guint number, guint64 incarnation, QfsNodeSet evicted);
 void sim_node_stop(Sim *sim, guint number);
 void sim_node_remove(Sim *sim, guint number, guint64 incarnation);
 /* Quarantines the node's replica in response to a WIPE request, as

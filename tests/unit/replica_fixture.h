@@ -7,7 +7,8 @@
 #pragma once
 
 #include "storage/replica.h"
-#include "storage/sqlite/page_checksum.h"
+#include "storage/sqlite/connection.h"
+#include "tests/lib/reseal.h"
 #include "tests/unit/remove_tree.h"
 
 #include <glib/gstdio.h>
@@ -49,10 +50,10 @@ static inline Fixture fixture_after_death(const Fixture *fixture) {
   Fixture left = {.dir = g_dir_make_tmp("qfs-left-XXXXXX", NULL)};
   /* A child process copies the files, because closing a descriptor in this process would release
    * SQLite's locks. */
-  g_autofree char *command =
-      g_strdup_printf("for name in db db-wal db-synced db-redo db-mirror db-data; do"
-                      " [ ! -f '%s'/replica.$name ] || cp '%s'/replica.$name '%s' || exit 1; done",
-                      fixture->dir, fixture->dir, left.dir);
+  g_autofree char *command = g_strdup_printf(
+      "for name in db db-wal db-synced db-redo db-mirror db-meta db-pages db-data; do"
+      " [ ! -f '%s'/replica.$name ] || cp '%s'/replica.$name '%s' || exit 1; done",
+      fixture->dir, fixture->dir, left.dir);
   g_assert_cmpint(system(command), ==, 0);
   return left;
 }
@@ -90,7 +91,11 @@ static inline void raw_sql(Fixture *fixture, const char *sql) {
                   ==, SQLITE_OK);
   sqlite3_exec(db, sql, NULL, NULL, NULL);
   g_assert_cmpstr(sqlite3_errmsg(db), ==, "not an error");
+  const gboolean has_checksums =
+      qfs_page_checksums_are_used(qfs_connection_file(&(QfsConnection){.db = db}));
   g_assert_cmpint(sqlite3_close(db), ==, SQLITE_OK);
+  if (fixture->replica == NULL && has_checksums)
+    g_assert_true(reseal(path));
 }
 
 /* Flushes the write buffer, runs a query and returns the first column of its first row, or NULL

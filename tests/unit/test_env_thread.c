@@ -69,7 +69,7 @@ void qfs_coordinator_free(QfsCoordinator *c) {
 static void start_node(QfsCoordinator *c, guint node) {
   c->incarnation[node] = ++c->next_incarnation;
   c->up[node] = TRUE;
-  c->env->node_start(c->env, node, c->incarnation[node]);
+  c->env->node_start(c->env, node, c->incarnation[node], 0);
 }
 
 void qfs_coordinator_start(QfsCoordinator *c) {
@@ -170,7 +170,7 @@ void qfs_coordinator_tick(QfsCoordinator *c) {
 
 /* Completes all requests that were sent to this incarnation of the node. */
 void qfs_coordinator_node_gone(QfsCoordinator *c, guint node, guint64 incarnation,
-                               const char *reason) {
+                               const char *reason, QfsNodeSet awaited) {
   if (reason != NULL) {
     c->starts_failed++;
     g_free(c->reason);

@@ -4,6 +4,7 @@
 #include "replica_fixture.h"
 #include "storage/log/write_buffer_private.h"
 #include "storage/sqlite/quarantine.h"
+#include "tests/lib/reseal.h"
 
 #include <sys/stat.h>
 #include <unistd.h>
@@ -124,9 +125,8 @@ static void crafted_tree_does_not_hang(Fixture *fixture, gconstpointer data) {
     }
   }
   put_big_endian(file + 28, 4, old + LEVELS);
-  for (guint i = 0; i < old + LEVELS; i++)
-    qfs_page_seal(file + (gsize)i * PAGE, qfs_page_file_id((const guint8 *)bytes), i + 1);
   g_assert_true(g_file_set_contents(path, (const char *)file, (gssize)(len + LEVELS * PAGE), NULL));
+  g_assert_true(reseal(path));
   fixture_open(fixture);
   /* Reaching the real limit takes more than ten minutes under an emulator. */
   QfsConnection *connection = qfs_connection(qfs_buffer_of(fixture->replica)->tables);
@@ -144,7 +144,7 @@ static void crafted_tree_does_not_hang(Fixture *fixture, gconstpointer data) {
 
 static const char *const files[] = {"replica.db",         "replica.db-wal",  "replica.db-shm",
                                     "replica.db-journal", "replica.db-redo", "replica.db-data",
-                                    "replica.lock"};
+                                    "replica.db-pages",   "replica.lock"};
 
 typedef enum { DIRECTORY, PIPE, LINK, DANGLING, KINDS } Kind;
 

@@ -22,6 +22,7 @@ LAYERS = [
 ]
 # Folders and files that belong to the layer of another folder.
 LAYER_OF = {
+    "storage/log/changes.c": "storage/sqlite", "storage/log/memtable.c": "storage/sqlite", "storage/log/redo.c": "storage/sqlite",
     "cluster/embedded/cache": "cluster/embedded/replication",
     "fs/fuse": "fs/inode", "fs/open_files": "fs/inode", "fs/multihost": "fs/inode",
     "fs/control/metrics/hot_keys.c": "fs/inode", "fs/control/metrics/operations.c": "fs/inode", "fs/control/metrics/sampler.c": "fs/inode",

@@ -212,6 +212,12 @@ static void assert_scrubbed(Fixture *f, guint bad, guint repaired) {
   assert_scrub_result(f, bad, repaired, 0);
 }
 
+/* A verifying scrub notices missing rows by the row sums. Those count as one more piece of damage, and the
+ * salvage turns the missing rows into corrupt ones. */
+static void assert_salvaged(Fixture *f, guint rows) {
+  assert_scrubbed(f, rows + 1, rows + 1);
+}
+
 /* Flushes the nodes' write buffers into their tables, by making a new write and waiting for the
  * sync round. */
 static void move_into_tables(Fixture *f) {
@@ -230,7 +236,13 @@ static void test_scrub_repairs_every_row(Fixture *f, gconstpointer data) {
   g_assert_cmpint(corrupt, >, 5);
   g_assert_cmpint(gone, >, 2);
   scrub(f, QFS_SCRUB_VERIFY);
-  assert_scrubbed(f, (guint)corrupt, (guint)(corrupt + gone));
+  wait_until(f, scrub_is_done);
+  QfsEngineStatus *status = qfs_engine_status(f->engine);
+  /* The repair of a key on one node also restores it on the other, before it is found there. */
+  g_assert_cmpuint(status->scrub_last_bad, >, (guint)corrupt);
+  g_assert_cmpuint(status->scrub_last_repaired, ==, (guint)(corrupt + gone) + 1);
+  g_assert_cmpuint(status->scrub_last_lost, ==, 0);
+  qfs_engine_status_free(status);
   move_into_tables(f);
   g_autofree char *after1 = query(f, 1, DUMP), *after2 = query(f, 2, DUMP),
                   *after3 = query(f, 3, DUMP);
@@ -251,7 +263,7 @@ static void test_scrub_without_verify_only_compares_replicas(Fixture *f, gconstp
   scrub(f, 0);
   assert_scrubbed(f, 0, (guint)gone);
   scrub(f, QFS_SCRUB_VERIFY);
-  assert_scrubbed(f, (guint)corrupt, (guint)corrupt);
+  assert_salvaged(f, (guint)corrupt);
   g_autofree char *after = query(f, 2, DUMP);
   g_assert_cmpstr(after, ==, before);
 }
@@ -420,7 +432,10 @@ static void test_missing_chunks(Fixture *f, gconstpointer flags) {
   const int gone = run_sql(f, 2, "DELETE FROM chunk WHERE rowid % 3 < 2");
   g_assert_cmpint(gone, >, 20);
   scrub(f, GPOINTER_TO_UINT(flags));
-  assert_scrubbed(f, 0, (guint)gone);
+  if (flags != 0)
+    assert_salvaged(f, (guint)gone);
+  else
+    assert_scrubbed(f, 0, (guint)gone);
   g_autofree char *after = query(f, 2, CHUNK_DUMP), *other_after = query(f, 3, CHUNK_DUMP);
   g_assert_cmpstr(after, ==, before);
   g_assert_cmpstr(other_after, ==, other);
@@ -453,10 +468,17 @@ static void test_unreferenced_chunks_are_not_restored(Fixture *f, gconstpointer 
   for (guint node = 1; node <= 5; node++)
     records += run_sql(f, node, sql);
   g_assert_cmpint(records, ==, 3);
-  scrub(f, QFS_SCRUB_VERIFY);
-  assert_scrub_result(f, 0, 0, 1); /* All replicas have lost the record. */
+  scrub(f, 0);
+  assert_scrubbed(f, 0, 0);
   g_autofree char *after = query(f, 2, CHUNK_DUMP);
   g_assert_cmpstr(after, ==, before);
+
+  /* All replicas have lost the record, which only the row sums show. */
+  scrub(f, QFS_SCRUB_VERIFY);
+  wait_until(f, scrub_is_done);
+  QfsEngineStatus *status = qfs_engine_status(f->engine);
+  g_assert_cmpuint(status->scrub_last_lost, ==, 1);
+  qfs_engine_status_free(status);
 }
 
 static gboolean a_scrub_ran(Fixture *f, const QfsEngineStatus *status) {

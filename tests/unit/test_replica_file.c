@@ -106,11 +106,11 @@ static void foreign_files_are_refused(Fixture *fixture, gconstpointer data) {
   fixture_close(fixture);
   raw_sql(fixture, "PRAGMA user_version = 11");
   assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FORMAT,
-                 "has schema version 11, but this program supports only versions 15 to 18");
-  raw_sql(fixture, "PRAGMA user_version = 19");
-  assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FORMAT, "has schema version 19");
+                 "has schema version 11, but this program supports only versions 15 to 19");
+  raw_sql(fixture, "PRAGMA user_version = 20");
+  assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FORMAT, "has schema version 20");
   g_autofree char *version = raw_text(fixture, "PRAGMA user_version");
-  g_assert_cmpstr(version, ==, "19");
+  g_assert_cmpstr(version, ==, "20");
 
   raw_sql(fixture, "PRAGMA user_version = 1; PRAGMA application_id = 77");
   assert_refused(fixture, TRUE, QFS_REPLICA_ERROR_FOREIGN, "another program");

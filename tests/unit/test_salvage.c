@@ -6,6 +6,7 @@
 #include "fault_vfs.h"
 #include "replica_fixture.h"
 
+#include "storage/log/write_buffer.h"
 #include "storage/sqlite/quarantine.h"
 #include "storage/sqlite/salvage.h"
 #include "storage/sqlite/schema.h"
@@ -35,7 +36,7 @@ static struct {
   Image image;
   Image earlier; /* The same file before its last writes. */
   Image foreign; /* The database of another replica. */
-  GBytes *chunk_file;
+  GBytes *chunk_file, *map, *earlier_map;
   /* For each page number, the name of its B-tree, or "" for the pointer map and free pages. */
   GPtrArray *trees;
 } sample;
@@ -54,6 +55,7 @@ static GBytes *read_file(const Fixture *f, const char *name) {
 
 static void write_file(const Fixture *f, const char *name, gconstpointer bytes, gsize len) {
   g_autofree char *path = path_of(f, name);
+  g_assert_true(truncate(path, 0) == 0 || errno == ENOENT);
   g_assert_true(
       g_file_set_contents_full(path, bytes, (gssize)len, G_FILE_SET_CONTENTS_NONE, 0600, NULL));
 }
@@ -88,6 +90,7 @@ static void install(Fixture *f, const guint8 *bytes) {
   g_assert_cmpint(g_mkdir(f->dir, 0700), ==, 0);
   write_file(f, "replica.db", bytes, (gsize)sample.image.pages * PAGE);
   write_bytes(f, "replica.db-data", sample.chunk_file);
+  write_bytes(f, "replica.db-pages", sample.map);
 }
 
 /* The keys are long, so that few rows fill several pages of each index. */
@@ -173,11 +176,13 @@ static void make_sample(void) {
     g_ptr_array_add(sample.chunks, new_sample_chunk(i));
   g_ptr_array_add(sample.intent, value_of("from", 300, 300, "one"));
   g_ptr_array_add(sample.intent, value_of("to", 300, 300, "two"));
-  sample.meta = (QfsNodeMeta){.node = 3, .promised_epoch = 9, .mark = 300, .has_view = TRUE};
+  sample.meta = (QfsNodeMeta){
+      .node = 3, .promised_epoch = 9, .mark = 300, .durable_mark = 300, .has_view = TRUE};
   sample.meta.view = (QfsView){.nodes = 3,
                                .replicas = 3,
                                .epoch = 9,
                                .in_sync = 7,
+                               .base = 7,
                                .generation = {4, 5, 6},
                                .n_non_durable_sets = 1,
                                .non_durable = {{7, 3}}};
@@ -186,6 +191,7 @@ static void make_sample(void) {
   store_first_writes(&f);
   fixture_close(&f);
   sample.earlier = read_image(&f);
+  sample.earlier_map = read_file(&f, "replica.db-pages");
   fixture_open(&f);
   store_last_writes(&f);
   flush_to_tables(f.replica);
@@ -193,6 +199,7 @@ static void make_sample(void) {
   fixture_close(&f);
   sample.image = read_image(&f);
   sample.chunk_file = read_file(&f, "replica.db-data");
+  sample.map = read_file(&f, "replica.db-pages");
   find_trees(&f);
   fixture_tear_down(&f, NULL);
 
@@ -206,8 +213,7 @@ static void make_sample(void) {
 /* ---- assertions ---- */
 
 static gboolean verify(QfsReplica *replica, GError **error) {
-  for (gboolean done = FALSE, lost; replica->ops->verify(replica, &done, &lost, error);
-       g_usleep(1000))
+  for (gboolean done = FALSE; replica->ops->verify(replica, &done, error); g_usleep(1000))
     if (done)
       return TRUE;
   return FALSE;
@@ -287,10 +293,10 @@ static guint open_sample(Fixture *f) {
 }
 
 /* Salvages the replica. After a failure, asserts that the replica is unchanged. */
-static gboolean try_salvage(Fixture *f, const QfsSalvagePeers *peers, guint *out_pages,
+static gboolean try_salvage(Fixture *f, const QfsSalvagePeers *peers, QfsSalvageReport *out_report,
                             GError **error) {
   g_autoptr(GBytes) before = read_file(f, "replica.db");
-  if (qfs_replica_salvage(f->dir, 3, peers, out_pages, error))
+  if (qfs_replica_salvage(f->dir, 3, peers, out_report, error))
     return TRUE;
   g_autoptr(GBytes) after = read_file(f, "replica.db");
   g_assert_true(g_bytes_equal(before, after));
@@ -301,10 +307,10 @@ static gboolean try_salvage(Fixture *f, const QfsSalvagePeers *peers, guint *out
 /* Salvages the replica and returns the number of corrupt pages that were met. */
 static guint salvage(Fixture *f, const QfsSalvagePeers *peers) {
   g_autoptr(GError) error = NULL;
-  guint pages = 0;
-  try_salvage(f, peers, &pages, &error);
+  QfsSalvageReport report = {0};
+  try_salvage(f, peers, &report, &error);
   g_assert_no_error(error);
-  return pages;
+  return report.pages;
 }
 
 static void assert_salvage_fails(Fixture *f, int code, const char *words) {
@@ -313,6 +319,22 @@ static void assert_salvage_fails(Fixture *f, int code, const char *words) {
   g_assert_error(error, QFS_REPLICA_ERROR, code);
   if (strstr(error->message, words) == NULL)
     g_error("\"%s\" lacks \"%s\"", error->message, words);
+}
+
+/* The record "other" belongs only on other nodes. */
+static gboolean is_replica(const QfsNodeMeta *meta, guint64 hash, guint64 seq) {
+  return hash != qfs_key_hash("other");
+}
+
+/* Starts node 2, with the rows of the sample. */
+static void start_peer(Fixture *peer) {
+  QfsNodeMeta meta = sample.meta;
+  meta.node = 2;
+  meta.generation = meta.view.generation[1];
+  fixture_set_up(peer, NULL);
+  install(peer, sample.image.bytes);
+  fixture_open(peer);
+  store_meta(peer->replica, &meta);
 }
 
 /* ---- damage to single pages ---- */
@@ -351,17 +373,20 @@ static guint rows_on(guint number) {
 static void each_page_is_salvaged(Fixture *f, gconstpointer data) {
   const Damage damage = GPOINTER_TO_UINT(data);
   const guint n = damage == SWAP ? 2 : 1;
+  Fixture peer; /* Two pages can have both copies of a sequence number. */
+  start_peer(&peer);
+  const QfsSalvagePeers peers = {(char *[]){(char *)"/nonexistent", peer.dir, NULL}, is_replica, 1};
   for (guint first = 1, last = n; last <= sample.image.pages; first++, last++) {
     g_autofree guint8 *bytes = copy_sample();
     g_autoptr(GError) error = NULL;
-    guint pages = 0;
+    QfsSalvageReport report = {0};
     g_test_message("page %u of %s", first, (const char *)sample.trees->pdata[first]);
     damage_page(bytes, first, damage);
     install(f, bytes);
     const gboolean is_free = first > 2 && is_in(first, "");
     if (!is_free)
       assert_damage_is_found(f);
-    if (!try_salvage(f, NULL, &pages, &error)) {
+    if (!try_salvage(f, n > 1 ? &peers : NULL, &report, &error)) {
       /* An intent has no placeholder. */
       g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
       g_assert_true(is_in(first, "intent") || is_in(last, "intent"));
@@ -370,9 +395,10 @@ static void each_page_is_salvaged(Fixture *f, gconstpointer data) {
     const guint placeholders = open_sample(f);
     const guint rows = rows_on(first) + (n > 1 ? rows_on(last) : 0);
     g_assert_cmpuint(placeholders, <=, damage == FLIP_CONTENT ? MIN(rows, 1) : rows);
-    g_assert_cmpuint(pages, >=, rows > 0);
-    g_assert_cmpuint(pages, <=, n);
+    g_assert_cmpuint(report.pages, >=, rows > 0);
+    g_assert_cmpuint(report.pages, <=, n);
   }
+  fixture_tear_down(&peer, NULL);
 }
 
 /* Some versions of SQLite read parts of pages. This test does so with any version. */
@@ -416,12 +442,14 @@ static void lost_write_never_yields_old_rows(Fixture *f, gconstpointer data) {
     g_test_message("page %u of %s", number, (const char *)sample.trees->pdata[number]);
     memcpy(page_of(bytes, number), page_of(sample.earlier.bytes, number), PAGE);
     install(f, bytes);
+    if (!is_in(number, ""))
+      assert_damage_is_found(f);
     if (try_salvage(f, NULL, NULL, &error)) {
       open_sample(f);
       recovered++;
     } else {
       g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
-      g_assert_false(is_in(number, "record") || is_in(number, "record_seq"));
+      g_assert_true(is_in(number, "intent"));
       refused++;
     }
   }
@@ -445,77 +473,88 @@ static void install_without(Fixture *f, const char *trees) {
   install(f, bytes);
 }
 
-static void outdated_table_and_index_are_refused(Fixture *f, gconstpointer data) {
+/* Installs the sample with the earlier version of all pages of its records. */
+static void install_outdated_records(Fixture *f, gboolean has_map) {
   g_autofree guint8 *bytes = copy_sample();
   for (guint number = 1; number <= sample.earlier.pages; number++)
-    if (is_in(number, "record") || is_in(number, "record_seq"))
+    if (strstr(sample.trees->pdata[number], "record") != NULL)
       memcpy(page_of(bytes, number), page_of(sample.earlier.bytes, number), PAGE);
   install(f, bytes);
-  assert_salvage_fails(f, QFS_REPLICA_ERROR_CORRUPT, "some pages are older");
+  if (!has_map)
+    write_bytes(f, "replica.db-pages", sample.earlier_map);
 }
 
-static gboolean has_lost_writes(QfsReplica *replica) {
-  gboolean result;
-  g_assert_true(replica->ops->verify_scans(replica, FALSE, &result, NULL));
-  return result;
+static void outdated_table_and_index_are_refused(Fixture *f, gconstpointer data) {
+  for (guint has_map = 0; has_map < 2; has_map++) {
+    install_outdated_records(f, (gboolean)has_map);
+    assert_damage_is_found(f);
+    assert_salvage_fails(f, QFS_REPLICA_ERROR_CORRUPT, "do not match their sums");
+  }
 }
 
-static void correct_sums(QfsReplica *replica) {
-  begin(replica);
-  g_assert_true(replica->ops->correct_sums(replica, NULL));
-  commit(replica);
-}
-
-static void sums_show_lost_writes_until_corrected(Fixture *f, gconstpointer data) {
+static void wrong_sums_are_corruption(Fixture *f, gconstpointer data) {
   static const char *const losses[] = {"DELETE FROM record WHERE seq = 200",
                                        "UPDATE record SET seq = 1 WHERE seq = 200",
                                        "DELETE FROM chunk WHERE rowid = 1"};
   for (guint i = 0; i < G_N_ELEMENTS(losses); i++) {
+    g_autoptr(GError) error = NULL;
     install(f, sample.image.bytes);
     raw_sql(f, losses[i]);
     fixture_open(f);
-    correct_sums(f->replica); /* No check has measured the loss yet. */
-    g_assert_true(has_lost_writes(f->replica));
-    g_assert_true(verify(f->replica, NULL));
-    begin(f->replica);
-    apply(f->replica, sample.records->pdata[0], TRUE);
-    commit(f->replica);
-    g_assert_true(has_lost_writes(f->replica));
-    correct_sums(f->replica);
-    correct_sums(f->replica); /* Requests may be repeated. */
-    g_assert_false(has_lost_writes(f->replica));
-    fixture_close(f);
-    salvage(f, NULL);
-  }
-}
-
-static void thorough_check_finds_each_outdated_tree(Fixture *f, gconstpointer data) {
-  static const char *const trees[] = {"record", "record_seq", "sqlite_autoindex_record_1"};
-  for (guint i = 0; i < G_N_ELEMENTS(trees); i++) {
-    g_autofree guint8 *bytes = copy_sample();
-    g_autoptr(GError) error = NULL;
-    for (guint number = 1; number <= sample.earlier.pages; number++)
-      if (is_in(number, trees[i]))
-        memcpy(page_of(bytes, number), page_of(sample.earlier.bytes, number), PAGE);
-    install(f, bytes);
-    fixture_open(f);
-    g_assert_false(f->replica->ops->verify_scans(f->replica, TRUE, &(gboolean){FALSE}, &error));
+    g_assert_false(verify(f->replica, &error));
     g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
-    fixture_close(f);
   }
 }
 
-static void only_replica_survives_a_lost_intent(Fixture *f, gconstpointer data) {
-  g_autoptr(GArray) ids = g_array_new(FALSE, FALSE, sizeof(guint64));
-  QfsNodeMeta meta = sample.meta;
+/* Opens and closes the replica, and returns TRUE if that has read the whole database. */
+static gboolean opening_checks_all(Fixture *f) {
+  fixture_close(f);
+  g_autoptr(QfsReplica) tables = qfs_tables_open(f->dir, 3, FALSE, FALSE, NULL);
+  g_assert_nonnull(tables);
+  return qfs_pages_read(qfs_connection_file(qfs_connection(tables))) >= sample.image.pages;
+}
+
+static void unfit_map_costs_one_check(Fixture *f, gconstpointer data) {
+  fixture_close(f);
+  g_autoptr(GBytes) foreign = read_file(f, "replica.db-pages"), empty = g_bytes_new_static("", 0),
+                    torn = g_bytes_new_from_bytes(sample.map, 0, 40);
+  GBytes *const maps[] = {sample.map, sample.earlier_map, foreign, empty, torn};
+  for (guint i = 0; i < G_N_ELEMENTS(maps); i++) {
+    install(f, sample.image.bytes);
+    g_test_message("map %u", i);
+    write_bytes(f, "replica.db-pages", maps[i]);
+    g_assert_cmpint(opening_checks_all(f), ==, i > 0);
+    g_assert_false(opening_checks_all(f));
+    g_assert_cmpuint(open_sample(f), ==, 0);
+  }
+}
+
+static void map_fits_after_a_crash_or_a_change_of_the_schema(Fixture *f, gconstpointer data) {
   install(f, sample.image.bytes);
-  raw_sql(f, "DELETE FROM intent");
+  raw_sql(f, "DROP INDEX record_expiry; CREATE INDEX added ON record (uid)");
   fixture_open(f);
-  meta.view.replicas = 1;
-  store_meta(f->replica, &meta);
-  g_assert_true(f->replica->ops->intent_list(f->replica, ids, NULL));
-  store_meta(f->replica, &sample.meta);
-  g_assert_false(f->replica->ops->intent_list(f->replica, ids, NULL));
+  for (guint step = 0; step < 4; step++) {
+    put_text(f->replica, "key", 400 + step, 400 + step, "value");
+    flush_to_tables(f->replica);
+    g_assert_true(f->replica->ops->checkpoint(f->replica, step % 2, NULL));
+    Fixture left = fixture_after_death(f);
+    g_assert_false(opening_checks_all(&left));
+    fixture_open(&left);
+    g_assert_true(verify(left.replica, NULL));
+    end_left(&left);
+  }
+}
+
+static void schema_18_is_upgraded_in_place(Fixture *f, gconstpointer data) {
+  install(f, sample.image.bytes);
+  raw_sql(f, "PRAGMA user_version = 18; DELETE FROM meta WHERE name GLOB '*commits'");
+  g_assert_true(opening_checks_all(f));
+  g_assert_false(opening_checks_all(f));
+  g_autofree char *version = raw_text(f, "PRAGMA user_version");
+  g_assert_cmpstr(version, ==, G_STRINGIFY(QFS_SCHEMA_VERSION));
+  g_autofree guint8 *bytes = read_image(f).bytes;
+  g_assert_cmpuint(qfs_page_file_id(bytes), ==, qfs_page_file_id(sample.image.bytes));
+  g_assert_cmpuint(open_sample(f), ==, 0);
 }
 
 static void lost_intent_is_noticed(Fixture *f, gconstpointer data) {
@@ -560,6 +599,8 @@ static void outdated_index_is_not_taken_for_a_corrupt_row(Fixture *f, gconstpoin
     g_autoptr(GError) error = NULL;
     gboolean more;
     write_file(f, "replica.db", bytes, (gsize)image.pages * PAGE);
+    g_autofree char *path = path_of(f, "replica.db");
+    g_assert_true(reseal(path));
     fixture_open(f);
     g_assert_false(
         scans_chunks
@@ -646,7 +687,7 @@ static void one_copy_of_the_metadata_is_enough(Fixture *f, gconstpointer data) {
                                      "view_unsettled view_unsettled_copy"};
   for (guint i = 0; i < G_N_ELEMENTS(copies); i++) {
     install_without(f, copies[i]);
-    g_assert_cmpuint(salvage(f, NULL), ==, 3);
+    g_assert_cmpuint(salvage(f, NULL), ==, i == 0 ? 3 : 1); /* A copy is read only if needed. */
     g_assert_cmpuint(open_sample(f), ==, 0);
   }
   for (guint i = 0; i < G_N_ELEMENTS(both); i++) {
@@ -686,7 +727,7 @@ static void metadata_survives_in_its_own_file(Fixture *f, gconstpointer data) {
 }
 
 /* A node that has forgotten a promise must not appear sound. */
-static void outdated_metadata_is_refused(Fixture *f, gconstpointer data) {
+static void newest_metadata_is_used(Fixture *f, gconstpointer data) {
   QfsNodeMeta meta = sample.meta;
   meta.promised_epoch++;
   install(f, sample.image.bytes);
@@ -694,10 +735,34 @@ static void outdated_metadata_is_refused(Fixture *f, gconstpointer data) {
   store_meta(f->replica, &meta);
   fixture_close(f);
   g_autofree guint8 *bytes = read_image(f).bytes;
+  g_autoptr(GBytes) map = read_file(f, "replica.db-pages");
   memcpy(page_of(bytes, root_of("meta")), page_of(sample.image.bytes, root_of("meta")), PAGE);
   install(f, bytes);
+  write_bytes(f, "replica.db-pages", map);
   assert_damage_is_found(f);
-  assert_salvage_fails(f, QFS_REPLICA_ERROR_CORRUPT, "metadata");
+  salvage(f, NULL);
+  fixture_open(f);
+  g_assert_true(f->replica->ops->meta_load(f->replica, &meta, NULL));
+  g_assert_cmpuint(meta.promised_epoch, ==, sample.meta.promised_epoch + 1);
+}
+
+/* The shell checkpoints the WAL when it exits, without trailers and without updating the side files. */
+static void query_in_the_shell_costs_no_row(Fixture *f, gconstpointer data) {
+  store_first_writes(f);
+  g_assert_true(f->replica->ops->checkpoint(f->replica, TRUE, NULL));
+  store_last_writes(f);
+  flush_to_tables(f->replica);
+  Fixture left = fixture_after_death(f);
+  g_autofree char *path = path_of(&left, "replica.db");
+  sqlite3 *db = NULL;
+  g_assert_true(has_file(&left, "replica.db-meta"));
+  g_assert_cmpint(sqlite3_open(path, &db), ==, SQLITE_OK);
+  g_assert_cmpint(sqlite3_exec(db, "SELECT count(*) FROM record", NULL, NULL, NULL), ==, SQLITE_OK);
+  g_assert_cmpint(sqlite3_close(db), ==, SQLITE_OK);
+  assert_damage_is_found(&left);
+  salvage(&left, NULL);
+  g_assert_cmpuint(open_sample(&left), ==, 0);
+  end_left(&left);
 }
 
 /* The loss of the table of intents matters only if it had a row. */
@@ -739,23 +804,133 @@ static guint8 *copy_without_a_name(void) {
   return bytes;
 }
 
-/* The record "other" belongs only on other nodes. */
-static gboolean is_replica(const QfsNodeMeta *meta, guint64 hash) {
-  return hash != qfs_key_hash("other");
+/* Salvages the replica while node 1 is missing, and node 2 is in `peer_dir`. Returns the awaited nodes. */
+static QfsNodeSet salvage_beside(Fixture *f, const char *peer_dir, QfsNodeSet evicted) {
+  char *const dirs[] = {(char *)"/nonexistent", (char *)peer_dir, f->dir, NULL};
+  g_autoptr(GError) error = NULL;
+  QfsSalvageReport report = {0};
+  if (try_salvage(f, &(QfsSalvagePeers){dirs, is_replica, evicted}, &report, &error))
+    return 0;
+  g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_IO);
+  g_assert_cmpuint(report.awaited, !=, 0);
+  return report.awaited;
+}
+
+static gboolean has_placeholder(Fixture *f, const char *key) {
+  g_autoptr(GError) error = NULL;
+  g_autoptr(QfsRecord) found = NULL;
+  f->replica->ops->record_get(f->replica, key, &found, &error);
+  return g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_BAD_ROW);
+}
+
+static void salvage_waits_unless_a_node_is_evicted(Fixture *f, gconstpointer has_map) {
+  install_outdated_records(f, has_map != NULL);
+  g_assert_cmpuint(salvage_beside(f, "/nonexistent", 0), ==, 1 | 2);
+  g_assert_cmpuint(salvage_beside(f, "/nonexistent", 1), ==, 2);
+  g_assert_cmpuint(salvage_beside(f, "/nonexistent", 1 | 2), ==, 0);
+  fixture_open(f);
+  g_assert_true(verify(f->replica, NULL));
+  g_assert_true(has_placeholder(f, QFS_POSSIBLE_LOSS_KEY));
+  for (guint i = 1; i < RECORDS - 2; i += REWRITTEN) {
+    g_autoptr(QfsRecord) kept = get(f->replica, ((const QfsRecord *)sample.records->pdata[i])->key);
+    assert_same(kept, sample.records->pdata[i]);
+  }
+  install_outdated_records(f, has_map != NULL);
+  g_assert_cmpuint(salvage_beside(f, "/nonexistent", 4), ==, 0); /* The node itself is evicted. */
+}
+
+static void names_come_from_the_redo_log(Fixture *f, gconstpointer has_map) {
+  const char *purged = ((const QfsRecord *)sample.records->pdata[0])->key;
+  Fixture peer;
+  start_peer(&peer);
+  begin(peer.replica);
+  g_assert_true(peer.replica->ops->record_remove(peer.replica, purged, NULL));
+  commit(peer.replica);
+  put_text(peer.replica, "logged", 400, 400, "x");
+  Fixture crashed = fixture_after_death(&peer);
+  for (guint is_running = 0; is_running < 2; is_running++) {
+    install_outdated_records(f, has_map != NULL);
+    g_assert_cmpuint(salvage_beside(f, is_running ? peer.dir : crashed.dir, 0), ==, 1);
+    g_assert_cmpuint(salvage_beside(f, is_running ? peer.dir : crashed.dir, 1), ==, 0);
+    fixture_open(f);
+    g_assert_true(has_placeholder(f, "logged"));
+    g_assert_false(has_placeholder(f, QFS_POSSIBLE_LOSS_KEY));
+    if (!has_placeholder(f, purged))
+      assert_text(f->replica, purged, NULL);
+  }
+  end_left(&crashed);
+  fixture_tear_down(&peer, NULL);
+}
+
+/* Moves one of the peer's rows in its index, and checkpoints, before each read of its database. */
+static void write_before_read(gpointer data) {
+  static guint64 seq = 1000;
+  Fixture *peer = data;
+  seq++;
+  put_text(peer->replica, ((const QfsRecord *)sample.records->pdata[seq * 7 % RECORDS])->key, seq,
+           seq, "x");
+  flush_to_tables(peer->replica);
+  raw_sql(peer, "PRAGMA synchronous = OFF; PRAGMA wal_checkpoint");
+  fault.before_read = write_before_read;
+}
+
+static void names_come_from_a_node_that_is_writing(Fixture *f, gconstpointer data) {
+  Fixture peer;
+  start_peer(&peer);
+  install_without(f, "record record_seq sqlite_autoindex_record_1");
+  g_autofree char *path = path_of(&peer, "replica.db");
+  fault.before_read_of = path;
+  fault.before_read = write_before_read;
+  fault.before_read_data = &peer;
+  g_assert_cmpuint(salvage_beside(f, peer.dir, 1), ==, 0);
+  fault_vfs_reset();
+  fixture_open(f);
+  for (guint i = 0; i < RECORDS; i++)
+    g_assert_true(has_placeholder(f, ((const QfsRecord *)sample.records->pdata[i])->key));
+  g_assert_false(has_placeholder(f, QFS_POSSIBLE_LOSS_KEY));
+  fixture_tear_down(&peer, NULL);
+}
+
+static void unfinished_write_never_survives_its_chunks(Fixture *f, gconstpointer data) {
+  Fixture peer;
+  g_autoptr(GError) error = NULL;
+  start_peer(&peer);
+  install(f, sample.image.bytes);
+  fixture_open(f);
+  put_chunk(f->replica, (QfsObjectId){1, 1}, 0, 0, 400, "only here");
+  g_assert_true(f->replica->ops->checkpoint(f->replica, TRUE, NULL));
+  put_text(f->replica, "logged", 401, 401, "x");
+  Fixture left = fixture_after_death(f);
+  const Image image = read_image(&left);
+  zero_trees(image.bytes, CHUNK_TREES);
+  write_file(&left, "replica.db", image.bytes, (gsize)image.pages * PAGE);
+  g_free(image.bytes);
+  const QfsSalvagePeers peers = {(char *[]){(char *)"/nonexistent", peer.dir, NULL}, is_replica, 1};
+  g_assert_false(try_salvage(&left, &peers, NULL, &error));
+  g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+  put_text(peer.replica, "logged", 401, 401, "x");
+  salvage(&left, &peers);
+  end_left(&left);
+  fixture_tear_down(&peer, NULL);
+}
+
+static void last_copy_survives_a_lost_intent(Fixture *f, gconstpointer data) {
+  install_without(f, "intent");
+  g_assert_cmpuint(salvage_beside(f, "/nonexistent", 1 | 2), ==, 0);
+  fixture_open(f);
+  g_assert_cmpuint(count_failing_rows(f->replica, QFS_REPLICA_ERROR_BAD_ROW), ==, 0);
+  g_assert_true(has_placeholder(f, QFS_POSSIBLE_LOSS_KEY));
 }
 
 static void names_come_from_other_nodes(Fixture *f, gconstpointer data) {
   Fixture peer;
-  fixture_set_up(&peer, NULL);
-  install(&peer, sample.image.bytes);
-  fixture_open(&peer); /* The peer is running, and its last write is in the WAL. */
+  start_peer(&peer); /* The peer is running, and its last write is in the WAL. */
   put_text(peer.replica, "other", 1, 1, "x");
   flush_to_tables(peer.replica);
-  char *const dirs[] = {(char *)"/nonexistent", peer.dir, f->dir, NULL};
   g_autofree guint8 *bytes = copy_without_a_name();
   zero_trees(bytes, CHUNK_TREES);
   install(f, bytes);
-  salvage(f, &(QfsSalvagePeers){dirs, is_replica});
+  g_assert_cmpuint(salvage_beside(f, peer.dir, 0), ==, 0); /* The sums prove the names. */
   const guint placeholders = open_sample(f);
   g_assert_cmpuint(placeholders, >, CHUNKS);
   g_assert_cmpuint(placeholders, <, CHUNKS + RECORDS / 2);
@@ -770,7 +945,7 @@ static void lost_names_are_reported(Fixture *f, gconstpointer data) {
   g_autoptr(GError) error = NULL;
   QfsRecord *found = NULL;
   install(f, bytes);
-  salvage(f, NULL);
+  g_assert_cmpuint(salvage_beside(f, "/nonexistent", 1 | 2), ==, 0);
   fixture_open(f);
   g_assert_true(verify(f->replica, NULL));
   g_assert_false(
@@ -781,7 +956,11 @@ static void lost_names_are_reported(Fixture *f, gconstpointer data) {
   assert_same(kept, sample.records->pdata[1]);
 
   install_without(f, CHUNK_TREES);
-  assert_salvage_fails(f, QFS_REPLICA_ERROR_CORRUPT, "the names of some chunks are lost");
+  g_clear_error(&error);
+  g_assert_false(
+      try_salvage(f, &(QfsSalvagePeers){(char *[]){NULL}, is_replica, 1 | 2}, NULL, &error));
+  g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+  g_assert_nonnull(strstr(error->message, "the names of some chunks are lost"));
 }
 
 /* Placeholders survive a second salvage, and later writes keep the digests right. */
@@ -1201,7 +1380,7 @@ static void large_database_is_verified_by_a_thread(Fixture *f, gconstpointer dat
   watcher.reads = 0;
   watcher.has_started = FALSE;
   watcher.is_slow = TRUE;
-  g_assert_true(f->replica->ops->verify(f->replica, &done, &(gboolean){FALSE}, NULL));
+  g_assert_true(f->replica->ops->verify(f->replica, &done, NULL));
   g_assert_false(done);
   while (!g_atomic_int_get(&watcher.has_started))
     g_usleep(1000);
@@ -1255,7 +1434,7 @@ static void verification_reveals_lost_write(Fixture *f, gconstpointer data) {
                       "touch -r time replica.db",
                       f->dir, earlier.dir);
   g_assert_cmpint(system(command), ==, 0);
-  g_assert_true(!verify(f->replica, NULL) || count_rows(f->replica) == 0);
+  g_assert_false(verify(f->replica, NULL));
   end_left(&earlier);
 }
 
@@ -1278,6 +1457,7 @@ int main(int argc, char **argv) {
   ADD("/storage/salvage/corrupt-page-in-a-synced-frame", synced_frames_are_never_dropped);
   g_test_add("/storage/salvage/destroyed-header-of-a-synced-frame", Fixture, "", fixture_set_up,
              synced_frames_are_never_dropped, fixture_tear_down);
+  ADD("/storage/salvage/query-in-the-shell-costs-no-row", query_in_the_shell_costs_no_row);
   ADD("/storage/salvage/metadata-survives-in-its-own-file", metadata_survives_in_its_own_file);
   ADD("/storage/salvage/long-redo-log-is-repaired-from-its-mirror",
       long_redo_log_is_repaired_from_its_mirror);
@@ -1293,15 +1473,25 @@ int main(int argc, char **argv) {
   add("outdated-table-and-index-are-refused", 0, outdated_table_and_index_are_refused);
   add("outdated-index-is-not-taken-for-a-corrupt-row", 0,
       outdated_index_is_not_taken_for_a_corrupt_row);
-  add("sums-show-lost-writes-until-corrected", 0, sums_show_lost_writes_until_corrected);
-  add("thorough-check-finds-each-outdated-tree", 0, thorough_check_finds_each_outdated_tree);
-  add("only-replica-survives-a-lost-intent", 0, only_replica_survives_a_lost_intent);
+  add("wrong-sums-are-corruption", 0, wrong_sums_are_corruption);
+  add("unfit-map-costs-one-check", 0, unfit_map_costs_one_check);
+  add("map-fits-after-a-crash-or-a-change-of-the-schema", 0,
+      map_fits_after_a_crash_or_a_change_of_the_schema);
+  add("schema-18-is-upgraded-in-place", 0, schema_18_is_upgraded_in_place);
+  add("names-come-from-a-node-that-is-writing", 0, names_come_from_a_node_that_is_writing);
+  add("unfinished-write-never-survives-its-chunks", 0, unfinished_write_never_survives_its_chunks);
+  add("last-copy-survives-a-lost-intent", 0, last_copy_survives_a_lost_intent);
+  add("salvage-waits-unless-a-node-is-evicted", TRUE, salvage_waits_unless_a_node_is_evicted);
+  add("salvage-waits-unless-a-node-is-evicted-without-a-map", FALSE,
+      salvage_waits_unless_a_node_is_evicted);
+  add("names-come-from-the-redo-log", TRUE, names_come_from_the_redo_log);
+  add("names-come-from-the-redo-log-without-a-map", FALSE, names_come_from_the_redo_log);
   add("lost-intent-is-noticed", 0, lost_intent_is_noticed);
   add("interior-pages-cost-no-row", 0, interior_pages_cost_no_row);
   add("interior-page-without-pointer-map", 0, interior_page_without_pointer_map);
   add("rows-on-free-pages-stay-deleted", 0, rows_on_free_pages_stay_deleted);
   add("one-copy-of-the-metadata-is-enough", 0, one_copy_of_the_metadata_is_enough);
-  add("outdated-metadata-is-refused", 0, outdated_metadata_is_refused);
+  add("newest-metadata-is-used", 0, newest_metadata_is_used);
   add("intent-is-never-dropped", 0, intent_is_never_dropped);
   add("names-come-from-other-nodes", 0, names_come_from_other_nodes);
   add("lost-names-are-reported", 0, lost_names_are_reported);

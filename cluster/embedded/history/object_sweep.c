@@ -20,7 +20,6 @@
 #include "cluster/embedded/history/budget.h"
 #include "cluster/embedded/history/history.h"
 #include "cluster/embedded/history/sweep.h"
-#include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/protocol/digest.h"
 
 #define ROWS_LIMIT 256
@@ -38,8 +37,6 @@ struct QfsObjectSweep {
   guint waiting; /* Number of nodes that have not yet replied with their records. */
   QfsChunk at;   /* The last chunk row examined in the current large value. */
   guint limit;
-  /* Rows up to this write number are kept, because a lost record may own them. Normally 0. */
-  guint64 kept_up_to;
 };
 
 static void next_object(QfsCoordinator *c, QfsObjectSweep *run);
@@ -105,12 +102,6 @@ void qfs_object_sweep_note_write(QfsCoordinator *c, const QfsMessage *message) {
     note_record(run, message->records->pdata[i]);
 }
 
-/* Returns the nodes that may be the only available replica of some key. */
-static QfsNodeSet only_sources(const QfsCoordinator *c) {
-  const guint missing = qfs_set_size(c->view.base & ~c->view.in_sync);
-  return missing + 1 >= qfs_replicas(c) ? qfs_listable(c) : 0;
-}
-
 static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsObjectSweep *run = accepted(c, peer, reply, data);
   if (run == NULL)
@@ -122,15 +113,8 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     if (qfs_set_has(qfs_replica_set(c, qfs_key_hash(record->key)), peer->index))
       note_record(run, record);
   }
-  if (--run->waiting > 0)
-    return;
-  /* The records that own later rows are on two of the nodes that have answered. The chunk collector
-   * judges the earlier rows once all nodes are back. */
-  if (qfs_has_bad_source(c, only_sources(c))) {
-    run->kept_up_to = MAX(c->views.set_after, QFS_SEQ(c->views.first_epoch, 0));
-    QFS_ANNOUNCE(chunks_orphaned, c);
-  }
-  next_object(c, run);
+  if (--run->waiting == 0)
+    next_object(c, run);
 }
 
 /* ---- Examining the chunk rows of one large value ---- */
@@ -186,8 +170,7 @@ static void sweep_group(QfsCoordinator *c, const QfsObjectSweep *run, QfsChunk *
   for (guint i = 0; i < n; i++) {
     if (needs[i].is_current && run->counts)
       qfs_sweep_note_cost(c);
-    if (needs[i].is_current || (!needs[i].is_owned && may_be_written) ||
-        (rows[i]->version <= run->kept_up_to && needs[i].until == 0))
+    if (needs[i].is_current || (!needs[i].is_owned && may_be_written))
       continue;
     if (needs[i].until == 0)
       g_ptr_array_add(garbage, qfs_chunk_copy(rows[i]));
@@ -244,14 +227,12 @@ static void next_object(QfsCoordinator *c, QfsObjectSweep *run) {
   for (; run->objects->len > 0; g_array_set_size(run->objects, run->objects->len - 1)) {
     const QfsObjectId object = current(run);
     const GPtrArray *records = g_hash_table_lookup(run->records, &object);
-    if (records->len == 0 && run->kept_up_to == 0) {
+    if (records->len == 0) {
       qfs_garbage_add(c, c->last_seq, QFS_DISCARD_OBJECT, object, NULL);
       run->at = (QfsChunk){0};
       continue;
     }
-    const guint64 n_chunks =
-        records->len == 0 ? ROWS_LIMIT
-                          : ((const QfsRecord *)records->pdata[0])->tail_offset / QFS_CHUNK_SIZE;
+    const guint64 n_chunks = ((const QfsRecord *)records->pdata[0])->tail_offset / QFS_CHUNK_SIZE;
     run->limit = (guint)MIN(n_chunks + 8, ROWS_LIMIT);
     if (!qfs_object_equal(run->at.object, object))
       run->at = (QfsChunk){.object = {object.placement, object.unique - 1},
@@ -281,7 +262,6 @@ void qfs_object_sweep_resume(QfsCoordinator *c) {
   run->id = ++ids;
   run->epoch = c->view.epoch;
   run->waiting = qfs_set_size(c->view.in_sync);
-  run->kept_up_to = 0;
   g_hash_table_remove_all(run->records);
   g_autoptr(GPtrArray) names = qfs_chunks_new();
   /* An undecided key may need any chunk. The chunk collector runs once it is decided. */
@@ -297,12 +277,10 @@ void qfs_object_sweep_resume(QfsCoordinator *c) {
   }
   for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next)
     qfs_object_sweep_note_write(c, ((const QfsReplicatedWrite *)link->data)->message);
-  const QfsNodeSet unchecked = qfs_unchecked_sources(c, only_sources(c));
   for (QfsNodeSet rest = c->view.in_sync; rest != 0; rest &= rest - 1) {
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_OBJECT_RECORDS, peer->index);
     message->chunks = g_ptr_array_ref(names);
-    message->is_only_source = qfs_set_has(unchecked, peer->index);
     qfs_rpc_send(c, peer, message, records_found, qfs_ticket_new(run->id));
   }
 }

@@ -25,6 +25,8 @@
 #include "cluster/embedded/core/core.h"
 #include "storage/record/hash.h"
 
+#define FILES_OF_DAMAGED_NODES "the last copy of files that a damaged node has lost"
+
 QfsNodeSet qfs_evicted(const QfsCoordinator *c) {
   QfsNodeSet set = 0;
   for (guint i = 1; i <= c->n_peers; i++)
@@ -125,9 +127,14 @@ static gboolean has_data(const QfsCoordinator *c, const QfsPeer *peer) {
   return (peer->state == PEER_KNOWN || peer->state == PEER_JOINING) && peer->meta.has_view;
 }
 
+/* Returns TRUE if the node has most of its data, but its salvage waits for other nodes. */
+static gboolean is_waiting(const QfsPeer *peer) {
+  return peer->awaited != 0 && !peer->evicted && !peer->rebuild;
+}
+
 static gboolean is_last(const QfsCoordinator *c, guint node) {
   for (guint i = 1; i <= c->n_peers; i++)
-    if (i != node && (has_data(c, &c->peer[i]) || (c->peer[i].is_excluded && !c->peer[i].evicted)))
+    if (i != node && (has_data(c, &c->peer[i]) || is_waiting(&c->peer[i])))
       return FALSE;
   return TRUE;
 }
@@ -200,14 +207,13 @@ char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
   const QfsNodeSet placed = c->views.is_known ? c->view.base : qfs_set_all(c->n_peers);
   const guint replicas = c->views.is_known ? qfs_replicas(c) : c->config.replicas,
               copies = MIN(replicas, qfs_set_size(placed));
-  QfsNodeSet away = 0;
+  QfsNodeSet away = 0, waiting = 0;
   for (guint i = 1; i <= c->n_peers; i++)
-    if (!has_data(c, &c->peer[i]))
+    if (i != peer->index && is_waiting(&c->peer[i]))
+      waiting |= QFS_NODE_BIT(i);
+    else if (!has_data(c, &c->peer[i]))
       away |= QFS_NODE_BIT(i);
-  const char *more = "";
-  for (guint i = 1; i <= c->n_peers; i++)
-    if (i != peer->index && c->peer[i].is_excluded && !c->peer[i].evicted)
-      more = ", and any number of writes that a bad disk has lost";
+  const char *more = waiting != 0 ? ", and " FILES_OF_DAMAGED_NODES : "";
   const char *plural = qfs_set_size(away) > 1 ? "s" : "";
   g_autoptr(GString) names = g_string_new(NULL);
   for (QfsNodeSet rest = away; rest != 0; rest &= rest - 1)
@@ -226,6 +232,9 @@ char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
     return g_strdup_printf("%s, which may exist only on node%s %s%s", writes, plural, names->str,
                            more);
   }
+  if (waiting != 0 &&
+      qfs_set_size(away | waiting) >= (qfs_accepts_writes(c) ? copies : qfs_write_quorum(replicas)))
+    return g_strdup(FILES_OF_DAMAGED_NODES);
   if (qfs_set_has(c->degraded_start_lacked | c->undecided.awaited, peer->index))
     return g_strdup("the last acknowledged version of files that were being written at a crash");
   const guint corrupt = count_lost_files_on(c, peer->index);

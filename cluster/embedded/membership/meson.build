@@ -4,7 +4,6 @@ cluster_sources += files(
   'idle.c',
   'lag.c',
   'liveness.c',
-  'lost_writes.c',
   'node_rpc.c',
   'partial_starts.c',
   'peer.c',

@@ -1,7 +1,6 @@
 /* node_rpc.c - sends requests to nodes, matches replies to them, and resends them on lossy
  * links. */
 #include "cluster/embedded/core/core.h"
-#include "cluster/embedded/membership/lost_writes.h"
 
 #define REPEAT_FIRST_US (20 * 1000)
 /* A request is first resent after this multiple of the node's typical response time. */
@@ -198,7 +197,7 @@ void qfs_rpc_tick(QfsCoordinator *c, gint64 now_us) {
       qfs_wake_at(c, peer->retry_at_us);
     else if (silent)
       qfs_peer_send_hello(c, peer);
-    else if (qfs_stays_excluded(c, peer))
+    else if (peer->awaited != 0 && qfs_peer_awaited(c, peer) == peer->awaited)
       qfs_wake_at(c, now_us + tick_us(c));
     else
       qfs_peer_start(c, peer);

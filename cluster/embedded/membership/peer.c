@@ -1,6 +1,6 @@
 /* peer.c - starts, greets and fails nodes, and handles the errors in their replies. */
 #include "cluster/embedded/core/core.h"
-#include "cluster/embedded/membership/lost_writes.h"
+#include "cluster/embedded/membership/evict.h"
 #include "cluster/embedded/node/node.h"
 
 #include <string.h>
@@ -80,6 +80,7 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
     qfs_peer_storage_failed(c, peer, reply->reason, reply->corrupt);
     return;
   }
+  peer->awaited = 0;
   c->stat.bad_pages += reply->hello.salvaged_pages;
   peer->is_merely_away &= reply->hello.salvaged_pages == 0;
   /* The damage may have been a lost write, and it is unknown which rows that affected. */
@@ -126,6 +127,7 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
 static void send_hello(QfsCoordinator *c, QfsPeer *peer) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_HELLO, peer->index);
   message->hello.salvage = peer->salvage == SALVAGE_WANTED;
+  message->hello.evicted = qfs_evicted(c);
   qfs_rpc_send(c, peer, message, hello_done, NULL);
 }
 
@@ -142,13 +144,13 @@ void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer) {
   g_assert(peer->state == PEER_CLOSED && !peer->stopping);
   peer->state = PEER_OPENING;
   peer->is_merely_away &= !peer->crashed;
-  peer->crashed = peer->is_excluded = FALSE;
+  peer->crashed = FALSE;
   peer->hello_sent_us = 0;
   peer->is_slow = FALSE;
   qfs_rpc_drop_peer(c, peer); /* Fail the requests that were sent while the node was closed. */
   peer->incarnation = peer->process = ++c->next_incarnation;
   peer->opening_since_us = c->env->now_us(c->env);
-  c->env->node_start(c->env, peer->index, peer->incarnation);
+  c->env->node_start(c->env, peer->index, peer->incarnation, qfs_evicted(c));
   send_hello(c, peer);
   qfs_wake_at(c, peer->opening_since_us + (gint64)c->config.timeout_ms * 1000);
 }
@@ -186,7 +188,8 @@ void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolea
   peer->rebuild = peer->rebuild || rebuild;
   peer->damaged = peer->damaged || rebuild;
   peer->restored = peer->restored || rebuild;
-  qfs_log(c, G_LOG_LEVEL_WARNING, "node %u failed: %s", peer->index, peer->reason);
+  qfs_log(c, G_LOG_LEVEL_WARNING, "node %u %s: %s", peer->index,
+          peer->awaited != 0 ? "is waiting" : "failed", peer->reason);
   gint64 pause = MIN((gint64)RETRY_FIRST_US << MIN(peer->retries, 5), RETRY_MAX_US);
   peer->retries++;
   peer->retry_at_us = c->env->now_us(c->env) + pause;
@@ -238,7 +241,6 @@ static gboolean brings_data(QfsMessageType type) {
 gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
   switch (reply->status) {
   case QFS_OK:
-    qfs_lost_writes_note(c, peer, reply);
     return TRUE;
   /* The node refused the request because it has promised to follow a newer epoch of the cluster
    * view. Propose a still higher epoch, unless the coordinator has already reached the node's
@@ -307,8 +309,20 @@ void qfs_peers_fail_full(QfsCoordinator *c) {
                   "disk full: the node cannot even record which writes it has stored", FALSE);
 }
 
-void qfs_peer_gone(QfsCoordinator *c, QfsPeer *peer, const char *reason) {
+QfsNodeSet qfs_peer_awaited(const QfsCoordinator *c, const QfsPeer *peer) {
+  QfsNodeSet awaited = peer->awaited & ~qfs_evicted(c);
+  if (c->views.is_known)
+    awaited &= c->view.base | c->view.in_sync;
+  for (guint i = 1; i <= c->n_peers && awaited != 0; i++)
+    if (c->peer[i].awaited != 0 ||
+        (qfs_set_has(qfs_peers_intact(c), i) && c->peer[i].meta.has_view))
+      awaited &= ~QFS_NODE_BIT(i);
+  return awaited;
+}
+
+void qfs_peer_gone(QfsCoordinator *c, QfsPeer *peer, const char *reason, QfsNodeSet awaited) {
   gboolean expected = peer->stopping;
+  peer->awaited = expected ? 0 : awaited;
   peer->stopping = FALSE;
   peer->process = 0;
   if (reason != NULL && !expected)

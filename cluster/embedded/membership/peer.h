@@ -52,8 +52,8 @@ typedef struct {
    * instead of emptying it. */
   char *quarantine_wanted;
   QfsSalvageState salvage;
-  gboolean has_lost_writes, is_excluded; /* See lost_writes.h. */
-  gint64 checked_us; /* Time at which the node last checked itself as an only source. */
+  /* The missing nodes for which the last salvage has stopped. The node still has its data. */
+  QfsNodeSet awaited;
   /* TRUE if the node's data cannot be trusted, so that it must be wiped before it joins. */
   gboolean rebuild;
   /* TRUE if the node was already wiped for its rebuild, and the data copied since then may be
@@ -123,8 +123,10 @@ void qfs_peer_send_hello(QfsCoordinator *c, QfsPeer *peer);
  * unanswered requests. */
 void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state);
 /* Notes that the node has closed, and schedules its restart if it should run. `reason` is NULL
- * unless the node has failed. */
-void qfs_peer_gone(QfsCoordinator *c, QfsPeer *peer, const char *reason);
+ * unless the node has failed, or its salvage waits for the nodes `awaited`. */
+void qfs_peer_gone(QfsCoordinator *c, QfsPeer *peer, const char *reason, QfsNodeSet awaited);
+/* Returns those of peer->awaited that have neither returned nor been given up. */
+QfsNodeSet qfs_peer_awaited(const QfsCoordinator *c, const QfsPeer *peer);
 /* Closes a node that has failed for `reason` and schedules a restart with exponential backoff.
  * If `rebuild` is TRUE, its replica is quarantined and rebuilt. */
 void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolean rebuild);

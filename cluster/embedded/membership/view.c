@@ -27,7 +27,6 @@
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
 #include "cluster/embedded/membership/lag.h"
-#include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/membership/partial_starts.h"
 
 guint qfs_view_nodes(const QfsCoordinator *c) {
@@ -409,7 +408,7 @@ static void record_generations(QfsCoordinator *c) {
 }
 
 static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  if (!is_current_reply(c, peer, reply, data) || !qfs_accept_only_source(c, peer, reply))
+  if (!is_current_reply(c, peer, reply, data))
     return;
   gboolean promised = is_promised(c);
   c->proposal.promised |= QFS_NODE_BIT(peer->index);
@@ -580,9 +579,6 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
     QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_PROMISE, peer->index);
     message->promise.epoch = view->epoch;
-    /* Once a node is the only one in sync, nothing but its eviction lets the store do without it. */
-    message->is_only_source =
-        in_sync == QFS_NODE_BIT(peer->index) && in_sync != c->view.in_sync && in_sync != base;
     /* Do not raise the generation number of a replica that must be rebuilt. If the membership
      * change then failed, the outdated replica would look current. */
     message->promise.is_usable = !peer->rebuild;

@@ -408,12 +408,8 @@ static gboolean serve_verify(QfsNode *node, const QfsMessage *request, QfsMessag
 
 static gboolean serve_verify_pages(QfsNode *node, const QfsMessage *request, QfsMessage *reply,
                                    GError **error) {
-  if (request->verify_pages.corrects_sums)
-    return request->verify_pages.check != node->verify_passed ||
-           node->replica->ops->correct_sums(node->replica, error);
   qfs_raise_to(&node->verify_wanted, request->verify_pages.check);
   reply->verify_pages.is_pending = node->verify_passed < request->verify_pages.check;
-  reply->has_lost_writes = !reply->verify_pages.is_pending && node->has_lost_writes;
   return TRUE;
 }
 
@@ -573,6 +569,5 @@ gboolean qfs_node_serve(QfsNode *node, const QfsMessage *request, QfsMessage *re
 
 gboolean qfs_node_writes(const QfsMessage *request) {
   g_assert((guint)request->type < G_N_ELEMENTS(handlers));
-  return handlers[request->type].writes ||
-         (request->type == QFS_MESSAGE_VERIFY_PAGES && request->verify_pages.corrects_sums);
+  return handlers[request->type].writes;
 }

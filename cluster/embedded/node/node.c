@@ -239,10 +239,6 @@ static gboolean serve_one(QfsNode *node, const QfsMessage *request, QfsMessage *
                 "an earlier write failed because the disk was full");
     return FALSE;
   }
-  if ((request->is_only_source || request->is_disputed) &&
-      !node->replica->ops->verify_scans(node->replica, request->is_disputed,
-                                        &reply->has_lost_writes, error))
-    return FALSE;
   if (brings_data(request) && !has_space(node, request, error))
     return FALSE;
   if (qfs_node_writes(request)) {
@@ -459,7 +455,7 @@ static gboolean verify_step(QfsNode *node, GError **error) {
   gboolean done = FALSE;
   if (node->verify_running == 0)
     node->verify_running = node->verify_wanted;
-  if (!node->replica->ops->verify(node->replica, &done, &node->has_lost_writes, error))
+  if (!node->replica->ops->verify(node->replica, &done, error))
     return FALSE;
   if (done) {
     node->verify_passed = node->verify_running;

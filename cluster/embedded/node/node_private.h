@@ -34,7 +34,6 @@ struct QfsNode {
    * id requested, the id of the running check, and the id of the last check that passed. 0 means
    * none. */
   guint64 verify_wanted, verify_running, verify_passed;
-  gboolean has_lost_writes; /* The result of the check `verify_passed`. */
   /* Estimate of the usable disk space in bytes. The node checks the disk again when the estimate
    * falls to SPACE_RESERVE. */
   guint64 space;

@@ -102,8 +102,6 @@ typedef struct {
    * a row from a newer write. */
   gboolean newer;
   gboolean is_overwritten; /* TRUE if any chunk of a CHUNKS read has a row from a newer write. */
-  /* TRUE if qfs_chunks_read() needed a second replica to confirm this result, but none answered. */
-  gboolean is_unconfirmed;
 } QfsRead;
 /* Allocates an empty read of the given kind for `node`. */
 QfsRead *qfs_read_new(QfsReadKind kind, guint node);
@@ -142,8 +140,9 @@ struct QfsEnv {
    * earliest time requested since the last tick counts. */
   void (*wake_at)(QfsEnv *env, gint64 at_us);
   /* Opens the node's replica and starts the node, whose first reply answers a HELLO. If the
-   * replica cannot be opened, the environment calls qfs_coordinator_node_gone. */
-  void (*node_start)(QfsEnv *env, guint node, guint64 incarnation);
+   * replica cannot be opened, the environment calls qfs_coordinator_node_gone. A salvage during
+   * this start must not wait for the nodes `evicted`. */
+  void (*node_start)(QfsEnv *env, guint node, guint64 incarnation, QfsNodeSet evicted);
   /* Closes the node's files and drops the messages queued for it. The environment then calls
    * qfs_coordinator_node_gone. */
   void (*node_stop)(QfsEnv *env, guint node);

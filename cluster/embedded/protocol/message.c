@@ -29,7 +29,6 @@ QfsMessage *qfs_message_new_reply(const QfsMessage *request) {
   reply->incarnation = request->incarnation;
   reply->epoch = request->epoch;
   reply->cookie = request->cookie;
-  reply->is_only_source = request->is_only_source;
   return reply;
 }
 

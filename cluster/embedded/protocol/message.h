@@ -74,6 +74,7 @@ typedef struct {
 typedef struct {
   /* First rewrite the database (storage/sqlite/salvage.h), at most once per incarnation. */
   gboolean salvage;
+  QfsNodeSet evicted;             /* The nodes that this salvage must not wait for. */
   QfsNodeMeta *meta;              /* Reply. */
   QfsQuarantineReport quarantine; /* Reply. */
   guint salvaged_pages;           /* Reply: corrupt pages salvaged since the previous HELLO. */
@@ -204,9 +205,7 @@ typedef struct {
 /* VERIFY_PAGES checks the database as it is on the disk (storage/sqlite/verify.h). The check runs
  * in the background, and the sender polls by repeating the request. */
 typedef struct {
-  guint64 check; /* Only a higher number than before starts a new check. */
-  /* Start no check, but record that the lost writes which `check` found have been repaired. */
-  gboolean corrects_sums;
+  guint64 check;       /* Only a higher number than before starts a new check. */
   gboolean is_pending; /* Reply: the check has not passed yet. */
 } QfsVerifyPagesMessage;
 
@@ -250,18 +249,13 @@ typedef struct {
   /* TRUE if the request is valid only in the current epoch of the cluster view, and so must
    * never be resent with a later epoch. */
   gboolean fenced;
-  /* TRUE if no other node may be able to confirm this one's rows, so that it must first check itself
-   * for lost writes (verify_scans in storage/replica.h). The reply repeats it. */
-  gboolean is_only_source;
-  gboolean is_disputed; /* Likewise, but thoroughly, because its row contradicts another replica. */
 
   /* ---- The outcome, in a reply ---- */
   QfsStatus status; /* QFS_OK, QFS_STALE (outdated epoch), QFS_BUSY, QFS_IO or QFS_NO_SPACE. */
   char *reason;     /* Human-readable cause of QFS_IO or QFS_NO_SPACE. */
   /* TRUE if the request was sent more than once, so an earlier copy may have succeeded. */
   gboolean repeated;
-  gboolean corrupt;         /* With QFS_IO: the node's stored data is corrupt. */
-  gboolean has_lost_writes; /* The result of those checks or of VERIFY_PAGES. */
+  gboolean corrupt; /* With QFS_IO: the node's stored data is corrupt. */
   /* With QFS_IO: the corrupt row if only one is affected. The request then changed nothing. */
   QfsBadRow *bad;
   QfsReplicaStats stats; /* With QFS_NO_SPACE, and where the type says so. */

@@ -34,9 +34,9 @@ QfsNodeSet qfs_placement_replica_set(guint64 hash, QfsNodeSet among, guint repli
  * have space for QFS_NODES_MAX elements. */
 guint qfs_placement_order(guint64 hash, QfsNodeSet among, guint *out);
 
-/* Returns TRUE if the node with this metadata, which must include a view, is a replica of the rows
- * with this hash, either in the view's base set or as a stand-in. */
-gboolean qfs_placement_is_replica(const QfsNodeMeta *meta, guint64 hash);
+/* Returns TRUE if the node with this metadata, which must include a view, is a replica of the row
+ * with this hash and sequence number, either in the view's base set or as a stand-in. */
+gboolean qfs_placement_is_replica(const QfsNodeMeta *meta, guint64 hash, guint64 seq);
 
 /* The hash and equality functions of a GHashTable whose keys point to a QfsObjectId. */
 guint qfs_object_id_hash(gconstpointer p);

@@ -151,7 +151,6 @@ static void answered(QfsCoordinator *c, QfsRead *read, gpointer data) {
   }
   report_missing(c, cr);
   cr->first->newer = cr->first->newer && qfs_read_has_holes(cr->first);
-  cr->first->is_unconfirmed = cr->answers < 2 && is_in_doubt(cr);
   over(c, cr, cr->first);
 }
 

@@ -1,14 +1,13 @@
 /* read_record.c - finds the newest acknowledged record of a key.
  *
  * The record comes from memory if a change of the key is in flight or the record is cached.
- * Otherwise it is read from one in-sync replica and confirmed by a second, because a write that a
- * disk has lost leaves a valid old page, which hides a row or shows an older one. If the two
+ * Otherwise it is read from one in-sync replica and confirmed by a second, in case damage that no
+ * checksum shows, or a mistake of a salvage, hides a row or shows an older one. If the two
  * disagree, the remaining replicas are asked too and the key is repaired. The newest row wins,
- * unless most replicas have no row although it is durable: it has then survived its own deletion. A
- * durable row on a single replica is judged by the state of the disks (membership/lost_writes.h).
+ * unless most replicas have no row although it is durable: it has then survived its own deletion.
  *
  * One answer suffices if no other replica is available, or for a get if the others are late. Such
- * a result is not cached, and no change of a file builds on it if that disk has lost writes.
+ * a result is not cached.
  *
  * The key's change counter is compared before and after the reads. If it has changed, they are
  * repeated, so that the result was the newest acknowledged version at some point during the call.
@@ -18,12 +17,10 @@
  * for each in-sync set that has been in effect since all keys were last fully placed.
  */
 #include "cluster/embedded/core/core.h"
-#include "cluster/embedded/membership/lost_writes.h"
 
 typedef enum {
   FETCH_GET,       /* qfs_fetch() */
   FETCH_CONFIRMED, /* qfs_fetch_confirmed() */
-  FETCH_BASE,      /* qfs_fetch_base() */
   FETCH_ANY,       /* qfs_fetch_any() */
 } FetchKind;
 
@@ -34,8 +31,6 @@ typedef struct {
   guint64 epoch;        /* Epoch of the cluster view under which the fetch began. */
   QfsNodeSet read_at;   /* Nodes that have reported the key's row or its absence. */
   QfsRecord *newest;    /* The newest of those rows, or NULL. */
-  QfsNodeSet newest_at; /* The nodes that have that row. */
-  QfsDispute dispute;
   QfsNodeSet failed;    /* Nodes whose read failed and that are not asked again. */
   guint n_absent;       /* Number of nodes in `read_at` that have no row. */
   gboolean is_disputed; /* The nodes in `read_at` disagree. */
@@ -108,7 +103,7 @@ gboolean qfs_read_contradicts(const QfsRead *read) {
 }
 
 static void forget_answers(Fetch *fetch) {
-  fetch->read_at = fetch->newest_at = 0;
+  fetch->read_at = 0;
   fetch->n_absent = 0;
   fetch->is_disputed = FALSE;
   g_clear_pointer(&fetch->newest, qfs_record_unref);
@@ -136,68 +131,11 @@ static gboolean is_resurrected(const QfsCoordinator *c, const Fetch *fetch) {
          fetch->newest->seq <= fetch->durable_mark && fetch->n_absent * 2 > qfs_replicas(c);
 }
 
-static void replica_checked(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  Fetch *fetch = data;
-  if (reply == NULL || !qfs_peer_reply_ok(c, peer, reply)) {
-    fetch->failed |= QFS_NODE_BIT(peer->index);
-    forget_answers(fetch);
-    fetch_step(c, fetch);
-    return;
-  }
-  if (fetch->is_disputed)
-    qfs_dispute_note(&fetch->dispute, peer->index, reply->has_lost_writes);
-  fetch_again(c, fetch);
-}
-
-static void check_replica(QfsCoordinator *c, Fetch *fetch, QfsNodeSet nodes) {
-  if ((nodes & ~qfs_peers_in(c, PEER_TRUSTED)) != 0)
-    fetch_again(c, fetch);
-  else
-    qfs_lost_writes_check(c, nodes, fetch->is_disputed, replica_checked, fetch);
-}
-
-/* Returns FALSE if the newest row stands. Otherwise the fetch continues, with a check of a disk or
- * without that row. */
-static gboolean challenge_single_copy(QfsCoordinator *c, Fetch *fetch) {
-  const QfsNodeSet single = fetch->newest_at, others = fetch->read_at & ~single;
-  if (!fetch->is_disputed || fetch->newest->seq > fetch->durable_mark || qfs_set_size(single) != 1)
-    return FALSE;
-  const QfsNodeSet unchecked = qfs_dispute_unchecked(c, &fetch->dispute, single, others);
-  if (unchecked != 0) {
-    check_replica(c, fetch, unchecked);
-  } else if (qfs_dispute_rejects(&fetch->dispute, single, others)) {
-    fetch->failed |= single;
-    forget_answers(fetch);
-    fetch_step(c, fetch);
-  } else {
-    return FALSE;
-  }
-  return TRUE;
-}
-
-/* A change of an outdated or missing row would replace the lost version, or free chunks that a renamed
- * file now owns. Returns FALSE if the row may be used. Otherwise the fetch fails, or continues with a check
- * of the only replica, which is made once per outage. */
-static gboolean challenge_only_source(QfsCoordinator *c, Fetch *fetch) {
-  if (fetch->kind != FETCH_BASE || qfs_key_is_history(fetch->key) ||
-      qfs_set_size(fetch->read_at) > 1)
-    return FALSE;
-  if (qfs_has_bad_source(c, fetch->read_at))
-    fetch_unknown(c, fetch);
-  else if (qfs_unchecked_sources(c, fetch->read_at) != 0)
-    check_replica(c, fetch, fetch->read_at);
-  else
-    return FALSE;
-  return TRUE;
-}
-
 /* Ends the fetch with the answers received so far, of which there is at least one. */
 static void fetch_decide(QfsCoordinator *c, Fetch *fetch) {
   QfsRecord *record = is_resurrected(c, fetch) ? NULL : fetch->newest;
   if (fetch->is_disputed)
     QFS_ANNOUNCE(replicas_differ, c, fetch->key);
-  if ((record != NULL && challenge_single_copy(c, fetch)) || challenge_only_source(c, fetch))
-    return;
   if (fetch->kind != FETCH_ANY && fetch->epoch == c->view.epoch && is_confirmed(c, fetch)) {
     if (record != NULL)
       qfs_record_cache_note(c, record);
@@ -213,10 +151,7 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
     if (qfs_record_compare(read->record, fetch->newest) > 0) {
       qfs_record_unref(fetch->newest);
       fetch->newest = qfs_record_ref(read->record);
-      fetch->newest_at = 0;
     }
-    if (qfs_record_compare(read->record, fetch->newest) == 0)
-      fetch->newest_at |= QFS_NODE_BIT(read->node);
     fetch->read_at |= QFS_NODE_BIT(read->node);
     fetch->n_absent += read->record == NULL;
     fetch->is_disputed |= qfs_read_contradicts(read);
@@ -416,10 +351,6 @@ void qfs_fetch(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer d
 
 void qfs_fetch_confirmed(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data) {
   fetch_start(c, key, FETCH_CONFIRMED, done, data);
-}
-
-void qfs_fetch_base(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data) {
-  fetch_start(c, key, FETCH_BASE, done, data);
 }
 
 void qfs_fetch_any(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data) {

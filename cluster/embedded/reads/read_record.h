@@ -15,9 +15,6 @@ typedef void (*QfsFetchDone)(QfsCoordinator *c, QfsStatus status, QfsRecord *rec
 void qfs_fetch(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data);
 /* Like qfs_fetch(), but waits for the second replica even if it is late. */
 void qfs_fetch_confirmed(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data);
-/* Like qfs_fetch_confirmed(), for the version that a write builds on. Fails with QFS_NO_QUORUM if the
- * only replica that answers has lost writes (membership/lost_writes.h). */
-void qfs_fetch_base(QfsCoordinator *c, const char *key, QfsFetchDone done, gpointer data);
 /* Like qfs_fetch_confirmed(), but also returns a version that was recovered and perhaps never
  * acknowledged, so the result must not be shown to users. It bypasses the record cache, and fails
  * instead of waiting if no replica is in sync. */

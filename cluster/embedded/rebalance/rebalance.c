@@ -28,7 +28,6 @@
  */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
-#include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/replication/deferred_copies.h"
 #include "cluster/embedded/requests/requests.h"
 
@@ -362,15 +361,8 @@ static gboolean needs_comparison(const QfsCoordinator *c) {
   return !qfs_has_lost_keys(c);
 }
 
-/* Returns TRUE if only the missing nodes may have a write that an in-sync node has lost. They must
- * then remain its replicas. */
-static gboolean may_lack_writes(const QfsCoordinator *c) {
-  return qfs_set_size(c->view.base & ~c->view.in_sync) + 1 >= qfs_replicas(c) &&
-         qfs_lost_writes_are_elsewhere(c, qfs_lost_writes_nodes(c));
-}
-
 gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target) {
-  if (!are_copies_durable(c) || may_lack_writes(c) ||
+  if (!are_copies_durable(c) ||
       (needs_comparison(c) && c->scrub_state.move_check != QFS_MOVE_CHECK_DONE))
     return FALSE;
   *out_target = c->rebalance.target;

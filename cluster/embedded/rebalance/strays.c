@@ -7,8 +7,7 @@
  *
  * The cluster view records the sequence number up to which no stray rows can exist
  * (QfsView.no_strays_up_to). This job therefore normally scans only the rows written since a
- * node became unavailable. After a rebalance or a rebuild, it scans all rows. It also does so for a
- * scrub that repairs a disk with lost writes.
+ * node became unavailable. After a rebalance or a rebuild, it scans all rows.
  *
  * An outage leaves only strays above the durable mark, so a job that it has interrupted resumes
  * where it stopped.
@@ -21,10 +20,9 @@
 
 struct QfsStrayRemoval {
   guint64 id;
-  guint64 epoch;  /* Epoch of the cluster view in which this job runs. */
-  guint64 search; /* The QfsScrubState.stray_search that the job answers, or 0. */
-  guint64 up_to;  /* Rows with a higher sequence number than this are not examined. */
-  guint node;     /* The node that is being scanned. */
+  guint64 epoch; /* Epoch of the cluster view in which this job runs. */
+  guint64 up_to; /* Rows with a higher sequence number than this are not examined. */
+  guint node;    /* The node that is being scanned. */
   /* FALSE while the node's chunks are scanned, and TRUE afterwards for its records. */
   gboolean records;
   gboolean more;
@@ -35,14 +33,11 @@ struct QfsStrayRemoval {
 static void strays_step(QfsCoordinator *c);
 
 static gboolean is_current(const QfsCoordinator *c, const QfsStrayRemoval *t) {
-  return t->epoch == c->view.epoch && t->search == c->scrub_state.stray_search;
+  return t->epoch == c->view.epoch;
 }
 
-/* A stray row may be the last good copy of a row that a comparison has yet to find. A scrub asks only
- * after its comparison. */
+/* A stray row may be the last good copy of a row that a comparison has yet to find. */
 static gboolean is_wanted(const QfsCoordinator *c) {
-  if (c->scrub_state.stray_search != 0)
-    return qfs_rows_are_in_place(c) && c->strays.done_search != c->scrub_state.stray_search;
   return qfs_strays_are_due(c) && c->strays.done_epoch != c->view.epoch &&
          !(c->scrub_state.needs_strays && c->scrub_state.compare);
 }
@@ -155,7 +150,6 @@ static void strays_end(QfsCoordinator *c, QfsStrayRemoval *t) {
             "removed %" G_GUINT64_FORMAT " rows from nodes that are no longer responsible for them",
             t->removed);
   c->strays.done_epoch = t->epoch;
-  c->strays.done_search = t->search;
   qfs_job_succeeded(c, QFS_JOB_STRAYS);
   c->view_dirty = TRUE; /* The next cluster view records that no rows remain on the wrong nodes. */
   qfs_strays_stop(c);
@@ -168,9 +162,8 @@ static void next_pass(QfsCoordinator *c, QfsStrayRemoval *t) {
     t->records = FALSE;
     t->node++;
   }
-  const guint64 from = t->search != 0 ? 0 : c->view.no_strays_up_to;
   if (t->node <= qfs_view_nodes(c))
-    qfs_scan_cursor_reset(&t->at, MAX(from, *current_mark(c, t)));
+    qfs_scan_cursor_reset(&t->at, MAX(c->view.no_strays_up_to, *current_mark(c, t)));
 }
 
 static void strays_step(QfsCoordinator *c) {
@@ -188,8 +181,6 @@ static void strays_step(QfsCoordinator *c) {
   QfsMessage *message =
       qfs_message_new_scan(t->records ? QFS_MESSAGE_SCAN_RECORDS : QFS_MESSAGE_SCAN_CHUNKS, t->node,
                            &t->at, RECORDS_LIMIT);
-  /* A corrupt row that is in its place must not keep the scrub from ending. */
-  message->scan.with_placeholders = t->search != 0;
   qfs_rpc_send(c, &c->peer[t->node], message, t->records ? records_found : chunks_found,
                qfs_ticket_new(t->id));
 }
@@ -226,10 +217,6 @@ void qfs_strays_consider(QfsCoordinator *c) {
   QfsStrayRemoval *t = g_new0(QfsStrayRemoval, 1);
   t->id = ++ids;
   t->epoch = c->view.epoch;
-  t->search = c->scrub_state.stray_search;
-  if (t->search != c->strays.removed_search)
-    memset(c->strays.removed, 0, sizeof c->strays.removed);
-  c->strays.removed_search = t->search;
   t->up_to = c->sync_round.sent_mark;
   c->strays.run = t;
   strays_step(c);

@@ -19,10 +19,8 @@ typedef struct {
   /* Epoch in which the removal of stray rows (rows on nodes that are no longer their replicas)
      * last completed. */
   guint64 done_epoch;
-  guint64 done_search; /* The QfsScrubState.stray_search that this removal has answered, or 0. */
-  /* For each node, how far the strays have been removed, and for which stray_search. */
+  /* For each node, how far the strays have been removed. */
   QfsScanMarks removed[QFS_NODES_MAX + 1];
-  guint64 removed_search;
   /* TRUE if the next cluster view must record that nodes may still hold rows of keys for which
      * they are no longer replicas. */
   gboolean are_expected;

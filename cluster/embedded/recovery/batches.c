@@ -365,10 +365,6 @@ static gboolean supersedes(const QfsCoordinator *c, guint node, const QfsRecord 
 }
 
 static void roll_forward(QfsCoordinator *c, guint node, QfsRecord *stored, QfsRecord *record) {
-  /* The scan has normally found such a row, but a lost write of an index page can hide it. */
-  if (stored != NULL && !stored->is_placeholder && stored->seq > c->recovery->from &&
-      qfs_set_has(c->recovery->members, node))
-    qfs_recovery_take_record(c->recovery, stored);
   if (supersedes(c, node, stored, record))
     return;
   qfs_recovery_note_replaced(c->recovery, record, stored);

@@ -35,7 +35,6 @@
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/history/snapshot_record.h"
 #include "cluster/embedded/membership/evict.h"
-#include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/membership/partial_starts.h"
 #include "cluster/embedded/recovery/degraded_start.h"
 #include "cluster/embedded/recovery/progress.h"
@@ -103,7 +102,6 @@ struct QfsCatchup {
    * transaction intent in flight, for a replica to respond, or for a recovery. */
   gboolean pauses;
   Inquiry inquiry;
-  QfsNodeSet verified; /* The witnesses that have checked themselves for lost writes. */
   /* Unavailable replicas that may have the version which the current divergent row replaced. */
   QfsNodeSet awaited;
   /* Records that are copied only after the node has the writes that they depend on
@@ -146,8 +144,7 @@ static void catchup_restart(QfsCoordinator *c, QfsCatchup *u);
 static gboolean catchup_accepts(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer,
                                 QfsMessage *reply) {
   guint node = u->node;
-  if (qfs_peer_require_reply_ok(c, peer, reply) &&
-      (peer->index == node || qfs_accept_only_source(c, peer, reply))) {
+  if (qfs_peer_require_reply_ok(c, peer, reply)) {
     qfs_repair_bad_rows(c, peer, reply);
     return c->peer[node].catchup == u;
   }
@@ -158,8 +155,6 @@ static gboolean catchup_accepts(QfsCoordinator *c, QfsCatchup *u, QfsPeer *peer,
 
 static void catchup_step(QfsCoordinator *c, QfsCatchup *u);
 static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted);
-static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted,
-                                guint copies);
 static void check_next_divergent(QfsCoordinator *c, QfsCatchup *u);
 static void begin_copying(QfsCoordinator *c, QfsCatchup *u);
 static void copied(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
@@ -283,25 +278,6 @@ static void pause_at_row(QfsCatchup *u) {
   u->pauses = TRUE;
 }
 
-static void witness_verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  QfsCatchup *u = ticket_use(c, data);
-  if (u == NULL || !catchup_accepts(c, u, peer, reply))
-    return;
-  u->verified |= QFS_NODE_BIT(peer->index);
-  u->next_divergent--;
-  check_next_divergent(c, u);
-}
-
-/* A rollback would copy a witness's lost write to a second replica. If a node that may have shown the
- * valid version of `key` has not been checked for lost writes, starts that check and returns TRUE. */
-static gboolean verify_witness(QfsCoordinator *c, QfsCatchup *u, const char *key) {
-  const QfsNodeSet readable = qfs_readable(c, qfs_key_hash(key));
-  const QfsNodeSet rest = (readable != 0 ? readable : qfs_peers_intact(c)) & ~u->verified;
-  if (rest != 0)
-    qfs_lost_writes_check(c, rest, FALSE, witness_verified, ticket_new(u));
-  return rest != 0;
-}
-
 /* Replaces the current divergent row by the valid version `record`, or removes it if `record` is
  * NULL. An intact row that is not newer than the valid version is kept. */
 static void roll_back(QfsCoordinator *c, QfsCatchup *u, QfsRecord *record) {
@@ -312,8 +288,6 @@ static void roll_back(QfsCoordinator *c, QfsCatchup *u, QfsRecord *record) {
     check_next_divergent(c, u);
     return;
   }
-  if (verify_witness(c, u, divergent->key))
-    return;
   if (record != NULL && !held_before(c, u, qfs_key_hash(divergent->key)) &&
       !is_needed_for_quorum(c, u, record))
     record = NULL;
@@ -649,13 +623,6 @@ static void source_records(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
   copy_on(c, u, message, message->records->len);
 }
 
-/* Returns TRUE if all but one copy of some missed write may be on other nodes that are out of sync. A
- * row that this copy's scan missed would later be outvoted, or removed as a stray. */
-static gboolean may_have_one_source(const QfsCoordinator *c, const QfsCatchup *u) {
-  return (c->view.base & ~u->all & ~QFS_NODE_BIT(u->node)) != 0 &&
-         (u->everything || !sources_suffice(c, u->node, u->all, 2));
-}
-
 static void ask_source(QfsCoordinator *c, QfsCatchup *u) {
   QfsPeer *peer = &c->peer[u->source];
   if (u->stage == STAGE_CHUNKS) {
@@ -663,7 +630,6 @@ static void ask_source(QfsCoordinator *c, QfsCatchup *u) {
         qfs_message_new_scan(QFS_MESSAGE_SCAN_CHUNKS, peer->index, &u->at, CHUNKS_LIMIT);
     message->scan.with_data = message->scan.with_placeholders = TRUE;
     message->scan.with_count = !qfs_set_has(u->counted, peer->index);
-    message->is_only_source = u->at.chunk == NULL && may_have_one_source(c, u);
     qfs_rpc_send(c, peer, message, source_chunks, ticket_new(u));
   } else {
     QfsMessage *message =
@@ -738,7 +704,6 @@ static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   c->stat.rebuilt += peer->restored; /* A new node had no data, so it does not count as rebuilt. */
   peer->rebuild_started = TRUE;
   peer->damaged = FALSE;
-  peer->has_lost_writes = FALSE;
   peer->meta.wiped = reply->wipe.epoch;
   peer->meta.durable_mark = 0;
   qfs_peer_note_quarantine(c, peer, &reply->wipe.quarantine);
@@ -819,18 +784,17 @@ static void intents_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
 
 /* ---- Which nodes can catch up ---- */
 
-/* Returns TRUE if the trusted nodes have this many copies of every write made while `node` was
+/* Returns TRUE if the trusted nodes have a copy of every write made while `node` was
  * unavailable. Each write went to all K replicas under the in-sync set of its time, or is still in
- * flight. Any K nodes of each such set must therefore include as many trusted nodes. Sets that
+ * flight. Any K nodes of each such set must therefore include a trusted node. Sets that
  * contain `node` are skipped, because the node was present then. */
-static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted,
-                                guint copies) {
+static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted) {
   if (!c->phase.is_known)
     return FALSE;
   for (guint i = 0; i < c->phase.n_sets; i++) {
     QfsViewSet set = c->phase.sets[i].set;
     guint replica_set = MIN(set.replicas, qfs_set_size(set.nodes));
-    if (!qfs_set_has(set.nodes, node) && qfs_set_size(set.nodes & ~trusted) + copies > replica_set)
+    if (!qfs_set_has(set.nodes, node) && qfs_set_size(set.nodes & ~trusted) >= replica_set)
       return FALSE;
   }
   return TRUE;
@@ -847,7 +811,7 @@ static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trus
                                           (c->view.left_mark[node - 1] & QFS_MARK_INCOMPLETE) == 0);
   if (!has_its_keys)
     return FALSE;
-  return !c->peer[node].rebuild && sources_suffice(c, node, trusted, 1);
+  return !c->peer[node].rebuild && sources_suffice(c, node, trusted);
 }
 
 /* Returns the nodes in `trusted`, plus the nodes that can catch up from them even if they are
@@ -908,9 +872,6 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
     QfsMessage *message =
         qfs_message_new_scan(QFS_MESSAGE_SCAN_RECORDS, u->node, &u->at, RECORDS_LIMIT);
     message->scan.with_placeholders = TRUE;
-    /* A discarded row that the scan missed would return, perhaps as half of a transaction. */
-    message->is_only_source = u->divergent_rows == NULL &&
-                              (u->from < c->view.discard_below || c->view.n_partial_starts > 0);
     qfs_rpc_send(c, peer, message, divergent_rows_found, ticket_new(u));
     break;
   }

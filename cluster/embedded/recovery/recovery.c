@@ -58,7 +58,6 @@ void qfs_recovery_free(QfsCoordinator *c) {
   g_hash_table_unref(r->records);
   g_hash_table_unref(r->non_member_rows);
   g_hash_table_unref(r->winners);
-  g_hash_table_unref(r->large_writes);
   g_hash_table_unref(r->chunks);
   g_hash_table_unref(r->intents);
   g_hash_table_unref(r->replaced);

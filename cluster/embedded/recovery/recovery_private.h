@@ -74,9 +74,7 @@ struct QfsRecovery {
   guint64 from;        /* Operations above this sequence number are scanned. */
   guint64 begun_after; /* Recovered rows are given new sequence numbers above this one. */
   QfsNodeSet members, scanned;
-  QfsNodeSet with_chunks;   /* The nodes whose scans have returned a record that has chunks. */
-  GHashTable *large_writes; /* Maps the birth of each such record to the nodes that have it. */
-  QfsNodeSet seen_before;   /* Value to which c->seen is restored if the recovery is aborted. */
+  QfsNodeSet seen_before; /* Value to which c->seen is restored if the recovery is aborted. */
   guint left; /* Number of outstanding scans or requests in the current step of the recovery. */
   /* Maps each key to the newest QfsRecord found. Until all scans have finished, only the rows of
    * in-sync nodes are included. */

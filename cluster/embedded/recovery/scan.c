@@ -20,7 +20,6 @@
  * versions are chosen again before any record is written. If the chunk is known to have been
  * acknowledged, or the key has no better version, a placeholder is sent and left to the repair.
  */
-#include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/membership/pending_work.h"
 #include "cluster/embedded/recovery/recovery_private.h"
 #include "cluster/embedded/requests/requests.h"
@@ -47,7 +46,6 @@ void qfs_recovery_init_rows(QfsRecovery *r) {
   r->records =
       g_hash_table_new_full(qfs_str_hash, g_str_equal, NULL, (GDestroyNotify)qfs_record_unref);
   r->winners = g_hash_table_new(qfs_object_id_hash, qfs_object_id_equal);
-  r->large_writes = g_hash_table_new(NULL, NULL);
   r->chunks = g_hash_table_new_full(found_hash, found_equal, g_free, NULL);
 }
 
@@ -71,28 +69,9 @@ static void note_winner(QfsRecovery *r, QfsRecord *record) {
     g_hash_table_replace(r->winners, &record->object, record);
 }
 
-static QfsNodeSet nodes_with_write(const QfsRecovery *r, const QfsRecord *record) {
-  return GPOINTER_TO_SIZE(g_hash_table_lookup(r->large_writes, GSIZE_TO_POINTER(record->birth)));
-}
-
-static void note_large_write(QfsRecovery *r, guint node, const QfsRecord *record) {
-  r->with_chunks |= QFS_NODE_BIT(node);
-  g_hash_table_insert(r->large_writes, GSIZE_TO_POINTER(record->birth),
-                      GSIZE_TO_POINTER(nodes_with_write(r, record) | QFS_NODE_BIT(node)));
-}
-
 static gboolean has_acknowledged_chunks(const QfsRecovery *r, const QfsRecord *record) {
   return qfs_key_is_history(record->key) || qfs_record_is_moved(record) ||
          qfs_recovery_is_intended(r, record);
-}
-
-/* Returns TRUE if the only copy of a recent write is on a disk that has lost writes. After a power
- * failure no other node may have its chunks, so it must not replace an intact version. */
-static gboolean may_lack_chunks(const QfsCoordinator *c, const QfsRecord *record) {
-  const QfsNodeSet nodes = nodes_with_write(c->recovery, record);
-  return qfs_set_size(nodes) == 1 && c->peer[__builtin_ctzll(nodes) + 1].has_lost_writes &&
-         qfs_lost_writes_are_elsewhere(c, nodes) && record->seq == record->birth &&
-         record->seq > c->durable_mark && !has_acknowledged_chunks(c->recovery, record);
 }
 
 void qfs_recovery_everything_found(QfsCoordinator *c) {
@@ -110,8 +89,6 @@ void qfs_recovery_everything_found(QfsCoordinator *c) {
     QfsRecord *record = value;
     g_ptr_array_add(r->todo_records, qfs_record_ref(record));
     note_winner(r, record);
-    if (may_lack_chunks(c, record))
-      qfs_recovery_note_corrupt_version(r, record);
   }
   r->todo_chunks = g_ptr_array_new();
   g_hash_table_iter_init(&iter, r->chunks);
@@ -157,9 +134,6 @@ static void scan_chunks(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
   message->scan.after_seq = after_seq;
   message->scan.limit = SCAN_LIMIT;
   message->scan.with_placeholders = TRUE;
-  /* may_lack_chunks() needs to know whether the node has lost writes. */
-  message->is_only_source =
-      after == NULL && qfs_replicas(c) > 1 && qfs_set_has(c->recovery->with_chunks, peer->index);
   if (after != NULL) {
     message->chunks = qfs_chunks_new();
     QfsChunk *position = g_memdup2(after, sizeof *after);
@@ -169,20 +143,9 @@ static void scan_chunks(QfsCoordinator *c, QfsPeer *peer, guint64 after_seq,
   qfs_rpc_send(c, peer, message, chunks_reply, qfs_recovery_step(c->recovery, peer->index));
 }
 
-/* Returns TRUE if this recovery would discard a write that `node` has lost. */
-static gboolean relies_on(const QfsCoordinator *c, guint node) {
-  const QfsNodeSet others = c->recovery->scanned & ~QFS_NODE_BIT(node);
-  for (guint i = 0; i < c->view.n_non_durable_sets; i++)
-    if (qfs_view_set_hides(c, i, NULL, others, 0))
-      return TRUE;
-  return c->recovery->is_degraded;
-}
-
 static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   g_autofree QfsRecoveryStep *step = data;
   if (!qfs_recovery_reply_ok(c, peer, reply, step))
-    return;
-  if (relies_on(c, peer->index) && !qfs_accept_only_source(c, peer, reply))
     return;
   for (guint i = 0; reply->records != NULL && i < reply->records->len; i++) {
     QfsRecord *record = reply->records->pdata[i];
@@ -198,8 +161,6 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     } else {
       qfs_recovery_note_non_member_row(c, peer->index, record);
     }
-    if (!record->is_placeholder && !qfs_object_is_none(record->object))
-      note_large_write(c->recovery, peer->index, record);
   }
   if (reply->scan.has_more && reply->records != NULL && reply->records->len > 0) {
     QfsRecord *last = reply->records->pdata[reply->records->len - 1];
@@ -217,7 +178,6 @@ void qfs_recovery_scan_records(QfsCoordinator *c, QfsPeer *peer, guint64 after_s
   message->key = g_strdup(after);
   message->scan.limit = SCAN_LIMIT;
   message->scan.with_placeholders = TRUE;
-  message->is_only_source = after == NULL && (c->view.base & ~c->recovery->scanned) != 0;
   qfs_rpc_send(c, peer, message, records_reply, qfs_recovery_step(c->recovery, peer->index));
 }
 

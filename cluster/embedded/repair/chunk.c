@@ -59,7 +59,6 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     c->stat.repaired_chunks += reply->repair.was_replaced && !work->lost;
   else
     work->failed = TRUE;
-  c->scrub_state.suspects_lost_writes |= work->at[peer->index].lacks && !work->lost;
   /* If the node was the only one available, a reader may have got older bytes from it. */
   if (work->at[peer->index].lacks && work->repair->file != NULL)
     qfs_invalidate_caches(c, work->repair->file);

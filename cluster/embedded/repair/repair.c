@@ -11,8 +11,7 @@
  * - Any other version has been on stable storage on every replica. The newest wins, unless more
  *   than half of the replicas show that it was deleted and its tombstone collected. A replica shows
  *   this by having no row, or an older version that was created later. An unreadable row proves
- *   nothing, and neither does a version that the candidate replaced. A version on a single replica
- *   also loses if only that disk has lost writes (membership/lost_writes.h).
+ *   nothing, and neither does a version that the candidate replaced.
  * Writers build on the acknowledged version in the coordinator's memory. If there is one, the
  * repair either uses that version or tries again later.
  *
@@ -155,54 +154,6 @@ static guint lacking(const Work *work, const QfsRecord *version) {
   return n;
 }
 
-/* If `node` is the only replica with its version although that is durable, returns the replicas whose
- * intact rows contradict it. Otherwise returns 0. */
-static QfsNodeSet contradicting(const QfsCoordinator *c, const Work *work, guint node) {
-  const QfsRecord *version = work->at[node].record;
-  QfsNodeSet others = 0;
-  if (version == NULL || version->seq > c->durable_mark)
-    return 0;
-  for (QfsNodeSet rest = work->replica_set & ~QFS_NODE_BIT(node); rest != 0; rest &= rest - 1) {
-    const Found *found = &work->at[__builtin_ctzll(rest) + 1];
-    if (qfs_record_compare(found->record, version) >= 0)
-      return 0;
-    if (found->placeholder == NULL &&
-        (qfs_record_exists(version) || qfs_record_exists(found->record)))
-      others |= rest & -rest;
-  }
-  return others;
-}
-
-static gboolean is_rejected(const QfsCoordinator *c, const Work *work, guint node) {
-  const QfsNodeSet others = contradicting(c, work, node);
-  return others != 0 && qfs_dispute_rejects(&work->repair->dispute, QFS_NODE_BIT(node), others);
-}
-
-/* Returns the only replica with an intact row, if the corrupt rows of all others stand for a later
- * write. Otherwise returns 0. */
-static QfsNodeSet only_witness(const Work *work, const QfsRecord *winner) {
-  QfsNodeSet nodes = 0;
-  for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
-    const QfsRecord *placeholder = work->at[__builtin_ctzll(rest) + 1].placeholder;
-    if (placeholder == NULL || (winner != NULL && !qfs_record_is_later(placeholder, winner)))
-      nodes |= rest & -rest;
-  }
-  return qfs_set_size(nodes) == 1 && nodes != work->replica_set ? nodes : 0;
-}
-
-/* Returns the nodes that must be checked for lost writes before `winner` is accepted. */
-static QfsNodeSet nodes_to_check(const QfsCoordinator *c, const Work *work,
-                                 const QfsRecord *winner) {
-  const QfsDispute *dispute = &work->repair->dispute;
-  for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
-    const guint node = (guint)__builtin_ctzll(rest) + 1;
-    const QfsNodeSet others = work->at[node].record == winner ? contradicting(c, work, node) : 0;
-    if (others != 0)
-      return qfs_dispute_unchecked(c, dispute, QFS_NODE_BIT(node), others);
-  }
-  return only_witness(work, winner) & ~dispute->checked;
-}
-
 /* Returns the correct version (borrowed) among the replicas' intact rows, or NULL if they show that
  * the key should have no row. */
 static QfsRecord *decide(QfsCoordinator *c, const Work *work) {
@@ -210,7 +161,7 @@ static QfsRecord *decide(QfsCoordinator *c, const Work *work) {
   QfsRecord *winner = NULL;
   for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
     const Found *found = &work->at[__builtin_ctzll(rest) + 1];
-    if (found->record == NULL || is_rejected(c, work, (guint)__builtin_ctzll(rest) + 1))
+    if (found->record == NULL)
       continue;
     int order = qfs_record_compare(found->record, winner);
     g_assert(winner != NULL || order != 0);
@@ -233,7 +184,6 @@ static gboolean lacks_good_copy(const QfsCoordinator *c, const Work *work,
     later += placeholder != NULL &&
              (winner != NULL ? qfs_record_is_later(placeholder, winner) : placeholder->seq > 0);
   }
-  later += (only_witness(work, winner) & work->repair->dispute.with_lost_writes) != 0;
   return corrupt == qfs_set_size(work->replica_set) || later >= qfs_write_quorum(qfs_replicas(c));
 }
 
@@ -306,8 +256,6 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     if (op->request != NULL) /* After a timeout, the repair may have been freed. */
       work->repair->repaired |= QFS_NODE_BIT(peer->index);
     c->stat.repaired_records += !qfs_set_has(work->lagging, peer->index);
-    c->scrub_state.suspects_lost_writes |=
-        reply->type != QFS_MESSAGE_REPAIR && !qfs_set_has(work->lagging, peer->index);
   } else {
     work->status = QFS_NO_QUORUM; /* The request failed or the row has changed. */
   }
@@ -335,10 +283,6 @@ static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRe
   const gboolean is_corrupt = found->placeholder != NULL;
   const QfsNodeSet replicas = work->replica_set | qfs_repair_future_replicas(c, op->keys[0]->hash);
   if (!is_corrupt && ((replicas & bit) == 0 || order == 0))
-    return NULL;
-  /* A future replica may have stood in for the write that the only current one has lost. */
-  if (order > 0 && (work->replica_set & ~qfs_lost_writes_nodes(c)) == 0 &&
-      (work->replica_set & bit) == 0)
     return NULL;
   QfsMessage *message = qfs_message_new(is_corrupt  ? QFS_MESSAGE_REPAIR
                                         : order < 0 ? QFS_MESSAGE_APPLY
@@ -497,11 +441,6 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
     return;
   }
   QfsRecord *winner = decide(c, work);
-  work->repair->unchecked = nodes_to_check(c, work, winner);
-  if (work->repair->unchecked != 0) {
-    qfs_op_finish(c, op, QFS_NO_QUORUM);
-    return;
-  }
   const QfsRecord *placeholder = best_placeholder(work);
   const gboolean lacks_copy = placeholder != NULL && lacks_good_copy(c, work, winner);
   g_autoptr(QfsRecord) good_copy = lacks_copy ? find_version(c, work, placeholder) : NULL;
@@ -521,7 +460,7 @@ static void all_inspected(QfsCoordinator *c, QfsOp *op) {
       qfs_op_finish(c, op, QFS_NO_QUORUM);
     else
       give_up(c, op, placeholder, winner);
-  } else if (!lacks_copy) {
+  } else if (!lacks_copy || strcmp(key->key, QFS_POSSIBLE_LOSS_KEY) == 0) {
     fix(c, op, winner);
   } else if (good_copy != NULL) {
     fix(c, op, good_copy);
@@ -546,8 +485,6 @@ static void inspected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoin
     Found *found = &work->at[peer->index];
     if (reply->bad != NULL)
       found->placeholder = qfs_record_ref(reply->bad->placeholder);
-    if (op->request != NULL && qfs_set_has(work->repair->unchecked, peer->index))
-      qfs_dispute_note(&work->repair->dispute, peer->index, reply->has_lost_writes);
     found->fingerprint = reply->inspect.fingerprint;
     if (reply->records != NULL && reply->records->len > 0)
       *(reply->bad != NULL ? &found->quarantined : &found->record) =
@@ -578,7 +515,6 @@ static void repair_step(QfsCoordinator *c, QfsOp *op) {
     guint node = (guint)__builtin_ctzll(rest) + 1;
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_INSPECT, node);
     message->key = g_strdup(op->keys[0]->key);
-    message->is_disputed = qfs_set_has(work->repair->unchecked, node);
     qfs_rpc_send(c, &c->peer[node], message, inspected, qfs_op_ref(op));
   }
 }
@@ -608,7 +544,6 @@ static void keep_lost(QfsCoordinator *c, QfsRepair *repair) {
   repair->lost = TRUE;
   repair->subjects = repair->reported = 0;
   repair->missing = FALSE;
-  repair->dispute = (QfsDispute){0};
   repair->tries = 0;
   repair->at_us = 0;
   g_queue_remove(&c->repair.queue, repair);
@@ -844,6 +779,10 @@ static gboolean is_logged(const GQueue *repairs, const QfsBadRow *bad, QfsNodeSe
 void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad,
                         const char *reason) {
   const QfsNodeSet bit = QFS_NODE_BIT(peer->index);
+  if (g_strcmp0(bad->key, QFS_POSSIBLE_LOSS_KEY) == 0) {
+    qfs_report_loss(c, bit);
+    c->scrub_state.has_unnamed_loss = c->scrub_state.lost = c->scrub_state.compare = TRUE;
+  }
   if (c->repair.queue.length >= QUEUE_MAX) {
     c->scrub_state.due = TRUE;
     return;

@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "cluster/embedded/membership/lost_writes.h"
+#include "cluster/embedded/membership/node_rpc.h"
 
 /* Queues the repair of a row on `peer` that does not match its checksum. If the queue is full,
  * schedules a scrub instead. `reason`, which may be NULL, is logged unless the damage is known
@@ -43,9 +43,7 @@ struct QfsRepair {
   QfsNodeSet subjects;          /* Nodes to inspect in addition to the row's replicas. */
   QfsNodeSet subjects_at_start; /* Value of `subjects` when the latest attempt began. */
   QfsNodeSet future_at_start;   /* Likewise, the result of qfs_repair_future_replicas. */
-  QfsDispute dispute;
-  QfsNodeSet unchecked; /* The nodes that the next attempt checks for `dispute`. */
-  QfsNodeSet reported;  /* Nodes that have reported the row as corrupt. */
+  QfsNodeSet reported;          /* Nodes that have reported the row as corrupt. */
   /* Nodes that have ever reported the row as corrupt. Unlike `reported`, this set is never
    * cleared. */
   QfsNodeSet ever_reported;

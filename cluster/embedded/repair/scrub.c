@@ -19,19 +19,13 @@
  * A background scrub pauses between steps, and pauses longer while writes are in flight. After a
  * view change, the scrub resumes where it stopped.
  *
- * While a node may have lost writes (membership/lost_writes.h), a comparison is due, and it
- * too begins with the check of the databases.
- *
  * A resize or a takeover runs the same passes, except for the last, before keys move to other nodes
  * (qfs_scrub_begin_move_check). That comparison covers the nodes that are in sync, and does not
  * count as a scrub.
  */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
-#include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/repair/scrub_range.h"
-
-#include <string.h>
 
 #define PAGE_ROWS 256
 #define PAGE_ROWS_FAST 1000
@@ -71,7 +65,6 @@ void qfs_scrub_stop(QfsCoordinator *c) {
   g_clear_pointer(&c->scrub_range, qfs_scrub_range_free);
   if (s == NULL)
     return;
-  c->scrub_state.stray_search = 0;
   /* Save how far the scrub has got, so that it can resume there. */
   g_free(c->scrub_state.at.key);
   c->scrub_state.at = s->at;
@@ -134,7 +127,7 @@ guint qfs_scrub_progress(const QfsCoordinator *c) {
   const QfsScrubPlace *at = c->scrub != NULL ? &c->scrub->at : &state->at;
   guint64 total = 0, done = state->rows;
   for (guint i = 1; i <= c->n_peers; i++)
-    total += rows_of(&c->peer[i]) * (state->began_us >= 0 ? 2 : 1) +
+    total += rows_of(&c->peer[i]) * (state->verifying || checks_move(c) ? 2 : 1) +
              (state->verifying ? c->peer[i].stats.chunks : 0);
   /* The check reads pages several times, so its share is approached but never exceeded. */
   if (at->pass == QFS_SCRUB_PAGES)
@@ -209,17 +202,11 @@ static void pages_verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
   QfsScrub *s = scrub_of_reply(c, peer, reply, data);
   if (s == NULL)
     return;
-  if (reply->has_lost_writes) {
-    c->scrub_state.lost_writes_check[peer->index] = c->scrub_state.check;
-    /* Only durable writes are compared, and a lost one may be recent. */
-    c->scrub_state.awaited_seq = qfs_sync_barrier_seq(c);
-  }
   if (!reply->verify_pages.is_pending || peer->stats.checked_pages != c->scrub_state.checked_pages)
     qfs_job_note_progress(c, QFS_JOB_SCRUB);
   c->scrub_state.checked_pages = reply->verify_pages.is_pending ? peer->stats.checked_pages : 0;
   if (!reply->verify_pages.is_pending) {
     c->scrub_state.rows += rows_of(peer);
-    peer->has_lost_writes = reply->has_lost_writes;
     next_node(c, &s->at);
   }
   take_pause(c, s);
@@ -271,58 +258,6 @@ static guint64 total_repaired(const QfsCoordinator *c) {
   return c->stat.bad_pages + c->stat.repaired_records + c->stat.repaired_chunks;
 }
 
-/* Returns TRUE if every node that may have data has been in sync since `since_us`. */
-static gboolean has_had_all_nodes(const QfsCoordinator *c, gint64 since_us) {
-  for (guint i = 1; i <= qfs_view_nodes(c); i++) {
-    const QfsPeer *peer = &c->peer[i];
-    if (!peer->evicted && (peer->state != PEER_TRUSTED || peer->trusted_since_us > since_us))
-      return FALSE;
-  }
-  return TRUE;
-}
-
-static gboolean are_sums_due(const QfsCoordinator *c) {
-  return (c->scrub_state.suspects_lost_writes || qfs_lost_writes_nodes(c) != 0) &&
-         has_had_all_nodes(c, G_MAXINT64);
-}
-
-static void begin_with_pages(QfsCoordinator *c, QfsScrub *s) {
-  c->scrub_state.began_us = c->env->now_us(c->env);
-  s->at.pass = QFS_SCRUB_PAGES;
-  next_node(c, &s->at);
-}
-
-static void sums_corrected(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  qfs_job_reply_ok(c, QFS_JOB_SCRUB, peer, reply);
-}
-
-/* Notifies the nodes that had lost writes that these are repaired. A repair proves nothing if it ran
- * while a node was down, so the scrub is then repeated instead. */
-static void correct_sums(QfsCoordinator *c) {
-  if (!has_had_all_nodes(c, c->scrub_state.began_us))
-    return;
-  c->scrub_state.suspects_lost_writes = FALSE;
-  /* No comparison finds a write that all its replicas have lost. Unless the scrub has named a new
-   * loss, the sums are its only trace. */
-  const QfsNodeSet damaged = qfs_lost_writes_nodes(c);
-  const guint64 named = c->stat.lost_rows + c->stat.recreated_directories;
-  if (qfs_set_size(damaged) >= qfs_replicas(c) && named == c->scrub_state.named_losses) {
-    /* After repairs, the disks may just as well have lost different writes. */
-    c->scrub_state.last_lost += c->scrub_state.last_repaired == 0;
-    qfs_report_loss(c, damaged);
-  }
-  c->scrub_state.named_losses = named;
-  for (guint i = 1; i <= c->n_peers; i++) {
-    if (c->scrub_state.lost_writes_check[i] == 0)
-      continue;
-    QfsMessage *message = qfs_message_new(QFS_MESSAGE_VERIFY_PAGES, i);
-    message->verify_pages.check = c->scrub_state.lost_writes_check[i];
-    message->verify_pages.corrects_sums = message->durable = TRUE;
-    c->peer[i].has_lost_writes = FALSE;
-    qfs_rpc_send(c, &c->peer[i], message, sums_corrected, NULL);
-  }
-}
-
 static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
   QfsScrubState *state = &c->scrub_state;
   qfs_job_succeeded(c, QFS_JOB_SCRUB);
@@ -339,7 +274,8 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
   state->last_repaired = total_repaired(c) - state->repaired_before;
   state->last_lost = qfs_repairs_lost_rows(c);
   state->last_lost_history = c->repair.lost.length - state->last_lost;
-  correct_sums(c);
+  state->last_lost += state->has_unnamed_loss && state->last_lost == 0;
+  state->has_unnamed_loss = FALSE;
   state->runs++;
   if (s->verify) {
     state->scrubbed_ms = state->last_ms;
@@ -397,27 +333,13 @@ static void next_page(QfsCoordinator *c, QfsScrub *s) {
   }
 }
 
-/* A node may also have lost the removal of stray rows, which no comparison of replicas finds. Requests
- * their removal (rebalance/strays.c), and returns TRUE until it has ended. */
-static gboolean await_stray_search(QfsCoordinator *c) {
-  const gboolean waits = qfs_lost_writes_nodes(c) != 0 && !checks_move(c) &&
-                         qfs_rows_are_in_place(c) && c->strays.done_search != c->scrub_state.check;
-  c->scrub_state.stray_search = waits ? c->scrub_state.check : 0;
-  return waits;
-}
-
 static void step(QfsCoordinator *c) {
   QfsScrub *s = c->scrub;
   if (!qfs_scrub_may_continue(c) || s->stage == STAGE_WAITING)
     return;
-  if (s->stage == STAGE_PAUSE && c->repair.queue.length <= REPAIRS_MAX &&
-      c->durable_mark >= c->scrub_state.awaited_seq) {
+  if (s->stage == STAGE_PAUSE && c->repair.queue.length <= REPAIRS_MAX) {
     next_page(c, s);
-  } else if (s->stage == STAGE_REPAIRING && c->scrub_state.began_us < 0 && are_sums_due(c)) {
-    begin_with_pages(c, s);
-    take_pause(c, s);
-  } else if (s->stage == STAGE_REPAIRING && g_queue_is_empty(&c->repair.queue) &&
-             !await_stray_search(c)) {
+  } else if (s->stage == STAGE_REPAIRING && g_queue_is_empty(&c->repair.queue)) {
     scrub_end(c, s);
   } else {
     s->next_us = c->env->now_us(c->env) + LOOK_US;
@@ -440,16 +362,13 @@ static void scrub_start(QfsCoordinator *c, gboolean verify, gboolean fast) {
     if (s->at.node != 0 && !qfs_set_has(c->view.in_sync, s->at.node))
       next_node(c, &s->at);
   } else {
-    state->began_us = -1;
     state->check = s->id;
     state->compare_again = FALSE;
-    if (verify || checks_move(c) || are_sums_due(c))
-      begin_with_pages(c, s);
-    else
-      s->at.pass = QFS_SCRUB_RECORDS;
+    s->at.pass = verify || checks_move(c) ? QFS_SCRUB_PAGES : QFS_SCRUB_RECORDS;
+    if (s->at.pass == QFS_SCRUB_PAGES)
+      next_node(c, &s->at);
     g_clear_pointer(&state->at.key, g_free);
-    state->rows = state->checked_pages = state->awaited_seq = 0;
-    memset(state->lost_writes_check, 0, sizeof state->lost_writes_check);
+    state->rows = state->checked_pages = 0;
     state->bad_before = total_found(c);
     state->repaired_before = total_repaired(c);
   }
@@ -497,7 +416,6 @@ void qfs_scrub_consider(QfsCoordinator *c) {
       scrub_start(c, FALSE, TRUE);
     return;
   }
-  state->compare |= are_sums_due(c);
   if ((!state->forced && !state->due && !state->compare && !state->resumes) || !may_run(c))
     return;
   gboolean verify =
@@ -526,8 +444,7 @@ static void forget_place(QfsCoordinator *c) {
 
 /* Returns TRUE if damage is known that a node may have too, or may have the remedy for. */
 static gboolean is_damage_pending(const QfsCoordinator *c) {
-  return qfs_repairs_are_pending(c) || c->scrub_state.needs_strays ||
-         c->scrub_state.suspects_lost_writes || qfs_lost_writes_nodes(c) != 0;
+  return qfs_repairs_are_pending(c) || c->scrub_state.needs_strays;
 }
 
 static QfsMovePlace *move_place(QfsCoordinator *c) {

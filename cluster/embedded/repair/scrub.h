@@ -56,16 +56,8 @@ typedef struct {
   guint64 rows; /* Number of rows examined in the current scrub. */
   /* Identifies the current scrub's check of the databases, which outlasts interruptions. */
   guint64 check;
-  guint64 checked_pages; /* The pages that this check has read so far on its current node. */
-  /* For each node, the check in which the current scrub has found lost writes there, or 0. */
-  guint64 lost_writes_check[QFS_NODES_MAX + 1];
-  guint64 awaited_seq; /* The scrub pauses until the writes up to this one are durable. */
-  gint64 began_us;     /* Time at which the current scrub began to check the databases, or -1. */
-  /* The `check` of the running scrub while it waits for a search of all rows for strays, or 0. */
-  guint64 stray_search;
-  /* Lost rows and directories that were known when the sums were last corrected. */
-  guint64 named_losses;
-  gboolean suspects_lost_writes; /* A repair has met an outdated or missing row. */
+  guint64 checked_pages;     /* The pages that this check has read so far on its current node. */
+  gboolean has_unnamed_loss; /* A salvage has reported a possible loss since the last scrub. */
   guint64 bad_before, repaired_before;
   guint64 runs;   /* Number of completed scrubs. */
   gint64 last_ms; /* Wall-clock time at which the last scrub ended, or 0 if none has. */

@@ -111,15 +111,10 @@ static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboo
   next_key(c, search);
 }
 
-/* An outdated ancestor could let a directory move into its own subtree. */
-static void try_key(QfsCoordinator *c, Search *search, const char *key) {
-  (c->directories.moving != NULL ? qfs_fetch_base : qfs_fetch_confirmed)(c, key, fetched, search);
-}
-
 static void go_to_place(QfsCoordinator *c, Search *search) {
   search->place = g_strdup(last_place(c, search));
   if (search->place != NULL)
-    try_key(c, search, search->place);
+    qfs_fetch_confirmed(c, search->place, fetched, search);
   else
     next_key(c, search);
 }
@@ -137,7 +132,7 @@ static void next_key(QfsCoordinator *c, Search *search) {
     end(c, search, search->is_partial ? QFS_NO_QUORUM : QFS_OK, NULL);
   } else {
     g_autofree char *key = g_ptr_array_steal_index(search->keys, search->keys->len - 1);
-    try_key(c, search, key);
+    qfs_fetch_confirmed(c, key, fetched, search);
   }
 }
 

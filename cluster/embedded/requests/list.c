@@ -5,11 +5,10 @@
  * flight, the acknowledged version in memory overrides the nodes' rows; memory is consulted both
  * before and after the nodes are read.
  *
- * A write that a disk has lost can hide a row on one node or show an older one. A listing therefore
+ * Damage that no checksum shows can hide a row on one node or show an older one. A listing therefore
  * asks one more node if there is one, so that it sees two replicas of each key, and has the keys
  * repaired on which they disagree. A user's listing waits for that node only until it is late. The
- * coordinator's own listings decide what it deletes, so they always wait. Without that node, they
- * need the others to have lost no writes (membership/lost_writes.h).
+ * coordinator's own listings decide what it deletes, so they always wait.
  *
  * A page on which two replicas of each key agree is cached (directory_cache.h). The cache answers
  * only while the nodes could answer too.
@@ -20,7 +19,6 @@
  */
 #include "cluster/embedded/requests/list.h"
 #include "cluster/embedded/core/core.h"
-#include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/requests/requests.h"
 #include "storage/record/expiry.h"
 
@@ -331,26 +329,10 @@ static gboolean try_cache(QfsCoordinator *c, Page *page) {
   return TRUE;
 }
 
-static void source_checked(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
-  Page *page = data;
-  if (reply == NULL || !qfs_peer_reply_ok(c, peer, reply))
-    page->failed |= QFS_NODE_BIT(peer->index);
-  page_start(c, page);
-}
-
 static void page_start(QfsCoordinator *c, Page *page) {
   QfsNodeSet trusted = qfs_listable(c) & ~page->failed & ~qfs_peers_silent_for_reads(c);
   const guint base = qfs_set_size(c->view.base);
   guint need = base - MIN(base, qfs_replicas(c)) + 1;
-  if (qfs_set_size(trusted) == need && !page->is_for_user && page->number == 0) {
-    const QfsNodeSet unchecked = qfs_unchecked_sources(c, trusted);
-    if (unchecked != 0) {
-      qfs_lost_writes_check(c, unchecked, FALSE, source_checked, page);
-      return;
-    }
-    if (qfs_has_bad_source(c, trusted))
-      trusted = 0;
-  }
   if (qfs_set_size(trusted) < need && page->repairing && qfs_repairs_may_succeed(c) &&
       (page->op == NULL || !page->op->dead)) {
     page->repairing = FALSE;

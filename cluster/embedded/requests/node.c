@@ -18,6 +18,7 @@ static void stop(QfsCoordinator *c, QfsPeer *peer, gboolean crash) {
             crash ? "is simulating a crash" : "is going down");
   peer->wanted = FALSE;
   peer->crashed = crash;
+  peer->awaited = 0;
   g_clear_pointer(&peer->reason, g_free);
   peer->retry_at_us = 0;
   if (peer->state != PEER_CLOSED)

@@ -57,7 +57,7 @@ static gboolean ask_keys(QfsTxn *txn, const char *const *names, guint n, const Q
   for (guint i = 0; i < n; i++) {
     if (!keys[i]->have_base) {
       t->fetching = keys[i];
-      qfs_fetch_base(t->c, keys[i]->key, key_fetched, qfs_op_ref(t->op));
+      qfs_fetch_confirmed(t->c, keys[i]->key, key_fetched, qfs_op_ref(t->op));
     }
     if (t->op->dead || !keys[i]->have_base)
       return stop(t);

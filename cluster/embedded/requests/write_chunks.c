@@ -10,7 +10,6 @@
  * a quorum, so that a node can apply both in one batch. No node accepts the record without the
  * patch (patch_seq in message.h), so a quorum for the record implies a quorum for the patch.
  */
-#include "cluster/embedded/membership/lost_writes.h"
 #include "cluster/embedded/reads/read_chunks.h"
 #include "cluster/embedded/replication/disk_space.h"
 #include "cluster/embedded/requests/requests.h"
@@ -279,27 +278,11 @@ static void add_chunk_unread(QfsQuorumTxn *t) {
   add_chunk(t, NULL);
 }
 
-static void source_checked(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer op) {
-  if (reply != NULL)
-    qfs_peer_reply_ok(c, peer, reply);
-  make_chunks(c, op);
-  qfs_op_unref(c, op);
-}
-
 static void base_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
   QfsOp *op = data;
   QfsQuorumTxn *t = op->extra;
-  /* A row that builds on an outdated one would hide the lost write on all replicas. */
-  const QfsNodeSet source = read->is_unconfirmed ? qfs_read_bit(read) : 0;
-  if (qfs_unchecked_sources(c, source) != 0) {
-    if (c->peer[read->node].state == PEER_TRUSTED) {
-      qfs_lost_writes_check(c, source, FALSE, source_checked, op);
-      return;
-    }
-  } else if (qfs_has_bad_source(c, source)) {
-    qfs_op_finish(c, op, QFS_NO_QUORUM);
-  } else if (read->status == QFS_OK && read->chunks[0] == NULL &&
-             qfs_record_is_dense(t->txn.writes[0].base)) {
+  if (read->status == QFS_OK && read->chunks[0] == NULL &&
+      qfs_record_is_dense(t->txn.writes[0].base)) {
     qfs_op_finish(c, op, QFS_IO); /* The chunk is lost, and must not be replaced by zeros. */
   } else if (read->status == QFS_OK) {
     qfs_op_note_progress(c, op);

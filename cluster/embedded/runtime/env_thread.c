@@ -409,10 +409,10 @@ static void env_send(QfsEnv *env, QfsMessage *message) {
   qfs_message_free(message);
 }
 
-static void env_node_start(QfsEnv *env, guint node, guint64 incarnation) {
+static void env_node_start(QfsEnv *env, guint node, guint64 incarnation, QfsNodeSet evicted) {
   QfsEnvThread *self = (QfsEnvThread *)env;
   g_assert(self->entered && node >= 1 && node <= self->nodes);
-  note_wake(self, node, qfs_node_thread_start(self->node[node - 1], incarnation));
+  note_wake(self, node, qfs_node_thread_start(self->node[node - 1], incarnation, evicted));
 }
 
 static void env_node_stop(QfsEnv *env, guint node) {
@@ -506,11 +506,12 @@ static void node_receive(gpointer owner, GPtrArray *replies) {
   leave(self);
 }
 
-static void node_gone(gpointer owner, guint node, guint64 incarnation, const char *reason) {
+static void node_gone(gpointer owner, guint node, guint64 incarnation, const char *reason,
+                      QfsNodeSet awaited) {
   QfsEnvThread *self = owner;
   QfsCoordinator *coordinator = enter(self);
   if (coordinator != NULL)
-    qfs_coordinator_node_gone(coordinator, node, incarnation, reason);
+    qfs_coordinator_node_gone(coordinator, node, incarnation, reason, awaited);
   leave(self);
 }
 

@@ -35,7 +35,8 @@ typedef struct {
   /* Receives the replies to one batch. Takes ownership of the messages and leaves the array
    * empty. */
   void (*receive)(gpointer owner, GPtrArray *replies);
-  void (*gone)(gpointer owner, guint node, guint64 incarnation, const char *reason);
+  void (*gone)(gpointer owner, guint node, guint64 incarnation, const char *reason,
+               QfsNodeSet awaited);
   /* Receives a finished direct read and takes ownership of it. */
   void (*read_done)(gpointer owner, QfsRead *read);
 } QfsNodeHooks;
@@ -72,8 +73,9 @@ const QfsActivity *qfs_node_thread_activity(const QfsNodeThread *thread);
 /* Queues `message` and takes ownership of it. Returns TRUE if the caller must wake the node's
  * thread. */
 gboolean qfs_node_thread_send(QfsNodeThread *thread, QfsMessage *message);
-/* Queues a command to open the replica. Returns TRUE if the caller must wake the node's thread. */
-gboolean qfs_node_thread_start(QfsNodeThread *thread, guint64 incarnation);
+/* Queues a command to open the replica; see node_start in QfsEnv. Returns TRUE if the caller must wake
+ * the node's thread. */
+gboolean qfs_node_thread_start(QfsNodeThread *thread, guint64 incarnation, QfsNodeSet evicted);
 /* Queues a command to close the replica. Returns TRUE if the caller must wake the node's thread. */
 gboolean qfs_node_thread_stop(QfsNodeThread *thread);
 /* Queues a command to close the node, delete its replica and call the `gone` hook. Returns TRUE

@@ -650,13 +650,13 @@ static gboolean check_conversion(const QfsStore *store, GError **error) {
     qfs_replica_cancel_replacement(dir); /* An interrupted conversion may have left its copy. */
   }
   for (guint i = 0; old > 0 && i < store->conf.places; i++)
-    if (needs_conversion(store->node_dirs[i]))
+    if (qfs_sqlite_replica_rewrites_schema(qfs_replica_schema(store->node_dirs[i])))
       space[i] = qfs_salvage_measure(store->node_dirs[i]);
   for (guint i = 0; i < store->conf.places; i++) {
     guint64 needed = space[i].needed;
     for (guint j = 0; j < store->conf.places; j++)
       needed += j != i && space[j].disk == space[i].disk ? space[j].growth : 0;
-    if (needed > space[i].available)
+    if (space[i].needed != 0 && needed > space[i].available)
       g_string_append_printf(
           lacking, "%s needs %" G_GUINT64_FORMAT " MiB and has %" G_GUINT64_FORMAT "; ",
           store->node_dirs[i], ((needed - 1) >> 20) + 1, space[i].available >> 20);

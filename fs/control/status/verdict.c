@@ -26,7 +26,6 @@ const char *control_health_code(ControlHealth health) {
 /* A lead of a minute or two is normal after a mount (cluster/hybrid_clock.h). */
 #define CLOCK_LEAD_WARNING_S 600
 
-#define LOST_WRITES "its disk has lost writes"
 #define MISSING "its directory is missing"
 #define OTHERS "its files belong to another node"
 #define DELETED "its files were deleted"
@@ -51,7 +50,6 @@ const char *control_plain_reason(const char *reason, const char *dir) {
     const char *part, *words;
   } table[] = {
       {QFS_SALVAGE_NEEDS, "its database is corrupt, and its disk lacks the space for the repair"},
-      {LOST_WRITES, LOST_WRITES},
       {"full", "its disk is full"},
       {"No space", "its disk is full"},
       {"quota", "its disk quota is exceeded"},
@@ -196,6 +194,8 @@ static QfsNodeSet came_back_empty(const QfsEngineStatus *status) {
 }
 
 const char *control_stalled_state(const QfsEngineStatus *status, guint index) {
+  if (status->node[index].awaited != 0)
+    return "waiting";
   if ((stalled_nodes(status) >> index & 1) == 0)
     return NULL;
   return (status->waited_for >> index & 1) != 0 ? "lacks its data" : "waiting";
@@ -217,8 +217,11 @@ static QfsNodeSet busy_nodes(const QfsEngineStatus *status) {
   return nodes;
 }
 
-/* Describes the nodes that rewrite their databases or wait to do so, and returns them. */
+/* Describes the nodes that check or rewrite their databases or wait to do so, and returns them. */
 static QfsNodeSet append_tasks(GString *out, const QfsEngineStatus *status) {
+  static const char *const names[] = {[QFS_TASK_CHECKING] = "checking its database",
+                                      [QFS_TASK_CONVERTING] = "converting its database",
+                                      [QFS_TASK_SALVAGING] = "recovering from corruption"};
   QfsNodeSet rewriting = 0, queued = 0;
   for (guint i = 0; i < members(status); i++) {
     const QfsNodeStatus *node = &status->node[i];
@@ -226,10 +229,11 @@ static QfsNodeSet append_tasks(GString *out, const QfsEngineStatus *status) {
       queued |= (QfsNodeSet)1 << i;
     } else if (node->task != QFS_TASK_NONE) {
       rewriting |= (QfsNodeSet)1 << i;
-      append_clause(out, "node %u is %s (%u%%)", i + 1,
-                    node->task == QFS_TASK_CONVERTING ? "converting its database"
-                                                      : "recovering from corruption",
-                    node->progress);
+      append_clause(out, "node %u is %s (%u%%)", i + 1, names[node->task], node->progress);
+    } else if (node->awaited != 0) {
+      g_autofree char *awaited = control_name_nodes(node->awaited);
+      rewriting |= (QfsNodeSet)1 << i;
+      append_clause(out, "node %u is damaged and is waiting for %s", i + 1, awaited);
     }
   }
   append_state(out, queued,
@@ -485,8 +489,6 @@ static void add_disk_remedy(GPtrArray *out, const char *reason, const char *dir,
         out,
         "raise the daemon's resource limit and remount, or stop the programs that exhaust it; %s",
         then);
-  else if (strcmp(reason, LOST_WRITES) == 0)
-    add_remedy(out, "bring all other nodes back; %s, and must be replaced if it does not", then);
   else if (strcmp(reason, OTHERS) == 0)
     add_remedy(out, "put the node's own directory or disk back at the path of any node; %s", then);
   else
@@ -594,13 +596,12 @@ static void add_backup_remedy(GPtrArray *out, const QfsEngineStatus *status, con
       program, path, store, store, program, word, path);
 }
 
-/* Returns the awaited nodes, except for one that has merely lost some writes while others are awaited
- * too. Its remaining data is used as soon as they are replaced. */
+/* Returns the nodes that salvages are waiting for, or else those that the store is waiting for. A node
+ * whose salvage waits is never among them, because its data is used as soon as the others are replaced. */
 static QfsNodeSet to_replace_first(const QfsEngineStatus *status) {
-  QfsNodeSet nodes = status->waited_for;
-  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
-    if (strcmp(reason_of(&status->node[__builtin_ctzll(rest)]), LOST_WRITES) == 0)
-      nodes &= ~(rest & -rest);
+  QfsNodeSet nodes = 0;
+  for (guint i = 0; i < members(status); i++)
+    nodes |= status->node[i].awaited;
   return nodes != 0 ? nodes : status->waited_for;
 }
 
@@ -647,7 +648,7 @@ static void add_lost_remedy(GPtrArray *out, const QfsEngineStatus *status, const
         names, "%s%u %s; find them under lost_names" CONTROL_COMMAND_MARK "%s status --json %s",
         shown > 0 ? " and " : "", status->lost_files - shown, shown > 0 ? "more" : "in total",
         program, path);
-  /* A file that waits for a missing node (S110) cannot even be deleted until then. */
+  /* A file that waits for a missing node (S115) cannot even be deleted until then. */
   const gboolean may_wait =
       (guint)__builtin_popcountll(nodes_in(status, QFS_NODE_STATE_UP)) < members(status);
   if (status->lost_files > 0)

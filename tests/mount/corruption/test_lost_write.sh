@@ -49,9 +49,18 @@ undo_on() {
   local node
   for node in "${@:2}"; do edit_replica "$node" "attach '$work/old-store/node-$node/replica.db' as old; $1" || return; done
 }
-lose_chunk_rows() { undo_on "delete from chunk where seq > (select max(seq) from old.chunk)" "$@"; }
-lose_records() { undo_on "replace into record select * from old.record" "$@"; }
+# These edits leave valid checksums, so that only a comparison of replicas notices them.
+undo_chunk_rows() { undo_on "delete from chunk where seq > (select max(seq) from old.chunk)" "$@"; }
+undo_records() { undo_on "replace into record select * from old.record" "$@"; }
 lose_page() { dd if="$old_db" of="$db" bs=4096 count=1 skip="$1" seek="$1" conv=notrunc status=none; }
+# lose_table NAME: puts back all older pages of a table of node 1, and of its indexes.
+lose_table() {
+  local page
+  for page in $(sqlite3 "file:$old_db?immutable=1" "select pageno - 1 from dbstat join sqlite_schema using (name) where tbl_name = '$1'"); do
+    lose_page "$page" || return
+  done
+  not cmp -s "$db" "$work/new-store/node-1/replica.db"
+}
 
 # outdated KIND...: prints the files of these kinds that do not read as their newest version. It lists no directory.
 outdated() {
@@ -86,16 +95,20 @@ mkdir "$mnt/.quorumfs/snapshots/after"
 save_store new-store
 
 # ---- reads ----
-mount_after lose_chunk_rows 1
-is "$(outdated "${large[@]}")" "" "large files are read correctly although a node lacks their newest chunks"
-mount_after lose_chunk_rows 1
 cp -a "$work/new" "$work/expected"
-for i in "${copies[@]}"; do write_at "$mnt/updated$i" 70000 10 && write_at "$work/expected/updated$i" 70000 10; done
-passes "a write to part of a chunk does not build on an older chunk" diff -r -x .quorumfs "$mnt" "$work/expected"
+for damage in "lose_table chunk" "undo_chunk_rows 1"; do
+  mount_after "${damage% *}" "${damage#* }"
+  is "$(outdated "${large[@]}")" "" "large files are read correctly although a node lacks their newest chunks"
+  mount_after "${damage% *}" "${damage#* }"
+  for i in "${copies[@]}"; do write_at "$mnt/updated$i" 70000 10 && write_at "$work/expected/updated$i" 70000 10; done
+  passes "a write to part of a chunk does not build on an older chunk" diff -r -x .quorumfs "$mnt" "$work/expected"
+done
 
-mount_after lose_records 1
+mount_after lose_table record
+is "$(outdated "${all[@]}")" "" "all files are read correctly although a node has the older pages of their records"
+mount_after undo_records 1
 is "$(outdated "${large[@]}" recreated)" "" "large files and recreated files are read correctly although a node has their older records"
-mount_after lose_records 1
+mount_after undo_records 1
 ls -l "$mnt" >/dev/null
 is "$(outdated "${large[@]}" small)" "" "a file is not read in an older version than the one that a listing has shown"
 
@@ -106,8 +119,7 @@ mapfile -t pages < <(cmp -l "$old_db" "$work/new-store/node-1/replica.db" 2>/dev
   shuf -n "$PAGES" --random-source="$work/first")
 for page in "${pages[@]}"; do
   mount_after lose_page "$page"
-  is "$(outdated "${large[@]}")" "" "large files are read correctly although a node has an older page"
-  outdated "${all[@]}" >/dev/null
+  is "$(outdated "${all[@]}")" "" "all files are read correctly although a node has an older page"
   passes "a scrub repairs that node" "$QUORUMFS" scrub "$mnt"
   becomes_current "all files are current after that scrub"
 done
@@ -134,7 +146,7 @@ done
 # Two nodes lose the writes and the third is down, so that every read certainly returns the older state. Storing an
 # atime would be a new write of that state.
 options=noatime
-mount_after lose_records 1 2
+mount_after undo_records 1 2
 set_state 3 down
 in_snapshot=$mnt/.quorumfs/snapshots/after/small1
 is "$(cat "$mnt/small1" "$in_snapshot" "$mnt/deleted1")" $'old\nold\ndeleted' "files are read in their older versions"
@@ -152,7 +164,7 @@ echo more >&5
 is "$(tail -c 5 "$mnt/small1")" more "the descriptor can still be written"
 exec 5>&-
 
-mount_after lose_chunk_rows 1 2
+mount_after undo_chunk_rows 1 2
 set_state 3 down
 is "$(outdated updated | wc -l)" ${#copies[@]} "older chunks are read while no available node has the newer ones"
 set_state 3 up
@@ -162,7 +174,7 @@ becomes_current "no older chunk stays cached"
 options=
 
 # A rebuild corrects the rows without knowing which of them were outdated.
-mount_after lose_records 1
+mount_after undo_records 1
 outdated "${all[@]}" >/dev/null
 set_state 1 down
 passes "the outdated node is evicted" "$QUORUMFS" nodes "$mnt" 1 evict
@@ -172,22 +184,23 @@ becomes_current "nothing that the node has served stays cached after it is rebui
 
 # ---- a bad disk as the only available replica ----
 unmount_store
-rm -r "$store"
+rm -r "$store" "$work"/{old,new}-store
 mount_store nodes=3,replicas=2,history=0 || exit 1
-for name in lost{1..12} full{1..12}; do echo value >"$mnt/$name"; done
-within 60 is_durable && unmount_store
-edit_replica 1 "delete from record where name like 'lost%'"
+for name in full{1..12}; do echo value >"$mnt/$name"; done
+save_store old-store
 mount_store || exit 1
+for name in lost{1..12}; do echo value >"$mnt/$name"; done
+save_store new-store
+mount_after lose_table record
 set_state 2 down
-emptied=() refused=()
+emptied=()
 for name in full{1..12} new{1..12}; do
-  if (: >"$mnt/$name") 2>/dev/null; then emptied+=("$name"); else refused+=("$name"); fi
+  if (: >"$mnt/$name") 2>/dev/null; then emptied+=("$name"); fi
 done
 for name in lost{1..12}; do echo more >>"$mnt/$name"; done 2>/dev/null
 set_state 2 up
 within 60 is_up 2
 passes "a scrub repairs the disk after the outage" "$QUORUMFS" scrub "$mnt"
-passes "some truncations and creations were refused" grep -q 'full.*new' <<<"${refused[*]}"
-is "$(cd "$mnt" && stat -c %s "${emptied[@]}" 2>&1 | sort -u)" 0 "all the others have taken effect"
+is "$(cd "$mnt" && stat -c %s "${emptied[@]}" 2>&1 | sort -u)" 0 "the acknowledged truncations and creations have taken effect"
 is "$(head -qn1 "$mnt"/lost{1..12} | sort -u)" value "no append has replaced a file that the disk had lost"
 finish

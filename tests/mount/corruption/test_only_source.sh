@@ -8,8 +8,7 @@ node_dirs=node2=$work/disk/node2,node3=$work/disk/node3
 save() { mkdir "$work/$1" && cp -a "$store" "$work/$1/store" && cp -a "$work/disk" "$work/$1/disk"; }
 is_healthy() { "$QUORUMFS" status "$mnt"; }
 have_caught_up() { is_up 1 && is_up 4 && is_up 5; }
-waits() { "$QUORUMFS" status "$mnt" | grep -q "waiting for data"; }
-is_excluded() { "$QUORUMFS" status "$mnt" | grep -q "node 1 failed: its disk has lost writes"; }
+waits() { "$QUORUMFS" status "$mnt" | grep -q "node 1 is damaged and is waiting for nodes 2 and 3"; }
 
 # lose_write TREE...: restores the newest state, except for the only page of each of these tables or indexes on node 1.
 lose_write() {
@@ -57,7 +56,8 @@ all_trees=(record record_seq record_number sqlite_autoindex_record_1)
 lose_write "${all_trees[@]}"
 is "$(sqlite3 "file:$store/node-1/replica.db?immutable=1" 'pragma integrity_check')" ok "a write that all trees lose leaves a valid database"
 mount_without_2_and_3 || exit 1
-passes "an only source that has lost such a write is stopped" within 60 is_excluded
+passes "an only source that has lost such a write waits for the other nodes" within 60 waits
+passes "it is not shown as failed" not grep -E "^ *1 .*failed" "$mnt/.quorumfs/status"
 has "$("$QUORUMFS" status "$mnt")" "$mnt 2 3 replace" "status does not suggest discarding its other data"
 mount_with_all || exit 1
 check_files "all trees"

@@ -8,7 +8,7 @@ request_timeout_ms=30000
 lock=(replica.lock)
 file=(replica.db)
 aside=(replica.new replica.damaged replica.damaged.txt)
-logs=(replica.db-wal replica.db-shm replica.db-synced replica.db-redo replica.db-mirror replica.db-meta replica.db-data replica.db-journal replica.conf)
+logs=(replica.db-wal replica.db-shm replica.db-synced replica.db-redo replica.db-mirror replica.db-meta replica.db-pages replica.db-data replica.db-journal replica.conf)
 others=$work/others
 elsewhere() { (cd "$others" && find . -type f -exec sha256sum {} + | sort; find . | sort); }
 untouched() { is "$(diff <(echo "$before") <(elsewhere))" "" "$1"; }

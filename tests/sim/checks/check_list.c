@@ -59,7 +59,7 @@ static void check_entry(Sim *sim, SimOp *op, const QfsRecord *entry, const char 
   SimKey *key = sim_history_find_key(sim->history, entry->key);
   SIM_CHECK(sim, key != NULL && is_in_page(key, op, NULL),
             "%s: the listing contains %s, which no operation wrote", sim_op_text(op), entry->key);
-  /* An undecided key is listed by its name alone, and every access to it fails (S110). */
+  /* An undecided key is listed by its name alone, and every access to it fails (S115). */
   if (entry->is_placeholder && qfs_is_undecided(sim->coordinator, entry->key))
     return;
   const SimFloor *floor = &op->floors[key->index];

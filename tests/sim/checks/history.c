@@ -294,7 +294,7 @@ static void end_sync(Sim *sim, SimOp *op, const QfsRequest *request) {
     return;
   for (guint i = 0; i < sim->history->keys->len; i++) {
     SimKey *key = g_ptr_array_index(sim->history->keys, i);
-    /* The only intact copy of an undecided key is on a node that no sync can reach (S110). */
+    /* The only intact copy of an undecided key is on a node that no sync can reach (S115). */
     const gboolean is_undecided =
         sim->coordinator != NULL && qfs_is_undecided(sim->coordinator, key->name);
     if (op->key == key || (op->key == NULL && !is_undecided)) {

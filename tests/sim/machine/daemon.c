@@ -13,6 +13,7 @@ typedef struct {
   guint number;
   guint64 incarnation;
   char *reason;
+  QfsNodeSet awaited;
 } Gone;
 
 static void gone_free(gpointer data) {
@@ -25,7 +26,8 @@ static void on_gone(Sim *sim, gpointer data) {
   Gone *gone = data;
   SIM_TRACE(sim, "node %u.%" G_GUINT64_FORMAT " has stopped: %s", gone->number, gone->incarnation,
             gone->reason != NULL ? gone->reason : "on request");
-  qfs_coordinator_node_gone(sim->coordinator, gone->number, gone->incarnation, gone->reason);
+  qfs_coordinator_node_gone(sim->coordinator, gone->number, gone->incarnation, gone->reason,
+                            gone->awaited);
   gone_free(gone);
 }
 
@@ -42,7 +44,10 @@ static void end_node(Sim *sim, SimNode *node, const char *reason) {
     return;
   close_node(node);
   Gone *gone = g_new(Gone, 1);
-  *gone = (Gone){.number = node->number, .incarnation = node->process, .reason = g_strdup(reason)};
+  *gone = (Gone){.number = node->number,
+                 .incarnation = node->process,
+                 .reason = g_strdup(reason),
+                 .awaited = node->salvage.awaited};
   sim_after_in_run(sim, sim_random_range(&sim->random, 10, 5 * SIM_MS), on_gone, gone, gone_free);
 }
 
@@ -62,7 +67,6 @@ static gboolean is_corrupt(const GError *error) {
 static void open_node(Sim *sim, SimNode *node, guint64 incarnation, gboolean is_damaged) {
   SimDisk *disk = &sim->disk[node->number];
   g_autoptr(GError) error = NULL;
-  guint pages = 0;
   /* A node whose database was deleted in the meantime has nothing to salvage. */
   is_damaged = is_damaged && (disk->volume == NULL || sim_volume_has_database(disk->volume));
   if (!is_damaged)
@@ -71,10 +75,10 @@ static void open_node(Sim *sim, SimNode *node, guint64 incarnation, gboolean is_
     SIM_TRACE(sim, "node %u is corrupt: %s", node->number,
               error != NULL ? error->message : "hello");
     g_clear_error(&error);
-    if (sim_disk_salvage(disk, &pages, &error))
+    if (sim_disk_salvage(disk, node->evicted, &node->salvage, &error))
       node->node = try_open(sim, node, incarnation, &error);
     if (node->node != NULL)
-      qfs_node_note_salvage(node->node, MAX(pages, 1));
+      qfs_node_note_salvage(node->node, MAX(node->salvage.pages, 1));
   }
   if (is_corrupt(error) || g_error_matches(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_FOREIGN)) {
     SIM_TRACE(sim, "node %u is unusable: %s", node->number, error->message);
@@ -100,6 +104,7 @@ void sim_node_salvage(Sim *sim, SimNode *node, const QfsMessage *hello) {
   if (hello->incarnation <= node->salvage_incarnation || hello->incarnation < node->process)
     return;
   node->salvage_incarnation = hello->incarnation;
+  node->evicted = hello->hello.evicted;
   g_clear_pointer(&node->reader, qfs_replica_close);
   g_clear_pointer(&node->node, qfs_node_free);
   open_node(sim, node, hello->incarnation, TRUE);
@@ -133,12 +138,14 @@ void sim_node_quarantine(Sim *sim, SimNode *node, const QfsMessage *wipe) {
   qfs_node_note_quarantine(node->node, wipe->wipe.quarantine_for, TRUE);
 }
 
-void sim_node_start(Sim *sim, guint number, guint64 incarnation) {
+void sim_node_start(Sim *sim, guint number, guint64 incarnation, QfsNodeSet evicted) {
   SimNode *node = &sim->node[number];
   SIM_CHECK(sim, !node->started, "node %u was started although it was already running", number);
   node->started = TRUE;
   node->process = incarnation;
   node->quarantine_incarnation = node->salvage_incarnation = 0;
+  node->evicted = evicted;
+  node->salvage = (QfsSalvageReport){0};
   sim_after_in_run(sim, sim_random_spread(&sim->random, 100, 20 * SIM_MS), on_node_opens,
                    GUINT_TO_POINTER(number), NULL);
 }

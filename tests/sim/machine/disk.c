@@ -149,13 +149,14 @@ static gboolean salvage_in_memory(SimDisk *disk, guint *out_pages, GError **erro
   return FALSE;
 }
 
-static gboolean salvage_files(SimDisk *disk, guint *out_pages, GError **error) {
+static gboolean salvage_files(SimDisk *disk, QfsNodeSet evicted, QfsSalvageReport *report,
+                              GError **error) {
   char *dirs[QFS_NODES_MAX + 1] = {NULL};
   for (guint i = 1; i <= disk->sim->config.nodes; i++)
-    dirs[i - 1] = disk->sim->disk[i].dir;
-  const QfsSalvagePeers peers = {dirs, qfs_placement_is_replica};
+    dirs[i - 1] = disk->sim->disk[i].absent ? (char *)"/nonexistent" : disk->sim->disk[i].dir;
+  const QfsSalvagePeers peers = {dirs, qfs_placement_is_replica, evicted};
   sim_disk_close_peeks(disk);
-  if (!qfs_replica_salvage(disk->dir, disk->node, &peers, out_pages, error))
+  if (!qfs_replica_salvage(disk->dir, disk->node, &peers, report, error))
     return FALSE;
   g_autoptr(GPtrArray) bad = qfs_bad_rows_new();
   disk->corrupt = FALSE;
@@ -169,14 +170,15 @@ static gboolean salvage_files(SimDisk *disk, guint *out_pages, GError **error) {
   return TRUE;
 }
 
-gboolean sim_disk_salvage(SimDisk *disk, guint *out_pages, GError **error) {
+gboolean sim_disk_salvage(SimDisk *disk, QfsNodeSet evicted, QfsSalvageReport *report,
+                          GError **error) {
   SIM_TRACE(disk->sim, "disk %u: salvaging", disk->node);
   /* A scrub treats a page that it cannot read like a corrupt one. */
   SIM_CHECK(disk->sim, disk->was_damaged || (disk->mem == NULL && disk->volume->had_read_error),
             "the replica of node %u was reported as corrupt although no fault has damaged it",
             disk->node);
-  return disk->mem != NULL ? salvage_in_memory(disk, out_pages, error)
-                           : salvage_files(disk, out_pages, error);
+  return disk->mem != NULL ? salvage_in_memory(disk, &report->pages, error)
+                           : salvage_files(disk, evicted, report, error);
 }
 
 void sim_disk_quarantine(SimDisk *disk) {

@@ -19,6 +19,7 @@
 
 #include "mem_replica.h"
 #include "sim_vfs.h"
+#include "storage/sqlite/salvage.h"
 
 typedef struct Sim Sim;
 
@@ -124,7 +125,8 @@ void sim_disk_keep_copy(SimDisk *disk);
  * same too, the store cannot distinguish the restored copy from the current files. */
 gboolean sim_disk_copy_is_recent(SimDisk *disk);
 /* Rewrites the corrupt database of a closed node, like qfs_replica_salvage. */
-gboolean sim_disk_salvage(SimDisk *disk, guint *out_pages, GError **error);
+gboolean sim_disk_salvage(SimDisk *disk, QfsNodeSet evicted, QfsSalvageReport *report,
+                          GError **error);
 /* Quarantines a replica that cannot be salvaged, as cluster/embedded/runtime/node_thread.c does. */
 void sim_disk_quarantine(SimDisk *disk);
 void sim_disk_heal(SimDisk *disk); /* Cancels all requested faults. */

@@ -68,6 +68,7 @@ gboolean sim_disk_plant(SimDisk *disk, const char *key, const QfsRecord *record)
             key, record != NULL ? record->timestamp : 0);
   g_hash_table_add(disk->planted, g_strdup(key));
   disk->lost = disk->ever_lost = disk->rolled_back = TRUE;
+  disk->was_damaged |= disk->mem == NULL; /* The row sums show the loss. */
   return TRUE;
 }
 
@@ -195,6 +196,7 @@ gboolean sim_disk_lose_chunk(SimDisk *disk) {
             " of object %08x is silently removed",
             disk->node, id->index, id->version, (guint)id->object.unique);
   disk->lost = disk->ever_lost = disk->rolled_back = TRUE;
+  disk->was_damaged |= disk->mem == NULL; /* The row sums show the loss. */
   return TRUE;
 }
 

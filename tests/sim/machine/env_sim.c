@@ -376,8 +376,8 @@ static void env_complete(QfsEnv *env, QfsRequest *request) {
 
 /* ---- Starting and stopping nodes, and logging ---- */
 
-static void env_node_start(QfsEnv *env, guint node, guint64 incarnation) {
-  sim_node_start(sim_of(env), node, incarnation);
+static void env_node_start(QfsEnv *env, guint node, guint64 incarnation, QfsNodeSet evicted) {
+  sim_node_start(sim_of(env), node, incarnation, evicted);
 }
 
 static void env_node_stop(QfsEnv *env, guint node) {

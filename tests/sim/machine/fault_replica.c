@@ -358,11 +358,6 @@ static gboolean fault_count_after(QfsReplica *self, guint64 seq, guint64 *record
                                   GError **error) {
   return inner(self)->ops->count_after(inner(self), seq, records, chunks, error);
 }
-/* A scan follows, into which the faults are injected. */
-static gboolean fault_verify_scans(QfsReplica *self, gboolean is_thorough,
-                                   gboolean *out_has_lost_writes, GError **error) {
-  return inner(self)->ops->verify_scans(inner(self), is_thorough, out_has_lost_writes, error);
-}
 static gboolean fault_tombstone_scan(QfsReplica *self, guint64 seq, const char *key, guint limit,
                                      GPtrArray *out, gboolean *more, GError **error) {
   PASS(step, tombstone_scan, seq, key, limit, out, more);
@@ -432,12 +427,8 @@ static gboolean fault_checkpoint(QfsReplica *self, gboolean everything, GError *
 static gboolean fault_known_damage(QfsReplica *self, guint limit, GPtrArray *bad, GError **error) {
   PASS(step, known_damage, limit, bad);
 }
-static gboolean fault_verify(QfsReplica *self, gboolean *done, gboolean *out_has_lost_writes,
-                             GError **error) {
-  PASS(step, verify, done, out_has_lost_writes);
-}
-static gboolean fault_correct_sums(QfsReplica *self, GError **error) {
-  return space(self, "correct_sums", error) && inner(self)->ops->correct_sums(inner(self), error);
+static gboolean fault_verify(QfsReplica *self, gboolean *done, GError **error) {
+  PASS(step, verify, done);
 }
 /* The call is not forwarded, because the SQLite replica decides by the real clock, and a run could
  * not be replayed. tests/unit/test_shrink.c injects faults into each step instead. */
@@ -472,8 +463,6 @@ static const QfsReplicaOps fault_ops = {
     .record_remove = fault_record_remove,
     .record_scan = fault_record_scan,
     .count_after = fault_count_after,
-    .correct_sums = fault_correct_sums,
-    .verify_scans = fault_verify_scans,
     .tombstone_scan = fault_tombstone_scan,
     .record_list = fault_record_list,
     .numbered = fault_numbered,

@@ -1,5 +1,6 @@
 /* mem_disk.c - implements the in-memory disk with its indexes and its undo log. */
 #include "mem_disk.h"
+#include "cluster/embedded/protocol/placement.h"
 #include "storage/record/expiry.h"
 
 #include <string.h>
@@ -290,7 +291,7 @@ MemDisk *mem_disk_copy(const MemDisk *disk, gboolean loses_power) {
   MemDisk *copy = mem_disk_new(disk->meta.node);
   copy->meta = disk->meta;
   copy->lacks_intent = disk->lacks_intent;
-  copy->lost_writes = disk->lost_writes;
+  copy->lacks_names = disk->lacks_names;
   for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n)) {
     MemRow *row = row_copy(g_tree_node_value(n));
     place_row(copy, row->record->key, row);
@@ -471,35 +472,134 @@ void mem_disk_lose_index_entry(MemDisk *disk, const char *key) {
   find_row(disk, key)->is_unindexed = disk->has_corrupt_index = TRUE;
 }
 
-gboolean mem_disk_lacks_index_entries(const MemDisk *disk) {
-  for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL; n = g_tree_node_next(n))
-    if (((const MemRow *)g_tree_node_value(n))->is_unindexed)
-      return TRUE;
-  return FALSE;
-}
-
-static void commit_loss(MemDisk *disk) {
-  mem_disk_commit(disk, TRUE);
-  disk->lost_writes++;
-}
-
 void mem_disk_lose_write(MemDisk *disk, const char *key, const QfsRecord *older) {
   mem_disk_begin(disk);
-  mem_disk_set_row(disk, key, older);
-  commit_loss(disk);
+  if (find_row(disk, key) == NULL && older != NULL)
+    mem_disk_set_row(disk, key, older);
+  mem_disk_commit(disk, TRUE);
+  if (find_row(disk, key) == NULL)
+    return;
+  mem_disk_corrupt_page(disk, key);
+  disk->lacks_names = TRUE;
 }
 
 void mem_disk_lose_chunk(MemDisk *disk, const QfsChunk *id) {
-  mem_disk_begin(disk);
-  mem_disk_unset_chunk(disk, id);
-  commit_loss(disk);
+  make_stable(disk);
+  mem_disk_corrupt_chunk_page(disk, id);
+  disk->lacks_names = TRUE;
 }
 
 void mem_disk_lose_intent(MemDisk *disk, guint64 id) {
   mem_disk_begin(disk);
   mem_disk_set_intent(disk, id, NULL);
-  disk->lacks_intent = TRUE;
-  commit_loss(disk);
+  mem_disk_commit(disk, TRUE);
+  disk->lacks_intent = disk->has_corrupt_index = TRUE;
+}
+
+static void store_placeholder(MemDisk *disk, const char *key, guint64 seq) {
+  g_autoptr(QfsRecord) placeholder = qfs_record_new_placeholder(key, seq, NULL);
+  mem_disk_set_row(disk, key, placeholder);
+}
+
+static void remove_rows_on_corrupt_pages(MemDisk *disk) {
+  for (GTreeNode *n = g_tree_node_first(disk->rows); n != NULL;) {
+    const MemRow *row = g_tree_node_value(n);
+    g_autofree char *key = g_strdup(row->record->key);
+    if (row->is_on_corrupt_page)
+      mem_disk_set_row(disk, key, NULL);
+    n = mem_disk_rows_after(disk, key);
+  }
+  for (GTreeNode *n = g_tree_node_first(disk->chunks); n != NULL;) {
+    const QfsChunk chunk = *(const QfsChunk *)g_tree_node_value(n);
+    if (mem_chunk_is_on_corrupt_page(&chunk))
+      mem_disk_unset_chunk(disk, &chunk);
+    n = g_tree_upper_bound(disk->chunks, &chunk);
+  }
+}
+
+/* Follows add_rows_of_peer in storage/sqlite/salvage_census.c. `added` is the set of the keys so far. */
+static void add_names(MemDisk *disk, const MemDisk *peer, const QfsView *view, GHashTable *added) {
+  const guint node = peer->meta.node;
+  const guint64 valid_up_to =
+      qfs_set_has(view->in_sync, node) || qfs_set_size(view->in_sync) <= view->replicas / 2
+          ? G_MAXUINT64
+          : view->left_mark[node - 1] & ~QFS_MARK_INCOMPLETE;
+  for (GTreeNode *n = g_tree_node_first(peer->rows); n != NULL; n = g_tree_node_next(n)) {
+    const QfsRecord *record = ((const MemRow *)g_tree_node_value(n))->record;
+    const MemRow *own = find_row(disk, record->key);
+    const guint64 seq =
+        record->seq > valid_up_to && record->seq < view->discard_below ? 0 : record->seq;
+    if (!qfs_placement_is_replica(&disk->meta, qfs_key_hash(record->key), record->seq))
+      continue;
+    if (own == NULL)
+      g_hash_table_add(added, record->key);
+    if (own == NULL || (own->record->seq < seq &&
+                        (seq <= disk->meta.mark || g_hash_table_contains(added, record->key))))
+      store_placeholder(disk, record->key, seq);
+  }
+  for (GTreeNode *n = g_tree_node_first(peer->chunks); n != NULL; n = g_tree_node_next(n)) {
+    QfsChunk chunk = *(const QfsChunk *)g_tree_node_value(n);
+    chunk.data = unreadable();
+    if (g_tree_lookup(disk->chunks, &chunk) == NULL &&
+        qfs_placement_is_replica(&disk->meta, chunk.object.placement, chunk.seq))
+      mem_disk_set_chunk(disk, &chunk);
+  }
+}
+
+/* Returns TRUE if the disk has lost a chunk, and has a recent record that none of `nodes` has. */
+static gboolean may_lack_recent_chunks(const MemDisk *disk, MemDisk *const *peers,
+                                       QfsNodeSet nodes) {
+  gboolean lacks_chunk = FALSE;
+  for (GTreeNode *n = g_tree_node_first(disk->chunks); n != NULL; n = g_tree_node_next(n))
+    lacks_chunk |= mem_chunk_is_on_corrupt_page(g_tree_node_value(n));
+  for (GTreeNode *n = mem_disk_rows_after_seq(disk, disk->meta.durable_mark, NULL);
+       lacks_chunk && n != NULL; n = g_tree_node_next(n)) {
+    const QfsRecord *record = ((const MemRow *)g_tree_node_value(n))->record;
+    gboolean is_elsewhere = FALSE;
+    for (guint i = 1; i <= QFS_NODES_MAX; i++) {
+      const MemRow *row = qfs_set_has(nodes, i) ? find_row(peers[i], record->key) : NULL;
+      is_elsewhere |= row != NULL && row->record->seq >= record->seq;
+    }
+    if (!is_elsewhere)
+      return TRUE;
+  }
+  return FALSE;
+}
+
+QfsNodeSet mem_disk_find_names(MemDisk *disk, MemDisk *const *peers, QfsNodeSet evicted) {
+  const QfsNodeSet own = QFS_NODE_BIT(disk->meta.node);
+  QfsView view = disk->meta.view;
+  QfsNodeSet found = 0, needed = 0;
+  if (!disk->lacks_names)
+    return 0;
+  for (guint i = 1; i <= QFS_NODES_MAX; i++)
+    if (peers[i] != NULL && peers[i]->meta.has_view && !qfs_set_has(evicted | own, i)) {
+      found |= QFS_NODE_BIT(i);
+      if (peers[i]->meta.view.epoch > view.epoch)
+        view = peers[i]->meta.view;
+    }
+  for (guint i = 1; i <= QFS_NODES_MAX; i++)
+    if (qfs_set_has(view.in_sync, i) ||
+        (qfs_set_has(view.base, i) && view.left_mark[i - 1] < QFS_MARK_FILLING(0)))
+      needed |= QFS_NODE_BIT(i) & ~evicted;
+  if ((needed & own) != 0 && view.replicas > 1 && (needed & ~found & ~own) != 0)
+    return needed & ~found & ~own;
+  const gboolean may_have_lost =
+      (needed & own) != 0 &&
+      qfs_set_size((view.base | view.in_sync) & ~(needed & found)) >=
+          CLAMP(qfs_set_size(view.in_sync), view.replicas / 2 + 1, view.replicas);
+  disk->is_unsalvageable |= !may_have_lost && may_lack_recent_chunks(disk, peers, needed & found);
+  g_autoptr(GHashTable) added = g_hash_table_new(g_str_hash, g_str_equal);
+  mem_disk_begin(disk);
+  remove_rows_on_corrupt_pages(disk);
+  for (guint i = 1; i <= QFS_NODES_MAX; i++)
+    if (qfs_set_has(needed & found, i))
+      add_names(disk, peers[i], &view, added);
+  if (may_have_lost)
+    store_placeholder(disk, QFS_POSSIBLE_LOSS_KEY, 0);
+  mem_disk_commit(disk, TRUE);
+  disk->lacks_names = FALSE;
+  return 0;
 }
 
 guint mem_disk_corrupt_pages(const MemDisk *disk) {
@@ -512,8 +612,8 @@ guint mem_disk_corrupt_pages(const MemDisk *disk) {
 }
 
 gboolean mem_disk_salvage(MemDisk *disk) {
-  g_assert(!disk->open && disk->undo == NULL);
-  if (disk->is_unsalvageable || disk->lost_writes > 0)
+  g_assert(!disk->open && disk->undo == NULL && !disk->lacks_names);
+  if (disk->is_unsalvageable || disk->lacks_intent)
     return FALSE;
   for (GTreeNode *n = g_tree_node_first(disk->intents); n != NULL; n = g_tree_node_next(n))
     if (((const MemIntent *)g_tree_node_value(n))->is_corrupt)

@@ -21,7 +21,7 @@ typedef struct {
   /* If the row is corrupt, what the replica still knows of it. Otherwise NULL. */
   QfsRecord *placeholder;
   gboolean is_on_corrupt_page; /* TRUE if every access to the row fails until a salvage. */
-  gboolean is_unindexed;       /* TRUE if scans by sequence number miss the row until a salvage. */
+  gboolean is_unindexed; /* TRUE if scans by sequence number fail at the row until a salvage. */
 } MemRow;
 
 typedef struct {
@@ -65,9 +65,9 @@ struct MemDisk {
   gboolean open;      /* TRUE while a writer has the disk open. */
   gboolean has_corrupt_index; /* TRUE if a page is corrupt that only the op `verify` reads. */
   gboolean is_unsalvageable;  /* TRUE if a salvage fails, so that the replica must be rebuilt. */
-  /* The number of lost writes that the row sums show, now and at the last `verify`. */
-  guint lost_writes, verified_lost_writes;
-  gboolean lacks_intent; /* One of them was an intent, so that listing the intents fails. */
+  gboolean
+      lacks_names; /* The corrupt pages are outdated in all trees, so a salvage needs other nodes. */
+  gboolean lacks_intent; /* A write of an intent was lost, so that listing the intents fails. */
   MemMeter *meter;       /* Borrowed. May be NULL. */
   MemDisk *quarantined;  /* The contents before the latest mem_disk_quarantine, or NULL. */
 };
@@ -110,9 +110,9 @@ void mem_disk_corrupt_page(MemDisk *disk, const char *key);
 void mem_disk_corrupt_chunk_page(MemDisk *disk, const QfsChunk *id);
 /* Undoes the write of the index page through which scans find the existing row of `key`. */
 void mem_disk_lose_index_entry(MemDisk *disk, const char *key);
-gboolean mem_disk_lacks_index_entries(const MemDisk *disk);
-/* These functions lose a write in a table and in all its indexes. The row of `key` becomes `older`,
- * which may be NULL, and the chunk row or the intent vanishes. All commits become durable. */
+/* These functions lose a write in a table and in all its indexes, which makes those pages corrupt. If
+ * `key` has no row, the lost write is the removal of `older`, which may be NULL. All commits become
+ * durable. */
 void mem_disk_lose_write(MemDisk *disk, const char *key, const QfsRecord *older);
 void mem_disk_lose_chunk(MemDisk *disk, const QfsChunk *id);
 void mem_disk_lose_intent(MemDisk *disk, guint64 id);
@@ -121,6 +121,9 @@ guint mem_disk_corrupt_pages(const MemDisk *disk);
 /* Models qfs_replica_salvage. The row on each corrupt page becomes a placeholder, and all commits
  * become durable. Returns FALSE if the disk is unsalvageable. The disk must be closed. */
 gboolean mem_disk_salvage(MemDisk *disk);
+/* Models the search for names that must precede that salvage. Element i of `peers` is the disk of node i,
+ * or NULL if it is unavailable. Returns the nodes to wait for, and changes nothing unless that is 0. */
+QfsNodeSet mem_disk_find_names(MemDisk *disk, MemDisk *const *peers, QfsNodeSet evicted);
 
 /* Corrupts an existing chunk row, so that its data no longer matches its checksum. */
 void mem_disk_corrupt_chunk(MemDisk *disk, const QfsChunk *id);

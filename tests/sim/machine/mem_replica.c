@@ -177,12 +177,14 @@ static gboolean mem_record_scan(QfsReplica *self, guint64 after_seq, const char 
   const guint start = out->len;
   guint n = 0;
   gsize bytes = 0;
-  GTreeNode *at = mem_disk_rows_after_seq(disk_of(self), after_seq, after_key);
+  /* As in SQLite, a scan from the start omits the placeholders without a sequence number. */
+  GTreeNode *at =
+      mem_disk_rows_after_seq(disk_of(self), after_seq, after_key != NULL ? after_key : "\xff");
   limit = page_limit(self, limit);
   for (; at != NULL && n < limit && bytes < SCAN_BYTES; at = g_tree_node_next(at)) {
     const MemRow *row = g_tree_node_value(at);
-    if (row->is_unindexed)
-      continue;
+    if (row->is_unindexed && !fail_at_page(error))
+      return cut_back(out, start);
     count_scanned(self, row->record->seq);
     if (!is_readable(self, row, error))
       return cut_back(out, start);
@@ -192,14 +194,6 @@ static gboolean mem_record_scan(QfsReplica *self, guint64 after_seq, const char 
   }
   *out_more = at != NULL;
   return TRUE;
-}
-
-static gboolean mem_verify_scans(QfsReplica *self, gboolean is_thorough,
-                                 gboolean *out_has_lost_writes, GError **error) {
-  *out_has_lost_writes = disk_of(self)->lost_writes > 0;
-  if (is_thorough && mem_disk_corrupt_pages(disk_of(self)) > 0)
-    return fail_at_page(error);
-  return !mem_disk_lacks_index_entries(disk_of(self)) || fail_at_page(error);
 }
 
 static gboolean mem_count_after(QfsReplica *self, guint64 after_seq, guint64 *out_records,
@@ -683,8 +677,7 @@ static gboolean mem_intent_list(QfsReplica *self, GArray *out_ids, GError **erro
 
 static gboolean mem_wipe(QfsReplica *self, GError **error) {
   MemDisk *disk = writable(self);
-  disk->lost_writes = disk->verified_lost_writes = 0;
-  disk->lacks_intent = FALSE;
+  disk->lacks_intent = disk->lacks_names = FALSE;
   for (GTreeNode *n; (n = g_tree_node_first(disk->rows)) != NULL;) {
     g_autofree char *key = g_strdup(((const MemRow *)g_tree_node_value(n))->record->key);
     mem_disk_set_row(disk, key, NULL);
@@ -697,13 +690,6 @@ static gboolean mem_wipe(QfsReplica *self, GError **error) {
 }
 
 static gboolean mem_checkpoint(QfsReplica *self, gboolean everything, GError **error) {
-  return TRUE;
-}
-
-static gboolean mem_correct_sums(QfsReplica *self, GError **error) {
-  MemDisk *disk = writable(self);
-  disk->lost_writes -= disk->verified_lost_writes;
-  disk->verified_lost_writes = 0;
   return TRUE;
 }
 
@@ -722,13 +708,10 @@ static gboolean advance_check(MemReplica *replica) {
   return TRUE;
 }
 
-static gboolean mem_verify(QfsReplica *self, gboolean *out_done, gboolean *out_has_lost_writes,
-                           GError **error) {
+static gboolean mem_verify(QfsReplica *self, gboolean *out_done, GError **error) {
   *out_done = advance_check((MemReplica *)self);
   if (!*out_done)
     return TRUE;
-  disk_of(self)->verified_lost_writes = disk_of(self)->lost_writes;
-  *out_has_lost_writes = disk_of(self)->lost_writes > 0;
   return mem_disk_corrupt_pages(disk_of(self)) == 0 || fail_at_page(error);
 }
 
@@ -776,8 +759,6 @@ static const QfsReplicaOps mem_ops = {
     .record_remove = mem_record_remove,
     .record_scan = mem_record_scan,
     .count_after = mem_count_after,
-    .correct_sums = mem_correct_sums,
-    .verify_scans = mem_verify_scans,
     .tombstone_scan = mem_tombstone_scan,
     .record_list = mem_record_list,
     .numbered = mem_numbered,

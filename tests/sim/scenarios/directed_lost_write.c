@@ -3,6 +3,7 @@
  *
  * Any node may be asked first, so the scenarios let the nodes lose the write in turn.
  */
+#include "cluster/embedded/core/core.h"
 #include "harness.h"
 
 #define KEY "key"
@@ -168,10 +169,13 @@ static void test_cache_serves_gets_until_the_key_changes(void) {
   }
 }
 
-/* ---- Lost writes that the row sums show (cluster/embedded/membership/lost_writes.h) ---- */
+/* ---- Lost writes that the map of the pages shows (storage/sqlite/page_map.h) ---- */
 
-static gboolean has_correct_sums(Harness *harness, gconstpointer disk) {
-  return ((const MemDisk *)disk)->lost_writes == 0;
+static gboolean is_repaired(Harness *harness, gconstpointer disk) {
+  return mem_disk_corrupt_pages(disk) == 0 && qfs_coordinator_is_quiet(harness->coordinator) &&
+         qfs_set_has(qfs_coordinator_in_sync(harness->coordinator),
+                     ((const MemDisk *)disk)->meta.node) &&
+         harness->coordinator->repair.queue.length == 0;
 }
 
 static void note_loss(QfsNodeSet nodes, gpointer reported) {
@@ -200,7 +204,7 @@ static void test_only_source_waits_for_the_other_nodes(void) {
   QfsNodeSet reported = 0;
   Harness *harness = harness_with_bad_source(&reported);
   harness_set_down(harness, 0);
-  harness_run_until(harness, has_correct_sums, harness->node[1].disk);
+  harness_run_until(harness, is_repaired, harness->node[1].disk);
   g_assert_true(replicas_agree(harness, NULL));
   g_assert_cmpuint(reported, ==, 0);
   harness_assert_value(harness, KEY, "value");
@@ -214,7 +218,7 @@ static void test_only_source_serves_after_an_eviction(void) {
   harness_wait_idle(harness, NODES(1, 3));
   harness_assert_value(harness, "other", "value");
   g_assert_cmpuint(reported, ==, NODES(1, 2));
-  harness_run_until(harness, has_correct_sums, harness->node[1].disk);
+  harness_run_until(harness, is_repaired, harness->node[1].disk);
   harness_free(harness);
 }
 
@@ -231,7 +235,7 @@ static void test_intact_disk_wins_a_tie(void) {
     mem_disk_lose_write(harness->node[node].disk, KEY, old);
     mem_disk_lose_write(harness->node[node].disk, "other", NULL);
     harness_assert_value(harness, KEY, NULL);
-    harness_run_until(harness, has_correct_sums, harness->node[node].disk);
+    harness_run_until(harness, is_repaired, harness->node[node].disk);
     g_assert_null(harness_row(harness, node, KEY));
     g_assert_nonnull(harness_row(harness, node, "other"));
     harness_free(harness);
@@ -252,12 +256,12 @@ static QfsNodeSet scrub_after_loss(guint nodes, guint flags) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
   request->flags = flags;
   harness_wait(harness, request);
-  harness_run_until(harness, has_correct_sums, harness->node[1].disk);
+  harness_run_until(harness, is_repaired, harness->node[1].disk);
   harness_free(harness);
   return reported;
 }
 
-static void test_quick_scrub_corrects_the_sums(void) {
+static void test_quick_scrub_repairs_the_disk(void) {
   g_assert_cmpuint(scrub_after_loss(3, 0), ==, 0);
 }
 
@@ -377,7 +381,7 @@ static void test_snapshot_survives_its_lost_record(void) {
   harness_run(harness, 10 * HARNESS_SECOND);
   g_autofree char *other =
       harness_key(harness, "other", NODES(asked_node(key, 0), asked_node(key, 2)));
-  g_assert_cmpint(harness_put(harness, other, "value"), ==, QFS_OK);
+  g_assert_cmpint(harness_put(harness, other, "value"), ==, QFS_NO_QUORUM);
   harness_kill(harness);
   bring_all_back(harness);
   g_assert_cmpint(harness_wait(harness, get), ==, QFS_OK);
@@ -394,7 +398,9 @@ static void test_rmdir_checks_its_sources(void) {
   bring_all_back(harness);
   mem_disk_lose_write(harness->node[asked_node(child, 0)].disk, child, NULL);
   harness_make_unavailable(harness, asked_node(child, 1));
-  g_assert_cmpint(harness_rmdir(harness, "dir"), ==, QFS_NO_QUORUM);
+  g_assert_cmpint(harness_rmdir(harness, "dir"), ==, QFS_IO);
+  bring_all_back(harness);
+  g_assert_cmpint(harness_rmdir(harness, "dir"), ==, QFS_NOT_EMPTY);
   harness_free(harness);
 }
 
@@ -413,7 +419,7 @@ static void test_scrub_removes_returned_strays(void) {
   QfsRequest *scrub = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
   scrub->flags = QFS_SCRUB_VERIFY;
   harness_wait(harness, scrub);
-  harness_run_until(harness, has_correct_sums, harness->node[1].disk);
+  harness_run_until(harness, is_repaired, harness->node[1].disk);
   harness_make_unavailable(harness, 3);
   harness_replace(harness, NODES(3));
   harness_wait_idle(harness, qfs_set_all(3));
@@ -446,40 +452,10 @@ static void test_no_change_builds_on_a_lost_directory(void) {
   g_assert_cmpint(harness_mkdir(harness, hidden), ==, QFS_NO_QUORUM);
   g_assert_cmpint(harness_rename(harness, from, top), ==, QFS_NO_QUORUM);
   g_assert_cmpint(harness_rename(harness, top, child), ==, QFS_NO_QUORUM);
+  bring_all_back(harness);
+  g_assert_cmpint(harness_mkdir(harness, hidden), ==, QFS_EXISTS);
   g_assert_cmpint(harness_put(harness, child, "value"), ==, QFS_OK);
   harness_free(harness);
-}
-
-/* Leaked chunks could take the space that the missing node needs to catch up. After a restart, the
- * snapshots cannot be loaded either. */
-static void test_outage_with_a_bad_disk_leaks_no_new_chunks(void) {
-  const guint budget_chunks = 20;
-  g_autofree char *value = g_strnfill(2 * QFS_CHUNK_SIZE, 'v');
-  for (guint restarts = 0; restarts < 2; restarts++) {
-    Harness *harness = harness_with_snapshots();
-    g_autofree char *lost = harness_key(harness, "lost", NODES(1, 2));
-    g_assert_cmpint(harness_put(harness, lost, "value"), ==, QFS_OK);
-    harness_kill(harness);
-    harness->config.history_s = 3600;
-    harness->config.history_size = budget_chunks * QFS_CHUNK_SIZE;
-    harness->config.snapshot_interval_ms = QFS_SNAPSHOT_INTERVAL_S * 1000;
-    bring_all_back(harness);
-    harness_run(harness, 30 * HARNESS_SECOND);
-    if (restarts > 0)
-      harness_kill(harness);
-    mem_disk_lose_write(harness->node[1].disk, lost, NULL);
-    harness_set_down(harness, NODES(2));
-    harness_run(harness, 10 * HARNESS_SECOND);
-    for (guint i = 0; i < 2 * budget_chunks; i++) {
-      g_autofree char *prefix = g_strdup_printf("%u-", i),
-                      *key = harness_key(harness, prefix, NODES(1, 3));
-      g_assert_cmpint(harness_put(harness, key, value), ==, QFS_OK);
-      harness_run(harness, 15 * HARNESS_SECOND);
-      g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
-    }
-    g_assert_cmpuint(g_tree_nnodes(harness->node[3].disk->chunks), <=, budget_chunks);
-    harness_free(harness);
-  }
 }
 
 /* The comparison before the takeover finds the write only on the node that stood in for node 2. */
@@ -493,7 +469,7 @@ static void test_stand_in_keeps_a_lost_write(void) {
   mem_disk_lose_write(harness->node[1].disk, key, NULL);
   harness_run(harness, 10 * HARNESS_SECOND);
   harness_set_down(harness, 0);
-  harness_run_until(harness, has_correct_sums, harness->node[1].disk);
+  harness_run_until(harness, is_repaired, harness->node[1].disk);
   harness_assert_value(harness, key, "value");
   harness_free(harness);
 }
@@ -502,8 +478,6 @@ void directed_lost_write_add(void) {
   harness_add("/lost-write/stand-in-keeps-a-lost-write", test_stand_in_keeps_a_lost_write);
   harness_add("/lost-write/no-change-builds-on-a-lost-directory",
               test_no_change_builds_on_a_lost_directory);
-  harness_add("/lost-write/outage-with-a-bad-disk-leaks-no-new-chunks",
-              test_outage_with_a_bad_disk_leaks_no_new_chunks);
   harness_add("/lost-write/write-checks-the-source-of-its-chunk",
               test_write_checks_the_source_of_its_chunk);
   harness_add("/lost-write/snapshot-survives-its-lost-record",
@@ -512,7 +486,7 @@ void directed_lost_write_add(void) {
               test_chunks_survive_their_lost_record);
   harness_add("/lost-write/rmdir-checks-its-sources", test_rmdir_checks_its_sources);
   harness_add("/lost-write/scrub-removes-returned-strays", test_scrub_removes_returned_strays);
-  harness_add("/lost-write/quick-scrub-corrects-the-sums", test_quick_scrub_corrects_the_sums);
+  harness_add("/lost-write/quick-scrub-repairs-the-disk", test_quick_scrub_repairs_the_disk);
   harness_add("/lost-write/loss-on-all-replicas-is-reported",
               test_loss_on_all_replicas_is_reported);
   harness_add("/lost-write/crash-with-all-nodes-needs-no-operator",

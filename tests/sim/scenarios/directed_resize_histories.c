@@ -146,18 +146,13 @@ static gboolean read_key(History *h, guint key) {
   return TRUE;
 }
 
-/* A read may show what a lost write has left (S109), so only puts are checked meanwhile. */
-static gboolean may_read_old_rows(const History *h) {
-  return h->harness->node[h->victim].disk->lost_writes > 0;
-}
-
 static void change(History *h) {
   static const SearchStepKind kinds[] = {STEP_PUT, STEP_DELETE, STEP_RENAME, STEP_RENAME};
   if (h->outcomes.is_changing || !qfs_accepts_writes(h->harness->coordinator))
     return;
   SearchStep step = {.kind = (guint8)kinds[below(h, G_N_ELEMENTS(kinds))]};
   step.key = (guint8)below(h, SEARCH_KEYS);
-  if (!search_outcomes_may_exist(&h->outcomes, step.key) || may_read_old_rows(h))
+  if (!search_outcomes_may_exist(&h->outcomes, step.key))
     step.kind = STEP_PUT;
   search_outcomes_begin_change(&h->outcomes, &step);
   g_autofree char *text = search_step_text(&step), *value = value_new(h, h->outcomes.last_value);
@@ -278,7 +273,7 @@ static void play_round(History *h) {
   set_down(h, missing & qfs_set_all(h->harness->nodes));
   if (below(h, 2) > 0) {
     rest(h, REST_US);
-    for (guint key = 0; key < SEARCH_KEYS && !may_read_old_rows(h); key++)
+    for (guint key = 0; key < SEARCH_KEYS; key++)
       read_key(h, key);
   }
 }
@@ -298,7 +293,9 @@ static void scrub(History *h) {
   note(h, "== a scrub");
   harness_wait(h->harness, request);
   harness_run(h->harness, REST_US);
-  require(h, rest(h, PATIENCE_US) && (h->victim > h->target.nodes || !may_read_old_rows(h)),
+  require(h,
+          rest(h, PATIENCE_US) && (h->victim > h->target.nodes ||
+                                   mem_disk_corrupt_pages(h->harness->node[h->victim].disk) == 0),
           "a scrub leaves a disk with lost writes");
 }
 
@@ -364,7 +361,7 @@ static void play_seeds(guint32 start, guint32 n) {
   harness_log = NULL;
 }
 
-/* Seeds that have found a fault. Each is the hint of a mutation. If a change makes one take another
+/* Seeds that have found a fault. Some are the hints of mutations. If a change makes such a seed take another
  * course, find a new one by running many seeds with --break and that mutation. */
 static const struct {
   const char *name;
@@ -375,23 +372,24 @@ static const struct {
     {"repair-waits-for-a-previous-replica", 28204},
     {"chunk-is-taken-from-an-older-copy", 128866},
     {"later-write-revives-no-rename", 297244},
-    {"recovery-verifies-its-only-source", 3364},
-    {"catchup-verifies-its-only-source", 1000066319},
+    {"recovery-from-a-damaged-only-source", 3364},
+    {"catchup-from-a-damaged-only-source", 1000066319},
     {"unindexed-half-is-completed", 164188},
     {"unindexed-half-is-undone", 149272},
     {"new-node-leaves-no-key-undecided", 40478},
     {"new-node-gets-a-view-first", 876},
     {"new-node-blocks-no-key", 1000015551},
     {"failed-salvage-holds-no-request", 1000002782},
-    {"rollback-verifies-its-witness", 1000013753},
+    {"rollback-with-a-damaged-witness", 1000013753},
     {"lost-chunk-spoils-no-older-version", 1000045266},
-    {"recovery-excludes-a-node-with-lost-writes", 1000020961},
-    {"takeover-waits-for-lost-writes", 1000060947},
-    {"write-verifies-its-only-source", 1000305327},
+    {"recovery-after-lost-writes", 1000020961},
+    {"takeover-after-lost-writes", 1000060947},
+    {"write-over-a-damaged-only-source", 1000305327},
     {"lost-write-outvotes-no-corrupt-row", 1000377043},
     {"lost-rollback-revives-no-half", 1000411465},
     {"corrupt-row-is-no-large-write", 1000254304},
     {"shrink-keeps-an-awaited-node", 1000369201},
+    {"lost-index-entry-hides-no-put", 1000064016},
 };
 
 static void test_seed(gconstpointer seed) {

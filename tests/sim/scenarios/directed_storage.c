@@ -4,6 +4,7 @@
 #include "storage/os/side_file.h"
 #include "storage/sqlite/page_checksum.h"
 #include "storage/sqlite/salvage.h"
+#include "tests/lib/reseal.h"
 #include "tests/sim/machine/sim_vfs.h"
 
 #include <glib/gstdio.h>
@@ -495,10 +496,10 @@ static void test_corrupt_record_in_valid_page_is_reported(void) {
   g_clear_pointer(&disk.replica, qfs_replica_close);
   GByteArray *bytes = sim_volume_bytes(disk.volume, FALSE);
   for (guint8 *page = bytes->data; page < bytes->data + bytes->len; page += QFS_PAGE_BYTES)
-    if (page[0] == TABLE_LEAF && page_has(page, "key0")) {
+    if (page[0] == TABLE_LEAF && page_has(page, "key0"))
       page[QFS_PAGE_BYTES - QFS_PAGE_TRAILER_BYTES - 1] ^= 1; /* The only row ends here. */
-      qfs_page_seal(page, qfs_page_file_id(page), qfs_page_number(page));
-    }
+  g_autofree char *path = g_build_filename(disk.dir, "replica.db", NULL);
+  g_assert_true(reseal(path));
   disk_open(&disk);
   assert_get_fails(disk.replica, "key0", QFS_REPLICA_ERROR_BAD_ROW);
   disk_end(&disk);
@@ -555,6 +556,26 @@ static void test_corrupt_frame_is_reported(void) {
   disk_end(&disk);
 }
 
+static void test_frame_from_before_a_restart_is_reported(void) {
+  /* The disk loses all writes of the WAL's second generation, which has the same pages as the first. */
+  Disk disk;
+  disk_begin_with_keys(&disk, 1);
+  g_assert_true(put(&disk, "key0", 2, TRUE));
+  move_into_tables(&disk);
+  GByteArray *bytes = sim_volume_bytes(disk.volume, TRUE);
+  const gsize len = bytes->len;
+  g_autofree guint8 *old = g_memdup2(bytes->data, len);
+  g_assert_true(disk.replica->ops->checkpoint(disk.replica, TRUE, NULL));
+  g_assert_true(put(&disk, "key0", 3, TRUE));
+  move_into_tables(&disk);
+  g_assert_cmpuint(bytes->len, ==, len);
+  memcpy(bytes->data, old, len);
+  QfsReplica *reader = qfs_sqlite_replica_open_reader(disk.dir, NULL);
+  assert_get_fails(reader, "key0", QFS_REPLICA_ERROR_CORRUPT);
+  qfs_replica_close(reader);
+  disk_end(&disk);
+}
+
 /* Salvages the replica, and checks that `key` and some other keys are corrupt rows afterwards, and
  * that all remaining keys are intact. */
 static void assert_salvage_leaves_placeholder(Disk *disk, const QfsSalvagePeers *peers,
@@ -588,8 +609,17 @@ static void test_salvage_leaves_placeholders(void) {
   disk_end(&disk);
 }
 
-static gboolean is_replica(const QfsNodeMeta *meta, guint64 hash) {
+static gboolean is_replica(const QfsNodeMeta *meta, guint64 hash, guint64 seq) {
   return TRUE;
+}
+
+/* Makes the disk that of one of two nodes that have all keys. */
+static void store_view(Disk *disk, guint32 node) {
+  const QfsNodeMeta meta = {
+      .node = node, .has_view = TRUE, .view = {.nodes = 2, .replicas = 2, .in_sync = 3, .base = 3}};
+  const QfsReplicaOps *ops = disk->replica->ops;
+  g_assert_true(ops->begin(disk->replica, NULL) && ops->meta_store(disk->replica, &meta, NULL) &&
+                ops->commit(disk->replica, TRUE, NULL));
 }
 
 static void test_salvage_takes_lost_names_from_other_nodes(void) {
@@ -597,10 +627,17 @@ static void test_salvage_takes_lost_names_from_other_nodes(void) {
   Disk disk, other;
   disk_begin_with_keys(&disk, MANY_KEYS);
   disk_begin_with_keys(&other, MANY_KEYS);
+  store_view(&disk, 1);
+  store_view(&other, 2);
   hide_rows(&disk, TABLE_LEAF, "key300");
   hide_rows(&disk, INDEX_LEAF, "key300");
-  char *const dirs[] = {disk.dir, other.dir, NULL};
-  assert_salvage_leaves_placeholder(&disk, &(QfsSalvagePeers){dirs, is_replica}, "key300");
+  char *const dirs[] = {disk.dir, other.dir, NULL}, *const in_outage[] = {
+                                                        disk.dir, (char *)"/nonexistent", NULL};
+  QfsSalvageReport report = {0};
+  g_assert_false(qfs_replica_salvage(disk.dir, 1, &(QfsSalvagePeers){in_outage, is_replica, 0},
+                                     &report, NULL));
+  g_assert_cmpuint(report.awaited, ==, 2);
+  assert_salvage_leaves_placeholder(&disk, &(QfsSalvagePeers){dirs, is_replica, 0}, "key300");
   disk_end(&disk);
   disk_end(&other);
 }
@@ -619,6 +656,9 @@ static void test_salvage_refuses_outdated_rows(void) {
   for (gsize at = 0; at < len; at += QFS_PAGE_BYTES)
     if (page_has(old + at, "key0"))
       memcpy(bytes->data + at, old + at, QFS_PAGE_BYTES);
+  disk_open(&disk);
+  assert_get_fails(disk.replica, "key0", QFS_REPLICA_ERROR_CORRUPT);
+  g_clear_pointer(&disk.replica, qfs_replica_close);
   qfs_replica_salvage(disk.dir, 1, NULL, NULL, &error);
   g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
   disk_end(&disk);
@@ -634,6 +674,8 @@ void directed_storage_add(void) {
   harness_add("/storage/buffered-intent-reaches-the-tables",
               test_buffered_intent_reaches_the_tables);
   harness_add("/storage/corrupt-frame-is-reported", test_corrupt_frame_is_reported);
+  harness_add("/storage/frame-from-before-a-restart-is-reported",
+              test_frame_from_before_a_restart_is_reported);
   harness_add("/storage/salvage-leaves-placeholders", test_salvage_leaves_placeholders);
   harness_add("/storage/salvage-takes-lost-names-from-other-nodes",
               test_salvage_takes_lost_names_from_other_nodes);

@@ -132,7 +132,7 @@ static void env_wake_at(QfsEnv *env, gint64 at_us) {
   harness_of(env)->wake_us = MIN(harness_of(env)->wake_us, at_us);
 }
 
-static void env_node_start(QfsEnv *env, guint node, guint64 incarnation) {
+static void env_node_start(QfsEnv *env, guint node, guint64 incarnation, QfsNodeSet evicted) {
   Harness *harness = harness_of(env);
   g_assert_cmpuint(harness->node[node].process, ==, 0);
   harness->node[node].process = incarnation;
@@ -153,6 +153,8 @@ void (*harness_log)(const Harness *harness, const char *line);
 static void env_log(QfsEnv *env, GLogLevelFlags level, const char *line) {
   if (harness_log != NULL)
     harness_log(harness_of(env), line);
+  else if (g_getenv("HARNESS_LOG") != NULL)
+    g_printerr("%9.4f %s\n", (double)harness_of(env)->now_us / HARNESS_SECOND, line);
   else
     g_test_message("%s", line);
 }
@@ -173,7 +175,7 @@ static void on_open(Harness *harness, const Event *event) {
   if (qfs_set_has(harness->unavailable, event->node)) {
     node->process = 0;
     qfs_coordinator_node_gone(harness->coordinator, event->node, event->process,
-                              "injected: the node is unavailable");
+                              "injected: the node is unavailable", 0);
     return;
   }
   node->meter.now_us = &harness->now_us;
@@ -187,7 +189,7 @@ static void end_node(Harness *harness, guint number, const char *reason) {
   const guint64 process = harness->node[number].process;
   close_node(&harness->node[number]);
   if (process != 0 && harness->coordinator != NULL)
-    qfs_coordinator_node_gone(harness->coordinator, number, process, reason);
+    qfs_coordinator_node_gone(harness->coordinator, number, process, reason, 0);
 }
 
 static void remove_node(Harness *harness, guint number, guint64 incarnation) {
@@ -195,7 +197,7 @@ static void remove_node(Harness *harness, guint number, guint64 incarnation) {
   close_node(node);
   mem_disk_free(node->disk);
   node->disk = mem_disk_new(number);
-  qfs_coordinator_node_gone(harness->coordinator, number, incarnation, NULL);
+  qfs_coordinator_node_gone(harness->coordinator, number, incarnation, NULL, 0);
 }
 
 static gboolean takes_space(const Harness *harness, const QfsMessage *message) {
@@ -213,6 +215,17 @@ static void replace_replica(Harness *harness, const QfsMessage *message) {
   const QfsNodeMeta meta = node->disk->meta;
   const guint pages = mem_disk_corrupt_pages(node->disk);
   close_node(node);
+  MemDisk *peers[QFS_NODES_MAX + 1] = {NULL};
+  for (guint i = 1; i <= harness->nodes; i++)
+    peers[i] = qfs_set_has(harness->unavailable, i) ? NULL : harness->node[i].disk;
+  const QfsNodeSet awaited = message->type == QFS_MESSAGE_HELLO
+                                 ? mem_disk_find_names(node->disk, peers, message->hello.evicted)
+                                 : 0;
+  if (awaited != 0) {
+    qfs_coordinator_node_gone(harness->coordinator, message->node, process, "it lacks names",
+                              awaited);
+    return;
+  }
   const gboolean is_salvaged = message->type == QFS_MESSAGE_HELLO && mem_disk_salvage(node->disk);
   if (!is_salvaged)
     mem_disk_quarantine(node->disk, message->type == QFS_MESSAGE_HELLO ? NULL : &meta);
@@ -245,6 +258,8 @@ static void on_request(Harness *harness, Event *event) {
   if ((message->type == QFS_MESSAGE_HELLO && message->hello.salvage) ||
       (message->type == QFS_MESSAGE_WIPE && message->wipe.quarantine_for != NULL))
     replace_replica(harness, message);
+  if (node->node == NULL)
+    return;
   const QfsMessageType type = message->type;
   const guint64 old_scanned = node->meter.old_scanned;
   if (message->durable || type == QFS_MESSAGE_SYNC)
