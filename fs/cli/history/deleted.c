@@ -698,7 +698,8 @@ static void add_ancestors(QfsRemoval *removal, const QfsDeleted *top) {
  * hide a later deletion (cluster/trash_losses.h). */
 static void note_losses_above(Selection *selection, const QfsDeleted *top) {
   const gboolean has_parts = top->was_directory || is_directory(top->live) || top->is_database,
-                 is_last = top->live == NULL && selection->first == qfs_deleted_entry(top, 1);
+                 is_last = top->live == NULL && selection->first != NULL &&
+                           selection->first == qfs_deleted_entry(top, 1);
   for (QfsDeleted *above = top->parent; above != NULL; above = above->parent) {
     QfsDeleted *const nodes[] = {g_tree_lookup(above->children, QFS_RANGE_OF_DIRECTORY),
                                  g_tree_lookup(above->children, QFS_RANGE_OF_STORE)};

@@ -53,6 +53,7 @@ static QfsStep *leader_of(QfsStep *step) {
 
 /* Returns a step that must precede `step` or its followers and is not in order yet, or NULL. */
 static QfsStep *next_needed(const QfsRollback *rollback, QfsStep *step) {
+  g_assert(step != NULL);
   for (const QfsStep *member = step; member != NULL; member = member->follower) {
     QfsStep *const needed[] = {member->parent, member->blocker, member->heir};
     for (gsize i = 0; i < G_N_ELEMENTS(needed); i++)
@@ -102,11 +103,14 @@ static void park(QfsRollback *rollback, QfsStep *step) {
 static void break_cycle(QfsRollback *rollback, GPtrArray *stack) {
   for (;;) {
     QfsStep *step = stack->pdata[stack->len - 1];
-    for (QfsStep *member = step; member != NULL; member = member->follower)
-      if (member->heir != NULL && next_needed(rollback, step) == member->heir) {
-        park(rollback, member);
-        return;
-      }
+    const QfsStep *needed = next_needed(rollback, step);
+    QfsStep *member = step;
+    while (member->heir != needed && member->follower != NULL)
+      member = member->follower;
+    if (member->heir != NULL && member->heir == needed) {
+      park(rollback, member);
+      return;
+    }
     step->state = QFS_STEP_PLANNED;
     g_ptr_array_remove_index(stack, stack->len - 1);
   }

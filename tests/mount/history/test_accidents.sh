@@ -6,7 +6,7 @@ request_timeout_ms=30000
 mount_store || exit 1
 cd "$mnt" || exit 1
 quorumfs() { "$QUORUMFS" "$@"; }
-describe() { find "$1" -name beat -prune -o -printf '%p %y %m\n' -type f -exec cksum {} + 2>/dev/null | LC_ALL=C sort; }
+describe() { find "$1" -name beat -prune -o -printf '%p %y %m\n' -type f -size +0 -exec cksum {} + 2>/dev/null | LC_ALL=C sort; }
 heartbeat() { echo "$2" >"$mnt/new" && mv "$mnt/new" "$1"; }
 temporary() { echo temporary >"$1" && rm "$1"; }
 mkdir elsewhere

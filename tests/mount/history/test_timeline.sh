@@ -60,7 +60,7 @@ is "$(for time in "${times[@]}" "$between" 0s; do q get --at "$time" timed; done
 is "$(q get --at "$between" to-timed 2>/dev/null)" good "also through an older link"
 is "$(q get --json --at "$between" absent 2>&1 | jq -r '.code, .choices[].at' | xargs)" "ambiguous $(rows absent .at)" \
   "a time between two versions is refused with both candidates"
-q snapshot create unswapped >/dev/null && mv current former && mv next current
+q snapshot create unswapped >/dev/null && mv current old && mv next current
 is "$(q get --at "$between" current/f 2>/dev/null)" current "a file does not count before its directory was moved there"
 is "$(q get --at previous timed 2>&1 | xargs)" "quorumfs: get: using the version of ${times[1]} good" "previous prints its time"
 q restore -q --at "${times[1]}" timed
