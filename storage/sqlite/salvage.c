@@ -12,6 +12,7 @@
 #include "storage/os/activity.h"
 #include "storage/sqlite/chunk.h"
 #include "storage/sqlite/intent.h"
+#include "storage/sqlite/meta.h"
 #include "storage/sqlite/quarantine.h"
 #include "storage/sqlite/record_store.h"
 #include "storage/sqlite/row.h"
@@ -364,6 +365,27 @@ static void report_loss(Salvage *s) {
   }
 }
 
+/* The last copy may have kept rows that are newer than its metadata. The store must not issue their
+ * sequence numbers and file numbers again. */
+static void raise_bounds(Salvage *s) {
+  QfsNodeMeta *meta = &s->source.meta;
+  gint64 seq, number;
+  if (s->error != NULL ||
+      !qfs_connection_number(s->target,
+                             "SELECT coalesce(max(seq), 0) FROM (SELECT seq FROM record UNION ALL "
+                             "SELECT seq FROM chunk)",
+                             &seq, &s->error) ||
+      !qfs_connection_number(
+          s->target,
+          "SELECT coalesce(max(max(number, CAST(dir AS INTEGER))), 0) FROM record"
+          " WHERE dir NOT GLOB '/*'",
+          &number, &s->error))
+    return;
+  meta->promised_epoch = MAX(meta->promised_epoch, (guint64)seq >> QFS_SEQ_COUNTER_BITS);
+  meta->numbers = MAX(meta->numbers, (guint64)number);
+  qfs_meta_store(&s->target->base, meta, &s->error);
+}
+
 /* ---- the whole salvage ---- */
 
 static gboolean are_rows_proven(const Salvage *s) {
@@ -421,6 +443,8 @@ static void copy_tables(Salvage *s) {
     report_loss(s);
   for (guint table = 0; table < TABLES && s->error == NULL; table++)
     store_rows(&s->census[table]);
+  if (may_have_lost)
+    raise_bounds(s);
 }
 
 static void copy_database(Salvage *s, const char *dir) {

@@ -922,6 +922,22 @@ static void last_copy_survives_a_lost_intent(Fixture *f, gconstpointer data) {
   g_assert_true(has_placeholder(f, QFS_POSSIBLE_LOSS_KEY));
 }
 
+static void last_copy_issues_no_number_twice(Fixture *f, gconstpointer data) {
+  enum { EPOCH = 1000 };
+  QfsNodeMeta meta;
+  install(f, sample.image.bytes);
+  fixture_open(f);
+  put_text(f->replica, "900000/newer", 1, (guint64)EPOCH << QFS_SEQ_COUNTER_BITS, "x");
+  fixture_close(f);
+  raw_sql(f, "UPDATE meta SET value = value - 1 WHERE name = 'count_record_rows'");
+  g_assert_cmpuint(salvage_beside(f, "/nonexistent", 1 | 2), ==, 0);
+  fixture_open(f);
+  assert_text(f->replica, "900000/newer", "x");
+  g_assert_true(f->replica->ops->meta_load(f->replica, &meta, NULL));
+  g_assert_cmpuint(meta.promised_epoch, ==, EPOCH);
+  g_assert_cmpuint(meta.numbers, >=, 900000);
+}
+
 static void names_come_from_other_nodes(Fixture *f, gconstpointer data) {
   Fixture peer;
   start_peer(&peer); /* The peer is running, and its last write is in the WAL. */
@@ -1481,6 +1497,7 @@ int main(int argc, char **argv) {
   add("names-come-from-a-node-that-is-writing", 0, names_come_from_a_node_that_is_writing);
   add("unfinished-write-never-survives-its-chunks", 0, unfinished_write_never_survives_its_chunks);
   add("last-copy-survives-a-lost-intent", 0, last_copy_survives_a_lost_intent);
+  add("last-copy-issues-no-number-twice", 0, last_copy_issues_no_number_twice);
   add("salvage-waits-unless-a-node-is-evicted", TRUE, salvage_waits_unless_a_node_is_evicted);
   add("salvage-waits-unless-a-node-is-evicted-without-a-map", FALSE,
       salvage_waits_unless_a_node_is_evicted);
