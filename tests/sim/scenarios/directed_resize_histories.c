@@ -5,7 +5,7 @@
  * that have chunks. At most one disk is damaged, and a power failure spares a random set of disks.
  *
  * RESIZE_START and RESIZE_SEEDS in the environment choose the seeds. A single seed prints its steps
- * and the store's log.
+ * and the store's log. With RESIZE_PREFIX and RESIZE_ROUND, all histories begin alike (Prefix).
  */
 #include "cluster/embedded/core/core.h"
 #include "harness.h"
@@ -25,8 +25,18 @@ static const Layout layouts[] = {{2, 2}, {3, 2}, {3, 3}, {4, 2}, {4, 3}, {5, 3},
 /* Seeds from this one on also lose whole writes, and use the last layout, which has takeovers. */
 #define LOST_WRITES_FROM 1000000000
 
+/* A history may follow another seed up to the damage in one of its rounds, and its own seed from there.
+ * That explores the neighbours of a rare history. */
+typedef struct {
+  guint32 seed;
+  guint round; /* Counts from 1, or is 0 if there is no prefix. */
+} Prefix;
+
 typedef struct {
   Harness *harness;
+  guint32 seed;
+  Prefix prefix;
+  guint round;
   GRand *random;
   Layout target;
   gboolean has_requested; /* The running daemon has been asked to resize. */
@@ -264,6 +274,8 @@ static void play_round(History *h) {
   }
   if (below(h, 3) > 0)
     crash(h);
+  if (++h->round == h->prefix.round)
+    g_rand_set_seed(h->random, h->seed);
   if (below(h, 2) > 0)
     (h->loses_writes && below(h, 4) > 0 ? lose_write : damage)(h);
   note_disks(h);
@@ -312,9 +324,11 @@ static void finish(History *h) {
 }
 
 /* Returns a static description of the violation, or NULL. */
-static const char *play(guint32 seed) {
-  History history = {.random = g_rand_new_with_seed(seed)}, *h = &history;
-  h->loses_writes = seed >= LOST_WRITES_FROM;
+static const char *play(guint32 seed, Prefix prefix) {
+  const guint32 first_seed = prefix.round != 0 ? prefix.seed : seed;
+  History history = {.seed = seed, .prefix = prefix, .random = g_rand_new_with_seed(first_seed)},
+          *h = &history;
+  h->loses_writes = first_seed >= LOST_WRITES_FROM;
   const guint n_layouts = G_N_ELEMENTS(layouts) - !h->loses_writes;
   const Layout from = layouts[below(h, n_layouts)];
   h->target = layouts[below(h, n_layouts)];
@@ -348,11 +362,11 @@ static guint32 setting(const char *name, guint32 otherwise) {
   return g_getenv(name) != NULL ? (guint32)g_ascii_strtoull(g_getenv(name), NULL, 10) : otherwise;
 }
 
-static void play_seeds(guint32 start, guint32 n) {
+static void play_seeds(guint32 start, guint32 n, Prefix prefix) {
   harness_log = log_line;
   is_verbose = n == 1;
   for (guint32 seed = start; seed - start < n; seed++) {
-    const char *violation = play(seed);
+    const char *violation = play(seed, prefix);
     if (violation != NULL) {
       g_test_message("RESIZE_START=%u RESIZE_SEEDS=1: %s", seed, violation);
       g_test_fail();
@@ -362,46 +376,49 @@ static void play_seeds(guint32 start, guint32 n) {
 }
 
 /* Seeds that have found a fault. Some are the hints of mutations. If a change makes such a seed take another
- * course, find a new one by running many seeds with --break and that mutation. */
-static const struct {
+ * course, find a new one by running many seeds with --break and that mutation, and the old seed as the prefix. */
+static const struct Regression {
   const char *name;
   guint32 seed;
+  Prefix prefix;
 } regressions[] = {
-    {"stray-row-repairs-its-replicas", 522},
-    {"shrink-waits-for-the-last-intact-copy", 224541},
-    {"repair-waits-for-a-previous-replica", 28204},
-    {"chunk-is-taken-from-an-older-copy", 128866},
-    {"later-write-revives-no-rename", 297244},
-    {"recovery-from-a-damaged-only-source", 3364},
-    {"catchup-from-a-damaged-only-source", 1000066319},
-    {"unindexed-half-is-completed", 164188},
-    {"unindexed-half-is-undone", 149272},
-    {"new-node-leaves-no-key-undecided", 40478},
-    {"new-node-gets-a-view-first", 876},
-    {"new-node-blocks-no-key", 1000015551},
-    {"failed-salvage-holds-no-request", 1000002782},
-    {"rollback-with-a-damaged-witness", 1000013753},
-    {"lost-chunk-spoils-no-older-version", 1000045266},
-    {"recovery-after-lost-writes", 1000020961},
-    {"takeover-after-lost-writes", 1000060947},
-    {"write-over-a-damaged-only-source", 1000305327},
-    {"lost-write-outvotes-no-corrupt-row", 1000377043},
-    {"lost-rollback-revives-no-half", 1000411465},
-    {"corrupt-row-is-no-large-write", 1000254304},
-    {"shrink-keeps-an-awaited-node", 1000369201},
-    {"lost-index-entry-hides-no-put", 1000064016},
+    {"stray-row-repairs-its-replicas", .seed = 522},
+    {"shrink-waits-for-the-last-intact-copy", .seed = 224541},
+    {"repair-waits-for-a-previous-replica", .seed = 2, .prefix = {28204, 3}},
+    {"chunk-is-taken-from-an-older-copy", .seed = 128866},
+    {"later-write-revives-no-rename", .seed = 297244},
+    {"recovery-from-a-damaged-only-source", .seed = 3364},
+    {"catchup-from-a-damaged-only-source", .seed = 1000066319},
+    {"unindexed-half-is-completed", .seed = 164188},
+    {"unindexed-half-is-undone", .seed = 149272},
+    {"new-node-leaves-no-key-undecided", .seed = 40478},
+    {"new-node-gets-a-view-first", .seed = 876},
+    {"new-node-blocks-no-key", .seed = 22, .prefix = {1000015551, 3}},
+    {"failed-salvage-holds-no-request", .seed = 1000000090},
+    {"rollback-with-a-damaged-witness", .seed = 1000013753},
+    {"lost-chunk-spoils-no-older-version", .seed = 1000045266},
+    {"recovery-after-lost-writes", .seed = 1000020961},
+    {"takeover-after-lost-writes", .seed = 1000060947},
+    {"write-over-a-damaged-only-source", .seed = 1000305327},
+    {"lost-write-outvotes-no-corrupt-row", .seed = 1000377043},
+    {"lost-rollback-revives-no-half", .seed = 1000411465},
+    {"corrupt-row-is-no-large-write", .seed = 1000254304},
+    {"shrink-keeps-an-awaited-node", .seed = 58, .prefix = {1000369201, 1}},
+    {"lost-index-entry-hides-no-put", .seed = 1000064016},
 };
 
-static void test_seed(gconstpointer seed) {
-  play_seeds(GPOINTER_TO_UINT(seed), 1);
+static void test_seed(gconstpointer data) {
+  const struct Regression *regression = data;
+  play_seeds(regression->seed, 1, regression->prefix);
 }
 
 static void test_random(void) {
-  play_seeds(setting("RESIZE_START", 1), setting("RESIZE_SEEDS", DEFAULT_SEEDS));
+  play_seeds(setting("RESIZE_START", 1), setting("RESIZE_SEEDS", DEFAULT_SEEDS),
+             (Prefix){setting("RESIZE_PREFIX", 0), setting("RESIZE_ROUND", 0)});
 }
 
 static void test_lost_writes(void) {
-  play_seeds(LOST_WRITES_FROM, DEFAULT_SEEDS);
+  play_seeds(LOST_WRITES_FROM, DEFAULT_SEEDS, (Prefix){0});
 }
 
 void directed_resize_histories_add(void) {
@@ -409,6 +426,6 @@ void directed_resize_histories_add(void) {
   harness_add("/resize-histories/random", test_random);
   for (guint i = 0; i < G_N_ELEMENTS(regressions); i++) {
     g_autofree char *path = g_strconcat("/resize-histories/", regressions[i].name, NULL);
-    harness_add_with_data(path, GUINT_TO_POINTER(regressions[i].seed), test_seed);
+    harness_add_with_data(path, &regressions[i], test_seed);
   }
 }
