@@ -3,8 +3,10 @@
 
 #include "fs/cli/cli.h"
 #include "fs/daemon/inherited.h"
+#include "fs/util/shell.h"
 
 #include <errno.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -31,7 +33,13 @@ void cli_child_execute(char **command) {
   qfs_inherited_restore();
   execvp(command[0], command);
   const int error = errno;
-  cli_error("%s: cannot run %s: %s", cli_run.command, command[0], g_strerror(error));
+  if (error == ENOENT && command[1] == NULL && strpbrk(command[0], " ;|<>") != NULL) {
+    g_autofree char *word = qfs_shell_word(command[0]);
+    cli_error("%s: cannot run %s: no such program; for a shell command, write: sh -c %s",
+              cli_run.command, word, word);
+  } else {
+    cli_error("%s: cannot run %s: %s", cli_run.command, command[0], g_strerror(error));
+  }
   _exit(error == ENOENT ? NOT_FOUND : NOT_EXECUTABLE);
 }
 

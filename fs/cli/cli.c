@@ -124,6 +124,14 @@ static void add_option_names(GPtrArray *names, const GOptionEntry *entries) {
 /* Prints the usage error for the unknown `option`. `entries` and `common` are the valid options. */
 static void report_unknown_option(const char *command, const CliUsage *usage, const char *option,
                                   const GOptionEntry *entries, const GOptionEntry *common) {
+  g_autofree char *name = qfs_options_name_of(option + strspn(option, "-"));
+  g_autofree char *mount_option =
+      find_short(entries, 'o') != NULL ? qfs_options_syntax(name) : NULL;
+  if (mount_option != NULL) {
+    cli_fail(CLI_CODE_USAGE, "%s: unknown option '%s'; did you mean '-o %s'?", command, option,
+             mount_option);
+    return;
+  }
   g_autoptr(GPtrArray) names = g_ptr_array_new();
   add_option_names(names, entries);
   add_option_names(names, common);

@@ -219,6 +219,12 @@ typedef enum {
  * status for invalid usage.
  */
 char *cli_choose_mount(const char *command, const char *path, CliAccess access);
+/* Returns a mount point that a message can use as an example: $QUORUMFS, or else one of the user's
+ * own. Returns NULL if there is none. Contacts no daemon. The caller frees the result. */
+char *cli_example_mount(void);
+/* Returns the newly allocated absolute form of `path` if it is the mount point of a store, and
+ * otherwise NULL. Follows no symbolic links, and contacts no daemon. */
+char *cli_as_mountpoint(const char *path);
 
 /* A command's keywords, such as "heal". If the PATH argument does not exist, the error message
  * suggests the keyword that the user may have mistyped. */

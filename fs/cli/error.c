@@ -148,11 +148,9 @@ static const char *synonym_of(const char *command, const char *word) {
   static const struct {
     const char *command, *word, *meant;
   } synonyms[] = {
-      {NULL, "set", "put"},
-      {NULL, "rm", "delete"},
-      {NULL, "rollback", "restore"},
-      {NULL, "version", "--version"},
-      {NULL, "repair", "scrub --quick"},
+      {NULL, "set", "put"},           {NULL, "cat", "get"},
+      {NULL, "rm", "delete"},         {NULL, "rollback", "restore"},
+      {NULL, "version", "--version"}, {NULL, "repair", "scrub --quick"},
       {"gc", "--past", "history"},
   };
   for (gsize i = 0; i < G_N_ELEMENTS(synonyms); i++)

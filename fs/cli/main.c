@@ -147,6 +147,13 @@ static void report_unknown(const char *word) {
     names[i + 1] = commands[i].name;
   if (word[0] == '-')
     cli_fail_unknown(NULL, "option", word, options, "put options after the command");
+  else if (strcmp(word, "ls") == 0 || strcmp(word, "list") == 0)
+    cli_fail(CLI_CODE_USAGE,
+             "unknown command '%s'; keys are files, so list them with 'ls MOUNTPOINT'", word);
+  else if (strcmp(word, "undo") == 0)
+    cli_fail(CLI_CODE_USAGE,
+             "unknown command 'undo'; use 'quorumfs undelete PATH' after a deletion, or 'quorumfs "
+             "restore --at previous FILE' after an overwrite");
   else
     cli_fail_unknown(NULL, "command", word, names, NULL);
 }

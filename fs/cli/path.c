@@ -439,7 +439,21 @@ static QfsMount *store_around(const QfsMount *mount) {
                                                                     : NULL;
 }
 
+/* If `path` looks like the bare name of a key, returns its path in a mounted store as a shell word.
+ * Otherwise returns NULL. */
+static char *example_key_path(const char *path, const CliPath *resolved) {
+  if (*path == '/' || *path == '.' || resolved->links > 0 ||
+      (resolved->error == 0 && S_ISDIR(resolved->st.stx_mode)))
+    return NULL;
+  g_autofree char *mountpoint = cli_example_mount();
+  if (mountpoint == NULL)
+    return NULL;
+  g_autofree char *example = g_build_filename(mountpoint, path, NULL);
+  return qfs_shell_word(example);
+}
+
 static void report_outside(const char *path, const CliPath *resolved, const QfsMount *around) {
+  g_autofree char *example = example_key_path(path, resolved);
   if (around != NULL)
     cli_fail(CLI_CODE_OUTSIDE,
              "%s: this path is on another filesystem that is mounted inside the store at %s", path,
@@ -448,6 +462,9 @@ static void report_outside(const char *path, const CliPath *resolved, const QfsM
     cli_fail(CLI_CODE_DENIED, "%s: %s", path, g_strerror(EACCES));
   else if (access("/proc/self/mountinfo", R_OK) != 0)
     cli_fail(CLI_CODE_NOT_MOUNTED, "%s: cannot read the mount table; mount /proc first", path);
+  else if (example != NULL)
+    cli_fail(CLI_CODE_OUTSIDE,
+             "%s: not in a mounted quorumfs store; give the key's path, such as %s", path, example);
   else
     cli_fail(CLI_CODE_OUTSIDE, "%s: not in a mounted quorumfs store; %s",
              resolved->links > 0 ? resolved->absolute : path,

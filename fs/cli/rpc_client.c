@@ -1,5 +1,6 @@
 /* rpc_client.c - the client side of .quorumfs/rpc, used by `quorumfs put` and `quorumfs delete`.
  * control.h describes the protocol. */
+#include "cluster/hybrid_clock.h"
 #include "fs/cli/history/history.h"
 #include "fs/control/control.h"
 #include "fs/util/shell.h"
@@ -14,6 +15,9 @@
 #include <unistd.h>
 
 #define PIECE_BYTES (1 << 20)
+/* The clock of a store shows a time between the start of 2020 and a day from now. */
+#define STORE_CLOCK_MIN_S 1577836800
+#define STORE_CLOCK_LEAD_MAX_S 86400
 
 static int failed(const char *path, int error, const char *explanation) {
   if (explanation == NULL || *explanation == '\0')
@@ -73,16 +77,37 @@ static int copy_value(const CliStore *store, const char *path, int to) {
   }
 }
 
+/* Returns the Unix time at which the store's clock issues `timestamp`. */
+static gint64 clock_time_s(const char *timestamp) {
+  return (gint64)(strtoull(timestamp, NULL, 10) >> QFS_CLOCK_MS_SHIFT) / 1000;
+}
+
+/* Explains why a timestamp on another scale, such as that of `date +%s`, has lost. A version does not
+ * record who chose its timestamp, so the store's timestamps are recognized by their range. */
+static void explain_superseded(const CliChange *change, const char *stored) {
+  const gint64 stored_s = clock_time_s(stored), now_s = g_get_real_time() / G_USEC_PER_SEC;
+  if (change->timestamp == NULL || clock_time_s(change->timestamp) >= STORE_CLOCK_MIN_S ||
+      stored_s < STORE_CLOCK_MIN_S || stored_s > now_s + STORE_CLOCK_LEAD_MAX_S)
+    return;
+  g_autofree char *time = cli_time_text(stored_s);
+  cli_note("%s: the store assigned the higher timestamp at about %s, as milliseconds since 1970 "
+           "times 2^%d; omit --timestamp to supersede it",
+           change->path, time, QFS_CLOCK_MS_SHIFT);
+}
+
 /* Prints the outcome of a change. `timestamp` belongs to the version that is now stored. In JSON
  * it is a string, because it can exceed the range of JSON numbers. */
-static int print_outcome(const char *outcome, const char *timestamp) {
+static int print_outcome(const CliChange *change, const char *outcome, const char *timestamp) {
   g_autoptr(JsonObject) result = cli_json_result();
   json_object_set_string_member(result, "outcome", outcome);
   json_object_set_string_member(result, "timestamp", timestamp);
   const char *mood = cli_run.dry_run ? "would be " : "";
-  return strcmp(outcome, "superseded") == 0
-             ? cli_confirm(result, "%ssuperseded by %s\n", mood, timestamp)
-             : cli_confirm(result, "%s%s\n", mood, outcome);
+  if (strcmp(outcome, "superseded") != 0)
+    return cli_confirm(result, "%s%s\n", mood, outcome);
+  const int status = cli_confirm(result, "%ssuperseded by %s\n", mood, timestamp);
+  if (!cli_run.json)
+    explain_superseded(change, timestamp);
+  return status;
 }
 
 /* Reports a failed --if-timestamp condition. With --quiet, the failure shows only in the exit
@@ -105,7 +130,7 @@ static int print_answer(const CliChange *change, char *answer) {
   g_auto(GStrv) words = g_strsplit(answer, " ", 3);
   guint count = g_strv_length(words);
   if (count >= 2 && (strcmp(words[0], "applied") == 0 || strcmp(words[0], "superseded") == 0))
-    return print_outcome(words[0], words[1]);
+    return print_outcome(change, words[0], words[1]);
   if (count == 2 && strcmp(words[0], "conflict") == 0)
     return report_conflict(change, words[1]);
   if (count >= 2 && strcmp(words[0], "error") == 0 && atoi(words[1]) == EINVAL) {
@@ -232,7 +257,7 @@ static int predict_deletion(const CliChange *change, const CliPath *found) {
   if (change->if_timestamp != NULL && strtoull(change->if_timestamp, NULL, 10) != timestamp)
     return report_conflict(change, stored);
   if (change->timestamp != NULL && strtoull(change->timestamp, NULL, 10) < timestamp)
-    return print_outcome("superseded", stored);
+    return print_outcome(change, "superseded", stored);
   g_autoptr(JsonObject) result = cli_json_result();
   json_object_set_string_member(result, "outcome", "applied");
   json_object_set_boolean_member(result, "exists", error == 0);

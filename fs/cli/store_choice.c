@@ -13,9 +13,7 @@ static const QfsMount *mount_at(GPtrArray *mounts, guint i) {
   return g_ptr_array_index(mounts, i);
 }
 
-/* Returns the newly allocated absolute form of `path` if it is the mount point of a store, and
- * otherwise NULL. */
-static char *as_mountpoint(const char *path) {
+char *cli_as_mountpoint(const char *path) {
   g_autofree char *absolute = g_canonicalize_filename(path, NULL);
   g_autoptr(QfsMount) mount = cli_mount_of(absolute);
   return mount != NULL && strcmp(mount->path, absolute) == 0 ? g_steal_pointer(&absolute) : NULL;
@@ -106,11 +104,11 @@ static char *find_only_mount(const char *command, CliAccess access) {
 static char *find_default_mount(const char *command, CliAccess access) {
   const char *variable = g_getenv("QUORUMFS");
   if (variable != NULL && *variable != '\0') {
-    char *named = as_mountpoint(variable);
+    char *named = cli_as_mountpoint(variable);
     /* Resolve symbolic links only as a fallback, because doing so can block on a hung daemon. */
     if (named == NULL) {
       g_autofree char *real = qfs_mountpoint_resolve(variable);
-      named = as_mountpoint(real);
+      named = cli_as_mountpoint(real);
     }
     if (named == NULL)
       cli_fail(CLI_CODE_NOT_MOUNTED,
@@ -130,6 +128,18 @@ char *cli_choose_mount(const char *command, const char *path, CliAccess access) 
   if (chosen != NULL && access == CLI_DISRUPTS)
     cli_announce_mount(command, chosen);
   return chosen;
+}
+
+char *cli_example_mount(void) {
+  const char *variable = g_getenv("QUORUMFS");
+  char *example = variable != NULL ? cli_as_mountpoint(variable) : NULL;
+  g_autoptr(GPtrArray) mounts = qfs_mounts_list();
+  for (guint i = 0; example == NULL && i < mounts->len; i++) {
+    const QfsMount *mount = mount_at(mounts, i);
+    if (mount->uid == geteuid() && !qfs_mount_is_partial(mount) && !qfs_ephemeral_has(mount->path))
+      example = g_strdup(mount->path);
+  }
+  return example;
 }
 
 static void report_missing(const char *command, const char *path, const CliKeywords *keywords) {

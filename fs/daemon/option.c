@@ -196,6 +196,14 @@ const char *qfs_option_hint(const char *name) {
 
 /* ---- Parsing values ---- */
 
+/* Returns TRUE if the directory of the store or of a node is written as HOST:/PATH or as a URL, or
+ * that of a node as HOST:PORT. It would otherwise silently become a relative path. */
+static gboolean names_host(const QfsOption *option, const char *value) {
+  return option->kind == NODE_DIRECTORY
+             ? matches("^[^/]+:", value)
+             : option->kind == PATH && option->describes_store && matches("^[^/]+:/", value);
+}
+
 static gboolean check_value(const QfsOption *option, const char *name, const char *value,
                             GError **error) {
   if (option->argument == NULL)
@@ -206,6 +214,11 @@ static gboolean check_value(const QfsOption *option, const char *name, const cha
     return qfs_option_fail(error, "option %s= must not contain a secret: %s", name, option->advice);
   if (option->form != NULL && !matches(option->form, value))
     return qfs_option_fail(error, "invalid option %s=: expected %s", name, option->expected);
+  if (names_host(option, value))
+    return qfs_option_fail(error,
+                           "invalid option %s=%s: nodes are local directories; to use several "
+                           "machines, see the guide etcd.md, or put './' before a local name",
+                           name, value);
   return TRUE;
 }
 
@@ -386,6 +399,14 @@ static char *setting_term(const QfsSettingInfo *info, gboolean as_mount_option) 
                        NULL);
   return as_mount_option ? g_strdup_printf("%s, no%s", info->name, info->name)
                          : g_strconcat(info->name, "=on|off", NULL);
+}
+
+char *qfs_options_syntax(const char *name) {
+  const QfsOption *option = qfs_option_find(name);
+  QfsSetting setting;
+  if (option != NULL)
+    return g_strjoin("=", name, option->argument, NULL);
+  return qfs_setting_find(name, &setting) ? setting_term(&qfs_setting_table[setting], FALSE) : NULL;
 }
 
 static void append_settings(GString *out, gboolean as_mount_options) {

@@ -107,6 +107,9 @@ gboolean qfs_options_find_setting(const char *name, QfsSetting *out);
 /* Return the newly allocated help text for all mount options, and for the settings alone. */
 char *qfs_options_help(void);
 char *qfs_options_settings_help(void);
+/* Returns the newly allocated syntax of the option or setting `name`, such as "store=DIR", or NULL if
+ * quorumfs defines none of that name. */
+char *qfs_options_syntax(const char *name);
 
 /* Returns the newly allocated directory of the default store, which is used when no store is
  * named. */

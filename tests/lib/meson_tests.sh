@@ -10,6 +10,7 @@ list_tests() {
 
 # run_tests BUILD LOG JOBS NAME...: runs these tests, JOBS at a time, and prints a line as each one
 # ends. The results go to the file LOG, which tests/lib/report.py reads; there is no exit status.
+# If results are missing, meson's own output remains in LOG.output.
 # While the tests run, LOG.pid holds the PID of meson, which stops all of them on SIGTERM.
 run_tests() {
   local logbase=run-$BASHPID
@@ -21,6 +22,6 @@ run_tests() {
     tee --output-error=warn "$2.output" | sed -unE 's,^( *[0-9]+/[0-9]+) (quorumfs:)?[a-z]+ [/-] (quorumfs:)?,\1 ,p'
   }
   rm -f "$2.pid"
-  mv "$1/meson-logs/$logbase.json" "$2" || cat "$2.output" >&2
+  mv "$1/meson-logs/$logbase.json" "$2" 2>>"$2.output" && [ "$(wc -l <"$2")" -ge $(($# - 3)) ] && rm "$2.output"
   rm -f "$1/meson-logs/$logbase".*
 }

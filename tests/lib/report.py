@@ -1,11 +1,12 @@
 """Summarises the JSON logs of `meson test`.
 
 Every TAP test point counts once. A program that crashed, timed out, broke its plan or reported
-nothing counts as one more failure, and so does a selected test that has no result. The last line
-is "N passed, M failed, K skipped", and the exit status is 1 if anything failed.
+nothing counts as one more failure, and so does a run of meson that left tests without a result.
+The last line is "N passed, M failed, K skipped", and the exit status is 1 if anything failed.
 """
 import argparse
 import collections
+import glob
 import json
 import os
 import re
@@ -14,6 +15,8 @@ import sys
 POINT = re.compile(r"(not )?ok\b[ 0-9]*(?:- )?(.*?)\s*(?:#\s*((?i:SKIP|TODO))\S*\s*(.*))?$")
 PROGRAM_SKIPPED = re.compile(r"1\.\.0\s*#\s*(?i:SKIP)\S*\s*(.*)")
 PLAN = re.compile(r"1\.\.[0-9]+")
+PROGRESS = re.compile(r" *[0-9]+/[0-9]+ ")
+MESON = "meson"
 EXCUSED = "# excused: "
 UNAVOIDABLE_SKIPS = os.path.join(os.path.dirname(__file__), "unavoidable_skips.txt")
 OUTPUT_LINES_MAX = 200
@@ -80,6 +83,23 @@ class Result:
         return stdout[-OUTPUT_LINES_MAX:] + [f"stderr: {line}" for line in self.stderr[-OUTPUT_LINES_MAX:]]
 
 
+def meson_failure(absent, arguments):
+    """Returns one failed result, with meson's own output, for all the tests that have no result."""
+    output = ""
+    for path in glob.glob(os.path.join(glob.escape(os.path.dirname(arguments.logs[0])), "*.json.output")):
+        with open(path, encoding="utf-8", errors="replace") as file:
+            output += "".join(line for line in file if not PROGRESS.match(line))
+    result = Result({"name": MESON, "result": "ERROR", "stderr": output}, arguments.tier, None)
+    result.failures = [f"meson ended without a result for {abbreviate(absent)}"]
+    return result
+
+
+def abbreviate(names):
+    distinct = sorted(set(names))
+    more = f" and {len(distinct) - NAMES_MAX} more" if len(distinct) > NAMES_MAX else ""
+    return ", ".join(distinct[:NAMES_MAX]) + more
+
+
 def read_results(arguments):
     with open(UNAVOIDABLE_SKIPS, encoding="utf-8") as file:
         unavoidable = {line.strip() for line in file if not line.startswith("#")}
@@ -90,9 +110,10 @@ def read_results(arguments):
     results = []
     for path in filter(os.path.exists, arguments.logs):
         with open(path, encoding="utf-8", errors="replace") as log:
-            results += [Result(json.loads(line), arguments.tier, may_skip) for line in log if line.strip()]
-    absent = (collections.Counter(arguments.expect) - collections.Counter(result.name for result in results)).elements()
-    return results + [Result({"name": name, "result": "no result"}, arguments.tier, may_skip) for name in absent]
+            # The last line is incomplete if meson failed while writing it.
+            results += [Result(json.loads(line), arguments.tier, may_skip) for line in log if line.endswith("}\n")]
+    absent = collections.Counter(arguments.expect) - collections.Counter(result.name for result in results)
+    return results + ([meson_failure(absent, arguments)] if absent else [])
 
 
 def print_as_tap(results):
@@ -115,9 +136,7 @@ def print_skips(results, not_started):
     for name in not_started:
         skipped["the duration of --soak was too short to reach it"].append(name)
     for reason, names in sorted(skipped.items()):
-        distinct = sorted(set(names))
-        more = f" and {len(distinct) - NAMES_MAX} more" if len(distinct) > NAMES_MAX else ""
-        print(f"skipped {len(names)}: {reason} ({', '.join(distinct[:NAMES_MAX])}{more})")
+        print(f"skipped {len(names)}: {reason} ({abbreviate(names)})")
     return sum(map(len, skipped.values()))
 
 
@@ -135,7 +154,8 @@ def print_summary(results, arguments):
     for result in failed:
         print(f"FAILED {result.name}:", *(f"  {failure}" for failure in result.failures), sep="\n")
         seed = f" --seed {result.seed}" if result.seed else ""
-        print(f"  replay: tests/run.sh{option}{seed} {result.name}")
+        if result.name != MESON:
+            print(f"  replay: tests/run.sh{option}{seed} {result.name}")
     print(f"{sum(result.passed for result in results)} passed, "
           f"{sum(len(result.failures) for result in results)} failed, {skips} skipped")
 
@@ -147,7 +167,7 @@ def main():
     parser.add_argument("--tap", action="store_true", help="print one TAP point per program instead")
     parser.add_argument("--expect", nargs="+", required=True, metavar="NAME", help="the tests that were started")
     parser.add_argument("--not-started", nargs="*", default=[], metavar="NAME", help="count these as skipped")
-    parser.add_argument("--logs", nargs="*", required=True, metavar="FILE")
+    parser.add_argument("--logs", nargs="+", required=True, metavar="FILE")
     arguments = parser.parse_args()
     results = read_results(arguments)
     if arguments.tap:

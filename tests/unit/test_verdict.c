@@ -185,8 +185,7 @@ static void test_recommends_starting_stopped_nodes(void) {
   status->node[3].state = QFS_NODE_STATE_CRASHED;
   assert_verdict(status, CONTROL_DEGRADED,
                  "nodes 2 and 4 are down; the store cannot tolerate another failure",
-                 "start node 2 with: quorumfs nodes '/mnt/my kv' 2 up|start node 4 with: quorumfs "
-                 "nodes '/mnt/my kv' 4 up");
+                 "start nodes 2 and 4 with: quorumfs nodes '/mnt/my kv' 2 4 up");
 }
 
 /* After the store shrinks from five nodes to three, a removed node that is down is not reported
@@ -266,7 +265,8 @@ static void test_newer_file_format_remedy_is_to_upgrade(void) {
   status->waits_for = g_strdup("node 1");
   assert_verdict(
       status, CONTROL_CANNOT_WRITE,
-      "node 1 failed: its files were written by a newer quorumfs; writes need 1 of 1 nodes, and "
+      "node 1 failed: its files were written by a newer quorumfs; writes fail until 1 of 1 nodes "
+      "are up, and "
       "reads fail too",
       "remount with the version of quorumfs that last wrote to the store, or a later one");
 }
@@ -418,9 +418,10 @@ static void test_loss_of_all_nodes_needs_a_backup(void) {
     /* These nodes are only down and still have their data. */
     status->node[i].state = QFS_NODE_STATE_DOWN;
   status->waited_for = 0x1f;
-  assert_verdict(status, CONTROL_CANNOT_WRITE,
-                 "nodes 1, 2, 3, 4 and 5 are down; writes need 3 of 5 nodes, and reads fail too",
-                 NULL);
+  assert_verdict(
+      status, CONTROL_CANNOT_WRITE,
+      "nodes 1, 2, 3, 4 and 5 are down; writes fail until 3 of 5 nodes are up, and reads fail too",
+      NULL);
 }
 
 static void test_locked_replica_names_the_process(void) {
@@ -491,11 +492,10 @@ static void test_reports_that_writes_fail_without_a_majority(void) {
   status->quorum = FALSE;
   for (guint i = 0; i < 3; i++)
     status->node[i].state = QFS_NODE_STATE_DOWN;
-  assert_verdict(
-      status, CONTROL_CANNOT_WRITE,
-      "nodes 1, 2 and 3 are down; writes need 3 of 5 nodes, and listings and some reads fail too",
-      "start node 1 with: quorumfs nodes '/mnt/my kv' 1 up|start node 2 with: quorumfs "
-      "nodes '/mnt/my kv' 2 up|start node 3 with: quorumfs nodes '/mnt/my kv' 3 up");
+  assert_verdict(status, CONTROL_CANNOT_WRITE,
+                 "nodes 1, 2 and 3 are down; writes fail until 3 of 5 nodes are up, and listings "
+                 "and some reads fail too",
+                 "start nodes 1, 2 and 3 with: quorumfs nodes '/mnt/my kv' 1 2 3 up");
 }
 
 /* Eviction is the last remedy in the list, and it names the node that the store is waiting for. */
@@ -534,7 +534,7 @@ static void test_working_nodes_are_not_called_lost(void) {
   assert_verdict(
       status, CONTROL_CANNOT_WRITE,
       "node 5 is down, node 1 is converting its database (40%), nodes 2 and 3 are waiting for "
-      "their turn, node 4 is starting; writes need 3 of 5 nodes, and reads fail too",
+      "their turn, node 4 is starting; writes fail until 3 of 5 nodes are up, and reads fail too",
       "start node 5 with: quorumfs nodes '/mnt/my kv' 5 up");
 }
 

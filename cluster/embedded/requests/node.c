@@ -78,7 +78,7 @@ static void log_needed(QfsCoordinator *c, const QfsPeer *peer) {
             peer->index);
   else
     qfs_log(c, G_LOG_LEVEL_WARNING,
-            "node %u cannot be taken down: writes need %u of %u nodes, and only %u would remain up",
+            "node %u cannot be taken down: %u of %u nodes must be up, and only %u would remain",
             peer->index, nodes / 2 + 1, nodes, others);
 }
 

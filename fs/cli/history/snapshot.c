@@ -99,10 +99,20 @@ static gboolean check_arguments(char **arguments) {
   static const char *const actions[] = {"create", "list", "delete", NULL};
   const char *action = arguments[0], *name = arguments[1];
   const gboolean lists = strcmp(action, "list") == 0;
+  const gboolean creates_without_path =
+      strcmp(action, "create") == 0 && g_strv_length(arguments) == 2;
+  g_autofree char *mountpoint =
+      creates_without_path && *name != '\0' ? cli_as_mountpoint(name) : NULL;
+  g_autofree char *word = mountpoint != NULL ? qfs_shell_word(name) : NULL;
   if (!g_strv_contains(actions, action))
     cli_fail_unknown("snapshot", "action", action, actions, "use create, list or delete");
   else if (lists && g_strv_length(arguments) > 2)
     cli_fail(CLI_CODE_USAGE, "snapshot: too many arguments; use 'quorumfs snapshot list [PATH]'");
+  else if (mountpoint != NULL)
+    cli_fail(CLI_CODE_USAGE,
+             "snapshot: %s is a mount point, but the first argument is the snapshot's name; use: "
+             "quorumfs snapshot create NAME %s",
+             word, word);
   else if (!lists &&
            (name == NULL || !qfs_name_is_valid(name, NULL) || !g_utf8_validate(name, -1, NULL)))
     cli_fail(CLI_CODE_USAGE,

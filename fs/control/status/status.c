@@ -279,10 +279,12 @@ static void append_disks(GString *out, const QfsEngineStatus *status) {
 
 static void append_embedded_summary(GString *out, const QfsEngineConfig *config,
                                     const QfsEngineStatus *status) {
-  g_string_append_printf(
-      out, "replicas   each key is stored on %u of %u nodes; writes need %u of %u nodes\n",
-      status->replicas, status->nodes_in_force, status->nodes_in_force / 2 + 1,
-      status->nodes_in_force);
+  g_string_append_printf(out, "replicas   each key is stored on %u of %u nodes\n", status->replicas,
+                         status->nodes_in_force);
+  g_string_append_printf(out,
+                         "%*sa write waits for %u of %u copies, and %u of %u nodes must be up\n",
+                         STATUS_LABEL_WIDTH, "", status->write_quorum, status->replicas,
+                         status->nodes_in_force / 2 + 1, status->nodes_in_force);
   if (status->resizing)
     g_string_append_printf(out, "rebalance  to %u nodes and %u replicas: %u%% done%s%s\n",
                            status->wanted_nodes, status->wanted_replicas, status->resize_progress,

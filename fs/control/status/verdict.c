@@ -439,7 +439,7 @@ static char *summarize(const QfsEngineStatus *status, ControlHealth health, guin
     g_string_append_printf(out, "all %u nodes are up", members(status));
   append_state(out, leaving_nodes(status), "being removed");
   if (health == CONTROL_CANNOT_WRITE && up <= status->nodes_in_force / 2)
-    g_string_append_printf(out, "; writes need %u of %u nodes, and %s fail too",
+    g_string_append_printf(out, "; writes fail until %u of %u nodes are up, and %s fail too",
                            status->nodes_in_force / 2 + 1, status->nodes_in_force,
                            up == 0 ? "reads" : "listings and some reads");
   else if (!status->quorum && !has_unavailable_keys(status))
@@ -605,22 +605,27 @@ static QfsNodeSet to_replace_first(const QfsEngineStatus *status) {
   return nodes != 0 ? nodes : status->waited_for;
 }
 
+/* Returns the arguments that select `nodes` in `quorumfs nodes`, each followed by a space. */
+static char *node_arguments(QfsNodeSet nodes) {
+  GString *numbers = g_string_new(NULL);
+  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
+    g_string_append_printf(numbers, "%d ", __builtin_ctzll(rest) + 1);
+  return g_string_free(numbers, FALSE);
+}
+
 static void add_replacement_remedy(GPtrArray *out, const QfsEngineStatus *status, QfsNodeSet nodes,
                                    const char *program, const char *path) {
   const char *loss = NULL;
-  g_autoptr(GString) numbers = g_string_new(NULL);
-  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1) {
-    g_string_append_printf(numbers, "%d ", __builtin_ctzll(rest) + 1);
+  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
     if (loss == NULL)
       loss = status->node[__builtin_ctzll(rest)].eviction_loss;
-  }
-  g_autofree char *names = control_name_nodes(nodes),
+  g_autofree char *names = control_name_nodes(nodes), *numbers = node_arguments(nodes),
                   *cost = loss != NULL ? g_strdup_printf(", which may discard %s,", loss) : NULL;
   add_remedy(out,
              "only if the data of %s is permanently lost, replace %s%s" CONTROL_COMMAND_MARK
              "%s nodes %s %sreplace%s",
              names, (nodes & (nodes - 1)) != 0 ? "them" : "it", loss != NULL ? cost : "", program,
-             path, numbers->str, loss != NULL ? " --force" : "");
+             path, numbers, loss != NULL ? " --force" : "");
 }
 
 /* Returns TRUE if one of the lost files stands for files whose names are lost. */
@@ -680,9 +685,11 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
                             nodes_in(status, QFS_NODE_STATE_EVICTED);
   const QfsNodeSet newer = written_by_newer(status),
                    failed = nodes_in(status, QFS_NODE_STATE_FAILED) & ~newer;
-  for (QfsNodeSet rest = closed; rest != 0; rest &= rest - 1)
-    add_remedy(out, "start node %d" CONTROL_COMMAND_MARK "%s nodes %s %d up",
-               __builtin_ctzll(rest) + 1, program, path, __builtin_ctzll(rest) + 1);
+  if (closed != 0) {
+    g_autofree char *names = control_name_nodes(closed), *numbers = node_arguments(closed);
+    add_remedy(out, "start %s" CONTROL_COMMAND_MARK "%s nodes %s %sup", names, program, path,
+               numbers);
+  }
   if (status->store_fault != NULL)
     add_disk_remedy(out, control_plain_reason(status->store_fault, status->store_dir),
                     status->store_dir, status->store_dir,

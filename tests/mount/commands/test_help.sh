@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: every help text fits an 80-column terminal, and a mistyped command or option gets a suggestion.
+# Goal: every help text fits an 80-column terminal, and the usual mistakes get a message that corrects them.
 . "$(dirname "$0")/../../lib/tap.sh"
 
 commands=$("$QUORUMFS" --help | sed -n '/^Commands:/,/^$/s/^  \([a-z]*\) .*/\1/p')
@@ -21,4 +21,40 @@ fails_with 2 "unknown command 'wibble'; see 'quorumfs --help'" "an unrelated com
 fails_with 2 "unknown option '--pats'; see 'quorumfs gc --help'" "a hidden option is never suggested" "$QUORUMFS" gc --pats "$mnt"
 fails_with 2 "'--history'" "the former name of gc --history leads to the new one" "$QUORUMFS" gc --past
 fails_with 2 "'scrub --quick'" "the former command repair leads to the new one" "$QUORUMFS" repair
+fails_with 2 "'ls MOUNTPOINT'" "ls leads to the ordinary command" "$QUORUMFS" ls
+fails_with 2 "'quorumfs undelete PATH'" "undo leads to undelete and restore" "$QUORUMFS" undo
+fails_with 2 "did you mean '-o store=DIR'?" "mount --store leads to -o" "$QUORUMFS" mount --store "$store" "$mnt"
+fails_with 125 "did you mean '-o size=SIZE'?" "with --size leads to -o" "$QUORUMFS" with --size=1M true
+fails_with 127 "sh -c 'echo hi > f'" "a quoted command line leads to sh -c" "$QUORUMFS" with 'echo hi > f'
+
+cd "$work" || exit 1
+for option in node1=host:/data node2=host:7000 store=host:/data; do
+  fails_with 2 "nodes are local directories" "$option is refused" "$QUORUMFS" mount -o "store=$store,$option" "$mnt"
+done
+request_timeout_ms=30000
+mount_store node1=./disk:1 || exit 1
+passes "a local directory may have a colon in its name" test -e "$work/disk:1/replica.db"
+fails_with 2 "give the key's path, such as $mnt/colour" "a bare key leads to its path" \
+  env QUORUMFS="$mnt" "$QUORUMFS" put colour red
+fails_with 2 "give the key's path, such as " "the example also comes from the mount table" "$QUORUMFS" get colour
+
+name=${mnt##*/}
+for path in "$name" "$mnt"; do
+  fails_with 2 "the first argument is the snapshot's name" "a mount point is not taken for a snapshot's name" \
+    env QUORUMFS="$mnt" "$QUORUMFS" snapshot create "$path"
+done
+passes "with a path, a snapshot may be named after the mount point" "$QUORUMFS" snapshot create "$name" "$name"
+
+echo blue >"$mnt/colour"
+assigned=$("$QUORUMFS" get --json "$mnt/colour" | jq -r .timestamp)
+when=$(date -u +%FT%TZ -d "@$(((assigned >> 22) / 1000))")
+for format in %s %s%N; do
+  fails_with 0 "the store assigned the higher timestamp at about $when" "put explains why date +$format loses" \
+    "$QUORUMFS" put "$mnt/colour" red -t "$(date "+$format")"
+done
+for chosen in 20 18000000000000000000; do
+  "$QUORUMFS" put -q "$mnt/sky" blue -t "$chosen"
+  is "$("$QUORUMFS" put "$mnt/sky" grey -t 10 2>&1)" "superseded by $chosen" "$chosen is not attributed to the store"
+done
+unmount_store
 finish

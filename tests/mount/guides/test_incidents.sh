@@ -13,7 +13,8 @@ pid() { sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' ~/kv/.quorumfs/status.json; }
 
 # Prints the commands that status suggests, except for the last resort.
 named_commands() {
-  quorumfs status ~/kv 2>&1 | sed -nE "s/^(To fix: | +)start node [0-9]+ with: //p; s/.* is suspended; resume it with '([^']*)'.*/\1/p"
+  quorumfs status ~/kv 2>&1 |
+    sed -nE "s/^(To fix: | +)start nodes? [^:]+ with: //p; s/.* is suspended; resume it with '([^']*)'.*/\1/p"
 }
 do_as_status_says() {
   named_commands >"$work/commands"

@@ -128,7 +128,8 @@ unmount_store
 rm -rf "$store/node-1" "$store/node-2" "$store/node-3"
 mount_store || exit 1
 fails_with 1 "Host is down" "reads fail when three of five node directories are lost" cat "$mnt/key1"
-has "$(cat "$mnt/.quorumfs/status")" "each key is stored on 3 of 5 nodes; writes need 3 of 5 nodes" \
+has "$(cat "$mnt/.quorumfs/status")" "each key is stored on 3 of 5 nodes
+           a write waits for 2 of 3 copies, and 3 of 5 nodes must be up" \
   "status shows the replica count and the rule for writes with three nodes lost"
 day_before=$(date +%F)
 refusal=$("$QUORUMFS" nodes "$mnt" 1 evict 2>&1)

@@ -44,7 +44,7 @@ passes "the status file reports a quorum with two nodes down" grep -q '^quorum *
 
 fails_with 1 "Device or resource busy" "a node that the write quorum needs cannot be taken down" \
   bash -c "echo down >'$mnt/.quorumfs/nodes/5/state'"
-fails_with 1 "node 5 cannot be taken down: writes need 3 of 5 nodes, and only 2 would remain up" \
+fails_with 1 "node 5 cannot be taken down: 3 of 5 nodes must be up, and only 2 would remain" \
   "the nodes command explains why the node must stay up" "$QUORUMFS" nodes "$mnt" 5 down
 passes "writes continue after the refused request to take a node down" write_all second
 within 60 is_durable
@@ -80,9 +80,10 @@ set_state 4 down 2>/dev/null
 passes "status is readable with all nodes down" grep -q '^quorum *NO' "$mnt/.quorumfs/status"
 said=$("$QUORUMFS" status "$mnt")
 is "$?" 2 "status exits 2 with all nodes down"
-has "$said" "CANNOT WRITE: nodes 1, 2, 3, 4 and 5 are down; writes need 3 of 5 nodes" \
+has "$said" "CANNOT WRITE: nodes 1, 2, 3, 4 and 5 are down; writes fail until 3 of 5 nodes are up" \
   "status reports which nodes are down and that writes fail"
-has "$said" "To fix: start node 1 with: $QUORUMFS nodes $mnt 1 up" "status suggests the command that brings a node up"
+has "$said" "To fix: start nodes 1, 2, 3, 4 and 5 with: $QUORUMFS nodes $mnt 1 2 3 4 5 up" \
+  "status suggests one command that starts all nodes"
 "$QUORUMFS" status --json "$mnt" >"$work/json"
 is "$?" 2 "status --json exits 2 with all nodes down"
 is "$(python3 -c 'import json, sys; print(json.load(open(sys.argv[1]))["health"])' "$work/json")" cannot-write \

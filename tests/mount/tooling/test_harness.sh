@@ -27,4 +27,20 @@ is "$(summary 'ok 1\n1..1' t)" "1 passed, 1 failed, 0 skipped" "a run without a 
 is "$(summary 'not ok 1 # TODO why\n1..1' --tier soak)" "0 passed, 0 failed, 1 skipped" "the soak tier accepts a TODO failure"
 is "$(summary 'not ok 1 # TODO why\n1..1')" "0 passed, 1 failed, 1 skipped" "other tiers refuse a TODO failure"
 is "$(summary 'ok 1\n# excused: 1 of 2 reads\n1..1')" "1 passed, 1 failed, 0 skipped" "other tiers refuse excused samples"
+
+# This meson fails while it writes the second of three results.
+mkdir "$work/bin" "$work/meson-logs"
+cat >"$work/bin/meson" <<'END'
+#!/bin/sh
+printf '%s\n%s' '{"name": "a", "result": "OK", "stdout": "ok 1\n1..1"}' '{"name": "b' >"$3/meson-logs/$6.json"
+echo "OSError: No space left on device" >&2
+exit 2
+END
+chmod +x "$work/bin/meson"
+. "$top/tests/lib/meson_tests.sh"
+PATH=$work/bin:$PATH run_tests "$work" "$work/half.json" 1 a b c
+said=$(python3 "$top/tests/lib/report.py" --logs "$work/half.json" --expect a b c)
+is "$? ${said##*$'\n'}" "1 1 passed, 1 failed, 0 skipped" "a failure of meson counts once"
+has "$said" "OSError: No space left on device" "the report shows meson's error"
+has "$said" "without a result for b, c" "the report names the tests that have no result"
 finish
