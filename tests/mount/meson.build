@@ -204,6 +204,7 @@ subjects = {
   'nodes': {
     'blocked_start': {'tier': 'full'},
     'catchup': {'tier': 'full', 'soak': ['CATCHUP_KEYS=10000', 'CATCHUP_STORES=1000 100000']},
+    'essentials': {'tier': 'default'},
     'evict': {'tier': 'full'},
     'replace': {'tier': 'full'},
     'failing_disk': {'tier': 'full'},
@@ -252,7 +253,7 @@ endforeach
 not_over_etcd = {
   'it is about nodes, their links or their replicas': [
     'nodes', 'majority', 'partition', 'slow_nodes', 'resize', 'catchup', 'evict', 'replace', 'replaced_nodes', 'restored_node',
-    'replica_views', 'lost_offline', 'lost_data', 'lost_directories', 'incidents', 'journal',
+    'essentials', 'replica_views', 'lost_offline', 'lost_data', 'lost_directories', 'incidents', 'journal',
     'terminal', 'conventions', 'close_order', 'signals', 'timed_out', 'blocked_start', 'slow_start', 'unlinked_in_outage'],
   'it damages, fills or stops the disks of nodes': [
     'planted_links', 'hung_disk', 'powerloss', 'redo', 'full_shared_disk', 'full_disks', 'full_start',

@@ -124,6 +124,14 @@ def broken_links(page, text):
             yield f"{page}: {link}: the target is not installed with the guides"
 
 
+def missing_functions(page, text):
+    """Yields each link of the form [`FUNCTION`](FILE.c) whose file does not define that function."""
+    for name, target in re.findall(r"\[`(\w+)`\]\(([^)]+\.c)\)", text):
+        path = os.path.join(os.path.dirname(page), target)
+        if os.path.exists(os.path.join(ROOT, path)) and not re.search(rf"^\w.*\b{name}\(", read(path), re.M):
+            yield f"{page}: {target} does not define {name}"
+
+
 def repeated_labels(sources):
     """Yields the prefixes of invariant labels, such as KV in "KV3.", that several of these texts define. S numbers the guarantees."""
     owners = collections.defaultdict(set, S={SEMANTICS})
@@ -152,6 +160,7 @@ def undetected_mistakes():
         ("missing files", len(list(missing_files("see test_nosuchtest.sh"))), 1),
         ("wrong ratios", list(unsupported_ratios("`a` takes about 2 times, `b` 3 times", " a, x 9 2.1 \n b, x 3 4 ")), ["b: 3"]),
         ("repeated labels", list(repeated_labels({"a": " * - AB1. x", "b": " *  AB1. y", "c": " * AC1. z"})), ["AB: a, b"]),
+        ("missing functions", len(list(missing_functions("README.md", "[`absent`](fs/fs.c)"))), 1),
         ("broken links", len(list(broken_links("README.md", "[x](#y) [x](nowhere.md)"))), 2),
     ]:
         if got != expected:
@@ -187,6 +196,8 @@ def main():
     check("every statement of the semantics has a number", unnumbered(details))
     check("every number has exactly one row, which cites a test case", table_problems(details, texts[GUARANTEES]))
     check("every link has a target", (problem for page, text in texts.items() for problem in broken_links(page, text)))
+    check("every linked function exists",
+          (problem for page, text in texts.items() for problem in missing_functions(page, text)))
     check("the README links to every page", (page for page in linked_from_readme if f"]({page})" not in texts["README.md"]))
     check("the README's ratios are those of the benchmarks", unsupported_ratios(texts["README.md"], texts["tests/bench/README.md"]))
     check("the README fits on two screens", [] if readme_lines <= README_MAX_LINES else [f"it has {readme_lines} lines"])

@@ -180,14 +180,14 @@ def names(value):
     return set().union(*map(names, value)) if isinstance(value, list) else set()
 status = json.load(open(sys.argv[1]))
 status.pop("operations")  # Its members are named after the operations.
-page = open(sys.argv[2] + "/fs/doc/scripting.md").read().split("## The members of `status --json`")[1].split("\n## ")[0]
+page = open(sys.argv[2] + "/fs/doc/quorumfs.1").read().split(".SH STATUS AS JSON")[1].split("\n.SH ")[0]
 program = "".join(open(f"{sys.argv[2]}/fs/control/{name}.c").read() for name in ("status/status", "status/verdict", "status/history", "metrics/counters"))
-known = set(re.findall(r"`([a-z_-]+)`", page))
+known = set(re.findall(r"\\fB([a-z_-]+)\\fR", page.replace("\\-", "-")))
 words = {"status", "top", "gc", "scrub", "du"}  # These are commands, not members.
 words |= {"history_size", "disk", "write"}  # These are values of history_limited_by.
 print(sorted(names(status) - known), sorted(word for word in known - words if f'"{word}"' not in program))
 END
-)" "[] []" "fs/doc/scripting.md documents exactly the members of status --json"
+)" "[] []" "the man page documents exactly the members of status --json"
 undocumented=
 while read -r code; do
   sed 's/\\-/-/g' "$top/fs/doc/quorumfs.1" | grep -qxF ".B $code" || undocumented+=" $code"

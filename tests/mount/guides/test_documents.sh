@@ -32,7 +32,7 @@ for title in "Read and write values" "Lock a file" "Compare and swap" "Watch for
 done
 within 60 quorumfs gc ~/kv # Retry, because gc fails while data is still moving to the three nodes.
 play_section fs/doc/scripting.md "Keys that expire"
-play_section fs/doc/scripting.md "JSON output of the other commands"
+play_section fs/doc/scripting.md "JSON output"
 quorumfs nodes ~/kv 2 up
 blocks fs/doc/scripting.md "Compare and swap"
 loop_ends() { # NAME
