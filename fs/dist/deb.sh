@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# deb.sh BUILD SOURCE VERSION - packages the files that `meson install` installs as BUILD/quorumfs_VERSION_ARCHITECTURE.deb.
+# deb.sh BUILD SOURCE VERSION - packages the files that `meson install` installs as
+# BUILD/quorumfs_VERSION+RELEASE_ARCHITECTURE.deb, where RELEASE names this system, such as deb12.
 #
 # `ninja -C build deb` runs this script. It uses dpkg-deb, because debhelper requires a debian/ directory at the top of the
 # source tree. The package always installs below /usr. The build may have any prefix, because the program does not depend on it.
 # The variables DEBFULLNAME and DEBEMAIL name the maintainer.
-set -eu
+set -euo pipefail
 
 build=$1 source=$2 version=$3
 export LC_ALL=C.UTF-8
@@ -32,6 +33,11 @@ umask 022
 root=$work/root
 docs=$root/usr/share/doc/quorumfs
 architecture=$(dpkg --print-architecture)
+# The package depends on the libraries of one release. With the release in its version, apt also takes the package for
+# the next release as an upgrade. Debian testing and unstable have no number.
+# shellcheck source=/dev/null
+release=$(. /etc/os-release && echo "${ID/debian/deb}${VERSION_ID:-${VERSION_CODENAME-}}")
+version+=+${release//[^a-z0-9.]/}
 
 install_files() {
   local prefix
@@ -56,9 +62,10 @@ install_files() {
 write_changelog() {
   local maintainer=$1 line number='' date=''
   while IFS= read -r line; do
-    if [[ $line =~ ^##\ ([0-9.]+)\ \((.*)\)$ ]]; then
+    if [[ $line =~ ^##\ ([0-9.]+)\ \(([0-9-]+)\)$ ]]; then
       [ -z "$number" ] || printf '\n -- %s  %s\n\n' "$maintainer" "$date"
       number=${BASH_REMATCH[1]} date=$(date -uR -d "${BASH_REMATCH[2]}")
+      [ "$number" != "${version%+*}" ] || number=$version
       printf 'quorumfs (%s) unstable; urgency=medium\n\n' "$number"
     elif [ -n "$number" ] && [ -n "$line" ]; then
       [[ $line != '### '* ]] || line="[ ${line#'### '} ]"

@@ -17,6 +17,7 @@ llvm_version=19
 #   llvm      the linters, the sanitizers and the fuzzers
 #   system    tests/run.sh --system
 #   bench     tests/bench/run.sh
+#   release   fs/dist/release.sh
 #   coverage  tests/coverage.sh
 packages_table() {
   printf '%s\n' "\
@@ -47,7 +48,7 @@ default      sqlite3              has_command sqlite3
 full         bats                 has_command bats
 full         cpio                 has_command cpio
 full         fish                 has_command fish
-full,bench   git                  has_command git
+full,bench,release git            has_command git
 full         gocryptfs            has_command gocryptfs
 full,bench   make                 has_command make
 full         patch                has_command patch
@@ -73,7 +74,7 @@ system       bindfs               has_command bindfs
 system       btrfs-progs          has_command mkfs.btrfs
 system       e2fsprogs            has_command mkfs.ext4
 system       debootstrap          has_command debootstrap
-system       dpkg-dev             has_command dpkg-shlibdeps
+system,release dpkg-dev           has_command dpkg-shlibdeps
 system       nfs-ganesha          has_command ganesha.nfsd
 system       nfs-ganesha-vfs      has_ganesha_vfs
 system       nodejs               has_command node

@@ -9,8 +9,10 @@ if ! command -v dpkg-shlibdeps >/dev/null; then
 fi
 passes "ninja deb succeeds" ninja -C "$build" deb
 version=$("$QUORUMFS" --version | awk 'NR == 1 { print $2 }')
+# shellcheck source=/dev/null
+version+=+$(. /etc/os-release && echo "${ID/debian/deb}${VERSION_ID:-${VERSION_CODENAME-}}")
 package=$build/quorumfs_${version}_$(dpkg --print-architecture).deb
-passes "the package file has the version in its name" test -s "$package"
+passes "the package file has the version and the Debian release in its name" test -s "$package"
 field() { dpkg-deb -f "$package" "$1"; }
 is "$(field Package) $(field Version)" "quorumfs $version" "the Package and Version fields are correct"
 for library in libc6 libfuse3 libglib2.0 libjson-glib libsqlite3 libxxhash libzstd libmount libmicrohttpd libcurl \
