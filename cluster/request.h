@@ -516,8 +516,6 @@ typedef struct {
 typedef struct {
   guint64 number;
   QfsLock wanted;
-  /* For QFS_LOCK_WAIT, a borrowed atomic flag that any thread sets to end the wait. May be NULL. */
-  const gint *is_interrupted;
   QfsLock conflict; /* Output. The lock that caused QFS_BUSY, unless the wait was interrupted. */
 } QfsLockRequest;
 
@@ -544,6 +542,9 @@ struct QfsRequest {
    * later time; 0 means now. The answer need not reflect what other hosts did after this time,
    * which saves round trips. */
   gint64 since_us;
+  /* A borrowed atomic flag that any thread sets when the caller has gone, or NULL. It ends a wait for
+   * other hosts: for a lock with QFS_BUSY, and for a turn to write with QFS_CANCELED. */
+  const gint *is_interrupted;
   QfsInline run_inline;
   QfsRequestDone done;
   gpointer user_data;
@@ -636,4 +637,8 @@ static inline QfsRequest *qfs_configure_request_new(const QfsSettings *changes, 
   QfsRequest *request = qfs_request_new(QFS_REQUEST_CONFIGURE, NULL, done, user_data);
   request->configure.changes = g_memdup2(changes, sizeof *changes);
   return request;
+}
+
+static inline gboolean qfs_request_is_interrupted(const QfsRequest *request) {
+  return request->is_interrupted != NULL && g_atomic_int_get(request->is_interrupted);
 }

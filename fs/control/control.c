@@ -491,7 +491,8 @@ char **qfs_control_list(QfsControl *control, const char *path) {
  * may contain a key. */
 static void hide_names(QfsEngineStatus *status) {
   g_clear_pointer(&status->lost_names, g_strfreev);
-  if (status->multihost != NULL && !status->multihost->is_outdated)
+  /* The reason why a host has stopped names no file, and the verdict quotes it. */
+  if (status->multihost != NULL && !status->multihost->is_lost && !status->multihost->is_outdated)
     g_clear_pointer(&status->multihost->last_fault, g_free);
   for (guint i = 0; i < QFS_NODES_MAX; i++) {
     QfsNodeStatus *node = &status->node[i];

@@ -433,6 +433,8 @@ static void send_request(gpointer data) {
   request->done = on_done;
   request->user_data = call;
   request->since_us = call->since_us;
+  if (!call->sets_lock)
+    request->is_interrupted = &call->is_interrupted;
   qfs_fs_submit_for(call->fs, call->next.inode, request);
 }
 

@@ -198,7 +198,7 @@ static void run_lock(QfsCall *call) {
   request->lock.number = call->inode->st_ino;
   request->lock.wanted = op->lock;
   request->flags = op->flags;
-  request->lock.is_interrupted = op->flags & QFS_LOCK_WAIT ? &call->is_interrupted : NULL;
+  request->is_interrupted = op->flags & QFS_LOCK_WAIT ? &call->is_interrupted : NULL;
   qfs_call_submit_locked(call, request, op->flags & QFS_LOCK_TEST ? test_done : lock_done);
 }
 

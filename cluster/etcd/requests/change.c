@@ -12,6 +12,8 @@
 /* A request fails if the chunks of its file are missing in this many consecutive attempts,
  * because a concurrent overwrite is then an unlikely cause. */
 #define MISSES_MAX 3
+/* A write gets its turn after a few conflicts. If it has this many, the turn does not protect it. */
+#define CONFLICTS_MAX 8
 /* The limits of ETCD_GROWTH_RENEWAL. The slack allows for a counter that gains a digit, or for a
  * first deadline. */
 #define RENEWAL_BYTES_MAX 16384
@@ -37,6 +39,7 @@ typedef struct {
   enum { VALUE_UNCOUNTED, VALUE_WANTED, VALUE_UNWANTED } value;
   /* What the last commit did with its trash entries. After TOO_BIG, the request leaves them out. */
   enum { ENTRIES_NONE, ENTRIES_ADDED, ENTRIES_REFUSED, ENTRIES_TOO_BIG } entries;
+  gboolean has_queued; /* The write has waited for another one. */
 } Change;
 
 static void set_writing(Change *change, gboolean is_writing) {
@@ -90,8 +93,29 @@ static gboolean spares_programs(Change *change) {
 static gboolean has_turn(Change *change) {
   if (etcd_turn_has_come(&change->call.host->turns, &change->turn, &change->transaction.decision))
     return TRUE;
+  change->has_queued = TRUE;
   etcd_call_progress_while_in_touch(&change->call);
   return FALSE;
+}
+
+/* Competing with other hosts can take long. If the caller has gone meanwhile, so have its locks, and its
+ * write must not replace a later one. Returns TRUE if the request has therefore been canceled. */
+static gboolean cancel_if_abandoned(Change *change) {
+  const QfsRequest *request = change->call.request;
+  const gboolean is_promised =
+      request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_PROMISED);
+  if ((change->conflicts == 0 && !change->has_queued) || is_promised ||
+      !qfs_request_is_interrupted(request))
+    return FALSE;
+  etcd_call_answer(&change->call, QFS_CANCELED);
+  return TRUE;
+}
+
+/* A turn covers only one key, and hosts of version 0.9 respect it only for a second. */
+static gboolean is_starving(const Change *change) {
+  const EtcdCall *call = &change->call;
+  return change->conflicts >= CONFLICTS_MAX &&
+         call->host->stepped_us - call->since_us >= (gint64)call->host->config->timeout_ms * 1000;
 }
 
 /* Returns TRUE if the decision removes a name or shortens a file, or preserves an open file whose
@@ -166,6 +190,9 @@ static gboolean decide(Change *change) {
   const QfsTxn *decision = &change->transaction.decision;
   if (call->request->type == QFS_REQUEST_WRITE && (call->request->flags & QFS_WRITE_STAGED))
     change->staged = call->request->write.object;
+  change->has_queued |= !etcd_call_is_first(call);
+  if (cancel_if_abandoned(change))
+    return FALSE;
   if (!etcd_call_is_first(call) || !may_commit(call) ||
       (change->awaits_credit && !etcd_call_may_grow(call)) ||
       (change->needs_confirmation && !etcd_mirror_confirm(&host->mirror, call->since_us)) ||
@@ -271,7 +298,7 @@ static gboolean store(Change *change) {
   }
   if (status != QFS_OK)
     etcd_call_answer(call, status);
-  else if (may_commit(call))
+  else if (!cancel_if_abandoned(change) && may_commit(call))
     send_commit(change);
   return FALSE;
 }
@@ -306,6 +333,8 @@ static gboolean await_commit(Change *change) {
     change->entries = ENTRIES_TOO_BIG;
   else if (status != QFS_STALE)
     etcd_call_answer(call, status);
+  else if (is_starving(change))
+    etcd_call_answer(call, QFS_UNKNOWN);
   return call->request != NULL;
 }
 

@@ -37,10 +37,6 @@ static gboolean await_commit(Lock *lock) {
   return call->request != NULL;
 }
 
-static gboolean is_interrupted(const QfsRequest *request) {
-  return request->lock.is_interrupted != NULL && g_atomic_int_get(request->lock.is_interrupted);
-}
-
 /* Returns TRUE if a request without QFS_LOCK_WAIT has waited long enough for a closing lock. */
 static gboolean has_awaited_closing(Lock *lock) {
   EtcdHost *host = lock->call.host;
@@ -83,7 +79,7 @@ static void take_in_turn(Lock *lock) {
   if (!etcd_call_may_commit(call))
     return;
   const gboolean is_first = etcd_lock_queue_is_first(&host->lock_queue, waiter);
-  if (!is_first && is_interrupted(call->request)) {
+  if (!is_first && qfs_request_is_interrupted(call->request)) {
     etcd_call_answer(call, QFS_BUSY);
   } else if (!is_first) {
     etcd_lock_queue_join(&host->lock_queue, waiter);
@@ -108,7 +104,7 @@ static void step_lock(EtcdCall *call) {
       etcd_locks_conflict(locks, request->lock.number, &request->lock.wanted, TRUE, &other);
   if (etcd_locks_is_lost(locks, request->lock.number))
     etcd_call_answer(call, QFS_IO);
-  else if (state != ETCD_LOCK_FREE && is_interrupted(request))
+  else if (state != ETCD_LOCK_FREE && qfs_request_is_interrupted(request))
     etcd_call_answer(call, QFS_BUSY);
   else if (state != ETCD_LOCK_FREE)
     wait_or_refuse(lock, state, &other);

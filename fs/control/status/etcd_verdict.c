@@ -113,7 +113,8 @@ static void advise_on_trash(Findings *found, const QfsMultihostStatus *multihost
       multihost->revision);
   g_strv_builder_add(found->remedies,
                      "the trash resumes when etcd is below half of its limit; restart the etcd "
-                     "members with a higher --quota-backend-bytes, or delete files");
+                     "members with a higher --quota-backend-bytes, or delete files; without s3=, "
+                     "overwritten large files also take space for gc_delay");
   g_strv_builder_add(found->remedies, compact);
 }
 

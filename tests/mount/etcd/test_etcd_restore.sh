@@ -164,6 +164,7 @@ has "$(take_over "$scratch_etcd")" "took over the store" "takeover succeeds"
 passes "takeover outlasts the 40 seconds for which an old host may delete objects" test $((SECONDS - began)) -ge 40
 passes "the host of the old cluster stops" within 120 host_shows live '.ownership == "superseded"'
 has "$(verdict live)" "another etcd cluster has taken over" "status says why the old host has stopped"
+passes "its metrics can still be read" cat "$work/live/.quorumfs/metrics"
 passes "the old host serves no file" not cat "$work/live/kept"
 unmount_host live
 mount_is_refused "$(options_at "$live_etcd")" "restored copy" "the old cluster cannot be mounted for writing"

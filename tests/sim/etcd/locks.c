@@ -56,7 +56,7 @@ static void begin_taking(Host *host, guint flags, Pending *pending) {
   *pending = (Pending){0};
   request->done = note_answer;
   request->user_data = pending;
-  request->lock.is_interrupted = &pending->is_interrupted;
+  request->is_interrupted = &pending->is_interrupted;
   etcd_host_submit(host->product, request);
 }
 

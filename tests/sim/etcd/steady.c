@@ -79,6 +79,32 @@ static void test_rename_gets_a_turn(void) {
   rename_file(site, slow, "rotated", "shared");
 }
 
+/* Returns the outcome of a write whose uploads outlast its turns, and checks that it leaves no turn. */
+static QfsStatus write_too_slowly(gint is_interrupted) {
+  Writer fast;
+  g_autoptr(Site) site = site_new();
+  Host *slow = site_mount(site, &site->live, 0);
+  start_writer(site, &fast, 1, 0);
+  fast.host->product->turns.turn_us = 100 * MS;
+  slow->upload_us = 500 * MS;
+  g_autoptr(QfsRequest) request = qfs_request_new(QFS_REQUEST_WRITE, "shared", NULL, NULL);
+  request->flags = QFS_WRITE_CREATE | QFS_WRITE_REPLACE;
+  request->write.data = g_bytes_new_take(g_strnfill(SITE_LARGE_BYTES, 'x'), SITE_LARGE_BYTES);
+  request->is_interrupted = &is_interrupted;
+  const QfsStatus status = site_submit(site, slow, request);
+  site_run(site, 1000);
+  g_assert_cmpuint(count_keys(site, ETCD_TURNS), ==, 0);
+  return status;
+}
+
+static void test_starving_write_ends(void) {
+  g_assert_cmpint(write_too_slowly(FALSE), ==, QFS_UNKNOWN);
+}
+
+static void test_abandoned_write_ends(void) {
+  g_assert_cmpint(write_too_slowly(TRUE), ==, QFS_CANCELED);
+}
+
 static void test_dead_host_delays_once(void) {
   Writer fast, slow;
   g_autoptr(Site) site = site_new();
@@ -255,6 +281,8 @@ static void test_rolling_restarts_leave_a_collector(void) {
 }
 
 void steady_add(void) {
+  harness_add("/etcd/steady/starving-write-ends", test_starving_write_ends);
+  harness_add("/etcd/steady/abandoned-write-ends", test_abandoned_write_ends);
   harness_add("/etcd/steady/jobs-end-while-hosts-come-and-go",
               test_jobs_end_while_hosts_come_and_go);
   harness_add("/etcd/steady/held-objects-are-not-reread", test_held_objects_are_not_reread);
