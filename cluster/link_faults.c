@@ -9,7 +9,7 @@
 
 void qfs_link_faults_init(QfsLinkFaults *links, guint nodes) {
   g_assert(nodes >= 1 && nodes <= QFS_NODES_MAX);
-  *links = (QfsLinkFaults){.nodes = nodes, .groups = 1, .group = {qfs_set_all(nodes)}};
+  *links = (QfsLinkFaults){.nodes = nodes, .groups = 1, .group = {qfs_node_set_all(nodes)}};
 }
 
 gboolean qfs_link_faults_are_absent(const QfsLinkFaults *links) {
@@ -20,15 +20,15 @@ gboolean qfs_link_faults_are_absent(const QfsLinkFaults *links) {
 }
 
 guint qfs_link_faults_coordinator_node(const QfsLinkFaults *links) {
-  return (guint)__builtin_ctzll(links->group[0]) + 1;
+  return qfs_node_set_first(links->group[0]);
 }
 
 gboolean qfs_link_faults_is_cut(const QfsLinkFaults *links, guint node, QfsLinkWay way) {
-  if (!qfs_set_has(links->group[0], node))
+  if (!qfs_node_set_has(links->group[0], node))
     return TRUE;
   const guint place = qfs_link_faults_coordinator_node(links);
-  return way == QFS_LINK_TO_NODE ? qfs_set_has(links->cut[place - 1], node)
-                                 : qfs_set_has(links->cut[node - 1], place);
+  return way == QFS_LINK_TO_NODE ? qfs_node_set_has(links->cut[place - 1], node)
+                                 : qfs_node_set_has(links->cut[node - 1], place);
 }
 
 gboolean qfs_link_faults_loses(const QfsLinkFaults *links, guint node, QfsLinkWay way,
@@ -134,7 +134,7 @@ static gboolean read_partition(Reader *reader, QfsLinkFaults *links) {
     if (cuts)
       return complain(reader->out_why,
                       "groups of nodes must be listed before one-way cuts such as 1>2");
-    if (qfs_set_has(named, node))
+    if (qfs_node_set_has(named, node))
       return complain(reader->out_why, "node %u is listed twice", node);
     named |= QFS_NODE_BIT(node);
     group |= QFS_NODE_BIT(node);
@@ -143,11 +143,11 @@ static gboolean read_partition(Reader *reader, QfsLinkFaults *links) {
     return complain(reader->out_why,
                     "expected groups of nodes or one-way cuts; write 'heal' to end a partition");
   if (named == 0)
-    group = named = qfs_set_all(links->nodes);
-  const QfsNodeSet missing = qfs_set_all(links->nodes) & ~named;
+    group = named = qfs_node_set_all(links->nodes);
+  const QfsNodeSet missing = qfs_node_set_all(links->nodes) & ~named;
   if (missing != 0)
     return complain(reader->out_why, "node %d is not in any group; every node must be listed",
-                    __builtin_ctzll(missing) + 1);
+                    qfs_node_set_first(missing));
   links->group[links->groups++] = group;
   return TRUE;
 }
@@ -163,7 +163,7 @@ gboolean qfs_link_faults_parse_partition(QfsLinkFaults *links, const char *text,
   memset(result.cut, 0, sizeof result.cut);
   if (strcmp(word, "heal") == 0) {
     result.groups = 1;
-    result.group[0] = qfs_set_all(result.nodes);
+    result.group[0] = qfs_node_set_all(result.nodes);
   } else {
     Reader reader = {.at = text, .nodes = links->nodes, .out_why = out_why};
     if (!read_partition(&reader, &result))
@@ -178,13 +178,13 @@ char *qfs_link_faults_partition_text(const QfsLinkFaults *links) {
   for (guint i = 0; i < links->groups; i++) {
     if (i > 0)
       g_string_append(text, " |");
-    for (QfsNodeSet rest = links->group[i]; rest != 0; rest &= rest - 1)
-      g_string_append_printf(text, "%s%d", text->len > 0 ? " " : "", __builtin_ctzll(rest) + 1);
+    QFS_FOR_EACH_NODE (node, links->group[i])
+      g_string_append_printf(text, "%s%d", text->len > 0 ? " " : "", node);
   }
   char separator = '\n';
   for (guint a = 1; a <= links->nodes; a++)
-    for (QfsNodeSet rest = links->cut[a - 1]; rest != 0; rest &= rest - 1) {
-      g_string_append_printf(text, "%c%u>%d", separator, a, __builtin_ctzll(rest) + 1);
+    QFS_FOR_EACH_NODE (node, links->cut[a - 1]) {
+      g_string_append_printf(text, "%c%u>%d", separator, a, node);
       separator = ' ';
     }
   g_string_append_c(text, '\n');

@@ -33,6 +33,7 @@
 #pragma once
 
 #include "storage/os/file_watch.h"
+#include "storage/record/node_set.h"
 #include "storage/record/record.h"
 
 #define QFS_REPLICA_ERROR (qfs_replica_error_quark())
@@ -57,7 +58,6 @@ typedef enum {
   QFS_APPLY_SUPERSEDED, /* A newer version is already stored, so nothing changed. */
 } QfsApplyResult;
 
-#define QFS_NODES_MAX 64
 #define QFS_VIEW_SETS_MAX 64
 #define QFS_PARTIAL_STARTS_MAX 16
 /* Special values of QfsView.left_mark, which normally holds the sequence number up to which an
@@ -77,7 +77,6 @@ typedef enum {
 /* Value of QfsView.no_strays_up_to which means that every row is on a node that is a replica of
  * the row's key. */
 #define QFS_NO_STRAYS G_MAXUINT64
-typedef guint64 QfsNodeSet; /* A set of nodes. Bit i-1 stands for node i. */
 
 /* A set of in-sync nodes, and the number of replicas per key at the time when that set was in
  * use. Together they determine which nodes stored a given key. */

@@ -96,7 +96,7 @@ static void after_event(QfsCoordinator *c) {
   if (!g_queue_is_empty(&c->node_ops))
     qfs_op_node_poll(c);
   if (c->view_dirty)
-    qfs_wake_at(c, c->env->now_us(c->env));
+    qfs_wake_at(c, qfs_now_us(c));
 }
 
 QfsCoordinator *qfs_coordinator_new(QfsEnv *env, const QfsCoordinatorConfig *config) {
@@ -127,7 +127,7 @@ void qfs_coordinator_start(QfsCoordinator *c) {
     c->peer[i].wanted = TRUE;
     qfs_peer_start(c, &c->peer[i]);
   }
-  qfs_wake_at(c, c->env->now_us(c->env) + (gint64)c->config.timeout_ms * 1000);
+  qfs_wake_at(c, qfs_now_us(c) + (gint64)c->config.timeout_ms * 1000);
   after_event(c);
 }
 
@@ -245,7 +245,7 @@ void qfs_coordinator_read_done(QfsCoordinator *c, QfsRead *read) {
 }
 
 void qfs_coordinator_tick(QfsCoordinator *c) {
-  gint64 now_us = c->env->now_us(c->env);
+  gint64 now_us = qfs_now_us(c);
   c->wake_us = 0;
   qfs_rpc_tick(c, now_us);
   qfs_liveness_tick(c, now_us);
@@ -342,8 +342,8 @@ gboolean qfs_coordinator_awaits_opening(const QfsCoordinator *c) {
 
 gboolean qfs_coordinator_serves_all_it_can(const QfsCoordinator *c) {
   const QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
-  const gboolean lacks_nodes =
-      !qfs_view_allows(c, trusted) || qfs_set_size(trusted) < qfs_write_quorum(qfs_replicas(c));
+  const gboolean lacks_nodes = !qfs_view_allows(c, trusted) ||
+                               qfs_node_set_count(trusted) < qfs_write_quorum(qfs_replicas(c));
   for (guint i = 1; lacks_nodes && i <= c->n_peers; i++)
     if (c->peer[i].catchup != NULL)
       return qfs_coordinator_waits_for(c) != 0 && !qfs_has_blocked_keys(c);

@@ -17,7 +17,7 @@ static guint resize_progress(const QfsCoordinator *c) {
     return qfs_rebalance_progress(c);
   guint percent = 0, joining = 0;
   for (QfsNodeSet nodes = qfs_peers_in(c, PEER_JOINING); nodes != 0; nodes &= nodes - 1, joining++)
-    percent += qfs_catchup_progress(&c->peer[__builtin_ctzll(nodes) + 1]);
+    percent += qfs_catchup_progress(&c->peer[qfs_node_set_first(nodes)]);
   return joining > 0 ? percent / joining : 0;
 }
 
@@ -51,8 +51,8 @@ static QfsNodeState state_of(const QfsCoordinator *c, const QfsPeer *peer) {
     return QFS_NODE_STATE_OPENING;
   switch (peer->state) {
   case PEER_TRUSTED:
-    return qfs_set_has(qfs_peers_silent(c), peer->index) ? QFS_NODE_STATE_FAILED
-                                                         : QFS_NODE_STATE_UP;
+    return qfs_node_set_has(qfs_peers_silent(c), peer->index) ? QFS_NODE_STATE_FAILED
+                                                              : QFS_NODE_STATE_UP;
   case PEER_JOINING:
   case PEER_KNOWN:
     return peer->rebuild ? QFS_NODE_STATE_REBUILDING : QFS_NODE_STATE_CATCHING_UP;
@@ -88,7 +88,7 @@ static void node_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeSta
   out->lag = peer->outstanding;
   out->behind = qfs_lag_count(peer);
   out->answer_us = (guint64)peer->rpc_us;
-  out->read_us = (guint64)qfs_hedged_reads_estimate(peer, c->env->now_us(c->env));
+  out->read_us = (guint64)qfs_hedged_reads_estimate(peer, qfs_now_us(c));
   out->replica = peer->stats;
   out->is_full =
       qfs_node_stats_are_full(&peer->stats, MAX(qfs_coordinator_nodes(c), qfs_replicas(c)));

@@ -25,8 +25,7 @@ static gboolean is_due(const QfsCoordinator *c, QfsJob job) {
   case QFS_JOB_TOMBSTONE_GC:
     return c->tombstone_gc.is_due || c->tombstone_gc.forced;
   case QFS_JOB_CHUNK_GC:
-    return c->chunk_gc.run != NULL ||
-           (c->chunk_gc.wanted && c->env->now_us(c->env) >= c->chunk_gc.at_us);
+    return c->chunk_gc.run != NULL || (c->chunk_gc.wanted && qfs_now_us(c) >= c->chunk_gc.at_us);
   case QFS_JOB_HISTORY:
     return qfs_sweep_is_pending(c) || qfs_history_has_sweep_candidates(c);
   case QFS_JOBS:
@@ -62,9 +61,8 @@ static char *common_obstacle(const QfsCoordinator *c, QfsJob job) {
   if (!qfs_accepts_writes(c))
     return g_strdup("a quorum");
   for (guint i = 1; i <= c->n_peers; i++)
-    if (qfs_set_has(qfs_peers_alive(c), i) &&
-        qfs_rpc_oldest_us(&c->peer[i], c->env->now_us(c->env)) >
-            (gint64)c->config.timeout_ms * 1000)
+    if (qfs_node_set_has(qfs_peers_alive(c), i) &&
+        qfs_rpc_oldest_us(&c->peer[i], qfs_now_us(c)) > (gint64)c->config.timeout_ms * 1000)
       return g_strdup_printf("an answer from node %u", i);
   if (qfs_writes_lack_space(c) || c->stays_full != 0)
     return g_strdup("free disk space");
@@ -77,7 +75,7 @@ static char *common_obstacle(const QfsCoordinator *c, QfsJob job) {
 }
 
 static gint64 stalled_minutes(const QfsCoordinator *c, QfsJob job) {
-  return (c->env->now_us(c->env) - c->jobs[job].progress_us) / (60 * G_USEC_PER_SEC);
+  return (qfs_now_us(c) - c->jobs[job].progress_us) / (60 * G_USEC_PER_SEC);
 }
 
 static gboolean is_advancing(const QfsCoordinator *c, QfsJob job) {

@@ -303,11 +303,7 @@ static gboolean read_peer(Salvage *s, const char *dir, Peer *out) {
 /* ---- completing the list from the other nodes ---- */
 
 static QfsNodeSet node_bit(guint node) {
-  return node >= 1 && node <= QFS_NODES_MAX ? (QfsNodeSet)1 << (node - 1) : 0;
-}
-
-static guint count_nodes(QfsNodeSet nodes) {
-  return (guint)__builtin_popcountll(nodes);
+  return node >= 1 && node <= QFS_NODES_MAX ? QFS_NODE_BIT(node) : 0;
 }
 
 /* Returns the nodes on whose rows `view` relies. The others are empty, evicted or being rebuilt. */
@@ -335,10 +331,10 @@ static void add_rows_of_peer(Salvage *s, const Peer *peer, guint table, const Qf
   const Census *other = &peer->census[table];
   const guint node = peer->source.meta.node;
   /* Unless a quorum is in sync, the other nodes may have the only good copy of any version. */
-  const guint64 valid_up_to =
-      (view->in_sync & node_bit(node)) != 0 || count_nodes(view->in_sync) <= view->replicas / 2
-          ? G_MAXUINT64
-          : view->left_mark[node - 1] & ~QFS_MARK_INCOMPLETE;
+  const guint64 valid_up_to = (view->in_sync & node_bit(node)) != 0 ||
+                                      qfs_node_set_count(view->in_sync) <= view->replicas / 2
+                                  ? G_MAXUINT64
+                                  : view->left_mark[node - 1] & ~QFS_MARK_INCOMPLETE;
   GHashTableIter iter;
   gpointer name, row;
   guint64 seq;
@@ -417,8 +413,10 @@ PeerFindings qfs_census_ask_peers(Salvage *s) {
   const QfsNodeSet needed = nodes_with_data(&view) & ~s->peers->evicted;
   const gboolean is_needed = (needed & node_bit(own->node)) != 0;
   /* A durable row is on a quorum, and on every node that is in sync up to the number of replicas. */
-  const guint copies = CLAMP(count_nodes(view.in_sync), view.replicas / 2 + 1, view.replicas);
-  const gboolean has_all = !is_needed || count_nodes((view.base | view.in_sync) & ~intact) < copies;
+  const guint copies =
+      CLAMP(qfs_node_set_count(view.in_sync), view.replicas / 2 + 1, view.replicas);
+  const gboolean has_all =
+      !is_needed || qfs_node_set_count((view.base | view.in_sync) & ~intact) < copies;
   for (Census *census = s->census; census < s->census + TABLES; census++) {
     const guint anywhere = TRUSTED | AT(IN_PEER) | AT(IN_DOUBT);
     if (!census->is_proven && !try_places(census, TRUSTED | AT(IN_PEER)) &&

@@ -35,7 +35,7 @@ typedef struct {
 static gboolean note_row(Tally *tally, guint node, guint64 hash, char *row) {
   const QfsNodeSet replicas = qfs_placement_replica_set(hash, tally->nodes, tally->replicas);
   gpointer lacking = GUINT_TO_POINTER(replicas);
-  if (!qfs_set_has(replicas, node)) {
+  if (!qfs_node_set_has(replicas, node)) {
     g_free(row);
     return FALSE;
   }
@@ -94,7 +94,7 @@ static void note_chunks(Tally *tally, QfsReplica *replica, guint node) {
 }
 
 void check_replicas(const char *store, guint nodes, guint replicas) {
-  Tally tally = {qfs_set_all(nodes), replicas, g_ptr_array_new(),
+  Tally tally = {qfs_node_set_all(nodes), replicas, g_ptr_array_new(),
                  g_hash_table_new_full(g_str_hash, g_str_equal, g_free, NULL)};
   QfsReplica *readers[QFS_NODES_MAX + 1];
   for (guint node = 1; node <= nodes; node++) {

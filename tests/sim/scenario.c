@@ -264,7 +264,7 @@ static gboolean has_overwritten_key(Sim *sim, const QfsView *view, QfsNodeSet lo
         qfs_placement_replica_set(qfs_key_hash(key->name), view->base, view->replicas) & ~lost;
     for (guint i = 1; i <= sim->nodes_all; i++) {
       g_autoptr(QfsRecord) row = sim_disk_record(&sim->disk[i], key->name);
-      if (row != NULL && !qfs_set_has(view->in_sync, i) && row->seq > view->left_mark[i - 1] &&
+      if (row != NULL && !qfs_node_set_has(view->in_sync, i) && row->seq > view->left_mark[i - 1] &&
           row->seq < view->discard_below)
         good &= ~QFS_NODE_BIT(i);
     }
@@ -293,10 +293,11 @@ static gboolean may_wait_forever(Sim *sim) {
   if (nodes != 0)
     qfs_coordinator_status(sim->coordinator, status);
   for (guint i = 1; i <= sim->nodes_all; i++)
-    all_lost = all_lost && (!qfs_set_has(nodes, i) || sim->disk[i].ever_lost || sim->disk[i].fresh);
+    all_lost =
+        all_lost && (!qfs_node_set_has(nodes, i) || sim->disk[i].ever_lost || sim->disk[i].fresh);
   const QfsView view = newest_view(sim);
   gboolean enough =
-      count_lost_disks(sim) >= MIN(status->write_quorum, qfs_set_size(view.in_sync)) ||
+      count_lost_disks(sim) >= MIN(status->write_quorum, qfs_node_set_count(view.in_sync)) ||
       has_overwritten_key(sim, &view, nodes);
   qfs_engine_status_free(status);
   return sim->options.unlimited && all_lost && enough;

@@ -251,7 +251,7 @@ static void test_random_texts(void) {
         g_assert_cmphex(seen & links.group[i], ==, 0);
         seen |= links.group[i];
       }
-      g_assert_cmphex(seen, ==, qfs_set_all(nodes));
+      g_assert_cmphex(seen, ==, qfs_node_set_all(nodes));
       g_autofree char *printed = qfs_link_faults_partition_text(&links);
       again = before;
       parse(&again, printed);

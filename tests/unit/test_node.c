@@ -576,7 +576,8 @@ static void test_duplicate_wipe_keeps_newer_data(Fixture *f, gconstpointer data)
 static char *next_key(gboolean owned, guint *from) {
   for (;;) {
     char *key = g_strdup_printf("k%04u", (*from)++);
-    if (owned == qfs_set_has(qfs_placement_replica_set(qfs_key_hash(key), qfs_set_all(3), 1), 2))
+    if (owned ==
+        qfs_node_set_has(qfs_placement_replica_set(qfs_key_hash(key), qfs_node_set_all(3), 1), 2))
       return key;
     g_free(key);
   }

@@ -10,7 +10,7 @@ static QfsCoordinator *coordinator_new(void) {
   c->n_peers = NODES;
   c->view.nodes = NODES;
   c->view.replicas = 3;
-  c->view.non_durable[c->view.n_non_durable_sets++] = (QfsViewSet){qfs_set_all(NODES), 3};
+  c->view.non_durable[c->view.n_non_durable_sets++] = (QfsViewSet){qfs_node_set_all(NODES), 3};
   return c;
 }
 
@@ -19,7 +19,7 @@ static QfsCoordinator *coordinator_new(void) {
 static void start(QfsCoordinator *c, guint64 epoch, QfsNodeSet missing) {
   QfsView view = c->view;
   c->views.first_epoch = epoch;
-  c->seen = qfs_set_all(NODES) & ~missing;
+  c->seen = qfs_node_set_all(NODES) & ~missing;
   qfs_partial_start_note(c, &view);
   c->view = view;
 }

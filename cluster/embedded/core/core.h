@@ -176,3 +176,8 @@ struct QfsCoordinator {
   /* Numbers of records and chunks copied to nodes whose replicas were damaged. */
   guint64 restored_records, restored_chunks;
 };
+
+/* Returns the environment's monotonic time in microseconds. */
+static inline gint64 qfs_now_us(const QfsCoordinator *c) {
+  return c->env->now_us(c->env);
+}

@@ -177,7 +177,7 @@ static gboolean is_in_gap(const QfsChunkGc *r, const QfsChunk *row) {
 /* Returns TRUE if the row is a leftover copy on a node that is not its replica. During a repair, it
  * may be the last good copy. */
 static gboolean is_extra_copy(const QfsCoordinator *c, const QfsChunkGc *r, const QfsChunk *row) {
-  return !qfs_set_has(qfs_replica_set(c, row->object.placement), r->node) &&
+  return !qfs_node_set_has(qfs_replica_set(c, row->object.placement), r->node) &&
          row->seq <= c->durable_mark && c->repair.queue.length == 0;
 }
 
@@ -291,9 +291,9 @@ static void ask_for_records(QfsCoordinator *c, QfsChunkGc *r) {
   r->open_from = first_open_write(c);
   for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
     qfs_chunk_gc_note_write(c, ((const QfsReplicatedWrite *)link->data)->message);
-  r->waiting = qfs_set_size(c->view.in_sync);
+  r->waiting = qfs_node_set_count(c->view.in_sync);
   for (guint i = 1; i <= c->n_peers; i++) {
-    if (!qfs_set_has(c->view.in_sync, i))
+    if (!qfs_node_set_has(c->view.in_sync, i))
       continue;
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_OBJECT_RECORDS, i);
     message->chunks = g_ptr_array_ref(objects);
@@ -340,7 +340,7 @@ static void chunk_gc_end(QfsCoordinator *c, QfsChunkGc *r) {
   } else {
     qfs_chunk_gc_want(c);
     /* A row in a gap stays for as long as its snapshot, and each attempt reads everything. */
-    c->chunk_gc.at_us = c->env->now_us(c->env) + ((gint64)RETRY_US << c->chunk_gc.retries);
+    c->chunk_gc.at_us = qfs_now_us(c) + ((gint64)RETRY_US << c->chunk_gc.retries);
     c->chunk_gc.retries = MIN(c->chunk_gc.retries + 1, RETRY_DOUBLINGS_MAX);
     qfs_wake_at(c, c->chunk_gc.at_us);
   }
@@ -358,7 +358,7 @@ static void chunk_gc_step(QfsCoordinator *c) {
       chunk_gc_end(c, r);
       return;
     }
-    r->node = (guint)__builtin_ctzll(r->nodes) + 1;
+    r->node = qfs_node_set_first(r->nodes);
     r->nodes &= r->nodes - 1;
     r->at = (QfsChunk){.seq = 0};
     r->limit = ROWS_LIMIT;
@@ -417,7 +417,7 @@ void qfs_chunk_gc_unprove(QfsCoordinator *c) {
 }
 
 void qfs_chunk_gc_consider(QfsCoordinator *c) {
-  gint64 now_us = c->env->now_us(c->env);
+  gint64 now_us = qfs_now_us(c);
   if (is_running(c) &&
       (c->chunk_gc.run->epoch != c->view.epoch || !c->views.is_stable || c->closing))
     interrupt(c);

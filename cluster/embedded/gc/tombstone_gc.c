@@ -73,8 +73,7 @@ void qfs_tombstone_gc_stop(QfsCoordinator *c) {
 /* The period counts from the end of a collection, because repairs and scrubs wait meanwhile. */
 static void schedule(QfsCoordinator *c) {
   c->tombstone_gc.is_due = FALSE;
-  c->tombstone_gc.at_us =
-      c->env->now_us(c->env) + (gint64)c->config.tombstone_gc_period_s * G_USEC_PER_SEC;
+  c->tombstone_gc.at_us = qfs_now_us(c) + (gint64)c->config.tombstone_gc_period_s * G_USEC_PER_SEC;
   qfs_wake_at(c, c->tombstone_gc.at_us);
 }
 
@@ -116,7 +115,7 @@ char *qfs_tombstone_gc_reason(const QfsCoordinator *c) {
   case WAIT_START:
     return g_strdup("startup to finish");
   case WAIT_NODE:
-    return g_strdup_printf("node %u to be in sync", (guint)__builtin_ctzll(not_in_sync(c)) + 1);
+    return g_strdup_printf("node %u to be in sync", qfs_node_set_first(not_in_sync(c)));
   case WAIT_QUORUM:
     return g_strdup("a quorum");
   case WAIT_MOVE:
@@ -138,7 +137,7 @@ gboolean qfs_tombstone_gc_is_active(const QfsCoordinator *c) {
 
 static gboolean anything_to_do(const QfsCoordinator *c) {
   for (guint i = 1; i <= c->n_peers; i++)
-    if (qfs_set_has(c->view.in_sync, i) && c->peer[i].stats.tombstones > 0)
+    if (qfs_node_set_has(c->view.in_sync, i) && c->peer[i].stats.tombstones > 0)
       return TRUE;
   return FALSE;
 }
@@ -163,9 +162,9 @@ static gboolean tombstone_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessag
 }
 
 static void to_all(QfsCoordinator *c, QfsTombstoneGc *p, QfsMessage *message, QfsRpcDone done) {
-  p->waiting = qfs_set_size(c->view.in_sync);
+  p->waiting = qfs_node_set_count(c->view.in_sync);
   for (guint i = 1; i <= c->n_peers; i++)
-    if (qfs_set_has(c->view.in_sync, i))
+    if (qfs_node_set_has(c->view.in_sync, i))
       qfs_rpc_send(c, &c->peer[i], qfs_message_copy(message, i), done, qfs_ticket_new(p->id));
   qfs_message_free(message);
 }
@@ -237,7 +236,7 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     /* Collect a tombstone only if it was found on one of the key's replicas, where it is the
      * newest version. On any other node it may be an outdated leftover. Skip keys that are in
      * use, because they may be about to change. */
-    if (qfs_set_has(qfs_replica_set(c, qfs_key_hash(tombstone->key)), peer->index) &&
+    if (qfs_node_set_has(qfs_replica_set(c, qfs_key_hash(tombstone->key)), peer->index) &&
         qfs_key_find(c, tombstone->key) == NULL)
       g_ptr_array_add(p->batch, qfs_record_ref(tombstone));
   }
@@ -279,7 +278,7 @@ static void tombstone_gc_step(QfsCoordinator *c) {
       tombstone_gc_end(c, p);
       return;
     }
-    p->source = (guint)__builtin_ctzll(p->sources) + 1;
+    p->source = qfs_node_set_first(p->sources);
     p->sources &= p->sources - 1;
     p->handled = 0;
     qfs_scan_cursor_reset(&p->at, 0);
@@ -329,7 +328,7 @@ void qfs_tombstone_gc_consider(QfsCoordinator *c) {
     state->is_due = c->sync_round.sent_mark >= state->forced_seq;
   } else if (state->at_us == 0) {
     schedule(c);
-  } else if (!state->is_due && c->env->now_us(c->env) >= state->at_us) {
+  } else if (!state->is_due && qfs_now_us(c) >= state->at_us) {
     schedule(c);
     state->is_due = anything_to_do(c);
   }

@@ -47,8 +47,7 @@ static gboolean is_write_waiting(const QfsCoordinator *c) {
 }
 
 gboolean qfs_snapshot_is_in_use(const QfsCoordinator *c, const QfsSnapshotEntry *kept) {
-  return kept->holds > 0 ||
-         (kept->read_us != 0 && c->env->now_us(c->env) - kept->read_us < IN_USE_US);
+  return kept->holds > 0 || (kept->read_us != 0 && qfs_now_us(c) - kept->read_us < IN_USE_US);
 }
 
 /* ---- The budget. Sizes are bytes on disk, for all replicas together. ---- */
@@ -67,8 +66,8 @@ static guint64 disk_budget(const QfsCoordinator *c, const QfsReplicaStats *stats
   const QfsNodeSet nodes = qfs_peers_in(c, PEER_TRUSTED);
   const guint replicas = qfs_replicas(c), files = MAX(qfs_coordinator_nodes(c), replicas);
   guint sharers = 0;
-  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
-    sharers += c->peer[__builtin_ctzll(rest) + 1].stats.disk == stats->disk;
+  QFS_FOR_EACH_NODE (node, nodes)
+    sharers += c->peer[node].stats.disk == stats->disk;
   g_assert(sharers > 0);
   /* Like df, disregard the part of the disk that is reserved for root. */
   const guint64 part =
@@ -77,8 +76,8 @@ static guint64 disk_budget(const QfsCoordinator *c, const QfsReplicaStats *stats
   const guint64 wanted = MAX(headroom, part);
   const guint64 free_bytes = is_write_waiting(c) ? 0 : stats->disk_free;
   if (free_bytes >= wanted)
-    return used + (free_bytes - wanted) / sharers * qfs_set_size(nodes);
-  return used - MIN(used, (wanted - free_bytes) * qfs_set_size(nodes) / sharers);
+    return used + (free_bytes - wanted) / sharers * qfs_node_set_count(nodes);
+  return used - MIN(used, (wanted - free_bytes) * qfs_node_set_count(nodes) / sharers);
 }
 
 static void lower(QfsBudget *budget, guint64 bytes, QfsHistoryLimit limit) {
@@ -99,8 +98,8 @@ QfsBudget qfs_budget(const QfsCoordinator *c) {
   guint64 bytes;
   if (c->config.size_max != 0 && g_uint64_checked_mul(&bytes, left, qfs_replicas(c)))
     lower(&budget, bytes, QFS_HISTORY_LIMIT_SIZE);
-  for (QfsNodeSet rest = qfs_peers_in(c, PEER_TRUSTED); rest != 0; rest &= rest - 1) {
-    const QfsReplicaStats *stats = &c->peer[__builtin_ctzll(rest) + 1].stats;
+  QFS_FOR_EACH_NODE (node, qfs_peers_in(c, PEER_TRUSTED)) {
+    const QfsReplicaStats *stats = &c->peer[node].stats;
     if (stats->disk_total != 0)
       lower(&budget, disk_budget(c, stats, budget.used),
             is_write_waiting(c) ? QFS_HISTORY_LIMIT_WRITE : QFS_HISTORY_LIMIT_DISK);
@@ -284,7 +283,7 @@ void qfs_budget_out_of_space(QfsCoordinator *c) {
     may_free |= qfs_snapshot_is_automatic(kept) && kept->holds == 0;
   }
   if (may_free && !is_write_waiting(c)) {
-    c->history.freeing_since_us = c->history.freed_space_us = c->env->now_us(c->env);
+    c->history.freeing_since_us = c->history.freed_space_us = qfs_now_us(c);
     c->history.is_busy = TRUE;
   }
 }
@@ -292,7 +291,7 @@ void qfs_budget_out_of_space(QfsCoordinator *c) {
 void qfs_history_note_progress(QfsCoordinator *c) {
   if (!is_write_waiting(c))
     return;
-  const gint64 now_us = c->env->now_us(c->env);
+  const gint64 now_us = qfs_now_us(c);
   qfs_ops_extend_deadlines(c, now_us - c->history.freed_space_us, TRUE);
   c->history.freed_space_us = now_us;
 }

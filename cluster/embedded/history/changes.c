@@ -110,7 +110,7 @@ static void take_page(QfsCoordinator *c, QfsOp *op, const QfsMessage *page) {
   qfs_op_note_progress(c, op);
   if (page->scan.has_more && page->records->len > 0)
     scan(c, op, page->records->pdata[page->records->len - 1]);
-  else if ((changes->nodes &= changes->nodes - 1) != 0)
+  else if ((changes->nodes = qfs_node_set_without_first(changes->nodes)) != 0)
     scan(c, op, NULL);
   else
     next_linked(c, op);
@@ -131,7 +131,7 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
 
 static void scan(QfsCoordinator *c, QfsOp *op, const QfsRecord *after) {
   const Changes *changes = op->extra;
-  QfsPeer *peer = &c->peer[__builtin_ctzll(changes->nodes) + 1];
+  QfsPeer *peer = &c->peer[qfs_node_set_first(changes->nodes)];
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_SCAN_RECORDS, peer->index);
   message->scan.after_seq = after != NULL ? after->seq : changes->from;
   message->key = after != NULL ? g_strdup(after->key) : NULL;
@@ -147,7 +147,8 @@ static void begin(QfsCoordinator *c, QfsOp *op) {
   changes->nodes = qfs_listable(c);
   changes->base_epoch = c->views.base_epoch;
   if (!c->history.is_loaded || !c->views.is_stable || qfs_has_blocked_keys(c) ||
-      changes->nodes == 0 || qfs_set_size(c->view.base & ~changes->nodes) >= qfs_replicas(c)) {
+      changes->nodes == 0 ||
+      qfs_node_set_count(c->view.base & ~changes->nodes) >= qfs_replicas(c)) {
     qfs_op_park(c, op);
     return;
   }

@@ -95,7 +95,7 @@ static void add_due(QfsCoordinator *c, guint64 position, gint64 changed_ms) {
   entry->state = SNAPSHOT_DELETING;
   entry->is_discarded = entry->is_due = TRUE;
   entry->timestamp = 1;
-  entry->taken_us = c->env->now_us(c->env);
+  entry->taken_us = qfs_now_us(c);
   qfs_discarded_add(c, entry);
   qfs_discarded_store(c);
 }
@@ -125,7 +125,7 @@ void qfs_discarded_postpone(QfsCoordinator *c, gint64 longer_ms) {
     if (entry->snapshot.time_s <= now_s || !entry->is_due)
       continue;
     entry->snapshot.time_s = MAX(entry->snapshot.time_s + longer_ms / 1000, now_s + 1);
-    entry->taken_us = c->env->now_us(c->env); /* A loaded record has none. */
+    entry->taken_us = qfs_now_us(c); /* A loaded record has none. */
     entry->timestamp++;
     entry->seq = 0;
   }
@@ -149,7 +149,7 @@ void qfs_discarded_store(QfsCoordinator *c) {
 void qfs_discarded_note_taken(QfsCoordinator *c, const QfsSnapshotEntry *taken) {
   /* The snapshot's own time may have been advanced to make it unique. */
   const gint64 taken_s =
-      (c->env->wall_ms(c->env) - (c->env->now_us(c->env) - taken->taken_us) / 1000) / 1000;
+      (c->env->wall_ms(c->env) - (qfs_now_us(c) - taken->taken_us) / 1000) / 1000;
   for (guint i = index_after(c->history.discarded, taken->snapshot.position);
        i-- > 0 && may_write(c);)
     if (taken_s <= discarded_at(c, i)->snapshot.time_s + DELAY_S && discarded_at(c, i)->is_due)

@@ -40,17 +40,13 @@
 #define FINAL_LEAD_S 2
 #define ANY_DIRECTORY "*"
 
-static gint64 now_us(const QfsCoordinator *c) {
-  return c->env->now_us(c->env);
-}
-
 static gint64 wall_s(const QfsCoordinator *c) {
   return c->env->wall_ms(c->env) / 1000;
 }
 
 /* Returns the monotonic time at which the next second of the wall clock begins. */
 static gint64 next_second_us(const QfsCoordinator *c) {
-  return now_us(c) + (1000 - c->env->wall_ms(c->env) % 1000) * 1000;
+  return qfs_now_us(c) + (1000 - c->env->wall_ms(c->env) % 1000) * 1000;
 }
 
 static QfsSnapshotEntry *snapshot_at(const QfsCoordinator *c, guint i) {
@@ -73,7 +69,7 @@ static void snapshot_free(gpointer data) {
 gboolean qfs_history_may_work(const QfsCoordinator *c) {
   return qfs_is_settled(c) && qfs_accepts_writes(c) &&
          (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) == 0 &&
-         qfs_set_size(c->view.in_sync) >= qfs_write_quorum(qfs_replicas(c));
+         qfs_node_set_count(c->view.in_sync) >= qfs_write_quorum(qfs_replicas(c));
 }
 
 /* ---- Creating and deleting snapshots ---- */
@@ -83,7 +79,7 @@ static QfsSnapshotEntry *take(QfsCoordinator *c) {
   kept->snapshot.position = qfs_next_seq(c);
   kept->snapshot.time_s = wall_s(c);
   kept->timestamp = 1;
-  kept->taken_us = now_us(c);
+  kept->taken_us = qfs_now_us(c);
   g_ptr_array_add(c->history.snapshots, kept);
   c->history.is_busy = TRUE;
   return kept;
@@ -133,7 +129,7 @@ static void expire_trash(QfsCoordinator *c, const GPtrArray *snapshots) {
       continue;
     const gint64 due_us = c->history.uptime_base_us +
                           (kept->snapshot.uptime_s + 1 + c->config.history_s) * G_USEC_PER_SEC;
-    if (due_us > now_us(c)) {
+    if (due_us > qfs_now_us(c)) {
       if (has_entries)
         qfs_wake_at(c, due_us);
       return;
@@ -155,7 +151,7 @@ static void expire_undo_snapshots(QfsCoordinator *c) {
               kept->snapshot.name);
       delete_snapshot(c, kept, FALSE);
     } else {
-      qfs_wake_at(c, now_us(c) + CLAMP(left_s, 1, WALL_CHECK_S) * G_USEC_PER_SEC);
+      qfs_wake_at(c, qfs_now_us(c) + CLAMP(left_s, 1, WALL_CHECK_S) * G_USEC_PER_SEC);
     }
   }
 }
@@ -256,7 +252,7 @@ static void schedule_automatic(QfsCoordinator *c) {
   if (c->history.needs_first && has_rows(c) && may_take_automatic(c))
     take(c);
   c->history.needs_first = FALSE;
-  c->history.due_us = now_us(c) + (gint64)c->config.snapshot_interval_ms * 1000;
+  c->history.due_us = qfs_now_us(c) + (gint64)c->config.snapshot_interval_ms * 1000;
   qfs_wake_at(c, c->history.due_us);
 }
 
@@ -282,12 +278,12 @@ static gboolean is_automatic_in_progress(const QfsCoordinator *c) {
 static void take_automatic_if_due(QfsCoordinator *c) {
   if (c->history.due_us == 0 || c->closing)
     return;
-  if (now_us(c) >= c->history.due_us && lead_of(c, wall_s(c)) > 0)
+  if (qfs_now_us(c) >= c->history.due_us && lead_of(c, wall_s(c)) > 0)
     c->history.due_us = next_second_us(c);
-  if (now_us(c) >= c->history.due_us) {
+  if (qfs_now_us(c) >= c->history.due_us) {
     const gboolean may =
         qfs_history_may_work(c) && may_take_automatic(c) && !is_automatic_in_progress(c);
-    c->history.due_us = may ? 0 : now_us(c) + RETRY_US;
+    c->history.due_us = may ? 0 : qfs_now_us(c) + RETRY_US;
     if (may)
       take(c);
   }
@@ -415,7 +411,7 @@ static gboolean advance(QfsCoordinator *c, QfsSnapshotEntry *kept) {
     if (qfs_snapshot_is_automatic(kept))
       end_by_age(c, kept);
     if (kept->is_urgent) /* Wake up any request that waits to list this snapshot. */
-      qfs_wake_at(c, now_us(c));
+      qfs_wake_at(c, qfs_now_us(c));
   }
   if (kept->state == SNAPSHOT_DELETING && has_ended(c, kept)) {
     qfs_history_note_change(c, kept->last_holds);
@@ -500,7 +496,7 @@ static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboo
   c->history.is_loading = FALSE;
   c->history.is_busy = TRUE;
   c->history.load_status = status;
-  c->history.load_at_us = now_us(c) + RETRY_US;
+  c->history.load_at_us = qfs_now_us(c) + RETRY_US;
   if (status == QFS_OK)
     end_loading(c);
 }
@@ -508,7 +504,7 @@ static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboo
 static void load_if_due(QfsCoordinator *c) {
   if (c->history.is_loading || !qfs_has_recovered(c))
     return;
-  if (now_us(c) < c->history.load_at_us) {
+  if (qfs_now_us(c) < c->history.load_at_us) {
     qfs_wake_at(c, c->history.load_at_us);
     return;
   }
@@ -523,7 +519,7 @@ void qfs_history_init(QfsCoordinator *c) {
   c->history.discarded = g_ptr_array_new_with_free_func(snapshot_free);
   c->history.trash = qfs_trash_new();
   c->history.losses = qfs_losses_new();
-  c->history.uptime_base_us = now_us(c);
+  c->history.uptime_base_us = qfs_now_us(c);
   c->history.is_busy = c->config.has_history;
   c->history.needs_first = !c->config.create;
 }
@@ -568,7 +564,7 @@ void qfs_history_consider(QfsCoordinator *c) {
   if (is_ahead(c))
     qfs_wake_at(c, next_second_us(c));
   if (c->history.is_busy)
-    qfs_wake_at(c, now_us(c) + RETRY_US);
+    qfs_wake_at(c, qfs_now_us(c) + RETRY_US);
 }
 
 void qfs_history_reconfigure(QfsCoordinator *c, const QfsCoordinatorConfig *previous) {
@@ -582,7 +578,7 @@ void qfs_history_reconfigure(QfsCoordinator *c, const QfsCoordinatorConfig *prev
   } else if (previous->history_s == 0) {
     c->history.needs_first = TRUE;
   } else if (c->history.due_us != 0) {
-    c->history.due_us = MAX(c->history.due_us + longer_ms * 1000, now_us(c));
+    c->history.due_us = MAX(c->history.due_us + longer_ms * 1000, qfs_now_us(c));
   }
   c->history.is_busy = c->config.has_history;
 }
@@ -718,7 +714,7 @@ static gboolean awaits_newest(QfsCoordinator *c) {
   if (!is_automatic_in_progress(c) || !qfs_history_may_work(c))
     return FALSE;
   QfsSnapshotEntry *newest = snapshot_at(c, c->history.snapshots->len - 1);
-  if (now_us(c) >= newest->taken_us + AWAITED_US)
+  if (qfs_now_us(c) >= newest->taken_us + AWAITED_US)
     return FALSE;
   newest->is_urgent = TRUE;
   qfs_wake_at(c, newest->taken_us + AWAITED_US);

@@ -69,7 +69,7 @@ static QfsObjectSweep *accepted(QfsCoordinator *c, QfsPeer *peer, QfsMessage *re
     return run;
   }
   run->id = run->waiting = 0;
-  c->history.sweep.failed_until_us = c->env->now_us(c->env) + RETRY_US;
+  c->history.sweep.failed_until_us = qfs_now_us(c) + RETRY_US;
   /* A corrupt row may never be repaired, and retrying it would block the sweep of all other
    * values. Leave these values to the chunk garbage collector. */
   if (reply != NULL && reply->bad != NULL) {
@@ -110,7 +110,7 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     const QfsRecord *record = reply->records->pdata[i];
     /* Ignore a record from a node that is not one of its key's replicas, because it may be an
      * outdated leftover. */
-    if (qfs_set_has(qfs_replica_set(c, qfs_key_hash(record->key)), peer->index))
+    if (qfs_node_set_has(qfs_replica_set(c, qfs_key_hash(record->key)), peer->index))
       note_record(run, record);
   }
   if (--run->waiting == 0)
@@ -261,7 +261,7 @@ void qfs_object_sweep_resume(QfsCoordinator *c) {
     return;
   run->id = ++ids;
   run->epoch = c->view.epoch;
-  run->waiting = qfs_set_size(c->view.in_sync);
+  run->waiting = qfs_node_set_count(c->view.in_sync);
   g_hash_table_remove_all(run->records);
   g_autoptr(GPtrArray) names = qfs_chunks_new();
   /* An undecided key may need any chunk. The chunk collector runs once it is decided. */
@@ -277,8 +277,8 @@ void qfs_object_sweep_resume(QfsCoordinator *c) {
   }
   for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next)
     qfs_object_sweep_note_write(c, ((const QfsReplicatedWrite *)link->data)->message);
-  for (QfsNodeSet rest = c->view.in_sync; rest != 0; rest &= rest - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+  QFS_FOR_EACH_NODE (node, c->view.in_sync) {
+    QfsPeer *peer = &c->peer[node];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_OBJECT_RECORDS, peer->index);
     message->chunks = g_ptr_array_ref(names);
     qfs_rpc_send(c, peer, message, records_found, qfs_ticket_new(run->id));

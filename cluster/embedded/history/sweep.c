@@ -110,7 +110,7 @@ static gboolean is_fair_share(const QfsCoordinator *c, QfsHistoryAmount amount) 
 
 static gboolean is_worthwhile(const QfsCoordinator *c) {
   return c->history.sweep.is_wanted &&
-         (c->env->now_us(c->env) >= c->history.sweep.began_us + INTERVAL_MAX_US ||
+         (qfs_now_us(c) >= c->history.sweep.began_us + INTERVAL_MAX_US ||
           qfs_trash_is_expired(c->history.trash, c->history.sweep.worthwhile_expiry) ||
           is_fair_share(c, c->history.sweep.changed));
 }
@@ -304,15 +304,15 @@ static gboolean is_first_visit(const QfsCoordinator *c, const QfsSweep *sweep, g
   const QfsNodeSet replicas =
       qfs_placement_replica_set(qfs_key_hash(key), c->view.base, qfs_replicas(c));
   for (guint i = 1; i <= c->n_peers; i++)
-    if (qfs_set_has(replicas, i) && sweep->at[i] != NULL &&
+    if (qfs_node_set_has(replicas, i) && sweep->at[i] != NULL &&
         qfs_key_order(history_key, sweep->at[i]) <= 0)
       return FALSE;
-  return qfs_set_has(replicas, node) && (replicas & sweep->walked) == 0;
+  return qfs_node_set_has(replicas, node) && (replicas & sweep->walked) == 0;
 }
 
 /* Returns TRUE if every key has a replica that has been walked to the end. */
 static gboolean is_walk_over(const QfsCoordinator *c, const QfsSweep *sweep) {
-  return sweep->walked != 0 && qfs_set_size(c->view.base & ~sweep->walked) < qfs_replicas(c);
+  return sweep->walked != 0 && qfs_node_set_count(c->view.base & ~sweep->walked) < qfs_replicas(c);
 }
 
 static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, const QfsMessage *page) {
@@ -327,7 +327,8 @@ static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, const QfsMessage *pag
       continue;
     if (!qfs_record_exists(record)) {
       /* Tombstones stay during an outage or a resize. */
-      if ((c->view.in_sync & c->view.base) != qfs_set_all(c->n_peers) || qfs_resize_is_wanted(c))
+      if ((c->view.in_sync & c->view.base) != qfs_node_set_all(c->n_peers) ||
+          qfs_resize_is_wanted(c))
         qfs_sweep_note_cost(c);
       continue;
     }
@@ -354,7 +355,7 @@ static void walked(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
     return;
   sweep->is_asking = FALSE;
   if (!ok || sweep->asked_epoch != c->views.members_epoch || !qfs_history_may_work(c)) {
-    c->history.sweep.failed_until_us = c->env->now_us(c->env) + PAUSE_US / 4;
+    c->history.sweep.failed_until_us = qfs_now_us(c) + PAUSE_US / 4;
     return;
   }
   sweep_page(c, sweep, reply);
@@ -367,7 +368,7 @@ static void walked(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
 }
 
 static void walk_on(QfsCoordinator *c, QfsSweep *sweep) {
-  QfsPeer *peer = &c->peer[__builtin_ctzll(qfs_listable(c) & ~sweep->walked) + 1];
+  QfsPeer *peer = &c->peer[qfs_node_set_first(qfs_listable(c) & ~sweep->walked)];
   const char *at = sweep->at[peer->index];
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_WALK, peer->index);
   message->key = g_strdup(at != NULL ? at : QFS_HISTORY_PREFIX);
@@ -434,7 +435,7 @@ static void sweep_start(QfsCoordinator *c) {
       .objects = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL)};
   c->history.sweep.is_wanted = FALSE;
   c->history.sweep.changed = (QfsHistoryAmount){0};
-  c->history.sweep.began_us = c->env->now_us(c->env);
+  c->history.sweep.began_us = qfs_now_us(c);
   c->history.sweep.due_us = 0;
   const guint64 last_seq = MAX(c->last_seq, QFS_SEQ(c->views.first_epoch, 0));
   if (c->config.history_s == 0)
@@ -502,7 +503,7 @@ static void store_ranges(QfsCoordinator *c, const QfsSweep *sweep) {
 }
 
 static void sweep_end(QfsCoordinator *c, QfsSweep *sweep) {
-  const gint64 now_us = c->env->now_us(c->env);
+  const gint64 now_us = qfs_now_us(c);
   for (guint i = 0; i < c->history.snapshots->len; i++) {
     QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
     kept->snapshot.space = kept->counted;
@@ -540,7 +541,7 @@ static gboolean is_due(QfsCoordinator *c) {
   if (c->closing || !qfs_sweep_is_pending(c))
     return FALSE;
   if (c->history.sweep.due_us == 0)
-    c->history.sweep.due_us = c->env->now_us(c->env);
+    c->history.sweep.due_us = qfs_now_us(c);
   gint64 at_us = c->history.sweep.at_us;
   /* A sweep makes each node flush its write buffer, for which deletions would have to wait. If it has
    * only to count, it waits for them instead. The budget meanwhile relies on estimates. */
@@ -552,7 +553,7 @@ static gboolean is_due(QfsCoordinator *c) {
   /* Neither may ever end. */
   at_us = MIN(at_us, MIN(c->history.sweep.due_us + PAUSE_MAX_US,
                          c->history.sweep.began_us + INTERVAL_MAX_US));
-  if (c->history.sweep.is_urgent || c->env->now_us(c->env) >= at_us)
+  if (c->history.sweep.is_urgent || qfs_now_us(c) >= at_us)
     return TRUE;
   qfs_wake_at(c, at_us);
   return FALSE;
@@ -586,7 +587,7 @@ void qfs_sweep_consider(QfsCoordinator *c) {
     return;
   c->history.is_busy = TRUE;
   if (!qfs_history_may_work(c) || qfs_has_lost_keys(c) ||
-      c->env->now_us(c->env) < c->history.sweep.failed_until_us)
+      qfs_now_us(c) < c->history.sweep.failed_until_us)
     return;
   if (c->history.sweep.run == NULL && is_due(c))
     sweep_start(c);

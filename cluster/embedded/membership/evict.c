@@ -49,13 +49,13 @@ gboolean qfs_all_evicted(const QfsCoordinator *c, QfsNodeSet missing) {
 }
 
 static gboolean is_recorded(const QfsCoordinator *c, guint node) {
-  return qfs_set_has(c->view.in_sync, node) || node > qfs_view_nodes(c) ||
+  return qfs_node_set_has(c->view.in_sync, node) || node > qfs_view_nodes(c) ||
          c->view.left_mark[node - 1] == QFS_MARK_EVICTED;
 }
 
 gboolean qfs_evictions_are_recorded(const QfsCoordinator *c) {
-  for (QfsNodeSet rest = qfs_evicted(c); rest != 0; rest &= rest - 1)
-    if (!is_recorded(c, (guint)__builtin_ctzll(rest) + 1))
+  QFS_FOR_EACH_NODE (node, qfs_evicted(c))
+    if (!is_recorded(c, node))
       return FALSE;
   return TRUE;
 }
@@ -63,8 +63,8 @@ gboolean qfs_evictions_are_recorded(const QfsCoordinator *c) {
 /* ---- Determining what is lost ---- */
 
 gboolean qfs_has_lost_keys(const QfsCoordinator *c) {
-  guint replica_set = MIN(qfs_replicas(c), qfs_set_size(c->view.base));
-  return replica_set > 0 && qfs_set_size(c->view.base & qfs_evicted(c)) >= replica_set;
+  guint replica_set = MIN(qfs_replicas(c), qfs_node_set_count(c->view.base));
+  return replica_set > 0 && qfs_node_set_count(c->view.base & qfs_evicted(c)) >= replica_set;
 }
 
 gboolean qfs_is_lost(const QfsCoordinator *c, guint64 hash) {
@@ -77,7 +77,7 @@ gboolean qfs_is_lost(const QfsCoordinator *c, guint64 hash) {
 static gboolean has_lost_writes(const QfsCoordinator *c) {
   for (guint i = 0; i < c->view.n_non_durable_sets; i++) {
     const QfsViewSet set = qfs_view_non_durable_set(c, i);
-    if (qfs_set_size(set.nodes & ~c->seen & qfs_evicted(c)) >= qfs_write_quorum(set.replicas))
+    if (qfs_node_set_count(set.nodes & ~c->seen & qfs_evicted(c)) >= qfs_write_quorum(set.replicas))
       return TRUE;
   }
   return FALSE;
@@ -106,7 +106,7 @@ void qfs_evict_out_of_sync(QfsCoordinator *c) {
   /* The run of the daemon that evicted the nodes may have ended before it could report the loss. */
   qfs_report_loss(c, 0);
   for (guint i = 1; i <= c->n_peers; i++)
-    if (!qfs_set_has(c->view.in_sync, i) && !c->peer[i].evicted) {
+    if (!qfs_node_set_has(c->view.in_sync, i) && !c->peer[i].evicted) {
       qfs_log(c, G_LOG_LEVEL_WARNING,
               "node %u will be wiped and rebuilt too, because it may have outdated versions of the "
               "lost keys",
@@ -163,7 +163,8 @@ static guint count_lost_files_on(const QfsCoordinator *c, guint node) {
     for (const GList *link = lists[i]->head; link != NULL; link = link->next) {
       const QfsRepair *repair = link->data;
       if (qfs_repair_is_lost(repair) &&
-          qfs_set_has(qfs_placement_replica_set(repair->hash, c->view.base, qfs_replicas(c)), node))
+          qfs_node_set_has(qfs_placement_replica_set(repair->hash, c->view.base, qfs_replicas(c)),
+                           node))
         g_hash_table_add(files, (gpointer)qfs_repair_file(repair));
     }
   return g_hash_table_size(files);
@@ -173,16 +174,16 @@ static guint count_lost_files_on(const QfsCoordinator *c, guint node) {
  * Keys are spread evenly, so the statistics of the other nodes give an estimate. */
 static char *describe_files_on(const QfsCoordinator *c, QfsNodeSet away, QfsNodeSet placed,
                                guint replicas) {
-  const guint nodes = qfs_set_size(placed), others = qfs_set_size(placed & ~away);
+  const guint nodes = qfs_node_set_count(placed), others = qfs_node_set_count(placed & ~away);
   if (others == 0)
     return g_strdup("all files");
   double files = 0, bytes = 0, share = (double)nodes / others / replicas;
-  for (QfsNodeSet rest = placed & ~away; rest != 0; rest &= rest - 1) {
-    files += (double)c->peer[__builtin_ctzll(rest) + 1].stats.records;
-    bytes += (double)c->peer[__builtin_ctzll(rest) + 1].stats.value_bytes;
+  QFS_FOR_EACH_NODE (node, placed & ~away) {
+    files += (double)c->peer[node].stats.records;
+    bytes += (double)c->peer[node].stats.value_bytes;
   }
   for (guint i = 0; i < replicas; i++)
-    share *= (double)(qfs_set_size(away) - i) / (nodes - i);
+    share *= (double)(qfs_node_set_count(away) - i) / (nodes - i);
   const guint64 count = MAX((guint64)(files * share + 0.5), 1);
   g_autofree char *size = g_format_size_full((guint64)(bytes * share), G_FORMAT_SIZE_IEC_UNITS);
   return g_strdup_printf("about %" G_GUINT64_FORMAT " file%s (%s)", count, count == 1 ? "" : "s",
@@ -204,9 +205,9 @@ static char *describe_recent_writes(const QfsCoordinator *c) {
 char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
   if (peer->evicted || has_data(c, peer))
     return NULL;
-  const QfsNodeSet placed = c->views.is_known ? c->view.base : qfs_set_all(c->n_peers);
+  const QfsNodeSet placed = c->views.is_known ? c->view.base : qfs_node_set_all(c->n_peers);
   const guint replicas = c->views.is_known ? qfs_replicas(c) : c->config.replicas,
-              copies = MIN(replicas, qfs_set_size(placed));
+              copies = MIN(replicas, qfs_node_set_count(placed));
   QfsNodeSet away = 0, waiting = 0;
   for (guint i = 1; i <= c->n_peers; i++)
     if (i != peer->index && is_waiting(&c->peer[i]))
@@ -214,28 +215,26 @@ char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
     else if (!has_data(c, &c->peer[i]))
       away |= QFS_NODE_BIT(i);
   const char *more = waiting != 0 ? ", and " FILES_OF_DAMAGED_NODES : "";
-  const char *plural = qfs_set_size(away) > 1 ? "s" : "";
+  const char *plural = qfs_node_set_count(away) > 1 ? "s" : "";
   g_autoptr(GString) names = g_string_new(NULL);
-  for (QfsNodeSet rest = away; rest != 0; rest &= rest - 1)
-    g_string_append_printf(names, "%s%d",
-                           rest == away               ? ""
-                           : (rest & (rest - 1)) == 0 ? " and "
-                                                      : ", ",
-                           __builtin_ctzll(rest) + 1);
-  if (qfs_set_has(placed, peer->index) && qfs_set_size(away & placed) >= copies) {
+  QFS_FOR_EACH_NODE (node, away) {
+    const gboolean is_last = (away & ~qfs_node_set_all(node)) == 0;
+    g_string_append_printf(names, "%s%u", names->len == 0 ? "" : is_last ? " and " : ", ", node);
+  }
+  if (qfs_node_set_has(placed, peer->index) && qfs_node_set_count(away & placed) >= copies) {
     g_autofree char *files = describe_files_on(c, away & placed, placed, copies);
     return g_strdup_printf("%s stored only on node%s %s%s", files, plural, names->str, more);
   }
   /* Until the store accepts writes again, it has not found all the acknowledged ones. */
-  if (!qfs_accepts_writes(c) && qfs_set_size(away) >= qfs_write_quorum(replicas)) {
+  if (!qfs_accepts_writes(c) && qfs_node_set_count(away) >= qfs_write_quorum(replicas)) {
     g_autofree char *writes = describe_recent_writes(c);
     return g_strdup_printf("%s, which may exist only on node%s %s%s", writes, plural, names->str,
                            more);
   }
-  if (waiting != 0 &&
-      qfs_set_size(away | waiting) >= (qfs_accepts_writes(c) ? copies : qfs_write_quorum(replicas)))
+  if (waiting != 0 && qfs_node_set_count(away | waiting) >=
+                          (qfs_accepts_writes(c) ? copies : qfs_write_quorum(replicas)))
     return g_strdup(FILES_OF_DAMAGED_NODES);
-  if (qfs_set_has(c->degraded_start_lacked | c->undecided.awaited, peer->index))
+  if (qfs_node_set_has(c->degraded_start_lacked | c->undecided.awaited, peer->index))
     return g_strdup("the last acknowledged version of files that were being written at a crash");
   const guint corrupt = count_lost_files_on(c, peer->index);
   return corrupt == 0 ? NULL
@@ -294,6 +293,6 @@ gboolean qfs_evict_is_done(const QfsCoordinator *c, const QfsPeer *peer) {
     return FALSE;
   if (!c->views.is_known || !qfs_has_quorum(c))
     return TRUE;
-  return c->views.is_stable && !qfs_set_has(c->view.in_sync, peer->index) &&
+  return c->views.is_stable && !qfs_node_set_has(c->view.in_sync, peer->index) &&
          is_recorded(c, peer->index);
 }

@@ -62,8 +62,8 @@ void qfs_idle_send_wake(QfsCoordinator *c, QfsNodeSet nodes) {
   nodes &= c->idle.awake ? qfs_peers_alive(c) &
                                ~(c->idle.wakes_durably ? c->idle.wake_synced : c->idle.wake_acked)
                          : 0;
-  for (; nodes != 0; nodes &= nodes - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
+  QFS_FOR_EACH_NODE (node, nodes) {
+    QfsPeer *peer = &c->peer[node];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_WAKE, peer->index);
     message->sync.wake_seq = c->idle.wake_seq;
     message->durable = c->idle.wakes_durably;
@@ -129,8 +129,8 @@ void qfs_idle_merge_meta(QfsCoordinator *c, const QfsNodeMeta *meta) {
 static gboolean was_idle(const QfsCoordinator *c) {
   const QfsNodeSet present = qfs_peers_intact(c);
   guint64 wake_seq = 0, idle_seq = 0;
-  for (QfsNodeSet rest = present; rest != 0; rest &= rest - 1) {
-    const QfsNodeMeta *meta = &c->peer[__builtin_ctzll(rest) + 1].meta;
+  QFS_FOR_EACH_NODE (node, present) {
+    const QfsNodeMeta *meta = &c->peer[node].meta;
     wake_seq = MAX(wake_seq, meta->wake_seq);
     idle_seq = MAX(idle_seq, meta->idle_seq);
   }

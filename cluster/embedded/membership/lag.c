@@ -15,13 +15,13 @@ void qfs_lag_note(QfsCoordinator *c, const QfsReplicatedWrite *write) {
   /* Other message types change no record. */
   if (type != QFS_MESSAGE_APPLY && type != QFS_MESSAGE_COMMIT)
     return;
-  for (; without != 0; without &= without - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(without) + 1];
+  QFS_FOR_EACH_NODE (node, without) {
+    QfsPeer *peer = &c->peer[node];
     if (peer->missed == NULL)
       peer->missed = g_hash_table_new(NULL, NULL);
     for (guint i = 0; i < write->n_hashes && g_hash_table_size(peer->missed) < QFS_BEHIND_MAX; i++)
-      if (qfs_set_has(qfs_placement_replica_set(write->hashes[i], all, qfs_replicas(c)),
-                      peer->index))
+      if (qfs_node_set_has(qfs_placement_replica_set(write->hashes[i], all, qfs_replicas(c)),
+                           peer->index))
         g_hash_table_add(peer->missed, GSIZE_TO_POINTER(write->hashes[i]));
   }
 }

@@ -144,7 +144,7 @@ QfsNodeSet qfs_peers_silent(const QfsCoordinator *c) {
   for (guint i = 1; i <= c->n_peers; i++)
     any_pending =
         any_pending || (c->peer[i].state == PEER_TRUSTED && c->peer[i].silent_since_us != 0);
-  return any_pending ? silent_for(c, suspect_after_us(c) * 3 / 2, c->env->now_us(c->env)) &
+  return any_pending ? silent_for(c, suspect_after_us(c) * 3 / 2, qfs_now_us(c)) &
                            qfs_peers_in(c, PEER_TRUSTED)
                      : 0;
 }
@@ -158,9 +158,9 @@ QfsNodeSet qfs_peers_silent_for_reads(const QfsCoordinator *c) {
   gboolean any_pending = FALSE;
   for (guint i = 1; i <= c->n_peers; i++)
     any_pending = any_pending || c->peer[i].silent_since_us != 0;
-  return any_pending ? silent_for(c, suspect_after_us(c), c->env->now_us(c->env)) &
-                           qfs_peers_in(c, PEER_TRUSTED)
-                     : 0;
+  return any_pending
+             ? silent_for(c, suspect_after_us(c), qfs_now_us(c)) & qfs_peers_in(c, PEER_TRUSTED)
+             : 0;
 }
 
 QfsNodeSet qfs_peers_missing(const QfsCoordinator *c, QfsNodeSet silent) {
@@ -192,8 +192,8 @@ static void suspect_silent(QfsCoordinator *c, gint64 now_us) {
     return;
   const gboolean others_suffice =
       can_continue_with(c, ~silent_for(c, suspect_after_us(c) / 2, now_us));
-  for (QfsNodeSet rest = silent; rest != 0; rest &= rest - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+  QFS_FOR_EACH_NODE (node, silent) {
+    QfsPeer *peer = &c->peer[node];
     if (peer->state == PEER_TRUSTED && !others_suffice)
       continue;
     peer->is_slow = FALSE;
@@ -204,14 +204,13 @@ static void suspect_silent(QfsCoordinator *c, gint64 now_us) {
 /* ---- Slow nodes ---- */
 
 gboolean qfs_peer_is_too_slow(const QfsCoordinator *c, const QfsPeer *peer, gint64 took_us) {
-  const gint64 now_us = c->env->now_us(c->env);
+  const gint64 now_us = qfs_now_us(c);
   QfsNodeSet quick = 0;
-  for (QfsNodeSet rest = qfs_peers_alive(c) & ~QFS_NODE_BIT(peer->index); rest != 0;
-       rest &= rest - 1) {
-    const QfsPeer *other = &c->peer[__builtin_ctzll(rest) + 1];
+  QFS_FOR_EACH_NODE (node, qfs_peers_alive(c) & ~QFS_NODE_BIT(peer->index)) {
+    const QfsPeer *other = &c->peer[node];
     if (MAX(qfs_rpc_oldest_us(other, now_us), qfs_peer_worst_latency_us(other, now_us)) <=
         took_us / SLOW_FACTOR)
-      quick |= rest & -rest;
+      quick |= QFS_NODE_BIT(node);
   }
   /* Replacing an in-sync node interrupts writes, which is worthwhile only if it holds some up. */
   if (peer->state == PEER_TRUSTED && qfs_all_writes_durable(c))
@@ -226,8 +225,8 @@ static void suspect_slow(QfsCoordinator *c, gint64 now_us) {
       c->writes.bytes >= QFS_WRITE_BYTES_MAX || c->writes.under_way.length >= QFS_WRITES_MAX;
   if (backlogged)
     qfs_wake_at(c, now_us + BACKLOG_POLL_US);
-  for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+  QFS_FOR_EACH_NODE (node, qfs_peers_alive(c)) {
+    QfsPeer *peer = &c->peer[node];
     const gint64 age_us = qfs_rpc_oldest_us(peer, now_us);
     const gint64 limit_us =
         backlogged ? MIN(BACKLOG_SLOW_US, suspect_after_us(c)) : suspect_after_us(c);
@@ -246,7 +245,7 @@ const QfsActivity *qfs_peer_activity(const QfsCoordinator *c, const QfsPeer *pee
 
 gint64 qfs_peer_stalled_us(const QfsCoordinator *c, const QfsPeer *peer) {
   const QfsActivity *activity = qfs_peer_activity(c, peer);
-  const gint64 pending_us = qfs_rpc_oldest_us(peer, c->env->now_us(c->env)),
+  const gint64 pending_us = qfs_rpc_oldest_us(peer, qfs_now_us(c)),
                idle_us = activity != NULL ? qfs_activity_idle_us(activity) : G_MAXINT64;
   return MIN(pending_us, idle_us);
 }
@@ -282,7 +281,7 @@ static gboolean is_present(const QfsCoordinator *c, const QfsPeer *peer, gint64 
 static gboolean can_write_all_keys(const QfsCoordinator *c, QfsNodeSet present,
                                    QfsNodeSet with_data) {
   return qfs_view_has_majority(c, present) && qfs_view_allows(c, present & with_data) &&
-         qfs_set_size(present & with_data) >= qfs_write_quorum(qfs_replicas(c));
+         qfs_node_set_count(present & with_data) >= qfs_write_quorum(qfs_replicas(c));
 }
 
 typedef struct {
@@ -308,7 +307,7 @@ static Presence survey_presence(const QfsCoordinator *c, gint64 patience_us, gin
       seen.waiting |= bit;
   }
   for (guint i = 1; i <= c->n_peers; i++)
-    if (qfs_set_has(seen.outside, i) &&
+    if (qfs_node_set_has(seen.outside, i) &&
         (c->listeners->catchup_sources(c, &c->peer[i]) & ~seen.present) != 0)
       seen.outside &= ~QFS_NODE_BIT(i);
   if (c->closing)
@@ -342,7 +341,7 @@ gboolean qfs_waits_for_slow_nodes(const QfsCoordinator *c) {
   if (!any || !qfs_has_started(c) || c->closing)
     return FALSE;
   /* Requests fail if a node is absent, so one that was idle gets the time to answer a heartbeat. */
-  const Presence seen = survey_presence(c, 2 * beat_us(c) + usual_us(c), c->env->now_us(c->env));
+  const Presence seen = survey_presence(c, 2 * beat_us(c) + usual_us(c), qfs_now_us(c));
   return !suffice_without_slow(c, &seen) && suffice_with_slow(c, &seen);
 }
 
@@ -374,7 +373,7 @@ gboolean qfs_wait_for_pending_quorum(QfsCoordinator *c, QfsResume again, gpointe
   if (!qfs_quorum_is_pending(c))
     return FALSE;
   if (g_queue_is_empty(&c->liveness.quorum_waiters)) {
-    c->liveness.quorum_wait_until_us = c->env->now_us(c->env) + QUORUM_WAIT_POLL_US;
+    c->liveness.quorum_wait_until_us = qfs_now_us(c) + QUORUM_WAIT_POLL_US;
     qfs_wake_at(c, c->liveness.quorum_wait_until_us);
   }
   qfs_waiters_add(&c->liveness.quorum_waiters, again, data);
@@ -382,7 +381,7 @@ gboolean qfs_wait_for_pending_quorum(QfsCoordinator *c, QfsResume again, gpointe
 }
 
 void qfs_quorum_waiters_poll(QfsCoordinator *c) {
-  if (c->env->now_us(c->env) >= c->liveness.quorum_wait_until_us || !qfs_quorum_is_pending(c))
+  if (qfs_now_us(c) >= c->liveness.quorum_wait_until_us || !qfs_quorum_is_pending(c))
     qfs_waiters_resume(c, &c->liveness.quorum_waiters);
   else
     qfs_wake_at(c, c->liveness.quorum_wait_until_us);

@@ -38,7 +38,7 @@ void qfs_rpc_post(QfsCoordinator *c, QfsMessage *message) {
 
 void qfs_rpc_send(QfsCoordinator *c, QfsPeer *peer, QfsMessage *message, QfsRpcDone done,
                   gpointer data) {
-  gint64 now = c->env->now_us(c->env);
+  gint64 now = qfs_now_us(c);
   message->node = peer->index;
   message->incarnation = peer->incarnation;
   message->may_use_reserve = message->may_use_reserve || peer->state != PEER_TRUSTED;
@@ -77,7 +77,7 @@ static void note_time(QfsCoordinator *c, QfsPeer *peer, const QfsRpc *rpc, gint6
 void qfs_rpc_receive(QfsCoordinator *c, QfsMessage *reply) {
   g_assert(reply->is_reply && reply->node >= 1 && reply->node <= QFS_NODES_MAX);
   QfsPeer *peer = &c->peer[reply->node];
-  gint64 now_us = c->env->now_us(c->env);
+  gint64 now_us = qfs_now_us(c);
   c->stat.received[reply->type]++;
   if (reply->type == QFS_MESSAGE_HEARTBEAT) {
     qfs_heartbeat_receive(c, reply);
@@ -164,8 +164,8 @@ gint64 qfs_rpc_oldest_us(const QfsPeer *peer, gint64 now_us) {
 }
 
 void qfs_rpc_ping(QfsCoordinator *c, QfsNodeSet nodes) {
-  for (QfsNodeSet rest = nodes & qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+  QFS_FOR_EACH_NODE (node, nodes & qfs_peers_alive(c)) {
+    QfsPeer *peer = &c->peer[node];
     if (peer->outstanding == 0)
       qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_PING, peer->index), pong, NULL);
   }

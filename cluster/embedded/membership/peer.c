@@ -16,7 +16,7 @@ static gboolean is_removed_node(const QfsCoordinator *c, guint node) {
   QfsNodeSet sets = qfs_view_all(c) | c->view.in_sync;
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
     sets |= c->view.non_durable[i].nodes;
-  return !qfs_set_has(sets, node);
+  return !qfs_node_set_has(sets, node);
 }
 
 static void want_quarantine(QfsPeer *peer, const char *reason) {
@@ -88,7 +88,7 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
     QFS_ANNOUNCE(rows_changed, c, NULL);
   if (peer->salvage == SALVAGE_WANTED)
     peer->salvage = SALVAGE_DONE;
-  gint64 took_us = peer->hello_sent_us != 0 ? c->env->now_us(c->env) - peer->hello_sent_us : 0;
+  gint64 took_us = peer->hello_sent_us != 0 ? qfs_now_us(c) - peer->hello_sent_us : 0;
   const gboolean others_count = qfs_knows_all_keys(c);
   if (others_count && took_us > (gint64)c->config.timeout_ms * 375 &&
       qfs_peer_is_too_slow(c, peer, took_us)) {
@@ -136,7 +136,7 @@ void qfs_peer_send_hello(QfsCoordinator *c, QfsPeer *peer) {
     peer->state = PEER_OPENING;
   qfs_rpc_drop_peer(c, peer);
   peer->incarnation = ++c->next_incarnation;
-  peer->hello_sent_us = c->env->now_us(c->env);
+  peer->hello_sent_us = qfs_now_us(c);
   send_hello(c, peer);
 }
 
@@ -149,7 +149,7 @@ void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer) {
   peer->is_slow = FALSE;
   qfs_rpc_drop_peer(c, peer); /* Fail the requests that were sent while the node was closed. */
   peer->incarnation = peer->process = ++c->next_incarnation;
-  peer->opening_since_us = c->env->now_us(c->env);
+  peer->opening_since_us = qfs_now_us(c);
   c->env->node_start(c->env, peer->index, peer->incarnation, qfs_evicted(c));
   send_hello(c, peer);
   qfs_wake_at(c, peer->opening_since_us + (gint64)c->config.timeout_ms * 1000);
@@ -167,7 +167,7 @@ void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state) {
   c->proposal.sent &= ~QFS_NODE_BIT(peer->index);
   if (state == PEER_SUSPECT) {
     guint doublings = MIN(MAX(peer->suspicions, 1) - 1, SUSPECT_DOUBLINGS_MAX);
-    peer->retry_at_us = c->env->now_us(c->env) + ((gint64)SUSPECT_RETRY_US << doublings);
+    peer->retry_at_us = qfs_now_us(c) + ((gint64)SUSPECT_RETRY_US << doublings);
     qfs_wake_at(c, peer->retry_at_us);
   }
   /* Set first, because the failed requests can resume a write, which must wait for the next
@@ -192,7 +192,7 @@ void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolea
           peer->awaited != 0 ? "is waiting" : "failed", peer->reason);
   gint64 pause = MIN((gint64)RETRY_FIRST_US << MIN(peer->retries, 5), RETRY_MAX_US);
   peer->retries++;
-  peer->retry_at_us = c->env->now_us(c->env) + pause;
+  peer->retry_at_us = qfs_now_us(c) + pause;
   qfs_wake_at(c, peer->retry_at_us);
   if (peer->state != PEER_CLOSED)
     qfs_peer_lost(c, peer, PEER_CLOSED);
@@ -222,7 +222,7 @@ void qfs_peer_storage_failed(QfsCoordinator *c, QfsPeer *peer, const char *reaso
   g_free(peer->salvage_reason);
   peer->salvage_reason = g_strdup(reason);
   peer->is_slow = TRUE;
-  peer->alive_us = c->env->now_us(c->env);
+  peer->alive_us = qfs_now_us(c);
   qfs_peer_lost(c, peer, PEER_SUSPECT);
   if (starts_at_once) {
     peer->retry_at_us = peer->alive_us;
@@ -283,8 +283,8 @@ gboolean qfs_peer_require_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMe
  * of chance which node on such a disk runs out of space first, and none can replace another. */
 static QfsNodeSet with_disk_sharers(const QfsCoordinator *c, QfsNodeSet full) {
   const guint replicas = qfs_replicas(c), files = MAX(qfs_coordinator_nodes(c), replicas);
-  for (QfsNodeSet rest = full; rest != 0; rest &= rest - 1) {
-    const QfsReplicaStats *stats = &c->peer[__builtin_ctzll(rest) + 1].stats;
+  QFS_FOR_EACH_NODE (node, full) {
+    const QfsReplicaStats *stats = &c->peer[node].stats;
     if (stats->disk_total == 0 ||
         stats->disk_free >= qfs_node_stats_headroom(stats, files, replicas))
       continue;
@@ -304,8 +304,8 @@ void qfs_peers_fail_full(QfsCoordinator *c) {
    * unreadable too. */
   if (full == 0 || c->stays_full != 0)
     return;
-  for (QfsNodeSet rest = full; rest != 0; rest &= rest - 1)
-    qfs_peer_fail(c, &c->peer[__builtin_ctzll(rest) + 1],
+  QFS_FOR_EACH_NODE (node, full)
+    qfs_peer_fail(c, &c->peer[node],
                   "disk full: the node cannot even record which writes it has stored", FALSE);
 }
 
@@ -315,7 +315,7 @@ QfsNodeSet qfs_peer_awaited(const QfsCoordinator *c, const QfsPeer *peer) {
     awaited &= c->view.base | c->view.in_sync;
   for (guint i = 1; i <= c->n_peers && awaited != 0; i++)
     if (c->peer[i].awaited != 0 ||
-        (qfs_set_has(qfs_peers_intact(c), i) && c->peer[i].meta.has_view))
+        (qfs_node_set_has(qfs_peers_intact(c), i) && c->peer[i].meta.has_view))
       awaited &= ~QFS_NODE_BIT(i);
   return awaited;
 }
@@ -330,7 +330,7 @@ void qfs_peer_gone(QfsCoordinator *c, QfsPeer *peer, const char *reason, QfsNode
   if (peer->state != PEER_CLOSED)
     qfs_peer_lost(c, peer, PEER_CLOSED);
   if (peer->wanted && peer->reason == NULL)
-    peer->retry_at_us = c->env->now_us(c->env);
+    peer->retry_at_us = qfs_now_us(c);
   if (peer->wanted && peer->retry_at_us != 0)
     qfs_wake_at(c, peer->retry_at_us);
   c->view_dirty = TRUE;

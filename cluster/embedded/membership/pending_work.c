@@ -18,7 +18,7 @@ guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer) {
      * unacknowledged rows when it received that number. */
     from = peer->meta.durable_mark;
   else if (!peer->rebuild) {
-    from = qfs_set_has(c->view.in_sync, peer->index)
+    from = qfs_node_set_has(c->view.in_sync, peer->index)
                ? c->durable_mark
                : c->view.left_mark[peer->index - 1] & ~QFS_MARK_INCOMPLETE;
   }
@@ -66,14 +66,14 @@ QfsNodeSet qfs_resize_awaited_nodes(const QfsCoordinator *c) {
   for (guint i = 1; i <= qfs_view_nodes(c); i++)
     if (c->view.left_mark[i - 1] >= QFS_MARK_FILLING(0)) /* Its replica is unusable. */
       awaited &= ~QFS_NODE_BIT(i);
-  const guint missing = qfs_set_size(awaited | (c->view.base & ~c->view.in_sync));
+  const guint missing = qfs_node_set_count(awaited | (c->view.base & ~c->view.in_sync));
   return missing + 2 > qfs_replicas(c) || c->repair.awaits_return ? awaited : 0;
 }
 
 /* Returns how many of `nodes` may fail before they cease to be a majority of `size` nodes. The
  * result is negative if they are no majority. */
 static int spare_votes(QfsNodeSet nodes, guint size) {
-  return (int)qfs_set_size(nodes & qfs_set_all(size)) - (int)(size / 2 + 1);
+  return (int)qfs_node_set_count(nodes & qfs_node_set_all(size)) - (int)(size / 2 + 1);
 }
 
 /* Returns TRUE if the store is waiting to grow, and `nodes` are a majority that tolerates as many
@@ -90,7 +90,7 @@ static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
       return FALSE;
   const int spare = spare_votes(nodes, qfs_view_nodes(c));
   /* Without a spare vote, a start after an eviction needs a view from every other node (EV2). */
-  if (spare == 0 && (qfs_set_all(c->resize.nodes) & ~qfs_view_all(c) & ~nodes) != 0)
+  if (spare == 0 && (qfs_node_set_all(c->resize.nodes) & ~qfs_view_all(c) & ~nodes) != 0)
     return FALSE;
   return spare >= 0 && spare_votes(nodes, c->resize.nodes) >= spare;
 }
@@ -122,11 +122,11 @@ gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out) {
   /* Keys without any replica prevent the comparison of the replicas, so the takeover comes first. */
   if (qfs_has_lost_keys(c) || qfs_resize_awaited_nodes(c) != 0)
     return FALSE;
-  QfsMoveTarget target = {c->view.in_sync & qfs_set_all(c->resize.nodes), c->resize.nodes,
+  QfsMoveTarget target = {c->view.in_sync & qfs_node_set_all(c->resize.nodes), c->resize.nodes,
                           c->resize.replicas};
   /* Wait until enough of the remaining nodes are in sync to form a majority and a write quorum
    * at the new size. */
-  guint in_sync = qfs_set_size(target.set);
+  guint in_sync = qfs_node_set_count(target.set);
   if (in_sync < target.nodes / 2 + 1 || in_sync < qfs_write_quorum(target.replicas))
     return FALSE;
   *out = target;
@@ -171,7 +171,7 @@ void qfs_scan_mark_advance(guint64 *mark, const QfsScanCursor *at, gboolean has_
 }
 
 void qfs_job_note_progress(QfsCoordinator *c, QfsJob job) {
-  c->jobs[job].progress_us = c->env->now_us(c->env);
+  c->jobs[job].progress_us = qfs_now_us(c);
 }
 
 /* A job is reported when it has failed this often since it last succeeded. */

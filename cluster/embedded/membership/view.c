@@ -38,11 +38,11 @@ guint qfs_replicas(const QfsCoordinator *c) {
 }
 
 QfsNodeSet qfs_view_all(const QfsCoordinator *c) {
-  return qfs_set_all(c->view.nodes);
+  return qfs_node_set_all(c->view.nodes);
 }
 
 static gboolean is_majority_of(guint nodes, QfsNodeSet set) {
-  return nodes > 0 && qfs_set_size(set & qfs_set_all(nodes)) >= nodes / 2 + 1;
+  return nodes > 0 && qfs_node_set_count(set & qfs_node_set_all(nodes)) >= nodes / 2 + 1;
 }
 
 gboolean qfs_view_is_majority(const QfsView *view, QfsNodeSet nodes) {
@@ -89,14 +89,14 @@ QfsNodeSet qfs_view_set_replica_set(const QfsViewSet *set, guint64 hash) {
 
 gboolean qfs_view_set_is_covered(const QfsViewSet *set, guint64 hash, QfsNodeSet seen) {
   QfsNodeSet replica_set = qfs_view_set_replica_set(set, hash);
-  guint size = qfs_set_size(replica_set), quorum = qfs_write_quorum(set->replicas);
-  return size < quorum || qfs_set_size(replica_set & seen) >= size - quorum + 1;
+  guint size = qfs_node_set_count(replica_set), quorum = qfs_write_quorum(set->replicas);
+  return size < quorum || qfs_node_set_count(replica_set & seen) >= size - quorum + 1;
 }
 
 gboolean qfs_view_allows(const QfsCoordinator *c, QfsNodeSet in_sync) {
   QfsNodeSet missing = c->view.base & ~in_sync;
-  guint replica_set = MIN(qfs_replicas(c), qfs_set_size(c->view.base));
-  return qfs_set_size(missing) < replica_set || (in_sync != 0 && qfs_all_evicted(c, missing));
+  guint replica_set = MIN(qfs_replicas(c), qfs_node_set_count(c->view.base));
+  return qfs_node_set_count(missing) < replica_set || (in_sync != 0 && qfs_all_evicted(c, missing));
 }
 
 static gboolean is_filling(guint64 mark) {
@@ -104,7 +104,8 @@ static gboolean is_filling(guint64 mark) {
 }
 
 gboolean qfs_view_is_rebuilding(const QfsView *view, const QfsNodeMeta *meta) {
-  return !qfs_set_has(view->in_sync, meta->node) && meta->wiped != 0 && meta->node <= view->nodes &&
+  return !qfs_node_set_has(view->in_sync, meta->node) && meta->wiped != 0 &&
+         meta->node <= view->nodes &&
          view->left_mark[meta->node - 1] == QFS_MARK_FILLING(meta->wiped);
 }
 
@@ -121,8 +122,8 @@ const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta
   /* Expect the node to have all currently durable writes only if the cluster view stored on the
    * node itself also lists it as in sync. A view that the node never received says nothing about
    * its data. */
-  gboolean member = qfs_set_has(view->in_sync & meta->view.in_sync, meta->node);
-  gboolean named = qfs_set_has(view->in_sync, meta->node);
+  gboolean member = qfs_node_set_has(view->in_sync & meta->view.in_sync, meta->node);
+  gboolean named = qfs_node_set_has(view->in_sync, meta->node);
   if (!named && view->left_mark[i] == QFS_MARK_EVICTED)
     return "it was evicted";
   if (!named && (view->left_mark[i] == QFS_MARK_UNUSABLE || is_filling(view->left_mark[i])))
@@ -141,7 +142,8 @@ const char *qfs_view_rebuild_reason(const QfsView *view, const QfsNodeMeta *meta
 static gboolean hides_from(const QfsViewSet *set, QfsNodeSet replica_set, QfsNodeSet seen,
                            QfsNodeSet evicted) {
   QfsNodeSet missing = replica_set & ~seen;
-  return qfs_set_size(missing) >= qfs_write_quorum(set->replicas) && (missing & ~evicted) != 0;
+  return qfs_node_set_count(missing) >= qfs_write_quorum(set->replicas) &&
+         (missing & ~evicted) != 0;
 }
 
 static gboolean hides(const QfsCoordinator *c, const QfsViewSet *set, QfsNodeSet replica_set) {
@@ -169,7 +171,7 @@ QfsNodeSet qfs_view_data_nodes(const QfsCoordinator *c) {
 QfsViewSet qfs_view_non_durable_set(const QfsCoordinator *c, guint i) {
   QfsViewSet set = c->view.non_durable[i];
   if (set.nodes == 0)
-    set.nodes = qfs_set_all(c->n_peers) & qfs_view_data_nodes(c);
+    set.nodes = qfs_node_set_all(c->n_peers) & qfs_view_data_nodes(c);
   return set;
 }
 
@@ -294,7 +296,7 @@ static void proposal_done(QfsCoordinator *c) {
   /* Mark the nodes that have caught up as in sync. During a recovery, this is done at the end of
    * the recovery instead. */
   for (guint i = 1; i <= c->n_peers; i++)
-    if (c->recovery == NULL && qfs_set_has(c->view.in_sync, i) &&
+    if (c->recovery == NULL && qfs_node_set_has(c->view.in_sync, i) &&
         c->peer[i].state == PEER_JOINING) {
       c->peer[i].is_merely_away &= !c->listeners->catchup_was_full(&c->peer[i]);
       c->peer[i].evicted = FALSE;
@@ -308,7 +310,7 @@ static void proposal_done(QfsCoordinator *c) {
       /* The backoff is reset only now. A node can open successfully and still fail, for example
        * on a full disk. */
       c->peer[i].retries = 0;
-      c->peer[i].trusted_since_us = c->env->now_us(c->env);
+      c->peer[i].trusted_since_us = qfs_now_us(c);
       c->seen |= QFS_NODE_BIT(i);
       qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u is in sync", i);
       QFS_ANNOUNCE(node_in_sync, c, &c->peer[i]);
@@ -322,7 +324,7 @@ static void proposal_done(QfsCoordinator *c) {
     c->views.base_epoch = c->view.epoch;
   if (old.in_sync != c->view.in_sync || layout) {
     c->views.set_after = c->last_seq;
-    c->views.changed_us = c->env->now_us(c->env);
+    c->views.changed_us = qfs_now_us(c);
     QFS_ANNOUNCE(replica_sets_changed, c);
   }
   QFS_ANNOUNCE(writes_may_go_on, c);
@@ -371,8 +373,8 @@ static gpointer proposal_ticket(const QfsCoordinator *c) {
 
 guint64 qfs_view_max_durable_mark(const QfsCoordinator *c, QfsNodeSet in_sync) {
   guint64 durable_mark = c->durable_mark;
-  for (QfsNodeSet rest = in_sync; rest != 0; rest &= rest - 1)
-    durable_mark = MAX(durable_mark, c->peer[__builtin_ctzll(rest) + 1].meta.durable_mark);
+  QFS_FOR_EACH_NODE (node, in_sync)
+    durable_mark = MAX(durable_mark, c->peer[node].meta.durable_mark);
   return durable_mark;
 }
 
@@ -383,7 +385,7 @@ static void send_view(QfsCoordinator *c, QfsPeer *peer) {
   message->sync.numbers = c->proposal.numbers;
   message->sync.idle_seq = c->idle.idle_seq;
   message->sync.wake_seq = c->idle.wake_seq;
-  if (qfs_set_has(c->proposal.view.in_sync, peer->index)) {
+  if (qfs_node_set_has(c->proposal.view.in_sync, peer->index)) {
     message->sync.mark = qfs_view_max_durable_mark(c, c->proposal.view.in_sync);
     message->sync.durable_mark = c->durable_mark;
   }
@@ -401,10 +403,8 @@ static gboolean is_promised(const QfsCoordinator *c) {
  * generation as an outdated copy. Every replica that is opened joins through a new view, so any
  * copy of its files made before it was opened is detected. */
 static void record_generations(QfsCoordinator *c) {
-  for (QfsNodeSet rest = c->proposal.promised & c->proposal.usable; rest != 0; rest &= rest - 1) {
-    guint i = (guint)__builtin_ctzll(rest);
-    c->proposal.view.generation[i] = c->peer[i + 1].meta.generation = c->proposal.view.epoch;
-  }
+  QFS_FOR_EACH_NODE (node, c->proposal.promised & c->proposal.usable)
+    c->proposal.view.generation[node - 1] = c->peer[node].meta.generation = c->proposal.view.epoch;
 }
 
 static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -415,8 +415,8 @@ static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   if (promised || !is_promised(c))
     return;
   record_generations(c);
-  for (QfsNodeSet rest = c->proposal.sent; rest != 0; rest &= rest - 1)
-    send_view(c, &c->peer[__builtin_ctzll(rest) + 1]);
+  QFS_FOR_EACH_NODE (node, c->proposal.sent)
+    send_view(c, &c->peer[node]);
 }
 
 /* Returns TRUE if the node has an empty or old replica while the store may need its real one. The view
@@ -425,7 +425,7 @@ static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
 static gboolean may_stand_in_for_late_disk(const QfsCoordinator *c, const QfsView *view,
                                            const QfsPeer *peer) {
   return (qfs_has_blocked_keys(c) || !qfs_has_started(c) ||
-          qfs_set_has(c->undecided.awaited, peer->index)) &&
+          qfs_node_set_has(c->undecided.awaited, peer->index)) &&
          peer->rebuild && !peer->rebuild_started && !peer->evicted &&
          peer->meta.generation < view->generation[peer->index - 1];
 }
@@ -447,7 +447,7 @@ static void set_generations(QfsCoordinator *c, QfsView *view) {
       view->left_mark[i - 1] = peer->rebuild_started && i <= view->nodes
                                    ? QFS_MARK_FILLING(peer->meta.wiped)
                                    : QFS_MARK_UNUSABLE;
-    if (qfs_set_has(alive, i))
+    if (qfs_node_set_has(alive, i))
       view->generation[i - 1] = peer->meta.generation;
     /* For an unavailable node, keep the last generation (promised epoch) known from this or an
      * earlier run of the daemon. */
@@ -460,14 +460,14 @@ static void set_generations(QfsCoordinator *c, QfsView *view) {
  * catch-up starts. */
 static void set_left_marks(QfsCoordinator *c, QfsView *view) {
   for (guint i = 1; i <= QFS_NODES_MAX; i++)
-    if (qfs_set_has(c->view.in_sync & ~view->in_sync, i))
+    if (qfs_node_set_has(c->view.in_sync & ~view->in_sync, i))
       view->left_mark[i - 1] = c->durable_mark;
   set_generations(c, view);
   gboolean moved = view->replicas != c->view.replicas || view->nodes < c->view.nodes;
   for (guint i = 1; i <= MAX(view->nodes, c->view.nodes); i++) {
     guint64 *mark = &view->left_mark[i - 1];
     /* A node in the in-sync set has all its data, whatever an earlier cluster view recorded. */
-    if (qfs_set_has(view->in_sync, i))
+    if (qfs_node_set_has(view->in_sync, i))
       *mark = c->durable_mark;
     /* The node is only now being added to the store, so it has no usable data yet. */
     else if (i > c->view.nodes && i <= view->nodes)
@@ -478,14 +478,14 @@ static void set_left_marks(QfsCoordinator *c, QfsView *view) {
 }
 
 static gboolean was_rebuilt(const QfsCoordinator *c, QfsNodeSet nodes) {
-  for (; nodes != 0; nodes &= nodes - 1)
-    if (c->listeners->catchup_was_full(&c->peer[__builtin_ctzll(nodes) + 1]))
+  QFS_FOR_EACH_NODE (node, nodes)
+    if (c->listeners->catchup_was_full(&c->peer[node]))
       return TRUE;
   return FALSE;
 }
 
 static void mark_strays(QfsCoordinator *c, QfsView *view) {
-  gboolean whole = view->in_sync == qfs_set_all(view->nodes);
+  gboolean whole = view->in_sync == qfs_node_set_all(view->nodes);
   if (has_other_layout(view, &c->view) || c->strays.are_expected ||
       was_rebuilt(c, view->in_sync & ~c->view.in_sync))
     /* Rows may have been copied to, or left on, nodes that are not their replicas. */
@@ -498,9 +498,8 @@ static void mark_strays(QfsCoordinator *c, QfsView *view) {
   /* A joining node may have been restored from a backup that still contains stray rows (rows of
    * keys that belong on other nodes). The cluster view stored on that node says up to which
    * sequence number it has none. */
-  for (QfsNodeSet rest = view->in_sync & ~qfs_peers_in(c, PEER_TRUSTED); rest != 0;
-       rest &= rest - 1) {
-    const QfsNodeMeta *meta = &c->peer[__builtin_ctzll(rest) + 1].meta;
+  QFS_FOR_EACH_NODE (node, view->in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) {
+    const QfsNodeMeta *meta = &c->peer[node].meta;
     if (meta->has_view)
       view->no_strays_up_to = MIN(view->no_strays_up_to, meta->view.no_strays_up_to);
   }
@@ -532,7 +531,7 @@ static void dismiss(QfsCoordinator *c, QfsView *view) {
   for (guint i = 0; i < view->n_non_durable_sets; i++)
     sets |= view->non_durable[i].nodes != 0 ? view->non_durable[i].nodes : ~G_GUINT64_CONSTANT(0);
   for (guint i = view->nodes + 1; i <= c->n_peers; i++)
-    if (!qfs_set_has(sets, i))
+    if (!qfs_node_set_has(sets, i))
       view->left_mark[i - 1] = QFS_MARK_UNUSABLE;
 }
 
@@ -575,8 +574,8 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
   c->proposal.promised = 0;
   c->proposal.sent = qfs_peers_alive(c);
   c->proposal.usable = 0;
-  for (QfsNodeSet rest = c->proposal.sent; rest != 0; rest &= rest - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+  QFS_FOR_EACH_NODE (node, c->proposal.sent) {
+    QfsPeer *peer = &c->peer[node];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_PROMISE, peer->index);
     message->promise.epoch = view->epoch;
     /* Do not raise the generation number of a replica that must be rebuilt. If the membership
@@ -675,7 +674,7 @@ void qfs_view_evaluate(QfsCoordinator *c) {
   if (had && !qfs_has_quorum(c))
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "quorum lost: %u of %u nodes are responding and %u are in sync; writes will fail",
-            qfs_set_size(alive), qfs_view_nodes(c), qfs_set_size(want));
+            qfs_node_set_count(alive), qfs_view_nodes(c), qfs_node_set_count(want));
   else if (!had && qfs_accepts_writes(c))
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "quorum reached: the store accepts writes");
   if (!qfs_has_quorum(c)) {

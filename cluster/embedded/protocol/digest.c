@@ -46,8 +46,7 @@ static gboolean same_sum(const QfsDigest *a, const QfsDigest *b) {
 
 static gboolean replicas_agree(GPtrArray *const *sums, QfsNodeSet among, QfsNodeSet replica_set) {
   guint first = 0;
-  for (QfsNodeSet rest = among; rest != 0; rest &= rest - 1) {
-    guint node = (guint)__builtin_ctzll(rest) + 1;
+  QFS_FOR_EACH_NODE (node, among) {
     if (first == 0)
       first = node;
     else if (!same_sum(qfs_digests_find(sums[first], replica_set),
@@ -65,8 +64,8 @@ static gboolean is_noted(const GArray *sets, QfsNodeSet replica_set) {
 }
 
 void qfs_digests_compare(GPtrArray *const *sums, QfsNodeSet nodes, GArray *out) {
-  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1) {
-    const GPtrArray *of_node = sums[__builtin_ctzll(rest) + 1];
+  QFS_FOR_EACH_NODE (node, nodes) {
+    const GPtrArray *of_node = sums[node];
     for (guint i = 0; of_node != NULL && i < of_node->len; i++) {
       QfsNodeSet replica_set = ((const QfsDigest *)of_node->pdata[i])->replica_set;
       if (!is_noted(out, replica_set) && !replicas_agree(sums, replica_set & nodes, replica_set))
@@ -89,7 +88,7 @@ static void add_row(QfsMessage *reply, const QfsMessage *request, guint number, 
   one->replica_set = replica_set;
   one->digest = digest;
   one->count = 1;
-  if (!qfs_set_has(replica_set, number) ||
+  if (!qfs_node_set_has(replica_set, number) ||
       (request->digest.replica_set != 0 && request->digest.replica_set != replica_set)) {
     qfs_digest_free(one);
   } else if (request->digest.replica_set == 0) {

@@ -17,8 +17,7 @@ static guint64 weight(guint64 hash, guint node) {
 guint qfs_placement_order(guint64 hash, QfsNodeSet among, guint *out) {
   guint64 weights[QFS_NODES_MAX];
   guint n = 0;
-  for (QfsNodeSet rest = among; rest != 0; rest &= rest - 1) {
-    guint node = (guint)__builtin_ctzll(rest) + 1;
+  QFS_FOR_EACH_NODE (node, among) {
     guint64 w = weight(hash, node);
     guint at = n++;
     for (; at > 0 && weights[at - 1] < w; at--) {
@@ -32,7 +31,7 @@ guint qfs_placement_order(guint64 hash, QfsNodeSet among, guint *out) {
 }
 
 QfsNodeSet qfs_placement_replica_set(guint64 hash, QfsNodeSet among, guint replicas) {
-  if (qfs_set_size(among) <= replicas)
+  if (qfs_node_set_count(among) <= replicas)
     return among;
   guint order[QFS_NODES_MAX];
   guint n = qfs_placement_order(hash, among, order);
@@ -45,9 +44,9 @@ QfsNodeSet qfs_placement_replica_set(guint64 hash, QfsNodeSet among, guint repli
 gboolean qfs_placement_is_replica(const QfsNodeMeta *meta, guint64 hash, guint64 seq) {
   const QfsView *view = &meta->view;
   const QfsNodeSet stand_ins = seq > view->no_strays_up_to ? view->in_sync : 0;
-  return qfs_set_has(qfs_placement_replica_set(hash, view->base, view->replicas) |
-                         qfs_placement_replica_set(hash, stand_ins, view->replicas),
-                     meta->node);
+  return qfs_node_set_has(qfs_placement_replica_set(hash, view->base, view->replicas) |
+                              qfs_placement_replica_set(hash, stand_ins, view->replicas),
+                          meta->node);
 }
 
 guint qfs_object_id_hash(gconstpointer p) {

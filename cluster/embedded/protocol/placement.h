@@ -13,19 +13,6 @@
 
 #include "storage/replica.h"
 
-#define QFS_NODE_BIT(node) (G_GUINT64_CONSTANT(1) << ((node) - 1))
-
-static inline guint qfs_set_size(QfsNodeSet set) {
-  return (guint)__builtin_popcountll(set);
-}
-static inline gboolean qfs_set_has(QfsNodeSet set, guint node) {
-  return (set & QFS_NODE_BIT(node)) != 0;
-}
-/* Returns the set of the nodes 1 to `nodes`. */
-static inline QfsNodeSet qfs_set_all(guint nodes) {
-  return nodes == 64 ? ~G_GUINT64_CONSTANT(0) : (G_GUINT64_CONSTANT(1) << nodes) - 1;
-}
-
 /* Returns the replicas of a key, which are the first `replicas` nodes of `among` in the
  * rendezvous order of `hash`. Returns all of `among` if it has fewer nodes. */
 QfsNodeSet qfs_placement_replica_set(guint64 hash, QfsNodeSet among, guint replicas);

@@ -67,16 +67,14 @@ typedef struct {
 } Estimates;
 
 static void estimate(const QfsCoordinator *c, QfsNodeSet among, gint64 now_us, Estimates *out) {
-  for (QfsNodeSet rest = among; rest != 0; rest &= rest - 1) {
-    const guint i = (guint)__builtin_ctzll(rest);
-    out->us[i] = qfs_hedged_reads_estimate(&c->peer[i + 1], now_us);
-  }
+  QFS_FOR_EACH_NODE (node, among)
+    out->us[node - 1] = qfs_hedged_reads_estimate(&c->peer[node], now_us);
 }
 
 static gint64 quickest_us(const Estimates *estimates, QfsNodeSet among) {
   gint64 best = G_MAXINT64;
-  for (QfsNodeSet rest = among; rest != 0; rest &= rest - 1)
-    best = MIN(best, estimates->us[__builtin_ctzll(rest)]);
+  QFS_FOR_EACH_NODE (node, among)
+    best = MIN(best, estimates->us[node - 1]);
   return best;
 }
 
@@ -86,9 +84,9 @@ static guint pick_quick(QfsCoordinator *c, guint64 hash, QfsNodeSet among,
                         const Estimates *estimates) {
   const gint64 limit = MAX(QUICK_US, SLOW_FACTOR * quickest_us(estimates, among));
   QfsNodeSet quick = 0;
-  for (QfsNodeSet rest = among; rest != 0; rest &= rest - 1)
-    if (estimates->us[__builtin_ctzll(rest)] <= limit)
-      quick |= rest & -rest;
+  QFS_FOR_EACH_NODE (node, among)
+    if (estimates->us[node - 1] <= limit)
+      quick |= QFS_NODE_BIT(node);
   return qfs_pick(c, hash, quick);
 }
 
@@ -157,23 +155,22 @@ static guint ask_nodes(QfsCoordinator *c, QfsAsk *ask, QfsNodeSet all, guint n, 
   return sent;
 }
 
-void qfs_hedged_reads_ask(QfsCoordinator *c, const QfsRead *what, guint64 hash, QfsNodeSet all,
-                          QfsNodeSet except, guint need, QfsReadDone done, gpointer data) {
-  gint64 now_us = c->env->now_us(c->env);
+void qfs_hedged_reads_ask(QfsCoordinator *c, const QfsRead *what, const QfsAskArgs *args) {
+  gint64 now_us = qfs_now_us(c);
   QfsAsk *ask = g_slice_new0(QfsAsk);
   ask->id = ++c->reads.next_ask;
   ask->what = *what;
-  ask->hash = hash;
+  ask->hash = args->hash;
   ask->epoch = c->view.epoch;
-  ask->need = need;
-  ask->done_with = except;
+  ask->need = args->need;
+  ask->done_with = args->except;
   ask->end_us = now_us + (gint64)c->config.timeout_ms * 1000;
-  ask->done = done;
-  ask->data = data;
+  ask->done = args->done;
+  ask->data = args->data;
   ask->link.data = ask;
   g_queue_push_tail_link(&c->reads.asks, &ask->link);
-  guint sent = ask_nodes(c, ask, all, need, now_us);
-  ask->more_at_us = sent < need ? now_us : now_us + ask->late_us;
+  guint sent = ask_nodes(c, ask, args->nodes, args->need, now_us);
+  ask->more_at_us = sent < args->need ? now_us : now_us + ask->late_us;
   qfs_wake_at(c, ask->more_at_us);
 }
 
@@ -214,7 +211,7 @@ static void deliver(QfsCoordinator *c, QfsAsk *ask, QfsRead *read) {
   if (over)
     g_queue_unlink(&c->reads.asks, &ask->link);
   if (lacks_only_optional_reply(ask)) {
-    ask->more_at_us = MIN(c->env->now_us(c->env) + ask->late_us, ask->end_us);
+    ask->more_at_us = MIN(qfs_now_us(c) + ask->late_us, ask->end_us);
     qfs_wake_at(c, ask->more_at_us);
   }
   ask->done(c, read, ask->data);
@@ -223,7 +220,7 @@ static void deliver(QfsCoordinator *c, QfsAsk *ask, QfsRead *read) {
 }
 
 static void deliver_failure(QfsCoordinator *c, QfsAsk *ask) {
-  guint node = ask->open != 0 ? (guint)__builtin_ctzll(ask->open) + 1 : 0;
+  guint node = ask->open != 0 ? qfs_node_set_first(ask->open) : 0;
   g_autoptr(QfsRead) read = qfs_read_new(ask->what.kind, node);
   qfs_read_fail(read, QFS_NO_QUORUM, "the node did not respond");
   read->is_late = lacks_only_optional_reply(ask);
@@ -242,7 +239,7 @@ void qfs_hedged_reads_receive(QfsCoordinator *c, QfsRead *owned) {
   g_autoptr(QfsRead) read = owned;
   QfsPeer *peer = &c->peer[read->node];
   QfsNodeSet bit = QFS_NODE_BIT(read->node);
-  gint64 now_us = c->env->now_us(c->env);
+  gint64 now_us = qfs_now_us(c);
   peer->unread_since_us = 0;
   if (read->status == QFS_OK)
     note_read(peer, now_us - read->asked_us, now_us);
@@ -273,7 +270,7 @@ void qfs_hedged_reads_peer_lost(QfsCoordinator *c, QfsPeer *peer) {
       continue;
     ask->open &= ~bit;
     ask->done_with |= bit;
-    ask->more_at_us = c->env->now_us(c->env);
+    ask->more_at_us = qfs_now_us(c);
     qfs_wake_at(c, ask->more_at_us);
   }
 }
@@ -284,7 +281,7 @@ gint64 qfs_hedged_reads_oldest_us(const QfsCoordinator *c, const QfsPeer *peer, 
   gboolean is_pending = FALSE;
   for (const GList *link = peer->unread_since_us != 0 ? c->reads.asks.head : NULL;
        link != NULL && !is_pending; link = link->next)
-    is_pending = qfs_set_has(((const QfsAsk *)link->data)->open, peer->index);
+    is_pending = qfs_node_set_has(((const QfsAsk *)link->data)->open, peer->index);
   return is_pending ? now_us - peer->unread_since_us : 0;
 }
 
@@ -301,8 +298,8 @@ static void ask_again(QfsCoordinator *c, QfsAsk *ask, gint64 now_us) {
   gint64 pause_us = MIN((gint64)REPEAT_FIRST_US << MIN(ask->repeats, 6), REPEAT_MAX_US);
   if (now_us - ask->sent_us >= pause_us) {
     ask->repeats++;
-    for (QfsNodeSet rest = ask->open; rest != 0; rest &= rest - 1)
-      send_read(c, ask, (guint)__builtin_ctzll(rest) + 1, now_us);
+    QFS_FOR_EACH_NODE (node, ask->open)
+      send_read(c, ask, node, now_us);
   }
   ask->more_at_us = ask->sent_us + pause_us;
 }
@@ -312,9 +309,9 @@ static void ask_more(QfsCoordinator *c, QfsAsk *ask, gint64 now_us) {
     deliver_failure(c, ask);
     return;
   }
-  guint open = qfs_set_size(ask->open);
-  for (QfsNodeSet rest = ask->open; rest != 0; rest &= rest - 1)
-    note_late(&c->peer[__builtin_ctzll(rest) + 1], now_us - ask->sent_us, now_us);
+  guint open = qfs_node_set_count(ask->open);
+  QFS_FOR_EACH_NODE (node, ask->open)
+    note_late(&c->peer[node], now_us - ask->sent_us, now_us);
   guint sent =
       ask_nodes(c, ask, eligible_nodes(c, ask) & ~qfs_peers_silent_for_reads(c), ask->need, now_us);
   if (open + sent < ask->need) {

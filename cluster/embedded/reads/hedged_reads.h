@@ -14,12 +14,20 @@ typedef struct QfsAsk QfsAsk;
 /* Receives the result of a direct read. `read` is borrowed. The status QFS_NO_QUORUM means that
  * no eligible node replied; in that case read->node may be 0. */
 typedef void (*QfsReadDone)(QfsCoordinator *c, QfsRead *read, gpointer data);
-/* Sends the read `what` to `need` eligible nodes that are not in `except`. what->node must be 0.
- * Takes ownership of the members of `what`.
- *
- * The eligible nodes are qfs_readable() for a record, qfs_object_readable() for chunks and
- * qfs_listable() for a listing. The caller passes the current eligible nodes in `all`, leaving
- * out the unresponsive ones.
+
+typedef struct {
+  guint64 hash; /* The placement hash of the key or large value. */
+  /* The eligible nodes that respond: qfs_readable() for a record, qfs_object_readable() for chunks
+   * and qfs_listable() for a listing. */
+  QfsNodeSet nodes;
+  QfsNodeSet except; /* These are never asked. */
+  guint need;        /* The number of replies. */
+  QfsReadDone done;
+  gpointer data;
+} QfsAskArgs;
+
+/* Sends the read `what` to args->need eligible nodes. what->node must be 0. Takes ownership of the
+ * members of `what`.
  *
  * `done` is called once per reply, `need` times in total, but never again after a failure. It is
  * not called before this function returns.
@@ -27,8 +35,7 @@ typedef void (*QfsReadDone)(QfsCoordinator *c, QfsRead *read, gpointer data);
  * With what->last_is_optional, the read fails with `is_late` set as soon as the last reply is late
  * and no other node is left to ask.
  */
-void qfs_hedged_reads_ask(QfsCoordinator *c, const QfsRead *what, guint64 hash, QfsNodeSet all,
-                          QfsNodeSet except, guint need, QfsReadDone done, gpointer data);
+void qfs_hedged_reads_ask(QfsCoordinator *c, const QfsRead *what, const QfsAskArgs *args);
 /* Handles a node's reply to a direct read. Takes ownership of `read`. */
 void qfs_hedged_reads_receive(QfsCoordinator *c, QfsRead *read);
 /* Stops waiting for direct reads at a node that was lost, so that other nodes are asked instead. */

@@ -146,7 +146,13 @@ static void answered(QfsCoordinator *c, QfsRead *read, gpointer data) {
   if ((nodes & ~cr->asked) != 0 && is_in_doubt(cr)) {
     QfsRead what = question(cr, cr->first->index, cr->first->count);
     what.known = known_rows(cr->first);
-    qfs_hedged_reads_ask(c, &what, id.placement, nodes, cr->asked, 1, answered, cr);
+    qfs_hedged_reads_ask(c, &what,
+                         &(QfsAskArgs){.hash = id.placement,
+                                       .nodes = nodes,
+                                       .except = cr->asked,
+                                       .need = 1,
+                                       .done = answered,
+                                       .data = cr});
     return;
   }
   report_missing(c, cr);
@@ -165,5 +171,11 @@ void qfs_chunks_read(QfsCoordinator *c, QfsRecord *record, guint64 index, guint 
   cr->done = done;
   cr->data = data;
   const QfsRead what = question(cr, index, count);
-  qfs_hedged_reads_ask(c, &what, record->object.placement, nodes, avoided, 1, answered, cr);
+  qfs_hedged_reads_ask(c, &what,
+                       &(QfsAskArgs){.hash = record->object.placement,
+                                     .nodes = nodes,
+                                     .except = avoided,
+                                     .need = 1,
+                                     .done = answered,
+                                     .data = cr});
 }

@@ -115,13 +115,13 @@ static gboolean may_be_unacknowledged(QfsCoordinator *c, const Fetch *fetch) {
   if (fetch->newest == NULL || fetch->newest->seq <= c->durable_mark || fetch->kind == FETCH_ANY)
     return FALSE;
   const QfsNodeSet replica_set = qfs_replica_set(c, fetch->hash) & qfs_peers_in(c, PEER_TRUSTED);
-  return qfs_set_size(replica_set) < qfs_write_quorum(qfs_replicas(c));
+  return qfs_node_set_count(replica_set) < qfs_write_quorum(qfs_replicas(c));
 }
 
 /* Returns TRUE if enough replicas have answered to rule out a write that one of them has lost. */
 static gboolean is_confirmed(const QfsCoordinator *c, const Fetch *fetch) {
   const guint needed = fetch->is_disputed ? qfs_replicas(c) : MIN(2, qfs_replicas(c));
-  return qfs_set_size(fetch->read_at) >= needed;
+  return qfs_node_set_count(fetch->read_at) >= needed;
 }
 
 /* Returns TRUE if the newest row remains from a deleted key whose tombstone has been collected. A
@@ -239,7 +239,10 @@ static void majority_decide(QfsCoordinator *c, Fetch *fetch) {
   g_ptr_array_add(message->records, copy);
   qfs_record_unref(fetch->best);
   fetch->best = qfs_record_ref(copy);
-  qfs_write_start(c, message, &fetch->hash, 1, FALSE, fetch, written_back, NULL, NULL);
+  qfs_write_start(
+      c, message,
+      &(QfsWriteArgs){
+          .hashes = &fetch->hash, .n_hashes = 1, .data = fetch, .on_quorum = written_back});
 }
 
 static void majority_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -266,8 +269,8 @@ static void majority_start(QfsCoordinator *c, Fetch *fetch) {
     return;
   }
   fetch->asked = reach;
-  for (; reach != 0; reach &= reach - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(reach) + 1];
+  QFS_FOR_EACH_NODE (node, reach) {
+    QfsPeer *peer = &c->peer[node];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_READ, peer->index);
     message->key = g_strdup(fetch->key);
     qfs_rpc_send(c, peer, message, majority_reply, fetch);
@@ -319,8 +322,13 @@ static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
     what.expected = fetch->newest != NULL ? qfs_record_ref(fetch->newest) : NULL;
     what.last_is_optional = fetch->kind == FETCH_GET;
   }
-  qfs_hedged_reads_ask(c, &what, fetch->hash, answer, fetch->failed | fetch->read_at, 1, fetch_read,
-                       fetch);
+  qfs_hedged_reads_ask(c, &what,
+                       &(QfsAskArgs){.hash = fetch->hash,
+                                     .nodes = answer,
+                                     .except = fetch->failed | fetch->read_at,
+                                     .need = 1,
+                                     .done = fetch_read,
+                                     .data = fetch});
 }
 
 static void fetch_again(QfsCoordinator *c, gpointer data) {

@@ -99,7 +99,7 @@ static QfsNodeSet copy_targets(QfsCoordinator *c, const QfsRebalance *r, guint64
 /* Stops the rebalance after a failure and retries it after a delay. */
 static void begin_later(QfsCoordinator *c) {
   qfs_rebalance_stop(c);
-  c->rebalance.at_us = c->env->now_us(c->env) + MOVE_DELAY_US;
+  c->rebalance.at_us = qfs_now_us(c) + MOVE_DELAY_US;
   qfs_wake_at(c, c->rebalance.at_us);
 }
 
@@ -171,7 +171,7 @@ static gboolean remove_lost(QfsCoordinator *c, QfsRebalance *r, GPtrArray *recor
  * after this rebalance. */
 static gboolean is_removable(const QfsCoordinator *c, guint64 hash) {
   return !qfs_is_lost(c, hash) &&
-         qfs_set_size(c->view.in_sync) >= qfs_write_quorum(qfs_replicas(c));
+         qfs_node_set_count(c->view.in_sync) >= qfs_write_quorum(qfs_replicas(c));
 }
 
 /* Returns a new reference to the record to copy. For a lost value that an ordinary request
@@ -263,8 +263,7 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
     }
     g_autoptr(QfsRecord) copied_record = record != NULL ? record_to_copy(c, record) : NULL;
     QfsNodeSet to = copy_targets(c, r, hash) | (own ? QFS_NODE_BIT(r->source) : 0);
-    for (; to != 0; to &= to - 1) {
-      guint node = (guint)__builtin_ctzll(to) + 1;
+    QFS_FOR_EACH_NODE (node, to) {
       if (record != NULL && defer_copy(c, r, node, copied_record))
         continue;
       QfsMessage *message = messages[node];
@@ -295,7 +294,7 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
 
 /* Returns the mark of the current scan, or NULL if its progress is not saved. */
 static guint64 *current_mark(QfsCoordinator *c, const QfsRebalance *r) {
-  QfsRebalanceProgress *saved = &c->rebalance.saved[qfs_set_size(r->set)];
+  QfsRebalanceProgress *saved = &c->rebalance.saved[qfs_node_set_count(r->set)];
   QfsScanMarks *marks = &saved->copied[r->source];
   if (saved->set != r->set || r->source == 0)
     return NULL;
@@ -307,7 +306,7 @@ static void next_source(QfsCoordinator *c, QfsRebalance *r) {
     r->records = TRUE;
     r->sources = r->set;
   }
-  r->source = r->sources != 0 ? (guint)__builtin_ctzll(r->sources) + 1 : 0;
+  r->source = r->sources != 0 ? qfs_node_set_first(r->sources) : 0;
   r->sources &= r->sources - 1;
   const guint64 *mark = current_mark(c, r);
   qfs_scan_cursor_reset(&r->at, mark != NULL ? *mark : 0);
@@ -377,8 +376,8 @@ guint qfs_rebalance_progress(const QfsCoordinator *c) {
     return 99;
   /* Estimate the progress from the number of nodes scanned and the sequence number reached on
    * the current node. */
-  guint all = 2 * qfs_set_size(r->set);
-  guint left = qfs_set_size(r->sources) + (r->records ? 0 : qfs_set_size(r->set)) + 1;
+  guint all = 2 * qfs_node_set_count(r->set);
+  guint left = qfs_node_set_count(r->sources) + (r->records ? 0 : qfs_node_set_count(r->set)) + 1;
   gdouble page = c->last_seq > 0 ? (gdouble)r->at.seq / (gdouble)c->last_seq : 0;
   return (guint)(99 * (all - MIN(left, all) + MIN(page, 1.0)) / all);
 }
@@ -396,7 +395,7 @@ static gboolean may_begin(QfsCoordinator *c) {
     /* Wait for nodes that are about to join, because they will change the in-sync set. The
      * exception is when some keys have lost all their replicas (catchup.c). */
     return FALSE;
-  gint64 now_us = c->env->now_us(c->env), timeout_us = (gint64)c->config.timeout_ms * 1000;
+  gint64 now_us = qfs_now_us(c), timeout_us = (gint64)c->config.timeout_ms * 1000;
   for (guint i = 1; i <= qfs_view_nodes(c); i++)
     if (c->peer[i].state == PEER_OPENING && now_us - c->peer[i].opening_since_us < timeout_us) {
       qfs_wake_at(c, c->peer[i].opening_since_us + timeout_us);
@@ -421,7 +420,7 @@ static gboolean may_begin(QfsCoordinator *c) {
  * to move, they may be removed as strays, and tombstones that they lack may be collected. */
 static gboolean is_saved_valid(const QfsCoordinator *c, const QfsRebalanceProgress *saved) {
   for (guint i = 1; i <= c->n_peers; i++)
-    if (qfs_set_has(saved->set, i) && !qfs_peer_keeps_rows(&c->peer[i]))
+    if (qfs_node_set_has(saved->set, i) && !qfs_peer_keeps_rows(&c->peer[i]))
       return FALSE;
   return saved->base_epoch == c->views.base_epoch && c->recovery == NULL && !qfs_has_lost_keys(c) &&
          (c->view.in_sync & ~saved->set) == 0 &&
@@ -430,7 +429,7 @@ static gboolean is_saved_valid(const QfsCoordinator *c, const QfsRebalanceProgre
 
 /* Resets the saved progress of the in-sync set, unless it is that of a rebalance to `target`. */
 static void claim_saved(QfsCoordinator *c, const QfsMoveTarget *target) {
-  QfsRebalanceProgress *saved = &c->rebalance.saved[qfs_set_size(c->view.in_sync)];
+  QfsRebalanceProgress *saved = &c->rebalance.saved[qfs_node_set_count(c->view.in_sync)];
   if (saved->set == c->view.in_sync && same_target(&saved->target, target))
     return;
   qfs_scrub_forget_move_place(c);

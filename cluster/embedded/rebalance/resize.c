@@ -32,11 +32,11 @@ char *qfs_resize_reason(const QfsCoordinator *c) {
   if (!qfs_accepts_writes(c))
     return g_strdup("a quorum");
   if (qfs_resize_awaited_nodes(c) != 0)
-    return g_strdup_printf("node %u", (guint)__builtin_ctzll(qfs_resize_awaited_nodes(c)) + 1);
-  QfsNodeSet unavailable = qfs_set_all(MIN(c->resize.nodes, c->n_peers)) & ~c->view.in_sync;
+    return g_strdup_printf("node %u", qfs_node_set_first(qfs_resize_awaited_nodes(c)));
+  QfsNodeSet unavailable = qfs_node_set_all(MIN(c->resize.nodes, c->n_peers)) & ~c->view.in_sync;
   unavailable |= c->undecided.awaited;
   if (unavailable != 0 && (c->resize.nodes > qfs_view_nodes(c) || !qfs_resize_target(c, &target)))
-    return g_strdup_printf("node %u", (guint)__builtin_ctzll(unavailable) + 1);
+    return g_strdup_printf("node %u", qfs_node_set_first(unavailable));
   return NULL;
 }
 

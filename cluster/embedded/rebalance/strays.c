@@ -67,7 +67,7 @@ static gboolean removal_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *re
 }
 
 static gboolean owns(const QfsCoordinator *c, guint node, guint64 hash) {
-  return qfs_set_has(qfs_placement_replica_set(hash, qfs_view_all(c), qfs_replicas(c)), node);
+  return qfs_node_set_has(qfs_placement_replica_set(hash, qfs_view_all(c), qfs_replicas(c)), node);
 }
 
 static guint64 *current_mark(QfsCoordinator *c, const QfsStrayRemoval *t) {

@@ -78,7 +78,8 @@ static guint64 row_discarded_since(const QfsCoordinator *c, guint node, const Qf
 }
 
 guint64 qfs_recovery_discarded_since(const QfsCoordinator *c, guint node, const QfsRecord *record) {
-  return qfs_set_has(c->recovery->members, node) || qfs_was_durable_when_left(c, node, record->seq)
+  return qfs_node_set_has(c->recovery->members, node) ||
+                 qfs_was_durable_when_left(c, node, record->seq)
              ? 0
              : row_discarded_since(c, node, record);
 }
@@ -160,7 +161,8 @@ static gboolean is_of(const QfsNonMemberRow *foreign, const QfsFoundIntent *foun
   if (!is_own(found, record) || strcmp(foreign->record->key, record->key) != 0)
     return FALSE;
   const int order = qfs_record_compare(foreign->record, record);
-  return order == 0 || (order > 0 && found->seen_without && qfs_set_has(found->at, foreign->node));
+  return order == 0 ||
+         (order > 0 && found->seen_without && qfs_node_set_has(found->at, foreign->node));
 }
 
 /* Returns TRUE if the row must be discarded with one of the abandoned transactions. Rows written
@@ -229,7 +231,7 @@ static gboolean are_discarded_needed(const QfsRecovery *r, const GPtrArray *rows
     discarded_since = MAX(discarded_since, foreign->discarded_since);
     discarded_at |= foreign->discarded_since != 0 ? QFS_NODE_BIT(foreign->node) : 0;
   }
-  return r->discarded_needed > 0 && qfs_set_size(discarded_at) >= r->discarded_needed &&
+  return r->discarded_needed > 0 && qfs_node_set_count(discarded_at) >= r->discarded_needed &&
          latest < discarded_since;
 }
 
@@ -359,7 +361,7 @@ static gboolean supersedes(const QfsCoordinator *c, guint node, const QfsRecord 
     return FALSE;
   const int order = stored->is_placeholder ? (qfs_record_is_later(stored, record) ? 1 : -1)
                                            : qfs_record_compare(stored, record);
-  if (qfs_set_has(c->recovery->members, node))
+  if (qfs_node_set_has(c->recovery->members, node))
     return order >= 0;
   return order > 0 && qfs_was_durable_when_left(c, node, stored->seq);
 }
@@ -449,7 +451,7 @@ static void scan_finished(QfsCoordinator *c) {
     /* Without an intact copy, the keys of the transaction are unknown. Any recent row of the node
      * may then be half of it, so the node cannot take part in the recovery. */
     r->left = 1;
-    read_intents(c, &c->peer[__builtin_ctzll(found->at) + 1], TRUE);
+    read_intents(c, &c->peer[qfs_node_set_first(found->at)], TRUE);
     return;
   }
   for (GList *link = ids; link != NULL; link = link->next) {
@@ -515,7 +517,7 @@ static void intent_spread(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
 /* Fewer members than a write quorum may all be lost with one disk. The other nodes then keep the
  * intents too, until they have caught up. */
 static gboolean are_members_few(const QfsCoordinator *c) {
-  return qfs_set_size(c->recovery->members) < qfs_write_quorum(qfs_replicas(c));
+  return qfs_node_set_count(c->recovery->members) < qfs_write_quorum(qfs_replicas(c));
 }
 
 /* If this recovery is interrupted while it rolls a transaction forward, the next recovery may
@@ -530,8 +532,8 @@ void qfs_recovery_spread_intents(QfsCoordinator *c) {
     QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
     const QfsNodeSet wanted = are_members_few(c) ? r->scanned : r->members;
     QfsNodeSet lack = found->abandoned ? 0 : (wanted & ~found->at) | found->corrupt_at;
-    for (; lack != 0; lack &= lack - 1) {
-      QfsPeer *peer = &c->peer[__builtin_ctzll(lack) + 1];
+    QFS_FOR_EACH_NODE (node, lack) {
+      QfsPeer *peer = &c->peer[node];
       Spread *spread = g_new0(Spread, 1);
       spread->step.generation = r->generation;
       spread->found = found;
@@ -574,8 +576,8 @@ void qfs_recovery_remove_intents(QfsCoordinator *c) {
   r->left = 1;
   for (GList *link = ids; link != NULL; link = link->next) {
     const QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
-    for (QfsNodeSet rest = leaves_from(c, found); rest != 0; rest &= rest - 1) {
-      QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+    QFS_FOR_EACH_NODE (node, leaves_from(c, found)) {
+      QfsPeer *peer = &c->peer[node];
       QfsMessage *message = qfs_message_new(QFS_MESSAGE_COMMIT, peer->index);
       message->intent.id = found->id;
       message->records = qfs_records_new();

@@ -217,7 +217,7 @@ void qfs_catchup_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeSta
     return;
   out->read = u->progress.read;
   out->to_read = qfs_progress_all(&u->progress);
-  out->left_s = qfs_progress_left_s(&u->progress, c->env->now_us(c->env));
+  out->left_s = qfs_progress_left_s(&u->progress, qfs_now_us(c));
 }
 
 QfsNodeSet qfs_catchup_sources(const QfsCoordinator *c, const QfsPeer *peer) {
@@ -236,7 +236,7 @@ gboolean qfs_catchup_was_full(const QfsPeer *peer) {
 
 static gboolean should_hold(QfsCoordinator *c, QfsCatchup *u, guint64 hash) {
   QfsNodeSet with = c->view.in_sync | QFS_NODE_BIT(u->node);
-  return qfs_set_has(qfs_placement_replica_set(hash, with, qfs_replicas(c)), u->node);
+  return qfs_node_set_has(qfs_placement_replica_set(hash, with, qfs_replicas(c)), u->node);
 }
 
 /* ---- Step 1: removing divergent rows, which were never acknowledged ---- */
@@ -253,7 +253,7 @@ static void divergent_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *repl
  * belong on the node from now on are copied in any case. */
 static gboolean held_before(const QfsCoordinator *c, const QfsCatchup *u, guint64 hash) {
   const QfsNodeSet with = c->view.base | QFS_NODE_BIT(u->node);
-  return qfs_set_has(qfs_placement_replica_set(hash, with, qfs_replicas(c)), u->node);
+  return qfs_node_set_has(qfs_placement_replica_set(hash, with, qfs_replicas(c)), u->node);
 }
 
 /* Returns TRUE if a node that substituted for a replica must receive the version that it missed
@@ -262,7 +262,8 @@ static gboolean held_before(const QfsCoordinator *c, const QfsCatchup *u, guint6
  * start. */
 static gboolean is_needed_for_quorum(const QfsCoordinator *c, const QfsCatchup *u,
                                      const QfsRecord *record) {
-  return qfs_set_size(c->view.in_sync) < qfs_write_quorum(qfs_replicas(c)) && record->seq > u->from;
+  return qfs_node_set_count(c->view.in_sync) < qfs_write_quorum(qfs_replicas(c)) &&
+         record->seq > u->from;
 }
 
 /* Returns TRUE if an in-sync node has the key, even if that node is not responding now. Waiting
@@ -294,7 +295,7 @@ static void roll_back(QfsCoordinator *c, QfsCatchup *u, QfsRecord *record) {
   /* The replacement record must wait until the node has the writes that it depends on
    * (prerequisites.c). Keep the node's unacknowledged row until then, so that the key is never
    * missing from the node. */
-  if (record != NULL && qfs_set_has(qfs_prerequisites_missing(c, record), u->node)) {
+  if (record != NULL && qfs_node_set_has(qfs_prerequisites_missing(c, record), u->node)) {
     pause_at_row(u);
     qfs_deferred_copies_wait(c);
     return;
@@ -311,7 +312,8 @@ static void roll_back(QfsCoordinator *c, QfsCatchup *u, QfsRecord *record) {
 /* Returns TRUE if a recovery has run without this row of `node`. The row is then valid only if the
  * in-sync nodes have it too. */
 static gboolean is_discarded(const QfsCoordinator *c, guint node, const QfsRecord *row) {
-  return !qfs_set_has(c->view.in_sync, node) && !qfs_was_durable_when_left(c, node, row->seq) &&
+  return !qfs_node_set_has(c->view.in_sync, node) &&
+         !qfs_was_durable_when_left(c, node, row->seq) &&
          (row->seq < c->view.discard_below ||
           qfs_partial_start_discards(c, row->seq, qfs_key_hash(row->key)) != 0);
 }
@@ -324,7 +326,7 @@ static QfsNodeSet base_replicas(const QfsCoordinator *c, const char *key) {
  * key. That recovery does not scan old rows, so a discarded row would stay. */
 static gboolean awaits_recovery(const QfsCoordinator *c, const QfsCatchup *u,
                                 const QfsRecord *row) {
-  return qfs_set_has(c->undecided.awaited, u->node) ||
+  return qfs_node_set_has(c->undecided.awaited, u->node) ||
          (qfs_is_blocked(c, qfs_key_hash(row->key)) && is_discarded(c, u->node, row));
 }
 
@@ -386,7 +388,7 @@ static void inquiry_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   /* On a node that is not a replica, a row from before the degraded start may be a leftover. */
   const gboolean is_recovered =
       row != NULL && row->seq > c->phase.found_after && !is_discarded(c, peer->index, row);
-  const gboolean is_valid = qfs_set_has(base_replicas(c, divergent->key), peer->index)
+  const gboolean is_valid = qfs_node_set_has(base_replicas(c, divergent->key), peer->index)
                                 ? row == NULL || !is_discarded(c, peer->index, row)
                                 : is_recovered;
   const QfsRecord *known = reply != NULL && reply->bad != NULL ? reply->bad->placeholder : row;
@@ -415,11 +417,11 @@ static void inquire(QfsCoordinator *c, QfsCatchup *u, const char *key) {
                    replicas = base_replicas(c, key) & qfs_peers_intact(c);
   QfsNodeSet asked = trusted | QFS_NODE_BIT(u->node);
   for (guint i = 1; i <= c->n_peers; i++)
-    if (qfs_set_has(replicas, i) && few_suffice(c, i, trusted))
+    if (qfs_node_set_has(replicas, i) && few_suffice(c, i, trusted))
       asked |= QFS_NODE_BIT(i);
   u->inquiry = (Inquiry){.pending = asked};
-  for (; asked != 0; asked &= asked - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(asked) + 1];
+  QFS_FOR_EACH_NODE (node, asked) {
+    QfsPeer *peer = &c->peer[node];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_READ, peer->index);
     message->key = g_strdup(key);
     qfs_rpc_send(c, peer, message, inquiry_reply, ticket_new(u));
@@ -447,7 +449,7 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
   const gboolean may_be_answered = awaits_repair || status == QFS_NO_QUORUM;
   if (may_be_answered && is_at_others(c, divergent->key)) {
     pause_at_row(u);
-    qfs_wake_at(c, c->env->now_us(c->env) + SILENT_PAUSE_US);
+    qfs_wake_at(c, qfs_now_us(c) + SILENT_PAUSE_US);
     return;
   }
   const guint64 hash = qfs_key_hash(divergent->key);
@@ -507,7 +509,7 @@ static void begin_copying(QfsCoordinator *c, QfsCatchup *u) {
   u->sources = u->all;
   u->source = 0;
   if (!u->is_rolled_back)
-    qfs_progress_begin(&u->progress, qfs_set_size(u->all), c->env->now_us(c->env));
+    qfs_progress_begin(&u->progress, qfs_node_set_count(u->all), qfs_now_us(c));
   u->is_rolled_back = TRUE;
   catchup_step(c, u);
 }
@@ -575,10 +577,10 @@ static void source_chunks(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_CHUNKS, u->node);
   message->chunks = qfs_chunks_new();
   guint n = reply->chunks != NULL ? reply->chunks->len : 0;
-  if (!qfs_set_has(u->counted, peer->index))
+  if (!qfs_node_set_has(u->counted, peer->index))
     qfs_progress_count(&u->progress, (QfsRows){reply->scan.n_records, reply->scan.n_chunks});
   u->counted |= QFS_NODE_BIT(peer->index);
-  qfs_progress_read(&u->progress, (QfsRows){.chunks = n}, c->env->now_us(c->env));
+  qfs_progress_read(&u->progress, (QfsRows){.chunks = n}, qfs_now_us(c));
   for (guint i = 0; i < n; i++) {
     QfsChunk *chunk = reply->chunks->pdata[i];
     if (!should_hold(c, u, chunk->object.placement))
@@ -600,7 +602,7 @@ static void source_records(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, u->node);
   message->records = qfs_records_new();
   guint n = reply->records != NULL ? reply->records->len : 0;
-  qfs_progress_read(&u->progress, (QfsRows){.records = n}, c->env->now_us(c->env));
+  qfs_progress_read(&u->progress, (QfsRows){.records = n}, qfs_now_us(c));
   for (guint i = 0; i < n; i++) {
     QfsRecord *record = reply->records->pdata[i];
     guint64 hash = qfs_key_hash(record->key);
@@ -629,7 +631,7 @@ static void ask_source(QfsCoordinator *c, QfsCatchup *u) {
     QfsMessage *message =
         qfs_message_new_scan(QFS_MESSAGE_SCAN_CHUNKS, peer->index, &u->at, CHUNKS_LIMIT);
     message->scan.with_data = message->scan.with_placeholders = TRUE;
-    message->scan.with_count = !qfs_set_has(u->counted, peer->index);
+    message->scan.with_count = !qfs_node_set_has(u->counted, peer->index);
     qfs_rpc_send(c, peer, message, source_chunks, ticket_new(u));
   } else {
     QfsMessage *message =
@@ -686,7 +688,7 @@ static void copy_step(QfsCoordinator *c, QfsCatchup *u) {
       catchup_step(c, u);
       return;
     }
-    u->source = (guint)__builtin_ctzll(u->sources) + 1;
+    u->source = qfs_node_set_first(u->sources);
     u->sources &= u->sources - 1;
     qfs_scan_cursor_reset(&u->at, MAX(u->from, *current_mark(u)));
   }
@@ -793,8 +795,9 @@ static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet 
     return FALSE;
   for (guint i = 0; i < c->phase.n_sets; i++) {
     QfsViewSet set = c->phase.sets[i].set;
-    guint replica_set = MIN(set.replicas, qfs_set_size(set.nodes));
-    if (!qfs_set_has(set.nodes, node) && qfs_set_size(set.nodes & ~trusted) >= replica_set)
+    guint replica_set = MIN(set.replicas, qfs_node_set_count(set.nodes));
+    if (!qfs_node_set_has(set.nodes, node) &&
+        qfs_node_set_count(set.nodes & ~trusted) >= replica_set)
       return FALSE;
   }
   return TRUE;
@@ -806,9 +809,9 @@ static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet 
  * reassigned (N, K or the base set has changed). The node would then need keys that it never had
  * and that may be on no trusted node. */
 static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted) {
-  const gboolean has_its_keys =
-      qfs_set_has(c->view.base, node) && (qfs_set_has(c->view.in_sync, node) ||
-                                          (c->view.left_mark[node - 1] & QFS_MARK_INCOMPLETE) == 0);
+  const gboolean has_its_keys = qfs_node_set_has(c->view.base, node) &&
+                                (qfs_node_set_has(c->view.in_sync, node) ||
+                                 (c->view.left_mark[node - 1] & QFS_MARK_INCOMPLETE) == 0);
   if (!has_its_keys)
     return FALSE;
   return !c->peer[node].rebuild && sources_suffice(c, node, trusted);
@@ -980,12 +983,12 @@ void qfs_catchup_consider(QfsCoordinator *c) {
     }
     if (peer->state != PEER_KNOWN || peer->catchup != NULL || trusted == 0)
       continue;
-    if ((qfs_has_blocked_keys(c) && !qfs_set_has(c->seen, i)) ||
-        qfs_set_has(c->undecided.awaited, i))
+    if ((qfs_has_blocked_keys(c) && !qfs_node_set_has(c->seen, i)) ||
+        qfs_node_set_has(c->undecided.awaited, i))
       /* A recovery must scan this node first. After a wipe, the node would count as scanned
        * although its writes were never seen. */
       continue;
-    if (qfs_has_lost_keys(c) && (peer->rebuild || !qfs_set_has(c->view.base, i)))
+    if (qfs_has_lost_keys(c) && (peer->rebuild || !qfs_node_set_has(c->view.base, i)))
       /* Delay the catch-up until the rebalance has decided what remains of the keys that lost
        * all their replicas. */
       continue;

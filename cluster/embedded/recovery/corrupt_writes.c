@@ -127,7 +127,7 @@ gboolean qfs_recovery_doubts(const QfsRecovery *r, const char *key) {
 
 /* Returns TRUE if no recovery can have discarded this row of `node`. */
 static gboolean is_established(const QfsCoordinator *c, guint node, const QfsRecord *row) {
-  return (qfs_set_has(c->recovery->members, node) && !c->recovery->is_provisional) ||
+  return (qfs_node_set_has(c->recovery->members, node) && !c->recovery->is_provisional) ||
          qfs_was_durable_when_left(c, node, row->seq);
 }
 
@@ -296,15 +296,15 @@ static Evidence evidence_new(const QfsCoordinator *c, const Doubt *doubt) {
   Evidence evidence = {.valid_from = discard_mark(c, hash),
                        .birth = has_lost_marker(doubt) ? G_MAXINT64 : 0};
   const Rows rows = classify(c, doubt, evidence.valid_from);
-  for (QfsNodeSet rest = rows.corrupt; rest != 0; rest &= rest - 1)
-    evidence.birth = MAX(evidence.birth, doubt->rows[__builtin_ctzll(rest) + 1]->birth);
+  QFS_FOR_EACH_NODE (node, rows.corrupt)
+    evidence.birth = MAX(evidence.birth, doubt->rows[node]->birth);
   evidence.has_durable =
       !has_lost_marker(doubt) && !r->is_provisional &&
       (qfs_placement_replica_set(hash, c->view.base, replicas) & r->members & ~rows.corrupt) != 0;
   const QfsNodeSet witnesses =
       r->scanned & ~rows.corrupt & ~(evidence.has_durable ? rows.abandoned : rows.discarded);
-  const guint base = qfs_set_size(c->view.base);
-  const guint always_in_sync = MIN(qfs_set_size(r->members), base - MIN(base, replicas) + 1);
+  const guint base = qfs_node_set_count(c->view.base);
+  const guint always_in_sync = MIN(qfs_node_set_count(r->members), base - MIN(base, replicas) + 1);
   guint copies = MAX(MIN(always_in_sync, replicas), qfs_write_quorum(replicas));
   evidence.unread = evidence.has_durable ? 0 : qfs_view_all(c) & qfs_view_data_nodes(c);
   for (guint i = 0; i < c->view.n_non_durable_sets; i++) {
@@ -335,8 +335,8 @@ static gboolean is_on_missing_replica(const QfsCoordinator *c, const Doubt *doub
                                       const Evidence *evidence) {
   const QfsNodeSet replicas =
       qfs_placement_replica_set(qfs_key_hash(doubt->key), c->view.base, qfs_replicas(c));
-  for (QfsNodeSet rest = replicas & ~c->recovery->scanned; rest != 0; rest &= rest - 1)
-    if (qfs_was_durable_when_left(c, (guint)__builtin_ctzll(rest) + 1, evidence->birth))
+  QFS_FOR_EACH_NODE (node, replicas & ~c->recovery->scanned)
+    if (qfs_was_durable_when_left(c, node, evidence->birth))
       return TRUE;
   return FALSE;
 }
@@ -350,8 +350,8 @@ static QfsNodeSet weigh(QfsCoordinator *c, const Doubt *doubt, Evidence *evidenc
   gboolean has_copy = FALSE, has_later_run = FALSE;
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsRecord *row = doubt->rows[i];
-    const gboolean is_discarded = qfs_set_has(rows.discarded, i);
-    if (row == NULL || qfs_set_has(rows.corrupt, i) ||
+    const gboolean is_discarded = qfs_node_set_has(rows.discarded, i);
+    if (row == NULL || qfs_node_set_has(rows.corrupt, i) ||
         (is_discarded && (evidence->has_durable || !is_copy(row, evidence))))
       continue;
     take_version(r, doubt, row);
@@ -372,18 +372,18 @@ static QfsNodeSet weigh(QfsCoordinator *c, const Doubt *doubt, Evidence *evidenc
     *evidence = (Evidence){0};
     return 0;
   }
-  evidence->spare -= (int)qfs_set_size(lost);
+  evidence->spare -= (int)qfs_node_set_count(lost);
   /* A discarded row hides nothing that matters if a later run has written the key since. */
   QfsNodeSet hiding =
       evidence->unread & (evidence->has_durable || has_later_run ? rows.abandoned : rows.discarded);
   const gboolean may_be_last = !is_on_missing_replica(c, doubt, evidence);
-  for (; hiding != 0; hiding &= hiding - 1)
+  QFS_FOR_EACH_NODE (node, hiding)
     if (evidence->spare > 0)
       evidence->spare--;
     else if (may_be_last)
-      take_version(r, doubt, doubt->rows[__builtin_ctzll(hiding) + 1]);
+      take_version(r, doubt, doubt->rows[node]);
   evidence->unread &= ~(r->scanned | lost);
-  if ((int)qfs_set_size(evidence->unread) <= evidence->spare)
+  if ((int)qfs_node_set_count(evidence->unread) <= evidence->spare)
     evidence->unread = 0;
   return lost;
 }
@@ -474,8 +474,8 @@ void qfs_recovery_decide_doubts(QfsCoordinator *c) {
   r->left = 1;
   for (GTreeNode *n = g_tree_node_first(r->doubts); n != NULL; n = g_tree_node_next(n)) {
     Doubt *doubt = g_tree_node_value(n);
-    for (QfsNodeSet rest = is_open(doubt) ? r->scanned : 0; rest != 0; rest &= rest - 1) {
-      QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+    QFS_FOR_EACH_NODE (node, is_open(doubt) ? r->scanned : 0) {
+      QfsPeer *peer = &c->peer[node];
       QfsMessage *message = qfs_message_new(QFS_MESSAGE_READ, peer->index);
       message->key = g_strdup(doubt->key);
       DoubtStep *read = g_new(DoubtStep, 1);
@@ -501,15 +501,16 @@ void qfs_recovery_replace_corrupt_rows(QfsCoordinator *c) {
   for (GTreeNode *n = g_tree_node_first(r->doubts); n != NULL; n = g_tree_node_next(n)) {
     const Doubt *doubt = g_tree_node_value(n);
     QfsRecord *version = g_hash_table_lookup(r->records, doubt->key);
-    for (QfsNodeSet rest = doubt->to_replace; rest != 0; rest &= rest - 1) {
-      QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+    QFS_FOR_EACH_NODE (node, doubt->to_replace) {
+      QfsPeer *peer = &c->peer[node];
       QfsMessage *message = qfs_message_new(QFS_MESSAGE_REMOVE, peer->index);
       message->key = g_strdup(doubt->key);
       message->durable = TRUE;
       message->records = qfs_records_new();
       g_ptr_array_add(message->records, qfs_record_ref(doubt->rows[peer->index]));
       /* A straggler gets the version from its catch-up, after the chunks. */
-      if (version != NULL && qfs_set_has(qfs_replica_set(c, qfs_key_hash(doubt->key)), peer->index))
+      if (version != NULL &&
+          qfs_node_set_has(qfs_replica_set(c, qfs_key_hash(doubt->key)), peer->index))
         g_ptr_array_add(message->records, qfs_record_ref(version));
       r->left++;
       qfs_rpc_send(c, peer, message, row_replaced, qfs_recovery_step(r, peer->index));

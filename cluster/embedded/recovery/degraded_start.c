@@ -59,8 +59,8 @@ static QfsNodeSet named_in_sync(const QfsCoordinator *c) {
 }
 
 static gboolean is_provisional(const QfsCoordinator *c) {
-  return qfs_set_size(c->view.in_sync) == 1 &&
-         (c->view.left_mark[__builtin_ctzll(c->view.in_sync)] & QFS_MARK_INCOMPLETE) != 0;
+  return qfs_node_set_count(c->view.in_sync) == 1 &&
+         (c->view.left_mark[qfs_node_set_first(c->view.in_sync) - 1] & QFS_MARK_INCOMPLETE) != 0;
 }
 
 /* Returns TRUE if too few nodes respond, apart from those that are being added (rule DS5). */
@@ -68,7 +68,7 @@ static gboolean awaits_filled_nodes(const QfsCoordinator *c) {
   const QfsNodeSet filled = qfs_view_data_nodes(c),
                    present = filled & (qfs_peers_alive(c) | qfs_evicted(c));
   return (qfs_view_all(c) & ~filled) != 0 && (c->view.base & ~present) != 0 &&
-         qfs_set_size(present) < qfs_write_quorum(qfs_replicas(c));
+         qfs_node_set_count(present) < qfs_write_quorum(qfs_replicas(c));
 }
 
 QfsNodeSet qfs_members_present(const QfsCoordinator *c) {
@@ -77,18 +77,16 @@ QfsNodeSet qfs_members_present(const QfsCoordinator *c) {
 
 static QfsNodeSet stragglers(const QfsCoordinator *c) {
   QfsNodeSet set = qfs_peers_intact(c) & c->view.base & ~c->view.in_sync;
-  for (QfsNodeSet rest = set; rest != 0; rest &= rest - 1) {
-    guint node = (guint)__builtin_ctzll(rest) + 1;
+  QFS_FOR_EACH_NODE (node, set)
     if (!is_plain(c->view.left_mark[node - 1]))
       set &= ~QFS_NODE_BIT(node);
-  }
   return set;
 }
 
 guint64 qfs_degraded_start_from(const QfsCoordinator *c) {
   guint64 from = c->durable_mark;
   for (guint i = 1; i <= qfs_view_nodes(c); i++)
-    if (!qfs_set_has(c->view.in_sync, i) && is_plain(c->view.left_mark[i - 1]))
+    if (!qfs_node_set_has(c->view.in_sync, i) && is_plain(c->view.left_mark[i - 1]))
       from = MIN(from, c->view.left_mark[i - 1]);
   return from;
 }
@@ -123,12 +121,12 @@ gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet node
   if (helped || !qfs_view_allows(c, (named_in_sync(c) | stragglers(c)) & nodes))
     return FALSE;
   const QfsNodeSet missing = nodes_with_data(c) & ~(qfs_peers_intact(c) & nodes);
-  const guint replicas = qfs_replicas(c), recent = qfs_set_size(missing & recent_members(c));
+  const guint replicas = qfs_replicas(c), recent = qfs_node_set_count(missing & recent_members(c));
   gboolean has_member = (qfs_members_present(c) & nodes) != 0;
   /* A durable write is on all K replicas, so fewer than K nodes may be missing. Any other
    * acknowledged write is on a write quorum of the recently in-sync nodes, so fewer than a write
    * quorum of those may be missing, unless the store is idle (rule DS4). */
-  const gboolean has_durable_writes = qfs_set_size(missing) < replicas;
+  const gboolean has_durable_writes = qfs_node_set_count(missing) < replicas;
   const gboolean is_idle = qfs_idle_marker_holds(c);
   const gboolean has_recent_writes = recent < qfs_write_quorum(replicas) || is_idle;
   return qfs_all_evicted(c, missing) || (missing != c->degraded_start_lacked && has_member &&
@@ -146,7 +144,7 @@ QfsNodeSet qfs_degraded_start_lacks(const QfsCoordinator *c) {
 }
 
 guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c) {
-  const guint replicas = qfs_replicas(c), missing = qfs_set_size(missing_nodes(c));
+  const guint replicas = qfs_replicas(c), missing = qfs_node_set_count(missing_nodes(c));
   /* An earlier recovery renumbered the acknowledged writes only on its members, which may have been
    * fewer than a write quorum. */
   const gboolean has_member = qfs_members_present(c) != 0;
@@ -159,11 +157,9 @@ guint qfs_degraded_start_discarded_needed(const QfsCoordinator *c) {
 static QfsNodeSet latest(const QfsCoordinator *c, QfsNodeSet nodes) {
   g_assert(nodes != 0);
   guint best = 0;
-  for (; nodes != 0; nodes &= nodes - 1) {
-    guint node = (guint)__builtin_ctzll(nodes) + 1;
+  QFS_FOR_EACH_NODE (node, nodes)
     if (best == 0 || c->view.left_mark[node - 1] > c->view.left_mark[best - 1])
       best = node;
-  }
   return QFS_NODE_BIT(best);
 }
 
@@ -178,7 +174,7 @@ QfsNodeSet qfs_degraded_start_begin(QfsCoordinator *c, QfsNodeSet members) {
 /* ---- Reporting the nodes that the store is waiting for ---- */
 
 static gboolean somebody_opens(const QfsCoordinator *c) {
-  gint64 since_us = c->env->now_us(c->env) - (gint64)c->config.timeout_ms * 1000;
+  gint64 since_us = qfs_now_us(c) - (gint64)c->config.timeout_ms * 1000;
   for (guint i = 1; i <= c->n_peers; i++)
     if (c->peer[i].state == PEER_OPENING && c->peer[i].opening_since_us > since_us)
       return TRUE;
@@ -188,7 +184,7 @@ static gboolean somebody_opens(const QfsCoordinator *c) {
 /* Returns the nodes that have not reported a usable cluster view (membership record). Startup
  * can choose a view only after a majority has reported one. */
 static QfsNodeSet silent_about_view(const QfsCoordinator *c) {
-  QfsNodeSet set = qfs_set_all(c->n_peers) & ~qfs_peers_intact(c);
+  QfsNodeSet set = qfs_node_set_all(c->n_peers) & ~qfs_peers_intact(c);
   for (guint i = 1; i <= c->n_peers; i++)
     if (!c->peer[i].meta.has_view)
       set |= QFS_NODE_BIT(i);
@@ -220,9 +216,9 @@ char *qfs_waits_for_text(const QfsCoordinator *c) {
   QfsNodeSet nodes = qfs_coordinator_waits_for(c);
   if (nodes == 0)
     return NULL;
-  GString *text = g_string_new(qfs_set_size(nodes) > 1 ? "nodes" : "node");
-  for (; nodes != 0; nodes &= nodes - 1)
-    g_string_append_printf(text, " %u", (guint)__builtin_ctzll(nodes) + 1);
+  GString *text = g_string_new(qfs_node_set_count(nodes) > 1 ? "nodes" : "node");
+  QFS_FOR_EACH_NODE (node, nodes)
+    g_string_append_printf(text, " %u", node);
   return g_string_free(text, FALSE);
 }
 

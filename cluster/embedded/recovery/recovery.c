@@ -71,7 +71,7 @@ void qfs_recovery_free(QfsCoordinator *c) {
 /* ---- Choosing the cluster view to start from ---- */
 
 static gboolean somebody_opens(QfsCoordinator *c) {
-  gint64 now = c->env->now_us(c->env), patience = (gint64)c->config.timeout_ms * 1000;
+  gint64 now = qfs_now_us(c), patience = (gint64)c->config.timeout_ms * 1000;
   for (guint i = 1; i <= c->n_peers; i++)
     if (c->peer[i].state == PEER_OPENING && now - c->peer[i].opening_since_us < patience) {
       qfs_wake_at(c, c->peer[i].opening_since_us + patience);
@@ -85,15 +85,15 @@ static void adopt_view(QfsCoordinator *c, const QfsView *view) {
   guint64 ceiling = 0, numbers = QFS_ROOT_NUMBER;
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
-    peer->evicted = peer->evicted ||
-                    (!qfs_set_has(view->in_sync, i) && view->left_mark[i - 1] == QFS_MARK_EVICTED);
+    peer->evicted = peer->evicted || (!qfs_node_set_has(view->in_sync, i) &&
+                                      view->left_mark[i - 1] == QFS_MARK_EVICTED);
     if (peer->state != PEER_KNOWN || !peer->meta.has_view)
       continue;
     ceiling = MAX(ceiling, peer->meta.ceiling);
     numbers = MAX(numbers, peer->meta.numbers);
     /* Only in-sync nodes may say up to which sequence number writes are durable. Another node
      * may report a number from a period that the in-sync nodes never saw. */
-    if (qfs_set_has(view->in_sync, i) && !peer->evicted)
+    if (qfs_node_set_has(view->in_sync, i) && !peer->evicted)
       c->durable_mark = MAX(c->durable_mark, peer->meta.durable_mark);
   }
   /* If nodes were evicted, a later scrub must search for lost directories once those nodes are
@@ -115,7 +115,7 @@ static gboolean choose_new_store(QfsCoordinator *c) {
     if (c->peer[i].state != PEER_KNOWN || c->peer[i].meta.has_view)
       return FALSE;
   QfsView view = {.nodes = c->config.nodes, .replicas = c->config.replicas};
-  view.in_sync = view.base = qfs_set_all(view.nodes);
+  view.in_sync = view.base = qfs_node_set_all(view.nodes);
   view.no_strays_up_to = QFS_NO_STRAYS;
   g_strlcpy(view.store, c->config.store, sizeof view.store);
   adopt_view(c, &view);
@@ -139,7 +139,7 @@ static QfsNodeSet reliable_witnesses(const QfsCoordinator *c, const QfsView *vie
  * (rule EV2 in evict.c). `remember` holds the evicted nodes and those that have reported a view. */
 static gboolean is_newest_view(const QfsCoordinator *c, const QfsView *view, QfsNodeSet remember) {
   const guint nodes = MIN(MAX(view->nodes, view->previous_nodes), c->n_peers);
-  if ((qfs_set_all(nodes) & ~remember) != 0)
+  if ((qfs_node_set_all(nodes) & ~remember) != 0)
     remember = reliable_witnesses(c, view, remember);
   return qfs_view_is_majority(view, remember);
 }
@@ -189,7 +189,7 @@ static gboolean choose_view(QfsCoordinator *c) {
 
 void qfs_recovery_meet_latecomer(QfsCoordinator *c, QfsPeer *peer) {
   if (!c->views.is_known || qfs_has_started(c) || !peer->meta.has_view ||
-      !qfs_set_has(c->view.in_sync, peer->index))
+      !qfs_node_set_has(c->view.in_sync, peer->index))
     return;
   /* A newer view was never adopted, or else its node is evicted (is_newest_view). The members of the
    * chosen view may lack the writes that such a node calls durable. */
@@ -214,11 +214,11 @@ gboolean qfs_recovery_reply_ok(QfsCoordinator *c, QfsPeer *peer, QfsMessage *rep
 void qfs_recovery_end(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
   for (guint i = 1; i <= c->n_peers; i++)
-    if (qfs_set_has(r->members, i)) {
+    if (qfs_node_set_has(r->members, i)) {
       c->peer[i].state = PEER_TRUSTED;
       qfs_lag_forget(&c->peer[i]);
       c->peer[i].retries = 0;
-      c->peer[i].trusted_since_us = c->env->now_us(c->env);
+      c->peer[i].trusted_since_us = qfs_now_us(c);
     }
   if (r->todo_records->len > 0 || r->todo_chunks->len > 0) {
     qfs_chunk_gc_want(c);
@@ -247,7 +247,7 @@ void qfs_recovery_end(QfsCoordinator *c) {
  * not immediately durable. */
 static gboolean may_return(const QfsCoordinator *c) {
   const QfsRecovery *r = c->recovery;
-  return g_hash_table_size(r->intents) > 0 || (qfs_set_all(c->n_peers) & ~r->scanned) != 0;
+  return g_hash_table_size(r->intents) > 0 || (qfs_node_set_all(c->n_peers) & ~r->scanned) != 0;
 }
 
 void qfs_recovery_mark_view(const QfsCoordinator *c, QfsView *view) {
@@ -256,7 +256,7 @@ void qfs_recovery_mark_view(const QfsCoordinator *c, QfsView *view) {
     return;
   if (!r->marking) {
     if (r->is_provisional)
-      view->left_mark[__builtin_ctzll(r->members)] |= QFS_MARK_INCOMPLETE;
+      view->left_mark[qfs_node_set_first(r->members) - 1] |= QFS_MARK_INCOMPLETE;
   } else if (r->marks_all) {
     view->discard_below = QFS_SEQ(c->views.first_epoch, 0);
     view->n_partial_starts = 0;
@@ -285,9 +285,9 @@ void qfs_recovery_mark(QfsCoordinator *c) {
     qfs_recovery_remove_intents(c);
     return;
   }
-  r->left = qfs_set_size(r->members);
-  for (QfsNodeSet rest = r->members; rest != 0; rest &= rest - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+  r->left = qfs_node_set_count(r->members);
+  QFS_FOR_EACH_NODE (node, r->members) {
+    QfsPeer *peer = &c->peer[node];
     qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_SYNC, peer->index), made_durable,
                  qfs_recovery_step(r, peer->index));
   }
@@ -305,33 +305,34 @@ void qfs_recovery_view_done(QfsCoordinator *c) {
     return;
   }
   for (guint i = 1; i <= c->n_peers; i++)
-    if (qfs_set_has(r->members, i))
+    if (qfs_node_set_has(r->members, i))
       c->peer[i].state = PEER_JOINING;
   r->scanned |= r->members | qfs_peers_intact(c);
   g_assert((r->relied & ~r->scanned) == 0);
   r->begun_after = c->last_seq;
-  r->left = qfs_set_size(r->scanned);
+  r->left = qfs_node_set_count(r->scanned);
   /* On fewer members than a write quorum, a write counts as durable although it may have no other
    * valid copy. A corrupt one must then be decided before the stragglers catch up. */
-  const gboolean are_few = qfs_set_size(r->members) < qfs_write_quorum(qfs_replicas(c));
+  const gboolean are_few = qfs_node_set_count(r->members) < qfs_write_quorum(qfs_replicas(c));
   const guint64 from = are_few ? MIN(r->from, qfs_degraded_start_from(c)) : r->from;
   for (guint i = 1; i <= c->n_peers; i++)
-    if (qfs_set_has(r->scanned, i))
-      qfs_recovery_scan_records(c, &c->peer[i], qfs_set_has(r->members, i) ? from : r->from, NULL);
+    if (qfs_node_set_has(r->scanned, i))
+      qfs_recovery_scan_records(c, &c->peer[i], qfs_node_set_has(r->members, i) ? from : r->from,
+                                NULL);
 }
 
 /* If a participating node has changed state, the recovery is aborted so that it starts again
  * with the nodes that are available now. */
 void qfs_recovery_peer_changed(QfsCoordinator *c, QfsPeer *peer) {
   QfsRecovery *r = c->recovery;
-  if (r != NULL && qfs_set_has(r->members | r->scanned | r->relied, peer->index))
+  if (r != NULL && qfs_node_set_has(r->members | r->scanned | r->relied, peer->index))
     qfs_recovery_abort(c);
 }
 
 void qfs_recovery_abort(QfsCoordinator *c) {
   const QfsRecovery *r = c->recovery;
   for (guint i = 1; i <= c->n_peers; i++)
-    if (c->peer[i].state == PEER_JOINING && qfs_set_has(r->members, i))
+    if (c->peer[i].state == PEER_JOINING && qfs_node_set_has(r->members, i))
       c->peer[i].state = PEER_KNOWN;
   qfs_recovery_free(c);
   qfs_view_end_recovery(c, FALSE);
@@ -361,7 +362,7 @@ static void recovery_start(QfsCoordinator *c, QfsNodeSet members, guint64 from) 
 
 gboolean qfs_recovery_has_unscanned_node(const QfsCoordinator *c) {
   for (guint i = 1; qfs_has_blocked_keys(c) && i <= c->n_peers; i++)
-    if (c->peer[i].state == PEER_KNOWN && !c->peer[i].rebuild && !qfs_set_has(c->seen, i))
+    if (c->peer[i].state == PEER_KNOWN && !c->peer[i].rebuild && !qfs_node_set_has(c->seen, i))
       return TRUE;
   return (c->undecided.awaited & (qfs_peers_intact(c) | qfs_evicted(c))) != 0;
 }

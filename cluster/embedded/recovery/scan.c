@@ -156,7 +156,7 @@ static void records_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
       qfs_repair_bad_rows(c, peer, reply);
     } else if (record->seq <= c->recovery->from) {
       continue;
-    } else if (qfs_set_has(c->recovery->members, peer->index)) {
+    } else if (qfs_node_set_has(c->recovery->members, peer->index)) {
       qfs_recovery_take_record(c->recovery, record);
     } else {
       qfs_recovery_note_non_member_row(c, peer->index, record);
@@ -245,8 +245,11 @@ static void write_record(QfsCoordinator *c, const QfsRecord *record) {
   g_hash_table_replace(c->recovery->records, copy->key, qfs_record_ref(copy));
   guint64 hash = qfs_key_hash(record->key);
   c->recovery->in_flight++;
-  qfs_write_start(c, message, &hash, 1, FALSE, qfs_recovery_step(c->recovery, 0), NULL,
-                  write_complete, NULL)
+  qfs_write_start(c, message,
+                  &(QfsWriteArgs){.hashes = &hash,
+                                  .n_hashes = 1,
+                                  .data = qfs_recovery_step(c->recovery, 0),
+                                  .on_complete = write_complete})
       ->recovery = TRUE;
 }
 
@@ -259,8 +262,11 @@ static void send_chunk(QfsCoordinator *c, const QfsChunk *chunk) {
   const QfsRecord *winner = g_hash_table_lookup(c->recovery->winners, &copy->object);
   message->durable = qfs_record_is_moved(winner);
   g_ptr_array_add(message->chunks, copy);
-  qfs_write_start(c, message, &copy->object.placement, 1, FALSE, qfs_recovery_step(c->recovery, 0),
-                  NULL, write_complete, NULL)
+  qfs_write_start(c, message,
+                  &(QfsWriteArgs){.hashes = &copy->object.placement,
+                                  .n_hashes = 1,
+                                  .data = qfs_recovery_step(c->recovery, 0),
+                                  .on_complete = write_complete})
       ->recovery = TRUE;
 }
 
@@ -270,7 +276,7 @@ static void chunk_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
  * still have it, under the sequence number that it had before an earlier recovery. */
 static void fetch_chunk(QfsCoordinator *c, QfsFoundChunk *found, QfsNodeSet tried) {
   const QfsNodeSet nodes = (found->at & ~tried) != 0 ? found->at : c->recovery->scanned;
-  QfsPeer *peer = &c->peer[__builtin_ctzll(nodes & ~tried) + 1];
+  QfsPeer *peer = &c->peer[qfs_node_set_first(nodes & ~tried)];
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_CHUNK_GET, peer->index);
   QfsRecoveryStep *step = qfs_recovery_step(c->recovery, peer->index);
   message->chunks = chunk_name(&found->id);
@@ -320,7 +326,7 @@ static void chunk_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
   const QfsNodeSet tried = step->tried | QFS_NODE_BIT(peer->index);
   if (is_ok && reply->chunks != NULL && reply->chunks->len > 0)
     send_chunk(c, reply->chunks->pdata[0]);
-  else if (is_ok && qfs_set_has(step->chunk->at, peer->index))
+  else if (is_ok && qfs_node_set_has(step->chunk->at, peer->index))
     recovery_one_done(c); /* The row has been discarded since the scan. */
   else if ((c->recovery->scanned & ~tried) != 0)
     fetch_chunk(c, step->chunk, tried);

@@ -69,13 +69,13 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
 
 static gboolean is_missing(const QfsCoordinator *c, const Work *work, guint node) {
   return work->repair->missing && (work->copy != NULL || work->lost) && work->at[node].lacks &&
-         qfs_set_has(work->replica_set | qfs_repair_future_replicas(c, work->repair->hash), node);
+         qfs_node_set_has(work->replica_set | qfs_repair_future_replicas(c, work->repair->hash),
+                          node);
 }
 
 static void fix(QfsCoordinator *c, Work *work) {
   work->left = 1; /* This extra count keeps the repair alive until all requests are sent. */
-  for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
-    guint node = (guint)__builtin_ctzll(rest) + 1;
+  QFS_FOR_EACH_NODE (node, work->asked) {
     if (!work->at[node].bad && !is_missing(c, work, node))
       continue;
     if (!work->at[node].bad)
@@ -123,7 +123,7 @@ static void owner_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
     /* Prefer a current file to a historical version. */
     if (repair->file != NULL && !qfs_key_is_history(repair->file))
       break;
-    if (qfs_set_has(qfs_replica_set(c, qfs_key_hash(record->key)), peer->index) &&
+    if (qfs_node_set_has(qfs_replica_set(c, qfs_key_hash(record->key)), peer->index) &&
         /* A record on a node that is not one of its key's replicas may be an outdated leftover. */
         qfs_record_owns(record, repair->chunk.version)) {
       g_free(repair->file);
@@ -143,9 +143,8 @@ static void owner_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
 static void find_owner(QfsCoordinator *c, Work *work) {
   const QfsNodeSet nodes = qfs_peers_in(c, PEER_TRUSTED);
   g_clear_pointer(&work->repair->file, g_free);
-  work->left = qfs_set_size(nodes);
-  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1) {
-    const guint node = (guint)__builtin_ctzll(rest) + 1;
+  work->left = qfs_node_set_count(nodes);
+  QFS_FOR_EACH_NODE (node, nodes) {
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_OBJECT_RECORDS, node);
     message->chunks = qfs_chunks_new();
     g_ptr_array_add(message->chunks, qfs_chunk_copy(&work->repair->chunk));
@@ -159,10 +158,9 @@ static void all_inspected(QfsCoordinator *c, Work *work) {
     over(c, work, QFS_NO_QUORUM);
     return;
   }
-  for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
-    const guint node = (guint)__builtin_ctzll(rest) + 1;
+  QFS_FOR_EACH_NODE (node, work->asked) {
     n_bad += work->at[node].bad;
-    n_lack += work->at[node].lacks && qfs_set_has(work->replica_set, node);
+    n_lack += work->at[node].lacks && qfs_node_set_has(work->replica_set, node);
   }
   if (work->copy != NULL) {
     fix(c, work);
@@ -204,9 +202,8 @@ void qfs_repair_chunk_start(QfsCoordinator *c, QfsRepair *repair) {
   work->epoch = c->view.epoch;
   work->replica_set = qfs_readable(c, repair->chunk.object.placement);
   work->asked = qfs_repair_nodes(c, repair);
-  work->left = qfs_set_size(work->asked);
-  for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
-    guint node = (guint)__builtin_ctzll(rest) + 1;
+  work->left = qfs_node_set_count(work->asked);
+  QFS_FOR_EACH_NODE (node, work->asked) {
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_INSPECT, node);
     message->chunks = qfs_chunks_new();
     g_ptr_array_add(message->chunks, qfs_chunk_copy(&repair->chunk));

@@ -75,7 +75,13 @@ static void search(QfsCoordinator *c, Check *check) {
                           .index = check->index,
                           .end = end,
                           .spans = g_bytes_ref(record->spans)};
-    qfs_hedged_reads_ask(c, &what, check->repair->hash, nodes, check->lacking, 1, searched, check);
+    qfs_hedged_reads_ask(c, &what,
+                         &(QfsAskArgs){.hash = check->repair->hash,
+                                       .nodes = nodes,
+                                       .except = check->lacking,
+                                       .need = 1,
+                                       .done = searched,
+                                       .data = check});
   } else if (replicas != 0 && (replicas & ~check->lacking) == 0) {
     qfs_fetch_confirmed(c, check->repair->file, loss_confirmed, check);
   } else {

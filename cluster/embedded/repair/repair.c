@@ -91,7 +91,7 @@ void qfs_repairs_clear(QfsCoordinator *c) {
  * stood in for a replica or were replicas before a resize (strays.c). */
 static QfsNodeSet nodes_with_strays(const QfsCoordinator *c) {
   const gboolean are_none = c->view.no_strays_up_to == QFS_NO_STRAYS;
-  return are_none ? 0 : qfs_set_all(c->n_peers);
+  return are_none ? 0 : qfs_node_set_all(c->n_peers);
 }
 
 /* Returns the nodes that cannot answer because they are rewriting their database. Unlike
@@ -144,8 +144,8 @@ QfsNodeSet qfs_repair_nodes(const QfsCoordinator *c, const QfsRepair *repair) {
 
 static guint lacking(const Work *work, const QfsRecord *version) {
   guint n = 0;
-  for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
-    const Found *found = &work->at[__builtin_ctzll(rest) + 1];
+  QFS_FOR_EACH_NODE (node, work->replica_set) {
+    const Found *found = &work->at[node];
     gboolean was_replaced =
         found->record != NULL && !qfs_record_is_certainly_later(found->record, version);
     n += found->placeholder == NULL && !was_replaced &&
@@ -157,10 +157,10 @@ static guint lacking(const Work *work, const QfsRecord *version) {
 /* Returns the correct version (borrowed) among the replicas' intact rows, or NULL if they show that
  * the key should have no row. */
 static QfsRecord *decide(QfsCoordinator *c, const Work *work) {
-  const guint n = qfs_set_size(work->replica_set);
+  const guint n = qfs_node_set_count(work->replica_set);
   QfsRecord *winner = NULL;
-  for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
-    const Found *found = &work->at[__builtin_ctzll(rest) + 1];
+  QFS_FOR_EACH_NODE (node, work->replica_set) {
+    const Found *found = &work->at[node];
     if (found->record == NULL)
       continue;
     int order = qfs_record_compare(found->record, winner);
@@ -178,21 +178,22 @@ static QfsRecord *decide(QfsCoordinator *c, const Work *work) {
 static gboolean lacks_good_copy(const QfsCoordinator *c, const Work *work,
                                 const QfsRecord *winner) {
   guint corrupt = 0, later = 0;
-  for (QfsNodeSet rest = work->replica_set; rest != 0; rest &= rest - 1) {
-    const QfsRecord *placeholder = work->at[__builtin_ctzll(rest) + 1].placeholder;
+  QFS_FOR_EACH_NODE (node, work->replica_set) {
+    const QfsRecord *placeholder = work->at[node].placeholder;
     corrupt += placeholder != NULL;
     later += placeholder != NULL &&
              (winner != NULL ? qfs_record_is_later(placeholder, winner) : placeholder->seq > 0);
   }
-  return corrupt == qfs_set_size(work->replica_set) || later >= qfs_write_quorum(qfs_replicas(c));
+  return corrupt == qfs_node_set_count(work->replica_set) ||
+         later >= qfs_write_quorum(qfs_replicas(c));
 }
 
 /* Returns the placeholder (borrowed) that knows most about the latest corrupt write, or NULL if no
  * row is corrupt. */
 static const QfsRecord *best_placeholder(const Work *work) {
   const QfsRecord *best = NULL;
-  for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
-    const QfsRecord *other = work->at[__builtin_ctzll(rest) + 1].placeholder;
+  QFS_FOR_EACH_NODE (node, work->asked) {
+    const QfsRecord *other = work->at[node].placeholder;
     if (other != NULL && (best == NULL || qfs_record_is_later(other, best) ||
                           (other->seq == best->seq && other->timestamp > best->timestamp)))
       best = other;
@@ -205,8 +206,8 @@ static const QfsRecord *best_placeholder(const Work *work) {
  * will do. A node that has missed a recovery has the version under its earlier sequence number. */
 static QfsRecord *find_version(const QfsCoordinator *c, const Work *work,
                                const QfsRecord *placeholder) {
-  for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
-    const Found *found = &work->at[__builtin_ctzll(rest) + 1];
+  QFS_FOR_EACH_NODE (node, work->asked) {
+    const Found *found = &work->at[node];
     const QfsRecord *row = found->record != NULL ? found->record : found->quarantined;
     if (row == NULL)
       continue;
@@ -214,7 +215,7 @@ static QfsRecord *find_version(const QfsCoordinator *c, const Work *work,
     /* If the birth is unknown, an in-sync node with a higher number has that version or a later one. */
     const gboolean is_current = placeholder->timestamp == 0 && placeholder->seq != 0 &&
                                 row == found->record && row->seq > placeholder->seq &&
-                                (rest & -rest & qfs_peers_in(c, PEER_TRUSTED)) != 0;
+                                (QFS_NODE_BIT(node) & qfs_peers_in(c, PEER_TRUSTED)) != 0;
     if (row->seq == placeholder->seq || is_renumbered || is_current) {
       QfsRecord *copy = qfs_record_copy(row);
       copy->seq = MAX(row->seq, placeholder->seq);
@@ -255,7 +256,7 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     work->changed |= QFS_NODE_BIT(peer->index);
     if (op->request != NULL) /* After a timeout, the repair may have been freed. */
       work->repair->repaired |= QFS_NODE_BIT(peer->index);
-    c->stat.repaired_records += !qfs_set_has(work->lagging, peer->index);
+    c->stat.repaired_records += !qfs_node_set_has(work->lagging, peer->index);
   } else {
     work->status = QFS_NO_QUORUM; /* The request failed or the row has changed. */
   }
@@ -270,9 +271,9 @@ static gboolean belongs_on(const QfsCoordinator *c, guint node, const QfsRecord 
   const gboolean is_recent = record->seq > c->view.no_strays_up_to;
   const QfsNodeSet among = (is_recent ? c->view.in_sync : c->view.base) | QFS_NODE_BIT(node);
   const guint64 hash = qfs_key_hash(record->key);
-  return qfs_set_has(qfs_placement_replica_set(hash, among, qfs_replicas(c)) |
-                         qfs_rebalance_replica_set(c, hash),
-                     node);
+  return qfs_node_set_has(qfs_placement_replica_set(hash, among, qfs_replicas(c)) |
+                              qfs_rebalance_replica_set(c, hash),
+                          node);
 }
 
 static QfsMessage *fix_for(QfsCoordinator *c, const QfsOp *op, guint node, QfsRecord *winner) {
@@ -305,25 +306,24 @@ static void fix(QfsCoordinator *c, QfsOp *op, QfsRecord *winner) {
   const QfsNodeSet lack = winner != NULL ? qfs_prerequisites_missing(c, winner) : 0;
   if (qfs_record_is_lost(winner))
     work->status = QFS_IO;
-  for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
-    guint node = (guint)__builtin_ctzll(rest) + 1;
+  QFS_FOR_EACH_NODE (node, work->asked) {
     QfsMessage *message = fix_for(c, op, node, winner);
     if (message == NULL) {
       /* A write has replaced the corrupt row since it was reported, which repaired it too. */
       c->stat.repaired_records +=
-          qfs_set_has(work->repair->reported & ~work->repair->repaired, node);
+          qfs_node_set_has(work->repair->reported & ~work->repair->repaired, node);
       work->repair->repaired |= work->repair->reported & QFS_NODE_BIT(node);
       continue;
     }
     if (message->records->len > 0 && message->records->pdata[message->records->len - 1] == winner &&
-        qfs_set_has(lack, node)) {
+        qfs_node_set_has(lack, node)) {
       /* The writes that the record depends on have not reached this node yet. */
       work->status = QFS_NO_QUORUM;
       qfs_message_free(message);
       continue;
     }
     if (message->type == QFS_MESSAGE_APPLY && winner->seq > c->durable_mark &&
-        !qfs_set_has(work->repair->reported & ~work->repair->repaired, node))
+        !qfs_node_set_has(work->repair->reported & ~work->repair->repaired, node))
       work->lagging |= QFS_NODE_BIT(node);
     op->sent = TRUE; /* Keep the key's lock until the node has replied, even after a timeout. */
     work->left++;
@@ -399,8 +399,12 @@ static void write_lost_file(QfsCoordinator *c, QfsOp *op, const QfsRecord *place
   work->changed = work->replica_set;
   work->status = QFS_NO_QUORUM;
   op->sent = TRUE;
-  qfs_write_start(c, message, &op->keys[0]->hash, 1, FALSE, qfs_op_ref(op), lost_file_written, NULL,
-                  lost_file_written);
+  qfs_write_start(c, message,
+                  &(QfsWriteArgs){.hashes = &op->keys[0]->hash,
+                                  .n_hashes = 1,
+                                  .data = qfs_op_ref(op),
+                                  .on_quorum = lost_file_written,
+                                  .on_refused = lost_file_written});
 }
 
 static void log_removed(QfsCoordinator *c, const char *path, gpointer data) {
@@ -510,9 +514,8 @@ static void repair_step(QfsCoordinator *c, QfsOp *op) {
   work->epoch = c->view.epoch;
   work->replica_set = qfs_readable(c, op->keys[0]->hash);
   work->asked = qfs_repair_nodes(c, work->repair);
-  work->left = qfs_set_size(work->asked);
-  for (QfsNodeSet rest = work->asked; rest != 0; rest &= rest - 1) {
-    guint node = (guint)__builtin_ctzll(rest) + 1;
+  work->left = qfs_node_set_count(work->asked);
+  QFS_FOR_EACH_NODE (node, work->asked) {
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_INSPECT, node);
     message->key = g_strdup(op->keys[0]->key);
     qfs_rpc_send(c, &c->peer[node], message, inspected, qfs_op_ref(op));
@@ -548,18 +551,18 @@ static void keep_lost(QfsCoordinator *c, QfsRepair *repair) {
   repair->at_us = 0;
   g_queue_remove(&c->repair.queue, repair);
   g_queue_push_tail(&c->repair.lost, repair);
-  c->repair.lost_at_us = c->env->now_us(c->env) + LOST_PAUSE_US;
+  c->repair.lost_at_us = qfs_now_us(c) + LOST_PAUSE_US;
   qfs_wake_at(c, c->repair.lost_at_us);
 }
 
 static void look_at_lost(QfsCoordinator *c) {
   if (g_queue_is_empty(&c->repair.lost))
     return;
-  if (c->env->now_us(c->env) < c->repair.lost_at_us) {
+  if (qfs_now_us(c) < c->repair.lost_at_us) {
     qfs_wake_at(c, c->repair.lost_at_us);
     return;
   }
-  c->repair.lost_at_us = c->env->now_us(c->env) + LOST_PAUSE_US;
+  c->repair.lost_at_us = qfs_now_us(c) + LOST_PAUSE_US;
   g_queue_push_tail(&c->repair.queue, g_queue_pop_head(&c->repair.lost));
 }
 
@@ -569,7 +572,7 @@ void qfs_repairs_recheck_key(QfsCoordinator *c, const char *key) {
     if (g_strcmp0(qfs_repair_file(link->data), key) == 0) {
       g_queue_unlink(&c->repair.lost, link);
       g_queue_push_tail_link(&c->repair.queue, link);
-      qfs_wake_at(c, c->env->now_us(c->env));
+      qfs_wake_at(c, qfs_now_us(c));
     }
     link = next;
   }
@@ -617,7 +620,7 @@ gboolean qfs_repairs_are_pending(const QfsCoordinator *c) {
 /* Makes sure that the nodes which this repair should have reached are compared when they return. */
 static void note_missed(QfsCoordinator *c, const QfsRepair *repair) {
   for (guint i = 1; i <= c->n_peers && !is_check_of_chunks(repair); i++)
-    if (qfs_set_has(repair->subjects, i) || repair->ever_reported != 0)
+    if (qfs_node_set_has(repair->subjects, i) || repair->ever_reported != 0)
       c->peer[i].is_merely_away = FALSE;
 }
 
@@ -648,7 +651,7 @@ void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus stat
     repair_free(repair);
   } else {
     repair->at_us =
-        c->env->now_us(c->env) + MIN((gint64)RETRY_FIRST_US << MIN(repair->tries, 6), RETRY_MAX_US);
+        qfs_now_us(c) + MIN((gint64)RETRY_FIRST_US << MIN(repair->tries, 6), RETRY_MAX_US);
     repair->tries++;
     qfs_wake_at(c, repair->at_us);
   }
@@ -723,7 +726,7 @@ void qfs_repairs_consider(QfsCoordinator *c) {
   if (g_queue_is_empty(&c->repair.queue) || !qfs_is_settled(c) || c->closing ||
       c->tombstone_gc.run != NULL)
     return;
-  gint64 now_us = c->env->now_us(c->env);
+  gint64 now_us = qfs_now_us(c);
   for (GList *link = c->repair.queue.head; link != NULL && c->repair.running < RUNNING_MAX;) {
     QfsRepair *repair = link->data;
     link = link->next;
@@ -800,7 +803,7 @@ void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad,
   }
   repair->subjects |= bit;
   repair->reported |= bit;
-  qfs_wake_at(c, c->env->now_us(c->env));
+  qfs_wake_at(c, qfs_now_us(c));
 }
 
 void qfs_repair_bad_rows(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
@@ -850,7 +853,7 @@ void qfs_repair_check_chunks(QfsCoordinator *c, const QfsRecord *record) {
   repair->subjects |= qfs_readable(c, repair->hash);
   if (repair->file == NULL)
     repair->file = g_strdup(record->key);
-  qfs_wake_at(c, c->env->now_us(c->env));
+  qfs_wake_at(c, qfs_now_us(c));
 }
 
 void qfs_repair_missing(QfsCoordinator *c, const QfsChunk *row, const char *key) {
@@ -860,14 +863,14 @@ void qfs_repair_missing(QfsCoordinator *c, const QfsChunk *row, const char *key)
   repair->missing = TRUE;
   if (repair->file == NULL && !repair->running)
     repair->file = g_strdup(key);
-  qfs_wake_at(c, c->env->now_us(c->env));
+  qfs_wake_at(c, qfs_now_us(c));
 }
 
 void qfs_repair_key(QfsCoordinator *c, const char *key) {
   const QfsBadRow row = {.key = (char *)key};
   QfsRepair *repair = find_or_add(c, &row);
   repair->subjects |= qfs_readable(c, repair->hash);
-  qfs_wake_at(c, c->env->now_us(c->env));
+  qfs_wake_at(c, qfs_now_us(c));
 }
 
 void qfs_repair_difference(QfsCoordinator *c, const char *key) {

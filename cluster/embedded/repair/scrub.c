@@ -75,7 +75,7 @@ void qfs_scrub_stop(QfsCoordinator *c) {
 
 void qfs_scrub_interrupt(QfsCoordinator *c) {
   qfs_scrub_stop(c);
-  qfs_wake_at(c, c->env->now_us(c->env) + LOOK_US);
+  qfs_wake_at(c, qfs_now_us(c) + LOOK_US);
 }
 
 /* ---- Conditions for running a scrub ---- */
@@ -140,7 +140,7 @@ guint qfs_scrub_progress(const QfsCoordinator *c) {
 
 static void take_pause(QfsCoordinator *c, QfsScrub *s) {
   s->stage = STAGE_PAUSE;
-  s->next_us = c->env->now_us(c->env);
+  s->next_us = qfs_now_us(c);
   if (!s->fast)
     s->next_us += c->writes.under_way.length > 0 ? PAUSE_BUSY_US : PAUSE_US;
   else if (c->repair.queue.length > REPAIRS_MAX)
@@ -151,7 +151,7 @@ static void take_pause(QfsCoordinator *c, QfsScrub *s) {
 /* Advances a pass that visits each node in turn, and begins the next pass after the last node. */
 static void next_node(QfsCoordinator *c, QfsScrubPlace *at) {
   at->chunk = (QfsChunk){.seq = 0};
-  for (at->node++; at->node <= QFS_NODES_MAX && !qfs_set_has(c->view.in_sync, at->node);)
+  for (at->node++; at->node <= QFS_NODES_MAX && !qfs_node_set_has(c->view.in_sync, at->node);)
     at->node++;
   if (at->node > QFS_NODES_MAX)
     *at = (QfsScrubPlace){.pass = at->pass + 1};
@@ -211,7 +211,7 @@ static void pages_verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
   }
   take_pause(c, s);
   if (reply->verify_pages.is_pending)
-    s->next_us = MAX(s->next_us, c->env->now_us(c->env) + VERIFY_POLL_US);
+    s->next_us = MAX(s->next_us, qfs_now_us(c) + VERIFY_POLL_US);
 }
 
 static void verify_pages(QfsCoordinator *c, QfsScrub *s) {
@@ -265,7 +265,7 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
     qfs_scrub_end_move_check(c);
     state->move_check = QFS_MOVE_CHECK_DONE;
     c->view_dirty = TRUE;
-    qfs_wake_at(c, c->env->now_us(c->env));
+    qfs_wake_at(c, qfs_now_us(c));
     return;
   }
   state->last_ms = c->env->wall_ms(c->env);
@@ -327,7 +327,7 @@ static void next_page(QfsCoordinator *c, QfsScrub *s) {
     break;
   case QFS_SCRUB_OVER:
     s->stage = STAGE_REPAIRING;
-    s->next_us = c->env->now_us(c->env);
+    s->next_us = qfs_now_us(c);
     qfs_wake_at(c, s->next_us);
     break;
   }
@@ -342,7 +342,7 @@ static void step(QfsCoordinator *c) {
   } else if (s->stage == STAGE_REPAIRING && g_queue_is_empty(&c->repair.queue)) {
     scrub_end(c, s);
   } else {
-    s->next_us = c->env->now_us(c->env) + LOOK_US;
+    s->next_us = qfs_now_us(c) + LOOK_US;
     qfs_wake_at(c, s->next_us);
   }
 }
@@ -359,7 +359,7 @@ static void scrub_start(QfsCoordinator *c, gboolean verify, gboolean fast) {
   if (state->resumes && state->verifying == verify) {
     s->at = state->at;
     state->at.key = NULL;
-    if (s->at.node != 0 && !qfs_set_has(c->view.in_sync, s->at.node))
+    if (s->at.node != 0 && !qfs_node_set_has(c->view.in_sync, s->at.node))
       next_node(c, &s->at);
   } else {
     state->check = s->id;
@@ -388,7 +388,7 @@ static gint64 first_wait_s(const QfsCoordinator *c) {
 
 void qfs_scrub_consider(QfsCoordinator *c) {
   QfsScrubState *state = &c->scrub_state;
-  gint64 now_us = c->env->now_us(c->env);
+  gint64 now_us = qfs_now_us(c);
   if (c->closing) {
     qfs_scrub_stop(c);
     return;
@@ -448,7 +448,7 @@ static gboolean is_damage_pending(const QfsCoordinator *c) {
 }
 
 static QfsMovePlace *move_place(QfsCoordinator *c) {
-  return &c->scrub_state.move_place[qfs_set_size(c->view.in_sync)];
+  return &c->scrub_state.move_place[qfs_node_set_count(c->view.in_sync)];
 }
 
 static void forget_move_places(QfsCoordinator *c) {
@@ -513,7 +513,7 @@ void qfs_scrub_begin_move_check(QfsCoordinator *c) {
     state->resumes = TRUE;
     state->verifying = FALSE;
   }
-  qfs_wake_at(c, c->env->now_us(c->env));
+  qfs_wake_at(c, qfs_now_us(c));
 }
 
 void qfs_scrub_end_move_check(QfsCoordinator *c) {
@@ -564,7 +564,7 @@ void qfs_op_scrub(QfsCoordinator *c, QfsRequest *request) {
   /* Abort any running scrub, so that the requested one examines all rows from the beginning. */
   qfs_scrub_stop(c);
   state->resumes = FALSE;
-  qfs_wake_at(c, c->env->now_us(c->env));
+  qfs_wake_at(c, qfs_now_us(c));
   request->status = QFS_OK;
   c->env->complete(c->env, request);
 }

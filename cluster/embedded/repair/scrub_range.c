@@ -187,10 +187,9 @@ static guint64 compared_up_to(const QfsCoordinator *c, const QfsScrubRange *s) {
 }
 
 static void ask(QfsCoordinator *c, QfsScrubRange *s, QfsNodeSet nodes, guint limit) {
-  s->waiting = qfs_set_size(nodes);
+  s->waiting = qfs_node_set_count(nodes);
   s->short_of = 0;
-  for (; nodes != 0; nodes &= nodes - 1) {
-    guint node = (guint)__builtin_ctzll(nodes) + 1;
+  QFS_FOR_EACH_NODE (node, nodes) {
     QfsMessage *message = qfs_message_new(
         s->pass == QFS_SCRUB_RECORDS ? QFS_MESSAGE_DIGEST : QFS_MESSAGE_DIGEST_CHUNKS, node);
     set_range(s, message);
@@ -216,7 +215,7 @@ static void compare_records(QfsCoordinator *c, QfsScrubRange *s) {
   g_autoptr(GHashTable) seen = g_hash_table_new(qfs_str_hash, g_str_equal);
   /* Maps each key to the number of replicas that agree with the first digest. */
   g_autoptr(GHashTable) times = g_hash_table_new(qfs_str_hash, g_str_equal);
-  const guint n = qfs_set_size(s->listing & s->nodes);
+  const guint n = qfs_node_set_count(s->listing & s->nodes);
   /* The keys in the order in which they were first seen. */
   g_autoptr(GPtrArray) keys = g_ptr_array_new();
   for (guint node = 1; node <= QFS_NODES_MAX; node++)
@@ -329,7 +328,7 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     QfsRecord *record = reply->records->pdata[i];
     /* Use only records from the key's replicas. A record on another node, even on a stand-in, may
      * be an outdated leftover. */
-    if (qfs_set_has(qfs_readable(c, qfs_key_hash(record->key)), peer->index) &&
+    if (qfs_node_set_has(qfs_readable(c, qfs_key_hash(record->key)), peer->index) &&
         !is_garbage(c, record))
       g_ptr_array_add(s->records, qfs_record_ref(record));
   }
@@ -355,9 +354,9 @@ static gboolean ask_for_records(QfsCoordinator *c, QfsScrubRange *s) {
   }
   s->stage = STAGE_RECORDS;
   s->records = qfs_records_new();
-  s->waiting = qfs_set_size(s->nodes);
-  for (QfsNodeSet rest = s->nodes; rest != 0; rest &= rest - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+  s->waiting = qfs_node_set_count(s->nodes);
+  QFS_FOR_EACH_NODE (node, s->nodes) {
+    QfsPeer *peer = &c->peer[node];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_OBJECT_RECORDS, peer->index);
     message->chunks = g_ptr_array_ref(objects);
     qfs_rpc_send(c, peer, message, records_found, qfs_ticket_new(s->id));
@@ -376,7 +375,7 @@ void qfs_scrub_range_begin(QfsCoordinator *c, QfsScrubRange *s, const QfsScrubPl
   s->at.chunk = at->chunk;
   s->nodes = c->view.in_sync;
   s->first = s->first % QFS_NODES_MAX + 1;
-  while (!qfs_set_has(s->nodes, s->first))
+  while (!qfs_node_set_has(s->nodes, s->first))
     s->first = s->first % QFS_NODES_MAX + 1;
   s->stage = STAGE_FIRST;
   ask(c, s, QFS_NODE_BIT(s->first), rows);
@@ -447,7 +446,7 @@ static void step(QfsCoordinator *c, QfsScrubRange *s) {
   case STAGE_ALL:
     /* A node hit its row limit and the compared range was shortened, so ask all nodes for their
      * digests again. */
-    if (s->short_of != 0 && qfs_set_size(s->nodes) > 1) {
+    if (s->short_of != 0 && qfs_node_set_count(s->nodes) > 1) {
       s->stage = STAGE_ALL;
       ask(c, s, s->nodes, OTHERS_LIMIT);
       break;

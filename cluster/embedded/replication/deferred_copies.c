@@ -10,7 +10,7 @@
 #include "cluster/embedded/replication/prerequisites.h"
 
 static gboolean must_wait(QfsCoordinator *c, guint node, const QfsRecord *record) {
-  return qfs_set_has(qfs_prerequisites_missing(c, record), node);
+  return qfs_node_set_has(qfs_prerequisites_missing(c, record), node);
 }
 
 gboolean qfs_deferred_copies_add(QfsCoordinator *c, GPtrArray *deferred, guint node,

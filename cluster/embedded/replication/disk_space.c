@@ -33,18 +33,18 @@
 static QfsNodeSet nodes_with_space(const QfsCoordinator *c, gsize payload, guint64 further) {
   const guint replicas = qfs_replicas(c), files = MAX(qfs_coordinator_nodes(c), replicas);
   QfsNodeSet nodes = 0;
-  for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
-    QfsReplicaStats stats = c->peer[__builtin_ctzll(rest) + 1].stats;
+  QFS_FOR_EACH_NODE (node, qfs_peers_alive(c)) {
+    QfsReplicaStats stats = c->peer[node].stats;
     stats.disk_free -= MIN(stats.disk_free, further);
     if (qfs_node_stats_have_space(&stats, payload, replicas, files))
-      nodes |= rest & -rest;
+      nodes |= QFS_NODE_BIT(node);
   }
   return nodes;
 }
 
 gboolean qfs_disk_space_can_replace_node(const QfsCoordinator *c, const QfsPeer *full,
                                          gsize payload) {
-  const guint others = qfs_set_size(qfs_peers_alive(c) & ~QFS_NODE_BIT(full->index));
+  const guint others = qfs_node_set_count(qfs_peers_alive(c) & ~QFS_NODE_BIT(full->index));
   /* The copies are compressed like any other write, whatever form the node's own rows have. */
   const guint64 stored = full->stats.data_bytes + full->stats.pending_bytes;
   const guint64 bytes =
@@ -60,8 +60,8 @@ gboolean qfs_disk_space_can_replace_node(const QfsCoordinator *c, const QfsPeer 
 
 guint qfs_disk_space_rows(const QfsCoordinator *c, guint wanted) {
   guint64 rows = wanted;
-  for (QfsNodeSet rest = qfs_peers_alive(c); rest != 0; rest &= rest - 1) {
-    const QfsReplicaStats *stats = &c->peer[__builtin_ctzll(rest) + 1].stats;
+  QFS_FOR_EACH_NODE (node, qfs_peers_alive(c)) {
+    const QfsReplicaStats *stats = &c->peer[node].stats;
     if (stats->disk_total != 0)
       rows = MIN(rows, ROWS_ALWAYS + stats->disk_free / ROW_LOG_BYTES);
   }
@@ -74,9 +74,9 @@ static QfsNodeSet lacking(QfsCoordinator *c, guint64 hash, gsize payload) {
   if (full == 0)
     return 0;
   full &= qfs_replica_set(c, hash);
-  for (QfsNodeSet rest = full; rest != 0; rest &= rest - 1)
-    if (qfs_disk_space_can_replace_node(c, &c->peer[__builtin_ctzll(rest) + 1], payload))
-      full &= ~(rest & -rest);
+  QFS_FOR_EACH_NODE (node, full)
+    if (qfs_disk_space_can_replace_node(c, &c->peer[node], payload))
+      full &= ~QFS_NODE_BIT(node);
   return full;
 }
 
@@ -89,7 +89,7 @@ static void space_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
 }
 
 gboolean qfs_disk_space_may_come(const QfsCoordinator *c, gint64 since_us) {
-  const gint64 now_us = c->env->now_us(c->env);
+  const gint64 now_us = qfs_now_us(c);
   const gboolean is_collecting =
       c->chunks.garbage.length > 0 || c->history.freeing_since_us != 0 ||
       (c->chunks.discarded_us != 0 && now_us - c->chunks.discarded_us < GIVING_BACK_US);
@@ -101,7 +101,7 @@ gboolean qfs_disk_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize pa
   QfsNodeSet nodes = lacking(c, hash, payload);
   if (nodes == 0)
     return TRUE;
-  const gint64 now_us = c->env->now_us(c->env);
+  const gint64 now_us = qfs_now_us(c);
   if (op->space.asked == 0 && op->space.is_last) {
     qfs_op_finish(c, op, QFS_NO_SPACE);
     return FALSE;
@@ -117,8 +117,8 @@ gboolean qfs_disk_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize pa
     op->space.again_us = now_us + LOOK_US;
     if (qfs_garbage_waits(c))
       qfs_sync_round_schedule(c); /* The write waits for this garbage. */
-    for (; nodes != 0; nodes &= nodes - 1) {
-      QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
+    QFS_FOR_EACH_NODE (node, nodes) {
+      QfsPeer *peer = &c->peer[node];
       op->space.asked++;
       qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_PING, peer->index), space_reply,
                    qfs_op_ref(op));

@@ -28,7 +28,7 @@ QfsStatus qfs_history_use_snapshot(QfsCoordinator *c, guint64 position) {
     QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
     if (kept->snapshot.position == position && kept->state == SNAPSHOT_READABLE &&
         kept->lost_in == NULL) {
-      kept->read_us = c->env->now_us(c->env);
+      kept->read_us = qfs_now_us(c);
       return kept->snapshot.is_damaged ? QFS_IO : QFS_OK;
     }
   }
@@ -116,7 +116,11 @@ static void write_at(QfsCoordinator *c, guint64 seq, GPtrArray *records,
    * accepted on a full disk, so that deletions keep working. */
   message->apply.makes_space = TRUE;
   message->apply.awaits_tombstone = awaits_tombstone;
-  qfs_write_start(c, message, hashes, records->len, records->len > 1, NULL, NULL, written, NULL);
+  qfs_write_start(c, message,
+                  &(QfsWriteArgs){.hashes = hashes,
+                                  .n_hashes = records->len,
+                                  .split = records->len > 1,
+                                  .on_complete = written});
 }
 
 guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records) {
@@ -149,7 +153,7 @@ guint64 qfs_history_preserve_in_trash(QfsCoordinator *c, const QfsRecord *versio
   g_ptr_array_add(records, is_kept ? qfs_record_ref(entry) : qfs_history_loss_new(entry));
   write_at(c, until, records, awaits_tombstone);
   c->history.sweep.is_wanted = TRUE;
-  c->history.sweep.trashed_us = c->env->now_us(c->env);
+  c->history.sweep.trashed_us = qfs_now_us(c);
   c->history.is_busy |= is_kept && qfs_trash_add(c->history.trash, entry, is_needed);
   return is_kept ? until : 0;
 }

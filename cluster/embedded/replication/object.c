@@ -113,25 +113,28 @@ static void chunks_complete(QfsCoordinator *c, QfsReplicatedWrite *write, gpoint
   g_free(data);
 }
 
-QfsReplicatedWrite *qfs_object_send_chunks(QfsCoordinator *c, QfsObjectId id, guint64 hash,
-                                           GPtrArray *chunks, gboolean durable, gpointer data,
-                                           QfsWriteDone on_quorum, QfsWriteDone on_refused) {
+QfsReplicatedWrite *qfs_object_send_chunks(QfsCoordinator *c, const QfsChunkWriteArgs *args) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_CHUNKS, 0);
-  message->durable = durable;
-  message->chunks = chunks;
+  message->durable = args->durable;
+  message->chunks = args->chunks;
   guint64 seq = qfs_next_seq(c);
-  for (guint i = 0; i < chunks->len; i++)
-    ((QfsChunk *)chunks->pdata[i])->seq = seq;
+  for (guint i = 0; i < args->chunks->len; i++)
+    ((QfsChunk *)args->chunks->pdata[i])->seq = seq;
   ChunkWrite *cf = g_new0(ChunkWrite, 1);
-  cf->data = data;
-  cf->on_quorum = on_quorum;
-  cf->on_refused = on_refused;
-  const guint64 hashes[] = {id.placement, hash};
-  if (hash != id.placement)
+  cf->data = args->data;
+  cf->on_quorum = args->on_quorum;
+  cf->on_refused = args->on_refused;
+  const guint64 hashes[] = {args->id.placement, args->hash};
+  if (args->hash != args->id.placement)
     c->chunks.extra_copies_seq = seq;
   QfsReplicatedWrite *write =
-      qfs_write_start(c, message, hashes, hash != id.placement ? 2 : 1, FALSE, cf, chunks_quorum,
-                      chunks_complete, on_refused ? chunks_refused : NULL);
+      qfs_write_start(c, message,
+                      &(QfsWriteArgs){.hashes = hashes,
+                                      .n_hashes = args->hash != args->id.placement ? 2 : 1,
+                                      .data = cf,
+                                      .on_quorum = chunks_quorum,
+                                      .on_complete = chunks_complete,
+                                      .on_refused = args->on_refused ? chunks_refused : NULL});
   qfs_object_add_write(c, write);
   return write;
 }
@@ -162,8 +165,7 @@ void qfs_object_discard_extra_copies(QfsCoordinator *c) {
     const QfsReplicatedWrite *write = link->data;
     if (write->message->chunks == NULL || write->n_hashes == 1 || write->seq > c->durable_mark)
       continue;
-    for (QfsNodeSet rest = nodes_with_extra_copies(c, write); rest != 0; rest &= rest - 1) {
-      const guint node = (guint)__builtin_ctzll(rest) + 1;
+    QFS_FOR_EACH_NODE (node, nodes_with_extra_copies(c, write)) {
       if (rows[node] == NULL)
         rows[node] = qfs_chunks_new();
       for (guint i = 0; i < write->message->chunks->len; i++) {
@@ -282,8 +284,8 @@ static void intent_send(QfsCoordinator *c, guint64 id) {
   /* Forget the write that stored this transaction intent. Otherwise a node that later becomes a
    * replica would receive the intent after its removal. */
   qfs_write_forget(c, id);
-  for (QfsNodeSet nodes = qfs_peers_alive(c); nodes != 0; nodes &= nodes - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
+  QFS_FOR_EACH_NODE (node, qfs_peers_alive(c)) {
+    QfsPeer *peer = &c->peer[node];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_COMMIT, peer->index);
     message->intent.id = id;
     message->records = qfs_records_new();
@@ -303,10 +305,10 @@ static void garbage_send(QfsCoordinator *c, Garbage *garbage) {
       qfs_placement_replica_set(garbage->id.placement, c->view.base, qfs_replicas(c)) |
       qfs_rebalance_replica_set(c, garbage->id.placement);
   nodes &= qfs_peers_in(c, PEER_TRUSTED) | qfs_peers_in(c, PEER_JOINING);
-  c->chunks.discarded_us = c->env->now_us(c->env);
+  c->chunks.discarded_us = qfs_now_us(c);
   c->chunks.discarded_seq = c->last_seq;
-  for (; nodes != 0; nodes &= nodes - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
+  QFS_FOR_EACH_NODE (node, nodes) {
+    QfsPeer *peer = &c->peer[node];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_DISCARD, peer->index);
     message->discard.rows = garbage->discard;
     message->discard.from_version = garbage->from;

@@ -29,14 +29,21 @@ QfsObject *qfs_object_use(QfsCoordinator *c, QfsObjectId id);
 /* Frees the in-memory state of a large value if no reader has pinned the value and none of its
  * chunks is being written. */
 void qfs_object_release_if_idle(QfsCoordinator *c, QfsObject *object);
-/* Starts a replicated write of `chunks`, which belong to the large value `id`, and takes
- * ownership of the array. The write stays registered with that value until all replicas have the
- * chunks. Either callback may be NULL. Without `on_refused`, the write waits for disk space
- * instead of failing. If `hash` differs from id.placement, the replicas of `hash` get extra copies
- * until the write is durable. */
-QfsReplicatedWrite *qfs_object_send_chunks(QfsCoordinator *c, QfsObjectId id, guint64 hash,
-                                           GPtrArray *chunks, gboolean durable, gpointer data,
-                                           QfsWriteDone on_quorum, QfsWriteDone on_refused);
+
+typedef struct {
+  QfsObjectId id; /* The large value to which the chunks belong. */
+  /* If this differs from id.placement, its replicas get extra copies until the write is durable. */
+  guint64 hash;
+  GPtrArray *chunks;
+  gboolean durable;
+  QfsWriteDone on_quorum;  /* May be NULL. */
+  QfsWriteDone on_refused; /* If NULL, the write waits for disk space instead of failing. */
+  gpointer data;
+} QfsChunkWriteArgs;
+
+/* Starts a replicated write of args->chunks, and takes ownership of that array. The write stays
+ * registered with the large value until all replicas have the chunks. */
+QfsReplicatedWrite *qfs_object_send_chunks(QfsCoordinator *c, const QfsChunkWriteArgs *args);
 /* Discards the extra copies of the chunk writes that have become durable. */
 void qfs_object_discard_extra_copies(QfsCoordinator *c);
 /* Registers an incomplete chunk write with the large value that it belongs to. Reads of the

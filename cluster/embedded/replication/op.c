@@ -21,7 +21,7 @@ QfsOp *qfs_op_new(QfsCoordinator *c, QfsRequest *request, QfsOpStep step) {
   op->step = step;
   op->refs = 1;
   guint factor = request->type == QFS_REQUEST_NODE ? QFS_NODE_TIMEOUT_FACTOR : 1;
-  op->began_us = c->env->now_us(c->env);
+  op->began_us = qfs_now_us(c);
   op->deadline_us = op->began_us + (gint64)c->config.timeout_ms * 1000 * factor;
   op->link.data = op;
   insert_by_deadline(c, op);
@@ -36,7 +36,7 @@ static void set_deadline(QfsCoordinator *c, QfsOp *op, gint64 deadline_us) {
 }
 
 void qfs_op_note_progress(QfsCoordinator *c, QfsOp *op) {
-  const gint64 now_us = c->env->now_us(c->env);
+  const gint64 now_us = qfs_now_us(c);
   const gint64 deadline_us = now_us + (gint64)c->config.timeout_ms * 1000;
   /* An operation that has been answered is no longer in the deadline queue. */
   if (op->request == NULL || op->deadline_us >= deadline_us)
@@ -183,7 +183,8 @@ void qfs_ops_resume(QfsCoordinator *c) {
 
 gboolean qfs_key_has_quorum(QfsCoordinator *c, const QfsKey *key, QfsNodeSet silent) {
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED) & ~silent;
-  return qfs_set_size(qfs_replica_set(c, key->hash) & trusted) >= qfs_write_quorum(qfs_replicas(c));
+  return qfs_node_set_count(qfs_replica_set(c, key->hash) & trusted) >=
+         qfs_write_quorum(qfs_replicas(c));
 }
 
 static gboolean keys_have_quorum(QfsCoordinator *c, const QfsOp *op, QfsNodeSet silent) {
@@ -209,7 +210,7 @@ gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
           c->writes.under_way.length < QFS_WRITES_MAX)
         return TRUE;
       /* Too many writes are in flight. Wake up soon to check which node is holding them up. */
-      qfs_wake_at(c, c->env->now_us(c->env) + FULL_LOOK_US);
+      qfs_wake_at(c, qfs_now_us(c) + FULL_LOOK_US);
       qfs_op_park_behind_others(c, op);
       return FALSE;
     }

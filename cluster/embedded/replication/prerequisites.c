@@ -82,7 +82,7 @@ static gboolean lacks_trash_entries(QfsCoordinator *c, const QfsReplicatedWrite 
     const QfsRecord *first = entry->message->records->pdata[0];
     if (entry->seq < write->seq && has_hash(write, entry->hashes[0]) &&
         qfs_record_is_in_trash(first) &&
-        qfs_set_size(entry->acked) < qfs_write_quorum(qfs_replicas(c)))
+        qfs_node_set_count(entry->acked) < qfs_write_quorum(qfs_replicas(c)))
       return TRUE;
   }
   return FALSE;

@@ -10,8 +10,8 @@
 static guint64 counted_by_nodes(const QfsCoordinator *c) {
   guint64 bytes = 0;
   guint nodes = 0;
-  for (QfsNodeSet rest = qfs_peers_in(c, PEER_TRUSTED); rest != 0; rest &= rest - 1) {
-    bytes += c->peer[__builtin_ctzll(rest) + 1].stats.value_bytes;
+  QFS_FOR_EACH_NODE (node, qfs_peers_in(c, PEER_TRUSTED)) {
+    bytes += c->peer[node].stats.value_bytes;
     nodes++;
   }
   return bytes / CLAMP(qfs_replicas(c), 1, MAX(nodes, 1));

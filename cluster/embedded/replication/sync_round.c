@@ -42,7 +42,7 @@ void qfs_sync_round_schedule_now(QfsCoordinator *c) {
   c->sync_round.n_wanted = 2;
   if (c->sync_round.is_running)
     return;
-  c->sync_round.at_us = c->env->now_us(c->env);
+  c->sync_round.at_us = qfs_now_us(c);
   qfs_wake_at(c, c->sync_round.at_us);
 }
 
@@ -50,7 +50,7 @@ void qfs_sync_round_schedule_now(QfsCoordinator *c) {
  * round is due after `urgent_delay_us` instead of the usual delay. */
 static void schedule_round(QfsCoordinator *c, gint64 urgent_delay_us) {
   const gboolean is_urgent = c->writes.bytes > QFS_WRITE_BYTES_MAX / 2 && !c->sync_round.is_running;
-  const gint64 now_us = c->env->now_us(c->env), paused_us = now_us - c->sync_round.pause_us;
+  const gint64 now_us = qfs_now_us(c), paused_us = now_us - c->sync_round.pause_us;
   const gboolean hurries =
       c->closing || (c->sync_round.is_trickle && paused_us >= 0 && paused_us < HURRY_US);
   const gint64 usual_delay_us = hurries ? QFS_CLOSING_DELAY_US : QFS_SYNC_DELAY_US;
@@ -87,7 +87,7 @@ void qfs_sync_round_note_write(QfsCoordinator *c, const QfsMessage *message) {
   const gboolean is_delayed =
       !is_batch && (qfs_key_is_history(record->key) || record->kind == QFS_KIND_DIRECTORY);
   if (!is_delayed) {
-    const gint64 now_us = c->env->now_us(c->env);
+    const gint64 now_us = qfs_now_us(c);
     if (now_us >= s->pause_us || s->n_issued - s->n_synced > TRICKLE_WRITES)
       s->began_us = now_us;
     s->is_trickle = now_us - s->began_us >= QFS_SYNC_DELAY_US;
@@ -200,7 +200,7 @@ void qfs_sync_round_start(QfsCoordinator *c) {
   }
   if (c->sync_round.n_wanted > 0 && c->writes.under_way.length == 0)
     c->sync_round.n_wanted--;
-  c->sync_round.started_us = c->env->now_us(c->env);
+  c->sync_round.started_us = qfs_now_us(c);
   c->sync_round.is_running = TRUE;
   c->sync_round.id++;
   qfs_garbage_round(c);
@@ -211,8 +211,8 @@ void qfs_sync_round_start(QfsCoordinator *c) {
   c->sync_round.sent_mark_next = c->durable_mark;
   c->sync_round.idle_seq = qfs_idle_begin(c) ? c->idle.idle_seq : 0;
   c->sync_round.waiting = members;
-  for (; members != 0; members &= members - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(members) + 1];
+  QFS_FOR_EACH_NODE (node, members) {
+    QfsPeer *peer = &c->peer[node];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
     message->sync.mark = c->sync_round.mark;
     message->sync.durable_mark = c->durable_mark;
@@ -239,8 +239,8 @@ static void log_synced(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
 static void sync_logs(QfsCoordinator *c) {
   c->sync_round.n_syncing = c->sync_round.n_issued;
   c->sync_round.syncing = c->view.in_sync;
-  for (QfsNodeSet rest = c->view.in_sync; rest != 0; rest &= rest - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(rest) + 1];
+  QFS_FOR_EACH_NODE (node, c->view.in_sync) {
+    QfsPeer *peer = &c->peer[node];
     qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_SYNC, peer->index), log_synced, NULL);
   }
 }
@@ -311,9 +311,9 @@ void qfs_ceiling_raise(QfsCoordinator *c) {
   raise->ceiling =
       qfs_hybrid_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), QFS_CEILING_AHEAD_MS);
   raise->numbers = c->next_number + QFS_NUMBERS_AHEAD;
-  raise->refs = qfs_set_size(alive);
-  for (; alive != 0; alive &= alive - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(alive) + 1];
+  raise->refs = qfs_node_set_count(alive);
+  QFS_FOR_EACH_NODE (node, alive) {
+    QfsPeer *peer = &c->peer[node];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
     message->sync.ceiling = raise->ceiling;
     message->sync.numbers = raise->numbers;

@@ -34,8 +34,7 @@
  * the running rebalance has finished. */
 static QfsNodeSet joining(QfsCoordinator *c, guint64 hash) {
   QfsNodeSet result = qfs_rebalance_replica_set(c, hash);
-  for (QfsNodeSet rest = qfs_peers_in(c, PEER_JOINING); rest != 0; rest &= rest - 1) {
-    guint node = (guint)__builtin_ctzll(rest) + 1;
+  QFS_FOR_EACH_NODE (node, qfs_peers_in(c, PEER_JOINING)) {
     QfsNodeSet with = c->view.in_sync | QFS_NODE_BIT(node);
     result |= qfs_placement_replica_set(hash, with, qfs_replicas(c)) & QFS_NODE_BIT(node);
   }
@@ -129,13 +128,11 @@ static QfsMessage *message_for(QfsCoordinator *c, QfsReplicatedWrite *write, gui
  * may have been emptied, and a recovery would not trust its data. */
 static QfsNodeSet complete_nodes(const QfsCoordinator *c) {
   QfsNodeSet nodes = qfs_peers_in(c, PEER_TRUSTED);
-  for (QfsNodeSet rest = qfs_peers_in(c, PEER_JOINING); rest != 0; rest &= rest - 1) {
-    guint node = (guint)__builtin_ctzll(rest) + 1;
+  QFS_FOR_EACH_NODE (node, qfs_peers_in(c, PEER_JOINING))
     /* A node in the joining state that has no catch-up running is taking part in the store's
      * recovery, so its acknowledgements count. */
     if (c->peer[node].catchup == NULL)
       nodes |= QFS_NODE_BIT(node);
-  }
   return nodes;
 }
 
@@ -145,7 +142,7 @@ static gboolean write_has_quorum(QfsCoordinator *c, QfsReplicatedWrite *write) {
   for (guint i = 0; i < write->n_hashes; i++) {
     const guint64 hash = write->hashes[i];
     QfsNodeSet replica_set = qfs_replica_set(c, hash);
-    if (qfs_set_size(replica_set & acked) < needed)
+    if (qfs_node_set_count(replica_set & acked) < needed)
       return FALSE;
   }
   return TRUE;
@@ -154,7 +151,8 @@ static gboolean write_has_quorum(QfsCoordinator *c, QfsReplicatedWrite *write) {
 /* Returns TRUE if so many replicas of the key have a full disk that no write quorum is possible. */
 static gboolean is_stopped_by_full(const QfsCoordinator *c, const QfsReplicatedWrite *write,
                                    guint64 hash) {
-  return qfs_set_size(qfs_replica_set(c, hash) & ~write->full) < qfs_write_quorum(qfs_replicas(c));
+  return qfs_node_set_count(qfs_replica_set(c, hash) & ~write->full) <
+         qfs_write_quorum(qfs_replicas(c));
 }
 
 /* Returns TRUE if the write must fail for lack of disk space. A write of a record fails only if
@@ -355,7 +353,7 @@ static void write_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
       /* An earlier copy of a repeated request may have succeeded. */
       write->tainted |= reply->repeated;
       if (write->full_since_us == 0)
-        write->full_since_us = c->env->now_us(c->env);
+        write->full_since_us = qfs_now_us(c);
       qfs_writes_retry_later(c);
       QFS_ANNOUNCE(out_of_space, c);
       if (c->history.freeing_since_us != 0 || !fail_blocking_full_node(c, write, peer))
@@ -382,8 +380,8 @@ static QfsNodeSet ready_nodes(QfsCoordinator *c, const QfsReplicatedWrite *write
 static void write_send(QfsCoordinator *c, QfsReplicatedWrite *write) {
   QfsNodeSet now = ready_nodes(c, write);
   write->outstanding |= now;
-  for (; now != 0; now &= now - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(now) + 1];
+  QFS_FOR_EACH_NODE (node, now) {
+    QfsPeer *peer = &c->peer[node];
     Sent *sent = g_new(Sent, 1);
     sent->seq = write->seq;
     sent->round = write->round;
@@ -412,8 +410,8 @@ static void send_pair(QfsCoordinator *c, QfsReplicatedWrite *entry, QfsReplicate
   g_ptr_array_add(records, qfs_record_ref(entry->message->records->pdata[0]));
   g_ptr_array_add(records, qfs_record_ref(tombstone->message->records->pdata[0]));
   const Sent sent[] = {{entry->seq, entry->round}, {tombstone->seq, tombstone->round}};
-  for (; now != 0; now &= now - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(now) + 1];
+  QFS_FOR_EACH_NODE (node, now) {
+    QfsPeer *peer = &c->peer[node];
     QfsMessage *message = message_for(c, tombstone, peer->index);
     g_ptr_array_unref(message->records);
     message->records = g_ptr_array_ref(records);
@@ -435,11 +433,9 @@ static void send_first_time(QfsCoordinator *c, QfsReplicatedWrite *write) {
     write_send(c, write);
 }
 
-QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, const guint64 *hashes,
-                                    guint n_hashes, gboolean split, gpointer data,
-                                    QfsWriteDone on_quorum, QfsWriteDone on_complete,
-                                    QfsWriteDone on_refused) {
-  g_assert(c->views.is_stable && n_hashes > 0);
+QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message,
+                                    const QfsWriteArgs *args) {
+  g_assert(c->views.is_stable && args->n_hashes > 0);
   QfsReplicatedWrite *write = g_slice_new0(QfsReplicatedWrite);
   write->seq = c->last_seq;
   write->message = message;
@@ -448,13 +444,13 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, cons
   for (guint i = 0; message->records != NULL && i < message->records->len; i++)
     g_assert(((QfsRecord *)message->records->pdata[i])->seq >= write->seq ||
              message->type == QFS_MESSAGE_INTENT);
-  write->n_hashes = n_hashes;
-  write->hashes = g_memdup2(hashes, n_hashes * sizeof *hashes);
-  write->split = split;
-  write->data = data;
-  write->on_quorum = on_quorum;
-  write->on_complete = on_complete;
-  write->on_refused = on_refused;
+  write->n_hashes = args->n_hashes;
+  write->hashes = g_memdup2(args->hashes, args->n_hashes * sizeof *args->hashes);
+  write->split = args->split;
+  write->data = args->data;
+  write->on_quorum = args->on_quorum;
+  write->on_complete = args->on_complete;
+  write->on_refused = args->on_refused;
   write->bytes = qfs_message_size(message);
   c->writes.bytes += write->bytes;
   write->link.data = write;
@@ -486,8 +482,7 @@ static gboolean fail_full_node(QfsCoordinator *c, const QfsReplicatedWrite *writ
                            (gint64)c->config.timeout_ms * 1000;
   if (!is_late && c->recovery == NULL)
     return FALSE;
-  for (QfsNodeSet full = write->full; full != 0; full &= full - 1) {
-    guint node = (guint)__builtin_ctzll(full) + 1;
+  QFS_FOR_EACH_NODE (node, write->full) {
     const QfsPeerState state = c->peer[node].state;
     if ((state == PEER_JOINING && is_late) ||
         ((state == PEER_JOINING || state == PEER_TRUSTED) && can_do_without(c, node))) {
@@ -610,7 +605,7 @@ static void leave_in_their_epoch(QfsCoordinator *c) {
       if (write == NULL)
         write = retained_find(c, sent->seq);
       if (write == NULL || write->round != sent->round ||
-          !qfs_set_has(qfs_write_targets(c, write), i))
+          !qfs_node_set_has(qfs_write_targets(c, write), i))
         rpc->message->fenced = TRUE;
     }
 }
@@ -706,6 +701,6 @@ void qfs_writes_clear(QfsCoordinator *c) {
 
 void qfs_writes_retry_later(QfsCoordinator *c) {
   if (c->writes.full_retry_us == 0)
-    c->writes.full_retry_us = c->env->now_us(c->env) + FULL_RETRY_US;
+    c->writes.full_retry_us = qfs_now_us(c) + FULL_RETRY_US;
   qfs_wake_at(c, c->writes.full_retry_us);
 }

@@ -65,13 +65,20 @@ struct QfsReplicatedWrite {
   GList link;
 };
 
+/* The initial values of the members of QfsReplicatedWrite that have the same names. */
+typedef struct {
+  const guint64 *hashes;
+  guint n_hashes; /* At least 1. */
+  gboolean split;
+  QfsWriteDone on_quorum, on_complete, on_refused; /* Each may be NULL. */
+  gpointer data;
+} QfsWriteArgs;
+
 /* Starts a replicated write with the sequence number that qfs_next_seq() returned last. Takes
- * ownership of `message`, copies `hashes`, and returns the write (borrowed). Any callback may be
- * NULL. May be called only while the store accepts writes. */
-QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message, const guint64 *hashes,
-                                    guint n_hashes, gboolean split, gpointer data,
-                                    QfsWriteDone on_quorum, QfsWriteDone on_complete,
-                                    QfsWriteDone on_refused);
+ * ownership of `message`, copies the hashes, and returns the write (borrowed). May be called
+ * only while the store accepts writes. */
+QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message,
+                                    const QfsWriteArgs *args);
 /* Sends each incomplete write to the nodes that still need it, and checks whether it has reached
  * a quorum. Called after the set of in-sync nodes has changed or when a node starts to catch up. */
 void qfs_writes_dispatch(QfsCoordinator *c);

@@ -57,8 +57,13 @@ static void intended(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data
     copy->seq = seq;
     g_ptr_array_add(message->records, copy);
   }
-  qfs_write_start(c, message, write->hashes, write->n_hashes, TRUE, qfs_op_ref(data), committed,
-                  commit_complete, NULL);
+  qfs_write_start(c, message,
+                  &(QfsWriteArgs){.hashes = write->hashes,
+                                  .n_hashes = write->n_hashes,
+                                  .split = TRUE,
+                                  .data = qfs_op_ref(data),
+                                  .on_quorum = committed,
+                                  .on_complete = commit_complete});
 }
 
 static void refused(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
@@ -198,5 +203,11 @@ void qfs_commit_batch(QfsQuorumTxn *t) {
   QfsMessage *message = qfs_commit_message(t, QFS_MESSAGE_INTENT);
   message->intent.id = c->last_seq;
   carry_earlier(c, message, targets_of(c, hashes, n));
-  qfs_write_start(c, message, hashes, n, FALSE, qfs_op_ref(t->op), intended, complete, refused);
+  qfs_write_start(c, message,
+                  &(QfsWriteArgs){.hashes = hashes,
+                                  .n_hashes = n,
+                                  .data = qfs_op_ref(t->op),
+                                  .on_quorum = intended,
+                                  .on_complete = complete,
+                                  .on_refused = refused});
 }

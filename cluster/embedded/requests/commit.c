@@ -35,7 +35,7 @@ static gboolean count_replacement(const QfsQuorumTxn *t, guint i) {
   QfsCoordinator *c = t->c;
   return t->txn.replaces_value && c->config.history_s != 0 &&
          qfs_trash_count_replacement(c->history.trash, qfs_quorum_txn_key(t, i)->hash,
-                                     c->env->now_us(c->env));
+                                     qfs_now_us(c));
 }
 
 static guint64 keep_value(QfsQuorumTxn *t, const QfsRecord *value) {
@@ -194,8 +194,13 @@ void qfs_commit_record(QfsQuorumTxn *t) {
   message->may_use_reserve = has_chunks || t->txn.is_promised;
   message->apply.patch_seq = t->chunks.patch_seq;
   message->apply.makes_space = !has_chunks && frees_space(&t->txn.writes[0]);
-  qfs_write_start(t->c, message, &qfs_quorum_txn_key(t, 0)->hash, 1, FALSE, qfs_op_ref(t->op),
-                  record_on_quorum, record_complete, has_chunks ? NULL : record_refused);
+  qfs_write_start(t->c, message,
+                  &(QfsWriteArgs){.hashes = &qfs_quorum_txn_key(t, 0)->hash,
+                                  .n_hashes = 1,
+                                  .data = qfs_op_ref(t->op),
+                                  .on_quorum = record_on_quorum,
+                                  .on_complete = record_complete,
+                                  .on_refused = has_chunks ? NULL : record_refused});
   qfs_op_unlock_keys(t->c, t->op);
 }
 
@@ -215,7 +220,7 @@ void qfs_commit_confirm(QfsQuorumTxn *t) {
   QfsCoordinator *c = t->c;
   const QfsRecord *stored = t->txn.record;
   const guint64 hash = qfs_key_hash(stored->key);
-  if (qfs_set_size(qfs_readable(c, hash) & qfs_replica_set(c, hash)) >=
+  if (qfs_node_set_count(qfs_readable(c, hash) & qfs_replica_set(c, hash)) >=
           qfs_write_quorum(qfs_replicas(c)) &&
       (!t->txn.is_durable || stored->seq <= c->durable_mark)) {
     qfs_commit_answer(t);
@@ -230,7 +235,11 @@ void qfs_commit_confirm(QfsQuorumTxn *t) {
   qfs_record_unref(t->txn.record);
   t->txn.record = qfs_record_ref(record);
   t->op->sent = TRUE;
-  qfs_write_start(c, message, &hash, 1, FALSE, qfs_op_ref(t->op), confirmed, confirmed_everywhere,
-                  NULL);
+  qfs_write_start(c, message,
+                  &(QfsWriteArgs){.hashes = &hash,
+                                  .n_hashes = 1,
+                                  .data = qfs_op_ref(t->op),
+                                  .on_quorum = confirmed,
+                                  .on_complete = confirmed_everywhere});
   qfs_op_release(c, t->op);
 }

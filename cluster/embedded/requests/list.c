@@ -236,8 +236,9 @@ static gboolean fill(Page *page, const GPtrArray *keys, guint limit, GPtrArray *
 
 /* Returns TRUE if two replicas of each key have answered, or the only one. */
 static gboolean is_confirmed(const QfsCoordinator *c, const Page *page) {
-  const guint missing = qfs_set_size(c->view.base & ~page->answered);
-  return missing + MIN(2, qfs_replicas(c)) <= MIN(qfs_set_size(c->view.base), qfs_replicas(c));
+  const guint missing = qfs_node_set_count(c->view.base & ~page->answered);
+  return missing + MIN(2, qfs_replicas(c)) <=
+         MIN(qfs_node_set_count(c->view.base), qfs_replicas(c));
 }
 
 /* Caches all entries that were read, including those beyond the page's limit. */
@@ -331,9 +332,9 @@ static gboolean try_cache(QfsCoordinator *c, Page *page) {
 
 static void page_start(QfsCoordinator *c, Page *page) {
   QfsNodeSet trusted = qfs_listable(c) & ~page->failed & ~qfs_peers_silent_for_reads(c);
-  const guint base = qfs_set_size(c->view.base);
+  const guint base = qfs_node_set_count(c->view.base);
   guint need = base - MIN(base, qfs_replicas(c)) + 1;
-  if (qfs_set_size(trusted) < need && page->repairing && qfs_repairs_may_succeed(c) &&
+  if (qfs_node_set_count(trusted) < need && page->repairing && qfs_repairs_may_succeed(c) &&
       (page->op == NULL || !page->op->dead)) {
     page->repairing = FALSE;
     page->failed = 0;
@@ -342,18 +343,18 @@ static void page_start(QfsCoordinator *c, Page *page) {
     return;
   }
   const gboolean is_abandoned = page->op != NULL && page->op->dead;
-  if (!is_abandoned && qfs_set_size(trusted) < need &&
+  if (!is_abandoned && qfs_node_set_count(trusted) < need &&
       qfs_wait_for_pending_quorum(c, page_again, page)) {
     page->failed = 0;
     return;
   }
   page->partial =
       page->number != 0 && trusted != 0 &&
-      (qfs_has_blocked_keys(c) || c->undecided.keys != NULL || qfs_set_size(trusted) < need);
+      (qfs_has_blocked_keys(c) || c->undecided.keys != NULL || qfs_node_set_count(trusted) < need);
   if (page->partial)
-    need = MIN(need, qfs_set_size(trusted));
-  if (is_abandoned || (qfs_has_blocked_keys(c) && !page->partial) || qfs_set_size(trusted) < need ||
-      ++page->tries > 10000) {
+    need = MIN(need, qfs_node_set_count(trusted));
+  if (is_abandoned || (qfs_has_blocked_keys(c) && !page->partial) ||
+      qfs_node_set_count(trusted) < need || ++page->tries > 10000) {
     QfsStatus status = page->status == QFS_IO ? QFS_IO : QFS_NO_QUORUM;
     page->done(c, status, NULL, FALSE, page->data);
     page_free(page);
@@ -373,7 +374,7 @@ static void page_start(QfsCoordinator *c, Page *page) {
   page->cache_ticket = 0;
   if (!has_undecided && try_cache(c, page))
     return;
-  const gboolean confirms = qfs_set_size(trusted) > need;
+  const gboolean confirms = qfs_node_set_count(trusted) > need;
   need += confirms;
   page->answered = 0;
   page->durable_mark = c->durable_mark;
@@ -390,14 +391,20 @@ static void page_start(QfsCoordinator *c, Page *page) {
                         .limit = page->reach,
                         .whole = page->whole,
                         .last_is_optional = confirms && page->is_for_user};
-  qfs_hedged_reads_ask(c, &what, qfs_key_hash(page->dir), trusted, page->failed, need, node_listed,
-                       page);
+  qfs_hedged_reads_ask(c, &what,
+                       &(QfsAskArgs){.hash = qfs_key_hash(page->dir),
+                                     .nodes = trusted,
+                                     .except = page->failed,
+                                     .need = need,
+                                     .done = node_listed,
+                                     .data = page});
 }
 
 /* Returns the number of rows to read from each node for a page of `limit` entries. A node stores
  * K of every N names, and a margin is added because names are not spread evenly. */
 static guint first_reach(const QfsCoordinator *c, guint limit) {
-  const guint base = MAX(qfs_set_size(c->view.base), 1), replicas = MIN(qfs_replicas(c), base);
+  const guint base = MAX(qfs_node_set_count(c->view.base), 1),
+              replicas = MIN(qfs_replicas(c), base);
   return MIN(limit, limit * replicas / base + limit / 16 + 8);
 }
 

@@ -70,7 +70,7 @@ static gboolean is_needed(const QfsCoordinator *c, const QfsPeer *peer) {
 
 static void log_needed(QfsCoordinator *c, const QfsPeer *peer) {
   const guint nodes = qfs_view_nodes(c),
-              others = qfs_set_size(qfs_peers_alive(c) & ~QFS_NODE_BIT(peer->index));
+              others = qfs_node_set_count(qfs_peers_alive(c) & ~QFS_NODE_BIT(peer->index));
   if (nodes_returning(c) != 0)
     qfs_log(c, G_LOG_LEVEL_WARNING,
             "node %u cannot be taken down yet: writes would fail until the nodes that are catching "
@@ -87,7 +87,7 @@ static void log_needed(QfsCoordinator *c, const QfsPeer *peer) {
 static gboolean may_stop(QfsCoordinator *c, const QfsOp *op, const QfsPeer *peer,
                          gboolean *out_refused) {
   *out_refused = FALSE;
-  gint64 now_us = c->env->now_us(c->env), patience_us = (gint64)c->config.timeout_ms * 1000;
+  gint64 now_us = qfs_now_us(c), patience_us = (gint64)c->config.timeout_ms * 1000;
   if (is_needed(c, peer)) {
     *out_refused = nodes_returning(c) == 0 || now_us >= op->deadline_us - patience_us;
     if (*out_refused)
@@ -217,18 +217,18 @@ static gboolean sync_enough(QfsCoordinator *c, const Sync *sync) {
     return FALSE;
   for (guint i = 0; i < sync->lagging->len; i++) {
     const Lagging *lag = &g_array_index(sync->lagging, Lagging, i);
-    if (qfs_set_size(lag->replica_set & lag->acked & sync->synced) < quorum)
+    if (qfs_node_set_count(lag->replica_set & lag->acked & sync->synced) < quorum)
       return FALSE;
   }
   if (sync->everywhere) {
     /* However a key's replicas are chosen from the in-sync nodes, a write quorum of them must
      * have flushed. */
-    guint replica_set = MIN(qfs_replicas(c), qfs_set_size(c->view.in_sync));
-    guint missing = qfs_set_size(c->view.in_sync & ~sync->synced);
+    guint replica_set = MIN(qfs_replicas(c), qfs_node_set_count(c->view.in_sync));
+    guint missing = qfs_node_set_count(c->view.in_sync & ~sync->synced);
     return missing + quorum <= replica_set;
   }
   for (guint i = 0; i < sync->n_hashes; i++)
-    if (qfs_set_size(qfs_replica_set(c, sync->hashes[i]) & sync->synced) < quorum)
+    if (qfs_node_set_count(qfs_replica_set(c, sync->hashes[i]) & sync->synced) < quorum)
       return FALSE;
   return TRUE;
 }
@@ -309,8 +309,8 @@ static void sync_send(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
   if (c->idle.awake && !qfs_idle_has_ended(c, TRUE))
     nodes |= qfs_peers_alive(c);
   sync->waiting = nodes;
-  for (; nodes != 0; nodes &= nodes - 1) {
-    QfsPeer *peer = &c->peer[__builtin_ctzll(nodes) + 1];
+  QFS_FOR_EACH_NODE (node, nodes) {
+    QfsPeer *peer = &c->peer[node];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
     message->sync.wake_seq = c->idle.wake_seq;
     qfs_rpc_send(c, peer, message, sync_reply, sync);

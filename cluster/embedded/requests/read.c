@@ -337,8 +337,13 @@ static void seek_ask(QfsCoordinator *c, QfsOp *op) {
                         .spans = g_bytes_ref(record->spans)};
   QfsNodeSet except = seek_of(op)->not_at | op->bad_at;
   except = (nodes & ~except) != 0 ? except : seek_of(op)->not_at;
-  qfs_hedged_reads_ask(c, &what, record->object.placement, nodes,
-                       (nodes & ~except) != 0 ? except : 0, 1, seek_read, qfs_op_ref(op));
+  qfs_hedged_reads_ask(c, &what,
+                       &(QfsAskArgs){.hash = record->object.placement,
+                                     .nodes = nodes,
+                                     .except = (nodes & ~except) != 0 ? except : 0,
+                                     .need = 1,
+                                     .done = seek_read,
+                                     .data = qfs_op_ref(op)});
 }
 
 /* Starts searching the chunks from `index` on. */

@@ -53,9 +53,14 @@ static void stage_step(QfsCoordinator *c, QfsOp *op) {
   } else {
     op->sent = TRUE;
     qfs_object_stage(c, object);
-    qfs_object_send_chunks(c, object, object.placement,
-                           qfs_layout_split(object, request->write.offset, request->write.data),
-                           FALSE, qfs_op_ref(op), on_quorum, refused);
+    qfs_object_send_chunks(
+        c, &(QfsChunkWriteArgs){
+               .id = object,
+               .hash = object.placement,
+               .chunks = qfs_layout_split(object, request->write.offset, request->write.data),
+               .data = qfs_op_ref(op),
+               .on_quorum = on_quorum,
+               .on_refused = refused});
   }
 }
 

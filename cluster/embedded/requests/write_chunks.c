@@ -154,7 +154,10 @@ static void send_patch_and_record(QfsQuorumTxn *t, guint64 hash, gboolean durabl
   g_ptr_array_add(patch, t->chunks.rows->pdata[0]);
   const QfsObjectId object = t->txn.writes[0].record->object;
   t->chunks.patch_seq =
-      qfs_object_send_chunks(t->c, object, hash, patch, durable, NULL, NULL, NULL)->seq;
+      qfs_object_send_chunks(
+          t->c,
+          &(QfsChunkWriteArgs){.id = object, .hash = hash, .chunks = patch, .durable = durable})
+          ->seq;
   keep_names(t->chunks.rows, 0, 1);
   qfs_commit_record(t);
 }
@@ -198,8 +201,13 @@ static void send_chunks(QfsQuorumTxn *t) {
     GPtrArray *part = qfs_chunks_new();
     for (guint i = from; i < end; i++)
       g_ptr_array_add(part, rows->pdata[i]);
-    qfs_object_send_chunks(t->c, record->object, hash, part, durable, qfs_op_ref(t->op),
-                           message_on_quorum, message_refused);
+    qfs_object_send_chunks(t->c, &(QfsChunkWriteArgs){.id = record->object,
+                                                      .hash = hash,
+                                                      .chunks = part,
+                                                      .durable = durable,
+                                                      .data = qfs_op_ref(t->op),
+                                                      .on_quorum = message_on_quorum,
+                                                      .on_refused = message_refused});
     keep_names(rows, from, end);
   }
 }
@@ -317,8 +325,12 @@ static void count_patches(QfsQuorumTxn *t, QfsNodeSet nodes) {
                         .object = base->object,
                         .index = next_planned(t)->index,
                         .spans = g_bytes_ref(base->spans)};
-  qfs_hedged_reads_ask(t->c, &what, base->object.placement, nodes, 0, 1, patches_counted,
-                       qfs_op_ref(t->op));
+  qfs_hedged_reads_ask(t->c, &what,
+                       &(QfsAskArgs){.hash = base->object.placement,
+                                     .nodes = nodes,
+                                     .need = 1,
+                                     .done = patches_counted,
+                                     .data = qfs_op_ref(t->op)});
 }
 
 static void restart_search(QfsQuorumTxn *t) {
@@ -332,7 +344,7 @@ static void restart_search(QfsQuorumTxn *t) {
 static gboolean is_search_confirmed(const QfsQuorumTxn *t) {
   guint needed = MIN(2, qfs_write_quorum(qfs_replicas(t->c)));
   return t->search.holes_end == t->txn.plan->clear_from ||
-         qfs_set_size(t->search.answered) >= needed;
+         qfs_node_set_count(t->search.answered) >= needed;
 }
 
 static void data_searched(QfsCoordinator *c, QfsRead *read, gpointer data) {
@@ -376,8 +388,13 @@ static gboolean complete_plan(QfsQuorumTxn *t) {
                           .index = plan->clear_from,
                           .end = t->search.holes_end,
                           .spans = g_bytes_ref(base->spans)};
-    qfs_hedged_reads_ask(t->c, &what, base->object.placement, nodes, t->search.asked, 1,
-                         data_searched, qfs_op_ref(t->op));
+    qfs_hedged_reads_ask(t->c, &what,
+                         &(QfsAskArgs){.hash = base->object.placement,
+                                       .nodes = nodes,
+                                       .except = t->search.asked,
+                                       .need = 1,
+                                       .done = data_searched,
+                                       .data = qfs_op_ref(t->op)});
     return FALSE;
   }
   /* Too few replicas can be read. Treating the rest as data is always correct, if it fits. */

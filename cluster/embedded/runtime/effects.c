@@ -117,7 +117,7 @@ guint qfs_effects_pop_wake(QfsEffects *mine, QfsDeferredWake kind) {
   const QfsNodeSet pending_wakes = mine->pending_wakes[kind];
   mine->pending_wakes[kind] &= pending_wakes - 1;
   pthread_mutex_unlock(&mine->lock);
-  return pending_wakes != 0 ? (guint)__builtin_ctzll(pending_wakes) + 1 : 0;
+  return pending_wakes != 0 ? qfs_node_set_first(pending_wakes) : 0;
 }
 
 /* ---- Disk accesses by request threads ---- */
@@ -218,8 +218,8 @@ static gboolean check_threads(QfsEffectsWatch *watch) {
     effects->seen = visits;
   }
   pthread_mutex_unlock(&registry_lock);
-  for (; pending_wakes != 0; pending_wakes &= pending_wakes - 1)
-    watch->wake(watch->owner, (guint)__builtin_ctzll(pending_wakes) + 1);
+  QFS_FOR_EACH_NODE (node, pending_wakes)
+    watch->wake(watch->owner, node);
   watch->run(watch->owner);
   return busy;
 }

@@ -191,8 +191,7 @@ static gboolean nothing_is_left(const QfsCoordinator *coordinator) {
 }
 
 static void warn_blocked_nodes(const Embedded *self, QfsNodeSet nodes) {
-  for (; nodes != 0; nodes &= nodes - 1) {
-    const guint node = (guint)__builtin_ctzll(nodes) + 1;
+  QFS_FOR_EACH_NODE (node, nodes) {
     g_autofree char *dir = qfs_env_thread_node_dir(self->threads, node);
     g_warning("node %u: the disk of %s is not responding; closing the store without this node",
               node, dir);

@@ -140,8 +140,8 @@ static void unlock_and_wake(QfsEnvThread *self) {
   self->timer_early = FALSE;
   self->entered = FALSE;
   pthread_mutex_unlock(&self->monitor);
-  for (; wakes != 0; wakes &= wakes - 1)
-    qfs_node_thread_wake(self->node[__builtin_ctzll(wakes)]);
+  QFS_FOR_EACH_NODE (node, wakes)
+    qfs_node_thread_wake(self->node[node - 1]);
   if (timer_early)
     pthread_cond_signal(&self->timer_wake);
   if (waiters)

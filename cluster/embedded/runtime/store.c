@@ -167,14 +167,11 @@ static gboolean is_on_disk_of(const QfsStore *store, guint node) {
 static gboolean may_take_over_lock(int pid, gconstpointer data) {
   const QfsStore *store = data;
   guint64 nodes = 0;
-  if (!qfs_process_is_exiting_at(pid, &nodes) ||
-      2 * (guint)__builtin_popcountll(nodes) >= store->conf.nodes)
+  if (!qfs_process_is_exiting_at(pid, &nodes) || 2 * qfs_node_set_count(nodes) >= store->conf.nodes)
     return FALSE;
-  for (; nodes != 0; nodes &= nodes - 1) {
-    const guint node = (guint)__builtin_ctzll(nodes) + 1;
+  QFS_FOR_EACH_NODE (node, nodes)
     if (node > store->conf.places || is_on_disk_of(store, node))
       return FALSE;
-  }
   return TRUE;
 }
 

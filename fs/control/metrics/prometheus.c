@@ -234,7 +234,7 @@ static void replicas(GString *out, const QfsControl *control, const QfsEngineSta
   single(out, "replicas", "gauge", status->replicas, "Number of replicas of each key.");
   single(out, "write_quorum", "gauge", status->write_quorum,
          "Number of replicas that must acknowledge a write.");
-  single(out, "shared_disk_nodes", "gauge", (guint64)__builtin_popcountll(qfs_disks_shared(status)),
+  single(out, "shared_disk_nodes", "gauge", qfs_node_set_count(qfs_disks_shared(status)),
          "Number of nodes on a shared disk whose failure would stop the store, or 0 if there is no "
          "such disk.");
   single(out, "recovering", "gauge", status->recovering ? 1 : 0,

@@ -38,7 +38,7 @@ static gint compare_numbers(gconstpointer a, gconstpointer b) {
 static guint disks_that_may_fail(const Disks *disks, guint nodes_that_may_fail) {
   guint sizes[QFS_NODES_MAX], lost = 0, count = 0;
   for (guint i = 0; i < disks->count; i++)
-    sizes[i] = (guint)__builtin_popcountll(disks->nodes[i]);
+    sizes[i] = qfs_node_set_count(disks->nodes[i]);
   qsort(sizes, disks->count, sizeof *sizes, compare_numbers);
   while (count < disks->count && lost + sizes[count] <= nodes_that_may_fail)
     lost += sizes[count++];
@@ -49,7 +49,7 @@ guint qfs_disks_count(const QfsEngineStatus *status) {
   const Disks disks = find_disks(status, status->nodes, TRUE);
   guint known = 0;
   for (guint i = 0; i < disks.count; i++)
-    known += (guint)__builtin_popcountll(disks.nodes[i]);
+    known += qfs_node_set_count(disks.nodes[i]);
   return known == status->nodes ? disks.count : 0;
 }
 
@@ -57,9 +57,9 @@ QfsNodeSet qfs_disks_shared(const QfsEngineStatus *status) {
   const Disks disks = find_disks(status, MIN(status->nodes, status->wanted_nodes), FALSE);
   QfsNodeSet most = 0;
   for (guint i = 0; i < disks.count; i++)
-    if (__builtin_popcountll(disks.nodes[i]) > __builtin_popcountll(most))
+    if (qfs_node_set_count(disks.nodes[i]) > qfs_node_set_count(most))
       most = disks.nodes[i];
-  return (guint)__builtin_popcountll(most) > MAX(control_wanted_margin(status), 1) ? most : 0;
+  return qfs_node_set_count(most) > MAX(control_wanted_margin(status), 1) ? most : 0;
 }
 
 char *qfs_disks_warning(const QfsEngineStatus *status) {
@@ -67,7 +67,7 @@ char *qfs_disks_warning(const QfsEngineStatus *status) {
   if (shared == 0)
     return NULL;
   g_autofree char *names = control_name_nodes(shared);
-  const gboolean is_all = (guint)__builtin_popcountll(shared) == status->wanted_nodes;
+  const gboolean is_all = qfs_node_set_count(shared) == status->wanted_nodes;
   return g_strdup_printf("%s share one disk", is_all ? "all nodes" : names);
 }
 
@@ -102,8 +102,8 @@ char *qfs_disks_describe(const QfsEngineStatus *status) {
   const Disks disks = find_disks(status, status->nodes, TRUE);
   if (disks.count == 0)
     return NULL;
-  const gboolean is_all = qfs_disks_count(status) == 1 ||
-                          (guint)__builtin_popcountll(qfs_disks_shared(status)) == status->nodes;
+  const gboolean is_all =
+      qfs_disks_count(status) == 1 || qfs_node_set_count(qfs_disks_shared(status)) == status->nodes;
   if (disks.count == 1)
     return g_strdup(is_all ? "all nodes share one disk; if it fails, all data is lost"
                            : "all nodes that are up share one disk");

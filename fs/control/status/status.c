@@ -531,8 +531,7 @@ static void add_replicas(JsonBuilder *json, const QfsControl *control,
   status_add_text(json, "stalled_job", status->stalled_job);
   status_add_flag(json, "recovering", status->recovering);
   status_add_text(json, "waits_for", status->waits_for);
-  status_add_number(json, "shared_disk_nodes",
-                    (guint64)__builtin_popcountll(qfs_disks_shared(status)));
+  status_add_number(json, "shared_disk_nodes", qfs_node_set_count(qfs_disks_shared(status)));
   status_add_number(json, "epoch", status->epoch);
   status_add_number(json, "value_bytes", status->value_bytes);
   status_add_number(json, "size_max_bytes", qfs_engine_setting(control->engine, QFS_SETTING_SIZE));

@@ -113,15 +113,13 @@ char *control_time_left(gint64 seconds) {
 /* ---- the summary sentence ---- */
 
 char *control_name_nodes(QfsNodeSet nodes) {
-  const guint count = (guint)__builtin_popcountll(nodes);
+  const guint count = qfs_node_set_count(nodes);
   GString *out = g_string_new(count == 1 ? "node " : "nodes ");
   guint shown = 0;
-  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1, shown++)
-    g_string_append_printf(out, "%s%d",
-                           shown == 0           ? ""
-                           : shown + 1 == count ? " and "
-                                                : ", ",
-                           __builtin_ctzll(rest) + 1);
+  QFS_FOR_EACH_NODE (node, nodes) {
+    shown++;
+    g_string_append_printf(out, "%s%u", shown == 1 ? "" : shown == count ? " and " : ", ", node);
+  }
   return g_string_free(out, FALSE);
 }
 
@@ -169,10 +167,8 @@ static const char *reason_of(const QfsNodeStatus *node) {
 }
 
 static void append_failures(GString *out, const QfsEngineStatus *status) {
-  for (QfsNodeSet rest = nodes_in(status, QFS_NODE_STATE_FAILED); rest != 0; rest &= rest - 1) {
-    const int i = __builtin_ctzll(rest);
-    append_clause(out, "node %d failed: %s", i + 1, reason_of(&status->node[i]));
-  }
+  QFS_FOR_EACH_NODE (node, nodes_in(status, QFS_NODE_STATE_FAILED))
+    append_clause(out, "node %u failed: %s", node, reason_of(&status->node[node - 1]));
 }
 
 gboolean control_files_are_gone(const QfsNodeStatus *node) {
@@ -252,9 +248,9 @@ char *control_describe_nodes(const QfsEngineStatus *status) {
                    salvaging = salvaging_nodes(status) & ~described;
   append_state(out, nodes_in(status, QFS_NODE_STATE_OPENING) & ~salvaging & ~described, "starting");
   QfsNodeSet deleted = 0;
-  for (QfsNodeSet rest = salvaging; rest != 0; rest &= rest - 1)
-    if (control_files_are_gone(&status->node[__builtin_ctzll(rest)]))
-      deleted |= rest & -rest;
+  QFS_FOR_EACH_NODE (node, salvaging)
+    if (control_files_are_gone(&status->node[node - 1]))
+      deleted |= QFS_NODE_BIT(node);
   const QfsNodeSet empty = came_back_empty(status), stalled = stalled_nodes(status);
   append_state(out, salvaging & ~deleted, "recovering from corruption");
   append_state(out, nodes_in(status, QFS_NODE_STATE_CATCHING_UP) & ~stalled, "catching up");
@@ -276,8 +272,8 @@ static guint margin_of(guint nodes, guint up, guint replicas) {
  * complete replicas count. */
 guint control_may_fail(const QfsEngineStatus *status) {
   const QfsNodeSet up = nodes_in(status, QFS_NODE_STATE_UP);
-  const guint lacking = (guint)__builtin_popcountll(status->placed & ~up);
-  return margin_of(status->nodes_in_force, (guint)__builtin_popcountll(up),
+  const guint lacking = qfs_node_set_count(status->placed & ~up);
+  return margin_of(status->nodes_in_force, qfs_node_set_count(up),
                    status->replicas - MIN(lacking, status->replicas));
 }
 
@@ -311,10 +307,10 @@ typedef enum { SPACE_FOR_ALL, SPACE_FOR_SMALL_WRITES, NO_SPACE } Space;
  * no nodes if the store has no quorum. */
 static QfsNodeSet nodes_with(const QfsEngineStatus *status, Space space) {
   QfsNodeSet nodes = 0;
-  for (QfsNodeSet rest = nodes_in(status, QFS_NODE_STATE_UP); rest != 0; rest &= rest - 1) {
-    const QfsNodeStatus *node = &status->node[__builtin_ctzll(rest)];
+  QFS_FOR_EACH_NODE (number, nodes_in(status, QFS_NODE_STATE_UP)) {
+    const QfsNodeStatus *node = &status->node[number - 1];
     if (node->is_full || (node->is_nearly_full && space != NO_SPACE))
-      nodes |= rest & -rest;
+      nodes |= QFS_NODE_BIT(number);
   }
   return status->quorum ? nodes : 0;
 }
@@ -325,7 +321,7 @@ static QfsNodeSet nodes_with(const QfsEngineStatus *status, Space space) {
 static Space space_on_disks(const QfsEngineStatus *status) {
   Space space = NO_SPACE;
   while (space != SPACE_FOR_ALL &&
-         (guint)__builtin_popcountll(nodes_with(status, space)) <= control_may_fail(status))
+         qfs_node_set_count(nodes_with(status, space)) <= control_may_fail(status))
     space--;
   return space;
 }
@@ -349,9 +345,9 @@ static Space space_of(const QfsEngineStatus *status) {
  * Returns no nodes if the store as a whole is short of space. */
 static QfsNodeSet irreplaceable_full_nodes(const QfsEngineStatus *status, Space space) {
   QfsNodeSet nodes = space_of(status) == SPACE_FOR_ALL ? nodes_with(status, space) : 0;
-  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
-    if (!status->node[__builtin_ctzll(rest)].is_irreplaceable)
-      nodes &= ~(rest & -rest);
+  QFS_FOR_EACH_NODE (node, nodes)
+    if (!status->node[node - 1].is_irreplaceable)
+      nodes &= ~QFS_NODE_BIT(node);
   return nodes;
 }
 
@@ -376,7 +372,7 @@ static gboolean is_all_lost(const QfsEngineStatus *status) {
 /* Returns TRUE if enough nodes are up, but the store cannot serve some keys and cannot write,
  * because the newest version of those keys may exist only on nodes that it is waiting for. */
 static gboolean has_unavailable_keys(const QfsEngineStatus *status) {
-  const guint up = (guint)__builtin_popcountll(nodes_in(status, QFS_NODE_STATE_UP));
+  const guint up = qfs_node_set_count(nodes_in(status, QFS_NODE_STATE_UP));
   return status->waited_for != 0 && (status->quorum || up > status->nodes_in_force / 2);
 }
 
@@ -547,20 +543,19 @@ static QfsNodeSet add_injection_remedies(GPtrArray *out, const QfsEngineStatus *
                                          const char *program, const char *path) {
   QfsNodeSet nodes = 0;
   gboolean is_partitioned = FALSE;
-  for (QfsNodeSet rest = nodes_in(status, QFS_NODE_STATE_FAILED); rest != 0; rest &= rest - 1) {
-    const int i = __builtin_ctzll(rest);
-    const char *reason = reason_of(&status->node[i]);
+  QFS_FOR_EACH_NODE (node, nodes_in(status, QFS_NODE_STATE_FAILED)) {
+    const char *reason = reason_of(&status->node[node - 1]);
     if (!g_str_has_prefix(reason, INJECTED))
       continue;
     const char *fault = reason + strlen(INJECTED);
-    nodes |= rest & -rest;
+    nodes |= QFS_NODE_BIT(node);
     if (strcmp(fault, "partition") == 0)
       is_partitioned = TRUE;
     else
       add_remedy(out,
-                 "remove the %s of node %d" CONTROL_COMMAND_MARK
-                 "echo 0 > %s/.quorumfs/nodes/%d/%.*s",
-                 fault, i + 1, path, i + 1, (int)strcspn(fault, " "), fault);
+                 "remove the %s of node %u" CONTROL_COMMAND_MARK
+                 "echo 0 > %s/.quorumfs/nodes/%u/%.*s",
+                 fault, node, path, node, (int)strcspn(fault, " "), fault);
   }
   if (is_partitioned)
     add_remedy(out, "heal the partition" CONTROL_COMMAND_MARK "%s partition %s heal", program,
@@ -608,17 +603,17 @@ static QfsNodeSet to_replace_first(const QfsEngineStatus *status) {
 /* Returns the arguments that select `nodes` in `quorumfs nodes`, each followed by a space. */
 static char *node_arguments(QfsNodeSet nodes) {
   GString *numbers = g_string_new(NULL);
-  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
-    g_string_append_printf(numbers, "%d ", __builtin_ctzll(rest) + 1);
+  QFS_FOR_EACH_NODE (node, nodes)
+    g_string_append_printf(numbers, "%d ", node);
   return g_string_free(numbers, FALSE);
 }
 
 static void add_replacement_remedy(GPtrArray *out, const QfsEngineStatus *status, QfsNodeSet nodes,
                                    const char *program, const char *path) {
   const char *loss = NULL;
-  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
+  QFS_FOR_EACH_NODE (node, nodes)
     if (loss == NULL)
-      loss = status->node[__builtin_ctzll(rest)].eviction_loss;
+      loss = status->node[node - 1].eviction_loss;
   g_autofree char *names = control_name_nodes(nodes), *numbers = node_arguments(nodes),
                   *cost = loss != NULL ? g_strdup_printf(", which may discard %s,", loss) : NULL;
   add_remedy(out,
@@ -655,7 +650,7 @@ static void add_lost_remedy(GPtrArray *out, const QfsEngineStatus *status, const
         program, path);
   /* A file that waits for a missing node (S115) cannot even be deleted until then. */
   const gboolean may_wait =
-      (guint)__builtin_popcountll(nodes_in(status, QFS_NODE_STATE_UP)) < members(status);
+      qfs_node_set_count(nodes_in(status, QFS_NODE_STATE_UP)) < members(status);
   if (status->lost_files > 0)
     add_remedy(out, "%srestore the damaged files from a backup, or delete them: %s",
                may_wait ? "if they remain after the missing nodes are back or replaced, " : "",
@@ -670,9 +665,9 @@ static void add_lost_remedy(GPtrArray *out, const QfsEngineStatus *status, const
  * intact. */
 static QfsNodeSet written_by_newer(const QfsEngineStatus *status) {
   QfsNodeSet nodes = 0;
-  for (QfsNodeSet rest = nodes_in(status, QFS_NODE_STATE_FAILED); rest != 0; rest &= rest - 1)
-    if (strcmp(reason_of(&status->node[__builtin_ctzll(rest)]), NEWER) == 0)
-      nodes |= rest & -rest;
+  QFS_FOR_EACH_NODE (node, nodes_in(status, QFS_NODE_STATE_FAILED))
+    if (strcmp(reason_of(&status->node[node - 1]), NEWER) == 0)
+      nodes |= QFS_NODE_BIT(node);
   return nodes;
 }
 
@@ -699,8 +694,8 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
                "remount with the version of quorumfs that last wrote to the store, or a later one");
   const QfsNodeSet repairable = add_salvage_remedies(out, status, program, path);
   const QfsNodeSet cut_off = add_injection_remedies(out, status, program, path);
-  for (QfsNodeSet rest = failed & ~repairable & ~cut_off; rest != 0; rest &= rest - 1)
-    add_failure_remedy(out, status, __builtin_ctzll(rest));
+  QFS_FOR_EACH_NODE (node, failed & ~repairable & ~cut_off)
+    add_failure_remedy(out, status, node - 1);
   if (came_back_empty(status) != 0)
     add_remedy(out, "if you still have the nodes' directories, unmount the store, put them back, "
                     "and mount it again");
@@ -730,7 +725,7 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
                  "named snapshots still hold deleted data; remove one" CONTROL_COMMAND_MARK
                  "rmdir %s/.quorumfs/snapshots/NAME",
                  path);
-    if (status->node[__builtin_ctzll(low_on_space)].replica.tombstones >= MANY_TOMBSTONES)
+    if (status->node[qfs_node_set_first(low_on_space) - 1].replica.tombstones >= MANY_TOMBSTONES)
       add_remedy(out,
                  "the tombstones of deleted files use space; purge them early" CONTROL_COMMAND_MARK
                  "%s gc %s",
@@ -754,7 +749,7 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
 
 static ControlVerdict *embedded_verdict_new(const QfsEngineStatus *status, const char *mountpoint) {
   const QfsNodeSet in_sync = nodes_in(status, QFS_NODE_STATE_UP);
-  const guint up = (guint)__builtin_popcountll(in_sync);
+  const guint up = qfs_node_set_count(in_sync);
   ControlVerdict *verdict = g_new0(ControlVerdict, 1);
   if (!status->quorum || has_unavailable_keys(status) || space_of(status) == NO_SPACE ||
       irreplaceable_full_nodes(status, NO_SPACE) != 0)

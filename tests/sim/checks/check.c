@@ -204,7 +204,7 @@ static guint count_replicas_with(Sim *sim, const char *key, const QfsRecord *rec
   guint n = 0;
   for (guint pass = 0; pass < 2; pass++)
     for (guint i = 1; i <= sim->nodes_all && n < sim_write_quorum(sim); i++)
-      if (!qfs_set_has(except, i) && qfs_set_has(likely, i) == (pass == 0))
+      if (!qfs_node_set_has(except, i) && qfs_node_set_has(likely, i) == (pass == 0))
         n += holds(sim, i, key, record, look);
   return n;
 }
@@ -478,7 +478,8 @@ void sim_check_get(Sim *sim, SimOp *op, gboolean found, GBytes *data) {
 /* ---- Storage steps of nodes ---- */
 
 static gboolean is_in_sync(const Sim *sim, guint node) {
-  return sim->coordinator != NULL && qfs_set_has(qfs_coordinator_in_sync(sim->coordinator), node);
+  return sim->coordinator != NULL &&
+         qfs_node_set_has(qfs_coordinator_in_sync(sim->coordinator), node);
 }
 
 /* Returns TRUE if the node is evicted. A returning node counts as evicted until it is wiped,
@@ -568,7 +569,7 @@ static void check_purge(Sim *sim, guint node, SimKey *key, const QfsRecord *tomb
 
 static gboolean owns_name(Sim *sim, guint node, const char *key) {
   return sim->coordinator != NULL &&
-         qfs_set_has(qfs_coordinator_owners(sim->coordinator, key), node);
+         qfs_node_set_has(qfs_coordinator_owners(sim->coordinator, key), node);
 }
 
 static gboolean owns(Sim *sim, guint node, const SimKey *key) {
@@ -582,7 +583,7 @@ static void check_stray_removal(Sim *sim, guint node, const SimKey *key, const Q
     return;
   QfsNodeSet owners = qfs_coordinator_owners(sim->coordinator, key->name);
   for (guint i = 1; i <= sim->nodes_all; i++) {
-    if (!qfs_set_has(owners, i) || sim->disk[i].lost)
+    if (!qfs_node_set_has(owners, i) || sim->disk[i].lost)
       continue;
     g_autoptr(QfsRecord) held = sim_disk_durable_record(&sim->disk[i], key->name);
     SIM_CHECK(sim, sim_record_order(held, old) >= 0,
@@ -595,7 +596,7 @@ static void check_stray_removal(Sim *sim, guint node, const SimKey *key, const Q
 static gboolean all_replicas_lost(Sim *sim, const SimKey *key) {
   QfsNodeSet owners = qfs_coordinator_owners(sim->coordinator, key->name);
   for (guint i = 1; i <= sim->nodes_all; i++)
-    if (qfs_set_has(owners, i) && !sim->disk[i].lost && !is_evicted(sim, i))
+    if (qfs_node_set_has(owners, i) && !sim->disk[i].lost && !is_evicted(sim, i))
       return FALSE;
   return TRUE;
 }
@@ -698,7 +699,7 @@ void sim_check_caught_up(Sim *sim, guint node) {
     const SimKey *key = g_ptr_array_index(sim->history->keys, i);
     if (key->acked == NULL || sim->loss_accepted ||
         sim->now_us - key->acked_us < WRITE_ARRIVAL_US || sim_is_purged(key, key->acked) ||
-        !qfs_set_has(qfs_coordinator_owners(sim->coordinator, key->name), node))
+        !qfs_node_set_has(qfs_coordinator_owners(sim->coordinator, key->name), node))
       continue;
     SIM_CHECK(sim,
               holds(sim, node, key->name, key->acked, sim_disk_record) || may_be_hidden(sim, key),

@@ -19,7 +19,7 @@ static gboolean read_stored(Sim *sim, const char *key, QfsRecord **out_record) {
   guint copies = 0;
   for (guint node = 1; node <= sim->nodes_all; node++) {
     SimDisk *disk = &sim->disk[node];
-    if (!qfs_set_has(readable, node) || sim->node[node].node == NULL || disk->corrupt ||
+    if (!qfs_node_set_has(readable, node) || sim->node[node].node == NULL || disk->corrupt ||
         g_hash_table_contains(disk->planted, key) || g_hash_table_contains(disk->bad_rows, key))
       continue;
     g_autoptr(QfsRecord) row = sim_disk_record(disk, key);

@@ -71,13 +71,13 @@ void sim_check_has_chunks(Sim *sim, guint node, const QfsRecord *record) {
   const MemDisk *mem = sim->disk[node].mem;
   if (mem == NULL || record->object.placement != qfs_key_hash(record->key) ||
       record->tail_offset == 0 || sim->coordinator == NULL || !is_whole(sim, node) ||
-      !qfs_set_has(qfs_coordinator_chunk_replica_set(sim->coordinator, record->object), node))
+      !qfs_node_set_has(qfs_coordinator_chunk_replica_set(sim->coordinator, record->object), node))
     return;
   const guint64 durable_mark = highest_durable_mark(sim);
   /* Only in-sync nodes are compared, because other nodes may still have discarded rows. */
   const QfsNodeSet in_sync = qfs_coordinator_in_sync(sim->coordinator);
   for (guint i = 1; i <= sim->nodes_all; i++) {
-    if (i == node || !is_whole(sim, i) || !qfs_set_has(in_sync, i))
+    if (i == node || !is_whole(sim, i) || !qfs_node_set_has(in_sync, i))
       continue;
     for (GTreeNode *at = first_row(sim->disk[i].mem, record->object); at != NULL;
          at = next_row(at, record->object)) {

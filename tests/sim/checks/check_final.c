@@ -15,14 +15,14 @@ static gboolean same_encoding(const QfsRecord *a, const QfsRecord *b) {
 
 /* Checks that all replicas of the record's object have identical chunks and identical holes. */
 static void check_chunks(Sim *sim, const SimKey *key, const QfsRecord *record) {
-  QfsNodeSet owners = qfs_placement_replica_set(record->object.placement, qfs_set_all(sim->nodes_n),
-                                                sim->replicas_k);
+  QfsNodeSet owners = qfs_placement_replica_set(record->object.placement,
+                                                qfs_node_set_all(sim->nodes_n), sim->replicas_k);
   guint64 n = (record->tail_offset + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE;
   for (guint64 index = 0; index < n; index++) {
     g_autoptr(QfsChunk) first = NULL;
     gboolean have_first = FALSE;
     for (guint node = 1; node <= sim->nodes_all; node++) {
-      if (!qfs_set_has(owners, node))
+      if (!qfs_node_set_has(owners, node))
         continue;
       g_autoptr(QfsChunk) chunk =
           sim_disk_chunk(&sim->disk[node], record->object, index, record->spans);
@@ -50,7 +50,7 @@ static void check_replicas_agree(Sim *sim, const SimKey *key, QfsNodeSet owners,
   g_autoptr(QfsRecord) first = NULL;
   gboolean have_first = FALSE;
   for (guint node = 1; node <= sim->nodes_all; node++) {
-    if (!qfs_set_has(owners, node))
+    if (!qfs_node_set_has(owners, node))
       continue;
     g_autoptr(QfsRecord) record = sim_disk_record(&sim->disk[node], key->name);
     /* A leftover copy of a collected tombstone counts as no row. */
@@ -75,7 +75,7 @@ static void check_replicas_agree(Sim *sim, const SimKey *key, QfsNodeSet owners,
 static void check_durable_on_replicas(Sim *sim, const SimKey *key, QfsNodeSet owners,
                                       const QfsRecord *record) {
   for (guint node = 1; node <= sim->nodes_all; node++) {
-    if (!qfs_set_has(owners, node))
+    if (!qfs_node_set_has(owners, node))
       continue;
     g_autoptr(QfsRecord) durable = sim_disk_durable_record(&sim->disk[node], key->name);
     SIM_CHECK(sim, sim_record_order(durable, record) >= 0,
@@ -87,8 +87,8 @@ static void check_durable_on_replicas(Sim *sim, const SimKey *key, QfsNodeSet ow
 
 static void check_key(Sim *sim, const SimKey *key) {
   QfsNodeSet owners = qfs_coordinator_owners(sim->coordinator, key->name);
-  SIM_CHECK(sim, qfs_set_size(owners) == sim->replicas_k,
-            "%s has the wrong number of replicas (%u)", key->name, qfs_set_size(owners));
+  SIM_CHECK(sim, qfs_node_set_count(owners) == sim->replicas_k,
+            "%s has the wrong number of replicas (%u)", key->name, qfs_node_set_count(owners));
   g_autoptr(QfsRecord) record = NULL;
   check_replicas_agree(sim, key, owners, &record);
   SIM_CHECK(sim, sim_record_order(record, key->floor) >= 0 || sim->loss_accepted,
@@ -101,7 +101,7 @@ static void check_key(Sim *sim, const SimKey *key) {
               "%s: node %u has a stray row @%" G_GUINT64_FORMAT
               " that is newer than the version on the replicas",
               key->name, node, other->timestamp);
-    SIM_CHECK(sim, other == NULL || qfs_set_has(owners, node),
+    SIM_CHECK(sim, other == NULL || qfs_node_set_has(owners, node),
               "%s: node %u still has a stray row @%" G_GUINT64_FORMAT, key->name, node,
               other->timestamp);
   }
@@ -129,7 +129,7 @@ void sim_check_collected(Sim *sim) {
                 "node %u still has the tombstone %s@%" G_GUINT64_FORMAT, node, key->name,
                 record->timestamp);
       /* Rows that a node stored as a stand-in must have been removed by now. */
-      SIM_CHECK(sim, record == NULL || qfs_set_has(owners, node),
+      SIM_CHECK(sim, record == NULL || qfs_node_set_has(owners, node),
                 "node %u still has the stray row %s@%" G_GUINT64_FORMAT, node, key->name,
                 record->timestamp);
     }
@@ -191,12 +191,12 @@ void sim_check_reclaimed(Sim *sim) {
     g_autoptr(GPtrArray) rows = sim_disk_chunks(&sim->disk[node]);
     for (guint i = 0; i < rows->len; i++) {
       const QfsChunk *row = g_ptr_array_index(rows, i);
-      QfsNodeSet owners = qfs_placement_replica_set(row->object.placement,
-                                                    qfs_set_all(sim->nodes_n), sim->replicas_k);
+      QfsNodeSet owners = qfs_placement_replica_set(
+          row->object.placement, qfs_node_set_all(sim->nodes_n), sim->replicas_k);
       gboolean needed = FALSE;
       for (guint k = 0; !needed && k < records->len; k++)
         needed = needs(g_ptr_array_index(records, k), rows, i);
-      SIM_CHECK(sim, needed && qfs_set_has(owners, node),
+      SIM_CHECK(sim, needed && qfs_node_set_has(owners, node),
                 "node %u still has chunk %" G_GUINT64_FORMAT " of object %" G_GINT64_MODIFIER
                 "x/%" G_GINT64_MODIFIER "x, version %" G_GUINT64_FORMAT ", which %s",
                 node, row->index, row->object.placement, row->object.unique, row->version,

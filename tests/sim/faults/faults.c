@@ -111,7 +111,7 @@ gboolean sim_faults_are_active(const Sim *sim) {
 }
 
 gboolean sim_faults_holds(const Sim *sim, guint node) {
-  return qfs_set_has(sim->faults->held, node);
+  return qfs_node_set_has(sim->faults->held, node);
 }
 
 /* ---- Choosing and injecting faults ---- */
@@ -274,7 +274,7 @@ void sim_faults_break(Sim *sim, guint n) {
                                     FAULT_PARTITION};
   while (n > 0) {
     guint number = 1 + sim_random_below(rng(sim), sim->nodes_n);
-    if (qfs_set_has(sim->faults->held, number))
+    if (qfs_node_set_has(sim->faults->held, number))
       continue;
     FaultKind kind = kinds[sim_random_below(rng(sim), G_N_ELEMENTS(kinds))];
     SIM_TRACE(sim, "fault: %s at node %u, immediately", kind_names[kind], number);
@@ -285,13 +285,12 @@ void sim_faults_break(Sim *sim, guint n) {
 }
 
 void sim_faults_break_one_more(Sim *sim) {
-  if (qfs_set_size(sim->faults->held) < sim->nodes_n)
+  if (qfs_node_set_count(sim->faults->held) < sim->nodes_n)
     sim_faults_break(sim, 1);
 }
 
 void sim_faults_evict(Sim *sim, QfsNodeSet nodes) {
-  for (; nodes != 0; nodes &= nodes - 1) {
-    guint number = (guint)__builtin_ctzll(nodes) + 1;
+  QFS_FOR_EACH_NODE (number, nodes) {
     SIM_TRACE(sim, "node %u is evicted", number);
     sim->disk[number].lost = sim->disk[number].rolled_back = TRUE;
     sim_faults_ask_node(sim, number, QFS_NODE_EVICT);

@@ -55,14 +55,14 @@ void sim_faults_restart_nodes(Sim *sim, gpointer unused) {
   if (sim->coordinator != NULL && !sim->closing) {
     const QfsNodeSet in_sync = qfs_coordinator_in_sync(sim->coordinator),
                      closed = closed_nodes(sim);
-    faults->broken &= qfs_set_all(sim->config.nodes);
+    faults->broken &= qfs_node_set_all(sim->config.nodes);
     for (guint i = 1; i <= sim->config.nodes; i++) {
-      check_recovered_nodes(sim, i, qfs_set_has(in_sync, i));
-      if (qfs_set_has(faults->held, i))
+      check_recovered_nodes(sim, i, qfs_node_set_has(in_sync, i));
+      if (qfs_node_set_has(faults->held, i))
         continue;
-      if (qfs_set_has(closed, i))
+      if (qfs_node_set_has(closed, i))
         sim_faults_ask_node(sim, i, QFS_NODE_UP);
-      else if (qfs_set_has(in_sync, i) && sim->node[i].node != NULL && !sim->disk[i].corrupt &&
+      else if (qfs_node_set_has(in_sync, i) && sim->node[i].node != NULL && !sim->disk[i].corrupt &&
                !sim_disk_has_bad_rows(&sim->disk[i]) &&
                g_hash_table_size(sim->disk[i].planted) == 0) {
         faults->broken &= ~QFS_NODE_BIT(i);
@@ -133,14 +133,14 @@ static gboolean are_healthy(Sim *sim, QfsNodeSet nodes) {
     return FALSE;
   const QfsNodeSet in_sync = qfs_coordinator_in_sync(sim->coordinator);
   for (guint i = 1; i <= sim->config.nodes; i++)
-    if (qfs_set_has(nodes, i) &&
-        (!qfs_set_has(in_sync, i) || sim->disk[i].lost || has_failed(&sim->node[i])))
+    if (qfs_node_set_has(nodes, i) &&
+        (!qfs_node_set_has(in_sync, i) || sim->disk[i].lost || has_failed(&sim->node[i])))
       return FALSE;
   return TRUE;
 }
 
 gboolean sim_is_healthy(Sim *sim) {
-  return are_healthy(sim, qfs_set_all(sim->nodes_n));
+  return are_healthy(sim, qfs_node_set_all(sim->nodes_n));
 }
 
 gboolean sim_has_quorum(Sim *sim) {
@@ -152,5 +152,5 @@ gboolean sim_has_quorum(Sim *sim) {
 }
 
 gboolean sim_is_healthy_except_faulty(Sim *sim) {
-  return are_healthy(sim, qfs_set_all(sim->nodes_n) & ~sim->faults->held);
+  return are_healthy(sim, qfs_node_set_all(sim->nodes_n) & ~sim->faults->held);
 }

@@ -45,12 +45,12 @@ static void lose_one(Sim *sim, guint number) {
 /* Loses nodes until the fault budget is used up. Nodes that are already broken, or were removed
  * from the in-sync set for being slow, count against the budget. */
 static void lose_some(Sim *sim) {
-  const QfsNodeSet out = sim->faults->out_of_sync_when_idle & qfs_set_all(sim->config.nodes);
+  const QfsNodeSet out = sim->faults->out_of_sync_when_idle & qfs_node_set_all(sim->config.nodes);
   guint number;
-  while (qfs_set_size(sim->faults->broken | out) < sim_faults_survivable(sim)) {
+  while (qfs_node_set_count(sim->faults->broken | out) < sim_faults_survivable(sim)) {
     do
       number = 1 + sim_random_below(rng(sim), sim->config.nodes);
-    while (qfs_set_has(sim->faults->broken, number));
+    while (qfs_node_set_has(sim->faults->broken, number));
     lose_one(sim, number);
     if (sim->faults->active)
       sim_faults_heal_later(sim, number);
@@ -58,7 +58,7 @@ static void lose_some(Sim *sim) {
 }
 
 void sim_faults_lose_while_idle(Sim *sim) {
-  sim->faults->broken &= qfs_set_all(sim->config.nodes);
+  sim->faults->broken &= qfs_node_set_all(sim->config.nodes);
   if (sim->faults->idle_run == 0 || !sim->faults->active || sim->options.unlimited ||
       sim_random_percent(rng(sim), 50))
     return;

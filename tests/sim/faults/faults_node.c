@@ -7,8 +7,8 @@
 
 gboolean sim_faults_may_break(const Sim *sim, guint node) {
   const SimFaults *faults = sim->faults;
-  return sim->options.unlimited || qfs_set_has(faults->broken, node) ||
-         qfs_set_size(faults->broken) < sim_faults_survivable(sim);
+  return sim->options.unlimited || qfs_node_set_has(faults->broken, node) ||
+         qfs_node_set_count(faults->broken) < sim_faults_survivable(sim);
 }
 
 static void cut_one_way(Sim *sim, SimNode *node) {
@@ -27,7 +27,7 @@ gboolean sim_faults_may_lose(Sim *sim, guint number) {
   const QfsNodeSet in_sync = qfs_coordinator_in_sync(sim->coordinator);
   for (guint i = 1; i <= sim->config.nodes; i++) {
     lost += i != number && sim->disk[i].lost;
-    behind += i != number && !qfs_set_has(in_sync, i);
+    behind += i != number && !qfs_node_set_has(in_sync, i);
   }
   return lost < sim_write_quorum(sim) &&
          (sim->options.unlimited || behind <= sim_faults_survivable(sim));
@@ -95,7 +95,7 @@ static void on_evict(Sim *sim, gpointer data) {
   Evict *evict = data;
   guint number = evict->node;
   gboolean gone = sim->coordinator == NULL || sim->run != evict->run ||
-                  !qfs_set_has(sim->faults->held, number) || sim->node[number].started;
+                  !qfs_node_set_has(sim->faults->held, number) || sim->node[number].started;
   if (gone || !sim_faults_may_lose(sim, number)) {
     g_free(evict);
     return;
@@ -226,16 +226,16 @@ void sim_faults_break_node(Sim *sim, FaultKind kind, guint number) {
 
 guint sim_faults_pick_node(Sim *sim) {
   SimFaults *faults = sim->faults;
-  faults->broken &= qfs_set_all(sim->config.nodes);
+  faults->broken &= qfs_node_set_all(sim->config.nodes);
   gboolean more =
-      sim->options.unlimited || qfs_set_size(faults->broken) < sim_faults_survivable(sim);
-  QfsNodeSet among = more ? qfs_set_all(sim->config.nodes) : faults->broken;
-  guint n = qfs_set_size(among);
+      sim->options.unlimited || qfs_node_set_count(faults->broken) < sim_faults_survivable(sim);
+  QfsNodeSet among = more ? qfs_node_set_all(sim->config.nodes) : faults->broken;
+  guint n = qfs_node_set_count(among);
   if (n == 0)
     return 0;
   guint skip = sim_random_below(rng(sim), n);
   for (guint i = 1; i <= sim->config.nodes; i++)
-    if (qfs_set_has(among, i) && skip-- == 0)
+    if (qfs_node_set_has(among, i) && skip-- == 0)
       return i;
   g_assert_not_reached();
 }

@@ -6,8 +6,8 @@
 
 /* Returns TRUE if one of `nodes` has an intact copy of the same write as `row`. */
 static gboolean has_good_record(Sim *sim, QfsNodeSet nodes, const MemRow *row) {
-  for (; nodes != 0; nodes &= nodes - 1) {
-    const MemRow *copy = mem_disk_row(sim->disk[__builtin_ctzll(nodes) + 1].mem, row->record->key);
+  QFS_FOR_EACH_NODE (node, nodes) {
+    const MemRow *copy = mem_disk_row(sim->disk[node].mem, row->record->key);
     if (copy != NULL && copy->placeholder == NULL && copy->record->seq == row->record->seq)
       return TRUE;
   }
@@ -15,8 +15,8 @@ static gboolean has_good_record(Sim *sim, QfsNodeSet nodes, const MemRow *row) {
 }
 
 static gboolean has_good_chunk(Sim *sim, QfsNodeSet nodes, const QfsChunk *chunk) {
-  for (; nodes != 0; nodes &= nodes - 1) {
-    const QfsChunk *copy = g_tree_lookup(sim->disk[__builtin_ctzll(nodes) + 1].mem->chunks, chunk);
+  QFS_FOR_EACH_NODE (node, nodes) {
+    const QfsChunk *copy = g_tree_lookup(sim->disk[node].mem->chunks, chunk);
     if (copy != NULL && !mem_chunk_is_bad(copy))
       return TRUE;
   }
@@ -29,8 +29,9 @@ static gboolean has_good_chunk(Sim *sim, QfsNodeSet nodes, const QfsChunk *chunk
 static QfsNodeSet good_copy_nodes(const Sim *sim, const SimDisk *disk, guint64 hash,
                                   QfsNodeSet owners) {
   const QfsNodeSet future =
-      qfs_placement_replica_set(hash, qfs_set_all(sim->nodes_n), sim->replicas_k);
-  return owners & ~QFS_NODE_BIT(disk->node) & (qfs_set_has(future, disk->node) ? future : owners);
+      qfs_placement_replica_set(hash, qfs_node_set_all(sim->nodes_n), sim->replicas_k);
+  return owners & ~QFS_NODE_BIT(disk->node) &
+         (qfs_node_set_has(future, disk->node) ? future : owners);
 }
 
 /* Corrupts the pages of about `percent` percent of those rows that another replica has too. */

@@ -39,7 +39,7 @@ void sim_faults_plant(Sim *sim) {
   for (guint i = 1 + sim_random_below(rng(sim), 6); i > 0; i--) {
     const SimKey *key =
         g_ptr_array_index(sim->history->keys, sim_random_below(rng(sim), sim->history->keys->len));
-    if (!qfs_set_has(qfs_coordinator_replica_set(sim->coordinator, key->name), number))
+    if (!qfs_node_set_has(qfs_coordinator_replica_set(sim->coordinator, key->name), number))
       continue;
     g_autoptr(QfsRecord) now = sim_disk_record(&sim->disk[number], key->name);
     const QfsRecord *older = NULL;

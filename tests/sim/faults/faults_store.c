@@ -33,7 +33,7 @@ static void restart_later(Sim *sim) {
   sim->closing = FALSE;
   sim_faults_lose_while_idle(sim);
   for (guint i = 1; i <= sim->config.nodes; i++)
-    if (qfs_set_has(faults->held, i) && sim_random_percent(rng(sim), 40))
+    if (qfs_node_set_has(faults->held, i) && sim_random_percent(rng(sim), 40))
       sim->disk[i].absent = TRUE;
   if (faults->starting)
     return;

@@ -245,7 +245,7 @@ static gboolean fault_record_repair(QfsReplica *self, const char *key, guint64 f
   if (*out_done && truth != NULL && sim_record_order(record, truth) < 0) {
     /* A stray row may be repaired to an older version, provided that the key's replicas have the
      * acknowledged one. */
-    if (qfs_set_has(qfs_coordinator_replica_set(disk->sim->coordinator, key), disk->node))
+    if (qfs_node_set_has(qfs_coordinator_replica_set(disk->sim->coordinator, key), disk->node))
       sim_check_repaired(disk->sim, disk->node, truth, record);
     watch(self, key);
   }
@@ -319,7 +319,8 @@ static void check_was_lost(SimDisk *disk, const QfsChunk *id) {
   Sim *sim = disk->sim;
   const gboolean is_new_replica =
       sim->coordinator == NULL ||
-      !qfs_set_has(qfs_coordinator_chunk_replica_set(sim->coordinator, id->object), disk->node);
+      !qfs_node_set_has(qfs_coordinator_chunk_replica_set(sim->coordinator, id->object),
+                        disk->node);
   for (guint node = 1; node <= sim->nodes_all; node++)
     if ((node == disk->node || is_new_replica) && has_lost(&sim->disk[node], id))
       return;

@@ -520,10 +520,10 @@ static void remove_rows_on_corrupt_pages(MemDisk *disk) {
 /* Follows add_rows_of_peer in storage/sqlite/salvage_census.c. `added` is the set of the keys so far. */
 static void add_names(MemDisk *disk, const MemDisk *peer, const QfsView *view, GHashTable *added) {
   const guint node = peer->meta.node;
-  const guint64 valid_up_to =
-      qfs_set_has(view->in_sync, node) || qfs_set_size(view->in_sync) <= view->replicas / 2
-          ? G_MAXUINT64
-          : view->left_mark[node - 1] & ~QFS_MARK_INCOMPLETE;
+  const guint64 valid_up_to = qfs_node_set_has(view->in_sync, node) ||
+                                      qfs_node_set_count(view->in_sync) <= view->replicas / 2
+                                  ? G_MAXUINT64
+                                  : view->left_mark[node - 1] & ~QFS_MARK_INCOMPLETE;
   for (GTreeNode *n = g_tree_node_first(peer->rows); n != NULL; n = g_tree_node_next(n)) {
     const QfsRecord *record = ((const MemRow *)g_tree_node_value(n))->record;
     const MemRow *own = find_row(disk, record->key);
@@ -557,7 +557,7 @@ static gboolean may_lack_recent_chunks(const MemDisk *disk, MemDisk *const *peer
     const QfsRecord *record = ((const MemRow *)g_tree_node_value(n))->record;
     gboolean is_elsewhere = FALSE;
     for (guint i = 1; i <= QFS_NODES_MAX; i++) {
-      const MemRow *row = qfs_set_has(nodes, i) ? find_row(peers[i], record->key) : NULL;
+      const MemRow *row = qfs_node_set_has(nodes, i) ? find_row(peers[i], record->key) : NULL;
       is_elsewhere |= row != NULL && row->record->seq >= record->seq;
     }
     if (!is_elsewhere)
@@ -573,27 +573,27 @@ QfsNodeSet mem_disk_find_names(MemDisk *disk, MemDisk *const *peers, QfsNodeSet 
   if (!disk->lacks_names)
     return 0;
   for (guint i = 1; i <= QFS_NODES_MAX; i++)
-    if (peers[i] != NULL && peers[i]->meta.has_view && !qfs_set_has(evicted | own, i)) {
+    if (peers[i] != NULL && peers[i]->meta.has_view && !qfs_node_set_has(evicted | own, i)) {
       found |= QFS_NODE_BIT(i);
       if (peers[i]->meta.view.epoch > view.epoch)
         view = peers[i]->meta.view;
     }
   for (guint i = 1; i <= QFS_NODES_MAX; i++)
-    if (qfs_set_has(view.in_sync, i) ||
-        (qfs_set_has(view.base, i) && view.left_mark[i - 1] < QFS_MARK_FILLING(0)))
+    if (qfs_node_set_has(view.in_sync, i) ||
+        (qfs_node_set_has(view.base, i) && view.left_mark[i - 1] < QFS_MARK_FILLING(0)))
       needed |= QFS_NODE_BIT(i) & ~evicted;
   if ((needed & own) != 0 && view.replicas > 1 && (needed & ~found & ~own) != 0)
     return needed & ~found & ~own;
   const gboolean may_have_lost =
       (needed & own) != 0 &&
-      qfs_set_size((view.base | view.in_sync) & ~(needed & found)) >=
-          CLAMP(qfs_set_size(view.in_sync), view.replicas / 2 + 1, view.replicas);
+      qfs_node_set_count((view.base | view.in_sync) & ~(needed & found)) >=
+          CLAMP(qfs_node_set_count(view.in_sync), view.replicas / 2 + 1, view.replicas);
   disk->is_unsalvageable |= !may_have_lost && may_lack_recent_chunks(disk, peers, needed & found);
   g_autoptr(GHashTable) added = g_hash_table_new(g_str_hash, g_str_equal);
   mem_disk_begin(disk);
   remove_rows_on_corrupt_pages(disk);
   for (guint i = 1; i <= QFS_NODES_MAX; i++)
-    if (qfs_set_has(needed & found, i))
+    if (qfs_node_set_has(needed & found, i))
       add_names(disk, peers[i], &view, added);
   if (may_have_lost)
     store_placeholder(disk, QFS_POSSIBLE_LOSS_KEY, 0);

@@ -307,7 +307,7 @@ BusyStore *busy_new(guint32 seed, BusyPauses pauses, guint retention_s) {
   harness->config.snapshot_interval_ms = QFS_SNAPSHOT_INTERVAL_S * 1000;
   harness->config.record_cache_bytes = 32u << 20;
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(BUSY_NODES));
+  harness_wait_idle(harness, qfs_node_set_all(BUSY_NODES));
   for (guint i = 0; i < G_N_ELEMENTS(dirs); i++)
     g_assert_cmpint(harness_mkdir(harness, dirs[i]), ==, QFS_OK);
   return store;

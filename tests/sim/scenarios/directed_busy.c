@@ -221,7 +221,7 @@ static void rebuild_steady_node(BusyStore *store) {
 }
 
 static gboolean are_all_in_sync(BusyStore *store) {
-  return qfs_coordinator_in_sync(store->harness->coordinator) == qfs_set_all(BUSY_NODES);
+  return qfs_coordinator_in_sync(store->harness->coordinator) == qfs_node_set_all(BUSY_NODES);
 }
 
 static void evict(BusyStore *store) {
@@ -232,7 +232,7 @@ static void evict(BusyStore *store) {
 
 static gboolean is_taken_over(BusyStore *store) {
   g_autoptr(QfsEngineStatus) status = busy_status(store);
-  return !qfs_set_has(status->placed, steady_node(store));
+  return !qfs_node_set_has(status->placed, steady_node(store));
 }
 
 static void grow(BusyStore *store) {

@@ -84,12 +84,12 @@ static void test_listing_is_correct_while_a_node_lags(void) {
     g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
     g_assert_true(lists(harness, node, dir, key));
     harness_drop_requests(harness, node, 0);
-    harness_wait_idle(harness, qfs_set_all(3));
+    harness_wait_idle(harness, qfs_node_set_all(3));
     harness_drop_requests(harness, node, HARNESS_TYPE(APPLY));
     g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
     g_assert_false(lists(harness, node, dir, key));
     harness_drop_requests(harness, node, 0);
-    harness_wait_idle(harness, qfs_set_all(3));
+    harness_wait_idle(harness, qfs_node_set_all(3));
   }
   harness_free(harness);
 }
@@ -165,7 +165,7 @@ static void test_copies_from_a_node_that_synced_later(void) {
   g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
   harness_run_until(harness, is_durable_at_4, key);
   harness_drop_requests(harness, 5, 0);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_assert_value(harness, key, "value");
   harness_free(harness);
 }
@@ -188,7 +188,7 @@ static void test_does_not_finish_without_a_source_node(void) {
   harness_drop_requests(harness, 1, 0);
   harness_run(harness, 5 * HARNESS_SECOND);
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_assert_value(harness, "key", "value");
   harness_free(harness);
 }
@@ -208,7 +208,7 @@ static void test_node_counts_for_quorum_only_when_in_sync(void) {
   Harness *harness = harness_new(5, 3);
   g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 3));
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   for (guint node = 1; node <= 3; node++)
     /* Dropping scans prevents both rebalancing and catch-up. */
     harness_drop_requests(harness, node, HARNESS_TYPE(SCAN_RECORDS) | HARNESS_TYPE(SCAN_CHUNKS));
@@ -303,7 +303,7 @@ static void test_progress(gconstpointer is_rebuilt) {
   Harness *harness = harness_new(3, 3);
   const Course course = {g_array_new(FALSE, FALSE, sizeof(Look))};
   write_much(harness, "old");
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   const guint64 before = count_rows(harness);
   harness_make_unavailable(harness, 1);
   write_much(harness, "new");
@@ -329,7 +329,7 @@ static void test_stand_in_is_not_sent_an_older_version(void) {
   Harness *harness = harness_new(3, 2);
   g_autofree char *key = harness_key(harness, "key", NODES(1, 3));
   g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_make_unavailable(harness, 1);
   harness_drop_requests(harness, 3, HARNESS_TYPE(APPLY));
   harness_submit(harness, harness_put_request(key, "lost"));
@@ -340,7 +340,7 @@ static void test_stand_in_is_not_sent_an_older_version(void) {
   harness->unavailable = NODES(2);
   g_assert_true(harness_start(harness));
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_run(harness, 10 * HARNESS_SECOND);
   g_assert_null(harness_row(harness, 2, key));
   harness_assert_value(harness, key, "value");
@@ -375,7 +375,7 @@ static void test_stand_in_keeps_a_row_that_the_quorum_needs(void) {
   g_assert_nonnull(harness_row(harness, 2, key));
   harness_drop_requests(harness, 1, 0);
   harness_drop_requests(harness, 2, 0);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_assert_null(harness_row(harness, 2, key));
   harness_assert_value(harness, key, "v");
   harness_free(harness);
@@ -393,7 +393,7 @@ static void test_slow_node_draws_level(void) {
     g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
     harness_run(harness, HARNESS_SECOND / 100);
   }
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_free(harness);
 }
 

@@ -28,7 +28,7 @@ static void test_gc_keeps_staged_chunks(void) {
   QfsRequest *stage = harness_put_request("key", value);
   stage->flags = QFS_WRITE_STAGE;
   harness_submit(harness, stage);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_assert_true(harness_is_answered(stage));
   const guint64 runs = chunk_gc_runs(harness);
   reclaim(harness);
@@ -55,7 +55,7 @@ static void test_gc_collects_orphans_of_an_earlier_run(void) {
   Harness *harness = harness_new(3, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_make_unavailable(harness, 3);
   g_assert_cmpint(harness_remove(harness, "key"), ==, QFS_OK);
   harness_wait_idle(harness, NODES(1, 2));
@@ -89,7 +89,7 @@ static void test_gc_keeps_chunks_during_a_rename(void) {
   g_autofree char *to =
       harness_key(harness, "to", QFS_NODE_BIT(4) | QFS_NODE_BIT(5) | QFS_NODE_BIT(6));
   g_assert_cmpint(harness_put(harness, from, value), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(6));
+  harness_wait_idle(harness, qfs_node_set_all(6));
   const gint chunks = g_tree_nnodes(harness->node[1].disk->chunks);
   g_assert_cmpint(chunks, >, 1);
   for (guint i = 1; i <= 3; i++)
@@ -103,7 +103,7 @@ static void test_gc_keeps_chunks_during_a_rename(void) {
   for (guint i = 1; i <= 3; i++)
     harness_drop_requests(harness, i, 0);
   harness_run(harness, 5 * HARNESS_SECOND);
-  harness_wait_idle(harness, qfs_set_all(6));
+  harness_wait_idle(harness, qfs_node_set_all(6));
   g_assert_cmpint(g_tree_nnodes(harness->node[1].disk->chunks), ==, chunks);
   harness_assert_value(harness, to, value);
   harness_free(harness);
@@ -159,7 +159,7 @@ static void test_gc_proves_nothing_after_an_outage(void) {
   harness_run_until(harness, has_more_runs, GUINT_TO_POINTER(runs));
   g_assert_cmpuint(harness->coordinator->chunk_gc.proven, ==, proven);
   harness_drop_requests(harness, 1, 0);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_assert_cmpuint(harness->coordinator->chunk_gc.proven, >, proven);
   harness_free(harness);
 }
@@ -194,7 +194,7 @@ static void test_refused_write_leaves_no_bytes(void) {
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
   g_assert_cmpint(harness_wait(harness, patch_request("key", 0, "A")), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_drop_requests(harness, 1, HARNESS_TYPE(DISCARD));
   harness->full = QFS_NODE_BIT(2) | QFS_NODE_BIT(3);
   g_assert_cmpint(harness_wait(harness, patch_request("key", 70000, "never")), ==, QFS_NO_SPACE);
@@ -225,7 +225,7 @@ static void test_full_node_gets_no_chunks_of_deleted_value(void) {
   harness_run_until(harness, harness_has_no_chunks, GUINT_TO_POINTER(1));
   g_assert_false(harness_is_out_of_sync(harness, GUINT_TO_POINTER(3)));
   harness->full = 0;
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   for (guint i = 1; i <= 3; i++)
     g_assert_true(harness_has_no_chunks(harness, GUINT_TO_POINTER(i)));
   harness_free(harness);
@@ -237,7 +237,7 @@ static void test_pending_patch_is_dropped_after_delete(void) {
   Harness *harness = harness_new(3, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
-  harness->full = qfs_set_all(3);
+  harness->full = qfs_node_set_all(3);
   harness->full_types = HARNESS_TYPE(CHUNKS);
   QfsRequest *patch = harness_put_request("key", "patch");
   patch->flags = QFS_WRITE_PATCH;
@@ -249,7 +249,7 @@ static void test_pending_patch_is_dropped_after_delete(void) {
   harness_run_until(harness, harness_has_no_chunks, GUINT_TO_POINTER(1));
   harness->full = 0;
   harness_wait(harness, patch);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_assert_value(harness, "key", NULL);
   for (guint i = 1; i <= 3; i++)
     g_assert_true(harness_has_no_chunks(harness, GUINT_TO_POINTER(i)));
@@ -284,7 +284,7 @@ static void test_atime_update_waits_for_concurrent_write(void) {
    * complete before the write, because atime updates cause no change notification. */
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_drop_requests(harness, 2, HARNESS_TYPE(APPLY));
   harness_drop_requests(harness, 3, HARNESS_TYPE(APPLY));
   QfsRequest *write = harness_put_request("key", "new"),
@@ -318,7 +318,7 @@ static void test_renamed_value_survives_power_failure(void) {
   g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
   harness_lose_power(harness, QFS_NODE_BIT(4) | QFS_NODE_BIT(5) | QFS_NODE_BIT(6));
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(6));
+  harness_wait_idle(harness, qfs_node_set_all(6));
   g_autofree char *found = harness_get(harness, to);
   g_assert_true(g_strcmp0(found, value) == 0);
   harness_free(harness);
@@ -340,7 +340,7 @@ static void test_update_of_renamed_value(gconstpointer data) {
                               : g_strdup(to);
   g_assert_cmpint(harness_put(harness, from, value), ==, QFS_OK);
   g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(9));
+  harness_wait_idle(harness, qfs_node_set_all(9));
   QfsRequest *update = patch_request(to, 1, bytes);
   update->flags = QFS_WRITE_PATCH;
   memcpy(value + 1, bytes, strlen(bytes));
@@ -365,17 +365,18 @@ static void test_hard_linked_value_survives_power_failure(void) {
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(harness_put(harness, "first", "short"), ==, QFS_OK);
   g_assert_cmpint(harness_link(harness, "first", "second"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(7));
+  harness_wait_idle(harness, qfs_node_set_all(7));
   const QfsNodeSet of_first = qfs_coordinator_replica_set(harness->coordinator, "first");
   g_autofree char *file =
-      qfs_record_link_target(harness_row(harness, (guint)__builtin_ctzll(of_first) + 1, "first"));
-  QfsNodeSet others = qfs_set_all(7) & ~qfs_coordinator_replica_set(harness->coordinator, file);
+      qfs_record_link_target(harness_row(harness, qfs_node_set_first(of_first), "first"));
+  QfsNodeSet others =
+      qfs_node_set_all(7) & ~qfs_coordinator_replica_set(harness->coordinator, file);
   g_autofree char *third = harness_key(harness, "third", others & (others - 1));
   g_assert_cmpint(harness_put(harness, "first", value), ==, QFS_OK);
   g_assert_cmpint(harness_link(harness, "first", third), ==, QFS_OK);
   harness_lose_power(harness, others);
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(7));
+  harness_wait_idle(harness, qfs_node_set_all(7));
   g_autofree char *found = harness_get(harness, third);
   g_assert_true(g_strcmp0(found, value) == 0);
   harness_free(harness);
@@ -405,7 +406,7 @@ static void test_full_node_does_not_resurrect_renamed_value(void) {
   harness_begin(harness);
   harness_run(harness, 3 * HARNESS_SECOND);
   harness_replace(harness, NODES(1, 2, 4));
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_assert_value(harness, from, NULL);
   harness_free(harness);
 }

@@ -22,7 +22,7 @@ static void test_corrupt_tombstone_is_repaired_and_purged(void) {
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
   g_assert_cmpint(harness_remove(harness, "key"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   mem_disk_corrupt_row(harness->node[3].disk, "key");
   g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL)), ==,
                   QFS_OK);
@@ -37,7 +37,7 @@ static void test_get_finds_row_missing_on_one_replica(void) {
   for (guint i = 1; i <= 3; i++) {
     g_autofree char *key = g_strdup_printf("key%u", i);
     g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
-    harness_wait_idle(harness, qfs_set_all(3));
+    harness_wait_idle(harness, qfs_node_set_all(3));
     /* Hide the row on each node in turn, because any node may be asked first. */
     for (guint node = 1; node <= 3; node++) {
       g_autoptr(QfsRecord) row = qfs_record_ref((QfsRecord *)harness_row(harness, node, key));
@@ -57,7 +57,7 @@ static void test_rmdir_finds_entry_missing_on_one_replica(void) {
     g_autofree char *key = harness_child_key("dir", "file");
     g_assert_cmpint(harness_mkdir(harness, "dir"), ==, QFS_OK);
     g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
-    harness_wait_idle(harness, qfs_set_all(3));
+    harness_wait_idle(harness, qfs_node_set_all(3));
     set_row(harness, node, key, NULL);
     g_assert_cmpint(harness_rmdir(harness, "dir"), ==, QFS_NOT_EMPTY);
     harness_free(harness);
@@ -70,10 +70,10 @@ static void test_append_ignores_row_outdated_on_one_replica(void) {
   for (guint node = 1; node <= 3; node++) {
     Harness *harness = harness_new(3, 3);
     g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
-    harness_wait_idle(harness, qfs_set_all(3));
+    harness_wait_idle(harness, qfs_node_set_all(3));
     g_autoptr(QfsRecord) old = qfs_record_ref(harness_row(harness, node, "key"));
     g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
-    harness_wait_idle(harness, qfs_set_all(3));
+    harness_wait_idle(harness, qfs_node_set_all(3));
     set_row(harness, node, "key", old);
     g_assert_cmpint(harness_wait(harness, harness_append_request("key", "er")), ==, QFS_OK);
     harness_assert_value(harness, "key", "newer");
@@ -85,7 +85,7 @@ static void test_write_replaces_corrupt_row(void) {
   /* A write needs the node with a corrupt row for its quorum, and must replace that row. */
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness->unavailable = NODES(2);
   harness_crash(harness, 2);
   harness_wait_idle(harness, NODES(1, 3));
@@ -128,10 +128,10 @@ static void test_read_of_unrepairable_chunk_fails(void) {
   g_autofree char *other = harness_key(harness, "other", NODES(1, 2));
   g_assert_cmpint(harness_put(harness, key, value), ==, QFS_OK);
   g_assert_cmpint(harness_put(harness, other, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   corrupt_chunk(harness, 1);
   lose_disk(harness, 2);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_assert_value(harness, other, "value");
   g_assert_cmpuint(bad_chunks(harness, 1), ==, 1);
   g_assert_cmpuint(bad_chunks(harness, 2), ==, 1);
@@ -148,10 +148,10 @@ static void test_unrepairable_record_affects_only_its_key(void) {
   g_autofree char *other = harness_key(harness, "other", NODES(1, 2));
   g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
   g_assert_cmpint(harness_put(harness, other, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   mem_disk_corrupt_row(harness->node[1].disk, key);
   lose_disk(harness, 2);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_assert_value(harness, other, "value");
   g_assert_cmpint(harness_read(harness, key), ==, QFS_IO);
   g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
@@ -160,8 +160,8 @@ static void test_unrepairable_record_affects_only_its_key(void) {
 }
 
 static gboolean has_joined(Harness *harness, gconstpointer node) {
-  return qfs_set_has(harness_meta(harness, GPOINTER_TO_UINT(node)).view.in_sync,
-                     GPOINTER_TO_UINT(node));
+  return qfs_node_set_has(harness_meta(harness, GPOINTER_TO_UINT(node)).view.in_sync,
+                          GPOINTER_TO_UINT(node));
 }
 
 static gboolean is_answered(Harness *harness, gconstpointer request) {
@@ -183,7 +183,7 @@ static Harness *harness_with_sparse_value(void) {
   g_assert_cmpint(harness_put(harness, "key", ""), ==, QFS_OK);
   write_at(harness, 0, QFS_CHUNK_SIZE, 0);
   write_at(harness, 2 * QFS_CHUNK_SIZE, 2 * QFS_CHUNK_SIZE, 0);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   return harness;
 }
 
@@ -220,7 +220,7 @@ static void test_punch_removes_chunk_missing_on_one_replica(void) {
     g_assert_cmpint(harness_put(harness, "key", ""), ==, QFS_OK);
     write_at(harness, 5 * QFS_CHUNK_SIZE, QFS_CHUNK_SIZE, 0);
     write_at(harness, 9 * QFS_CHUNK_SIZE, QFS_CHUNK_SIZE, 0);
-    harness_wait_idle(harness, qfs_set_all(3));
+    harness_wait_idle(harness, qfs_node_set_all(3));
     MemDisk *disk = harness->node[node].disk;
     const QfsChunk lost = *(const QfsChunk *)g_tree_node_value(g_tree_node_first(disk->chunks));
     mem_disk_begin(disk);
@@ -232,7 +232,7 @@ static void test_punch_removes_chunk_missing_on_one_replica(void) {
     punch->write.length = 9 * QFS_CHUNK_SIZE;
     harness_submit(harness, punch);
     g_assert_cmpint(harness_wait(harness, punch), ==, QFS_OK);
-    harness_wait_idle(harness, qfs_set_all(3));
+    harness_wait_idle(harness, qfs_node_set_all(3));
     g_assert_cmpuint(qfs_record_stored(harness_row(harness, node, "key")), ==, QFS_CHUNK_SIZE);
     harness_free(harness);
   }
@@ -262,7 +262,7 @@ static void test_read_finds_rows_lost_by_one_replica(void) {
     write_at(harness, QFS_CHUNK_SIZE - 5, 10, QFS_WRITE_PATCH);
     memset(value + 10, 'w', 5);
     memset(value + QFS_CHUNK_SIZE - 5, 'w', 10);
-    harness_wait_idle(harness, qfs_set_all(3));
+    harness_wait_idle(harness, qfs_node_set_all(3));
     for (guint row = 0; row < rows; row++)
       lose_newest_row(harness, node);
     if (i >= 3 * 3) {
@@ -279,7 +279,7 @@ static void test_missing_chunk_is_not_a_hole(void) {
   Harness *harness = harness_new(3, 3);
   g_autofree char *value = g_strnfill(3 * QFS_CHUNK_SIZE, 'v');
   g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   for (guint node = 1; node <= 3; node++)
     lose_first_chunk(harness, node);
   g_assert_cmpint(harness_read(harness, "key"), ==, QFS_IO);
@@ -296,7 +296,7 @@ static void test_get_ignores_large_value_outdated_on_one_replica(void) {
     Harness *harness = harness_new(3, 3);
     g_autofree char *value = g_strnfill(SIZE, 'v');
     g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
-    harness_wait_idle(harness, qfs_set_all(3));
+    harness_wait_idle(harness, qfs_node_set_all(3));
     g_autoptr(QfsRecord) old = qfs_record_ref(harness_row(harness, node, "key"));
     g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
     harness_run_until(harness, harness_has_no_chunks, GUINT_TO_POINTER(node));
@@ -345,7 +345,7 @@ static void test_record_is_repaired_from_returning_node(void) {
   Harness *harness = harness_new(5, 3);
   g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 3));
   g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_make_unavailable(harness, 3);
   mem_disk_corrupt_row(harness->node[1].disk, key);
   harness_make_unavailable(harness, 2);
@@ -354,7 +354,7 @@ static void test_record_is_repaired_from_returning_node(void) {
   harness_run(harness, 10 * HARNESS_SECOND);
   harness->unavailable = 0;
   harness_run_until(harness, has_joined, GUINT_TO_POINTER(3));
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_run(harness, 10 * HARNESS_SECOND);
   harness_assert_value(harness, key, "value");
   harness_free(harness);
@@ -368,7 +368,7 @@ static void test_chunk_is_repaired_from_returning_node(void) {
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 3));
   g_assert_cmpint(harness_put(harness, key, value), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_make_unavailable(harness, 3);
   harness_make_unavailable(harness, 2);
   mem_disk_erase(harness->node[2].disk);
@@ -388,12 +388,12 @@ static void test_repair_uses_newest_copy_on_stand_in(void) {
   Harness *harness = harness_new(3, 2);
   g_autofree char *key = harness_key(harness, "key", NODES(2, 3));
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_make_unavailable(harness, 2);
   g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
   mem_disk_corrupt_row(harness->node[3].disk, key);
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_assert_value(harness, key, "new");
   harness_free(harness);
 }
@@ -405,7 +405,7 @@ static void test_catchup_finishes_despite_corrupt_source_row(void) {
   Harness *harness = harness_new(5, 2);
   g_autofree char *key = harness_key(harness, "key", NODES(2, 3));
   g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_make_unavailable(harness, 5);
   harness_run(harness, 10 * HARNESS_SECOND); /* Let the other nodes take over the keys of node 5. */
   harness_make_unavailable(harness, 2);
@@ -433,7 +433,7 @@ static void test_repair_ignores_unacknowledged_version(void) {
   mem_disk_corrupt_row(harness->node[3].disk, key);
   const guint scans = harness->sent[3][QFS_MESSAGE_INTENTS];
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_assert_value(harness, key, "value");
   /* The catch-up has waited for the repair, instead of holding up all requests for a recovery. */
   g_assert_cmpuint(harness->sent[3][QFS_MESSAGE_INTENTS], ==, scans);
@@ -452,7 +452,7 @@ static void test_repair_uses_unconfirmed_last_copy(void) {
   harness_crash(harness, 1);
   mem_disk_erase(harness->node[1].disk);
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_assert_value(harness, "key", "value");
   harness_free(harness);
 }
@@ -465,7 +465,7 @@ static void test_only_node_keeps_serving_with_corrupt_rows(void) {
     g_autofree char *key = g_strdup_printf("key%u", i);
     g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
   }
-  harness_wait_idle(harness, qfs_set_all(1));
+  harness_wait_idle(harness, qfs_node_set_all(1));
   for (guint i = 1; i < 1100; i++) {
     g_autofree char *key = g_strdup_printf("key%u", i);
     mem_disk_corrupt_row(harness->node[1].disk, key);
@@ -507,7 +507,7 @@ static void test_scrub_reports_chunk_missing_everywhere(void) {
                   *to = harness_key(harness, "to", NODES(4, 5, 6));
   g_assert_cmpint(harness_put(harness, from, value), ==, QFS_OK);
   g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(6));
+  harness_wait_idle(harness, qfs_node_set_all(6));
   lose_first_chunk(harness, 1);
   lose_first_chunk(harness, 2);
   scrub_and_settle(harness);
@@ -560,10 +560,10 @@ static void test_scrub_restores_write_lost_by_two_replicas(void) {
    * from the third disk. */
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_autoptr(QfsRecord) old = qfs_record_ref(harness_row(harness, 1, "key"));
   g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   set_row(harness, 1, "key", old);
   set_row(harness, 2, "key", old);
   const guint64 runs = qfs_coordinator_scrubs(harness->coordinator);
@@ -587,11 +587,11 @@ static void test_renumbered_old_version_does_not_outvote(void) {
    * sequence number. That does not show that the write was deleted. */
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_autoptr(QfsRecord) old = qfs_record_copy(harness_row(harness, 1, "key"));
   g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
   g_assert_cmpint(harness_put(harness, "later", "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   old->seq = harness_row(harness, 1, "later")->seq;
   set_row(harness, 1, "key", old);
   set_row(harness, 2, "key", old);
@@ -615,7 +615,7 @@ static void test_repair_waits_for_missing_stand_in(void) {
   g_assert_cmpint(harness_read(harness, key), ==, QFS_IO);
   harness_run(harness, 5 * HARNESS_SECOND);
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_run(harness, 5 * HARNESS_SECOND);
   harness_assert_value(harness, key, "value");
   harness_free(harness);
@@ -626,7 +626,7 @@ static void test_repair_leaves_no_old_row_on_a_stand_in(void) {
   Harness *harness = harness_new(3, 2);
   g_autofree char *key = harness_key(harness, "key", NODES(1, 3));
   g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_make_unavailable(harness, 3);
   set_row(harness, 2, key, harness_row(harness, 1, key));
   harness_wait_idle(harness, NODES(1, 2));
@@ -636,7 +636,7 @@ static void test_repair_leaves_no_old_row_on_a_stand_in(void) {
   g_assert_true(harness_start(harness));
   harness_run(harness, 10 * HARNESS_SECOND);
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_assert_null(harness_row(harness, 2, key));
   harness_assert_value(harness, key, "value");
   harness_free(harness);
@@ -663,7 +663,7 @@ static void test_repaired_recent_write_leaves_no_stray_row(void) {
   mem_disk_corrupt_row(harness->node[1].disk, key);
   mem_disk_corrupt_row(harness->node[2].disk, key);
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_assert_value(harness, key, "value");
   g_assert_null(harness_row(harness, 2, key));
   harness_free(harness);
@@ -674,7 +674,7 @@ static void test_scrub_restores_newest_chunk_row(void) {
   g_autofree char *value = g_strnfill(3 * QFS_CHUNK_SIZE, 'v');
   g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
   write_at(harness, 10, 5, QFS_WRITE_PATCH);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   lose_newest_row(harness, 1);
   scrub(harness);
   g_assert_cmpint(g_tree_nnodes(harness->node[1].disk->chunks), ==, 4);
@@ -685,13 +685,13 @@ static void test_scrub_removes_resurrected_row(void) {
   /* One disk has lost the deletion of a key, and the other nodes have collected the tombstone. */
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_autoptr(QfsRecord) old = qfs_record_ref(harness_row(harness, 1, "key"));
   g_assert_cmpint(harness_remove(harness, "key"), ==, QFS_OK);
   g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL)), ==,
                   QFS_OK);
   harness_run_until(harness, is_purged, "key");
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   set_row(harness, 1, "key", old);
   scrub(harness);
   g_assert_true(is_purged(harness, "key"));
@@ -705,7 +705,7 @@ static void test_read_avoids_nodes_that_await_chunks(void) {
       Harness *harness = harness_new(5, 5);
       g_autofree char *value = g_strnfill(3 * QFS_CHUNK_SIZE, 'v');
       g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
-      harness_wait_idle(harness, qfs_set_all(5));
+      harness_wait_idle(harness, qfs_node_set_all(5));
       harness_drop_requests(harness, a, HARNESS_TYPE(CHUNKS));
       harness_drop_requests(harness, b, HARNESS_TYPE(CHUNKS));
       write_at(harness, 0, QFS_CHUNK_SIZE, 0);
@@ -728,10 +728,10 @@ static void test_repair_invalidates_caches(void) {
   harness->config.watch_data = &invalidations;
   g_assert_true(harness_start(harness));
   g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_autoptr(QfsRecord) old = qfs_record_ref(harness_row(harness, 1, "key"));
   g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   set_row(harness, 1, "key", old);
   scrub(harness);
   g_assert_cmpuint(invalidations, ==, 1);
@@ -742,7 +742,7 @@ static void test_scrub_restores_missing_tombstone(void) {
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
   g_assert_cmpint(harness_remove(harness, "key"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   set_row(harness, 1, "key", NULL);
   scrub(harness);
   g_assert_nonnull(harness_row(harness, 1, "key"));
@@ -764,7 +764,7 @@ static QfsRequest *stamped(QfsRequest *request, guint64 timestamp) {
 static Harness *catch_up_from_corrupt_tie(const char *first, QfsRequest *change) {
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_wait(harness, stamped(harness_put_request("key", first), 7)), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_make_unavailable(harness, 1);
   if (harness_wait(harness, stamped(change, 7)) != QFS_OK ||
       qfs_record_compare(harness_row(harness, 1, "key"), harness_row(harness, 2, "key")) == 0) {
@@ -779,7 +779,7 @@ static Harness *catch_up_from_corrupt_tie(const char *first, QfsRequest *change)
   harness_run(harness, 10 * HARNESS_SECOND);
   g_assert_cmpint(harness_read(harness, "key"), ==, QFS_IO);
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_run(harness, 10 * HARNESS_SECOND);
   return harness;
 }
@@ -805,9 +805,9 @@ static void test_repair_does_not_restore_loser_of_a_tie(void) {
  * version of `key`. That copy is corrupt. The daemon is not running. */
 static void corrupt_unacknowledged_record(Harness *harness, const char *key) {
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(harness->nodes));
+  harness_wait_idle(harness, qfs_node_set_all(harness->nodes));
   harness_make_unavailable(harness, 1);
-  harness_wait_idle(harness, qfs_set_all(harness->nodes) & ~NODES(1));
+  harness_wait_idle(harness, qfs_node_set_all(harness->nodes) & ~NODES(1));
   harness_write_only_to(harness, NODES(2), harness_put_request(key, "new"));
   mem_disk_corrupt_row(harness->node[2].disk, key);
   harness->unavailable = 0;
@@ -821,7 +821,7 @@ static void test_catchup_does_not_spread_corrupt_unacknowledged_record(void) {
   g_assert_true(harness_start(harness));
   harness_run(harness, HARNESS_SECOND / 10);
   harness_drop_replies(harness, 3, 0);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_run(harness, 10 * HARNESS_SECOND);
   harness_assert_value(harness, "key", "old");
   harness_free(harness);
@@ -834,7 +834,7 @@ static void test_stand_in_shows_that_a_write_was_not_acknowledged(void) {
   corrupt_unacknowledged_record(harness, key);
   harness_start(harness);
   harness_assert_value(harness, key, "old");
-  harness_wait_idle(harness, qfs_set_all(4));
+  harness_wait_idle(harness, qfs_node_set_all(4));
   for (guint node = 1; node <= 2; node++)
     g_assert_null(mem_disk_row(harness->node[node].disk, key)->placeholder);
   harness_assert_value(harness, key, "old");
@@ -858,7 +858,8 @@ static void corrupt_unacknowledged_patch(Harness *harness, const char *key, QfsN
   patch->write.offset = 100;
   for (guint i = 1; i <= nodes; i++)
     harness_drop_requests(
-        harness, i, qfs_set_has(receivers, i) ? 0 : HARNESS_TYPE(APPLY) | HARNESS_TYPE(CHUNKS));
+        harness, i,
+        qfs_node_set_has(receivers, i) ? 0 : HARNESS_TYPE(APPLY) | HARNESS_TYPE(CHUNKS));
   harness_submit(harness, patch);
   harness_run(harness, HARNESS_SECOND / 100);
   g_assert_false(harness_is_answered(patch));
@@ -866,20 +867,20 @@ static void corrupt_unacknowledged_patch(Harness *harness, const char *key, QfsN
   qfs_request_free(patch);
   for (guint i = 1; i <= nodes; i++) {
     harness_drop_requests(harness, i, 0);
-    if (qfs_set_has(receivers, i))
+    if (qfs_node_set_has(receivers, i))
       corrupt_newest_chunk(harness, i);
   }
 }
 
 static void check_corrupt_unacknowledged_patch(guint nodes, guint replicas, QfsNodeSet receivers) {
   Harness *harness = harness_new(nodes, replicas);
-  g_autofree char *key = harness_key(harness, "key", qfs_set_all(replicas));
+  g_autofree char *key = harness_key(harness, "key", qfs_node_set_all(replicas));
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(harness_put(harness, key, value), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(nodes));
+  harness_wait_idle(harness, qfs_node_set_all(nodes));
   corrupt_unacknowledged_patch(harness, key, receivers);
   harness_start(harness);
-  harness_wait_idle(harness, qfs_set_all(nodes));
+  harness_wait_idle(harness, qfs_node_set_all(nodes));
   harness_run(harness, 10 * HARNESS_SECOND);
   harness_assert_value(harness, key, value);
   for (guint i = 1; i <= nodes; i++)
@@ -900,13 +901,13 @@ static void test_corrupt_recent_writes_on_two_nodes_do_not_block(void) {
   Harness *harness = harness_new(3, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_assert_cmpint(harness_put(harness, "other", "value"), ==, QFS_OK);
   corrupt_unacknowledged_patch(harness, "key", NODES(1));
   mem_disk_corrupt_row(harness->node[1].disk, "other");
   mem_disk_corrupt_row(harness->node[2].disk, "other");
   harness_start(harness);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_assert_value(harness, "other", "value");
   harness_assert_value(harness, "key", value);
   harness_free(harness);
@@ -930,7 +931,7 @@ static void test_recovery_ignores_corrupt_replaced_chunk(void) {
     mem_disk_commit(harness->node[node].disk, TRUE);
   }
   g_assert_true(harness_start(harness));
-  g_assert_cmpuint(harness_meta(harness, 2).view.in_sync, ==, qfs_set_all(3));
+  g_assert_cmpuint(harness_meta(harness, 2).view.in_sync, ==, qfs_node_set_all(3));
   g_assert_cmpuint(bad_chunks(harness, 2), ==, 0);
   harness_run(harness, 10 * HARNESS_SECOND);
   memset(value, 'w', QFS_CHUNK_SIZE);

@@ -12,7 +12,7 @@ static Harness *harness_new_of_three(void) {
   Harness *harness = harness_new(5, 3);
   for (guint node = 1; node <= 2; node++) {
     harness_make_unavailable(harness, node);
-    harness_wait_idle(harness, qfs_set_all(5) & ~qfs_set_all(node));
+    harness_wait_idle(harness, qfs_node_set_all(5) & ~qfs_node_set_all(node));
   }
   return harness;
 }
@@ -39,7 +39,7 @@ static void test_writes_are_refused_if_a_required_node_is_full(void) {
   /* Writes must succeed as soon as there is disk space again. */
   g_assert_cmpint(harness_put(harness, "second", value), ==, QFS_OK);
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_assert_value(harness, "second", value);
   harness_free(harness);
 }
@@ -112,8 +112,8 @@ static void test_refused_write_does_not_affect_queued_requests(void) {
   Harness *harness = harness_new(3, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v'), *twice = g_strnfill(2 * SIZE, 'v');
   g_assert_cmpint(harness_put(harness, "long", value), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
-  harness->full = qfs_set_all(3);
+  harness_wait_idle(harness, qfs_node_set_all(3));
+  harness->full = qfs_node_set_all(3);
   harness->full_types = HARNESS_TYPE(APPLY);
   QfsRequest *refused = harness_put_request("new", "value");
   harness_submit(harness, refused);
@@ -141,7 +141,7 @@ static void test_node_on_a_shared_full_disk_stays_in_sync(void) {
     harness->node[node].disk->device = 1;
     harness->node[node].disk->free_bytes = SPACE_FOR_PENDING_ONLY;
   }
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   const guint openings = harness->sent[1][QFS_MESSAGE_HELLO];
   harness->full = NODES(1);
   harness->full_types = HARNESS_TYPE(SYNC);
@@ -149,7 +149,7 @@ static void test_node_on_a_shared_full_disk_stays_in_sync(void) {
   harness_run(harness, 10 * HARNESS_SECOND);
   g_assert_false(harness_is_out_of_sync(harness, GUINT_TO_POINTER(1)));
   harness->full = 0;
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_assert_cmpuint(harness->sent[1][QFS_MESSAGE_HELLO], ==, openings);
   harness_free(harness);
 }

@@ -91,7 +91,7 @@ static void change(Harness *harness, SimRandom *random, gint64 *deadlines) {
 
 static void disturb(Harness *harness, SimRandom *random) {
   if (harness->unavailable == 0 && sim_random_percent(random, 50)) {
-    harness_wait_idle(harness, qfs_set_all(5));
+    harness_wait_idle(harness, qfs_node_set_all(5));
     harness_make_unavailable(harness, 1 + sim_random_below(random, 5));
   } else if (harness->unavailable != 0 && sim_random_percent(random, 30)) {
     harness_replace(harness, harness->unavailable);

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #define SIZE 200000
-#define ALL qfs_set_all(5)
+#define ALL qfs_node_set_all(5)
 #define STEP_US (QFS_SNAPSHOT_INTERVAL_S * HARNESS_SECOND)
 
 /* ---- helpers ---- */
@@ -127,7 +127,7 @@ static void put(Harness *harness, const char *key, const char *value) {
 static guint count_chunks(Harness *harness) {
   guint n = 0;
   for (guint node = 1; node <= harness->nodes; node++)
-    n += qfs_set_has(harness->unavailable, node)
+    n += qfs_node_set_has(harness->unavailable, node)
              ? 0
              : (guint)g_tree_nnodes(harness->node[node].disk->chunks);
   return n;

@@ -49,7 +49,7 @@ static void end(Harness *harness, Way way) {
 static void check_losses(guint nodes, guint replicas, guint lost) {
   for (Way way = CLEAN; way < WAYS; way++)
     for (QfsNodeSet unavailable = 1; unavailable < QFS_NODE_BIT(nodes + 1); unavailable++) {
-      if (qfs_set_size(unavailable) != lost)
+      if (qfs_node_set_count(unavailable) != lost)
         continue;
       Harness *harness = harness_new(nodes, replicas);
       put_all(harness, "value");
@@ -64,7 +64,7 @@ static void check_losses(guint nodes, guint replicas, guint lost) {
       g_assert_true(harness_start(harness));
       assert_all(harness, "newer");
       harness->unavailable = 0;
-      harness_wait_idle(harness, qfs_set_all(nodes));
+      harness_wait_idle(harness, qfs_node_set_all(nodes));
       assert_all(harness, "newer");
       harness_free(harness);
     }
@@ -83,7 +83,7 @@ static Harness *only_for(guint nodes, guint replicas, guint reached, const char 
                          guint others_lose) {
   Harness *harness = harness_new(nodes, replicas);
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(nodes));
+  harness_wait_idle(harness, qfs_node_set_all(nodes));
   for (guint i = reached + 1; i <= nodes; i++)
     harness_drop_requests(harness, i, others_lose);
   return harness;
@@ -92,20 +92,20 @@ static Harness *only_for(guint nodes, guint replicas, guint reached, const char 
 static void start_without(Harness *harness, guint reached, const char *key) {
   for (guint i = reached + 1; i <= harness->nodes; i++)
     harness_drop_requests(harness, i, 0);
-  harness->unavailable = qfs_set_all(reached);
+  harness->unavailable = qfs_node_set_all(reached);
   g_assert_true(harness_start(harness));
   g_assert_true(qfs_coordinator_is_blocked(harness->coordinator, key));
 }
 
 static void end_with_all(Harness *harness, const char *key) {
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(harness->nodes));
+  harness_wait_idle(harness, qfs_node_set_all(harness->nodes));
   harness_assert_value(harness, key, "new");
   harness_free(harness);
 }
 
 static char *key_of_first(guint nodes, QfsNodeSet owners) {
-  Harness *harness = harness_new(nodes, qfs_set_size(owners));
+  Harness *harness = harness_new(nodes, qfs_node_set_count(owners));
   char *key = harness_key(harness, "key", owners);
   harness_free(harness);
   return key;
@@ -185,28 +185,28 @@ static void test_rebuilt_node_learns_that_idle_state_ended(void) {
 static Harness *store_with_stragglers(guint nodes, QfsNodeSet behind) {
   Harness *harness = harness_new(nodes, 3);
   put_all(harness, "old");
-  harness_wait_idle(harness, qfs_set_all(nodes));
+  harness_wait_idle(harness, qfs_node_set_all(nodes));
   for (guint i = 1; i <= nodes; i++)
-    if (qfs_set_has(behind, i))
+    if (qfs_node_set_has(behind, i))
       harness_make_unavailable(harness, i);
   put_all(harness, "new");
-  harness_wait_idle(harness, qfs_set_all(nodes) & ~behind);
+  harness_wait_idle(harness, qfs_node_set_all(nodes) & ~behind);
   return harness;
 }
 
 static void assert_serves(Harness *harness) {
-  harness_wait_idle(harness, qfs_set_all(harness->nodes) & ~harness->unavailable);
+  harness_wait_idle(harness, qfs_node_set_all(harness->nodes) & ~harness->unavailable);
   assert_all(harness, "new");
   put_all(harness, "newer");
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(harness->nodes));
+  harness_wait_idle(harness, qfs_node_set_all(harness->nodes));
   assert_all(harness, "newer");
 }
 
 static void test_other_majority_serves_after_a_restart(void) {
   for (Way way = CLEAN; way < WAYS; way++)
-    for (QfsNodeSet unavailable = 1; unavailable < qfs_set_all(5); unavailable++) {
-      if (qfs_set_size(unavailable) != 2)
+    for (QfsNodeSet unavailable = 1; unavailable < qfs_node_set_all(5); unavailable++) {
+      if (qfs_node_set_count(unavailable) != 2)
         continue;
       Harness *harness = store_with_stragglers(5, NODES(2, 3));
       end(harness, way);
@@ -272,7 +272,7 @@ static void test_leftover_intent_does_not_undo_a_rename(void) {
   g_autofree char *from = harness_key(harness, "from", NODES(1, 2, 3));
   g_autofree char *to = harness_key_with_next(harness, "to", NODES(3, 4, 5), 3, 1);
   g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_drop_requests(harness, 3, HARNESS_TYPE(COMMIT));
   harness_make_unavailable(harness, 2);
   g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
@@ -301,7 +301,7 @@ static void test_stand_in_gives_up_a_discarded_write(void) {
   Harness *harness = harness_new(5, 3);
   g_autofree char *key = harness_key_with_next(harness, "key", NODES(1, 2, 3), 1, 4);
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_make_unavailable(harness, 1);
   harness_wait_idle(harness, NODES(2, 3, 4, 5));
   harness_write_only_to(harness, NODES(4), harness_put_request(key, "discarded"));
@@ -321,7 +321,7 @@ static void test_stand_in_gives_up_a_discarded_write(void) {
   harness_wait_idle(harness, NODES(1, 3, 4, 5));
   g_assert_null(harness_row(harness, 4, key));
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_assert_value(harness, key, "old");
   harness_free(harness);
 }
@@ -409,8 +409,8 @@ static void check_idle_soon(Harness *harness) {
   harness_run(harness, HARNESS_SECOND);
   g_assert_cmpint(harness_mkdir(harness, "dir"), ==, QFS_OK);
   harness_run(harness, HARNESS_SECOND);
-  for (QfsNodeSet lost = 1; lost <= qfs_set_all(5); lost++) {
-    if (qfs_set_size(lost) != 2)
+  for (QfsNodeSet lost = 1; lost <= qfs_node_set_all(5); lost++) {
+    if (qfs_node_set_count(lost) != 2)
       continue;
     Harness *after = harness_copy(harness, TRUE);
     after->unavailable = lost;

@@ -74,7 +74,7 @@ static Harness *harness_with_cache(gsize cache_bytes, guint files) {
     g_autofree char *key = g_strdup_printf("%03u", i);
     g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
   }
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   return harness;
 }
 
@@ -98,7 +98,7 @@ static guint count_after(Harness *harness, const char *dir, const char *after) {
 
 /* Counts the entries of `dir` while no node can be read. */
 static guint count_cached(Harness *harness, const char *dir) {
-  harness->drops_reads = qfs_set_all(3);
+  harness->drops_reads = qfs_node_set_all(3);
   const guint count = count_after(harness, dir, NULL);
   harness->drops_reads = 0;
   return count;
@@ -106,7 +106,7 @@ static guint count_cached(Harness *harness, const char *dir) {
 
 static void lose_row(Harness *harness, QfsNodeSet nodes, const char *key) {
   for (guint node = 1; node <= 3; node++) {
-    if (!qfs_set_has(nodes, node))
+    if (!qfs_node_set_has(nodes, node))
       continue;
     mem_disk_begin(harness->node[node].disk);
     mem_disk_set_row(harness->node[node].disk, key, NULL);

@@ -27,7 +27,7 @@ static Harness *harness_with_lost_write(guint node, const char *before, const ch
   g_autoptr(QfsRecord) old = NULL;
   if (before != NULL) {
     g_assert_cmpint(harness_put(harness, KEY, before), ==, QFS_OK);
-    harness_wait_idle(harness, qfs_set_all(3));
+    harness_wait_idle(harness, qfs_node_set_all(3));
     old = qfs_record_ref(harness_row(harness, node, KEY));
   }
   if (after != NULL) {
@@ -38,11 +38,11 @@ static Harness *harness_with_lost_write(guint node, const char *before, const ch
                     QFS_OK);
     harness_run_until(harness, is_purged, NULL);
   }
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_kill(harness);
   harness->config.record_cache_bytes = 1 << 20;
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   MemDisk *disk = harness->node[node].disk;
   mem_disk_begin(disk);
   mem_disk_set_row(disk, KEY, old);
@@ -53,7 +53,7 @@ static Harness *harness_with_lost_write(guint node, const char *before, const ch
 /* Returns the node that a read of this key or directory asks first (rank 0) or second (rank 1). */
 static guint asked_node(const char *key, guint rank) {
   guint order[QFS_NODES_MAX];
-  qfs_placement_order(qfs_key_hash(key), qfs_set_all(3), order);
+  qfs_placement_order(qfs_key_hash(key), qfs_node_set_all(3), order);
   return order[rank];
 }
 
@@ -158,12 +158,12 @@ static void test_cache_serves_gets_until_the_key_changes(void) {
   for (guint node = 1; node <= 3; node++) {
     Harness *harness = harness_with_lost_write(node, "old", "new");
     g_assert_cmpint(harness_put(harness, KEY, "cached"), ==, QFS_OK);
-    harness_wait_idle(harness, qfs_set_all(3));
-    harness->drops_reads = qfs_set_all(3);
+    harness_wait_idle(harness, qfs_node_set_all(3));
+    harness->drops_reads = qfs_node_set_all(3);
     harness_assert_value(harness, KEY, "cached");
     harness->drops_reads = 0;
     g_assert_cmpint(harness_remove(harness, KEY), ==, QFS_OK);
-    harness_wait_idle(harness, qfs_set_all(3));
+    harness_wait_idle(harness, qfs_node_set_all(3));
     harness_assert_value(harness, KEY, NULL);
     harness_free(harness);
   }
@@ -173,8 +173,8 @@ static void test_cache_serves_gets_until_the_key_changes(void) {
 
 static gboolean is_repaired(Harness *harness, gconstpointer disk) {
   return mem_disk_corrupt_pages(disk) == 0 && qfs_coordinator_is_quiet(harness->coordinator) &&
-         qfs_set_has(qfs_coordinator_in_sync(harness->coordinator),
-                     ((const MemDisk *)disk)->meta.node) &&
+         qfs_node_set_has(qfs_coordinator_in_sync(harness->coordinator),
+                          ((const MemDisk *)disk)->meta.node) &&
          harness->coordinator->repair.queue.length == 0;
 }
 
@@ -247,7 +247,7 @@ static QfsNodeSet scrub_after_loss(guint nodes, guint flags) {
   QfsNodeSet reported = 0;
   Harness *harness = harness_new(nodes, nodes);
   g_assert_cmpint(harness_put(harness, KEY, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(nodes));
+  harness_wait_idle(harness, qfs_node_set_all(nodes));
   harness_kill(harness);
   mem_disk_lose_write(harness->node[1].disk, KEY, NULL);
   harness->config.lost = note_loss;
@@ -289,7 +289,7 @@ static Harness *harness_with_snapshots(void) {
   harness_kill(harness);
   harness->config.has_history = TRUE;
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   return harness;
 }
 
@@ -306,7 +306,7 @@ static guint64 change_snapshot(Harness *harness, QfsSnapshotAction action) {
 
 static void bring_all_back(Harness *harness) {
   harness_set_down(harness, 0);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
 }
 
 static QfsStatus overwrite(Harness *harness, const char *key, guint64 offset, const char *text) {
@@ -326,7 +326,7 @@ static void test_write_checks_the_source_of_its_chunk(void) {
   g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
   change_snapshot(harness, QFS_SNAPSHOTS_CREATE); /* It keeps the older row of the chunk. */
   g_assert_cmpint(overwrite(harness, to, 0, "a"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   MemDisk *disk = harness->node[1].disk;
   mem_disk_lose_chunk(disk, g_tree_node_value(g_tree_node_last(disk->chunks_by_seq)));
   harness_make_unavailable(harness, 2);
@@ -347,7 +347,7 @@ static void test_chunks_survive_their_lost_record(void) {
   g_assert_cmpint(harness_put(harness, from, value), ==, QFS_OK);
   change_snapshot(harness, QFS_SNAPSHOTS_CREATE);
   g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   mem_disk_lose_write(harness->node[1].disk, to, NULL);
   harness_make_unavailable(harness, 2);
   change_snapshot(harness, QFS_SNAPSHOTS_REMOVE);
@@ -393,7 +393,7 @@ static void test_rmdir_checks_its_sources(void) {
   g_autofree char *child = harness_child_key("dir", "child");
   g_assert_cmpint(harness_mkdir(harness, "dir"), ==, QFS_OK);
   g_assert_cmpint(harness_put(harness, child, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_kill(harness);
   bring_all_back(harness);
   mem_disk_lose_write(harness->node[asked_node(child, 0)].disk, child, NULL);
@@ -422,7 +422,7 @@ static void test_scrub_removes_returned_strays(void) {
   harness_run_until(harness, is_repaired, harness->node[1].disk);
   harness_make_unavailable(harness, 3);
   harness_replace(harness, NODES(3));
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_assert_value(harness, key, NULL);
   harness_free(harness);
 }
@@ -442,7 +442,7 @@ static void test_no_change_builds_on_a_lost_directory(void) {
   g_assert_cmpint(harness_mkdir(harness, top), ==, QFS_OK);
   g_autoptr(QfsRecord) old = qfs_record_ref(harness_row(harness, 1, from));
   g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_kill(harness);
   bring_all_back(harness);
   mem_disk_lose_write(harness->node[1].disk, from, old);

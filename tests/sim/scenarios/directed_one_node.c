@@ -69,7 +69,7 @@ static gboolean is_quiet(Harness *harness, gconstpointer unused) {
   return qfs_coordinator_is_quiet(harness->coordinator);
 }
 static gboolean is_with_other(Harness *harness, gconstpointer unused) {
-  return qfs_set_has(qfs_coordinator_in_sync(harness->coordinator), OTHER);
+  return qfs_node_set_has(qfs_coordinator_in_sync(harness->coordinator), OTHER);
 }
 
 /* Kills the daemon after a request has reached all of its replicas except node 2, so that the
@@ -243,7 +243,7 @@ static void cross(gconstpointer data) {
     g_assert_cmpint(harness_put(harness, small_key, "old"), ==, QFS_OK);
     g_assert_cmpint(harness_put(harness, large_key, large), ==, QFS_OK);
   }
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   if (steps[step].prepare != NULL)
     steps[step].prepare(harness);
 
@@ -261,7 +261,7 @@ static void cross(gconstpointer data) {
   heal(harness);
   if (steps[step].end != NULL)
     steps[step].end(harness);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   check_values(harness, large);
   harness_free(harness);
 }

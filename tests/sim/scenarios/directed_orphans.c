@@ -8,14 +8,14 @@ static gboolean is_compared(Harness *harness, gconstpointer unused) {
 }
 
 static void lose_three(Harness *harness) {
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_kill(harness);
   harness->unavailable = NODES(1, 2, 3);
   g_assert_false(harness_start(harness));
   harness_replace(harness, NODES(1, 2, 3));
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_run_until(harness, is_compared, NULL);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
 }
 
 static char *below(Harness *harness, const char *dir, const char *name, QfsNodeSet owners) {
@@ -105,9 +105,9 @@ static void test_directory_is_not_recreated_during_rmdir(void) {
  * lost. */
 static void check_renamed_value(guint nodes, guint replicas, guint left) {
   Harness *harness = harness_new(nodes, replicas);
-  const QfsNodeSet all = qfs_set_all(nodes), lost = qfs_set_all(nodes - left),
-                   last = all & ~qfs_set_all(nodes - replicas);
-  g_autofree char *from = harness_key(harness, "from", qfs_set_all(replicas)),
+  const QfsNodeSet all = qfs_node_set_all(nodes), lost = qfs_node_set_all(nodes - left),
+                   last = all & ~qfs_node_set_all(nodes - replicas);
+  g_autofree char *from = harness_key(harness, "from", qfs_node_set_all(replicas)),
                   *to = harness_key(harness, "to", last),
                   *kept = harness_key(harness, "kept", last),
                   *value = g_strnfill(3 * QFS_CHUNK_SIZE, 'v');
@@ -155,7 +155,7 @@ static Harness *busy_store(void) {
 static void cut_power(Harness *harness, QfsNodeSet keep) {
   harness_lose_power(harness, keep);
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(TREE_NODES) & ~harness->unavailable);
+  harness_wait_idle(harness, qfs_node_set_all(TREE_NODES) & ~harness->unavailable);
 }
 
 static gboolean is_answered(Harness *harness, gconstpointer request) {

@@ -31,7 +31,7 @@ static void return_of_4(Harness *harness, Return how) {
   harness->unavailable = 0;
   if (how != SAME_RUN)
     g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(harness->nodes));
+  harness_wait_idle(harness, qfs_node_set_all(harness->nodes));
 }
 
 static void check_removed_directory(Return how) {
@@ -39,7 +39,7 @@ static void check_removed_directory(Return how) {
   g_autofree char *dir = harness_key(harness, "dir", NODES(2, 3, 4));
   g_autofree char *child = child_of(harness, dir, "child");
   g_assert_cmpint(harness_wait(harness, harness_mkdir_request(dir)), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_write_only_to(harness, NODES(4), harness_rmdir_request(dir));
   g_assert_cmpint(harness_row(harness, 4, dir)->kind, ==, QFS_KIND_TOMBSTONE);
   start_without(harness, NODES(1, 4));
@@ -77,7 +77,7 @@ static void test_unseen_compare_and_swap_is_discarded(void) {
   swap->flags |= QFS_WRITE_IF_TIMESTAMP;
   hidden->write.if_timestamp = swap->write.if_timestamp = 5;
   g_assert_cmpint(harness_wait(harness, first), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_write_only_to(harness, NODES(4), hidden);
   start_without(harness, NODES(1, 4));
   harness_assert_value(harness, key, "old");
@@ -99,7 +99,7 @@ static void test_unseen_exclusive_create_is_discarded(void) {
   other->flags |= QFS_WRITE_EXCLUSIVE;
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
   g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_write_only_to(harness, NODES(4), hidden);
   start_without(harness, NODES(1, 4));
   harness_assert_value(harness, key, NULL);
@@ -116,7 +116,7 @@ static void test_rename_with_one_blocked_key_is_discarded(void) {
   g_autofree char *from = harness_key(harness, "from", NODES(2, 3, 4)),
                   *to = harness_key(harness, "to", NODES(1, 4, 5));
   g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_write_only_to(harness, NODES(4), harness_two_keys(QFS_REQUEST_RENAME, from, to));
   g_assert_cmpuint(harness_intents(harness, 4), ==, 1);
   start_without(harness, NODES(1, 4));
@@ -126,7 +126,7 @@ static void test_rename_with_one_blocked_key_is_discarded(void) {
   g_assert_true(harness_start(harness));
   harness_assert_value(harness, from, "value");
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_assert_value(harness, from, "value");
   harness_assert_value(harness, to, NULL);
   harness_free(harness);
@@ -138,7 +138,7 @@ static void test_write_to_blocked_key_is_kept(void) {
   Harness *harness = harness_new(5, 3);
   g_autofree char *key = harness_key(harness, "key", NODES(1, 4, 5));
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_drop_requests(harness, 5, HARNESS_TYPE(APPLY));
   g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
   harness_kill(harness);
@@ -149,7 +149,7 @@ static void test_write_to_blocked_key_is_kept(void) {
   g_assert_true(harness_start(harness));
   harness_assert_value(harness, key, "new");
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_assert_value(harness, key, "new");
   harness_free(harness);
 }
@@ -162,7 +162,7 @@ static void test_rmdir_stays_discarded_after_degraded_start(void) {
   g_autofree char *dir = harness_key(harness, "dir", NODES(2, 3, 4)),
                   *child = child_of(harness, dir, "child");
   g_assert_cmpint(harness_wait(harness, harness_mkdir_request(dir)), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_write_only_to(harness, NODES(4), harness_rmdir_request(dir));
   harness->unavailable = NODES(4);
   g_assert_true(harness_start(harness));
@@ -194,7 +194,7 @@ static void degraded_start_without(Harness *harness, const char *dir, QfsNodeSet
   harness->unavailable = missing;
   g_assert_true(harness_start(harness));
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(7));
+  harness_wait_idle(harness, qfs_node_set_all(7));
   g_assert_cmpuint(harness_number_at(harness, dir), ==, harness_number(dir));
 }
 
@@ -204,7 +204,7 @@ static void check_directory_of_four(gboolean make_durable, QfsNodeSet removed_at
   g_autofree char *dir = harness_key(harness, "dir", NODES(2, 3, 4, 6));
   g_assert_cmpint(harness_wait(harness, harness_mkdir_request(dir)), ==, QFS_OK);
   if (make_durable)
-    harness_wait_idle(harness, qfs_set_all(7));
+    harness_wait_idle(harness, qfs_node_set_all(7));
   harness_write_only_to(harness, removed_at, harness_rmdir_request(dir));
   degraded_start_without(harness, dir, missing);
   g_assert_cmpint(harness_row(harness, 4, dir)->kind, ==, QFS_KIND_DIRECTORY);
@@ -229,7 +229,7 @@ static void test_discarded_version_is_revived_by_eviction(void) {
   Harness *harness = harness_new(7, 4);
   g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4, 6));
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(7));
+  harness_wait_idle(harness, qfs_node_set_all(7));
   harness_write_only_to(harness, NODES(3, 4), harness_put_request(key, "hidden"));
   harness->unavailable = NODES(3, 4);
   g_assert_true(harness_start(harness));
@@ -239,7 +239,7 @@ static void test_discarded_version_is_revived_by_eviction(void) {
   harness->unavailable = NODES(2, 6);
   g_assert_false(harness_start(harness));
   harness_replace(harness, NODES(2, 6));
-  harness_wait_idle(harness, qfs_set_all(7));
+  harness_wait_idle(harness, qfs_node_set_all(7));
   harness_assert_value(harness, key, "hidden");
   g_assert_cmpuint(harness_row(harness, 2, key)->timestamp, ==,
                    harness_row(harness, 4, key)->timestamp);
@@ -253,7 +253,7 @@ static void test_acknowledged_value_is_recovered_from_last_row(void) {
   Harness *harness = harness_new(5, 4);
   g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 3, 4));
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_drop_requests(harness, 2, HARNESS_TYPE(APPLY));
   g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
   harness_kill(harness);
@@ -274,7 +274,7 @@ static void test_acknowledged_value_is_recovered_from_last_row(void) {
   harness->unavailable = NODES(1, 3, 5);
   g_assert_false(harness_start(harness));
   harness_replace(harness, NODES(1, 3, 5));
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_assert_value(harness, key, "new");
   harness_free(harness);
 }
@@ -283,7 +283,7 @@ static void restart(Harness *harness, QfsNodeSet unavailable) {
   harness_kill(harness);
   harness->unavailable = unavailable;
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(harness->nodes) & ~unavailable);
+  harness_wait_idle(harness, qfs_node_set_all(harness->nodes) & ~unavailable);
 }
 
 static void test_stale_node_and_restored_copy_are_no_quorum(void) {
@@ -316,7 +316,7 @@ static gboolean is_compared(Harness *harness, gconstpointer times) {
  * is "old". */
 static void check_copies(Harness *harness, const char *key, QfsNodeSet at) {
   for (guint i = 1; i <= harness->nodes; i++)
-    if (qfs_set_has(at, i))
+    if (qfs_node_set_has(at, i))
       g_assert_cmpuint(harness_row(harness, i, key)->timestamp, ==,
                        harness_row(harness, 4, key)->timestamp);
   harness_assert_value(harness, key, "old");
@@ -339,7 +339,7 @@ static void return_of_4_before_2_and_3(Harness *harness) {
   harness_run_until(harness, is_with_4, NULL);
   harness_drop_requests(harness, 2, 0);
   harness_drop_requests(harness, 3, 0);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
 }
 
 static void test_first_returning_replica_gets_acknowledged_value(void) {
@@ -405,7 +405,7 @@ static void test_discarded_write_stays_out_of_removed_directory(void) {
                   *prefix = harness_child_key(dir, "file");
   g_autofree char *file = harness_key(harness, prefix, NODES(1, 2));
   g_assert_cmpint(harness_mkdir(harness, dir), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_write_only_to(harness, NODES(1), harness_put_request(file, "revived"));
   harness->unavailable = NODES(1);
   g_assert_true(harness_start(harness));
@@ -415,7 +415,7 @@ static void test_discarded_write_stays_out_of_removed_directory(void) {
   g_assert_false(harness_start(harness));
   g_assert_cmpuint(qfs_coordinator_waits_for(harness->coordinator), ==, NODES(2));
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_assert_value(harness, file, NULL);
   harness_free(harness);
 }
@@ -470,7 +470,7 @@ static void test_writes_are_refused_at_once(gconstpointer ending) {
   g_assert_true(qfs_coordinator_is_stuck(harness->coordinator));
   if (GPOINTER_TO_INT(ending) == BOTH_ARE_EVICTED) {
     harness_replace(harness, NODES(1, 4));
-    harness_wait_idle(harness, qfs_set_all(5));
+    harness_wait_idle(harness, qfs_node_set_all(5));
   } else {
     harness->unavailable = NODES(1);
     harness_wait_idle(harness, NODES(2, 3, 4, 5));
@@ -486,7 +486,7 @@ static void test_writes_are_refused_at_once(gconstpointer ending) {
 static void start_with_discarded_row_on_4(Harness *harness, const char *key, const char *old) {
   if (old != NULL)
     g_assert_cmpint(harness_put(harness, key, old), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_write_only_to(harness, NODES(4), harness_put_request(key, "hidden"));
   restart(harness, NODES(4));
   restart(harness, NODES(2, 4));
@@ -531,7 +531,7 @@ static gboolean has_replicas(Harness *harness, gconstpointer count) {
 static void return_empty_at_first(Harness *harness, QfsNodeSet nodes) {
   MemDisk *late[QFS_NODES_MAX + 1] = {NULL};
   for (guint i = 1; i <= harness->nodes; i++)
-    if (qfs_set_has(nodes, i)) {
+    if (qfs_node_set_has(nodes, i)) {
       late[i] = harness->node[i].disk;
       harness->node[i].disk = mem_disk_new(i);
     }
@@ -556,7 +556,7 @@ static void test_discarded_row_of_a_blocked_key_is_undone(gconstpointer has_late
     g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4));
     if (values[i] != NULL)
       g_assert_cmpint(harness_put(harness, key, values[i]), ==, QFS_OK);
-    harness_wait_idle(harness, qfs_set_all(5));
+    harness_wait_idle(harness, qfs_node_set_all(5));
     harness_write_only_to(harness, NODES(4), harness_put_request(key, "hidden"));
     restart(harness, NODES(4));
     /* After a resize, the other nodes have all keys of node 4, so any two of them can start. */
@@ -575,7 +575,7 @@ static void test_discarded_row_of_a_blocked_key_is_undone(gconstpointer has_late
     harness->unavailable = 0;
     if (has_late_disks != NULL)
       return_empty_at_first(harness, NODES(2, 3));
-    harness_wait_idle(harness, qfs_set_all(5));
+    harness_wait_idle(harness, qfs_node_set_all(5));
     g_assert_cmpint(qfs_record_compare(harness_row(harness, 4, key), harness_row(harness, 3, key)),
                     ==, 0);
     harness_assert_value(harness, key, values[i]);
@@ -589,13 +589,13 @@ static void test_late_disks_are_accepted(void) {
   Harness *harness = harness_new(5, 3);
   g_autofree char *key = harness_key(harness, "key", NODES(1, 4, 5));
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_drop_requests(harness, 5, HARNESS_TYPE(APPLY));
   g_assert_cmpint(harness_put(harness, key, "new"), ==, QFS_OK);
   harness_kill(harness);
   harness_drop_requests(harness, 5, 0);
   return_empty_at_first(harness, NODES(1, 4));
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_assert_value(harness, key, "new");
   harness_free(harness);
 }
@@ -608,7 +608,7 @@ static void test_resize_finds_no_discarded_row(void) {
   start_with_discarded_row_on_4(harness, key, NULL);
   harness_wait_idle(harness, NODES(1, 2, 4, 5));
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   qfs_coordinator_resize(harness->coordinator, 5, 1);
   harness_run_until(harness, has_replicas, GUINT_TO_POINTER(1));
   for (guint i = 1; i <= 5; i++)
@@ -630,7 +630,7 @@ static void test_eviction_reuses_no_timestamp_or_number(void) {
   for (guint i = 1; i <= 2; i++)
     mem_disk_erase(harness->node[i].disk);
   harness_replace(harness, NODES(1, 2));
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_assert_cmpint(harness_put(harness, "new", "value"), ==, QFS_OK);
   g_assert_cmpuint(harness_row(harness, 1, "new")->timestamp, >, timestamp);
   g_assert_cmpuint(harness_number_at(harness, "new"), >, number);

@@ -23,7 +23,7 @@ static void test_duplicate_put_does_not_resurrect_key(void) {
   harness_save_requests(harness, 3, QFS_MESSAGE_APPLY);
   g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
   g_assert_cmpint(harness_remove(harness, "key"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   purge(harness, "key");
   g_assert_cmpuint(harness->kept->len, ==, 2);
   /* Keep only the put, because a duplicate of the delete would hide the bug. */
@@ -52,7 +52,7 @@ static void test_put_resent_in_new_view_does_not_resurrect_key(void) {
    * of stray rows. Both are sent again, and a duplicate of the put arrives after the tombstone
    * has been collected. The key must stay deleted. */
   Harness *harness = harness_new(3, 3);
-  const QfsNodeSet all = qfs_set_all(3);
+  const QfsNodeSet all = qfs_node_set_all(3);
   harness_make_unavailable(harness, 2);
   harness->unavailable = 0;
   harness_run_until(harness, is_in_sync, &all);
@@ -85,7 +85,7 @@ static Harness *new_patient(guint nodes, guint replicas) {
   harness_kill(harness);
   harness->config.timeout_ms = 60000;
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(nodes));
+  harness_wait_idle(harness, qfs_node_set_all(nodes));
   return harness;
 }
 
@@ -93,7 +93,7 @@ static Harness *new_patient(guint nodes, guint replicas) {
  * only after the key has been deleted and its tombstone collected. Node 4 then stands in again
  * while all usual replicas fail. The key must stay deleted. */
 static void return_and_delete(Harness *harness, const char *key) {
-  const QfsNodeSet all = qfs_set_all(7);
+  const QfsNodeSet all = qfs_node_set_all(7);
   harness->unavailable = 0;
   harness_run_until(harness, is_in_sync, &all);
   g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
@@ -131,7 +131,7 @@ static void test_rebalance_retry_does_not_resurrect_key(void) {
   Harness *harness = new_patient(7, 3);
   g_autofree char *key = harness_key_with_next(harness, "key", NODES(1, 2, 3), 3, 4);
   g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(7));
+  harness_wait_idle(harness, qfs_node_set_all(7));
   harness_drop_requests(harness, 4, HARNESS_TYPE(APPLY));
   harness_make_unavailable(harness, 3);
   harness_run_until(harness, was_sent_to_4, GUINT_TO_POINTER(harness->sent[4][QFS_MESSAGE_APPLY]));
@@ -151,7 +151,7 @@ static void test_delayed_stray_removal_keeps_the_last_copy(void) {
   const QfsNodeSet others = NODES(2, 3, 4, 5);
   g_autofree char *key = harness_key_with_next(harness, "key", NODES(1, 2), 1, 3);
   g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_make_unavailable(harness, 1);
   harness_wait_idle(harness, others);
   const guint removals = harness->sent[3][QFS_MESSAGE_PURGE];
@@ -179,7 +179,7 @@ static void test_waits_until_departing_nodes_are_removed(void) {
   const QfsNodeSet others = NODES(1, 2, 3, 4);
   g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 5));
   g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness->unavailable = NODES(5);
   harness_crash(harness, 5);
   harness_run_until(harness, is_in_sync, &others);
@@ -238,7 +238,7 @@ static void test_stalled_collection_is_reported(void) {
   assert_stalled(harness, "the collection of tombstones has made no progress for 10 minutes and is "
                           "waiting for node 2 to be in sync");
   g_assert_cmpint(harness_node_command(harness, 2, QFS_NODE_UP), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   assert_stalled(harness, NULL);
   harness_free(harness);
 }

@@ -28,9 +28,9 @@ static void leave_and_join(Harness *harness, guint node, QfsNodeSet others) {
 /* Leaves the intent of a rename, and the deletion of its source, only on node 1. That node is
  * catching up during the rename, and a power failure takes the rename from all other nodes. */
 static void leave_half_at_1(Harness *harness, const char *from, const char *to) {
-  const QfsNodeSet others = qfs_set_all(harness->nodes) & ~QFS_NODE_BIT(1);
+  const QfsNodeSet others = qfs_node_set_all(harness->nodes) & ~QFS_NODE_BIT(1);
   g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(harness->nodes));
+  harness_wait_idle(harness, qfs_node_set_all(harness->nodes));
   leave_and_join(harness, 1, others);
   g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
   harness_run_until(harness, has_lost_name, from);
@@ -62,7 +62,7 @@ static void test_aborted_rename_stays_aborted_while_blocked(void) {
   g_assert_true(harness_start(harness));
   harness_assert_value(harness, from, "value");
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(7));
+  harness_wait_idle(harness, qfs_node_set_all(7));
   harness_assert_value(harness, from, "value");
   harness_assert_value(harness, to, NULL);
   g_assert_cmpuint(harness_intents(harness, 1), ==, 0);
@@ -75,7 +75,7 @@ static Harness *leave_intent_at_1(void) {
   Harness *harness = harness_new(5, 3);
   g_assert_cmpint(harness_put(harness, "file", "value"), ==, QFS_OK);
   g_assert_cmpint(harness_link(harness, "file", "second"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   leave_and_join(harness, 2, NODES(1, 3, 4, 5));
   /* This write makes node 1 leave at a later sequence number than node 2. */
   g_assert_cmpint(harness_put(harness, "later", "x"), ==, QFS_OK);
@@ -102,7 +102,7 @@ static void lose_all_in_sync(Harness *harness, const char *new_name) {
   harness->unavailable = NODES(3, 4, 5);
   g_assert_false(harness_start(harness));
   harness_replace(harness, NODES(3, 4, 5));
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
 }
 
 static void test_aborted_unlink_stays_aborted_on_stale_nodes(void) {
@@ -141,7 +141,7 @@ static void test_degraded_start_does_not_apply_half_a_rename(void) {
   harness->unavailable = NODES(3, 4, 5);
   g_assert_false(harness_start(harness));
   harness_replace(harness, NODES(3, 4, 5));
-  harness_wait_idle(harness, qfs_set_all(7));
+  harness_wait_idle(harness, qfs_node_set_all(7));
   harness_assert_value(harness, from, "value");
   harness_assert_value(harness, to, NULL);
   harness_free(harness);
@@ -171,7 +171,7 @@ static void test_superseded_intent_is_not_applied(void) {
    * durably. Recovery must remove the intent without writing its records again. */
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "from", "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   QfsRequest *rename = harness_two_keys(QFS_REQUEST_RENAME, "from", "to");
   harness_submit(harness, rename);
   harness_run_until(harness, has_new_name, "to");
@@ -187,7 +187,7 @@ static void test_superseded_intent_is_not_applied(void) {
   harness_drop_requests(harness, 3, 0);
   const guint before = n_applied(harness);
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_assert_cmpuint(n_applied(harness), ==, before);
   g_assert_cmpuint(harness_intents(harness, 3), ==, 0);
   harness_assert_value(harness, "from", "newer");
@@ -202,7 +202,7 @@ static void test_degraded_start_ignores_superseded_intent(gconstpointer is_corru
   g_autofree char *from = harness_key(harness, "from", NODES(2, 3));
   g_autofree char *to = harness_key(harness, "to", NODES(1, 3));
   g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
   harness_drop_requests(harness, 2, HARNESS_TYPE(COMMIT));
   g_assert_cmpint(harness_remove(harness, to), ==, QFS_OK);
@@ -221,7 +221,7 @@ static void test_degraded_start_ignores_superseded_intent(gconstpointer is_corru
   g_assert_false(qfs_record_exists(harness_row(harness, 2, to)));
   g_assert_cmpint(harness_read(harness, to), ==, is_corrupt != NULL ? QFS_IO : QFS_NOT_FOUND);
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_assert_value(harness, to, NULL);
   harness_free(harness);
 }
@@ -232,7 +232,7 @@ static void test_discarded_version_stays_discarded(void) {
    * version. */
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_assert_cmpint(harness_put(harness, "key", "lost"), ==, QFS_OK);
   harness_run(harness, 10000);
   harness_lose_power(harness, QFS_NODE_BIT(3));
@@ -259,7 +259,7 @@ static void test_half_applied_rename_is_completed(void) {
   g_autofree char *from = harness_key(harness, "from", NODES(2, 3, 4)),
                   *to = harness_key(harness, "to", NODES(1, 5, 6));
   g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(6));
+  harness_wait_idle(harness, qfs_node_set_all(6));
   for (guint i = 2; i <= 6; i++)
     harness_drop_requests(harness, i, HARNESS_TYPE(INTENT));
   QfsRequest *request = harness_two_keys(QFS_REQUEST_RENAME, from, to);
@@ -310,7 +310,7 @@ static void test_view_promised_by_a_minority_never_wins(void) {
    * whichever nodes later starts find. */
   Harness *harness = harness_new(5, 3);
   put_some(harness, "old");
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   for (guint i = 2; i <= 4; i++)
     harness_drop_requests(harness, i,
                           i == 2 ? HARNESS_TYPE(VIEW) : HARNESS_TYPE(VIEW) | HARNESS_TYPE(PROMISE));
@@ -338,7 +338,7 @@ static void test_view_promised_by_a_minority_never_wins(void) {
   harness_kill(harness);
   harness->unavailable = 0;
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   assert_some(harness, "new");
   harness_free(harness);
 }
@@ -351,7 +351,7 @@ static void test_completes_writes_before_serving(void) {
     g_autofree char *key = g_strdup_printf("key%u", i);
     g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
   }
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_drop_requests(harness, 1, HARNESS_TYPE(APPLY));
   for (guint i = 0; i < N_KEYS; i++) {
     g_autofree char *key = g_strdup_printf("key%u", i);
@@ -366,7 +366,7 @@ static void test_completes_writes_before_serving(void) {
     harness_assert_value(harness, key, "new");
   }
   harness_drop_requests(harness, 1, 0);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_free(harness);
 }
 
@@ -391,7 +391,7 @@ static void lose_at_2_to_5(Harness *harness, guint types) {
 static Harness *new_with_durable_mark_at_1(guint64 *out_mark) {
   Harness *harness = harness_new(5, 3);
   g_assert_cmpint(harness_put(harness, "first", "x"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   leave_and_join(harness, 4, NODES(1, 2, 3, 5));
   *out_mark = harness_meta(harness, 1).mark;
   put_some(harness, "value");
@@ -414,7 +414,7 @@ static void test_rejoined_node_is_not_mistaken_for_old_copy(void) {
   g_assert_true(harness_start(harness));
   harness_drop_requests(harness, 2,
                         HARNESS_TYPE(SYNC)); /* From now on, the durable mark cannot advance. */
-  const QfsNodeSet others = NODES(2, 3, 4, 5), all = qfs_set_all(5);
+  const QfsNodeSet others = NODES(2, 3, 4, 5), all = qfs_node_set_all(5);
   harness_run_until(harness, has_view, &others);
   g_assert_cmpuint(harness_meta(harness, 4).mark, <, mark);
   lose_at_2_to_5(harness, HARNESS_TYPE(SYNC));
@@ -447,7 +447,7 @@ static void test_node_that_missed_a_view_is_not_wiped(void) {
   g_assert_true(harness_start(harness));
   harness_drop_requests(harness, 2,
                         HARNESS_TYPE(SYNC)); /* From now on, the durable mark cannot advance. */
-  const QfsNodeSet few = NODES(2, 3, 5), without_4 = NODES(1, 2, 3, 5), all = qfs_set_all(5);
+  const QfsNodeSet few = NODES(2, 3, 5), without_4 = NODES(1, 2, 3, 5), all = qfs_node_set_all(5);
   harness_run_until(harness, has_view, &few);
   harness_drop_requests(harness, 5, HARNESS_TYPE(SYNC));
   harness->unavailable = NODES(4);
@@ -478,7 +478,7 @@ static void test_shrink_keeps_nodes_until_a_majority_agrees(void) {
    * agree on the new size. */
   Harness *harness = harness_new(5, 3);
   put_some(harness, "value");
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   qfs_coordinator_resize(harness->coordinator, 3, 3);
   harness_run_until(harness, has_3_nodes, NULL);
   harness_drop_replies(harness, 1, HARNESS_TYPE(PROMISE));
@@ -510,7 +510,7 @@ static void test_interrupted_degraded_start_is_resumed(void) {
   g_autofree char *before = harness_key(harness, "before", NODES(1, 3));
   g_autofree char *after = harness_key(harness, "after", NODES(1, 3));
   g_assert_cmpint(harness_put(harness, before, "at 1 and 3"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_make_unavailable(harness, 3);
   g_assert_cmpint(harness_put(harness, after, "at 1 and 2"), ==, QFS_OK);
   harness_kill(harness);
@@ -538,7 +538,7 @@ static void test_adopts_newer_view_from_a_late_node(void) {
   Harness *harness = harness_new(3, 2);
   g_autofree char *key = harness_key(harness, "key", NODES(1, 2));
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_make_unavailable(harness, 1);
   for (guint i = 0; i < 3; i++) {
     g_assert_cmpint(harness_put(harness, i == 0 ? key : "other", "new"), ==, QFS_OK);
@@ -561,13 +561,14 @@ static void test_eviction_does_not_skip_a_missing_node(gconstpointer nodes) {
    * nodes of the older set. An evicted node returns empty and completes a majority, but the missing
    * nodes still have the last write. */
   const guint n = GPOINTER_TO_UINT(nodes);
-  const QfsNodeSet older = qfs_set_all(n / 2 + 1), newer = qfs_set_all(n) & ~qfs_set_all(n / 2);
+  const QfsNodeSet older = qfs_node_set_all(n / 2 + 1),
+                   newer = qfs_node_set_all(n) & ~qfs_node_set_all(n / 2);
   Harness *harness = harness_new(n, n);
   for (guint i = n / 2 + 2; i <= n; i++)
     harness_make_unavailable(harness, i);
   g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
   harness_wait_idle(harness, older);
-  harness->unavailable = qfs_set_all(n / 2);
+  harness->unavailable = qfs_node_set_all(n / 2);
   for (guint i = 1; i <= n / 2; i++)
     harness_crash(harness, i);
   harness_wait_idle(harness, newer);
@@ -583,7 +584,7 @@ static void test_eviction_does_not_skip_a_missing_node(gconstpointer nodes) {
   g_assert_cmpint(harness_read(harness, "key"), ==, QFS_NO_QUORUM);
   g_assert_cmpuint(qfs_coordinator_waits_for(harness->coordinator), ==, harness->unavailable);
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(n));
+  harness_wait_idle(harness, qfs_node_set_all(n));
   harness_assert_value(harness, "key", "new");
   harness_free(harness);
 }
@@ -593,12 +594,12 @@ static void test_timestamps_grow_although_the_clock_jumps(void) {
   Harness *harness = harness_new(3, 3);
   harness->wall_offset_ms = 86400 * 1000;
   g_assert_cmpint(harness_put(harness, "first", "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_kill(harness);
   harness->wall_offset_ms = 0;
   g_assert_true(harness_start(harness));
   g_assert_cmpint(harness_put(harness, "second", "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_assert_cmpuint(harness_row(harness, 1, "second")->timestamp, >,
                    harness_row(harness, 1, "first")->timestamp);
   harness_free(harness);
@@ -634,7 +635,7 @@ static void test_write_survives_eviction_of_only_member(gconstpointer is_interru
     g_assert_true(harness_start(harness));
   }
   harness_replace(harness, NODES(1));
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_assert_value(harness, "key", "value");
   harness_free(harness);
 }

@@ -16,7 +16,7 @@ static void test_recovery_tolerates_node_that_missed_a_shrink(void) {
    * answer at the next start. Recovery must wait for the other nodes and must not fail. */
   Harness *harness = harness_new(5, 3);
   g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness->unavailable = NODES(2);
   harness_crash(harness, 2);
   harness_wait_idle(harness, NODES(1, 3, 4, 5));
@@ -34,7 +34,7 @@ static void test_recovery_tolerates_node_that_missed_a_shrink(void) {
   harness_drop_requests(harness, 1, 0);
   harness_drop_requests(harness, 3, 0);
   harness_run_until(harness, is_serving, NULL);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_assert_value(harness, "key", "value");
   harness_free(harness);
 }
@@ -46,7 +46,7 @@ static gboolean has_2_nodes(Harness *harness, gconstpointer unused) {
 static void test_departing_node_is_removed_after_a_repair(void) {
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness->remove_us = HARNESS_SECOND / 2;
   qfs_coordinator_resize(harness->coordinator, 2, 2);
   harness_run_until(harness, has_2_nodes, NULL);
@@ -60,7 +60,7 @@ static void test_departing_node_is_removed_after_a_repair(void) {
   g_assert_cmpint(harness_wait(harness, scrub), ==, QFS_OK);
   harness_run(harness, HARNESS_SECOND * 3 / 4);
   harness_drop_replies(harness, 2, 0);
-  harness_wait_idle(harness, qfs_set_all(2));
+  harness_wait_idle(harness, qfs_node_set_all(2));
   harness_free(harness);
 }
 
@@ -73,7 +73,7 @@ static gboolean has_4_replicas(Harness *harness, gconstpointer unused) {
 }
 
 static gboolean is_with_3(Harness *harness, gconstpointer unused) {
-  return qfs_set_has(qfs_coordinator_in_sync(harness->coordinator), 3);
+  return qfs_node_set_has(qfs_coordinator_in_sync(harness->coordinator), 3);
 }
 
 static gboolean is_stored_at_1(Harness *harness, gconstpointer in_sync) {
@@ -127,7 +127,7 @@ static void test_reducing_then_raising_replicas_keeps_rows(void) {
   harness->replicas = 1;
   g_autofree char *key = harness_key(harness, "key", NODES(1)), *value = g_strnfill(200000, 'v');
   g_assert_cmpint(harness_put(harness, key, value), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   qfs_coordinator_resize(harness->coordinator, 3, 1);
   harness_run_until(harness, has_1_replica, NULL);
   harness_stall(harness, 2, 2 * HARNESS_SECOND);
@@ -138,7 +138,7 @@ static void test_reducing_then_raising_replicas_keeps_rows(void) {
   harness_run_until(harness, has_3_replicas, NULL);
   /* The comparison at the end of the rebalance would restore the rows, and so hide the mistake. */
   g_assert_cmpuint(harness->sent[2][QFS_MESSAGE_DISCARD], ==, discards);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_make_unavailable(harness, 1);
   harness->unavailable |= NODES(3);
   harness_crash(harness, 3);
@@ -158,14 +158,14 @@ static void test_rebalance_restarts_after_a_late_node_failure(void) {
   Harness *harness = harness_new(9, 3);
   g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4));
   g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(9));
+  harness_wait_idle(harness, qfs_node_set_all(9));
   harness_drop_requests(harness, 1, HARNESS_TYPE(SYNC));
   qfs_coordinator_resize(harness->coordinator, 9, 4);
   harness_run_until(harness, asked_1_to_sync, GUINT_TO_POINTER(harness->sent[1][QFS_MESSAGE_SYNC]));
   harness_make_unavailable(harness, 9);
   harness_drop_requests(harness, 1, 0);
   harness_run_until(harness, has_4_replicas, NULL);
-  harness_wait_idle(harness, qfs_set_all(8));
+  harness_wait_idle(harness, qfs_node_set_all(8));
   harness_make_unavailable(harness, 4);
   harness_make_unavailable(harness, 2);
   harness_make_unavailable(harness, 3);
@@ -233,7 +233,7 @@ static void damage_chunks(MemDisk *disk, Damage damage) {
 
 /* Writes `key` and damages it on `node`. Returns the correct value, which the caller frees. */
 static char *write_and_damage(Harness *harness, const char *key, guint node, Damage damage) {
-  const QfsNodeSet all = qfs_set_all(harness->nodes);
+  const QfsNodeSet all = qfs_node_set_all(harness->nodes);
   char *value = damage == ROW_UNDELETED ? NULL : g_strnfill(LARGE_BYTES, 'v');
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
   harness_wait_idle(harness, all);
@@ -303,7 +303,7 @@ static void test_shrink_survives_one_bad_disk(void) {
         g_autofree char *key = harness_key(harness, "key", NODES(3, 4, 5));
         g_autofree char *value = write_and_damage(harness, key, node, damage);
         resize(harness, sizes[size][0], sizes[size][1]);
-        harness_wait_idle(harness, qfs_set_all(sizes[size][0]));
+        harness_wait_idle(harness, qfs_node_set_all(sizes[size][0]));
         assert_large_value(harness, key, value);
         harness_free(harness);
       }
@@ -314,15 +314,16 @@ static void test_growth_survives_one_bad_disk(void) {
     for (guint node = 1; node <= 3; node++) {
       Harness *harness = harness_new(3, 3);
       g_autofree char *key = NULL;
-      for (guint i = 0; key == NULL || qfs_placement_replica_set(qfs_key_hash(key), qfs_set_all(5),
-                                                                 3) != NODES(node, 4, 5);
+      for (guint i = 0;
+           key == NULL || qfs_placement_replica_set(qfs_key_hash(key), qfs_node_set_all(5), 3) !=
+                              NODES(node, 4, 5);
            i++) {
         g_free(key);
         key = g_strdup_printf("key%u", i);
       }
       g_autofree char *value = write_and_damage(harness, key, node, damage);
       resize(harness, 5, 3);
-      harness_wait_idle(harness, qfs_set_all(5));
+      harness_wait_idle(harness, qfs_node_set_all(5));
       assert_large_value(harness, key, value);
       harness_free(harness);
     }
@@ -354,7 +355,7 @@ static void test_write_after_the_comparison_reaches_new_replicas(void) {
   harness_run(harness, HARNESS_SECOND / 2);
   g_assert_nonnull(harness_row(harness, 1, key));
   harness_drop_requests(harness, 1, 0);
-  harness_wait_idle(harness, qfs_set_all(1));
+  harness_wait_idle(harness, qfs_node_set_all(1));
   harness_assert_value(harness, key, "value");
   harness_free(harness);
 }
@@ -378,7 +379,7 @@ static void test_resize_waits_for_a_second_replica(void) {
   qfs_engine_status_free(status);
   harness->unavailable = 0;
   harness_run_until(harness, has_2_nodes, NULL);
-  harness_wait_idle(harness, qfs_set_all(2));
+  harness_wait_idle(harness, qfs_node_set_all(2));
   assert_large_value(harness, key, value);
   harness_free(harness);
 }
@@ -414,7 +415,7 @@ static void test_status_shows_a_repair_that_keeps_failing(void) {
   harness_run_until(harness, is_failing, "a repair keeps failing on node 1: ");
   g_assert_cmpuint(qfs_coordinator_nodes(harness->coordinator), ==, 3);
   harness->full = 0;
-  harness_wait_idle(harness, qfs_set_all(1));
+  harness_wait_idle(harness, qfs_node_set_all(1));
   g_assert_true(is_failing(harness, NULL));
   assert_large_value(harness, "key", value);
   harness_free(harness);

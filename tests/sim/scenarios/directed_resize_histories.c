@@ -224,7 +224,7 @@ static void damage(History *h) {
 }
 
 static void crash(History *h) {
-  const guint all = (guint)qfs_set_all(h->harness->nodes);
+  const guint all = (guint)qfs_node_set_all(h->harness->nodes);
   const guint spared = below(h, 2) == 0 ? all : below(h, all);
   note(h, "== a crash spares the disks %x", spared);
   harness_lose_power(h->harness, spared);
@@ -282,7 +282,7 @@ static void play_round(History *h) {
   QfsNodeSet missing = 0;
   for (guint n = h->harness->nodes < 5 ? 1 : 2; n > 0; n--)
     missing |= QFS_NODE_BIT(1 + below(h, h->harness->nodes + 1));
-  set_down(h, missing & qfs_set_all(h->harness->nodes));
+  set_down(h, missing & qfs_node_set_all(h->harness->nodes));
   if (below(h, 2) > 0) {
     rest(h, REST_US);
     for (guint key = 0; key < SEARCH_KEYS; key++)
@@ -338,7 +338,7 @@ static const char *play(guint32 seed, Prefix prefix) {
   Harness *harness = h->harness = harness_new(from.nodes, from.replicas);
   g_autofree char *first = value_new(h, 1);
   g_assert_cmpint(harness_put(harness, h->keys[0], first), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(from.nodes));
+  harness_wait_idle(harness, qfs_node_set_all(from.nodes));
   search_outcomes_init(&h->outcomes);
   for (; harness->nodes < h->target.nodes; harness->nodes++)
     harness->node[harness->nodes + 1].disk = mem_disk_new(harness->nodes + 1);

@@ -15,7 +15,7 @@ static void put(Harness *harness, const char *key, const char *value) {
 }
 
 static void wait_for_all(Harness *harness) {
-  harness_wait_idle(harness, qfs_set_all(harness->nodes));
+  harness_wait_idle(harness, qfs_node_set_all(harness->nodes));
 }
 
 static void restart(Harness *harness) {
@@ -115,7 +115,7 @@ static void assert_files(Harness *harness, char letter) {
 /* Returns all of `holders` except one, which is another one for each value of `turn`. */
 static QfsNodeSet all_but_one(QfsNodeSet holders, guint turn) {
   QfsNodeSet rest = holders;
-  for (guint skip = turn % qfs_set_size(holders); skip > 0; skip--)
+  for (guint skip = turn % qfs_node_set_count(holders); skip > 0; skip--)
     rest &= rest - 1;
   return holders & ~(rest & -rest);
 }
@@ -132,7 +132,7 @@ static void corrupt_record(Harness *harness, const char *key, QfsNodeSet nodes, 
     }
   }
   for (guint node = 1; node <= harness->nodes; node++)
-    if (qfs_set_has(all_but_one(holders, turn) & nodes, node))
+    if (qfs_node_set_has(all_but_one(holders, turn) & nodes, node))
       mem_disk_corrupt_page(disk_of(harness, node), key);
 }
 
@@ -142,7 +142,7 @@ static void corrupt_chunk(Harness *harness, const QfsChunk *id, QfsNodeSet nodes
     if (g_tree_lookup(disk_of(harness, node)->chunks, id) != NULL)
       holders |= QFS_NODE_BIT(node);
   for (guint node = 1; node <= harness->nodes; node++)
-    if (qfs_set_has(all_but_one(holders, (guint)id->index) & nodes, node))
+    if (qfs_node_set_has(all_but_one(holders, (guint)id->index) & nodes, node))
       mem_disk_corrupt_chunk_page(disk_of(harness, node), id);
 }
 
@@ -157,7 +157,8 @@ static void corrupt_files(Harness *harness, QfsNodeSet nodes) {
          at = g_tree_node_next(at))
       corrupt_chunk(harness, g_tree_node_value(at), nodes);
   for (guint node = 1; node <= harness->nodes; node++)
-    g_assert_true(!qfs_set_has(nodes, node) || mem_disk_corrupt_pages(disk_of(harness, node)) > 0);
+    g_assert_true(!qfs_node_set_has(nodes, node) ||
+                  mem_disk_corrupt_pages(disk_of(harness, node)) > 0);
 }
 
 /* Each of the following functions corrupts the pages of `nodes` at a particular moment, and leaves
@@ -255,14 +256,14 @@ static void test_pages_are_corrupt(gconstpointer moment) {
   for (guint i = 0; i < G_N_ELEMENTS(sizes); i++) {
     run_with_corrupt_pages(sizes[i][0], sizes[i][1], *(const Moment *)moment, NODES(1));
     run_with_corrupt_pages(sizes[i][0], sizes[i][1], *(const Moment *)moment,
-                           qfs_set_all(sizes[i][0]));
+                           qfs_node_set_all(sizes[i][0]));
   }
 }
 
 static void test_recovery_completes_rename_of_corrupt_row(void) {
   /* A rename still has its intent when the daemon is killed. Its new row is corrupt on one node or
    * on two. */
-  for (QfsNodeSet corrupt = 1; corrupt < qfs_set_all(3); corrupt++) {
+  for (QfsNodeSet corrupt = 1; corrupt < qfs_node_set_all(3); corrupt++) {
     Harness *harness = harness_new(3, 3);
     put(harness, "from", "value");
     wait_for_all(harness);
@@ -274,7 +275,7 @@ static void test_recovery_completes_rename_of_corrupt_row(void) {
     harness_kill(harness);
     for (guint node = 1; node <= 3; node++) {
       harness_drop_requests(harness, node, 0);
-      if (qfs_set_has(corrupt, node))
+      if (qfs_node_set_has(corrupt, node))
         mem_disk_corrupt_page(disk_of(harness, node), "to");
     }
     g_assert_true(harness_start(harness));

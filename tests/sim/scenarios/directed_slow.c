@@ -11,7 +11,7 @@ static Harness *harness_with_value(char **key) {
   Harness *harness = harness_new(5, 3);
   *key = harness_key(harness, "key", harness_nodes(owners));
   g_assert_cmpint(harness_put(harness, *key, "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   return harness;
 }
 
@@ -44,7 +44,7 @@ static void test_writes_do_not_wait_for_one_hanging_disk(void) {
     }
     g_assert_true(harness_is_out_of_sync(harness, GUINT_TO_POINTER(node)));
     harness_assert_value(harness, key, "one");
-    harness_wait_idle(harness, qfs_set_all(5));
+    harness_wait_idle(harness, qfs_node_set_all(5));
     harness_free(harness);
   }
 }
@@ -63,7 +63,7 @@ static gboolean is_suspected_after_values_of(gsize length) {
     suspected = harness_is_out_of_sync(harness, GUINT_TO_POINTER(2));
   }
   harness_slow_down(harness, 2, 0, 0);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_free(harness);
   return suspected;
 }
@@ -83,7 +83,7 @@ static void test_writes_succeed_with_two_hanging_replicas(void) {
   g_assert_cmpint(put_takes_us(harness, key, "new", QFS_OK), <, 2 * HARNESS_SECOND);
   harness_assert_value(harness, key, "new");
   g_assert_cmpint(put_takes_us(harness, key, "newer", QFS_OK), <, 10 * MS);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_assert_value(harness, key, "newer");
   harness_free(harness);
 }
@@ -96,7 +96,7 @@ static void test_write_notices_unreachable_replicas_while_it_reads(void) {
     Harness *harness = harness_with_value(&key);
     harness_kill(harness);
     g_assert_true(harness_start(harness));
-    harness_wait_idle(harness, qfs_set_all(5));
+    harness_wait_idle(harness, qfs_node_set_all(5));
     harness_run(harness, 5 * HARNESS_SECOND + idle_us);
     lose_all(harness, 4, 5);
     harness->drops_reads = QFS_NODE_BIT(4) | QFS_NODE_BIT(5);
@@ -110,11 +110,11 @@ static void test_get_uses_replicas_that_respond_again(void) {
    * run of the daemon, so only a direct read can prove that their version is the newest. */
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_run(harness, 5 * HARNESS_SECOND);
   harness_kill(harness);
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   lose_all(harness, 1, 3);
   QfsRequest *put = harness_put_request("other", "value");
   harness_submit(harness, put);
@@ -149,7 +149,7 @@ static void test_reads_wait_for_a_non_durable_version(void) {
   for (const gint64 end_us = harness->now_us + 5 * HARNESS_SECOND; harness->now_us < end_us;
        harness_run(harness, MS / 10))
     harness_assert_value(harness, key, "new");
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_free(harness);
 }
 
@@ -172,7 +172,7 @@ static void test_requests_wait_when_all_disks_hang(void) {
   g_assert_cmpint(harness_wait(harness, put), ==, QFS_OK);
   g_assert_cmpint(harness_wait(harness, sync), ==, QFS_OK);
   g_assert_cmpint(harness_wait(harness, get), ==, QFS_NOT_FOUND);
-  g_assert_cmpuint(qfs_coordinator_in_sync(harness->coordinator), ==, qfs_set_all(5));
+  g_assert_cmpuint(qfs_coordinator_in_sync(harness->coordinator), ==, qfs_node_set_all(5));
   harness_assert_value(harness, key, "new");
   harness_free(harness);
 }
@@ -218,7 +218,7 @@ static void test_write_waits_if_too_few_nodes_are_in_sync(void) {
   for (guint later = 0; later <= 1; later++) {
     Harness *harness = harness_new(3, 3);
     g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
-    harness_wait_idle(harness, qfs_set_all(3));
+    harness_wait_idle(harness, qfs_node_set_all(3));
     harness_stall(harness, 1, 5 * HARNESS_SECOND);
     g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
     harness_run_until(harness, harness_is_out_of_sync, GUINT_TO_POINTER(1));
@@ -248,7 +248,7 @@ static void test_write_waits_for_a_node_that_is_catching_up(void) {
    * or node 2 and then succeed. */
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_make_unavailable(harness, 1);
   g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
   harness_slow_down(harness, 1, ~HARNESS_TYPE(HELLO), 900 * MS);
@@ -267,7 +267,7 @@ static void test_write_waits_for_node_needed_for_a_majority(void) {
    * not the majority that a view change needs. A write must wait for the fourth node. */
   Harness *harness = harness_new(7, 5);
   g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(7));
+  harness_wait_idle(harness, qfs_node_set_all(7));
   harness_stall(harness, 4, 5 * HARNESS_SECOND);
   /* Write two keys, because each is stored on only five of the seven nodes. */
   for (guint i = 0; i < 40; i++)
@@ -304,7 +304,7 @@ static void test_queued_renames_do_not_time_out(void) {
    * node. */
   Harness *harness = harness_new(5, 3);
   g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   for (guint node = 1; node <= 5; node++)
     harness_slow_down(harness, node, ~HARNESS_TYPE(HEARTBEAT), 80 * MS);
   g_assert_cmpint(rename_takes_us(harness, 30, QFS_OK), >, 4 * HARNESS_SECOND);
@@ -433,7 +433,7 @@ static void test_returned_nodes_replace_a_silent_one(void) {
   Harness *harness = harness_new(5, 3);
   g_autofree char *key = harness_key(harness, "key", NODES(1, 2, 5));
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_drop_requests(harness, 2, HARNESS_ALL);
   harness_crash(harness, 1);
   harness_crash(harness, 5);
@@ -484,7 +484,7 @@ static void test_catchup_does_not_wait_for_a_hanging_disk(void) {
 
 static void test_put_waits_for_a_slow_recovery(void) {
   Harness *harness = harness_new(3, 3);
-  harness_set_down(harness, qfs_set_all(3));
+  harness_set_down(harness, qfs_node_set_all(3));
   harness_run(harness, 10000);
   for (guint node = 1; node <= 3; node++)
     harness_slow_down(harness, node, HARNESS_TYPE(SCAN_RECORDS), 10 * HARNESS_SECOND);

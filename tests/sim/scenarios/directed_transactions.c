@@ -37,14 +37,14 @@ static void test_intent_is_stored_before_its_records(void) {
   g_autofree char *to =
       harness_key(harness, "to", QFS_NODE_BIT(3) | QFS_NODE_BIT(4) | QFS_NODE_BIT(5));
   g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_drop_requests(harness, 1, HARNESS_TYPE(INTENT));
   g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
   harness_run(harness, 10000);
   harness_drop_requests(harness, 1, 0);
   harness_lose_power(harness, ONLY(1));
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   assert_moved_or_not(harness, from, to);
   harness_free(harness);
 }
@@ -56,7 +56,7 @@ static void test_later_write_waits_for_the_intent(void) {
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "name", "old"), ==, QFS_OK);
   g_assert_cmpint(harness_link(harness, "name", "other"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_drop_requests(harness, 3, HARNESS_TYPE(INTENT) | HARNESS_TYPE(COMMIT));
   g_assert_cmpint(harness_remove(harness, "other"), ==, QFS_OK);
   g_assert_cmpint(harness_put(harness, "other", "new"), ==, QFS_OK);
@@ -64,7 +64,7 @@ static void test_later_write_waits_for_the_intent(void) {
   harness_drop_requests(harness, 3, 0);
   harness_lose_power(harness, ONLY(3));
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_autofree char *other = harness_get(harness, "other");
   g_assert_cmpuint(harness_links(harness, "name"), ==, g_strcmp0(other, "old") == 0 ? 2 : 1);
   harness_free(harness);
@@ -77,7 +77,7 @@ static void test_replacement_replica_gets_its_part_of_a_rename(void) {
   g_autofree char *from = harness_key_with_next(harness, "from", NODES(1, 2, 3), 3, 4);
   g_autofree char *to = harness_key(harness, "to", NODES(1, 4, 5));
   g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_drop_requests(harness, 3, HARNESS_TYPE(COMMIT));
   g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
   harness_run(harness, 10000);
@@ -96,7 +96,7 @@ static void test_intent_is_kept_until_new_replicas_apply_it(void) {
   g_autofree char *from = harness_key_with_next(harness, "from", NODES(1, 2, 3), 3, 4);
   g_autofree char *to = harness_key(harness, "to", NODES(1, 2, 5));
   g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_run(harness, 2 * HARNESS_SECOND); /* A trickle would postpone the round. */
   harness_drop_replies(harness, 3, HARNESS_TYPE(SYNC));
   g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
@@ -106,13 +106,13 @@ static void test_intent_is_kept_until_new_replicas_apply_it(void) {
   harness_crash(harness, 3);
   harness_run_until(harness, harness_is_out_of_sync, GUINT_TO_POINTER(3));
   harness_run(harness, HARNESS_SECOND / 2);
-  g_assert_true(qfs_set_has(qfs_coordinator_in_sync(harness->coordinator), 4));
+  g_assert_true(qfs_node_set_has(qfs_coordinator_in_sync(harness->coordinator), 4));
   g_assert_null(harness_row(harness, 4, from));
   g_assert_cmpuint(harness_intents(harness, 1), ==, 1);
   harness_drop_requests(harness, 4, 0);
   harness_drop_replies(harness, 3, 0);
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   for (guint node = 1; node <= 5; node++)
     g_assert_cmpuint(harness_intents(harness, node), ==, 0);
   assert_moved_or_not(harness, from, to);
@@ -128,7 +128,7 @@ static void test_catchup_stores_the_intent_before_its_records(void) {
   g_autofree char *to =
       harness_key(harness, "to", QFS_NODE_BIT(3) | QFS_NODE_BIT(4) | QFS_NODE_BIT(5));
   g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_make_unavailable(harness, 1);
   harness->unavailable = 0;
   harness_drop_requests(harness, 1, HARNESS_TYPE(HELLO));
@@ -138,7 +138,7 @@ static void test_catchup_stores_the_intent_before_its_records(void) {
   harness_run_until(harness, lost_name_at_1, from);
   harness_lose_power(harness, ONLY(1));
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   assert_moved_or_not(harness, from, to);
   harness_free(harness);
 }
@@ -156,9 +156,9 @@ static void test_returning_node_keeps_the_intent(void) {
   g_autofree char *to =
       harness_key(harness, "to", QFS_NODE_BIT(3) | QFS_NODE_BIT(4) | QFS_NODE_BIT(5));
   g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_make_unavailable(harness, 1);
-  harness_wait_idle(harness, qfs_set_all(5) & ~ONLY(1));
+  harness_wait_idle(harness, qfs_node_set_all(5) & ~ONLY(1));
   for (guint i = 1; i <= 5; i++)
     /* From now on nothing reaches stable storage, so the catch-up cannot finish. */
     harness_drop_requests(harness, i, HARNESS_TYPE(SYNC));
@@ -179,7 +179,7 @@ static void test_returning_node_keeps_the_intent(void) {
     harness_drop_requests(harness, i, 0);
   harness_lose_power(harness, ONLY(1));
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   assert_moved_or_not(harness, from, to);
   harness_free(harness);
 }
@@ -200,7 +200,7 @@ static void test_late_duplicate_intent_is_not_stored(void) {
   g_assert_cmpint(harness_put(harness, "from", "value"), ==, QFS_OK);
   harness_save_requests(harness, 3, QFS_MESSAGE_INTENT);
   g_assert_cmpint(harness_rename(harness, "from", "to"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_run_until(harness, no_intents, NULL);
   g_assert_cmpuint(harness->kept->len, ==, 1);
   harness_deliver_saved(harness);
@@ -218,7 +218,7 @@ static void test_finished_intent_is_not_resent(void) {
   g_autofree char *from = harness_key_with_next(harness, "from", ONLY(1) | ONLY(3) | ONLY(4), 1, 5);
   g_autofree char *to = harness_key(harness, "to", ONLY(3) | ONLY(4) | ONLY(5));
   g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_make_unavailable(harness, 1);
   harness->full = ONLY(2);
   g_assert_cmpint(harness_put(harness, waits, "value"), ==, QFS_OK);
@@ -228,7 +228,7 @@ static void test_finished_intent_is_not_resent(void) {
   harness->unavailable = 0;
   harness_run_until(harness, lost_name_at_1, from);
   harness->full = 0;
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_run(harness, HARNESS_SECOND);
   g_assert_true(no_intents(harness, NULL));
   harness_free(harness);
@@ -251,7 +251,7 @@ static void test_missed_intent_removal_is_retried(void) {
   g_autofree char *from = harness_key_with_next(harness, "from", ONLY(1) | ONLY(3) | ONLY(4), 1, 5);
   g_autofree char *to = harness_key(harness, "to", ONLY(3) | ONLY(4) | ONLY(5));
   g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness->full = ONLY(2);
   g_assert_cmpint(harness_put(harness, waits, "value"), ==, QFS_OK);
   g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
@@ -269,7 +269,7 @@ static void test_missed_intent_removal_is_retried(void) {
   harness_run(harness, 10000);
   harness_drop_requests(harness, 5, 0);
   harness->full = 0;
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_run(harness, HARNESS_SECOND);
   g_assert_true(no_intents(harness, NULL));
   harness_free(harness);
@@ -300,7 +300,7 @@ static void test_catchup_stores_chunks_before_the_record(void) {
   harness_drop_requests(harness, 1, 0);
   harness_lose_power(harness, ONLY(1));
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_autofree char *left = harness_get(harness, "big");
   g_assert_true(left == NULL || strcmp(left, value) == 0);
   harness_free(harness);
@@ -313,7 +313,7 @@ static void test_rollback_stores_chunks_before_the_record(void) {
   Harness *harness = harness_new(3, 3);
   g_autofree char *value = g_strnfill(200000, 'v');
   g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_drop_requests(harness, 2, HARNESS_TYPE(APPLY));
   harness_drop_requests(harness, 3, HARNESS_TYPE(APPLY));
   QfsRequest *extra = harness_put_request("key", "extra");
@@ -338,7 +338,7 @@ static void test_rollback_stores_chunks_before_the_record(void) {
   harness_drop_requests(harness, 1, 0);
   harness_lose_power(harness, ONLY(1));
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   g_autofree char *left = harness_get(harness, "key");
   g_assert_true(g_strcmp0(left, "old") == 0 || g_strcmp0(left, value) == 0);
   harness_free(harness);
@@ -379,7 +379,7 @@ static void test_staged_write_to_hard_link_is_atomic(void) {
   QfsNodeSet elsewhere;
   g_autofree char *value = g_strnfill(200000, 'v'),
                   *name = name_of_file_elsewhere(harness, &elsewhere);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   QfsRequest *stage = harness_put_request(name, value);
   stage->flags = QFS_WRITE_STAGE;
   harness_submit(harness, stage);
@@ -394,7 +394,7 @@ static void test_staged_write_to_hard_link_is_atomic(void) {
   harness_run(harness, 10000);
   harness_lose_power(harness, elsewhere);
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   g_autofree char *left = harness_get(harness, name);
   g_assert_true(g_strcmp0(left, "old") == 0 || g_strcmp0(left, value) == 0);
   harness_free(harness);
@@ -405,7 +405,7 @@ static void test_staged_write_to_hard_link_is_atomic(void) {
 static QfsNodeSet owners_of_file(Harness *harness, const char *name) {
   QfsNodeSet replica_set = qfs_coordinator_replica_set(harness->coordinator, name);
   g_autofree char *file =
-      qfs_record_link_target(harness_row(harness, (guint)__builtin_ctzll(replica_set) + 1, name));
+      qfs_record_link_target(harness_row(harness, qfs_node_set_first(replica_set), name));
   return qfs_coordinator_replica_set(harness->coordinator, file);
 }
 
@@ -422,7 +422,7 @@ static void test_intent_includes_earlier_transaction_on_same_key(void) {
     g_assert_cmpint(harness_link(harness, first, name), ==, QFS_OK);
     g_assert_cmpint(harness_put(harness, second, "two"), ==, QFS_OK);
     g_assert_cmpint(harness_link(harness, second, more), ==, QFS_OK);
-    harness_wait_idle(harness, qfs_set_all(6));
+    harness_wait_idle(harness, qfs_node_set_all(6));
     const QfsNodeSet keep = owners_of_file(harness, second) & ~owners_of_file(harness, first) &
                             ~qfs_coordinator_replica_set(harness->coordinator, name);
     if (keep == 0)
@@ -432,7 +432,7 @@ static void test_intent_includes_earlier_transaction_on_same_key(void) {
     g_assert_cmpint(harness_link(harness, second, name), ==, QFS_OK);
     harness_lose_power(harness, keep);
     g_assert_true(harness_start(harness));
-    harness_wait_idle(harness, qfs_set_all(6));
+    harness_wait_idle(harness, qfs_node_set_all(6));
     g_autofree char *value = harness_get(harness, name);
     g_assert_cmpuint(harness_links(harness, first), ==, g_strcmp0(value, "one") == 0 ? 2 : 1);
     g_assert_cmpuint(harness_links(harness, second), ==, g_strcmp0(value, "two") == 0 ? 3 : 2);
@@ -457,7 +457,7 @@ static void test_intent_includes_indirect_dependencies(void) {
     g_assert_cmpint(harness_link(harness, file, late), ==, QFS_OK);
     g_assert_cmpint(harness_put(harness, other, "two"), ==, QFS_OK);
     g_assert_cmpint(harness_link(harness, other, more), ==, QFS_OK);
-    harness_wait_idle(harness, qfs_set_all(6));
+    harness_wait_idle(harness, qfs_node_set_all(6));
     const QfsNodeSet informed =
         owners_of_file(harness, file) | qfs_coordinator_replica_set(harness->coordinator, early);
     const QfsNodeSet keep = owners_of_file(harness, other) & ~informed;
@@ -469,7 +469,7 @@ static void test_intent_includes_indirect_dependencies(void) {
     g_assert_cmpint(harness_link(harness, other, late), ==, QFS_OK);
     harness_lose_power(harness, keep);
     g_assert_true(harness_start(harness));
-    harness_wait_idle(harness, qfs_set_all(6));
+    harness_wait_idle(harness, qfs_node_set_all(6));
     g_autofree char *at_early = harness_get(harness, early), *at_late = harness_get(harness, late);
     g_assert_cmpuint(harness_links(harness, file), ==,
                      1u + (g_strcmp0(at_early, "one") == 0) + (g_strcmp0(at_late, "one") == 0));
@@ -485,14 +485,14 @@ static void test_intent_includes_indirect_dependencies(void) {
 static void check_refused(QfsRequest *refused) {
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "log", "a"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_drop_requests(harness, 2, HARNESS_TYPE(APPLY));
   harness_drop_requests(harness, 3, HARNESS_TYPE(APPLY));
   QfsRequest *first = harness_append_request("log", "b");
   harness_submit(harness, first);
   harness_run(harness, 10000);
   g_assert_false(harness_is_answered(first));
-  harness->full = qfs_set_all(3);
+  harness->full = qfs_node_set_all(3);
   harness_drop_requests(harness, 2, 0);
   harness_drop_requests(harness, 3, 0);
   g_assert_cmpint(harness_wait(harness, refused), ==, QFS_NO_SPACE);
@@ -541,7 +541,7 @@ static void test_shrinking_a_value_succeeds_on_full_disks(void) {
   g_assert_cmpint(harness_put(harness, "empty", ""), ==, QFS_OK);
   g_assert_cmpint(harness_put(harness, "long", "value"), ==, QFS_OK);
   g_assert_cmpint(set_attributes(harness, "empty", "some"), ==, QFS_OK);
-  harness->full = qfs_set_all(3);
+  harness->full = qfs_node_set_all(3);
   g_assert_cmpint(set_attributes(harness, "empty", "some more"), ==, QFS_NO_SPACE);
   g_assert_cmpint(set_attributes(harness, "empty", "few"), ==, QFS_OK);
   g_assert_cmpint(harness_put(harness, "long", "longer"), ==, QFS_NO_SPACE);
@@ -555,7 +555,7 @@ static void test_repair_does_not_precede_the_intent(void) {
   Harness *harness = harness_new(3, 3);
   g_autofree char *key = harness_key(harness, "a", NODES(1, 2, 3));
   g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   mem_disk_corrupt_row(harness->node[3].disk, key);
   harness_drop_requests(harness, 3, HARNESS_TYPE(INTENT));
   g_assert_cmpint(harness_rename(harness, key, "b"), ==, QFS_OK);

@@ -16,7 +16,7 @@ static Harness *harness_with_trash(void) {
   harness->config.history_size = BUDGET;
   harness->config.snapshot_interval_ms = QFS_SNAPSHOT_INTERVAL_S * 1000;
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   return harness;
 }
 
@@ -141,7 +141,7 @@ static void test_interrupted_transaction_keeps_file(void) {
   put(harness, "linked", "value", 0);
   g_assert_cmpint(harness_link(harness, "linked", "other"), ==, QFS_OK);
   unlink_key(harness, "other");
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   interrupt_transaction(harness, harness_two_keys(QFS_REQUEST_RENAME, "moved", "replaced"));
   assert_present_or_in_trash(harness, "replaced", large);
   interrupt_transaction(harness, qfs_request_new(QFS_REQUEST_REMOVE, "linked", NULL, NULL));
@@ -152,7 +152,7 @@ static void test_interrupted_transaction_keeps_file(void) {
   expiring->write.deadline_ms = G_MAXINT64 / 1000000;
   g_assert_cmpint(harness_wait(harness, expiring), ==, QFS_OK);
   put(harness, "successor", "new", 0);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   interrupt_transaction(harness, harness_two_keys(QFS_REQUEST_RENAME, "successor", "expiring"));
   assert_present_or_in_trash(harness, "expiring", "value");
   harness_free(harness);
@@ -167,7 +167,7 @@ static void test_recovered_transaction_keeps_file(void) {
     Harness *harness = harness_with_trash();
     put(harness, "replaced", large, 0);
     put(harness, "moved", "new", 0);
-    harness_wait_idle(harness, qfs_set_all(5));
+    harness_wait_idle(harness, qfs_node_set_all(5));
     for (guint node = 1; node <= harness->nodes; node++)
       harness_drop_requests(harness, node, HARNESS_TYPE(COMMIT) | HARNESS_TYPE(SYNC));
     QfsRequest *request = harness_two_keys(QFS_REQUEST_RENAME, "moved", "replaced");

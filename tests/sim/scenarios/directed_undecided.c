@@ -24,7 +24,7 @@ static void start_without(Harness *harness, QfsNodeSet missing) {
   harness_kill(harness);
   harness->unavailable = missing;
   harness_begin(harness);
-  harness_wait_idle(harness, qfs_set_all(harness->nodes) & ~missing);
+  harness_wait_idle(harness, qfs_node_set_all(harness->nodes) & ~missing);
 }
 
 static void note_loss(QfsNodeSet nodes, gpointer lost) {
@@ -37,7 +37,7 @@ static Harness *corrupt_recent_write(const char *value, gboolean is_acknowledged
                                      QfsNodeSet *lost) {
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_drop_requests(harness, 2, is_acknowledged ? 0 : HARNESS_TYPE(APPLY));
   harness_drop_requests(harness, 3, HARNESS_TYPE(APPLY) | HARNESS_TYPE(CHUNKS));
   QfsRequest *put = harness_put_request("key", value);
@@ -86,7 +86,7 @@ static void test_only_a_sync_of_the_key_fails(void) {
   g_assert_cmpint(sync_key(harness, "key"), ==, QFS_IO);
   g_assert_cmpint(sync_key(harness, NULL), ==, QFS_OK);
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_lose_power(harness, 0);
   start_without(harness, NODES(2));
   harness_assert_value(harness, "key", "new");
@@ -109,7 +109,7 @@ static void test_key_waits_for_the_missing_node(gconstpointer is_acknowledged) {
         harness_assert_value(harness, "key", is_acknowledged != NULL ? value : "old");
       }
       harness->unavailable = 0;
-      harness_wait_idle(harness, qfs_set_all(3));
+      harness_wait_idle(harness, qfs_node_set_all(3));
       harness_run(harness, 10 * HARNESS_SECOND);
       for (guint node = 1; node <= 3; node++) {
         start_without(harness, NODES(node));
@@ -126,11 +126,11 @@ static void test_key_waits_for_the_missing_node(gconstpointer is_acknowledged) {
 static Harness *corrupt_intent(QfsNodeSet with) {
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "from", "value"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   for (guint node = 1; node <= 3; node++)
     harness_drop_requests(harness, node,
                           HARNESS_TYPE(COMMIT) | HARNESS_TYPE(APPLY) |
-                              (qfs_set_has(with, node) ? 0 : HARNESS_TYPE(INTENT)));
+                              (qfs_node_set_has(with, node) ? 0 : HARNESS_TYPE(INTENT)));
   QfsRequest *rename = harness_two_keys(QFS_REQUEST_RENAME, "from", "to");
   harness_submit(harness, rename);
   harness_run(harness, 10000);
@@ -138,7 +138,7 @@ static Harness *corrupt_intent(QfsNodeSet with) {
   qfs_request_free(rename);
   for (guint node = 1; node <= 3; node++) {
     harness_drop_requests(harness, node, 0);
-    g_assert_cmpuint(harness_intents(harness, node), ==, qfs_set_has(with, node));
+    g_assert_cmpuint(harness_intents(harness, node), ==, qfs_node_set_has(with, node));
   }
   MemIntent *intent = g_tree_node_value(g_tree_node_first(harness->node[1].disk->intents));
   intent->is_corrupt = TRUE;
@@ -153,7 +153,7 @@ static void test_corrupt_intent_is_taken_from_another_node(void) {
     harness_assert_value(harness, "to", "value");
     g_assert_cmpuint(harness->sent[1][QFS_MESSAGE_WIPE], ==, 0);
     harness->unavailable = 0;
-    harness_wait_idle(harness, qfs_set_all(3));
+    harness_wait_idle(harness, qfs_node_set_all(3));
   }
   harness_free(harness);
 }
@@ -179,7 +179,7 @@ static void test_older_version_regains_its_chunks(gconstpointer is_evicted) {
   memset(new, 'n', QFS_CHUNK_SIZE);
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", old), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   const gint rows = g_tree_nnodes(harness->node[1].disk->chunks);
   harness_make_unavailable(harness, 3);
   QfsRequest *write = qfs_request_new(QFS_REQUEST_WRITE, "key", NULL, NULL);
@@ -193,7 +193,7 @@ static void test_older_version_regains_its_chunks(gconstpointer is_evicted) {
   if (is_evicted != NULL)
     harness_replace(harness, NODES(2));
   harness->unavailable = 0;
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_run(harness, 30 * HARNESS_SECOND);
   for (guint node = 1; node <= 3; node++)
     g_assert_cmpint(g_tree_nnodes(harness->node[node].disk->chunks), ==, rows);
@@ -224,7 +224,7 @@ static void test_corrupt_marker_still_makes_the_key_wait(void) {
   /* Node 1 is the only member when the marker is written, and then that is corrupted too. */
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_make_unavailable(harness, 3);
   g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
   harness_kill(harness);
@@ -254,7 +254,7 @@ static void test_store_does_not_shrink_meanwhile(void) {
   g_assert_cmpuint(qfs_coordinator_nodes(harness->coordinator), ==, 4);
   harness->unavailable = 0;
   harness_run(harness, 40 * HARNESS_SECOND);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_assert_value(harness, key, "value");
   harness_free(harness);
 }
@@ -265,7 +265,7 @@ static Harness *corrupt_only_replica_in_sync(char **out_key) {
   Harness *harness = harness_new(5, 3);
   char *key = *out_key = harness_key(harness, "a", NODES(1, 2, 3));
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(5));
+  harness_wait_idle(harness, qfs_node_set_all(5));
   harness_make_unavailable(harness, 2);
   harness_make_unavailable(harness, 3);
   harness_wait_idle(harness, NODES(1, 4, 5));
@@ -305,7 +305,7 @@ static void test_corrupt_write_of_the_only_member(void) {
    * Node 3 catches up next, and must keep the version that the write has replaced. */
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_make_unavailable(harness, 3);
   harness_write_only_to(harness, NODES(1), harness_put_request("key", "new"));
   harness->unavailable = NODES(2);
@@ -329,7 +329,7 @@ static void test_corrupt_discarded_write_is_rolled_back(void) {
   Harness *harness = harness_new(3, 2);
   g_autofree char *key = harness_key(harness, "key", NODES(1, 2));
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_write_only_to(harness, NODES(1), harness_put_request(key, "new"));
   damage(harness, 1, key, DAMAGE_ROW);
   start_without(harness, NODES(1));
@@ -337,7 +337,7 @@ static void test_corrupt_discarded_write_is_rolled_back(void) {
   harness->unavailable = 0;
   g_assert_cmpint(harness_node_command(harness, 1, QFS_NODE_UP), ==, QFS_OK);
   harness_run(harness, HARNESS_SECOND / 10);
-  g_assert_cmpuint(qfs_coordinator_in_sync(harness->coordinator), ==, qfs_set_all(3));
+  g_assert_cmpuint(qfs_coordinator_in_sync(harness->coordinator), ==, qfs_node_set_all(3));
   harness_drop_requests(harness, 1, 0);
   start_without(harness, NODES(2));
   harness_assert_value(harness, key, "old");
@@ -349,7 +349,7 @@ static void test_catchup_copies_no_corrupt_write_in_flight(void) {
    * the catch-up reads before the daemon is killed. */
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_make_unavailable(harness, 3);
   g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
   damage(harness, 1, "key", DAMAGE_ROW);
@@ -454,7 +454,7 @@ static void test_write_does_not_block_the_catchup(void) {
   for (gint64 delay_us = 0; delay_us < 3000; delay_us += 100) {
     Harness *harness = harness_new(5, 5);
     g_assert_cmpint(harness_put(harness, "other", "value"), ==, QFS_OK);
-    harness_wait_idle(harness, qfs_set_all(5));
+    harness_wait_idle(harness, qfs_node_set_all(5));
     g_assert_cmpint(harness_put(harness, "key", "old"), ==, QFS_OK);
     harness_kill(harness); /* The write stays recent, but leaves the cache. */
     g_assert_true(harness_start(harness));
@@ -467,7 +467,7 @@ static void test_write_does_not_block_the_catchup(void) {
     harness_run(harness, delay_us);
     const QfsStatus status = harness_put(harness, "key", "new");
     g_assert_cmpint(harness_wait(harness, get), ==, QFS_OK);
-    harness_wait_idle(harness, qfs_set_all(5));
+    harness_wait_idle(harness, qfs_node_set_all(5));
     harness_assert_value(harness, "key", status == QFS_OK ? "new" : "old");
     harness_free(harness);
   }
@@ -512,7 +512,7 @@ static void test_rebuilt_node_keeps_the_last_copy(void) {
   /* The catch-up reaches the row before the repair does. */
   harness_slow_down(harness, 3, HARNESS_TYPE(INSPECT), HARNESS_SECOND / 20);
   harness_set_down(harness, 0);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_assert_value(harness, "key", "value");
   harness_free(harness);
 }
@@ -531,7 +531,7 @@ static void test_new_node_drops_a_discarded_row(void) {
     g_autofree char *from = harness_key_with_next(harness, "from", NODES(1, 4), 4, 2);
     g_autofree char *to = harness_key(harness, "to", NODES(1, 3));
     g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
-    harness_wait_idle(harness, qfs_set_all(3));
+    harness_wait_idle(harness, qfs_node_set_all(3));
     harness_drop_requests(harness, 1, HARNESS_TYPE(SCAN_CHUNKS));
     qfs_coordinator_resize(harness->coordinator, 4, 2);
     harness_run_until(harness, fourth_node_joins, NULL);
@@ -544,7 +544,7 @@ static void test_new_node_drops_a_discarded_row(void) {
     start_without(harness, NODES(2));
     g_assert_cmpint(harness_read(harness, from), ==, QFS_IO);
     harness_set_down(harness, 0);
-    harness_wait_idle(harness, qfs_set_all(4));
+    harness_wait_idle(harness, qfs_node_set_all(4));
     harness_assert_value(harness, from, "value");
     harness_assert_value(harness, to, NULL);
     harness_free(harness);
@@ -558,7 +558,7 @@ static void test_abandoned_row_may_hide_the_corrupt_write(void) {
   g_autofree char *to = harness_key(harness, "to", NODES(1, 3));
   g_assert_cmpint(harness_put(harness, from, "value"), ==, QFS_OK);
   g_assert_cmpint(harness_put(harness, to, "deleted"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(3));
+  harness_wait_idle(harness, qfs_node_set_all(3));
   harness_make_unavailable(harness, 3);
   g_assert_cmpint(harness_remove(harness, to), ==, QFS_OK);
   harness_wait_idle(harness, NODES(1, 2));

@@ -117,7 +117,7 @@ static void env_reply(QfsEnv *env, QfsMessage *message) {
 
 static void env_read(QfsEnv *env, QfsRead *read) {
   Harness *harness = harness_of(env);
-  if (qfs_set_has(harness->drops_reads, read->node))
+  if (qfs_node_set_has(harness->drops_reads, read->node))
     qfs_read_free(read);
   else
     after(harness, LATENCY_US + harness->read_us + harness->node[read->node].read_us, EVENT_READ,
@@ -172,7 +172,7 @@ static void on_open(Harness *harness, const Event *event) {
   g_autoptr(GError) error = NULL;
   if (node->process != event->process || node->node != NULL)
     return;
-  if (qfs_set_has(harness->unavailable, event->node)) {
+  if (qfs_node_set_has(harness->unavailable, event->node)) {
     node->process = 0;
     qfs_coordinator_node_gone(harness->coordinator, event->node, event->process,
                               "injected: the node is unavailable", 0);
@@ -217,7 +217,7 @@ static void replace_replica(Harness *harness, const QfsMessage *message) {
   close_node(node);
   MemDisk *peers[QFS_NODES_MAX + 1] = {NULL};
   for (guint i = 1; i <= harness->nodes; i++)
-    peers[i] = qfs_set_has(harness->unavailable, i) ? NULL : harness->node[i].disk;
+    peers[i] = qfs_node_set_has(harness->unavailable, i) ? NULL : harness->node[i].disk;
   const QfsNodeSet awaited = message->type == QFS_MESSAGE_HELLO
                                  ? mem_disk_find_names(node->disk, peers, message->hello.evicted)
                                  : 0;
@@ -249,7 +249,7 @@ static void on_request(Harness *harness, Event *event) {
     env_reply(&harness->env, qfs_message_new_reply(message));
   if (node->node == NULL || message->type == QFS_MESSAGE_HEARTBEAT)
     return;
-  if (qfs_set_has(harness->full, event->node) && takes_space(harness, message)) {
+  if (qfs_node_set_has(harness->full, event->node) && takes_space(harness, message)) {
     QfsMessage *reply = qfs_message_new_reply(message);
     reply->status = harness->refusal != QFS_OK ? harness->refusal : QFS_NO_SPACE;
     env_reply(&harness->env, reply);
@@ -372,7 +372,7 @@ gboolean harness_has_no_chunks(Harness *harness, gconstpointer node) {
 }
 
 gboolean harness_is_out_of_sync(Harness *harness, gconstpointer node) {
-  return !qfs_set_has(qfs_coordinator_in_sync(harness->coordinator), GPOINTER_TO_UINT(node));
+  return !qfs_node_set_has(qfs_coordinator_in_sync(harness->coordinator), GPOINTER_TO_UINT(node));
 }
 
 void harness_make_unavailable(Harness *harness, guint node) {
@@ -460,7 +460,7 @@ void harness_kill(Harness *harness) {
 void harness_lose_power(Harness *harness, QfsNodeSet keep) {
   harness_kill(harness);
   for (guint i = 1; i <= harness->nodes; i++)
-    if (!qfs_set_has(keep, i))
+    if (!qfs_node_set_has(keep, i))
       mem_disk_lose_power(harness->node[i].disk, 0);
 }
 
@@ -505,7 +505,7 @@ Harness *harness_new(guint nodes, guint replicas) {
   for (guint i = 1; i <= nodes; i++)
     harness->node[i].disk = mem_disk_new(i);
   g_assert_true(harness_start(harness));
-  harness_wait_idle(harness, qfs_set_all(nodes));
+  harness_wait_idle(harness, qfs_node_set_all(nodes));
   return harness;
 }
 
@@ -568,7 +568,7 @@ QfsStatus harness_wait(Harness *harness, QfsRequest *request) {
 void harness_write_only_to(Harness *harness, QfsNodeSet nodes, QfsRequest *request) {
   const guint types = HARNESS_TYPE(APPLY) | HARNESS_TYPE(INTENT) | HARNESS_TYPE(COMMIT);
   for (guint i = 1; i <= harness->nodes; i++)
-    harness_drop_requests(harness, i, qfs_set_has(nodes, i) ? 0 : types);
+    harness_drop_requests(harness, i, qfs_node_set_has(nodes, i) ? 0 : types);
   harness_submit(harness, request);
   harness_run(harness, 10000);
   g_assert_false(harness_is_answered(request));
@@ -680,20 +680,18 @@ void harness_set_down(Harness *harness, QfsNodeSet down) {
     return;
   }
   for (guint i = 1; i <= harness->nodes; i++)
-    if (qfs_set_has(down & ~before, i))
+    if (qfs_node_set_has(down & ~before, i))
       harness_crash(harness, i);
-    else if (qfs_set_has(before & ~down, i))
+    else if (qfs_node_set_has(before & ~down, i))
       harness_submit_command(harness, i, QFS_NODE_UP);
 }
 
 void harness_replace(Harness *harness, QfsNodeSet nodes) {
-  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
-    g_assert_cmpint(harness_node_command(harness, (guint)__builtin_ctzll(rest) + 1, QFS_NODE_EVICT),
-                    ==, QFS_OK);
+  QFS_FOR_EACH_NODE (node, nodes)
+    g_assert_cmpint(harness_node_command(harness, node, QFS_NODE_EVICT), ==, QFS_OK);
   harness->unavailable = 0;
-  for (QfsNodeSet rest = nodes; rest != 0; rest &= rest - 1)
-    g_assert_cmpint(harness_node_command(harness, (guint)__builtin_ctzll(rest) + 1, QFS_NODE_UP),
-                    ==, QFS_OK);
+  QFS_FOR_EACH_NODE (node, nodes)
+    g_assert_cmpint(harness_node_command(harness, node, QFS_NODE_UP), ==, QFS_OK);
 }
 
 static QfsRecord *get_record(Harness *harness, const char *key) {
@@ -749,14 +747,14 @@ guint harness_links(Harness *harness, const char *key) {
 
 char *harness_key_with_next(Harness *harness, const char *prefix, QfsNodeSet owners, guint gone,
                             guint next) {
-  const QfsNodeSet all = qfs_set_all(harness->nodes),
+  const QfsNodeSet all = qfs_node_set_all(harness->nodes),
                    others = gone != 0 ? all & ~QFS_NODE_BIT(gone) : all;
   for (guint i = 0; i < 100000; i++) {
     g_autofree char *key = g_strdup_printf("%s%u", prefix, i);
     const guint64 hash = qfs_key_hash(key);
     if (qfs_placement_replica_set(hash, all, harness->replicas) == owners &&
         (gone == 0 ||
-         qfs_set_has(qfs_placement_replica_set(hash, others, harness->replicas), next)))
+         qfs_node_set_has(qfs_placement_replica_set(hash, others, harness->replicas), next)))
       return g_steal_pointer(&key);
   }
   g_assert_not_reached();

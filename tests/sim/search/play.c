@@ -50,10 +50,11 @@ SearchPlay *search_play_new(guint nodes, guint replicas, gboolean is_verbose) {
   Harness *harness = play->harness = harness_new(nodes, replicas);
   for (guint key = 0; key < SEARCH_KEYS; key++)
     g_free(key_names[key]);
-  key_names[0] = harness_key(harness, "a", qfs_set_all(replicas));
-  key_names[1] = harness_key(harness, "b", qfs_set_all(nodes) & ~qfs_set_all(nodes - replicas));
+  key_names[0] = harness_key(harness, "a", qfs_node_set_all(replicas));
+  key_names[1] =
+      harness_key(harness, "b", qfs_node_set_all(nodes) & ~qfs_node_set_all(nodes - replicas));
   g_assert_cmpint(harness_put(harness, key_names[0], "v"), ==, QFS_OK);
-  harness_wait_idle(harness, qfs_set_all(nodes));
+  harness_wait_idle(harness, qfs_node_set_all(nodes));
   harness_kill(harness);
   first_timestamp = harness_row(harness, 1, key_names[0])->timestamp;
   search_outcomes_init(&play->outcomes);
@@ -107,7 +108,7 @@ static gboolean take_answer(SearchPlay *play) {
  * asked for the node again. The operator then repeats that request. */
 static void restart_stopped_nodes(Harness *harness) {
   for (guint i = 1; i <= harness->nodes; i++)
-    if (!harness->coordinator->peer[i].wanted && !qfs_set_has(harness->unavailable, i))
+    if (!harness->coordinator->peer[i].wanted && !qfs_node_set_has(harness->unavailable, i))
       harness_submit_command(harness, i, QFS_NODE_UP);
 }
 
@@ -139,7 +140,7 @@ static gboolean is_resting(Harness *harness, gconstpointer play) {
   const QfsCoordinator *c = harness->coordinator;
   return qfs_is_idle(c) && ((const SearchPlay *)play)->change == NULL &&
          g_queue_is_empty(&harness->events) && g_queue_is_empty((GQueue *)&c->repair.queue) &&
-         c->view.in_sync == (qfs_set_all(harness->nodes) & ~harness->unavailable) &&
+         c->view.in_sync == (qfs_node_set_all(harness->nodes) & ~harness->unavailable) &&
          qfs_coordinator_is_quiet(c);
 }
 
@@ -179,7 +180,7 @@ static int read_key(SearchPlay *play, guint key) {
 static gboolean accepts_writes(Harness *harness, gconstpointer unused) {
   const QfsCoordinator *c = harness->coordinator;
   return qfs_accepts_writes(c) && qfs_all_writes_durable(c) &&
-         qfs_set_size(qfs_peers_in(c, PEER_TRUSTED)) >= qfs_write_quorum(harness->replicas);
+         qfs_node_set_count(qfs_peers_in(c, PEER_TRUSTED)) >= qfs_write_quorum(harness->replicas);
 }
 
 /* Returns TRUE if each replica of the key except `node` has a row that a recovery has discarded. */
@@ -188,9 +189,10 @@ static gboolean is_overwritten_elsewhere(const Harness *harness, const char *key
   const QfsNodeSet owners = qfs_coordinator_owners(c, key);
   for (guint i = 1; i <= harness->nodes; i++) {
     const MemRow *row = mem_disk_row(harness->node[i].disk, key);
-    if (qfs_set_has(owners & ~node, i) && (row == NULL || qfs_set_has(c->view.in_sync, i) ||
-                                           row->record->seq >= c->view.discard_below ||
-                                           qfs_was_durable_when_left(c, i, row->record->seq)))
+    if (qfs_node_set_has(owners & ~node, i) &&
+        (row == NULL || qfs_node_set_has(c->view.in_sync, i) ||
+         row->record->seq >= c->view.discard_below ||
+         qfs_was_durable_when_left(c, i, row->record->seq)))
       return FALSE;
   }
   return (owners & node) != 0;
@@ -223,9 +225,9 @@ static void check_replicas(SearchPlay *play, guint key, int value) {
     /* No read has had a reason to meet such a row yet. A scrub would repair it. */
     if (row != NULL && row->placeholder != NULL && !row->record->is_placeholder)
       continue;
-    if (!qfs_set_has(owners, i) && row != NULL)
+    if (!qfs_node_set_has(owners, i) && row != NULL)
       violate(play, "a stray row remains");
-    else if (qfs_set_has(owners, i) &&
+    else if (qfs_node_set_has(owners, i) &&
              (row != NULL && qfs_record_exists(row->record) ? (int)row->record->attr.size : 0) !=
                  value)
       violate(play, "the replicas differ");
@@ -286,7 +288,7 @@ static gboolean allows_change(const SearchPlay *play, const SearchStep *step) {
     targets |= qfs_coordinator_replica_set(c, key_names[!step->key]);
   /* The change misses at most one node, or reaches only one. */
   return (step->nodes & ~targets) == 0 && step->nodes != targets &&
-         (qfs_set_size(step->nodes) <= 1 || qfs_set_size(targets & ~step->nodes) == 1);
+         (qfs_node_set_count(step->nodes) <= 1 || qfs_node_set_count(targets & ~step->nodes) == 1);
 }
 
 gboolean search_play_allows(const SearchPlay *play, const SearchStep *step) {
@@ -337,7 +339,7 @@ static void request_change(SearchPlay *play, const SearchStep *step) {
     play->change = harness_two_keys(QFS_REQUEST_RENAME, key, key_names[!step->key]);
   }
   for (guint i = 1; i <= play->harness->nodes; i++)
-    if (qfs_set_has(step->nodes, i))
+    if (qfs_node_set_has(step->nodes, i))
       harness_drop_requests(play->harness, i,
                             HARNESS_TYPE(APPLY) | HARNESS_TYPE(INTENT) | HARNESS_TYPE(COMMIT));
   harness_submit(play->harness, play->change);
@@ -392,7 +394,7 @@ static void check_rest(SearchPlay *play, const SearchStep *step) {
   Harness *harness = play->harness;
   if (step->kind == STEP_SILENT)
     check_serves_without(play, step->nodes);
-  else if (qfs_set_size(harness->unavailable) == 1)
+  else if (qfs_node_set_count(harness->unavailable) == 1)
     check_serves_without(play, harness->unavailable);
   if (is_resting(harness, play)) {
     search_outcomes_end_change(&play->outcomes, CHANGE_UNKNOWN);

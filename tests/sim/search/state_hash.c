@@ -53,7 +53,7 @@ static void add_view(State *state, const QfsView *view) {
   add(state, view->in_sync << 32 | view->base);
   for (guint i = 0; i < view->nodes; i++) {
     /* Only the flags of an in-sync node's mark are ever read. */
-    const guint64 used = qfs_set_has(view->in_sync, i + 1) ? QFS_MARK_INCOMPLETE : G_MAXUINT64;
+    const guint64 used = qfs_node_set_has(view->in_sync, i + 1) ? QFS_MARK_INCOMPLETE : G_MAXUINT64;
     add_mark(state, view->left_mark[i] & used);
   }
   add(state, (guint64)view->n_non_durable_sets << 32 | view->n_partial_starts);
@@ -174,7 +174,7 @@ static const QfsView *newest_view(const Harness *harness) {
 
 static void add_coarse_disk(State *state, const MemDisk *disk, const QfsView *view) {
   const guint64 mark = view->left_mark[disk->meta.node - 1];
-  const gboolean is_in_sync = qfs_set_has(view->in_sync, disk->meta.node);
+  const gboolean is_in_sync = qfs_node_set_has(view->in_sync, disk->meta.node);
   add(state, (guint64)disk->meta.has_view);
   add(state, mark >> 62);
   add(state, (guint64)g_tree_nnodes(disk->intents));

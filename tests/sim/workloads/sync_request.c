@@ -55,13 +55,12 @@ GPtrArray *sim_sync_list(Sim *sim, const char *dir) {
 void sim_check_replicas_agree(Sim *sim, const char *key) {
   const QfsNodeSet owners = qfs_coordinator_owners(sim->coordinator, key);
   g_autoptr(QfsRecord) first = NULL;
-  for (QfsNodeSet rest = owners; rest != 0; rest &= rest - 1) {
-    const guint node = (guint)__builtin_ctzll(rest) + 1;
+  QFS_FOR_EACH_NODE (node, owners) {
     QfsRecord *record = sim_disk_record(&sim->disk[node], key);
     const gboolean exists = qfs_record_exists(record);
     const gboolean same = exists ? sim_record_order(record, first) == 0 : !qfs_record_exists(first);
-    SIM_CHECK(sim, rest == owners || same, "%s on node %u differs from the other replicas", key,
-              node);
+    SIM_CHECK(sim, node == qfs_node_set_first(owners) || same,
+              "%s on node %u differs from the other replicas", key, node);
     qfs_record_unref(first);
     first = record;
   }
