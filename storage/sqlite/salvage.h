@@ -10,8 +10,8 @@
  * of a chunk. Each name is stored three times, in the table and in two indexes, and the node's
  * metadata has a digest of all names and of the records' sequence numbers. The digest proves that a
  * list of names is complete and current, whichever pages it came from. Without that proof, the names
- * are completed from the other nodes, and the salvage waits for those that are missing: a row without a
- * placeholder would look deleted.
+ * are completed from the other nodes, and the salvage waits for a missing one that may have more: a row
+ * without a placeholder would look deleted.
  *
  * If so many nodes are damaged or evicted that a row may be on none of the others, the salvage keeps
  * every row that it finds, and reports the possible loss with the placeholder QFS_POSSIBLE_LOSS_KEY. If
@@ -47,6 +47,9 @@ typedef struct {
   guint pages;        /* After a success, the number of corrupt pages that were met. */
   QfsNodeSet awaited; /* After a failure, the nodes that must return or be evicted first. */
 } QfsSalvageReport;
+
+/* Returns TRUE if `node` may have acknowledged a write that is not yet durable on all its replicas. */
+gboolean qfs_view_may_have_recent_writes(const QfsView *view, guint node);
 
 /* The message of a salvage that lacks disk space contains this text, followed by the number of MiB
  * that must be free. */

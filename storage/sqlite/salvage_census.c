@@ -315,6 +315,13 @@ static QfsNodeSet nodes_with_data(const QfsView *view) {
   return nodes;
 }
 
+gboolean qfs_view_may_have_recent_writes(const QfsView *view, guint node) {
+  QfsNodeSet nodes = view->in_sync;
+  for (guint i = 0; i < view->n_non_durable_sets; i++)
+    nodes |= view->non_durable[i].nodes != 0 ? view->non_durable[i].nodes : G_MAXUINT64;
+  return (nodes & node_bit(node)) != 0;
+}
+
 /* Returns FALSE if the other node, whose metadata is `meta`, is an old copy or has been wiped. */
 static gboolean is_up_to_date(const QfsNodeMeta *own, const QfsView *view,
                               const QfsNodeMeta *meta) {
@@ -423,9 +430,11 @@ PeerFindings qfs_census_ask_peers(Salvage *s) {
         !try_places(census, anywhere) && has_all)
       forget_old_doubts(census, MAX(own->durable_mark + 1, view.discard_below));
   }
-  return (PeerFindings){.missing = is_needed && view.replicas > 1 ? needed & all & ~found : 0,
-                        .have_durable_rows = has_all,
-                        .have_recent_records = g_hash_table_size(recent.rows) == 0};
+  const gboolean may_lack_names = !has_all || qfs_view_may_have_recent_writes(&view, own->node);
+  return (PeerFindings){
+      .missing = is_needed && view.replicas > 1 && may_lack_names ? needed & all & ~found : 0,
+      .have_durable_rows = has_all,
+      .have_recent_records = g_hash_table_size(recent.rows) == 0};
 }
 
 /* ---- names that are lost ---- */

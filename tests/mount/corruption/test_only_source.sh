@@ -69,4 +69,19 @@ unmount_store
 mount_without_2_and_3 || exit 1
 passes "the scrub has made node 1 a usable source again" within 60 have_caught_up
 is "$(cat "$mnt"/f{0..19} "$mnt/later" 2>&1)" "$(seq 0 19; echo later)" "and all files are served"
+unmount_store
+
+# ---- no wait without need ----
+rm -r "$store" "$work"/{away,old,new} && mkdir "$work/disk"
+mount_store "history=0,node5=$work/disk/node5" && unmount_store && save old && mount_store || exit 1
+for i in {0..9}; do echo "$i" >"$mnt/f$i"; done
+within 60 is_durable
+set_state 1 down
+for i in {10..19}; do echo "$i" >"$mnt/f$i"; done
+unmount_store
+save new
+lose_write "${all_trees[@]}"
+mv "$work/disk" "$work/away" && mount_store || exit 1
+passes "a node does not wait for a missing one if the others have all its names" within 60 is_up 1
+is "$(cat "$mnt"/f{0..19} 2>&1)" "$(seq 0 19)" "and it has forgotten no file"
 finish
