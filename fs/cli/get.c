@@ -242,6 +242,13 @@ static int print_target(const CliHistory *history, const QfsVersion *link, const
                   *path = g_path_is_absolute(target)
                               ? g_strdup(target)
                               : g_build_filename(history->root, above, target, NULL);
+  if (qfs_timeline_where(history, at) == QFS_IN_TRASH) { /* The entry holds only the link. */
+    g_autofree char *word = cli_path_word("", target, FALSE);
+    cli_fail(CLI_CODE_NOT_A_KEY,
+             "get: %s: that version is a symbolic link to %s; name that file instead",
+             history->path, word);
+    return GET_ERROR;
+  }
   if (link->st.st_uid != 0 && link->st.st_uid != geteuid())
     flags |= CLI_PATH_REDIRECTED;
   return print_earlier(path, at, links + 1, flags);

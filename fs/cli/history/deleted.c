@@ -9,6 +9,9 @@
 
 #include <string.h>
 
+/* The longest time that a commit is expected to take from its last write to the deletion of its journal. */
+#define COMMIT_NS G_GINT64_CONSTANT(2000000000)
+
 const char *const qfs_sidecar_suffixes[QFS_SIDECARS] = {"-journal", "-wal", "-shm"};
 
 static gboolean is_directory(const QfsRecord *record) {
@@ -133,7 +136,7 @@ QfsVersion qfs_deleted_find(const CliStore *store, const QfsDeleted *node,
 
 static guint64 directory_of(const QfsRecord *row) {
   g_autofree char *key = qfs_history_key_original(row->key, NULL);
-  return MAX(qfs_key_dir(key), QFS_ROOT_NUMBER);
+  return MAX(qfs_key_dir(key != NULL ? key : row->key), QFS_ROOT_NUMBER);
 }
 
 /* Returns a new array that borrows those of `entries` which were in the directory `number`. Only they
@@ -157,6 +160,10 @@ static const QfsRecord *home_of(const QfsDeleted *parent, const QfsRecord *entry
       return entry->seq > home->inherited_until ? home : NULL;
   }
   return NULL;
+}
+
+gboolean qfs_deleted_has_live_home(const QfsDeleted *node, const QfsRecord *entry) {
+  return is_directory(node->parent->live) && node->parent->live->number == directory_of(entry);
 }
 
 /* ---- Loading ---- */
@@ -419,13 +426,16 @@ gboolean qfs_deleted_is_missing(const QfsDeleted *node) {
          (!is_directory(node->live) && node->was_directory && g_tree_nnodes(node->children) > 0);
 }
 
-/* Entries from before version 0.10 show a rename only by their times. */
+/* Entries without a process, as version 0.9 writes them over etcd, show a rename only by their times. */
 gboolean qfs_deleted_was_renamed_over(const QfsDeleted *node, guint i) {
   const QfsRecord *entry = node->entries->pdata[i],
                   *next = i + 1 < node->entries->len ? node->entries->pdata[i + 1] : node->live;
-  return next != NULL && !is_directory(entry) && !is_directory(next) &&
-         (qfs_trash_entry_process(entry) == QFS_PROCESS_RENAME ||
-          next->attr.btime_ns < qfs_trash_entry_time(entry));
+  if (is_directory(entry) || is_directory(next))
+    return FALSE;
+  if (qfs_trash_entry_process(entry) != 0)
+    return qfs_trash_entry_process(entry) == QFS_PROCESS_RENAME;
+  return next != NULL && directory_of(next) == directory_of(entry) &&
+         next->attr.btime_ns < qfs_trash_entry_time(entry);
 }
 
 /* A birth after the deletion was dated by another clock, and proves nothing. */
@@ -563,15 +573,17 @@ static gboolean belongs_to(const Selection *selection, QfsSidecar kind, const Qf
 }
 
 /* Returns TRUE if the deletion of `journal`, before that of its database, may not have been a commit. A commit
- * directly follows a write, whereas this deletion is closer to that of the database. */
+ * directly follows a write, and has nothing to do with the deletion of the database. If one process deleted
+ * both, even a short delay is a doubt, because a script may clean up right after a crash. */
 static gboolean may_be_hot(const QfsRecord *journal, const QfsRecord *database) {
   const gint64 written_ns = qfs_attr_written_ns(&database->attr),
-               time_ns = qfs_trash_entry_time(journal);
+               time_ns = qfs_trash_entry_time(journal), delay_ns = time_ns - written_ns,
+               lead_ns = qfs_trash_entry_time(database) - time_ns;
   const guint process = qfs_trash_entry_process(journal);
   const gboolean has_same_remover = process != 0 && process == qfs_trash_entry_process(database);
   return journal->attr.size > 0 && journal->attr.btime_ns <= written_ns &&
-         time_ns - written_ns > qfs_trash_entry_time(database) - time_ns +
-                                    (has_same_remover ? 0 : QFS_REMOVAL_PAUSE_NS);
+         (delay_ns > COMMIT_NS ? lead_ns < MAX(delay_ns, QFS_REMOVAL_PAUSE_NS)
+                               : has_same_remover && lead_ns < delay_ns);
 }
 
 /* Returns the entry or the current file of a sidecar that must return with the entry `database`, or
@@ -590,8 +602,8 @@ static const QfsRecord *choose_sidecar(Selection *selection, QfsSidecar kind, Qf
   }
   if (entry != NULL && is_later(entry, database))
     return entry;
-  const gboolean has_stayed = live != NULL && live->attr.btime_ns <= time_ns &&
-                              MAX(qfs_key_dir(live->key), QFS_ROOT_NUMBER) == number;
+  const gboolean has_stayed =
+      live != NULL && live->attr.btime_ns <= time_ns && directory_of(live) == number;
   if (has_stayed && live->attr.ctime_ns <= time_ns)
     return live;
   gboolean is_lost =

@@ -74,6 +74,8 @@ char *qfs_deleted_source(const QfsDeleted *node, const QfsRecord *entry);
 /* Looks up an entry of `node`, or its current file. */
 QfsVersion qfs_deleted_find(const CliStore *store, const QfsDeleted *node,
                             const QfsRecord *version);
+/* Returns TRUE if this entry of `node` was in the directory that is now the node's parent. */
+gboolean qfs_deleted_has_live_home(const QfsDeleted *node, const QfsRecord *entry);
 /* Returns TRUE if the name is free, or a file has taken it from a deleted directory that had files. */
 gboolean qfs_deleted_is_missing(const QfsDeleted *node);
 /* Returns TRUE if node->entries[i] gave way to a later file by a rename. */

@@ -137,6 +137,13 @@ static gboolean may_belong_to(const QfsMoment *m, const QfsMoment *start) {
          m->run->run_size > start->run_size;
 }
 
+/* Returns TRUE if the name of `m`, which returns with `start`, was deleted and used again in between. */
+static gboolean is_second_file(const QfsMoment *m, const QfsMoment *start) {
+  const QfsRecord *first = qfs_deleted_entry_at(m->node, start->time_ns);
+  return m->row->kind != QFS_KIND_DIRECTORY && first->seq < m->row->seq &&
+         qfs_trash_entry_process(first) != QFS_PROCESS_RENAME;
+}
+
 gboolean qfs_moments_is_certain(const GArray *moments, const QfsMoment *end, const QfsDeleted *top,
                                 gboolean is_gone) {
   const QfsMoment *start = end->run;
@@ -154,6 +161,8 @@ gboolean qfs_moments_is_certain(const GArray *moments, const QfsMoment *end, con
     } else if (!is_gone && m > start && m->run != start) {
       return FALSE;
     } else if (qfs_moment_returns(start, m, top)) {
+      if (m <= end && is_second_file(m, start))
+        return FALSE;
       returns_file |= m->row->kind != QFS_KIND_DIRECTORY;
     } else if (m <= end) {
       if (!is_gone || may_belong_to(m, start))

@@ -71,6 +71,18 @@ static QfsVersion find_in(const Slot *slot) {
   return qfs_version_in(slot->error == 0 ? slot->dir : -1, slot->name);
 }
 
+/* Checks that the database of a sidecar is still as the source has it. A checkpoint may have changed it. */
+static int check_database(const QfsRollback *rollback, const QfsStep *step, const Slot *slot) {
+  if (step->database == NULL)
+    return 0;
+  g_auto(QfsVersion) old = qfs_rollback_find_old(rollback, step->database),
+                     live = qfs_version_in(slot->dir, cli_name_of(step->database));
+  return old.error == 0 && live.error == 0 &&
+                 qfs_version_compare(&old, &live) != QFS_CONTENT_DIFFERS
+             ? 0
+             : EAGAIN;
+}
+
 static void finish(QfsStep *step, int error) {
   step->error = error;
   if (qfs_is_copied(error))
@@ -485,9 +497,10 @@ static int copy_file(const QfsRollback *rollback, QfsStep *step, const Slot *slo
   const int made = make(rollback, step, slot, name);
   if (!qfs_is_copied(made))
     return made;
-  const int error = !needs_draft ? 0
-                    : replaces   ? error_of(renameat(slot->dir, name, slot->dir, slot->name))
-                                 : publish(rollback, step, slot, name);
+  int error = check_database(rollback, step, slot);
+  if (error == 0 && needs_draft)
+    error = replaces ? error_of(renameat(slot->dir, name, slot->dir, slot->name))
+                     : publish(rollback, step, slot, name);
   if (error != 0)
     unlinkat(slot->dir, name, 0);
   else if (step->old.is_linked && step->made.ino != 0)
@@ -522,6 +535,8 @@ static int perform(QfsRollback *rollback, QfsStep *step, int backup) {
     return add_directory(rollback, step, &slot);
   if (rollback->only_adds && !step->is_directory)
     return copy_file(rollback, step, &slot, FALSE);
+  if (check_database(rollback, step, &slot) != 0)
+    return EAGAIN;
   g_auto(QfsVersion) live = find_in(&slot);
   const gboolean removes = step->kind == QFS_STEP_REMOVE || step->kind == QFS_STEP_DROP;
   if (removes && live.error == ENOENT)
@@ -606,6 +621,10 @@ static void replace_database(const QfsRollback *rollback, QfsStep *leader, int b
     if (!(ok = error == 0))
       files[i].error = error;
     renames[moves++] = (Rename){files[i].step, name, files[i].aside = qfs_draft_name()};
+  }
+  if (ok && check_database(rollback, leader, &slot) != 0) {
+    files[0].error = EAGAIN;
+    ok = FALSE;
   }
   for (guint i = count; i-- > 0;)
     if (files[i].draft != NULL)

@@ -129,6 +129,8 @@ struct QfsStep {
   /* If several files of one database change in a tree, their steps form a list, which succeeds or fails as
    * a whole. `leader` is its first step, which applies them all. Both are NULL for any other step. */
   QfsStep *leader, *follower;
+  /* For the first sidecar that changes next to a database which does not, the path of that database. */
+  char *database;
 
   /* For a QFS_STEP_ENTER: it has taken permissions away, and the directory had all those of the source. */
   gboolean has_narrowed, was_as_open;

@@ -156,7 +156,7 @@ void qfs_rollback_order(QfsRollback *rollback) {
 QfsRollbackSpace qfs_rollback_space(const QfsRollback *rollback) {
   g_autoptr(GHashTable) linked = g_hash_table_new(g_int64_hash, g_int64_equal);
   QfsRollbackSpace space = {0};
-  guint64 freed = 0;
+  guint64 freed = 0, replaced = 0;
   for (guint i = 0; i < rollback->order->len; i++) {
     QfsStep *step = rollback->order->pdata[i];
     if (step->kind < QFS_STEP_ADD || (step->kind == QFS_STEP_CHANGE && step->reuses))
@@ -166,7 +166,9 @@ QfsRollbackSpace qfs_rollback_space(const QfsRollback *rollback) {
     space.growth = MAX(space.growth, space.written - MIN(space.written, freed));
     /* A file with an heir is renamed, or may stay until the end under a temporary name. */
     if (step->heir == NULL && !step->live.is_linked && step->donor == NULL)
-      freed += step->live.bytes;
+      replaced += step->live.bytes;
+    if (step->follower == NULL) /* All files of a database are copied before any is replaced. */
+      freed = replaced;
   }
   return space;
 }

@@ -44,6 +44,7 @@ static void step_free(gpointer data) {
   g_free(step->key);
   g_free(step->live_key);
   g_free(step->from);
+  g_free(step->database);
   g_clear_pointer(&step->held, g_ptr_array_unref);
   g_free(step);
 }
@@ -238,7 +239,7 @@ static gboolean is_of_database(const QfsRollback *rollback, const QfsStep *sidec
 }
 
 /* Joins the steps that change the data of one database. Its own step sorts before those of its sidecars. */
-static void join_databases(const QfsRollback *rollback) {
+static void join_databases(const QfsRollback *rollback, const char *top) {
   g_autoptr(GHashTable) last_of = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
   for (guint i = 0; i < rollback->steps->len; i++) {
     QfsStep *step = rollback->steps->pdata[i];
@@ -250,6 +251,9 @@ static void join_databases(const QfsRollback *rollback) {
     if (last != NULL && last->parent == step->parent && is_of_database(rollback, step)) {
       step->leader = last->leader = last->leader != NULL ? last->leader : last;
       last->follower = step;
+    } else if (database != NULL && last == NULL && step->contested == 0 &&
+               strcmp(step->key, top) != 0 && is_of_database(rollback, step)) {
+      step->database = g_strdup(database);
     }
     g_hash_table_insert(last_of, database != NULL ? database : g_strdup(step->key), step);
   }
@@ -739,7 +743,7 @@ int qfs_rollback_plan(QfsRollback *rollback, const char *key) {
   if (error != 0)
     return error;
   if (!rollback->only_adds)
-    join_databases(rollback);
+    join_databases(rollback, key);
   for (guint i = 0; i < rollback->steps->len; i++) {
     QfsStep *step = rollback->steps->pdata[i];
     if (step->is_directory)

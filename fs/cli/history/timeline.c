@@ -117,6 +117,7 @@ static const char *change_between(const QfsVersion *before, const QfsVersion *af
 
 static void row_clear(gpointer row) {
   g_free(((QfsTimelineRow *)row)->at);
+  g_free(((QfsTimelineRow *)row)->database_at);
 }
 
 /* Returns TRUE if `version` was written after the value of the `previous` state had been replaced, so
@@ -131,9 +132,30 @@ static gboolean skips_values(const State *previous, const QfsVersion *version, g
   return qfs_attr_written_ns(&attr) - skew_ms * 1000000 > qfs_trash_entry_time(previous->entry);
 }
 
-/* `previous` is the last state before `state`, or NULL. */
+/* If other directories lead to the path in `state` than in `snapshot`, returns the latest time at which they
+ * can have been moved there. Otherwise returns 0. */
+static gint64 find_arrival_s(const CliHistory *history, const QfsDeleted *node,
+                             const State *snapshot, const State *state) {
+  if (state->entry != NULL && !qfs_deleted_has_live_home(node, state->entry))
+    return 0;
+  g_auto(CliFd) before = cli_history_open(history, snapshot->at),
+                after =
+                    cli_history_open(history, state->where == QFS_IN_SNAPSHOT ? state->at : NULL);
+  g_autofree char *key = g_strdup(history->key);
+  gint64 arrival_s = 0;
+  for (char *slash; before >= 0 && after >= 0 && (slash = strrchr(key, '/')) != NULL;) {
+    *slash = '\0';
+    g_auto(QfsVersion) old = qfs_version_find(before, key), dir = qfs_version_find(after, key);
+    if (old.error != 0 || dir.error != 0 || qfs_version_birth(&old) == qfs_version_birth(&dir))
+      break;
+    arrival_s = MAX(arrival_s, dir.st.st_ctim.tv_sec);
+  }
+  return arrival_s;
+}
+
+/* `previous` is the last state before `state`, or NULL. `arrival_s` is from find_arrival_s. */
 static void add_row(GArray *rows, const QfsVersion *version, const char *change, const State *state,
-                    const State *previous, gboolean follows_gap) {
+                    const State *previous, gint64 arrival_s, gboolean follows_gap) {
   const gboolean exists = version->error == 0,
                  was_deleted = previous != NULL && previous->entry != NULL &&
                                !qfs_trash_entry_is_replaced(previous->entry);
@@ -150,17 +172,31 @@ static void add_row(GArray *rows, const QfsVersion *version, const char *change,
     older->where = previous->where;
     older->seen_s = previous->time_s;
   }
-  const QfsTimelineRow row = {.change = change,
-                              .at = g_strdup(state->at),
-                              .where = state->where,
-                              .time_s = time_s,
-                              .seen_s = state->time_s,
-                              .since_s = was_moved ? state->time_s : time_s,
-                              .size = exists && !S_ISDIR(version->st.st_mode) ? version->st.st_size
-                                                                              : -1,
-                              .seq = state->seq,
-                              .follows_gap = follows_gap};
+  const QfsTimelineRow row = {
+      .change = change,
+      .at = g_strdup(state->at),
+      .database_at = exists && qfs_version_is_database(version) ? g_strdup(state->at) : NULL,
+      .where = state->where,
+      .time_s = time_s,
+      .seen_s = state->time_s,
+      .since_s = arrival_s != 0 ? MAX(time_s, arrival_s)
+                 : was_moved    ? state->time_s
+                                : time_s,
+      .size = exists && !S_ISDIR(version->st.st_mode) ? version->st.st_size : -1,
+      .seq = state->seq,
+      .follows_gap = follows_gap};
   g_array_prepend_val(rows, row);
+}
+
+/* Notes that `state` has the version of `row`. */
+static void extend_row(QfsTimelineRow *row, const State *state) {
+  row->until_s = state->entry != NULL ? state->time_s : G_MAXINT64;
+  if (state->where == QFS_IN_SNAPSHOT)
+    row->snapshot_s = state->time_s;
+  if (row->database_at != NULL) {
+    g_free(row->database_at);
+    row->database_at = g_strdup(state->at);
+  }
 }
 
 GArray *qfs_timeline_rows(const CliHistory *history, int *out_status) {
@@ -176,6 +212,7 @@ GArray *qfs_timeline_rows(const CliHistory *history, int *out_status) {
   g_auto(QfsVersion) before = {.fd = -1, .error = ENOENT};
   const State *previous = NULL;
   gboolean has_gap = FALSE;
+  gint64 arrival_s = 0; /* It holds for all rows up to the next snapshot. */
   for (guint i = 0; i < states->len; i++) {
     const State *state = &g_array_index(states, State, i);
     cli_progress_set(i, states->len);
@@ -194,12 +231,16 @@ GArray *qfs_timeline_rows(const CliHistory *history, int *out_status) {
     const char *change = change_between(&before, &version);
     if (change == NULL && has_gap) /* A file that was not kept has come and gone. */
       change = version.error == 0 ? "added" : "removed";
+    if (previous != NULL && previous->where == QFS_IN_SNAPSHOT)
+      arrival_s =
+          change != NULL && before.error == 0 ? find_arrival_s(history, node, previous, state) : 0;
+    if (state->where == QFS_IN_SNAPSHOT)
+      arrival_s = MIN(arrival_s, state->time_s);
     if (change != NULL)
-      add_row(rows, &version, change, state, previous,
+      add_row(rows, &version, change, state, previous, arrival_s,
               has_gap || skips_values(previous, &version, qfs_timeline_skew_ms(status)));
     if (rows->len > 0)
-      g_array_index(rows, QfsTimelineRow, 0).until_s =
-          state->entry != NULL ? state->time_s : G_MAXINT64;
+      extend_row((QfsTimelineRow *)rows->data, state);
     has_gap = FALSE;
     qfs_version_clear(&before);
     before = version;
@@ -220,6 +261,10 @@ const QfsTimelineRow *qfs_timeline_previous(const CliHistory *history, const GAr
       return row;
   }
   return NULL;
+}
+
+const char *qfs_timeline_undo_at(const QfsTimelineRow *row) {
+  return row->database_at != NULL ? row->database_at : row->at;
 }
 
 int qfs_timeline_fail_absent(const CliHistory *history, const char *when) {
@@ -244,12 +289,13 @@ static gboolean is_removal(const QfsTimelineRow *row) {
   return g_str_equal(row->change, "removed");
 }
 
-static int use_row(const CliHistory *history, const QfsTimelineRow *row, char **when) {
+static int use_row(const CliHistory *history, const QfsTimelineRow *row, const char *at,
+                   char **when) {
   g_autofree char *time = qfs_snapshot_time_text(row->time_s);
   if (!is_removal(row))
     cli_note("%s: using the version of %s", history->command, time);
   g_free(*when);
-  *when = g_strdup(row->at);
+  *when = g_strdup(at);
   return CLI_OK;
 }
 
@@ -261,7 +307,7 @@ static int use_previous(const CliHistory *history, const GArray *rows, char **wh
                "%s: %s: later values than the previous version in its log may not have been kept",
                history->command, history->path);
     if (row->size >= 0)
-      return use_row(history, row, when);
+      return use_row(history, row, qfs_timeline_undo_at(row), when);
     if (!is_removal(row))
       break;
   }
@@ -298,12 +344,43 @@ static const QfsTimelineRow *row_of_second(const GArray *rows, gint64 time_s) {
   return NULL;
 }
 
-/* A time that `log` prints stands for the row that has it, as its name or else as its time. */
+/* A commit changes only the write-ahead log of a database. Fails if that has changed between `time_s` and
+ * the state of `row`. Returns an exit status. */
+static int check_wal(const CliHistory *history, const QfsTimelineRow *row, gint64 time_s,
+                     const char *when) {
+  g_autofree char *key = g_strconcat(history->key, qfs_sidecar_suffixes[QFS_SIDECAR_WAL], NULL);
+  if (row->database_at == NULL || !qfs_name_is_valid(cli_name_of(key), NULL))
+    return CLI_OK;
+  CliHistory wal = *history;
+  wal.key = key;
+  int status;
+  g_autoptr(GArray) changes = qfs_timeline_rows(&wal, &status);
+  for (guint i = 0; i < changes->len; i++) {
+    const QfsTimelineRow *change = &g_array_index(changes, QfsTimelineRow, i);
+    /* A reader leaves an empty log, and a deleted database returns with its deleted log. */
+    const gboolean affects_commits =
+        change->size > 0 ||
+        (row->where != QFS_IN_TRASH && i + 1 < changes->len && change[1].size > 0);
+    if (affects_commits && change->time_s > time_s &&
+        (row->where == QFS_IN_LIVE_TREE || change->time_s <= row->seen_s)) {
+      cli_fail(CLI_CODE_NOT_FOUND,
+               "%s: %s: the state of this SQLite database at %s is not certain, because its -wal "
+               "file has changed since; "
+               "name a version from 'quorumfs log' or 'quorumfs snapshot list'",
+               history->command, history->path, when);
+      return CLI_FAILED;
+    }
+  }
+  return status;
+}
+
+/* A time that `log` prints stands for the row that has it, as its name or else as its time. If
+ * a snapshot of that second has an older version, the user may mean either. */
 static int use_time(const CliHistory *history, const GArray *rows, gint64 time_s, gboolean is_age,
                     char **when) {
   g_autofree char *name = qfs_snapshot_time_text(time_s);
   const QfsTimelineRow *listed = is_age ? NULL : row_of_second(rows, time_s), *row = listed,
-                       *oldest = listed;
+                       *oldest = listed, *moved = NULL;
   gboolean has_directory = FALSE;
   for (guint i = 0; i < rows->len; i++) {
     const QfsTimelineRow *other = &g_array_index(rows, QfsTimelineRow, i);
@@ -312,19 +389,25 @@ static int use_time(const CliHistory *history, const GArray *rows, gint64 time_s
     has_directory |= other->size < 0 && !is_removal(other);
     if (row == NULL && other->since_s <= time_s)
       row = other;
-    if (listed != NULL && other->time_s == time_s)
+    if (row == NULL && moved == NULL && other->time_s <= time_s)
+      moved = other; /* It existed then, but perhaps at another path. */
+    if (listed != NULL && (other->time_s == time_s ||
+                           (other > listed && other->snapshot_s == time_s && !is_removal(other))))
       oldest = other;
   }
   if (row == NULL || has_directory)
     return cli_history_resolve(history, when);
   if (oldest != listed)
     return fail_between(history, *when, listed, oldest);
+  if (moved != NULL && row->until_s == G_MAXINT64 && time_s > row->snapshot_s)
+    return fail_between(history, *when, moved, row);
   if (listed == NULL && time_s > row->until_s)
     return fail_between(history, *when, row - (row != (QfsTimelineRow *)rows->data), row);
   /* The snapshot for that time has the same version, and also the sidecars that it had then. */
-  return listed == NULL && row->where == QFS_IN_SNAPSHOT && row->seen_s <= time_s
-             ? cli_history_resolve(history, when)
-             : use_row(history, row, when);
+  if (listed == NULL && row->where == QFS_IN_SNAPSHOT && row->seen_s <= time_s)
+    return cli_history_resolve(history, when);
+  const int status = check_wal(history, row, time_s, *when);
+  return status != CLI_OK ? status : use_row(history, row, row->at, when);
 }
 
 static int resolve_by_rows(const CliHistory *history, char **when) {

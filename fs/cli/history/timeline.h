@@ -31,6 +31,9 @@ const QfsRecord *qfs_timeline_entry(const QfsDeleted *node, const char *when);
 typedef struct {
   const char *change; /* "added", "changed", "attributes" or "removed". */
   char *at;           /* The WHEN of the first state that shows the change. */
+  /* For an SQLite database, the WHEN of the last state with this version, whose log has the most commits.
+   * NULL for any other file. */
+  char *database_at;
   QfsWhere where;
   gint64 time_s; /* The time of the change. A removal may have happened earlier. */
   gint64 size;   /* In bytes, or -1 for a directory or a removal. */
@@ -38,7 +41,8 @@ typedef struct {
   gint64 seen_s; /* The time of the state `at`. */
   gint64
       since_s; /* From when the path had this version. That is `time_s` unless it came with its directory. */
-  gint64 until_s; /* When the version went to the trash, or G_MAXINT64. */
+  gint64 snapshot_s; /* The time of the last snapshot with this version, or 0. */
+  gint64 until_s;    /* When the version went to the trash, or G_MAXINT64. */
   gboolean
       follows_gap; /* Between the next older row and this one, values may not have been kept. */
 } QfsTimelineRow;
@@ -48,6 +52,8 @@ typedef struct {
 GArray *qfs_timeline_rows(const CliHistory *history, int *out_status);
 /* Returns the newest row that has the path with other content than it has now, or NULL. */
 const QfsTimelineRow *qfs_timeline_previous(const CliHistory *history, const GArray *rows);
+/* Returns the WHEN, borrowed, that undoes the change which followed `row`. */
+const char *qfs_timeline_undo_at(const QfsTimelineRow *row);
 /* Reports that the path does not exist in the version `when`, with advice, and returns CLI_FAILED. */
 int qfs_timeline_fail_absent(const CliHistory *history, const char *when);
 /* Returns by how many milliseconds this host's wall clock is ahead of the store's clock, according to

@@ -98,7 +98,8 @@ static char *advise(const Undelete *u, const char *command) {
   const QfsTimelineRow *row = qfs_timeline_previous(&u->history, rows);
   if (row == NULL)
     return NULL;
-  g_autofree char *path = qfs_shell_word(u->history.path), *at = qfs_shell_word(row->at),
+  g_autofree char *path = qfs_shell_word(u->history.path),
+                  *at = qfs_shell_word(qfs_timeline_undo_at(row)),
                   *time = cli_time_text(row->time_s);
   g_auto(QfsVersion) version = qfs_timeline_find(&u->history, row->at);
   if (qfs_deadline_has_passed(qfs_version_deadline(&version), u->skew_ms))
@@ -548,7 +549,7 @@ static int choose_earlier_version(Undelete *u, const QfsDeleted *top) {
   const QfsTimelineRow *row = qfs_timeline_previous(&u->history, rows);
   if (row == NULL)
     return status;
-  u->at = g_strdup(row->at);
+  u->at = g_strdup(qfs_timeline_undo_at(row));
   g_autofree char *backup = offer_backup(u);
   if (qfs_deleted_lost(top) != NULL && qfs_deleted_lost(top)->seq > row->seq)
     report_lost(u, top);

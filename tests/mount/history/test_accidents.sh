@@ -2,6 +2,7 @@
 # Goal: in a busy store, `undelete DIR` undoes everyday accidents exactly, at once or with one of the commands that it offers.
 # If it asks, it has changed nothing.
 . "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/mount/history/choose.sh"
 request_timeout_ms=30000
 mount_store || exit 1
 cd "$mnt" || exit 1
@@ -64,6 +65,21 @@ is "$? $(ls "$work/in to")" "1 " "the deletions of several processes are not joi
 said=$(eval "$(grep -A 1 'restores 2: first second$' "$work/error" | tail -n 1)")
 is "$? $(ls -m "$work/in to/two ways")" "0 first, second" "the printed command is quoted, and repeats --into"
 has "$said" "skipped (created and deleted later): '$mnt/two ways/lock'" "it names what stays missing"
+mkdir edited && echo 1 >edited/f && sed -i s/1/2/ edited/f && mv edited/{f,g} && rm -r edited && quorumfs undelete -q edited
+is "$? $(ls edited)" "0 g" "a file that was renamed over raises no question"
+mkdir twice && echo old | tee twice/{a,f} >/dev/null
+python3 -c 'import os, pathlib, shutil
+os.remove("twice/f"); pathlib.Path("twice/f").write_text("new"); shutil.rmtree("twice")'
+undelete_choosing 'map(select(.restores == 3)) | max_by(.at | split("-")[2] | tonumber)' twice
+is "$? $(cat twice/{a,f} | xargs)" "0 old new" "the second file of a name is offered if one run deleted both"
+
+by_tree() { rm -r tree && mv staged tree; }
+by_files() { rm files/* && mv staged/* files; }
+for swap in tree files; do
+  mkdir $swap staged && echo old | tee $swap/{a,upload,z} >/dev/null && touch staged/{a,z} && expected=$(describe $swap)
+  by_$swap && quorumfs undelete -q $swap --into "$work/in to"
+  is "$? $(cd "$work/in to" && describe $swap)" "0 $expected" "a removal is copied whole after the new $swap moved in"
+done
 
 # ---- A long removal, during which state files are replaced more often than the trash keeps versions ----
 

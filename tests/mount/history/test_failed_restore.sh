@@ -7,9 +7,10 @@ preload=$(dirname "$QUORUMFS")/tests/lib/stepfault.so
 mount_store snapshot_interval=1h || exit 1
 cd "$mnt" || exit 1
 is_paused() { grep -qs '^State:.T' "/proc/$1/status"; }
-# restore_while_writing DIRECTORY FILE: restores the snapshot of that name, and appends to the file just before the first change.
+# restore_while_writing DIRECTORY FILE [CHANGED]: restores the snapshot of that name, and appends to the file just before the first change.
+# The file CHANGED, by default the same one, differs from the snapshot beforehand.
 restore_while_writing() {
-  echo before >>"$1/$2"
+  echo before >>"$1/${3:-$2}"
   LD_PRELOAD=$preload QFS_PAUSES=1 "$QUORUMFS" restore --at "$1" "$1" &>"$work/said" &
   within 60 is_paused $! && echo during >>"$1/$2"
   within 120 not kill -CONT $!
@@ -48,6 +49,10 @@ for busy in db db-wal; do
   change && restore_while_writing d $busy
   is "$? $(versions d)" "1 $new" "none of its files changes if $busy is being written"
 done
+for index in old new; do
+  "$QUORUMFS" restore -q --at d d && write new d/db-journal && write $index d/db-shm && restore_while_writing d db db-journal
+  is "$? $(versions d)" "1 db-journal:new db-shm:$index db:old" "nor if only sidecars were to change, with the $index index"
+done
 for fault in "" QFS_FAULT_KILLS=1; do
   for ((step = 1; step < 100; step++)); do
     change
@@ -64,6 +69,9 @@ write new d/other{,-shm} && mkdir .quorumfs/snapshots/two
 for suffix in "" -shm; do mv d/{db,t}$suffix && mv d/{other,db}$suffix && mv d/{t,other}$suffix; done
 "$QUORUMFS" restore -q --at two d
 passes "two databases that have changed places return" diff -r d .quorumfs/snapshots/two/d
+mkdir large && write old large/db{,-wal} && head -c 1M /dev/urandom | tee -a large/* >/dev/null && mkdir .quorumfs/snapshots/large
+echo more | tee -a large/* >/dev/null && "$QUORUMFS" config -q "$mnt" size=3584K
+fails_with 1 "nothing was changed" "the space must suffice for all files of a database at once" "$QUORUMFS" restore --at large large
 
 cd / && unmount_store
 finish

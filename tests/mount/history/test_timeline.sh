@@ -71,6 +71,23 @@ q snapshot create previous >/dev/null
 is "$(q get --at previous timed)" good "a snapshot of that name takes precedence"
 q snapshot delete previous >/dev/null
 fails_with 1 "not a file with a previous version" "a directory has no previous version" q restore --at previous current
+ln -s timed switched && ln -sfn other switched
+has "$(q get --at previous switched 2>&1 >/dev/null)" "symbolic link to timed;" "a link in the trash names its target"
+
+database() { printf 'SQLite format 3\0' >"$1" && echo first >"$1-wal"; }
+mkdir -p {site,staged}/sub && echo old | tee site/sub/f racing >/dev/null && database removed.db
+q snapshot create unstaged >/dev/null && echo new >staged/sub/f && database busy.db && database idle.db
+between=$(quiet_time) && mv site retired && mv staged site && echo second | tee -a {busy,removed}.db-wal >/dev/null
+has "$(q get --at "$between" site/sub/f 2>&1 >/dev/null)" "not certain" "a time at which another directory may have had the path is refused"
+is "$(q get --at 0s site/sub/f 2>/dev/null)" new "a time after the move is not"
+fails_with 1 "-wal file has changed" "a time does not select a database with later commits" q restore --at "$between" busy.db
+rm {idle,removed}.db* && q restore -q --at "$between" idle.db
+is "$? $(cat idle.db-wal)" "0 first" "it selects one that was only deleted"
+q restore -q --at previous removed.db
+is "$? $(xargs <removed.db-wal)" "0 first second" "the previous version of a database has its last log"
+next_second && mkdir .quorumfs/snapshots/racing && echo new >racing
+taken=$(jq -r '.snapshots[] | select(.name == "racing").time' .quorumfs/status.json)
+passes "the time of a snapshot never selects a later version" grep -qE '^old$|not certain' <<<"$(q get --at "$taken" racing 2>&1)"
 
 # ---- Advice ----
 

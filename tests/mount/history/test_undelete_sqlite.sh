@@ -133,6 +133,9 @@ is "$? $(names "$mnt/running")" "1 db-shm db-wal" "a database does not return ne
 has "$(cat "$work/errors")" "leave it where it is, and use --into" "the advice keeps that log"
 fails_with 1 "may not match" "--into states the doubt" undelete --into "$work/running" "$mnt/running/db"
 is "$(rows "$work/running/db")" "ok 41 41" "and copies the log with all commits"
+crash "$mnt/tidied" delete && sleep 2.1 # No commit is expected to take this long.
+rm "$mnt/tidied/db-journal" && rm -r "$mnt/tidied"
+fails_with 1 "database may be incomplete" "a hot journal that another process deleted first is a doubt" undelete "$mnt/tidied"
 crash "$mnt/hot" delete # It is removed after the pause below.
 
 # ---- A database that was written after its log was deleted ----
