@@ -44,7 +44,7 @@ gboolean qfs_page_map_load(QfsPageMap *map, const char *path, guint32 file_id);
 gboolean qfs_page_map_is_in(const QfsPageMap *map, QfsCommitRange range);
 /* Removes all entries. The saved map stays as it is. */
 void qfs_page_map_clear(QfsPageMap *map);
-/* Makes checkpoints save the map beside the database at `path`, whose last commit has this number.
+/* Makes checkpoints save the map next to the database at `path`, whose last commit has this number.
  * If the map has been cleared, the next commit makes sure that the saved one never fits again. */
 void qfs_page_map_start(QfsPageMap *map, const char *path, guint64 last_commit);
 /* Saves the entries of a partial checkpoint, stops saving and clears the map. */

@@ -125,7 +125,7 @@ void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state);
 /* Notes that the node has closed, and schedules its restart if it should run. `reason` is NULL
  * unless the node has failed, or its salvage waits for the nodes `awaited`. */
 void qfs_peer_gone(QfsCoordinator *c, QfsPeer *peer, const char *reason, QfsNodeSet awaited);
-/* Returns those of peer->awaited that have neither returned nor been given up. */
+/* Returns those of peer->awaited that have neither returned nor been evicted. */
 QfsNodeSet qfs_peer_awaited(const QfsCoordinator *c, const QfsPeer *peer);
 /* Closes a node that has failed for `reason` and schedules a restart with exponential backoff.
  * If `rebuild` is TRUE, its replica is quarantined and rebuilt. */

@@ -10,7 +10,7 @@
 #define ROUNDS_PER_DELAY 4
 #define DISPOSALS_AT_ONCE 8
 /* Rounds skip held objects for at most this time, because another host can release them unnoticed. */
-#define SETTLED_S 3600
+#define SKIP_HELD_S 3600
 /* Time for which data must have been unused before a collection that hurries deletes it. This is
  * several times as long as a host needs to announce in etcd that it still uses the data. */
 #define HURRIED_DELAY_S 3
@@ -64,7 +64,7 @@ void etcd_collector_clear(EtcdCollector *collector) {
   etcd_tombstones_clear(&collector->tombstones);
   etcd_drop(&collector->compaction_guard);
   etcd_drop(&collector->compaction);
-  etcd_drop(&collector->settled.check);
+  etcd_drop(&collector->all_held.check);
 }
 
 gboolean etcd_collector_is_on_duty(const EtcdCollector *collector) {
@@ -98,7 +98,7 @@ static void consider(EtcdCollector *collector, const EtcdRow *row) {
   if (g_hash_table_contains(collector->held, row->key))
     return;
   if (g_str_has_prefix(row->key, ETCD_GARBAGE_OBJECTS))
-    collector->settled.revision = 0;
+    collector->all_held.revision = 0;
   if (etcd_garbage_is_used(collector->commits->session->mirror, row->key))
     return;
   const gint64 now_us = etcd_now_us(io_of(collector));
@@ -144,8 +144,8 @@ static void collect_abandoned_locks(EtcdCollector *collector) {
 
 static void end_round(EtcdCollector *collector) {
   collect_abandoned_locks(collector);
-  if (collector->settled.check == NULL && g_hash_table_size(collector->held) == 0)
-    collector->settled.revision = 0; /* There is nothing to skip. */
+  if (collector->all_held.check == NULL && g_hash_table_size(collector->held) == 0)
+    collector->all_held.revision = 0; /* There is nothing to skip. */
   g_hash_table_remove_all(collector->held);
   g_hash_table_unref(collector->unused_before);
   collector->unused_before = collector->unused;
@@ -163,37 +163,37 @@ static gboolean is_round_due(const EtcdCollector *collector) {
 }
 
 void etcd_collector_note_sweep(EtcdCollector *collector) {
-  collector->settled.revision = 0;
+  collector->all_held.revision = 0;
 }
 
-static void skip_settled_objects(EtcdCollector *collector) {
+static void skip_held_objects(EtcdCollector *collector) {
   EtcdIo *io = io_of(collector);
   const gboolean has_new =
-      collector->settled.check != NULL && !collector->settled.check->reply.succeeded;
-  etcd_drop(&collector->settled.check);
-  if (has_new || collector->settled.revision == 0 || collector->command.is_running ||
-      etcd_now_us(io) >= collector->settled.until_us) {
-    collector->settled.revision = io->revision;
-    collector->settled.until_us = etcd_now_us(io) + SECONDS(SETTLED_S);
+      collector->all_held.check != NULL && !collector->all_held.check->reply.succeeded;
+  etcd_drop(&collector->all_held.check);
+  if (has_new || collector->all_held.revision == 0 || collector->command.is_running ||
+      etcd_now_us(io) >= collector->all_held.until_us) {
+    collector->all_held.revision = io->revision;
+    collector->all_held.until_us = etcd_now_us(io) + SECONDS(SKIP_HELD_S);
     return;
   }
   collector->scan.from = etcd_end_of(ETCD_GARBAGE_OBJECTS);
   EtcdTxn *txn = etcd_txn_new();
   etcd_if_revision(txn, ETCD_REVISION_BELOW, ETCD_GARBAGE_OBJECTS, collector->scan.from.text,
-                   collector->settled.revision + 1);
-  collector->settled.check = etcd_send(io, txn);
+                   collector->all_held.revision + 1);
+  collector->all_held.check = etcd_send(io, txn);
 }
 
 static void begin_round(EtcdCollector *collector) {
   collector->is_in_round = TRUE;
   collector->command.rounds_left -= collector->command.rounds_left > 0;
   etcd_scan_begin(&collector->scan, ETCD_GARBAGE, TRUE);
-  skip_settled_objects(collector);
+  skip_held_objects(collector);
 }
 
 static void collect_garbage(EtcdCollector *collector, gboolean on_duty) {
   if (!on_duty)
-    collector->settled.revision = 0;
+    collector->all_held.revision = 0;
   if (!collector->is_in_round && !on_duty)
     /* Forget which items were unused, since they may be used while this host is not collecting. */
     g_hash_table_remove_all(collector->unused_before);

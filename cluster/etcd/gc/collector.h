@@ -44,7 +44,7 @@ typedef struct {
     gint64 revision; /* The objects up to this revision are held, or 0 if they must be read. */
     gint64 until_us;
     EtcdFuture *check;
-  } settled;
+  } all_held;
   GHashTable *abandoned_locks; /* Like `unused`, for the file locks of ended sessions. */
   GPtrArray *disposals;
   guint64 blobs;

@@ -8,7 +8,7 @@ loses_pages() {
 }
 
 loses_pages "one bad disk costs nothing with two replicas" 3/2 1 none
-loses_pages "nor while another node is away" 3/2 1 returns
+loses_pages "nor while another node is unavailable" 3/2 1 returns
 loses_pages "nor with three replicas, if another node is gone for good" 5/3 1 gone
 loses_pages "two bad disks cost nothing with three replicas" 5/3 2 none
 loses_pages "a loss of the only replica is reported" 1/1 1 none

@@ -112,37 +112,37 @@ static void assert_files(Harness *harness, char letter) {
   g_assert_cmpuint(list_root(harness), ==, FILES - FILES / 5);
 }
 
-/* Returns all of `holders` except one, which is another one for each value of `turn`. */
-static QfsNodeSet all_but_one(QfsNodeSet holders, guint turn) {
-  QfsNodeSet rest = holders;
-  for (guint skip = turn % qfs_node_set_count(holders); skip > 0; skip--)
+/* Returns all of `copies` except one, which is another one for each value of `turn`. */
+static QfsNodeSet all_but_one(QfsNodeSet copies, guint turn) {
+  QfsNodeSet rest = copies;
+  for (guint skip = turn % qfs_node_set_count(copies); skip > 0; skip--)
     rest &= rest - 1;
-  return holders & ~(rest & -rest);
+  return copies & ~(rest & -rest);
 }
 
 /* Corrupts all copies of the newest record of `key` but one, as far as they are on `nodes`. */
 static void corrupt_record(Harness *harness, const char *key, QfsNodeSet nodes, guint turn) {
-  QfsNodeSet holders = 0;
+  QfsNodeSet copies = 0;
   guint64 newest = 0;
   for (guint node = 1; node <= harness->nodes; node++) {
     const QfsRecord *row = harness_row(harness, node, key);
     if (row != NULL && row->seq >= newest) {
-      holders = (row->seq == newest ? holders : 0) | QFS_NODE_BIT(node);
+      copies = (row->seq == newest ? copies : 0) | QFS_NODE_BIT(node);
       newest = row->seq;
     }
   }
   for (guint node = 1; node <= harness->nodes; node++)
-    if (qfs_node_set_has(all_but_one(holders, turn) & nodes, node))
+    if (qfs_node_set_has(all_but_one(copies, turn) & nodes, node))
       mem_disk_corrupt_page(disk_of(harness, node), key);
 }
 
 static void corrupt_chunk(Harness *harness, const QfsChunk *id, QfsNodeSet nodes) {
-  QfsNodeSet holders = 0;
+  QfsNodeSet copies = 0;
   for (guint node = 1; node <= harness->nodes; node++)
     if (g_tree_lookup(disk_of(harness, node)->chunks, id) != NULL)
-      holders |= QFS_NODE_BIT(node);
+      copies |= QFS_NODE_BIT(node);
   for (guint node = 1; node <= harness->nodes; node++)
-    if (qfs_node_set_has(all_but_one(holders, (guint)id->index) & nodes, node))
+    if (qfs_node_set_has(all_but_one(copies, (guint)id->index) & nodes, node))
       mem_disk_corrupt_chunk_page(disk_of(harness, node), id);
 }
 
