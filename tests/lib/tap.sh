@@ -481,11 +481,12 @@ sees_failure() { seen=$(state "$1") && [[ $seen == failed:* ]]; }
 status_number() { sed -n "s/^  \"$1\" : \([0-9]*\),*$/\1/p" "$mnt/.quorumfs/status.json"; }
 is_durable() { is_over_etcd || grep -q '^  "sync_running" : false' "$mnt/.quorumfs/status.json"; }
 
-# rows NODE: prints each file record of the node: its key, its timestamp and the other fields on which replicas must agree.
+# rows NODE: prints each file record of the node: its key, its timestamp and the other fields on which replicas must agree. Last come
+# whether its data is compressed, which may differ between replicas, and the stored data.
 rows() {
   sql "$1" "select hex(dir) || '/' || hex(name), printf('%020u', timestamp),
-              kind || ' ' || mode || ' ' || uid || ' ' || gid || ' ' || size || ' ' || digest || ' ' ||
-              object_placement || ' ' || object_unique || ' ' || hex(data)
+              (kind & ~(1 << 40)) || ' ' || mode || ' ' || uid || ' ' || gid || ' ' || size || ' ' || digest || ' ' ||
+              object_placement || ' ' || object_unique, kind >> 40, hex(data)
             from record where substr(dir, 1, 1) <> '/'"
 }
 
@@ -518,9 +519,10 @@ replicas_agree() { # K
       if (count < k) { print key " only " count " hold " newest; bad = 1 }
     }
     BEGIN { while ((getline line < owners) > 0) { split(line, part, " "); owner[part[1], part[2]] = 1 } }
-    $2 != key { check(); key = $2; newest = $3 " " $4; count = 0; delete holds }
+    $2 != key { check(); key = $2; newest = $3 " " $4; count = 0; delete holds; delete data }
+    !($5 in data) { data[$5] = $6 "" }
     $3 " " $4 == newest { count++; holds[$1] = 1 }
-    $3 == substr(newest, 1, 20) && $3 " " $4 != newest { print key " differs on " $1; bad = 1 }
+    $3 == substr(newest, 1, 20) && ($3 " " $4 != newest || $6 "" != data[$5]) { print key " differs on " $0; bad = 1 }
     END { check(); exit bad }' "$work/rows" >"$work/disagree"
 }
 

@@ -8,9 +8,11 @@
 
 #include <sqlite3.h>
 
-/* Opens a separate connection whose changes leave the checksums of the pages valid. */
+/* Opens a separate connection whose changes leave the checksums of the pages valid. The row sums
+ * or the page map may still show them. */
 static gboolean open_file(SimDisk *disk, sqlite3 **out_db) {
   g_autofree char *path = g_build_filename(disk->dir, "replica.db", NULL);
+  disk->was_damaged = TRUE;
   return sqlite3_open_v2(path, out_db, SQLITE_OPEN_READWRITE, qfs_page_checksum_vfs()) == SQLITE_OK;
 }
 
@@ -68,7 +70,6 @@ gboolean sim_disk_plant(SimDisk *disk, const char *key, const QfsRecord *record)
             key, record != NULL ? record->timestamp : 0);
   g_hash_table_add(disk->planted, g_strdup(key));
   disk->lost = disk->ever_lost = disk->rolled_back = TRUE;
-  disk->was_damaged |= disk->mem == NULL; /* The row sums show the loss. */
   return TRUE;
 }
 
@@ -196,7 +197,6 @@ gboolean sim_disk_lose_chunk(SimDisk *disk) {
             " of object %08x is silently removed",
             disk->node, id->index, id->version, (guint)id->object.unique);
   disk->lost = disk->ever_lost = disk->rolled_back = TRUE;
-  disk->was_damaged |= disk->mem == NULL; /* The row sums show the loss. */
   return TRUE;
 }
 

@@ -475,6 +475,9 @@ static int on_open(sqlite3_vfs *self, const char *path, sqlite3_file *base, int 
     if (volume->full && !vfs.quiet)
       return SQLITE_FULL;
     file->present = TRUE;
+    if (file->stable->len >
+        0) /* A sync must not join the new file with the end of a deleted one. */
+      note(file, 0, NULL, 0);
   }
   file->open++;
   base->pMethods = &methods;

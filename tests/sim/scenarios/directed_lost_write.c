@@ -458,6 +458,35 @@ static void test_no_change_builds_on_a_lost_directory(void) {
   harness_free(harness);
 }
 
+/* The only available record of a snapshot is corrupt, so no sweep can run. */
+static void test_trash_keeps_its_budget_without_snapshots(void) {
+  const guint budget_chunks = 20;
+  g_autofree char *value = g_strnfill(2 * QFS_CHUNK_SIZE, 'v');
+  Harness *harness = harness_with_snapshots();
+  g_autofree char *snapshot = g_strdup_printf(QFS_SNAPSHOTS_DIR "/%016" G_GINT64_MODIFIER "x",
+                                              change_snapshot(harness, QFS_SNAPSHOTS_CREATE));
+  const QfsNodeSet all = qfs_node_set_all(3),
+                   replicas = qfs_placement_replica_set(qfs_key_hash(snapshot), all, 2),
+                   missing = qfs_node_set_without_first(replicas);
+  MemDisk *disk = harness->node[qfs_node_set_first(replicas)].disk;
+  harness_kill(harness);
+  harness->config.history_s = 3600;
+  harness->config.history_size = budget_chunks * QFS_CHUNK_SIZE;
+  harness->config.snapshot_interval_ms = QFS_SNAPSHOT_INTERVAL_S * 1000;
+  mem_disk_corrupt_row(disk, snapshot);
+  harness_set_down(harness, missing);
+  harness_run(harness, 10 * HARNESS_SECOND);
+  for (guint i = 0; i < 2 * budget_chunks; i++) {
+    g_autofree char *prefix = g_strdup_printf("%u-", i),
+                    *key = harness_key(harness, prefix, all & ~missing);
+    g_assert_cmpint(harness_put(harness, key, value), ==, QFS_OK);
+    harness_run(harness, 15 * HARNESS_SECOND);
+    g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
+  }
+  g_assert_cmpuint(g_tree_nnodes(disk->chunks), <=, budget_chunks);
+  harness_free(harness);
+}
+
 /* The comparison before the takeover finds the write only on the node that stood in for node 2. */
 static void test_stand_in_keeps_a_lost_write(void) {
   Harness *harness = harness_new(5, 2);
@@ -484,6 +513,8 @@ void directed_lost_write_add(void) {
               test_snapshot_survives_its_lost_record);
   harness_add("/lost-write/chunks-survive-their-lost-record",
               test_chunks_survive_their_lost_record);
+  harness_add("/lost-write/trash-keeps-its-budget-without-snapshots",
+              test_trash_keeps_its_budget_without_snapshots);
   harness_add("/lost-write/rmdir-checks-its-sources", test_rmdir_checks_its_sources);
   harness_add("/lost-write/scrub-removes-returned-strays", test_scrub_removes_returned_strays);
   harness_add("/lost-write/quick-scrub-repairs-the-disk", test_quick_scrub_repairs_the_disk);
