@@ -2,8 +2,8 @@
  * state. */
 #include "cluster/link_faults.h"
 
-#include "cluster/embedded/protocol/placement.h"
 #include "cluster/units.h"
+#include "storage/record/node_set.h"
 
 #include <string.h>
 

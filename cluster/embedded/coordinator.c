@@ -1,18 +1,48 @@
 /* coordinator.c - the top of the engine: connects the modules and dispatches events to them. */
+#include "cluster/embedded/coordinator.h"
+#include "cluster/embedded/cache/directory_cache.h"
+#include "cluster/embedded/cache/path_cache.h"
+#include "cluster/embedded/cache/record_cache.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/core/waiters.h"
+#include "cluster/embedded/gc/chunk_gc.h"
+#include "cluster/embedded/gc/tombstone_gc.h"
 #include "cluster/embedded/history/budget.h"
 #include "cluster/embedded/history/history.h"
 #include "cluster/embedded/history/object_sweep.h"
 #include "cluster/embedded/history/read.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/damage.h"
+#include "cluster/embedded/membership/idle.h"
 #include "cluster/embedded/membership/lag.h"
+#include "cluster/embedded/membership/liveness.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/undecided.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/reads/hedged_reads.h"
+#include "cluster/embedded/rebalance/rebalance.h"
+#include "cluster/embedded/rebalance/resize.h"
+#include "cluster/embedded/rebalance/strays.h"
 #include "cluster/embedded/recovery/catchup.h"
 #include "cluster/embedded/recovery/degraded_start.h"
 #include "cluster/embedded/recovery/recovery.h"
 #include "cluster/embedded/repair/lost_directories.h"
+#include "cluster/embedded/repair/repair.h"
+#include "cluster/embedded/repair/scrub.h"
+#include "cluster/embedded/replication/history_state.h"
+#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/replication/new_directories.h"
+#include "cluster/embedded/replication/object.h"
+#include "cluster/embedded/replication/op.h"
+#include "cluster/embedded/replication/quota.h"
+#include "cluster/embedded/replication/sync_round.h"
+#include "cluster/embedded/replication/write.h"
+#include "cluster/embedded/requests/directories.h"
 #include "cluster/embedded/requests/list.h"
 #include "cluster/embedded/requests/requests.h"
 #include "cluster/embedded/stalled_jobs.h"
-#include "storage/record/hash.h"
 
 /* The functions that handle each internal event (core/listeners.h), in calling order. */
 static const QfsListenerTable listeners = {
@@ -62,41 +92,82 @@ static const QfsListenerTable listeners = {
 
 /* Runs the follow-up work that any event may have made possible. */
 static void after_event(QfsCoordinator *c) {
-  for (guint round = 0; c->view_dirty && round < 16; round++) {
-    c->view_dirty = FALSE;
+  for (guint round = 0; c->recheck.view && round < 16; round++) {
+    c->recheck.view = FALSE;
     qfs_recovery_consider(c);
     qfs_view_evaluate(c);
     qfs_catchup_consider(c);
     qfs_resize_consider(c);
     qfs_rebalance_consider(c);
     qfs_strays_consider(c);
-    /* Re-examine the writes that waited for a node that has been lost. If the cluster view (the
-     * set of in-sync nodes) is changing, they are re-examined when the new view is installed. */
-    if (c->joiner_lost && c->views.is_stable) {
-      c->joiner_lost = FALSE;
+    /* If the view is changing, the writes are examined when the new one is installed. */
+    if (c->recheck.writes && c->views->is_stable) {
+      c->recheck.writes = FALSE;
       qfs_writes_dispatch(c);
     }
   }
-  if (c->tombstone_gc.is_due || c->tombstone_gc.forced)
+  if (qfs_tombstone_gc_is_pending(c))
     qfs_tombstone_gc_consider(c);
   qfs_repairs_consider(c);
-  if (c->recovered_children != NULL)
-    qfs_lost_directories_consider(c);
-  if (c->scrub != NULL || c->scrub_state.forced ||
-      c->scrub_state.move_check == QFS_MOVE_CHECK_WANTED)
-    qfs_scrub_consider(c);
-  if (c->chunk_gc.run != NULL || c->chunk_gc.wanted || c->chunk_gc.proving)
-    qfs_chunk_gc_consider(c);
+  qfs_lost_directories_consider(c);
+  qfs_scrub_poll(c);
+  qfs_chunk_gc_consider(c);
   if (!g_queue_is_empty(&c->stalled))
     qfs_ops_resume(c);
-  if (c->history.is_busy)
+  if (c->history->is_busy)
     qfs_history_consider(c);
-  if (!g_queue_is_empty(&c->liveness.quorum_waiters))
+  if (!g_queue_is_empty(&c->liveness->quorum_waiters))
     qfs_quorum_waiters_poll(c);
-  if (!g_queue_is_empty(&c->node_ops))
-    qfs_op_node_poll(c);
-  if (c->view_dirty)
+  qfs_op_node_poll(c);
+  if (c->recheck.view)
     qfs_wake_at(c, qfs_now_us(c));
+}
+
+/* Allocates the state that is declared in headers. A module with private state allocates it in its
+ * init function. */
+static void allocate_states(QfsCoordinator *c) {
+  c->peer = g_new0(QfsPeer, QFS_NODES_MAX + 1);
+  c->views = g_new0(QfsViews, 1);
+  c->availability = g_new0(QfsAvailability, 1);
+  c->proposal = g_new0(QfsProposal, 1);
+  c->phase = g_new0(QfsPhase, 1);
+  c->rpc = g_new0(QfsRpcState, 1);
+  c->liveness = g_new0(QfsLiveness, 1);
+  c->idle = g_new0(QfsIdleState, 1);
+  c->undecided = g_new0(QfsUndecided, 1);
+  c->work = g_new0(QfsPendingWork, 1);
+  c->damage = g_new0(QfsDamage, 1);
+  c->keys = g_new0(QfsKeys, 1);
+  c->quota = g_new0(QfsQuota, 1);
+  c->history = g_new0(QfsHistoryState, 1);
+  c->writes = g_new0(QfsWrites, 1);
+  c->chunks = g_new0(QfsObjects, 1);
+  c->sync_round = g_new0(QfsSyncRound, 1);
+  c->new_directories = g_new0(QfsNewDirectories, 1);
+  c->record_cache = g_new0(QfsRecordCache, 1);
+  c->directory_cache = g_new0(QfsDirectoryCache, 1);
+  c->reads = g_new0(QfsHedgedReads, 1);
+}
+
+/* Frees both kinds of state. This comes last, because a module may use others while it is cleared. */
+static void free_states(QfsCoordinator *c) {
+  const gpointer states[] = {c->peer,         c->views,
+                             c->availability, c->proposal,
+                             c->phase,        c->rpc,
+                             c->liveness,     c->idle,
+                             c->undecided,    c->work,
+                             c->damage,       c->keys,
+                             c->quota,        c->history,
+                             c->writes,       c->chunks,
+                             c->sync_round,   c->new_directories,
+                             c->record_cache, c->directory_cache,
+                             c->path_cache,   c->reads,
+                             c->requests,     c->directories,
+                             c->repair,       c->scrub,
+                             c->rebalance,    c->strays,
+                             c->tombstone_gc, c->chunk_gc};
+  for (guint i = 0; i < G_N_ELEMENTS(states); i++)
+    g_free(states[i]);
 }
 
 QfsCoordinator *qfs_coordinator_new(QfsEnv *env, const QfsCoordinatorConfig *config) {
@@ -106,18 +177,26 @@ QfsCoordinator *qfs_coordinator_new(QfsEnv *env, const QfsCoordinatorConfig *con
   c->env = env;
   c->listeners = &listeners;
   c->config = *config;
-  qfs_scrub_init(c);
+  allocate_states(c);
   c->n_peers = config->nodes;
   for (guint i = 1; i <= QFS_NODES_MAX; i++)
     c->peer[i].index = i;
   qfs_rpc_init(c);
-  c->keys = g_hash_table_new(qfs_str_hash, g_str_equal);
+  qfs_keys_init(c);
+  qfs_path_cache_init(c);
   qfs_record_cache_init(c);
   qfs_directory_cache_init(c);
   qfs_directories_init(c);
   qfs_writes_init(c);
   qfs_objects_init(c);
+  qfs_requests_init(c);
   qfs_history_init(c);
+  qfs_repairs_init(c);
+  qfs_scrub_init(c);
+  qfs_rebalance_init(c);
+  qfs_strays_init(c);
+  qfs_tombstone_gc_init(c);
+  qfs_chunk_gc_init(c);
   qfs_jobs_tick(c);
   return c;
 }
@@ -150,12 +229,12 @@ void qfs_coordinator_free(QfsCoordinator *c) {
   /* Only the containers are freed here. The operations, writes and callbacks that still wait for
    * nodes will never be answered, and their memory is released when the process exits. */
   qfs_rpc_clear(c);
-  g_hash_table_unref(c->keys);
+  qfs_keys_clear(c);
+  qfs_path_cache_clear(c);
   qfs_record_cache_clear(c);
   qfs_directory_cache_clear(c);
-  g_free(c->new_directories.changed);
+  g_free(c->new_directories->changed);
   qfs_directories_clear(c);
-  g_clear_pointer(&c->recovered_children, g_hash_table_unref);
   qfs_objects_clear(c);
   qfs_writes_clear(c);
   qfs_hedged_reads_clear(c);
@@ -166,8 +245,7 @@ void qfs_coordinator_free(QfsCoordinator *c) {
   qfs_tombstone_gc_stop(c);
   qfs_chunk_gc_stop(c);
   qfs_jobs_clear(c);
-  qfs_waiters_clear(&c->repair.waiters);
-  qfs_waiters_clear(&c->liveness.quorum_waiters);
+  qfs_waiters_clear(&c->liveness->quorum_waiters);
   for (guint i = 1; i <= QFS_NODES_MAX; i++) {
     g_free(c->peer[i].reason);
     g_free(c->peer[i].quarantine);
@@ -176,6 +254,7 @@ void qfs_coordinator_free(QfsCoordinator *c) {
     g_free(c->peer[i].interrupted);
     qfs_lag_forget(&c->peer[i]);
   }
+  free_states(c);
   g_free(c->failure);
   g_free(c);
 }
@@ -261,7 +340,7 @@ void qfs_coordinator_tick(QfsCoordinator *c) {
   qfs_scrub_consider(c);
   qfs_chunk_gc_consider(c);
   qfs_jobs_tick(c);
-  c->history.is_busy = c->config.has_history;
+  c->history->is_busy = c->config.has_history;
   after_event(c);
 }
 
@@ -308,7 +387,35 @@ void qfs_coordinator_shutdown(QfsCoordinator *c) {
   after_event(c);
 }
 
+void qfs_coordinator_pin(QfsCoordinator *c, QfsObjectId object) {
+  qfs_object_pin(c, object);
+}
+
+void qfs_coordinator_unpin(QfsCoordinator *c, QfsObjectId object) {
+  qfs_object_unpin(c, object);
+}
+
+void qfs_coordinator_discard(QfsCoordinator *c, QfsObjectId object) {
+  qfs_object_discard(c, object);
+}
+
+guint64 qfs_coordinator_number(QfsCoordinator *c) {
+  return c->views->is_known ? qfs_next_number(c) : 0;
+}
+
 /* ---- Queries ---- */
+
+guint qfs_coordinator_nodes(const QfsCoordinator *c) {
+  return qfs_nodes(c);
+}
+
+guint64 qfs_coordinator_validity(const QfsCoordinator *c) {
+  return qfs_view_validity(c);
+}
+
+QfsNodeSet qfs_coordinator_waits_for(const QfsCoordinator *c) {
+  return qfs_awaited_nodes(c);
+}
 
 gboolean qfs_coordinator_is_recovering(const QfsCoordinator *c) {
   return !qfs_has_recovered(c);
@@ -322,13 +429,13 @@ gboolean qfs_coordinator_is_stuck(const QfsCoordinator *c) {
   /* A node that has just been found corrupt is about to be opened again. */
   const QfsNodeSet opening =
       qfs_peers_in(c, PEER_OPENING) | (qfs_peers_in(c, PEER_SUSPECT) & qfs_peers_salvaging(c));
-  return !qfs_knows_all_keys(c) && c->recovery == NULL && opening == 0;
+  return !qfs_knows_all_keys(c) && !c->work->recovery.is_running && opening == 0;
 }
 
 gboolean qfs_coordinator_awaits_opening(const QfsCoordinator *c) {
   if (qfs_knows_all_keys(c) || c->failure != NULL)
     return FALSE;
-  const gboolean has_majority = c->views.is_known && qfs_view_has_majority(c, qfs_peers_alive(c));
+  const gboolean has_majority = c->views->is_known && qfs_view_has_majority(c, qfs_peers_alive(c));
   for (guint i = 1; i <= c->n_peers; i++) {
     const QfsPeer *peer = &c->peer[i];
     /* The attempts of such nodes could overlap forever. */
@@ -355,10 +462,10 @@ gboolean qfs_coordinator_is_quiet(const QfsCoordinator *c) {
     return FALSE;
   if (!qfs_is_idle(c) && qfs_may_become_idle(c) && qfs_accepts_writes(c))
     return FALSE;
-  return c->sync_round.sent_mark >= c->durable_mark && !c->sync_round.is_running &&
+  return c->sync_round->sent_mark >= c->durable_mark && !c->sync_round->is_running &&
          !qfs_garbage_waits(c) && !qfs_tombstone_gc_is_active(c) && qfs_history_is_quiet(c) &&
          (c->closing || !qfs_chunk_gc_is_due(c)) && qfs_peers_in(c, PEER_JOINING) == 0 &&
-         (qfs_peers_in(c, PEER_KNOWN) & qfs_view_all(c)) == 0 && !c->view_dirty &&
+         (qfs_peers_in(c, PEER_KNOWN) & qfs_view_all(c)) == 0 && !c->recheck.view &&
          (c->closing ||
           (!qfs_rebalance_is_due(c) && !qfs_strays_are_due(c) && qfs_resize_is_over(c)));
 }

@@ -1,24 +1,40 @@
 /* coordinator_status.c - reports the status of the coordinator and its nodes. */
+#include "cluster/embedded/coordinator.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/gc/tombstone_gc.h"
 #include "cluster/embedded/history/history.h"
+#include "cluster/embedded/membership/availability.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/idle.h"
 #include "cluster/embedded/membership/lag.h"
+#include "cluster/embedded/membership/liveness.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
 #include "cluster/embedded/node/node.h"
+#include "cluster/embedded/reads/hedged_reads.h"
+#include "cluster/embedded/rebalance/rebalance.h"
+#include "cluster/embedded/rebalance/resize.h"
 #include "cluster/embedded/recovery/catchup.h"
 #include "cluster/embedded/recovery/degraded_start.h"
+#include "cluster/embedded/repair/repair.h"
+#include "cluster/embedded/repair/scrub.h"
 #include "cluster/embedded/replication/disk_space.h"
+#include "cluster/embedded/replication/quota.h"
+#include "cluster/embedded/replication/sync_round.h"
 #include "cluster/embedded/stalled_jobs.h"
 
 #include <string.h>
 
 /* Returns the estimated progress of the resize's current step in percent. */
 static guint resize_progress(const QfsCoordinator *c) {
-  if (c->rebalance.run != NULL)
+  if (c->work->rebalance.is_running)
     return qfs_rebalance_progress(c);
-  guint percent = 0, joining = 0;
-  for (QfsNodeSet nodes = qfs_peers_in(c, PEER_JOINING); nodes != 0; nodes &= nodes - 1, joining++)
-    percent += qfs_catchup_progress(&c->peer[qfs_node_set_first(nodes)]);
-  return joining > 0 ? percent / joining : 0;
+  const QfsNodeSet joining = qfs_peers_in(c, PEER_JOINING);
+  guint percent = 0;
+  QFS_FOR_EACH_NODE (node, joining)
+    percent += qfs_catchup_progress(&c->peer[node]);
+  return percent / MAX(qfs_node_set_count(joining), 1);
 }
 
 /* ---- Status of the nodes ---- */
@@ -119,7 +135,7 @@ static void node_status(const QfsCoordinator *c, const QfsPeer *peer, QfsNodeSta
 /* ---- Status of the store ---- */
 
 guint64 qfs_coordinator_scrubs(const QfsCoordinator *c) {
-  return c->scrub_state.runs;
+  return qfs_scrub_count(c);
 }
 
 /* A generous limit on the disk space that a row needs besides its value. */
@@ -169,14 +185,14 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   memset(out, 0, sizeof *out);
   out->nodes = c->n_peers;
   out->message_names = qfs_message_type_names;
-  out->replicas = c->views.is_known ? qfs_replicas(c) : c->config.replicas;
+  out->replicas = c->views->is_known ? qfs_replicas(c) : c->config.replicas;
   out->write_quorum = qfs_write_quorum(out->replicas);
   out->epoch = c->view.epoch;
   out->nodes_in_force = qfs_coordinator_nodes(c);
   out->placed = c->view.base;
   out->resizing = qfs_resize_is_wanted(c);
-  out->wanted_nodes = out->resizing ? c->resize.nodes : out->nodes_in_force;
-  out->wanted_replicas = out->resizing ? c->resize.replicas : out->replicas;
+  out->wanted_nodes = out->resizing ? c->work->resize.nodes : out->nodes_in_force;
+  out->wanted_replicas = out->resizing ? c->work->resize.replicas : out->replicas;
   out->resize_progress = out->resizing ? resize_progress(c) : 0;
   out->failing_job = qfs_failing_job(c);
   qfs_stalled_jobs_status(c, out);
@@ -192,33 +208,14 @@ void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->clock_lead_s = qfs_hybrid_clock_lead_s(&c->clock, c->env->wall_ms(c->env));
   out->size_max = c->config.size_max;
   out->quota_refused_bytes = qfs_quota_refused_bytes(c);
-  out->non_durable = c->sync_round.n_issued - c->sync_round.n_synced;
-  out->sync_running = c->sync_round.n_durable < c->sync_round.n_issued ||
-                      (c->sync_round.n_issued > 0 && !qfs_is_idle(c) && qfs_may_become_idle(c));
+  out->non_durable = c->backlog.n_issued - c->sync_round->n_synced;
+  out->sync_running = c->backlog.n_durable < c->backlog.n_issued ||
+                      (c->backlog.n_issued > 0 && !qfs_is_idle(c) && qfs_may_become_idle(c));
   /* Unless a trickle postpones it, the idle marker belongs to the sync of the last write. */
-  if (out->sync_running && !c->sync_round.is_trickle)
+  if (out->sync_running && !c->sync_round->is_trickle)
     out->non_durable = MAX(out->non_durable, 1);
-  out->tombstone_gc_running =
-      qfs_tombstone_gc_is_active(c) || c->tombstone_gc.forced || c->chunk_gc.forced;
-  out->chunk_gc_last_removed = c->chunk_gc.last_removed;
-  out->chunk_gc_runs = c->chunk_gc.runs;
-  out->tombstone_gc_waits_for = qfs_tombstone_gc_reason(c);
-  out->tombstone_gc_last_ms = c->tombstone_gc.last_ms;
-  out->tombstone_gc_last_removed = c->tombstone_gc.last_removed;
-  const QfsScrubState *scrub = &c->scrub_state;
-  out->scrub_running = c->scrub != NULL || scrub->forced || scrub->resumes;
-  out->scrub_wanted = scrub->forced;
-  out->scrub_last_lost = scrub->last_lost;
-  out->scrub_last_lost_history = scrub->last_lost_history;
-  out->scrub_verifies = c->scrub != NULL ? scrub->verifying : scrub->forced_verify;
-  out->scrub_waits_for = qfs_scrub_reason(c);
-  out->scrub_progress = qfs_scrub_progress(c);
-  out->scrub_last_ms = scrub->last_ms;
-  out->scrub_last_verified = scrub->last_verified;
-  out->scrub_last_bad = scrub->last_bad;
-  out->scrub_last_repaired = scrub->last_repaired;
-  out->scrubbed_ms = scrub->scrubbed_ms;
-  out->scrub_runs = qfs_coordinator_scrubs(c);
+  qfs_gc_status(c, out);
+  qfs_scrub_status(c, out);
   report_lost_files(c, out);
   out->count = c->stat;
   out->count.repaired_records += c->restored_records;

@@ -1,31 +1,41 @@
 /* stalled_jobs.c - says when each job is due, and what it waits for. See stalled_jobs.h. */
 #include "cluster/embedded/stalled_jobs.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/gc/chunk_gc.h"
+#include "cluster/embedded/gc/tombstone_gc.h"
 #include "cluster/embedded/history/sweep.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/damage.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/rebalance/resize.h"
 #include "cluster/embedded/recovery/catchup.h"
+#include "cluster/embedded/repair/scrub.h"
+#include "cluster/embedded/replication/history_state.h"
+#include "cluster/embedded/replication/write.h"
 
 #define STALLED_MINUTES 10
 
 static gboolean is_due(const QfsCoordinator *c, QfsJob job) {
-  const QfsScrubState *scrub = &c->scrub_state;
   const QfsNodeSet joining = qfs_peers_in(c, PEER_JOINING);
   switch (job) {
   case QFS_JOB_CATCHUP:
     return joining != 0;
   case QFS_JOB_REBALANCE: /* The comparison and the catch-ups of a resize are jobs of their own. */
     return (qfs_rebalance_is_due(c) || qfs_resize_is_wanted(c)) && joining == 0 &&
-           scrub->move_check != QFS_MOVE_CHECK_WANTED;
+           c->work->move_check != QFS_MOVE_CHECK_WANTED;
   case QFS_JOB_REPAIR:
-    return c->repair.queue.length > 0;
+    return c->damage->queue.length > 0;
   case QFS_JOB_SCRUB:
-    return c->scrub != NULL || scrub->forced || scrub->due || scrub->compare || scrub->resumes ||
-           scrub->move_check == QFS_MOVE_CHECK_WANTED;
+    return qfs_scrub_is_pending(c);
   case QFS_JOB_STRAYS:
-    return qfs_strays_are_due(c) || c->strays.run != NULL;
+    return qfs_strays_are_due(c) || c->work->strays.is_running;
   case QFS_JOB_TOMBSTONE_GC:
-    return c->tombstone_gc.is_due || c->tombstone_gc.forced;
+    return qfs_tombstone_gc_is_pending(c);
   case QFS_JOB_CHUNK_GC:
-    return c->chunk_gc.run != NULL || (c->chunk_gc.wanted && qfs_now_us(c) >= c->chunk_gc.at_us);
+    return qfs_chunk_gc_is_pending(c);
   case QFS_JOB_HISTORY:
     return qfs_sweep_is_pending(c) || qfs_history_has_sweep_candidates(c);
   case QFS_JOBS:
@@ -48,7 +58,7 @@ static char *unmet_condition(const QfsCoordinator *c, QfsJob job) {
     return qfs_resize_reason(c);
   if (job == QFS_JOB_SCRUB)
     return qfs_scrub_stall_reason(c);
-  if (job == QFS_JOB_STRAYS && c->scrub_state.needs_strays)
+  if (job == QFS_JOB_STRAYS && qfs_scrub_needs_strays(c))
     return g_strdup(qfs_job_name(QFS_JOB_SCRUB));
   for (guint i = 1; job == QFS_JOB_CATCHUP && i <= c->n_peers; i++)
     if (qfs_catchup_waits_for(c, &c->peer[i]) != 0)
@@ -66,16 +76,16 @@ static char *common_obstacle(const QfsCoordinator *c, QfsJob job) {
       return g_strdup_printf("an answer from node %u", i);
   if (qfs_writes_lack_space(c) || c->stays_full != 0)
     return g_strdup("free disk space");
-  if (c->tombstone_gc.run != NULL && job != QFS_JOB_TOMBSTONE_GC)
+  if (c->work->tombstone_gc.is_running && job != QFS_JOB_TOMBSTONE_GC)
     return g_strdup(qfs_job_name(QFS_JOB_TOMBSTONE_GC));
-  if (c->repair.queue.length > 0 && job != QFS_JOB_REPAIR)
+  if (c->damage->queue.length > 0 && job != QFS_JOB_REPAIR)
     return g_strdup("corrupt rows to be repaired");
   return g_strdup(c->view.in_sync != c->view.base ? "the unavailable nodes to return"
                                                   : "the nodes");
 }
 
 static gint64 stalled_minutes(const QfsCoordinator *c, QfsJob job) {
-  return (qfs_now_us(c) - c->jobs[job].progress_us) / (60 * G_USEC_PER_SEC);
+  return (qfs_now_us(c) - c->work->jobs[job].progress_us) / (60 * G_USEC_PER_SEC);
 }
 
 static gboolean is_advancing(const QfsCoordinator *c, QfsJob job) {
@@ -97,6 +107,6 @@ void qfs_stalled_jobs_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->is_stall_expected =
       is_advancing(c, QFS_JOB_CATCHUP) || is_advancing(c, QFS_JOB_REBALANCE) ||
       is_advancing(c, QFS_JOB_STRAYS) ||
-      (c->tombstone_gc.run != NULL && is_advancing(c, QFS_JOB_TOMBSTONE_GC)) ||
-      (c->scrub_state.move_check == QFS_MOVE_CHECK_WANTED && is_advancing(c, QFS_JOB_SCRUB));
+      (c->work->tombstone_gc.is_running && is_advancing(c, QFS_JOB_TOMBSTONE_GC)) ||
+      (c->work->move_check == QFS_MOVE_CHECK_WANTED && is_advancing(c, QFS_JOB_SCRUB));
 }

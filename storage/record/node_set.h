@@ -28,6 +28,18 @@ static inline gboolean qfs_node_set_has(QfsNodeSet set, guint node) {
 static inline guint qfs_node_set_first(QfsNodeSet set) {
   return (guint)__builtin_ctzll(set) + 1;
 }
+
+/* Returns the highest node of `set`, or 0 if the set is empty. */
+static inline guint qfs_node_set_last(QfsNodeSet set) {
+  return set != 0 ? 64 - (guint)__builtin_clzll(set) : 0;
+}
+
+/* Removes and returns the lowest node of `*set`, which must not be empty. */
+static inline guint qfs_node_set_pop(QfsNodeSet *set) {
+  const guint node = qfs_node_set_first(*set);
+  *set &= ~QFS_NODE_BIT(node);
+  return node;
+}
 static inline QfsNodeSet qfs_node_set_without_first(QfsNodeSet set) {
   return set & (set - 1);
 }

@@ -1,7 +1,8 @@
 """Goal: the product's folders call each other in one direction only. Usage: test_layers.py SOURCE BUILD.
 
-A file may call functions of its own layer and of the layers before it in LAYERS. A lower layer reaches a higher one only
-through a callback or a listener. Files within a layer may depend on each other, but the largest such cycle may only shrink.
+A file may call functions of its own layer and of the layers before it in LAYERS. In cluster/, apart from the etcd
+engine, the same holds for includes. A lower layer reaches a higher one only through a callback or a listener. Files
+within a layer may depend on each other, but the largest such cycle may only shrink.
 """
 import glob
 import json
@@ -33,14 +34,28 @@ LAYER_OF = {
 LARGEST_CYCLE = {"storage": 10, "cluster": 12, "fs": 14}
 
 
+def layer_of_file(path):
+    folder = os.path.dirname(path)
+    return LAYER_OF.get(re.sub(r"\.h$", ".c", path), LAYER_OF.get(folder, folder))
+
+
+def read_sources(source, *folders):
+    """Returns the text of each C file and header below the folders, by its path."""
+    texts = {}
+    for folder in folders:
+        for path in sorted(glob.glob(f"{folder}/**/*.[ch]", root_dir=source, recursive=True)):
+            with open(os.path.join(source, path), encoding="utf-8") as file:
+                texts[path] = file.read()
+    return texts
+
+
 def objects(source, build):
     """Yields (path, layer, object file) for each source file of the product."""
     with open(os.path.join(build, "compile_commands.json"), encoding="utf-8") as commands:
         for command in json.load(commands):
             path = os.path.relpath(os.path.join(command["directory"], command["file"]), source)
             if path.startswith(("fs/", "cluster/", "storage/")) and not command["output"].startswith("tests/"):
-                folder = os.path.dirname(path)
-                yield path, LAYER_OF.get(path, LAYER_OF.get(folder, folder)), os.path.join(command["directory"], command["output"])
+                yield path, layer_of_file(path), os.path.join(command["directory"], command["output"])
 
 
 def symbols(path):
@@ -66,23 +81,42 @@ def large_cycles(calls):
 
 def foreign_assignments(source):
     """Yields the assignments to the state of a coordinator's module from outside the module's folder."""
-    texts = {}
-    for path in glob.glob("cluster/embedded/**/*.[ch]", root_dir=source, recursive=True):
-        with open(os.path.join(source, path), encoding="utf-8") as file:
-            texts[path] = file.read()
+    texts = read_sources(source, "cluster/embedded")
     owners = {name: os.path.dirname(path) for path, text in texts.items() for name in re.findall(r"The state in c->(\w+)", text)}
     if not owners:
         yield "no header declares its state"
     for path, text in texts.items():
-        for match in re.finditer(r"\bc->(\w+)(?:\.\w+|\[[^]]*\])*\s*(?:[-+|&]?=(?!=)|\+\+|--)|(?:\+\+|--)c->(\w+)", text):
+        for match in re.finditer(r"\bc->(\w+)(?:\.\w+|->\w+|\[[^]]*\])+\s*(?:[-+|&]?=(?!=)|\+\+|--)|(?:\+\+|--)c->(\w+)", text):
             if owners.get(match[1] or match[2]) not in (None, os.path.dirname(path)):
                 yield f"{path}: {match[0]}"
 
 
-def engine_includes(source):
-    for path in glob.glob("cluster/*.h", root_dir=source):
-        with open(os.path.join(source, path), encoding="utf-8") as file:
-            yield from (f"{path}: {name}" for name in re.findall(r'#include "(cluster/(?:embedded|etcd)/.*)"', file.read()))
+def exposed_state(source):
+    """Yields the ways in which the private state of a coordinator's module is visible outside its folder."""
+    texts = read_sources(source, "cluster/embedded")
+    private = texts["cluster/embedded/core/core.h"].split("---- Private to one folder ----")[1]
+    for struct, member in re.findall(r"struct (\w+) \*(\w+);", private):
+        (home,) = (path for path, text in texts.items() if f"struct {struct} {{" in text)
+        if not home.endswith((".c", "_private.h")):
+            yield f"{home} defines {struct}"
+        for path, text in texts.items():
+            may_use = os.path.dirname(path) == os.path.dirname(home) or path == "cluster/embedded/coordinator.c"
+            if not may_use and re.search(rf"\bc->{member}\b", text):
+                yield f"{path} uses c->{member}"
+
+
+def wrong_includes(source):
+    """Yields the includes of a higher layer, and of another folder's private header."""
+    texts = read_sources(source, "storage", "cluster", "fs")
+    includes = {path: set(re.findall(r'#include "(.*)"', text)) & texts.keys() for path, text in texts.items()}
+    for path, headers in includes.items():
+        if not path.startswith("cluster/") or path.startswith("cluster/etcd/"):
+            continue
+        for header in sorted(headers):
+            if LAYERS.index(layer_of_file(header)) > LAYERS.index(layer_of_file(path)):
+                yield f"{path} includes {header}"
+            if os.path.dirname(header) != os.path.dirname(path):
+                yield from (f"{path} sees {name}" for name in {header} | includes[header] if name.endswith("_private.h"))
 
 
 def main():
@@ -104,7 +138,8 @@ def main():
         ("a module's state is assigned only in its own folder", list(foreign_assignments(source))),
         ("no table uses a string hash whose collisions a user can predict (see storage/record/hash.h)",
          sorted(path for path, names in uses.items() if names & {"g_str_hash", "g_string_hash", "g_bytes_hash"})),
-        ("the interfaces in cluster/ include nothing of an engine", list(engine_includes(source))),
+        ("no include goes up or reaches a private header", list(wrong_includes(source))),
+        ("private state stays in its folder", list(exposed_state(source))),
         ("there is something to look at", [] if len(home) > 100 else ["hardly any function was found"]),
     ]
     for i, (name, wrong) in enumerate(points, 1):

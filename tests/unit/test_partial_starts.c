@@ -1,12 +1,28 @@
 /* Tests the view's list of partial starts, which are starts that did not reach all nodes. The
  * list must stay bounded without losing information. */
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/availability.h"
 #include "cluster/embedded/membership/partial_starts.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
 
 #define NODES 12
 
+/* Returns a coordinator with only the state that these tests need, all of which g_free releases. */
 static QfsCoordinator *coordinator_new(void) {
-  QfsCoordinator *c = g_new0(QfsCoordinator, 1);
+  struct {
+    QfsCoordinator c;
+    QfsPeer peer[QFS_NODES_MAX + 1];
+    QfsViews views;
+    QfsAvailability availability;
+    QfsPendingWork work;
+  } *memory = g_malloc0(sizeof *memory);
+  QfsCoordinator *c = &memory->c;
+  c->peer = memory->peer;
+  c->views = &memory->views;
+  c->availability = &memory->availability;
+  c->work = &memory->work;
   c->n_peers = NODES;
   c->view.nodes = NODES;
   c->view.replicas = 3;
@@ -18,8 +34,8 @@ static QfsCoordinator *coordinator_new(void) {
  * resulting view. */
 static void start(QfsCoordinator *c, guint64 epoch, QfsNodeSet missing) {
   QfsView view = c->view;
-  c->views.first_epoch = epoch;
-  c->seen = qfs_node_set_all(NODES) & ~missing;
+  c->views->first_epoch = epoch;
+  c->work->recovery.seen = qfs_node_set_all(NODES) & ~missing;
   qfs_partial_start_note(c, &view);
   c->view = view;
 }
@@ -92,7 +108,7 @@ static void test_number_of_entries_is_bounded(void) {
   g_assert_cmpuint(c->view.n_partial_starts, ==, QFS_PARTIAL_STARTS_MAX);
   g_assert_cmpmem(c->view.partial_starts, sizeof before.partial_starts, before.partial_starts,
                   sizeof before.partial_starts);
-  c->availability.is_blocked = TRUE; /* As whenever the coordinator records a partial start. */
+  c->availability->is_blocked = TRUE; /* As whenever the coordinator records a partial start. */
   for (guint64 hash = 1; hash < 100; hash++)
     g_assert_true(qfs_is_blocked(c, hash));
 }
@@ -102,7 +118,7 @@ static void test_cleared_when_durable(void) {
    * starts. */
   g_autofree QfsCoordinator *c = coordinator_new();
   start(c, 7, pair(1, 2));
-  c->views.first_epoch = 8;
+  c->views->first_epoch = 8;
   qfs_partial_starts_clear(c, &c->view);
   g_assert_cmpuint(c->view.n_partial_starts, ==, 0);
   g_assert_cmpuint(c->view.discard_below, ==, QFS_SEQ(8, 0));

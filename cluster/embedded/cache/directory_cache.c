@@ -4,7 +4,11 @@
  * covered range are therefore kept too, including deletions, and override the nodes' rows when the
  * range is extended.
  */
+#include "cluster/embedded/cache/directory_cache.h"
+#include "cluster/embedded/cache/record_cache.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/replication/new_directories.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
@@ -30,12 +34,12 @@ static void directory_free(gpointer data) {
 }
 
 void qfs_directory_cache_init(QfsCoordinator *c) {
-  c->directory_cache.by_name =
+  c->directory_cache->by_name =
       g_hash_table_new_full(qfs_str_hash, g_str_equal, NULL, directory_free);
 }
 
 void qfs_directory_cache_clear(QfsCoordinator *c) {
-  g_clear_pointer(&c->directory_cache.by_name, g_hash_table_unref);
+  g_clear_pointer(&c->directory_cache->by_name, g_hash_table_unref);
 }
 
 /* ---- The entries of one directory ---- */
@@ -51,7 +55,7 @@ static void cover_until(Directory *dir, const char *name) {
 
 static void account(QfsCoordinator *c, Directory *dir, gssize bytes) {
   dir->bytes += (gsize)bytes;
-  c->directory_cache.bytes += (gsize)bytes;
+  c->directory_cache->bytes += (gsize)bytes;
 }
 
 static void remove_entry(QfsCoordinator *c, Directory *dir, const char *name) {
@@ -77,7 +81,7 @@ static void evict_last_entry(QfsCoordinator *c, Directory *dir) {
     cover_until(dir, previous != NULL ? g_tree_node_key(previous) : "");
   remove_entry(c, dir, g_tree_node_key(last));
   /* A listing in progress may have missed the change that this entry recorded. */
-  dir->ticket = ++c->directory_cache.last_ticket;
+  dir->ticket = ++c->directory_cache->last_ticket;
 }
 
 /* Removes the tombstones between the covered range and the name `until` (NULL for the end). */
@@ -95,14 +99,14 @@ static void remove_tombstones(QfsCoordinator *c, Directory *dir, const char *unt
 /* ---- The set of directories ---- */
 
 static void drop(QfsCoordinator *c, Directory *dir) {
-  c->directory_cache.bytes -= dir->bytes;
-  g_queue_unlink(&c->directory_cache.order, &dir->link);
-  g_hash_table_remove(c->directory_cache.by_name, dir->name);
+  c->directory_cache->bytes -= dir->bytes;
+  g_queue_unlink(&c->directory_cache->order, &dir->link);
+  g_hash_table_remove(c->directory_cache->by_name, dir->name);
 }
 
 /* Restores the memory limit. This may free any directory. */
 static void trim(QfsCoordinator *c) {
-  QfsDirectoryCache *cache = &c->directory_cache;
+  QfsDirectoryCache *cache = c->directory_cache;
   while (cache->bytes > c->config.record_cache_bytes / 2) {
     Directory *oldest = g_queue_peek_tail(&cache->order);
     if (g_tree_nnodes(oldest->entries) > 0)
@@ -114,7 +118,7 @@ static void trim(QfsCoordinator *c) {
 }
 
 static Directory *find(const QfsCoordinator *c, const char *name) {
-  return g_hash_table_lookup(c->directory_cache.by_name, name);
+  return g_hash_table_lookup(c->directory_cache->by_name, name);
 }
 
 static Directory *find_parent(const QfsCoordinator *c, const char *key) {
@@ -126,7 +130,7 @@ static Directory *find_parent(const QfsCoordinator *c, const char *key) {
 }
 
 static gboolean is_valid(const QfsCoordinator *c, const Directory *dir) {
-  return dir->validity == qfs_coordinator_validity(c);
+  return dir->validity == qfs_view_validity(c);
 }
 
 /* Marks `dir` as recently used and returns it. Returns NULL if it is NULL or no longer valid. */
@@ -137,8 +141,8 @@ static Directory *use(QfsCoordinator *c, Directory *dir) {
     drop(c, dir);
     return NULL;
   }
-  g_queue_unlink(&c->directory_cache.order, &dir->link);
-  g_queue_push_head_link(&c->directory_cache.order, &dir->link);
+  g_queue_unlink(&c->directory_cache->order, &dir->link);
+  g_queue_push_head_link(&c->directory_cache->order, &dir->link);
   return dir;
 }
 
@@ -149,7 +153,7 @@ static gint by_name(gconstpointer a, gconstpointer b, gpointer unused) {
 /* Adds a directory without entries that is covered up to `until`, unless it is already cached or
  * cannot be cached. */
 static void add_directory(QfsCoordinator *c, const char *name, const char *until) {
-  const guint64 validity = qfs_coordinator_validity(c);
+  const guint64 validity = qfs_view_validity(c);
   if (*name == '/' || validity == 0 || use(c, find(c, name)) != NULL)
     return;
   Directory *dir = g_new(Directory, 1);
@@ -158,10 +162,10 @@ static void add_directory(QfsCoordinator *c, const char *name, const char *until
                   .entries = g_tree_new_full(by_name, NULL, NULL, (GDestroyNotify)qfs_record_unref),
                   .until = g_strdup(until),
                   .validity = validity,
-                  .ticket = ++c->directory_cache.last_ticket,
+                  .ticket = ++c->directory_cache->last_ticket,
                   .link.data = dir};
-  g_hash_table_insert(c->directory_cache.by_name, dir->name, dir);
-  g_queue_push_head_link(&c->directory_cache.order, &dir->link);
+  g_hash_table_insert(c->directory_cache->by_name, dir->name, dir);
+  g_queue_push_head_link(&c->directory_cache->order, &dir->link);
   account(c, dir, sizeof *dir + DIRECTORY_OVERHEAD_BYTES);
   trim(c);
 }
@@ -226,7 +230,7 @@ gboolean qfs_directory_cache_peek(const QfsCoordinator *c, const char *key,
 
 void qfs_directory_cache_note(QfsCoordinator *c, const QfsRecord *record) {
   if (record->kind == QFS_KIND_DIRECTORY &&
-      qfs_new_directories_is_empty(&c->new_directories, record->number)) {
+      qfs_new_directories_is_empty(c->new_directories, record->number)) {
     g_autofree char *created = qfs_dir_text(record->number);
     add_directory(c, created, NULL);
   }
@@ -242,8 +246,8 @@ void qfs_directory_cache_note(QfsCoordinator *c, const QfsRecord *record) {
 
 void qfs_directory_cache_forget(QfsCoordinator *c, const char *key) {
   if (key == NULL) {
-    while (!g_queue_is_empty(&c->directory_cache.order))
-      drop(c, g_queue_peek_tail(&c->directory_cache.order));
+    while (!g_queue_is_empty(&c->directory_cache->order))
+      drop(c, g_queue_peek_tail(&c->directory_cache->order));
     return;
   }
   Directory *dir = find_parent(c, key);

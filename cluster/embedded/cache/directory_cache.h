@@ -14,9 +14,9 @@
  */
 #pragma once
 
-#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/core/types.h"
 
-typedef struct {
+typedef struct QfsDirectoryCache {
   GHashTable *by_name;
   GQueue order; /* The most recently used directory comes first. */
   gsize bytes;

@@ -1,4 +1,5 @@
 cluster_sources += files(
   'directory_cache.c',
+  'path_cache.c',
   'record_cache.c',
 )

@@ -34,7 +34,7 @@ void qfs_record_cache_note_absent(QfsCoordinator *c, GRefString *key, guint64 ha
                                   guint64 counter);
 
 /* The state in c->record_cache. Code in other folders only reads it. */
-typedef struct {
+typedef struct QfsRecordCache {
   GHashTable *by_key;
   GQueue order;
   gsize bytes;

@@ -1,46 +1,21 @@
-/* core.h - the bottom of the coordinator: its environment, configuration, log and timer, and the
- * memory of its modules.
+/* core.h - the bottom of the coordinator: its environment, configuration, log and timer, and
+ * pointers to the state of its modules.
  *
- * A module declares the struct of its state in its own header, and only the module's folder
- * assigns to it (tests/unit/test_layers.py). The view, the peers and the other plain fields are
- * shared.
+ * A file sees a module's state only if it includes that module's header, and it includes no header
+ * of a higher folder (tests/unit/test_layers.py). The state of requests/, repair/, rebalance/, gc/
+ * and recovery/ is private to each folder. These folders publish the facts that others need in
+ * membership/pending_work.h and membership/damage.h. The view, the peers and the plain fields below
+ * are shared.
  *
- * Only code in cluster/embedded may include this header. The
- * environment delivers one event at a time, so no field needs a lock. Nothing here blocks or fails.
+ * Only code in cluster/embedded may include this header. The environment delivers one event at a
+ * time, so no field needs a lock. Nothing here blocks or fails.
  */
 #pragma once
 
-#include "cluster/embedded/cache/directory_cache.h"
-#include "cluster/embedded/cache/record_cache.h"
-#include "cluster/embedded/coordinator.h"
+#include "cluster/embedded/core/config.h"
 #include "cluster/embedded/core/listeners.h"
-#include "cluster/embedded/gc/chunk_gc.h"
-#include "cluster/embedded/gc/tombstone_gc.h"
-#include "cluster/embedded/membership/availability.h"
-#include "cluster/embedded/membership/idle.h"
-#include "cluster/embedded/membership/liveness.h"
-#include "cluster/embedded/membership/node_rpc.h"
-#include "cluster/embedded/membership/peer.h"
-#include "cluster/embedded/membership/undecided.h"
-#include "cluster/embedded/membership/view.h"
-#include "cluster/embedded/protocol/placement.h"
-#include "cluster/embedded/reads/hedged_reads.h"
-#include "cluster/embedded/rebalance/rebalance.h"
-#include "cluster/embedded/rebalance/resize.h"
-#include "cluster/embedded/rebalance/strays.h"
-#include "cluster/embedded/repair/repair.h"
-#include "cluster/embedded/repair/scrub.h"
-#include "cluster/embedded/replication/history_state.h"
-#include "cluster/embedded/replication/key.h"
-#include "cluster/embedded/replication/new_directories.h"
-#include "cluster/embedded/replication/object.h"
-#include "cluster/embedded/replication/quota.h"
-#include "cluster/embedded/replication/sync_round.h"
-#include "cluster/embedded/replication/write.h"
-#include "cluster/embedded/requests/directories.h"
-#include "cluster/embedded/requests/tree_order.h"
+#include "cluster/embedded/core/types.h"
 #include "cluster/hybrid_clock.h"
-#include "cluster/layout.h"
 
 /* Formats one line and passes it to the environment's log. */
 void qfs_log(QfsCoordinator *c, GLogLevelFlags level, const char *format, ...) G_GNUC_PRINTF(3, 4);
@@ -51,6 +26,22 @@ void qfs_wake_at(QfsCoordinator *c, gint64 at_us);
  * number. */
 guint64 qfs_next_seq(QfsCoordinator *c);
 
+/* How far the ceilings that the nodes store are ahead of the clock and of the last file number. */
+#define QFS_CEILING_AHEAD_MS 60000
+#define QFS_NUMBERS_AHEAD 65536
+
+/* Limits on the bytes and the number of writes in flight. Further writes wait, so that memory
+ * use stays bounded when a node is slow. */
+#define QFS_WRITE_BYTES_MAX (32u << 20)
+#define QFS_WRITES_MAX 4096
+
+/* The writes that are not yet durable on all their replicas. */
+typedef struct {
+  GQueue in_flight; /* QfsReplicatedWrite, ordered by sequence number. */
+  gsize bytes; /* The payload of the writes that are in flight or kept until they are durable. */
+  guint64 n_issued, n_durable; /* Number of writes issued, and number of them that are durable. */
+} QfsBacklog;
+
 struct QfsCoordinator {
   QfsEnv *env;
   QfsCoordinatorConfig config;
@@ -60,18 +51,21 @@ struct QfsCoordinator {
   /* Time for which the next timer event has been requested from the environment, or 0 if none
    * has been requested. */
   gint64 wake_us;
+  /* The work that qfs_view_recheck_later and qfs_writes_recheck_later have requested. */
+  struct {
+    gboolean view, writes;
+  } recheck;
   QfsEngineCounters stat;
+  /* Numbers of records and chunks copied to nodes whose replicas were damaged. */
+  guint64 restored_records, restored_chunks;
 
   /* ---- membership/ ---- */
 
   /* Number of entries in use in the array `peer`. The number of nodes that belong to the store
    * is in `view` and may differ. */
   guint n_peers;
-  QfsPeer peer[QFS_NODES_MAX + 1]; /* State of each node, indexed by node number from 1. */
+  QfsPeer *peer; /* State of each node, indexed by node number from 1 to QFS_NODES_MAX. */
   guint64 next_incarnation;
-  /* TRUE if a node was lost while it was catching up. Writes that waited only for that node may
-   * now be complete. */
-  gboolean joiner_lost;
   /* Nodes that have, since the last sync round, lacked the disk space even to update their
    * metadata or to remove a row. */
   QfsNodeSet full;
@@ -84,100 +78,81 @@ struct QfsCoordinator {
   /* The current cluster view (membership and in-sync set), which a majority of the nodes has on
    * stable storage. */
   QfsView view;
-  QfsViews views;
-  /* TRUE if the state of a node has changed, so that after_event must check whether the set
-   * of in-sync nodes has to change. Any module may set it. */
-  gboolean view_dirty;
+  struct QfsViews *views;
   /* Epoch in which stray rows (rows on nodes that are no longer their replicas) were last
    * removed. */
   guint64 removing_epoch;
 
-  QfsAvailability availability;
-  QfsProposal proposal;
+  struct QfsAvailability *availability;
+  struct QfsProposal *proposal;
   /* The successive sets of in-sync nodes since the in-sync set last equalled the base set (the
    * nodes among which all keys were last fully placed). */
-  QfsPhase phase;
-  QfsRpcState rpc;
-  QfsLiveness liveness;
-  QfsIdleState idle;
-  QfsUndecided undecided;
+  struct QfsPhase *phase;
+  struct QfsRpcState *rpc;
+  struct QfsLiveness *liveness;
+  struct QfsIdleState *idle;
+  struct QfsUndecided *undecided;
+  struct QfsPendingWork *work;
+  struct QfsDamage *damage;
 
-  /* ---- replication/ ---- */
+  /* ---- replication/, cache/ and reads/ ---- */
 
   guint64 counter;
   guint64 last_seq; /* Last sequence number that qfs_next_seq issued. */
   /* The durable mark. Operations up to this sequence number are durable on all their replicas. */
   guint64 durable_mark;
+  gint64 durable_ms; /* QfsNodeMeta.durable_ms of the last sync round of this mount, or 0. */
   QfsHybridClock clock;
   /* The last file number that was issued, and the highest that may be issued. */
   guint64 next_number, number_ceiling;
   gboolean raising_ceiling;
 
-  GQueue ops;       /* Operations in progress (QfsOp), ordered by deadline. */
-  GQueue stalled;   /* Operations (QfsOp) that cannot proceed now and wait to be resumed. */
-  GHashTable *keys; /* Maps a key to its in-memory state (QfsKey). */
-  guint64 key_counters[QFS_KEY_COUNTERS];
-  QfsQuota quota;
-  QfsHistoryState history;
+  GQueue ops;     /* Operations in progress (QfsOp), ordered by deadline. */
+  GQueue stalled; /* Operations (QfsOp) that cannot proceed now and wait to be resumed. */
+  GQueue asks;    /* Reads that wait for nodes (QfsAsk), ordered by id. */
+  QfsBacklog backlog;
 
-  QfsWrites writes;
+  struct QfsKeys *keys;
+  struct QfsQuota *quota;
+  struct QfsHistoryState *history;
+  struct QfsWrites *writes;
+  struct QfsObjects *chunks;
+  struct QfsSyncRound *sync_round;
+  struct QfsNewDirectories *new_directories;
+  struct QfsRecordCache *record_cache;
+  struct QfsDirectoryCache *directory_cache;
+  struct QfsPathCache *path_cache;
+  struct QfsHedgedReads *reads;
 
-  QfsRecordCache record_cache;
-  QfsDirectoryCache directory_cache;
-  QfsNewDirectories new_directories;
+  /* ---- Private to one folder ---- */
 
-  QfsObjects chunks;
-  QfsHedgedReads reads;
-  QfsSyncRound sync_round;
-
-  /* ---- requests/ ---- */
-
-  /* Operator commands on nodes (QfsOp of QFS_REQUEST_NODE) that wait to complete. */
-  GQueue node_ops;
-
-  QfsDirectories directories;
-  QfsTreeOrder tree;
-
-  /* ---- gc/ ---- */
-
-  QfsTombstoneGcState tombstone_gc;
-  QfsChunkGcState chunk_gc;
-
-  /* ---- rebalance/ ---- */
-
-  QfsRebalanceState rebalance;
-  QfsStraysState strays;
-  QfsResizeState resize;
-
-  /* ---- repair/ ---- */
-
-  QfsRepairs repair;
-  QfsScrub *scrub;            /* The scrub in progress, or NULL. */
-  QfsScrubRange *scrub_range; /* The range of rows that the scrub is comparing. */
-  QfsScrubState scrub_state;
-  QfsJobState jobs[QFS_JOBS];
-  /* Maps the number of each directory that a power failure may have lost to one recovered
-   * QfsRecord in it. NULL if there is nothing to check. */
-  GHashTable *recovered_children;
-
-  /* ---- recovery/ ---- */
-
-  QfsRecovery *recovery;
-  /* Nodes from which recovery has already read the operations that were not yet known to be
-   * durable. */
-  QfsNodeSet seen;
-  /* TRUE if the eviction of a node has made unavailable keys available again. Recovery must then
-   * run again to decide what happens to the rows that were kept for those keys. */
-  gboolean recover_again;
-  QfsNodeSet waits_logged; /* Missing nodes that the log has already named as being waited for. */
-  /* The nodes that were missing when the last recovery stopped at a discarded row, or 0. It is
-   * tried again when that set changes or is evicted (rule DS3 in recovery/degraded_start.c). */
-  QfsNodeSet degraded_start_lacked;
-  /* Numbers of records and chunks copied to nodes whose replicas were damaged. */
-  guint64 restored_records, restored_chunks;
+  struct QfsRequestsState *requests;
+  struct QfsDirectories *directories;
+  struct QfsRepairs *repair;
+  struct QfsScrubState *scrub;
+  struct QfsRebalanceState *rebalance;
+  struct QfsStraysState *strays;
+  struct QfsTombstoneGcState *tombstone_gc;
+  struct QfsChunkGcState *chunk_gc;
+  struct QfsRecovery *recovery; /* NULL unless a recovery is running. */
 };
 
 /* Returns the environment's monotonic time in microseconds. */
 static inline gint64 qfs_now_us(const QfsCoordinator *c) {
   return c->env->now_us(c->env);
+}
+
+/* Called after the state of a node or of a job has changed. At the end of the current event, the
+ * coordinator checks whether the view must change, and whether a recovery, a catch-up or a move of
+ * keys can proceed. Until then the store is not settled (membership/availability.h). */
+static inline void qfs_view_recheck_later(QfsCoordinator *c) {
+  c->recheck.view = TRUE;
+}
+
+/* Called when writes may have been waiting for something that is gone, such as a joining node or a
+ * refused write. After the view has been checked, and once it is stable, the writes in flight are
+ * sent or completed as far as possible. */
+static inline void qfs_writes_recheck_later(QfsCoordinator *c) {
+  c->recheck.writes = TRUE;
+  qfs_view_recheck_later(c);
 }

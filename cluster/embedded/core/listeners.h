@@ -6,8 +6,7 @@
  */
 #pragma once
 
-#include "cluster/embedded/membership/peer.h"
-#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/core/types.h"
 
 /* Maximum number of listeners of one event, including the terminating NULL. */
 #define QFS_LISTENERS_MAX 6

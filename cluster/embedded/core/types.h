@@ -5,17 +5,13 @@
  */
 #pragma once
 
-#include "cluster/embedded/coordinator.h"
+#include "cluster/embedded/protocol/env.h"
 #include "cluster/embedded/protocol/placement.h"
+#include "cluster/engine.h"
 
+typedef struct QfsCoordinator QfsCoordinator;
+typedef struct QfsPeer QfsPeer;
+typedef struct QfsMoveTarget QfsMoveTarget;
 typedef struct QfsOp QfsOp;
 typedef struct QfsReplicatedWrite QfsReplicatedWrite;
 typedef struct QfsCatchup QfsCatchup;
-typedef struct QfsRecovery QfsRecovery;
-typedef struct QfsRebalance QfsRebalance;
-typedef struct QfsStrayRemoval QfsStrayRemoval;
-typedef struct QfsTombstoneGc QfsTombstoneGc;
-typedef struct QfsRepair QfsRepair;
-typedef struct QfsScrub QfsScrub;
-typedef struct QfsScrubRange QfsScrubRange;
-typedef struct QfsChunkGc QfsChunkGc;

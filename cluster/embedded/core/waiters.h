@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "cluster/embedded/coordinator.h"
+#include "cluster/embedded/core/types.h"
 
 typedef void (*QfsResume)(QfsCoordinator *c, gpointer data);
 

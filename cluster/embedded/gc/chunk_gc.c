@@ -39,15 +39,25 @@
  * collection. There is no proof if a node has left or joined meanwhile, because it may have lost
  * its discards or copied orphans from a node that had not been searched yet.
  */
+#include "cluster/embedded/gc/chunk_gc.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/gc/tombstone_gc.h"
+#include "cluster/embedded/membership/damage.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
 #include "cluster/embedded/protocol/digest.h"
+#include "cluster/embedded/replication/object.h"
+#include "cluster/embedded/replication/sync_round.h"
+#include "cluster/embedded/replication/write.h"
 
 #define ROWS_LIMIT 256
 #define RETRY_US (60 * 1000 * 1000)
 #define RETRY_DOUBLINGS_MAX 10
 #define SPANS_MANY 8
 
-struct QfsChunkGc {
+typedef struct {
   guint64 id;     /* 0 while the collection is interrupted. */
   guint64 began;  /* A sequence number of the collection's first epoch, above all earlier writes. */
   guint64 epoch;  /* Epoch of the cluster view in which this collection runs. */
@@ -71,7 +81,30 @@ struct QfsChunkGc {
   GPtrArray *garbage;
   guint64 after_round;
   guint64 removed;
-};
+} QfsChunkGc;
+
+/* The state in c->chunk_gc. */
+typedef struct QfsChunkGcState {
+  QfsChunkGc *run; /* The collection that has begun, even while it is interrupted, or NULL. */
+  gboolean wanted; /* A further collection is needed. */
+  /* TRUE if an operator's command requested the garbage collection of chunks and waits for it
+   * to end. */
+  gboolean forced;
+  guint64 seq;   /* A collection starts or resumes when this sequence number is durable. */
+  guint retries; /* Number of consecutive collections that have skipped something. */
+  gint64 at_us;  /* Earliest time at which the next collection of chunks may start. */
+  guint64 last_removed;
+  /* TRUE if a garbage collection of chunks has ended and its result, `proof`, has not yet been
+   * copied to c->work->chunk_gc.proven. */
+  gboolean proving;
+  /* The next value of `proven`. It takes effect when all nodes know that proof_seq is durable. */
+  guint64 proof;
+  guint64 proof_seq;
+} QfsChunkGcState;
+
+void qfs_chunk_gc_init(QfsCoordinator *c) {
+  c->chunk_gc = g_new0(QfsChunkGcState, 1);
+}
 
 static void chunk_gc_step(QfsCoordinator *c);
 
@@ -82,40 +115,40 @@ static void forget_page(QfsChunkGc *r) {
 }
 
 void qfs_chunk_gc_stop(QfsCoordinator *c) {
-  if (c->chunk_gc.run != NULL)
-    forget_page(c->chunk_gc.run);
-  g_clear_pointer(&c->chunk_gc.run, g_free);
+  if (c->chunk_gc->run != NULL)
+    forget_page(c->chunk_gc->run);
+  g_clear_pointer(&c->chunk_gc->run, g_free);
 }
 
 /* ---- Conditions for collecting orphaned chunks ---- */
 
 void qfs_chunk_gc_want(QfsCoordinator *c) {
-  c->chunk_gc.wanted = TRUE;
-  c->chunk_gc.seq = 0;
+  c->chunk_gc->wanted = TRUE;
+  c->chunk_gc->seq = 0;
 }
 
 gboolean qfs_chunk_gc_is_due(const QfsCoordinator *c) {
-  return (c->chunk_gc.run != NULL || c->chunk_gc.wanted) && qfs_tombstone_gc_may_run(c);
+  return (c->chunk_gc->run != NULL || c->chunk_gc->wanted) && qfs_tombstone_gc_may_run(c);
 }
 
 /* ---- Requests to the nodes ---- */
 
 static QfsChunkGc *chunk_gc_of_ticket(QfsCoordinator *c, gpointer data) {
   const guint64 id = qfs_ticket_redeem(data);
-  return c->chunk_gc.run != NULL && c->chunk_gc.run->id == id ? c->chunk_gc.run : NULL;
+  return c->chunk_gc->run != NULL && c->chunk_gc->run->id == id ? c->chunk_gc->run : NULL;
 }
 
 static void interrupt(QfsCoordinator *c) {
-  forget_page(c->chunk_gc.run);
-  c->chunk_gc.run->id = c->chunk_gc.seq = 0;
+  forget_page(c->chunk_gc->run);
+  c->chunk_gc->run->id = c->chunk_gc->seq = 0;
 }
 
 /* Returns TRUE if the node's reply is usable and the chunk collection is still running. After a
  * failure the collection is interrupted. */
 static gboolean chunk_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
-  guint64 id = c->chunk_gc.run->id;
+  guint64 id = c->chunk_gc->run->id;
   gboolean ok = qfs_job_reply_ok(c, QFS_JOB_CHUNK_GC, peer, reply);
-  if (c->chunk_gc.run == NULL || c->chunk_gc.run->id != id)
+  if (c->chunk_gc->run == NULL || c->chunk_gc->run->id != id)
     return FALSE;
   if (!ok)
     interrupt(c);
@@ -125,7 +158,7 @@ static gboolean chunk_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *r
 /* ---- Deciding which chunk rows to keep ---- */
 
 void qfs_chunk_gc_note_write(QfsCoordinator *c, const QfsMessage *message) {
-  GPtrArray *records = c->chunk_gc.run != NULL ? c->chunk_gc.run->records : NULL;
+  GPtrArray *records = c->chunk_gc->run != NULL ? c->chunk_gc->run->records : NULL;
   for (guint i = 0; records != NULL && message->records != NULL && i < message->records->len; i++)
     if (!qfs_object_is_none(((const QfsRecord *)message->records->pdata[i])->object))
       g_ptr_array_add(records, qfs_record_ref(message->records->pdata[i]));
@@ -134,7 +167,7 @@ void qfs_chunk_gc_note_write(QfsCoordinator *c, const QfsMessage *message) {
 /* Returns the lowest write number of the chunks in flight that are not staged, or G_MAXUINT64. */
 static guint64 first_open_write(const QfsCoordinator *c) {
   guint64 first = G_MAXUINT64;
-  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
+  for (const GList *link = c->backlog.in_flight.head; link != NULL; link = link->next) {
     const GPtrArray *chunks = ((const QfsReplicatedWrite *)link->data)->message->chunks;
     const guint64 number = chunks != NULL ? ((const QfsChunk *)chunks->pdata[0])->version : 0;
     if (number != 0)
@@ -178,7 +211,7 @@ static gboolean is_in_gap(const QfsChunkGc *r, const QfsChunk *row) {
  * may be the last good copy. */
 static gboolean is_extra_copy(const QfsCoordinator *c, const QfsChunkGc *r, const QfsChunk *row) {
   return !qfs_node_set_has(qfs_replica_set(c, row->object.placement), r->node) &&
-         row->seq <= c->durable_mark && c->repair.queue.length == 0;
+         row->seq <= c->durable_mark && c->damage->queue.length == 0;
 }
 
 /* Adds the unneeded rows among r->rows[from] to r->rows[to - 1] to `garbage`. These rows all
@@ -252,7 +285,7 @@ static void sweep_page(QfsCoordinator *c, QfsChunkGc *r) {
   }
   g_clear_pointer(&r->records, g_ptr_array_unref);
   r->garbage = g_steal_pointer(&garbage);
-  r->after_round = c->sync_round.id;
+  r->after_round = c->sync_round->id;
   qfs_sync_round_start(c);
 }
 
@@ -289,7 +322,7 @@ static void ask_for_records(QfsCoordinator *c, QfsChunkGc *r) {
   }
   r->records = qfs_records_new();
   r->open_from = first_open_write(c);
-  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
+  for (GList *link = c->backlog.in_flight.head; link != NULL; link = link->next)
     qfs_chunk_gc_note_write(c, ((const QfsReplicatedWrite *)link->data)->message);
   r->waiting = qfs_node_set_count(c->view.in_sync);
   for (guint i = 1; i <= c->n_peers; i++) {
@@ -330,25 +363,25 @@ static void chunk_gc_end(QfsCoordinator *c, QfsChunkGc *r) {
   if (r->removed > 0)
     qfs_log(c, G_LOG_LEVEL_MESSAGE,
             "garbage collection removed %" G_GUINT64_FORMAT " unused chunks", r->removed);
-  c->chunk_gc.last_removed = r->removed;
-  c->chunk_gc.forced = FALSE;
+  c->chunk_gc->last_removed = r->removed;
+  c->chunk_gc->forced = FALSE;
   if (r->whole) {
-    c->chunk_gc.proving = TRUE;
-    c->chunk_gc.proof = proof_of(r);
-    c->chunk_gc.retries = 0;
-    c->chunk_gc.proof_seq = qfs_sync_barrier_seq(c);
+    c->chunk_gc->proving = TRUE;
+    c->chunk_gc->proof = proof_of(r);
+    c->chunk_gc->retries = 0;
+    c->chunk_gc->proof_seq = qfs_sync_barrier_seq(c);
   } else {
     qfs_chunk_gc_want(c);
     /* A row in a gap stays for as long as its snapshot, and each attempt reads everything. */
-    c->chunk_gc.at_us = qfs_now_us(c) + ((gint64)RETRY_US << c->chunk_gc.retries);
-    c->chunk_gc.retries = MIN(c->chunk_gc.retries + 1, RETRY_DOUBLINGS_MAX);
-    qfs_wake_at(c, c->chunk_gc.at_us);
+    c->chunk_gc->at_us = qfs_now_us(c) + ((gint64)RETRY_US << c->chunk_gc->retries);
+    c->chunk_gc->retries = MIN(c->chunk_gc->retries + 1, RETRY_DOUBLINGS_MAX);
+    qfs_wake_at(c, c->chunk_gc->at_us);
   }
   qfs_chunk_gc_stop(c);
 }
 
 static void chunk_gc_step(QfsCoordinator *c) {
-  QfsChunkGc *r = c->chunk_gc.run;
+  QfsChunkGc *r = c->chunk_gc->run;
   if (r->epoch != c->view.epoch || !qfs_tombstone_gc_may_run(c)) {
     interrupt(c);
     return;
@@ -358,8 +391,7 @@ static void chunk_gc_step(QfsCoordinator *c) {
       chunk_gc_end(c, r);
       return;
     }
-    r->node = qfs_node_set_first(r->nodes);
-    r->nodes &= r->nodes - 1;
+    r->node = qfs_node_set_pop(&r->nodes);
     r->at = (QfsChunk){.seq = 0};
     r->limit = ROWS_LIMIT;
     r->more = TRUE;
@@ -376,12 +408,12 @@ static void chunk_gc_step(QfsCoordinator *c) {
 /* Resumes the interrupted collection unless keys have moved since, and otherwise starts a new one. */
 static void chunk_gc_start(QfsCoordinator *c) {
   static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
-  QfsChunkGc *r = c->chunk_gc.run;
-  if (r == NULL || QFS_SEQ_EPOCH(r->began) < c->views.base_epoch) {
+  QfsChunkGc *r = c->chunk_gc->run;
+  if (r == NULL || QFS_SEQ_EPOCH(r->began) < c->views->base_epoch) {
     qfs_chunk_gc_stop(c);
-    c->chunk_gc.wanted = FALSE;
-    r = c->chunk_gc.run = g_new0(QfsChunkGc, 1);
-    r->began = MAX(c->chunk_gc.seq, QFS_SEQ(c->view.epoch, 0));
+    c->chunk_gc->wanted = FALSE;
+    r = c->chunk_gc->run = g_new0(QfsChunkGc, 1);
+    r->began = MAX(c->chunk_gc->seq, QFS_SEQ(c->view.epoch, 0));
     r->nodes = c->view.in_sync;
     /* A write in flight may still deliver orphans to nodes that the collector has visited. */
     r->whole = first_open_write(c) > proof_of(r);
@@ -392,15 +424,15 @@ static void chunk_gc_start(QfsCoordinator *c) {
 }
 
 static gboolean is_running(const QfsCoordinator *c) {
-  return c->chunk_gc.run != NULL && c->chunk_gc.run->id != 0;
+  return c->chunk_gc->run != NULL && c->chunk_gc->run->id != 0;
 }
 
 /* Requests a chunk collection if that would shorten a record's long list of spans (the ranges of
  * write numbers that it owns). Each run of the daemon adds a span to every value that it
  * modifies, so without collections the record would grow forever. */
 void qfs_chunk_gc_note_spans(QfsCoordinator *c, GBytes *spans) {
-  if (qfs_spans_count(spans) <= SPANS_MANY || c->chunk_gc.run != NULL || c->chunk_gc.wanted ||
-      c->chunk_gc.proving)
+  if (qfs_spans_count(spans) <= SPANS_MANY || c->chunk_gc->run != NULL || c->chunk_gc->wanted ||
+      c->chunk_gc->proving)
     return;
   g_autoptr(GBytes) fewer = qfs_spans_merge(spans, QFS_SEQ(c->view.epoch, 0));
   /* A collection does not help if all of the record's write-number ranges are from the current
@@ -410,35 +442,54 @@ void qfs_chunk_gc_note_spans(QfsCoordinator *c, GBytes *spans) {
 }
 
 void qfs_chunk_gc_unprove(QfsCoordinator *c) {
-  c->chunk_gc.proven = 0;
-  c->chunk_gc.proving = FALSE;
-  if (c->chunk_gc.run != NULL)
-    c->chunk_gc.run->whole = FALSE;
+  c->work->chunk_gc.proven = 0;
+  c->chunk_gc->proving = FALSE;
+  if (c->chunk_gc->run != NULL)
+    c->chunk_gc->run->whole = FALSE;
 }
 
 void qfs_chunk_gc_consider(QfsCoordinator *c) {
+  if (c->chunk_gc->run == NULL && !c->chunk_gc->wanted && !c->chunk_gc->proving)
+    return;
   gint64 now_us = qfs_now_us(c);
   if (is_running(c) &&
-      (c->chunk_gc.run->epoch != c->view.epoch || !c->views.is_stable || c->closing))
+      (c->chunk_gc->run->epoch != c->view.epoch || !c->views->is_stable || c->closing))
     interrupt(c);
-  if (c->chunk_gc.proving && c->sync_round.sent_mark >= c->chunk_gc.proof_seq) {
-    c->chunk_gc.proving = FALSE;
-    if (QFS_SEQ_EPOCH(c->chunk_gc.proof) >= c->views.members_epoch)
-      c->chunk_gc.proven = MAX(c->chunk_gc.proven, c->chunk_gc.proof);
-    c->chunk_gc.runs++;
+  if (c->chunk_gc->proving && c->sync_round->sent_mark >= c->chunk_gc->proof_seq) {
+    c->chunk_gc->proving = FALSE;
+    if (QFS_SEQ_EPOCH(c->chunk_gc->proof) >= c->views->members_epoch)
+      c->work->chunk_gc.proven = MAX(c->work->chunk_gc.proven, c->chunk_gc->proof);
+    c->work->chunk_gc.runs++;
     qfs_job_succeeded(c, QFS_JOB_CHUNK_GC);
   }
-  if (c->chunk_gc.run != NULL && c->chunk_gc.run->garbage != NULL &&
-      c->sync_round.done > c->chunk_gc.run->after_round)
-    discard_page(c, c->chunk_gc.run);
+  if (c->chunk_gc->run != NULL && c->chunk_gc->run->garbage != NULL &&
+      c->sync_round->done > c->chunk_gc->run->after_round)
+    discard_page(c, c->chunk_gc->run);
   if (is_running(c) || !qfs_chunk_gc_is_due(c) || qfs_tombstone_gc_is_active(c))
     return;
-  if (c->chunk_gc.seq == 0)
-    c->chunk_gc.seq = qfs_sync_barrier_seq(c);
-  if (c->sync_round.sent_mark < c->chunk_gc.seq)
+  if (c->chunk_gc->seq == 0)
+    c->chunk_gc->seq = qfs_sync_barrier_seq(c);
+  if (c->sync_round->sent_mark < c->chunk_gc->seq)
     return;
-  if (now_us < c->chunk_gc.at_us)
-    qfs_wake_at(c, c->chunk_gc.at_us);
+  if (now_us < c->chunk_gc->at_us)
+    qfs_wake_at(c, c->chunk_gc->at_us);
   else
     chunk_gc_start(c);
+}
+
+void qfs_chunk_gc_force(QfsCoordinator *c) {
+  qfs_chunk_gc_stop(c);
+  qfs_chunk_gc_want(c);
+  c->chunk_gc->at_us = 0;
+  c->chunk_gc->forced = TRUE;
+}
+
+gboolean qfs_chunk_gc_is_pending(const QfsCoordinator *c) {
+  return c->chunk_gc->run != NULL || (c->chunk_gc->wanted && qfs_now_us(c) >= c->chunk_gc->at_us);
+}
+
+void qfs_chunk_gc_status(const QfsCoordinator *c, QfsEngineStatus *out) {
+  out->tombstone_gc_running = out->tombstone_gc_running || c->chunk_gc->forced;
+  out->chunk_gc_last_removed = c->chunk_gc->last_removed;
+  out->chunk_gc_runs = c->work->chunk_gc.runs;
 }

@@ -5,7 +5,7 @@
  * restore it. Evicted nodes do not matter, since they are wiped before they return.
  *
  * The collector considers only tombstones that are durable, and that all nodes know to be
- * durable (c->sync_round.sent_mark). A copy of a replica from before the deletion is then
+ * durable (c->sync_round->sent_mark). A copy of a replica from before the deletion is then
  * recognized as outdated, and is rebuilt instead of merged.
  *
  * Each batch is processed in two steps on every node:
@@ -31,13 +31,24 @@
  * put a version with an older timestamp or copy the deletion to another store. The tombstones of
  * history keys are invisible to users, so they have no grace period.
  */
+#include "cluster/embedded/gc/tombstone_gc.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/gc/chunk_gc.h"
+#include "cluster/embedded/membership/availability.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/repair/repair.h"
 #include "cluster/embedded/replication/disk_space.h"
+#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/replication/object.h"
+#include "cluster/embedded/replication/sync_round.h"
 
 #define RECORDS_LIMIT 256
 
-struct QfsTombstoneGc {
+typedef struct {
   guint64 id;
   guint64 epoch;      /* Epoch of the cluster view in which this collection runs. */
   guint64 base_epoch; /* QfsViews.base_epoch at its start. */
@@ -52,29 +63,54 @@ struct QfsTombstoneGc {
   GPtrArray *batch; /* The tombstones that are being removed. */
   guint64 last_seq; /* Rows of operations after this sequence number are not removed. */
   guint waiting;    /* Number of replies still outstanding. */
-};
+} QfsTombstoneGc;
+
+/* The state in c->tombstone_gc. */
+typedef struct QfsTombstoneGcState {
+  QfsTombstoneGc *run, *interrupted; /* At most one of them is set. */
+  gint64 at_us;                      /* Time of the next scheduled collection of tombstones. */
+  gboolean is_due;                   /* A collection is running, or is to run as soon as it can. */
+  /* TRUE if an operator requested the garbage collection, which then ignores the age of
+   * tombstones. */
+  gboolean forced;
+  /* A garbage collection requested by an operator waits until the writes up to this sequence
+   * number are durable. */
+  guint64 forced_seq;
+  /* The last completed collection has examined the tombstones up to this sequence number. */
+  guint64 examined_up_to;
+  guint64 removed; /* Number of tombstones removed since the last completed collection. */
+  guint64 last_removed;
+  /* Wall-clock time at which the last garbage collection of tombstones ended, or 0 if none has
+   * ended. */
+  gint64 last_ms;
+} QfsTombstoneGcState;
+
+void qfs_tombstone_gc_init(QfsCoordinator *c) {
+  c->tombstone_gc = g_new0(QfsTombstoneGcState, 1);
+}
 
 static void tombstone_gc_step(QfsCoordinator *c);
 
 static void interrupt(QfsCoordinator *c) {
-  QfsTombstoneGc *p = g_steal_pointer(&c->tombstone_gc.run);
+  QfsTombstoneGc *p = g_steal_pointer(&c->tombstone_gc->run);
   if (p == NULL)
     return;
   qfs_scan_cursor_reset(&p->at, p->handled);
   g_clear_pointer(&p->batch, g_ptr_array_unref);
-  c->tombstone_gc.interrupted = p;
+  c->tombstone_gc->interrupted = p;
+  c->work->tombstone_gc.is_running = FALSE;
 }
 
 void qfs_tombstone_gc_stop(QfsCoordinator *c) {
   interrupt(c);
-  g_clear_pointer(&c->tombstone_gc.interrupted, g_free);
+  g_clear_pointer(&c->tombstone_gc->interrupted, g_free);
 }
 
 /* The period counts from the end of a collection, because repairs and scrubs wait meanwhile. */
 static void schedule(QfsCoordinator *c) {
-  c->tombstone_gc.is_due = FALSE;
-  c->tombstone_gc.at_us = qfs_now_us(c) + (gint64)c->config.tombstone_gc_period_s * G_USEC_PER_SEC;
-  qfs_wake_at(c, c->tombstone_gc.at_us);
+  c->tombstone_gc->is_due = FALSE;
+  c->tombstone_gc->at_us = qfs_now_us(c) + (gint64)c->config.tombstone_gc_period_s * G_USEC_PER_SEC;
+  qfs_wake_at(c, c->tombstone_gc->at_us);
 }
 
 /* ---- Conditions for collecting tombstones ---- */
@@ -95,9 +131,9 @@ static Wait waits_for(const QfsCoordinator *c) {
     return WAIT_START;
   if (not_in_sync(c) != 0)
     return WAIT_NODE;
-  if (!c->views.is_stable || !qfs_accepts_writes(c))
+  if (!c->views->is_stable || !qfs_accepts_writes(c))
     return WAIT_QUORUM;
-  if (c->view.base != c->view.in_sync || c->rebalance.run != NULL || qfs_resize_is_wanted(c) ||
+  if (c->view.base != c->view.in_sync || c->work->rebalance.is_running || qfs_resize_is_wanted(c) ||
       qfs_strays_are_due(c) || c->view.previous_nodes != 0 || c->n_peers > qfs_view_nodes(c))
     /* After the store shrinks, the surplus nodes keep their rows until those nodes are deleted. */
     return WAIT_MOVE;
@@ -131,8 +167,8 @@ gboolean qfs_tombstone_gc_may_run(const QfsCoordinator *c) {
 }
 
 gboolean qfs_tombstone_gc_is_active(const QfsCoordinator *c) {
-  return c->tombstone_gc.run != NULL || c->tombstone_gc.wants_epoch ||
-         (c->tombstone_gc.is_due && qfs_tombstone_gc_may_run(c));
+  return c->tombstone_gc->run != NULL || c->work->tombstone_gc.wants_epoch ||
+         (c->tombstone_gc->is_due && qfs_tombstone_gc_may_run(c));
 }
 
 static gboolean anything_to_do(const QfsCoordinator *c) {
@@ -146,15 +182,16 @@ static gboolean anything_to_do(const QfsCoordinator *c) {
 
 static QfsTombstoneGc *tombstone_gc_of_ticket(QfsCoordinator *c, gpointer data) {
   const guint64 id = qfs_ticket_redeem(data);
-  return c->tombstone_gc.run != NULL && c->tombstone_gc.run->id == id ? c->tombstone_gc.run : NULL;
+  return c->tombstone_gc->run != NULL && c->tombstone_gc->run->id == id ? c->tombstone_gc->run
+                                                                        : NULL;
 }
 
 /* Returns TRUE if the reply is usable and the collection is still running. Otherwise the
  * collection is interrupted, and after a storage error it waits for its next turn. */
 static gboolean tombstone_gc_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
-  guint64 id = c->tombstone_gc.run->id;
+  guint64 id = c->tombstone_gc->run->id;
   if (qfs_job_reply_ok(c, QFS_JOB_TOMBSTONE_GC, peer, reply))
-    return c->tombstone_gc.run != NULL && c->tombstone_gc.run->id == id;
+    return c->tombstone_gc->run != NULL && c->tombstone_gc->run->id == id;
   interrupt(c);
   if (reply != NULL && reply->status != QFS_STALE)
     schedule(c);
@@ -182,12 +219,13 @@ static void removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
   QfsTombstoneGc *p = tombstone_gc_of_ticket(c, data);
   if (p == NULL || !tombstone_gc_accepts(c, peer, reply) || --p->waiting > 0)
     return;
-  c->tombstone_gc.removed += p->batch->len;
+  c->tombstone_gc->removed += p->batch->len;
   c->stat.tombstones_collected += p->batch->len;
   batch_done(c, p);
 }
 
-static void older_removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+/* Purges the batch's tombstones once every node has durably removed the older versions. */
+static void purge_tombstones(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsTombstoneGc *p = tombstone_gc_of_ticket(c, data);
   if (p == NULL || !tombstone_gc_accepts(c, peer, reply) || --p->waiting > 0)
     return;
@@ -220,16 +258,17 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
     const gboolean waits = is_in_grace(p, tombstone);
     /* The following tombstones were created later, so only those without a grace period can be
      * collected. Skip the range in which an earlier collection has already looked for them. */
-    if (waits && tombstone->seq <= c->tombstone_gc.examined_up_to) {
-      qfs_scan_cursor_reset(&p->at, c->tombstone_gc.examined_up_to);
+    if (waits && tombstone->seq <= c->tombstone_gc->examined_up_to) {
+      qfs_scan_cursor_reset(&p->at, c->tombstone_gc->examined_up_to);
       p->more = p->at.seq < p->up_to;
       break;
     }
     qfs_scan_cursor_pass_record(&p->at, tombstone);
     if (waits)
       continue;
-    if (tombstone->seq > c->sync_round.at_proposal) {
-      c->tombstone_gc.wants_epoch = c->view_dirty = TRUE;
+    if (tombstone->seq > c->sync_round->at_proposal) {
+      c->work->tombstone_gc.wants_epoch = TRUE;
+      qfs_view_recheck_later(c);
       interrupt(c);
       return;
     }
@@ -249,26 +288,26 @@ static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   message->records = g_ptr_array_ref(p->batch);
   message->purge.up_to_seq = p->last_seq = c->last_seq;
   message->durable = TRUE;
-  to_all(c, p, message, older_removed);
+  to_all(c, p, message, purge_tombstones);
 }
 
 static void tombstone_gc_end(QfsCoordinator *c, QfsTombstoneGc *p) {
-  if (c->tombstone_gc.removed > 0)
+  if (c->tombstone_gc->removed > 0)
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "garbage collection purged %" G_GUINT64_FORMAT " tombstones",
-            c->tombstone_gc.removed);
+            c->tombstone_gc->removed);
   qfs_job_succeeded(c, QFS_JOB_TOMBSTONE_GC);
-  c->tombstone_gc.examined_up_to = p->up_to;
-  c->tombstone_gc.last_ms = c->env->wall_ms(c->env);
-  c->tombstone_gc.last_removed = c->tombstone_gc.removed;
-  c->tombstone_gc.removed = 0;
+  c->tombstone_gc->examined_up_to = p->up_to;
+  c->tombstone_gc->last_ms = c->env->wall_ms(c->env);
+  c->tombstone_gc->last_removed = c->tombstone_gc->removed;
+  c->tombstone_gc->removed = 0;
   if (p->forced)
-    c->tombstone_gc.forced = FALSE;
+    c->tombstone_gc->forced = FALSE;
   qfs_tombstone_gc_stop(c);
   schedule(c);
 }
 
 static void tombstone_gc_step(QfsCoordinator *c) {
-  QfsTombstoneGc *p = c->tombstone_gc.run;
+  QfsTombstoneGc *p = c->tombstone_gc->run;
   if (p->epoch != c->view.epoch || !qfs_tombstone_gc_may_run(c)) {
     interrupt(c);
     return;
@@ -278,8 +317,7 @@ static void tombstone_gc_step(QfsCoordinator *c) {
       tombstone_gc_end(c, p);
       return;
     }
-    p->source = qfs_node_set_first(p->sources);
-    p->sources &= p->sources - 1;
+    p->source = qfs_node_set_pop(&p->sources);
     p->handled = 0;
     qfs_scan_cursor_reset(&p->at, 0);
   }
@@ -290,9 +328,9 @@ static void tombstone_gc_step(QfsCoordinator *c) {
 
 static QfsTombstoneGc *collection_new(const QfsCoordinator *c) {
   QfsTombstoneGc *p = g_new0(QfsTombstoneGc, 1);
-  p->base_epoch = c->views.base_epoch;
+  p->base_epoch = c->views->base_epoch;
   p->up_to = G_MAXUINT64;
-  p->forced = c->tombstone_gc.forced;
+  p->forced = c->tombstone_gc->forced;
   p->sources = c->view.in_sync;
   return p;
 }
@@ -300,32 +338,33 @@ static QfsTombstoneGc *collection_new(const QfsCoordinator *c) {
 /* Resumes the interrupted collection unless keys have moved since, and otherwise starts a new one. */
 static void tombstone_gc_start(QfsCoordinator *c) {
   static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
-  QfsTombstoneGc *p = g_steal_pointer(&c->tombstone_gc.interrupted);
-  if (p == NULL || p->base_epoch != c->views.base_epoch) {
+  QfsTombstoneGc *p = g_steal_pointer(&c->tombstone_gc->interrupted);
+  if (p == NULL || p->base_epoch != c->views->base_epoch) {
     g_free(p);
     p = collection_new(c);
   }
   p->id = ++ids;
   p->epoch = c->view.epoch;
-  p->up_to = MIN(p->up_to, c->sync_round.sent_mark);
+  p->up_to = MIN(p->up_to, c->sync_round->sent_mark);
   const gint64 grace_ms = (gint64)c->config.tombstone_grace_s * 1000;
   p->deleted_before_ns = p->forced ? G_MAXINT64 : (c->env->wall_ms(c->env) - grace_ms) * 1000000;
-  c->tombstone_gc.run = p;
+  c->tombstone_gc->run = p;
+  c->work->tombstone_gc.is_running = TRUE;
   tombstone_gc_step(c);
 }
 
 void qfs_tombstone_gc_consider(QfsCoordinator *c) {
-  QfsTombstoneGcState *state = &c->tombstone_gc;
+  QfsTombstoneGcState *state = c->tombstone_gc;
   if (state->run != NULL &&
-      (state->run->epoch != c->view.epoch || !c->views.is_stable || c->closing))
+      (state->run->epoch != c->view.epoch || !c->views->is_stable || c->closing))
     interrupt(c);
   if (c->closing)
-    state->wants_epoch = FALSE;
-  if (state->run != NULL || c->closing || state->wants_epoch)
+    c->work->tombstone_gc.wants_epoch = FALSE;
+  if (state->run != NULL || c->closing || c->work->tombstone_gc.wants_epoch)
     return;
   if (state->forced) {
     /* The operator's request covers all earlier deletions, which must be known to be durable. */
-    state->is_due = c->sync_round.sent_mark >= state->forced_seq;
+    state->is_due = c->sync_round->sent_mark >= state->forced_seq;
   } else if (state->at_us == 0) {
     schedule(c);
   } else if (!state->is_due && qfs_now_us(c) >= state->at_us) {
@@ -341,12 +380,9 @@ void qfs_tombstone_gc_consider(QfsCoordinator *c) {
 }
 
 void qfs_op_gc(QfsCoordinator *c, QfsRequest *request) {
-  c->tombstone_gc.forced = TRUE;
-  c->tombstone_gc.forced_seq = c->last_seq;
-  qfs_chunk_gc_stop(c);
-  qfs_chunk_gc_want(c);
-  c->chunk_gc.at_us = 0;
-  c->chunk_gc.forced = TRUE;
+  c->tombstone_gc->forced = TRUE;
+  c->tombstone_gc->forced_seq = c->last_seq;
+  qfs_chunk_gc_force(c);
   qfs_tombstone_gc_stop(c); /* Abort a scheduled collection, which would skip recent tombstones. */
   qfs_sync_round_schedule(c);
   request->status = QFS_OK;
@@ -354,5 +390,17 @@ void qfs_op_gc(QfsCoordinator *c, QfsRequest *request) {
 }
 
 void qfs_tombstone_gc_view_adopted(QfsCoordinator *c) {
-  c->tombstone_gc.wants_epoch = FALSE;
+  c->work->tombstone_gc.wants_epoch = FALSE;
+}
+
+gboolean qfs_tombstone_gc_is_pending(const QfsCoordinator *c) {
+  return c->tombstone_gc->is_due || c->tombstone_gc->forced;
+}
+
+void qfs_gc_status(const QfsCoordinator *c, QfsEngineStatus *out) {
+  out->tombstone_gc_running = qfs_tombstone_gc_is_active(c) || c->tombstone_gc->forced;
+  out->tombstone_gc_waits_for = qfs_tombstone_gc_reason(c);
+  out->tombstone_gc_last_ms = c->tombstone_gc->last_ms;
+  out->tombstone_gc_last_removed = c->tombstone_gc->last_removed;
+  qfs_chunk_gc_status(c, out);
 }

@@ -25,7 +25,16 @@
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/history/history.h"
 #include "cluster/embedded/history/sweep.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/view.h"
 #include "cluster/embedded/node/node.h"
+#include "cluster/embedded/replication/history_state.h"
+#include "cluster/embedded/replication/object.h"
+#include "cluster/embedded/replication/op.h"
+#include "cluster/embedded/replication/quota.h"
+#include "cluster/embedded/replication/sync_round.h"
+#include "cluster/embedded/replication/trash.h"
+#include "cluster/embedded/replication/write.h"
 
 /* History leaves 1/FREE_PART of each disk free. */
 #define FREE_PART 10
@@ -43,7 +52,7 @@
 #define IN_USE_US (60 * G_USEC_PER_SEC)
 
 static gboolean is_write_waiting(const QfsCoordinator *c) {
-  return c->history.freeing_since_us != 0;
+  return c->history->freeing_since_us != 0;
 }
 
 gboolean qfs_snapshot_is_in_use(const QfsCoordinator *c, const QfsSnapshotEntry *kept) {
@@ -57,14 +66,14 @@ static guint64 snapshot_bytes(const QfsCoordinator *c, const QfsSnapshotEntry *k
 }
 
 static guint64 trash_bytes(const QfsCoordinator *c) {
-  return qfs_trash_bytes(c->history.trash) * qfs_replicas(c);
+  return qfs_trash_bytes(c->history->trash) * qfs_replicas(c);
 }
 
 /* Returns the budget that the disk of `stats` allows, if history now uses `used` bytes. History is
  * assumed to be spread evenly over the in-sync nodes. */
 static guint64 disk_budget(const QfsCoordinator *c, const QfsReplicaStats *stats, guint64 used) {
   const QfsNodeSet nodes = qfs_peers_in(c, PEER_TRUSTED);
-  const guint replicas = qfs_replicas(c), files = MAX(qfs_coordinator_nodes(c), replicas);
+  const guint replicas = qfs_replicas(c), files = MAX(qfs_nodes(c), replicas);
   guint sharers = 0;
   QFS_FOR_EACH_NODE (node, nodes)
     sharers += c->peer[node].stats.disk == stats->disk;
@@ -90,8 +99,8 @@ static void lower(QfsBudget *budget, guint64 bytes, QfsHistoryLimit limit) {
 QfsBudget qfs_budget(const QfsCoordinator *c) {
   QfsBudget budget = {
       .used = trash_bytes(c), .bytes = G_MAXUINT64, .limit = QFS_HISTORY_LIMIT_DISK};
-  for (guint i = 0; i < c->history.snapshots->len; i++)
-    budget.used += snapshot_bytes(c, c->history.snapshots->pdata[i]);
+  for (guint i = 0; i < c->history->snapshots->len; i++)
+    budget.used += snapshot_bytes(c, c->history->snapshots->pdata[i]);
   if (c->config.history_size != 0)
     lower(&budget, c->config.history_size, QFS_HISTORY_LIMIT_HISTORY_SIZE);
   const guint64 left = c->config.size_max - MIN(c->config.size_max, qfs_quota_used(c));
@@ -114,7 +123,7 @@ static guint64 trash_reserve(const QfsCoordinator *c, const QfsBudget *budget) {
 
 /* Returns the part of the reserve that is in use, in bytes of one replica. */
 static guint64 reserve_used(const QfsCoordinator *c, const QfsBudget *budget) {
-  return MIN(qfs_trash_small_bytes(c->history.trash), trash_reserve(c, budget));
+  return MIN(qfs_trash_small_bytes(c->history->trash), trash_reserve(c, budget));
 }
 
 /* Returns the bytes of one replica to which the trash is trimmed. */
@@ -126,22 +135,22 @@ static guint64 trash_room(const QfsCoordinator *c, const QfsBudget *budget) {
 void qfs_budget_before_deletion(QfsCoordinator *c) {
   /* An entry would wait for chunks that a full node has refused, and delay the deletion. */
   const gboolean is_open = c->config.history_s != 0 && !is_write_waiting(c) &&
-                           (c->writes.full_retry_us == 0 || !qfs_writes_lack_space(c));
+                           (c->writes->full_retry_us == 0 || !qfs_writes_lack_space(c));
   const QfsBudget budget = is_open ? qfs_budget(c) : (QfsBudget){0};
   guint64 room = is_open ? trash_room(c, &budget) : 0;
   /* No sweep can make room for an entry while the snapshots are unknown. */
-  if (c->history.load_status != QFS_OK)
-    room -= MIN(room, qfs_trash_bytes(c->history.trash));
-  qfs_trash_set_room(c->history.trash, room, trash_reserve(c, &budget));
+  if (c->history->load_status != QFS_OK)
+    room -= MIN(room, qfs_trash_bytes(c->history->trash));
+  qfs_trash_set_room(c->history->trash, room, trash_reserve(c, &budget));
 }
 
 static gboolean may_trim_trash(const QfsCoordinator *c) {
-  return trash_bytes(c) > 0 && c->history.trash_holds == 0;
+  return trash_bytes(c) > 0 && c->history->trash_holds == 0;
 }
 
 static gboolean must_trim_trash(const QfsCoordinator *c, const QfsBudget *budget) {
   return budget->used > budget->bytes && may_trim_trash(c) &&
-         qfs_trash_bytes(c->history.trash) > trash_room(c, budget);
+         qfs_trash_bytes(c->history->trash) > trash_room(c, budget);
 }
 
 /* Returns the automatic snapshots (borrowed) that must be deleted to keep `budget`, or NULL if
@@ -155,8 +164,8 @@ static GPtrArray *find_excess(const QfsCoordinator *c, const QfsBudget *budget) 
     return NULL;
   g_autoptr(GPtrArray) excess = g_ptr_array_new();
   const guint64 target = budget->bytes - budget->bytes / SLACK_PART;
-  for (guint i = 0; i < c->history.snapshots->len && (used > target || target == 0); i++) {
-    QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+  for (guint i = 0; i < c->history->snapshots->len && (used > target || target == 0); i++) {
+    QfsSnapshotEntry *kept = c->history->snapshots->pdata[i];
     if (!qfs_snapshot_is_automatic(kept) || (is_write_waiting(c) && kept->holds > 0))
       continue;
     used -= snapshot_bytes(c, kept);
@@ -185,12 +194,12 @@ static void shorten(QfsCoordinator *c, QfsBudget *budget, const GPtrArray *exces
     budget->used -= snapshot_bytes(c, excess->pdata[i]);
     qfs_snapshot_discard(c, excess->pdata[i]);
   }
-  if (budget->bytes == 0 && c->history.trash_holds == 0)
-    qfs_trash_discard(c->history.trash, c->last_seq);
-  c->history.needs_first |= budget->bytes == 0;
-  c->history.shortened.snapshots += excess->len;
-  c->history.shortened.at_ms = c->env->wall_ms(c->env);
-  c->history.shortened.limit = budget->limit;
+  if (budget->bytes == 0 && c->history->trash_holds == 0)
+    qfs_trash_discard(c->history->trash, c->last_seq);
+  c->history->needs_first |= budget->bytes == 0;
+  c->history->shortened.snapshots += excess->len;
+  c->history->shortened.at_ms = c->env->wall_ms(c->env);
+  c->history->shortened.limit = budget->limit;
 }
 
 static void trim_trash(QfsCoordinator *c, const QfsBudget *budget) {
@@ -199,9 +208,9 @@ static void trim_trash(QfsCoordinator *c, const QfsBudget *budget) {
   qfs_log(c, G_LOG_LEVEL_MESSAGE, "trash reduced from %s to %s %s, shortest-lived files first",
           used, allowed, qfs_history_limit_purpose(budget->limit));
   if (budget->bytes == 0)
-    qfs_trash_discard(c->history.trash, c->last_seq);
+    qfs_trash_discard(c->history->trash, c->last_seq);
   else
-    qfs_trash_trim(c->history.trash, room, trash_reserve(c, budget), c->last_seq);
+    qfs_trash_trim(c->history->trash, room, trash_reserve(c, budget), c->last_seq);
   qfs_sweep_want(c, TRUE);
 }
 
@@ -215,18 +224,18 @@ static guint64 replica_bytes(const QfsCoordinator *c) {
 /* Returns TRUE while the nodes may still be returning the space of deleted snapshots to their
  * disks. Requests sync rounds, whose replies report the size of each node's files. */
 static gboolean is_space_returning(QfsCoordinator *c) {
-  QfsBudgetProgress *progress = &c->history.budget;
-  if (c->sync_round.done >= progress->round) {
+  QfsBudgetProgress *progress = &c->history->budget;
+  if (c->sync_round->done >= progress->round) {
     const guint64 bytes = replica_bytes(c);
     progress->steady_rounds = bytes < progress->least_bytes ? 0 : progress->steady_rounds + 1;
     progress->least_bytes = MIN(progress->least_bytes, bytes);
-    progress->round = c->sync_round.id + 1;
+    progress->round = c->sync_round->id + 1;
     qfs_history_note_progress(c);
   }
   const guint rounds = is_write_waiting(c) ? STEADY_ROUNDS_IF_FULL : STEADY_ROUNDS;
   if (progress->steady_rounds >= rounds)
     return FALSE;
-  if (!c->sync_round.is_running)
+  if (!c->sync_round->is_running)
     qfs_sync_round_schedule(c);
   return TRUE;
 }
@@ -244,7 +253,7 @@ static QfsBudgetState step(QfsCoordinator *c, QfsBudgetState state) {
     budget.bytes = 0;
   if (excess == NULL && !must_trim_trash(c, &budget))
     return BUDGET_IDLE;
-  if (state == BUDGET_IDLE && (c->history.sweep.is_wanted || c->history.sweep.run != NULL)) {
+  if (state == BUDGET_IDLE && (c->history->sweep.is_wanted || c->history->sweep.run != NULL)) {
     qfs_sweep_want(c, TRUE);
     return BUDGET_MEASURING;
   }
@@ -252,39 +261,39 @@ static QfsBudgetState step(QfsCoordinator *c, QfsBudgetState state) {
     shorten(c, &budget, excess);
   if (must_trim_trash(c, &budget))
     trim_trash(c, &budget);
-  c->history.budget = (QfsBudgetProgress){.least_bytes = G_MAXUINT64};
+  c->history->budget = (QfsBudgetProgress){.least_bytes = G_MAXUINT64};
   return BUDGET_DELETING;
 }
 
 void qfs_budget_consider(QfsCoordinator *c) {
   if (c->closing || qfs_history_is_collecting(c))
     return;
-  const QfsBudgetState state = c->history.budget.state, next = step(c, state);
-  c->history.budget.state = next;
+  const QfsBudgetState state = c->history->budget.state, next = step(c, state);
+  c->history->budget.state = next;
   if (is_write_waiting(c) && state != BUDGET_RETURNING && qfs_garbage_waits(c))
     qfs_sync_round_schedule_now(c);
   /* A write that still lacks space reports that again. */
   if (next == BUDGET_IDLE)
-    c->history.freeing_since_us = 0;
-  c->history.is_busy |= state != BUDGET_IDLE || next != BUDGET_IDLE;
+    c->history->freeing_since_us = 0;
+  c->history->is_busy |= state != BUDGET_IDLE || next != BUDGET_IDLE;
 }
 
 /* ---- Writes that wait for space ---- */
 
 void qfs_budget_out_of_space(QfsCoordinator *c) {
   if (!is_write_waiting(c))
-    c->history.sweep.awaited_seq = c->last_seq;
-  if (c->history.sweep.has_garbage && !c->history.sweep.is_urgent)
+    c->history->sweep.awaited_seq = c->last_seq;
+  if (c->history->sweep.has_garbage && !c->history->sweep.is_urgent)
     qfs_sweep_want(c, TRUE);
   gboolean may_free =
-      c->history.budget.state != BUDGET_IDLE || qfs_history_is_collecting(c) || may_trim_trash(c);
-  for (guint i = 0; c->history.is_loaded && i < c->history.snapshots->len; i++) {
-    const QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+      c->history->budget.state != BUDGET_IDLE || qfs_history_is_collecting(c) || may_trim_trash(c);
+  for (guint i = 0; c->history->is_loaded && i < c->history->snapshots->len; i++) {
+    const QfsSnapshotEntry *kept = c->history->snapshots->pdata[i];
     may_free |= qfs_snapshot_is_automatic(kept) && kept->holds == 0;
   }
   if (may_free && !is_write_waiting(c)) {
-    c->history.freeing_since_us = c->history.freed_space_us = qfs_now_us(c);
-    c->history.is_busy = TRUE;
+    c->history->freeing_since_us = c->history->freed_space_us = qfs_now_us(c);
+    c->history->is_busy = TRUE;
   }
 }
 
@@ -292,6 +301,6 @@ void qfs_history_note_progress(QfsCoordinator *c) {
   if (!is_write_waiting(c))
     return;
   const gint64 now_us = qfs_now_us(c);
-  qfs_ops_extend_deadlines(c, now_us - c->history.freed_space_us, TRUE);
-  c->history.freed_space_us = now_us;
+  qfs_ops_extend_deadlines(c, now_us - c->history->freed_space_us, TRUE);
+  c->history->freed_space_us = now_us;
 }

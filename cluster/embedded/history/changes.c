@@ -11,6 +11,14 @@
 #include "cluster/embedded/history/changes.h"
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/history/history.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/reads/read_record.h"
+#include "cluster/embedded/replication/history_state.h"
+#include "cluster/embedded/replication/op.h"
+#include "cluster/embedded/replication/write.h"
 #include "cluster/embedded/requests/list.h"
 #include "storage/record/hash.h"
 
@@ -120,7 +128,7 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
   QfsOp *op = data;
   const Changes *changes = op->extra;
   const gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply) &&
-                      changes->base_epoch == c->views.base_epoch &&
+                      changes->base_epoch == c->views->base_epoch &&
                       (changes->nodes & ~qfs_listable(c)) == 0;
   if (op->request != NULL && ok)
     take_page(c, op, reply);
@@ -145,15 +153,15 @@ static void begin(QfsCoordinator *c, QfsOp *op) {
   if (op->request == NULL)
     return;
   changes->nodes = qfs_listable(c);
-  changes->base_epoch = c->views.base_epoch;
-  if (!c->history.is_loaded || !c->views.is_stable || qfs_has_blocked_keys(c) ||
+  changes->base_epoch = c->views->base_epoch;
+  if (!c->history->is_loaded || !c->views->is_stable || qfs_has_blocked_keys(c) ||
       changes->nodes == 0 ||
       qfs_node_set_count(c->view.base & ~changes->nodes) >= qfs_replicas(c)) {
     qfs_op_park(c, op);
     return;
   }
   /* The nodes that have acknowledged a recent write may have failed since. */
-  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
+  for (const GList *link = c->backlog.in_flight.head; link != NULL; link = link->next) {
     const GPtrArray *records = ((const QfsReplicatedWrite *)link->data)->message->records;
     for (guint i = 0; records != NULL && i < records->len; i++)
       add_row(changes, records->pdata[i]);

@@ -4,20 +4,25 @@
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/history/history.h"
 #include "cluster/embedded/history/snapshot_record.h"
+#include "cluster/embedded/membership/availability.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/idle.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/replication/history_state.h"
+#include "cluster/embedded/replication/trash.h"
 
 /* A snapshot that is taken at most this long after it was due is in time. */
 #define DELAY_S 2
 
 static QfsSnapshotEntry *discarded_at(const QfsCoordinator *c, guint i) {
-  return c->history.discarded->pdata[i];
+  return c->history->discarded->pdata[i];
 }
 
 void qfs_discarded_add(QfsCoordinator *c, QfsSnapshotEntry *entry) {
-  guint i = c->history.discarded->len;
+  guint i = c->history->discarded->len;
   while (i > 0 && discarded_at(c, i - 1)->snapshot.position > entry->snapshot.position)
     i--;
-  g_ptr_array_insert(c->history.discarded, (gint)i, entry);
+  g_ptr_array_insert(c->history->discarded, (gint)i, entry);
 }
 
 /* Returns the index of the first of the sorted `entries` that follows `position`. */
@@ -46,8 +51,8 @@ static gint64 gap_in(const GPtrArray *entries, guint64 position, guint64 next) {
 }
 
 gint64 qfs_discarded_gap(const QfsCoordinator *c, guint64 position, guint64 next) {
-  const gint64 complete_s = gap_in(c->history.discarded, position, next),
-               pending_s = gap_in(c->history.snapshots, position, next);
+  const gint64 complete_s = gap_in(c->history->discarded, position, next),
+               pending_s = gap_in(c->history->snapshots, position, next);
   return complete_s == 0 || (pending_s != 0 && pending_s < complete_s) ? pending_s : complete_s;
 }
 
@@ -72,15 +77,15 @@ static void forget(QfsCoordinator *c, guint i) {
   entry->is_discarded = FALSE;
   if (was_written)
     write_record(c, entry);
-  g_ptr_array_remove_index(c->history.discarded, i);
+  g_ptr_array_remove_index(c->history->discarded, i);
 }
 
 /* ---- Snapshots that are due ---- */
 
 /* Returns the newest snapshot before the position `limit` that a time can select, or NULL. */
 static const QfsSnapshotEntry *newest_before(const QfsCoordinator *c, guint64 limit) {
-  for (guint i = c->history.snapshots->len; i-- > 0;) {
-    const QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+  for (guint i = c->history->snapshots->len; i-- > 0;) {
+    const QfsSnapshotEntry *kept = c->history->snapshots->pdata[i];
     if (kept->snapshot.position < limit && kept->state != SNAPSHOT_DELETING &&
         kept->lost_in == NULL && !kept->snapshot.is_damaged)
       return kept;
@@ -102,25 +107,25 @@ static void add_due(QfsCoordinator *c, guint64 position, gint64 changed_ms) {
 
 void qfs_discarded_note_change(QfsCoordinator *c) {
   const QfsSnapshotEntry *newest = newest_before(c, G_MAXUINT64);
-  if (newest == NULL && c->history.is_loaded)
+  if (newest == NULL && c->history->is_loaded)
     return;
   const guint64 position = MAX(newest != NULL ? newest->snapshot.position : 0,
-                               c->history.is_loaded ? 0 : QFS_SEQ(c->views.first_epoch, 0));
+                               c->history->is_loaded ? 0 : QFS_SEQ(c->views->first_epoch, 0));
   if (qfs_discarded_gap(c, position, G_MAXUINT64) == 0)
     add_due(c, qfs_next_seq(c), c->env->wall_ms(c->env));
 }
 
 void qfs_discarded_note_start(QfsCoordinator *c) {
-  const guint64 start = QFS_SEQ(c->views.first_epoch, 0);
+  const guint64 start = QFS_SEQ(c->views->first_epoch, 0);
   const QfsSnapshotEntry *last = newest_before(c, start);
-  if (last != NULL && !c->idle.was_idle_at_start &&
+  if (last != NULL && !c->idle->was_idle_at_start &&
       qfs_discarded_gap(c, last->snapshot.position, start) == 0)
     add_due(c, start, last->snapshot.time_s * 1000);
 }
 
 void qfs_discarded_postpone(QfsCoordinator *c, gint64 longer_ms) {
   const gint64 now_s = c->env->wall_ms(c->env) / 1000;
-  for (guint i = 0; i < c->history.discarded->len && longer_ms != 0; i++) {
+  for (guint i = 0; i < c->history->discarded->len && longer_ms != 0; i++) {
     QfsSnapshotEntry *entry = discarded_at(c, i);
     if (entry->snapshot.time_s <= now_s || !entry->is_due)
       continue;
@@ -132,17 +137,17 @@ void qfs_discarded_postpone(QfsCoordinator *c, gint64 longer_ms) {
 }
 
 void qfs_discarded_store(QfsCoordinator *c) {
-  for (guint i = 0; i < c->history.discarded->len; i++) {
+  for (guint i = 0; i < c->history->discarded->len; i++) {
     QfsSnapshotEntry *entry = discarded_at(c, i);
     if (entry->seq != 0)
       continue;
     entry->snapshot.uptime_s = qfs_snapshot_uptime(c, entry); /* It is known after loading. */
     if (c->config.is_read_only || newest_before(c, entry->snapshot.position) == NULL)
       continue;
-    if (c->history.is_loaded && may_write(c) && !qfs_has_blocked_keys(c))
+    if (c->history->is_loaded && may_write(c) && !qfs_has_blocked_keys(c))
       write_record(c, entry);
     else
-      c->history.is_busy = TRUE;
+      c->history->is_busy = TRUE;
   }
 }
 
@@ -150,7 +155,7 @@ void qfs_discarded_note_taken(QfsCoordinator *c, const QfsSnapshotEntry *taken) 
   /* The snapshot's own time may have been advanced to make it unique. */
   const gint64 taken_s =
       (c->env->wall_ms(c->env) - (qfs_now_us(c) - taken->taken_us) / 1000) / 1000;
-  for (guint i = index_after(c->history.discarded, taken->snapshot.position);
+  for (guint i = index_after(c->history->discarded, taken->snapshot.position);
        i-- > 0 && may_write(c);)
     if (taken_s <= discarded_at(c, i)->snapshot.time_s + DELAY_S && discarded_at(c, i)->is_due)
       forget(c, i);
@@ -160,7 +165,7 @@ void qfs_discarded_note_taken(QfsCoordinator *c, const QfsSnapshotEntry *taken) 
 
 /* Returns the uptime of the first automatic snapshot after `entry`, or G_MAXINT64. */
 static gint64 next_automatic_s(const QfsCoordinator *c, const QfsSnapshotEntry *entry) {
-  const GPtrArray *snapshots = c->history.snapshots;
+  const GPtrArray *snapshots = c->history->snapshots;
   for (guint i = index_after(snapshots, entry->snapshot.position); i < snapshots->len; i++) {
     const QfsSnapshotEntry *next = snapshots->pdata[i];
     if (qfs_snapshot_is_automatic(next) && next->state == SNAPSHOT_READABLE)
@@ -172,7 +177,7 @@ static gint64 next_automatic_s(const QfsCoordinator *c, const QfsSnapshotEntry *
 void qfs_discarded_expire(QfsCoordinator *c, const QfsSnapshotEntry *newest) {
   const gint64 now_s = newest->snapshot.uptime_s;
   gint64 next_s = now_s;
-  for (guint i = c->history.discarded->len; i-- > 0 && may_forget(c);) {
+  for (guint i = c->history->discarded->len; i-- > 0 && may_forget(c);) {
     const QfsSnapshotEntry *entry = discarded_at(c, i);
     next_s = MIN(next_s, next_automatic_s(c, entry));
     if (qfs_snapshot_should_keep(entry->snapshot.uptime_s, next_s, now_s, c->config.history_s))
@@ -183,18 +188,18 @@ void qfs_discarded_expire(QfsCoordinator *c, const QfsSnapshotEntry *newest) {
 }
 
 static gboolean continues_gap(const QfsCoordinator *c, guint i) {
-  return index_after(c->history.snapshots, discarded_at(c, i - 1)->snapshot.position) ==
-         index_after(c->history.snapshots, discarded_at(c, i)->snapshot.position);
+  return index_after(c->history->snapshots, discarded_at(c, i - 1)->snapshot.position) ==
+         index_after(c->history->snapshots, discarded_at(c, i)->snapshot.position);
 }
 
 void qfs_discarded_prune(QfsCoordinator *c) {
-  for (guint i = c->history.discarded->len; c->config.history_s == 0 && i-- > 1 && may_forget(c);)
+  for (guint i = c->history->discarded->len; c->config.history_s == 0 && i-- > 1 && may_forget(c);)
     if (continues_gap(c, i))
       forget(c, i);
-  while (c->history.discarded->len > 0 && may_forget(c)) {
+  while (c->history->discarded->len > 0 && may_forget(c)) {
     const guint64 position = discarded_at(c, 0)->snapshot.position;
-    if (index_after(c->history.snapshots, position) > 0 ||
-        !qfs_trash_is_expired(c->history.trash, position))
+    if (index_after(c->history->snapshots, position) > 0 ||
+        !qfs_trash_is_expired(c->history->trash, position))
       return;
     forget(c, 0);
   }

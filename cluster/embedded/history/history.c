@@ -25,7 +25,16 @@
 #include "cluster/embedded/history/snapshot_record.h"
 #include "cluster/embedded/history/sweep.h"
 #include "cluster/embedded/history/usage.h"
+#include "cluster/embedded/membership/availability.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/liveness.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/replication/history_state.h"
+#include "cluster/embedded/replication/op.h"
+#include "cluster/embedded/replication/sync_round.h"
+#include "cluster/embedded/replication/trash.h"
+#include "cluster/embedded/replication/write.h"
 #include "cluster/embedded/requests/list.h"
 
 #include <string.h>
@@ -50,7 +59,7 @@ static gint64 next_second_us(const QfsCoordinator *c) {
 }
 
 static QfsSnapshotEntry *snapshot_at(const QfsCoordinator *c, guint i) {
-  return c->history.snapshots->pdata[i];
+  return c->history->snapshots->pdata[i];
 }
 
 static gint by_position(gconstpointer a, gconstpointer b) {
@@ -80,8 +89,8 @@ static QfsSnapshotEntry *take(QfsCoordinator *c) {
   kept->snapshot.time_s = wall_s(c);
   kept->timestamp = 1;
   kept->taken_us = qfs_now_us(c);
-  g_ptr_array_add(c->history.snapshots, kept);
-  c->history.is_busy = TRUE;
+  g_ptr_array_add(c->history->snapshots, kept);
+  c->history->is_busy = TRUE;
   return kept;
 }
 
@@ -89,11 +98,11 @@ static void delete_snapshot(QfsCoordinator *c, QfsSnapshotEntry *kept, gboolean 
   kept->state = SNAPSHOT_DELETING;
   kept->is_urgent = is_urgent;
   kept->seq = kept->round = 0;
-  c->history.is_busy = TRUE;
+  c->history->is_busy = TRUE;
 }
 
 gint64 qfs_snapshot_uptime(const QfsCoordinator *c, const QfsSnapshotEntry *kept) {
-  return MAX(kept->taken_us - c->history.uptime_base_us, 0) / G_USEC_PER_SEC;
+  return MAX(kept->taken_us - c->history->uptime_base_us, 0) / G_USEC_PER_SEC;
 }
 
 void qfs_snapshot_discard(QfsCoordinator *c, QfsSnapshotEntry *kept) {
@@ -105,14 +114,14 @@ void qfs_snapshot_discard(QfsCoordinator *c, QfsSnapshotEntry *kept) {
 }
 
 static gboolean has_trash(const QfsCoordinator *c) {
-  return qfs_trash_bytes(c->history.trash) > 0 || c->history.has_trash;
+  return qfs_trash_bytes(c->history->trash) > 0 || c->history->has_trash;
 }
 
 static void end_all_automatic(QfsCoordinator *c) {
-  for (guint i = 0; i < c->history.snapshots->len; i++)
+  for (guint i = 0; i < c->history->snapshots->len; i++)
     if (qfs_snapshot_is_automatic(snapshot_at(c, i)))
       qfs_snapshot_discard(c, snapshot_at(c, i));
-  qfs_trash_expire(c->history.trash, MAX(c->last_seq, QFS_SEQ(c->views.first_epoch, 0)));
+  qfs_trash_expire(c->history->trash, MAX(c->last_seq, QFS_SEQ(c->views->first_epoch, 0)));
   if (has_trash(c))
     qfs_sweep_want(c, TRUE);
 }
@@ -120,28 +129,28 @@ static void end_all_automatic(QfsCoordinator *c) {
 /* Expires the trash entries that precede one of `snapshots` which is as old as the history period. */
 static void expire_trash(QfsCoordinator *c, const GPtrArray *snapshots) {
   const gboolean has_entries = has_trash(c);
-  if (c->config.is_read_only || c->history.trash_holds > 0)
+  if (c->config.is_read_only || c->history->trash_holds > 0)
     return;
   for (guint i = 0; i < snapshots->len; i++) {
     const QfsSnapshotEntry *kept = snapshots->pdata[i];
     if ((kept->state != SNAPSHOT_READABLE && !kept->is_discarded) || kept->lost_in != NULL ||
         kept->snapshot.is_damaged)
       continue;
-    const gint64 due_us = c->history.uptime_base_us +
+    const gint64 due_us = c->history->uptime_base_us +
                           (kept->snapshot.uptime_s + 1 + c->config.history_s) * G_USEC_PER_SEC;
     if (due_us > qfs_now_us(c)) {
       if (has_entries)
         qfs_wake_at(c, due_us);
       return;
     }
-    if (qfs_trash_expire(c->history.trash, kept->snapshot.position) && has_entries)
+    if (qfs_trash_expire(c->history->trash, kept->snapshot.position) && has_entries)
       qfs_sweep_want(c, FALSE);
   }
 }
 
 /* The wall clock decides, because the uptime advances only with automatic snapshots. */
 static void expire_undo_snapshots(QfsCoordinator *c) {
-  for (guint i = 0; i < c->history.snapshots->len && !c->config.is_read_only; i++) {
+  for (guint i = 0; i < c->history->snapshots->len && !c->config.is_read_only; i++) {
     QfsSnapshotEntry *kept = snapshot_at(c, i);
     if (kept->snapshot.undo != QFS_UNDO_EXPIRING || kept->state != SNAPSHOT_READABLE)
       continue;
@@ -158,7 +167,7 @@ static void expire_undo_snapshots(QfsCoordinator *c) {
 
 static void end_by_age(QfsCoordinator *c, const QfsSnapshotEntry *newest) {
   gint64 next_s = newest->snapshot.uptime_s;
-  for (guint i = c->history.snapshots->len; i-- > 0;) {
+  for (guint i = c->history->snapshots->len; i-- > 0;) {
     QfsSnapshotEntry *kept = snapshot_at(c, i);
     if (kept->snapshot.position >= newest->snapshot.position || kept->state != SNAPSHOT_READABLE ||
         !qfs_snapshot_is_automatic(kept))
@@ -171,15 +180,15 @@ static void end_by_age(QfsCoordinator *c, const QfsSnapshotEntry *newest) {
       delete_snapshot(c, kept, FALSE);
   }
   /* The trash must see each discarded snapshot that is old enough before that is forgotten. */
-  expire_trash(c, c->history.discarded);
+  expire_trash(c, c->history->discarded);
   qfs_discarded_expire(c, newest);
 }
 
 gboolean qfs_history_is_collecting(const QfsCoordinator *c) {
-  for (guint i = 0; i < c->history.snapshots->len; i++)
+  for (guint i = 0; i < c->history->snapshots->len; i++)
     if (snapshot_at(c, i)->state == SNAPSHOT_DELETING)
       return TRUE;
-  return c->history.sweep.is_urgent || qfs_sweep_has_awaited_objects(c);
+  return c->history->sweep.is_urgent || qfs_sweep_has_awaited_objects(c);
 }
 
 /* ---- Automatic snapshots ---- */
@@ -192,7 +201,7 @@ static gboolean has_rows(const QfsCoordinator *c) {
 }
 
 static gboolean may_take_automatic(const QfsCoordinator *c) {
-  return !qfs_has_blocked_keys(c) && !qfs_has_lost_keys(c) && c->history.freeing_since_us == 0 &&
+  return !qfs_has_blocked_keys(c) && !qfs_has_lost_keys(c) && c->history->freeing_since_us == 0 &&
          qfs_budget(c).bytes > 0;
 }
 
@@ -201,7 +210,7 @@ static gboolean has_name(const QfsSnapshotEntry *kept) {
 }
 
 static QfsSnapshotEntry *automatic_of_time(const QfsCoordinator *c, gint64 time_s) {
-  for (guint i = 0; i < c->history.snapshots->len; i++)
+  for (guint i = 0; i < c->history->snapshots->len; i++)
     if (has_name(snapshot_at(c, i)) && snapshot_at(c, i)->snapshot.time_s == time_s)
       return snapshot_at(c, i);
   return NULL;
@@ -210,7 +219,7 @@ static QfsSnapshotEntry *automatic_of_time(const QfsCoordinator *c, gint64 time_
 /* Returns the seconds by which `time_s` must advance to follow the last automatic snapshot, or 0 if the
  * clock has gone back since that was taken. */
 static gint64 lead_of(const QfsCoordinator *c, gint64 time_s) {
-  for (guint i = c->history.snapshots->len; i-- > 0;) {
+  for (guint i = c->history->snapshots->len; i-- > 0;) {
     const gint64 ahead_s = snapshot_at(c, i)->snapshot.time_s - time_s;
     if (has_name(snapshot_at(c, i)))
       return ahead_s >= 0 && ahead_s <= FINAL_LEAD_S ? ahead_s + 1 : 0;
@@ -222,7 +231,7 @@ static gint64 lead_of(const QfsCoordinator *c, gint64 time_s) {
  * snapshot is less than a second older, and this one is dropped. The snapshot of the unmount is never
  * dropped, because no other will follow it; the unmount waits instead (is_ahead). */
 static void name_automatic(QfsCoordinator *c, QfsSnapshotEntry *kept) {
-  const gboolean is_final = c->closing && kept == snapshot_at(c, c->history.snapshots->len - 1);
+  const gboolean is_final = c->closing && kept == snapshot_at(c, c->history->snapshots->len - 1);
   const gint64 lead_s = lead_of(c, kept->snapshot.time_s);
   if (lead_s > 1 && !is_final) {
     delete_snapshot(c, kept, kept->is_urgent);
@@ -242,18 +251,18 @@ static void name_automatic(QfsCoordinator *c, QfsSnapshotEntry *kept) {
 
 /* Returns TRUE if the unmount must wait for the next second, so that the next one finds a name. */
 static gboolean is_ahead(const QfsCoordinator *c) {
-  const guint n = c->history.snapshots->len;
+  const guint n = c->history->snapshots->len;
   return c->closing && n > 0 && snapshot_at(c, n - 1)->snapshot.time_s == wall_s(c) + FINAL_LEAD_S;
 }
 
 static void schedule_automatic(QfsCoordinator *c) {
-  if (c->config.history_s == 0 || c->history.due_us != 0)
+  if (c->config.history_s == 0 || c->history->due_us != 0)
     return;
-  if (c->history.needs_first && has_rows(c) && may_take_automatic(c))
+  if (c->history->needs_first && has_rows(c) && may_take_automatic(c))
     take(c);
-  c->history.needs_first = FALSE;
-  c->history.due_us = qfs_now_us(c) + (gint64)c->config.snapshot_interval_ms * 1000;
-  qfs_wake_at(c, c->history.due_us);
+  c->history->needs_first = FALSE;
+  c->history->due_us = qfs_now_us(c) + (gint64)c->config.snapshot_interval_ms * 1000;
+  qfs_wake_at(c, c->history->due_us);
 }
 
 void qfs_history_before_change(QfsCoordinator *c) {
@@ -263,38 +272,38 @@ void qfs_history_before_change(QfsCoordinator *c) {
 }
 
 void qfs_history_close(QfsCoordinator *c) {
-  if (c->history.due_us == 0 || !qfs_history_may_work(c) || !may_take_automatic(c))
+  if (c->history->due_us == 0 || !qfs_history_may_work(c) || !may_take_automatic(c))
     return;
-  c->history.due_us = 0;
+  c->history->due_us = 0;
   take(c)->is_urgent = TRUE;
 }
 
 static gboolean is_automatic_in_progress(const QfsCoordinator *c) {
-  const guint n = c->history.snapshots->len;
+  const guint n = c->history->snapshots->len;
   return n > 0 && snapshot_at(c, n - 1)->state < SNAPSHOT_READABLE &&
          qfs_snapshot_is_automatic(snapshot_at(c, n - 1));
 }
 
 static void take_automatic_if_due(QfsCoordinator *c) {
-  if (c->history.due_us == 0 || c->closing)
+  if (c->history->due_us == 0 || c->closing)
     return;
-  if (qfs_now_us(c) >= c->history.due_us && lead_of(c, wall_s(c)) > 0)
-    c->history.due_us = next_second_us(c);
-  if (qfs_now_us(c) >= c->history.due_us) {
+  if (qfs_now_us(c) >= c->history->due_us && lead_of(c, wall_s(c)) > 0)
+    c->history->due_us = next_second_us(c);
+  if (qfs_now_us(c) >= c->history->due_us) {
     const gboolean may =
         qfs_history_may_work(c) && may_take_automatic(c) && !is_automatic_in_progress(c);
-    c->history.due_us = may ? 0 : qfs_now_us(c) + RETRY_US;
+    c->history->due_us = may ? 0 : qfs_now_us(c) + RETRY_US;
     if (may)
       take(c);
   }
-  if (c->history.due_us != 0)
-    qfs_wake_at(c, c->history.due_us);
+  if (c->history->due_us != 0)
+    qfs_wake_at(c, c->history->due_us);
 }
 
 /* ---- Lost rows ---- */
 
 gboolean qfs_history_may_lack(const QfsCoordinator *c, guint64 position, const char *dir) {
-  for (guint i = 0; i < c->history.snapshots->len; i++) {
+  for (guint i = 0; i < c->history->snapshots->len; i++) {
     const QfsSnapshotEntry *note = snapshot_at(c, i);
     if (note->lost_in != NULL && note->snapshot.position > position &&
         (dir == NULL || strcmp(note->lost_in, ANY_DIRECTORY) == 0 ||
@@ -306,7 +315,7 @@ gboolean qfs_history_may_lack(const QfsCoordinator *c, guint64 position, const c
 
 static void note_loss(QfsCoordinator *c, const char *dir) {
   const guint64 newest = qfs_history_newest_snapshot(c);
-  for (guint i = c->history.snapshots->len;
+  for (guint i = c->history->snapshots->len;
        i-- > 0 && snapshot_at(c, i)->snapshot.position > newest;)
     if (g_strcmp0(snapshot_at(c, i)->lost_in, dir) == 0)
       return;
@@ -318,20 +327,20 @@ static void note_loss(QfsCoordinator *c, const char *dir) {
  * loaded nothing may be known, and the snapshot is then loaded as a damaged one. */
 static void restore_record(QfsCoordinator *c, guint64 position, const QfsRecord *lost) {
   QfsSnapshotEntry *kept = NULL;
-  for (guint i = 0; i < c->history.snapshots->len; i++)
+  for (guint i = 0; i < c->history->snapshots->len; i++)
     if (snapshot_at(c, i)->snapshot.position == position)
       kept = snapshot_at(c, i);
-  if (kept == NULL && c->history.is_loaded) { /* The record was that of a deleted snapshot. */
+  if (kept == NULL && c->history->is_loaded) { /* The record was that of a deleted snapshot. */
     kept = qfs_snapshot_from_record(lost);
     kept->state = SNAPSHOT_DELETING;
-    g_ptr_array_add(c->history.snapshots, kept);
-    g_ptr_array_sort(c->history.snapshots, by_position);
+    g_ptr_array_add(c->history->snapshots, kept);
+    g_ptr_array_sort(c->history->snapshots, by_position);
   }
   if (kept == NULL)
     return;
   kept->timestamp = lost->timestamp + 1;
   kept->seq = kept->round = 0;
-  c->history.is_busy = TRUE;
+  c->history->is_busy = TRUE;
 }
 
 void qfs_history_record_lost(QfsCoordinator *c, const QfsRecord *lost) {
@@ -351,12 +360,12 @@ void qfs_history_record_lost(QfsCoordinator *c, const QfsRecord *lost) {
 void qfs_history_keys_lost(QfsCoordinator *c) {
   note_loss(c, ANY_DIRECTORY);
   /* The snapshots' own records may be lost too, so store them again. */
-  for (guint i = 0; i < c->history.snapshots->len; i++)
+  for (guint i = 0; i < c->history->snapshots->len; i++)
     snapshot_at(c, i)->seq = snapshot_at(c, i)->round = 0;
 }
 
 static void delete_unneeded_loss_markers(QfsCoordinator *c) {
-  for (guint i = 0; i < c->history.snapshots->len && snapshot_at(c, i)->lost_in != NULL; i++)
+  for (guint i = 0; i < c->history->snapshots->len && snapshot_at(c, i)->lost_in != NULL; i++)
     if (snapshot_at(c, i)->state == SNAPSHOT_READABLE)
       delete_snapshot(c, snapshot_at(c, i), FALSE);
 }
@@ -394,15 +403,15 @@ static gboolean has_ended(QfsCoordinator *c, QfsSnapshotEntry *kept) {
   if (kept->seq == 0 || qfs_write_is_under_way(c, kept->seq))
     kept->round = 0;
   else if (kept->round == 0)
-    kept->round = c->sync_round.id + 1;
-  return kept->round != 0 && kept->round <= c->sync_round.done;
+    kept->round = c->sync_round->id + 1;
+  return kept->round != 0 && kept->round <= c->sync_round->done;
 }
 
 /* Moves a snapshot to its next state if possible. Returns TRUE if its deletion is complete. */
 static gboolean advance(QfsCoordinator *c, QfsSnapshotEntry *kept) {
   const gboolean may_store =
       kept->state != SNAPSHOT_TAKEN || kept->lost_in != NULL ||
-      (c->history.is_loaded && c->durable_mark + 1 >= kept->snapshot.position);
+      (c->history->is_loaded && c->durable_mark + 1 >= kept->snapshot.position);
   if (kept->seq == 0 && may_store && qfs_history_may_work(c))
     store(c, kept);
   if (kept->state == SNAPSHOT_STORED && kept->seq != 0 && c->durable_mark >= kept->seq) {
@@ -415,7 +424,7 @@ static gboolean advance(QfsCoordinator *c, QfsSnapshotEntry *kept) {
   }
   if (kept->state == SNAPSHOT_DELETING && has_ended(c, kept)) {
     qfs_history_note_change(c, kept->last_holds);
-    qfs_sweep_want(c, kept->is_urgent || c->history.freeing_since_us != 0);
+    qfs_sweep_want(c, kept->is_urgent || c->history->freeing_since_us != 0);
     qfs_history_note_progress(c);
     answer(c, kept);
     return TRUE;
@@ -424,14 +433,14 @@ static gboolean advance(QfsCoordinator *c, QfsSnapshotEntry *kept) {
     answer(c, kept);
   if (kept->state == SNAPSHOT_READABLE && kept->seq != 0 && kept->op == NULL)
     return FALSE;
-  c->history.is_busy = TRUE;
+  c->history->is_busy = TRUE;
   if (!qfs_history_may_work(c) || qfs_write_is_under_way(c, kept->seq))
     return FALSE;
   if (kept->is_urgent && kept->sync_requested_state != kept->state + 1 &&
-      !c->sync_round.is_running) {
+      !c->sync_round->is_running) {
     kept->sync_requested_state = kept->state + 1;
     qfs_sync_round_schedule_now(c);
-  } else if (!c->sync_round.is_running) {
+  } else if (!c->sync_round->is_running) {
     qfs_sync_round_schedule_one(c);
   }
   return FALSE;
@@ -455,11 +464,11 @@ static gint64 latest_uptime(const GPtrArray *snapshots) {
 
 static void end_loading(QfsCoordinator *c) {
   const gint64 uptime_s =
-      MAX(latest_uptime(c->history.snapshots), latest_uptime(c->history.discarded));
+      MAX(latest_uptime(c->history->snapshots), latest_uptime(c->history->discarded));
   /* Each mount adds at least one snapshot interval to the uptime, so that snapshots still expire
    * when all mounts are short. */
-  c->history.uptime_base_us -= (uptime_s + QFS_SNAPSHOT_INTERVAL_S) * G_USEC_PER_SEC;
-  c->history.is_loaded = TRUE;
+  c->history->uptime_base_us -= (uptime_s + QFS_SNAPSHOT_INTERVAL_S) * G_USEC_PER_SEC;
+  c->history->is_loaded = TRUE;
   qfs_discarded_note_start(c);
   qfs_discarded_store(c);
   /* The daemon may have stopped before it had deleted all unneeded historical versions. */
@@ -479,91 +488,91 @@ static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records, gboo
                                  : NULL;
     if (kept == NULL)
       continue;
-    if (is_among(c->history.snapshots, kept->snapshot.position) ||
-        is_among(c->history.discarded, kept->snapshot.position))
+    if (is_among(c->history->snapshots, kept->snapshot.position) ||
+        is_among(c->history->discarded, kept->snapshot.position))
       snapshot_free(kept);
     else if (kept->is_discarded && record->seq <= c->durable_mark)
       qfs_discarded_add(c, kept);
     else
-      g_ptr_array_add(c->history.snapshots, kept);
+      g_ptr_array_add(c->history->snapshots, kept);
   }
-  g_ptr_array_sort(c->history.snapshots, by_position);
+  g_ptr_array_sort(c->history->snapshots, by_position);
   if (status == QFS_OK && more) {
     const char *last = ((const QfsRecord *)records->pdata[records->len - 1])->key;
     qfs_list_whole(c, QFS_SNAPSHOTS_DIR, strrchr(last, '/') + 1, listed, NULL);
     return;
   }
-  c->history.is_loading = FALSE;
-  c->history.is_busy = TRUE;
-  c->history.load_status = status;
-  c->history.load_at_us = qfs_now_us(c) + RETRY_US;
+  c->history->is_loading = FALSE;
+  c->history->is_busy = TRUE;
+  c->history->load_status = status;
+  c->history->load_at_us = qfs_now_us(c) + RETRY_US;
   if (status == QFS_OK)
     end_loading(c);
 }
 
 static void load_if_due(QfsCoordinator *c) {
-  if (c->history.is_loading || !qfs_has_recovered(c))
+  if (c->history->is_loading || !qfs_has_recovered(c))
     return;
-  if (qfs_now_us(c) < c->history.load_at_us) {
-    qfs_wake_at(c, c->history.load_at_us);
+  if (qfs_now_us(c) < c->history->load_at_us) {
+    qfs_wake_at(c, c->history->load_at_us);
     return;
   }
-  c->history.is_loading = TRUE;
+  c->history->is_loading = TRUE;
   qfs_list_whole(c, QFS_SNAPSHOTS_DIR, NULL, listed, NULL);
 }
 
 /* ---- Events ---- */
 
 void qfs_history_init(QfsCoordinator *c) {
-  c->history.snapshots = g_ptr_array_new_with_free_func(snapshot_free);
-  c->history.discarded = g_ptr_array_new_with_free_func(snapshot_free);
-  c->history.trash = qfs_trash_new();
-  c->history.losses = qfs_losses_new();
-  c->history.uptime_base_us = qfs_now_us(c);
-  c->history.is_busy = c->config.has_history;
-  c->history.needs_first = !c->config.create;
+  c->history->snapshots = g_ptr_array_new_with_free_func(snapshot_free);
+  c->history->discarded = g_ptr_array_new_with_free_func(snapshot_free);
+  c->history->trash = qfs_trash_new();
+  c->history->losses = qfs_losses_new();
+  c->history->uptime_base_us = qfs_now_us(c);
+  c->history->is_busy = c->config.has_history;
+  c->history->needs_first = !c->config.create;
 }
 
 void qfs_history_clear(QfsCoordinator *c) {
   qfs_sweep_stop(c);
   qfs_object_sweep_stop(c);
-  g_queue_clear_full(&c->history.sweep.objects, g_free);
-  qfs_trash_free(c->history.trash);
-  qfs_losses_free(c->history.losses);
-  qfs_usage_free(c->history.usage);
-  g_ptr_array_unref(c->history.snapshots);
-  g_ptr_array_unref(c->history.discarded);
+  g_queue_clear_full(&c->history->sweep.objects, g_free);
+  qfs_trash_free(c->history->trash);
+  qfs_losses_free(c->history->losses);
+  qfs_usage_free(c->history->usage);
+  g_ptr_array_unref(c->history->snapshots);
+  g_ptr_array_unref(c->history->discarded);
 }
 
 void qfs_history_consider(QfsCoordinator *c) {
   if (!c->config.has_history)
     return;
-  if (!c->history.is_loaded)
+  if (!c->history->is_loaded)
     load_if_due(c);
-  c->history.is_busy = !c->history.is_loaded;
+  c->history->is_busy = !c->history->is_loaded;
   if (qfs_has_started(c) && qfs_has_lost_keys(c))
     note_loss(c, ANY_DIRECTORY);
   take_automatic_if_due(c);
-  for (guint i = 0; i < c->history.snapshots->len;)
+  for (guint i = 0; i < c->history->snapshots->len;)
     if (!advance(c, snapshot_at(c, i)))
       i++;
     else if (snapshot_at(c, i)->is_discarded)
-      qfs_discarded_add(c, g_ptr_array_steal_index(c->history.snapshots, i));
+      qfs_discarded_add(c, g_ptr_array_steal_index(c->history->snapshots, i));
     else
-      g_ptr_array_remove_index(c->history.snapshots, i);
-  if (!c->history.is_loaded)
+      g_ptr_array_remove_index(c->history->snapshots, i);
+  if (!c->history->is_loaded)
     return;
   qfs_discarded_store(c);
   delete_unneeded_loss_markers(c);
-  expire_trash(c, c->history.snapshots);
-  expire_trash(c, c->history.discarded);
+  expire_trash(c, c->history->snapshots);
+  expire_trash(c, c->history->discarded);
   qfs_discarded_prune(c);
   expire_undo_snapshots(c);
   qfs_sweep_consider(c);
   qfs_budget_consider(c);
   if (is_ahead(c))
     qfs_wake_at(c, next_second_us(c));
-  if (c->history.is_busy)
+  if (c->history->is_busy)
     qfs_wake_at(c, qfs_now_us(c) + RETRY_US);
 }
 
@@ -572,26 +581,26 @@ void qfs_history_reconfigure(QfsCoordinator *c, const QfsCoordinatorConfig *prev
   qfs_discarded_postpone(c, longer_ms);
   if (c->config.history_s == 0) {
     /* If the snapshots are still being loaded, end_loading deletes them. */
-    if (c->history.is_loaded)
+    if (c->history->is_loaded)
       end_all_automatic(c);
-    c->history.due_us = 0;
+    c->history->due_us = 0;
   } else if (previous->history_s == 0) {
-    c->history.needs_first = TRUE;
-  } else if (c->history.due_us != 0) {
-    c->history.due_us = MAX(c->history.due_us + longer_ms * 1000, qfs_now_us(c));
+    c->history->needs_first = TRUE;
+  } else if (c->history->due_us != 0) {
+    c->history->due_us = MAX(c->history->due_us + longer_ms * 1000, qfs_now_us(c));
   }
-  c->history.is_busy = c->config.has_history;
+  c->history->is_busy = c->config.has_history;
 }
 
 gboolean qfs_history_is_quiet(const QfsCoordinator *c) {
   if (!c->config.has_history || !qfs_history_may_work(c) || qfs_has_lost_keys(c) ||
-      c->history.load_status != QFS_OK)
+      c->history->load_status != QFS_OK)
     return TRUE;
-  for (guint i = 0; i < c->history.snapshots->len; i++)
+  for (guint i = 0; i < c->history->snapshots->len; i++)
     if (snapshot_at(c, i)->state != SNAPSHOT_READABLE)
       return FALSE;
-  return c->history.is_loaded && !is_ahead(c) && c->history.sweep.objects.length == 0 &&
-         c->history.sweep.of_objects == NULL && (c->closing || !qfs_sweep_is_pending(c));
+  return c->history->is_loaded && !is_ahead(c) && c->history->sweep.objects.length == 0 &&
+         c->history->sweep.of_objects == NULL && (c->closing || !qfs_sweep_is_pending(c));
 }
 
 /* ---- Requests ---- */
@@ -616,11 +625,11 @@ static gint64 gap_after(const QfsCoordinator *c, const QfsSnapshotEntry *kept,
 
 static GArray *readable_snapshots(const QfsCoordinator *c) {
   GArray *snapshots = qfs_snapshot_list_new();
-  for (guint i = 0; i < c->history.snapshots->len; i++)
+  for (guint i = 0; i < c->history->snapshots->len; i++)
     if (snapshot_at(c, i)->state == SNAPSHOT_READABLE && snapshot_at(c, i)->lost_in == NULL)
       qfs_snapshot_list_add(snapshots, &snapshot_at(c, i)->snapshot);
   const QfsSnapshot *next = NULL;
-  for (guint i = c->history.snapshots->len, n = snapshots->len; i-- > 0 && n > 0;) {
+  for (guint i = c->history->snapshots->len, n = snapshots->len; i-- > 0 && n > 0;) {
     QfsSnapshot *snapshot = &g_array_index(snapshots, QfsSnapshot, n - 1);
     if (snapshot->position != snapshot_at(c, i)->snapshot.position)
       continue;
@@ -634,18 +643,18 @@ static GArray *readable_snapshots(const QfsCoordinator *c) {
 }
 
 void qfs_history_status(const QfsCoordinator *c, QfsEngineStatus *out) {
-  out->snapshots = c->history.is_loaded ? readable_snapshots(c) : NULL;
+  out->snapshots = c->history->is_loaded ? readable_snapshots(c) : NULL;
   out->history_s = c->config.history_s;
-  out->history_bytes = c->history.history_bytes + qfs_trash_bytes(c->history.trash);
-  out->trash_bytes = qfs_trash_bytes(c->history.trash);
-  out->snapshots_bytes = c->history.snapshots_bytes;
-  out->history_gc_running = c->history.load_status == QFS_OK && qfs_history_is_collecting(c);
+  out->history_bytes = c->history->history_bytes + qfs_trash_bytes(c->history->trash);
+  out->trash_bytes = qfs_trash_bytes(c->history->trash);
+  out->snapshots_bytes = c->history->snapshots_bytes;
+  out->history_gc_running = c->history->load_status == QFS_OK && qfs_history_is_collecting(c);
   out->history_budget = qfs_budget(c);
-  out->history_shortened = c->history.shortened;
+  out->history_shortened = c->history->shortened;
 }
 
 static QfsSnapshotEntry *snapshot_named(const QfsCoordinator *c, const char *name) {
-  for (guint i = 0; i < c->history.snapshots->len; i++)
+  for (guint i = 0; i < c->history->snapshots->len; i++)
     if (g_strcmp0(snapshot_at(c, i)->snapshot.name, name) == 0)
       return snapshot_at(c, i);
   return NULL;
@@ -696,14 +705,14 @@ static void set_undo(QfsCoordinator *c, QfsOp *op) {
   kept->timestamp++;
   kept->seq = 0;
   kept->sync_requested_state = 0;
-  c->history.is_busy = TRUE;
+  c->history->is_busy = TRUE;
   await(kept, op);
 }
 
 static void end_history(QfsCoordinator *c, QfsOp *op) {
   end_all_automatic(c);
-  c->history.due_us = 0;
-  c->history.needs_first = TRUE;
+  c->history->due_us = 0;
+  c->history->needs_first = TRUE;
   qfs_sweep_want(c, TRUE);
   qfs_op_finish(c, op, QFS_OK);
 }
@@ -713,7 +722,7 @@ static void end_history(QfsCoordinator *c, QfsOp *op) {
 static gboolean awaits_newest(QfsCoordinator *c) {
   if (!is_automatic_in_progress(c) || !qfs_history_may_work(c))
     return FALSE;
-  QfsSnapshotEntry *newest = snapshot_at(c, c->history.snapshots->len - 1);
+  QfsSnapshotEntry *newest = snapshot_at(c, c->history->snapshots->len - 1);
   if (qfs_now_us(c) >= newest->taken_us + AWAITED_US)
     return FALSE;
   newest->is_urgent = TRUE;
@@ -723,11 +732,11 @@ static gboolean awaits_newest(QfsCoordinator *c) {
 
 static QfsStatus hold(QfsCoordinator *c, guint64 position, gboolean begins) {
   if (position & QFS_SNAPSHOT_TRASH) {
-    c->history.trash_holds += begins ? 1 : -1;
-    c->history.is_busy = TRUE;
+    c->history->trash_holds += begins ? 1 : -1;
+    c->history->is_busy = TRUE;
     return QFS_OK;
   }
-  for (guint i = 0; i < c->history.snapshots->len; i++) {
+  for (guint i = 0; i < c->history->snapshots->len; i++) {
     QfsSnapshotEntry *kept = snapshot_at(c, i);
     if (kept->snapshot.position == position && kept->state == SNAPSHOT_READABLE) {
       kept->holds += begins ? 1 : -1;
@@ -742,22 +751,22 @@ static void snapshots_step(QfsCoordinator *c, QfsOp *op) {
     return;
   const QfsSnapshotAction action = op->request->snapshots.action;
   const gboolean is_possible =
-      c->history.is_loaded &&
+      c->history->is_loaded &&
       (action == QFS_SNAPSHOTS_LIST || (qfs_history_may_work(c) && !qfs_has_lost_keys(c)));
   if (action == QFS_SNAPSHOTS_HOLD || action == QFS_SNAPSHOTS_RELEASE) {
     qfs_op_finish(c, op, hold(c, op->request->snapshots.id, action == QFS_SNAPSHOTS_HOLD));
   } else if (action == QFS_SNAPSHOTS_MEASURE) {
-    if (!c->history.is_loaded || c->history.sweep.is_wanted || c->history.sweep.run != NULL)
+    if (!c->history->is_loaded || c->history->sweep.is_wanted || c->history->sweep.run != NULL)
       qfs_sweep_want(c, TRUE);
     qfs_op_finish(c, op, QFS_OK);
   } else if (action == QFS_SNAPSHOTS_USAGE) {
-    op->request->snapshots.report = qfs_usage_encode(c->history.usage);
-    op->request->snapshots.is_incomplete = c->history.usage == NULL;
+    op->request->snapshots.report = qfs_usage_encode(c->history->usage);
+    op->request->snapshots.is_incomplete = c->history->usage == NULL;
     qfs_op_finish(c, op, QFS_OK);
   } else if (!is_possible) {
-    if (!c->history.is_loaded && c->history.load_status != QFS_OK && !qfs_quorum_is_pending(c))
-      qfs_op_finish(c, op, c->history.load_status);
-    else if (!qfs_accepts_writes(c) && !c->history.is_loading && !qfs_quorum_is_pending(c))
+    if (!c->history->is_loaded && c->history->load_status != QFS_OK && !qfs_quorum_is_pending(c))
+      qfs_op_finish(c, op, c->history->load_status);
+    else if (!qfs_accepts_writes(c) && !c->history->is_loading && !qfs_quorum_is_pending(c))
       qfs_op_finish(c, op, QFS_NO_QUORUM);
     else
       qfs_op_park(c, op);
@@ -785,9 +794,9 @@ void qfs_op_snapshots(QfsCoordinator *c, QfsRequest *request) {
   QfsOp *op = qfs_op_new(c, request, snapshots_step);
   qfs_wake_at(c, op->deadline_us);
   /* The cause of an earlier failure may be gone, so each request gets a new attempt to load. */
-  if (!c->history.is_loaded) {
-    c->history.load_status = QFS_OK;
-    c->history.load_at_us = 0;
+  if (!c->history->is_loaded) {
+    c->history->load_status = QFS_OK;
+    c->history->load_at_us = 0;
   }
   if (c->config.has_history)
     snapshots_step(c, op);

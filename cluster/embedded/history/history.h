@@ -6,6 +6,8 @@
  */
 #pragma once
 
+#include "cluster/embedded/core/config.h"
+#include "cluster/embedded/core/types.h"
 #include "cluster/embedded/replication/history_state.h"
 
 void qfs_history_init(QfsCoordinator *c);

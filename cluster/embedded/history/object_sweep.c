@@ -20,7 +20,17 @@
 #include "cluster/embedded/history/budget.h"
 #include "cluster/embedded/history/history.h"
 #include "cluster/embedded/history/sweep.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/undecided.h"
+#include "cluster/embedded/membership/view.h"
 #include "cluster/embedded/protocol/digest.h"
+#include "cluster/embedded/reads/read_record.h"
+#include "cluster/embedded/replication/history_state.h"
+#include "cluster/embedded/replication/object.h"
+#include "cluster/embedded/replication/trash.h"
+#include "cluster/embedded/replication/write.h"
 
 #define ROWS_LIMIT 256
 #define RETRY_US (250 * 1000)
@@ -42,7 +52,7 @@ struct QfsObjectSweep {
 static void next_object(QfsCoordinator *c, QfsObjectSweep *run);
 
 void qfs_object_sweep_stop(QfsCoordinator *c) {
-  QfsObjectSweep *run = g_steal_pointer(&c->history.sweep.of_objects);
+  QfsObjectSweep *run = g_steal_pointer(&c->history->sweep.of_objects);
   if (run == NULL)
     return;
   g_hash_table_unref(run->records);
@@ -60,7 +70,7 @@ static QfsObjectSweep *accepted(QfsCoordinator *c, QfsPeer *peer, QfsMessage *re
                                 gpointer ticket) {
   const guint64 id = qfs_ticket_redeem(ticket);
   const gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply);
-  QfsObjectSweep *run = c->history.sweep.of_objects;
+  QfsObjectSweep *run = c->history->sweep.of_objects;
   if (run == NULL || run->id != id)
     return NULL;
   if (ok && run->epoch == c->view.epoch && qfs_history_may_work(c)) {
@@ -69,12 +79,12 @@ static QfsObjectSweep *accepted(QfsCoordinator *c, QfsPeer *peer, QfsMessage *re
     return run;
   }
   run->id = run->waiting = 0;
-  c->history.sweep.failed_until_us = qfs_now_us(c) + RETRY_US;
+  c->history->sweep.failed_until_us = qfs_now_us(c) + RETRY_US;
   /* A corrupt row may never be repaired, and retrying it would block the sweep of all other
    * values. Leave these values to the chunk garbage collector. */
   if (reply != NULL && reply->bad != NULL) {
     QFS_ANNOUNCE(chunks_orphaned, c);
-    c->history.sweep.is_wanted |= run->counts;
+    c->history->sweep.is_wanted |= run->counts;
     qfs_object_sweep_stop(c);
   }
   return NULL;
@@ -95,7 +105,7 @@ static void note_record(QfsObjectSweep *run, const QfsRecord *record) {
 }
 
 void qfs_object_sweep_note_write(QfsCoordinator *c, const QfsMessage *message) {
-  QfsObjectSweep *run = c->history.sweep.of_objects;
+  QfsObjectSweep *run = c->history->sweep.of_objects;
   if (run == NULL || run->waiting == 0)
     return;
   for (guint i = 0; message->records != NULL && i < message->records->len; i++)
@@ -139,15 +149,15 @@ static void note_reader(const QfsCoordinator *c, Need *need, const QfsRecord *re
   need->newest = until >= need->until ? record : need->newest;
   need->until = MAX(need->until, until);
   if (qfs_record_is_trash_entry(record))
-    need->grade = MAX(need->grade, qfs_trash_grade(c->history.trash, record));
+    need->grade = MAX(need->grade, qfs_trash_grade(c->history->trash, record));
 }
 
 static void count_row(QfsCoordinator *c, const Need *need, guint64 bytes) {
   qfs_sweep_attribute(c, need->newest, need->birth, need->until, bytes);
   if (need->grade == 0 || qfs_history_contains(c, need->birth, need->until))
     qfs_sweep_count(c, need->birth, need->until, bytes);
-  else if (!qfs_trash_is_unswept(c->history.trash, need->until))
-    qfs_trash_sweep_count(c->history.trash, need->grade, bytes);
+  else if (!qfs_trash_is_unswept(c->history->trash, need->until))
+    qfs_trash_sweep_count(c->history->trash, need->grade, bytes);
 }
 
 /* Adds the unneeded rows among `rows` to `garbage` and, if requested, counts the size of the
@@ -245,7 +255,7 @@ static void next_object(QfsCoordinator *c, QfsObjectSweep *run) {
 }
 
 void qfs_object_sweep_start(QfsCoordinator *c, GArray *objects, gboolean counts) {
-  QfsObjectSweep *run = c->history.sweep.of_objects = g_new0(QfsObjectSweep, 1);
+  QfsObjectSweep *run = c->history->sweep.of_objects = g_new0(QfsObjectSweep, 1);
   run->counts = counts;
   run->objects = objects;
   run->records = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free,
@@ -255,7 +265,7 @@ void qfs_object_sweep_start(QfsCoordinator *c, GArray *objects, gboolean counts)
 
 void qfs_object_sweep_resume(QfsCoordinator *c) {
   static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
-  QfsObjectSweep *run = c->history.sweep.of_objects;
+  QfsObjectSweep *run = c->history->sweep.of_objects;
   GArray *objects = run->objects;
   if (run->id != 0)
     return;
@@ -265,7 +275,7 @@ void qfs_object_sweep_resume(QfsCoordinator *c) {
   g_hash_table_remove_all(run->records);
   g_autoptr(GPtrArray) names = qfs_chunks_new();
   /* An undecided key may need any chunk. The chunk collector runs once it is decided. */
-  if (c->undecided.keys != NULL)
+  if (c->undecided->keys != NULL)
     g_array_set_size(objects, 0);
   for (guint i = objects->len; i-- > 0;) {
     const QfsChunk name = {.object = g_array_index(objects, QfsObjectId, i)};
@@ -275,7 +285,7 @@ void qfs_object_sweep_resume(QfsCoordinator *c) {
     else
       g_array_remove_index(objects, i);
   }
-  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next)
+  for (const GList *link = c->backlog.in_flight.head; link != NULL; link = link->next)
     qfs_object_sweep_note_write(c, ((const QfsReplicatedWrite *)link->data)->message);
   QFS_FOR_EACH_NODE (node, c->view.in_sync) {
     QfsPeer *peer = &c->peer[node];

@@ -19,8 +19,12 @@
 #include "cluster/embedded/history/read.h"
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/history/history.h"
+#include "cluster/embedded/reads/read_record.h"
+#include "cluster/embedded/replication/history_state.h"
+#include "cluster/embedded/replication/op.h"
 #include "cluster/embedded/requests/list.h"
 #include "cluster/embedded/requests/requests.h"
+#include "cluster/kv.h"
 
 #include <string.h>
 
@@ -61,7 +65,7 @@ static void list_historical(QfsCoordinator *c, QfsOp *op, const char *key, guint
 /* Returns `status` if the request is still waiting and its snapshot is still readable, and an
  * error otherwise. */
 static QfsStatus unless_ended(QfsCoordinator *c, const QfsOp *op, QfsStatus status) {
-  if (op->request == NULL || !c->history.is_loaded)
+  if (op->request == NULL || !c->history->is_loaded)
     return QFS_NO_QUORUM;
   const QfsStatus usable = qfs_history_use_snapshot(c, op->request->snapshot);
   return usable == QFS_OK ? status : usable;

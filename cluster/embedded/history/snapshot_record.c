@@ -11,7 +11,7 @@
  * record stands for a damaged snapshot (QfsSnapshot.is_damaged).
  */
 #include "cluster/embedded/history/snapshot_record.h"
-#include "cluster/embedded/history/history.h"
+#include "cluster/embedded/replication/history_state.h"
 
 #include <string.h>
 #include <sys/stat.h>

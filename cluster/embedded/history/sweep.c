@@ -26,7 +26,16 @@
 #include "cluster/embedded/history/object_sweep.h"
 #include "cluster/embedded/history/usage.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/reads/read_record.h"
 #include "cluster/embedded/replication/disk_space.h"
+#include "cluster/embedded/replication/history_state.h"
+#include "cluster/embedded/replication/sync_round.h"
+#include "cluster/embedded/replication/trash.h"
+#include "cluster/embedded/replication/write.h"
 
 #define ROWS_LIMIT 256
 #define OBJECTS_LIMIT 256
@@ -79,7 +88,7 @@ struct QfsSweep {
 };
 
 void qfs_sweep_stop(QfsCoordinator *c) {
-  QfsSweep *sweep = g_steal_pointer(&c->history.sweep.run);
+  QfsSweep *sweep = g_steal_pointer(&c->history->sweep.run);
   if (sweep == NULL)
     return;
   g_hash_table_unref(sweep->objects);
@@ -97,11 +106,11 @@ void qfs_sweep_stop(QfsCoordinator *c) {
 
 /* Makes the next sweep due without further changes. */
 static void want_another(QfsCoordinator *c) {
-  qfs_history_note_change(c, c->history.sweep.kept);
+  qfs_history_note_change(c, c->history->sweep.kept);
 }
 
 static gboolean is_fair_share(const QfsCoordinator *c, QfsHistoryAmount amount) {
-  const QfsHistoryAmount kept = c->history.sweep.kept;
+  const QfsHistoryAmount kept = c->history->sweep.kept;
   /* Named snapshots may be far larger than the budget, which must still be measured in time. */
   const guint64 budget = qfs_budget(c).bytes / qfs_replicas(c);
   return amount.rows * CHANGED_PART + CHEAP_ROWS >= kept.rows ||
@@ -109,14 +118,14 @@ static gboolean is_fair_share(const QfsCoordinator *c, QfsHistoryAmount amount) 
 }
 
 static gboolean is_worthwhile(const QfsCoordinator *c) {
-  return c->history.sweep.is_wanted &&
-         (qfs_now_us(c) >= c->history.sweep.began_us + INTERVAL_MAX_US ||
-          qfs_trash_is_expired(c->history.trash, c->history.sweep.worthwhile_expiry) ||
-          is_fair_share(c, c->history.sweep.changed));
+  return c->history->sweep.is_wanted &&
+         (qfs_now_us(c) >= c->history->sweep.began_us + INTERVAL_MAX_US ||
+          qfs_trash_is_expired(c->history->trash, c->history->sweep.worthwhile_expiry) ||
+          is_fair_share(c, c->history->sweep.changed));
 }
 
 gboolean qfs_sweep_is_pending(const QfsCoordinator *c) {
-  return c->history.sweep.run != NULL || c->history.sweep.is_urgent || is_worthwhile(c);
+  return c->history->sweep.run != NULL || c->history->sweep.is_urgent || is_worthwhile(c);
 }
 
 static gint by_position(gconstpointer a, gconstpointer b) {
@@ -136,7 +145,7 @@ static void note_expiry(const QfsCoordinator *c, QfsSweep *sweep, guint64 until,
   Cohort *cohort = &g_array_index(sweep->cohorts, Cohort, 0);
   for (guint left = sweep->cohorts->len; left > 1 && cohort->position < until; left--)
     cohort++;
-  if (!qfs_trash_is_expired(c->history.trash, until))
+  if (!qfs_trash_is_expired(c->history->trash, until))
     qfs_history_amount_add(&cohort->amount, (QfsHistoryAmount){1, bytes});
 }
 
@@ -154,11 +163,11 @@ static guint64 worthwhile_expiry(const QfsCoordinator *c, const QfsSweep *sweep)
 /* ---- Counting the disk space of snapshots ---- */
 
 void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 bytes) {
-  QfsSweep *sweep = c->history.sweep.run;
+  QfsSweep *sweep = c->history->sweep.run;
   gboolean is_in_snapshot = FALSE;
   QfsSnapshotEntry *newest = NULL, *newest_automatic = NULL;
-  for (guint i = 0; sweep != NULL && i < c->history.snapshots->len; i++) {
-    QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+  for (guint i = 0; sweep != NULL && i < c->history->snapshots->len; i++) {
+    QfsSnapshotEntry *kept = c->history->snapshots->pdata[i];
     if (qfs_snapshot_contains(kept, birth, until)) {
       kept->counted += bytes;
       newest = kept;
@@ -176,21 +185,21 @@ void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 by
 }
 
 void qfs_sweep_note_cost(QfsCoordinator *c) {
-  if (c->history.sweep.run != NULL)
-    qfs_history_amount_add(&c->history.sweep.run->kept,
+  if (c->history->sweep.run != NULL)
+    qfs_history_amount_add(&c->history->sweep.run->kept,
                            (QfsHistoryAmount){1, QFS_TOMBSTONE_DISK_BYTES});
 }
 
 void qfs_sweep_attribute(QfsCoordinator *c, const QfsRecord *version, guint64 birth, guint64 until,
                          guint64 bytes) {
-  QfsSweep *sweep = c->history.sweep.run;
+  QfsSweep *sweep = c->history->sweep.run;
   if (sweep == NULL)
     return;
   qfs_history_amount_add(&sweep->kept, (QfsHistoryAmount){1, bytes});
   if (qfs_record_is_trash_entry(version))
     note_expiry(c, sweep, until, bytes);
-  for (guint i = 0; i < c->history.snapshots->len; i++) {
-    const QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+  for (guint i = 0; i < c->history->snapshots->len; i++) {
+    const QfsSnapshotEntry *kept = c->history->snapshots->pdata[i];
     if (kept->snapshot.name != NULL && qfs_snapshot_contains(kept, birth, until))
       bytes = 0;
   }
@@ -214,7 +223,7 @@ static void discard(QfsCoordinator *c, const QfsRecord *record, gboolean is_lost
   g_ptr_array_add(garbage->records, successor);
   if (!qfs_object_is_none(record->object))
     g_array_append_val(garbage->objects, record->object);
-  c->history.sweep.is_wanted |= is_lost; /* The next sweep counts the loss. */
+  c->history->sweep.is_wanted |= is_lost; /* The next sweep counts the loss. */
 }
 
 /* Counts a historical version, or adds it to `garbage`. */
@@ -224,14 +233,14 @@ static void decide(QfsCoordinator *c, QfsSweep *sweep, const QfsRecord *record, 
   g_autofree char *key = qfs_history_key_original(record->key, &until);
   const gboolean is_in_snapshot = qfs_history_contains(c, record->birth, until);
   const QfsSurplusFate fate = is_surplus && !is_in_snapshot
-                                  ? qfs_losses_judge_surplus(c->history.losses, record, until)
+                                  ? qfs_losses_judge_surplus(c->history->losses, record, until)
                                   : QFS_SURPLUS_WAITS;
   if (!is_in_snapshot &&
-      (fate != QFS_SURPLUS_WAITS || !qfs_trash_sweep_keeps(c->history.trash, record, until))) {
+      (fate != QFS_SURPLUS_WAITS || !qfs_trash_sweep_keeps(c->history->trash, record, until))) {
     discard(c, record,
             fate != QFS_SURPLUS_GOES && qfs_record_is_trash_entry(record) &&
                 qfs_trash_entry_leaves_loss(record, key) &&
-                !qfs_trash_is_expired(c->history.trash, until),
+                !qfs_trash_is_expired(c->history->trash, until),
             garbage);
     return;
   }
@@ -240,7 +249,7 @@ static void decide(QfsCoordinator *c, QfsSweep *sweep, const QfsRecord *record, 
   if (is_in_snapshot)
     qfs_sweep_count(c, record->birth, until, bytes);
   if (qfs_record_is_trash_entry(record))
-    qfs_trash_sweep_note(c->history.trash, record, key, until, is_in_snapshot ? 0 : bytes);
+    qfs_trash_sweep_note(c->history->trash, record, key, until, is_in_snapshot ? 0 : bytes);
   if (!qfs_object_is_none(record->object))
     g_hash_table_add(sweep->objects, g_memdup2(&record->object, sizeof record->object));
 }
@@ -262,7 +271,7 @@ static void note_for_mark(QfsCoordinator *c, QfsSweep *sweep, const QfsRecord *r
     sweep->first_held = MIN(sweep->first_held, until);
   else if (!qfs_trash_entry_extends_removal(row))
     return;
-  if (qfs_trash_is_expired(c->history.trash, until)) {
+  if (qfs_trash_is_expired(c->history->trash, until)) {
     sweep->last_expired = MAX(sweep->last_expired, until);
     sweep->expired_ns = MAX(sweep->expired_ns, qfs_trash_entry_time(row));
   } else {
@@ -277,8 +286,8 @@ static void judge_trash(QfsCoordinator *c, QfsSweep *sweep, const QfsRecord *rec
     return;
   }
   note_for_mark(c, sweep, record, until);
-  const gboolean stays = !qfs_trash_is_expired(c->history.trash, until) &&
-                         qfs_losses_note(c->history.losses, record, key, until);
+  const gboolean stays = !qfs_trash_is_expired(c->history->trash, until) &&
+                         qfs_losses_note(c->history->losses, record, key, until);
   sweep->has_trash |= stays;
   if (qfs_record_is_loss(record)) {
     if (stays) {
@@ -334,7 +343,7 @@ static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, const QfsMessage *pag
     }
     if (!qfs_record_is_in_trash(record))
       decide(c, sweep, record, FALSE, &garbage);
-    else if (!qfs_trash_is_unswept(c->history.trash, until))
+    else if (!qfs_trash_is_unswept(c->history->trash, until))
       judge_trash(c, sweep, record, key, until, &garbage);
     else
       note_for_mark(c, sweep, record, until);
@@ -350,12 +359,12 @@ static void sweep_page(QfsCoordinator *c, QfsSweep *sweep, const QfsMessage *pag
 static void walked(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   const guint64 id = qfs_ticket_redeem(data);
   const gboolean ok = qfs_job_reply_ok(c, QFS_JOB_HISTORY, peer, reply);
-  QfsSweep *sweep = c->history.sweep.run;
+  QfsSweep *sweep = c->history->sweep.run;
   if (sweep == NULL || sweep->id != id)
     return;
   sweep->is_asking = FALSE;
-  if (!ok || sweep->asked_epoch != c->views.members_epoch || !qfs_history_may_work(c)) {
-    c->history.sweep.failed_until_us = qfs_now_us(c) + PAUSE_US / 4;
+  if (!ok || sweep->asked_epoch != c->views->members_epoch || !qfs_history_may_work(c)) {
+    c->history->sweep.failed_until_us = qfs_now_us(c) + PAUSE_US / 4;
     return;
   }
   sweep_page(c, sweep, reply);
@@ -375,30 +384,30 @@ static void walk_on(QfsCoordinator *c, QfsSweep *sweep) {
   message->walk.until = g_strdup(QFS_AFTER_ALL_HISTORY);
   message->walk.limit = qfs_disk_space_rows(c, ROWS_LIMIT);
   sweep->is_asking = TRUE;
-  sweep->asked_epoch = c->views.members_epoch;
+  sweep->asked_epoch = c->views->members_epoch;
   qfs_rpc_send(c, peer, message, walked, qfs_ticket_new(sweep->id));
 }
 
 /* ---- Sweeping the chunks of large values ---- */
 
 static gboolean has_ripe_object(QfsCoordinator *c) {
-  const QfsSweepCandidate *first = g_queue_peek_head(&c->history.sweep.objects);
+  const QfsSweepCandidate *first = g_queue_peek_head(&c->history->sweep.objects);
   return first != NULL && !qfs_write_is_under_way(c, first->seq);
 }
 
 gboolean qfs_sweep_has_awaited_objects(const QfsCoordinator *c) {
-  const GList *first = c->history.sweep.objects.head;
-  const guint64 awaited = c->history.sweep.awaited_seq;
+  const GList *first = c->history->sweep.objects.head;
+  const guint64 awaited = c->history->sweep.awaited_seq;
   return (first != NULL && ((const QfsSweepCandidate *)first->data)->seq <= awaited) ||
-         (c->history.sweep.of_objects != NULL && c->history.sweep.searched_seq <= awaited);
+         (c->history->sweep.of_objects != NULL && c->history->sweep.searched_seq <= awaited);
 }
 
 static void sweep_queued_objects(QfsCoordinator *c) {
-  c->history.sweep.searched_seq =
-      ((const QfsSweepCandidate *)c->history.sweep.objects.head->data)->seq;
+  c->history->sweep.searched_seq =
+      ((const QfsSweepCandidate *)c->history->sweep.objects.head->data)->seq;
   GArray *objects = g_array_new(FALSE, FALSE, sizeof(QfsObjectId));
   while (objects->len < OBJECTS_LIMIT && has_ripe_object(c)) {
-    g_autofree QfsSweepCandidate *suspect = g_queue_pop_head(&c->history.sweep.objects);
+    g_autofree QfsSweepCandidate *suspect = g_queue_pop_head(&c->history->sweep.objects);
     g_array_append_val(objects, suspect->object);
   }
   qfs_object_sweep_start(c, objects, FALSE);
@@ -413,7 +422,7 @@ static void count_objects(QfsCoordinator *c, QfsSweep *sweep) {
     g_array_append_vals(objects, object, 1);
     g_hash_table_iter_remove(&iter);
   }
-  c->history.sweep.searched_seq = QFS_SWEEP_COUNTS;
+  c->history->sweep.searched_seq = QFS_SWEEP_COUNTS;
   qfs_object_sweep_start(c, objects, TRUE);
 }
 
@@ -421,34 +430,34 @@ static void count_objects(QfsCoordinator *c, QfsSweep *sweep) {
 
 static void sweep_start(QfsCoordinator *c) {
   static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
-  QfsSweep *sweep = c->history.sweep.run = g_new(QfsSweep, 1);
+  QfsSweep *sweep = c->history->sweep.run = g_new(QfsSweep, 1);
   *sweep = (QfsSweep){
       .id = ++ids,
-      .base_epoch = c->views.base_epoch,
+      .base_epoch = c->views->base_epoch,
       .cohorts = g_array_new(FALSE, FALSE, sizeof(Cohort)),
-      .deleted_seq = c->history.sweep.ranges_seq,
+      .deleted_seq = c->history->sweep.ranges_seq,
       .usage = qfs_usage_new(),
       .namesakes = qfs_records_new(),
       .marks = qfs_records_new(),
       .first_held = G_MAXUINT64,
       .unexpired_ns = G_MAXINT64,
       .objects = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL)};
-  c->history.sweep.is_wanted = FALSE;
-  c->history.sweep.changed = (QfsHistoryAmount){0};
-  c->history.sweep.began_us = qfs_now_us(c);
-  c->history.sweep.due_us = 0;
-  const guint64 last_seq = MAX(c->last_seq, QFS_SEQ(c->views.first_epoch, 0));
+  c->history->sweep.is_wanted = FALSE;
+  c->history->sweep.changed = (QfsHistoryAmount){0};
+  c->history->sweep.began_us = qfs_now_us(c);
+  c->history->sweep.due_us = 0;
+  const guint64 last_seq = MAX(c->last_seq, QFS_SEQ(c->views->first_epoch, 0));
   if (c->config.history_s == 0)
-    qfs_trash_expire(c->history.trash, last_seq);
-  qfs_trash_sweep_begin(c->history.trash, last_seq, c->durable_mark);
-  qfs_losses_begin(c->history.losses, c->durable_mark);
-  for (guint i = 0; i < c->history.snapshots->len; i++) {
-    QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+    qfs_trash_expire(c->history->trash, last_seq);
+  qfs_trash_sweep_begin(c->history->trash, last_seq, c->durable_mark);
+  qfs_losses_begin(c->history->losses, c->durable_mark);
+  for (guint i = 0; i < c->history->snapshots->len; i++) {
+    QfsSnapshotEntry *kept = c->history->snapshots->pdata[i];
     kept->counted = kept->counted_freed = 0;
     kept->last_holds = (QfsHistoryAmount){0};
   }
-  add_cohorts(sweep->cohorts, c->history.snapshots);
-  add_cohorts(sweep->cohorts, c->history.discarded);
+  add_cohorts(sweep->cohorts, c->history->snapshots);
+  add_cohorts(sweep->cohorts, c->history->discarded);
   g_array_append_vals(sweep->cohorts, &(Cohort){.position = last_seq}, 1);
   g_array_sort(sweep->cohorts, by_position);
 }
@@ -491,69 +500,69 @@ static void update_mark(QfsCoordinator *c, const QfsSweep *sweep, GPtrArray *rec
 /* A range expires with the last loss that it covers. */
 static void store_ranges(QfsCoordinator *c, const QfsSweep *sweep) {
   gboolean is_unfinished;
-  g_autoptr(GPtrArray) ranges = qfs_losses_end(c->history.losses, QFS_LOSSES_MAX, &is_unfinished);
+  g_autoptr(GPtrArray) ranges = qfs_losses_end(c->history->losses, QFS_LOSSES_MAX, &is_unfinished);
   g_autoptr(GPtrArray) records = qfs_records_new();
   for (guint i = 0; i < ranges->len; i++)
     add_range(c, ranges->pdata[i], ((const QfsRecord *)ranges->pdata[i])->seq, records);
   update_mark(c, sweep, records);
   if (records->len > 0)
-    c->history.sweep.ranges_seq = qfs_history_write(c, g_steal_pointer(&records));
+    c->history->sweep.ranges_seq = qfs_history_write(c, g_steal_pointer(&records));
   if (is_unfinished)
     want_another(c);
 }
 
 static void sweep_end(QfsCoordinator *c, QfsSweep *sweep) {
   const gint64 now_us = qfs_now_us(c);
-  for (guint i = 0; i < c->history.snapshots->len; i++) {
-    QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+  for (guint i = 0; i < c->history->snapshots->len; i++) {
+    QfsSnapshotEntry *kept = c->history->snapshots->pdata[i];
     kept->snapshot.space = kept->counted;
     kept->freed_bytes = kept->counted_freed;
   }
   qfs_job_succeeded(c, QFS_JOB_HISTORY);
-  qfs_trash_sweep_end(c->history.trash);
-  c->history.sweep.kept = sweep->kept;
-  c->history.sweep.worthwhile_expiry = worthwhile_expiry(c, sweep);
+  qfs_trash_sweep_end(c->history->trash);
+  c->history->sweep.kept = sweep->kept;
+  c->history->sweep.worthwhile_expiry = worthwhile_expiry(c, sweep);
   store_ranges(c, sweep);
-  c->history.has_trash = sweep->has_trash;
-  qfs_usage_free(c->history.usage);
-  c->history.usage = g_steal_pointer(&sweep->usage);
-  c->history.snapshots_bytes = sweep->snapshots_bytes;
-  c->history.history_bytes = sweep->history_bytes;
-  c->history.sweep.at_us =
-      now_us + CLAMP((now_us - c->history.sweep.began_us) * PAUSE_FACTOR, PAUSE_US, PAUSE_MAX_US);
-  if (c->history.sweep.is_urgent)
-    c->history.sweep.awaited_seq = c->last_seq;
-  c->history.sweep.has_garbage = sweep->leaves_garbage;
-  c->history.sweep.is_urgent = sweep->leaves_urgency;
+  c->history->has_trash = sweep->has_trash;
+  qfs_usage_free(c->history->usage);
+  c->history->usage = g_steal_pointer(&sweep->usage);
+  c->history->snapshots_bytes = sweep->snapshots_bytes;
+  c->history->history_bytes = sweep->history_bytes;
+  c->history->sweep.at_us =
+      now_us + CLAMP((now_us - c->history->sweep.began_us) * PAUSE_FACTOR, PAUSE_US, PAUSE_MAX_US);
+  if (c->history->sweep.is_urgent)
+    c->history->sweep.awaited_seq = c->last_seq;
+  c->history->sweep.has_garbage = sweep->leaves_garbage;
+  c->history->sweep.is_urgent = sweep->leaves_urgency;
   qfs_sweep_stop(c);
 }
 
 void qfs_sweep_want(QfsCoordinator *c, gboolean is_urgent) {
-  c->history.sweep.is_urgent |= is_urgent;
-  c->history.sweep.is_wanted = c->history.sweep.has_garbage = c->history.is_busy = TRUE;
-  if (c->history.sweep.run != NULL) {
-    c->history.sweep.run->leaves_garbage = TRUE;
-    c->history.sweep.run->leaves_urgency |= is_urgent;
+  c->history->sweep.is_urgent |= is_urgent;
+  c->history->sweep.is_wanted = c->history->sweep.has_garbage = c->history->is_busy = TRUE;
+  if (c->history->sweep.run != NULL) {
+    c->history->sweep.run->leaves_garbage = TRUE;
+    c->history->sweep.run->leaves_urgency |= is_urgent;
   }
 }
 
 static gboolean is_due(QfsCoordinator *c) {
   if (c->closing || !qfs_sweep_is_pending(c))
     return FALSE;
-  if (c->history.sweep.due_us == 0)
-    c->history.sweep.due_us = qfs_now_us(c);
-  gint64 at_us = c->history.sweep.at_us;
+  if (c->history->sweep.due_us == 0)
+    c->history->sweep.due_us = qfs_now_us(c);
+  gint64 at_us = c->history->sweep.at_us;
   /* A sweep makes each node flush its write buffer, for which deletions would have to wait. If it has
    * only to count, it waits for them instead. The budget meanwhile relies on estimates. */
-  if (!c->history.sweep.has_garbage && c->history.sweep.trashed_us != 0)
-    at_us = MAX(at_us, c->history.sweep.trashed_us + DELETIONS_PAUSE_US);
+  if (!c->history->sweep.has_garbage && c->history->sweep.trashed_us != 0)
+    at_us = MAX(at_us, c->history->sweep.trashed_us + DELETIONS_PAUSE_US);
   /* It also waits until shortly before a trickle ends, so that its writes share the next round. */
-  if (!c->history.sweep.has_garbage)
+  if (!c->history->sweep.has_garbage)
     at_us = MAX(at_us, qfs_sync_round_trickle_end_us(c) - QFS_SYNC_DELAY_US);
   /* Neither may ever end. */
-  at_us = MIN(at_us, MIN(c->history.sweep.due_us + PAUSE_MAX_US,
-                         c->history.sweep.began_us + INTERVAL_MAX_US));
-  if (c->history.sweep.is_urgent || qfs_now_us(c) >= at_us)
+  at_us = MIN(at_us, MIN(c->history->sweep.due_us + PAUSE_MAX_US,
+                         c->history->sweep.began_us + INTERVAL_MAX_US));
+  if (c->history->sweep.is_urgent || qfs_now_us(c) >= at_us)
     return TRUE;
   qfs_wake_at(c, at_us);
   return FALSE;
@@ -562,8 +571,8 @@ static gboolean is_due(QfsCoordinator *c) {
 /* Counting takes turns with the search of the queued large values, which may never run out. */
 static void sweep_step(QfsCoordinator *c, QfsSweep *sweep) {
   const gboolean has_turn =
-      c->history.sweep.of_objects == NULL &&
-      (c->history.sweep.searched_seq != QFS_SWEEP_COUNTS || !has_ripe_object(c));
+      c->history->sweep.of_objects == NULL &&
+      (c->history->sweep.searched_seq != QFS_SWEEP_COUNTS || !has_ripe_object(c));
   if (!is_walk_over(c, sweep))
     walk_on(c, sweep);
   else if (has_turn && g_hash_table_size(sweep->objects) > 0)
@@ -573,28 +582,28 @@ static void sweep_step(QfsCoordinator *c, QfsSweep *sweep) {
 }
 
 void qfs_sweep_consider(QfsCoordinator *c) {
-  QfsSweep *sweep = c->history.sweep.run;
+  QfsSweep *sweep = c->history->sweep.run;
   if (sweep != NULL &&
-      (c->closing || c->recovery != NULL || sweep->base_epoch != c->views.base_epoch)) {
-    if (c->history.sweep.searched_seq == QFS_SWEEP_COUNTS)
+      (c->closing || c->work->recovery.is_running || sweep->base_epoch != c->views->base_epoch)) {
+    if (c->history->sweep.searched_seq == QFS_SWEEP_COUNTS)
       qfs_object_sweep_stop(c);
     qfs_sweep_stop(c);
     want_another(c);
   }
-  const gboolean has_objects = c->history.sweep.objects.length > 0;
-  if (c->history.sweep.run == NULL && c->history.sweep.of_objects == NULL && !has_objects &&
+  const gboolean has_objects = c->history->sweep.objects.length > 0;
+  if (c->history->sweep.run == NULL && c->history->sweep.of_objects == NULL && !has_objects &&
       !is_due(c))
     return;
-  c->history.is_busy = TRUE;
+  c->history->is_busy = TRUE;
   if (!qfs_history_may_work(c) || qfs_has_lost_keys(c) ||
-      qfs_now_us(c) < c->history.sweep.failed_until_us)
+      qfs_now_us(c) < c->history->sweep.failed_until_us)
     return;
-  if (c->history.sweep.run == NULL && is_due(c))
+  if (c->history->sweep.run == NULL && is_due(c))
     sweep_start(c);
-  sweep = c->history.sweep.run;
+  sweep = c->history->sweep.run;
   if (sweep != NULL && !sweep->is_asking && !qfs_write_is_under_way(c, sweep->deleted_seq))
     sweep_step(c, sweep);
-  if (c->history.sweep.of_objects != NULL)
+  if (c->history->sweep.of_objects != NULL)
     qfs_object_sweep_resume(c);
   else if (has_ripe_object(c))
     sweep_queued_objects(c);

@@ -1,6 +1,6 @@
 /* usage.c - sums the disk space of history by file and by directory. See usage.h. */
 #include "cluster/embedded/history/usage.h"
-
+#include "cluster/embedded/replication/history_state.h"
 #include "storage/record/hash.h"
 #include "storage/record/record.h"
 

@@ -32,7 +32,7 @@ typedef enum {
 } QfsAvailabilityState;
 
 /* The state in c->availability. Code in other folders reads it through the predicates. */
-typedef struct {
+typedef struct QfsAvailability {
   QfsAvailabilityState state;
   gboolean is_blocked;
 } QfsAvailability;

@@ -23,7 +23,13 @@
  */
 #include "cluster/embedded/membership/evict.h"
 #include "cluster/embedded/core/core.h"
-#include "storage/record/hash.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/damage.h"
+#include "cluster/embedded/membership/liveness.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/undecided.h"
+#include "cluster/embedded/membership/view.h"
 
 #define FILES_OF_DAMAGED_NODES "the last copy of files that a damaged node has lost"
 
@@ -77,7 +83,8 @@ gboolean qfs_is_lost(const QfsCoordinator *c, guint64 hash) {
 static gboolean has_lost_writes(const QfsCoordinator *c) {
   for (guint i = 0; i < c->view.n_non_durable_sets; i++) {
     const QfsViewSet set = qfs_view_non_durable_set(c, i);
-    if (qfs_node_set_count(set.nodes & ~c->seen & qfs_evicted(c)) >= qfs_write_quorum(set.replicas))
+    if (qfs_node_set_count(set.nodes & ~c->work->recovery.seen & qfs_evicted(c)) >=
+        qfs_write_quorum(set.replicas))
       return TRUE;
   }
   return FALSE;
@@ -155,21 +162,6 @@ gboolean qfs_evict_is_in_use(const QfsCoordinator *c, const QfsPeer *peer) {
   g_assert_not_reached();
 }
 
-/* Returns how many files without a good copy have a replica of the affected data on `node`. */
-static guint count_lost_files_on(const QfsCoordinator *c, guint node) {
-  g_autoptr(GHashTable) files = g_hash_table_new(qfs_str_hash, g_str_equal);
-  const GQueue *const lists[] = {&c->repair.lost, &c->repair.queue};
-  for (guint i = 0; i < G_N_ELEMENTS(lists); i++)
-    for (const GList *link = lists[i]->head; link != NULL; link = link->next) {
-      const QfsRepair *repair = link->data;
-      if (qfs_repair_is_lost(repair) &&
-          qfs_node_set_has(qfs_placement_replica_set(repair->hash, c->view.base, qfs_replicas(c)),
-                           node))
-        g_hash_table_add(files, (gpointer)qfs_repair_file(repair));
-    }
-  return g_hash_table_size(files);
-}
-
 /* Describes the files whose replicas are all among the nodes `away`, which are part of `placed`.
  * Keys are spread evenly, so the statistics of the other nodes give an estimate. */
 static char *describe_files_on(const QfsCoordinator *c, QfsNodeSet away, QfsNodeSet placed,
@@ -192,8 +184,8 @@ static char *describe_files_on(const QfsCoordinator *c, QfsNodeSet away, QfsNode
 
 /* Describes the writes that are not known to be durable on all their replicas. */
 static char *describe_recent_writes(const QfsCoordinator *c) {
-  guint64 since_ms = (guint64)c->sync_round.durable_ms;
-  for (guint i = 1; i <= c->n_peers && c->sync_round.durable_ms == 0; i++)
+  guint64 since_ms = (guint64)c->durable_ms;
+  for (guint i = 1; i <= c->n_peers && c->durable_ms == 0; i++)
     if (has_data(c, &c->peer[i]) && c->peer[i].meta.durable_mark == c->durable_mark)
       since_ms = MAX(since_ms, c->peer[i].meta.durable_ms);
   g_autoptr(GDateTime) since =
@@ -205,8 +197,8 @@ static char *describe_recent_writes(const QfsCoordinator *c) {
 char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
   if (peer->evicted || has_data(c, peer))
     return NULL;
-  const QfsNodeSet placed = c->views.is_known ? c->view.base : qfs_node_set_all(c->n_peers);
-  const guint replicas = c->views.is_known ? qfs_replicas(c) : c->config.replicas,
+  const QfsNodeSet placed = c->views->is_known ? c->view.base : qfs_node_set_all(c->n_peers);
+  const guint replicas = c->views->is_known ? qfs_replicas(c) : c->config.replicas,
               copies = MIN(replicas, qfs_node_set_count(placed));
   QfsNodeSet away = 0, waiting = 0;
   for (guint i = 1; i <= c->n_peers; i++)
@@ -234,9 +226,9 @@ char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
   if (waiting != 0 && qfs_node_set_count(away | waiting) >=
                           (qfs_accepts_writes(c) ? copies : qfs_write_quorum(replicas)))
     return g_strdup(FILES_OF_DAMAGED_NODES);
-  if (qfs_node_set_has(c->degraded_start_lacked | c->undecided.awaited, peer->index))
+  if (qfs_node_set_has(c->work->recovery.lacked | c->undecided->awaited, peer->index))
     return g_strdup("the last acknowledged version of files that were being written at a crash");
-  const guint corrupt = count_lost_files_on(c, peer->index);
+  const guint corrupt = qfs_damage_lost_files_on(c, peer->index);
   return corrupt == 0 ? NULL
                       : g_strdup_printf("the last intact copy of %u damaged file%s", corrupt,
                                         corrupt == 1 ? "" : "s");
@@ -279,9 +271,9 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant) {
   if (qfs_has_lost_keys(c) || (was_blocked && has_lost_writes(c)))
     qfs_report_loss(c, 0);
   qfs_view_update_blocked(c);
-  c->recover_again =
-      c->recover_again || (qfs_has_started(c) && was_blocked && !qfs_has_blocked_keys(c));
-  c->view_dirty = TRUE;
+  c->work->recovery.must_repeat = c->work->recovery.must_repeat ||
+                                  (qfs_has_started(c) && was_blocked && !qfs_has_blocked_keys(c));
+  qfs_view_recheck_later(c);
   return QFS_OK;
 }
 
@@ -289,10 +281,10 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant) {
  * the node is closed and there is no quorum to store a new view. A node whose disk hangs cannot
  * close until the disk responds, so such a node need not be closed. */
 gboolean qfs_evict_is_done(const QfsCoordinator *c, const QfsPeer *peer) {
-  if ((peer->process != 0 && !peer->is_slow) || c->view_dirty || c->recovery != NULL)
+  if ((peer->process != 0 && !peer->is_slow) || c->recheck.view || c->work->recovery.is_running)
     return FALSE;
-  if (!c->views.is_known || !qfs_has_quorum(c))
+  if (!c->views->is_known || !qfs_has_quorum(c))
     return TRUE;
-  return c->views.is_stable && !qfs_node_set_has(c->view.in_sync, peer->index) &&
+  return c->views->is_stable && !qfs_node_set_has(c->view.in_sync, peer->index) &&
          is_recorded(c, peer->index);
 }

@@ -4,7 +4,6 @@
 #pragma once
 
 #include "cluster/embedded/core/types.h"
-#include "cluster/embedded/membership/peer.h"
 
 /* Returns the nodes that were evicted and are not in sync again yet. */
 QfsNodeSet qfs_evicted(const QfsCoordinator *c);

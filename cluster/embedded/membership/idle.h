@@ -4,7 +4,6 @@
 #pragma once
 
 #include "cluster/embedded/core/types.h"
-#include "cluster/embedded/membership/peer.h"
 
 /* Returns TRUE if all writes are durable and the in-sync nodes have stored the idle marker,
  * which records that fact. */
@@ -29,7 +28,7 @@ gboolean qfs_idle_note_reply(QfsCoordinator *c, const QfsMessage *reply);
  * without that record. */
 void qfs_idle_forget_peer(QfsCoordinator *c, QfsPeer *peer);
 /* If all writes are durable, enters the idle state and returns TRUE. The sync round that is
- * starting must then send c->idle.idle_seq to the nodes, so that they record the idle state. */
+ * starting must then send c->idle->idle_seq to the nodes, so that they record the idle state. */
 gboolean qfs_idle_begin(QfsCoordinator *c);
 /* Merges the idle marker (the record that all writes were durable) from the metadata of a newly
  * opened node into the coordinator's state. */
@@ -44,13 +43,13 @@ void qfs_idle_consider_start(QfsCoordinator *c);
 void qfs_idle_note_sent(QfsCoordinator *c, guint64 idle_seq);
 
 /* The state in c->idle. Code in other folders only reads it. */
-typedef struct {
+typedef struct QfsIdleState {
   gboolean awake; /* TRUE if an operation has started since the store was last marked as idle. */
   /* Highest known sequence numbers at which the store left and entered the idle state
-     * (replica.h). */
+   * (replica.h). */
   guint64 wake_seq, idle_seq;
   /* Highest value of idle_seq, which marks the store as idle, that every in-sync node has
-     * received. */
+   * received. */
   guint64 idle_seq_sent;
   gboolean was_idle_at_start; /* All writes of the previous run were durable. */
   QfsNodeSet wake_acked;      /* Nodes that have recorded that writes have resumed. */

@@ -7,22 +7,19 @@
  */
 #include "cluster/embedded/membership/lag.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/view.h"
 
-void qfs_lag_note(QfsCoordinator *c, const QfsReplicatedWrite *write) {
-  const QfsMessageType type = write->message->type;
+void qfs_lag_note(QfsCoordinator *c, const guint64 *hashes, guint n_hashes, QfsNodeSet acked) {
   const QfsNodeSet all = qfs_view_all(c);
-  QfsNodeSet without = all & ~qfs_peers_in(c, PEER_TRUSTED) & ~write->acked;
-  /* Other message types change no record. */
-  if (type != QFS_MESSAGE_APPLY && type != QFS_MESSAGE_COMMIT)
-    return;
+  QfsNodeSet without = all & ~qfs_peers_in(c, PEER_TRUSTED) & ~acked;
   QFS_FOR_EACH_NODE (node, without) {
     QfsPeer *peer = &c->peer[node];
     if (peer->missed == NULL)
       peer->missed = g_hash_table_new(NULL, NULL);
-    for (guint i = 0; i < write->n_hashes && g_hash_table_size(peer->missed) < QFS_BEHIND_MAX; i++)
-      if (qfs_node_set_has(qfs_placement_replica_set(write->hashes[i], all, qfs_replicas(c)),
-                           peer->index))
-        g_hash_table_add(peer->missed, GSIZE_TO_POINTER(write->hashes[i]));
+    for (guint i = 0; i < n_hashes && g_hash_table_size(peer->missed) < QFS_BEHIND_MAX; i++)
+      if (qfs_node_set_has(qfs_placement_replica_set(hashes[i], all, qfs_replicas(c)), peer->index))
+        g_hash_table_add(peer->missed, GSIZE_TO_POINTER(hashes[i]));
   }
 }
 

@@ -4,10 +4,10 @@
 #pragma once
 
 #include "cluster/embedded/core/types.h"
-#include "cluster/embedded/membership/peer.h"
 
-/* Records, for each unavailable node, which keys of the completed write the node has missed. */
-void qfs_lag_note(QfsCoordinator *c, const QfsReplicatedWrite *write);
+/* Records, for each unavailable node, which keys of a completed write the node has missed. `hashes`
+ * are those of the keys, and `acked` are the nodes that have stored the write. */
+void qfs_lag_note(QfsCoordinator *c, const guint64 *hashes, guint n_hashes, QfsNodeSet acked);
 /* Clears the list of keys whose writes the node has missed, because the node is in sync again or
  * is being freed. */
 void qfs_lag_forget(QfsPeer *peer);

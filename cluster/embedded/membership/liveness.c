@@ -24,7 +24,14 @@
  *
  * The coordinator keeps contacting a suspected node, which catches up when it responds.
  */
+#include "cluster/embedded/membership/liveness.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/core/waiters.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
 
 /* A slow node is removed from the in-sync set only if enough other nodes are faster by this
  * factor. */
@@ -102,8 +109,8 @@ static gboolean is_slow_suspect(const QfsPeer *peer) {
 }
 
 static void ask_for_heartbeats(QfsCoordinator *c, gint64 now_us) {
-  if (now_us < c->liveness.beat_at_us) {
-    qfs_wake_at(c, c->liveness.beat_at_us);
+  if (now_us < c->liveness->beat_at_us) {
+    qfs_wake_at(c, c->liveness->beat_at_us);
     return;
   }
   gboolean asked = FALSE;
@@ -119,8 +126,8 @@ static void ask_for_heartbeats(QfsCoordinator *c, gint64 now_us) {
     asked = TRUE;
   }
   if (asked) {
-    c->liveness.beat_at_us = now_us + beat_us(c);
-    qfs_wake_at(c, c->liveness.beat_at_us);
+    c->liveness->beat_at_us = now_us + beat_us(c);
+    qfs_wake_at(c, c->liveness->beat_at_us);
   }
 }
 
@@ -222,7 +229,7 @@ gboolean qfs_peer_is_too_slow(const QfsCoordinator *c, const QfsPeer *peer, gint
  * faster. */
 static void suspect_slow(QfsCoordinator *c, gint64 now_us) {
   const gboolean backlogged =
-      c->writes.bytes >= QFS_WRITE_BYTES_MAX || c->writes.under_way.length >= QFS_WRITES_MAX;
+      c->backlog.bytes >= QFS_WRITE_BYTES_MAX || c->backlog.in_flight.length >= QFS_WRITES_MAX;
   if (backlogged)
     qfs_wake_at(c, now_us + BACKLOG_POLL_US);
   QFS_FOR_EACH_NODE (node, qfs_peers_alive(c)) {
@@ -329,7 +336,7 @@ static gboolean suffice_without_slow(const QfsCoordinator *c, const Presence *se
 static gboolean suffice_with_slow(const QfsCoordinator *c, const Presence *seen) {
   QfsNodeSet with_data = qfs_peers_in(c, PEER_TRUSTED) | seen->outside;
   /* No node is trusted during a recovery, which may itself be waiting for a disk. */
-  if (c->recovery != NULL && (seen->outside | seen->waiting) != 0)
+  if (c->work->recovery.is_running && (seen->outside | seen->waiting) != 0)
     with_data |= c->view.in_sync & qfs_peers_intact(c);
   return can_write_all_keys(c, seen->present, with_data);
 }
@@ -372,34 +379,34 @@ gboolean qfs_quorum_is_pending(const QfsCoordinator *c) {
 gboolean qfs_wait_for_pending_quorum(QfsCoordinator *c, QfsResume again, gpointer data) {
   if (!qfs_quorum_is_pending(c))
     return FALSE;
-  if (g_queue_is_empty(&c->liveness.quorum_waiters)) {
-    c->liveness.quorum_wait_until_us = qfs_now_us(c) + QUORUM_WAIT_POLL_US;
-    qfs_wake_at(c, c->liveness.quorum_wait_until_us);
+  if (g_queue_is_empty(&c->liveness->quorum_waiters)) {
+    c->liveness->quorum_wait_until_us = qfs_now_us(c) + QUORUM_WAIT_POLL_US;
+    qfs_wake_at(c, c->liveness->quorum_wait_until_us);
   }
-  qfs_waiters_add(&c->liveness.quorum_waiters, again, data);
+  qfs_waiters_add(&c->liveness->quorum_waiters, again, data);
   return TRUE;
 }
 
 void qfs_quorum_waiters_poll(QfsCoordinator *c) {
-  if (qfs_now_us(c) >= c->liveness.quorum_wait_until_us || !qfs_quorum_is_pending(c))
-    qfs_waiters_resume(c, &c->liveness.quorum_waiters);
+  if (qfs_now_us(c) >= c->liveness->quorum_wait_until_us || !qfs_quorum_is_pending(c))
+    qfs_waiters_resume(c, &c->liveness->quorum_waiters);
   else
-    qfs_wake_at(c, c->liveness.quorum_wait_until_us);
+    qfs_wake_at(c, c->liveness->quorum_wait_until_us);
 }
 
 /* Pauses request deadlines while enough nodes are reachable, because requests then wait only for
  * slow disks or for each other. */
 static void hold_deadlines(QfsCoordinator *c, gint64 now_us) {
-  const gint64 since_us = MIN(now_us - c->liveness.looked_us, 2 * beat_us(c));
-  c->liveness.looked_us = now_us;
-  if ((g_queue_is_empty(&c->ops) && g_queue_is_empty(&c->reads.asks)) || !qfs_has_started(c))
+  const gint64 since_us = MIN(now_us - c->liveness->looked_us, 2 * beat_us(c));
+  c->liveness->looked_us = now_us;
+  if ((g_queue_is_empty(&c->ops) && g_queue_is_empty(&c->asks)) || !qfs_has_started(c))
     return;
   const Presence seen = survey_presence(c, usual_us(c), now_us);
   if (!suffice_with_slow(c, &seen))
     return;
   /* A view change waits for each node that rejoins, even if the others would suffice. */
   const QfsNodeSet rejoining =
-      c->views.is_stable ? 0 : seen.outside & c->proposal.view.in_sync & ~c->proposal.acked;
+      c->views->is_stable ? 0 : seen.outside & c->proposal->view.in_sync & ~c->proposal->acked;
   const gboolean disks_are_slow =
       (seen.waiting | rejoining) != 0 || !suffice_without_slow(c, &seen);
   QFS_ANNOUNCE(deadlines_held, c, since_us, disks_are_slow);

@@ -5,7 +5,6 @@
 
 #include "cluster/embedded/core/types.h"
 #include "cluster/embedded/core/waiters.h"
-#include "cluster/embedded/membership/peer.h"
 
 /* Sends heartbeats, stops using unresponsive and slow nodes, and pauses request deadlines while
  * requests wait only for disks or for each other. */
@@ -50,7 +49,7 @@ gboolean qfs_wait_for_pending_quorum(QfsCoordinator *c, QfsResume again, gpointe
 void qfs_quorum_waiters_poll(QfsCoordinator *c);
 
 /* The state in c->liveness. Code in other folders only reads it. */
-typedef struct {
+typedef struct QfsLiveness {
   gint64 beat_at_us;
   /* Time at which the coordinator last considered extending request deadlines. */
   gint64 looked_us;

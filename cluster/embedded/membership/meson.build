@@ -1,5 +1,6 @@
 cluster_sources += files(
   'availability.c',
+  'damage.c',
   'evict.c',
   'idle.c',
   'lag.c',

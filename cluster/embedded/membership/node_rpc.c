@@ -1,6 +1,11 @@
 /* node_rpc.c - sends requests to nodes, matches replies to them, and resends them on lossy
  * links. */
+#include "cluster/embedded/membership/node_rpc.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/idle.h"
+#include "cluster/embedded/membership/liveness.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/view.h"
 
 #define REPEAT_FIRST_US (20 * 1000)
 /* A request is first resent after this multiple of the node's typical response time. */
@@ -25,9 +30,9 @@ static gint64 repeat_pause_us(const QfsPeer *peer, const QfsRpc *rpc) {
 }
 
 static void repeat_by(QfsCoordinator *c, gint64 at_us) {
-  if (!c->env->lossy || (c->rpc.repeat_at_us != 0 && c->rpc.repeat_at_us <= at_us))
+  if (!c->env->lossy || (c->rpc->repeat_at_us != 0 && c->rpc->repeat_at_us <= at_us))
     return;
-  c->rpc.repeat_at_us = at_us;
+  c->rpc->repeat_at_us = at_us;
   qfs_wake_at(c, at_us);
 }
 
@@ -44,10 +49,10 @@ void qfs_rpc_send(QfsCoordinator *c, QfsPeer *peer, QfsMessage *message, QfsRpcD
   message->may_use_reserve = message->may_use_reserve || peer->state != PEER_TRUSTED;
   /* Use the newest epoch ever proposed, so that a node that has already promised that epoch does
    * not refuse requests sent during the membership change. */
-  message->epoch = message->fenced ? c->view.epoch : c->views.epoch_seen;
+  message->epoch = message->fenced ? c->view.epoch : c->views->epoch_seen;
   if (done != NULL) {
     QfsRpc *rpc = g_slice_new0(QfsRpc);
-    rpc->cookie = message->cookie = ++c->rpc.next_cookie;
+    rpc->cookie = message->cookie = ++c->rpc->next_cookie;
     rpc->node = peer->index;
     rpc->sent_us = rpc->first_us = now;
     rpc->tries = 1;
@@ -55,7 +60,7 @@ void qfs_rpc_send(QfsCoordinator *c, QfsPeer *peer, QfsMessage *message, QfsRpcD
     rpc->done = done;
     rpc->data = data;
     rpc->link.data = rpc;
-    g_hash_table_insert(c->rpc.by_cookie, &rpc->cookie, rpc);
+    g_hash_table_insert(c->rpc->by_cookie, &rpc->cookie, rpc);
     g_queue_push_tail_link(&peer->rpcs, &rpc->link);
     if (peer->outstanding++ == 0)
       peer->silent_since_us = now;
@@ -84,12 +89,12 @@ void qfs_rpc_receive(QfsCoordinator *c, QfsMessage *reply) {
     qfs_message_free(reply);
     return;
   }
-  QfsRpc *rpc = g_hash_table_lookup(c->rpc.by_cookie, &reply->cookie);
+  QfsRpc *rpc = g_hash_table_lookup(c->rpc->by_cookie, &reply->cookie);
   if (rpc == NULL || reply->incarnation != peer->incarnation || rpc->node != reply->node) {
     qfs_message_free(reply); /* The reply is a duplicate or is outdated. */
     return;
   }
-  g_hash_table_steal(c->rpc.by_cookie, &rpc->cookie);
+  g_hash_table_steal(c->rpc->by_cookie, &rpc->cookie);
   g_queue_unlink(&peer->rpcs, &rpc->link);
   note_time(c, peer, rpc, now_us);
   qfs_peer_answered(peer, now_us - rpc->first_us, now_us);
@@ -107,7 +112,7 @@ void qfs_rpc_receive(QfsCoordinator *c, QfsMessage *reply) {
 void qfs_rpc_drop_peer(QfsCoordinator *c, QfsPeer *peer) {
   GQueue dropped = peer->rpcs; /* The requests are ended in the order in which they were sent. */
   for (GList *link = dropped.head; link != NULL; link = link->next)
-    g_hash_table_steal(c->rpc.by_cookie, &((QfsRpc *)link->data)->cookie);
+    g_hash_table_steal(c->rpc->by_cookie, &((QfsRpc *)link->data)->cookie);
   g_queue_init(&peer->rpcs);
   peer->outstanding = 0;
   peer->silent_since_us = 0;
@@ -128,8 +133,8 @@ void qfs_rpc_fence_to_epoch(const QfsPeer *peer, QfsRpcDone done) {
 }
 
 static void repeat_lost(QfsCoordinator *c, gint64 now_us) {
-  if (now_us < c->rpc.repeat_at_us) {
-    qfs_wake_at(c, c->rpc.repeat_at_us);
+  if (now_us < c->rpc->repeat_at_us) {
+    qfs_wake_at(c, c->rpc->repeat_at_us);
     return;
   }
   gint64 next_us = G_MAXINT64;
@@ -142,13 +147,13 @@ static void repeat_lost(QfsCoordinator *c, gint64 now_us) {
         rpc->tries++;
         if (!rpc->message->fenced)
           /* The request still comes from this coordinator, so it may use the newest epoch. */
-          rpc->message->epoch = MAX(rpc->message->epoch, c->views.epoch_seen);
+          rpc->message->epoch = MAX(rpc->message->epoch, c->views->epoch_seen);
         qfs_rpc_post(c, qfs_message_copy(rpc->message, rpc->node));
       }
       next_us = MIN(next_us, rpc->sent_us + repeat_pause_us(peer, rpc));
     }
   }
-  c->rpc.repeat_at_us = 0;
+  c->rpc->repeat_at_us = 0;
   if (next_us != G_MAXINT64)
     repeat_by(c, MAX(next_us, now_us + REPEAT_POLL_US));
 }
@@ -173,12 +178,12 @@ void qfs_rpc_ping(QfsCoordinator *c, QfsNodeSet nodes) {
 
 /* The failure of an idle node must be noticed before another node fails too. */
 static void ping_idle(QfsCoordinator *c, gint64 now_us) {
-  if (now_us < c->rpc.ping_at_us) {
-    qfs_wake_at(c, c->rpc.ping_at_us);
+  if (now_us < c->rpc->ping_at_us) {
+    qfs_wake_at(c, c->rpc->ping_at_us);
     return;
   }
-  c->rpc.ping_at_us = now_us + (gint64)c->config.timeout_ms * 1000;
-  qfs_wake_at(c, c->rpc.ping_at_us);
+  c->rpc->ping_at_us = now_us + (gint64)c->config.timeout_ms * 1000;
+  qfs_wake_at(c, c->rpc->ping_at_us);
   qfs_rpc_ping(c, qfs_peers_alive(c));
 }
 
@@ -202,14 +207,14 @@ void qfs_rpc_tick(QfsCoordinator *c, gint64 now_us) {
     else
       qfs_peer_start(c, peer);
   }
-  if (g_hash_table_size(c->rpc.by_cookie) > 0)
+  if (g_hash_table_size(c->rpc->by_cookie) > 0)
     qfs_wake_at(c, now_us + tick_us(c));
 }
 
 void qfs_rpc_init(QfsCoordinator *c) {
-  c->rpc.by_cookie = g_hash_table_new(g_int64_hash, g_int64_equal);
+  c->rpc->by_cookie = g_hash_table_new(g_int64_hash, g_int64_equal);
 }
 
 void qfs_rpc_clear(QfsCoordinator *c) {
-  g_hash_table_unref(c->rpc.by_cookie);
+  g_hash_table_unref(c->rpc->by_cookie);
 }

@@ -8,7 +8,6 @@
 #pragma once
 
 #include "cluster/embedded/core/types.h"
-#include "cluster/embedded/membership/peer.h"
 
 /* Callback that receives the reply to a request. The reply is freed after the callback returns.
  * `reply` is NULL if the node was lost or got a new incarnation before it replied, and the
@@ -68,7 +67,7 @@ void qfs_rpc_init(QfsCoordinator *c);
 void qfs_rpc_clear(QfsCoordinator *c);
 
 /* The state in c->rpc. Code in other folders only reads it. */
-typedef struct {
+typedef struct QfsRpcState {
   /* Maps the identifier (cookie) of each unanswered request to its QfsRpc. */
   GHashTable *by_cookie;
   guint64 next_cookie;

@@ -20,6 +20,8 @@
 #include "cluster/embedded/membership/partial_starts.h"
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
 
 static gboolean accounted_for(const QfsCoordinator *c, const QfsPartialStart *passed,
                               guint64 hash) {
@@ -54,9 +56,9 @@ static gboolean is_implied(const QfsCoordinator *c, const QfsPartialStart *earli
 }
 
 void qfs_partial_start_note(const QfsCoordinator *c, QfsView *view) {
-  const QfsPartialStart now = {.below = QFS_SEQ(c->views.first_epoch, 0),
+  const QfsPartialStart now = {.below = QFS_SEQ(c->views->first_epoch, 0),
                                .n_sets = c->view.n_non_durable_sets,
-                               .seen = c->seen,
+                               .seen = c->work->recovery.seen,
                                .evicted = qfs_evicted(c)};
   guint n = 0;
   for (guint i = 0; i < c->view.n_partial_starts; i++)
@@ -72,6 +74,6 @@ void qfs_partial_start_note(const QfsCoordinator *c, QfsView *view) {
 
 void qfs_partial_starts_clear(const QfsCoordinator *c, QfsView *view) {
   if (view->n_partial_starts > 0)
-    view->discard_below = MAX(view->discard_below, QFS_SEQ(c->views.first_epoch, 0));
+    view->discard_below = MAX(view->discard_below, QFS_SEQ(c->views->first_epoch, 0));
   view->n_partial_starts = 0;
 }

@@ -1,6 +1,12 @@
 /* peer.c - starts, greets and fails nodes, and handles the errors in their replies. */
+#include "cluster/embedded/membership/peer.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/availability.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/idle.h"
+#include "cluster/embedded/membership/liveness.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/view.h"
 #include "cluster/embedded/node/node.h"
 
 #include <string.h>
@@ -110,18 +116,18 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
     qfs_peer_fail(c, peer, "its replica belongs to another store", FALSE);
     return;
   }
-  c->views.epoch_seen = MAX(c->views.epoch_seen, peer->meta.promised_epoch);
+  c->views->epoch_seen = MAX(c->views->epoch_seen, peer->meta.promised_epoch);
   g_clear_pointer(&peer->reason, g_free);
   peer->retry_at_us = 0;
   peer->state = PEER_KNOWN;
   qfs_idle_merge_meta(c, &peer->meta);
   qfs_idle_send_wake(c, QFS_NODE_BIT(peer->index));
   QFS_ANNOUNCE(node_answered, c, peer);
-  if (c->views.is_known)
+  if (c->views->is_known)
     qfs_peer_check_replica(c, peer);
   if (!peer->rebuild)
     QFS_ANNOUNCE(damage_listed, c, peer, reply);
-  c->view_dirty = TRUE;
+  qfs_view_recheck_later(c);
 }
 
 static void send_hello(QfsCoordinator *c, QfsPeer *peer) {
@@ -157,22 +163,23 @@ void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer) {
 
 void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state) {
   QFS_ANNOUNCE(node_leaving, c, peer);
-  c->joiner_lost = c->joiner_lost || peer->state == PEER_JOINING;
+  if (peer->state == PEER_JOINING)
+    qfs_writes_recheck_later(c);
   peer->is_merely_away = qfs_peer_keeps_rows(peer) && peer->salvage != SALVAGE_WANTED;
   peer->state = state;
   if (peer->salvage == SALVAGE_DONE)
     peer->salvage = SALVAGE_NONE;
   /* Any proposal for a new cluster view went to the node before it was lost, so the proposal no
    * longer counts as sent to this node. */
-  c->proposal.sent &= ~QFS_NODE_BIT(peer->index);
+  c->proposal->sent &= ~QFS_NODE_BIT(peer->index);
   if (state == PEER_SUSPECT) {
     guint doublings = MIN(MAX(peer->suspicions, 1) - 1, SUSPECT_DOUBLINGS_MAX);
     peer->retry_at_us = qfs_now_us(c) + ((gint64)SUSPECT_RETRY_US << doublings);
     qfs_wake_at(c, peer->retry_at_us);
   }
-  /* Set first, because the failed requests can resume a write, which must wait for the next
+  /* This comes first, because the failed requests can resume a write, which must wait for the next
    * view. */
-  c->view_dirty = TRUE;
+  qfs_view_recheck_later(c);
   qfs_rpc_drop_peer(c, peer);
   QFS_ANNOUNCE(node_lost, c, peer);
 }
@@ -246,10 +253,10 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
    * view. Propose a still higher epoch, unless the coordinator has already reached the node's
    * epoch in the meantime. */
   case QFS_STALE:
-    if (reply->epoch > (c->views.is_stable ? c->view.epoch : c->proposal.view.epoch)) {
-      c->views.epoch_seen = MAX(c->views.epoch_seen, reply->epoch);
-      c->views.is_stale = TRUE;
-      c->view_dirty = TRUE;
+    if (reply->epoch > (c->views->is_stable ? c->view.epoch : c->proposal->view.epoch)) {
+      c->views->epoch_seen = MAX(c->views->epoch_seen, reply->epoch);
+      c->views->is_stale = TRUE;
+      qfs_view_recheck_later(c);
     }
     return FALSE;
   /* A record reached the node before the patch (partial chunk write) that the record refers to. */
@@ -282,7 +289,7 @@ gboolean qfs_peer_require_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMe
 /* Returns `full` and the other nodes on their disks, if those disks are nearly full. It is a matter
  * of chance which node on such a disk runs out of space first, and none can replace another. */
 static QfsNodeSet with_disk_sharers(const QfsCoordinator *c, QfsNodeSet full) {
-  const guint replicas = qfs_replicas(c), files = MAX(qfs_coordinator_nodes(c), replicas);
+  const guint replicas = qfs_replicas(c), files = MAX(qfs_nodes(c), replicas);
   QFS_FOR_EACH_NODE (node, full) {
     const QfsReplicaStats *stats = &c->peer[node].stats;
     if (stats->disk_total == 0 ||
@@ -311,7 +318,7 @@ void qfs_peers_fail_full(QfsCoordinator *c) {
 
 QfsNodeSet qfs_peer_awaited(const QfsCoordinator *c, const QfsPeer *peer) {
   QfsNodeSet awaited = peer->awaited & ~qfs_evicted(c);
-  if (c->views.is_known)
+  if (c->views->is_known)
     awaited &= c->view.base | c->view.in_sync;
   for (guint i = 1; i <= c->n_peers && awaited != 0; i++)
     if (c->peer[i].awaited != 0 ||
@@ -333,5 +340,5 @@ void qfs_peer_gone(QfsCoordinator *c, QfsPeer *peer, const char *reason, QfsNode
     peer->retry_at_us = qfs_now_us(c);
   if (peer->wanted && peer->retry_at_us != 0)
     qfs_wake_at(c, peer->retry_at_us);
-  c->view_dirty = TRUE;
+  qfs_view_recheck_later(c);
 }

@@ -5,7 +5,6 @@
 #pragma once
 
 #include "cluster/embedded/core/types.h"
-#include "cluster/embedded/core/waiters.h"
 
 /* The state of a node as the coordinator sees it. The transitions are:
  *   CLOSED -> OPENING -> KNOWN -> TRUSTED, directly or through JOINING
@@ -31,7 +30,7 @@ typedef enum {
   SALVAGE_DONE,   /* The node has rewritten its database, and is not back in sync yet. */
 } QfsSalvageState;
 
-typedef struct {
+struct QfsPeer {
   guint index;
   QfsPeerState state;
   guint64 incarnation;
@@ -105,7 +104,7 @@ typedef struct {
   guint64 disputed_seq; /* The last row for which its catch-up has asked for a recovery, or 0. */
   QfsCatchup *catchup;  /* The catch-up in progress, or NULL. */
   gboolean stopping;    /* TRUE if the node was asked to stop and has not closed yet. */
-} QfsPeer;
+};
 
 /* Marks the node for a rebuild if the current cluster view shows that its replica is empty,
  * outdated, incomplete or evicted. */

@@ -4,11 +4,17 @@
  * from nodes that are not their replicas. Higher modules do this work, and several other modules
  * wait for it.
  */
+#include "cluster/embedded/membership/pending_work.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/damage.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/undecided.h"
+#include "cluster/embedded/membership/view.h"
 
 gboolean qfs_all_writes_durable(const QfsCoordinator *c) {
-  return c->writes.under_way.length == 0 && c->sync_round.n_durable == c->sync_round.n_issued;
+  return c->backlog.in_flight.length == 0 && c->backlog.n_durable == c->backlog.n_issued;
 }
 
 guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer) {
@@ -26,13 +32,14 @@ guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer) {
 }
 
 gboolean qfs_resize_is_wanted(const QfsCoordinator *c) {
-  return c->resize.nodes != 0 && qfs_has_started(c) &&
-         (c->resize.nodes != qfs_view_nodes(c) || c->resize.replicas != qfs_replicas(c));
+  return c->work->resize.nodes != 0 && qfs_has_started(c) &&
+         (c->work->resize.nodes != qfs_view_nodes(c) ||
+          c->work->resize.replicas != qfs_replicas(c));
 }
 
 gboolean qfs_rows_are_in_place(const QfsCoordinator *c) {
   QfsNodeSet all = qfs_view_all(c);
-  return qfs_accepts_writes(c) && !c->closing && c->rebalance.run == NULL &&
+  return qfs_accepts_writes(c) && !c->closing && !c->work->rebalance.is_running &&
          !qfs_resize_is_wanted(c) && c->view.in_sync == all && c->view.base == all;
 }
 
@@ -41,7 +48,7 @@ gboolean qfs_strays_are_due(const QfsCoordinator *c) {
 }
 
 gboolean qfs_strays_are_removed(const QfsCoordinator *c) {
-  return c->strays.done_epoch == c->view.epoch && qfs_strays_are_due(c);
+  return c->work->strays.done_epoch == c->view.epoch && qfs_strays_are_due(c);
 }
 
 /* ---- The next change of the number of nodes or of the placement ---- */
@@ -50,12 +57,11 @@ guint qfs_resize_needed_nodes(const QfsCoordinator *c) {
   QfsNodeSet sets = c->view.in_sync | c->view.base;
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
     sets |= c->view.non_durable[i].nodes;
-  guint highest = sets != 0 ? 64 - (guint)__builtin_clzll(sets) : 0;
-  return MAX(highest, MAX(qfs_view_nodes(c), c->resize.nodes));
+  return MAX(qfs_node_set_last(sets), MAX(qfs_view_nodes(c), c->work->resize.nodes));
 }
 
 gboolean qfs_resize_marks_leavers(const QfsCoordinator *c) {
-  for (guint i = qfs_resize_needed_nodes(c) + 1; c->resize.nodes != 0 && i <= c->n_peers; i++)
+  for (guint i = qfs_resize_needed_nodes(c) + 1; c->work->resize.nodes != 0 && i <= c->n_peers; i++)
     if (c->view.left_mark[i - 1] != QFS_MARK_UNUSABLE)
       return TRUE;
   return FALSE;
@@ -67,7 +73,7 @@ QfsNodeSet qfs_resize_awaited_nodes(const QfsCoordinator *c) {
     if (c->view.left_mark[i - 1] >= QFS_MARK_FILLING(0)) /* Its replica is unusable. */
       awaited &= ~QFS_NODE_BIT(i);
   const guint missing = qfs_node_set_count(awaited | (c->view.base & ~c->view.in_sync));
-  return missing + 2 > qfs_replicas(c) || c->repair.awaits_return ? awaited : 0;
+  return missing + 2 > qfs_replicas(c) || c->damage->awaits_return ? awaited : 0;
 }
 
 /* Returns how many of `nodes` may fail before they cease to be a majority of `size` nodes. The
@@ -80,9 +86,9 @@ static int spare_votes(QfsNodeSet nodes, guint size) {
  * failures at the new size as at the old one. Three old nodes are a majority of five, but the
  * store could not start after the loss of one of them. */
 static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
-  if (!qfs_resize_is_wanted(c) || c->resize.nodes <= qfs_view_nodes(c) || c->closing ||
+  if (!qfs_resize_is_wanted(c) || c->work->resize.nodes <= qfs_view_nodes(c) || c->closing ||
       qfs_has_blocked_keys(c) || qfs_resize_awaited_nodes(c) != 0 ||
-      c->scrub_state.move_check != QFS_MOVE_CHECK_DONE)
+      c->work->move_check != QFS_MOVE_CHECK_DONE)
     return FALSE;
   /* Do not grow while nodes that have left may still have writes that are not yet durable. */
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
@@ -90,9 +96,9 @@ static gboolean may_grow(const QfsCoordinator *c, QfsNodeSet nodes) {
       return FALSE;
   const int spare = spare_votes(nodes, qfs_view_nodes(c));
   /* Without a spare vote, a start after an eviction needs a view from every other node (EV2). */
-  if (spare == 0 && (qfs_node_set_all(c->resize.nodes) & ~qfs_view_all(c) & ~nodes) != 0)
+  if (spare == 0 && (qfs_node_set_all(c->work->resize.nodes) & ~qfs_view_all(c) & ~nodes) != 0)
     return FALSE;
-  return spare >= 0 && spare_votes(nodes, c->resize.nodes) >= spare;
+  return spare >= 0 && spare_votes(nodes, c->work->resize.nodes) >= spare;
 }
 
 /* Returns the responding nodes that have stored a cluster view (the membership record) of this
@@ -117,13 +123,14 @@ gboolean qfs_resize_new_nodes_need_view(const QfsCoordinator *c) {
 }
 
 gboolean qfs_resize_target(const QfsCoordinator *c, QfsMoveTarget *out) {
-  if (!qfs_resize_is_wanted(c) || c->resize.nodes > qfs_view_nodes(c) || c->undecided.keys != NULL)
+  if (!qfs_resize_is_wanted(c) || c->work->resize.nodes > qfs_view_nodes(c) ||
+      c->undecided->keys != NULL)
     return FALSE;
   /* Keys without any replica prevent the comparison of the replicas, so the takeover comes first. */
   if (qfs_has_lost_keys(c) || qfs_resize_awaited_nodes(c) != 0)
     return FALSE;
-  QfsMoveTarget target = {c->view.in_sync & qfs_node_set_all(c->resize.nodes), c->resize.nodes,
-                          c->resize.replicas};
+  QfsMoveTarget target = {c->view.in_sync & qfs_node_set_all(c->work->resize.nodes),
+                          c->work->resize.nodes, c->work->resize.replicas};
   /* Wait until enough of the remaining nodes are in sync to form a majority and a write quorum
    * at the new size. */
   guint in_sync = qfs_node_set_count(target.set);
@@ -157,9 +164,10 @@ gboolean qfs_rebalance_is_due(const QfsCoordinator *c) {
 }
 
 QfsNodeSet qfs_rebalance_replica_set(const QfsCoordinator *c, guint64 hash) {
-  const QfsMoveTarget *target = &c->rebalance.target;
-  return c->rebalance.run != NULL ? qfs_placement_replica_set(hash, target->set, target->replicas)
-                                  : 0;
+  const QfsMoveTarget *target = &c->work->rebalance.target;
+  return c->work->rebalance.is_running
+             ? qfs_placement_replica_set(hash, target->set, target->replicas)
+             : 0;
 }
 
 /* ---- The progress and the failures of jobs ---- */
@@ -171,7 +179,7 @@ void qfs_scan_mark_advance(guint64 *mark, const QfsScanCursor *at, gboolean has_
 }
 
 void qfs_job_note_progress(QfsCoordinator *c, QfsJob job) {
-  c->jobs[job].progress_us = qfs_now_us(c);
+  c->work->jobs[job].progress_us = qfs_now_us(c);
 }
 
 /* A job is reported when it has failed this often since it last succeeded. */
@@ -181,7 +189,7 @@ void qfs_job_note_reply(QfsCoordinator *c, QfsJob job, const QfsPeer *peer,
                         const QfsMessage *reply) {
   if (reply == NULL || (reply->status != QFS_IO && reply->status != QFS_NO_SPACE))
     return;
-  QfsJobState *state = &c->jobs[job];
+  QfsJobState *state = &c->work->jobs[job];
   state->failures = MIN(state->failures + 1, FAILURES_REPORTED);
   state->node = peer->index;
   g_free(state->reason);
@@ -194,7 +202,7 @@ gboolean qfs_job_reply_ok(QfsCoordinator *c, QfsJob job, QfsPeer *peer, const Qf
 }
 
 void qfs_job_succeeded(QfsCoordinator *c, QfsJob job) {
-  c->jobs[job].failures = 0;
+  c->work->jobs[job].failures = 0;
 }
 
 const char *qfs_job_name(QfsJob job) {
@@ -213,7 +221,7 @@ const char *qfs_job_name(QfsJob job) {
 
 char *qfs_failing_job(const QfsCoordinator *c) {
   for (QfsJob job = 0; job < QFS_JOBS; job++) {
-    const QfsJobState *state = &c->jobs[job];
+    const QfsJobState *state = &c->work->jobs[job];
     /* A takeover becomes unnecessary, and so never succeeds, if the missing node returns. */
     if (state->failures == FAILURES_REPORTED &&
         (job != QFS_JOB_REBALANCE || qfs_rebalance_is_due(c)))
@@ -225,5 +233,5 @@ char *qfs_failing_job(const QfsCoordinator *c) {
 
 void qfs_jobs_clear(QfsCoordinator *c) {
   for (QfsJob job = 0; job < QFS_JOBS; job++)
-    g_free(c->jobs[job].reason);
+    g_free(c->work->jobs[job].reason);
 }

@@ -10,7 +10,6 @@
 #pragma once
 
 #include "cluster/embedded/core/types.h"
-#include "cluster/embedded/membership/peer.h"
 
 /* Returns TRUE if no write is in flight and all issued writes are durable. */
 gboolean qfs_all_writes_durable(const QfsCoordinator *c);
@@ -33,10 +32,10 @@ gboolean qfs_strays_are_removed(const QfsCoordinator *c);
 guint qfs_resize_needed_nodes(const QfsCoordinator *c);
 /* The target of a rebalance. When the rebalance completes, all keys are placed on the nodes in
  * `set`, which becomes the in-sync set, and the store has these numbers of nodes and replicas. */
-typedef struct {
+struct QfsMoveTarget {
   QfsNodeSet set;
   guint nodes, replicas;
-} QfsMoveTarget;
+};
 
 /* Returns TRUE if a rebalance should start or is in progress, and then sets *out to its target. */
 gboolean qfs_rebalance_target(const QfsCoordinator *c, QfsMoveTarget *out);
@@ -107,3 +106,49 @@ void qfs_job_succeeded(QfsCoordinator *c, QfsJob job);
 /* Returns a newly allocated description of a job that keeps failing, or NULL if there is none. */
 char *qfs_failing_job(const QfsCoordinator *c);
 void qfs_jobs_clear(QfsCoordinator *c);
+
+/* The state of the comparison that must end before keys move to other nodes. */
+typedef enum { QFS_MOVE_CHECK_NONE, QFS_MOVE_CHECK_WANTED, QFS_MOVE_CHECK_DONE } QfsMoveCheck;
+
+/* The facts that the background jobs publish in c->work for the other modules. The rest of a job's
+ * state is private to its folder. */
+typedef struct QfsPendingWork {
+  struct {
+    gboolean is_running;
+    /* Nodes from which recovery has already read the operations that were not yet known to be
+     * durable. */
+    QfsNodeSet seen;
+    /* The eviction of a node has made unavailable keys available again. Recovery must then run
+     * again to decide what happens to the rows that were kept for those keys. */
+    gboolean must_repeat;
+    /* The nodes that were missing when the last recovery stopped at a discarded row, or 0. It is
+     * tried again when that set changes or is evicted (rule DS3 in recovery/degraded_start.c). */
+    QfsNodeSet lacked;
+    QfsNodeSet waits_logged; /* Missing nodes that the log has already named as being waited for. */
+  } recovery;
+  struct {
+    guint nodes, replicas; /* The requested numbers, or 0 if no resize was requested. */
+    gboolean is_reported;  /* config.resized has been called for this request. */
+  } resize;
+  struct {
+    gboolean is_running;
+    QfsMoveTarget target; /* Valid while the rebalance is running. */
+  } rebalance;
+  QfsMoveCheck move_check; /* While it is wanted, no other scrub runs. */
+  /* The removal of stray rows, which are on nodes that are no longer their replicas. */
+  struct {
+    gboolean is_running;
+    gboolean are_expected; /* The next view must record that nodes may hold such rows. */
+    guint64 done_epoch;    /* The epoch in which a removal last completed. */
+  } strays;
+  struct {
+    gboolean is_running;
+    gboolean wants_epoch; /* The collector waits for a view with a new epoch. */
+  } tombstone_gc;
+  struct {
+    guint64 runs; /* Number of collections that completed without skipping anything. */
+    /* All chunk rows with write numbers below this one are known to belong to records. */
+    guint64 proven;
+  } chunk_gc;
+  QfsJobState jobs[QFS_JOBS];
+} QfsPendingWork;

@@ -1,27 +1,28 @@
 /* undecided.c - the table of undecided keys. */
+#include "cluster/embedded/membership/undecided.h"
 #include "cluster/embedded/core/core.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
 
 void qfs_undecided_add(QfsCoordinator *c, const char *key, QfsNodeSet unread) {
-  if (c->undecided.keys == NULL)
-    c->undecided.keys = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
-  g_hash_table_add(c->undecided.keys, g_strdup(key));
-  c->undecided.awaited |= unread;
+  if (c->undecided->keys == NULL)
+    c->undecided->keys = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, NULL);
+  g_hash_table_add(c->undecided->keys, g_strdup(key));
+  c->undecided->awaited |= unread;
 }
 
 void qfs_undecided_clear(QfsCoordinator *c) {
-  g_clear_pointer(&c->undecided.keys, g_hash_table_unref);
-  c->undecided.awaited = 0;
+  g_clear_pointer(&c->undecided->keys, g_hash_table_unref);
+  c->undecided->awaited = 0;
 }
 
 gboolean qfs_is_undecided(const QfsCoordinator *c, const char *key) {
-  return c->undecided.keys != NULL && g_hash_table_contains(c->undecided.keys, key);
+  return c->undecided->keys != NULL && g_hash_table_contains(c->undecided->keys, key);
 }
 
 GList *qfs_undecided_keys(const QfsCoordinator *c) {
-  return c->undecided.keys != NULL ? g_hash_table_get_keys(c->undecided.keys) : NULL;
+  return c->undecided->keys != NULL ? g_hash_table_get_keys(c->undecided->keys) : NULL;
 }
 
 static gint by_key(gconstpointer a, gconstpointer b) {

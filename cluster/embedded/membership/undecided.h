@@ -12,7 +12,7 @@
 #include "cluster/embedded/core/types.h"
 
 /* The state in c->undecided. Code in other folders only reads it. */
-typedef struct {
+typedef struct QfsUndecided {
   GHashTable *keys;   /* The set of undecided keys, or NULL if there is none. */
   QfsNodeSet awaited; /* The nodes that recovery has yet to read for one of them. */
 } QfsUndecided;

@@ -24,10 +24,17 @@
  * were evicted. If a new view would break this rule, the old view stays, writes are refused, and
  * the remaining in-sync nodes continue to serve reads.
  */
+#include "cluster/embedded/membership/view.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/availability.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/idle.h"
 #include "cluster/embedded/membership/lag.h"
+#include "cluster/embedded/membership/node_rpc.h"
 #include "cluster/embedded/membership/partial_starts.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/undecided.h"
 
 guint qfs_view_nodes(const QfsCoordinator *c) {
   return c->view.nodes;
@@ -54,8 +61,8 @@ gboolean qfs_view_is_majority(const QfsView *view, QfsNodeSet nodes) {
  * old nodes is no longer needed. Any majority that a later start contacts includes a node that
  * knows the new view. */
 gboolean qfs_view_has_majority(const QfsCoordinator *c, QfsNodeSet nodes) {
-  return c->views.is_proven ? is_majority_of(c->view.nodes, nodes)
-                            : qfs_view_is_majority(&c->view, nodes);
+  return c->views->is_proven ? is_majority_of(c->view.nodes, nodes)
+                             : qfs_view_is_majority(&c->view, nodes);
 }
 
 QfsNodeSet qfs_peers_in(const QfsCoordinator *c, QfsPeerState state) {
@@ -147,7 +154,7 @@ static gboolean hides_from(const QfsViewSet *set, QfsNodeSet replica_set, QfsNod
 }
 
 static gboolean hides(const QfsCoordinator *c, const QfsViewSet *set, QfsNodeSet replica_set) {
-  return hides_from(set, replica_set, c->seen, qfs_evicted(c));
+  return hides_from(set, replica_set, c->work->recovery.seen, qfs_evicted(c));
 }
 
 gboolean qfs_view_set_hides(const QfsCoordinator *c, guint i, const guint64 *hash, QfsNodeSet seen,
@@ -179,7 +186,7 @@ gboolean qfs_is_blocked(const QfsCoordinator *c, guint64 hash) {
   if (!qfs_has_blocked_keys(c))
     return FALSE;
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
-    if (qfs_view_set_hides(c, i, &hash, c->seen, qfs_evicted(c)))
+    if (qfs_view_set_hides(c, i, &hash, c->work->recovery.seen, qfs_evicted(c)))
       return TRUE;
   return FALSE;
 }
@@ -189,7 +196,7 @@ QfsNodeSet qfs_view_blocking_nodes(const QfsCoordinator *c) {
   for (guint i = 0; i < c->view.n_non_durable_sets; i++) {
     QfsViewSet set = qfs_view_non_durable_set(c, i);
     if (hides(c, &set, set.nodes))
-      hidden |= set.nodes & ~c->seen;
+      hidden |= set.nodes & ~c->work->recovery.seen;
   }
   return hidden;
 }
@@ -197,7 +204,7 @@ QfsNodeSet qfs_view_blocking_nodes(const QfsCoordinator *c) {
 void qfs_view_update_blocked(QfsCoordinator *c) {
   gboolean blocked = FALSE;
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
-    blocked = blocked || qfs_view_set_hides(c, i, NULL, c->seen, qfs_evicted(c));
+    blocked = blocked || qfs_view_set_hides(c, i, NULL, c->work->recovery.seen, qfs_evicted(c));
   if (qfs_has_blocked_keys(c) && !blocked)
     qfs_log(
         c, G_LOG_LEVEL_MESSAGE,
@@ -207,7 +214,7 @@ void qfs_view_update_blocked(QfsCoordinator *c) {
             "some keys are unavailable and all writes will fail, because the newest version of "
             "those keys may exist only on nodes that are not up; "
             "'quorumfs status' shows what to do");
-  c->availability.is_blocked = blocked;
+  c->availability->is_blocked = blocked;
 }
 
 static void add_set(QfsView *view, QfsViewSet set) {
@@ -230,30 +237,30 @@ void qfs_view_suspect_all(QfsCoordinator *c) {
 
 static void note_phase(QfsCoordinator *c) {
   if (c->view.in_sync == c->view.base) {
-    c->phase.is_known = TRUE;
-    c->phase.n_sets = 0;
+    c->phase->is_known = TRUE;
+    c->phase->n_sets = 0;
   }
   QfsViewSet set = {.nodes = c->view.in_sync, .replicas = qfs_replicas(c)};
-  const QfsViewSet *last = c->phase.n_sets > 0 ? &c->phase.sets[c->phase.n_sets - 1].set : NULL;
+  const QfsViewSet *last = c->phase->n_sets > 0 ? &c->phase->sets[c->phase->n_sets - 1].set : NULL;
   if (last != NULL && last->nodes == set.nodes && last->replicas == set.replicas)
     return;
-  if (c->phase.n_sets == QFS_VIEW_SETS_MAX) {
+  if (c->phase->n_sets == QFS_VIEW_SETS_MAX) {
     /* There are too many past in-sync sets to remember. Their list counts as unknown until the
      * in-sync set again equals the base set (the nodes that last held all keys). */
-    c->phase.is_known = FALSE;
+    c->phase->is_known = FALSE;
     return;
   }
-  if (c->phase.n_sets == 0)
-    c->phase.found_after = c->last_seq;
-  c->phase.sets[c->phase.n_sets].set = set;
-  c->phase.sets[c->phase.n_sets++].after = c->last_seq;
+  if (c->phase->n_sets == 0)
+    c->phase->found_after = c->last_seq;
+  c->phase->sets[c->phase->n_sets].set = set;
+  c->phase->sets[c->phase->n_sets++].after = c->last_seq;
 }
 
 void qfs_view_begin_phase(QfsCoordinator *c, guint64 found_after) {
-  c->phase.is_known = TRUE;
-  c->phase.n_sets = 0;
+  c->phase->is_known = TRUE;
+  c->phase->n_sets = 0;
   note_phase(c);
-  c->phase.found_after = found_after;
+  c->phase->found_after = found_after;
 }
 
 /* ---- Proposing a new cluster view ---- */
@@ -273,21 +280,21 @@ static void admit(QfsCoordinator *c, guint first) {
 
 static void proposal_done(QfsCoordinator *c) {
   QfsView old = c->view;
-  gboolean layout = has_other_layout(&c->view, &c->proposal.view);
+  gboolean layout = has_other_layout(&c->view, &c->proposal->view);
   /* Keys have moved to other nodes. A node that is catching up has looked only for the writes
    * that it missed, but must now also store keys that it never had. */
-  if ((c->view.base & ~c->proposal.view.base) != 0 || layout)
+  if ((c->view.base & ~c->proposal->view.base) != 0 || layout)
     QFS_ANNOUNCE(keys_reassigned, c);
   if (layout)
     QFS_ANNOUNCE(layout_ends, c);
-  c->view = c->proposal.view;
-  c->views.is_known = c->views.is_proven = TRUE;
-  c->views.is_stable = TRUE;
-  if (!c->proposal.is_routine)
-    c->views.members_epoch = c->view.epoch;
+  c->view = c->proposal->view;
+  c->views->is_known = c->views->is_proven = TRUE;
+  c->views->is_stable = TRUE;
+  if (!c->proposal->is_routine)
+    c->views->members_epoch = c->view.epoch;
   QFS_ANNOUNCE(view_adopted, c);
-  c->clock.ceiling = MAX(c->clock.ceiling, c->proposal.ceiling);
-  c->number_ceiling = MAX(c->number_ceiling, c->proposal.numbers);
+  c->clock.ceiling = MAX(c->clock.ceiling, c->proposal->ceiling);
+  c->number_ceiling = MAX(c->number_ceiling, c->proposal->numbers);
   if (layout) {
     admit(c, old.nodes + 1);
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "the store now has %u nodes and %u replicas of each key",
@@ -296,7 +303,7 @@ static void proposal_done(QfsCoordinator *c) {
   /* Mark the nodes that have caught up as in sync. During a recovery, this is done at the end of
    * the recovery instead. */
   for (guint i = 1; i <= c->n_peers; i++)
-    if (c->recovery == NULL && qfs_node_set_has(c->view.in_sync, i) &&
+    if (!c->work->recovery.is_running && qfs_node_set_has(c->view.in_sync, i) &&
         c->peer[i].state == PEER_JOINING) {
       c->peer[i].is_merely_away &= !c->listeners->catchup_was_full(&c->peer[i]);
       c->peer[i].evicted = FALSE;
@@ -311,20 +318,20 @@ static void proposal_done(QfsCoordinator *c) {
        * on a full disk. */
       c->peer[i].retries = 0;
       c->peer[i].trusted_since_us = qfs_now_us(c);
-      c->seen |= QFS_NODE_BIT(i);
+      c->work->recovery.seen |= QFS_NODE_BIT(i);
       qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u is in sync", i);
       QFS_ANNOUNCE(node_in_sync, c, &c->peer[i]);
     }
   note_phase(c);
-  if (c->recovery == NULL)
+  if (!c->work->recovery.is_running)
     qfs_view_update_blocked(c);
-  c->view_dirty = TRUE;
+  qfs_view_recheck_later(c);
   QFS_ANNOUNCE(view_installed, c);
   if (old.base != c->view.base || layout)
-    c->views.base_epoch = c->view.epoch;
+    c->views->base_epoch = c->view.epoch;
   if (old.in_sync != c->view.in_sync || layout) {
-    c->views.set_after = c->last_seq;
-    c->views.changed_us = qfs_now_us(c);
+    c->views->set_after = c->last_seq;
+    c->views->changed_us = qfs_now_us(c);
     QFS_ANNOUNCE(replica_sets_changed, c);
   }
   QFS_ANNOUNCE(writes_may_go_on, c);
@@ -332,17 +339,17 @@ static void proposal_done(QfsCoordinator *c) {
 
 /* Returns TRUE if `nodes` are a majority under both the current and the proposed cluster view. */
 static gboolean has_proposal_majority(const QfsCoordinator *c, QfsNodeSet nodes) {
-  return qfs_view_has_majority(c, nodes) && qfs_view_is_majority(&c->proposal.view, nodes);
+  return qfs_view_has_majority(c, nodes) && qfs_view_is_majority(&c->proposal->view, nodes);
 }
 
 static void proposal_check(QfsCoordinator *c) {
-  if (c->views.is_stable || c->proposal.id == 0)
+  if (c->views->is_stable || c->proposal->id == 0)
     return;
-  if (!has_proposal_majority(c, c->proposal.acked))
+  if (!has_proposal_majority(c, c->proposal->acked))
     return;
-  if ((c->proposal.view.in_sync & ~c->proposal.acked) != 0)
+  if ((c->proposal->view.in_sync & ~c->proposal->acked) != 0)
     return;
-  c->proposal.id = 0;
+  c->proposal->id = 0;
   proposal_done(c);
 }
 
@@ -351,24 +358,26 @@ static void proposal_check(QfsCoordinator *c) {
 static gboolean is_current_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
                                  gpointer data) {
   g_autofree guint64 *id = data;
-  return qfs_peer_require_reply_ok(c, peer, reply) && *id == c->proposal.id;
+  return qfs_peer_require_reply_ok(c, peer, reply) && *id == c->proposal->id;
 }
 
 static void proposal_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   /* A proposal does not wait for the nodes that are about to be added, so their replies may be
    * late. The resize must still learn that they have a view. */
-  if (reply != NULL && reply->status == QFS_OK && !peer->meta.has_view)
-    peer->meta.has_view = c->view_dirty = TRUE;
+  if (reply != NULL && reply->status == QFS_OK && !peer->meta.has_view) {
+    peer->meta.has_view = TRUE;
+    qfs_view_recheck_later(c);
+  }
   if (!is_current_reply(c, peer, reply, data))
     return;
-  if (peer->meta.generation >= c->proposal.view.generation[peer->index - 1])
-    peer->meta.generation = c->proposal.view.epoch;
-  c->proposal.acked |= QFS_NODE_BIT(peer->index);
+  if (peer->meta.generation >= c->proposal->view.generation[peer->index - 1])
+    peer->meta.generation = c->proposal->view.epoch;
+  c->proposal->acked |= QFS_NODE_BIT(peer->index);
   proposal_check(c);
 }
 
 static gpointer proposal_ticket(const QfsCoordinator *c) {
-  return g_memdup2(&c->proposal.id, sizeof c->proposal.id);
+  return g_memdup2(&c->proposal->id, sizeof c->proposal->id);
 }
 
 guint64 qfs_view_max_durable_mark(const QfsCoordinator *c, QfsNodeSet in_sync) {
@@ -380,13 +389,13 @@ guint64 qfs_view_max_durable_mark(const QfsCoordinator *c, QfsNodeSet in_sync) {
 
 static void send_view(QfsCoordinator *c, QfsPeer *peer) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_VIEW, peer->index);
-  message->sync.view = g_memdup2(&c->proposal.view, sizeof c->proposal.view);
-  message->sync.ceiling = c->proposal.ceiling;
-  message->sync.numbers = c->proposal.numbers;
-  message->sync.idle_seq = c->idle.idle_seq;
-  message->sync.wake_seq = c->idle.wake_seq;
-  if (qfs_node_set_has(c->proposal.view.in_sync, peer->index)) {
-    message->sync.mark = qfs_view_max_durable_mark(c, c->proposal.view.in_sync);
+  message->sync.view = g_memdup2(&c->proposal->view, sizeof c->proposal->view);
+  message->sync.ceiling = c->proposal->ceiling;
+  message->sync.numbers = c->proposal->numbers;
+  message->sync.idle_seq = c->idle->idle_seq;
+  message->sync.wake_seq = c->idle->wake_seq;
+  if (qfs_node_set_has(c->proposal->view.in_sync, peer->index)) {
+    message->sync.mark = qfs_view_max_durable_mark(c, c->proposal->view.in_sync);
     message->sync.durable_mark = c->durable_mark;
   }
   qfs_rpc_send(c, peer, message, proposal_reply, proposal_ticket(c));
@@ -394,8 +403,8 @@ static void send_view(QfsCoordinator *c, QfsPeer *peer) {
 
 /* Returns TRUE if a majority and all proposed in-sync nodes have promised the proposed epoch. */
 static gboolean is_promised(const QfsCoordinator *c) {
-  return has_proposal_majority(c, c->proposal.promised) &&
-         (c->proposal.view.in_sync & ~c->proposal.promised) == 0;
+  return has_proposal_majority(c, c->proposal->promised) &&
+         (c->proposal->view.in_sync & ~c->proposal->promised) == 0;
 }
 
 /* Records the new generation (the last promised epoch) of each node that has promised, before
@@ -403,19 +412,20 @@ static gboolean is_promised(const QfsCoordinator *c) {
  * generation as an outdated copy. Every replica that is opened joins through a new view, so any
  * copy of its files made before it was opened is detected. */
 static void record_generations(QfsCoordinator *c) {
-  QFS_FOR_EACH_NODE (node, c->proposal.promised & c->proposal.usable)
-    c->proposal.view.generation[node - 1] = c->peer[node].meta.generation = c->proposal.view.epoch;
+  QFS_FOR_EACH_NODE (node, c->proposal->promised & c->proposal->usable)
+    c->proposal->view.generation[node - 1] = c->peer[node].meta.generation =
+        c->proposal->view.epoch;
 }
 
 static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   if (!is_current_reply(c, peer, reply, data))
     return;
   gboolean promised = is_promised(c);
-  c->proposal.promised |= QFS_NODE_BIT(peer->index);
+  c->proposal->promised |= QFS_NODE_BIT(peer->index);
   if (promised || !is_promised(c))
     return;
   record_generations(c);
-  QFS_FOR_EACH_NODE (node, c->proposal.sent)
+  QFS_FOR_EACH_NODE (node, c->proposal->sent)
     send_view(c, &c->peer[node]);
 }
 
@@ -425,7 +435,7 @@ static void promise_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
 static gboolean may_stand_in_for_late_disk(const QfsCoordinator *c, const QfsView *view,
                                            const QfsPeer *peer) {
   return (qfs_has_blocked_keys(c) || !qfs_has_started(c) ||
-          qfs_node_set_has(c->undecided.awaited, peer->index)) &&
+          qfs_node_set_has(c->undecided->awaited, peer->index)) &&
          peer->rebuild && !peer->rebuild_started && !peer->evicted &&
          peer->meta.generation < view->generation[peer->index - 1];
 }
@@ -486,7 +496,7 @@ static gboolean was_rebuilt(const QfsCoordinator *c, QfsNodeSet nodes) {
 
 static void mark_strays(QfsCoordinator *c, QfsView *view) {
   gboolean whole = view->in_sync == qfs_node_set_all(view->nodes);
-  if (has_other_layout(view, &c->view) || c->strays.are_expected ||
+  if (has_other_layout(view, &c->view) || c->work->strays.are_expected ||
       was_rebuilt(c, view->in_sync & ~c->view.in_sync))
     /* Rows may have been copied to, or left on, nodes that are not their replicas. */
     view->no_strays_up_to = 0;
@@ -506,17 +516,17 @@ static void mark_strays(QfsCoordinator *c, QfsView *view) {
 }
 
 gboolean qfs_view_awaits_departed_node(const QfsCoordinator *c) {
-  return (c->undecided.awaited & ~qfs_view_all(c)) != 0;
+  return (c->undecided->awaited & ~qfs_view_all(c)) != 0;
 }
 
 /* Removes from `view` the earlier in-sync sets, once all writes made under them are durable. */
 static void drop_sets(QfsCoordinator *c, QfsView *view) {
-  if (qfs_has_blocked_keys(c) || c->recovery != NULL || !c->views.is_proven)
+  if (qfs_has_blocked_keys(c) || c->work->recovery.is_running || !c->views->is_proven)
     return;
   if (qfs_view_awaits_departed_node(c))
     return;
   const gboolean all = qfs_all_writes_durable(c);
-  if (!all && c->durable_mark < c->views.set_after)
+  if (!all && c->durable_mark < c->views->set_after)
     return;
   view->n_non_durable_sets = 0;
   if (!all)
@@ -541,14 +551,14 @@ void qfs_view_propose(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet base) {
 
 void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet base, guint nodes,
                              guint replicas) {
-  QfsView *view = &c->proposal.view;
+  QfsView *view = &c->proposal->view;
   *view = c->view;
-  view->epoch = ++c->views.epoch_seen;
+  view->epoch = ++c->views->epoch_seen;
   view->nodes = nodes;
   view->replicas = replicas;
   if (nodes != c->view.nodes)
     view->previous_nodes = c->view.nodes;
-  else if (c->views.is_proven)
+  else if (c->views->is_proven)
     view->previous_nodes = 0;
   view->in_sync = in_sync;
   view->base = base;
@@ -559,22 +569,22 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
   add_set(view, (QfsViewSet){.nodes = in_sync, .replicas = replicas});
   dismiss(c, view);
 
-  if (c->views.first_epoch == 0)
-    c->views.first_epoch = view->epoch;
+  if (c->views->first_epoch == 0)
+    c->views->first_epoch = view->epoch;
   /* Abandon the sync round, because no further write may be declared durable while the in-sync
    * set changes. */
   QFS_ANNOUNCE(view_proposed, c);
-  c->views.is_stable = FALSE;
-  c->proposal.id = view->epoch;
-  c->proposal.is_routine = FALSE;
-  c->proposal.acked = 0;
-  c->proposal.ceiling =
+  c->views->is_stable = FALSE;
+  c->proposal->id = view->epoch;
+  c->proposal->is_routine = FALSE;
+  c->proposal->acked = 0;
+  c->proposal->ceiling =
       qfs_hybrid_clock_wanted_ceiling(&c->clock, c->env->wall_ms(c->env), QFS_CEILING_AHEAD_MS);
-  c->proposal.numbers = c->next_number + QFS_NUMBERS_AHEAD;
-  c->proposal.promised = 0;
-  c->proposal.sent = qfs_peers_alive(c);
-  c->proposal.usable = 0;
-  QFS_FOR_EACH_NODE (node, c->proposal.sent) {
+  c->proposal->numbers = c->next_number + QFS_NUMBERS_AHEAD;
+  c->proposal->promised = 0;
+  c->proposal->sent = qfs_peers_alive(c);
+  c->proposal->usable = 0;
+  QFS_FOR_EACH_NODE (node, c->proposal->sent) {
     QfsPeer *peer = &c->peer[node];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_PROMISE, peer->index);
     message->promise.epoch = view->epoch;
@@ -582,7 +592,7 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
      * change then failed, the outdated replica would look current. */
     message->promise.is_usable = !peer->rebuild;
     if (message->promise.is_usable)
-      c->proposal.usable |= QFS_NODE_BIT(peer->index);
+      c->proposal->usable |= QFS_NODE_BIT(peer->index);
     qfs_rpc_send(c, peer, message, promise_reply, proposal_ticket(c));
   }
 }
@@ -600,7 +610,7 @@ static QfsNodeSet ready_nodes(QfsCoordinator *c) {
 static gboolean needs_new_view(QfsCoordinator *c) {
   gboolean fold = (c->view.n_non_durable_sets > 1 || c->view.n_partial_starts > 0) &&
                   !qfs_has_blocked_keys(c) && !qfs_view_awaits_departed_node(c) &&
-                  (qfs_all_writes_durable(c) || c->durable_mark >= c->views.set_after);
+                  (qfs_all_writes_durable(c) || c->durable_mark >= c->views->set_after);
   if (c->closing)
     return fold;
   gboolean rebuild_started = FALSE;
@@ -609,9 +619,9 @@ static gboolean needs_new_view(QfsCoordinator *c) {
         rebuild_started ||
         (c->peer[i].state == PEER_JOINING && c->peer[i].rebuild_started && !c->peer[i].evicted &&
          c->view.left_mark[i - 1] != QFS_MARK_FILLING(c->peer[i].meta.wiped));
-  return fold || rebuild_started || c->tombstone_gc.wants_epoch || c->strays.are_expected ||
-         qfs_strays_are_removed(c) || c->view.previous_nodes != 0 || qfs_resize_marks_leavers(c) ||
-         qfs_resize_new_nodes_need_view(c);
+  return fold || rebuild_started || c->work->tombstone_gc.wants_epoch ||
+         c->work->strays.are_expected || qfs_strays_are_removed(c) || c->view.previous_nodes != 0 ||
+         qfs_resize_marks_leavers(c) || qfs_resize_new_nodes_need_view(c);
 }
 
 /* Proposes a cluster view that changes the number of nodes or replicas, or that reassigns the
@@ -629,38 +639,39 @@ static gboolean propose_layout(QfsCoordinator *c) {
   }
   if (!qfs_resize_grows(c))
     return FALSE;
-  qfs_view_propose_layout(c, c->view.in_sync, c->view.base, c->resize.nodes, qfs_replicas(c));
+  qfs_view_propose_layout(c, c->view.in_sync, c->view.base, c->work->resize.nodes, qfs_replicas(c));
   return TRUE;
 }
 
 /* During a recovery, repeats the proposal of the new cluster view if the current attempt cannot
  * succeed because its recipients are gone or have promised a newer epoch. */
 static void propose_for_recovery(QfsCoordinator *c) {
-  QfsNodeSet alive = qfs_peers_alive(c), reachable = (c->proposal.sent & alive) | c->proposal.acked;
-  if (c->views.is_stable || !has_proposal_majority(c, alive) ||
-      (!c->views.is_stale && has_proposal_majority(c, reachable)))
+  QfsNodeSet alive = qfs_peers_alive(c),
+             reachable = (c->proposal->sent & alive) | c->proposal->acked;
+  if (c->views->is_stable || !has_proposal_majority(c, alive) ||
+      (!c->views->is_stale && has_proposal_majority(c, reachable)))
     return;
-  c->views.is_stale = FALSE;
-  qfs_view_propose(c, c->proposal.view.in_sync, c->proposal.view.base);
+  c->views->is_stale = FALSE;
+  qfs_view_propose(c, c->proposal->view.in_sync, c->proposal->view.base);
 }
 
 static gboolean proposal_can_succeed(const QfsCoordinator *c, QfsNodeSet alive) {
-  QfsNodeSet reachable = (c->proposal.sent & alive) | c->proposal.acked;
-  return has_proposal_majority(c, reachable) && (c->proposal.view.in_sync & ~reachable) == 0;
+  QfsNodeSet reachable = (c->proposal->sent & alive) | c->proposal->acked;
+  return has_proposal_majority(c, reachable) && (c->proposal->view.in_sync & ~reachable) == 0;
 }
 
 /* Returns to the last durable view, and ignores further replies to the proposal. */
 static void abandon_proposal(QfsCoordinator *c) {
-  c->proposal.id = 0;
-  c->views.is_stable = TRUE;
+  c->proposal->id = 0;
+  c->views->is_stable = TRUE;
   /* Some nodes have promised the abandoned epoch, so a still newer one must be proposed later. */
-  c->views.is_stale = TRUE;
+  c->views->is_stale = TRUE;
 }
 
 void qfs_view_evaluate(QfsCoordinator *c) {
-  if (c->recovery != NULL)
+  if (c->work->recovery.is_running)
     propose_for_recovery(c);
-  if (!c->views.is_known || c->recovery != NULL)
+  if (!c->views->is_known || c->work->recovery.is_running)
     return;
   QfsNodeSet ready = ready_nodes(c);
   QfsNodeSet want = (c->view.in_sync & qfs_peers_in(c, PEER_TRUSTED)) | ready;
@@ -679,51 +690,52 @@ void qfs_view_evaluate(QfsCoordinator *c) {
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "quorum reached: the store accepts writes");
   if (!qfs_has_quorum(c)) {
     /* Under the last durable view, returning nodes can catch up and restore the quorum. */
-    if (!c->views.is_stable && !proposal_can_succeed(c, alive))
+    if (!c->views->is_stable && !proposal_can_succeed(c, alive))
       abandon_proposal(c);
     return;
   }
   /* A node that comes back is trusted again only after a new cluster view has been stored, even
    * if it was gone too briefly to be removed from the in-sync set. */
-  const gboolean is_routine = c->views.is_stable && want == c->view.in_sync && !c->views.is_stale &&
-                              ready == 0 && qfs_evictions_are_recorded(c);
+  const gboolean is_routine = c->views->is_stable && want == c->view.in_sync &&
+                              !c->views->is_stale && ready == 0 && qfs_evictions_are_recorded(c);
   if (is_routine) {
     if (propose_layout(c) || !needs_new_view(c))
       return;
-  } else if (!c->views.is_stable && c->proposal.view.epoch == c->views.epoch_seen &&
-             (want == c->proposal.view.in_sync || (has_other_layout(&c->proposal.view, &c->view) &&
-                                                   (c->proposal.view.in_sync & ~want) == 0)) &&
+  } else if (!c->views->is_stable && c->proposal->view.epoch == c->views->epoch_seen &&
+             (want == c->proposal->view.in_sync ||
+              (has_other_layout(&c->proposal->view, &c->view) &&
+               (c->proposal->view.in_sync & ~want) == 0)) &&
              proposal_can_succeed(c, alive)) {
     return; /* A suitable cluster view is already being proposed. */
   }
-  c->views.is_stale = FALSE;
+  c->views->is_stale = FALSE;
   qfs_view_propose(c, want, c->view.base | want);
-  c->proposal.is_routine = is_routine;
+  c->proposal->is_routine = is_routine;
 }
 
-guint qfs_coordinator_nodes(const QfsCoordinator *c) {
-  return c->views.is_known ? qfs_view_nodes(c) : c->config.nodes;
+guint qfs_nodes(const QfsCoordinator *c) {
+  return c->views->is_known ? qfs_view_nodes(c) : c->config.nodes;
 }
 
-guint64 qfs_coordinator_validity(const QfsCoordinator *c) {
-  if (!qfs_knows_all_keys(c) || (!c->views.is_stable && !c->proposal.is_routine))
+guint64 qfs_view_validity(const QfsCoordinator *c) {
+  if (!qfs_knows_all_keys(c) || (!c->views->is_stable && !c->proposal->is_routine))
     return 0;
   /* The multiplier is odd, so different epochs give different products. */
   const guint64 spread = G_GUINT64_CONSTANT(0x9e3779b97f4a7c15);
-  return MAX(c->views.members_epoch * spread ^ qfs_peers_in(c, PEER_TRUSTED), 1);
+  return MAX(c->views->members_epoch * spread ^ qfs_peers_in(c, PEER_TRUSTED), 1);
 }
 
 void qfs_view_assume(QfsCoordinator *c, const QfsView *view) {
   c->view = *view;
-  c->views.is_known = c->views.is_stable = TRUE;
-  c->views.is_proven = FALSE;
-  c->views.chosen_epoch = c->views.members_epoch = view->epoch;
+  c->views->is_known = c->views->is_stable = TRUE;
+  c->views->is_proven = FALSE;
+  c->views->chosen_epoch = c->views->members_epoch = view->epoch;
 }
 
 void qfs_view_begin_recovery(QfsCoordinator *c) {
   /* The epoch that the recovery is about to propose is newer than any that the nodes have
    * promised. */
-  c->views.is_stale = FALSE;
+  c->views->is_stale = FALSE;
   for (guint i = 1; i <= c->n_peers; i++)
     c->peer[i].is_merely_away = FALSE;
   if (qfs_has_started(c))
@@ -735,12 +747,12 @@ void qfs_view_end_recovery(QfsCoordinator *c, gboolean is_complete) {
     qfs_availability_enter(c, QFS_STORE_NO_QUORUM);
   if (is_complete) {
     /* Recovered writes and future writes belong to the same in-sync set. */
-    c->views.set_after = c->last_seq;
+    c->views->set_after = c->last_seq;
   } else {
     qfs_view_update_blocked(c);
     abandon_proposal(c);
   }
-  c->view_dirty = TRUE;
+  qfs_view_recheck_later(c);
 }
 
 QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash) {

@@ -53,6 +53,10 @@ void qfs_view_update_blocked(QfsCoordinator *c);
 void qfs_view_begin_phase(QfsCoordinator *c, guint64 found_after);
 /* Returns the current number of nodes in the store (N). */
 guint qfs_view_nodes(const QfsCoordinator *c);
+/* Like qfs_view_nodes, but returns the configured number while no view is known. */
+guint qfs_nodes(const QfsCoordinator *c);
+/* Returns the token for validating cached records; see qfs_coordinator_validity. */
+guint64 qfs_view_validity(const QfsCoordinator *c);
 /* Returns the current number of replicas per key (K). */
 guint qfs_replicas(const QfsCoordinator *c);
 /* Returns the set of all current nodes of the store, whether in sync or not. */
@@ -114,7 +118,7 @@ void qfs_view_end_recovery(QfsCoordinator *c, gboolean is_complete);
 
 /* The state in c->views: how the current view (c->view) came about, and whether it is changing.
  * Code in other folders only reads it. */
-typedef struct {
+typedef struct QfsViews {
   gboolean is_known;
   /* This coordinator saw a majority of the nodes store the view. FALSE if the view was only chosen
    * from those found on the nodes at startup. */
@@ -137,12 +141,12 @@ typedef struct {
 } QfsViews;
 
 /* The state in c->proposal. Code in other folders only reads it. */
-typedef struct {
+typedef struct QfsProposal {
   QfsView view;
   guint64 id, ceiling, numbers;
   QfsNodeSet sent, promised, acked;
   /* Nodes whose replicas are usable. These nodes store the proposed epoch as the generation
-     * number of their replica. */
+   * number of their replica. */
   QfsNodeSet usable;
   /* The proposal only begins a new epoch or records the state of a job. It changes neither the
    * nodes that serve a key nor their rows. */
@@ -150,10 +154,10 @@ typedef struct {
 } QfsProposal;
 
 /* The state in c->phase. Code in other folders only reads it. */
-typedef struct {
+typedef struct QfsPhase {
   gboolean is_known; /* TRUE if this history of in-sync sets is complete. */
   /* The rows that recovery copied to the nodes of sets[0] have sequence numbers above this
-     * value. */
+   * value. */
   guint64 found_after;
   guint n_sets;
   struct {

@@ -10,7 +10,15 @@
  * second without a new sample, so a node that was slow is eventually tried again, at the cost of
  * one late reply.
  */
+#include "cluster/embedded/reads/hedged_reads.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/liveness.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/reads/read_record.h"
+#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/replication/object.h"
 
 /* A reply is late after LATE_FACTOR times the usual latency of the fastest eligible node,
  * clamped to the range from LATE_US to LATE_MAX_US. */
@@ -39,7 +47,7 @@ struct QfsAsk {
   guint repeats;
   QfsReadDone done;
   gpointer data;
-  GList link; /* Link in c->reads.asks, which is sorted by ID. */
+  GList link; /* Link in c->asks, which is sorted by ID. */
 };
 
 /* ---- Latency estimates ---- */
@@ -158,7 +166,7 @@ static guint ask_nodes(QfsCoordinator *c, QfsAsk *ask, QfsNodeSet all, guint n, 
 void qfs_hedged_reads_ask(QfsCoordinator *c, const QfsRead *what, const QfsAskArgs *args) {
   gint64 now_us = qfs_now_us(c);
   QfsAsk *ask = g_slice_new0(QfsAsk);
-  ask->id = ++c->reads.next_ask;
+  ask->id = ++c->reads->next_ask;
   ask->what = *what;
   ask->hash = args->hash;
   ask->epoch = c->view.epoch;
@@ -168,7 +176,7 @@ void qfs_hedged_reads_ask(QfsCoordinator *c, const QfsRead *what, const QfsAskAr
   ask->done = args->done;
   ask->data = args->data;
   ask->link.data = ask;
-  g_queue_push_tail_link(&c->reads.asks, &ask->link);
+  g_queue_push_tail_link(&c->asks, &ask->link);
   guint sent = ask_nodes(c, ask, args->nodes, args->need, now_us);
   ask->more_at_us = sent < args->need ? now_us : now_us + ask->late_us;
   qfs_wake_at(c, ask->more_at_us);
@@ -184,7 +192,7 @@ static void ask_free(QfsAsk *ask) {
 /* Finds a pending read by its ID, or returns NULL. The search starts at the newest read, because
  * few reads are pending and most replies are for a recent one. */
 static QfsAsk *find_ask(QfsCoordinator *c, guint64 id) {
-  for (GList *link = c->reads.asks.tail; link != NULL; link = link->prev)
+  for (GList *link = c->asks.tail; link != NULL; link = link->prev)
     if (((QfsAsk *)link->data)->id <= id)
       return ((QfsAsk *)link->data)->id == id ? link->data : NULL;
   return NULL;
@@ -209,7 +217,7 @@ static void deliver(QfsCoordinator *c, QfsAsk *ask, QfsRead *read) {
   ask->need = read->status == QFS_OK ? ask->need - 1 : 0;
   gboolean over = ask->need == 0;
   if (over)
-    g_queue_unlink(&c->reads.asks, &ask->link);
+    g_queue_unlink(&c->asks, &ask->link);
   if (lacks_only_optional_reply(ask)) {
     ask->more_at_us = MIN(qfs_now_us(c) + ask->late_us, ask->end_us);
     qfs_wake_at(c, ask->more_at_us);
@@ -264,7 +272,7 @@ void qfs_hedged_reads_receive(QfsCoordinator *c, QfsRead *owned) {
 void qfs_hedged_reads_peer_lost(QfsCoordinator *c, QfsPeer *peer) {
   peer->unread_since_us = 0;
   QfsNodeSet bit = QFS_NODE_BIT(peer->index);
-  for (GList *link = c->reads.asks.head; link != NULL; link = link->next) {
+  for (GList *link = c->asks.head; link != NULL; link = link->next) {
     QfsAsk *ask = link->data;
     if ((ask->open & bit) == 0)
       continue;
@@ -279,7 +287,7 @@ void qfs_hedged_reads_peer_lost(QfsCoordinator *c, QfsPeer *peer) {
 
 gint64 qfs_hedged_reads_oldest_us(const QfsCoordinator *c, const QfsPeer *peer, gint64 now_us) {
   gboolean is_pending = FALSE;
-  for (const GList *link = peer->unread_since_us != 0 ? c->reads.asks.head : NULL;
+  for (const GList *link = peer->unread_since_us != 0 ? c->asks.head : NULL;
        link != NULL && !is_pending; link = link->next)
     is_pending = qfs_node_set_has(((const QfsAsk *)link->data)->open, peer->index);
   return is_pending ? now_us - peer->unread_since_us : 0;
@@ -288,7 +296,7 @@ gint64 qfs_hedged_reads_oldest_us(const QfsCoordinator *c, const QfsPeer *peer, 
 void qfs_hedged_reads_extend_deadlines(QfsCoordinator *c, gint64 by_us, gboolean disks_are_slow) {
   if (!disks_are_slow)
     return;
-  for (GList *link = c->reads.asks.head; link != NULL; link = link->next)
+  for (GList *link = c->asks.head; link != NULL; link = link->next)
     ((QfsAsk *)link->data)->end_us += by_us;
 }
 
@@ -338,7 +346,7 @@ static void ask_more(QfsCoordinator *c, QfsAsk *ask, gint64 now_us) {
 
 static QfsAsk *first_due(QfsCoordinator *c, gint64 now_us) {
   gint64 next_us = G_MAXINT64;
-  for (GList *link = c->reads.asks.head; link != NULL; link = link->next) {
+  for (GList *link = c->asks.head; link != NULL; link = link->next) {
     QfsAsk *ask = link->data;
     if (ask->more_at_us <= now_us)
       return ask;
@@ -354,15 +362,15 @@ void qfs_hedged_reads_tick(QfsCoordinator *c, gint64 now_us) {
     ask_more(c, ask, now_us);
   /* Keep the timer armed while reads keep arriving, so that each new read does not have to arm
    * it. */
-  if (c->stat.node_reads != c->reads.ticked)
+  if (c->stat.node_reads != c->reads->ticked)
     qfs_wake_at(c, now_us + LATE_US);
-  c->reads.ticked = c->stat.node_reads;
+  c->reads->ticked = c->stat.node_reads;
 }
 
 void qfs_hedged_reads_clear(QfsCoordinator *c) {
-  while (c->reads.asks.head != NULL) {
-    QfsAsk *ask = c->reads.asks.head->data;
-    g_queue_unlink(&c->reads.asks, &ask->link);
+  while (c->asks.head != NULL) {
+    QfsAsk *ask = c->asks.head->data;
+    g_queue_unlink(&c->asks, &ask->link);
     ask_free(ask);
   }
 }

@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/core/types.h"
 
 typedef struct QfsAsk QfsAsk;
 /* Receives the result of a direct read. `read` is borrowed. The status QFS_NO_QUORUM means that
@@ -58,8 +58,7 @@ static inline QfsNodeSet qfs_read_bit(const QfsRead *read) {
 }
 
 /* The state in c->reads. Code in other folders only reads it. */
-typedef struct {
-  GQueue asks; /* Reads that wait for nodes (QfsAsk), ordered by id. */
+typedef struct QfsHedgedReads {
   guint64 next_ask;
   guint64 ticked; /* Value of stat.node_reads at the last timer event. */
 } QfsHedgedReads;

@@ -15,6 +15,10 @@
  */
 #include "cluster/embedded/reads/read_chunks.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/liveness.h"
+#include "cluster/embedded/reads/hedged_reads.h"
+#include "cluster/embedded/reads/read_record.h"
+#include "cluster/embedded/replication/object.h"
 
 typedef struct {
   QfsRecord *record;

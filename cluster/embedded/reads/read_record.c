@@ -16,7 +16,20 @@
  * depend on the set of in-sync nodes, so this read needs replies from a majority of the replicas
  * for each in-sync set that has been in effect since all keys were last fully placed.
  */
+#include "cluster/embedded/reads/read_record.h"
+#include "cluster/embedded/cache/path_cache.h"
+#include "cluster/embedded/cache/record_cache.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/liveness.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/undecided.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/reads/hedged_reads.h"
+#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/replication/new_directories.h"
+#include "cluster/embedded/replication/write.h"
 
 typedef enum {
   FETCH_GET,       /* qfs_fetch() */
@@ -192,13 +205,13 @@ static void fetch_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
  */
 static gboolean majority_is_enough(QfsCoordinator *c, Fetch *fetch) {
   const gboolean accepts_recovered = fetch->kind == FETCH_ANY;
-  if (!c->phase.is_known || c->phase.n_sets == 0 || fetch->best == NULL ||
-      fetch->best->seq <= (accepts_recovered ? c->phase.found_after : c->phase.sets[0].after))
+  if (!c->phase->is_known || c->phase->n_sets == 0 || fetch->best == NULL ||
+      fetch->best->seq <= (accepts_recovered ? c->phase->found_after : c->phase->sets[0].after))
     return FALSE;
-  for (guint i = 0; i < c->phase.n_sets; i++) {
-    if (i + 1 < c->phase.n_sets && c->phase.sets[i + 1].after < fetch->best->seq)
+  for (guint i = 0; i < c->phase->n_sets; i++) {
+    if (i + 1 < c->phase->n_sets && c->phase->sets[i + 1].after < fetch->best->seq)
       continue; /* This in-sync set was replaced before the record was written. */
-    if (!qfs_view_set_is_covered(&c->phase.sets[i].set, fetch->hash, fetch->answered))
+    if (!qfs_view_set_is_covered(&c->phase->sets[i].set, fetch->hash, fetch->answered))
       return FALSE;
   }
   return TRUE;
@@ -308,7 +321,7 @@ static void fetch_step(QfsCoordinator *c, Fetch *fetch) {
   const gboolean uses_cache = fetch->kind != FETCH_ANY;
   QfsRecord *known = uses_cache ? qfs_record_cache_find(c, fetch->key) : NULL;
   if (known != NULL || (uses_cache && qfs_record_cache_is_absent(c, fetch->key, fetch->hash)) ||
-      qfs_new_directories_lack(&c->new_directories, fetch->key, fetch->hash)) {
+      qfs_new_directories_lack(c->new_directories, fetch->key, fetch->hash)) {
     g_autoptr(QfsRecord) held = known != NULL ? qfs_record_ref(known) : NULL;
     fetch_end(c, fetch, QFS_OK, held);
     return;

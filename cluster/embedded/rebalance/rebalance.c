@@ -26,16 +26,30 @@
  * removed later (strays.c), so before copying begins, the view must record that such rows
  * may exist. A rebalance costs one scan of every in-sync node, the copies and the comparison.
  */
+#include "cluster/embedded/rebalance/rebalance.h"
+#include "cluster/embedded/cache/directory_cache.h"
+#include "cluster/embedded/cache/path_cache.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/damage.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/reads/read_record.h"
+#include "cluster/embedded/repair/repair.h"
+#include "cluster/embedded/repair/scrub.h"
 #include "cluster/embedded/replication/deferred_copies.h"
+#include "cluster/embedded/replication/sync_round.h"
+#include "cluster/embedded/replication/write.h"
 #include "cluster/embedded/requests/requests.h"
 
 #define MOVE_DELAY_US (1000 * 1000)
 #define RECORDS_LIMIT 256
 #define CHUNKS_LIMIT 16
 
-struct QfsRebalance {
+typedef struct {
   guint64 id;
   /* The in-sync set when the rebalance began, and its nodes that remain to be scanned. */
   QfsNodeSet set, sources;
@@ -51,24 +65,45 @@ struct QfsRebalance {
   GPtrArray *deferred[QFS_NODES_MAX + 1];
   guint left;
   guint64 round; /* Identifier of the sync round that makes the copies durable. */
-};
+} QfsRebalance;
+
+/* The rows that a rebalance has copied from each of the nodes in `set`, which were in sync. */
+typedef struct {
+  QfsNodeSet set; /* 0 if there is no such progress. */
+  QfsMoveTarget target;
+  guint64 base_epoch;
+  QfsScanMarks copied[QFS_NODES_MAX + 1];
+} QfsRebalanceProgress;
+
+/* The state in c->rebalance. */
+typedef struct QfsRebalanceState {
+  QfsRebalance *run;
+  gint64 at_us; /* Earliest time at which a rebalance may start again after a failure. */
+  /* Indexed by the size of the set, because each valid set contains all smaller ones. */
+  QfsRebalanceProgress saved[QFS_NODES_MAX + 1];
+} QfsRebalanceState;
+
+void qfs_rebalance_init(QfsCoordinator *c) {
+  c->rebalance = g_new0(QfsRebalanceState, 1);
+}
 
 static void rebalance_step(QfsCoordinator *c);
 static void copy_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);
 
 void qfs_rebalance_stop(QfsCoordinator *c) {
-  QfsRebalance *r = c->rebalance.run;
+  QfsRebalance *r = c->rebalance->run;
   QfsMoveTarget target;
   /* The proposal of the new layout fails if a node pauses just then. */
-  if (c->recovery == NULL && qfs_rebalance_is_done(c, &target))
+  if (!c->work->recovery.is_running && qfs_rebalance_is_done(c, &target))
     qfs_scrub_save_move_place(c);
   qfs_scrub_end_move_check(c);
   if (r == NULL)
     return;
-  c->rebalance.run = NULL;
+  c->rebalance->run = NULL;
+  c->work->rebalance.is_running = FALSE;
   /* Re-examine the writes that were waiting for replies from the nodes to which this rebalance
    * was copying. */
-  c->joiner_lost = c->view_dirty = TRUE;
+  qfs_writes_recheck_later(c);
   qfs_scan_cursor_reset(&r->at, 0);
   for (guint i = 1; i <= QFS_NODES_MAX; i++) {
     qfs_rpc_fence_to_epoch(&c->peer[i], copy_done);
@@ -82,7 +117,7 @@ void qfs_rebalance_stop(QfsCoordinator *c) {
  * ticket. */
 static QfsRebalance *rebalance_of_ticket(QfsCoordinator *c, gpointer data) {
   const guint64 id = qfs_ticket_redeem(data);
-  return c->rebalance.run != NULL && c->rebalance.run->id == id ? c->rebalance.run : NULL;
+  return c->rebalance->run != NULL && c->rebalance->run->id == id ? c->rebalance->run : NULL;
 }
 
 /* Returns the nodes to which the node being scanned must copy a row with this hash. */
@@ -99,15 +134,15 @@ static QfsNodeSet copy_targets(QfsCoordinator *c, const QfsRebalance *r, guint64
 /* Stops the rebalance after a failure and retries it after a delay. */
 static void begin_later(QfsCoordinator *c) {
   qfs_rebalance_stop(c);
-  c->rebalance.at_us = qfs_now_us(c) + MOVE_DELAY_US;
-  qfs_wake_at(c, c->rebalance.at_us);
+  c->rebalance->at_us = qfs_now_us(c) + MOVE_DELAY_US;
+  qfs_wake_at(c, c->rebalance->at_us);
 }
 
 static gboolean rebalance_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
-  guint64 id = c->rebalance.run->id;
+  guint64 id = c->rebalance->run->id;
   qfs_job_note_reply(c, QFS_JOB_REBALANCE, peer, reply);
   if (qfs_peer_require_reply_ok(c, peer, reply))
-    return c->rebalance.run != NULL && c->rebalance.run->id == id;
+    return c->rebalance->run != NULL && c->rebalance->run->id == id;
   begin_later(c);
   return FALSE;
 }
@@ -128,7 +163,7 @@ static gboolean is_lost_value(QfsCoordinator *c, const QfsRecord *record) {
 static void lost_value_removed(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
   const QfsStatus status = request->status;
   const char *key = request->key;
-  QfsRebalance *r = c->rebalance.run;
+  QfsRebalance *r = c->rebalance->run;
   if (status == QFS_OK) {
     c->stat.lost_values++;
     g_autofree char *path = qfs_key_path(c, key);
@@ -160,7 +195,7 @@ static gboolean remove_lost(QfsCoordinator *c, QfsRebalance *r, GPtrArray *recor
     request->mark = id;
     r->left++;
     qfs_op_change(c, request, lost_value_removed, NULL);
-    if (c->rebalance.run == NULL || c->rebalance.run->id != id)
+    if (c->rebalance->run == NULL || c->rebalance->run->id != id)
       return FALSE;
   }
   return TRUE;
@@ -294,7 +329,7 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
 
 /* Returns the mark of the current scan, or NULL if its progress is not saved. */
 static guint64 *current_mark(QfsCoordinator *c, const QfsRebalance *r) {
-  QfsRebalanceProgress *saved = &c->rebalance.saved[qfs_node_set_count(r->set)];
+  QfsRebalanceProgress *saved = &c->rebalance->saved[qfs_node_set_count(r->set)];
   QfsScanMarks *marks = &saved->copied[r->source];
   if (saved->set != r->set || r->source == 0)
     return NULL;
@@ -313,7 +348,7 @@ static void next_source(QfsCoordinator *c, QfsRebalance *r) {
 }
 
 static void rebalance_step(QfsCoordinator *c) {
-  QfsRebalance *r = c->rebalance.run;
+  QfsRebalance *r = c->rebalance->run;
   guint64 *mark = current_mark(c, r);
   if (mark != NULL)
     qfs_scan_mark_advance(mark, &r->at, r->more, MIN(c->durable_mark, r->first_deferred - 1));
@@ -330,7 +365,7 @@ static void rebalance_step(QfsCoordinator *c) {
   if (r->source == 0) {
     r->done = TRUE;
     qfs_job_succeeded(c, QFS_JOB_REBALANCE);
-    r->round = c->sync_round.id + 1;
+    r->round = c->sync_round->id + 1;
     qfs_sync_round_start(c);
     return;
   }
@@ -350,8 +385,8 @@ static gboolean same_target(const QfsMoveTarget *a, const QfsMoveTarget *b) {
 }
 
 static gboolean are_copies_durable(const QfsCoordinator *c) {
-  const QfsRebalance *r = c->rebalance.run;
-  return r != NULL && r->done && r->set == c->view.in_sync && c->sync_round.done >= r->round;
+  const QfsRebalance *r = c->rebalance->run;
+  return r != NULL && r->done && r->set == c->view.in_sync && c->sync_round->done >= r->round;
 }
 
 /* Keys that have lost all their replicas cannot be repaired before the rebalance has ended. The
@@ -361,15 +396,14 @@ static gboolean needs_comparison(const QfsCoordinator *c) {
 }
 
 gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target) {
-  if (!are_copies_durable(c) ||
-      (needs_comparison(c) && c->scrub_state.move_check != QFS_MOVE_CHECK_DONE))
+  if (!are_copies_durable(c) || (needs_comparison(c) && c->work->move_check != QFS_MOVE_CHECK_DONE))
     return FALSE;
-  *out_target = c->rebalance.target;
+  *out_target = c->work->rebalance.target;
   return TRUE;
 }
 
 guint qfs_rebalance_progress(const QfsCoordinator *c) {
-  const QfsRebalance *r = c->rebalance.run;
+  const QfsRebalance *r = c->rebalance->run;
   if (r == NULL)
     return 0;
   if (r->done)
@@ -383,7 +417,7 @@ guint qfs_rebalance_progress(const QfsCoordinator *c) {
 }
 
 static gboolean may_begin(QfsCoordinator *c) {
-  if (!c->views.is_stable || !qfs_knows_all_keys(c))
+  if (!c->views->is_stable || !qfs_knows_all_keys(c))
     return FALSE;
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED), known = qfs_peers_in(c, PEER_KNOWN);
   /* If some keys have lost all their replicas, the nodes that must be wiped wait for this
@@ -401,7 +435,7 @@ static gboolean may_begin(QfsCoordinator *c) {
       qfs_wake_at(c, c->peer[i].opening_since_us + timeout_us);
       return FALSE;
     }
-  const gint64 earliest_us = MAX(c->views.changed_us + MOVE_DELAY_US, c->rebalance.at_us);
+  const gint64 earliest_us = MAX(c->views->changed_us + MOVE_DELAY_US, c->rebalance->at_us);
   if (now_us < earliest_us) {
     qfs_wake_at(c, earliest_us);
     return FALSE;
@@ -410,7 +444,8 @@ static gboolean may_begin(QfsCoordinator *c) {
    * nodes, so that their cleanup is not forgotten after a crash. The view's new epoch also keeps
    * a delayed request from an earlier cleanup from deleting the new copies. */
   if (c->view.no_strays_up_to != 0 || c->removing_epoch == c->view.epoch) {
-    c->strays.are_expected = c->view_dirty = TRUE;
+    c->work->strays.are_expected = TRUE;
+    qfs_view_recheck_later(c);
     return FALSE;
   }
   return TRUE;
@@ -422,19 +457,19 @@ static gboolean is_saved_valid(const QfsCoordinator *c, const QfsRebalanceProgre
   for (guint i = 1; i <= c->n_peers; i++)
     if (qfs_node_set_has(saved->set, i) && !qfs_peer_keeps_rows(&c->peer[i]))
       return FALSE;
-  return saved->base_epoch == c->views.base_epoch && c->recovery == NULL && !qfs_has_lost_keys(c) &&
-         (c->view.in_sync & ~saved->set) == 0 &&
+  return saved->base_epoch == c->views->base_epoch && !c->work->recovery.is_running &&
+         !qfs_has_lost_keys(c) && (c->view.in_sync & ~saved->set) == 0 &&
          (c->view.in_sync != c->view.base || qfs_resize_is_wanted(c));
 }
 
 /* Resets the saved progress of the in-sync set, unless it is that of a rebalance to `target`. */
 static void claim_saved(QfsCoordinator *c, const QfsMoveTarget *target) {
-  QfsRebalanceProgress *saved = &c->rebalance.saved[qfs_node_set_count(c->view.in_sync)];
+  QfsRebalanceProgress *saved = &c->rebalance->saved[qfs_node_set_count(c->view.in_sync)];
   if (saved->set == c->view.in_sync && same_target(&saved->target, target))
     return;
   qfs_scrub_forget_move_place(c);
   *saved = (QfsRebalanceProgress){
-      .set = c->view.in_sync, .target = *target, .base_epoch = c->views.base_epoch};
+      .set = c->view.in_sync, .target = *target, .base_epoch = c->views->base_epoch};
 }
 
 static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
@@ -443,13 +478,14 @@ static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
   QfsRebalance *r = g_new0(QfsRebalance, 1);
   r->id = ++ids;
   qfs_scrub_end_move_check(c);
-  c->rebalance.target = *target;
+  c->work->rebalance.target = *target;
   r->set = r->sources = c->view.in_sync;
   /* A later write may give a lost value another name, under which it must be found too. */
   r->until = qfs_has_lost_keys(c) ? G_MAXUINT64 : MAX(c->last_seq, QFS_SEQ(c->view.epoch, 0));
   r->first_deferred = G_MAXUINT64;
   claim_saved(c, target);
-  c->rebalance.run = r;
+  c->rebalance->run = r;
+  c->work->rebalance.is_running = TRUE;
   if (target->nodes != qfs_view_nodes(c) || target->replicas != qfs_replicas(c))
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "rebalancing the data to %u nodes with %u replicas of each key",
             target->nodes, target->replicas);
@@ -460,28 +496,27 @@ static void begin(QfsCoordinator *c, const QfsMoveTarget *target) {
    * the rebalance. */
   qfs_writes_resend_to_new_replicas(c);
   qfs_writes_dispatch(c);
-  if (c->rebalance.run == r)
+  if (c->rebalance->run == r)
     rebalance_step(c);
 }
 
 void qfs_rebalance_consider(QfsCoordinator *c) {
   QfsMoveTarget target;
   gboolean due = qfs_rebalance_target(c, &target);
-  const QfsRebalance *r = c->rebalance.run;
+  const QfsRebalance *r = c->rebalance->run;
   for (guint n = 1; n <= c->n_peers; n++)
-    if (c->rebalance.saved[n].set != 0 && !is_saved_valid(c, &c->rebalance.saved[n]))
-      c->rebalance.saved[n].set = 0;
+    if (c->rebalance->saved[n].set != 0 && !is_saved_valid(c, &c->rebalance->saved[n]))
+      c->rebalance->saved[n].set = 0;
   const gboolean is_outdated =
-      r != NULL &&
-      (r->set != c->view.in_sync || c->recovery != NULL ||
-       (due ? !same_target(&c->rebalance.target, &target) : !r->done || c->repair.awaits_return));
+      r != NULL && (r->set != c->view.in_sync || c->work->recovery.is_running ||
+                    (due ? !same_target(&c->work->rebalance.target, &target)
+                         : !r->done || c->damage->awaits_return));
   if (is_outdated)
     qfs_rebalance_stop(c);
   else if (r != NULL && r->source == 0 && r->left == 0 && has_deferred_copies(r))
-    send_deferred(c, c->rebalance.run);
-  if (are_copies_durable(c) && needs_comparison(c) &&
-      c->scrub_state.move_check == QFS_MOVE_CHECK_NONE)
+    send_deferred(c, c->rebalance->run);
+  if (are_copies_durable(c) && needs_comparison(c) && c->work->move_check == QFS_MOVE_CHECK_NONE)
     qfs_scrub_begin_move_check(c);
-  if (c->rebalance.run == NULL && due && may_begin(c))
+  if (c->rebalance->run == NULL && due && may_begin(c))
     begin(c, &target);
 }

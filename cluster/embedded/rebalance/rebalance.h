@@ -8,9 +8,8 @@
 #pragma once
 
 #include "cluster/embedded/core/types.h"
-#include "cluster/embedded/membership/peer.h"
-#include "cluster/embedded/membership/pending_work.h"
 
+void qfs_rebalance_init(QfsCoordinator *c);
 /* Starts, continues or stops a rebalance, depending on which nodes are in sync and on any
  * requested resize. */
 void qfs_rebalance_consider(QfsCoordinator *c);
@@ -21,20 +20,3 @@ void qfs_rebalance_stop(QfsCoordinator *c);
 gboolean qfs_rebalance_is_done(const QfsCoordinator *c, QfsMoveTarget *out_target);
 /* Returns the estimated progress of the rebalance in percent, from 0 to 99. */
 guint qfs_rebalance_progress(const QfsCoordinator *c);
-
-/* The rows that a rebalance has copied from each of the nodes in `set`, which were in sync. */
-typedef struct {
-  QfsNodeSet set; /* 0 if there is no such progress. */
-  QfsMoveTarget target;
-  guint64 base_epoch;
-  QfsScanMarks copied[QFS_NODES_MAX + 1];
-} QfsRebalanceProgress;
-
-/* The state in c->rebalance. Code in other folders only reads it. */
-typedef struct {
-  QfsRebalance *run;
-  QfsMoveTarget target; /* The target of `run`. */
-  gint64 at_us;         /* Earliest time at which a rebalance may start again after a failure. */
-  /* Indexed by the size of the set, because each valid set contains all smaller ones. */
-  QfsRebalanceProgress saved[QFS_NODES_MAX + 1];
-} QfsRebalanceState;

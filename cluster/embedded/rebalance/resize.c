@@ -17,25 +17,36 @@
  * (QfsView.previous_nodes). Until a later view is durable, a start that finds this view also needs
  * both majorities. Otherwise two runs, one with each N, could diverge.
  */
+#include "cluster/embedded/rebalance/resize.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/damage.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/undecided.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/repair/scrub.h"
 
 /* ---- The requested size ---- */
 
 gboolean qfs_resize_is_over(const QfsCoordinator *c) {
-  return c->resize.nodes == 0 || (!qfs_resize_is_wanted(c) && c->n_peers == qfs_view_nodes(c));
+  return c->work->resize.nodes == 0 ||
+         (!qfs_resize_is_wanted(c) && c->n_peers == qfs_view_nodes(c));
 }
 
 char *qfs_resize_reason(const QfsCoordinator *c) {
   QfsMoveTarget target;
-  if (!qfs_resize_is_wanted(c) || c->rebalance.run != NULL)
+  if (!qfs_resize_is_wanted(c) || c->work->rebalance.is_running)
     return NULL;
   if (!qfs_accepts_writes(c))
     return g_strdup("a quorum");
   if (qfs_resize_awaited_nodes(c) != 0)
     return g_strdup_printf("node %u", qfs_node_set_first(qfs_resize_awaited_nodes(c)));
-  QfsNodeSet unavailable = qfs_node_set_all(MIN(c->resize.nodes, c->n_peers)) & ~c->view.in_sync;
-  unavailable |= c->undecided.awaited;
-  if (unavailable != 0 && (c->resize.nodes > qfs_view_nodes(c) || !qfs_resize_target(c, &target)))
+  QfsNodeSet unavailable =
+      qfs_node_set_all(MIN(c->work->resize.nodes, c->n_peers)) & ~c->view.in_sync;
+  unavailable |= c->undecided->awaited;
+  if (unavailable != 0 &&
+      (c->work->resize.nodes > qfs_view_nodes(c) || !qfs_resize_target(c, &target)))
     return g_strdup_printf("node %u", qfs_node_set_first(unavailable));
   return NULL;
 }
@@ -58,7 +69,7 @@ static void retire_peers(QfsCoordinator *c) {
   if (!qfs_view_is_in_effect(c) || c->closing || c->view.previous_nodes != 0)
     return;
   /* A departing node may have the last good copy of a row that is being repaired. */
-  if (!g_queue_is_empty(&c->repair.queue))
+  if (!g_queue_is_empty(&c->damage->queue))
     return;
   for (guint i = c->n_peers; i > qfs_resize_needed_nodes(c); i--) {
     QfsPeer *peer = &c->peer[i];
@@ -80,26 +91,26 @@ static void retire_peers(QfsCoordinator *c) {
     c->n_peers--;
     peer->retired = FALSE;
     qfs_view_update_blocked(c); /* A removed node can no longer make any key unavailable. */
-    c->view_dirty = TRUE;
+    qfs_view_recheck_later(c);
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u has left the store, and its replica was deleted", i);
   }
 }
 
 static void report_resized(QfsCoordinator *c) {
-  if (!qfs_resize_is_over(c) || c->resize.is_reported)
+  if (!qfs_resize_is_over(c) || c->work->resize.is_reported)
     return;
-  c->resize.is_reported = TRUE;
+  c->work->resize.is_reported = TRUE;
   if (c->config.resized != NULL)
     c->config.resized(c->config.resized_data);
 }
 
 void qfs_resize_consider(QfsCoordinator *c) {
-  if (!qfs_has_started(c) || c->resize.nodes == 0)
+  if (!qfs_has_started(c) || c->work->resize.nodes == 0)
     return;
-  if (c->resize.nodes > c->n_peers && !c->closing)
-    add_peers(c, c->resize.nodes);
-  if (qfs_resize_is_wanted(c) && c->resize.nodes > qfs_view_nodes(c) && c->rebalance.run == NULL &&
-      c->scrub_state.move_check == QFS_MOVE_CHECK_NONE)
+  if (c->work->resize.nodes > c->n_peers && !c->closing)
+    add_peers(c, c->work->resize.nodes);
+  if (qfs_resize_is_wanted(c) && c->work->resize.nodes > qfs_view_nodes(c) &&
+      !c->work->rebalance.is_running && c->work->move_check == QFS_MOVE_CHECK_NONE)
     qfs_scrub_begin_move_check(c);
   retire_peers(c);
   report_resized(c);
@@ -108,13 +119,13 @@ void qfs_resize_consider(QfsCoordinator *c) {
 void qfs_resize_request(QfsCoordinator *c, guint nodes, guint replicas) {
   g_assert(nodes >= 1 && nodes <= QFS_NODES_MAX && replicas >= 1 && replicas <= nodes);
   g_assert(qfs_has_started(c));
-  if (c->rebalance.run == NULL)
+  if (!c->work->rebalance.is_running)
     qfs_scrub_end_move_check(c);
   qfs_scrub_forget_move_place(c);
-  c->resize.nodes = nodes;
-  c->resize.replicas = replicas;
-  c->resize.is_reported = FALSE;
-  c->view_dirty = TRUE;
+  c->work->resize.nodes = nodes;
+  c->work->resize.replicas = replicas;
+  c->work->resize.is_reported = FALSE;
+  qfs_view_recheck_later(c);
   if (qfs_resize_is_wanted(c))
     qfs_log(c, G_LOG_LEVEL_MESSAGE,
             "resizing the store to %u nodes and %u replicas (from %u nodes and %u replicas)", nodes,

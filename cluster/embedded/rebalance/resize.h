@@ -14,10 +14,3 @@ gboolean qfs_resize_is_over(const QfsCoordinator *c);
 /* Returns a newly allocated description of what the resize waits for, or NULL if it is not
  * waiting. */
 char *qfs_resize_reason(const QfsCoordinator *c);
-
-/* The state in c->resize. Code in other folders only reads it. */
-typedef struct {
-  /* Requested numbers of nodes and replicas, or 0 if no resize was requested. */
-  guint nodes, replicas;
-  gboolean is_reported;
-} QfsResizeState;

@@ -12,13 +12,21 @@
  * An outage leaves only strays above the durable mark, so a job that it has interrupted resumes
  * where it stopped.
  */
+#include "cluster/embedded/rebalance/strays.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/damage.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/repair/scrub.h"
+#include "cluster/embedded/replication/sync_round.h"
 
 #include <string.h>
 
 #define RECORDS_LIMIT 256
 
-struct QfsStrayRemoval {
+typedef struct {
   guint64 id;
   guint64 epoch; /* Epoch of the cluster view in which this job runs. */
   guint64 up_to; /* Rows with a higher sequence number than this are not examined. */
@@ -28,7 +36,17 @@ struct QfsStrayRemoval {
   gboolean more;
   QfsScanCursor at;
   guint64 removed;
-};
+} QfsStrayRemoval;
+
+/* The state in c->strays. */
+typedef struct QfsStraysState {
+  QfsStrayRemoval *run;
+  QfsScanMarks removed[QFS_NODES_MAX + 1]; /* For each node, how far the strays are removed. */
+} QfsStraysState;
+
+void qfs_strays_init(QfsCoordinator *c) {
+  c->strays = g_new0(QfsStraysState, 1);
+}
 
 static void strays_step(QfsCoordinator *c);
 
@@ -38,30 +56,31 @@ static gboolean is_current(const QfsCoordinator *c, const QfsStrayRemoval *t) {
 
 /* A stray row may be the last good copy of a row that a comparison has yet to find. */
 static gboolean is_wanted(const QfsCoordinator *c) {
-  return qfs_strays_are_due(c) && c->strays.done_epoch != c->view.epoch &&
-         !(c->scrub_state.needs_strays && c->scrub_state.compare);
+  return qfs_strays_are_due(c) && c->work->strays.done_epoch != c->view.epoch &&
+         !(qfs_scrub_needs_strays(c) && qfs_scrub_comparison_is_due(c));
 }
 
 void qfs_strays_stop(QfsCoordinator *c) {
-  QfsStrayRemoval *t = c->strays.run;
+  QfsStrayRemoval *t = c->strays->run;
   if (t == NULL)
     return;
-  c->strays.run = NULL;
+  c->strays->run = NULL;
+  c->work->strays.is_running = FALSE;
   qfs_scan_cursor_reset(&t->at, 0);
   g_free(t);
 }
 
 static QfsStrayRemoval *removal_of_ticket(QfsCoordinator *c, gpointer data) {
   const guint64 id = qfs_ticket_redeem(data);
-  return c->strays.run != NULL && c->strays.run->id == id ? c->strays.run : NULL;
+  return c->strays->run != NULL && c->strays->run->id == id ? c->strays->run : NULL;
 }
 
 /* Returns TRUE if the job that removes misplaced rows may continue after this reply. Otherwise
  * the job has been stopped, and a later one repeats the page. */
 static gboolean removal_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
-  guint64 id = c->strays.run->id;
+  guint64 id = c->strays->run->id;
   if (qfs_job_reply_ok(c, QFS_JOB_STRAYS, peer, reply))
-    return c->strays.run != NULL && c->strays.run->id == id;
+    return c->strays->run != NULL && c->strays->run->id == id;
   qfs_strays_stop(c);
   return FALSE;
 }
@@ -71,7 +90,7 @@ static gboolean owns(const QfsCoordinator *c, guint node, guint64 hash) {
 }
 
 static guint64 *current_mark(QfsCoordinator *c, const QfsStrayRemoval *t) {
-  QfsScanMarks *marks = &c->strays.removed[t->node];
+  QfsScanMarks *marks = &c->strays->removed[t->node];
   return t->records ? &marks->records : &marks->chunks;
 }
 
@@ -149,9 +168,10 @@ static void strays_end(QfsCoordinator *c, QfsStrayRemoval *t) {
     qfs_log(c, G_LOG_LEVEL_INFO,
             "removed %" G_GUINT64_FORMAT " rows from nodes that are no longer responsible for them",
             t->removed);
-  c->strays.done_epoch = t->epoch;
+  c->work->strays.done_epoch = t->epoch;
   qfs_job_succeeded(c, QFS_JOB_STRAYS);
-  c->view_dirty = TRUE; /* The next cluster view records that no rows remain on the wrong nodes. */
+  qfs_view_recheck_later(
+      c); /* The next cluster view records that no rows remain on the wrong nodes. */
   qfs_strays_stop(c);
 }
 
@@ -167,7 +187,7 @@ static void next_pass(QfsCoordinator *c, QfsStrayRemoval *t) {
 }
 
 static void strays_step(QfsCoordinator *c) {
-  QfsStrayRemoval *t = c->strays.run;
+  QfsStrayRemoval *t = c->strays->run;
   if (!is_current(c, t) || !qfs_rows_are_in_place(c)) {
     qfs_strays_stop(c);
     return;
@@ -188,11 +208,11 @@ static void strays_step(QfsCoordinator *c) {
 /* Forgets the progress on the nodes that may get old rows again. A removal is not synced, so it
  * counts only while the replica stays open. */
 static void forget_invalid_progress(QfsCoordinator *c) {
-  const gboolean rows_move =
-      c->recovery != NULL || c->rebalance.run != NULL || c->view.base != qfs_view_all(c);
+  const gboolean rows_move = c->work->recovery.is_running || c->work->rebalance.is_running ||
+                             c->view.base != qfs_view_all(c);
   for (guint i = 1; i <= c->n_peers; i++)
     if (rows_move || c->peer[i].state == PEER_CLOSED || !qfs_peer_keeps_rows(&c->peer[i]))
-      c->strays.removed[i] = (QfsScanMarks){0};
+      c->strays->removed[i] = (QfsScanMarks){0};
 }
 
 void qfs_strays_consider(QfsCoordinator *c) {
@@ -201,27 +221,28 @@ void qfs_strays_consider(QfsCoordinator *c) {
   /* Stop removing misplaced rows if the cluster view changes or a rebalance begins. A rebalance
    * may make a node responsible for rows that an earlier scan found to be misplaced there, and
    * those rows must not be deleted. */
-  if (c->strays.run != NULL &&
-      (!is_current(c, c->strays.run) || !c->views.is_stable || !qfs_rows_are_in_place(c)))
+  if (c->strays->run != NULL &&
+      (!is_current(c, c->strays->run) || !c->views->is_stable || !qfs_rows_are_in_place(c)))
     qfs_strays_stop(c);
   forget_invalid_progress(c);
   /* Some writes went to substitute nodes while a replica was unavailable. Wait until those
    * writes are durable, because only then are they certain to be on their usual replicas. */
-  if (c->strays.run != NULL || !is_wanted(c) || !c->views.is_stable ||
+  if (c->strays->run != NULL || !is_wanted(c) || !c->views->is_stable ||
       (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) != 0 ||
-      c->sync_round.sent_mark < c->views.set_after)
+      c->sync_round->sent_mark < c->views->set_after)
     return;
   /* A stray row may be the last good copy of a row that is being repaired. */
-  if (!g_queue_is_empty(&c->repair.queue))
+  if (!g_queue_is_empty(&c->damage->queue))
     return;
   QfsStrayRemoval *t = g_new0(QfsStrayRemoval, 1);
   t->id = ++ids;
   t->epoch = c->view.epoch;
-  t->up_to = c->sync_round.sent_mark;
-  c->strays.run = t;
+  t->up_to = c->sync_round->sent_mark;
+  c->strays->run = t;
+  c->work->strays.is_running = TRUE;
   strays_step(c);
 }
 
 void qfs_strays_view_adopted(QfsCoordinator *c) {
-  c->strays.are_expected = FALSE;
+  c->work->strays.are_expected = FALSE;
 }

@@ -23,8 +23,14 @@
  * (DS3 in degraded_start.c). If the chosen versions include a part of an abandoned transaction
  * after all, the whole transaction is revived under a new intent.
  */
+#include "cluster/embedded/core/core.h"
 #include "cluster/embedded/history/snapshot_record.h"
+#include "cluster/embedded/membership/node_rpc.h"
 #include "cluster/embedded/membership/partial_starts.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/reads/read_record.h"
 #include "cluster/embedded/recovery/degraded_start.h"
 #include "cluster/embedded/recovery/recovery_private.h"
 #include "storage/record/hash.h"
@@ -465,7 +471,7 @@ static void scan_finished(QfsCoordinator *c) {
     }
   }
   if (!take_non_member_rows(c, r->abandoned)) {
-    c->degraded_start_lacked = r->lacks;
+    c->work->recovery.lacked = r->lacks;
     qfs_recovery_abort(c);
     return;
   }

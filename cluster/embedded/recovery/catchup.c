@@ -32,15 +32,28 @@
  * the node joined are copied again, because it may have missed some of them.
  */
 #include "cluster/embedded/recovery/catchup.h"
+#include "cluster/embedded/cache/directory_cache.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/gc/chunk_gc.h"
 #include "cluster/embedded/history/snapshot_record.h"
+#include "cluster/embedded/membership/availability.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/node_rpc.h"
 #include "cluster/embedded/membership/partial_starts.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/undecided.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/reads/read_record.h"
 #include "cluster/embedded/recovery/degraded_start.h"
 #include "cluster/embedded/recovery/progress.h"
 #include "cluster/embedded/recovery/recovery_private.h"
+#include "cluster/embedded/repair/repair.h"
 #include "cluster/embedded/replication/deferred_copies.h"
+#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/replication/object.h"
 #include "cluster/embedded/replication/prerequisites.h"
+#include "cluster/embedded/replication/write.h"
 
 #include <string.h>
 
@@ -181,9 +194,9 @@ static void catchup_restart(QfsCoordinator *c, QfsCatchup *u) {
   qfs_catchup_stop(c, peer);
   if (peer->state == PEER_JOINING) {
     peer->state = PEER_KNOWN;
-    c->joiner_lost = TRUE;
+    qfs_writes_recheck_later(c);
   }
-  c->view_dirty = TRUE;
+  qfs_view_recheck_later(c);
 }
 
 void qfs_catchup_restart_all(QfsCoordinator *c) {
@@ -191,7 +204,7 @@ void qfs_catchup_restart_all(QfsCoordinator *c) {
     QfsPeer *peer = &c->peer[i];
     if (peer->catchup != NULL && peer->state == PEER_JOINING) {
       peer->state = PEER_KNOWN;
-      c->joiner_lost = TRUE;
+      qfs_writes_recheck_later(c);
     }
     qfs_catchup_stop(c, peer);
     g_clear_pointer(&peer->interrupted, g_free);
@@ -326,7 +339,7 @@ static QfsNodeSet base_replicas(const QfsCoordinator *c, const char *key) {
  * key. That recovery does not scan old rows, so a discarded row would stay. */
 static gboolean awaits_recovery(const QfsCoordinator *c, const QfsCatchup *u,
                                 const QfsRecord *row) {
-  return qfs_node_set_has(c->undecided.awaited, u->node) ||
+  return qfs_node_set_has(c->undecided->awaited, u->node) ||
          (qfs_is_blocked(c, qfs_key_hash(row->key)) && is_discarded(c, u->node, row));
 }
 
@@ -349,7 +362,7 @@ static gboolean ask_recovery(QfsCoordinator *c, QfsCatchup *u, const QfsRecord *
     return FALSE;
   peer->disputed_seq = row->seq;
   qfs_undecided_add(c, row->key, QFS_NODE_BIT(u->node));
-  c->view_dirty = TRUE;
+  qfs_view_recheck_later(c);
   pause_at_row(u);
   return TRUE;
 }
@@ -387,7 +400,7 @@ static void inquiry_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
       is_ok && reply->records != NULL && reply->records->len > 0 ? reply->records->pdata[0] : NULL;
   /* On a node that is not a replica, a row from before the degraded start may be a leftover. */
   const gboolean is_recovered =
-      row != NULL && row->seq > c->phase.found_after && !is_discarded(c, peer->index, row);
+      row != NULL && row->seq > c->phase->found_after && !is_discarded(c, peer->index, row);
   const gboolean is_valid = qfs_node_set_has(base_replicas(c, divergent->key), peer->index)
                                 ? row == NULL || !is_discarded(c, peer->index, row)
                                 : is_recovered;
@@ -658,7 +671,7 @@ static void synced(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
   /* The node may have orphaned chunks, from its unacknowledged records that were removed and
    * from values that the other nodes have since discarded. */
   qfs_chunk_gc_want(c);
-  c->view_dirty = TRUE;
+  qfs_view_recheck_later(c);
 }
 
 static void copy_held(QfsCoordinator *c, QfsCatchup *u) {
@@ -688,8 +701,7 @@ static void copy_step(QfsCoordinator *c, QfsCatchup *u) {
       catchup_step(c, u);
       return;
     }
-    u->source = qfs_node_set_first(u->sources);
-    u->sources &= u->sources - 1;
+    u->source = qfs_node_set_pop(&u->sources);
     qfs_scan_cursor_reset(&u->at, MAX(u->from, *current_mark(u)));
   }
   if (c->peer[u->source].state != PEER_TRUSTED) {
@@ -711,7 +723,7 @@ static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   qfs_peer_note_quarantine(c, peer, &reply->wipe.quarantine);
   qfs_invalidate_caches(c, NULL); /* The node may have served outdated rows. */
   u->stage = STAGE_DIVERGENT;
-  c->view_dirty = TRUE; /* The next cluster view records that the node has been wiped. */
+  qfs_view_recheck_later(c); /* The next cluster view records that the node has been wiped. */
   catchup_step(c, u);
 }
 
@@ -757,7 +769,7 @@ static void remove_intents(QfsCoordinator *c, QfsCatchup *u) {
  * resent to a new replica may still be in flight after that, and does not keep the intent
  * active. */
 static gboolean still_counts(const QfsCoordinator *c, guint64 intent) {
-  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
+  for (const GList *link = c->backlog.in_flight.head; link != NULL; link = link->next) {
     const QfsReplicatedWrite *write = link->data;
     const QfsMessageType type = write->message->type;
     if ((type == QFS_MESSAGE_INTENT || type == QFS_MESSAGE_COMMIT) &&
@@ -765,7 +777,7 @@ static gboolean still_counts(const QfsCoordinator *c, guint64 intent) {
         (write->seq == intent || !write->quorum || qfs_garbage_has_intent(c, intent)))
       return TRUE;
   }
-  for (const GList *link = c->writes.retained.head; link != NULL; link = link->next)
+  for (const GList *link = c->writes->retained.head; link != NULL; link = link->next)
     if (((const QfsReplicatedWrite *)link->data)->seq == intent)
       return TRUE;
   return FALSE;
@@ -791,10 +803,10 @@ static void intents_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
  * flight. Any K nodes of each such set must therefore include a trusted node. Sets that
  * contain `node` are skipped, because the node was present then. */
 static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted) {
-  if (!c->phase.is_known)
+  if (!c->phase->is_known)
     return FALSE;
-  for (guint i = 0; i < c->phase.n_sets; i++) {
-    QfsViewSet set = c->phase.sets[i].set;
+  for (guint i = 0; i < c->phase->n_sets; i++) {
+    QfsViewSet set = c->phase->sets[i].set;
     guint replica_set = MIN(set.replicas, qfs_node_set_count(set.nodes));
     if (!qfs_node_set_has(set.nodes, node) &&
         qfs_node_set_count(set.nodes & ~trusted) >= replica_set)
@@ -983,8 +995,8 @@ void qfs_catchup_consider(QfsCoordinator *c) {
     }
     if (peer->state != PEER_KNOWN || peer->catchup != NULL || trusted == 0)
       continue;
-    if ((qfs_has_blocked_keys(c) && !qfs_node_set_has(c->seen, i)) ||
-        qfs_node_set_has(c->undecided.awaited, i))
+    if ((qfs_has_blocked_keys(c) && !qfs_node_set_has(c->work->recovery.seen, i)) ||
+        qfs_node_set_has(c->undecided->awaited, i))
       /* A recovery must scan this node first. After a wipe, the node would count as scanned
        * although its writes were never seen. */
       continue;

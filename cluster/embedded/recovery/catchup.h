@@ -4,7 +4,6 @@
 #pragma once
 
 #include "cluster/embedded/core/types.h"
-#include "cluster/embedded/membership/peer.h"
 
 /* Starts the catch-up or rebuild of a node. Does nothing if there is no trusted node to copy
  * from. */

@@ -27,8 +27,15 @@
  * record for as long as some replica may lack one (batches.c). If it seems to have been abandoned,
  * its other keys are read too, which shows whether it has taken effect.
  */
+#include "cluster/embedded/cache/directory_cache.h"
+#include "cluster/embedded/cache/path_cache.h"
+#include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/node_rpc.h"
 #include "cluster/embedded/membership/partial_starts.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/undecided.h"
+#include "cluster/embedded/membership/view.h"
 #include "cluster/embedded/recovery/degraded_start.h"
 #include "cluster/embedded/recovery/recovery_private.h"
 #include "storage/record/hash.h"

@@ -46,9 +46,16 @@
  */
 #include "cluster/embedded/recovery/degraded_start.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/availability.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/idle.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/undecided.h"
+#include "cluster/embedded/membership/view.h"
 #include "cluster/embedded/recovery/catchup.h"
 #include "cluster/embedded/recovery/recovery.h"
+#include "cluster/embedded/replication/sync_round.h"
 
 static gboolean is_plain(guint64 mark) {
   return mark < QFS_MARK_INCOMPLETE;
@@ -129,7 +136,7 @@ gboolean qfs_degraded_start_is_possible(const QfsCoordinator *c, QfsNodeSet node
   const gboolean has_durable_writes = qfs_node_set_count(missing) < replicas;
   const gboolean is_idle = qfs_idle_marker_holds(c);
   const gboolean has_recent_writes = recent < qfs_write_quorum(replicas) || is_idle;
-  return qfs_all_evicted(c, missing) || (missing != c->degraded_start_lacked && has_member &&
+  return qfs_all_evicted(c, missing) || (missing != c->work->recovery.lacked && has_member &&
                                          has_durable_writes && has_recent_writes);
 }
 
@@ -191,19 +198,19 @@ static QfsNodeSet silent_about_view(const QfsCoordinator *c) {
   return set;
 }
 
-QfsNodeSet qfs_coordinator_waits_for(const QfsCoordinator *c) {
+QfsNodeSet qfs_awaited_nodes(const QfsCoordinator *c) {
   QfsNodeSet wanted = 0;
   if (c->closing || c->failure != NULL || c->recovery != NULL)
     return 0;
-  if (c->views.is_known && qfs_has_blocked_keys(c))
+  if (c->views->is_known && qfs_has_blocked_keys(c))
     wanted = qfs_view_blocking_nodes(c) & ~qfs_peers_intact(c) & ~qfs_evicted(c);
   /* A node that has returned without its data is not rebuilt while an undecided key awaits it. */
-  wanted |= c->undecided.awaited & qfs_peers_alive(c) & ~qfs_peers_intact(c) & ~qfs_evicted(c);
+  wanted |= c->undecided->awaited & qfs_peers_alive(c) & ~qfs_peers_intact(c) & ~qfs_evicted(c);
   for (guint i = 1; i <= c->n_peers; i++)
     wanted |= qfs_catchup_waits_for(c, &c->peer[i]);
   if (wanted != 0 || somebody_opens(c))
     return wanted;
-  if (!c->views.is_known)
+  if (!c->views->is_known)
     wanted = silent_about_view(c);
   else if (qfs_can_recover_with(c, qfs_peers_alive(c)))
     return 0;
@@ -213,7 +220,7 @@ QfsNodeSet qfs_coordinator_waits_for(const QfsCoordinator *c) {
 }
 
 char *qfs_waits_for_text(const QfsCoordinator *c) {
-  QfsNodeSet nodes = qfs_coordinator_waits_for(c);
+  QfsNodeSet nodes = qfs_awaited_nodes(c);
   if (nodes == 0)
     return NULL;
   GString *text = g_string_new(qfs_node_set_count(nodes) > 1 ? "nodes" : "node");
@@ -223,10 +230,10 @@ char *qfs_waits_for_text(const QfsCoordinator *c) {
 }
 
 void qfs_degraded_start_log_waiting(QfsCoordinator *c) {
-  QfsNodeSet nodes = qfs_coordinator_waits_for(c);
-  if (nodes == c->waits_logged)
+  QfsNodeSet nodes = qfs_awaited_nodes(c);
+  if (nodes == c->work->recovery.waits_logged)
     return;
-  c->waits_logged = nodes;
+  c->work->recovery.waits_logged = nodes;
   g_autofree char *text = qfs_waits_for_text(c);
   if (text != NULL)
     qfs_log(c, G_LOG_LEVEL_WARNING,

@@ -30,6 +30,8 @@ QfsNodeSet qfs_degraded_start_lacks(const QfsCoordinator *c);
  * in-sync set. That set is `members` or, if `members` is empty, a provisional member (rule DS2):
  * the previous one, or else the available node that left the in-sync set last. */
 QfsNodeSet qfs_degraded_start_begin(QfsCoordinator *c, QfsNodeSet members);
+/* Returns the missing nodes that the store is waiting for; see qfs_coordinator_waits_for. */
+QfsNodeSet qfs_awaited_nodes(const QfsCoordinator *c);
 /* Logs the nodes that the store is waiting for, unless the same set has already been logged. */
 void qfs_degraded_start_log_waiting(QfsCoordinator *c);
 /* Returns a text such as "nodes 2 3" that names the nodes that the store is waiting for, or NULL

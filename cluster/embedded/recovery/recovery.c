@@ -22,13 +22,26 @@
  * only the writes of the other keys are discarded (partial_starts.c).
  */
 #include "cluster/embedded/recovery/recovery.h"
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/gc/chunk_gc.h"
+#include "cluster/embedded/membership/availability.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/idle.h"
 #include "cluster/embedded/membership/lag.h"
+#include "cluster/embedded/membership/node_rpc.h"
 #include "cluster/embedded/membership/partial_starts.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/undecided.h"
+#include "cluster/embedded/membership/view.h"
 #include "cluster/embedded/recovery/catchup.h"
 #include "cluster/embedded/recovery/degraded_start.h"
 #include "cluster/embedded/recovery/recovery_private.h"
 #include "cluster/embedded/repair/lost_directories.h"
+#include "cluster/embedded/repair/scrub.h"
+#include "cluster/embedded/replication/object.h"
+#include "cluster/embedded/replication/sync_round.h"
+#include "cluster/embedded/requests/tree_order.h"
 
 #include <string.h>
 
@@ -54,7 +67,8 @@ void qfs_recovery_free(QfsCoordinator *c) {
   if (r == NULL)
     return;
   c->recovery = NULL;
-  c->seen = r->seen_before;
+  c->work->recovery.is_running = FALSE;
+  c->work->recovery.seen = r->seen_before;
   g_hash_table_unref(r->records);
   g_hash_table_unref(r->non_member_rows);
   g_hash_table_unref(r->winners);
@@ -188,12 +202,12 @@ static gboolean choose_view(QfsCoordinator *c) {
 }
 
 void qfs_recovery_meet_latecomer(QfsCoordinator *c, QfsPeer *peer) {
-  if (!c->views.is_known || qfs_has_started(c) || !peer->meta.has_view ||
+  if (!c->views->is_known || qfs_has_started(c) || !peer->meta.has_view ||
       !qfs_node_set_has(c->view.in_sync, peer->index))
     return;
   /* A newer view was never adopted, or else its node is evicted (is_newest_view). The members of the
    * chosen view may lack the writes that such a node calls durable. */
-  const gboolean knows_more = peer->meta.view.epoch > c->views.chosen_epoch;
+  const gboolean knows_more = peer->meta.view.epoch > c->views->chosen_epoch;
   /* A recovery that relies on out-of-sync nodes ignores the sequence number that this node
    * reports as durable, because its initial in-sync nodes may lack writes below that number
    * (degraded_start.c). */
@@ -230,7 +244,7 @@ void qfs_recovery_end(QfsCoordinator *c) {
         r->todo_records->len, r->todo_chunks->len);
   }
   qfs_recovery_publish_doubts(c);
-  r->seen_before = c->seen;
+  r->seen_before = c->work->recovery.seen;
   if (r->is_degraded)
     /* Earlier in-sync sets no longer matter, because the current in-sync nodes now have every
      * write that other nodes missed. */
@@ -258,7 +272,7 @@ void qfs_recovery_mark_view(const QfsCoordinator *c, QfsView *view) {
     if (r->is_provisional)
       view->left_mark[qfs_node_set_first(r->members) - 1] |= QFS_MARK_INCOMPLETE;
   } else if (r->marks_all) {
-    view->discard_below = QFS_SEQ(c->views.first_epoch, 0);
+    view->discard_below = QFS_SEQ(c->views->first_epoch, 0);
     view->n_partial_starts = 0;
   } else {
     qfs_partial_start_note(c, view);
@@ -280,7 +294,7 @@ void qfs_recovery_mark(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
   r->marks_all = !qfs_has_blocked_keys(c);
   r->marking = qfs_has_blocked_keys(c) || r->is_provisional ||
-               (may_return(c) && c->view.discard_below < QFS_SEQ(c->views.first_epoch, 0));
+               (may_return(c) && c->view.discard_below < QFS_SEQ(c->views->first_epoch, 0));
   if (!r->marking) {
     qfs_recovery_remove_intents(c);
     return;
@@ -348,13 +362,14 @@ static void recovery_start(QfsCoordinator *c, QfsNodeSet members, guint64 from) 
   r->is_provisional = qfs_members_present(c) == 0;
   r->from = from;
   r->discard_below = c->view.discard_below;
-  r->seen_before = c->seen;
+  r->seen_before = c->work->recovery.seen;
   qfs_recovery_init_rows(r);
   qfs_recovery_init_batches(r);
   qfs_recovery_init_doubts(c, r);
   c->recovery = r;
-  c->recover_again = FALSE;
-  c->degraded_start_lacked = 0;
+  c->work->recovery.is_running = TRUE;
+  c->work->recovery.must_repeat = FALSE;
+  c->work->recovery.lacked = 0;
   qfs_view_begin_recovery(c);
   qfs_writes_uncertain(c);
   qfs_view_propose(c, members, c->view.base);
@@ -362,9 +377,10 @@ static void recovery_start(QfsCoordinator *c, QfsNodeSet members, guint64 from) 
 
 gboolean qfs_recovery_has_unscanned_node(const QfsCoordinator *c) {
   for (guint i = 1; qfs_has_blocked_keys(c) && i <= c->n_peers; i++)
-    if (c->peer[i].state == PEER_KNOWN && !c->peer[i].rebuild && !qfs_node_set_has(c->seen, i))
+    if (c->peer[i].state == PEER_KNOWN && !c->peer[i].rebuild &&
+        !qfs_node_set_has(c->work->recovery.seen, i))
       return TRUE;
-  return (c->undecided.awaited & (qfs_peers_intact(c) | qfs_evicted(c))) != 0;
+  return (c->undecided->awaited & (qfs_peers_intact(c) | qfs_evicted(c))) != 0;
 }
 
 static void degraded_start(QfsCoordinator *c, QfsNodeSet members) {
@@ -387,11 +403,11 @@ gboolean qfs_recovery_is_degraded(const QfsCoordinator *c) {
 void qfs_recovery_consider(QfsCoordinator *c) {
   if (c->recovery != NULL || c->failure != NULL || c->closing)
     return;
-  if (!c->views.is_known && (somebody_opens(c) || !choose_view(c)))
+  if (!c->views->is_known && (somebody_opens(c) || !choose_view(c)))
     return;
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
   if (qfs_has_started(c) && qfs_view_allows(c, trusted) && !qfs_recovery_has_unscanned_node(c) &&
-      !c->recover_again)
+      !c->work->recovery.must_repeat)
     return;
   if (somebody_opens(c) || !qfs_view_has_majority(c, qfs_peers_alive(c)))
     return;

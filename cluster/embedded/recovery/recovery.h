@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/core/types.h"
 
 /* Starts a recovery if one is needed and enough nodes are available. */
 void qfs_recovery_consider(QfsCoordinator *c);

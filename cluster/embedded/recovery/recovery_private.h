@@ -15,7 +15,7 @@
  */
 #pragma once
 
-#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/core/types.h"
 
 typedef struct {
   QfsChunk id;   /* The name of the chunk row, without data. */
@@ -49,7 +49,7 @@ typedef struct {
   gboolean was_durable; /* The row was durable when the node left the in-sync set. */
 } QfsNonMemberRow;
 
-struct QfsRecovery {
+typedef struct QfsRecovery {
   /* Identifies this recovery attempt, so that callbacks of earlier attempts are ignored. */
   guint64 generation;
   gboolean replaces_corrupt_rows; /* That step has begun. */
@@ -74,7 +74,8 @@ struct QfsRecovery {
   guint64 from;        /* Operations above this sequence number are scanned. */
   guint64 begun_after; /* Recovered rows are given new sequence numbers above this one. */
   QfsNodeSet members, scanned;
-  QfsNodeSet seen_before; /* Value to which c->seen is restored if the recovery is aborted. */
+  QfsNodeSet
+      seen_before; /* Value to which c->work->recovery.seen is restored if the recovery is aborted. */
   guint left; /* Number of outstanding scans or requests in the current step of the recovery. */
   /* Maps each key to the newest QfsRecord found. Until all scans have finished, only the rows of
    * in-sync nodes are included. */
@@ -95,7 +96,7 @@ struct QfsRecovery {
   gboolean has_new_doubts;
   GPtrArray *todo_records, *todo_chunks;
   guint next_record, next_chunk, in_flight;
-};
+} QfsRecovery;
 
 /* Identifies the recovery attempt and the node that a callback belongs to. */
 typedef struct {

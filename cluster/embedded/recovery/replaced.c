@@ -5,7 +5,11 @@
  * then made again from the versions that the transaction is about to replace. Like all historical
  * versions, they reach each node before the transaction's records.
  */
+#include "cluster/embedded/core/core.h"
 #include "cluster/embedded/recovery/recovery_private.h"
+#include "cluster/embedded/replication/history_state.h"
+#include "cluster/embedded/replication/trash.h"
+#include "cluster/kv.h"
 #include "cluster/trash_policy.h"
 #include "storage/record/expiry.h"
 

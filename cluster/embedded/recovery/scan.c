@@ -20,8 +20,14 @@
  * versions are chosen again before any record is written. If the chunk is known to have been
  * acknowledged, or the key has no better version, a placeholder is sent and left to the repair.
  */
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
 #include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
 #include "cluster/embedded/recovery/recovery_private.h"
+#include "cluster/embedded/repair/repair.h"
+#include "cluster/embedded/replication/write.h"
 #include "cluster/embedded/requests/requests.h"
 #include "storage/record/hash.h"
 
@@ -98,7 +104,7 @@ void qfs_recovery_everything_found(QfsCoordinator *c) {
     if (id->seq > r->from || (winner != NULL && qfs_recovery_doubts(r, winner->key)))
       g_ptr_array_add(r->todo_chunks, value);
   }
-  c->seen |= r->scanned;
+  c->work->recovery.seen |= r->scanned;
   qfs_view_update_blocked(c);
   qfs_recovery_spread_intents(c);
 }

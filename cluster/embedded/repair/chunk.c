@@ -13,7 +13,15 @@
  * read it, because its write number is only in the spans of this object, and deleted objects
  * never return.
  */
+#include "cluster/embedded/cache/directory_cache.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/repair/repair_private.h"
+#include "cluster/embedded/replication/object.h"
 
 typedef struct {
   gboolean bad;
@@ -33,7 +41,7 @@ typedef struct {
 } Work;
 
 static void over(QfsCoordinator *c, Work *work, QfsStatus status) {
-  if (status == QFS_IO && work->repair->file == NULL)
+  if (status == QFS_IO && work->repair->row.file == NULL)
     status = QFS_OK; /* No file owns the row, so it is garbage and nothing is lost. */
   QfsRepair *repair = work->repair;
   qfs_chunk_free(work->copy);
@@ -42,15 +50,15 @@ static void over(QfsCoordinator *c, Work *work, QfsStatus status) {
 }
 
 static gboolean may_repair(QfsCoordinator *c) {
-  return qfs_is_settled(c) && !c->closing && c->tombstone_gc.run == NULL;
+  return qfs_is_settled(c) && !c->closing && !c->work->tombstone_gc.is_running;
 }
 
 /* Returns TRUE if every acknowledged row of the object must have reached all replicas, because
  * no write is in flight. */
 static gboolean is_idle(QfsCoordinator *c, const Work *work) {
-  const QfsObject *object = qfs_object_find(c, work->repair->chunk.object);
+  const QfsObject *object = qfs_object_find(c, work->repair->row.chunk.object);
   return qfs_all_writes_durable(c) && (object == NULL || object->writes->len == 0) &&
-         c->chunks.open_writes == 0;
+         c->chunks->open_writes == 0;
 }
 
 static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -60,8 +68,8 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   else
     work->failed = TRUE;
   /* If the node was the only one available, a reader may have got older bytes from it. */
-  if (work->at[peer->index].lacks && work->repair->file != NULL)
-    qfs_invalidate_caches(c, work->repair->file);
+  if (work->at[peer->index].lacks && work->repair->row.file != NULL)
+    qfs_invalidate_caches(c, work->repair->row.file);
   if (--work->left > 0)
     return;
   over(c, work, work->failed ? QFS_NO_QUORUM : work->lost ? QFS_IO : QFS_OK);
@@ -69,7 +77,7 @@ static void fixed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
 
 static gboolean is_missing(const QfsCoordinator *c, const Work *work, guint node) {
   return work->repair->missing && (work->copy != NULL || work->lost) && work->at[node].lacks &&
-         qfs_node_set_has(work->replica_set | qfs_repair_future_replicas(c, work->repair->hash),
+         qfs_node_set_has(work->replica_set | qfs_repair_future_replicas(c, work->repair->row.hash),
                           node);
 }
 
@@ -87,7 +95,7 @@ static void fix(QfsCoordinator *c, Work *work) {
     message->repair.marks_lost = work->lost;
     message->chunks = qfs_chunks_new();
     g_ptr_array_add(message->chunks,
-                    qfs_chunk_copy(work->copy != NULL ? work->copy : &work->repair->chunk));
+                    qfs_chunk_copy(work->copy != NULL ? work->copy : &work->repair->row.chunk));
     work->left++;
     qfs_rpc_send(c, &c->peer[node], message, fixed, work);
   }
@@ -100,14 +108,14 @@ static void fix(QfsCoordinator *c, Work *work) {
  * number is capped, because a corrupt row may report any value. */
 static void mark_lost(QfsCoordinator *c, Work *work) {
   const gboolean is_final =
-      work->repair->reported != 0 && qfs_repair_hope(c, work->repair->hash) == QFS_HOPE_NONE;
-  qfs_repair_note_no_copy(c, work->repair->hash);
+      work->repair->reported != 0 && qfs_repair_hope(c, work->repair->row.hash) == QFS_HOPE_NONE;
+  qfs_repair_note_no_copy(c, work->repair->row.hash);
   if (!is_final && !work->repair->missing) {
     over(c, work, QFS_IO);
     return;
   }
   work->lost = TRUE;
-  work->repair->chunk.seq = MIN(work->repair->chunk.seq, c->last_seq);
+  work->repair->row.chunk.seq = MIN(work->repair->row.chunk.seq, c->last_seq);
   fix(c, work);
 }
 
@@ -121,13 +129,13 @@ static void owner_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
   for (guint i = 0; ok && i < reply->records->len; i++) {
     const QfsRecord *record = reply->records->pdata[i];
     /* Prefer a current file to a historical version. */
-    if (repair->file != NULL && !qfs_key_is_history(repair->file))
+    if (repair->row.file != NULL && !qfs_key_is_history(repair->row.file))
       break;
     if (qfs_node_set_has(qfs_replica_set(c, qfs_key_hash(record->key)), peer->index) &&
         /* A record on a node that is not one of its key's replicas may be an outdated leftover. */
-        qfs_record_owns(record, repair->chunk.version)) {
-      g_free(repair->file);
-      repair->file = g_strdup(record->key);
+        qfs_record_owns(record, repair->row.chunk.version)) {
+      g_free(repair->row.file);
+      repair->row.file = g_strdup(record->key);
     }
   }
   if (--work->left > 0)
@@ -142,12 +150,12 @@ static void owner_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
  * because the file may have been renamed. */
 static void find_owner(QfsCoordinator *c, Work *work) {
   const QfsNodeSet nodes = qfs_peers_in(c, PEER_TRUSTED);
-  g_clear_pointer(&work->repair->file, g_free);
+  g_clear_pointer(&work->repair->row.file, g_free);
   work->left = qfs_node_set_count(nodes);
   QFS_FOR_EACH_NODE (node, nodes) {
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_OBJECT_RECORDS, node);
     message->chunks = qfs_chunks_new();
-    g_ptr_array_add(message->chunks, qfs_chunk_copy(&work->repair->chunk));
+    g_ptr_array_add(message->chunks, qfs_chunk_copy(&work->repair->row.chunk));
     qfs_rpc_send(c, &c->peer[node], message, owner_reply, work);
   }
 }
@@ -166,7 +174,7 @@ static void all_inspected(QfsCoordinator *c, Work *work) {
     fix(c, work);
   } else if (n_bad == 0) {
     over(c, work, QFS_OK);
-  } else if (qfs_repair_hope(c, work->repair->hash) == QFS_HOPE_SOON ||
+  } else if (qfs_repair_hope(c, work->repair->row.hash) == QFS_HOPE_SOON ||
              (qfs_repair_nodes(c, work->repair) & ~work->asked) != 0) {
     over(c, work, QFS_NO_QUORUM);
   } else if (n_lack == 0 || work->repair->missing) {
@@ -200,13 +208,13 @@ void qfs_repair_chunk_start(QfsCoordinator *c, QfsRepair *repair) {
   Work *work = g_new0(Work, 1);
   work->repair = repair;
   work->epoch = c->view.epoch;
-  work->replica_set = qfs_readable(c, repair->chunk.object.placement);
+  work->replica_set = qfs_readable(c, repair->row.chunk.object.placement);
   work->asked = qfs_repair_nodes(c, repair);
   work->left = qfs_node_set_count(work->asked);
   QFS_FOR_EACH_NODE (node, work->asked) {
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_INSPECT, node);
     message->chunks = qfs_chunks_new();
-    g_ptr_array_add(message->chunks, qfs_chunk_copy(&repair->chunk));
+    g_ptr_array_add(message->chunks, qfs_chunk_copy(&repair->row.chunk));
     qfs_rpc_send(c, &c->peer[node], message, inspected, work);
   }
 }

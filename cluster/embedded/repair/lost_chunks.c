@@ -8,7 +8,12 @@
  * One replica at a time lists its rows, up to the first chunk that it lacks. The next replica
  * continues from there. A chunk is lost if all replicas stop at it and the file still needs it.
  */
-#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/liveness.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/reads/hedged_reads.h"
+#include "cluster/embedded/reads/read_record.h"
+#include "cluster/embedded/repair/repair_private.h"
+#include "cluster/embedded/replication/object.h"
 
 typedef struct {
   QfsRepair *repair;
@@ -29,7 +34,7 @@ static void end_check(QfsCoordinator *c, Check *check, QfsStatus status) {
 static gboolean is_needed(QfsCoordinator *c, Check *check, QfsStatus status,
                           const QfsRecord *record) {
   if (status == QFS_OK && qfs_record_needs_all_chunks(record) &&
-      qfs_object_equal(record->object, check->repair->chunk.object) &&
+      qfs_object_equal(record->object, check->repair->row.chunk.object) &&
       check->index * QFS_CHUNK_SIZE < record->tail_offset)
     return TRUE;
   end_check(c, check, status == QFS_IO ? QFS_OK : status);
@@ -40,7 +45,8 @@ static void loss_confirmed(QfsCoordinator *c, QfsStatus status, QfsRecord *newes
   Check *check = data;
   if (is_needed(c, check, status, newest))
     end_check(c, check,
-              qfs_repair_hope(c, check->repair->hash) == QFS_HOPE_SOON ? QFS_NO_QUORUM : QFS_IO);
+              qfs_repair_hope(c, check->repair->row.hash) == QFS_HOPE_SOON ? QFS_NO_QUORUM
+                                                                           : QFS_IO);
 }
 
 static void search(QfsCoordinator *c, Check *check);
@@ -48,7 +54,7 @@ static void search(QfsCoordinator *c, Check *check);
 static void searched(QfsCoordinator *c, QfsRead *read, gpointer data) {
   Check *check = data;
   if (read->status != QFS_OK) {
-    qfs_read_failed(c, check->repair->hash, read);
+    qfs_read_failed(c, check->repair->row.hash, read);
     /* A corrupt row has a repair of its own, which reports the file if the row is lost. */
     end_check(c, check, read->status == QFS_IO ? QFS_OK : QFS_NO_QUORUM);
     return;
@@ -64,7 +70,7 @@ static void searched(QfsCoordinator *c, QfsRead *read, gpointer data) {
 static void search(QfsCoordinator *c, Check *check) {
   const QfsRecord *record = check->record;
   const guint64 end = (record->tail_offset + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE;
-  const QfsNodeSet replicas = qfs_readable(c, check->repair->hash);
+  const QfsNodeSet replicas = qfs_readable(c, check->repair->row.hash);
   const QfsNodeSet nodes = qfs_object_readable(c, record->object, qfs_record_newest_write(record)) &
                            ~qfs_peers_silent_for_reads(c);
   if (check->index == end) {
@@ -76,14 +82,14 @@ static void search(QfsCoordinator *c, Check *check) {
                           .end = end,
                           .spans = g_bytes_ref(record->spans)};
     qfs_hedged_reads_ask(c, &what,
-                         &(QfsAskArgs){.hash = check->repair->hash,
+                         &(QfsAskArgs){.hash = check->repair->row.hash,
                                        .nodes = nodes,
                                        .except = check->lacking,
                                        .need = 1,
                                        .done = searched,
                                        .data = check});
   } else if (replicas != 0 && (replicas & ~check->lacking) == 0) {
-    qfs_fetch_confirmed(c, check->repair->file, loss_confirmed, check);
+    qfs_fetch_confirmed(c, check->repair->row.file, loss_confirmed, check);
   } else {
     end_check(c, check, QFS_NO_QUORUM);
   }
@@ -101,5 +107,5 @@ void qfs_lost_chunks_start(QfsCoordinator *c, QfsRepair *repair) {
   Check *check = g_new0(Check, 1);
   check->repair = repair;
   /* This fetch keeps the scrub from filling the record cache. */
-  qfs_fetch_any(c, repair->file, fetched, check);
+  qfs_fetch_any(c, repair->row.file, fetched, check);
 }

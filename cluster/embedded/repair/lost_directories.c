@@ -14,7 +14,13 @@
  * either before or after it.
  */
 #include "cluster/embedded/repair/lost_directories.h"
+#include "cluster/embedded/cache/directory_cache.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/repair/repair_private.h"
+#include "cluster/embedded/repair/scrub.h"
+#include "cluster/embedded/replication/op.h"
+#include "cluster/embedded/requests/directories.h"
 #include "cluster/embedded/requests/requests.h"
 
 #include <sys/stat.h>
@@ -135,10 +141,11 @@ void qfs_lost_directories_note_recovered(QfsCoordinator *c, const GPtrArray *rec
     const guint64 dir = qfs_key_dir(record->key);
     if (dir <= QFS_ROOT_NUMBER || !qfs_record_exists(record))
       continue;
-    if (c->recovered_children == NULL)
-      c->recovered_children =
+    if (c->repair->recovered_children == NULL)
+      c->repair->recovered_children =
           g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)qfs_record_unref);
-    g_hash_table_insert(c->recovered_children, (gpointer)(gsize)dir, qfs_record_ref(record));
+    g_hash_table_insert(c->repair->recovered_children, (gpointer)(gsize)dir,
+                        qfs_record_ref(record));
   }
 }
 
@@ -149,8 +156,9 @@ static void recovered_searched(QfsCoordinator *c, gboolean all, gpointer unused)
 }
 
 void qfs_lost_directories_consider(QfsCoordinator *c) {
-  if (!qfs_can_replicate(c) || !qfs_accepts_writes(c) || c->closing)
+  if (c->repair->recovered_children == NULL || !qfs_can_replicate(c) || !qfs_accepts_writes(c) ||
+      c->closing)
     return;
-  g_autoptr(GHashTable) children = g_steal_pointer(&c->recovered_children);
+  g_autoptr(GHashTable) children = g_steal_pointer(&c->repair->recovered_children);
   qfs_lost_directories_search(c, children, recovered_searched, NULL);
 }

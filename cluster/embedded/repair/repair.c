@@ -26,9 +26,26 @@
  * versions and the records of snapshots are replaced likewise, and internal records are removed.
  * For chunks, see chunk.c.
  */
+#include "cluster/embedded/repair/repair.h"
+#include "cluster/embedded/cache/directory_cache.h"
+#include "cluster/embedded/cache/path_cache.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/core/waiters.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/damage.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/liveness.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/undecided.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/repair/repair_private.h"
+#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/replication/op.h"
 #include "cluster/embedded/replication/prerequisites.h"
+#include "cluster/embedded/replication/sync_round.h"
+#include "cluster/embedded/replication/write.h"
 #include "cluster/embedded/requests/directories.h"
 #include "storage/record/hash.h"
 
@@ -75,16 +92,22 @@ static void work_free(gpointer data) {
 }
 
 static void repair_free(QfsRepair *repair) {
-  g_free(repair->key);
-  g_free(repair->file);
+  g_free(repair->row.key);
+  g_free(repair->row.file);
   g_free(repair);
 }
 
+void qfs_repairs_init(QfsCoordinator *c) {
+  c->repair = g_new0(QfsRepairs, 1);
+}
+
 void qfs_repairs_clear(QfsCoordinator *c) {
-  while (c->repair.queue.head != NULL)
-    repair_free(g_queue_pop_head(&c->repair.queue));
-  while (c->repair.lost.head != NULL)
-    repair_free(g_queue_pop_head(&c->repair.lost));
+  g_clear_pointer(&c->repair->recovered_children, g_hash_table_unref);
+  qfs_waiters_clear(&c->damage->waiters);
+  while (c->damage->queue.head != NULL)
+    repair_free(g_queue_pop_head(&c->damage->queue));
+  while (c->damage->lost.head != NULL)
+    repair_free(g_queue_pop_head(&c->damage->lost));
 }
 
 /* Returns the nodes that may have a copy of a row without being one of its replicas, because they
@@ -122,22 +145,24 @@ QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash) {
 }
 
 void qfs_repair_note_no_copy(QfsCoordinator *c, guint64 hash) {
-  if (!c->repair.awaits_return && qfs_repair_hope(c, hash) == QFS_HOPE_LATER)
-    c->repair.awaits_return = c->scrub_state.needs_strays = c->view_dirty = TRUE;
+  if (!c->damage->awaits_return && qfs_repair_hope(c, hash) == QFS_HOPE_LATER) {
+    c->damage->awaits_return = c->scrub->needs_strays = TRUE;
+    qfs_view_recheck_later(c);
+  }
 }
 
 QfsNodeSet qfs_repair_future_replicas(const QfsCoordinator *c, guint64 hash) {
-  if (c->scrub_state.move_check == QFS_MOVE_CHECK_NONE)
+  if (c->work->move_check == QFS_MOVE_CHECK_NONE)
     return 0;
   return qfs_rebalance_replica_set(c, hash);
 }
 
 QfsNodeSet qfs_repair_nodes(const QfsCoordinator *c, const QfsRepair *repair) {
   const QfsNodeSet replicas =
-      qfs_replica_set(c, repair->hash) | nodes_with_strays(c) |
-      qfs_placement_replica_set(repair->hash, c->view.base, qfs_replicas(c));
+      qfs_replica_set(c, repair->row.hash) | nodes_with_strays(c) |
+      qfs_placement_replica_set(repair->row.hash, c->view.base, qfs_replicas(c));
   QfsNodeSet others = repair->subjects | replicas;
-  return qfs_readable(c, repair->hash) | (others & qfs_peers_alive(c));
+  return qfs_readable(c, repair->row.hash) | (others & qfs_peers_alive(c));
 }
 
 /* ---- Choosing the correct version ---- */
@@ -228,7 +253,7 @@ static QfsRecord *find_version(const QfsCoordinator *c, const Work *work,
 /* ---- Writing the correct version to the replicas ---- */
 
 static gboolean may_repair(QfsCoordinator *c, const QfsOp *op) {
-  return qfs_is_settled(c) && !c->closing && c->tombstone_gc.run == NULL &&
+  return qfs_is_settled(c) && !c->closing && !c->work->tombstone_gc.is_running &&
          !qfs_is_blocked(c, op->keys[0]->hash);
 }
 
@@ -386,7 +411,7 @@ static void write_lost_file(QfsCoordinator *c, QfsOp *op, const QfsRecord *place
   }
   /* The record may have been a directory's, and snapshots may have contained it. */
   if (placeholder->timestamp == 0)
-    c->scrub_state.lost = c->scrub_state.compare = TRUE;
+    c->scrub->lost = c->scrub->compare = TRUE;
   if (placeholder->timestamp == 0 || qfs_snapshot_key_position(record->key) != 0)
     QFS_ANNOUNCE(record_lost, c, record);
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_APPLY, 0);
@@ -530,7 +555,8 @@ static void log_lost(QfsCoordinator *c, const char *path, gpointer what) {
 
 static gboolean is_lost_file(const GQueue *repairs, const char *file) {
   for (const GList *link = repairs->head; link != NULL; link = link->next)
-    if (((const QfsRepair *)link->data)->lost && g_strcmp0(qfs_repair_file(link->data), file) == 0)
+    if (((const QfsRepair *)link->data)->row.lost &&
+        g_strcmp0(qfs_damaged_row_file(link->data), file) == 0)
       return TRUE;
   return FALSE;
 }
@@ -538,40 +564,41 @@ static gboolean is_lost_file(const GQueue *repairs, const char *file) {
 /* Moves a repair that found no good copy of its row to the list of lost rows. The row is checked
  * again later, because the file may be deleted or rewritten, or a good copy may return. */
 static void keep_lost(QfsCoordinator *c, QfsRepair *repair) {
-  char *what = repair->key != NULL ? "the file's record" : "part of the file's data";
+  char *what = repair->row.key != NULL ? "the file's record" : "part of the file's data";
   /* Log only one line per file. The path is looked up each time, because it may have changed. */
-  const gboolean is_new_file = !is_lost_file(&c->repair.lost, qfs_repair_file(repair)) &&
-                               !is_lost_file(&c->repair.queue, qfs_repair_file(repair));
-  c->stat.lost_rows += !repair->lost;
-  qfs_key_find_path(c, qfs_repair_file(repair), is_new_file ? log_lost : NULL, what);
-  repair->lost = TRUE;
+  const gboolean is_new_file =
+      !is_lost_file(&c->damage->lost, qfs_damaged_row_file(&repair->row)) &&
+      !is_lost_file(&c->damage->queue, qfs_damaged_row_file(&repair->row));
+  c->stat.lost_rows += !repair->row.lost;
+  qfs_key_find_path(c, qfs_damaged_row_file(&repair->row), is_new_file ? log_lost : NULL, what);
+  repair->row.lost = TRUE;
   repair->subjects = repair->reported = 0;
   repair->missing = FALSE;
   repair->tries = 0;
   repair->at_us = 0;
-  g_queue_remove(&c->repair.queue, repair);
-  g_queue_push_tail(&c->repair.lost, repair);
-  c->repair.lost_at_us = qfs_now_us(c) + LOST_PAUSE_US;
-  qfs_wake_at(c, c->repair.lost_at_us);
+  g_queue_remove(&c->damage->queue, repair);
+  g_queue_push_tail(&c->damage->lost, repair);
+  c->repair->lost_at_us = qfs_now_us(c) + LOST_PAUSE_US;
+  qfs_wake_at(c, c->repair->lost_at_us);
 }
 
 static void look_at_lost(QfsCoordinator *c) {
-  if (g_queue_is_empty(&c->repair.lost))
+  if (g_queue_is_empty(&c->damage->lost))
     return;
-  if (qfs_now_us(c) < c->repair.lost_at_us) {
-    qfs_wake_at(c, c->repair.lost_at_us);
+  if (qfs_now_us(c) < c->repair->lost_at_us) {
+    qfs_wake_at(c, c->repair->lost_at_us);
     return;
   }
-  c->repair.lost_at_us = qfs_now_us(c) + LOST_PAUSE_US;
-  g_queue_push_tail(&c->repair.queue, g_queue_pop_head(&c->repair.lost));
+  c->repair->lost_at_us = qfs_now_us(c) + LOST_PAUSE_US;
+  g_queue_push_tail(&c->damage->queue, g_queue_pop_head(&c->damage->lost));
 }
 
 void qfs_repairs_recheck_key(QfsCoordinator *c, const char *key) {
-  for (GList *link = c->repair.lost.head; link != NULL;) {
+  for (GList *link = c->damage->lost.head; link != NULL;) {
     GList *next = link->next;
-    if (g_strcmp0(qfs_repair_file(link->data), key) == 0) {
-      g_queue_unlink(&c->repair.lost, link);
-      g_queue_push_tail_link(&c->repair.queue, link);
+    if (g_strcmp0(qfs_damaged_row_file(link->data), key) == 0) {
+      g_queue_unlink(&c->damage->lost, link);
+      g_queue_push_tail_link(&c->damage->queue, link);
       qfs_wake_at(c, qfs_now_us(c));
     }
     link = next;
@@ -580,8 +607,8 @@ void qfs_repairs_recheck_key(QfsCoordinator *c, const char *key) {
 
 guint qfs_repairs_lost_rows(const QfsCoordinator *c) {
   guint n = 0;
-  for (const GList *link = c->repair.lost.head; link != NULL; link = link->next)
-    n += qfs_repair_is_lost(link->data) ? 1 : 0;
+  for (const GList *link = c->damage->lost.head; link != NULL; link = link->next)
+    n += qfs_damaged_row_is_lost(link->data) ? 1 : 0;
   return n;
 }
 
@@ -589,16 +616,17 @@ static void add_lost(const QfsCoordinator *c, GHashTable *seen, GPtrArray *files
                      const GQueue *repairs) {
   for (const GList *link = repairs->head; link != NULL; link = link->next) {
     const QfsRepair *repair = link->data;
-    if (qfs_repair_is_lost(repair) && g_hash_table_add(seen, (gpointer)qfs_repair_file(repair)))
-      g_ptr_array_add(files, qfs_key_path(c, qfs_repair_file(repair)));
+    if (qfs_damaged_row_is_lost(&repair->row) &&
+        g_hash_table_add(seen, (gpointer)qfs_damaged_row_file(&repair->row)))
+      g_ptr_array_add(files, qfs_key_path(c, qfs_damaged_row_file(&repair->row)));
   }
 }
 
 GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c) {
   g_autoptr(GHashTable) seen = g_hash_table_new(qfs_str_hash, g_str_equal);
   GPtrArray *files = g_ptr_array_new_with_free_func(g_free);
-  add_lost(c, seen, files, &c->repair.lost);
-  add_lost(c, seen, files, &c->repair.queue);
+  add_lost(c, seen, files, &c->damage->lost);
+  add_lost(c, seen, files, &c->damage->queue);
   g_autoptr(GList) undecided = qfs_undecided_keys(c);
   for (const GList *link = undecided; link != NULL; link = link->next)
     if (!qfs_key_is_old_version(link->data) && g_hash_table_add(seen, link->data))
@@ -607,14 +635,14 @@ GPtrArray *qfs_repairs_lost_files(const QfsCoordinator *c) {
 }
 
 static gboolean is_check_of_chunks(const QfsRepair *repair) {
-  return repair->key == NULL && repair->chunk.index == QFS_REPAIR_ALL_CHUNKS;
+  return repair->row.key == NULL && repair->row.chunk.index == QFS_REPAIR_ALL_CHUNKS;
 }
 
 gboolean qfs_repairs_are_pending(const QfsCoordinator *c) {
-  for (const GList *link = c->repair.queue.head; link != NULL; link = link->next)
-    if (!is_check_of_chunks(link->data) || ((const QfsRepair *)link->data)->lost)
+  for (const GList *link = c->damage->queue.head; link != NULL; link = link->next)
+    if (!is_check_of_chunks(link->data) || ((const QfsRepair *)link->data)->row.lost)
       return TRUE;
-  return c->repair.lost.length > 0;
+  return c->damage->lost.length > 0;
 }
 
 /* Makes sure that the nodes which this repair should have reached are compared when they return. */
@@ -626,28 +654,28 @@ static void note_missed(QfsCoordinator *c, const QfsRepair *repair) {
 
 void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus status) {
   /* Historical versions must leave space in the list for the files that must be reported. */
-  const char *file = qfs_repair_file(repair);
+  const char *file = qfs_damaged_row_file(&repair->row);
   const guint limit = file != NULL && qfs_key_is_old_version(file) ? LOST_MAX / 2 : LOST_MAX;
-  const gboolean is_lost = status == QFS_IO && (repair->lost || c->repair.lost.length < limit);
+  const gboolean is_lost = status == QFS_IO && (repair->row.lost || c->damage->lost.length < limit);
   /* A node that has reported the row since the attempt began may not have been inspected. */
   if (status == QFS_OK && (repair->subjects & ~repair->subjects_at_start) != 0)
     status = QFS_NO_QUORUM;
   /* Likewise, a comparison may have found a difference on a future replica. */
   if (status == QFS_OK &&
-      (qfs_repair_future_replicas(c, repair->hash) & ~repair->future_at_start) != 0)
+      (qfs_repair_future_replicas(c, repair->row.hash) & ~repair->future_at_start) != 0)
     status = QFS_NO_QUORUM;
   repair->running = FALSE;
-  c->repair.running--;
+  c->repair->running--;
   /* A repair whose nodes are all unavailable is dropped. The damage is found again when a node
    * returns. */
   if (is_lost) {
     qfs_job_note_progress(c, QFS_JOB_REPAIR);
     keep_lost(c, repair);
   } else if (status == QFS_OK || status == QFS_IO ||
-             (!repair->lost && (repair->subjects & qfs_peers_alive(c)) == 0)) {
+             (!repair->row.lost && (repair->subjects & qfs_peers_alive(c)) == 0)) {
     note_missed(c, repair);
     qfs_job_note_progress(c, QFS_JOB_REPAIR);
-    g_queue_remove(&c->repair.queue, repair);
+    g_queue_remove(&c->damage->queue, repair);
     repair_free(repair);
   } else {
     repair->at_us =
@@ -655,16 +683,16 @@ void qfs_repair_end_attempt(QfsCoordinator *c, QfsRepair *repair, QfsStatus stat
     repair->tries++;
     qfs_wake_at(c, repair->at_us);
   }
-  if (g_queue_is_empty(&c->repair.queue))
+  if (g_queue_is_empty(&c->damage->queue))
     qfs_job_succeeded(c, QFS_JOB_REPAIR);
-  if (c->repair.awaits_return && c->repair.queue.length + c->repair.lost.length == 0) {
-    c->repair.awaits_return = FALSE;
-    c->view_dirty = TRUE;
+  if (c->damage->awaits_return && c->damage->queue.length + c->damage->lost.length == 0) {
+    c->damage->awaits_return = FALSE;
+    qfs_view_recheck_later(c);
   }
   /* Departing nodes are kept until the last repair has ended (rebalance/resize.c). */
-  if (g_queue_is_empty(&c->repair.queue) && c->n_peers > qfs_view_nodes(c))
-    c->view_dirty = TRUE;
-  qfs_waiters_resume(c, &c->repair.waiters);
+  if (g_queue_is_empty(&c->damage->queue) && c->n_peers > qfs_view_nodes(c))
+    qfs_view_recheck_later(c);
+  qfs_waiters_resume(c, &c->damage->waiters);
 }
 
 static void repair_over(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
@@ -674,20 +702,21 @@ static void repair_over(QfsCoordinator *c, const QfsRequest *request, gpointer d
 static void repair_start(QfsCoordinator *c, QfsRepair *repair) {
   repair->running = TRUE;
   repair->subjects_at_start = repair->subjects;
-  repair->future_at_start = qfs_repair_future_replicas(c, repair->hash);
-  c->repair.running++;
+  repair->future_at_start = qfs_repair_future_replicas(c, repair->row.hash);
+  c->repair->running++;
   if (is_check_of_chunks(repair)) {
     qfs_lost_chunks_start(c, repair);
     return;
   }
-  if (repair->key == NULL) {
+  if (repair->row.key == NULL) {
     qfs_repair_chunk_start(c, repair);
     return;
   }
-  QfsOp *op = qfs_op_new(c, qfs_request_new(QFS_REQUEST_GET, repair->key, NULL, NULL), repair_step);
+  QfsOp *op =
+      qfs_op_new(c, qfs_request_new(QFS_REQUEST_GET, repair->row.key, NULL, NULL), repair_step);
   op->own_done = repair_over;
   op->own_data = repair;
-  qfs_op_use_key(c, op, repair->key);
+  qfs_op_use_key(c, op, repair->row.key);
   op->extra = g_new0(Work, 1);
   op->extra_free = work_free;
   ((Work *)op->extra)->repair = repair;
@@ -696,15 +725,16 @@ static void repair_start(QfsCoordinator *c, QfsRepair *repair) {
 }
 
 gboolean qfs_repairs_have_records(const QfsCoordinator *c) {
-  for (const GList *link = c->repair.queue.head; link != NULL; link = link->next)
-    if (((const QfsRepair *)link->data)->key != NULL)
+  for (const GList *link = c->damage->queue.head; link != NULL; link = link->next)
+    if (((const QfsRepair *)link->data)->row.key != NULL)
       return TRUE;
   return FALSE;
 }
 
 /* Returns TRUE if the repair needs the lock of a request that may itself wait for a catch-up. */
 static gboolean is_locked_out(QfsCoordinator *c, const QfsRepair *repair) {
-  const QfsKey *key = repair->running && repair->key != NULL ? qfs_key_find(c, repair->key) : NULL;
+  const QfsKey *key =
+      repair->running && repair->row.key != NULL ? qfs_key_find(c, repair->row.key) : NULL;
   return key != NULL && key->lock_owner != NULL && key->lock_owner->step != repair_step &&
          qfs_quorum_is_pending(c);
 }
@@ -712,9 +742,9 @@ static gboolean is_locked_out(QfsCoordinator *c, const QfsRepair *repair) {
 gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key) {
   const QfsRepair *repair = NULL;
   guint locked_out = 0;
-  for (const GList *link = c->repair.queue.head; link != NULL; link = link->next) {
+  for (const GList *link = c->damage->queue.head; link != NULL; link = link->next) {
     locked_out += (guint)is_locked_out(c, link->data);
-    if (g_strcmp0(((const QfsRepair *)link->data)->key, key) == 0)
+    if (g_strcmp0(((const QfsRepair *)link->data)->row.key, key) == 0)
       repair = link->data;
   }
   return repair != NULL && !repair->awaits_node && qfs_can_replicate(c) &&
@@ -723,18 +753,18 @@ gboolean qfs_repair_is_imminent(QfsCoordinator *c, const char *key) {
 
 void qfs_repairs_consider(QfsCoordinator *c) {
   look_at_lost(c);
-  if (g_queue_is_empty(&c->repair.queue) || !qfs_is_settled(c) || c->closing ||
-      c->tombstone_gc.run != NULL)
+  if (g_queue_is_empty(&c->damage->queue) || !qfs_is_settled(c) || c->closing ||
+      c->work->tombstone_gc.is_running)
     return;
   gint64 now_us = qfs_now_us(c);
-  for (GList *link = c->repair.queue.head; link != NULL && c->repair.running < RUNNING_MAX;) {
+  for (GList *link = c->damage->queue.head; link != NULL && c->repair->running < RUNNING_MAX;) {
     QfsRepair *repair = link->data;
     link = link->next;
     if (repair->running)
       continue;
     if (repair->at_us > now_us)
       qfs_wake_at(c, repair->at_us);
-    else if (qfs_readable(c, repair->hash) != 0) {
+    else if (qfs_readable(c, repair->row.hash) != 0) {
       repair_start(c, repair);
       link = NULL; /* The queue may have changed. Start further repairs after the next event. */
       qfs_wake_at(c, now_us);
@@ -744,26 +774,27 @@ void qfs_repairs_consider(QfsCoordinator *c) {
 
 static gboolean is_same(const QfsRepair *repair, const QfsBadRow *row) {
   if (!row->is_chunk)
-    return g_strcmp0(repair->key, row->key) == 0;
-  return repair->key == NULL && qfs_object_equal(repair->chunk.object, row->chunk.object) &&
-         repair->chunk.index == row->chunk.index && repair->chunk.version == row->chunk.version;
+    return g_strcmp0(repair->row.key, row->key) == 0;
+  return repair->row.key == NULL && qfs_object_equal(repair->row.chunk.object, row->chunk.object) &&
+         repair->row.chunk.index == row->chunk.index &&
+         repair->row.chunk.version == row->chunk.version;
 }
 
 static QfsRepair *find_or_add(QfsCoordinator *c, const QfsBadRow *row) {
-  for (GList *link = c->repair.queue.head; link != NULL; link = link->next)
+  for (GList *link = c->damage->queue.head; link != NULL; link = link->next)
     if (is_same(link->data, row))
       return link->data;
-  for (GList *link = c->repair.lost.head; link != NULL; link = link->next)
+  for (GList *link = c->damage->lost.head; link != NULL; link = link->next)
     if (is_same(link->data, row)) {
-      g_queue_unlink(&c->repair.lost, link);
-      g_queue_push_tail_link(&c->repair.queue, link);
+      g_queue_unlink(&c->damage->lost, link);
+      g_queue_push_tail_link(&c->damage->queue, link);
       return link->data;
     }
   QfsRepair *repair = g_new0(QfsRepair, 1);
-  repair->key = row->is_chunk ? NULL : g_strdup(row->key);
-  repair->chunk = row->chunk;
-  repair->hash = row->is_chunk ? row->chunk.object.placement : qfs_key_hash(row->key);
-  g_queue_push_tail(&c->repair.queue, repair);
+  repair->row.key = row->is_chunk ? NULL : g_strdup(row->key);
+  repair->row.chunk = row->chunk;
+  repair->row.hash = row->is_chunk ? row->chunk.object.placement : qfs_key_hash(row->key);
+  g_queue_push_tail(&c->damage->queue, repair);
   return repair;
 }
 
@@ -772,8 +803,8 @@ static QfsRepair *find_or_add(QfsCoordinator *c, const QfsBadRow *row) {
 static gboolean is_logged(const GQueue *repairs, const QfsBadRow *bad, QfsNodeSet node) {
   for (const GList *link = bad->is_chunk ? repairs->head : NULL; link != NULL; link = link->next) {
     const QfsRepair *repair = link->data;
-    if (repair->key == NULL && (repair->ever_reported & node) != 0 &&
-        qfs_object_equal(repair->chunk.object, bad->chunk.object))
+    if (repair->row.key == NULL && (repair->ever_reported & node) != 0 &&
+        qfs_object_equal(repair->row.chunk.object, bad->chunk.object))
       return TRUE;
   }
   return FALSE;
@@ -784,10 +815,10 @@ void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad,
   const QfsNodeSet bit = QFS_NODE_BIT(peer->index);
   if (g_strcmp0(bad->key, QFS_POSSIBLE_LOSS_KEY) == 0) {
     qfs_report_loss(c, bit);
-    c->scrub_state.has_unnamed_loss = c->scrub_state.lost = c->scrub_state.compare = TRUE;
+    c->scrub->has_unnamed_loss = c->scrub->lost = c->scrub->compare = TRUE;
   }
-  if (c->repair.queue.length >= QUEUE_MAX) {
-    c->scrub_state.due = TRUE;
+  if (c->damage->queue.length >= QUEUE_MAX) {
+    c->scrub->due = TRUE;
     return;
   }
   QfsRepair *repair = find_or_add(c, bad);
@@ -796,8 +827,8 @@ void qfs_repair_bad_row(QfsCoordinator *c, QfsPeer *peer, const QfsBadRow *bad,
       c->stat.bad_chunks++;
     else
       c->stat.bad_records++;
-    if (reason != NULL && !repair->lost && !is_logged(&c->repair.queue, bad, bit) &&
-        !is_logged(&c->repair.lost, bad, bit))
+    if (reason != NULL && !repair->row.lost && !is_logged(&c->damage->queue, bad, bit) &&
+        !is_logged(&c->damage->lost, bad, bit))
       qfs_log(c, G_LOG_LEVEL_WARNING, "node %u: %s", peer->index, reason);
     repair->ever_reported |= bit;
   }
@@ -822,16 +853,16 @@ void qfs_repair_known_damage(QfsCoordinator *c, QfsPeer *peer, const QfsMessage 
     qfs_repair_bad_row(c, peer, g_ptr_array_index(reply->bad_rows, i), NULL);
   /* The comparison of the replicas finds the remaining rows. */
   if (reply->bad_rows->len == QFS_KNOWN_DAMAGE_MAX)
-    c->scrub_state.compare = c->scrub_state.needs_strays = TRUE;
+    c->scrub->compare = c->scrub->needs_strays = TRUE;
 }
 
 /* Moves the report of missing chunks to the key of `record`, in case its file is being renamed. */
 static void follow_file(const GQueue *repairs, const QfsRecord *record) {
   for (const GList *link = repairs->head; link != NULL; link = link->next) {
     QfsRepair *repair = link->data;
-    if (is_check_of_chunks(repair) && qfs_object_equal(repair->chunk.object, record->object)) {
-      g_free(repair->file);
-      repair->file = g_strdup(record->key);
+    if (is_check_of_chunks(repair) && qfs_object_equal(repair->row.chunk.object, record->object)) {
+      g_free(repair->row.file);
+      repair->row.file = g_strdup(record->key);
     }
   }
 }
@@ -841,8 +872,8 @@ void qfs_repair_note_write(QfsCoordinator *c, const QfsMessage *message) {
     const QfsRecord *record = message->records->pdata[i];
     if (qfs_record_is_lost(record))
       qfs_repair_key(c, record->key);
-    else if (c->repair.lost.length > 0 && qfs_record_needs_all_chunks(record))
-      follow_file(&c->repair.lost, record);
+    else if (c->damage->lost.length > 0 && qfs_record_needs_all_chunks(record))
+      follow_file(&c->damage->lost, record);
   }
 }
 
@@ -850,32 +881,32 @@ void qfs_repair_check_chunks(QfsCoordinator *c, const QfsRecord *record) {
   const QfsBadRow name = {.is_chunk = TRUE,
                           .chunk = {.object = record->object, .index = QFS_REPAIR_ALL_CHUNKS}};
   QfsRepair *repair = find_or_add(c, &name);
-  repair->subjects |= qfs_readable(c, repair->hash);
-  if (repair->file == NULL)
-    repair->file = g_strdup(record->key);
+  repair->subjects |= qfs_readable(c, repair->row.hash);
+  if (repair->row.file == NULL)
+    repair->row.file = g_strdup(record->key);
   qfs_wake_at(c, qfs_now_us(c));
 }
 
 void qfs_repair_missing(QfsCoordinator *c, const QfsChunk *row, const char *key) {
   const QfsBadRow name = {.is_chunk = TRUE, .chunk = *row};
   QfsRepair *repair = find_or_add(c, &name);
-  repair->subjects |= qfs_readable(c, repair->hash);
+  repair->subjects |= qfs_readable(c, repair->row.hash);
   repair->missing = TRUE;
-  if (repair->file == NULL && !repair->running)
-    repair->file = g_strdup(key);
+  if (repair->row.file == NULL && !repair->running)
+    repair->row.file = g_strdup(key);
   qfs_wake_at(c, qfs_now_us(c));
 }
 
 void qfs_repair_key(QfsCoordinator *c, const char *key) {
   const QfsBadRow row = {.key = (char *)key};
   QfsRepair *repair = find_or_add(c, &row);
-  repair->subjects |= qfs_readable(c, repair->hash);
+  repair->subjects |= qfs_readable(c, repair->row.hash);
   qfs_wake_at(c, qfs_now_us(c));
 }
 
 void qfs_repair_difference(QfsCoordinator *c, const char *key) {
-  if (c->repair.queue.length >= QUEUE_MAX)
-    c->scrub_state.due = TRUE;
+  if (c->damage->queue.length >= QUEUE_MAX)
+    c->scrub->due = TRUE;
   else
     qfs_repair_key(c, key);
 }

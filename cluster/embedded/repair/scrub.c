@@ -23,8 +23,17 @@
  * (qfs_scrub_begin_move_check). That comparison covers the nodes that are in sync, and does not
  * count as a scrub.
  */
+#include "cluster/embedded/repair/scrub.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/damage.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/repair/repair.h"
+#include "cluster/embedded/repair/repair_private.h"
 #include "cluster/embedded/repair/scrub_range.h"
 
 #define PAGE_ROWS 256
@@ -61,15 +70,15 @@ static void scrub_free(QfsScrub *s) {
 }
 
 void qfs_scrub_stop(QfsCoordinator *c) {
-  QfsScrub *s = g_steal_pointer(&c->scrub);
-  g_clear_pointer(&c->scrub_range, qfs_scrub_range_free);
+  QfsScrub *s = g_steal_pointer(&c->scrub->run);
+  g_clear_pointer(&c->scrub->range, qfs_scrub_range_free);
   if (s == NULL)
     return;
   /* Save how far the scrub has got, so that it can resume there. */
-  g_free(c->scrub_state.at.key);
-  c->scrub_state.at = s->at;
+  g_free(c->scrub->at.key);
+  c->scrub->at = s->at;
   s->at.key = NULL;
-  c->scrub_state.resumes = TRUE;
+  c->scrub->resumes = TRUE;
   scrub_free(s);
 }
 
@@ -81,7 +90,7 @@ void qfs_scrub_interrupt(QfsCoordinator *c) {
 /* ---- Conditions for running a scrub ---- */
 
 static gboolean checks_move(const QfsCoordinator *c) {
-  return c->scrub_state.move_check == QFS_MOVE_CHECK_WANTED;
+  return c->work->move_check == QFS_MOVE_CHECK_WANTED;
 }
 
 static gboolean has_all_in_sync_nodes(const QfsCoordinator *c) {
@@ -94,26 +103,28 @@ static const char *waits_for(const QfsCoordinator *c) {
     return "startup to finish";
   if (!has_all_in_sync_nodes(c))
     return "a quorum";
-  if (c->view.base != c->view.in_sync && c->rebalance.run == NULL && !qfs_rebalance_is_due(c))
+  if (c->view.base != c->view.in_sync && !c->work->rebalance.is_running && !qfs_rebalance_is_due(c))
     return "the unavailable nodes to return";
-  if (c->view.base != c->view.in_sync || c->rebalance.run != NULL || qfs_resize_is_wanted(c))
+  if (c->view.base != c->view.in_sync || c->work->rebalance.is_running || qfs_resize_is_wanted(c))
     return "rebalancing to finish";
-  return c->tombstone_gc.run != NULL ? "garbage collection to finish" : NULL;
+  return c->work->tombstone_gc.is_running ? "garbage collection to finish" : NULL;
 }
 
-const char *qfs_scrub_reason(const QfsCoordinator *c) {
-  return c->scrub != NULL || c->scrub_state.forced ? waits_for(c) : NULL;
+/* Returns a static text that names the condition a running or requested scrub is waiting for, or
+ * NULL if it is not waiting. */
+static const char *waiting_reason(const QfsCoordinator *c) {
+  return c->scrub->run != NULL || c->scrub->forced ? waits_for(c) : NULL;
 }
 
 char *qfs_scrub_stall_reason(const QfsCoordinator *c) {
-  if (c->scrub != NULL && c->scrub->at.pass == QFS_SCRUB_PAGES)
-    return g_strdup_printf("node %u to check its database", c->scrub->at.node);
+  if (c->scrub->run != NULL && c->scrub->run->at.pass == QFS_SCRUB_PAGES)
+    return g_strdup_printf("node %u to check its database", c->scrub->run->at.node);
   return g_strdup(checks_move(c) ? NULL : waits_for(c));
 }
 
 static gboolean may_run(const QfsCoordinator *c) {
   if (checks_move(c))
-    return !c->closing && has_all_in_sync_nodes(c) && c->tombstone_gc.run == NULL;
+    return !c->closing && has_all_in_sync_nodes(c) && !c->work->tombstone_gc.is_running;
   return !c->closing && waits_for(c) == NULL;
 }
 
@@ -122,9 +133,10 @@ static guint64 rows_of(const QfsPeer *peer) {
   return peer->stats.records + peer->stats.tombstones + peer->stats.chunks;
 }
 
-guint qfs_scrub_progress(const QfsCoordinator *c) {
-  const QfsScrubState *state = &c->scrub_state;
-  const QfsScrubPlace *at = c->scrub != NULL ? &c->scrub->at : &state->at;
+/* Returns the progress of the current scrub in percent. */
+static guint progress_percent(const QfsCoordinator *c) {
+  const QfsScrubState *state = c->scrub;
+  const QfsScrubPlace *at = c->scrub->run != NULL ? &c->scrub->run->at : &state->at;
   guint64 total = 0, done = state->rows;
   for (guint i = 1; i <= c->n_peers; i++)
     total += rows_of(&c->peer[i]) * (state->verifying || checks_move(c) ? 2 : 1) +
@@ -142,8 +154,8 @@ static void take_pause(QfsCoordinator *c, QfsScrub *s) {
   s->stage = STAGE_PAUSE;
   s->next_us = qfs_now_us(c);
   if (!s->fast)
-    s->next_us += c->writes.under_way.length > 0 ? PAUSE_BUSY_US : PAUSE_US;
-  else if (c->repair.queue.length > REPAIRS_MAX)
+    s->next_us += c->backlog.in_flight.length > 0 ? PAUSE_BUSY_US : PAUSE_US;
+  else if (c->damage->queue.length > REPAIRS_MAX)
     s->next_us += LOOK_US;
   qfs_wake_at(c, s->next_us);
 }
@@ -158,7 +170,7 @@ static void next_node(QfsCoordinator *c, QfsScrubPlace *at) {
 }
 
 static void next_pass(QfsCoordinator *c, QfsScrub *s) {
-  g_clear_pointer(&c->scrub_range, qfs_scrub_range_free);
+  g_clear_pointer(&c->scrub->range, qfs_scrub_range_free);
   g_free(s->at.key);
   s->at = (QfsScrubPlace){.pass = s->at.pass + 1};
   if (s->at.pass == QFS_SCRUB_DATA && !s->verify)
@@ -168,14 +180,14 @@ static void next_pass(QfsCoordinator *c, QfsScrub *s) {
 }
 
 gboolean qfs_scrub_may_continue(QfsCoordinator *c) {
-  if (c->scrub->epoch == c->view.epoch && may_run(c))
+  if (c->scrub->run->epoch == c->view.epoch && may_run(c))
     return TRUE;
   qfs_scrub_interrupt(c);
   return FALSE;
 }
 
 void qfs_scrub_range_done(QfsCoordinator *c, const QfsScrubPlace *end) {
-  QfsScrub *s = c->scrub;
+  QfsScrub *s = c->scrub->run;
   qfs_job_note_progress(c, QFS_JOB_SCRUB);
   if (end == NULL) {
     next_pass(c, s);
@@ -191,22 +203,22 @@ void qfs_scrub_range_done(QfsCoordinator *c, const QfsScrubPlace *end) {
 static QfsScrub *scrub_of_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
                                 gpointer ticket) {
   const guint64 id = qfs_ticket_redeem(ticket);
-  if (c->scrub == NULL || c->scrub->id != id)
+  if (c->scrub->run == NULL || c->scrub->run->id != id)
     return NULL;
   if (!qfs_job_reply_ok(c, QFS_JOB_SCRUB, peer, reply))
     qfs_scrub_interrupt(c);
-  return c->scrub;
+  return c->scrub->run;
 }
 
 static void pages_verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsScrub *s = scrub_of_reply(c, peer, reply, data);
   if (s == NULL)
     return;
-  if (!reply->verify_pages.is_pending || peer->stats.checked_pages != c->scrub_state.checked_pages)
+  if (!reply->verify_pages.is_pending || peer->stats.checked_pages != c->scrub->checked_pages)
     qfs_job_note_progress(c, QFS_JOB_SCRUB);
-  c->scrub_state.checked_pages = reply->verify_pages.is_pending ? peer->stats.checked_pages : 0;
+  c->scrub->checked_pages = reply->verify_pages.is_pending ? peer->stats.checked_pages : 0;
   if (!reply->verify_pages.is_pending) {
-    c->scrub_state.rows += rows_of(peer);
+    c->scrub->rows += rows_of(peer);
     next_node(c, &s->at);
   }
   take_pause(c, s);
@@ -216,7 +228,7 @@ static void pages_verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, 
 
 static void verify_pages(QfsCoordinator *c, QfsScrub *s) {
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_VERIFY_PAGES, s->at.node);
-  message->verify_pages.check = c->scrub_state.check;
+  message->verify_pages.check = c->scrub->check;
   qfs_rpc_send(c, &c->peer[s->at.node], message, pages_verified, qfs_ticket_new(s->id));
 }
 
@@ -225,7 +237,7 @@ static void verified(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoint
   if (s == NULL)
     return;
   qfs_repair_bad_rows(c, peer, reply);
-  c->scrub_state.rows += reply->verify.n_examined;
+  c->scrub->rows += reply->verify.n_examined;
   qfs_job_note_progress(c, QFS_JOB_SCRUB);
   const QfsChunk *last =
       reply->chunks != NULL && reply->chunks->len > 0 ? reply->chunks->pdata[0] : NULL;
@@ -259,12 +271,12 @@ static guint64 total_repaired(const QfsCoordinator *c) {
 }
 
 static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
-  QfsScrubState *state = &c->scrub_state;
+  QfsScrubState *state = c->scrub;
   qfs_job_succeeded(c, QFS_JOB_SCRUB);
   if (checks_move(c)) {
     qfs_scrub_end_move_check(c);
-    state->move_check = QFS_MOVE_CHECK_DONE;
-    c->view_dirty = TRUE;
+    c->work->move_check = QFS_MOVE_CHECK_DONE;
+    qfs_view_recheck_later(c);
     qfs_wake_at(c, qfs_now_us(c));
     return;
   }
@@ -273,7 +285,7 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
   state->last_bad = total_found(c) - state->bad_before;
   state->last_repaired = total_repaired(c) - state->repaired_before;
   state->last_lost = qfs_repairs_lost_rows(c);
-  state->last_lost_history = c->repair.lost.length - state->last_lost;
+  state->last_lost_history = c->damage->lost.length - state->last_lost;
   state->last_lost += state->has_unnamed_loss && state->last_lost == 0;
   state->has_unnamed_loss = FALSE;
   state->runs++;
@@ -294,11 +306,11 @@ static void scrub_end(QfsCoordinator *c, QfsScrub *s) {
   state->recreated_logged = c->stat.recreated_directories;
   if (state->needs_strays && c->view.in_sync == qfs_view_all(c)) {
     state->needs_strays = FALSE;
-    c->view_dirty = TRUE;
+    qfs_view_recheck_later(c);
   }
   /* An earlier daemon may have stopped before it could collect its orphans. The collector trusts an
    * index, so this is not done at the start, but now that the indexes are verified. */
-  if (s->verify && !s->fast && c->chunk_gc.runs == 0)
+  if (s->verify && !s->fast && c->work->chunk_gc.runs == 0)
     QFS_ANNOUNCE(chunks_orphaned, c);
   state->lost = FALSE;
   if (s->fast)
@@ -317,10 +329,10 @@ static void next_page(QfsCoordinator *c, QfsScrub *s) {
     break;
   case QFS_SCRUB_RECORDS:
   case QFS_SCRUB_CHUNKS:
-    if (c->scrub_range == NULL)
-      c->scrub_range = qfs_scrub_range_new(
-          s->at.pass, s->verify, !checks_move(c) && (s->fast || s->verify || c->scrub_state.lost));
-    qfs_scrub_range_begin(c, c->scrub_range, &s->at, s->fast ? PAGE_ROWS_FAST : PAGE_ROWS);
+    if (c->scrub->range == NULL)
+      c->scrub->range = qfs_scrub_range_new(
+          s->at.pass, s->verify, !checks_move(c) && (s->fast || s->verify || c->scrub->lost));
+    qfs_scrub_range_begin(c, c->scrub->range, &s->at, s->fast ? PAGE_ROWS_FAST : PAGE_ROWS);
     break;
   case QFS_SCRUB_DATA:
     verify_chunks(c, s);
@@ -334,12 +346,12 @@ static void next_page(QfsCoordinator *c, QfsScrub *s) {
 }
 
 static void step(QfsCoordinator *c) {
-  QfsScrub *s = c->scrub;
+  QfsScrub *s = c->scrub->run;
   if (!qfs_scrub_may_continue(c) || s->stage == STAGE_WAITING)
     return;
-  if (s->stage == STAGE_PAUSE && c->repair.queue.length <= REPAIRS_MAX) {
+  if (s->stage == STAGE_PAUSE && c->damage->queue.length <= REPAIRS_MAX) {
     next_page(c, s);
-  } else if (s->stage == STAGE_REPAIRING && g_queue_is_empty(&c->repair.queue)) {
+  } else if (s->stage == STAGE_REPAIRING && g_queue_is_empty(&c->damage->queue)) {
     scrub_end(c, s);
   } else {
     s->next_us = qfs_now_us(c) + LOOK_US;
@@ -349,7 +361,7 @@ static void step(QfsCoordinator *c) {
 
 static void scrub_start(QfsCoordinator *c, gboolean verify, gboolean fast) {
   static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
-  QfsScrubState *state = &c->scrub_state;
+  QfsScrubState *state = c->scrub;
   QfsScrub *s = g_new0(QfsScrub, 1);
   s->id = ++ids;
   s->epoch = c->view.epoch;
@@ -374,29 +386,29 @@ static void scrub_start(QfsCoordinator *c, gboolean verify, gboolean fast) {
   }
   state->verifying = verify;
   state->resumes = FALSE;
-  c->scrub = s;
+  c->scrub->run = s;
   step(c);
 }
 
 /* Returns the number of seconds until the first scheduled scrub. The period continues across
  * restarts; otherwise a store that is restarted daily would never be scrubbed. */
 static gint64 first_wait_s(const QfsCoordinator *c) {
-  const gint64 period_s = c->config.scrub_period_s, last_ms = c->scrub_state.scrubbed_ms;
+  const gint64 period_s = c->config.scrub_period_s, last_ms = c->scrub->scrubbed_ms;
   const gint64 age_s = last_ms != 0 ? MAX((c->env->wall_ms(c->env) - last_ms) / 1000, 0) : period_s;
   return MAX(period_s - age_s, MIN(period_s, AFTER_START_S));
 }
 
 void qfs_scrub_consider(QfsCoordinator *c) {
-  QfsScrubState *state = &c->scrub_state;
+  QfsScrubState *state = c->scrub;
   gint64 now_us = qfs_now_us(c);
   if (c->closing) {
     qfs_scrub_stop(c);
     return;
   }
-  if (c->scrub != NULL && (c->scrub->epoch != c->view.epoch || !may_run(c)))
+  if (c->scrub->run != NULL && (c->scrub->run->epoch != c->view.epoch || !may_run(c)))
     qfs_scrub_stop(c);
-  if (c->scrub != NULL) {
-    QfsScrub *s = c->scrub;
+  if (c->scrub->run != NULL) {
+    QfsScrub *s = c->scrub->run;
     if (s->stage != STAGE_WAITING && now_us >= s->next_us)
       step(c);
     else if (s->stage != STAGE_WAITING)
@@ -426,14 +438,14 @@ void qfs_scrub_consider(QfsCoordinator *c) {
 }
 
 void qfs_scrub_reschedule(QfsCoordinator *c) {
-  c->scrub_state.at_us = 0;
-  c->scrub_state.due = FALSE;
+  c->scrub->at_us = 0;
+  c->scrub->due = FALSE;
   qfs_scrub_consider(c);
 }
 
 /* Makes a running or interrupted scrub start again from the first row. */
 static void forget_place(QfsCoordinator *c) {
-  QfsScrubState *state = &c->scrub_state;
+  QfsScrubState *state = c->scrub;
   qfs_scrub_stop(c);
   if (state->resumes && !checks_move(c))
     *(state->verifying ? &state->due : &state->compare) = TRUE;
@@ -444,30 +456,30 @@ static void forget_place(QfsCoordinator *c) {
 
 /* Returns TRUE if damage is known that a node may have too, or may have the remedy for. */
 static gboolean is_damage_pending(const QfsCoordinator *c) {
-  return qfs_repairs_are_pending(c) || c->scrub_state.needs_strays;
+  return qfs_repairs_are_pending(c) || c->scrub->needs_strays;
 }
 
 static QfsMovePlace *move_place(QfsCoordinator *c) {
-  return &c->scrub_state.move_place[qfs_node_set_count(c->view.in_sync)];
+  return &c->scrub->move_place[qfs_node_set_count(c->view.in_sync)];
 }
 
 static void forget_move_places(QfsCoordinator *c) {
   for (guint n = 0; n <= QFS_NODES_MAX; n++) {
-    c->scrub_state.move_place[n].nodes = 0;
-    g_clear_pointer(&c->scrub_state.move_place[n].at.key, g_free);
+    c->scrub->move_place[n].nodes = 0;
+    g_clear_pointer(&c->scrub->move_place[n].at.key, g_free);
   }
 }
 
 /* Returns TRUE if the comparison of the in-sync nodes may resume at `saved`. Damage ends that, because
  * its repair has reached neither the missing node nor the future replicas. */
 static gboolean may_resume_at(const QfsCoordinator *c, const QfsMovePlace *saved) {
-  return saved->nodes == c->view.in_sync && saved->base_epoch == c->views.base_epoch &&
+  return saved->nodes == c->view.in_sync && saved->base_epoch == c->views->base_epoch &&
          saved->damage == total_found(c) + total_repaired(c);
 }
 
 void qfs_scrub_save_move_place(QfsCoordinator *c) {
-  QfsScrubState *state = &c->scrub_state;
-  if (state->move_check == QFS_MOVE_CHECK_NONE)
+  QfsScrubState *state = c->scrub;
+  if (c->work->move_check == QFS_MOVE_CHECK_NONE)
     return;
   if (checks_move(c))
     qfs_scrub_stop(c);
@@ -480,7 +492,7 @@ void qfs_scrub_save_move_place(QfsCoordinator *c) {
                      .at = checks_move(c) ? state->at : (QfsScrubPlace){.pass = QFS_SCRUB_OVER},
                      .check = state->check,
                      .rows = state->rows,
-                     .base_epoch = c->views.base_epoch,
+                     .base_epoch = c->views->base_epoch,
                      .damage = total_found(c) + total_repaired(c)};
   saved->at.key = g_strdup(saved->at.key);
 }
@@ -491,7 +503,7 @@ void qfs_scrub_node_leaving(QfsCoordinator *c, QfsPeer *peer) {
 }
 
 void qfs_scrub_view_proposed(QfsCoordinator *c) {
-  if (c->recovery != NULL)
+  if (c->work->recovery.is_running)
     forget_move_places(c);
 }
 
@@ -500,9 +512,9 @@ void qfs_scrub_forget_move_place(QfsCoordinator *c) {
 }
 
 void qfs_scrub_begin_move_check(QfsCoordinator *c) {
-  QfsScrubState *state = &c->scrub_state;
+  QfsScrubState *state = c->scrub;
   forget_place(c);
-  state->move_check = QFS_MOVE_CHECK_WANTED;
+  c->work->move_check = QFS_MOVE_CHECK_WANTED;
   QfsMovePlace *saved = move_place(c);
   if (may_resume_at(c, saved)) {
     g_free(state->at.key);
@@ -519,9 +531,9 @@ void qfs_scrub_begin_move_check(QfsCoordinator *c) {
 void qfs_scrub_end_move_check(QfsCoordinator *c) {
   if (checks_move(c)) {
     qfs_scrub_stop(c);
-    c->scrub_state.resumes = FALSE;
+    c->scrub->resumes = FALSE;
   }
-  c->scrub_state.move_check = QFS_MOVE_CHECK_NONE;
+  c->work->move_check = QFS_MOVE_CHECK_NONE;
 }
 
 /* ---- Events ---- */
@@ -530,34 +542,34 @@ void qfs_scrub_end_move_check(QfsCoordinator *c) {
  * sequence number cannot detect. */
 void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer) {
   if (!peer->is_merely_away || is_damage_pending(c)) {
-    c->scrub_state.compare = c->scrub_state.compare_again = TRUE;
+    c->scrub->compare = c->scrub->compare_again = TRUE;
     forget_move_places(c);
   }
   /* The node may have the rows of which no intact copy was found. */
-  if (c->scrub_state.needs_strays)
+  if (c->scrub->needs_strays)
     forget_place(c);
-  c->repair.awaits_return = FALSE;
+  c->damage->awaits_return = FALSE;
   /* The rows that were compared in the meantime have not been compared with this node. */
-  if (c->scrub_state.move_check != QFS_MOVE_CHECK_NONE)
+  if (c->work->move_check != QFS_MOVE_CHECK_NONE)
     qfs_scrub_begin_move_check(c);
 }
 
 void qfs_scrub_after_loss(QfsCoordinator *c) {
   qfs_scrub_stop(c);
-  c->scrub_state.resumes = FALSE;
-  c->scrub_state.lost = c->scrub_state.compare = TRUE;
+  c->scrub->resumes = FALSE;
+  c->scrub->lost = c->scrub->compare = TRUE;
 }
 
 void qfs_scrub_clear(QfsCoordinator *c) {
-  g_clear_pointer(&c->scrub_range, qfs_scrub_range_free);
-  if (c->scrub != NULL)
-    scrub_free(g_steal_pointer(&c->scrub));
-  g_clear_pointer(&c->scrub_state.at.key, g_free);
+  g_clear_pointer(&c->scrub->range, qfs_scrub_range_free);
+  if (c->scrub->run != NULL)
+    scrub_free(g_steal_pointer(&c->scrub->run));
+  g_clear_pointer(&c->scrub->at.key, g_free);
   forget_move_places(c);
 }
 
 void qfs_op_scrub(QfsCoordinator *c, QfsRequest *request) {
-  QfsScrubState *state = &c->scrub_state;
+  QfsScrubState *state = c->scrub;
   gboolean verify = (request->flags & QFS_SCRUB_VERIFY) != 0;
   state->forced_verify = verify || (state->forced && state->forced_verify);
   state->forced = TRUE;
@@ -570,9 +582,52 @@ void qfs_op_scrub(QfsCoordinator *c, QfsRequest *request) {
 }
 
 void qfs_scrub_init(QfsCoordinator *c) {
-  c->scrub_state.scrubbed_ms = c->config.scrubbed_ms;
+  c->scrub = g_new0(QfsScrubState, 1);
+  c->scrub->scrubbed_ms = c->config.scrubbed_ms;
 }
 
 void qfs_scrub_after_recovery(QfsCoordinator *c) {
-  c->scrub_state.lost = c->scrub_state.lost || qfs_evicted(c) != 0;
+  c->scrub->lost = c->scrub->lost || qfs_evicted(c) != 0;
+}
+
+void qfs_scrub_poll(QfsCoordinator *c) {
+  if (c->scrub->run != NULL || c->scrub->forced || c->work->move_check == QFS_MOVE_CHECK_WANTED)
+    qfs_scrub_consider(c);
+}
+
+/* ---- Queries ---- */
+
+gboolean qfs_scrub_is_pending(const QfsCoordinator *c) {
+  const QfsScrubState *scrub = c->scrub;
+  return scrub->run != NULL || scrub->forced || scrub->due || scrub->compare || scrub->resumes ||
+         c->work->move_check == QFS_MOVE_CHECK_WANTED;
+}
+
+gboolean qfs_scrub_needs_strays(const QfsCoordinator *c) {
+  return c->scrub->needs_strays;
+}
+
+gboolean qfs_scrub_comparison_is_due(const QfsCoordinator *c) {
+  return c->scrub->compare;
+}
+
+guint64 qfs_scrub_count(const QfsCoordinator *c) {
+  return c->scrub->runs;
+}
+
+void qfs_scrub_status(const QfsCoordinator *c, QfsEngineStatus *out) {
+  const QfsScrubState *scrub = c->scrub;
+  out->scrub_running = scrub->run != NULL || scrub->forced || scrub->resumes;
+  out->scrub_wanted = scrub->forced;
+  out->scrub_last_lost = scrub->last_lost;
+  out->scrub_last_lost_history = scrub->last_lost_history;
+  out->scrub_verifies = scrub->run != NULL ? scrub->verifying : scrub->forced_verify;
+  out->scrub_waits_for = waiting_reason(c);
+  out->scrub_progress = progress_percent(c);
+  out->scrub_last_ms = scrub->last_ms;
+  out->scrub_last_verified = scrub->last_verified;
+  out->scrub_last_bad = scrub->last_bad;
+  out->scrub_last_repaired = scrub->last_repaired;
+  out->scrubbed_ms = scrub->scrubbed_ms;
+  out->scrub_runs = scrub->runs;
 }

@@ -14,8 +14,18 @@
  */
 #include "cluster/embedded/repair/scrub_range.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/core/waiters.h"
+#include "cluster/embedded/membership/damage.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
 #include "cluster/embedded/protocol/digest.h"
 #include "cluster/embedded/repair/lost_directories.h"
+#include "cluster/embedded/repair/repair.h"
+#include "cluster/embedded/repair/repair_private.h"
+#include "cluster/embedded/replication/history_state.h"
+#include "cluster/embedded/replication/trash.h"
 #include "storage/record/hash.h"
 
 /* Row limit for the nodes other than the one that chose the end of the compared range. These
@@ -105,13 +115,13 @@ void qfs_scrub_range_free(QfsScrubRange *s) {
 
 static QfsScrubRange *comparison_of_ticket(QfsCoordinator *c, gpointer data) {
   const guint64 id = qfs_ticket_redeem(data);
-  return c->scrub_range != NULL && c->scrub_range->id == id ? c->scrub_range : NULL;
+  return c->scrub->range != NULL && c->scrub->range->id == id ? c->scrub->range : NULL;
 }
 
 static gboolean comparison_accepts(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply) {
-  guint64 id = c->scrub_range->id;
+  guint64 id = c->scrub->range->id;
   if (qfs_job_reply_ok(c, QFS_JOB_SCRUB, peer, reply))
-    return c->scrub_range != NULL && c->scrub_range->id == id;
+    return c->scrub->range != NULL && c->scrub->range->id == id;
   qfs_scrub_interrupt(c);
   return FALSE;
 }
@@ -156,7 +166,7 @@ static void summed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
   note_records(s, reply);
   qfs_repair_bad_rows(c, peer, reply);
   if (s->stage != STAGE_LIST)
-    c->scrub_state.rows += reply->digest.n_examined;
+    c->scrub->rows += reply->digest.n_examined;
   if (reply->digest.has_more) {
     s->short_of |= QFS_NODE_BIT(peer->index);
     shorten(s, reply);
@@ -182,7 +192,7 @@ static void set_range(const QfsScrubRange *s, QfsMessage *message) {
  * flight to some replicas. Records from earlier runs of the daemon are always compared, because
  * recovery has sent all valid ones to all replicas. */
 static guint64 compared_up_to(const QfsCoordinator *c, const QfsScrubRange *s) {
-  return s->pass == QFS_SCRUB_RECORDS ? MAX(c->durable_mark, QFS_SEQ(c->views.first_epoch, 0))
+  return s->pass == QFS_SCRUB_RECORDS ? MAX(c->durable_mark, QFS_SEQ(c->views->first_epoch, 0))
                                       : c->durable_mark;
 }
 
@@ -198,9 +208,9 @@ static void ask(QfsCoordinator *c, QfsScrubRange *s, QfsNodeSet nodes, guint lim
     message->digest.in_sync = c->view.in_sync;
     message->digest.base = c->view.base;
     message->digest.replicas = qfs_replicas(c);
-    if (c->rebalance.run != NULL) {
-      message->digest.future_set = c->rebalance.target.set;
-      message->digest.future_replicas = c->rebalance.target.replicas;
+    if (c->work->rebalance.is_running) {
+      message->digest.future_set = c->work->rebalance.target.set;
+      message->digest.future_replicas = c->work->rebalance.target.replicas;
     }
     message->digest.replica_set = s->stage == STAGE_LIST ? s->listing : 0;
     qfs_rpc_send(c, &c->peer[node], message, summed, qfs_ticket_new(s->id));
@@ -317,7 +327,7 @@ static gboolean is_garbage(const QfsCoordinator *c, const QfsRecord *record) {
   guint64 until;
   g_autofree char *original_key = qfs_history_key_original(record->key, &until);
   return original_key != NULL && !qfs_history_contains(c, record->birth, until) &&
-         !qfs_trash_has(c->history.trash, record, until);
+         !qfs_trash_has(c->history->trash, record, until);
 }
 
 static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -407,7 +417,7 @@ static void search_orphans(QfsCoordinator *c, gpointer data) {
   if (s == NULL)
     return;
   if (qfs_repairs_have_records(c)) {
-    qfs_waiters_add(&c->repair.waiters, search_orphans, qfs_ticket_new(s->id));
+    qfs_waiters_add(&c->damage->waiters, search_orphans, qfs_ticket_new(s->id));
     return;
   }
   check_large_files(c, s);

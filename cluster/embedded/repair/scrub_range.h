@@ -5,7 +5,7 @@
 #pragma once
 
 #include "cluster/embedded/core/types.h"
-#include "cluster/embedded/repair/scrub.h"
+#include "cluster/embedded/repair/repair_private.h"
 
 /* Creates the state for comparing ranges of rows in one scrub pass. With `verify`, the records'
  * data is checked too. With `orphans`, the comparison also checks that each record's directory

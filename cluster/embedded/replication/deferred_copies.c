@@ -8,6 +8,7 @@
 #include "cluster/embedded/replication/deferred_copies.h"
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/replication/prerequisites.h"
+#include "cluster/embedded/replication/write.h"
 
 static gboolean must_wait(QfsCoordinator *c, guint node, const QfsRecord *record) {
   return qfs_node_set_has(qfs_prerequisites_missing(c, record), node);
@@ -32,13 +33,14 @@ GPtrArray *qfs_deferred_copies_take(QfsCoordinator *c, GPtrArray *deferred, guin
       ready = qfs_records_new();
     g_ptr_array_add(ready, g_ptr_array_steal_index(deferred, i));
   }
-  c->writes.has_deferred |= deferred->len > 0;
+  c->writes->has_deferred |= deferred->len > 0;
   return ready;
 }
 
 void qfs_deferred_copies_wake(QfsCoordinator *c) {
-  c->view_dirty |= c->writes.has_deferred;
-  c->writes.has_deferred = FALSE;
+  if (c->writes->has_deferred)
+    qfs_view_recheck_later(c);
+  c->writes->has_deferred = FALSE;
 }
 
 void qfs_count_copied(QfsCoordinator *c, const QfsMessage *message) {
@@ -49,5 +51,5 @@ void qfs_count_copied(QfsCoordinator *c, const QfsMessage *message) {
 }
 
 void qfs_deferred_copies_wait(QfsCoordinator *c) {
-  c->writes.has_deferred = TRUE;
+  c->writes->has_deferred = TRUE;
 }

@@ -15,7 +15,15 @@
  */
 #include "cluster/embedded/replication/disk_space.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/liveness.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/view.h"
 #include "cluster/embedded/node/node.h"
+#include "cluster/embedded/replication/history_state.h"
+#include "cluster/embedded/replication/object.h"
+#include "cluster/embedded/replication/op.h"
+#include "cluster/embedded/replication/sync_round.h"
 
 #define LOOK_US (50 * 1000)
 /* Time allowed for a node to free the disk space of discarded chunks. The node does this when it
@@ -31,7 +39,7 @@
 
 /* Returns the responding nodes that have disk space for the payload plus `further` bytes. */
 static QfsNodeSet nodes_with_space(const QfsCoordinator *c, gsize payload, guint64 further) {
-  const guint replicas = qfs_replicas(c), files = MAX(qfs_coordinator_nodes(c), replicas);
+  const guint replicas = qfs_replicas(c), files = MAX(qfs_nodes(c), replicas);
   QfsNodeSet nodes = 0;
   QFS_FOR_EACH_NODE (node, qfs_peers_alive(c)) {
     QfsReplicaStats stats = c->peer[node].stats;
@@ -91,9 +99,9 @@ static void space_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
 gboolean qfs_disk_space_may_come(const QfsCoordinator *c, gint64 since_us) {
   const gint64 now_us = qfs_now_us(c);
   const gboolean is_collecting =
-      c->chunks.garbage.length > 0 || c->history.freeing_since_us != 0 ||
-      (c->chunks.discarded_us != 0 && now_us - c->chunks.discarded_us < GIVING_BACK_US);
-  since_us = MAX(since_us, c->history.freed_space_us);
+      c->chunks->garbage.length > 0 || c->history->freeing_since_us != 0 ||
+      (c->chunks->discarded_us != 0 && now_us - c->chunks->discarded_us < GIVING_BACK_US);
+  since_us = MAX(since_us, c->history->freed_space_us);
   return is_collecting && now_us - since_us < (gint64)c->config.timeout_ms * 1000 / 2;
 }
 

@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "cluster/embedded/replication/op.h"
+#include "cluster/embedded/core/types.h"
 
 /* Returns TRUE if `payload` bytes may be sent to the replicas of `hash`. Otherwise the operation
  * has been parked for a retry or has failed with QFS_NO_SPACE. */

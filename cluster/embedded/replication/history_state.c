@@ -1,13 +1,18 @@
 /* history_state.c - decides which replaced versions snapshots need, and stores them. See
  * history_state.h. */
+#include "cluster/embedded/replication/history_state.h"
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/replication/trash.h"
+#include "cluster/embedded/replication/write.h"
 
 guint64 qfs_history_newest_snapshot(const QfsCoordinator *c) {
-  const gboolean is_unknown = c->config.has_history && !c->history.is_loaded;
-  const guint64 start = is_unknown ? QFS_SEQ(c->views.first_epoch, 0) : 0;
-  for (guint i = c->history.snapshots->len; i-- > 0;) {
-    const QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+  const gboolean is_unknown = c->config.has_history && !c->history->is_loaded;
+  const guint64 start = is_unknown ? QFS_SEQ(c->views->first_epoch, 0) : 0;
+  for (guint i = c->history->snapshots->len; i-- > 0;) {
+    const QfsSnapshotEntry *kept = c->history->snapshots->pdata[i];
     if (kept->lost_in == NULL)
       return MAX(start, kept->snapshot.position);
   }
@@ -15,17 +20,17 @@ guint64 qfs_history_newest_snapshot(const QfsCoordinator *c) {
 }
 
 gboolean qfs_history_has_sweep_candidates(const QfsCoordinator *c) {
-  return c->history.sweep.objects.length > 0 || c->history.sweep.of_objects != NULL;
+  return c->history->sweep.objects.length > 0 || c->history->sweep.of_objects != NULL;
 }
 
 gboolean qfs_history_can_free_space(const QfsCoordinator *c) {
-  return qfs_history_newest_snapshot(c) != 0 || c->history.sweep.has_garbage ||
-         qfs_history_has_sweep_candidates(c) || qfs_trash_bytes(c->history.trash) > 0;
+  return qfs_history_newest_snapshot(c) != 0 || c->history->sweep.has_garbage ||
+         qfs_history_has_sweep_candidates(c) || qfs_trash_bytes(c->history->trash) > 0;
 }
 
 QfsStatus qfs_history_use_snapshot(QfsCoordinator *c, guint64 position) {
-  for (guint i = c->history.snapshots->len; i-- > 0;) {
-    QfsSnapshotEntry *kept = c->history.snapshots->pdata[i];
+  for (guint i = c->history->snapshots->len; i-- > 0;) {
+    QfsSnapshotEntry *kept = c->history->snapshots->pdata[i];
     if (kept->snapshot.position == position && kept->state == SNAPSHOT_READABLE &&
         kept->lost_in == NULL) {
       kept->read_us = qfs_now_us(c);
@@ -58,10 +63,10 @@ gboolean qfs_snapshot_contains(const QfsSnapshotEntry *kept, guint64 birth, guin
 }
 
 gboolean qfs_history_contains(const QfsCoordinator *c, guint64 birth, guint64 until) {
-  for (guint i = c->history.snapshots->len; i-- > 0;)
-    if (qfs_snapshot_contains(c->history.snapshots->pdata[i], birth, until))
+  for (guint i = c->history->snapshots->len; i-- > 0;)
+    if (qfs_snapshot_contains(c->history->snapshots->pdata[i], birth, until))
       return TRUE;
-  return !c->history.is_loaded;
+  return !c->history->is_loaded;
 }
 
 void qfs_history_preserve(QfsCoordinator *c, const QfsRecord *version) {
@@ -74,8 +79,8 @@ void qfs_history_preserve(QfsCoordinator *c, const QfsRecord *version) {
 }
 
 void qfs_history_note_change(QfsCoordinator *c, QfsHistoryAmount amount) {
-  c->history.sweep.is_wanted = TRUE;
-  qfs_history_amount_add(&c->history.sweep.changed, amount);
+  c->history->sweep.is_wanted = TRUE;
+  qfs_history_amount_add(&c->history->sweep.changed, amount);
 }
 
 static void written(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data) {
@@ -143,7 +148,7 @@ guint64 qfs_history_preserve_in_trash(QfsCoordinator *c, const QfsRecord *versio
   const gboolean shares_chunks = first_write != 0 && first_write <= qfs_history_newest_snapshot(c);
   const gboolean is_kept =
       serves_snapshot || (can_be_preserved(c, version) && !qfs_record_is_lost(version) &&
-                          qfs_trash_admits(c->history.trash, entry, shares_chunks));
+                          qfs_trash_admits(c->history->trash, entry, shares_chunks));
   if (!is_kept && (c->config.history_s == 0 || !qfs_trash_entry_leaves_loss(entry, version->key)))
     return 0;
   GPtrArray *records = qfs_records_new();
@@ -152,9 +157,9 @@ guint64 qfs_history_preserve_in_trash(QfsCoordinator *c, const QfsRecord *versio
   entry->key = qfs_history_key(version->key, until);
   g_ptr_array_add(records, is_kept ? qfs_record_ref(entry) : qfs_history_loss_new(entry));
   write_at(c, until, records, awaits_tombstone);
-  c->history.sweep.is_wanted = TRUE;
-  c->history.sweep.trashed_us = qfs_now_us(c);
-  c->history.is_busy |= is_kept && qfs_trash_add(c->history.trash, entry, is_needed);
+  c->history->sweep.is_wanted = TRUE;
+  c->history->sweep.trashed_us = qfs_now_us(c);
+  c->history->is_busy |= is_kept && qfs_trash_add(c->history->trash, entry, is_needed);
   return is_kept ? until : 0;
 }
 
@@ -188,6 +193,6 @@ void qfs_history_note_replaced(QfsCoordinator *c, const QfsRecord *version, guin
 
 void qfs_history_sweep_object(QfsCoordinator *c, guint64 seq, QfsObjectId object) {
   const QfsSweepCandidate suspect = {object, seq};
-  g_queue_push_tail(&c->history.sweep.objects, g_memdup2(&suspect, sizeof suspect));
-  c->history.is_busy = TRUE;
+  g_queue_push_tail(&c->history->sweep.objects, g_memdup2(&suspect, sizeof suspect));
+  c->history->is_busy = TRUE;
 }

@@ -25,7 +25,7 @@
  */
 #pragma once
 
-#include "cluster/embedded/replication/op.h"
+#include "cluster/embedded/core/types.h"
 #include "cluster/embedded/replication/trash.h"
 #include "cluster/retention.h"
 #include "cluster/trash_losses.h"
@@ -122,7 +122,7 @@ typedef struct QfsSweep QfsSweep;
 typedef struct QfsUsage QfsUsage;
 typedef struct QfsObjectSweep QfsObjectSweep;
 
-typedef struct {
+typedef struct QfsHistoryState {
   /* All snapshots (QfsSnapshotEntry), sorted by the sequence number at which they were taken. */
   GPtrArray *snapshots;
   GPtrArray *discarded; /* Likewise for the snapshots of history/discarded.h. */

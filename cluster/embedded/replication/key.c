@@ -5,13 +5,20 @@
  * key's lock makes operations prepare their versions one after another, each based on `newest`,
  * but their writes may be in flight together.
  */
+#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/cache/directory_cache.h"
+#include "cluster/embedded/cache/record_cache.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/replication/new_directories.h"
+#include "cluster/embedded/replication/op.h"
+#include "cluster/embedded/replication/quota.h"
+#include "cluster/embedded/replication/write.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
 
 QfsKey *qfs_key_find(QfsCoordinator *c, const char *key) {
-  return g_hash_table_lookup(c->keys, key);
+  return g_hash_table_lookup(c->keys->in_use, key);
 }
 
 QfsKey *qfs_key_use(QfsCoordinator *c, const char *name) {
@@ -22,7 +29,7 @@ QfsKey *qfs_key_use(QfsCoordinator *c, const char *name) {
     key->hash = qfs_key_hash(name);
     g_queue_init(&key->waiting);
     g_queue_init(&key->ack_waiters);
-    g_hash_table_insert(c->keys, key->key, key);
+    g_hash_table_insert(c->keys->in_use, key->key, key);
   }
   key->uses++;
   return key;
@@ -38,7 +45,7 @@ void qfs_key_done(QfsCoordinator *c, QfsKey *key) {
     qfs_record_cache_note(c, key->acked);
   else if (key->have_base) /* The nodes may have a version that was never acknowledged. */
     qfs_directory_cache_forget(c, key->key);
-  g_hash_table_remove(c->keys, key->key);
+  g_hash_table_remove(c->keys->in_use, key->key);
   qfs_record_unref(key->acked);
   qfs_record_unref(key->newest);
   g_free(key->key);
@@ -101,7 +108,7 @@ void qfs_key_acked(QfsCoordinator *c, QfsKey *key, QfsRecord *record) {
  * checked, because a multi-key transaction keeps its keys locked until it is acknowledged. */
 void qfs_key_take_back(QfsCoordinator *c, QfsKey *key, const QfsReplicatedWrite *refused) {
   QfsRecord *newest = key->acked;
-  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
+  for (const GList *link = c->backlog.in_flight.head; link != NULL; link = link->next) {
     const QfsReplicatedWrite *write = link->data;
     if (write == refused || write->message->type != QFS_MESSAGE_APPLY)
       continue;
@@ -125,30 +132,19 @@ void qfs_key_set_base(QfsKey *key, QfsRecord *record) {
 }
 
 guint64 qfs_key_counter(QfsCoordinator *c, guint64 hash) {
-  return c->key_counters[qfs_int64_hash(&hash) % QFS_KEY_COUNTERS];
+  return c->keys->counters[qfs_int64_hash(&hash) % QFS_KEY_COUNTERS];
 }
 
 void qfs_key_bump(QfsCoordinator *c, const QfsKey *key) {
-  c->key_counters[qfs_int64_hash(&key->hash) % QFS_KEY_COUNTERS]++;
-  qfs_new_directories_note_key(&c->new_directories, key->key, key->hash);
+  c->keys->counters[qfs_int64_hash(&key->hash) % QFS_KEY_COUNTERS]++;
+  qfs_new_directories_note_key(c->new_directories, key->key, key->hash);
   qfs_record_cache_forget(c, key->key);
 }
 
-static const char *place_of(guint64 number, gconstpointer places) {
-  return g_hash_table_lookup((GHashTable *)places, GSIZE_TO_POINTER(number));
+void qfs_keys_init(QfsCoordinator *c) {
+  c->keys->in_use = g_hash_table_new(qfs_str_hash, g_str_equal);
 }
 
-char *qfs_key_path(const QfsCoordinator *c, const char *key) {
-  /* Messages name the record of a snapshot only if it is corrupt. */
-  if (qfs_snapshot_key_position(key) != 0) {
-    g_autofree char *name = qfs_snapshot_damaged_name(qfs_snapshot_key_position(key));
-    return g_strconcat(".quorumfs/snapshots/", name, NULL);
-  }
-  g_autofree char *original_key =
-      qfs_key_is_history(key) ? qfs_history_key_original(key, NULL) : NULL;
-  const char *name = g_hash_table_lookup(c->directories.link_names, key);
-  if (name == NULL)
-    name = original_key != NULL ? original_key : key;
-  g_autofree char *path = qfs_key_to_path(name, place_of, c->directories.places);
-  return g_strconcat(original_key != NULL ? "a historical version of " : "", path, NULL);
+void qfs_keys_clear(QfsCoordinator *c) {
+  g_hash_table_unref(c->keys->in_use);
 }

@@ -8,9 +8,7 @@
  */
 #pragma once
 
-#include "cluster/embedded/replication/write.h"
-
-#define QFS_KEY_COUNTERS 4096
+#include "cluster/embedded/core/types.h"
 
 typedef struct {
   char *key;
@@ -58,6 +56,13 @@ guint64 qfs_key_counter(QfsCoordinator *c, guint64 hash);
  * from the record cache. */
 void qfs_key_bump(QfsCoordinator *c, const QfsKey *key);
 
-/* Returns the path of a key for use in messages. A directory whose location is not cached
- * appears as its number. The caller frees the string. */
-char *qfs_key_path(const QfsCoordinator *c, const char *key);
+#define QFS_KEY_COUNTERS 4096
+
+/* The state in c->keys. Code in other folders only reads it. */
+typedef struct QfsKeys {
+  GHashTable *in_use; /* Maps a key to its QfsKey. */
+  guint64 counters[QFS_KEY_COUNTERS];
+} QfsKeys;
+
+void qfs_keys_init(QfsCoordinator *c);
+void qfs_keys_clear(QfsCoordinator *c);

@@ -5,7 +5,7 @@
 
 #include "cluster/embedded/core/types.h"
 
-typedef struct {
+typedef struct QfsNewDirectories {
   guint64 first, last; /* Range of consecutive file numbers that this coordinator has allocated. */
   /* Bloom filter of the keys that have changed since `first` was allocated, or NULL if no file
    * number has been allocated yet. */

@@ -11,7 +11,14 @@
  * no record refers to are harmless; cluster/embedded/gc/chunk_gc.c finds those that are not in the
  * garbage queue.
  */
+#include "cluster/embedded/replication/object.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/replication/sync_round.h"
+#include "cluster/embedded/replication/write.h"
 
 typedef struct {
   guint64 seq;
@@ -28,7 +35,7 @@ typedef struct {
 } Garbage;
 
 QfsObject *qfs_object_find(QfsCoordinator *c, QfsObjectId id) {
-  return g_hash_table_lookup(c->chunks.objects, &id);
+  return g_hash_table_lookup(c->chunks->objects, &id);
 }
 
 QfsObject *qfs_object_use(QfsCoordinator *c, QfsObjectId id) {
@@ -37,7 +44,7 @@ QfsObject *qfs_object_use(QfsCoordinator *c, QfsObjectId id) {
     object = g_new0(QfsObject, 1);
     object->id = id;
     object->writes = g_ptr_array_new();
-    g_hash_table_insert(c->chunks.objects, &object->id, object);
+    g_hash_table_insert(c->chunks->objects, &object->id, object);
   }
   return object;
 }
@@ -45,17 +52,17 @@ QfsObject *qfs_object_use(QfsCoordinator *c, QfsObjectId id) {
 void qfs_object_release_if_idle(QfsCoordinator *c, QfsObject *object) {
   if (object->pins > 0 || object->writes->len > 0)
     return;
-  g_hash_table_remove(c->chunks.objects, &object->id);
+  g_hash_table_remove(c->chunks->objects, &object->id);
   g_ptr_array_unref(object->writes);
   g_free(object);
 }
 
-void qfs_coordinator_pin(QfsCoordinator *c, QfsObjectId id) {
+void qfs_object_pin(QfsCoordinator *c, QfsObjectId id) {
   if (!qfs_object_is_none(id))
     qfs_object_use(c, id)->pins++;
 }
 
-void qfs_coordinator_unpin(QfsCoordinator *c, QfsObjectId id) {
+void qfs_object_unpin(QfsCoordinator *c, QfsObjectId id) {
   QfsObject *object = qfs_object_is_none(id) ? NULL : qfs_object_find(c, id);
   if (object == NULL)
     return;
@@ -67,7 +74,7 @@ void qfs_coordinator_unpin(QfsCoordinator *c, QfsObjectId id) {
     qfs_garbage_collect(c);
 }
 
-void qfs_coordinator_discard(QfsCoordinator *c, QfsObjectId id) {
+void qfs_object_discard(QfsCoordinator *c, QfsObjectId id) {
   if (!qfs_object_is_none(id)) {
     qfs_object_unstage(c, id);
     qfs_garbage_add(c, c->last_seq, QFS_DISCARD_OBJECT, id, NULL);
@@ -126,7 +133,7 @@ QfsReplicatedWrite *qfs_object_send_chunks(QfsCoordinator *c, const QfsChunkWrit
   cf->on_refused = args->on_refused;
   const guint64 hashes[] = {args->id.placement, args->hash};
   if (args->hash != args->id.placement)
-    c->chunks.extra_copies_seq = seq;
+    c->chunks->extra_copies_seq = seq;
   QfsReplicatedWrite *write =
       qfs_write_start(c, message,
                       &(QfsWriteArgs){.hashes = hashes,
@@ -148,9 +155,9 @@ static void extra_copies_discarded(QfsCoordinator *c, QfsPeer *peer, QfsMessage 
 /* Returns the nodes whose copies of a durable write can be discarded now. If keys are moving between
  * nodes, any copy may be needed, and the garbage collector decides later. */
 static QfsNodeSet nodes_with_extra_copies(QfsCoordinator *c, const QfsReplicatedWrite *write) {
-  if (!c->views.is_stable || write->seq <= c->views.set_after ||
-      QFS_SEQ_EPOCH(write->seq) < c->views.base_epoch || c->rebalance.run != NULL ||
-      c->strays.are_expected || qfs_peers_in(c, PEER_JOINING) != 0) {
+  if (!c->views->is_stable || write->seq <= c->views->set_after ||
+      QFS_SEQ_EPOCH(write->seq) < c->views->base_epoch || c->work->rebalance.is_running ||
+      c->work->strays.are_expected || qfs_peers_in(c, PEER_JOINING) != 0) {
     QFS_ANNOUNCE(chunks_orphaned, c);
     return 0;
   }
@@ -161,7 +168,7 @@ static QfsNodeSet nodes_with_extra_copies(QfsCoordinator *c, const QfsReplicated
 
 void qfs_object_discard_extra_copies(QfsCoordinator *c) {
   GPtrArray *rows[QFS_NODES_MAX + 1] = {NULL};
-  for (const GList *link = c->writes.retained.head; link != NULL; link = link->next) {
+  for (const GList *link = c->writes->retained.head; link != NULL; link = link->next) {
     const QfsReplicatedWrite *write = link->data;
     if (write->message->chunks == NULL || write->n_hashes == 1 || write->seq > c->durable_mark)
       continue;
@@ -218,7 +225,7 @@ static Garbage *garbage_push(QfsCoordinator *c, guint64 seq, QfsDiscard discard,
     chunk->object = id;
     g_ptr_array_add(garbage->chunks, chunk);
   }
-  g_queue_push_tail(&c->chunks.garbage, garbage);
+  g_queue_push_tail(&c->chunks->garbage, garbage);
   return garbage;
 }
 
@@ -230,7 +237,7 @@ void qfs_garbage_add(QfsCoordinator *c, guint64 seq, QfsDiscard discard, QfsObje
 
 void qfs_garbage_add_older(QfsCoordinator *c, guint64 seq, guint64 from, GPtrArray *chunks) {
   qfs_garbage_add(c, seq, QFS_DISCARD_OLDER, ((const QfsChunk *)chunks->pdata[0])->object, chunks);
-  ((Garbage *)g_queue_peek_tail(&c->chunks.garbage))->from = from;
+  ((Garbage *)g_queue_peek_tail(&c->chunks->garbage))->from = from;
 }
 
 void qfs_garbage_add_intent(QfsCoordinator *c, guint64 seq, guint64 id) {
@@ -238,7 +245,7 @@ void qfs_garbage_add_intent(QfsCoordinator *c, guint64 seq, guint64 id) {
 }
 
 gboolean qfs_garbage_has_intent(const QfsCoordinator *c, guint64 id) {
-  for (const GList *link = c->chunks.garbage.head; link != NULL; link = link->next) {
+  for (const GList *link = c->chunks->garbage.head; link != NULL; link = link->next) {
     const guint64 intent = ((const Garbage *)link->data)->intent;
     if (intent != 0 && id == intent)
       return TRUE;
@@ -260,12 +267,12 @@ static void intent_left(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
 }
 
 gboolean qfs_has_intent_before(const QfsCoordinator *c, guint64 seq) {
-  for (const GList *link = c->chunks.garbage.head; link != NULL; link = link->next) {
+  for (const GList *link = c->chunks->garbage.head; link != NULL; link = link->next) {
     const guint64 intent = ((const Garbage *)link->data)->intent;
     if (intent != 0 && intent < seq)
       return TRUE;
   }
-  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
+  for (const GList *link = c->backlog.in_flight.head; link != NULL; link = link->next) {
     const QfsMessage *message = ((const QfsReplicatedWrite *)link->data)->message;
     if ((message->type == QFS_MESSAGE_INTENT || message->type == QFS_MESSAGE_COMMIT) &&
         message->intent.id < seq)
@@ -305,8 +312,8 @@ static void garbage_send(QfsCoordinator *c, Garbage *garbage) {
       qfs_placement_replica_set(garbage->id.placement, c->view.base, qfs_replicas(c)) |
       qfs_rebalance_replica_set(c, garbage->id.placement);
   nodes &= qfs_peers_in(c, PEER_TRUSTED) | qfs_peers_in(c, PEER_JOINING);
-  c->chunks.discarded_us = qfs_now_us(c);
-  c->chunks.discarded_seq = c->last_seq;
+  c->chunks->discarded_us = qfs_now_us(c);
+  c->chunks->discarded_seq = c->last_seq;
   QFS_FOR_EACH_NODE (node, nodes) {
     QfsPeer *peer = &c->peer[node];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_DISCARD, peer->index);
@@ -327,24 +334,24 @@ static gboolean is_still_needed(QfsCoordinator *c, const Garbage *garbage) {
 }
 
 void qfs_garbage_round(QfsCoordinator *c) {
-  for (GList *link = c->chunks.garbage.head; link != NULL; link = link->next) {
+  for (GList *link = c->chunks->garbage.head; link != NULL; link = link->next) {
     Garbage *garbage = link->data;
     if (is_still_needed(c, garbage))
       garbage->round = 0;
     else if (garbage->round == 0)
-      garbage->round = c->sync_round.id;
+      garbage->round = c->sync_round->id;
   }
 }
 
 gboolean qfs_garbage_waits(const QfsCoordinator *c) {
-  for (GList *link = c->chunks.garbage.head; link != NULL; link = link->next)
+  for (GList *link = c->chunks->garbage.head; link != NULL; link = link->next)
     if (((const Garbage *)link->data)->round == 0)
       return TRUE;
   return FALSE;
 }
 
 gboolean qfs_garbage_chunks_wait(const QfsCoordinator *c) {
-  for (const GList *link = c->chunks.garbage.head; link != NULL; link = link->next) {
+  for (const GList *link = c->chunks->garbage.head; link != NULL; link = link->next) {
     const Garbage *garbage = link->data;
     if (garbage->round == 0 && garbage->intent == 0)
       return TRUE;
@@ -353,19 +360,19 @@ gboolean qfs_garbage_chunks_wait(const QfsCoordinator *c) {
 }
 
 void qfs_garbage_collect(QfsCoordinator *c) {
-  for (GList *link = c->chunks.garbage.head; link != NULL;) {
+  for (GList *link = c->chunks->garbage.head; link != NULL;) {
     GList *next = link->next;
     Garbage *garbage = link->data;
     QfsObject *object = qfs_object_find(c, garbage->id);
     gboolean pinned = object != NULL && object->pins > 0;
-    gboolean durable = garbage->round != 0 && garbage->round <= c->sync_round.done;
+    gboolean durable = garbage->round != 0 && garbage->round <= c->sync_round->done;
     if (durable && !pinned && is_still_needed(c, garbage)) {
       garbage->round = 0;
     } else if (durable && !pinned) {
       garbage_send(c, garbage);
       g_ptr_array_unref(garbage->chunks);
       g_slice_free(Garbage, garbage);
-      g_queue_delete_link(&c->chunks.garbage, link);
+      g_queue_delete_link(&c->chunks->garbage, link);
     }
     link = next;
   }
@@ -381,62 +388,62 @@ guint64 qfs_next_write(QfsCoordinator *c) {
 
 void qfs_writes_uncertain(QfsCoordinator *c) {
   /* Counters start at 1, so all write numbers of the next epoch are above this bound. */
-  c->chunks.extend_above = QFS_SEQ(c->views.epoch_seen + 1, 0);
-  g_hash_table_remove_all(c->chunks.abandoned);
+  c->chunks->extend_above = QFS_SEQ(c->views->epoch_seen + 1, 0);
+  g_hash_table_remove_all(c->chunks->abandoned);
   QFS_ANNOUNCE(chunks_uncertain, c);
 }
 
 void qfs_object_abandon_write(QfsCoordinator *c, QfsObjectId id, guint64 number) {
-  g_hash_table_replace(c->chunks.abandoned, g_memdup2(&id, sizeof id),
+  g_hash_table_replace(c->chunks->abandoned, g_memdup2(&id, sizeof id),
                        g_memdup2(&number, sizeof number));
   QFS_ANNOUNCE(chunks_uncertain, c);
   QFS_ANNOUNCE(chunks_orphaned, c);
 }
 
 gboolean qfs_object_may_extend(QfsCoordinator *c, QfsObjectId id, guint64 newest) {
-  const guint64 *number = g_hash_table_lookup(c->chunks.abandoned, &id);
-  return newest > c->chunks.extend_above && (number == NULL || newest > *number);
+  const guint64 *number = g_hash_table_lookup(c->chunks->abandoned, &id);
+  return newest > c->chunks->extend_above && (number == NULL || newest > *number);
 }
 
 void qfs_object_stage(QfsCoordinator *c, QfsObjectId id) {
-  if (!g_hash_table_contains(c->chunks.staged, &id))
-    g_hash_table_add(c->chunks.staged, g_memdup2(&id, sizeof id));
+  if (!g_hash_table_contains(c->chunks->staged, &id))
+    g_hash_table_add(c->chunks->staged, g_memdup2(&id, sizeof id));
 }
 
 void qfs_object_unstage(QfsCoordinator *c, QfsObjectId id) {
-  g_hash_table_remove(c->chunks.staged, &id);
+  g_hash_table_remove(c->chunks->staged, &id);
 }
 
 gboolean qfs_object_is_staged(const QfsCoordinator *c, QfsObjectId id) {
-  return g_hash_table_contains(c->chunks.staged, &id);
+  return g_hash_table_contains(c->chunks->staged, &id);
 }
 
 void qfs_objects_init(QfsCoordinator *c) {
-  c->chunks.objects = g_hash_table_new(qfs_object_id_hash, qfs_object_id_equal);
-  c->chunks.abandoned =
+  c->chunks->objects = g_hash_table_new(qfs_object_id_hash, qfs_object_id_equal);
+  c->chunks->abandoned =
       g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, g_free);
-  c->chunks.staged = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL);
-  c->chunks.next_object = c->env->random(c->env);
+  c->chunks->staged = g_hash_table_new_full(qfs_object_id_hash, qfs_object_id_equal, g_free, NULL);
+  c->chunks->next_object = c->env->random(c->env);
 }
 
 void qfs_objects_clear(QfsCoordinator *c) {
-  g_hash_table_unref(c->chunks.objects);
-  g_hash_table_unref(c->chunks.abandoned);
-  g_hash_table_unref(c->chunks.staged);
+  g_hash_table_unref(c->chunks->objects);
+  g_hash_table_unref(c->chunks->abandoned);
+  g_hash_table_unref(c->chunks->staged);
 }
 
 void qfs_objects_note_discard(QfsCoordinator *c) {
-  c->chunks.discarded_seq = c->last_seq;
+  c->chunks->discarded_seq = c->last_seq;
 }
 
 void qfs_objects_open_write(QfsCoordinator *c) {
-  c->chunks.open_writes++;
+  c->chunks->open_writes++;
 }
 
 void qfs_objects_close_write(QfsCoordinator *c) {
-  c->chunks.open_writes--;
+  c->chunks->open_writes--;
 }
 
 QfsObjectId qfs_object_new_id(QfsCoordinator *c, guint64 hash) {
-  return (QfsObjectId){hash, ++c->chunks.next_object};
+  return (QfsObjectId){hash, ++c->chunks->next_object};
 }

@@ -12,6 +12,7 @@
  */
 #pragma once
 
+#include "cluster/embedded/core/types.h"
 #include "cluster/embedded/replication/write.h"
 
 typedef struct {
@@ -29,6 +30,10 @@ QfsObject *qfs_object_use(QfsCoordinator *c, QfsObjectId id);
 /* Frees the in-memory state of a large value if no reader has pinned the value and none of its
  * chunks is being written. */
 void qfs_object_release_if_idle(QfsCoordinator *c, QfsObject *object);
+/* These implement qfs_coordinator_pin, qfs_coordinator_unpin and qfs_coordinator_discard. */
+void qfs_object_pin(QfsCoordinator *c, QfsObjectId id);
+void qfs_object_unpin(QfsCoordinator *c, QfsObjectId id);
+void qfs_object_discard(QfsCoordinator *c, QfsObjectId id);
 
 typedef struct {
   QfsObjectId id; /* The large value to which the chunks belong. */
@@ -117,19 +122,19 @@ void qfs_objects_close_write(QfsCoordinator *c);
 QfsObjectId qfs_object_new_id(QfsCoordinator *c, guint64 hash);
 
 /* The state in c->chunks. Code in other folders only reads it. */
-typedef struct {
+typedef struct QfsObjects {
   GHashTable *objects; /* Maps a QfsObjectId to its in-memory state (QfsObject). */
   /* Maps the ID of a large value (QfsObjectId) to the write number of a chunk write that was
-     * abandoned for lack of disk space. */
+   * abandoned for lack of disk space. */
   GHashTable *abandoned;
   /* IDs (QfsObjectId) of the large values whose chunks are being uploaded and that no record
-     * refers to yet. */
+   * refers to yet. */
   GHashTable *staged;
   GQueue garbage;        /* Chunks that wait to be discarded, ordered by sequence number. */
   gint64 discarded_us;   /* Time at which nodes were last asked to discard chunks, or 0 if never. */
   guint64 discarded_seq; /* Value of c->last_seq when any module last discarded chunk rows. */
   /* A version lists its chunk rows as ranges (spans) of write numbers. A new write may extend
-     * a range only if the range ends above this number. */
+   * a range only if the range ends above this number. */
   guint64 extend_above;
   guint64 extra_copies_seq; /* Sequence number of the last chunk write with extra copies. */
   guint64 next_object;

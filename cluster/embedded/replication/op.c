@@ -1,5 +1,13 @@
 /* op.c - deadlines, key locks and parking of operations. See op.h. */
+#include "cluster/embedded/replication/op.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/liveness.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/replication/quota.h"
+#include "cluster/embedded/replication/write.h"
 
 #include <string.h>
 
@@ -206,8 +214,8 @@ gboolean qfs_op_may_write(QfsCoordinator *c, QfsOp *op) {
   /* While any key is blocked, no sync round runs (sync_round.c), so no write could become durable. */
   if (!qfs_is_cut_off(c, missing) && qfs_is_settled(c) && !qfs_has_blocked_keys(c)) {
     if (keys_have_quorum(c, op, silent)) {
-      if ((c->writes.bytes < QFS_WRITE_BYTES_MAX || removes(op)) &&
-          c->writes.under_way.length < QFS_WRITES_MAX)
+      if ((c->backlog.bytes < QFS_WRITE_BYTES_MAX || removes(op)) &&
+          c->backlog.in_flight.length < QFS_WRITES_MAX)
         return TRUE;
       /* Too many writes are in flight. Wake up soon to check which node is holding them up. */
       qfs_wake_at(c, qfs_now_us(c) + FULL_LOOK_US);

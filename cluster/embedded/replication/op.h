@@ -12,6 +12,7 @@
  */
 #pragma once
 
+#include "cluster/embedded/core/types.h"
 #include "cluster/embedded/replication/key.h"
 #include "cluster/kv.h"
 

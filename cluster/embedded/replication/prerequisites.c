@@ -13,6 +13,10 @@
  */
 #include "cluster/embedded/replication/prerequisites.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/replication/object.h"
+#include "cluster/embedded/replication/trash.h"
+#include "cluster/embedded/replication/write.h"
 
 QfsNodeSet qfs_prerequisite_chunks_missing(QfsCoordinator *c, QfsObjectId id, guint64 seq) {
   const QfsObject *object = qfs_object_is_none(id) ? NULL : qfs_object_find(c, id);
@@ -34,8 +38,8 @@ static gboolean has_hash(const QfsReplicatedWrite *write, guint64 hash) {
 
 static QfsNodeSet lack_intents(QfsCoordinator *c, guint64 hash, guint64 seq) {
   QfsNodeSet lack = 0;
-  for (guint i = 0; i < c->writes.intents->len; i++) {
-    const QfsReplicatedWrite *intent = c->writes.intents->pdata[i];
+  for (guint i = 0; i < c->writes->intents->len; i++) {
+    const QfsReplicatedWrite *intent = c->writes->intents->pdata[i];
     /* The coordinator's copy of a transaction's record has the number of its own intent. */
     const gboolean is_own = intent->seq == seq;
     if ((intent->seq < seq || is_own) && has_hash(intent, hash))
@@ -46,7 +50,7 @@ static QfsNodeSet lack_intents(QfsCoordinator *c, guint64 hash, guint64 seq) {
 
 QfsNodeSet qfs_prerequisites_missing(QfsCoordinator *c, const QfsRecord *record) {
   const QfsNodeSet lack = qfs_prerequisite_chunks_missing(c, record->object, record->seq);
-  return c->writes.intents->len == 0
+  return c->writes->intents->len == 0
              ? lack
              : lack | lack_intents(c, qfs_key_hash(record->key), record->seq);
 }
@@ -60,7 +64,7 @@ static gboolean is_part_of(const QfsReplicatedWrite *write, const QfsReplicatedW
  * never stores a record whose chunks it will not receive. */
 static QfsNodeSet lack_newer(QfsCoordinator *c, const QfsReplicatedWrite *write) {
   QfsNodeSet lack = 0;
-  for (GList *link = c->writes.under_way.tail; link != NULL; link = link->prev) {
+  for (GList *link = c->backlog.in_flight.tail; link != NULL; link = link->prev) {
     const QfsReplicatedWrite *later = link->data;
     if (later->seq <= write->seq)
       break;
@@ -77,8 +81,8 @@ static QfsNodeSet lack_newer(QfsCoordinator *c, const QfsReplicatedWrite *write)
  * transaction from any one copy, even on a node that has none of the files that it deletes. Their
  * trash entries must therefore be stored first. */
 static gboolean lacks_trash_entries(QfsCoordinator *c, const QfsReplicatedWrite *write) {
-  for (guint i = 0; i < c->writes.intents->len; i++) {
-    const QfsReplicatedWrite *entry = c->writes.intents->pdata[i];
+  for (guint i = 0; i < c->writes->intents->len; i++) {
+    const QfsReplicatedWrite *entry = c->writes->intents->pdata[i];
     const QfsRecord *first = entry->message->records->pdata[0];
     if (entry->seq < write->seq && has_hash(write, entry->hashes[0]) &&
         qfs_record_is_in_trash(first) &&
@@ -100,8 +104,8 @@ QfsNodeSet qfs_write_prerequisites_missing(QfsCoordinator *c, const QfsReplicate
   for (guint i = 0; records != NULL && i < records->len; i++)
     lack |=
         qfs_prerequisite_chunks_missing(c, ((const QfsRecord *)records->pdata[i])->object, before);
-  for (guint i = 0; records != NULL && i < c->writes.intents->len; i++) {
-    const QfsReplicatedWrite *intent = c->writes.intents->pdata[i];
+  for (guint i = 0; records != NULL && i < c->writes->intents->len; i++) {
+    const QfsReplicatedWrite *intent = c->writes->intents->pdata[i];
     /* A transaction's commit waits for its own intent (stored decision), which goes to the same
      * nodes. */
     if (is_part_of(write, intent))

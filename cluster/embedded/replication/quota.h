@@ -16,9 +16,10 @@
  */
 #pragma once
 
-#include "cluster/embedded/replication/op.h"
+#include "cluster/embedded/core/types.h"
+#include "cluster/kv.h"
 
-typedef struct {
+typedef struct QfsQuota {
   gboolean is_known;
   guint64 used;     /* Bytes used by current values; valid only if is_known is set. */
   guint64 reserved; /* Bytes reserved by writes that are not yet acknowledged. */

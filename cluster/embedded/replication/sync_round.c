@@ -24,7 +24,20 @@
  * This file also raises the ceilings of timestamps and file numbers. A majority stores a ceiling
  * before the values below it are issued, so that a restart does not issue them again.
  */
+#include "cluster/embedded/replication/sync_round.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/damage.h"
+#include "cluster/embedded/membership/idle.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/replication/new_directories.h"
+#include "cluster/embedded/replication/object.h"
+#include "cluster/embedded/replication/op.h"
+#include "cluster/embedded/replication/quota.h"
+#include "cluster/embedded/replication/write.h"
 
 /* An urgent sync round that cannot start is tried again after this delay. Without a delay, the
  * coordinator would spin while the set of in-sync nodes is changing. */
@@ -39,41 +52,42 @@
 #define TRICKLE_WRITES 32
 
 void qfs_sync_round_schedule_now(QfsCoordinator *c) {
-  c->sync_round.n_wanted = 2;
-  if (c->sync_round.is_running)
+  c->sync_round->n_wanted = 2;
+  if (c->sync_round->is_running)
     return;
-  c->sync_round.at_us = qfs_now_us(c);
-  qfs_wake_at(c, c->sync_round.at_us);
+  c->sync_round->at_us = qfs_now_us(c);
+  qfs_wake_at(c, c->sync_round->at_us);
 }
 
 /* Schedules a sync round, unless one is due earlier. If many bytes are not yet durable, the
  * round is due after `urgent_delay_us` instead of the usual delay. */
 static void schedule_round(QfsCoordinator *c, gint64 urgent_delay_us) {
-  const gboolean is_urgent = c->writes.bytes > QFS_WRITE_BYTES_MAX / 2 && !c->sync_round.is_running;
-  const gint64 now_us = qfs_now_us(c), paused_us = now_us - c->sync_round.pause_us;
+  const gboolean is_urgent =
+      c->backlog.bytes > QFS_WRITE_BYTES_MAX / 2 && !c->sync_round->is_running;
+  const gint64 now_us = qfs_now_us(c), paused_us = now_us - c->sync_round->pause_us;
   const gboolean hurries =
-      c->closing || (c->sync_round.is_trickle && paused_us >= 0 && paused_us < HURRY_US);
+      c->closing || (c->sync_round->is_trickle && paused_us >= 0 && paused_us < HURRY_US);
   const gint64 usual_delay_us = hurries ? QFS_CLOSING_DELAY_US : QFS_SYNC_DELAY_US;
   const gint64 at_us = now_us + (is_urgent ? urgent_delay_us : usual_delay_us);
-  if (c->sync_round.at_us != 0 && c->sync_round.at_us <= at_us)
+  if (c->sync_round->at_us != 0 && c->sync_round->at_us <= at_us)
     return;
-  c->sync_round.at_us = at_us;
-  qfs_wake_at(c, c->sync_round.at_us);
+  c->sync_round->at_us = at_us;
+  qfs_wake_at(c, c->sync_round->at_us);
 }
 
 void qfs_sync_round_schedule(QfsCoordinator *c) {
-  c->sync_round.n_wanted = 2;
+  c->sync_round->n_wanted = 2;
   schedule_round(c, 0);
 }
 
 void qfs_sync_round_schedule_one(QfsCoordinator *c) {
-  c->sync_round.n_wanted = MAX(c->sync_round.n_wanted, 1);
+  c->sync_round->n_wanted = MAX(c->sync_round->n_wanted, 1);
   schedule_round(c, 0);
 }
 
 void qfs_sync_round_note_write(QfsCoordinator *c, const QfsMessage *message) {
-  QfsSyncRound *s = &c->sync_round;
-  s->n_issued++;
+  QfsSyncRound *s = c->sync_round;
+  c->backlog.n_issued++;
   const gboolean is_batch =
       message->type == QFS_MESSAGE_INTENT || message->type == QFS_MESSAGE_COMMIT;
   if (message->type != QFS_MESSAGE_APPLY && !is_batch) {
@@ -88,7 +102,7 @@ void qfs_sync_round_note_write(QfsCoordinator *c, const QfsMessage *message) {
       !is_batch && (qfs_key_is_history(record->key) || record->kind == QFS_KIND_DIRECTORY);
   if (!is_delayed) {
     const gint64 now_us = qfs_now_us(c);
-    if (now_us >= s->pause_us || s->n_issued - s->n_synced > TRICKLE_WRITES)
+    if (now_us >= s->pause_us || c->backlog.n_issued - s->n_synced > TRICKLE_WRITES)
       s->began_us = now_us;
     s->is_trickle = now_us - s->began_us >= QFS_SYNC_DELAY_US;
     s->pause_us = now_us + PAUSE_US;
@@ -97,40 +111,41 @@ void qfs_sync_round_note_write(QfsCoordinator *c, const QfsMessage *message) {
 }
 
 gint64 qfs_sync_round_trickle_end_us(const QfsCoordinator *c) {
-  return c->sync_round.is_trickle ? c->sync_round.pause_us : 0;
+  return c->sync_round->is_trickle ? c->sync_round->pause_us : 0;
 }
 
 guint64 qfs_sync_barrier_seq(QfsCoordinator *c) {
   const guint64 seq = qfs_next_seq(c);
-  c->sync_round.n_issued++;
+  c->backlog.n_issued++;
   qfs_sync_round_schedule(c);
   return seq;
 }
 
 static void sync_round_finish(QfsCoordinator *c) {
-  c->sync_round.is_running = FALSE;
-  c->sync_round.done = c->sync_round.id;
-  gboolean progress = c->sync_round.mark > c->durable_mark;
-  c->durable_mark = MAX(c->durable_mark, c->sync_round.mark);
-  c->sync_round.durable_ms = c->sync_round.mark_ms;
-  c->sync_round.n_durable = c->sync_round.n_issued_at_start;
-  c->sync_round.n_synced = MAX(c->sync_round.n_synced, c->sync_round.n_durable);
-  c->sync_round.sent_mark = c->sync_round.sent_mark_next;
-  if (c->sync_round.idle_seq != 0)
-    qfs_idle_note_sent(c, c->sync_round.idle_seq);
+  c->sync_round->is_running = FALSE;
+  c->sync_round->done = c->sync_round->id;
+  gboolean progress = c->sync_round->mark > c->durable_mark;
+  c->durable_mark = MAX(c->durable_mark, c->sync_round->mark);
+  c->durable_ms = c->sync_round->mark_ms;
+  c->backlog.n_durable = c->sync_round->n_issued_at_start;
+  c->sync_round->n_synced = MAX(c->sync_round->n_synced, c->backlog.n_durable);
+  c->sync_round->sent_mark = c->sync_round->sent_mark_next;
+  if (c->sync_round->idle_seq != 0)
+    qfs_idle_note_sent(c, c->sync_round->idle_seq);
   qfs_quota_sync_done(c);
   qfs_object_discard_extra_copies(c);
   qfs_writes_release_durable(c);
   qfs_garbage_collect(c);
-  if (progress || c->rebalance.run != NULL || c->strays.run != NULL || qfs_rebalance_is_due(c) ||
-      qfs_strays_are_due(c) || c->view.n_non_durable_sets > 1 || c->view.n_partial_starts > 0)
+  if (progress || c->work->rebalance.is_running || c->work->strays.is_running ||
+      qfs_rebalance_is_due(c) || qfs_strays_are_due(c) || c->view.n_non_durable_sets > 1 ||
+      c->view.n_partial_starts > 0)
     /* The cluster view lists earlier sets of in-sync nodes until their writes are durable. Some
      * of these sets may now be dropped. */
-    c->view_dirty = TRUE;
-  gboolean again = !qfs_all_writes_durable(c) || c->sync_round.sent_mark < c->durable_mark ||
+    qfs_view_recheck_later(c);
+  gboolean again = !qfs_all_writes_durable(c) || c->sync_round->sent_mark < c->durable_mark ||
                    (!qfs_is_idle(c) && qfs_may_become_idle(c)) || qfs_garbage_waits(c);
   if (!again)
-    c->sync_round.n_wanted = 0;
+    c->sync_round->n_wanted = 0;
   else if (c->closing && qfs_all_writes_durable(c))
     qfs_sync_round_start(c);
   else
@@ -146,24 +161,24 @@ static void sync_round_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply
     reply = NULL;
   else if (reply != NULL)
     peer->stats = reply->stats;
-  if (!c->sync_round.is_running || *id != c->sync_round.id) {
+  if (!c->sync_round->is_running || *id != c->sync_round->id) {
     qfs_sync_round_schedule(c);
     return;
   }
-  if (reply == NULL || c->views.is_stale) {
+  if (reply == NULL || c->views->is_stale) {
     /* Abort the sync round, and retry after the set of in-sync nodes has been updated. */
-    c->sync_round.is_running = FALSE;
+    c->sync_round->is_running = FALSE;
     qfs_sync_round_schedule(c);
     return;
   }
-  c->sync_round.waiting &= ~QFS_NODE_BIT(peer->index);
-  if (c->sync_round.waiting == 0)
+  c->sync_round->waiting &= ~QFS_NODE_BIT(peer->index);
+  if (c->sync_round->waiting == 0)
     sync_round_finish(c);
 }
 
 static guint64 complete_mark(QfsCoordinator *c, guint64 *out_issued) {
-  QfsReplicatedWrite *first = g_queue_peek_head(&c->writes.under_way);
-  *out_issued = c->sync_round.n_issued - g_queue_get_length(&c->writes.under_way);
+  QfsReplicatedWrite *first = g_queue_peek_head(&c->backlog.in_flight);
+  *out_issued = c->backlog.n_issued - g_queue_get_length(&c->backlog.in_flight);
   return first != NULL ? first->seq - 1 : c->last_seq;
 }
 
@@ -171,9 +186,9 @@ static guint64 complete_mark(QfsCoordinator *c, guint64 *out_issued) {
 static void hold_mark_for_joiners(QfsCoordinator *c) {
   for (guint i = 1; i <= c->n_peers; i++)
     if (c->peer[i].holds_mark) {
-      c->sync_round.mark = c->durable_mark;
-      c->sync_round.mark_ms = c->sync_round.durable_ms;
-      c->sync_round.n_issued_at_start = c->sync_round.n_durable;
+      c->sync_round->mark = c->durable_mark;
+      c->sync_round->mark_ms = c->durable_ms;
+      c->sync_round->n_issued_at_start = c->backlog.n_durable;
     }
 }
 
@@ -183,50 +198,50 @@ static void hold_mark_for_joiners(QfsCoordinator *c) {
  * the next recovery may use that proposal. If writes were declared durable without those
  * nodes, their replicas would look like outdated copies. */
 static gboolean may_start(QfsCoordinator *c) {
-  return !c->sync_round.is_running && c->views.is_stable && !c->views.is_stale &&
+  return !c->sync_round->is_running && c->views->is_stable && !c->views->is_stale &&
          qfs_knows_all_keys(c) && (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) == 0;
 }
 
 void qfs_sync_round_start(QfsCoordinator *c) {
-  c->sync_round.at_us = 0;
+  c->sync_round->at_us = 0;
   if (!qfs_has_started(c))
     return;
   qfs_peers_fail_full(c);
   QfsNodeSet members = c->view.in_sync;
   if (!may_start(c)) {
-    c->sync_round.n_wanted = MAX(c->sync_round.n_wanted, 1);
+    c->sync_round->n_wanted = MAX(c->sync_round->n_wanted, 1);
     schedule_round(c, RETRY_US);
     return;
   }
-  if (c->sync_round.n_wanted > 0 && c->writes.under_way.length == 0)
-    c->sync_round.n_wanted--;
-  c->sync_round.started_us = qfs_now_us(c);
-  c->sync_round.is_running = TRUE;
-  c->sync_round.id++;
+  if (c->sync_round->n_wanted > 0 && c->backlog.in_flight.length == 0)
+    c->sync_round->n_wanted--;
+  c->sync_round->started_us = qfs_now_us(c);
+  c->sync_round->is_running = TRUE;
+  c->sync_round->id++;
   qfs_garbage_round(c);
-  c->sync_round.mark = complete_mark(c, &c->sync_round.n_issued_at_start);
-  const QfsReplicatedWrite *first = g_queue_peek_head(&c->writes.under_way);
-  c->sync_round.mark_ms = first != NULL ? first->issued_ms : c->env->wall_ms(c->env);
+  c->sync_round->mark = complete_mark(c, &c->sync_round->n_issued_at_start);
+  const QfsReplicatedWrite *first = g_queue_peek_head(&c->backlog.in_flight);
+  c->sync_round->mark_ms = first != NULL ? first->issued_ms : c->env->wall_ms(c->env);
   hold_mark_for_joiners(c);
-  c->sync_round.sent_mark_next = c->durable_mark;
-  c->sync_round.idle_seq = qfs_idle_begin(c) ? c->idle.idle_seq : 0;
-  c->sync_round.waiting = members;
+  c->sync_round->sent_mark_next = c->durable_mark;
+  c->sync_round->idle_seq = qfs_idle_begin(c) ? c->idle->idle_seq : 0;
+  c->sync_round->waiting = members;
   QFS_FOR_EACH_NODE (node, members) {
     QfsPeer *peer = &c->peer[node];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
-    message->sync.mark = c->sync_round.mark;
+    message->sync.mark = c->sync_round->mark;
     message->sync.durable_mark = c->durable_mark;
-    message->sync.durable_ms = (guint64)c->sync_round.durable_ms;
-    message->sync.idle_seq = c->sync_round.idle_seq;
+    message->sync.durable_ms = (guint64)c->durable_ms;
+    message->sync.idle_seq = c->sync_round->idle_seq;
     qfs_rpc_send(c, peer, message, sync_round_reply,
-                 g_memdup2(&c->sync_round.id, sizeof c->sync_round.id));
+                 g_memdup2(&c->sync_round->id, sizeof c->sync_round->id));
   }
 }
 
 /* ---- Postponing a round during a trickle ---- */
 
 static void log_synced(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer unused) {
-  QfsSyncRound *s = &c->sync_round;
+  QfsSyncRound *s = c->sync_round;
   s->syncing &= ~QFS_NODE_BIT(peer->index);
   if (reply == NULL || !qfs_peer_reply_ok(c, peer, reply)) {
     s->n_syncing = 0;
@@ -237,8 +252,8 @@ static void log_synced(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
 }
 
 static void sync_logs(QfsCoordinator *c) {
-  c->sync_round.n_syncing = c->sync_round.n_issued;
-  c->sync_round.syncing = c->view.in_sync;
+  c->sync_round->n_syncing = c->backlog.n_issued;
+  c->sync_round->syncing = c->view.in_sync;
   QFS_FOR_EACH_NODE (node, c->view.in_sync) {
     QfsPeer *peer = &c->peer[node];
     qfs_rpc_send(c, peer, qfs_message_new(QFS_MESSAGE_SYNC, peer->index), log_synced, NULL);
@@ -246,17 +261,17 @@ static void sync_logs(QfsCoordinator *c) {
 }
 
 static gboolean may_postpone(QfsCoordinator *c, gint64 now_us) {
-  const QfsSyncRound *s = &c->sync_round;
+  const QfsSyncRound *s = c->sync_round;
   /* Collections and repairs go on only when certain writes are durable. */
   const gboolean is_awaited =
-      c->closing || qfs_garbage_chunks_wait(c) || c->repair.queue.length > 0 || s->n_wanted > 0;
+      c->closing || qfs_garbage_chunks_wait(c) || c->damage->queue.length > 0 || s->n_wanted > 0;
   return now_us < qfs_sync_round_trickle_end_us(c) && !is_awaited && may_start(c) &&
-         s->syncing == 0 && c->writes.under_way.length == 0 && c->writes.bytes <= TRICKLE_BYTES &&
+         s->syncing == 0 && c->backlog.in_flight.length == 0 && c->backlog.bytes <= TRICKLE_BYTES &&
          now_us < MAX(s->started_us, s->began_us) + POSTPONE_MAX_US;
 }
 
 void qfs_sync_round_tick(QfsCoordinator *c, gint64 now_us) {
-  QfsSyncRound *s = &c->sync_round;
+  QfsSyncRound *s = c->sync_round;
   if (s->at_us == 0)
     return;
   if (now_us < s->at_us) {
@@ -266,7 +281,7 @@ void qfs_sync_round_tick(QfsCoordinator *c, gint64 now_us) {
   } else {
     s->at_us = s->pause_us;
     qfs_wake_at(c, s->at_us);
-    if (s->n_synced < s->n_issued)
+    if (s->n_synced < c->backlog.n_issued)
       sync_logs(c);
   }
 }
@@ -326,26 +341,22 @@ guint64 qfs_next_number(QfsCoordinator *c) {
     qfs_ceiling_raise(c);
   if (c->next_number >= c->number_ceiling)
     return 0;
-  qfs_new_directories_note_number(&c->new_directories, ++c->next_number);
+  qfs_new_directories_note_number(c->new_directories, ++c->next_number);
   return c->next_number;
 }
 
-guint64 qfs_coordinator_number(QfsCoordinator *c) {
-  return c->views.is_known ? qfs_next_number(c) : 0;
-}
-
 void qfs_sync_round_resume_from(QfsCoordinator *c, guint64 mark) {
-  c->durable_mark = c->sync_round.sent_mark = mark;
+  c->durable_mark = c->sync_round->sent_mark = mark;
 }
 
 void qfs_sync_round_view_adopted(QfsCoordinator *c) {
   /* No further write has been declared durable since the cluster view was proposed. */
-  c->sync_round.at_proposal = c->durable_mark;
+  c->sync_round->at_proposal = c->durable_mark;
 }
 
 void qfs_sync_round_abandon(QfsCoordinator *c) {
-  c->sync_round.is_running = FALSE;
+  c->sync_round->is_running = FALSE;
   /* Writes above the durable mark may get new replicas. */
-  c->sync_round.n_synced = c->sync_round.n_durable;
-  c->sync_round.n_syncing = 0;
+  c->sync_round->n_synced = c->backlog.n_durable;
+  c->sync_round->n_syncing = 0;
 }

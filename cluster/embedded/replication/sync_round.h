@@ -8,8 +8,6 @@
 
 #define QFS_SYNC_DELAY_US (300 * 1000)
 #define QFS_CLOSING_DELAY_US 2000
-#define QFS_CEILING_AHEAD_MS 60000
-#define QFS_NUMBERS_AHEAD 65536
 
 /* Schedules a sync round after the usual delay, or at once if many bytes are not yet durable. It is
  * followed by the round that tells the nodes the new durable mark. Code that waits for `durable_mark`,
@@ -49,17 +47,15 @@ void qfs_sync_round_abandon(QfsCoordinator *c);
 void qfs_sync_round_view_adopted(QfsCoordinator *c);
 
 /* The state in c->sync_round. Code in other folders only reads it. */
-typedef struct {
+typedef struct QfsSyncRound {
   gint64 at_us; /* Time of the next sync round, or 0 if none is scheduled. */
   /* Identifiers of the last sync round that started and of the last one that succeeded. */
   guint64 id, done;
   /* Highest durable mark (the sequence number up to which writes are durable) that every
-     * in-sync node has received. */
+   * in-sync node has received. */
   guint64 sent_mark;
   /* Value of durable_mark at the time when the current cluster view was proposed. */
   guint64 at_proposal;
-  guint64 n_issued, n_durable; /* Number of writes issued, and number of them that are durable. */
-  gint64 durable_ms;           /* QfsNodeMeta.durable_ms of the last round of this mount, or 0. */
   /* Number of writes on stable storage on all replicas. A trickle leaves n_durable behind it. */
   guint64 n_synced;
   guint n_wanted; /* Number of further rounds that a trickle must not postpone. */

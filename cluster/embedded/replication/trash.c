@@ -1,7 +1,6 @@
 /* trash.c - the summary of the trash, and the choice of entries to discard. See trash.h. */
 #include "cluster/embedded/replication/trash.h"
-
-#include "cluster/embedded/replication/object.h"
+#include "cluster/embedded/protocol/placement.h"
 #include "cluster/trash_policy.h"
 
 #include <string.h>

@@ -20,12 +20,21 @@
  * retried. A node that stays too full for an acknowledged write is marked as failed if the store
  * can do without it.
  */
+#include "cluster/embedded/replication/write.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/idle.h"
 #include "cluster/embedded/membership/lag.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
 #include "cluster/embedded/node/node.h"
 #include "cluster/embedded/replication/deferred_copies.h"
 #include "cluster/embedded/replication/disk_space.h"
+#include "cluster/embedded/replication/history_state.h"
+#include "cluster/embedded/replication/object.h"
 #include "cluster/embedded/replication/prerequisites.h"
+#include "cluster/embedded/replication/sync_round.h"
 #include "storage/record/hash.h"
 
 #define FULL_RETRY_US (250 * 1000)
@@ -77,10 +86,10 @@ static gboolean precedes_versions(const QfsMessage *message) {
 static void note_intent(QfsCoordinator *c, QfsReplicatedWrite *write) {
   for (guint i = 0; i < write->message->records->len; i++) {
     g_autofree char *key = dependent_key(write->message->records->pdata[i]);
-    GPtrArray *intents = g_hash_table_lookup(c->writes.intents_of, key);
+    GPtrArray *intents = g_hash_table_lookup(c->writes->intents_of, key);
     if (intents == NULL) {
       intents = g_ptr_array_new();
-      g_hash_table_insert(c->writes.intents_of, g_steal_pointer(&key), intents);
+      g_hash_table_insert(c->writes->intents_of, g_steal_pointer(&key), intents);
     }
     g_ptr_array_add(intents, write);
   }
@@ -89,17 +98,17 @@ static void note_intent(QfsCoordinator *c, QfsReplicatedWrite *write) {
 static void forget_intent(QfsCoordinator *c, QfsReplicatedWrite *write) {
   for (guint i = 0; i < write->message->records->len; i++) {
     g_autofree char *key = dependent_key(write->message->records->pdata[i]);
-    GPtrArray *intents = g_hash_table_lookup(c->writes.intents_of, key);
+    GPtrArray *intents = g_hash_table_lookup(c->writes->intents_of, key);
     g_ptr_array_remove(intents, write);
     if (intents->len == 0)
-      g_hash_table_remove(c->writes.intents_of, key);
+      g_hash_table_remove(c->writes->intents_of, key);
   }
 }
 
 static void write_free(QfsCoordinator *c, QfsReplicatedWrite *write) {
   if (write->precedes_versions)
     forget_intent(c, write);
-  c->writes.bytes -= write->bytes;
+  c->backlog.bytes -= write->bytes;
   qfs_message_free(write->message);
   g_free(write->hashes);
   g_slice_free(QfsReplicatedWrite, write);
@@ -171,7 +180,7 @@ static gboolean write_is_refused(QfsCoordinator *c, QfsReplicatedWrite *write) {
 }
 
 static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {
-  if (!c->views.is_stable)
+  if (!c->views->is_stable)
     return;
   const gboolean may_count = qfs_idle_has_ended(c, write->message->durable);
   if (!write->quorum && may_count && write_has_quorum(c, write)) {
@@ -185,23 +194,23 @@ static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {
     if (write->on_complete != NULL)
       write->on_complete(c, write, write->data);
     write->on_complete = NULL;
-    qfs_lag_note(c, write);
+    /* Other message types change no record. */
+    if (write->message->type == QFS_MESSAGE_APPLY || write->message->type == QFS_MESSAGE_COMMIT)
+      qfs_lag_note(c, write->hashes, write->n_hashes, write->acked);
     /* Any nodes that refused this write for lack of disk space are no longer its replicas. If
      * they become replicas again, the write is sent to them again. */
     write->full = 0;
     if (write->message->chunks != NULL)
       qfs_object_remove_write(c, write);
-    g_ptr_array_remove(c->writes.intents, write);
-    g_queue_unlink(&c->writes.under_way, &write->link);
-    g_queue_push_tail_link(&c->writes.retained, &write->link);
+    g_ptr_array_remove(c->writes->intents, write);
+    g_queue_unlink(&c->backlog.in_flight, &write->link);
+    g_queue_push_tail_link(&c->writes->retained, &write->link);
   } else if (!write->quorum && write_is_refused(c, write)) {
     write->on_refused(c, write, write->data);
     qfs_deferred_copies_wake(c);
-    if (g_ptr_array_remove(c->writes.intents, write))
-      /* Setting these flags makes the coordinator send the writes that waited for the refused
-       * write. */
-      c->joiner_lost = c->view_dirty = TRUE;
-    g_queue_unlink(&c->writes.under_way, &write->link);
+    if (g_ptr_array_remove(c->writes->intents, write))
+      qfs_writes_recheck_later(c); /* Other writes may have waited for the refused one. */
+    g_queue_unlink(&c->backlog.in_flight, &write->link);
     write_free(c, write);
   }
 }
@@ -213,7 +222,7 @@ gboolean qfs_write_is_under_way(QfsCoordinator *c, guint64 seq) {
 }
 
 static QfsReplicatedWrite *write_find(QfsCoordinator *c, guint64 seq) {
-  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
+  for (GList *link = c->backlog.in_flight.head; link != NULL; link = link->next) {
     QfsReplicatedWrite *write = link->data;
     if (write->seq == seq)
       return write;
@@ -231,7 +240,7 @@ typedef struct {
 /* Finds a write that has reached all replicas but is not yet durable. Returns NULL if there is
  * none. */
 static QfsReplicatedWrite *retained_find(QfsCoordinator *c, guint64 seq) {
-  for (GList *link = c->writes.retained.head; link != NULL; link = link->next)
+  for (GList *link = c->writes->retained.head; link != NULL; link = link->next)
     if (((QfsReplicatedWrite *)link->data)->seq == seq)
       return link->data;
   return NULL;
@@ -265,7 +274,7 @@ static void write_send(QfsCoordinator *c, QfsReplicatedWrite *write);
  * a write of chunks, a transaction intent or a historical version. */
 static void send_deferred(QfsCoordinator *c, const QfsReplicatedWrite *first) {
   qfs_deferred_copies_wake(c);
-  if (!c->views.is_stable)
+  if (!c->views->is_stable)
     return;
   for (const GList *link = first->link.next; link != NULL; link = link->next)
     if (qfs_write_waits_for(link->data, first))
@@ -276,18 +285,18 @@ static void send_deferred(QfsCoordinator *c, const QfsReplicatedWrite *first) {
  * a large value whose chunks have been discarded. It is held back until the node has the newer
  * versions of its keys. */
 static void send_obsolete(QfsCoordinator *c, guint64 seq) {
-  if (!c->writes.has_obsolete || !c->views.is_stable)
+  if (!c->writes->has_obsolete || !c->views->is_stable)
     return;
-  c->writes.has_obsolete = FALSE;
-  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
+  c->writes->has_obsolete = FALSE;
+  for (const GList *link = c->backlog.in_flight.head; link != NULL; link = link->next) {
     QfsReplicatedWrite *write = link->data;
-    c->writes.has_obsolete |= write->obsolete;
+    c->writes->has_obsolete |= write->obsolete;
     if (write->obsolete && write->seq < seq)
       write_send(c, write);
   }
-  for (const GList *link = c->writes.retained.head; link != NULL && !c->writes.has_obsolete;
+  for (const GList *link = c->writes->retained.head; link != NULL && !c->writes->has_obsolete;
        link = link->next)
-    c->writes.has_obsolete = ((const QfsReplicatedWrite *)link->data)->obsolete;
+    c->writes->has_obsolete = ((const QfsReplicatedWrite *)link->data)->obsolete;
 }
 
 static void make_obsolete(QfsCoordinator *c, GQueue *writes, QfsObjectId id) {
@@ -298,13 +307,14 @@ static void make_obsolete(QfsCoordinator *c, GQueue *writes, QfsObjectId id) {
      * deadlock. */
     write->obsolete |= qfs_write_names(write, id) &&
                        !(write->precedes_versions && write->message->type == QFS_MESSAGE_APPLY);
-    c->writes.has_obsolete |= write->obsolete;
+    c->writes->has_obsolete |= write->obsolete;
   }
 }
 
 static gboolean can_do_without(const QfsCoordinator *c, guint node) {
   const QfsNodeSet others = ~QFS_NODE_BIT(node);
-  const QfsNodeSet in_sync = c->recovery != NULL ? c->view.in_sync : qfs_peers_in(c, PEER_TRUSTED);
+  const QfsNodeSet in_sync =
+      c->work->recovery.is_running ? c->view.in_sync : qfs_peers_in(c, PEER_TRUSTED);
   return qfs_view_allows(c, in_sync & others) &&
          qfs_view_has_majority(c, qfs_peers_alive(c) & others);
 }
@@ -339,8 +349,9 @@ static void write_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
   if (!qfs_peer_reply_ok(c, peer, reply)) {
     /* Send the write again if the node refused it because it carried an outdated epoch, or
      * because the record arrived before the patch (partial chunk write) that it refers to. */
-    if (c->views.is_stable && (reply->status == QFS_BUSY ||
-                               (reply->status == QFS_STALE && reply->epoch <= c->views.epoch_seen)))
+    if (c->views->is_stable &&
+        (reply->status == QFS_BUSY ||
+         (reply->status == QFS_STALE && reply->epoch <= c->views->epoch_seen)))
       write_send(c, write);
     if (reply->status == QFS_NO_SPACE && peer->catchup != NULL) {
       /* The store has been doing without this node, so it gives up no history for it. */
@@ -356,7 +367,7 @@ static void write_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
         write->full_since_us = qfs_now_us(c);
       qfs_writes_retry_later(c);
       QFS_ANNOUNCE(out_of_space, c);
-      if (c->history.freeing_since_us != 0 || !fail_blocking_full_node(c, write, peer))
+      if (c->history->freeing_since_us != 0 || !fail_blocking_full_node(c, write, peer))
         write_check(c, write);
     }
     return;
@@ -421,21 +432,21 @@ static void send_pair(QfsCoordinator *c, QfsReplicatedWrite *entry, QfsReplicate
 
 /* Sends a new write, and before it the trash entry that has waited for it. */
 static void send_first_time(QfsCoordinator *c, QfsReplicatedWrite *write) {
-  QfsReplicatedWrite *entry = g_steal_pointer(&c->writes.waiting_entry);
+  QfsReplicatedWrite *entry = g_steal_pointer(&c->writes->waiting_entry);
   if (entry != NULL) {
     g_assert(write->n_hashes == 1 && write->hashes[0] == entry->hashes[0]);
     send_pair(c, entry, write);
     write_send(c, entry);
   }
   if (write->message->type == QFS_MESSAGE_APPLY && write->message->apply.awaits_tombstone)
-    c->writes.waiting_entry = write;
+    c->writes->waiting_entry = write;
   else
     write_send(c, write);
 }
 
 QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message,
                                     const QfsWriteArgs *args) {
-  g_assert(c->views.is_stable && args->n_hashes > 0);
+  g_assert(c->views->is_stable && args->n_hashes > 0);
   QfsReplicatedWrite *write = g_slice_new0(QfsReplicatedWrite);
   write->seq = c->last_seq;
   write->message = message;
@@ -452,13 +463,13 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message,
   write->on_complete = args->on_complete;
   write->on_refused = args->on_refused;
   write->bytes = qfs_message_size(message);
-  c->writes.bytes += write->bytes;
+  c->backlog.bytes += write->bytes;
   write->link.data = write;
   write->issued_ms = c->env->wall_ms(c->env);
-  g_queue_push_tail_link(&c->writes.under_way, &write->link);
+  g_queue_push_tail_link(&c->backlog.in_flight, &write->link);
   write->precedes_versions = precedes_versions(message);
   if (write->precedes_versions) {
-    g_ptr_array_add(c->writes.intents, write);
+    g_ptr_array_add(c->writes->intents, write);
     note_intent(c, write);
   }
   QFS_ANNOUNCE(write_sent, c, message);
@@ -478,9 +489,9 @@ QfsReplicatedWrite *qfs_write_start(QfsCoordinator *c, QfsMessage *message,
  * recovery. Returns TRUE if a node was marked as failed. */
 static gboolean fail_full_node(QfsCoordinator *c, const QfsReplicatedWrite *write, gint64 now_us) {
   const gboolean is_late =
-      write->quorum && now_us - MAX(write->full_since_us, c->history.freed_space_us) >
+      write->quorum && now_us - MAX(write->full_since_us, c->history->freed_space_us) >
                            (gint64)c->config.timeout_ms * 1000;
-  if (!is_late && c->recovery == NULL)
+  if (!is_late && !c->work->recovery.is_running)
     return FALSE;
   QFS_FOR_EACH_NODE (node, write->full) {
     const QfsPeerState state = c->peer[node].state;
@@ -494,34 +505,34 @@ static gboolean fail_full_node(QfsCoordinator *c, const QfsReplicatedWrite *writ
 }
 
 gboolean qfs_writes_lack_space(const QfsCoordinator *c) {
-  for (const GList *link = c->writes.under_way.head; link != NULL; link = link->next)
+  for (const GList *link = c->backlog.in_flight.head; link != NULL; link = link->next)
     if (((const QfsReplicatedWrite *)link->data)->full_since_us != 0)
       return TRUE;
   return FALSE;
 }
 
 void qfs_writes_tick(QfsCoordinator *c, gint64 now_us) {
-  if (c->writes.full_retry_us == 0)
+  if (c->writes->full_retry_us == 0)
     return;
-  if (now_us < c->writes.full_retry_us) {
-    qfs_wake_at(c, c->writes.full_retry_us);
+  if (now_us < c->writes->full_retry_us) {
+    qfs_wake_at(c, c->writes->full_retry_us);
     return;
   }
   /* Nothing can be sent while the set of in-sync nodes is changing. Keep the timer running,
    * because only this function retries writes on nodes with full disks. */
-  if (!c->views.is_stable) {
-    c->writes.full_retry_us = now_us + FULL_RETRY_US;
-    qfs_wake_at(c, c->writes.full_retry_us);
+  if (!c->views->is_stable) {
+    c->writes->full_retry_us = now_us + FULL_RETRY_US;
+    qfs_wake_at(c, c->writes->full_retry_us);
     return;
   }
-  c->writes.full_retry_us = 0;
+  c->writes->full_retry_us = 0;
   qfs_idle_send_wake(c, ~(QfsNodeSet)0);
-  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
+  for (GList *link = c->backlog.in_flight.head; link != NULL; link = link->next) {
     QfsReplicatedWrite *write = link->data;
     if (write->full == 0)
       continue;
-    c->writes.full_retry_us = now_us + FULL_RETRY_US;
-    qfs_wake_at(c, c->writes.full_retry_us);
+    c->writes->full_retry_us = now_us + FULL_RETRY_US;
+    qfs_wake_at(c, c->writes->full_retry_us);
     if (fail_full_node(c, write, now_us))
       return;
     write->full = 0;
@@ -531,9 +542,9 @@ void qfs_writes_tick(QfsCoordinator *c, gint64 now_us) {
 
 void qfs_writes_dispatch(QfsCoordinator *c) {
   g_autoptr(GArray) seqs = g_array_new(FALSE, FALSE, sizeof(guint64));
-  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next)
+  for (GList *link = c->backlog.in_flight.head; link != NULL; link = link->next)
     g_array_append_val(seqs, ((QfsReplicatedWrite *)link->data)->seq);
-  for (guint i = 0; i < seqs->len && c->views.is_stable; i++) {
+  for (guint i = 0; i < seqs->len && c->views->is_stable; i++) {
     QfsReplicatedWrite *write = write_find(c, g_array_index(seqs, guint64, i));
     if (write == NULL)
       continue;
@@ -545,21 +556,21 @@ void qfs_writes_dispatch(QfsCoordinator *c) {
 /* Moves a write that had already reached all replicas back into the queue of incomplete writes,
  * in sequence-number order. */
 static void write_revive(QfsCoordinator *c, QfsReplicatedWrite *write) {
-  g_queue_unlink(&c->writes.retained, &write->link);
-  GList *after = c->writes.under_way.head;
+  g_queue_unlink(&c->writes->retained, &write->link);
+  GList *after = c->backlog.in_flight.head;
   while (after != NULL && ((QfsReplicatedWrite *)after->data)->seq < write->seq)
     after = after->next;
   if (after == NULL)
-    g_queue_push_tail_link(&c->writes.under_way, &write->link);
+    g_queue_push_tail_link(&c->backlog.in_flight, &write->link);
   else
-    g_queue_insert_before_link(&c->writes.under_way, after, &write->link);
+    g_queue_insert_before_link(&c->backlog.in_flight, after, &write->link);
   if (write->message->chunks != NULL)
     /* Records that refer to these chunks must wait for them again. */
     qfs_object_add_write(c, write);
   if (write->precedes_versions)
     /* The commit of this transaction intent, and later versions of its keys, must again wait
      * until the nodes have the intent. */
-    g_ptr_array_add(c->writes.intents, write);
+    g_ptr_array_add(c->writes->intents, write);
 }
 
 /* Resets the acknowledgements of all writes whose records are divided among the nodes
@@ -581,7 +592,7 @@ static void new_round(GQueue *writes) {
  * (prerequisites.c), because after a power failure it may be the only node that still has that
  * record. */
 void qfs_writes_join(QfsCoordinator *c) {
-  for (GList *link = c->writes.retained.head; link != NULL;) {
+  for (GList *link = c->writes->retained.head; link != NULL;) {
     GList *next = link->next;
     QfsReplicatedWrite *write = link->data;
     if (is_prerequisite(write) && (qfs_write_targets(c, write) & ~write->acked) != 0)
@@ -613,9 +624,9 @@ static void leave_in_their_epoch(QfsCoordinator *c) {
 /* A write is durable only when all K current replicas have it. Writes that completed under the
  * previous in-sync set and are not yet durable must therefore also go to the new replicas. */
 void qfs_writes_resend_to_new_replicas(QfsCoordinator *c) {
-  new_round(&c->writes.under_way);
-  new_round(&c->writes.retained);
-  for (GList *link = c->writes.retained.head; link != NULL;) {
+  new_round(&c->backlog.in_flight);
+  new_round(&c->writes->retained);
+  for (GList *link = c->writes->retained.head; link != NULL;) {
     GList *next = link->next;
     QfsReplicatedWrite *write = link->data;
     if ((qfs_write_targets(c, write) & ~write->acked) != 0)
@@ -626,11 +637,11 @@ void qfs_writes_resend_to_new_replicas(QfsCoordinator *c) {
 }
 
 void qfs_writes_release_durable(QfsCoordinator *c) {
-  for (GList *link = c->writes.retained.head; link != NULL;) {
+  for (GList *link = c->writes->retained.head; link != NULL;) {
     GList *next = link->next;
     QfsReplicatedWrite *write = link->data;
     if (write->seq <= c->durable_mark) {
-      g_queue_unlink(&c->writes.retained, link);
+      g_queue_unlink(&c->writes->retained, link);
       write_free(c, write);
     }
     link = next;
@@ -641,15 +652,15 @@ void qfs_write_forget(QfsCoordinator *c, guint64 seq) {
   QfsReplicatedWrite *write = retained_find(c, seq);
   if (write == NULL)
     return;
-  g_queue_unlink(&c->writes.retained, &write->link);
+  g_queue_unlink(&c->writes->retained, &write->link);
   write_free(c, write);
 }
 
 void qfs_writes_end_chunks(QfsCoordinator *c, QfsObjectId id) {
   const QfsObject *object = qfs_object_find(c, id);
   g_autoptr(GArray) seqs = g_array_new(FALSE, FALSE, sizeof(guint64));
-  make_obsolete(c, &c->writes.under_way, id);
-  make_obsolete(c, &c->writes.retained, id);
+  make_obsolete(c, &c->backlog.in_flight, id);
+  make_obsolete(c, &c->writes->retained, id);
   for (guint i = 0; object != NULL && i < object->writes->len; i++) {
     QfsReplicatedWrite *write = object->writes->pdata[i];
     /* Skip chunk writes that may still fail for lack of disk space. A patch (partial chunk
@@ -684,23 +695,23 @@ static void forget(GQueue *writes, QfsNodeSet bit) {
 }
 
 void qfs_writes_forget_peer(QfsCoordinator *c, QfsPeer *peer) {
-  forget(&c->writes.under_way, QFS_NODE_BIT(peer->index));
-  forget(&c->writes.retained, QFS_NODE_BIT(peer->index));
+  forget(&c->backlog.in_flight, QFS_NODE_BIT(peer->index));
+  forget(&c->writes->retained, QFS_NODE_BIT(peer->index));
 }
 
 void qfs_writes_init(QfsCoordinator *c) {
-  c->writes.intents = g_ptr_array_new();
-  c->writes.intents_of =
+  c->writes->intents = g_ptr_array_new();
+  c->writes->intents_of =
       g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, (GDestroyNotify)g_ptr_array_unref);
 }
 
 void qfs_writes_clear(QfsCoordinator *c) {
-  g_ptr_array_unref(c->writes.intents);
-  g_hash_table_unref(c->writes.intents_of);
+  g_ptr_array_unref(c->writes->intents);
+  g_hash_table_unref(c->writes->intents_of);
 }
 
 void qfs_writes_retry_later(QfsCoordinator *c) {
-  if (c->writes.full_retry_us == 0)
-    c->writes.full_retry_us = qfs_now_us(c) + FULL_RETRY_US;
-  qfs_wake_at(c, c->writes.full_retry_us);
+  if (c->writes->full_retry_us == 0)
+    c->writes->full_retry_us = qfs_now_us(c) + FULL_RETRY_US;
+  qfs_wake_at(c, c->writes->full_retry_us);
 }

@@ -12,12 +12,7 @@
  */
 #pragma once
 
-#include "cluster/embedded/membership/peer.h"
-
-/* Limits on the bytes and the number of writes in flight. Further writes wait, so that memory
- * use stays bounded when a node is slow. */
-#define QFS_WRITE_BYTES_MAX (32u << 20)
-#define QFS_WRITES_MAX 4096
+#include "cluster/embedded/core/types.h"
 
 typedef void (*QfsWriteDone)(QfsCoordinator *c, QfsReplicatedWrite *write, gpointer data);
 
@@ -61,7 +56,7 @@ struct QfsReplicatedWrite {
    * the write waits for space instead. */
   QfsWriteDone on_refused;
   gpointer data;
-  /* Link in c->writes.under_way, which is sorted by sequence number, or in c->writes.retained. */
+  /* Link in c->backlog.in_flight, which is sorted by sequence number, or in c->writes->retained. */
   GList link;
 };
 
@@ -121,25 +116,21 @@ void qfs_writes_clear(QfsCoordinator *c);
 void qfs_writes_retry_later(QfsCoordinator *c);
 
 /* The state in c->writes. Code in other folders only reads it. */
-typedef struct {
-  GQueue under_way; /* Writes in flight (QfsReplicatedWrite), ordered by sequence number. */
+typedef struct QfsWrites {
   /* Writes that have reached all replicas but are not yet durable. They are kept so that they
-     * can be sent to nodes that become replicas later. */
+   * can be sent to nodes that become replicas later. */
   GQueue retained;
-  /* Total payload in bytes of the writes that are in flight or are kept until they are
-     * durable. */
-  gsize bytes;
   /* The in-flight writes that store an intent (the decision of a multi-key transaction) or a
-     * historical version of a key. */
+   * historical version of a key. */
   GPtrArray *intents;
   /* Maps a key to a GPtrArray of the writes that store an intent (the decision of a multi-key
-     * transaction) or a historical version for that key and are not yet durable. */
+   * transaction) or a historical version for that key and are not yet durable. */
   GHashTable *intents_of;
   /* Time at which writes are retried on nodes with full disks, or 0 if no node is full. */
   gint64 full_retry_us;
   gboolean has_obsolete;
   /* TRUE if the copying of some records to a node is postponed until that node has stored the
-     * writes that the records depend on. */
+   * writes that the records depend on. */
   gboolean has_deferred;
   /* A trash entry that is sent together with the next write, in the same event, or NULL. */
   QfsReplicatedWrite *waiting_entry;

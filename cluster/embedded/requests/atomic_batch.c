@@ -8,7 +8,16 @@
  * either all parts exist or none does. Only records move to other nodes; the chunks of a large
  * value stay on the nodes that its object ID determines.
  */
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/liveness.h"
+#include "cluster/embedded/replication/history_state.h"
+#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/replication/object.h"
+#include "cluster/embedded/replication/op.h"
+#include "cluster/embedded/replication/sync_round.h"
+#include "cluster/embedded/replication/write.h"
 #include "cluster/embedded/requests/transaction.h"
+#include "cluster/kv.h"
 #include "storage/record/hash.h"
 
 /* A transaction's intent repeats records of earlier transactions that are not yet durable, and
@@ -141,7 +150,7 @@ static void find_earlier(const QfsCoordinator *c, Carrier *carrier, const GPtrAr
                          guint n, guint64 seq) {
   for (guint i = 0; i < n; i++) {
     const QfsRecord *record = records->pdata[i];
-    const GPtrArray *earlier = g_hash_table_lookup(c->writes.intents_of, record->key);
+    const GPtrArray *earlier = g_hash_table_lookup(c->writes->intents_of, record->key);
     for (guint k = 0; earlier != NULL && k < earlier->len; k++) {
       QfsReplicatedWrite *intent = earlier->pdata[k];
       if (intent->seq >= seq || !is_to_be_carried(c, intent, carrier->targets))

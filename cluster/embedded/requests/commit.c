@@ -1,7 +1,19 @@
 /* commit.c - sends a transaction's record to its replicas, and finishes the transaction once it
  * is acknowledged. */
+#include "cluster/embedded/cache/path_cache.h"
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/view.h"
 #include "cluster/embedded/replication/disk_space.h"
+#include "cluster/embedded/replication/history_state.h"
+#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/replication/object.h"
+#include "cluster/embedded/replication/op.h"
+#include "cluster/embedded/replication/quota.h"
+#include "cluster/embedded/replication/trash.h"
+#include "cluster/embedded/replication/write.h"
 #include "cluster/embedded/requests/transaction.h"
+#include "cluster/kv.h"
+#include "cluster/layout.h"
 #include "cluster/trash_policy.h"
 
 void qfs_commit_answer(QfsQuorumTxn *t) {
@@ -34,7 +46,7 @@ static guint64 keep_deleted(QfsQuorumTxn *t, const QfsTxnWrite *write) {
 static gboolean count_replacement(const QfsQuorumTxn *t, guint i) {
   QfsCoordinator *c = t->c;
   return t->txn.replaces_value && c->config.history_s != 0 &&
-         qfs_trash_count_replacement(c->history.trash, qfs_quorum_txn_key(t, i)->hash,
+         qfs_trash_count_replacement(c->history->trash, qfs_quorum_txn_key(t, i)->hash,
                                      qfs_now_us(c));
 }
 
@@ -61,8 +73,8 @@ static void keep_replaced(QfsQuorumTxn *t) {
       t->trashed[i] = keep_value(t, write->base);
     else if (qfs_history_needs(c, write->base))
       qfs_history_preserve(c, write->base);
-    const guint64 shared = qfs_trash_shared_until(c->history.trash, write->base->object,
-                                                  QFS_SEQ(c->views.first_epoch, 0));
+    const guint64 shared = qfs_trash_shared_until(c->history->trash, write->base->object,
+                                                  QFS_SEQ(c->views->first_epoch, 0));
     t->snapshot = MAX(t->snapshot, shared);
   }
 }
@@ -120,7 +132,7 @@ void qfs_commit_acknowledged(QfsQuorumTxn *t, guint64 seq) {
   /* Old chunks become garbage only after the acknowledgement, because a refused write must leave
    * the old value intact. Those of a new trash entry are left to the sweep. */
   for (guint i = 0; i < txn->n_writes; i++)
-    if (qfs_txn_drops_object(txn, i) && !qfs_trash_is_unswept(c->history.trash, t->trashed[i]))
+    if (qfs_txn_drops_object(txn, i) && !qfs_trash_is_unswept(c->history->trash, t->trashed[i]))
       drop_object(t, seq, txn->writes[i].base);
   qfs_quota_release(c, t->op);
   qfs_tree_order_note_commit(t, seq);
@@ -128,7 +140,7 @@ void qfs_commit_acknowledged(QfsQuorumTxn *t, guint64 seq) {
   notify_watchers(t);
   for (guint i = 0; i < txn->n_writes; i++) {
     qfs_history_note_replaced(c, txn->writes[i].base, replaced_chunks(t, i), t->snapshot);
-    qfs_directory_note(c, txn->writes[i].record);
+    qfs_path_cache_note_directory(c, txn->writes[i].record);
     qfs_key_acked(c, qfs_quorum_txn_key(t, i), txn->writes[i].record);
     QFS_ANNOUNCE(key_changed, c, txn->writes[i].record->key);
   }

@@ -1,30 +1,36 @@
 /* directories.c - finds directories by number, locks directories for transactions, and builds
  * paths for messages. See directories.h. */
+#include "cluster/embedded/requests/directories.h"
+#include "cluster/embedded/cache/path_cache.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/reads/read_record.h"
 #include "cluster/embedded/requests/list.h"
-#include "storage/record/hash.h"
 
 #include <string.h>
 
-/* Maximum number of cached directory locations. The whole cache is cleared when it is full. */
-#define PLACES_MAX 65536
+/* The state in c->directories. */
+typedef struct QfsDirectories {
+  /* For each directory number, how many transactions are creating an entry in that directory,
+   * and how many are removing the directory. */
+  GHashTable *creating, *removing;
+  /* Directory locks (claims) of the one transaction that is moving a directory, or NULL if no
+   * directory is being moved. */
+  const QfsClaims *moving;
+} QfsDirectories;
 
 static gpointer by_number(guint64 number) {
   return (gpointer)(gsize)number;
 }
 
 void qfs_directories_init(QfsCoordinator *c) {
-  c->directories.places = g_hash_table_new_full(NULL, NULL, NULL, g_free);
-  c->directories.link_names = g_hash_table_new_full(qfs_str_hash, g_str_equal, g_free, g_free);
-  c->directories.creating = g_hash_table_new(NULL, NULL);
-  c->directories.removing = g_hash_table_new(NULL, NULL);
+  c->directories = g_new0(QfsDirectories, 1);
+  c->directories->creating = g_hash_table_new(NULL, NULL);
+  c->directories->removing = g_hash_table_new(NULL, NULL);
 }
 
 void qfs_directories_clear(QfsCoordinator *c) {
-  g_hash_table_unref(c->directories.places);
-  g_hash_table_unref(c->directories.link_names);
-  g_hash_table_unref(c->directories.creating);
-  g_hash_table_unref(c->directories.removing);
+  g_hash_table_unref(c->directories->creating);
+  g_hash_table_unref(c->directories->removing);
 }
 
 /* ---- Finding a directory by its number ---- */
@@ -48,20 +54,9 @@ typedef struct {
   gpointer data;
 } Search;
 
-void qfs_directory_note(QfsCoordinator *c, const QfsRecord *record) {
-  if (record->kind != QFS_KIND_DIRECTORY || record->number == 0 || qfs_key_is_history(record->key))
-    return;
-  const char *known = g_hash_table_lookup(c->directories.places, by_number(record->number));
-  if (known != NULL && strcmp(known, record->key) == 0)
-    return;
-  if (g_hash_table_size(c->directories.places) >= PLACES_MAX)
-    g_hash_table_remove_all(c->directories.places);
-  g_hash_table_insert(c->directories.places, by_number(record->number), g_strdup(record->key));
-}
-
 static void end(QfsCoordinator *c, Search *search, QfsStatus status, QfsRecord *record) {
   if (record != NULL)
-    qfs_directory_note(c, record);
+    qfs_path_cache_note_directory(c, record);
   search->done(c, status, record, search->data);
   g_clear_pointer(&search->keys, g_ptr_array_unref);
   g_free(search->place);
@@ -69,9 +64,7 @@ static void end(QfsCoordinator *c, Search *search, QfsStatus status, QfsRecord *
 }
 
 static const char *last_place(const QfsCoordinator *c, const Search *search) {
-  return search->number == QFS_ROOT_NUMBER
-             ? ""
-             : g_hash_table_lookup(c->directories.places, by_number(search->number));
+  return search->number == QFS_ROOT_NUMBER ? "" : qfs_path_cache_find_directory(c, search->number);
 }
 
 static gboolean is_wanted(const Search *search, const QfsRecord *record) {
@@ -92,7 +85,7 @@ static void fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpoi
   }
   if (search->place != NULL && g_strcmp0(last_place(c, search), search->place) == 0)
     /* The directory is no longer at its cached location. */
-    g_hash_table_remove(c->directories.places, by_number(search->number));
+    qfs_path_cache_forget_directory(c, search->number);
   g_clear_pointer(&search->place, g_free);
   next_key(c, search);
 }
@@ -161,35 +154,35 @@ static void count(GHashTable *table, guint64 number, int change) {
 gboolean qfs_claim_creating(QfsCoordinator *c, QfsClaims *claims, guint64 number) {
   if (claims->creating_in != 0)
     return TRUE;
-  if (g_hash_table_contains(c->directories.removing, by_number(number)))
+  if (g_hash_table_contains(c->directories->removing, by_number(number)))
     return FALSE;
-  count(c->directories.creating, number, +1);
+  count(c->directories->creating, number, +1);
   claims->creating_in = number;
   return TRUE;
 }
 
 gboolean qfs_claim_removing(QfsCoordinator *c, QfsClaims *claims, guint64 number) {
   if (claims->removing == 0) {
-    count(c->directories.removing, number, +1);
+    count(c->directories->removing, number, +1);
     claims->removing = number;
   }
-  return !g_hash_table_contains(c->directories.creating, by_number(number));
+  return !g_hash_table_contains(c->directories->creating, by_number(number));
 }
 
 gboolean qfs_claim_moving(QfsCoordinator *c, QfsClaims *claims) {
-  if (c->directories.moving == NULL)
-    c->directories.moving = claims;
-  return c->directories.moving == claims;
+  if (c->directories->moving == NULL)
+    c->directories->moving = claims;
+  return c->directories->moving == claims;
 }
 
 void qfs_claims_end(QfsCoordinator *c, QfsClaims *claims) {
   if (claims->creating_in != 0)
-    count(c->directories.creating, claims->creating_in, -1);
+    count(c->directories->creating, claims->creating_in, -1);
   if (claims->removing != 0)
-    count(c->directories.removing, claims->removing, -1);
+    count(c->directories->removing, claims->removing, -1);
   *claims = (QfsClaims){0};
-  if (c->directories.moving == claims)
-    c->directories.moving = NULL;
+  if (c->directories->moving == claims)
+    c->directories->moving = NULL;
 }
 
 /* ---- Paths for messages ---- */
@@ -230,11 +223,8 @@ static void look_above(QfsCoordinator *c, PathSearch *search) {
 
 static void link_found(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpointer data) {
   PathSearch *search = data;
-  if (status == QFS_OK && record != NULL) {
-    if (g_hash_table_size(c->directories.link_names) >= PLACES_MAX)
-      g_hash_table_remove_all(c->directories.link_names);
-    g_hash_table_insert(c->directories.link_names, g_strdup(search->key), g_strdup(record->key));
-  }
+  if (status == QFS_OK && record != NULL)
+    qfs_path_cache_note_link(c, search->key, record->key);
   directory_found(c, status, record, search);
 }
 

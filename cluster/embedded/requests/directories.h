@@ -15,8 +15,8 @@
  */
 #pragma once
 
+#include "cluster/embedded/core/types.h"
 #include "cluster/embedded/reads/read_record.h"
-#include "cluster/embedded/replication/key.h"
 
 void qfs_directories_init(QfsCoordinator *c);
 void qfs_directories_clear(QfsCoordinator *c);
@@ -28,9 +28,6 @@ void qfs_directory_fetch(QfsCoordinator *c, guint64 number, QfsFetchDone done, g
 /* Like qfs_directory_fetch(), but for any kind of file. For a file with hard links, the result
  * is the file's own record and not the record of one of its names. */
 void qfs_numbered_fetch(QfsCoordinator *c, guint64 number, QfsFetchDone done, gpointer data);
-/* Remembers the key of a directory's newest record, so that the next search for the directory's
- * number tries that key first. */
-void qfs_directory_note(QfsCoordinator *c, const QfsRecord *record);
 
 /* Receives the path from qfs_key_find_path(). `path` is borrowed. */
 typedef void (*QfsPathDone)(QfsCoordinator *c, const char *path, gpointer data);
@@ -55,17 +52,3 @@ gboolean qfs_claim_removing(QfsCoordinator *c, QfsClaims *claims, guint64 number
 gboolean qfs_claim_moving(QfsCoordinator *c, QfsClaims *claims);
 /* Releases all directory locks (claims) of a transaction. */
 void qfs_claims_end(QfsCoordinator *c, QfsClaims *claims);
-
-/* The state in c->directories. Code in other folders only reads it. */
-typedef struct {
-  /* Maps a directory's number to its key, for the directories that are known. */
-  GHashTable *places;
-  /* Maps the key of a file with hard links to the key of one of those links, for messages. */
-  GHashTable *link_names;
-  /* For each directory number, how many transactions are creating an entry in that directory,
-     * and how many are removing the directory. */
-  GHashTable *creating, *removing;
-  /* Directory locks (claims) of the one transaction that is moving a directory, or NULL if no
-     * directory is being moved. */
-  const QfsClaims *moving;
-} QfsDirectories;

@@ -5,8 +5,14 @@
  * name is a hard link, the rule also reads the file that the link refers to. If the name has
  * changed between the two reads, both are repeated.
  */
+#include "cluster/embedded/cache/path_cache.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/reads/read_record.h"
+#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/replication/op.h"
+#include "cluster/embedded/requests/directories.h"
 #include "cluster/embedded/requests/requests.h"
+#include "cluster/kv.h"
 #include "cluster/rules/files.h"
 
 typedef struct {
@@ -35,7 +41,7 @@ static void run(Get *get) {
   if (get->n_asked > get->n_answers)
     return;
   if (get->txn.record != NULL && get->fetch_at_snapshot == NULL)
-    qfs_directory_note(get->c, get->txn.record);
+    qfs_path_cache_note_directory(get->c, get->txn.record);
   qfs_txn_fill_in(&get->txn, get->op->request);
   qfs_op_finish(get->c, get->op, get->txn.status);
 }

@@ -18,8 +18,20 @@
  * the merged result, are sorted by name.
  */
 #include "cluster/embedded/requests/list.h"
+#include "cluster/embedded/cache/directory_cache.h"
+#include "cluster/embedded/cache/path_cache.h"
 #include "cluster/embedded/core/core.h"
-#include "cluster/embedded/requests/requests.h"
+#include "cluster/embedded/core/waiters.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/damage.h"
+#include "cluster/embedded/membership/liveness.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/undecided.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/reads/hedged_reads.h"
+#include "cluster/embedded/reads/read_record.h"
+#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/replication/op.h"
 #include "storage/record/expiry.h"
 
 #include <string.h>
@@ -43,7 +55,7 @@ typedef struct {
   guint reach;
   QfsNodeSet failed;
   guint left, tries;
-  /* Value of c->views.base_epoch when the number of required replies was computed. If it changes, keys
+  /* Value of c->views->base_epoch when the number of required replies was computed. If it changes, keys
    * have moved between nodes and the listing restarts. */
   guint64 base_epoch;
   QfsStatus status;
@@ -167,7 +179,7 @@ static GPtrArray *keys_in_memory(QfsCoordinator *c, Page *page) {
   GHashTableIter iter;
   gpointer value;
   gsize len = strlen(page->dir);
-  g_hash_table_iter_init(&iter, c->keys);
+  g_hash_table_iter_init(&iter, c->keys->in_use);
   while (g_hash_table_iter_next(&iter, NULL, &value)) {
     QfsKey *key = value;
     const char *name;
@@ -301,7 +313,7 @@ static void node_listed(QfsCoordinator *c, QfsRead *read, gpointer data) {
   }
   if (page->status == QFS_OK && --page->left > 0)
     return;
-  if (page->status == QFS_OK && page->base_epoch == c->views.base_epoch) {
+  if (page->status == QFS_OK && page->base_epoch == c->views->base_epoch) {
     page_end(c, page);
     return;
   }
@@ -339,7 +351,7 @@ static void page_start(QfsCoordinator *c, Page *page) {
     page->repairing = FALSE;
     page->failed = 0;
     /* The other nodes are too few for a listing, so wait until the corrupt row is repaired. */
-    qfs_waiters_add(&c->repair.waiters, page_again, page);
+    qfs_waiters_add(&c->damage->waiters, page_again, page);
     return;
   }
   const gboolean is_abandoned = page->op != NULL && page->op->dead;
@@ -350,7 +362,7 @@ static void page_start(QfsCoordinator *c, Page *page) {
   }
   page->partial =
       page->number != 0 && trusted != 0 &&
-      (qfs_has_blocked_keys(c) || c->undecided.keys != NULL || qfs_node_set_count(trusted) < need);
+      (qfs_has_blocked_keys(c) || c->undecided->keys != NULL || qfs_node_set_count(trusted) < need);
   if (page->partial)
     need = MIN(need, qfs_node_set_count(trusted));
   if (is_abandoned || (qfs_has_blocked_keys(c) && !page->partial) ||
@@ -362,7 +374,7 @@ static void page_start(QfsCoordinator *c, Page *page) {
   }
   /* A user sees the name of an undecided key, and gets an error for the file. The coordinator must
    * not act on a guess. */
-  g_autoptr(GPtrArray) undecided = c->undecided.keys != NULL && page->number == 0
+  g_autoptr(GPtrArray) undecided = c->undecided->keys != NULL && page->number == 0
                                        ? qfs_undecided_list(c, page->dir, page->after)
                                        : NULL;
   const gboolean has_undecided = undecided != NULL && undecided->len > 0;
@@ -379,7 +391,7 @@ static void page_start(QfsCoordinator *c, Page *page) {
   page->answered = 0;
   page->durable_mark = c->durable_mark;
   page->status = QFS_OK;
-  page->base_epoch = c->views.base_epoch;
+  page->base_epoch = c->views->base_epoch;
   find_in_memory(c, page);
   if (has_undecided)
     found(page, 0, undecided);
@@ -446,7 +458,7 @@ static void listed(QfsCoordinator *c, QfsStatus status, GPtrArray *entries, gboo
   if (op->request != NULL) {
     if (status == QFS_OK) {
       for (guint i = 0; i < entries->len; i++)
-        qfs_directory_note(c, entries->pdata[i]);
+        qfs_path_cache_note_directory(c, entries->pdata[i]);
       op->request->list.entries = g_ptr_array_ref(entries);
       op->request->list.more = more;
     }

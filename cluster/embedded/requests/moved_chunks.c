@@ -17,8 +17,12 @@
  * keys. Every record in an intent therefore counts as leaving its home key, even a record whose
  * key does not change.
  */
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/replication/object.h"
 #include "cluster/embedded/requests/requests.h"
 #include "cluster/embedded/requests/transaction.h"
+#include "cluster/kv.h"
 
 gboolean qfs_record_is_moved(const QfsRecord *record) {
   return !qfs_object_is_none(record->object) &&
@@ -35,7 +39,7 @@ static gboolean leaves_home_unsynced(const QfsQuorumTxn *t, const QfsRecord *bas
   if (base == NULL || qfs_object_is_none(base->object) ||
       base->seq <= MAX(t->c->durable_mark, t->synced))
     return FALSE;
-  const gboolean may_have_extra_copies = t->c->chunks.extra_copies_seq > t->c->durable_mark;
+  const gboolean may_have_extra_copies = t->c->chunks->extra_copies_seq > t->c->durable_mark;
   if (qfs_record_is_moved(base) && !may_have_extra_copies)
     return FALSE;
   return qfs_txn_owner_of(&t->txn, base->object) != NULL;

@@ -1,14 +1,30 @@
 /* node.c - serves NODE requests, which start, stop, crash or evict a node, and SYNC requests. */
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/availability.h"
 #include "cluster/embedded/membership/evict.h"
+#include "cluster/embedded/membership/idle.h"
+#include "cluster/embedded/membership/node_rpc.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/reads/read_record.h"
+#include "cluster/embedded/replication/op.h"
+#include "cluster/embedded/replication/sync_round.h"
+#include "cluster/embedded/replication/write.h"
 #include "cluster/embedded/requests/requests.h"
+#include "cluster/embedded/requests/requests_private.h"
+#include "cluster/embedded/requests/tree_order.h"
+
+void qfs_requests_init(QfsCoordinator *c) {
+  c->requests = g_new0(QfsRequestsState, 1);
+}
 
 /* ---- NODE: starting and stopping nodes ---- */
 
 enum { BEGIN, SYNCING, STOPPING, OPENING, EVICTING };
 
 static void node_wait(QfsCoordinator *c, QfsOp *op) {
-  g_queue_push_tail(&c->node_ops, op);
+  g_queue_push_tail(&c->requests->node_ops, op);
   qfs_wake_at(c, op->deadline_us);
 }
 
@@ -51,7 +67,7 @@ static gboolean is_done(QfsCoordinator *c, const QfsOp *op, const QfsPeer *peer)
   if (peer->state == PEER_CLOSED || peer->state == PEER_OPENING)
     return FALSE;
   /* A start that waits for other nodes cannot take this one any further. */
-  return c->views.is_known ? !qfs_view_may_change(c) : qfs_peers_in(c, PEER_OPENING) == 0;
+  return c->views->is_known ? !qfs_view_may_change(c) : qfs_peers_in(c, PEER_OPENING) == 0;
 }
 
 /* Returns the nodes that respond but are not yet in sync. */
@@ -101,7 +117,7 @@ static gboolean may_stop(QfsCoordinator *c, const QfsOp *op, const QfsPeer *peer
       now_us > op->deadline_us - QFS_NODE_TIMEOUT_FACTOR * patience_us + patience_us;
   if (qfs_all_writes_durable(c) || hopeless)
     return TRUE;
-  if (!c->sync_round.is_running)
+  if (!c->sync_round->is_running)
     qfs_sync_round_start(c);
   return FALSE;
 }
@@ -181,11 +197,13 @@ void qfs_op_node(QfsCoordinator *c, QfsRequest *request) {
 }
 
 void qfs_op_node_poll(QfsCoordinator *c) {
-  GQueue batch = c->node_ops;
-  g_queue_init(&c->node_ops);
+  if (c->requests->node_ops.length == 0)
+    return;
+  GQueue batch = c->requests->node_ops;
+  g_queue_init(&c->requests->node_ops);
   for (QfsOp *op = g_queue_pop_head(&batch); op != NULL; op = g_queue_pop_head(&batch))
     if (!node_step(c, op))
-      g_queue_push_tail(&c->node_ops, op);
+      g_queue_push_tail(&c->requests->node_ops, op);
 }
 
 /* ---- SYNC: fsync(2) ---- */
@@ -206,14 +224,14 @@ typedef struct {
   GArray *lagging;
   QfsNodeSet synced, waiting;
   guint64 epoch; /* Epoch of the cluster view at the time when the SYNC messages were sent. */
-  guint64 n_tree_changes; /* Value of c->tree.n_changes at that time. */
+  guint64 n_tree_changes; /* Value of c->requests->tree.n_changes at that time. */
 } Sync;
 
 static void sync_step(QfsCoordinator *c, QfsOp *op);
 
 static gboolean sync_enough(QfsCoordinator *c, const Sync *sync) {
   guint quorum = qfs_write_quorum(qfs_replicas(c));
-  if (c->idle.awake && !qfs_idle_has_ended(c, TRUE))
+  if (c->idle->awake && !qfs_idle_has_ended(c, TRUE))
     return FALSE;
   for (guint i = 0; i < sync->lagging->len; i++) {
     const Lagging *lag = &g_array_index(sync->lagging, Lagging, i);
@@ -238,10 +256,10 @@ static void sync_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   sync->waiting &= ~QFS_NODE_BIT(peer->index);
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply) && peer->state == PEER_TRUSTED)
     sync->synced |= QFS_NODE_BIT(peer->index);
-  if (sync->op->request != NULL && c->views.is_stable && sync->epoch == c->view.epoch &&
+  if (sync->op->request != NULL && c->views->is_stable && sync->epoch == c->view.epoch &&
       sync_enough(c, sync)) {
     if (sync->everywhere)
-      c->tree.n_flushed = MAX(c->tree.n_flushed, sync->n_tree_changes);
+      c->requests->tree.n_flushed = MAX(c->requests->tree.n_flushed, sync->n_tree_changes);
     qfs_op_finish(c, sync->op, QFS_OK);
   }
   if (sync->waiting != 0)
@@ -268,7 +286,7 @@ static gboolean concerns(const Sync *sync, const QfsReplicatedWrite *write) {
  * counts only if it had acknowledged the write before the SYNC was sent. */
 static void note_lagging(QfsCoordinator *c, Sync *sync) {
   sync->lagging = g_array_new(FALSE, FALSE, sizeof(Lagging));
-  for (GList *link = c->writes.under_way.head; link != NULL; link = link->next) {
+  for (GList *link = c->backlog.in_flight.head; link != NULL; link = link->next) {
     QfsReplicatedWrite *write = link->data;
     if (!write->quorum || !concerns(sync, write))
       continue;
@@ -285,7 +303,7 @@ static void sync_send(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
   const gboolean needs_path = op->own_done == NULL;
   sync->everywhere = op->request->key == NULL ||
                      (needs_path && !qfs_tree_order_path_is_stable(c, op->request->key));
-  sync->n_tree_changes = c->tree.n_changes;
+  sync->n_tree_changes = c->requests->tree.n_changes;
   QfsNodeSet nodes = c->view.in_sync;
   if (!sync->everywhere) {
     sync->hashes[sync->n_hashes++] = qfs_key_hash(op->request->key);
@@ -306,13 +324,13 @@ static void sync_send(QfsCoordinator *c, QfsOp *op, const QfsRecord *record) {
   sync->epoch = c->view.epoch;
   /* A majority of all nodes must durably record that the store is no longer idle, so ask them
    * all. */
-  if (c->idle.awake && !qfs_idle_has_ended(c, TRUE))
+  if (c->idle->awake && !qfs_idle_has_ended(c, TRUE))
     nodes |= qfs_peers_alive(c);
   sync->waiting = nodes;
   QFS_FOR_EACH_NODE (node, nodes) {
     QfsPeer *peer = &c->peer[node];
     QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, peer->index);
-    message->sync.wake_seq = c->idle.wake_seq;
+    message->sync.wake_seq = c->idle->wake_seq;
     qfs_rpc_send(c, peer, message, sync_reply, sync);
   }
 }

@@ -1,19 +1,23 @@
 /* read.c - serves READ and SEEK, which return the bytes and locate the holes of one version of a
  * value. */
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/core/waiters.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/damage.h"
+#include "cluster/embedded/membership/liveness.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/reads/hedged_reads.h"
 #include "cluster/embedded/reads/read_chunks.h"
+#include "cluster/embedded/reads/read_record.h"
+#include "cluster/embedded/replication/history_state.h"
+#include "cluster/embedded/replication/object.h"
+#include "cluster/embedded/replication/op.h"
 #include "cluster/embedded/requests/requests.h"
+#include "cluster/layout.h"
 
 #include <string.h>
 
 /* ---- READ ---- */
-
-gboolean qfs_repairs_may_succeed(const QfsCoordinator *c) {
-  for (const GList *link = c->repair.queue.head; link != NULL; link = link->next)
-    if (!((const QfsRepair *)link->data)->lost)
-      return TRUE;
-  return FALSE;
-}
 
 static void read_after_repair(QfsCoordinator *c, gpointer data) {
   QfsOp *op = data;
@@ -32,7 +36,7 @@ gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object,
    * different corrupt chunks in the range. */
   if (op->bad_at != 0 && qfs_repairs_may_succeed(c) &&
       (qfs_can_replicate(c) || qfs_quorum_is_pending(c)))
-    qfs_waiters_add(&c->repair.waiters, read_after_repair, qfs_op_ref(op));
+    qfs_waiters_add(&c->damage->waiters, read_after_repair, qfs_op_ref(op));
   else
     qfs_op_finish(c, op, read->status);
   return FALSE;
@@ -95,7 +99,7 @@ static void end_reading(QfsCoordinator *c, QfsOp *op, gboolean met_newer) {
 /* Returns TRUE if garbage collection may have discarded chunk rows of this version. */
 static gboolean may_be_discarded(QfsCoordinator *c, const QfsRecord *record) {
   const QfsObject *object = qfs_object_find(c, record->object);
-  return qfs_record_newest_write(record) < c->chunks.discarded_seq &&
+  return qfs_record_newest_write(record) < c->chunks->discarded_seq &&
          (object == NULL || object->pins == 0);
 }
 

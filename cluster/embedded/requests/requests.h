@@ -7,9 +7,11 @@
  */
 #pragma once
 
+#include "cluster/embedded/core/types.h"
 #include "cluster/embedded/reads/read_record.h"
-#include "cluster/embedded/replication/key.h"
 #include "cluster/embedded/replication/op.h"
+
+void qfs_requests_init(QfsCoordinator *c);
 
 /* Serves a GET request with the newest acknowledged version of the key. */
 void qfs_op_get(QfsCoordinator *c, QfsRequest *request);
@@ -40,10 +42,6 @@ void qfs_op_change(QfsCoordinator *c, QfsRequest *request, QfsInternalDone done,
  * is NULL, to stable storage on a write quorum. `done` is NULL for a user's request. */
 void qfs_op_sync(QfsCoordinator *c, QfsRequest *request, QfsInternalDone done, gpointer data);
 
-/* Returns TRUE if a queued or running repair, of any row, may still succeed. Repeated checks of
- * rows that are already known to be lost do not count. If this returns TRUE, a read that met
- * corrupt rows on all nodes should wait in c->repair.waiters instead of failing. */
-gboolean qfs_repairs_may_succeed(const QfsCoordinator *c);
 /* Handles a failed read of chunks. Returns TRUE if the caller may try another node. Otherwise the
  * operation has been answered with the error, or will be resumed after a repair. */
 gboolean qfs_op_may_read_again(QfsCoordinator *c, QfsOp *op, QfsObjectId object, QfsRead *read);

@@ -2,7 +2,11 @@
  * refers to them. */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/replication/disk_space.h"
+#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/replication/object.h"
+#include "cluster/embedded/replication/op.h"
 #include "cluster/embedded/requests/requests.h"
+#include "cluster/layout.h"
 
 typedef struct {
   QfsObjectId object;

@@ -6,9 +6,16 @@
  * is run again from the start. Data in memory is returned at once, so most rules run only once.
  */
 #include "cluster/embedded/requests/transaction.h"
-
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/reads/read_record.h"
+#include "cluster/embedded/replication/history_state.h"
+#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/replication/op.h"
+#include "cluster/embedded/replication/sync_round.h"
+#include "cluster/embedded/requests/directories.h"
 #include "cluster/embedded/requests/list.h"
 #include "cluster/embedded/requests/requests.h"
+#include "cluster/kv.h"
 #include "cluster/rules/files.h"
 
 #include <string.h>

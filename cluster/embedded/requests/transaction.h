@@ -13,7 +13,10 @@
  */
 #pragma once
 
-#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/core/types.h"
+#include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/requests/directories.h"
+#include "cluster/kv.h"
 
 typedef struct {
   /* Must be the first member, because callbacks cast the QfsTxn pointer that they receive to

@@ -12,23 +12,28 @@
  * Only the last change of each kind is remembered. Creating and removing files never flushes. An
  * unsynced file may thus outlive its new directory; repair/lost_directories.c gives it a path.
  */
+#include "cluster/embedded/requests/tree_order.h"
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/requests/requests_private.h"
 #include "cluster/embedded/requests/transaction.h"
+#include "cluster/kv.h"
 
 static gboolean is_stable(const QfsCoordinator *c, QfsTreeChange change) {
-  return change.seq <= c->durable_mark || change.position <= c->tree.n_flushed;
+  return change.seq <= c->durable_mark || change.position <= c->requests->tree.n_flushed;
 }
 
 static void note(QfsCoordinator *c, QfsTreeChange *change, guint64 seq) {
-  *change = (QfsTreeChange){.seq = MAX(change->seq, seq), .position = ++c->tree.n_changes};
+  *change =
+      (QfsTreeChange){.seq = MAX(change->seq, seq), .position = ++c->requests->tree.n_changes};
 }
 
 gboolean qfs_tree_order_path_is_stable(const QfsCoordinator *c, const char *key) {
-  return is_stable(c, c->tree.last_directory) || qfs_key_dir(key) == QFS_ROOT_NUMBER;
+  return is_stable(c, c->requests->tree.last_directory) || qfs_key_dir(key) == QFS_ROOT_NUMBER;
 }
 
 void qfs_tree_order_note_recovery(QfsCoordinator *c) {
-  note(c, &c->tree.last_directory, c->last_seq);
-  note(c, &c->tree.last_move, c->last_seq);
+  note(c, &c->requests->tree.last_directory, c->last_seq);
+  note(c, &c->requests->tree.last_move, c->last_seq);
 }
 
 /* Returns TRUE if `record` is a directory and `other` is not a version of the same directory. */
@@ -41,10 +46,10 @@ void qfs_tree_order_note_commit(const QfsQuorumTxn *t, guint64 seq) {
   if (t->is_sent_durably)
     return;
   if (t->changes_parent)
-    note(t->c, &t->c->tree.last_move, seq);
+    note(t->c, &t->c->requests->tree.last_move, seq);
   for (guint i = 0; i < t->txn.n_writes; i++)
     if (is_other_directory(t->txn.writes[i].record, t->txn.writes[i].base))
-      note(t->c, &t->c->tree.last_directory, seq);
+      note(t->c, &t->c->requests->tree.last_directory, seq);
 }
 
 static gboolean removes_directory(const QfsTxn *txn, const QfsRecord *base) {
@@ -63,7 +68,7 @@ static gboolean depends_on_unstable_change(const QfsQuorumTxn *t) {
     const QfsRecord *record = txn->writes[i].record;
     if (needs_path && qfs_record_exists(record) && !qfs_tree_order_path_is_stable(c, record->key))
       return TRUE;
-    if (!is_stable(c, c->tree.last_move) && removes_directory(txn, txn->writes[i].base))
+    if (!is_stable(c, c->requests->tree.last_move) && removes_directory(txn, txn->writes[i].base))
       return TRUE;
   }
   return needs_path && txn->confirms && !qfs_tree_order_path_is_stable(c, txn->record->key);

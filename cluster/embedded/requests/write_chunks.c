@@ -10,10 +10,22 @@
  * a quorum, so that a node can apply both in one batch. No node accepts the record without the
  * patch (patch_seq in message.h), so a quorum for the record implies a quorum for the patch.
  */
+#include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/liveness.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/reads/hedged_reads.h"
 #include "cluster/embedded/reads/read_chunks.h"
+#include "cluster/embedded/reads/read_record.h"
 #include "cluster/embedded/replication/disk_space.h"
+#include "cluster/embedded/replication/object.h"
+#include "cluster/embedded/replication/op.h"
+#include "cluster/embedded/replication/quota.h"
+#include "cluster/embedded/replication/write.h"
 #include "cluster/embedded/requests/requests.h"
 #include "cluster/embedded/requests/transaction.h"
+#include "cluster/kv.h"
+#include "cluster/layout.h"
 
 #include <string.h>
 
@@ -44,7 +56,7 @@ void qfs_chunks_name(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
     /* A compaction, which rewrites chunks without changing the value, must not merge the ranges
      * of write numbers. Its record would then compare as older than the record that it replaces. */
     g_autoptr(GBytes) merged =
-        qfs_spans_merge(previous, qfs_is_compaction(txn->request) ? 0 : c->chunk_gc.proven);
+        qfs_spans_merge(previous, qfs_is_compaction(txn->request) ? 0 : c->work->chunk_gc.proven);
     const gboolean has_no_gap = qfs_object_may_extend(c, record->object, newest);
     record->spans =
         has_no_gap ? qfs_spans_extend(merged, number) : qfs_spans_append(merged, number);
@@ -101,7 +113,7 @@ static void abandon_write(QfsQuorumTxn *t) {
 }
 
 static void commit_in_stable_view(QfsCoordinator *c, QfsOp *op) {
-  if (c->views.is_stable)
+  if (c->views->is_stable)
     qfs_commit_record(op->extra);
   else
     qfs_op_park(c, op);

@@ -9,7 +9,11 @@
  * rows on the nodes' disks, whether or not a client asks for it.
  */
 #include "check.h"
+#include "cluster/embedded/cache/directory_cache.h"
+#include "cluster/embedded/cache/record_cache.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/replication/key.h"
 
 /* Returns TRUE if the key has readable replicas that no fault has damaged and that agree, and sets
  * `out_record` to a new reference to their row, or to NULL if they have none. */
@@ -61,7 +65,7 @@ static void check_cached_key(Sim *sim, const char *key) {
 
 static void check_coordinator_cache(Sim *sim) {
   const QfsCoordinator *c = sim->coordinator;
-  const gsize bytes = c->record_cache.bytes + c->directory_cache.bytes;
+  const gsize bytes = c->record_cache->bytes + c->directory_cache->bytes;
   SIM_CHECK(sim, bytes <= c->config.record_cache_bytes,
             "the cache exceeds its limit with %" G_GSIZE_FORMAT " bytes", bytes);
   for (guint i = 0; c->config.record_cache_bytes > 0 && i < sim->history->keys->len; i++)

@@ -1,6 +1,7 @@
 /* directed_chunks.c - tests chunks whose record is missing, not yet written or deleted
  * (object.c, cluster/embedded/gc/chunk_gc.c). */
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/pending_work.h"
 #include "harness.h"
 
 #include <string.h>
@@ -150,17 +151,17 @@ static void test_gc_proves_nothing_after_an_outage(void) {
   /* Node 1 has been searched when it crashes, so it may return with rows that it had discarded. */
   Harness *harness = harness_new(3, 3);
   reclaim_until_node_3(harness);
-  const guint64 runs = chunk_gc_runs(harness), proven = harness->coordinator->chunk_gc.proven;
+  const guint64 runs = chunk_gc_runs(harness), proven = harness->coordinator->work->chunk_gc.proven;
   harness_make_unavailable(harness, 1);
   harness_drop_requests(harness, 3, 0);
   harness_drop_requests(harness, 1,
                         HARNESS_TYPE(LIST_CHUNKS)); /* This holds the next collection. */
   harness->unavailable = 0;
   harness_run_until(harness, has_more_runs, GUINT_TO_POINTER(runs));
-  g_assert_cmpuint(harness->coordinator->chunk_gc.proven, ==, proven);
+  g_assert_cmpuint(harness->coordinator->work->chunk_gc.proven, ==, proven);
   harness_drop_requests(harness, 1, 0);
   harness_wait_idle(harness, qfs_node_set_all(3));
-  g_assert_cmpuint(harness->coordinator->chunk_gc.proven, >, proven);
+  g_assert_cmpuint(harness->coordinator->work->chunk_gc.proven, >, proven);
   harness_free(harness);
 }
 

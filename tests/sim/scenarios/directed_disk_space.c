@@ -1,6 +1,6 @@
 /* directed_disk_space.c - tests full disks on nodes that no other node can replace (disk_space.c).
  * Writes must fail with QFS_NO_SPACE, but deletes and restarts must still work. */
-#include "cluster/embedded/replication/write.h"
+#include "cluster/embedded/core/core.h"
 #include "harness.h"
 
 #define SIZE 200000

@@ -1,5 +1,7 @@
 /* directed_listing.c - tests the listing and removal of directories that contain many tombstones
  * (cluster/embedded/requests/list.c), and the cache of directories (directory_cache.h). */
+#include "cluster/embedded/cache/directory_cache.h"
+#include "cluster/embedded/cache/record_cache.h"
 #include "cluster/embedded/core/core.h"
 #include "harness.h"
 
@@ -121,13 +123,13 @@ static void test_cache_reads_no_node_after_churn_in_a_new_directory(void) {
   g_autofree char *dir = qfs_dir_text(mkdir->create.file.number), *kept = qfs_key_join(dir, "kept");
   g_assert_cmpint(harness_wait(harness, mkdir), ==, QFS_OK);
   g_assert_cmpint(harness_put(harness, kept, "value"), ==, QFS_OK);
-  const gsize bytes = harness->coordinator->directory_cache.bytes;
+  const gsize bytes = harness->coordinator->directory_cache->bytes;
   for (guint i = 0; i < 50; i++) {
     g_autofree char *key = g_strdup_printf("%s/%u", dir, i);
     g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
     g_assert_cmpint(harness_rename(harness, key, kept), ==, QFS_OK);
   }
-  g_assert_cmpuint(harness->coordinator->directory_cache.bytes, ==, bytes);
+  g_assert_cmpuint(harness->coordinator->directory_cache->bytes, ==, bytes);
   g_assert_cmpuint(count_cached(harness, dir), ==, 1);
 
   /* A new version of the directory's own record does not make it empty again. */
@@ -178,7 +180,7 @@ static void test_cache_stays_within_its_limit(void) {
     g_autofree char *dir = qfs_dir_text(1000 + i);
     g_assert_cmpuint(count_after(harness, dir, NULL), ==, 0);
   }
-  g_assert_cmpuint(c->directory_cache.order.length, <, 50);
+  g_assert_cmpuint(c->directory_cache->order.length, <, 50);
   harness_free(harness);
 }
 

@@ -4,6 +4,7 @@
  * Any node may be asked first, so the scenarios let the nodes lose the write in turn.
  */
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/damage.h"
 #include "harness.h"
 
 #define KEY "key"
@@ -175,7 +176,7 @@ static gboolean is_repaired(Harness *harness, gconstpointer disk) {
   return mem_disk_corrupt_pages(disk) == 0 && qfs_coordinator_is_quiet(harness->coordinator) &&
          qfs_node_set_has(qfs_coordinator_in_sync(harness->coordinator),
                           ((const MemDisk *)disk)->meta.node) &&
-         harness->coordinator->repair.queue.length == 0;
+         harness->coordinator->damage->queue.length == 0;
 }
 
 static void note_loss(QfsNodeSet nodes, gpointer reported) {

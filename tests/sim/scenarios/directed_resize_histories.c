@@ -8,6 +8,11 @@
  * and the store's log. With RESIZE_PREFIX and RESIZE_ROUND, all histories begin alike (Prefix).
  */
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/damage.h"
+#include "cluster/embedded/membership/idle.h"
+#include "cluster/embedded/membership/undecided.h"
+#include "cluster/embedded/membership/view.h"
 #include "harness.h"
 #include "tests/sim/search/outcomes.h"
 
@@ -87,7 +92,7 @@ static guint below(History *h, guint limit) {
 static gboolean is_resting(const History *h) {
   const QfsCoordinator *c = h->harness->coordinator;
   return qfs_is_idle(c) && h->change == NULL && g_queue_is_empty(&h->harness->events) &&
-         c->repair.queue.length == 0 && qfs_coordinator_is_quiet(c) &&
+         c->damage->queue.length == 0 && qfs_coordinator_is_quiet(c) &&
          qfs_view_nodes(c) == h->target.nodes && qfs_replicas(c) == h->target.replicas &&
          c->view.in_sync == (qfs_view_all(c) & ~h->harness->unavailable);
 }
@@ -248,7 +253,7 @@ static void slow_down(History *h) {
 }
 
 static void sync_changes(History *h) {
-  if (h->outcomes.is_changing || h->harness->coordinator->undecided.keys != NULL)
+  if (h->outcomes.is_changing || h->harness->coordinator->undecided->keys != NULL)
     return;
   const QfsStatus status =
       harness_wait(h->harness, qfs_request_new(QFS_REQUEST_SYNC, NULL, NULL, NULL));

@@ -1,7 +1,12 @@
 /* play.c - runs the steps of a history and checks the store. */
 #include "play.h"
-
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/membership/availability.h"
+#include "cluster/embedded/membership/damage.h"
+#include "cluster/embedded/membership/idle.h"
+#include "cluster/embedded/membership/peer.h"
+#include "cluster/embedded/membership/pending_work.h"
+#include "cluster/embedded/membership/view.h"
 #include "cluster/embedded/recovery/degraded_start.h"
 
 #include <stdio.h>
@@ -139,7 +144,7 @@ static gboolean run_unwatched(SearchPlay *play, gint64 time_us, HarnessCondition
 static gboolean is_resting(Harness *harness, gconstpointer play) {
   const QfsCoordinator *c = harness->coordinator;
   return qfs_is_idle(c) && ((const SearchPlay *)play)->change == NULL &&
-         g_queue_is_empty(&harness->events) && g_queue_is_empty((GQueue *)&c->repair.queue) &&
+         g_queue_is_empty(&harness->events) && g_queue_is_empty((GQueue *)&c->damage->queue) &&
          c->view.in_sync == (qfs_node_set_all(harness->nodes) & ~harness->unavailable) &&
          qfs_coordinator_is_quiet(c);
 }

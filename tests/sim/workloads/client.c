@@ -1,7 +1,7 @@
 /* client.c - implements the simulated client, which turns each operation into requests. */
 #include "client.h"
-
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/replication/op.h"
 #include "content.h"
 #include "tests/sim/checks/check.h"
 #include "tests/sim/faults/faults.h"

@@ -1,8 +1,8 @@
 /* snapshots.c - implements the client that creates, reads and deletes snapshots, and checks their
  * contents. */
 #include "snapshots.h"
-
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/replication/history_state.h"
 #include "linked.h"
 #include "storage/record/expiry.h"
 #include "sync_request.h"
@@ -107,7 +107,7 @@ gboolean sim_snapshots_is_invisible(Sim *sim, const QfsRecord *record) {
   g_autofree char *key = qfs_history_key_original(record->key, &until);
   if (key == NULL || sim->coordinator == NULL)
     return FALSE;
-  const GPtrArray *snapshots = sim->coordinator->history.snapshots;
+  const GPtrArray *snapshots = sim->coordinator->history->snapshots;
   for (guint i = 0; i < snapshots->len; i++) {
     const QfsSnapshotEntry *kept = snapshots->pdata[i];
     if (kept->state != SNAPSHOT_DELETING && qfs_snapshot_contains(kept, record->birth, until))
@@ -119,7 +119,7 @@ gboolean sim_snapshots_is_invisible(Sim *sim, const QfsRecord *record) {
 void sim_snapshots_after_event(Sim *sim) {
   if (sim->snapshots == NULL || sim->coordinator == NULL)
     return;
-  const GPtrArray *snapshots = sim->coordinator->history.snapshots;
+  const GPtrArray *snapshots = sim->coordinator->history->snapshots;
   for (guint i = snapshots->len; i-- > 0;) {
     const QfsSnapshotEntry *kept = snapshots->pdata[i];
     if (find(sim->snapshots, kept->snapshot.position) != NULL)
