@@ -139,7 +139,7 @@ typedef enum {
 } QfsRequestType;
 
 /* The flag of a CONFIGURE request that saves only the settings that were never saved. */
-enum { QFS_CONFIGURE_UNSAVED = 1 };
+typedef enum { QFS_CONFIGURE_UNSAVED = 1 } QfsConfigureFlags;
 
 typedef enum {
   /* Registers one execution of the file on this host. The request succeeds once the other hosts can
@@ -152,7 +152,7 @@ typedef enum {
   QFS_PROGRAM_TEST,
 } QfsProgramAction;
 
-enum {
+typedef enum {
   /* Starts from an empty value instead of the current content. The file keeps its attributes. */
   QFS_WRITE_REPLACE = 1 << 0,
   /* Writes at the end of the value, and returns that position in `offset`. */
@@ -221,16 +221,16 @@ enum {
   /* The put's `deadline_ms` comes from a time to live, on which the requester is going to rely. The
    * request fails with QFS_TOO_LATE if that deadline passes before the commit is sent. */
   QFS_WRITE_TTL = 1 << 22,
-};
+} QfsWriteFlags;
 #define QFS_PATCHES_MAX 16
 #define QFS_PATCHES_UNKNOWN G_MAXUINT8
 /* Imports a hard link from another store. The target file must have the same file number as
  * `imported`, or the request fails with QFS_STALE. The file's timestamp and file times do not
  * change. The link replaces an existing file or tombstone only if that is older than `imported`.
  * Otherwise the request sets `superseded`. */
-enum { QFS_LINK_IMPORT = 1 << 0 };
+typedef enum { QFS_LINK_IMPORT = 1 << 0 } QfsLinkFlags;
 
-enum {
+typedef enum {
   /* Marks a side effect of a change to another key, such as an update of the parent directory's
    * times. Watchers are not notified, and ctime never moves backwards. */
   QFS_SETATTR_IMPLIED = 1 << 0,
@@ -247,9 +247,9 @@ enum {
   QFS_SETATTR_DROP_SETID = 1 << 4,
   /* Clears the set-group-ID bit even if the group may not execute the file. */
   QFS_SETATTR_DROP_SETGID = 1 << 5,
-};
+} QfsSetattrFlags;
 
-enum {
+typedef enum {
   /* Removes a file of any kind. If the key is absent, the request writes a tombstone and
    * succeeds. */
   QFS_REMOVE_ANY = 0,
@@ -276,8 +276,8 @@ enum {
   /* Removes the file only if its deadline has passed by the store's clock, and fails with
    * QFS_STALE or QFS_NOT_FOUND otherwise. The file skips the trash. Other inputs are ignored. */
   QFS_REMOVE_EXPIRED = 1 << 8,
-};
-enum {
+} QfsRemoveFlags;
+typedef enum {
   QFS_LOCK_TEST = 1 << 0, /* Only checks for a conflicting lock, without taking the lock. */
   /* Waits without a time limit until the conflicting locks are released. Waiting requests of all
    * hosts are served in order. The request fails with QFS_BUSY only if it is interrupted. */
@@ -288,27 +288,33 @@ enum {
    * release instead of failing with QFS_BUSY at once. If the announcement is repeated or this host
    * dies, such a request waits for at most 2 seconds. */
   QFS_LOCK_CLOSING = 1 << 2,
-};
-/* Requests only the attributes of a file. The engine may omit the value's inline data, and sets
- * `lacks_inline_data` if it does. */
-enum { QFS_GET_ATTRS = 1 << 0 };
-/* The caller suspects that an earlier GET has returned an outdated version. An engine with replicas
- * then waits for two of them however slow they are, because one may have lost a write. */
-enum { QFS_GET_CONFIRMED = 1 << 1 };
-enum { QFS_SEEK_HOLE = 1 << 0 };
+} QfsLockFlags;
+typedef enum {
+  /* Requests only the attributes of a file. The engine may omit the value's inline data, and sets
+   * `lacks_inline_data` if it does. */
+  QFS_GET_ATTRS = 1 << 0,
+  /* The caller suspects that an earlier GET has returned an outdated version. An engine with
+   * replicas then waits for two of them however slow they are, because one may have lost a write. */
+  QFS_GET_CONFIRMED = 1 << 1,
+} QfsGetFlags;
+typedef enum { QFS_SEEK_HOLE = 1 << 0 } QfsSeekFlags;
 /* Includes tombstones in the listing. They are sorted by name with the other entries and count
  * towards `limit`. The directory need not exist: `key` may be a directory number that is stored
  * in a tombstone. */
-enum { QFS_LIST_TOMBSTONES = 1 << 0 };
-enum {
+typedef enum { QFS_LIST_TOMBSTONES = 1 << 0 } QfsListFlags;
+typedef enum {
   /* Recreates a directory whose record was lost. Fails with QFS_NOT_FOUND if no files remain in
    * that directory. */
   QFS_CREATE_NOT_EMPTY = 1 << 0,
-};
-enum { QFS_RENAME_NOREPLACE = 1 << 0, QFS_RENAME_EXCHANGE = 1 << 1, QFS_RENAME_WHITEOUT = 1 << 2 };
-enum { QFS_SCRUB_VERIFY = 1 << 0 };
+} QfsCreateFlags;
+typedef enum {
+  QFS_RENAME_NOREPLACE = 1 << 0,
+  QFS_RENAME_EXCHANGE = 1 << 1,
+  QFS_RENAME_WHITEOUT = 1 << 2
+} QfsRenameFlags;
+typedef enum { QFS_SCRUB_VERIFY = 1 << 0 } QfsScrubFlags;
 /* Flag of QFS_NODE_EVICT that refuses an eviction that may lose data. */
-enum { QFS_EVICT_ONLY_REDUNDANT = 1 << 0 };
+typedef enum { QFS_EVICT_ONLY_REDUNDANT = 1 << 0 } QfsNodeFlags;
 
 typedef enum {
   QFS_SNAPSHOTS_LIST, /* Returns the readable snapshots in `list`. */
@@ -528,9 +534,27 @@ typedef struct {
   QfsSettings *changes;
 } QfsConfigureRequest;
 
+/* Each type of request has its own flags, and those of the other types are 0. This is not a union,
+ * so that code which serves several types cannot mistake one type's flag for another's. */
+typedef struct {
+  QfsGetFlags get;
+  QfsSeekFlags seek;
+  QfsListFlags list;
+  QfsWriteFlags write;
+  QfsCreateFlags create;
+  QfsSetattrFlags setattr;
+  QfsRemoveFlags remove;
+  QfsRenameFlags rename;
+  QfsLinkFlags link;
+  QfsNodeFlags node;
+  QfsScrubFlags scrub;
+  QfsLockFlags lock;
+  QfsConfigureFlags configure;
+} QfsRequestFlags;
+
 struct QfsRequest {
   QfsRequestType type;
-  guint flags; /* The flags that are named after the type, such as QFS_WRITE_APPEND. */
+  QfsRequestFlags flags;
   char *key;
   /* The id (QfsSnapshot.position) of the snapshot to read, or 0 for the current state. Only GET by
    * key, LIST, READ and SEEK accept one. They fail with QFS_STALE if the snapshot was removed, and
@@ -622,13 +646,14 @@ static inline gboolean qfs_is_atime_update(const QfsRequest *request) {
 /* Returns TRUE if the request merges a file's patches (separately stored small writes) into its
  * chunks. */
 static inline gboolean qfs_is_compaction(const QfsRequest *request) {
-  return request->type == QFS_REQUEST_SETATTR && (request->flags & QFS_SETATTR_COMPACT) != 0;
+  return request->type == QFS_REQUEST_SETATTR &&
+         (request->flags.setattr & QFS_SETATTR_COMPACT) != 0;
 }
 
 /* Returns TRUE if the request replaces the entire content of a value. */
 static inline gboolean qfs_is_replacing_write(const QfsRequest *request) {
   return request->type == QFS_REQUEST_WRITE &&
-         (request->flags & (QFS_WRITE_REPLACE | QFS_WRITE_IMPORT)) != 0;
+         (request->flags.write & (QFS_WRITE_REPLACE | QFS_WRITE_IMPORT)) != 0;
 }
 
 /* Creates a CONFIGURE request with a copy of `changes`. */

@@ -123,7 +123,8 @@ static void step_at_once(EtcdCall *call) {
       return;
     etcd_collector_command(&call->host->collector);
   }
-  const gboolean scrubs = request->type == QFS_REQUEST_SCRUB && (request->flags & QFS_SCRUB_VERIFY);
+  const gboolean scrubs =
+      request->type == QFS_REQUEST_SCRUB && (request->flags.scrub & QFS_SCRUB_VERIFY);
   if (scrubs)
     etcd_scrub_begin(&call->host->scrub, call->host->mirror.applied);
   /* The file is already unlinked, so only release this host's pin on it. Garbage collection
@@ -167,7 +168,7 @@ static const EtcdCallKind *kind_of(const QfsRequest *request) {
   case QFS_REQUEST_CONFIGURE:
     return &etcd_call_configure;
   case QFS_REQUEST_WRITE:
-    return request->flags & QFS_WRITE_STAGE ? &etcd_call_stage : &etcd_call_change;
+    return request->flags.write & QFS_WRITE_STAGE ? &etcd_call_stage : &etcd_call_change;
   case QFS_REQUEST_REMOVE:
     return qfs_key_is_in(request->key, QFS_ORPHAN_DIR) ? &at_once : &etcd_call_change;
   case QFS_REQUEST_CREATE:

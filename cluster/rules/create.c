@@ -69,7 +69,7 @@ void qfs_rule_create(QfsTxn *txn) {
   const QfsRequest *request = txn->request;
   QfsName name;
   if (!read_free_name(txn, &name) ||
-      ((request->flags & QFS_CREATE_NOT_EMPTY) && !require_orphans(txn)))
+      ((request->flags.create & QFS_CREATE_NOT_EMPTY) && !require_orphans(txn)))
     return;
   /* A new directory inherits the number and the floor (deletion timestamp) of the previous
    * directory with this name, so that keys deleted in that directory stay deleted. */
@@ -94,7 +94,6 @@ void qfs_rule_create(QfsTxn *txn) {
     record->attr.size = g_bytes_get_size(request->create.target);
     record->digest = qfs_digest(g_bytes_get_data(request->create.target, NULL), record->attr.size);
   }
-  txn->is_durable = (request->flags & QFS_WRITE_DURABLE) != 0;
   if (qfs_put_if_newer(txn, name.entry, record))
     qfs_add_event(txn, qfs_change_kind_for_create(request->create.kind), record, NULL);
 }

@@ -19,7 +19,7 @@ static gboolean is_due(QfsTxn *txn, gint64 deadline_ms) {
 }
 
 gboolean qfs_files_is_too_late(QfsTxn *txn, const QfsRequest *request) {
-  return request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_TTL) &&
+  return request->type == QFS_REQUEST_WRITE && (request->flags.write & QFS_WRITE_TTL) &&
          is_due(txn, request->write.deadline_ms);
 }
 

@@ -25,11 +25,11 @@ void qfs_files_decide(QfsTxn *txn) {
   };
   const QfsRequestType type = txn->request->type;
   g_assert(type < G_N_ELEMENTS(rules) && rules[type] != NULL);
-  if (type == QFS_REQUEST_WRITE && (txn->request->flags & QFS_WRITE_IMPORT))
+  if (type == QFS_REQUEST_WRITE && (txn->request->flags.write & QFS_WRITE_IMPORT))
     qfs_rule_import(txn);
-  else if (type == QFS_REQUEST_LINK && (txn->request->flags & QFS_LINK_IMPORT))
+  else if (type == QFS_REQUEST_LINK && (txn->request->flags.link & QFS_LINK_IMPORT))
     qfs_rule_import_link(txn);
-  else if (type == QFS_REQUEST_REMOVE && (txn->request->flags & QFS_REMOVE_EXPIRED))
+  else if (type == QFS_REQUEST_REMOVE && (txn->request->flags.remove & QFS_REMOVE_EXPIRED))
     qfs_rule_expire(txn);
   else
     rules[type](txn);

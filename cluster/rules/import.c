@@ -96,7 +96,7 @@ static QfsRecord *imported(QfsTxn *txn, const QfsRecord *base, guint64 number) {
   /* Garbage collection measures a tombstone's age from its ctime, so restart that age on import. */
   if (!qfs_record_exists(version))
     record->attr.ctime_ns = MAX(version->attr.ctime_ns, txn->ops->wall_ns(txn));
-  if (request->flags & QFS_WRITE_STAGED) {
+  if (request->flags.write & QFS_WRITE_STAGED) {
     record->object = request->write.object;
     record->tail_offset = request->write.staged_size;
     record->attr.holes =

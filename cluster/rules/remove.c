@@ -4,7 +4,7 @@
 #include "cluster/rules/rules.h"
 
 static gboolean require_removable(QfsTxn *txn, const QfsRecord *entry) {
-  const guint flags = txn->request->flags;
+  const QfsRemoveFlags flags = txn->request->flags.remove;
   if (!qfs_record_exists(entry))
     return !(flags & (QFS_REMOVE_MUST_EXIST | QFS_REMOVE_DIRECTORY)) ||
            qfs_txn_refuse(txn, QFS_NOT_FOUND);
@@ -18,7 +18,7 @@ static gboolean require_removable(QfsTxn *txn, const QfsRecord *entry) {
 /* Chooses the timestamp of a tombstone. A tombstone wins over a version with an equal timestamp,
  * so even a version with the maximum timestamp can be removed. */
 static gboolean choose_tombstone_timestamp(QfsTxn *txn, guint64 stored, guint64 *out) {
-  const gboolean is_given = (txn->request->flags & QFS_REMOVE_TIMESTAMP) != 0;
+  const gboolean is_given = (txn->request->flags.remove & QFS_REMOVE_TIMESTAMP) != 0;
   *out = is_given ? txn->request->remove.timestamp : G_MAXUINT64;
   return is_given || stored == G_MAXUINT64 || qfs_choose_timestamp(txn, stored, out);
 }
@@ -61,7 +61,7 @@ static void remove_name_of_file(QfsTxn *txn, const QfsName *name) {
   }
   guint64 file_timestamp = name_timestamp;
   const gboolean is_from_clock =
-      !(txn->request->flags & QFS_REMOVE_TIMESTAMP) && name_timestamp > stored;
+      !(txn->request->flags.remove & QFS_REMOVE_TIMESTAMP) && name_timestamp > stored;
   if (!is_from_clock && qfs_file_survives_unlink(txn, name) &&
       !qfs_choose_timestamp(txn, stored, &file_timestamp))
     return;
@@ -76,7 +76,7 @@ static void remove_name_of_file(QfsTxn *txn, const QfsName *name) {
  * been reserved (QFS_REMOVE_RESERVE), because a directory has no permissions until it is
  * created. */
 static gboolean require_permission_to_remove(QfsTxn *txn, const QfsName *name) {
-  if ((txn->request->flags & QFS_REMOVE_IN_RESERVED) && !qfs_record_exists(name->entry)) {
+  if ((txn->request->flags.remove & QFS_REMOVE_IN_RESERVED) && !qfs_record_exists(name->entry)) {
     const QfsRecord *directory;
     if (!txn->ops->directory(txn, qfs_key_dir(name->key), QFS_HOLD_NOTHING, &directory))
       return FALSE;
@@ -109,7 +109,7 @@ static void reserve_directory(QfsTxn *txn, const QfsName *name) {
 }
 
 void qfs_rule_remove(QfsTxn *txn) {
-  const guint flags = txn->request->flags;
+  const QfsRemoveFlags flags = txn->request->flags.remove;
   QfsName name;
   if (!qfs_name_read(txn, &name))
     return;

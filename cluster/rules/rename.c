@@ -8,7 +8,7 @@
 
 #include <string.h>
 
-static QfsStatus check_kinds(guint flags, const QfsRecord *from, const QfsRecord *to) {
+static QfsStatus check_kinds(QfsRenameFlags flags, const QfsRecord *from, const QfsRecord *to) {
   if (!qfs_record_exists(from))
     return QFS_NOT_FOUND;
   if (flags & QFS_RENAME_EXCHANGE)
@@ -27,9 +27,9 @@ static QfsStatus check_kinds(guint flags, const QfsRecord *from, const QfsRecord
 static gboolean read_movable(QfsTxn *txn, QfsName *from, QfsName *to) {
   if (strcmp(txn->request->key, txn->request->rename.key2) == 0 || !qfs_names_read(txn, from, to) ||
       !qfs_require_not_due(txn, from->entry) ||
-      ((txn->request->flags & QFS_RENAME_EXCHANGE) && !qfs_require_not_due(txn, to->entry)))
+      ((txn->request->flags.rename & QFS_RENAME_EXCHANGE) && !qfs_require_not_due(txn, to->entry)))
     return FALSE;
-  const QfsStatus status = check_kinds(txn->request->flags, from->entry, to->entry);
+  const QfsStatus status = check_kinds(txn->request->flags.rename, from->entry, to->entry);
   if (status != QFS_OK)
     return qfs_txn_refuse(txn, status);
   if (qfs_record_is_link(from->entry) && qfs_record_is_link(to->entry) &&
@@ -39,7 +39,7 @@ static gboolean read_movable(QfsTxn *txn, QfsName *from, QfsName *to) {
 }
 
 static gboolean require_tree(QfsTxn *txn, const QfsName *from, const QfsName *to) {
-  if (txn->request->flags & QFS_RENAME_EXCHANGE)
+  if (txn->request->flags.rename & QFS_RENAME_EXCHANGE)
     return qfs_require_no_loop(txn, from->entry, to->key) &&
            qfs_require_no_loop(txn, to->entry, from->key);
   if (!qfs_require_parent(txn, to->key))
@@ -98,7 +98,7 @@ static void vacate(QfsTxn *txn, const QfsName *from, guint64 whiteout, guint64 t
 }
 
 void qfs_rule_rename(QfsTxn *txn) {
-  const guint flags = txn->request->flags;
+  const QfsRenameFlags flags = txn->request->flags.rename;
   QfsName from, to;
   guint64 timestamp, whiteout = 0;
   gboolean is_used;

@@ -31,7 +31,7 @@ static void touch(QfsTxn *txn, QfsRecord *record, gboolean data_changed) {
   /* A write with QFS_WRITE_PROMISED is applied after its success was reported to the
    * application. The file may have changed in the meantime, and its ctime must not move
    * backwards. */
-  const gboolean is_late = (request->flags & QFS_WRITE_PROMISED) != 0;
+  const gboolean is_late = (request->flags.write & QFS_WRITE_PROMISED) != 0;
   record->attr.ctime_ns = is_late ? qfs_file_time_advance(record->attr.ctime_ns, request->now_ns,
                                                           txn->ops->wall_ns(txn))
                                   : request->now_ns;
@@ -69,7 +69,6 @@ gboolean qfs_value_is_worth_keeping(const QfsRecord *base, const QfsRecord *reco
 }
 
 static void put_file(QfsTxn *txn, const QfsName *name, QfsRecord *record, QfsChangeKind event) {
-  txn->is_durable = (txn->request->flags & QFS_WRITE_DURABLE) != 0;
   if (qfs_put_if_newer(txn, name->file, record) && event != QFS_CHANGE_NONE)
     qfs_add_event(txn, event, record, name->file != name->entry ? name->key : NULL);
 }
@@ -77,20 +76,21 @@ static void put_file(QfsTxn *txn, const QfsName *name, QfsRecord *record, QfsCha
 /* ---- WRITE requests ---- */
 
 static gboolean keeps_size(const QfsRequest *request) {
-  return request->write.data != NULL && (request->flags & QFS_WRITE_KEEP_SIZE);
+  return request->write.data != NULL && (request->flags.write & QFS_WRITE_KEEP_SIZE);
 }
 
 static guint64 offset_of(const QfsRequest *request, const QfsRecord *base) {
-  if (!(request->flags & QFS_WRITE_APPEND))
+  if (!(request->flags.write & QFS_WRITE_APPEND))
     return request->write.offset;
-  return qfs_record_exists(base) && !(request->flags & QFS_WRITE_REPLACE) ? base->attr.size : 0;
+  return qfs_record_exists(base) && !(request->flags.write & QFS_WRITE_REPLACE) ? base->attr.size
+                                                                                : 0;
 }
 
 static gboolean require_limits(QfsTxn *txn, const QfsRecord *base) {
   static const guint not_in_place = QFS_WRITE_REPLACE | QFS_WRITE_APPEND | QFS_WRITE_CREATE |
                                     QFS_WRITE_STAGED | QFS_WRITE_TIMESTAMP;
   const QfsRequest *request = txn->request;
-  const guint flags = request->flags;
+  const QfsWriteFlags flags = request->flags.write;
   const gboolean in_place = (flags & (QFS_WRITE_ZERO | QFS_WRITE_GROW | QFS_WRITE_KEEP_SIZE)) != 0;
   if ((in_place && (flags & not_in_place)) ||
       ((flags & QFS_WRITE_TIMESTAMP) && !(flags & QFS_WRITE_REPLACE)))
@@ -108,20 +108,21 @@ static gboolean require_limits(QfsTxn *txn, const QfsRecord *base) {
 static gboolean require_writable(QfsTxn *txn, const QfsRecord *base) {
   const QfsRequest *request = txn->request;
   const gboolean exists = qfs_record_exists(base);
-  if (exists && (request->flags & QFS_WRITE_OWN) && base->attr.uid != request->write.file.attr.uid)
+  if (exists && (request->flags.write & QFS_WRITE_OWN) &&
+      base->attr.uid != request->write.file.attr.uid)
     return qfs_txn_refuse(txn, QFS_DENIED);
-  if (exists && (request->flags & QFS_WRITE_EXCLUSIVE))
+  if (exists && (request->flags.write & QFS_WRITE_EXCLUSIVE))
     return finish_unchanged(txn, base, QFS_EXISTS);
   if (exists && !qfs_is_expected_file(request->write.expected_number, base))
     return finish_unchanged(txn, base, QFS_STALE);
-  if (!exists && !(request->flags & QFS_WRITE_CREATE))
+  if (!exists && !(request->flags.write & QFS_WRITE_CREATE))
     return qfs_txn_refuse(txn, QFS_NOT_FOUND);
   if ((exists && !require_value(txn, base)) ||
-      ((request->flags & QFS_WRITE_IF_TIMESTAMP) &&
+      ((request->flags.write & QFS_WRITE_IF_TIMESTAMP) &&
        !qfs_require_timestamp(txn, base, request->write.if_timestamp)) ||
       !require_limits(txn, base))
     return FALSE;
-  if (qfs_record_is_lost(base) && !(request->flags & QFS_WRITE_REPLACE))
+  if (qfs_record_is_lost(base) && !(request->flags.write & QFS_WRITE_REPLACE))
     return qfs_txn_refuse(txn, QFS_IO);
   if (keeps_size(request) && request->write.offset >= base->attr.size)
     return finish_unchanged(txn, base, QFS_OK);
@@ -135,7 +136,7 @@ static gboolean require_place(QfsTxn *txn) {
   const QfsRequest *request = txn->request;
   guint64 floor = 0;
   if (!qfs_require_parent(txn, request->key) ||
-      ((request->flags & QFS_WRITE_TIMESTAMP) && !qfs_read_floor(txn, request->key, &floor)))
+      ((request->flags.write & QFS_WRITE_TIMESTAMP) && !qfs_read_floor(txn, request->key, &floor)))
     return FALSE;
   if (floor != 0 && request->write.timestamp <= floor)
     return qfs_superseded(txn, NULL, floor);
@@ -161,7 +162,7 @@ static QfsRecord *begin_version(QfsTxn *txn, const QfsRecord *base) {
   guint64 number = 0, timestamp = request->write.timestamp;
   if (is_new && (!require_place(txn) || !qfs_choose_number(txn, &number)))
     return NULL;
-  if (!(request->flags & QFS_WRITE_TIMESTAMP) &&
+  if (!(request->flags.write & QFS_WRITE_TIMESTAMP) &&
       !qfs_choose_timestamp(txn, base != NULL ? base->timestamp : 0, &timestamp))
     return NULL;
   if (is_new) {
@@ -175,7 +176,7 @@ static QfsRecord *begin_version(QfsTxn *txn, const QfsRecord *base) {
   QfsRecord *record = qfs_record_copy(base);
   record->timestamp = timestamp;
   touch(txn, record, TRUE);
-  if (!(request->flags & QFS_WRITE_KEEP_SETID))
+  if (!(request->flags.write & QFS_WRITE_KEEP_SETID))
     drop_privileges(record);
   return record;
 }
@@ -193,7 +194,7 @@ static void write_staged(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) 
  * (QFS_WRITE_GROW). */
 static void write_hole(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
   const guint64 offset = txn->request->write.offset, length = txn->request->write.length;
-  const guint flags = txn->request->flags;
+  const QfsWriteFlags flags = txn->request->flags.write;
   lay_out(txn, record, base,
           flags & QFS_WRITE_ZERO
               ? qfs_layout_zero(base, offset, length, (flags & QFS_WRITE_KEEP_SIZE) != 0)
@@ -205,7 +206,7 @@ static void write_hole(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
 
 static void write_bytes(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
   const QfsRequest *request = txn->request;
-  const gboolean replace = (request->flags & QFS_WRITE_REPLACE) || !qfs_record_exists(base);
+  const gboolean replace = (request->flags.write & QFS_WRITE_REPLACE) || !qfs_record_exists(base);
   gsize len = request->write.data != NULL ? g_bytes_get_size(request->write.data) : 0;
   if (keeps_size(request))
     len = MIN(len, base->attr.size - request->write.offset);
@@ -227,12 +228,12 @@ static void write_bytes(QfsTxn *txn, QfsRecord *record, const QfsRecord *base) {
 /* Returns TRUE if the request is a put that replaces an existing file with a new one. A file with
  * hard links keeps its number, because its names refer to it by that number. */
 static gboolean replaces_file(const QfsRequest *request, const QfsName *name) {
-  return (request->flags & QFS_WRITE_PUT) && qfs_record_exists(name->file) &&
+  return (request->flags.write & QFS_WRITE_PUT) && qfs_record_exists(name->file) &&
          name->file == name->entry;
 }
 
 void qfs_rule_write(QfsTxn *txn) {
-  const guint flags = txn->request->flags;
+  const QfsWriteFlags flags = txn->request->flags.write;
   QfsName name;
   if (!read_file(txn, &name) || ((flags & QFS_WRITE_PUT) && !qfs_require_not_due(txn, name.file)) ||
       !qfs_require_permission(txn, &name) || (flags & QFS_WRITE_CHECK_ONLY) ||
@@ -261,6 +262,7 @@ void qfs_rule_write(QfsTxn *txn) {
     record->number = number;
   txn->replaces_value =
       (flags & QFS_WRITE_REPLACE) && qfs_value_is_worth_keeping(name.file, record);
+  txn->is_durable = (flags & QFS_WRITE_DURABLE) != 0;
   txn->is_promised = (flags & QFS_WRITE_PROMISED) != 0;
   put_file(txn, &name, record, QFS_CHANGE_PUT);
 }
@@ -278,10 +280,10 @@ static gboolean require_settable(QfsTxn *txn, const QfsRecord *base) {
     return FALSE;
   if (qfs_is_atime_update(request) && base->attr.atime_ns >= request->setattr.attr.atime_ns)
     return finish_unchanged(txn, base, QFS_OK);
-  if ((request->flags & QFS_SETATTR_IF_XATTRS) &&
+  if ((request->flags.setattr & QFS_SETATTR_IF_XATTRS) &&
       !g_bytes_equal(request->setattr.if_xattrs, base->xattrs))
     return finish_unchanged(txn, base, QFS_STALE);
-  if ((request->flags & QFS_SETATTR_LATER_WINS) &&
+  if ((request->flags.setattr & QFS_SETATTR_LATER_WINS) &&
       MIN(base->attr.mtime_ns, base->attr.ctime_ns) > request->setattr.attr.mtime_ns)
     return finish_unchanged(txn, base, QFS_OK);
   if (!(request->setattr.mask & QFS_ATTR_SIZE))
@@ -326,7 +328,7 @@ void qfs_rule_setattr(QfsTxn *txn) {
   }
   const QfsRecord *base = name.file;
   const gboolean is_atime_update = qfs_is_atime_update(request);
-  const gboolean is_implied = (request->flags & QFS_SETATTR_IMPLIED) != 0;
+  const gboolean is_implied = (request->flags.setattr & QFS_SETATTR_IMPLIED) != 0;
   const gboolean resizes = (request->setattr.mask & QFS_ATTR_SIZE) != 0;
   /* An atime update needs no new version timestamp, because at equal timestamps the version with
    * the later atime wins. The exception is a stored atime before 1970, which is negative and
@@ -361,9 +363,9 @@ void qfs_rule_setattr(QfsTxn *txn) {
         qfs_file_time_advance(base->attr.ctime_ns, record->attr.ctime_ns, txn->ops->wall_ns(txn));
   if ((request->setattr.mask & QFS_ATTR_XATTRS) && request->setattr.xattrs != NULL)
     qfs_set_bytes(&record->xattrs, g_bytes_ref(request->setattr.xattrs));
-  if (request->flags & QFS_SETATTR_DROP_SETID)
+  if (request->flags.setattr & QFS_SETATTR_DROP_SETID)
     drop_privileges(record);
-  if (request->flags & QFS_SETATTR_DROP_SETGID)
+  if (request->flags.setattr & QFS_SETATTR_DROP_SETGID)
     record->attr.mode &= ~(guint32)S_ISGID;
   put_file(txn, &name, record, event);
 }

@@ -801,7 +801,7 @@ static void run_now(QfsControlFile *file, GBytes *data, QfsControlWriteDone done
   *write = (StateWrite){.done = done, .user_data = user_data, .written = g_bytes_get_size(data)};
   QfsRequest *request = qfs_request_new(
       file->entry == ENTRY_GC ? QFS_REQUEST_GC : QFS_REQUEST_SCRUB, NULL, state_written, write);
-  request->flags = file->entry == ENTRY_SCRUB && !is_quick ? QFS_SCRUB_VERIFY : 0;
+  request->flags.scrub = file->entry == ENTRY_SCRUB && !is_quick ? QFS_SCRUB_VERIFY : 0;
   if (is_history) {
     QfsEngineStatus *status = qfs_engine_status(file->control->engine);
     control_log_effects(status, &(QfsSettings){.is_set[QFS_SETTING_HISTORY] = TRUE});
@@ -880,6 +880,6 @@ void qfs_control_write(QfsControlFile *file, off_t offset, GBytes *data, QfsCont
   QfsRequest *request = qfs_request_new(QFS_REQUEST_NODE, NULL, state_written, write);
   request->node.index = file->node;
   request->node.action = action;
-  request->flags = flags;
+  request->flags.node = flags;
   qfs_engine_submit(file->control->engine, request);
 }

@@ -223,7 +223,7 @@ static void changed(QfsRequest *request, gpointer user_data) {
 
 static QfsRequest *list_request(ControlCopy *copy, const QfsCopyMessage *message) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, message->key, answer, copy);
-  request->flags = QFS_LIST_TOMBSTONES;
+  request->flags.list = QFS_LIST_TOMBSTONES;
   request->list.after = *message->key2 != '\0' ? g_strdup(message->key2) : NULL;
   request->list.limit = QFS_COPY_PAGE;
   return request;
@@ -268,7 +268,7 @@ static QfsRequest *bytes_request(ControlCopy *copy, const QfsCopyMessage *messag
   const gboolean seeks = message->verb == QFS_COPY_SEEK;
   QfsRequest *request =
       qfs_request_new(seeks ? QFS_REQUEST_SEEK : QFS_REQUEST_READ, copy->pinned->key, answer, copy);
-  request->flags = seeks && message->flag ? QFS_SEEK_HOLE : 0;
+  request->flags.seek = seeks && message->flag ? QFS_SEEK_HOLE : 0;
   request->read.version = qfs_record_ref(copy->pinned);
   request->read.offset = message->offset;
   request->read.length = message->length;
@@ -279,7 +279,7 @@ static QfsRequest *stage_request(ControlCopy *copy, const QfsCopyMessage *messag
   if (message->flag)
     discard_staged(copy);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, message->key, staged, copy);
-  request->flags = QFS_WRITE_STAGE;
+  request->flags.write = QFS_WRITE_STAGE;
   request->write.object = copy->staged.object;
   request->write.offset = message->offset;
   request->write.staged_holes = copy->staged.holes + message->offset - copy->staged.size;
@@ -297,10 +297,10 @@ static QfsRequest *change_request(ControlCopy *copy, QfsRequestType type, const 
 
 static QfsRequest *import_request(ControlCopy *copy, const QfsCopyMessage *message) {
   QfsRequest *request = change_request(copy, QFS_REQUEST_WRITE, message->key);
-  request->flags = QFS_WRITE_IMPORT | QFS_WRITE_PUT;
+  request->flags.write = QFS_WRITE_IMPORT | QFS_WRITE_PUT;
   request->write.imported = qfs_record_ref(message->records->pdata[0]);
   if (message->flag) {
-    request->flags |= QFS_WRITE_STAGED;
+    request->flags.write |= QFS_WRITE_STAGED;
     request->write.object = copy->staged.object;
     request->write.staged_size = copy->staged.size;
     request->write.staged_holes = copy->staged.holes;
@@ -310,7 +310,7 @@ static QfsRequest *import_request(ControlCopy *copy, const QfsCopyMessage *messa
 
 static QfsRequest *link_request(ControlCopy *copy, const QfsCopyMessage *message) {
   QfsRequest *request = change_request(copy, QFS_REQUEST_LINK, message->key2);
-  request->flags = QFS_LINK_IMPORT;
+  request->flags.link = QFS_LINK_IMPORT;
   request->link.imported = qfs_record_ref(message->records->pdata[0]);
   request->link.key2 = g_strdup(message->key);
   return request;

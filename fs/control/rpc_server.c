@@ -372,14 +372,14 @@ static guint64 add_to_digest(guint64 digest, const guint8 *bytes, gsize len) {
 static void stage(ControlRpc *rpc, gsize len) {
   if (!rpc->may_stage) {
     QfsRequest *question = qfs_request_new(QFS_REQUEST_WRITE, rpc->key, asked, rpc);
-    question->flags = QFS_WRITE_CHECK_ONLY;
+    question->flags.write = QFS_WRITE_CHECK_ONLY;
     question->change.may = may;
     question->mark = len;
     qfs_engine_submit(rpc->control->engine, question);
     return;
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, rpc->key, staged, rpc);
-  request->flags = QFS_WRITE_STAGE;
+  request->flags.write = QFS_WRITE_STAGE;
   request->write.object = rpc->object;
   request->write.offset = rpc->staged_size;
   request->write.data = g_bytes_new(rpc->pending->data, len);
@@ -510,7 +510,7 @@ static void published(QfsRequest *request, gpointer user_data) {
   QfsControl *control = rpc->control;
   if (request->status == QFS_EXPIRED) {
     QfsRequest *expiry = qfs_request_new(QFS_REQUEST_REMOVE, rpc->key, expired, rpc);
-    expiry->flags = QFS_REMOVE_EXPIRED;
+    expiry->flags.remove = QFS_REMOVE_EXPIRED;
     rpc->publishing = FALSE;
     qfs_request_free(request);
     qfs_engine_submit(control->engine, expiry);
@@ -568,14 +568,14 @@ static void send_request(ControlRpc *rpc, const QfsRecord *dir) {
   if (rpc->is_delete) {
     request->remove.timestamp = rpc->timestamp;
     request->remove.if_timestamp = rpc->if_timestamp;
-    request->flags = QFS_REMOVE_ANY | (rpc->has_timestamp ? QFS_REMOVE_TIMESTAMP : 0) |
-                     (rpc->conditional ? QFS_REMOVE_IF_TIMESTAMP : 0) |
-                     (qfs_paths_is_reserved(rpc->dir) ? QFS_REMOVE_IN_RESERVED : 0);
+    request->flags.remove = QFS_REMOVE_ANY | (rpc->has_timestamp ? QFS_REMOVE_TIMESTAMP : 0) |
+                            (rpc->conditional ? QFS_REMOVE_IF_TIMESTAMP : 0) |
+                            (qfs_paths_is_reserved(rpc->dir) ? QFS_REMOVE_IN_RESERVED : 0);
   } else {
-    request->flags = QFS_WRITE_REPLACE | QFS_WRITE_PUT | QFS_WRITE_CREATE |
-                     (rpc->has_timestamp ? QFS_WRITE_TIMESTAMP : 0) |
-                     (rpc->conditional ? QFS_WRITE_IF_TIMESTAMP : 0);
-    request->flags |= rpc->ttl_ms != 0 ? QFS_WRITE_TTL : 0;
+    request->flags.write = QFS_WRITE_REPLACE | QFS_WRITE_PUT | QFS_WRITE_CREATE |
+                           (rpc->has_timestamp ? QFS_WRITE_TIMESTAMP : 0) |
+                           (rpc->conditional ? QFS_WRITE_IF_TIMESTAMP : 0);
+    request->flags.write |= rpc->ttl_ms != 0 ? QFS_WRITE_TTL : 0;
     request->write.timestamp = rpc->timestamp;
     request->write.if_timestamp = rpc->if_timestamp;
     set_created(rpc, dir, request);
@@ -585,7 +585,7 @@ static void send_request(ControlRpc *rpc, const QfsRecord *dir) {
     if (qfs_object_is_none(rpc->object)) {
       request->write.data = g_bytes_new(rpc->pending->data, rpc->pending->len);
     } else {
-      request->flags |= QFS_WRITE_STAGED;
+      request->flags.write |= QFS_WRITE_STAGED;
       request->write.object = rpc->object;
       request->write.staged_size = rpc->staged_size;
       request->write.staged_digest = rpc->staged_digest;

@@ -439,7 +439,7 @@ static void offer_settings(Serve *serve) {
   if (!options->engine.is_read_only && !(options->is_for_one_command && options->engine.existing)) {
     g_autoptr(GAsyncQueue) queue = g_async_queue_new();
     QfsRequest *request = qfs_configure_request_new(&harmless, pass_to_queue, queue);
-    request->flags = QFS_CONFIGURE_UNSAVED;
+    request->flags.configure = QFS_CONFIGURE_UNSAVED;
     qfs_engine_submit(serve->engine, request);
     g_async_queue_pop(queue);
     if (request->status != QFS_OK) {

@@ -141,7 +141,7 @@ static void op_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t offset,
 static void seek_done(QfsCall *call, QfsRequest *request) {
   if (request->status != QFS_OK) {
     history_reply_failure(call, request);
-  } else if (request->flags != QFS_SEEK_HOLE &&
+  } else if (request->flags.seek != QFS_SEEK_HOLE &&
              request->read.offset == request->read.version->attr.size) {
     qfs_call_reply_errno(call, ENXIO);
   } else {
@@ -158,7 +158,7 @@ static void op_lseek(fuse_req_t req, fuse_ino_t ino, off_t offset, int whence,
     return;
   }
   QfsRequest *request = request_on(QFS_REQUEST_SEEK, file_of(fi), offset);
-  request->flags = whence == SEEK_HOLE ? QFS_SEEK_HOLE : 0;
+  request->flags.seek = whence == SEEK_HOLE ? QFS_SEEK_HOLE : 0;
   qfs_call_submit(history_call_new(req, NULL, sizeof(QfsCall)), request, seek_done);
 }
 

@@ -60,7 +60,8 @@ void qfs_fs_store_dir_times(QfsFs *fs) {
     *times = (DirTimes){fs, dir, dir->times_ns, fs->generation};
     QfsRequest *request = qfs_inode_setattr_locked(dir, dir_times_stored, times);
     request->setattr.mask = QFS_ATTR_MTIME | QFS_ATTR_CTIME;
-    request->flags = QFS_SETATTR_IMPLIED | (may_be_overtaken(fs, dir) ? QFS_SETATTR_LATER_WINS : 0);
+    request->flags.setattr =
+        QFS_SETATTR_IMPLIED | (may_be_overtaken(fs, dir) ? QFS_SETATTR_LATER_WINS : 0);
     request->setattr.attr.mtime_ns = request->setattr.attr.ctime_ns = dir->times_ns;
     dir->mutations++;
     qfs_fs_unlock(fs);

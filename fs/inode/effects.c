@@ -44,8 +44,8 @@ static const char *added_name(const QfsRequest *request) {
 }
 
 static gboolean is_import(const QfsRequest *request) {
-  return (request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_IMPORT)) ||
-         (request->type == QFS_REQUEST_LINK && (request->flags & QFS_LINK_IMPORT));
+  return (request->type == QFS_REQUEST_WRITE && (request->flags.write & QFS_WRITE_IMPORT)) ||
+         (request->type == QFS_REQUEST_LINK && (request->flags.link & QFS_LINK_IMPORT));
 }
 
 /* Returns TRUE if the successful `request` changes the times of a directory (EE1). */

@@ -556,12 +556,12 @@ QfsRequest *qfs_inode_setattr_locked(const QfsInode *inode, QfsRequestDone done,
 void qfs_inode_guard_xattrs_locked(const QfsFs *fs, const QfsInode *inode, QfsRequest *request) {
   if (!fs->is_multihost || inode->record == NULL)
     return;
-  request->flags |= QFS_SETATTR_IF_XATTRS;
+  request->flags.setattr |= QFS_SETATTR_IF_XATTRS;
   request->setattr.if_xattrs = g_bytes_ref(inode->record->xattrs);
 }
 
 gboolean qfs_inode_xattrs_conflicted(const QfsRequest *request) {
-  return (request->flags & QFS_SETATTR_IF_XATTRS) && request->status == QFS_STALE &&
+  return (request->flags.setattr & QFS_SETATTR_IF_XATTRS) && request->status == QFS_STALE &&
          request->record != NULL;
 }
 

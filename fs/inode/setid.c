@@ -62,7 +62,8 @@ QfsFlow qfs_setid_clear_first_locked(QfsCall *call) {
     return QFS_SUSPENDED;
   /* The engine computes the new mode, so that a concurrent chmod is not undone. */
   QfsRequest *request = qfs_inode_setattr_locked(inode, NULL, NULL);
-  request->flags = QFS_SETATTR_DROP_SETID | (is_outside_group ? QFS_SETATTR_DROP_SETGID : 0);
+  request->flags.setattr =
+      QFS_SETATTR_DROP_SETID | (is_outside_group ? QFS_SETATTR_DROP_SETGID : 0);
   request->setattr.mask = QFS_ATTR_CTIME;
   request->setattr.attr.ctime_ns = qfs_fs_now_ns();
   return qfs_call_submit_mutation_locked(call, inode, request, cleared);

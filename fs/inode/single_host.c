@@ -46,7 +46,7 @@ static gboolean keep_locked(QfsFs *fs, const QfsInode *dir, const QfsInode *inod
 static void renamed_locked(QfsCall *call, const QfsRequest *request) {
   QfsFs *fs = call->fs;
   QfsInode *source = call->inode, *target = call->target;
-  const gboolean exchanges = (request->flags & QFS_RENAME_EXCHANGE) != 0;
+  const gboolean exchanges = (request->flags.rename & QFS_RENAME_EXCHANGE) != 0;
   const gboolean source_moves = source->named, target_moves = exchanges && target->named;
   if (target_moves)
     qfs_inode_lose_name_locked(fs, target, request->rename.key2);

@@ -77,7 +77,7 @@ static void completed(Copy *copy, const QfsRequest *result) {
 
 static void write_piece(Copy *copy, const QfsRequest *result) {
   QfsRequest *request = step_new(copy, QFS_REQUEST_WRITE, find_data);
-  request->flags = QFS_WRITE_KEEP_SETID;
+  request->flags.write = QFS_WRITE_KEEP_SETID;
   request->write.offset = copy->offset;
   request->write.data = g_bytes_ref(result->read.data);
   copy->offset += g_bytes_get_size(result->read.data);
@@ -112,7 +112,7 @@ static void create_copy(Copy *copy) {
   qfs_fs_unlock(fs);
   QfsRequest *request = step_new(copy, QFS_REQUEST_WRITE, find_data);
   /* Readers order the versions of an inode by timestamp, so the timestamp must not decrease. */
-  request->flags = QFS_WRITE_CREATE | QFS_WRITE_REPLACE | QFS_WRITE_TIMESTAMP;
+  request->flags.write = QFS_WRITE_CREATE | QFS_WRITE_REPLACE | QFS_WRITE_TIMESTAMP;
   request->write.timestamp = copy->last->timestamp;
   request->write.file.number = copy->last->number;
   request->write.file.attr = copy->last->attr;

@@ -133,7 +133,7 @@ void qfs_coherence_run(QfsCall *call) {
       QFS_REQUEST_GET, is_detached ? inode->record->key : inode->key, refreshed, refresh);
   request->since_us = call->since_us;
   if (call->operation != QFS_OPERATION_GET && g_queue_is_empty(&inode->handles))
-    request->flags = QFS_GET_ATTRS;
+    request->flags.get = QFS_GET_ATTRS;
   qfs_fs_unlock(fs);
   if (inode == fs->root)
     qfs_timer_add(fs->timer, g_get_monotonic_time() + (qfs_fs_may_write(fs) ? ROOT_WAIT_US : 0),

@@ -300,7 +300,7 @@ static void address_locked(TrackedRequest *tracked, QfsInode *inode) {
                         type != QFS_REQUEST_SETATTR && type != QFS_REQUEST_LINK))
     return;
   tracked->inode = qfs_inode_ref_locked(inode);
-  if (type != QFS_REQUEST_WRITE || !(request->flags & QFS_WRITE_CREATE))
+  if (type != QFS_REQUEST_WRITE || !(request->flags.write & QFS_WRITE_CREATE))
     tracked->number = inode != tracked->fs->root ? inode->st_ino : 0;
   else if (request->write.file.attr.uid != 0)
     request->change.may = creator_may;

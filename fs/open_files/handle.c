@@ -281,7 +281,7 @@ static void deferred_write_done(QfsRequest *request, gpointer user_data) {
   QfsFs *fs = job->fs;
   QfsInode *inode = job->inode;
   QfsStatus status = request->status;
-  gboolean creation = (request->flags & QFS_WRITE_CREATE) != 0;
+  gboolean creation = (request->flags.write & QFS_WRITE_CREATE) != 0;
   qfs_fs_lock(fs);
   qfs_inode_mutated_locked(fs, inode, request, job->generation);
   if (status == QFS_STALE && inode->record != NULL && qfs_inode_has_deferred_change_locked(inode) &&
@@ -328,7 +328,7 @@ void qfs_write_add_creation_locked(const QfsFs *fs, const QfsInode *inode, QfsRe
   /* The kernel believed that the file was new and checked no permissions on it, but `quorumfs
    * put` may have created it meanwhile. QFS_WRITE_OWN guards against overwriting another user's
    * file. A multi-host store makes its own check in fs/multihost/retry.c. */
-  write->flags |=
+  write->flags.write |=
       QFS_WRITE_CREATE | (inode->attr.uid != 0 && !fs->is_multihost ? QFS_WRITE_OWN : 0);
   write->write.file.number = inode->st_ino;
   write->write.file.attr = inode->attr;
@@ -356,20 +356,20 @@ static void submit_deferred_write_locked(DeferredWrite *job) {
   request->write.data = g_bytes_new_static("", 0);
   /* open(2) has already reported success, so this write may use the reserved space of a full
    * disk. */
-  request->flags = QFS_WRITE_REPLACE | QFS_WRITE_PROMISED;
+  request->flags.write = QFS_WRITE_REPLACE | QFS_WRITE_PROMISED;
   request->now_ns = inode->pending ? 0 : qfs_inode_emptied_ns_locked(inode);
   if (keeps_setid_locked(inode))
-    request->flags |= QFS_WRITE_KEEP_SETID;
+    request->flags.write |= QFS_WRITE_KEEP_SETID;
   if (inode->pending) {
     /* An empty file must not replace a value that another writer has stored since the open
      * (HA1). */
-    request->flags |= QFS_WRITE_EXCLUSIVE;
+    request->flags.write |= QFS_WRITE_EXCLUSIVE;
     qfs_write_add_creation_locked(fs, inode, request);
   } else if (inode->record != NULL && (!fs->is_multihost || inode->mutations > 0)) {
     /* Make the truncation conditional on the known version. On a multi-host store this is done
      * only while a local change is in progress, because another host that keeps appending would
      * otherwise prevent the truncation forever. */
-    request->flags |= QFS_WRITE_IF_TIMESTAMP;
+    request->flags.write |= QFS_WRITE_IF_TIMESTAMP;
     request->write.if_timestamp = inode->record->timestamp;
   }
   job->generation = fs->generation;

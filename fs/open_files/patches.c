@@ -80,7 +80,7 @@ static guint64 end_index(const QfsRequest *write) {
 }
 
 void qfs_patches_allow_locked(const QfsPatches *patches, const QfsInode *inode, QfsRequest *write) {
-  if (patches->fs->is_multihost || (write->flags & (QFS_WRITE_REPLACE | QFS_WRITE_APPEND)) ||
+  if (patches->fs->is_multihost || (write->flags.write & (QFS_WRITE_REPLACE | QFS_WRITE_APPEND)) ||
       g_bytes_get_size(write->write.data) > PATCH_MAX_BYTES || end_index(write) > G_MAXSIZE ||
       patches->total >= PER_MOUNT_MAX || !g_atomic_int_get(&patches->fs->has_ample_space))
     return;
@@ -90,14 +90,14 @@ void qfs_patches_allow_locked(const QfsPatches *patches, const QfsInode *inode, 
     const guint count = file != NULL ? count_of(file, write->write.offset / QFS_CHUNK_SIZE + i) : 0;
     write->write.patches[i] = count > 0 ? (guint8)count : QFS_PATCHES_UNKNOWN;
   }
-  write->flags |= QFS_WRITE_PATCH;
+  write->flags.write |= QFS_WRITE_PATCH;
 }
 
 static void arm_locked(QfsPatches *patches);
 
 void qfs_patches_written_locked(QfsPatches *patches, QfsInode *inode, const QfsRequest *write) {
   PatchedFile *file = g_hash_table_lookup(patches->files, inode);
-  if (file != NULL && (write->flags & QFS_WRITE_REPLACE)) {
+  if (file != NULL && (write->flags.write & QFS_WRITE_REPLACE)) {
     forget_file(patches, file);
     return;
   }
@@ -181,7 +181,7 @@ static QfsRequest *begin_compaction_locked(QfsPatches *patches, PatchedFile *fil
   while (n < COMPACT_CHUNKS_MAX && count_of(file, index + n) >= COMPACT_FROM_PATCHES)
     forget_chunk(patches, file, index + n++);
   QfsRequest *request = qfs_inode_setattr_locked(file->inode, compaction_done, patches);
-  request->flags = QFS_SETATTR_COMPACT;
+  request->flags.setattr = QFS_SETATTR_COMPACT;
   request->setattr.compact_offset = (guint64)index * QFS_CHUNK_SIZE;
   request->setattr.compact_length = n * QFS_CHUNK_SIZE;
   patches->compacting = qfs_inode_ref_locked(file->inode);

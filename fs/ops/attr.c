@@ -155,7 +155,7 @@ static void run_lookup(QfsCall *call) {
   } else {
     QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, NULL, NULL, NULL);
     request->key = g_steal_pointer(&key);
-    request->flags = fs->sharing->lookup_flags;
+    request->flags.get = fs->sharing->lookup_flags;
     qfs_call_submit_locked(call, request, lookup_done);
   }
 }
@@ -523,9 +523,9 @@ static void run_setattr(QfsCall *call) {
     qfs_page_cache_shrink_begins_locked(call, op->attr.size);
   if ((op->mask & QFS_ATTR_SIZE) && !fs->sharing->knows_records && call->uid != 0)
     /* The kernel may not know about set-id bits that another host has set. */
-    request->flags |= QFS_SETATTR_DROP_SETID;
+    request->flags.setattr |= QFS_SETATTR_DROP_SETID;
   if (drops_setgid)
-    request->flags |= QFS_SETATTR_DROP_SETGID;
+    request->flags.setattr |= QFS_SETATTR_DROP_SETGID;
   if (op->mask & QFS_ATTR_MODE)
     qfs_inode_guard_xattrs_locked(fs, inode, request);
   op->blocks = request->setattr.xattrs != NULL;

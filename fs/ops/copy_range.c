@@ -86,7 +86,7 @@ static void copy_seek_done(QfsCall *reader, QfsRequest *request) {
   const guint64 found = MIN(request->read.offset, end);
   if (request->status != QFS_OK) {
     copy_fetched(reader, request->status, 0);
-  } else if (request->flags & QFS_SEEK_HOLE) {
+  } else if (request->flags.seek & QFS_SEEK_HOLE) {
     copy->data_end = found;
     copy->seek_flags = 0;
     copy_fetch(reader);
@@ -136,7 +136,7 @@ static void copy_fetch(QfsCall *reader) {
   request->read.version = g_steal_pointer(&record);
   request->read.offset = copy->read.io.offset;
   request->read.length = size;
-  request->flags = seeks ? copy->seek_flags : 0;
+  request->flags.seek = seeks ? copy->seek_flags : 0;
   qfs_call_submit(reader, request, seeks ? copy_seek_done : copy_read_done);
 }
 

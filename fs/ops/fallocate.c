@@ -101,7 +101,7 @@ static void run_seek(QfsCall *call) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SEEK, record->key, NULL, NULL);
   request->read.version = qfs_record_ref(record);
   request->read.offset = op->offset;
-  request->flags = op->whence == SEEK_HOLE ? QFS_SEEK_HOLE : 0;
+  request->flags.seek = op->whence == SEEK_HOLE ? QFS_SEEK_HOLE : 0;
   qfs_call_submit_locked(call, request, seek_done);
 }
 
@@ -157,11 +157,11 @@ static void write_piece_locked(QfsCall *call, guint64 length) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, NULL, NULL);
   request->write.offset = op->offset;
   request->write.length = length;
-  request->flags = op->flags;
+  request->flags.write = op->flags;
   if (call->uid == 0)
-    request->flags |= QFS_WRITE_KEEP_SETID;
+    request->flags.write |= QFS_WRITE_KEEP_SETID;
   if (call->handle->flags & (O_SYNC | O_DSYNC))
-    request->flags |= QFS_WRITE_DURABLE;
+    request->flags.write |= QFS_WRITE_DURABLE;
   qfs_call_submit_mutation_locked(call, inode, request, piece_done);
 }
 

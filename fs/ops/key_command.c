@@ -82,7 +82,7 @@ static void expired(QfsRequest *request, gpointer user_data) {
 
 static void submit_expiry(QfsCall *call) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, call->name, expired, call);
-  request->flags = QFS_REMOVE_EXPIRED;
+  request->flags.remove = QFS_REMOVE_EXPIRED;
   g_atomic_int_inc(&call->fs->in_flight);
   qfs_engine_submit(call->fs->engine, request);
 }

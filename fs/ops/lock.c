@@ -100,7 +100,7 @@ static void announce_possible_release(QfsCall *call, QfsRequest *released) {
   }
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
   request->lock.number = number;
-  request->flags = QFS_LOCK_CLOSING;
+  request->flags.lock = QFS_LOCK_CLOSING;
   qfs_call_submit(call, request, reply_flush);
 }
 
@@ -197,7 +197,7 @@ static void run_lock(QfsCall *call) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
   request->lock.number = call->inode->st_ino;
   request->lock.wanted = op->lock;
-  request->flags = op->flags;
+  request->flags.lock = op->flags;
   request->is_interrupted = op->flags & QFS_LOCK_WAIT ? &call->is_interrupted : NULL;
   qfs_call_submit_locked(call, request, op->flags & QFS_LOCK_TEST ? test_done : lock_done);
 }

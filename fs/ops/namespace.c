@@ -251,7 +251,7 @@ static void run_remove(QfsCall *call) {
        qfs_call_hold_locked(call, inode, NULL) == QFS_SUSPENDED))
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
-  request->flags = op->flags | QFS_REMOVE_MUST_EXIST;
+  request->flags.remove = op->flags | QFS_REMOVE_MUST_EXIST;
   request->remove.removal.process = process;
   submit_removal_locked(call, call->dir, inode, request, remove_done);
 }
@@ -403,7 +403,7 @@ static void run_rename(QfsCall *call) {
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_RENAME, key, NULL, NULL);
   request->rename.key2 = g_steal_pointer(&key2);
-  request->flags = op->flags;
+  request->flags.rename = op->flags;
   request->rename.removal.process = QFS_PROCESS_RENAME;
   if (op->flags & QFS_RENAME_WHITEOUT)
     /* A whiteout is a character device 0/0 with mode 0, which overlayfs treats as a deleted

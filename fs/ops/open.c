@@ -137,7 +137,7 @@ static QfsFlow get_first_locked(QfsCall *call) {
   op->has_fetched = TRUE;
   op->validity = qfs_engine_validity(call->fs->engine);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
-  request->flags = call->attempts > 0 ? QFS_GET_CONFIRMED : 0;
+  request->flags.get = call->attempts > 0 ? QFS_GET_CONFIRMED : 0;
   return qfs_call_submit_locked(call, request, open_record_done);
 }
 
@@ -171,9 +171,9 @@ static QfsFlow truncate_first_locked(QfsCall *call) {
     return QFS_PROCEED;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, inode->key, NULL, NULL);
   request->write.data = g_bytes_new_static("", 0);
-  request->flags = QFS_WRITE_REPLACE;
+  request->flags.write = QFS_WRITE_REPLACE;
   if (call->uid == 0)
-    request->flags |= QFS_WRITE_KEEP_SETID;
+    request->flags.write |= QFS_WRITE_KEEP_SETID;
   qfs_page_cache_shrink_begins_locked(call, 0);
   return qfs_call_submit_mutation_locked(call, inode, request, truncate_done);
 }

@@ -173,7 +173,7 @@ void qfs_read_call_run(QfsCall *call) {
   } else if (inode->known != QFS_KNOWN_ALL && !inode->pending && !op->is_deleted) {
     QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, inode->key, NULL, NULL);
     /* A retry suggests that a replica has returned an outdated version. */
-    request->flags = call->attempts > 0 ? QFS_GET_CONFIRMED : 0;
+    request->flags.get = call->attempts > 0 ? QFS_GET_CONFIRMED : 0;
     qfs_call_submit_locked(call, request, read_record_done);
   } else if (!is_direct_reader || qfs_reader_take_version_locked(call) == QFS_PROCEED) {
     read_version_locked(call, inode->record);

@@ -35,10 +35,10 @@ static void apply_write_result_locked(QfsWriteCall *op, const QfsRequest *reques
   QfsHandle *handle = op->io.call.handle;
   if (op->io.data != NULL)
     qfs_patches_written_locked(fs->patches, inode, request);
-  if (request->flags & QFS_WRITE_REPLACE)
+  if (request->flags.write & QFS_WRITE_REPLACE)
     /* This write has replaced the whole value, so all truncations deferred so far are complete. */
     qfs_inode_clear_deferred_locked(fs, inode);
-  if (request->flags & QFS_WRITE_CREATE) {
+  if (request->flags.write & QFS_WRITE_CREATE) {
     qfs_inode_clear_deferred_locked(fs, inode);
     qfs_inode_end_pending_locked(fs, inode);
   }
@@ -50,7 +50,7 @@ static void apply_write_result_locked(QfsWriteCall *op, const QfsRequest *reques
   if (!handle->truncates && !op->io.is_cached)
     /* More direct writes are likely, so new readers should bypass the page cache. */
     inode->contended_until_us = g_get_monotonic_time() + QFS_CONTENDED_US;
-  if (op->io.is_cached && (request->flags & QFS_WRITE_APPEND) &&
+  if (op->io.is_cached && (request->flags.write & QFS_WRITE_APPEND) &&
       request->write.offset != op->io.offset)
     /* The kernel cached the appended data at the wrong offset. */
     qfs_page_cache_drop_locked(fs, inode, NULL, NULL);
@@ -99,25 +99,26 @@ static QfsRequest *write_request_locked(QfsCall *call) {
   if (op->io.data != NULL) {
     request->write.data = g_bytes_ref(op->io.data);
   } else {
-    request->flags = QFS_WRITE_ZERO;
+    request->flags.write = QFS_WRITE_ZERO;
     request->write.length = op->io.size;
   }
   request->write.offset = op->io.offset;
   if (op->appends && !op->is_writeback)
     /* Append at the end of the stored value, regardless of the kernel's cached size. */
-    request->flags |= QFS_WRITE_APPEND;
+    request->flags.write |= QFS_WRITE_APPEND;
   if (op->is_writeback)
     /* The file may have been truncated since the page was modified, so writeback must not extend it
      * (PC5 in page_cache.h). */
-    request->flags |= QFS_WRITE_KEEP_SIZE;
+    request->flags.write |= QFS_WRITE_KEEP_SIZE;
   else if (op->replaces || qfs_inode_has_deferred_change_locked(inode))
-    request->flags |= QFS_WRITE_REPLACE; /* This write also carries out the deferred truncation. */
+    request->flags.write |=
+        QFS_WRITE_REPLACE; /* This write also carries out the deferred truncation. */
   if (inode->pending)
     qfs_write_add_creation_locked(call->fs, inode, request);
   if (op->is_writeback || call->uid == 0)
-    request->flags |= QFS_WRITE_KEEP_SETID;
+    request->flags.write |= QFS_WRITE_KEEP_SETID;
   if (handle->flags & (O_SYNC | O_DSYNC))
-    request->flags |= QFS_WRITE_DURABLE;
+    request->flags.write |= QFS_WRITE_DURABLE;
   if (op->io.data != NULL)
     qfs_patches_allow_locked(call->fs->patches, inode, request);
   return request;

@@ -75,7 +75,7 @@ static guint64 make_directory(QfsEngine *engine, Load *load, guint64 parent, con
 
 static void put(QfsEngine *engine, Load *load, const char *key, GBytes *value) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, done, load);
-  request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE;
+  request->flags.write = QFS_WRITE_REPLACE | QFS_WRITE_CREATE;
   request->write.file.attr.mode = S_IFREG | 0644;
   request->write.file.attr.uid = getuid();
   request->write.file.attr.gid = getgid();

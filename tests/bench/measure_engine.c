@@ -97,7 +97,7 @@ static QfsRequest *new_request(Waiter *waiter, QfsRequestType type, const char *
 static gboolean engine_write(Waiter *waiter, const char *key, guint flags, const char *value,
                              gsize size) {
   QfsRequest *request = new_request(waiter, QFS_REQUEST_WRITE, key);
-  request->flags = flags | QFS_WRITE_CREATE;
+  request->flags.write = flags | QFS_WRITE_CREATE;
   request->write.file.attr.mode = S_IFREG | 0644;
   request->write.data = g_bytes_new(value, size);
   return end(call(waiter, request));

@@ -129,7 +129,7 @@ static void change(QfsEngine *engine, QfsRequest *request) {
 
 void request_simply(QfsEngine *engine, QfsRequestType type, guint flags) {
   g_autoptr(QfsRequest) request = qfs_request_new(type, NULL, NULL, NULL);
-  request->flags = flags;
+  request->flags.scrub = flags;
   change(engine, request);
 }
 
@@ -189,7 +189,7 @@ static void create(QfsEngine *engine, const char *path, QfsKind kind) {
 
 static void put_bytes(QfsEngine *engine, const char *path, GBytes *data, guint flags) {
   g_autoptr(QfsRequest) request = request_for(engine, QFS_REQUEST_WRITE, path);
-  request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE | flags;
+  request->flags.write = QFS_WRITE_REPLACE | QFS_WRITE_CREATE | flags;
   request->write.file.attr.mode = S_IFREG | 0644;
   request->write.data = g_bytes_ref(data);
   change(engine, request);
@@ -209,7 +209,7 @@ static void put(QfsEngine *engine, const char *path, gsize len, guint flags) {
 static void write_at(QfsEngine *engine, const char *path, guint64 offset, gsize len, guint flags) {
   g_autoptr(QfsRequest) request = request_for(engine, QFS_REQUEST_WRITE, path);
   g_autoptr(GBytes) data = new_data(path, len);
-  request->flags = flags;
+  request->flags.write = flags;
   request->write.offset = offset;
   request->write.data = g_bytes_ref(data);
   change(engine, request);
@@ -241,7 +241,7 @@ static void set_attribute(QfsEngine *engine, const char *path, gsize len) {
 
 static void delete(QfsEngine *engine, const char *path) {
   g_autoptr(QfsRequest) request = request_for(engine, QFS_REQUEST_REMOVE, path);
-  request->flags = QFS_REMOVE_MUST_EXIST;
+  request->flags.remove = QFS_REMOVE_MUST_EXIST;
   change(engine, request);
   set_file(path, NULL);
 }

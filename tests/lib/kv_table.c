@@ -185,10 +185,10 @@ static const QfsRecord *find_after(const KvTable *table, const char *key, guint 
 static QfsStatus list(const KvTable *table, QfsRequest *request) {
   g_autofree char *start =
       qfs_key_join(request->key, request->list.after != NULL ? request->list.after : "");
-  const QfsRecord *next = find_after(table, start, request->flags);
+  const QfsRecord *next = find_after(table, start, request->flags.list);
   request->list.entries = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   for (; next != NULL && request->list.entries->len < request->list.limit;
-       next = find_after(table, next->key, request->flags)) {
+       next = find_after(table, next->key, request->flags.list)) {
     QfsRecord *entry = qfs_record_copy(next);
     if (entry->kind == QFS_KIND_VALUE) {
       g_bytes_unref(entry->tail);
@@ -471,8 +471,9 @@ static QfsStatus serve(KvTable *table, KvHost *host, QfsRequest *request) {
   case QFS_REQUEST_READ:
     return read_bytes(table, request);
   case QFS_REQUEST_SEEK:
-    request->read.offset = MIN(request->flags & QFS_SEEK_HOLE ? G_MAXUINT64 : request->read.offset,
-                               request->read.version->attr.size);
+    request->read.offset =
+        MIN(request->flags.seek & QFS_SEEK_HOLE ? G_MAXUINT64 : request->read.offset,
+            request->read.version->attr.size);
     return QFS_OK;
   case QFS_REQUEST_LIST:
     return list(table, request);
@@ -483,8 +484,8 @@ static QfsStatus serve(KvTable *table, KvHost *host, QfsRequest *request) {
   case QFS_REQUEST_NODE:
     return QFS_INVALID;
   case QFS_REQUEST_WRITE:
-    return request->flags & QFS_WRITE_STAGE ? stage(table, request)
-                                            : transact(table, host, request);
+    return request->flags.write & QFS_WRITE_STAGE ? stage(table, request)
+                                                  : transact(table, host, request);
   default:
     return transact(table, host, request);
   }

@@ -127,7 +127,7 @@ static char *key_of(Fixture *f, const char *path) {
 static QfsStatus put(Fixture *f, const char *path, const char *value) {
   g_autofree char *key = key_of(f, path);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, NULL, NULL);
-  request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE;
+  request->flags.write = QFS_WRITE_REPLACE | QFS_WRITE_CREATE;
   request->write.file.attr.mode = S_IFREG | 0644;
   request->write.data = g_bytes_new(value, strlen(value));
   const QfsStatus status = run_request(f, request);

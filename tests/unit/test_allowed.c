@@ -52,7 +52,10 @@ static QfsStatus change(Fixture *f, QfsRequestType type, const char *path, guint
   g_string_assign(asked.said, "nothing");
   QfsRequest *request = qfs_request_new(type, key, NULL, NULL);
   request->change.may = may;
-  request->flags = flags;
+  if (type == QFS_REQUEST_WRITE)
+    request->flags.write = flags;
+  else
+    request->flags.remove = flags;
   if (type == QFS_REQUEST_WRITE) {
     request->write.file.attr.mode = S_IFREG | 0644;
     request->write.data = g_bytes_new("new", 3);

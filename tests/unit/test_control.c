@@ -28,6 +28,17 @@ static struct {
   GPtrArray *changed;
 } fake;
 
+static guint flags_of(const QfsRequest *request) {
+  const QfsRequestFlags *flags = &request->flags;
+  const guint by_type[QFS_REQUEST_CONFIGURE + 1] = {
+      [QFS_REQUEST_LIST] = flags->list,     [QFS_REQUEST_WRITE] = flags->write,
+      [QFS_REQUEST_CREATE] = flags->create, [QFS_REQUEST_SETATTR] = flags->setattr,
+      [QFS_REQUEST_REMOVE] = flags->remove, [QFS_REQUEST_NODE] = flags->node,
+      [QFS_REQUEST_SCRUB] = flags->scrub,
+  };
+  return by_type[request->type];
+}
+
 static guint64 timestamp_of(const QfsRequest *request) {
   return request->type == QFS_REQUEST_WRITE    ? request->write.timestamp
          : request->type == QFS_REQUEST_REMOVE ? request->remove.timestamp
@@ -41,7 +52,7 @@ static void answer(QfsRequest *request) {
     request->status = found ? QFS_OK : QFS_NOT_FOUND;
     request->record = found ? qfs_record_ref(fake.dir) : NULL;
   }
-  if (request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_STAGE) &&
+  if (request->type == QFS_REQUEST_WRITE && (request->flags.write & QFS_WRITE_STAGE) &&
       fake.status == QFS_OK) {
     g_assert_cmpuint(request->write.offset, ==, fake.staged->len);
     g_assert_cmpuint(request->write.offset % QFS_CHUNK_SIZE, ==, 0);
@@ -66,13 +77,13 @@ static void fake_submit(QfsEngine *engine, QfsRequest *request) {
   if (request->type != QFS_REQUEST_GET)
     g_ptr_array_add(fake.log, g_strdup_printf("%s %s %u %" G_GUINT64_FORMAT, names[request->type],
                                               request->key != NULL ? request->key : "-",
-                                              request->flags, timestamp_of(request)));
+                                              flags_of(request), timestamp_of(request)));
   fake.may = request->change.may;
   if (request->type == QFS_REQUEST_WRITE &&
-      !(request->flags & (QFS_WRITE_STAGE | QFS_WRITE_CHECK_ONLY))) {
+      !(request->flags.write & (QFS_WRITE_STAGE | QFS_WRITE_CHECK_ONLY))) {
     g_clear_pointer(&fake.value, g_bytes_unref);
     fake.attr = request->write.file.attr;
-    if (request->flags & QFS_WRITE_STAGED)
+    if (request->flags.write & QFS_WRITE_STAGED)
       g_assert_cmpuint(request->write.staged_size, ==, fake.staged->len);
     else
       fake.value = g_bytes_ref(request->write.data);

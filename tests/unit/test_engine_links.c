@@ -260,7 +260,7 @@ static void test_close_with_delayed_and_lost_messages(Fixture *f, gconstpointer 
     QfsRequest *request = qfs_request_new(QFS_REQUEST_GET, "key", ignore_done, NULL);
     qfs_engine_submit(f->engine, request);
     request = qfs_request_new(QFS_REQUEST_WRITE, "key", ignore_done, NULL);
-    request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE;
+    request->flags.write = QFS_WRITE_REPLACE | QFS_WRITE_CREATE;
     request->write.data = g_bytes_new("x", 1);
     qfs_engine_submit(f->engine, request);
   }

@@ -23,7 +23,7 @@ static QfsStatus rename_to(Fixture *f, const char *path, const char *name, guint
   g_autofree char *key = key_of(f, path);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_RENAME, key, NULL, NULL);
   request->rename.key2 = key_of(f, name);
-  request->flags = flags;
+  request->flags.rename = flags;
   request->rename.removal.keep = g_strdup(keep);
   return run(f, request, NULL);
 }
@@ -32,7 +32,7 @@ static QfsStatus unlink_name(Fixture *f, const char *path, const char *keep,
                              QfsRecord **out_record) {
   g_autofree char *key = key_of(f, path);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
-  request->flags = QFS_REMOVE_MUST_EXIST | QFS_REMOVE_NON_DIRECTORY;
+  request->flags.remove = QFS_REMOVE_MUST_EXIST | QFS_REMOVE_NON_DIRECTORY;
   request->remove.removal.keep = g_strdup(keep);
   return run(f, request, out_record);
 }
@@ -187,7 +187,7 @@ static void test_kept_file_is_readable_after_the_last_unlink(Fixture *f, gconstp
 static QfsStatus delete_at(Fixture *f, const char *key, guint64 timestamp,
                            gboolean *out_superseded) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
-  request->flags = QFS_REMOVE_TIMESTAMP;
+  request->flags.remove = QFS_REMOVE_TIMESTAMP;
   request->remove.timestamp = timestamp;
   const QfsStatus status = run_request(f, request);
   *out_superseded = request->change.superseded;
@@ -197,7 +197,7 @@ static QfsStatus delete_at(Fixture *f, const char *key, guint64 timestamp,
 
 static QfsStatus put_at(Fixture *f, const char *key, const char *value, guint64 timestamp) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, NULL, NULL);
-  request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE | QFS_WRITE_TIMESTAMP;
+  request->flags.write = QFS_WRITE_REPLACE | QFS_WRITE_CREATE | QFS_WRITE_TIMESTAMP;
   request->write.data = g_bytes_new(value, strlen(value));
   request->write.timestamp = timestamp;
   return run(f, request, NULL);

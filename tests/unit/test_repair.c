@@ -190,7 +190,7 @@ static void test_put_and_repair_of_the_same_row_do_not_deadlock(Fixture *f, gcon
 
 static void scrub(Fixture *f, guint flags) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
-  request->flags = flags;
+  request->flags.scrub = flags;
   g_assert_cmpint(run_request(f, request), ==, QFS_OK);
   qfs_request_free(request);
 }

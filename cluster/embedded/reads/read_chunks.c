@@ -164,20 +164,19 @@ static void answered(QfsCoordinator *c, QfsRead *read, gpointer data) {
   over(c, cr, cr->first);
 }
 
-void qfs_chunks_read(QfsCoordinator *c, QfsRecord *record, guint64 index, guint count,
-                     QfsNodeSet nodes, QfsNodeSet bad_at, QfsReadDone done, gpointer data) {
+void qfs_chunks_read(QfsCoordinator *c, const QfsChunkReadArgs *args) {
   ChunkRead *cr = g_new0(ChunkRead, 1);
-  cr->record = qfs_record_ref(record);
+  cr->record = qfs_record_ref(args->record);
   /* If all nodes have returned corrupt rows, try them all again: the rows may have been
    * repaired. */
-  const QfsNodeSet avoided = (nodes & ~bad_at) != 0 ? bad_at : 0;
+  const QfsNodeSet avoided = (args->nodes & ~args->bad_at) != 0 ? args->bad_at : 0;
   cr->missing = qfs_chunks_new();
-  cr->done = done;
-  cr->data = data;
-  const QfsRead what = question(cr, index, count);
+  cr->done = args->done;
+  cr->data = args->data;
+  const QfsRead what = question(cr, args->index, args->count);
   qfs_hedged_reads_ask(c, &what,
-                       &(QfsAskArgs){.hash = record->object.placement,
-                                     .nodes = nodes,
+                       &(QfsAskArgs){.hash = args->record->object.placement,
+                                     .nodes = args->nodes,
                                      .except = avoided,
                                      .need = 1,
                                      .done = answered,

@@ -190,7 +190,7 @@ static gboolean remove_lost(QfsCoordinator *c, QfsRebalance *r, GPtrArray *recor
     QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, record->key, NULL, NULL);
     /* With the record's own timestamp, the tombstone wins over this version but over no later
      * one. */
-    request->flags = QFS_REMOVE_TIMESTAMP;
+    request->flags.remove = QFS_REMOVE_TIMESTAMP;
     request->remove.timestamp = record->timestamp;
     request->mark = id;
     r->left++;

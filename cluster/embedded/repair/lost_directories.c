@@ -64,7 +64,7 @@ static void make(QfsCoordinator *c, Lost *lost, char *key, guint64 number, guint
   g_free(key);
   request->create.kind = QFS_KIND_DIRECTORY;
   request->create.file.number = number;
-  request->flags = flags;
+  request->flags.create = flags;
   request->create.file.attr = (QfsAttr){.mode = S_IFDIR | 0755,
                                         .uid = lost->attr.uid,
                                         .gid = lost->attr.gid,

@@ -570,7 +570,7 @@ void qfs_scrub_clear(QfsCoordinator *c) {
 
 void qfs_op_scrub(QfsCoordinator *c, QfsRequest *request) {
   QfsScrubState *state = c->scrub;
-  gboolean verify = (request->flags & QFS_SCRUB_VERIFY) != 0;
+  gboolean verify = (request->flags.scrub & QFS_SCRUB_VERIFY) != 0;
   state->forced_verify = verify || (state->forced && state->forced_verify);
   state->forced = TRUE;
   /* Abort any running scrub, so that the requested one examines all rows from the beginning. */

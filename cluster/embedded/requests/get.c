@@ -84,7 +84,7 @@ static gboolean ask_key(QfsTxn *txn, const char *const *keys, guint n, const Qfs
       get->counter = name_counter(get);
     if (get->fetch_at_snapshot != NULL)
       get->fetch_at_snapshot(get->c, get->op, keys[0], fetched, qfs_op_ref(get->op));
-    else if (get->op->request->flags & QFS_GET_CONFIRMED)
+    else if (get->op->request->flags.get & QFS_GET_CONFIRMED)
       qfs_fetch_confirmed(get->c, keys[0], fetched, qfs_op_ref(get->op));
     else
       qfs_fetch(get->c, keys[0], fetched, qfs_op_ref(get->op));

@@ -475,8 +475,8 @@ void qfs_op_list(QfsCoordinator *c, QfsRequest *request) {
   qfs_wake_at(c, op->deadline_us);
   list_page(c, op, request->key, request->list.after,
             request->list.limit != 0 ? request->list.limit : 512,
-            request->flags & QFS_LIST_TOMBSTONES ? LIST_WITH_TOMBSTONES : LIST_NAMES, TRUE, listed,
-            qfs_op_ref(op));
+            request->flags.list & QFS_LIST_TOMBSTONES ? LIST_WITH_TOMBSTONES : LIST_NAMES, TRUE,
+            listed, qfs_op_ref(op));
 }
 
 void qfs_list_names(QfsCoordinator *c, QfsOp *op, const char *dir, const char *after, guint limit,

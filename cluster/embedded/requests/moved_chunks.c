@@ -49,7 +49,7 @@ gboolean qfs_chunks_may_move(QfsQuorumTxn *t) {
   const QfsTxn *txn = &t->txn;
   if (txn->n_writes == 1) {
     const gboolean is_staged =
-        txn->request->type == QFS_REQUEST_WRITE && (txn->request->flags & QFS_WRITE_STAGED);
+        txn->request->type == QFS_REQUEST_WRITE && (txn->request->flags.write & QFS_WRITE_STAGED);
     if (!is_staged || t->synced > 0 || !qfs_record_is_moved(txn->writes[0].record))
       return TRUE;
     return begin_sync(t, NULL, G_MAXUINT64);

@@ -48,7 +48,7 @@ static void stop(QfsCoordinator *c, QfsPeer *peer, gboolean crash) {
 /* Starts the eviction of a node. Returns FALSE if the eviction was refused; the request has then
  * been answered. */
 static gboolean begin_evicting(QfsCoordinator *c, QfsOp *op, QfsPeer *peer) {
-  QfsStatus status = qfs_evict(c, peer, (op->request->flags & QFS_EVICT_ONLY_REDUNDANT) != 0);
+  QfsStatus status = qfs_evict(c, peer, (op->request->flags.node & QFS_EVICT_ONLY_REDUNDANT) != 0);
   if (status != QFS_OK) {
     qfs_op_finish(c, op, status);
     qfs_op_unref(c, op);

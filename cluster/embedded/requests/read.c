@@ -199,7 +199,13 @@ static void read_step(QfsCoordinator *c, QfsOp *op) {
   guint64 end = MIN(request->read.offset + request->read.length, record->tail_offset);
   const guint64 index = request->read.offset / QFS_CHUNK_SIZE;
   const guint count = (guint)((end + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE - index);
-  qfs_chunks_read(c, record, index, count, nodes, op->bad_at, chunks_read, qfs_op_ref(op));
+  qfs_chunks_read(c, &(QfsChunkReadArgs){.record = record,
+                                         .index = index,
+                                         .count = count,
+                                         .nodes = nodes,
+                                         .bad_at = op->bad_at,
+                                         .done = chunks_read,
+                                         .data = qfs_op_ref(op)});
 }
 
 void qfs_op_read(QfsCoordinator *c, QfsRequest *request) {
@@ -267,7 +273,7 @@ static guint64 seek_in_tail(const QfsRecord *record, guint64 offset, gboolean ho
 static gboolean seek_in_chunk(const QfsRequest *request, const QfsSeek *seek, guint64 *out) {
   guint64 start = seek->at * QFS_CHUNK_SIZE,
           end = start + MIN(round_up(seek->length), QFS_CHUNK_SIZE);
-  gboolean hole = (request->flags & QFS_SEEK_HOLE) != 0;
+  gboolean hole = (request->flags.seek & QFS_SEEK_HOLE) != 0;
   *out = MAX(request->read.offset, hole ? end : start);
   return *out < MIN(hole ? start + QFS_CHUNK_SIZE : end, request->read.version->tail_offset);
 }
@@ -283,7 +289,7 @@ static void seek_done(QfsCoordinator *c, QfsOp *op, guint64 offset) {
  * exists where either has it, and a hole only where neither has data. */
 static void seek_merge(QfsOp *op, const QfsRead *read) {
   QfsSeek *seek = seek_of(op);
-  gboolean hole = (op->request->flags & QFS_SEEK_HOLE) != 0;
+  gboolean hole = (op->request->flags.seek & QFS_SEEK_HOLE) != 0;
   gboolean better = hole ? read->index > seek->at : read->index < seek->at;
   if (seek->answers > 0 && read->index == seek->at && read->found == seek->found) {
     seek->length = MAX(seek->length, read->length);
@@ -337,7 +343,7 @@ static void seek_ask(QfsCoordinator *c, QfsOp *op) {
                         .object = record->object,
                         .index = seek_of(op)->index,
                         .end = (record->tail_offset + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE,
-                        .hole = (request->flags & QFS_SEEK_HOLE) != 0,
+                        .hole = (request->flags.seek & QFS_SEEK_HOLE) != 0,
                         .spans = g_bytes_ref(record->spans)};
   QfsNodeSet except = seek_of(op)->not_at | op->bad_at;
   except = (nodes & ~except) != 0 ? except : seek_of(op)->not_at;
@@ -357,9 +363,9 @@ static void seek_from(QfsCoordinator *c, QfsOp *op, guint64 index) {
     qfs_op_note_progress(c, op);
   *seek_of(op) = (QfsSeek){.index = index, .newer = seek_of(op)->newer};
   if (index * QFS_CHUNK_SIZE >= record->tail_offset)
-    seek_done(
-        c, op,
-        seek_in_tail(record, op->request->read.offset, (op->request->flags & QFS_SEEK_HOLE) != 0));
+    seek_done(c, op,
+              seek_in_tail(record, op->request->read.offset,
+                           (op->request->flags.seek & QFS_SEEK_HOLE) != 0));
   else
     seek_ask(c, op);
 }
@@ -383,8 +389,8 @@ void qfs_op_seek(QfsCoordinator *c, QfsRequest *request) {
   request->read.offset = MIN(request->read.offset, request->read.version->attr.size);
   if (qfs_record_is_dense(request->read.version)) {
     seek_done(c, op,
-              request->flags & QFS_SEEK_HOLE ? request->read.version->attr.size
-                                             : request->read.offset);
+              request->flags.seek & QFS_SEEK_HOLE ? request->read.version->attr.size
+                                                  : request->read.offset);
     return;
   }
   qfs_wake_at(c, op->deadline_us);

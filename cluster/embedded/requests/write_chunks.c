@@ -453,7 +453,13 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
       return;
     }
     if (nodes != 0) {
-      qfs_chunks_read(c, base, planned->index, 1, nodes, op->bad_at, base_read, qfs_op_ref(op));
+      qfs_chunks_read(c, &(QfsChunkReadArgs){.record = base,
+                                             .index = planned->index,
+                                             .count = 1,
+                                             .nodes = nodes,
+                                             .bad_at = op->bad_at,
+                                             .done = base_read,
+                                             .data = qfs_op_ref(op)});
       return;
     }
     if (planned->need_base) {
@@ -470,7 +476,8 @@ static void make_chunks(QfsCoordinator *c, QfsOp *op) {
 
 void qfs_chunks_write(QfsQuorumTxn *t) {
   const QfsRequest *request = t->op->request;
-  t->chunks.may_patch = request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_PATCH);
+  t->chunks.may_patch =
+      request->type == QFS_REQUEST_WRITE && (request->flags.write & QFS_WRITE_PATCH);
   if (t->chunks.may_patch) {
     t->chunks.first_index = request->write.offset / QFS_CHUNK_SIZE;
     memcpy(t->chunks.patches, request->write.patches, sizeof t->chunks.patches);

@@ -765,7 +765,7 @@ void qfs_env_thread_submit(QfsEnvThread *self, QfsRequest *request) {
   /* Hash the data outside the coordinator's lock, because hashing 1 MiB takes as long as ten
    * small writes hold that lock. */
   if (request->type == QFS_REQUEST_WRITE && request->write.data != NULL &&
-      !(request->flags & QFS_WRITE_STAGE))
+      !(request->flags.write & QFS_WRITE_STAGE))
     request->write.data_digest = qfs_digest(g_bytes_get_data(request->write.data, NULL),
                                             g_bytes_get_size(request->write.data));
   QfsCoordinator *coordinator = enter(self);

@@ -13,7 +13,7 @@
 static QfsForeignKind kind_of(const QfsRequest *request) {
   if (!qfs_is_replacing_write(request))
     return QFS_FOREIGN_IN_PLACE;
-  return request->flags & QFS_WRITE_PUT ? QFS_FOREIGN_PUT : QFS_FOREIGN_REPLACED;
+  return request->flags.write & QFS_WRITE_PUT ? QFS_FOREIGN_PUT : QFS_FOREIGN_REPLACED;
 }
 
 static void write_change(GByteArray *out, QfsChangeKind kind, const char *key,

@@ -151,7 +151,7 @@ gboolean etcd_call_may_commit(EtcdCall *call) {
 static EtcdGrowth growth_of(const EtcdCall *call) {
   const QfsRequest *request = call->request;
   const gboolean adds_data = request->type == QFS_REQUEST_WRITE &&
-                             !(request->flags & QFS_WRITE_STAGED) &&
+                             !(request->flags.write & QFS_WRITE_STAGED) &&
                              qfs_request_data_size(request) > 0;
   if (call->is_renewal)
     return ETCD_GROWTH_RENEWAL;

@@ -80,7 +80,7 @@ static gboolean spares_programs(Change *change) {
   const QfsRecord *file = change->transaction.decision.writes[0].base;
   const gboolean overwrites =
       request->type == QFS_REQUEST_WRITE
-          ? !(request->flags & QFS_WRITE_PUT)
+          ? !(request->flags.write & QFS_WRITE_PUT)
           : request->type == QFS_REQUEST_SETATTR && (request->setattr.mask & QFS_ATTR_SIZE);
   if (!overwrites || !qfs_record_exists(file))
     return TRUE;
@@ -103,7 +103,7 @@ static gboolean has_turn(Change *change) {
 static gboolean cancel_if_abandoned(Change *change) {
   const QfsRequest *request = change->call.request;
   const gboolean is_promised =
-      request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_PROMISED);
+      request->type == QFS_REQUEST_WRITE && (request->flags.write & QFS_WRITE_PROMISED);
   if ((change->conflicts == 0 && !change->has_queued) || is_promised ||
       !qfs_request_is_interrupted(request))
     return FALSE;
@@ -188,7 +188,7 @@ static gboolean decide(Change *change) {
   EtcdCall *call = &change->call;
   EtcdHost *host = call->host;
   const QfsTxn *decision = &change->transaction.decision;
-  if (call->request->type == QFS_REQUEST_WRITE && (call->request->flags & QFS_WRITE_STAGED))
+  if (call->request->type == QFS_REQUEST_WRITE && (call->request->flags.write & QFS_WRITE_STAGED))
     change->staged = call->request->write.object;
   change->has_queued |= !etcd_call_is_first(call);
   if (cancel_if_abandoned(change))
@@ -356,7 +356,7 @@ static gboolean show(Change *change) {
       return FALSE;
     /* An import has found that the name exists, or a put that its file is due. Keep the uploaded
      * chunks, because the requester either deletes the name and retries, or discards them itself. */
-    if ((decision->status == QFS_EXISTS && (call->request->flags & QFS_WRITE_IMPORT)) ||
+    if ((decision->status == QFS_EXISTS && (call->request->flags.write & QFS_WRITE_IMPORT)) ||
         decision->status == QFS_EXPIRED)
       change->staged = (QfsObjectId){0};
     pin_if_kept(call, decision->record);

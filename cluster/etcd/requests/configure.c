@@ -20,8 +20,8 @@ static void put_history_cut(const EtcdHost *host, const QfsSettings *changes, Et
 static void send_commit(EtcdCall *call) {
   const QfsRequest *request = call->request;
   g_autoptr(EtcdTxn) txn = etcd_txn_new();
-  etcd_settings_put(request->flags & QFS_CONFIGURE_UNSAVED ? &call->host->mirror : NULL, txn,
-                    request->configure.changes);
+  etcd_settings_put(request->flags.configure & QFS_CONFIGURE_UNSAVED ? &call->host->mirror : NULL,
+                    txn, request->configure.changes);
   if (!etcd_txn_writes(txn)) {
     etcd_call_answer(call, QFS_OK);
   } else if (etcd_call_may_commit(call)) {

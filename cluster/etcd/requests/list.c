@@ -54,7 +54,7 @@ static QfsStatus fill_in(EtcdHost *host, const EtcdReply *reply, QfsRequest *req
   if (qfs_expiry_is_index(request->key))
     add_deadlines(reply, entries);
   else if (!add_entries(host, reply, 0, entries) ||
-           ((request->flags & QFS_LIST_TOMBSTONES) && !add_entries(host, reply, 1, entries)))
+           ((request->flags.list & QFS_LIST_TOMBSTONES) && !add_entries(host, reply, 1, entries)))
     return QFS_IO;
   g_ptr_array_sort(entries, compare_keys);
   request->list.more = entries->len > request->list.limit;
@@ -68,7 +68,7 @@ static void step(EtcdCall *call) {
   if (list->future == NULL) {
     EtcdTxn *txn = etcd_txn_new();
     get_page(txn, ETCD_ENTRIES, call->request);
-    if (call->request->flags & QFS_LIST_TOMBSTONES)
+    if (call->request->flags.list & QFS_LIST_TOMBSTONES)
       get_page(txn, ETCD_TOMBSTONES, call->request);
     list->future = etcd_mirror_ask(&call->host->mirror, txn);
   }

@@ -52,10 +52,10 @@ static gboolean has_awaited_closing(Lock *lock) {
 static void wait_or_refuse(Lock *lock, EtcdLockState state, const QfsLock *other) {
   EtcdCall *call = &lock->call;
   QfsRequest *request = call->request;
-  const gboolean waits = (request->flags & QFS_LOCK_WAIT) != 0;
+  const gboolean waits = (request->flags.lock & QFS_LOCK_WAIT) != 0;
   /* Release the owner's existing lock first, as flock(2) does. Otherwise two processes that
    * upgrade their shared locks would deadlock. */
-  if (request->lock.wanted.is_flock && !(request->flags & QFS_LOCK_TEST))
+  if (request->lock.wanted.is_flock && !(request->flags.lock & QFS_LOCK_TEST))
     etcd_locks_release(&call->host->locks, request->lock.number, &request->lock.wanted);
   if (waits)
     etcd_lock_queue_join(&call->host->lock_queue, &lock->waiter);
@@ -108,7 +108,7 @@ static void step_lock(EtcdCall *call) {
     etcd_call_answer(call, QFS_BUSY);
   else if (state != ETCD_LOCK_FREE)
     wait_or_refuse(lock, state, &other);
-  else if (!(request->flags & QFS_LOCK_TEST))
+  else if (!(request->flags.lock & QFS_LOCK_TEST))
     take_in_turn(lock);
   else if (etcd_mirror_confirm(&call->host->mirror, call->since_us))
     etcd_call_answer(call, QFS_OK);
@@ -132,7 +132,7 @@ static void step_unlock(EtcdCall *call) {
   EtcdHost *host = call->host;
   const QfsRequest *request = call->request;
   gboolean has_news;
-  if (request->flags & QFS_LOCK_CLOSING) {
+  if (request->flags.lock & QFS_LOCK_CLOSING) {
     /* The mark is renewed at each step, so that its time counts from the answer. A host that is
      * out of touch with etcd does not delay every close(2). */
     etcd_locks_mark_closing(&host->locks, request->lock.number);

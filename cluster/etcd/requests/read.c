@@ -87,7 +87,7 @@ static gboolean seek_in_chunks(const EtcdDownload *download, QfsRequest *request
 static void step_seek(EtcdCall *call) {
   QfsRequest *request = call->request;
   const QfsRecord *record = request->read.version;
-  const gboolean to_hole = (request->flags & QFS_SEEK_HOLE) != 0;
+  const gboolean to_hole = (request->flags.seek & QFS_SEEK_HOLE) != 0;
   while (request->read.offset < record->tail_offset && record->attr.holes > 0) {
     EtcdDownload *download = download_of((Read *)call);
     if (!etcd_download_regions(download, request->read.offset / QFS_CHUNK_SIZE,

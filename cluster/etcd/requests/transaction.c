@@ -71,7 +71,7 @@ static gboolean read_record(EtcdMirrorTxn *t, const char *key, gboolean holds,
     record->birth = (guint64)slot->revision;
   *out = record;
   t->lacks_tail = !is_whole;
-  return is_whole || (request->type == QFS_REQUEST_GET && (request->flags & QFS_GET_ATTRS)) ||
+  return is_whole || (request->type == QFS_REQUEST_GET && (request->flags.get & QFS_GET_ATTRS)) ||
          want_record(t, key);
 }
 

@@ -180,7 +180,7 @@ static void follow_content(World *world, const QfsRequest *request, const QfsTxn
     memcpy(bytes, old, MIN(len, size));
   }
   if (request->type == QFS_REQUEST_WRITE) {
-    const gsize offset = request->flags & QFS_WRITE_APPEND ? len : request->write.offset;
+    const gsize offset = request->flags.write & QFS_WRITE_APPEND ? len : request->write.offset;
     if (request->write.data != NULL)
       memcpy(bytes + offset, g_bytes_get_data(request->write.data, NULL),
              g_bytes_get_size(request->write.data));
@@ -479,7 +479,7 @@ static gboolean judge_failure(World *world, const Op *op) {
 
 static gboolean has_rule(const QfsRequest *request) {
   return request->type != QFS_REQUEST_LOCK && request->type != QFS_REQUEST_GC &&
-         !(request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_STAGE)) &&
+         !(request->type == QFS_REQUEST_WRITE && (request->flags.write & QFS_WRITE_STAGE)) &&
          !(request->type == QFS_REQUEST_REMOVE && request->key[0] == '/');
 }
 

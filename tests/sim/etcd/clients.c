@@ -71,7 +71,7 @@ static void continue_after_success(Client *client, const Op *op) {
   world->tally->done[op->action]++;
   if (op->action == MKDIR)
     world->directories[1 + sim_random_below(&world->random, DIRECTORIES - 1)] = record->number;
-  if (op->action == STAGE && (request->flags & QFS_WRITE_STAGE)) {
+  if (op->action == STAGE && (request->flags.write & QFS_WRITE_STAGE)) {
     client->object = request->write.object;
     g_byte_array_append(client->staged, g_bytes_get_data(request->write.data, NULL),
                         g_bytes_get_size(request->write.data));
@@ -160,37 +160,37 @@ static GBytes *draw_bytes(World *world, gsize size) {
 }
 
 static QfsRequest *draw_request(Client *client, Action action) {
-  enum { WHOLE = QFS_WRITE_CREATE | QFS_WRITE_REPLACE };
+#define WHOLE (QFS_WRITE_CREATE | QFS_WRITE_REPLACE)
   static const struct {
     QfsRequestType type;
-    guint flags;
+    QfsRequestFlags flags;
   } shapes[ACTIONS] = {
-      [GET] = {QFS_REQUEST_GET, 0},
-      [OPEN] = {QFS_REQUEST_GET, 0},
-      [LIST] = {QFS_REQUEST_LIST, 0},
-      [READ] = {QFS_REQUEST_READ, 0},
-      [PUT] = {QFS_REQUEST_WRITE, WHOLE},
-      [PUT_AT] = {QFS_REQUEST_WRITE, WHOLE | QFS_WRITE_TIMESTAMP},
-      [PUT_TTL] = {QFS_REQUEST_WRITE, WHOLE | QFS_WRITE_PUT},
-      [CREATE] = {QFS_REQUEST_WRITE, WHOLE | QFS_WRITE_EXCLUSIVE},
-      [SWAP] = {QFS_REQUEST_WRITE, WHOLE | QFS_WRITE_IF_TIMESTAMP},
-      [APPEND] = {QFS_REQUEST_WRITE, QFS_WRITE_CREATE | QFS_WRITE_APPEND},
-      [PATCH] = {QFS_REQUEST_WRITE, 0},
-      [PUNCH] = {QFS_REQUEST_WRITE, QFS_WRITE_ZERO},
-      [TRUNCATE] = {QFS_REQUEST_SETATTR, 0},
-      [STAGE] = {QFS_REQUEST_WRITE, WHOLE | QFS_WRITE_STAGED},
-      [UNLINK] = {QFS_REQUEST_REMOVE, QFS_REMOVE_MUST_EXIST | QFS_REMOVE_NON_DIRECTORY},
-      [DELETE] = {QFS_REQUEST_REMOVE, QFS_REMOVE_ANY},
-      [EXPIRE] = {QFS_REQUEST_REMOVE, QFS_REMOVE_EXPIRED},
-      [MKDIR] = {QFS_REQUEST_CREATE, 0},
-      [RMDIR] = {QFS_REQUEST_REMOVE, QFS_REMOVE_DIRECTORY},
-      [RENAME] = {QFS_REQUEST_RENAME, 0},
-      [EXCHANGE] = {QFS_REQUEST_RENAME, QFS_RENAME_EXCHANGE},
-      [LINK] = {QFS_REQUEST_LINK, 0},
-      [LOCK] = {QFS_REQUEST_LOCK, 0},
-      [KEEP] = {QFS_REQUEST_KEEP, 0},
-      [GC] = {QFS_REQUEST_GC, 0},
-      [RUN] = {QFS_REQUEST_PROGRAM, 0},
+      [GET] = {QFS_REQUEST_GET, {0}},
+      [OPEN] = {QFS_REQUEST_GET, {0}},
+      [LIST] = {QFS_REQUEST_LIST, {0}},
+      [READ] = {QFS_REQUEST_READ, {0}},
+      [PUT] = {QFS_REQUEST_WRITE, {.write = WHOLE}},
+      [PUT_AT] = {QFS_REQUEST_WRITE, {.write = WHOLE | QFS_WRITE_TIMESTAMP}},
+      [PUT_TTL] = {QFS_REQUEST_WRITE, {.write = WHOLE | QFS_WRITE_PUT}},
+      [CREATE] = {QFS_REQUEST_WRITE, {.write = WHOLE | QFS_WRITE_EXCLUSIVE}},
+      [SWAP] = {QFS_REQUEST_WRITE, {.write = WHOLE | QFS_WRITE_IF_TIMESTAMP}},
+      [APPEND] = {QFS_REQUEST_WRITE, {.write = QFS_WRITE_CREATE | QFS_WRITE_APPEND}},
+      [PATCH] = {QFS_REQUEST_WRITE, {0}},
+      [PUNCH] = {QFS_REQUEST_WRITE, {.write = QFS_WRITE_ZERO}},
+      [TRUNCATE] = {QFS_REQUEST_SETATTR, {0}},
+      [STAGE] = {QFS_REQUEST_WRITE, {.write = WHOLE | QFS_WRITE_STAGED}},
+      [UNLINK] = {QFS_REQUEST_REMOVE, {.remove = QFS_REMOVE_MUST_EXIST | QFS_REMOVE_NON_DIRECTORY}},
+      [DELETE] = {QFS_REQUEST_REMOVE, {.remove = QFS_REMOVE_ANY}},
+      [EXPIRE] = {QFS_REQUEST_REMOVE, {.remove = QFS_REMOVE_EXPIRED}},
+      [MKDIR] = {QFS_REQUEST_CREATE, {0}},
+      [RMDIR] = {QFS_REQUEST_REMOVE, {.remove = QFS_REMOVE_DIRECTORY}},
+      [RENAME] = {QFS_REQUEST_RENAME, {0}},
+      [EXCHANGE] = {QFS_REQUEST_RENAME, {.rename = QFS_RENAME_EXCHANGE}},
+      [LINK] = {QFS_REQUEST_LINK, {0}},
+      [LOCK] = {QFS_REQUEST_LOCK, {0}},
+      [KEEP] = {QFS_REQUEST_KEEP, {0}},
+      [GC] = {QFS_REQUEST_GC, {0}},
+      [RUN] = {QFS_REQUEST_PROGRAM, {0}},
   };
   World *world = client->host->world;
   QfsRequest *request = qfs_request_new(shapes[action].type, NULL, NULL, NULL);
@@ -254,7 +254,7 @@ static gboolean fit_stage(Client *client, QfsRequest *request) {
     client->staged = g_byte_array_new();
   request->write.object = client->object;
   if (client->staged->len % QFS_CHUNK_SIZE == 0) {
-    request->flags = QFS_WRITE_STAGE;
+    request->flags.write = QFS_WRITE_STAGE;
     request->write.offset = client->staged->len;
     request->write.data = draw_bytes(
         world, sim_random_percent(&world->random, 40) ? QFS_CHUNK_SIZE : draw_size(world));
@@ -274,7 +274,7 @@ static gboolean fit_lock(Client *client, QfsRequest *request) {
       takes ? 1 + sim_random_below(random_of(client), LOCKED_FILES) : client->locked;
   request->lock.wanted = (QfsLock){takes ? QFS_LOCK_EXCLUSIVE : QFS_LOCK_NONE,
                                    .owner = (guint64)(client - client->host->clients)};
-  request->flags = takes && sim_random_percent(random_of(client), 30) ? QFS_LOCK_WAIT : 0;
+  request->flags.lock = takes && sim_random_percent(random_of(client), 30) ? QFS_LOCK_WAIT : 0;
   client->locked = takes ? request->lock.number : 0;
   client->locked_at = 0;
   return TRUE;
@@ -303,7 +303,7 @@ static gboolean fit_keep(Client *client, QfsRequest *request) {
           g_strdup_printf(QFS_ORPHAN_DIR "/%" G_GUINT64_FORMAT, request->keep.last->number);
   } else if (world->has_clients && sim_random_percent(&world->random, 70)) {
     request->type = QFS_REQUEST_WRITE;
-    request->flags = QFS_WRITE_APPEND;
+    request->flags.write = QFS_WRITE_APPEND;
     request->key = g_strdup(client->kept);
     request->write.data = draw_bytes(world, draw_size(world));
   } else {
@@ -371,7 +371,7 @@ void clients_probe(Host *host) {
     submit(host->clients, ACTIONS, read);
   }
   QfsRequest *put = qfs_request_new(QFS_REQUEST_WRITE, "probe", NULL, NULL);
-  put->flags = QFS_WRITE_CREATE | QFS_WRITE_APPEND;
+  put->flags.write = QFS_WRITE_CREATE | QFS_WRITE_APPEND;
   put->write.data = draw_bytes(world, 1);
   submit(host->clients, ACTIONS, put);
 }

@@ -30,7 +30,7 @@ static Host *mount_skewed(Site *site, gint64 skew_ms, gint64 expected_lead_ms) {
 
 static QfsStatus put_sized(Site *site, Host *host, gint64 ttl_ms, gsize size) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, "key", NULL, NULL);
-  request->flags = QFS_WRITE_CREATE | QFS_WRITE_REPLACE | QFS_WRITE_PUT | QFS_WRITE_TTL;
+  request->flags.write = QFS_WRITE_CREATE | QFS_WRITE_REPLACE | QFS_WRITE_PUT | QFS_WRITE_TTL;
   request->write.data = g_bytes_new_take(g_strnfill(size, 'x'), size);
   request->write.deadline_ms = etcd_host_now_ns(host->product) / 1000000 + ttl_ms;
   const QfsStatus status = site_submit(site, host, request);
@@ -44,7 +44,7 @@ static QfsStatus put_expiring(Site *site, Host *host, gint64 ttl_ms) {
 
 static QfsStatus expire(Site *site, Host *host) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, "key", NULL, NULL);
-  request->flags = QFS_REMOVE_EXPIRED;
+  request->flags.remove = QFS_REMOVE_EXPIRED;
   const QfsStatus status = site_submit(site, host, request);
   qfs_request_free(request);
   return status;

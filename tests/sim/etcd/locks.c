@@ -20,7 +20,7 @@ static QfsRequest *lock_request(guint64 number, QfsLockMode mode, guint flags) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_LOCK, NULL, NULL, NULL);
   request->lock.number = number;
   request->lock.wanted = (QfsLock){mode, .owner = 1};
-  request->flags = flags;
+  request->flags.lock = flags;
   return request;
 }
 

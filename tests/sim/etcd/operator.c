@@ -172,7 +172,7 @@ static QfsStatus submit_and_free(Site *site, Host *host, QfsRequest *request) {
 
 QfsStatus site_put(Site *site, Host *host, const char *key, gsize size) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, NULL, NULL);
-  request->flags = QFS_WRITE_CREATE | QFS_WRITE_REPLACE;
+  request->flags.write = QFS_WRITE_CREATE | QFS_WRITE_REPLACE;
   request->write.data = g_bytes_new_take(g_strnfill(size, 'x'), size);
   return submit_and_free(site, host, request);
 }

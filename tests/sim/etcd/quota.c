@@ -166,7 +166,7 @@ static void note_answer(QfsRequest *request, gpointer writer) {
 static void begin_write(Writer *writer, Host *host, const char *key, guint flags, gsize size) {
   QfsRequest *previous = writer->request;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, note_answer, writer);
-  request->flags = flags;
+  request->flags.write = flags;
   request->write.data = g_bytes_new_take(g_strnfill(size, 'x'), size);
   if (previous != NULL) {
     request->write.object = previous->write.object;

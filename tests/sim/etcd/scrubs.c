@@ -21,11 +21,11 @@ static QfsEngineStatus *status_of(Host *host) {
 G_DEFINE_AUTOPTR_CLEANUP_FUNC(QfsEngineStatus, qfs_engine_status_free)
 
 static QfsStatus submit(Site *site, Host *host, QfsRequestType type, const char *key,
-                        const char *key2, guint flags) {
+                        const char *key2, QfsScrubFlags flags) {
   QfsRequest *request = qfs_request_new(type, key, NULL, NULL);
   if (key2 != NULL)
     *(type == QFS_REQUEST_LINK ? &request->link.key2 : &request->rename.key2) = g_strdup(key2);
-  request->flags = flags;
+  request->flags.scrub = flags;
   const QfsStatus status = site_submit(site, host, request);
   qfs_request_free(request);
   return status;
@@ -220,7 +220,7 @@ static void test_failures_name_the_object_store(void) {
   host->env.blob_delete = refuse_delete;
 
   QfsRequest *stage = qfs_request_new(QFS_REQUEST_WRITE, "staged", NULL, NULL);
-  stage->flags = QFS_WRITE_STAGE;
+  stage->flags.write = QFS_WRITE_STAGE;
   stage->write.data = g_bytes_new_take(g_strnfill(SITE_LARGE_BYTES, 'x'), SITE_LARGE_BYTES);
   g_assert_cmpint(site_submit(site, host, stage), ==, QFS_IO);
   qfs_request_free(stage);

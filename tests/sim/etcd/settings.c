@@ -14,7 +14,7 @@ static QfsRequest *delay_request(guint64 delay_s, guint flags) {
   QfsSettings changes = {0};
   qfs_settings_set(&changes, QFS_SETTING_GC_DELAY, delay_s);
   QfsRequest *request = qfs_configure_request_new(&changes, NULL, NULL);
-  request->flags = flags;
+  request->flags.configure = flags;
   return request;
 }
 

@@ -46,7 +46,7 @@ static void written(QfsRequest *request, gpointer data) {
 static void write_next(Sim *sim, gpointer data) {
   Writer *writer = data;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, "shared", written, writer);
-  request->flags = QFS_WRITE_CREATE | QFS_WRITE_REPLACE;
+  request->flags.write = QFS_WRITE_CREATE | QFS_WRITE_REPLACE;
   request->write.data = g_bytes_new_take(g_strnfill(writer->bytes, 'x'), writer->bytes);
   etcd_host_submit(writer->host->product, request);
 }
@@ -88,7 +88,7 @@ static QfsStatus write_too_slowly(gint is_interrupted) {
   fast.host->product->turns.turn_us = 100 * MS;
   slow->upload_us = 500 * MS;
   g_autoptr(QfsRequest) request = qfs_request_new(QFS_REQUEST_WRITE, "shared", NULL, NULL);
-  request->flags = QFS_WRITE_CREATE | QFS_WRITE_REPLACE;
+  request->flags.write = QFS_WRITE_CREATE | QFS_WRITE_REPLACE;
   request->write.data = g_bytes_new_take(g_strnfill(SITE_LARGE_BYTES, 'x'), SITE_LARGE_BYTES);
   request->is_interrupted = &is_interrupted;
   const QfsStatus status = site_submit(site, slow, request);
@@ -137,7 +137,7 @@ static void configure(Site *site, Host *host, QfsSetting setting, guint64 value)
 
 static void append_line(Site *site, Host *host) {
   g_autoptr(QfsRequest) request = qfs_request_new(QFS_REQUEST_WRITE, "log", NULL, NULL);
-  request->flags = QFS_WRITE_CREATE | QFS_WRITE_APPEND;
+  request->flags.write = QFS_WRITE_CREATE | QFS_WRITE_APPEND;
   request->write.data = g_bytes_new_static("\n", 1);
   ASSERT_OK(site_submit(site, host, request));
 }
@@ -253,7 +253,7 @@ static void test_held_objects_are_not_reread(void) {
 
   /* An abandoned upload is garbage that causes no sweep. */
   g_autoptr(QfsRequest) upload = qfs_request_new(QFS_REQUEST_WRITE, "upload", NULL, NULL);
-  upload->flags = QFS_WRITE_STAGE;
+  upload->flags.write = QFS_WRITE_STAGE;
   upload->write.data = g_bytes_new_take(g_strnfill(SITE_LARGE_BYTES, 'x'), SITE_LARGE_BYTES);
   ASSERT_OK(site_submit(site, host, upload));
   g_assert_cmpuint(count_keys(site, ETCD_OBJECTS), ==, 3);

@@ -130,26 +130,26 @@ static Action draw_action(Run *run) {
 }
 
 static QfsRequest *draw_request(Run *run, const Host *host) {
-  enum { WHOLE = QFS_WRITE_CREATE | QFS_WRITE_REPLACE };
+#define WHOLE (QFS_WRITE_CREATE | QFS_WRITE_REPLACE)
   static const struct {
     QfsRequestType type;
-    guint flags;
+    QfsRequestFlags flags;
   } shapes[ACTIONS] = {
-      [GET] = {QFS_REQUEST_GET, 0},
-      [PUT] = {QFS_REQUEST_WRITE, WHOLE},
-      [CREATE] = {QFS_REQUEST_WRITE, WHOLE | QFS_WRITE_EXCLUSIVE},
-      [SWAP] = {QFS_REQUEST_WRITE, WHOLE | QFS_WRITE_IF_TIMESTAMP},
-      [APPEND] = {QFS_REQUEST_WRITE, QFS_WRITE_CREATE | QFS_WRITE_APPEND},
-      [PATCH] = {QFS_REQUEST_WRITE, 0},
-      [TRUNCATE] = {QFS_REQUEST_SETATTR, 0},
-      [SET_TTL] = {QFS_REQUEST_SETATTR, 0},
-      [EXPIRE] = {QFS_REQUEST_REMOVE, QFS_REMOVE_EXPIRED},
-      [UNLINK] = {QFS_REQUEST_REMOVE, QFS_REMOVE_MUST_EXIST | QFS_REMOVE_NON_DIRECTORY},
-      [MKDIR] = {QFS_REQUEST_CREATE, 0},
-      [RMDIR] = {QFS_REQUEST_REMOVE, QFS_REMOVE_DIRECTORY},
-      [RENAME] = {QFS_REQUEST_RENAME, 0},
-      [EXCHANGE] = {QFS_REQUEST_RENAME, QFS_RENAME_EXCHANGE},
-      [LINK] = {QFS_REQUEST_LINK, 0},
+      [GET] = {QFS_REQUEST_GET, {0}},
+      [PUT] = {QFS_REQUEST_WRITE, {.write = WHOLE}},
+      [CREATE] = {QFS_REQUEST_WRITE, {.write = WHOLE | QFS_WRITE_EXCLUSIVE}},
+      [SWAP] = {QFS_REQUEST_WRITE, {.write = WHOLE | QFS_WRITE_IF_TIMESTAMP}},
+      [APPEND] = {QFS_REQUEST_WRITE, {.write = QFS_WRITE_CREATE | QFS_WRITE_APPEND}},
+      [PATCH] = {QFS_REQUEST_WRITE, {0}},
+      [TRUNCATE] = {QFS_REQUEST_SETATTR, {0}},
+      [SET_TTL] = {QFS_REQUEST_SETATTR, {0}},
+      [EXPIRE] = {QFS_REQUEST_REMOVE, {.remove = QFS_REMOVE_EXPIRED}},
+      [UNLINK] = {QFS_REQUEST_REMOVE, {.remove = QFS_REMOVE_MUST_EXIST | QFS_REMOVE_NON_DIRECTORY}},
+      [MKDIR] = {QFS_REQUEST_CREATE, {0}},
+      [RMDIR] = {QFS_REQUEST_REMOVE, {.remove = QFS_REMOVE_DIRECTORY}},
+      [RENAME] = {QFS_REQUEST_RENAME, {0}},
+      [EXCHANGE] = {QFS_REQUEST_RENAME, {.rename = QFS_RENAME_EXCHANGE}},
+      [LINK] = {QFS_REQUEST_LINK, {0}},
   };
   const Action action = host->action;
   QfsRequest *request = qfs_request_new(shapes[action].type, NULL, NULL, NULL);
@@ -182,7 +182,7 @@ static QfsRequest *draw_request(Run *run, const Host *host) {
     *(action == LINK ? &request->link.key2 : &request->rename.key2) = key2;
   }
   if (action == RENAME && sim_random_percent(&run->random, 20))
-    request->flags |= QFS_RENAME_NOREPLACE;
+    request->flags.rename |= QFS_RENAME_NOREPLACE;
   if ((action == RENAME || action == UNLINK) && sim_random_percent(&run->random, 10))
     (action == UNLINK ? &request->remove.removal : &request->rename.removal)->keep =
         g_strdup_printf("/orphan/%u", run->step);

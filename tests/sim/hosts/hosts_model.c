@@ -108,25 +108,25 @@ static void resize(GByteArray *bytes, guint64 size) {
 
 static QfsStatus do_write(HostsModel *model, const QfsRequest *request, const QfsTxn *decision) {
   Inode *inode = named(model, request->key);
-  if (inode != NULL && (request->flags & QFS_WRITE_EXCLUSIVE))
+  if (inode != NULL && (request->flags.write & QFS_WRITE_EXCLUSIVE))
     return QFS_EXISTS;
-  if (inode == NULL && !(request->flags & QFS_WRITE_CREATE))
+  if (inode == NULL && !(request->flags.write & QFS_WRITE_CREATE))
     return QFS_NOT_FOUND;
   if (inode != NULL && inode->is_directory)
     return QFS_IS_DIRECTORY;
-  if ((request->flags & QFS_WRITE_IF_TIMESTAMP) &&
+  if ((request->flags.write & QFS_WRITE_IF_TIMESTAMP) &&
       request->write.if_timestamp != (inode != NULL ? inode->timestamp : 0))
     return QFS_STALE;
   if (!has_parent(model, request->key))
     return QFS_NOT_FOUND;
   if (inode == NULL)
     inode = make(model, request->key, FALSE, decision);
-  if (request->flags & QFS_WRITE_REPLACE)
+  if (request->flags.write & QFS_WRITE_REPLACE)
     resize(inode->bytes, 0);
   gsize len;
   const guint8 *data = g_bytes_get_data(request->write.data, &len);
   const guint64 offset =
-      request->flags & QFS_WRITE_APPEND ? inode->bytes->len : request->write.offset;
+      request->flags.write & QFS_WRITE_APPEND ? inode->bytes->len : request->write.offset;
   g_assert_cmpuint(decision->offset, ==, offset);
   resize(inode->bytes, MAX(inode->bytes->len, offset + len));
   memcpy(inode->bytes->data + offset, data, len);
@@ -141,19 +141,19 @@ static gboolean is_due(const Inode *inode, const QfsRequest *request) {
 /* Returns TRUE if the request would renew, rename or remove a file whose deadline has passed. */
 static gboolean is_late(const HostsModel *model, const QfsRequest *request) {
   const gboolean renames = request->type == QFS_REQUEST_RENAME;
-  if (renames && (request->flags & QFS_RENAME_EXCHANGE) &&
+  if (renames && (request->flags.rename & QFS_RENAME_EXCHANGE) &&
       is_due(named(model, request->rename.key2), request))
     return TRUE;
   return is_due(named(model, request->key), request) &&
          (renames ||
           (request->type == QFS_REQUEST_SETATTR && request->setattr.mask == QFS_ATTR_DEADLINE) ||
-          (request->type == QFS_REQUEST_REMOVE && !(request->flags & QFS_REMOVE_EXPIRED)));
+          (request->type == QFS_REQUEST_REMOVE && !(request->flags.remove & QFS_REMOVE_EXPIRED)));
 }
 
 static QfsStatus do_remove(HostsModel *model, const QfsRequest *request, Inode *inode) {
-  if ((request->flags & QFS_REMOVE_EXPIRED) && !is_due(inode, request))
+  if ((request->flags.remove & QFS_REMOVE_EXPIRED) && !is_due(inode, request))
     return QFS_STALE;
-  if (inode->is_directory != ((request->flags & QFS_REMOVE_DIRECTORY) != 0))
+  if (inode->is_directory != ((request->flags.remove & QFS_REMOVE_DIRECTORY) != 0))
     return inode->is_directory ? QFS_IS_DIRECTORY : QFS_NOT_DIRECTORY;
   if (has_entries(model, inode))
     return QFS_NOT_EMPTY;
@@ -172,7 +172,7 @@ static QfsStatus do_exchange(HostsModel *model, const QfsRequest *request, Inode
 }
 
 static QfsStatus do_rename(HostsModel *model, const QfsRequest *request, Inode *from, Inode *to) {
-  if (to != NULL && (request->flags & QFS_RENAME_NOREPLACE))
+  if (to != NULL && (request->flags.rename & QFS_RENAME_NOREPLACE))
     return QFS_EXISTS;
   if (to == from)
     return QFS_OK;
@@ -237,7 +237,7 @@ static QfsStatus execute(HostsModel *model, const QfsRequest *request, const Qfs
   case QFS_REQUEST_REMOVE:
     return do_remove(model, request, inode);
   case QFS_REQUEST_RENAME:
-    return (request->flags & QFS_RENAME_EXCHANGE ? do_exchange : do_rename)(
+    return (request->flags.rename & QFS_RENAME_EXCHANGE ? do_exchange : do_rename)(
         model, request, inode, named(model, request->rename.key2));
   case QFS_REQUEST_LINK:
     return do_link(model, request->link.key2, inode);

@@ -326,7 +326,7 @@ void sim_daemon_scrub(Sim *sim) {
   if (sim->coordinator == NULL)
     return;
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SCRUB, NULL, on_collect_answered, NULL);
-  request->flags = QFS_SCRUB_VERIFY;
+  request->flags.scrub = QFS_SCRUB_VERIFY;
   qfs_coordinator_submit(sim->coordinator, request);
 }
 

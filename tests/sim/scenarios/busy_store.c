@@ -55,7 +55,7 @@ static QfsRequest *put_request(BusyStore *store, const char *key, guint ttl_s) {
   QfsRequest *request = harness_put_request(key, value);
   request->write.file.attr.btime_ns = wall_ms(store) * 1000000;
   if (ttl_s != 0) {
-    request->flags |= QFS_WRITE_PUT;
+    request->flags.write |= QFS_WRITE_PUT;
     request->write.deadline_ms = wall_ms(store) + ttl_s * 1000;
   }
   expect(store, key, value);
@@ -64,7 +64,7 @@ static QfsRequest *put_request(BusyStore *store, const char *key, guint ttl_s) {
 
 static QfsRequest *remove_request(BusyStore *store, const char *key, guint flags) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
-  request->flags = flags;
+  request->flags.remove = flags;
   expect(store, key, NULL);
   return request;
 }
@@ -155,7 +155,7 @@ static QfsRequest *compact(BusyStore *store, guint step) {
     return NULL;
   g_autofree char *key = numbered_key("sparse", store->compacted_files++);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SETATTR, key, NULL, NULL);
-  request->flags = QFS_SETATTR_COMPACT;
+  request->flags.setattr = QFS_SETATTR_COMPACT;
   request->setattr.compact_length = BUSY_SPARSE_CHUNKS * QFS_CHUNK_SIZE;
   return request;
 }
@@ -354,7 +354,7 @@ static void write_sparse_files(BusyStore *store, const char *text, guint flags) 
     /* Writing backwards keeps the chunks from being padded with zeros. */
     for (guint chunk = BUSY_SPARSE_CHUNKS; chunk-- > 0;) {
       QfsRequest *request = harness_put_request(key, text);
-      request->flags = flags;
+      request->flags.write = flags;
       request->write.offset = (guint64)chunk * QFS_CHUNK_SIZE;
       qfs_request_free(ask(store, request));
     }

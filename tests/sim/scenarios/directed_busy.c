@@ -90,7 +90,7 @@ static void fill(BusyStore *store) {
 
 static void command(BusyStore *store, QfsRequestType type, guint flags) {
   QfsRequest *request = qfs_request_new(type, NULL, NULL, NULL);
-  request->flags = flags;
+  request->flags.scrub = flags;
   busy_slow_down(store);
   g_assert_cmpint(harness_wait(store->harness, request), ==, QFS_OK);
 }

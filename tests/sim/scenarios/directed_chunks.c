@@ -27,7 +27,7 @@ static void test_gc_keeps_staged_chunks(void) {
   Harness *harness = harness_new(3, 3);
   g_autofree char *value = g_strnfill(SIZE, 'v');
   QfsRequest *stage = harness_put_request("key", value);
-  stage->flags = QFS_WRITE_STAGE;
+  stage->flags.write = QFS_WRITE_STAGE;
   harness_submit(harness, stage);
   harness_wait_idle(harness, qfs_node_set_all(3));
   g_assert_true(harness_is_answered(stage));
@@ -36,7 +36,7 @@ static void test_gc_keeps_staged_chunks(void) {
   harness_run(harness, 10 * HARNESS_SECOND);
   g_assert_cmpuint(chunk_gc_runs(harness), >, runs);
   QfsRequest *publish = qfs_request_new(QFS_REQUEST_WRITE, "key", NULL, NULL);
-  publish->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE | QFS_WRITE_STAGED;
+  publish->flags.write = QFS_WRITE_REPLACE | QFS_WRITE_CREATE | QFS_WRITE_STAGED;
   publish->write.file.attr.mode = stage->write.file.attr.mode;
   publish->write.object = stage->write.object;
   publish->write.staged_size = SIZE;
@@ -177,11 +177,11 @@ static void test_keep_size_write_does_not_extend_the_value(void) {
   Harness *harness = harness_new(3, 3);
   g_assert_cmpint(harness_put(harness, "key", "12345"), ==, QFS_OK);
   QfsRequest *within = patch_request("key", 3, "abcd");
-  within->flags = QFS_WRITE_KEEP_SIZE;
+  within->flags.write = QFS_WRITE_KEEP_SIZE;
   g_assert_cmpint(harness_wait(harness, within), ==, QFS_OK);
   harness_assert_value(harness, "key", "123ab");
   QfsRequest *beyond = patch_request("key", 5, "cd");
-  beyond->flags = QFS_WRITE_KEEP_SIZE;
+  beyond->flags.write = QFS_WRITE_KEEP_SIZE;
   g_assert_cmpint(harness_wait(harness, beyond), ==, QFS_OK);
   harness_assert_value(harness, "key", "123ab");
   harness_free(harness);
@@ -241,7 +241,7 @@ static void test_pending_patch_is_dropped_after_delete(void) {
   harness->full = qfs_node_set_all(3);
   harness->full_types = HARNESS_TYPE(CHUNKS);
   QfsRequest *patch = harness_put_request("key", "patch");
-  patch->flags = QFS_WRITE_PATCH;
+  patch->flags.write = QFS_WRITE_PATCH;
   patch->write.offset = 10;
   harness_submit(harness, patch);
   harness_run(harness, HARNESS_SECOND / 10);
@@ -264,7 +264,7 @@ static void test_patch_limit_survives_restarts(void) {
   g_assert_cmpint(harness_put(harness, "key", value), ==, QFS_OK);
   for (guint i = 1; i <= QFS_PATCHES_MAX + 2; i++) {
     QfsRequest *write = patch_request("key", QFS_CHUNK_SIZE - 1, "ww");
-    write->flags = QFS_WRITE_PATCH | QFS_WRITE_DURABLE;
+    write->flags.write = QFS_WRITE_PATCH | QFS_WRITE_DURABLE;
     write->write.patches[0] = write->write.patches[1] = QFS_PATCHES_UNKNOWN;
     harness_submit(harness, write);
     while (!harness_is_answered(write))
@@ -343,7 +343,7 @@ static void test_update_of_renamed_value(gconstpointer data) {
   g_assert_cmpint(harness_rename(harness, from, to), ==, QFS_OK);
   harness_wait_idle(harness, qfs_node_set_all(9));
   QfsRequest *update = patch_request(to, 1, bytes);
-  update->flags = QFS_WRITE_PATCH;
+  update->flags.write = QFS_WRITE_PATCH;
   memcpy(value + 1, bytes, strlen(bytes));
   g_assert_cmpint(harness_wait(harness, update), ==, QFS_OK);
   g_assert_cmpint(harness_rename(harness, to, last), ==, QFS_OK);

@@ -172,7 +172,7 @@ static gboolean is_answered(Harness *harness, gconstpointer request) {
 static void write_at(Harness *harness, guint64 offset, gsize length, guint flags) {
   g_autofree char *bytes = g_strnfill(length, 'w');
   QfsRequest *request = harness_put_request("key", bytes);
-  request->flags = flags;
+  request->flags.write = flags;
   request->write.offset = offset;
   g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
 }
@@ -228,7 +228,7 @@ static void test_punch_removes_chunk_missing_on_one_replica(void) {
     mem_disk_commit(disk, TRUE);
 
     QfsRequest *punch = qfs_request_new(QFS_REQUEST_WRITE, "key", NULL, NULL);
-    punch->flags = QFS_WRITE_ZERO;
+    punch->flags.write = QFS_WRITE_ZERO;
     punch->write.length = 9 * QFS_CHUNK_SIZE;
     harness_submit(harness, punch);
     g_assert_cmpint(harness_wait(harness, punch), ==, QFS_OK);
@@ -284,7 +284,7 @@ static void test_missing_chunk_is_not_a_hole(void) {
     lose_first_chunk(harness, node);
   g_assert_cmpint(harness_read(harness, "key"), ==, QFS_IO);
   QfsRequest *write = harness_put_request("key", "w");
-  write->flags = 0;
+  write->flags.write = 0;
   g_assert_cmpint(harness_wait(harness, write), ==, QFS_IO);
   write_at(harness, 0, QFS_CHUNK_SIZE, 0);
   g_assert_cmpint(harness_read(harness, "key"), ==, QFS_OK);
@@ -752,10 +752,13 @@ static void test_scrub_restores_missing_tombstone(void) {
 /* ---- Corrupt rows of which there are few copies ---- */
 
 static QfsRequest *stamped(QfsRequest *request, guint64 timestamp) {
-  request->flags |=
-      request->type == QFS_REQUEST_REMOVE ? (guint)QFS_REMOVE_TIMESTAMP : QFS_WRITE_TIMESTAMP;
-  *(request->type == QFS_REQUEST_REMOVE ? &request->remove.timestamp : &request->write.timestamp) =
-      timestamp;
+  if (request->type == QFS_REQUEST_REMOVE) {
+    request->flags.remove |= QFS_REMOVE_TIMESTAMP;
+    request->remove.timestamp = timestamp;
+  } else {
+    request->flags.write |= QFS_WRITE_TIMESTAMP;
+    request->write.timestamp = timestamp;
+  }
   return request;
 }
 
@@ -854,7 +857,7 @@ static void corrupt_newest_chunk(Harness *harness, guint node) {
 static void corrupt_unacknowledged_patch(Harness *harness, const char *key, QfsNodeSet receivers) {
   const guint nodes = harness->nodes;
   QfsRequest *patch = harness_put_request(key, "patch");
-  patch->flags = QFS_WRITE_PATCH;
+  patch->flags.write = QFS_WRITE_PATCH;
   patch->write.offset = 100;
   for (guint i = 1; i <= nodes; i++)
     harness_drop_requests(

@@ -16,7 +16,7 @@ static void test_exchange_with_an_ancestor_is_refused(void) {
   g_assert_cmpint(harness_number_at(harness, "a"), ==, harness_number("a"));
   /* Two directories cannot be exchanged if one is an ancestor of the other. */
   QfsRequest *exchange = harness_two_keys(QFS_REQUEST_RENAME, b, "a");
-  exchange->flags = QFS_RENAME_EXCHANGE;
+  exchange->flags.rename = QFS_RENAME_EXCHANGE;
   g_assert_cmpint(harness_wait(harness, exchange), ==, QFS_INVALID);
   g_assert_cmpint(harness_rename(harness, b, "top"), ==, QFS_OK);
   g_assert_cmpint(harness_rename(harness, "a", c), ==, QFS_OK);
@@ -107,7 +107,7 @@ static gboolean takes(Harness *harness, guint64 dir, guint64 timestamp) {
   g_autofree char *key = qfs_key_in(dir, "k"),
                   *value = g_strdup_printf("%" G_GUINT64_FORMAT, timestamp);
   QfsRequest *request = harness_put_request(key, value);
-  request->flags |= QFS_WRITE_TIMESTAMP;
+  request->flags.write |= QFS_WRITE_TIMESTAMP;
   request->write.timestamp = timestamp;
   g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
   g_autofree char *found = harness_get(harness, key);
@@ -117,7 +117,7 @@ static gboolean takes(Harness *harness, guint64 dir, guint64 timestamp) {
 static void delete_at(Harness *harness, guint64 dir, guint64 timestamp) {
   g_autofree char *key = qfs_key_in(dir, "k");
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
-  request->flags = QFS_REMOVE_TIMESTAMP;
+  request->flags.remove = QFS_REMOVE_TIMESTAMP;
   request->remove.timestamp = timestamp;
   g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
 }
@@ -125,7 +125,7 @@ static void delete_at(Harness *harness, guint64 dir, guint64 timestamp) {
 /* Returns the inode number that the store reserves for the missing directory at `key`. */
 static guint64 find_place(Harness *harness, const char *key) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
-  request->flags = QFS_REMOVE_RESERVE;
+  request->flags.remove = QFS_REMOVE_RESERVE;
   harness_submit(harness, request);
   while (!harness_is_answered(request))
     harness_run(harness, 1000);

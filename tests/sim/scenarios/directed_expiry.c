@@ -36,7 +36,7 @@ static void reap(Harness *harness) {
       after = g_strdup(qfs_key_name(entry->key));
       g_autofree char *key = qfs_expiry_entry_file(entry);
       QfsRequest *expire = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
-      expire->flags = QFS_REMOVE_EXPIRED;
+      expire->flags.remove = QFS_REMOVE_EXPIRED;
       harness_wait(harness, expire);
     }
     more = list->list.more;
@@ -82,7 +82,7 @@ static void change(Harness *harness, SimRandom *random, gint64 *deadlines) {
   }
   g_autofree char *value = g_strnfill(sim_random_percent(random, 10) ? 2 * QFS_CHUNK_SIZE : 1, 'x');
   QfsRequest *put = harness_put_request(keys[i], value);
-  put->flags |= QFS_WRITE_PUT;
+  put->flags.write |= QFS_WRITE_PUT;
   const gint64 deadline_ms = put->write.deadline_ms =
       sim_random_percent(random, 80) ? now_ms(harness) + sim_random_below(random, 5000) : 0;
   if (is_applied(harness, harness_wait(harness, put), deadlines[i], begun_ms))

@@ -737,7 +737,7 @@ static void restart(Harness *harness) {
 
 static void scrub(Harness *harness) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
-  request->flags = QFS_SCRUB_VERIFY;
+  request->flags.scrub = QFS_SCRUB_VERIFY;
   g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
   harness_run(harness, 30 * HARNESS_SECOND);
 }
@@ -833,7 +833,7 @@ static void test_gc_keeps_the_chunk_below_a_patch(void) {
   put(harness, "key", value);
   take_snapshot(harness, "before");
   QfsRequest *request = patch_request("key", 10, "patch");
-  request->flags = QFS_WRITE_PATCH;
+  request->flags.write = QFS_WRITE_PATCH;
   g_assert_true(ask(harness, request)->write.is_patched);
   qfs_request_free(request);
   memcpy(value + 10, "patch", 5);

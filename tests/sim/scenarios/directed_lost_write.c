@@ -255,7 +255,7 @@ static QfsNodeSet scrub_after_loss(guint nodes, guint flags) {
   harness->config.lost_data = &reported;
   g_assert_true(harness_start(harness));
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
-  request->flags = flags;
+  request->flags.scrub = flags;
   harness_wait(harness, request);
   harness_run_until(harness, is_repaired, harness->node[1].disk);
   harness_free(harness);
@@ -312,7 +312,7 @@ static void bring_all_back(Harness *harness) {
 
 static QfsStatus overwrite(Harness *harness, const char *key, guint64 offset, const char *text) {
   QfsRequest *request = harness_put_request(key, text);
-  request->flags = 0;
+  request->flags.write = 0;
   request->write.offset = offset;
   return harness_wait(harness, request);
 }
@@ -418,7 +418,7 @@ static void test_scrub_removes_returned_strays(void) {
   g_assert_null(harness_row(harness, 2, key));
   mem_disk_lose_write(harness->node[1].disk, key, stray);
   QfsRequest *scrub = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
-  scrub->flags = QFS_SCRUB_VERIFY;
+  scrub->flags.scrub = QFS_SCRUB_VERIFY;
   harness_wait(harness, scrub);
   harness_run_until(harness, is_repaired, harness->node[1].disk);
   harness_make_unavailable(harness, 3);

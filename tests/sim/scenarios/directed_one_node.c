@@ -160,7 +160,7 @@ static gboolean has_scrubbed_or_waits(Harness *harness, gconstpointer unused) {
 static void scrub(Harness *harness) {
   scrubs = qfs_coordinator_scrubs(harness->coordinator);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
-  request->flags = QFS_SCRUB_VERIFY;
+  request->flags.scrub = QFS_SCRUB_VERIFY;
   g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
   harness_run_until(harness, has_scrubbed_or_waits, NULL);
 }

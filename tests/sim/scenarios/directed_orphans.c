@@ -69,7 +69,7 @@ static void test_deleted_directory_is_not_recreated(void) {
 
 static QfsRequest *make_for_children(const char *dir) {
   QfsRequest *request = harness_mkdir_request(dir);
-  request->flags = QFS_CREATE_NOT_EMPTY;
+  request->flags.create = QFS_CREATE_NOT_EMPTY;
   return request;
 }
 
@@ -259,7 +259,7 @@ static void test_synced_file_keeps_its_new_directory(void) {
                     *file = below(harness, dir, "file", HIGH);
     assert_ok(harness_mkdir(harness, dir));
     QfsRequest *put = harness_put_request(file, "value");
-    put->flags |= is_durable ? QFS_WRITE_DURABLE : 0;
+    put->flags.write |= is_durable ? QFS_WRITE_DURABLE : 0;
     assert_ok(harness_wait(harness, put));
     if (!is_durable)
       sync_key(harness, file);
@@ -329,7 +329,7 @@ static void change_tree(Harness *harness, GRand *random, GArray *synced) {
       assert_ok(harness_remove(harness, from->key));
   } else if (roll < 85) {
     QfsRequest *exchange = harness_two_keys(QFS_REQUEST_RENAME, from->key, to->key);
-    exchange->flags = QFS_RENAME_EXCHANGE;
+    exchange->flags.rename = QFS_RENAME_EXCHANGE;
     harness_wait(harness, exchange);
   } else {
     for (guint i = records->len; i-- > 0;)

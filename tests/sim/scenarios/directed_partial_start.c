@@ -70,11 +70,11 @@ static void test_unseen_compare_and_swap_is_discarded(void) {
   g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4));
   QfsRequest *first = harness_put_request(key, "old"), *hidden = harness_put_request(key, "hidden"),
              *swap = harness_put_request(key, "new");
-  first->flags |= QFS_WRITE_TIMESTAMP;
+  first->flags.write |= QFS_WRITE_TIMESTAMP;
   first->write.timestamp = 5;
-  hidden->flags |= QFS_WRITE_TIMESTAMP | QFS_WRITE_IF_TIMESTAMP;
+  hidden->flags.write |= QFS_WRITE_TIMESTAMP | QFS_WRITE_IF_TIMESTAMP;
   hidden->write.timestamp = G_GUINT64_CONSTANT(1) << 63;
-  swap->flags |= QFS_WRITE_IF_TIMESTAMP;
+  swap->flags.write |= QFS_WRITE_IF_TIMESTAMP;
   hidden->write.if_timestamp = swap->write.if_timestamp = 5;
   g_assert_cmpint(harness_wait(harness, first), ==, QFS_OK);
   harness_wait_idle(harness, qfs_node_set_all(5));
@@ -94,9 +94,9 @@ static void test_unseen_exclusive_create_is_discarded(void) {
   g_autofree char *key = harness_key(harness, "key", NODES(2, 3, 4));
   QfsRequest *hidden = harness_put_request(key, "hidden"),
              *other = harness_put_request(key, "other");
-  hidden->flags |= QFS_WRITE_EXCLUSIVE | QFS_WRITE_TIMESTAMP;
+  hidden->flags.write |= QFS_WRITE_EXCLUSIVE | QFS_WRITE_TIMESTAMP;
   hidden->write.timestamp = G_GUINT64_CONSTANT(1) << 63;
-  other->flags |= QFS_WRITE_EXCLUSIVE;
+  other->flags.write |= QFS_WRITE_EXCLUSIVE;
   g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
   g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
   harness_wait_idle(harness, qfs_node_set_all(5));
@@ -432,7 +432,7 @@ static void change_in_every_way(Harness *harness, QfsStatus expected) {
   QfsRequest *stage = harness_put_request(file, chunk),
              *chmod = qfs_request_new(QFS_REQUEST_SETATTR, file, NULL, NULL),
              *snapshot = qfs_request_new(QFS_REQUEST_SNAPSHOTS, "name", NULL, NULL);
-  stage->flags = QFS_WRITE_STAGE;
+  stage->flags.write = QFS_WRITE_STAGE;
   chmod->setattr.mask = QFS_ATTR_MODE;
   snapshot->snapshots.action = QFS_SNAPSHOTS_CREATE;
   QfsRequest *requests[] = {harness_put_request(file, "new"),

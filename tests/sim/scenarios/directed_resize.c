@@ -55,7 +55,7 @@ static void test_departing_node_is_removed_after_a_repair(void) {
   mem_disk_corrupt_row(harness->node[1].disk, "key");
   harness_drop_replies(harness, 2, HARNESS_TYPE(INSPECT));
   QfsRequest *scrub = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
-  scrub->flags = QFS_SCRUB_VERIFY;
+  scrub->flags.scrub = QFS_SCRUB_VERIFY;
   harness_assert_value(harness, "key", "value");
   g_assert_cmpint(harness_wait(harness, scrub), ==, QFS_OK);
   harness_run(harness, HARNESS_SECOND * 3 / 4);

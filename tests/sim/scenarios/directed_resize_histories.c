@@ -176,7 +176,7 @@ static void change(History *h) {
     h->change = harness_put_request(h->keys[step.key], value);
   } else if (step.kind == STEP_DELETE) {
     h->change = qfs_request_new(QFS_REQUEST_REMOVE, h->keys[step.key], NULL, NULL);
-    h->change->flags = QFS_REMOVE_MUST_EXIST;
+    h->change->flags.remove = QFS_REMOVE_MUST_EXIST;
   } else {
     h->change = harness_two_keys(QFS_REQUEST_RENAME, h->keys[step.key], h->keys[!step.key]);
   }
@@ -306,7 +306,7 @@ static void replace_victim(History *h) {
 
 static void scrub(History *h) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
-  request->flags = QFS_SCRUB_VERIFY;
+  request->flags.scrub = QFS_SCRUB_VERIFY;
   note(h, "== a scrub");
   harness_wait(h->harness, request);
   harness_run(h->harness, REST_US);

@@ -31,7 +31,7 @@ static gboolean has_scrubbed_since(Harness *harness, gconstpointer runs) {
 static void scrub(Harness *harness) {
   const guint64 runs = qfs_coordinator_scrubs(harness->coordinator);
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SCRUB, NULL, NULL, NULL);
-  request->flags = QFS_SCRUB_VERIFY;
+  request->flags.scrub = QFS_SCRUB_VERIFY;
   g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
   harness_run_until(harness, has_scrubbed_since, &runs);
   wait_for_all(harness);

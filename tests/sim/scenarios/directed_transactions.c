@@ -317,7 +317,7 @@ static void test_rollback_stores_chunks_before_the_record(void) {
   harness_drop_requests(harness, 2, HARNESS_TYPE(APPLY));
   harness_drop_requests(harness, 3, HARNESS_TYPE(APPLY));
   QfsRequest *extra = harness_put_request("key", "extra");
-  extra->flags |= QFS_WRITE_TIMESTAMP;
+  extra->flags.write |= QFS_WRITE_TIMESTAMP;
   extra->write.timestamp = G_GUINT64_CONSTANT(1) << 63;
   harness_submit(harness, extra);
   harness_run(harness, 10000);
@@ -381,12 +381,12 @@ static void test_staged_write_to_hard_link_is_atomic(void) {
                   *name = name_of_file_elsewhere(harness, &elsewhere);
   harness_wait_idle(harness, qfs_node_set_all(5));
   QfsRequest *stage = harness_put_request(name, value);
-  stage->flags = QFS_WRITE_STAGE;
+  stage->flags.write = QFS_WRITE_STAGE;
   harness_submit(harness, stage);
   while (!harness_is_answered(stage))
     harness_run(harness, 1000);
   QfsRequest *publish = qfs_request_new(QFS_REQUEST_WRITE, name, NULL, NULL);
-  publish->flags = QFS_WRITE_REPLACE | QFS_WRITE_STAGED;
+  publish->flags.write = QFS_WRITE_REPLACE | QFS_WRITE_STAGED;
   publish->write.object = stage->write.object;
   publish->write.staged_size = strlen(value);
   qfs_request_free(stage);

@@ -148,7 +148,7 @@ static void test_interrupted_transaction_keeps_file(void) {
   assert_present_or_in_trash(harness, "linked", "value");
   /* Recovery does not make the entry of a file with a deadline again. */
   QfsRequest *expiring = harness_put_request("expiring", "value");
-  expiring->flags |= QFS_WRITE_PUT;
+  expiring->flags.write |= QFS_WRITE_PUT;
   expiring->write.deadline_ms = G_MAXINT64 / 1000000;
   g_assert_cmpint(harness_wait(harness, expiring), ==, QFS_OK);
   put(harness, "successor", "new", 0);
@@ -201,7 +201,7 @@ static void test_file_changes_after_it_loses_a_name(void) {
   for (const char *const *key = (const char *const[]){"/orphan/1", "other", NULL}; *key != NULL;
        key++) {
     QfsRequest *write = harness_put_request(*key, other);
-    write->flags = 0;
+    write->flags.write = 0;
     g_assert_cmpint(harness_wait(harness, write), ==, QFS_OK);
     unlink_key(harness, *key);
   }
@@ -293,11 +293,11 @@ static void test_entry_expires_by_uptime(void) {
 static void test_expired_file_is_not_kept(void) {
   Harness *harness = harness_with_trash();
   QfsRequest *request = harness_put_request("key", "value");
-  request->flags |= QFS_WRITE_PUT;
+  request->flags.write |= QFS_WRITE_PUT;
   request->write.deadline_ms = 1;
   qfs_request_free(ask(harness, request));
   request = qfs_request_new(QFS_REQUEST_REMOVE, "key", NULL, NULL);
-  request->flags = QFS_REMOVE_EXPIRED;
+  request->flags.remove = QFS_REMOVE_EXPIRED;
   qfs_request_free(ask(harness, request));
   g_autoptr(GPtrArray) entries = entries_of(harness, "key");
   g_assert_cmpuint(entries->len, ==, 0);
@@ -334,7 +334,7 @@ static void test_worthless_value_is_not_kept(void) {
   g_assert_cmpint(harness_wait(harness, harness_append_request("key", "bc")), ==, QFS_OK);
   truncate_key(harness, "key", 2);
   QfsRequest *expiring = harness_put_request("key", "ab");
-  expiring->flags |= QFS_WRITE_PUT;
+  expiring->flags.write |= QFS_WRITE_PUT;
   expiring->write.deadline_ms = G_MAXINT64 / 1000000;
   g_assert_cmpint(harness_wait(harness, expiring), ==, QFS_OK);
   put(harness, "key", "new", 0);
@@ -412,7 +412,7 @@ static void flood(Harness *harness, const Flood *files) {
       harness_run(harness, (QFS_SNAPSHOT_INTERVAL_S + 1) * HARNESS_SECOND);
     if (files->is_replaced) {
       QfsRequest *request = harness_put_request(key, "new");
-      request->flags |= QFS_WRITE_PUT;
+      request->flags.write |= QFS_WRITE_PUT;
       request->now_ns = now_ns(harness);
       qfs_request_free(ask(harness, request));
     } else {

@@ -580,7 +580,7 @@ void harness_write_only_to(Harness *harness, QfsNodeSet nodes, QfsRequest *reque
 
 QfsRequest *harness_put_request(const char *key, const char *value) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_WRITE, key, NULL, NULL);
-  request->flags = QFS_WRITE_REPLACE | QFS_WRITE_CREATE;
+  request->flags.write = QFS_WRITE_REPLACE | QFS_WRITE_CREATE;
   request->write.file.attr.mode = S_IFREG | 0644;
   request->write.data = g_bytes_new(value, strlen(value));
   return request;
@@ -588,7 +588,7 @@ QfsRequest *harness_put_request(const char *key, const char *value) {
 
 QfsRequest *harness_append_request(const char *key, const char *value) {
   QfsRequest *request = harness_put_request(key, value);
-  request->flags = QFS_WRITE_APPEND;
+  request->flags.write = QFS_WRITE_APPEND;
   return request;
 }
 
@@ -642,7 +642,7 @@ QfsRequest *harness_mkdir_request(const char *key) {
 
 QfsRequest *harness_rmdir_request(const char *key) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
-  request->flags = QFS_REMOVE_DIRECTORY | QFS_REMOVE_MUST_EXIST;
+  request->flags.remove = QFS_REMOVE_DIRECTORY | QFS_REMOVE_MUST_EXIST;
   return request;
 }
 

@@ -335,10 +335,10 @@ static void request_change(SearchPlay *play, const SearchStep *step) {
     play->change = harness_put_request(key, value);
   } else if (step->kind == STEP_DELETE) {
     play->change = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
-    play->change->flags = QFS_REMOVE_MUST_EXIST;
+    play->change->flags.remove = QFS_REMOVE_MUST_EXIST;
   } else if (step->kind == STEP_TIE) {
     play->change = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
-    play->change->flags = QFS_REMOVE_TIMESTAMP;
+    play->change->flags.remove = QFS_REMOVE_TIMESTAMP;
     play->change->remove.timestamp = first_timestamp;
   } else {
     play->change = harness_two_keys(QFS_REQUEST_RENAME, key, key_names[!step->key]);

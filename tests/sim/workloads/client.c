@@ -91,7 +91,7 @@ static void seek_on(SimClient *client) {
   }
   request->read.version = qfs_record_ref(client->got->record);
   request->read.offset = client->sought;
-  request->flags = client->seek == SEEK_HOLE_NEXT ? QFS_SEEK_HOLE : 0;
+  request->flags.seek = client->seek == SEEK_HOLE_NEXT ? QFS_SEEK_HOLE : 0;
   submit(client, request);
 }
 
@@ -208,35 +208,35 @@ static GBytes *xattrs_of(const SimOp *op) {
 }
 
 static void set_write_flags(const SimOp *op, QfsRequest *request) {
-  request->flags |= QFS_WRITE_CREATE;
+  request->flags.write |= QFS_WRITE_CREATE;
   request->write.file.xattrs = xattrs_of(op);
   request->write.file.attr.mode = S_IFREG | 0644;
   if (op->exclusive)
-    request->flags |= QFS_WRITE_EXCLUSIVE;
+    request->flags.write |= QFS_WRITE_EXCLUSIVE;
   if (op->conditional) {
-    request->flags |= QFS_WRITE_IF_TIMESTAMP;
+    request->flags.write |= QFS_WRITE_IF_TIMESTAMP;
     request->write.if_timestamp = op->if_timestamp;
   }
   if (op->has_timestamp) {
-    request->flags |= QFS_WRITE_TIMESTAMP;
+    request->flags.write |= QFS_WRITE_TIMESTAMP;
     request->write.timestamp = op->timestamp;
   }
   if (op->durable)
-    request->flags |= QFS_WRITE_DURABLE;
+    request->flags.write |= QFS_WRITE_DURABLE;
 }
 
 static void stage_more(SimClient *client) {
   gsize size = g_bytes_get_size(client->staging);
   QfsRequest *request = request_new(client, QFS_REQUEST_WRITE, client->op->key->name);
   if (client->staged == size) {
-    request->flags = QFS_WRITE_REPLACE | QFS_WRITE_STAGED;
+    request->flags.write = QFS_WRITE_REPLACE | QFS_WRITE_STAGED;
     request->write.object = client->object;
     request->write.staged_size = size;
     request->write.staged_digest = qfs_digest(g_bytes_get_data(client->staging, NULL), size);
     set_write_flags(client->op, request);
   } else {
     gsize piece = QFS_CHUNK_SIZE * (1 + sim_random_below(&client->sim->random, 3));
-    request->flags = QFS_WRITE_STAGE;
+    request->flags.write = QFS_WRITE_STAGE;
     request->write.object = client->object;
     request->write.offset = client->staged;
     request->write.data =
@@ -305,11 +305,11 @@ static GBytes *bytes_of(const SimOp *op) {
 static QfsRequest *write_request(SimClient *client, const SimOp *op) {
   QfsRequest *request = request_new(client, QFS_REQUEST_WRITE, op->key->name);
   if (op->kind == SIM_OP_WRITE)
-    request->flags = QFS_WRITE_REPLACE;
+    request->flags.write = QFS_WRITE_REPLACE;
   else if (op->kind == SIM_OP_APPEND)
-    request->flags = QFS_WRITE_APPEND;
+    request->flags.write = QFS_WRITE_APPEND;
   if (op->id % 4 != 0)
-    request->flags |= QFS_WRITE_PATCH;
+    request->flags.write |= QFS_WRITE_PATCH;
   if (op->id % 4 == 1)
     request->write.patches[0] = request->write.patches[1] = QFS_PATCHES_UNKNOWN;
   request->write.offset = (guint64)op->first * SIM_CELL;
@@ -320,7 +320,7 @@ static QfsRequest *write_request(SimClient *client, const SimOp *op) {
 
 static QfsRequest *zero_request(SimClient *client, const SimOp *op) {
   QfsRequest *request = request_new(client, QFS_REQUEST_WRITE, op->key->name);
-  request->flags = op->zero_flags;
+  request->flags.write = op->zero_flags;
   request->write.offset = (guint64)op->first * SIM_CELL;
   request->write.length = (guint64)op->count * SIM_CELL;
   return request;
@@ -351,7 +351,7 @@ static QfsRequest *setattr_request(SimClient *client, const SimOp *op) {
 
 static QfsRequest *compact_request(SimClient *client, const SimOp *op) {
   QfsRequest *request = request_new(client, QFS_REQUEST_SETATTR, op->key->name);
-  request->flags = QFS_SETATTR_COMPACT;
+  request->flags.setattr = QFS_SETATTR_COMPACT;
   request->setattr.compact_offset = (guint64)op->first * SIM_CELL;
   request->setattr.compact_length = (guint64)op->count * SIM_CELL;
   return request;
@@ -360,15 +360,15 @@ static QfsRequest *compact_request(SimClient *client, const SimOp *op) {
 static QfsRequest *remove_request(SimClient *client, const SimOp *op) {
   QfsRequest *request = request_new(client, QFS_REQUEST_REMOVE, op->key->name);
   if (op->kind == SIM_OP_RMDIR)
-    request->flags = QFS_REMOVE_DIRECTORY | QFS_REMOVE_MUST_EXIST;
+    request->flags.remove = QFS_REMOVE_DIRECTORY | QFS_REMOVE_MUST_EXIST;
   else if (op->key->class == SIM_KEY_CHILD || op->key->class == SIM_KEY_TOKEN)
-    request->flags = QFS_REMOVE_NON_DIRECTORY | QFS_REMOVE_MUST_EXIST;
+    request->flags.remove = QFS_REMOVE_NON_DIRECTORY | QFS_REMOVE_MUST_EXIST;
   if (op->has_timestamp) {
-    request->flags |= QFS_REMOVE_TIMESTAMP;
+    request->flags.remove |= QFS_REMOVE_TIMESTAMP;
     request->remove.timestamp = op->timestamp;
   }
   if (op->durable)
-    request->flags |= QFS_REMOVE_DURABLE;
+    request->flags.remove |= QFS_REMOVE_DURABLE;
   return request;
 }
 
@@ -404,7 +404,7 @@ static QfsRequest *first_request(SimClient *client, const SimOp *op) {
   case SIM_OP_RENAME:
     request = request_new(client, QFS_REQUEST_RENAME, op->key->name);
     request->rename.key2 = g_strdup(op->key2->name);
-    request->flags = op->exclusive ? QFS_RENAME_NOREPLACE : 0;
+    request->flags.rename = op->exclusive ? QFS_RENAME_NOREPLACE : 0;
     return request;
   }
   g_assert_not_reached();
@@ -455,9 +455,9 @@ static void on_done(QfsRequest *request, gpointer user_data) {
     on_read_done(client, request);
   else if (request->type == QFS_REQUEST_SEEK)
     on_seek_done(client, request);
-  else if (request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_STAGE))
+  else if (request->type == QFS_REQUEST_WRITE && (request->flags.write & QFS_WRITE_STAGE))
     on_staged(client, request);
-  else if (request->type == QFS_REQUEST_WRITE && (request->flags & QFS_WRITE_STAGED))
+  else if (request->type == QFS_REQUEST_WRITE && (request->flags.write & QFS_WRITE_STAGED))
     on_published(client, request);
   else
     end(client, request, NULL);

@@ -97,7 +97,7 @@ static QfsRequest *draw_request(SimRandom *random, Ask *ask) {
           ? ask->wall_ms + sim_random_range(random, 1, 4 * pause_us(ask->sim) / SIM_MS)
           : 0;
   if (request->type == QFS_REQUEST_WRITE) {
-    request->flags = QFS_WRITE_REPLACE | QFS_WRITE_PUT | QFS_WRITE_CREATE;
+    request->flags.write = QFS_WRITE_REPLACE | QFS_WRITE_PUT | QFS_WRITE_CREATE;
     request->write.file.attr.mode = S_IFREG | 0644;
     request->write.data = g_bytes_new_static("token", 5);
     request->write.deadline_ms = deadline_ms;
@@ -105,7 +105,7 @@ static QfsRequest *draw_request(SimRandom *random, Ask *ask) {
     request->setattr.mask = QFS_ATTR_DEADLINE;
     request->setattr.deadline_ms = deadline_ms;
   } else if (request->type == QFS_REQUEST_REMOVE) {
-    request->flags = QFS_REMOVE_EXPIRED;
+    request->flags.remove = QFS_REMOVE_EXPIRED;
   }
   return request;
 }

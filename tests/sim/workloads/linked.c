@@ -128,7 +128,7 @@ static void staged(QfsRequest *request, gpointer data) {
     return;
   }
   QfsRequest *publish = qfs_request_new(QFS_REQUEST_WRITE, request->key, answered, ask);
-  publish->flags = QFS_WRITE_REPLACE | QFS_WRITE_STAGED;
+  publish->flags.write = QFS_WRITE_REPLACE | QFS_WRITE_STAGED;
   publish->write.file.attr = request->write.file.attr;
   publish->write.object = request->write.object;
   publish->write.staged_size = g_bytes_get_size(request->write.data);
@@ -138,7 +138,7 @@ static void staged(QfsRequest *request, gpointer data) {
 
 static void stage(QfsRequest *request) {
   request->done = staged;
-  request->flags = QFS_WRITE_STAGE;
+  request->flags.write = QFS_WRITE_STAGE;
 }
 
 /* Registers a new value and returns its index. Each value has a unique size, by which it can be
@@ -158,7 +158,7 @@ static QfsRequest *request_of(SimLinked *linked, SimLinkedAsk *ask) {
   g_autofree char *a = sim_linked_name(ask->a);
   QfsRequest *request = qfs_request_new(types[ask->kind], a, answered, ask);
   if (ask->kind == MAKE || ask->kind == WRITE) {
-    request->flags =
+    request->flags.write =
         QFS_WRITE_REPLACE | (ask->kind == MAKE ? QFS_WRITE_CREATE | QFS_WRITE_EXCLUSIVE : 0);
     request->write.file.attr.mode = S_IFREG | 0644;
     ask->value = new_value(linked);
@@ -168,14 +168,14 @@ static QfsRequest *request_of(SimLinked *linked, SimLinkedAsk *ask) {
         sim_random_percent(&linked->random, 50))
       stage(request);
   } else if (ask->kind == UNLINK) {
-    request->flags = QFS_REMOVE_MUST_EXIST | QFS_REMOVE_NON_DIRECTORY;
+    request->flags.remove = QFS_REMOVE_MUST_EXIST | QFS_REMOVE_NON_DIRECTORY;
   } else if (ask->kind == LINK) {
     request->link.key2 = sim_linked_name(ask->b);
   } else if (ask->kind != READ) {
     request->rename.key2 = sim_linked_name(ask->b);
-    request->flags = ask->kind == EXCHANGE   ? QFS_RENAME_EXCHANGE
-                     : ask->kind == WHITEOUT ? QFS_RENAME_WHITEOUT
-                                             : 0;
+    request->flags.rename = ask->kind == EXCHANGE   ? QFS_RENAME_EXCHANGE
+                            : ask->kind == WHITEOUT ? QFS_RENAME_WHITEOUT
+                                                    : 0;
     request->rename.whiteout.attr.mode = S_IFCHR;
   }
   if ((ask->kind == UNLINK || ask->kind == RENAME || ask->kind == WHITEOUT) &&

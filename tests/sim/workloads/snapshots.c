@@ -367,7 +367,7 @@ static void on_answered(Sim *sim, gpointer data) {
   const guint64 id = is_command ? request->snapshots.id : request->snapshot;
   SIM_TRACE(sim,
             "snapshots: request %d/%u of '%s' at %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT ": %s",
-            request->type, is_command ? request->snapshots.action : request->flags,
+            request->type, is_command ? request->snapshots.action : request->flags.list,
             request->key != NULL ? request->key : "", QFS_SEQ_EPOCH(id), QFS_SEQ_COUNTER(id),
             qfs_status_name(request->status));
   if (!is_command) {
