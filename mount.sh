@@ -2,8 +2,8 @@
 # mount.sh - mounts a store on a fresh machine. It installs the missing packages, builds quorumfs and then mounts.
 set -eu -o pipefail
 
-# execvp(3) gives up at a directory of PATH that lies in a dead mount, so such directories are left out. For the same reason,
-# the first line does not use env(1).
+# execvp(3) gives up at a directory of PATH that lies in a dead mount, so such directories are left out. For the same
+# reason, the first line does not use env(1).
 IFS=: read -ra directories <<<"$PATH"
 usable=
 for directory in "${directories[@]}"; do

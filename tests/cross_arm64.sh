@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# cross_arm64.sh - builds quorumfs for arm64 with warnings as errors. Under qemu-user, it then runs the unit tests and opens
-# the sample stores, which x86-64 wrote. It adds an architecture to dpkg, so run it only in a disposable system:
+# cross_arm64.sh - builds quorumfs for arm64 with warnings as errors. Under qemu-user, it then runs the unit tests and
+# opens the sample stores, which x86-64 wrote. It adds an architecture to dpkg, so run it only in a disposable system:
 #
 #   tests/fresh_debian.sh trixie arm64
 #
@@ -15,7 +15,8 @@ build=$PWD/build-arm64
 install_packages() {
   local -a packages as_root=()
   mapfile -t packages < <(packages_table |
-    awk '$1 ~ /^(build|module|default)$/ && $2 !~ /^(gcc|glib-networking)$/ { print $2 ($2 ~ /-dev$/ ? ":arm64" : "") }')
+    awk '$1 ~ /^(build|module|default)$/ && $2 !~ /^(gcc|glib-networking)$/ {
+      print $2 ($2 ~ /-dev$/ ? ":arm64" : "") }')
   dpkg --add-architecture arm64
   packages_apt update
   packages_apt install --no-install-recommends gcc-aarch64-linux-gnu qemu-user "${packages[@]}"
@@ -42,9 +43,9 @@ END
   build_has_etcd "$build"
 }
 
-# emulated PROGRAM: creates a script that runs the program under qemu, and prints its path. The program gets that path as
-# its name, so that it can start itself again without binfmt_misc, which is a setting of the whole machine.
-# The script and a link to qemu both have the program's name, by which the tests recognise a daemon.
+# emulated PROGRAM: creates a script that runs the program under qemu, and prints its path. The program gets that path
+# as its name, so that it can start itself again without binfmt_misc, which is a setting of the whole machine. The
+# script and a link to qemu both have the program's name, by which the tests recognise a daemon.
 emulated() {
   local script=$build/emulated/${1##*/} qemu=$build/qemu/${1##*/}
   mkdir -p "$build"/{emulated,qemu}

@@ -66,7 +66,8 @@ check() {
   local began=$SECONDS packages
   packages=$(count_packages)
   points=$((points + 1))
-  if chroot "$root" env -i /bin/su --login "$account" -c "cd quorumfs && export CFLAGS=-Werror && $1" >"$work/log" 2>&1; then
+  if chroot "$root" env -i /bin/su --login "$account" -c \
+    "cd quorumfs && export CFLAGS=-Werror && $1" >"$work/log" 2>&1; then
     echo "ok $points - $1"
     { grep -E '^quorumfs: (installing|skipped)' "$work/log"; tail -1 "$work/log"; } | sed 's/^/# /'
   else

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# lint.sh - checks the formatting of all C files, runs clang-tidy on the product and shellcheck on
-# all scripts. The output is TAP; this is the test `lint` of `tests/run.sh --full`. It needs a
-# finished build in build/ or $QUORUMFS_BUILD_DIR.
+# lint.sh - checks the formatting of all C and Python files and the line length of all scripts, and runs clang-tidy on
+# the product and shellcheck on the shell scripts. The output is TAP; this is the test `lint` of `tests/run.sh --full`.
+# It needs a finished build in build/ or $QUORUMFS_BUILD_DIR.
 #
-# lint.sh --format - formats all C files in place.
+# lint.sh --format - formats all C and Python files in place.
 set -u
 
 top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/.." && pwd)
@@ -18,7 +18,22 @@ if [[ ! $* =~ ^(--format)?$ ]]; then
 fi
 packages_require default llvm || exit 2
 
-format() { find cluster fs storage tests -name '*.[ch]' -exec "clang-format-$llvm_version" "$@" {} +; }
+columns=120
+
+format_c() { find cluster fs storage tests -name '*.[ch]' -exec "clang-format-$llvm_version" "$@" {} +; }
+
+python_files() { find fs tests -type f \( -name '*.py' -o -path 'tests/lib/bin/*' \); }
+
+# Debian 12 and 13 have different versions of Black. In the rare case that they disagree, simplify the statement.
+format_python() { python_files | xargs black --quiet --line-length "$columns" "$@"; }
+
+# Black leaves long strings and comments alone, so this covers the Python files too.
+check_line_length() {
+  local -a files
+  mapfile -t files < <(python_files && find mount.sh .ci/run fs tests -regex '.*\.\(ba\|fi\|z\)?sh' -o -path .ci/run)
+  LC_ALL=C.UTF-8 grep -nP "^.{$columns}." "${files[@]}"
+  [ $? -eq 1 ]
+}
 
 run_shellcheck() { xargs shellcheck -x --severity=warning; }
 
@@ -32,10 +47,12 @@ outline_of() {
   grep -oP '^\w+\(\)' <<<"$code" | sed 's/$/ { :; }/'
 }
 
-# A library is analysed again for each script that sources it, which takes ten times as long as a mount test itself. Those tests
-# are therefore checked in a copy, against outlines of their libraries.
+# A library is analysed again for each script that sources it, which takes ten times as long as a mount test itself.
+# Those tests are therefore checked in a copy, against outlines of their libraries.
 check_scripts() {
-  { printf '%s\n' mount.sh .ci/run fs/dist/quorumfs.bash && find fs tests -name '*.sh' ! -path 'tests/mount/*'; } | run_shellcheck || return
+  {
+    printf '%s\n' mount.sh .ci/run fs/dist/quorumfs.bash && find fs tests -name '*.sh' ! -path 'tests/mount/*'
+  } | run_shellcheck || return
   cp -r --parents .shellcheckrc tests/lib tests/mount "$work" || return
   outline_of tests/lib/{tap,etcd,fuse}.sh >"$work/tests/lib/tap.sh"
   : >"$work/tests/lib/etcd.sh" # tap.sh sources it.
@@ -67,7 +84,7 @@ check() {
 }
 
 if [ "${1-}" = --format ]; then
-  format -i
+  format_c -i && format_python
   exit
 fi
 
@@ -75,7 +92,9 @@ work=$(mktemp -d) || exit 2
 trap 'rm -rf "$work"' EXIT
 renice -n 10 -p $$ >/dev/null 2>&1 # Other tests run at the same time.
 points=0 status=0
-check "the C files are formatted (tests/lint.sh --format formats them)" format --dry-run --Werror
+check "the C files are formatted (tests/lint.sh --format formats them)" format_c --dry-run --Werror
+check "the Python files are formatted (likewise)" format_python --check --diff
+check "the scripts keep to $columns columns" check_line_length
 check "shellcheck accepts the scripts" check_scripts
 check "clang-tidy accepts the product" check_product
 echo "1..$points"

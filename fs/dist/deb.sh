@@ -2,9 +2,9 @@
 # deb.sh BUILD SOURCE VERSION - packages the files that `meson install` installs as
 # BUILD/quorumfs_VERSION+RELEASE_ARCHITECTURE.deb, where RELEASE names this system, such as deb12.
 #
-# `ninja -C build deb` runs this script. It uses dpkg-deb, because debhelper requires a debian/ directory at the top of the
-# source tree. The package always installs below /usr. The build may have any prefix, because the program does not depend on it.
-# The variables DEBFULLNAME and DEBEMAIL name the maintainer.
+# `ninja -C build deb` runs this script. It uses dpkg-deb, because debhelper requires a debian/ directory at the top of
+# the source tree. The package always installs below /usr. The build may have any prefix, because the program does not
+# depend on it. The variables DEBFULLNAME and DEBEMAIL name the maintainer.
 set -euo pipefail
 
 build=$1 source=$2 version=$3

@@ -2,10 +2,12 @@
 # shellcheck disable=SC2207 # compgen prints the candidates as words to be split.
 # Completes commands, options, mount options, settings, node numbers and node states. Paths are completed as file names.
 
-_quorumfs_settings='sync= size= compression= history= history_size= snapshot_interval= tombstone_grace= scrub_interval= gc_delay= compact='
+_quorumfs_settings='sync= size= compression= history= history_size= snapshot_interval= tombstone_grace=
+  scrub_interval= gc_delay= compact='
 _quorumfs_mount_options='store= existing nodes= replicas= node1= timeout= sync nosync '$_quorumfs_settings'
   inode_cache= overwrite_wait= direct_reads log= metrics= ephemeral
-  faults engine=embedded engine=etcd allow_other allow_root allow_suid allow_dev auto_unmount ro rw noexec nosuid nodev noatime fsname=
+  faults engine=embedded engine=etcd allow_other allow_root allow_suid allow_dev auto_unmount ro rw
+    noexec nosuid nodev noatime fsname=
   endpoints= prefix= cacert= cert= key= user= password_file= s3= s3_region= s3_cacert=
   s3_key_file= read_leases stale_reads= lease= etcd_quota='
 
@@ -62,7 +64,8 @@ _quorumfs_count_arguments() {
       continue
     fi
     case ${COMP_WORDS[i]} in
-    -o | -t | -i | -n | -d | --options | --timestamp | --if-timestamp | --ttl | --count | --delay | --wait | =) skip=yes ;;
+    -o | -t | -i | -n | -d | --options | --timestamp | --if-timestamp | --ttl | --count | --delay | --wait | =)
+      skip=yes ;;
     -*) ;;
     *)
       [ "$count" -gt 0 ] || first=${COMP_WORDS[i]}
@@ -77,7 +80,8 @@ _quorumfs() {
   local count first
   COMPREPLY=()
   if [ "$COMP_CWORD" -eq 1 ]; then
-    COMPREPLY=($(compgen -W 'mount umount put get delete undelete status config nodes top watch lock with gc scrub partition copy
+    COMPREPLY=($(compgen -W \
+      'mount umount put get delete undelete status config nodes top watch lock with gc scrub partition copy
       snapshot log diff restore takeover --help --version' -- "$cur"))
     return
   fi
@@ -92,7 +96,8 @@ _quorumfs() {
     _quorumfs_complete_mount_options
     return
     ;;
-  put/-[ti] | delete/-[ti] | watch/-n | watch/--exec | watch/--since | watch/--debounce | watch/--batch | */--wait | top/-[dn] | */--timestamp | */--if-timestamp | */--ttl | */--count | */--delay) return ;;
+  put/-[ti] | delete/-[ti] | watch/-n | watch/--exec | watch/--since | watch/--debounce | watch/--batch | */--wait | \
+    top/-[dn] | */--timestamp | */--if-timestamp | */--ttl | */--count | */--delay) return ;;
   esac
   if [[ $cur == -* ]]; then
     COMPREPLY=($(compgen -W "$(_quorumfs_options "$command")" -- "$cur"))

@@ -25,7 +25,8 @@ end
 function __quorumfs_mount_options
     set -l token (string replace -r '^--options=' '' -- "$argv[1]")
     set -l before (string match -r '^.*,' -- "$token")
-    set -l name (string match -r '^(?:store|node[0-9]+|log|\w*cert|key|\w+_file)=' -- (string replace -r '^.*,' '' -- "$token"))
+    set -l name (string match -r '^(?:store|node[0-9]+|log|\w*cert|key|\w+_file)=' -- \
+      (string replace -r '^.*,' '' -- "$token"))
     set -l prefix (string match -r '^--options=' -- "$argv[1]")
     if set -q name[1]
         for path in (__fish_complete_path (string replace -r '^.*=' '' -- $token))
@@ -48,7 +49,9 @@ function __quorumfs_arguments
         case 'mount -o' 'mount --options' 'with -o' 'with --options' 'takeover -o' 'takeover --options'
             __quorumfs_mount_options $token
             return
-        case 'put -t' 'put -i' 'delete -t' 'delete -i' 'watch -n' 'watch --exec' 'watch --since' 'watch --debounce' 'watch --batch' '* --wait' 'top -n' 'top -d' '* --timestamp' '* --if-timestamp' '* --ttl' '* --count' '* --delay'
+        case 'put -t' 'put -i' 'delete -t' 'delete -i' 'watch -n' 'watch --exec' 'watch --since' 'watch --debounce' \
+            'watch --batch' '* --wait' 'top -n' 'top -d' '* --timestamp' '* --if-timestamp' \
+            '* --ttl' '* --count' '* --delay'
             return
     end
     switch $token

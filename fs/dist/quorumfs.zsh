@@ -1,5 +1,6 @@
 #compdef quorumfs
-# zsh completion for quorumfs, installed as _quorumfs. It covers the commands, options and mount options that --help lists.
+# zsh completion for quorumfs, installed as _quorumfs. It covers the commands, options and mount options that --help
+# lists.
 
 _quorumfs_commands() {
   local line
@@ -72,7 +73,8 @@ _quorumfs() {
   (( CURRENT-- ))
   case $command in
   nodes) specs+=('1:store:_directories' '2:node:_quorumfs_nodes' '*:state:(up down crash evict replace)') ;;
-  config) specs+=('1: : _alternative "stores:store:_directories" "settings:setting:_quorumfs_settings"' '*:setting:_quorumfs_settings') ;;
+  config) specs+=('1: : _alternative "stores:store:_directories" "settings:setting:_quorumfs_settings"'
+    '*:setting:_quorumfs_settings') ;;
   partition) specs+=('1:store:_directories' '2:groups:(heal)') ;;
   put | get | delete | watch | log | restore) specs+=('1:key:_files') ;;
   snapshot) specs+=('1:action:(create list delete)' '*:store:_directories') ;;

@@ -1,4 +1,6 @@
-"""bench.py: measures quorumfs and the stores that it is compared with in one run, and prints ratios. run.sh starts it."""
+"""bench.py: measures quorumfs and the stores that it is compared with in one run, and prints ratios. run.sh starts
+it."""
+
 import argparse
 import json
 import os
@@ -68,6 +70,7 @@ def idle_percent(pid, seconds=5):
         with open(f"/proc/{pid}/stat") as file:
             fields = file.read().rsplit(")", 1)[1].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
     time.sleep(2)  # Let the writes of the earlier measurements become durable.
     before = used()
     time.sleep(seconds)
@@ -75,10 +78,14 @@ def idle_percent(pid, seconds=5):
 
 
 def arguments():
-    parser = argparse.ArgumentParser(prog="run.sh", description="Measures quorumfs and its peers side by side; prints ratios.")
+    parser = argparse.ArgumentParser(
+        prog="run.sh", description="Measures quorumfs and its peers side by side; prints ratios."
+    )
     parser.add_argument("--rounds", type=int, default=5, help="how often everything is repeated (5)")
     parser.add_argument("--quick", action="store_true", help="1 KiB and one client only, no bulk transfers")
-    parser.add_argument("--only", metavar="CASE", action="append", help="this case alone, such as get or put-durable; may be repeated")
+    parser.add_argument(
+        "--only", metavar="CASE", action="append", help="this case alone, such as get or put-durable; may be repeated"
+    )
     parser.add_argument("--peer", metavar="NAME", action="append", help="quorumfs and this peer alone; may be repeated")
     parser.add_argument("--before", metavar="DIR", help="the build directory of another quorumfs, which is then a peer")
     parser.add_argument("--json", metavar="FILE", help="all figures, also of each round")
@@ -96,8 +103,11 @@ def main():
         sys.exit(f"run.sh: {given.before} has no program quorumfs")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     wanted = [case for case in cases.cases(given.quick) if not given.only or case.id in given.only]
-    bulk_wanted = [] if given.quick or given.only and not set(given.only) & set(bulk.IDS) else \
-        [name for name in bulk.IDS if not given.only or name in given.only]
+    bulk_wanted = (
+        []
+        if given.quick or given.only and not set(given.only) & set(bulk.IDS)
+        else [name for name in bulk.IDS if not given.only or name in given.only]
+    )
     if not wanted and not bulk_wanted:
         sys.exit("run.sh: no such case")
     work = tempfile.mkdtemp(prefix="quorumfs-bench-", dir=given.dir)
@@ -120,10 +130,21 @@ def main():
             except (OSError, subprocess.CalledProcessError, peers.Unavailable) as error:
                 problems.append(f"{name}: {error}")
         idle = idle_percent(running["quorumfs"].pid)
-        data = {"date": time.strftime("%Y-%m-%d"), "cores": os.cpu_count(), "kernel": os.uname().release, "rounds": given.rounds,
-                "missing": missing, "problems": problems, "idle_percent": idle, "figures": figures}
-        problems += [f"{peer}: {n} gets met a value that was being replaced"
-                     for peer, n in report.torn_reads(data) if n and peer.startswith("quorumfs")]
+        data = {
+            "date": time.strftime("%Y-%m-%d"),
+            "cores": os.cpu_count(),
+            "kernel": os.uname().release,
+            "rounds": given.rounds,
+            "missing": missing,
+            "problems": problems,
+            "idle_percent": idle,
+            "figures": figures,
+        }
+        problems += [
+            f"{peer}: {n} gets met a value that was being replaced"
+            for peer, n in report.torn_reads(data)
+            if n and peer.startswith("quorumfs")
+        ]
         report.print_all(data, wanted, bulk_wanted)
         if given.json:
             with open(given.json, "w") as file:

@@ -1,4 +1,6 @@
-"""bulk.py: benchmarks that time a whole command: transferring a 1 GiB file, and listing and overwriting 100,000 files."""
+"""bulk.py: benchmarks that time a whole command: transferring a 1 GiB file, and listing and overwriting 100,000
+files."""
+
 import os
 import shutil
 import subprocess
@@ -10,8 +12,12 @@ import peers
 from measuring import rotated, turns, wait_until_idle
 
 IDS = ["write-1g", "read-1g", "ls", "history"]
-TITLES = {"write-1g": "write 1 GiB and fsync, s", "read-1g": "read 1 GiB, cached, s", "ls": "ls -l of 100,000 files, s",
-          "history": "overwrite 100,000 after a snapshot, s"}
+TITLES = {
+    "write-1g": "write 1 GiB and fsync, s",
+    "read-1g": "read 1 GiB, cached, s",
+    "ls": "ls -l of 100,000 files, s",
+    "history": "overwrite 100,000 after a snapshot, s",
+}
 MIB = 1024
 ENTRIES = 100_000
 
@@ -52,7 +58,9 @@ def write_rounds(running, rounds):
 
 def read_rounds(running, rounds):
     places = directories(running, cases.without(cases.FILES, "minimal FUSE"))
-    command = {name: ["dd", "if=" + os.path.join(place, "big"), "of=/dev/null", "bs=1M"] for name, place in places.items()}
+    command = {
+        name: ["dd", "if=" + os.path.join(place, "big"), "of=/dev/null", "bs=1M"] for name, place in places.items()
+    }
     for name, place in places.items():
         if not os.path.exists(os.path.join(place, "big")):
             write(os.path.join(place, "big"))
@@ -65,12 +73,16 @@ def read_rounds(running, rounds):
 
 
 def fill(target, build):
-    subprocess.run([os.path.join(build, "tests/bench/measure"), target, "fill", "--keys", str(ENTRIES), "--size", "16"],
-                   check=True, stdout=subprocess.DEVNULL)
+    subprocess.run(
+        [os.path.join(build, "tests/bench/measure"), target, "fill", "--keys", str(ENTRIES), "--size", "16"],
+        check=True,
+        stdout=subprocess.DEVNULL,
+    )
 
 
 def list_rounds(running, rounds):
-    # passthrough_ll is left out. It keeps every file that was looked up open, which would exceed its limit of open files.
+    # passthrough_ll is left out. It keeps every file that was looked up open, which would exceed its limit of open
+    # files.
     places = directories(running, ["quorumfs", "before", "ext4"])
     for name in places:
         places[name] = os.path.join(places[name], "many")
@@ -117,5 +129,7 @@ def history_rounds(running, rounds):
 
 
 def run(name, running, rounds, summary):
-    took = {"write-1g": write_rounds, "read-1g": read_rounds, "ls": list_rounds, "history": history_rounds}[name](running, rounds)
+    took = {"write-1g": write_rounds, "read-1g": read_rounds, "ls": list_rounds, "history": history_rounds}[name](
+        running, rounds
+    )
     return {peer: summary([{"seconds": s} for s in values], "seconds") for peer, values in took.items() if values}

@@ -1,9 +1,10 @@
 """cases.py: defines the benchmark cases, the stores that run them, and the targets for the results.
 
-A Case is one operation with its parameters. `peers` names the stores that support it, and `seconds` is the duration of each
-measurement. The measurements are repeated in rounds, and all peers take turns in each round, so that other load on the machine
-affects them equally. The result of a case is the median of its rounds.
+A Case is one operation with its parameters. `peers` names the stores that support it, and `seconds` is the duration of
+each measurement. The measurements are repeated in rounds, and all peers take turns in each round, so that other load on
+the machine affects them equally. The result of a case is the median of its rounds.
 """
+
 from dataclasses import dataclass
 
 FILES = ["quorumfs", "before", "ext4", "minimal FUSE", "passthrough_ll", "GlusterFS"]
@@ -21,8 +22,8 @@ class Case:
     clients: int = 1
     keys: int = 100
     seconds: float = 0.4
-    random: bool = False    # choose keys at random instead of in order
-    cold: bool = False      # the kernel's caches are dropped before each measurement
+    random: bool = False  # choose keys at random instead of in order
+    cold: bool = False  # the kernel's caches are dropped before each measurement
     figure: str = "median_us"
 
 
@@ -57,7 +58,9 @@ def size_cases():
         if size == 1024:
             continue
         cases.append(Case(f"get-{size}", f"get, hot, {name}", "get", ALL, size=size, keys=20))
-        cases.append(Case(f"put-{size}", f"put over a value, {name}", "put", without(ALL, "Redis always"), size=size, keys=20))
+        cases.append(
+            Case(f"put-{size}", f"put over a value, {name}", "put", without(ALL, "Redis always"), size=size, keys=20)
+        )
     return cases
 
 
@@ -65,14 +68,33 @@ def client_cases():
     cases = []
     for clients in (2, 4, 8, 16):
         for operation in ("get", "put"):
-            cases.append(Case(f"{operation}-{clients}c", f"{operation}, {clients} clients", operation,
-                              without(ALL, "Redis always"), clients=clients, keys=160, figure="per_second"))
+            cases.append(
+                Case(
+                    f"{operation}-{clients}c",
+                    f"{operation}, {clients} clients",
+                    operation,
+                    without(ALL, "Redis always"),
+                    clients=clients,
+                    keys=160,
+                    figure="per_second",
+                )
+            )
     return cases
 
 
 def mixed_cases():
-    return [Case("mixed", "95 gets to 5 puts, 8 clients: p99 of gets", "mixed", without(ALL, "Redis always"), clients=8,
-                 keys=800, seconds=1.0, figure="p99_us")]
+    return [
+        Case(
+            "mixed",
+            "95 gets to 5 puts, 8 clients: p99 of gets",
+            "mixed",
+            without(ALL, "Redis always"),
+            clients=8,
+            keys=800,
+            seconds=1.0,
+            figure="p99_us",
+        )
+    ]
 
 
 def cases(quick):
@@ -81,6 +103,7 @@ def cases(quick):
 
 def targets(figure):
     """Yields (text, ratio or None, limit, "<=" or ">=") for each target. figure(case, peer) returns µs or None."""
+
     def ratio(case, a, b):
         return figure(case, a) / figure(case, b) if figure(case, a) and figure(case, b) else None
 
@@ -95,8 +118,12 @@ def targets(figure):
     yield "stat / ext4", ratio("stat", "quorumfs", "ext4"), 1.3, "<="
     yield "cold get / passthrough_ll", ratio("get-cold", "quorumfs", "passthrough_ll"), 1.5, "<="
     bound = [figure("put", "minimal FUSE"), figure("put", "SQLite")]
-    yield ("put / (minimal FUSE put + SQLite commit)",
-           figure("put", "quorumfs") / sum(bound) if all(bound) and figure("put", "quorumfs") else None, 1.5, "<=")
+    yield (
+        "put / (minimal FUSE put + SQLite commit)",
+        figure("put", "quorumfs") / sum(bound) if all(bound) and figure("put", "quorumfs") else None,
+        1.5,
+        "<=",
+    )
     yield "GlusterFS put / put", inverse("put", "quorumfs", "GlusterFS"), 20, ">="
     yield "etcd put / put", inverse("put", "quorumfs", "etcd"), 5, ">="
     yield "etcd put / durable put", inverse("put-durable", "quorumfs", "etcd"), 2, ">="

@@ -1,8 +1,11 @@
-"""clients.py: measures the throughput and CPU time of 1, 2, 4 and 16 clients, and estimates the gain from more processors.
+"""clients.py: measures the throughput and CPU time of 1, 2, 4 and 16 clients, and estimates the gain from more
+processors.
 
-Rates and CPU times come from an unmodified daemon. A second daemon runs with lock_times.c, which reports how long its locks are
-held. The busiest pthread mutex is taken to be the coordinator's lock, and the busiest GLib mutex the front end's lock.
+Rates and CPU times come from an unmodified daemon. A second daemon runs with lock_times.c, which reports how long its
+locks are held. The busiest pthread mutex is taken to be the coordinator's lock, and the busiest GLib mutex the front
+end's lock.
 """
+
 import argparse
 import contextlib
 import os
@@ -27,8 +30,12 @@ class Timed(peers.Quorumfs):
     def spawn(self, *command):
         with open(self.path("locks"), "wb") as file:
             file.truncate(16 * LOCK_SLOTS)
-        return super().spawn("env", "LD_PRELOAD=" + os.path.join(self.build, "tests/bench/lock_times.so"),
-                             "QFS_LOCK_TIMES=" + self.path("locks"), *command)
+        return super().spawn(
+            "env",
+            "LD_PRELOAD=" + os.path.join(self.build, "tests/bench/lock_times.so"),
+            "QFS_LOCK_TIMES=" + self.path("locks"),
+            *command,
+        )
 
     def held_ns(self):
         with open(self.path("locks"), "rb") as file:
@@ -44,15 +51,19 @@ def processor_seconds(peer):
 
 
 def one_round(build, plain, timed, case):
-    """Returns the operations per second, and the µs per operation in the daemon, in the client and under each of the two locks.
-    """
+    """Returns the operations per second, and the µs per operation in the daemon, in the client and under each of the
+    two locks."""
     before = processor_seconds(plain)
     result = measure(build, plain, case)
     spent = [1e6 * (b - a) / result["ops"] for a, b in zip(before, processor_seconds(plain))]
     before = timed.held_ns()
     ops = measure(build, timed, case)["ops"]
     held = {mutex: (ns - before.get(mutex, 0)) / 1e3 / ops for mutex, ns in timed.held_ns().items()}
-    return [result["per_second"], *spent, *(max(us for mutex, us in held.items() if mutex & 1 == kind) for kind in (0, 1))]
+    return [
+        result["per_second"],
+        *spent,
+        *(max(us for mutex, us in held.items() if mutex & 1 == kind) for kind in (0, 1)),
+    ]
 
 
 def run(given, stack):
@@ -64,8 +75,15 @@ def run(given, stack):
     rows, bounds = [], []
     for operation, size in ("get", 1024), ("put", 1024), ("put", 1000000):
         for clients in CLIENTS:
-            case = types.SimpleNamespace(id=operation, operation=operation, size=size, clients=clients, keys=160 if size < 9999 else 16,
-                                         seconds=given.seconds, random=False)
+            case = types.SimpleNamespace(
+                id=operation,
+                operation=operation,
+                size=size,
+                clients=clients,
+                keys=160 if size < 9999 else 16,
+                seconds=given.seconds,
+                random=False,
+            )
             for peer in pair if operation == "get" else []:
                 measure(given.build, peer, case, "fill")
             wait_until_idle(pair)
@@ -75,8 +93,13 @@ def run(given, stack):
             rows.append([f"{title}, {clients} clients", *map(report.number, (rate, daemon, client, *locks))])
             if clients == CLIENTS[-1]:
                 bounds.append([title, *map(report.number, (1e6 * PROCESSORS / (daemon + client), 1e6 / max(locks)))])
-    report.print_table(rows, ["", "a second", "daemon, µs", "client, µs", "coordinator's lock, µs", "front end's lock, µs"])
-    print(f"\nMeasured on {os.cpu_count()} processors. With {PROCESSORS}, no more could be done a second than the lesser of these:\n")
+    report.print_table(
+        rows, ["", "a second", "daemon, µs", "client, µs", "coordinator's lock, µs", "front end's lock, µs"]
+    )
+    print(
+        f"\nMeasured on {os.cpu_count()} processors. With {PROCESSORS}, no more could be done a second than the lesser"
+        " of these:\n"
+    )
     report.print_table(bounds, ["", "by processor time", "by the busiest lock"])
 
 

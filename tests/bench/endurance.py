@@ -1,7 +1,10 @@
-"""endurance.py: stops, rebuilds, scrubs, collects and grows a large store while the clients of workload.py keep running.
+"""endurance.py: stops, rebuilds, scrubs, collects and grows a large store while the clients of workload.py keep
+running.
 
-The exit status is 1 if a call fails, an event does not end, the daemon's memory reaches 256 MiB, or a file differs from the model.
+The exit status is 1 if a call fails, an event does not end, the daemon's memory reaches 256 MiB, or a file differs from
+the model.
 """
+
 import argparse
 import contextlib
 import json
@@ -22,7 +25,9 @@ ERRORS_SHOWN = 5  # For each event.
 
 
 class Store(peers.Mounted):
-    """A store with default settings that can be mounted repeatedly. Each event is a method that returns when the event is over."""
+    """A store with default settings that can be mounted repeatedly. Each event is a method that returns when the event
+    is over."""
+
     name = "quorumfs"
 
     def __init__(self, work, given):
@@ -30,8 +35,19 @@ class Store(peers.Mounted):
         self.given, self.program = given, os.path.join(self.build, "quorumfs")
 
     def start(self, nodes, delay_ms):
-        slow = [f"LD_PRELOAD={self.build}/tests/bench/slow_disk.so", f"QFS_DISK_DELAY_MS={delay_ms}"] if delay_ms else []
-        self.mounted("env", *slow, self.program, "mount", "-f", "-o", f"store={self.path('store')},nodes={nodes},replicas=3", self.path("mnt"))
+        slow = (
+            [f"LD_PRELOAD={self.build}/tests/bench/slow_disk.so", f"QFS_DISK_DELAY_MS={delay_ms}"] if delay_ms else []
+        )
+        self.mounted(
+            "env",
+            *slow,
+            self.program,
+            "mount",
+            "-f",
+            "-o",
+            f"store={self.path('store')},nodes={nodes},replicas=3",
+            self.path("mnt"),
+        )
         self.wait_for(lambda status: status["quorum"] and not status["recovering"])
 
     def remount(self, nodes, delay_ms):
@@ -61,14 +77,19 @@ class Store(peers.Mounted):
         deadline = time.monotonic() + self.given.limit
         while not condition(self.status()):
             if time.monotonic() > deadline:
-                raise TimeoutError(f"still waiting after {self.given.limit} s:\n" + Path(self.mount, ".quorumfs/status").read_text())
+                raise TimeoutError(
+                    f"still waiting after {self.given.limit} s:\n" + Path(self.mount, ".quorumfs/status").read_text()
+                )
             time.sleep(POLL_S)
 
     def wait_until_healthy(self):
         """Waits until all nodes are in sync, and for any job that the event has caused."""
         jobs = "recovering", "rebalancing", "scrub_running", "scrub_requested", "gc_running"
-        self.wait_for(lambda status: status["health"] == "healthy" and not any(status[job] for job in jobs)
-                      and all(node["state"] == "up" and node["in_sync"] for node in status["node"]))
+        self.wait_for(
+            lambda status: status["health"] == "healthy"
+            and not any(status[job] for job in jobs)
+            and all(node["state"] == "up" and node["in_sync"] for node in status["node"])
+        )
 
     def run_undisturbed(self):
         time.sleep(self.given.seconds)
@@ -101,7 +122,8 @@ class Store(peers.Mounted):
 
 
 def measure(store, workload, title, event, busy=True):
-    """Runs an event, concurrently with the clients if `busy`, and prints its row. Returns a list of the checks that failed."""
+    """Runs an event, concurrently with the clients if `busy`, and prints its row. Returns a list of the checks that
+    failed."""
     read_before, started = store.counter("io", "rchar"), time.monotonic()
     # Stopping the clients at the end attributes a call that is still waiting to the event that delayed it.
     with workload.running() if busy else contextlib.nullcontext():
@@ -124,12 +146,20 @@ def run(store, given):
     root = Path(store.mount, "work")
     root.mkdir()
     workload = Workload([root], given.files)
-    print(f"{f'{given.files:,} files, {given.delay} ms':22}{'seconds':>8}{'calls':>8}{'longest, s':>12}{'errors':>8}{'MB read':>9}{'peak MiB':>10}")
+    print(
+        f"{f'{given.files:,} files, {given.delay} ms':22}{'seconds':>8}{'calls':>8}"
+        f"{'longest, s':>12}{'errors':>8}{'MB read':>9}{'peak MiB':>10}"
+    )
     yield from measure(store, workload, "fill", workload.fill, busy=False)
     store.remount(nodes=5, delay_ms=given.delay)
-    for title, event in (("no event", store.run_undisturbed), ("two nodes are down", store.stop_two_nodes),
-                         ("they catch up", store.start_two_nodes), ("a node is deleted", store.delete_node),
-                         ("scrub", store.scrub), ("gc", store.collect)):
+    for title, event in (
+        ("no event", store.run_undisturbed),
+        ("two nodes are down", store.stop_two_nodes),
+        ("they catch up", store.start_two_nodes),
+        ("a node is deleted", store.delete_node),
+        ("scrub", store.scrub),
+        ("gc", store.collect),
+    ):
         yield from measure(store, workload, title, event)
     store.remount(nodes=6, delay_ms=given.delay)
     yield from measure(store, workload, "grow to six nodes", store.finish_growing)
@@ -143,8 +173,16 @@ def run(store, given):
 def main():
     parser = argparse.ArgumentParser(prog="run.sh endurance", description=__doc__.partition(": ")[2])
     parser.add_argument("--files", type=int, default=100_000, help="the number of files in the store (100000)")
-    parser.add_argument("--delay", type=int, default=0, metavar="MS", help="delay each sync and uncached read; 8 resembles a hard disk (0)")
-    parser.add_argument("--seconds", type=int, default=30, help="how long the store runs undisturbed, and then without two nodes (30)")
+    parser.add_argument(
+        "--delay",
+        type=int,
+        default=0,
+        metavar="MS",
+        help="delay each sync and uncached read; 8 resembles a hard disk (0)",
+    )
+    parser.add_argument(
+        "--seconds", type=int, default=30, help="how long the store runs undisturbed, and then without two nodes (30)"
+    )
     parser.add_argument("--limit", type=int, default=3600, metavar="SECONDS", help="how long to wait for a job (3600)")
     parser.add_argument("--dir", default="/var/tmp", help="a directory on a disk, for the temporary store (/var/tmp)")
     parser.add_argument("--build", required=True, help=argparse.SUPPRESS)

@@ -1,8 +1,9 @@
 """everyday.py: compares everyday filesystem tasks on quorumfs, ext4, passthrough_ll and GlusterFS.
 
-All peers run at the same time and take turns at each task. Each result is the median of its rounds. For quorumfs, the table
-also shows the FUSE requests and the node steps (messages and direct reads) per operation.
+All peers run at the same time and take turns at each task. Each result is the median of its rounds. For quorumfs, the
+table also shows the FUSE requests and the node steps (messages and direct reads) per operation.
 """
+
 import argparse
 import collections
 import contextlib
@@ -28,7 +29,8 @@ GIT = "git -c user.name=bench -c user.email=bench@localhost -c gc.auto=0 -c main
 PAGE = 8192
 POSTGRES = "setpriv --reuid=postgres --regid=postgres --init-groups"
 
-# `task(given, place)` is a context manager. It prepares the task, and yields the function to time and its number of operations.
+# `task(given, place)` is a context manager. It prepares the task, and yields the function to time and its number of
+# operations.
 Task = collections.namedtuple("Task", "id title operation task target")
 
 
@@ -46,8 +48,13 @@ def make_inputs(given):
             file.writelines(f"const long value_{i}_{n} = {draw.getrandbits(40)};\n" for n in range(lines))
     with open(f"{tree}/Makefile", "w") as file:
         file.write("all.a: $(patsubst %.c,%.o,$(wildcard 0/*.c))\n\tar rc $@ $^\n")
-    shell(f"tar -cf tree.tar tree; {GIT} init -q --bare repository; export GIT_DIR=$PWD/repository GIT_WORK_TREE=$PWD/tree;"
-          f"{GIT} add -A; {GIT} commit -qm first; {GIT} repack -qad", given.inputs)
+    shell(
+        (
+            f"tar -cf tree.tar tree; {GIT} init -q --bare repository; export GIT_DIR=$PWD/repository"
+            f" GIT_WORK_TREE=$PWD/tree;{GIT} add -A; {GIT} commit -qm first; {GIT} repack -qad"
+        ),
+        given.inputs,
+    )
 
 
 UNTAR = "tar -xf $in/tree.tar"
@@ -60,6 +67,7 @@ def command(timed, before=":", operations=lambda given: given.files):
         inputs = f"in={shlex.quote(given.inputs)}; "
         shell(inputs + before, place)
         yield lambda: shell(inputs + timed, place), operations(given)
+
     return task
 
 
@@ -67,7 +75,9 @@ def clone(given, place):
     if not given.repository:
         return command(CLONE)(given, place)
     files = len(shell("git ls-tree -r HEAD", given.repository).splitlines())
-    return command(f"{GIT} clone -q file://{shlex.quote(given.repository)} tree", operations=lambda _: files)(given, place)
+    return command(f"{GIT} clone -q file://{shlex.quote(given.repository)} tree", operations=lambda _: files)(
+        given, place
+    )
 
 
 def small_files(mode):
@@ -77,9 +87,11 @@ def small_files(mode):
             for i in range(given.files // 2):
                 with open(f"{place}/{i}", mode, buffering=0) as file:
                     file.read() if mode == "rb" else file.write(os.urandom(1024))
+
         if mode != "wb":
             each("wb")
         yield lambda: each(mode), given.files // 2
+
     return task
 
 
@@ -93,6 +105,7 @@ def database(journal):
             db.execute("CREATE TABLE t (k INTEGER PRIMARY KEY, v BLOB)")
             n = given.files // 4
             yield lambda: [db.execute("INSERT INTO t (v) VALUES (randomblob(200))") for _ in range(n)], n
+
     return task
 
 
@@ -103,8 +116,10 @@ def pgbench(given, place):
     if programs is None:
         raise peers.Unavailable("PostgreSQL is not installed")
     with tempfile.TemporaryDirectory() as outside:
+
         def run(command):
             shell(f"{POSTGRES} env PGHOST={outside} PGDATA={shlex.quote(place)} {programs}/{command}", "/")
+
         for path in place, outside:
             shutil.chown(path, "postgres")
         run("initdb --no-sync")
@@ -129,6 +144,7 @@ def updates(first_name):
             os.fsync(file.fileno())
             page = os.urandom(PAGE)
             yield lambda: [os.pwrite(file.fileno(), page, draw.randrange(pages) * PAGE) for _ in range(n)], n
+
     return task
 
 
@@ -138,6 +154,7 @@ def large_mib(given):
 
 def large_file(copies):
     """Times writing a large file or, if `copies` is true, copying it within the filesystem."""
+
     @contextlib.contextmanager
     def task(given, place):
         block = os.urandom(1 << 20)
@@ -145,10 +162,12 @@ def large_file(copies):
         def write():
             with open(f"{place}/large", "wb") as file:
                 file.writelines([block] * large_mib(given))
+
         if copies:
             write()
             shell("sync large", place)
         yield (lambda: shell("cp large copy", place)) if copies else write, large_mib(given)
+
     return task
 
 
@@ -165,8 +184,13 @@ TASKS = [
     Task("remove", "rm -r", "file", command("rm -r tree", UNTAR), 1.3),
     Task("clone", "git clone", "file", clone, 1.3),
     Task("status", "git status", "file", command(f"{GIT} -C tree status -s", CLONE), None),
-    Task("commit", "git commit", "changed file",
-         command(f"{GIT} -C tree commit -qam next", CLONE + "; for f in tree/0/*; do echo >>$f; done", first_directory), None),
+    Task(
+        "commit",
+        "git commit",
+        "changed file",
+        command(f"{GIT} -C tree commit -qam next", CLONE + "; for f in tree/0/*; do echo >>$f; done", first_directory),
+        None,
+    ),
     Task("write", "write small files", "file", small_files("wb"), None),
     Task("read", "read them", "file", small_files("rb"), None),
     Task("append", "append to them", "file", small_files("ab"), None),
@@ -187,12 +211,15 @@ def counters(peer):
     time.sleep(1.2)  # The engine's counters are cached, and directory times are stored up to a second late.
     with open(os.path.join(peer.mount, ".quorumfs/metrics")) as file:
         samples = [line.rsplit(None, 1) for line in file if not line.startswith("#")]
-    return [sum(int(value) for name, value in samples if name.startswith(families))
-            for families in ("quorumfs_fuse_requests_total", ("quorumfs_messages_sent_total", "quorumfs_node_reads_total"))]
+    return [
+        sum(int(value) for name, value in samples if name.startswith(families))
+        for families in ("quorumfs_fuse_requests_total", ("quorumfs_messages_sent_total", "quorumfs_node_reads_total"))
+    ]
 
 
 def measure(given, task, peer, running, counts):
-    """Returns the microseconds per operation and, if `counts` is true, the FUSE requests and node steps per operation."""
+    """Returns the microseconds per operation and, if `counts` is true, the FUSE requests and node steps per
+    operation."""
     place = tempfile.mkdtemp(dir=peer.mount or peer.files)
     with task.task(given, place) as (work, operations):
         wait_until_idle(running)
@@ -201,8 +228,8 @@ def measure(given, task, peer, running, counts):
         work()
         took = time.monotonic() - began
         after = counters(peer) if counts else []
-    # passthrough_ll keeps a descriptor for each file, so its files must be removed. The other peers keep theirs, because the
-    # removal would slow down the next task.
+    # passthrough_ll keeps a descriptor for each file, so its files must be removed. The other peers keep theirs,
+    # because the removal would slow down the next task.
     if isinstance(peer, peers.Passthrough):
         shutil.rmtree(place)
     return 1e6 * took / operations, [(b - a) / operations for a, b in zip(before, after)]
@@ -212,32 +239,46 @@ def print_figures(tasks, others, times, costs):
     rows = []
     for task in tasks:
         median = {name: statistics.median(rounds) for (id, name), rounds in times.items() if id == task.id}
-        rows.append([f"{task.title}, each {task.operation}", report.number(median[OWN])] +
-                    [report.number(median[OWN] / median[name]) if name in median else "" for name in others] +
-                    [str(task.target or "")] + [f"{cost:.1f}" for cost in costs[task.id]])
+        rows.append(
+            [f"{task.title}, each {task.operation}", report.number(median[OWN])]
+            + [report.number(median[OWN] / median[name]) if name in median else "" for name in others]
+            + [str(task.target or "")]
+            + [f"{cost:.1f}" for cost in costs[task.id]]
+        )
     report.print_table(rows, ["", "quorumfs, µs", *others, "target", "requests", "steps"])
-    print("\nA peer's column is quorumfs's time as a multiple of that peer's. The target is for passthrough_ll's column.")
+    print(
+        "\nA peer's column is quorumfs's time as a multiple of that peer's. The target is for passthrough_ll's column."
+    )
     print(f"load at the end: {os.getloadavg()[0]:.1f} on {os.cpu_count()} processors")
 
 
 def plot(tasks, others, times, path):
     """Draws the time of quorumfs as a multiple of each peer's, with one row per task."""
-    script = [f"set terminal svg size 900,{90 + 24 * len(tasks)} font 'sans,13' noenhanced background 'white'",
-              f"set logscale x; set yrange [{len(tasks)}:-1]; set grid xtics ytics; set key outside top center horizontal",
-              "set xlabel 'time of quorumfs divided by that of the peer; right of the line, quorumfs is slower'",
-              "set arrow from 1, graph 0 to 1, graph 1 nohead linewidth 2",
-              "plot " + ", ".join(f"'-' using 1:2:ytic(3) pointtype {5 + 2 * i} title '{name}'" for i, name in enumerate(others))]
+    script = [
+        f"set terminal svg size 900,{90 + 24 * len(tasks)} font 'sans,13' noenhanced background 'white'",
+        f"set logscale x; set yrange [{len(tasks)}:-1]; set grid xtics ytics; set key outside top center horizontal",
+        "set xlabel 'time of quorumfs divided by that of the peer; right of the line, quorumfs is slower'",
+        "set arrow from 1, graph 0 to 1, graph 1 nohead linewidth 2",
+        "plot "
+        + ", ".join(f"'-' using 1:2:ytic(3) pointtype {5 + 2 * i} title '{name}'" for i, name in enumerate(others)),
+    ]
     for name in others:
-        script += [f'{statistics.median(times[task.id, OWN]) / statistics.median(times[task.id, name])} {row} "{task.title}"'
-                   for row, task in enumerate(tasks) if (task.id, name) in times] + ["e"]
+        script += [
+            f'{statistics.median(times[task.id, OWN]) / statistics.median(times[task.id, name])} {row} "{task.title}"'
+            for row, task in enumerate(tasks)
+            if (task.id, name) in times
+        ] + ["e"]
     with open(path, "w") as file:
         subprocess.run(["gnuplot"], input="\n".join(script) + "\n", text=True, stdout=file, check=True)
 
 
 def start_peers(given, work, stack):
     options = "".join("," + option for option in ["allow_other", *given.options])
-    wanted = [kind(work, given.build, options) if kind is peers.Quorumfs else kind(work, given.build)
-              for kind in PEERS if kind is peers.Quorumfs or not given.peer or kind.name in given.peer]
+    wanted = [
+        kind(work, given.build, options) if kind is peers.Quorumfs else kind(work, given.build)
+        for kind in PEERS
+        if kind is peers.Quorumfs or not given.peer or kind.name in given.peer
+    ]
     if given.before:
         wanted.append(peers.Before(work, given.before, options))
     for peer in wanted:
@@ -286,21 +327,39 @@ def at_least(least):
         if int(text) < least:
             raise argparse.ArgumentTypeError(f"at least {least}")
         return int(text)
+
     return number
 
 
 def main():
     parser = argparse.ArgumentParser(prog="run.sh everyday", description=__doc__.partition(": ")[2])
     parser.add_argument("--rounds", type=at_least(1), default=3)
-    parser.add_argument("--files", type=at_least(8), default=2000,
-                        help="of the tree (2000). All tasks grow with it: 1,000 small files, 500 commits, files of 62.5 and 125 MiB")
-    parser.add_argument("--only", action="append", choices=[task.id for task in TASKS], help="this task; may be repeated")
-    parser.add_argument("--peer", action="append", choices=[kind.name for kind in PEERS[1:]], help="this peer; may be repeated")
-    parser.add_argument("--repository", metavar="DIR", type=os.path.abspath,
-                        help="the git repository for the task clone, instead of the generated tree")
+    parser.add_argument(
+        "--files",
+        type=at_least(8),
+        default=2000,
+        help="of the tree (2000). All tasks grow with it: 1,000 small files, 500 commits, files of 62.5 and 125 MiB",
+    )
+    parser.add_argument(
+        "--only", action="append", choices=[task.id for task in TASKS], help="this task; may be repeated"
+    )
+    parser.add_argument(
+        "--peer", action="append", choices=[kind.name for kind in PEERS[1:]], help="this peer; may be repeated"
+    )
+    parser.add_argument(
+        "--repository",
+        metavar="DIR",
+        type=os.path.abspath,
+        help="the git repository for the task clone, instead of the generated tree",
+    )
     parser.add_argument("--before", metavar="DIR", help="the directory of another build of quorumfs, as one more peer")
-    parser.add_argument("-o", "--options", action="append", default=[],
-                        help="mount options for quorumfs and for the build of --before, such as history=0; may be repeated")
+    parser.add_argument(
+        "-o",
+        "--options",
+        action="append",
+        default=[],
+        help="mount options for quorumfs and for the build of --before, such as history=0; may be repeated",
+    )
     parser.add_argument("--plot", metavar="FILE.svg", help="also draw a chart, with gnuplot")
     parser.add_argument("--dir", default="/var/tmp", help="where the stores lie meanwhile (/var/tmp)")
     parser.add_argument("--build", required=True, help=argparse.SUPPRESS)

@@ -1,4 +1,5 @@
 """measuring.py: runs the program `measure` and summarises its results."""
+
 import json
 import os
 import statistics
@@ -27,9 +28,21 @@ class Progress:
 
 
 def measure(build, peer, case, operation=None, tag=""):
-    command = [os.path.join(build, "tests/bench/measure"), peer.target, operation or case.operation,
-               "--size", str(case.size), "--clients", str(case.clients), "--keys", str(case.keys),
-               "--seconds", str(case.seconds), "--tag", tag] + (["--random"] if case.random else [])
+    command = [
+        os.path.join(build, "tests/bench/measure"),
+        peer.target,
+        operation or case.operation,
+        "--size",
+        str(case.size),
+        "--clients",
+        str(case.clients),
+        "--keys",
+        str(case.keys),
+        "--seconds",
+        str(case.seconds),
+        "--tag",
+        tag,
+    ] + (["--random"] if case.random else [])
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
     if done.returncode != 0:
         raise RuntimeError(f"{case.id} of {peer.name}: {done.stderr.strip()[-300:] or done.stdout.strip()}")
@@ -51,7 +64,8 @@ def turns(items, rounds):
 
 
 def wait_until_idle(running):
-    """Waits until the peers and the kernel have done the background work of earlier measurements, for a minute at most."""
+    """Waits until the peers and the kernel have done the background work of earlier measurements, for a minute at
+    most."""
     deadline = time.monotonic() + 60
     while busy := [peer.name for peer in running if peer.is_busy()]:
         if time.monotonic() > deadline:

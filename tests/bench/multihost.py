@@ -1,7 +1,9 @@
-"""multihost.py: compares the etcd engine with the embedded engine, GlusterFS and a plain client of the same etcd cluster.
+"""multihost.py: compares the etcd engine with the embedded engine, GlusterFS and a plain client of the same etcd
+cluster.
 
 All peers run at the same time and take turns in each round. Each result is the median of its rounds.
 """
+
 import argparse
 import concurrent.futures
 import contextlib
@@ -103,6 +105,7 @@ def fill_directory(directory, names):
     def write(i):
         with open(os.path.join(directory, str(i)), "w") as file:
             file.write("value")
+
     os.mkdir(directory)
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
         list(pool.map(write, range(names)))
@@ -110,19 +113,28 @@ def fill_directory(directory, names):
 
 def print_figures(figures):
     columns = [DEFAULT, LEASES, EMBEDDED, GLUSTER, GRPC]
-    median = {(title, name): statistics.median(rounds)
-              for title, row in figures.items() for name, rounds in row.items()}
-    report.print_table([[title] + [report.number(median[title, name]) if name in row else "" for name in columns]
-                        for title, row in figures.items()], [""] + columns)
+    median = {
+        (title, name): statistics.median(rounds) for title, row in figures.items() for name, rounds in row.items()
+    }
+    report.print_table(
+        [
+            [title] + [report.number(median[title, name]) if name in row else "" for name in columns]
+            for title, row in figures.items()
+        ],
+        [""] + columns,
+    )
     print()
     ratios = [(GET.title, LEASES, EMBEDDED, " (target: 1.2)")]
     ratios += [(PUT.title, own, GRPC, " (target: 1.5)") for own in (DEFAULT, LEASES)]
-    ratios += [(title, own, other, "") for title in (CLONE, TAR) for own in (DEFAULT, LEASES)
-               for other in (GLUSTER, EMBEDDED)]
+    ratios += [
+        (title, own, other, "") for title in (CLONE, TAR) for own in (DEFAULT, LEASES) for other in (GLUSTER, EMBEDDED)
+    ]
     for title, own, other, target in ratios:
         if (title, other) in median:
-            print(f"{title.rpartition(',')[0]}: {own} / {other} = "
-                  f"{report.number(median[title, own] / median[title, other])}{target}")
+            print(
+                f"{title.rpartition(',')[0]}: {own} / {other} = "
+                f"{report.number(median[title, own] / median[title, other])}{target}"
+            )
 
 
 def run(given, stack):
@@ -131,8 +143,12 @@ def run(given, stack):
 
     def host(name, options):
         return started(stack, Host(work, given.build, name, f"engine=etcd,endpoints={url},{options}"))
-    mounts = [host(DEFAULT, "prefix=/default"), host(LEASES, "prefix=/leases,read_leases"),
-              started(stack, Embedded(work, given.build))]
+
+    mounts = [
+        host(DEFAULT, "prefix=/default"),
+        host(LEASES, "prefix=/leases,read_leases"),
+        started(stack, Embedded(work, given.build)),
+    ]
     try:
         mounts.append(started(stack, peers.Gluster(work, given.build)))
     except peers.Unavailable as why:
@@ -142,8 +158,10 @@ def run(given, stack):
     lister = host("lister", "prefix=/leases")
     before = lister.counts()[0]
     took = seconds("ls", "-l", os.path.join(lister.mount, "listed"))
-    print(f"ls -l of {given.names:,} names by a new host: {lister.counts()[0] - before} requests "
-          f"in {report.number(took)} s")
+    print(
+        f"ls -l of {given.names:,} names by a new host: {lister.counts()[0] - before} requests "
+        f"in {report.number(took)} s"
+    )
     print(f"load at the end: {os.getloadavg()[0]:.1f} on {os.cpu_count()} processors")
 
 

@@ -1,9 +1,10 @@
 """peers.py: the stores that the benchmarks compare, called peers. Each is started for one run and stopped afterwards.
 
-A peer has a `name`. While it runs, it has a `target` for the program `measure` and, if it is a filesystem, a `mount` directory
-whose files are its keys. start() raises Unavailable with the reason if the peer cannot run on this machine. stop() ends every
-process that start() created, by process ID, and removes the peer's mounts.
+A peer has a `name`. While it runs, it has a `target` for the program `measure` and, if it is a filesystem, a `mount`
+directory whose files are its keys. start() raises Unavailable with the reason if the peer cannot run on this machine.
+stop() ends every process that start() created, by process ID, and removes the peer's mounts.
 """
+
 import json
 import os
 import re
@@ -53,7 +54,7 @@ class Peer:
     pid = None  # The process whose memory and CPU time are reported for this peer.
 
     def __init__(self, work, build):
-        self.dir, self.build, self.processes = os.path.join(work, re.sub(r'\W+', '-', self.name)), build, []
+        self.dir, self.build, self.processes = os.path.join(work, re.sub(r"\W+", "-", self.name)), build, []
         os.makedirs(self.dir)
 
     def is_busy(self):
@@ -64,8 +65,13 @@ class Peer:
         return os.path.join(self.dir, *parts)
 
     def spawn(self, *command):
-        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=open(self.path("log"), "ab"),
-                                   stderr=subprocess.STDOUT, start_new_session=True)
+        process = subprocess.Popen(
+            command,
+            stdin=subprocess.DEVNULL,
+            stdout=open(self.path("log"), "ab"),
+            stderr=subprocess.STDOUT,
+            start_new_session=True,
+        )
         self.processes.append(process)
         return process
 
@@ -95,6 +101,7 @@ class Mounted(Peer):
             if process.poll() is not None:
                 raise Unavailable(f"{command[0]} ended: " + open(self.path("log")).read()[-300:])
             return os.path.ismount(self.mount)
+
         wait_for(up, self.name)
 
     def values(self):
@@ -104,6 +111,7 @@ class Mounted(Peer):
 
 class Disk(Peer):
     """The local filesystem on which all other peers store their data. The peer is named after the filesystem type."""
+
     name = "ext4"
 
     def start(self):
@@ -116,7 +124,9 @@ class Disk(Peer):
 
 
 class Minimal(Mounted):
-    """Measures the cost of FUSE itself: a filesystem on libfuse's loop that stores nothing and needs one request per get."""
+    """Measures the cost of FUSE itself: a filesystem on libfuse's loop that stores nothing and needs one request per
+    get."""
+
     name = "minimal FUSE"
 
     def start(self):
@@ -126,6 +136,7 @@ class Minimal(Mounted):
 
 class Passthrough(Mounted):
     """libfuse's example passthrough_ll, built from Debian's own source, with its own defaults."""
+
     name = "passthrough_ll"
 
     def start(self):
@@ -134,12 +145,15 @@ class Passthrough(Mounted):
         flags = run("pkg-config", "--cflags", "--libs", "fuse3").split()
         run("cc", "-O2", "-o", self.path("passthrough_ll"), EXAMPLE, *flags)
         os.makedirs(self.path("source"))
-        self.mounted(self.path("passthrough_ll"), "-f", "-o", "allow_other,source=" + self.path("source"), self.path("mnt"))
+        self.mounted(
+            self.path("passthrough_ll"), "-f", "-o", "allow_other,source=" + self.path("source"), self.path("mnt")
+        )
         self.values()
 
 
 class Quorumfs(Mounted):
     """quorumfs with its default settings of five nodes and three replicas."""
+
     name = "quorumfs"
 
     def __init__(self, work, build, options=""):
@@ -166,11 +180,13 @@ class Quorumfs(Mounted):
 
 class Before(Quorumfs):
     """Another build of quorumfs, which serves as the baseline for a change."""
+
     name = "before"
 
 
 class Engine(Peer):
     """The quorumfs engine, called directly in the measuring process without a mount."""
+
     name = "quorumfs API"
 
     def start(self):
@@ -179,6 +195,7 @@ class Engine(Peer):
 
 class Sqlite(Peer):
     """One SQLite database in WAL mode with one table. It gives a lower bound for the cost of one replica."""
+
     name = "SQLite"
 
     def start(self):
@@ -192,10 +209,28 @@ class Redis(Peer):
     def start(self):
         need("redis-server", "redis-cli")
         port = str(free_port())
-        self.spawn("redis-server", "--port", port, "--bind", "127.0.0.1", "--dir", self.dir, "--save", "",
-                   "--appendonly", "yes", "--appendfsync", self.fsync)
-        wait_for(lambda: subprocess.run(["redis-cli", "-p", port, "ping"], stdout=subprocess.DEVNULL,
-                                        stderr=subprocess.DEVNULL).returncode == 0, self.name)
+        self.spawn(
+            "redis-server",
+            "--port",
+            port,
+            "--bind",
+            "127.0.0.1",
+            "--dir",
+            self.dir,
+            "--save",
+            "",
+            "--appendonly",
+            "yes",
+            "--appendfsync",
+            self.fsync,
+        )
+        wait_for(
+            lambda: subprocess.run(
+                ["redis-cli", "-p", port, "ping"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+            ).returncode
+            == 0,
+            self.name,
+        )
         self.target = "redis:" + port
 
 
@@ -206,6 +241,7 @@ class RedisAlways(Redis):
 
 class Etcd(Peer):
     """An etcd cluster of three members on the loopback interface, accessed through etcd's HTTP gateway."""
+
     name = "etcd"
 
     def start(self):
@@ -213,16 +249,38 @@ class Etcd(Peer):
         ports = [(free_port(), free_port()) for _ in range(3)]
         cluster = ",".join(f"m{i}=http://127.0.0.1:{peer}" for i, (_, peer) in enumerate(ports))
         for i, (client, peer) in enumerate(ports):
-            self.spawn("etcd", "--name", f"m{i}", "--data-dir", self.path(f"m{i}"), "--logger", "zap",
-                       "--listen-client-urls", f"http://127.0.0.1:{client}",
-                       "--advertise-client-urls", f"http://127.0.0.1:{client}",
-                       "--listen-peer-urls", f"http://127.0.0.1:{peer}",
-                       "--initial-advertise-peer-urls", f"http://127.0.0.1:{peer}",
-                       "--initial-cluster", cluster, "--max-request-bytes", "8388608")
+            self.spawn(
+                "etcd",
+                "--name",
+                f"m{i}",
+                "--data-dir",
+                self.path(f"m{i}"),
+                "--logger",
+                "zap",
+                "--listen-client-urls",
+                f"http://127.0.0.1:{client}",
+                "--advertise-client-urls",
+                f"http://127.0.0.1:{client}",
+                "--listen-peer-urls",
+                f"http://127.0.0.1:{peer}",
+                "--initial-advertise-peer-urls",
+                f"http://127.0.0.1:{peer}",
+                "--initial-cluster",
+                cluster,
+                "--max-request-bytes",
+                "8388608",
+            )
         environment = dict(os.environ, ETCDCTL_API="3")
-        wait_for(lambda: subprocess.run(["etcdctl", "--endpoints", f"127.0.0.1:{ports[0][0]}", "endpoint", "health"],
-                                        env=environment, stdout=subprocess.DEVNULL,
-                                        stderr=subprocess.DEVNULL).returncode == 0, self.name)
+        wait_for(
+            lambda: subprocess.run(
+                ["etcdctl", "--endpoints", f"127.0.0.1:{ports[0][0]}", "endpoint", "health"],
+                env=environment,
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL,
+            ).returncode
+            == 0,
+            self.name,
+        )
         self.target = f"etcd:{ports[0][0]}"
         self.urls = [f"http://127.0.0.1:{client}" for client, _ in ports]
 
@@ -232,7 +290,9 @@ class Etcd(Peer):
 
 
 class Gluster(Mounted):
-    """GlusterFS with three bricks and three replicas. It refuses loopback addresses, so it gets its own network namespace."""
+    """GlusterFS with three bricks and three replicas. It refuses loopback addresses, so it gets its own network
+    namespace."""
+
     name = "GlusterFS"
     address = "192.168.213.1"
 
@@ -243,35 +303,67 @@ class Gluster(Mounted):
         self.space = f"qfsbench{os.getpid()}"
         run("ip", "netns", "add", self.space)
         inside = ["nsenter", "--net=/run/netns/" + self.space]
-        for command in ("ip link set lo up", "ip link add gb0 type veth peer name gb1",
-                        f"ip addr add {self.address}/24 dev gb0", "ip link set gb0 up", "ip link set gb1 up"):
+        for command in (
+            "ip link set lo up",
+            "ip link add gb0 type veth peer name gb1",
+            f"ip addr add {self.address}/24 dev gb0",
+            "ip link set gb0 up",
+            "ip link set gb1 up",
+        ):
             run(*inside, *command.split())
         with open(self.path("glusterd.vol"), "w") as file:
-            file.write("volume management\n  type mgmt/glusterd\n"
-                       f"  option working-directory {self.path('glusterd')}\n"
-                       f"  option run-directory {self.path('run')}\n"
-                       f"  option glusterd-sockfile {self.path('socket')}\n"
-                       "  option transport-type socket\n  option transport.socket.listen-port 24007\nend-volume\n")
+            file.write(
+                "volume management\n  type mgmt/glusterd\n"
+                f"  option working-directory {self.path('glusterd')}\n"
+                f"  option run-directory {self.path('run')}\n"
+                f"  option glusterd-sockfile {self.path('socket')}\n"
+                "  option transport-type socket\n  option transport.socket.listen-port 24007\nend-volume\n"
+            )
         os.makedirs(self.path("glusterd"))
         os.makedirs(self.path("run"))
-        self.spawn(*inside, "glusterd", "-N", "-f", self.path("glusterd.vol"), "-l", self.path("glusterd.log"),
-                   "-p", self.path("glusterd.pid"))
+        self.spawn(
+            *inside,
+            "glusterd",
+            "-N",
+            "-f",
+            self.path("glusterd.vol"),
+            "-l",
+            self.path("glusterd.log"),
+            "-p",
+            self.path("glusterd.pid"),
+        )
         self.gluster = inside + ["gluster", "--mode=script", "--glusterd-sock=" + self.path("socket")]
-        wait_for(lambda: subprocess.run(self.gluster + ["volume", "list"], stdout=subprocess.DEVNULL,
-                                        stderr=subprocess.DEVNULL).returncode == 0, "glusterd")
+        wait_for(
+            lambda: subprocess.run(
+                self.gluster + ["volume", "list"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+            ).returncode
+            == 0,
+            "glusterd",
+        )
         bricks = [f"{self.address}:{self.path('brick' + str(i))}" for i in range(3)]
         run(*self.gluster, "volume", "create", "bench", "replica", "3", *bricks, "force")
         run(*self.gluster, "volume", "start", "bench")
-        self.mounted(*inside, "glusterfs", "-N", "--volfile-server=" + self.address, "--volfile-id=bench",
-                     "-l", self.path("client.log"), self.path("mnt"))
+        self.mounted(
+            *inside,
+            "glusterfs",
+            "-N",
+            "--volfile-server=" + self.address,
+            "--volfile-id=bench",
+            "-l",
+            self.path("client.log"),
+            self.path("mnt"),
+        )
         self.values()
 
     def stop(self):
         if self.mount:
             subprocess.run(["umount", self.mount], stderr=subprocess.DEVNULL)
         if hasattr(self, "gluster"):
-            subprocess.run(self.gluster + ["volume", "stop", "bench", "force"], stdout=subprocess.DEVNULL,
-                           stderr=subprocess.DEVNULL)
+            subprocess.run(
+                self.gluster + ["volume", "stop", "bench", "force"],
+                stdout=subprocess.DEVNULL,
+                stderr=subprocess.DEVNULL,
+            )
         super().stop()
         if hasattr(self, "space"):
             subprocess.run(["ip", "netns", "del", self.space], stderr=subprocess.DEVNULL)

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# run.sh - installs the missing packages, builds quorumfs and runs a benchmark. The first argument selects the benchmark:
+# run.sh - installs the missing packages, builds quorumfs and runs a benchmark. The first argument selects the
+# benchmark:
 #
 #   (none)   compares quorumfs with other stores (bench.py)
 #   scale    measures how the costs grow with the size of the store (scale.py)

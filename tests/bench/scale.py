@@ -1,7 +1,10 @@
-"""scale.py: measures how costs grow with the number of keys, the value size, the number of nodes and the nodes that are down.
+"""scale.py: measures how costs grow with the number of keys, the value size, the number of nodes and the nodes that are
+down.
 
-All stores of one part of the benchmark are mounted at the same time and measured in turn. `run.sh scale` starts this script.
+All stores of one part of the benchmark are mounted at the same time and measured in turn. `run.sh scale` starts this
+script.
 """
+
 import argparse
 import json
 import os
@@ -36,8 +39,21 @@ class Store(peers.Quorumfs):
 
     def start(self):
         if self.keys:
-            subprocess.run([os.path.join(self.build, "tests/bench/measure"), "engine:" + self.path("store"), "fill", "--keys", str(self.keys),
-                            "--size", "40", "--clients", "64"], check=True, stdout=subprocess.DEVNULL)
+            subprocess.run(
+                [
+                    os.path.join(self.build, "tests/bench/measure"),
+                    "engine:" + self.path("store"),
+                    "fill",
+                    "--keys",
+                    str(self.keys),
+                    "--size",
+                    "40",
+                    "--clients",
+                    "64",
+                ],
+                check=True,
+                stdout=subprocess.DEVNULL,
+            )
         before = time.monotonic()
         super().start()
         self.mount_s = time.monotonic() - before
@@ -47,7 +63,7 @@ def in_turn(stores, rounds, one):
     """Measures the stores in turn. Returns {store name: [one(store) for each round]}."""
     results = {store.name: [] for store in stores}
     for number in range(rounds):
-        for store in stores[number % len(stores):] + stores[:number % len(stores)]:
+        for store in stores[number % len(stores) :] + stores[: number % len(stores)]:
             results[store.name].append(one(store))
     return results
 
@@ -84,10 +100,15 @@ def keys_part(work, build, rounds, counts):
 
         def by_lot(store):
             return measure(build, store, Case("get", "", "get", [], size=40, random=True, keys=store.keys))
-        table["random get over all keys, µs"] = {n: summary(v, "median_us") for n, v in in_turn(stores, rounds, by_lot).items()}
+
+        table["random get over all keys, µs"] = {
+            n: summary(v, "median_us") for n, v in in_turn(stores, rounds, by_lot).items()
+        }
         table["ls -l of 1,000 of them, ms"] = {n: summary(v, "ms") for n, v in in_turn(stores, rounds, list_ms).items()}
         memory = {s.name: memory_mib(s.pid) for s in stores}
-        table["memory of the daemon afterwards, MiB"] = {n: {"value": m, "low": m, "high": m} for n, m in memory.items()}
+        table["memory of the daemon afterwards, MiB"] = {
+            n: {"value": m, "low": m, "high": m} for n, m in memory.items()
+        }
         return table, [s.name for s in stores]
     finally:
         for store in stores:
@@ -104,7 +125,9 @@ def compared(work, build, rounds, kinds, prepare=None):
             measure(build, store, PUT, "fill")
             if prepare:
                 prepare(store)
-        return {case.title + ", µs": measured(stores, rounds, case, fill=False) for case in (GET, PUT)}, [s.name for s in stores]
+        return {case.title + ", µs": measured(stores, rounds, case, fill=False) for case in (GET, PUT)}, [
+            s.name for s in stores
+        ]
     finally:
         for store in stores:
             store.stop()
@@ -112,8 +135,18 @@ def compared(work, build, rounds, kinds, prepare=None):
 
 
 def nodes_part(work, build, rounds, _):
-    return compared(work, build, rounds, {"1 node": ",nodes=1,replicas=1", "3 nodes, 2": ",nodes=3,replicas=2", "5 nodes, 3": ",nodes=5,replicas=3",
-                                          "5 nodes, 5": ",nodes=5,replicas=5", "9 nodes, 5": ",nodes=9,replicas=5"})
+    return compared(
+        work,
+        build,
+        rounds,
+        {
+            "1 node": ",nodes=1,replicas=1",
+            "3 nodes, 2": ",nodes=3,replicas=2",
+            "5 nodes, 3": ",nodes=5,replicas=3",
+            "5 nodes, 5": ",nodes=5,replicas=5",
+            "9 nodes, 5": ",nodes=9,replicas=5",
+        },
+    )
 
 
 def down_part(work, build, rounds, _):
@@ -121,6 +154,7 @@ def down_part(work, build, rounds, _):
         for node in range(1, int(store.name[0]) + 1):
             with open(os.path.join(store.mount, f".quorumfs/nodes/{node}/state"), "w") as file:
                 file.write("down\n")
+
     return compared(work, build, rounds, {"0 of 5 down": "", "1 of 5 down": "", "2 of 5 down": ""}, take_down)
 
 
@@ -149,9 +183,16 @@ PARTS = {"keys": keys_part, "sizes": sizes_part, "nodes": nodes_part, "down": do
 
 
 def main():
-    parser = argparse.ArgumentParser(prog="run.sh scale", description="What quorumfs costs as it grows; ratios to the first column.")
+    parser = argparse.ArgumentParser(
+        prog="run.sh scale", description="What quorumfs costs as it grows; ratios to the first column."
+    )
     parser.add_argument("--part", choices=PARTS, action="append", help="this part alone; may be repeated")
-    parser.add_argument("--keys", type=int, action="append", help="numbers of keys of the part keys (10000, 100000, 1000000); may be repeated")
+    parser.add_argument(
+        "--keys",
+        type=int,
+        action="append",
+        help="numbers of keys of the part keys (10000, 100000, 1000000); may be repeated",
+    )
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--json", metavar="FILE")
     parser.add_argument("--dir", default="/var/tmp", help="where the stores lie meanwhile (/var/tmp)")
@@ -166,8 +207,14 @@ def main():
             rows = []
             for title, values in table.items():
                 first = values[columns[0]]["value"]
-                rows.append([title] + [report.number(values[column]["value"]) + (f" ({report.number(values[column]['value'] / first)})" if first else "")
-                                       for column in columns])
+                rows.append(
+                    [title]
+                    + [
+                        report.number(values[column]["value"])
+                        + (f" ({report.number(values[column]['value'] / first)})" if first else "")
+                        for column in columns
+                    ]
+                )
             print()
             report.print_table(rows, [""] + columns)
         if given.json:

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# slow_node.sh - measures the median latency of puts and gets with and without one slow node. The node is delayed by 2 s, or by
-# $DELAY milliseconds.
+# slow_node.sh - measures the median latency of puts and gets with and without one slow node. The node is delayed by 2
+# s, or by $DELAY milliseconds.
 #
-# A put is an open, a write and a close. A get is an open, a read and a close. Gets are measured both for a key that was just
-# written and for a key that has not been accessed since the mount, which must be looked up and read from a replica.
+# A put is an open, a write and a close. A get is an open, a read and a close. Gets are measured both for a key that was
+# just written and for a key that has not been accessed since the mount, which must be looked up and read from a
+# replica.
 #
-# Healthy and slow phases alternate, so that other load on the machine affects both equally. The results are in the lines that
-# begin with '#', and they are not checked against any limit.
+# Healthy and slow phases alternate, so that other load on the machine affects both equally. The results are in the
+# lines that begin with '#', and they are not checked against any limit.
 WATCHDOG_SECONDS=${WATCHDOG_SECONDS:-1200}
 . "$(dirname "$0")/../lib/tap.sh"
 rounds=${ROUNDS:-5} count=${COUNT:-400}
@@ -68,7 +69,8 @@ for kind in kinds:
     healthy = times["healthy"][kind]
     for name, both in times.items():
         values = both[kind]
-        print(f"# {kind:13} {name:17} median {at(values, .5):8.0f} us  p99 {at(values, .99):8.0f} us  worst {max(values) * 1e6:8.0f} us"
+        print(f"# {kind:13} {name:17} median {at(values, .5):8.0f} us  p99 {at(values, .99):8.0f} us"
+              f"  worst {max(values) * 1e6:8.0f} us"
               f"  ratio of medians {at(values, .5) / at(healthy, .5):5.2f}")
 END
 passes "filled" limited 600 python3 "$work/measure.py" "$mnt" "$rounds" "$count" fill

@@ -1,8 +1,9 @@
 """wear.py: measures the bytes and the disk flushes that a trickle of 8-byte puts causes, in quorumfs and its peers.
 
-The bytes are write_bytes of /proc/PID/io, so they do not include the journal of the filesystem. strace counts the flushes. Neither
-figure depends on speed, so all peers and periods run at the same time.
+The bytes are write_bytes of /proc/PID/io, so they do not include the journal of the filesystem. strace counts the
+flushes. Neither figure depends on speed, so all peers and periods run at the same time.
 """
+
 import argparse
 import concurrent.futures
 import contextlib
@@ -30,7 +31,9 @@ class Sqlite(peers.Sqlite):
     """SQLite in a process of its own, which syncs each commit."""
 
     def start(self):
-        self.processes.append(subprocess.Popen([sys.executable, "-c", SQLITE, self.path("one.db")], stdin=subprocess.PIPE, text=True))
+        self.processes.append(
+            subprocess.Popen([sys.executable, "-c", SQLITE, self.path("one.db")], stdin=subprocess.PIPE, text=True)
+        )
 
 
 def put(peer, key, value):
@@ -61,7 +64,9 @@ def measure(peer, period_s, seconds):
         put(peer, f"key{number}", "value")
     put(peer, "beat", "value")
     attach = [word for process in peer.processes for word in ("-p", str(process.pid))]
-    with subprocess.Popen(["strace", "-f", "-qq", "-e", "trace=fsync,fdatasync", "-o", peer.path("trace"), *attach]) as tracer:
+    with subprocess.Popen(
+        ["strace", "-f", "-qq", "-e", "trace=fsync,fdatasync", "-o", peer.path("trace"), *attach]
+    ) as tracer:
         try:
             time.sleep(SETTLE_S)
             before, puts = counters(peer), max(seconds // period_s, 1)

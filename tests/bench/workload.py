@@ -1,8 +1,10 @@
 """workload.py: clients that never pause, and a model of the files that they leave behind.
 
-The clients are those of tests/sim/scenarios/busy_store.h, and a reader of old files. Each has its own thread and directory. They use
-only file operations, so any engine will do. Given several mounts of one store, each client takes its steps on them in turn.
+The clients are those of tests/sim/scenarios/busy_store.h, and a reader of old files. Each has its own thread and
+directory. They use only file operations, so any engine will do. Given several mounts of one store, each client takes
+its steps on them in turn.
 """
+
 import concurrent.futures
 import contextlib
 import os
@@ -47,14 +49,22 @@ class Tally:
 
 
 class Workload:
-    """Works in `roots`, which are the paths of one initially empty directory on each mount. Only one thread may call the public methods."""
+    """Works in `roots`, which are the paths of one initially empty directory on each mount. Only one thread may call
+    the public methods."""
 
     def __init__(self, roots, files):
         self._roots, self._files = [Path(root) for root in roots], files
         # Maps a name to its possible contents, as content() returns them. It has several only after a failed call.
         self._model = {}
-        self._periods_s = {self._overwrite: 1, self._rename: 1, self._queue: 0.2, self._append: 0.5, self._lease: 1, self._lock: 0.5,
-                           self._read: 0.5}
+        self._periods_s = {
+            self._overwrite: 1,
+            self._rename: 1,
+            self._queue: 0.2,
+            self._append: 0.5,
+            self._lease: 1,
+            self._lock: 0.5,
+            self._read: 0.5,
+        }
         self._steps = dict.fromkeys(self._periods_s, 0)
         self._tally, self._tally_lock = Tally(), threading.Lock()
 
@@ -90,7 +100,8 @@ class Workload:
         return tally
 
     def differences(self):
-        """Waits for the leases to expire, and returns the paths on all mounts that differ from the model. The clients must be stopped."""
+        """Waits for the leases to expire, and returns the paths on all mounts that differ from the model. The clients
+        must be stopped."""
         time.sleep(LEASE_S)
         wrong = []
         for root in self._roots:
@@ -113,7 +124,8 @@ class Workload:
 
     @contextlib.contextmanager
     def _call(self, name, changes):
-        """Times a call on `name`, and applies `changes` to the model. A call that fails may or may not have taken effect."""
+        """Times a call on `name`, and applies `changes` to the model. A call that fails may or may not have taken
+        effect."""
         started, errors = time.monotonic(), []
         try:
             yield

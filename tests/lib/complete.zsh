@@ -1,8 +1,8 @@
 # complete.zsh DIRECTORY LINE - prints the completions that zsh offers at the end of LINE, one per line. The completion
 # functions are loaded from DIRECTORY.
 #
-# Completion works only in a line editor, so the script starts a second zsh on a terminal of its own. That shell prints a NUL
-# before and after the completions. Its index of the completion functions is cached in $HOME for the next call.
+# Completion works only in a line editor, so the script starts a second zsh on a terminal of its own. That shell prints
+# a NUL before and after the completions. Its index of the completion functions is cached in $HOME for the next call.
 zmodload zsh/zpty
 zpty z zsh -f -i
 setup=$(mktemp)

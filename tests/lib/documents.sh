@@ -4,10 +4,11 @@
 #   . "$(dirname "$0")/../../lib/documents.sh"       # restarts the test in a copy of this system, and sources tap.sh
 #   play_section fs/doc/backup.md "Move a store"  # runs the code blocks below this heading
 #
-# In the copy, HOME is /home/me. A ```sh block is a script, which must succeed. A ```console block is a session: lines that
-# begin with "$ " are commands, and the other lines are their expected output. In that output, "..." matches any text, and a
-# process ID or a number of ten or more digits matches any other such number. A command whose comment says "seconds later"
-# is repeated until its output matches. A block that follows the comment "<!-- not run: WHY -->" is skipped.
+# In the copy, HOME is /home/me. A ```sh block is a script, which must succeed. A ```console block is a session: lines
+# that begin with "$ " are commands, and the other lines are their expected output. In that output, "..." matches any
+# text, and a process ID or a number of ten or more digits matches any other such number. A command whose comment says
+# "seconds later" is repeated until its output matches. A block that follows the comment "<!-- not run: WHY -->" is
+# skipped.
 
 if [ -z "${IN_COPY-}" ]; then
   top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -25,7 +26,8 @@ if [ -z "${IN_COPY-}" ]; then
       [ -e "$root$directory/meson.build" ] || [ -e "$root$directory/build.ninja" ] ||
         { mkdir -p "$root$directory" && mount --rbind "$directory" "$root$directory"; } || return
     done
-    [ "${QUORUMFS%/*}" = "$top/build" ] || { mkdir -p "$root$top/build" && mount --bind "${QUORUMFS%/*}" "$root$top/build"; } || return
+    [ "${QUORUMFS%/*}" = "$top/build" ] ||
+      { mkdir -p "$root$top/build" && mount --bind "${QUORUMFS%/*}" "$root$top/build"; } || return
     command -v sudo >/dev/null || printf '#!/bin/sh\nexec "$@"\n' >"$root/usr/local/bin/sudo"
     chmod 755 "$root/usr/local/bin/sudo" 2>/dev/null
     mkdir -p $root/home/me
@@ -34,7 +36,8 @@ if [ -z "${IN_COPY-}" ]; then
     done
   }
   # shellcheck disable=SC2016
-  in_copy='make_copy && exec chroot /mnt/root env -u TMPDIR -u XDG_DATA_HOME IN_COPY=yes HOME=/home/me QUORUMFS="$QUORUMFS" bash "$1" || exit 77'
+  in_copy='make_copy && exec chroot /mnt/root env -u TMPDIR -u XDG_DATA_HOME \
+    IN_COPY=yes HOME=/home/me QUORUMFS="$QUORUMFS" bash "$1" || exit 77'
   if [ "$(id -u)" -ne 0 ] || ! unshare --mount --pid --fork --mount-proc true 2>/dev/null; then
     printf 'ok 1 - what the documents say # SKIP only root can make a copy of the system\n1..1\n'
     exit 0
@@ -61,14 +64,16 @@ blocks() {
     code && /^```/ { code = 0; next }
     /^```/ {
       code = 1
-      file = within && previous !~ /^<!-- not run: / && /^```(sh|console)$/ ? sprintf("%s/%02d.%s", dir, ++count, substr($0, 4)) : ""
+      file = within && previous !~ /^<!-- not run: / && /^```(sh|console)$/ ? \
+        sprintf("%s/%02d.%s", dir, ++count, substr($0, 4)) : ""
       next
     }
     code && file != "" { print >file }
     !code { previous = $0 }' "$top/$1"
 }
 
-# Normalises the output that differs between runs: the times of events, timestamps, process IDs and the prefix of bash's error messages.
+# Normalises the output that differs between runs: the times of events, timestamps, process IDs and the prefix of bash's
+# error messages.
 alike() {
   sed -E 's/^[0-9-]{10}T[0-9:]{8}Z ([0-9]{10,})/TIME \1/
     s/[0-9]{10,}(-[0-9a-f]{16})?/N/g; s/(process|-CONT|-9) [0-9]+/\1 N/g; s/^[^ ]+: (eval: )?line [0-9]+: /bash: /'

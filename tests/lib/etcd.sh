@@ -5,11 +5,11 @@
 #   mount_host a read_leases          # mounts the store at $work/a
 #   kill_member "$(etcd_leader)"
 #
-# Each test has a loopback address of its own, so ports never collide, and a member that restarts finds its port free. The exit
-# trap of tap.sh stops the servers after it has removed the mounts.
+# Each test has a loopback address of its own, so ports never collide, and a member that restarts finds its port free.
+# The exit trap of tap.sh stops the servers after it has removed the mounts.
 #
-# A machine that stalls must not change a result. Requests and leases therefore get long time limits unless a test sets its own,
-# and every test must tolerate an election at any time.
+# A machine that stalls must not change a result. Requests and leases therefore get long time limits unless a test sets
+# its own, and every test must tolerate an election at any time.
 
 [ -z "${etcd_host-}" ] || return 0
 : "${top:?source tap.sh first}" "${work:?}"

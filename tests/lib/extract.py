@@ -1,10 +1,12 @@
 #!/usr/bin/python3
 """extract.py STORE DESTINATION: copies the current files of a cleanly unmounted store, without quorumfs.
 
-This program follows fs/doc/format.md and shares no code with quorumfs, so it tests that the document is sufficient. It needs
-the packages python3-xxhash and python3-zstandard, and keeps all records in memory. DESTINATION must not exist yet.
+This program follows fs/doc/format.md and shares no code with quorumfs, so it tests that the document is sufficient. It
+needs the packages python3-xxhash and python3-zstandard, and keeps all records in memory. DESTINATION must not exist
+yet.
 
-The exit status is 0 on success, 1 if some files could not be extracted, and 2 if the store or the arguments were refused.
+The exit status is 0 on success, 1 if some files could not be extracted, and 2 if the store or the arguments were
+refused.
 """
 import codecs
 import collections
@@ -55,7 +57,9 @@ class Replica:
         self.path = os.path.abspath(directory + b"/replica.db")
         self.db = sqlite3.connect(f"file:{urllib.parse.quote(self.path)}?mode=ro&immutable=1", uri=True)
         self.db.text_factory = bytes
-        self.db.row_factory = lambda cursor, row: types.SimpleNamespace(**{c[0]: v for c, v in zip(cursor.description, row)})
+        self.db.row_factory = lambda cursor, row: types.SimpleNamespace(
+            **{c[0]: v for c, v in zip(cursor.description, row)}
+        )
         header = self.db.execute("select * from pragma_application_id, pragma_user_version").fetchone()
         if header.application_id != APPLICATION_ID:
             raise ValueError("the database is not a replica")
@@ -86,7 +90,10 @@ class Replica:
                 data = decompress(data) if location >> 56 & 1 else data
             fields = u64(row.object_placement ^ BIT63, row.object_unique ^ BIT63, row.idx, row.version ^ BIT63, row.seq)
             fields += b"" if row.patch_offset is None else u64(row.patch_offset)
-            if xxh3(fields + data) == row.checksum & MASK and xxh3(fields + u64(row.checksum)) == row.head_checksum & MASK:
+            if (
+                xxh3(fields + data) == row.checksum & MASK
+                and xxh3(fields + u64(row.checksum)) == row.head_checksum & MASK
+            ):
                 return data
         return None
 
@@ -114,8 +121,11 @@ def open_nodes(store):
         raise Refusal("too few nodes: none can be read")
     newest = max(present.values(), key=lambda replica: replica.meta["view_epoch"] & MASK)
     view = {row.node: row for row in newest.db.execute("select * from view_node")}
-    usable = {node: replica for node, replica in present.items()
-              if node in view and view[node].in_sync and replica.meta["generation"] >= view[node].generation}
+    usable = {
+        node: replica
+        for node, replica in present.items()
+        if node in view and view[node].in_sync and replica.meta["generation"] >= view[node].generation
+    }
     if any(replica.has_logs() or replica.db.execute("select id from intent").fetchone() for replica in usable.values()):
         raise Refusal("the store was not unmounted cleanly; mount and unmount it once")
     nodes, copies = newest.meta["view_nodes"], newest.meta["view_replicas"]
@@ -137,19 +147,29 @@ def decode_record(key, row):
     with contextlib.suppress(*MALFORMED):
         row.type, row.xattrs, row.spans = row.kind & 255, row.xattrs or b"", row.spans or b""
         row.data = decompress(row.data) if row.kind >> 40 & 1 else row.data or b""
-        head = (struct.pack(">B8sIIII", row.type, u64(row.number), row.kind >> 8 & 0xFFFFFFFF, row.mode, row.uid, row.gid)
-                + u64(row.rdev, row.size, row.atime_ns, row.mtime_ns, row.ctime_ns, row.btime_ns, row.digest)
-                + struct.pack(">I", len(row.xattrs)) + row.xattrs + u64(row.object_placement, row.object_unique, row.tail_offset)
-                + struct.pack(">I", len(row.spans) // 16) + row.spans)
+        head = (
+            struct.pack(">B8sIIII", row.type, u64(row.number), row.kind >> 8 & 0xFFFFFFFF, row.mode, row.uid, row.gid)
+            + u64(row.rdev, row.size, row.atime_ns, row.mtime_ns, row.ctime_ns, row.btime_ns, row.digest)
+            + struct.pack(">I", len(row.xattrs))
+            + row.xattrs
+            + u64(row.object_placement, row.object_unique, row.tail_offset)
+            + struct.pack(">I", len(row.spans) // 16)
+            + row.spans
+        )
         fields = key + b"\0" + u64(row.timestamp, row.seq, row.birth) + head
-        if xxh3(fields + row.data) == row.checksum & MASK and xxh3(u64(row.checksum) + fields) == row.head_checksum & MASK:
+        if (
+            xxh3(fields + row.data) == row.checksum & MASK
+            and xxh3(u64(row.checksum) + fields) == row.head_checksum & MASK
+        ):
             row.order = (row.timestamp & MASK, row.type == TOMBSTONE, row.type, row.digest & MASK, head + row.data)
             return row
     return None
 
 
 def choose_version(rows, n_absent, copies, settled):
-    """Returns the current version among the intact rows of a key, or None. `n_absent` usable replicas have no row for the key."""
+    """Returns the current version among the intact rows of a key, or None. `n_absent` usable replicas have no row for
+    the key."""
+
     def has_survived_deletion(row):
         born = (row.birth if row.birth & MASK > 1 else row.seq) & MASK
         n_recreated = sum(other.order < row.order and other.birth & MASK > born for other in rows)
@@ -160,7 +180,9 @@ def choose_version(rows, n_absent, copies, settled):
 
 def read_records(usable, base, copies):
     """Returns the current record of each key as records[dir][name]. It is None if the key has only corrupt rows."""
-    found = collections.defaultdict(list)  # Maps a key and its number of usable replicas to their rows, with None for a corrupt one.
+    found = collections.defaultdict(
+        list
+    )  # Maps a key and its number of usable replicas to their rows, with None for a corrupt one.
     for node, replica in usable.items():
         for row in replica.db.execute("select * from record where dir not like '/%' or dir = '/link'"):
             key = row.dir + b"/" + row.name if row.dir else row.name
@@ -182,8 +204,8 @@ def parse_xattrs(data):
     xattrs = {}
     while data:
         start = data[0] + 5
-        end = start + struct.unpack(">I", data[start - 4:start])[0]
-        xattrs[data[1:start - 4]], data = data[start:end], data[end:]
+        end = start + struct.unpack(">I", data[start - 4 : start])[0]
+        xattrs[data[1 : start - 4]], data = data[start:end], data[end:]
     return xattrs
 
 
@@ -192,7 +214,9 @@ def write_content(file, record, usable):
     stored_object = struct.unpack(">qq", u64(record.object_placement ^ BIT63, record.object_unique ^ BIT63))
     chunks = collections.defaultdict(lambda: collections.defaultdict(list))  # chunks[idx][version] lists the copies.
     for replica in usable.values():
-        for row in replica.db.execute("select * from chunk where object_placement = ? and object_unique = ?", stored_object):
+        for row in replica.db.execute(
+            "select * from chunk where object_placement = ? and object_unique = ?", stored_object
+        ):
             version = (row.version ^ BIT63) & MASK
             if row.idx * CHUNK < record.tail_offset and any(first <= version <= last for first, last in spans):
                 chunks[row.idx][version].append((replica, row))
@@ -210,9 +234,9 @@ def write_content(file, record, usable):
                 continue
             chunk = bytearray(data)
             for offset, patch in reversed(patches):
-                chunk[offset:offset + len(patch)] = patch
+                chunk[offset : offset + len(patch)] = patch
             file.seek(index * CHUNK)
-            file.write(chunk[:min(len(data), record.tail_offset - index * CHUNK)])
+            file.write(chunk[: min(len(data), record.tail_offset - index * CHUNK)])
             found += 1
             break
     if record.rdev == 0 and found * CHUNK < record.tail_offset:

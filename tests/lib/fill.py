@@ -2,9 +2,10 @@
 
 usage: fill.py DIRECTORY BYTES ATTRIBUTE_BYTES [COUNT]
 
-Each file gets a value of BYTES random bytes and, unless ATTRIBUTE_BYTES is 0, an extended attribute of that size. Any error other than
-ENOSPC ends the program with a traceback.
+Each file gets a value of BYTES random bytes and, unless ATTRIBUTE_BYTES is 0, an extended attribute of that size. Any
+error other than ENOSPC ends the program with a traceback.
 """
+
 import errno
 import os
 import sys

@@ -6,9 +6,11 @@
 check_fuse() {
   local error
   if [ ! -e /dev/fuse ]; then
-    echo "/dev/fuse is missing; load the kernel module with 'modprobe fuse', or, in a container, pass the device through"
+    echo \
+      "/dev/fuse is missing; load the kernel module with 'modprobe fuse', or, in a container, pass the device through"
   elif ! error=$( (: <>/dev/fuse) 2>&1); then
-    echo "cannot use /dev/fuse: ${error##*: }; root can grant access with 'chmod 666 /dev/fuse' (in a container, pass the device through)"
+    echo "cannot use /dev/fuse: ${error##*: }; root can grant access with 'chmod 666 /dev/fuse'" \
+      "(in a container, pass the device through)"
   else
     return 0
   fi

@@ -1,5 +1,6 @@
 # shellcheck shell=bash disable=SC2154,SC2034
-# lock.sh - runs candidates for a lock with `quorumfs lock`, and checks how they succeed each other. Source it after tap.sh.
+# lock.sh - runs candidates for a lock with `quorumfs lock`, and checks how they succeed each other. Source it after
+# tap.sh.
 acts=$work/acts fence=0 actor='' holder=''
 : >"$acts"
 
@@ -14,8 +15,8 @@ newest_act() { sort -n "$acts" | tail -1; }
 has_new_term() { [ "$(newest_act | cut -d' ' -f1)" -gt "$fence" ]; }
 is_gone() { ! grep -qs '^State:.[^ZX]' "/proc/$1/status"; }
 
-# takes_over NAME: checks that the candidate starts with a higher fence, and that the previous command ends. The candidate
-# becomes $holder, and the holder becomes $previous.
+# takes_over NAME: checks that the candidate starts with a higher fence, and that the previous command ends. The
+# candidate becomes $holder, and the holder becomes $previous.
 takes_over() {
   within 60 has_new_term && { [ -z "$actor" ] || within 60 is_gone "$actor"; }
   is $? 0 "$1"
@@ -39,7 +40,8 @@ contend() {
   local at pids=()
   for at in "$@"; do
     # shellcheck disable=SC2016
-    "$QUORUMFS" lock "$at/contended" sh -c 'mkdir "$0/inside" && echo $QUORUMFS_FENCE >>"$0/fences" && rmdir "$0/inside"' "$work" &
+    "$QUORUMFS" lock "$at/contended" sh \
+      -c 'mkdir "$0/inside" && echo $QUORUMFS_FENCE >>"$0/fences" && rmdir "$0/inside"' "$work" &
     pids+=($!)
   done
   wait "${pids[@]}"

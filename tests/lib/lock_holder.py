@@ -1,8 +1,10 @@
 """lock_holder.py LOG FILE: a command for `quorumfs lock` that is hard to stop.
 
-It ignores SIGTERM, and has FILE open for writing, so that it cannot finish dying while FILE's daemon is frozen. Its child, which is
-in another session and has no file of the mount, keeps appending "FENCE PID" to LOG. Both end when LOG is removed.
+It ignores SIGTERM, and has FILE open for writing, so that it cannot finish dying while FILE's daemon is frozen. Its
+child, which is in another session and has no file of the mount, keeps appending "FENCE PID" to LOG. Both end when LOG
+is removed.
 """
+
 import os
 import signal
 import sys

@@ -59,16 +59,16 @@ class Cut:
         keep = self.random.choice((0, 0.05, 0.5, 0.95, 1))
         size = self.random.choice((len(synced), len(latest)))
         out = bytearray(max(len(synced), len(latest)))
-        out[:len(synced)] = synced
+        out[: len(synced)] = synced
         span = 64 * block
         for begin_of_span in range(0, len(latest), span):
-            if latest[begin_of_span:begin_of_span + span] == out[begin_of_span:begin_of_span + span]:
+            if latest[begin_of_span : begin_of_span + span] == out[begin_of_span : begin_of_span + span]:
                 continue
             for start in range(begin_of_span, min(begin_of_span + span, len(latest)), block):
-                part = latest[start:start + block]
-                if part != out[start:start + len(part)]:
+                part = latest[start : start + block]
+                if part != out[start : start + len(part)]:
                     if self.random.random() < keep:
-                        out[start:start + len(part)] = part
+                        out[start : start + len(part)] = part
                         self.kept += 1
                     else:
                         self.dropped += 1
@@ -86,7 +86,8 @@ class Cut:
             in_live = name in names_live
             in_tree = name in names_tree
             if name.endswith("-shm"):
-                # A mapped file that was never synced is either lost or has the content that the kernel happened to write.
+                # A mapped file that was never synced is either lost or has the content that the kernel happened to
+                # write.
                 if in_live and self.perhaps():
                     copy_new(f"{new}/{name}", read(here))
             elif (in_live and os.path.isdir(here)) or (not in_live and os.path.isdir(there)):

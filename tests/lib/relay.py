@@ -2,6 +2,7 @@
 
 A test sends SIGSTOP to the relay to simulate a network outage.
 """
+
 import contextlib
 import socket
 import sys

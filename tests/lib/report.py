@@ -4,6 +4,7 @@ Every TAP test point counts once. A program that crashed, timed out, broke its p
 nothing counts as one more failure, and so does a run of meson that left tests without a result.
 The last line is "N passed, M failed, K skipped", and the exit status is 1 if anything failed.
 """
+
 import argparse
 import collections
 import glob
@@ -51,7 +52,7 @@ class Result:
 
     def read_line(self, line, may_skip):
         if line.startswith(EXCUSED):
-            self.excuses.append(line[len(EXCUSED):])
+            self.excuses.append(line[len(EXCUSED) :])
         elif match := PROGRAM_SKIPPED.match(line):
             self.skip("the whole program", match[1], may_skip)
         elif match := POINT.match(line):
@@ -156,8 +157,10 @@ def print_summary(results, arguments):
         seed = f" --seed {result.seed}" if result.seed else ""
         if result.name != MESON:
             print(f"  replay: tests/run.sh{option}{seed} {result.name}")
-    print(f"{sum(result.passed for result in results)} passed, "
-          f"{sum(len(result.failures) for result in results)} failed, {skips} skipped")
+    print(
+        f"{sum(result.passed for result in results)} passed, "
+        f"{sum(len(result.failures) for result in results)} failed, {skips} skipped"
+    )
 
 
 def main():

@@ -5,6 +5,7 @@ server computes the expected signature of every request with botocore, Amazon's 
 checks the Content-MD5 of every upload. A listing has only two keys per page, so that small tests
 need several pages. The server prints one line for each request: the method, the path and the status.
 """
+
 import argparse
 import base64
 import contextlib
@@ -42,8 +43,11 @@ def parse_arguments():
     parser.add_argument("--cert", help="serve TLS with this certificate")
     parser.add_argument("--key", help="the private key of the certificate")
     parser.add_argument("--region", default="us-east-1")
-    parser.add_argument("--faults", type=pathlib.Path, help='while this file holds "COUNT STATUS '
-                        'CODE", the next COUNT uploads fail with that error')
+    parser.add_argument(
+        "--faults",
+        type=pathlib.Path,
+        help='while this file holds "COUNT STATUS ' 'CODE", the next COUNT uploads fail with that error',
+    )
     return parser.parse_args()
 
 
@@ -55,12 +59,14 @@ def is_signed(method, path, query, headers):
     required = {name.lower() for name in headers if name.lower().startswith("x-amz-")}
     if not required <= set(signed) or headers["x-amz-security-token"] != keys.token:
         return False
-    request = AWSRequest(method, f"http://{headers['Host']}{path}",
-                         {name: headers[name] for name in signed}, params=query)
+    request = AWSRequest(
+        method, f"http://{headers['Host']}{path}", {name: headers[name] for name in signed}, params=query
+    )
     request.context["timestamp"] = headers["x-amz-date"]
     signer = S3SigV4Auth(keys, "s3", options.region)
     text = signer.string_to_sign(request, signer.canonical_request(request))
     return signer.signature(text, request) == match[3]
+
 
 # ---- operations: each returns the status and the body of its response ----
 
@@ -97,7 +103,7 @@ def get_object(file, byte_range):
     if not byte_range:
         return 200, data
     first, last = map(int, re.fullmatch(r"bytes=(\d+)-(\d+)", byte_range).groups())
-    return (206, data[first:last + 1]) if first < len(data) else error(416, "InvalidRange")
+    return (206, data[first : last + 1]) if first < len(data) else error(416, "InvalidRange")
 
 
 def delete_object(file):
@@ -106,12 +112,16 @@ def delete_object(file):
 
 
 def list_objects(bucket, prefix, marker):
-    keys = (os.path.relpath(os.path.join(directory, name), bucket)
-            for directory, _, names in os.walk(bucket / os.path.dirname(prefix)) for name in names)
+    keys = (
+        os.path.relpath(os.path.join(directory, name), bucket)
+        for directory, _, names in os.walk(bucket / os.path.dirname(prefix))
+        for name in names
+    )
     keys = sorted(key for key in keys if key.startswith(prefix) and key > marker)
     page = "".join(f"<Contents><Key>{escape(key)}</Key></Contents>" for key in keys[:KEYS_PER_PAGE])
     truncated = f"<IsTruncated>{'true' if len(keys) > KEYS_PER_PAGE else 'false'}</IsTruncated>"
     return 200, f"<ListBucketResult>{truncated}{page}</ListBucketResult>".encode()
+
 
 # ---- HTTP ----
 

@@ -6,24 +6,25 @@
 #   is "$(cat "$mnt/k")" v "a value is read back"
 #   finish
 #
-# Every random choice derives from $SEED, which is 1 unless the caller sets it. This file seeds $RANDOM with it and provides
-# random_bytes (tests/lib/bin) in place of /dev/urandom. Bash reseeds $RANDOM in every subshell, so a subshell that draws
-# numbers must assign RANDOM itself.
+# Every random choice derives from $SEED, which is 1 unless the caller sets it. This file seeds $RANDOM with it and
+# provides random_bytes (tests/lib/bin) in place of /dev/urandom. Bash reseeds $RANDOM in every subshell, so a subshell
+# that draws numbers must assign RANDOM itself.
 #
-# Tests run concurrently. Under root, each test gets its own mount namespace, so that the processes of other tests cannot keep
-# its mounts in use.
+# Tests run concurrently. Under root, each test gets its own mount namespace, so that the processes of other tests
+# cannot keep its mounts in use.
 #
 # With OVER_ETCD=plain or OVER_ETCD=tls, the store is kept in three etcd members and an object store (etcd.sh), and
 # OVER_ETCD_OPTIONS holds additional mount options. With OVER_ETCD=no-s3, large values are stored in etcd too.
 #
-# However the test ends, the exit trap stops its daemons by process ID and removes its mounts. A watchdog does the same if the
-# test hangs in the mount.
+# However the test ends, the exit trap stops its daemons by process ID and removes its mounts. A watchdog does the same
+# if the test hangs in the mount.
 
 set -u
 if [ "$(id -u)" -eq 0 ] && [ -z "${IN_NAMESPACE-}" ]; then
   export IN_NAMESPACE=yes
   for propagation in private unchanged; do # In a plain chroot, the propagation of / cannot be changed.
-    ! unshare -m --propagation $propagation true 2>/dev/null || exec unshare -m --propagation $propagation bash "$0" "$@"
+    ! unshare -m --propagation $propagation true 2>/dev/null ||
+      exec unshare -m --propagation $propagation bash "$0" "$@"
   done
   unset IN_NAMESPACE
 fi
@@ -134,8 +135,8 @@ passes() {
   if [ "$status" -eq 0 ]; then ok "$name"; else not_ok "$name" "$* -> $status: ${output:0:2000}"; fi
 }
 
-# fails_with STATUS PART NAME COMMAND...: checks that the command exits with STATUS and prints exactly one line on standard
-# error, which contains PART.
+# fails_with STATUS PART NAME COMMAND...: checks that the command exits with STATUS and prints exactly one line on
+# standard error, which contains PART.
 fails_with() {
   local expected=$1 part=$2 name=$3 output status=0
   shift 3
@@ -163,8 +164,8 @@ relay_points() {
   is $? 0 "the program ran to its end"
 }
 
-# limited SECONDS COMMAND...: runs the command with a time limit. The command may be a shell function of the test. Such a function sees
-# only exported variables, and fails if it uses any other.
+# limited SECONDS COMMAND...: runs the command with a time limit. The command may be a shell function of the test. Such
+# a function sees only exported variables, and fails if it uses any other.
 limited() {
   local seconds=$1
   shift
@@ -176,8 +177,8 @@ limited() {
   fi
 }
 
-# within SECONDS COMMAND...: repeats the command until it succeeds, and fails after SECONDS. Choose a generous limit such as 60:
-# a machine can stall for seconds, and a test that passes does not wait for the limit.
+# within SECONDS COMMAND...: repeats the command until it succeeds, and fails after SECONDS. Choose a generous limit
+# such as 60: a machine can stall for seconds, and a test that passes does not wait for the limit.
 within() {
   local deadline=$((${EPOCHREALTIME/[.,]/} + $1 * 1000000))
   shift
@@ -208,14 +209,15 @@ alive() {
 }
 dead() { ! alive "$1"; }
 
-# mount_disks N SIZE: mounts a small tmpfs at $work/diskI for each node I from 1 to N, and sets `options` to the matching
-# options for mount_store. Skips the rest of the test if mounting is not permitted.
+# mount_disks N SIZE: mounts a small tmpfs at $work/diskI for each node I from 1 to N, and sets `options` to the
+# matching options for mount_store. Skips the rest of the test if mounting is not permitted.
 mount_disks() {
   local i
   disks=() options=
   for ((i = 1; i <= $1; i++)); do
     mkdir "$work/disk$i"
-    mount -t tmpfs -o size="$2" none "$work/disk$i" 2>/dev/null || { release_disks; skip "small disks" "needs the right to mount a tmpfs"; finish; }
+    mount -t tmpfs -o size="$2" none "$work/disk$i" 2>/dev/null ||
+      { release_disks; skip "small disks" "needs the right to mount a tmpfs"; finish; }
     disks+=("$work/disk$i")
     mkdir "$work/disk$i/qfs"
     options+=${options:+,}node$i=$work/disk$i/qfs/node
@@ -223,17 +225,18 @@ mount_disks() {
 }
 release_disks() { local disk; for disk in "${disks[@]}"; do umount "$disk" 2>/dev/null; done; }
 
-# mount_shared_disk SIZE: mounts one small tmpfs at $disk for all nodes, and sets `store` to a directory on it. Skips the rest
-# of the test if mounting is not permitted.
+# mount_shared_disk SIZE: mounts one small tmpfs at $disk for all nodes, and sets `store` to a directory on it. Skips
+# the rest of the test if mounting is not permitted.
 mount_shared_disk() {
   disk=$work/disk
   store=$disk/store
   mkdir "$disk"
-  mount -t tmpfs -o size="$1" none "$disk" 2>/dev/null || { skip "a small disk" "needs the right to mount a tmpfs"; finish; }
+  mount -t tmpfs -o size="$1" none "$disk" 2>/dev/null ||
+    { skip "a small disk" "needs the right to mount a tmpfs"; finish; }
 }
 
-# mount_store [OPTIONS]: mounts $store on $mnt. The daemon runs as a child of the test, and $daemon is its PID. A test that is
-# not about timeouts sets request_timeout_ms, so that a stall of the machine makes no request or node fail.
+# mount_store [OPTIONS]: mounts $store on $mnt. The daemon runs as a child of the test, and $daemon is its PID. A test
+# that is not about timeouts sets request_timeout_ms, so that a stall of the machine makes no request or node fail.
 mount_store() {
   local options=${store_options:-store=$store}${request_timeout_ms:+,timeout=${request_timeout_ms}ms}
   # A test that relies on an atomic `>` sets overwrite_wait to outlast any stall of the machine.
@@ -275,7 +278,8 @@ reap() {
   local status=0
   wait "$1" 2>/dev/null || status=$?
   case $([ "$status" -le 128 ] || kill -l "$status" 2>/dev/null) in
-  ABRT | BUS | FPE | ILL | SEGV | SYS | TRAP) not_ok "process $1 does not crash" "it ended with SIG$(kill -l "$status")" ;;
+  ABRT | BUS | FPE | ILL | SEGV | SYS | TRAP) not_ok "process $1 does not crash" \
+    "it ended with SIG$(kill -l "$status")" ;;
   esac
   return "$status"
 }
@@ -286,8 +290,9 @@ pause_daemon() {
   within 60 not grep -qs '^State:.[^TZ]' "/proc/$daemon"/task/*/status
 }
 
-# block_store_conf puts a directory in place of store.conf, so that the daemon cannot write the file, and unblock_store_conf
-# undoes that. The daemon is paused during the exchange, because it would recreate a missing store.conf.
+# block_store_conf puts a directory in place of store.conf, so that the daemon cannot write the file, and
+# unblock_store_conf undoes that. The daemon is paused during the exchange, because it would recreate a missing
+# store.conf.
 block_store_conf() {
   pause_daemon && mv "$store/store.conf" "$work/store.conf" && mkdir "$store/store.conf"
   kill -CONT "$daemon"
@@ -297,8 +302,8 @@ unblock_store_conf() {
   kill -CONT "$daemon"
 }
 
-# own_processes prints the PIDs in $work/pids that still belong to this test. The PID of a process that has exited can be reused
-# by an unrelated process.
+# own_processes prints the PIDs in $work/pids that still belong to this test. The PID of a process that has exited can
+# be reused by an unrelated process.
 export STARTED_BY_TEST=$work
 own_processes() {
   local pid
@@ -346,7 +351,8 @@ finish() {
   done <"$work/pids"
   [ ! -e "$work/lost-failures" ] || not_ok "no failure was lost in a subshell" "$(cat "$work/lost-failures")"
   if [ -e "$work/log" ] && grep -qE 'Sanitizer|runtime error:|CRITICAL|assertion .* failed' "$work/log"; then
-    not_ok "the sanitizers are silent" "$(grep -E -A15 'Sanitizer|runtime error:|CRITICAL|assertion .* failed' "$work/log" | head -60)"
+    not_ok "the sanitizers are silent" \
+      "$(grep -E -A15 'Sanitizer|runtime error:|CRITICAL|assertion .* failed' "$work/log" | head -60)"
   fi
   finished=yes
   printf '1..%d\n' "$points"
@@ -374,8 +380,8 @@ trap 'exit 130' INT
 watch_for_hangs >&2 &
 watchdog=$!
 
-# preload LIBRARY NAME=VALUE...: makes later daemons run with tests/lib/LIBRARY preloaded and with these environment variables.
-# Other commands are not affected.
+# preload LIBRARY NAME=VALUE...: makes later daemons run with tests/lib/LIBRARY preloaded and with these environment
+# variables. Other commands are not affected.
 preload() {
   local shim=${QUORUMFS%/*}/tests/lib/$1 real=$QUORUMFS
   shift
@@ -401,8 +407,8 @@ read_all() { # TEXT
   for ((i = 0; i < ${keys:?}; i++)); do [ "$(cat "$mnt/key$i")" = "$1 $i" ] || return 1; done
 }
 
-# Waits until recent writes are in the replicas' SQLite tables. A write stays in the write buffer (storage/log/write_buffer.h)
-# until it is durable.
+# Waits until recent writes are in the replicas' SQLite tables. A write stays in the write buffer
+# (storage/log/write_buffer.h) until it is durable.
 wait_for_tables() {
   [ ! -e "$mnt/.quorumfs/status.json" ] || within 20 is_durable || true
 }
@@ -413,8 +419,8 @@ sql() {
   sqlite3 -readonly -cmd '.timeout 60000' "$store/node-$1/replica.db" "$2"
 }
 
-# reseal NODE: gives every page of a stopped node's database a valid checksum, so that an edit of the file is not taken for a
-# corrupt page.
+# reseal NODE: gives every page of a stopped node's database a valid checksum, so that an edit of the file is not taken
+# for a corrupt page.
 reseal() { "${QUORUMFS%/*}/tests/lib/reseal" "$store/node-$1/replica.db"; }
 
 # edit_replica NODE SQL: changes the rows of a node without corrupting a page, as a fault in memory would. If the
@@ -425,8 +431,8 @@ edit_replica() {
   [ -e "$store/node-$1/replica.db-wal" ] || reseal "$1"
 }
 
-# stored timestamp|mtime_ns|atime_ns NAME: prints the field as it is stored, bypassing the daemon's memory. Over etcd the field
-# is read through a second host, so call mount_witness first.
+# stored timestamp|mtime_ns|atime_ns NAME: prints the field as it is stored, bypassing the daemon's memory. Over etcd
+# the field is read through a second host, so call mount_witness first.
 stored() {
   local node
   if ! is_over_etcd; then
@@ -439,7 +445,8 @@ stored() {
 }
 mount_witness() { ! is_over_etcd || mount_host witness; }
 
-# load_store COUNT: creates COUNT files of 5 bytes, named load/000/0, load/000/1 and so on. The store must not be mounted.
+# load_store COUNT: creates COUNT files of 5 bytes, named load/000/0, load/000/1 and so on. The store must not be
+# mounted.
 load_store() {
   if is_over_etcd; then
     mount_store && mkdir -p "$mnt/load/000" &&
@@ -453,7 +460,8 @@ load_store() {
 # dir_of PATH: prints the value that the SQL column `dir` has for the entries of this directory of the mount.
 dir_of() { [ -z "$1" ] || stat -c %i "$mnt/$1"; }
 
-# count_replicas KEY KIND: prints how many replicas have a record of this kind for the key (0 is a tombstone, 1 is a value).
+# count_replicas KEY KIND: prints how many replicas have a record of this kind for the key (0 is a tombstone, 1 is a
+# value).
 count_replicas() {
   local node count=0 dir=
   wait_for_tables
@@ -468,8 +476,8 @@ count_replicas() {
 state() { cat "$mnt/.quorumfs/nodes/$1/state"; }
 set_state() { echo "$2" >"$mnt/.quorumfs/nodes/$1/state"; }
 is_up() { [ "$(state "$1")" = up ]; }
-# failure_of NODE: waits until the node has failed, and prints the state that it saw. Reading the state again could return
-# "starting", because the daemon keeps restarting a failed node.
+# failure_of NODE: waits until the node has failed, and prints the state that it saw. Reading the state again could
+# return "starting", because the daemon keeps restarting a failed node.
 failure_of() {
   local seen
   within 60 sees_failure "$1"
@@ -481,8 +489,8 @@ sees_failure() { seen=$(state "$1") && [[ $seen == failed:* ]]; }
 status_number() { sed -n "s/^  \"$1\" : \([0-9]*\),*$/\1/p" "$mnt/.quorumfs/status.json"; }
 is_durable() { is_over_etcd || grep -q '^  "sync_running" : false' "$mnt/.quorumfs/status.json"; }
 
-# rows NODE: prints each file record of the node: its key, its timestamp and the other fields on which replicas must agree. Last come
-# whether its data is compressed, which may differ between replicas, and the stored data.
+# rows NODE: prints each file record of the node: its key, its timestamp and the other fields on which replicas must
+# agree. Last come whether its data is compressed, which may differ between replicas, and the stored data.
 rows() {
   sql "$1" "select hex(dir) || '/' || hex(name), printf('%020u', timestamp),
               (kind & ~(1 << 40)) || ' ' || mode || ' ' || uid || ' ' || gid || ' ' || size || ' ' || digest || ' ' ||
@@ -499,8 +507,8 @@ remember_owners() {
   done >"$work/owners"
 }
 
-# Succeeds if at least K nodes have the same newest version of every key, including all the nodes that remember_owners recorded
-# for the key. Writes the differences to $work/disagree.
+# Succeeds if at least K nodes have the same newest version of every key, including all the nodes that remember_owners
+# recorded for the key. Writes the differences to $work/disagree.
 replicas_agree() { # K
   local node
   touch "$work/owners"
@@ -532,8 +540,8 @@ agreement() {
   if within 60 replicas_agree "$1"; then ok "$2"; else not_ok "$2" "$(cut -c1-300 "$work/disagree" | head -20)"; fi
 }
 
-# start_traffic MODE SEED: starts tests/lib/traffic.py, which runs several kinds of writers in $mnt. Afterwards, `traffic_command COMMAND`
-# sends it a command and sets $answer to the reply.
+# start_traffic MODE SEED: starts tests/lib/traffic.py, which runs several kinds of writers in $mnt. Afterwards,
+# `traffic_command COMMAND` sends it a command and sets $answer to the reply.
 start_traffic() {
   exec {traffic_err}>&1
   coproc TRAFFIC { exec python3 "$top/tests/lib/traffic.py" "$mnt" "$1" "$2" 2>&"$traffic_err"; }
@@ -553,8 +561,8 @@ traffic_command() {
   read -r answer <&"$traffic_out" || { not_ok "the traffic goes on after: $1"; exit 1; }
 }
 
-# If all five nodes are in sync, injects a random fault or none: one or two nodes go down, or one crashes and possibly returns a
-# little later. If $disturber is set afterwards, the caller must wait for that process.
+# If all five nodes are in sync, injects a random fault or none: one or two nodes go down, or one crashes and possibly
+# returns a little later. If $disturber is set afterwards, the caller must wait for that process.
 # shellcheck disable=SC2034
 disturb_nodes() {
   # Every number is drawn first, so that later draws do not depend on the state of the nodes.

@@ -7,7 +7,8 @@ The program reads commands from standard input and answers each with one line:
 
     prepare                Creates the directories of the writers.
     round PID OPERATIONS   Runs all writers until OPERATIONS operations are acknowledged, and then sends SIGKILL to PID
-                           while they still run. If PID is 0, nothing is killed, and the round also ends if the mount dies.
+                           while they still run. If PID is 0, nothing is killed, and the round also ends if the mount
+                           dies.
     verify                 Checks that every acknowledged change is present and that no value is unexpected or mixed.
                            Answers "good N" or "bad N", and prints the problems on standard error.
 
@@ -20,9 +21,9 @@ The mode determines which operations count as acknowledged:
 
 A new file is stored with its first write, so the mount's overwrite_wait must outlast any stall of the machine.
 
-A subject is one key, or two keys that change together. It keeps a list of its valid states, from the last acknowledged one to
-the latest attempted one. Only one thread writes each subject, except for the shared log and the names that are created with
-O_EXCL.
+A subject is one key, or two keys that change together. It keeps a list of its valid states, from the last acknowledged
+one to the latest attempted one. Only one thread writes each subject, except for the shared log and the names that are
+created with O_EXCL.
 """
 import errno
 import hashlib
@@ -73,7 +74,7 @@ def look(name):
 def write_all(descriptor, data):
     view = memoryview(data)
     while len(view) > 0:
-        view = view[os.write(descriptor, view[:1 << 20]):]
+        view = view[os.write(descriptor, view[: 1 << 20]) :]
 
 
 def sync_directory(name):
@@ -85,7 +86,8 @@ def sync_directory(name):
 
 
 class Closing:
-    """A context manager that opens a file and closes it on exit. Errors of close(2) do not count as results of the store."""
+    """A context manager that opens a file and closes it on exit. Errors of close(2) do not count as results of the
+    store."""
 
     def __init__(self, name, flags):
         self.descriptor = os.open(path_of(name), flags, 0o644)
@@ -109,7 +111,8 @@ class Subject:
         return self.states[-1]
 
     def attempt(self, state, operation, sync):
-        """Calls `operation`, which changes the subject to `state`. Then calls `sync`, if given, to make the change durable."""
+        """Calls `operation`, which changes the subject to `state`. Then calls `sync`, if given, to make the change
+        durable."""
         self.states.append(state)
         operation()
         if MODE != "power":
@@ -127,7 +130,7 @@ class Subject:
             return [f"{self.names}: found {found}, may be {self.states[-8:]}"]
         if MODE == "power":
             last = len(self.states) - 1 - self.states[::-1].index(found)
-            self.states = self.states[:last + 1]
+            self.states = self.states[: last + 1]
         else:
             self.states = [found]
         return []
@@ -155,9 +158,11 @@ class Writer(threading.Thread):
             try:
                 self.step()
             except OSError as error:
-                # In a healthy store, an operation fails only because the daemon is gone. If the daemon is killed while it
-                # receives a request from the kernel, that request fails with EIO.
-                if error.errno not in (errno.ENOTCONN, errno.ECONNABORTED) and not (traffic.killed and error.errno == errno.EIO):
+                # In a healthy store, an operation fails only because the daemon is gone. If the daemon is killed while
+                # it receives a request from the kernel, that request fails with EIO.
+                if error.errno not in (errno.ENOTCONN, errno.ECONNABORTED) and not (
+                    traffic.killed and error.errno == errno.EIO
+                ):
                     traffic.problems.append(f"{self.dir}: {error}")
                 return
             traffic.count()
@@ -169,7 +174,7 @@ class Writer(threading.Thread):
     def content(self, size):
         self.serial += 1
         line = f"{self.dir} {self.serial} {self.random.getrandbits(40)}\n".encode()
-        return (line * (size // len(line) + 1))[:max(size, 1)]
+        return (line * (size // len(line) + 1))[: max(size, 1)]
 
     def opened(self, subject, flags):
         """Opens the subject's first key for writing."""
@@ -197,6 +202,7 @@ class Writer(threading.Thread):
 
 class Put(Writer):
     """Replaces whole values."""
+
     sizes = (1, 40, 300, 3000, 3000, 20000, 200000, 1000000)
 
     def prepare(self):
@@ -207,8 +213,11 @@ class Put(Writer):
         data = self.content(self.random.choice(self.sizes))
         synced = self.random.choice((0, 0, os.O_SYNC, os.O_DSYNC))
         with self.opened(subject, os.O_CREAT | os.O_TRUNC | synced) as descriptor:
-            subject.attempt((digest(data),), lambda: write_all(descriptor, data),
-                            (lambda: None) if synced else self.maybe_sync(descriptor))
+            subject.attempt(
+                (digest(data),),
+                lambda: write_all(descriptor, data),
+                (lambda: None) if synced else self.maybe_sync(descriptor),
+            )
         self.check_read(subject)
 
 
@@ -227,7 +236,7 @@ class Append(Writer):
             flags = os.O_TRUNC
         else:
             flags = os.O_APPEND
-        new = latest[len(self.written[subject][-1]):] if flags == os.O_APPEND else latest
+        new = latest[len(self.written[subject][-1]) :] if flags == os.O_APPEND else latest
         self.written[subject].append(latest)
         with self.opened(subject, os.O_CREAT | flags) as descriptor:
             subject.attempt((digest(latest),), lambda: write_all(descriptor, new), self.maybe_sync(descriptor))
@@ -246,6 +255,7 @@ class Append(Writer):
 
 class Patch(Writer):
     """Overwrites parts of a value of several chunks in place."""
+
     size = 400000
 
     def prepare(self):
@@ -260,8 +270,8 @@ class Patch(Writer):
             flags, offset, new = os.O_CREAT | os.O_TRUNC, 0, data
         else:
             offset = self.random.randrange(self.size)
-            new = self.content(self.random.choice((1, 500, 5000, 150000)))[:self.size - offset]
-            data = self.known[held][:offset] + new + self.known[held][offset + len(new):]
+            new = self.content(self.random.choice((1, 500, 5000, 150000)))[: self.size - offset]
+            data = self.known[held][:offset] + new + self.known[held][offset + len(new) :]
             flags = 0
         self.known[digest(data)] = data
         with self.opened(subject, flags) as descriptor:
@@ -284,8 +294,9 @@ class Rename(Writer):
         if first is ABSENT and second is ABSENT or self.random.random() < 0.2:
             data = self.content(self.random.choice((100, 5000, 300000)))
             with self.opened(subject, os.O_CREAT | os.O_TRUNC) as descriptor:
-                subject.attempt((digest(data), second), lambda: write_all(descriptor, data),
-                                self.maybe_sync(descriptor))
+                subject.attempt(
+                    (digest(data), second), lambda: write_all(descriptor, data), self.maybe_sync(descriptor)
+                )
         elif first is not ABSENT:
             subject.attempt((ABSENT, first), lambda: os.rename(names[0], names[1]), self.maybe_sync_dir())
         else:
@@ -329,13 +340,15 @@ class Big(Writer):
         with Closing(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC) as descriptor:
             write_all(descriptor, data)
             os.fsync(descriptor)
-        subject.attempt((digest(data),), lambda: os.rename(path_of(temporary), path_of(subject.names[0])),
-                        self.maybe_sync_dir())
+        subject.attempt(
+            (digest(data),), lambda: os.rename(path_of(temporary), path_of(subject.names[0])), self.maybe_sync_dir()
+        )
         self.check_read(subject)
 
 
 class Exclusive(Writer):
-    """Several threads create the same names with O_EXCL. Exactly one thread wins each name, and its file must persist."""
+    """Several threads create the same names with O_EXCL. Exactly one thread wins each name, and its file must
+    persist."""
 
     def prepare(self):
         self.dir = "exclusive"
@@ -433,8 +446,10 @@ class Shared(Writer):
             problems.append(f"{name}: torn at its end")
         for writer in writers:
             if not writer.certain <= seen[writer.number] <= writer.tried:
-                problems.append(f"{name}: {seen[writer.number]} records of {writer.number}, acknowledged "
-                                f"{writer.certain}, tried {writer.tried}")
+                problems.append(
+                    f"{name}: {seen[writer.number]} records of {writer.number}, acknowledged "
+                    f"{writer.certain}, tried {writer.tried}"
+                )
             writer.certain = writer.tried = 0
         if data:
             os.unlink(path_of(name))
@@ -472,8 +487,17 @@ def observe_mode(name):
 
 
 class Traffic:
-    kinds = ((Put, 3), (Append, 1), (Patch, 1), (Rename, 2), (Delete, 2), (Big, 1), (Exclusive, 2), (Shared, 2),
-             (Attributes, 1))
+    kinds = (
+        (Put, 3),
+        (Append, 1),
+        (Patch, 1),
+        (Rename, 2),
+        (Delete, 2),
+        (Big, 1),
+        (Exclusive, 2),
+        (Shared, 2),
+        (Attributes, 1),
+    )
 
     def __init__(self, seed):
         self.seed = seed

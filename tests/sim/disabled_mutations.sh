@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# disabled_mutations.sh SIM SIM_MUTATED - checks that the edits in mutations/ change nothing without --break: both programs must
-# print the same traces. The output is TAP.
+# disabled_mutations.sh SIM SIM_MUTATED - checks that the edits in mutations/ change nothing without --break: both
+# programs must print the same traces. The output is TAP.
 set -u -o pipefail
 
 points=0 status=0

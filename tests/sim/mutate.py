@@ -2,12 +2,14 @@
 
 Usage: mutate.py ROOT OUTPUT SOURCE...
 
-Each SOURCE is a C file below ROOT, the top of the checkout. Its copy is OUTPUT/N-NAME, where N counts the sources from 0. A copy
-reports the path and line numbers of its original, and is rewritten only if it has changed. OUTPUT/names.c lists the mutations, and
-OUTPUT/names.d lists the tables for the build system. tests/README.md describes the format of the tables.
+Each SOURCE is a C file below ROOT, the top of the checkout. Its copy is OUTPUT/N-NAME, where N counts the sources from
+0. A copy reports the path and line numbers of its original, and is rewritten only if it has changed. OUTPUT/names.c
+lists the mutations, and OUTPUT/names.d lists the tables for the build system. tests/README.md describes the format of
+the tables.
 
 The exit status is 1 if a table has a mistake. All mistakes are then printed, and nothing is written.
 """
+
 import collections
 import dataclasses
 import pathlib
@@ -15,8 +17,11 @@ import re
 import sys
 
 TABLES = "tests/sim/mutations"
-TOKEN = re.compile(r"""(?P<skipped>/\*.*?\*/|//[^\n]*|^\#(?:\\\n|[^\n])*)
-                       |"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\w+|->|&&|\|\||\+\+|--|[-+|&=!<>]=|\S""", re.M | re.S | re.X)
+TOKEN = re.compile(
+    r"""(?P<skipped>/\*.*?\*/|//[^\n]*|^\#(?:\\\n|[^\n])*)
+                       |"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|\w+|->|&&|\|\||\+\+|--|[-+|&=!<>]=|\S""",
+    re.M | re.S | re.X,
+)
 
 
 class Mistake(Exception):
@@ -47,7 +52,7 @@ def functions_of(code):
         elif depth == 0 and token[0] == "{":
             start = i
         elif depth == 1 and token[0] == "}" and tokens[start - 1][0] == ")":
-            functions[name] = tokens[start:i + 1]
+            functions[name] = tokens[start : i + 1]
         depth += (token[0] in ("(", "{")) - (token[0] in (")", "}"))
     return functions
 
@@ -72,8 +77,10 @@ def read_tables(root, mistakes):
             elif edit and line.startswith("  + "):
                 edit.replacement += line[4:] + "\n"
             elif line.strip() and not line.startswith("#"):
-                mistakes.append(f"{place}: expected 'NAME: Description.', '  in FILE FUNCTION', '  - TEXT' and '  + REPLACEMENT', "
-                                "in this order")
+                mistakes.append(
+                    f"{place}: expected 'NAME: Description.', '  in FILE FUNCTION', '  - TEXT' and '  + REPLACEMENT', "
+                    "in this order"
+                )
     return mutations, edits
 
 
@@ -98,10 +105,12 @@ def locate(edit, functions):
         raise Mistake(f"{edit.path} has no function {edit.function}")
     body = functions[edit.function]
     words, wanted = [token[0] for token in body], [token[0] for token in tokenize(edit.text)]
-    starts = [i for i in range(len(words)) if words[i:i + len(wanted)] == wanted]
+    starts = [i for i in range(len(words)) if words[i : i + len(wanted)] == wanted]
     if len(starts) != 1:
-        raise Mistake(f"'{' '.join(edit.text.split())}' occurs {len(starts)} times in {edit.function} of {edit.path}, "
-                      "but must occur once; adapt this edit to the code")
+        raise Mistake(
+            f"'{' '.join(edit.text.split())}' occurs {len(starts)} times in {edit.function} of {edit.path}, "
+            "but must occur once; adapt this edit to the code"
+        )
     return body[starts[0]].start(), body[starts[0] + len(wanted) - 1].end()
 
 
@@ -116,8 +125,11 @@ def mutate(code, edits, mistakes):
     result, copied, previous = "", 0, None
     for (start, end), edit in sorted(spans, key=lambda span: span[0]):
         if start < copied:
-            mistakes.append(f"{edit.place}: this edit overlaps that of {previous.place}; let the mutations share one edit")
-        # The replacement takes as many lines as the text, because a #line directive is not allowed in the arguments of a macro.
+            mistakes.append(
+                f"{edit.place}: this edit overlaps that of {previous.place}; let the mutations share one edit"
+            )
+        # The replacement takes as many lines as the text, because a #line directive is not allowed in the arguments of
+        # a macro.
         result += code[copied:start] + edit.replacement.replace("\n", " ") + "\n" * code.count("\n", start, end)
         copied, previous = end, edit
     return result + code[copied:]
@@ -129,7 +141,11 @@ def main():
     mistakes = []
     mutations, edits = read_tables(root, mistakes)
     mistakes += name_mistakes(mutations, edits)
-    mistakes += [f"{edit.place}: {edit.path} is not a C file of the simulated store" for edit in edits if edit.path not in sources]
+    mistakes += [
+        f"{edit.place}: {edit.path} is not a C file of the simulated store"
+        for edit in edits
+        if edit.path not in sources
+    ]
     edits_of = collections.defaultdict(list)
     for edit in edits:
         edits_of[edit.path].append(edit)

@@ -3,8 +3,8 @@
 #
 # Each mutation in mutations/*.txt begins with this line (tests/README.md describes the rest):
 #   NAME: what the store then does wrong. [HINT]
-# The hint is the scenario, or the seed with its options, that detected the mutation in the last run with --hints. It only saves
-# time. If the hint no longer detects the mutation, the script tries all scenarios and then random seeds.
+# The hint is the scenario, or the seed with its options, that detected the mutation in the last run with --hints. It
+# only saves time. If the hint no longer detects the mutation, the script tries all scenarios and then random seeds.
 set -u
 
 here=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")" && pwd)
@@ -80,7 +80,8 @@ try() {
   return 1
 }
 
-# passes_with_all_rules SCENARIO: many mutations share a scenario, so a pass is remembered, and concurrent jobs wait for it.
+# passes_with_all_rules SCENARIO: many mutations share a scenario, so a pass is remembered, and concurrent jobs wait for
+# it.
 passes_with_all_rules() {
   local passed=$work/passed${1//\//-}
   {
@@ -89,7 +90,8 @@ passes_with_all_rules() {
   } 3>>"$passed"
 }
 
-# directed NAME SCENARIO...: prints the first scenario that fails with the mutation and passes without it, and its failure.
+# directed NAME SCENARIO...: prints the first scenario that fails with the mutation and passes without it, and its
+# failure.
 directed() {
   local name=$1 scenario out
   shift
@@ -113,7 +115,8 @@ catch() {
     ;;
   ?*) if try "$name" "${hint[0]}" 1 "${hint[@]:1}"; then return 0; fi ;;
   esac
-  [ -n "$hints" ] || echo "# the hint for $name is missing or out of date; 'tests/sim/mutations.sh --hints $name' updates it" >&2
+  [ -n "$hints" ] ||
+    echo "# the hint for $name is missing or out of date; 'tests/sim/mutations.sh --hints $name' updates it" >&2
   if directed "$name" "${scenarios[@]}"; then return 0; fi
   # Mutations of the storage layer need SQLite, because the simulator's storage model does not contain them.
   case $name in storage_*) storage=(--storage sqlite) n=$((seeds / 5)) first=20 ;; esac

@@ -1,6 +1,6 @@
 #!/bin/sh
-# run.sh - runs the store under simulated faults. --help lists the options, and --seed S --trace replays one run. The script
-# first builds the simulator in the checkout's build/ directory, or in $QUORUMFS_BUILD_DIR.
+# run.sh - runs the store under simulated faults. --help lists the options, and --seed S --trace replays one run. The
+# script first builds the simulator in the checkout's build/ directory, or in $QUORUMFS_BUILD_DIR.
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 build=${QUORUMFS_BUILD_DIR:-$root/build}

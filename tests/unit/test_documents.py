@@ -1,9 +1,10 @@
 """Goal: the references in the documents are valid. Usage: test_documents.py ROOT. The output is TAP.
 
-Every statement in fs/doc/semantics.md must end with a number such as [S1], and tests/guarantees.md must cite at least one test
-case for that number. Every cited test must exist, and every link must have a target. tests/guarantees.md describes the form of
-a citation.
+Every statement in fs/doc/semantics.md must end with a number such as [S1], and tests/guarantees.md must cite at least
+one test case for that number. Every cited test must exist, and every link must have a target. tests/guarantees.md
+describes the form of a citation.
 """
+
 import collections
 import glob
 import os
@@ -74,7 +75,8 @@ def missing_files(text):
 
 
 def statements(text):
-    """Yields each paragraph, list item and table row as one line. Skips headings and the sentences that introduce a list."""
+    """Yields each paragraph, list item and table row as one line. Skips headings and the sentences that introduce a
+    list."""
     text = re.sub(r"^\|.*\n\|[-| ]+\|$", "", text, flags=re.M)
     for block in re.split(r"\n\s*\n|\n(?=- |\| )", text.strip()):
         block = " ".join(block.split())
@@ -133,7 +135,8 @@ def missing_functions(page, text):
 
 
 def repeated_labels(sources):
-    """Yields the prefixes of invariant labels, such as KV in "KV3.", that several of these texts define. S numbers the guarantees."""
+    """Yields the prefixes of invariant labels, such as KV in "KV3.", that several of these texts define. S numbers the
+    guarantees."""
     owners = collections.defaultdict(set, S={SEMANTICS})
     for path, text in sources.items():
         for prefix in re.findall(r"^ \* +(?:- )?([A-Z]{1,2})1\. ", text, re.M):
@@ -143,7 +146,9 @@ def repeated_labels(sources):
 
 def undetected_mistakes():
     """Runs the checks on text with deliberate mistakes, and yields each result that differs from the expected one."""
-    text = without_code("    code\n\nOne. [S1]\n\nTwo.\n\n- Three. [S2]\n- Four. [S2]\n\n| head |\n|---|\n| five [S3] |\n| six [S4] |\n")
+    text = without_code(
+        "    code\n\nOne. [S1]\n\nTwo.\n\n- Three. [S2]\n- Four. [S2]\n\n| head |\n|---|\n| five [S3] |\n| six [S4] |\n"
+    )
     table = (
         "| S1 | one | `semantics.sh: no such case`<br>`` semantics.sh: from `>` to nowhere `` |\n"
         "| S2 | three | `nosuchtest.c: x`<br>`semantics.sh: mkdir produces one event` |\n"
@@ -151,15 +156,26 @@ def undetected_mistakes():
         "| S5 | seven | `semantics.sh: mkdir produces one event` |\n"
     )
     expected_mismatches = [
-        "S2 has 2 statements and 1 rows", "S4 has 1 statements and 0 rows", "S5 has 0 statements and 1 rows", "S3 cites no test case",
+        "S2 has 2 statements and 1 rows",
+        "S4 has 1 statements and 0 rows",
+        "S5 has 0 statements and 1 rows",
+        "S3 cites no test case",
     ]
     for name, got, expected in [
         ("unnumbered statements", unnumbered(text), ["Two."]),
         ("mismatched rows", list(table_problems(text, table)), expected_mismatches),
         ("missing cases", len(list(missing_cases(table))), 3),
         ("missing files", len(list(missing_files("see test_nosuchtest.sh"))), 1),
-        ("wrong ratios", list(unsupported_ratios("`a` takes about 2 times, `b` 3 times", " a, x 9 2.1 \n b, x 3 4 ")), ["b: 3"]),
-        ("repeated labels", list(repeated_labels({"a": " * - AB1. x", "b": " *  AB1. y", "c": " * AC1. z"})), ["AB: a, b"]),
+        (
+            "wrong ratios",
+            list(unsupported_ratios("`a` takes about 2 times, `b` 3 times", " a, x 9 2.1 \n b, x 3 4 ")),
+            ["b: 3"],
+        ),
+        (
+            "repeated labels",
+            list(repeated_labels({"a": " * - AB1. x", "b": " *  AB1. y", "c": " * AC1. z"})),
+            ["AB: a, b"],
+        ),
         ("missing functions", len(list(missing_functions("README.md", "[`absent`](fs/fs.c)"))), 1),
         ("broken links", len(list(broken_links("README.md", "[x](#y) [x](nowhere.md)"))), 2),
     ]:
@@ -168,8 +184,8 @@ def undetected_mistakes():
 
 
 def unsupported_ratios(readme, benchmarks):
-    """Yields each "`TASK` takes N times" or "TASK N times" of the README whose figure is more than a tenth, which is the noise of the
-    benchmarks, away from the ratio to ext4 in the row of that task."""
+    """Yields each "`TASK` takes N times" or "TASK N times" of the README whose figure is more than a tenth, which is
+    the noise of the benchmarks, away from the ratio to ext4 in the row of that task."""
     for task, ratio in re.findall(r"(?:`([^`]+)`|in place)(?: takes)?(?: about)? ([\d.]+) times", readme):
         row = re.search(rf"^ .*{re.escape(task or 'in place')}, [a-z ]+[\d,]+ +([\d.]+) ", benchmarks, re.M)
         if not row or abs(float(ratio) / float(row[1]) - 1) > 0.1:
@@ -179,15 +195,24 @@ def unsupported_ratios(readme, benchmarks):
 def main():
     guides = [f"{GUIDES}/{name}" for name in sorted(os.listdir(os.path.join(ROOT, GUIDES))) if name.endswith(".md")]
     linked_from_readme = [
-        ".github/CONTRIBUTING.md", "fs/README.md", "cluster/README.md", "storage/README.md", "tests/README.md",
-        "tests/bench/README.md", *guides,
+        ".github/CONTRIBUTING.md",
+        "fs/README.md",
+        "cluster/README.md",
+        "storage/README.md",
+        "tests/README.md",
+        "tests/bench/README.md",
+        *guides,
     ]
     texts = {page: read(page) for page in ["README.md", "cluster/etcd/README.md", GUARANTEES, *linked_from_readme]}
     everything = "\n".join(map(without_code, texts.values()))
     semantics = without_code(texts[SEMANTICS])
-    details = semantics[semantics.index("\n## Guarantees\n"):]  # The introduction and the tenets only summarise these.
+    details = semantics[semantics.index("\n## Guarantees\n") :]  # The introduction and the tenets only summarise these.
     case_count = len(cited_cases(texts[GUARANTEES]))
-    sources = [path for top in ("cluster", "fs", "storage", "tests") for path in glob.glob(f"{top}/**/*.[ch]", root_dir=ROOT, recursive=True)]
+    sources = [
+        path
+        for top in ("cluster", "fs", "storage", "tests")
+        for path in glob.glob(f"{top}/**/*.[ch]", root_dir=ROOT, recursive=True)
+    ]
     readme_lines = texts["README.md"].count("\n")
 
     check("every test file that a document names exists", missing_files(everything))
@@ -196,11 +221,21 @@ def main():
     check("every statement of the semantics has a number", unnumbered(details))
     check("every number has exactly one row, which cites a test case", table_problems(details, texts[GUARANTEES]))
     check("every link has a target", (problem for page, text in texts.items() for problem in broken_links(page, text)))
-    check("every linked function exists",
-          (problem for page, text in texts.items() for problem in missing_functions(page, text)))
-    check("the README links to every page", (page for page in linked_from_readme if f"]({page})" not in texts["README.md"]))
-    check("the README's ratios are those of the benchmarks", unsupported_ratios(texts["README.md"], texts["tests/bench/README.md"]))
-    check("the README fits on two screens", [] if readme_lines <= README_MAX_LINES else [f"it has {readme_lines} lines"])
+    check(
+        "every linked function exists",
+        (problem for page, text in texts.items() for problem in missing_functions(page, text)),
+    )
+    check(
+        "the README links to every page",
+        (page for page in linked_from_readme if f"]({page})" not in texts["README.md"]),
+    )
+    check(
+        "the README's ratios are those of the benchmarks",
+        unsupported_ratios(texts["README.md"], texts["tests/bench/README.md"]),
+    )
+    check(
+        "the README fits on two screens", [] if readme_lines <= README_MAX_LINES else [f"it has {readme_lines} lines"]
+    )
     check("the labels of invariants are unique", repeated_labels({path: read(path) for path in sources}))
     check("these checks detect deliberate mistakes", undetected_mistakes())
     print(f"1..{points}")

@@ -4,6 +4,7 @@ A file may call functions of its own layer and of the layers before it in LAYERS
 engine, the same holds for includes. A lower layer reaches a higher one only through a callback or a listener. Files
 within a layer may depend on each other, but the largest such cycle may only shrink.
 """
+
 import glob
 import json
 import os
@@ -12,23 +13,64 @@ import subprocess
 import sys
 
 LAYERS = [
-    "storage/record", "storage/os", "storage/sqlite", "storage/log", "storage",
-    "cluster", "cluster/rules",
-    "cluster/embedded/protocol", "cluster/embedded/node", "cluster/embedded/core", "cluster/embedded/membership", "cluster/embedded/replication",
-    "cluster/embedded/reads", "cluster/embedded/requests", "cluster/embedded/history", "cluster/embedded/repair", "cluster/embedded/rebalance",
-    "cluster/embedded/gc", "cluster/embedded/recovery", "cluster/embedded", "cluster/embedded/runtime",
-    "cluster/etcd/protocol", "cluster/etcd/log", "cluster/etcd/coherence", "cluster/etcd/values", "cluster/etcd/gc", "cluster/etcd/requests", "cluster/etcd",
-    "cluster/etcd/client", "cluster/etcd/runtime",
-    "fs/util", "fs/daemon", "fs/inode", "fs/control", "fs/history", "fs/ops", "fs", "fs/cli",
+    "storage/record",
+    "storage/os",
+    "storage/sqlite",
+    "storage/log",
+    "storage",
+    "cluster",
+    "cluster/rules",
+    "cluster/embedded/protocol",
+    "cluster/embedded/node",
+    "cluster/embedded/core",
+    "cluster/embedded/membership",
+    "cluster/embedded/replication",
+    "cluster/embedded/reads",
+    "cluster/embedded/requests",
+    "cluster/embedded/history",
+    "cluster/embedded/repair",
+    "cluster/embedded/rebalance",
+    "cluster/embedded/gc",
+    "cluster/embedded/recovery",
+    "cluster/embedded",
+    "cluster/embedded/runtime",
+    "cluster/etcd/protocol",
+    "cluster/etcd/log",
+    "cluster/etcd/coherence",
+    "cluster/etcd/values",
+    "cluster/etcd/gc",
+    "cluster/etcd/requests",
+    "cluster/etcd",
+    "cluster/etcd/client",
+    "cluster/etcd/runtime",
+    "fs/util",
+    "fs/daemon",
+    "fs/inode",
+    "fs/control",
+    "fs/history",
+    "fs/ops",
+    "fs",
+    "fs/cli",
 ]
 # Folders and files that belong to the layer of another folder.
 LAYER_OF = {
-    "storage/log/changes.c": "storage/sqlite", "storage/log/memtable.c": "storage/sqlite", "storage/log/redo.c": "storage/sqlite",
+    "storage/log/changes.c": "storage/sqlite",
+    "storage/log/memtable.c": "storage/sqlite",
+    "storage/log/redo.c": "storage/sqlite",
     "cluster/embedded/cache": "cluster/embedded/replication",
-    "fs/fuse": "fs/inode", "fs/open_files": "fs/inode", "fs/multihost": "fs/inode",
-    "fs/control/metrics/hot_keys.c": "fs/inode", "fs/control/metrics/operations.c": "fs/inode", "fs/control/metrics/sampler.c": "fs/inode",
-    "fs/control/metrics": "fs/control", "fs/control/status": "fs/control", "fs/daemon/serve.c": "fs",
-    "fs/cli/copy": "fs/cli", "fs/cli/lock": "fs/cli", "fs/cli/top": "fs/cli", "fs/cli/history": "fs/cli",
+    "fs/fuse": "fs/inode",
+    "fs/open_files": "fs/inode",
+    "fs/multihost": "fs/inode",
+    "fs/control/metrics/hot_keys.c": "fs/inode",
+    "fs/control/metrics/operations.c": "fs/inode",
+    "fs/control/metrics/sampler.c": "fs/inode",
+    "fs/control/metrics": "fs/control",
+    "fs/control/status": "fs/control",
+    "fs/daemon/serve.c": "fs",
+    "fs/cli/copy": "fs/cli",
+    "fs/cli/lock": "fs/cli",
+    "fs/cli/top": "fs/cli",
+    "fs/cli/history": "fs/cli",
 }
 # The number of source files in the largest cycle of direct calls. Lower it when you can; never raise it.
 LARGEST_CYCLE = {"storage": 10, "cluster": 12, "fs": 14}
@@ -76,17 +118,27 @@ def large_cycles(calls):
             if via in reached:
                 reached |= reach[via]
     cycles = {tuple(sorted(other for other in reach[path] if path in reach[other])) for path in reach}
-    return [f"{len(cycle)} files: {' '.join(cycle)}" for cycle in cycles if cycle and len(cycle) > LARGEST_CYCLE[cycle[0].split("/")[0]]]
+    return [
+        f"{len(cycle)} files: {' '.join(cycle)}"
+        for cycle in cycles
+        if cycle and len(cycle) > LARGEST_CYCLE[cycle[0].split("/")[0]]
+    ]
 
 
 def foreign_assignments(source):
     """Yields the assignments to the state of a coordinator's module from outside the module's folder."""
     texts = read_sources(source, "cluster/embedded")
-    owners = {name: os.path.dirname(path) for path, text in texts.items() for name in re.findall(r"The state in c->(\w+)", text)}
+    owners = {
+        name: os.path.dirname(path)
+        for path, text in texts.items()
+        for name in re.findall(r"The state in c->(\w+)", text)
+    }
     if not owners:
         yield "no header declares its state"
     for path, text in texts.items():
-        for match in re.finditer(r"\bc->(\w+)(?:\.\w+|->\w+|\[[^]]*\])+\s*(?:[-+|&]?=(?!=)|\+\+|--)|(?:\+\+|--)c->(\w+)", text):
+        for match in re.finditer(
+            r"\bc->(\w+)(?:\.\w+|->\w+|\[[^]]*\])+\s*(?:[-+|&]?=(?!=)|\+\+|--)|(?:\+\+|--)c->(\w+)", text
+        ):
             if owners.get(match[1] or match[2]) not in (None, os.path.dirname(path)):
                 yield f"{path}: {match[0]}"
 
@@ -116,7 +168,9 @@ def wrong_includes(source):
             if LAYERS.index(layer_of_file(header)) > LAYERS.index(layer_of_file(path)):
                 yield f"{path} includes {header}"
             if os.path.dirname(header) != os.path.dirname(path):
-                yield from (f"{path} sees {name}" for name in {header} | includes[header] if name.endswith("_private.h"))
+                yield from (
+                    f"{path} sees {name}" for name in {header} | includes[header] if name.endswith("_private.h")
+                )
 
 
 def main():
@@ -132,12 +186,21 @@ def main():
     calls = {path: {home[name] for name in names if name in home} for path, names in uses.items()}
     points = [
         ("every folder has its layer", sorted(set(layer_of.values()) - set(LAYERS))),
-        ("no call goes up", sorted(f"{path} calls {name}" for path in height for name in uses[path]
-                                   if height.get(home.get(name), 0) > height[path])),
+        (
+            "no call goes up",
+            sorted(
+                f"{path} calls {name}"
+                for path in height
+                for name in uses[path]
+                if height.get(home.get(name), 0) > height[path]
+            ),
+        ),
         ("no cycle of files has grown", large_cycles(calls)),
         ("a module's state is assigned only in its own folder", list(foreign_assignments(source))),
-        ("no table uses a string hash whose collisions a user can predict (see storage/record/hash.h)",
-         sorted(path for path, names in uses.items() if names & {"g_str_hash", "g_string_hash", "g_bytes_hash"})),
+        (
+            "no table uses a string hash whose collisions a user can predict (see storage/record/hash.h)",
+            sorted(path for path, names in uses.items() if names & {"g_str_hash", "g_string_hash", "g_bytes_hash"}),
+        ),
         ("no include goes up or reaches a private header", list(wrong_includes(source))),
         ("private state stays in its folder", list(exposed_state(source))),
         ("there is something to look at", [] if len(home) > 100 else ["hardly any function was found"]),

@@ -1,4 +1,6 @@
-"""Goal: tests/sim/mutate.py applies edits exactly, and refuses every other edit. Usage: test_mutate.py ROOT. The output is TAP."""
+"""Goal: tests/sim/mutate.py applies edits exactly, and refuses every other edit. Usage: test_mutate.py ROOT. The output
+is TAP."""
+
 import pathlib
 import subprocess
 import sys
@@ -27,8 +29,12 @@ def check(name, table, status, expected):
         (root / "tests/sim/mutations").mkdir(parents=True)
         (root / "tests/sim/mutations/t.txt").write_text(table)
         (root / "x.c").write_text(SOURCE)
-        run = subprocess.run([sys.executable, f"{sys.argv[1]}/tests/sim/mutate.py", root, root, root / "x.c"],
-                             capture_output=True, text=True, check=False)
+        run = subprocess.run(
+            [sys.executable, f"{sys.argv[1]}/tests/sim/mutate.py", root, root, root / "x.c"],
+            capture_output=True,
+            text=True,
+            check=False,
+        )
         output = (root / "0-x.c").read_text() if (root / "0-x.c").exists() else run.stderr
     is_ok = run.returncode == status and expected in output
     points += 1
@@ -36,12 +42,24 @@ def check(name, table, status, expected):
     print(f"ok {points} - {name}" if is_ok else f"not ok {points} - {name}\n# {run.returncode}: {output!r}")
 
 
-check("an edit ignores white space, comments and other functions, and keeps the line numbers", edit("a>1"), 0,
-      'x.c"\n' + SOURCE.replace("a > /* a > 1 */\n      1", "MUTATION(bug) \n"))
-check("all edits match against the original", edit("a > 1", replacement="0 || MUTATION(bug)") + edit("0", "next"), 0,
-      "return MUTATION(next) ;")
-check("missing text names the table, the mutation and the source", edit("a > 2"), 1,
-      "tests/sim/mutations/t.txt:2: bug: 'a > 2' occurs 0 times in rule of x.c")
+check(
+    "an edit ignores white space, comments and other functions, and keeps the line numbers",
+    edit("a>1"),
+    0,
+    'x.c"\n' + SOURCE.replace("a > /* a > 1 */\n      1", "MUTATION(bug) \n"),
+)
+check(
+    "all edits match against the original",
+    edit("a > 1", replacement="0 || MUTATION(bug)") + edit("0", "next"),
+    0,
+    "return MUTATION(next) ;",
+)
+check(
+    "missing text names the table, the mutation and the source",
+    edit("a > 2"),
+    1,
+    "tests/sim/mutations/t.txt:2: bug: 'a > 2' occurs 0 times in rule of x.c",
+)
 check("ambiguous text is refused", edit("b"), 1, "occurs 2 times")
 check("a missing function is refused", edit("a", place="x.c gone"), 1, "bug: x.c has no function gone")
 check("a missing file is refused", edit("a", place="y.c rule"), 1, "bug: y.c is not a C file")

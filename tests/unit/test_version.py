@@ -1,8 +1,10 @@
-"""Goal: the newest release in fs/doc/CHANGELOG.md is the version in meson.build, and the newest schema in the changelog is
-the one that the program writes. A change of the schema must therefore be recorded there, under "Unreleased" until the next release.
+"""Goal: the newest release in fs/doc/CHANGELOG.md is the version in meson.build, and the newest schema in the changelog
+is the one that the program writes. A change of the schema must therefore be recorded there, under "Unreleased" until
+the next release.
 
 Usage: test_version.py ROOT VERSION PROGRAM. The output is TAP.
 """
+
 import os
 import re
 import subprocess
@@ -44,10 +46,16 @@ def main():
     check("--version prints the version and the store schema", said, f"quorumfs {VERSION}\nstore schema {schema}\n")
     check("the newest release in the changelog is this version", versions[0], VERSION)
     check("the newest schema in the changelog is the current one", schemas[0], schema)
-    check("the changelog lists versions from newest to oldest", versions, sorted(set(versions), key=numbers, reverse=True))
+    check(
+        "the changelog lists versions from newest to oldest", versions, sorted(set(versions), key=numbers, reverse=True)
+    )
     check("every release names its schema", [version for version, text in entries if not schemas_in(text)], [])
     check("schema numbers never decrease between releases", schemas, sorted(schemas, reverse=True))
-    check("the man page has the current version", re.search(r'"quorumfs ([0-9.]+)"', read("fs/doc/quorumfs.1")).group(1), VERSION)
+    check(
+        "the man page has the current version",
+        re.search(r'"quorumfs ([0-9.]+)"', read("fs/doc/quorumfs.1")).group(1),
+        VERSION,
+    )
     print(f"1..{points}")
     return 1 if failed else 0
 

@@ -1,8 +1,9 @@
 """Uses an exported mount as an ordinary user. Usage: exports.py bindfs|nfs PLACE CONTROL_FILE...
 
-PLACE is the directory of bindfs, or the port of an NFS server on this machine. The test speaks NFS 4.0 (RFC 7530) itself,
-because a container may have no NFS client, and a real one hides the positions of a listing behind its cache.
+PLACE is the directory of bindfs, or the port of an NFS server on this machine. The test speaks NFS 4.0 (RFC 7530)
+itself, because a container may have no NFS client, and a real one hides the positions of a listing behind its cache.
 """
+
 import io
 import os
 import socket
@@ -44,7 +45,7 @@ def take(stream, layout):
 
 
 def take_opaque(stream):
-    length, = take(stream, ">I")
+    (length,) = take(stream, ">I")
     return stream.read(length + -length % 4)[:length]
 
 
@@ -61,7 +62,12 @@ class Nfs:
         steps += [struct.pack(">I", self.LOOKUP) + opaque(name.encode()) for name in f"export/{path}".split("/")]
         steps += [struct.pack(">I", operation) + arguments]
         credentials = struct.pack(">I", 1) + opaque(struct.pack(">5I", 0, 0, NOBODY, NOBODY, 0))
-        call = struct.pack(">6I", 1, 0, 2, 100003, 4, 1) + credentials + struct.pack(">5I", 0, 0, 0, 0, len(steps)) + b"".join(steps)
+        call = (
+            struct.pack(">6I", 1, 0, 2, 100003, 4, 1)
+            + credentials
+            + struct.pack(">5I", 0, 0, 0, 0, len(steps))
+            + b"".join(steps)
+        )
         self.stream.write(struct.pack(">I", 1 << 31 | len(call)) + call)
         self.stream.flush()
         reply = io.BytesIO(self.stream.read(take(self.stream, ">I")[0] & ~(1 << 31)))
@@ -85,11 +91,11 @@ class Nfs:
             reply = self.call(path, self.READDIR, struct.pack(">Q8s3I", cookie, verifier, 4096, 4096, 0))
             verifier = reply.read(8)
             while take(reply, ">I")[0]:
-                cookie, = take(reply, ">Q")
+                (cookie,) = take(reply, ">Q")
                 yield take_opaque(reply).decode()
                 reply.read(4 * take(reply, ">I")[0])
                 take_opaque(reply)
-            has_ended, = take(reply, ">I")
+            (has_ended,) = take(reply, ">I")
 
     def remove(self, path):
         directory, name = path.rsplit("/", 1)
@@ -118,8 +124,11 @@ client = Bindfs(place) if kind == "bindfs" else Nfs(place)
 texts = {path: attempt(path) for path in control_files}
 check("the user reads the public status", b"since the mount" in (texts["public-status"] or b""), True)
 check("no control file shows a private name", [path for path, text in texts.items() if b"secret" in (text or b"")], [])
-check("no file that acts with the opener's rights can be read",
-      [path for path in ("events", "public-events", "rpc", "public-rpc", "copy") if texts[path] is not None], [])
+check(
+    "no file that acts with the opener's rights can be read",
+    [path for path in ("events", "public-events", "rpc", "public-rpc", "copy") if texts[path] is not None],
+    [],
+)
 check("no control file accepts a request", [path for path in control_files if attempt(path, PUT) is not None], [])
 
 removed = 0

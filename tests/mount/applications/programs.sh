@@ -3,8 +3,9 @@
 #
 #   programs.sh DIRECTORY SCRATCH [FILES]
 #
-# DIRECTORY is in the mount, SCRATCH is outside it, and both are empty. The large tree has FILES files (default 1000). The
-# script prints "ok - NAME" or "not ok - NAME" for each check. The output of a program that failed precedes its "not ok" line.
+# DIRECTORY is in the mount, SCRATCH is outside it, and both are empty. The large tree has FILES files (default 1000).
+# The script prints "ok - NAME" or "not ok - NAME" for each check. The output of a program that failed precedes its "not
+# ok" line.
 set -u
 export LC_ALL=C.UTF-8 HOME=$2 TMPDIR=$2
 dir=$1 scratch=$2 files=${3:-1000}
@@ -50,9 +51,11 @@ archives() {
   make_tree "$scratch/tree"
   mkdir "$dir/untarred" "$scratch/back" "$scratch/back2"
   tar -C "$scratch/tree" --xattrs --acls --format=posix --sparse -cf "$scratch/tree.tar" .
-  point "tar extracts an archive into the mount" tar -C "$dir/untarred" --xattrs --acls --atime-preserve -xpf "$scratch/tree.tar"
+  point "tar extracts an archive into the mount" \
+    tar -C "$dir/untarred" --xattrs --acls --atime-preserve -xpf "$scratch/tree.tar"
   point "the extracted tree matches the original, including attributes" identical "$scratch/tree" "$dir/untarred"
-  point "tar archives a tree in the mount" tar -C "$dir/untarred" --xattrs --acls --format=posix --sparse -cf "$dir/tree.tar" .
+  point "tar archives a tree in the mount" \
+    tar -C "$dir/untarred" --xattrs --acls --format=posix --sparse -cf "$dir/tree.tar" .
   tar -C "$scratch/back" --xattrs --acls -xpf "$dir/tree.tar"
   point "the archive made in the mount matches the original tree" identical "$scratch/tree" "$scratch/back"
   point "rsync copies a tree into the mount" rsync -aHAX --sparse "$scratch/tree/" "$dir/synced/"
@@ -82,7 +85,8 @@ git_work() {
   cp -r "$scratch/tree/sub" "$repo/src"
   for i in 1 2 3 4 5 6; do
     echo "$i" >>"$repo/src/f$i"
-    git -C "$repo" add . >/dev/null 2>&1 && git -C "$repo" commit -q -m "change $i" || echo "not ok - git commit $i succeeds"
+    git -C "$repo" add . >/dev/null 2>&1 && git -C "$repo" commit -q -m "change $i" ||
+      echo "not ok - git commit $i succeeds"
   done
   point "the git repository has six commits" same "$(git -C "$repo" rev-list --count HEAD)" 6
   point "git clones a repository within the mount" git clone -q "$repo" "$dir/clone"
@@ -143,11 +147,14 @@ editors() {
     vim -es -u NONE -i NONE -c 'set backup backupdir=. writebackup undofile' -c '%s/^1$/one/' -c wq "$dir/edited"
   point "the file saved by vim has the change and keeps its mode" \
     same "$(head -n 1 "$dir/edited") $(stat -c %a "$dir/edited")" "one 640"
-  point "vim saves a file by renaming" vim -es -u NONE -i NONE -c 'set backupcopy=no' -c '%s/^2$/two/' -c wq "$dir/edited"
-  point "vim saves a file in place" vim -es -u NONE -i NONE -c 'set backupcopy=yes' -c '%s/^3$/three/' -c wq "$dir/edited"
+  point "vim saves a file by renaming" \
+    vim -es -u NONE -i NONE -c 'set backupcopy=no' -c '%s/^2$/two/' -c wq "$dir/edited"
+  point "vim saves a file in place" \
+    vim -es -u NONE -i NONE -c 'set backupcopy=yes' -c '%s/^3$/three/' -c wq "$dir/edited"
   point "sed -i edits a file" sed -i 's/^4$/four/' "$dir/edited"
   point "perl -i edits a file" perl -i.bak -pe 's/^5$/five/' "$dir/edited"
-  point "the file contains the edits of vim, sed and perl" same "$(head -n 5 "$dir/edited" | xargs)" "one two three four five"
+  point "the file contains the edits of vim, sed and perl" \
+    same "$(head -n 5 "$dir/edited" | xargs)" "one two three four five"
   point "patch applies a diff" \
     bash -c "cd '$dir' && cp edited patched && sed -i 's/^6$/six/' patched && diff -u edited patched >p;
     patch -s edited <p && cmp edited patched"
@@ -160,10 +167,13 @@ make_project() {
   local i
   mkdir "$dir/project" && cd "$dir/project" || return
   echo 'int number(int);' >number.h
-  for i in 1 2 3 4 5 6; do printf '#include "part.h"\nint part%d(void) { return PART * %d; }\n' "$i" "$i" >"part$i.c"; done
+  for i in 1 2 3 4 5 6; do
+    printf '#include "part.h"\nint part%d(void) { return PART * %d; }\n' "$i" "$i" >"part$i.c"
+  done
   printf '#define PART 10\n' >part.h
   for i in 1 2 3 4 5 6; do echo "int part$i(void);" >>part.h; done
-  printf '#include "part.h"\n#include <stdio.h>\nint main(void) { printf("%%d\\n", part1() + part2() + part3() + part4() + part5() + part6()); return 0; }\n' >main.c
+  printf '%s\n' '#include "part.h"' '#include <stdio.h>' \
+    'int main(void) { printf("%d\n", part1() + part2() + part3() + part4() + part5() + part6()); return 0; }' >main.c
   cat >Makefile <<'END'
 OBJECTS = part1.o part2.o part3.o part4.o part5.o part6.o
 program: main.o libparts.a
@@ -196,10 +206,12 @@ scripts() {
   mkdir "$dir/xargs"
   point "four parallel jobs append to a log and rename files" \
     bash -c "cd '$dir/xargs' && seq 300 | xargs -P 4 -I{} sh -c 'echo line {} >>log; echo {} >tmp.{}; mv tmp.{} out.{}'"
-  point "the parallel jobs lose no log line" same "$(sort -u "$dir/xargs/log" | wc -l) $(wc -l <"$dir/xargs/log")" "300 300"
+  point "the parallel jobs lose no log line" \
+    same "$(sort -u "$dir/xargs/log" | wc -l) $(wc -l <"$dir/xargs/log")" "300 300"
   point "the parallel jobs lose no file" same "$(cat "$dir"/xargs/out.* | sort -n | md5sum)" "$(seq 300 | md5sum)"
   point "flock serialises parallel increments of a counter" \
-    bash -c "cd '$dir/xargs' && echo 0 >n && seq 60 | xargs -P 4 -I{} flock lock sh -c 'echo \$((\$(cat n) + 1)) >n' && [ \$(cat n) = 60 ]"
+    bash -c "cd '$dir/xargs' && echo 0 >n &&
+      seq 60 | xargs -P 4 -I{} flock lock sh -c 'echo \$((\$(cat n) + 1)) >n' && [ \$(cat n) = 60 ]"
   point "Python's temporary files, copies, archives, locks and mappings work" python3 - "$dir" <<'END'
 import fcntl, mmap, os, shutil, sys, tempfile, zipfile
 top = sys.argv[1]
@@ -235,12 +247,14 @@ large_tree() {
   point "a large tree can be created" bash -c "cd '$dir/large' && seq -f 'd%02g' 0 39 | xargs mkdir &&
     for ((i = 0; i < $files; i++)); do printf '%5s\n' \$i >\"d\$((i / 10 % 4))\$((i % 10))/f\$i\" || exit 1; done"
   point "find lists every file of the large tree" same "$(find "$dir/large" -type f -size 6c | wc -l)" "$files"
-  point "du lists every file of the large tree" same "$(du -ab "$dir/large" --max-depth=2 | grep -c '/f[0-9]*$')" "$files"
+  point "du lists every file of the large tree" \
+    same "$(du -ab "$dir/large" --max-depth=2 | grep -c '/f[0-9]*$')" "$files"
   point "cp -a copies the large tree" cp -a "$dir/large" "$dir/large2"
   point "the copy of the large tree matches the original" identical "$dir/large" "$dir/large2"
   point "chmod -R changes every file of the large tree" \
     bash -c "chmod -R go-rwx '$dir/large2' && [ \$(find '$dir/large2' -perm /077 | wc -l) = 0 ]"
-  point "find removes half of the files while it lists them" bash -c "find '$dir/large2' -type f -name '*[02468]' -exec rm {} + &&
+  point "find removes half of the files while it lists them" \
+    bash -c "find '$dir/large2' -type f -name '*[02468]' -exec rm {} + &&
     [ \$(find '$dir/large2' -type f | wc -l) = $((files / 2)) ]"
   point "rm -rf succeeds on the large trees" rm -rf "$dir/large" "$dir/large2"
   point "the large trees are gone after rm -rf" bash -c "[ ! -e '$dir/large' ] && [ ! -e '$dir/large2' ]"

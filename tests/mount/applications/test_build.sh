@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: this repository can be cloned, checked, configured and built inside the mount. The built programs run there and pass
-# tests, and a second build rebuilds only what is needed.
+# Goal: this repository can be cloned, checked, configured and built inside the mount. The built programs run there and
+# pass tests, and a second build rebuilds only what is needed.
 . "$(dirname "$0")/../../lib/tap.sh"
 
 # The long timeout tolerates nodes that are slow under load, which is not the subject of this test.
@@ -26,7 +26,8 @@ step() {
 }
 repo=$mnt/repo
 step "git clones the repository into the mount" git clone -q --no-local "$source" "$repo"
-is "$(git -C "$repo" rev-parse HEAD)" "$(git -C "$source" rev-parse HEAD)" "the clone is at the same commit as the source"
+is "$(git -C "$repo" rev-parse HEAD)" "$(git -C "$source" rev-parse HEAD)" \
+  "the clone is at the same commit as the source"
 step "git fsck finds no error in the clone" git -C "$repo" fsck --full --strict
 is "$(git -C "$repo" status --porcelain)" "" "git status is clean"
 step "meson configures a build in the mount" meson setup -Doptimization=0 "$repo/build" "$repo"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: through bindfs and nfs-ganesha, which open files as root, an ordinary user gains nothing from the control files, and can
-# delete a large directory while listing it.
+# Goal: through bindfs and nfs-ganesha, which open files as root, an ordinary user gains nothing from the control files,
+# and can delete a large directory while listing it.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=60000
 needs_root "exports" || finish
@@ -17,7 +17,8 @@ for directory in bindfs nfs; do
   mkdir -m 777 "$mnt/$directory"
   (cd "$mnt/$directory" && seq -f 'file%04g' 3000 | xargs touch)
 done
-mapfile -t control_files < <(find "$mnt/.quorumfs/" \( -name at -o -name snapshots -o -name keys \) -prune -o -type f -printf '%P\n')
+mapfile -t control_files \
+  < <(find "$mnt/.quorumfs/" \( -name at -o -name snapshots -o -name keys \) -prune -o -type f -printf '%P\n')
 use() { relay_points python3 "$top/tests/mount/applications/exports.py" "$1" "$2" "${control_files[@]}"; }
 check_store() {
   is "$(cat "$mnt/private/secret")" original "$1: root's private file is unchanged"
@@ -33,7 +34,8 @@ check_store bindfs
 
 port=$(python3 -c 'import socket; print(socket.create_server(("127.0.0.1", 0)).getsockname()[1])')
 cat >"$work/ganesha.conf" <<END
-NFS_CORE_PARAM { Protocols = 4; Bind_addr = 127.0.0.1; NFS_Port = $port; Enable_UDP = false; Enable_NLM = false; Enable_RQUOTA = false; }
+NFS_CORE_PARAM { Protocols = 4; Bind_addr = 127.0.0.1; NFS_Port = $port;
+  Enable_UDP = false; Enable_NLM = false; Enable_RQUOTA = false; }
 NFSV4 { Graceless = true; RecoveryRoot = "$work/recovery"; }
 NFS_KRB5 { Active_krb5 = false; }
 EXPORT { Export_Id = 1; Path = "$mnt"; Pseudo = /export; Access_Type = RW; SecType = sys; FSAL { Name = VFS; } }

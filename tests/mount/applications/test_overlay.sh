@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: the mount can hold the upper layer of an overlay filesystem, as containers use it. After the same operations, the
-# overlay has the same content as a plain directory, also after the overlay or the store is remounted.
+# Goal: the mount can hold the upper layer of an overlay filesystem, as containers use it. After the same operations,
+# the overlay has the same content as a plain directory, also after the overlay or the store is remounted.
 . "$(dirname "$0")/../../lib/tap.sh"
 
 plain=$work/plain low=$work/low merged=$work/merged
@@ -23,10 +23,12 @@ if ! overlay redirect_dir=off 2>"$work/why"; then
   fi
   finish
 fi
-fails_with 1 "a layer of the overlay filesystem at $merged" "umount names an overlay that uses the store" "$QUORUMFS" umount "$mnt"
+fails_with 1 "a layer of the overlay filesystem at $merged" "umount names an overlay that uses the store" \
+  "$QUORUMFS" umount "$mnt"
 umount "$merged"
 
-# Describes a tree. It omits all times, the sizes and link counts of directories, and git's files that record times or inodes.
+# Describes a tree. It omits all times, the sizes and link counts of directories, and git's files that record times or
+# inodes.
 tree_of() {
   (
     cd "$1" || exit
@@ -36,7 +38,11 @@ tree_of() {
   )
 }
 same() { # WHAT
-  if diff <(tree_of "$plain") <(tree_of "$merged") >"$work/diff"; then ok "$1"; else not_ok "$1" "$(head -40 "$work/diff")"; fi
+  if diff <(tree_of "$plain") <(tree_of "$merged") >"$work/diff"; then
+    ok "$1"
+  else
+    not_ok "$1" "$(head -40 "$work/diff")"
+  fi
 }
 
 # Create the lower layer, which stands for a container image.
@@ -44,13 +50,16 @@ same() { # WHAT
   cd "$low" || exit 1
   mkdir -p etc/ssl var/lib/many usr/bin home/deep/er
   for ((i = $(scaled 200); i > 0; i--)); do echo "$i" >"var/lib/many/f$i"; done
-  for name in etc/conf etc/ssl/key usr/bin/tool usr/bin/other home/deep/er/file home/deep/note home/old; do echo "lower $name" >"$name"; done
+  for name in etc/conf etc/ssl/key usr/bin/tool usr/bin/other home/deep/er/file home/deep/note home/old; do
+    echo "lower $name" >"$name"
+  done
   seq 100000 >var/lib/large
   ln -s ../etc/conf usr/link
   git init -q home/repo && cd home/repo && git config user.name n && git config user.email n@n || exit 1
   for ((i = 0; i < 30; i++)); do mkdir -p "d$((i % 5))" && echo "$i" >"d$((i % 5))/f$i"; done
   git add . && git commit -qm one && git checkout -qb two
-  git rm -qr d1 && git mv d2 moved && echo changed >d3/f3 && echo file >d1 && git add . && git commit -qm two && git checkout -q -
+  git rm -qr d1 && git mv d2 moved && echo changed >d3/f3 && echo file >d1 && git add . && git commit -qm two &&
+    git checkout -q -
 )
 cp -a "$low/." "$plain"
 
@@ -87,22 +96,24 @@ upgrade() { # Replaces files as dpkg does in an upgrade, and as tar does when it
 }
 versions() {
   cd home/repo || exit
-  git checkout -q two && git checkout -q - && git checkout -q two && git gc -q && git fsck --strict >/dev/null && git status --porcelain
+  git checkout -q two && git checkout -q - && git checkout -q two && git gc -q && git fsck --strict >/dev/null &&
+    git status --porcelain
 }
 clear_all() {
   rm -rf var home/repo etc
   mkdir var && echo left >var/left
 }
 
-# step WORK NAME: runs the function WORK in the plain directory and in the overlay. Checks that both have the same content, also
-# after the overlay is remounted.
+# step WORK NAME: runs the function WORK in the plain directory and in the overlay. Checks that both have the same
+# content, also after the overlay is remounted.
 step() {
   local at said
-  # With any FUSE upper layer, current Linux kernels return ESTALE for a cached name after another hard link to the file is
-  # removed. Each step therefore starts with a freshly mounted overlay.
+  # With any FUSE upper layer, current Linux kernels return ESTALE for a cached name after another hard link to the file
+  # is removed. Each step therefore starts with a freshly mounted overlay.
   mount_again "$options"
   for at in "$plain" "$merged"; do
-    said=$(limited 120 bash -euc "$(declare -f "$1"); low=$low; cd $at; $1" 2>&1) || not_ok "the commands succeed in $at: $2" "$said"
+    said=$(limited 120 bash -euc "$(declare -f "$1"); low=$low; cd $at; $1" 2>&1) ||
+      not_ok "the commands succeed in $at: $2" "$said"
     [ -z "$said" ] || diag "$2 in $at: $said"
   done
   same "the overlay matches a plain directory after $2"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a PostgreSQL database in the mount survives repeated `pg_ctl -m immediate stop`, while another program writes files of
-# 800 MB to the disk that all nodes share. ROUNDS is the number of recoveries (default 3). The test needs root.
+# Goal: a PostgreSQL database in the mount survives repeated `pg_ctl -m immediate stop`, while another program writes
+# files of 800 MB to the disk that all nodes share. ROUNDS is the number of recoveries (default 3). The test needs root.
 . "$(dirname "$0")/../../lib/tap.sh"
 rounds=${ROUNDS:-3}
 bin=$(printf '%s\n' /usr/lib/postgresql/*/bin | tail -1)
@@ -45,7 +45,8 @@ for ((round = 1; round <= rounds; round++)); do
     break
   fi
   after=$(query "select count(*) from pgbench_history")
-  is "$(sums) $((after >= before))" "t 1" "round $round: the balances agree, and all $before committed transactions survive"
+  is "$(sums) $((after >= before))" "t 1" \
+    "round $round: the balances agree, and all $before committed transactions survive"
 done
 kill "$writer"
 wait "$writer" 2>/dev/null

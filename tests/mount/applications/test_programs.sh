@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: common programs work in the mount as on any filesystem, for root and for an ordinary user. programs.sh runs tar, rsync,
-# cp, git, sqlite3 in two journal modes, vim, make, the compiler, xargs -P, python, find, du and rm.
+# Goal: common programs work in the mount as on any filesystem, for root and for an ordinary user. programs.sh runs tar,
+# rsync, cp, git, sqlite3 in two journal modes, vim, make, the compiler, xargs -P, python, find, du and rm.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 chmod 755 "$work"
@@ -28,7 +28,8 @@ if [ "$(id -u)" -eq 0 ]; then
   before=$points
   mkdir "$mnt/user" "$work/user"
   chown 65534:65534 "$mnt/user" "$work/user"
-  report "user" < <(setpriv --reuid 65534 --regid 65534 --clear-groups bash "$work/programs.sh" "$mnt/user" "$work/user" 400 2>&1)
+  report "user" \
+    < <(setpriv --reuid 65534 --regid 65534 --clear-groups bash "$work/programs.sh" "$mnt/user" "$work/user" 400 2>&1)
 else
   skip "the programs work for a second, ordinary user" "only root can become somebody else"
 fi

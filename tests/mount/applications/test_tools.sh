@@ -46,7 +46,8 @@ check_tar_during_writes() {
   done
   : >"$work/enough"
   wait "$writer"
-  is "$(cat "$work/broken")" "" "every file that tar archives without a warning during concurrent \`>\` writes is complete or empty"
+  is "$(cat "$work/broken")" "" \
+    "every file that tar archives without a warning during concurrent \`>\` writes is complete or empty"
 }
 unmount_store
 mount_store overwrite_wait=60s || exit 1
@@ -74,7 +75,8 @@ passes "sort -o can overwrite its input file" sort -n -o "$mnt/unsorted" "$mnt/u
 is "$(md5sum <"$mnt/unsorted")" "$(seq 2000 | md5sum)" "the file is sorted after sort -o"
 passes "sed -i succeeds in the mount" sed -i 's/^1$/one/' "$mnt/unsorted"
 is "$(head -1 "$mnt/unsorted")" one "the file contains the change made by sed -i"
-passes "a script in the mount runs" bash -c "printf '#!/bin/sh\necho ran\n' >'$mnt/script' && chmod 755 '$mnt/script' && '$mnt/script'"
+passes "a script in the mount runs" \
+  bash -c "printf '#!/bin/sh\necho ran\n' >'$mnt/script' && chmod 755 '$mnt/script' && '$mnt/script'"
 
 echo first >"$mnt/followed"
 timeout 200 tail -n +1 -f "$mnt/followed" >"$work/followed" 2>/dev/null & follower=$!

@@ -4,6 +4,7 @@ copy_trees.py fill DIR                 creates one example of everything that a 
 copy_trees.py stir DIR SEED            makes random changes to a few names below DIR/stirred
 copy_trees.py compare A B [FIELD...]   prints the differences, ignoring the given fields
 """
+
 import contextlib
 import errno
 import hashlib
@@ -67,8 +68,14 @@ def stir(top, seed):
     os.makedirs(f"{top}/stirred", exist_ok=True)
     os.chdir(f"{top}/stirred")
     changes = 3 * [lambda a, b: os.makedirs(a), os.rename, os.link] + [
-        lambda a, b: write(a, (0, 9)), lambda a, b: write(a, (0, 70 * K)), lambda a, b: os.unlink(a), lambda a, b: os.unlink(a),
-        lambda a, b: shutil.rmtree(a), lambda a, b: os.symlink(f"/proc/none/{b}", a), lambda a, b: os.utime(a)]
+        lambda a, b: write(a, (0, 9)),
+        lambda a, b: write(a, (0, 70 * K)),
+        lambda a, b: os.unlink(a),
+        lambda a, b: os.unlink(a),
+        lambda a, b: shutil.rmtree(a),
+        lambda a, b: os.symlink(f"/proc/none/{b}", a),
+        lambda a, b: os.utime(a),
+    ]
     for _ in range(100):
         paths = ["/".join(random.choices("abc", k=random.randint(1, 3))) for _ in range(2)]
         with contextlib.suppress(OSError):  # Most random changes are invalid for the current tree.
@@ -93,7 +100,9 @@ def content(name):
 
 def describe(name, path, facts, first_names):
     st = os.lstat(name)
-    own = {field: getattr(st, f"st_{field}") for field in "mode uid gid nlink rdev size blocks mtime_ns ctime_ns".split()}
+    own = {
+        field: getattr(st, f"st_{field}") for field in "mode uid gid nlink rdev size blocks mtime_ns ctime_ns".split()
+    }
     own["first_name"] = first_names.setdefault(st.st_ino, path)
     if stat.S_ISLNK(st.st_mode):
         own["target"] = os.readlink(name)

@@ -1,8 +1,9 @@
 """Checks that keys are gone from their deadline on. Usage: due_keys.py DIRECTORY SUBJECT
 
-Each subject first builds a backlog of older deadlines, so that the reaper is unlikely to reach its keys first. The checks hold
-either way.
+Each subject first builds a backlog of older deadlines, so that the reaper is unlikely to reach its keys first. The
+checks hold either way.
 """
+
 import errno
 import os
 import subprocess

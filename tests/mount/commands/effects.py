@@ -4,6 +4,7 @@ Usage: effects.py MODEL MOUNT WAY [OTHER_MOUNT]. With OTHER_MOUNT, the changes a
 The kernel has cached every name before the change. Unless a system call on MOUNT makes the change, its effects are
 observed as soon as its event can be read.
 """
+
 import os
 import select
 import shutil

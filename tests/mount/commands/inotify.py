@@ -2,6 +2,7 @@
 
 The files are watched in MOUNT and changed in OTHER, which is the same mount or another host's mount of the store.
 """
+
 import ctypes
 import os
 import select
@@ -27,7 +28,10 @@ def watch(path):
 
 
 def is_gone(fd, seconds):
-    return bool(select.select([fd], [], [], seconds)[0]) and struct.unpack_from("iI", os.read(fd, 4096))[1] == IN_DELETE_SELF
+    return (
+        bool(select.select([fd], [], [], seconds)[0])
+        and struct.unpack_from("iI", os.read(fd, 4096))[1] == IN_DELETE_SELF
+    )
 
 
 def link(path):
@@ -71,23 +75,36 @@ def check(passed, name):
     print("ok" if passed else "not ok", "-", name)
 
 
-removals = {"put": (None, put), "delete": (None, delete), "unlink": (None, os.unlink), "a rename over it": (None, replace),
-            "expiry": (None, lambda path: os.setxattr(path, "user.quorumfs.ttl", b"1s")),
-            "a delete of its last hard link": (unlink_link, delete)}
+removals = {
+    "put": (None, put),
+    "delete": (None, delete),
+    "unlink": (None, os.unlink),
+    "a rename over it": (None, replace),
+    "expiry": (None, lambda path: os.setxattr(path, "user.quorumfs.ttl", b"1s")),
+    "a delete of its last hard link": (unlink_link, delete),
+}
 for how, (prepare, change) in removals.items():
     for keeps_open in False, True:
-        check(is_gone(watch_change(prepare, change, keeps_open)[1], HANG_SECONDS),
-              "a watcher learns that the file is gone" + f" after {how}" + (" while it was open" if keeps_open else ""))
+        check(
+            is_gone(watch_change(prepare, change, keeps_open)[1], HANG_SECONDS),
+            "a watcher learns that the file is gone" + f" after {how}" + (" while it was open" if keeps_open else ""),
+        )
 
-others = {"a put to a hard link": (link, put), "a delete of one hard link": (link, delete),
-          "a superseded put": (None, lambda path: quorumfs("put", "-t", "1", path, "new")),
-          "a superseded delete": (None, lambda path: quorumfs("delete", "-t", "1", path)),
-          "a rename": (None, lambda path: os.rename(path, path + "-moved")), "a new hard link": (None, link),
-          "a rename of a hard link": (link, lambda path: os.rename(path, path + "-moved"))}
+others = {
+    "a put to a hard link": (link, put),
+    "a delete of one hard link": (link, delete),
+    "a superseded put": (None, lambda path: quorumfs("put", "-t", "1", path, "new")),
+    "a superseded delete": (None, lambda path: quorumfs("delete", "-t", "1", path)),
+    "a rename": (None, lambda path: os.rename(path, path + "-moved")),
+    "a new hard link": (None, link),
+    "a rename of a hard link": (link, lambda path: os.rename(path, path + "-moved")),
+}
 for how, (prepare, change) in others.items():
     name, fd = watch_change(prepare, change)
     # The notifications for one directory keep their order.
     os.mknod(f"{other}/{name}/last")
     last = watch(f"{mount}/{name}/last")
     delete(f"{other}/{name}/last")
-    check(is_gone(last, HANG_SECONDS) and not is_gone(fd, 0), f"a watcher is not told that the file is gone after {how}")
+    check(
+        is_gone(last, HANG_SECONDS) and not is_gone(fd, 0), f"a watcher is not told that the file is gone after {how}"
+    )

@@ -1,8 +1,11 @@
-"""one_version.py QUORUMFS KEY READS SIZE: runs `quorumfs get --json` concurrently with writers, and prints inconsistencies.
+"""one_version.py QUORUMFS KEY READS SIZE: runs `quorumfs get --json` concurrently with writers, and prints
+inconsistencies.
 
-Each value is written once, so values, timestamps and versions must correspond one to one. Only the empty value can have many
-versions. The truncation by `>` becomes a version of its own if a rename or an open with O_RDWR precedes the first write.
+Each value is written once, so values, timestamps and versions must correspond one to one. Only the empty value can have
+many versions. The truncation by `>` becomes a version of its own if a rename or an open with O_RDWR precedes the first
+write.
 """
+
 import json
 import os
 import subprocess
@@ -64,7 +67,9 @@ def main():
     threading.excepthook = lambda failure: print(f"a writer failed: {failure.exc_value}")
     replace(new_value())
     kinds = [replace, rename, put]
-    if SIZE <= 4096:  # In-place writes go through the page cache, so a value of several pages would become several versions.
+    if (
+        SIZE <= 4096
+    ):  # In-place writes go through the page cache, so a value of several pages would become several versions.
         kinds.append(in_place)
     writers = [threading.Thread(target=keep_writing, args=(kind, 0.002)) for kind in kinds]
     for writer in writers:

@@ -22,13 +22,16 @@ offers_bash() {
 offers_zsh() { timeout 60 zsh -f "$top/tests/lib/complete.zsh" "$share/zsh/site-functions" "$*"; }
 offers_fish() {
   # shellcheck disable=SC2016
-  timeout 60 fish -c 'source $argv[1]; complete -C "$argv[2]"' "$share/fish/vendor_completions.d/quorumfs.fish" "$*" | cut -f1
+  timeout 60 fish -c 'source $argv[1]; complete -C "$argv[2]"' "$share/fish/vendor_completions.d/quorumfs.fish" "$*" |
+    cut -f1
 }
 
 commands=$("$QUORUMFS" --help | sed -n '/^Commands:/,/^$/s/^  \([a-z]*\) .*/\1/p')
 mount_options=$("$QUORUMFS" mount --help | sed -n '/^Mount options/,/^Exit status/s/^  \([a-z_0-9]*\).*/\1/p')
-passes "--help lists commands and mount options" test "$(wc -w <<<"$commands")" -gt 10 -a "$(wc -w <<<"$mount_options")" -gt 10
-# missing OFFERED WANTED...: prints the wanted words that are not offered. It ignores a list prefix and any text from '=' on.
+passes "--help lists commands and mount options" \
+  test "$(wc -w <<<"$commands")" -gt 10 -a "$(wc -w <<<"$mount_options")" -gt 10
+# missing OFFERED WANTED...: prints the wanted words that are not offered. It ignores a list prefix and any text from
+# '=' on.
 missing() {
   local offered=$1 word
   shift
@@ -44,13 +47,15 @@ for shell in bash zsh fish; do
   # shellcheck disable=SC2086
   is "$(missing "$(offers_$shell quorumfs "")" $commands)" "" "$shell completes every command"
   for command in $commands; do
-    options=$("$QUORUMFS" "$command" --help | grep -E '^ +-' | grep -oE '^ +-[a-zA-Z]|--[a-z][-a-z]*' | tr -d ' ' | sort -u)
+    options=$("$QUORUMFS" "$command" --help | grep -E '^ +-' | grep -oE '^ +-[a-zA-Z]|--[a-z][-a-z]*' |
+      tr -d ' ' | sort -u)
     offered=$(offers_$shell quorumfs "$command" - && offers_$shell quorumfs "$command" --)
     # shellcheck disable=SC2086
     is "$(missing "$offered" $options)" "" "$shell completes every option of $command"
   done
   # shellcheck disable=SC2086
-  is "$(missing "$(offers_$shell quorumfs mount -o sync,)" ${mount_options/sync/})" "" "$shell completes every mount option"
+  is "$(missing "$(offers_$shell quorumfs mount -o sync,)" ${mount_options/sync/})" "" \
+    "$shell completes every mount option"
   has "$(offers_$shell quorumfs config "$mnt" hist)" history "$shell completes the names of settings"
   is "$(offers_$shell quorumfs nodes "$mnt" 1 u)" up "$shell completes node states"
   is "$(offers_$shell quorumfs nodes 1 u)" up "$shell completes the states of a node without a path"

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Goal: the settings of a store apply to every later mount and survive what the store survives, and `quorumfs config` changes them
-# on a mounted store, immediately and all or nothing.
+# Goal: the settings of a store apply to every later mount and survive what the store survives, and `quorumfs config`
+# changes them on a mounted store, immediately and all or nothing.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 
-defaults="sync=off size=0 compression=zstd history=1d history_size=2G snapshot_interval=10s tombstone_grace=1d scrub_interval=1d"
+defaults="sync=off size=0 compression=zstd history=1d history_size=2G snapshot_interval=10s"
+defaults+=" tombstone_grace=1d scrub_interval=1d"
 settings() { paste -s -d ' ' "${1:-$mnt}/.quorumfs/config"; }
 setting() { sed -n "s/^$1=//p" "$mnt/.quorumfs/config"; }
 config() { "$QUORUMFS" config "$mnt" "$@"; }
@@ -18,13 +19,16 @@ crash() { kill_daemon && within 60 dead "$daemon" && "$QUORUMFS" umount "$mnt" >
 mount_store nodes=3,replicas=3 || exit 1
 is "$(settings)" "$defaults" "a new store has the default settings"
 unmount_store
-mount_store sync,size=1.5G,history=30d,history_size=5120M,snapshot_interval=250ms,tombstone_grace=3600s,scrub_interval=1w,faults || exit 1
-given="sync=on size=1.5G compression=zstd history=30d history_size=5G snapshot_interval=250ms tombstone_grace=1h scrub_interval=7d"
+history_options=history=30d,history_size=5120M,snapshot_interval=250ms
+mount_store "sync,size=1.5G,$history_options,tombstone_grace=3600s,scrub_interval=1w,faults" || exit 1
+given="sync=on size=1.5G compression=zstd history=30d history_size=5G snapshot_interval=250ms"
+given+=" tombstone_grace=1h scrub_interval=7d"
 is "$(settings)" "$given" "mount options set every setting"
 crash
 mount_store || exit 1
 is "$(settings)" "$given" "settings given at mount apply to later mounts"
-is "$(status_number history_s) $(status_number size_max_bytes)" "2592000 1610612736" "the engine uses the saved settings"
+is "$(status_number history_s) $(status_number size_max_bytes)" "2592000 1610612736" \
+  "the engine uses the saved settings"
 fails_with 1 "" "an option for one mount is not saved" "$QUORUMFS" partition "$mnt" heal
 echo kept >"$mnt/k"
 passes "an automatic snapshot is taken" within 60 has_automatic
@@ -36,7 +40,8 @@ is "$(settings)" "$given" "a mount changes only the settings that it names"
 # ---- mounts that must not change the settings ----
 before=$(saved_files)
 mkdir "$work/second"
-fails_with 2 "in use" "a second mount of the store is refused" "$QUORUMFS" mount -o "store=$store,history=0" "$work/second"
+fails_with 2 "in use" "a second mount of the store is refused" \
+  "$QUORUMFS" mount -o "store=$store,history=0" "$work/second"
 unmount_store
 fails_with 2 "scrub_interval=soon" "a mount with an invalid setting is refused" \
   "$QUORUMFS" mount -o "store=$store,history=0,scrub_interval=soon" "$mnt"
@@ -44,10 +49,12 @@ fails_with 1 "" "a mount that libfuse rejects fails after the store was opened" 
   "$QUORUMFS" mount -o "store=$store,history=0,fsname=$(printf '%05000d' 0)" "$mnt"
 is "$(saved_files)" "$before" "a refused or failed mount saves nothing"
 mount_store ro,history=0,scrub_interval=0 || exit 1
-is "$(setting history) $(setting scrub_interval)" "30d 0" "a read-only mount uses its settings unless they would remove snapshots"
+is "$(setting history) $(setting scrub_interval)" "30d 0" \
+  "a read-only mount uses its settings unless they would remove snapshots"
 passes "the automatic snapshots survive refused, failed and read-only mounts with history=0" has_automatic
 fails_with 1 "mounted read-only" "config cannot change a read-only mount" config history=2d
-has "$(cat "$work/out")" "ignores settings that could delete snapshots: history=0" "a read-only mount lists the settings that it ignores"
+has "$(cat "$work/out")" "ignores settings that could delete snapshots: history=0" \
+  "a read-only mount lists the settings that it ignores"
 for command in gc scrub; do
   fails_with 1 "without '-o ro'" "$command explains that it needs a writable mount" "$QUORUMFS" "$command" "$mnt"
 done
@@ -64,11 +71,13 @@ mount_store history=30d || exit 1
 is "$(config | awk '$1 == "history" { print $2, $3 }')" "30d 1d" "config lists the value and the default"
 is "$(config | awk 'length > 80')" "" "the list fits in 80 columns"
 is "$(cd "$mnt" && env -u QUORUMFS "$QUORUMFS" config)" "$(config)" "config finds the mount without a path"
-is "$(config --json | python3 -c 'import json, sys; s = json.load(sys.stdin)["settings"]; print(s["sync"]["value"], *s["history"].values())')" \
+is "$(config --json | python3 -c \
+  'import json, sys; s = json.load(sys.stdin)["settings"]; print(s["sync"]["value"], *s["history"].values())')" \
   "False 30d 2592000 86400 seconds" "config --json has the text, the number, the default and the unit"
 
 # ---- invalid changes ----
-fails_with 2 "invalid setting history=-1d: expected a duration" "config rejects a negative duration" config size=1M history=-1d
+fails_with 2 "invalid setting history=-1d: expected a duration" "config rejects a negative duration" \
+  config size=1M history=-1d
 fails_with 2 "did you mean 'history'?" "config suggests a similar setting" config size=1M histroy=1d
 fails_with 2 "needs a unit" "config rejects a duration without a unit" config size=1M history=7
 fails_with 2 "nodes is a mount option" "config rejects a mount option" config nodes=7
@@ -86,7 +95,8 @@ is "$(stat -c %a "$mnt/.quorumfs/config")" 644 "only the owner of the mount may 
 
 # ---- changes take effect immediately ----
 put_2m() { head -c 2M /dev/urandom | "$QUORUMFS" put -q "$mnt/large" -; }
-is "$(cd "$mnt" && env -u QUORUMFS "$QUORUMFS" config size=1M 2>/dev/null | awk 'NR > 1 { print $1, $2 }')" "size 1M" "config prints the settings that it changed"
+is "$(cd "$mnt" && env -u QUORUMFS "$QUORUMFS" config size=1M 2>/dev/null | awk 'NR > 1 { print $1, $2 }')" "size 1M" \
+  "config prints the settings that it changed"
 fails_with 1 "No space" "a new size limit applies immediately" put_2m
 is "$(df -B1 --output=size "$mnt" | tail -1 | tr -d ' ')" 1048576 "df shows the new size limit"
 change size=0
@@ -106,7 +116,8 @@ change scrub_interval=1s
 passes "a shorter scrub interval starts a scrub" within 60 test -s "$store/scrubbed"
 change scrub_interval=0 sync=on history=90d
 echo synced >"$mnt/k"
-given="sync=on size=0 compression=zstd history=90d history_size=5G snapshot_interval=100ms tombstone_grace=1h scrub_interval=0"
+given="sync=on size=0 compression=zstd history=90d history_size=5G snapshot_interval=100ms"
+given+=" tombstone_grace=1h scrub_interval=0"
 crash
 mount_store || exit 1
 is "$(settings) $(cat "$mnt/k")" "$given synced" "changes made with config survive kill -9"
@@ -136,12 +147,15 @@ fails_with 1 "inherits the limit of the source" "copy explains why a new target 
   "$QUORUMFS" copy "$mnt" "store=$work/limited,nodes=1,timeout=${request_timeout_ms}ms"
 unmount_store
 before=$(saved_files)
-fails_with 2 "history=0 would change the source" "copy refuses settings for the source" "$QUORUMFS" copy "store=$store,history=0" "$work/copy"
-fails_with 2 "would resize the source" "copy refuses to resize the source" "$QUORUMFS" copy "store=$store,nodes=5" "$work/copy"
+fails_with 2 "history=0 would change the source" "copy refuses settings for the source" \
+  "$QUORUMFS" copy "store=$store,history=0" "$work/copy"
+fails_with 2 "would resize the source" "copy refuses to resize the source" \
+  "$QUORUMFS" copy "store=$store,nodes=5" "$work/copy"
 is "$(saved_files)" "$before" "a refused copy leaves the settings of the source unchanged"
 store=$work/copy
 mount_store || exit 1
-is "$(settings)" "${given/size=0/size=1G}" "copy gives the source's settings only to a new target, whose options take precedence"
+is "$(settings)" "${given/size=0/size=1G}" \
+  "copy gives the source's settings only to a new target, whose options take precedence"
 unmount_store
 
 # ---- the loss of the whole store directory ----
@@ -170,7 +184,8 @@ unmount_store
 sed -i 's/^history=.*/history=10d/' "$store/store.conf"
 mount_store || exit 1
 is "$(setting history)" 30d "a store.conf that does not match its checksum is replaced by a node's copy"
-has "$(cat "$work/log")" "store.conf is damaged: it does not match its checksum" "the log reports the damaged store.conf"
+has "$(cat "$work/log")" "store.conf is damaged: it does not match its checksum" \
+  "the log reports the damaged store.conf"
 copies=("$work"/disks/*/replica.conf)
 intact=$(md5sum "$store/store.conf" "${copies[@]}")
 sed -i 's/^history=.*/history=10d/' "$store/store.conf" "${copies[@]}"
@@ -190,7 +205,8 @@ fails_with 2 "store.conf is damaged: invalid setting history=long" "a damaged se
 sed -i '/^\[settings\]/,$d' "$store/store.conf" "${copies[@]}"
 mount_store || exit 1
 is "$(settings)" "$defaults" "a store of an earlier version has the default settings"
-is "$(head -qn1 "$store/store.conf" "${copies[@]}" | grep -vc '^# checksum')" 0 "the files of an earlier version get checksums"
+is "$(head -qn1 "$store/store.conf" "${copies[@]}" | grep -vc '^# checksum')" 0 \
+  "the files of an earlier version get checksums"
 unmount_store
 
 # ---- full disks ----

@@ -47,14 +47,16 @@ has "$(cat "$b/.quorumfs/events")" " wide/599" "the copied paths appear in the t
 is "$(copy --json "$a" "$b" | sed 's/"unchanged":[1-9][0-9]*/N/')" \
   '{"command":"copy","copied":0,"deleted":0,N,"superseded":0,"failed":0,"bytes":0}' \
   "a second copy between mounts transfers nothing"
-has "/$(copy "$b" "$a" | tail -1)" "/0 copied (0 bytes), 0 deletions" "a copy in the reverse direction transfers nothing"
+has "/$(copy "$b" "$a" | tail -1)" "/0 copied (0 bytes), 0 deletions" \
+  "a copy in the reverse direction transfers nothing"
 passes "a scrub finds nothing wrong with the copy" "$QUORUMFS" scrub "$b"
 
 # ---- stores that are not mounted ----
 # An unmount takes a snapshot, so the summary follows a note that snapshots are not copied.
 copy_through() { # OPTIONS: the mount options of a new intermediate store
   is "$(copy -q "$b.store" "$1")" "" "an unmounted store is copied to a store given by mount options"
-  has "/$(copy "$b.store" "$1" | tail -1)" "/0 copied (0 bytes), 0 deletions" "a second copy between unmounted stores transfers nothing"
+  has "/$(copy "$b.store" "$1" | tail -1)" "/0 copied (0 bytes), 0 deletions" \
+    "a second copy between unmounted stores transfers nothing"
   is "$(copy -q "$1" "$(options_of "$c")")" "" "the intermediate store is copied to a third store"
   up "$c"
   is "$(trees compare "$a" "$c")" "" "the third store equals the original"
@@ -121,17 +123,22 @@ is "$(copy "$a" "$b" | sed -n 's/: skipped, because the target has a newer delet
 
 # ---- invalid arguments ----
 fails_with 2 "the same store" "copy refuses to copy a store to itself" "$QUORUMFS" copy "$a" "$a/."
-fails_with 2 "is inside the source store" "copy refuses a target inside the source" "$QUORUMFS" copy "$a" "store=$a/inner/store"
+fails_with 2 "is inside the source store" "copy refuses a target inside the source" \
+  "$QUORUMFS" copy "$a" "store=$a/inner/store"
 fails_with 2 "specify its mount point" "copy refuses a subdirectory as the source" "$QUORUMFS" copy "$a/wide" "$b"
 fails_with 2 "specify store=$c" "copy refuses to create a store in an unused mount point" "$QUORUMFS" copy "$a" "$c"
-fails_with 2 "store $work/none does not exist" "copy refuses a source that does not exist" "$QUORUMFS" copy "store=$work/none" "store=$work/new"
+fails_with 2 "store $work/none does not exist" "copy refuses a source that does not exist" \
+  "$QUORUMFS" copy "store=$work/none" "store=$work/new"
 fails_with 2 '"code":"usage"' "copy --json reports an unknown option as JSON" \
   "$QUORUMFS" copy --json "$a" "store=$work/new,colour=blue"
 is "$(ls -d "$work"/{none,new} 2>/dev/null)" "" "the refused copies created no store"
-fails_with 2 "on $b" "copy refuses the directory of a mounted store and names its mount point" "$QUORUMFS" copy "$a" "$b.store"
-fails_with 1 "target: No space left" "a full target stops the copy" "$QUORUMFS" copy "$a" "$(options_of "$work/small"),size=1M"
+fails_with 2 "on $b" "copy refuses the directory of a mounted store and names its mount point" \
+  "$QUORUMFS" copy "$a" "$b.store"
+fails_with 1 "target: No space left" "a full target stops the copy" \
+  "$QUORUMFS" copy "$a" "$(options_of "$work/small"),size=1M"
 random_bytes 9M >"$a/nine"
-has "$(copy "$a" "$(s3_options='' etcd_options),prefix=/plain,timeout=60000ms")" "nine: target: File too large (an etcd store limits files to 8 MiB" \
+has "$(copy "$a" "$(s3_options='' etcd_options),prefix=/plain,timeout=60000ms")" \
+  "nine: target: File too large (an etcd store limits files to 8 MiB" \
   "copy names a file that is too large for etcd and suggests a fix"
 fails_with 1 "Protocol error" "the daemon refuses a malformed copy request" \
   sh -c "exec <>'$a/.quorumfs/copy'; echo nonsense >&0; cat"
@@ -141,7 +148,8 @@ if [ "$(id -u)" -eq 0 ]; then
   up "$a" allow_other
   install -m 755 "$QUORUMFS" "$work/quorumfs"
   as_user=(setpriv --reuid 65534 --regid 65534 --clear-groups)
-  fails_with 1 "only root and the user" "another user cannot copy from a mount" "${as_user[@]}" "$work/quorumfs" copy "$a" store=none
+  fails_with 1 "only root and the user" "another user cannot copy from a mount" \
+    "${as_user[@]}" "$work/quorumfs" copy "$a" store=none
   fails_with 1 "only root and the user" "another user cannot copy to a mount" \
     "${as_user[@]}" "$work/quorumfs" copy store=none "$a"
 else
@@ -151,7 +159,9 @@ fi
 
 # ---- a copy that is killed ----
 delay() { for node in 1 2 3; do echo "$1ms" >"$b/.quorumfs/nodes/$node/delay"; done; }
-has_chunks() { [ "$(store=$b.store sql 1 'select count(*) from chunk')$(store=$b.store sql 2 'select count(*) from chunk')" != 00 ]; }
+has_chunks() {
+  [ "$(store=$b.store sql 1 'select count(*) from chunk')$(store=$b.store sql 2 'select count(*) from chunk')" != 00 ]
+}
 put 10 "$b/long" former
 sync "$b" # The new time of the root is stored up to a second late, and would then win over the source's.
 random_bytes 40M >"$a/long"
@@ -166,7 +176,8 @@ kill -KILL "$copier"
 wait "$copier" 2>/dev/null
 delay 0
 is "$(head -c 100 "$b/long")" former "the target keeps its previous value when copy is killed"
-is "$(copy "$a.store" "$b" | tail -1)" "1 copied (40.0 MiB), 0 deletions copied, 1 unchanged, 0 newer in the target, 0 failed" \
+is "$(copy "$a.store" "$b" | tail -1)" \
+  "1 copied (40.0 MiB), 0 deletions copied, 1 unchanged, 0 newer in the target, 0 failed" \
   "the next copy transfers only what the killed one had not"
 up "$a"
 is "$(trees compare "$a" "$b")" "" "the target equals the source after the resumed copy"
@@ -188,7 +199,8 @@ follows() { # TARGET [ANOTHER_HOST]: the other host shows its own times for the 
   is "$differs" "" "the target matches the source after random renames, links, deletions and killed copies"
 }
 # Move old files to a path at which the target has tombstones, in each way that a directory can get there.
-for way in "mv o p" "mkdir p; mv o/q p" "mkdir -p p/q; mv o/q/r p/q" "mkdir -p p/q; mv -T o/q p/q" "mkdir n; mv o/q n; mv n p"; do
+for way in "mv o p" "mkdir p; mv o/q p" "mkdir -p p/q; mv o/q/r p/q" "mkdir -p p/q; mv -T o/q p/q" \
+  "mkdir n; mv o/q n; mv n p"; do
   (mkdir -p "$a"/ways/{o,p}/q/r && cd "$a/ways" && echo old >o/q/r/f && echo new >p/q/r/f)
   copy -q "$a" "$b"
   mv "$a"/ways/{p,away}

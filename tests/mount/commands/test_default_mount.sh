@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: every command that acts on a whole store finds the mount without a path. It never guesses among several stores, and a
-# disruptive command names the store that it chose.
+# Goal: every command that acts on a whole store finds the mount without a path. It never guesses among several stores,
+# and a disruptive command names the store that it chose.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 
@@ -38,15 +38,16 @@ purged some" "$how: gc names the store and collects in it"
     "$how: gc --history names the store"
   is "$("$@" gc --json 2>&1 | jq -r .mountpoint)" "$mnt" "$how: gc --json names the store in its result"
 
-  is "$("$@" nodes 2 crash 2>&1 >/dev/null) $(state_of "$mnt")" "quorumfs: nodes: using the store mounted at $mnt crashed" \
-    "$how: nodes names the store and changes its node"
+  is "$("$@" nodes 2 crash 2>&1 >/dev/null) $(state_of "$mnt")" \
+    "quorumfs: nodes: using the store mounted at $mnt crashed" "$how: nodes names the store and changes its node"
   is "$("$@" nodes --json 2>&1 | jq -r '.nodes[1].state')" crashed "$how: nodes lists the store's nodes"
   is "$("$@" nodes 1 evict --json 2>&1 | jq -r '[has("code"), .mountpoint] | join(" ")')" "true $mnt" \
     "$how: a refused eviction names the store in its JSON error"
   set_state 2 up
   within 60 is_up 2
 
-  is "$("$@" partition 1 2 3 4 '|' 5 2>&1 >/dev/null)" "quorumfs: partition: using the store mounted at $mnt" "$how: partition names the store"
+  is "$("$@" partition 1 2 3 4 '|' 5 2>&1 >/dev/null)" "quorumfs: partition: using the store mounted at $mnt" \
+    "$how: partition names the store"
   is "$("$@" partition 2>&1)" "1 2 3 4 | 5" "$how: partition shows the groups"
   "$@" partition heal 2>/dev/null
   is "$(cat "$mnt/.quorumfs/partition")" "1 2 3 4 5" "$how: partition heals"
@@ -57,8 +58,8 @@ is_healthy() { "$program" status "$mnt" >/dev/null; }
 
 check_family "inside the mount" "${in_store[@]}"
 check_family "with \$QUORUMFS, inside another store" "${by_variable[@]}"
-is "$("$program" gc --history "$mnt" 2>&1 | grep -v discarding)" "deleted all automatic snapshots; kept 0 named snapshots" \
-  "with a path, gc announces no store"
+is "$("$program" gc --history "$mnt" 2>&1 | grep -v discarding)" \
+  "deleted all automatic snapshots; kept 0 named snapshots" "with a path, gc announces no store"
 
 for command in gc "gc --history" "nodes 2 crash" "partition heal" "config history=0" umount \
   config scrub watch nodes partition top status; do
@@ -72,13 +73,15 @@ for command in gc "gc --history" "nodes 2 crash" "partition heal" "config histor
     "$command does not fall back from a stale \$QUORUMFS" env -C "$other" QUORUMFS="$work/none" "$program" $command
 done
 ln -s "$mnt" "$work/link"
-is "$(QUORUMFS=$work/link "$program" status --json | jq -r .store)" "$store" "\$QUORUMFS may be a symbolic link to the mount point"
+is "$(QUORUMFS=$work/link "$program" status --json | jq -r .store)" "$store" \
+  "\$QUORUMFS may be a symbolic link to the mount point"
 
 for command in "gc --history typo" "config typo history=0" "nodes typo 2 down" "partition typo heal" \
   "scrub typo" "scrub --quick typo" "top -n 1 typo" "status typo"; do
   case $command in status*) expected=3 ;; *) expected=2 ;; esac
   # shellcheck disable=SC2086
-  fails_with $expected "the path 'typo' does not exist" "inside a mount, '$command' refuses the missing path" "${in_store[@]}" $command
+  fails_with $expected "the path 'typo' does not exist" "inside a mount, '$command' refuses the missing path" \
+    "${in_store[@]}" $command
 done
 fails_with 2 "did you mean '--history'?" "'gc history' suggests the option" "${in_store[@]}" gc history
 fails_with 2 "did you mean 'N down'?" "'nodes down' suggests a node number" "${in_store[@]}" nodes down
@@ -89,17 +92,20 @@ passes "an existing path below the mount point selects the store" "${outside[@]}
 for node in 1 2 3 4 5; do "$program" nodes "$mnt" $node crash; done
 said=$("${outside[@]}" status "$mnt/unknown")
 is "$? ${said%%:*}" "2 CANNOT WRITE" "without a quorum, status accepts a path that cannot be looked up"
-fails_with 1 "cannot check that the path" "without a quorum, config refuses a change through a path that cannot be looked up" \
+fails_with 1 \
+  "cannot check that the path" "without a quorum, config refuses a change through a path that cannot be looked up" \
   "${outside[@]}" config "$mnt/unknown" history=0
 for node in 1 2 3 4 5; do "$program" nodes "$mnt" $node up; done
 within 60 is_healthy
 is "$(state_of "$mnt") $(state_of "$other")" "up up" "the refused commands change no store"
 
-has "$(env -u QUORUMFS -C "$other" "$program" umount 2>&1)" "umount: using the store mounted at $other" "umount names the store"
-passes "umount unmounts only the store that contains the working directory" test ! -e "$other/.quorumfs" -a -e "$mnt/.quorumfs"
+has "$(env -u QUORUMFS -C "$other" "$program" umount 2>&1)" "umount: using the store mounted at $other" \
+  "umount names the store"
+passes "umount unmounts only the store that contains the working directory" \
+  test ! -e "$other/.quorumfs" -a -e "$mnt/.quorumfs"
 
-# The remaining checks need a mount table without the stores of other tests and users. Detaching those is harmless only in this
-# test's own namespace, and only if the change does not propagate.
+# The remaining checks need a mount table without the stores of other tests and users. Detaching those is harmless only
+# in this test's own namespace, and only if the change does not propagate.
 needs_root "commands use the only mounted store" || finish
 if [ -z "${IN_NAMESPACE-}" ] || findmnt -no PROPAGATION | grep -q shared; then
   skip "commands use the only mounted store" "needs a private mount namespace"

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a key is gone at its deadline, whether or not the reaper has deleted it yet. A backlog of older deadlines keeps the reaper busy.
+# Goal: a key is gone at its deadline, whether or not the reaper has deleted it yet. A backlog of older deadlines keeps
+# the reaper busy.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 export QUORUMFS

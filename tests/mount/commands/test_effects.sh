@@ -3,7 +3,10 @@
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 export QUORUMFS
-agrees() { passes "$1 has the same effects as in a plain directory" python3 "$top/tests/mount/commands/effects.py" "$work/model" "$mnt" "$1"; }
+agrees() {
+  passes "$1 has the same effects as in a plain directory" \
+    python3 "$top/tests/mount/commands/effects.py" "$work/model" "$mnt" "$1"
+}
 mount_store relatime || exit 1
 for way in system-call put delete expiry copy_file_range read; do agrees $way; done
 has_nodes "restore" && agrees restore

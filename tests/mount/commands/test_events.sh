@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: .quorumfs/events and `quorumfs watch` report every acknowledged change exactly once and in order, and nothing else.
+# Goal: .quorumfs/events and `quorumfs watch` report every acknowledged change exactly once and in order, and nothing
+# else.
 . "$(dirname "$0")/../../lib/tap.sh"
 overwrite_wait=60s
 request_timeout_ms=30000
@@ -97,7 +98,8 @@ kill "$tail_pid"
 wait "$tail_pid" 2>/dev/null
 before=$(stat -c %s "$events")
 echo x >"$mnt/f1"
-is "$(($(stat -c %s "$events") - before))" "$(tail -1 "$events" | wc -c)" "the events file grows by the size of each event"
+is "$(($(stat -c %s "$events") - before))" "$(tail -1 "$events" | wc -c)" \
+  "the events file grows by the size of each event"
 is "$(wc -l <"$events")" "$(grep -c . "$events")" "cat reads the events file as complete, nonempty lines"
 is "$(tail -n 3 "$events" | wc -l)" 3 "tail reads the last events"
 fails_with 1 "Permission denied" "the events file cannot be written" bash -c "echo x >'$events'"
@@ -131,7 +133,8 @@ within 60 grep -q 'gone' "$work/json" || not_ok "watch reports a change promptly
 within 60 grep -q 'gone' "$work/all"
 has "$(cat "$work/all")" "put elsewhere" "watch of the mount reports changes anywhere in it"
 is "$(grep -c elsewhere "$work/json")" 0 "watch of a directory omits changes outside it"
-is "$(grep -v marker "$work/json" | sed 's/"command":"watch","token":"[0-9a-f]*-[0-9]*","time":"[0-9T:-]*Z","timestamp":"[0-9]*"/T/' | tail -3)" \
+is "$(grep -v marker "$work/json" |
+  sed 's/"command":"watch","token":"[0-9a-f]*-[0-9]*","time":"[0-9T:-]*Z","timestamp":"[0-9]*"/T/' | tail -3)" \
   "$(printf '%s\n' '{T,"change":"put","key":"d/k"}' '{T,"change":"put","key":"d/x�y","key_uri":"d/x%FFy"}' \
     '{T,"change":"rename","key":"d/k","new_key":"gone"}')" "watch --json prints one object per change"
 is "$(cat "$work/all.err" "$work/json.err")" "" "watch prints no error"
@@ -175,7 +178,8 @@ for i in range(6000):
     with open(f"{sys.argv[1]}/{name}{i % 50}", "wb") as f:
         f.write(b"x")
 END
-  [ "$(stat -c %s "$events")" -gt 1100000 ] && ok "over 1 MiB of events was produced" || not_ok "over 1 MiB of events was produced"
+  [ "$(stat -c %s "$events")" -gt 1100000 ] && ok "over 1 MiB of events was produced" ||
+    not_ok "over 1 MiB of events was produced"
   cat "$events" >"$work/cat"
   size=$(stat -c %s "$work/cat")
   [ "$size" -le 1048576 ] && [ "$size" -gt 1000000 ] && ok "the latest MiB of events is kept" ||

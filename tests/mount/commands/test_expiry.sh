@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a key with a time to live is deleted when that has passed, and every other operation keeps, clears or refuses the expiry as
-# fs/doc/scripting.md says.
+# Goal: a key with a time to live is deleted when that has passed, and every other operation keeps, clears or refuses
+# the expiry as fs/doc/scripting.md says.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 ttl=user.quorumfs.ttl
@@ -19,7 +19,8 @@ expires short "a key expires"
 passes "it does not expire early" test $(($(now_ms) - begun)) -ge 500
 put dir/key one --ttl 1h
 first=$(deadline dir/key)
-passes "the deadline is an hour after the put" test "$first" -ge $((begun + 3600000)) -a "$first" -le $(($(now_ms) + 3600001))
+passes "the deadline is an hour after the put" \
+  test "$first" -ge $((begun + 3600000)) -a "$first" -le $(($(now_ms) + 3600001))
 passes "the attribute shows the remaining time" grep -Eq '^3[0-9]{6}ms$' <(attribute $ttl dir/key)
 echo two >"$mnt/dir/key" && echo three >>"$mnt/dir/key" && truncate -s 2 "$mnt/dir/key"
 chmod 600 "$mnt/dir/key" && setfattr -n user.a -v b "$mnt/dir/key" && setfacl -m u:nobody:r "$mnt/dir/key"
@@ -96,7 +97,8 @@ if needs_root "changing the expiry needs permission to delete the key"; then
     fails_with 1 "Permission denied" "mode $mode: a writer cannot clear it" "${other[@]}" setfattr -x $ttl "$key"
     fails_with 1 "Permission denied" "mode $mode: nor by a plain put" "${other[@]}" "$work/quorumfs" put "$key" y
   done
-  passes "a user's own key in a sticky directory can expire" "${other[@]}" "$work/quorumfs" put "$mnt/1777/own" y --ttl 1h
+  passes "a user's own key in a sticky directory can expire" \
+    "${other[@]}" "$work/quorumfs" put "$mnt/1777/own" y --ttl 1h
   chgrp 77 "$mnt/755" && chmod 775 "$mnt/755"
   passes "a supplementary group gives the permission" "${other[@]}" setfattr -n $ttl -v 2h "$mnt/755/key"
 fi
@@ -139,8 +141,11 @@ daemon=$mounted
 passes "quorumfs copy copies the store" "$QUORUMFS" copy "$mnt" "$work/second"
 is "$(mnt=$work/second deadline kept)" "$first" "the copy has the same deadline"
 
-# One store gives a file a deadline while the other gives it a hard link. The later change decides about the shared name.
-describe() { echo "$(mnt=$1 deadline "$2"):$(stat -c %h "$1/$2"):$(cat "$1/$2" "$1/$2.link"):$(mnt=$1 deadline "$2.link")"; }
+# One store gives a file a deadline while the other gives it a hard link. The later change decides about the shared
+# name.
+describe() {
+  echo "$(mnt=$1 deadline "$2"):$(stat -c %h "$1/$2"):$(cat "$1/$2" "$1/$2.link"):$(mnt=$1 deadline "$2.link")"
+}
 after_both() {
   local a b
   a=$(mnt=$expiring attribute user.quorumfs.timestamp "$1") b=$(mnt=$linking attribute user.quorumfs.timestamp "$1")
@@ -159,7 +164,8 @@ for expiring in "$mnt" "$work/second"; do
   passes "quorumfs copy merges deadlines and hard links ($key)" "$QUORUMFS" copy "$mnt" "$work/second"
   passes "it also does so in the other direction" "$QUORUMFS" copy "$work/second" "$mnt"
   for side in "$mnt" "$work/second"; do
-    is "$(describe "$side" "$key-ttl")" "$wanted:1:wv:" "a later deadline separates the name from its hard links (${side##*/})"
+    is "$(describe "$side" "$key-ttl")" "$wanted:1:wv:" \
+      "a later deadline separates the name from its hard links (${side##*/})"
     is "$(describe "$side" "$key-ln")" ":2:ww:" "a later version with hard links clears the deadline (${side##*/})"
   done
 done

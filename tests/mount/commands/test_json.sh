@@ -17,13 +17,15 @@ attribute() { getfattr --absolute-names --only-values -n "user.quorumfs.$1" "$2"
 # --- get ---
 "$QUORUMFS" put "$k" blue --timestamp 18446744073709551614 >/dev/null
 is "$("$QUORUMFS" get --json "$k")" \
-  "{\"command\":\"get\",\"value\":\"blue\",\"timestamp\":\"18446744073709551614\",\"version\":\"$(attribute version "$k")\"}" \
+  "{\"command\":\"get\",\"value\":\"blue\",\"timestamp\":\"18446744073709551614\",\
+\"version\":\"$(attribute version "$k")\"}" \
   "get --json prints the value, the timestamp and the version"
 "$QUORUMFS" put "$mnt/empty" '' >/dev/null
 is "$(json 'o["value"] == "" and len(o)' "$("$QUORUMFS" get -j "$mnt/empty")")" 4 \
   "get --json prints an empty value as an empty string"
 python3 -c 'import sys
-open(sys.argv[1], "w", newline="").write("".join(map(chr, [*range(1, 0x300), 0x2028, 0xfeff, 0xffff, 0x1f600])) + "\n\\\"")' "$mnt/text"
+open(sys.argv[1], "w", newline="").write(
+    "".join(map(chr, [*range(1, 0x300), 0x2028, 0xfeff, 0xffff, 0x1f600])) + "\n\\\"")' "$mnt/text"
 got=$("$QUORUMFS" get --json "$mnt/text")
 is "$(python3 -c 'import json, sys
 print(json.loads(sys.argv[1])["value"].encode() == open(sys.argv[2], "rb").read())' "$got" "$mnt/text")" True \
@@ -31,17 +33,18 @@ print(json.loads(sys.argv[1])["value"].encode() == open(sys.argv[2], "rb").read(
 is "$(tr -d '\n' <<<"$got" | LC_ALL=C grep -c '[[:cntrl:]]')" 0 "the output of get --json has no raw control characters"
 for bytes in '\0' 'a\0b' '\377' 'a\303' '\355\240\200'; do
   printf "$bytes" >"$mnt/bytes"
-  is "$(json '"value" not in o and __import__("base64").b64decode(o["value_base64"])' "$("$QUORUMFS" get --json "$mnt/bytes")")" \
+  is "$(json '"value" not in o and __import__("base64").b64decode(o["value_base64"])' \
+    "$("$QUORUMFS" get --json "$mnt/bytes")")" \
     "$(python3 -c 'import sys; print(open(sys.argv[1], "rb").read())' "$mnt/bytes")" \
     "get --json encodes the binary value $bytes in base64"
 done
 random_bytes 5000000 >"$mnt/large"
 "$QUORUMFS" get --json "$mnt/large" >"$work/large.json"
 is "$(python3 -c 'import base64, json, sys
-print(base64.b64decode(json.load(open(sys.argv[1]))["value_base64"]) == open(sys.argv[2], "rb").read())' "$work/large.json" "$mnt/large")" \
-  True "get --json returns a binary value of 5 MB intact"
-# An open file that a rename has replaced must report no timestamp. Its retained copy has the timestamp of the rename, like the
-# file that took its name.
+print(base64.b64decode(json.load(open(sys.argv[1]))["value_base64"]) == open(sys.argv[2], "rb").read())' \
+  "$work/large.json" "$mnt/large")" True "get --json returns a binary value of 5 MB intact"
+# An open file that a rename has replaced must report no timestamp. Its retained copy has the timestamp of the rename,
+# like the file that took its name.
 is "$(python3 - "$mnt" <<'END'
 import errno, fcntl, mmap, os, sys
 os.chdir(sys.argv[1])
@@ -61,7 +64,8 @@ END
 )" "file
 EAGAIN" "an open file that a rename has replaced reports no timestamp"
 for size in 3000 100000; do
-  is "$(python3 "$top/tests/mount/commands/one_version.py" "$QUORUMFS" "$mnt/hot" "$(scaled 200)" "$size" 2> >(sed 's/^/# /' >&2))" "" \
+  is "$(python3 "$top/tests/mount/commands/one_version.py" "$QUORUMFS" "$mnt/hot" "$(scaled 200)" \
+    "$size" 2> >(sed 's/^/# /' >&2))" "" \
     "get --json returns a matching value and timestamp during concurrent writes of $size bytes"
 done
 
@@ -74,24 +78,28 @@ listens() { echo x >"$mnt/dir/marker" && grep -q marker "$work/watched"; }
 within 60 listens
 echo x >"$mnt/dir/$name"
 within 60 grep -q '"key":"dir/a' "$work/watched"
-is "$(json 'o["key"]' "$(grep '"key":"dir/a' "$work/watched")")" "dir/$name" "watch --json preserves special characters in names"
+is "$(json 'o["key"]' "$(grep '"key":"dir/a' "$work/watched")")" "dir/$name" \
+  "watch --json preserves special characters in names"
 kill_daemon
 wait "$watcher"
 is "$? $(json 'o["code"]' "$(cat "$work/watched.err")")" "1 not-mounted" \
   "watch --json reports not-mounted when the daemon is killed"
-is "$(json 'o["code"]' "$("$QUORUMFS" get --json "$k" 2>&1)")" not-mounted "get --json reports not-mounted when the daemon is gone"
+is "$(json 'o["code"]' "$("$QUORUMFS" get --json "$k" 2>&1)")" not-mounted \
+  "get --json reports not-mounted when the daemon is gone"
 mount_store faults || exit 1
 
 # --- errors ---
-# error STATUS CODE NAME COMMAND...: checks that the command exits with STATUS, prints one object with CODE on standard error,
-# and prints nothing on standard output. Without --json it must exit with the same status.
+# error STATUS CODE NAME COMMAND...: checks that the command exits with STATUS, prints one object with CODE on standard
+# error, and prints nothing on standard output. Without --json it must exit with the same status.
 error() {
-  local expected=$1 code=$2 name=$3 said status plain
+  local expected=$1 code=$2 name=$3 said status plain check
   shift 3
   said=$(limited 90 "$QUORUMFS" "$@" --json 2>&1 >"$work/printed" </dev/null)
   status=$?
   plain=$(limited 90 "$QUORUMFS" "$@" 2>&1 >/dev/null </dev/null)
-  is "$status $? $(json '"quorumfs: " + o["message"] == '"$(python3 -c 'import sys; print(repr(sys.argv[1]))' "$plain")"' and o["code"]' "$said")$(cat "$work/printed")" \
+  status+=" $?"
+  check="'quorumfs: ' + o['message'] == $(python3 -c 'import sys; print(repr(sys.argv[1]))' "$plain") and o['code']"
+  is "$status $(json "$check" "$said")$(cat "$work/printed")" \
     "$expected $expected $code" "$name fails with the JSON error code $code"
 }
 error 1 not-found "get of a missing key" get "$mnt/absent"
@@ -136,7 +144,8 @@ is "$(json 'o["timestamp"]' "$("$QUORUMFS" delete "$mnt/cas" --if-timestamp 40 -
   "a conflict of delete reports the stored timestamp"
 is "$(json 'o["timestamp"]' "$("$QUORUMFS" put "$mnt/nothing" x --if-timestamp 40 --json 2>&1)")" 0 \
   "a conflict on a missing key reports timestamp 0"
-fails_with 2 '"code":"not-a-key"' "get --json rejects a file below .quorumfs" "$QUORUMFS" get --json "$mnt/.quorumfs/status"
+fails_with 2 '"code":"not-a-key"' "get --json rejects a file below .quorumfs" \
+  "$QUORUMFS" get --json "$mnt/.quorumfs/status"
 # Increments the counter with the same loop as in fs/doc/scripting.md.
 add_one() {
   local now
@@ -150,10 +159,12 @@ add_one() {
 echo 0 >"$mnt/counter"
 for i in 1 2 3 4; do (for _ in 1 2 3 4 5; do add_one || echo "failed" >>"$work/failed"; done) & counters[i]=$!; done
 wait "${counters[@]}"
-is "$(cat "$mnt/counter") $(cat "$work/failed" 2>/dev/null)" "20 " "four concurrent compare-and-swap loops lose no increment"
+is "$(cat "$mnt/counter") $(cat "$work/failed" 2>/dev/null)" "20 " \
+  "four concurrent compare-and-swap loops lose no increment"
 
 has_nodes "JSON output about nodes" || finish
-is "$("$QUORUMFS" nodes "$mnt" 2 down --json | jq -c '[.nodes[] | .node, .state]')" '[2,"down"]' "nodes --json prints the new state of the node"
+is "$("$QUORUMFS" nodes "$mnt" 2 down --json | jq -c '[.nodes[] | .node, .state]')" '[2,"down"]' \
+  "nodes --json prints the new state of the node"
 error 2 usage "a state change of a nonexistent node" nodes "$mnt" 9 up
 "$QUORUMFS" nodes -q "$mnt" 2 up
 is "$("$QUORUMFS" partition "$mnt" '1 2 3 | 4 5' --json)" "$("$QUORUMFS" partition "$mnt" --json)" \
@@ -181,7 +192,10 @@ def names(value):
 status = json.load(open(sys.argv[1]))
 status.pop("operations")  # Its members are named after the operations.
 page = open(sys.argv[2] + "/fs/doc/quorumfs.1").read().split(".SH STATUS AS JSON")[1].split("\n.SH ")[0]
-program = "".join(open(f"{sys.argv[2]}/fs/control/{name}.c").read() for name in ("status/status", "status/verdict", "status/history", "metrics/counters"))
+program = "".join(
+    open(f"{sys.argv[2]}/fs/control/{name}.c").read()
+    for name in ("status/status", "status/verdict", "status/history", "metrics/counters")
+)
 known = set(re.findall(r"\\fB([a-z_-]+)\\fR", page.replace("\\-", "-")))
 words = {"status", "top", "gc", "scrub", "du"}  # These are commands, not members.
 words |= {"history_size", "disk", "write"}  # These are values of history_limited_by.

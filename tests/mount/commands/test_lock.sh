@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: `quorumfs lock` stands in for its command, and stops it with all its descendants when the lock or one of its own processes is lost.
+# Goal: `quorumfs lock` stands in for its command, and stops it with all its descendants when the lock or one of its own
+# processes is lost.
 # shellcheck disable=SC2016
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/lock.sh"
@@ -25,7 +26,8 @@ for name in directory fifo new/; do
   fails_with 125 "not a regular file" "$name is refused" lock "$mnt/$name" true
 done
 for wait in 0 200ms; do
-  is "$(flock "$mnt/k" "$QUORUMFS" lock --wait $wait "$mnt/k" echo ran 2>&1; echo $?)" 123 "--wait $wait gives up silently"
+  is "$(flock "$mnt/k" "$QUORUMFS" lock --wait $wait "$mnt/k" echo ran 2>&1; echo $?)" 123 \
+    "--wait $wait gives up silently"
 done
 is "$(lock "$mnt/k" flock -n -E 9 "$mnt/k" true; echo $?)" 9 "flock(1) is excluded"
 passes "neither a write to the file nor the end of --wait stops the command" \
@@ -34,7 +36,8 @@ if is_timed; then
   is "$(lock "$mnt/k" bash -c 'echo piped > >(sleep 0.2; cat)' 2>&1)" piped "a helper may finish after the command"
 fi
 started=$(now_ms)
-has "$(lock "$mnt/k" sh -c 'sleep 600 &' 2>&1)" "left processes running" "stopping what a command left behind is reported"
+has "$(lock "$mnt/k" sh -c 'sleep 600 &' 2>&1)" "left processes running" \
+  "stopping what a command left behind is reported"
 passes "it first gets two seconds to finish" test "$(now_ms)" -ge $((started + 2000))
 contend "$mnt"{,,,}{,,,,}
 
@@ -49,16 +52,19 @@ done
 
 setfattr -n user.lock-holder -v "elsewhere 1" "$mnt/k"
 started=$(now_ms)
-passes "a holder that did not release gets three seconds to stop" test "$(lock --wait 0 "$mnt/k" date +%s%3N)" -ge $((started + 3000))
+passes "a holder that did not release gets three seconds to stop" \
+  test "$(lock --wait 0 "$mnt/k" date +%s%3N)" -ge $((started + 3000))
 
 # ---- losses ----
 for change in 'rm "$0"' 'mv "$0" "$0.old"' '"$1" put -q "$0" new'; do
-  fails_with 124 "removed or replaced" "the command is stopped after $change" lock "$mnt/k" sh -c "$change; exec sleep 60" "$mnt/k" "$QUORUMFS"
+  fails_with 124 "removed or replaced" "the command is stopped after $change" \
+    lock "$mnt/k" sh -c "$change; exec sleep 60" "$mnt/k" "$QUORUMFS"
 done
 
 start_candidate "$mnt"
 takes_over "the first candidate runs"
-is "$(getfattr --absolute-names --only-values -n user.lock-holder "$mnt/leader")" "$(uname -n) $holder" "the file names its holder"
+is "$(getfattr --absolute-names --only-values -n user.lock-holder "$mnt/leader")" "$(uname -n) $holder" \
+  "the file names its holder"
 start_candidate "$mnt"
 kill -KILL "$(pgrep -P "$holder")"
 takes_over "a holder is replaced when its guard is killed"
@@ -84,7 +90,8 @@ if is_root; then
   chmod 755 "$work" && mkdir -m 777 "$mnt/public" && cp "$QUORUMFS" "$work/quorumfs"
   install -m 711 /bin/sleep "$work/hidden" # A program that its user cannot read is not dumpable.
   fails_with 124 "removed or replaced" "a process that /proc hides is stopped too" \
-    timeout -s KILL 60 unshare -m sh -c 'mount -t proc -o hidepid=2 proc /proc && exec setpriv --reuid 65534 --regid 65534 --clear-groups "$@"' sh \
+    timeout -s KILL 60 unshare -m sh \
+    -c 'mount -t proc -o hidepid=2 proc /proc && exec setpriv --reuid 65534 --regid 65534 --clear-groups "$@"' sh \
     "$work/quorumfs" lock "$mnt/public/k" sh -c 'rm "$0"; "$1" 90; :' "$mnt/public/k" "$work/hidden"
   unmount_store
 fi

@@ -27,7 +27,8 @@ is "$(cat f) $(echo *)" "top current f releases" "the refused commands have chan
 
 echo broken >releases/1/f && rm releases/1/g
 cd current || exit 1
-has "$(q diff s -- .)" "changed    $mnt/releases/1/f" "in a directory entered through a link, '.' is that directory for diff"
+has "$(q diff s -- .)" "changed    $mnt/releases/1/f" \
+  "in a directory entered through a link, '.' is that directory for diff"
 passes "for undelete" q undelete .
 passes "and for restore" q restore --at s .
 is "$(cat f g | xargs)" "good also" "which have restored its files"
@@ -63,7 +64,8 @@ is "$(q get /dev/fd/7/new) $(q get /proc/self/cwd/f)" "value top" "the links in 
 exec 7<&-
 is "$(q get /dev/stdin <f)" top "also to a file"
 if needs_root "a covering bind mount"; then
-  is "$(unshare -m bash -c 'mount --bind "$1" "$1" && "$2" get f' bash "$mnt" "$QUORUMFS")" top "a relative path works under a covering bind mount"
+  is "$(unshare -m bash -c 'mount --bind "$1" "$1" && "$2" get f' bash "$mnt" "$QUORUMFS")" top \
+    "a relative path works under a covering bind mount"
 fi
 
 # ---- A directory named .quorumfs ----
@@ -84,7 +86,8 @@ print(*os.pread(fd, 512, 0).decode().split()[:2])' "$1"
 resolved=$(stat -c %i releases/1)
 has "$(ask "in 2 $resolved put - 22 releases/1/k")" applied "a request for the directory that was resolved is applied"
 mv releases/1 releases/old && mv releases/2 releases/1
-is "$(ask "in 2 $resolved put - 22 releases/1/k") $(ls releases/1)" "error 116 " "it is refused once another directory has that path"
+is "$(ask "in 2 $resolved put - 22 releases/1/k") $(ls releases/1)" "error 116 " \
+  "it is refused once another directory has that path"
 is "$(ask "in 2 $resolved delete - releases/2/k")" "error 2" "or none has"
 
 # ---- Depth ----

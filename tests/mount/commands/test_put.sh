@@ -1,15 +1,17 @@
 #!/usr/bin/env bash
-# Goal: a file that `quorumfs put` creates has the same owner, mode and ACLs as a file that `>` creates in the same place.
+# Goal: a file that `quorumfs put` creates has the same owner, mode and ACLs as a file that `>` creates in the same
+# place.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mount_store "$allow_other" || exit 1
 
 look() { (cd "$1" && find . -exec stat -c '%n %A %u %g' {} + -exec getfacl -p {} + | sort); }
 
-# put_all and write_all create the same files in the identical directories $mnt/put and $mnt/shell. The files include a plain
-# key, a key in new directories and a large value.
+# put_all and write_all create the same files in the identical directories $mnt/put and $mnt/shell. The files include a
+# plain key, a key in new directories and a large value.
 put_all() {
-  "$QUORUMFS" put "$mnt/put/new" x && "$QUORUMFS" put "$mnt/put/a/b/deep" x && "$QUORUMFS" put "$mnt/put/if" x --if-timestamp 0 &&
+  "$QUORUMFS" put "$mnt/put/new" x && "$QUORUMFS" put "$mnt/put/a/b/deep" x &&
+    "$QUORUMFS" put "$mnt/put/if" x --if-timestamp 0 &&
     head -c 3000000 /dev/zero | "$QUORUMFS" put "$mnt/put/long" -
 }
 write_all() {
@@ -69,7 +71,8 @@ for path in link links dangling linked/a/b; do "$QUORUMFS" put -q "$mnt/$path" "
 is "$(cd "$mnt" && tail -n +1 mine real/absent real/a/b | tr -d '\n')" \
   "==> mine <==links==> real/absent <==dangling==> real/a/b <==linked/a/b" \
   "put follows symbolic links as > does"
-fails_with 2 "$work/outside: not in a mounted" "put does not follow a symbolic link out of the store" "$QUORUMFS" put "$mnt/out" x
+fails_with 2 "$work/outside: not in a mounted" "put does not follow a symbolic link out of the store" \
+  "$QUORUMFS" put "$mnt/out" x
 "$QUORUMFS" delete -q "$mnt/linked/a/b"
 "$QUORUMFS" delete -q "$mnt/link"
 is "$(ls "$mnt/real/a")$(readlink "$mnt/link" "$mnt/links")$(cat "$mnt/mine")" linklinks \
@@ -83,9 +86,12 @@ if mount -t tmpfs none "$mnt/d" 2>/dev/null; then
   mount --bind "$work/other" "$mnt/file"
   mount --bind "$mnt/dir" "$mnt/a" # This mounts a directory of the same store at a second path.
   for path in d/key d/in/new d file a/b/deep; do
-    fails_with 2 "$mnt/$path: this path is on another filesystem" "put rejects $path on a nested mount" "$QUORUMFS" put "$mnt/$path" x
-    fails_with 2 "$mnt/$path: this path is on another filesystem" "get rejects $path on a nested mount" "$QUORUMFS" get "$mnt/$path"
-    fails_with 2 "$mnt/$path: this path is on another filesystem" "delete rejects $path on a nested mount" "$QUORUMFS" delete "$mnt/$path"
+    fails_with 2 "$mnt/$path: this path is on another filesystem" "put rejects $path on a nested mount" \
+      "$QUORUMFS" put "$mnt/$path" x
+    fails_with 2 "$mnt/$path: this path is on another filesystem" "get rejects $path on a nested mount" \
+      "$QUORUMFS" get "$mnt/$path"
+    fails_with 2 "$mnt/$path: this path is on another filesystem" "delete rejects $path on a nested mount" \
+      "$QUORUMFS" delete "$mnt/$path"
   done
   has "$("$QUORUMFS" put --json "$mnt/d/key" x 2>&1)" '"not-mounted"' "put --json reports not-mounted on a nested mount"
   is "$(ls "$mnt/d")$(cat "$mnt/file")" other "the rejected commands leave the nested mounts unchanged"
@@ -110,7 +116,8 @@ exec 5>&-
 
 { echo long-output && echo err >&2; } >"$mnt/twice" 2>"$mnt/twice"
 { echo out && echo err >&2; } >"$mnt/once" 2>&1
-is "$(cat "$mnt/twice" "$mnt/once")" $'err\n-output\nout\nerr' ">f 2>f writes one output over the other, and >f 2>&1 keeps both"
+is "$(cat "$mnt/twice" "$mnt/once")" $'err\n-output\nout\nerr' \
+  ">f 2>f writes one output over the other, and >f 2>&1 keeps both"
 
 number=$(stat -c %i "$mnt/aimed-at/key")
 exec 7<"$mnt/aimed-at/key" && flock 7
@@ -129,9 +136,11 @@ is "$(cat "$mnt/name-2")" $'old\nmore' "a descriptor stays with a file when dele
 fails_with 1 "Stale file handle" "after a put to a file with hard links, a write through an older descriptor fails" \
   bash -c 'echo late >&7'
 exec 7>&-
-is "$(stat -c %i "$mnt/name-2") $(cat "$mnt/name-2")" "$number new" "put keeps the inode number of a file with hard links"
+is "$(stat -c %i "$mnt/name-2") $(cat "$mnt/name-2")" "$number new" \
+  "put keeps the inode number of a file with hard links"
 { touch -d 2001-01-01 "$mnt/aimed-at/key"; } >"$mnt/aimed-at/key"
-is "$(date -r "$mnt/aimed-at/key" +%F)" 2001-01-01 "a deferred truncation does not overwrite an mtime that was set after the open"
+is "$(date -r "$mnt/aimed-at/key" +%F)" 2001-01-01 \
+  "a deferred truncation does not overwrite an mtime that was set after the open"
 
 is "$(python3 "$top/tests/mount/concurrency/path_races.py" replaced "$mnt" "$(scaled 2000)" "$QUORUMFS" 2>&1)" "" \
   "system calls on a path never fail while put replaces the file"

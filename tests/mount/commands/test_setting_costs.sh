@@ -17,7 +17,8 @@ has "$(cat "$work/out")" "cannot tolerate a node failure" "the mount warns about
 random_bytes $((2 << 20)) >"$mnt/file"
 fails_with 1 "add --force" "config refuses a size that makes writes fail" "$QUORUMFS" config "$mnt" size=1M
 is "$("$QUORUMFS" config "$mnt" size)" 0 "the refused size is not set"
-fails_with 0 "no space for writes" "config --force sets such a size, with a warning" "$QUORUMFS" config --force "$mnt" size=1M
+fails_with 0 "no space for writes" "config --force sets such a size, with a warning" \
+  "$QUORUMFS" config --force "$mnt" size=1M
 unmount_store
 has "$(mount_quietly size=1M 2>&1 && echo mounted)" $'take 2.0 MiB\nmounted' "a mount warns about such a size"
 "$QUORUMFS" umount "$mnt" >/dev/null
@@ -30,7 +31,8 @@ unmount_store
 cp -a "$store" "$work/template"
 start_again() { "$QUORUMFS" umount "$mnt" >/dev/null && rm -r "$store" && cp -a "$work/template" "$store"; }
 for options in history=0 history_size=1M size=1M "history=0,log=$work/log"; do
-  fails_with 0 "MiB of old file versions" "a mount with ${options//$work/} says how much history it discards" mount_quietly "$options"
+  fails_with 0 "MiB of old file versions" "a mount with ${options//$work/} says how much history it discards" \
+    mount_quietly "$options"
   start_again
 done
 for command in "config history=0" "gc --history"; do

@@ -35,7 +35,9 @@ END
 fi
 # Sends a marker to the system log and waits for it. Messages arrive in order, so all earlier messages have arrived too.
 mark() {
-  python3 -c 'import socket, sys; socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(sys.argv[1].encode(), "/dev/log")' "mark $1."
+  python3 -c \
+    'import socket, sys; socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(sys.argv[1].encode(), "/dev/log")' \
+    "mark $1."
   within 60 grep -qF "mark $1." "$work/system"
 }
 "$QUORUMFS" mount -q -o "store=$store,timeout=30000ms" "$mnt" || exit 1
@@ -49,7 +51,8 @@ if [ -n "${listener-}" ]; then
   for ((i = 0; i < 50; i++)); do echo x >"$mnt/while-away"; done
   mark 2
   # The limit allows for a few unrelated messages.
-  passes "a node that is down does not flood the system log" test "$(grep -cF "$ours" "$work/system")" -le $((before + 10))
+  passes "a node that is down does not flood the system log" \
+    test "$(grep -cF "$ours" "$work/system")" -le $((before + 10))
   "$QUORUMFS" nodes "$mnt" 2 up >/dev/null
   within 60 is_up 2
   kill "$listener"

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a script that uses `quorumfs watch` handles every change from any host once and in order, or learns that it has not.
+# Goal: a script that uses `quorumfs watch` handles every change from any host once and in order, or learns that it has
+# not.
 # shellcheck disable=SC2016 # The shell that watch starts expands the variables.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
@@ -81,7 +82,8 @@ if needs_root "another user resumes with the permissions at the time of each cha
   put user/d/secret
   mv "$writer/user/d/secret" "$writer/user/moved"
   chmod 755 "$writer/user/d"
-  is "$(watch "$mnt" --since "$token" -n 4 | cut -d ' ' -f 4-)" $'put user/d/public\nattr user/d\nput user/moved\nattr user/d' \
+  is "$(watch "$mnt" --since "$token" -n 4 | cut -d ' ' -f 4-)" \
+    $'put user/d/public\nattr user/d\nput user/moved\nattr user/d' \
     "another user resumes with the permissions at the time of each change"
   as_group=8 fails_with 1 "too old" "a token is refused with other groups" watch "$mnt" --since "$token"
   for uid in $(seq 2001 2064); do setpriv --reuid "$uid" cat "$mnt/.quorumfs/public-events"; done
@@ -95,11 +97,12 @@ take_token quiet
 for _ in $(seq 2100); do echo x; done >>"$writer/unrelated"
 put quiet/d/k
 watch "$mnt/quiet" --since "$token" -n 1 >"$work/progress"
-is "$(cut -d ' ' -f 4- "$work/progress" | xargs)" "progress progress put quiet/d/k" "unrelated changes yield progress lines"
+is "$(cut -d ' ' -f 4- "$work/progress" | xargs)" "progress progress put quiet/d/k" \
+  "unrelated changes yield progress lines"
 is "$(watch "$mnt/quiet" --since "$(sed -n '2s/ .*//p' "$work/progress")" -n 1)" "$(tail -n 1 "$work/progress")" \
   "a watch resumes from a progress line"
-is "$(watch "$mnt/quiet" --since "$token" -n 1 --json | jq -r '"\(.token) \(.change)"')" "$(cut -d ' ' -f 1,4 "$work/progress")" \
-  "--json has the same progress"
+is "$(watch "$mnt/quiet" --since "$token" -n 1 --json | jq -r '"\(.token) \(.change)"')" \
+  "$(cut -d ' ' -f 1,4 "$work/progress")" "--json has the same progress"
 is "$(watch "$mnt/quiet" --since "$token" -n 1 --exec 'echo $QUORUMFS_CHANGE')" put "--exec runs nothing for progress"
 
 # ---- reloading ----
@@ -115,8 +118,10 @@ listen text -n 1
 is "$(cut -d ' ' -f 3- "$work/text.out")" "0 progress" "--since now prints a progress line before any change"
 put reload/text
 wait "$watcher"
-is "$(cut -d ' ' -f 4- "$work/text.out" | xargs)" "progress put reload/text" "the next change follows, and only it counts"
-is "$(watch "$mnt/reload" --since "$token" -n 1)" "$(tail -n 1 "$work/text.out")" "the first token resumes, without such a line"
+is "$(cut -d ' ' -f 4- "$work/text.out" | xargs)" "progress put reload/text" \
+  "the next change follows, and only it counts"
+is "$(watch "$mnt/reload" --since "$token" -n 1)" "$(tail -n 1 "$work/text.out")" \
+  "the first token resumes, without such a line"
 listen json -n 1 --json
 put reload/json
 wait "$watcher"
@@ -136,8 +141,8 @@ ln -s target "$writer/reload/pointer"
 commands_see edited "put|edited|" "--exec sees sed -i as a put" sed -i s/x/y/ edited
 sed -i s/y/z/ "$writer/reload/edited"
 rm "$writer/reload/edited"
-is "$(watch "$mnt/reload/edited" --since "$token" -n 2 --debounce 1h --exec "$describe" | xargs)" "put|edited| delete|edited|" \
-  "--debounce merges such puts, even if the file is gone"
+is "$(watch "$mnt/reload/edited" --since "$token" -n 2 --debounce 1h --exec "$describe" | xargs)" \
+  "put|edited| delete|edited|" "--debounce merges such puts, even if the file is gone"
 has "$(watch "$mnt/reload/edited" --since "$token" -n 1)" " rename reload/sed" "the printed change remains a rename"
 commands_see 'a\b c' 'put|a\b c|' "--exec sees a link to the path as a put" ln source 'a\b c'
 commands_see alias "put|alias|" "--exec sees a file that replaces a symbolic link as a put" sed -i s/x/y/ alias
@@ -160,16 +165,19 @@ debounced "$token" -n 4 >"$work/merged"
 is "$(cut -d ' ' -f 4- "$work/merged" | xargs)" "put save/d/a put save/d/b attr save/d mkdir save/d/end" \
   "--debounce merges the changes of each path, and another event releases them in order"
 is "$(head -n 1 "$work/merged" | cut -d ' ' -f 2-3)" \
-  "$(grep 'attr save/d/a$' "$mnt/.quorumfs/events" | tail -n 1 | cut -d ' ' -f 1-2)" "a merged change has its last timestamp"
+  "$(grep 'attr save/d/a$' "$mnt/.quorumfs/events" | tail -n 1 | cut -d ' ' -f 1-2)" \
+  "a merged change has its last timestamp"
 resumed() { watch "$mnt/save" --since "$(sed -n "$1s/ .*//p" "$work/merged")" -n 1 | cut -d ' ' -f 4-; }
 is "$(resumed 1), $(resumed 2), $(resumed 3)" "put save/d/b, attr save/d, mkdir save/d/end" \
   "each token precedes the oldest pending change"
 token=$(tail -n 1 "$work/merged" | cut -d ' ' -f 1)
 put save/d/a
-is "$(watch "$mnt/save" --debounce 50ms --since "$token" -n 1 --exec 'echo $QUORUMFS_CHANGE')" put "a quiet path is released"
+is "$(watch "$mnt/save" --debounce 50ms --since "$token" -n 1 --exec 'echo $QUORUMFS_CHANGE')" put \
+  "a quiet path is released"
 for _ in $(seq 1000); do echo x; done >>"$writer/unrelated"
 rm "$writer/save/d/a"
-is "$(debounced "$token" -n 1 | head -n 1 | cut -d ' ' -f 1,4)" "$token progress" "progress does not pass a pending change"
+is "$(debounced "$token" -n 1 | head -n 1 | cut -d ' ' -f 1,4)" "$token progress" \
+  "progress does not pass a pending change"
 watch "$mnt/save/d/busy" --debounce 200ms -n 1 >"$work/busy" &
 watcher=$!
 until dead "$watcher"; do echo x; done >>"$writer/save/d/busy"
@@ -334,7 +342,8 @@ fails_with 1 "earlier mount" "a token does not outlive the mount" watch "$mnt" -
 
 take_token unseen
 echo x >>"$mnt/one/k"
-fails_with 1 "path of a change is unknown" "a write is lost for an unknown hard link" watch "$mnt/other" --since "$token"
+fails_with 1 "path of a change is unknown" "a write is lost for an unknown hard link" \
+  watch "$mnt/other" --since "$token"
 take_token seen
 stat "$mnt/other/k" >/dev/null
 echo x >>"$mnt/one/k"
@@ -353,11 +362,15 @@ take_token own-copy
 "$QUORUMFS" delete -q "$writer/absent/directory/k"
 "$QUORUMFS" copy "$work/source-store" "$writer" >/dev/null 2>&1
 put copied/last
-until_last() { watch "$mnt/copied" --since "$1" --exec 'echo $QUORUMFS_CHANGE ${QUORUMFS_PATH##*/}; [ ${QUORUMFS_PATH##*/} != last ]' 2>/dev/null; }
+until_last() {
+  watch "$mnt/copied" --since "$1" \
+    --exec 'echo $QUORUMFS_CHANGE ${QUORUMFS_PATH##*/}; [ ${QUORUMFS_PATH##*/} != last ]' 2>/dev/null
+}
 files_in() { until_last "$1" | grep -v '^mkdir\|^attr' | sort | xargs; }
 is "$(files_in "$token")" "link k put k put last put secret" "the files and links that copy brings are reported"
 if needs_root "another user sees the permitted files that copy brings"; then
-  is "$(as_group=7 files_in "$user_token")" "link k put k put last" "another user sees the permitted files that copy brings"
+  is "$(as_group=7 files_in "$user_token")" "link k put k put last" \
+    "another user sees the permitted files that copy brings"
 fi
 
 finish

@@ -24,15 +24,19 @@ fails_with 2 "cannot be combined" "--batch excludes --debounce" quorumfs watch "
 fails_with 2 "--batch soon" "--batch needs a duration" quorumfs watch "$mnt" --batch soon
 is "$(quorumfs watch "$mnt/absent" --batch 1d -n 1 | cut -d' ' -f2-)" "0 batch absent" "the first batch comes at once"
 has "$(quorumfs watch "$mnt/absent" --batch 1d -n 1 --json)" '"change":"batch","key":"absent"' "a batch in JSON"
-is "$(quorumfs watch "$mnt/a" --batch 1d -n 1 --exec 'echo $QUORUMFS_CHANGE $QUORUMFS_PATH')" "batch $mnt/a" "the command's environment"
-fails_with 1 "the command failed" "the last run gives the exit status" quorumfs watch "$mnt" --batch 1d -n 1 --exec false
+is "$(quorumfs watch "$mnt/a" --batch 1d -n 1 --exec 'echo $QUORUMFS_CHANGE $QUORUMFS_PATH')" "batch $mnt/a" \
+  "the command's environment"
+fails_with 1 "the command failed" "the last run gives the exit status" \
+  quorumfs watch "$mnt" --batch 1d -n 1 --exec false
 
 printf '#!/bin/sh\ngrep -v invalid ~/kv/nginx/main >next && mv next loaded\n' >bin/nginx && chmod +x bin/nginx
 mkdir "$writer/nginx" new && echo 0 >"$writer/nginx/main"
 sh -c "exec $(recipe "Reload a service")" 2>errors &
 watcher=$!
 passes "the guide's reloader loads at the start" loads 0
-for i in $(seq "$(scaled 100)"); do vim -u NONE -i NONE -N -es -c 'set backupskip= backupcopy=no' -c "s/.*/$i/" -c wq "$writer/nginx/main"; done
+for i in $(seq "$(scaled 100)"); do
+  vim -u NONE -i NONE -N -es -c 'set backupskip= backupcopy=no' -c "s/.*/$i/" -c wq "$writer/nginx/main"
+done
 passes "it loads the last of many saves in vim" loads "$i"
 echo invalid >"$writer/nginx/main"
 passes "it reports an invalid file" within 60 grep -q "the command failed" errors
@@ -68,7 +72,8 @@ mkdir -p "$deep" "$mnt/target"
 for option in --batch=1ms --since=now; do
   rm -f loaded resumed && echo old >"$mnt/target/f" && ln -s target "$mnt/link"
   quorumfs watch "$mnt/link/f" "$option" \
-    --exec 'cat ~/kv/link/f >loaded || echo none >loaded; echo; until [ -e resumed ]; do sleep 0.1; done' >"started$option" 2>errors &
+    --exec 'cat ~/kv/link/f >loaded || echo none >loaded; echo; until [ -e resumed ]; do sleep 0.1; done' \
+    >"started$option" 2>errors &
   watcher=$!
   within 60 test -s "started$option" && { [ -e loaded ] || chmod 600 "$mnt/target/f"; } && loads old &&
     touch "$deep/$option"{1..30} && rm "$mnt/link" && touch resumed
@@ -85,12 +90,15 @@ passes "a steady writer does not starve the command" grep -qx 2 loaded
 stop
 
 for signal in TERM HUP; do
-  start nginx 1ms '(trap "sleep 1; echo ended >loaded; exit" TERM HUP; echo runs >loaded; while :; do sleep 0.1; done) & wait'
+  start nginx 1ms \
+    '(trap "sleep 1; echo ended >loaded; exit" TERM HUP; echo runs >loaded; while :; do sleep 0.1; done) & wait'
   loads runs && kill "-$signal" "$watcher"
   wait "$watcher" 2>/dev/null
-  is "$(kill -l $?) $(cat loaded)" "$signal ended" "SIG$signal reaches the whole process group, and the watch waits for it"
+  is "$(kill -l $?) $(cat loaded)" "$signal ended" \
+    "SIG$signal reaches the whole process group, and the watch waits for it"
 done
-has "$(echo yes | timeout 60 script -qec "quorumfs watch '$mnt' --batch 1s -n 1 --exec 'read -r a </dev/tty; echo got \$a'" /dev/null)" \
+has "$(echo yes | timeout 60 script -qec \
+  "quorumfs watch '$mnt' --batch 1s -n 1 --exec 'read -r a </dev/tty; echo got \$a'" /dev/null)" \
   "got yes" "a command can prompt at the terminal"
 
 start nginx 1d 'echo run >>loaded'

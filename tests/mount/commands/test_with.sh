@@ -5,11 +5,12 @@ export TMPDIR=$work/tmp
 mkdir "$TMPDIR"
 is_clean() { [ -z "$(ls -A "$TMPDIR")" ] && ! grep -q " $TMPDIR/" /proc/self/mountinfo; }
 
-is "$("$QUORUMFS" with sh -c 'echo blue >$QUORUMFS/colour && cat $QUORUMFS/colour')" blue "the command finds its store in \$QUORUMFS"
+is "$("$QUORUMFS" with sh -c 'echo blue >$QUORUMFS/colour && cat $QUORUMFS/colour')" blue \
+  "the command finds its store in \$QUORUMFS"
 passes "the temporary store is removed when the command exits" is_clean
 mount_store nodes=1 || exit 1
-is "$("$QUORUMFS" with -o timeout=30000ms sh -c '"$0" put -q "$QUORUMFS/k" x && "$0" nodes | grep -c " up "' "$QUORUMFS")" 5 \
-  "inside 'quorumfs with', commands without a path use the temporary store"
+is "$("$QUORUMFS" with -o timeout=30000ms sh -c '"$0" put -q "$QUORUMFS/k" x && "$0" nodes | grep -c " up "' \
+  "$QUORUMFS")" 5 "inside 'quorumfs with', commands without a path use the temporary store"
 is "$("$QUORUMFS" with sh -c 'unset QUORUMFS; "$0" nodes 2>&1' "$QUORUMFS" | grep -F "$TMPDIR")" "" \
   "without \$QUORUMFS, commands without a path ignore temporary stores"
 unmount_store
@@ -26,8 +27,8 @@ is "$("$QUORUMFS" with -o nodes=3 ls -d / --color=never)" / "options after the c
 passes "the temporary store is removed even if a background process still uses it" is_clean
 kill "$(cat "$work/sleeper")"
 
-# start_waiting: starts a command that runs until it is killed. Sets $with to the PID of `quorumfs with`, and $served to the PID
-# of the daemon.
+# start_waiting: starts a command that runs until it is killed. Sets $with to the PID of `quorumfs with`, and $served to
+# the PID of the daemon.
 find_command() { command=$(pgrep -P "$with" -x sleep); }
 start_waiting() {
   rm -f "$work/ready"

@@ -3,11 +3,12 @@
     any_calls.py DIRECTORY ROUNDS SEED VIEW   runs the calls
     any_calls.py DIRECTORY                    prints the directory's state in the format of the file VIEW
 
-Each round has its own directory and uses only a few kinds of calls, so that those calls race often (Groce et al., "Swarm
-Testing", 2012). The environment variable CALLS fixes the kinds. The data that the calls read is not checked. After each round
-the program appends the state of the directory to the file VIEW. It prints the errors that no race explains, and finally the
-number of calls.
+Each round has its own directory and uses only a few kinds of calls, so that those calls race often (Groce et al.,
+"Swarm Testing", 2012). The environment variable CALLS fixes the kinds. The data that the calls read is not checked.
+After each round the program appends the state of the directory to the file VIEW. It prints the errors that no race
+explains, and finally the number of calls.
 """
+
 import collections
 import ctypes
 import errno
@@ -22,8 +23,17 @@ FILES = ["a", "a", "b", "d/a", "e/a"]
 LENGTHS = [0, 1, 100, 5000, 70000]
 NO_FILE = 999
 CALLS_PER_ROUND = 200  # per process
-EXPLAINED = {errno.ENOENT, errno.EEXIST, errno.ENOTEMPTY, errno.EBADF, errno.EINVAL, errno.ESTALE, errno.ENODATA, errno.ENXIO,
-             errno.ENODEV}
+EXPLAINED = {
+    errno.ENOENT,
+    errno.EEXIST,
+    errno.ENOTEMPTY,
+    errno.EBADF,
+    errno.EINVAL,
+    errno.ESTALE,
+    errno.ENODATA,
+    errno.ENXIO,
+    errno.ENODEV,
+}
 libc = ctypes.CDLL(None, use_errno=True)
 
 
@@ -90,7 +100,7 @@ class Caller:
     def do_store_to_mapping(self):
         try:
             with mmap.mmap(self.file(), 0) as pages, open("/proc/self/exe", "rb", buffering=0) as source:
-                source.readinto(memoryview(pages)[self.length():][:100])
+                source.readinto(memoryview(pages)[self.length() :][:100])
         except (ValueError, PermissionError):  # The file is empty, or it is not open for both reading and writing.
             pass
         except OSError as error:
@@ -104,7 +114,11 @@ class Caller:
         os.truncate(self.draw.choice([self.name(), self.file()]), self.length())
 
     def do_allocate(self):
-        checked(libc.fallocate(self.file(), self.draw.choice([0, 3]), ctypes.c_long(self.length()), ctypes.c_long(self.length())))
+        checked(
+            libc.fallocate(
+                self.file(), self.draw.choice([0, 3]), ctypes.c_long(self.length()), ctypes.c_long(self.length())
+            )
+        )
 
     def do_rename(self):
         names = self.draw.choice([(self.name(), self.name()), (self.name(), self.name()), ("d", "e"), ("e", "d")])
@@ -121,8 +135,16 @@ class Caller:
 
     def do_attributes(self):
         file = self.draw.choice([self.name(), self.file()])
-        self.draw.choice([os.stat, os.utime, lambda f: os.chmod(f, 0o640), lambda f: os.chown(f, -1, os.getgid()),
-                          lambda f: os.setxattr(f, "user.a", b"x"), lambda f: os.removexattr(f, "user.a")])(file)
+        self.draw.choice(
+            [
+                os.stat,
+                os.utime,
+                lambda f: os.chmod(f, 0o640),
+                lambda f: os.chown(f, -1, os.getgid()),
+                lambda f: os.setxattr(f, "user.a", b"x"),
+                lambda f: os.removexattr(f, "user.a"),
+            ]
+        )(file)
 
     def do_sync(self):
         os.fsync(self.file())
@@ -163,7 +185,9 @@ def show(directory, out):
         try:
             with open(f"{top}/{directory}/{name}", "rb") as file:
                 digest, status = hashlib.md5(file.read()).hexdigest(), os.fstat(file.fileno())
-            print(directory, name, status.st_ino, status.st_nlink, oct(status.st_mode), status.st_size, digest, file=out)
+            print(
+                directory, name, status.st_ino, status.st_nlink, oct(status.st_mode), status.st_size, digest, file=out
+            )
         except OSError as error:
             print(directory, name, errno.errorcode[error.errno], file=out)
 

@@ -6,6 +6,7 @@ replaced  Makes all kinds of calls by path while another process replaces the fi
 
 The program prints each kind of failure once.
 """
+
 import os
 import signal
 import subprocess

@@ -2,6 +2,7 @@
 
 A value is one letter repeated, with a length that depends on the letter. Every read must return one whole value.
 """
+
 import itertools
 import multiprocessing
 import os
@@ -25,7 +26,7 @@ def overwrite(value, writes=1, calls_fstat=False):
     if calls_fstat:
         os.fstat(fd)
     for _ in range(writes):
-        os.write(fd, value[:len(value) // writes])
+        os.write(fd, value[: len(value) // writes])
     os.close(fd)
 
 
@@ -43,10 +44,12 @@ def to_the_end(fd, piece_bytes=BUFFER_BYTES):
     return b"".join(iter(lambda: os.read(fd, piece_bytes), b""))
 
 
-STYLES = {"until the end of the file": to_the_end,
-          "until the second end of the file": lambda fd: to_the_end(fd) + to_the_end(fd),
-          "of the size that fstat reports": lambda fd: os.read(fd, os.fstat(fd).st_size),
-          "in small pieces": lambda fd: to_the_end(fd, 1024)}
+STYLES = {
+    "until the end of the file": to_the_end,
+    "until the second end of the file": lambda fd: to_the_end(fd) + to_the_end(fd),
+    "of the size that fstat reports": lambda fd: os.read(fd, os.fstat(fd).st_size),
+    "in small pieces": lambda fd: to_the_end(fd, 1024),
+}
 
 
 def keep_reading(style):

@@ -58,7 +58,8 @@ file.write("#\n")
 file.close()
 END
 is "$(cat "$mnt/replaced")" $'#\n2\n3' "an append after another process's O_TRUNC open survives that process's write"
-is "$(grep -c -x 'appender [1-8] line [0-9]* end' "$mnt/appended")" $((8 * lines)) "concurrently appended lines are intact"
+is "$(grep -c -x 'appender [1-8] line [0-9]* end' "$mnt/appended")" $((8 * lines)) \
+  "concurrently appended lines are intact"
 is "$(sort -u "$mnt/appended" | wc -l)" $((8 * lines)) "no concurrently appended line is duplicated"
 in_order=0
 for n in 1 2 3 4 5 6 7 8; do

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Goal: a reader that runs concurrently with a writer sees only bytes that were written, and none older than the last completed
-# write. The test combines every way of writing with every way of reading (crossing/crossing.h). To validate the test itself, it
-# also runs on ext4 and tmpfs, as far as they give the same guarantees.
+# Goal: a reader that runs concurrently with a writer sees only bytes that were written, and none older than the last
+# completed write. The test combines every way of writing with every way of reading (crossing/crossing.h). To validate
+# the test itself, it also runs on ext4 and tmpfs, as far as they give the same guarantees.
 # ROUNDS is the number of files in the main run (default 80).
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
@@ -22,11 +22,12 @@ crosses() {
   fi
 }
 
-# Cached readers that keep their descriptor would delay an overwrite for the whole hold, so they take no part in the first run.
+# Cached readers that keep their descriptor would delay an overwrite for the whole hold, so they take no part in the
+# first run.
 mount_store overwrite_wait=60s || exit 1
 for pair in {replace,pieces}:open,stat-read,{direct,kept-direct}; do
-  crosses "within the hold, readers get whole values during overwrites ($pair)" "$mnt/crossed" --rounds $(((few + 1) / 2)) \
-    --long-hold --writer "${pair%:*}" --reader "${pair#*:}"
+  crosses "within the hold, readers get whole values during overwrites ($pair)" \
+    "$mnt/crossed" --rounds $(((few + 1) / 2)) --long-hold --writer "${pair%:*}" --reader "${pair#*:}"
 done
 crosses "within the hold, a new file is never read empty" "$mnt/crossed" --rounds "$few" --long-hold --writer unlink
 unmount_store
@@ -38,12 +39,13 @@ perl -e 'open(F, ">", $ARGV[0]) or die; seek(F, 0, 2); print F "abc"; close F' "
 is "$(od -An -c "$mnt/truncated" | tr -d ' ')" abc "a write after O_TRUNC and a seek to the end lands at offset 0"
 
 crosses "a file opened during an unlink is read completely" "$mnt/crossed" --rounds "$few" --writer unlink --size 900
-crosses "a concurrent truncate shows readers at most a zeroed end of a page" "$mnt/crossed" --rounds "$few" --writer truncate
+crosses "a concurrent truncate shows readers at most a zeroed end of a page" \
+  "$mnt/crossed" --rounds "$few" --writer truncate
 
 # The main run has few rounds in which a sequential reader outlives its value.
 for writer in replace pieces any; do
-  crosses "a sequential reader finishes a replaced value or follows the new one ($writer)" "$mnt/crossed" --rounds "$few" \
-    --writer "$writer" --reader tail,tail,open --size 900 --quorumfs "$QUORUMFS"
+  crosses "a sequential reader finishes a replaced value or follows the new one ($writer)" \
+    "$mnt/crossed" --rounds "$few" --writer "$writer" --reader tail,tail,open --size 900 --quorumfs "$QUORUMFS"
 done
 
 # Three processes append lines concurrently, while four `tail -f` follow the file from its beginning.
@@ -62,7 +64,8 @@ for i in 1 2 3; do
   writers[i]=$!
 done
 wait "${writers[@]}"
-is "$(sort -u "$mnt/log" | grep -c '^line [0-9]* of [123] 0*$')" $((3 * lines)) "three concurrent appenders lose no line"
+is "$(sort -u "$mnt/log" | grep -c '^line [0-9]* of [123] 0*$')" $((3 * lines)) \
+  "three concurrent appenders lose no line"
 tails_caught_up() {
   local i
   for i in 1 2 3 4; do [ "$(stat -c %s "$work/tail$i")" -ge "$(stat -c %s "$mnt/log")" ] || return 1; done
@@ -75,7 +78,8 @@ for i in 1 2 3 4; do
 done
 is "$(cat "$work/differences")" "" "tail -f shows each concurrently appended line once"
 
-crosses "every read method sees valid data during every write method" "$mnt/crossed" --rounds "$rounds" --quorumfs "$QUORUMFS"
+crosses "every read method sees valid data during every write method" \
+  "$mnt/crossed" --rounds "$rounds" --quorumfs "$QUORUMFS"
 
 # Delay the daemon around its replies to open(2), and then around all requests and replies (lib/slowfuse.c).
 unmount_store
@@ -85,7 +89,8 @@ crosses "repeated truncation does not disturb readers when open replies are dela
   --writer replace-rdwr --reader sendfile,kept,map-kept --size 20
 unmount_store
 mount_store || exit 1
-crosses "readers see valid data when all FUSE requests are delayed" "$mnt/crossed" --rounds $((3 * few)) --quorumfs "$QUORUMFS"
+crosses "readers see valid data when all FUSE requests are delayed" \
+  "$mnt/crossed" --rounds $((3 * few)) --quorumfs "$QUORUMFS"
 
 ! is_over_etcd || finish # The remaining checks do not use the mount.
 crosses "the checks also pass on the temporary directory's filesystem" "$work/ordinary" --rounds $((2 * few)) --ordinary

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Goal: with four writers and four readers of one key, no read is empty, mixed or stale. Each value has 1 to 1,000,000 bytes and
-# is written with one write(2). With or without that load, a get of a cached, unchanged key takes a single FUSE request.
-# Over etcd, each close adds one FLUSH, because the kernel has no other way to say that it ends the process's POSIX locks.
-# Each writer writes ROUNDS values (default 300). The writers use `>`, and then rename.
+# Goal: with four writers and four readers of one key, no read is empty, mixed or stale. Each value has 1 to 1,000,000
+# bytes and is written with one write(2). With or without that load, a get of a cached, unchanged key takes a single
+# FUSE request. Over etcd, each close adds one FLUSH, because the kernel has no other way to say that it ends the
+# process's POSIX locks. Each writer writes ROUNDS values (default 300). The writers use `>`, and then rename.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 overwrite_wait=60s
@@ -34,7 +34,9 @@ echo quiet >"$mnt/quiet"
 cat "$mnt/quiet" >/dev/null
 cat "$mnt/quiet" >/dev/null
 # Reading the metrics and starting Python cause a few additional requests.
-gets_need_only_opens() { counted && [ "$opens" -ge 1000 ] && [ "$opens" -le 1005 ] && [ "$others" -ge 0 ] && [ "$others" -le 40 ]; }
+gets_need_only_opens() {
+  counted && [ "$opens" -ge 1000 ] && [ "$opens" -le 1005 ] && [ "$others" -ge 0 ] && [ "$others" -le 40 ]
+}
 if gets_need_only_opens; then
   ok "1,000 reads of an unchanged key need only 1,000 FUSE open requests"
 else

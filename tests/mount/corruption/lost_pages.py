@@ -39,7 +39,9 @@ class Store:
     def mount(self, *options):
         options = ",".join([f"store={self.live}/store,noatime,timeout=30s", *options])
         with open(self.top / "log", "a") as log:
-            self.daemon = subprocess.Popen([self.program, "mount", "-f", "-o", options, self.mnt], stdout=log, stderr=log)
+            self.daemon = subprocess.Popen(
+                [self.program, "mount", "-f", "-o", options, self.mnt], stdout=log, stderr=log
+            )
         while not (self.mnt / ".quorumfs/status").exists():
             assert self.daemon.poll() is None, "the store does not mount"
             time.sleep(0.02)
@@ -70,7 +72,9 @@ class Store:
         numbers = range(1, self.nodes + 1)
         for path in [self.mnt, *(self.node(number).parent for number in numbers)]:
             path.mkdir(parents=True)
-        self.mount(f"history=0,nodes={self.nodes},replicas={self.replicas}", *(f"node{n}={self.node(n)}" for n in numbers))
+        self.mount(
+            f"history=0,nodes={self.nodes},replicas={self.replicas}", *(f"node{n}={self.node(n)}" for n in numbers)
+        )
         for directory in range(4):
             (self.mnt / f"d{directory}").mkdir()
         names = [f"d{i % 4}/{i:040}" for i in range(count)]
@@ -136,7 +140,9 @@ class Store:
 
     def scrub(self):
         """A scrub can find damage that needs the operator, so the advice is followed while it runs."""
-        with subprocess.Popen([self.program, "scrub", self.mnt], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as scrub:
+        with subprocess.Popen(
+            [self.program, "scrub", self.mnt], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL
+        ) as scrub:
             while scrub.poll() is None and self.settle():
                 time.sleep(0.1)
             scrub.kill()

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: whatever damage one node's replica suffers, no reader gets an error or wrong data. The node recovers automatically, and
-# all replicas agree again.
+# Goal: whatever damage one node's replica suffers, no reader gets an error or wrong data. The node recovers
+# automatically, and all replicas agree again.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 options=scrub_interval=2s
@@ -91,8 +91,9 @@ garbage() { # FILE: overwrites the middle third of the file with random bytes.
 }
 repaired_rows() { echo $(($(status_number repaired_records) + $(status_number repaired_chunks))); }
 more_rows_than() { [ "$(repaired_rows)" -gt "$1" ]; }
-# A repair stores chunks in the database, so the data file may be unused after one. New versions of the large values fill it again.
-# Each fill has its own round. Otherwise a refilled data file could equal old.data, and restoring that would damage nothing.
+# A repair stores chunks in the database, so the data file may be unused after one. New versions of the large values
+# fill it again. Each fill has its own round. Otherwise a refilled data file could equal old.data, and restoring that
+# would damage nothing.
 fill_round=1000
 fill_data_file() {
   local i
@@ -203,7 +204,8 @@ is $? 0 "repair exits 0 when one node lacks $gone chunk rows: $output"
 as_before() { [ "$(chunks)" = "$before" ]; }
 within 60 as_before
 is "$(chunks)" "$before" "repair restores every missing chunk row"
-passes "status counts the restored chunk rows" test $(($(status_number repaired_chunks) - repaired)) -ge "$gone" -a "$gone" -gt 10
+passes "status counts the restored chunk rows" \
+  test $(($(status_number repaired_chunks) - repaired)) -ge "$gone" -a "$gone" -gt 10
 has "$("$QUORUMFS" scrub "$mnt" --json)" '"lost_rows":0' "scrub --json reports that no row is lost"
 has "$(cat "$control/scrub")" "last run" ".quorumfs/scrub reports the last run"
 fails_with 1 "Invalid argument" ".quorumfs/scrub accepts only the word 'now'" bash -c "echo later >'$control/scrub'"

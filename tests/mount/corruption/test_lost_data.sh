@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: the loss of all good copies of a chunk affects only the file that contains it. In this test, one copy of a chunk is
-# corrupt and the disk with the other copy is lost.
+# Goal: the loss of all good copies of a chunk affects only the file that contains it. In this test, one copy of a chunk
+# is corrupt and the disk with the other copy is lost.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 export keys=100
@@ -72,7 +72,9 @@ for i in 1 2 3; do
   dd if=/dev/zero of="$data" bs=64K count=$(($(stat -c %s "$data") / 65536)) conv=notrunc status=none
 done
 has "$("$QUORUMFS" scrub "$mnt")" "and $((films - 3)) more" "scrub finds every file whose copies are all corrupt"
-lost_names() { "$QUORUMFS" status --json "$mnt" | python3 -c 'import json, sys; print(*sorted(json.load(sys.stdin)["lost_names"]))'; }
+lost_names() {
+  "$QUORUMFS" status --json "$mnt" | python3 -c 'import json, sys; print(*sorted(json.load(sys.stdin)["lost_names"]))'
+}
 is "$(lost_names)" "$(cd "$mnt" && printf '%s\n' many/* | LC_ALL=C sort | xargs)" "status --json lists all lost files"
 is "$(grep -c 'many/film[0-9]*: no intact copy' "$work/log")" "$films" "the log names each lost file once"
 mkdir "$mnt/.quorumfs/snapshots/damaged" # The snapshot retains the damaged rows, as an automatic snapshot would.

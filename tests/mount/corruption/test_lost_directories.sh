@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: the store re-creates lost directories, so that the surviving files below them are reachable. Deleted files stay deleted.
+# Goal: the store re-creates lost directories, so that the surviving files below them are reachable. Deleted files stay
+# deleted.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 umask 022
@@ -13,9 +14,12 @@ make_all() {
   done
 }
 
-# `stored` prints the inode numbers of the files in any replica, and `reached` those of the files that are reachable by path.
+# `stored` prints the inode numbers of the files in any replica, and `reached` those of the files that are reachable by
+# path.
 stored() { # Ignores historical versions, because in a slow run an automatic snapshot retains deleted files.
-  for node in 1 2 3 4 5; do sql "$node" "select number from record where kind = 1 and dir not like '/past/%'"; done | sort -u
+  for node in 1 2 3 4 5; do
+    sql "$node" "select number from record where kind = 1 and dir not like '/past/%'"
+  done | sort -u
 }
 reached() { (cd "$mnt" && find . -name .quorumfs -prune -o -type f -printf '%i\n') | sort; }
 count_recreated() { status_number recreated_directories; }
@@ -39,13 +43,17 @@ has "$(cat "$mnt/.quorumfs/status")" "lost directories recreated since the mount
   "status reports the number of re-created directories"
 has "$(cat "$mnt/.quorumfs/last-error")" "recreated $made lost directories" \
   "last-error reports the number of re-created directories"
-is "$(grep -c 'a directory was lost; its surviving contents' "$work/log")" "$made" "the log reports each re-created directory"
+is "$(grep -c 'a directory was lost; its surviving contents' "$work/log")" "$made" \
+  "the log reports each re-created directory"
 is "$(reached)" "$(stored)" "every surviving file is reachable by a path"
-passes "more than half of the files survive: $(reached | wc -l) of $((dirs - 3))" test "$(reached | wc -l)" -gt $((dirs / 2))
-is "$(find "$mnt" -name .quorumfs -prune -o -type f -exec cat {} + | grep -vc '^text [0-9]*$')" 0 "every surviving file is readable"
+passes "more than half of the files survive: $(reached | wc -l) of $((dirs - 3))" \
+  test "$(reached | wc -l)" -gt $((dirs / 2))
+is "$(find "$mnt" -name .quorumfs -prune -o -type f -exec cat {} + | grep -vc '^text [0-9]*$')" 0 \
+  "every surviving file is readable"
 is "$(find "$mnt/lost+found" -mindepth 1 -maxdepth 1 -printf '%f\n' | grep -xc '[0-9]*')" "$made" \
   "each re-created directory is in lost+found"
-is "$(find "$mnt" -path '*/.quorumfs' -prune -o -type d ! -perm 755 -print)" "" "the re-created directories have mode 0755"
+is "$(find "$mnt" -path '*/.quorumfs' -prune -o -type d ! -perm 755 -print)" "" \
+  "the re-created directories have mode 0755"
 is "$(ls -d "$mnt/top0" "$mnt/top1" "$mnt/top2" 2>/dev/null)" "" "deleted directories stay deleted"
 
 # A repair re-creates a directory that was lost without an eviction.
@@ -62,12 +70,14 @@ passes "repair succeeds after a directory's record is lost" "$QUORUMFS" scrub --
 is "$(cat "$mnt/lost+found/$number/file")" there "repair puts the lost directory in lost+found under its inode number"
 is "$(stat -c %a "$mnt/lost+found/$number")" 755 "the directory in lost+found has mode 0755"
 if needs_root "the directory in lost+found gets the owner of the file in it"; then
-  is "$(stat -c '%u %g' "$mnt/lost+found/$number")" "12 34" "the directory in lost+found gets the owner of the file in it"
+  is "$(stat -c '%u %g' "$mnt/lost+found/$number")" "12 34" \
+    "the directory in lost+found gets the owner of the file in it"
 fi
 is "$(count_recreated)" 1 "status.json counts one re-created directory"
 
 passes "all files and directories are deleted" bash -c "rm -r '$mnt'/*"
 within 60 is_durable
 passes "repair succeeds on the emptied store" "$QUORUMFS" scrub --quick "$mnt"
-is "$(count_recreated) $(find "$mnt" -mindepth 1 -not -path '*/.quorumfs*')" "1 " "repair does not re-create deleted directories"
+is "$(count_recreated) $(find "$mnt" -mindepth 1 -not -path '*/.quorumfs*')" "1 " \
+  "repair does not re-create deleted directories"
 finish

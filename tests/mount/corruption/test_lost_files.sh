@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Goal: a file without a good copy fails with EIO, and never looks absent or older. `status` and `scrub` name it and fail until it
-# is deleted or replaced. The test finds the bytes to corrupt by their content, so it does not depend on the tables.
+# Goal: a file without a good copy fails with EIO, and never looks absent or older. `status` and `scrub` name it and
+# fail until it is deleted or replaced. The test finds the bytes to corrupt by their content, so it does not depend on
+# the tables.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mount_store history=0 || exit 1
@@ -62,11 +63,13 @@ is_unreadable "$dir/linked" "reading a file with two names"
 is_unreadable "$dir/linked-too" "reading that file by its other name"
 is_unreadable "$dir/directory" "reading the name of a lost directory"
 is_unreadable "$snapshot/changed" "reading a lost version in a snapshot"
-is "$(cat "$dir/changed" "$snapshot/small")" $'a newer version\nan older version' "the other versions of those files are intact"
+is "$(cat "$dir/changed" "$snapshot/small")" $'a newer version\nan older version' \
+  "the other versions of those files are intact"
 is "$(cat "$dir"/neighbour?)" "$(printf 'neighbour %s\n' {1..9})" "the files next to the lost ones are intact"
 is "$(ls "$dir")" "$names" "the lost files are still listed"
 passes "ls -l works in a directory with lost files" ls -l "$dir"
-is "$(ls "$snapshot" | grep -xE 'changed|directory|small' | xargs)" "changed directory small" "a lost version is still listed in its snapshot"
+is "$(ls "$snapshot" | grep -xE 'changed|directory|small' | xargs)" "changed directory small" \
+  "a lost version is still listed in its snapshot"
 passes "that listing ends without an error, although a file of unknown age is lost" ls -l "$snapshot"
 fails_with 1 "No such file" "a name that the snapshot never had is still absent" cat "$snapshot/never"
 
@@ -94,7 +97,8 @@ passes "lost files can be deleted" rm "$dir"/{directory,removed,symlink}
 passes "a lost file can be replaced with put" "$QUORUMFS" put "$dir/linked" new
 passes "a lost small file can be overwritten" bash -c "echo new >'$mnt/z/small'"
 reports z/large "with one lost file left"
-has "$("$QUORUMFS" status "$mnt")" "restore the damaged files from a backup, or delete them: z/large" "status prints the file's path"
+has "$("$QUORUMFS" status "$mnt")" "restore the damaged files from a backup, or delete them: z/large" \
+  "status prints the file's path"
 has "$("$QUORUMFS" scrub "$mnt")" "1 unrecoverable in z/large" "scrub prints the file's path"
 passes "a lost large file can be overwritten" bash -c "echo new >'$mnt/z/large'"
 is "$(cat "$mnt"/z/{small,large} "$dir/linked")" $'new\nnew\nnew' "the replaced files have their new content"
@@ -109,12 +113,15 @@ remount_after rot NAMELESS 1 2 3 4 5
 is "$(find "$mnt/z/many" -name "*$long" | wc -l)" 90 "the files next to a lost name are still listed"
 "$QUORUMFS" scrub "$mnt" >/dev/null 2>&1
 reports z/many/quorumfs-lost-files "after a name is lost"
-is "$(cd "$mnt" && find . -name quorumfs-lost-files)" ./z/many/quorumfs-lost-files "only the affected directory has a marker"
-has "$("$QUORUMFS" status "$mnt")" "quorumfs-lost-files marks a directory that may have lost files" "status explains the marker"
+is "$(cd "$mnt" && find . -name quorumfs-lost-files)" ./z/many/quorumfs-lost-files \
+  "only the affected directory has a marker"
+has "$("$QUORUMFS" status "$mnt")" "quorumfs-lost-files marks a directory that may have lost files" \
+  "status explains the marker"
 passes "the marker can be deleted" rm "$mnt/z/many/quorumfs-lost-files"
 reports "" "after the marker is deleted"
 tar -C "$mnt/.quorumfs/snapshots/nameless" -cf "$work/many.tar" z/many 2>"$work/tar.err"
-is "$? $(tar -tf "$work/many.tar" | grep -c "$long")" "2 90" "tar archives the files next to a lost name in a snapshot, and fails"
+is "$? $(tar -tf "$work/many.tar" | grep -c "$long")" \
+  "2 90" "tar archives the files next to a lost name in a snapshot, and fails"
 is "$(grep -c 'quorumfs-lost-files.*Input/output' "$work/tar.err")" 1 "tar names the marker"
 rmdir "$mnt/.quorumfs/snapshots/nameless"
 
@@ -133,12 +140,15 @@ names=$(ls "$mnt/old")
 mkdir "$snapshots/later"
 rm -r "$mnt/old"
 remount_after rot FORGOTTEN 1 2 3 4 5
-is "$(ls "$snapshots" | sed 's/[0-9]\+$/N/')" $'before\ndamaged-N\nlater' "a snapshot without a good record is listed as damaged"
+is "$(ls "$snapshots" | sed 's/[0-9]\+$/N/')" $'before\ndamaged-N\nlater' \
+  "a snapshot without a good record is listed as damaged"
 damaged=$(cd "$snapshots" && echo damaged-*)
 fails_with 2 "Input/output error" "listing the damaged snapshot fails with EIO" ls "$snapshots/$damaged"
 is_unreadable "$snapshots/$damaged/kept" "reading a file in the damaged snapshot"
 is "$(cat "$snapshots/later/old/intact")" intact "the other snapshots can be read"
-for name in file symlink directory linked; do is_unreadable "$snapshots/later/old/$name" "reading a lost version ($name)"; done
+for name in file symlink directory linked; do
+  is_unreadable "$snapshots/later/old/$name" "reading a lost version ($name)"
+done
 is "$(ls "$snapshots/later/old" 2>&1)" "$names" "lost versions of all kinds are listed without an error"
 passes "ls -l works in a snapshot with lost versions" ls -l "$snapshots/later/old"
 reports ".quorumfs/snapshots/$damaged" "with a damaged snapshot"
@@ -160,8 +170,8 @@ set_state "$a" down
 rot PRECIOUS "$b" "$c"
 is_unreadable "$mnt/last" "reading a file whose good copy is unavailable"
 within 60 has_lost last
-fails_with 1 "may discard the last intact copy of 1 damaged file" "the node with the good copy is not evicted without --force" \
-  "$QUORUMFS" nodes "$mnt" "$a" evict
+fails_with 1 "may discard the last intact copy of 1 damaged file" \
+  "the node with the good copy is not evicted without --force" "$QUORUMFS" nodes "$mnt" "$a" evict
 set_state "$a" up
 reports "" "after the good copy has returned"
 passes "the file is intact again" cmp "$work/last" "$mnt/last"

@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
-# Goal: whichever writes the disks lose, a read is right or fails, and following the advice of `status` makes the store serve again.
+# Goal: whichever writes the disks lose, a read is right or fails, and following the advice of `status` makes the store
+# serve again.
 . "$(dirname "$0")/../../lib/tap.sh"
 
 # loses_pages NAME LAYOUT DAMAGED OUTAGE: see lost_pages.py. FIRST_SEED and SEEDS select other damage.
 loses_pages() {
-  passes "$1" python3 -B "$top/tests/mount/corruption/lost_pages.py" "$QUORUMFS" "$(mktemp -d -p "$work")" "${@:2}" "${FIRST_SEED:-0}" "${SEEDS:-3}"
+  passes "$1" python3 -B "$top/tests/mount/corruption/lost_pages.py" "$QUORUMFS" "$(mktemp -d -p "$work")" \
+    "${@:2}" "${FIRST_SEED:-0}" "${SEEDS:-3}"
 }
 
 loses_pages "one bad disk costs nothing with two replicas" 3/2 1 none

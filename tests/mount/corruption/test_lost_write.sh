@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: after one node has lost writes, which leaves it with an older but valid state, a read returns no bytes that the file
-# never had, and the mount shows the newest state as soon as a repair has restored it.
+# Goal: after one node has lost writes, which leaves it with an older but valid state, a read returns no bytes that the
+# file never had, and the mount shows the newest state as soon as a repair has restored it.
 #
 # The node that a read asks first depends on the key, so there are several files of each kind.
 . "$(dirname "$0")/../../lib/tap.sh"
@@ -47,7 +47,9 @@ mount_after() {
 # undo_on SQL NODE...: runs a statement on these nodes, with their older database attached as `old`.
 undo_on() {
   local node
-  for node in "${@:2}"; do edit_replica "$node" "attach '$work/old-store/node-$node/replica.db' as old; $1" || return; done
+  for node in "${@:2}"; do
+    edit_replica "$node" "attach '$work/old-store/node-$node/replica.db' as old; $1" || return
+  done
 }
 # These edits leave valid checksums, so that only a comparison of replicas notices them.
 undo_chunk_rows() { undo_on "delete from chunk where seq > (select max(seq) from old.chunk)" "$@"; }
@@ -56,7 +58,8 @@ lose_page() { dd if="$old_db" of="$db" bs=4096 count=1 skip="$1" seek="$1" conv=
 # lose_table NAME: puts back all older pages of a table of node 1, and of its indexes.
 lose_table() {
   local page
-  for page in $(sqlite3 "file:$old_db?immutable=1" "select pageno - 1 from dbstat join sqlite_schema using (name) where tbl_name = '$1'"); do
+  for page in $(sqlite3 "file:$old_db?immutable=1" \
+    "select pageno - 1 from dbstat join sqlite_schema using (name) where tbl_name = '$1'"); do
     lose_page "$page" || return
   done
   not cmp -s "$db" "$work/new-store/node-1/replica.db"
@@ -67,7 +70,9 @@ outdated() {
   local kind i
   for kind; do
     for i in "${copies[@]}"; do
-      if [ -e "$mnt/$kind$i" ] || [ -e "$work/new/$kind$i" ]; then cmp -s "$mnt/$kind$i" "$work/new/$kind$i" || echo "$kind$i"; fi
+      if [ -e "$mnt/$kind$i" ] || [ -e "$work/new/$kind$i" ]; then
+        cmp -s "$mnt/$kind$i" "$work/new/$kind$i" || echo "$kind$i"
+      fi
     done
   done
 }
@@ -107,7 +112,8 @@ done
 mount_after lose_table record
 is "$(outdated "${all[@]}")" "" "all files are read correctly although a node has the older pages of their records"
 mount_after undo_records 1
-is "$(outdated "${large[@]}" recreated)" "" "large files and recreated files are read correctly although a node has their older records"
+is "$(outdated "${large[@]}" recreated)" "" \
+  "large files and recreated files are read correctly although a node has their older records"
 mount_after undo_records 1
 ls -l "$mnt" >/dev/null
 is "$(outdated "${large[@]}" small)" "" "a file is not read in an older version than the one that a listing has shown"
@@ -115,7 +121,8 @@ is "$(outdated "${large[@]}" small)" "" "a file is not read in an older version 
 mount_after cp "$old_db-data" "$db-data"
 is "$(outdated "${all[@]}")" "" "all files are read correctly although a node has an older chunk file"
 
-mapfile -t pages < <(cmp -l "$old_db" "$work/new-store/node-1/replica.db" 2>/dev/null | awk '{ print int(($1 - 1) / 4096) }' | uniq |
+mapfile -t pages < <(cmp -l "$old_db" "$work/new-store/node-1/replica.db" 2>/dev/null |
+  awk '{ print int(($1 - 1) / 4096) }' | uniq |
   shuf -n "$PAGES" --random-source="$work/first")
 for page in "${pages[@]}"; do
   mount_after lose_page "$page"
@@ -201,6 +208,7 @@ for name in lost{1..12}; do echo more >>"$mnt/$name"; done 2>/dev/null
 set_state 2 up
 within 60 is_up 2
 passes "a scrub repairs the disk after the outage" "$QUORUMFS" scrub "$mnt"
-is "$(cd "$mnt" && stat -c %s "${emptied[@]}" 2>&1 | sort -u)" 0 "the acknowledged truncations and creations have taken effect"
+is "$(cd "$mnt" && stat -c %s "${emptied[@]}" 2>&1 | sort -u)" 0 \
+  "the acknowledged truncations and creations have taken effect"
 is "$(head -qn1 "$mnt"/lost{1..12} | sort -u)" value "no append has replaced a file that the disk had lost"
 finish

@@ -24,7 +24,8 @@ survives() { # NAME
 for stretch in "14 4" "12 8" "0 20"; do
   restore closed
   for node in 1 2 3; do
-    dd if=/dev/zero of="$store/node-$node/replica.db" bs=4096 seek="${stretch% *}" count="${stretch#* }" conv=notrunc status=none
+    dd if=/dev/zero of="$store/node-$node/replica.db" bs=4096 seek="${stretch% *}" count="${stretch#* }" \
+      conv=notrunc status=none
   done
   survives "${stretch#* } pages after page ${stretch% *} are zeroed on every node"
 done

@@ -16,7 +16,8 @@ lose_write() {
   rm -r "$store" "$work/disk" && cp -a "$work/new/store" "$store" && cp -a "$work/new/disk" "$work/disk" || exit 1
   for tree; do
     page=$(sqlite3 "file:$old?immutable=1" "select rootpage - 1 from sqlite_schema where name = '$tree'")
-    dd if="$old" of="$store/node-1/replica.db" bs=4096 count=1 skip="$page" seek="$page" conv=notrunc status=none || exit 1
+    dd if="$old" of="$store/node-1/replica.db" bs=4096 count=1 skip="$page" seek="$page" conv=notrunc status=none ||
+      exit 1
   done
 }
 mount_without_2_and_3() { mv "$work/disk" "$work/away" && mount_store; }
@@ -54,7 +55,8 @@ check_files "both trees"
 
 all_trees=(record record_seq record_number sqlite_autoindex_record_1)
 lose_write "${all_trees[@]}"
-is "$(sqlite3 "file:$store/node-1/replica.db?immutable=1" 'pragma integrity_check')" ok "a write that all trees lose leaves a valid database"
+is "$(sqlite3 "file:$store/node-1/replica.db?immutable=1" 'pragma integrity_check')" ok \
+  "a write that all trees lose leaves a valid database"
 mount_without_2_and_3 || exit 1
 passes "an only source that has lost such a write waits for the other nodes" within 60 waits
 passes "it is not shown as failed" not grep -E "^ *1 .*failed" "$mnt/.quorumfs/status"

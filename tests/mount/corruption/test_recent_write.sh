@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
-# Goal: if a write from just before a crash is corrupt on one node while the other node that may have it is missing, only that
-# file is unavailable, and it is served correctly once the node returns.
+# Goal: if a write from just before a crash is corrupt on one node while the other node that may have it is missing,
+# only that file is unavailable, and it is served correctly once the node returns.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=600000
 
-is_in_tables() { [ "$(sqlite3 -readonly "$store/node-1/replica.db" "select data from record where name = 'file'" 2>&1)" = new ]; }
+is_in_tables() {
+  [ "$(sqlite3 -readonly "$store/node-1/replica.db" "select data from record where name = 'file'" 2>&1)" = new ]
+}
 has_value() { [ "$(cat "$mnt/file" 2>/dev/null)" = "$1" ]; }
 
 mkdir "$work/disk2"
@@ -33,7 +35,8 @@ for start in first second; do
   is "$(state 1)" up "$start start: the node with the corrupt row stays in service"
   [ "$start" = second ] || unmount_store
 done
-fails_with 1 "last acknowledged version" "the missing node is not evicted without --force" "$QUORUMFS" nodes "$mnt" 2 evict
+fails_with 1 "last acknowledged version" "the missing node is not evicted without --force" \
+  "$QUORUMFS" nodes "$mnt" 2 evict
 
 mv "$work/away2" "$work/disk2"
 set_state 2 up

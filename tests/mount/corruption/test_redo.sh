@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: damage to one node's redo log (storage/log/redo.h), while the daemon runs or after it was killed, loses no acknowledged
-# write. No older version reappears, and all replicas agree.
+# Goal: damage to one node's redo log (storage/log/redo.h), while the daemon runs or after it was killed, loses no
+# acknowledged write. No older version reappears, and all replicas agree.
 . "$(dirname "$0")/../../lib/tap.sh"
 overwrite_wait=60s
 options=timeout=60000ms
@@ -48,19 +48,22 @@ round() {
   is "$wrong" "" "no acknowledged write is lost with a damaged redo log (damage: $1, daemon: $2, node $node)"
   [ ! -d "$(redo_of "$node")" ] || rm -rf "$(redo_of "$node")"
 }
-# The extension of the logs comes first, so that it stays in place during the later restarts and the other kinds of damage.
+# The extension of the logs comes first, so that it stays in place during the later restarts and the other kinds of
+# damage.
 for how in longer garbage flipped cut deleted another-nodes older a-directory; do round $how dead; done
 for how in flipped deleted; do round $how running; done
 within 60 is_durable
 agreement 3 "all replicas agree after the redo logs were damaged"
 stop_traffic
 
-# A node whose log has lost a durable write must not vouch for an older version while the only other copy is unavailable. With
-# three nodes, node 3 misses the write, node 2 has a damaged log and has lost the log's mirror, and node 1 is down.
+# A node whose log has lost a durable write must not vouch for an older version while the only other copy is
+# unavailable. With three nodes, node 3 misses the write, node 2 has a damaged log and has lost the log's mirror, and
+# node 1 is down.
 unmount_store
 store=$work/three
 mkdir "$work/disk1"
-# A sync round may move the last write from the log into the database just before the kill. The attempt is then repeated.
+# A sync round may move the last write from the log into the database just before the kill. The attempt is then
+# repeated.
 for ((n = 0; n < 20; n++)); do
   mount_store "timeout=600000ms,faults,sync,nodes=3,replicas=3,history=0,node1=$work/disk1/node" || exit 1
   within 60 is_up 3

@@ -31,7 +31,8 @@ mount_store || exit 1
 all_wait() { advice=$(status | sed '/^$/,$d') && [ "$(grep -o "is corrupt" <<<"$advice" | wc -l)" = 3 ]; }
 within 60 all_wait
 is $? 0 "status names the corruption"
-is "$(grep -cE "disk[1-3]/qfs/node has [0-9]+ MiB available" <<<"$advice")" 3 "status names the space that each disk needs"
+is "$(grep -cE "disk[1-3]/qfs/node has [0-9]+ MiB available" <<<"$advice")" 3 \
+  "status names the space that each disk needs"
 has "$advice" "node1=DIR1,node2=DIR2,node3=DIR3" "status says how to move the nodes"
 is "$(grep -c evict <<<"$advice")" 0 "status suggests no eviction"
 unmount_store

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a scrub verifies the disk and not the kernel's page cache. The copies of two files decay on the disk, one node after
-# another, while the cache still has the good bytes. Each scrub must repair them before the last copy is gone.
+# Goal: a scrub verifies the disk and not the kernel's page cache. The copies of two files decay on the disk, one node
+# after another, while the cache still has the good bytes. Each scrub must repair them before the last copy is gone.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 image=$work/image disk=$work/disk
@@ -12,7 +12,8 @@ if ! mkfs.ext4 -q -b 4096 "$image" >/dev/null 2>&1 || ! mount -o loop "$image" "
   finish
 fi
 
-# rot FILE: corrupts each occurrence of PRECIOUS in the disk image, which bypasses the file's cache. Prints how many there were.
+# rot FILE: corrupts each occurrence of PRECIOUS in the disk image, which bypasses the file's cache. Prints how many
+# there were.
 rot() {
   python3 - "$1" "$image" <<'END'
 import fcntl, os, re, struct, sys

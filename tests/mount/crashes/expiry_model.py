@@ -3,9 +3,9 @@
 
     expiry_model.py STATE SEED COUNT MOUNT...
 
-Each of the COUNT operations uses any of the mounts, which show one store. The file STATE carries the model from one run to the next.
-A COUNT of 0 waits until all short-lived keys have expired. A key may vanish at any time after its deadline, but never before, so the
-speed of the machine decides nothing.
+Each of the COUNT operations uses any of the mounts, which show one store. The file STATE carries the model from one run
+to the next. A COUNT of 0 waits until all short-lived keys have expired. A key may vanish at any time after its
+deadline, but never before, so the speed of the machine decides nothing.
 """
 import os
 import pickle
@@ -66,14 +66,21 @@ def operate():
 
     def put(*options):
         """Returns whether the put was stored, or None if its deadline passed before it could be."""
-        run = subprocess.run([os.environ["QUORUMFS"], "put", "-q", path, value, *options], stderr=subprocess.PIPE, text=True)
-        if "its time to live ended before the answer" in run.stderr or "the time to live ended before the key" in run.stderr:
+        run = subprocess.run(
+            [os.environ["QUORUMFS"], "put", "-q", path, value, *options], stderr=subprocess.PIPE, text=True
+        )
+        if (
+            "its time to live ended before the answer" in run.stderr
+            or "the time to live ended before the key" in run.stderr
+        ):
             assert run.returncode == 1 and now_ms() >= begun + ttl, run.stderr
             return "was stored" in run.stderr or None
         assert run.returncode in (0, 3), run.stderr
         return run.returncode == 0
 
-    action = random.choice(["put", "put-ttl", "put-ttl", "create", "wb", "ab", "set", "clear", "rename", "unlink", "look"])
+    action = random.choice(
+        ["put", "put-ttl", "put-ttl", "create", "wb", "ab", "set", "clear", "rename", "unlink", "look"]
+    )
     if action == "put":
         put()
         check(key, File(value))

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: timestamps are unique and increasing and no data is lost, however the wall clock jumps during or between mounts. An
-# explicit timestamp in the far future affects no other key. tests/lib/clockjump.c fakes the clock.
+# Goal: timestamps are unique and increasing and no data is lost, however the wall clock jumps during or between mounts.
+# An explicit timestamp in the far future affects no other key. tests/lib/clockjump.c fakes the clock.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 preload clockjump.so QFS_CLOCK="$work/clock"
@@ -76,10 +76,11 @@ if is_over_etcd; then
   clock 0
   mount_store || exit 1
 fi
-has "$("$QUORUMFS" status "$mnt" | head -1)" "ahead of the system clock" "status warns about timestamps that are far ahead"
+has "$("$QUORUMFS" status "$mnt" | head -1)" "ahead of the system clock" \
+  "status warns about timestamps that are far ahead"
 said=$("$QUORUMFS" copy "$mnt" "store=$work/copy,nodes=1,timeout=1m" 2>&1 >/dev/null)
-is "$? $(grep -c "source: the store's timestamps are" <<<"$said") $(grep -cv "not copied: the source's" <<<"$said")" "0 1 1" \
-  "copy warns about timestamps that are far ahead"
+is "$? $(grep -c "source: the store's timestamps are" <<<"$said") $(grep -cv "not copied: the source's" <<<"$said")" \
+  "0 1 1" "copy warns about timestamps that are far ahead"
 
 jump -7200 "clock two hours back"
 jump 36000 "clock ten hours ahead"
@@ -152,7 +153,8 @@ write_some 1 "explicit timestamps"
 after=$(timestamps | tail -n 1)
 # Compare the timestamps as text, because they can overflow the shell's integers.
 # shellcheck disable=SC2071
-if [[ ${after#*|} > ${before#*|} && ${after#*|} < 18000000000000000000 ]]; then ok "a future timestamp does not affect other keys"
+if [[ ${after#*|} > ${before#*|} &&
+  ${after#*|} < 18000000000000000000 ]]; then ok "a future timestamp does not affect other keys"
 else not_ok "a future timestamp does not affect other keys" "from $before to $after"; fi
 passes "a file with a future timestamp can be overwritten" bash -c "echo y >'$mnt/far'"
 is "$(cat "$mnt/far")" y "the write supersedes the value with the future timestamp"
@@ -170,8 +172,8 @@ within 60 is_durable
 is "$(cat "$mnt"/tie-* | sort -u | wc -l)" 1 "among equal timestamps, the same value wins in any order of arrival"
 has_nodes "all replicas choose the same value among equal timestamps" || finish
 for order in abc cba bca; do
-  is "$(for i in 1 2 3 4 5; do sql "$i" "select hex(data) from record where name = 'tie-$order'"; done | sort | uniq -c | wc -l)" \
-    1 "order $order: all replicas choose the same value among equal timestamps"
+  is "$(for i in 1 2 3 4 5; do sql "$i" "select hex(data) from record where name = 'tie-$order'"; done | sort |
+    uniq -c | wc -l)" 1 "order $order: all replicas choose the same value among equal timestamps"
 done
 agreement 3 "all replicas have the same rows"
 finish

@@ -1,9 +1,13 @@
 #!/usr/bin/env bash
-# Goal: random operations on keys that expire agree with a model, while the daemon is killed and nodes crash or lose their data.
+# Goal: random operations on keys that expire agree with a model, while the daemon is killed and nodes crash or lose
+# their data.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 export QUORUMFS
-agrees() { passes "round $round: $1" python3 "$top/tests/mount/crashes/expiry_model.py" "$work/model" "${SEED:-1} $round $1" "$2" "$mnt"; }
+agrees() {
+  passes "round $round: $1" \
+    python3 "$top/tests/mount/crashes/expiry_model.py" "$work/model" "${SEED:-1} $round $1" "$2" "$mnt"
+}
 mount_store faults || exit 1
 for ((round = 1; round <= ${ROUNDS:-3}; round++)); do
   node=$((round % 3 + 1))

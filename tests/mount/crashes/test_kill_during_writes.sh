@@ -6,8 +6,8 @@ request_timeout_ms=30000
 rounds=${CRASH_ROUNDS:-3}
 mount_store || exit 1
 
-# Writes values of 1 to 40 repeated lines, and adds each value's number to a journal after its write has succeeded. Each value
-# is written with one write(2), whereas the printf of some shells would make one call per line.
+# Writes values of 1 to 40 repeated lines, and adds each value's number to a journal after its write has succeeded. Each
+# value is written with one write(2), whereas the printf of some shells would make one call per line.
 writer() { # NUMBER ROUND
   local n=0 value i
   while [ ! -e "$work/stop" ]; do

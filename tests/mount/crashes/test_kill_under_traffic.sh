@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: after each of many kills of the daemon under mixed traffic, every acknowledged change is present and complete. A change
-# that was in flight has been applied either fully or not at all.
+# Goal: after each of many kills of the daemon under mixed traffic, every acknowledged change is present and complete. A
+# change that was in flight has been applied either fully or not at all.
 . "$(dirname "$0")/../../lib/tap.sh"
 overwrite_wait=60s
 rounds=${KILLS:-20}

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: no process hangs after the daemon is killed, even if the kernel does not notice that the daemon is gone. A thread that
-# waits in the kernel can keep /dev/fuse open after kill -9. The test simulates this with another process.
+# Goal: no process hangs after the daemon is killed, even if the kernel does not notice that the daemon is gone. A
+# thread that waits in the kernel can keep /dev/fuse open after kill -9. The test simulates this with another process.
 . "$(dirname "$0")/../../lib/tap.sh"
 # The watcher needs the connection's abort file, which only root can reach if fusectl is not mounted.
 if ! is_root && ! mountpoint -q /sys/fs/fuse/connections; then
@@ -61,8 +61,8 @@ mount_store || exit 1
 kill "$holder"
 wait "$holder" 2>/dev/null
 
-# Kill the daemon while names are created, renamed and removed through system calls and through the quorumfs command. Every
-# second round kills the watcher first, so that mount and umount must release the dead mount themselves.
+# Kill the daemon while names are created, renamed and removed through system calls and through the quorumfs command.
+# Every second round kills the watcher first, so that mount and umount must release the dead mount themselves.
 churn_files() { echo x >"$mnt/$1" && mv "$mnt/$1" "$mnt/$1-moved" && rm "$mnt/$1-moved"; }
 churn_commands() { "$QUORUMFS" put "$mnt/$1" x && "$QUORUMFS" delete "$mnt/$1"; }
 # Runs the command until the round ends, and appends a line to $work/cycles each time it succeeds.
@@ -81,7 +81,8 @@ for ((round = 1; round <= ${KILL_ROUNDS:-10}; round++)); do
   done
   within 60 has_watcher || not_ok "round $round: the daemon has a watcher"
   guard=$(watcher "$daemon")
-  within 60 has_cycles $((10 + RANDOM % 30)) || not_ok "round $round: files are created, renamed and removed before the kill"
+  within 60 has_cycles $((10 + RANDOM % 30)) ||
+    not_ok "round $round: files are created, renamed and removed before the kill"
   [ $((round % 2)) -eq 0 ] || kill -9 "$guard" 2>/dev/null
   kill -9 "$daemon"
   touch "$work/stop"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: the daemon can be paused for longer than the request timeout, as on a suspended machine. When it resumes, no node is
-# suspected and no request fails.
+# Goal: the daemon can be paused for longer than the request timeout, as on a suspended machine. When it resumes, no
+# node is suspected and no request fails.
 . "$(dirname "$0")/../../lib/tap.sh"
 timeout_s=10 # A node whose disk stalls for half of this time is suspected even without a pause.
 ! is_over_etcd || timeout_s=2

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Goal: after a power failure on all nodes, the store opens and has every change for which fsync(2) succeeded. With -o sync it
-# has every acknowledged change. Later changes may be lost, but no value is a mixture of versions. tests/lib/powerloss.c
-# simulates the disk.
+# Goal: after a power failure on all nodes, the store opens and has every change for which fsync(2) succeeded. With -o
+# sync it has every acknowledged change. Later changes may be lost, but no value is a mixture of versions.
+# tests/lib/powerloss.c simulates the disk.
 . "$(dirname "$0")/../../lib/tap.sh"
 overwrite_wait=60s
 rounds=${POWER_ROUNDS:-4}
@@ -21,7 +21,8 @@ power_fails() { # drop|torn
     { not_ok "the power failure is simulated"; exit 1; }
 }
 
-# Cut the power at a random step of the store's creation. The next start must succeed, and data synced after it must persist.
+# Cut the power at a random step of the store's creation. The next start must succeed, and data synced after it must
+# persist.
 bad=0
 for ((i = 0; i < ${POWER_STARTS:-8}; i++)); do
   fresh_disk
@@ -36,13 +37,19 @@ for ((i = 0; i < ${POWER_STARTS:-8}; i++)); do
   fi
   dd of="$mnt/kept" conv=fsync status=none <<<"kept $i" || diag "fsync failed"
   power_fails drop
-  mount_store timeout=60000ms || { bad=$((bad + 1)); diag "after creation was cut at step $cut and finished: $(tail -3 "$work/log")"; continue; }
-  [ "$(cat "$mnt/kept" 2>&1)" = "kept $i" ] || { bad=$((bad + 1)); diag "synced data is lost after the restart (step $cut)"; }
+  mount_store timeout=60000ms || {
+    bad=$((bad + 1))
+    diag "after creation was cut at step $cut and finished: $(tail -3 "$work/log")"
+    continue
+  }
+  [ "$(cat "$mnt/kept" 2>&1)" = "kept $i" ] ||
+    { bad=$((bad + 1)); diag "synced data is lost after the restart (step $cut)"; }
   unmount_store
 done
 is "$bad" 0 "a store starts after a power failure during its creation, and keeps data that is synced afterwards"
 
-# Cut the power at various steps while a node moves to another directory. The next start must succeed with either directory.
+# Cut the power at various steps while a node moves to another directory. The next start must succeed with either
+# directory.
 fresh_disk
 mount_store timeout=60000ms || exit 1
 random_bytes 300000 >"$work/value"
@@ -66,8 +73,8 @@ for ((i = 0; i < moves; i++)); do
 done
 is "$bad" 0 "a store starts after a power failure during the move of a node to another directory"
 
-# Cuts the power under traffic, either after a number of operations or at a disk operation, and also during the restart. The
-# timeout is long, so that no operation fails on a busy machine.
+# Cuts the power under traffic, either after a number of operations or at a disk operation, and also during the restart.
+# The timeout is long, so that no operation fails on a busy machine.
 traffic_rounds() { # MODE OPTIONS
   local round bad=0 kind operations=0 again options=timeout=60000ms$2
   fresh_disk

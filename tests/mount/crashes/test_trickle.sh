@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: during a trickle of small writes, the nodes sync only their redo logs. That is enough to survive a power failure (S4). Once
-# the trickle has ended, the store becomes idle, and starts without any two nodes after a crash (S10).
+# Goal: during a trickle of small writes, the nodes sync only their redo logs. That is enough to survive a power failure
+# (S4). Once the trickle has ended, the store becomes idle, and starts without any two nodes after a crash (S10).
 . "$(dirname "$0")/../../lib/tap.sh"
 live=$work/live disk=$work/disk
 preload powerloss.so QFS_LIVE="$live" QFS_DISK="$disk" # Simulate a disk that loses unsynced writes.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: compression saves disk space and changes nothing else. Rows of both kinds survive a change of the setting, a crash, a
-# rebuild, a resize and corruption, and the trash's budget counts what they take on disk.
+# Goal: compression saves disk space and changes nothing else. Rows of both kinds survive a change of the setting, a
+# crash, a rebuild, a resize and corruption, and the trash's budget counts what they take on disk.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mkdir "$work/tree"
@@ -11,7 +11,8 @@ plain=$(cat "$work"/tree/* | wc -c)
 
 # Prints the numbers of compressed records and chunks on a node, or on all of them.
 compressed() {
-  local node total=0 query="SELECT (SELECT count(*) FROM record WHERE kind >> 40) + (SELECT count(*) FROM chunks WHERE compressed)"
+  local node total=0 \
+    query="SELECT (SELECT count(*) FROM record WHERE kind >> 40) + (SELECT count(*) FROM chunks WHERE compressed)"
   for node in ${1:-1 2 3}; do total=$((total + $(sql "$node" "$query"))); done
   echo $total
 }
@@ -72,7 +73,8 @@ passes "the files are intact afterwards" is_intact packed recent
 unmount_store
 edit_replica 2 "UPDATE record SET data = substr(data, 1, length(data) - 3) WHERE kind >> 40"
 head -c 30 /dev/zero | dd of="$store/node-2/replica.db-data" conv=notrunc status=none \
-  seek=$(($(sql 2 "SELECT block * 16 + slot FROM chunks WHERE compressed ORDER BY seq DESC LIMIT 1") * 4096)) oflag=seek_bytes
+  seek=$(($(sql 2 "SELECT block * 16 + slot FROM chunks WHERE compressed ORDER BY seq DESC LIMIT 1") * 4096)) \
+  oflag=seek_bytes
 mount_store nodes=4 || exit 1
 passes "frames that do not decode are read from other nodes" is_intact packed recent
 passes "a scrub repairs them" "$QUORUMFS" scrub "$mnt"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: when three of five disks fill up in turn, the store continues without the first two nodes. It needs the third, so writes
-# then fail with ENOSPC while reads and deletes still work. The store recovers fully once space is free.
+# Goal: when three of five disks fill up in turn, the store continues without the first two nodes. It needs the third,
+# so writes then fail with ENOSPC while reads and deletes still work. The store recovers fully once space is free.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=3000
 mount_disks 3 64m
@@ -15,7 +15,11 @@ owners() { getfattr --only-values -n user.quorumfs.replicas "$mnt/$1" 2>/dev/nul
 theirs=() others=()
 for ((i = 0; i < 200 && ${#theirs[@]} < 4; i++)); do
   echo old >"$mnt/key$i"
-  if [ "$(owners "key$i")" = "1 2 3" ]; then theirs+=("key$i"); elif [ "${#others[@]}" -lt 8 ]; then others+=("key$i"); fi
+  if [ "$(owners "key$i")" = "1 2 3" ]; then
+    theirs+=("key$i")
+  elif [ "${#others[@]}" -lt 8 ]; then
+    others+=("key$i")
+  fi
 done
 passes "four keys have nodes 1, 2 and 3 as their replicas" test "${#theirs[@]}" -eq 4
 passes "the initial writes become durable" within 60 is_durable
@@ -53,14 +57,16 @@ passes "a file can be deleted with three disks full" rm "$mnt/${theirs[0]}"
 rm "$work/disk3/ballast"
 passes "writes succeed when the third disk has space again" \
   within 60 put_all "$work/long" "${theirs[@]}" "${others[@]}" 2>/dev/null
-passes "the new values can be read while two disks are still full" read_all_as "$work/long" "${theirs[@]}" "${others[@]}"
+passes "the new values can be read while two disks are still full" \
+  read_all_as "$work/long" "${theirs[@]}" "${others[@]}"
 rm "$work/disk1/ballast" "$work/disk2/ballast"
 for node in 1 2; do passes "node $node rejoins automatically when its disk has space" within 60 is_up $node; done
 passes "all writes become durable after the nodes rejoin" within 60 is_durable
 passes "all files are intact after the nodes rejoin" read_all_as "$work/long" "${theirs[@]}" "${others[@]}"
 unmount_store
 
-# With two replicas, both must acknowledge each write. The store must therefore stop waiting for a node whose disk is full.
+# With two replicas, both must acknowledge each write. The store must therefore stop waiting for a node whose disk is
+# full.
 store=$work/store2
 mount_store "nodes=3,node2=$work/disk2/qfs/other" || exit 1
 fill 2
@@ -82,10 +88,13 @@ mount_store "nodes=3,history=0,node1=$work/disk1/qfs/a,node2=$work/disk2/qfs/b,n
 random_bytes 1000000 >"$work/mega"
 for ((i = 0; i < 45; i++)); do cp "$work/mega" "$mnt/mega$i"; done
 within 60 is_durable
-for node in 1 3; do fallocate -l $(($(df -B1 --output=avail "$work/disk$node" | tail -1) - 14000000)) "$work/disk$node/ballast"; done
+for node in 1 3; do
+  fallocate -l $(($(df -B1 --output=avail "$work/disk$node" | tail -1) - 14000000)) "$work/disk$node/ballast"
+done
 reports_no_space() {
   cat /dev/zero >>"$work/disk2/ballast" 2>/dev/null
-  [[ $("$QUORUMFS" status "$mnt") == "CANNOT WRITE: all 3 nodes are up; disk space is low on node 2; the other disks are too full"* ]]
+  [[ $("$QUORUMFS" status "$mnt") == \
+    "CANNOT WRITE: all 3 nodes are up; disk space is low on node 2; the other disks are too full"* ]]
 }
 passes "a full node stays up if its data fits nowhere else, and status says that writes fail" within 60 reports_no_space
 unmount_store

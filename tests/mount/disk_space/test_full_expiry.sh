@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: keys expire on a full disk, which makes space for new ones. The test decides when they are due by stepping the wall clock.
+# Goal: keys expire on a full disk, which makes space for new ones. The test decides when they are due by stepping the
+# wall clock.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mount_shared_disk 160m

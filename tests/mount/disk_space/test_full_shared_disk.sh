@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: when the disk that all nodes share is full, writes fail with ENOSPC and no data is damaged. Reads and deletes still
-# work, and the space that deletes free can be reused.
+# Goal: when the disk that all nodes share is full, writes fail with ENOSPC and no data is damaged. Reads and deletes
+# still work, and the space that deletes free can be reused.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=10000
 overwrite_wait=60s
@@ -10,7 +10,9 @@ random_bytes 500000 >"$work/value"
 for i in 1 2 3 4 5; do echo "kept $i" >"$mnt/kept$i"; done
 
 export written=0
-while [ "$written" -lt 400 ] && cp "$work/value" "$mnt/big$((written + 1))" 2>"$work/error"; do written=$((written + 1)); done
+while [ "$written" -lt 400 ] && cp "$work/value" "$mnt/big$((written + 1))" 2>"$work/error"; do
+  written=$((written + 1))
+done
 has "$(cat "$work/error")" "No space left on device" "the write that does not fit fails with ENOSPC"
 passes "several files were written before the disk filled up" test "$written" -gt 5
 passes "all nodes stay up on a full disk" test "$(grep -cE '^[1-5] +up +yes' "$mnt/.quorumfs/status")" -eq 5
@@ -28,7 +30,9 @@ done 2>/dev/null
 is "$untrue" 0 "on a full disk, \`: > file\` either creates the file or fails"
 rm -f "$mnt"/new*
 # The old value must survive if the first write is refused. It would be lost if open(2) truncated the file immediately.
-for i in 1 2 3 4 5; do random_bytes 1000000 | dd bs=1M iflag=fullblock of="$mnt/kept$i" 2>"$work/error" && echo stored; done >"$work/stored"
+for i in 1 2 3 4 5; do
+  random_bytes 1000000 | dd bs=1M iflag=fullblock of="$mnt/kept$i" 2>"$work/error" && echo stored
+done >"$work/stored"
 is "$(cat "$work/stored")" "" "overwriting a file with more than fits on the disk fails"
 passes "a failed overwrite leaves the old value intact" whole
 for ((i = 0; i < 20; i++)); do
@@ -56,8 +60,8 @@ fill_and_delete() {
 while [ "$rounds" -lt "${ROUNDS:-6}" ] && fill_and_delete; do rounds=$((rounds + 1)); done
 is "$rounds" "${ROUNDS:-6}" "the disk can be filled and freed repeatedly"
 passes "the other files are intact after the disk was filled repeatedly" whole
-# A node that runs out of space truncates its log, and so must the other nodes on that disk. The logs grow again when space is
-# free, so check them while the disk is full.
+# A node that runs out of space truncates its log, and so must the other nodes on that disk. The logs grow again when
+# space is free, so check them while the disk is full.
 logs_are_truncated() { [ "$(cat "$store"/node-*/replica.db-wal | wc -c)" -lt 1000000 ]; }
 fill
 passes "all nodes truncate their write-ahead logs on a full disk" within 60 logs_are_truncated
@@ -86,7 +90,8 @@ END
 is "$error" "No space left on device" "small values also fill the disk until ENOSPC ($first files)"
 # The nodes truncate their logs after a refused write, which may free space for a few more small values.
 status_says() { "$QUORUMFS" status "$mnt" | grep -qE "$1"; }
-passes "status reports that the disks are full" within 60 status_says "^(CANNOT WRITE|DEGRADED): .*the disks are (nearly )?full"
+passes "status reports that the disks are full" \
+  within 60 status_says "^(CANNOT WRITE|DEGRADED): .*the disks are (nearly )?full"
 is "$(find "$mnt" -name 'first*' -delete 2>&1)" "" "all small values can be deleted on a full disk"
 { read -r error && read -r second; } < <(python3 "$work/fill.py" "$mnt" second)
 passes "the freed space holds nearly as many small values again ($second)" test "$second" -gt $((first * 3 / 4))
@@ -104,7 +109,9 @@ rm_second() { # FIRST LAST
   done
 }
 passes "values can be deleted while another program takes all free space" rm_second 0 500
-empty_second() { : >"$mnt/second600" && truncate -s 10 "$mnt/second601" && [ "$(cat "$mnt/second600" "$mnt/second601")" = vvvvvvvvvv ]; }
+empty_second() {
+  : >"$mnt/second600" && truncate -s 10 "$mnt/second601" && [ "$(cat "$mnt/second600" "$mnt/second601")" = vvvvvvvvvv ]
+}
 passes "files can be emptied and shortened on a full disk" empty_second
 is "$(cat "$work/refused")" "" "the deletes on the full disk print no error"
 rm "$disk/other"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a store whose disks were filled by other programs while it was unmounted still starts. It can be read, and deletes free
-# space.
+# Goal: a store whose disks were filled by other programs while it was unmounted still starts. It can be read, and
+# deletes free space.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=10000
 mount_disks 5 48m
@@ -25,7 +25,8 @@ for end in unmount_store kill_daemon; do
 done
 
 cat /dev/zero >"$work/disk3/ballast" 2>/dev/null
-passes "status reports a disk that fills up while the store is idle" within 60 grep -q '^DEGRADED.*node 3' "$mnt/.quorumfs/status"
+passes "status reports a disk that fills up while the store is idle" \
+  within 60 grep -q '^DEGRADED.*node 3' "$mnt/.quorumfs/status"
 unmount_store
 release_disks
 finish

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: writing a file that is larger than the nodes' disks fails in time, and the store keeps working, also after a restart.
-# Deleting the file frees its space, even if other programs have filled the rest of the disks.
+# Goal: writing a file that is larger than the nodes' disks fails in time, and the store keeps working, also after a
+# restart. Deleting the file frees its space, even if other programs have filled the rest of the disks.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=10000
 mount_disks 5 60m
@@ -14,7 +14,8 @@ passes "most of the disk was used ($size bytes)" test "$size" -gt 30000000
 is "$(cmp "$work/film" "$mnt/film" 2>&1 | grep -c EOF)" 1 "the partly written file is a prefix of the original"
 passes "a small file can still be written" limited 60 sh -c "echo short >\"$mnt/short\""
 all_up() { [ "$(grep -cE '^[1-5] +up +yes' "$mnt/.quorumfs/status")" -eq 5 ]; }
-# The figures for free space can be slightly out of date, so a node can fail with a full disk. It returns later in the test.
+# The figures for free space can be slightly out of date, so a node can fail with a full disk. It returns later in the
+# test.
 is "$(grep 'failed: ' "$mnt/.quorumfs/status" | grep -v 'disk is full')" "" "no node fails except for a full disk"
 
 unmount_store
@@ -50,11 +51,13 @@ unmount_store
 for disk in "${disks[@]}"; do rm "$disk/other"; done
 mount_store "$options" || exit 1
 within 80 all_up
-passes "a file that takes more than half of a disk is written" dd if="$work/film" of="$mnt/half" bs=1M count=32 status=none
+passes "a file that takes more than half of a disk is written" \
+  dd if="$work/film" of="$mnt/half" bs=1M count=32 status=none
 node=$(getfattr --absolute-names --only-values -n user.quorumfs.replicas "$mnt/half" | grep -o '[1-5]' | head -n 1)
 set_state "$node" down
 rm "$mnt/half"
-passes "the file is replaced while one of its replicas is down" dd if="$work/film" of="$mnt/half" bs=1M count=32 status=none
+passes "the file is replaced while one of its replicas is down" \
+  dd if="$work/film" of="$mnt/half" bs=1M count=32 status=none
 set_state "$node" up 2>/dev/null
 has "$(failure_of "$node")" full "the returning node lacks the disk space to catch up"
 set_state "$node" down

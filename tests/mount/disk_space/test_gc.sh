@@ -9,7 +9,8 @@ rows() { # WHERE: counts the matching rows in all replicas.
   local n=0 i
   wait_for_tables
   for i in 1 2 3 4 5; do
-    n=$((n + $(sqlite3 -readonly -cmd '.timeout 60000' "$store/node-$i/replica.db" "select count(*) from record where $1")))
+    n=$((n + $(sqlite3 -readonly -cmd '.timeout 60000' "$store/node-$i/replica.db" \
+      "select count(*) from record where $1")))
   done
   echo "$n"
 }
@@ -27,7 +28,8 @@ is "$("$QUORUMFS" gc "$mnt")" "purged 200 tombstones" "gc purges the tombstones"
 is "$(tombstones)" 0 "no tombstone is left in any replica"
 is "$(find "$mnt/d" -type f | wc -l)" 100 "gc keeps the files that were not deleted"
 has "$(cat "$mnt/.quorumfs/gc")" "200 tombstones purged" ".quorumfs/gc reports the last run"
-is "$("$QUORUMFS" gc --json "$mnt")" '{"command":"gc","purged_tombstones":0,"reclaimed_chunks":0}' "gc --json reports its counts"
+is "$("$QUORUMFS" gc --json "$mnt")" '{"command":"gc","purged_tombstones":0,"reclaimed_chunks":0}' \
+  "gc --json reports its counts"
 
 mkdir "$mnt/e"
 for ((i = 0; i < 50; i++)); do echo "$i" >"$mnt/e/$i"; done

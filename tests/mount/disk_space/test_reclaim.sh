@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Goal: the store reclaims the chunks of unfinished writes, and those of values that were replaced or deleted shortly before a
-# crash or while a node was unavailable.
+# Goal: the store reclaims the chunks of unfinished writes, and those of values that were replaced or deleted shortly
+# before a crash or while a node was unavailable.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
-# History is off, because the test counts rows. Access times are off, because the collector skips a value for a minute if its
-# atime is being stored.
+# History is off, because the test counts rows. Access times are off, because the collector skips a value for a minute
+# if its atime is being stored.
 store_options=store=$store,history=0,noatime
 mount_store || exit 1
 
@@ -47,7 +47,8 @@ mount_store || exit 1
 within 60 all_up
 rm -f "$mnt/8" "$mnt/staged"
 live=$((6 * 16 * 3))
-passes "gc succeeds after the kill" within 60 "$QUORUMFS" gc "$mnt" # Retry, because gc fails while data is moving after a start.
+# Retry, because gc fails while data is moving after a start.
+passes "gc succeeds after the kill" within 60 "$QUORUMFS" gc "$mnt"
 within 60 chunks_are "$live" && ok "gc leaves only the chunk rows that are in use" ||
   not_ok "gc leaves only the chunk rows that are in use" "$(chunks), not $live"
 is "$(cat "$mnt/1" "$mnt/4" | tr -d b | wc -c)" 0 "overwritten values are intact after gc"
@@ -59,7 +60,8 @@ passes "the metrics count the reclaimed chunks" \
   grep -Eq '^quorumfs_chunks_reclaimed_total [1-9]' "$mnt/.quorumfs/metrics"
 passes "status.json counts the reclaimed chunks" test "$(status_number gc_chunks)" -gt 0
 
-# Chunks of values that were replaced or deleted while a node was down are reclaimed automatically when the node returns.
+# Chunks of values that were replaced or deleted while a node was down are reclaimed automatically when the node
+# returns.
 set_state 2 down
 for i in 1 2 3; do value f 1048576 >"$mnt/$i"; done
 rm "$mnt/4"

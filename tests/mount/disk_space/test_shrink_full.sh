@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Goal: after a disk was filled with files of any size, deleting them and expiring their history brings the store back to within
-# 16 MiB per node of its empty size, without a remount. This also holds if another program has taken the rest of the disk.
-# CASES lists the sizes of the values, each optionally followed by + and the size of an extended attribute.
+# Goal: after a disk was filled with files of any size, deleting them and expiring their history brings the store back
+# to within 16 MiB per node of its empty size, without a remount. This also holds if another program has taken the rest
+# of the disk. CASES lists the sizes of the values, each optionally followed by + and the size of an extended attribute.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 nodes=3
@@ -22,8 +22,8 @@ for case in ${CASES:-100 1000 3000 4096 15000 65536 70000 300000 1048576 0+3000 
   take_all
   passes "files of $case bytes can be deleted from a completely full disk" rm -r "$mnt/files"
   passes "the history of files of $case bytes expires" "$QUORUMFS" gc --history "$mnt"
-  # The tombstones of this many files exceed the limit on their own. Ending their grace period leaves them to the collector,
-  # which runs once a minute.
+  # The tombstones of this many files exceed the limit on their own. Ending their grace period leaves them to the
+  # collector, which runs once a minute.
   [ "$count" -lt 30000 ] || "$QUORUMFS" config "$mnt" tombstone_grace=0 >/dev/null
   passes "the space of files of $case bytes returns to the disk" within 300 is_small
   diag "$count files of $case bytes: the store now uses $(used_mib) MiB, and used $empty MiB when it was empty"

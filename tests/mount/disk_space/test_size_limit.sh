@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: -o size= limits the total size of the values, df reports the limit, and operations that free space always succeed.
+# Goal: -o size= limits the total size of the values, df reports the limit, and operations that free space always
+# succeed.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=10000
 
@@ -15,7 +16,9 @@ value 100000 >"$work/value"
 
 full="No space left on device"
 written=0
-while [ "$written" -lt 60 ] && cat "$work/value" 2>"$work/error" >"$mnt/v$((written + 1))"; do written=$((written + 1)); done
+while [ "$written" -lt 60 ] && cat "$work/value" 2>"$work/error" >"$mnt/v$((written + 1))"; do
+  written=$((written + 1))
+done
 is "$written $(grep -o "$full" "$work/error")" "41 $full" \
   "41 values of 100,000 bytes fit in 4 MiB, and the next one fails with ENOSPC"
 passes "the write that failed with ENOSPC leaves no file" test ! -e "$mnt/v42"
@@ -24,7 +27,8 @@ is "$(space)" "4194304 $((41 * 100000 / 4096 * 4096 + 4096)) $(((4194304 - 41000
 passes "the status file reports the used space and the limit" \
   grep -qx 'space  *3\.9 MiB in files (limit 4\.0 MiB)' "$mnt/.quorumfs/status"
 health() { "$QUORUMFS" status "$mnt" | head -1; echo "${PIPESTATUS[0]}"; }
-is "$(health)" "DEGRADED: all 5 nodes are up; the store is close to its size limit, so large writes may fail (warning: all nodes share one disk)
+is "$(health)" "DEGRADED: all 5 nodes are up; the store is close to its size limit, so large writes may fail \
+(warning: all nodes share one disk)
 1" "status reports DEGRADED when the store is nearly full"
 fails_with 1 "$full" "an append that exceeds the limit fails with ENOSPC" \
   dd if=/dev/zero bs=94400 count=1 oflag=append conv=notrunc status=none of="$mnt/v1"
@@ -35,7 +39,9 @@ passes "an append that fits within the limit succeeds" bash -c 'head -c 90000 /d
 passes "an overwrite of the same size succeeds in a full store" \
   dd if="$work/value" of="$mnt/v3" bs=100000 conv=notrunc status=none
 passes "an overwrite with a smaller value succeeds in a full store" bash -c 'echo short >"$1"' - "$mnt/v3"
-adds_nothing() { cd "$mnt" && mkdir d && ln -s x s && ln v4 d/l && chmod 600 v4 && : >e && truncate -s 1G h && mv v5 d/m; }
+adds_nothing() {
+  cd "$mnt" && mkdir d && ln -s x s && ln v4 d/l && chmod 600 v4 && : >e && truncate -s 1G h && mv v5 d/m
+}
 passes "directories, links, mode changes, empty files and holes need no free space" adds_nothing
 passes "files can be deleted from a full store" rm "$mnt/v6" "$mnt/v7"
 began=$(space)
@@ -91,14 +97,16 @@ is "$(used)" "$(sum)" "the metric of used bytes equals the sum of the file sizes
 kill_daemon
 mount_store size=2M || exit 1
 is "$(space | cut -d' ' -f1,3)" "2097152 0" "df reports no free space when size= is lower than the space in use"
-is "$(health)" "CANNOT WRITE: the store has reached its size limit; files can still be read and deleted (warning: all nodes share one disk) \
+is "$(health)" "CANNOT WRITE: the store has reached its size limit; files can still be read and deleted \
+(warning: all nodes share one disk) \
 (warning: the trash is suspended, so rm cannot be undone)
 2" "status reports CANNOT WRITE when the store exceeds its limit"
 fails_with 1 "$full" "a new key is refused when the store exceeds its limit" "$QUORUMFS" put "$mnt/new" x
 counts_right() { is_durable && [ "$(used)" = "$(sum)" ]; }
 within 60 counts_right # After a start, the last writes may still have to reach their third replica.
 is "$(used)" "$(sum)" "the count of used bytes is exact after kill -9"
-passes "a value can be replaced with a smaller one when the store exceeds its limit" bash -c 'echo x >"$1/large"' - "$mnt"
+passes "a value can be replaced with a smaller one when the store exceeds its limit" \
+  bash -c 'echo x >"$1/large"' - "$mnt"
 set_state 2 crash
 rm "$mnt"/p1.*
 cat "$work/value" >"$mnt/while away"

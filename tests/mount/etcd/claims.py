@@ -6,6 +6,7 @@
 The program prints "ok - TEXT" or "not ok - TEXT" for each check. Random choices derive from $SEED. The races
 share $RACE_SECONDS if it is set, and print their progress to descriptor 3.
 """
+
 import concurrent.futures
 import ctypes
 import errno
@@ -59,6 +60,7 @@ def report(text, problems):
 def create(path):
     os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY))
 
+
 # ---- races ----
 
 
@@ -79,16 +81,36 @@ def by_link_count(top, job, worker):
 
 # Each idiom has a name, a function that creates the job in "new", a function that claims it, and the errors of a loser.
 IDIOMS = [
-    ("rename to another directory", create,
-     lambda top, job, _: os.rename(top / "new" / job, top / "cur" / job), {"ENOENT"}),
-    ("rename within a directory", create,
-     lambda top, job, _: os.rename(top / "new" / job, top / "new" / f"{job}.taken"), {"ENOENT"}),
-    ("rename to a private name", create,
-     lambda top, job, worker: os.rename(top / "new" / job, top / "cur" / f"{job}.{worker}"), {"ENOENT"}),
-    ("rename with RENAME_NOREPLACE", create,
-     lambda top, job, _: renameat2(top / "new" / job, top / "cur" / job, RENAME_NOREPLACE), {"ENOENT", "EEXIST"}),
-    ("rename of a directory", os.mkdir,
-     lambda top, job, _: os.rename(top / "new" / job, top / "cur" / job), {"ENOENT"}),
+    (
+        "rename to another directory",
+        create,
+        lambda top, job, _: os.rename(top / "new" / job, top / "cur" / job),
+        {"ENOENT"},
+    ),
+    (
+        "rename within a directory",
+        create,
+        lambda top, job, _: os.rename(top / "new" / job, top / "new" / f"{job}.taken"),
+        {"ENOENT"},
+    ),
+    (
+        "rename to a private name",
+        create,
+        lambda top, job, worker: os.rename(top / "new" / job, top / "cur" / f"{job}.{worker}"),
+        {"ENOENT"},
+    ),
+    (
+        "rename with RENAME_NOREPLACE",
+        create,
+        lambda top, job, _: renameat2(top / "new" / job, top / "cur" / job, RENAME_NOREPLACE),
+        {"ENOENT", "EEXIST"},
+    ),
+    (
+        "rename of a directory",
+        os.mkdir,
+        lambda top, job, _: os.rename(top / "new" / job, top / "cur" / job),
+        {"ENOENT"},
+    ),
     ("a listing and a rename, as in a maildir", create, from_maildir, {"ENOENT"}),
     ("unlink", create, lambda top, job, _: os.unlink(top / "new" / job), {"ENOENT"}),
     ("rmdir", os.mkdir, lambda top, job, _: os.rmdir(top / "new" / job), {"ENOENT"}),
@@ -121,10 +143,14 @@ def race(jobs, deadline, tops, make, claim, losses):
             if is_late[job]:
                 break
         return results
+
     with concurrent.futures.ThreadPoolExecutor(len(tops)) as pool:
         by_job = zip(*pool.map(work, range(len(tops))))
-    return len(is_late), [f"job {job}: {results}" for job, results in enumerate(by_job)
-                          if results.count("done") != 1 or set(results) - losses != {"done"}]
+    return len(is_late), [
+        f"job {job}: {results}"
+        for job, results in enumerate(by_job)
+        if results.count("done") != 1 or set(results) - losses != {"done"}
+    ]
 
 
 def run_races(jobs, *mounts):
@@ -134,8 +160,12 @@ def run_races(jobs, *mounts):
         tops = [pathlib.Path(mount, f"race-{number}") for mount in mounts]
         count, problems = race(int(jobs), began + seconds * number / len(chosen), tops, *idiom)
         report(f"every job is claimed exactly once by {name}", problems)
-        os.write(3, f"# idiom {number} of {len(chosen)} after {time.monotonic() - began:.0f} s: "
-                    f"{count} jobs, {len(problems)} wrong ({name})\n".encode())
+        os.write(
+            3,
+            f"# idiom {number} of {len(chosen)} after {time.monotonic() - began:.0f} s: "
+            f"{count} jobs, {len(problems)} wrong ({name})\n".encode(),
+        )
+
 
 # ---- a rename that another host overtakes ----
 
@@ -146,12 +176,14 @@ def overtake(a, b, relay, source, target, rename):
     B has stale_reads, so it needs etcd only for the target, which it has never looked up. The stopped relay holds
     that request back until A has finished.
     """
+
     def count_gets():
         return json.loads((b.parent / ".quorumfs/status.json").read_text())["gets"]
 
     def warm():
         (b / target).parent.stat()
         return (b / source).is_dir() or (b / source).read_bytes()
+
     wait_until(lambda: outcome(warm) == "done")
     with concurrent.futures.ThreadPoolExecutor(1) as pool:
         warm()
@@ -173,12 +205,25 @@ def make_linked(path):
 
 def run_overtaken(name, mount_a, mount_b, relay):
     # The kernel caches the entries of directories and of files whose pages it has, and then looks up only the target.
-    kinds = [("an empty file", create), ("a cached file", lambda path: path.write_bytes(b"job")),
-             ("a hard link", make_linked), ("a directory", os.mkdir)]
-    cases = [(f"{kind} {where}", make, target, os.rename) for kind, make in kinds
-             for where, target in (("to another directory", "cur/job"), ("within a directory", "new/taken"))]
-    cases.append(("an empty file with RENAME_EXCHANGE", create, "cur/job",
-                  lambda source, target: renameat2(source, target, RENAME_EXCHANGE)))
+    kinds = [
+        ("an empty file", create),
+        ("a cached file", lambda path: path.write_bytes(b"job")),
+        ("a hard link", make_linked),
+        ("a directory", os.mkdir),
+    ]
+    cases = [
+        (f"{kind} {where}", make, target, os.rename)
+        for kind, make in kinds
+        for where, target in (("to another directory", "cur/job"), ("within a directory", "new/taken"))
+    ]
+    cases.append(
+        (
+            "an empty file with RENAME_EXCHANGE",
+            create,
+            "cur/job",
+            lambda source, target: renameat2(source, target, RENAME_EXCHANGE),
+        )
+    )
     for number, (text, make, target, rename) in enumerate(cases):
         a, b = (pathlib.Path(mount, f"{name} {number}") for mount in (mount_a, mount_b))
         for directory in a, a / "new", a / "cur":
@@ -188,8 +233,10 @@ def run_overtaken(name, mount_a, mount_b, relay):
         wait_until((b / target).exists)
         state = result, (b / target).stat().st_ino, (b / "new/job").exists()
         expected = "ENOENT", (a / target).stat().st_ino, False
-        report(f"{name}: the loser of a rename of {text} gets ENOENT",
-               [] if state == expected else [f"got {state}, expected {expected}"])
+        report(
+            f"{name}: the loser of a rename of {text} gets ENOENT",
+            [] if state == expected else [f"got {state}, expected {expected}"],
+        )
 
 
 {"race": run_races, "overtake": run_overtaken}[sys.argv[1]](*sys.argv[2:])

@@ -52,7 +52,9 @@ def closes(here, there, count):
 
 
 def alarm(here, there, marker):
-    """Under etcd's alarm, a held lock is busy and a closed one fails with ENOSPC. The alarm is raised once `marker` exists."""
+    """Under etcd's alarm, a held lock is busy and a closed one fails with ENOSPC. The alarm is raised once `marker`
+    exists."""
+
     def refusal(fd):
         try:
             try_flock(fd)
@@ -95,7 +97,9 @@ def duplicate(here, there):
 
 
 def cached(here, there):
-    """A POSIX lock that was set through a descriptor with cached pages ends with its process. `here` has read_leases."""
+    """A POSIX lock that was set through a descriptor with cached pages ends with its process. `here` has
+    read_leases."""
+
     def holds_permit():
         with open(f"{here}/cached") as file:
             file.read()
@@ -119,6 +123,7 @@ def cached(here, there):
 
 def order(here, there, *list_waiters):
     """Waiters get the lock in the order of their arrival. The command `list_waiters` prints a word for each waiter."""
+
     def has_waiters(count):
         return len(subprocess.check_output(list_waiters).split()) == count
 

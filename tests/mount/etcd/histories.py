@@ -1,15 +1,17 @@
-"""histories.py OPERATIONS STOP-FILE MOUNT...: checks that mixed operations on several mounts of one store are linearizable.
+"""histories.py OPERATIONS STOP-FILE MOUNT...: checks that mixed operations on several mounts of one store are
+linearizable.
 
-The program prints "enough" when OPERATIONS operations have succeeded, and continues until STOP-FILE exists. Then it prints the
-violations and a summary.
+The program prints "enough" when OPERATIONS operations have succeeded, and continues until STOP-FILE exists. Then it
+prints the violations and a summary.
 
 Each value is written only once, so linearizability can be decided exactly with the zone algorithm.
 Source: Gibbons and Korach, "Testing Shared Memories", 1997.
 
-An overwrite with `>` waits only 0.5 s for a reader of the kernel's cache, and a slower reader may get parts of two values
-(fs/doc/etcd.md). Mounts with read permits therefore read only the keys that are replaced by a rename. With TIMED=1 they read all
-keys, and slow mixed reads are excused. Each worker draws its operations from $SEED.
+An overwrite with `>` waits only 0.5 s for a reader of the kernel's cache, and a slower reader may get parts of two
+values (fs/doc/etcd.md). Mounts with read permits therefore read only the keys that are replaced by a rename. With
+TIMED=1 they read all keys, and slow mixed reads are excused. Each worker draws its operations from $SEED.
 """
+
 import bisect
 import collections
 import errno
@@ -75,8 +77,9 @@ def perform(kind, path, name):
 def choose(draw, caches):
     logs = [f"d/log{succeeded.value // OPERATIONS_PER_LOG}"]
     kind, keys = draw.choices(
-        [("get", BUSY), ("put", BUSY), ("get", CALM), ("put", CALM), ("append", logs),
-         ("size", logs)], [30, 12, 40, 0.5, 10, 8])[0]
+        [("get", BUSY), ("put", BUSY), ("get", CALM), ("put", CALM), ("append", logs), ("size", logs)],
+        [30, 12, 40, 0.5, 10, 8],
+    )[0]
     if kind == "get" and caches and not TIMED:
         keys = [key for key in keys if key.endswith("renamed")]
     return kind, draw.choice(keys)
@@ -105,7 +108,8 @@ def work(worker, mount, caches):
 
 
 def value_violations(ops):
-    """Yields a key's violations. A value's zone lies between the earliest end and the latest start of its put and gets."""
+    """Yields a key's violations. A value's zone lies between the earliest end and the latest start of its put and
+    gets."""
     groups = {op.value: [op] for op in ops if op.kind == "put"}
     for op in ops:
         if op.kind == "get" and op.end < math.inf:
@@ -113,11 +117,9 @@ def value_violations(ops):
                 yield f"a read returned a value that had not been written: {op}"
             else:
                 groups[op.value].append(op)
-    zones = [(min(group, key=lambda op: op.end), max(group, key=lambda op: op.start))
-             for group in groups.values()]
+    zones = [(min(group, key=lambda op: op.end), max(group, key=lambda op: op.start)) for group in groups.values()]
     # The key had the value during all of a forward zone, and at some time of any other zone.
-    forward = sorted((zone for zone in zones if zone[0].end < zone[1].start),
-                     key=lambda zone: zone[0].end)
+    forward = sorted((zone for zone in zones if zone[0].end < zone[1].start), key=lambda zone: zone[0].end)
     begins = [first.end for first, _ in forward]
     for (_, last), (first, _) in zip(forward, forward[1:]):
         if first.end < last.start:
@@ -141,7 +143,8 @@ def excuse_slow_mixtures(by_key, caching):
 
 
 def log_violations(ops, text):
-    """Yields a log's violations. The order of the lines in the final text must agree with the real-time order of the appends."""
+    """Yields a log's violations. The order of the lines in the final text must agree with the real-time order of the
+    appends."""
     lines = text.splitlines()
     size_after = dict(zip(lines, itertools.accumulate(len(line) + 1 for line in lines)))
     sizes = {0, *size_after.values()}
@@ -165,6 +168,7 @@ def log_violations(ops, text):
 def test_checkers():
     def op(kind, value, start, end):
         return Op(kind, "k", value, start, end, "")
+
     old, slow = op("put", "old", 0, 1), op("put", "new", 2, 9)
     assert not list(value_violations([old, slow, op("get", "old", 3, 4), op("get", "new", 5, 6)]))
     assert list(value_violations([old, slow, op("get", "new", 3, 4), op("get", "old", 5, 6)]))
@@ -176,16 +180,18 @@ def test_checkers():
 def main():
     mounts = sys.argv[3:]
     test_checkers()
-    caching = {os.path.basename(mount) for mount in mounts
-               if "never stale: read permits" in read(f"{mount}/.quorumfs/status")}
+    caching = {
+        os.path.basename(mount) for mount in mounts if "never stale: read permits" in read(f"{mount}/.quorumfs/status")
+    }
     by_key, wrong = collections.defaultdict(list), []
     for key in BUSY + CALM:
         os.makedirs(os.path.dirname(f"{mounts[0]}/{key}"), exist_ok=True)
         write(f"{mounts[0]}/{key}", "first", os.O_TRUNC)
         by_key[key].append(Op("put", key, "first", 0, 0, ""))
     print("begun", flush=True)
-    workers = [(worker, mount, os.path.basename(mount) in caching)
-               for worker, mount in enumerate(mounts * WORKERS_PER_MOUNT)]
+    workers = [
+        (worker, mount, os.path.basename(mount) in caching) for worker, mount in enumerate(mounts * WORKERS_PER_MOUNT)
+    ]
     with multiprocessing.get_context("fork").Pool(len(workers)) as pool:
         for history, errors in pool.starmap(work, workers, 1):
             wrong += errors
@@ -205,8 +211,10 @@ def main():
         wrong.append("a mount completed no operation")
     for line in wrong[:20]:
         print(line.replace("..", ""))
-    print(f"{succeeded.value} operations {dict(done)}, {sum(op.end == math.inf for op in ops)} failed,",
-          f"{len(wrong)} wrong")
+    print(
+        f"{succeeded.value} operations {dict(done)}, {sum(op.end == math.inf for op in ops)} failed,",
+        f"{len(wrong)} wrong",
+    )
     return bool(wrong)
 
 

@@ -28,7 +28,8 @@ mount_host a && cp "$work/long" "$work/a/early" && unmount_host a || exit 1
 mount_host a "$signed" && "$QUORUMFS" config -q "$work/a" gc_delay=3s history=0 || exit 1
 passes "a store keeps its values when a bucket is added" cmp "$work/long" "$work/a/early"
 mount_is_refused "$etcd" "in an S3 bucket" "a store that has a bucket cannot be mounted without it"
-mount_is_refused "$etcd,$signed,s3=$server/bucket" "a different S3 bucket" "a store cannot be mounted with a different bucket"
+mount_is_refused "$etcd,$signed,s3=$server/bucket" "a different S3 bucket" \
+  "a store cannot be mounted with a different bucket"
 
 AWS_ACCESS_KEY_ID=temporary AWS_SECRET_ACCESS_KEY=secret/of+s3 AWS_SESSION_TOKEN=secret-token \
   AWS_REGION=eu-test-1 mount_host b "$chunks,gc_delay=3s" || exit 1

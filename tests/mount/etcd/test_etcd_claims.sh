@@ -1,7 +1,7 @@
 #!/bin/bash
-# Goal: when several hosts try to claim a job by rename, link, mkdir or a similar call, exactly one succeeds, also while etcd
-# members are killed. JOBS is the number of jobs for each idiom, and KILLS is the most members that are killed meanwhile.
-# IDIOMS is a regular expression that selects idioms by their names in claims.py.
+# Goal: when several hosts try to claim a job by rename, link, mkdir or a similar call, exactly one succeeds, also while
+# etcd members are killed. JOBS is the number of jobs for each idiom, and KILLS is the most members that are killed
+# meanwhile. IDIOMS is a regular expression that selects idioms by their names in claims.py.
 # RACE_SECONDS limits the time for all idioms together, which then get fewer jobs. This run takes less than ten minutes:
 #
 #   JOBS=10000 KILLS=10000 RACE_SECONDS=480 WATCHDOG_SECONDS=900 bash tests/mount/etcd/test_etcd_claims.sh

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a host whose wall clock is wrong makes no key expire early or late, and status names it. tests/lib/clockjump.c fakes the
-# clock.
+# Goal: a host whose wall clock is wrong makes no key expire early or late, and status names it. tests/lib/clockjump.c
+# fakes the clock.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -11,7 +11,9 @@ set_clock() { printf '%-31s\n' "$2" | dd of="$work/$1.clock" bs=32 conv=notrunc 
 mount_skewed() { set_clock "$1" "$2" && CLOCK_FILE=$work/$1.clock mount_host "$1"; }
 verdict() { "$QUORUMFS" status "$work/$1" | head -1; }
 says() { [[ $(verdict "$1") == *"$2"* ]]; }
-minutes_left() { echo $((($(getfattr --absolute-names --only-values -n user.quorumfs.ttl "$1" | tr -d ms) + 300000) / 600000 * 10)); }
+minutes_left() {
+  echo $((($(getfattr --absolute-names --only-values -n user.quorumfs.ttl "$1" | tr -d ms) + 300000) / 600000 * 10))
+}
 is_stored() { [ -n "$(etcd_ctl get --prefix --keys-only /quorumfs/fs/e/ | grep "$1\$")" ]; }
 
 mount_skewed right 0 || exit 1

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: all hosts of a store in etcd use the same settings. `quorumfs config` changes them, and a mount option only fills a
-# setting that was never saved.
+# Goal: all hosts of a store in etcd use the same settings. `quorumfs config` changes them, and a mount option only
+# fills a setting that was never saved.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -25,7 +25,8 @@ passes "a mount on a file fails" not "$QUORUMFS" mount -o "$(etcd_options),gc_de
 is "$(saved)" "" "a failed mount saves nothing"
 
 echo value >"$work/a/deleted" && rm "$work/a/deleted"
-warning=$("$QUORUMFS" mount -q -o "$(etcd_options),history=0,history_size=1,tombstone_grace=0,gc_delay=3s,etcd_quota=64M" "$work/b" 2>&1)
+warning=$("$QUORUMFS" mount -q \
+  -o "$(etcd_options),history=0,history_size=1,tombstone_grace=0,gc_delay=3s,etcd_quota=64M" "$work/b" 2>&1)
 is "$? $(saved)|$(settings b)" "0 |$defaults" "options that could discard data are neither saved nor used"
 is "$(grep -c "quorumfs config" <<<"$warning")" 5 "the mount warns of each and names the remedy"
 "$QUORUMFS" gc --history --dry-run "$work/b" &>/dev/null
@@ -60,7 +61,8 @@ is "$(settings b)" "$given" "the change applies at once, whatever the mount's op
 within 120 has_setting a compact=0
 is "$(settings a)" "$given" "the other host gets the whole change"
 is "$(config a --json | jq -c '.settings | [keys, .gc_delay.value]')" \
-  '[["compact","etcd_quota","gc_delay","history","history_size","tombstone_grace"],3]' "config --json has the settings of this engine"
+  '[["compact","etcd_quota","gc_delay","history","history_size","tombstone_grace"],3]' \
+  "config --json has the settings of this engine"
 random_bytes 200K >"$work/b/large" && rm "$work/b/large" && "$QUORUMFS" gc --history "$work/b" &>/dev/null
 passes "the collecting host uses the new gc_delay" within 50 host_shows a '.blobs_collected > 0'
 
@@ -88,13 +90,15 @@ restart_member 1
 # ---- the embedded engine ----
 "$QUORUMFS" copy "$work/a" "store=$work/embedded" >/dev/null && store=$work/embedded mount_store || exit 1
 is "$("$QUORUMFS" config "$mnt" history)" 2d "copy passes on the settings that both engines have"
-fails_with 2 "gc_delay applies only" "the embedded engine refuses a setting of etcd" "$QUORUMFS" config "$mnt" gc_delay=1h
+fails_with 2 "gc_delay applies only" "the embedded engine refuses a setting of etcd" \
+  "$QUORUMFS" config "$mnt" gc_delay=1h
 copied_settings() { # OPTIONS
   "$QUORUMFS" copy "$mnt" "$(etcd_options),timeout=${request_timeout_ms}ms,prefix=/moved,$1" >/dev/null &&
     etcd_ctl get --prefix /moved/fs/h/setting/ | sed 's,.*/,,' | paste -d = - - | paste -s -d ' '
 }
 "$QUORUMFS" config -q "$mnt" history=1d size=1G 2>/dev/null
-is "$(copied_settings history_size=1G)" "history_size=1G tombstone_grace=1h" "a new store in etcd inherits what its options do not name"
+is "$(copied_settings history_size=1G)" "history_size=1G tombstone_grace=1h" \
+  "a new store in etcd inherits what its options do not name"
 "$QUORUMFS" config -q "$mnt" history=30d
 is "$(copied_settings existing)" "history_size=1G tombstone_grace=1h" "an existing store inherits nothing"
 unmount_store

@@ -10,7 +10,8 @@ contend "$work"/{a,b}{,,,,}
 mount_host frozen lease=10s || exit 1
 start_candidate "$work/frozen"
 takes_over "a leader is elected"
-is "$("$QUORUMFS" lock --wait 10s "$work/a/leader" echo ran; echo $?)" 123 "another host waits in vain for a whole lease"
+is "$("$QUORUMFS" lock --wait 10s "$work/a/leader" echo ran; echo $?)" 123 \
+  "another host waits in vain for a whole lease"
 passes "the leader has outlasted its first deadline" not is_gone "$actor"
 
 start_candidate "$work/a"

@@ -19,5 +19,6 @@ unmount_host c
 agrees "it takes over when the other host unmounts" 0 "$work/b"
 indexed() { etcd_ctl get --prefix --keys-only "" | grep -c data/x/; }
 "$QUORUMFS" put -q "$work/b/long" x --ttl 1h
-is "$(indexed)" "$(getfattr -R -n user.quorumfs.ttl "$work"/b/* 2>/dev/null | grep -c ttl=)" "etcd has one index key for each deadline"
+is "$(indexed)" "$(getfattr -R -n user.quorumfs.ttl "$work"/b/* 2>/dev/null | grep -c ttl=)" \
+  "etcd has one index key for each deadline"
 finish

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Goal: no write fails, is lost or is applied twice when the etcd member in use dies, stalls or is cut off. A mount refuses to
-# continue with an etcd cluster that was restored from a snapshot or wiped.
-# The request timeout is longer than the test waits, so a mount that merely waits for the timeout fails the test. The lengths of
-# the pauses are only reported.
+# Goal: no write fails, is lost or is applied twice when the etcd member in use dies, stalls or is cut off. A mount
+# refuses to continue with an etcd cluster that was restored from a snapshot or wiped.
+# The request timeout is longer than the test waits, so a mount that merely waits for the timeout fails the test. The
+# lengths of the pauses are only reported.
 if [ -z "${OWN_NETWORK-}" ] && unshare -n ip rule add uidrange 1-1 dport 1 blackhole 2>/dev/null; then
   OWN_NETWORK=yes exec unshare -n bash "$0"
 fi
@@ -93,7 +93,8 @@ restore() {
 refuses_cluster() { # WHAT
   within 120 host_shows a '.last_error | contains("wiped or restored")'
   is $? 0 "status reports that etcd was $1"
-  has "$("$QUORUMFS" status "$work/a")" "To fix: unmount the store and mount it again" "status advises a remount after etcd was $1"
+  has "$("$QUORUMFS" status "$work/a")" "To fix: unmount the store and mount it again" \
+    "status advises a remount after etcd was $1"
   passes "cached values are not served after etcd was $1" not cat "$work/a/key"
   passes "writes fail after etcd was $1" not mkdir "$work/a/new"
   has "$(cat "$work/a/.quorumfs/last-error")" "mount it again" "last-error advises a remount after etcd was $1"

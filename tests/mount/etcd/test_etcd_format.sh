@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Goal: a conversion keeps the store and its bucket, and a host that had no session during a conversion never writes again
-# and says why. With QUORUMFS_OLD, the path of a program of version 0.6 or 0.7, the test also checks that version's hosts.
+# Goal: a conversion keeps the store and its bucket, and a host that had no session during a conversion never writes
+# again and says why. With QUORUMFS_OLD, the path of a program of version 0.6 or 0.7, the test also checks that
+# version's hosts.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -28,7 +29,8 @@ for history in kept compacted; do
   passes "history $history: the host cannot write" not bash -c "echo after >$work/a/file"
   within 120 has_stopped a
   has "$(verdict a)" "converted from format 4 to format 5" "history $history: status says why"
-  has "$(head -1 "$work/a/.quorumfs/public-status")" "converted from format 4 to format 5" "history $history: so does the public status"
+  has "$(head -1 "$work/a/.quorumfs/public-status")" "converted from format 4 to format 5" \
+    "history $history: so does the public status"
   has "$(host_status a .last_error)" "upgrade quorumfs" "history $history: the error says what to do"
   is "$(keys fs/h/guard/)" "" "history $history: the host has no new session"
   is "$(etcd_ctl get --prefix /quorumfs/fs/e/ | cksum)" "$entries" "history $history: no file has changed"
@@ -73,7 +75,8 @@ remove_store
 if [ -n "${QUORUMFS_OLD-}" ]; then
   QUORUMFS=$QUORUMFS_OLD mount_host old && cp "$work/value" "$work/old/large" && echo before >"$work/old/file" || exit 1
   # Another process holds the file open, because each child of this shell would block in close() on the frozen host.
-  { touch "$work/opened" && until [ -e "$work/go" ]; do sleep 0.1 >&2; done && echo after; } >>"$work/old/file" 2>/dev/null &
+  { touch "$work/opened" && until [ -e "$work/go" ]; do sleep 0.1 >&2; done &&
+    echo after; } >>"$work/old/file" 2>/dev/null &
   writer=$!
   within 120 test -e "$work/opened" && freeze old && mount_host a && touch "$work/go" || exit 1
   thaw old

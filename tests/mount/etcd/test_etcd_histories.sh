@@ -1,6 +1,6 @@
 #!/bin/bash
-# Goal: the history of each key is linearizable (histories.py) while three mounts use the same keys, etcd members are killed,
-# and hosts are cut off or stopped.
+# Goal: the history of each key is linearizable (histories.py) while three mounts use the same keys, etcd members are
+# killed, and hosts are cut off or stopped.
 # OPERATIONS=100000 gives a long run. TIMED=1 adds the reads that can be checked only if they were fast.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"

@@ -92,8 +92,8 @@ echo old >"$work/a/locked"
 echo old >"$work/a/moved"
 within 120 takes_read_permits c
 is $? 0 "the host that is about to be stopped holds read permits"
-# A separate process holds the files open. Otherwise each child of the test would block when it closes them, because the daemon
-# is stopped.
+# A separate process holds the files open. Otherwise each child of the test would block when it closes them, because the
+# daemon is stopped.
 coproc HOLDER {
   exec 2>&1 5<>"$work/c/locked" 6>>"$work/c/moved"
   flock 5 && echo locked

@@ -1,10 +1,11 @@
 #!/usr/bin/env bash
-# Goal: a lock in an etcd store lasts exactly as long as its holder keeps it, also through a compaction and a full etcd, and
-# waiters are served in order. CLOSES sets the number of times that a lock changes hands by close(2).
+# Goal: a lock in an etcd store lasts exactly as long as its holder keeps it, also through a compaction and a full etcd,
+# and waiters are served in order. CLOSES sets the number of times that a lock changes hands by close(2).
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
-start_etcd single --quota-backend-bytes=$((16 << 20)) && mount_host a read_leases,compact=0 && mount_host b compact=0 || exit 1
+start_etcd single --quota-backend-bytes=$((16 << 20)) && mount_host a read_leases,compact=0 &&
+  mount_host b compact=0 || exit 1
 export top a=$work/a b=$work/b
 
 locks() { python3 "$top/tests/mount/etcd/etcd_locks.py" "$1" "$a" "$b" "${@:2}"; }
@@ -36,7 +37,8 @@ passes "closing a duplicate keeps the lock" locks duplicate
 # ---- waiting ----
 
 passes "waiters of two hosts are served in order" locks order \
-  etcdctl --endpoints "$(member_url 1)" --command-timeout 60s --dial-timeout 60s get --prefix --keys-only /quorumfs/fs/h/wait/
+  etcdctl --endpoints "$(member_url 1)" --command-timeout 60s --dial-timeout 60s get --prefix \
+  --keys-only /quorumfs/fs/h/wait/
 hold job "$a/job"
 flock "$b/job" true &
 waiter=$!
@@ -66,7 +68,8 @@ is_held "$b/job"
 is $? 0 "the host that has returned still holds its lock"
 away flock "$b/job" true
 within 120 host_shows a '.lost_locks == 1'
-fails_with 1 "Input/output error" "a host cannot write if another host has held its lock meanwhile" bash -c "echo red >>$a/colour"
+fails_with 1 "Input/output error" "a host cannot write if another host has held its lock meanwhile" \
+  bash -c "echo red >>$a/colour"
 release job
 within 120 host_shows a '.lost_locks == 0'
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a mount logs in with a password, renews its token, and never reveals the password. A store can be mounted even if etcd
-# is out of space.
+# Goal: a mount logs in with a password, renews its token, and never reveals the password. A store can be mounted even
+# if etcd is out of space.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"

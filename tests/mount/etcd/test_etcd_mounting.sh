@@ -22,7 +22,8 @@ is "$(sed -n 's/^warning: //p' <<<"$said")" "$(jq -r '.warning // ""' "$mnt/.quo
   "mount prints the same warning about etcd's version as status.json"
 passes "the mount table shows the source etcd and noatime" grep -q "^etcd $mnt fuse.quorumfs .*noatime" /proc/mounts
 echo blue >"$mnt/colour"
-has "$("$QUORUMFS" mount --reuse -o "$options" "$mnt" 2>/dev/null)" "already mounted" "mount --reuse accepts the same store"
+has "$("$QUORUMFS" mount --reuse -o "$options" "$mnt" 2>/dev/null)" "already mounted" \
+  "mount --reuse accepts the same store"
 fails_with 2 "already mounted" "mount --reuse refuses a mount of another prefix" \
   "$QUORUMFS" mount --reuse -o "$options,prefix=/quorumfs2" "$mnt"
 

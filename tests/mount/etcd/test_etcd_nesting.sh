@@ -11,7 +11,8 @@ keys_below() { etcd_ctl get --prefix "$1/" --keys-only | grep -c .; }
 create /a/b || exit 1
 keys=$(keys_below /a) objects=$(count_objects)
 for prefix in /a/b/c /a/b/c/d/ /a/b/data/other; do
-  mount_is_refused "$options,prefix=$prefix" "inside the prefix /a/b/ of another store" "a store inside another is refused: $prefix"
+  mount_is_refused "$options,prefix=$prefix" "inside the prefix /a/b/ of another store" \
+    "a store inside another is refused: $prefix"
 done
 mount_is_refused "$options,prefix=/a" "of another store" "a store around another is refused"
 is "$(keys_below /a) $(count_objects)" "$keys $objects" "the refused mounts left nothing in etcd or the bucket"

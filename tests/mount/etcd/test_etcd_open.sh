@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a mount over TLS checks the endpoints, certificates, permissions and prefix before it writes. Only a mount of a store in
-# etcd loads the etcd engine and its libraries.
+# Goal: a mount over TLS checks the endpoints, certificates, permissions and prefix before it writes. Only a mount of a
+# store in etcd loads the etcd engine and its libraries.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -16,11 +16,13 @@ certs=$work/other make_certificate alice
 mount_is_refused "$at=https://$etcd_host:1" "connection refused" "mount fails if nothing listens at the endpoint"
 mount_is_refused "$at=${etcd_endpoints//https/http}" "https://" "mount fails with http:// to a member that uses TLS"
 mount_is_refused "$at=$etcd_endpoints" "trusted certificate authority" "mount fails without cacert= for a private CA"
-mount_is_refused "$good,cacert=$work/other/ca.crt" "trusted certificate authority" "mount fails if cacert= names another CA"
+mount_is_refused "$good,cacert=$work/other/ca.crt" "trusted certificate authority" \
+  "mount fails if cacert= names another CA"
 mount_is_refused "$good,cacert=$work/absent" "$work/absent" "mount fails if the cacert= file is missing"
 mount_is_refused "$good,cacert=$certs/ca.key" "cacert=" "mount fails if the cacert= file has no certificate"
 mount_is_refused "$at=$etcd_endpoints,$ca" "client certificate" "mount fails without a client certificate"
-mount_is_refused "$good,$(identity "$work/other/alice")" "client certificate" "mount fails with a forged client certificate"
+mount_is_refused "$good,$(identity "$work/other/alice")" "client certificate" \
+  "mount fails with a forged client certificate"
 mount_is_refused "$good,key=$certs/bob.key" "key=" "mount fails if key= does not match the certificate"
 GIO_MODULE_DIR=$work/absent mount_is_refused "$good" glib-networking "mount fails if GLib has no TLS support"
 
@@ -31,7 +33,8 @@ start_single() { # N CERTIFICATE: starts a cluster of one member.
 }
 etcd_host=127.0.0.2 make_certificate elsewhere
 start_single 4 elsewhere && start_single 5 server && await_member 5 || exit 1
-mount_is_refused "$at=$(member_url 4)$etcd_login" "a different host name" "mount refuses a certificate for another host name"
+mount_is_refused "$at=$(member_url 4)$etcd_login" "a different host name" \
+  "mount refuses a certificate for another host name"
 mount_is_refused "$at=$(member_url 1)+$(member_url 5)$etcd_login" "different etcd clusters" \
   "mount refuses endpoints of two different clusters"
 kill_member 4
@@ -61,7 +64,9 @@ is "$(host_status a '.warning // "" | contains("stale")')" \
      . < [3, 5, 28] or (. >= [3, 6] and . < [3, 6, 9])')" "status warns if the etcd version is too old"
 
 etcd_endpoints=$(member_url 1)+$(member_url 2)+https://$etcd_host:1 mount_host moved prefix=/own || exit 1
-names_address() { [ "$("$QUORUMFS" status "$work/moved" | grep -o 'lists a member at [^;]*')" = "lists a member at $(member_url 3)" ]; }
+names_address() {
+  [ "$("$QUORUMFS" status "$work/moved" | grep -o 'lists a member at [^;]*')" = "lists a member at $(member_url 3)" ]
+}
 within 120 names_address
 is $? 0 "status names the address of a member that is not at its endpoint"
 unmount_host moved
@@ -89,7 +94,8 @@ QUORUMFS=$work/usr/bin/quorumfs
 fails_with 1 "$installed" "mount reports the path of a missing etcd module" "$QUORUMFS" mount -f -o "$good" "$mnt"
 mkdir -p "${installed%/*}"
 perl -0777 -pe 's/[0-9a-f]{40}\0/"0" x 40 . "\0"/ge' "$module" >"$installed"
-fails_with 1 "a different build" "mount refuses an etcd module from another build" "$QUORUMFS" mount -f -o "$good" "$mnt"
+fails_with 1 "a different build" "mount refuses an etcd module from another build" \
+  "$QUORUMFS" mount -f -o "$good" "$mnt"
 cp "$module" "$installed"
 mkdir "$work/linked" && mv "$installed" "$work/linked/module" && ln -s "$work/linked/module" "$installed"
 for writable in usr/lib linked linked/module; do

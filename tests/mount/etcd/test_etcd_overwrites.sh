@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: old revisions in etcd give way before the trash does. If the hosts may not compact, status warns and says what to do.
+# Goal: old revisions in etcd give way before the trash does. If the hosts may not compact, status warns and says what
+# to do.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Goal: a store never raises etcd's NOSPACE alarm, and a full store recovers without an operator.
-# QUOTA_MIB sets the quota. Two hosts overwrite a quarter more than the quota, and continue until OVERWRITE_SECONDS have passed.
+# QUOTA_MIB sets the quota. Two hosts overwrite a quarter more than the quota, and continue until OVERWRITE_SECONDS have
+# passed.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -11,10 +12,14 @@ random_bytes 4M >"$work/value"
 
 has_no_alarm() { [ -z "$(etcd_ctl alarm list)" ]; }
 is_collected() { # etcd counts the pages that a compaction has freed only after a later write.
-  "$QUORUMFS" gc --history "$a" &>/dev/null && "$QUORUMFS" gc "$a" >/dev/null && etcd_ctl put neighbour value >/dev/null &&
+  "$QUORUMFS" gc --history "$a" &>/dev/null && "$QUORUMFS" gc "$a" >/dev/null &&
+    etcd_ctl put neighbour value >/dev/null &&
     host_shows a '.db_used_bytes < 16777216'
 }
-show_size() { diag "$(host_status a '"\(.db_bytes / 1048576 | floor) MiB in the file, \(.db_used_bytes / 1048576 | floor) MiB in use"')"; }
+show_size() {
+  diag "$(host_status a \
+    '"\(.db_bytes / 1048576 | floor) MiB in the file, \(.db_used_bytes / 1048576 | floor) MiB in use"')"
+}
 
 # ---- garbage ----
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a put with a time to live, or a renewal by setfattr, succeeds only while the key is alive. One that is committed but
-# answered late fails with ETIMEDOUT. tests/sim/etcd/clocks.c tests the puts that are late for their commits.
+# Goal: a put with a time to live, or a renewal by setfattr, succeeds only while the key is alive. One that is committed
+# but answered late fails with ETIMEDOUT. tests/sim/etcd/clocks.c tests the puts that are late for their commits.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -20,8 +20,8 @@ await_ms() { while (($(now_ms) < $1)); do sleep 0.1; done; }
 # answered_late TTL_MS COMMAND...: runs a change whose answer a dead reader holds back until the time to live has ended.
 answered_late() {
   local before change
-  # The directory's new mtime is committed a second after a creation. If the reader were dead by then, that commit would hold back
-  # the command's lookup, and the time to live would begin only after the reader has expired.
+  # The directory's new mtime is committed a second after a creation. If the reader were dead by then, that commit would
+  # hold back the command's lookup, and the time to live would begin only after the reader has expired.
   sync "$work/a" || exit 1
   mount_host reader read_leases && within 60 has_read_permit || exit 1
   kill_host reader

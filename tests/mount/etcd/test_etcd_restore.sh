@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Goal: looking at a backup of etcd never harms the live store, every host notices a restore, and a backup of etcd and the
-# bucket can replace the store. DRILLS=all runs every combination of a kind of backup, a mode and a state of the live host.
+# Goal: looking at a backup of etcd never harms the live store, every host notices a restore, and a backup of etcd and
+# the bucket can replace the store. DRILLS=all runs every combination of a kind of backup, a mode and a state of the
+# live host.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -41,7 +42,8 @@ back_up() { # KIND
   esac
 }
 start_as() { # MEMBER ADVERTISED-MEMBER
-  local etcd_flags=("${etcd_flags[@]}" --advertise-client-urls "$(member_url "$2")" --initial-cluster "m$1=$(peer_url "$1")"
+  local etcd_flags=("${etcd_flags[@]}" --advertise-client-urls "$(member_url "$2")" --initial-cluster
+    "m$1=$(peer_url "$1")"
     --heartbeat-interval 20 --election-timeout 200)
   start_member "$1" && await_member "$1"
 }
@@ -74,7 +76,8 @@ expire_leases() { # MEMBER
 drill() { # KIND MODE STATE: the mode is ro or rw, and the live host is running, paused or stopped.
   local kind=$1 mode=$2 state=$3 name="$1, $2, $3" folder blobs
   new_store
-  mount_host live "$mount_options" && cp "$work/value" "$work/live/old" && back_up "$kind" && cp "$work/value" "$work/live/new" || exit 1
+  mount_host live "$mount_options" && cp "$work/value" "$work/live/old" && back_up "$kind" &&
+    cp "$work/value" "$work/live/new" || exit 1
   folder=$(folder_of live) blobs=$(blobs_in "$folder")
   case $state in
   stopped) unmount_host live ;;
@@ -84,8 +87,8 @@ drill() { # KIND MODE STATE: the mode is ro or rw, and the live host is running,
   restore "$kind" 2 || exit 1
   expire_leases 2
   if [ "$mode" = rw ]; then
-    is "$("$QUORUMFS" takeover --dry-run --json -o "$(options_at "$scratch_etcd")" | jq -c '[.command, .dry_run]')" '["takeover",true]' \
-      "$name: a dry run of takeover succeeds"
+    is "$("$QUORUMFS" takeover --dry-run --json -o "$(options_at "$scratch_etcd")" | jq -c '[.command, .dry_run]')" \
+      '["takeover",true]' "$name: a dry run of takeover succeeds"
     mount_is_refused "$(options_at "$scratch_etcd")" "quorumfs takeover" "$name: the copy cannot be mounted for writing"
   else
     etcd_endpoints=$scratch_etcd mount_host look "$mount_options,ro" || exit 1
@@ -118,7 +121,8 @@ new_store
 mount_host live "$mount_options" && cp "$work/value" "$work/live/old" && unmount_host live || exit 1
 for entry in "twin:Raft log" "moved:addresses"; do
   back_up "${entry%:*}" && restore "${entry%:*}" 2 || exit 1
-  mount_is_refused "$(options_at "$scratch_etcd")" "${entry#*:}" "${entry%:*}: a complete copy of an idle store is recognized"
+  mount_is_refused "$(options_at "$scratch_etcd")" "${entry#*:}" \
+    "${entry%:*}: a complete copy of an idle store is recognized"
 done
 kill_member 2
 
@@ -134,17 +138,20 @@ kill_member 2
 mount_host look "$mount_options,ro" || exit 1
 is "$(etcd_ctl get "/store$stores/format" --print-value-only)$(ls "$folder/owner" 2>/dev/null)" "quorumfs 1 $id" \
   "a read-only mount neither converts the store nor claims the bucket"
-mount_is_refused "$(options_at "$live_etcd")" "other hosts have it mounted" "the store is not converted while it is mounted"
+mount_is_refused "$(options_at "$live_etcd")" "other hosts have it mounted" \
+  "the store is not converted while it is mounted"
 unmount_host look
 mount_host live "$mount_options" || exit 1
 is "$(etcd_ctl get "/store$stores/format" --print-value-only)" "quorumfs 4 $id" "a writable mount converts the store"
 passes "the converted store has its file" cmp "$work/value" "$work/live/old"
 unmount_host live
 etcd_ctl put "/store$stores/format" "quorumfs 2 $id" >/dev/null && mount_host look "$mount_options,ro" || exit 1
-mount_is_refused "$(options_at "$live_etcd")" "other hosts have it mounted" "no writer joins the hosts of a store of format 2"
+mount_is_refused "$(options_at "$live_etcd")" "other hosts have it mounted" \
+  "no writer joins the hosts of a store of format 2"
 unmount_host look
 mount_host live "$mount_options" || exit 1
-is "$(etcd_ctl get "/store$stores/format" --print-value-only)" "quorumfs 4 $id" "a writable mount converts a store of format 2"
+is "$(etcd_ctl get "/store$stores/format" --print-value-only)" "quorumfs 4 $id" \
+  "a writable mount converts a store of format 2"
 unmount_host live
 
 new_store
@@ -153,11 +160,14 @@ fails_with 2 "no store exists" "takeover creates no store" "$QUORUMFS" takeover 
 fails_with 2 "only a store in etcd" "takeover refuses an embedded store" "$QUORUMFS" takeover -o "store=$work/none"
 
 # ---- a complete backup replaces the store, as etcd.md describes ----
-mount_host live "$mount_options" && cp "$work/value" "$work/live/kept" && cp "$work/value" "$work/live/deleted" || exit 1
+mount_host live "$mount_options" && cp "$work/value" "$work/live/kept" &&
+  cp "$work/value" "$work/live/deleted" || exit 1
 folder=$(folder_of live) blobs=$(blobs_in "$folder")
 back_up plain && tar -C "$folder" --exclude owner -cf "$work/objects.tar" . || exit 1
-rm "$work/live/deleted" && unmount_host live && mount_host live "$mount_options" && cp "$work/value" "$work/live/later" || exit 1
-passes "the live store deletes the objects of a file that the backup has" within 120 host_shows live '.blobs_collected > 0'
+rm "$work/live/deleted" && unmount_host live && mount_host live "$mount_options" &&
+  cp "$work/value" "$work/live/later" || exit 1
+passes "the live store deletes the objects of a file that the backup has" \
+  within 120 host_shows live '.blobs_collected > 0'
 restore plain 2 && expire_leases 2 && tar -C "$folder" -xf "$work/objects.tar" || exit 1
 began=$SECONDS
 has "$(take_over "$scratch_etcd")" "took over the store" "takeover succeeds"
@@ -196,7 +206,8 @@ rollback() { # KIND STATE BUCKET: the host is running or paused, and the store i
   for i in {1..20}; do mkdir "$work/new/private$i"; done
   [ "$state" != paused ] || kill -CONT "${host_pid[old]}"
   passes "$name: the old host cannot write" not mkdir "$work/old/public"
-  passes "$name: the old host stops" within 120 host_shows old '.last_error // "" | test("restored from a snapshot|taken over")'
+  passes "$name: the old host stops" \
+    within 120 host_shows old '.last_error // "" | test("restored from a snapshot|taken over")'
   has "$("$QUORUMFS" status "$work/old")" "To fix: unmount the store" "$name: status says what to do"
   passes "$name: the old host serves no cached value" not cat "$work/old/key"
   is "$(cat "$work/new/key") $(ls "$work/new" | grep -c public)" "saved 0" "$name: the new host has the restored state"

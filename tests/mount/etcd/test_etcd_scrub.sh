@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a scrub of a store in etcd finds damaged files and raises no false alarm, and commands name the service that has failed.
+# Goal: a scrub of a store in etcd finds damaged files and raises no false alarm, and commands name the service that has
+# failed.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -39,7 +40,8 @@ scrub_until_collected() { results+=$("$QUORUMFS" scrub "$a")$'\n' && host_shows 
 within 120 scrub_until_collected
 touch "$work/stop"
 wait $writer
-is "$? $(printf %s "$results" | sort -u)" "0 $clean" "scrub finds nothing while another host writes and garbage is collected"
+is "$? $(printf %s "$results" | sort -u)" \
+  "0 $clean" "scrub finds nothing while another host writes and garbage is collected"
 
 # ---- damage ----
 cat "$a/d/e/corrupt" "$a/missing" "$a/lost" >/dev/null # A scrub must not use the caches.
@@ -57,7 +59,8 @@ is "$("$QUORUMFS" scrub --json "$a" | jq .lost_rows) $(host_status a '.lost_name
 
 # ---- the object store is down ----
 # Without history=0, the trash could still hold the removed file when gc looks for garbage.
-unmount_host a && unmount_host b && mount_host a timeout=10000ms && "$QUORUMFS" config -q "$a" gc_delay=1h history=0 || exit 1
+unmount_host a && unmount_host b && mount_host a timeout=10000ms &&
+  "$QUORUMFS" config -q "$a" gc_delay=1h history=0 || exit 1
 rm "$a/missing"
 kill_s3
 "$QUORUMFS" scrub "$a" 2>"$work/scrub.error" >/dev/null &

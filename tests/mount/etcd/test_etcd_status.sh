@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: status, metrics, top and last-error report the state of a store in etcd, and the remedies that they suggest work.
+# Goal: status, metrics, top and last-error report the state of a store in etcd, and the remedies that they suggest
+# work.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -53,19 +54,23 @@ for command in nodes "scrub --quick" partition; do
 done
 fails_with 1 '"unsupported"' "nodes --json reports the error code 'unsupported'" "$QUORUMFS" nodes --json "$a" 1 down
 fails_with 1 "not supported" "writing quick to .quorumfs/scrub is refused" bash -c "echo quick >$a/.quorumfs/scrub"
-has "$(cat "$a/.quorumfs/last-error")" "not supported by the etcd engine" "last-error says that a quick scrub does not apply to etcd"
+has "$(cat "$a/.quorumfs/last-error")" "not supported by the etcd engine" \
+  "last-error says that a quick scrub does not apply to etcd"
 fails_with 1 "not supported" "creating a snapshot is refused for a store in etcd" mkdir "$a/.quorumfs/snapshots/monday"
-has "$(cat "$a/.quorumfs/last-error")" "snapshots are not supported" "last-error says that a store in etcd keeps no snapshots"
+has "$(cat "$a/.quorumfs/last-error")" "snapshots are not supported" \
+  "last-error says that a store in etcd keeps no snapshots"
 fails_with 2 "not supported" "listing automatic snapshots is refused for a store in etcd" ls "$a/.quorumfs/at"
 for command in "snapshot list" "snapshot create x" "snapshot delete x" "diff 1h --" "restore --at 1h"; do
   # shellcheck disable=SC2086 # The command has several words.
-  fails_with 1 "snapshots are not supported" "$command says that a store in etcd keeps no snapshots" "$QUORUMFS" $command "$a/colour"
+  fails_with 1 "snapshots are not supported" "$command says that a store in etcd keeps no snapshots" \
+    "$QUORUMFS" $command "$a/colour"
 done
 fails_with 2 "No such file" "a store in etcd has no per-node key listing" ls "$a/.quorumfs/nodes/1/keys"
 fails_with 1 "not supported" "a store in etcd has no replicas xattr" getfattr -n user.quorumfs.replicas "$a/colour"
 
 "$QUORUMFS" delete -q -t 9 "$a/deleted"
-is "$("$QUORUMFS" put -t 5 "$work/b/deleted" old)" "superseded by 9" "a tombstone supersedes an older put from another host"
+is "$("$QUORUMFS" put -t 5 "$work/b/deleted" old)" "superseded by 9" \
+  "a tombstone supersedes an older put from another host"
 is "$("$QUORUMFS" gc "$a")" "purged 1 tombstone" "gc purges the tombstone"
 is "$("$QUORUMFS" put -t 5 "$work/b/deleted" old)" applied "the older put is applied after the tombstone is purged"
 
@@ -79,14 +84,16 @@ fails_with 1 "Input/output error" "a large write(2) fails with EIO while the obj
 expect_status 2 "requests to the S3 object store, which holds the large files, are failing" "$work/hasty"
 plain=$(etcd_options),timeout=10000ms
 start_s3 tls || exit 1
-mount_is_refused "$plain,prefix=/quorumfs-new" s3+https "a first mount fails with http:// to an object store that uses TLS"
+mount_is_refused "$plain,prefix=/quorumfs-new" s3+https \
+  "a first mount fails with http:// to an object store that uses TLS"
 kill_s3 && start_s3 || exit 1
 passes "large writes succeed when the object store is back" within 60 cp "$work/long" "$work/hasty/long"
 expect_status 0 HEALTHY "$work/hasty"
 
 etcd_endpoints=$(member_url 1) mount_host lonely compact=0 || exit 1
 expect_status 0 "the etcd cluster has 3 members, but endpoints= lists only 1;" "$work/lonely"
-is "$(json '.warning // "" | contains("members")')" false "a mount that has the endpoints of all members gets no warning"
+is "$(json '.warning // "" | contains("members")')" false \
+  "a mount that has the endpoints of all members gets no warning"
 unmount_host lonely
 
 revision=$(etcd_ctl get none -w json | jq .header.revision)
@@ -100,8 +107,8 @@ is $? 0 "with compact=1s a mount compacts etcd's old revisions"
 unmount_host tidy
 etcd_ctl del --prefix /tidy/ >/dev/null
 
-fails_with 1 "long: File too large (files are limited to 8 MiB unless" "put reports the 8 MiB limit without an object store" \
-  "$QUORUMFS" put "$small/long" - < <(random_bytes 20M)
+fails_with 1 "long: File too large (files are limited to 8 MiB unless" \
+  "put reports the 8 MiB limit without an object store" "$QUORUMFS" put "$small/long" - < <(random_bytes 20M)
 random_bytes 9M >"$work/9"
 fails_with 1 "File too large" "write(2) beyond 8 MiB fails with EFBIG without an object store" \
   dd if="$work/9" of="$small/written" bs=1M status=none
@@ -121,7 +128,8 @@ has "$(cat "$a/.quorumfs/last-error")" "etcdctl alarm disarm" "last-error explai
 is "$(cat "$work/b/colour")" blue "reads succeed at etcd's quota"
 expect_status 2 "CANNOT WRITE: etcd has reached its quota"
 passes "the etcdctl commands that status suggests succeed" env ETCDCTL_ENDPOINTS="$(member_url 1)" \
-  ETCDCTL_COMMAND_TIMEOUT=60s sh -c "$(json '.remedies[] | ltrimstr("free up space in etcd with: ") | select(startswith("etcdctl"))')"
+  ETCDCTL_COMMAND_TIMEOUT=60s sh \
+  -c "$(json '.remedies[] | ltrimstr("free up space in etcd with: ") | select(startswith("etcdctl"))')"
 expect_status 0 HEALTHY
 passes "writes succeed after the quota alarm is cleared" bash -c "echo red >$a/colour"
 

@@ -35,22 +35,25 @@ within 120 garbage_is_gone
 is $? 0 "the garbage of the killed host is collected"
 passes "gc runs" "$QUORUMFS" gc "$b"
 etcd_ctl compact "$(host_status b .revision)" >/dev/null
-is "$("$QUORUMFS" scrub "$b")" "0 corrupt pages, records or chunks found, 0 repaired, 0 unrecoverable" "scrub accepts the trash"
+is "$("$QUORUMFS" scrub "$b")" "0 corrupt pages, records or chunks found, 0 repaired, 0 unrecoverable" \
+  "scrub accepts the trash"
 has "$("$QUORUMFS" undelete --list "$b")" tree/sub/large "another host lists the deleted files"
 has "$("$QUORUMFS" gc --history --dry-run "$b")" "$b/replaced" "gc --history --dry-run names what holds the space"
 has "$("$QUORUMFS" status "$b")" "trash      15 entries" "status counts the entries"
 passes "another host undeletes the tree" "$QUORUMFS" undelete "$b/tree"
 is "$(describe "$b/tree")" "$before" "the tree returns exactly"
 version=$("$QUORUMFS" log --json "$b/replaced" | jq -r '.versions[] | select(.source == "trash").at')
-passes "get --at prints the replaced value that log lists" cmp "$work/large" <("$QUORUMFS" get --at "$version" "$b/replaced")
+passes "get --at prints the replaced value that log lists" \
+  cmp "$work/large" <("$QUORUMFS" get --at "$version" "$b/replaced")
 fails_with 71 "No locks available" "a file in the trash cannot be locked" \
   bash -c 'exec 3<"$0" && flock 3' "$b/.quorumfs/at/$version/replaced"
-fails_with 1 "undelete --at $version --into DIR" "undelete says how to copy a replaced value" "$QUORUMFS" undelete "$b/replaced"
+fails_with 1 "undelete --at $version --into DIR" "undelete says how to copy a replaced value" \
+  "$QUORUMFS" undelete "$b/replaced"
 
 for command in "snapshot list" "snapshot create monday" "diff 1h --" "restore --at $version" "undelete --at 1h"; do
   # shellcheck disable=SC2086
-  fails_with 1 "snapshots are not supported by the etcd engine; use its trash" "${command% trash-*} names what works instead" \
-    "$QUORUMFS" $command "$b"
+  fails_with 1 "snapshots are not supported by the etcd engine; use its trash" \
+    "${command% trash-*} names what works instead" "$QUORUMFS" $command "$b"
 done
 fails_with 2 "use its trash" "get --at 1h names what works instead" "$QUORUMFS" get --at 1h "$b/replaced"
 
@@ -66,14 +69,17 @@ fails_with 1 "it has expired" "undelete says that the tree is gone" "$QUORUMFS" 
 "$QUORUMFS" config "$b" history=1d history_size=2M >/dev/null
 head -c 200000 "$work/large" | "$QUORUMFS" put -q "$b/damaged" - && rm "$b/damaged"
 remove_object "$(find_objects -size +100k -size -300k)"
-has "$("$QUORUMFS" scrub "$b")" "1 unrecoverable in old file versions that exist only in the trash" "scrub finds a missing blob of the trash"
+has "$("$QUORUMFS" scrub "$b")" "1 unrecoverable in old file versions that exist only in the trash" \
+  "scrub finds a missing blob of the trash"
 cp "$work/large" "$b/too-large" && rm "$b/too-large"
 has "$("$QUORUMFS" status "$b")" "files not kept for lack of space" "status reports a file that exceeds history_size"
 
 # ---- missing files are reported without their tombstones ----
 "$QUORUMFS" config "$b" tombstone_grace=1s >/dev/null 2>&1
 mkdir "$b/partial" && echo small >"$b/partial/small" && cp "$work/large" "$b/partial/large" && rm -r "$b/partial"
-for name in reused shrunk; do echo old >"$b/$name" && rm "$b/$name" && cp "$work/large" "$b/$name" && rm "$b/$name"; done
+for name in reused shrunk; do
+  echo old >"$b/$name" && rm "$b/$name" && cp "$work/large" "$b/$name" && rm "$b/$name"
+done
 echo new >"$b/shrunk" && rm "$b/shrunk"
 has_no_tombstones() { "$QUORUMFS" gc "$b" >/dev/null 2>&1 && [ "$(count_keys fs/t)" = 0 ]; }
 within 120 has_no_tombstones

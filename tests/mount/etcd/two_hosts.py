@@ -1,9 +1,11 @@
 """two_hosts.py A B [CASE]...: checks how one mount of a multi-host store sees the changes made through another.
 
-The program prints "ok - TEXT" or "not ok - TEXT" for each case, where TEXT is the docstring of the case. Each case gets a new
-directory, as a path in A and as a path in B. For users other than root, a case that needs root prints "root - TEXT". Random
-choices derive from $SEED. TIMED=1 adds the cases that excuse a wrong result on a slow machine, for the soak tier.
+The program prints "ok - TEXT" or "not ok - TEXT" for each case, where TEXT is the docstring of the case. Each case gets
+a new directory, as a path in A and as a path in B. For users other than root, a case that needs root prints "root -
+TEXT". Random choices derive from $SEED. TIMED=1 adds the cases that excuse a wrong result on a slow machine, for the
+soak tier.
 """
+
 import concurrent.futures
 import contextlib
 import ctypes
@@ -93,8 +95,7 @@ def rename_over(path, data):
 
 
 def put(path, data):
-    subprocess.run([os.environ["QUORUMFS"], "put", path, "-"], input=data, check=True,
-                   stdout=subprocess.DEVNULL)
+    subprocess.run([os.environ["QUORUMFS"], "put", path, "-"], input=data, check=True, stdout=subprocess.DEVNULL)
 
 
 REPLACERS = (pathlib.Path.write_bytes, rename_over, put)
@@ -176,6 +177,7 @@ def moved_back_without_stat(a, b):
     def is_not_stale(source, target):
         results.append(outcome(os.rename, source, target))
         return results[-1] != "ESTALE"
+
     for name in "todo", "todo/job", "done":
         (a / name).mkdir()
     for _ in range(20):
@@ -329,15 +331,21 @@ def seek_under_a_lock(a, b):
 @case
 def sent_files(a, b):
     """sendfile(2) sees the other host's writes immediately after fstat(2), and eventually without it"""
+
     def sent(file):
         with open(os.memfd_create("sent"), "rb") as copy:
             os.sendfile(copy.fileno(), file.fileno(), 0, 99)
             return os.pread(copy.fileno(), 99, 0)
+
     for asks in (True, False):
         (a / "f").write_bytes(b"")
         with raw(b / "f") as file:
-            for change, data in ((append, b"one"), (append, b"two"), (pathlib.Path.write_bytes, b"threefour"),
-                                 (pathlib.Path.write_bytes, b"five")):
+            for change, data in (
+                (append, b"one"),
+                (append, b"two"),
+                (pathlib.Path.write_bytes, b"threefour"),
+                (pathlib.Path.write_bytes, b"five"),
+            ):
                 change(a / "f", data)
                 expected = (a / "f").read_bytes()
                 if asks:
@@ -368,8 +376,9 @@ def put_over_readers(a, b):
     for old, new in ((b"old" * 3000, b"n"), (random_bytes(300000), random_bytes(400000))):
         put(a / "f", old)
         warm((b / "f").read_bytes)
-        with raw(b / "f") as reader, raw(b / "f", "r+b") as both, raw(b / "f", "ab") as log, \
-                mmap.mmap(reader.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ) as mapped:
+        with raw(b / "f") as reader, raw(b / "f", "r+b") as both, raw(b / "f", "ab") as log, mmap.mmap(
+            reader.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ
+        ) as mapped:
             same(os.pread(reader.fileno(), 9, len(old) - 9), old[-9:])
             append(a / "f", b"+")
             put(a / "f", new)
@@ -402,9 +411,18 @@ def whole_puts(a, b):
 @case
 def empty_files(a, b):
     """the other host sees a file that was created or emptied without a write as soon as close(2) returns"""
-    subprocess.run(["bash", "-ec", """for i in {1..10}; do
+    subprocess.run(
+        [
+            "bash",
+            "-ec",
+            """for i in {1..10}; do
         : >$0/$i; [ -e $1/$i ]; echo x >$0/$i; [ -s $1/$i ]; : >$0/$i; [ ! -s $1/$i ]
-        : >>$0/a$i; [ -e $1/a$i ]; done""", a, b], check=True)
+        : >>$0/a$i; [ -e $1/a$i ]; done""",
+            a,
+            b,
+        ],
+        check=True,
+    )
     (a / "1").write_bytes(b"x")
     closed_by_exec = "import os, sys; f = open(sys.argv[1], 'w'); os.execvp('true', ['true'])"
     subprocess.run([sys.executable, "-Sc", closed_by_exec, a / "1"], check=True)
@@ -482,8 +500,8 @@ def events(a, b):
     (a / "d/e/f").write_bytes(b"v")
     (b / "last").write_bytes(b"v")
     lines = (b.parent / ".quorumfs/events").read_text().splitlines()[-2:]
-    same([line.split()[2:] for line in lines],
-         [["put", f"{a.name}/d/e/f"], ["put", f"{a.name}/last"]])
+    same([line.split()[2:] for line in lines], [["put", f"{a.name}/d/e/f"], ["put", f"{a.name}/last"]])
+
 
 # ---- at the same time ----
 
@@ -522,8 +540,9 @@ def whole_cached_values(a, b):
     """a reader that takes less than 0.5 s gets whole values during `echo >`, also from the cache"""
     reads, wrong = read_during(a, b, OVERWRITES_AND_RENAMES)
     # A `>` waits only 0.5 s for a reader of the kernel's cache (etcd.md).
-    slow = [(got, seconds) for got, seconds in wrong
-            if has_read_permits(b) and isinstance(got, bytes) and seconds >= 0.5]
+    slow = [
+        (got, seconds) for got, seconds in wrong if has_read_permits(b) and isinstance(got, bytes) and seconds >= 0.5
+    ]
     print(f"excused: {len(slow)} of {reads} reads were slow and mixed two values")
     same(wrong, slow)
 
@@ -531,8 +550,10 @@ def whole_cached_values(a, b):
 @case
 def creators(a, b):
     """when both hosts create a file, only one succeeds with O_EXCL, and no data is lost with O_APPEND"""
+
     def create(path):
         return outcome(lambda: raw(path, "xb").close()) or "won"
+
     for i in range(15):
         same(sorted(together((create, a / f"x{i}"), (create, b / f"x{i}"))), ["EEXIST", "won"])
         together((append, a / f"a{i}", b"a"), (append, b / f"a{i}", b"b"))
@@ -557,6 +578,7 @@ def linked_names(a, b):
 @case
 def rotation(a, b):
     """no line is lost while both hosts append to a log and rename it"""
+
     def write(top, name):
         for i in range(60):
             append(top / "log", f"{name}{i}\n".encode())
@@ -565,17 +587,22 @@ def rotation(a, b):
         for i in range(30):
             with contextlib.suppress(FileNotFoundError):
                 (top / "log").rename(top / f"{name}{i}")
+
     together((write, a, "a"), (write, b, "b"), (rotate, a, "a"), (rotate, b, "b"))
-    same(sorted(line for path in b.iterdir() for line in path.read_text().split()),
-         sorted(f"{name}{i}" for name in "ab" for i in range(60)))
+    same(
+        sorted(line for path in b.iterdir() for line in path.read_text().split()),
+        sorted(f"{name}{i}" for name in "ab" for i in range(60)),
+    )
 
 
 @case
 def attribute_lists(a, b):
     """no extended attribute is lost while both hosts add attributes to one file"""
+
     def add(path, name):
         for i in range(15):
             os.setxattr(path, f"user.{name}{i}", b"v")
+
     (a / "f").touch()
     together((add, a / "f", "a"), (add, b / "f", "b"))
     same(len(os.listxattr(a / "f")), 30)
@@ -583,7 +610,9 @@ def attribute_lists(a, b):
 
 @case
 def scramble(a, b):
-    """random concurrent changes cause only errors that a local filesystem could return, and both hosts agree afterwards"""
+    """random concurrent changes cause only errors that a local filesystem could return, and both hosts agree
+    afterwards"""
+
     def hold(path, other):
         with raw(path, "a+b") as file:
             outcome(other.rename, path)
@@ -596,10 +625,19 @@ def scramble(a, b):
             except OSError as error:
                 raise AssertionError("an operation on an open file failed") from error
 
-    changes = [hold, os.rename, os.rename, os.link, lambda p, _: p.unlink(),
-               lambda p, _: p.read_bytes(), lambda p, _: p.write_bytes(b"w" * 300),
-               lambda p, _: append(p, b"a"), lambda p, _: os.truncate(p, 2),
-               lambda p, _: os.setxattr(p, "user.x", b"v"), lambda p, _: os.listdir(p.parent)]
+    changes = [
+        hold,
+        os.rename,
+        os.rename,
+        os.link,
+        lambda p, _: p.unlink(),
+        lambda p, _: p.read_bytes(),
+        lambda p, _: p.write_bytes(b"w" * 300),
+        lambda p, _: append(p, b"a"),
+        lambda p, _: os.truncate(p, 2),
+        lambda p, _: os.setxattr(p, "user.x", b"v"),
+        lambda p, _: os.listdir(p.parent),
+    ]
 
     def work(top, worker):
         draw = random.Random(f"{SEED} {worker}")
@@ -611,11 +649,15 @@ def scramble(a, b):
                 draw.choice(changes)(*(top / path for path in paths))
 
     def state(top):
-        return {path.relative_to(top): (path.read_bytes(), path.stat().st_ino, path.stat().st_nlink)
-                for path in top.rglob("[xy]")}
+        return {
+            path.relative_to(top): (path.read_bytes(), path.stat().st_ino, path.stat().st_nlink)
+            for path in top.rglob("[xy]")
+        }
+
     (a / "d").mkdir()
     together((work, a, 0), (work, b, 1), (work, a, 2), (work, b, 3))
     same(state(a), state(b))
+
 
 # ---- programs ----
 
@@ -656,6 +698,7 @@ def replaced_programs(a, b):
             wait_until(lambda: outcome(append, program, b"er") != "ETXTBSY")
             same((b / program.name).read_bytes(), b"newer")
 
+
 # ---- locks ----
 
 
@@ -670,8 +713,9 @@ def flocks(a, b):
         ours.close()
         fcntl.flock(theirs, fcntl.LOCK_EX)
         fcntl.flock(theirs, fcntl.LOCK_UN)
-        with subprocess.Popen(["flock", "-F", a / "f", "sh", "-c", "echo; exec sleep 600"],
-                              stdout=subprocess.PIPE) as holder:
+        with subprocess.Popen(
+            ["flock", "-F", a / "f", "sh", "-c", "echo; exec sleep 600"], stdout=subprocess.PIPE
+        ) as holder:
             holder.stdout.readline()
             holder.send_signal(signal.SIGKILL)
         fcntl.flock(theirs, fcntl.LOCK_EX)
@@ -694,12 +738,14 @@ def ranges(a, b):
 @case
 def mappings(a, b):
     """a counter that both hosts read through a mapping under flock loses no increment"""
+
     def count(path):
         with raw(path, "r+b") as file, mmap.mmap(file.fileno(), 1, mmap.MAP_PRIVATE) as mapped:
             for _ in range(15):
                 fcntl.flock(file, fcntl.LOCK_EX)
                 os.pwrite(file.fileno(), bytes([mapped[0] + 1]), 0)
                 fcntl.flock(file, fcntl.LOCK_UN)
+
     (a / "f").write_bytes(b"\0")
     together((count, a / "f"), (count, b / "f"))
     same((a / "f").read_bytes(), bytes([30]))
@@ -708,9 +754,11 @@ def mappings(a, b):
 @case
 def databases(a, b):
     """two hosts write to one SQLite database concurrently without corrupting it"""
+
     def run(top, *statements):
         with contextlib.closing(sqlite3.connect(top / "db", 120, isolation_level=None)) as db:
             return [db.execute(statement).fetchall() for statement in statements]
+
     run(a, "create table t (n, filling)")
     filling = random_bytes(9000).hex()
     steps = ["begin immediate", f"insert into t select count(*), x'{filling}' from t", "commit"]

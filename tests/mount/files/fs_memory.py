@@ -3,6 +3,7 @@
 Signals make the engine delay its writes or lose its quorum. This reproduces situations that are rare in a real store:
 interrupted calls, writes that are still in flight, and failures between an open and a write.
 """
+
 import contextlib
 import ctypes
 import errno
@@ -37,8 +38,9 @@ class Mount:
     """A mount of the in-memory engine, which answers each change after delay_us microseconds."""
 
     def __init__(self, delay_us=0, overwrite_wait_ms=60000):
-        self.process = subprocess.Popen([sys.argv[1], mnt, str(delay_us), str(overwrite_wait_ms)],
-                                        stdout=subprocess.PIPE, text=True)
+        self.process = subprocess.Popen(
+            [sys.argv[1], mnt, str(delay_us), str(overwrite_wait_ms)], stdout=subprocess.PIPE, text=True
+        )
         with open(os.path.join(os.environ["STARTED_BY_TEST"], "pids"), "a", encoding="ascii") as pids:
             print(self.process.pid, file=pids)
         if self.process.stdout.readline() != "ready\n":
@@ -154,13 +156,19 @@ def test_without_quorum(mount):
     put("old", b"value")
     os.mkdir(p("dir"))
     mount.quorum(False)
-    for name, call in (("open", lambda: put("old", b"x")), ("create", lambda: put("new", b"x")),
-                       ("mkdir", lambda: os.mkdir(p("d2"))), ("unlink", lambda: os.unlink(p("old"))),
-                       ("rename", lambda: os.rename(p("old"), p("o2"))),
-                       ("chmod", lambda: os.chmod(p("old"), 0o600))):
+    for name, call in (
+        ("open", lambda: put("old", b"x")),
+        ("create", lambda: put("new", b"x")),
+        ("mkdir", lambda: os.mkdir(p("d2"))),
+        ("unlink", lambda: os.unlink(p("old"))),
+        ("rename", lambda: os.rename(p("old"), p("o2"))),
+        ("chmod", lambda: os.chmod(p("old"), 0o600)),
+    ):
         check(f"without a quorum, {name} fails with EHOSTDOWN", error(call) == "EHOSTDOWN")
-    check("without a quorum, existing files can still be read and listed",
-          get("old") == b"value" and wait_for(lambda: sorted(os.listdir(mnt)) == ["dir", "old"]))
+    check(
+        "without a quorum, existing files can still be read and listed",
+        get("old") == b"value" and wait_for(lambda: sorted(os.listdir(mnt)) == ["dir", "old"]),
+    )
     mount.quorum(True)
     check("writes succeed as soon as the quorum returns", put("old", b"value") == 5)
 
@@ -168,8 +176,7 @@ def test_without_quorum(mount):
     mount.quorum(False)
     check("without a quorum, write(2) itself returns the error", error(os.write, fd, b"zz") == "EHOSTDOWN")
     os.close(fd)
-    check("a failed overwrite leaves the old value",
-          get("old") == b"value" and os.stat(p("old")).st_size == 5)
+    check("a failed overwrite leaves the old value", get("old") == b"value" and os.stat(p("old")).st_size == 5)
     mount.quorum(True)
     result = create_without_quorum(mount)
     check("a file whose creation failed does not appear in the directory", result == ("EHOSTDOWN", True), result)
@@ -182,8 +189,10 @@ def test_without_quorum(mount):
     check("after a failed first write, the next write replaces the old value", get("old") == b"2")
     fd = os.open(p("old"), os.O_WRONLY | os.O_TRUNC)
     mount.quorum(False)
-    check("a call fails if the truncation that it must store fails",
-          [error(os.fsync, fd), error(get, "old")] == ["EHOSTDOWN"] * 2)
+    check(
+        "a call fails if the truncation that it must store fails",
+        [error(os.fsync, fd), error(get, "old")] == ["EHOSTDOWN"] * 2,
+    )
     mount.quorum(True)
     os.close(fd)
 
@@ -198,15 +207,18 @@ def test_truncation(mount):
     fd = os.open(p("k"), os.O_WRONLY | os.O_TRUNC)
     os.chmod(p("k"), 0o600)
     os.close(fd)
-    check("a chmod during a pending truncation keeps both changes",
-          get("k") == b"" and os.stat(p("k")).st_mode & 0o777 == 0o600)
+    check(
+        "a chmod during a pending truncation keeps both changes",
+        get("k") == b"" and os.stat(p("k")).st_mode & 0o777 == 0o600,
+    )
     put("k", b"abc")
     fd = os.open(p("k"), os.O_WRONLY | os.O_TRUNC)
     os.rename(p("k"), p("moved"))
     os.write(fd, b"1")
     os.close(fd)
-    check("a truncated file can be renamed while it is open",
-          get("moved") == b"1" and error(os.stat, p("k")) == "ENOENT")
+    check(
+        "a truncated file can be renamed while it is open", get("moved") == b"1" and error(os.stat, p("k")) == "ENOENT"
+    )
     lost = 0
     for i in range(1000):
         os.close(os.open(p("k"), CREATE, 0o644))
@@ -225,20 +237,28 @@ def test_pending_creation(mount):
     fd = os.open(p("new"), os.O_WRONLY | os.O_CREAT, 0o644)
     check("a created file is listed before it is written", "new" in os.listdir(mnt))
     check("creating a file updates the directory's mtime before the first write", os.stat(mnt).st_mtime_ns > before)
-    check("O_EXCL fails on a file that is created but not yet written",
-          error(os.open, p("new"), os.O_CREAT | os.O_EXCL) == "EEXIST")
+    check(
+        "O_EXCL fails on a file that is created but not yet written",
+        error(os.open, p("new"), os.O_CREAT | os.O_EXCL) == "EEXIST",
+    )
     os.unlink(p("new"))
     os.write(fd, b"zz")
     state = os.fstat(fd)
-    check("a new file can be unlinked before its first write, and then written", (state.st_size, state.st_nlink) == (2, 0))
+    check(
+        "a new file can be unlinked before its first write, and then written", (state.st_size, state.st_nlink) == (2, 0)
+    )
     os.close(fd)
     check("a new file that was unlinked does not reappear when it is closed", "new" not in os.listdir(mnt))
     os.mkdir(p("dir"))
     fd = os.open(p("dir/new"), os.O_WRONLY | os.O_CREAT, 0o644)
-    check("rmdir fails on a directory that contains only an unwritten new file", error(os.rmdir, p("dir")) == "ENOTEMPTY")
+    check(
+        "rmdir fails on a directory that contains only an unwritten new file", error(os.rmdir, p("dir")) == "ENOTEMPTY"
+    )
     os.close(fd)
-    check("a new file that is closed without a write is stored empty",
-          wait_for(lambda: os.listdir(p("dir")) == ["new"]) and get("dir/new") == b"")
+    check(
+        "a new file that is closed without a write is stored empty",
+        wait_for(lambda: os.listdir(p("dir")) == ["new"]) and get("dir/new") == b"",
+    )
     os.unlink(p("dir/new"))
     os.rmdir(p("dir"))
 
@@ -249,17 +269,20 @@ def test_unlinked_open_files(mount):
     fd = os.open(p("u"), os.O_RDWR)
     os.unlink(p("u"))
     os.pwrite(fd, b"AAAA", 100)
-    check("an unlinked open file is readable and writable",
-          os.pread(fd, 400000, 0) == big[:100] + b"AAAA" + big[104:])
+    check("an unlinked open file is readable and writable", os.pread(fd, 400000, 0) == big[:100] + b"AAAA" + big[104:])
     put("u", b"other")
-    check("a new file with the name of an unlinked open file is a different inode",
-          os.fstat(fd).st_ino != os.stat(p("u")).st_ino and get("u") == b"other")
+    check(
+        "a new file with the name of an unlinked open file is a different inode",
+        os.fstat(fd).st_ino != os.stat(p("u")).st_ino and get("u") == b"other",
+    )
     os.close(fd)
     whole = []
     for take in (lambda: os.unlink(p("late")), lambda: os.rename(p("other"), p("late"))):
         put("late", big)
         put("other", b"other")
-        path = os.open(p("late"), os.O_PATH)  # This simulates a process that has looked up the name and is about to open it.
+        path = os.open(
+            p("late"), os.O_PATH
+        )  # This simulates a process that has looked up the name and is about to open it.
         take()
         with open(f"/proc/self/fd/{path}", "rb") as late:
             whole.append(late.read() == big)
@@ -269,11 +292,15 @@ def test_unlinked_open_files(mount):
     put("source", b"source")
     reader, writer = os.open(p("target"), os.O_RDONLY), os.open(p("target"), os.O_WRONLY)
     os.rename(p("source"), p("target"))
-    check("an open file stays readable after a rename has replaced it",
-          os.pread(reader, 400000, 0) == big and get("target") == b"source")
+    check(
+        "an open file stays readable after a rename has replaced it",
+        os.pread(reader, 400000, 0) == big and get("target") == b"source",
+    )
     os.pwrite(writer, b"12", 1)
-    check("an open file stays writable after a rename has replaced it",
-          os.pread(reader, 4, 0) == big[:1] + b"12" + big[3:4] and get("target") == b"source")
+    check(
+        "an open file stays writable after a rename has replaced it",
+        os.pread(reader, 4, 0) == big[:1] + b"12" + big[3:4] and get("target") == b"source",
+    )
     os.close(reader)
     os.close(writer)
 
@@ -288,8 +315,10 @@ def test_inode_numbers(mount):
     listed = {entry.name: entry.inode() for entry in os.scandir(mnt)}
     check("readdir and stat report the same inode numbers", all(os.lstat(p(n)).st_ino == i for n, i in listed.items()))
     drop_caches()
-    check("inode numbers are unchanged after the kernel has dropped its caches",
-          all(os.lstat(p(n)).st_ino == i for n, i in listed.items()))
+    check(
+        "inode numbers are unchanged after the kernel has dropped its caches",
+        all(os.lstat(p(n)).st_ino == i for n, i in listed.items()),
+    )
 
 
 def test_cached_readers(mount):
@@ -303,8 +332,7 @@ def test_cached_readers(mount):
         writer = os.open(p("c"), os.O_WRONLY | (os.O_TRUNC if i % 2 else 0))
         os.pwrite(writer, letter * 10000, 0)
         os.close(writer)
-        stale += (os.pread(fd, 1, 7000) != letter or shared[1:2] != letter or
-                  private[9000:9001] != letter)
+        stale += os.pread(fd, 1, 7000) != letter or shared[1:2] != letter or private[9000:9001] != letter
     check("open readers and mappings see every completed write", stale == 0, stale)
     for i in range(200):
         put("c", b"%d" % i, os.O_WRONLY | os.O_APPEND)
@@ -321,8 +349,10 @@ def test_cached_readers(mount):
     shared[4096:4100] = b"efgh"
     shared.flush()
     data = get("rw")
-    check("writes to a shared mapping and an append to the same file are all kept",
-          (data[:4], data[4096:4100], data[8192:]) == (b"abcd", b"efgh", b"tail"))
+    check(
+        "writes to a shared mapping and an append to the same file are all kept",
+        (data[:4], data[4096:4100], data[8192:]) == (b"abcd", b"efgh", b"tail"),
+    )
     shared.close()
     os.close(fd)
 
@@ -346,22 +376,32 @@ def test_failed_write_back(mount):
     check("a failed write(2) leaves no data in the page cache", wait_for(is_old, 10), shared[:9])
 
     def write_back_first():
-        shared[:3] = shared[page:page + 3] = b"NEW"
+        shared[:3] = shared[page : page + 3] = b"NEW"
         # SYNC_FILE_RANGE_WRITE starts write-back in the same way as the kernel's own background flush.
         LIBC.sync_file_range(fd, ctypes.c_int64(0), ctypes.c_int64(page), 2)
         return wait_for(lambda: shared[:3] == b"ooo", 10)
 
     check("data whose background write-back failed is not visible to readers", write_back_first())
     mount.quorum(True)
-    check("fsync(2) reports a failed write-back exactly once", [error(os.fsync, fd) for _ in range(2)] == ["EHOSTDOWN", None])
-    check("the other dirty pages are stored after one page's write-back has failed",
-          get("m") == old[:page] + b"NEW" + old[page + 3:])
+    check(
+        "fsync(2) reports a failed write-back exactly once",
+        [error(os.fsync, fd) for _ in range(2)] == ["EHOSTDOWN", None],
+    )
+    check(
+        "the other dirty pages are stored after one page's write-back has failed",
+        get("m") == old[:page] + b"NEW" + old[page + 3 :],
+    )
     put("m", old, os.O_WRONLY)
     mount.fail_twice()
     check("a page whose write-back timed out is read again from the store", write_back_first())
-    check("invalidating the timed-out page does not write back other dirty pages", error(put, "other", b"x") == "ETIMEDOUT")
-    check("a later msync reports the timeout and stores the other dirty pages",
-          error(shared.flush) == "ETIMEDOUT" and get("m") == old[:page] + b"NEW" + old[page + 3:])
+    check(
+        "invalidating the timed-out page does not write back other dirty pages",
+        error(put, "other", b"x") == "ETIMEDOUT",
+    )
+    check(
+        "a later msync reports the timeout and stores the other dirty pages",
+        error(shared.flush) == "ETIMEDOUT" and get("m") == old[:page] + b"NEW" + old[page + 3 :],
+    )
     shared.close()
     os.close(fd)
 
@@ -374,7 +414,10 @@ def test_direct_readers(_mount):
     reader, late = os.open(p("p"), os.O_RDONLY), os.open(p("p"), os.O_RDONLY)
     begun = os.read(reader, 100000)
     put("p", new)
-    check("a reader that has started reading keeps its version during an overwrite", begun + os.read(reader, 400000) == old)
+    check(
+        "a reader that has started reading keeps its version during an overwrite",
+        begun + os.read(reader, 400000) == old,
+    )
     check("a reader that has not started reading gets the new value", os.pread(late, 400000, 0) == new)
     for fd in (writer, reader, late):
         os.close(fd)
@@ -383,11 +426,15 @@ def test_direct_readers(_mount):
     readers = [os.open(p("p"), os.O_RDONLY) for _ in range(2)]
     os.write(writer, old)
     os.close(writer)
-    check("a reader whose first read comes after the overwrite has finished gets the new value",
-          os.pread(readers[0], 400000, 0) == old)
+    check(
+        "a reader whose first read comes after the overwrite has finished gets the new value",
+        os.pread(readers[0], 400000, 0) == old,
+    )
     put("p", new)
-    check("a reader whose first read comes after a second overwrite gets the newest value",
-          os.pread(readers[1], 400000, 0) == new)
+    check(
+        "a reader whose first read comes after a second overwrite gets the newest value",
+        os.pread(readers[1], 400000, 0) == new,
+    )
     for reader in readers:
         os.close(reader)
 
@@ -399,10 +446,14 @@ def test_names(mount):
     rename2("a", "b", RENAME_EXCHANGE)
     check("RENAME_EXCHANGE swaps two files", (get("a"), get("b")) == (b"2", b"1"))
     os.link(p("b"), p("l"))
-    check("a hard link has the same content and raises the link count", get("l") == b"1" and os.stat(p("b")).st_nlink == 2)
+    check(
+        "a hard link has the same content and raises the link count", get("l") == b"1" and os.stat(p("b")).st_nlink == 2
+    )
     check("a name of 256 bytes is too long", error(os.stat, p("n" * 256)) == "ENAMETOOLONG")
-    check("the name .quorumfs is reserved and not listed", error(os.mkdir, p(".quorumfs")) == "EEXIST" and
-          ".quorumfs" not in os.listdir(mnt))
+    check(
+        "the name .quorumfs is reserved and not listed",
+        error(os.mkdir, p(".quorumfs")) == "EEXIST" and ".quorumfs" not in os.listdir(mnt),
+    )
     os.mkfifo(p("fifo"))
     if os.geteuid() == 0:
         os.mknod(p("null"), 0o20600, os.makedev(1, 3))
@@ -413,12 +464,15 @@ def test_names(mount):
     os.chmod(p("group"), 0o2775)
     put("group/f", b"")
     os.mkdir(p("group/d"))
-    check("new entries inherit the group of a set-group-ID directory", os.stat(p("group/f")).st_gid == group and
-          os.stat(p("group/d")).st_mode & 0o2000 and os.stat(p("group/d")).st_gid == group)
+    check(
+        "new entries inherit the group of a set-group-ID directory",
+        os.stat(p("group/f")).st_gid == group
+        and os.stat(p("group/d")).st_mode & 0o2000
+        and os.stat(p("group/d")).st_gid == group,
+    )
     os.utime(p("a"), ns=(-5, 123456789123456789))
     state = os.stat(p("a"))
-    check("times are exact to the nanosecond",
-          (state.st_atime_ns, state.st_mtime_ns) == (-5, 123456789123456789))
+    check("times are exact to the nanosecond", (state.st_atime_ns, state.st_mtime_ns) == (-5, 123456789123456789))
 
 
 def test_listing(mount):
@@ -444,8 +498,10 @@ def test_listing(mount):
         names.append(following(stream))
         if names[-1] is None:
             break
-    check("a large directory lists each name once",
-          len(names) == count + 3 and names[:2] == [".", ".."] and len(set(names)) == count + 3)
+    check(
+        "a large directory lists each name once",
+        len(names) == count + 3 and names[:2] == [".", ".."] and len(set(names)) == count + 3,
+    )
     wrong = 0
     for i in random.Random(2).sample(range(count), 100):
         LIBC.seekdir(stream, places[i])
@@ -469,8 +525,11 @@ def test_listing(mount):
         os.mknod(p("big/" + name), 0o100644)
     LIBC.seekdir(stream, places[50])
     rest = [following(stream) for _ in range(count + 3 - 50)]
-    check("after seekdir, newly created entries do not hide existing ones",
-          rest == names[50:], len(set(names[50:]) - set(rest)))
+    check(
+        "after seekdir, newly created entries do not hide existing ones",
+        rest == names[50:],
+        len(set(names[50:]) - set(rest)),
+    )
     for name in new:
         os.unlink(p("big/" + name))
     LIBC.rewinddir(stream)
@@ -490,14 +549,17 @@ def test_listing(mount):
         os.unlink(p(f"big/{i:03d}"))
     drop_caches()
     list(scan)
-    check("a stale page of a listing does not resurrect removed files",
-          all(error(os.stat, p(f"big/{i:03d}")) == "ENOENT" for i in range(200, 400)))
+    check(
+        "a stale page of a listing does not resurrect removed files",
+        all(error(os.stat, p(f"big/{i:03d}")) == "ENOENT" for i in range(200, 400)),
+    )
     shutil.rmtree(p("big"))
     check("rm -r removes everything", "big" not in os.listdir(mnt))
 
 
 def test_reading_ahead(mount):
-    """After the first page of 512 entries, the daemon reads the next page ahead. The listing must still notice later changes."""
+    """After the first page of 512 entries, the daemon reads the next page ahead. The listing must still notice later
+    changes."""
     count = 3000
     os.mkdir(p("big"))
     for i in range(count):
@@ -515,11 +577,16 @@ def test_reading_ahead(mount):
     drop_caches()
     sizes = {entry.name: entry.stat(follow_symlinks=False).st_size for entry in scan}
     expected = sorted({f"{i:05d}" for i in range(count)} - set(gone) - {"01031"})
-    check("a listing leaves out the names that were removed or added after its page was read ahead", seen + list(sizes) == expected,
-          set(seen + list(sizes)) ^ set(expected))
+    check(
+        "a listing leaves out the names that were removed or added after its page was read ahead",
+        seen + list(sizes) == expected,
+        set(seen + list(sizes)) ^ set(expected),
+    )
     check("a listing that was read ahead returns current attributes", sizes["01100"] == 7)
-    check("a listing that was read ahead does not resurrect removed files",
-          all(error(os.stat, p("big/" + name)) == "ENOENT" for name in gone))
+    check(
+        "a listing that was read ahead does not resurrect removed files",
+        all(error(os.stat, p("big/" + name)) == "ENOENT" for name in gone),
+    )
     os.close(fd)
 
     scan = os.scandir(p("big"))
@@ -546,18 +613,21 @@ def test_readers_and_writers(mount):
         path = f"rw{size}"
         put(path, b"A" * size)
         stop, results = multiprocessing.Event(), multiprocessing.Queue()
-        workers = [multiprocessing.Process(target=overwrite, args=(path, letters, size, stop))
-                   for letters in ("ABC", "xyz")]
-        workers += [multiprocessing.Process(target=watch, args=(path, size, reads, results))
-                    for _ in range(2)]
+        workers = [
+            multiprocessing.Process(target=overwrite, args=(path, letters, size, stop)) for letters in ("ABC", "xyz")
+        ]
+        workers += [multiprocessing.Process(target=watch, args=(path, size, reads, results)) for _ in range(2)]
         for worker in workers:
             worker.start()
         wrong = results.get() + results.get()
         stop.set()
         for worker in workers:
             worker.join()
-        check(f"values of {size} bytes are read whole while two processes overwrite them",
-              wrong == 0 and all(worker.exitcode == 0 for worker in workers), wrong)
+        check(
+            f"values of {size} bytes are read whole while two processes overwrite them",
+            wrong == 0 and all(worker.exitcode == 0 for worker in workers),
+            wrong,
+        )
 
 
 def test_appenders(mount):
@@ -623,7 +693,8 @@ def test_size_after_pages():
     with Mount(UNTIL_QUICK_US) as mount:
         with mount.quick():
             put("k", b"o" * size)
-        # The reader uses O_RDWR. With O_RDONLY it would bypass the page cache if its open raced with the end of the put.
+        # The reader uses O_RDWR. With O_RDONLY it would bypass the page cache if its open raced with the end of the
+        # put.
         reader, writer = os.open(p("k"), os.O_RDWR), os.open(p("k"), os.O_WRONLY | os.O_APPEND)
         os.posix_fadvise(reader, 0, 0, os.POSIX_FADV_RANDOM)
         done = {}
@@ -637,13 +708,19 @@ def test_size_after_pages():
             threads.append(begin(done, "list", os.listdir, mnt))  # A listing also returns attributes.
             threads.append(begin(done, "size", lambda: os.stat(p("k")).st_size))
             threads.append(begin(done, "end", os.pread, reader, 2 * more, size - more))
-            check("an append does not return or show its new size until stale pages are invalidated",
-                  "write" not in done and done.get("size", size) == size, done.keys())
+            check(
+                "an append does not return or show its new size until stale pages are invalidated",
+                "write" not in done and done.get("size", size) == size,
+                done.keys(),
+            )
             mount.switch(signal.SIGURG)
             for thread in threads:
                 thread.join()
-        check("a read during an append returns no spurious zeros",
-              done["end"] in (b"o" * more, b"o" * more + b"n" * more), set(done["end"]))
+        check(
+            "a read during an append returns no spurious zeros",
+            done["end"] in (b"o" * more, b"o" * more + b"n" * more),
+            set(done["end"]),
+        )
         mount.switch(signal.SIGALRM)  # Turn the delay off, so that the cleanup is fast.
         os.close(reader)
         os.close(writer)
@@ -658,13 +735,18 @@ def test_page_that_is_written():
         fd, direct = os.open(p("k"), os.O_RDWR), os.open(p("k"), os.O_RDONLY | os.O_DIRECT)
         done = {}
         threads = [begin(done, "write", os.pwrite, fd, b"n" * page, page)]
-        mmap.mmap(direct, 3 * page, mmap.MAP_PRIVATE, mmap.PROT_READ).close()  # This makes the kernel drop all pages of the file.
+        mmap.mmap(
+            direct, 3 * page, mmap.MAP_PRIVATE, mmap.PROT_READ
+        ).close()  # This makes the kernel drop all pages of the file.
         threads.append(begin(done, "read", os.pread, fd, page, page))
         with mount.quick():
             for thread in threads:
                 thread.join()
-        check("a page that is evicted during its write is not refilled with the old data",
-              os.pread(fd, page, page) == b"n" * page, set(done["read"]))
+        check(
+            "a page that is evicted during its write is not refilled with the old data",
+            os.pread(fd, page, page) == b"n" * page,
+            set(done["read"]),
+        )
         os.close(fd)
         os.close(direct)
 
@@ -674,8 +756,9 @@ def test_interruption():
         result = interrupted(LIBC.mkdir, p("d").encode(), 0o755)
         check("a blocked mkdir times out after a handled SIGINT", result == "ETIMEDOUT", result)
         with mount.quick():
-            check("an interrupted mkdir becomes visible when it completes later",
-                  wait_for(lambda: os.path.isdir(p("d"))))
+            check(
+                "an interrupted mkdir becomes visible when it completes later", wait_for(lambda: os.path.isdir(p("d")))
+            )
 
         def write():
             return LIBC.write(os.open(p("k"), CREATE, 0o644), b"hello", 5)
@@ -683,8 +766,10 @@ def test_interruption():
         result = interrupted(write)
         check("a blocked write times out after a handled SIGINT", result == "ETIMEDOUT", result)
         with mount.quick():
-            check("an interrupted write becomes visible when it completes later",
-                  wait_for(lambda: os.path.exists(p("k")) and get("k") == b"hello"))
+            check(
+                "an interrupted write becomes visible when it completes later",
+                wait_for(lambda: os.path.exists(p("k")) and get("k") == b"hello"),
+            )
         with subprocess.Popen(["mkdir", p("killed")]) as process:
             time.sleep(0.3)
             process.terminate()
@@ -695,11 +780,17 @@ def test_interruption():
 def test_slow_engine():
     with Mount(4000000) as mount:
         result = disturbed(mount, (signal.SIGSTOP, signal.SIGCONT), LIBC.mkdir, p("stopped").encode(), 0o755)
-        check("a call completes although its process is stopped and resumed",
-              result is None and os.path.isdir(p("stopped")), result)
+        check(
+            "a call completes although its process is stopped and resumed",
+            result is None and os.path.isdir(p("stopped")),
+            result,
+        )
         result = disturbed(mount, HANDLED, LIBC.mkdir, p("signalled").encode(), 0o755)
-        check("a call completes although its process handles other signals meanwhile",
-              result is None and os.path.isdir(p("signalled")), result)
+        check(
+            "a call completes although its process handles other signals meanwhile",
+            result is None and os.path.isdir(p("signalled")),
+            result,
+        )
         fd = os.open(p("pending"), CREATE, 0o644)
         writer = threading.Thread(target=os.write, args=(fd, b"v"))
         writer.start()
@@ -720,8 +811,11 @@ def test_slow_engine():
             thread.join(30)
         with mount.quick():
             result = mount.process.wait(30)
-        check("blocked calls do not prevent the daemon from shutting down",
-              result == 0 and not any(t.is_alive() for t in waiting), result)
+        check(
+            "blocked calls do not prevent the daemon from shutting down",
+            result == 0 and not any(t.is_alive() for t in waiting),
+            result,
+        )
         check("the mount is gone after the shutdown", not os.path.ismount(mnt))
 
 
@@ -730,24 +824,30 @@ def test_hold_expiry():
         put("k", b"old")
         mount.fail_twice()
         fd = os.open(p("k"), os.O_WRONLY | os.O_TRUNC)
-        check("a truncation that fails at the end of the hold leaves the old value",
-              subprocess.check_output(["cat", p("k")]) == b"old" and os.stat(p("k")).st_size == 3)
+        check(
+            "a truncation that fails at the end of the hold leaves the old value",
+            subprocess.check_output(["cat", p("k")]) == b"old" and os.stat(p("k")).st_size == 3,
+        )
         check("fsync reports a truncation that failed at the end of the hold", error(os.fsync, fd) == "ETIMEDOUT")
         results = [error(os.write, fd, b"2") for _ in range(2)]
-        check("a write after a failed truncation still replaces the value", results == ["ETIMEDOUT", None] and get("k") == b"2")
+        check(
+            "a write after a failed truncation still replaces the value",
+            results == ["ETIMEDOUT", None] and get("k") == b"2",
+        )
         os.close(fd)
 
 
 def test_shutdown():
     with Mount() as mount:
-        fds = [os.open(p("a"), CREATE, 0o644), os.open(p("b"), os.O_RDWR | os.O_CREAT),
-               os.open(mnt, os.O_RDONLY)]
+        fds = [os.open(p("a"), CREATE, 0o644), os.open(p("b"), os.O_RDWR | os.O_CREAT), os.open(mnt, os.O_RDONLY)]
         check("the daemon exits cleanly on SIGTERM while files are open", mount.stop() == 0)
         for fd in fds:
             error(os.close, fd)
     with Mount() as mount:
-        check("the daemon exits cleanly after an unmount",
-              subprocess.call(["fusermount3", "-u", mnt]) == 0 and mount.process.wait(60) == 0)
+        check(
+            "the daemon exits cleanly after an unmount",
+            subprocess.call(["fusermount3", "-u", mnt]) == 0 and mount.process.wait(60) == 0,
+        )
     with Mount() as mount:
         fd = os.open(p("a"), CREATE, 0o644)
         subprocess.call(["fusermount3", "-uz", mnt])
@@ -760,9 +860,21 @@ def test_shutdown():
 def main():
     for delay_us in (0, 500):
         print(f"# changes take {delay_us} us")
-        for test in (test_without_quorum, test_truncation, test_pending_creation,
-                     test_unlinked_open_files, test_inode_numbers, test_cached_readers,
-                     test_failed_write_back, test_direct_readers, test_names, test_listing, test_reading_ahead, test_readers_and_writers, test_appenders):
+        for test in (
+            test_without_quorum,
+            test_truncation,
+            test_pending_creation,
+            test_unlinked_open_files,
+            test_inode_numbers,
+            test_cached_readers,
+            test_failed_write_back,
+            test_direct_readers,
+            test_names,
+            test_listing,
+            test_reading_ahead,
+            test_readers_and_writers,
+            test_appenders,
+        ):
             with Mount(delay_us) as mount:
                 test(mount)
                 result = mount.stop()

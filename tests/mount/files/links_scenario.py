@@ -1,4 +1,6 @@
-"""Prints the results of operations on hard links. test_links.sh compares the output on quorumfs and on a local filesystem."""
+"""Prints the results of operations on hard links. test_links.sh compares the output on quorumfs and on a local
+filesystem."""
+
 import ctypes
 import errno
 import mmap
@@ -65,7 +67,7 @@ def names():
         f.flush()
         print("appended", get("d/c"))
     os.chmod("b", 0o600)
-    os.utime("d/c", ns=(10 ** 18, 10 ** 18 + 7))
+    os.utime("d/c", ns=(10**18, 10**18 + 7))
     print("attributes", oct(os.stat("a").st_mode), os.stat("b").st_mtime_ns)
     os.setxattr("a", "user.x", b"v")
     print("xattr", os.getxattr("d/c", "user.x"))
@@ -80,7 +82,11 @@ def names():
     put("a", b"other")
     print("new of the name", same("a", "b"), count("a"), get("b"))
     inode = os.lstat("b").st_ino
-    print("listed", sorted(e.name for e in os.scandir(".") if e.inode() == inode), [e.name for e in os.scandir("d") if e.inode() == inode])
+    print(
+        "listed",
+        sorted(e.name for e in os.scandir(".") if e.inode() == inode),
+        [e.name for e in os.scandir("d") if e.inode() == inode],
+    )
     for name in ("b", "e", "f"):
         os.unlink(name)
     print("last", count("d/c"), get("d/c"))

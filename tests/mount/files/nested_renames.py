@@ -1,8 +1,9 @@
 """nested_renames.py DIR CALLS - six threads rename nested directories, and create, write and remove entries in them.
 
-Each thread makes CALLS calls. The program prints "ended", or the calls that did not return within ten minutes. It then prints
-the errors that no filesystem may return.
+Each thread makes CALLS calls. The program prints "ended", or the calls that did not return within ten minutes. It then
+prints the errors that no filesystem may return.
 """
+
 import errno
 import os
 import random

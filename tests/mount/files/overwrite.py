@@ -1,4 +1,6 @@
-"""overwrite.py MOUNTPOINT within_the_hold|after_the_hold|direct_readers|lock_files|follower: checks fs/open_files/overwrite_hold.h and value.h."""
+"""overwrite.py MOUNTPOINT within_the_hold|after_the_hold|direct_readers|lock_files|follower: checks
+fs/open_files/overwrite_hold.h and value.h."""
+
 import fcntl
 import os
 import subprocess
@@ -56,8 +58,11 @@ def readers_wait():
         readers.append(start(read))
         os.write(fd, b"two")
         os.close(fd)
-        check(f"readers wait for an overwrite with several writes ({writer_name})",
-              [reader.result(HANG_SECONDS) for reader in readers], [b"one two"] * 3)
+        check(
+            f"readers wait for an overwrite with several writes ({writer_name})",
+            [reader.result(HANG_SECONDS) for reader in readers],
+            [b"one two"] * 3,
+        )
     os.unlink("f")
     fd = os.open("f", os.O_WRONLY | os.O_CREAT | (os.O_TRUNC if os.environ.get("OVER_ETCD") else os.O_APPEND))
     reader = start(read)
@@ -89,18 +94,24 @@ def commits():
     before = puts()
     fd = os.open("f", OVERWRITE)
     size = subprocess.check_output(["stat", "-c", "%s %b", "f"])
-    check("stat reports size 0 during a deferred truncation, and neither waits nor stores it", (size, puts()), (b"0 0\n", before))
+    check(
+        "stat reports size 0 during a deferred truncation, and neither waits nor stores it",
+        (size, puts()),
+        (b"0 0\n", before),
+    )
     os.write(fd, b"longer")
     os.close(fd)
     check("the truncation and the first write are one put", (puts(), os.stat("f").st_size), (before + 1, 6))
 
-    triggers = {"fsync": os.fsync,
-                "chmod": lambda fd: elsewhere(os.chmod, "f", 0o644),
-                "utime": lambda fd: elsewhere(os.utime, "f"),
-                "setxattr": lambda fd: elsewhere(os.setxattr, "f", "user.a", b"1"),
-                "rename": lambda fd: elsewhere(os.rename, "f", "renamed"),
-                "an open by the same thread": lambda fd: read(),
-                "link": lambda fd: elsewhere(os.link, "f", "linked")}
+    triggers = {
+        "fsync": os.fsync,
+        "chmod": lambda fd: elsewhere(os.chmod, "f", 0o644),
+        "utime": lambda fd: elsewhere(os.utime, "f"),
+        "setxattr": lambda fd: elsewhere(os.setxattr, "f", "user.a", b"1"),
+        "rename": lambda fd: elsewhere(os.rename, "f", "renamed"),
+        "an open by the same thread": lambda fd: read(),
+        "link": lambda fd: elsewhere(os.link, "f", "linked"),
+    }
     for name, trigger in triggers.items():
         write(b"old")
         before = puts()
@@ -163,8 +174,11 @@ def buffered_races():
             while not writer.done():
                 seen.add(read())
         writer.result()
-        check(f"a reader during overwrites from {name} gets only whole values",
-              seen - {b"pppppppppp\n" * line_count, b"ssssssssss\n" * line_count}, set())
+        check(
+            f"a reader during overwrites from {name} gets only whole values",
+            seen - {b"pppppppppp\n" * line_count, b"ssssssssss\n" * line_count},
+            set(),
+        )
 
 
 def within_the_hold():
@@ -178,6 +192,7 @@ def within_the_hold():
 
 def lock_files():
     """If each opener waited for a whole hold, or even for a tenth of one, they would take longer than HANG_SECONDS."""
+
     def try_lock(name, flags):
         fd = os.open(name, flags)
         try:
@@ -191,8 +206,11 @@ def lock_files():
         pools = [ThreadPoolExecutor(1) for _ in range(60)]
         done, waiting = wait([pool.submit(try_lock, name, flags) for pool in pools], HANG_SECONDS)
         results = [future.result() for future in done]
-        check(f"60 openers of a lock file do not queue, and one gets the lock ({name})",
-              (len(waiting), sum(has_lock for _, has_lock in results)), (0, 1))
+        check(
+            f"60 openers of a lock file do not queue, and one gets the lock ({name})",
+            (len(waiting), sum(has_lock for _, has_lock in results)),
+            (0, 1),
+        )
         for fd, _ in results:
             os.close(fd)
 
@@ -202,7 +220,11 @@ def lock_files():
     elsewhere(write, b"a quick value")
     os.write(late, b"late")
     os.close(late)
-    check("a reader waits for a late writer, whose single write still replaces the value", reader.result(HANG_SECONDS), b"late")
+    check(
+        "a reader waits for a late writer, whose single write still replaces the value",
+        reader.result(HANG_SECONDS),
+        b"late",
+    )
 
 
 def follower():
@@ -256,10 +278,17 @@ def direct_readers():
         check("an earlier append does not make a later value a log", [os.read(fd, 9) for _ in range(3)], [b""] * 3)
         got = os.pread(fd, 2, size + 8)
         write(old)
-        check("a read at another offset takes the current value and keeps it", got + os.pread(fd, 2, size + 10), b"nnnn")
+        check(
+            "a read at another offset takes the current value and keeps it", got + os.pread(fd, 2, size + 10), b"nnnn"
+        )
         os.close(fd)
 
 
 os.chdir(sys.argv[1])
-{"within_the_hold": within_the_hold, "after_the_hold": after_the_hold, "direct_readers": direct_readers,
- "lock_files": lock_files, "follower": follower}[sys.argv[2]]()
+{
+    "within_the_hold": within_the_hold,
+    "after_the_hold": after_the_hold,
+    "direct_readers": direct_readers,
+    "lock_files": lock_files,
+    "follower": follower,
+}[sys.argv[2]]()

@@ -1,4 +1,6 @@
-"""signals.py MOUNTPOINT: appends to delayed nodes while signals arrive. Python repeats a write that fails with EINTR."""
+"""signals.py MOUNTPOINT: appends to delayed nodes while signals arrive. Python repeats a write that fails with
+EINTR."""
+
 import glob
 import itertools
 import os
@@ -36,7 +38,10 @@ os.chdir(sys.argv[1])
 for number in SIGNALS:
     signal.signal(number, lambda *unused: None)
 # The kernel sends the writes to one file one at a time, so each writer has its own.
-files = [open(f"log{i}", "xb", buffering=0, opener=lambda name, flags: os.open(name, flags | os.O_APPEND)) for i in range(WRITERS)]
+files = [
+    open(f"log{i}", "xb", buffering=0, opener=lambda name, flags: os.open(name, flags | os.O_APPEND))
+    for i in range(WRITERS)
+]
 delay("300ms")  # The daemon looks at a signal only when the call has waited for some time.
 done, may_exit = [], threading.Event()
 threads = [threading.Thread(target=append, args=(file,)) for file in files]

@@ -12,7 +12,8 @@ is "$(ls "$mnt")" colour "ls lists the key"
 if has_nodes "a value is stored on its replicas"; then
   within 60 is_durable
   is "$(count_replicas colour 1)" 3 "a value is stored in exactly 3 of 5 SQLite files"
-  node=$(for i in 1 2 3 4 5; do [ -z "$(sql "$i" "select 1 from record where name = 'colour'")" ] || echo "$i"; done | head -1)
+  node=$(for i in 1 2 3 4 5; do [ -z "$(sql "$i" "select 1 from record where name = 'colour'")" ] || echo "$i"; done |
+    head -1)
   is "$(sql "$node" "select cast(data as text) from record where dir = '' and name = 'colour'")" blue \
     "the sqlite3 shell can read the value from a replica"
 fi
@@ -75,8 +76,12 @@ passes "chmod succeeds" chmod 640 "$mnt/t"
 is "$(stat -c %a "$mnt/t")" 640 "stat shows the mode that chmod set"
 passes "statfs reports a nonzero capacity" test "$(stat -f -c %b "$mnt")" -gt 0
 if has_nodes "df reports the usage of the nodes' disk"; then
-  # With 3 replicas on one disk, df shows a third of the disk's usage. The tolerance allows for other writers on that disk.
-  third_used() { awk '{ used[NR] = $1 } END { d = used[1] / 3 - used[2]; exit d * d > (used[1] / 50 + 1e8) ^ 2 }' <(df -B1 --output=used "$store" "$mnt" | tail -2); }
+  # With 3 replicas on one disk, df shows a third of the disk's usage. The tolerance allows for other writers on that
+  # disk.
+  third_used() {
+    awk '{ used[NR] = $1 } END { d = used[1] / 3 - used[2]; exit d * d > (used[1] / 50 + 1e8) ^ 2 }' \
+      <(df -B1 --output=used "$store" "$mnt" | tail -2)
+  }
   passes "df reports the disk's usage, excluding the blocks reserved for root" within 20 third_used
 fi
 

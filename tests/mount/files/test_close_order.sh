@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: the empty file of `: > file` is stored after close(2) has returned, but before any later change to any file. Two nodes
-# are slow, so that some files take much longer to store than others.
+# Goal: the empty file of `: > file` is stored after close(2) has returned, but before any later change to any file. Two
+# nodes are slow, so that some files take much longer to store than others.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mount_store faults || exit 1

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: random file operations give the same attributes and bytes as an in-memory model. This holds for concurrent programs, for
-# root and an ordinary user, across remounts, and while nodes fail and return.
+# Goal: random file operations give the same attributes and bytes as an in-memory model. This holds for concurrent
+# programs, for root and an ordinary user, across remounts, and while nodes fail and return.
 # EXERCISE_SEEDS is the number of seeds of each kind (default 2), with 1,000 operations each. SEED is the first seed.
 . "$(dirname "$0")/../../lib/tap.sh"
 seeds=${EXERCISE_SEEDS:-2}
@@ -33,17 +33,22 @@ mkdir "$mnt/user"
 if [ "$(id -u)" -eq 0 ]; then
   cp "$exercise" "$work/exercise"
   chown 65534:65534 "$mnt/user"
-  setpriv --reuid 65534 --regid 65534 --clear-groups "$work/exercise" --operations "$(scaled 1000)" --seed $((seed + 3000)) \
-    --seeds "$seeds" "$mnt/user" >"$work/user" 2>&1 &
+  setpriv --reuid 65534 --regid 65534 --clear-groups "$work/exercise" --operations "$(scaled 1000)" \
+    --seed $((seed + 3000)) --seeds "$seeds" "$mnt/user" >"$work/user" 2>&1 &
 fi
 for job in $(jobs -p); do [ "$job" = "$watchdog" ] || [ "$job" = "$daemon" ] || wait "$job"; done
 for name in chunks pages long; do report "$name"; done
-if [ "$(id -u)" -eq 0 ]; then report user; else skip "random operations as another user" "only root can switch users"; fi
+if [ "$(id -u)" -eq 0 ]; then
+  report user
+else
+  skip "random operations as another user" "only root can switch users"
+fi
 
 # Each remount starts a new daemon. Its PID is recorded, so that the exit trap can stop it.
 cat >"$work/remount" <<END
 #!/usr/bin/env bash
-"$QUORUMFS" umount "$mnt" && "$QUORUMFS" mount -o "${store_options:-store=$store}",timeout=30000ms "$mnt" >/dev/null || exit 1
+"$QUORUMFS" umount "$mnt" && "$QUORUMFS" mount -o "${store_options:-store=$store}",timeout=30000ms "$mnt" >/dev/null ||
+  exit 1
 sed -n 's/^  "pid" : \([0-9]*\),*$/\1/p' "$mnt/.quorumfs/status.json" >>"$work/pids"
 END
 chmod 755 "$work/remount"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: fallocate, holes, seeking for holes and copy_file_range behave as on other filesystems, as checked against an in-memory
-# model. Holes take no space.
+# Goal: fallocate, holes, seeking for holes and copy_file_range behave as on other filesystems, as checked against an
+# in-memory model. Holes take no space.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 
@@ -38,7 +38,8 @@ def error_of(f, *args):
 
 
 def holes_agree(fd, model):
-    """Returns whether every reported hole contains only zeros, and data and holes alternate up to the end of the file."""
+    """Returns whether every reported hole contains only zeros, and data and holes alternate up to the end of
+    the file."""
     size, at = len(model), 0
     while at < size:
         try:

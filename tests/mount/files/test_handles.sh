@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a file handle, as name_to_handle_at(2) returns it and an NFS server uses it, opens the same file after renames and
-# remounts. It never opens another file.
+# Goal: a file handle, as name_to_handle_at(2) returns it and an NFS server uses it, opens the same file after renames
+# and remounts. It never opens another file.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 if [ "$(id -u)" -ne 0 ]; then
@@ -26,7 +26,9 @@ def content(mount, handle):
     fd = libc.open_by_handle_at(mount, ctypes.byref(Handle.from_buffer_copy(handle)), os.O_RDONLY)
     if fd < 0:
         return errno.errorcode[ctypes.get_errno()]
-    return "+".join(sorted(os.listdir(fd))) if os.path.isdir(f"/proc/self/fd/{fd}") else os.read(fd, 100).decode().strip()
+    return (
+        "+".join(sorted(os.listdir(fd))) if os.path.isdir(f"/proc/self/fd/{fd}") else os.read(fd, 100).decode().strip()
+    )
 
 if sys.argv[1] == "save":
     with open(sys.argv[2], "wb") as file:
@@ -70,12 +72,13 @@ for lifetime in second third; do
   save again
   exec 3<&-
   mount_again
-  is "$(python3 "$work/handles.py" open "$work/removed" "$mnt")" ESTALE "an earlier handle does not open the $lifetime directory of a name"
+  is "$(python3 "$work/handles.py" open "$work/removed" "$mnt")" ESTALE \
+    "an earlier handle does not open the $lifetime directory of a name"
   is "$(contents)" "$lifetime" "the handle of the $lifetime directory survives a remount"
 done
 
-# put_in_use NAME: replaces an open file with hard links. The kernel still knows the previous version under the file's number,
-# so the new version gets a node ID that is valid only in this mount.
+# put_in_use NAME: replaces an open file with hard links. The kernel still knows the previous version under the file's
+# number, so the new version gets a node ID that is valid only in this mount.
 put_in_use() {
   ln "$mnt/$1" "$mnt/$1-link"
   exec 3<"$mnt/$1"
@@ -103,11 +106,13 @@ expected="kept changed moved deleted linked last linked"
 mount_again
 ls "$mnt/.quorumfs/snapshots" >/dev/null
 is "$(contents)" "$expected" "handles into a named snapshot survive a remount"
-(cd "$mnt/tree" && echo new >changed && mv moved elsewhere && mv kept moved && rm -r deleted link deep many/last && echo new >deleted)
+(cd "$mnt/tree" && echo new >changed && mv moved elsewhere && mv kept moved && rm -r deleted link deep many/last &&
+  echo new >deleted)
 mount_again
 ls "$mnt/.quorumfs/snapshots" >/dev/null
 is "$(contents)" "$expected" "they open the snapshot's files after the live ones were changed, moved and deleted"
 rmdir "$mnt/.quorumfs/snapshots/base" && mkdir "$mnt/.quorumfs/snapshots/base"
 mount_again
-is "$(contents | xargs -n 1 | sort -u)" ESTALE "they are stale once the snapshot is deleted, although its name is used again"
+is "$(contents | xargs -n 1 | sort -u)" ESTALE \
+  "they are stale once the snapshot is deleted, although its name is used again"
 finish

@@ -27,15 +27,18 @@ passes "the daemon's peak memory stays below 200 MiB ($((peak_kib / 1024)) MiB)"
 within 600 is_durable # Wait until the copied data is on disk, so that it is not counted.
 offset=$((mib * 1048576 / 2 + 12345))
 written_before=$(awk '/^write_bytes/ { print $2 }' "/proc/$daemon/io")
-printf 'a patch across the middle' | dd of="$mnt/large" bs=1M seek=$offset oflag=seek_bytes conv=notrunc,fsync status=none
+printf 'a patch across the middle' |
+  dd of="$mnt/large" bs=1M seek=$offset oflag=seek_bytes conv=notrunc,fsync status=none
 written=$(($(awk '/^write_bytes/ { print $2 }' "/proc/$daemon/io") - written_before))
 passes "a write of 25 bytes into the large file causes less than 32 MiB of disk writes ($((written / 1024)) KiB)" \
   test "$written" -lt $((32 * 1048576))
 printf 'a patch across the middle' | dd of="$work/original" bs=1M seek=$offset oflag=seek_bytes conv=notrunc status=none
 passes "a small write changes only its own bytes of the large file" cmp "$work/original" "$mnt/large"
-passes "put streams a large value from standard input" bash -c "'$QUORUMFS' put '$mnt/again' - <'$work/original' >/dev/null"
+passes "put streams a large value from standard input" \
+  bash -c "'$QUORUMFS' put '$mnt/again' - <'$work/original' >/dev/null"
 passes "the value that put streamed equals the original" cmp "$work/original" "$mnt/again"
 peak_kib=$(awk '/^VmHWM/ { print $2 }' "/proc/$daemon/status")
-passes "the daemon's peak memory is still below 200 MiB after put ($((peak_kib / 1024)) MiB)" test "$peak_kib" -lt $((200 * 1024))
+passes "the daemon's peak memory is still below 200 MiB after put ($((peak_kib / 1024)) MiB)" \
+  test "$peak_kib" -lt $((200 * 1024))
 passes "rm removes the large files" rm "$mnt/large" "$mnt/again"
 finish

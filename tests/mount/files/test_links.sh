@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Goal: hard links behave as on other filesystems, through any of a file's names. This includes tools that preserve links, the
-# quorumfs commands and kill -9. A file that is replaced by a rename stays usable through its open descriptors.
+# Goal: hard links behave as on other filesystems, through any of a file's names. This includes tools that preserve
+# links, the quorumfs commands and kill -9. A file that is replaced by a rename stays usable through its open
+# descriptors.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mount_store || exit 1
@@ -11,7 +12,8 @@ mkdir "$work/beside" "$mnt/beside"
 (cd "$work/beside" && timeout 200 python3 "$scenario") >"$work/expected" 2>&1
 (cd "$mnt/beside" && timeout 200 python3 "$scenario") >"$work/got" 2>&1
 passes "the hard link scenario runs to its end on the reference filesystem" grep -q "one page cache" "$work/expected"
-is "$(diff "$work/expected" "$work/got")" "" "the hard link scenario gives the same results as on $(stat -f -c %T "$work")"
+is "$(diff "$work/expected" "$work/got")" "" \
+  "the hard link scenario gives the same results as on $(stat -f -c %T "$work")"
 
 names_of() { find "$1" -samefile "$2" -printf '%P\n' | sort | xargs; }
 records() { # SQL-CONDITION: prints the matching live records of all replicas.
@@ -38,7 +40,10 @@ ln -f "$mnt/n/o" "$mnt/n/b"
 is "$(cat "$mnt/n/b") $(stat -c %h "$mnt/n/a" "$mnt/n/b" | xargs)" "other 2 2" "ln -f replaces only one hard link"
 mkdir "$mnt/t" && for i in 1 2 3; do random_bytes 100000 >"$mnt/t/f$i" && ln "$mnt/t/f$i" "$mnt/t/g$i"; done
 ln -s f1 "$mnt/t/l1" && ln -P "$mnt/t/l1" "$mnt/t/l2"
-shape() { (cd "$1" && find . -type f -printf '%n %p\n' -o -type l -printf '%n %p %l\n' | sort && cat f? | cksum && for i in 1 2 3; do [ "f$i" -ef "g$i" ] && echo same; done); }
+shape() {
+  (cd "$1" && find . -type f -printf '%n %p\n' -o -type l -printf '%n %p %l\n' | sort && cat f? | cksum &&
+    for i in 1 2 3; do [ "f$i" -ef "g$i" ] && echo same; done)
+}
 before=$(shape "$mnt/t")
 passes "cp -a copies a tree with hard links" cp -a "$mnt/t" "$mnt/t.cp"
 is "$(shape "$mnt/t.cp")" "$before" "cp -a preserves hard links"
@@ -55,8 +60,8 @@ is "$(du -s --apparent-size -B1 "$mnt/t/f1" "$mnt/t/g1" | awk '{ n += $1 } END {
   "du counts a hard-linked file once"
 git init -q "$mnt/g" && (cd "$mnt/g" && echo 1 >f && git add f && git -c user.name=n -c user.email=e commit -qm m)
 passes "git clone --local succeeds" git clone -q --local "$mnt/g" "$mnt/g2"
-is "$(git -C "$mnt/g2" fsck 2>&1; find "$mnt/g2/.git/objects" -type f -links +1 | wc -l | sed 's/^0$/none/')" "$(find "$mnt/g/.git/objects" -type f | wc -l)" \
-  "git clone --local hard-links all objects"
+is "$(git -C "$mnt/g2" fsck 2>&1; find "$mnt/g2/.git/objects" -type f -links +1 | wc -l | sed 's/^0$/none/')" \
+  "$(find "$mnt/g/.git/objects" -type f | wc -l)" "git clone --local hard-links all objects"
 
 # Test hard links with the quorumfs commands and the views below .quorumfs.
 q() { "$QUORUMFS" "$@"; }
@@ -66,10 +71,14 @@ is "$(q put "$mnt/n/a" new) $(cat "$mnt/n/s/c") $(cat <&7)" "applied new v" \
 is "$(q get "$mnt/n/s/c")" new "get reads the new value through another hard link"
 exec 7<&-
 ts=$(getfattr --only-values -n user.quorumfs.timestamp "$mnt/n/s/c")
-has "$(q put "$mnt/n/a" old --timestamp $((ts - 1)))" "superseded by $ts" "an older put through another hard link is superseded"
-has "$(q delete "$mnt/n/a" --timestamp $((ts - 1)))" "superseded by $ts" "an older delete through another hard link is superseded"
-is "$(q put "$mnt/n/a" cas --if-timestamp "$ts") $(cat "$mnt/n/s/c")" "applied cas" "compare-and-swap works across hard links"
-is "$(q delete "$mnt/n/a") $(cat "$mnt/n/s/c") $(stat -c %h "$mnt/n/s/c")" "applied cas 1" "delete removes only one hard link"
+has "$(q put "$mnt/n/a" old --timestamp $((ts - 1)))" "superseded by $ts" \
+  "an older put through another hard link is superseded"
+has "$(q delete "$mnt/n/a" --timestamp $((ts - 1)))" "superseded by $ts" \
+  "an older delete through another hard link is superseded"
+is "$(q put "$mnt/n/a" cas --if-timestamp "$ts") $(cat "$mnt/n/s/c")" "applied cas" \
+  "compare-and-swap works across hard links"
+is "$(q delete "$mnt/n/a") $(cat "$mnt/n/s/c") $(stat -c %h "$mnt/n/s/c")" "applied cas 1" \
+  "delete removes only one hard link"
 ln "$mnt/n/s/c" "$mnt/n/again"
 tail -n 1 "$mnt/.quorumfs/events" >"$work/events"
 echo changed >"$mnt/n/again"
@@ -86,8 +95,8 @@ rm -r "$mnt/many"
 if has_nodes "a hard link in a node's keys directory"; then
   wait_for_tables
   node=$(for i in 1 2 3 4 5; do [ -L "$mnt/.quorumfs/nodes/$i/keys/n/again" ] && echo "$i"; done | head -n 1)
-  is "$(readlink "$mnt/.quorumfs/nodes/$node/keys/n/again")" "$(readlink "$mnt/.quorumfs/nodes/$node/keys/n/again" | grep -x '/link/[0-9]*')" \
-    "a node's keys directory shows a hard link as a symlink to /link/NUMBER"
+  is "$(readlink "$mnt/.quorumfs/nodes/$node/keys/n/again")" "$(readlink "$mnt/.quorumfs/nodes/$node/keys/n/again" |
+    grep -x '/link/[0-9]*')" "a node's keys directory shows a hard link as a symlink to /link/NUMBER"
 fi
 passes "gc succeeds on a store with hard links" q gc "$mnt"
 is "$(cat "$mnt/n/again")" changed "gc keeps a hard-linked file"
@@ -148,8 +157,8 @@ for round in $(seq "$(scaled "${ROUNDS:-4}")"); do
 done
 is "$wrong" "" "link counts and contents are consistent after kills during link operations"
 rm -rf "$mnt/k"
-is "$(python3 "$top/tests/mount/concurrency/path_races.py" names "$mnt/n" "$(scaled $((${ROUNDS:-4} * 500)))" 2>&1)" "" \
-  "a file that lost one of two hard links can be linked again during concurrent access"
+is "$(python3 "$top/tests/mount/concurrency/path_races.py" names "$mnt/n" "$(scaled $((${ROUNDS:-4} * 500)))" 2>&1)" \
+  "" "a file that lost one of two hard links can be linked again during concurrent access"
 passes "rm -rf removes all trees with hard links" \
   rm -rf "$mnt/n" "$mnt/t" "$mnt/t.rsync" "$mnt/t.more" "$mnt/g" "$mnt/g2" "$mnt/beside"
 has_nodes "no hard link record remains after all links are removed" || finish

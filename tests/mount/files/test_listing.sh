@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a very large directory is listed completely, without duplicates and in constant memory, even while entries are added and
-# removed. rm -rf of the directory misses nothing. ENTRIES is the number of keys (default 12,000).
+# Goal: a very large directory is listed completely, without duplicates and in constant memory, even while entries are
+# added and removed. rm -rf of the directory misses nothing. ENTRIES is the number of keys (default 12,000).
 entries=${ENTRIES:-12000}
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
@@ -10,8 +10,8 @@ mount_store "inode_cache=$inode_cache" || exit 1
 dir=$mnt/load/000
 resident_kib() { sed -n 's/^VmRSS:[^0-9]*\([0-9]*\) kB/\1/p' "/proc/$daemon/status"; }
 
-# lister.py DIRECTORY ENTRIES churn|quiet names|attributes: checks that each number below ENTRIES is listed exactly once, and
-# reports its own peak memory.
+# lister.py DIRECTORY ENTRIES churn|quiet names|attributes: checks that each number below ENTRIES is listed exactly
+# once, and reports its own peak memory.
 cat >"$work/lister.py" <<'END'
 import os, resource, sys, threading
 top, entries, churn, attributes = sys.argv[1], int(sys.argv[2]), sys.argv[3] == "churn", sys.argv[4] == "attributes"
@@ -60,7 +60,8 @@ listed() {
   before=$(resident_kib) started=$(now_ms)
   is "$(python3 "$work/lister.py" "$dir" "$entries" "$1" "$2" 2>"$work/listed")" "$entries of $entries [] small" "$3"
   grown=$((($(resident_kib) - before) / 1024))
-  diag "$3: $(($(now_ms) - started)) ms, $(cat "$work/listed"); the daemon grew by $grown MiB to $(($(resident_kib) / 1024)) MiB"
+  diag "$3: $(($(now_ms) - started)) ms, $(cat "$work/listed");" \
+    "the daemon grew by $grown MiB to $(($(resident_kib) / 1024)) MiB"
 }
 listed quiet names "a large listing returns each name exactly once"
 passes "listing the names grows the daemon by less than 32 MiB" test "$grown" -lt 32

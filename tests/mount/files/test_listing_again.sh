@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Goal: a listing does not resend attributes that the kernel already has, because the kernel would then request each file's ACL
-# again. A second `ls -l` therefore sends no request per file, but it still shows every change made in between.
+# Goal: a listing does not resend attributes that the kernel already has, because the kernel would then request each
+# file's ACL again. A second `ls -l` therefore sends no request per file, but it still shows every change made in
+# between.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mount_store || exit 1
@@ -8,10 +9,15 @@ dir=$mnt/d
 files=$(scaled 3000)
 
 count_requests() {
-  awk '/^quorumfs_fuse_requests_total.*"(lookup|getattr|getxattr)"/ { n += $2 } END { print n }' "$mnt/.quorumfs/metrics"
+  awk '/^quorumfs_fuse_requests_total.*"(lookup|getattr|getxattr)"/ { n += $2 } END { print n }' \
+    "$mnt/.quorumfs/metrics"
 }
 few() { # NAME
-  if is_over_etcd; then skip "$1" "the kernel keeps no names of a shared store"; else passes "$1" test "$requests" -lt 60; fi
+  if is_over_etcd; then
+    skip "$1" "the kernel keeps no names of a shared store"
+  else
+    passes "$1" test "$requests" -lt 60
+  fi
 }
 shown() { (cd "$dir" && ls -ln --time-style=full-iso | sed 1d); }
 
@@ -78,8 +84,8 @@ unmount_store && mount_store || exit 1
 shown >"$work/fresh"
 is "$(diff "$work/known" "$work/fresh")" "" "a listing with a warm kernel cache equals one after a remount"
 
-# After the first 512 names, the daemon reads the next names ahead, here from 1024 on. The listing must still show later changes
-# to those files, even though the kernel has not looked them up. A new name appears only in the next listing.
+# After the first 512 names, the daemon reads the next names ahead, here from 1024 on. The listing must still show later
+# changes to those files, even though the kernel has not looked them up. A new name appears only in the next listing.
 at_full_size "read-ahead of directory entries" || finish
 mkdir "$mnt/ahead"
 (cd "$mnt/ahead" && for ((i = 10000; i < 13000; i++)); do echo "$i" >"$i"; done)
@@ -102,6 +108,7 @@ os.rename(top, top + "-moved")
 print(begun + [entry.name for entry in scan] == sorted(names + ["11102a"]))
 END
 python3 "$work/ahead.py" "$QUORUMFS" "$mnt/ahead" >"$work/ahead"
-is "$(sed -n 1p "$work/ahead")" "2999 True 17 False None" "a listing shows changes to entries that the daemon had read ahead"
+is "$(sed -n 1p "$work/ahead")" "2999 True 17 False None" \
+  "a listing shows changes to entries that the daemon had read ahead"
 is "$(sed -n 2p "$work/ahead")" "True" "a directory that is renamed during a listing is listed completely"
 finish

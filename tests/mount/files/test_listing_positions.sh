@@ -61,16 +61,23 @@ def live(page):
     fd = os.open("d", os.O_RDONLY)
     entries = rest(fd, 0, 32)[2:]
     check("a buffer for one entry gets every name", names(entries) == files)
-    check("positions are positive and distinct", len({position for _, position in entries if position > 2}) == len(files))
+    check(
+        "positions are positive and distinct", len({position for _, position in entries if position > 2}) == len(files)
+    )
     check("every listing gives a name the same position", rest(os.open("d", os.O_RDONLY), 0)[2:] == entries)
     for name in files[:50] + files[-2:]:
         os.unlink(f"d/{name}")
-    check("a handle that goes back omits the names that it has removed", names(rest(fd, entries[-5][1])) == files[-4:-2])
+    check(
+        "a handle that goes back omits the names that it has removed", names(rest(fd, entries[-5][1])) == files[-4:-2]
+    )
     check("the same handle continues after a name that was removed", names(rest(fd, entries[49][1])) == files[50:-2])
     check("a new handle continues after the name, although earlier names were removed",
           names(rest(os.open("d", os.O_RDONLY), entries[60][1])) == files[61:-2])
     check("a position from another directory is stale", is_stale("other", entries[60][1]))
-    check("a position that was never returned is stale", all(is_stale("d", position) for position in (3, 100, 2**63 - 1)))
+    check(
+        "a position that was never returned is stale",
+        all(is_stale("d", position) for position in (3, 100, 2**63 - 1)),
+    )
     os.rename("d", "moved")
     check("a position survives a rename of its directory", names(read_once("moved", entries[60][1]))[0] == files[61])
     check("a reader that removes the names, with a new handle for each call, gets all of them",
@@ -94,7 +101,10 @@ def snapshots():
         os.mkdir(f"{top}/{name}")
     check("a listing in a snapshot continues through new handles", hop(f"{top}/a/moved", 4096) == files)
     check("a position from another snapshot is stale", is_stale(f"{top}/b/moved", read_once(f"{top}/a/moved", 2)[0][1]))
-    check("a reader that removes the snapshots gets all of them", hop(top, 32, lambda name: os.rmdir(f"{top}/{name}")) == list("abcd"))
+    check(
+        "a reader that removes the snapshots gets all of them",
+        hop(top, 32, lambda name: os.rmdir(f"{top}/{name}")) == list("abcd"),
+    )
 
 def forgotten():
     """Each snapshot of a directory has its own positions, so listing many of them overflows the cache."""
@@ -111,7 +121,9 @@ def forgotten():
         os.listdir(f"{top}/{i}/long")
     check("a name that is both removed and forgotten is stale", is_stale("long", entries["live"][2][1]))
     for kind, path in paths.items():
-        check(f"a forgotten position is found again ({kind})", read_once(path, entries[kind][-3][1]) == entries[kind][-2:])
+        check(
+            f"a forgotten position is found again ({kind})", read_once(path, entries[kind][-3][1]) == entries[kind][-2:]
+        )
 
 os.chdir(sys.argv[1])
 globals()[sys.argv[2]](*sys.argv[3:])

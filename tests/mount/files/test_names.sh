@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a name may consist of up to 255 bytes other than '/' and NUL. Longer names are refused, and .quorumfs is reserved. The
-# nodes' directories may also have unusual names, and the next mount finds them again.
+# Goal: a name may consist of up to 255 bytes other than '/' and NUL. Longer names are refused, and .quorumfs is
+# reserved. The nodes' directories may also have unusual names, and the next mount finds them again.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mount_store || exit 1
@@ -47,10 +47,11 @@ unmount_store
 
 mount_store || exit 1
 long=$(printf 'x%.0s' {1..200})
-is "$(cd "$mnt" && for ((i = 0; i < 30; i++)); do mkdir "$long" && cd "$long" || exit; done && echo deep >file && cat file)" deep \
-  "a file can be nested deeper than PATH_MAX"
+is "$(cd "$mnt" && for ((i = 0; i < 30; i++)); do mkdir "$long" && cd "$long" || exit; done && echo deep >file &&
+  cat file)" deep "a file can be nested deeper than PATH_MAX"
 is "$(find "$mnt" -name file -printf '%d\n')" 31 "find reaches a file that is deeper than PATH_MAX"
-is "$(grep -c "put \($long/\)\{30\}file$" "$mnt/.quorumfs/events")" 1 "an event includes a full path that is longer than PATH_MAX"
+is "$(grep -c "put \($long/\)\{30\}file$" "$mnt/.quorumfs/events")" 1 \
+  "an event includes a full path that is longer than PATH_MAX"
 if has_nodes "deeply nested files in the nodes' keys directories"; then
   within 60 is_durable # Two replicas acknowledge a write, and the third may receive it later.
   replicas=0
@@ -84,8 +85,10 @@ finds_nodes() { # NAME
   unmount_store
 }
 finds_nodes "directories whose names are not UTF-8"
-passes "store.conf is valid UTF-8 although the node directories' names are not" iconv -f UTF-8 -t UTF-8 "$store/store.conf"
+passes "store.conf is valid UTF-8 although the node directories' names are not" \
+  iconv -f UTF-8 -t UTF-8 "$store/store.conf"
 disk_root=$disk_root perl -pi -e 's/^# checksum.*\n//; s/^(node(\d)=).*/$1$ENV{disk_root}\/$2/' "$store/store.conf"
-fails_with 1 "" "store.conf in the format of older versions is not valid UTF-8" iconv -f UTF-8 -t UTF-8 "$store/store.conf"
+fails_with 1 "" "store.conf in the format of older versions is not valid UTF-8" \
+  iconv -f UTF-8 -t UTF-8 "$store/store.conf"
 finds_nodes "the store.conf of an older version"
 finish

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Goal: `>` defers its truncation for at most overwrite_wait, and other opens wait for it. The checks are in overwrite.py. They
-# run with holds that outlast the test and with holds that expire at once, so that no result depends on speed.
+# Goal: `>` defers its truncation for at most overwrite_wait, and other opens wait for it. The checks are in
+# overwrite.py. They run with holds that outlast the test and with holds that expire at once, so that no result depends
+# on speed.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Goal: a small write inside a large file is stored as a patch of the same size, survives kill -9, and is compacted into its
-# chunk once that has four patches. Compaction is invisible to readers and snapshots, and changes no time or timestamp.
+# Goal: a small write inside a large file is stored as a patch of the same size, survives kill -9, and is compacted into
+# its chunk once that has four patches. Compaction is invisible to readers and snapshots, and changes no time or
+# timestamp.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 options=nodes=3,replicas=3,noatime,snapshot_interval=3600000ms
 
-# update FILE COUNT SEED [PID]: makes COUNT writes of 8 KiB to FILE in the mount and to its reference copy. If PID is given, it
-# kills that process immediately afterwards.
+# update FILE COUNT SEED [PID]: makes COUNT writes of 8 KiB to FILE in the mount and to its reference copy. If PID is
+# given, it kills that process immediately afterwards.
 update() {
   python3 - "$mnt/$1" "$work/$1" "${@:2}" <<'END'
 import os, random, sys
@@ -22,16 +23,19 @@ END
 }
 make_file() { random_bytes 1048576 >"$work/$1" && cp "$work/$1" "$mnt/$1"; }
 is_right() { dd if="$mnt/$1" iflag=direct bs=1M status=none | cmp - "$work/${2:-$1}"; }
-# Queries the patches on node 1 that compaction has not yet replaced with a whole chunk. The view shows versions as text, which
-# must not be compared as such: the first version with 12 digits appears in the third epoch.
+# Queries the patches on node 1 that compaction has not yet replaced with a whole chunk. The view shows versions as
+# text, which must not be compared as such: the first version with 12 digits appears in the third epoch.
 uncompacted() {
   wait_for_tables
-  sql 1 "select $1 from chunks p where patch_offset is not null and not exists (select 1 from chunks w where w.patch_offset is null and
+  sql 1 "select $1 from chunks p where patch_offset is not null and
+    not exists (select 1 from chunks w where w.patch_offset is null and
          (w.object_unique, w.idx) = (p.object_unique, p.idx) and
          cast(w.version as integer) > cast(p.version as integer)) ${2-}"
 }
 all_compacted() { [ -z "$(uncompacted idx 'group by object_unique, idx having count(*) >= 4')" ]; }
-version() { stat -c '%s %b %y %z' "$mnt/$1" && getfattr --absolute-names --only-values -n user.quorumfs.version "$mnt/$1"; }
+version() {
+  stat -c '%s %b %y %z' "$mnt/$1" && getfattr --absolute-names --only-values -n user.quorumfs.version "$mnt/$1"
+}
 
 mount_store $options,history=0 || exit 1
 make_file file
@@ -76,7 +80,8 @@ kill_daemon
 mount_store $options,history=1d || exit 1
 passes "every in-place write survives kill -9" is_right file
 is "$(uncompacted 'max(bytes)')" 8192 "a patch stores only the bytes of its write"
-passes "no chunk has more than 16 patches" test "$(uncompacted 'count(*)' 'group by idx order by 1 desc limit 1')" -le 16
+passes "no chunk has more than 16 patches" \
+  test "$(uncompacted 'count(*)' 'group by idx order by 1 desc limit 1')" -le 16
 passes "several patches share a block of the data file" test "$(uncompacted 'max(slot)')" -gt 0
 passes "gc succeeds on a store with patches" within 60 "$QUORUMFS" gc "$mnt"
 passes "scrub finds no fault in a store with patches" within 60 "$QUORUMFS" scrub "$mnt"
@@ -87,7 +92,8 @@ cp "$work/file" "$work/then"
 update file 400 5
 passes "later writes compact the patches that a crash left behind" within 60 all_compacted
 passes "the file is intact after the leftover patches are compacted" is_right file
-passes "a snapshot with the old patches is intact after compaction" cmp "$mnt/.quorumfs/snapshots/patched/file" "$work/then"
+passes "a snapshot with the old patches is intact after compaction" \
+  cmp "$mnt/.quorumfs/snapshots/patched/file" "$work/then"
 
 set_state 1 down
 update file 100 6

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a directory is renamed atomically with all its content, even across kill -9 and with concurrent writers in it. Two names
-# can be exchanged, and invalid renames fail as rename(2) specifies.
+# Goal: a directory is renamed atomically with all its content, even across kill -9 and with concurrent writers in it.
+# Two names can be exchanged, and invalid renames fail as rename(2) specifies.
 . "$(dirname "$0")/../../lib/tap.sh"
 # The long timeout tolerates nodes that are slow under load, which is not the subject of this test.
 request_timeout_ms=30000
@@ -14,7 +14,9 @@ if libc.renameat2(-100, sys.argv[2].encode(), -100, sys.argv[3].encode(), flags)
     sys.exit(errno.errorcode[ctypes.get_errno()])
 END
 }
-tree_of() { (cd "$1" && find . -printf '%p %y %m %T@ %l\n' | sort && find . -type f -print0 | sort -z | xargs -0 cat) | cksum; }
+tree_of() {
+  (cd "$1" && find . -printf '%p %y %m %T@ %l\n' | sort && find . -type f -print0 | sort -z | xargs -0 cat) | cksum
+}
 
 # Create a tree with every kind of file.
 mkdir -p "$mnt/a/sub/deep" "$mnt/a/empty"
@@ -67,7 +69,8 @@ is "$(stat -c %h "$mnt/other") $(cat "$mnt/other" "$mnt/left/same" | xargs)" "1 
   "the hard link and the plain file keep their identities after the exchange"
 
 # RENAME_WHITEOUT leaves a whiteout at the old name.
-mkdir "$mnt/layer" "$mnt/layer/dir" && echo v >"$mnt/layer/file" && echo in >"$mnt/layer/dir/in" && echo old >"$mnt/layer/there"
+mkdir "$mnt/layer" "$mnt/layer/dir" && echo v >"$mnt/layer/file" && echo in >"$mnt/layer/dir/in" &&
+  echo old >"$mnt/layer/there"
 echo two >"$mnt/layer/linked" && ln "$mnt/layer/linked" "$mnt/layer/linked2"
 passes "RENAME_WHITEOUT renames a file" rename2 whiteout "$mnt/layer/file" "$mnt/layer/there"
 passes "RENAME_WHITEOUT renames a directory" rename2 whiteout "$mnt/layer/dir" "$mnt/layer/dir2"
@@ -75,7 +78,8 @@ passes "RENAME_WHITEOUT renames one of two hard links" rename2 whiteout "$mnt/la
 is "$(rename2 whiteout-noreplace "$mnt/layer/there" "$mnt/layer/dir2" 2>&1)" EEXIST \
   "RENAME_WHITEOUT with RENAME_NOREPLACE fails if the target exists"
 is "$(stat -c '%n %F %a %t,%T %h' "$mnt"/layer/{file,dir,linked} | sed 's|.*/||')" \
-  "$(printf '%s character special file 0 0,0 1\n' file dir linked)" "whiteouts are character devices with the number 0/0"
+  "$(printf '%s character special file 0 0,0 1\n' file dir linked)" \
+  "whiteouts are character devices with the number 0/0"
 is "$(cat "$mnt"/layer/{there,dir2/in,linked2,linked3} | xargs) $(stat -c %h "$mnt/layer/linked2")" "v in two two 2" \
   "files renamed with RENAME_WHITEOUT are intact"
 is "$(grep layer/file "$mnt/.quorumfs/events" | tail -2 | cut -d ' ' -f 3- | xargs -0)" "rename layer/file	layer/there
@@ -113,7 +117,10 @@ writer 2 & w2=$!
 moves=0
 # Succeeds when both writers have made progress since the last rename.
 wrote_more() { for w in 1 2; do [ "$(grep -c . "$work/written.$w")" -gt $((moves * 10)) ] || return 1; done; }
-while [ "$moves" -lt 8 ] && within 60 wrote_more && rename2 none "$mnt/busy$((moves % 2))" "$mnt/busy$(((moves + 1) % 2))"; do moves=$((moves + 1)); done
+while [ "$moves" -lt 8 ] && within 60 wrote_more &&
+  rename2 none "$mnt/busy$((moves % 2))" "$mnt/busy$(((moves + 1) % 2))"; do
+  moves=$((moves + 1))
+done
 touch "$work/stop"
 wait "$w1" "$w2"
 at=$mnt/busy$((moves % 2))
@@ -125,7 +132,8 @@ is "$lost" 0 "the renamed directory has every written file ($moves moves, $(cat 
 is "$(ls "$at" | wc -l)" "$(cat "$work"/written.* | wc -l)" "the renamed directory has no extra files"
 passes "the renamed directory exists under only one name" not test -e "$mnt/busy$(((moves + 1) % 2))"
 
-# Write through open descriptors while the directory is renamed continuously. No write may fail because it used the old name.
+# Write through open descriptors while the directory is renamed continuously. No write may fail because it used the old
+# name.
 mkdir "$mnt/swing0" && for i in 1 2 3 4; do echo "$i" >"$mnt/swing0/f$i"; done
 swing() {
   timeout 120 python3 - "$mnt/swing" "$((2 * $(scaled 200)))" <<'END'
@@ -191,10 +199,11 @@ for round in $(seq "$(scaled 8)"); do
   [ "$(cat "$at"/s/* 2>/dev/null | sort -n | cksum)" = "$(seq 0 $((files - 1)) | cksum)" ] || lost=$((lost + 1))
 done
 is "$lost $both" "0 0" "after a kill during a rename, the tree is complete under exactly one name"
-is "$(find "$mnt" -path "$mnt/.quorumfs" -prune -o -links 1 -printf '%i\n' -o -type d -printf '%i\n' | sort | uniq -d)" "" \
-  "no inode number is assigned twice after the kills"
+is "$(find "$mnt" -path "$mnt/.quorumfs" -prune -o -links 1 -printf '%i\n' -o -type d -printf '%i\n' | sort |
+  uniq -d)" "" "no inode number is assigned twice after the kills"
 
-# A directory's times are stored a second after a change. The update must reach the directory even if it is renamed meanwhile.
+# A directory's times are stored a second after a change. The update must reach the directory even if it is renamed
+# meanwhile.
 mkdir "$mnt/t1" "$mnt/t2"
 touch -d '2001-02-03 04:05:06' "$mnt/t1" "$mnt/t2"
 : >"$mnt/t1/new"
@@ -241,7 +250,9 @@ rm -rf "$mnt/nested"
 # Rename a tree of $NAMES keys (default 10,000).
 names=${NAMES:-10000}
 mkdir "$mnt/many"
-for ((i = 0; i < names / 100; i++)); do mkdir "$mnt/many/d$i" && (cd "$mnt/many/d$i" && for ((j = 0; j < 100; j++)); do echo "$j" >"f$j"; done); done
+for ((i = 0; i < names / 100; i++)); do
+  mkdir "$mnt/many/d$i" && (cd "$mnt/many/d$i" && for ((j = 0; j < 100; j++)); do echo "$j" >"f$j"; done)
+done
 passes "a tree of $names keys is renamed" rename2 none "$mnt/many" "$mnt/renamed"
 is "$(find "$mnt/renamed" -name 'f*' | wc -l)" "$names" "the renamed large tree has all its files"
 passes "the old name of the large tree is gone" not test -e "$mnt/many"
@@ -250,7 +261,8 @@ unmount_store
 load_store $((2 * names + 1)) || exit 1
 mount_store || exit 1
 is "$(rename2 none "$mnt/load/000" "$mnt/load/111" 2>&1)" "" "a directory with $((2 * names + 1)) files is renamed"
-is "$(ls "$mnt/load")$(find "$mnt/load/111" -type f | wc -l)" 111$((2 * names + 1)) "the renamed large directory has all its files"
+is "$(ls "$mnt/load")$(find "$mnt/load/111" -type f | wc -l)" 111$((2 * names + 1)) \
+  "the renamed large directory has all its files"
 
 # A put with an older timestamp does not re-create a key that was deleted or moved away.
 old=$(date +%s%3N)
@@ -273,7 +285,8 @@ has "$("$QUORUMFS" put "$mnt/moved/k" old --timestamp "$old")" "superseded by" \
 mkdir "$mnt/none"
 has "$("$QUORUMFS" put "$mnt/none/k" old --timestamp "$old")" "superseded by" \
   "a delete supersedes an older put even if the directory did not exist at the time"
-is "$("$QUORUMFS" put "$mnt/none/k" old --timestamp "$((old + 9))")" applied "a put that is newer than the delete is applied"
+is "$("$QUORUMFS" put "$mnt/none/k" old --timestamp "$((old + 9))")" applied \
+  "a put that is newer than the delete is applied"
 
 # Test inode numbers and file handles.
 inode=$(stat -c %i "$mnt/none" "$mnt/none/k" "$mnt/load/111/7" | tr '\n' ' ')
@@ -303,9 +316,14 @@ else:
     mount = os.open(sys.argv[3], os.O_RDONLY)
     for data in pickle.load(open(sys.argv[2], "rb")):
         fd = check(libc.open_by_handle_at(mount, ctypes.byref(Handle.from_buffer_copy(data)), os.O_RDONLY))
-        print(" ".join(sorted(os.listdir(fd))) if os.path.isdir(f"/proc/self/fd/{fd}") else os.read(fd, 100).decode().strip())
+        print(
+            " ".join(sorted(os.listdir(fd)))
+            if os.path.isdir(f"/proc/self/fd/{fd}")
+            else os.read(fd, 100).decode().strip()
+        )
 END
-[ "$(id -u)" -ne 0 ] || python3 "$work/handle.py" save "$work/handles" "$mnt/none" "$mnt/load/111/7" "$mnt/other-name" || exit 1
+[ "$(id -u)" -ne 0 ] ||
+  python3 "$work/handle.py" save "$work/handles" "$mnt/none" "$mnt/load/111/7" "$mnt/other-name" || exit 1
 unmount_store
 mount_store || exit 1
 if [ "$(id -u)" -eq 0 ]; then
@@ -314,6 +332,7 @@ if [ "$(id -u)" -eq 0 ]; then
 else
   skip "file handles" "only root may open them"
 fi
-is "$(stat -c %i "$mnt/none" "$mnt/none/k" "$mnt/load/111/7" | tr '\n' ' ')" "$inode" "inode numbers are the same after a remount"
+is "$(stat -c %i "$mnt/none" "$mnt/none/k" "$mnt/load/111/7" | tr '\n' ' ')" "$inode" \
+  "inode numbers are the same after a remount"
 passes "inode numbers fit in 32 bits" test "$(tr ' ' '\n' <<<"$inode" | sort -n | tail -n 1)" -lt 4294967296
 finish

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a directory with many entries is renamed like one with ten, and it is complete under one name after kill -9 at any time.
-# NAMES is the number of entries. The times are reported but not checked.
+# Goal: a directory with many entries is renamed like one with ten, and it is complete under one name after kill -9 at
+# any time. NAMES is the number of entries. The times are reported but not checked.
 names=${NAMES:-10000}
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=20000

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: the mount behaves as fs/doc/semantics.md specifies. The test checks which changes each file operation makes in the
-# store, which data an open file sees, and which operations are refused.
+# Goal: the mount behaves as fs/doc/semantics.md specifies. The test checks which changes each file operation makes in
+# the store, which data an open file sees, and which operations are refused.
 . "$(dirname "$0")/../../lib/tap.sh"
 overwrite_wait=60s
 request_timeout_ms=30000
@@ -111,7 +111,10 @@ def puts():
     os.utime("k", (1, 1))
     libc.fallocate(fd, 1, 0, 1000000)
     point(os.fstat(fd).st_mtime > 1, "fallocate with FALLOC_FL_KEEP_SIZE updates the mtime")
-    point(changes(os.pwrite, fd, b"both", 7) == ["put k"], "a write through an O_RDWR descriptor is stored before it returns")
+    point(
+        changes(os.pwrite, fd, b"both", 7) == ["put k"],
+        "a write through an O_RDWR descriptor is stored before it returns",
+    )
     view = mmap.mmap(fd, 1500000)
 
     def store():  # The kernel may write some pages back before the msync.
@@ -199,7 +202,9 @@ def numbers():
     a, b = os.stat("a").st_ino, os.stat("b").st_ino
     write("a", b"replaced")
     os.rename("a", "c")
-    point(a != b and os.stat("c").st_ino == a, "a file keeps its inode number when it is overwritten with > and renamed")
+    point(
+        a != b and os.stat("c").st_ino == a, "a file keeps its inode number when it is overwritten with > and renamed"
+    )
     os.mkdir("dir")
     os.mkdir("dir/sub")
     state = os.stat("dir")
@@ -374,7 +379,10 @@ def replaced_before_the_first_read():
 def values_of_several_writes():
     write("log", b"of yesterday")
     log = os.open("log", WHOLE)
-    got = [os.write(log, b"one\n") and os.write(log, b"two\n") and read("log"), os.write(log, b"three\n") and read("log")]
+    got = [
+        os.write(log, b"one\n") and os.write(log, b"two\n") and read("log"),
+        os.write(log, b"three\n") and read("log"),
+    ]
     os.close(log)
     point(got == [b"one\ntwo\n", b"one\ntwo\nthree\n"], "a log file can be read while its writer keeps it open", got)
 
@@ -398,12 +406,21 @@ def changed_before_the_first_write():
         return seen
 
     kept = (b"", b"", b"new")
-    seen = [change(f) for f in (lambda fd: os.fchmod(fd, 0o600), lambda fd: subprocess.run(["touch", "k"]), lambda fd: os.setxattr("k", "user.a", b"1"),
+    seen = [change(f) for f in (lambda fd: os.fchmod(fd, 0o600), lambda fd: subprocess.run(["touch", "k"]),
+                                lambda fd: os.setxattr("k", "user.a", b"1"),
                                 lambda fd: os.link("k", "k2"), lambda fd: os.fsync(fd))]
     seen.append(change(lambda fd: os.rename("k", "k2"), "k2"))
-    point(seen == [kept] * 6, "changing a file's attributes or names between `>` and the first write keeps that write", seen)
+    point(
+        seen == [kept] * 6,
+        "changing a file's attributes or names between `>` and the first write keeps that write",
+        seen,
+    )
     seen = change(lambda fd: os.rename("o", "k"))
-    point(seen == (b"", b"other", b"other"), "a rename over a file between `>` and the first write leaves the renamed file intact", seen)
+    point(
+        seen == (b"", b"other", b"other"),
+        "a rename over a file between `>` and the first write leaves the renamed file intact",
+        seen,
+    )
     write("k", b"old")
     fd = os.open("k", WHOLE)
     os.fchmod(fd, 0o600)
@@ -419,7 +436,9 @@ def changed_before_the_first_write():
     os.fsync(directory)
     got = [line.split(" ", 2)[2] for line in events()[before:]]
     os.close(fd)
-    point(got == ["put lock"], "fsync of a directory stores its new files, even those that are still open and empty", got)
+    point(
+        got == ["put lock"], "fsync of a directory stores its new files, even those that are still open and empty", got
+    )
     os.close(directory)
 
 
@@ -484,7 +503,11 @@ def concurrent_with_writers():
             return file.read(), os.fstat(fd).st_nlink, os.fstat(fd).st_ino == number, read("put")
 
     ways = "printf new >put.new && mv put.new put", '"$0" put -q put new', '"$0" delete -q put && printf new >put'
-    changes = lambda fd: os.pwrite(fd, b"!", 1), lambda fd: os.ftruncate(fd, 7), lambda fd: os.posix_fallocate(fd, 0, 5000)
+    changes = (
+        lambda fd: os.pwrite(fd, b"!", 1),
+        lambda fd: os.ftruncate(fd, 7),
+        lambda fd: os.posix_fallocate(fd, 0, 5000),
+    )
     differing = [(i, length) for i, change in enumerate(changes) for length in (0, 900, 1200000)
                  if len({change_after(way, change, length) for way in ways}) > 1]
     point(not differing, "an open file can be changed after put and delete as after mv", differing)
@@ -512,7 +535,8 @@ def whole(name, data, flags):
 
 
 def truncating_opens():
-    """A truncating descriptor that can also read must not see the old value, so the truncation is immediate for everyone."""
+    """A truncating descriptor that can also read must not see the old value, so the truncation is immediate for
+    everyone."""
     got = []
     for flag in 0, os.O_APPEND, os.O_DIRECT:
         write("both", b"old")
@@ -572,7 +596,8 @@ def emptied():
 
 
 def sizes_after_truncation():
-    """Opens a file with O_TRUNC, resizes it and writes to it. Yields whether its content is correct, for each variant."""
+    """Opens a file with O_TRUNC, resizes it and writes to it. Yields whether its content is correct, for each
+    variant."""
     for flags in os.O_WRONLY, os.O_RDWR:
         for resize in os.ftruncate, lambda fd, size: os.posix_fallocate(fd, 0, size):
             fd = os.open("sized", flags | os.O_CREAT | os.O_TRUNC, 0o644)
@@ -587,10 +612,14 @@ def refused():
     point(all(got), "a write after O_TRUNC and ftruncate or fallocate keeps the file's size", got)
     write("f", b"value")
     point(error_of(os.open, ".", os.O_TMPFILE | os.O_RDWR, 0o600) == "ENOTSUP"
-          and error_of(os.open, ".", os.O_TMPFILE | os.O_WRONLY, 0o600) == "ENOTSUP", "O_TMPFILE is refused with EOPNOTSUPP")
+          and error_of(os.open, ".", os.O_TMPFILE | os.O_WRONLY, 0o600) == "ENOTSUP",
+          "O_TMPFILE is refused with EOPNOTSUPP")
     clone, source = os.open("clone", os.O_RDWR | os.O_CREAT, 0o644), os.open("f", os.O_RDONLY)
     FICLONE, FIEMAP, GETFLAGS = 0x40049409, 0xC020660B, 0x80086601
-    point(error_of(fcntl.ioctl, clone, FICLONE, source) == "ENOTSUP", "cloning a file with FICLONE is refused with EOPNOTSUPP")
+    point(
+        error_of(fcntl.ioctl, clone, FICLONE, source) == "ENOTSUP",
+        "cloning a file with FICLONE is refused with EOPNOTSUPP",
+    )
     point(os.copy_file_range(source, clone, 5) == 5 and read("clone") == b"value", "copy_file_range copies a file")
     point(error_of(fcntl.ioctl, source, FIEMAP, bytes(32)) == "ENOTSUP"
           and error_of(fcntl.ioctl, source, GETFLAGS, bytes(8)) == "ENOTTY", "chattr, lsattr and filefrag are refused")
@@ -625,7 +654,11 @@ def watched():
     point(b"by-shell" in reported and b"by-command" not in reported,
           "inotify reports file operations in the mount, but not `quorumfs put`", reported)
     lines = [line.split(" ", 2)[2] for line in events()[before:]]
-    point(lines == ["put by-command", "put by-shell"], ".quorumfs/events reports both file operations and `quorumfs put`", lines)
+    point(
+        lines == ["put by-command", "put by-shell"],
+        ".quorumfs/events reports both file operations and `quorumfs put`",
+        lines,
+    )
     os.close(fd)
 
 
@@ -640,8 +673,8 @@ mkdir "$mnt/again" && exec 3<"$mnt/again" && rmdir "$mnt/again" && mkdir -p "$mn
 again=$(stat -c %i "$mnt/again")
 passes "a directory that is created again has another inode number" test "$again" != "$(stat -L -c %i /dev/fd/3)"
 exec 3<&-
-is "$(python3 -c 'import os, sys; print(*(e.inode() for e in os.scandir(sys.argv[1]) if e.name == "again"))' "$mnt")" "$again" \
-  "its parent lists that number"
+is "$(python3 -c 'import os, sys; print(*(e.inode() for e in os.scandir(sys.argv[1]) if e.name == "again"))' "$mnt")" \
+  "$again" "its parent lists that number"
 passes "put finds it by that number" "$QUORUMFS" put "$mnt/again/key" value
 inode=$(stat -c %i "$mnt/c")
 unmount_store
@@ -651,7 +684,11 @@ is "$(stat -c %i:%t:%T "$mnt/again")" "$again:0:0" "so has a directory that was 
 
 if has_nodes "a write becomes durable without fsync"; then
   echo settled >"$mnt/settled"
-  if within 60 is_durable; then ok "a write becomes durable without fsync"; else not_ok "a write becomes durable without fsync"; fi
+  if within 60 is_durable; then
+    ok "a write becomes durable without fsync"
+  else
+    not_ok "a write becomes durable without fsync"
+  fi
 fi
 
 # A listing is complete, or it fails.

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a file's block count reflects the data that is stored. du, ls -s, cp, tar -S and rsync -S detect holes and lose no data.
+# Goal: a file's block count reflects the data that is stored. du, ls -s, cp, tar -S and rsync -S detect holes and lose
+# no data.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mount_store || exit 1
@@ -32,7 +33,9 @@ is "$(blocks punched)" $(((10000000 - 9000000 / 65536 * 65536 + 511) / 512)) \
 random_bytes 10000000 >zeroed && fallocate -z -o 0 -l 6553600 zeroed
 is "$(blocks zeroed)" $(((10000000 - 6553600 + 511) / 512)) "a range zeroed by fallocate uses no blocks"
 truncate -s 10000000 filled && printf x | dd of=filled bs=1 seek=5000000 conv=notrunc status=none
-for _ in $(seq "$(scaled 3)"); do random_bytes 10000000 | dd of=filled bs=100000 conv=notrunc iflag=fullblock status=none; done
+for _ in $(seq "$(scaled 3)"); do
+  random_bytes 10000000 | dd of=filled bs=100000 conv=notrunc iflag=fullblock status=none
+done
 is "$(blocks filled)" 19532 "a hole that is overwritten several times is counted once"
 truncate -s 20000000 filled && truncate -s 6553600 filled
 is "$(blocks filled)" 12800 "a file whose trailing hole is truncated away has a block count that matches its size"
@@ -116,7 +119,8 @@ if at_full_size "cp, tar and rsync preserve sparse files"; then
   is "$(cd "$mnt/back" && stat -c '%n %s' -- *; cksum "$mnt/back/scattered" | cut -d ' ' -f 1,2)" \
     "$(stat -c '%n %s' -- *; cksum scattered | cut -d ' ' -f 1,2)" \
       "tar extracts sparse files into the mount with the right sizes and content"
-  passes "the holes of a file that tar extracted into the mount use no blocks" test "$(blocks "$mnt/back/grown")" -le 128
+  passes "the holes of a file that tar extracted into the mount use no blocks" \
+    test "$(blocks "$mnt/back/grown")" -le 128
 fi
 
 before=$(stat -c '%n %b' -- *)

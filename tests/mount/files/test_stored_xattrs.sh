@@ -30,7 +30,8 @@ for path in ("f", "d"):
     os.setxattr(path, "user.empty", b"")
     os.setxattr(path, "user.bytes", bytes(range(256)))
     point(os.getxattr(path, "user.one") == b"1" and os.getxattr(path, "user.empty") == b""
-          and os.getxattr(path, "user.bytes") == bytes(range(256)), path + ": xattr values can be empty or contain any bytes")
+          and os.getxattr(path, "user.bytes") == bytes(range(256)),
+          path + ": xattr values can be empty or contain any bytes")
     point(sorted(os.listxattr(path)) == ["user.bytes", "user.empty", "user.one"], path + ": listxattr lists all xattrs")
 root = os.geteuid() == 0
 if root:
@@ -46,8 +47,13 @@ if root:
     point(os.waitpid(child, 0)[1] == 0, "an ordinary user does not see trusted.* xattrs")
 point(error_of(os.setxattr, "s", "user.x", b"x", follow_symlinks=False) == "EPERM",
       "setting a user.* xattr on a symlink fails with EPERM")
-point(error_of(os.setxattr, "f", "user.one", b"2", os.XATTR_CREATE) == "EEXIST", "XATTR_CREATE fails if the xattr exists")
-point(error_of(os.setxattr, "f", "user.two", b"2", os.XATTR_REPLACE) == "ENODATA", "XATTR_REPLACE fails if the xattr is missing")
+point(
+    error_of(os.setxattr, "f", "user.one", b"2", os.XATTR_CREATE) == "EEXIST", "XATTR_CREATE fails if the xattr exists"
+)
+point(
+    error_of(os.setxattr, "f", "user.two", b"2", os.XATTR_REPLACE) == "ENODATA",
+    "XATTR_REPLACE fails if the xattr is missing",
+)
 os.setxattr("f", "user.one", b"22", os.XATTR_REPLACE)
 os.setxattr("f", "user.two", b"2", os.XATTR_CREATE)
 point(os.getxattr("f", "user.one") == b"22" and os.getxattr("f", "user.two") == b"2",
@@ -73,7 +79,10 @@ fd = os.open("new", os.O_CREAT | os.O_WRONLY, 0o644)
 os.setxattr(fd, "user.early", b"e")
 os.write(fd, b"data")
 os.close(fd)
-point(os.getxattr("new", "user.early") == b"e" and open("new").read() == "data", "an xattr set before the first write is kept")
+point(
+    os.getxattr("new", "user.early") == b"e" and open("new").read() == "data",
+    "an xattr set before the first write is kept",
+)
 open("new", "w").write("replaced")
 open("new", "a").write(" appended")
 os.truncate("new", 3)
@@ -83,7 +92,10 @@ point(os.getxattr("moved", "user.early") == b"e", "xattrs survive writes, trunca
 fd = os.open("moved", os.O_RDWR)
 os.unlink("moved")
 os.setxattr(fd, "user.late", b"l")
-point(os.getxattr(fd, "user.late") == b"l" and os.getxattr(fd, "user.early") == b"e", "an open, unlinked file supports xattrs")
+point(
+    os.getxattr(fd, "user.late") == b"l" and os.getxattr(fd, "user.early") == b"e",
+    "an open, unlinked file supports xattrs",
+)
 
 
 def setter(name):

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: file times are stored with nanosecond precision over the whole range of a record. Updates of atime follow the relatime
-# rule, do not delay reads, and never supersede another change.
+# Goal: file times are stored with nanosecond precision over the whole range of a record. Updates of atime follow the
+# relatime rule, do not delay reads, and never supersede another change.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 cd "$work" || exit 1
@@ -23,7 +23,8 @@ is "$(times "$mnt/old") $(times "$mnt/dir")" "-5000000001 -7123456789 -1 -900000
   "times before 1970 are stored with nanosecond precision"
 echo x >"$mnt/new"
 utime "$mnt/new" 4102444800000000001 9000000000000000002
-is "$(times "$mnt/new")" "4102444800000000001 9000000000000000002" "times after 2038 are stored with nanosecond precision"
+is "$(times "$mnt/new")" "4102444800000000001 9000000000000000002" \
+  "times after 2038 are stored with nanosecond precision"
 touch -d '9999-01-01' "$mnt/far"
 is "$(stat -c %y "$mnt/far" | cut -c1-4)" 2262 "a time beyond the supported range is clamped to the year 2262"
 unmount_store
@@ -37,7 +38,8 @@ opened=$(date +%s%N)
 echo x >&7
 exec 7>&-
 written=$(python3 -c 'import os, sys; print(os.stat(sys.argv[1]).st_mtime_ns)' "$mnt/late")
-is "$(python3 -c "print($written >= $opened)")" True "the mtime of a new file is the time of its first write, not of its open"
+is "$(python3 -c "print($written >= $opened)")" True \
+  "the mtime of a new file is the time of its first write, not of its open"
 mkdir "$mnt/changed"
 mkdir "$mnt/changed/in"
 changed_ns=$(times "$mnt/changed" | cut -d ' ' -f 2)
@@ -74,7 +76,8 @@ head -c1 "$mnt/k" >/dev/null
 is "$(atime_ns "$mnt/k")" "$first" "further reads do not update the atime"
 is "$(stat -c '%.9Y %.9Z' "$mnt/k")" "$before" "reading leaves the mtime and the ctime unchanged"
 if has_nodes "a read alone stores nothing"; then
-  mkdir "$mnt/changed/after" && changed_ns=$(times "$mnt/changed" | cut -d ' ' -f 2) && within 60 is_stored # This takes a second.
+  # This takes a second.
+  mkdir "$mnt/changed/after" && changed_ns=$(times "$mnt/changed" | cut -d ' ' -f 2) && within 60 is_stored
   passes "a read alone stores nothing" test "$(stored_atime k)" -lt "$first"
 fi
 sync "$mnt/k"
@@ -163,7 +166,8 @@ fi
 cat "$mnt/race" >/dev/null
 unmount_store
 mount_store || exit 1
-is "$(python3 -c "print($(atime_s "$mnt/race") >= $now)")" True "an atime update just before an unmount survives the remount"
+is "$(python3 -c "print($(atime_s "$mnt/race") >= $now)")" True \
+  "an atime update just before an unmount survives the remount"
 unmount_store
 mount_store inode_cache=8 || exit 1
 mkdir "$mnt/many" && touch -d @1000 "$mnt"/many/{1..100} && cat "$mnt"/many/*

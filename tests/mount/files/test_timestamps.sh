@@ -18,10 +18,12 @@ is "$("$QUORUMFS" put --json "$mnt/json" x --timestamp 4)" '{"command":"put","ou
   "put --json reports that the put was applied"
 is "$("$QUORUMFS" delete "$k" --timestamp 10)" applied "a newer delete is applied"
 fails_with 1 "No such file" "cat sees the delete immediately" cat "$k"
-is "$("$QUORUMFS" put "$k" late --timestamp 9)" "superseded by 10" "a delete supersedes a later put with an older timestamp"
+is "$("$QUORUMFS" put "$k" late --timestamp 9)" "superseded by 10" \
+  "a delete supersedes a later put with an older timestamp"
 fails_with 1 "No such file" "the key stays deleted after the superseded put" cat "$k"
 is "$("$QUORUMFS" delete "$mnt/never" --timestamp 3)" applied "deleting an absent key succeeds"
-is "$("$QUORUMFS" put "$mnt/never" x --timestamp 2)" "superseded by 3" "the delete of an absent key supersedes an older put"
+is "$("$QUORUMFS" put "$mnt/never" x --timestamp 2)" "superseded by 3" \
+  "the delete of an absent key supersedes an older put"
 is "$("$QUORUMFS" delete "$mnt/no/such/key" --timestamp 3)" applied "a delete below missing directories succeeds"
 passes "a delete below missing directories creates no directory" test ! -e "$mnt/no"
 is "$("$QUORUMFS" put "$mnt/no/such/key" x --timestamp 2)" "superseded by 3" \
@@ -33,11 +35,12 @@ third=$("$QUORUMFS" put "$mnt/tie" aaa --timestamp 7)
 within 60 is_durable
 has "$first $second $third" applied "one of several puts with the same timestamp is applied"
 if has_nodes "every replica has the same winner of a tie"; then
-  is "$(for i in 1 2 3 4 5; do sql "$i" "select hex(data) from record where name = 'tie'"; done | sort | uniq -c | awk '{ print $1 }')" \
-    3 "every replica has the same winner of a tie"
+  is "$(for i in 1 2 3 4 5; do sql "$i" "select hex(data) from record where name = 'tie'"; done | sort | uniq -c |
+    awk '{ print $1 }')" 3 "every replica has the same winner of a tie"
 fi
 is "$("$QUORUMFS" get "$mnt/tie")" "$(cat "$mnt/tie")" "get and cat return the same winner of a tie"
-# Two values with the same timestamp have the same winner in either order, whether they are sent in one write or in pieces.
+# Two values with the same timestamp have the same winner in either order, whether they are sent in one write or in
+# pieces.
 put_filled() { head -c "$3" /dev/zero | tr '\0' "$2" | "$QUORUMFS" put "$mnt/$1" - --timestamp 7 >/dev/null; }
 wins_both_ways() { # SIZE
   local one other
@@ -53,17 +56,22 @@ for size in 3 1500000; do
   passes "of two values of $size bytes with equal timestamps, the same one wins in either order" wins_both_ways "$size"
 done
 is "$("$QUORUMFS" delete "$mnt/tie" --timestamp 7)" applied "a delete wins over a value with the same timestamp"
-is "$("$QUORUMFS" put "$mnt/tie" zzz --timestamp 7)" "superseded by 7" "a put with the same timestamp as a delete is superseded"
+is "$("$QUORUMFS" put "$mnt/tie" zzz --timestamp 7)" "superseded by 7" \
+  "a put with the same timestamp as a delete is superseded"
 
 "$QUORUMFS" put "$mnt/far" x --timestamp 18000000000000000000 >/dev/null
 echo plain >"$mnt/far"
 is "$(cat "$mnt/far")" plain "an ordinary write supersedes a value with a far-future timestamp"
 echo other >"$mnt/near"
 near=$(getfattr --only-values --absolute-names -n user.quorumfs.timestamp "$mnt/near")
-passes "a far-future timestamp does not affect the timestamps of other keys" test "$near" -gt 0 -a "$near" -lt 9000000000000000000
-is "$("$QUORUMFS" put "$mnt/end" x --timestamp 18446744073709551615)" applied "a put with the maximum timestamp is applied"
-fails_with 1 "Value too large" "a write to a key with the maximum timestamp fails with EOVERFLOW" bash -c "echo y > '$mnt/end'"
-fails_with 1 "Value too large" "truncating a key with the maximum timestamp fails with EOVERFLOW" bash -c ": > '$mnt/end'"
+passes "a far-future timestamp does not affect the timestamps of other keys" \
+  test "$near" -gt 0 -a "$near" -lt 9000000000000000000
+is "$("$QUORUMFS" put "$mnt/end" x --timestamp 18446744073709551615)" applied \
+  "a put with the maximum timestamp is applied"
+fails_with 1 "Value too large" "a write to a key with the maximum timestamp fails with EOVERFLOW" \
+  bash -c "echo y > '$mnt/end'"
+fails_with 1 "Value too large" "truncating a key with the maximum timestamp fails with EOVERFLOW" \
+  bash -c ": > '$mnt/end'"
 is "$(cat "$mnt/end")" x "the failed writes leave the value unchanged"
 passes "rm removes a key with the maximum timestamp" rm "$mnt/end"
 fails_with 1 "Value too large" "a write over a tombstone with the maximum timestamp fails with EOVERFLOW" \
@@ -78,12 +86,13 @@ is "$("$QUORUMFS" put "$mnt/sign" b --timestamp 1)" "superseded by 9223372036854
 
 # A deleted key stays deleted, whatever happens to its directory afterwards.
 n=0
-for between in 'rmdir d/s' 'mv d/s e' 'mv d e' 'rmdir d/s; echo x >d/s; rm d/s' 'rm -r d; ln -s x d; mv d e' 'mkdir e; mv -T e d/s' \
-  'rm -r d; mkdir -p e/s; mv e d' 'mv d e; mkdir d f; mv f d/s'; do
+for between in 'rmdir d/s' 'mv d/s e' 'mv d e' 'rmdir d/s; echo x >d/s; rm d/s' 'rm -r d; ln -s x d; mv d e' \
+  'mkdir e; mv -T e d/s' 'rm -r d; mkdir -p e/s; mv e d' 'mv d e; mkdir d f; mv f d/s'; do
   dir=$mnt/between$((n += 1))
   "$QUORUMFS" put -q "$dir/d/s/k" x --timestamp 10 && "$QUORUMFS" delete -q "$dir/d/s/k" --timestamp 100
   (cd "$dir" && eval "$between")
-  has "$("$QUORUMFS" put "$dir/d/s/k" y --timestamp 50)" superseded "a delete still supersedes an older put after: $between"
+  has "$("$QUORUMFS" put "$dir/d/s/k" y --timestamp 50)" superseded \
+    "a delete still supersedes an older put after: $between"
   is "$("$QUORUMFS" put "$dir/d/s/k" z)" applied "a put with the current time is applied after: $between"
 done
 
@@ -107,7 +116,8 @@ is "$("$QUORUMFS" get "$mnt/large" | md5sum)" "$(head -c 5000000 /dev/zero | tr 
 is "$("$QUORUMFS" put "$mnt/nothing" '')" applied "put accepts an empty value"
 is "$(stat -c %s "$mnt/nothing")" 0 "an empty value is a file of size 0"
 is "$("$QUORUMFS" put -- "$mnt/dash" -x)" applied "put accepts a value that begins with '-'"
-is "$("$QUORUMFS" put "$mnt/name with % and "$'\n' v)" applied "put accepts a name with spaces, a percent sign and a newline"
+is "$("$QUORUMFS" put "$mnt/name with % and "$'\n' v)" applied \
+  "put accepts a name with spaces, a percent sign and a newline"
 is "$(cat "$mnt/name with % and "$'\n')" v "cat reads the key with special characters in its name"
 (cd "$mnt/p/q" && "$QUORUMFS" put ../s "from below" >/dev/null)
 is "$("$QUORUMFS" get "$mnt/p/s")" "from below" "put resolves a relative path that contains .."
@@ -118,5 +128,6 @@ fails_with 1 "Is a directory" "put refuses to replace a directory" "$QUORUMFS" p
 fails_with 1 "Not a directory" "put refuses a path below a regular file" "$QUORUMFS" put "$mnt/in/x" x
 fails_with 1 "is the mount point, not a key" "put refuses the mount point as a key" "$QUORUMFS" put "$mnt" x
 fails_with 1 "reserved" "put refuses a path in .quorumfs" "$QUORUMFS" put "$mnt/.quorumfs/x" x
-fails_with 1 "File name too long" "put refuses a name of 256 bytes" "$QUORUMFS" put "$mnt/$(printf 'n%.0s' $(seq 256))" x
+fails_with 1 "File name too long" "put refuses a name of 256 bytes" \
+  "$QUORUMFS" put "$mnt/$(printf 'n%.0s' $(seq 256))" x
 finish

@@ -73,7 +73,8 @@ for name in timestamp version digest birthtime replicas if-timestamp; do
   fails_with 1 "Operation not permitted" "user.quorumfs.$name cannot be set" setfattr -n "user.quorumfs.$name" -v 5 "$k"
 done
 fails_with 1 "Operation not permitted" "a virtual attribute cannot be removed" setfattr -x user.quorumfs.timestamp "$k"
-fails_with 1 "No such attribute" "reading an attribute that was never set fails with ENODATA" getfattr -n user.other "$k"
+fails_with 1 "No such attribute" "reading an attribute that was never set fails with ENODATA" \
+  getfattr -n user.other "$k"
 fails_with 1 "No such attribute" "control files have no virtual attributes" \
   getfattr -n user.quorumfs.timestamp "$mnt/.quorumfs/status"
 passes "cp -a works despite the virtual attributes" cp -a "$k" "$mnt/copy"
@@ -81,21 +82,25 @@ passes "cp -a works despite the virtual attributes" cp -a "$k" "$mnt/copy"
 # Test `put --if-timestamp`.
 t=$(get timestamp "$k")
 is "$("$QUORUMFS" put "$k" one --if-timestamp "$t")" applied "put --if-timestamp is applied if the timestamp matches"
-fails_with 3 "$k: --if-timestamp does not match: the current timestamp is $(get timestamp "$k")" "put --if-timestamp fails if the timestamp differs" \
-  "$QUORUMFS" put "$k" two --if-timestamp "$t"
+fails_with 3 "$k: --if-timestamp does not match: the current timestamp is $(get timestamp "$k")" \
+  "put --if-timestamp fails if the timestamp differs" "$QUORUMFS" put "$k" two --if-timestamp "$t"
 is "$(cat "$k")" one "the failed conditional put leaves the value unchanged"
-is "$("$QUORUMFS" put "$mnt/a/b" first --if-timestamp 0)" applied "put --if-timestamp 0 creates a key that does not exist"
-fails_with 3 "--if-timestamp does not match" "put --if-timestamp 0 fails if the key exists" "$QUORUMFS" put "$mnt/a/b" second --if-timestamp 0
+is "$("$QUORUMFS" put "$mnt/a/b" first --if-timestamp 0)" applied \
+  "put --if-timestamp 0 creates a key that does not exist"
+fails_with 3 "--if-timestamp does not match" "put --if-timestamp 0 fails if the key exists" \
+  "$QUORUMFS" put "$mnt/a/b" second --if-timestamp 0
 fails_with 3 "the key does not exist" "put with a non-zero --if-timestamp fails if the key does not exist" \
   "$QUORUMFS" put "$mnt/c/d" x --if-timestamp 7
 passes "the failed conditional put creates no parent directory" test ! -e "$mnt/c"
 rm "$mnt/a/b"
-is "$("$QUORUMFS" put "$mnt/a/b" again --if-timestamp 0)" applied "put --if-timestamp 0 succeeds after the key was deleted"
+is "$("$QUORUMFS" put "$mnt/a/b" again --if-timestamp 0)" applied \
+  "put --if-timestamp 0 succeeds after the key was deleted"
 fails_with 3 "--if-timestamp does not match" "a conditional put of a large value fails if the timestamp differs" \
   bash -c "head -c 3000000 /dev/zero | '$QUORUMFS' put '$k' - --if-timestamp $t"
 is "$(head -c 3000000 /dev/zero | "$QUORUMFS" put "$k" - --if-timestamp "$(get timestamp "$k")")" applied \
   "a conditional put of a large value is applied if the timestamp matches"
-fails_with 2 "--if-timestamp" "--if-timestamp refuses a value that is not a number" "$QUORUMFS" put "$k" x --if-timestamp soon
+fails_with 2 "--if-timestamp" "--if-timestamp refuses a value that is not a number" \
+  "$QUORUMFS" put "$k" x --if-timestamp soon
 
 said=$("$QUORUMFS" put -q "$k" x --if-timestamp 5 2>&1)
 is "$? $said" "3 " "with -q, a failed conditional put prints nothing and exits with 3"
@@ -110,8 +115,8 @@ fails_with 3 "--if-timestamp does not match: the current timestamp is $(get time
 is "$(cat "$mnt/lock")" theirs "the failed conditional delete leaves the key in place"
 ln "$mnt/lock" "$mnt/lock2"
 t=$(get timestamp "$mnt/lock2")
-fails_with 3 "--if-timestamp does not match: the current timestamp is $t" "a conditional delete of a hard link fails if the timestamp differs" \
-  "$QUORUMFS" delete "$mnt/lock2" --if-timestamp 5
+fails_with 3 "--if-timestamp does not match: the current timestamp is $t" \
+  "a conditional delete of a hard link fails if the timestamp differs" "$QUORUMFS" delete "$mnt/lock2" --if-timestamp 5
 is "$("$QUORUMFS" delete "$mnt/lock2" --if-timestamp "$t") $(cat "$mnt/lock")" "applied theirs" \
   "a conditional delete with the matching timestamp removes only that hard link"
 is "$("$QUORUMFS" delete -q "$mnt/lock" --if-timestamp "$(get timestamp "$mnt/lock")")$(ls "$mnt" | grep lock)" "" \
@@ -123,7 +128,8 @@ fails_with 3 "the key does not exist" "delete --if-timestamp fails if the key do
 if unshare --pid --fork true 2>/dev/null; then
   inside=$work/contained
   mkdir "$inside"
-  unshare --pid --fork --kill-child "$QUORUMFS" mount -f -o "ephemeral,timeout=${request_timeout_ms}ms" "$inside" >/dev/null 2>>"$work/log" &
+  unshare --pid --fork --kill-child "$QUORUMFS" mount -f \
+    -o "ephemeral,timeout=${request_timeout_ms}ms" "$inside" >/dev/null 2>>"$work/log" &
   within 60 test -e "$inside/.quorumfs/status"
   is "$("$QUORUMFS" put "$inside/k" one --if-timestamp 0)" applied \
     "a conditional put works from outside the daemon's PID namespace"

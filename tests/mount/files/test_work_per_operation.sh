@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
-# Goal: the operations of tar and cp cause little work on the nodes. Creating a name in a new directory needs no read, a value
-# is written to the redo log once, and a chown that changes nothing causes no write.
+# Goal: the operations of tar and cp cause little work on the nodes. Creating a name in a new directory needs no read, a
+# value is written to the redo log once, and a chown that changes nothing causes no write.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mount_store noatime,history=0 || exit 1
 
 # Wait before reading a metric, because the engine's counters can be up to a second old.
-metric() { sleep 1.2 && awk -v name="$1" 'index($1, name) == 1 { sum += $2 } END { print sum + 0 }' "$mnt/.quorumfs/metrics"; }
+metric() {
+  sleep 1.2 && awk -v name="$1" 'index($1, name) == 1 { sum += $2 } END { print sum + 0 }' "$mnt/.quorumfs/metrics"
+}
 reads_to_fill() { # DIRECTORY
   local i before
   before=$(metric quorumfs_node_reads_total)
@@ -42,7 +44,8 @@ mount_store noatime,history=0 || exit 1
 passes "the value survives kill -9" cmp "$mnt/value" "$work/value"
 is "$(stat -c %a "$mnt/value") $(xargs <"$mnt/log")" "640 more 1 2 3" "the mode change and the appends survive kill -9"
 
-# chunk_messages FILES: appends 2 MiB in pieces of 4 KiB to so many files in turn, and prints the number of chunk messages.
+# chunk_messages FILES: appends 2 MiB in pieces of 4 KiB to so many files in turn, and prints the number of chunk
+# messages.
 chunk_messages() {
   local before name='quorumfs_messages_sent_total{type="chunks"}'
   before=$(metric "$name")
@@ -51,11 +54,13 @@ for i in range(512): files[i % $1].write(os.urandom(4096))" >/dev/null
   echo $(($(metric "$name") - before))
 }
 is $(($(chunk_messages 1) / (32 * 3))) 1 "a stream of appends sends each of its 32 chunks to three replicas about once"
-passes "interleaved appends, which log their whole tails, do not collect whole chunks" test "$(chunk_messages 2)" -ge $((2 * 32 * 3))
+passes "interleaved appends, which log their whole tails, do not collect whole chunks" \
+  test "$(chunk_messages 2)" -ge $((2 * 32 * 3))
 
 asked() { metric 'quorumfs_fuse_requests_total{operation="getxattr"}'; }
 before=$(asked)
-python3 -c 'import os, sys; file = os.open(sys.argv[1], os.O_RDWR); [os.pwrite(file, b"x", i) for i in range(500)]' "$mnt/log"
+python3 -c 'import os, sys; file = os.open(sys.argv[1], os.O_RDWR); [os.pwrite(file, b"x", i) for i in range(500)]' \
+  "$mnt/log"
 passes "the kernel does not request security.capability before every in-place write" test $(($(asked) - before)) -lt 100
 
 cat >"$work/chown.py" <<'END'

@@ -1,4 +1,5 @@
 """trusted_attributes.py MOUNTPOINT: checks st_blocks of mapped files, and sendfile(2) and mmap(2) of control files."""
+
 import errno
 import json
 import mmap
@@ -24,7 +25,9 @@ def mapped(name, has_blocks):
     with mmap.mmap(fd, 0) as mapping:
         before = has_blocks(fd), mapping[0]
         mapping[4096:4101] = b"hello"
-        check(f"{name} counts blocks as soon as a mapping has written data", (before, has_blocks(fd)), ((False, 0), True))
+        check(
+            f"{name} counts blocks as soon as a mapping has written data", (before, has_blocks(fd)), ((False, 0), True)
+        )
     os.close(fd)
 
 
@@ -41,28 +44,43 @@ def sendfile_without_fstat(path):
 def control_files():
     names = ["status", "status.json", "metrics", "config", "gc", "log", "events"]
     names = [name for name in names if subprocess.check_output(["cat", f".quorumfs/{name}"])]
-    check("sendfile of a control file copies it or fails",
-          [name for name in names if not sendfile_without_fstat(f".quorumfs/{name}")], [])
+    check(
+        "sendfile of a control file copies it or fails",
+        [name for name in names if not sendfile_without_fstat(f".quorumfs/{name}")],
+        [],
+    )
     with tempfile.TemporaryDirectory() as out:
         shutil.copyfile(".quorumfs/status.json", f"{out}/copy")
         with open(f"{out}/copy") as copy:
             check("shutil.copyfile copies a whole control file", "pid" in json.load(copy), True)
     with open(".quorumfs/config", "rb") as held:
         text = held.read()
-        check("wc and tail do not rely on the size of an open control file",
-              [subprocess.check_output(f"{tool} <.quorumfs/config", shell=True) for tool in ("wc -c", "tail -c 9", "tail -n 1")],
-              [b"%d\n" % len(text), text[-9:], text.splitlines(True)[-1]])
+        check(
+            "wc and tail do not rely on the size of an open control file",
+            [
+                subprocess.check_output(f"{tool} <.quorumfs/config", shell=True)
+                for tool in ("wc -c", "tail -c 9", "tail -n 1")
+            ],
+            [b"%d\n" % len(text), text[-9:], text.splitlines(True)[-1]],
+        )
     for name in ("status", "status.json", "metrics", "config"):
         with open(f".quorumfs/{name}", "rb") as first, open(f".quorumfs/{name}", "rb") as second:
-            check(f"each open of {name} maps its own text",
-                  [mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ)[:] for file in (first, second)], [first.read(), second.read()])
+            check(
+                f"each open of {name} maps its own text",
+                [mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ)[:] for file in (first, second)],
+                [first.read(), second.read()],
+            )
     with open(".quorumfs/metrics", "rb") as first, tempfile.TemporaryDirectory() as out:
         old = mmap.mmap(first.fileno(), 0, prot=mmap.PROT_READ)[:]
         os.mkdir("counted")
         shutil.copyfile(f"/proc/self/fd/{first.fileno()}", f"{out}/copy")
         with open(f"{out}/copy", "rb") as copy:
             new = copy.read()
-        check("an open that shares the inode still gets a fresh text", (new != old, new[-1:], first.read()), (True, b"\n", old))
+        check(
+            "an open that shares the inode still gets a fresh text",
+            (new != old, new[-1:], first.read()),
+            (True, b"\n", old),
+        )
 
 
 os.chdir(sys.argv[1])

@@ -7,7 +7,8 @@ quorumfs mount -q ~/kv || exit 1
 for title in "Restore a file" "Restore a directory tree"; do play_section $page "$title"; done
 setfattr -n user.note -v kept ~/kv/project/b && setfacl -m u:12:r ~/kv/project/b && touch -d @1000000000 ~/kv/project/b
 play_section $page "Back up from a snapshot"
-is "$(tar -xOf ~/kv.tar ./project/src/a) $(cat ~/kv-mirror/project/src/a)" "one one" "the tar and rsync backups contain the files"
+is "$(tar -xOf ~/kv.tar ./project/src/a) $(cat ~/kv-mirror/project/src/a)" "one one" \
+  "the tar and rsync backups contain the files"
 attributes() { (cd "$1/project" && stat -c '%a %Y' b && getfattr -d -m '^user.note|acl' b); }
 mkdir ~/kv/unpacked && tar --xattrs --acls --xattrs-include='*' -C ~/kv/unpacked -xf ~/kv.tar ./project
 has "$(attributes ~/kv)" 'user.note="kept"' "a file in the store has its extended attributes"
@@ -22,7 +23,8 @@ is "$(ls ~/kv/.quorumfs/snapshots)" "" "a failed backup leaves no snapshot behin
 export RESTIC_REPOSITORY=~/kv-restic RESTIC_PASSWORD=choose-a-better-one
 back_up() {
   mkdir ~/kv/.quorumfs/snapshots/backup
-  (cd ~/kv/.quorumfs/snapshots/backup && restic backup --json . | jq -c 'select(.message_type == "summary") | [.files_new, .files_changed, .files_unmodified]')
+  (cd ~/kv/.quorumfs/snapshots/backup && restic backup --json . |
+    jq -c 'select(.message_type == "summary") | [.files_new, .files_changed, .files_unmodified]')
   rmdir ~/kv/.quorumfs/snapshots/backup
 }
 back_up >/dev/null

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Goal: every command in README.md and in fs/doc that a test machine can run works as written and prints the documented output.
-# test_incidents.sh covers the troubleshooting guide, and test_recipes.sh covers the recipes for users' own tests.
+# Goal: every command in README.md and in fs/doc that a test machine can run works as written and prints the documented
+# output. test_incidents.sh covers the troubleshooting guide, and test_recipes.sh covers the recipes for users' own
+# tests.
 . "$(dirname "$0")/../../lib/documents.sh"
 export QUORUMFS_BUILD_DIR=${QUORUMFS%/*}
 # This mounts ~/kv and installs the program.
@@ -26,8 +27,8 @@ wait "$holder" 2>/dev/null
 has "$(bash -c "$job")" "does it" "the next process runs the job if the first one is killed"
 
 play_section fs/doc/operations.md "Put each node on its own disk"
-for title in "Read and write values" "Lock a file" "Compare and swap" "Watch for changes" "Find the replicas of a file" \
-  "Use quorumfs in your tests" "Fault injection"; do
+for title in "Read and write values" "Lock a file" "Compare and swap" "Watch for changes" \
+  "Find the replicas of a file" "Use quorumfs in your tests" "Fault injection"; do
   play_section fs/doc/scripting.md "$title"
 done
 within 60 quorumfs gc ~/kv # Retry, because gc fails while data is still moving to the three nodes.
@@ -54,8 +55,10 @@ chmod 600 ~/kv/colour && setfacl -m u:nobody:r ~/kv/colour
 lists=$(getfacl -cp ~/kv/colour)
 for title in "Back up a live mount" "Copy the store's directory"; do play_section fs/doc/backup.md "$title"; done
 is "$(getfacl -cp ~/kv/colour)" "$lists" "a file restored from the archive has its original ACL"
-tar_commands=$(grep -ohE '\btar -[^`|]*|\brsync -[^`|]*' README.md fs/doc/*.md fs/doc/quorumfs.1 | grep -v '^tar -S$\|^rsync -S$')
-is "$(grep -vE '^tar --xattrs --acls |^rsync -aHAX' <<<"$tar_commands")" "" "every documented tar and rsync command keeps ACLs"
+tar_commands=$(grep -ohE '\btar -[^`|]*|\brsync -[^`|]*' README.md fs/doc/*.md fs/doc/quorumfs.1 |
+  grep -v '^tar -S$\|^rsync -S$')
+is "$(grep -vE '^tar --xattrs --acls |^rsync -aHAX' <<<"$tar_commands")" "" \
+  "every documented tar and rsync command keeps ACLs"
 # scrub and gc wait only a few seconds for nodes that catch up, and for data that moves.
 has_moved() { jq -e '(.rebalancing | not) and all(.node[]; .state == "up")' ~/kv/.quorumfs/status.json; }
 for title in "Take a node down" "Change the number of nodes or replicas" "Upgrade quorumfs"; do

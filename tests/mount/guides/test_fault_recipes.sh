@@ -1,16 +1,21 @@
 #!/usr/bin/env bash
-# Goal: each row of the table of faults in fs/doc/scripting.md has its effect in `quorumfs with`, and `status --wait` awaits the recovery.
+# Goal: each row of the table of faults in fs/doc/scripting.md has its effect in `quorumfs with`, and `status --wait`
+# awaits the recovery.
 # shellcheck disable=SC2016
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/recipe.sh"
 
-cell() { sed -n '/^### Fault injection/,$p' "$top/fs/doc/scripting.md" | grep "^| .\?$1" | cut -d'|' -f$(($2 + 1)) | cut -d'`' -f2; }
+cell() {
+  sed -n '/^### Fault injection/,$p' "$top/fs/doc/scripting.md" | grep "^| .\?$1" | cut -d'|' -f$(($2 + 1)) |
+    cut -d'`' -f2
+}
 in_store() { quorumfs with -o timeout=30s bash -c "kv=\$QUORUMFS; $1" 2>&1; }
 write='echo value >$kv/key'
 
 for row in "EHOSTDOWN:Host is down" "ENOSPC:No space left"; do
   error=${row%:*}
-  said=$(in_store "$(cell "$error" 2); $write; $(cell "$error" 3); quorumfs status --wait 1m \$kv && $write && echo recovered")
+  said=$(in_store "$(cell "$error" 2); $write; $(cell "$error" 3)
+    quorumfs status --wait 1m \$kv && $write && echo recovered")
   has "$said" "${row#*:}" "a write meets $error"
   is "${said##*$'\n'}" recovered "the remedy ends $error"
 done

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: an operator can resolve each incident in fs/doc/troubleshooting.md with the commands that `quorumfs status` or the guide
-# suggests, without further knowledge. The test also compares the output of status with the guide.
+# Goal: an operator can resolve each incident in fs/doc/troubleshooting.md with the commands that `quorumfs status` or
+# the guide suggests, without further knowledge. The test also compares the output of status with the guide.
 . "$(dirname "$0")/../../lib/documents.sh"
 page=fs/doc/troubleshooting.md
 stores=~/.local/share/quorumfs # Four nodes share one disk, and the fifth has its own.
@@ -48,7 +48,8 @@ quorumfs mount -q -o node2=/disk2/kv/node2 ~/kv || exit 1
 echo blue >~/kv/colour
 cp ~/long ~/kv/long
 over "after the first mount"
-passes "status reports which nodes share a disk" says "^disks +nodes 1, 3, 4 and 5 share a disk; one disk failure can stop the store"
+passes "status reports which nodes share a disk" \
+  says "^disks +nodes 1, 3, 4 and 5 share a disk; one disk failure can stop the store"
 
 pid >>"$work/pids"
 kill -9 "$(pid)"
@@ -66,7 +67,8 @@ do_as_status_says
 over "after three nodes crashed"
 
 random_bytes 20000000 >~/larger
-# The last accepted write may leave no space even for small values. Removing the ballast afterwards ensures that there is some.
+# The last accepted write may leave no space even for small values. Removing the ballast afterwards ensures that there
+# is some.
 head -c 1M /dev/zero >"$stores/ballast"
 for n in {1..50}; do cp ~/larger ~/kv/large$n 2>"$work/said" || break; done
 has "$(cat "$work/said")" "No space left on device" "a write fails with ENOSPC when the disks fill up"
@@ -78,7 +80,8 @@ fill() {
   says "^CANNOT WRITE: the disks are full"
 }
 for round in {1..60}; do ! fill "$round" || break; done
-passes "the health metric reports that the store cannot write" within 60 grep -qx "quorumfs_health 2" ~/kv/.quorumfs/metrics
+passes "the health metric reports that the store cannot write" \
+  within 60 grep -qx "quorumfs_health 2" ~/kv/.quorumfs/metrics
 within 60 says "^To fix: delete files" # Wait for the restart of any node that failed on the full disk.
 incident "All disks are full" "^CANNOT WRITE: the disks are full"
 over "after all disks were full"
@@ -88,7 +91,8 @@ incident "A node is down" "node 2 is down"
 do_as_status_says
 over "after one node crashed"
 
-# Node 2 moves to a small disk. The large files, which it may still have as history or garbage, would fill that disk without the ballast.
+# Node 2 moves to a small disk. The large files, which it may still have as history or garbage, would fill that disk
+# without the ballast.
 is_small() { [ "$(du -sm /disk2/kv | cut -f 1)" -le 16 ]; }
 passes "gc discards what is left of the large files" quorumfs gc --history ~/kv
 passes "node 2 returns their space" within 60 is_small
@@ -100,7 +104,8 @@ quorumfs mount -q ~/kv
 head -c 100m /dev/zero 2>/dev/null >/disk2/ballast
 # PATTERN: writes to the store and checks the status. A node notices a fault only when it is used.
 use() {
-  [ ! -e /disk2/ballast ] || head -c 100m /dev/zero 2>/dev/null >>/disk2/ballast # A restart of the node frees some space.
+  # A restart of the node frees some space.
+  [ ! -e /disk2/ballast ] || head -c 100m /dev/zero 2>/dev/null >>/disk2/ballast
   cp ~/long ~/kv/long && echo blue >~/kv/colour && says "$1"
 }
 passes "status notices that the disk of node 2 is full" within 60 use "its disk is full"

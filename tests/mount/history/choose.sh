@@ -1,7 +1,8 @@
 # shellcheck shell=bash
 # choose.sh - answers the question of `undelete DIR` for a test.
 
-# undelete_choosing FILTER ARGUMENT...: runs undelete. If that asks, runs the command of the choice that the jq filter picks.
+# undelete_choosing FILTER ARGUMENT...: runs undelete. If that asks, runs the command of the choice that the jq filter
+# picks.
 undelete_choosing() {
   local errors status=0 command
   errors=$("$QUORUMFS" undelete "${@:2}" 2>&1 >/dev/null) || status=$?

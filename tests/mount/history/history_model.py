@@ -1,12 +1,14 @@
 """history_model.py MOUNT QUORUMFS COMMAND FILE: compares snapshots with a model, for test_history_model.sh.
 
-With the command `write`, four writers each change one directory and record its state after every step, while snapshots are
-taken. For each directory, a snapshot must show a state between the last step that ended before the snapshot's mkdir began and
-the last step that began before that mkdir returned. The content of the snapshots is saved in FILE.
+With the command `write`, four writers each change one directory and record its state after every step, while snapshots
+are taken. For each directory, a snapshot must show a state between the last step that ended before the snapshot's mkdir
+began and the last step that began before that mkdir returned. The content of the snapshots is saved in FILE.
 
 The command `check` verifies that the snapshots still have that content, and that `diff` leads from each to the next.
-The command `undo` checks that `undelete` returns the last file that each name has lost, and that `restore` returns to a snapshot.
+The command `undo` checks that `undelete` returns the last file that each name has lost, and that `restore` returns to a
+snapshot.
 """
+
 import hashlib
 import json
 import os
@@ -25,9 +27,12 @@ NAMES = "abcdef"
 
 
 def describe(files):
-    """Takes {name: (file identity, bytes)}. Returns each name's content digest and the names that are hard links to its file."""
-    return {name: [hashlib.md5(data).hexdigest(), sorted(other for other in files if files[other][0] == file)]
-            for name, (file, data) in files.items()}
+    """Takes {name: (file identity, bytes)}. Returns each name's content digest and the names that are hard links to its
+    file."""
+    return {
+        name: [hashlib.md5(data).hexdigest(), sorted(other for other in files if files[other][0] == file)]
+        for name, (file, data) in files.items()
+    }
 
 
 def read(directory):
@@ -74,7 +79,7 @@ class Writer(threading.Thread):
         kind = dice.choice(["put", "patch", "rename", "link", "remove", "stamped"]) if name in files else "put"
         if kind == "patch":
             offset = dice.randrange(len(files[name]))
-            files[name][offset:offset + len(data)] = data
+            files[name][offset : offset + len(data)] = data
             return lambda: self.write(name, 0, offset, data)
         if kind == "rename" and files.get(other) is not files[name]:
             self.discard(other)
@@ -127,24 +132,34 @@ def write(saved):
     for snapshot, spans in made.items():
         saved[snapshot] = {writer.name: read(f"{SNAPSHOTS}/{snapshot}/{writer.name}") for writer in writers}
         for writer, ended, begun in spans:
-            if saved[snapshot][writer.name] not in writer.states[ended:begun + 1]:
+            if saved[snapshot][writer.name] not in writer.states[ended : begun + 1]:
                 print(f"{snapshot}/{writer.name} matches none of the model's states {ended} to {begun}; SEED={seed}")
                 wrong += 1
     with open(SAVED, "w", encoding="utf-8") as file:
         json.dump(saved, file)
     with open(f"{SAVED}.trash", "w", encoding="utf-8") as file:
-        json.dump({f"{writer.name}/{name}": digest for writer in writers for name, digest in writer.trash.items()}, file)
+        json.dump(
+            {f"{writer.name}/{name}": digest for writer in writers for name, digest in writer.trash.items()}, file
+        )
     return wrong
 
 
 def quorumfs(command, *arguments):
-    return json.loads(subprocess.run([QUORUMFS, command, "--json", *arguments], stdout=subprocess.PIPE, check=True).stdout)
+    return json.loads(
+        subprocess.run([QUORUMFS, command, "--json", *arguments], stdout=subprocess.PIPE, check=True).stdout
+    )
 
 
 def diff_is_right(saved, first, second):
     """Applies the listed changes to the first snapshot, which must give the second."""
-    before, after = ({f"{MOUNT}/{directory}/{name}": digest for directory, state in saved[snapshot].items()
-                      for name, (digest, _) in state.items()} for snapshot in (first, second))
+    before, after = (
+        {
+            f"{MOUNT}/{directory}/{name}": digest
+            for directory, state in saved[snapshot].items()
+            for name, (digest, _) in state.items()
+        }
+        for snapshot in (first, second)
+    )
     changes = quorumfs("diff", first, second, "--", MOUNT)["changes"]
     files = dict(before)
     for change in changes:
@@ -165,7 +180,9 @@ def undo(saved):
     wrong = []
     for path, digest in trash.items():
         with tempfile.TemporaryDirectory() as into:
-            listed = subprocess.run([QUORUMFS, "undelete", "--list", "--json", f"{MOUNT}/{path}"], stdout=subprocess.PIPE, check=True)
+            listed = subprocess.run(
+                [QUORUMFS, "undelete", "--list", "--json", f"{MOUNT}/{path}"], stdout=subprocess.PIPE, check=True
+            )
             last = min(entry["entry"] for entry in json.loads(listed.stdout)["entries"] if not entry["replaced"])
             quorumfs("undelete", "--entry", str(last), "--into", into, f"{MOUNT}/{path}")
             if read(into)[os.path.basename(path)][0] != digest:
@@ -180,10 +197,17 @@ def undo(saved):
 
 
 def check(saved):
-    wrong = [f"{snapshot}/{name}" for snapshot, directories in saved.items() for name, state in directories.items()
-             if read(f"{SNAPSHOTS}/{snapshot}/{name}") != state]
-    wrong += [f"diff {first} {second}" for first, second in zip(saved, list(saved)[1:])
-              if saved[first].keys() == saved[second].keys() and not diff_is_right(saved, first, second)]
+    wrong = [
+        f"{snapshot}/{name}"
+        for snapshot, directories in saved.items()
+        for name, state in directories.items()
+        if read(f"{SNAPSHOTS}/{snapshot}/{name}") != state
+    ]
+    wrong += [
+        f"diff {first} {second}"
+        for first, second in zip(saved, list(saved)[1:])
+        if saved[first].keys() == saved[second].keys() and not diff_is_right(saved, first, second)
+    ]
     print(*wrong)
     return len(wrong) + (not saved)
 

@@ -2,6 +2,7 @@
 
 It prints one line "ok - NAME" or "not ok - NAME" for each accident. The random accidents derive from $SEED.
 """
+
 import concurrent.futures
 import itertools
 import json
@@ -23,7 +24,11 @@ ACCIDENTS = [
     ("rotated files", "mv z w; mv y z; mv x y; echo new >x", "x y z"),
     ("a file moved over another, and removals", "mv x y; rm -r b; echo new >n; rm link", "x"),
     ("a swap", "mv x t; mv y x; mv t y", "x y"),
-    ("renamed and edited files, and hard links", "mv x w; echo more >>w; mv h1 h3; chmod 600 y; mv z v; chmod 4755 v", "y z"),
+    (
+        "renamed and edited files, and hard links",
+        "mv x w; echo more >>w; mv h1 h3; chmod 600 y; mv z v; chmod 4755 v",
+        "y z",
+    ),
     ("changed types", "mv b/4 4; rmdir b; echo new >b; mv x t; mkdir x; mv t a/t", "b/4 x"),
 ]
 # No order of renames keeps every file at one of its two paths, so these files may have a temporary name.
@@ -52,7 +57,13 @@ def state(top):
 
 def restore(name, **fault):
     env = dict(os.environ, LD_PRELOAD=PRELOAD, **fault) if fault else None
-    return subprocess.run([PROGRAM, "restore", "--json", "--at", name, f"{MOUNT}/{name}"], env=env, capture_output=True, text=True, check=False)
+    return subprocess.run(
+        [PROGRAM, "restore", "--json", "--at", name, f"{MOUNT}/{name}"],
+        env=env,
+        capture_output=True,
+        text=True,
+        check=False,
+    )
 
 
 def prepare(accident):
@@ -74,7 +85,9 @@ def prepare(accident):
 def finish(name, old, problems, where):
     result = restore(name)
     if result.returncode != 0 or state(f"{MOUNT}/{name}") != old:
-        problems.append(f"{where}: the rollback did not complete: {result.stderr} {state(f'{MOUNT}/{name}').items() ^ old.items()}")
+        problems.append(
+            f"{where}: the rollback did not complete: {result.stderr} {state(f'{MOUNT}/{name}').items() ^ old.items()}"
+        )
 
 
 def check_data(name, old, new, anywhere):
@@ -82,8 +95,11 @@ def check_data(name, old, new, anywhere):
     now = state(f"{MOUNT}/{name}")
     paths = lambda tree, content: {path for path, file in tree.items() if file[3] == content}
     shared = {file[3] for file in old.values()} & {file[3] for file in new.values()} - {None}
-    return [content for content in shared
-            if not paths(now, content) & (set(now) if anywhere else paths(old, content) | paths(new, content))]
+    return [
+        content
+        for content in shared
+        if not paths(now, content) & (set(now) if anywhere else paths(old, content) | paths(new, content))
+    ]
 
 
 def try_fault(accident, anywhere, problems, at, kills):
@@ -123,7 +139,9 @@ def check(title, accident, reused, anywhere):
     problems = []
     name, old, new, inodes = prepare(accident)
     undo = json.loads(restore(name).stdout)["undo"]
-    problems += [f"{path} was copied" for path in reused.split() if os.lstat(f"{MOUNT}/{name}/{path}").st_ino != inodes[path]]
+    problems += [
+        f"{path} was copied" for path in reused.split() if os.lstat(f"{MOUNT}/{name}/{path}").st_ino != inodes[path]
+    ]
     subprocess.run([PROGRAM, "restore", "--at", undo, f"{MOUNT}/{name}"], capture_output=True, check=False)
     if state(f"{MOUNT}/{name}") != new:
         problems.append("the rollback could not be undone")
@@ -154,6 +172,7 @@ def random_accident(rng):
                     os.chmod(source, 0o500)
             except OSError:
                 pass  # Many random operations are impossible.
+
     return apply
 
 

@@ -1,17 +1,21 @@
 #!/usr/bin/env bash
-# Goal: in a busy store, `undelete DIR` undoes everyday accidents exactly, at once or with one of the commands that it offers.
-# If it asks, it has changed nothing.
+# Goal: in a busy store, `undelete DIR` undoes everyday accidents exactly, at once or with one of the commands that it
+# offers. If it asks, it has changed nothing.
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/mount/history/choose.sh"
 request_timeout_ms=30000
 mount_store || exit 1
 cd "$mnt" || exit 1
 quorumfs() { "$QUORUMFS" "$@"; }
-describe() { find "$1" -name beat -prune -o -printf '%p %y %m\n' -type f -size +0 -exec cksum {} + 2>/dev/null | LC_ALL=C sort; }
+describe() {
+  find "$1" -name beat -prune -o -printf '%p %y %m\n' -type f -size +0 -exec cksum {} + 2>/dev/null | LC_ALL=C sort
+}
 heartbeat() { echo "$2" >"$mnt/new" && mv "$mnt/new" "$1"; }
 temporary() { echo temporary >"$1" && rm "$1"; }
 mkdir elsewhere
-while [ ! -e "$work/stop" ]; do echo >elsewhere/new && mv elsewhere/{new,beat} && temporary "elsewhere/$((++count))" && sleep 0.1; done &
+while [ ! -e "$work/stop" ]; do
+  echo >elsewhere/new && mv elsewhere/{new,beat} && temporary "elsewhere/$((++count))" && sleep 0.1
+done &
 noise=$!
 
 # recover DIRECTORY: runs undelete and, if that asks, the offered command that restores the most.
@@ -37,7 +41,8 @@ by_find() { find "$1" -type f -exec rm {} \;; }
 by_xargs() { find "$1" -type f -print0 | xargs -0 -n 2 -P 4 rm; }
 by_threads() {
   python3 -c 'import concurrent.futures, glob, os, sys
-list(concurrent.futures.ThreadPoolExecutor(4).map(os.unlink, glob.glob(sys.argv[1] + "/**/*.conf", recursive=True)))' "$1"
+list(concurrent.futures.ThreadPoolExecutor(4).map(os.unlink, glob.glob(sys.argv[1] + "/**/*.conf", recursive=True)))' \
+    "$1"
 }
 by_two_steps() { rm -r "${1:?}"/* && sleep 2.1 && rm -r "$1"; } # The pause ends the first removal.
 by_service() { rm -r "$1" && mkdir "$1"; }
@@ -59,13 +64,15 @@ is "$(jq -r '.skipped[], .later[]' "$work/said" | sed 's|.*/||' | xargs)" "beat 
 
 mkdir demo && echo blue >demo/colour && rm -rf demo && quorumfs undelete -q demo
 is "$? $(cat demo/colour)" "0 blue" "a single removal is undone at once, however busy the rest of the store is"
-mkdir "two ways" "$work/in to" && touch "two ways"/{first,second} && rm "two ways/first" && rm "two ways/second" && temporary "two ways/lock"
+mkdir "two ways" "$work/in to" && touch "two ways"/{first,second} && rm "two ways/first" && rm "two ways/second" &&
+  temporary "two ways/lock"
 quorumfs undelete "two ways" --into "$work/in to" 2>"$work/error"
 is "$? $(ls "$work/in to")" "1 " "the deletions of several processes are not joined unasked"
 said=$(eval "$(grep -A 1 'restores 2: first second$' "$work/error" | tail -n 1)")
 is "$? $(ls -m "$work/in to/two ways")" "0 first, second" "the printed command is quoted, and repeats --into"
 has "$said" "skipped (created and deleted later): '$mnt/two ways/lock'" "it names what stays missing"
-mkdir edited && echo 1 >edited/f && sed -i s/1/2/ edited/f && mv edited/{f,g} && rm -r edited && quorumfs undelete -q edited
+mkdir edited && echo 1 >edited/f && sed -i s/1/2/ edited/f && mv edited/{f,g} && rm -r edited &&
+  quorumfs undelete -q edited
 is "$? $(ls edited)" "0 g" "a file that was renamed over raises no question"
 mkdir twice && echo old | tee twice/{a,f} >/dev/null
 python3 -c 'import os, pathlib, shutil
@@ -95,7 +102,8 @@ os.unlink("large/z/beat")
 for name in "large/a", "large/z", "large":
     os.rmdir(name)'
 recover large
-is "$? $(describe large | cksum) $(ls large/z)" "0 $(cksum <<<"$expected") beat" "a removal of $files files is undone with its state file"
+is "$? $(describe large | cksum) $(ls large/z)" "0 $(cksum <<<"$expected") beat" \
+  "a removal of $files files is undone with its state file"
 
 touch "$work/stop" && wait $noise
 cd / && unmount_store

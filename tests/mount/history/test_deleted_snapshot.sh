@@ -30,13 +30,15 @@ for command in "restore --at nightly" "undelete --at nightly" "diff nightly --";
     for ((step = 1; step < 500; step++)); do
       prepare
       # shellcheck disable=SC2086 # The command has options.
-      LD_PRELOAD=$lib/stepfault.so QFS_LOOKUP_AT=$step QFS_LOOKUP_RUNS=$action "$QUORUMFS" $command "$mnt" >"$work/said" 2>"$work/errors"
+      LD_PRELOAD=$lib/stepfault.so QFS_LOOKUP_AT=$step QFS_LOOKUP_RUNS=$action "$QUORUMFS" $command \
+        "$mnt" >"$work/said" 2>"$work/errors"
       status=$?
       grep -q stepfault "$work/errors" || break
       refusals=$((refusals + (status != 0)))
       "check_${command%% *}" $status | sed "s/^/lookup $step: /"
     done >"$work/wrong"
-    is "$status $((refusals > 0)) $(cat "$work/wrong")" "0 1 " "${command%% *} is complete or fails if its snapshot is $way"
+    is "$status $((refusals > 0)) $(cat "$work/wrong")" "0 1 " \
+      "${command%% *} is complete or fails if its snapshot is $way"
   done
 done
 unmount_store

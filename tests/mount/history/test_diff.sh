@@ -7,18 +7,24 @@ changes() { "$QUORUMFS" diff "$@" 2>&1 | sed "s|$mnt/||g" | tr -s ' ' | paste -s
 snapshot() { mkdir "$mnt/.quorumfs/snapshots/$1"; }
 
 mkdir -p "$mnt"/{dir/sub,still/deep,gone}
-for name in dir/{a,sub/b} still/deep/c gone/d emptied linked mode moved same saved target type; do echo "$name" >"$mnt/$name"; done
+for name in dir/{a,sub/b} still/deep/c gone/d emptied linked mode moved same saved target type; do
+  echo "$name" >"$mnt/$name"
+done
 ln "$mnt/linked" "$mnt/still/link"
 snapshot one
 cat "$mnt/same" >/dev/null && touch "$mnt/temporary" && rm "$mnt/temporary"
 is "$(changes one -- "$mnt")" "" "reads and temporary files are no changes"
 (
   cd "$mnt" || exit
-  mv dir folder && echo more >>folder/sub/b && echo more >>still/deep/c && rm -r gone && echo more >>linked && chmod 700 mode
-  mv moved target && sed -i s/saved/SAVED/ saved && rm type && mkdir type && cp -p same copy && mv copy same && : >emptied
+  mv dir folder && echo more >>folder/sub/b && echo more >>still/deep/c && rm -r gone && echo more >>linked &&
+    chmod 700 mode
+  mv moved target && sed -i s/saved/SAVED/ saved && rm type && mkdir type && cp -p same copy &&
+    mv copy same && : >emptied
 )
-expected="changed emptied,renamed dir/ -> folder/,changed folder/sub/b,removed gone/,removed gone/d,changed linked,attributes mode"
-expected+=",changed saved,changed still/deep/c,changed still/link,removed target,renamed moved -> target,removed type,added type/"
+expected="changed emptied,renamed dir/ -> folder/,changed folder/sub/b,removed gone/,removed gone/d"
+expected+=",changed linked,attributes mode"
+expected+=",changed saved,changed still/deep/c,changed still/link,removed target,renamed moved -> target"
+expected+=",removed type,added type/"
 is "$(changes one -- "$mnt")" "$expected" "each kind of change is listed"
 is "$(cd "$mnt/still" && export -n QUORUMFS && changes one)" "$expected" "PATH defaults to the whole store"
 is "$(cd "$mnt" && changes one now -- still)" "changed still/deep/c,changed still/link" "PATH selects a directory"

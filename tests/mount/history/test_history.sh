@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: .quorumfs/at and .quorumfs/snapshots show earlier states of the store. They are read-only, and accessible to root and to
-# the user who mounted the store.
+# Goal: .quorumfs/at and .quorumfs/snapshots show earlier states of the store. They are read-only, and accessible to
+# root and to the user who mounted the store.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 chmod 755 "$work"
@@ -9,7 +9,9 @@ export at=$mnt/.quorumfs/at snapshots=$mnt/.quorumfs/snapshots
 count_automatic() { ls "$at" | wc -l; }
 newest_has() { [ "$(cat "$at/-0s/$1" 2>/dev/null)" = "$2" ]; }
 # Prints the metadata of every file in a tree, except for the inode number and atime.
-describe() { (cd "$1" && find . -mindepth 1 -printf '%p %y %m %U %G %s %n %T@ %C@ %l\n' | sort && getfattr -R -h -d -m - . | sort); }
+describe() {
+  (cd "$1" && find . -mindepth 1 -printf '%p %y %m %U %G %s %n %T@ %C@ %l\n' | sort && getfattr -R -h -d -m - . | sort)
+}
 
 # --- a snapshot shows the earlier state ---
 mkdir -p "$mnt/dir/below"
@@ -41,35 +43,42 @@ is "$(describe "$snapshots/first")" "$before" "a snapshot is unaffected by later
 passes "a large file in a snapshot keeps its old content" cmp "$snapshots/first/link" "$work/long"
 tar --xattrs --acls -C "$snapshots/first" -cf "$work/again.tar" .
 passes "two tar archives of the same snapshot are identical" cmp "$work/first.tar" "$work/again.tar"
-passes "a sparse file is still sparse in a snapshot" test "$(tar -S -C "$snapshots/first" -cf - sparse | wc -c)" -lt 100000
+passes "a sparse file is still sparse in a snapshot" \
+  test "$(tar -S -C "$snapshots/first" -cf - sparse | wc -c)" -lt 100000
 is "$(cd "$snapshots" && diff -rq --no-dereference first second | xargs)" "Only in first: dir Only in first: fifo \
-Files first/link and second/link differ Only in second: moved Only in second: new Files first/short and second/short differ \
+Files first/link and second/link differ Only in second: moved Only in second: new \
+Files first/short and second/short differ \
 Only in first: symlink" "diff -r of two snapshots finds each change"
 
 # --- inode numbers ---
 number() { stat -c %i "$1"; }
 is "$(find "$snapshots" -printf '%i\n' | while read -r ino; do echo $((ino >> 52)); done | sort -u)" 1 \
   "inode numbers in snapshots lie between 2^52 and 2^53, where a double is exact"
-is "$(find "$snapshots/first" -type l -printf '%b\n' | sort -u)" 1 "a symbolic link in a snapshot has a block, as in the live tree"
+is "$(find "$snapshots/first" -type l -printf '%b\n' | sort -u)" 1 \
+  "a symbolic link in a snapshot has a block, as in the live tree"
 is "$(number "$snapshots/first/unchanged")" "$(number "$snapshots/second/unchanged")" \
   "an unchanged file has the same inode number in two snapshots"
 is "$(stat -c %i "$mnt/short" "$snapshots"/*/short "$mnt/unchanged" "$snapshots/first/unchanged" | sort -u | wc -l)" 5 \
   "versions in snapshots and live files have distinct inode numbers"
-is "$(number "$snapshots/first/link")" "$(number "$snapshots/first/dir/long")" "hard links in a snapshot share an inode number"
+is "$(number "$snapshots/first/link")" "$(number "$snapshots/first/dir/long")" \
+  "hard links in a snapshot share an inode number"
 passes "cp from a snapshot over the live file succeeds" cp "$snapshots/first/short" "$mnt/short"
 is "$(cat "$mnt/short")" one "cp from a snapshot restores the old value"
 passes "cp from a snapshot over an unchanged live file succeeds" cp "$snapshots/first/unchanged" "$mnt/unchanged"
 
 # --- snapshots are read-only, and inaccessible to other users ---
-for command in "echo x >short" "echo x >>short" "touch made" "rm short" "mkdir made" "rmdir dir/below" "mv short other" \
+for command in "echo x >short" "echo x >>short" \
+  "touch made" "rm short" "mkdir made" "rmdir dir/below" "mv short other" \
   "chmod 0 short" "setfattr -n user.a -v b short" "ln short other" "ln -s short other" "truncate -s 0 short" \
   "mv $mnt/new ." "mv ../first ../third" "touch ../file"; do
-  fails_with 1 "Read-only file system" "a snapshot rejects: ${command/$mnt/kv}" bash -c "cd $snapshots/first && $command"
+  fails_with 1 "Read-only file system" "a snapshot rejects: ${command/$mnt/kv}" \
+    bash -c "cd $snapshots/first && $command"
 done
 # This directory has no write permission, so the kernel itself refuses everyone but root.
 if is_root; then refusal="Read-only file system"; else refusal="Permission denied"; fi
 fails_with 1 "$refusal" "mkdir in .quorumfs/at is rejected" mkdir "$at/now"
-fails_with 1 "cross-device" "a file in a snapshot cannot be hard-linked into the live tree" ln "$snapshots/first/short" "$mnt/other"
+fails_with 1 "cross-device" "a file in a snapshot cannot be hard-linked into the live tree" \
+  ln "$snapshots/first/short" "$mnt/other"
 fails_with 1 "File exists" "two snapshots cannot have the same name" mkdir "$snapshots/first"
 if [ -n "${IN_NAMESPACE-}" ]; then
   as_nobody() { setpriv --reuid 65534 --regid 65534 --clear-groups "$@"; }
@@ -120,7 +129,8 @@ within 60 has_old_versions
 is "$("$QUORUMFS" gc --history "$mnt" 2>"$work/said")" "deleted all automatic snapshots; kept 1 named snapshot" \
   "gc reports that it removed the history"
 passes "gc first says how much history it discards" \
-  grep -qE '^quorumfs: gc: discarding [1-9][0-9]* automatic snapshots? with about [1-9].* of old file versions$' "$work/said"
+  grep -qE '^quorumfs: gc: discarding [1-9][0-9]* automatic snapshots? with about [1-9].* of old file versions$' \
+  "$work/said"
 is "$(count_automatic) $(cat "$snapshots/second/short")" "0 two" \
   "removing the history deletes all automatic snapshots and keeps named ones"
 echo again >"$mnt/clock"

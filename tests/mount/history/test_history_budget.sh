@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: automatic snapshots stay within history_size and leave a tenth of the disk free. The oldest go first, named snapshots
-# stay, the user is told why, and the disk use that status reports agrees with du.
+# Goal: automatic snapshots stay within history_size and leave a tenth of the disk free. The oldest go first, named
+# snapshots stay, the user is told why, and the disk use that status reports agrees with du.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=5000
 export MIB=$((1 << 20))
@@ -13,7 +13,8 @@ is_mib() { [ "$(mib "$1")" = "$2" ]; } # MEMBER MIB
 newest() { jq -r '[.snapshots[] | select(.name == null) | .time][-1]' "$mnt/.quorumfs/status.json"; }
 exists() { jq -e --arg time "$1" 'any(.snapshots[]; .name == null and .time == $time)' "$mnt/.quorumfs/status.json"; }
 is_newer() { [ "$(newest)" != "$1" ]; }
-# Waits for an automatic snapshot of the present state, and prints its time. The first one may have been under way already.
+# Waits for an automatic snapshot of the present state, and prints its time. The first one may have been under way
+# already.
 await_snapshot() {
   local previous
   for _ in 1 2; do
@@ -27,7 +28,8 @@ await_snapshot() {
 add_history() { cp "$work/value" "$mnt/$1" && await_snapshot && rm "$mnt/$1"; }
 agrees_with_du() {
   jq -e --argjson du "$(du -s -B1 "$store" | cut -f 1)" '(.disk_bytes - $du | fabs) < 65536 and
-    .disk_bytes == .disk_live_bytes + .disk_history_bytes + .disk_snapshots_bytes + .disk_other_bytes' "$mnt/.quorumfs/status.json"
+    .disk_bytes == .disk_live_bytes + .disk_history_bytes + .disk_snapshots_bytes + .disk_other_bytes' \
+    "$mnt/.quorumfs/status.json"
 }
 
 # ---- history_size ----
@@ -45,21 +47,26 @@ passes "the oldest automatic snapshot is deleted beyond history_size" within 60 
 passes "history returns to its budget" within 60 is_mib disk_history_bytes 24
 passes "the newer automatic snapshots are kept" exists "$second"
 passes "the named snapshot is kept" cmp -n $((4 * MIB)) "$mnt/.quorumfs/snapshots/kept/named" "$work/value"
-passes "the log says why history was shortened" grep -q "history shortened to stay within the setting history_size" "$work/log"
-passes "status says why history was shortened" grep -q "^history  *shortened .* the setting history_size" <("$QUORUMFS" status "$mnt")
+passes "the log says why history was shortened" \
+  grep -q "history shortened to stay within the setting history_size" "$work/log"
+passes "status says why history was shortened" grep -q "^history  *shortened .* the setting history_size" \
+  <("$QUORUMFS" status "$mnt")
 passes "the disk use in status adds up to that of du" within 60 agrees_with_du
 passes "status counts all replicas of the live data" within 60 is_mib disk_live_bytes 12
 is "$(mib disk_snapshots_bytes)" 24 "status counts all replicas of the named snapshot's data"
-has "$(cat "$mnt/.quorumfs/metrics")" "quorumfs_disk_bytes{kind=\"history\"} $(status_number disk_history_bytes)" "the metrics report the disk use"
+has "$(cat "$mnt/.quorumfs/metrics")" "quorumfs_disk_bytes{kind=\"history\"} $(status_number disk_history_bytes)" \
+  "the metrics report the disk use"
 
 said_by_config() { "$QUORUMFS" config "$mnt" "$@" 2>&1 >/dev/null | sed 's/\.[0-9].MiB/ MiB/g'; }
 is "$(said_by_config history_size=29M history=2d)" "" "config announces nothing if the history fits the new settings"
 is "$(said_by_config history_size=20M)" \
-  "quorumfs: config: discarding the oldest automatic snapshots, with at least 4 MiB of the 24 MiB of old file versions" \
+  "quorumfs: config: discarding the oldest automatic snapshots, with at least 4 MiB \
+of the 24 MiB of old file versions" \
   "config says how much a lower history_size discards"
 passes "a lower history_size applies without a write" within 60 is_mib disk_history_bytes 12
 
-# An open snapshot and a crash leave the store with more history than its limit allows, as an earlier version may have done.
+# An open snapshot and a crash leave the store with more history than its limit allows, as an earlier version may have
+# done.
 exec 5<"$at/$third"
 "$QUORUMFS" config "$mnt" history_size=1M >/dev/null
 kill_daemon
@@ -70,7 +77,8 @@ mount_store ro || exit 1
 passes "a read-only mount keeps history that exceeds its budget" within 60 is_mib disk_history_bytes 12
 unmount_store
 mount_store history_size=0 || exit 1
-passes "a mount option replaces the saved limit before that deletes anything" within 60 cmp "$at/$third/third" "$work/value"
+passes "a mount option replaces the saved limit before that deletes anything" \
+  within 60 cmp "$at/$third/third" "$work/value"
 
 # ---- small files ----
 "$QUORUMFS" gc --history "$mnt" >/dev/null
@@ -80,7 +88,8 @@ await_snapshot >/dev/null
 rm -r "$mnt/small"
 passes "history counts the whole page that a file of 2,100 bytes occupies" within 60 is_mib disk_history_bytes 4
 add_history recent >/dev/null
-has "$(said_by_config size=5M)" "at least 13 MiB of the 16 MiB" "config says how much a size limit discards, including the latest deletion"
+has "$(said_by_config size=5M)" "at least 13 MiB of the 16 MiB" \
+  "config says how much a size limit discards, including the latest deletion"
 "$QUORUMFS" config "$mnt" size=0 >/dev/null
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
 add_history recent >/dev/null
@@ -103,7 +112,8 @@ leave 30 other
 passes "history makes way when another program leaves less than a tenth of the disk" within 60 has_a_tenth
 passes "the oldest automatic snapshot is deleted for that" not exists "$first"
 passes "no more automatic snapshots are deleted than necessary" exists "$second"
-passes "the log says that the disk was the reason" grep -q "history shortened to leave a tenth of the disk free" "$work/log"
+passes "the log says that the disk was the reason" \
+  grep -q "history shortened to leave a tenth of the disk free" "$work/log"
 is_suspended() { "$QUORUMFS" status "$mnt" | grep -q "^history  *suspended to leave a tenth of the disk free"; }
 takes_all() { leave 5 "other$RANDOM"; is_suspended; }
 passes "status says when the disk has no space for history" within 60 takes_all

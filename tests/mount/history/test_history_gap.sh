@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: the history commands and .quorumfs/at refuse a time whose snapshot was discarded or never taken, also after a remount.
-# Expiry by age is no reason to refuse.
+# Goal: the history commands and .quorumfs/at refuse a time whose snapshot was discarded or never taken, also after a
+# remount. Expiry by age is no reason to refuse.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=5000
 
@@ -45,7 +45,8 @@ mount_store snapshot_interval=100ms,history_size=3M || exit 1
 mkdir "$mnt/d" && touch "$mnt/appended"
 echo old >"$mnt/d/file"
 await_snapshot >/dev/null
-# An automatic snapshot may still be due. It must not follow the named one within the same second, so an unmount takes it now.
+# An automatic snapshot may still be due. It must not follow the named one within the same second, so an unmount takes
+# it now.
 unmount_store
 mount_store snapshot_interval=100ms,history_size=3M || exit 1
 before=$(take_named first)
@@ -79,7 +80,8 @@ passes "a snapshot expires by age" within 60 has_expired
 passes "its time then selects the older snapshot" restores_old "$expired"
 # The newest snapshot has a gap while the one that is due is being stored.
 passes "discarded snapshots are forgotten when they would have expired" \
-  jq -e '[.snapshots[] | select(.name | IN("first", "second", "third")) | .gap] == [null, null, null]' "$mnt/.quorumfs/status.json"
+  jq -e '[.snapshots[] | select(.name | IN("first", "second", "third")) | .gap] == [null, null, null]' \
+  "$mnt/.quorumfs/status.json"
 unmount_store
 
 # --- snapshots that are due ---
@@ -97,19 +99,23 @@ time=$(later)
 mount_store snapshot_interval=1h || exit 1
 taken=$(newest)
 echo old >"$mnt/d/file"
-is "$("$QUORUMFS" get --at "$time" "$mnt/d/file" 2>"$work/said")" unmounted "an unmount takes the snapshot that is pending"
+is "$("$QUORUMFS" get --at "$time" "$mnt/d/file" 2>"$work/said")" unmounted \
+  "an unmount takes the snapshot that is pending"
 has "$(cat "$work/said")" "using the snapshot taken at $taken" "get prints the time of the snapshot"
-has "$("$QUORUMFS" restore --at "$time" "$mnt/d/file" 2>&1 | head -n 1)" "using the snapshot taken at $taken" "restore prints that time first"
+has "$("$QUORUMFS" restore --at "$time" "$mnt/d/file" 2>&1 | head -n 1)" "using the snapshot taken at $taken" \
+  "restore prints that time first"
 
 echo old >"$mnt/d/file"
 "$QUORUMFS" config "$mnt" history=0 >/dev/null 2>&1
 taken=$(take_named fourth)
-has "$("$QUORUMFS" get --at 0s "$mnt/d/file" 2>&1)" "using the snapshot 'fourth', taken at $taken" "a named snapshot serves while nothing changes"
+has "$("$QUORUMFS" get --at 0s "$mnt/d/file" 2>&1)" "using the snapshot 'fourth', taken at $taken" \
+  "a named snapshot serves while nothing changes"
 echo new >"$mnt/d/file"
 "$QUORUMFS" config "$mnt" snapshot_interval=100ms >/dev/null
 time=$(later)
 refuses "$time" fourth "a time after a change with history=0"
-is "$("$QUORUMFS" get --at "$time" "$mnt/d/file" 2>/dev/null)" new "a file that has not changed since then needs no snapshot"
+is "$("$QUORUMFS" get --at "$time" "$mnt/d/file" 2>/dev/null)" new \
+  "a file that has not changed since then needs no snapshot"
 unmount_store
 later >/dev/null # A snapshot that is up to two seconds late would be in time.
 mount_store history=1d || exit 1
@@ -125,7 +131,8 @@ for value in 1 2 3 4 5 6; do
 done
 time=$(later)
 mount_store || exit 1
-is "$("$QUORUMFS" get --at "$time" "$mnt/d/file" 2>/dev/null)" 6 "a time after many short mounts selects the last of them"
+is "$("$QUORUMFS" get --at "$time" "$mnt/d/file" 2>/dev/null)" 6 \
+  "a time after many short mounts selects the last of them"
 unmount_store
 
 # --- a clock that goes back to the seconds of those mounts ---
@@ -133,6 +140,7 @@ printf '%-31d\n' $(($(date -d "$time" +%s) - 6 - EPOCHSECONDS)) >"$work/clock"
 earlier() { QFS_CLOCK=$work/clock LD_PRELOAD=$(dirname "$QUORUMFS")/tests/lib/clockjump.so "$@"; }
 earlier mount_store || exit 1
 echo 7 >"$mnt/d/file" && mkdir "$mnt/.quorumfs/snapshots/fifth"
-is "$(earlier "$QUORUMFS" get --at -0s "$mnt/d/file" 2>/dev/null)" 7 "an age selects the newest snapshot, not the one that has its second as a name"
+is "$(earlier "$QUORUMFS" get --at -0s "$mnt/d/file" 2>/dev/null)" 7 \
+  "an age selects the newest snapshot, not the one that has its second as a name"
 unmount_store
 finish

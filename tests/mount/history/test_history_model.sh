@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
-# Goal: a snapshot taken under four concurrent writers matches a model of the store at that time (history_model.py). It stays
-# unchanged whatever happens to the store afterwards.
+# Goal: a snapshot taken under four concurrent writers matches a model of the store at that time (history_model.py). It
+# stays unchanged whatever happens to the store afterwards.
 . "$(dirname "$0")/../../lib/tap.sh"
 overwrite_wait=60s
 request_timeout_ms=30000
 export top
 model() { python3 "$top/tests/mount/history/history_model.py" "$mnt" "$QUORUMFS" "$1" "$work/saved"; }
-is_healthy() { "$QUORUMFS" status "$mnt" | head -1 | grep -q ^HEALTHY && ! "$QUORUMFS" status "$mnt" | grep -q ^rebalance; }
+is_healthy() {
+  "$QUORUMFS" status "$mnt" | head -1 | grep -q ^HEALTHY && ! "$QUORUMFS" status "$mnt" | grep -q ^rebalance
+}
 # The kernel caches what it has read from a snapshot, so each check uses a new mount.
 check_after_remount() { # NAME [OPTIONS]
   unmount_store

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: automatic snapshots are discarded before a write fails for lack of space. Named snapshots are kept and reported, and
-# they can be removed on a full disk.
+# Goal: automatic snapshots are discarded before a write fails for lack of space. Named snapshots are kept and reported,
+# and they can be removed on a full disk.
 # ROUNDS is the number of overwrites (default 100).
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=10000
@@ -35,7 +35,8 @@ overwrite_in_place() { # Overwrites until the automatic snapshots have filled th
 }
 overwrite_in_place
 is $? 0 "repeated in-place writes cause no ENOSPC on a small disk"
-passes "the log reports that automatic snapshots were removed to free space" grep -q "deleting .* automatic snapshots" "$work/log"
+passes "the log reports that automatic snapshots were removed to free space" \
+  grep -q "deleting .* automatic snapshots" "$work/log"
 passes "some automatic snapshots remain after space was freed" test "$(ls "$at" | wc -l)" -gt 0
 within 60 test -e "$at/-0s"
 passes "the newest automatic snapshot is intact after space was freed" cmp "$at/-0s/hot" "$work/value"
@@ -75,7 +76,8 @@ is "$(ls "$work/elsewhere/photos" | wc -l)" $photos "undelete restores all files
 exec 5<&-
 rm -r "$mnt/photos"
 again=$(fill second)
-passes "the automatic snapshot's space is reclaimed once it is closed ($again files fit)" test "$again" -ge $((with_history - 2))
+passes "the automatic snapshot's space is reclaimed once it is closed ($again files fit)" \
+  test "$again" -ge $((with_history - 2))
 rm "$mnt"/second*
 
 # --- named snapshots are never discarded ---
@@ -83,10 +85,15 @@ for ((i = 0; i < with_history / 2; i++)); do cp "$work/value" "$mnt/kept$i"; don
 mkdir "$snapshots/large"
 rm "$mnt"/kept*
 with_snapshot=$(fill third)
-passes "a named snapshot keeps its disk space ($with_snapshot files fit)" test "$with_snapshot" -lt $((with_history * 3 / 4))
-is_named() { ! cp "$work/value" "$mnt/more$RANDOM" 2>/dev/null && grep -q "named snapshots use .*'large'" "$mnt/.quorumfs/last-error"; }
+passes "a named snapshot keeps its disk space ($with_snapshot files fit)" \
+  test "$with_snapshot" -lt $((with_history * 3 / 4))
+is_named() {
+  ! cp "$work/value" "$mnt/more$RANDOM" 2>/dev/null &&
+    grep -q "named snapshots use .*'large'" "$mnt/.quorumfs/last-error"
+}
 passes "last-error names the snapshot that occupies the full disk" within 60 is_named
-has "$("$QUORUMFS" status "$mnt")" "named snapshots still hold deleted data" "status reports that snapshots keep deleted data"
+has "$("$QUORUMFS" status "$mnt")" "named snapshots still hold deleted data" \
+  "status reports that snapshots keep deleted data"
 passes "the named snapshot is intact after the disk filled up" cmp "$snapshots/large/kept0" "$work/value"
 cat /dev/zero >"$disk/other" 2>/dev/null
 passes "rmdir removes a snapshot on a completely full disk" rmdir "$snapshots/large"

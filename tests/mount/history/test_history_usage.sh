@@ -16,12 +16,14 @@ rm -r project logs/{huge,large} note && mv logs moved
 is "$(usage '[.paths[].path | ltrimstr("'"$mnt"'/")] | join(" ")')" "moved/huge moved/large project/modules" \
   "the largest files are listed where their directory is now, and many small ones by their deleted tree"
 is "$(usage '.paths[0].disk_bytes / 1048576 | floor')" 18 "a size counts all replicas"
-is "$(usage '.disk_bytes')" "$(status_number disk_history_bytes)" "the total agrees with status, and omits what a named snapshot keeps"
+is "$(usage '.disk_bytes')" "$(status_number disk_history_bytes)" \
+  "the total agrees with status, and omits what a named snapshot keeps"
 has "$(q gc --history --dry-run "$mnt")" "MiB  $mnt/project/modules/" "the table has the sizes and the paths"
 passes "a dry run discards nothing" q undelete moved/huge
 has "$(q gc --dry-run "$mnt")" "would purge" "without --history, the dry run is about tombstones"
 
-has "$(q copy "$mnt" "store=$work/copy" 2>&1)" "not copied: the source's snapshots (1 named) and its trash" "copy says what it leaves behind"
+has "$(q copy "$mnt" "store=$work/copy" 2>&1)" "not copied: the source's snapshots (1 named) and its trash" \
+  "copy says what it leaves behind"
 q gc --history "$mnt" &>/dev/null
 is "$(usage .disk_bytes)" 0 "after gc --history nothing is left"
 
@@ -32,7 +34,8 @@ q snapshot create changed >/dev/null && echo y >>links/b
 is "$(python3 -c 'import glob, os
 for top in glob.glob(".quorumfs/snapshots/*/links"):
     for entry in list(os.scandir(top)):
-        print(entry.inode() == os.lstat(entry.path).st_ino)' | xargs)" "True True True True" "readdir and stat agree on a hard-linked file"
+        print(entry.inode() == os.lstat(entry.path).st_ino)' | xargs)" "True True True True" \
+  "readdir and stat agree on a hard-linked file"
 
 cd / || exit 1
 unmount_store

@@ -50,21 +50,25 @@ time=$("$QUORUMFS" log --json "$mnt/busy" | jq -r --arg at "$at" '.versions[] | 
 has "$advice" "the one of ${time%Z}" "the advice gives the time of the version that it offers"
 has "$("$QUORUMFS" undelete --into "$work/into" "$mnt/busy" 2>&1)" "may not have been kept" "--into warns of the gap"
 echo good >"$mnt/edited" && mv "$mnt/edited" "$mnt/edited~" && echo bad >"$mnt/edited" && rm "$mnt/edited~"
-fails_with 1 "edited~" "the advice mentions the backup that an editor has deleted" undelete --into "$work/into" "$mnt/edited"
+fails_with 1 "edited~" "the advice mentions the backup that an editor has deleted" \
+  undelete --into "$work/into" "$mnt/edited"
 
 # --- hard links ---
 mkdir "$mnt/links" && echo old >"$mnt/links/a"
 for name in b c d e f g; do ln "$mnt/links/a" "$mnt/links/$name"; done
-rm "$mnt"/links/{a,b} && echo new >>"$mnt/links/c" && rm "$mnt"/links/{c,d} && chmod 600 "$mnt/links/e" && rm -r "$mnt/links"
+rm "$mnt"/links/{a,b} && echo new >>"$mnt/links/c" && rm "$mnt"/links/{c,d} && chmod 600 "$mnt/links/e" &&
+  rm -r "$mnt/links"
 collect && undelete_most "$mnt/links"
-is "$? $(cd "$mnt/links" && stat -c %s:%h -- * | xargs) $(stat -c %a "$mnt/links/e")" "0 4:2 4:2 8:2 8:2 8:3 8:3 8:3 600" \
-  "each name returns as it was deleted, linked only to the same version"
+is "$? $(cd "$mnt/links" && stat -c %s:%h -- * | xargs) $(stat -c %a "$mnt/links/e")" \
+  "0 4:2 4:2 8:2 8:2 8:3 8:3 8:3 600" "each name returns as it was deleted, linked only to the same version"
 
 # --- a tree whose name is used again ---
-mkdir -p "$mnt/reused/d" && touch "$mnt/reused/"{x,d/f} && rm -r "$mnt/reused/d" && touch "$mnt/reused/d" && rm -r "$mnt/reused"
+mkdir -p "$mnt/reused/d" && touch "$mnt/reused/"{x,d/f} && rm -r "$mnt/reused/d" && touch "$mnt/reused/d" &&
+  rm -r "$mnt/reused"
 undelete_most "$mnt/reused"
 is "$? $(names "$mnt/reused")" "0 d d/f x" "a later file does not hide a tree"
-touch "$mnt/grown" && rm "$mnt/grown" && mkdir "$mnt/grown" && touch "$mnt/grown/f" && rm "$mnt/grown/f" && undelete "$mnt/grown"
+touch "$mnt/grown" && rm "$mnt/grown" && mkdir "$mnt/grown" && touch "$mnt/grown/f" && rm "$mnt/grown/f" &&
+  undelete "$mnt/grown"
 is "$? $(names "$mnt/grown")" "0 f" "an earlier file does not hide the files of a directory"
 mkdir -p "$mnt/tree/sub" && touch "$mnt/tree/sub/f" && rm -r "$mnt/tree"
 # The shortest-lived directory is displaced, so the later ones must outlive the first.
@@ -96,8 +100,10 @@ collect
 kill_daemon
 mount_later 0 || exit 1
 for name in refused discarded; do
-  fails_with 1 "last version is not in the trash" "an older file does not stand in for a $name one" undelete "$mnt/$name/large"
-  fails_with 1 "$name/large: no longer in the trash" "--all reports a $name file" undelete --all --into "$work/into" "$mnt/$name"
+  fails_with 1 "last version is not in the trash" "an older file does not stand in for a $name one" \
+    undelete "$mnt/$name/large"
+  fails_with 1 "$name/large: no longer in the trash" "--all reports a $name file" \
+    undelete --all --into "$work/into" "$mnt/$name"
   fails_with 1 "$name/large: no longer in the trash" "undelete reports a $name file" undelete_most "$mnt/$name"
   is "$(names "$mnt/$name") $(names "$work/into/$name")" "small small" "both restore the rest"
 done
@@ -106,7 +112,8 @@ fails_with 1 "discarded/large: an earlier file" "--into reports a lost file whos
   undelete_most --into "$work/again" "$mnt/discarded"
 is "$(names "$work/again/discarded")" small "it does not copy an older one"
 is "$(gaps "$mnt/refused/large")" "[true,false]" "log marks the loss"
-fails_with 1 "no longer in the trash" "--into fails if the file that was renamed over is lost" undelete --into "$work/into" "$mnt/over"
+fails_with 1 "no longer in the trash" "--into fails if the file that was renamed over is lost" \
+  undelete --into "$work/into" "$mnt/over"
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
 fails_with 1 "large: not in the trash" "gc --history deletes the losses" undelete "$mnt/refused/large"
 
@@ -136,7 +143,9 @@ for i in range(1100):
     with open(path, "wb") as file: file.write(b"x" * 60000)
     os.unlink(path)' "$1"
   }
-  reports_range() { "$QUORUMFS" undelete --all --into "$(mktemp -d -p "$work")" "$1" 2>&1 | grep -q "at about that time"; }
+  reports_range() {
+    "$QUORUMFS" undelete --all --into "$(mktemp -d -p "$work")" "$1" 2>&1 | grep -q "at about that time"
+  }
   "$QUORUMFS" config "$mnt" history_size=150K >/dev/null 2>&1
   mkdir "$mnt"/{flooded,other} && touch "$mnt"/{flooded,other}/during "$mnt"/{flooded,other}/after
   flood "$mnt/flooded/%d" && mkdir -p "$mnt/flooded/d/sub" && rm -r "$mnt"/{flooded,other}/during "$mnt/flooded/d"

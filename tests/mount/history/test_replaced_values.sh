@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: every way to replace all of a file leaves the old value in the trash, without any snapshot. Other writes, and values that
-# are not worth keeping, leave nothing.
+# Goal: every way to replace all of a file leaves the old value in the trash, without any snapshot. Other writes, and
+# values that are not worth keeping, leave nothing.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mount_store snapshot_interval=1h,overwrite_wait=60s || exit 1
@@ -40,15 +40,18 @@ done
 mkdir "$mnt/links" && cp "$work/300000" "$mnt/linked" && ln "$mnt/linked" "$mnt/links/other"
 for way in $ways; do
   cat "$work/300000" 1<>"$mnt/links/$way" && ln "$mnt/links/$way" "$mnt/$way" && $way "$mnt/$way" && sync "$mnt/$way"
-  passes "a hard-linked file that was replaced $way returns under its other name" returns "$mnt/links/$way" "$work/300000"
+  passes "a hard-linked file that was replaced $way returns under its other name" \
+    returns "$mnt/links/$way" "$work/300000"
 done
 echo oops >"$mnt/linked" && mv "$mnt/linked" "$mnt/renamed" && rm "$mnt/links/other" && echo later >"$mnt/renamed"
-is "$(entries "$mnt/renamed") $(entries "$mnt/links/other")" "2 2" "a deleted hard link has only the values from before its deletion"
+is "$(entries "$mnt/renamed") $(entries "$mnt/links/other")" "2 2" \
+  "a deleted hard link has only the values from before its deletion"
 "$QUORUMFS" undelete "$mnt/links" >/dev/null
 is "$(cat "$mnt/links/other")" oops "it returns as it was at its deletion"
 oldest=$("$QUORUMFS" log --json "$mnt/renamed" | jq -r '.versions[] | select(.size == 300000).at')
 if is_over_etcd; then
-  passes "get prints a value that log lists for a renamed hard link" cmp <("$QUORUMFS" get --at "$oldest" "$mnt/renamed") "$work/300000"
+  passes "get prints a value that log lists for a renamed hard link" \
+    cmp <("$QUORUMFS" get --at "$oldest" "$mnt/renamed") "$work/300000"
 else
   "$QUORUMFS" restore --at "$oldest" "$mnt/renamed" >/dev/null
   passes "restore puts back a value that log lists for a renamed hard link" cmp "$mnt/renamed" "$work/300000"

@@ -7,7 +7,9 @@ q() { "$QUORUMFS" "$@"; }
 snap() { q snapshot create "$1" "$mnt" >/dev/null; }
 names() { q snapshot list --json "$mnt" | jq -r '.snapshots[].name' | xargs; }
 # The archive covers names, types, contents, modes, owners, mtimes, extended attributes and hard links.
-state() { tar -C "$1" --sort=name --xattrs --pax-option=exthdr.name=x,exthdr.mtime=0,delete=atime,delete=ctime -c . | cksum; }
+state() {
+  tar -C "$1" --sort=name --xattrs --pax-option=exthdr.name=x,exthdr.mtime=0,delete=atime,delete=ctime -c . | cksum
+}
 
 # ---- snapshot ----
 
@@ -45,8 +47,10 @@ fails_with 1 "quorumfs restore" "undelete of an overwritten file names the comma
   bash -c "'$QUORUMFS' undelete '$mnt/f' >/dev/null"
 fails_with 2 "--at WHEN is required" "restore needs --at" "$QUORUMFS" restore "$mnt/f"
 fails_with 2 "invalid time" "an age needs a unit" "$QUORUMFS" restore --at 2 "$mnt/f"
-fails_with 1 "no snapshot exists" "restore refuses an age before the first snapshot" "$QUORUMFS" restore --at 2d "$mnt/f"
-fails_with 1 "does not exist in snapshot v4" "an age selects a snapshot, which must have the path" "$QUORUMFS" restore --quiet --at 0s "$mnt/never"
+fails_with 1 "no snapshot exists" "restore refuses an age before the first snapshot" \
+  "$QUORUMFS" restore --at 2d "$mnt/f"
+fails_with 1 "does not exist in snapshot v4" "an age selects a snapshot, which must have the path" \
+  "$QUORUMFS" restore --quiet --at 0s "$mnt/never"
 has "$(q restore --dry-run --at v1 "$mnt/f")" "changed  $mnt/f" "a dry run lists the change"
 is "$(state "$mnt")$(names)" "$before" "refusals and dry runs change nothing"
 
@@ -70,7 +74,9 @@ kinds=(absent file text private tagged linked copied symlink fifo tree locked)
 tree=$mnt/above/tree
 mkdir -p "$tree" "$mnt/next" "$work/outside" && echo safe >"$work/outside/y"
 for old in "${kinds[@]}"; do
-  for new in "${kinds[@]}"; do make_kind "$old" "$tree/$old-$new" && make_kind "$new" "$mnt/next/$old-$new" || exit 1; done
+  for new in "${kinds[@]}"; do
+    make_kind "$old" "$tree/$old-$new" && make_kind "$new" "$mnt/next/$old-$new" || exit 1
+  done
 done
 snap old && old=$(state "$tree")
 mv "$tree" "$mnt/previous" && mv "$mnt/next" "$tree" && new=$(state "$tree") inode=$(stat -c %i "$tree/file-file")
@@ -81,7 +87,8 @@ is "$? $(state "$tree")" "0 $old" "restore turns every kind of file into every o
 is "$(jq -c "$changes" "$work/result")" "$planned" "the dry run has listed the same changes"
 is "$(stat -c %i "$tree/file-file")" "$inode" "an equal file is left alone"
 is "$(cat "$work/outside"/* && ls "$mnt")" $'safe\nabove\nf\nprevious' "nothing changes outside the path"
-is "$(q restore --json --at old "$tree" | jq -c "$changes + [.undo]")" "[[],[],[],0,null]" "a second restore has nothing to do"
+is "$(q restore --json --at old "$tree" | jq -c "$changes + [.undo]")" "[[],[],[],0,null]" \
+  "a second restore has nothing to do"
 q restore --at "$(jq -r .undo "$work/result")" "$tree" >/dev/null
 is "$? $(state "$tree")" "0 $new" "the snapshot that restore has taken undoes it"
 

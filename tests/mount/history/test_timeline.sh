@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: `log` lists the versions in snapshots, in the trash and now; `get --at` and `restore --at` accept each row; and the
-# advice in an error works.
+# Goal: `log` lists the versions in snapshots, in the trash and now; `get --at` and `restore --at` accept each row; and
+# the advice in an error works.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mount_store snapshot_interval=1h,overwrite_wait=60s || exit 1
@@ -28,7 +28,8 @@ read -ra versions <<<"$(rows f .at)"
 for i in "${!versions[@]}"; do
   is "$(q get --at "${versions[i]}" f 2>/dev/null | xargs)" "${expected[i]}" "get --at prints row $i"
 done
-is "$(q get --json --at "${versions[1]}" f | jq -c '[.value, .at]')" "[\"last\\n\",\"${versions[1]}\"]" "get --json --at names the version"
+is "$(q get --json --at "${versions[1]}" f | jq -c '[.value, .at]')" "[\"last\\n\",\"${versions[1]}\"]" \
+  "get --json --at names the version"
 fails_with 1 "quorumfs log f" "get --at of a removal says that the key did not exist" q get --at gone f
 # Each restore deletes a file of this name, which can push the other entries out of the trash.
 for i in 0 4 5 2; do
@@ -36,7 +37,8 @@ for i in 0 4 5 2; do
   is "$? $(xargs 2>/dev/null <f)" "0 ${expected[i]}" "restore --at accepts row $i"
 done 2>/dev/null
 echo other >other && sed -i s/o/O/ other
-fails_with 2 "has no trash entry" "the entry of another file is refused" q get --at "$(rows other .at | cut -d' ' -f2)" f
+fails_with 2 "has no trash entry" "the entry of another file is refused" \
+  q get --at "$(rows other .at | cut -d' ' -f2)" f
 fails_with 2 "quorumfs get --at" "diff names the command that prints an entry" q diff "${versions[4]}" -- f
 
 mkdir -p a && mkdir -m 750 a/b && echo deep >a/b/c && rm -r a
@@ -55,14 +57,15 @@ mkdir current next && echo current >current/f && echo next >next/f
 echo ancient >timed && ln -s timed to-timed && q snapshot create timed >/dev/null && next_second
 echo good >timed && echo first >absent && rm absent && between=$(quiet_time) && echo bad >absent && echo bad >timed
 read -ra times <<<"$(rows timed .time)"
-is "$(for time in "${times[@]}" "$between" 0s; do q get --at "$time" timed; done 2>/dev/null | xargs)" "bad good ancient good bad" \
-  "a time selects the last version that log lists by then"
+is "$(for time in "${times[@]}" "$between" 0s; do q get --at "$time" timed; done 2>/dev/null | xargs)" \
+  "bad good ancient good bad" "a time selects the last version that log lists by then"
 is "$(q get --at "$between" to-timed 2>/dev/null)" good "also through an older link"
 is "$(q get --json --at "$between" absent 2>&1 | jq -r '.code, .choices[].at' | xargs)" "ambiguous $(rows absent .at)" \
   "a time between two versions is refused with both candidates"
 q snapshot create unswapped >/dev/null && mv current old && mv next current
 is "$(q get --at "$between" current/f 2>/dev/null)" current "a file does not count before its directory was moved there"
-is "$(q get --at previous timed 2>&1 | xargs)" "quorumfs: get: using the version of ${times[1]} good" "previous prints its time"
+is "$(q get --at previous timed 2>&1 | xargs)" "quorumfs: get: using the version of ${times[1]} good" \
+  "previous prints its time"
 q restore -q --at "${times[1]}" timed
 is "$? $(cat timed)" "0 good" "restore accepts the time of a version in the trash"
 echo oops >timed && q restore -q --at previous timed
@@ -78,16 +81,19 @@ database() { printf 'SQLite format 3\0' >"$1" && echo first >"$1-wal"; }
 mkdir -p {site,staged}/sub && echo old | tee site/sub/f racing >/dev/null && database removed.db
 q snapshot create unstaged >/dev/null && echo new >staged/sub/f && database busy.db && database idle.db
 between=$(quiet_time) && mv site retired && mv staged site && echo second | tee -a {busy,removed}.db-wal >/dev/null
-has "$(q get --at "$between" site/sub/f 2>&1 >/dev/null)" "not certain" "a time at which another directory may have had the path is refused"
+has "$(q get --at "$between" site/sub/f 2>&1 >/dev/null)" "not certain" \
+  "a time at which another directory may have had the path is refused"
 is "$(q get --at 0s site/sub/f 2>/dev/null)" new "a time after the move is not"
-fails_with 1 "-wal file has changed" "a time does not select a database with later commits" q restore --at "$between" busy.db
+fails_with 1 "-wal file has changed" "a time does not select a database with later commits" \
+  q restore --at "$between" busy.db
 rm {idle,removed}.db* && q restore -q --at "$between" idle.db
 is "$? $(cat idle.db-wal)" "0 first" "it selects one that was only deleted"
 q restore -q --at previous removed.db
 is "$? $(xargs <removed.db-wal)" "0 first second" "the previous version of a database has its last log"
 next_second && mkdir .quorumfs/snapshots/racing && echo new >racing
 taken=$(jq -r '.snapshots[] | select(.name == "racing").time' .quorumfs/status.json)
-passes "the time of a snapshot never selects a later version" grep -qE '^old$|not certain' <<<"$(q get --at "$taken" racing 2>&1)"
+passes "the time of a snapshot never selects a later version" \
+  grep -qE '^old$|not certain' <<<"$(q get --at "$taken" racing 2>&1)"
 
 # ---- Advice ----
 
@@ -102,7 +108,8 @@ follow_advice undelete before
 is "$(cat before)" renamed "and that of undelete for a file that only a snapshot has"
 mkdir "$work/into"
 fails_with 1 "no other version" "--into is not advised when it has just failed" q undelete --into "$work/into" after
-fails_with 1 "the store has no version" "log is not advised for a path that it does not know" q restore --at first unknown
+fails_with 1 "the store has no version" "log is not advised for a path that it does not know" \
+  q restore --at first unknown
 
 # ---- Keys that expire ----
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: `undelete` returns the last bytes of a deleted file, and a tree as it was before `rm -r`, without any snapshot. If the
-# trash no longer has a file, the command fails instead of returning an older one.
+# Goal: `undelete` returns the last bytes of a deleted file, and a tree as it was before `rm -r`, without any snapshot.
+# If the trash no longer has a file, the command fails instead of returning an older one.
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/mount/history/choose.sh"
 request_timeout_ms=30000
@@ -48,15 +48,18 @@ fails_with 2 "only one of" "--all cannot be combined with --at" undelete --all -
 # --- trees ---
 make_tree() { mkdir -p "$1"/{sub/deep,empty} && touch "$1"/{a,sub/b,sub/deep/c}; }
 tree="a empty sub sub/b sub/deep sub/deep/c"
-make_tree "$mnt/t" && mkdir "$mnt/t/old" && touch "$mnt"/t/{lock,empty/lock,old/x} && rm -r "$mnt"/t/{lock,empty/lock,old}
+make_tree "$mnt/t" && mkdir "$mnt/t/old" && touch "$mnt"/t/{lock,empty/lock,old/x} &&
+  rm -r "$mnt"/t/{lock,empty/lock,old}
 unmount_store
 mount_later 11 && rm -r "$mnt/t"
 kill_daemon
 mount_later 11 || exit 1
 undelete "$mnt/t"
 is "$(names "$mnt/t")" "$tree" "rm -r is undone after kill -9, without the files that were deleted before a pause"
-has "$(cat "$work/said")" "3 files and 1 directory from other removals remain in the trash; --all" "undelete says what it has left"
-has "$(cat "$work/said")" "with $mnt/t/lock; to undo it too, run: quorumfs undelete $mnt/t --at trash-" "and offers the largest of those removals"
+has "$(cat "$work/said")" "3 files and 1 directory from other removals remain in the trash; --all" \
+  "undelete says what it has left"
+has "$(cat "$work/said")" "with $mnt/t/lock; to undo it too, run: quorumfs undelete $mnt/t --at trash-" \
+  "and offers the largest of those removals"
 undelete "$mnt/t" 2>/dev/null
 is "$? $(names "$mnt/t")" "1 $tree" "repeating the command restores nothing more"
 fails_with 2 "requires --into" "--all does not restore in place" undelete --all "$mnt/t"
@@ -75,7 +78,8 @@ by_threads() {
 for path in glob.glob(sys.argv[1] + "/*"):
     threading.Thread(target=shutil.rmtree if os.path.isdir(path) else os.unlink, args=[path]).start()' "$1"
 }
-for way in by_loop_over_files by_glob by_rmdir by_one_process_each by_loop_of_trees by_xargs by_rm_and_mkdir by_threads; do
+for way in by_loop_over_files by_glob by_rmdir by_one_process_each by_loop_of_trees by_xargs by_rm_and_mkdir \
+  by_threads; do
   make_tree "$mnt/$way" && $way "$mnt/$way" && undelete_most "$mnt/$way"
   is "$? $(names "$mnt/$way")" "0 $tree" "a removal $way is undone"
 done
@@ -109,7 +113,8 @@ if ! is_over_etcd; then
 fi
 
 # --- a name that is used again ---
-mkdir -p "$mnt/again/d" && touch "$mnt/again/d/a" && rm -r "$mnt/again/d" && mkdir "$mnt/again/d" && touch "$mnt/again/d/b"
+mkdir -p "$mnt/again/d" && touch "$mnt/again/d/a" && rm -r "$mnt/again/d" && mkdir "$mnt/again/d" &&
+  touch "$mnt/again/d/b"
 rm -r "$mnt/again/d" && undelete_choosing 'map(select(.names[0] == "a"))[0]' "$mnt/again/d"
 is "$(names "$mnt/again")" "d d/a" "the files of two directories of one name are not mixed"
 mkdir -p "$mnt/taken/d" && touch "$mnt/taken/"{c,d/a} && rm -r "$mnt/taken/"* && touch "$mnt/taken/d"
@@ -125,7 +130,8 @@ is "$(entries "$mnt" path) $(status_number trash_bytes)" "[] 0" "gc --history em
 "$QUORUMFS" config "$mnt" history_size="$(is_over_etcd && echo 1M || echo 3M)" >/dev/null
 mkdir "$mnt/part" && echo old >"$mnt/part/large" && rm "$mnt/part/large"
 random_bytes 2000000 >"$mnt/part/large" && echo kept >"$mnt/part/small" && rm -r "$mnt/part"
-fails_with 1 "last version is not in the trash" "an older entry does not stand in for a discarded one" undelete "$mnt/part/large"
+fails_with 1 "last version is not in the trash" "an older entry does not stand in for a discarded one" \
+  undelete "$mnt/part/large"
 fails_with 1 "part/large: no longer in the trash" "an incomplete tree is an error" undelete_most "$mnt/part"
 is "$(names "$mnt/part")" small "the rest of that tree returns"
 "$QUORUMFS" config "$mnt" history=0 >/dev/null 2>&1
@@ -134,7 +140,8 @@ if is_over_etcd; then
   fails_with 1 "disabled by history=0" "with history=0, undelete says that there is no trash" undelete "$mnt/f"
 else
   mkdir "$mnt/.quorumfs/snapshots/named" && echo edited >"$mnt/f" && rm "$mnt/f"
-  fails_with 1 "quorumfs undelete --at named" "with history=0, undelete names the snapshot that has an older version" undelete "$mnt/f"
+  fails_with 1 "quorumfs undelete --at named" "with history=0, undelete names the snapshot that has an older version" \
+    undelete "$mnt/f"
 fi
 unmount_store
 finish

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Goal: `quorumfs undelete` restores missing files with their attributes and hard links, and leaves existing files unchanged.
-# KEYS=100000 gives the size that should take less than 30 s. The time is reported but not checked.
+# Goal: `quorumfs undelete` restores missing files with their attributes and hard links, and leaves existing files
+# unchanged. KEYS=100000 gives the size that should take less than 30 s. The time is reported but not checked.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mount_store snapshot_interval=1h || exit 1
 export at=$mnt/.quorumfs/at snapshots=$mnt/.quorumfs/snapshots
 undelete() { "$QUORUMFS" undelete "$@"; }
-describe() { (cd "$1" && find . -printf '%p %y %m %U %G %s %n %T@ %l\n' | sort && find . | sort | xargs getfattr -h -d -m - &&
+describe() { (cd "$1" && find . -printf '%p %y %m %U %G %s %n %T@ %l\n' | sort &&
+  find . | sort | xargs getfattr -h -d -m - &&
   find . -type f | sort | xargs -r md5sum); }
 patch_at() { printf %s "$3" | dd of="$1" bs=100 seek="$2" oflag=seek_bytes conv=notrunc status=none; }
 
@@ -61,7 +62,8 @@ ln "$mnt/a/below/long" "$mnt/a/link" && ln -s ../one "$mnt/a/below/symlink" && m
 truncate -s 50M "$mnt/a/sparse" && patch_at "$mnt/a/sparse" 20000000 middle
 setfattr -n user.taste -v sweet "$mnt/a/one" "$mnt/a/below" && setfacl -m u:nobody:r "$mnt/a/one"
 echo before >"$mnt/a/shared/plain" && mkfifo "$mnt/a/shared/pipe" && setfacl -d -m u:nobody:rwx "$mnt/a/shared"
-[ "$(id -u)" -ne 0 ] || { chown -h 12:34 "$mnt/a/link" "$mnt/a/below/symlink" "$mnt/a/below" && chmod 4711 "$mnt/a/link"; }
+[ "$(id -u)" -ne 0 ] ||
+  { chown -h 12:34 "$mnt/a/link" "$mnt/a/below/symlink" "$mnt/a/below" && chmod 4711 "$mnt/a/link"; }
 chmod 400 "$mnt/a/empty" && chmod 500 "$mnt/a/below/deep" && touch -d 2001-02-03 "$mnt/a/one" "$mnt/a/below"
 mkdir "$snapshots/whole"
 before=$(describe "$mnt/a")
@@ -82,7 +84,8 @@ passes "a restored sparse file keeps its holes" test "$(stat -c %b "$mnt/a/spars
 echo changed >"$mnt/a/below/long"
 is "$(stat -c %s "$mnt/c/below/long")" 300000 "writing to a restored file does not change the file that was moved away"
 rm -r "$mnt/a/shared/"* "$mnt/a/below" && ln -s "$work" "$mnt/a/below"
-is "$(undelete "$mnt/a" --at whole --json 2>/dev/null | jq -c "[.restored, .failed, (.skipped | index(\"$mnt/a/below\") != null)]")" '[2,1,true]' \
+is "$(undelete "$mnt/a" --at whole --json 2>/dev/null |
+  jq -c "[.restored, .failed, (.skipped | index(\"$mnt/a/below\") != null)]")" '[2,1,true]' \
   "a symbolic link in place of a directory is kept and counted as a failure"
 passes "undelete does not follow a symbolic link in place of a directory" test ! -e "$work/long"
 is "$(getfacl -cp "$mnt/a/shared/"*)" "$(getfacl -cp "$mnt/c/shared/"*)" \
@@ -91,13 +94,15 @@ rm -r "$mnt/a"
 has "$(undelete "$mnt/a/below/long" --at whole)" "3 restored from" "undelete creates missing parent directories"
 mkdir "$work/into"
 passes "--into restores a tree to a directory outside the mount" undelete "$mnt/a" --at whole --into "$work/into"
-passes "the tree restored outside the mount matches the original" diff -r --no-dereference -x fifo -x pipe "$work/into/a" "$mnt/c"
+passes "the tree restored outside the mount matches the original" \
+  diff -r --no-dereference -x fifo -x pipe "$work/into/a" "$mnt/c"
 
 # --- several paths, with a new automatic snapshot between two of them ---
 mkdir "$mnt/pair" "$work/pair" && echo old >"$mnt/pair/b" && echo old >"$mnt/pair/a"
 within 60 grep -qs old "$at/-0s/pair/a"
 mkfifo "$work/said" && exec 5<>"$work/said"
-dd if=/dev/zero of="$work/said" bs=4096 oflag=nonblock 2>/dev/null # A full pipe blocks the command after the first path.
+# A full pipe blocks the command after the first path.
+dd if=/dev/zero of="$work/said" bs=4096 oflag=nonblock 2>/dev/null
 "$QUORUMFS" undelete "$mnt"/pair/{a,b} --at -0s --into "$work/pair" >"$work/said" &
 waiting=$!
 within 60 test -e "$work/pair/a"
@@ -112,10 +117,14 @@ is "$(cat "$work"/pair/{a,b})" $'old\nold' "all paths of one undelete command co
 fails_with 2 "expected the name of a snapshot, or a time" "--at refuses a value that is neither a snapshot nor a time" \
   undelete "$mnt/a" --at tomorrow
 fails_with 2 "not a path" "--at refuses a path" undelete "$mnt/a" --at ../..
-fails_with 1 "no snapshot exists at or before" "--at fails for a time before the oldest snapshot" undelete "$mnt/a" --at -99d
-fails_with 1 "does not exist in snapshot whole" "undelete fails for a path that the snapshot does not contain" undelete "$mnt/never" --at whole
-fails_with 1 "No such file" "--into fails for a directory that does not exist" undelete "$mnt/a" --at whole --into "$work/nothing"
-fails_with 1 "Read-only" "--into fails for the read-only snapshots directory" undelete "$mnt/a" --at whole --into "$snapshots"
+fails_with 1 "no snapshot exists at or before" "--at fails for a time before the oldest snapshot" \
+  undelete "$mnt/a" --at -99d
+fails_with 1 "does not exist in snapshot whole" "undelete fails for a path that the snapshot does not contain" \
+  undelete "$mnt/never" --at whole
+fails_with 1 "No such file" "--into fails for a directory that does not exist" \
+  undelete "$mnt/a" --at whole --into "$work/nothing"
+fails_with 1 "Read-only" "--into fails for the read-only snapshots directory" \
+  undelete "$mnt/a" --at whole --into "$snapshots"
 fails_with 1 "" "a snapshot name that is not valid UTF-8 is refused" mkdir "$snapshots/"$'\xff'
 fails_with 2 "have no version; omit --json" "get --json refuses a path in a snapshot" \
   "$QUORUMFS" get --json "$snapshots/whole/a"
@@ -172,10 +181,12 @@ for signal in KILL TERM; do
   within 60 has_begun
   kill -$signal $! 2>/dev/null
   wait $! 2>/dev/null
-  [ $signal = TERM ] || within 60 rm -rf "$mnt"/.undelete-* # Retry, because a write of the killed process may still be applied.
+  # Retry, because a write of the killed process may still be applied.
+  [ $signal = TERM ] || within 60 rm -rf "$mnt"/.undelete-*
 done
 is "$(find "$mnt" -name '.undelete-*')" "" "undelete leaves no temporary directory after SIGTERM"
 undelete "$mnt/many" --at many >/dev/null
-is "$(describe "$mnt/many" | md5sum)" "$before" "undelete restores the whole tree when it is run again after SIGKILL and SIGTERM"
+is "$(describe "$mnt/many" | md5sum)" "$before" \
+  "undelete restores the whole tree when it is run again after SIGKILL and SIGTERM"
 unmount_store
 finish

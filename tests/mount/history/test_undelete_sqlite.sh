@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: after `undelete`, an SQLite database has all committed rows and no others. A journal, write-ahead log or index of
-# that log returns only with the version of the database to which it belongs, or if it is named.
+# Goal: after `undelete`, an SQLite database has all committed rows and no others. A journal, write-ahead log or index
+# of that log returns only with the version of the database to which it belongs, or if it is named.
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/mount/history/choose.sh"
 request_timeout_ms=30000
@@ -9,7 +9,8 @@ mount_store snapshot_interval=1h || exit 1
 undelete() { "$QUORUMFS" undelete "$@" >"$work/said"; }
 names() { (cd "$1" && find . -mindepth 1 -printf '%P\n' | LC_ALL=C sort | xargs); }
 
-# sql DATABASE STATEMENT...: prints the rows. The statement "kill" ends the process as a crash would, and "unlink" deletes the database.
+# sql DATABASE STATEMENT...: prints the rows. The statement "kill" ends the process as a crash would, and "unlink"
+# deletes the database.
 sql() {
   python3 -c 'import os, sqlite3, sys
 db = sqlite3.connect(sys.argv[1], isolation_level=None)
@@ -28,7 +29,8 @@ committed="ok 40 40"
 # create DIRECTORY JOURNAL_MODE [STATEMENT...]: commits 40 rows to DIRECTORY/db, and then runs the statements.
 create() {
   mkdir -p "$1" && sql "$1/db" "pragma journal_mode=$2" 'create table t(n, padding)' \
-    'with recursive c(i) as (values(1) union all select i + 1 from c where i < 40) insert into t select 1, zeroblob(3000) from c' \
+    'with recursive c(i) as (values(1) union all select i + 1 from c where i < 40)
+      insert into t select 1, zeroblob(3000) from c' \
     "${@:3}" >/dev/null
 }
 # The small cache makes SQLite write uncommitted pages.
@@ -75,11 +77,13 @@ for mode in delete wal; do
   crash "$d" $mode && rm "$d"/*
   for ((step = 1; step < 100; step++)); do
     mkdir "$work/$mode/$step"
-    LD_PRELOAD=$lib/stepfault.so QFS_FAULT_AT=$step "$QUORUMFS" undelete --into "$work/$mode/$step" "$d/db" &>"$work/said"
+    LD_PRELOAD=$lib/stepfault.so QFS_FAULT_AT=$step "$QUORUMFS" undelete \
+      --into "$work/$mode/$step" "$d/db" &>"$work/said"
     grep -q stepfault "$work/said" || break
     [ ! -e "$work/$mode/$step/db" ] || [ "$(names "$work/$mode/$step")" = "$files" ] || echo "$step"
   done >"$work/incomplete"
-  is "$((step > 2 && step < 100)) $(cat "$work/incomplete")" "1 " "$mode: the database never appears without its sidecars"
+  is "$((step > 2 && step < 100)) $(cat "$work/incomplete")" "1 " \
+    "$mode: the database never appears without its sidecars"
 done
 
 # ---- Every source keeps the files of a database together ----
@@ -89,9 +93,11 @@ newest_entry() { "$QUORUMFS" log "$1" | grep -o 'trash-[0-9-]*' | head -n 1; }
 restore() { "$QUORUMFS" restore "$@" >"$work/said"; }
 for mode in delete wal; do
   d=$mnt/foreign-$mode
-  crash "$d" $mode && rm "$d"/* && create "$d" $mode 'delete from t' begin 'insert into t values (5, 5)' kill && rm "$d/db"
+  crash "$d" $mode && rm "$d"/* &&
+    create "$d" $mode 'delete from t' begin 'insert into t values (5, 5)' kill && rm "$d/db"
   before=$(names "$d")
-  fails_with 1 "from another time" "$mode: a database does not return next to the sidecar of another" undelete --entry 2 "$d/db"
+  fails_with 1 "from another time" "$mode: a database does not return next to the sidecar of another" \
+    undelete --entry 2 "$d/db"
   is "$(names "$d")" "$before" "$mode: nothing is added"
 
   d=$mnt/stayed-$mode
@@ -115,7 +121,8 @@ for mode in delete wal; do
   create "$d" $mode 'update t set n = 3' && undelete --at $mode "$d" 2>/dev/null
   is "$(names "$d") $(grep -c "could damage.*--at $mode $d/db-[jw]" "$work/said")" "db 1" \
     "$mode: the sidecar in a snapshot is skipped if the database exists"
-  fails_with 1 "restore its directory" "$mode: restore does not replace a database without its sidecar" restore --at $mode "$d/db"
+  fails_with 1 "restore its directory" "$mode: restore does not replace a database without its sidecar" \
+    restore --at $mode "$d/db"
   snapshot clean-$mode && sql "$d/db" 'update t set n = 4' begin 'update t set n = 5' kill
   fails_with 1 "restore its directory" "$mode: nor under a later sidecar" restore --at clean-$mode "$d/db"
   rm "$d/db"
@@ -135,7 +142,8 @@ fails_with 1 "may not match" "--into states the doubt" undelete --into "$work/ru
 is "$(rows "$work/running/db")" "ok 41 41" "and copies the log with all commits"
 crash "$mnt/tidied" delete && sleep 2.1 # No commit is expected to take this long.
 rm "$mnt/tidied/db-journal" && rm -r "$mnt/tidied"
-fails_with 1 "database may be incomplete" "a hot journal that another process deleted first is a doubt" undelete "$mnt/tidied"
+fails_with 1 "database may be incomplete" "a hot journal that another process deleted first is a doubt" \
+  undelete "$mnt/tidied"
 crash "$mnt/hot" delete # It is removed after the pause below.
 
 # ---- A database that was written after its log was deleted ----
@@ -143,8 +151,10 @@ crash "$mnt/hot" delete # It is removed after the pause below.
 create "$mnt/written" wal && create "$work/backup" wal 'delete from t where rowid > 10'
 touch -d yesterday "$work/backup/db" && cp -p "$work/backup/db" "$mnt/written/db" && rm -r "$mnt/written"
 undelete --json "$mnt/written"
-is "$? $(names "$mnt/written") $(rows "$mnt/written/db")" "0 db ok 10 10" "an older log does not return, whatever the mtime is"
-is "$(jq -r '.sidecars[]' "$work/said" | sed 's|.*/||' | xargs)" "db-journal db-shm db-wal" "--json lists the skipped sidecars"
+is "$? $(names "$mnt/written") $(rows "$mnt/written/db")" "0 db ok 10 10" \
+  "an older log does not return, whatever the mtime is"
+is "$(jq -r '.sidecars[]' "$work/said" | sed 's|.*/||' | xargs)" "db-journal db-shm db-wal" \
+  "--json lists the skipped sidecars"
 
 # ---- Files that only have such names ----
 
@@ -170,7 +180,8 @@ is "$? $(rows "$mnt/late/db")" "0 $committed" "a hot journal returns even if it 
 rm -r "$mnt/early" && mkdir "$work/early" && undelete --all --into "$work/early" "$mnt/early"
 is "$? $(names "$work/early/early")" "0 db logo" "--all leaves out the sidecars of earlier removals"
 rm "$mnt"/hot/db{-journal,}
-fails_with 1 "database may be incomplete" "a hot journal that was deleted before its database is a doubt" undelete "$mnt/hot"
+fails_with 1 "database may be incomplete" "a hot journal that was deleted before its database is a doubt" \
+  undelete "$mnt/hot"
 undelete "$mnt/hot/db-journal"
 is "$(rows "$mnt/hot/db")" "$committed" "naming that journal completes the database"
 unmount_store

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Goal: after random changes, `undelete`, `restore` and `log` agree with a record of the earlier states (undo_model.py), across
-# remounts, `gc` and `kill -9`. In the second half, the trash is too small, and `undelete` must name all that it lacks.
+# Goal: after random changes, `undelete`, `restore` and `log` agree with a record of the earlier states (undo_model.py),
+# across remounts, `gc` and `kill -9`. In the second half, the trash is too small, and `undelete` must name all that it
+# lacks.
 . "$(dirname "$0")/../../lib/tap.sh"
 overwrite_wait=60s
 request_timeout_ms=30000
@@ -10,7 +11,8 @@ model() { python3 "$top/tests/mount/history/undo_model.py" "$mnt" "$QUORUMFS" "$
 # The model advances this clock in place of the pauses between removals.
 printf '%-31d\n' 0 >"$work/clock"
 start() {
-  QFS_CLOCK=$work/clock LD_PRELOAD=$(dirname "$QUORUMFS")/tests/lib/clockjump.so mount_store snapshot_interval=1s,tombstone_grace=1s || exit 1
+  QFS_CLOCK=$work/clock LD_PRELOAD=$(dirname "$QUORUMFS")/tests/lib/clockjump.so mount_store \
+    snapshot_interval=1s,tombstone_grace=1s || exit 1
 }
 by_nothing() { :; }
 by_remount() { unmount_store && start; }

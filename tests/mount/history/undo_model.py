@@ -1,10 +1,11 @@
 """undo_model.py MOUNT QUORUMFS WORK COMMAND SEED BUDGET: one half of a round of test_undo_model.sh.
 
-The command `remove` changes the store at random, checks `log`, `restore` and `undelete --at`, and then removes a tree name by
-name while its files go on changing. It saves each file as it was at its deletion. The command `undelete` expects exactly those
-files, at once or from an offered moment. With the BUDGET `tight`, or if the tree's name was used again, `undelete` may instead
-fail and name what it lacks.
+The command `remove` changes the store at random, checks `log`, `restore` and `undelete --at`, and then removes a tree
+name by name while its files go on changing. It saves each file as it was at its deletion. The command `undelete`
+expects exactly those files, at once or from an offered moment. With the BUDGET `tight`, or if the tree's name was used
+again, `undelete` may instead fail and name what it lacks.
 """
+
 import hashlib
 import json
 import os
@@ -79,8 +80,12 @@ def links_of(state, paths):
 def expect_same(what, wanted, found, paths=None):
     paths = {*wanted.files, *found.files} if paths is None else paths
     for path in sorted(paths):
-        assert wanted.files.get(path) == found.files.get(path), f"{what}: {path} is {found.files.get(path)}, not {wanted.files.get(path)}"
-    assert links_of(wanted, paths) == links_of(found, paths), f"{what}: links {links_of(found, paths)}, not {links_of(wanted, paths)}"
+        assert wanted.files.get(path) == found.files.get(
+            path
+        ), f"{what}: {path} is {found.files.get(path)}, not {wanted.files.get(path)}"
+    assert links_of(wanted, paths) == links_of(
+        found, paths
+    ), f"{what}: links {links_of(found, paths)}, not {links_of(wanted, paths)}"
 
 
 def pause():
@@ -98,8 +103,13 @@ def store_time():
 
 # ---- Random changes ----
 
+
 def paths_of(kinds, top=""):
-    found = (os.path.join(directory, name) for directory, directories, files in os.walk(at(top)) for name in directories + files)
+    found = (
+        os.path.join(directory, name)
+        for directory, directories, files in os.walk(at(top))
+        for name in directories + files
+    )
     return sorted(os.path.relpath(path, MOUNT) for path in found if stat.filemode(os.lstat(path).st_mode)[0] in kinds)
 
 
@@ -108,7 +118,9 @@ def pick(kinds):
 
 
 def new_name():
-    return os.path.join(at(rng.choice([""] + [path for path in paths_of("d") if path.count("/") < 2])), rng.choice("abcde"))
+    return os.path.join(
+        at(rng.choice([""] + [path for path in paths_of("d") if path.count("/") < 2])), rng.choice("abcde")
+    )
 
 
 def write(path, mode="wb"):
@@ -145,11 +157,15 @@ def change(count):
         try:
             operation()
         except OSError as error:
-            if not isinstance(error, UNSUITABLE) and os.strerror(error.errno) not in ("Directory not empty", "Invalid argument"):
+            if not isinstance(error, UNSUITABLE) and os.strerror(error.errno) not in (
+                "Directory not empty",
+                "Invalid argument",
+            ):
                 raise
 
 
 # ---- The checks ----
+
 
 def check_restore():
     old = scan()
@@ -182,7 +198,9 @@ def check_log():
             previous = None
             continue
         value = int(got.stdout)
-        assert previous is None or value == previous + 1 or row["follows_gap"], f"log hides the gap from {previous} to {value}"
+        assert (
+            previous is None or value == previous + 1 or row["follows_gap"]
+        ), f"log hides the gap from {previous} to {value}"
         previous = value
     assert previous == count - 1, f"log ends with {previous} of {count} values"
     os.unlink(path)
@@ -225,7 +243,9 @@ def undelete():
         assert BUDGET == "tight" or reuses >= 3, f"undelete has failed without a loss: {errors}"
         expect_same("undelete after a loss", deleted, found, set(found.files))
         for path in set(deleted.files) - set(found.files):
-            assert any(is_below(path, named) and f"{at(named)}: " in errors for named in deleted.files), f"{path} is not named: {errors}"
+            assert any(
+                is_below(path, named) and f"{at(named)}: " in errors for named in deleted.files
+            ), f"{path} is not named: {errors}"
     if rng.random() < 0.2:
         shutil.rmtree(at(top), ignore_errors=True)
 

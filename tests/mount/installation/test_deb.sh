@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: `ninja deb` builds a Debian package that dpkg can install, that works, and that dpkg removes completely. The test
-# installs it in a directory with a copy of this system's package database, so the system is not changed.
+# Goal: `ninja deb` builds a Debian package that dpkg can install, that works, and that dpkg removes completely. The
+# test installs it in a directory with a copy of this system's package database, so the system is not changed.
 . "$(dirname "$0")/../../lib/tap.sh"
 build=$(dirname "$QUORUMFS")
 if ! command -v dpkg-shlibdeps >/dev/null; then
@@ -58,11 +58,13 @@ is "$(files)" "./usr/bin/quorumfs
 ./usr/share/fish/vendor_completions.d/quorumfs.fish
 ./usr/share/man/man1/quorumfs.1.gz
 ./usr/share/zsh/vendor-completions/_quorumfs" "the package installs exactly the expected files"
-is "$(readlink -f "$root/usr/sbin/mount.fuse.quorumfs")" "$root/usr/bin/quorumfs" "mount.fuse.quorumfs links to quorumfs"
+is "$(readlink -f "$root/usr/sbin/mount.fuse.quorumfs")" "$root/usr/bin/quorumfs" \
+  "mount.fuse.quorumfs links to quorumfs"
 zcat "$root/usr/share/doc/quorumfs/changelog.gz" >"$work/changelog"
 is "$(dpkg-parsechangelog -l "$work/changelog" -S Version)" "$version" \
   "the changelog begins with this version"
-has "$(cat "$root/usr/share/doc/quorumfs/copyright")" "Permission is hereby granted" "the copyright file contains the license"
+has "$(cat "$root/usr/share/doc/quorumfs/copyright")" "Permission is hereby granted" \
+  "the copyright file contains the license"
 is "$(cd "$root" && md5sum --quiet -c "$root/var/lib/dpkg/info/quorumfs.md5sums" 2>&1)" "" \
   "the installed files match their md5sums"
 QUORUMFS=$root/usr/bin/quorumfs

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a store of version 0.2.0 is refused, and that version can still read it afterwards. The test builds version 0.2.0.
+# Goal: a store of version 0.2.0 is refused, and that version can still read it afterwards. The test builds version
+# 0.2.0.
 . "$(dirname "$0")/../../lib/documents.sh"
 if [ "$(git -C "$top" rev-parse --is-shallow-repository 2>/dev/null)" != false ]; then
   skip "a store of version 0.2.0" "needs the full git history"
@@ -13,7 +14,8 @@ CFLAGS=-O0 ./mount.sh ~/kv # This runs without `passes`, because the build could
 is "$?" 0 "version 0.2.0 mounts a store"
 echo blue >~/kv/colour
 ./mount.sh -u ~/kv
-fails_with 2 "mount it with that version" "this version refuses a 0.2.0 store and says what to do" "$QUORUMFS" mount ~/kv
+fails_with 2 "mount it with that version" "this version refuses a 0.2.0 store and says what to do" \
+  "$QUORUMFS" mount ~/kv
 ./mount.sh ~/kv
 is "$(cat ~/kv/colour)" blue "version 0.2.0 still reads the store"
 ./mount.sh -u ~/kv

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: fs/doc/format.md is sufficient to read a store. tests/lib/extract.py, which was written from that document, extracts the
-# same files that the mount shows, and refuses the stores that it cannot read correctly.
+# Goal: fs/doc/format.md is sufficient to read a store. tests/lib/extract.py, which was written from that document,
+# extracts the same files that the mount shows, and refuses the stores that it cannot read correctly.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=60000
 extract=$top/tests/lib/extract.py
@@ -25,7 +25,8 @@ def content(path, size):
 first_names = {}
 def show(path):
     s = os.lstat(path)
-    xattrs = sorted((name, os.getxattr(path, name, follow_symlinks=False)) for name in os.listxattr(path, follow_symlinks=False)
+    xattrs = sorted((name, os.getxattr(path, name, follow_symlinks=False))
+                    for name in os.listxattr(path, follow_symlinks=False)
                     if not name.startswith(("user.quorumfs.", "security.selinux")))
     line = [path, stat.filemode(s.st_mode), s.st_mtime_ns, xattrs] + ([s.st_uid, s.st_gid] if os.geteuid() == 0 else [])
     if not stat.S_ISDIR(s.st_mode): line += [s.st_nlink, s.st_size, s.st_rdev, first_names.setdefault(s.st_ino, path)]
@@ -41,7 +42,8 @@ END
 tree() { python3 "$work/tree.py" "$1"; }
 fingerprint() { find "$store" -printf '%p %T@\n' -type f -exec cksum {} + | sort; }
 text() { yes "$1" | head -c "$2"; }
-overwrite() { dd of="$1" bs=1M seek="$2" oflag=seek_bytes iflag=fullblock conv=notrunc,fsync status=none; } # FILE OFFSET
+# FILE OFFSET
+overwrite() { dd of="$1" bs=1M seek="$2" oflag=seek_bytes iflag=fullblock conv=notrunc,fsync status=none; }
 has_size() { # NODES REPLICAS
   [ "$(status_number current_nodes) $(status_number replicas)" = "$1 $2" ] &&
     grep -q '"rebalancing" : false' "$mnt/.quorumfs/status.json"
@@ -186,7 +188,8 @@ rm -rf "$out"
 output=$("$extract" "$store" "$out" 2>&1)
 is $? 1 "an unreadable file makes the script fail"
 has "$output" "put/large': chunk 0 has no intact copy" "the unreadable file is reported"
-is "$(ls "$out/put/large" 2>/dev/null)$(cat "$out/stamped")" high "that file is left out, and readable files are extracted"
+is "$(ls "$out/put/large" 2>/dev/null)$(cat "$out/stamped")" high \
+  "that file is left out, and readable files are extracted"
 
 use_copy "$full"
 mount_store || exit 1
@@ -276,7 +279,8 @@ for archive in "$top"/tests/mount/installation/stores/*.tar.gz; do
   refuses "the store was not unmounted cleanly" "$sample: the killed sample is refused"
 done
 
-# Schema 15 has no page checksums, so the rows can be edited. This gives a file a name that leads out of the destination.
+# Schema 15 has no page checksums, so the rows can be edited. This gives a file a name that leads out of the
+# destination.
 use_copy "$work/schema-15/closed"
 /usr/bin/python3 - "$store"/node-*/replica.db <<'END'
 import extract, sqlite3, sys
@@ -292,7 +296,9 @@ for name, value in ("checksum", checksum), ("head_checksum", extract.xxh3(extrac
     columns[name] = int.from_bytes(extract.u64(value), "big", signed=True)
 for path in sys.argv[1:]:
     db = sqlite3.connect(path, isolation_level=None)
-    db.execute(f"insert into record ({','.join(columns)}) values ({','.join('?' * len(columns))})", list(columns.values()))
+    db.execute(
+        f"insert into record ({','.join(columns)}) values ({','.join('?' * len(columns))})", list(columns.values())
+    )
     db.close()
 END
 rm -rf "$out"

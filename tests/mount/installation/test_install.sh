@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: the installed program, man page and completions work, and so do mount -t fuse.quorumfs and fstab entries. Ephemeral
-# mounts start quickly and leave nothing behind.
+# Goal: the installed program, man page and completions work, and so do mount -t fuse.quorumfs and fstab entries.
+# Ephemeral mounts start quickly and leave nothing behind.
 . "$(dirname "$0")/../../lib/tap.sh"
 build=$(dirname "$QUORUMFS")
 root=$work/root
@@ -31,7 +31,8 @@ passes "meson install succeeds with another prefix" env DESTDIR="$work/there" me
 any=$work/there/opt/any
 is "$(pages_named "$any")" "$(cd "$work/there" && find . -name '*.md' | sed 's/^\.//' | sort)" \
   "with another prefix, the man page gives the right paths of the guides"
-is "$(program_of_unit "$any")" /opt/any/bin/quorumfs "with another prefix, the systemd unit has the right path of the program"
+is "$(program_of_unit "$any")" /opt/any/bin/quorumfs \
+  "with another prefix, the systemd unit has the right path of the program"
 is "$(readlink "$any/sbin/mount.fuse.quorumfs")" /opt/any/bin/quorumfs \
   "with another prefix, mount.fuse.quorumfs links to the program"
 is "$(cd "$any" && find . -type f | sort)" "$(cd "$prefix" && find . -type f | sort)" \
@@ -77,7 +78,8 @@ no files: 32" "mount -t fuse.quorumfs and an fstab entry work, with the exit sta
     has "$(cat "$work/mount8.err")" "nodes=0" "mount(8) reports an invalid option"
     has "$(cat "$work/mount8.err")" "invalid source 'none': specify the path of the store's directory" \
       "mount(8) rejects a source that is not a store's directory"
-    has "$(cat "$work/mount8.err")" "options specify a store; remove one" "mount(8) rejects a source and a store= option that name different stores"
+    has "$(cat "$work/mount8.err")" "options specify a store; remove one" \
+      "mount(8) rejects a source and a store= option that name different stores"
   fi
 fi
 

@@ -4,7 +4,8 @@
 build=$(dirname "$QUORUMFS")
 
 passes "a truncated WAL index is survived with pages of 64 KiB" \
-  env LD_PRELOAD="$build/tests/lib/largepages.so" "$build/tests/unit/test_shm" -p /storage/shm/truncated-file-resurrects-no-key
+  env LD_PRELOAD="$build/tests/lib/largepages.so" "$build/tests/unit/test_shm" \
+  -p /storage/shm/truncated-file-resurrects-no-key
 
 # Runs a command with a seccomp filter under which close_range and all later system calls fail with ENOSYS.
 on_old_kernel() {
@@ -12,7 +13,12 @@ on_old_kernel() {
 import ctypes, errno, os, struct, sys
 LOAD, JUMP_IF_AT_LEAST, RETURN, ERRNO, ALLOW, CLOSE_RANGE = 0x20, 0x35, 0x06, 0x50000, 0x7fff0000, 436
 SET_SECCOMP, SET_NO_NEW_PRIVS, MODE_FILTER = 22, 38, 2
-steps = [(LOAD, 0, 0, 0), (JUMP_IF_AT_LEAST, 0, 1, CLOSE_RANGE), (RETURN, 0, 0, ERRNO | errno.ENOSYS), (RETURN, 0, 0, ALLOW)]
+steps = [
+    (LOAD, 0, 0, 0),
+    (JUMP_IF_AT_LEAST, 0, 1, CLOSE_RANGE),
+    (RETURN, 0, 0, ERRNO | errno.ENOSYS),
+    (RETURN, 0, 0, ALLOW),
+]
 code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
 prctl = ctypes.CDLL(None).prctl
 assert prctl(SET_NO_NEW_PRIVS, 1, 0, 0, 0) == 0
@@ -26,7 +32,8 @@ has "$? $said" "1 quorumfs: $needs" "mount names the kernel that it needs"
 said=$(on_old_kernel "$QUORUMFS" "$store" "$mnt" -o rw 2>&1)
 has "$? $said" "32 quorumfs: $needs" "the helper of mount(8) names the kernel that it needs"
 passes "the refused mounts create no store" test ! -e "$store"
-has "$(on_old_kernel "$QUORUMFS" get --json "$mnt/colour" 2>&1 | jq -r .message)" "$needs" "a command gives that error in JSON"
+has "$(on_old_kernel "$QUORUMFS" get --json "$mnt/colour" 2>&1 | jq -r .message)" "$needs" \
+  "a command gives that error in JSON"
 passes "--version works on an old kernel" on_old_kernel "$QUORUMFS" --version
 
 # A 32-bit C library need not be installed, so this compiler only reports a smaller size for pointers.
@@ -38,8 +45,8 @@ done
 exec cc "$@"
 END
 chmod +x "$work/cc32"
-has "$(CC=$work/cc32 meson setup "$work/build32" "$top" 2>&1)" "ERROR: Problem encountered: quorumfs needs a 64-bit system" \
-  "a build with 32-bit pointers stops"
+has "$(CC=$work/cc32 meson setup "$work/build32" "$top" 2>&1)" \
+  "ERROR: Problem encountered: quorumfs needs a 64-bit system" "a build with 32-bit pointers stops"
 
 # ---- a machine without the libraries of the etcd engine ----
 # shellcheck source=tests/lib/packages.sh
@@ -68,10 +75,11 @@ has "$(mount_sh -o "store=$store,wibble" "$mnt")" wibble "mount.sh builds and ru
 passes "mount.sh installs nothing for the embedded engine" test ! -e "$work/installed"
 passes "the build has no etcd engine" not build_has_etcd "$work/build"
 passes "the build has the etcd simulator" grep -q sim-etcd-first "$work/build/meson-info/intro-tests.json"
-has "$(mount_sh -o ro -o engine=etcd,endpoints=http://127.0.0.1:1 "$mnt")" "to build it, mount with './mount.sh -o engine=etcd" \
-  "a program without the module says how to get it"
+has "$(mount_sh -o ro -o engine=etcd,endpoints=http://127.0.0.1:1 "$mnt")" \
+  "to build it, mount with './mount.sh -o engine=etcd" "a program without the module says how to get it"
 has "$(cat "$work/installed")" libnghttp2-dev "mount.sh installs the libraries for engine=etcd"
 passes "mount.sh adds the etcd engine to the existing build" build_has_etcd "$work/build"
 rm "$work/installed" && ln -sf /bin/false "$work/tools/ninja"
-has "$(mount_sh -o "store=$store" "$mnt")" "to build without it, delete $work/build" "mount.sh says what to do once those libraries are gone"
+has "$(mount_sh -o "store=$store" "$mnt")" "to build without it, delete $work/build" \
+  "mount.sh says what to do once those libraries are gone"
 finish

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: this version opens and copies a sample store of every schema since 15. An upgrade is checked before it changes anything, and an
-# interrupted one resumes.
+# Goal: this version opens and copies a sample store of every schema since 15. An upgrade is checked before it changes
+# anything, and an interrupted one resumes.
 . "$(dirname "$0")/../../lib/tap.sh"
 # shellcheck source=tests/mount/installation/stores/describe.sh
 . "$top/tests/mount/installation/stores/describe.sh"
@@ -37,7 +37,8 @@ for schema in $(seq 15 "$current"); do
   unpack "$schema" killed
   mount_store tombstone_grace=36500d && unmount_store || exit 1
   store=$work/sample/target mount_store nodes=1 && "$QUORUMFS" put -q --timestamp 1 "$mnt/deleted" old || exit 1
-  passes "schema $schema: the store can be copied" "$QUORUMFS" copy "store=$store,timeout=${request_timeout_ms}ms" "$mnt"
+  passes "schema $schema: the store can be copied" \
+    "$QUORUMFS" copy "store=$store,timeout=${request_timeout_ms}ms" "$mnt"
   is "$(cat "$mnt/small" "$mnt/deleted" 2>/dev/null)" last "schema $schema: the copy has the values and the deletions"
   unmount_store
 done

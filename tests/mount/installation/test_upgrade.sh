@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: after an upgrade, `status` and `mount` report that the daemon still runs the old program, and explain how to switch to
-# the new one. The store is unchanged by the switch.
+# Goal: after an upgrade, `status` and `mount` report that the daemon still runs the old program, and explain how to
+# switch to the new one. The store is unchanged by the switch.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 new=$QUORUMFS
@@ -16,14 +16,16 @@ chmod 755 "$work/rebuilt/quorumfs" "$work/older/quorumfs"
 
 mount_store nodes=1
 is "$("$new" status "$mnt" 2>&1 >/dev/null)" "" "status prints no upgrade notice if the daemon runs the same program"
-is "$("$work/older/quorumfs" status "$mnt" 2>&1 >/dev/null)" "" "an older program prints no upgrade notice about a newer daemon"
+is "$("$work/older/quorumfs" status "$mnt" 2>&1 >/dev/null)" "" \
+  "an older program prints no upgrade notice about a newer daemon"
 own=$(sed -n 's/^  "build" : "\([0-9a-f]*\)",$/\1/p' "$mnt/.quorumfs/status.json")
 is "${#own}" 12 "status.json contains the build ID"
 echo precious >"$mnt/k"
 unmount_store
 
 QUORUMFS=$work/older/quorumfs mount_store
-said="quorumfs: the daemon runs quorumfs ${version//[1-9]/0} (build 010203040506), but this program is $version (build $own); \
+said="quorumfs: the daemon runs quorumfs ${version//[1-9]/0} (build 010203040506), \
+but this program is $version (build $own); \
 to upgrade the daemon, mount the store again with the same options after unmounting it with: $program umount $mnt"
 is "$("$new" status "$mnt" 2>&1 >/dev/null)" "$said" "status reports that the daemon runs an older version"
 "$new" status "$mnt" >/dev/null 2>&1
@@ -31,8 +33,8 @@ is "$?" 0 "status still exits with 0 when the daemon is older"
 is "$("$new" status --json "$mnt" 2>&1 >/dev/null)" "" "status --json prints no upgrade notice"
 is "$("$new" mount --reuse -o "store=$store" "$mnt" 2>&1 >/dev/null)" "$said" \
   "mount --reuse reports that the daemon runs an older version"
-has "$(QUORUMFS_UNMOUNT='./mount.sh -u' "$new" mount --reuse -o "store=$store" "$mnt" 2>&1)" "unmounting it with: ./mount.sh -u $mnt" \
-  "the upgrade notice suggests the unmount command in QUORUMFS_UNMOUNT"
+has "$(QUORUMFS_UNMOUNT='./mount.sh -u' "$new" mount --reuse -o "store=$store" "$mnt" 2>&1)" \
+  "unmounting it with: ./mount.sh -u $mnt" "the upgrade notice suggests the unmount command in QUORUMFS_UNMOUNT"
 passes "the suggested umount command succeeds" "$program" umount "$mnt"
 wait "$daemon"
 mount_store
@@ -51,7 +53,8 @@ refused() { # SCHEMA TEXT NAME
   is "$(cd "$store" && md5sum node-*/* store.conf)" "$sums" "the refused mount leaves the store's files unchanged"
 }
 schema=$("$new" --version | awk '/^store schema/ { print $3 }')
-refused 14 "was written by an older version of quorumfs (schema 14; this version uses $schema); mount it with that version" \
+refused 14 \
+  "was written by an older version of quorumfs (schema 14; this version uses $schema); mount it with that version" \
   "mount refuses a store of an earlier schema"
 refused $((schema + 1)) "was written by a newer version of quorumfs" "mount refuses a store with a newer schema"
 set_schema "$schema" 1

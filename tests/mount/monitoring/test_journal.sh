@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: the daemon's messages reach the systemd journal with fields for the mount, the node and the key. The test replaces the
-# journal's sockets with its own, in a private mount namespace.
+# Goal: the daemon's messages reach the systemd journal with fields for the mount, the node and the key. The test
+# replaces the journal's sockets with its own, in a private mount namespace.
 . "$(dirname "$0")/../../lib/tap.sh"
 if [ "$(id -u)" -ne 0 ]; then
   skip "logging to the systemd journal" "only root"
@@ -59,7 +59,8 @@ has_line() { # NAME LINE
 has_line "a journal entry has fields for the priority and the mount point" \
   "MESSAGE=unmounted $mnt|PRIORITY=5|$about|SYSLOG_IDENTIFIER=quorumfs"
 has_line "a journal entry about a node has the field QUORUMFS_NODE" \
-  "MESSAGE=node 2 cannot be evicted while it is in use; 'quorumfs status' shows its state|PRIORITY=4|$about|QUORUMFS_NODE=2|SYSLOG_IDENTIFIER=quorumfs"
+  "MESSAGE=node 2 cannot be evicted while it is in use; 'quorumfs status' shows its state\
+|PRIORITY=4|$about|QUORUMFS_NODE=2|SYSLOG_IDENTIFIER=quorumfs"
 is "$(grep -c "^MESSAGE=put of 'colour' failed: .*|PRIORITY=4|QUORUMFS_KEY=colour|$about|SYSLOG" "$work/messages")" 1 \
   "a journal entry about a key has the field QUORUMFS_KEY"
 is "$(grep -c "^MESSAGE=unmounted $mnt|" "$work/messages")" 2 \

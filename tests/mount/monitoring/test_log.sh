@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: the daemon's messages go to the configured log file, or else to the system log, and the latest ones are always available
-# below .quorumfs. The output of `quorumfs status` ends with the command that shows them.
+# Goal: the daemon's messages go to the configured log file, or else to the system log, and the latest ones are always
+# available below .quorumfs. The output of `quorumfs status` ends with the command that shows them.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 export iso_time='[0-9]{4}-[0-9][0-9]-[0-9][0-9]T[0-9][0-9]:[0-9][0-9]:[0-9][0-9][-+][0-9][0-9]:[0-9][0-9]'
@@ -9,15 +9,18 @@ shown() { bash -c "$("$QUORUMFS" status -v "$mnt" | tail -1)"; } # Runs the comm
 
 # ---- with a log file ----
 "$QUORUMFS" mount -q -o "store=$store,timeout=30000ms,log=$work/messages" "$mnt" || exit 1
-passes "log=FILE writes timestamped messages to the file" within 60 said "$work/messages" "notice: serving $mnt from $store"
+passes "log=FILE writes timestamped messages to the file" \
+  within 60 said "$work/messages" "notice: serving $mnt from $store"
 is "$(stat -c %a "$work/messages")" 600 "only the owner can read the log file"
 has "$("$QUORUMFS" status -v "$mnt")" "log        no warnings since the mount" "status says that there are no warnings"
 mv "$work/messages" "$work/messages.1"
 passes "evicting a running node fails, which logs a warning" not "$QUORUMFS" nodes "$mnt" 2 evict
-passes "the log file is re-created after it is renamed" within 60 said "$work/messages" "warning: node 2 cannot be evicted while it is in use; .*"
+passes "the log file is re-created after it is renamed" \
+  within 60 said "$work/messages" "warning: node 2 cannot be evicted while it is in use; .*"
 is "$(grep -c evicted "$work/messages.1")" 0 "the renamed log file gets no new messages"
 is "$(shown)" "$(cat "$work/messages")" "status ends with a command that prints the log file"
-passes "last-error includes the time of the warning" said "$mnt/.quorumfs/last-error" "warning: node 2 cannot be evicted while it is in use; .*"
+passes "last-error includes the time of the warning" \
+  said "$mnt/.quorumfs/last-error" "warning: node 2 cannot be evicted while it is in use; .*"
 passes "status reports the age of the last warning" \
   grep -Eqx 'log        last warning (just now|[0-9]+ (second|minute)s? ago)' "$mnt/.quorumfs/status"
 is "$("$QUORUMFS" nodes "$mnt" | wc -l)" 6 "the nodes command prints only the table of nodes"
@@ -29,7 +32,8 @@ mount_store || exit 1
 passes "without log=, the latest messages are in .quorumfs/log" \
   within 60 said "$mnt/.quorumfs/log" "notice: serving $mnt from $store"
 is "$(shown)" "$(cat "$mnt/.quorumfs/log")" "without log=, status ends with a command that prints .quorumfs/log"
-passes "the lines about the log in status fit in 80 columns" not grep -Eq '^log.{78}|^ {11}cat .{66}' <("$QUORUMFS" status -v "$mnt")
+passes "the lines about the log in status fit in 80 columns" \
+  not grep -Eq '^log.{78}|^ {11}cat .{66}' <("$QUORUMFS" status -v "$mnt")
 for ((i = 0; i < 120; i++)); do echo nonsense >"$mnt/.quorumfs/gc"; done 2>/dev/null
 is "$(wc -l <"$mnt/.quorumfs/log")" 100 ".quorumfs/log keeps the last 100 messages"
 if [ "$(id -u)" -eq 0 ]; then

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: the metrics are served over HTTP, are well formed and use base units. Fetching them does not disturb other clients.
+# Goal: the metrics are served over HTTP, are well formed and use base units. Fetching them does not disturb other
+# clients.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 
@@ -37,7 +38,8 @@ PYTHON
 code() { ask "$@" | sed -n '1s/ .*//p'; }
 echo blue >"$mnt/colour"
 ask GET /metrics >"$work/answer"
-is "$(head -1 "$work/answer")" "200 text/plain; version=0.0.4; charset=utf-8" "GET /metrics returns the Prometheus text format"
+is "$(head -1 "$work/answer")" "200 text/plain; version=0.0.4; charset=utf-8" \
+  "GET /metrics returns the Prometheus text format"
 tail -n +2 "$work/answer" >"$work/metrics"
 names() { sed -E 's/ [0-9.]+$//' "$1"; }
 cat "$mnt/.quorumfs/metrics" >"$work/file"
@@ -52,7 +54,8 @@ is "$(code POST /metrics) $(code DELETE /)" "405 405" "POST and DELETE return 40
 passes "metric names use base units and the suffixes that their types require" awk '
   function complain(what) { print what ": " $0; bad = 1 }
   /^# TYPE / {
-    if ($3 ~ /(milli|micro|nano)seconds|_(ms|us|ns|minutes|hours|days|kib|kilobytes|percent)(_|$)/) complain("no base unit")
+    if ($3 ~ /(milli|micro|nano)seconds|_(ms|us|ns|minutes|hours|days|kib|kilobytes|percent)(_|$)/)
+      complain("no base unit")
     if (($4 == "counter") != ($3 ~ /_total$/)) complain("counters, and only counters, must end in _total")
     if ($4 != "histogram" && $3 ~ /_(bucket|count|sum)$/) complain("this suffix is reserved for histograms")
     types[$3] = $4 }
@@ -62,7 +65,10 @@ passes "histogram buckets are cumulative, and the last one equals the count" awk
     if ($3 != operation) { operation = $3; last = 0; longest = 0 }
     if ($6 < last || ($5 != "+Inf" && $5 <= longest)) { print; bad = 1 }
     last = $6; longest = $5 }
-  /^quorumfs_operation_seconds_count/ { n++; if ($3 != operation || $4 != last || longest != "+Inf") { print; bad = 1 } }
+  /^quorumfs_operation_seconds_count/ {
+    n++
+    if ($3 != operation || $4 != last || longest != "+Inf") { print; bad = 1 }
+  }
   END { exit bad || n < 3 }' "$work/metrics"
 if command -v promtool >/dev/null; then
   is "$(promtool check metrics <"$work/metrics" 2>&1)" "" "promtool finds no problem in the metrics"
@@ -93,16 +99,16 @@ examples=$top/fs/dist/monitoring
 is "$(python3 "$work/used.py" "$work/metrics" "$examples/alerts.yml" "$examples/grafana.json" 2>&1)" True \
   "the example alerts and dashboard use only existing metrics"
 sed 's/quorumfs_health /quorumfs_healths /; s/"put"/"puts"/' "$examples/alerts.yml" >"$work/wrong.yml"
-is "$(python3 "$work/used.py" "$work/metrics" "$work/wrong.yml" "$examples/grafana.json" 2>&1 | grep -c '^there is no')" 2 \
-  "the check of the alerts detects an unknown metric and an unknown label value"
+is "$(python3 "$work/used.py" "$work/metrics" "$work/wrong.yml" "$examples/grafana.json" 2>&1 |
+  grep -c '^there is no')" 2 "the check of the alerts detects an unknown metric and an unknown label value"
 if command -v promtool >/dev/null; then
   passes "promtool accepts the example alerts" promtool check rules "$examples/alerts.yml"
 else
   skip "promtool accepts the example alerts" "no promtool here"
 fi
 
-fails_with 2 "cannot serve metrics on 127.0.0.1:$port: Address already in use" "mount fails if the metrics port is in use" \
-  "$QUORUMFS" mount -o "store=$work/other,metrics=$port" "$work/mnt2"
+fails_with 2 "cannot serve metrics on 127.0.0.1:$port: Address already in use" \
+  "mount fails if the metrics port is in use" "$QUORUMFS" mount -o "store=$work/other,metrics=$port" "$work/mnt2"
 passes "a mount that fails on the metrics port creates nothing" test ! -e "$work/mnt2" -a ! -e "$work/other"
 
 # Clients take all connections and keep sending, either parts of one request or whole requests.
@@ -137,7 +143,8 @@ is "$(code GET /metrics)" 200 "stalled HTTP clients do not block other clients"
 began=$(now_ms)
 umount "$mnt"
 mount_store "metrics=$port" || exit 1
-has "$(cat "$mnt/.quorumfs/status")" "$url" "the next mount reuses the port despite stalled clients ($(($(now_ms) - began)) ms)"
+has "$(cat "$mnt/.quorumfs/status")" "$url" \
+  "the next mount reuses the port despite stalled clients ($(($(now_ms) - began)) ms)"
 kill_daemon
 mount_store "metrics=127.0.0.1:$port" || exit 1
 is "$(code GET /metrics)" 200 "the metrics port can be reused after kill -9"

@@ -34,8 +34,8 @@ for key in colour d/e/f/k d/e- d/link fifo large sparse d/n77; do
 done
 is "$wrong" "" "a node's view shows exactly the keys that its replica has"
 all() { for i in 1 2 3 4 5; do (cd "$(view "$i")" && find . "$@"); done; }
-is "$(all -type f -name 'n*' | sort | uniq -c | awk '{ print $1 }' | sort -u) $(all -type f -name 'n*' | sort -u | wc -l)" "3 1500" \
-  "each key is listed in the views of three nodes"
+is "$(all -type f -name 'n*' | sort | uniq -c | awk '{ print $1 }' | sort -u) $(all -type f -name 'n*' | sort -u |
+  wc -l)" "3 1500" "each key is listed in the views of three nodes"
 is "$(all -name gone | wc -l)" 0 "a deleted key is in no node's view"
 is "$(all -name f -type d | sort | uniq -c | awk '$1 >= 3' | wc -l)" 1 \
   "a node's view shows a key's parent directories even without their records"
@@ -77,7 +77,8 @@ fails_with 1 "Read-only" "a node's view rejects mkdir" mkdir "$(view 1)/d/new"
 fails_with 1 "$refusal" "a node's view rejects mv" mv "$(view "$at")/large" "$(view "$at")/larger"
 is "$(stat -c %a "$(view 1)")" 500 "only the user who mounted the store can enter a node's view"
 
-fails_with 1 "File name too long" "a node's view rejects a name of 256 bytes" stat "$(view 1)/$(printf 'n%.0s' $(seq 256))"
+fails_with 1 "File name too long" "a node's view rejects a name of 256 bytes" \
+  stat "$(view 1)/$(printf 'n%.0s' $(seq 256))"
 fails_with 1 "No such file" "a nonexistent node has no view" stat "$mnt/.quorumfs/nodes/6/keys"
 
 # Test the view of a node that is down.
@@ -94,7 +95,11 @@ mv "$mnt/large" "$mnt/renamed"
 within 60 is_durable
 results=$(for i in 1 2 3 4 5; do
   [ -e "$(view "$i")/renamed" ] || continue
-  if cmp "$mnt/renamed" "$(view "$i")/renamed" 2>/dev/null; then echo whole; else { cat "$(view "$i")/renamed" >/dev/null; } 2>&1 | grep -o 'No data available'; fi
+  if cmp "$mnt/renamed" "$(view "$i")/renamed" 2>/dev/null; then
+    echo whole
+  else
+    { cat "$(view "$i")/renamed" >/dev/null; } 2>&1 | grep -o 'No data available'
+  fi
 done | sort | uniq -c | awk '{ n += $1 } END { print n }')
 is "$results" 3 "a node's view of a renamed large value is intact or fails with ENODATA"
 unmount_store
@@ -109,7 +114,8 @@ mv "$mnt/big" "$mnt/fs/moved"
 rm "$mnt/fs/serve.c"
 within 60 is_durable
 passes "with full replication, the views of two nodes are identical" diff -r --no-dereference "$(view 1)" "$(view 2)"
-passes "with full replication, a node's view is identical to the mount" diff -r --no-dereference -x .quorumfs "$mnt" "$(view 3)"
+passes "with full replication, a node's view is identical to the mount" \
+  diff -r --no-dereference -x .quorumfs "$mnt" "$(view 3)"
 set_state 2 down
 echo later >"$mnt/fs/later"
 is "$(diff -r --no-dereference "$(view 1)" "$(view 3)"; ls "$(view 1)/fs/later")" "$(view 1)/fs/later" \
@@ -118,11 +124,12 @@ is "$(ls -A -m "$mnt")" "fs, symlink" "the nodes' views do not appear in a listi
 is "$(ls -m "$mnt/.quorumfs/nodes/1")" "delay, drop, keys, state" \
   "a node's directory below .quorumfs lists its view and control files"
 
-# A corrupt row causes a read error. Node 2 stays down, because the repair after its return could fix the row before the check.
+# A corrupt row causes a read error. Node 2 stays down, because the repair after its return could fix the row before the
+# check.
 echo precious >"$mnt/precious"
 within 60 is_durable
-is "$(edit_replica 1 "update record set data = cast('previous!' as blob) where name = 'precious'; select changes()")" 1 \
-  "one row of node 1 is corrupted"
+is "$(edit_replica 1 "update record set data = cast('previous!' as blob) where name = 'precious'; select changes()")" \
+  1 "one row of node 1 is corrupted"
 fails_with 1 "Input/output error" "reading a corrupt row in a node's view fails with EIO" cat "$(view 1)/precious"
 is "$(cat "$(view 3)/precious")" precious "another node's view of the corrupt key is intact"
 finish

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: `quorumfs top` shows the store's activity on terminals of any width and as plain text. It responds to key presses, and
-# it restores the terminal however it ends.
+# Goal: `quorumfs top` shows the store's activity on terminals of any width and as plain text. It responds to key
+# presses, and it restores the terminal however it ends.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mount_store "$allow_other" || exit 1
@@ -39,7 +39,8 @@ COLUMNS=200 "$QUORUMFS" top -n 1 -d 500ms "$mnt" >"$work/wide"
 passes "with 200 columns, top shows the keys next to the operations" grep -Eq '^operation .* hot keys$' "$work/wide"
 if [ "$(id -u)" -eq 0 ]; then
   other=$(setpriv --reuid 1234 --regid 1234 --clear-groups "$QUORUMFS" top -n 1 -d 0.2s "$mnt")
-  is "$(grep -c 'in/hot key' <<<"$other") $(grep -c '^HEALTHY' <<<"$other")" "0 1" "top shows no key names to another user"
+  is "$(grep -c 'in/hot key' <<<"$other") $(grep -c '^HEALTHY' <<<"$other")" "0 1" \
+    "top shows no key names to another user"
 fi
 has "$("$QUORUMFS" top -n1 -d0.2s "$mnt")" "HEALTHY" "top accepts a value attached to a short option"
 fails_with 2 "--delay soon" "top refuses an invalid delay" "$QUORUMFS" top -d soon "$mnt"
@@ -49,7 +50,8 @@ fails_with 2 "--count 0" "top refuses a count of 0" "$QUORUMFS" top -n 0 "$mnt"
 top() { # NAME STEP...
   local name=$1
   shift
-  if said=$(timeout 300 python3 "$(dirname "${BASH_SOURCE[0]}")/top_screen.py" "$@" -- "$QUORUMFS" top -d 0.2s "$mnt" 2>&1); then
+  if said=$(timeout 300 python3 "$(dirname "${BASH_SOURCE[0]}")/top_screen.py" "$@" -- "$QUORUMFS" top \
+    -d 0.2s "$mnt" 2>&1); then
     ok "$name"
   else
     not_ok "$name" "$said"
@@ -58,7 +60,8 @@ top() { # NAME STEP...
 top "the key q quits top and restores the terminal" see '^HEALTHY' see '^put +[1-9]' see 'in/hot key' key q end 0
 top "top does not redraw unchanged lines" see '^node ' still '^node ' key q end 0
 top "the key s cycles through the sort orders" \
-  see '\(by node\)' key s see '\(by lag\)' key s see '\(by keys\)' key s see '\(by size\)' key s see '\(by node\)' key q end 0
+  see '\(by node\)' key s see '\(by lag\)' key s see '\(by keys\)' key s see '\(by size\)' key s see \
+  '\(by node\)' key q end 0
 top "the key h shows and hides the help" \
   see 'q: quit  h: help' see '^node ' key h see '^q +quit' miss '^node ' key h see '^node ' key q end 0
 top "top moves the keys next to the operations when the terminal gets wider" \
@@ -73,11 +76,12 @@ top "top reports an unresponsive daemon, and q still quits" see '^HEALTHY' run "
   see '^the daemon is not responding' key q end 0 run "kill -CONT $daemon"
 kill -CONT "$daemon"
 top "top shows that a node is down, and how to fix it" \
-  see '^5 +up' run "echo down >'$mnt/.quorumfs/nodes/5/state'" see '^DEGRADED: node 5 is down' see '^To fix: ' see ' up$' see '^5 +down +[0-9]+ keys ' \
-  run "echo up >'$mnt/.quorumfs/nodes/5/state'" see '^5 +up' key q end 0
+  see '^5 +up' run "echo down >'$mnt/.quorumfs/nodes/5/state'" see '^DEGRADED: node 5 is down' see '^To fix: ' see \
+  ' up$' see '^5 +down +[0-9]+ keys ' run "echo up >'$mnt/.quorumfs/nodes/5/state'" see '^5 +up' key q end 0
 set_state 5 down
 is "$(COLUMNS=60 "$QUORUMFS" top -n 1 -d 0.2s "$mnt" | sed -z 's/ \\\n */ /g; s/with:\n */with: /' | grep '^To fix')" \
-  "$("$QUORUMFS" status "$mnt" | grep '^To fix')" "the command that top suggests is still valid shell when it wraps onto two lines"
+  "$("$QUORUMFS" status "$mnt" | grep '^To fix')" \
+  "the command that top suggests is still valid shell when it wraps onto two lines"
 set_state 5 up
 within 60 is_up 5
 

@@ -1,4 +1,5 @@
-"""top_screen.py STEP... -- COMMAND...: runs COMMAND on a pseudo-terminal of 80 columns and 24 lines, and checks its screen.
+"""top_screen.py STEP... -- COMMAND...: runs COMMAND on a pseudo-terminal of 80 columns and 24 lines, and checks its
+screen.
 
 The steps run in order, and each has a time limit of one minute. The first step that fails is printed with the screen.
   see REGEX     waits until a line of the screen matches
@@ -11,6 +12,7 @@ The steps run in order, and each has a time limit of one minute. The first step 
   run SHELL     runs a shell command
   end STATUS    waits until COMMAND ends with this exit status or signal name, and the terminal is restored
 """
+
 import collections
 import fcntl
 import os
@@ -31,7 +33,14 @@ class Screen:
     """Emulates a terminal for the few escape sequences that top uses. Any other sequence is an error."""
 
     def __init__(self):
-        self.lines, self.other, self.hidden, self.row, self.drawn, self.rest = {}, False, False, 1, collections.Counter(), b""
+        self.lines, self.other, self.hidden, self.row, self.drawn, self.rest = (
+            {},
+            False,
+            False,
+            1,
+            collections.Counter(),
+            b"",
+        )
 
     def take(self, data):
         text = self.rest + data
@@ -40,7 +49,7 @@ class Screen:
             command = re.match(rb"\x1b\[(\??[0-9;]*)([A-Za-z])", text)
             if command:
                 self.apply_escape(command[1], command[2])
-                text = text[command.end():]
+                text = text[command.end() :]
             elif text.startswith(b"\x1b") and len(text) < 12:
                 self.rest = text
                 return
@@ -48,7 +57,7 @@ class Screen:
                 plain = re.match(rb"[^\x1b]+", text)
                 assert plain, f"unknown command {text[:20]!r}"
                 self.lines[self.row] = self.lines.get(self.row, b"") + plain[0]
-                text = text[plain.end():]
+                text = text[plain.end() :]
 
     def apply_escape(self, numbers, letter):
         if letter == b"H":
@@ -67,7 +76,10 @@ class Screen:
             self.drawn[self.row] += 1
 
     def text(self):
-        return [self.lines.get(row, b"").decode(errors="replace").rstrip("\r\n") for row in range(1, max(self.lines, default=0) + 1)]
+        return [
+            self.lines.get(row, b"").decode(errors="replace").rstrip("\r\n")
+            for row in range(1, max(self.lines, default=0) + 1)
+        ]
 
 
 def resize(fd, columns):
@@ -75,7 +87,8 @@ def resize(fd, columns):
 
 
 def run_with_job_control(command, begin, reports):
-    """Runs the command like a shell with job control, so that it can be stopped. Reports its PID and its changes of state."""
+    """Runs the command like a shell with job control, so that it can be stopped. Reports its PID and its changes of
+    state."""
     os.read(begin, 1)
     pid = os.fork()
     if pid == 0:
@@ -151,7 +164,9 @@ class Run:
         elif name == "run":
             return subprocess.run(["bash", "-c", value], check=False).returncode == 0
         elif name == "stopped":
-            return self.until(lambda: self.stopped) and self.until(self.is_restored)  # The last output may not be read yet.
+            return self.until(lambda: self.stopped) and self.until(
+                self.is_restored
+            )  # The last output may not be read yet.
         elif name == "end":
             if not self.until(lambda: self.status is not None):
                 return False
@@ -162,13 +177,15 @@ class Run:
 
 def main():
     split = sys.argv.index("--")
-    steps, run = sys.argv[1:split], Run(sys.argv[split + 1:])
+    steps, run = sys.argv[1:split], Run(sys.argv[split + 1 :])
     while steps:
         name = steps.pop(0)
         value = steps.pop(0) if name != "stopped" else ""
         if not run.step(name, value):
-            print(f"step '{name} {value}' failed; status {run.status},",
-                  f"the terminal {'is' if run.is_restored() else 'is not'} restored")
+            print(
+                f"step '{name} {value}' failed; status {run.status},",
+                f"the terminal {'is' if run.is_restored() else 'is not'} restored",
+            )
             print("\n".join(run.screen.text()))
             if run.status is None:
                 os.kill(run.pid, signal.SIGKILL)

@@ -17,15 +17,18 @@ mount_all() { mount -T "$work/fstab" -a && daemon=$(status_number pid) && echo "
 for entry in "kv ephemeral" "$store fsname=kv" "kv store=$store" "$work/link/store defaults"; do
   echo "${entry% *} $mnt fuse.quorumfs ${entry#* },timeout=1m 0 0" >"$work/fstab"
   mount_all
-  is "$(mount -T "$work/fstab" -a 2>&1; echo $?) $(status_number pid)" "0 $daemon" "${entry//$work/}: a second mount -a changes nothing"
+  is "$(mount -T "$work/fstab" -a 2>&1; echo $?) $(status_number pid)" "0 $daemon" \
+    "${entry//$work/}: a second mount -a changes nothing"
   echo value >"$mnt/key"
   alive "$daemon" && umount -c "$mnt" && dead "$daemon"
   is $? 0 "${entry//$work/}: umount returns when the daemon has exited"
 done
 
 mount_all
-fails_with 1 "already mounted" "another store does not pass for the mounted one" mount -t fuse.quorumfs "$work/other" "$mnt"
-fails_with 1 "already mounted" "a writable mount does not pass for a read-only one" mount -t fuse.quorumfs -o ro "$store" "$mnt"
+fails_with 1 "already mounted" "another store does not pass for the mounted one" \
+  mount -t fuse.quorumfs "$work/other" "$mnt"
+fails_with 1 "already mounted" "a writable mount does not pass for a read-only one" \
+  mount -t fuse.quorumfs -o ro "$store" "$mnt"
 passes "umount in another mount namespace does not wait for the daemon" unshare -m umount -c "$mnt"
 mkdir "$mnt/directory"
 mount --bind "$mnt/directory" "$work/bound"

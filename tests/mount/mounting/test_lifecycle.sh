@@ -139,7 +139,8 @@ is "$(findmnt -n -o SOURCE "$mnt")" "my,name" "fsname= accepts an escaped comma"
 passes "umount of a mount with fsname= succeeds" "$QUORUMFS" umount "$mnt"
 
 ln -s "$QUORUMFS" "$work/mount.fuse.quorumfs"
-passes "mount.fuse.quorumfs accepts the arguments of mount(8)" "$work/mount.fuse.quorumfs" "$store" "$mnt" -o rw,noauto,_netdev
+passes "mount.fuse.quorumfs accepts the arguments of mount(8)" \
+  "$work/mount.fuse.quorumfs" "$store" "$mnt" -o rw,noauto,_netdev
 daemon=$(daemon_pid) && echo "$daemon" >>"$work/pids"
 is "$(cat "$mnt/p")" precious "a mount made by mount.fuse.quorumfs serves reads"
 passes "umount of a mount made by mount.fuse.quorumfs succeeds" "$QUORUMFS" umount "$mnt"

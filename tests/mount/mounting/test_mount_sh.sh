@@ -12,7 +12,8 @@ fails_with 2 "--wibble" "mount.sh rejects an unknown flag" "$script" --wibble "$
 fails_with 2 "requires a list of options" "mount.sh rejects -o without options" "$script" -o
 fails_with 2 "cannot be combined with -o" "mount.sh rejects -u together with -o" "$script" -u -o sync "$mnt"
 fails_with 2 "wibble" "mount.sh rejects an unknown mount option" "$script" -o "store=$store,wibble" "$work/new"
-fails_with 2 "replicas=4" "mount.sh rejects more replicas than nodes" "$script" -o "store=$store,nodes=3,replicas=4" "$work/new"
+fails_with 2 "replicas=4" "mount.sh rejects more replicas than nodes" \
+  "$script" -o "store=$store,nodes=3,replicas=4" "$work/new"
 touch "$work/file"
 fails_with 2 "not a directory" "mount.sh rejects a file as the mount point" "$script" -o "store=$store" "$work/file"
 mkdir -p "$work/full/of"
@@ -33,8 +34,10 @@ said=$(limited 60 "$script" -o "store=$store" "$mnt")
 is "$?" 0 "a second run of mount.sh succeeds"
 has "$said" "already mounted" "the second run reports that the store is already mounted"
 is "$(grep -cF " $mnt " /proc/self/mountinfo)" 1 "the second run adds no mount"
-fails_with 2 "already mounted" "mount.sh rejects another store on the same mount point" "$script" -o "store=$work/other" "$mnt"
-fails_with 2 "in use by another mount" "mount.sh rejects a second mount of the same store" "$script" -o "store=$store" "$work/new"
+fails_with 2 "already mounted" "mount.sh rejects another store on the same mount point" \
+  "$script" -o "store=$work/other" "$mnt"
+fails_with 2 "in use by another mount" "mount.sh rejects a second mount of the same store" \
+  "$script" -o "store=$store" "$work/new"
 passes "the rejected mounts create no directory" test ! -e "$work/new" -a ! -e "$work/other"
 passes "mount.sh -u succeeds" "$script" -u "$mnt"
 passes "the mount is gone after mount.sh -u" not is_mounted
@@ -55,7 +58,8 @@ remember_daemon
 passes "mount.sh -u unmounts from a mount point that the user created" "$script" -u "$mnt"
 passes "mount.sh -u keeps a mount point that the user created" test -d "$mnt"
 
-# Check the message of mount.sh when it cannot install packages. The PATH has only the tools that the script itself needs.
+# Check the message of mount.sh when it cannot install packages. The PATH has only the tools that the script itself
+# needs.
 mkdir "$work/bin"
 for tool in bash sh env id dirname realpath cat mktemp rm printf grep sudo-absent; do
   ln -s "$(command -v "$tool")" "$work/bin/$tool" 2>/dev/null
@@ -65,10 +69,12 @@ printf '#!%s\necho 1000\n' "$(command -v bash)" >"$work/bin/fake-id"
 rm "$work/bin/id" && mv "$work/bin/fake-id" "$work/bin/id" && chmod 755 "$work/bin/id"
 said=$(PATH=$work/bin "$script" "$mnt" 2>&1)
 is "$? $(grep -c apt-get <<<"$said")" "2 0" "without apt-get, mount.sh fails and does not advise it"
-has "$said" "the library fuse3 (its pkg-config name), version 3.14 or later" "without apt-get, mount.sh names libraries and versions"
+has "$said" "the library fuse3 (its pkg-config name), version 3.14 or later" \
+  "without apt-get, mount.sh names libraries and versions"
 has "$said" "the command meson" "without apt-get, mount.sh names commands"
 ln -s "$(type -P false)" "$work/bin/apt-get"
-fails_with 2 "apt-get install -y --no-install-recommends gcc meson ninja-build pkg-config fuse3 libc6-dev libfuse3-dev libglib2.0-dev" \
+fails_with 2 "apt-get install -y --no-install-recommends gcc meson ninja-build pkg-config fuse3 \
+libc6-dev libfuse3-dev libglib2.0-dev" \
   "mount.sh lists the missing packages if it cannot install them" env PATH="$work/bin" "$script" "$mnt"
 
 # A library that is too old stops the script, whether it was there before or apt-get has just installed it.
@@ -87,7 +93,8 @@ passes "mount.sh installs nothing if a library is too old" test ! -e "$work/apt.
 
 # Without /dev/fuse, mount.sh builds nothing. This check uses a private /dev.
 without_fuse() {
-  mkdir -p "$work/dev" && mount -t tmpfs none "$work/dev" && touch "$work/dev/null" && mount --bind /dev/null "$work/dev/null" &&
+  mkdir -p "$work/dev" && mount -t tmpfs none "$work/dev" && touch "$work/dev/null" &&
+    mount --bind /dev/null "$work/dev/null" &&
     mount --rbind "$work/dev" /dev || return 77
   QUORUMFS_BUILD_DIR=$work/built "$script" "$mnt" 2>&1
   echo "$?"
@@ -103,9 +110,11 @@ if needs_root "mount.sh without /dev/fuse"; then
   if [ "$?" -eq 77 ]; then
     skip "mount.sh without /dev/fuse" "no /dev of our own here"
   else
-    is "$said" "mount.sh: /dev/fuse is missing; load the kernel module with 'modprobe fuse', or, in a container, pass the device through
+    is "$said" "mount.sh: /dev/fuse is missing; load the kernel module with 'modprobe fuse', \
+or, in a container, pass the device through
 2
-mount.sh: cannot use /dev/fuse: Read-only file system; root can grant access with 'chmod 666 /dev/fuse' (in a container, pass the device through)
+mount.sh: cannot use /dev/fuse: Read-only file system; root can grant access with 'chmod 666 /dev/fuse' \
+(in a container, pass the device through)
 2" "mount.sh explains what to do if /dev/fuse is missing or inaccessible"
     passes "mount.sh builds nothing if /dev/fuse is unusable" test ! -e "$work/built"
   fi
@@ -127,7 +136,8 @@ END
 chmod +x "$work/tools"/*
 build_on_terminal() {
   python3 -c 'import os, pty, sys
-sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))' env PATH="$work/tools:$PATH" QUORUMFS_BUILD_DIR="$work/new-build" "$script" "$@" </dev/null
+sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))' env PATH="$work/tools:$PATH" \
+    QUORUMFS_BUILD_DIR="$work/new-build" "$script" "$@" </dev/null
 }
 export QUORUMFS
 building="mount.sh: building quorumfs; the first build takes about a minute"
@@ -139,7 +149,8 @@ mounted $mnt" "the first build shows its progress on a terminal"
 remember_daemon
 passes "mount.sh -u succeeds after a build on a terminal" "$script" -u "$mnt"
 rm -r "$work/new-build"
-is "$(PATH=$work/tools:$PATH QUORUMFS_BUILD_DIR=$work/new-build "$script" -o "store=$store" "$mnt" 2>&1 | head -n 2)" "$building
+is "$(PATH=$work/tools:$PATH QUORUMFS_BUILD_DIR=$work/new-build "$script" -o "store=$store" "$mnt" 2>&1 | head -n 2)" \
+  "$building
 mounted $mnt" "without a terminal, the first build prints only one line"
 remember_daemon
 passes "mount.sh -u succeeds after a build without a terminal" "$script" -u "$mnt"

@@ -25,8 +25,10 @@ refused ephemeral "cannot be used together"
 fails_with 2 "store $store does not exist" "-o existing does not create a store" \
   "$QUORUMFS" mount -o "store=$store,existing" "$mnt/x"
 fails_with 2 "needs a value" "mount rejects -o store without a value" "$QUORUMFS" mount -o store "$mnt"
-fails_with 2 "overlap; neither may be inside the other" "mount rejects a mount point inside the store" "$QUORUMFS" mount -o "store=$store" "$store/mnt"
-fails_with 2 "overlap; neither may be inside the other" "mount rejects a store inside the mount point" "$QUORUMFS" mount -o "store=$mnt/store" "$mnt"
+fails_with 2 "overlap; neither may be inside the other" "mount rejects a mount point inside the store" \
+  "$QUORUMFS" mount -o "store=$store" "$store/mnt"
+fails_with 2 "overlap; neither may be inside the other" "mount rejects a store inside the mount point" \
+  "$QUORUMFS" mount -o "store=$mnt/store" "$mnt"
 fails_with 2 "log file $work/none/log: No such file" "mount rejects a log file in a missing directory" \
   "$QUORUMFS" mount -o "store=$store,log=$work/none/log" "$mnt"
 fails_with 2 "log file $work: Is a directory" "mount rejects a directory as the log file" \
@@ -37,21 +39,24 @@ refused log= "option log needs a value: log=FILE"
 refused log "option log needs a value"
 touch "$work/file"
 mkdir "$work/full" && touch "$work/full/x"
-fails_with 2 "not a directory" "mount rejects a file as the mount point" "$QUORUMFS" mount -o "store=$store" "$work/file"
+fails_with 2 "not a directory" "mount rejects a file as the mount point" \
+  "$QUORUMFS" mount -o "store=$store" "$work/file"
 fails_with 2 "move the files away, mount, and copy them into the store" "mount rejects a non-empty mount point" \
   "$QUORUMFS" mount -o "store=$store" "$work/full"
-fails_with 2 "store $work/full: the directory contains other files, such as 'x', but no store" "mount creates no store among other files" \
-  "$QUORUMFS" mount -o "store=$work/full" "$mnt"
-fails_with 1 "mount point $work/none: No such file or directory" "the helper for mount(8) rejects a missing mount point" \
-  "$QUORUMFS" "$store" "$work/none" -o rw
+fails_with 2 "store $work/full: the directory contains other files, such as 'x', but no store" \
+  "mount creates no store among other files" "$QUORUMFS" mount -o "store=$work/full" "$mnt"
+fails_with 1 "mount point $work/none: No such file or directory" \
+  "the helper for mount(8) rejects a missing mount point" "$QUORUMFS" "$store" "$work/none" -o rw
 ln -s none "$work/dangling"
 for path in dangling dangling/x; do
   fails_with 2 "dangling symbolic link" "mount rejects a mount point at or below a dangling symbolic link ($path)" \
     "$QUORUMFS" mount -o "store=$store" "$work/$path"
 done
 rm "$work/dangling"
-fails_with 2 "Not a directory" "mount rejects a mount point below a file" "$QUORUMFS" mount -o "store=$store" "$work/file/x"
-fails_with 2 "not a directory" "mount rejects a file as the store's directory" "$QUORUMFS" mount -o "store=$work/file" "$mnt"
+fails_with 2 "Not a directory" "mount rejects a mount point below a file" \
+  "$QUORUMFS" mount -o "store=$store" "$work/file/x"
+fails_with 2 "not a directory" "mount rejects a file as the store's directory" \
+  "$QUORUMFS" mount -o "store=$work/file" "$mnt"
 fails_with 2 "not a directory" "mount rejects a file as a node's directory" \
   "$QUORUMFS" mount -o "store=$store,node3=$work/file" "$mnt"
 fails_with 2 "store $work/file/x: $work/file is not" "mount rejects a store below a file" \
@@ -63,7 +68,8 @@ fails_with 2 "node 1: $work/file: not a directory" "mount rejects a file as the 
 fails_with 2 "mount point /proc/xx" "mount fails if the mount point cannot be created" \
   "$QUORUMFS" mount -o "store=$store" /proc/xx
 for command in mount umount get delete status; do
-  [ "$command" = status ] && wrong_usage=3 || wrong_usage=2 # `status` uses the exit statuses 0 to 2 to report the store's health.
+  # `status` uses the exit statuses 0 to 2 to report the store's health.
+  [ "$command" = status ] && wrong_usage=3 || wrong_usage=2
   fails_with "$wrong_usage" "the path is empty" "$command rejects an empty path" \
     bash -c 'cd "$1" && "$2" "$3" ""' - "$mnt" "$QUORUMFS" $command
 done
@@ -78,18 +84,20 @@ for flag in nosync ro ephemeral allow_other; do
   refused $flag=1 "option $flag takes no value"
 done
 fails_with 2 "missing argument MOUNTPOINT" "mount requires a mount point" "$QUORUMFS" mount -o "store=$store"
-fails_with 2 "too many arguments; to select a store, use '-o store=DIR'" "mount rejects a store as a positional argument" \
-  "$QUORUMFS" mount "$store" "$mnt"
+fails_with 2 "too many arguments; to select a store, use '-o store=DIR'" \
+  "mount rejects a store as a positional argument" "$QUORUMFS" mount "$store" "$mnt"
 fails_with 2 "--wibble" "mount rejects an unknown flag" "$QUORUMFS" mount --wibble "$mnt"
 fails_with 2 "wibble" "quorumfs rejects an unknown command" "$QUORUMFS" wibble
 fails_with 2 "missing" "quorumfs requires a command" "$QUORUMFS"
-fails_with 2 "unknown command 'unmount'; did you mean 'umount'?" "quorumfs suggests umount for 'unmount'" "$QUORUMFS" unmount "$mnt"
+fails_with 2 "unknown command 'unmount'; did you mean 'umount'?" "quorumfs suggests umount for 'unmount'" \
+  "$QUORUMFS" unmount "$mnt"
 fails_with 2 "missing argument VALUE|-" "put requires a value" "$QUORUMFS" put "$mnt/k"
 fails_with 2 "put '--' before a value that starts with '-'" "put explains how to pass a value that begins with '-'" \
   "$QUORUMFS" put "$mnt/k" -5
 fails_with 2 "timestamp" "put rejects a non-numeric timestamp" "$QUORUMFS" put "$mnt/k" v --timestamp soon
 fails_with 2 "timestamp" "put rejects a negative timestamp" "$QUORUMFS" put "$mnt/k" v --timestamp=-1
-fails_with 2 "timestamp" "delete rejects a timestamp of 2^64" "$QUORUMFS" delete "$mnt/k" --timestamp 18446744073709551616
+fails_with 2 "timestamp" "delete rejects a timestamp of 2^64" \
+  "$QUORUMFS" delete "$mnt/k" --timestamp 18446744073709551616
 fails_with 2 "not in a mounted" "put fails outside a mount" "$QUORUMFS" put "$mnt/k" v
 fails_with 2 "not in a mounted" "get fails outside a mount" "$QUORUMFS" get "$mnt/k"
 fails_with 2 "no quorumfs store is mounted" "umount fails if nothing is mounted" "$QUORUMFS" umount "$mnt"
@@ -109,13 +117,16 @@ done
 
 mount_store nodes=3,replicas=3,node2="$work/second",sync,x-test,noauto,defaults || exit 1
 is "$(ls "$work/second/replica.db")" "$work/second/replica.db" "node2= sets the directory of node 2"
-is "$(grep -c . "$mnt/.quorumfs/status.json" >/dev/null && status_number replicas)" 3 "replicas= sets the number of replicas"
+is "$(grep -c . "$mnt/.quorumfs/status.json" >/dev/null && status_number replicas)" 3 \
+  "replicas= sets the number of replicas"
 fails_with 2 "in use by another mount" "a second mount of the same store is rejected" \
   "$QUORUMFS" mount -o "store=$store,node2=$work/second" "$work/mnt2"
-fails_with 2 "already mounted" "a second mount on the same mount point is rejected" "$QUORUMFS" mount -o "store=$store" "$mnt"
+fails_with 2 "already mounted" "a second mount on the same mount point is rejected" \
+  "$QUORUMFS" mount -o "store=$store" "$mnt"
 fails_with 2 "already mounted" "--reuse rejects another store on the same mount point" \
   "$QUORUMFS" mount --reuse -o "store=$work/other" "$mnt"
-passes "--reuse succeeds if the store is already mounted" "$QUORUMFS" mount --reuse -o "store=$store,node2=$work/second" "$mnt"
+passes "--reuse succeeds if the store is already mounted" \
+  "$QUORUMFS" mount --reuse -o "store=$store,node2=$work/second" "$mnt"
 has "$("$QUORUMFS" mount --reuse -o "store=$store,ro" "$mnt" 2>&1 >/dev/null)" "unmount it first" \
   "--reuse with other options says that they are not used"
 is "$("$QUORUMFS" mount --reuse -o "store=$store,nodes=3" "$mnt" 2>&1 >/dev/null)" "" \
@@ -129,7 +140,8 @@ unmount_store
 fails_with 2 "option nodes=2: the store has 3 replicas of each key" "mount rejects fewer nodes than replicas" \
   "$QUORUMFS" mount -o "store=$store,nodes=2" "$mnt"
 mount_store existing,nosync,node2="$work/second" || exit 1
-is "$(status_number nodes) $(status_number replicas)" "3 3" "an existing store remembers its numbers of nodes and replicas"
+is "$(status_number nodes) $(status_number replicas)" "3 3" \
+  "an existing store remembers its numbers of nodes and replicas"
 
 # ---- copies of a store that has one node in an external directory ----
 echo original >"$mnt/k"
@@ -155,7 +167,8 @@ unmount_store
 passes "using the copied store leaves the original's external node unchanged" diff -r "$work/second" "$work/untouched"
 store=$original
 mount_store || exit 1
-is "$(cat "$mnt/k") $(state 1) $(state 2) $(state 3)" "original up up up" "the original store is unaffected by writes to its copy"
+is "$(cat "$mnt/k") $(state 1) $(state 2) $(state 3)" "original up up up" \
+  "the original store is unaffected by writes to its copy"
 unmount_store
 store=$work/moved
 mv "$original" "$store"
@@ -165,8 +178,8 @@ unmount_store
 store=$work/elsewhere
 cp -a "$work/moved" "$store"
 rm -r "$work/moved" # Copy and remove, as mv does between filesystems.
-fails_with 2 "if it was moved, mount with -o node2=$work/second" "a store moved between filesystems is treated as a copy" \
-  "$QUORUMFS" mount -o "store=$store" "$mnt"
+fails_with 2 "if it was moved, mount with -o node2=$work/second" \
+  "a store moved between filesystems is treated as a copy" "$QUORUMFS" mount -o "store=$store" "$mnt"
 mount_store node2="$work/second" || exit 1
 is "$(cat "$mnt/k") $(state 2)" "original up" "the moved store mounts when node2= confirms the external node"
 
@@ -190,7 +203,8 @@ mkdir "$work/user" && cp "$QUORUMFS" "$work/user/quorumfs" && mkdir "$work/user/
 chmod 755 "$work"
 as_user_of_few() {
   mknod "$work/user/fuse" c 10 229 && chmod 666 "$work/user/fuse" && mount --bind "$work/user/fuse" /dev/fuse &&
-    chown -R 54321 "$work/user" && setpriv --reuid=54321 --regid=54321 --clear-groups bash -c 'ulimit -u 12; exec "$0" "$@"' "$@"
+    chown -R 54321 "$work/user" &&
+    setpriv --reuid=54321 --regid=54321 --clear-groups bash -c 'ulimit -u 12; exec "$0" "$@"' "$@"
 }
 export -f as_user_of_few
 export work

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: the options of one mount are not silently lost at the next mount, even after a kill. Commands report what is missing.
+# Goal: the options of one mount are not silently lost at the next mount, even after a kill. Commands report what is
+# missing.
 . "$(dirname "$0")/../../lib/tap.sh"
 export NO_COLOR=1 # The checks on a terminal compare plain text.
 mount_it() { # ARGUMENT...
@@ -16,9 +17,11 @@ mount_it -o existing
 has "$(findmnt -n -o OPTIONS "$mnt")" noexec "after a kill, -o existing alone keeps the previous options"
 is "$(status_number size_max_bytes)" $((50 << 20)) "after a kill, the store still has its settings"
 has "$("$QUORUMFS" status -v "$mnt")" "sync       each write" "status reports that -o sync is in effect"
-has "$("$QUORUMFS" umount "$mnt" 2>&1)" "mount -o store=$store," "umount prints the command to mount again with the same options"
+has "$("$QUORUMFS" umount "$mnt" 2>&1)" "mount -o store=$store," \
+  "umount prints the command to mount again with the same options"
 passes "umount removes the mount point although the daemon that created it was killed" test ! -e "$mnt"
-fails_with 3 "run 'quorumfs mount MOUNTPOINT'" "status of an unmounted path suggests the mount command" "$QUORUMFS" status "$mnt"
+fails_with 3 "run 'quorumfs mount MOUNTPOINT'" "status of an unmounted path suggests the mount command" \
+  "$QUORUMFS" status "$mnt"
 
 mount_it -o "store=$store,timeout=8000ms"
 is "$(grep ^options "$work/out")" "options of the previous mount that are no longer in effect: noexec,inode_cache=500" \
@@ -35,7 +38,8 @@ kill_it
 sed -i s/noexec/noexeb/ "$store/options"
 mount_it -o existing
 passes "saved options that do not match their checksum are not used" not grep -q noexe "$work/out" "$store/options"
-fails_with 3 "specify its mount point" "status of the store's directory asks for the mount point" "$QUORUMFS" status "$store"
+fails_with 3 "specify its mount point" "status of the store's directory asks for the mount point" \
+  "$QUORUMFS" status "$store"
 fails_with 2 "expected a node number and a state" "the nodes command requires a node number before the state" \
   "$QUORUMFS" nodes "$mnt" down
 has "$("$QUORUMFS" help put)" "--if-timestamp" "'help put' prints the options of put"
@@ -53,8 +57,12 @@ for path in current/ current/f; do
 done
 
 set_state 2 down
-on_terminal() { python3 -c 'import pty, sys; pty.spawn(sys.argv[1:])' sh -c 'stty rows $2 cols 80; "$0" status -v "$1"' "$QUORUMFS" "$mnt" "$1"; }
-has "$(on_terminal 24 | tail -6)" "DEGRADED: node 2 is down" "on a short terminal, status repeats its verdict at the end"
+on_terminal() {
+  python3 -c 'import pty, sys; pty.spawn(sys.argv[1:])' sh \
+    -c 'stty rows $2 cols 80; "$0" status -v "$1"' "$QUORUMFS" "$mnt" "$1"
+}
+has "$(on_terminal 24 | tail -6)" "DEGRADED: node 2 is down" \
+  "on a short terminal, status repeats its verdict at the end"
 is "$(on_terminal 99 | grep -c DEGRADED)" 1 "on a tall terminal, status prints its verdict once"
 
 kill_it

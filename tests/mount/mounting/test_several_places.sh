@@ -36,8 +36,8 @@ unmount_store
 chmod 755 "$work"
 chown nobody "$mnt"
 cp "$QUORUMFS" "$work/quorumfs"
-as_owner() { "$top/tests/lib/as_user.sh" nobody sh -c '"$0" mount -q -o "store=$1,timeout=1m" "$2" && "$0" umount "$2" >/dev/null' \
-  "$work/quorumfs" "$store" "$mnt" 2>&1; }
+as_owner() { "$top/tests/lib/as_user.sh" nobody sh -c \
+  '"$0" mount -q -o "store=$1,timeout=1m" "$2" && "$0" umount "$2" >/dev/null' "$work/quorumfs" "$store" "$mnt" 2>&1; }
 has "$(as_owner)" "run: chown -R $(id -u nobody):" "the mount explains a root directory that its user cannot write to"
 mount_store && chown -R nobody: "$mnt" && unmount_store
 is "$(as_owner; echo $?)" 0 "the remedy works"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Goal: systemd accepts the unit quorumfs@.service, and the daemon reports readiness and shutdown as Type=notify requires. The
-# test first replaces systemd's socket with its own. Then a private systemd instance starts, restarts and stops the unit.
+# Goal: systemd accepts the unit quorumfs@.service, and the daemon reports readiness and shutdown as Type=notify
+# requires. The test first replaces systemd's socket with its own. Then a private systemd instance starts, restarts and
+# stops the unit.
 . "$(dirname "$0")/../../lib/tap.sh"
 unit=$work/units/quorumfs@.service
 mkdir "$work/units"
@@ -13,7 +14,8 @@ else
   skip "systemd accepts the unit" "no systemd-analyze here"
 fi
 setting() { sed -n "s/^$1=//p" "$unit"; }
-is "$(setting Type) $(setting StateDirectory)" "notify quorumfs" "the unit has Type=notify and a state directory for stores"
+is "$(setting Type) $(setting StateDirectory)" "notify quorumfs" \
+  "the unit has Type=notify and a state directory for stores"
 
 # listen.py writes each datagram that it receives to a file, as one line.
 cat >"$work/listen.py" <<'END'
@@ -78,8 +80,8 @@ stop_listening
 NOTIFY_SOCKET=$work/nobody mount_store
 is "$(echo y >"$mnt/k" && cat "$mnt/k")" y "the mount works when nothing listens on NOTIFY_SOCKET"
 
-# Runs systemd as process 1 in new namespaces. It sees this system's files read-only, has only our unit and the mandatory ones,
-# and cannot change any kernel setting.
+# Runs systemd as process 1 in new namespaces. It sees this system's files read-only, has only our unit and the
+# mandatory ones, and cannot change any kernel setting.
 boot() { # ROOT: must be called inside the new namespaces.
   local root=$1 directory device major minor
   mount --make-rprivate / && mkdir "$root" && mount --bind / "$root" && mount -o remount,bind,ro "$root" &&
@@ -106,7 +108,8 @@ boot() { # ROOT: must be called inside the new namespaces.
     /lib/systemd/systemd --system --unit=boot.target --show-status=no
 }
 in_system() { # COMMAND...
-  limited 90 nsenter --target "$init" --mount --pid --uts --ipc --cgroup --root --wd env PATH=/usr/sbin:/usr/bin bash -c "$*"
+  limited 90 nsenter --target "$init" --mount --pid --uts --ipc --cgroup --root \
+    --wd env PATH=/usr/sbin:/usr/bin bash -c "$*"
 }
 is_booted() {
   read -r init _ <"/proc/$system/task/$system/children" # The file has no final newline, so `read` reports a failure.
@@ -116,26 +119,32 @@ hierarchy=/sys/fs/cgroup
 [ "$(stat -f -c %T "$hierarchy")" = cgroup2fs ] || hierarchy=$hierarchy/systemd
 group=$hierarchy/quorumfs-test-$$
 if [ "$(id -u)" -ne 0 ] || [ ! -x /lib/systemd/systemd ] || ! mkdir "$group" 2>/dev/null; then
-  skip "a real systemd starts, restarts and stops the unit" "needs root, systemd and permission to create control groups"
+  skip "a real systemd starts, restarts and stops the unit" \
+    "needs root, systemd and permission to create control groups"
   finish
 fi
 export -f boot
 export top QUORUMFS hierarchy init killed
-(echo "$BASHPID" >"$group/cgroup.procs" && exec setpriv --pdeathsig KILL unshare --mount --pid --fork --kill-child --uts --ipc \
-  --cgroup bash -c "boot '$work/root'") >"$work/boot" 2>&1 &
+(echo "$BASHPID" >"$group/cgroup.procs" && exec setpriv --pdeathsig KILL unshare --mount --pid --fork --kill-child \
+  --uts --ipc --cgroup bash -c "boot '$work/root'") >"$work/boot" 2>&1 &
 system=$!
 within 60 is_booted || diag "$(cat "$work/boot")"
 main_pid() { in_system systemctl show -P MainPID quorumfs@run-kv; }
-is "$(in_system 'systemctl start quorumfs@run-kv && echo x >/run/kv/k && cat /run/kv/k && ls /var/lib/quorumfs')" $'x\nrun-kv' \
-  "a real systemd starts the unit and waits until the mount is ready"
+is "$(in_system 'systemctl start quorumfs@run-kv && echo x >/run/kv/k && cat /run/kv/k && ls /var/lib/quorumfs')" \
+  $'x\nrun-kv' "a real systemd starts the unit and waits until the mount is ready"
 former=$(main_pid)
-is "$(in_system 'systemctl restart quorumfs@run-kv && cat /run/kv/k')" x "systemd restarts the unit, and the data is still there"
+is "$(in_system 'systemctl restart quorumfs@run-kv && cat /run/kv/k')" x \
+  "systemd restarts the unit, and the data is still there"
 killed=$(main_pid)
 passes "the restarted unit runs a new process" test "$killed" -ne "$former"
 in_system "kill -KILL $killed"
-is_back() { [ "$(main_pid)" != "$killed" ] && [ "$(in_system 'systemctl is-active quorumfs@run-kv; cat /run/kv/k')" = $'active\nx' ]; }
+is_back() {
+  [ "$(main_pid)" != "$killed" ] &&
+    [ "$(in_system 'systemctl is-active quorumfs@run-kv; cat /run/kv/k')" = $'active\nx' ]
+}
 passes "systemd restarts the unit after a crash" within 60 is_back
-is "$(in_system 'exec 8</run/kv/k; systemctl stop quorumfs@run-kv; systemctl show -P Result -P ActiveState quorumfs@run-kv
+is "$(in_system 'exec 8</run/kv/k; systemctl stop quorumfs@run-kv
+  systemctl show -P Result -P ActiveState quorumfs@run-kv
   grep -c /run/kv /proc/self/mountinfo')" $'success\ninactive\n0' "systemd stops the unit while a file is open"
 kill -KILL "$init"
 wait "$system" 2>/dev/null

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: status and umount never hang. They name the process that does not respond or that keeps the mount in use, and suggest a
-# remedy. An exiting daemon unmounts only its own mount, never one that has replaced it.
+# Goal: status and umount never hang. They name the process that does not respond or that keeps the mount in use, and
+# suggest a remedy. An exiting daemon unmounts only its own mount, never one that has replaced it.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 
@@ -8,7 +8,8 @@ mount_store || exit 1
 kill -STOP "$daemon"
 is_stopped() { grep -q '^State:.T' "/proc/$daemon/status"; }
 within 60 is_stopped
-silent="$mnt: the daemon (process $daemon) is suspended; resume it with 'kill -CONT $daemon', or terminate it with 'kill -9 $daemon'"
+silent="$mnt: the daemon (process $daemon) is suspended; resume it with 'kill -CONT $daemon',"
+silent+=" or terminate it with 'kill -9 $daemon'"
 fails_with 3 "$silent" "status reports that the daemon is stopped" "$QUORUMFS" status "$mnt"
 fails_with 1 "$silent" "nodes reports that the daemon is stopped" "$QUORUMFS" nodes "$mnt"
 fails_with 1 "$silent" "umount reports that the daemon is stopped" "$QUORUMFS" umount "$mnt"
@@ -19,7 +20,8 @@ fails_with 1 "$silent" "put reports that the daemon is stopped" "$QUORUMFS" put 
 fails_with 1 '{"code":"no-answer",' "put --json reports a stopped daemon with the code no-answer" \
   "$QUORUMFS" put --json "$mnt/k" x
 kill -CONT "$daemon"
-is "$("$QUORUMFS" status "$mnt" | head -1)" "HEALTHY: all 5 nodes are up; any 2 may fail (warning: all nodes share one disk)" \
+is "$("$QUORUMFS" status "$mnt" | head -1)" \
+  "HEALTHY: all 5 nodes are up; any 2 may fail (warning: all nodes share one disk)" \
   "status works again after the daemon is resumed"
 
 # hangs.py imitates a hung daemon. It holds the store's lock and the mount, but serves no request.
@@ -40,7 +42,8 @@ if [ "$(id -u)" -eq 0 ]; then
   python3 "$work/hangs.py" "$work/hung-store" "$work/hung" >"$work/hangs" &
   hung=$!
   within 60 grep -q mounted "$work/hangs"
-  silent="$work/hung: the daemon (process $hung) is not responding; terminate it with 'kill -9 $hung' and mount again; no acknowledged"
+  silent="$work/hung: the daemon (process $hung) is not responding;"
+  silent+=" terminate it with 'kill -9 $hung' and mount again; no acknowledged"
   fails_with 3 "$silent" "status reports a hung daemon" "$QUORUMFS" status "$work/hung"
   fails_with 1 "$silent" "umount reports a hung daemon" "$QUORUMFS" umount "$work/hung"
   fails_with 2 "$silent" "mount on the same mount point reports a hung daemon" \
@@ -59,8 +62,8 @@ tail -f "$mnt/.quorumfs/status" >/dev/null 2>&1 &
 reader=$!
 has_it_open() { grep -q "$mnt" <(readlink "/proc/$reader"/fd/*); }
 within 60 has_it_open
-fails_with 1 "is in use by process $reader (tail, in $mnt/.quorumfs/status)" "umount names the process that has a file open" \
-  "$QUORUMFS" umount "$mnt"
+fails_with 1 "is in use by process $reader (tail, in $mnt/.quorumfs/status)" \
+  "umount names the process that has a file open" "$QUORUMFS" umount "$mnt"
 kill "$reader"
 wait "$reader" 2>/dev/null
 if [ "$(id -u)" -eq 0 ]; then
@@ -97,7 +100,8 @@ or unmount it there with: nsenter -t $worker -m umount $mnt" \
   unshare -m --propagation private sleep 1000 &
   worker=$!
   within 60 has_own_namespace
-  passes "umount also ends the copies of a mount in other namespaces if mount created its mount point" "$QUORUMFS" umount "$work/made"
+  passes "umount also ends the copies of a mount in other namespaces if mount created its mount point" \
+    "$QUORUMFS" umount "$work/made"
   passes "umount removes the mount point that mount created" test ! -e "$work/made"
   kill "$worker"
   wait "$worker" 2>/dev/null
@@ -119,7 +123,8 @@ is "$? $(cat "$work/watch.err")" "1 quorumfs: watch: the store was unmounted" \
 
 # An attempt to mount a store that is in use reports the existing mount point, or the process if that mount is detached.
 mount_store || exit 1
-fails_with 2 "(process $daemon), mounted on $mnt; to mount a second store, give it its own directory with -o store=DIR" \
+fails_with 2 \
+  "(process $daemon), mounted on $mnt; to mount a second store, give it its own directory with -o store=DIR" \
   "mounting a store that is in use reports its current mount point" \
   "$QUORUMFS" mount -o "store=$store" "$work/second"
 echo x >"$mnt/k"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: after a crash, a store that starts without two nodes that may have the newest writes cannot make writes durable. It
-# refuses every change at once, says why, serves the files that it can, and accepts writes again when a node returns.
+# Goal: after a crash, a store that starts without two nodes that may have the newest writes cannot make writes durable.
+# It refuses every change at once, says why, serves the files that it can, and accepts writes again when a node returns.
 . "$(dirname "$0")/../../lib/tap.sh"
 # A request that waited for its timeout instead of being refused would be taken for a hang.
 request_timeout_ms=600000

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: the cost of a node's catch-up depends on what the node missed, not on the size of the store. The test checks the numbers
-# of messages and copied records, and only reports the times. This is a larger run:
+# Goal: the cost of a node's catch-up depends on what the node missed, not on the size of the store. The test checks the
+# numbers of messages and copied records, and only reports the times. This is a larger run:
 #   CATCHUP_STORES="1000 1000000" CATCHUP_KEYS=10000 tests/mount/nodes/test_catchup.sh
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
@@ -8,11 +8,14 @@ keys=${CATCHUP_KEYS:-2000}
 load=${QUORUMFS%/*}/tests/bench/load
 [ -x "$load" ] || { echo "Bail out! $load does not exist"; exit 1; }
 
-metric() { awk -v name="quorumfs_$1" 'index($1, name) == 1 { sum += $2 } END { print sum + 0 }' "$mnt/.quorumfs/metrics"; }
-# Counts the messages that a catch-up uses. It excludes the later comparison of all replicas, which depends on the size of the
-# store, and the sync rounds, which depend on the elapsed time.
+metric() {
+  awk -v name="quorumfs_$1" 'index($1, name) == 1 { sum += $2 } END { print sum + 0 }' "$mnt/.quorumfs/metrics"
+}
+# Counts the messages that a catch-up uses. It excludes the later comparison of all replicas, which depends on the size
+# of the store, and the sync rounds, which depend on the elapsed time.
 messages() {
-  awk '/^quorumfs_messages_sent_total{type="(hello|promise|view|intents|scan-records|scan-chunks|apply|chunks)"}/ { sum += $2 }
+  awk '/^quorumfs_messages_sent_total{type="(hello|promise|view|intents|scan-records|scan-chunks|apply|chunks)"}/ {
+    sum += $2 }
     END { print sum + 0 }' "$mnt/.quorumfs/metrics"
 }
 # Writes COUNT files missed/I, numbered from FIRST, with four threads.
@@ -39,7 +42,8 @@ catch_up() { # STORED NAME: lets node 3 catch up, and sets $messages and $copied
   set_state 3 up
   within 600 is_up 3 || { not_ok "$2: node 3 returns" "$(state 3)"; return 1; }
   took=$(($(now_ms) - started))
-  # The stand-ins are scanned next, with the same message types. Wait for the end, so that the count includes all of them.
+  # The stand-ins are scanned next, with the same message types. Wait for the end, so that the count includes all of
+  # them.
   within 300 nothing_moves
   messages=$(($(messages) - before_messages))
   copied=$(($(metric catchup_copied_total) - before_copied))
@@ -49,7 +53,9 @@ catch_up() { # STORED NAME: lets node 3 catch up, and sets $messages and $copied
 three_copies() {
   local node
   copies=0
-  for node in 1 2 3 4 5; do copies=$((copies + $(sql "$node" "select count(*) from record where dir = '$missed'"))); done
+  for node in 1 2 3 4 5; do
+    copies=$((copies + $(sql "$node" "select count(*) from record where dir = '$missed'")))
+  done
   [ "$copies" -eq $((3 * keys)) ]
 }
 
@@ -76,7 +82,8 @@ for stored in ${CATCHUP_STORES:-1000 40000}; do
   # The node is a replica of three in five keys, and it can receive each key from all three nodes that have it.
   passes "$stored keys: catch-up copies little more than the node missed" \
     test "$copied" -ge $((keys / 2)) -a "$copied" -le $((keys * 2))
-  passes "$stored keys: catch-up needs fewer messages ($messages) than there are missed keys" test "$messages" -lt "$keys"
+  passes "$stored keys: catch-up needs fewer messages ($messages) than there are missed keys" \
+    test "$messages" -lt "$keys"
   within 300 is_durable
   # The copies on the stand-ins are removed a little later.
   within 300 three_copies

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: an operator can evict nodes that are permanently lost. Work that waited for those nodes then continues, and an evicted
-# node returns empty, whatever its files contain.
+# Goal: an operator can evict nodes that are permanently lost. Work that waited for those nodes then continues, and an
+# evicted node returns empty, whatever its files contain.
 . "$(dirname "$0")/../../lib/tap.sh"
 # During the first mount, node 5 must stay slow without being marked failed, however long the writes take.
 request_timeout_ms=600000
@@ -8,7 +8,8 @@ mount_store faults || exit 1
 request_timeout_ms=30000
 keys=60
 
-# Counts the keys that have one of these texts ($good), that cannot be read ($refused), and that have other content ($wrong).
+# Counts the keys that have one of these texts ($good), that cannot be read ($refused), and that have other content
+# ($wrong).
 count_reads() { # TEXT...
   local i value text hit
   good=0 refused=0 wrong=0
@@ -27,12 +28,14 @@ export keys
 passes "all keys are written" write_all first
 within 60 is_durable
 remember_owners
-fails_with 1 "in use; 'quorumfs status' shows its state" "evicting a node that is up is refused" "$QUORUMFS" nodes "$mnt" 2 evict
+fails_with 1 "in use; 'quorumfs status' shows its state" "evicting a node that is up is refused" \
+  "$QUORUMFS" nodes "$mnt" 2 evict
 fails_with 1 "Device or resource busy" "evicting a node that is up through its state file is refused" \
   bash -c "echo evict >'$mnt/.quorumfs/nodes/2/state'"
 is "$(state 2)" up "the node stays up after the refused evictions"
 
-# Two of five node directories are lost at once. Some writes are not yet durable, because a third node receives them slowly.
+# Two of five node directories are lost at once. Some writes are not yet durable, because a third node receives them
+# slowly.
 echo 600000ms >"$mnt/.quorumfs/nodes/5/delay"
 passes "all keys are written again" write_all second
 kill_daemon
@@ -49,7 +52,8 @@ has "$(cat "$mnt/.quorumfs/metrics")" "quorumfs_health 2" "the health metric is 
 before=$refused
 at_stake="even synced ones, which may exist only on nodes 1 and 2"
 has "$output" "$at_stake, with:" "status says that an eviction may discard recent writes"
-fails_with 1 "$at_stake" "an eviction that may discard recent writes is refused without --force" "$QUORUMFS" nodes "$mnt" 1 evict
+fails_with 1 "$at_stake" "an eviction that may discard recent writes is refused without --force" \
+  "$QUORUMFS" nodes "$mnt" 1 evict
 passes "the first lost node can be evicted" "$QUORUMFS" nodes "$mnt" 1 evict --force
 is "$(state 1)" evicted "the state of the node is 'evicted'"
 count_reads second
@@ -58,13 +62,15 @@ passes "the second lost node can be evicted" bash -c "echo evict --force >'$mnt/
 count_reads first second
 is "$good $refused $wrong" "$keys 0 0" "every key can be read after both lost nodes are evicted"
 passes "every key can be written after both lost nodes are evicted" write_all third
-has "$("$QUORUMFS" status "$mnt")" "because nodes 1 and 2 were evicted" "status warns that the evictions may have lost data"
+has "$("$QUORUMFS" status "$mnt")" "because nodes 1 and 2 were evicted" \
+  "status warns that the evictions may have lost data"
 block_store_conf
 fails_with 1 "Input/output error" "the warning cannot be acknowledged while store.conf cannot be written" \
   bash -c "env echo seen >'$mnt/.quorumfs/status'"
 passes "the data loss warning stays after a failed acknowledgement" grep -q "may be missing" "$mnt/.quorumfs/status"
 unblock_store_conf
-passes "writing 'seen' to the status file acknowledges the data loss warning" bash -c "echo seen >'$mnt/.quorumfs/status'"
+passes "writing 'seen' to the status file acknowledges the data loss warning" \
+  bash -c "echo seen >'$mnt/.quorumfs/status'"
 passes "the data loss warning is gone after it is acknowledged" not grep -q "may be missing" "$mnt/.quorumfs/status"
 has "$("$QUORUMFS" nodes "$mnt")" evicted "quorumfs nodes shows the evicted state"
 set_state 1 up
@@ -90,10 +96,13 @@ passes "keys are deleted with a node down" bash -c "rm '$mnt'/key*"
 within 60 is_durable
 fails_with 1 "node 5" "gc waits for the node that is down" "$QUORUMFS" gc "$mnt"
 passes "the node that is down can be evicted" "$QUORUMFS" nodes "$mnt" 5 evict
-within 60 bash -c "[ \"\$(sed -n 's/^  \"gc_running\" : \\([a-z]*\\),*\$/\\1/p' '$mnt/.quorumfs/status.json')\" = false ]"
+within 60 bash -c \
+  "[ \"\$(sed -n 's/^  \"gc_running\" : \\([a-z]*\\),*\$/\\1/p' '$mnt/.quorumfs/status.json')\" = false ]"
 passes "gc succeeds after the eviction" "$QUORUMFS" gc "$mnt"
 left=0
-for node in 1 2 3 4; do left=$((left + $(sql "$node" "select count(*) from record where kind = 0 and substr(dir, 1, 1) <> '/'"))); done
+for node in 1 2 3 4; do
+  left=$((left + $(sql "$node" "select count(*) from record where kind = 0 and substr(dir, 1, 1) <> '/'")))
+done
 is "$left" 0 "no tombstone is left"
 rm -rf "$store/node-5" && cp -a "$work/copy" "$store/node-5"
 unmount_store
@@ -138,10 +147,13 @@ at_stake=$(grep -o 'may discard about [0-9]* files ([^)]*) stored only on nodes 
 # One file in ten has all its replicas on three given nodes. The store has 90 files with 9 MB.
 read -r files size < <(sed -E 's/.*about ([0-9]+) files \(([0-9.]+).*([KM]iB)\).*/\1 \2\3/; s/iB//' <<<"$at_stake")
 size=$(numfmt --from=iec "${size:-0}")
-passes "the refusal estimates the loss: $at_stake" test "$files" -ge 6 -a "$files" -le 14 -a "$size" -ge 400000 -a "$size" -le 2000000
-fails_with 1 "Device or resource busy" "the state file refuses that eviction too" bash -c "echo evict >'$mnt/.quorumfs/nodes/1/state'"
+passes "the refusal estimates the loss: $at_stake" \
+  test "$files" -ge 6 -a "$files" -le 14 -a "$size" -ge 400000 -a "$size" -le 2000000
+fails_with 1 "Device or resource busy" "the state file refuses that eviction too" \
+  bash -c "echo evict >'$mnt/.quorumfs/nodes/1/state'"
 passes "a refused eviction changes nothing" not grep -q evicted "$mnt/.quorumfs/nodes/1/state"
-has "$("$QUORUMFS" status "$mnt")" "replace them, which $at_stake, with:" "status gives the estimate when it suggests the eviction"
+has "$("$QUORUMFS" status "$mnt")" "replace them, which $at_stake, with:" \
+  "status gives the estimate when it suggests the eviction"
 fails_with 2 "applies only to 'evict'" "--force is refused with another action" "$QUORUMFS" nodes "$mnt" 1 down --force
 for i in 1 2 3; do
   fails_with 0 "this $at_stake" "node $i is evicted with --force, after the estimate is shown" \
@@ -177,10 +189,14 @@ is "$wrong" 0 "every key that is left has its value"
 output=$("$QUORUMFS" status "$mnt")
 is $? 1 "status still exits with 1 for possible data loss when all nodes are up"
 # The date may have changed during the test.
-has "${output//$day_before/$(date +%F)}" "files may be missing or outdated because nodes 1, 2 and 3 were evicted or damaged on $(date +%F)" \
+has "${output//$day_before/$(date +%F)}" \
+  "files may be missing or outdated because nodes 1, 2 and 3 were evicted or damaged on $(date +%F)" \
   "status gives the date of the possible loss and the evicted nodes"
 passes "few files are lost: $absent of $keys small ones, $big of 30 large ones" test "$absent" -lt 20 -a "$big" -lt 12
-loss_is_reported() { [ "$(status_number lost_values)" -ge 1 ] && grep -q 'big[0-9]*: removed the file because its data existed only on evicted nodes' "$work/log"; }
+loss_is_reported() {
+  [ "$(status_number lost_values)" -ge 1 ] &&
+    grep -q 'big[0-9]*: removed the file because its data existed only on evicted nodes' "$work/log"
+}
 passes "values whose data is lost are removed, counted and named in the log" within 60 loss_is_reported
 passes "at least one file was lost with the three nodes" test $((absent + big)) -ge 1
 passes "all keys can be written after the loss" write_all fifth
@@ -193,7 +209,8 @@ within 60 is_up 4 && within 60 is_up 5
 unmount_store
 mount_store || exit 1
 has "$("$QUORUMFS" status "$mnt")" "nodes 1, 2 and 3 were evicted" "the data loss warning survives a remount"
-fails_with 1 "Invalid argument" "the status file refuses a word other than 'seen'" bash -c "echo now >'$mnt/.quorumfs/status'"
+fails_with 1 "Invalid argument" "the status file refuses a word other than 'seen'" \
+  bash -c "echo now >'$mnt/.quorumfs/status'"
 passes "the data loss warning can be acknowledged after a remount" bash -c "echo seen >'$mnt/.quorumfs/status'"
 is_healthy() { "$QUORUMFS" status "$mnt" >/dev/null; }
 passes "the store is healthy after the warning is acknowledged" within 60 is_healthy

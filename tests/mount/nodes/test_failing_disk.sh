@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a disk that is full, failing or read-only affects only its own node. The store keeps working, and the node returns
-# automatically when its disk works again.
+# Goal: a disk that is full, failing or read-only affects only its own node. The store keeps working, and the node
+# returns automatically when its disk works again.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=10000
 keys=30
@@ -56,8 +56,8 @@ if mount -t tmpfs -o size=8m none "$disk" 2>/dev/null; then
   is "$attempt" 6 "the daemon keeps restarting the node, which fails while its disk is full"
   becomes_durable() { if within 60 is_durable; then ok "$1"; else not_ok "$1" "$(cat "$mnt/.quorumfs/status")"; fi; }
   becomes_durable "writes become durable without the failed node"
-  # Enlarge the disk, as an administrator would. The deletes alone free no space there, because the failed node never received
-  # them.
+  # Enlarge the disk, as an administrator would. The deletes alone free no space there, because the failed node never
+  # received them.
   mount -o remount,size=100m "$disk"
   returns 2 "disk enlarged"
   passes "the large files are intact after the node rejoins" large_is_whole 30
@@ -88,7 +88,8 @@ if mount -t tmpfs -o size=8m none "$disk" 2>/dev/null; then
   mount -t tmpfs -o size=1m none "$disk"
   mount_store || exit 1
   has "$(failure_of 2)" "its directory is missing" "a node whose disk is not mounted fails"
-  passes "status.json names the missing directory" within 60 grep -qF "directory $disk/qfs is missing" "$mnt/.quorumfs/status.json"
+  passes "status.json names the missing directory" within 60 grep -qF "directory $disk/qfs is missing" \
+    "$mnt/.quorumfs/status.json"
   passes "writes succeed while one disk is not mounted" write_all unmounted
   is "$(ls -A "$disk")" "" "no replica is created at the mount point of the missing disk"
   within 60 umount "$disk" # Retry, because the node accesses the directory periodically.
@@ -147,7 +148,8 @@ fails_with 1 "No space left" "exceeding the daemon's file size limit fails with 
 is "$(cat "$mnt/small")" small "reads succeed after the file size limit is reached"
 rm "$mnt/big"
 passes "writes succeed again after the oversized file is deleted" within 60 bash -c "echo x >'$mnt/other'"
-is "$("$QUORUMFS" status "$mnt" | head -1)" "HEALTHY: all 5 nodes are up; any 2 may fail (warning: all nodes share one disk)" \
+is "$("$QUORUMFS" status "$mnt" | head -1)" \
+  "HEALTHY: all 5 nodes are up; any 2 may fail (warning: all nodes share one disk)" \
   "the file size limit makes no node fail"
 unmount_store
 finish

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a node whose disk hangs delays no request while enough other nodes respond. If all disks hang, requests are delayed but
-# never fail.
+# Goal: a node whose disk hangs delays no request while enough other nodes respond. If all disks hang, requests are
+# delayed but never fail.
 . "$(dirname "$0")/../../lib/tap.sh"
 
 disk_root=$work/disks
@@ -59,7 +59,8 @@ sync_on() {
   local i=0
   while [ ! -e "$work/stop" ]; do
     i=$((i + 1))
-    dd if=/dev/zero of="$mnt/synced" bs=20000 count=1 conv=fsync,notrunc status=none 2>>"$work/errors" || echo "fsync: $i" >>"$work/errors"
+    dd if=/dev/zero of="$mnt/synced" bs=20000 count=1 conv=fsync,notrunc status=none 2>>"$work/errors" ||
+      echo "fsync: $i" >>"$work/errors"
     echo "$i" >"$work/count3"
   done
 }
@@ -178,7 +179,11 @@ is "$(cat "$mnt"/killed{0,19,39})" "killed 0
 killed 19
 killed 39" "the mount after the kill has all written data"
 passes "writes succeed on the mount after the kill" writes_many
-if waits_for_disk "$former"; then ok "the killed daemon is still blocked"; else not_ok "the killed daemon is still blocked"; fi
+if waits_for_disk "$former"; then
+  ok "the killed daemon is still blocked"
+else
+  not_ok "the killed daemon is still blocked"
+fi
 failure=$(failure_of 2)
 has "$failure" "failed: " "the node with the hung disk is failed in the new mount: $failure"
 answer 2

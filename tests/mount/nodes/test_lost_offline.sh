@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# Goal: an idle store survives the loss of any two of its five nodes between two mounts, however the daemon ended. A lost node's
-# directory is missing, empty or restored from an older copy. Every key can still be read, listed, overwritten and deleted,
-# without any action by the operator.
+# Goal: an idle store survives the loss of any two of its five nodes between two mounts, however the daemon ended. A
+# lost node's directory is missing, empty or restored from an older copy. Every key can still be read, listed,
+# overwritten and deleted, without any action by the operator.
 #
-# By default, each way of ending the daemon is combined with each kind of loss, and each pair of nodes is lost at least twice.
-# LOSSES=all tries every combination of ending, kind of loss and pair.
+# By default, each way of ending the daemon is combined with each kind of loss, and each pair of nodes is lost at least
+# twice. LOSSES=all tries every combination of ending, kind of loss and pair.
 #
-# By default the daemon ends after it reports that all writes are durable. TIMED=1 tests the documented times instead, which a
-# slow machine can miss: an unmount directly after the last write, and a kill three seconds after it.
+# By default the daemon ends after it reports that all writes are durable. TIMED=1 tests the documented times instead,
+# which a slow machine can miss: an unmount directly after the last write, and a kill three seconds after it.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 # A round tries each kind of loss on another pair. Ten rounds give each kind all ten pairs.
@@ -142,6 +142,7 @@ for way in unmounted terminated killed without_power; do
     done
     wait "${tries[@]}"
   done
-  is "$(cat "$work/$way.wrong")" "" "$way: all keys stay readable and writable after the loss of two nodes ($tried cases)"
+  is "$(cat "$work/$way.wrong")" "" \
+    "$way: all keys stay readable and writable after the loss of two nodes ($tried cases)"
 done
 finish

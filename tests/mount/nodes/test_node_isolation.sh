@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Goal: neither a full disk nor a user who can write to one node's directory can stop the other nodes or the daemon. This
-# includes filesystems on which stores to mapped memory fail for lack of space, and disks that are already full at startup.
+# Goal: neither a full disk nor a user who can write to one node's directory can stop the other nodes or the daemon.
+# This includes filesystems on which stores to mapped memory fail for lack of space, and disks that are already full at
+# startup.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=10000
 export keys=30
@@ -13,8 +14,8 @@ fill() { # DIRECTORY: fills its filesystem to the last block.
   dd if=/dev/zero of="$1/ballast2" bs=1K status=none 2>/dev/null
   sync -f "$1"
 }
-# Each call uses new names. A node releases its reserved space on a full disk, and could overwrite existing keys in that space
-# indefinitely.
+# Each call uses new names. A node releases its reserved space on a full disk, and could overwrite existing keys in that
+# space indefinitely.
 write_until_failed() { # NODE: also renames files, so that the next start has transactions to complete.
   local file
   for file in "$mnt/$(now_ms)-"{1..20}; do
@@ -107,7 +108,8 @@ unmount_store
 passes "the daemon exits within 30 seconds despite the endless triggers" test $(($(now_ms) - before)) -lt 30000
 
 other=$work/other
-(store=$other && mkdir "$work/mnt2" && mnt=$work/mnt2 && mount_store && echo other >"$mnt/key0" && within 60 is_durable && unmount_store) ||
+(store=$other && mkdir "$work/mnt2" && mnt=$work/mnt2 && mount_store && echo other >"$mnt/key0" &&
+  within 60 is_durable && unmount_store) ||
   not_ok "a second store is created"
 while_stopped() { # NAME COMMAND...
   local name=$1

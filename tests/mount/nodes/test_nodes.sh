@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: every key can be read and written while any two of five nodes are unavailable. Without a quorum, writes fail immediately
-# and reads return no stale data. A returning node catches up, and finally all replicas agree.
+# Goal: every key can be read and written while any two of five nodes are unavailable. Without a quorum, writes fail
+# immediately and reads return no stale data. A returning node catches up, and finally all replicas agree.
 . "$(dirname "$0")/../../lib/tap.sh"
 overwrite_wait=60s
 request_timeout_ms=30000
@@ -11,7 +11,8 @@ export keys
 
 passes "all keys are written with five nodes" write_all first
 is "$(state 1)" up "node 1 is up after the mount"
-# Store the directory's times now. Otherwise they are written a second later, and a node that is down by then misses them.
+# Store the directory's times now. Otherwise they are written a second later, and a node that is down by then misses
+# them.
 touch "$mnt"
 within 60 is_durable
 remember_owners
@@ -58,11 +59,13 @@ fails_with 1 "Host is down" "truncate fails with 'Host is down' without a quorum
 for ((i = 0; i < keys; i++)); do echo third >"$mnt/key$i"; done 2>"$work/errors"
 is "$(grep -c 'Host is down' "$work/errors")" "$keys" "every write fails without a quorum"
 is "$(status_number timed_out)" 0 "writes without a quorum fail without waiting for the timeout"
-fails_with 1 "Host is down" "a shell redirection fails with 'Host is down' without a quorum" bash -c "echo third >'$mnt/key0'"
+fails_with 1 "Host is down" "a shell redirection fails with 'Host is down' without a quorum" \
+  bash -c "echo third >'$mnt/key0'"
 fails_with 1 "Host is down" "put fails with 'Host is down' without a quorum" "$QUORUMFS" put "$mnt/key0" third
 fails_with 1 "Host is down" "rm fails with 'Host is down' without a quorum" rm "$mnt/key0"
 fails_with 1 "Host is down" "mkdir fails with 'Host is down' without a quorum" mkdir "$mnt/other"
-fails_with 1 "Host is down" "creating a file fails with 'Host is down' without a quorum" bash -c "echo third >'$mnt/fresh'"
+fails_with 1 "Host is down" "creating a file fails with 'Host is down' without a quorum" \
+  bash -c "echo third >'$mnt/fresh'"
 wrong=0 read=0
 for ((i = 0; i < keys; i++)); do
   case $(cat "$mnt/key$i" 2>&1) in
@@ -152,7 +155,8 @@ is "$(cat "$mnt/colour")" green "a key is writable after two node directories ar
 # An idle node checks its files only once per request timeout, so this function keeps the nodes in use.
 both_are_rebuilt() {
   touch "$mnt/colour" "$mnt"/key? && [ "$(status_number replicas_rebuilt)" -eq 2 ] &&
-    [ "$(head -1 "$mnt/.quorumfs/status")" = "HEALTHY: all 5 nodes are up; any 2 may fail (warning: all nodes share one disk)" ]
+    [ "$(head -1 "$mnt/.quorumfs/status")" = \
+      "HEALTHY: all 5 nodes are up; any 2 may fail (warning: all nodes share one disk)" ]
 }
 passes "both nodes are rebuilt and the store is healthy" within 60 both_are_rebuilt
 agreement 3 "every key has three copies again"
@@ -166,7 +170,8 @@ mkdir "$work/disk"
 mount_store "node1=$work/disk/node" || exit 1
 set_state 1 down
 mv "$work/disk" "$work/away"
-fails_with 1 "directory $work/disk is missing" "bringing a node up fails if its disk is missing" "$QUORUMFS" nodes "$mnt" 1 up
+fails_with 1 "directory $work/disk is missing" "bringing a node up fails if its disk is missing" \
+  "$QUORUMFS" nodes "$mnt" 1 up
 reports_missing() { "$QUORUMFS" status "$mnt" | grep -q "node 1 failed: its directory is missing"; }
 passes "status reports that a node's directory is missing" \
   within 60 reports_missing # Retry, because the node shows as "starting" during each restart.

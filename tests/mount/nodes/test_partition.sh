@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Goal: under any network partition, keys with a quorum on the coordinator's side work, and requests for other keys fail quickly
-# with a clear error. No stale value is read, and all replicas agree after the partition heals.
+# Goal: under any network partition, keys with a quorum on the coordinator's side work, and requests for other keys fail
+# quickly with a clear error. No stale value is read, and all replicas agree after the partition heals.
 #
 # TIMED=1 also checks how long the failures take, which depends on the speed of the machine.
 . "$(dirname "$0")/../../lib/tap.sh"
 # A node that is silent for half of this timeout is removed from the in-sync set.
 request_timeout_ms=3000
-# Without access times and automatic snapshots the store writes nothing by itself, so it is idle when a partition begins.
+# Without access times and automatic snapshots the store writes nothing by itself, so it is idle when a partition
+# begins.
 mount_store faults,noatime,history=0 || exit 1
 export keys=40
 limit_ms=$((2 * request_timeout_ms + 10000)) # Only a request without a deadline would take longer than this.
@@ -58,7 +59,8 @@ check_reads() {
 all_up() { local i; for i in 1 2 3 4 5; do is_up "$i" || return 1; done; }
 heal() { # NAME
   part heal
-  # Wait for durability first, because a silent node can still be removed from the in-sync set just after the partition heals.
+  # Wait for durability first, because a silent node can still be removed from the in-sync set just after the partition
+  # heals.
   passes "$1: all writes become durable after healing" within 60 is_durable
   if within 60 all_up; then ok "$1: all nodes return after healing"; else
     not_ok "$1: all nodes return after healing" "$(cat "$mnt/.quorumfs/status")"
@@ -97,14 +99,15 @@ majority_holds '4>1'
 majority_holds '1>4 5>1'
 majority_holds '1 2 4 5 | 3 1>5'
 
-# Checks that writes fail with a clear error and no stale value is read while the coordinator can reach only a minority. If two
-# nodes are reachable, keys with replicas on both keep their quorum until the other nodes are found to be silent.
+# Checks that writes fail with a clear error and no stale value is read while the coordinator can reach only a minority.
+# If two nodes are reachable, keys with replicas on both keep their quorum until the other nodes are found to be silent.
 minority_fails() { # GROUPS [KEYS]: KEYS is the number of writes that may succeed at first.
   round=$((round + 1))
   passes "$1: the partition is applied" part "$1"
   : >"$work/errors"
   try_all "round$round"
-  passes "$1: at most ${2:-0} writes succeed before the quorum loss is detected ($acknowledged)" test "$acknowledged" -le "${2:-0}"
+  passes "$1: at most ${2:-0} writes succeed before the quorum loss is detected ($acknowledged)" \
+    test "$acknowledged" -le "${2:-0}"
   took_less "$slowest" "$limit_ms" "$1: each write ends by its deadline (slowest: $slowest ms)"
   is "$(grep -vcE 'Host is down|Connection timed out' "$work/errors")" 0 \
     "$1: each failed write reports 'Host is down' or 'Connection timed out'"
@@ -125,8 +128,8 @@ minority_fails '3 | 1 2 4 5'
 minority_fails '1>2 1>3 1>4'
 minority_fails '2>1 3>1 4>1 5>1'
 
-# Creates a random combination of groups, one-way cuts, and slow or lossy links. The coordinator is located with the lowest node
-# of the first group. A node counts towards the quorum if the coordinator can reach it in both directions.
+# Creates a random combination of groups, one-way cuts, and slow or lossy links. The coordinator is located with the
+# lowest node of the first group. A node counts towards the quorum if the coordinator can reach it in both directions.
 random_partition() {
   local node coordinator='' cuts='' good=0 first='' second='' third='' slow=0
   for node in 1 2 3 4 5; do
@@ -144,7 +147,11 @@ random_partition() {
         # A node with a short delay or slight message loss still counts towards the quorum.
         if [ $((RANDOM % 3)) -eq 0 ]; then
           slow=1
-          if [ $((RANDOM % 2)) -eq 0 ]; then echo 100ms >"$mnt/.quorumfs/nodes/$node/delay"; else echo 0.1 >"$mnt/.quorumfs/nodes/$node/drop"; fi
+          if [ $((RANDOM % 2)) -eq 0 ]; then
+            echo 100ms >"$mnt/.quorumfs/nodes/$node/delay"
+          else
+            echo 0.1 >"$mnt/.quorumfs/nodes/$node/drop"
+          fi
         fi
         ;;
       esac
@@ -208,27 +215,34 @@ mount_store faults || exit 1
 
 # Invalid descriptions of a partition are rejected.
 part '1 2 3 | 4 5'
-for text in '1 2 3 | 4' '1 2 3 | 4 5 5' '1 2 3 | 4 6' '| 1 2 3 4 5' '1 2 3 4 5 |' '1>1' '1>' '1 > 9' 'healing' '1 2 3 4 5; 1>2' '1>2 | 3'; do
+for text in '1 2 3 | 4' '1 2 3 | 4 5 5' '1 2 3 | 4 6' '| 1 2 3 4 5' '1 2 3 4 5 |' '1>1' '1>' '1 > 9' 'healing' \
+  '1 2 3 4 5; 1>2' '1>2 | 3'; do
   fails_with 2 "partition: " "the partition command rejects '$text'" "$QUORUMFS" partition "$mnt" "$text"
-  fails_with 1 "Invalid argument" "the partition file rejects '$text'" bash -c "echo '$text' >'$mnt/.quorumfs/partition'"
+  fails_with 1 "Invalid argument" "the partition file rejects '$text'" \
+    bash -c "echo '$text' >'$mnt/.quorumfs/partition'"
 done
 has "$(cat "$mnt/.quorumfs/last-error")" "nothing was changed" "last-error explains why a partition was rejected"
 is "$(partition)" "1 2 3 | 4 5" "a rejected partition leaves the current one in place"
 passes "the content of the partition file can be written back to it" \
-  bash -c "printf '1 2 3 | 4 5\n1>2 3>1\n' >'$mnt/.quorumfs/partition' && cat '$mnt/.quorumfs/partition' >'$work/text' && cat '$work/text' >'$mnt/.quorumfs/partition' && cat '$mnt/.quorumfs/partition' | cmp - '$work/text'"
-is "$("$QUORUMFS" partition --json "$mnt")" '{"command":"partition","partition":"1 2 3 4 5\n1>2 3>1"}' "'partition --json' prints the partition as JSON"
+  bash -c "printf '1 2 3 | 4 5\n1>2 3>1\n' >'$mnt/.quorumfs/partition' &&
+    cat '$mnt/.quorumfs/partition' >'$work/text' && cat '$work/text' >'$mnt/.quorumfs/partition' &&
+    cat '$mnt/.quorumfs/partition' | cmp - '$work/text'"
+is "$("$QUORUMFS" partition --json "$mnt")" '{"command":"partition","partition":"1 2 3 4 5\n1>2 3>1"}' \
+  "'partition --json' prints the partition as JSON"
 heal "after the rejected partitions"
 
 # Test the command-line interface for nodes and faults.
 is "$("$QUORUMFS" nodes "$mnt" | wc -l)" 6 "'nodes' prints a table"
 passes "'nodes --json' lists five nodes" \
-  bash -c "'$QUORUMFS' nodes --json '$mnt' | python3 -c 'import json,sys; assert [n[\"node\"] for n in json.load(sys.stdin)[\"nodes\"]] == [1,2,3,4,5]'"
+  bash -c "'$QUORUMFS' nodes --json '$mnt' |
+    python3 -c 'import json,sys; assert [n[\"node\"] for n in json.load(sys.stdin)[\"nodes\"]] == [1,2,3,4,5]'"
 passes "'nodes' takes a node down" "$QUORUMFS" nodes "$mnt" 2 down
 is "$(state 2)" down "the node is down after 'nodes 2 down'"
 passes "'nodes' brings a node up" "$QUORUMFS" nodes "$mnt" 2 up
 fails_with 2 "unknown action 'sideways'" "'nodes' rejects an unknown state" "$QUORUMFS" nodes "$mnt" 2 sideways
 fails_with 2 "no node 6" "'nodes' rejects a nonexistent node" "$QUORUMFS" nodes "$mnt" 6 down
-fails_with 2 "expected a node number and a state" "'nodes' requires a state after the node number" "$QUORUMFS" nodes "$mnt" 2
+fails_with 2 "expected a node number and a state" "'nodes' requires a state after the node number" \
+  "$QUORUMFS" nodes "$mnt" 2
 passes "'nodes --help' succeeds" "$QUORUMFS" nodes --help
 passes "'partition --help' succeeds" "$QUORUMFS" partition --help
 unmount_store

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a store that waits for two nodes after a crash says so, and says what is at risk. It continues without loss if their
-# disks return late, and after one command if they do not. `status` also names an injected fault as the cause.
+# Goal: a store that waits for two nodes after a crash says so, and says what is at risk. It continues without loss if
+# their disks return late, and after one command if they do not. `status` also names an injected fault as the cause.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 q() { "$QUORUMFS" "$@"; }
@@ -20,24 +20,29 @@ crash_and_lose_two() { # PREFIX
 mount_store faults || exit 1
 start=$(date +%s)
 write old && within 60 is_durable
-fails_with 1 "node 2 cannot be replaced while it is in use" "replace refuses a node that is up" q nodes "$mnt" 2 replace --force
+fails_with 1 "node 2 cannot be replaced while it is in use" "replace refuses a node that is up" \
+  q nodes "$mnt" 2 replace --force
 at_risk=$(date +%s)
 crash_and_lose_two late
 output=$(q mount -o "store=$store,timeout=${request_timeout_ms}ms" "$mnt" 2>&1)
-has "$output" "until nodes 1 and 2 return with their data; nodes 1 and 2 are empty" "mount says what the store waits for"
+has "$output" "until nodes 1 and 2 return with their data; nodes 1 and 2 are empty" \
+  "mount says what the store waits for"
 is "$(grep -c "being rebuilt\|rebuilding" <<<"$output")" 0 "and does not claim that they are being rebuilt"
 has "$output" "put them back" "and that the nodes can be brought back"
 has "$output" "nodes $mnt 1 2 replace --force" "and names the command that continues without them"
 since=$(date -d "$(sed -n 's/.*the writes since \([^,]*\), even synced ones.*/\1/p' <<<"$output")" +%s)
-passes "the writes at risk include all that were not durable" test "$start" -le "$since" -a "$since" -le "$((at_risk + 1))"
+passes "the writes at risk include all that were not durable" \
+  test "$start" -le "$since" -a "$since" -le "$((at_risk + 1))"
 passes "status does not claim that the nodes are being rebuilt" not says "being rebuilt\|rebuilding"
-fails_with 1 "nothing was replaced, because that may discard the writes since" "without --force, replace states the loss" \
-  q nodes "$mnt" 1 2 replace
-fails_with 1 "node 3 cannot be replaced" "one node that is in use stops the whole command" q nodes "$mnt" 1 2 3 replace --force
+fails_with 1 "nothing was replaced, because that may discard the writes since" \
+  "without --force, replace states the loss" q nodes "$mnt" 1 2 replace
+fails_with 1 "node 3 cannot be replaced" "one node that is in use stops the whole command" \
+  q nodes "$mnt" 1 2 3 replace --force
 fails_with 2 "no node 9" "so does one that does not exist" q nodes "$mnt" 1 9 replace --force
-fails_with 1 "nothing was evicted, because that may discard the writes since" "evict states the loss of several nodes too" \
-  q nodes "$mnt" 1 2 evict
-fails_with 0 "this may discard the writes since" "a dry run states the loss" q nodes "$mnt" 1 2 replace --force --dry-run
+fails_with 1 "nothing was evicted, because that may discard the writes since" \
+  "evict states the loss of several nodes too" q nodes "$mnt" 1 2 evict
+fails_with 0 "this may discard the writes since" "a dry run states the loss" \
+  q nodes "$mnt" 1 2 replace --force --dry-run
 passes "the refusals evict nothing" not says evicted
 q umount "$mnt" >/dev/null && rm -r "$store"/node-{1,2} && mv "$work"/node-{1,2} "$store/"
 mount_store faults || exit 1
@@ -47,9 +52,11 @@ within 60 is_healthy && within 60 is_durable
 crash_and_lose_two lost
 mount_store faults || exit 1
 passes "the store waits again" says "^CANNOT WRITE"
-has "$(q nodes "$mnt" 2 replace --force 2>&1)" "the store still waits for node 1;" "replacing one of the nodes names the other"
+has "$(q nodes "$mnt" 2 replace --force 2>&1)" "the store still waits for node 1;" \
+  "replacing one of the nodes names the other"
 passes "and status does not claim that it is being rebuilt" not says "being rebuilt\|rebuilding"
-passes "replace --force continues without the two nodes" bash -c 'cd "$1" && env -u QUORUMFS "$0" nodes 1 2 replace --force' "$QUORUMFS" "$mnt"
+passes "replace --force continues without the two nodes" \
+  bash -c 'cd "$1" && env -u QUORUMFS "$0" nodes 1 2 replace --force' "$QUORUMFS" "$mnt"
 passes "the store accepts writes" write new
 is "$(count old) $(count late)" "30 30" "and has every write that was durable on all its replicas"
 passes "both nodes are rebuilt" within 60 says "all 5 nodes are up"
@@ -61,14 +68,15 @@ request_timeout_ms=1000
 mount_store faults || exit 1
 within 60 says "all 5 nodes are up"
 q partition "$mnt" '1 2 | 3 4 5'
-passes "status shows at once that a partition has cut off the majority" says "^CANNOT WRITE: node 3 failed: .* injected partition"
+passes "status shows at once that a partition has cut off the majority" \
+  says "^CANNOT WRITE: node 3 failed: .* injected partition"
 q partition "$mnt" heal
 within 60 says "all 5 nodes are up"
 q partition "$mnt" '1 2 3 4 | 5'
 is_named() { echo x >"$mnt/new1"; says "node 5 failed: it is cut off by an injected partition"; }
 passes "status names an injected partition" within 60 is_named
-is "$(grep -c "partition $mnt heal" "$mnt/.quorumfs/status") $(grep -c "check that the disk" "$mnt/.quorumfs/status")" "1 0" \
-  "and advises healing it, not checking a disk"
+is "$(grep -c "partition $mnt heal" "$mnt/.quorumfs/status") $(grep -c "check that the disk" "$mnt/.quorumfs/status")" \
+  "1 0" "and advises healing it, not checking a disk"
 q partition "$mnt" heal
 unmount_store
 

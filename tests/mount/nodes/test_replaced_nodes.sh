@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Goal: node directories that are replaced by empty ones in turn are each rebuilt once, and no key is lost although finally a
-# majority of the nodes is new. Directories that are swapped, with the store mounted or unmounted, are recognised, and nothing
-# is quarantined or copied. The mount is refused if a majority of the directories holds foreign data.
+# Goal: node directories that are replaced by empty ones in turn are each rebuilt once, and no key is lost although
+# finally a majority of the nodes is new. Directories that are swapped, with the store mounted or unmounted, are
+# recognised, and nothing is quarantined or copied. The mount is refused if a majority of the directories holds foreign
+# data.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 export keys=30

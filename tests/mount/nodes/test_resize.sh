@@ -1,12 +1,14 @@
 #!/usr/bin/env bash
-# Goal: a store that is remounted with a different number of nodes or replicas keeps serving while its data moves. The move
-# resumes after kill -9 and ends with exactly the right copies. QFS_RESIZE_KEYS is the number of keys (default 1200).
+# Goal: a store that is remounted with a different number of nodes or replicas keeps serving while its data moves. The
+# move resumes after kill -9 and ends with exactly the right copies. QFS_RESIZE_KEYS is the number of keys (default
+# 1200).
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 keys=${QFS_RESIZE_KEYS:-1200}
 patience=$((180 + keys / 200))
 
-# keys.py COMMAND DIRECTORY N: creates the keys, checks them, or writes continuously and records the acknowledged writes.
+# keys.py COMMAND DIRECTORY N: creates the keys, checks them, or writes continuously and records the acknowledged
+# writes.
 cat >"$work/keys.py" <<'END'
 import os, signal, sys
 command, top, n = sys.argv[1], sys.argv[2], int(sys.argv[3])
@@ -76,7 +78,8 @@ stop_traffic() {
   wait "$writer" 2>/dev/null
 }
 
-# Prints the distinct numbers of copies that the rows of the query have across the nodes. "5" means that every row has five.
+# Prints the distinct numbers of copies that the rows of the query have across the nodes. "5" means that every row has
+# five.
 copies() { # QUERY
   local node
   for node in "$store"/node-*; do
@@ -99,7 +102,8 @@ moved() { # NODES REPLICAS
   if within "$patience" at_rest; then ok "$name"; else not_ok "$name" "$(cat "$mnt/.quorumfs/status")"; fi
   is "$(status_number current_nodes) $(status_number replicas)" "$1 $2" "status.json reports $1 nodes and $2 replicas"
   is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is intact after the rebalance"
-  is "$("${python[@]}" journal "$mnt" "$keys" "$work/journal")" "0 wrong" "every write made during the rebalance is kept"
+  is "$("${python[@]}" journal "$mnt" "$keys" "$work/journal")" "0 wrong" \
+    "every write made during the rebalance is kept"
   reaches_copies "$records" "$2" "each record has $2 copies"
 }
 
@@ -180,7 +184,8 @@ is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is intact after
 unmount_store
 mount_store node2="$work/disk" || exit 1
 within 60 is_up 2
-is "$(state 2) $(status_number replicas_rebuilt)" "up 0" "a node that is given another directory is up without a rebuild"
+is "$(state 2) $(status_number replicas_rebuilt)" "up 0" \
+  "a node that is given another directory is up without a rebuild"
 passes "the node's replica is in its new directory" test -e "$work/disk/replica.db"
 passes "the node's replica is gone from its old directory" test ! -e "$store/node-2/replica.db"
 is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is intact after node2= moved a node"
@@ -188,10 +193,12 @@ unmount_store
 mv "$work/disk" "$work/disk2"
 mount_store node2="$work/disk2" || exit 1
 within 60 is_up 2
-is "$(state 2) $(status_number replicas_rebuilt)" "up 0" "a node whose directory was moved by hand is up without a rebuild"
+is "$(state 2) $(status_number replicas_rebuilt)" "up 0" \
+  "a node whose directory was moved by hand is up without a rebuild"
 is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is intact after a node was moved by hand"
 unmount_store
 fails_with 2 "holds the replica of node 2" "mount rejects one node's directory for another node" \
   "$QUORUMFS" mount -o "store=$store,node3=$work/disk2,node2=$work/new" "$mnt"
-passes "the rejected mount moves no replica" test -e "$store/node-3/replica.db" -a -e "$work/disk2/replica.db" -a ! -e "$work/new"
+passes "the rejected mount moves no replica" \
+  test -e "$store/node-3/replica.db" -a -e "$work/disk2/replica.db" -a ! -e "$work/new"
 finish

@@ -44,7 +44,11 @@ delete_and_collect() { # DIRECTORY
   is "$(in_all "kind = 0 and substr(dir, 1, 1) <> '/'")" 0 "$1: no tombstone is left in any replica"
 }
 stays_deleted() { # DIRECTORY NODE
-  if within 60 is_up "$2"; then ok "$1: the restored node rejoins"; else not_ok "$1: the restored node rejoins" "$(state "$2")"; fi
+  if within 60 is_up "$2"; then
+    ok "$1: the restored node rejoins"
+  else
+    not_ok "$1: the restored node rejoins" "$(state "$2")"
+  fi
   is "$(find "$mnt/$1" -type f | wc -l)" 0 "$1: no deleted key is listed"
   is "$(count_readable "$1")" 0 "$1: no deleted key is found by name"
   within 60 is_durable
@@ -58,7 +62,8 @@ fill between
 within 60 is_durable
 copy_of 3
 passes "the backup of node 3 contains many of the keys" \
-  test "$(sqlite3 "$work/copy/replica.db" "select count(*) from record where dir = '$(dir_of between)'")" -gt $((keys / 3))
+  test "$(sqlite3 "$work/copy/replica.db" "select count(*) from record where dir = '$(dir_of between)'")" \
+  -gt $((keys / 3))
 delete_and_collect between
 unmount_store
 restore 3
@@ -74,7 +79,8 @@ set_state 4 down
 restore 4
 set_state 4 up
 stays_deleted running 4
-is "$(grep -c "node 4: its replica is unusable because it is an outdated copy" "$work/log")" 1 "the log explains why node 4 was rebuilt"
+is "$(grep -c "node 4: its replica is unusable because it is an outdated copy" "$work/log")" 1 \
+  "the log explains why node 4 was rebuilt"
 unmount_store
 mount_store || exit 1
 is "$(find "$mnt" -type f | wc -l)" "$keys" "no deleted key reappears at the next mount"

@@ -26,7 +26,10 @@ get_all() { # TEXT: reads all keys, whose pages are not cached, and writes the s
   done | sort -n >"$work/times"
   [ "$(wc -l <"$work/times")" = "$keys" ]
 }
-show() { diag "$1: median $(sed -n "$((keys / 2))p" "$work/times") us, 95th percentile $(sed -n "$((keys * 95 / 100))p" "$work/times") us, worst $(tail -1 "$work/times") us"; }
+show() {
+  diag "$1: median $(sed -n "$((keys / 2))p" "$work/times") us," \
+    "95th percentile $(sed -n "$((keys * 95 / 100))p" "$work/times") us, worst $(tail -1 "$work/times") us"
+}
 # quick MS NAME COMMAND...: the puts or gets succeed; with TIMED, nine in ten take less than MS.
 quick() {
   local most_us ms=$1 name=$2
@@ -72,7 +75,8 @@ has "$(state 4)" "failed: " "the slow node is reported as failed: $(state 4)"
 started=$(grep -c 'node 4' "$work/log")
 sleep 6
 is "$(grep -c 'node 4' "$work/log")" "$started" "the slow node does not flap between up and failed"
-within 60 is_durable && ok "writes become durable without the slow node" || not_ok "writes become durable without the slow node"
+within 60 is_durable && ok "writes become durable without the slow node" ||
+  not_ok "writes become durable without the slow node"
 
 echo 0 >"$control/nodes/4/delay"
 if within 60 is_up 4; then
@@ -99,7 +103,8 @@ quick 1000 "puts succeed while two nodes lose messages" put_all lossy
 quick 1000 "gets succeed while two nodes lose messages" get_all lossy
 passes "a large file is written and read back while two nodes lose messages" \
   bash -c "random_bytes 8M >'$work/data' && cp '$work/data' '$mnt/data' && cmp '$work/data' '$mnt/data'"
-passes "rename and delete succeed while two nodes lose messages" bash -c "mv '$mnt/data' '$mnt/moved' && rm '$mnt/moved'"
+passes "rename and delete succeed while two nodes lose messages" \
+  bash -c "mv '$mnt/data' '$mnt/moved' && rm '$mnt/moved'"
 passes "writes become durable while two nodes lose messages" within 60 is_durable
 echo 0 >"$control/nodes/1/drop"
 echo 0 >"$control/nodes/5/drop"
@@ -112,7 +117,8 @@ agreement 3 "all replicas agree after the message loss"
 for value in '' -1 abc 600001 1e3 '5 5' 0x10; do
   fails_with 1 "Invalid argument" "a delay of '$value' is refused" bash -c "echo '$value' >'$control/nodes/3/delay'"
 done
-has "$(cat "$control/last-error")" "nodes/3/delay: the delay must be a duration" "last-error explains why the delay was refused"
+has "$(cat "$control/last-error")" "nodes/3/delay: the delay must be a duration" \
+  "last-error explains why the delay was refused"
 for value in '' -0.1 1.1 nan inf 1e-1 0x1 half '0.1 0.2'; do
   fails_with 1 "Invalid argument" "a loss rate of '$value' is refused" bash -c "echo '$value' >'$control/nodes/3/drop'"
 done
@@ -142,7 +148,8 @@ rm "$mnt/counted"
 is "$(counter deletes_total)" $((before + 1)) "a delete is counted"
 passes "messages are counted by type" test "$(counter 'messages_sent_total{type="apply"}')" -gt 100
 is "$(counter 'node_state{node="3",state="up"}')" 1 "the metrics report the state of a node"
-passes "the metrics count the records copied during catch-up" test "$(counter 'catchup_copied_total{kind="record"}')" -gt 0
+passes "the metrics count the records copied during catch-up" \
+  test "$(counter 'catchup_copied_total{kind="record"}')" -gt 0
 
 unmount_store
 mount_store || exit 1

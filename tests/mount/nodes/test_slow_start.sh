@@ -4,7 +4,9 @@
 . "$(dirname "$0")/../../lib/tap.sh"
 export XDG_RUNTIME_DIR=$work/run
 store=$work/closed
-unpack() { rm -rf "$store" && tar -C "$work" --no-same-owner -xf "$(dirname "$0")/../installation/stores/schema-17.tar.gz"; }
+unpack() {
+  rm -rf "$store" && tar -C "$work" --no-same-owner -xf "$(dirname "$0")/../installation/stores/schema-17.tar.gz"
+}
 set_rule() { printf '%-511s\n' "$1" 1<>"$work/faults"; }
 status_has() { output=$("$QUORUMFS" status "$mnt" 2>&1); [[ $output == *"$1"* ]]; }
 # Each conversion blocks at its last step.
@@ -51,7 +53,8 @@ passes "status shows the remaining conversion" status_has "DEGRADED: node 1 is c
 set_state 2 crash
 passes "the store needs that node after a crash of another" within 60 status_has "CANNOT WRITE"
 passes "status does not advise a replacement" not status_has " replace"
-fails_with 1 "in use; 'quorumfs status' shows its state" "the node cannot be replaced" "$QUORUMFS" nodes "$mnt" 1 replace --force
+fails_with 1 "in use; 'quorumfs status' shows its state" "the node cannot be replaced" \
+  "$QUORUMFS" nodes "$mnt" 1 replace --force
 set_state 2 up
 set_rule -
 passes "the node joins after its conversion" within 60 is_up 1

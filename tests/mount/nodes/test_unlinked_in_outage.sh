@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: an unlinked file that cannot be removed during an outage is removed when the outage ends, and files that are still open stay.
+# Goal: an unlinked file that cannot be removed during an outage is removed when the outage ends, and files that are
+# still open stay.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mkdir "$work/disk1" "$work/disk2"

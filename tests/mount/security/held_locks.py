@@ -1,7 +1,10 @@
-"""Holds kernel locks in a mount, and checks that work elsewhere goes on. Usage: held_locks.py QUORUMFS MOUNT OTHER_MOUNT OTHER_PID.
+"""Holds kernel locks in a mount, and checks that work elsewhere goes on. Usage: held_locks.py QUORUMFS MOUNT
+OTHER_MOUNT OTHER_PID.
 
-A system call keeps its lock while it waits for a page of its buffer. The buffer maps a file of the other mount, whose daemon is stopped.
+A system call keeps its lock while it waits for a page of its buffer. The buffer maps a file of the other mount, whose
+daemon is stopped.
 """
+
 import ctypes
 import mmap
 import os
@@ -72,8 +75,10 @@ def check_work_elsewhere(during):
     for path in "free/a", "free/gone", "free/lease":
         write(path, "old")
         read(path)
-    check(succeeds(start("put", "free/a", during)) and read("free/a") == read("linked/a") == during,
-          f"a put is visible under all names of the file {during}")
+    check(
+        succeeds(start("put", "free/a", during)) and read("free/a") == read("linked/a") == during,
+        f"a put is visible under all names of the file {during}",
+    )
     check(succeeds(start("delete", "free/gone")) and not os.path.exists("free/gone"), f"a delete takes effect {during}")
     os.setxattr("free/lease", "user.quorumfs.ttl", b"1s")
     check(eventually(lambda: not os.path.exists("free/lease")), f"a key expires {during}")
@@ -90,7 +95,9 @@ os.link("free/a", "linked/a")
 page_file = os.open(f"{OTHER}/page", os.O_RDWR | os.O_CREAT)
 os.ftruncate(page_file, 65536)
 libc.mmap.restype = ctypes.c_void_p  # Unlike the module mmap, this keeps no descriptor.
-buffer = ctypes.c_void_p(libc.mmap(None, 65536, mmap.PROT_READ | mmap.PROT_WRITE, mmap.MAP_PRIVATE, page_file, ctypes.c_long(0)))
+buffer = ctypes.c_void_p(
+    libc.mmap(None, 65536, mmap.PROT_READ | mmap.PROT_WRITE, mmap.MAP_PRIVATE, page_file, ctypes.c_long(0))
+)
 os.close(page_file)  # Closing it in a child process would wait for the stopped daemon.
 keys = [os.open(f"{directory}/key", os.O_RDONLY) for directory in DIRECTORIES]
 events, event_text = os.open(".quorumfs/events", os.O_RDONLY), bytearray()
@@ -110,8 +117,13 @@ finally:
     os.kill(OTHER_PID, signal.SIGCONT)
 for child in children:
     os.waitpid(child, 0)
-check(succeeds(waiting) and read("held0/value") == "new", "a put into a locked directory completes after the lock is released")
-check(eventually(lambda: not any(os.path.exists(f"{directory}/key") for directory in DIRECTORIES)),
-      "the kernel forgets the expired keys after the locks are released")
+check(
+    succeeds(waiting) and read("held0/value") == "new",
+    "a put into a locked directory completes after the lock is released",
+)
+check(
+    eventually(lambda: not any(os.path.exists(f"{directory}/key") for directory in DIRECTORIES)),
+    "the kernel forgets the expired keys after the locks are released",
+)
 for unfinished in commands:
     unfinished.wait()

@@ -1,11 +1,14 @@
-"""permissions.py MOUNT CASES SEED: checks that .quorumfs/rpc enforces the same permissions for put and delete as the kernel.
+"""permissions.py MOUNT CASES SEED: checks that .quorumfs/rpc enforces the same permissions for put and delete as the
+kernel.
 
-Each case creates two identical trees with random owners, modes and ACLs. In one tree the user makes ordinary system calls. In
-the other the user sends requests directly to the daemon, bypassing the quorumfs command. In a third tree the user watches
-root's changes, and must get events for exactly the names that the user could list.
+Each case creates two identical trees with random owners, modes and ACLs. In one tree the user makes ordinary system
+calls. In the other the user sends requests directly to the daemon, bypassing the quorumfs command. In a third tree the
+user watches root's changes, and must get events for exactly the names that the user could list.
 
-The program prints each difference. Finally it checks that a race between a request and a rename cannot bypass the permissions.
+The program prints each difference. Finally it checks that a race between a request and a rename cannot bypass the
+permissions.
 """
+
 import ctypes
 import errno
 import os
@@ -54,7 +57,8 @@ def ask(text):
 
 
 def access_list(mode):
-    """Returns a random ACL (see acl(5)) with some named users and groups. Its mask is taken from the group bits of the mode."""
+    """Returns a random ACL (see acl(5)) with some named users and groups. Its mask is taken from the group bits of the
+    mode."""
     entries = [(1, mode >> 6 & 7, 0xFFFFFFFF)]
     entries += [(2, rng.randrange(8), uid) for uid in USERS if rng.random() < 0.5]
     entries += [(4, rng.randrange(8), 0xFFFFFFFF)]
@@ -96,7 +100,9 @@ def write(path):
 
 
 def remove(path, exists):
-    if not exists:  # The kernel cannot remove a missing file. A user may delete a missing key if the user could create it.
+    if (
+        not exists
+    ):  # The kernel cannot remove a missing file. A user may delete a missing key if the user could create it.
         write(path)
     os.unlink(path)
     return 0
@@ -111,8 +117,16 @@ def compare_random_case(number):
 
 
 def compare_split():
-    """One group may search a directory and another may write to it. A member of both still may not change the directory."""
-    entries = ((1, 7, 0xFFFFFFFF), (4, 0, 0xFFFFFFFF), (8, 1, 2000), (8, 2, 2001), (16, 7, 0xFFFFFFFF), (32, 0, 0xFFFFFFFF))
+    """One group may search a directory and another may write to it. A member of both still may not change the
+    directory."""
+    entries = (
+        (1, 7, 0xFFFFFFFF),
+        (4, 0, 0xFFFFFFFF),
+        (8, 1, 2000),
+        (8, 2, 2001),
+        (16, 7, 0xFFFFFFFF),
+        (32, 0, 0xFFFFFFFF),
+    )
     lower = 0, 0, 0o770, struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *entry) for entry in entries)
     compare("-put", (0, 0, 0o755, None), lower, None, 1000, 2000, [2001], False)
     compare("-delete", (0, 0, 0o755, None), lower, (1000, 2000, 0o644, None), 1000, 2000, [2001], True)
@@ -135,11 +149,17 @@ def compare(number, upper, lower, file, uid, gid, groups, deletes):
         expected = errno.EACCES
     what = "delete" if deletes else "put"
     OUTCOMES[what, expected] = OUTCOMES.get((what, expected), 0) + 1
-    changed = not os.path.exists(f"{MOUNT}/{key.decode()}") if deletes else \
-        os.path.exists(f"{MOUNT}/{key.decode()}") and open(f"{MOUNT}/{key.decode()}", encoding="utf-8").read() == "new"
+    changed = (
+        not os.path.exists(f"{MOUNT}/{key.decode()}")
+        if deletes
+        else os.path.exists(f"{MOUNT}/{key.decode()}")
+        and open(f"{MOUNT}/{key.decode()}", encoding="utf-8").read() == "new"
+    )
     if got != expected or (changed != (got == 0) and not (deletes and file is None)):
-        print(f"{what} by {uid}:{gid} {groups}: the kernel returned {expected}, the daemon {got}, changed: {changed}; "
-              f"{upper[:3]} {lower[:3]} {file and file[:3]}, ACLs: {[bool(d and d[3]) for d in (upper, lower, file)]}")
+        print(
+            f"{what} by {uid}:{gid} {groups}: the kernel returned {expected}, the daemon {got}, changed: {changed}; "
+            f"{upper[:3]} {lower[:3]} {file and file[:3]}, ACLs: {[bool(d and d[3]) for d in (upper, lower, file)]}"
+        )
 
 
 def compare_missing_directories(number):
@@ -150,8 +170,10 @@ def compare_missing_directories(number):
     expected = as_user(uid, gid, [], lambda: os.mkdir(f"{MOUNT}/kernel-missing{number}/a/b/no") or 0)
     got = as_user(uid, gid, [], lambda: ask(f"delete - daemon-missing{number}/a/b/no/such/key\n".encode()))
     if got != expected:
-        print(f"delete below missing directories by {uid}:{gid}: mkdir gives {expected}, the daemon {got}; "
-              f"{upper[:3]} {lower[:3]}")
+        print(
+            f"delete below missing directories by {uid}:{gid}: mkdir gives {expected}, the daemon {got}; "
+            f"{upper[:3]} {lower[:3]}"
+        )
 
 
 def may_list(path):
@@ -186,8 +208,10 @@ def compare_watching(number):
     os.close(target)
     with open(source, encoding="utf-8") as lines:
         lines.readline()
-        sees = {path: as_user(uid, gid, groups, lambda path=path: may_list(f"{MOUNT}/{path}")) == 0
-                for path in (top, f"{top}/a", f"{top}/a/b")}
+        sees = {
+            path: as_user(uid, gid, groups, lambda path=path: may_list(f"{MOUNT}/{path}")) == 0
+            for path in (top, f"{top}/a", f"{top}/a/b")
+        }
         expected = []
 
         def expect_event(kind, path, new_path=None):
@@ -218,13 +242,18 @@ def compare_watching(number):
         got = lines.readlines()
     os.waitpid(child, 0)
     OUTCOMES["watch", sees[f"{top}/a"], sees[f"{top}/a/b"]] = 1
-    if sorted(got) != sorted(expected):  # The order can differ, because a file that is created without a write is stored later.
-        print(f"watched by {uid}:{gid} {groups}: got {got}, expected {expected}; {upper[:3]} {lower[:3]}, "
-              f"ACLs: {[bool(d[3]) for d in (upper, lower)]}")
+    if sorted(got) != sorted(
+        expected
+    ):  # The order can differ, because a file that is created without a write is stored later.
+        print(
+            f"watched by {uid}:{gid} {groups}: got {got}, expected {expected}; {upper[:3]} {lower[:3]}, "
+            f"ACLs: {[bool(d[3]) for d in (upper, lower)]}"
+        )
 
 
 def race():
-    """A user who keeps exchanging a writable directory with an inaccessible one must never change a key in the latter."""
+    """A user who keeps exchanging a writable directory with an inaccessible one must never change a key in the
+    latter."""
     shared = f"{MOUNT}/exchanged"
     os.mkdir(shared)
     os.chmod(shared, 0o777)

@@ -1,7 +1,9 @@
-"""restore_races.py PROGRAM MOUNT PRELOAD: pauses restore and undelete before each change, while another user interferes.
+"""restore_races.py PROGRAM MOUNT PRELOAD: pauses restore and undelete before each change, while another user
+interferes.
 
 Every file that she must not read contains "secret". It prints one line "ok - NAME" or "not ok - NAME" for each check.
 """
+
 import contextlib
 import ctypes
 import itertools
@@ -18,7 +20,8 @@ mkdir -m 777 given trapped reused; mkdir a-hers z-root public acl; mkdir -m 700 
 mkdir -m 700 given/bait given/target trapped/bait trapped/target
 echo secret | tee given/bait/key trapped/target/key reused/bait acl/key denied changed >/dev/null
 echo hers | tee given/target/file reused/target >/dev/null; chmod 600 reused/bait
-chown -R 5002:5002 given/bait trapped/target reused/bait; chown -R 5001:5001 given/target trapped/bait reused/target a-hers
+chown -R 5002:5002 given/bait trapped/target reused/bait
+chown -R 5001:5001 given/target trapped/bait reused/target a-hers
 echo good | tee z-root/script z-root/conf >/dev/null; ln z-root/script a-hers/script; mkdir public/dir
 chgrp 5001 acl; setfacl -m u:5002:rwx,g::-,o::- acl; setfacl -m u:5001:- denied changed
 echo secret >public/swapped; chmod 600 public/swapped; touch hidden/swapped; echo old >public/nest"""
@@ -75,8 +78,12 @@ def protections(fds):
 
 def pauses_of(arguments, statuses):
     """Runs the program, yields the number of each pause, and finally appends the exit status to `statuses`."""
-    pid = os.posix_spawn(PROGRAM, [PROGRAM, *arguments], dict(os.environ, LD_PRELOAD=PRELOAD, QFS_PAUSES="1"),
-                         file_actions=[(os.POSIX_SPAWN_OPEN, fd, os.devnull, os.O_WRONLY, 0) for fd in (1, 2)])
+    pid = os.posix_spawn(
+        PROGRAM,
+        [PROGRAM, *arguments],
+        dict(os.environ, LD_PRELOAD=PRELOAD, QFS_PAUSES="1"),
+        file_actions=[(os.POSIX_SPAWN_OPEN, fd, os.devnull, os.O_WRONLY, 0) for fd in (1, 2)],
+    )
     count = itertools.count(1)
     while os.WIFSTOPPED(status := os.waitpid(pid, os.WUNTRACED)[1]):
         yield next(count)
@@ -85,7 +92,8 @@ def pauses_of(arguments, statuses):
 
 
 def attempt(arguments, accident, at):
-    """Interferes at pause number `at`, or only reads at every pause if that is 0. Returns the pauses and the problems."""
+    """Interferes at pause number `at`, or only reads at every pause if that is 0. Returns the pauses and the
+    problems."""
     name = f"t{next(numbers)}"
     top = f"{MOUNT}/{name}"
     os.mkdir(top, 0o755)
@@ -131,7 +139,11 @@ def check_sidecars():
     for at in itertools.count(1):
         top = f"{MOUNT}/t{next(numbers)}"
         os.mkdir(top)
-        subprocess.run(["bash", "-ec", r"printf 'SQLite format 3\0' >db; touch db-wal db-shm; rm db db-wal db-shm"], cwd=top, check=True)
+        subprocess.run(
+            ["bash", "-ec", r"printf 'SQLite format 3\0' >db; touch db-wal db-shm; rm db db-wal db-shm"],
+            cwd=top,
+            check=True,
+        )
         is_created = False
         for pause in pauses_of(["undelete", f"{top}/db"], []):
             if pause == at:
@@ -140,7 +152,10 @@ def check_sidecars():
         if sorted(os.listdir(top)) != (["db"] if is_created else ["db", "db-shm", "db-wal"]):
             problems.append(f"pause {at}: {os.listdir(top)}")
         if not is_created:
-            report("a database that is created at any step of undelete keeps no old sidecars", problems + ["too few pauses"] * (at < 4))
+            report(
+                "a database that is created at any step of undelete keeps no old sidecars",
+                problems + ["too few pauses"] * (at < 4),
+            )
             return
 
 

@@ -37,7 +37,8 @@ setfacl -m g:1003:rw f
 passes "a group entry in the ACL grants write access" as 1003 bash -c 'echo more >>f'
 fails_with 1 "Operation not permitted" "only the owner can change the ACL" as 1003 setfacl -m u:1003:rw f
 setfacl -m m::r f
-fails_with 1 "Permission denied" "a mask set by setfacl limits the access of a listed group" as 1003 bash -c 'echo more >>f'
+fails_with 1 "Permission denied" "a mask set by setfacl limits the access of a listed group" \
+  as 1003 bash -c 'echo more >>f'
 is "$(stat -c %a f)" 640 "a mask set by setfacl shows in the mode"
 setfacl -b f
 is "$(acl f) $(stat -c %a f)" "user::rw- group::--- other::--- 600" "setfacl -b removes the ACL"

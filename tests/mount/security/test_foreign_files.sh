@@ -18,7 +18,8 @@ cp -a "$abandoned" "$TMPDIR/quorumfs-copied"
 mv "$abandoned" "$TMPDIR/quorumfs-rescue"
 before=$(find "$TMPDIR" | sort)
 "$QUORUMFS" with true
-is "$(find "$TMPDIR" | sort)" "$before" "directories with similar names, and copied or renamed temporary stores, are kept"
+is "$(find "$TMPDIR" | sort)" "$before" \
+  "directories with similar names, and copied or renamed temporary stores, are kept"
 
 abandon
 store=$abandoned/store mount_store || exit 1

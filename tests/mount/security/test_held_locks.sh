@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a process that holds the kernel's lock of a directory or of .quorumfs/rpc delays no put, delete or expiry elsewhere.
+# Goal: a process that holds the kernel's lock of a directory or of .quorumfs/rpc delays no put, delete or expiry
+# elsewhere.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: the names in a directory are not revealed to users who cannot read it, and no output of quorumfs contains unescaped
-# terminal control characters.
+# Goal: the names in a directory are not revealed to users who cannot read it, and no output of quorumfs contains
+# unescaped terminal control characters.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mount_store "$allow_other" || exit 1
@@ -35,7 +35,8 @@ cp "$control/last-error" "$work/last-error" # Copy it now, because the get may a
 cp "$control/log" "$work/kept-log"
 has "$(cat "$work/last-error")" "closed/secret?" "last-error shows the key to the user who mounted the store"
 for said in watched watch put get status last-error kept-log log; do
-  if [ -s "$work/$said" ] && ! LC_ALL=C grep -qP '[\x00-\x08\x0b-\x1f\x7f]|\xc2[\x80-\x9f]|(^|[\x00-\x7f])[\x80-\x9f]' "$work/$said"; then
+  if [ -s "$work/$said" ] &&
+    ! LC_ALL=C grep -qP '[\x00-\x08\x0b-\x1f\x7f]|\xc2[\x80-\x9f]|(^|[\x00-\x7f])[\x80-\x9f]' "$work/$said"; then
     ok "no control characters in $said"
   else
     not_ok "no control characters in $said" "$(cat -v "$work/$said")"
@@ -43,13 +44,14 @@ for said in watched watch put get status last-error kept-log log; do
 done
 
 # A program that exports the mount opens these files with its own rights, on behalf of any user.
-lent=$(find "$control/" \( -name keys -o -name at -o -name snapshots \) -prune -o -type f -perm -004 -exec cat {} + 2>"$work/refused")
+lent=$(find "$control/" \( -name keys -o -name at -o -name snapshots \) -prune -o -type f -perm -004 \
+  -exec cat {} + 2>"$work/refused")
 has "$lent" "since the mount" "the user who mounted the store may read the public status"
 is "$(grep -c secret <<<"$lent")" 0 "no file that all may read shows a private name to the user who mounted the store"
 is "$(sort "$work/refused")" "cat: $control/public-events: Permission denied
 cat: $control/public-rpc: Permission denied" "the public files that act with the opener's rights refuse that user"
-is "$(cd "$control" && stat -c %a status status.json rpc events copy log last-error | xargs)" "600 400 600 400 600 400 400" \
-  "the modes of the privileged files exclude other users"
+is "$(cd "$control" && stat -c %a status status.json rpc events copy log last-error | xargs)" \
+  "600 400 600 400 600 400 400" "the modes of the privileged files exclude other users"
 
 needs_root "another user sees no name from a private directory" || finish
 as_other() { setpriv --reuid 1234 --regid 1234 --clear-groups "$@"; }

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: extended attributes take a bounded amount of the daemon's memory, and none is lost when it is dropped from there.
+# Goal: extended attributes take a bounded amount of the daemon's memory, and none is lost when it is dropped from
+# there.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=60000
 mount_store || exit 1
@@ -8,8 +9,10 @@ export script=$top/tests/mount/security/memory.py
 check() { # CHECK DIRECTORY
   python3 "$script" "$1" "$mnt/$2" "$(sed -n 's/.*process \([0-9]*\).*/\1/p;T;q' "$mnt/.quorumfs/status")"
 }
-passes "attributes that were dropped from memory survive every kind of change" check evicted_attributes_survive_every_change a
-passes "the attributes of removed directories are limited, and their space can be reused" check removed_directories_are_bounded b
+passes "attributes that were dropped from memory survive every kind of change" \
+  check evicted_attributes_survive_every_change a
+passes "the attributes of removed directories are limited, and their space can be reused" \
+  check removed_directories_are_bounded b
 passes "an ACL, which always stays in memory, is limited to one page" check acls_are_bounded c
 unmount_store
 mount_store || exit 1

@@ -1,14 +1,16 @@
 #!/usr/bin/env bash
-# Goal: an attacker who plants links in a directory of the store cannot make the daemon write, truncate, remove or reveal a file
-# elsewhere, and cannot make a command hang.
+# Goal: an attacker who plants links in a directory of the store cannot make the daemon write, truncate, remove or
+# reveal a file elsewhere, and cannot make a command hang.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 
-# The files are tested in groups. A node opens its lock file first, so a link there would keep it from reaching the other files.
+# The files are tested in groups. A node opens its lock file first, so a link there would keep it from reaching the
+# other files.
 lock=(replica.lock)
 file=(replica.db)
 aside=(replica.new replica.damaged replica.damaged.txt)
-logs=(replica.db-wal replica.db-shm replica.db-synced replica.db-redo replica.db-mirror replica.db-meta replica.db-pages replica.db-data replica.db-journal replica.conf)
+logs=(replica.db-wal replica.db-shm replica.db-synced replica.db-redo replica.db-mirror replica.db-meta replica.db-pages
+  replica.db-data replica.db-journal replica.conf)
 others=$work/others
 elsewhere() { (cd "$others" && find . -type f -exec sha256sum {} + | sort; find . | sort); }
 untouched() { is "$(diff <(echo "$before") <(elsewhere))" "" "$1"; }
@@ -17,11 +19,14 @@ prepare() {
   rm -rf "$others" "$store"
   mkdir -p "$others/store" "$store"
   echo "not yours" >"$others/victim"
-  for name in "${lock[@]}" "${file[@]}" "${aside[@]}" "${logs[@]}"; do echo "a replica of somebody" >"$others/store/$name"; done
+  for name in "${lock[@]}" "${file[@]}" "${aside[@]}" "${logs[@]}"; do
+    echo "a replica of somebody" >"$others/store/$name"
+  done
   before=$(elsewhere)
 }
 
-# plant KIND NAME...: replaces these files of node 1 with links to a file, to a missing path, or to a directory with a replica.
+# plant KIND NAME...: replaces these files of node 1 with links to a file, to a missing path, or to a directory with a
+# replica.
 plant() {
   local kind=$1 name
   for name in "${@:2}"; do

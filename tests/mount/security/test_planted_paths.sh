@@ -27,7 +27,9 @@ alice bash -ec '
   ln -s to-vault chain; ln -s own/../../vault detour; ln -s "$1/outside" to-outside; ln -s .. to-mount
   : >.quorumfs/rpc
   ln -s "$1/outside" .quorumfs/snapshots/monday
-  for name in scrub gc config partition status status.json events copy nodes/1/state; do ln -s "$1/outside/file" ".quorumfs/$name"; done
+  for name in scrub gc config partition status status.json events copy nodes/1/state; do
+    ln -s "$1/outside/file" ".quorumfs/$name"
+  done
   for _ in {1..30}; do mkdir "$3"; cd "$3"; done; echo x >gone; rm gone; echo x >file
 ' bash "$work" "$forged" "$(printf 'n%.0s' {1..255})"
 
@@ -68,14 +70,17 @@ refused 1 partition alice/to-mount 1,2
 refused 1 copy "$mnt" alice/to-outside
 refused 1 umount alice/to-mount
 refused 2 mount -o "store=$work/second" alice/to-outside/empty
-for option in store=alice/to-outside/store "store=$work/second,node1=alice/to-outside/node" "store=$work/second,log=alice/to-outside/file"; do
+for option in store=alice/to-outside/store "store=$work/second,node1=alice/to-outside/node" \
+  "store=$work/second,log=alice/to-outside/file"; do
   refused 2 mount -o "$option" "$work/mounted"
 done
 refused 125 with -o log=alice/to-outside/file true
 if unshare -Ur true 2>/dev/null; then
-  fails_with 1 "unknown in this user namespace" "a link is not trusted because its owner is unmapped" unshare -Ur "$QUORUMFS" put alice/to-config value
+  fails_with 1 "unknown in this user namespace" "a link is not trusted because its owner is unmapped" \
+    unshare -Ur "$QUORUMFS" put alice/to-config value
   ln -s "$mnt/alice" "$work/home"
-  passes "but the system's links work in a user namespace" alice unshare -Ur "$QUORUMFS" put "$work/home/own/inside" value
+  passes "but the system's links work in a user namespace" \
+    alice unshare -Ur "$QUORUMFS" put "$work/home/own/inside" value
 fi
 unchanged "no link has led a change elsewhere"
 passes "a link to its owner's own directory is followed" q put alice/to-own/file value
@@ -93,7 +98,8 @@ fails_with 2 "Permission denied" "she cannot list .quorumfs, which would lock it
 mkdir -m 700 shared/private && mkdir shared/private/sub && echo "top secret" >shared/private/sub/file
 q snapshot create before-restore-by-hand "$mnt" >/dev/null && rm -r shared/private
 mkfifo -m 666 "$work/go"
-alice sh -c 'mkdir -p shared/private/sub && cd shared/private/sub && echo >"$1" && read -r _ <"$1" && cat file' sh "$work/go" >"$work/read" 2>/dev/null &
+alice sh -c 'mkdir -p shared/private/sub && cd shared/private/sub && echo >"$1" && read -r _ <"$1" && cat file' sh \
+  "$work/go" >"$work/read" 2>/dev/null &
 read -r <"$work/go"
 passes "restore replaces a directory that she has planted" q restore --at before-restore-by-hand shared/private
 echo >"$work/go" && wait $!
@@ -171,8 +177,10 @@ said=$(
   exec 2>&1
   umask 077
   q put alice/key "a value of root" && q get alice/key >/dev/null && q delete alice/key
-  for command in status nodes partition config scrub gc "snapshot list" "top -n 1" log "diff monday --" "undelete --list" \
-    "undelete --at monday" undelete "undelete --all --into $work/all" "undelete --all --into $work/all" "restore --dry-run --at monday"; do
+  for command in status nodes partition config scrub gc "snapshot list" "top -n 1" log "diff monday --" \
+    "undelete --list" \
+    "undelete --at monday" undelete "undelete --all --into $work/all" "undelete --all --into $work/all" \
+    "restore --dry-run --at monday"; do
     # shellcheck disable=SC2086 # The command may have options.
     limited 120 q $command alice
   done
@@ -205,11 +213,13 @@ for change in "chmod 755" "chown 5001"; do
   seen=
   for step in {1..12}; do
     rm -f widened/* && $change widened
-    LD_PRELOAD=$lib/stepfault.so QFS_FAULT_AT=$step QFS_FAULT_KILLS=1 "$QUORUMFS" restore --at narrow widened &>/dev/null
+    LD_PRELOAD=$lib/stepfault.so QFS_FAULT_AT=$step QFS_FAULT_KILLS=1 "$QUORUMFS" restore \
+      --at narrow widened &>/dev/null
     seen+=$(alice cat widened/a 2>/dev/null)
     q restore --at narrow widened >/dev/null
   done 2>/dev/null
-  is "$seen$(stat -c '%a %u' widened)" "700 0" "after $change of a directory, no step of restore shows her the files that return"
+  is "$seen$(stat -c '%a %u' widened)" \
+    "700 0" "after $change of a directory, no step of restore shows her the files that return"
   rm -r widened && rmdir .quorumfs/snapshots/narrow
 done
 

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a user who changes a tree while root restores it gains nothing, and no directory is opened around files that are newer.
+# Goal: a user who changes a tree while root restores it gains nothing, and no directory is opened around files that are
+# newer.
 . "$(dirname "$0")/../../lib/tap.sh"
 needs_root "restoring the files of other users" || finish
 request_timeout_ms=30000
@@ -16,7 +17,8 @@ cd "$mnt" || exit 1
 is_paused() { grep -qs '^State:.T' "/proc/$1/status"; }
 resume() { ! kill -CONT "$1" 2>/dev/null; }
 under=()
-# meanwhile SCRIPT ARGUMENT...: runs quorumfs, and the script just before its first change. Returns the status of quorumfs.
+# meanwhile SCRIPT ARGUMENT...: runs quorumfs, and the script just before its first change. Returns the status of
+# quorumfs.
 meanwhile() {
   LD_PRELOAD=$lib/stepfault.so QFS_PAUSES=1 "${under[@]}" "$QUORUMFS" "${@:2}" &>"$work/said" &
   within 60 is_paused $! && sh -c "$1"
@@ -27,7 +29,8 @@ meanwhile() {
 mkdir -m 755 leased leased/sub busy late nested nested/sub && echo old | tee busy/{first,key} nested/sub/conf >/dev/null
 q snapshot create open "$mnt" >/dev/null
 chmod 700 leased busy late && q put -q --ttl 1h leased/sub/token secret && echo new | tee busy/{first,key} >late/junk
-fails_with 1 "permissions were not restored" "a directory is not opened around a key that expires" q restore --at open leased
+fails_with 1 "permissions were not restored" "a directory is not opened around a key that expires" \
+  q restore --at open leased
 meanwhile "echo secret >busy/key" restore --at open busy
 is "$? $(stat -c %a leased busy | xargs)" "1 700 700" "nor around a file that could not be replaced"
 meanwhile "echo secret >late/key" restore --at open late

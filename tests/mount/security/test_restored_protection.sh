@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: a restored file is open to no more users than the original was, whoever restores it and whatever has its directory's name.
+# Goal: a restored file is open to no more users than the original was, whoever restores it and whatever has its
+# directory's name.
 . "$(dirname "$0")/../../lib/tap.sh"
 needs_root "restoring the files of other users" || finish
 request_timeout_ms=30000
@@ -16,7 +17,8 @@ ln tools/program tools/second
 chown -h 5001:5001 tools/{directory,fifo,link,program,private} && chown 5001:5003 tools/member
 chmod 6755 tools/{directory,fifo,program,own} && chmod 2750 tools/{member,private}
 "$QUORUMFS" snapshot create tools "$mnt" >/dev/null
-safe="directory:755:0:0 fifo:755:0:0 link:777:0:0 member:750:0:5003 own:6755:0:0 private:700:0:0 program:755:0:0 second:755:0:0"
+safe="directory:755:0:0 fifo:755:0:0 link:777:0:0 member:750:0:5003 own:6755:0:0 private:700:0:0"
+safe+=" program:755:0:0 second:755:0:0"
 rm -r tools
 without_chown undelete tools --into "$work/into" >/dev/null 2>"$work/errors"
 is "$? $(grep -c 'without its owner' "$work/errors")" "1 6" "undelete reports each owner that it cannot keep"
@@ -32,16 +34,17 @@ mkdir -m 1777 shared "$work/public" && mkdir "$work"/{last,all}
 as 5002 sh -c 'mkdir -m 700 shared/d && mkdir shared/d/sub && echo salary | tee shared/d/secret >shared/d/sub/secret'
 "$QUORUMFS" snapshot create private "$mnt" >/dev/null
 as 5002 rm -r shared/d && as 5001 mkdir -m 700 shared/d "$work/public/d"
-for arguments in shared/d shared shared/d/secret shared/d/sub/secret "--all shared/d --into $work/public" "--entry 1 shared/d" \
-  "--at private shared/d" "--at private shared/d/sub/secret" "shared/d --into $work/public"; do
+for arguments in shared/d shared shared/d/secret shared/d/sub/secret "--all shared/d --into $work/public" \
+  "--entry 1 shared/d" "--at private shared/d" "--at private shared/d/sub/secret" "shared/d --into $work/public"; do
   # shellcheck disable=SC2086
   undelete $arguments
-  is "$? $(find shared/d "$work/public/d" -mindepth 1)" "1 " "undelete ${arguments/$work/} leaves the planted directory empty"
+  is "$? $(find shared/d "$work/public/d" -mindepth 1)" \
+    "1 " "undelete ${arguments/$work/} leaves the planted directory empty"
   has "$(cat "$work/errors")" --into "the error names --into"
 done
 undelete shared/d --into "$work/last" && undelete --all shared/d --into "$work/all"
-is "$(stat -c %a:%u "$work"/{last,all}/d | xargs) $(cat "$work"/{last,all}/d/sub/secret | xargs)" "700:5002 700:5002 salary salary" \
-  "--into restores the files inside their own directory"
+is "$(stat -c %a:%u "$work"/{last,all}/d | xargs) $(cat "$work"/{last,all}/d/sub/secret | xargs)" \
+  "700:5002 700:5002 salary salary" "--into restores the files inside their own directory"
 
 # replaced OLD NEW: prints the status of undelete after a directory with the ACL OLD has given way to one with NEW.
 replaced() {

@@ -102,7 +102,8 @@ for uid in (NOBODY, 0):
 STRANGER = 65533
 # A set-group-ID bit without execute permission for the group survives only if the user belongs to the file's group.
 users = {"a stranger": (STRANGER, STRANGER, []), "a member": (STRANGER, NOBODY, []),
-         "a supplementary member": (STRANGER, STRANGER, [7, NOBODY]), "the owner outside the group": (NOBODY, STRANGER, [7])}
+         "a supplementary member": (STRANGER, STRANGER, [7, NOBODY]),
+         "the owner outside the group": (NOBODY, STRANGER, [7])}
 for who, (uid, gid, groups) in users.items():
     for name, act in (changes | {"chgrp to the own group": lambda: os.chown("f", -1, gid)}).items():
         for mode in (0o4755, 0o2666, 0o6666, 0o6777):

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Goal: an ordinary user can mount through fusermount3, and other users get exactly the access that modes and owners allow. The
-# test replaces /dev/fuse in its own mount namespace, so the machine is not changed.
+# Goal: an ordinary user can mount through fusermount3, and other users get exactly the access that modes and owners
+# allow. The test replaces /dev/fuse in its own mount namespace, so the machine is not changed.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 if [ -z "${IN_NAMESPACE-}" ]; then
@@ -25,7 +25,8 @@ is "$("${as_user[@]}" cat "$mnt/shared")" shared "another user can read a world-
 fails_with 1 "Permission denied" "another user cannot read a private file" "${as_user[@]}" cat "$mnt/secret"
 fails_with 1 "Permission denied" "another user cannot write to a file without write permission" \
   "${as_user[@]}" bash -c "echo x > '$mnt/shared'"
-passes "another user can create a file in a world-writable directory" "${as_user[@]}" bash -c "echo own > '$mnt/tmp/own'"
+passes "another user can create a file in a world-writable directory" \
+  "${as_user[@]}" bash -c "echo own > '$mnt/tmp/own'"
 is "$(stat -c %u:%g "$mnt/tmp/own")" 65534:65534 "a new file belongs to the user who created it"
 fails_with 1 "Operation not permitted" "chown needs root" "${as_user[@]}" chown 0 "$mnt/tmp/own"
 mkdir -m 777 "$mnt/unprotected" # In a sticky directory, put would refuse the user's files.
@@ -34,15 +35,20 @@ for way in delete put; do
   rm -f "$mnt/unprotected/name"
   "${as_user[@]}" touch "$mnt/unprotected/name"
   exec 7>>"$mnt/unprotected/name"
-  if [ $way = put ]; then "$QUORUMFS" put "$mnt/unprotected/name" x && rm "$mnt/unprotected/name"; else "$QUORUMFS" delete "$mnt/unprotected/name"; fi >/dev/null
+  if [ $way = put ]; then
+    "$QUORUMFS" put "$mnt/unprotected/name" x && rm "$mnt/unprotected/name"
+  else
+    "$QUORUMFS" delete "$mnt/unprotected/name"
+  fi >/dev/null
   (umask 077 && echo secret >"$mnt/unprotected/name")
   "${as_user[@]}" bash -c 'echo evil >&7' 2>/dev/null
   exec 7>&-
-  is "$(cat "$mnt/unprotected/name")" secret "after $way, an old descriptor cannot write to a new file with the same name"
+  is "$(cat "$mnt/unprotected/name")" secret \
+    "after $way, an old descriptor cannot write to a new file with the same name"
 done
 rm "$mnt/unprotected/name"
-# Root puts a value to a file that the user has created but not yet written. The user can still write to that file, so the user
-# must remain its owner.
+# Root puts a value to a file that the user has created but not yet written. The user can still write to that file, so
+# the user must remain its owner.
 mkfifo -m 666 "$work/go"
 for i in 1 2 3 4 5; do
   "${as_user[@]}" bash -c "exec 7>'$mnt/unprotected/made'; echo >'$work/go'; read -r <'$work/go'; echo mine >&7" &
@@ -61,11 +67,12 @@ fails_with 1 "Permission denied" "put of a new key is refused without write perm
   "${as_user[@]}" "$QUORUMFS" put "$mnt/new" x
 fails_with 1 "Permission denied" "delete is refused without write permission on the directory" \
   "${as_user[@]}" "$QUORUMFS" delete "$mnt/shared"
-is "$(cat "$mnt/shared") $("${as_user[@]}" "$QUORUMFS" put "$mnt/shared" x --json 2>&1 | sed 's/,.*//')" 'shared {"code":"denied"' \
-  "a refused put changes nothing, and --json reports the code denied"
+is "$(cat "$mnt/shared") $("${as_user[@]}" "$QUORUMFS" put "$mnt/shared" x --json 2>&1 | sed 's/,.*//')" \
+  'shared {"code":"denied"' "a refused put changes nothing, and --json reports the code denied"
 is "$("${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/d/put" one) $(stat -c %u:%g "$mnt/tmp/d/put")" "applied 65534:65534" \
   "another user can put a key in a world-writable directory"
-is "$(head -c 5000000 /dev/zero | "${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/d/large" -) $(stat -c %s "$mnt/tmp/d/large")" "applied 5000000" \
+is "$(head -c 5000000 /dev/zero |
+  "${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/d/large" -) $(stat -c %s "$mnt/tmp/d/large")" "applied 5000000" \
   "another user can put a value of 5 MB"
 fails_with 1 "Permission denied" "a put of 5 MB is refused without write permission" \
   "${as_user[@]}" bash -c "head -c 5000000 /dev/zero | '$QUORUMFS' put '$mnt/shared' -"
@@ -76,11 +83,12 @@ fails_with 1 "Permission denied" "a user cannot delete another user's key in a s
   "${as_user[@]}" "$QUORUMFS" delete "$mnt/tmp/root"
 is "$("${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/root" x)" applied \
   "a user can put to another user's writable key in a sticky directory"
-fails_with 1 "the user who mounted the store may use timestamps" "only the user who mounted the store may use the highest timestamps" \
+fails_with 1 "the user who mounted the store may use timestamps" \
+  "only the user who mounted the store may use the highest timestamps" \
   "${as_user[@]}" "$QUORUMFS" put "$mnt/tmp/own" x --timestamp 18446744073709551615
 SEED=$SEED
-is "$(python3 "$top/tests/mount/security/permissions.py" "$mnt" "${PERMISSIONS:-150}" "$SEED" 2> >(sed 's/^/# /' >&2))" "" \
-  "put, delete and watch enforce the same permissions as the kernel, seed $SEED"
+is "$(python3 "$top/tests/mount/security/permissions.py" "$mnt" "${PERMISSIONS:-150}" \
+  "$SEED" 2> >(sed 's/^/# /' >&2))" "" "put, delete and watch enforce the same permissions as the kernel, seed $SEED"
 mkdir -m 700 "$mnt/closed"
 mkfifo -m 666 "$work/seen"
 "${as_user[@]}" tail -f "$mnt/.quorumfs/public-events" >"$work/seen" 2>/dev/null &
@@ -137,7 +145,8 @@ fails_with 1 "the user who mounted the store may unmount it" "another user canno
   "${as_user[@]}" "$QUORUMFS" umount --lazy "$mnt"
 unmount_store
 mount_store || exit 1
-fails_with 1 "Permission denied" "without allow_other, another user cannot access the mount" "${as_user[@]}" cat "$mnt/shared"
+fails_with 1 "Permission denied" "without allow_other, another user cannot access the mount" \
+  "${as_user[@]}" cat "$mnt/shared"
 unmount_store
 
 read -r major minor < <(stat -c '%t %T' /dev/fuse)
@@ -151,7 +160,8 @@ kv=$work/home/kv
 patient=timeout=${request_timeout_ms}ms
 fails_with 2 "chmod 666 /dev/fuse" "mount explains how to get access to /dev/fuse when it is denied" \
   "${as_user[@]}" "$QUORUMFS" mount "$kv"
-fails_with 125 "chmod 666 /dev/fuse" "'with' explains how to get access to /dev/fuse" "${as_user[@]}" "$QUORUMFS" with true
+fails_with 125 "chmod 666 /dev/fuse" "'with' explains how to get access to /dev/fuse" \
+  "${as_user[@]}" "$QUORUMFS" with true
 is "$(ls -A "$work/home")" "" "the failed mount creates no files"
 chmod 666 "$work/dev/fuse"
 if ! grep -qs '^user_allow_other' /etc/fuse.conf; then
@@ -159,7 +169,8 @@ if ! grep -qs '^user_allow_other' /etc/fuse.conf; then
     "${as_user[@]}" "$QUORUMFS" mount -o allow_other "$kv"
 fi
 fails_with 2 "fusermount3 is missing" "mount reports that fusermount3 is missing" \
-  unshare -m sh -c 'mount --bind /dev/null "$(command -v fusermount3)" && exec "$@"' sh "${as_user[@]}" "$QUORUMFS" mount "$kv"
+  unshare -m sh -c 'mount --bind /dev/null "$(command -v fusermount3)" && exec "$@"' sh "${as_user[@]}" \
+  "$QUORUMFS" mount "$kv"
 inside=("${as_user[@]}" env --ignore-signal=CHLD "PATH=$kv/bin" "$QUORUMFS")
 for signal in KILL TERM; do
   passes "an ordinary user whose PATH leads into the mount point can mount, before SIG$signal" \
@@ -175,7 +186,8 @@ user_pid >>"$work/pids"
 passes "an ordinary user can write a file in the user's own mount" "${as_user[@]}" bash -c "echo mine > '$kv/k'"
 is "$("${as_user[@]}" cat "$kv/k")" mine "an ordinary user can read the file back"
 is "$("${as_user[@]}" "$QUORUMFS" put "$kv/p" v)" applied "an ordinary user can run put in the user's own mount"
-fails_with 3 "$kv: Permission denied (user nobody mounted it without allow_other); run the command as that user: sudo -u nobody quorumfs status $kv" \
+fails_with 3 "$kv: Permission denied (user nobody mounted it without allow_other); \
+run the command as that user: sudo -u nobody quorumfs status $kv" \
   "status explains to root how to query a user's private mount" "$QUORUMFS" status "$kv"
 passes "an ordinary user can change a node's state in the user's own mount" \
   "${as_user[@]}" bash -c "echo down > '$kv/.quorumfs/nodes/1/state' && echo up > '$kv/.quorumfs/nodes/1/state'"

@@ -23,11 +23,13 @@ for place in sys.argv[2:]:
 END
 }
 
-output=$(bench bench.py --quick --rounds 1 --only get --only put-durable --peer ext4 --before "$build" --json "$work/figures.json")
+output=$(bench bench.py --quick --rounds 1 --only get --only put-durable --peer ext4 --before "$build" \
+  --json "$work/figures.json")
 is $? 0 "bench.py runs a comparison with ext4: $(tail -n 1 <<<"$output")"
 has "$output" "get, hot, µs" "bench.py prints a table of results"
 has "$output" "durable put / ext4 write and fsync" "bench.py compares the results with the targets"
-passes "bench.py --json saves the results" above_zero get/quorumfs get/ext4 get/before put-durable/quorumfs put-durable/ext4
+passes "bench.py --json saves the results" \
+  above_zero get/quorumfs get/ext4 get/before put-durable/quorumfs put-durable/ext4
 output=$(bench bench.py --only nothing)
 is $? 1 "bench.py refuses an unknown case"
 has "$output" "no such case" "bench.py says that the case is unknown"

@@ -9,7 +9,8 @@ script_ends() {
   is $? "$1" "$2"
 }
 script_ends 0 "a correct script passes" 'mount_store && kill_daemon && mount_store'
-script_ends 1 "a daemon that crashes fails the script" 'ulimit -c 0; mount_store && kill -SEGV "$daemon" && within 60 dead "$daemon"'
+script_ends 1 "a daemon that crashes fails the script" \
+  'ulimit -c 0; mount_store && kill -SEGV "$daemon" && within 60 dead "$daemon"'
 script_ends 1 "a mistyped check fails the script" 'PATH=/nonexistent pases name true'
 script_ends 1 "a failed check in a subshell fails the script" ': "$(is 1 2 lost)"'
 script_ends 1 "an early exit fails the script" 'exit 0'
@@ -24,9 +25,11 @@ is "$(summary 'ok 1 # SKIP\n1..1')" "0 passed, 1 failed, 0 skipped" "a skip with
 is "$(summary 'ok 1 # SKIP why\n1..1' --strict)" "0 passed, 1 failed, 0 skipped" "--strict refuses an avoidable skip"
 is "$(summary 'ok 1')" "1 passed, 1 failed, 0 skipped" "a test without a TAP plan is a failure"
 is "$(summary 'ok 1\n1..1' t)" "1 passed, 1 failed, 0 skipped" "a run without a result is a failure"
-is "$(summary 'not ok 1 # TODO why\n1..1' --tier soak)" "0 passed, 0 failed, 1 skipped" "the soak tier accepts a TODO failure"
+is "$(summary 'not ok 1 # TODO why\n1..1' --tier soak)" "0 passed, 0 failed, 1 skipped" \
+  "the soak tier accepts a TODO failure"
 is "$(summary 'not ok 1 # TODO why\n1..1')" "0 passed, 1 failed, 1 skipped" "other tiers refuse a TODO failure"
-is "$(summary 'ok 1\n# excused: 1 of 2 reads\n1..1')" "1 passed, 1 failed, 0 skipped" "other tiers refuse excused samples"
+is "$(summary 'ok 1\n# excused: 1 of 2 reads\n1..1')" "1 passed, 1 failed, 0 skipped" \
+  "other tiers refuse excused samples"
 
 # This meson fails while it writes the second of three results.
 mkdir "$work/bin" "$work/meson-logs"

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# mutations.sh SIM - checks that some searches of short histories (search.h) pass, and that they detect the mutations below
-# without being given a history. That guards the hashes by which they skip states. The output is TAP.
+# mutations.sh SIM - checks that some searches of short histories (search.h) pass, and that they detect the mutations
+# below without being given a history. That guards the hashes by which they skip states. The output is TAP.
 #
 # These searches use few kinds of steps, so that they get deeper than the complete ones in tests/sim/meson.build.
 set -u
