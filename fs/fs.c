@@ -101,7 +101,6 @@ static void root_created(QfsRequest *request, gpointer user_data) {
   QfsFs *fs = user_data;
   gboolean ok = request->status == QFS_OK || request->status == QFS_EXISTS;
   qfs_fs_lock(fs);
-  fs->root_stored = ok;
   if (request->status == QFS_OK && qfs_record_exists(request->record))
     learn_root_locked(fs, request->record);
   qfs_fs_unlock(fs);
@@ -124,7 +123,6 @@ static void load_root(QfsFs *fs) {
   submit_and_wait(fs, request);
   if (request->status == QFS_OK) {
     qfs_fs_lock(fs);
-    fs->root_stored = TRUE;
     learn_root_locked(fs, request->record);
     qfs_fs_unlock(fs);
     qfs_fs_request_end(fs, request);

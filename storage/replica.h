@@ -229,7 +229,6 @@ typedef struct {
   /* Size of the file system, and the space available to this user, in bytes. */
   guint64 disk_total, disk_free;
   guint64 disk_reserved; /* Free bytes that only root may use. */
-  guint64 disk_files, disk_files_free;
   /* TRUE if the directory holds no quarantined (corrupt and renamed) replica. */
   gboolean is_quarantine_gone;
   /* TRUE if these statistics predate the node's catch-up. Only the coordinator sets this flag,

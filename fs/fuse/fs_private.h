@@ -159,7 +159,6 @@ struct QfsFs {
   guint cached_names;         /* Maximum number of files that the kernel may cache; constant. */
   /* Under lock: TRUE while a timer is set to store the times of `dirty_dirs`. */
   gboolean flush_armed;
-  gboolean root_stored; /* Under lock: TRUE once the root directory has a record in the store. */
   /* Tracks small writes that are stored separately from their chunks. The pointer is constant. */
   QfsPatches *patches;
   /* Under lock: the inodes whose atime is not stored yet (fs/inode/atime.h). The queue holds a

@@ -34,8 +34,10 @@ static inline guint qfs_node_set_last(QfsNodeSet set) {
   return set != 0 ? 64 - (guint)__builtin_clzll(set) : 0;
 }
 
-/* Removes and returns the lowest node of `*set`, which must not be empty. */
+/* Removes and returns the lowest node of `*set`, or returns 0 if the set is empty. */
 static inline guint qfs_node_set_pop(QfsNodeSet *set) {
+  if (*set == 0)
+    return 0;
   const guint node = qfs_node_set_first(*set);
   *set &= ~QFS_NODE_BIT(node);
   return node;

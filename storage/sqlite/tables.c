@@ -338,8 +338,6 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
       .disk_total = (guint64)disk.f_blocks * disk.f_frsize,
       .disk_free = (guint64)disk.f_bavail * disk.f_frsize,
       .disk_reserved = (guint64)(disk.f_bfree - MIN(disk.f_bfree, disk.f_bavail)) * disk.f_frsize,
-      .disk_files = disk.f_files,
-      .disk_files_free = disk.f_favail,
   };
   return TRUE;
 }

@@ -72,6 +72,22 @@ LAYER_OF = {
     "fs/cli/top": "fs/cli",
     "fs/cli/history": "fs/cli",
 }
+# The folders of cluster/embedded that may assign to the facts that they publish in a lower layer.
+PUBLISHERS = {
+    "backlog": ["replication"],
+    "durable_ms": ["replication"],
+    "damage": ["repair"],
+    "work": ["membership"],
+    "work->move_check": ["repair"],
+    "work->rebalance": ["rebalance"],
+    "work->resize": ["rebalance"],
+    "work->strays": ["rebalance"],
+    "work->chunk_gc": ["gc"],
+    "work->tombstone_gc": ["gc"],
+    "work->recovery": ["recovery"],
+    "work->recovery.must_repeat": ["recovery", "membership"],
+    "work->recovery.seen": ["recovery", "membership"],
+}
 # The number of source files in the largest cycle of direct calls. Lower it when you can; never raise it.
 LARGEST_CYCLE = {"storage": 10, "cluster": 12, "fs": 14}
 
@@ -129,17 +145,19 @@ def foreign_assignments(source):
     """Yields the assignments to the state of a coordinator's module from outside the module's folder."""
     texts = read_sources(source, "cluster/embedded")
     owners = {
-        name: os.path.dirname(path)
+        name: [path.split("/")[2]]
         for path, text in texts.items()
         for name in re.findall(r"The state in c->(\w+)", text)
     }
     if not owners:
         yield "no header declares its state"
+    owners |= PUBLISHERS
+    member = r"\bc->(\w+(?:\.\w+|->\w+|\[[^]]*\])*)"
     for path, text in texts.items():
-        for match in re.finditer(
-            r"\bc->(\w+)(?:\.\w+|->\w+|\[[^]]*\])+\s*(?:[-+|&]?=(?!=)|\+\+|--)|(?:\+\+|--)c->(\w+)", text
-        ):
-            if owners.get(match[1] or match[2]) not in (None, os.path.dirname(path)):
+        for match in re.finditer(rf"{member}\s*(?:[-+|&]?=(?!=)|\+\+|--)|(?:\+\+|--){member}", text):
+            name = max((name for name in owners if re.match(rf"{name}\b", match[1] or match[2])), key=len, default=None)
+            is_allocation = path == "cluster/embedded/coordinator.c" and match[1] == name
+            if name and not is_allocation and path.split("/")[2] not in owners[name]:
                 yield f"{path}: {match[0]}"
 
 

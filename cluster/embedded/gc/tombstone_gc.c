@@ -14,7 +14,7 @@
  * 2. The tombstones are removed.
  *
  * It is harmless if step 2 does not reach every node: a leftover tombstone yields to any later
- * write (node.c), and the next collection finds it. Any change of the cluster view interrupts
+ * write (node/handlers.c), and the next collection finds it. Any change of the view interrupts
  * the collection, and nodes then refuse its requests because of their old epoch. It later resumes
  * with the batch that was interrupted.
  *
@@ -215,7 +215,7 @@ static void batch_done(QfsCoordinator *c, QfsTombstoneGc *p) {
   tombstone_gc_step(c);
 }
 
-static void removed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+static void tombstones_purged(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsTombstoneGc *p = tombstone_gc_of_ticket(c, data);
   if (p == NULL || !tombstone_gc_accepts(c, peer, reply) || --p->waiting > 0)
     return;
@@ -234,7 +234,7 @@ static void purge_tombstones(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply
   message->records = g_ptr_array_ref(p->batch);
   message->purge.up_to_seq = p->last_seq;
   message->purge.includes_equal = TRUE;
-  to_all(c, p, message, removed);
+  to_all(c, p, message, tombstones_purged);
 }
 
 static gboolean is_in_grace(const QfsTombstoneGc *p, const QfsRecord *tombstone) {
@@ -242,7 +242,9 @@ static gboolean is_in_grace(const QfsTombstoneGc *p, const QfsRecord *tombstone)
   return has_grace && tombstone->attr.ctime_ns > p->deleted_before_ns;
 }
 
-static void found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
+/* Chooses a batch from the tombstones that a scan has found, and purges the older versions. */
+static void purge_older_versions(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
+                                 gpointer data) {
   QfsTombstoneGc *p = tombstone_gc_of_ticket(c, data);
   if (p == NULL || !tombstone_gc_accepts(c, peer, reply))
     return;
@@ -323,7 +325,7 @@ static void tombstone_gc_step(QfsCoordinator *c) {
   }
   QfsMessage *message = qfs_message_new_scan(QFS_MESSAGE_SCAN_TOMBSTONES, p->source, &p->at,
                                              qfs_disk_space_rows(c, RECORDS_LIMIT));
-  qfs_rpc_send(c, &c->peer[p->source], message, found, qfs_ticket_new(p->id));
+  qfs_rpc_send(c, &c->peer[p->source], message, purge_older_versions, qfs_ticket_new(p->id));
 }
 
 static QfsTombstoneGc *collection_new(const QfsCoordinator *c) {

@@ -51,8 +51,9 @@ gboolean qfs_may_become_idle(const QfsCoordinator *c) {
   /* A start would forget the earlier in-sync sets if it found the idle marker. */
   if (qfs_view_awaits_departed_node(c))
     return FALSE;
-  const QfsNodeSet nodes_with_space = qfs_peers_alive(c) & ~c->stays_full;
-  return !is_a_disk_full(c) || qfs_view_has_majority(c, nodes_with_space & (nodes_with_space - 1));
+  QfsNodeSet nodes_with_space = qfs_peers_alive(c) & ~c->stays_full;
+  qfs_node_set_pop(&nodes_with_space); /* One of them may fail. */
+  return !is_a_disk_full(c) || qfs_view_has_majority(c, nodes_with_space);
 }
 
 /* ---- Entering and leaving the idle state ---- */

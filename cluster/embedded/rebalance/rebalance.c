@@ -341,8 +341,7 @@ static void next_source(QfsCoordinator *c, QfsRebalance *r) {
     r->records = TRUE;
     r->sources = r->set;
   }
-  r->source = r->sources != 0 ? qfs_node_set_first(r->sources) : 0;
-  r->sources &= r->sources - 1;
+  r->source = qfs_node_set_pop(&r->sources);
   const guint64 *mark = current_mark(c, r);
   qfs_scan_cursor_reset(&r->at, mark != NULL ? *mark : 0);
 }

@@ -10,7 +10,7 @@
  * again whenever it sends or checks it. The targets are the key's replicas and its future replicas,
  * which are catching up or are the destination of a rebalance.
  * - Only current replicas count towards the write quorum, and only while no view is proposed.
- * - A write that all targets have moves from `under_way` to `retained`. It moves back if a view
+ * - A write that all targets have moves from `in_flight` to `retained`. It moves back if a view
  *   change gives it a target that lacks it. A sync round stops short of the first write under way.
  * - The acknowledgements of a lost node are forgotten, because it may return without the data.
  *
@@ -179,9 +179,12 @@ static gboolean write_is_refused(QfsCoordinator *c, QfsReplicatedWrite *write) {
          (qfs_write_targets(c, write) & ~write->full) == 0 && !write->tainted && write->acked == 0;
 }
 
+/* Acts on the replies so far. The write is acknowledged when a write quorum has it, complete when
+ * all its targets have it, and freed if full disks have refused it. */
 static void write_check(QfsCoordinator *c, QfsReplicatedWrite *write) {
   if (!c->views->is_stable)
     return;
+  /* A majority must first know that the store is no longer idle (CO6 in coordinator.h). */
   const gboolean may_count = qfs_idle_has_ended(c, write->message->durable);
   if (!write->quorum && may_count && write_has_quorum(c, write)) {
     write->quorum = TRUE;

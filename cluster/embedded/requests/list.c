@@ -55,8 +55,8 @@ typedef struct {
   guint reach;
   QfsNodeSet failed;
   guint left, tries;
-  /* Value of c->views->base_epoch when the number of required replies was computed. If it changes, keys
-   * have moved between nodes and the listing restarts. */
+  /* Value of c->views->base_epoch when the number of required replies was computed. If it
+   * changes, keys have moved between nodes and the listing restarts. */
   guint64 base_epoch;
   QfsStatus status;
   gboolean repairing; /* A node reported a corrupt row, which is being repaired. */

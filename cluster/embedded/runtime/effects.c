@@ -114,10 +114,9 @@ void qfs_effects_defer_wake(QfsEffects *mine, QfsDeferredWake kind, gpointer own
 
 guint qfs_effects_pop_wake(QfsEffects *mine, QfsDeferredWake kind) {
   pthread_mutex_lock(&mine->lock);
-  const QfsNodeSet pending_wakes = mine->pending_wakes[kind];
-  mine->pending_wakes[kind] &= pending_wakes - 1;
+  const guint node = qfs_node_set_pop(&mine->pending_wakes[kind]);
   pthread_mutex_unlock(&mine->lock);
-  return pending_wakes != 0 ? qfs_node_set_first(pending_wakes) : 0;
+  return node;
 }
 
 /* ---- Disk accesses by request threads ---- */

@@ -159,7 +159,7 @@ static void append_state(GString *out, QfsNodeSet nodes, const char *words) {
   if (nodes == 0)
     return;
   g_autofree char *names = control_name_nodes(nodes);
-  append_clause(out, "%s %s %s", names, (nodes & (nodes - 1)) != 0 ? "are" : "is", words);
+  append_clause(out, "%s %s %s", names, qfs_node_set_count(nodes) > 1 ? "are" : "is", words);
 }
 
 static const char *reason_of(const QfsNodeStatus *node) {
@@ -233,7 +233,7 @@ static QfsNodeSet append_tasks(GString *out, const QfsEngineStatus *status) {
     }
   }
   append_state(out, queued,
-               (queued & (queued - 1)) != 0 ? "waiting for their turn" : "waiting for its turn");
+               qfs_node_set_count(queued) > 1 ? "waiting for their turn" : "waiting for its turn");
   return rewriting | queued;
 }
 
@@ -379,7 +379,7 @@ static gboolean has_unavailable_keys(const QfsEngineStatus *status) {
 static void append_unserved(GString *out, const QfsEngineStatus *status) {
   if (!has_unavailable_keys(status))
     return;
-  const gboolean is_one = (status->waited_for & (status->waited_for - 1)) == 0;
+  const gboolean is_one = qfs_node_set_count(status->waited_for) <= 1;
   g_autofree char *names = control_name_nodes(status->waited_for);
   g_string_append_printf(out, "writes fail and some files cannot be read until %s %s; ", names,
                          is_one ? "returns with its data" : "return with their data");
@@ -402,7 +402,7 @@ static void append_loss(GString *out, const QfsEngineStatus *status) {
   g_autofree char *names = control_name_nodes(status->evicted_nodes);
   g_string_append_printf(
       out, "; files may be missing or outdated because %s %s evicted or damaged on %s", names,
-      (status->evicted_nodes & (status->evicted_nodes - 1)) != 0 ? "were" : "was",
+      qfs_node_set_count(status->evicted_nodes) > 1 ? "were" : "was",
       day != NULL ? day : "an unknown date");
 }
 
@@ -619,8 +619,8 @@ static void add_replacement_remedy(GPtrArray *out, const QfsEngineStatus *status
   add_remedy(out,
              "only if the data of %s is permanently lost, replace %s%s" CONTROL_COMMAND_MARK
              "%s nodes %s %sreplace%s",
-             names, (nodes & (nodes - 1)) != 0 ? "them" : "it", loss != NULL ? cost : "", program,
-             path, numbers, loss != NULL ? " --force" : "");
+             names, qfs_node_set_count(nodes) > 1 ? "them" : "it", loss != NULL ? cost : "",
+             program, path, numbers, loss != NULL ? " --force" : "");
 }
 
 /* Returns TRUE if one of the lost files stands for files whose names are lost. */
@@ -718,7 +718,7 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
   if (low_on_space != 0) {
     g_autofree char *names = control_name_nodes(low_on_space);
     add_remedy(out, "delete files from the store, or free up space on the disk%s of %s",
-               (low_on_space & (low_on_space - 1)) != 0 ? "s" : "",
+               qfs_node_set_count(low_on_space) > 1 ? "s" : "",
                low_on_space == nodes_in(status, QFS_NODE_STATE_UP) ? "the nodes" : names);
     if (status->snapshots_bytes != 0)
       add_remedy(out,

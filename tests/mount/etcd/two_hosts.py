@@ -610,8 +610,7 @@ def attribute_lists(a, b):
 
 @case
 def scramble(a, b):
-    """random concurrent changes cause only errors that a local filesystem could return, and both hosts agree
-    afterwards"""
+    """random concurrent changes cause only errors that a local filesystem could return, and the hosts converge"""
 
     def hold(path, other):
         with raw(path, "a+b") as file:

@@ -116,7 +116,7 @@ static void assert_files(Harness *harness, char letter) {
 static QfsNodeSet all_but_one(QfsNodeSet copies, guint turn) {
   QfsNodeSet rest = copies;
   for (guint skip = turn % qfs_node_set_count(copies); skip > 0; skip--)
-    rest &= rest - 1;
+    qfs_node_set_pop(&rest);
   return copies & ~(rest & -rest);
 }
 
