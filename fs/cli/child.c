@@ -35,8 +35,10 @@ void cli_child_execute(char **command) {
   const int error = errno;
   if (error == ENOENT && command[1] == NULL && strpbrk(command[0], " ;|<>") != NULL) {
     g_autofree char *word = qfs_shell_word(command[0]);
-    cli_error("%s: cannot run %s: no such program; for a shell command, write: sh -c %s",
-              cli_run.command, word, word);
+    cli_error("%s: cannot run %s: no such program; for a shell command, replace that argument "
+              "with: sh -c %s%s",
+              cli_run.command, word, word,
+              strcmp(cli_run.command, "with") == 0 ? " (the store is at $QUORUMFS)" : "");
   } else {
     cli_error("%s: cannot run %s: %s", cli_run.command, command[0], g_strerror(error));
   }

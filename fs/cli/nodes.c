@@ -174,10 +174,11 @@ static void warn_of_awaited_nodes(const CliStore *store) {
         awaited);
 }
 
-/* Writes `word` to the state file of each node, up to the first failure. Returns the number of
- * nodes that have accepted it. */
-static guint write_states(const CliStore *store, const Change *change, const char *word) {
-  const gboolean rebuilds = change->action == REPLACE && strcmp(word, "up") == 0;
+/* Writes `word` to the state file of each node, and returns the nodes that have accepted it. A failure
+ * ends the command, unless it starts nodes: the others may suffice for a quorum. */
+static Change write_states(const CliStore *store, const Change *change, const char *word) {
+  const gboolean starts = strcmp(word, "up") == 0, rebuilds = starts && change->action == REPLACE;
+  Change accepted = {.action = change->action};
   for (guint i = 0; i < change->count; i++) {
     const guint number = change->numbers[i];
     g_autofree char *name = state_name(number);
@@ -190,14 +191,17 @@ static guint write_states(const CliStore *store, const Change *change, const cha
                failure);
     } else if (error != 0) {
       fail_to_change(store, number, error);
-      return i;
+      if (starts)
+        continue;
+      break;
     }
+    accepted.numbers[accepted.count++] = number;
   }
-  return change->count;
+  return accepted;
 }
 
-/* Confirms that `action` was applied to the first `count` nodes. Returns an exit status. */
-static int confirm(const CliStore *store, const Change *change, Action action, guint count) {
+/* Confirms that `action` was applied to the nodes of `change`. Returns an exit status. */
+static int confirm(const CliStore *store, const Change *change, Action action) {
   static const char *const done[ACTIONS] = {"started", "stopped", "crashed", "evicted", "replaced"};
   static const char *const planned[ACTIONS] = {"would start", "would stop", "would crash",
                                                "would evict", "would replace"};
@@ -208,7 +212,7 @@ static int confirm(const CliStore *store, const Change *change, Action action, g
   JsonArray *nodes = json_array_new();
   json_object_set_string_member(result, "action", actions[action]);
   json_object_set_array_member(result, "nodes", nodes);
-  for (guint i = 0; i < count; i++) {
+  for (guint i = 0; i < change->count; i++) {
     JsonObject *node = node_of(status, change->numbers[i]);
     if (node != NULL)
       json_array_add_object_element(nodes, json_object_ref(node));
@@ -223,15 +227,16 @@ static int apply(const CliStore *store, const Change *change) {
   if (checked != CLI_OK)
     return checked;
   Action reached = MIN(change->action, EVICT);
-  guint count = write_states(store, change, change->force ? "evict --force" : actions[reached]);
-  if (change->action == REPLACE && count == change->count &&
-      write_states(store, change, "up") == count) {
+  const Change done =
+      write_states(store, change, change->force ? "evict --force" : actions[reached]);
+  if (change->action == REPLACE && done.count == change->count &&
+      write_states(store, change, "up").count == done.count) {
     reached = REPLACE;
     if (!cli_run.dry_run)
       warn_of_awaited_nodes(store);
   }
-  const int printed = count > 0 ? confirm(store, change, reached, count) : CLI_FAILED;
-  return count == change->count && reached == change->action ? printed : CLI_FAILED;
+  const int printed = done.count > 0 ? confirm(store, &done, reached) : CLI_FAILED;
+  return done.count == change->count && reached == change->action ? printed : CLI_FAILED;
 }
 
 static gboolean is_number(const char *word) {
@@ -276,8 +281,8 @@ int cli_nodes(int argc, char **argv) {
   };
   static const CliUsage usage = {
       .arguments = "[PATH] [N... up|down|crash|evict|replace]",
-      .summary = "Lists the nodes of the store, or changes the state of each node N in turn, up "
-                 "to\nthe first failure.\n\n" CLI_HELP_PATH "\n"
+      .summary = "Lists the nodes of the store, or changes the state of each node N in turn.\n"
+                 "Only 'up' continues after a failure.\n\n" CLI_HELP_PATH "\n"
                  "  up     Start the node. It first copies the changes that it missed.\n"
                  "  down   Stop the node cleanly, once its data is durable. If writes need the\n"
                  "         node, wait for other nodes that are catching up, or fail if none is.\n"

@@ -463,8 +463,11 @@ static void report_outside(const char *path, const CliPath *resolved, const QfsM
   else if (access("/proc/self/mountinfo", R_OK) != 0)
     cli_fail(CLI_CODE_NOT_MOUNTED, "%s: cannot read the mount table; mount /proc first", path);
   else if (example != NULL)
-    cli_fail(CLI_CODE_OUTSIDE,
-             "%s: not in a mounted quorumfs store; give the key's path, such as %s", path, example);
+    cli_fail(
+        CLI_CODE_OUTSIDE, "%s: not in a mounted quorumfs store; give the key's path, such as %s%s",
+        path, example,
+        /* The first component may be the mount point of a store that is not mounted. */
+        strchr(path, '/') != NULL ? ", or mount its store with 'quorumfs mount MOUNTPOINT'" : "");
   else
     cli_fail(CLI_CODE_OUTSIDE, "%s: not in a mounted quorumfs store; %s",
              resolved->links > 0 ? resolved->absolute : path,

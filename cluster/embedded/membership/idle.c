@@ -52,7 +52,7 @@ gboolean qfs_may_become_idle(const QfsCoordinator *c) {
   if (qfs_view_awaits_departed_node(c))
     return FALSE;
   QfsNodeSet nodes_with_space = qfs_peers_alive(c) & ~c->stays_full;
-  qfs_node_set_pop(&nodes_with_space); /* One of them may fail. */
+  qfs_node_set_pop(&nodes_with_space);
   return !is_a_disk_full(c) || qfs_view_has_majority(c, nodes_with_space);
 }
 

@@ -277,6 +277,12 @@ static void append_disks(GString *out, const QfsEngineStatus *status) {
                            STATUS_LABEL_WIDTH, "", advice, STATUS_LABEL_WIDTH, "");
 }
 
+/* Writes need a majority of the nodes, and a complete replica of every key. */
+static guint nodes_needed(const QfsEngineStatus *status) {
+  const guint placed = qfs_node_set_count(status->placed);
+  return MAX(status->nodes_in_force / 2, placed - MIN(placed, status->replicas)) + 1;
+}
+
 static void append_embedded_summary(GString *out, const QfsEngineConfig *config,
                                     const QfsEngineStatus *status) {
   g_string_append_printf(out, "replicas   each key is stored on %u of %u nodes\n", status->replicas,
@@ -284,7 +290,7 @@ static void append_embedded_summary(GString *out, const QfsEngineConfig *config,
   g_string_append_printf(out,
                          "%*sa write waits for %u of %u copies, and %u of %u nodes must be up\n",
                          STATUS_LABEL_WIDTH, "", status->write_quorum, status->replicas,
-                         status->nodes_in_force / 2 + 1, status->nodes_in_force);
+                         nodes_needed(status), status->nodes_in_force);
   if (status->resizing)
     g_string_append_printf(out, "rebalance  to %u nodes and %u replicas: %u%% done%s%s\n",
                            status->wanted_nodes, status->wanted_replicas, status->resize_progress,

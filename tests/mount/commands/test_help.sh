@@ -31,7 +31,8 @@ fails_with 2 "'ls MOUNTPOINT'" "ls leads to the ordinary command" "$QUORUMFS" ls
 fails_with 2 "'quorumfs undelete PATH'" "undo leads to undelete and restore" "$QUORUMFS" undo
 fails_with 2 "did you mean '-o store=DIR'?" "mount --store leads to -o" "$QUORUMFS" mount --store "$store" "$mnt"
 fails_with 125 "did you mean '-o size=SIZE'?" "with --size leads to -o" "$QUORUMFS" with --size=1M true
-fails_with 127 "sh -c 'echo hi > f'" "a quoted command line leads to sh -c" "$QUORUMFS" with 'echo hi > f'
+fails_with 127 "sh -c 'echo hi > f' (the store is at \$QUORUMFS)" "a quoted command line leads to sh -c" \
+  "$QUORUMFS" with 'echo hi > f'
 
 cd "$work" || exit 1
 for option in node1=host:/data node2=host:7000 store=host:/data; do
@@ -43,6 +44,9 @@ passes "a local directory may have a colon in its name" test -e "$work/disk:1/re
 fails_with 2 "give the key's path, such as $mnt/colour" "a bare key leads to its path" \
   env QUORUMFS="$mnt" "$QUORUMFS" put colour red
 fails_with 2 "give the key's path, such as " "the example also comes from the mount table" "$QUORUMFS" get colour
+fails_with 2 "or mount its store" "a longer path may belong to a store that is not mounted" "$QUORUMFS" get other/colour
+has "$("$QUORUMFS" with -o replicas=2 sh -c 'cat "$QUORUMFS/.quorumfs/status"')" "4 of 5 nodes must be up" \
+  "status says that a majority of the nodes is too few if there are few replicas"
 
 name=${mnt##*/}
 for path in "$name" "$mnt"; do

@@ -175,4 +175,7 @@ fails_with 1 "directory $work/disk is missing" "bringing a node up fails if its 
 reports_missing() { "$QUORUMFS" status "$mnt" | grep -q "node 1 failed: its directory is missing"; }
 passes "status reports that a node's directory is missing" \
   within 60 reports_missing # Retry, because the node shows as "starting" during each restart.
+set_state 2 down
+said=$("$QUORUMFS" nodes "$mnt" 1 2 up 2>/dev/null)
+is "$? $said" "1 started node 2" "a node that cannot start does not keep the next one down"
 finish
