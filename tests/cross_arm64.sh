@@ -63,6 +63,7 @@ check() {
   else
     failed=$((failed + 1))
     echo "$1 failed:"
+    grep -m 10 -A 2 '^not ok' "$build/log" || true
     { grep -v '^ok' "$build/log" || true; } | tail -15
   fi
 }
@@ -77,6 +78,7 @@ export LC_ALL=C.UTF-8 SEED=1
 for unit in "${units[@]}"; do
   check "$unit" "$(emulated "$unit")"
 done
-check test_schemas.sh env QUORUMFS="$(emulated quorumfs)" bash tests/mount/installation/test_schemas.sh
+check test_schemas.sh env UNDER_QEMU_USER=1 QUORUMFS="$(emulated quorumfs)" \
+  bash tests/mount/installation/test_schemas.sh
 echo "$passed passed, $failed failed"
 [ "$failed" -eq 0 ]

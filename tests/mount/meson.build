@@ -254,7 +254,8 @@ not_over_etcd = {
   'it is about nodes, their links or their replicas': [
     'nodes', 'majority', 'partition', 'slow_nodes', 'resize', 'catchup', 'evict', 'replace', 'replaced_nodes', 'restored_node',
     'essentials', 'replica_views', 'lost_offline', 'lost_data', 'lost_directories', 'incidents', 'journal',
-    'terminal', 'conventions', 'close_order', 'signals', 'timed_out', 'blocked_start', 'slow_start', 'unlinked_in_outage'],
+    'terminal', 'conventions', 'close_order', 'signals', 'timed_out', 'blocked_start', 'slow_start', 'unlinked_in_outage',
+    'fault_recipes', 'trickle'],
   'it damages, fills or stops the disks of nodes': [
     'planted_links', 'hung_disk', 'powerloss', 'redo', 'full_shared_disk', 'full_disks', 'full_start',
     'full_expiry', 'full_history', 'full_value', 'corrupt_index', 'damage', 'failing_disk', 'node_isolation', 'lost_files',

@@ -33,6 +33,10 @@ for schema in $(seq 15 "$current"); do
     fi
     opens "schema $schema, $state"
   done
+  if [ -n "${UNDER_QEMU_USER-}" ]; then
+    skip "schema $schema: the store can be copied" "qemu-user does not pass on the ioctl that copy uses"
+    continue
+  fi
   # The sample's tombstone must outlast the mount, however old it is by now.
   unpack "$schema" killed
   mount_store tombstone_grace=36500d && unmount_store || exit 1
