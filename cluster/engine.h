@@ -248,6 +248,7 @@ struct QfsEngineStatus {
   /* Snapshots were removed and their disk space has not been freed yet, or a measurement for
    * QFS_SNAPSHOTS_MEASURE is in progress. */
   gboolean history_gc_running;
+  gboolean history_gc_lacks_space; /* That work waits, because it needs some disk space itself. */
   char store[37];
   char *store_dir; /* Directory of the store, or NULL if the engine has none. */
   /* Nodes whose loss may have destroyed data permanently. The set is reported until an operator

@@ -97,7 +97,7 @@ static gboolean is_covered(const QfsLosses *losses, guint64 number, Extent loss,
 }
 
 gboolean qfs_losses_note(QfsLosses *losses, const QfsRecord *row, const char *key, guint64 until) {
-  if (key[0] == '/' || key[0] == '\0' || qfs_is_expiry_mark(row))
+  if (key[0] == '/' || key[0] == '\0' || qfs_is_expiry_mark(row) || qfs_is_advance_range(row))
     return TRUE;
   const gboolean is_of_store = strcmp(key, QFS_RANGE_OF_STORE) == 0,
                  is_range = qfs_name_is_range(qfs_key_name(key)),

@@ -7,7 +7,8 @@
  * storage, so that no failure can drop both.
  *
  * The first loss after an entry of the same name is never summarized, and does not count against the
- * limit. An entry is therefore known to be the last deletion of its name, whatever the ranges cover.
+ * limit. An entry is therefore known to be the last deletion of its name, whatever these ranges cover.
+ * Advance ranges give no such assurance, so they are never merged with them.
  *
  * Memory grows with the number of directories that have rows in the trash.
  *

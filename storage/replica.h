@@ -206,6 +206,9 @@ typedef struct {
 QfsIntent *qfs_intent_new(guint64 id, GPtrArray *records);
 void qfs_intent_free(QfsIntent *intent); /* Accepts NULL. */
 
+/* How close a database that cannot grow is to its last unused page. */
+typedef enum { QFS_PAGES_ENOUGH, QFS_PAGES_FEW, QFS_PAGES_LAST } QfsPageShortage;
+
 typedef struct {
   /* Number of records, excluding tombstones and old versions kept for snapshots. */
   guint64 records;
@@ -229,6 +232,7 @@ typedef struct {
   /* Size of the file system, and the space available to this user, in bytes. */
   guint64 disk_total, disk_free;
   guint64 disk_reserved; /* Free bytes that only root may use. */
+  QfsPageShortage shortage;
   /* TRUE if the directory holds no quarantined (corrupt and renamed) replica. */
   gboolean is_quarantine_gone;
   /* TRUE if these statistics predate the node's catch-up. Only the coordinator sets this flag,
@@ -449,6 +453,8 @@ struct QfsReplica {
   const QfsReplicaOps *ops;
   /* 1 if opening the replica repaired its redo log, which counts as one page, and otherwise 0. */
   guint repaired_pages;
+  /* The disk had only a few MiB free at the writer's last check. */
+  gboolean low_on_space;
 };
 
 /* Closes and frees the replica, rolling back any open transaction. Accepts NULL. */

@@ -360,8 +360,8 @@ static void announce_effects(const Serve *serve) {
     ask_engine(engine, QFS_SNAPSHOTS_MEASURE);
   const gint64 until_us = g_get_monotonic_time() + MEASURE_TIMEOUT_US;
   QfsEngineStatus *status = qfs_engine_status(engine);
-  while (measures && status->history_gc_running && status->quorum &&
-         g_get_monotonic_time() < until_us) {
+  while (measures && status->history_gc_running && !status->history_gc_lacks_space &&
+         status->quorum && g_get_monotonic_time() < until_us) {
     qfs_engine_status_free(status);
     g_usleep(10000);
     status = qfs_engine_status(engine);

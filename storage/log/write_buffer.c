@@ -124,8 +124,8 @@ static void check_disk_space(QfsWriteBuffer *self) {
   self->disk_free = left;
   self->has_buffer_space = left >= BUFFER_MIN_FREE_BYTES;
   self->has_ample_space = left >= AMPLE_SPACE_BYTES;
-  self->low_on_space = is_known && left < LOW_SPACE_BYTES;
-  qfs_connection_set_low_on_space(qfs_connection(self->tables), self->low_on_space);
+  self->base.low_on_space = is_known && left < LOW_SPACE_BYTES;
+  qfs_connection_set_low_on_space(qfs_connection(self->tables), self->base.low_on_space);
 }
 
 static gboolean commit_in_sqlite(QfsWriteBuffer *self, gboolean durable, GError **error) {
@@ -147,7 +147,7 @@ static gboolean commit_in_sqlite(QfsWriteBuffer *self, gboolean durable, GError 
     qfs_redo_delete(self->redo);
   /* When disk space is low, checkpoint at once. A long series of deletions leaves no idle time
    * for a checkpoint, and the growing WAL would fill the disk. */
-  if (self->low_on_space)
+  if (self->base.low_on_space)
     qfs_connection_checkpoint(qfs_connection(self->tables), FALSE, NULL);
   return TRUE;
 }
@@ -516,8 +516,8 @@ static gboolean checkpoint(QfsReplica *replica, gboolean everything, GError **er
   g_autoptr(GError) local = NULL;
   g_assert(qfs_buffer_is_writer(self) && !self->in_transaction);
   check_disk_space(self);
-  everything =
-      everything || (self->low_on_space && qfs_connection_has_log(qfs_connection(self->tables)));
+  everything = everything ||
+               (self->base.low_on_space && qfs_connection_has_log(qfs_connection(self->tables)));
   const gboolean due =
       everything || buffer_bytes(self) >= self->due || self->data_bytes >= self->data_due;
   if (!due || flush(self, &local))

@@ -41,8 +41,7 @@ typedef struct {
   gsize data_due, data_bytes;
   gsize referenced_bytes; /* Size of the tails that the redo log has only references to. */
   gboolean
-      has_buffer_space;  /* The disk had at least BUFFER_MIN_FREE_BYTES free at the last check. */
-  gboolean low_on_space; /* The disk had less than LOW_SPACE_BYTES free at the last check. */
+      has_buffer_space; /* The disk had at least BUFFER_MIN_FREE_BYTES free at the last check. */
   /* The disk had at least AMPLE_SPACE_BYTES free at the last check. */
   gboolean has_ample_space;
   gint64 space_checked_ms; /* Monotonic time of the last check of free disk space. */

@@ -77,6 +77,12 @@ QfsRecord *qfs_loss_new_range(const char *key, gint64 first_ns, gint64 last_ns) 
   return loss;
 }
 
+QfsRecord *qfs_loss_new_advance_range(gint64 first_ns, gint64 last_ns) {
+  QfsRecord *range = qfs_loss_new_range(QFS_RANGE_OF_STORE, first_ns, last_ns);
+  range->attr.mode = S_IFREG;
+  return range;
+}
+
 QfsRecord *qfs_loss_new(const QfsRecord *entry) {
   QfsRecord *loss = qfs_loss_new_range(entry->key, 0, qfs_trash_entry_time(entry));
   loss->timestamp = entry->timestamp;
@@ -98,6 +104,10 @@ gint64 qfs_loss_first_time(const QfsRecord *loss) {
 
 gboolean qfs_is_expiry_mark(const QfsRecord *row) {
   return qfs_record_is_loss(row) && row->attr.mtime_ns == QFS_START_OF_TIME;
+}
+
+gboolean qfs_is_advance_range(const QfsRecord *row) {
+  return qfs_record_is_loss(row) && row->attr.mtime_ns != 0 && S_ISREG(row->attr.mode);
 }
 
 gboolean qfs_name_is_range(const char *name) {

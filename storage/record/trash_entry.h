@@ -18,7 +18,9 @@
  * data, and keeps only the time of the deletion and the file's type. In etcd it is a tombstone with a
  * nonzero birth time. The embedded engine purges tombstones, and stores it as a special file with
  * QFS_LOSS_DIGEST. A *range* is a loss under a name that no file can have, which stands for any number
- * of deletions from its mtime up to its own time (cluster/trash_losses.h).
+ * of deletions from its mtime up to its own time (cluster/trash_losses.h). An *advance range* is
+ * stored before its deletions, which then leave no losses. Unlike other ranges, it may hide a later
+ * deletion of a name that has an entry. It is a range of the whole store with the type S_IFREG.
  *
  * The functions are pure and may be called from any thread.
  */
@@ -75,12 +77,15 @@ gboolean qfs_trash_entry_leaves_loss(const QfsRecord *entry, const char *key);
  * and the `seq` from `entry`. */
 QfsRecord *qfs_loss_new(const QfsRecord *entry);
 QfsRecord *qfs_loss_new_range(const char *key, gint64 first_ns, gint64 last_ns);
+QfsRecord *qfs_loss_new_advance_range(gint64 first_ns, gint64 last_ns);
 /* Returns TRUE if a row of the trash, which may be NULL, is a loss. */
 gboolean qfs_record_is_loss(const QfsRecord *row);
 /* Returns the time of the first deletion that a loss stands for. */
 gint64 qfs_loss_first_time(const QfsRecord *loss);
 /* Returns TRUE if a row of the trash is a range that begins at QFS_START_OF_TIME. */
 gboolean qfs_is_expiry_mark(const QfsRecord *row);
+/* Returns TRUE if a row of the trash is an advance range. */
+gboolean qfs_is_advance_range(const QfsRecord *row);
 /* Returns TRUE for the names under which ranges are stored. */
 gboolean qfs_name_is_range(const char *name);
 

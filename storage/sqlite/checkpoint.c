@@ -13,9 +13,10 @@
  *
  * Deletions must still work, and free some space, after another program has filled the disk. An
  * emptied WAL therefore keeps log_reserve() allocated, and the database file has space for the
- * WAL's content plus FILE_SPARE_PAGES. So the WAL can always be emptied. When disk space is low,
+ * WAL's content plus FILE_SPARE_PAGES. So the WAL can be emptied. When disk space is low,
  * a checkpoint does not release either reserve even briefly, because another program could take
- * the space.
+ * the space. The replica reports when it is down to FEW_PAGES, which the coordinator keeps
+ * for changes that free space.
  *
  * After each attempt, the next one is due when the WAL has grown by another step. A long read
  * transaction thus costs one attempt per step instead of one per call.
@@ -36,6 +37,8 @@
 #define PAGES_PER_MAP 800
 #define CHILDREN_MAX 512 /* Upper bound of the number of children of a B-tree page. */
 #define FILE_SPARE_PAGES 64
+#define FEW_PAGES 32
+#define LAST_PAGES 16
 #define FILE_STEP_BYTES (256 * 1024)
 #define LOG_LARGE_FRAMES 2048
 #define LOG_STEP_FRAMES 512
@@ -101,7 +104,7 @@ void qfs_connection_watch_log(QfsConnection *connection) {
 void qfs_connection_hold_space(QfsConnection *connection) {
   gint64 pages;
   if (!qfs_connection_number(connection, "PRAGMA page_count", &pages, NULL) ||
-      pages + FILE_SPARE_PAGES / 2 <= connection->pages_held)
+      pages + FILE_SPARE_PAGES * 7 / 8 <= connection->pages_held)
     return;
   sqlite3_int64 bytes = (pages + FILE_SPARE_PAGES) * QFS_PAGE_BYTES;
   if (connection->watch != NULL)
@@ -110,6 +113,17 @@ void qfs_connection_hold_space(QfsConnection *connection) {
     connection->pages_held = pages + FILE_SPARE_PAGES;
   if (connection->watch != NULL)
     qfs_file_watch_end(connection->watch);
+}
+
+QfsPageShortage qfs_connection_shortage(const QfsConnection *connection, guint64 used,
+                                        guint64 disk_free) {
+  if (disk_free >= FILE_STEP_BYTES)
+    return QFS_PAGES_ENOUGH;
+  const guint64 size = qfs_connection_file_size(connection, "replica.db");
+  const guint64 unused = (size - MIN(size, used)) / QFS_PAGE_BYTES;
+  return unused < LAST_PAGES  ? QFS_PAGES_LAST
+         : unused < FEW_PAGES ? QFS_PAGES_FEW
+                              : QFS_PAGES_ENOUGH;
 }
 
 /* Preallocates the reserve of the WAL. Failure is ignored, so no space is reserved if the
@@ -126,17 +140,18 @@ static void keep_space(const QfsConnection *connection) {
 /* The reserve of the WAL in bytes while this thread runs a checkpoint on a disk that is low on
  * space, and otherwise 0. */
 static _Thread_local off_t log_kept;
+static _Thread_local gboolean is_in_checkpoint;
 
-/* A checkpoint truncates the database to its page count and the WAL to zero bytes. When disk space
- * is low, this function keeps the reserved space instead. Keeping the whole WAL is harmless,
+/* A checkpoint truncates the database to its page count and the WAL to zero bytes. This function keeps
+ * the spare pages, and when disk space is low also the WAL's reserve. Keeping the whole WAL is harmless,
  * because the database already has its content. Keeping only a prefix would undo later commits, so
  * the WAL header is overwritten before the WAL is shortened (sqlite.org/fileformat2.html, 4.1). */
 int qfs_connection_ftruncate(int fd, off_t length) {
   static const char no_header[] = QFS_WAL_EMPTIED;
   struct stat st;
-  if (log_kept == 0)
-    return ftruncate(fd, length);
   const gboolean is_log = length == 0;
+  if (is_log ? log_kept == 0 : !is_in_checkpoint || length % QFS_PAGE_BYTES != 0)
+    return ftruncate(fd, length);
   const off_t kept = is_log ? log_kept : length + (off_t)FILE_SPARE_PAGES * QFS_PAGE_BYTES;
   if (fstat(fd, &st) != 0)
     return -1;
@@ -147,6 +162,13 @@ int qfs_connection_ftruncate(int fd, off_t length) {
   const gboolean is_invalidated =
       pwrite(fd, no_header, sizeof no_header, 0) == sizeof no_header && fdatasync(fd) == 0;
   return ftruncate(fd, is_invalidated ? kept : 0);
+}
+
+int qfs_connection_close_database(QfsConnection *connection) {
+  is_in_checkpoint = TRUE;
+  const int code = sqlite3_close(connection->db);
+  is_in_checkpoint = FALSE;
+  return code;
 }
 
 gboolean qfs_connection_has_log(const QfsConnection *connection) {
@@ -200,7 +222,9 @@ gboolean qfs_connection_checkpoint(QfsConnection *connection, gboolean everythin
     qfs_file_watch_begin(connection->watch);
   sqlite3_busy_timeout(connection->db, READERS_WAIT_MS);
   log_kept = connection->low_on_space ? log_reserve(connection) : 0;
+  is_in_checkpoint = TRUE;
   int code = sqlite3_wal_checkpoint_v2(connection->db, "main", mode, &frames, &copied);
+  is_in_checkpoint = FALSE;
   log_kept = 0;
   sqlite3_busy_timeout(connection->db, WRITER_BUSY_MS);
   if (code == SQLITE_OK && everything) {

@@ -434,7 +434,7 @@ void qfs_connection_close(QfsConnection *connection) {
     /* Check the WAL index once more, because a reader may have received a SIGBUS on it that this
      * writer has not noticed yet. */
     check_wal_index(connection);
-  int code = sqlite3_close(connection->db);
+  int code = qfs_connection_close_database(connection);
   g_assert(code == SQLITE_OK); /* Closing cannot fail, because all statements are finalized. */
   /* If this process stopped updating the shared WAL index, the index file is stale. It survives
    * the close if another process has it open, so discard its content. */

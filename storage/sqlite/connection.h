@@ -285,9 +285,13 @@ gboolean qfs_connection_vacuum(QfsConnection *connection, guint64 disk_free, GEr
 /* Fails with QFS_REPLICA_ERROR_CORRUPT if another program has truncated the WAL. Costs one
  * system call. */
 gboolean qfs_connection_check_log(QfsConnection *connection, GError **error);
-/* Replaces ftruncate(2) in SQLite's VFS, so that a checkpoint on a nearly full disk keeps its
- * reserved space. */
+/* Replaces ftruncate(2) in SQLite's VFS, so that a checkpoint keeps the reserved space. */
 int qfs_connection_ftruncate(int fd, off_t length);
+/* Calls sqlite3_close, whose checkpoint then keeps the spare pages too, and returns its result. */
+int qfs_connection_close_database(QfsConnection *connection);
+/* Computes QfsReplicaStats.shortage from the bytes of the pages in use and of free disk space. */
+QfsPageShortage qfs_connection_shortage(const QfsConnection *connection, guint64 used,
+                                        guint64 disk_free);
 /* Sets whether the disk is low on space. While it is, the WAL is kept much shorter. */
 void qfs_connection_set_low_on_space(QfsConnection *connection, gboolean low_on_space);
 /* Starts tracking the number of frames in the WAL after each commit. */

@@ -339,6 +339,8 @@ static gboolean stats(QfsReplica *replica, QfsReplicaStats *out_stats, GError **
       .disk_free = (guint64)disk.f_bavail * disk.f_frsize,
       .disk_reserved = (guint64)(disk.f_bfree - MIN(disk.f_bfree, disk.f_bavail)) * disk.f_frsize,
   };
+  out_stats->shortage = qfs_connection_shortage(connection, all_pages - MIN(all_pages, free_pages),
+                                                out_stats->disk_free);
   return TRUE;
 }
 

@@ -74,6 +74,7 @@ subjects = {
     'full_expiry': {'tier': 'full'},
     'full_history': {'tier': 'full'},
     'full_shared_disk': {'tier': 'full', 'soak': ['ROUNDS=30']},
+    'full_small_files': {'tier': 'full'},
     'full_start': {'tier': 'full'},
     'full_value': {'tier': 'full'},
     'gc': {'tier': 'full'},
@@ -257,7 +258,7 @@ not_over_etcd = {
     'terminal', 'conventions', 'close_order', 'signals', 'timed_out', 'blocked_start', 'slow_start', 'unlinked_in_outage',
     'fault_recipes', 'trickle'],
   'it damages, fills or stops the disks of nodes': [
-    'planted_links', 'hung_disk', 'powerloss', 'redo', 'full_shared_disk', 'full_disks', 'full_start',
+    'planted_links', 'hung_disk', 'powerloss', 'redo', 'full_shared_disk', 'full_disks', 'full_small_files', 'full_start',
     'full_expiry', 'full_history', 'full_value', 'corrupt_index', 'damage', 'failing_disk', 'node_isolation', 'lost_files',
     'lost_pages', 'lost_write', 'node_files', 'only_source', 'recent_write', 'salvage_space', 'scrub_disk', 'shrink_full', 'trim'],
   'it counts the rows that replicas keep': [

@@ -405,7 +405,8 @@ static void space_is_freed_on_a_small_disk(Fixture *fixture, gconstpointer data)
   g_assert_true(fixture->replica->ops->object_drop(fixture->replica, OBJECT, 40, &more, NULL));
   commit(fixture->replica);
   g_assert_true(checkpoint(fixture->replica, NULL));
-  g_assert_cmpuint(file_size(fixture, "replica.db", TRUE), <, 6 * SIZE);
+  const guint64 spare_pages = 256 << 10;
+  g_assert_cmpuint(file_size(fixture, "replica.db", TRUE), <, 6 * SIZE + spare_pages);
 }
 
 /* If the filesystem cannot punch holes, new chunks on a nearly full disk reuse the blocks of

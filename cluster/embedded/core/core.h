@@ -106,6 +106,8 @@ struct QfsCoordinator {
   /* The last file number that was issued, and the highest that may be issued. */
   guint64 next_number, number_ceiling;
   gboolean raising_ceiling;
+  gint64
+      ceiling_retry_us; /* After full disks have refused a ceiling, the time of the next attempt. */
 
   GQueue ops;     /* Operations in progress (QfsOp), ordered by deadline. */
   GQueue stalled; /* Operations (QfsOp) that cannot proceed now and wait to be resumed. */

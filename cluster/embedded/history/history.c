@@ -30,6 +30,7 @@
 #include "cluster/embedded/membership/liveness.h"
 #include "cluster/embedded/membership/peer.h"
 #include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/replication/disk_space.h"
 #include "cluster/embedded/replication/history_state.h"
 #include "cluster/embedded/replication/op.h"
 #include "cluster/embedded/replication/sync_round.h"
@@ -649,6 +650,10 @@ void qfs_history_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->trash_bytes = qfs_trash_bytes(c->history->trash);
   out->snapshots_bytes = c->history->snapshots_bytes;
   out->history_gc_running = c->history->load_status == QFS_OK && qfs_history_is_collecting(c);
+  if (!out->history_gc_running && c->history->sweep.stopped_by != QFS_PAGES_ENOUGH) {
+    out->history_gc_running = TRUE;
+    out->history_gc_lacks_space = qfs_disk_space_short_nodes(c, c->history->sweep.stopped_by) != 0;
+  }
   out->history_budget = qfs_budget(c);
   out->history_shortened = c->history->shortened;
 }

@@ -79,8 +79,9 @@ struct QfsSweep {
   GPtrArray *namesakes;
   char *name;
   gboolean has_trash;
+  QfsPageShortage stopped_by;
   GPtrArray *marks;     /* The expiry marks found, oldest first. */
-  guint64 first_held;   /* The lowest UNTIL among the deleted files that snapshots hold. */
+  guint64 first_held;   /* The lowest UNTIL among the deleted files that outlast their expiry. */
   guint64 last_expired; /* The highest UNTIL among the deletions that have expired. */
   gint64 expired_ns, unexpired_ns; /* The times of the last of those, and of the first other one. */
   QfsUsage *usage;
@@ -118,6 +119,9 @@ static gboolean is_fair_share(const QfsCoordinator *c, QfsHistoryAmount amount) 
 }
 
 static gboolean is_worthwhile(const QfsCoordinator *c) {
+  const QfsPageShortage stopped_by = c->history->sweep.stopped_by;
+  if (stopped_by != QFS_PAGES_ENOUGH && qfs_disk_space_short_nodes(c, stopped_by) == 0)
+    return TRUE;
   return c->history->sweep.is_wanted &&
          (qfs_now_us(c) >= c->history->sweep.began_us + INTERVAL_MAX_US ||
           qfs_trash_is_expired(c->history->trash, c->history->sweep.worthwhile_expiry) ||
@@ -214,10 +218,28 @@ typedef struct {
   GArray *objects;    /* The large values (QfsObjectId) of the versions that they replace. */
 } Garbage;
 
+/* Leaves a small row to a later sweep (DI5 in replication/disk_space.c). It does not count against the
+ * budget meanwhile, because discarding more history would not free it. */
+static void postpone(QfsCoordinator *c, const QfsRecord *record, QfsPageShortage shortage) {
+  QfsSweep *sweep = c->history->sweep.run;
+  guint64 until;
+  g_free(qfs_history_key_original(record->key, &until));
+  sweep->stopped_by = MAX(sweep->stopped_by, shortage);
+  if (qfs_record_is_trash_entry(record))
+    sweep->first_held = MIN(sweep->first_held, until);
+}
+
 static void discard(QfsCoordinator *c, const QfsRecord *record, gboolean is_lost,
                     Garbage *garbage) {
   QfsRecord *successor = is_lost ? qfs_history_loss_new(record)
                                  : qfs_record_new_tombstone(record->key, record->timestamp);
+  const QfsPageShortage limit = is_lost ? QFS_PAGES_FEW : QFS_PAGES_LAST;
+  if (qfs_disk_space_short_nodes(c, limit) != 0 && qfs_object_is_none(record->object) &&
+      !qfs_disk_space_frees_page(record, successor)) {
+    qfs_record_unref(successor);
+    postpone(c, record, limit);
+    return;
+  }
   if (!is_lost)
     successor->attr.ctime_ns = c->env->wall_ms(c->env) * 1000000;
   g_ptr_array_add(garbage->records, successor);
@@ -502,7 +524,9 @@ static void store_ranges(QfsCoordinator *c, const QfsSweep *sweep) {
   gboolean is_unfinished;
   g_autoptr(GPtrArray) ranges = qfs_losses_end(c->history->losses, QFS_LOSSES_MAX, &is_unfinished);
   g_autoptr(GPtrArray) records = qfs_records_new();
-  for (guint i = 0; i < ranges->len; i++)
+  const guint n =
+      qfs_disk_space_short_nodes(c, QFS_PAGES_FEW) != 0 ? 0 : qfs_disk_space_rows(c, ranges->len);
+  for (guint i = 0; i < n; i++)
     add_range(c, ranges->pdata[i], ((const QfsRecord *)ranges->pdata[i])->seq, records);
   update_mark(c, sweep, records);
   if (records->len > 0)
@@ -524,6 +548,7 @@ static void sweep_end(QfsCoordinator *c, QfsSweep *sweep) {
   c->history->sweep.worthwhile_expiry = worthwhile_expiry(c, sweep);
   store_ranges(c, sweep);
   c->history->has_trash = sweep->has_trash;
+  c->history->sweep.stopped_by = sweep->stopped_by;
   qfs_usage_free(c->history->usage);
   c->history->usage = g_steal_pointer(&sweep->usage);
   c->history->snapshots_bytes = sweep->snapshots_bytes;

@@ -397,6 +397,19 @@ static void serve_all(QfsNode *node, QfsMessage **requests, guint n, GPtrArray *
     refuse(node, requests[i], QFS_IO, node->failure, replies);
 }
 
+/* Deletions can use up the last pages between two sync rounds (DI5 in replication/disk_space.c), so
+ * the reply to the last one of a batch reports the state of a nearly full disk. */
+static void report_low_space(QfsNode *node, QfsMessage **requests, GPtrArray *replies) {
+  for (guint i = replies->len; node->replica->low_on_space && node->failure == NULL && i-- > 0;) {
+    QfsMessage *reply = replies->pdata[i];
+    if ((reply->type == QFS_MESSAGE_APPLY || reply->type == QFS_MESSAGE_INTENT) &&
+        !brings_data(requests[i])) {
+      node->replica->ops->stats(node->replica, &reply->stats, NULL);
+      return;
+    }
+  }
+}
+
 /* Returns TRUE if the request is for the node's current incarnation. A HELLO with a higher
  * incarnation makes that one current, so requests must be checked in order of arrival. */
 static gboolean is_addressed(QfsNode *node, const QfsMessage *request) {
@@ -427,6 +440,7 @@ void qfs_node_handle(QfsNode *node, GPtrArray *batch) {
     for (guint i = 0; i < n; i++)
       refuse(node, requests[i], QFS_IO, node->failure, replies);
   }
+  report_low_space(node, requests, replies);
   for (guint i = 0; i < n; i++)
     qfs_message_free(requests[i]);
   for (guint i = 0; i < n; i++) {

@@ -258,7 +258,8 @@ typedef struct {
   gboolean corrupt; /* With QFS_IO: the node's stored data is corrupt. */
   /* With QFS_IO: the corrupt row if only one is affected. The request then changed nothing. */
   QfsBadRow *bad;
-  QfsReplicaStats stats; /* With QFS_NO_SPACE, and where the type says so. */
+  /* With QFS_NO_SPACE, after deletions on a nearly full disk, and where the type says so. */
+  QfsReplicaStats stats;
 
   /* ---- The rows. Replication and flow control treat them alike for all types. ---- */
   char *key;

@@ -12,6 +12,11 @@
  *      is being collected, the write waits for up to half of its timeout. Automatic snapshots are
  *      deleted first (history/budget.c), and each step in freeing their space restarts that wait.
  * DI4. A garbage collector deletes only as many rows at once as the nodes' logs have space for.
+ * DI5. The last pages of a database that cannot grow are kept for changes that certainly free space.
+ *      Deleting a small file or version may not: its tombstone is a new row, while its page stays
+ *      in use for other rows. Without those pages, not even tombstones could be collected.
+ *      The tombstones of history may borrow half of them, because they are purged within a minute.
+ *      A store that holds only small files can thus still delete its history, a part at a time.
  */
 #include "cluster/embedded/replication/disk_space.h"
 #include "cluster/embedded/core/core.h"
@@ -24,6 +29,7 @@
 #include "cluster/embedded/replication/object.h"
 #include "cluster/embedded/replication/op.h"
 #include "cluster/embedded/replication/sync_round.h"
+#include "storage/record/compression.h"
 
 #define LOOK_US (50 * 1000)
 /* Time allowed for a node to free the disk space of discarded chunks. The node does this when it
@@ -36,6 +42,8 @@
 /* Number of row deletions that always fit into the space that each log reserves for itself
  * (storage/sqlite/checkpoint.c). */
 #define ROWS_ALWAYS 6
+/* A row of this size shares its database page with no other such row. */
+#define LARGE_ROW_BYTES 2048
 
 /* Returns the responding nodes that have disk space for the payload plus `further` bytes. */
 static QfsNodeSet nodes_with_space(const QfsCoordinator *c, gsize payload, guint64 further) {
@@ -76,16 +84,48 @@ guint qfs_disk_space_rows(const QfsCoordinator *c, guint wanted) {
   return (guint)rows;
 }
 
+static QfsNodeSet irreplaceable(const QfsCoordinator *c, QfsNodeSet full, gsize payload) {
+  QFS_FOR_EACH_NODE (node, full)
+    if (qfs_disk_space_can_replace_node(c, &c->peer[node], payload))
+      full &= ~QFS_NODE_BIT(node);
+  return full;
+}
+
+QfsNodeSet qfs_disk_space_short_nodes(const QfsCoordinator *c, QfsPageShortage shortage) {
+  QfsNodeSet nodes = 0;
+  for (guint i = 1; i <= c->n_peers; i++)
+    if (c->peer[i].stats.shortage >= shortage && c->peer[i].state == PEER_TRUSTED)
+      nodes |= QFS_NODE_BIT(i);
+  return irreplaceable(c, nodes, 0);
+}
+
+static guint64 bytes_on_disk(const QfsRecord *record) {
+  g_autoptr(GBytes) frame = qfs_compress(record->tail);
+  const guint64 saved =
+      frame != NULL ? g_bytes_get_size(record->tail) - g_bytes_get_size(frame) : 0;
+  const guint64 bytes =
+      qfs_disk_use_of_record(record) + MIN(record->tail_offset, qfs_record_stored(record));
+  return bytes - MIN(bytes, saved);
+}
+
+gboolean qfs_disk_space_frees_page(const QfsRecord *version, const QfsRecord *successor) {
+  return bytes_on_disk(version) > bytes_on_disk(successor) + LARGE_ROW_BYTES;
+}
+
+gboolean qfs_disk_space_is_low(const QfsCoordinator *c) {
+  const guint replicas = qfs_replicas(c), files = MAX(qfs_nodes(c), replicas);
+  QFS_FOR_EACH_NODE (node, qfs_peers_in(c, PEER_TRUSTED))
+    if (qfs_node_stats_are_nearly_full(&c->peer[node].stats, files, replicas))
+      return TRUE;
+  return FALSE;
+}
+
 /* Returns the replicas of `hash` that have no space for the payload and cannot be replaced. */
 static QfsNodeSet lacking(QfsCoordinator *c, guint64 hash, gsize payload) {
   QfsNodeSet full = qfs_peers_in(c, PEER_TRUSTED) & ~nodes_with_space(c, payload, 0);
   if (full == 0)
     return 0;
-  full &= qfs_replica_set(c, hash);
-  QFS_FOR_EACH_NODE (node, full)
-    if (qfs_disk_space_can_replace_node(c, &c->peer[node], payload))
-      full &= ~QFS_NODE_BIT(node);
-  return full;
+  return irreplaceable(c, full & qfs_replica_set(c, hash), payload);
 }
 
 static void space_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -109,10 +149,15 @@ gboolean qfs_disk_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize pa
   QfsNodeSet nodes = lacking(c, hash, payload);
   if (nodes == 0)
     return TRUE;
+  qfs_disk_space_wait(c, op, nodes);
+  return FALSE;
+}
+
+void qfs_disk_space_wait(QfsCoordinator *c, QfsOp *op, QfsNodeSet nodes) {
   const gint64 now_us = qfs_now_us(c);
   if (op->space.asked == 0 && op->space.is_last) {
     qfs_op_finish(c, op, QFS_NO_SPACE);
-    return FALSE;
+    return;
   }
   if (op->space.asked == 0 && now_us >= op->space.again_us) {
     /* Report the lack of disk space to the listeners only after fresh disk statistics have
@@ -134,5 +179,4 @@ gboolean qfs_disk_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize pa
   }
   qfs_wake_at(c, op->space.again_us);
   qfs_op_park(c, op);
-  return FALSE;
 }

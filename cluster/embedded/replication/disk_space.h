@@ -13,6 +13,14 @@
 /* Returns TRUE if `payload` bytes may be sent to the replicas of `hash`. Otherwise the operation
  * has been parked for a retry or has failed with QFS_NO_SPACE. */
 gboolean qfs_disk_space_for(QfsCoordinator *c, QfsOp *op, guint64 hash, gsize payload);
+/* Returns the in-sync nodes that have at least this shortage of pages, and cannot be replaced. */
+QfsNodeSet qfs_disk_space_short_nodes(const QfsCoordinator *c, QfsPageShortage shortage);
+/* Returns TRUE if `successor` is so much smaller than `version` that it may use the last pages. */
+gboolean qfs_disk_space_frees_page(const QfsRecord *version, const QfsRecord *successor);
+/* Parks an operation for which `nodes` lack space, or fails it with QFS_NO_SPACE if none may come. */
+void qfs_disk_space_wait(QfsCoordinator *c, QfsOp *op, QfsNodeSet nodes);
+/* Returns TRUE if the disk of an in-sync node is full or nearly full. */
+gboolean qfs_disk_space_is_low(const QfsCoordinator *c);
 /* Returns TRUE if the store can do without the node `full`, whose disk is full. The other nodes
  * must have space for that node's data and for `payload` further bytes. */
 gboolean qfs_disk_space_can_replace_node(const QfsCoordinator *c, const QfsPeer *full,

@@ -4,9 +4,15 @@
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/evict.h"
 #include "cluster/embedded/membership/view.h"
+#include "cluster/embedded/replication/disk_space.h"
 #include "cluster/embedded/replication/key.h"
+#include "cluster/embedded/replication/sync_round.h"
 #include "cluster/embedded/replication/trash.h"
 #include "cluster/embedded/replication/write.h"
+
+/* On a nearly full disk, this many losses are followed by an advance range of this length. */
+#define ADVANCE_AFTER_LOSSES 64
+#define ADVANCE_NS QFS_REMOVAL_PAUSE_NS
 
 guint64 qfs_history_newest_snapshot(const QfsCoordinator *c) {
   const gboolean is_unknown = c->config.has_history && !c->history->is_loaded;
@@ -134,6 +140,32 @@ guint64 qfs_history_write(QfsCoordinator *c, GPtrArray *records) {
   return seq;
 }
 
+static void write_advance_range(QfsCoordinator *c, gint64 time_ns) {
+  const guint64 until = qfs_next_seq(c);
+  c->history->advance = (QfsAdvanceRange){.until = until, .last_ns = time_ns + ADVANCE_NS};
+  g_autoptr(QfsRecord) range = qfs_loss_new_advance_range(time_ns, c->history->advance.last_ns);
+  g_autofree char *key = range->key;
+  range->key = qfs_history_key(key, until);
+  GPtrArray *records = qfs_records_new();
+  g_ptr_array_add(records, qfs_history_loss_new(range));
+  write_at(c, until, records, FALSE);
+}
+
+/* Returns TRUE if a deletion at `time_ns` needs no loss of its own. A loss and a tombstone take more space
+ * than a small file, and a full disk cannot hold them until a sweep summarizes the losses. The range
+ * has other replicas than the tombstones, so it counts only once it is durable. */
+static gboolean cover_in_advance(QfsCoordinator *c, gint64 time_ns) {
+  QfsAdvanceRange *range = &c->history->advance;
+  if (time_ns <= range->last_ns && !qfs_trash_is_expired(c->history->trash, range->until)) {
+    if (range->until <= c->durable_mark)
+      return TRUE;
+    qfs_sync_round_schedule_now(c);
+  } else if (qfs_disk_space_is_low(c) && ++range->losses >= ADVANCE_AFTER_LOSSES) {
+    write_advance_range(c, time_ns);
+  }
+  return FALSE;
+}
+
 guint64 qfs_history_preserve_in_trash(QfsCoordinator *c, const QfsRecord *version, QfsRecord *entry,
                                       gboolean awaits_tombstone) {
   /* An intent may carry a snapshot's version to nodes that lack its chunks. A power failure that
@@ -150,6 +182,10 @@ guint64 qfs_history_preserve_in_trash(QfsCoordinator *c, const QfsRecord *versio
       serves_snapshot || (can_be_preserved(c, version) && !qfs_record_is_lost(version) &&
                           qfs_trash_admits(c->history->trash, entry, shares_chunks));
   if (!is_kept && (c->config.history_s == 0 || !qfs_trash_entry_leaves_loss(entry, version->key)))
+    return 0;
+  if (is_kept) /* A range casts doubt only on the entries before it. */
+    c->history->advance = (QfsAdvanceRange){0};
+  else if (cover_in_advance(c, qfs_trash_entry_time(entry)))
     return 0;
   GPtrArray *records = qfs_records_new();
   const guint64 until = qfs_next_seq(c);

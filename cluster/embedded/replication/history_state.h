@@ -116,6 +116,13 @@ typedef struct {
   guint steady_rounds;
 } QfsBudgetProgress;
 
+/* The advance range (storage/record/trash_entry.h) that deletions on a full disk may rely on. */
+typedef struct {
+  guint64 until; /* Its sequence number, or 0 if there is none. */
+  gint64 last_ns;
+  guint losses; /* Number of losses that full disks have stored since it was written. */
+} QfsAdvanceRange;
+
 /* Stands for the large values whose chunks a sweep only has to count. */
 #define QFS_SWEEP_COUNTS G_MAXUINT64
 typedef struct QfsSweep QfsSweep;
@@ -142,6 +149,7 @@ typedef struct QfsHistoryState {
   QfsShortened shortened;
   QfsTrash *trash;
   QfsLosses *losses;
+  QfsAdvanceRange advance;
   gboolean has_trash; /* The last sweep has found unexpired rows, which may count as 0 bytes. */
   guint trash_holds;  /* Number of QFS_SNAPSHOTS_HOLD requests for the trash not yet released. */
   /* Time since which a write has waited for history to free disk space, or 0 if none is waiting. */
@@ -168,6 +176,8 @@ typedef struct QfsHistoryState {
     /* Snapshots have been deleted since unneeded historical versions were last collected in
      * full. */
     gboolean has_garbage;
+    /* The last sweep has left small rows, some of which can go once the shortage is less than this. */
+    QfsPageShortage stopped_by;
     /* A request waits for the disk space that the collection of historical versions will free. */
     gboolean is_urgent;
     /* Earliest time at which historical versions are collected again, unless a request waits for
@@ -218,7 +228,7 @@ gboolean qfs_history_contains(const QfsCoordinator *c, guint64 birth, guint64 un
 void qfs_history_preserve(QfsCoordinator *c, const QfsRecord *version);
 /* Like qfs_history_preserve, for a version that goes to the trash. `entry` is a private copy of it that
  * is marked as a trash entry, and that the caller must not change afterwards. Stores the version only if a
- * snapshot needs it or the trash admits it, and otherwise a loss for a deleted file.
+ * snapshot needs it or the trash admits it, and otherwise a loss or an advance range for a deleted file.
  * Returns the UNTIL of its trash entry, or 0. With `awaits_tombstone`,
  * the caller's next write must be that of the version's tombstone alone, and takes the entry along. */
 guint64 qfs_history_preserve_in_trash(QfsCoordinator *c, const QfsRecord *version, QfsRecord *entry,

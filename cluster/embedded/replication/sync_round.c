@@ -291,11 +291,13 @@ void qfs_sync_round_tick(QfsCoordinator *c, gint64 now_us) {
 typedef struct {
   guint refs;
   QfsNodeSet acked;
+  gboolean lacks_space;
   guint64 ceiling, numbers;
 } Raise;
 
 static void ceiling_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   Raise *raise = data;
+  raise->lacks_space |= reply != NULL && reply->status == QFS_NO_SPACE;
   if (reply != NULL && qfs_peer_reply_ok(c, peer, reply)) {
     gboolean had = qfs_view_has_majority(c, raise->acked);
     raise->acked |= QFS_NODE_BIT(peer->index);
@@ -309,18 +311,23 @@ static void ceiling_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
   if (--raise->refs == 0) {
     if (!qfs_view_has_majority(c, raise->acked)) {
       c->raising_ceiling = FALSE;
+      c->ceiling_retry_us = raise->lacks_space ? qfs_now_us(c) + QFS_SYNC_DELAY_US : 0;
       qfs_ops_resume(c);
     }
     g_free(raise);
   }
 }
 
-void qfs_ceiling_raise(QfsCoordinator *c) {
+gboolean qfs_ceiling_raise(QfsCoordinator *c) {
   if (c->raising_ceiling)
-    return;
+    return TRUE;
   QfsNodeSet alive = qfs_peers_alive(c);
   if (!qfs_view_has_majority(c, alive))
-    return;
+    return FALSE;
+  if (qfs_now_us(c) < c->ceiling_retry_us) {
+    qfs_wake_at(c, c->ceiling_retry_us);
+    return TRUE;
+  }
   c->raising_ceiling = TRUE;
   Raise *raise = g_new0(Raise, 1);
   raise->ceiling =
@@ -334,6 +341,7 @@ void qfs_ceiling_raise(QfsCoordinator *c) {
     message->sync.numbers = raise->numbers;
     qfs_rpc_send(c, peer, message, ceiling_reply, raise);
   }
+  return TRUE;
 }
 
 guint64 qfs_next_number(QfsCoordinator *c) {

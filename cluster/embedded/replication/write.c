@@ -349,6 +349,8 @@ static void write_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
     return;
   }
   write->outstanding &= ~QFS_NODE_BIT(peer->index);
+  if (reply->stats.disk_total != 0)
+    peer->stats = reply->stats;
   if (!qfs_peer_reply_ok(c, peer, reply)) {
     /* Send the write again if the node refused it because it carried an outdated epoch, or
      * because the record arrived before the patch (partial chunk write) that it refers to. */
@@ -362,8 +364,6 @@ static void write_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpo
       qfs_peer_fail(c, peer, "disk full", FALSE);
     } else if (reply->status == QFS_NO_SPACE) {
       write->full |= QFS_NODE_BIT(peer->index);
-      if (reply->stats.disk_total != 0)
-        peer->stats = reply->stats;
       /* An earlier copy of a repeated request may have succeeded. */
       write->tainted |= reply->repeated;
       if (write->full_since_us == 0)

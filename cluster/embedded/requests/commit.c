@@ -148,6 +148,28 @@ void qfs_commit_acknowledged(QfsQuorumTxn *t, guint64 seq) {
   qfs_op_release(c, t->op);
 }
 
+/* ---- Keeping the last pages of a full disk (DI5 in replication/disk_space.c) ---- */
+
+static gboolean frees_a_page(const QfsCoordinator *c, const QfsTxnWrite *write) {
+  return qfs_record_exists(write->base) && !qfs_history_needs(c, write->base) &&
+         qfs_disk_space_frees_page(write->base, write->record);
+}
+
+gboolean qfs_commit_has_pages(QfsQuorumTxn *t) {
+  const QfsNodeSet short_nodes = qfs_disk_space_short_nodes(t->c, QFS_PAGES_FEW);
+  if (short_nodes == 0 || t->txn.is_promised)
+    return TRUE;
+  QfsNodeSet nodes = 0;
+  for (guint i = 0; i < t->txn.n_writes; i++) {
+    if (frees_a_page(t->c, &t->txn.writes[i]))
+      return TRUE;
+    nodes |= short_nodes & qfs_replica_set(t->c, qfs_quorum_txn_key(t, i)->hash);
+  }
+  if (nodes != 0)
+    qfs_disk_space_wait(t->c, t->op, nodes);
+  return nodes == 0;
+}
+
 /* ---- Committing a single record ---- */
 
 /* Returns TRUE if the write empties or shortens an existing value and does not enlarge its

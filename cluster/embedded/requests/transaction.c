@@ -170,8 +170,7 @@ static gboolean ask_is_empty(QfsTxn *txn, guint64 number, gboolean *out) {
 /* ---- Timestamps and file numbers ---- */
 
 static gboolean wait_for_ceiling(QfsQuorumTxn *t) {
-  qfs_ceiling_raise(t->c);
-  if (t->c->raising_ceiling)
+  if (qfs_ceiling_raise(t->c))
     qfs_op_park(t->c, t->op);
   else
     qfs_op_finish(t->c, t->op, QFS_NO_QUORUM);
@@ -243,6 +242,8 @@ static void carry_out(QfsQuorumTxn *t) {
   const QfsTxn *txn = &t->txn;
   if (((txn->n_events == 0 || preserves_history(t)) && !has_read_acknowledged(t)) ||
       !qfs_tree_order_may_change(t) || !qfs_chunks_may_move(t))
+    return;
+  if (!qfs_commit_has_pages(t))
     return;
   if (txn->confirms)
     qfs_commit_confirm(t);

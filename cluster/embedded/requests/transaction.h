@@ -102,6 +102,8 @@ void qfs_commit_confirm(QfsQuorumTxn *t);
 /* Returns TRUE if the transaction's single write fits within the size limit and on the disks.
  * Otherwise the operation has been queued for a retry or has failed with QFS_NO_SPACE. */
 gboolean qfs_commit_has_space(QfsQuorumTxn *t);
+/* Likewise for any transaction, if it could take the last pages of a database on a full disk. */
+gboolean qfs_commit_has_pages(QfsQuorumTxn *t);
 /* Sends the transaction's single record to its replicas and releases the key locks. */
 void qfs_commit_record(QfsQuorumTxn *t);
 /* Returns a new message with all records of the transaction, and makes them the newest versions

@@ -455,6 +455,20 @@ const QfsRecord *qfs_deleted_entry_at(const QfsDeleted *node, gint64 time_ns) {
   return NULL;
 }
 
+const QfsDeleted *qfs_deleted_range_since(const QfsDeleted *node, guint64 seq) {
+  const QfsDeleted *root = node;
+  while (root->parent != NULL)
+    root = root->parent;
+  const QfsDeleted *ranges = g_tree_lookup(root->children, QFS_RANGE_OF_STORE);
+  for (guint i = 0; ranges != NULL && i < ranges->losses->len; i++) {
+    const QfsRecord *range = ranges->losses->pdata[i];
+    if (qfs_is_advance_range(range) && range->seq > seq &&
+        qfs_loss_first_time(range) <= node->live->attr.ctime_ns)
+      return ranges;
+  }
+  return NULL;
+}
+
 /* ---- Selecting the files ---- */
 
 typedef struct {
@@ -706,20 +720,26 @@ static void add_ancestors(QfsRemoval *removal, const QfsDeleted *top) {
   }
 }
 
-/* Notes the ranges outside the tree that may stand for a part of it. For a single file, only an expiry can
- * hide a later deletion (cluster/trash_losses.h). */
+/* Returns TRUE if `range` may stand for a deletion of the file `top` after the selected last entry. A range
+ * that summarizes losses cannot (cluster/trash_losses.h). */
+static gboolean may_hide_last(const Selection *selection, const QfsDeleted *top,
+                              const QfsRecord *range) {
+  const QfsRecord *last = qfs_deleted_entry(top, 1);
+  return (qfs_is_expiry_mark(range) || qfs_is_advance_range(range)) && top->live == NULL &&
+         last != NULL && (selection->first == NULL || selection->first == last) &&
+         last->seq <= range->seq;
+}
+
+/* Notes the ranges outside the tree that may stand for a part of it. */
 static void note_losses_above(Selection *selection, const QfsDeleted *top) {
-  const gboolean has_parts = top->was_directory || is_directory(top->live) || top->is_database,
-                 is_last = top->live == NULL && selection->first != NULL &&
-                           selection->first == qfs_deleted_entry(top, 1);
+  const gboolean has_parts = top->was_directory || is_directory(top->live) || top->is_database;
   for (QfsDeleted *above = top->parent; above != NULL; above = above->parent) {
     QfsDeleted *const nodes[] = {g_tree_lookup(above->children, QFS_RANGE_OF_DIRECTORY),
                                  g_tree_lookup(above->children, QFS_RANGE_OF_STORE)};
     for (guint i = 0; i < G_N_ELEMENTS(nodes); i++)
       for (guint k = 0; nodes[i] != NULL && k < nodes[i]->losses->len; k++) {
         const QfsRecord *loss = nodes[i]->losses->pdata[k];
-        if (affects(selection, loss) && (has_parts || (is_last && qfs_is_expiry_mark(loss) &&
-                                                       selection->first->seq <= loss->seq))) {
+        if (affects(selection, loss) && (has_parts || may_hide_last(selection, top, loss))) {
           g_ptr_array_add(selection->result.lost, nodes[i]);
           break;
         }

@@ -69,6 +69,9 @@ const QfsRecord *qfs_deleted_entry(const QfsDeleted *node, guint n);
 const QfsRecord *qfs_deleted_version(const QfsDeleted *node, guint n);
 /* Returns the last deletion of a node if that is a loss, and otherwise NULL. */
 const QfsRecord *qfs_deleted_lost(const QfsDeleted *node);
+/* Returns the node of the store's ranges if an advance range may hide a deletion between the sequence
+ * number `seq` and the current file of `node`, which must exist. Otherwise returns NULL. */
+const QfsDeleted *qfs_deleted_range_since(const QfsDeleted *node, guint64 seq);
 /* Returns the allocated name of the directory in .quorumfs/at that has this entry of `node`. */
 char *qfs_deleted_source(const QfsDeleted *node, const QfsRecord *entry);
 /* Looks up an entry of `node`, or its current file. */

@@ -551,8 +551,11 @@ static int choose_earlier_version(Undelete *u, const QfsDeleted *top) {
     return status;
   u->at = g_strdup(qfs_timeline_undo_at(row));
   g_autofree char *backup = offer_backup(u);
+  const QfsDeleted *ranges = qfs_deleted_range_since(top, row->seq);
   if (qfs_deleted_lost(top) != NULL && qfs_deleted_lost(top)->seq > row->seq)
     report_lost(u, top);
+  else if (ranges != NULL)
+    report_lost(u, ranges);
   else if (*backup != '\0' || (row != (QfsTimelineRow *)rows->data && row[-1].follows_gap))
     cli_fail(CLI_CODE_WARNING, "undelete: %s: %slater values than this one may not have been kept",
              u->history.path, backup);

@@ -83,7 +83,10 @@ void control_add_history(JsonBuilder *json, const QfsEngineStatus *status, gbool
   status_add_text(json, "history_shortened_by",
                   shortened->snapshots > 0 ? qfs_history_limit_name(shortened->limit) : NULL);
   status_add_flag(json, "history_gc_running", status->history_gc_running);
-  status_add_text(json, "history_gc_waits_for", status->quorum ? NULL : "a quorum");
+  status_add_text(json, "history_gc_waits_for",
+                  !status->quorum                  ? "a quorum"
+                  : status->history_gc_lacks_space ? "free disk space"
+                                                   : NULL);
   json_builder_set_member_name(json, "snapshots");
   json_builder_begin_array(json);
   for (guint i = 0; with_names && status->snapshots != NULL && i < status->snapshots->len; i++) {

@@ -315,6 +315,14 @@ static QfsNodeSet nodes_with(const QfsEngineStatus *status, Space space) {
   return status->quorum ? nodes : 0;
 }
 
+/* Returns TRUE if some node has no space even for the tombstones of small files. */
+static gboolean lacks_pages(const QfsEngineStatus *status) {
+  QFS_FOR_EACH_NODE (number, nodes_with(status, NO_SPACE))
+    if (status->node[number - 1].replica.shortage != QFS_PAGES_ENOUGH)
+      return TRUE;
+  return FALSE;
+}
+
 /* Returns which writes the free disk space allows: all, only small ones, or none. The store
  * tolerates as many full nodes as it tolerates failed nodes. If more nodes are full, writes
  * fail. */
@@ -408,6 +416,9 @@ static void append_loss(GString *out, const QfsEngineStatus *status) {
 
 static char *summarize(const QfsEngineStatus *status, ControlHealth health, guint up) {
   const gboolean by_size = space_in_size(status) > space_on_disks(status);
+  if (space_on_disks(status) == NO_SPACE && lacks_pages(status))
+    return g_strdup(
+        "the disks are full; files can still be read, but only large ones can be deleted");
   if (space_of(status) == NO_SPACE)
     return g_strdup_printf("%s; files can still be read and deleted",
                            by_size ? "the store has reached its size limit" : "the disks are full");
@@ -725,10 +736,15 @@ static char **find_remedies(const QfsEngineStatus *status, const char *mountpoin
                  "named snapshots still hold deleted data; remove one" CONTROL_COMMAND_MARK
                  "rmdir %s/.quorumfs/snapshots/NAME",
                  path);
-    if (status->node[qfs_node_set_first(low_on_space) - 1].replica.tombstones >= MANY_TOMBSTONES)
+    if (status->node[qfs_node_set_first(low_on_space) - 1].replica.tombstones >=
+        (lacks_pages(status) ? 1 : MANY_TOMBSTONES))
       add_remedy(out,
                  "the tombstones of deleted files use space; purge them early" CONTROL_COMMAND_MARK
                  "%s gc %s",
+                 program, path);
+    if (lacks_pages(status))
+      add_remedy(out,
+                 "delete what is left of the history" CONTROL_COMMAND_MARK "%s gc --history %s",
                  program, path);
   }
   if (status->failing_job != NULL)

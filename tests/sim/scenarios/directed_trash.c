@@ -615,6 +615,43 @@ static void test_losses_take_bounded_space(void) {
   harness_free(harness);
 }
 
+/* Creates and deletes `count` files, and lets the disks be full for the deletions. */
+static void unlink_on_full_disks(Harness *harness, guint count, guint slow_node) {
+  for (guint pass = 0; pass < 2; pass++) {
+    for (guint node = 1; node <= harness->nodes; node++)
+      harness->node[node].disk->free_bytes = pass == 0 ? 1u << 29 : 0;
+    if (pass == 1)
+      settle(harness);
+    if (pass == 1 && slow_node != 0)
+      harness_slow_down(harness, slow_node, HARNESS_TYPE(SYNC), HARNESS_SECOND / 2);
+    for (guint i = 0; i < count; i++) {
+      g_autofree char *key = g_strdup_printf("%u", i);
+      if (pass == 0)
+        put(harness, key, "value", 0);
+      else
+        unlink_key(harness, key);
+    }
+  }
+}
+
+static void test_full_disks_store_few_losses(void) {
+  Harness *harness = harness_with_trash();
+  unlink_on_full_disks(harness, 200, 0);
+  g_assert_cmpuint(count_losses(harness, NULL), <, 100);
+  g_assert_cmpuint(count_losses(harness, "0"), ==, 1);
+  settle(harness);
+  g_assert_cmpuint(count_losses(harness, QFS_RANGE_OF_STORE), ==, 1);
+  harness_free(harness);
+}
+
+static void test_advance_range_must_be_durable(void) {
+  Harness *harness = harness_with_trash();
+  unlink_on_full_disks(harness, 80, 5);
+  g_assert_cmpuint(count_losses(harness, QFS_RANGE_OF_STORE), ==, 1);
+  g_assert_cmpuint(count_losses(harness, NULL), ==, 80 + 1);
+  harness_free(harness);
+}
+
 static QfsRequest *snapshots_request(QfsSnapshotAction action, const char *name) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, name, NULL, NULL);
   request->snapshots.action = action;
@@ -710,5 +747,7 @@ void directed_trash_add(void) {
               test_name_keeps_newest_and_longest_lived);
   harness_add("/trash/owner-displaces-own-entries", test_owner_displaces_own_entries);
   harness_add("/trash/temporary-files-yield-first", test_temporary_files_yield_first);
+  harness_add("/trash/full-disks-store-few-losses", test_full_disks_store_few_losses);
+  harness_add("/trash/advance-range-must-be-durable", test_advance_range_must_be_durable);
   harness_add("/trash/entry-expires-by-uptime", test_entry_expires_by_uptime);
 }

@@ -1,0 +1,87 @@
+#!/usr/bin/env bash
+# Goal: deleting small files from a disk that another program has filled never leaves the store without a way to free
+# space, and `undelete` knows that such files are missing from the trash.
+. "$(dirname "$0")/../../lib/tap.sh"
+request_timeout_ms=30000
+mount_shared_disk 256m
+mount_store nodes=3,replicas=3 || exit 1
+
+# Starts the store on a full disk, so that it has no large logs whose space it could use.
+fill_disk() {
+  unmount_store
+  cat /dev/zero >>"$disk/other" 2>/dev/null
+  mount_store || exit 1
+  cat /dev/zero >>"$disk/other" 2>/dev/null
+}
+
+# Long names make tombstones and losses large. names FIRST STEP LAST prints some of them.
+names() { seq -f "$mnt/files/%0150g" "$@"; }
+new_store() {
+  local name
+  unmount_store
+  rm -rf "$store" "$disk/other"
+  mount_store nodes=3,replicas=3 || exit 1
+  head -c 8M /dev/urandom >"$mnt/large"
+  mkdir "$mnt/files"
+  while read -r name; do echo value >"$name"; done < <(names 1 1 3000)
+}
+
+# Deletes every third file, which empties no page, up to the first error. Leaves that file in $refused.
+delete_until_refused() {
+  refused=$(names 1 3 3000 | python3 -c '
+import errno, os, sys
+for path in sys.stdin.read().splitlines():
+    try:
+        os.unlink(path)
+    except OSError as error:
+        print(path if error.errno == errno.ENOSPC else error)
+        break')
+  is "$(cat "$refused")" value "$1: a deletion fails with ENOSPC, and the file stays"
+}
+
+echo old >"$mnt/name"
+"$QUORUMFS" snapshot create kept "$mnt" >/dev/null
+rm "$mnt/name"
+echo new >"$mnt/name"
+python3 "$top/tests/lib/fill.py" "$mnt/many" 100 0 12000 >/dev/null
+fill_disk
+passes "thousands of small files can be deleted" xargs rm < <(
+  seq -f "$mnt/many/%g" 0 11999
+  echo "$mnt/name"
+)
+rm "$disk/other"
+"$QUORUMFS" undelete "$mnt/name" >/dev/null 2>"$work/error"
+is $? 1 "an older entry does not pass for the last file of its name"
+has "$(cat "$work/error")" "no longer in the trash" "undelete says that files are missing"
+mkdir "$mnt/copy"
+echo third >"$mnt/name"
+"$QUORUMFS" undelete --into "$mnt/copy" "$mnt/name" >/dev/null 2>"$work/error"
+is "$? $(cat "$mnt/copy/name")" "1 old" "nor does it pass for the file before the current one"
+
+for remedy in large gc snapshot; do
+  new_store
+  [ $remedy != snapshot ] || "$QUORUMFS" snapshot create kept "$mnt" >/dev/null
+  fill_disk
+  delete_until_refused $remedy
+  has "$("$QUORUMFS" status "$mnt")" "only large ones can be deleted" "$remedy: status says what still works"
+  [ $remedy != snapshot ] || passes "the snapshot can be removed" rmdir "$mnt/.quorumfs/snapshots/kept"
+  if [ $remedy = gc ]; then
+    passes "tombstones can be purged" "$QUORUMFS" gc "$mnt"
+  else
+    passes "$remedy: a large file can be deleted" rm "$mnt/large"
+  fi
+  passes "$remedy: the refused file can then be deleted" within 60 rm "$refused"
+done
+
+new_store
+names 1 2 3000 | xargs rm
+fill_disk
+"$QUORUMFS" gc --history "$mnt" >/dev/null 2>"$work/error"
+is $? 1 "gc --history fails if there is no space to discard the small files in the trash"
+has "$(cat "$work/error")" "free disk space" "it says what it waits for"
+collect() { "$QUORUMFS" gc "$mnt" && "$QUORUMFS" gc --history "$mnt"; }
+passes "the trash can be emptied by purging tombstones in turn" within 120 collect
+is "$(grep 'node . failed' "$work/log")" "" "no node has failed"
+unmount_store
+umount "$disk"
+finish
