@@ -13,12 +13,11 @@ start_candidate() {
 
 newest_act() { sort -n "$acts" | tail -1; }
 has_new_term() { [ "$(newest_act | cut -d' ' -f1)" -gt "$fence" ]; }
-is_gone() { ! grep -qs '^State:.[^ZX]' "/proc/$1/status"; }
 
 # takes_over NAME: checks that the candidate starts with a higher fence, and that the previous command ends. The
 # candidate becomes $holder, and the holder becomes $previous.
 takes_over() {
-  within 60 has_new_term && { [ -z "$actor" ] || within 60 is_gone "$actor"; }
+  within 60 has_new_term && { [ -z "$actor" ] || within 60 dead "$actor"; }
   is $? 0 "$1"
   previous=$holder holder=$candidate previous_fence=$fence
   read -r fence actor < <(newest_act)

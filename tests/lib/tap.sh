@@ -202,11 +202,8 @@ now_ms() { echo $((${EPOCHREALTIME/[.,]/} / 1000)); }
 
 is_mounted() { grep -qF " ${1:-$mnt} " /proc/self/mountinfo; }
 
-# alive PID: succeeds if the process is a running daemon, or the shell that is about to execute one.
-alive() {
-  case $(cat "/proc/$1/comm" 2>/dev/null) in quorumfs | mount.fuse.quor | bash) ;; *) return 1 ;; esac
-  ! grep -q '^State:.Z' "/proc/$1/status" 2>/dev/null
-}
+# alive PID: succeeds unless the process has exited. Its name is no evidence, because each exec changes it.
+alive() { grep -qs '^State:.[^ZX]' "/proc/$1/status"; }
 dead() { ! alive "$1"; }
 
 # mount_disks N SIZE: mounts a small tmpfs at $work/diskI for each node I from 1 to N, and sets `options` to the
@@ -302,16 +299,20 @@ unblock_store_conf() {
   kill -CONT "$daemon"
 }
 
-# own_processes prints the PIDs in $work/pids that still belong to this test. The PID of a process that has exited can
-# be reused by an unrelated process.
+# is_own PID: succeeds if the process belongs to this test. The PID of a process that has exited can be reused by an
+# unrelated process.
 export STARTED_BY_TEST=$work
+is_own() {
+  [ -e "/proc/$1" ] || return
+  grep -qsx "PPid:.$$" "/proc/$1/status" || grep -qsaF "$work" "/proc/$1/environ" "/proc/$1/cmdline"
+}
+daemon_runs() { [ -n "${daemon-}" ] && alive "$daemon" && is_own "$daemon"; }
+
+# own_processes prints the PIDs in $work/pids that still belong to this test.
 own_processes() {
   local pid
   while read -r pid; do
-    [ -e "/proc/$pid" ] || continue
-    if grep -qsx "PPid:.$$" "/proc/$pid/status" || grep -qsaF "$work" "/proc/$pid/environ" "/proc/$pid/cmdline"; then
-      echo "$pid"
-    fi
+    ! is_own "$pid" || echo "$pid"
   done <"$work/pids"
 }
 
@@ -344,7 +345,7 @@ on_exit() {
 
 finish() {
   # Stop the daemon first, so that the log includes any report that a sanitizer prints at exit.
-  if [ -n "${daemon-}" ] && alive "$daemon"; then unmount_store; fi
+  ! daemon_runs || unmount_store
   local pid
   [ ! -e "$work/pids" ] || while read -r pid; do
     if [ ! -e "/proc/$pid" ]; then reap "$pid"; fi

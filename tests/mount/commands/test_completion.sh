@@ -60,7 +60,7 @@ for shell in bash zsh fish; do
   is "$(offers_$shell quorumfs nodes "$mnt" 1 u)" up "$shell completes node states"
   is "$(offers_$shell quorumfs nodes 1 u)" up "$shell completes the states of a node without a path"
 done
-mount_store nodes=3
+mount_store nodes=3 || exit 1
 for shell in bash zsh fish; do
   if command -v "$shell" >/dev/null; then
     is "$(offers_$shell quorumfs nodes "$mnt" "" | sort | tr '\n' ' ')" "1 2 3 " "$shell completes node numbers"

@@ -47,7 +47,7 @@ for signal in TERM HUP INT; do
   kill -$signal $!
   within 60 dead $! && reap $!
   is $? 5 "SIG$signal is passed to the command"
-  passes "the process that it left behind has ended" is_gone "$(cat "$work/$signal")"
+  passes "the process that it left behind has ended" dead "$(cat "$work/$signal")"
 done
 
 setfattr -n user.lock-holder -v "elsewhere 1" "$mnt/k"

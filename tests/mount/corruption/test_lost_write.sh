@@ -40,7 +40,7 @@ change_files() { # DIRECTORY
 save_store() { within 60 is_durable && unmount_store && cp -a "$store" "$work/$1"; }
 # mount_after COMMAND...: mounts the store in its newest state, after the command has damaged it.
 mount_after() {
-  ! alive "$daemon" || unmount_store
+  ! daemon_runs || unmount_store
   rm -r "$store" && cp -a "$work/new-store" "$store" && "$@" || exit 1
   mount_store "${options-}" || exit 1
 }

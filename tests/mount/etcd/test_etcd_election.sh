@@ -12,7 +12,7 @@ start_candidate "$work/frozen"
 takes_over "a leader is elected"
 is "$("$QUORUMFS" lock --wait 10s "$work/a/leader" echo ran; echo $?)" 123 \
   "another host waits in vain for a whole lease"
-passes "the leader has outlasted its first deadline" not is_gone "$actor"
+passes "the leader has outlasted its first deadline" alive "$actor"
 
 start_candidate "$work/a"
 daemon=${host_pid[frozen]} pause_daemon
@@ -43,7 +43,7 @@ mount_host brief lease=$lease || exit 1
 start_candidate "$work/brief"
 takes_over "a host with a lease of $lease can lead"
 pause_member 1
-passes "a leader is stopped while etcd does not answer" within 60 is_gone "$actor"
+passes "a leader is stopped while etcd does not answer" within 60 dead "$actor"
 resume_member 1
 reports_loss "$holder" "no renewal|session has ended"
 finish

@@ -68,7 +68,7 @@ has "$(cat "$root/usr/share/doc/quorumfs/copyright")" "Permission is hereby gran
 is "$(cd "$root" && md5sum --quiet -c "$root/var/lib/dpkg/info/quorumfs.md5sums" 2>&1)" "" \
   "the installed files match their md5sums"
 QUORUMFS=$root/usr/bin/quorumfs
-mount_store nodes=3
+mount_store nodes=3 || exit 1
 is "$(echo blue >"$mnt/colour" && cat "$mnt/colour")" blue "the installed program mounts a store"
 unmount_store
 

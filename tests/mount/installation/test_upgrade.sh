@@ -14,7 +14,7 @@ objcopy --update-section .note.gnu.build-id="$work/note2" "$program" "$work/rebu
 LC_ALL=C sed "s/${version//./\\.}/${version//[1-9]/0}/g" "$work/rebuilt/quorumfs" >"$work/older/quorumfs"
 chmod 755 "$work/rebuilt/quorumfs" "$work/older/quorumfs"
 
-mount_store nodes=1
+mount_store nodes=1 || exit 1
 is "$("$new" status "$mnt" 2>&1 >/dev/null)" "" "status prints no upgrade notice if the daemon runs the same program"
 is "$("$work/older/quorumfs" status "$mnt" 2>&1 >/dev/null)" "" \
   "an older program prints no upgrade notice about a newer daemon"
@@ -23,7 +23,7 @@ is "${#own}" 12 "status.json contains the build ID"
 echo precious >"$mnt/k"
 unmount_store
 
-QUORUMFS=$work/older/quorumfs mount_store
+QUORUMFS=$work/older/quorumfs mount_store || exit 1
 said="quorumfs: the daemon runs quorumfs ${version//[1-9]/0} (build 010203040506), \
 but this program is $version (build $own); \
 to upgrade the daemon, mount the store again with the same options after unmounting it with: $program umount $mnt"
@@ -37,7 +37,7 @@ has "$(QUORUMFS_UNMOUNT='./mount.sh -u' "$new" mount --reuse -o "store=$store" "
   "unmounting it with: ./mount.sh -u $mnt" "the upgrade notice suggests the unmount command in QUORUMFS_UNMOUNT"
 passes "the suggested umount command succeeds" "$program" umount "$mnt"
 wait "$daemon"
-mount_store
+mount_store || exit 1
 is "$(cat "$mnt/k") $("$new" status "$mnt" 2>&1 >/dev/null)" "precious " \
   "after a remount with the new program, the data is intact and the notice is gone"
 unmount_store
@@ -63,12 +63,12 @@ mkdir "$work/schema"
 # This copy reports no schema, like version 0.2.0.
 perl -0777 -pe 's/\0schema\0/\0schemb\0/g' "$work/older/quorumfs" >"$work/schema/quorumfs"
 chmod 755 "$work/schema/quorumfs"
-QUORUMFS=$work/schema/quorumfs mount_store
+QUORUMFS=$work/schema/quorumfs mount_store || exit 1
 has "$("$new" status "$mnt" 2>&1 >/dev/null)" "which uses a different store format; to upgrade, see 'Upgrade quorumfs" \
   "status points to the guide if the new program has another schema"
 unmount_store
 
-QUORUMFS=$work/rebuilt/quorumfs mount_store
+QUORUMFS=$work/rebuilt/quorumfs mount_store || exit 1
 has "$("$new" status "$mnt" 2>&1 >/dev/null)" "runs quorumfs $version (build 010203040506)" \
   "status reports a daemon that runs another build of the same version"
 finish

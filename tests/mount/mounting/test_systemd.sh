@@ -67,7 +67,7 @@ STOPPING=1" "the daemon sends STOPPING=1 when it shuts down"
 fi
 
 listen "@quorumfs-test-$$" "$work/told2"
-NOTIFY_SOCKET=@quorumfs-test-$$ mount_store nodes=1
+NOTIFY_SOCKET=@quorumfs-test-$$ mount_store nodes=1 || exit 1
 passes "the daemon sends READY=1 to an abstract socket" within 60 grep -qx READY=1 "$work/told2"
 unmount_store
 # A background mount sends no notification, because its daemon is only a child of the process that systemd started.
@@ -77,7 +77,7 @@ within 60 grep -qx STOPPING=1 "$work/told2"
 is "$(tail -n +2 "$work/told2" | grep -v ^EXTEND_TIMEOUT_USEC=)" "READY=1
 STOPPING=1" "a background mount sends no notification"
 stop_listening
-NOTIFY_SOCKET=$work/nobody mount_store
+NOTIFY_SOCKET=$work/nobody mount_store || exit 1
 is "$(echo y >"$mnt/k" && cat "$mnt/k")" y "the mount works when nothing listens on NOTIFY_SOCKET"
 
 # Runs systemd as process 1 in new namespaces. It sees this system's files read-only, has only our unit and the

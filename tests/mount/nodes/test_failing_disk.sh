@@ -141,7 +141,7 @@ unmount_store
 store=$work/limited
 printf '#!/bin/bash\nulimit -f 2000 && exec %q "$@"\n' "$QUORUMFS" >"$work/with-limit"
 chmod +x "$work/with-limit"
-QUORUMFS=$work/with-limit mount_store
+QUORUMFS=$work/with-limit mount_store || exit 1
 echo small >"$mnt/small"
 fails_with 1 "No space left" "exceeding the daemon's file size limit fails with ENOSPC" \
   dd if=/dev/urandom of="$mnt/big" bs=1M count=30 status=none

@@ -50,7 +50,7 @@ check() { # KIND WHAT NAME...
   untouched "creating a store with $what changes no outside file"
 
   prepare
-  mount_store
+  mount_store || exit 1
   for i in {10..39}; do head -c 100000 /dev/zero >"$mnt/k$i"; done
   within 60 is_durable
   unmount_store

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: tests/lib/tap.sh and tests/lib/report.py never count a failure as a pass.
+# Goal: tests/lib/tap.sh and tests/lib/report.py never count a failure as a pass, or a running process as ended.
 . "$(dirname "$0")/../../lib/tap.sh"
 
 # script_ends STATUS NAME CODE: runs a test script that consists of CODE.
@@ -14,6 +14,20 @@ script_ends 1 "a daemon that crashes fails the script" \
 script_ends 1 "a mistyped check fails the script" 'PATH=/nonexistent pases name true'
 script_ends 1 "a failed check in a subshell fails the script" ': "$(is 1 2 lost)"'
 script_ends 1 "an early exit fails the script" 'exit 0'
+
+printf '#!/bin/bash\nsleep 1 && exec %q "$@"\n' "$QUORUMFS" >"$work/slow-wrapper"
+chmod +x "$work/slow-wrapper"
+QUORUMFS=$work/slow-wrapper script_ends 0 "mount_store waits for a wrapper of any name" 'mount_store || exit 1'
+QUORUMFS=/bin/false script_ends 1 "mount_store fails if the daemon exits" 'mount_store || exit 1'
+
+# For the inner script, this process stands for an unrelated one that has reused the PID of its daemon.
+ln -s "$(command -v bash)" "$work/quorumfs"
+coproc "$work/quorumfs" -c 'read -r'
+unrelated=$!
+script_ends 0 "a script passes after its daemon's PID is reused" "daemon=$unrelated"
+passes "the process that reused the PID is not stopped" alive "$unrelated"
+kill "$unrelated"
+passes "a process that has exited is dead" within 60 dead "$unrelated"
 
 # summary TAP [ARGUMENT]...: prints the last line of the report on a program that printed TAP and exited with 0.
 summary() {
