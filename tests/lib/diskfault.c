@@ -105,6 +105,15 @@ ssize_t pread64(int fd, void *data, size_t len, off64_t offset) {
   return pread(fd, data, len, offset);
 }
 
+/* A fortified program calls this function instead of pread64 if it knows the size of the buffer. */
+/* NOLINTBEGIN(bugprone-reserved-identifier): the C library prescribes this name. */
+ssize_t __pread64_chk(int fd, void *data, size_t len, off64_t offset, size_t size);
+ssize_t __pread64_chk(int fd, void *data, size_t len, off64_t offset, size_t size) {
+  if (len > size)
+    abort();
+  return pread64(fd, data, len, offset);
+}
+/* NOLINTEND(bugprone-reserved-identifier) */
 int ftruncate(int fd, off_t size) {
   REAL(ftruncate, int, int, off_t);
   return fails('w', fd) ? -1 : real_ftruncate(fd, size);
