@@ -2,6 +2,10 @@
  * unavailable or has a bad disk (resize.c, rebalance.c, recovery.c, catchup.c). */
 #include "harness.h"
 
+static gboolean has_3_nodes(Harness *harness, gconstpointer unused) {
+  return harness_meta(harness, 1).view.nodes == 3;
+}
+
 static gboolean are_3_left(Harness *harness, gconstpointer unused) {
   return qfs_coordinator_nodes(harness->coordinator) == 3 && !harness_meta(harness, 4).has_view &&
          !harness_meta(harness, 5).has_view && qfs_coordinator_is_quiet(harness->coordinator);
@@ -11,21 +15,43 @@ static gboolean is_serving(Harness *harness, gconstpointer unused) {
   return qfs_coordinator_is_serving(harness->coordinator);
 }
 
-static void test_recovery_tolerates_node_that_missed_a_shrink(void) {
-  /* Node 2 was unavailable while the store shrank from five nodes to three, and is the first to
-   * answer at the next start. Recovery must wait for the other nodes and must not fail. */
+/* Returns a store that has shrunk from five nodes to three while node 2 was unavailable. */
+static Harness *shrink_without_node_2(guint replicas) {
   Harness *harness = harness_new(5, 3);
   g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
   harness_wait_idle(harness, qfs_node_set_all(5));
   harness->unavailable = NODES(2);
   harness_crash(harness, 2);
   harness_wait_idle(harness, NODES(1, 3, 4, 5));
-  qfs_coordinator_resize(harness->coordinator, 3, 2);
+  qfs_coordinator_resize(harness->coordinator, 3, replicas);
+  harness_run_until(harness, has_3_nodes, NULL);
+  return harness;
+}
+
+static void test_departing_nodes_stay_while_a_key_has_one_replica(void) {
+  for (guint evicts = 0; evicts <= 1; evicts++) {
+    Harness *harness = shrink_without_node_2(2);
+    harness_run(harness, 20 * HARNESS_SECOND);
+    g_assert_true(harness_meta(harness, 4).has_view && harness_meta(harness, 5).has_view);
+    g_assert_cmpint(harness_put(harness, "key", "new"), ==, QFS_OK);
+    if (evicts)
+      g_assert_cmpint(harness_node_command(harness, 2, QFS_NODE_EVICT), ==, QFS_OK);
+    else
+      harness->unavailable = 0;
+    harness_run_until(harness, are_3_left, NULL);
+    harness_assert_value(harness, "key", "new");
+    harness_free(harness);
+  }
+}
+
+static void test_recovery_tolerates_node_that_missed_a_shrink(void) {
+  /* Node 2 is the first to answer at the next start. Recovery must wait for the other nodes and
+   * must not fail. */
+  Harness *harness = shrink_without_node_2(3);
   harness_run_until(harness, are_3_left, NULL);
   harness_kill(harness);
   harness->unavailable = 0;
   harness->config.nodes = 3;
-  harness->config.replicas = 2;
   harness_drop_requests(harness, 1, HARNESS_ALL);
   harness_drop_requests(harness, 3, HARNESS_ALL);
   harness_begin(harness);
@@ -452,6 +478,8 @@ void directed_resize_add(void) {
               test_status_shows_a_repair_that_keeps_failing);
   harness_add("/resize/departing-node-is-removed-after-a-repair",
               test_departing_node_is_removed_after_a_repair);
+  harness_add("/resize/departing-nodes-stay-while-a-key-has-one-replica",
+              test_departing_nodes_stay_while_a_key_has_one_replica);
   harness_add("/resize/grown-store-survives-the-loss-of-a-node",
               test_grown_store_survives_the_loss_of_a_node);
   harness_add("/resize/reducing-then-raising-replicas-keeps-rows",

@@ -610,7 +610,29 @@ static void test_transaction_is_revived_once(void) {
   g_assert_cmpuint(intents_to_revive(3), ==, intents_to_revive(0));
 }
 
+static void test_missing_replica_may_be_corrupt_too(void) {
+  Harness *harness = harness_new(5, 2);
+  g_autofree char *key = harness_key(harness, "key", NODES(2, 3));
+  g_assert_cmpint(harness_put(harness, key, "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_node_set_all(5));
+  harness_write_only_to(harness, NODES(2), harness_put_request(key, "new"));
+  damage(harness, 3, key, DAMAGE_ROW);
+  /* The other nodes take over the keys of node 2, and copy the placeholder of node 3. */
+  harness_set_down(harness, NODES(2));
+  harness_run(harness, 30 * HARNESS_SECOND);
+  g_assert_cmpuint(harness_meta(harness, 1).view.base, ==, NODES(1, 3, 4, 5));
+  /* The write was durable on node 3, but node 2 has the only intact row. */
+  harness_kill(harness);
+  harness_set_down(harness, NODES(3));
+  harness_run(harness, 30 * HARNESS_SECOND);
+  start_without(harness, 0);
+  harness_assert_value(harness, key, "new");
+  harness_free(harness);
+}
+
 void directed_undecided_add(void) {
+  harness_add("/undecided/missing-replica-may-be-corrupt-too",
+              test_missing_replica_may_be_corrupt_too);
   harness_add("/undecided/write-does-not-block-the-catchup", test_write_does_not_block_the_catchup);
   harness_add("/undecided/key-awaits-no-rebuilt-node", test_key_awaits_no_rebuilt_node);
   harness_add("/undecided/rebuilt-node-keeps-the-last-copy", test_rebuilt_node_keeps_the_last_copy);
