@@ -17,7 +17,8 @@
  *   counts as present, so requests that the others cannot complete alone wait for it.
  * - LI3. Request deadlines are paused while the present nodes suffice and one of them waits for its
  *   disk. A suspected node does not count for this while a node from which it must catch up is
- *   silent, or while the store is closing, because it cannot catch up then.
+ *   silent, while the store waits for missing nodes, or while the store is closing, because it
+ *   cannot catch up then.
  * - LI4. The deadlines of requests that wait for other requests, for example for the lock of a key,
  *   are also paused while the present nodes suffice, because no node is at fault. They keep running
  *   while a write waits for disk space, which may never become free.
@@ -299,6 +300,13 @@ typedef struct {
   QfsNodeSet waiting;
 } Presence;
 
+/* Returns TRUE if all `present` nodes have opened their replicas, and the store cannot resume with
+ * them alone. Waiting for their disks would not help then. */
+static gboolean needs_missing_nodes(const QfsCoordinator *c, QfsNodeSet present) {
+  return (present & ~qfs_peers_alive(c)) == 0 && !c->work->recovery.is_running &&
+         !c->listeners->can_recover_with(c, present);
+}
+
 static Presence survey_presence(const QfsCoordinator *c, gint64 patience_us, gint64 now_us) {
   Presence seen = {0};
   for (guint i = 1; i <= c->n_peers; i++) {
@@ -317,6 +325,8 @@ static Presence survey_presence(const QfsCoordinator *c, gint64 patience_us, gin
     if (qfs_node_set_has(seen.outside, i) &&
         (c->listeners->catchup_sources(c, &c->peer[i]) & ~seen.present) != 0)
       seen.outside &= ~QFS_NODE_BIT(i);
+  if (seen.outside != 0 && needs_missing_nodes(c, seen.present))
+    seen.outside = 0;
   if (c->closing)
     seen.outside = 0;
   return seen;
