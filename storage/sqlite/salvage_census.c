@@ -315,6 +315,12 @@ static QfsNodeSet nodes_with_data(const QfsView *view) {
   return nodes;
 }
 
+gboolean qfs_view_relies_on(const QfsView *view, guint node) {
+  return (nodes_with_data(view) & node_bit(node)) != 0 ||
+         (node_bit(node) != 0 && node <= view->nodes &&
+          view->left_mark[node - 1] < QFS_MARK_INCOMPLETE);
+}
+
 gboolean qfs_view_may_have_recent_writes(const QfsView *view, guint node) {
   QfsNodeSet nodes = view->in_sync;
   for (guint i = 0; i < view->n_non_durable_sets; i++)
@@ -418,7 +424,8 @@ PeerFindings qfs_census_ask_peers(Salvage *s) {
         add_rows_of_peer(s, &peer, table, &view);
   }
   const QfsNodeSet needed = nodes_with_data(&view) & ~s->peers->evicted;
-  const gboolean is_needed = (needed & node_bit(own->node)) != 0;
+  const gboolean is_needed =
+      (s->peers->evicted & node_bit(own->node)) == 0 && qfs_view_relies_on(&view, own->node);
   /* A durable row is on a quorum, and on every node that is in sync up to the number of replicas. */
   const guint copies =
       CLAMP(qfs_node_set_count(view.in_sync), view.replicas / 2 + 1, view.replicas);

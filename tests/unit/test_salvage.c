@@ -839,6 +839,25 @@ static void salvage_waits_unless_a_node_is_evicted(Fixture *f, gconstpointer has
   g_assert_cmpuint(salvage_beside(f, "/nonexistent", 4), ==, 0); /* The node itself is evicted. */
 }
 
+static void salvage_waits_after_a_takeover(Fixture *f, gconstpointer data) {
+  Fixture peer;
+  start_peer(&peer);
+  QfsNodeMeta meta = sample.meta;
+  meta.node = 2;
+  meta.generation = meta.view.generation[1];
+  meta.view.epoch++;
+  meta.view.in_sync = meta.view.base = 1 | 2;
+  store_meta(peer.replica, &meta);
+  /* The peer has gone on, so its rows do not match the sums of the damaged node. */
+  begin(peer.replica);
+  const char *purged = ((const QfsRecord *)sample.records->pdata[0])->key;
+  g_assert_true(peer.replica->ops->record_remove(peer.replica, purged, NULL));
+  commit(peer.replica);
+  install_outdated_records(f, TRUE);
+  g_assert_cmpuint(salvage_beside(f, peer.dir, 0), ==, 1);
+  fixture_tear_down(&peer, NULL);
+}
+
 static void names_come_from_the_redo_log(Fixture *f, gconstpointer has_map) {
   const char *purged = ((const QfsRecord *)sample.records->pdata[0])->key;
   Fixture peer;
@@ -1501,6 +1520,7 @@ int main(int argc, char **argv) {
   add("salvage-waits-unless-a-node-is-evicted", TRUE, salvage_waits_unless_a_node_is_evicted);
   add("salvage-waits-unless-a-node-is-evicted-without-a-map", FALSE,
       salvage_waits_unless_a_node_is_evicted);
+  add("salvage-waits-after-a-takeover", 0, salvage_waits_after_a_takeover);
   add("names-come-from-the-redo-log", TRUE, names_come_from_the_redo_log);
   add("names-come-from-the-redo-log-without-a-map", FALSE, names_come_from_the_redo_log);
   add("lost-intent-is-noticed", 0, lost_intent_is_noticed);

@@ -44,7 +44,8 @@ QfsNodeSet qfs_placement_replica_set(guint64 hash, QfsNodeSet among, guint repli
 gboolean qfs_placement_is_replica(const QfsNodeMeta *meta, guint64 hash, guint64 seq) {
   const QfsView *view = &meta->view;
   const QfsNodeSet stand_ins = seq > view->no_strays_up_to ? view->in_sync : 0;
-  return qfs_node_set_has(qfs_placement_replica_set(hash, view->base, view->replicas) |
+  const QfsNodeSet base = view->base | (QFS_NODE_BIT(meta->node) & qfs_node_set_all(view->nodes));
+  return qfs_node_set_has(qfs_placement_replica_set(hash, base, view->replicas) |
                               qfs_placement_replica_set(hash, stand_ins, view->replicas),
                           meta->node);
 }

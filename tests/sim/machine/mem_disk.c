@@ -583,11 +583,12 @@ QfsNodeSet mem_disk_find_names(MemDisk *disk, MemDisk *const *peers, QfsNodeSet 
     if (qfs_node_set_has(view.in_sync, i) ||
         (qfs_node_set_has(view.base, i) && view.left_mark[i - 1] < QFS_MARK_FILLING(0)))
       needed |= QFS_NODE_BIT(i) & ~evicted;
+  const gboolean is_needed = (evicted & own) == 0 && qfs_view_relies_on(&view, disk->meta.node);
   const gboolean may_have_lost =
-      (needed & own) != 0 &&
+      is_needed &&
       qfs_node_set_count((view.base | view.in_sync) & ~(needed & found)) >=
           CLAMP(qfs_node_set_count(view.in_sync), view.replicas / 2 + 1, view.replicas);
-  if ((needed & own) != 0 && view.replicas > 1 && (needed & ~found & ~own) != 0 &&
+  if (is_needed && view.replicas > 1 && (needed & ~found & ~own) != 0 &&
       (may_have_lost || qfs_view_may_have_recent_writes(&view, disk->meta.node)))
     return needed & ~found & ~own;
   disk->is_unsalvageable |= !may_have_lost && may_lack_recent_chunks(disk, peers, needed & found);
