@@ -4,7 +4,8 @@
  * record are evicted, the directory's name is lost, but the keys of its entries still contain
  * its number. Only data loss leaves such orphans, because a directory is removed only when it is
  * empty, and nothing is created in a directory that does not exist. A directory with that number
- * is therefore created in "lost+found", and is named after the number.
+ * is therefore created in "lost+found", and is named after the number. Both get mode 0700, because
+ * the lost directory or one of its ancestors may have been private.
  *
  * A power failure can also lose a new directory and keep an unsynced file in it, so the
  * directories of all recovered records are checked after a recovery.
@@ -65,7 +66,7 @@ static void make(QfsCoordinator *c, Lost *lost, char *key, guint64 number, guint
   request->create.kind = QFS_KIND_DIRECTORY;
   request->create.file.number = number;
   request->flags.create = flags;
-  request->create.file.attr = (QfsAttr){.mode = S_IFDIR | 0755,
+  request->create.file.attr = (QfsAttr){.mode = S_IFDIR | 0700,
                                         .uid = lost->attr.uid,
                                         .gid = lost->attr.gid,
                                         .atime_ns = now_ns,

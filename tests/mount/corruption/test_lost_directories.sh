@@ -52,8 +52,8 @@ is "$(find "$mnt" -name .quorumfs -prune -o -type f -exec cat {} + | grep -vc '^
   "every surviving file is readable"
 is "$(find "$mnt/lost+found" -mindepth 1 -maxdepth 1 -printf '%f\n' | grep -xc '[0-9]*')" "$made" \
   "each re-created directory is in lost+found"
-is "$(find "$mnt" -path '*/.quorumfs' -prune -o -type d ! -perm 755 -print)" "" \
-  "the re-created directories have mode 0755"
+is "$(find "$mnt" -path '*/.quorumfs' -prune -o -type d ! -perm 755 -printf '%m %p\n' | sort)" \
+  "$(find "$mnt/lost+found" -maxdepth 1 -printf '700 %p\n' | sort)" "only the re-created directories have mode 0700"
 is "$(ls -d "$mnt/top0" "$mnt/top1" "$mnt/top2" 2>/dev/null)" "" "deleted directories stay deleted"
 
 # A repair re-creates a directory that was lost without an eviction.
@@ -68,7 +68,8 @@ mount_store || exit 1
 fails_with 1 "No such file" "a file is unreachable after its directory's record is lost" cat "$mnt/other/file"
 passes "repair succeeds after a directory's record is lost" "$QUORUMFS" scrub --quick "$mnt"
 is "$(cat "$mnt/lost+found/$number/file")" there "repair puts the lost directory in lost+found under its inode number"
-is "$(stat -c %a "$mnt/lost+found/$number")" 755 "the directory in lost+found has mode 0755"
+is "$(stat -c %a "$mnt/lost+found" "$mnt/lost+found/$number" | xargs)" "700 700" \
+  "lost+found and the directory in it are private"
 if needs_root "the directory in lost+found gets the owner of the file in it"; then
   is "$(stat -c '%u %g' "$mnt/lost+found/$number")" "12 34" \
     "the directory in lost+found gets the owner of the file in it"
