@@ -111,8 +111,9 @@ static void readers_let_the_log_go(Fixture *fixture, gconstpointer data) {
   for (guint i = 0; i < 3; i++)
     qfs_replica_close(reader[i]);
   fixture_close(fixture);
-  /* Closing the last connection checkpoints and deletes the WAL, as is usual in SQLite. */
-  g_assert_cmpint(g_stat(log, &st), ==, -1);
+  /* Closing the last connection checkpoints the WAL and leaves it empty. */
+  g_assert_cmpint(g_stat(log, &st), ==, 0);
+  g_assert_cmpint(st.st_size, ==, 0);
   fixture_open(fixture);
   assert_text(fixture->replica, "k", text);
 }
