@@ -548,6 +548,8 @@ static void map_fits_after_a_crash_or_a_change_of_the_schema(Fixture *f, gconstp
 static void schema_18_is_upgraded_in_place(Fixture *f, gconstpointer data) {
   install(f, sample.image.bytes);
   raw_sql(f, "PRAGMA user_version = 18; DELETE FROM meta WHERE name GLOB '*commits'");
+  g_autofree char *map = path_of(f, "replica.db-pages");
+  g_assert_cmpint(g_unlink(map), ==, 0);
   g_assert_true(opening_checks_all(f));
   g_assert_false(opening_checks_all(f));
   g_autofree char *version = raw_text(f, "PRAGMA user_version");
@@ -555,6 +557,24 @@ static void schema_18_is_upgraded_in_place(Fixture *f, gconstpointer data) {
   g_autofree guint8 *bytes = read_image(f).bytes;
   g_assert_cmpuint(qfs_page_file_id(bytes), ==, qfs_page_file_id(sample.image.bytes));
   g_assert_cmpuint(open_sample(f), ==, 0);
+}
+
+/* A backup of schema 18 has no map, so restoring it over a node leaves the newer one. */
+static void newer_map_is_kept_until_it_is_forgotten(Fixture *f, gconstpointer data) {
+  install(f, sample.image.bytes);
+  raw_sql(f, "PRAGMA user_version = 18; DELETE FROM meta WHERE name GLOB '*commits'");
+  for (guint i = 0; i < 2; i++) {
+    fixture_open(f);
+    g_assert_true(f->replica->has_lost_commits);
+    put_text(f->replica, "key", 400 + i, 400 + i, "value");
+    if (i == 1)
+      f->replica->ops->forget_lost_commits(f->replica);
+    fixture_close(f);
+  }
+  g_assert_false(opening_checks_all(f));
+  fixture_open(f);
+  g_assert_false(f->replica->has_lost_commits);
+  assert_text(f->replica, "key", "value");
 }
 
 static void lost_intent_is_noticed(Fixture *f, gconstpointer data) {
@@ -1513,6 +1533,7 @@ int main(int argc, char **argv) {
   add("map-fits-after-a-crash-or-a-change-of-the-schema", 0,
       map_fits_after_a_crash_or_a_change_of_the_schema);
   add("schema-18-is-upgraded-in-place", 0, schema_18_is_upgraded_in_place);
+  add("newer-map-is-kept-until-it-is-forgotten", 0, newer_map_is_kept_until_it_is_forgotten);
   add("names-come-from-a-node-that-is-writing", 0, names_come_from_a_node_that_is_writing);
   add("unfinished-write-never-survives-its-chunks", 0, unfinished_write_never_survives_its_chunks);
   add("last-copy-survives-a-lost-intent", 0, last_copy_survives_a_lost_intent);

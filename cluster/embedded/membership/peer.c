@@ -66,17 +66,22 @@ void qfs_peer_check_replica(QfsCoordinator *c, QfsPeer *peer) {
   peer->rebuild_started = FALSE;
   if (rebuild_reason == NULL || peer->rebuild)
     return;
+  qfs_peer_reject_replica(c, peer, rebuild_reason, is_damage);
+}
+
+void qfs_peer_reject_replica(QfsCoordinator *c, QfsPeer *peer, const char *reason,
+                             gboolean is_damage) {
   peer->rebuild = peer->restored = TRUE;
   /* Requests have waited for the salvage, but a rebuild may need nodes that never return. */
   if (peer->salvage == SALVAGE_DONE)
     peer->is_slow = FALSE;
   if (is_damage)
-    want_quarantine(peer, rebuild_reason);
+    want_quarantine(peer, reason);
   if (c->view.epoch != 0)
     qfs_log(
         c, G_LOG_LEVEL_WARNING,
         "node %u: its replica is unusable because %s; it needs a full copy from the other nodes",
-        peer->index, rebuild_reason);
+        peer->index, reason);
 }
 
 static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
@@ -106,6 +111,10 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
     return;
   }
   peer->meta = *reply->hello.meta;
+  if (reply->hello.has_lost_commits)
+    peer->lost_commits = LOST_COMMITS_UNDECIDED;
+  else if (peer->lost_commits == LOST_COMMITS_UNDECIDED)
+    peer->lost_commits = LOST_COMMITS_NONE;
   qfs_peer_note_quarantine(c, peer, &reply->hello.quarantine);
   /* A replica that has never stored a cluster view is new, so it has no data to quarantine. */
   if (!peer->meta.has_view)

@@ -135,7 +135,7 @@ typedef struct QfsScrubState {
   /* Identifies the current scrub's check of the databases, which outlasts interruptions. */
   guint64 check;
   guint64 checked_pages;     /* The pages that this check has read so far on its current node. */
-  gboolean has_unnamed_loss; /* A salvage has reported a possible loss since the last scrub. */
+  gboolean has_unnamed_loss; /* No requested scrub has reported the last possible loss yet. */
   guint64 bad_before, repaired_before;
   guint64 runs;   /* Number of completed scrubs. */
   gint64 last_ms; /* Wall-clock time at which the last scrub ended, or 0 if none has. */

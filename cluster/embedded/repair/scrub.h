@@ -42,6 +42,9 @@ void qfs_scrub_after_return(QfsCoordinator *c, QfsPeer *peer);
 /* Called after data was lost. Schedules a new comparison of all rows from the beginning, which
  * also recreates lost directories. */
 void qfs_scrub_after_loss(QfsCoordinator *c);
+/* Reports that any file may be missing or outdated because of `nodes`: in the status, and as the
+ * result of every scrub up to the next one that the operator requests. Schedules a comparison. */
+void qfs_scrub_note_possible_loss(QfsCoordinator *c, QfsNodeSet nodes);
 /* Returns a new description of what a scrub of any kind is waiting for, or NULL if that is unknown. */
 char *qfs_scrub_stall_reason(const QfsCoordinator *c);
 /* Serves an operator's request for a scrub. The request is answered at once, and the scrub runs

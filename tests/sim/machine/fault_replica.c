@@ -451,6 +451,12 @@ static QfsReplica *fault_open_quarantine(QfsReplica *self) {
   return inner(self)->ops->open_quarantine(inner(self));
 }
 
+static void fault_forget_lost_commits(QfsReplica *self) {
+  QfsReplica *real = ((FaultReplica *)self)->inner;
+  self->has_lost_commits = FALSE;
+  real->ops->forget_lost_commits(real);
+}
+
 static const QfsReplicaOps fault_ops = {
     .close = fault_close,
     .begin = fault_begin,
@@ -497,11 +503,13 @@ static const QfsReplicaOps fault_ops = {
     .open_quarantine = fault_open_quarantine,
     .known_damage = fault_known_damage,
     .verify = fault_verify,
+    .forget_lost_commits = fault_forget_lost_commits,
 };
 
 QfsReplica *sim_fault_replica_new(SimDisk *disk, QfsReplica *real, gboolean reader) {
   FaultReplica *replica = g_new0(FaultReplica, 1);
   replica->base.ops = &fault_ops;
+  replica->base.has_lost_commits = real->has_lost_commits;
   replica->inner = real;
   replica->disk = disk;
   replica->reader = reader;
