@@ -9,7 +9,7 @@
 
 #define ASSERT_STATUS(status, expected) g_assert_cmpint(status, ==, expected)
 
-/* A lock request that the scenario does not wait for. */
+/* A request that the scenario does not wait for. */
 typedef struct {
   gboolean is_answered;
   QfsStatus status;
@@ -50,14 +50,17 @@ static void note_answer(QfsRequest *request, gpointer data) {
   qfs_request_free(request);
 }
 
-/* Requests the exclusive lock on JOB without waiting for the answer. */
-static void begin_taking(Host *host, guint flags, Pending *pending) {
-  QfsRequest *request = lock_request(JOB, QFS_LOCK_EXCLUSIVE, flags);
+/* Submits a request without waiting for the answer. */
+static void begin(Host *host, QfsRequest *request, Pending *pending) {
   *pending = (Pending){0};
   request->done = note_answer;
   request->user_data = pending;
   request->is_interrupted = &pending->is_interrupted;
   etcd_host_submit(host->product, request);
+}
+
+static void begin_taking(Host *host, guint flags, Pending *pending) {
+  begin(host, lock_request(JOB, QFS_LOCK_EXCLUSIVE, flags), pending);
 }
 
 static gboolean is_granted(const Pending *pending) {
@@ -115,6 +118,91 @@ static void test_loss_is_noticed_after_compaction(void) {
   ASSERT_STATUS(site_put(site, holder, "result", 1), QFS_IO);
   release(site, holder, JOB);
   ASSERT_STATUS(site_put(site, holder, "result", 1), QFS_OK);
+}
+
+typedef enum {
+  LOCK_KEPT,
+  LOCK_RELEASED,
+  LOCK_TAKEN_OVER,
+  LOCK_TAKEN_OVER_AND_RELEASED,
+  CALLER_KILLED,
+} Fate;
+
+/* Returns a change of the file "state" of the given kind, or NULL after the last kind. */
+static QfsRequest *change_request(guint kind) {
+  static const QfsRequestType types[] = {
+      QFS_REQUEST_WRITE,  QFS_REQUEST_WRITE,  QFS_REQUEST_WRITE, QFS_REQUEST_SETATTR,
+      QFS_REQUEST_REMOVE, QFS_REQUEST_RENAME, QFS_REQUEST_LINK,  QFS_REQUEST_CREATE};
+  static const guint write_flags[] = {QFS_WRITE_APPEND, QFS_WRITE_REPLACE | QFS_WRITE_PUT,
+                                      QFS_WRITE_REPLACE | QFS_WRITE_PROMISED};
+  if (kind == G_N_ELEMENTS(types))
+    return NULL;
+  QfsRequest *request =
+      qfs_request_new(types[kind], types[kind] == QFS_REQUEST_CREATE ? "new" : "state", NULL, NULL);
+  if (request->type == QFS_REQUEST_WRITE) {
+    request->flags.write = write_flags[kind];
+    request->write.data = g_bytes_new_static("old", 3);
+  } else if (request->type == QFS_REQUEST_SETATTR) {
+    request->setattr.mask = QFS_ATTR_SIZE;
+  } else if (request->type == QFS_REQUEST_RENAME) {
+    request->rename.key2 = g_strdup("new");
+  } else if (request->type == QFS_REQUEST_LINK) {
+    request->link.key2 = g_strdup("new");
+  } else if (request->type == QFS_REQUEST_CREATE) {
+    request->create.kind = QFS_KIND_VALUE;
+  }
+  return request;
+}
+
+/* Returns TRUE if the store has no trace of any change_request. */
+static gboolean is_unchanged(Site *site, Host *host) {
+  QfsRequest *get = qfs_request_new(QFS_REQUEST_GET, "state", NULL, NULL);
+  const gboolean is_intact = site_submit(site, host, get) == QFS_OK && get->record->attr.size == 1;
+  qfs_request_free(get);
+  return is_intact && site_get(site, host, "new") == QFS_NOT_FOUND;
+}
+
+/* Submits `request` at the start of an outage that ends the host's session, and returns its status. */
+static QfsStatus change_across_outage(QfsRequest *request, Fate fate) {
+  g_autoptr(Site) site = site_new();
+  Host *holder = mount_holder(site, 0), *other = mount_other(site, 0);
+  Pending change, releasing;
+  holder->config.timeout_ms = 3 * AWAY_MS;
+  ASSERT_STATUS(site_put(site, other, "state", 1), QFS_OK);
+  site_run(site, 100);
+  holder->cut_until_us = site->live.now_us + AWAY_MS * MS;
+  begin(holder, request, &change);
+  site_run(site, AWAY_MS / 2);
+  g_assert_false(change.is_answered);
+  if (fate == LOCK_TAKEN_OVER || fate == LOCK_TAKEN_OVER_AND_RELEASED)
+    ASSERT_STATUS(take(site, other, JOB), QFS_OK);
+  if (fate == LOCK_RELEASED || fate == LOCK_TAKEN_OVER_AND_RELEASED)
+    begin(holder, lock_request(JOB, QFS_LOCK_NONE, 0), &releasing);
+  change.is_interrupted = fate == CALLER_KILLED;
+  site_run(site, 2 * AWAY_MS);
+  g_assert_true(change.is_answered);
+  g_assert_cmpint(is_unchanged(site, other), ==, change.status != QFS_OK);
+  return change.status;
+}
+
+static void assert_every_change(Fate fate, QfsStatus expected) {
+  QfsRequest *request;
+  for (guint kind = 0; (request = change_request(kind)) != NULL; kind++)
+    ASSERT_STATUS(change_across_outage(request, fate), expected);
+}
+
+static void test_pending_change_ends_with_its_lock(void) {
+  assert_every_change(LOCK_RELEASED, QFS_NO_QUORUM);
+  assert_every_change(LOCK_TAKEN_OVER, QFS_IO);
+  assert_every_change(LOCK_TAKEN_OVER_AND_RELEASED, QFS_NO_QUORUM);
+}
+
+static void test_pending_change_survives_with_its_lock(void) {
+  assert_every_change(LOCK_KEPT, QFS_OK);
+}
+
+static void test_pending_change_ends_with_its_caller(void) {
+  assert_every_change(CALLER_KILLED, QFS_CANCELED);
 }
 
 static void test_taken_while_the_holder_returns(void) {
@@ -300,6 +388,12 @@ static void test_silent_waiter_loses_its_place(void) {
 void locks_add(void) {
   harness_add("/etcd/lock/survives-compaction", test_survives_compaction);
   harness_add("/etcd/lock/loss-is-noticed-after-compaction", test_loss_is_noticed_after_compaction);
+  harness_add("/etcd/lock/pending-change-ends-with-its-lock",
+              test_pending_change_ends_with_its_lock);
+  harness_add("/etcd/lock/pending-change-survives-with-its-lock",
+              test_pending_change_survives_with_its_lock);
+  harness_add("/etcd/lock/pending-change-ends-with-its-caller",
+              test_pending_change_ends_with_its_caller);
   harness_add("/etcd/lock/taken-while-the-holder-returns", test_taken_while_the_holder_returns);
   harness_add("/etcd/lock/command-collects-abandoned-locks", test_command_collects_abandoned_locks);
   harness_add("/etcd/lock/uncertain-downgrade-is-kept", test_uncertain_downgrade_is_kept);
