@@ -14,7 +14,7 @@ usage() {
 Usage: tests/sanitize.sh address | mounts | thread
        tests/sanitize.sh fuzz acl|conf|replica|requests [ARGUMENT]...
 
-  address  Runs the unit tests, the fuzz corpus and some simulator seeds
+  address  Runs the unit tests, the fuzz corpus, some simulator seeds and the killed callers
            with AddressSanitizer and UndefinedBehaviorSanitizer. This is the test sanitize-address
            of `tests/run.sh --full`.
   mounts   Runs a few mount tests with ThreadSanitizer. This is the test sanitize-mounts of
@@ -65,8 +65,8 @@ run_address() {
   mapfile -t programs < <(jq -r --arg build "$variant/" \
     '.[] | select(.name | IN($ARGS.positional[])) | .cmd[0] | ltrimstr($build)' \
     "$variant/meson-info/intro-tests.json" --args "${tests[@]}")
-  build_step ninja -C "$variant" "${programs[@]}"
-  run_and_report "${tests[@]}"
+  build_step ninja -C "$variant" "${programs[@]}" quorumfs
+  run_and_report "${tests[@]}" {mount,etcd}-killed_callers
 }
 
 run_mounts() {
@@ -104,7 +104,7 @@ run_fuzzer() {
 
 case "$#:${1-}" in
 1:-h | 1:--help) usage && exit 0 ;;
-1:address) packages_require build default llvm || exit 2 ;;
+1:address) packages_require build default module etcd llvm || exit 2 ;;
 1:mounts | 1:thread)
   # ThreadSanitizer does not start if the kernel randomises addresses more than it expects.
   if (($(sed 's/^/0x/' /proc/self/personality) & 0x40000)) || ! setarch -R true 2>/dev/null; then

@@ -90,8 +90,8 @@ static void saved_in_etcd(QfsRequest *request, gpointer data) {
   write->done(qfs_status_to_errno(status), status == QFS_OK ? write->written : 0, write->user_data);
 }
 
-void control_config_write(QfsControl *control, GBytes *data, QfsControlWriteDone done,
-                          gpointer user_data) {
+void control_config_write(QfsControl *control, GBytes *data, const gint *is_interrupted,
+                          QfsControlWriteDone done, gpointer user_data) {
   QfsEngine *engine = control->engine;
   QfsSettings changes = {0};
   int error = parse_changes(engine, data, &changes);
@@ -99,7 +99,8 @@ void control_config_write(QfsControl *control, GBytes *data, QfsControlWriteDone
   if (error == 0 && *list != '\0' && qfs_engine_is_multihost(engine)) {
     ConfigWrite *write = g_new(ConfigWrite, 1);
     *write = (ConfigWrite){engine, g_steal_pointer(&list), g_bytes_get_size(data), done, user_data};
-    qfs_engine_submit(engine, qfs_configure_request_new(&changes, saved_in_etcd, write));
+    control_submit(control, qfs_configure_request_new(&changes, saved_in_etcd, write),
+                   is_interrupted);
     return;
   }
   if (error == 0 && *list != '\0')

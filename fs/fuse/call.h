@@ -9,12 +9,15 @@
  *   CA2. An operation is a `run` function that examines the current state from scratch each time
  *        it runs. Each run ends by replying, by submitting an engine request, or by parking. The
  *        reason for a wakeup is therefore irrelevant.
- *   CA3. If an interrupt causes an early reply, the engine request still runs to completion. The
- *        data that it changed is then dropped from the kernel's caches, because the kernel
- *        believes that the call failed.
- *   CA4. An operation that takes any number of requests finds each next piece with a SEEK or a
- *        LIST. After an interrupt or at the unmount, these fail with QFS_CANCELED, which ends the
- *        loop.
+ *   CA3. If an interrupt causes an early reply, the call is "abandoned", and its engine request may
+ *        still take effect. The data that it changed is then dropped from the kernel's caches,
+ *        because the kernel believes that the call failed.
+ *   CA4. An abandoned call starts nothing new: its further requests fail with QFS_CANCELED, which
+ *        also ends an operation that takes any number of them. Deferred changes, pins and hidden
+ *        keys are dealt with by requests that belong to no call.
+ *   CA5. The kernel keeps other calls away from a name while it is being changed, but only until the
+ *        reply. If such a call is abandoned, the kernel is therefore made to forget the name, and
+ *        its next lookup waits in the daemon. Otherwise a write could reach a file that has moved.
  *
  * Each operation keeps its arguments and progress in a struct of its own, whose first member is the
  * QfsCall. Its functions cast the call to that struct.
@@ -24,10 +27,11 @@
  * finishes with a _locked reply or submission. That takes effect when the lock is released, after
  * which the function must not use the call.
  *
- * Errors: programs repeat a call that has failed with EINTR, so only a wait for a lock, which has had
- * no effect, ends that way. A fatal signal ends any other call after QFS_INTERRUPT_GRACE_US. After a
- * handled SIGINT or SIGQUIT, or any signal to an unknown caller, the call fails with ETIMEDOUT if it
- * is still waiting one timeout of the engine later. All other signals leave it alone.
+ * Errors: programs repeat a call that has failed with EINTR, so a caller that lives on sees that error
+ * only from a wait for a lock, which has had no effect. A fatal signal ends any other call after
+ * QFS_INTERRUPT_GRACE_US. After a handled SIGINT or SIGQUIT, or any signal to an unknown caller, the
+ * call fails with ETIMEDOUT if it is still waiting one timeout of the engine later, unless the engine
+ * is removing or renaming a name for it. All other signals leave it alone.
  *
  * Threading: only one thread at a time runs a given call.
  */
@@ -70,8 +74,14 @@ struct QfsCall {
   /* TRUE if the call sets a file lock. Such a call never gets an early reply, because it
    * could still acquire the lock afterwards. */
   gboolean sets_lock;
+  /* Under fs->lock: TRUE if the call must release file locks, so that no signal may end it. */
+  gboolean releases_locks;
+  /* Under fs->lock: TRUE while a request may change `name` and `name2` (CA5). If `dir` is NULL,
+   * `name` is a key. */
+  gboolean changes_names;
   gint is_interrupted; /* Atomic: set when a signal or the unmount has ended the wait. */
   gint64 give_up_us;   /* Time at which a signal ends the wait, or 0. Only the timer uses it. */
+  int early_error;     /* The errno value with which an abandoned call is answered. */
   guint64 generation;  /* Value of fs->generation when the last engine request was submitted. */
 
   /* The following fields describe a call that is waiting on an inode. fs->lock protects them. */
@@ -120,6 +130,10 @@ gboolean qfs_thread_has_resumed(pid_t thread, guint64 *ran_ns);
 #define QFS_RESUME_WAIT_MAX_US (2 * G_USEC_PER_SEC)
 /* Returns TRUE if the two threads are the same thread or belong to the same process. */
 gboolean qfs_thread_in_same_process(pid_t thread, pid_t other);
+
+/* Returns a new array of the supplementary groups (gid_t) of `thread`, or NULL if /proc does not show
+ * them. Unlike fuse_req_getgroups, this works after an interrupt has freed the FUSE request. */
+GArray *qfs_thread_groups(pid_t thread);
 
 /* Creates a call that takes ownership of the FUSE request, and registers for interrupts of that
  * request. `size` is that of the operation's struct, which is zeroed. Finish the call with
@@ -182,6 +196,16 @@ static inline gboolean qfs_call_may_retry(QfsCall *call) {
 QfsFlow qfs_call_park_locked(QfsCall *call, QfsInode *inode, gint64 limit_us);
 /* Runs the call again at the monotonic time `at_us`, if it is parked then. */
 void qfs_call_wake_at(QfsCall *call, gint64 at_us);
+
+/* Parks the call while an abandoned call may still change `name` in the directory with the number
+ * `dir`, or any name there if `name` is NULL (CA5). */
+QfsFlow qfs_call_await_abandoned_locked(QfsCall *call, guint64 dir, const char *name);
+/* Returns TRUE if an abandoned call may still change one of this call's names, so that the kernel's
+ * view of it cannot be trusted. Takes fs->lock. */
+gboolean qfs_call_meets_abandoned(const QfsCall *call);
+/* Records that the call will change no further name, which qfs_call_end implies. Returns the calls
+ * that were woken; pass them to qfs_calls_run after releasing fs->lock. */
+GSList *qfs_call_release_names_locked(QfsCall *call);
 
 /* Gives the call exclusive use of `inode`, and of `target` unless it is NULL. Marks the inodes
  * as blocked and waits for their outstanding changes, so that the call's next engine request is

@@ -21,6 +21,7 @@ static Sweep *sweep_new(QfsCall *call, QfsCallRun then) {
   Sweep *sweep = g_new(Sweep, 1);
   *sweep = (Sweep){.call = call, .then = then};
   qfs_fs_lock(call->fs);
+  call->changes_names = FALSE;
   qfs_inode_unref_locked(call->fs, g_steal_pointer(&call->inode));
   qfs_inode_unref_locked(call->fs, g_steal_pointer(&call->target));
   qfs_fs_unlock(call->fs);

@@ -22,6 +22,9 @@ typedef struct {
 
 /* Adds the lock handlers to the FUSE operation table. */
 void qfs_ops_lock_init(struct fuse_lowlevel_ops *ops);
+/* Keeps signals from ending a FLUSH that has fcntl(2) locks to release. They would otherwise remain for as
+ * long as another process shares the descriptor. */
+void qfs_locks_prepare_flush(QfsCall *call);
 /* Completes a FLUSH. Releases the closing process's fcntl(2) locks on the file, announces that
  * the handle's other locks may be about to be released, and replies with the status in
  * call->failure. */

@@ -30,9 +30,9 @@ static void on_read(int error, GBytes *data, gpointer calls) {
 static void use(QfsControlFile *file, FuzzInput *input) {
   guint calls = 0, expected = 0;
   for (; input->at < input->end && expected < 8; expected++)
-    qfs_control_write(file, 0, fuzz_bytes(input, fuzz_any(input)), on_written, &calls);
+    qfs_control_write(file, 0, fuzz_bytes(input, fuzz_any(input)), NULL, on_written, &calls);
   for (guint i = 0; i < 2; i++, expected++)
-    qfs_control_read(file, (off_t)i, 100, on_read, &calls);
+    qfs_control_read(file, (off_t)i, 100, NULL, on_read, &calls);
   g_assert_cmpuint(calls, ==, expected);
 }
 

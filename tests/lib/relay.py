@@ -1,19 +1,29 @@
 """relay.py ADDRESS FROM:TO...: forwards TCP connections from each port FROM to its port TO.
 
-A test sends SIGSTOP to the relay to simulate a network outage.
+A test sends SIGSTOP to the relay to simulate a network outage. If the variable LATENCY_FILE names a file, it holds
+the number of seconds that the relay adds to each round trip.
 """
 
 import contextlib
+import os
 import socket
 import sys
 import threading
+import time
+
+
+def delay():
+    if "LATENCY_FILE" in os.environ:
+        with open(os.environ["LATENCY_FILE"]) as file:
+            time.sleep(float(file.read() or 0) / 2)
 
 
 def pump(source, target):
     with source, target, contextlib.suppress(OSError):
         target.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         with contextlib.suppress(OSError):
-            while data := source.recv(1 << 16):
+            while data := source.recv(1 << 20):
+                delay()
                 target.sendall(data)
         target.shutdown(socket.SHUT_RDWR)
 

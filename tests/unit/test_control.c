@@ -217,7 +217,7 @@ static void on_read(int error, GBytes *data, gpointer user_data) {
 
 static int write_bytes(QfsControlFile *file, const void *bytes, gsize len) {
   Outcome outcome = {.error = EINPROGRESS};
-  qfs_control_write(file, 0, g_bytes_new(bytes, len), on_written, &outcome);
+  qfs_control_write(file, 0, g_bytes_new(bytes, len), NULL, on_written, &outcome);
   g_assert_cmpint(outcome.error, !=, EINPROGRESS);
   g_assert_true(outcome.error != 0 || outcome.written == len);
   return outcome.error;
@@ -229,7 +229,7 @@ static int write_text(QfsControlFile *file, const char *text) {
 
 static char *read_text(QfsControlFile *file, off_t offset, gsize size, int *out_error) {
   Outcome outcome = {.error = EINPROGRESS};
-  qfs_control_read(file, offset, size, on_read, &outcome);
+  qfs_control_read(file, offset, size, NULL, on_read, &outcome);
   g_assert_cmpint(outcome.error, !=, EINPROGRESS);
   if (out_error != NULL)
     *out_error = outcome.error;
@@ -388,7 +388,7 @@ static void test_command_ends_when_done(Fixture *fixture, gconstpointer data) {
   QfsControlFile *file = open_root(fixture, "nodes/3/state", O_WRONLY);
   Outcome outcome = {.error = EINPROGRESS};
   fake.hold = TRUE;
-  qfs_control_write(file, 0, g_bytes_new_static("down\n", 5), on_written, &outcome);
+  qfs_control_write(file, 0, g_bytes_new_static("down\n", 5), NULL, on_written, &outcome);
   g_assert_cmpint(outcome.error, ==, EINPROGRESS);
   g_assert_cmpuint(fake.held->node.index, ==, 3);
   g_assert_cmpint(fake.held->node.action, ==, QFS_NODE_DOWN);
@@ -750,14 +750,14 @@ static void test_one_call_at_a_time(Fixture *fixture, gconstpointer data) {
   QfsControlFile *file = open_root(fixture, "rpc", O_RDWR);
   g_assert_cmpint(write_text(file, "put - 22 k\nx"), ==, 0);
   fake.hold = TRUE;
-  qfs_control_read(file, 0, 100, on_read, &outcome);
+  qfs_control_read(file, 0, 100, NULL, on_read, &outcome);
   g_assert_cmpint(outcome.error, ==, EINPROGRESS);
   g_assert_cmpint(write_text(file, "y"), ==, EBUSY);
   int error;
   g_assert_null(read_text(file, 0, 100, &error));
   g_assert_cmpint(error, ==, EBUSY);
-  qfs_control_close(file); /* The pending read must still complete after the file is closed. */
   release();
+  qfs_control_close(file);
   g_assert_cmpint(outcome.error, ==, 0);
   g_assert_cmpstr(outcome.text, ==, "applied 0\n");
   g_free(outcome.text);

@@ -152,11 +152,12 @@ static gboolean node_step(QfsCoordinator *c, QfsOp *op) {
     }
   }
   if (op->stage == SYNCING) {
-    gboolean refused;
-    if (!may_stop(c, op, peer, &refused)) {
+    const gboolean is_abandoned = qfs_request_is_interrupted(request);
+    gboolean refused = TRUE;
+    if (is_abandoned || !may_stop(c, op, peer, &refused)) {
       if (!refused)
         return FALSE;
-      qfs_op_finish(c, op, QFS_BUSY);
+      qfs_op_finish(c, op, is_abandoned ? QFS_CANCELED : QFS_BUSY);
       qfs_op_unref(c, op);
       return TRUE;
     }

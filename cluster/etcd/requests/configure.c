@@ -24,6 +24,8 @@ static void send_commit(EtcdCall *call) {
                     txn, request->configure.changes);
   if (!etcd_txn_writes(txn)) {
     etcd_call_answer(call, QFS_OK);
+  } else if (qfs_request_is_interrupted(request)) {
+    etcd_call_answer(call, QFS_CANCELED);
   } else if (etcd_call_may_commit(call)) {
     put_history_cut(call->host, request->configure.changes, txn);
     call->commit = etcd_commit_send(&call->host->commits, g_steal_pointer(&txn), NULL);

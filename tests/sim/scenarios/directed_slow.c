@@ -382,6 +382,39 @@ static void test_write_times_out_if_view_change_is_stuck(void) {
   harness_free(harness);
 }
 
+static void note_invalidation(const char *key, gpointer keys) {
+  g_string_append_printf(keys, "%s ", key != NULL ? key : "*");
+}
+
+static void test_get_waits_for_a_rename_that_timed_out(void) {
+  g_autoptr(GString) invalidated = g_string_new(NULL);
+  Harness *harness = harness_new(3, 3);
+  harness_kill(harness);
+  harness->config.watch = note_invalidation;
+  harness->config.watch_data = invalidated;
+  g_assert_true(harness_start(harness));
+  g_assert_cmpint(harness_mkdir(harness, "old"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_node_set_all(3));
+  g_string_truncate(invalidated, 0);
+  for (guint node = 1; node <= 3; node++)
+    harness_drop_requests(harness, node, HARNESS_TYPE(COMMIT));
+  QfsRequest *rename = harness_two_keys(QFS_REQUEST_RENAME, "old", "new");
+  harness_submit(harness, rename);
+  harness_run(harness, 100 * MS);
+  lose_all(harness, 1, 3);
+  g_assert_cmpint(harness_wait(harness, rename), ==, QFS_UNKNOWN);
+  for (guint node = 1; node <= 3; node++) {
+    harness_drop_requests(harness, node, 0);
+    harness_slow_down(harness, node, HARNESS_TYPE(COMMIT), HARNESS_SECOND);
+  }
+  harness_run(harness, 500 * MS);
+  g_assert_cmpstr(invalidated->str, ==, "");
+  g_assert_cmpint(harness_read(harness, "old"), ==, QFS_NOT_FOUND);
+  g_assert_nonnull(strstr(invalidated->str, "old "));
+  g_assert_nonnull(strstr(invalidated->str, "new "));
+  harness_free(harness);
+}
+
 static void test_slow_get_ignores_unacknowledged_put(void) {
   /* A put overtakes a slow read, which then finds a version that is not yet acknowledged. The
    * get must return the old version. */
@@ -587,6 +620,8 @@ void directed_slow_add(void) {
               test_write_waits_for_a_node_that_is_catching_up);
   harness_add("/slow/write-waits-for-node-needed-for-a-majority",
               test_write_waits_for_node_needed_for_a_majority);
+  harness_add("/slow/get-waits-for-a-rename-that-timed-out",
+              test_get_waits_for_a_rename_that_timed_out);
   harness_add("/slow/queued-renames-do-not-time-out", test_queued_renames_do_not_time_out);
   harness_add("/slow/write-times-out-if-catchup-has-no-source",
               test_write_times_out_if_catchup_has_no_source);
