@@ -2,6 +2,7 @@
 #include "fs/cli/child.h"
 
 #include "fs/cli/cli.h"
+#include "fs/daemon/daemon.h"
 #include "fs/daemon/inherited.h"
 #include "fs/util/shell.h"
 
@@ -13,12 +14,32 @@
 
 enum { NOT_EXECUTABLE = 126, NOT_FOUND = 127, SIGNALLED = 128 };
 
+static const int forwarded[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGALRM, SIGUSR1, SIGUSR2};
+
+gboolean cli_child_is_stop_signal(int number) {
+  return number == SIGHUP || number == SIGINT || number == SIGQUIT || number == SIGTERM;
+}
+
+static void exit_as_if_killed(int number) {
+  _exit(SIGNALLED + number);
+}
+
+void cli_child_obey_signals_as_init(void) {
+  for (gsize i = 0; getpid() == 1 && i < G_N_ELEMENTS(forwarded); i++)
+    if (cli_child_is_stop_signal(forwarded[i]) && !qfs_inherited_ignores(forwarded[i]))
+      signal(forwarded[i], exit_as_if_killed);
+}
+
+void cli_child_end_with_parent(pid_t parent) {
+  qfs_end_with_parent(parent, qfs_inherited_ignores(SIGTERM) ? SIGKILL : SIGTERM);
+}
+
 void cli_child_block_signals(sigset_t *out_blocked) {
-  static const int forwarded[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGALRM, SIGUSR1, SIGUSR2};
   sigemptyset(out_blocked);
   sigaddset(out_blocked, SIGCHLD);
   for (gsize i = 0; i < G_N_ELEMENTS(forwarded); i++)
-    sigaddset(out_blocked, forwarded[i]);
+    if (!qfs_inherited_ignores(forwarded[i]))
+      sigaddset(out_blocked, forwarded[i]);
   sigprocmask(SIG_BLOCK, out_blocked, NULL);
 }
 
@@ -27,9 +48,6 @@ gboolean cli_child_is_from_terminal(const siginfo_t *info) {
 }
 
 void cli_child_execute(char **command) {
-  /* A script's background jobs ignore these two signals, which would make forwarding them useless. */
-  signal(SIGINT, SIG_DFL);
-  signal(SIGQUIT, SIG_DFL);
   qfs_inherited_restore();
   execvp(command[0], command);
   const int error = errno;

@@ -11,7 +11,19 @@
 /* The exit status if the subcommand itself fails, as for env(1) and timeout(1). */
 enum { CLI_CHILD_NOT_STARTED = 125 };
 
-/* Blocks SIGCHLD and the signals that are passed on, and stores that set for sigwaitinfo(2). */
+/* Makes process 1 of a PID namespace, for which the kernel discards signals without a handler, exit at
+ * the signals of cli_child_is_stop_signal. Has no effect on any other process. */
+void cli_child_obey_signals_as_init(void);
+
+/* Returns TRUE for SIGHUP, SIGINT, SIGQUIT and SIGTERM, by which a process is asked to end. */
+gboolean cli_child_is_stop_signal(int number);
+
+/* Has the calling child process signalled when `parent` dies: with SIGTERM, or with SIGKILL if the command
+ * is going to ignore that. */
+void cli_child_end_with_parent(pid_t parent);
+
+/* Blocks SIGCHLD and the signals that are passed on, and stores that set for sigwaitinfo(2). A signal that
+ * this program's caller ignores is not passed on. */
 void cli_child_block_signals(sigset_t *out_blocked);
 
 /* Returns TRUE if the terminal sent this signal, so that the whole process group has received it. */

@@ -3,7 +3,7 @@
 
 #include "fs/cli/child.h"
 #include "fs/cli/cli.h"
-#include "fs/daemon/daemon.h"
+#include "fs/daemon/inherited.h"
 
 #include <fcntl.h>
 #include <sys/prctl.h>
@@ -13,7 +13,8 @@
 static void enter_own_group(gpointer parent) {
   sigset_t none;
   setpgid(0, 0);
-  qfs_end_with_parent(GPOINTER_TO_INT(parent));
+  cli_child_end_with_parent(GPOINTER_TO_INT(parent));
+  qfs_inherited_restore_dispositions(); /* GLib has reset some of them. */
   sigemptyset(&none);
   sigprocmask(SIG_SETMASK, &none, NULL);
 }
@@ -22,11 +23,9 @@ static void block_signals(sigset_t *out_blocked, sigset_t *out_before) {
   static const int passed[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGTSTP};
   sigemptyset(out_blocked);
   sigaddset(out_blocked, SIGCHLD);
-  for (gsize i = 0; i < G_N_ELEMENTS(passed); i++) {
-    struct sigaction action;
-    if (sigaction(passed[i], NULL, &action) == 0 && action.sa_handler != SIG_IGN)
+  for (gsize i = 0; i < G_N_ELEMENTS(passed); i++)
+    if (!qfs_inherited_ignores(passed[i]))
       sigaddset(out_blocked, passed[i]);
-  }
   sigprocmask(SIG_BLOCK, out_blocked, out_before);
 }
 

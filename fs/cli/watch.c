@@ -1,6 +1,7 @@
 /* watch.c - the `quorumfs watch` command, which reads .quorumfs/events (see events.h) and prints
  * changes as they are acknowledged, or runs a command for each, or for each burst. */
 #include "cluster/units.h"
+#include "fs/cli/child.h"
 #include "fs/cli/cli.h"
 #include "fs/cli/debounce.h"
 #include "fs/cli/process_group.h"
@@ -11,6 +12,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <poll.h>
 #include <signal.h>
 #include <string.h>
@@ -23,18 +25,23 @@
  * of them, because long paths displace the last token from the daemon's log sooner. */
 #define PROGRESS_LINES 1000
 #define PROGRESS_BYTES (96u << 10)
+#define RETRY_FIRST_US G_TIME_SPAN_SECOND
+#define RETRY_MAX_US G_TIME_SPAN_MINUTE
 
 typedef struct {
   const char *root; /* The mount point. */
   char *command;    /* Shell command to run for each change, or NULL to print the changes. */
   CliWatchedPath *path;
+  char **excluded;       /* The patterns of --exclude, or NULL. */
   gboolean has_switched; /* Set once an event may have changed where the path leads. */
   CliDebounce *debounce; /* The pending events. It stays empty without --debounce and --batch. */
   gboolean debounces;
   gboolean
       batches; /* Set by --batch: all events merge into one that is pending under the key "". */
   gboolean has_failed; /* The command has failed for the last batch. */
-  gboolean resumes;    /* Set by --since: lines start with their token, and a gap is an error. */
+  /* The interval before the last batch is retried, or 0 if it is not, and the time at which that ends. */
+  gint64 retry_interval_us, retry_at_us;
+  gboolean resumes; /* Set by --since: lines start with their token, and a gap is an error. */
   QfsEventsPosition position;             /* The place after the last line taken. */
   guint64 left;                           /* Number of changes to report before exiting. */
   gsize unrelated_lines, unrelated_bytes; /* The events since the last token. */
@@ -139,6 +146,23 @@ static gboolean affects(const Line *line, const char *key) {
     return overlaps(line->key, key) || overlaps(line->new_key, key);
   return is_loss(line) || strcmp(line->kind, "symlink") == 0 ? overlaps(line->key, key)
                                                              : is_below(line->key, key);
+}
+
+/* Returns TRUE if one of the names in `key` that lie below the watched path matches --exclude. */
+static gboolean is_excluded(const Watch *watch, const char *key) {
+  if (watch->excluded == NULL || !is_below(key, watch->path->key))
+    return FALSE;
+  g_auto(GStrv) names = g_strsplit(key + strlen(watch->path->key), "/", -1);
+  for (char **name = names; *name != NULL; name++)
+    for (char **pattern = watch->excluded; **name != '\0' && *pattern != NULL; pattern++)
+      if (fnmatch(*pattern, *name, 0) == 0)
+        return TRUE;
+  return FALSE;
+}
+
+static gboolean is_ignored(const Watch *watch, const Line *line) {
+  return !is_loss(line) && is_excluded(watch, line->key) &&
+         (line->new_key == NULL || is_excluded(watch, line->new_key));
 }
 
 /* Returns TRUE if the event affects a symbolic link on the way, or may have put one there. */
@@ -281,10 +305,26 @@ static gboolean report_batch(Watch *watch) {
   qfs_events_escape(text, *watch->path->key != '\0' ? watch->path->key : ".");
   g_auto(Line) line = {0};
   watch->has_failed = !parse_line(text->str, &line) || !report(watch, &line, text->str);
+  watch->retry_interval_us =
+      watch->has_failed ? CLAMP(2 * watch->retry_interval_us, RETRY_FIRST_US, RETRY_MAX_US) : 0;
+  watch->retry_at_us = g_get_monotonic_time() + watch->retry_interval_us;
   return TRUE;
 }
 
+static gint64 next_retry_us(const Watch *watch) {
+  return watch->retry_interval_us != 0 ? watch->retry_at_us : G_MAXINT64;
+}
+
+/* Repeats a failed batch if that is due at `now_us`. Returns FALSE after printing an error. */
+static gboolean retry_batch(Watch *watch, gint64 now_us) {
+  if (watch->left == 0 || now_us < next_retry_us(watch))
+    return TRUE;
+  watch->left++; /* A retry does not count. */
+  return report_batch(watch);
+}
+
 static void postpone_batch(Watch *watch) {
+  watch->retry_interval_us = 0;
   cli_debounce_put(watch->debounce, "", g_strdup(""), watch->position.lines,
                    g_get_monotonic_time());
 }
@@ -366,7 +406,8 @@ static gboolean take_line(Watch *watch, const char *text) {
   if (watch->left == 0 || !parse_line(text, &line))
     return TRUE;
   const gboolean switches = may_switch(watch->path, &line);
-  const gboolean is_related = switches || affects(&line, watch->path->key);
+  const gboolean is_related =
+      switches || (affects(&line, watch->path->key) && !is_ignored(watch, &line));
   const gboolean keeps_names = strcmp(line.kind, "put") == 0 || strcmp(line.kind, "attr") == 0;
   const gboolean waits = is_related && !switches && watch->debounces && keeps_names;
   /* The position advances afterwards, so that the tokens of pending events precede this one. */
@@ -488,10 +529,10 @@ static void handle_unmount_signal(void) {
 }
 
 /* Blocks until there are new events, the store is about to be unmounted, or `timeout_us` has passed,
- * unless that is G_MAXINT64. Returns FALSE if the process that reads standard output has closed it. */
-static gboolean wait_for_changes(int fd, gint64 timeout_us) {
+ * unless that is G_MAXINT64. Returns FALSE if the other end of `output`, which may be -1, was closed. */
+static gboolean wait_for_changes(int fd, int output, gint64 timeout_us) {
   const struct timespec timeout = {timeout_us / G_USEC_PER_SEC, timeout_us % G_USEC_PER_SEC * 1000};
-  struct pollfd fds[2] = {{.fd = fd, .events = POLLIN}, {.fd = STDOUT_FILENO}};
+  struct pollfd fds[2] = {{.fd = fd, .events = POLLIN}, {.fd = output}};
   sigset_t none;
   sigemptyset(&none);
   while (ppoll(fds, 2, timeout_us < G_MAXINT64 ? &timeout : NULL, &none) < 0 && errno == EINTR &&
@@ -501,13 +542,29 @@ static gboolean wait_for_changes(int fd, gint64 timeout_us) {
 }
 
 static gint64 idle_time_us(const Watch *watch) {
-  const gint64 due_us = cli_debounce_next_due_us(watch->debounce);
+  const gint64 due_us = MIN(cli_debounce_next_due_us(watch->debounce), next_retry_us(watch));
   const gint64 idle_us = due_us < G_MAXINT64 ? MAX(due_us - g_get_monotonic_time(), 0) : G_MAXINT64;
   const gboolean polls = g_hash_table_size(watch->path->outside_links) > 0;
   return polls ? MIN(idle_us, CLI_WATCHED_PATH_POLL_US) : idle_us;
 }
 
+/* Returns the descriptor whose closing ends the watch, or -1. A command is still of use after its user has
+ * logged out. isatty(3) would fail for a terminal that has been closed already. */
+static int output_of(const Watch *watch) {
+  struct stat st;
+  const gboolean is_terminal = fstat(STDOUT_FILENO, &st) == 0 && S_ISCHR(st.st_mode);
+  return watch->command != NULL && is_terminal ? -1 : STDOUT_FILENO;
+}
+
+static int end_without_output(const Watch *watch) {
+  if (watch->command == NULL)
+    return CLI_OK;
+  cli_fail(CLI_CODE_FAILED, "watch: standard output was closed, so the command no longer runs");
+  return CLI_FAILED;
+}
+
 static int run(Watch *watch, int fd) {
+  const int output = output_of(watch);
   g_autoptr(GString) text = g_string_new(NULL);
   g_autofree char *buffer = g_malloc(READ_BYTES);
   if (watch->batches && (!report_batch(watch) || !flush(watch)))
@@ -526,11 +583,12 @@ static int run(Watch *watch, int fd) {
     }
     g_string_append_len(text, buffer, got);
     /* A short read has returned every event before `now_us`. */
-    const gboolean taken = take_lines(watch, text) && release(watch, now_us, got < READ_BYTES);
+    const gboolean taken = take_lines(watch, text) && release(watch, now_us, got < READ_BYTES) &&
+                           retry_batch(watch, now_us);
     if (!flush(watch) || !taken)
       return CLI_FAILED;
-    if (got == 0 && watch->left > 0 && !wait_for_changes(fd, idle_time_us(watch)))
-      return CLI_OK;
+    if (got == 0 && watch->left > 0 && !wait_for_changes(fd, output, idle_time_us(watch)))
+      return end_without_output(watch);
   }
   return watch->has_failed ? CLI_FAILED : CLI_OK;
 }
@@ -573,12 +631,15 @@ static void warn_of_missing_parent(const CliPath *path) {
 
 int cli_watch(int argc, char **argv) {
   g_autofree char *count = NULL, *command = NULL, *since = NULL, *debounce = NULL, *batch = NULL;
+  g_auto(GStrv) excluded = NULL;
   const GOptionEntry entries[] = {
       {"count", 'n', 0, G_OPTION_ARG_FILENAME, &count, "exit after N changes", "N"},
       {"exec", 0, 0, G_OPTION_ARG_FILENAME, &command, "run a shell command for each change",
        "COMMAND"},
       {"batch", 0, 0, G_OPTION_ARG_FILENAME, &batch,
        "run or print at the start and after each burst", "DURATION"},
+      {"exclude", 0, 0, G_OPTION_ARG_FILENAME_ARRAY, &excluded,
+       "ignore matching names and all below them", "GLOB"},
       {"since", 0, 0, G_OPTION_ARG_FILENAME, &since,
        "resume after TOKEN, or start 'now'; fail at a gap", "TOKEN"},
       {"debounce", 0, 0, G_OPTION_ARG_FILENAME, &debounce,
@@ -610,8 +671,12 @@ int cli_watch(int argc, char **argv) {
           "\n"
           "To reload a service, use --batch, as in --batch 500ms --exec 'nginx -s reload'.\n"
           "COMMAND then runs at the start, and after changes once PATH has been quiet for\n"
-          "DURATION, or after ten times as long. If it fails, the watch goes on. Without\n"
-          "--exec, 'TIME 0 batch KEY' is printed. --count then counts batches.\n"
+          "DURATION, or after ten times as long. If it fails, it is retried after a second\n"
+          "and then at doubling intervals of up to a minute, so it must be safe to repeat.\n"
+          "Without --exec, 'TIME 0 batch KEY' is printed. --count counts batches.\n"
+          "\n"
+          "--exclude may be repeated, and matches single names below PATH. Use it for what\n"
+          "COMMAND itself writes, as in --exclude .git --exclude '.*.sw?'.\n"
           "\n"
           "With --debounce, the put and attr changes of a path are merged until it has been\n"
           "quiet for DURATION, such as 500ms, but for at most ten times as long. Any other\n"
@@ -646,6 +711,13 @@ int cli_watch(int argc, char **argv) {
     cli_fail(CLI_CODE_USAGE, "watch: --batch cannot be combined with --since or --debounce");
     return CLI_USAGE;
   }
+  for (char **pattern = excluded; pattern != NULL && *pattern != NULL; pattern++) {
+    if (**pattern == '\0' || strchr(*pattern, '/') != NULL) {
+      cli_fail(CLI_CODE_USAGE,
+               "watch: --exclude '%s': expected a pattern for one name, without '/'", *pattern);
+      return CLI_USAGE;
+    }
+  }
   const char *quiet = batch != NULL ? batch : debounce;
   guint64 quiet_ms = 0;
   if (quiet != NULL && !qfs_range_parse(DEBOUNCE_RANGE, quiet, &quiet_ms)) {
@@ -666,6 +738,7 @@ int cli_watch(int argc, char **argv) {
   if (found == NULL)
     return CLI_FAILED;
   handle_unmount_signal();
+  cli_child_obey_signals_as_init();
   const int fd = open_events(found->store, since != NULL, &position);
   if (fd < 0)
     return CLI_FAILED;
@@ -683,6 +756,7 @@ int cli_watch(int argc, char **argv) {
   Watch watch = {.root = root,
                  .command = command,
                  .path = path,
+                 .excluded = excluded,
                  .debounce = pending,
                  .debounces = debounce != NULL,
                  .batches = batch != NULL,

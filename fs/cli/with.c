@@ -31,7 +31,7 @@ static int run_command(char **command, const char *path) {
   cli_child_block_signals(&awaited);
   const pid_t child = fork();
   if (child == 0) {
-    qfs_end_with_parent(parent);
+    cli_child_end_with_parent(parent);
     cli_child_execute(command);
   }
   int status = W_EXITCODE(CLI_CHILD_NOT_STARTED, 0);
@@ -121,5 +121,6 @@ int cli_with(int argc, char **argv) {
   g_auto(GStrv) command = cli_parse(argc, argv, &usage, entries, &status);
   if (command == NULL)
     return status == CLI_OK ? CLI_OK : CLI_CHILD_NOT_STARTED;
+  cli_child_obey_signals_as_init();
   return run_with(lists, command);
 }

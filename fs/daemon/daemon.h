@@ -33,9 +33,9 @@ typedef struct {
  * returns FALSE with the exit status in *out_status. A failed fork also returns FALSE. */
 gboolean qfs_daemon_start(QfsDaemon *daemon, gboolean foreground, int *out_status);
 
-/* Makes the calling child process receive SIGTERM when `parent` exits. If the parent has already
- * exited, the child exits immediately. */
-void qfs_end_with_parent(pid_t parent);
+/* Makes the calling child process receive the signal `number` when `parent` exits. If the parent has
+ * already exited, the child exits immediately. */
+void qfs_end_with_parent(pid_t parent, int number);
 
 /* Reports that the startup continues, so that systemd waits for another 90 seconds. Unless `line` is
  * NULL, it is logged and a waiting parent prints it. It must not contain a newline. */

@@ -10,11 +10,11 @@
 
 /* The usual value of `ulimit -s`, from which glibc would otherwise take the size. */
 #define THREAD_STACK_BYTES (8u << 20)
+#define LAST_STANDARD_SIGNAL 31
 
 static struct {
   char **arguments;
-  sigset_t mask;
-  struct sigaction on_pipe, on_hangup;
+  sigset_t mask, ignored;
   gboolean is_closed[STDERR_FILENO + 1];
   GSList *descriptors; /* The open descriptors above standard error. */
 } caller;
@@ -50,25 +50,38 @@ static void set_thread_stack_size(void) {
   pthread_attr_destroy(&attributes);
 }
 
+static void list_ignored_signals(void) {
+  sigemptyset(&caller.ignored);
+  for (int number = 1; number <= LAST_STANDARD_SIGNAL; number++) {
+    struct sigaction action;
+    if (number != SIGCHLD && sigaction(number, NULL, &action) == 0 && action.sa_handler == SIG_IGN)
+      sigaddset(&caller.ignored, number);
+  }
+}
+
 void qfs_inherited_reset(char **argv) {
   sigset_t none;
   caller.arguments = argv;
   open_standard_descriptors();
   list_descriptors();
   set_thread_stack_size();
-  sigaction(SIGPIPE, NULL, &caller.on_pipe);
-  sigaction(SIGHUP, NULL, &caller.on_hangup);
+  list_ignored_signals();
   /* While SIGCHLD is ignored, the kernel discards the exit status of every child. */
   signal(SIGCHLD, SIG_DFL);
   sigemptyset(&none);
   sigprocmask(SIG_SETMASK, &none, &caller.mask);
 }
 
+void qfs_inherited_restore_dispositions(void) {
+  for (int number = 1; number <= LAST_STANDARD_SIGNAL; number++)
+    signal(number, qfs_inherited_ignores(number) ? SIG_IGN : SIG_DFL);
+}
+
 void qfs_inherited_restore(void) {
   for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
     if (caller.is_closed[fd])
       close(fd);
-  sigaction(SIGPIPE, &caller.on_pipe, NULL);
+  qfs_inherited_restore_dispositions();
   sigprocmask(SIG_SETMASK, &caller.mask, NULL);
 }
 
@@ -97,6 +110,6 @@ void qfs_inherited_close_descriptors(void) {
   }
 }
 
-gboolean qfs_inherited_ignores_hangup(void) {
-  return caller.on_hangup.sa_handler == SIG_IGN;
+gboolean qfs_inherited_ignores(int number) {
+  return sigismember(&caller.ignored, number) == 1;
 }

@@ -17,8 +17,11 @@
  * opens /dev/null on closed standard descriptors. Call this first in main. `argv` must stay valid. */
 void qfs_inherited_reset(char **argv);
 
-/* Restores the caller's signal mask, its disposition of SIGPIPE, and its closed standard
- * descriptors. Call this in a child process, just before it executes the caller's command. */
+/* Ignores exactly those standard signals that the caller ignores, except SIGCHLD. Call this in a child
+ * process, just before it executes the caller's command. */
+void qfs_inherited_restore_dispositions(void);
+/* Like qfs_inherited_restore_dispositions, but also restores the caller's signal mask and its closed
+ * standard descriptors. */
 void qfs_inherited_restore(void);
 
 /* Gives up all of the caller's descriptors except standard error, and with them its locks and
@@ -26,5 +29,6 @@ void qfs_inherited_restore(void);
  * this at most once, after the files that the options name have been opened. */
 void qfs_inherited_close_descriptors(void);
 
-/* Returns TRUE if the caller ignores SIGHUP, as nohup(1) does. */
-gboolean qfs_inherited_ignores_hangup(void);
+/* Returns TRUE if the caller ignores the standard signal `number`, as nohup(1) does with SIGHUP, and a
+ * script with SIGINT for its background jobs. */
+gboolean qfs_inherited_ignores(int number);

@@ -88,7 +88,7 @@ static void end_signals(sigset_t *set) {
   sigemptyset(set);
   sigaddset(set, SIGTERM);
   sigaddset(set, SIGINT);
-  if (!qfs_inherited_ignores_hangup())
+  if (!qfs_inherited_ignores(SIGHUP))
     sigaddset(set, SIGHUP);
 }
 
@@ -741,7 +741,8 @@ int qfs_serve_in_child(QfsOptions *options, QfsMountpoint *point, QfsDaemon daem
   const pid_t parent = getpid();
   int status;
   if (qfs_daemon_start(&daemon, FALSE, &status)) {
-    qfs_end_with_parent(parent);
+    signal(SIGTERM, SIG_DFL);
+    qfs_end_with_parent(parent, SIGTERM);
     exit(qfs_serve(options, point, &daemon, TRUE));
   }
   *out_child = daemon.process;

@@ -51,7 +51,7 @@ function __quorumfs_arguments
             return
         case 'put -t' 'put -i' 'delete -t' 'delete -i' 'watch -n' 'watch --exec' 'watch --since' 'watch --debounce' \
             'watch --batch' '* --wait' 'top -n' 'top -d' '* --timestamp' '* --if-timestamp' \
-            '* --ttl' '* --count' '* --delay'
+            '* --ttl' '* --count' '* --delay' 'watch --exclude' 'lock -w' 'lock --timeout'
             return
     end
     switch $token
@@ -63,7 +63,7 @@ function __quorumfs_arguments
             return
     end
     set -l arguments (string match -v -- '-*' $words[3..-1])
-    test "$words[2] $words[3]" = 'lock --wait'; and set -e arguments[1]
+    contains -- "$words[2] $words[3]" 'lock --wait' 'lock -w' 'lock --timeout'; and set -e arguments[1]
     # In "nodes N STATE" the path is omitted, so the state comes one position earlier.
     string match -qr '^nodes/[0-9]' -- "$words[2]/$arguments[1]"; and set -p arguments .
     switch $words[2](count $arguments)

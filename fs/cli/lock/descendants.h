@@ -3,5 +3,6 @@
 
 /* Sends the signal `number` to every descendant that this process may signal. A process that is created
  * meanwhile may be missed, so repeat the call until no child is left. The caller must be a subreaper (see
- * prctl(2)), or else orphans escape. Reads only /proc, never waits for a process, and reports no errors. */
-void lock_signal_descendants(int number);
+ * prctl(2)), or else orphans escape. Reads only /proc, never waits for a process, and reports no errors.
+ * Returns the ID of a descendant that may not be signalled, or 0. */
+int lock_signal_descendants(int number);

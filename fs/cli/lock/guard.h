@@ -6,7 +6,12 @@
  * none of the mount, so the supervisor's locks last until the command has been stopped.
  *
  * To stop the command, the guard sends SIGTERM to all its descendants, and SIGKILL after a grace period
- * or at the deadline, whichever comes first. It does the same to those that outlive the command.
+ * or at the deadline, whichever comes first. For descendants that outlive the command, the first of these
+ * cases applies until the deadline:
+ * - The supervisor has been asked to end by a signal. They get one SIGTERM, and are awaited.
+ * - The command has succeeded. They get some time to finish, and are then left running.
+ * - The command has exited otherwise. They get the same time, and are then stopped.
+ * - A signal has killed the command. They are stopped at once.
  *
  * Threading: call lock_guard_start while the process has one thread, and lock_guard_wait from that
  * thread. Any thread may call the other functions, which do not block.
@@ -32,6 +37,9 @@ void lock_guard_extend(LockGuard *guard, gint64 deadline_ms);
 /* Has the command stopped now. `reason` must be a string literal. */
 void lock_guard_stop(LockGuard *guard, const char *reason);
 
-/* Passes signals on until the command and all its descendants have ended, and then unblocks them. Returns
- * the reason why the command was stopped, or else returns NULL and stores its wait status. */
+/* Passes signals on until the command and its descendants have ended or are left running, and then unblocks
+ * them. Returns the reason why the command was stopped, or else returns NULL and stores its wait status. */
 const char *lock_guard_wait(LockGuard *guard, int *out_status);
+
+/* Returns TRUE, after lock_guard_wait, if descendants of a successful command were left running. */
+gboolean lock_guard_has_leftovers(const LockGuard *guard);

@@ -17,6 +17,10 @@ fails_with 127 "cannot run" "a missing command is reported" lock "$mnt/k" "$work
 fails_with 126 "cannot run" "a command that is not executable is reported" lock "$mnt/k" "$mnt/k"
 fails_with 125 "missing argument COMMAND" "a command is required" lock "$mnt/k"
 fails_with 125 "invalid --wait" "a duration needs a unit" lock --wait 5 "$mnt/k" true
+for seconds in 5s -1 nan ''; do
+  fails_with 125 "invalid -w" "-w refuses '$seconds'" lock -w "$seconds" "$mnt/k" true
+done
+fails_with 125 "cannot be combined" "-w excludes --wait" lock -w 1 --wait 1s "$mnt/k" true
 fails_with 125 "put options before FILE" "an option is not taken for the command" lock "$mnt/k" --wait 0 true
 fails_with 125 "not in a mounted" "a file outside a store is refused" lock "$work/k" true
 fails_with 125 "reserved" "a control file is refused" lock "$mnt/.quorumfs/status" true
@@ -36,13 +40,16 @@ if is_timed; then
   is "$(lock "$mnt/k" bash -c 'echo piped > >(sleep 0.2; cat)' 2>&1)" piped "a helper may finish after the command"
 fi
 started=$(now_ms)
-has "$(lock "$mnt/k" sh -c 'sleep 600 &' 2>&1)" "left processes running" \
-  "stopping what a command left behind is reported"
+has "$(lock "$mnt/k" sh -c 'sleep 600 >/dev/null 2>&1 & echo $! >"$0"' "$work/left" 2>&1)" "left processes running" \
+  "what a command leaves running is reported"
 passes "it first gets two seconds to finish" test "$(now_ms)" -ge $((started + 2000))
+is "$(getfattr -d "$mnt/k" 2>&1)" "" "it does not delay the next holder"
+kill "$(cat "$work/left")"
 contend "$mnt"{,,,}{,,,,}
 
 for signal in TERM HUP INT; do
-  "$QUORUMFS" lock "$mnt/k" sh -c 'trap "exit 5" $0; setsid sleep 600 & echo $! >"$1"; wait' $signal "$work/$signal" &
+  env --default-signal "$QUORUMFS" lock "$mnt/k" \
+    sh -c 'trap "exit 5" $0; setsid sleep 600 & echo $! >"$1"; wait' $signal "$work/$signal" &
   within 60 test -s "$work/$signal"
   kill -$signal $!
   within 60 dead $! && reap $!
@@ -60,6 +67,11 @@ for change in 'rm "$0"' 'mv "$0" "$0.old"' '"$1" put -q "$0" new'; do
   fails_with 124 "removed or replaced" "the command is stopped after $change" \
     lock "$mnt/k" sh -c "$change; exec sleep 60" "$mnt/k" "$QUORUMFS"
 done
+
+env --default-signal "$QUORUMFS" lock "$mnt/k" sh -c '(trap "" TERM; : >"$0"; exec sleep 600) & wait' "$work/deaf" \
+  2>"$work/said" &
+within 60 test -e "$work/deaf" && kill $! && rm "$mnt/k"
+reports_loss $! "removed or replaced" # An orderly shutdown is awaited only while the lock holds.
 
 start_candidate "$mnt"
 takes_over "the first candidate runs"

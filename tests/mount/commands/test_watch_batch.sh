@@ -44,6 +44,55 @@ touch new/{1..50} && echo synced >new/main && rsync -a new/ "$writer/nginx"
 passes "it goes on, and loads an rsync" loads synced
 stop
 
+# ---- retries ----
+rm -f loaded runs && echo first >"$writer/retried"
+quorumfs watch "$mnt/retried" --batch 1ms -n 2 --exec 'date +%s%3N >>runs; [ -e fixed ] && cat $QUORUMFS_PATH >loaded' \
+  2>errors &
+watcher=$!
+within 60 sh -c '[ "$(wc -l <runs)" -ge 3 ]' && touch fixed
+passes "a failed run is retried without a change, beyond --count" loads first
+mapfile -t runs <runs
+passes "the retries wait for one second and then for two" \
+  test $((runs[1] - runs[0] >= 1000 && runs[2] - runs[1] >= 2000)) = 1
+rm fixed runs && "$QUORUMFS" put -q "$writer/retried" second
+wait "$watcher"
+is "$? $(wc -l <runs)" "1 1" "the last run of --count is not retried"
+
+# ---- --exclude ----
+fails_with 2 "without '/'" "--exclude takes one name" quorumfs watch "$mnt" --exclude a/b
+mkdir -p "$mnt/.git/tree/.git" "$mnt/.git/tree/sub"
+quorumfs watch "$mnt/.git/tree" --since now --exclude .git --exclude '*.sw?' -n 4 >events &
+within 60 test -s events
+(cd "$mnt/.git/tree" && mkdir .git/a sub/.f.swp && mv .git/a .git/b && mkdir .github && mv .git/b c && mv c sub/d.swo &&
+  rmdir sub/d.swo && mkdir end)
+wait $!
+is "$(tail -n +2 events | cut -d' ' -f4- | sed 's,\.git/tree/,,g' | xargs)" \
+  "mkdir .github rename .git/b c rename c sub/d.swo mkdir end" \
+  "--exclude ignores single names below the path, and a rename only if both paths are excluded"
+
+# ---- standard output and signals ----
+rm -f loaded && echo before >"$writer/logout"
+python3 - "$mnt/logout" >watcher <<'END'
+import pty, subprocess, sys
+terminal = pty.openpty()[1]
+command = ["quorumfs", "watch", sys.argv[1], "--batch=1ms", "--exec", "cat $QUORUMFS_PATH >loaded"]
+print(subprocess.Popen(command, stdout=terminal, stderr=terminal).pid)
+END
+loads before && sleep 0.5 && echo after >"$writer/logout"
+passes "a closed terminal does not end a watch with --exec" loads after
+kill "$(cat watcher)"
+quorumfs watch "$mnt/logout" --exec true 2>errors | true
+is "${PIPESTATUS[0]} $(grep -c "output was closed" errors)" "1 1" "a closed pipe ends it with an error"
+is "$(env --ignore-signal=HUP,INT,TERM quorumfs watch "$mnt" --batch 1d -n 1 \
+  --exec 'for s in HUP INT TERM; do kill -$s $$ $PPID; done; echo alive')" alive "ignored signals stay ignored"
+if is_root; then
+  rm -f loaded
+  unshare -pf --mount-proc quorumfs watch "$mnt/logout" --batch 1d --exec 'echo run >loaded' &
+  loads run && within 60 not pgrep -P "$(pgrep -P $!)" && kill "$(pgrep -P $!)"
+  within 60 dead $! && wait $!
+  is $? 143 "a watch ends at SIGTERM as process 1"
+fi
+
 missed=0
 for i in $(seq "$(scaled 50)"); do
   start raced 1ms 'cat $QUORUMFS_PATH >loaded'

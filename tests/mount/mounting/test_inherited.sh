@@ -15,10 +15,14 @@ for signal in HUP INT QUIT TERM; do
   is "$(ulimit -c 0 && ending env --default-signal "${with[@]}" sh -c "kill -$signal \$PPID; exec sleep 60")" \
     "-$(kill -l $signal)" "'with' forwards SIG$signal, and dies by it if the command does"
 done
-is "$(ending "${with[@]}" sh -c 'trap "exit 5" INT; kill -INT $PPID; for i in $(seq 600); do sleep 0.1; done')" 5 \
+is "$(ending env --default-signal "${with[@]}" \
+  sh -c 'trap "exit 5" INT; kill -INT $PPID; for i in $(seq 600); do sleep 0.1; done')" 5 \
   "'with' returns the status of a command that handles a signal"
 is "$(env --ignore-signal=HUP,PIPE "${with[@]}" sh -c 'kill -HUP $$ $PPID; kill -PIPE $$; echo alive')" alive \
   "the command ignores SIGHUP and SIGPIPE if the caller does"
+ignoring=(env --default-signal env "--ignore-signal=INT,QUIT,TERM")
+is "$("${ignoring[@]}" "${with[@]}" grep SigIgn /proc/self/status)" \
+  "$("${ignoring[@]}" grep SigIgn /proc/self/status)" "so it does with the other signals"
 is "$("${with[@]}" ls /proc/self/fd 7</dev/null <&-)" "$(ls /proc/self/fd 7</dev/null <&-)" \
   "the command gets exactly the caller's descriptors"
 is "$(ulimit -Sn 100 && "${with[@]}" sh -c 'ulimit -Sn')" 100 "the command gets the caller's limits"

@@ -102,6 +102,11 @@ os.close(page_file)  # Closing it in a child process would wait for the stopped 
 keys = [os.open(f"{directory}/key", os.O_RDONLY) for directory in DIRECTORIES]
 events, event_text = os.open(".quorumfs/events", os.O_RDONLY), bytearray()
 
+leader = subprocess.Popen(
+    [QUORUMFS, "lock", "free/leader", "sh", "-c", "echo; read -r line"], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+)
+leader.stdout.readline()
+
 os.kill(OTHER_PID, signal.SIGSTOP)
 try:
     for directory in DIRECTORIES:
@@ -113,6 +118,10 @@ try:
     check_work_elsewhere("while other directories are locked")
     hold(libc.write, ".quorumfs/rpc", os.O_RDWR)
     check_work_elsewhere("while a write to rpc is stalled")
+    # The kernel locks .quorumfs, and then waits for the other directory.
+    hold(lambda *unused: libc.rename(b".quorumfs/x", b"held1/x"), ".", os.O_RDONLY)
+    os.write(leader.stdin.fileno(), b"\n")
+    check(succeeds(leader), "the holder of a lock reads the status while .quorumfs is locked")
 finally:
     os.kill(OTHER_PID, signal.SIGCONT)
 for child in children:
@@ -125,5 +134,5 @@ check(
     eventually(lambda: not any(os.path.exists(f"{directory}/key") for directory in DIRECTORIES)),
     "the kernel forgets the expired keys after the locks are released",
 )
-for unfinished in commands:
+for unfinished in commands + [leader]:
     unfinished.wait()
