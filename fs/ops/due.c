@@ -70,7 +70,7 @@ static void listed(QfsRequest *request, gpointer data) {
   guint n = 0;
   while (request->status == QFS_OK && n < entries->len && qfs_file_is_due(fs, entries->pdata[n]))
     n++;
-  if (n == BATCH && request->list.more)
+  if (n > 0 && n == entries->len && request->list.more)
     sweep->after = g_strdup(qfs_key_name(((const QfsRecord *)entries->pdata[n - 1])->key));
   else
     g_clear_pointer(&sweep->dir, g_free);

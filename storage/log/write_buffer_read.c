@@ -333,6 +333,11 @@ gboolean qfs_buffer_chunk_list(QfsReplica *replica, const QfsChunk *after, guint
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_chunk_free);
   if (!qfs_buffer_ops(self)->chunk_list(self->tables, after, limit, rows, out_more, error))
     return FALSE;
+  /* If SQLite has more rows, they may sort before the buffered rows that follow its last one. */
+  while (*out_more && rows->len > 0 && buffer->len > 0 &&
+         qfs_chunk_order(&g_array_index(buffer, QfsLocatedChunk, buffer->len - 1).chunk,
+                         rows->pdata[rows->len - 1]) > 0)
+    g_array_set_size(buffer, buffer->len - 1);
   merge_chunks(rows, buffer, limit, out);
   *out_more = *out_more || buffer->len + rows->len > limit;
   return TRUE;

@@ -1,8 +1,8 @@
 """endurance.py: stops, rebuilds, scrubs, collects and grows a large store while the clients of workload.py keep
 running.
 
-The exit status is 1 if a call fails, an event does not end, the daemon's memory reaches 256 MiB, or a file differs from
-the model.
+The exit status is 1 if a call fails, a node is expelled as slow or silent, an event does not end, the daemon's memory
+reaches 256 MiB, or a file differs from the model.
 """
 
 import argparse
@@ -73,6 +73,10 @@ class Store(peers.Mounted):
         with open(f"/proc/{self.pid}/{file}") as lines:
             return next(int(line.split()[1]) for line in lines if line.startswith(name + ":"))
 
+    def expulsions(self):
+        """Returns how often the store has dropped a slow or silent node. A node that was stopped does not count."""
+        return Path(self.path("log")).read_text().count("; continuing without it")
+
     def wait_for(self, condition):
         deadline = time.monotonic() + self.given.limit
         while not condition(self.status()):
@@ -125,6 +129,7 @@ def measure(store, workload, title, event, busy=True):
     """Runs an event, concurrently with the clients if `busy`, and prints its row. Returns a list of the checks that
     failed."""
     read_before, started = store.counter("io", "rchar"), time.monotonic()
+    expelled_before = store.expulsions()
     # Stopping the clients at the end attributes a call that is still waiting to the event that delayed it.
     with workload.running() if busy else contextlib.nullcontext():
         event()
@@ -132,9 +137,12 @@ def measure(store, workload, title, event, busy=True):
     tally, read_mb = workload.take_tally(), (store.counter("io", "rchar") - read_before) / 1e6
     peak_mib = store.counter("status", "VmHWM") / 1024
     Path(f"/proc/{store.pid}/clear_refs").write_text("5")  # Resets the peak.
+    expelled = store.expulsions() - expelled_before
     calls = f"{tally.calls:8,}{tally.longest_s:12.2f}{len(tally.errors):8}" if busy else ""
-    print(f"{title:22}{seconds:8.1f}{calls:28}{read_mb:9,.0f}{peak_mib:10.0f}", flush=True)
+    print(f"{title:22}{seconds:8.1f}{calls:28}{expelled:10}{read_mb:9,.0f}{peak_mib:10.0f}", flush=True)
     failures = tally.errors[:ERRORS_SHOWN]
+    if expelled > 0:
+        failures.append(f"nodes were expelled {expelled} times")
     if peak_mib >= MEMORY_MAX_MIB:
         failures.append(f"the daemon used {peak_mib:.0f} MiB")
     return [f"{title}: {failure}" for failure in failures]
@@ -148,7 +156,7 @@ def run(store, given):
     workload = Workload([root], given.files)
     print(
         f"{f'{given.files:,} files, {given.delay} ms':22}{'seconds':>8}{'calls':>8}"
-        f"{'longest, s':>12}{'errors':>8}{'MB read':>9}{'peak MiB':>10}"
+        f"{'longest, s':>12}{'errors':>8}{'expelled':>10}{'MB read':>9}{'peak MiB':>10}"
     )
     yield from measure(store, workload, "fill", workload.fill, busy=False)
     store.remount(nodes=5, delay_ms=given.delay)
@@ -201,7 +209,7 @@ def main():
             store.stop()
         if failures:
             sys.exit("\n".join(["The daemon's log:", Path(store.path("log")).read_text(), "Failed checks:", *failures]))
-    print("No call failed, every job ended, and all files match the model.")
+    print("No call failed, no node was expelled, every job ended, and all files match the model.")
 
 
 main()

@@ -3,6 +3,7 @@
 #include "fault_vfs.h"
 #include "replica_fixture.h"
 
+#include "storage/os/page_time.h"
 #include "storage/sqlite/quarantine.h"
 #include <sys/stat.h>
 
@@ -1066,6 +1067,63 @@ static void test_reference_to_corrupt_row_is_reported(Fixture *fixture, gconstpo
   end_left(&left);
 }
 
+static gint64 racing_clock(void) {
+  static gint64 now_us;
+  return now_us += QFS_PAGE_US;
+}
+
+static void test_late_pages_skip_no_record(Fixture *fixture, gconstpointer data) {
+  put_text(fixture->replica, "a", 2, 2, "2");
+  put_text(fixture->replica, "b", 3, 3, "3");
+  flush_to_tables(fixture->replica);
+  put_text(fixture->replica, "c", 4, 4, "4");
+  g_autoptr(QfsReplica) reader = fixture_reader(fixture);
+  g_autofree char *expected = listing(reader, "", 100, TRUE);
+  qfs_page_set_clock(racing_clock);
+  g_autofree char *found = listing(reader, "", 100, TRUE);
+  g_assert_cmpstr(found, ==, expected);
+
+  const QfsReplicaOps *ops = fixture->replica->ops;
+  g_autoptr(GPtrArray) rows = new_records();
+  g_autofree char *end = NULL;
+  gboolean more[3];
+  g_assert_true(ops->record_list(fixture->replica, "", NULL, 100, FALSE, rows, &more[0], NULL));
+  g_assert_true(ops->record_scan(fixture->replica, 0, NULL, 100, rows, &more[1], NULL));
+  g_assert_true(
+      ops->record_walk(fixture->replica, NULL, NULL, FALSE, 100, rows, NULL, &end, &more[2], NULL));
+  qfs_page_set_clock(NULL);
+  g_assert_cmpuint(rows->len, ==, 3);
+  g_assert_true(more[0] && more[1] && more[2]);
+  g_assert_cmpstr(end, ==, "a");
+}
+
+static void test_late_page_ends_in_second_chunk(Fixture *fixture, gconstpointer data) {
+  const QfsObjectId object = {1, 1};
+  guint64 seq = 1;
+  for (guint index = 0; index < 2; index++)
+    for (guint version = 1; version <= 3; version++)
+      put_chunk(fixture->replica, object, index, version, ++seq, "stored");
+  flush_to_tables(fixture->replica);
+  g_autofree char *buffered =
+      g_strnfill(QFS_CHUNK_SIZE, 'x'); /* A small row would bypass the buffer. */
+  put_chunk(fixture->replica, object, 2, 1, ++seq, buffered);
+  g_autoptr(QfsReplica) reader = fixture_reader(fixture);
+  qfs_page_set_clock(racing_clock);
+  for (guint kind = 0; kind < 3; kind++) {
+    QfsReplica *writer = fixture->replica;
+    g_autoptr(GPtrArray) rows = new_chunks();
+    gboolean more;
+    g_assert_true(
+        kind == 0 ? reader->ops->chunk_list(reader, NULL, 100, rows, &more, NULL)
+        : kind == 1
+            ? writer->ops->chunk_scan(writer, 0, NULL, FALSE, 100, rows, &more, NULL)
+            : writer->ops->chunk_walk(writer, NULL, NULL, FALSE, 100, rows, NULL, &more, NULL));
+    g_assert_cmpuint(rows->len, ==, 4);
+    g_assert_true(more);
+  }
+  qfs_page_set_clock(NULL);
+}
+
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   fault_vfs_install();
@@ -1103,5 +1161,7 @@ int main(int argc, char **argv) {
   FRONT("deletion-does-not-log-the-value-again", test_deletion_does_not_log_the_value_again);
   FRONT("replica-without-the-version-logs-it", test_replica_without_the_version_logs_it);
   FRONT("reference-to-corrupt-row-is-reported", test_reference_to_corrupt_row_is_reported);
+  FRONT("late-pages-skip-no-record", test_late_pages_skip_no_record);
+  FRONT("late-page-ends-in-second-chunk", test_late_page_ends_in_second_chunk);
   return g_test_run();
 }

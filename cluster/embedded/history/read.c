@@ -211,17 +211,24 @@ static void name_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record,
 static void linked_file_listed(QfsCoordinator *c, QfsStatus status, GPtrArray *records,
                                gboolean more, gpointer data) {
   Search *search = data;
+  guint64 until = 0;
   for (guint i = 0; status == QFS_OK && i < records->len; i++) {
     const QfsRecord *record = records->pdata[i];
-    guint64 until;
     g_autofree char *key = qfs_history_key_original(record->key, &until);
-    if (qfs_record_is_trash_entry(record) && g_strcmp0(key, search->key) == 0 &&
-        until <= search->until + (qfs_trash_entry_is_replaced(record) ? 0 : LINKED_SPAN)) {
+    if (g_strcmp0(key, search->key) != 0 || until > search->until + LINKED_SPAN) {
+      more = FALSE;
+      break;
+    }
+    if (qfs_record_is_trash_entry(record) &&
+        (until <= search->until || !qfs_trash_entry_is_replaced(record))) {
       qfs_fetch(c, record->key, entry_fetched, search);
       return;
     }
   }
-  entry_fetched(c, status, NULL, search);
+  if (status == QFS_OK && more)
+    list_historical(c, search->op, search->key, until, LINKED_SPAN + 1, linked_file_listed, search);
+  else
+    entry_fetched(c, status, NULL, search);
 }
 
 /* The file of a hard link gets an entry directly after that of each removed name. A later entry

@@ -56,9 +56,10 @@ struct QfsScrubRange {
   QfsNodeSet nodes;
   guint first; /* The node that chooses where the compared range of rows ends. */
   guint waiting;
-  QfsNodeSet short_of; /* Nodes that hit the row limit before the end of the range. */
-  GPtrArray *sums[QFS_NODES_MAX + 1]; /* Each node's digests (QfsDigest). */
-  GArray *differing;                  /* Replica sets (QfsNodeSet) whose digests differ. */
+  QfsNodeSet short_of;                 /* Nodes whose page ended before the end of the range. */
+  guint n_examined[QFS_NODES_MAX + 1]; /* The rows in each node's latest reply. */
+  GPtrArray *sums[QFS_NODES_MAX + 1];  /* Each node's digests (QfsDigest). */
+  GArray *differing;                   /* Replica sets (QfsNodeSet) whose digests differ. */
   QfsNodeSet listing;
   GArray *rows; /* The chunk rows (Row) that the nodes have listed, sorted by name. */
   /* Records of the large values whose chunk rows are missing from some replica. */
@@ -165,8 +166,7 @@ static void summed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer
   s->sums[peer->index] = g_ptr_array_ref(reply->digest.digests);
   note_records(s, reply);
   qfs_repair_bad_rows(c, peer, reply);
-  if (s->stage != STAGE_LIST)
-    c->scrub->rows += reply->digest.n_examined;
+  s->n_examined[peer->index] = reply->digest.n_examined;
   if (reply->digest.has_more) {
     s->short_of |= QFS_NODE_BIT(peer->index);
     shorten(s, reply);
@@ -454,18 +454,24 @@ static void step(QfsCoordinator *c, QfsScrubRange *s) {
     /* fall through */
   case STAGE_OTHERS:
   case STAGE_ALL:
-    /* A node hit its row limit and the compared range was shortened, so ask all nodes for their
-     * digests again. */
+    /* A short page has shortened the compared range, so ask all nodes for their digests again. */
     if (s->short_of != 0 && qfs_node_set_count(s->nodes) > 1) {
       s->stage = STAGE_ALL;
       ask(c, s, s->nodes, OTHERS_LIMIT);
       break;
     }
+    QFS_FOR_EACH_NODE (node, s->nodes)
+      c->scrub->rows += s->n_examined[node];
     g_array_set_size(s->differing, 0);
     qfs_digests_compare(s->sums, s->nodes, s->differing);
     list_next(c, s);
     break;
   case STAGE_LIST:
+    /* The rows after the end of a short page would seem to be missing from its node. */
+    if (s->short_of != 0) {
+      ask(c, s, s->listing & s->nodes, OTHERS_LIMIT);
+      break;
+    }
     if (s->pass == QFS_SCRUB_RECORDS)
       compare_records(c, s);
     else if (ask_for_records(c, s))

@@ -20,6 +20,7 @@
 #include "mem_replica.h"
 #include "sim_vfs.h"
 #include "storage/sqlite/salvage.h"
+#include "tests/sim/random.h"
 
 typedef struct Sim Sim;
 
@@ -38,6 +39,9 @@ typedef struct {
   guint64 stable_syncs;
   guint64 orphans; /* Value of volume->n_orphans when `peek` was opened. */
   gboolean writer_open;
+  /* Decides where pages end. It is separate so that it does not change the other choices of a seed. */
+  SimRandom page_random;
+  gboolean cuts_pages;
 
   /* The following fields request faults. */
   gboolean absent;    /* TRUE if opening the replica fails. */

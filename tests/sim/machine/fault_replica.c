@@ -4,6 +4,7 @@
 #include "disk_private.h"
 
 #include "cluster/embedded/protocol/placement.h"
+#include "storage/os/page_time.h"
 #include "tests/sim/checks/check.h"
 
 typedef struct {
@@ -277,6 +278,38 @@ static gboolean fault_meta_store(QfsReplica *self, const QfsNodeMeta *meta, GErr
 #define PASS(check, name, ...)                                                                     \
   return check(self, #name, error) && inner(self)->ops->name(inner(self), __VA_ARGS__, error)
 
+/* The generator of the disk that is reading a page, and the time that pages have taken. */
+static SimRandom *page_random;
+static gint64 page_now_us;
+
+static gint64 erratic_clock(void) {
+  if (sim_random_percent(page_random, 30))
+    page_now_us += QFS_PAGE_US;
+  return page_now_us;
+}
+
+/* Lets half of the pages run out of time after a few rows. This happens inside the replica, so it also
+ * affects the code that merges a page with the write buffer. */
+static gboolean begin_page(QfsReplica *self, const char *what, GError **error) {
+  SimDisk *disk = fault(self)->disk;
+  if (!step(self, what, error))
+    return FALSE;
+  page_random = &disk->page_random;
+  if (disk->cuts_pages && sim_random_percent(page_random, 50))
+    qfs_page_set_clock(erratic_clock);
+  return TRUE;
+}
+
+/* The checks read the replicas directly, and expect whole pages. */
+static gboolean end_page(gboolean ok) {
+  qfs_page_set_clock(NULL);
+  return ok;
+}
+
+#define PASS_PAGE(name, ...)                                                                       \
+  return begin_page(self, #name, error) &&                                                         \
+         end_page(inner(self)->ops->name(inner(self), __VA_ARGS__, error))
+
 static gboolean fault_meta_load(QfsReplica *self, QfsNodeMeta *out_meta, GError **error) {
   PASS(step, meta_load, out_meta);
 }
@@ -291,7 +324,7 @@ static gboolean fault_record_head(QfsReplica *self, const char *key, QfsRecord *
 static gboolean fault_record_walk(QfsReplica *self, const char *after, const char *until,
                                   gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
                                   char **end, gboolean *more, GError **error) {
-  PASS(step, record_walk, after, until, whole, limit, out, bad, end, more);
+  PASS_PAGE(record_walk, after, until, whole, limit, out, bad, end, more);
 }
 static gboolean fault_chunk_exact(QfsReplica *self, const QfsChunk *id, QfsChunk **out,
                                   GError **error) {
@@ -341,7 +374,7 @@ static gboolean fault_chunk_repair(QfsReplica *self, const QfsChunk *id, guint64
 static gboolean fault_chunk_walk(QfsReplica *self, const QfsChunk *after, const QfsChunk *until,
                                  gboolean whole, guint limit, GPtrArray *out, GPtrArray *bad,
                                  gboolean *more, GError **error) {
-  PASS(step, chunk_walk, after, until, whole, limit, out, bad, more);
+  PASS_PAGE(chunk_walk, after, until, whole, limit, out, bad, more);
 }
 static const QfsBadRow *fault_bad_row(QfsReplica *self) {
   return inner(self)->ops->bad_row(inner(self));
@@ -352,7 +385,7 @@ static gboolean fault_record_print(QfsReplica *self, const char *key, guint64 *o
 }
 static gboolean fault_record_scan(QfsReplica *self, guint64 seq, const char *key, guint limit,
                                   GPtrArray *out, gboolean *more, GError **error) {
-  PASS(step, record_scan, seq, key, limit, out, more);
+  PASS_PAGE(record_scan, seq, key, limit, out, more);
 }
 /* This count only feeds progress reports, so no fault is injected. */
 static gboolean fault_count_after(QfsReplica *self, guint64 seq, guint64 *records, guint64 *chunks,
@@ -361,11 +394,11 @@ static gboolean fault_count_after(QfsReplica *self, guint64 seq, guint64 *record
 }
 static gboolean fault_tombstone_scan(QfsReplica *self, guint64 seq, const char *key, guint limit,
                                      GPtrArray *out, gboolean *more, GError **error) {
-  PASS(step, tombstone_scan, seq, key, limit, out, more);
+  PASS_PAGE(tombstone_scan, seq, key, limit, out, more);
 }
 static gboolean fault_record_list(QfsReplica *self, const char *dir, const char *after, guint limit,
                                   gboolean whole, GPtrArray *out, gboolean *more, GError **error) {
-  PASS(step, record_list, dir, after, limit, whole, out, more);
+  PASS_PAGE(record_list, dir, after, limit, whole, out, more);
 }
 
 static gboolean fault_numbered(QfsReplica *self, guint64 number, GPtrArray *out, GError **error) {
@@ -396,11 +429,11 @@ static gboolean fault_object_drop(QfsReplica *self, QfsObjectId object, guint li
 static gboolean fault_chunk_scan(QfsReplica *self, guint64 seq, const QfsChunk *after,
                                  gboolean with_data, guint limit, GPtrArray *out, gboolean *more,
                                  GError **error) {
-  PASS(step, chunk_scan, seq, after, with_data, limit, out, more);
+  PASS_PAGE(chunk_scan, seq, after, with_data, limit, out, more);
 }
 static gboolean fault_chunk_list(QfsReplica *self, const QfsChunk *after, guint limit,
                                  GPtrArray *out, gboolean *more, GError **error) {
-  PASS(step, chunk_list, after, limit, out, more);
+  PASS_PAGE(chunk_list, after, limit, out, more);
 }
 static gboolean fault_chunk_skip_empty(QfsReplica *self, QfsObjectId object, guint64 newest,
                                        guint64 *index, GError **error) {

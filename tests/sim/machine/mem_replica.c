@@ -1,5 +1,6 @@
 /* mem_replica.c - implements the replica operations on an in-memory disk. */
 #include "mem_replica.h"
+#include "storage/os/page_time.h"
 #include "storage/record/expiry.h"
 
 #include <string.h>
@@ -180,8 +181,10 @@ static gboolean mem_record_scan(QfsReplica *self, guint64 after_seq, const char 
   /* As in SQLite, a scan from the start omits the placeholders without a sequence number. */
   GTreeNode *at =
       mem_disk_rows_after_seq(disk_of(self), after_seq, after_key != NULL ? after_key : "\xff");
+  const gint64 deadline_us = qfs_page_deadline();
   limit = page_limit(self, limit);
-  for (; at != NULL && n < limit && bytes < SCAN_BYTES; at = g_tree_node_next(at)) {
+  for (; at != NULL && n < limit && bytes < SCAN_BYTES && !qfs_page_is_due(deadline_us, n);
+       at = g_tree_node_next(at)) {
     const MemRow *row = g_tree_node_value(at);
     if (row->is_unindexed && !fail_at_page(error))
       return cut_back(out, start);
@@ -218,11 +221,14 @@ static gboolean mem_tombstone_scan(QfsReplica *self, guint64 after_seq, const ch
   const guint start = out->len;
   guint n = 0;
   GTreeNode *at = mem_disk_rows_after_seq(disk_of(self), after_seq, after_key);
+  const gint64 deadline_us = qfs_page_deadline();
   limit = page_limit(self, limit);
   for (; at != NULL && n < limit; at = g_tree_node_next(at)) {
     const MemRow *row = g_tree_node_value(at);
     if (row->record->kind != QFS_KIND_TOMBSTONE)
       continue;
+    if (qfs_page_is_due(deadline_us, n))
+      break;
     count_scanned(self, row->record->seq);
     if (!is_readable(self, row, error))
       return cut_back(out, start);
@@ -271,9 +277,11 @@ static gboolean list_deadlines(QfsReplica *self, const char *after, guint limit,
     g_ptr_array_add(entries, g_steal_pointer(&entry));
   }
   g_ptr_array_sort(entries, by_record_key);
-  for (guint i = 0; i < MIN(limit, entries->len); i++)
-    g_ptr_array_add(out, qfs_record_ref(entries->pdata[i]));
-  *out_more = entries->len > limit;
+  const gint64 deadline_us = qfs_page_deadline();
+  guint n = 0;
+  for (; n < MIN(limit, entries->len) && !qfs_page_is_due(deadline_us, n); n++)
+    g_ptr_array_add(out, qfs_record_ref(entries->pdata[n]));
+  *out_more = entries->len > n;
   return TRUE;
 }
 
@@ -286,7 +294,9 @@ static gboolean mem_record_list(QfsReplica *self, const char *dir, const char *a
   const guint start = out->len;
   guint n = 0;
   GTreeNode *at = mem_disk_rows_after(disk_of(self), from);
-  for (; at != NULL && n < limit; at = g_tree_node_next(at), n++) {
+  const gint64 deadline_us = qfs_page_deadline();
+  for (; at != NULL && n < limit && !qfs_page_is_due(deadline_us, n);
+       at = g_tree_node_next(at), n++) {
     const MemRow *row = g_tree_node_value(at);
     if (!is_in(row->record->key, dir))
       break;
@@ -339,12 +349,13 @@ static gboolean mem_record_walk(QfsReplica *self, const char *after_key, const c
   const char *last = after_key;
   GTreeNode *at = after_key != NULL ? mem_disk_rows_after(disk_of(self), after_key)
                                     : g_tree_node_first(disk_of(self)->rows);
+  const gint64 deadline_us = qfs_page_deadline();
   limit = page_limit(self, limit);
   for (guint n = 0; at != NULL; at = g_tree_node_next(at), n++) {
     const MemRow *row = g_tree_node_value(at);
     if (until_key != NULL && qfs_key_order(row->record->key, until_key) > 0)
       break;
-    if (n >= limit) {
+    if (n >= limit || qfs_page_is_due(deadline_us, n)) {
       *out_more = TRUE;
       *out_end = g_strdup(last);
       return TRUE;
@@ -454,8 +465,11 @@ static gboolean mem_chunk_walk(QfsReplica *self, const QfsChunk *after, const Qf
                                gboolean *out_more, GError **error) {
   GTree *chunks = disk_of(self)->chunks;
   GTreeNode *at = after != NULL ? g_tree_upper_bound(chunks, after) : g_tree_node_first(chunks);
+  const gint64 deadline_us = qfs_page_deadline();
   limit = page_limit(self, limit);
-  for (guint n = 0; at != NULL && n < limit; at = g_tree_node_next(at), n++) {
+  const guint start = out->len;
+  for (guint n = 0; at != NULL && n < limit && !qfs_chunk_page_is_due(deadline_us, out, start);
+       at = g_tree_node_next(at), n++) {
     const QfsChunk *chunk = g_tree_node_value(at);
     if (until != NULL && qfs_chunk_order(chunk, until) > 0) {
       *out_more = FALSE;
@@ -561,8 +575,11 @@ static gboolean mem_chunk_scan(QfsReplica *self, guint64 after_seq, const QfsChu
   guint n = 0;
   gsize bytes = 0;
   GTreeNode *at = g_tree_upper_bound(disk_of(self)->chunks_by_seq, &probe);
+  const gint64 deadline_us = qfs_page_deadline();
   limit = page_limit(self, limit);
-  for (; at != NULL && n < limit && bytes < SCAN_BYTES; at = g_tree_node_next(at), n++) {
+  for (; at != NULL && n < limit && bytes < SCAN_BYTES &&
+         !qfs_chunk_page_is_due(deadline_us, out, start);
+       at = g_tree_node_next(at), n++) {
     const QfsChunk *chunk = g_tree_node_value(at);
     count_scanned(self, chunk->seq);
     const gboolean include_data = with_data && chunk->data != mem_chunk_lost();
@@ -580,8 +597,10 @@ static gboolean mem_chunk_list(QfsReplica *self, const QfsChunk *after, guint li
   const QfsChunk first = {.index = 0};
   guint n = 0;
   GTreeNode *at = g_tree_upper_bound(disk_of(self)->chunks, after != NULL ? after : &first);
+  const gint64 deadline_us = qfs_page_deadline();
   limit = page_limit(self, limit);
-  for (; at != NULL && n < limit; at = g_tree_node_next(at), n++) {
+  for (; at != NULL && n < limit && !qfs_chunk_page_is_due(deadline_us, out, out->len - n);
+       at = g_tree_node_next(at), n++) {
     count_scanned(self, ((const QfsChunk *)g_tree_node_value(at))->seq);
     if (!is_chunk_reachable(g_tree_node_value(at), error))
       return cut_back(out, out->len - n);

@@ -3,7 +3,8 @@
 #include "storage/record/expiry.h"
 
 #define MS 1000
-/* A node is dropped after half of this time, which the pages of a scan must not reach. */
+/* A node is dropped after half of this time, which the scaled pages do not reach. The scenarios
+ * /slow/scans-* and /slow/purges-* have whole pages and the default timeout. */
 #define TIMEOUT_MS 5000
 #define SHORT_PAUSE_US (1000 * MS)
 #define LONG_PAUSE_US (6000 * MS)

@@ -579,7 +579,53 @@ static void test_put_waits_while_a_slow_node_rejoins(void) {
   harness_free(harness);
 }
 
+#define DELETED_FILES 600
+
+static gboolean has_no_tombstones(Harness *harness, gconstpointer unused) {
+  g_assert_cmpuint(qfs_coordinator_in_sync(harness->coordinator), ==, qfs_node_set_all(5));
+  for (guint node = 1; node <= 5; node++)
+    if (g_tree_nnodes(harness->node[node].disk->rows) > 1)
+      return FALSE;
+  return TRUE;
+}
+
+/* Deletes more files than fit on a page, and requests a collection. */
+static Harness *harness_with_collection(void) {
+  Harness *harness = harness_new(5, 3);
+  for (guint i = 0; i < DELETED_FILES; i++) {
+    g_autofree char *key = g_strdup_printf("key%u", i);
+    g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+    g_assert_cmpint(harness_remove(harness, key), ==, QFS_OK);
+  }
+  harness_wait_idle(harness, qfs_node_set_all(5));
+  harness->env.lossy = FALSE; /* As in a real daemon, a slow request is not sent again. */
+  g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL)), ==,
+                  QFS_OK);
+  return harness;
+}
+
+static void test_scans_drop_no_node(void) {
+  Harness *harness = harness_with_collection();
+  harness->row_us = 8 * MS;
+  harness_run_until(harness, has_no_tombstones, NULL);
+  harness_free(harness);
+}
+
+static void test_purges_delay_no_write_for_long(void) {
+  Harness *harness = harness_with_collection();
+  harness->purge_us = 8 * MS;
+  const gint64 until_us = harness->now_us + 5 * HARNESS_SECOND;
+  while (harness->now_us < until_us) {
+    g_assert_cmpint(put_takes_us(harness, "beat", "value", QFS_OK), <, 500 * MS);
+    harness_run(harness, 50 * MS);
+  }
+  g_assert_cmpuint(harness->sent[1][QFS_MESSAGE_PURGE], >, 2);
+  harness_free(harness);
+}
+
 void directed_slow_add(void) {
+  harness_add("/slow/scans-drop-no-node", test_scans_drop_no_node);
+  harness_add("/slow/purges-delay-no-write-for-long", test_purges_delay_no_write_for_long);
   harness_add("/slow/put-waits-while-a-slow-node-rejoins",
               test_put_waits_while_a_slow_node_rejoins);
   harness_add("/slow/hung-after-ten-minutes-without-progress",

@@ -1,5 +1,6 @@
 /* harness.c - implements the test harness for scripted scenarios. */
 #include "harness.h"
+#include "storage/os/page_time.h"
 
 #include <string.h>
 #include <sys/stat.h>
@@ -102,6 +103,16 @@ static gint64 occupy(const Harness *harness, HarnessNode *node, gint64 work_us) 
   node->timed_rows = node->meter.scanned;
   node->busy_until_us = MAX(node->busy_until_us, harness->now_us) + work_us;
   return node->busy_until_us - harness->now_us;
+}
+
+/* The disk of the node that is handling a request. */
+static struct {
+  const MemMeter *meter;
+  gint64 row_us;
+} scanning;
+
+static gint64 scan_clock(void) {
+  return (gint64)scanning.meter->scanned * scanning.row_us;
 }
 
 static void env_reply(QfsEnv *env, QfsMessage *message) {
@@ -264,9 +275,16 @@ static void on_request(Harness *harness, Event *event) {
   const guint64 old_scanned = node->meter.old_scanned;
   if (message->durable || type == QFS_MESSAGE_SYNC)
     occupy(harness, node, harness->sync_us);
+  if (type == QFS_MESSAGE_PURGE)
+    occupy(harness, node, message->records->len * harness->purge_us);
   g_autoptr(GPtrArray) batch = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_message_free);
   g_ptr_array_add(batch, g_steal_pointer(&event->object));
+  /* A fraction of a page stands for a whole one, whose time is not modelled row by row. */
+  scanning.meter = &node->meter;
+  scanning.row_us = node->meter.page_divisor == 0 ? harness->row_us : 0;
+  qfs_page_set_clock(scan_clock);
   qfs_node_handle(node->node, batch);
+  qfs_page_set_clock(NULL);
   harness->old_scanned[type] += node->meter.old_scanned - old_scanned;
   /* A check that takes time continues whether or not the coordinator asks for its result. */
   if (type == QFS_MESSAGE_VERIFY_PAGES || node->meter.check_us != 0)
