@@ -450,6 +450,18 @@ static void test_returning_needs_nothing(void) {
                  "node 5 is being rebuilt; the store can tolerate 1 more failure", "");
 }
 
+static void test_growth_is_not_a_rebuild(void) {
+  QfsEngineStatus *status = healthy();
+  status->node[4].state = QFS_NODE_STATE_REBUILDING;
+  status->added_nodes = QFS_NODE_BIT(5);
+  status->placed = 0xf;
+  status->resizing = TRUE;
+  status->resize_progress = 62;
+  assert_verdict(status, CONTROL_DEGRADED,
+                 "the store is growing to 5 nodes (62%); the store can tolerate 1 more failure",
+                 "");
+}
+
 /* While the replica count is being raised, the verdict bases the fault tolerance on the current
  * count instead of the target. */
 static void test_tolerance_uses_the_current_replica_count(void) {
@@ -678,6 +690,7 @@ int main(int argc, char **argv) {
   g_test_add_func("/verdict/evicting-is-the-last-resort", test_evicting_is_the_last_resort);
   g_test_add_func("/verdict/remaining-time-is-human-readable",
                   test_remaining_time_is_human_readable);
+  g_test_add_func("/verdict/growth-is-not-a-rebuild", test_growth_is_not_a_rebuild);
   g_test_add_func("/fs/verdict/etcd-store", test_etcd_store);
   return g_test_run();
 }

@@ -102,7 +102,7 @@ typedef struct {
 typedef struct {
   QfsNodeSet nodes; /* The in-sync set at that time, or 0 if there is no such comparison. */
   QfsScrubPlace at;
-  guint64 check, rows, base_epoch;
+  guint64 rows, base_epoch;
   guint64 damage; /* The number of rows that had been found corrupt or repaired. */
 } QfsMovePlace;
 

@@ -22,10 +22,12 @@ void qfs_scrub_status(const QfsCoordinator *c, QfsEngineStatus *out);
 /* Schedules the next scrub again after the interval has changed. A running scrub continues. */
 void qfs_scrub_reschedule(QfsCoordinator *c);
 void qfs_scrub_clear(QfsCoordinator *c);
-/* Starts the comparison that precedes a move of keys, or resumes a saved one. It checks each
- * node's database, compares the current replicas with each other and with the future replicas of a running
+/* Starts the comparison that precedes a move of keys, or resumes a saved one. It compares the
+ * current replicas with each other and with the future replicas of a running
  * rebalance, and repairs all differences. move_check then becomes QFS_MOVE_CHECK_DONE. */
 void qfs_scrub_begin_move_check(QfsCoordinator *c);
+/* Returns the progress of that comparison in percent. */
+guint qfs_scrub_move_check_progress(const QfsCoordinator *c);
 /* Cancels that comparison, or forgets its result. */
 void qfs_scrub_end_move_check(QfsCoordinator *c);
 /* Saves the place of that comparison, so that it can resume there when the node is back. */

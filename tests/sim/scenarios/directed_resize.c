@@ -462,7 +462,39 @@ static void test_keys_spread_over_all_nodes(void) {
   harness_free(harness);
 }
 
+/* Sets one bit of *data for each quarter of the progress that the status shows. */
+static gboolean has_grown(Harness *harness, gconstpointer data) {
+  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
+  qfs_coordinator_status(harness->coordinator, status);
+  const gboolean is_over = status->node[3].in_sync && !status->resizing;
+  if (status->node[3].state == QFS_NODE_STATE_REBUILDING) {
+    g_assert_true(status->resizing && status->added_nodes == NODES(4));
+    *(guint *)data |= 1u << status->resize_progress / 25;
+  }
+  qfs_engine_status_free(status);
+  return is_over;
+}
+
+static void test_growth_shows_progress_and_checks_no_pages(void) {
+  Harness *harness = harness_new(3, 3);
+  for (guint i = 0; i < 200; i++) {
+    g_autofree char *key = g_strdup_printf("key%u", i);
+    g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+  }
+  harness_wait_idle(harness, qfs_node_set_all(3));
+  harness->node[++harness->nodes].disk = mem_disk_new(4);
+  harness->row_us = 8000;
+  guint quarters = 0;
+  qfs_coordinator_resize(harness->coordinator, 4, 3);
+  harness_run_until(harness, has_grown, &quarters);
+  g_assert_cmphex(quarters, ==, 0xf);
+  g_assert_cmpuint(harness->sent[1][QFS_MESSAGE_VERIFY_PAGES], ==, 0);
+  harness_free(harness);
+}
+
 void directed_resize_add(void) {
+  harness_add("/resize/growth-shows-progress-and-checks-no-pages",
+              test_growth_shows_progress_and_checks_no_pages);
   harness_add("/resize/keys-spread-over-all-nodes", test_keys_spread_over_all_nodes);
   harness_add("/resize/rename-needs-two-filled-nodes", test_rename_needs_two_filled_nodes);
   harness_add("/resize/write-after-the-comparison-reaches-new-replicas",
