@@ -125,6 +125,10 @@ SimStorage sim_storage_of(const SimOptions *options, guint64 seed) {
   return seed % 20 == 7 ? SIM_STORAGE_SQLITE : SIM_STORAGE_MEMORY;
 }
 
+static void note_collection(gint64 at_ms, gpointer sim) {
+  ((Sim *)sim)->config.collected_ms = at_ms;
+}
+
 static Sim *sim_new(const SimOptions *options, const SimTrace *trace, SimResult *result) {
   Sim *sim = g_new0(Sim, 1);
   sim->options = *options;
@@ -155,6 +159,10 @@ static Sim *sim_new(const SimOptions *options, const SimTrace *trace, SimResult 
     sim->config.scrub_period_s = 1 + sim_random_below(&sim->random, 5);
   if (sim_random_percent(&sim->random, 60))
     sim->config.record_cache_bytes = sim_random_spread(&sim->random, 1000, 1000000);
+  if (sim_mix(options->seed) % 4 == 0) {
+    sim->config.collected = note_collection;
+    sim->config.collected_data = sim;
+  }
   g_strlcpy(sim->config.store, "00000000-0000-4000-8000-000000000000", sizeof sim->config.store);
   sim_env_init(sim);
   for (guint i = 1; i <= sim->nodes_all; i++) {

@@ -34,6 +34,7 @@ typedef struct {
   guint scrub_period_s;
   /* Wall-clock time at which the last scrub ended, or 0 if no scrub has ended. */
   gint64 scrubbed_ms;
+  gint64 collected_ms; /* The same for the last collection of tombstones. */
   gboolean create; /* TRUE if the store is being created, so that there is nothing to recover. */
   char store[37];  /* UUID of the store if it is being created. */
   /* Optional callback for a key that changed without a request, as in recovery, so that caches
@@ -52,6 +53,9 @@ typedef struct {
    * call back into the coordinator. */
   void (*scrubbed)(gint64 at_ms, gpointer data);
   gpointer scrubbed_data;
+  /* The same for a collection of tombstones. Without it, collected_ms is ignored. */
+  void (*collected)(gint64 at_ms, gpointer data);
+  gpointer collected_data;
   /* Optional callback, called when data may have been lost with `nodes`, which were evicted or
    * had corrupt rows. It is called before an eviction request is answered and must not call back
    * into the coordinator. */

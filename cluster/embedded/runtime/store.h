@@ -90,6 +90,10 @@ gint64 qfs_store_scrubbed_ms(const QfsStore *store);
 /* Records that a scrub has ended at the wall-clock time `at_ms`. Also verifies store.conf on the
  * disk, and rewrites it if it is wrong. Failures are only logged. Any thread may call this. */
 void qfs_store_note_scrub(QfsStore *store, gint64 at_ms);
+/* These do the same for the last collection of tombstones and the file `collected`, but leave
+ * store.conf alone and ignore failures. */
+gint64 qfs_store_collected_ms(const QfsStore *store);
+void qfs_store_note_collection(QfsStore *store, gint64 at_ms);
 
 /* Records in store.conf that the eviction of `nodes` may have lost data permanently. The entry
  * stays until the operator dismisses it. A failure to write store.conf is only logged. Any

@@ -94,4 +94,16 @@ rm "$mnt/short"
 was_collected() { sleep 1 && [ "$(status_number gc_collected)" -ge 1 ] && none_left; }
 within 300 was_collected
 is $? 0 "a tombstone is purged automatically after its grace period"
+
+echo x >"$mnt/short"
+rm "$mnt/short"
+unmount_store
+before=$(cat "$store/collected")
+sleep 1 # The grace period.
+mount_store || exit 1
+within 45 none_left # The first scheduled collection comes after a minute.
+is $? 0 "short mounts purge tombstones"
+is_recorded() { [ -s "$store/collected" ] && [ "$(cat "$store/collected")" != "$before" ]; }
+within 60 is_recorded
+is $? 0 "the time of the collection is kept for the next mount"
 finish

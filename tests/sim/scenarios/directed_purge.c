@@ -243,7 +243,48 @@ static void test_stalled_collection_is_reported(void) {
   harness_free(harness);
 }
 
+static void note_collection(gint64 at_ms, gpointer harness) {
+  ((Harness *)harness)->config.collected_ms = at_ms;
+}
+
+static void test_short_mount_collects_if_overdue(void) {
+  static const struct {
+    guint grace_s;
+    gint64 deleted_s_ago, collected_s_ago;
+    gboolean is_read_only, collects, purges;
+  } cases[] = {
+      {86400, 90000, 3700, .collects = TRUE, .purges = TRUE},
+      {86400, 90000, 3500, .collects = FALSE},
+      {86400, 90000, -100, .collects = TRUE, .purges = TRUE},
+      {86400, 80000, 3700, .collects = TRUE},
+      {86400, 90000, 3700, .is_read_only = TRUE},
+      {100, 200, 110, .collects = TRUE, .purges = TRUE},
+      {100, 200, 90, .collects = FALSE},
+  };
+  for (guint i = 0; i < G_N_ELEMENTS(cases); i++) {
+    Harness *harness = harness_new(3, 3);
+    g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+    g_assert_cmpint(harness_remove(harness, "key"), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_node_set_all(3));
+    harness_kill(harness);
+    harness->wall_offset_ms += cases[i].deleted_s_ago * 1000;
+    const gint64 collected_ms =
+        harness->env.wall_ms(&harness->env) - cases[i].collected_s_ago * 1000;
+    harness->config.collected_ms = collected_ms;
+    harness->config.collected = note_collection;
+    harness->config.collected_data = harness;
+    harness->config.tombstone_grace_s = cases[i].grace_s;
+    harness->config.is_read_only = cases[i].is_read_only;
+    g_assert_true(harness_start(harness));
+    harness_run(harness, HARNESS_SECOND / 10);
+    g_assert_cmpint(harness->config.collected_ms != collected_ms, ==, cases[i].collects);
+    g_assert_cmpint(is_purged(harness, "key"), ==, cases[i].purges);
+    harness_free(harness);
+  }
+}
+
 void directed_purge_add(void) {
+  harness_add("/purge/short-mount-collects-if-overdue", test_short_mount_collects_if_overdue);
   harness_add("/purge/intents-carry-no-durable-records", test_intents_carry_no_durable_records);
   harness_add("/purge/stalled-collection-is-reported", test_stalled_collection_is_reported);
   harness_add("/purge/waits-until-departing-nodes-are-removed",
