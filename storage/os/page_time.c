@@ -11,6 +11,10 @@ void qfs_page_set_clock(gint64 (*now_us)(void)) {
   atomic_store(&page_clock, now_us);
 }
 
+gboolean qfs_page_time_is_limited(void) {
+  return atomic_load(&page_clock) != NULL;
+}
+
 static gint64 read_clock(void) {
   const Clock now_us = atomic_load(&page_clock);
   return now_us != NULL ? now_us() : 0;
