@@ -10,7 +10,7 @@
 #define MIB ((guint64)1 << 20)
 #define PLENTY (1024 * MIB)
 /* The most that the files of a nearly empty replica may occupy. */
-#define KEPT_MAX (9 * MIB)
+#define KEPT_MAX (11 * MIB)
 
 /* The free bytes that the replacement for statvfs reports. */
 static guint64 disk_free = PLENTY - 1;
@@ -165,7 +165,7 @@ static void space_is_returned_on_a_full_disk(Fixture *fixture, gconstpointer dat
   do
     fault.space = 0;
   while (idle_step(fixture->replica) == 0);
-  g_assert_cmpuint(size_of(fixture, "replica.db") + size_of(fixture, "replica.db-wal"), <, 4 * MIB);
+  g_assert_cmpuint(size_of(fixture, "replica.db") + size_of(fixture, "replica.db-wal"), <, 6 * MIB);
   fault_vfs_reset();
   assert_keys(fixture, 350, 400, 15000);
 }

@@ -81,6 +81,9 @@ typedef struct {
    * snapshot, or if even the timestamp of the original record is unknown. */
   void (*record_lost[QFS_LISTENERS_MAX])(QfsCoordinator *c, const QfsRecord *lost);
 
+  /* A removal waits for space, if this returns TRUE. See gc/tombstone_gc.h. */
+  gboolean (*purge_for_space)(QfsCoordinator *c, guint node, gint64 since_us);
+
   /* ---- Questions about the jobs that a view waits for. They change nothing. ---- */
   /* See recovery/catchup.h. */
   gboolean (*catchup_ready)(const QfsCoordinator *c, const QfsPeer *peer);

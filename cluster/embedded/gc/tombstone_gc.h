@@ -26,5 +26,8 @@ gboolean qfs_tombstone_gc_may_run(const QfsCoordinator *c);
 char *qfs_tombstone_gc_reason(const QfsCoordinator *c);
 /* Serves an operator's request (QFS_REQUEST_GC) to collect garbage now. */
 void qfs_op_gc(QfsCoordinator *c, QfsRequest *request);
+/* Starts an early purge of the oldest tombstones of `node`, regardless of their grace period, unless one
+ * is under way. Returns FALSE if none can run, or if one has achieved nothing since `since_us`. */
+gboolean qfs_tombstone_gc_make_space(QfsCoordinator *c, guint node, gint64 since_us);
 /* Notes that the new epoch which the collection may be waiting for has begun. */
 void qfs_tombstone_gc_view_adopted(QfsCoordinator *c);

@@ -547,6 +547,7 @@ void qfs_recovery_spread_intents(QfsCoordinator *c) {
       QfsMessage *message = qfs_message_new(QFS_MESSAGE_INTENT, peer->index);
       message->durable = TRUE;
       message->intent.id = found->id;
+      message->intent.makes_space = TRUE; /* It may be a removal, which a full disk has accepted. */
       message->records = g_ptr_array_ref(found->records);
       r->left++;
       qfs_rpc_send(c, peer, message, intent_spread, spread);

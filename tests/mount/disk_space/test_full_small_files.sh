@@ -20,15 +20,17 @@ new_store() {
   local name
   unmount_store
   rm -rf "$store" "$disk/other"
+  mount -o remount,size=16m "$disk" # The nodes take the smallest reserve, which is soon used up.
   mount_store nodes=3,replicas=3 || exit 1
+  mount -o remount,size=256m "$disk"
   head -c 8M /dev/urandom >"$mnt/large"
   mkdir "$mnt/files"
-  while read -r name; do echo value >"$name"; done < <(names 1 1 3000)
+  while read -r name; do echo value >"$name"; done < <(names 1 1 6000)
 }
 
 # Deletes every third file, which empties no page, up to the first error. Leaves that file in $refused.
 delete_until_refused() {
-  refused=$(names 1 3 3000 | python3 -c '
+  refused=$(names 1 3 6000 | python3 -c '
 import errno, os, sys
 for path in sys.stdin.read().splitlines():
     try:
@@ -58,23 +60,26 @@ echo third >"$mnt/name"
 "$QUORUMFS" undelete --into "$mnt/copy" "$mnt/name" >/dev/null 2>"$work/error"
 is "$? $(cat "$mnt/copy/name")" "1 old" "nor does it pass for the file before the current one"
 
-for remedy in large gc snapshot; do
+# No purge of tombstones can run while a node is down, and none can help while a snapshot keeps the files.
+for remedy in large snapshot; do
   new_store
   [ $remedy != snapshot ] || "$QUORUMFS" snapshot create kept "$mnt" >/dev/null
   fill_disk
-  delete_until_refused $remedy
-  has "$("$QUORUMFS" status "$mnt")" "only large ones can be deleted" "$remedy: status says what still works"
-  [ $remedy != snapshot ] || passes "the snapshot can be removed" rmdir "$mnt/.quorumfs/snapshots/kept"
-  if [ $remedy = gc ]; then
-    passes "tombstones can be purged" "$QUORUMFS" gc "$mnt"
-  else
-    passes "$remedy: a large file can be deleted" rm "$mnt/large"
+  cause="named snapshots keep the deleted files"
+  if [ $remedy != snapshot ]; then
+    "$QUORUMFS" nodes "$mnt" 1 down >/dev/null
+    cause="the purge of tombstones waits for node 1 to be in sync"
   fi
+  delete_until_refused $remedy
+  has "$("$QUORUMFS" status "$mnt")" "only large ones can be deleted, because $cause" \
+    "$remedy: status says what still works, and why"
+  [ $remedy != snapshot ] || passes "the snapshot can be removed" rmdir "$mnt/.quorumfs/snapshots/kept"
+  passes "$remedy: a large file can be deleted" rm "$mnt/large"
   passes "$remedy: the refused file can then be deleted" within 60 rm "$refused"
 done
 
 new_store
-names 1 2 3000 | xargs rm
+names 1 2 6000 | xargs rm
 fill_disk
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>"$work/error"
 is $? 1 "gc --history fails if there is no space to discard the small files in the trash"

@@ -214,7 +214,8 @@ static void remove_node(Harness *harness, guint number, guint64 incarnation) {
 static gboolean takes_space(const Harness *harness, const QfsMessage *message) {
   if (harness->full_types != 0)
     return (harness->full_types & (1u << message->type)) != 0;
-  return message->type == QFS_MESSAGE_CHUNKS || message->type == QFS_MESSAGE_INTENT ||
+  return message->type == QFS_MESSAGE_CHUNKS ||
+         (message->type == QFS_MESSAGE_INTENT && !message->intent.makes_space) ||
          (message->type == QFS_MESSAGE_APPLY && !message->apply.makes_space);
 }
 
