@@ -121,6 +121,8 @@ NAME_CASES = {
     "rename, then its target": (rename, keeping(overwrite("g"), "f", b"precious", None)),
     "rename, then a put of its source": (rename, keeping(put("f"), "g", b"older", b"precious")),
     "rename to a new name": (lambda: os.rename("f", "absent"), keeping(overwrite("absent"), "f", b"precious", None)),
+    "rename over a link": (lambda: os.rename("g", "link"), overwrite("link")),
+    "rename over a hard link": (lambda: os.rename("g", "hard"), overwrite("hard")),
     "unlink": (lambda: os.unlink("f"), overwrite("f")),
     "unlink of an open file": (unlink_open_file, overwrite("f")),
     "put": (lambda: command("put", "-q", "f", "killed"), overwrite("f")),
@@ -223,6 +225,8 @@ def prepare(*tops):
                 write(name, data)
             os.setxattr("f", "user.a", b"old")
             os.symlink("f", "link")
+            write("linked", b"linked")
+            os.link("linked", "hard")
             os.path.exists("absent")
 
 
@@ -288,9 +292,38 @@ def time_out(top):
             time.sleep(0.05)
 
     for _, directory, _ in instances(top, NAME_CASES):
-        for name in "f", "g", "absent":
+        for name in "f", "g", "absent", "link", "hard":
             read(f"{directory}/{name}")
     run_all(top, 1.5, lambda *arguments: run_instance(*arguments) and 0, lambda: set_latency(0))
+
+
+def keep_descriptors():
+    """A descriptor must not reach the file that a rename gives its name after a timeout."""
+    uses = {
+        "read": lambda fd: os.pread(fd, 99, 0),
+        "write": lambda fd: os.write(fd, b"intruder"),
+        "truncate": lambda fd: os.ftruncate(fd, 2),
+    }
+    os.chdir(MOUNT)
+    for use in uses:
+        os.mkdir(use)
+        write(f"{use}/f", b"private")
+        write(f"{use}/g", b"public")
+    descriptors = {use: opened(f"{use}/g") for use in uses}
+    set_latency(1.5)
+    for child in [fork(run_quietly, lambda use=use: os.rename(f"{use}/f", f"{use}/g")) for use in uses]:
+        status_of(child)
+    set_latency(0)
+    subprocess.run([QUORUMFS, "status", "--wait", "5m", "."], stdout=subprocess.DEVNULL, check=True)
+    for use, fd in descriptors.items():
+        os.fsync(opened(".", os.O_RDONLY))
+        result = None
+        with contextlib.suppress(OSError):
+            result = uses[use](fd)
+        with contextlib.suppress(OSError):
+            os.close(fd)
+        found = result, read(f"{use}/f") or read(f"{use}/g")
+        report(result != b"private" and found[1] == b"private", f"an old descriptor does not {use} it", found)
 
 
 def check(top, when="after a remount"):

@@ -34,6 +34,7 @@ echo 0 >"$LATENCY_FILE"
 
 request_timeout_ms=1000 mount_store faults || exit 1
 relay_points python3 "$program" "$mnt" time-out late
+relay_points python3 "$program" "$mnt" keep-descriptors
 remount || exit 1
 for round in warm cold late; do
   relay_points python3 "$program" "$mnt" check $round
