@@ -31,7 +31,8 @@ unmount_store
 count_nodes() { sqlite3 -readonly "$1/node-1/replica.db" "select count(*) from meta where name = 'node'"; }
 count_on_read_only_disk() { mount --bind -o ro "$store" "$store" && count_nodes "$store"; }
 if needs_root "sqlite3 reads a closed replica on a read-only disk"; then
-  is "$(store=$store unshare -m bash -c "$(declare -f count_nodes count_on_read_only_disk); count_on_read_only_disk")" 1 \
+  functions=$(declare -f count_nodes count_on_read_only_disk)
+  is "$(store=$store unshare -m bash -c "$functions; count_on_read_only_disk")" 1 \
     "sqlite3 reads a closed replica on a read-only disk"
 fi
 is "$(count_nodes "$store")" 1 "sqlite3 reads a closed replica"

@@ -34,14 +34,17 @@ hardening_of() {
   ninja -C "$1" -t commands quorumfs | grep -F fs_cli_cli.c.o |
     grep -oE -e '-f(no-)?stack-protector[a-z-]*|-D_FORTIFY_SOURCE=.|-z,(now|lazy)' | xargs
 }
-passes "meson setup accepts a packager's flags" env CFLAGS='-fno-stack-protector -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=1' \
-  LDFLAGS=-Wl,-z,lazy meson setup "$work/packager" "$top"
-has "$(hardening_of "$work/packager")" "-fstack-protector-strong -fno-stack-protector -D_FORTIFY_SOURCE=1 -z,now -z,lazy" \
+passes "meson setup accepts a packager's flags" \
+  env CFLAGS='-fno-stack-protector -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=1' LDFLAGS=-Wl,-z,lazy \
+  meson setup "$work/packager" "$top"
+has "$(hardening_of "$work/packager")" \
+  "-fstack-protector-strong -fno-stack-protector -D_FORTIFY_SOURCE=1 -z,now -z,lazy" \
   "a packager's flags take precedence"
 
 # With another installation prefix, the installed files refer to paths below that prefix.
 passes "meson setup accepts another prefix" meson setup --buildtype=release --prefix=/opt/any "$work/any" "$top"
-has "$(hardening_of "$work/any") $(cc -O2 -dM -E - </dev/null | grep FORTIFY)" _FORTIFY_SOURCE "a release has fortified calls"
+has "$(hardening_of "$work/any") $(cc -O2 -dM -E - </dev/null | grep FORTIFY)" _FORTIFY_SOURCE \
+  "a release has fortified calls"
 cp -p "$QUORUMFS" "$build/quorumfs-etcd.so" "$work/any"
 passes "meson install succeeds with another prefix" env DESTDIR="$work/there" meson install -C "$work/any" --no-rebuild
 any=$work/there/opt/any
