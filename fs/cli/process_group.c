@@ -6,7 +6,9 @@
 #include "fs/daemon/inherited.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -116,11 +118,26 @@ static int supervise(pid_t group, const sigset_t *blocked) {
   return status;
 }
 
+/* After a logout, each write to the terminal would fail, and with it most commands. */
+static void replace_closed_terminal(void) {
+  for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
+    struct pollfd state = {.fd = fd};
+    struct stat st;
+    if (poll(&state, 1, 0) == 1 && (state.revents & POLLHUP) != 0 && fstat(fd, &st) == 0 &&
+        S_ISCHR(st.st_mode)) {
+      g_auto(CliFd) null = open("/dev/null", O_RDWR | O_CLOEXEC);
+      if (null >= 0)
+        dup2(null, fd);
+    }
+  }
+}
+
 gboolean cli_process_group_run(char **argv, char **env, GError **error) {
   sigset_t blocked, before;
   GPid leader;
   prctl(PR_SET_CHILD_SUBREAPER, 1); /* Members that outlive their parent can then be awaited. */
   signal(SIGCHLD, SIG_DFL);
+  replace_closed_terminal();
   block_signals(&blocked, &before);
   const gboolean has_succeeded =
       g_spawn_async(NULL, argv, env, G_SPAWN_LEAVE_DESCRIPTORS_OPEN | G_SPAWN_DO_NOT_REAP_CHILD,

@@ -49,6 +49,16 @@ stopped_wrapper() { # SIGNAL
   : >go
   wait $! 2>/dev/null
 }
+stopped_launcher() {
+  start sh -c '(for i in $(seq 150); do sleep 600 & done; wait) & sleep 600 & kill -STOP $!; : >ready; wait'
+  kill $! && within 60 dead $! && availability
+}
+signal_during_release() {
+  start sh -c "$service; sleep 0.5; kill -STOP $daemon; : >ready"
+  sleep 3 && kill $! && sleep 0.5 # The command's leftovers get two seconds.
+  kill -CONT "$daemon" && wait $!
+  echo "$(fate) $(availability)"
+}
 standby_as_init() { # SIGNAL
   flock "$file" sh -c ': >ready; until [ -e go ]; do sleep 0.1; done' &
   within 60 test -e ready
@@ -119,6 +129,8 @@ stopped_wrapper TERM  | runs free | runs locked TERM | the lock covers an orderl
 stopped_wrapper HUP   | runs free | runs locked TERM | the lock covers an orderly shutdown
 standby_as_init TERM  | ran | 143 | a container must stop on request
 standby_as_init INT   | ran | 130 | a container must stop on request
+stopped_launcher      | - | free | it ends all workers, even stopped or new ones
+signal_during_release | - | runs free | the service has inherited the descriptor
 planted_file          | - | refused | its owner could end the lock
 END
 finish

@@ -75,7 +75,7 @@ rm -f loaded && echo before >"$writer/logout"
 python3 - "$mnt/logout" >watcher <<'END'
 import pty, subprocess, sys
 terminal = pty.openpty()[1]
-command = ["quorumfs", "watch", sys.argv[1], "--batch=1ms", "--exec", "cat $QUORUMFS_PATH >loaded"]
+command = ["quorumfs", "watch", sys.argv[1], "--batch=1ms", "--exec", "echo && cat $QUORUMFS_PATH >loaded"]
 print(subprocess.Popen(command, stdout=terminal, stderr=terminal).pid)
 END
 loads before && sleep 0.5 && echo after >"$writer/logout"
