@@ -268,9 +268,6 @@ gint64 cli_number(JsonObject *status, const char *name);
 void cli_announce_history_loss(const char *command, const CliStore *store,
                                const QfsSettings *changes);
 
-/* Serves `gc --history --dry-run` for `path`, which may be NULL. Returns the exit status. */
-int cli_history_usage(const char *path);
-
 /* Describes a background job of the daemon (gc or scrub). A job is started by writing a
  * word, normally "now", to .quorumfs/COMMAND. See background_job.c. */
 typedef struct {

@@ -430,7 +430,6 @@ static QfsStatus serve_snapshots(KvTable *table, QfsRequest *request) {
   switch (request->snapshots.action) {
   case QFS_SNAPSHOTS_CHANGES:
   case QFS_SNAPSHOTS_SET_UNDO:
-  case QFS_SNAPSHOTS_USAGE:
     return QFS_UNSUPPORTED;
   case QFS_SNAPSHOTS_LIST:
     request->snapshots.list = qfs_snapshot_list_new();

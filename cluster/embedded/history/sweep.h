@@ -24,8 +24,6 @@ void qfs_sweep_want(QfsCoordinator *c, gboolean is_urgent);
 void qfs_sweep_count(QfsCoordinator *c, guint64 birth, guint64 until, guint64 bytes);
 /* Notes a row that holds no history, but that each sweep must read. Does nothing unless one is running. */
 void qfs_sweep_note_cost(QfsCoordinator *c);
-/* Notes a row of `bytes` that stays. Attributes them to the file of the historical version `version`
- * (usage.h), unless a named snapshot was taken between `birth` and `until`.
- * Does nothing unless a history sweep is running. */
-void qfs_sweep_attribute(QfsCoordinator *c, const QfsRecord *version, guint64 birth, guint64 until,
-                         guint64 bytes);
+/* Notes a row of `bytes` that stays, and belongs to the historical version `version`. Does nothing unless a
+ * history sweep is running. */
+void qfs_sweep_note_kept(QfsCoordinator *c, const QfsRecord *version, guint64 until, guint64 bytes);

@@ -86,7 +86,7 @@ privileged_service_after_failure() {
   echo "$?, named $(grep -c "process $(cat pid) (sleep)" errors)"
 }
 planted_file() {
-  mkdir -p -m 1777 "$mnt/shared" && "${as_user[@]}" touch "$mnt/shared/lock"
+  mkdir "$mnt/shared" && chmod 1777 "$mnt/shared" && "${as_user[@]}" touch "$mnt/shared/lock"
   runs "$mnt/shared/lock" true && echo accepted || echo refused
 }
 

@@ -3,8 +3,8 @@
 usage: full_removals.py create DIRECTORY KIND:COUNT...
        full_removals.py remove DIRECTORY FILLER
 
-The kinds are small, open, linked, directory and emptied. `remove` appends to the file FILLER before each call, and prints
-the first call that fails or has no effect.
+The kinds are small, open, linked, directory and emptied. `remove` appends to the file FILLER before each call, and
+prints the first call that fails or has no effect.
 """
 
 import contextlib

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: on a full ext4 disk, thousands of files are removed in random order while another program takes each freed block.
+# Goal: on a full ext4 disk, thousands of files are removed in random order while another program takes each freed
+# block.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 disk=$work/disk store=$work/disk/store

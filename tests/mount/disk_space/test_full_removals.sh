@@ -46,7 +46,8 @@ is "$(ls "$mnt/files")" "" "none of them is left"
 clock 7200
 is_absent() { stat "$mnt/session" 2>&1 | grep -q "No such file"; }
 passes "an expired key is absent" within 60 is_absent
-purged=$(sed -n 's/.*purged its \([0-9]*\) oldest tombstones regardless of tombstone_grace.*/\1/p' "$work/log" | sort -n)
+purged=$(sed -n 's/.*purged its \([0-9]*\) oldest tombstones regardless of tombstone_grace.*/\1/p' "$work/log" |
+  sort -n)
 passes "the log says that the grace period was cut short" test -n "$purged"
 passes "a purge takes only a part of a node's tombstones" test "$(tail -1 <<<"$purged")" -lt 1500
 has "$("$QUORUMFS" status "$mnt")" "files can still be read and deleted" "status says that files can be deleted"

@@ -3,6 +3,7 @@
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
+. "$top/tests/mount/history/choose.sh"
 start_etcd single && start_s3 && mount_host a gc_delay=3s && mount_host b || exit 1
 a=$work/a b=$work/b
 empty=$(count_objects)
@@ -38,7 +39,7 @@ etcd_ctl compact "$(host_status b .revision)" >/dev/null
 is "$("$QUORUMFS" scrub "$b")" "0 corrupt pages, records or chunks found, 0 repaired, 0 unrecoverable" \
   "scrub accepts the trash"
 has "$("$QUORUMFS" undelete --list "$b")" tree/sub/large "another host lists the deleted files"
-has "$("$QUORUMFS" gc --history --dry-run "$b")" "$b/replaced" "gc --history --dry-run names what holds the space"
+has "$("$QUORUMFS" gc --history --dry-run "$b")" "MiB by emptying" "gc --history --dry-run gives the total"
 has "$("$QUORUMFS" status "$b")" "trash      15 entries" "status counts the entries"
 passes "another host undeletes the tree" "$QUORUMFS" undelete "$b/tree"
 is "$(describe "$b/tree")" "$before" "the tree returns exactly"
@@ -47,13 +48,15 @@ passes "get --at prints the replaced value that log lists" \
   cmp "$work/large" <("$QUORUMFS" get --at "$version" "$b/replaced")
 fails_with 71 "No locks available" "a file in the trash cannot be locked" \
   bash -c 'exec 3<"$0" && flock 3' "$b/.quorumfs/at/$version/replaced"
-fails_with 1 "undelete --at $version --into DIR" "undelete says how to copy a replaced value" \
-  "$QUORUMFS" undelete "$b/replaced"
+passes "restore needs no snapshot for one file" "$QUORUMFS" restore --at previous "$b/replaced"
+passes "it has the replaced value" cmp "$work/large" "$b/replaced"
+"$QUORUMFS" restore -q --at previous "$b/replaced"
+is "$? $(cat "$b/replaced")" "0 oops" "the trash undoes that restore"
 
-for command in "snapshot list" "snapshot create monday" "diff 1h --" "restore --at $version" "undelete --at 1h"; do
+for command in "snapshot list" "snapshot create monday" "diff 1h --" "restore --at 1h" "undelete --at 1h"; do
   # shellcheck disable=SC2086
   fails_with 1 "snapshots are not supported by the etcd engine; use its trash" \
-    "${command% trash-*} names what works instead" "$QUORUMFS" $command "$b"
+    "$command names what works instead" "$QUORUMFS" $command "$b"
 done
 fails_with 2 "use its trash" "get --at 1h names what works instead" "$QUORUMFS" get --at 1h "$b/replaced"
 
@@ -73,6 +76,9 @@ has "$("$QUORUMFS" scrub "$b")" "1 unrecoverable in old file versions that exist
   "scrub finds a missing blob of the trash"
 cp "$work/large" "$b/too-large" && rm "$b/too-large"
 has "$("$QUORUMFS" status "$b")" "files not kept for lack of space" "status reports a file that exceeds history_size"
+echo small >"$b/unkept" && cp "$work/large" "$b/unkept"
+fails_with 1 "cannot keep the current file" "restore does not replace such a file" \
+  "$QUORUMFS" restore --at "$(entry_of 1 "$b/unkept")" "$b/unkept"
 
 # ---- missing files are reported without their tombstones ----
 "$QUORUMFS" config "$b" tombstone_grace=1s >/dev/null 2>&1
@@ -89,7 +95,7 @@ is "$? $(ls "$b/partial")" "1 small" "undelete restores a part of a tree, and fa
 has "$output" "partial/large: no longer in the trash" "it names the file that was not kept"
 fails_with 1 "its last version is not in the trash" "an older file is not taken for one that was not kept" \
   "$QUORUMFS" undelete "$b/reused"
-passes "--entry selects the older file" "$QUORUMFS" undelete --entry 1 "$b/reused"
+passes "--at selects the older file" "$QUORUMFS" undelete --at "$(entry_of 1 "$b/reused")" "$b/reused"
 passes "a later file that was kept returns" "$QUORUMFS" undelete "$b/shrunk"
 is "$(cat "$b/reused" "$b/shrunk")" $'old\nnew' "both have the right content"
 
@@ -130,6 +136,11 @@ QFS_CLOCK=$work/offset LD_PRELOAD=$shim mount_host c || exit 1
 "$QUORUMFS" put -q --ttl 30m "$b/lease" owner && rm "$b/lease"
 passes "undelete compares a deadline with the store's clock" \
   env QFS_CLOCK="$work/offset" LD_PRELOAD="$shim" "$QUORUMFS" undelete "$work/c/lease"
+echo first >"$work/c/skewed" && echo good >"$b/skewed" && echo oops >"$work/c/skewed"
+"$QUORUMFS" restore -q --at previous "$work/c/skewed"
+is "$? $(cat "$b/skewed")" "0 good" "previous works on that host"
+echo oops >"$work/c/skewed" && echo more >>"$b/skewed"
+asks "choose a version" "it asks after another host's append" "$QUORUMFS" restore --at previous "$work/c/skewed"
 unmount_host c
 unmount_host b
 finish

@@ -1,10 +1,14 @@
 #!/usr/bin/env bash
-# Goal: the recipes of fs/doc/backup.md work as written. test_documents.sh runs the two that use no snapshot.
+# Goal: the recipes of fs/doc/undo.md and fs/doc/backup.md work as written. test_documents.sh runs the two that use no
+# snapshot.
 . "$(dirname "$0")/../../lib/documents.sh"
 page=fs/doc/backup.md
 ln -s "$QUORUMFS" /usr/local/bin/quorumfs
 quorumfs mount -q ~/kv || exit 1
-for title in "Restore a file" "Restore a directory tree"; do play_section $page "$title"; done
+play_section fs/doc/undo.md Example
+passes "the guide to undo fits on one page" test "$(wc -w <fs/doc/undo.md)" -le 600
+play_section $page "Take a snapshot"
+rmdir ~/kv/.quorumfs/snapshots/before-restore-*
 setfattr -n user.note -v kept ~/kv/project/b && setfacl -m u:12:r ~/kv/project/b && touch -d @1000000000 ~/kv/project/b
 play_section $page "Back up from a snapshot"
 is "$(tar -xOf ~/kv.tar ./project/src/a) $(cat ~/kv-mirror/project/src/a)" "one one" \

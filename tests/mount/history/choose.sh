@@ -13,5 +13,15 @@ undelete_choosing() {
   command=$("$QUORUMFS" undelete --json "${@:2}" 2>&1 | jq -r ".choices | $1 | .command")
   eval "\"\$QUORUMFS\" ${command#quorumfs }" >/dev/null
 }
-undelete_most() { undelete_choosing 'max_by(.restores + .lost)' "$@"; }
-undelete_latest() { undelete_choosing 'max_by(.at | split("-")[2] | tonumber)' "$@"; }
+undelete_most() { undelete_choosing 'reverse | max_by(.deleted)' "$@"; }
+undelete_latest() { undelete_choosing last "$@"; }
+
+# asks PART NAME COMMAND...: checks that the command exits with 1, says PART and offers a command.
+asks() {
+  local errors status=0
+  errors=$("${@:3}" 2>&1 >/dev/null) || status=$?
+  if [[ $status = 1 && $errors = *"$1"*$'\n    quorumfs '* ]]; then ok "$2"; else not_ok "$2" "$status: $errors"; fi
+}
+
+# entry_of N PATH: prints the name of entry N of PATH in the trash, where 1 is the newest.
+entry_of() { "$QUORUMFS" undelete --list --json "$2" | jq -r ".entries[$1 - 1].at"; }

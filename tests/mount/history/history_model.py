@@ -183,8 +183,8 @@ def undo(saved):
             listed = subprocess.run(
                 [QUORUMFS, "undelete", "--list", "--json", f"{MOUNT}/{path}"], stdout=subprocess.PIPE, check=True
             )
-            last = min(entry["entry"] for entry in json.loads(listed.stdout)["entries"] if not entry["replaced"])
-            quorumfs("undelete", "--entry", str(last), "--into", into, f"{MOUNT}/{path}")
+            last = next(entry["at"] for entry in json.loads(listed.stdout)["entries"] if not entry["replaced"])
+            quorumfs("undelete", "--at", last, "--into", into, f"{MOUNT}/{path}")
             if read(into)[os.path.basename(path)][0] != digest:
                 wrong.append(f"undelete {path}")
     snapshot = list(saved)[-4]

@@ -18,13 +18,13 @@ while [ ! -e "$work/stop" ]; do
 done &
 noise=$!
 
-# recover DIRECTORY: runs undelete and, if that asks, the offered command that restores the most.
+# recover DIRECTORY: runs undelete and, if that asks, the offered command for the largest removal.
 recover() {
   local damaged
   damaged=$(describe "$1")
   quorumfs undelete --json "$1" >"$work/said" 2>"$work/error" && return
   [ "$? $(jq -r .code "$work/error") $(describe "$1")" = "1 ambiguous $damaged" ] &&
-    eval "$(jq -r '.choices | max_by(.restores).command' "$work/error") --json" >"$work/said"
+    eval "$(jq -r '.choices | max_by(.deleted).command' "$work/error") --json" >"$work/said" 2>"$work/error"
 }
 
 # ---- Accidents in a directory that has its own heartbeat and temporary files ----
@@ -52,13 +52,19 @@ for accident in repository git_clean spool glob rsync find xargs threads two_ste
   ! declare -F before_$accident >/dev/null || before_$accident $accident
   for name in {c,d,sub/e,sub/f}.conf; do echo "$name" >"$accident/$name"; done
   expected=$(describe $accident)
+  # The deletions of several processes count as one removal only if the files are older than the pauses.
+  case $accident in find | xargs) sleep 2 ;; esac
   by_$accident $accident
   [ ! -d $accident ] || for i in 3 4 5; do heartbeat $accident/beat $i && temporary $accident/after$i; done
   recover $accident
-  is "$? $(describe $accident)" "0 $expected" "the accident $accident is undone"
+  status=$?
+  # These accidents delete the heartbeat, whose name is then taken again.
+  case $accident in rsync | find | xargs | service) wanted=1 ;; *) wanted=0 ;; esac
+  is "$status $(grep -c "/beat: another file" "$work/error") $(describe $accident)" "$wanted $wanted $expected" \
+    "the accident $accident is undone"
 done
-is "$(jq -r '.skipped[], .later[]' "$work/said" | sed 's|.*/||' | xargs)" "beat after3 after4 after5" \
-  "the names that exist again, and those that were deleted later and stay missing, are reported"
+eval "$(grep -o 'quorumfs restore --at [^"]*' "$work/error") -q"
+is "$? $(cat service/beat)" "0 2" "a file whose name is taken again gives status 1, and the command that restores it"
 
 # ---- When it asks ----
 
@@ -68,17 +74,27 @@ mkdir "two ways" "$work/in to" && touch "two ways"/{first,second} && rm "two way
   temporary "two ways/lock"
 quorumfs undelete "two ways" --into "$work/in to" 2>"$work/error"
 is "$? $(ls "$work/in to")" "1 " "the deletions of several processes are not joined unasked"
-said=$(eval "$(grep -A 1 'restores 2: first second$' "$work/error" | tail -n 1)")
+eval "$(grep -A 1 'deleted .: first' "$work/error" | tail -n 1) -q"
 is "$? $(ls -m "$work/in to/two ways")" "0 first, second" "the printed command is quoted, and repeats --into"
-has "$said" "skipped (created and deleted later): '$mnt/two ways/lock'" "it names what stays missing"
 mkdir edited && echo 1 >edited/f && sed -i s/1/2/ edited/f && mv edited/{f,g} && rm -r edited &&
   quorumfs undelete -q edited
 is "$? $(ls edited)" "0 g" "a file that was renamed over raises no question"
 mkdir twice && echo old | tee twice/{a,f} >/dev/null
 python3 -c 'import os, pathlib, shutil
 os.remove("twice/f"); pathlib.Path("twice/f").write_text("new"); shutil.rmtree("twice")'
-undelete_choosing 'map(select(.restores == 3)) | max_by(.at | split("-")[2] | tonumber)' twice
-is "$? $(cat twice/{a,f} | xargs)" "0 old new" "the second file of a name is offered if one run deleted both"
+undelete_choosing last twice
+is "$? $(cat twice/f)" "0 new" "the second file of a name is offered if one process deleted both"
+mkdir again && echo precious >again/f && rm -r again && mkdir again && echo stale >again/f && rm -r again
+asks "choose a moment" "a second removal does not hide the first" quorumfs undelete again
+undelete_choosing first again
+is "$? $(cat again/f)" "0 precious" "the removals are offered in the order of time"
+mkdir reset && echo precious >reset/conf && rm -r reset && mkdir reset && echo default >reset/conf
+temporary reset/lock
+asks "deleted 1: conf" "a removal is offered although all its names are in use again" quorumfs undelete reset
+mkdir swapped next && echo old | tee swapped/{index,old} >/dev/null && echo new | tee next/{index,new} >/dev/null
+rm -r swapped && mv next swapped && rm -r swapped && undelete_choosing first swapped
+is "$? $(grep -r . swapped | sort | xargs)" "0 swapped/index:old swapped/old:old" \
+  "a returning directory brings no file of the one that replaced it"
 
 by_tree() { rm -r tree && mv staged tree; }
 by_files() { rm files/* && mv staged/* files; }

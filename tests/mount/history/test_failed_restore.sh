@@ -23,7 +23,7 @@ if needs_root "directories of other users"; then
   while read -r name mode expected is_named accident; do
     mkdir -m "$mode" "$name" && touch "$name/log" && chown -R 5001:5001 "$name" && mkdir ".quorumfs/snapshots/$name"
     $accident "$name" && restore_while_writing "$name" log
-    is "$? $(stat -c %u:%g:%a "$name") $(grep -c "/$name: .*stays closed.*/$name/log;" "$work/said")" \
+    is "$? $(stat -c %u:%g:%a "$name") $(grep -c "/$name: .*not restored.*/$name/log;" "$work/said")" \
       "1 $expected $is_named" "undoing $accident while a log grows leaves a directory of mode $mode as $expected"
   done <<'END'
 public 755 5001:5001:755 0 chgrp -R 5002

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: users can see what holds the space of history, and what `copy` leaves behind.
+# Goal: users can see how much space history holds, and what `copy` leaves behind.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 mount_store snapshot_interval=1h || exit 1
@@ -7,18 +7,15 @@ cd "$mnt" || exit 1
 q() { env -u QUORUMFS "$QUORUMFS" "$@"; }
 usage() { q gc --history --dry-run --json "$mnt" | jq -r "$1"; }
 
-is "$(usage '"\(.disk_bytes) \(.paths)"')" "0 []" "a new store has no history"
+is "$(usage .disk_bytes)" 0 "a new store has no history"
 random_bytes 4M >kept && q snapshot create named >/dev/null && rm kept
 mkdir -p project/modules/{1..30} logs
 for i in {1..30}; do for k in 1 2 3 4 5; do random_bytes 6000 >"project/modules/$i/$k"; done; done
 random_bytes 6M >logs/huge && random_bytes 2M >logs/large && echo small >note
 rm -r project logs/{huge,large} note && mv logs moved
-is "$(usage '[.paths[].path | ltrimstr("'"$mnt"'/")] | join(" ")')" "moved/huge moved/large project/modules" \
-  "the largest files are listed where their directory is now, and many small ones by their deleted tree"
-is "$(usage '.paths[0].disk_bytes / 1048576 | floor')" 18 "a size counts all replicas"
-is "$(usage '.disk_bytes')" "$(status_number disk_history_bytes)" \
-  "the total agrees with status, and omits what a named snapshot keeps"
-has "$(q gc --history --dry-run "$mnt")" "MiB  $mnt/project/modules/" "the table has the sizes and the paths"
+is "$(usage '.disk_bytes / 1048576 | . >= 26 and . < 36')" true \
+  "the total counts all replicas, and omits what a named snapshot keeps"
+has "$(q gc --history --dry-run "$mnt")" "MiB on the disks" "the text has the total"
 passes "a dry run discards nothing" q undelete moved/huge
 has "$(q gc --dry-run "$mnt")" "would purge" "without --history, the dry run is about tombstones"
 

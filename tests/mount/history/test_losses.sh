@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Goal: `undelete` exits with 0 only if its result is complete and exact. What the trash has lost is reported after the
-# tombstones are gone, also once ranges have replaced the names. `log` and the advice show which values were not kept.
+# tombstones are gone, also once ranges have replaced the names. `previous` never stands for an older value.
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/mount/history/choose.sh"
 request_timeout_ms=30000
@@ -14,7 +14,6 @@ undelete() { "$QUORUMFS" undelete "$@" >"$work/said"; }
 names() { (cd "$1" && find . -mindepth 1 -printf '%P\n' | LC_ALL=C sort | xargs); }
 count_entries() { "$QUORUMFS" undelete --list --json "$1" | jq '.entries | length'; }
 has_entries() { [ "$(count_entries "$2")" = "$1" ]; }
-gaps() { "$QUORUMFS" log --json "$1" | jq -c '[.versions[].follows_gap]'; }
 collect() { within 60 is_durable && "$QUORUMFS" gc "$mnt" >/dev/null 2>&1; }
 mkdir "$work/into"
 
@@ -29,28 +28,15 @@ rm "$mnt/t/c"
 is "$("$QUORUMFS" undelete --json "$mnt/t/c" | jq -r '.added[]')" "$mnt/t/c" "--json lists it too"
 
 # --- values that were not kept ---
-for value in 1 2; do echo $value >"$mnt/calm"; done
-is_over_etcd || is "$(gaps "$mnt/calm")" "[false,false]" "log marks no gap if every value was kept"
 python3 -c 'import sys, time
 for value in range(1, 10):
     with open(sys.argv[1], "w") as file: file.write(str(value))
     time.sleep(0.02)' "$mnt/busy"
-"$QUORUMFS" log --json "$mnt/busy" | jq -r '.versions[] | "\(.at) \(.follows_gap)"' | tac >"$work/rows"
-previous=0 unmarked=''
-while read -r at follows_gap; do
-  value=$("$QUORUMFS" get --at "$at" "$mnt/busy")
-  [ "$value" = $((previous + 1)) ] || [ "$follows_gap" = true ] || unmarked+=" $value"
-  previous=$value
-done <"$work/rows"
-is "$previous$unmarked" 9 "log marks every gap in the values of a busy key"
-has "$("$QUORUMFS" log "$mnt/busy")" "not kept" "so does its table"
-advice=$(TZ=UTC "$QUORUMFS" undelete "$mnt/busy" 2>&1 >/dev/null)
-at=${advice##*--at } && at=${at%% *}
-time=$("$QUORUMFS" log --json "$mnt/busy" | jq -r --arg at "$at" '.versions[] | select(.at == $at).time')
-has "$advice" "the one of ${time%Z}" "the advice gives the time of the version that it offers"
-has "$("$QUORUMFS" undelete --into "$work/into" "$mnt/busy" 2>&1)" "may not have been kept" "--into warns of the gap"
+undelete --into "$work/into" "$mnt/busy" 2>"$work/errors"
+passes "--into copies the previous value of a busy key, or asks" \
+  grep -qE '^0 8$|^1 .*choose a version' <<<"$? $(cat "$work/into/busy" "$work/errors" 2>/dev/null | grep -v using)"
 echo good >"$mnt/edited" && mv "$mnt/edited" "$mnt/edited~" && echo bad >"$mnt/edited" && rm "$mnt/edited~"
-fails_with 1 "edited~" "the advice mentions the backup that an editor has deleted" \
+fails_with 1 "edited~" "the error mentions the backup that an editor has deleted" \
   undelete --into "$work/into" "$mnt/edited"
 
 # --- hard links ---
@@ -58,17 +44,17 @@ mkdir "$mnt/links" && echo old >"$mnt/links/a"
 for name in b c d e f g; do ln "$mnt/links/a" "$mnt/links/$name"; done
 rm "$mnt"/links/{a,b} && echo new >>"$mnt/links/c" && rm "$mnt"/links/{c,d} && chmod 600 "$mnt/links/e" &&
   rm -r "$mnt/links"
-collect && undelete_most "$mnt/links"
+collect && undelete_choosing first "$mnt/links"
 is "$? $(cd "$mnt/links" && stat -c %s:%h -- * | xargs) $(stat -c %a "$mnt/links/e")" \
   "0 4:2 4:2 8:2 8:2 8:3 8:3 8:3 600" "each name returns as it was deleted, linked only to the same version"
 
 # --- a tree whose name is used again ---
 mkdir -p "$mnt/reused/d" && touch "$mnt/reused/"{x,d/f} && rm -r "$mnt/reused/d" && touch "$mnt/reused/d" &&
   rm -r "$mnt/reused"
-undelete_most "$mnt/reused"
+undelete_choosing first "$mnt/reused"
 is "$? $(names "$mnt/reused")" "0 d d/f x" "a later file does not hide a tree"
 touch "$mnt/grown" && rm "$mnt/grown" && mkdir "$mnt/grown" && touch "$mnt/grown/f" && rm "$mnt/grown/f" &&
-  undelete "$mnt/grown"
+  undelete_latest "$mnt/grown"
 is "$? $(names "$mnt/grown")" "0 f" "an earlier file does not hide the files of a directory"
 mkdir -p "$mnt/tree/sub" && touch "$mnt/tree/sub/f" && rm -r "$mnt/tree"
 # The shortest-lived directory is displaced, so the later ones must outlive the first.
@@ -109,11 +95,14 @@ for name in refused discarded; do
 done
 echo new >"$mnt/discarded/large" && mkdir "$work/again"
 fails_with 1 "discarded/large: an earlier file" "--into reports a lost file whose name exists again" \
-  undelete_most --into "$work/again" "$mnt/discarded"
+  undelete_latest --into "$work/again" "$mnt/discarded"
 is "$(names "$work/again/discarded")" small "it does not copy an older one"
-is "$(gaps "$mnt/refused/large")" "[true,false]" "log marks the loss"
-fails_with 1 "no longer in the trash" "--into fails if the file that was renamed over is lost" \
+asks "choose a version" "--into asks if the file that was renamed over is lost" \
   undelete --into "$work/into" "$mnt/over"
+asks "choose a version" "so does previous for a lost deletion" "$QUORUMFS" restore --at previous "$mnt/refused/large"
+mkdir "$mnt/outgrown" && echo old >"$mnt/outgrown/f" && rm "$mnt/outgrown/f"
+cp "$work/large" "$mnt/outgrown/f" && rm "$mnt/outgrown/f"
+asks "not all were kept" "an older file does not stand in for a lost one in a directory" undelete "$mnt/outgrown"
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
 fails_with 1 "large: not in the trash" "gc --history deletes the losses" undelete "$mnt/refused/large"
 
@@ -125,8 +114,12 @@ if ! is_over_etcd; then
   unmount_store
   mount_later 0 || exit 1
   collect
-  fails_with 1 "no longer in the trash" "a held entry does not pass for the last deletion" undelete "$mnt/outdated"
-  fails_with 1 "no longer in the trash" "nor for the whole removal" undelete "$mnt/held"
+  asks "no longer in the trash" "a held entry does not pass for the last deletion" undelete "$mnt/outdated"
+  asks "choose a version" "nor for the previous version" "$QUORUMFS" restore --at previous "$mnt/outdated"
+  passes "the file is still missing" test ! -e "$mnt/outdated"
+  eval "\"\$QUORUMFS\" $("$QUORUMFS" undelete "$mnt/outdated" 2>&1 | sed -n 's/^ *quorumfs undelete/undelete -q/p')"
+  is "$? $(cat "$mnt/outdated")" "0 old" "the offered command restores that entry"
+  fails_with 1 "no longer in the trash" "a held entry does not pass for the whole removal" undelete "$mnt/held"
   mkdir "$mnt/fresh" && rmdir "$mnt/fresh"
   passes "a later removal is not affected" undelete "$mnt/fresh"
   rmdir "$mnt/.quorumfs/snapshots/keeper" && "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
@@ -164,6 +157,22 @@ for i in range(1100):
     passes "a later removal in the $name directory is outside the ranges" undelete_latest "$mnt/$name"
   done
 fi
+
+# --- beside a queue that fills the budget ---
+"$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
+"$QUORUMFS" config "$mnt" history_size="$(is_over_etcd && echo 5M || echo 15M)" >/dev/null 2>&1
+mkdir -p "$mnt"/{queue,report/sub} && echo kept | tee "$mnt"/{memo,report/a} >"$mnt/report/sub/b"
+run_jobs() { for job in $(seq "$@"); do cp "$work/large" "$mnt/queue/$job" && rm "$mnt/queue/$job"; done; }
+! is_over_etcd || discarded=$(status_number trash_discarded)
+run_jobs 1 6 && rm "$mnt/memo" && rm -r "$mnt/report" && run_jobs 7 12
+# Over etcd, nothing is discarded while the trash is being listed.
+has_lost_jobs() {
+  { ! is_over_etcd || [ "$(status_number trash_discarded)" -gt "$1" ]; } &&
+    [ "$(count_entries "$mnt/queue")" -lt 12 ]
+}
+passes "the trash does not keep all jobs" within 120 has_lost_jobs "${discarded:-}"
+undelete "$mnt/memo" "$mnt/report"
+is "$? $(cat "$mnt"/{memo,report/a,report/sub/b} | xargs)" "0 kept kept kept" "unrelated files return at once"
 
 # --- a removal at the edge of the history period ---
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1

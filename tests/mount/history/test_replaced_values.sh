@@ -7,8 +7,10 @@ mount_store snapshot_interval=1h,overwrite_wait=60s || exit 1
 entries() { "$QUORUMFS" undelete --list --json "$1" | jq '.entries | length'; }
 # Checks that the last replaced value of the file $1 has the bytes of the file $2.
 returns() {
+  local at
+  at=$("$QUORUMFS" undelete --list --json "$1" | jq -r '.entries[0].at')
   rm -rf "$work/into" && mkdir "$work/into" &&
-    "$QUORUMFS" undelete --into "$work/into" "$1" >/dev/null && cmp "$work/into/${1##*/}" "$2"
+    "$QUORUMFS" undelete --at "$at" --into "$work/into" "$1" >/dev/null && cmp "$work/into/${1##*/}" "$2"
 }
 
 by_redirection() { echo oops >"$1"; }

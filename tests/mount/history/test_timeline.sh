@@ -45,7 +45,7 @@ mkdir -p a && mkdir -m 750 a/b && echo deep >a/b/c && rm -r a
 q restore --at "$(rows a/b/c .at | cut -d' ' -f2)" a/b/c >/dev/null
 is "$(cat a/b/c) $(stat -c %a a/b)" "deep 750" "an entry returns with its missing parents"
 ln -s other link && q snapshot create linked >/dev/null && ln -sfn a/b/c link
-is "$(q get --at linked link)" Other "get --at follows a link as it was then"
+fails_with 2 "symbolic link to other;" "get --at does not follow a link that the path had" q get --at linked link
 
 # ---- Times and "previous" ----
 
@@ -54,22 +54,40 @@ next_second() { within 60 has_passed "$EPOCHSECONDS"; }
 # Prints a second in which nothing changes.
 quiet_time() { next_second && date -u -d "@$EPOCHSECONDS" +%FT%TZ && next_second; }
 mkdir current next && echo current >current/f && echo next >next/f
-echo ancient >timed && ln -s timed to-timed && q snapshot create timed >/dev/null && next_second
+echo ancient >timed && q snapshot create timed >/dev/null && next_second
 echo good >timed && echo first >absent && rm absent && between=$(quiet_time) && echo bad >absent && echo bad >timed
 read -ra times <<<"$(rows timed .time)"
 is "$(for time in "${times[@]}" "$between" 0s; do q get --at "$time" timed; done 2>/dev/null | xargs)" \
   "bad good ancient good bad" "a time selects the last version that log lists by then"
-is "$(q get --at "$between" to-timed 2>/dev/null)" good "also through an older link"
 is "$(q get --json --at "$between" absent 2>&1 | jq -r '.code, .choices[].at' | xargs)" "ambiguous $(rows absent .at)" \
   "a time between two versions is refused with both candidates"
 q snapshot create unswapped >/dev/null && mv current old && mv next current
 is "$(q get --at "$between" current/f 2>/dev/null)" current "a file does not count before its directory was moved there"
-is "$(q get --at previous timed 2>&1 | xargs)" "quorumfs: get: using the version of ${times[1]} good" \
+is "$(q get --at previous timed 2>&1 | xargs)" "quorumfs: get: using the version from before ${times[0]} good" \
   "previous prints its time"
 q restore -q --at "${times[1]}" timed
 is "$? $(cat timed)" "0 good" "restore accepts the time of a version in the trash"
 echo oops >timed && q restore -q --at previous timed
 is "$? $(cat timed)" "0 good" "previous undoes a redirection"
+count=0
+# Each of these changes puts nothing into the trash, so that its newest entry is too old.
+for change in 'echo more >>$1' 'chmod 600 $1' 'truncate -s 2 $1' 'mv $1 $1~ && echo saved >$1 && rm $1~' \
+  'echo x | dd of=$1 conv=notrunc status=none' 'rm $1 && echo again >$1'; do
+  file=changed$((++count))
+  echo first >$file && echo second >$file && sh -c "$change" - $file && before=$(cat $file)
+  q restore --json --at previous $file 2>"$work/error"
+  is "$? $(jq -r .code "$work/error") $(cat $file)" "1 ambiguous $before" "previous asks after: $change"
+  command=$(jq -r '.choices[-1].command' "$work/error") && eval "q ${command#quorumfs } -q"
+  is "$? $(cat $file)" "0 first" "the offered command works"
+done
+echo more >>changed4
+has "$(q restore --at previous changed4 2>&1)" "changed4~' (deleted" "it mentions an editor's backup"
+for change in 'sed -i s/good/oops/ $1' 'echo oops >new && mv new $1' 'cp other $1' 'rm $1' \
+  'truncate -s 0 $1' '"$0" put -q $1 oops' 'ln $1 $1.link && echo oops >$1'; do
+  file=changed$((++count))
+  echo good >$file && sh -c "$change" "$QUORUMFS" $file && q restore -q --at previous $file
+  is "$? $(cat $file)" "0 good" "previous undoes: $change"
+done
 q snapshot create previous >/dev/null
 is "$(q get --at previous timed)" good "a snapshot of that name takes precedence"
 q snapshot delete previous >/dev/null
@@ -103,10 +121,10 @@ is "$(cat edited)" good "the advice of undelete for an overwritten file works"
 mkdir tree && echo leaf >tree/leaf && rm -r tree
 follow_advice restore --at "$(rows tree .at | cut -d' ' -f2)" tree
 is "$(cat tree/leaf)" leaf "so does that of restore for a deleted directory"
-echo renamed >before && q snapshot create renamed >/dev/null && mv before after
-follow_advice undelete before
-is "$(cat before)" renamed "and that of undelete for a file that only a snapshot has"
-mkdir "$work/into"
+echo precious >log && rm log && echo new >>log && q snapshot create logged >/dev/null && sed -i s/n/N/ log
+follow_advice undelete log
+is "$(cat log)" precious "and that of undelete for a file that was created again"
+echo renamed >before && mv before after && mkdir "$work/into"
 fails_with 1 "no other version" "--into is not advised when it has just failed" q undelete --into "$work/into" after
 fails_with 1 "the store has no version" "log is not advised for a path that it does not know" \
   q restore --at first unknown

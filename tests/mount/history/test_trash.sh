@@ -38,11 +38,11 @@ else
   passes "an open file returns as it was at unlink" cmp "$mnt/open" "$work/open"
 fi
 for i in 1 2 3 4 5; do echo $i >"$mnt/often" && rm "$mnt/often"; done
-is "$(entries "$mnt/often" entry)" "[1,2,3]" "a name has at most three entries"
+is "$(entries "$mnt/often" size)" "[2,2,2]" "a name has at most three entries"
 for text in first second; do echo $text >"$mnt/twice" && rm "$mnt/twice"; done
-undelete --entry 2 "$mnt/twice"
-is "$(cat "$mnt/twice")" first "--entry selects an earlier file of the same name"
-fails_with 1 "has no entry 3" "--entry refuses an entry that does not exist" undelete --entry 3 "$mnt/twice"
+undelete --at "$(entry_of 2 "$mnt/twice")" "$mnt/twice"
+is "$(cat "$mnt/twice")" first "--at selects an earlier file of the same name"
+fails_with 1 "has no trash entry" "--at refuses an entry that does not exist" undelete --at trash-1-3 "$mnt/twice"
 fails_with 2 "only one of" "--all cannot be combined with --at" undelete --all --at 1h "$mnt/twice"
 
 # --- trees ---
@@ -54,12 +54,8 @@ unmount_store
 mount_later 11 && rm -r "$mnt/t"
 kill_daemon
 mount_later 11 || exit 1
-undelete "$mnt/t"
+undelete_latest "$mnt/t"
 is "$(names "$mnt/t")" "$tree" "rm -r is undone after kill -9, without the files that were deleted before a pause"
-has "$(cat "$work/said")" "3 files and 1 directory from other removals remain in the trash; --all" \
-  "undelete says what it has left"
-has "$(cat "$work/said")" "with $mnt/t/lock; to undo it too, run: quorumfs undelete $mnt/t --at trash-" \
-  "and offers the largest of those removals"
 undelete "$mnt/t" 2>/dev/null
 is "$? $(names "$mnt/t")" "1 $tree" "repeating the command restores nothing more"
 fails_with 2 "requires --into" "--all does not restore in place" undelete --all "$mnt/t"
@@ -78,9 +74,11 @@ by_threads() {
 for path in glob.glob(sys.argv[1] + "/*"):
     threading.Thread(target=shutil.rmtree if os.path.isdir(path) else os.unlink, args=[path]).start()' "$1"
 }
-for way in by_loop_over_files by_glob by_rmdir by_one_process_each by_loop_of_trees by_xargs by_rm_and_mkdir \
-  by_threads; do
-  make_tree "$mnt/$way" && $way "$mnt/$way" && undelete_most "$mnt/$way"
+ways=(by_{loop_over_files,glob,rmdir,one_process_each,loop_of_trees,xargs,rm_and_mkdir,threads})
+for way in "${ways[@]}"; do make_tree "$mnt/$way"; done
+sleep 2 # The deletions of several processes count as one removal only if the files are older than the pauses.
+for way in "${ways[@]}"; do
+  $way "$mnt/$way" && undelete_most "$mnt/$way"
   is "$? $(names "$mnt/$way")" "0 $tree" "a removal $way is undone"
 done
 make_tree "$mnt/old" && rm -r "$mnt/old/sub" && mv "$mnt/old" "$mnt/new" && undelete "$mnt/new/sub/deep/c"
@@ -121,8 +119,6 @@ mkdir -p "$mnt/taken/d" && touch "$mnt/taken/"{c,d/a} && rm -r "$mnt/taken/"* &&
 fails_with 1 "taken/d: Not a directory" "a tree whose name a file has taken is an error" undelete "$mnt/taken"
 undelete --all --into "$work/all" "$mnt/taken"
 passes "--all copies that tree" test -e "$work/all/taken/d/a"
-fails_with 1 "undelete --at trash-" "the advice for a deleted directory names undelete" \
-  sh -c 'mkdir "$1" && rmdir "$1" && "$0" undelete --at now "$1"' "$QUORUMFS" "$mnt/advised"
 
 # --- what the trash does not have ---
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
@@ -140,8 +136,7 @@ if is_over_etcd; then
   fails_with 1 "disabled by history=0" "with history=0, undelete says that there is no trash" undelete "$mnt/f"
 else
   mkdir "$mnt/.quorumfs/snapshots/named" && echo edited >"$mnt/f" && rm "$mnt/f"
-  fails_with 1 "quorumfs undelete --at named" "with history=0, undelete names the snapshot that has an older version" \
-    undelete "$mnt/f"
+  fails_with 1 "quorumfs log $mnt/f" "with history=0, undelete points to the older versions" undelete "$mnt/f"
 fi
 unmount_store
 finish

@@ -23,21 +23,21 @@ within 60 not test -e "$at/-0s/colour"
 has "$(cd "$mnt" && undelete colour)" "1 restored from" "undelete restores a deleted file"
 is "$(cat "$mnt/colour")" green "the restored file has its last content"
 echo red >"$mnt/colour"
-has "$(undelete "$mnt/colour")" "skipped (already exists): $mnt/colour" "undelete reports a file that already exists"
+fails_with 1 "another file has this name now" "undelete reports a file that already exists" undelete "$mnt/colour"
 is "$(cat "$mnt/colour")" red "undelete leaves an existing file unchanged"
 within 60 grep -qs red "$at/-0s/colour"
-undelete "$mnt/colour" --into "$work" >/dev/null
-is "$(cat "$work/colour")" green "--into restores the version before the current one"
+echo yellow >"$mnt/new" && mv "$mnt"/{new,colour} && undelete "$mnt/colour" --into "$work" &>/dev/null
+is "$(cat "$work/colour")" red "--into restores the version before the current one"
 fails_with 1 "already contains 'colour'" "--into fails if the name already exists in the target directory" \
-  undelete "$mnt/colour" --into "$work"
+  undelete -q "$mnt/colour" --into "$work"
 # An automatic snapshot between echo and touch would be a version in its own right.
 "$QUORUMFS" config "$mnt" snapshot_interval=1h >/dev/null
 for value in v1 v2; do
   echo $value >"$mnt/dated" && touch -d 2020-01-01 "$mnt/dated" && mkdir "$snapshots/$value"
 done
 chmod 600 "$mnt/dated"
-undelete "$mnt/dated" --into "$work" >/dev/null
-is "$(cat "$work/dated")" v1 "--into finds a previous version with the same size and mtime as the current one"
+eval "$(undelete "$mnt/dated" --into "$work" --json 2>&1 | jq -r '.choices[0].command | ltrimstr("quorumfs ")') -q"
+is "$(cat "$work/dated")" v1 "--into offers a previous version with the same size and mtime as the current one"
 rm "$mnt/dated" && rmdir "$snapshots"/v[12]
 "$QUORUMFS" config "$mnt" snapshot_interval=300ms >/dev/null
 fails_with 2 "is in the future" "--at refuses a time in the future" undelete "$mnt/colour" --at 2999-01-01

@@ -69,8 +69,8 @@ for mode in delete wal; do
   passes "$mode: the database and its sidecars can all be named" undelete "${paths[@]}"
 
   d=$mnt/recreated-$mode
-  crash "$d" $mode && touch "$d/other" && rm "$d"/* && create "$d" $mode && undelete "$d"
-  is "$? $(names "$d")" "0 db other" "$mode: no sidecar returns to a database that was created again"
+  crash "$d" $mode && touch "$d/other" && rm "$d"/* && create "$d" $mode && undelete "$d" 2>/dev/null
+  is "$? $(names "$d")" "1 db other" "$mode: no sidecar returns to a database that was created again"
 
   # Each change fails in turn. The copies are made one after the other, so the fault is deterministic.
   d=$mnt/failing-$mode
@@ -97,7 +97,7 @@ for mode in delete wal; do
     create "$d" $mode 'delete from t' begin 'insert into t values (5, 5)' kill && rm "$d/db"
   before=$(names "$d")
   fails_with 1 "from another time" "$mode: a database does not return next to the sidecar of another" \
-    undelete --entry 2 "$d/db"
+    undelete --at "$(entry_of 2 "$d/db")" "$d/db"
   is "$(names "$d")" "$before" "$mode: nothing is added"
 
   d=$mnt/stayed-$mode
@@ -106,10 +106,10 @@ for mode in delete wal; do
   undelete "$d/db"
   is "$? $(rows "$d/db")" "0 $committed" "$mode: the database returns next to that sidecar"
 
-  is_over_etcd && continue
   d=$mnt/source-$mode
   crash "$d" $mode && rm "$d"/* && restore --at "$(newest_entry "$d/db")" "$d/db"
   is "$? $(rows "$d/db")" "0 $committed" "$mode: restore of a trash entry brings the sidecars"
+  is_over_etcd && continue
   d=$mnt/snapshot-$mode
   crash "$d" $mode && snapshot $mode && rm "$d"/*
   for way in "restore --at $mode $d/db" "undelete --at $mode $d/db" \
@@ -134,16 +134,20 @@ done
 
 # ---- Doubts ----
 
+create "$mnt/restarted" wal kill && rm -r "$mnt/restarted" && create "$mnt/restarted" wal 'delete from t' kill
+undelete_choosing first "$mnt/restarted" 2>"$work/errors"
+is "$? $(grep -c "/db: another file" "$work/errors")" "1 1" "a new database with only another log is another file"
+
 mkdir "$work/running" && create "$mnt/running" wal unlink 'insert into t values (1, 1)' kill
 undelete "$mnt/running/db" 2>"$work/errors"
 is "$? $(names "$mnt/running")" "1 db-shm db-wal" "a database does not return next to a log that has changed since"
 has "$(cat "$work/errors")" "leave it where it is, and use --into" "the advice keeps that log"
-fails_with 1 "may not match" "--into states the doubt" undelete --into "$work/running" "$mnt/running/db"
+undelete --into "$work/running" "$mnt/running/db" 2>"$work/errors"
+is "$? $(grep -c "db-wal: .*may not match" "$work/errors")" "1 1" "--into states the doubt"
 is "$(rows "$work/running/db")" "ok 41 41" "and copies the log with all commits"
-crash "$mnt/tidied" delete && sleep 2.1 # No commit is expected to take this long.
-rm "$mnt/tidied/db-journal" && rm -r "$mnt/tidied"
-fails_with 1 "database may be incomplete" "a hot journal that another process deleted first is a doubt" \
-  undelete "$mnt/tidied"
+crash "$mnt/tidied" delete && rm "$mnt/tidied/db-journal" && rm -r "$mnt/tidied" && undelete "$mnt/tidied"
+is "$? $(grep -c "^skipped.*db-journal" "$work/said")" "0 1" \
+  "a journal that another process deleted first counts as a commit"
 crash "$mnt/hot" delete # It is removed after the pause below.
 
 # ---- A database that was written after its log was deleted ----
@@ -159,7 +163,7 @@ is "$(jq -r '.sidecars[]' "$work/said" | sed 's|.*/||' | xargs)" "db-journal db-
 # ---- Files that only have such names ----
 
 mkdir -p "$mnt/text/db-shm" && echo "this is no database at all" | tee "$mnt"/text/{db,db-journal,lone-wal} >/dev/null
-rm "$mnt/text/db-journal" && rm -r "$mnt/text" && undelete_most "$mnt/text"
+rm "$mnt/text/db-journal" && rm -r "$mnt/text" && undelete_choosing first "$mnt/text"
 is "$? $(names "$mnt/text")" "0 db db-journal db-shm lone-wal" "without SQLite's header, the names mean nothing"
 
 # ---- Removals at different times ----

@@ -1,7 +1,7 @@
 """undo_model.py MOUNT QUORUMFS WORK COMMAND SEED BUDGET: one half of a round of test_undo_model.sh.
 
-The command `remove` changes the store at random, checks `log`, `restore` and `undelete --at`, and then removes a tree
-name by name while its files go on changing. It saves each file as it was at its deletion. The command `undelete`
+The command `remove` changes the store at random, checks `previous`, `restore` and `undelete --at`, and then removes a
+tree name by name while its files go on changing. It saves each file as it was at its deletion. The command `undelete`
 expects exactly those files, at once or from an offered moment. With the BUDGET `tight`, or if the tree's name was used
 again, `undelete` may instead fail and name what it lacks.
 """
@@ -184,32 +184,23 @@ def check_restore():
         succeed("snapshot", "delete", name, MOUNT)
 
 
-def check_log():
-    """Each value that `log` omits must lie in a gap that it marks."""
+def check_previous():
+    """`previous` is the value before the last one, or an error, even if the trash has skipped values."""
     path = at(f"log-{SEED}")
     count = rng.randrange(2, 9)
     for value in range(count):
         with open(path, "w") as file:
             file.write(str(value))
-    previous = None
-    for row in reversed(succeed("log", path)["versions"]):
-        got = subprocess.run([QUORUMFS, "get", "--at", row["at"], path], capture_output=True)
-        if got.returncode != 0 or got.stdout == b"":  # The version has been discarded, or is the new, empty file.
-            previous = None
-            continue
-        value = int(got.stdout)
-        assert (
-            previous is None or value == previous + 1 or row["follows_gap"]
-        ), f"log hides the gap from {previous} to {value}"
-        previous = value
-    assert previous == count - 1, f"log ends with {previous} of {count} values"
+    status, result, errors = run("get", "--at", "previous", path)
+    assert status != 0 or result["value"] == str(count - 2), f"previous is {result} of {count} values"
+    assert status == 0 or "may not have the version" in errors or BUDGET == "tight", errors
     os.unlink(path)
 
 
 def remove():
     change(40)
     check_restore()
-    check_log()
+    check_previous()
     os.makedirs(at("tree"), exist_ok=True)
     top = max(rng.choices(paths_of("d"), k=4), key=lambda path: len(paths_of("-dlp", path)))
     pause()

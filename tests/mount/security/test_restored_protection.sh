@@ -2,6 +2,7 @@
 # Goal: a restored file is open to no more users than the original was, whoever restores it and whatever has its
 # directory's name.
 . "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/mount/history/choose.sh"
 needs_root "restoring the files of other users" || finish
 request_timeout_ms=30000
 chmod 755 "$work"
@@ -27,6 +28,16 @@ is "$(stat -c %h "$work/into/tools/program")" 2 "their hard links are kept"
 fails_with 1 "without its owner" "restore reports it too" without_chown restore --at tools tools/program
 is "$(modes tools)" program:755:0:0 "restore also clears the set-ID bits"
 
+# --- a directory that restore cannot finish ---
+for mode in 755 750; do
+  mkdir -p srv$mode/app && "$QUORUMFS" put -q --ttl 1h srv$mode/app/leader me && chown -R 2001:2001 srv$mode
+  chmod $mode srv$mode && "$QUORUMFS" snapshot create srv$mode "$mnt" >/dev/null && chown -R 2002:2002 srv$mode
+  "$QUORUMFS" restore -q --at srv$mode srv$mode 2>"$work/errors"
+  is "$? $(grep -c "were not restored" "$work/errors")" "1 2" "an expiring key keeps a directory from its old owner"
+done
+is "$(stat -c %u:%a srv755{,/app} | xargs)" "2002:755 2002:755" "a public directory returns to the owner that it had"
+is "$(stat -c %u srv750)" 0 "any other stays with the caller"
+
 # --- directories that another user has created again ---
 as() { setpriv --reuid "$1" --regid "$1" --clear-groups env PATH=/usr/bin:/bin "${@:2}"; }
 undelete() { "$QUORUMFS" undelete "$@" >/dev/null 2>"$work/errors"; }
@@ -35,7 +46,8 @@ as 5002 sh -c 'mkdir -m 700 shared/d && mkdir shared/d/sub && echo salary | tee 
 "$QUORUMFS" snapshot create private "$mnt" >/dev/null
 as 5002 rm -r shared/d && as 5001 mkdir -m 700 shared/d "$work/public/d"
 for arguments in shared/d shared shared/d/secret shared/d/sub/secret "--all shared/d --into $work/public" \
-  "--entry 1 shared/d" "--at private shared/d" "--at private shared/d/sub/secret" "shared/d --into $work/public"; do
+  "--at $(entry_of 1 shared/d) shared/d" "--at private shared/d" "--at private shared/d/sub/secret" \
+  "shared/d --into $work/public"; do
   # shellcheck disable=SC2086
   undelete $arguments
   is "$? $(find shared/d "$work/public/d" -mindepth 1)" \
