@@ -72,10 +72,27 @@ for _ in 1 2 3 4; do "$QUORUMFS" put -q --ttl 1h "$mnt/renewed/a" lease && sleep
 "$QUORUMFS" gc --history --dry-run "$mnt" >/dev/null && undelete "$mnt/renewed" # The dry run waits for a sweep.
 is "$? $(cat "$mnt"/renewed/{a,b} | xargs)" "0 permanent permanent" "nor do many such keys displace it"
 
+# --- beside a queue that fills the budget ---
+"$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
+"$QUORUMFS" config "$mnt" history_size="$(is_over_etcd && echo 5M || echo 15M)" >/dev/null 2>&1
+random_bytes 2000000 >"$work/large"
+mkdir -p "$mnt"/{queue,report/sub} && echo kept | tee "$mnt"/{memo,report/a} >"$mnt/report/sub/b"
+run_jobs() { for job in $(seq "$@"); do cp "$work/large" "$mnt/queue/$job" && rm "$mnt/queue/$job"; done; }
+! is_over_etcd || discarded=$(status_number trash_discarded)
+run_jobs 1 6 && rm "$mnt/memo" && rm -r "$mnt/report" && run_jobs 7 12
+# Over etcd, nothing is discarded while the trash is being listed.
+has_lost_jobs() {
+  { ! is_over_etcd || [ "$(status_number trash_discarded)" -gt "$1" ]; } &&
+    [ "$(count_entries "$mnt/queue")" -lt 12 ]
+}
+passes "the trash does not keep all jobs" within 120 has_lost_jobs "${discarded:-}"
+undelete "$mnt/memo" "$mnt/report"
+is "$? $(cat "$mnt"/{memo,report/a,report/sub/b} | xargs)" "0 kept kept kept" "unrelated files return at once"
+
 # --- files that were not kept, or were discarded ---
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
 "$QUORUMFS" config "$mnt" history_size=30M tombstone_grace=1s >/dev/null 2>&1
-mkdir "$mnt"/{refused,discarded} && random_bytes 2000000 >"$work/large"
+mkdir "$mnt"/{refused,discarded}
 for name in refused/large discarded/large over; do echo old >"$mnt/$name" && rm "$mnt/$name"; done
 cp "$work/large" "$mnt/discarded/" && touch "$mnt/discarded/small" && rm -r "$mnt/discarded"
 "$QUORUMFS" config "$mnt" history_size="$(is_over_etcd && echo 1M || echo 3M)" >/dev/null 2>&1
@@ -157,22 +174,6 @@ for i in range(1100):
     passes "a later removal in the $name directory is outside the ranges" undelete_latest "$mnt/$name"
   done
 fi
-
-# --- beside a queue that fills the budget ---
-"$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
-"$QUORUMFS" config "$mnt" history_size="$(is_over_etcd && echo 5M || echo 15M)" >/dev/null 2>&1
-mkdir -p "$mnt"/{queue,report/sub} && echo kept | tee "$mnt"/{memo,report/a} >"$mnt/report/sub/b"
-run_jobs() { for job in $(seq "$@"); do cp "$work/large" "$mnt/queue/$job" && rm "$mnt/queue/$job"; done; }
-! is_over_etcd || discarded=$(status_number trash_discarded)
-run_jobs 1 6 && rm "$mnt/memo" && rm -r "$mnt/report" && run_jobs 7 12
-# Over etcd, nothing is discarded while the trash is being listed.
-has_lost_jobs() {
-  { ! is_over_etcd || [ "$(status_number trash_discarded)" -gt "$1" ]; } &&
-    [ "$(count_entries "$mnt/queue")" -lt 12 ]
-}
-passes "the trash does not keep all jobs" within 120 has_lost_jobs "${discarded:-}"
-undelete "$mnt/memo" "$mnt/report"
-is "$? $(cat "$mnt"/{memo,report/a,report/sub/b} | xargs)" "0 kept kept kept" "unrelated files return at once"
 
 # --- a removal at the edge of the history period ---
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
