@@ -87,6 +87,8 @@ recovers() { # NAME BEFORE
 
 garbage() { # FILE: overwrites the middle third of the file with random bytes.
   local blocks=$(($(stat -c %s "$1") / 4096))
+  # A database ends with spare pages, which its header does not count.
+  [ "$1" != "$db" ] || blocks=$(($(od -An -tu4 --endian=big -j28 -N4 "$1")))
   random_bytes $(((blocks / 3) * 4))K | dd of="$1" bs=4096 seek=$((blocks / 3)) conv=notrunc status=none
 }
 repaired_rows() { echo $(($(status_number repaired_records) + $(status_number repaired_chunks))); }

@@ -25,6 +25,9 @@ static void refuse(Harness *harness, guint types, QfsStatus refusal) {
 static void fill_up(Harness *harness) {
   refuse(harness, 0, QFS_NO_SPACE);
 }
+static void refuse_intents(Harness *harness) {
+  refuse(harness, HARNESS_TYPE(INTENT), QFS_NO_SPACE);
+}
 static void fill_to_the_last_byte(Harness *harness) {
   refuse(harness, WRITES, QFS_NO_SPACE);
 }
@@ -47,6 +50,7 @@ static const struct {
   gboolean is_reported;
 } faults[] = {
     {"low-space", fill_up, TRUE},
+    {"no-space-for-intents", refuse_intents, TRUE},
     {"full", fill_to_the_last_byte, TRUE},
     {"failing", fail_writes, TRUE},
     {"hanging", hang, FALSE},
