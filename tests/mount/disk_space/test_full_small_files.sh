@@ -58,7 +58,7 @@ has "$(cat "$work/error")" "no longer in the trash" "undelete says that files ar
 mkdir "$mnt/copy"
 echo third >"$mnt/name"
 "$QUORUMFS" undelete --into "$mnt/copy" "$mnt/name" >/dev/null 2>"$work/error"
-is "$? $(cat "$mnt/copy/name")" "1 old" "nor does it pass for the file before the current one"
+is "$? $(ls "$mnt/copy")" "1 " "nor does it pass for the file before the current one"
 
 # No purge of tombstones can run while a node is down, and none can help while a snapshot keeps the files.
 for remedy in large snapshot; do
