@@ -601,6 +601,10 @@ static QfsEngine *open_embedded(Serve *serve, GError **error) {
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)
     if (serve->options->settings.is_set[i] && qfs_setting_table[i].limits_history)
       qfs_settings_set(&config->settings, i, qfs_setting_table[i].range.max);
+  /* The first collection of tombstones can precede apply_settings, and must not use an older period. */
+  if (serve->options->settings.is_set[QFS_SETTING_TOMBSTONE_GRACE])
+    qfs_settings_set(&config->settings, QFS_SETTING_TOMBSTONE_GRACE,
+                     qfs_settings_get(&serve->options->settings, QFS_SETTING_TOMBSTONE_GRACE));
   gint64 until_us = g_get_monotonic_time() + LOCK_TIMEOUT_US,
          check_at_us = until_us - LOCK_TIMEOUT_US + SHORT_WAIT_US;
   for (;;) {
