@@ -27,7 +27,7 @@
  * finishes with a _locked reply or submission. That takes effect when the lock is released, after
  * which the function must not use the call.
  *
- * Errors: programs repeat a call that has failed with EINTR, so a caller that lives on sees that error
+ * Errors: programs repeat a call that has failed with EINTR, so a caller that survives sees that error
  * only from a wait for a lock, which has had no effect. A fatal signal ends any other call after
  * QFS_INTERRUPT_GRACE_US. After a handled SIGINT or SIGQUIT, or any signal to an unknown caller, the
  * call fails with ETIMEDOUT if it is still waiting one timeout of the engine later, unless the engine

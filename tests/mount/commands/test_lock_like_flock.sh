@@ -122,8 +122,8 @@ missing_command       | 69 | 127 | it uses the statuses of env and timeout
 held_with_n           | 1 | 123 | the status cannot be mistaken for a failure of the command
 held_with_w           | 1 | 123 | the status cannot be mistaken for a failure of the command
 descriptors           | 0 | 1 | the lock must last even if both of its own processes are killed
-service_after_failure | 3 runs free | 3 ended free | no worker may run beside the successor
-service_after_crash   | 137 runs free | 137 ended free | no worker may run beside the successor
+service_after_failure | 3 runs free | 3 ended free | no worker may overlap with the successor
+service_after_crash   | 137 runs free | 137 ended free | no worker may overlap with the successor
 privileged_service_after_failure | runs free 3, named 0 | runs locked 3, named 1 | it waits for what it cannot stop
 stopped_wrapper TERM  | runs free | runs locked TERM | the lock covers an orderly shutdown
 stopped_wrapper HUP   | runs free | runs locked TERM | the lock covers an orderly shutdown

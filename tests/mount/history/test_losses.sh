@@ -72,7 +72,7 @@ for _ in 1 2 3 4; do "$QUORUMFS" put -q --ttl 1h "$mnt/renewed/a" lease && sleep
 "$QUORUMFS" gc --history --dry-run "$mnt" >/dev/null && undelete "$mnt/renewed" # The dry run waits for a sweep.
 is "$? $(cat "$mnt"/renewed/{a,b} | xargs)" "0 permanent permanent" "nor do many such keys displace it"
 
-# --- beside a queue that fills the budget ---
+# --- while a queue fills the budget ---
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
 "$QUORUMFS" config "$mnt" history_size="$(is_over_etcd && echo 5M || echo 15M)" >/dev/null 2>&1
 random_bytes 2000000 >"$work/large"
