@@ -25,6 +25,9 @@ remount || exit 1
 relay_points python3 "$program" "$mnt" kill cold
 relay_points python3 "$program" "$mnt" kill-controls
 
+# A daemon does not wait long for a slow store when it ends. It leaves the operations that are still pending to the exit
+# of the process (qfs_coordinator_free()), so this one is checked for everything except leaks.
+ASAN_OPTIONS=${ASAN_OPTIONS-}:detect_leaks=0 remount || exit 1
 relay_points python3 "$program" "$mnt" abandon unmounted
 kill -TERM "$daemon"
 passes "the daemon ends while killed calls are waiting" within 120 dead "$daemon"

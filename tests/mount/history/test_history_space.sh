@@ -62,9 +62,10 @@ rm "$mnt"/second*
 
 # --- history is not discarded while an undelete reads it ---
 mkdir "$mnt/photos" "$work/elsewhere"
-photos=$((with_history * 2 / 3))
+# The files do not fit twice, but leave enough free space for automatic snapshots to continue.
+photos=$((with_history / 2 + 2))
 for ((i = 1; i <= photos; i++)); do cp "$work/value" "$mnt/photos/$i"; done
-within 60 cmp -s "$at/-0s/photos/$photos" "$work/value"
+passes "an automatic snapshot has all files" within 60 cmp -s "$at/-0s/photos/$photos" "$work/value"
 snapshot=$(ls "$at" | tail -1)
 exec 5<"$at/$snapshot"
 rm -r "$mnt/photos"
