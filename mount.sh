@@ -38,9 +38,10 @@ Options for -o, separated by commas (for all options: build/quorumfs mount --hel
   nodeI=DIR     directory of node I, for example on another disk
   sync          put every write on stable storage before acknowledging it
   ephemeral     use a temporary store that is deleted at unmount
+  metrics=PORT  serve Prometheus metrics at http://127.0.0.1:PORT/metrics
   engine=etcd,endpoints=URL+URL+URL
-                keep the store in etcd, shared by several machines (fs/doc/etcd.md);
-                this installs further packages and builds the etcd engine
+                keep the store in etcd, shared by several machines (fs/doc/etcd.md)
+Each of the last two installs further packages and builds a module.
 
 Exit status: 0 mounted or already mounted, 1 failure, 2 usage error or missing packages.
 END
@@ -59,9 +60,6 @@ quietly() {
   if ! setpriv --pdeathsig TERM "$@" 2>&1 </dev/null | tee "$log" | show_progress; then
     cat "$log" >&2
     printf 'mount.sh: the build failed: %s\n' "$*" >&2
-    if build_has_etcd "$build" && [ -n "$(packages_missing module)" ]; then
-      echo "mount.sh: libraries of the etcd engine are missing; to build without it, delete $build" >&2
-    fi
     exit 1
   fi
   rm -f "$log" # The trap does not run when the script ends with exec.
@@ -88,11 +86,15 @@ build_program() {
   if [ ! -e "$build/build.ninja" ]; then
     echo "mount.sh: building quorumfs; the first build takes about a minute" >&2
     quietly meson setup --buildtype=release "$build" "$top"
-  elif [ "$engine" = etcd ] && ! build_has_etcd "$build"; then
-    echo "mount.sh: building the etcd engine" >&2
+  elif ! build_has_modules "$build" "${modules[@]}"; then
     quietly meson setup --reconfigure "$build" "$top"
   fi
-  quietly ninja -C "$build" quorumfs
+  local name targets=(quorumfs)
+  for name in "${modules[@]}"; do
+    [ -e "$build/quorumfs-$name.so" ] || echo "mount.sh: building the $name module" >&2
+    targets+=("quorumfs-$name.so")
+  done
+  quietly ninja -C "$build" "${targets[@]}"
   exec 9<&-
 }
 
@@ -145,11 +147,12 @@ if [ "$mode" = unmount ]; then
 fi
 problem=$(check_fuse) || fail "$problem"
 engine=embedded
+modules=()
 for list in "${options[@]}"; do
+  [[ ,$list != *,metrics=* ]] || modules=(metrics)
   [[ ! ,$list =~ .*,engine=([^,]*) ]] || engine=${BASH_REMATCH[1]}
 done
-groups=(build)
-[ "$engine" != etcd ] || groups+=(module)
-packages_require "${groups[@]}" || exit 2
+[ "$engine" != etcd ] || modules+=(etcd)
+packages_require build "${modules[@]/#/module-}" || exit 2
 build_program
 QUORUMFS_UNMOUNT="$(printf %q "$0") -u" exec "$program" mount --reuse ${options[@]+"${options[@]}"} -- "$mountpoint"

@@ -15,7 +15,7 @@ build=$PWD/build-arm64
 install_packages() {
   local -a packages as_root=()
   mapfile -t packages < <(packages_table |
-    awk '$1 ~ /^(build|module|default)$/ && $2 !~ /^(gcc|glib-networking)$/ {
+    awk '$1 ~ /^(build|module,.*|default)$/ && $2 !~ /^(gcc|glib-networking)$/ {
       print $2 ($2 ~ /-dev$/ ? ":arm64" : "") }')
   dpkg --add-architecture arm64
   packages_apt update
@@ -40,7 +40,7 @@ cpu = 'aarch64'
 endian = 'little'
 END
   meson setup -Dwerror=true --cross-file "$build/cross.ini" "$build"
-  build_has_etcd "$build"
+  build_has_modules "$build" etcd metrics
 }
 
 # emulated PROGRAM: creates a script that runs the program under qemu, and prints its path. The program gets that path
@@ -71,7 +71,7 @@ check() {
 install_packages
 configure
 mapfile -t units < <(find tests/unit -name 'test_*.c' | sed 's/\.c$//' | sort)
-ninja -C "$build" --quiet quorumfs "${units[@]}"
+ninja -C "$build" --quiet programs "${units[@]}"
 
 passed=0 failed=0
 export LC_ALL=C.UTF-8 SEED=1

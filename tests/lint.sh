@@ -62,7 +62,7 @@ check_scripts() {
 # The tests compile many of the product's files a second time. Their commands are left out, so that
 # each file is checked once.
 check_product() {
-  build_has_etcd "$build" || { echo "$build lacks the etcd engine; run tests/run.sh --full lint" && return 1; }
+  build_has_modules "$build" etcd metrics || { echo "$build lacks a module; run tests/run.sh --full lint" && return 1; }
   jq 'map(select((.output | startswith("tests/") | not) and (.file | test("(^|/)\\.\\./|^/"))))' \
     "$build/compile_commands.json" >"$work/compile_commands.json" || return
   find cluster fs storage -name '*.c' -print0 |

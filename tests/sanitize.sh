@@ -65,7 +65,7 @@ run_address() {
   mapfile -t programs < <(jq -r --arg build "$variant/" \
     '.[] | select(.name | IN($ARGS.positional[])) | .cmd[0] | ltrimstr($build)' \
     "$variant/meson-info/intro-tests.json" --args "${tests[@]}")
-  build_step ninja -C "$variant" "${programs[@]}" quorumfs
+  build_step ninja -C "$variant" "${programs[@]}" programs
   run_and_report "${tests[@]}" {mount,etcd}-killed_callers
 }
 

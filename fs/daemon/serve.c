@@ -61,7 +61,9 @@ typedef struct {
   guint waited_s;  /* Time for which the start has waited for the nodes. */
   char *progress;  /* The last line of progress that was printed, or NULL. */
   QfsEngine *engine;
-  QfsMetricsHttp *metrics; /* HTTP metrics server; NULL unless metrics= was given. */
+  /* The HTTP metrics server and its module; NULL unless metrics= was given. */
+  QfsMetricsHttp *metrics;
+  const QfsMetricsModule *http;
   /* Set if threads are still blocked on unresponsive disks after the engine was closed. They
    * still use the daemon's state, so it must not be freed. */
   gboolean has_blocked_threads;
@@ -137,8 +139,12 @@ static char *metrics_text(gpointer user_data) {
 }
 
 static gboolean serve_metrics(Serve *serve, GError **error) {
-  return serve->metrics == NULL ||
-         qfs_metrics_http_start(serve->metrics, metrics_text, serve, error);
+  return serve->metrics == NULL || serve->http->start(serve->metrics, metrics_text, serve, error);
+}
+
+static void stop_metrics(Serve *serve) {
+  if (serve->metrics != NULL)
+    serve->http->free(g_steal_pointer(&serve->metrics));
 }
 
 /* Returns notes and warnings about the store for the user who mounts it, one per line. */
@@ -284,7 +290,7 @@ static gboolean mount_store(Serve *serve, GError **error) {
       .cached_names = serve->options->cached_names,
       .overwrite_wait_ms = serve->options->overwrite_wait_ms,
       .direct_reads = serve->options->direct_reads,
-      .metrics_url = serve->metrics != NULL ? qfs_metrics_http_url(serve->metrics) : NULL,
+      .metrics_url = serve->metrics != NULL ? serve->http->url(serve->metrics) : NULL,
       .noatime = qfs_options_has_fuse(serve->options, "noatime") ||
                  qfs_options_has_fuse(serve->options, "ro"),
       .nodiratime = serve->options->nodiratime,
@@ -537,15 +543,26 @@ static gint64 port_timeout_us(const char *store) {
   return is_running && !is_mounted(store) ? LOCK_TIMEOUT_US : 0;
 }
 
+static gboolean load_metrics_module(Serve *serve, GError **error) {
+  static const QfsModule wanted = {.file = "quorumfs-metrics.so",
+                                   .symbol = "qfs_metrics_module",
+                                   .feature = "the metrics listener",
+                                   .option = "metrics=PORT"};
+  if (serve->options->metrics_len == 0)
+    return TRUE;
+  serve->http = qfs_module_load(&wanted, error);
+  return serve->http != NULL;
+}
+
 /* Binds the metrics port. This is done before anything is created, because a port that is in use
  * counts as a usage error. */
 static gboolean listen_for_metrics(Serve *serve, GError **error) {
   const QfsOptions *options = serve->options;
-  if (options->metrics_len == 0)
+  if (serve->http == NULL)
     return TRUE;
   serve->metrics =
-      qfs_metrics_http_listen((const struct sockaddr *)&options->metrics, options->metrics_len,
-                              port_timeout_us(options->engine.store), error);
+      serve->http->listen((const struct sockaddr *)&options->metrics, options->metrics_len,
+                          port_timeout_us(options->engine.store), error);
   return serve->metrics != NULL;
 }
 
@@ -633,7 +650,8 @@ static QfsEngine *open_embedded(Serve *serve, GError **error) {
 /* Opens, mounts and serves the store, and closes it after the unmount. Returns the exit status,
  * and sets *error if the startup failed. */
 static int run(Serve *serve, GError **error) {
-  if (!qfs_process_limits_check(serve->options->engine.nodes, error))
+  if (!qfs_process_limits_check(serve->options->engine.nodes, error) ||
+      !load_metrics_module(serve, error))
     return CLI_FAILED;
   if (!listen_for_metrics(serve, error))
     return CLI_USAGE;
@@ -671,14 +689,14 @@ static int run(Serve *serve, GError **error) {
     }
     check_root_owner(serve);
     if (!qfs_watchdog_watch(&serve->watchdog, serve->own.minor,
-                            qfs_metrics_http_socket(serve->metrics)))
+                            serve->metrics != NULL ? serve->http->socket(serve->metrics) : -1))
       g_info("the watchdog process is not running; if the daemon is killed, %s may not be released "
              "immediately",
              serve->point->path);
     result = qfs_fs_run(serve->fs) == 0 ? CLI_OK : CLI_FAILED;
     qfs_daemon_ending(serve->daemon);
     /* Release the metrics port first, because the next mount may be waiting for it. */
-    g_clear_pointer(&serve->metrics, qfs_metrics_http_free);
+    stop_metrics(serve);
     if (!unmount_store(serve))
       result = CLI_FAILED;
     /* Remove the mount point before closing the store. A new daemon that is waiting for the
@@ -722,7 +740,7 @@ int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboo
   g_thread_unref(g_thread_new("signals", handle_signals, &serve));
   int status = is_prepared ? run(&serve, &error) : CLI_FAILED;
   qfs_starting_withdraw();
-  qfs_metrics_http_free(serve.metrics);
+  stop_metrics(&serve);
   qfs_ephemeral_remove(serve.temporary);
   /* Report a failure only after cleaning up, because the caller may retry immediately. */
   if (error != NULL) {

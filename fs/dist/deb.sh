@@ -17,13 +17,13 @@ for tool in dpkg-deb:dpkg dpkg-shlibdeps:dpkg-dev gzip:gzip; do
   }
 done
 
-# The package always contains the etcd engine.
+# The package always contains both modules.
 # shellcheck source=tests/lib/packages.sh
 . "$source/tests/lib/packages.sh"
-if ! build_has_etcd "$build"; then
+if ! build_has_modules "$build" etcd metrics; then
   packages_require module
   meson setup --reconfigure "$build" "$source"
-  ninja -C "$build" quorumfs
+  ninja -C "$build" programs
 fi
 
 work=$(mktemp -d)
@@ -91,7 +91,7 @@ END
 find_libraries() {
   mkdir "$work/debian"
   printf 'Source: quorumfs\n\nPackage: quorumfs\nArchitecture: any\n' >"$work/debian/control"
-  (cd "$work" && dpkg-shlibdeps -O -e"$root/usr/bin/quorumfs" -e"$root/usr/lib/quorumfs/quorumfs-etcd.so") |
+  (cd "$work" && dpkg-shlibdeps -O "$root/usr/bin/quorumfs" "$root"/usr/lib/quorumfs/*.so) |
     sed -n 's/^shlibs:Depends=//p'
 }
 

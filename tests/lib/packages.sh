@@ -11,7 +11,9 @@ llvm_version=19
 #
 #   build     mount.sh and every tier
 #   default   every tier of tests/run.sh
-#   module    the etcd engine, for mount.sh -o engine=etcd, the Debian package and the other tiers
+#   module    both modules, for the Debian package and the other tiers
+#   module-etcd, module-metrics
+#             one module, for mount.sh -o engine=etcd or -o metrics=PORT
 #   full      the mount tests of the other tiers
 #   etcd      the tests that start etcd and an S3 server
 #   llvm      the linters, the sanitizers and the fuzzers
@@ -34,12 +36,12 @@ build        libsqlite3-dev       has_library sqlite3 3.40
 build        libxxhash-dev        has_library libxxhash 0.8
 build        libzstd-dev          has_library libzstd 1.5
 build        libmount-dev         has_library mount 2.38
-build        libmicrohttpd-dev    has_library libmicrohttpd 0.9.75
-module       libcurl4-openssl-dev has_library libcurl 7.88
-module       libnghttp2-dev       has_library libnghttp2 1.52
-module       libprotobuf-c-dev    has_library libprotobuf-c 1.4
-module       protobuf-c-compiler  has_command protoc-c
-module       glib-networking      has_gio_tls
+module,module-metrics libmicrohttpd-dev    has_library libmicrohttpd 0.9.75
+module,module-etcd    libcurl4-openssl-dev has_library libcurl 7.88
+module,module-etcd    libnghttp2-dev       has_library libnghttp2 1.52
+module,module-etcd    libprotobuf-c-dev    has_library libprotobuf-c 1.4
+module,module-etcd    protobuf-c-compiler  has_command protoc-c
+module,module-etcd    glib-networking      has_gio_tls
 default      acl                  has_command setfacl
 default      attr                 has_command getfattr
 default      jq                   has_command jq
@@ -177,9 +179,14 @@ packages_require() {
   return 1
 }
 
-# build_has_etcd BUILD: succeeds if this build directory is configured to build the etcd engine. If
-# it is not, install the group `module` and run `meson setup --reconfigure`.
-build_has_etcd() { grep -qs '^build quorumfs-etcd\.so:' "$1/build.ninja"; }
+# build_has_modules BUILD NAME...: succeeds if this build directory is configured to build these modules, which are
+# etcd and metrics. If it is not, install their packages and run `meson setup --reconfigure`.
+build_has_modules() {
+  local name
+  for name in "${@:2}"; do
+    grep -qs "^build quorumfs-$name\.so:" "$1/build.ninja" || return
+  done
+}
 
 # packages_may_install PACKAGE...: succeeds for root and for a user who can use sudo. Only on a
 # terminal does sudo get the chance to ask for a password.

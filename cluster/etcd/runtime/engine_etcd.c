@@ -434,4 +434,4 @@ static QfsEngine *open_engine(const QfsEngineConfig *config, GError **error) {
   return NULL;
 }
 
-const QfsEtcdModule qfs_etcd_module = {qfs_etcd_build, open_engine};
+const QfsEtcdModule qfs_etcd_module = {qfs_module_build, open_engine};

@@ -54,8 +54,8 @@ static int listen_at(const struct sockaddr *address, socklen_t len) {
   return -1;
 }
 
-QfsMetricsHttp *qfs_metrics_http_listen(const struct sockaddr *address, socklen_t address_len,
-                                        gint64 timeout_us, GError **error) {
+static QfsMetricsHttp *http_listen(const struct sockaddr *address, socklen_t address_len,
+                                   gint64 timeout_us, GError **error) {
   const gint64 until_us = g_get_monotonic_time() + timeout_us;
   int fd;
   while ((fd = listen_at(address, address_len)) < 0 && errno == EADDRINUSE &&
@@ -80,12 +80,12 @@ QfsMetricsHttp *qfs_metrics_http_listen(const struct sockaddr *address, socklen_
   return http;
 }
 
-const char *qfs_metrics_http_url(const QfsMetricsHttp *http) {
+static const char *http_url(const QfsMetricsHttp *http) {
   return http->url;
 }
 
-int qfs_metrics_http_socket(const QfsMetricsHttp *http) {
-  return http != NULL ? http->socket : -1;
+static int http_socket(const QfsMetricsHttp *http) {
+  return http->socket;
 }
 
 /* ---- Deadlines ---- */
@@ -197,8 +197,8 @@ static enum MHD_Result answer(void *user_data, struct MHD_Connection *connection
                               g_strdup("the store is not mounted\n"));
 }
 
-gboolean qfs_metrics_http_start(QfsMetricsHttp *http, QfsMetricsText text, gpointer user_data,
-                                GError **error) {
+static gboolean http_start(QfsMetricsHttp *http, QfsMetricsText text, gpointer user_data,
+                           GError **error) {
   http->text = text;
   http->user_data = user_data;
   http->server =
@@ -215,9 +215,7 @@ gboolean qfs_metrics_http_start(QfsMetricsHttp *http, QfsMetricsText text, gpoin
   return FALSE;
 }
 
-void qfs_metrics_http_free(QfsMetricsHttp *http) {
-  if (http == NULL)
-    return;
+static void http_free(QfsMetricsHttp *http) {
   /* Release the port even if another process also has the socket open. */
   shutdown(http->socket, SHUT_RDWR);
   if (http->server != NULL) {
@@ -231,3 +229,10 @@ void qfs_metrics_http_free(QfsMetricsHttp *http) {
   g_free(http->url);
   g_free(http);
 }
+
+const QfsMetricsModule qfs_metrics_module = {.build = qfs_module_build,
+                                             .listen = http_listen,
+                                             .url = http_url,
+                                             .socket = http_socket,
+                                             .start = http_start,
+                                             .free = http_free};

@@ -24,7 +24,7 @@ passes "the systemd unit starts the installed program" test -x "$root$(program_o
 is "$(ls "$prefix/share/doc/quorumfs/monitoring")" "alerts.yml
 grafana.json" "the examples for Prometheus and Grafana are installed"
 
-for file in "$QUORUMFS" "$build/quorumfs-etcd.so"; do
+for file in "$QUORUMFS" "$build"/quorumfs-{etcd,metrics}.so; do
   has "$(nm -D "$file")" __stack_chk_fail "${file##*/} has a stack protector"
   is "$(readelf -dlW "$file" | grep -oE 'GNU_RELRO|BIND_NOW' | sort -u | xargs)" "BIND_NOW GNU_RELRO" \
     "${file##*/} has full RELRO"
@@ -45,7 +45,7 @@ has "$(hardening_of "$work/packager")" \
 passes "meson setup accepts another prefix" meson setup --buildtype=release --prefix=/opt/any "$work/any" "$top"
 has "$(hardening_of "$work/any") $(cc -O2 -dM -E - </dev/null | grep FORTIFY)" _FORTIFY_SOURCE \
   "a release has fortified calls"
-cp -p "$QUORUMFS" "$build/quorumfs-etcd.so" "$work/any"
+cp -p "$QUORUMFS" "$build"/quorumfs-{etcd,metrics}.so "$work/any"
 passes "meson install succeeds with another prefix" env DESTDIR="$work/there" meson install -C "$work/any" --no-rebuild
 any=$work/there/opt/any
 is "$(pages_named "$any")" "$(cd "$work/there" && find . -name '*.md' | sed 's/^\.//' | sort)" \

@@ -48,13 +48,15 @@ chmod +x "$work/cc32"
 has "$(CC=$work/cc32 meson setup "$work/build32" "$top" 2>&1)" \
   "ERROR: Problem encountered: quorumfs needs a 64-bit system" "a build with 32-bit pointers stops"
 
-# ---- a machine without the libraries of the etcd engine ----
+# ---- a machine without the libraries of the modules ----
 # shellcheck source=tests/lib/packages.sh
 . "$top/tests/lib/packages.sh"
 mkdir "$work/tools"
 cat >"$work/tools/pkg-config" <<END
 #!/bin/sh
-case "\$*" in *libnghttp2*) [ -e "$work/installed" ] || exit 1 ;; esac
+for library in libnghttp2 libmicrohttpd; do
+  case "\$*" in *\$library*) grep -qs \$library "$work/installed" || exit 1 ;; esac
+done
 exec $(command -v pkg-config) "\$@"
 END
 cat >"$work/tools/apt-get" <<END
@@ -67,19 +69,33 @@ cat >"$work/tools/ninja" <<END
 #!/bin/sh
 [ "\$1" = -C ] || exec $(command -v ninja) "\$@"
 cp "$QUORUMFS" "\$2"
+shift 2 && echo "\$*" >"$work/targets"
 END
 chmod +x "$work/tools"/*
 mount_sh() { PATH=$work/tools:$PATH QUORUMFS_BUILD_DIR=$work/build "$top/mount.sh" "$@" 2>&1; }
 
 has "$(mount_sh -o "store=$store,wibble" "$mnt")" wibble "mount.sh builds and runs the program without those libraries"
 passes "mount.sh installs nothing for the embedded engine" test ! -e "$work/installed"
-passes "the build has no etcd engine" not build_has_etcd "$work/build"
+passes "the build has no etcd engine" not build_has_modules "$work/build" etcd
 passes "the build has the etcd simulator" grep -q sim-etcd-first "$work/build/meson-info/intro-tests.json"
 has "$(mount_sh -o ro -o engine=etcd,endpoints=http://127.0.0.1:1 "$mnt")" \
   "to build it, mount with './mount.sh -o engine=etcd" "a program without the module says how to get it"
 has "$(cat "$work/installed")" libnghttp2-dev "mount.sh installs the libraries for engine=etcd"
-passes "mount.sh adds the etcd engine to the existing build" build_has_etcd "$work/build"
-rm "$work/installed" && ln -sf /bin/false "$work/tools/ninja"
-has "$(mount_sh -o "store=$store" "$mnt")" "to build without it, delete $work/build" \
-  "mount.sh says what to do once those libraries are gone"
+passes "mount.sh adds the etcd engine to the existing build" build_has_modules "$work/build" etcd
+is "$(cat "$work/targets")" "quorumfs quorumfs-etcd.so" "mount.sh builds the etcd module for engine=etcd"
+
+passes "the build has no metrics listener" not build_has_modules "$work/build" metrics
+has "$(mount_sh -o "store=$store,metrics=0" "$mnt")" "to build it, mount with './mount.sh -o metrics=PORT'" \
+  "a program without the metrics module says how to get it"
+passes "that mount creates no store" test ! -e "$store"
+has "$(tail -1 "$work/installed")" libmicrohttpd-dev "mount.sh installs the library for metrics="
+passes "mount.sh adds the metrics listener to the existing build" build_has_modules "$work/build" metrics
+is "$(cat "$work/targets")" "quorumfs quorumfs-metrics.so" "mount.sh builds the metrics module for metrics="
+
+mount_sh -o "store=$store,wibble" "$mnt" >/dev/null
+is "$(cat "$work/targets")" quorumfs "mount.sh builds no module that it is not asked for"
+is "$(ninja -C "$work/build" -t commands quorumfs | grep -cE 'libetcd|protoc-c|microhttpd')" 0 \
+  "the program is built without the modules and their libraries"
+is "$(ninja -C "$work/build" -t commands programs | grep -oE -e '-o quorumfs(-[a-z]+\.so)? ' | sort | xargs)" \
+  "-o quorumfs -o quorumfs-etcd.so -o quorumfs-metrics.so" "the target 'programs' has both modules"
 finish

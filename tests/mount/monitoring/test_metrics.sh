@@ -12,6 +12,9 @@ for value in 65536 -1 web 127.0.0.1 127.0.0.1: :9400 localhost:9400 ::1:9400 '[:
   refused "$value" "invalid option metrics=$value: expected a port"
 done
 mount_store nodes=3,metrics=0 || exit 1
+passes "the daemon loads the HTTP library for metrics=" grep -q libmicrohttpd "/proc/$daemon/maps"
+loaded=$(LD_DEBUG=files "$QUORUMFS" get "$mnt/absent" 2>&1)
+is "$(grep -oE 'lib(glib|microhttpd|gnutls)' <<<"$loaded" | sort -u)" libglib "a command loads no HTTP or TLS library"
 url=$(sed -n 's/^metrics  *//p' "$mnt/.quorumfs/status")
 passes "with metrics=0, status reports the chosen port" grep -qxE 'http://127\.0\.0\.1:[1-9][0-9]*/metrics' <<<"$url"
 has "$(cat "$mnt/.quorumfs/status.json")" "\"metrics_url\" : \"$url\"" "status.json reports the metrics URL"
