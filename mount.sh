@@ -84,7 +84,7 @@ build_program() {
   exec 9<"$build"
   flock 9
   if [ ! -e "$build/build.ninja" ]; then
-    echo "mount.sh: building quorumfs; the first build takes about a minute" >&2
+    echo "mount.sh: building quorumfs; the first build takes a minute or two" >&2
     quietly meson setup --buildtype=release "$build" "$top"
   elif ! build_has_modules "$build" "${modules[@]}"; then
     quietly meson setup --reconfigure "$build" "$top"

@@ -60,10 +60,11 @@ check_scripts() {
 }
 
 # The tests compile many of the product's files a second time. Their commands are left out, so that
-# each file is checked once.
+# each file is checked once. clang cannot read the precompiled header, which would also hide a missing include.
 check_product() {
   build_has_modules "$build" etcd metrics || { echo "$build lacks a module; run tests/run.sh --full lint" && return 1; }
-  jq 'map(select((.output | startswith("tests/") | not) and (.file | test("(^|/)\\.\\./|^/"))))' \
+  jq 'map(select((.output | startswith("tests/") | not) and (.file | test("(^|/)\\.\\./|^/"))) |
+    .command |= sub(" -fpch-preprocess -include [^ ]*"; ""))' \
     "$build/compile_commands.json" >"$work/compile_commands.json" || return
   find cluster fs storage -name '*.c' -print0 |
     xargs -0 -n 10 -P "$(nproc)" "clang-tidy-$llvm_version" -p "$work" --quiet 2>&1 |

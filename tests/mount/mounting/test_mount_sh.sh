@@ -140,7 +140,7 @@ sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))' env PATH="$work/to
     QUORUMFS_BUILD_DIR="$work/new-build" "$script" "$@" </dev/null
 }
 export QUORUMFS
-building="mount.sh: building quorumfs; the first build takes about a minute"
+building="mount.sh: building quorumfs; the first build takes a minute or two"
 said=$(build_on_terminal -o "store=$store" "$mnt")
 is "$? $(tr '\r' '\n' <<<"$said" | sed 's/\x1b\[K//g' | grep . | head -n 4)" "0 $building
 [1/2]
