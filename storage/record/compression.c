@@ -1,8 +1,7 @@
 /* compression.c - compresses and decompresses with libzstd. See compression.h. */
 #include "storage/record/compression.h"
 
-#include "storage/record/record.h"
-
+#include <string.h>
 #include <zstd.h>
 
 /* Higher levels save a few percent more of a source tree, and take twice as long. */
@@ -16,6 +15,12 @@ G_STATIC_ASSERT(SAMPLE_RUNS *SAMPLE_RUN_BYTES <= PLAIN_MIN_BYTES);
 /* The memory that the cache keeps alive. Half of it is plain bytes. That exceeds the write buffers,
  * which the nodes flush at different times. */
 #define CACHE_BYTES (24u << 20)
+/* After this many futile attempts in a row, most chunks of a value are skipped. Files of mixed content
+ * have shorter runs, and giving up after four attempts costs them 7% more space. */
+#define FUTILE_ATTEMPTS_MAX 32
+/* One chunk in this many is still tried. It is a prime, so that the attempts do not always meet the
+ * same part of a layout whose period is a power of two. */
+#define PROBE_PERIOD 17
 
 /* ---- Contexts ---- */
 
@@ -44,16 +49,21 @@ static void pool_return(Pool *pool, gpointer context) {
 
 /* ---- Compression ---- */
 
-/* Estimates from a sample how often two bytes are equal (the collision entropy of Renyi, 1961). For
- * data that is encrypted or already compressed, that happens for one pair in 256. */
-static gboolean looks_random(const guint8 *data, gsize len) {
+/* Counts the pairs of equal bytes in a sample (the collision entropy of Renyi, 1961). Returns 0 if
+ * `plain` is not worth an attempt, because of its size or because it looks random. In data that is
+ * encrypted or already compressed, one pair in 256 is equal. */
+static guint redundancy_of(GBytes *plain) {
+  gsize len;
+  const guint8 *data = g_bytes_get_data(plain, &len);
+  if (len < PLAIN_MIN_BYTES || len > PLAIN_MAX_BYTES)
+    return 0;
   const guint n = SAMPLE_RUNS * SAMPLE_RUN_BYTES;
   guint16 seen[256] = {0};
   guint equal_pairs = 0;
   for (guint run = 0; run < SAMPLE_RUNS; run++)
     for (guint i = 0; i < SAMPLE_RUN_BYTES; i++)
       equal_pairs += seen[data[len / SAMPLE_RUNS * run + i]]++;
-  return equal_pairs < n * (n - 1) / 2 / 256 * 3 / 2;
+  return equal_pairs < n * (n - 1) / 2 / 256 * 3 / 2 ? 0 : equal_pairs;
 }
 
 static GBytes *make_frame(gconstpointer data, gsize len) {
@@ -115,11 +125,9 @@ static Entry *entry_of(guint64 digest, gsize len) {
   return g_atomic_rc_box_acquire(entry);
 }
 
-GBytes *qfs_compress(GBytes *plain) {
+static GBytes *shared_frame(GBytes *plain) {
   gsize len;
   const guint8 *data = g_bytes_get_data(plain, &len);
-  if (len < PLAIN_MIN_BYTES || len > PLAIN_MAX_BYTES || looks_random(data, len))
-    return NULL;
   Entry *entry = entry_of(qfs_digest(data, len), len);
   g_mutex_lock(&entry->lock);
   if (entry->plain == NULL) {
@@ -132,6 +140,43 @@ GBytes *qfs_compress(GBytes *plain) {
                   : entry->frame != NULL              ? g_bytes_ref(entry->frame)
                                                       : NULL;
   g_atomic_rc_box_release_full(entry, entry_clear);
+  return frame;
+}
+
+GBytes *qfs_compress(GBytes *plain) {
+  return redundancy_of(plain) > 0 ? shared_frame(plain) : NULL;
+}
+
+/* Moves the entry of `object` to the front and returns it. A new entry replaces the last one. */
+static QfsFutileRun *run_of(QfsCompressionHistory *history, QfsObjectId object) {
+  QfsFutileRun *runs = history->runs;
+  guint at = 0;
+  while (at < G_N_ELEMENTS(history->runs) - 1 && !qfs_object_equal(runs[at].object, object))
+    at++;
+  const QfsFutileRun run =
+      qfs_object_equal(runs[at].object, object) ? runs[at] : (QfsFutileRun){.object = object};
+  memmove(runs + 1, runs, at * sizeof run);
+  runs[0] = run;
+  return runs;
+}
+
+GBytes *qfs_compress_chunk(QfsCompressionHistory *history, QfsObjectId object, guint64 index,
+                           GBytes *plain) {
+  const guint redundancy = redundancy_of(plain);
+  if (redundancy == 0) /* Rejecting it has cost nothing, so it is no reason to skip other chunks. */
+    return NULL;
+  QfsFutileRun *run = run_of(history, object);
+  /* The choice depends on the index, so that all replicas try the same chunks and share the work. */
+  if (run->attempts >= FUTILE_ATTEMPTS_MAX && redundancy <= run->redundancy &&
+      index % PROBE_PERIOD != 0)
+    return NULL;
+  GBytes *frame = shared_frame(plain);
+  if (frame != NULL) {
+    *run = (QfsFutileRun){.object = object};
+  } else {
+    run->attempts++;
+    run->redundancy = MAX(run->redundancy, redundancy);
+  }
   return frame;
 }
 

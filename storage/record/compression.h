@@ -7,17 +7,36 @@
  * cached, and only the first replica does the work. The cache keeps no reference to its input, which
  * may be a slice of a much larger buffer.
  *
- * Threading: any thread may call these functions. qfs_compress may wait for another thread that is
+ * Threading: any thread may call these functions. Compression may wait for another thread that is
  * compressing the same bytes. Errors: a result of NULL, as described below.
  */
 #pragma once
 
-#include <glib.h>
+#include "storage/record/record.h"
+
+/* The latest attempts to compress the chunks of one value, none of which has produced a frame. */
+typedef struct {
+  QfsObjectId object;
+  guint64 attempts;
+  guint redundancy; /* The highest number of equal pairs of bytes in their samples. */
+} QfsFutileRun;
+
+/* The state of qfs_compress_chunk, for one thread at a time. It starts as zeros and owns no memory. */
+typedef struct {
+  QfsFutileRun runs[64]; /* The most recently written value is first. */
+} QfsCompressionHistory;
 
 /* Returns a new reference to one Zstandard frame of `plain`, with its content size. Returns NULL if
  * `plain` is short or larger than 64 KiB, if a sample of it looks random, or if the frame would not be
  * an eighth smaller. */
 GBytes *qfs_compress(GBytes *plain);
+/* Like qfs_compress, for chunk `index` of the value `object`. Data such as floating-point numbers does
+ * not look random, yet shrinks too little, and finding that out costs more than storing it. After 32
+ * such chunks of a value in a row, this function therefore tries only every 17th chunk, and those whose
+ * sample looks more redundant than any of them. It returns NULL for the others, until a chunk has
+ * shrunk. A value starts afresh once 64 others have been tried since its last chunk. */
+GBytes *qfs_compress_chunk(QfsCompressionHistory *history, QfsObjectId object, guint64 index,
+                           GBytes *plain);
 /* Returns the content of the `len` bytes at `frame`, which may be corrupt or forged. Returns NULL
  * unless they are exactly one valid frame with a content size from 1 to `size_max` and at most
  * 64 KiB. Allocates no more than that size. */

@@ -84,6 +84,74 @@ static void test_cache_keeps_no_input_alive(void) {
   g_assert_true(is_released);
 }
 
+/* ---- Chunks that do not shrink ---- */
+
+typedef enum {
+  NOISE,
+  FLOATS,    /* Does not look random, but shrinks by less than an eighth. */
+  DISGUISED, /* Shrinks, although its sample equals that of FLOATS. Its frame reveals an attempt. */
+  TEXT,
+} Content;
+
+static GBytes *chunk_of(Content content) {
+  if (content == TEXT)
+    return g_bytes_new_take(text_of(1, QFS_CHUNK_SIZE), QFS_CHUNK_SIZE);
+  g_autoptr(GRand) rand = g_rand_new_with_seed(1);
+  guint8 *data = g_malloc(QFS_CHUNK_SIZE);
+  for (guint i = 0; i < QFS_CHUNK_SIZE; i++) {
+    data[i] = (guint8)g_rand_int(rand);
+    if (content != NOISE && i % 8 == 7)
+      data[i] = 0x3f;
+    if (content == DISGUISED && i % 8192 >= 1024)
+      data[i] = 0;
+  }
+  return g_bytes_new_take(data, QFS_CHUNK_SIZE);
+}
+
+/* Offers the chunks from `first` to before `end` of several values in turn, and counts the frames. */
+static guint count_frames(QfsCompressionHistory *history, guint values, Content content,
+                          guint first, guint end) {
+  g_autoptr(GBytes) plain = chunk_of(content);
+  guint frames = 0;
+  for (guint index = first; index < end; index++)
+    for (guint value = 1; value <= values; value++) {
+      g_autoptr(GBytes) frame = qfs_compress_chunk(history, (QfsObjectId){1, value}, index, plain);
+      frames += frame != NULL;
+    }
+  return frames;
+}
+
+static void test_futile_attempts_stop_until_a_probe_shrinks(void) {
+  for (guint values = 1; values <= 64; values *= 4) {
+    QfsCompressionHistory history = {0};
+    g_assert_cmpuint(count_frames(&history, values, FLOATS, 0, 35), ==, 0);
+    g_assert_cmpuint(count_frames(&history, values, DISGUISED, 35, 51), ==, 0);
+    g_assert_cmpuint(count_frames(&history, values, DISGUISED, 51, 60), ==, 9 * values);
+  }
+}
+
+static void test_short_runs_and_noise_skip_nothing(void) {
+  QfsCompressionHistory history = {0};
+  for (guint first = 0; first < 300; first += 100) {
+    g_assert_cmpuint(count_frames(&history, 1, FLOATS, first, first + 31), ==, 0);
+    g_assert_cmpuint(count_frames(&history, 1, NOISE, first + 31, first + 99), ==, 0);
+    g_assert_cmpuint(count_frames(&history, 1, DISGUISED, first + 99, first + 100), ==, 1);
+  }
+}
+
+static void test_text_after_futile_chunks_is_compressed_at_once(void) {
+  QfsCompressionHistory history = {0};
+  g_assert_cmpuint(count_frames(&history, 1, FLOATS, 0, 35), ==, 0);
+  g_assert_cmpuint(count_frames(&history, 1, TEXT, 35, 40), ==, 5);
+}
+
+static void test_futile_value_does_not_affect_others(void) {
+  QfsCompressionHistory history = {0};
+  g_assert_cmpuint(count_frames(&history, 64, FLOATS, 0, 35), ==, 0);
+  /* The 65th value takes the place of the first, but must not inherit its attempts. */
+  g_assert_cmpuint(count_frames(&history, 65, DISGUISED, 35, 36), ==, 1);
+}
+
 /* ---- Inline values ---- */
 
 static void put_compressed(Fixture *fixture, const char *key, const char *text) {
@@ -208,6 +276,30 @@ static void test_chunks_share_blocks(Fixture *fixture, gconstpointer data) {
   assert_chunks(fixture->replica, 29, 60);
   g_autofree char *reused = raw_text(fixture, "SELECT max(block) <= 16 FROM chunks");
   g_assert_cmpstr(reused, ==, "1");
+}
+
+static void test_replica_skips_futile_chunks(Fixture *fixture, gconstpointer data) {
+  g_autoptr(GBytes) floats = chunk_of(FLOATS), disguised = chunk_of(DISGUISED);
+  QfsReplica *replica = fixture->replica;
+  put_chunks(fixture, 0, 0);
+  for (guint i = 0; i < 60; i++) {
+    const QfsChunk chunk = {.object = OBJECT,
+                            .index = i,
+                            .version = 1,
+                            .seq = i + 2,
+                            .data = i < 35 ? floats : disguised};
+    begin(replica);
+    g_assert_true(replica->ops->chunk_put(replica, &chunk, NULL));
+    commit(replica);
+  }
+  g_autofree char *compressed =
+      raw_text(fixture, "SELECT count(*) || ' from ' || min(idx) FROM chunks WHERE compressed");
+  g_assert_cmpstr(compressed, ==, "9 from 51");
+  for (guint i = 0; i < 60; i++) {
+    g_autoptr(QfsChunk) chunk = NULL;
+    g_assert_true(replica->ops->chunk_get(replica, OBJECT, i, 1, &chunk, NULL, NULL));
+    g_assert_true(g_bytes_equal(chunk->data, i < 35 ? floats : disguised));
+  }
 }
 
 /* The second round loses the chunk file, so that only the copy in the redo log remains. */
@@ -338,6 +430,15 @@ int main(int argc, char **argv) {
   g_test_add_func("/compression/frames-round-trip", test_frames_round_trip);
   g_test_add_func("/compression/useless-frames-are-skipped", test_useless_frames_are_skipped);
   g_test_add_func("/compression/replicas-share-one-frame", test_replicas_share_one_frame);
+  g_test_add_func("/compression/futile-attempts-stop-until-a-probe-shrinks",
+                  test_futile_attempts_stop_until_a_probe_shrinks);
+  g_test_add_func("/compression/short-runs-and-noise-skip-nothing",
+                  test_short_runs_and_noise_skip_nothing);
+  g_test_add_func("/compression/text-after-futile-chunks-is-compressed-at-once",
+                  test_text_after_futile_chunks_is_compressed_at_once);
+  g_test_add_func("/compression/futile-value-does-not-affect-others",
+                  test_futile_value_does_not_affect_others);
+  ADD("/compression/replica-skips-futile-chunks", test_replica_skips_futile_chunks);
   ADD("/compression/setting-affects-later-rows", test_setting_affects_later_rows);
   ADD("/compression/estimate-counts-compressed-bytes", test_estimate_counts_compressed_bytes);
   ADD("/compression/bad-frame-is-a-corrupt-row", test_bad_frame_is_a_corrupt_row);

@@ -19,6 +19,7 @@ static const char *fault_key; /* record_apply always fails for this key with a f
 static guint commits, durable_commits, rollbacks;
 static guint looks; /* Number of calls of the replica's `stats` operation. */
 static gboolean in_transaction;
+static GString *chunk_order; /* If not NULL, receives the index of each chunk that is stored. */
 
 static gboolean trip(GError **error) {
   if (countdown == 0 || --countdown > 0)
@@ -68,6 +69,8 @@ static gboolean f_record_get(QfsReplica *self, const char *key, QfsRecord **out,
 }
 
 static gboolean f_chunk_put(QfsReplica *self, const QfsChunk *chunk, GError **error) {
+  if (chunk_order != NULL)
+    g_string_append_printf(chunk_order, "%u", (guint)chunk->index);
   return !trip(error) && real->chunk_put(self, chunk, error);
 }
 
@@ -485,6 +488,18 @@ static void test_chunks_are_read_and_trimmed_by_version(Fixture *f, gconstpointe
   add_chunks(f, QFS_MESSAGE_DISCARD, object, 20, 1, NULL)->discard.rows = QFS_DISCARD_VERSION;
   run(f);
   g_assert_cmpuint(chunks_held(f, 0), ==, 1);
+}
+
+static void test_node_begins_a_write_at_its_own_third(Fixture *f, gconstpointer data) {
+  g_autoptr(GString) order = chunk_order = g_string_new(NULL);
+  add_chunks(f, QFS_MESSAGE_CHUNKS, (QfsObjectId){3, 4}, 10, 6, "x");
+  /* These rows belong to two writes, so they keep their order. */
+  const QfsMessage *rows = add_chunks(f, QFS_MESSAGE_CHUNKS, (QfsObjectId){3, 5}, 10, 3, "y");
+  ((QfsChunk *)rows->chunks->pdata[2])->seq++;
+  run(f);
+  chunk_order = NULL;
+  g_assert_cmpstr(order->str, ==, "450123012");
+  g_assert_cmpuint(chunks_held(f, 0), ==, 9);
 }
 
 static void test_large_object_is_dropped_in_steps(Fixture *f, gconstpointer data) {
@@ -908,6 +923,7 @@ int main(int argc, char **argv) {
       test_message_for_an_earlier_incarnation_is_dropped);
   ADD("intent-is-invisible-until-committed", test_intent_is_invisible_until_committed);
   ADD("chunks-are-read-and-trimmed-by-version", test_chunks_are_read_and_trimmed_by_version);
+  ADD("node-begins-a-write-at-its-own-third", test_node_begins_a_write_at_its_own_third);
   ADD("large-object-is-dropped-in-steps", test_large_object_is_dropped_in_steps);
   ADD("marks-only-rise-until-wiped", test_marks_only_rise_until_wiped);
   ADD("sync-without-a-mark-collects-no-statistics",
