@@ -88,6 +88,9 @@ void qfs_version_cache_note(QfsVersionCache *versions, const QfsRecord *record) 
   }
   head->timestamp = record->timestamp;
   head->seq = record->seq;
+  head->birth = record->birth;
+  head->digest = record->digest;
+  head->tail_offset = record->tail_offset;
   head->kind = (int)record->kind;
   head->value_bytes = qfs_record_value_bytes(record);
   if (record->is_placeholder) /* Its timestamp must not be compared. */

@@ -1,5 +1,5 @@
 /* version_cache.h - caches the timestamps of the rows that a replica's writer stored most
- * recently.
+ * recently, or is about to replace.
  *
  * When a key is written repeatedly, the last-writer-wins rule can use the cached timestamp
  * instead of reading the row. The cache also remembers a few ranges of keys in which it has every
@@ -21,8 +21,9 @@
 typedef struct {
   char *key; /* NULL if the slot is empty. */
   guint64 timestamp, seq;
-  int kind;            /* The row's QfsKind, or -1 if the key has no row. */
-  guint64 value_bytes; /* Result of qfs_record_value_bytes for the row. */
+  guint64 birth, digest, tail_offset; /* With the timestamp, these identify the row's tail. */
+  int kind;                           /* The row's QfsKind, or -1 if the key has no row. */
+  guint64 value_bytes;                /* Result of qfs_record_value_bytes for the row. */
 } QfsHead;
 
 typedef struct QfsVersionCache QfsVersionCache;
@@ -32,7 +33,7 @@ void qfs_version_cache_free(QfsVersionCache *versions); /* Accepts NULL. */
 /* Returns the cached entry for `key` (borrowed), or NULL on a cache miss. `versions` may be
  * NULL. */
 const QfsHead *qfs_version_cache_find(QfsVersionCache *versions, const char *key);
-/* Caches the timestamp, sequence number, kind and value size of a record that was just stored. If
+/* Caches the head of a record that was just stored or read. If
  * the record is a placeholder, removes the key's entry instead. */
 void qfs_version_cache_note(QfsVersionCache *versions, const QfsRecord *record);
 /* Notes that a lookup found no row. Returns TRUE for one in eight such lookups. The caller

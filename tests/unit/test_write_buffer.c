@@ -3,6 +3,7 @@
 #include "fault_vfs.h"
 #include "replica_fixture.h"
 
+#include "storage/log/write_buffer_private.h"
 #include "storage/os/page_time.h"
 #include "storage/sqlite/quarantine.h"
 #include <sys/stat.h>
@@ -1050,6 +1051,84 @@ static void test_replica_without_the_version_logs_it(Fixture *fixture, gconstpoi
   assert_entry_survives_crash(fixture, entry);
 }
 
+/* Like store_long_value, but the writer's version cache knows the row. */
+static QfsRecord *store_cached_value(Fixture *fixture) {
+  g_autofree char *text = g_strnfill(30000, 'a');
+  QfsRecord *version = value_of("key", 2, 2, text);
+  put(fixture->replica, version);
+  flush_to_tables(fixture->replica);
+  return version;
+}
+
+static int count_head_read(unsigned event, void *count, void *statement, void *sql) {
+  char *expanded = sqlite3_expanded_sql(statement);
+  *(guint *)count += g_str_has_prefix(expanded, "SELECT dir, name, ") &&
+                     g_str_has_suffix(expanded, "name = 'key'");
+  sqlite3_free(expanded);
+  return 0;
+}
+
+/* Deletes `version` and flushes the change. Returns how often the writer has read the row's head. */
+static guint head_reads_of_deletion(Fixture *fixture, const QfsRecord *version) {
+  const QfsWriteBuffer *buffer = qfs_buffer_of(fixture->replica);
+  sqlite3 *db = qfs_connection(buffer->tables)->db;
+  const guint64 before = stats_of(fixture->replica).value_bytes;
+  guint count = 0;
+  sqlite3_trace_v2(db, SQLITE_TRACE_STMT, count_head_read, &count);
+  g_autoptr(QfsRecord) entry = move_to_history(fixture, version);
+  g_assert_cmpuint(buffer->referenced_bytes, ==, 30000);
+  assert_entry_survives_crash(fixture, entry);
+  flush_to_tables(fixture->replica);
+  sqlite3_trace_v2(db, 0, NULL, NULL);
+  g_assert_cmpuint(stats_of(fixture->replica).value_bytes, ==, before - 30000);
+  return count;
+}
+
+static void test_deletion_does_not_read_a_cached_row(Fixture *fixture, gconstpointer data) {
+  g_autoptr(QfsRecord) version = store_cached_value(fixture);
+  g_assert_cmpuint(head_reads_of_deletion(fixture, version), ==, 0);
+}
+
+static void test_deletion_reads_another_row_once(Fixture *fixture, gconstpointer data) {
+  g_autoptr(QfsRecord) version = store_long_value(fixture, 'a');
+  /* A writer's first SQLite transaction clears its version cache. */
+  put_text(fixture->replica, "other", 3, 3, "");
+  flush_to_tables(fixture->replica);
+  g_assert_cmpuint(head_reads_of_deletion(fixture, version), ==, 1);
+}
+
+static void assert_deletion_logs_the_value(Fixture *fixture, const QfsRecord *version) {
+  g_autoptr(QfsRecord) entry = move_to_history(fixture, version);
+  g_assert_cmpuint(qfs_buffer_of(fixture->replica)->referenced_bytes, ==, 0);
+  assert_entry_survives_crash(fixture, entry);
+}
+
+static void test_cached_row_with_other_bytes_is_no_reference(Fixture *fixture, gconstpointer data) {
+  qfs_record_unref(store_cached_value(fixture));
+  g_autofree char *text = g_strnfill(30000, 'b');
+  g_autoptr(QfsRecord) version = value_of("key", 2, 2, text);
+  assert_deletion_logs_the_value(fixture, version);
+}
+
+static void test_removed_row_is_no_reference(Fixture *fixture, gconstpointer data) {
+  g_autoptr(QfsRecord) version = store_cached_value(fixture);
+  begin(fixture->replica);
+  g_assert_true(fixture->replica->ops->record_remove(fixture->replica, "key", NULL));
+  commit(fixture->replica);
+  assert_deletion_logs_the_value(fixture, version);
+}
+
+static void test_rolled_back_row_is_no_reference(Fixture *fixture, gconstpointer data) {
+  put_text(fixture->replica, "key", 1, 1, "older");
+  flush_to_tables(fixture->replica);
+  g_autofree char *text = g_strnfill(30000, 'a');
+  g_autoptr(QfsRecord) version = value_of("key", 2, 2, text);
+  begin(fixture->replica);
+  apply(fixture->replica, version, TRUE);
+  fixture->replica->ops->rollback(fixture->replica);
+  assert_deletion_logs_the_value(fixture, version);
+}
+
 static void test_reference_to_corrupt_row_is_reported(Fixture *fixture, gconstpointer data) {
   g_autoptr(QfsRecord) version = store_long_value(fixture, 'a');
   g_autoptr(QfsRecord) entry = move_to_history(fixture, version);
@@ -1160,6 +1239,12 @@ int main(int argc, char **argv) {
   FRONT("concurrent-readers-miss-no-commit", concurrent_readers_miss_no_commit);
   FRONT("deletion-does-not-log-the-value-again", test_deletion_does_not_log_the_value_again);
   FRONT("replica-without-the-version-logs-it", test_replica_without_the_version_logs_it);
+  FRONT("deletion-does-not-read-a-cached-row", test_deletion_does_not_read_a_cached_row);
+  FRONT("deletion-reads-another-row-once", test_deletion_reads_another_row_once);
+  FRONT("cached-row-with-other-bytes-is-no-reference",
+        test_cached_row_with_other_bytes_is_no_reference);
+  FRONT("removed-row-is-no-reference", test_removed_row_is_no_reference);
+  FRONT("rolled-back-row-is-no-reference", test_rolled_back_row_is_no_reference);
   FRONT("reference-to-corrupt-row-is-reported", test_reference_to_corrupt_row_is_reported);
   FRONT("late-pages-skip-no-record", test_late_pages_skip_no_record);
   FRONT("late-page-ends-in-second-chunk", test_late_page_ends_in_second_chunk);
