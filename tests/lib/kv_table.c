@@ -430,6 +430,7 @@ static QfsStatus serve_snapshots(KvTable *table, QfsRequest *request) {
   switch (request->snapshots.action) {
   case QFS_SNAPSHOTS_CHANGES:
   case QFS_SNAPSHOTS_SET_UNDO:
+  case QFS_SNAPSHOTS_FIND:
     return QFS_UNSUPPORTED;
   case QFS_SNAPSHOTS_LIST:
     request->snapshots.list = qfs_snapshot_list_new();

@@ -2,6 +2,9 @@
 #include "cluster/etcd/log/commit.h"
 #include "cluster/etcd/protocol/codec.h"
 
+/* A commit that seems to be further in the future was dated before a restart of the store's clock. */
+#define CLOCK_ERROR_MS 5000
+
 GBytes *etcd_head_encode(const EtcdHead *head) {
   GByteArray *out = g_byte_array_new();
   etcd_write_number(out, head->commit.placement);
@@ -9,6 +12,7 @@ GBytes *etcd_head_encode(const EtcdHead *head) {
   etcd_write_number(out, head->clock);
   etcd_write_bytes(out, head->note);
   etcd_write_number(out, head->witness);
+  etcd_write_number(out, (guint64)head->time_ms);
   return etcd_seal(out);
 }
 
@@ -20,6 +24,9 @@ EtcdHead etcd_head_decode(GBytes *value) {
   head.clock = etcd_read_number(&in);
   head.note = etcd_read_bytes(&in);
   head.witness = etcd_read_number(&in);
+  head.time_ms = (gint64)etcd_read_number(&in);
+  if (head.time_ms == 0)
+    head.time_ms = (gint64)(head.clock >> QFS_CLOCK_MS_SHIFT);
   return head;
 }
 
@@ -28,8 +35,8 @@ EtcdHead etcd_head_read(const EtcdMirror *mirror) {
   return etcd_head_decode(slot != NULL ? slot->value : NULL);
 }
 
-void etcd_commits_init(EtcdCommits *commits, EtcdSession *session) {
-  *commits = (EtcdCommits){session, g_hash_table_new(g_int64_hash, g_int64_equal)};
+void etcd_commits_init(EtcdCommits *commits, EtcdSession *session, const EtcdStoreClock *clock) {
+  *commits = (EtcdCommits){session, g_hash_table_new(g_int64_hash, g_int64_equal), clock};
 }
 
 void etcd_commits_clear(EtcdCommits *commits) {
@@ -54,6 +61,17 @@ static guint64 choose_witness(const EtcdSession *session) {
   return first + qfs_digest(writer, sizeof writer) % ETCD_WITNESSES_MAX;
 }
 
+/* Returns the time for a new commit. The times should rise with the revisions, although the hosts'
+ * readings of the store's clock differ slightly, and a new session may have only its wall clock. */
+static gint64 choose_time_ms(const EtcdCommits *commits) {
+  const EtcdHead last = etcd_head_read(commits->session->mirror);
+  g_bytes_unref(last.note);
+  const gint64 now_ms = etcd_store_clock_now_ns(commits->clock) / 1000000;
+  if (last.time_ms != 0 && !etcd_store_clock_is_known(commits->clock))
+    return last.time_ms;
+  return last.time_ms < now_ms + CLOCK_ERROR_MS ? MAX(last.time_ms, now_ms) : now_ms;
+}
+
 EtcdCommit *etcd_commit_send(EtcdCommits *commits, EtcdTxn *txn, GBytes *note) {
   EtcdSession *session = commits->session;
   EtcdCommit *commit = g_new(EtcdCommit, 1);
@@ -63,7 +81,7 @@ EtcdCommit *etcd_commit_send(EtcdCommits *commits, EtcdTxn *txn, GBytes *note) {
                          .epoch = session->epoch,
                          .gaps = session->mirror->gaps};
   const EtcdHead head = {commit->name, session->clock.last, note != NULL ? note : qfs_bytes_none(),
-                         choose_witness(session)};
+                         choose_witness(session), choose_time_ms(commits)};
   etcd_session_guard(session, txn);
   etcd_mirror_guard(session->mirror, txn);
   etcd_put(txn->then, etcd_mirror_head_key(session->mirror), etcd_head_encode(&head));

@@ -13,7 +13,7 @@
  */
 #pragma once
 
-#include "cluster/etcd/log/session.h"
+#include "cluster/etcd/log/store_clock.h"
 #include "cluster/status.h"
 
 /* The decoded value of ETCD_HEAD, which describes the most recent commit. */
@@ -22,6 +22,9 @@ typedef struct {
   guint64 clock;      /* The last timestamp of the writer's clock. */
   GBytes *note;    /* Description of the change for other hosts (coherence/notify.h). Never NULL. */
   guint64 witness; /* Number of the commit's witness (mirror.h), or 0 if it has none. */
+  /* The store's time when the commit was sent. Hosts up to version 0.10 neither write nor read this
+   * field, and their commits are dated by `clock`. */
+  gint64 time_ms;
 } EtcdHead;
 
 /* Encodes a value of ETCD_HEAD. */
@@ -55,10 +58,11 @@ typedef struct {
 typedef struct {
   EtcdSession *session;
   GHashTable *by_serial; /* This host's pending commits (EtcdCommit), by serial number. */
+  const EtcdStoreClock *clock;
 } EtcdCommits;
 
-/* These functions initialize and free the table of pending commits. `session` is borrowed. */
-void etcd_commits_init(EtcdCommits *commits, EtcdSession *session);
+/* These functions initialize and free the table of pending commits. The arguments are borrowed. */
+void etcd_commits_init(EtcdCommits *commits, EtcdSession *session, const EtcdStoreClock *clock);
 void etcd_commits_clear(EtcdCommits *commits);
 /* If the watch events that were just applied belong to a pending commit of this host, marks that
  * commit as successful and returns it. Otherwise returns NULL. `head` is the value that those

@@ -54,6 +54,7 @@ start_etcd single && mount_host a && mount_host b "$allow_other" || exit 1
 mkdir -p "$work/a/1/2/3" && echo old >"$work/a/1/2/3/f"
 is "$(least_cost b open_once "$work/b/1/2/3/f")" 1 "an open costs one etcd request at any directory depth"
 is "$(least_cost b write_once "$work/b/1/2/3/f")" 2 "echo > costs two etcd requests"
+is "$(least_cost b cat "$work/b/1/2/3/f")" 4 "cat costs four etcd requests"
 read_200() { for _ in {1..10}; do read_20 "$1"; done; }
 touch "$work"/a/1/2/3/name{1..250} && ls -l "$work/b/1/2/3" >/dev/null && read_200 "$work/b/1/2/3/f"
 costs b 199 read_200 "$work/b/1/2/3/f"

@@ -59,7 +59,7 @@ has "$(cat "$a/.quorumfs/last-error")" "not supported by the etcd engine" \
 fails_with 1 "not supported" "creating a snapshot is refused for a store in etcd" mkdir "$a/.quorumfs/snapshots/monday"
 has "$(cat "$a/.quorumfs/last-error")" "snapshots are not supported" \
   "last-error says that a store in etcd keeps no snapshots"
-fails_with 2 "not supported" "listing automatic snapshots is refused for a store in etcd" ls "$a/.quorumfs/at"
+fails_with 2 "not supported" "listing named snapshots is refused for a store in etcd" ls "$a/.quorumfs/snapshots"
 for command in "snapshot list" "snapshot create x" "snapshot delete x" "diff 1h --" "restore --at 1h"; do
   # shellcheck disable=SC2086 # The command has several words.
   fails_with 1 "snapshots are not supported" "$command says that a store in etcd keeps no snapshots" \
