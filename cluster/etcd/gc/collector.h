@@ -4,6 +4,10 @@
  * collects on command. It is safe for two hosts to collect concurrently. Work that fails is
  * retried in a later round. Every deletion is guarded (guard.h).
  *
+ * If that host cannot delete from the bucket, it says so in ETCD_BLOCKED. The hosts whose bucket has
+ * passed its checks (ownership.h) then collect garbage too. All of them do, because the next in line
+ * may be read-only or of an earlier version. The other jobs stay with the lowest clock ID.
+ *
  * Invariant:
  * - CL1. Garbage is deleted only after this host has seen it unused for `gc_delay`, measured
  *   by its own clock. Readers on other hosts thus have time to finish or to pin the data
@@ -43,6 +47,7 @@ typedef struct {
   struct {
     gint64 revision; /* The objects up to this revision are held, or 0 if they must be read. */
     gint64 until_us;
+    gint64 summary; /* The last revision of ETCD_TRASH_SUMMARY that this host has seen. */
     EtcdFuture *check;
   } all_held;
   GHashTable *abandoned_locks; /* Like `unused`, for the file locks of ended sessions. */
@@ -51,6 +56,7 @@ typedef struct {
   /* A deletion from the object store failed or was not permitted in the current round. */
   gboolean round_fails;
   gboolean is_blocked; /* `round_fails` was set in the current or the previous round. */
+  gint64 announce_us;  /* When the key in ETCD_BLOCKED may be written again. */
 
   EtcdTombstones tombstones;
   gint64 tombstones_us; /* Start time of the last periodic pass, or 0. */

@@ -314,7 +314,60 @@ static void test_unchecked_bucket_is_left_alone(void) {
   ASSERT_OK(site_put(site, owner, "large", SITE_LARGE_BYTES));
 }
 
+static guint count_rows(const Site *site, const char *table) {
+  g_autoptr(GArray) rows = server_rows(site->live.server, table, G_MAXINT64);
+  return rows->len;
+}
+
+static void configure(Site *site, Host *host, QfsSetting setting, guint64 value) {
+  QfsSettings changes = {0};
+  qfs_settings_set(&changes, setting, value);
+  QfsRequest *request = qfs_configure_request_new(&changes, NULL, NULL);
+  ASSERT_OK(site_submit(site, host, request));
+  qfs_request_free(request);
+}
+
+/* The oldest host has never reached the bucket, has lost it, or was mounted before it was added. */
+static void test_host_with_the_bucket_collects(void) {
+  enum { UNCHECKED, LOST, ABSENT };
+  for (guint fault = UNCHECKED; fault <= ABSENT; fault++) {
+    g_autoptr(Site) site = site_new();
+    Host *oldest = site_begin_mount(&site->live, fault == ABSENT ? MOUNT_NO_BUCKET : 0, 0);
+    site_run(site, fault == LOST ? SLEEP_MS : 0);
+    oldest->loses_listings = TRUE;
+    site_run(site, SITE_COLLECTED_MS);
+    const guint64 session = oldest->product->session.id;
+    Host *able = site_mount(site, &site->live, 0);
+    configure(site, able, QFS_SETTING_COMPACT, 10);
+    /* The trash first holds the blobs, and then releases them in a sweep by the oldest host. */
+    for (guint history_s = 0; history_s <= 60; history_s += 60) {
+      configure(site, able, QFS_SETTING_HISTORY, history_s);
+      ASSERT_OK(site_put(site, able, "garbage", SITE_LARGE_BYTES));
+      ASSERT_OK(site_remove(site, able, "garbage"));
+      site_run(site, 2 * history_s * 1000 + 2000 + 3 * SITE_GARBAGE_DELAY_S * 1000);
+      assert_objects(site, FALSE, "");
+    }
+    g_assert_cmpuint(oldest->product->session.id, ==, session);
+    g_assert_cmpuint(oldest->product->collector.compactions, >, 0);
+    g_assert_cmpuint(able->product->collector.compactions, ==, 0);
+    if (fault == ABSENT)
+      continue;
+
+    oldest->loses_listings = FALSE;
+    site_run(site, SITE_COLLECTED_MS);
+    g_assert_cmpuint(count_rows(site, ETCD_BLOCKED), ==, 0);
+    const guint64 collected = able->product->collector.blobs;
+    configure(site, able, QFS_SETTING_HISTORY, 0);
+    ASSERT_OK(site_put(site, able, "garbage", SITE_LARGE_BYTES));
+    ASSERT_OK(site_remove(site, able, "garbage"));
+    site_run(site, SITE_COLLECTED_MS);
+    assert_objects(site, FALSE, "");
+    g_assert_cmpuint(able->product->collector.blobs, ==, collected);
+  }
+}
+
 void restores_add(void) {
+  harness_add("/etcd/host-with-the-bucket-collects", test_host_with_the_bucket_collects);
   harness_add("/etcd/unchecked-bucket-is-left-alone", test_unchecked_bucket_is_left_alone);
   harness_add("/etcd/restores/sleeper-stops", test_sleeper_stops);
   harness_add("/etcd/restores/sleeper-cannot-commit", test_sleeper_cannot_commit);
