@@ -127,6 +127,13 @@ static void report_unknown_option(const char *command, const CliUsage *usage, co
   g_autofree char *name = qfs_options_name_of(option + strspn(option, "-"));
   g_autofree char *mount_option =
       find_short(entries, 'o') != NULL ? qfs_options_syntax(name) : NULL;
+  if (mount_option != NULL && usage->is_ephemeral && qfs_options_conflicts_with_ephemeral(name)) {
+    cli_fail(CLI_CODE_USAGE,
+             "%s: unknown option '%s'; this command's store is always temporary; for another "
+             "store, use 'quorumfs mount -o %s'",
+             command, option, mount_option);
+    return;
+  }
   if (mount_option != NULL) {
     cli_fail(CLI_CODE_USAGE, "%s: unknown option '%s'; did you mean '-o %s'?", command, option,
              mount_option);

@@ -139,8 +139,9 @@ typedef struct {
   /* Set if the arguments form another command to run. Option parsing then stops at the first
    * non-option argument. */
   gboolean runs_command;
-  gboolean takes_value; /* An argument may be arbitrary text, even text that starts with '-'. */
-  const char *too_many; /* Hint appended to the error "too many arguments"; may be NULL. */
+  gboolean is_ephemeral; /* The command mounts a temporary store. */
+  gboolean takes_value;  /* An argument may be arbitrary text, even text that starts with '-'. */
+  const char *too_many;  /* Hint appended to the error "too many arguments"; may be NULL. */
 } CliUsage;
 
 /* A paragraph for help texts that explains which store a command uses when PATH is omitted. It

@@ -151,7 +151,7 @@ static const char *synonym_of(const char *command, const char *word) {
       {NULL, "set", "put"},           {NULL, "cat", "get"},
       {NULL, "rm", "delete"},         {NULL, "rollback", "restore"},
       {NULL, "version", "--version"}, {NULL, "repair", "scrub --quick"},
-      {"gc", "--past", "history"},
+      {NULL, "history", "log"},       {"gc", "--past", "history"},
   };
   for (gsize i = 0; i < G_N_ELEMENTS(synonyms); i++)
     if (g_strcmp0(command, synonyms[i].command) == 0 && strcmp(word, synonyms[i].word) == 0)

@@ -116,6 +116,7 @@ int cli_with(int argc, char **argv) {
       .min = 1,
       .max = G_MAXINT,
       .runs_command = TRUE,
+      .is_ephemeral = TRUE,
   };
   int status = CLI_USAGE;
   g_auto(GStrv) command = cli_parse(argc, argv, &usage, entries, &status);
