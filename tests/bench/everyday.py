@@ -5,6 +5,7 @@ table also shows the FUSE requests and the node steps (messages and direct reads
 """
 
 import argparse
+import array
 import collections
 import contextlib
 import glob
@@ -95,6 +96,16 @@ def small_files(mode):
     return task
 
 
+@contextlib.contextmanager
+def get_command(given, place):
+    """Starts a process for each read: `quorumfs get` in a store, and `cat` elsewhere."""
+    with open(f"{place}/key", "wb") as file:
+        file.write(os.urandom(1024))
+    n = given.files // 8
+    loop = f"for ((i = 0; i < {n}; i++)); do {given.get_command} key; done >/dev/null"
+    yield lambda: shell(loop, place), n
+
+
 def database(journal):
     @contextlib.contextmanager
     def task(given, place):
@@ -152,12 +163,22 @@ def large_mib(given):
     return max(given.files // 16, 1)
 
 
-def large_file(copies):
+def random_mib():
+    return os.urandom(1 << 20)
+
+
+def floats_mib():
+    """Unlike random bytes, which zstd gives up on at once, these take long to compress and hardly shrink."""
+    draw = random.Random(1)
+    return array.array("d", (draw.gauss(0, 1) for _ in range(1 << 17))).tobytes()
+
+
+def large_file(make_block, copies=False):
     """Times writing a large file or, if `copies` is true, copying it within the filesystem."""
 
     @contextlib.contextmanager
     def task(given, place):
-        block = os.urandom(1 << 20)
+        block = make_block()
 
         def write():
             with open(f"{place}/large", "wb") as file:
@@ -194,8 +215,10 @@ TASKS = [
     Task("write", "write small files", "file", small_files("wb"), None),
     Task("read", "read them", "file", small_files("rb"), None),
     Task("append", "append to them", "file", small_files("ab"), None),
-    Task("write-large", "write a large file", "MiB", large_file(copies=False), None),
-    Task("copy-large", "cp of a large file", "MiB", large_file(copies=True), None),
+    Task("get-command", "quorumfs get, or cat", "call", get_command, None),
+    Task("write-large", "write a large random file", "MiB", large_file(random_mib), None),
+    Task("write-floats", "... of floating-point numbers", "MiB", large_file(floats_mib), None),
+    Task("copy-large", "cp of a large file", "MiB", large_file(random_mib, copies=True), None),
     Task("make", "make", "object", command("make -s -C tree", UNTAR, first_directory), None),
     Task("sed", "sed -i", "file", command("find tree -name '*.c' -exec sed -i s/long/int/ {} +", UNTAR), None),
     Task("sqlite-wal", "SQLite, WAL", "commit", database("wal"), 1.2),
@@ -221,6 +244,8 @@ def measure(given, task, peer, running, counts):
     """Returns the microseconds per operation and, if `counts` is true, the FUSE requests and node steps per
     operation."""
     place = tempfile.mkdtemp(dir=peer.mount or peer.files)
+    is_store = isinstance(peer, peers.Quorumfs)
+    given.get_command = shlex.join([os.path.abspath(f"{peer.build}/quorumfs"), "get"]) if is_store else "cat"
     with task.task(given, place) as (work, operations):
         wait_until_idle(running)
         before = counters(peer) if counts else []

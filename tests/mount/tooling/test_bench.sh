@@ -42,6 +42,9 @@ output=$(bench everyday.py --files 20 --rounds 1 --only copy --only commit --onl
 is $? 0 "everyday.py runs: $(tail -n 1 <<<"$output")"
 is "$(awk '/^(cp|git|8 KiB)/ && $NF >= 3 && $(NF - 1) >= 1' <<<"$output" | wc -l)" 4 \
   "everyday.py reports the requests and node steps per change"
+output=$(bench everyday.py --files 20 --rounds 1 --only get-command --only write-floats --peer ext4)
+is "$? $(grep -cE '^(quorumfs get|\.\.\. of floating)' <<<"$output")" "0 2" \
+  "everyday.py measures the get command and data that hardly compresses"
 output=$(bench clients.py --rounds 1 --seconds 0.02)
 is $? 0 "clients.py runs: $(tail -n 1 <<<"$output")"
 is "$(awk '/^put of 1,024 B, [0-9]+ clients / && $NF > 0 && $(NF - 1) > 0' <<<"$output" | wc -l)" 4 \
