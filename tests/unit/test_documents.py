@@ -16,6 +16,7 @@ GUIDES = "fs/doc"
 SEMANTICS = f"{GUIDES}/semantics.md"
 GUARANTEES = "tests/guarantees.md"
 README_MAX_LINES = 125  # About two screens.
+README_MAX_WORDS = 1300
 points = failed = 0
 
 
@@ -214,6 +215,7 @@ def main():
         for path in glob.glob(f"{top}/**/*.[ch]", root_dir=ROOT, recursive=True)
     ]
     readme_lines = texts["README.md"].count("\n")
+    readme_words = len(texts["README.md"].split())
 
     check("every test file that a document names exists", missing_files(everything))
     check("every cited test case exists", missing_cases(everything))
@@ -236,6 +238,7 @@ def main():
     check(
         "the README fits on two screens", [] if readme_lines <= README_MAX_LINES else [f"it has {readme_lines} lines"]
     )
+    check("the README is short", [] if readme_words <= README_MAX_WORDS else [f"it has {readme_words} words"])
     check("the labels of invariants are unique", repeated_labels({path: read(path) for path in sources}))
     check("these checks detect deliberate mistakes", undetected_mistakes())
     print(f"1..{points}")

@@ -6,21 +6,25 @@
 . "$top/tests/lib/recipe.sh"
 
 cell() {
-  sed -n '/^### Fault injection/,$p' "$top/fs/doc/scripting.md" | grep "^| .\?$1" | cut -d'|' -f$(($2 + 1)) |
+  sed -n '/^### Fault injection/,$p' "$top/fs/doc/scripting.md" | grep "^| $1" | cut -d'|' -f$(($2 + 1)) |
     cut -d'`' -f2
 }
 in_store() { quorumfs with -o timeout=30s bash -c "kv=\$QUORUMFS; $1" 2>&1; }
 write='echo value >$kv/key'
 
 for row in "EHOSTDOWN:Host is down" "ENOSPC:No space left"; do
-  error=${row%:*}
+  error="Writes fail with .${row%:*}"
   said=$(in_store "$(cell "$error" 2); $write; $(cell "$error" 3)
     quorumfs status --wait 1m \$kv && $write && echo recovered")
-  has "$said" "${row#*:}" "a write meets $error"
-  is "${said##*$'\n'}" recovered "the remedy ends $error"
+  has "$said" "${row#*:}" "a write meets ${row%:*}"
+  is "${said##*$'\n'}" recovered "the remedy ends ${row%:*}"
 done
-has "$($(cell EROFS 2) sh -c 'echo value >$QUORUMFS/key' 2>&1)" "Read-only" "a write meets EROFS"
-slow=$(cell "A delay" 2)
+said=$(in_store "$write; cat \$kv/key; $(cell Reads 2); cat \$kv/key; $(cell Reads 3)
+  quorumfs status --wait 1m \$kv && cat \$kv/key")
+has "$said" "/key: Host is down" "a read meets EHOSTDOWN"
+is "${said##*$'\n'}" value "the remedy lets the read succeed"
+has "$($(cell "Writes fail with .EROFS" 2) sh -c 'echo value >$QUORUMFS/key' 2>&1)" "Read-only" "a write meets EROFS"
+slow=$(cell "Writes take" 2)
 took_ms=$(in_store "$slow; start=\$(date +%s%3N); $write && echo \$((\$(date +%s%3N) - start)); ${slow/200ms/0}")
 passes "a write meets the delay" test "$took_ms" -ge 200
 
