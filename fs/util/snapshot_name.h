@@ -8,7 +8,9 @@
 #define QFS_SNAPSHOTS_NAME "snapshots"
 #define QFS_NO_HISTORY                                                                             \
   "snapshots are not supported by the etcd engine; use its trash: 'quorumfs log FILE' lists "      \
-  "versions for 'quorumfs get --at', and 'quorumfs undelete' restores deleted and replaced files"
+  "versions for 'quorumfs get --at', and 'quorumfs undelete' restores deleted and replaced "       \
+  "files; "                                                                                        \
+  "to read a tree as it was minutes ago, look below '.quorumfs/at/-2m'"
 
 /* Formats `time_s` (seconds since 1970) in UTC, as in "2026-12-18T10:00:00Z". The caller frees
  * the result. */

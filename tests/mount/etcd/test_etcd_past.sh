@@ -23,6 +23,8 @@ real=$QUORUMFS
 preload clockjump.so "QFS_CLOCK=$work/clock"
 mount_host b || exit 1
 QUORUMFS=$real
+rm -r "${work:?}/bin"
+. "$top/tests/lib/recipe.sh"
 passes "one host's clock is a minute fast" within 60 host_shows a 'any(.hosts[]; .clock_skew_ms > 50000)'
 
 # ---- a revision is the whole store ----
@@ -65,6 +67,27 @@ date_of_change() { sleep 2 && date -u +%FT%TZ && sleep 1; }
 echo early >"$b/dated" && early=$(date_of_change) && echo late >"$a/dated"
 is "$(cat {"$a","$b"}"/.quorumfs/at/$early/dated")" $'early\nearly' "a time is that of the store's clock on both hosts"
 fails_with 1 "No such file" "so is an age" stat "$b/.quorumfs/at/-$((SECONDS + 5))s"
+
+# ---- the recipes of the guide ----
+ln -s a "$work/kv"
+follow_guide() { # HEADING [SED-SCRIPT]
+  HOME=$work bash -ec "$(guide=etcd.md recipe "$1" | sed "${2-}")"
+}
+cp -a "$tree" "$a/app" && setfacl -m u:12:r "$a/app/short" && described=$(describe "$a/app") || exit 1
+follow_guide "Back up one revision" && mkdir "$work/unpacked" && tar --acls -C "$work/unpacked" -xf "$work/kv.tar"
+is "$? $(describe "$work/unpacked/app")" "0 $described" "the guide's backup has the tree"
+before_mistake=$(date_of_change)
+echo two >"$b/app/short" && touch -r "$tree/short" "$b/app/short" && rm -r "$b/app/dir" && touch "$b/app/junk"
+follow_guide "Copy a tree from an earlier state" "s/-2m/$before_mistake/"
+is "$? $(describe "$a/app") $(cat "$a/app/short")" "0 $described one" "the guide rolls a tree back"
+follow_guide "How long revisions last" >/dev/null
+is "$? $(grep -cE '^(compact|gc_delay)=1h' "$a/.quorumfs/config")" "0 2" "the guide raises the settings"
+for command in "diff 1m --" "restore --at 1m" "restore --at $revision"; do
+  # shellcheck disable=SC2086
+  fails_with 1 ".quorumfs/at/" "the refusal of ${command/$revision/rN} points to at/" "$QUORUMFS" $command "$a/app"
+done
+fails_with 2 ".quorumfs/at/" "so does that of get --at" "$QUORUMFS" get --at 1m "$a/app/short"
+"$QUORUMFS" config -q "$a" compact=0 && rm -r "$a/app" || exit 1
 
 # ---- two hosts write, rename and link ----
 relay_points env QUORUMFS="$QUORUMFS" SEED="$SEED" python3 "$top/tests/mount/etcd/past.py" "$etcd_endpoints" "$a" "$b"
@@ -125,6 +148,10 @@ random_bytes 200K >"$a/large" && revision=$(basename "$(present a)") && rm -r "$
   "$QUORUMFS" gc "$a" >/dev/null && mount_host b || exit 1
 fails_with 1 "Stale file handle" "a large file whose blobs are gone gives ESTALE" cat "$b/.quorumfs/at/$revision/large"
 passes "and is not taken for corruption" "$QUORUMFS" status "$b"
+"$QUORUMFS" config -q "$a" compact=1h
+has_ended_by_gc() { "$QUORUMFS" gc "$a" && ! test -e "$at/$revision"; }
+within 120 has_ended_by_gc
+is $? 0 "gc ends the earlier revisions"
 unmount_host b
 
 # ---- etcd is restored from a backup ----
