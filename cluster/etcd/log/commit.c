@@ -2,9 +2,6 @@
 #include "cluster/etcd/log/commit.h"
 #include "cluster/etcd/protocol/codec.h"
 
-/* A commit that seems to be further in the future was dated before a restart of the store's clock. */
-#define CLOCK_ERROR_MS 5000
-
 GBytes *etcd_head_encode(const EtcdHead *head) {
   GByteArray *out = g_byte_array_new();
   etcd_write_number(out, head->commit.placement);
@@ -61,15 +58,24 @@ static guint64 choose_witness(const EtcdSession *session) {
   return first + qfs_digest(writer, sizeof writer) % ETCD_WITNESSES_MAX;
 }
 
+/* Returns TRUE if a writable session has kept the store's clock running since the last commit. */
+static gboolean has_clock_of_head(const EtcdMirror *mirror) {
+  ETCD_FOR_EACH_SEAT (seat, mirror)
+    if (seat->revision < mirror->head && etcd_seat_is_writable(seat->key))
+      return TRUE;
+  return FALSE;
+}
+
 /* Returns the time for a new commit. The times should rise with the revisions, although the hosts'
  * readings of the store's clock differ slightly, and a new session may have only its wall clock. */
 static gint64 choose_time_ms(const EtcdCommits *commits) {
   const EtcdHead last = etcd_head_read(commits->session->mirror);
   g_bytes_unref(last.note);
   const gint64 now_ms = etcd_store_clock_now_ns(commits->clock) / 1000000;
-  if (last.time_ms != 0 && !etcd_store_clock_is_known(commits->clock))
+  if (last.time_ms != 0 && !etcd_store_clock_is_known(commits->clock) &&
+      has_clock_of_head(commits->session->mirror))
     return last.time_ms;
-  return last.time_ms < now_ms + CLOCK_ERROR_MS ? MAX(last.time_ms, now_ms) : now_ms;
+  return last.time_ms < now_ms + ETCD_CLOCK_ERROR_MS ? MAX(last.time_ms, now_ms) : now_ms;
 }
 
 EtcdCommit *etcd_commit_send(EtcdCommits *commits, EtcdTxn *txn, GBytes *note) {

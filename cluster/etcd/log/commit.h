@@ -16,6 +16,9 @@
 #include "cluster/etcd/log/store_clock.h"
 #include "cluster/status.h"
 
+/* A commit that seems to be further in the future was dated before a restart of the store's clock. */
+#define ETCD_CLOCK_ERROR_MS 5000
+
 /* The decoded value of ETCD_HEAD, which describes the most recent commit. */
 typedef struct {
   QfsObjectId commit; /* Unique ID of the commit, from etcd_session_unique. */

@@ -87,6 +87,11 @@ EtcdKey etcd_session_key(const EtcdSession *session, const char *table);
 void etcd_session_put(const EtcdSession *session, GArray *ops, const char *table, GBytes *value);
 /* Returns the session ID at the end of a key made by etcd_session_key. */
 guint64 etcd_session_of(const char *key);
+/* Returns TRUE if the seat with this key is not that of a read-only mount. */
+static inline gboolean etcd_seat_is_writable(const char *key) {
+  return etcd_key_number(ETCD_SEATS, key, 0) < 1u << (QFS_CLOCK_ID_BITS - 1);
+}
+
 /* Iterates over the seats of all sessions in the order of their clock IDs. Returns the seat after
  * `seat`, the first one if `seat` is NULL, or NULL at the end. */
 const EtcdSlot *etcd_next_seat(const EtcdMirror *mirror, const EtcdSlot *seat);

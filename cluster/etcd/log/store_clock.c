@@ -145,7 +145,7 @@ static gboolean is_answer(const EtcdStoreClock *clock, const Sample *sample) {
 static gboolean is_writable(const EtcdSlot *seat, const Sample *sample) {
   if (sample->written != 0 && !sample->is_legacy)
     return !sample->is_read_only;
-  return etcd_key_number(ETCD_SEATS, seat->key, 0) < 1u << (QFS_CLOCK_ID_BITS - 1);
+  return etcd_seat_is_writable(seat->key);
 }
 
 /* A seat is written only once, so its revision orders the sessions by age. */

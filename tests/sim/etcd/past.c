@@ -85,6 +85,30 @@ static void test_time_follows_the_clock_of_the_store(void) {
                     i < WRITES / 2 ? -QFS_STALE : (gint64)i + 1);
 }
 
+/* Four mounts follow each other. The second has a fast clock, and writes most of the revisions. */
+static void test_clock_is_restarted(void) {
+  g_autoptr(Site) site = site_new();
+  gint64 times_ms[4];
+  Host *host = NULL;
+  for (guint i = 0; i < G_N_ELEMENTS(times_ms); i++) {
+    if (host != NULL)
+      site_unmount(site, host);
+    site_run(site, 5000); /* The session ends with its lease. */
+    host = site_begin_mount(&site->live, 0, i == 1 ? 20000 : 0);
+    site_run(site, PAUSE_MS);
+    if (i == 2)
+      g_assert_cmpint(size_at_time(site, host, store_ms(host) - 1), ==, 2);
+    for (guint j = 0; j < (i == 1 ? 100 : 1); j++)
+      ASSERT_OK(site_put(site, host, "file", i + 1));
+    site_run(site, i == 2 ? 30000 : PAUSE_MS);
+    times_ms[i] = store_ms(host) - (i == 2 ? 25000 : PAUSE_MS / 2);
+  }
+  /* The clock has passed the times of the fast host, so they no longer look wrong. */
+  g_assert_cmpint(size_at_time(site, host, times_ms[3]), ==, 4);
+  g_assert_cmpint(size_at_time(site, host, times_ms[2]), ==, 3);
+  g_assert_cmpint(size_at_time(site, host, times_ms[0] + PAUSE_MS), ==, -QFS_NOT_FOUND);
+}
+
 /* Hosts up to version 0.10 end the head after its witness. */
 static void test_head_without_a_time(void) {
   g_autoptr(GBytes) note = qfs_bytes_none();
@@ -138,6 +162,7 @@ static void test_revision_is_exact_or_stale(void) {
 void past_add(void) {
   harness_add("/etcd/past/time-follows-the-clock-of-the-store",
               test_time_follows_the_clock_of_the_store);
+  harness_add("/etcd/past/clock-is-restarted", test_clock_is_restarted);
   harness_add("/etcd/past/head-without-a-time", test_head_without_a_time);
   harness_add("/etcd/past/revision-is-exact-or-stale", test_revision_is_exact_or_stale);
 }
