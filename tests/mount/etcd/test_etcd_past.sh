@@ -80,6 +80,12 @@ before_mistake=$(date_of_change)
 echo two >"$b/app/short" && touch -r "$tree/short" "$b/app/short" && rm -r "$b/app/dir" && touch "$b/app/junk"
 follow_guide "Copy a tree from an earlier state" "s/-2m/$before_mistake/"
 is "$? $(describe "$a/app") $(cat "$a/app/short")" "0 $described one" "the guide rolls a tree back"
+echo six >"$a/app/short" && touch -r "$work/app-before/short" "$a/app/short"
+"$QUORUMFS" put -q --ttl 1h "$a/app/lease" host1 && leased=$(present a) && rm "$a/app/lease"
+follow_guide "Copy a tree from an earlier state" "s/-2m/${leased##*/}/"
+is "$? $(cat "$a/app/short")" "0 six" "a second run copies a version with the same size and time"
+is "$(cd "$leased" && getfattr -R -n user.quorumfs.expires app 2>/dev/null | grep '^#')" "# file: app/lease" \
+  "getfattr lists the keys that had a deadline"
 follow_guide "How long revisions last" >/dev/null
 is "$? $(grep -cE '^(compact|gc_delay)=1h' "$a/.quorumfs/config")" "0 2" "the guide raises the settings"
 for command in "diff 1m --" "restore --at 1m" "restore --at $revision"; do
