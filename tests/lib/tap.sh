@@ -29,6 +29,7 @@ if [ "$(id -u)" -eq 0 ] && [ -z "${IN_NAMESPACE-}" ]; then
   unset IN_NAMESPACE
 fi
 export LC_ALL=C.UTF-8
+export G_DEBUG=fatal-criticals # A daemon aborts at a broken invariant, which it would otherwise only log.
 top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/../.." && pwd)
 QUORUMFS=${QUORUMFS:-$top/build/quorumfs}
 [ -x "$QUORUMFS" ] || {

@@ -9,6 +9,16 @@ void qfs_log(QfsCoordinator *c, GLogLevelFlags level, const char *format, ...) {
   c->env->log(c->env, level, line);
 }
 
+void qfs_check_failed(const QfsCoordinator *c, const char *format, ...) {
+  va_list args;
+  va_start(args, format);
+  g_autofree char *invariant = g_strdup_vprintf(format, args);
+  va_end(args);
+  g_autofree char *line =
+      g_strdup_printf("internal error: assertion '%s' failed; please report this bug", invariant);
+  c->env->log(c->env, G_LOG_LEVEL_CRITICAL, line);
+}
+
 void qfs_wake_at(QfsCoordinator *c, gint64 at_us) {
   if (c->wake_us != 0 && c->wake_us <= at_us)
     return;

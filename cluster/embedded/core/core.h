@@ -19,6 +19,24 @@
 
 /* Formats one line and passes it to the environment's log. */
 void qfs_log(QfsCoordinator *c, GLogLevelFlags level, const char *format, ...) G_GNUC_PRINTF(3, 4);
+/* Logs one line of the trace. The arguments are evaluated only if the environment traces. They must
+ * not include the data of a file. */
+#define QFS_TRACE(c, ...)                                                                          \
+  G_STMT_START {                                                                                   \
+    if (G_UNLIKELY((c)->env->traces))                                                              \
+      qfs_log(c, G_LOG_LEVEL_DEBUG, __VA_ARGS__);                                                  \
+  }                                                                                                \
+  G_STMT_END
+/* Checks an invariant, in constant time. A violation aborts a test. A real mount logs an error and
+ * continues, because the state derives from disks, and an abort could make a store unmountable. */
+#define QFS_CHECK(c, condition)                                                                    \
+  G_STMT_START {                                                                                   \
+    if (G_UNLIKELY(!(condition)))                                                                  \
+      qfs_check_failed(c, "%s in %s", #condition, G_STRFUNC);                                      \
+  }                                                                                                \
+  G_STMT_END
+/* Reports a violated invariant as QFS_CHECK does. The formatted text says which one. */
+void qfs_check_failed(const QfsCoordinator *c, const char *format, ...) G_GNUC_PRINTF(2, 3);
 /* Asks the environment to call qfs_coordinator_tick at the monotonic time `at_us`, unless an
  * earlier call has already been requested. */
 void qfs_wake_at(QfsCoordinator *c, gint64 at_us);

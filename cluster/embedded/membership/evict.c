@@ -31,6 +31,12 @@
 #include "cluster/embedded/membership/undecided.h"
 #include "cluster/embedded/membership/view.h"
 
+static void mark_evicted(QfsPeer *peer) {
+  peer->evicted = TRUE;
+  if (!qfs_peer_needs_rebuild(peer))
+    peer->rebuild = REBUILD_WANTED;
+}
+
 #define FILES_OF_DAMAGED_NODES "the last copy of files that a damaged node has lost"
 
 QfsNodeSet qfs_evicted(const QfsCoordinator *c) {
@@ -45,7 +51,7 @@ QfsNodeSet qfs_evicted(const QfsCoordinator *c) {
 QfsNodeSet qfs_evicted_closed(const QfsCoordinator *c) {
   QfsNodeSet set = 0;
   for (guint i = 1; i <= c->n_peers; i++)
-    if (c->peer[i].evicted && !c->peer[i].wanted && c->peer[i].state == PEER_CLOSED)
+    if (c->peer[i].evicted && c->peer[i].goal != GOAL_UP && c->peer[i].state == PEER_CLOSED)
       set |= QFS_NODE_BIT(i);
   return set;
 }
@@ -118,7 +124,7 @@ void qfs_evict_out_of_sync(QfsCoordinator *c) {
               "node %u will be wiped and rebuilt too, because it may have outdated versions of the "
               "lost keys",
               i);
-      c->peer[i].evicted = c->peer[i].rebuild = TRUE;
+      mark_evicted(&c->peer[i]);
     }
 }
 
@@ -127,7 +133,7 @@ void qfs_evict_out_of_sync(QfsCoordinator *c) {
 /* Returns TRUE if the node has the store's data, as far as is known now. Until recovery ends no
  * node is in sync, so any node that has stored a cluster view (the membership record) counts. */
 static gboolean has_data(const QfsCoordinator *c, const QfsPeer *peer) {
-  if (peer->evicted || peer->rebuild)
+  if (peer->evicted || qfs_peer_needs_rebuild(peer))
     return FALSE;
   if (qfs_peers_in(c, PEER_TRUSTED) != 0)
     return peer->state == PEER_TRUSTED;
@@ -136,7 +142,7 @@ static gboolean has_data(const QfsCoordinator *c, const QfsPeer *peer) {
 
 /* Returns TRUE if the node has most of its data, but its salvage waits for other nodes. */
 static gboolean is_waiting(const QfsPeer *peer) {
-  return peer->awaited != 0 && !peer->evicted && !peer->rebuild;
+  return peer->awaited != 0 && !peer->evicted && !qfs_peer_needs_rebuild(peer);
 }
 
 static gboolean is_last(const QfsCoordinator *c, guint node) {
@@ -155,7 +161,7 @@ gboolean qfs_evict_is_in_use(const QfsCoordinator *c, const QfsPeer *peer) {
     return qfs_peer_is_opening(c, peer);
   case PEER_KNOWN:
   case PEER_JOINING:
-    return !peer->rebuild && peer->meta.has_view;
+    return !qfs_peer_needs_rebuild(peer) && peer->meta.has_view;
   case PEER_TRUSTED:
     return TRUE;
   }
@@ -236,7 +242,7 @@ char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
 
 QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant) {
   guint node = peer->index;
-  if (peer->evicted && !peer->wanted)
+  if (peer->evicted && peer->goal != GOAL_UP)
     return QFS_OK;
   if (qfs_evict_is_in_use(c, peer)) {
     qfs_log(c, G_LOG_LEVEL_WARNING,
@@ -257,7 +263,7 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant) {
             node, loss);
     return QFS_BUSY;
   }
-  peer->evicted = peer->rebuild = TRUE;
+  mark_evicted(peer);
   c->losses_reported &= ~QFS_NODE_BIT(node);
   qfs_log(c, G_LOG_LEVEL_WARNING,
           "node %u has been evicted: data that existed only on this node is lost, and the node "

@@ -30,7 +30,7 @@ void qfs_lag_forget(QfsPeer *peer) {
 gint64 qfs_lag_count(const QfsPeer *peer) {
   if (peer->state == PEER_TRUSTED)
     return 0;
-  if (peer->trusted_since_us == 0 || peer->rebuild || peer->damaged || peer->evicted)
+  if (peer->trusted_since_us == 0 || qfs_peer_needs_rebuild(peer) || peer->evicted)
     return -1;
   return peer->missed != NULL ? g_hash_table_size(peer->missed) : 0;
 }

@@ -182,7 +182,7 @@ static void suspect(QfsCoordinator *c, QfsPeer *peer, const char *why, gint64 no
   if (was_in_sync || peer->suspicions == 0)
     qfs_log(c, G_LOG_LEVEL_WARNING, "node %u %s; continuing without it", peer->index, why);
   peer->suspicions++;
-  qfs_peer_lost(c, peer, PEER_SUSPECT);
+  qfs_peer_lost(c, peer, PEER_SUSPECT, why);
 }
 
 /* Returns TRUE if `nodes` suffice now, or would after a catch-up or a recovery. Both wait for every
@@ -315,7 +315,7 @@ static Presence survey_presence(const QfsCoordinator *c, gint64 patience_us, gin
     if (!is_present(c, peer, patience_us, now_us))
       continue;
     seen.present |= bit;
-    if (is_slow_suspect(peer) && !peer->rebuild)
+    if (is_slow_suspect(peer) && !qfs_peer_needs_rebuild(peer))
       seen.outside |= bit;
     else if (peer->state != PEER_OPENING &&
              peer->alive_us - (now_us - oldest_pending_us(c, peer, now_us)) >= usual_us(c))
@@ -373,7 +373,7 @@ QfsNodeSet qfs_peers_salvaging(const QfsCoordinator *c) {
   for (guint i = 1; i <= c->n_peers; i++) {
     const QfsPeer *peer = &c->peer[i];
     const gboolean is_away = peer->state == PEER_CLOSED || peer->state == PEER_TRUSTED;
-    if (peer->salvage != SALVAGE_NONE && !is_away && !peer->rebuild)
+    if (peer->salvage != SALVAGE_NONE && !is_away && !qfs_peer_needs_rebuild(peer))
       set |= QFS_NODE_BIT(i);
   }
   return set;

@@ -43,6 +43,7 @@ void qfs_rpc_post(QfsCoordinator *c, QfsMessage *message) {
 
 void qfs_rpc_send(QfsCoordinator *c, QfsPeer *peer, QfsMessage *message, QfsRpcDone done,
                   gpointer data) {
+  QFS_CHECK(c, c->views->epoch_seen >= c->view.epoch);
   gint64 now = qfs_now_us(c);
   message->node = peer->index;
   message->incarnation = peer->incarnation;
@@ -99,6 +100,7 @@ void qfs_rpc_receive(QfsCoordinator *c, QfsMessage *reply) {
   note_time(c, peer, rpc, now_us);
   qfs_peer_answered(peer, now_us - rpc->first_us, now_us);
   peer->outstanding--;
+  QFS_CHECK(c, peer->outstanding == peer->rpcs.length);
   peer->silent_since_us = peer->outstanding > 0 ? now_us : 0;
   reply->repeated = rpc->tries > 1;
   const gboolean idle_ended = qfs_idle_note_reply(c, reply);
@@ -194,7 +196,7 @@ void qfs_rpc_tick(QfsCoordinator *c, gint64 now_us) {
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
     gboolean silent = peer->state == PEER_SUSPECT;
-    gboolean failed = peer->state == PEER_CLOSED && peer->wanted && !peer->stopping &&
+    gboolean failed = peer->state == PEER_CLOSED && peer->goal == GOAL_UP && !peer->stopping &&
                       peer->retry_at_us != 0 && !c->closing;
     if (!silent && !failed)
       continue;

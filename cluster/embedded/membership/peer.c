@@ -16,6 +16,38 @@
 #define SUSPECT_RETRY_US (500 * 1000)
 #define SUSPECT_DOUBLINGS_MAX 3
 
+#define TO(state) (1u << (state))
+#define TO_UNAVAILABLE (TO(PEER_SUSPECT) | TO(PEER_CLOSED))
+
+static const struct {
+  const char *name;
+  guint successors;
+} states[] = {
+    [PEER_CLOSED] = {"closed", TO(PEER_OPENING)},
+    [PEER_OPENING] = {"opening", TO(PEER_KNOWN) | TO_UNAVAILABLE},
+    [PEER_KNOWN] = {"known", TO(PEER_JOINING) | TO_UNAVAILABLE},
+    /* The node is KNOWN again if its catch-up or the recovery must start over. */
+    [PEER_JOINING] = {"joining", TO(PEER_TRUSTED) | TO(PEER_KNOWN) | TO_UNAVAILABLE},
+    /* A recovery trusts none of its members until it ends. */
+    [PEER_TRUSTED] = {"trusted", TO(PEER_JOINING) | TO_UNAVAILABLE},
+    [PEER_SUSPECT] = {"suspect", TO(PEER_OPENING) | TO(PEER_CLOSED)},
+};
+
+void qfs_peer_move(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state, const char *reason) {
+  const char *from = states[peer->state].name, *to = states[state].name;
+  QFS_TRACE(c, "node %u: %s -> %s: %s", peer->index, from, to, reason);
+  if ((states[peer->state].successors & TO(state)) == 0)
+    qfs_check_failed(c, "a node may go from %s to %s", from, to);
+  /* A node receives writes only after the wipe that its rebuild begins with. */
+  if (state == PEER_JOINING)
+    QFS_CHECK(c, peer->rebuild != REBUILD_WANTED);
+  if (state == PEER_TRUSTED) {
+    QFS_CHECK(c, qfs_node_set_has(c->view.in_sync, peer->index));
+    QFS_CHECK(c, !qfs_peer_needs_rebuild(peer) && !peer->evicted);
+  }
+  peer->state = state;
+}
+
 /* Returns TRUE if the node is no longer a member of the cluster and cannot have any write that
  * is not yet durable, so that nothing in its replica is needed. */
 static gboolean is_removed_node(const QfsCoordinator *c, guint node) {
@@ -23,11 +55,6 @@ static gboolean is_removed_node(const QfsCoordinator *c, guint node) {
   for (guint i = 0; i < c->view.n_non_durable_sets; i++)
     sets |= c->view.non_durable[i].nodes;
   return !qfs_node_set_has(sets, node);
-}
-
-static void want_quarantine(QfsPeer *peer, const char *reason) {
-  g_free(peer->quarantine_wanted);
-  peer->quarantine_wanted = g_strdup(reason);
 }
 
 void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsQuarantineReport *report) {
@@ -47,36 +74,40 @@ void qfs_peer_note_quarantine(QfsCoordinator *c, QfsPeer *peer, const QfsQuarant
 
 void qfs_peer_check_replica(QfsCoordinator *c, QfsPeer *peer) {
   if (is_removed_node(c, peer->index)) {
-    peer->rebuild = TRUE;
-    peer->rebuild_started = peer->restored = FALSE;
+    peer->rebuild = REBUILD_WANTED;
+    peer->restored = FALSE;
     return;
   }
   /* The view does not record the wipe of an evicted node, but this is still the wiped replica. */
-  if (peer->rebuild_started && peer->interrupted != NULL)
+  if (peer->rebuild == REBUILD_FILLING && peer->interrupted != NULL)
     return;
   gboolean is_damage = FALSE;
   const char *rebuild_reason =
       peer->evicted ? "it was evicted"
                     : qfs_view_rebuild_reason(&c->view, &peer->meta, c->durable_mark, &is_damage);
-  if (!peer->damaged && !peer->evicted && qfs_view_is_rebuilding(&c->view, &peer->meta) &&
+  if (!peer->evicted && qfs_view_is_rebuilding(&c->view, &peer->meta) &&
       peer->meta.generation >= c->view.generation[peer->index - 1]) {
-    peer->rebuild = peer->rebuild_started = TRUE; /* The node resumes its interrupted rebuild. */
+    peer->rebuild = REBUILD_FILLING; /* The node resumes its interrupted rebuild. */
     return;
   }
-  peer->rebuild_started = FALSE;
-  if (rebuild_reason == NULL || peer->rebuild)
-    return;
-  qfs_peer_reject_replica(c, peer, rebuild_reason, is_damage);
+  if (qfs_peer_needs_rebuild(peer))
+    peer->rebuild = REBUILD_WANTED;
+  else if (rebuild_reason != NULL)
+    qfs_peer_reject_replica(c, peer, rebuild_reason, is_damage);
 }
 
 void qfs_peer_reject_replica(QfsCoordinator *c, QfsPeer *peer, const char *reason,
                              gboolean is_damage) {
-  peer->rebuild = peer->restored = TRUE;
+  QFS_CHECK(c, !qfs_peer_needs_rebuild(peer));
+  peer->rebuild = REBUILD_WANTED;
+  peer->restored = TRUE;
   /* Requests have waited for the salvage, but a rebuild may need nodes that never return. */
   if (peer->salvage == SALVAGE_DONE)
     peer->is_slow = FALSE;
-  if (is_damage)
-    want_quarantine(peer, reason);
+  if (is_damage) {
+    g_free(peer->quarantine_wanted);
+    peer->quarantine_wanted = g_strdup(reason);
+  }
   if (c->view.epoch != 0)
     qfs_log(
         c, G_LOG_LEVEL_WARNING,
@@ -107,7 +138,7 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
     peer->is_slow = TRUE;
     peer->suspicions++;
     peer->rpc_us = took_us;
-    qfs_peer_lost(c, peer, PEER_SUSPECT);
+    qfs_peer_lost(c, peer, PEER_SUSPECT, "it was too slow to answer HELLO");
     return;
   }
   peer->meta = *reply->hello.meta;
@@ -122,19 +153,19 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
   peer->stats = reply->stats;
   if (peer->meta.has_view && c->config.store[0] != '\0' &&
       strcmp(peer->meta.view.store, c->config.store) != 0) {
-    qfs_peer_fail(c, peer, "its replica belongs to another store", FALSE);
+    qfs_peer_fail(c, peer, "its replica belongs to another store");
     return;
   }
   c->views->epoch_seen = MAX(c->views->epoch_seen, peer->meta.promised_epoch);
   g_clear_pointer(&peer->reason, g_free);
   peer->retry_at_us = 0;
-  peer->state = PEER_KNOWN;
+  qfs_peer_move(c, peer, PEER_KNOWN, "it has answered HELLO");
   qfs_idle_merge_meta(c, &peer->meta);
   qfs_idle_send_wake(c, QFS_NODE_BIT(peer->index));
   QFS_ANNOUNCE(node_answered, c, peer);
   if (c->views->is_known)
     qfs_peer_check_replica(c, peer);
-  if (!peer->rebuild)
+  if (!qfs_peer_needs_rebuild(peer))
     QFS_ANNOUNCE(damage_listed, c, peer, reply);
   qfs_view_recheck_later(c);
 }
@@ -147,8 +178,7 @@ static void send_hello(QfsCoordinator *c, QfsPeer *peer) {
 }
 
 void qfs_peer_send_hello(QfsCoordinator *c, QfsPeer *peer) {
-  if (peer->state != PEER_OPENING)
-    peer->state = PEER_OPENING;
+  qfs_peer_move(c, peer, PEER_OPENING, "it is contacted again");
   qfs_rpc_drop_peer(c, peer);
   peer->incarnation = ++c->next_incarnation;
   peer->hello_sent_us = qfs_now_us(c);
@@ -157,7 +187,7 @@ void qfs_peer_send_hello(QfsCoordinator *c, QfsPeer *peer) {
 
 void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer) {
   g_assert(peer->state == PEER_CLOSED && !peer->stopping);
-  peer->state = PEER_OPENING;
+  qfs_peer_move(c, peer, PEER_OPENING, "it is being started");
   peer->is_merely_away &= !peer->crashed;
   peer->crashed = FALSE;
   peer->hello_sent_us = 0;
@@ -170,12 +200,13 @@ void qfs_peer_start(QfsCoordinator *c, QfsPeer *peer) {
   qfs_wake_at(c, peer->opening_since_us + (gint64)c->config.timeout_ms * 1000);
 }
 
-void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state) {
+void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state, const char *reason) {
+  QFS_CHECK(c, state == PEER_SUSPECT || state == PEER_CLOSED);
   QFS_ANNOUNCE(node_leaving, c, peer);
   if (peer->state == PEER_JOINING)
     qfs_writes_recheck_later(c);
   peer->is_merely_away = qfs_peer_keeps_rows(peer) && peer->salvage != SALVAGE_WANTED;
-  peer->state = state;
+  qfs_peer_move(c, peer, state, reason);
   if (peer->salvage == SALVAGE_DONE)
     peer->salvage = SALVAGE_NONE;
   /* Any proposal for a new cluster view went to the node before it was lost, so the proposal no
@@ -193,17 +224,12 @@ void qfs_peer_lost(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state) {
   QFS_ANNOUNCE(node_lost, c, peer);
 }
 
-void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolean rebuild) {
+void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason) {
   if (peer->state == PEER_CLOSED && peer->reason != NULL)
     return;
   char *copy = g_strdup(reason);
-  if (rebuild)
-    want_quarantine(peer, reason);
   g_free(peer->reason);
   peer->reason = copy;
-  peer->rebuild = peer->rebuild || rebuild;
-  peer->damaged = peer->damaged || rebuild;
-  peer->restored = peer->restored || rebuild;
   qfs_log(c, G_LOG_LEVEL_WARNING, "node %u %s: %s", peer->index,
           peer->awaited != 0 ? "is waiting" : "failed", peer->reason);
   gint64 pause = MIN((gint64)RETRY_FIRST_US << MIN(peer->retries, 5), RETRY_MAX_US);
@@ -211,7 +237,7 @@ void qfs_peer_fail(QfsCoordinator *c, QfsPeer *peer, const char *reason, gboolea
   peer->retry_at_us = qfs_now_us(c) + pause;
   qfs_wake_at(c, peer->retry_at_us);
   if (peer->state != PEER_CLOSED)
-    qfs_peer_lost(c, peer, PEER_CLOSED);
+    qfs_peer_lost(c, peer, PEER_CLOSED, peer->reason);
   peer->is_merely_away = FALSE;
   if (peer->process != 0 && !peer->stopping) {
     peer->stopping = TRUE;
@@ -225,7 +251,7 @@ void qfs_peer_storage_failed(QfsCoordinator *c, QfsPeer *peer, const char *reaso
                              gboolean is_corrupt) {
   reason = reason != NULL ? reason : "storage failure";
   if (!is_corrupt) {
-    qfs_peer_fail(c, peer, reason, is_corrupt);
+    qfs_peer_fail(c, peer, reason);
     return;
   }
   if (peer->state == PEER_CLOSED || peer->state == PEER_SUSPECT)
@@ -239,7 +265,7 @@ void qfs_peer_storage_failed(QfsCoordinator *c, QfsPeer *peer, const char *reaso
   peer->salvage_reason = g_strdup(reason);
   peer->is_slow = TRUE;
   peer->alive_us = qfs_now_us(c);
-  qfs_peer_lost(c, peer, PEER_SUSPECT);
+  qfs_peer_lost(c, peer, PEER_SUSPECT, peer->salvage_reason);
   if (starts_at_once) {
     peer->retry_at_us = peer->alive_us;
     qfs_wake_at(c, peer->retry_at_us);
@@ -291,7 +317,7 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
 gboolean qfs_peer_require_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *reply) {
   if (reply == NULL || reply->status != QFS_NO_SPACE)
     return reply != NULL && qfs_peer_reply_ok(c, peer, reply);
-  qfs_peer_fail(c, peer, reply->reason ? reply->reason : "disk full", FALSE);
+  qfs_peer_fail(c, peer, reply->reason ? reply->reason : "disk full");
   return FALSE;
 }
 
@@ -322,7 +348,7 @@ void qfs_peers_fail_full(QfsCoordinator *c) {
     return;
   QFS_FOR_EACH_NODE (node, full)
     qfs_peer_fail(c, &c->peer[node],
-                  "disk full: the node cannot even record which writes it has stored", FALSE);
+                  "disk full: the node cannot even record which writes it has stored");
 }
 
 QfsNodeSet qfs_peer_awaited(const QfsCoordinator *c, const QfsPeer *peer) {
@@ -342,12 +368,12 @@ void qfs_peer_gone(QfsCoordinator *c, QfsPeer *peer, const char *reason, QfsNode
   peer->stopping = FALSE;
   peer->process = 0;
   if (reason != NULL && !expected)
-    qfs_peer_fail(c, peer, reason, FALSE);
+    qfs_peer_fail(c, peer, reason);
   if (peer->state != PEER_CLOSED)
-    qfs_peer_lost(c, peer, PEER_CLOSED);
-  if (peer->wanted && peer->reason == NULL)
+    qfs_peer_lost(c, peer, PEER_CLOSED, "it has stopped");
+  if (peer->goal == GOAL_UP && peer->reason == NULL)
     peer->retry_at_us = qfs_now_us(c);
-  if (peer->wanted && peer->retry_at_us != 0)
+  if (peer->goal == GOAL_UP && peer->retry_at_us != 0)
     qfs_wake_at(c, peer->retry_at_us);
   qfs_view_recheck_later(c);
 }

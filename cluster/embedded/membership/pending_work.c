@@ -19,11 +19,11 @@ gboolean qfs_all_writes_durable(const QfsCoordinator *c) {
 
 guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer) {
   guint64 from = 0;
-  if (peer->rebuild_started)
+  if (peer->rebuild == REBUILD_FILLING)
     /* Resume the rebuild from the sequence number that the node has saved. The node had no
      * unacknowledged rows when it received that number. */
     from = peer->meta.durable_mark;
-  else if (!peer->rebuild) {
+  else if (!qfs_peer_needs_rebuild(peer)) {
     from = qfs_node_set_has(c->view.in_sync, peer->index)
                ? c->durable_mark
                : c->view.left_mark[peer->index - 1] & ~QFS_MARK_INCOMPLETE;

@@ -81,7 +81,8 @@ QfsNodeSet qfs_peers_alive(const QfsCoordinator *c) {
 QfsNodeSet qfs_peers_intact(const QfsCoordinator *c) {
   QfsNodeSet set = qfs_peers_in(c, PEER_TRUSTED);
   for (guint i = 1; i <= c->n_peers; i++)
-    if ((c->peer[i].state == PEER_KNOWN || c->peer[i].state == PEER_JOINING) && !c->peer[i].rebuild)
+    if ((c->peer[i].state == PEER_KNOWN || c->peer[i].state == PEER_JOINING) &&
+        !qfs_peer_needs_rebuild(&c->peer[i]))
       set |= QFS_NODE_BIT(i);
   return set;
 }
@@ -272,13 +273,25 @@ static gboolean has_other_layout(const QfsView *a, const QfsView *b) {
 /* Schedules a rebuild of each node that the new cluster view adds, whatever the node's files
  * contain. */
 static void admit(QfsCoordinator *c, guint first) {
-  for (guint i = first; i <= MIN(qfs_view_nodes(c), c->n_peers); i++) {
-    c->peer[i].rebuild = TRUE;
-    c->peer[i].rebuild_started = FALSE;
-  }
+  for (guint i = first; i <= MIN(qfs_view_nodes(c), c->n_peers); i++)
+    c->peer[i].rebuild = REBUILD_WANTED;
+}
+
+static void trace_view(QfsCoordinator *c, const QfsView *view, const char *event) {
+  if (!c->env->traces)
+    return;
+  g_autoptr(GString) in_sync = g_string_new(NULL);
+  QFS_FOR_EACH_NODE (node, view->in_sync)
+    g_string_append_printf(in_sync, " %u", node);
+  QFS_TRACE(c, "view %" G_GUINT64_FORMAT ": %s; %u nodes, %u replicas; in sync:%s", view->epoch,
+            event, view->nodes, view->replicas, in_sync->str);
 }
 
 static void proposal_done(QfsCoordinator *c) {
+  QFS_CHECK(c, c->proposal->view.epoch > c->view.epoch);
+  /* A node stores a view only after it has promised to refuse older epochs. */
+  QFS_CHECK(c, (c->proposal->view.in_sync & ~c->proposal->promised) == 0);
+  trace_view(c, &c->proposal->view, "installed");
   QfsView old = c->view;
   gboolean layout = has_other_layout(&c->view, &c->proposal->view);
   /* Keys have moved to other nodes. A node that is catching up has looked only for the writes
@@ -307,10 +320,10 @@ static void proposal_done(QfsCoordinator *c) {
         c->peer[i].state == PEER_JOINING) {
       c->peer[i].is_merely_away &= !c->listeners->catchup_was_full(&c->peer[i]);
       c->peer[i].evicted = FALSE;
-      /* The rebuild flags are cleared only now that the node is in sync, because a cluster view
+      /* The rebuild ends only now that the node is in sync, because a cluster view
        * without this node could have been installed first. */
-      c->peer[i].rebuild = c->peer[i].rebuild_started = FALSE;
-      c->peer[i].state = PEER_TRUSTED;
+      c->peer[i].rebuild = REBUILD_NONE;
+      qfs_peer_move(c, &c->peer[i], PEER_TRUSTED, "the new view has it in sync");
       c->peer[i].stats.is_outdated = TRUE;
       qfs_lag_forget(&c->peer[i]);
       c->peer[i].is_slow = FALSE;
@@ -436,7 +449,7 @@ static gboolean may_stand_in_for_late_disk(const QfsCoordinator *c, const QfsVie
                                            const QfsPeer *peer) {
   return (qfs_has_blocked_keys(c) || !qfs_has_started(c) ||
           qfs_node_set_has(c->undecided->awaited, peer->index)) &&
-         peer->rebuild && !peer->rebuild_started && !peer->evicted &&
+         peer->rebuild == REBUILD_WANTED && !peer->evicted &&
          peer->meta.generation < view->generation[peer->index - 1];
 }
 
@@ -453,8 +466,8 @@ static void set_generations(QfsCoordinator *c, QfsView *view) {
       view->left_mark[i - 1] = QFS_MARK_EVICTED;
     /* Record the pending rebuild even while the node is closed, so that a restart does not
      * forget that its replica is damaged. */
-    else if (peer->rebuild)
-      view->left_mark[i - 1] = peer->rebuild_started && i <= view->nodes
+    else if (qfs_peer_needs_rebuild(peer))
+      view->left_mark[i - 1] = peer->rebuild == REBUILD_FILLING && i <= view->nodes
                                    ? QFS_MARK_FILLING(peer->meta.wiped)
                                    : QFS_MARK_UNUSABLE;
     if (qfs_node_set_has(alive, i))
@@ -568,6 +581,9 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
   QFS_ANNOUNCE(view_drafted, c, view);
   add_set(view, (QfsViewSet){.nodes = in_sync, .replicas = replicas});
   dismiss(c, view);
+  QFS_CHECK(c, in_sync != 0 && (in_sync & ~qfs_view_all(c)) == 0);
+  QFS_CHECK(c, replicas >= 1 && replicas <= nodes);
+  trace_view(c, view, "proposed");
 
   if (c->views->first_epoch == 0)
     c->views->first_epoch = view->epoch;
@@ -590,7 +606,7 @@ void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet b
     message->promise.epoch = view->epoch;
     /* Do not raise the generation number of a replica that must be rebuilt. If the membership
      * change then failed, the outdated replica would look current. */
-    message->promise.is_usable = !peer->rebuild;
+    message->promise.is_usable = !qfs_peer_needs_rebuild(peer);
     if (message->promise.is_usable)
       c->proposal->usable |= QFS_NODE_BIT(peer->index);
     qfs_rpc_send(c, peer, message, promise_reply, proposal_ticket(c));
@@ -613,13 +629,13 @@ static gboolean needs_new_view(QfsCoordinator *c) {
                   (qfs_all_writes_durable(c) || c->durable_mark >= c->views->set_after);
   if (c->closing)
     return fold;
-  gboolean rebuild_started = FALSE;
+  gboolean has_been_wiped = FALSE;
   for (guint i = 1; i <= MIN(qfs_view_nodes(c), c->n_peers); i++)
-    rebuild_started =
-        rebuild_started ||
-        (c->peer[i].state == PEER_JOINING && c->peer[i].rebuild_started && !c->peer[i].evicted &&
-         c->view.left_mark[i - 1] != QFS_MARK_FILLING(c->peer[i].meta.wiped));
-  return fold || rebuild_started || c->work->tombstone_gc.wants_epoch ||
+    has_been_wiped =
+        has_been_wiped || (c->peer[i].state == PEER_JOINING &&
+                           c->peer[i].rebuild == REBUILD_FILLING && !c->peer[i].evicted &&
+                           c->view.left_mark[i - 1] != QFS_MARK_FILLING(c->peer[i].meta.wiped));
+  return fold || has_been_wiped || c->work->tombstone_gc.wants_epoch ||
          c->work->strays.are_expected || qfs_strays_are_removed(c) || c->view.previous_nodes != 0 ||
          qfs_resize_marks_leavers(c) || qfs_resize_new_nodes_need_view(c);
 }
@@ -662,6 +678,8 @@ static gboolean proposal_can_succeed(const QfsCoordinator *c, QfsNodeSet alive) 
 
 /* Returns to the last durable view, and ignores further replies to the proposal. */
 static void abandon_proposal(QfsCoordinator *c) {
+  if (!c->views->is_stable)
+    trace_view(c, &c->proposal->view, "abandoned");
   c->proposal->id = 0;
   c->views->is_stable = TRUE;
   /* Some nodes have promised the abandoned epoch, so a still newer one must be proposed later. */
@@ -726,6 +744,7 @@ guint64 qfs_view_validity(const QfsCoordinator *c) {
 }
 
 void qfs_view_assume(QfsCoordinator *c, const QfsView *view) {
+  trace_view(c, view, "chosen at the start");
   c->view = *view;
   c->views->is_known = c->views->is_stable = TRUE;
   c->views->is_proven = FALSE;

@@ -122,6 +122,8 @@ typedef struct QfsEnv QfsEnv;
 struct QfsEnv {
   /* TRUE if links may lose messages, so that the coordinator must resend unanswered requests. */
   gboolean lossy;
+  /* TRUE if the coordinator logs its transitions and messages, with G_LOG_LEVEL_DEBUG. */
+  gboolean traces;
   /* Returns monotonic time in microseconds. The value may stay constant during one event. */
   gint64 (*now_us)(QfsEnv *env);
   /* Returns wall-clock time in milliseconds since 1970. This clock may jump. */
@@ -151,6 +153,7 @@ struct QfsEnv {
   void (*node_remove)(QfsEnv *env, guint node, guint64 incarnation);
   /* Returns the activity of the node's thread. NULL in an environment that has no threads. */
   const QfsActivity *(*node_activity)(QfsEnv *env, guint node);
-  /* Logs one line for the operator. */
+  /* Logs one line for the operator. G_LOG_LEVEL_CRITICAL reports a broken invariant, which must fail
+   * a test. */
   void (*log)(QfsEnv *env, GLogLevelFlags level, const char *line);
 };

@@ -193,7 +193,7 @@ static void catchup_restart(QfsCoordinator *c, QfsCatchup *u) {
   QfsPeer *peer = &c->peer[u->node];
   qfs_catchup_stop(c, peer);
   if (peer->state == PEER_JOINING) {
-    peer->state = PEER_KNOWN;
+    qfs_peer_move(c, peer, PEER_KNOWN, "its catch-up starts again");
     qfs_writes_recheck_later(c);
   }
   qfs_view_recheck_later(c);
@@ -203,7 +203,7 @@ void qfs_catchup_restart_all(QfsCoordinator *c) {
   for (guint i = 1; i <= c->n_peers; i++) {
     QfsPeer *peer = &c->peer[i];
     if (peer->catchup != NULL && peer->state == PEER_JOINING) {
-      peer->state = PEER_KNOWN;
+      qfs_peer_move(c, peer, PEER_KNOWN, "all catch-ups start again");
       qfs_writes_recheck_later(c);
     }
     qfs_catchup_stop(c, peer);
@@ -372,7 +372,7 @@ static void inquiry_decide(QfsCoordinator *c, QfsCatchup *u) {
   g_autoptr(QfsRecord) newest = g_steal_pointer(&u->inquiry.newest);
   if ((u->inquiry.failed & ~qfs_peers_alive(c)) != 0) {
     catchup_restart(c, u);
-  } else if (c->peer[u->node].rebuild) {
+  } else if (qfs_peer_needs_rebuild(&c->peer[u->node])) {
     if (u->inquiry.is_copy)
       check_next_divergent(c, u);
     else if (u->inquiry.is_refused)
@@ -466,7 +466,8 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
     return;
   }
   const guint64 hash = qfs_key_hash(divergent->key);
-  if (status == QFS_IO && c->peer[u->node].rebuild && is_discarded(c, u->node, divergent)) {
+  if (status == QFS_IO && qfs_peer_needs_rebuild(&c->peer[u->node]) &&
+      is_discarded(c, u->node, divergent)) {
     inquire(c, u, divergent->key);
     return;
   }
@@ -489,7 +490,7 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
  * compared with the other nodes. If the rebuild is interrupted, those rows need not be compared
  * again. */
 static void send_durable_mark(QfsCoordinator *c, const QfsCatchup *u) {
-  if (!c->peer[u->node].rebuild_started)
+  if (c->peer[u->node].rebuild != REBUILD_FILLING)
     return;
   QfsMessage *message = qfs_message_new(QFS_MESSAGE_SYNC, u->node);
   message->sync.durable_mark = u->durable_at_join;
@@ -578,7 +579,7 @@ static void copy_on(QfsCoordinator *c, QfsCatchup *u, QfsMessage *message, guint
   u->sent += n;
   u->copying = TRUE;
   qfs_count_copied(c, message);
-  if (c->peer[u->node].rebuild && c->peer[u->node].restored)
+  if (qfs_peer_needs_rebuild(&c->peer[u->node]) && c->peer[u->node].restored)
     *(message->chunks != NULL ? &c->restored_chunks : &c->restored_records) += n;
   qfs_rpc_send(c, &c->peer[u->node], message, copied, ticket_new(u));
 }
@@ -715,9 +716,10 @@ static void wiped(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer 
   QfsCatchup *u = ticket_use(c, data);
   if (u == NULL || !catchup_accepts(c, u, peer, reply))
     return;
+  /* The node has received no write that the wipe could have erased. */
+  QFS_CHECK(c, peer->rebuild == REBUILD_WANTED && peer->state == PEER_KNOWN);
   c->stat.rebuilt += peer->restored; /* A new node had no data, so it does not count as rebuilt. */
-  peer->rebuild_started = TRUE;
-  peer->damaged = FALSE;
+  peer->rebuild = REBUILD_FILLING;
   peer->meta.wiped = reply->wipe.epoch;
   peer->meta.durable_mark = 0;
   qfs_peer_note_quarantine(c, peer, &reply->wipe.quarantine);
@@ -774,7 +776,8 @@ static gboolean still_counts(const QfsCoordinator *c, guint64 intent) {
     const QfsMessageType type = write->message->type;
     if ((type == QFS_MESSAGE_INTENT || type == QFS_MESSAGE_COMMIT) &&
         write->message->intent.id == intent &&
-        (write->seq == intent || !write->quorum || qfs_garbage_has_intent(c, intent)))
+        (write->seq == intent || !qfs_write_is_acknowledged(write) ||
+         qfs_garbage_has_intent(c, intent)))
       return TRUE;
   }
   for (const GList *link = c->writes->retained.head; link != NULL; link = link->next)
@@ -826,7 +829,7 @@ static gboolean few_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trus
                                  (c->view.left_mark[node - 1] & QFS_MARK_INCOMPLETE) == 0);
   if (!has_its_keys)
     return FALSE;
-  return !c->peer[node].rebuild && sources_suffice(c, node, trusted);
+  return !qfs_peer_needs_rebuild(&c->peer[node]) && sources_suffice(c, node, trusted);
 }
 
 /* Returns the nodes in `trusted`, plus the nodes that can catch up from them even if they are
@@ -869,7 +872,7 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
         catchup_restart(c, u);
         return;
       }
-      peer->state = PEER_JOINING;
+      qfs_peer_move(c, peer, PEER_JOINING, "it is catching up");
       u->until = c->last_seq;
       u->live_after = MAX(c->last_seq, QFS_SEQ(c->view.epoch, 0));
       u->durable_at_join = c->durable_mark;
@@ -932,14 +935,17 @@ static void inherit_progress(QfsCatchup *u, const QfsCatchup *earlier) {
 
 void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer) {
   static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
+  QFS_CHECK(c, peer->state == PEER_KNOWN && peer->catchup == NULL);
+  QFS_CHECK(c, !c->work->recovery.is_running);
   QfsNodeSet trusted = qfs_peers_in(c, PEER_TRUSTED);
   if (trusted == 0)
     return; /* There is no node to copy from. */
   QfsCatchup *u = g_new0(QfsCatchup, 1);
   u->id = ++ids;
   u->node = peer->index;
-  u->stage = peer->rebuild && !peer->rebuild_started ? STAGE_WIPE : STAGE_INTENTS;
-  u->everything = peer->rebuild || (c->view.left_mark[peer->index - 1] & QFS_MARK_INCOMPLETE) != 0;
+  u->stage = peer->rebuild == REBUILD_WANTED ? STAGE_WIPE : STAGE_INTENTS;
+  u->everything = qfs_peer_needs_rebuild(peer) ||
+                  (c->view.left_mark[peer->index - 1] & QFS_MARK_INCOMPLETE) != 0;
   u->from = qfs_catchup_from(c, peer);
   qfs_scan_cursor_reset(&u->at, u->from);
   u->deferred = qfs_records_new();
@@ -949,9 +955,9 @@ void qfs_catchup_start(QfsCoordinator *c, QfsPeer *peer) {
   g_clear_pointer(&peer->interrupted, g_free);
   peer->catchup = u;
   qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u %s", peer->index,
-          peer->rebuild_started ? "is resuming its rebuild from the other nodes"
-          : peer->rebuild       ? "is being rebuilt from the other nodes"
-                                : "is catching up");
+          peer->rebuild == REBUILD_FILLING ? "is resuming its rebuild from the other nodes"
+          : qfs_peer_needs_rebuild(peer)   ? "is being rebuilt from the other nodes"
+                                           : "is catching up");
   catchup_step(c, u);
 }
 
@@ -1000,7 +1006,8 @@ void qfs_catchup_consider(QfsCoordinator *c) {
       /* A recovery must scan this node first. After a wipe, the node would count as scanned
        * although its writes were never seen. */
       continue;
-    if (qfs_has_lost_keys(c) && (peer->rebuild || !qfs_node_set_has(c->view.base, i)))
+    if (qfs_has_lost_keys(c) &&
+        (qfs_peer_needs_rebuild(peer) || !qfs_node_set_has(c->view.base, i)))
       /* Delay the catch-up until the rebalance has decided what remains of the keys that lost
        * all their replicas. */
       continue;

@@ -29,16 +29,16 @@ static void node_wait(QfsCoordinator *c, QfsOp *op) {
 }
 
 static void stop(QfsCoordinator *c, QfsPeer *peer, gboolean crash) {
-  if (peer->wanted && !peer->evicted)
+  if (peer->goal == GOAL_UP && !peer->evicted)
     qfs_log(c, G_LOG_LEVEL_MESSAGE, "node %u %s at a user's request", peer->index,
             crash ? "is simulating a crash" : "is going down");
-  peer->wanted = FALSE;
+  peer->goal = GOAL_DOWN;
   peer->crashed = crash;
   peer->awaited = 0;
   g_clear_pointer(&peer->reason, g_free);
   peer->retry_at_us = 0;
   if (peer->state != PEER_CLOSED)
-    qfs_peer_lost(c, peer, PEER_CLOSED);
+    qfs_peer_lost(c, peer, PEER_CLOSED, crash ? "a user has crashed it" : "a user has stopped it");
   if (peer->process != 0 && !peer->stopping) {
     peer->stopping = TRUE;
     c->env->node_stop(c->env, peer->index);
@@ -130,14 +130,15 @@ static gboolean node_step(QfsCoordinator *c, QfsOp *op) {
     return TRUE;
   }
   QfsPeer *peer = &c->peer[request->node.index];
-  if (peer->retired || peer->index > c->n_peers) { /* The node is no longer part of the store. */
+  if (peer->goal == GOAL_REMOVED ||
+      peer->index > c->n_peers) { /* The node is no longer part of the store. */
     qfs_op_finish(c, op, QFS_INVALID);
     qfs_op_unref(c, op);
     return TRUE;
   }
   if (op->stage == BEGIN) {
     if (request->node.action == QFS_NODE_UP) {
-      peer->wanted = TRUE;
+      peer->goal = GOAL_UP;
       op->stage = OPENING;
     } else if (request->node.action == QFS_NODE_EVICT) {
       if (!begin_evicting(c, op, peer))
@@ -289,7 +290,7 @@ static void note_lagging(QfsCoordinator *c, Sync *sync) {
   sync->lagging = g_array_new(FALSE, FALSE, sizeof(Lagging));
   for (GList *link = c->backlog.in_flight.head; link != NULL; link = link->next) {
     QfsReplicatedWrite *write = link->data;
-    if (!write->quorum || !concerns(sync, write))
+    if (!qfs_write_is_acknowledged(write) || !concerns(sync, write))
       continue;
     for (guint i = 0; i < write->n_hashes; i++) {
       Lagging lag = {qfs_replica_set(c, write->hashes[i]), write->acked};

@@ -389,11 +389,14 @@ static void env_node_remove(QfsEnv *env, guint node, guint64 incarnation) {
 }
 
 static void env_log(QfsEnv *env, GLogLevelFlags level, const char *line) {
-  SIM_TRACE(sim_of(env), "log: %s", line);
+  SIM_TRACE(sim_of(env), "%s: %s", level == G_LOG_LEVEL_DEBUG ? "trace" : "log", line);
+  if (level == G_LOG_LEVEL_CRITICAL)
+    g_error("%s", line);
 }
 
 void sim_env_init(Sim *sim) {
   sim->env = (QfsEnv){
+      .traces = sim->trace.on,
       .now_us = env_now_us,
       .wall_ms = env_wall_ms,
       .random = env_random,

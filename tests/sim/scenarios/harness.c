@@ -162,6 +162,8 @@ static void env_node_remove(QfsEnv *env, guint node, guint64 incarnation) {
 void (*harness_log)(const Harness *harness, const char *line);
 
 static void env_log(QfsEnv *env, GLogLevelFlags level, const char *line) {
+  if (level == G_LOG_LEVEL_CRITICAL)
+    g_error("%s", line);
   if (harness_log != NULL)
     harness_log(harness_of(env), line);
   else if (g_getenv("HARNESS_LOG") != NULL)

@@ -113,7 +113,7 @@ static gboolean take_answer(SearchPlay *play) {
  * asked for the node again. The operator then repeats that request. */
 static void restart_stopped_nodes(Harness *harness) {
   for (guint i = 1; i <= harness->nodes; i++)
-    if (!harness->coordinator->peer[i].wanted && !qfs_node_set_has(harness->unavailable, i))
+    if (harness->coordinator->peer[i].goal != GOAL_UP && !qfs_node_set_has(harness->unavailable, i))
       harness_submit_command(harness, i, QFS_NODE_UP);
 }
 
@@ -247,7 +247,7 @@ static gboolean is_resting_or_waits_for_victim(Harness *harness, gconstpointer d
   const SearchPlay *play = data;
   return is_resting(harness, play) ||
          (play->victim != 0 && g_queue_is_empty(&harness->events) &&
-          harness->coordinator->peer[play->victim].rebuild &&
+          qfs_peer_needs_rebuild(&harness->coordinator->peer[play->victim]) &&
           qfs_coordinator_waits_for(harness->coordinator) == QFS_NODE_BIT(play->victim));
 }
 
