@@ -94,6 +94,12 @@ build_program() {
     [ -e "$build/quorumfs-$name.so" ] || echo "mount.sh: building the $name module" >&2
     targets+=("quorumfs-$name.so")
   done
+  # A module that was built earlier would no longer match the program.
+  for name in etcd metrics; do
+    if [[ -e $build/quorumfs-$name.so && -z $(packages_missing "module-$name") ]]; then
+      [[ " ${modules[*]} " == *" $name "* ]] || targets+=("quorumfs-$name.so")
+    fi
+  done
   quietly ninja -C "$build" "${targets[@]}"
   exec 9<&-
 }

@@ -722,6 +722,8 @@ int qfs_serve(QfsOptions *options, QfsMountpoint *point, QfsDaemon *daemon, gboo
   qfs_process_limits_raise();
   /* Search PATH now. Later the search could lead into this daemon's own mount. */
   g_free(qfs_shell_program());
+  if (options->engine.traces)
+    qfs_log_trace();
   qfs_log_init(daemon->pipe_fd < 0, point->path);
   g_rw_lock_init(&serve.lock);
   /* Exceeding the file size limit must act like a full disk instead of killing the daemon. */

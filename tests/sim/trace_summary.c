@@ -98,8 +98,8 @@ void sim_trace_summary_print(FILE *trace, const char *why, guint n, FILE *out) {
       keep(&summary.key_lines, line, n);
     keep(&summary.last, line, n);
   }
-  fprintf(out, "# Each line has the time in seconds and an event. N.I is incarnation I of node "
-               "N.\n# #C pairs a request with its reply. KEY@T is the version of KEY with "
+  fprintf(out, "# Each line has the time in seconds and an event.\n"
+               "# #C pairs a request with its reply. KEY@T is the version of KEY with "
                "timestamp T.\n# The brackets after an operation contain its outcome and status.\n");
   print_lines(&summary.events,
               "the latest faults, process starts and exits, and log messages:", out);

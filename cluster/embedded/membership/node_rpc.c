@@ -36,7 +36,14 @@ static void repeat_by(QfsCoordinator *c, gint64 at_us) {
   qfs_wake_at(c, at_us);
 }
 
+static void trace_message(QfsCoordinator *c, const QfsMessage *message) {
+  g_autofree char *text = qfs_message_describe(message);
+  QFS_TRACE(c, "%s node %u: %s", message->is_reply ? "from" : "to", message->node, text);
+}
+
 void qfs_rpc_post(QfsCoordinator *c, QfsMessage *message) {
+  if (G_UNLIKELY(c->env->traces))
+    trace_message(c, message);
   c->stat.sent[message->type]++;
   c->env->send(c->env, message);
 }
@@ -84,6 +91,8 @@ void qfs_rpc_receive(QfsCoordinator *c, QfsMessage *reply) {
   g_assert(reply->is_reply && reply->node >= 1 && reply->node <= QFS_NODES_MAX);
   QfsPeer *peer = &c->peer[reply->node];
   gint64 now_us = qfs_now_us(c);
+  if (G_UNLIKELY(c->env->traces))
+    trace_message(c, reply);
   c->stat.received[reply->type]++;
   if (reply->type == QFS_MESSAGE_HEARTBEAT) {
     qfs_heartbeat_receive(c, reply);

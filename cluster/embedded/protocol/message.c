@@ -167,3 +167,53 @@ QfsMessage *qfs_message_new_scan(QfsMessageType type, guint node, const QfsScanC
   }
   return message;
 }
+
+#define U64 "%" G_GUINT64_FORMAT
+
+static void describe_rows(GString *text, const QfsMessage *m) {
+  if (m->records != NULL && m->records->len > 0) {
+    const QfsRecord *record = m->records->pdata[0];
+    g_string_append_printf(text, ", %s@" U64 ", ", record->key, record->timestamp);
+    if (qfs_record_exists(record))
+      g_string_append_printf(text, U64 " bytes", record->attr.size);
+    else
+      g_string_append(text, "tombstone");
+    g_string_append_printf(text, ", write " U64, QFS_SEQ_COUNTER(record->seq));
+    if (m->records->len > 1)
+      g_string_append_printf(text, ", and %u more", m->records->len - 1);
+  }
+  for (guint i = 0; m->chunks != NULL && i < m->chunks->len; i++) {
+    const QfsChunk *chunk = m->chunks->pdata[i];
+    if (i == 0 ||
+        chunk->object.unique != ((const QfsChunk *)m->chunks->pdata[i - 1])->object.unique)
+      g_string_append_printf(text, ", object %08x", (guint)chunk->object.unique);
+    g_string_append_printf(text, " " U64 "@" U64, chunk->index, chunk->version);
+  }
+  if (m->key != NULL)
+    g_string_append_printf(text, ", %s", m->key);
+}
+
+static void describe_marks(GString *text, guint64 mark, guint64 durable_mark) {
+  g_string_append_printf(text, ", mark " U64 ":" U64 ", durable mark " U64 ":" U64,
+                         QFS_SEQ_EPOCH(mark), QFS_SEQ_COUNTER(mark), QFS_SEQ_EPOCH(durable_mark),
+                         QFS_SEQ_COUNTER(durable_mark));
+}
+
+char *qfs_message_describe(const QfsMessage *m) {
+  GString *text = g_string_new(NULL);
+  g_string_printf(text, "%s #" U64 ", epoch " U64, qfs_message_type_names[m->type], m->cookie,
+                  m->epoch);
+  if (m->is_reply)
+    g_string_append_printf(text, ", %s", qfs_status_name(m->status));
+  if (m->durable)
+    g_string_append(text, ", durable");
+  describe_rows(text, m);
+  if (m->type == QFS_MESSAGE_HELLO && m->hello.meta != NULL) {
+    describe_marks(text, m->hello.meta->mark, m->hello.meta->durable_mark);
+    g_string_append_printf(text, ", generation " U64 ", view " U64, m->hello.meta->generation,
+                           m->hello.meta->view.epoch);
+  } else if ((m->type == QFS_MESSAGE_SYNC || m->type == QFS_MESSAGE_VIEW) && !m->is_reply) {
+    describe_marks(text, m->sync.mark, m->sync.durable_mark);
+  }
+  return g_string_free(text, FALSE);
+}

@@ -60,6 +60,8 @@ void qfs_env_thread_free(QfsEnvThread *self);
 /* Allows link faults to be injected, which makes the coordinator resend unanswered requests.
  * Call before qfs_env_thread_run. */
 void qfs_env_thread_allow_faults(QfsEnvThread *self);
+/* Makes the coordinator log its trace (QfsEnv.traces). Call this before the coordinator is started. */
+void qfs_env_thread_trace(QfsEnvThread *self);
 /* Copies the table of injected link faults to *out. */
 void qfs_env_thread_read_links(QfsEnvThread *self, QfsLinkFaults *out);
 /* Calls `edit` once, under the links' lock, to change the table of link faults. Requires

@@ -35,9 +35,41 @@ EtcdFuture *etcd_future_new(EtcdIo *io) {
   return future;
 }
 
+static void describe_ops(GString *text, const char *branch, const GArray *ops) {
+  static const char *const verbs[] = {
+      [ETCD_GET] = "get", [ETCD_PUT] = "put", [ETCD_DELETE] = "delete"};
+  for (guint i = 0; i < ops->len; i++) {
+    const EtcdOp *op = &g_array_index(ops, EtcdOp, i);
+    g_string_append_printf(text, "%s %s %s%s", i == 0 ? branch : ",", verbs[op->kind], op->key,
+                           op->end != NULL ? "..." : "");
+  }
+}
+
+static void trace_txn(EtcdFuture *future, const EtcdTxn *txn) {
+  g_autoptr(GString) text = g_string_new(NULL);
+  for (guint i = 0; i < txn->compares->len; i++)
+    g_string_append_printf(text, "%s %s", i == 0 ? " checks" : ",",
+                           g_array_index(txn->compares, EtcdCompare, i).key);
+  describe_ops(text, txn->compares->len > 0 ? "; then" : "", txn->then);
+  describe_ops(text, "; else", txn->otherwise);
+  future->traced = ++future->io->n_traced;
+  g_debug("transaction %" G_GUINT64_FORMAT ":%s", future->traced, text->str);
+}
+
+static void trace_reply(const EtcdFuture *future, const EtcdReply *reply) {
+  if (reply->outcome != ETCD_OK)
+    g_debug("transaction %" G_GUINT64_FORMAT ": %s: %s", future->traced,
+            reply->outcome == ETCD_UNKNOWN ? "outcome unknown" : "failed", reply->reason);
+  else
+    g_debug("transaction %" G_GUINT64_FORMAT ": %s at revision %" G_GINT64_FORMAT, future->traced,
+            reply->succeeded ? "succeeded" : "a check failed", reply->revision);
+}
+
 void etcd_future_done(const EtcdReply *reply, gpointer data) {
   EtcdFuture *future = data;
   EtcdIo *io = future->io;
+  if (G_UNLIKELY(future->traced != 0))
+    trace_reply(future, reply);
   io->revision = MAX(io->revision, reply->revision);
   if (future->is_dropped) {
     g_free(future);
@@ -73,6 +105,8 @@ void etcd_drop(EtcdFuture **place) {
 
 EtcdFuture *etcd_send(EtcdIo *io, EtcdTxn *txn) {
   EtcdFuture *future = etcd_future_new(io);
+  if (G_UNLIKELY(io->traces))
+    trace_txn(future, txn);
   io->env->txn(io->env, txn, etcd_future_done, future);
   return future;
 }

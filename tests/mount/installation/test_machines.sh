@@ -94,6 +94,8 @@ is "$(cat "$work/targets")" "quorumfs quorumfs-metrics.so" "mount.sh builds the 
 
 mount_sh -o "store=$store,wibble" "$mnt" >/dev/null
 is "$(cat "$work/targets")" quorumfs "mount.sh builds no module that it is not asked for"
+touch "$work/build/quorumfs-etcd.so" && mount_sh -o "store=$store,wibble" "$mnt" >/dev/null
+is "$(cat "$work/targets")" "quorumfs quorumfs-etcd.so" "mount.sh keeps a module that was built earlier up to date"
 is "$(ninja -C "$work/build" -t commands quorumfs | grep -cE 'libetcd|protoc-c|microhttpd')" 0 \
   "the program is built without the modules and their libraries"
 is "$(ninja -C "$work/build" -t commands programs | grep -oE -e '-o quorumfs(-[a-z]+\.so)? ' | sort | xargs)" \

@@ -93,57 +93,9 @@ static gint64 copy_delay_us(Sim *sim, SimLink *link, guint i) {
   return arrival_us(sim, link) - sim->now_us;
 }
 
-/* Returns a newly allocated summary of a message's contents for the trace. */
-static char *first_of(const QfsMessage *m) {
-  if (m->records != NULL && m->records->len > 0) {
-    const QfsRecord *record = g_ptr_array_index(m->records, 0);
-    return g_strdup_printf(
-        "%s@%" G_GUINT64_FORMAT " kind %d size %" G_GUINT64_FORMAT " tail from %" G_GUINT64_FORMAT
-        " seq %" G_GUINT64_FORMAT ":%" G_GUINT64_FORMAT " (%u)",
-        record->key, record->timestamp, record->kind, record->attr.size, record->tail_offset,
-        QFS_SEQ_EPOCH(record->seq), QFS_SEQ_COUNTER(record->seq), m->records->len);
-  }
-  if (m->chunks != NULL && m->chunks->len > 0) {
-    GString *text = g_string_new(NULL);
-    guint64 object = 0;
-    for (guint i = 0; i < m->chunks->len; i++) {
-      const QfsChunk *chunk = g_ptr_array_index(m->chunks, i);
-      if (i == 0 || object != chunk->object.unique)
-        g_string_append_printf(text, "object %08x ", (guint)chunk->object.unique);
-      g_string_append_printf(text, "%" G_GUINT64_FORMAT "@%" G_GUINT64_FORMAT " ", chunk->index,
-                             chunk->version);
-      object = chunk->object.unique;
-    }
-    return g_string_free(text, FALSE);
-  }
-  if (m->type == QFS_MESSAGE_HELLO && m->hello.meta != NULL)
-    return g_strdup_printf("mark %" G_GUINT64_FORMAT " durable mark %" G_GUINT64_FORMAT
-                           " generation %" G_GUINT64_FORMAT " epoch %" G_GUINT64_FORMAT
-                           " in sync %" G_GINT64_MODIFIER "x",
-                           m->hello.meta->mark, m->hello.meta->durable_mark,
-                           m->hello.meta->generation, m->hello.meta->view.epoch,
-                           m->hello.meta->view.in_sync);
-  if (m->type == QFS_MESSAGE_SYNC || (m->type == QFS_MESSAGE_VIEW && !m->is_reply))
-    return g_strdup_printf("mark %" G_GUINT64_FORMAT " durable mark %" G_GUINT64_FORMAT
-                           " in sync %" G_GINT64_MODIFIER "x",
-                           m->sync.mark, m->sync.durable_mark,
-                           m->sync.view != NULL ? m->sync.view->in_sync : 0);
-  return g_strdup(m->key != NULL ? m->key : "");
-}
-
-static void trace_message(Sim *sim, const char *what, const QfsMessage *m) {
-  if (G_LIKELY(!sim->trace.on))
-    return;
-  g_autofree char *first = first_of(m);
-  const gboolean is_forced = (m->type == QFS_MESSAGE_PROMISE && m->promise.is_usable) ||
-                             (m->type == QFS_MESSAGE_PURGE && m->purge.includes_equal) ||
-                             (m->type == QFS_MESSAGE_REPAIR && m->repair.marks_lost);
-  SIM_TRACE(sim,
-            "%s %u.%" G_GUINT64_FORMAT " %s%s #%" G_GUINT64_FORMAT " epoch %" G_GUINT64_FORMAT
-            "%s%s %s %s",
-            what, m->node, m->incarnation, qfs_message_type_names[m->type],
-            m->is_reply ? " reply" : "", m->cookie, m->epoch, m->durable ? " durable" : "",
-            is_forced ? " force" : "", m->is_reply ? qfs_status_name(m->status) : "", first);
+static void trace_loss(Sim *sim, const QfsMessage *message) {
+  g_autofree char *text = sim->trace.on ? qfs_message_describe(message) : NULL;
+  SIM_TRACE(sim, "lost %s node %u: %s", message->is_reply ? "from" : "to", message->node, text);
 }
 
 static void message_drop(gpointer message) {
@@ -193,12 +145,11 @@ static void deliver(Sim *sim, SimNode *node, const QfsMessage *message, gint64 d
 static void env_send(QfsEnv *env, QfsMessage *message) {
   Sim *sim = sim_of(env);
   SimNode *node = &sim->node[message->node];
-  trace_message(sim, "send to", message);
   guint n = copies(sim, &node->to);
   for (guint i = 0; i < n; i++)
     deliver(sim, node, message, copy_delay_us(sim, &node->to, i));
   if (n == 0)
-    trace_message(sim, "lost to", message);
+    trace_loss(sim, message);
   gint64 late_us = sim_triggers_duplicate_delay_us(sim, message);
   if (late_us > 0)
     deliver(sim, node, message, late_us);
@@ -206,7 +157,6 @@ static void env_send(QfsEnv *env, QfsMessage *message) {
 }
 
 static void on_reply_arrives(Sim *sim, gpointer data) {
-  trace_message(sim, "got from", data);
   sim->node[((const QfsMessage *)data)->node].replied_us = sim->now_us;
   qfs_coordinator_receive(sim->coordinator, data);
 }
@@ -221,7 +171,7 @@ static void env_reply(QfsEnv *env, QfsMessage *message) {
     sim_after_in_run(sim, copy_delay_us(sim, &node->from, i), on_reply_arrives,
                      qfs_message_copy(message, message->node), message_drop);
   if (n == 0)
-    trace_message(sim, "lost from", message);
+    trace_loss(sim, message);
   qfs_message_free(message);
 }
 
@@ -389,7 +339,7 @@ static void env_node_remove(QfsEnv *env, guint node, guint64 incarnation) {
 }
 
 static void env_log(QfsEnv *env, GLogLevelFlags level, const char *line) {
-  SIM_TRACE(sim_of(env), "%s: %s", level == G_LOG_LEVEL_DEBUG ? "trace" : "log", line);
+  SIM_TRACE(sim_of(env), "%s%s", level == G_LOG_LEVEL_DEBUG ? "" : "log: ", line);
   if (level == G_LOG_LEVEL_CRITICAL)
     g_error("%s", line);
 }
