@@ -15,7 +15,6 @@
 #include "cluster/embedded/cache/directory_cache.h"
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/view.h"
-#include "cluster/embedded/replication/key.h"
 #include "storage/record/hash.h"
 
 #include <string.h>
@@ -47,7 +46,8 @@ void qfs_record_cache_clear(QfsCoordinator *c) {
 gboolean qfs_record_cache_is_absent(QfsCoordinator *c, const char *key, guint64 hash) {
   const QfsAbsence *absence = &c->record_cache->absent[hash % QFS_ABSENCES];
   return absence->key != NULL && strcmp(absence->key, key) == 0 &&
-         absence->epoch == c->views->members_epoch && absence->counter == qfs_key_counter(c, hash);
+         absence->epoch == c->views->members_epoch &&
+         absence->counter == qfs_record_cache_counter(c, hash);
 }
 
 void qfs_record_cache_note_absent(QfsCoordinator *c, GRefString *key, guint64 hash,
@@ -116,4 +116,12 @@ void qfs_record_cache_trim(QfsCoordinator *c) {
   while (c->record_cache->bytes > 0 &&
          c->record_cache->bytes + c->directory_cache->bytes > c->config.record_cache_bytes)
     drop(c, g_queue_peek_tail(&c->record_cache->order));
+}
+
+guint64 qfs_record_cache_counter(const QfsCoordinator *c, guint64 hash) {
+  return c->record_cache->counters[qfs_int64_hash(&hash) % QFS_CHANGE_COUNTERS];
+}
+
+void qfs_record_cache_counter_bump(QfsCoordinator *c, guint64 hash) {
+  c->record_cache->counters[qfs_int64_hash(&hash) % QFS_CHANGE_COUNTERS]++;
 }

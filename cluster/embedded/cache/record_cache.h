@@ -33,10 +33,19 @@ gboolean qfs_record_cache_is_absent(QfsCoordinator *c, const char *key, guint64 
 void qfs_record_cache_note_absent(QfsCoordinator *c, GRefString *key, guint64 hash,
                                   guint64 counter);
 
+/* Returns a counter that changes whenever the key with this hash may have changed. Several keys
+ * share each counter. A read that overlaps a change must not be cached. */
+guint64 qfs_record_cache_counter(const QfsCoordinator *c, guint64 hash);
+/* Notes that the key with this hash may be changing. */
+void qfs_record_cache_counter_bump(QfsCoordinator *c, guint64 hash);
+
+#define QFS_CHANGE_COUNTERS 4096
+
 /* The state in c->record_cache. Code in other folders only reads it. */
 typedef struct QfsRecordCache {
   GHashTable *by_key;
   GQueue order;
   gsize bytes;
   QfsAbsence absent[QFS_ABSENCES];
+  guint64 counters[QFS_CHANGE_COUNTERS];
 } QfsRecordCache;

@@ -144,6 +144,11 @@ struct QfsCoordinator {
   struct QfsPathCache *path_cache;
   struct QfsHedgedReads *reads;
 
+  /* ---- history/ ---- */
+
+  struct QfsHistoryJobs *history_jobs;
+  struct QfsSweepState *sweep;
+
   /* ---- Private to one folder ---- */
 
   struct QfsRequestsState *requests;

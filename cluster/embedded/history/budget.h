@@ -18,8 +18,3 @@ void qfs_budget_before_deletion(QfsCoordinator *c);
  * may free some space, notes that a write is waiting for it. While a write waits, the budget is
  * computed as if the disks had no free space. */
 void qfs_budget_out_of_space(QfsCoordinator *c);
-/* Notes that the deletion of old snapshots has made progress in freeing disk space, and extends
- * the deadlines of the writes that wait for that space. */
-void qfs_history_note_progress(QfsCoordinator *c);
-/* Returns TRUE if the snapshot is held (QFS_SNAPSHOTS_HOLD) or was read in the last minute. */
-gboolean qfs_snapshot_is_in_use(const QfsCoordinator *c, const QfsSnapshotEntry *kept);

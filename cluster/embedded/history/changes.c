@@ -10,7 +10,7 @@
  */
 #include "cluster/embedded/history/changes.h"
 #include "cluster/embedded/core/core.h"
-#include "cluster/embedded/history/history.h"
+#include "cluster/embedded/history/state.h"
 #include "cluster/embedded/membership/availability.h"
 #include "cluster/embedded/membership/node_rpc.h"
 #include "cluster/embedded/membership/peer.h"

@@ -26,24 +26,9 @@ gboolean qfs_history_is_quiet(const QfsCoordinator *c);
 void qfs_history_status(const QfsCoordinator *c, QfsEngineStatus *out);
 /* Serves a request to list, create, delete, hold or release snapshots. */
 void qfs_op_snapshots(QfsCoordinator *c, QfsRequest *request);
-/* Returns TRUE if the snapshot taken at sequence number `position` may be missing entries of
- * `dir`, or of any directory if that is NULL, because rows were lost. */
-gboolean qfs_history_may_lack(const QfsCoordinator *c, guint64 position, const char *dir);
-/* Returns TRUE if enough nodes can be read and written to create or delete snapshots and to
- * delete unneeded historical versions. */
-gboolean qfs_history_may_work(const QfsCoordinator *c);
-/* Returns the store's uptime, in seconds, at `kept->taken_us`. Valid once the snapshots are loaded. */
-gint64 qfs_snapshot_uptime(const QfsCoordinator *c, const QfsSnapshotEntry *kept);
 /* Takes the automatic snapshot that is pending, if there are a quorum and space for it. Called when
  * the shutdown begins. */
 void qfs_history_close(QfsCoordinator *c);
-/* Begins to delete an automatic snapshot before it has expired (discarded.h). The deletion and the
- * sweep that frees its disk space proceed in the background, without the usual delays. */
-void qfs_snapshot_discard(QfsCoordinator *c, QfsSnapshotEntry *kept);
-/* Returns TRUE while disk space is being freed: a snapshot is being deleted, an urgent sweep
- * (qfs_sweep_want) has not finished, or the large values that were queued by then are still to be
- * searched for unneeded chunks. */
-gboolean qfs_history_is_collecting(const QfsCoordinator *c);
 
 /* Called before each change to the store. Schedules the next automatic snapshot. Before the
  * first change after mounting, also takes a snapshot immediately. */

@@ -18,7 +18,7 @@
  */
 #include "cluster/embedded/history/read.h"
 #include "cluster/embedded/core/core.h"
-#include "cluster/embedded/history/history.h"
+#include "cluster/embedded/history/state.h"
 #include "cluster/embedded/reads/read_record.h"
 #include "cluster/embedded/replication/history_state.h"
 #include "cluster/embedded/replication/op.h"

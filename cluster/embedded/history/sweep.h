@@ -27,3 +27,7 @@ void qfs_sweep_note_cost(QfsCoordinator *c);
 /* Notes a row of `bytes` that stays, and belongs to the historical version `version`. Does nothing unless a
  * history sweep is running. */
 void qfs_sweep_note_kept(QfsCoordinator *c, const QfsRecord *version, guint64 until, guint64 bytes);
+/* Returns TRUE while disk space is being freed: a snapshot is being deleted, an urgent sweep
+ * (qfs_sweep_want) has not finished, or the large values that were queued by then are still to be
+ * searched for unneeded chunks. */
+gboolean qfs_history_is_collecting(const QfsCoordinator *c);

@@ -39,27 +39,6 @@ static void mark_evicted(QfsPeer *peer) {
 
 #define FILES_OF_DAMAGED_NODES "the last copy of files that a damaged node has lost"
 
-QfsNodeSet qfs_evicted(const QfsCoordinator *c) {
-  QfsNodeSet set = 0;
-  for (guint i = 1; i <= c->n_peers; i++)
-    if (c->peer[i].evicted)
-      set |= QFS_NODE_BIT(i);
-  return set;
-}
-
-/* Returns the evicted nodes that are closed and that the operator has not restarted. */
-QfsNodeSet qfs_evicted_closed(const QfsCoordinator *c) {
-  QfsNodeSet set = 0;
-  for (guint i = 1; i <= c->n_peers; i++)
-    if (c->peer[i].evicted && c->peer[i].goal != GOAL_UP && c->peer[i].state == PEER_CLOSED)
-      set |= QFS_NODE_BIT(i);
-  return set;
-}
-
-gboolean qfs_all_evicted(const QfsCoordinator *c, QfsNodeSet missing) {
-  return (missing & ~qfs_evicted(c)) == 0;
-}
-
 static gboolean is_recorded(const QfsCoordinator *c, guint node) {
   return qfs_node_set_has(c->view.in_sync, node) || node > qfs_view_nodes(c) ||
          c->view.left_mark[node - 1] == QFS_MARK_EVICTED;

@@ -5,13 +5,6 @@
 
 #include "cluster/embedded/core/types.h"
 
-/* Returns the nodes that were evicted and are not in sync again yet. */
-QfsNodeSet qfs_evicted(const QfsCoordinator *c);
-/* Returns the evicted nodes that are closed and have not been restarted. */
-QfsNodeSet qfs_evicted_closed(const QfsCoordinator *c);
-/* Returns TRUE if all nodes in `missing` are evicted, so that the operator has accepted the loss
- * of data that only they have. */
-gboolean qfs_all_evicted(const QfsCoordinator *c, QfsNodeSet missing);
 /* Returns TRUE if so many nodes are evicted that some keys have lost all their replicas. */
 gboolean qfs_has_lost_keys(const QfsCoordinator *c);
 /* Returns TRUE if all replicas of the key with this hash are evicted. */

@@ -13,10 +13,6 @@
 #include "cluster/embedded/membership/undecided.h"
 #include "cluster/embedded/membership/view.h"
 
-gboolean qfs_all_writes_durable(const QfsCoordinator *c) {
-  return c->backlog.in_flight.length == 0 && c->backlog.n_durable == c->backlog.n_issued;
-}
-
 guint64 qfs_catchup_from(const QfsCoordinator *c, const QfsPeer *peer) {
   guint64 from = 0;
   if (peer->rebuild == REBUILD_FILLING)

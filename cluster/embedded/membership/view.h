@@ -5,27 +5,14 @@
  * completely. The view also lists the in-sync sets under which writes may not be durable yet, so
  * that recovery knows which nodes it must read.
  *
- * A view takes effect only when a majority of the nodes and all its in-sync nodes have it on
- * stable storage. Epochs only grow. The durable mark does not move during a view change.
- *
- * All functions run inside the coordinator's events and never block. A proposal that fails is
- * retried, and no error is returned.
+ * view_change.h changes the view. All functions run inside the coordinator's events, never block and
+ * cannot fail.
  */
 #pragma once
 
 #include "cluster/embedded/core/types.h"
 #include "cluster/embedded/membership/peer.h"
 
-/* Determines whether the store has a quorum (availability.h), and proposes a new cluster view if
- * the in-sync set or anything else that the view records should change. */
-void qfs_view_evaluate(QfsCoordinator *c);
-/* Proposes a cluster view with a new epoch, the in-sync set `in_sync` and the base set `base`
- * (the nodes among which all keys were last placed completely). Any proposal in progress is
- * superseded. */
-void qfs_view_propose(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet base);
-/* Like qfs_view_propose, but also sets the numbers of nodes and replicas. */
-void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet base, guint nodes,
-                             guint replicas);
 /* Returns TRUE if the in-sync set may shrink to in_sync. Every key must keep a replica with its
  * complete data, unless all missing nodes were evicted. */
 gboolean qfs_view_allows(const QfsCoordinator *c, QfsNodeSet in_sync);
@@ -48,9 +35,6 @@ gboolean qfs_view_is_rebuilding(const QfsView *view, const QfsNodeMeta *meta);
 /* Recomputes whether missing nodes make some keys unavailable, and logs a
  * change. */
 void qfs_view_update_blocked(QfsCoordinator *c);
-/* Restarts the list of past in-sync sets (c->phase) after recovery has copied all missed writes
- * to the in-sync nodes. The copied rows have sequence numbers above found_after. */
-void qfs_view_begin_phase(QfsCoordinator *c, guint64 found_after);
 /* Returns the current number of nodes in the store (N). */
 guint qfs_view_nodes(const QfsCoordinator *c);
 /* Like qfs_view_nodes, but returns the configured number while no view is known. */
@@ -82,6 +66,15 @@ QfsNodeSet qfs_peers_in(const QfsCoordinator *c, QfsPeerState state);
 QfsNodeSet qfs_peers_alive(const QfsCoordinator *c);
 /* Returns the nodes that answer messages and do not need a rebuild. */
 QfsNodeSet qfs_peers_intact(const QfsCoordinator *c);
+/* Returns the nodes that were evicted and are not in sync again yet. */
+QfsNodeSet qfs_evicted(const QfsCoordinator *c);
+/* Returns the evicted nodes that are closed and have not been restarted. */
+QfsNodeSet qfs_evicted_closed(const QfsCoordinator *c);
+/* Returns TRUE if all nodes in `missing` are evicted, so that the operator has accepted the loss
+ * of data that only they have. */
+gboolean qfs_all_evicted(const QfsCoordinator *c, QfsNodeSet missing);
+/* Returns TRUE if no write is in flight and all issued writes are durable. */
+gboolean qfs_all_writes_durable(const QfsCoordinator *c);
 /* Returns the replicas of the key with this hash within the current in-sync set. */
 QfsNodeSet qfs_replica_set(const QfsCoordinator *c, guint64 hash);
 /* Returns TRUE if the key with this hash is unavailable because missing nodes may have a newer
@@ -103,18 +96,14 @@ QfsViewSet qfs_view_non_durable_set(const QfsCoordinator *c, guint i);
  * means any key. Versions that only the nodes in `evicted` had are ignored. */
 gboolean qfs_view_set_hides(const QfsCoordinator *c, guint i, const guint64 *hash, QfsNodeSet seen,
                             QfsNodeSet evicted);
+/* Adds `set` to the in-sync sets of `view` under which writes may not be durable yet. */
+void qfs_view_add_set(QfsView *view, QfsViewSet set);
 /* Records in `view` that any write quorum of nodes may have versions that no other node has. The
  * entry stays until all writes are durable. */
 void qfs_view_add_all(QfsView *view);
 /* Records in the current cluster view that any write quorum of nodes may have versions that no
  * other node has (qfs_view_add_all). */
 void qfs_view_suspect_all(QfsCoordinator *c);
-/* Makes `view`, which was found on the nodes at startup, the current view. It is not yet proven. */
-void qfs_view_assume(QfsCoordinator *c, const QfsView *view);
-/* These two functions enclose a recovery, and update the availability. If the recovery was aborted
- * (`is_complete` is FALSE), the view that it proposed is abandoned. */
-void qfs_view_begin_recovery(QfsCoordinator *c);
-void qfs_view_end_recovery(QfsCoordinator *c, gboolean is_complete);
 
 /* The state in c->views: how the current view (c->view) came about, and whether it is changing.
  * Code in other folders only reads it. */

@@ -7,9 +7,9 @@
  */
 #include "cluster/embedded/replication/key.h"
 #include "cluster/embedded/cache/directory_cache.h"
+#include "cluster/embedded/cache/new_directories.h"
 #include "cluster/embedded/cache/record_cache.h"
 #include "cluster/embedded/core/core.h"
-#include "cluster/embedded/replication/new_directories.h"
 #include "cluster/embedded/replication/op.h"
 #include "cluster/embedded/replication/quota.h"
 #include "cluster/embedded/replication/write.h"
@@ -131,12 +131,8 @@ void qfs_key_set_base(QfsKey *key, QfsRecord *record) {
   key->newest = record != NULL ? qfs_record_ref(record) : NULL;
 }
 
-guint64 qfs_key_counter(QfsCoordinator *c, guint64 hash) {
-  return c->keys->counters[qfs_int64_hash(&hash) % QFS_KEY_COUNTERS];
-}
-
 void qfs_key_bump(QfsCoordinator *c, const QfsKey *key) {
-  c->keys->counters[qfs_int64_hash(&key->hash) % QFS_KEY_COUNTERS]++;
+  qfs_record_cache_counter_bump(c, key->hash);
   qfs_new_directories_note_key(c->new_directories, key->key, key->hash);
   qfs_record_cache_forget(c, key->key);
 }

@@ -7,7 +7,7 @@
  * allocation, and proves that all other keys are absent (Bloom, CACM 13(7), 1970). It records
  * the directories of those keys too, and so proves that the other new directories are empty.
  */
-#include "cluster/embedded/replication/new_directories.h"
+#include "cluster/embedded/cache/new_directories.h"
 
 #define BITS (1u << 20)
 /* When more bits than this are set, the Bloom filter is cleared, and the directories created so
