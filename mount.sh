@@ -14,10 +14,10 @@ PATH=${usable:-/usr/bin:/bin}
 top=$(dirname -- "$(realpath -- "${BASH_SOURCE[0]}")")
 build=${QUORUMFS_BUILD_DIR:-$top/build}
 program=$build/quorumfs
-# shellcheck source=tests/lib/fuse.sh
-. "$top/tests/lib/fuse.sh"
-# shellcheck source=tests/lib/packages.sh
-. "$top/tests/lib/packages.sh"
+# shellcheck source=fs/dist/fuse.sh
+. "$top/fs/dist/fuse.sh"
+# shellcheck source=fs/dist/packages.sh
+. "$top/fs/dist/packages.sh"
 
 usage() {
   cat <<'END'

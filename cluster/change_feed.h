@@ -6,11 +6,11 @@
  * cluster/rules/ decide which changes there are, and fs/control/events.h consumes them.
  *
  * Invariants:
- * - CF1. The watcher is called once per change, in the order of acknowledgement. Calls never
+ * - The watcher is called once per change, in the order of acknowledgement. Calls never
  *   overlap, and no lock of the coordinator is held during a call.
- * - CF2. If a thread calls qfs_change_feed_deliver before it answers a request, the watcher has
+ * - If a thread calls qfs_change_feed_deliver before it answers a request, the watcher has
  *   received that request's change before the answer.
- * - CF3. The previous watcher is never called after qfs_change_feed_watch has returned.
+ * - The previous watcher is never called after qfs_change_feed_watch has returned.
  *
  * Threading: any thread may call these functions. The watcher must not block or call the engine.
  */

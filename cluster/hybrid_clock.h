@@ -5,8 +5,8 @@
  * Clocks", 2014, simplified to one issuer.
  *
  * Invariants:
- * - HC1. Every timestamp issued is greater than all earlier ones, even if the wall clock jumps.
- * - HC2. The clock issues no timestamp above its ceiling. The caller stores a new ceiling durably
+ * - Every timestamp issued is greater than all earlier ones, even if the wall clock jumps.
+ * - The clock issues no timestamp above its ceiling. The caller stores a new ceiling durably
  *   on a majority of the nodes before raising it here, and a new clock starts above the stored
  *   ceiling. Timestamps therefore also increase across restarts.
  * - HC3. Timestamps supplied by users never advance the clock, even if they are far in the

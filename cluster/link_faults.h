@@ -7,13 +7,13 @@
  * fs/control/faults.c lets users change the table.
  *
  * The table has the following meaning:
- * - LF1. The coordinator is located at the lowest-numbered node of the first group, which is node
+ * - The coordinator is located at the lowest-numbered node of the first group, which is node
  *   1 by default. Messages flow only between the coordinator and the nodes.
- * - LF2. A node outside the first group is cut off in both directions.
- * - LF3. A cut `A>B` loses everything that goes from A to B. If the coordinator is at A, requests
+ * - A node outside the first group is cut off in both directions.
+ * - A cut `A>B` loses everything that goes from A to B. If the coordinator is at A, requests
  *   to B are lost. If it is at B, replies from A are lost. A cut between two other nodes has no
  *   effect, because nodes do not talk to each other.
- * - LF4. A node with delay D answers D later, with half of the delay in each direction. Each
+ * - A node with delay D answers D later, with half of the delay in each direction. Each
  *   request and each reply is lost with the node's loss probability.
  *
  * QfsLinkFaults is a plain value that is copied by assignment, and the caller provides any locking. A

@@ -8,8 +8,8 @@ set -u
 
 top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/.." && pwd)
 build=$(realpath -m "${QUORUMFS_BUILD_DIR:-$top/build}-coverage")
-# shellcheck source=tests/lib/packages.sh
-. "$top/tests/lib/packages.sh"
+# shellcheck source=fs/dist/packages.sh
+. "$top/fs/dist/packages.sh"
 cd "$top" || exit 2
 packages_require build default coverage || exit 2
 

@@ -8,8 +8,8 @@
 set -eu -o pipefail
 
 cd -- "$(dirname -- "${BASH_SOURCE[0]}")/.."
-# shellcheck source=tests/lib/packages.sh
-. tests/lib/packages.sh
+# shellcheck source=fs/dist/packages.sh
+. fs/dist/packages.sh
 build=$PWD/build-arm64
 
 install_packages() {

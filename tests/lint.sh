@@ -8,8 +8,8 @@ set -u
 
 top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/.." && pwd)
 build=$(realpath -m "${QUORUMFS_BUILD_DIR:-$top/build}")
-# shellcheck source=tests/lib/packages.sh
-. "$top/tests/lib/packages.sh"
+# shellcheck source=fs/dist/packages.sh
+. "$top/fs/dist/packages.sh"
 cd "$top" || exit 2
 
 if [[ ! $* =~ ^(--format)?$ ]]; then
@@ -22,7 +22,7 @@ columns=120
 
 format_c() { find cluster fs storage tests -name '*.[ch]' -exec "clang-format-$llvm_version" "$@" {} +; }
 
-python_files() { find fs tests -type f \( -name '*.py' -o -path 'tests/lib/bin/*' \); }
+python_files() { find fs tests -type f \( -name '*.py' -o -path 'tests/lib/bin/*' -o -name quorumfs-extract \); }
 
 # Debian 12 and 13 have different versions of Black. In the rare case that they disagree, simplify the statement.
 format_python() { python_files | xargs black --quiet --line-length "$columns" "$@"; }
@@ -54,7 +54,7 @@ check_scripts() {
     printf '%s\n' mount.sh .ci/run fs/dist/quorumfs.bash && find fs tests -name '*.sh' ! -path 'tests/mount/*'
   } | run_shellcheck || return
   cp -r --parents .shellcheckrc tests/lib tests/mount "$work" || return
-  outline_of tests/lib/{tap,etcd,fuse}.sh >"$work/tests/lib/tap.sh"
+  outline_of tests/lib/{tap,etcd}.sh fs/dist/fuse.sh >"$work/tests/lib/tap.sh"
   : >"$work/tests/lib/etcd.sh" # tap.sh sources it.
   (cd "$work" && find tests/mount -name '*.sh' | run_shellcheck)
 }

@@ -6,8 +6,8 @@ top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/.." && pwd)
 build=$(realpath -m "${QUORUMFS_BUILD_DIR:-$top/build}")
 # shellcheck source=tests/lib/meson_tests.sh
 . "$top/tests/lib/meson_tests.sh"
-# shellcheck source=tests/lib/packages.sh
-. "$top/tests/lib/packages.sh"
+# shellcheck source=fs/dist/packages.sh
+. "$top/fs/dist/packages.sh"
 
 usage() {
   cat <<'END'

@@ -54,7 +54,7 @@ void etcd_host_discard(EtcdHost *host, QfsObjectId object);
  * revision, lease_left_ms, lost_locks, last_fault, lacks_bucket, found_corruption, is_lost,
  * is_outdated, ownership, is_nearly_full, conflicts, sessions, blobs_collected and compactions. */
 void etcd_host_status(EtcdHost *host, QfsEngineStatus *status);
-/* Returns the settings that are in effect (log/settings.h). */
+/* Returns the settings that are in effect (session/settings.h). */
 QfsSettings etcd_host_settings(const EtcdHost *host);
 
 /* Any thread may call the following six functions. They implement the operations of the same

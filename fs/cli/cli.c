@@ -290,11 +290,15 @@ JsonObject *cli_parse_status(const char *text, JsonParser *parser, GError **erro
   return NULL;
 }
 
+gboolean cli_status_is_multihost(JsonObject *status) {
+  return g_strcmp0(json_object_get_string_member_with_default(status, "engine", ""), "etcd") == 0;
+}
+
 /* Returns the status of `store` if it is a multi-host store, and otherwise NULL. The result belongs
  * to `parser`. */
 static JsonObject *read_multihost_status(const CliStore *store, JsonParser *parser) {
   JsonObject *status = cli_read_status(store, parser, NULL);
-  return status != NULL && json_object_has_member(status, "members") ? status : NULL;
+  return status != NULL && cli_status_is_multihost(status) ? status : NULL;
 }
 
 gboolean cli_is_multihost(const CliStore *store) {

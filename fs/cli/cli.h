@@ -292,7 +292,9 @@ typedef struct {
  * several seconds. `path` is passed to cli_choose_mount and may be NULL. Returns the exit
  * status. */
 int cli_run_job(const char *path, const CliJob *run);
-/* Returns TRUE if `store` is a multi-host store (etcd engine). */
+/* Returns TRUE if `status`, from cli_read_status, is that of a multi-host store (etcd engine). */
+gboolean cli_status_is_multihost(JsonObject *status);
+/* Reads the status of `store` to answer the same question. */
 gboolean cli_is_multihost(const CliStore *store);
 /* Prints an error and returns TRUE if `store` uses the etcd engine. Such a store has
  * no replicas of its own, so commands that act on replicas do not apply to it. */

@@ -18,8 +18,8 @@ for tool in dpkg-deb:dpkg dpkg-shlibdeps:dpkg-dev gzip:gzip; do
 done
 
 # The package always contains both modules.
-# shellcheck source=tests/lib/packages.sh
-. "$source/tests/lib/packages.sh"
+# shellcheck source=fs/dist/packages.sh
+. "$source/fs/dist/packages.sh"
 if ! build_has_modules "$build" etcd metrics; then
   packages_require module
   meson setup --reconfigure "$build" "$source"
@@ -106,6 +106,7 @@ Architecture: $architecture
 Maintainer: $maintainer
 Installed-Size: $(du -sk --apparent-size "$root/usr" | cut -f1)
 Depends: $libraries, glib-networking, fuse3
+Suggests: python3, python3-xxhash, python3-zstandard
 Section: utils
 Priority: optional
 Description: replicated key-value store whose keys are files

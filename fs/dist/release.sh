@@ -10,8 +10,8 @@
 set -euo pipefail
 
 top=$(realpath -- "$(dirname -- "${BASH_SOURCE[0]}")/../..")
-# shellcheck source=tests/lib/packages.sh
-. "$top/tests/lib/packages.sh"
+# shellcheck source=fs/dist/packages.sh
+. "$top/fs/dist/packages.sh"
 
 refuse() {
   echo "release.sh: $1" >&2

@@ -4,20 +4,20 @@
  * in an inode's queue without occupying a thread.
  *
  * Invariants
- *   CA1. Every request gets exactly one reply. The operation, the interrupt timer and the unmount
- *        compete to claim the call, and the winner sends the reply.
- *   CA2. An operation is a `run` function that examines the current state from scratch each time
- *        it runs. Each run ends by replying, by submitting an engine request, or by parking. The
- *        reason for a wakeup is therefore irrelevant.
- *   CA3. If an interrupt causes an early reply, the call is "abandoned", and its engine request may
- *        still take effect. The data that it changed is then dropped from the kernel's caches,
- *        because the kernel believes that the call failed.
- *   CA4. An abandoned call starts nothing new: its further requests fail with QFS_CANCELED, which
- *        also ends an operation that takes any number of them. Deferred changes, pins and hidden
- *        keys are dealt with by requests that belong to no call.
- *   CA5. The kernel keeps other calls away from a name while it is being changed, but only until the
- *        reply. If such a call is abandoned, the kernel is therefore made to forget the name, and
- *        its next lookup waits in the daemon. Otherwise a write could reach a file that has moved.
+ * - Every request gets exactly one reply. The operation, the interrupt timer and the unmount
+ *   compete to claim the call, and the winner sends the reply.
+ * - An operation is a `run` function that examines the current state from scratch each time
+ *   it runs. Each run ends by replying, by submitting an engine request, or by parking. The
+ *   reason for a wakeup is therefore irrelevant.
+ * - CA3. If an interrupt causes an early reply, the call is "abandoned", and its engine request may
+ *   still take effect. The data that it changed is then dropped from the kernel's caches,
+ *   because the kernel believes that the call failed.
+ * - CA4. An abandoned call starts nothing new: its further requests fail with QFS_CANCELED, which
+ *   also ends an operation that takes any number of them. Deferred changes, pins and hidden
+ *   keys are dealt with by requests that belong to no call.
+ * - CA5. The kernel keeps other calls away from a name while it is being changed, but only until the
+ *   reply. If such a call is abandoned, the kernel is therefore made to forget the name, and
+ *   its next lookup waits in the daemon. Otherwise a write could reach a file that has moved.
  *
  * Each operation keeps its arguments and progress in a struct of its own, whose first member is the
  * QfsCall. Its functions cast the call to that struct.

@@ -8,26 +8,26 @@
  * its last name also stays writable; see fs/ops/namespace.c.)
  *
  * Invariants
- *   UN1. A detached inode has no key, and its record is the last version under its name. If
- *        `known` is QFS_KNOWN_ALL, the data is available, either in memory or in chunks that stay
- *        pinned from before the change until the kernel forgets the inode. Otherwise OPEN and
- *        READ fail with ESTALE, which makes open(2) look the name up again. They never return
- *        zeros in place of missing data.
+ * - A detached inode has no key, and its record is the last version under its name. If
+ *   `known` is QFS_KNOWN_ALL, the data is available, either in memory or in chunks that stay
+ *   pinned from before the change until the kernel forgets the inode. Otherwise OPEN and
+ *   READ fail with ESTALE, which makes open(2) look the name up again. They never return
+ *   zeros in place of missing data.
  *
- *   UN2. A write never reaches the file that now has the name. The first change to the data stores
- *        the last version under a hidden key, after which the inode is that of an ordinary unlinked
- *        open file. If the file's number is still in use, as after a put to a file with hard links,
- *        the change fails with ESTALE instead.
+ * - A write never reaches the file that now has the name. The first change to the data stores
+ *   the last version under a hidden key, after which the inode is that of an ordinary unlinked
+ *   open file. If the file's number is still in use, as after a put to a file with hard links,
+ *   the change fails with ESTALE instead.
  *
- *   UN3. The kernel retries an open(2) only once after ESTALE. For a short time after such a
- *        failure, files that are removed from the same directory are therefore preserved as if
- *        they were open. An open for writing first fails with ESTALE, because the retry usually
- *        finds the file that now has the name. If that file has also been replaced, as by a second
- *        `quorumfs put`, the retry succeeds as if it had come just before the name was lost.
+ * - UN3. The kernel retries an open(2) only once after ESTALE. For a short time after such a
+ *   failure, files that are removed from the same directory are therefore preserved as if
+ *   they were open. An open for writing first fails with ESTALE, because the retry usually
+ *   finds the file that now has the name. If that file has also been replaced, as by a second
+ *   `quorumfs put`, the retry succeeds as if it had come just before the name was lost.
  *
- *   UN4. chmod, utime, truncate, setxattr and getxattr on a path also identify the file by node
- *        ID. If the caller resolved the name in time, the operation applies to the detached
- *        inode, as if it had happened before the name changed.
+ * - chmod, utime, truncate, setxattr and getxattr on a path also identify the file by node
+ *   ID. If the caller resolved the name in time, the operation applies to the detached
+ *   inode, as if it had happened before the name changed.
  *
  * Threading: all functions are called with fs->lock held.
  */

@@ -7,14 +7,14 @@
  * limits each ACL to one page.
  *
  * Invariants
- *   XC1. The complete lists of inodes that have a key share QFS_XATTR_CACHE_BYTES. The list that
- *        was fetched or changed least recently becomes partial, and is fetched again when needed.
- *   XC2. A partial list is never stored. A call that rewrites the list completes it first
- *        (fs/ops/xattr_stored.h).
- *   XC3. The list of a detached inode (unlinked.h) cannot be fetched, so it is charged to the
- *        file's owner (user_memory.h). Beyond the owner's limit, the list cannot grow, and a file
- *        that becomes detached keeps only its essential attributes.
- *   XC4. What cannot be dropped from a file counts towards the limit of inode_lru.h.
+ * - The complete lists of inodes that have a key share QFS_XATTR_CACHE_BYTES. The list that
+ *   was fetched or changed least recently becomes partial, and is fetched again when needed.
+ * - A partial list is never stored. A call that rewrites the list completes it first
+ *   (fs/ops/xattr_stored.h).
+ * - The list of a detached inode (unlinked.h) cannot be fetched, so it is charged to the
+ *   file's owner (user_memory.h). Beyond the owner's limit, the list cannot grow, and a file
+ *   that becomes detached keeps only its essential attributes.
+ * - What cannot be dropped from a file counts towards the limit of inode_lru.h.
  *
  * Threading: a function whose name ends in _locked requires fs->lock. The others are pure.
  */

@@ -6,16 +6,16 @@
  * (cluster/multihost.h), so timestamps decide which move is the latest.
  *
  * Invariants
- *   MO1. Among the inodes that have a key, at most one has a given file number. That inode is in
- *        fs->by_file.
- *   MO2. If another file takes an inode's name, the inode keeps its key but is no longer `named`.
- *        A request that does not find its file at that key is retried at the file's new key
- *        (retry.h).
- *   MO3. The inode of a removed file also keeps its key. It holds the complete last version,
- *        pinned, in `last` until the file is stored under "/orphan/NUMBER". The inode of a
- *        removed directory has no key.
- *   MO4. A move is remembered as long as an older request is outstanding, because that request's
- *        result may create an inode with the old key.
+ * - Among the inodes that have a key, at most one has a given file number. That inode is in
+ *   fs->by_file.
+ * - If another file takes an inode's name, the inode keeps its key but is no longer `named`.
+ *   A request that does not find its file at that key is retried at the file's new key
+ *   (retry.h).
+ * - The inode of a removed file also keeps its key. It holds the complete last version,
+ *   pinned, in `last` until the file is stored under "/orphan/NUMBER". The inode of a
+ *   removed directory has no key.
+ * - A move is remembered as long as an older request is outstanding, because that request's
+ *   result may create an inode with the old key.
  *
  * Threading: the caller holds fs->lock. These functions cannot fail.
  */

@@ -29,26 +29,26 @@
  * the cases: the kernel sets it only for a read(2) or write(2) that bypasses the cache.
  *
  * Invariants
- *   PC1. If fills == clean_fills, no page is cached.
- *   PC2. If dropping == 0, no cached page is older than the inode's record.
- *   PC3. After a truncation, the shorter version is not put into a page while the kernel may
- *        still have the old size. That lasts until the truncating thread has received its reply
- *        and has run. Each truncation is tracked separately, because several threads may truncate
- *        concurrently, and one thread may truncate again before the daemon notices that it has
- *        processed the previous reply.
- *   PC4. A page that write(2) has modified is in the cache before its WRITE arrives, but is not
- *        marked dirty. An mmap(2) of a file opened for direct I/O drops all pages. A READ that
- *        refills such a page therefore waits for the WRITE in progress; otherwise the page would
- *        keep the old data.
- *   PC5. The kernel may write back a mapped page at any time, even between the reply to an open
- *        with O_TRUNC and its own truncation of the pages. Such a WRITE therefore never extends
- *        the file, and is ordered before any deferred truncation.
- *   PC6. A drop makes the kernel ignore the reply to any GETATTR in progress, and lseek(2) then
- *        uses the old size. A change by another host therefore causes at most one drop, and none if
- *        no page is cached. sendfile(2) and mappings never ask for the size, so the daemon also
- *        stores the last byte of the new version's inline tail in the page cache, which raises
- *        the kernel's size. The kernel discovers a smaller size through a short READ. For a
- *        version that does not end with its tail, the next GETATTR delivers the size.
+ * - If fills == clean_fills, no page is cached.
+ * - If dropping == 0, no cached page is older than the inode's record.
+ * - PC3. After a truncation, the shorter version is not put into a page while the kernel may
+ *   still have the old size. That lasts until the truncating thread has received its reply
+ *   and has run. Each truncation is tracked separately, because several threads may truncate
+ *   concurrently, and one thread may truncate again before the daemon notices that it has
+ *   processed the previous reply.
+ * - A page that write(2) has modified is in the cache before its WRITE arrives, but is not
+ *   marked dirty. An mmap(2) of a file opened for direct I/O drops all pages. A READ that
+ *   refills such a page therefore waits for the WRITE in progress; otherwise the page would
+ *   keep the old data.
+ * - PC5. The kernel may write back a mapped page at any time, even between the reply to an open
+ *   with O_TRUNC and its own truncation of the pages. Such a WRITE therefore never extends
+ *   the file, and is ordered before any deferred truncation.
+ * - PC6. A drop makes the kernel ignore the reply to any GETATTR in progress, and lseek(2) then
+ *   uses the old size. A change by another host therefore causes at most one drop, and none if
+ *   no page is cached. sendfile(2) and mappings never ask for the size, so the daemon also
+ *   stores the last byte of the new version's inline tail in the page cache, which raises
+ *   the kernel's size. The kernel discovers a smaller size through a short READ. For a
+ *   version that does not end with its tail, the next GETATTR delivers the size.
  *
  * Threading: functions whose names end in _locked are called with fs->lock held. None of these
  * functions can fail.

@@ -4,10 +4,10 @@
  * log.h defines the content of the lines.
  *
  * Invariants
- *  LO1. If the file was renamed or removed, it is created again before the next write.
- *       logrotate(8) therefore needs to send no signal.
- *  LO2. Up to QFS_LOG_FILE_WAITING_MAX lines are queued. If lines exceed this limit or cannot be
- *       written, the file gets a note with their number in their place.
+ * - If the file was renamed or removed, it is created again before the next write.
+ *   logrotate(8) therefore needs to send no signal.
+ * - Up to QFS_LOG_FILE_WAITING_MAX lines are queued. If lines exceed this limit or cannot be
+ *   written, the file gets a note with their number in their place.
  *
  * Threading: any thread may call qfs_log_file_add and qfs_log_file_flush.
  * Errors: only qfs_log_file_open reports errors.

@@ -4,12 +4,12 @@
  * of one database file in a process share one memtable.
  *
  * Invariants
- *  MM1. A record in the memtable is newer than the SQLite row of its key, or is the same version
- *       with a higher sequence number.
- *  MM2. An entry is removed only after SQLite has committed it. A reader that checks the memtable
- *       first and the database second therefore misses nothing.
- *  MM3. The memtable is not used while the replica has no writer. Readers then load the redo log
- *       from disk (write_buffer_read.c).
+ * - A record in the memtable is newer than the SQLite row of its key, or is the same version
+ *   with a higher sequence number.
+ * - An entry is removed only after SQLite has committed it. A reader that checks the memtable
+ *   first and the database second therefore misses nothing.
+ * - The memtable is not used while the replica has no writer. Readers then load the redo log
+ *   from disk (write_buffer_read.c).
  *
  * Threading: any thread may call these functions. They cannot fail.
  * Ownership: the caller owns the returned arrays and records.

@@ -16,37 +16,37 @@
  * entry's checksum. The first entry is seeded with a random number, the salt.
  *
  * Invariants
- *  RE1. The salt is stored in the database. Every SQLite transaction includes the log's content
- *       and stores a new salt. Its commit invalidates the whole log, which is then overwritten
- *       from the start. So even after a power failure, entries are never replayed on a database
- *       that lacks an earlier transaction.
- *  RE2. Entries are valid up to the first one with a wrong checksum, like frames in SQLite's WAL.
- *       A power failure leaves a possibly empty prefix of the entries appended for this state of
- *       the database. An entry is also invalid if the data of one of its chunks is wrong and the
- *       log has no copy of it. Chunk data therefore need not be synced before its entry is
- *       written.
- *  RE3. A failed append changes nothing. The next entry is written at the same offset.
- *  RE4. An invalid entry never becomes valid. When an entry is appended, the rest of the file
- *       contains only preallocated zeros or entries with another salt. Otherwise, rewriting a
- *       corrupt entry with identical bytes would revive the entries after it.
- *  RE5. If a record has the same key as the preceding record, and its tail begins with that
- *       record's tail, the repeated bytes are omitted. A chmod or an append thus logs only the
- *       change and not the whole value.
- *  RE6. If little chunk data was written since the last sync, a sync flushes the disk only once.
- *       It copies the data into the log and leaves the chunk file unsynced. Loading the log
- *       passes these copies to the chunk file.
- *  RE7. After each successful sync, a sync marker is appended. It states how much of the log is on
- *       stable storage, and it can be verified with the salt alone. A power failure cannot damage
- *       that part, so a log whose valid entries end before the offset in any marker is corrupt, and
- *       durable transactions are lost.
- *  RE8. After each successful sync, the synced entries are also copied to the same offsets of the
- *       mirror, replica.db-mirror, which is never synced. A log with fewer valid entries than its
- *       mirror is corrupt too, and is repaired from the mirror. Without this, a node with one
- *       corrupt entry would have to be rebuilt, and two such nodes could stop the store.
- *  RE9. A historical version whose tail is that of the database's row of the original key is logged
- *       without it, so that deleting a file does not log its bytes again. Its kind has the flag
- *       256, and its tail is the record's checksum. The row cannot change while the entry is valid
- *       (RE1).
+ * - RE1. The salt is stored in the database. Every SQLite transaction includes the log's content
+ *   and stores a new salt. Its commit invalidates the whole log, which is then overwritten
+ *   from the start. So even after a power failure, entries are never replayed on a database
+ *   that lacks an earlier transaction.
+ * - Entries are valid up to the first one with a wrong checksum, like frames in SQLite's WAL.
+ *   A power failure leaves a possibly empty prefix of the entries appended for this state of
+ *   the database. An entry is also invalid if the data of one of its chunks is wrong and the
+ *   log has no copy of it. Chunk data therefore need not be synced before its entry is
+ *   written.
+ * - A failed append changes nothing. The next entry is written at the same offset.
+ * - An invalid entry never becomes valid. When an entry is appended, the rest of the file
+ *   contains only preallocated zeros or entries with another salt. Otherwise, rewriting a
+ *   corrupt entry with identical bytes would revive the entries after it.
+ * - If a record has the same key as the preceding record, and its tail begins with that
+ *   record's tail, the repeated bytes are omitted. A chmod or an append thus logs only the
+ *   change and not the whole value.
+ * - If little chunk data was written since the last sync, a sync flushes the disk only once.
+ *   It copies the data into the log and leaves the chunk file unsynced. Loading the log
+ *   passes these copies to the chunk file.
+ * - RE7. After each successful sync, a sync marker is appended. It states how much of the log is on
+ *   stable storage, and it can be verified with the salt alone. A power failure cannot damage
+ *   that part, so a log whose valid entries end before the offset in any marker is corrupt, and
+ *   durable transactions are lost.
+ * - RE8. After each successful sync, the synced entries are also copied to the same offsets of the
+ *   mirror, replica.db-mirror, which is never synced. A log with fewer valid entries than its
+ *   mirror is corrupt too, and is repaired from the mirror. Without this, a node with one
+ *   corrupt entry would have to be rebuilt, and two such nodes could stop the store.
+ * - RE9. A historical version whose tail is that of the database's row of the original key is logged
+ *   without it, so that deleting a file does not log its bytes again. Its kind has the flag
+ *   256, and its tail is the record's checksum. The row cannot change while the entry is valid
+ *   (RE1).
  *
  * The log is accessed through SQLite's default VFS, like the database.
  *

@@ -6,22 +6,22 @@
  * operations in cluster/rules/.
  *
  * Invariants
- *  RO1. A QfsRecord never changes once other code holds a reference to it. Every change creates a
- *       new record, so threads can share records without a lock.
- *  RO2. The versions of one key are totally ordered (qfs_record_compare), first by unsigned
- *       timestamp. At equal timestamps a tombstone wins; otherwise the kind decides, then the
- *       content digest, then memcmp of the canonical encoding. Values written with one timestamp
- *       therefore converge to the same content in any order of arrival, regardless of their file
- *       times and modes.
- *  RO3. A record holds the complete state of its key, never a difference. Applying it does not
- *       require an earlier version.
- *  RO4. Bytes [0, tail_offset) of a value are stored in the chunk rows of `object`. Bytes
- *       [tail_offset, attr.size) are stored inline in `tail`; if the tail is shorter, the
- *       remainder reads as zeros. A value without chunks has a tail_offset of 0 and a zero object
- *       id.
- *  RO5. A chunk row belongs to a version if the version's spans contain the row's write number.
- *       For each chunk index, the content is the newest such whole row plus the patches after it.
- *       A version that reuses chunks of its predecessor also includes the predecessor's spans.
+ * - A QfsRecord never changes once other code holds a reference to it. Every change creates a
+ *   new record, so threads can share records without a lock.
+ * - The versions of one key are totally ordered (qfs_record_compare), first by unsigned
+ *   timestamp. At equal timestamps a tombstone wins; otherwise the kind decides, then the
+ *   content digest, then memcmp of the canonical encoding. Values written with one timestamp
+ *   therefore converge to the same content in any order of arrival, regardless of their file
+ *   times and modes.
+ * - A record holds the complete state of its key, never a difference. Applying it does not
+ *   require an earlier version.
+ * - Bytes [0, tail_offset) of a value are stored in the chunk rows of `object`. Bytes
+ *   [tail_offset, attr.size) are stored inline in `tail`; if the tail is shorter, the
+ *   remainder reads as zeros. A value without chunks has a tail_offset of 0 and a zero object
+ *   id.
+ * - A chunk row belongs to a version if the version's spans contain the row's write number.
+ *   For each chunk index, the content is the newest such whole row plus the patches after it.
+ *   A version that reuses chunks of its predecessor also includes the predecessor's spans.
  *
  * Threading: the functions are pure, and reference counts are atomic.
  * Ownership: a function that returns a QfsRecord or GBytes returns a new reference.

@@ -6,10 +6,10 @@
  * all connections share.
  *
  * Invariants
- *  RC1. A cache hit returns what a read transaction that starts now would return. The record was
- *       verified when it was read.
- *  RC2. The cache has a fixed size. A new record replaces the one in its slot, and large records
- *       are not cached.
+ * - A cache hit returns what a read transaction that starts now would return. The record was
+ *   verified when it was read.
+ * - The cache has a fixed size. A new record replaces the one in its slot, and large records
+ *   are not cached.
  *
  * Threading: only the thread that uses the connection may use its cache. The functions cannot
  * fail.

@@ -6,10 +6,10 @@
  * row. New keys usually fall into such a range, so they need no lookup either.
  *
  * Invariants
- *  VC1. A cache hit matches the stored row. The writer reports every row that it stores or
- *       removes. The cache is cleared on a rollback, and at the start of a transaction if another
- *       connection has written to the database.
- *  VC2. The cache has a fixed size. A new entry replaces the one in its slot.
+ * - A cache hit matches the stored row. The writer reports every row that it stores or
+ *   removes. The cache is cleared on a rollback, and at the start of a transaction if another
+ *   connection has written to the database.
+ * - The cache has a fixed size. A new entry replaces the one in its slot.
  *
  * Threading: only the thread that uses the connection may use its cache. The functions cannot
  * fail.

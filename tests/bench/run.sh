@@ -24,8 +24,8 @@ endurance) program=endurance.py && shift ;;
 etcd) program=multihost.py && shift ;;
 esac
 
-# shellcheck source=tests/lib/packages.sh
-. "$top/tests/lib/packages.sh"
+# shellcheck source=fs/dist/packages.sh
+. "$top/fs/dist/packages.sh"
 case " $* " in
 *" --help "* | *" -h "*) ;;
 *)

@@ -13,8 +13,8 @@
 
 [ -z "${etcd_host-}" ] || return 0
 : "${top:?source tap.sh first}" "${work:?}"
-# shellcheck source=tests/lib/packages.sh
-. "$top/tests/lib/packages.sh"
+# shellcheck source=fs/dist/packages.sh
+. "$top/fs/dist/packages.sh"
 
 etcd_host=127.$((64 + ($$ >> 16))).$(($$ >> 8 & 255)).$(($$ & 255))
 export no_proxy=$etcd_host${no_proxy:+,$no_proxy}

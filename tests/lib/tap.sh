@@ -36,8 +36,8 @@ QUORUMFS=${QUORUMFS:-$top/build/quorumfs}
   echo "Bail out! $QUORUMFS is not there: build it, or name it in QUORUMFS"
   exit 1
 }
-# shellcheck source=tests/lib/fuse.sh
-. "$top/tests/lib/fuse.sh"
+# shellcheck source=fs/dist/fuse.sh
+. "$top/fs/dist/fuse.sh"
 if ! check_fuse >/dev/null; then
   echo "1..0 # SKIP needs a usable /dev/fuse"
   exit 0

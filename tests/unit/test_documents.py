@@ -140,7 +140,7 @@ def repeated_labels(sources):
     guarantees."""
     owners = collections.defaultdict(set, S={SEMANTICS})
     for path, text in sources.items():
-        for prefix in re.findall(r"^ \* +(?:- )?([A-Z]{1,2})1\. ", text, re.M):
+        for prefix in re.findall(r"^ \* +(?:- )?([A-Z]{1,2})\d+\. ", text, re.M):
             owners[prefix].add(path)
     return (f"{prefix}: {', '.join(sorted(paths))}" for prefix, paths in owners.items() if len(paths) > 1)
 

@@ -14,13 +14,13 @@ static QfsCoordinator *coordinator_new(void) {
   struct {
     QfsCoordinator c;
     QfsPeer peer[QFS_NODES_MAX + 1];
-    QfsViews views;
+    QfsViewState views;
     QfsAvailability availability;
     QfsPendingWork work;
   } *memory = g_malloc0(sizeof *memory);
   QfsCoordinator *c = &memory->c;
   c->peer = memory->peer;
-  c->views = &memory->views;
+  c->view_state = &memory->views;
   c->availability = &memory->availability;
   c->work = &memory->work;
   c->n_peers = NODES;
@@ -34,7 +34,7 @@ static QfsCoordinator *coordinator_new(void) {
  * resulting view. */
 static void start(QfsCoordinator *c, guint64 epoch, QfsNodeSet missing) {
   QfsView view = c->view;
-  c->views->first_epoch = epoch;
+  c->view_state->first_epoch = epoch;
   c->work->recovery.seen = qfs_node_set_all(NODES) & ~missing;
   qfs_partial_start_note(c, &view);
   c->view = view;
@@ -118,7 +118,7 @@ static void test_cleared_when_durable(void) {
    * starts. */
   g_autofree QfsCoordinator *c = coordinator_new();
   start(c, 7, pair(1, 2));
-  c->views->first_epoch = 8;
+  c->view_state->first_epoch = 8;
   qfs_partial_starts_clear(c, &c->view);
   g_assert_cmpuint(c->view.n_partial_starts, ==, 0);
   g_assert_cmpuint(c->view.discard_below, ==, QFS_SEQ(8, 0));

@@ -46,7 +46,7 @@ void qfs_record_cache_clear(QfsCoordinator *c) {
 gboolean qfs_record_cache_is_absent(QfsCoordinator *c, const char *key, guint64 hash) {
   const QfsAbsence *absence = &c->record_cache->absent[hash % QFS_ABSENCES];
   return absence->key != NULL && strcmp(absence->key, key) == 0 &&
-         absence->epoch == c->views->members_epoch &&
+         absence->epoch == c->view_state->members_epoch &&
          absence->counter == qfs_record_cache_counter(c, hash);
 }
 
@@ -56,7 +56,7 @@ void qfs_record_cache_note_absent(QfsCoordinator *c, GRefString *key, guint64 ha
   if (c->config.record_cache_bytes == 0)
     return;
   g_clear_pointer(&absence->key, g_ref_string_release);
-  *absence = (QfsAbsence){g_ref_string_acquire(key), counter, c->views->members_epoch};
+  *absence = (QfsAbsence){g_ref_string_acquire(key), counter, c->view_state->members_epoch};
 }
 
 static void drop(QfsCoordinator *c, Cached *recent) {
@@ -75,7 +75,7 @@ QfsRecord *qfs_record_cache_find(QfsCoordinator *c, const char *key) {
   Cached *recent = g_hash_table_lookup(c->record_cache->by_key, key);
   if (recent == NULL)
     return NULL;
-  if (recent->epoch != c->views->members_epoch) {
+  if (recent->epoch != c->view_state->members_epoch) {
     drop(c, recent);
     return NULL;
   }
@@ -86,7 +86,7 @@ QfsRecord *qfs_record_cache_find(QfsCoordinator *c, const char *key) {
 
 const QfsRecord *qfs_record_cache_peek(const QfsCoordinator *c, const char *key) {
   const Cached *recent = g_hash_table_lookup(c->record_cache->by_key, key);
-  return recent != NULL && recent->epoch == c->views->members_epoch ? recent->record : NULL;
+  return recent != NULL && recent->epoch == c->view_state->members_epoch ? recent->record : NULL;
 }
 
 gsize qfs_record_cache_cost(const QfsRecord *record) {
@@ -103,7 +103,7 @@ void qfs_record_cache_note(QfsCoordinator *c, QfsRecord *record) {
   qfs_record_cache_forget(c, record->key);
   Cached *recent = g_slice_new0(Cached);
   recent->record = qfs_record_ref(record);
-  recent->epoch = c->views->members_epoch;
+  recent->epoch = c->view_state->members_epoch;
   recent->size = size;
   recent->link.data = recent;
   g_hash_table_insert(c->record_cache->by_key, record->key, recent);

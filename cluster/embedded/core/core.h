@@ -96,7 +96,7 @@ struct QfsCoordinator {
   /* The current cluster view (membership and in-sync set), which a majority of the nodes has on
    * stable storage. */
   QfsView view;
-  struct QfsViews *views;
+  struct QfsViewState *view_state;
   /* Epoch in which stray rows (rows on nodes that are no longer their replicas) were last
    * removed. */
   guint64 removing_epoch;
@@ -105,7 +105,7 @@ struct QfsCoordinator {
   struct QfsProposal *proposal;
   /* The successive sets of in-sync nodes since the in-sync set last equalled the base set (the
    * nodes among which all keys were last fully placed). */
-  struct QfsPhase *phase;
+  struct QfsPastSets *past_sets;
   struct QfsRpcState *rpc;
   struct QfsLiveness *liveness;
   struct QfsIdleState *idle;

@@ -409,7 +409,7 @@ static void chunk_gc_step(QfsCoordinator *c) {
 static void chunk_gc_start(QfsCoordinator *c) {
   static guint64 ids; /* Source of unique IDs, which are only compared for equality. */
   QfsChunkGc *r = c->chunk_gc->run;
-  if (r == NULL || QFS_SEQ_EPOCH(r->began) < c->views->base_epoch) {
+  if (r == NULL || QFS_SEQ_EPOCH(r->began) < c->view_state->base_epoch) {
     qfs_chunk_gc_stop(c);
     c->chunk_gc->wanted = FALSE;
     r = c->chunk_gc->run = g_new0(QfsChunkGc, 1);
@@ -453,11 +453,11 @@ void qfs_chunk_gc_consider(QfsCoordinator *c) {
     return;
   gint64 now_us = qfs_now_us(c);
   if (is_running(c) &&
-      (c->chunk_gc->run->epoch != c->view.epoch || !c->views->is_stable || c->closing))
+      (c->chunk_gc->run->epoch != c->view.epoch || !c->view_state->is_stable || c->closing))
     interrupt(c);
   if (c->chunk_gc->proving && c->sync_round->sent_mark >= c->chunk_gc->proof_seq) {
     c->chunk_gc->proving = FALSE;
-    if (QFS_SEQ_EPOCH(c->chunk_gc->proof) >= c->views->members_epoch)
+    if (QFS_SEQ_EPOCH(c->chunk_gc->proof) >= c->view_state->members_epoch)
       c->work->chunk_gc.proven = MAX(c->work->chunk_gc.proven, c->chunk_gc->proof);
     c->work->chunk_gc.runs++;
     qfs_job_succeeded(c, QFS_JOB_CHUNK_GC);

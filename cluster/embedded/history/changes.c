@@ -128,7 +128,7 @@ static void scanned(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointe
   QfsOp *op = data;
   const Changes *changes = op->extra;
   const gboolean ok = reply != NULL && qfs_peer_reply_ok(c, peer, reply) &&
-                      changes->base_epoch == c->views->base_epoch &&
+                      changes->base_epoch == c->view_state->base_epoch &&
                       (changes->nodes & ~qfs_listable(c)) == 0;
   if (op->request != NULL && ok)
     take_page(c, op, reply);
@@ -153,8 +153,8 @@ static void begin(QfsCoordinator *c, QfsOp *op) {
   if (op->request == NULL)
     return;
   changes->nodes = qfs_listable(c);
-  changes->base_epoch = c->views->base_epoch;
-  if (!c->history->is_loaded || !c->views->is_stable || qfs_has_blocked_keys(c) ||
+  changes->base_epoch = c->view_state->base_epoch;
+  if (!c->history->is_loaded || !c->view_state->is_stable || qfs_has_blocked_keys(c) ||
       changes->nodes == 0 ||
       qfs_node_set_count(c->view.base & ~changes->nodes) >= qfs_replicas(c)) {
     qfs_op_park(c, op);

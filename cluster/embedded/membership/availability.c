@@ -40,15 +40,15 @@ gboolean qfs_accepts_writes(const QfsCoordinator *c) {
 }
 
 gboolean qfs_view_is_in_effect(const QfsCoordinator *c) {
-  return qfs_has_recovered(c) && c->views->is_stable;
+  return qfs_has_recovered(c) && c->view_state->is_stable;
 }
 
 gboolean qfs_view_may_change(const QfsCoordinator *c) {
-  return c->work->recovery.is_running || !c->views->is_stable || c->recheck.view;
+  return c->work->recovery.is_running || !c->view_state->is_stable || c->recheck.view;
 }
 
 gboolean qfs_can_replicate(const QfsCoordinator *c) {
-  return qfs_has_quorum(c) && c->views->is_stable;
+  return qfs_has_quorum(c) && c->view_state->is_stable;
 }
 
 gboolean qfs_is_settled(const QfsCoordinator *c) {

@@ -17,7 +17,7 @@
  * lost directories (lost_directories.c).
  *
  * Invariants:
- * - EV1. An evicted node joins no in-sync set until it has been wiped and has caught up.
+ * - An evicted node joins no in-sync set until it has been wiped and has caught up.
  * - EV2. The store still waits for the data that a missing node may have, unless that node is
  *   evicted. That includes a newer view, so an evicted node does not vote in its place.
  */
@@ -182,8 +182,8 @@ static char *describe_recent_writes(const QfsCoordinator *c) {
 char *qfs_eviction_loss(const QfsCoordinator *c, const QfsPeer *peer) {
   if (peer->evicted || has_data(c, peer))
     return NULL;
-  const QfsNodeSet placed = c->views->is_known ? c->view.base : qfs_node_set_all(c->n_peers);
-  const guint replicas = c->views->is_known ? qfs_replicas(c) : c->config.replicas,
+  const QfsNodeSet placed = c->view_state->is_known ? c->view.base : qfs_node_set_all(c->n_peers);
+  const guint replicas = c->view_state->is_known ? qfs_replicas(c) : c->config.replicas,
               copies = MIN(replicas, qfs_node_set_count(placed));
   QfsNodeSet away = 0, waiting = 0;
   for (guint i = 1; i <= c->n_peers; i++)
@@ -268,8 +268,8 @@ QfsStatus qfs_evict(QfsCoordinator *c, QfsPeer *peer, gboolean only_redundant) {
 gboolean qfs_evict_is_done(const QfsCoordinator *c, const QfsPeer *peer) {
   if ((peer->process != 0 && !peer->is_slow) || c->recheck.view || c->work->recovery.is_running)
     return FALSE;
-  if (!c->views->is_known || !qfs_has_quorum(c))
+  if (!c->view_state->is_known || !qfs_has_quorum(c))
     return TRUE;
-  return c->views->is_stable && !qfs_node_set_has(c->view.in_sync, peer->index) &&
+  return c->view_state->is_stable && !qfs_node_set_has(c->view.in_sync, peer->index) &&
          is_recorded(c, peer->index);
 }

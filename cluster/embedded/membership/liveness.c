@@ -10,16 +10,16 @@
  * *silent*, meaning that its process or its link is gone. A node that does answer is *slow*. To
  * *suspect* a node is to continue without it.
  *
- * - LI1. A silent node is suspected after half the request timeout if the other nodes can do
+ * - A silent node is suspected after half the request timeout if the other nodes can do
  *   without it, at once or after a catch-up or a recovery. If they cannot, the requests that need
  *   it fail at their deadlines, and later requests fail at once.
- * - LI2. A slow node is suspected only if enough other nodes are several times faster. It still
+ * - A slow node is suspected only if enough other nodes are several times faster. It still
  *   counts as present, so requests that the others cannot complete alone wait for it.
- * - LI3. Request deadlines are paused while the present nodes suffice and one of them waits for its
+ * - Request deadlines are paused while the present nodes suffice and one of them waits for its
  *   disk. A suspected node does not count for this while a node from which it must catch up is
  *   silent, while the store waits for missing nodes, or while the store is closing, because it
  *   cannot catch up then.
- * - LI4. The deadlines of requests that wait for other requests, for example for the lock of a key,
+ * - The deadlines of requests that wait for other requests, for example for the lock of a key,
  *   are also paused while the present nodes suffice, because no node is at fault. They keep running
  *   while a write waits for disk space, which may never become free.
  *
@@ -416,7 +416,7 @@ static void hold_deadlines(QfsCoordinator *c, gint64 now_us) {
     return;
   /* A view change waits for each node that rejoins, even if the others would suffice. */
   const QfsNodeSet rejoining =
-      c->views->is_stable ? 0 : seen.outside & c->proposal->view.in_sync & ~c->proposal->acked;
+      c->view_state->is_stable ? 0 : seen.outside & c->proposal->view.in_sync & ~c->proposal->acked;
   const gboolean disks_are_slow =
       (seen.waiting | rejoining) != 0 || !suffice_without_slow(c, &seen);
   QFS_ANNOUNCE(deadlines_held, c, since_us, disks_are_slow);

@@ -50,14 +50,14 @@ void qfs_rpc_post(QfsCoordinator *c, QfsMessage *message) {
 
 void qfs_rpc_send(QfsCoordinator *c, QfsPeer *peer, QfsMessage *message, QfsRpcDone done,
                   gpointer data) {
-  QFS_CHECK(c, c->views->epoch_seen >= c->view.epoch);
+  QFS_CHECK(c, c->view_state->epoch_seen >= c->view.epoch);
   gint64 now = qfs_now_us(c);
   message->node = peer->index;
   message->incarnation = peer->incarnation;
   message->may_use_reserve = message->may_use_reserve || peer->state != PEER_TRUSTED;
   /* Use the newest epoch ever proposed, so that a node that has already promised that epoch does
    * not refuse requests sent during the membership change. */
-  message->epoch = message->fenced ? c->view.epoch : c->views->epoch_seen;
+  message->epoch = message->fenced ? c->view.epoch : c->view_state->epoch_seen;
   if (done != NULL) {
     QfsRpc *rpc = g_slice_new0(QfsRpc);
     rpc->cookie = message->cookie = ++c->rpc->next_cookie;
@@ -158,7 +158,7 @@ static void repeat_lost(QfsCoordinator *c, gint64 now_us) {
         rpc->tries++;
         if (!rpc->message->fenced)
           /* The request still comes from this coordinator, so it may use the newest epoch. */
-          rpc->message->epoch = MAX(rpc->message->epoch, c->views->epoch_seen);
+          rpc->message->epoch = MAX(rpc->message->epoch, c->view_state->epoch_seen);
         qfs_rpc_post(c, qfs_message_copy(rpc->message, rpc->node));
       }
       next_us = MIN(next_us, rpc->sent_us + repeat_pause_us(peer, rpc));

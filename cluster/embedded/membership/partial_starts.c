@@ -56,7 +56,7 @@ static gboolean is_implied(const QfsCoordinator *c, const QfsPartialStart *earli
 }
 
 void qfs_partial_start_note(const QfsCoordinator *c, QfsView *view) {
-  const QfsPartialStart now = {.below = QFS_SEQ(c->views->first_epoch, 0),
+  const QfsPartialStart now = {.below = QFS_SEQ(c->view_state->first_epoch, 0),
                                .n_sets = c->view.n_non_durable_sets,
                                .seen = c->work->recovery.seen,
                                .evicted = qfs_evicted(c)};
@@ -74,6 +74,6 @@ void qfs_partial_start_note(const QfsCoordinator *c, QfsView *view) {
 
 void qfs_partial_starts_clear(const QfsCoordinator *c, QfsView *view) {
   if (view->n_partial_starts > 0)
-    view->discard_below = MAX(view->discard_below, QFS_SEQ(c->views->first_epoch, 0));
+    view->discard_below = MAX(view->discard_below, QFS_SEQ(c->view_state->first_epoch, 0));
   view->n_partial_starts = 0;
 }

@@ -156,14 +156,14 @@ static void hello_done(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpoi
     qfs_peer_fail(c, peer, "its replica belongs to another store");
     return;
   }
-  c->views->epoch_seen = MAX(c->views->epoch_seen, peer->meta.promised_epoch);
+  c->view_state->epoch_seen = MAX(c->view_state->epoch_seen, peer->meta.promised_epoch);
   g_clear_pointer(&peer->reason, g_free);
   peer->retry_at_us = 0;
   qfs_peer_move(c, peer, PEER_KNOWN, "it has answered HELLO");
   qfs_idle_merge_meta(c, &peer->meta);
   qfs_idle_send_wake(c, QFS_NODE_BIT(peer->index));
   QFS_ANNOUNCE(node_answered, c, peer);
-  if (c->views->is_known)
+  if (c->view_state->is_known)
     qfs_peer_check_replica(c, peer);
   if (!qfs_peer_needs_rebuild(peer))
     QFS_ANNOUNCE(damage_listed, c, peer, reply);
@@ -288,9 +288,9 @@ gboolean qfs_peer_reply_ok(QfsCoordinator *c, QfsPeer *peer, const QfsMessage *r
    * view. Propose a still higher epoch, unless the coordinator has already reached the node's
    * epoch in the meantime. */
   case QFS_STALE:
-    if (reply->epoch > (c->views->is_stable ? c->view.epoch : c->proposal->view.epoch)) {
-      c->views->epoch_seen = MAX(c->views->epoch_seen, reply->epoch);
-      c->views->is_stale = TRUE;
+    if (reply->epoch > (c->view_state->is_stable ? c->view.epoch : c->proposal->view.epoch)) {
+      c->view_state->epoch_seen = MAX(c->view_state->epoch_seen, reply->epoch);
+      c->view_state->is_stale = TRUE;
       qfs_view_recheck_later(c);
     }
     return FALSE;
@@ -353,7 +353,7 @@ void qfs_peers_fail_full(QfsCoordinator *c) {
 
 QfsNodeSet qfs_peer_awaited(const QfsCoordinator *c, const QfsPeer *peer) {
   QfsNodeSet awaited = peer->awaited & ~qfs_evicted(c);
-  if (c->views->is_known)
+  if (c->view_state->is_known)
     awaited &= c->view.base | c->view.in_sync;
   for (guint i = 1; i <= c->n_peers && awaited != 0; i++)
     if (c->peer[i].awaited != 0 ||

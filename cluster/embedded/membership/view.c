@@ -31,8 +31,8 @@ gboolean qfs_view_is_majority(const QfsView *view, QfsNodeSet nodes) {
  * old nodes is no longer needed. Any majority that a later start contacts includes a node that
  * knows the new view. */
 gboolean qfs_view_has_majority(const QfsCoordinator *c, QfsNodeSet nodes) {
-  return c->views->is_proven ? is_majority_of(c->view.nodes, nodes)
-                             : qfs_view_is_majority(&c->view, nodes);
+  return c->view_state->is_proven ? is_majority_of(c->view.nodes, nodes)
+                                  : qfs_view_is_majority(&c->view, nodes);
 }
 
 QfsNodeSet qfs_peers_in(const QfsCoordinator *c, QfsPeerState state) {
@@ -214,18 +214,18 @@ guint64 qfs_view_max_durable_mark(const QfsCoordinator *c, QfsNodeSet in_sync) {
 }
 
 guint qfs_nodes(const QfsCoordinator *c) {
-  return c->views->is_known ? qfs_view_nodes(c) : c->config.nodes;
+  return c->view_state->is_known ? qfs_view_nodes(c) : c->config.nodes;
 }
 
 guint64 qfs_view_validity(const QfsCoordinator *c) {
-  if (!qfs_knows_all_keys(c) || (!c->views->is_stable && !c->proposal->is_routine))
+  if (!qfs_knows_all_keys(c) || (!c->view_state->is_stable && !c->proposal->is_routine))
     return 0;
   /* The multiplier is odd, so different epochs give different products. */
   const guint64 spread = G_GUINT64_CONSTANT(0x9e3779b97f4a7c15);
-  return MAX(c->views->members_epoch * spread ^ qfs_peers_in(c, PEER_TRUSTED), 1);
+  return MAX(c->view_state->members_epoch * spread ^ qfs_peers_in(c, PEER_TRUSTED), 1);
 }
 
-QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash) {
+QfsNodeSet qfs_readable_nodes(const QfsCoordinator *c, guint64 hash) {
   if (!qfs_has_started(c))
     return 0;
   return qfs_placement_replica_set(hash, c->view.base, qfs_replicas(c)) & c->view.in_sync &

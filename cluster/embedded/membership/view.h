@@ -105,9 +105,9 @@ void qfs_view_add_all(QfsView *view);
  * other node has (qfs_view_add_all). */
 void qfs_view_suspect_all(QfsCoordinator *c);
 
-/* The state in c->views: how the current view (c->view) came about, and whether it is changing.
+/* The state in c->view_state: how the current view (c->view) came about, and whether it is changing.
  * Code in other folders only reads it. */
-typedef struct QfsViews {
+typedef struct QfsViewState {
   gboolean is_known;
   /* This coordinator saw a majority of the nodes store the view. FALSE if the view was only chosen
    * from those found on the nodes at startup. */
@@ -127,7 +127,7 @@ typedef struct QfsViews {
   guint64 chosen_epoch; /* Epoch of the view that recovery found on the nodes at startup. */
   guint64 first_epoch;  /* First epoch that this coordinator proposed. */
   guint64 epoch_seen;   /* Highest epoch that this coordinator has seen or proposed. */
-} QfsViews;
+} QfsViewState;
 
 /* The state in c->proposal. Code in other folders only reads it. */
 typedef struct QfsProposal {
@@ -142,8 +142,8 @@ typedef struct QfsProposal {
   gboolean is_routine;
 } QfsProposal;
 
-/* The state in c->phase. Code in other folders only reads it. */
-typedef struct QfsPhase {
+/* The state in c->past_sets. Code in other folders only reads it. */
+typedef struct QfsPastSets {
   gboolean is_known; /* TRUE if this history of in-sync sets is complete. */
   /* The rows that recovery copied to the nodes of sets[0] have sequence numbers above this
    * value. */
@@ -155,9 +155,9 @@ typedef struct QfsPhase {
        * nodes, or a later set, was in effect. */
     guint64 after;
   } sets[QFS_VIEW_SETS_MAX];
-} QfsPhase;
+} QfsPastSets;
 
 /* Returns the nodes that can each serve a read of the key with this hash on their own. These are
  * the key's usual replicas that are in sync. A node that only substitutes for an unavailable
  * replica does not qualify, because it lacks older writes. */
-QfsNodeSet qfs_readable(const QfsCoordinator *c, guint64 hash);
+QfsNodeSet qfs_readable_nodes(const QfsCoordinator *c, guint64 hash);

@@ -20,9 +20,9 @@ void qfs_view_propose(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet base);
 /* Like qfs_view_propose, but also sets the numbers of nodes and replicas. */
 void qfs_view_propose_layout(QfsCoordinator *c, QfsNodeSet in_sync, QfsNodeSet base, guint nodes,
                              guint replicas);
-/* Restarts the list of past in-sync sets (c->phase) after recovery has copied all missed writes
+/* Restarts the list of past in-sync sets (c->past_sets) after recovery has copied all missed writes
  * to the in-sync nodes. The copied rows have sequence numbers above found_after. */
-void qfs_view_begin_phase(QfsCoordinator *c, guint64 found_after);
+void qfs_view_restart_past_sets(QfsCoordinator *c, guint64 found_after);
 /* Makes `view`, which was found on the nodes at startup, the current view. It is not yet proven. */
 void qfs_view_assume(QfsCoordinator *c, const QfsView *view);
 /* These two functions enclose a recovery, and update the availability. If the recovery was aborted

@@ -5,16 +5,16 @@
  * the environment (node_thread.h).
  *
  * Invariants:
- * - NO1. A reply is sent only after the transaction with the request's effect has committed.
- * - NO2. A request with an epoch older than promised_epoch changes nothing and is answered with
+ * - A reply is sent only after the transaction with the request's effect has committed.
+ * - A request with an epoch older than promised_epoch changes nothing and is answered with
  *   QFS_STALE.
- * - NO3. After a storage failure, the batch is rolled back and all its requests fail. The node
+ * - After a storage failure, the batch is rolled back and all its requests fail. The node
  *   then refuses every request with QFS_IO until it is reopened. Two failures affect only one
  *   request: a full disk (QFS_NO_SPACE) and a row that does not match its checksum (QFS_IO with
  *   `bad`).
- * - NO4. A HELLO with a higher incarnation starts a new session with the coordinator. Requests to
+ * - A HELLO with a higher incarnation starts a new session with the coordinator. Requests to
  *   an earlier incarnation are dropped without a reply, as on a closed connection.
- * - NO5. The node never answers from a file that another program has deleted, replaced or written
+ * - The node never answers from a file that another program has deleted, replaced or written
  *   to, or whose write-ahead log index was truncated (file_watch.h).
  *
  * Threading: one thread at a time may use a node. Functions that access the replica block on the

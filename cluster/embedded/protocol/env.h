@@ -5,14 +5,14 @@
  * The daemon implements QfsEnv in env_thread.c, and the simulator implements it in tests/sim.
  *
  * Every environment guarantees the following:
- * - EN1. An effect never calls back into the state machine before the event that caused the
+ * - An effect never calls back into the state machine before the event that caused the
  *   effect has returned. Results, including failures, arrive as later events. (env_thread.c runs
  *   effects right after it releases its lock.)
- * - EN2. Each state machine receives one event at a time. (env_thread.c uses one lock.)
- * - EN3. Messages and direct reads may be lost or delayed, and messages may be duplicated. Unless
+ * - Each state machine receives one event at a time. (env_thread.c uses one lock.)
+ * - Messages and direct reads may be lost or delayed, and messages may be duplicated. Unless
  *   faults are injected (link_faults.h), env_thread.c delivers in order and loses only what was
  *   in transit when a node stopped.
- * - EN4. complete() reaches the requester exactly once per request, with no lock held.
+ * - complete() reaches the requester exactly once per request, with no lock held.
  */
 #pragma once
 

@@ -398,7 +398,7 @@ static void intent_compared(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
 }
 
 static void compare_at(QfsCoordinator *c, QfsRecord *record, QfsNodeSet nodes) {
-  const guint node = qfs_pick(c, qfs_key_hash(record->key), nodes);
+  const guint node = qfs_first_replica(c, qfs_key_hash(record->key), nodes);
   IntentCheck *check = g_new0(IntentCheck, 1);
   check->step.generation = c->recovery->generation;
   check->record = qfs_record_ref(record);

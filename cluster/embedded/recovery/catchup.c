@@ -283,7 +283,7 @@ static gboolean is_needed_for_quorum(const QfsCoordinator *c, const QfsCatchup *
  * for that node costs nothing, because the catch-up could not finish without its replies anyway. */
 static gboolean is_at_others(const QfsCoordinator *c, const char *key) {
   const guint64 hash = qfs_key_hash(key);
-  return qfs_readable(c, hash) != 0 && !qfs_is_blocked(c, hash);
+  return qfs_readable_nodes(c, hash) != 0 && !qfs_is_blocked(c, hash);
 }
 
 /* Pauses the catch-up, which later checks the current divergent row again. */
@@ -400,7 +400,7 @@ static void inquiry_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
       is_ok && reply->records != NULL && reply->records->len > 0 ? reply->records->pdata[0] : NULL;
   /* On a node that is not a replica, a row from before the degraded start may be a leftover. */
   const gboolean is_recovered =
-      row != NULL && row->seq > c->phase->found_after && !is_discarded(c, peer->index, row);
+      row != NULL && row->seq > c->past_sets->found_after && !is_discarded(c, peer->index, row);
   const gboolean is_valid = qfs_node_set_has(base_replicas(c, divergent->key), peer->index)
                                 ? row == NULL || !is_discarded(c, peer->index, row)
                                 : is_recovered;
@@ -477,7 +477,7 @@ static void divergent_fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *re
     roll_back(c, u, record);
   else if (awaits_recovery(c, u, divergent))
     pause_at_row(u);
-  else if (qfs_readable(c, hash) == 0 && !qfs_is_blocked(c, hash) &&
+  else if (qfs_readable_nodes(c, hash) == 0 && !qfs_is_blocked(c, hash) &&
            is_discarded(c, u->node, divergent) &&
            few_suffice(c, u->node, qfs_peers_in(c, PEER_TRUSTED)))
     inquire(c, u, divergent->key);
@@ -806,10 +806,10 @@ static void intents_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
  * flight. Any K nodes of each such set must therefore include a trusted node. Sets that
  * contain `node` are skipped, because the node was present then. */
 static gboolean sources_suffice(const QfsCoordinator *c, guint node, QfsNodeSet trusted) {
-  if (!c->phase->is_known)
+  if (!c->past_sets->is_known)
     return FALSE;
-  for (guint i = 0; i < c->phase->n_sets; i++) {
-    QfsViewSet set = c->phase->sets[i].set;
+  for (guint i = 0; i < c->past_sets->n_sets; i++) {
+    QfsViewSet set = c->past_sets->sets[i].set;
     guint replica_set = MIN(set.replicas, qfs_node_set_count(set.nodes));
     if (!qfs_node_set_has(set.nodes, node) &&
         qfs_node_set_count(set.nodes & ~trusted) >= replica_set)

@@ -202,7 +202,7 @@ QfsNodeSet qfs_awaited_nodes(const QfsCoordinator *c) {
   QfsNodeSet wanted = 0;
   if (c->closing || c->failure != NULL || c->recovery != NULL)
     return 0;
-  if (c->views->is_known && qfs_has_blocked_keys(c))
+  if (c->view_state->is_known && qfs_has_blocked_keys(c))
     wanted = qfs_view_blocking_nodes(c) & ~qfs_peers_intact(c) & ~qfs_evicted(c);
   /* A node that has returned without its data is not rebuilt while an undecided key awaits it. */
   wanted |= c->undecided->awaited & qfs_peers_alive(c) & ~qfs_peers_intact(c) & ~qfs_evicted(c);
@@ -210,7 +210,7 @@ QfsNodeSet qfs_awaited_nodes(const QfsCoordinator *c) {
     wanted |= qfs_catchup_waits_for(c, &c->peer[i]);
   if (wanted != 0 || somebody_opens(c))
     return wanted;
-  if (!c->views->is_known)
+  if (!c->view_state->is_known)
     wanted = silent_about_view(c);
   else if (qfs_can_recover_with(c, qfs_peers_alive(c)))
     return 0;

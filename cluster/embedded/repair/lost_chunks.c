@@ -70,7 +70,7 @@ static void searched(QfsCoordinator *c, QfsRead *read, gpointer data) {
 static void search(QfsCoordinator *c, Check *check) {
   const QfsRecord *record = check->record;
   const guint64 end = (record->tail_offset + QFS_CHUNK_SIZE - 1) / QFS_CHUNK_SIZE;
-  const QfsNodeSet replicas = qfs_readable(c, check->repair->row.hash);
+  const QfsNodeSet replicas = qfs_readable_nodes(c, check->repair->row.hash);
   const QfsNodeSet nodes = qfs_object_readable(c, record->object, qfs_record_newest_write(record)) &
                            ~qfs_peers_silent_for_reads(c);
   if (check->index == end) {

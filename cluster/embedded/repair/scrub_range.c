@@ -192,7 +192,7 @@ static void set_range(const QfsScrubRange *s, QfsMessage *message) {
  * flight to some replicas. Records from earlier runs of the daemon are always compared, because
  * recovery has sent all valid ones to all replicas. */
 static guint64 compared_up_to(const QfsCoordinator *c, const QfsScrubRange *s) {
-  return s->pass == QFS_SCRUB_RECORDS ? MAX(c->durable_mark, QFS_SEQ(c->views->first_epoch, 0))
+  return s->pass == QFS_SCRUB_RECORDS ? MAX(c->durable_mark, QFS_SEQ(c->view_state->first_epoch, 0))
                                       : c->durable_mark;
 }
 
@@ -338,7 +338,7 @@ static void records_found(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, g
     QfsRecord *record = reply->records->pdata[i];
     /* Use only records from the key's replicas. A record on another node, even on a stand-in, may
      * be an outdated leftover. */
-    if (qfs_node_set_has(qfs_readable(c, qfs_key_hash(record->key)), peer->index) &&
+    if (qfs_node_set_has(qfs_readable_nodes(c, qfs_key_hash(record->key)), peer->index) &&
         !is_garbage(c, record))
       g_ptr_array_add(s->records, qfs_record_ref(record));
   }

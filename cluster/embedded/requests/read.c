@@ -181,7 +181,7 @@ static QfsNodeSet nodes_with_chunks(QfsCoordinator *c, QfsOp *op, const QfsRecor
   QfsNodeSet nodes =
       qfs_object_readable(c, record->object, qfs_record_newest_write(record)) & ~mute;
   if (nodes == 0 &&
-      ((qfs_readable(c, record->object.placement) & ~mute) != 0 || qfs_quorum_is_pending(c)))
+      ((qfs_readable_nodes(c, record->object.placement) & ~mute) != 0 || qfs_quorum_is_pending(c)))
     qfs_op_park(c, op); /* Wait for the chunks to reach a readable node. */
   else if (nodes == 0)
     qfs_op_finish(c, op, QFS_NO_QUORUM);

@@ -11,13 +11,13 @@
  * thread detects those that are blocked. env_thread.c defines what the effects mean.
  *
  * Invariants:
- * - EF1. At most QFS_DISK_THREADS_MAX threads are between qfs_effects_enter_disk and
+ * - At most QFS_DISK_THREADS_MAX threads are between qfs_effects_enter_disk and
  *   qfs_effects_leave_disk, so the others keep serving requests even if disks hang.
- * - EF2. The watcher takes over a thread's pending work after one disk access has lasted between
+ * - The watcher takes over a thread's pending work after one disk access has lasted between
  *   QFS_DISK_BLOCKED_US and twice that.
- * - EF3. The name of such a thread is changed to show which node's disk blocks it
+ * - The name of such a thread is changed to show which node's disk blocks it
  *   (storage/os/process.h).
- * - EF4. Each effect runs once, and the effects of one thread run in the order in which they were
+ * - Each effect runs once, and the effects of one thread run in the order in which they were
  *   pushed.
  *
  * Threading: a QfsEffects may be passed to these functions only by the thread that owns it. The

@@ -20,17 +20,17 @@
  * delay line. Nothing blocks while any of them is held.
  *
  * Invariants:
- * - ET1. The coordinator is accessed, and calls the environment, only under the monitor.
- * - ET2. Effects run in the thread that caused them, in the order in which they were emitted.
- * - ET3. An inline thread (QfsRequest.run_inline) does the short work of up to two sleeping nodes
+ * - The coordinator is accessed, and calls the environment, only under the monitor.
+ * - Effects run in the thread that caused them, in the order in which they were emitted.
+ * - An inline thread (QfsRequest.run_inline) does the short work of up to two sleeping nodes
  *   itself while the effects of its request continue, because a handover to another thread and
  *   back costs more than the work. After answering the completed requests, it wakes the other
  *   nodes or, with QFS_INLINE_ALL, does their work too. On two processors, waking a third thread
  *   earlier would delay the requester.
- * - ET4. A node that a batching thread (QFS_INLINE_BATCH) left asleep stays asleep until that
+ * - A node that a batching thread (QFS_INLINE_BATCH) left asleep stays asleep until that
  *   thread calls qfs_env_thread_release. That call does the node's short work for all requests
  *   at once, or wakes the node.
- * - ET5. Apart from a node's own threads, only inline threads access its disk, and only a few at
+ * - Apart from a node's own threads, only inline threads access its disk, and only a few at
  *   a time. If a disk blocks one, its other work is taken over (effects.h). All other direct
  *   reads run on the node's read thread. A hanging disk therefore blocks its node and at most
  *   two request threads, but never the timer or another node.

@@ -4,9 +4,9 @@
  * connection belongs to the node.
  *
  * Invariants:
- * - RP1. After qfs_reader_pool_close returns, the pool has no file of the replica open. Every
+ * - After qfs_reader_pool_close returns, the pool has no file of the replica open. Every
  *   read then ends with QFS_NO_QUORUM until the next qfs_reader_pool_open.
- * - RP2. No lock is held while SQLite runs.
+ * - No lock is held while SQLite runs.
  *
  * Threading: any thread may run reads, which block on the disk. Only the node's thread opens and
  * closes the pool. Errors are reported as a QfsStatus with a reason.

@@ -9,23 +9,23 @@
  * qfs_store_ready. Closing the store before qfs_store_ready undoes the open.
  *
  * Invariants:
- * - ST1. At most one process holds a store's lock, and replicas are accessed only while the lock
+ * - At most one process holds a store's lock, and replicas are accessed only while the lock
  *   is held.
- * - ST2. A failed open leaves the file system as it was.
- * - ST3. While store.conf says `creating`, no write has been acknowledged, and the next open
+ * - A failed open leaves the file system as it was.
+ * - While store.conf says `creating`, no write has been acknowledged, and the next open
  *   deletes the replicas and starts again. store.conf says `ready` before the first request is
  *   accepted.
- * - ST4. A copy of a store's directory never touches the original's nodes. Node directories
+ * - A copy of a store's directory never touches the original's nodes. Node directories
  *   outside the store are used only if the store is still where store.conf was written, or if
  *   the user names them again.
- * - ST5. If a killed daemon cannot exit because the disks of fewer than half of the nodes hang,
+ * - If a killed daemon cannot exit because the disks of fewer than half of the nodes hang,
  *   those nodes stay locked, but another process may take over the store's lock.
- * - ST6. If `lock` or `store.conf` disappears while the store is in use, it is recreated as soon
+ * - If `lock` or `store.conf` disappears while the store is in use, it is recreated as soon
  *   as the store's directory exists (store_guard.h).
- * - ST7. Each replica records its node number and is recognized by that number in any of the node
+ * - Each replica records its node number and is recognized by that number in any of the node
  *   directories, so a user who swapped directories or mounted disks in another order need not
  *   correct that.
- * - ST8. A store.conf that is damaged or belongs to another store is never used. The open takes a
+ * - A store.conf that is damaged or belongs to another store is never used. The open takes a
  *   node's copy instead, or fails if there is none (store_recovery.h).
  *
  * Threading: only one thread may use a store, unless a function says otherwise. Functions that

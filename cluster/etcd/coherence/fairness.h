@@ -13,7 +13,7 @@
  */
 #pragma once
 
-#include "cluster/etcd/log/session.h"
+#include "cluster/etcd/session/session.h"
 #include "cluster/kv.h"
 
 /* The turns of one host. The owner sets the first two fields, and zeroes the last. */

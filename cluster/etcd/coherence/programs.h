@@ -4,18 +4,18 @@
  * attached to its session. The kernel of that host refuses local writers itself.
  *
  * Invariants:
- * - PR1. A program starts only once it is announced.
- * - PR2. A commit that changes a file's content in place checks that no other host has announced
+ * - A program starts only once it is announced.
+ * - A commit that changes a file's content in place checks that no other host has announced
  *   the file. Renames, attribute changes and `quorumfs put` need no check, because they do not
  *   alter the data that a running program reads.
- * - PR3. A new session announces the programs again. Other hosts can write to the files between the
+ * - A new session announces the programs again. Other hosts can write to the files between the
  *   end of the old session and the new announcement.
  *
  * Threading: only the environment's thread (env.h) may call these functions. None of them blocks.
  */
 #pragma once
 
-#include "cluster/etcd/log/commit.h"
+#include "cluster/etcd/session/commit.h"
 
 typedef struct {
   EtcdCommits *commits;

@@ -24,7 +24,7 @@
 #include "cluster/etcd/gc/guard.h"
 #include "cluster/etcd/gc/space.h"
 #include "cluster/etcd/gc/tombstones.h"
-#include "cluster/etcd/log/store_clock.h"
+#include "cluster/etcd/session/store_clock.h"
 
 typedef struct {
   EtcdCommits *commits;

@@ -13,7 +13,7 @@
 #pragma once
 
 #include "cluster/etcd/gc/guard.h"
-#include "cluster/etcd/log/commit.h"
+#include "cluster/etcd/session/commit.h"
 
 typedef struct EtcdDisposal EtcdDisposal;
 

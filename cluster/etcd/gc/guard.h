@@ -5,7 +5,7 @@
  * and adds the guard to every transaction that acts on that decision.
  *
  * Invariant:
- * - GU2. Background work deletes something only if the session of its guard is still alive, and no
+ * - Background work deletes something only if the session of its guard is still alive, and no
  *   setting has been saved since the guard was taken. A deletion in the object store or a compaction
  *   cannot be a transaction, so a guarded transaction precedes it. If etcd is too full to grant a
  *   session, the settings alone decide, and nothing is deleted by the store's clock.
@@ -14,8 +14,8 @@
  */
 #pragma once
 
-#include "cluster/etcd/log/session.h"
-#include "cluster/etcd/log/settings.h"
+#include "cluster/etcd/session/session.h"
+#include "cluster/etcd/session/settings.h"
 
 typedef struct {
   guint64 session;          /* The session's ID, or 0 if the host has none. */

@@ -15,7 +15,7 @@
 
 #include "cluster/etcd/gc/guard.h"
 #include "cluster/etcd/gc/scan.h"
-#include "cluster/etcd/log/commit.h"
+#include "cluster/etcd/session/commit.h"
 
 /* Statistics of the tombstones that a pass has kept. */
 typedef struct {

@@ -3,11 +3,11 @@
  * The real implementation uses sockets (runtime/), and the simulator uses tables in memory.
  *
  * The environment guarantees:
- * - EX1. Each `done` callback is called exactly once, within a deadline, and never before the
+ * - Each `done` callback is called exactly once, within a deadline, and never before the
  *   function that started the request has returned.
- * - EX2. A transaction that writes is resent only if the previous attempt certainly had no
+ * - A transaction that writes is resent only if the previous attempt certainly had no
  *   effect.
- * - EX3. Reads are linearizable.
+ * - Reads are linearizable.
  *
  * Errors: every reply carries an EtcdOutcome (txn.h).
  *

@@ -47,7 +47,7 @@ guint64 etcd_next_generation(guint64 last, guint32 random);
 
 typedef struct {
   guint64 generation;
-  /* The revision and the witness (log/mirror.h) of a commit. Both are 0 if there is no commit. */
+  /* The revision and the witness (session/mirror.h) of a commit. Both are 0 if there is no commit. */
   guint64 revision, witness;
 } EtcdClaim;
 

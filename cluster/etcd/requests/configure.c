@@ -1,4 +1,4 @@
-/* configure.c - serves CONFIGURE requests, which save settings in one commit (log/settings.h).
+/* configure.c - serves CONFIGURE requests, which save settings in one commit (session/settings.h).
  *
  * The commit needs no credit (gc/space.h), because it is tiny and may be what frees space.
  */

@@ -14,7 +14,7 @@
  */
 #pragma once
 
-#include "cluster/etcd/log/cache.h"
+#include "cluster/etcd/session/cache.h"
 #include "cluster/etcd/values/blobs.h"
 #include "cluster/status.h"
 

@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "cluster/etcd/log/session.h"
+#include "cluster/etcd/session/session.h"
 
 typedef struct {
   EtcdSession *session;

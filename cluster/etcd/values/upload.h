@@ -2,12 +2,12 @@
  * commit.
  *
  * Invariants:
- * - UP1. All blobs are stored before the commit is sent.
- * - UP2. The name of a blob contains the session that wrote it, and only a commit of that session
+ * - All blobs are stored before the commit is sent.
+ * - The name of a blob contains the session that wrote it, and only a commit of that session
  *   can first refer to it. After a session has ended, its unreferenced blobs are therefore
  *   garbage.
- * - UP3. The commit lists the blobs that it replaces as garbage.
- * - UP4. A blob is sent only while the session's lease is certainly valid. Otherwise a host that
+ * - The commit lists the blobs that it replaces as garbage.
+ * - A blob is sent only while the session's lease is certainly valid. Otherwise a host that
  *   resumes after its session was cleaned up would leave blobs that are never collected.
  *
  * Threading: only the environment's thread (env.h) may call these functions. None of them
@@ -15,7 +15,7 @@
  */
 #pragma once
 
-#include "cluster/etcd/log/session.h"
+#include "cluster/etcd/session/session.h"
 #include "cluster/etcd/values/download.h"
 #include "cluster/layout.h"
 

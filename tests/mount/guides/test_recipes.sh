@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Goal: the recipes in fs/doc/scripting.md for using quorumfs in a project's own tests work as written.
 . "$(dirname "$0")/../../lib/tap.sh"
-. "$top/tests/lib/packages.sh"
+. "$top/fs/dist/packages.sh"
 export TMPDIR=$work/tmp
 mkdir "$TMPDIR" "$work/recipes" "$work/bin"
 is_clean() { [ -z "$(ls -A "$TMPDIR")" ] && ! grep -q " $TMPDIR/" /proc/self/mountinfo; }

@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
-# Goal: fs/doc/format.md is sufficient to read a store. tests/lib/extract.py, which was written from that document,
-# extracts the same files that the mount shows, and refuses the stores that it cannot read correctly.
+# Goal: fs/doc/format.md is sufficient to read a store. quorumfs-extract, which was written from that document, extracts
+# the same files that the mount shows, and refuses the stores that it cannot read correctly.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=60000
-extract=$top/tests/lib/extract.py
+extract=$top/fs/dist/quorumfs-extract
 out=$work/extracted
 
 # tree.py DIRECTORY prints the attributes of every file, and a hash of each of its blocks that is not all zeros.
@@ -65,7 +65,7 @@ refuses() {
   local output
   rm -rf "$out"
   output=$("$extract" "$store" "$out" 2>&1)
-  has "$? $(test -e "$out" || echo nothing) ${output##*$'\n'}" "2 nothing extract.py: $1" "$2"
+  has "$? $(test -e "$out" || echo nothing) ${output##*$'\n'}" "2 nothing quorumfs-extract: $1" "$2"
 }
 # Makes $store a fresh copy of the store $1.
 use_copy() {
@@ -164,6 +164,8 @@ before=$(fingerprint)
 matches "every kind of file is extracted"
 is "$(fingerprint)" "$before" "the store is unchanged"
 passes "a sparse file stays sparse" test "$(du -k "$out/huge" | cut -f1)" -lt 1024
+fails_with 2 "sudo apt install python3-xxhash python3-zstandard" "missing Python modules are named" \
+  /usr/bin/python3 -S "$extract" "$store" "$work/unused"
 fails_with 2 "File exists" "an existing destination is refused" "$extract" "$store" "$out"
 fails_with 2 "inside the store" "a destination inside the store is refused" "$extract" "$store" "$store/out"
 
@@ -282,7 +284,8 @@ done
 # Schema 15 has no page checksums, so the rows can be edited. This gives a file a name that leads out of the
 # destination.
 use_copy "$work/schema-15/closed"
-/usr/bin/python3 - "$store"/node-*/replica.db <<'END'
+cp "$extract" "$work/extract.py"
+PYTHONPATH=$work /usr/bin/python3 - "$store"/node-*/replica.db <<'END'
 import extract, sqlite3, sys
 hashed = []
 extract.xxh3 = lambda data, xxh3=extract.xxh3: hashed.append(data) or xxh3(data)

@@ -49,8 +49,8 @@ has "$(CC=$work/cc32 meson setup "$work/build32" "$top" 2>&1)" \
   "ERROR: Problem encountered: quorumfs needs a 64-bit system" "a build with 32-bit pointers stops"
 
 # ---- a machine without the libraries of the modules ----
-# shellcheck source=tests/lib/packages.sh
-. "$top/tests/lib/packages.sh"
+# shellcheck source=fs/dist/packages.sh
+. "$top/fs/dist/packages.sh"
 mkdir "$work/tools"
 cat >"$work/tools/pkg-config" <<END
 #!/bin/sh

@@ -18,7 +18,7 @@
 /* Returns TRUE if the key has readable replicas that no fault has damaged and that agree, and sets
  * `out_record` to a new reference to their row, or to NULL if they have none. */
 static gboolean read_stored(Sim *sim, const char *key, QfsRecord **out_record) {
-  const QfsNodeSet readable = qfs_readable(sim->coordinator, qfs_key_hash(key));
+  const QfsNodeSet readable = qfs_readable_nodes(sim->coordinator, qfs_key_hash(key));
   g_autoptr(QfsRecord) stored = NULL;
   guint copies = 0;
   for (guint node = 1; node <= sim->nodes_all; node++) {

@@ -1,4 +1,4 @@
-/* clocks.c - scenarios in which the hosts' wall clocks are wrong (log/store_clock.h). */
+/* clocks.c - scenarios in which the hosts' wall clocks are wrong (session/store_clock.h). */
 #include "operator.h"
 
 #include "tests/sim/scenarios/harness.h"

@@ -134,7 +134,7 @@ static QfsRequest *change_request(guint kind) {
       QFS_REQUEST_WRITE,  QFS_REQUEST_WRITE,  QFS_REQUEST_WRITE, QFS_REQUEST_SETATTR,
       QFS_REQUEST_REMOVE, QFS_REQUEST_RENAME, QFS_REQUEST_LINK,  QFS_REQUEST_CREATE};
   static const guint write_flags[] = {QFS_WRITE_APPEND, QFS_WRITE_REPLACE | QFS_WRITE_PUT,
-                                      QFS_WRITE_REPLACE | QFS_WRITE_PROMISED};
+                                      QFS_WRITE_REPLACE | QFS_WRITE_DEFERRED};
   if (kind == G_N_ELEMENTS(types))
     return NULL;
   QfsRequest *request =

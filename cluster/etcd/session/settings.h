@@ -17,7 +17,7 @@
 #pragma once
 
 #include "cluster/engine.h"
-#include "cluster/etcd/log/mirror.h"
+#include "cluster/etcd/session/mirror.h"
 
 typedef struct {
   QfsSettings current; /* The settings that are in effect. */

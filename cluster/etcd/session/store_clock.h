@@ -12,9 +12,9 @@
  * "Probabilistic clock synchronization", 1989.
  *
  * Invariants:
- * - SC1. After an answer, the clock differs from the oldest session's by at most the round trip of
+ * - After an answer, the clock differs from the oldest session's by at most the round trip of
  *   the question, plus the drift of the monotonic clocks until the next question.
- * - SC2. Every writable host that has the time answers a new session, because the oldest may have
+ * - Every writable host that has the time answers a new session, because the oldest may have
  *   died.
  * - SC3. A session's existence does not show that its sample is recent, because etcd revives all
  *   leases when it restarts or is restored. If no host answers, a sample from the same boot gives
@@ -24,7 +24,7 @@
  * - SC4. A session has the time only once it has published it, and that write fails if the session
  *   that gave the time has ended. A host that sees no session with the time can therefore restart
  *   the clock, however slow the others are. The exception is a full etcd, which accepts no sample.
- * - SC5. A read-only session gives the time to nobody, and follows the oldest writable session even
+ * - A read-only session gives the time to nobody, and follows the oldest writable session even
  *   if that is younger.
  *
  * Threading: only the environment's thread (env.h) may call these functions, except that any thread
@@ -32,7 +32,7 @@
  */
 #pragma once
 
-#include "cluster/etcd/log/session.h"
+#include "cluster/etcd/session/session.h"
 
 typedef struct {
   EtcdSession *session;

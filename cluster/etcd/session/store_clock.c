@@ -1,5 +1,5 @@
 /* store_clock.c - publishes and follows the store's clock. See store_clock.h. */
-#include "cluster/etcd/log/store_clock.h"
+#include "cluster/etcd/session/store_clock.h"
 #include "cluster/etcd/protocol/codec.h"
 
 /* Every session writes a sample at least this often, which corrects the drift. */

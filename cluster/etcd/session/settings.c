@@ -1,5 +1,5 @@
 /* settings.c - reads the store's settings from the mirror, and builds the writes that save them. */
-#include "cluster/etcd/log/settings.h"
+#include "cluster/etcd/session/settings.h"
 
 #include <string.h>
 
