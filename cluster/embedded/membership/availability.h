@@ -14,7 +14,7 @@
  *
  * 2. Whether the store is *blocked*: nodes that recovery has not read may have newer versions of
  *    some keys. The other keys can be read, but no key can be written.
- * 3. Whether a view change is in progress (view.h). Writes wait for its end.
+ * 3. Whether a view change is in progress (view_change.h). Writes wait for its end.
  *
  * Other modules use the predicates below instead of combining these parts. All functions run inside
  * a coordinator event, never block and cannot fail.

@@ -255,3 +255,7 @@ gboolean qfs_all_evicted(const QfsCoordinator *c, QfsNodeSet missing) {
 gboolean qfs_all_writes_durable(const QfsCoordinator *c) {
   return c->backlog.in_flight.length == 0 && c->backlog.n_durable == c->backlog.n_issued;
 }
+
+gboolean qfs_view_awaits_departed_node(const QfsCoordinator *c) {
+  return (c->undecided->awaited & ~qfs_view_all(c)) != 0;
+}

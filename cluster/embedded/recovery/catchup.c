@@ -14,7 +14,7 @@
  *    chunks of removed rows are left to gc/chunk_gc.c.
  * 2. The chunks and then the records that belong on the node are copied from the trusted nodes. A
  *    corrupt row is copied as a placeholder, which a good copy from another node replaces.
- * 3. The intents of finished transactions are removed, the node syncs, and view.c proposes an
+ * 3. The intents of finished transactions are removed, the node syncs, and view_change.c proposes an
  *    in-sync set that includes it.
  *
  * Step 1 must not destroy the last copy of a key. After a degraded start, no replica of the key may
