@@ -38,9 +38,10 @@ void qfs_peer_move(QfsCoordinator *c, QfsPeer *peer, QfsPeerState state, const c
   QFS_TRACE(c, "node %u: %s -> %s: %s", peer->index, from, to, reason);
   if ((states[peer->state].successors & TO(state)) == 0)
     qfs_check_failed(c, "a node may go from %s to %s", from, to);
-  /* A node receives writes only after the wipe that its rebuild begins with. */
+  /* A node receives writes only after the wipe that its rebuild begins with. If it is evicted
+   * during its catch-up, that starts again with the next view. */
   if (state == PEER_JOINING)
-    QFS_CHECK(c, peer->rebuild != REBUILD_WANTED);
+    QFS_CHECK(c, peer->rebuild != REBUILD_WANTED || peer->evicted);
   if (state == PEER_TRUSTED) {
     QFS_CHECK(c, qfs_node_set_has(c->view.in_sync, peer->index));
     QFS_CHECK(c, !qfs_peer_needs_rebuild(peer) && !peer->evicted);
