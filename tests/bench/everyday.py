@@ -178,11 +178,13 @@ def large_file(make_block, copies=False):
 
     @contextlib.contextmanager
     def task(given, place):
+        # Each MiB is rotated by another amount, because equal chunks are compressed only once.
         block = make_block()
+        blocks = [block[8 * i :] + block[: 8 * i] for i in range(large_mib(given))]
 
         def write():
             with open(f"{place}/large", "wb") as file:
-                file.writelines([block] * large_mib(given))
+                file.writelines(blocks)
 
         if copies:
             write()
