@@ -34,7 +34,7 @@ check "every scenario that a mutation names exists" \
     comm -23 - <(echo "$scenarios"))" ""
 
 check "the trace shows the durable flag of a message once" \
-  "$("$sim" --seed 1 --trace | grep -oE ' epoch [0-9]+( durable)+' | cut -d ' ' -f 4- | sort -u)" durable
+  "$("$sim" --seed 1 --trace | grep -oE ' epoch [0-9]+(, durable)+' | cut -d ' ' -f 4- | sort -u)" durable
 
 echo "1..$points"
 exit "$status"
