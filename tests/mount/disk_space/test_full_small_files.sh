@@ -16,7 +16,7 @@ fill_disk() {
 
 # Long names make tombstones and losses large. names FIRST STEP LAST prints some of them.
 names() { seq -f "$mnt/files/%0150g" "$@"; }
-new_store() {
+new_store() { # FILES
   local name
   unmount_store
   rm -rf "$store" "$disk/other"
@@ -25,12 +25,13 @@ new_store() {
   mount -o remount,size=256m "$disk"
   head -c 8M /dev/urandom >"$mnt/large"
   mkdir "$mnt/files"
-  while read -r name; do echo value >"$name"; done < <(names 1 1 6000)
+  while read -r name; do echo value >"$name"; done < <(names 1 1 "$1")
 }
 
-# Deletes every third file, which empties no page, up to the first error. Leaves that file in $refused.
+# Deletes every third file, which empties no page, up to the first error. Leaves that file in $refused. Depending on
+# when the logs were flushed, between about 200 and 2,000 deletions fit.
 delete_until_refused() {
-  refused=$(names 1 3 6000 | python3 -c '
+  refused=$(names 1 3 15000 | python3 -c '
 import errno, os, sys
 for path in sys.stdin.read().splitlines():
     try:
@@ -62,7 +63,7 @@ is "$? $(ls "$mnt/copy")" "1 " "nor does it pass for the file before the current
 
 # No purge of tombstones can run while a node is down, and none can help while a snapshot keeps the files.
 for remedy in large snapshot; do
-  new_store
+  new_store 15000
   [ $remedy != snapshot ] || "$QUORUMFS" snapshot create kept "$mnt" >/dev/null
   fill_disk
   cause="named snapshots keep the deleted files"
@@ -78,7 +79,7 @@ for remedy in large snapshot; do
   passes "$remedy: the refused file can then be deleted" within 60 rm "$refused"
 done
 
-new_store
+new_store 6000
 names 1 2 6000 | xargs rm
 fill_disk
 "$QUORUMFS" gc --history "$mnt" >/dev/null 2>"$work/error"
