@@ -168,7 +168,7 @@ def random_mib():
 
 
 def floats_mib():
-    """Unlike random bytes, which zstd gives up on at once, these take long to compress and hardly shrink."""
+    """Unlike random bytes, which are recognised at once, these take long to compress and hardly shrink."""
     draw = random.Random(1)
     return array.array("d", (draw.gauss(0, 1) for _ in range(1 << 17))).tobytes()
 

@@ -13,9 +13,6 @@ void qfs_sweep_consider(QfsCoordinator *c);
 void qfs_sweep_stop(QfsCoordinator *c);
 /* Returns TRUE if a sweep is running, or if enough has changed for one to start after its pause. */
 gboolean qfs_sweep_is_pending(const QfsCoordinator *c);
-/* Returns TRUE while large values that were queued before the end of the last urgent sweep, or before
- * a write began to wait for space, are still to be searched for unneeded chunks. */
-gboolean qfs_sweep_has_awaited_objects(const QfsCoordinator *c);
 /* Requests a sweep for unneeded historical versions because a snapshot has been deleted.
  * `is_urgent` means that a request waits for the disk space. */
 void qfs_sweep_want(QfsCoordinator *c, gboolean is_urgent);
