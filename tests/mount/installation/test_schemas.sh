@@ -5,11 +5,12 @@
 # shellcheck source=tests/mount/installation/stores/describe.sh
 . "$top/tests/mount/installation/stores/describe.sh"
 request_timeout_ms=60000
+samples=$top/tests/mount/installation/stores
 current=$("$QUORUMFS" --version | sed -n 's/.*schema //p')
 
-unpack() { # SCHEMA STATE
+unpack() { # SAMPLE STATE
   rm -rf "$work/sample" && mkdir "$work/sample"
-  tar -C "$work/sample" --no-same-owner -xf "$top/tests/mount/installation/stores/schema-$1.tar.gz" || exit 1
+  tar -C "$work/sample" --no-same-owner -xf "$samples/schema-$1.tar.gz" || exit 1
   store=$work/sample/$2
 }
 fingerprint() { find "$@" -type f ! -name lock -exec cksum {} + | sort; }
@@ -22,28 +23,29 @@ opens() { # NAME [OPTIONS]
   unmount_store
 }
 
-for schema in $(seq 15 "$current"); do
+# Each schema must have a sample. A later release that kept the schema has added another, such as 19-0.11.0.
+for sample in $(seq 15 "$current") $(cd "$samples" && basename -s .tar.gz schema-*-*.tar.gz | cut -d - -f 2-); do
   for state in closed killed; do
-    unpack "$schema" $state
-    if [ "$schema" != "$current" ]; then
+    unpack "$sample" $state
+    if [ "${sample%%-*}" != "$current" ]; then
       before=$(fingerprint "$store")
-      fails_with 2 "mount it once without 'ro'" "schema $schema, $state: a read-only mount says how to upgrade" \
+      fails_with 2 "mount it once without 'ro'" "schema $sample, $state: a read-only mount says how to upgrade" \
         "$QUORUMFS" mount -o "store=$store,ro" "$mnt"
-      is "$(fingerprint "$store")" "$before" "schema $schema, $state: the refusal changes nothing"
+      is "$(fingerprint "$store")" "$before" "schema $sample, $state: the refusal changes nothing"
     fi
-    opens "schema $schema, $state"
+    opens "schema $sample, $state"
   done
   if [ -n "${UNDER_QEMU_USER-}" ]; then
-    skip "schema $schema: the store can be copied" "qemu-user does not pass on the ioctl that copy uses"
+    skip "schema $sample: the store can be copied" "qemu-user does not pass on the ioctl that copy uses"
     continue
   fi
   # The sample's tombstone must outlast the mount, however old it is by now.
-  unpack "$schema" killed
+  unpack "$sample" killed
   mount_store tombstone_grace=36500d && unmount_store || exit 1
   store=$work/sample/target mount_store nodes=1 && "$QUORUMFS" put -q --timestamp 1 "$mnt/deleted" old || exit 1
-  passes "schema $schema: the store can be copied" \
+  passes "schema $sample: the store can be copied" \
     "$QUORUMFS" copy "store=$store,timeout=${request_timeout_ms}ms" "$mnt"
-  is "$(cat "$mnt/small" "$mnt/deleted" 2>/dev/null)" last "schema $schema: the copy has the values and the deletions"
+  is "$(cat "$mnt/small" "$mnt/deleted" 2>/dev/null)" last "schema $sample: the copy has the values and the deletions"
   unmount_store
 done
 

@@ -280,7 +280,27 @@ static void test_late_put_is_refused(void) {
   g_assert_cmpstr(objects, ==, "");
 }
 
+/* A known failure (the exception to SC4). The younger host cannot publish the time that it has
+ * inherited, so the older one restarts the clock. */
+static void test_one_clock_in_a_full_store(void) {
+  g_autoptr(Site) site = site_at_noon();
+  Host *leaving = site_mount(site, &site->live, MOUNT_LONG_LEASE);
+  leaving->cut_until_us = G_MAXINT64;
+  site_begin_mount(&site->live, MOUNT_LONG_LEASE, 3 * HOUR_MS);
+  site_run(site, 100);
+  Host *right = mount_paused(site, 0, 0);
+  site->live.server->is_full = TRUE;
+  site_run(site, 5000);
+  g_assert_true(etcd_store_clock_is_known(&right->product->clock));
+  server_revoke(site->live.server, (gint64)leaving->product->session.id);
+  network_spread(&site->live);
+  for (guint i = 0; i < 2000; i++, site_run(site, 1))
+    judge_clocks(&site->live);
+}
+
 void clocks_add(void) {
+  harness_add_known_failure("/etcd/clocks/one-clock-in-a-full-store",
+                            test_one_clock_in_a_full_store);
   harness_add("/etcd/clocks/late-put-is-refused", test_late_put_is_refused);
   harness_add("/etcd/clocks/wrong-clock-expires-nothing", test_wrong_clock_expires_nothing);
   harness_add("/etcd/clocks/successor-continues-the-clock", test_successor_continues_the_clock);

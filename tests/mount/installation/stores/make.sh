@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# make.sh QUORUMFS - adds a sample of the schema that this build writes, for test_schemas.sh. Never replace a sample.
+# make.sh QUORUMFS - adds a sample of the store that this build writes, for test_schemas.sh. Never replace a sample.
+# The first sample of a schema is schema-N.tar.gz. A later release that keeps the schema adds schema-N-VERSION.tar.gz.
 #
 # The archive holds a closed store, the same store after its daemon was killed with writes in its logs, and a
 # description of the files in each.
@@ -9,6 +10,9 @@ here=$(dirname "$(realpath "$0")")
 . "$here/describe.sh"
 quorumfs=$(realpath "$1")
 schema=$("$quorumfs" --version | sed -n 's/.*schema //p')
+archive=$here/schema-$schema.tar.gz
+[ ! -e "$archive" ] || archive=$here/schema-$schema-$("$quorumfs" --version | sed -n 's/^quorumfs //p').tar.gz
+[ ! -e "$archive" ] || { echo "make.sh: $archive already exists" >&2 && exit 2; }
 work=$(mktemp -d)
 cd "$work"
 umask 0
@@ -40,5 +44,5 @@ describe mnt >killed.txt
 sync mnt/small
 kill -KILL "$(cat killed/lock)"
 flock killed/lock "$quorumfs" umount mnt
-tar -czSf "$here/schema-$schema.tar.gz" --numeric-owner closed{,.txt} killed{,.txt}
+tar -czSf "$archive" --numeric-owner closed{,.txt} killed{,.txt}
 rm -r "$work"
