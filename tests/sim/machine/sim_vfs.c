@@ -39,7 +39,7 @@ typedef struct {
   SimVolume *volume;
   File *file;
   int level;
-  gboolean has_shm, temporary;
+  gboolean has_shm, temporary, is_read_only;
   guint16 shm_shared, shm_exclusive;
 } Handle;
 
@@ -325,6 +325,10 @@ static int on_lock(sqlite3_file *base, int level) {
   File *file = handle->file;
   if (level <= handle->level)
     return SQLITE_OK;
+  /* fcntl refuses a write lock on a read-only descriptor. Only that keeps SQLite from running a
+   * checkpoint when the last connection to close is a reader. */
+  if (handle->is_read_only && level > SQLITE_LOCK_SHARED)
+    return SQLITE_IOERR_LOCK;
   if (file->exclusive != NULL && file->exclusive != handle)
     return SQLITE_BUSY;
   if (level >= SQLITE_LOCK_RESERVED && file->reserved != NULL && file->reserved != handle)
@@ -464,7 +468,8 @@ static const sqlite3_io_methods methods = {
 static int on_open(sqlite3_vfs *self, const char *path, sqlite3_file *base, int flags,
                    int *out_flags) {
   Handle *handle = (Handle *)base;
-  *handle = (Handle){.temporary = path == NULL};
+  *handle =
+      (Handle){.temporary = path == NULL, .is_read_only = (flags & SQLITE_OPEN_READONLY) != 0};
   SimVolume *volume = handle->volume = path != NULL ? volume_of(path) : NULL;
   if (path != NULL && volume == NULL)
     return SQLITE_CANTOPEN;

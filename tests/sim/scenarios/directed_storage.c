@@ -1,6 +1,7 @@
 /* directed_storage.c - tests a single SQLite replica on simulated files with I/O errors, power
  * failures and damaged pages (sim_vfs.h). */
 #include "harness.h"
+#include "storage/log/write_buffer.h"
 #include "storage/os/side_file.h"
 #include "storage/sqlite/page_checksum.h"
 #include "storage/sqlite/salvage.h"
@@ -664,7 +665,53 @@ static void test_salvage_refuses_outdated_rows(void) {
   disk_end(&disk);
 }
 
+/* Opens the replica while the requested faults last, and closes it. */
+static void disk_try_open(Disk *disk) {
+  QfsReplica *replica = qfs_sqlite_replica_open(disk->dir, 1, FALSE, FALSE, NULL);
+  g_clear_pointer(&replica, qfs_replica_close);
+}
+
+static void test_failed_openings_damage_no_page(void) {
+  /* Writes fail from some point of the first opening on, which can interrupt its checkpoint. Then one
+   * read of the second opening fails. A quarter of all combinations is tried. */
+  Disk disk;
+  disk_begin_with_keys(&disk, 100);
+  qfs_replica_close(disk.replica);
+  /* Without the redo log, the change goes straight to the WAL. */
+  disk.replica = qfs_tables_open(disk.dir, 1, FALSE, FALSE, NULL);
+  g_assert_true(put(&disk, "key0", 1000, TRUE));
+  disk_kill(&disk);
+  sim_volume_keep_copy(disk.volume);
+  gboolean write_failed = TRUE;
+  for (guint n = 1; write_failed; n++) {
+    gboolean read_failed = TRUE;
+    for (guint m = 1 + n % 4; read_failed; m += 4) {
+      g_assert_true(sim_volume_damage(disk.volume, SIM_DAMAGE_OLD_COPY));
+      const guint64 before = disk.volume->n_failed;
+      disk.volume->fail_in = n;
+      disk.volume->stay = disk.volume->lossless_sync_failure = TRUE;
+      disk_try_open(&disk);
+      write_failed = disk.volume->n_failed > before;
+      disk.volume->fail_in = 0;
+      disk.volume->read_fail_in = m;
+      disk_try_open(&disk);
+      read_failed = disk.volume->read_fail_in == 0;
+      disk.volume->read_fail_in = 0;
+      disk_open(&disk);
+      g_assert_cmpuint(version(&disk, "key0"), ==, 1000);
+      g_autoptr(GError) error = NULL;
+      gboolean is_done = FALSE;
+      while (!is_done && disk.replica->ops->verify(disk.replica, &is_done, &error))
+        continue;
+      g_assert_no_error(error);
+      disk_kill(&disk);
+    }
+  }
+  disk_end(&disk);
+}
+
 void directed_storage_add(void) {
+  harness_add("/storage/failed-openings-damage-no-page", test_failed_openings_damage_no_page);
   harness_add("/storage/ignored-read-error-fails-the-transaction",
               test_ignored_read_error_fails_the_transaction);
   harness_add("/storage/corrupt-page-is-reported", test_corrupt_page_is_reported);
