@@ -54,7 +54,8 @@ class Nfs:
     ANONYMOUS_STATE = bytes(16)
 
     def __init__(self, port):
-        self.stream = socket.create_connection(("127.0.0.1", int(port)), timeout=120).makefile("rwb")
+        # A host name of type str would load a codec, which this user may not be allowed to read.
+        self.stream = socket.create_connection((b"127.0.0.1", int(port)), timeout=120).makefile("rwb")
 
     def call(self, path, operation, arguments):
         """Applies one operation to `path`. Returns a stream of its result, or raises OSError with the NFS status."""
