@@ -45,10 +45,9 @@ struct QfsScrubRange {
   guint64 id;
   QfsScrubPass pass; /* QFS_SCRUB_RECORDS or QFS_SCRUB_CHUNKS. */
   gboolean verify;   /* TRUE if the comparison also reads and verifies the data of each record. */
-  /* Maps a directory number to one QfsRecord in that directory. NULL if this scrub does not
-   * search for lost directories and lost chunks. */
-  GHashTable *children;
-  GPtrArray *large_files; /* The records in the range whose chunks are to be looked for. */
+  /* The records that the nodes have named: one in each directory, and the large files. NULL if this
+   * scrub does not search for lost directories and lost chunks. */
+  GPtrArray *named;
   Stage stage;
   /* The range starts after `at` and ends with `until`. An empty `until` extends the range to the
    * last row. */
@@ -82,8 +81,7 @@ QfsScrubRange *qfs_scrub_range_new(QfsScrubPass pass, gboolean verify, gboolean 
   s->pass = pass;
   s->verify = verify;
   if (orphans && pass == QFS_SCRUB_RECORDS)
-    s->children = g_hash_table_new_full(NULL, NULL, NULL, (GDestroyNotify)qfs_record_unref);
-  s->large_files = qfs_records_new();
+    s->named = qfs_records_new();
   s->differing = g_array_new(FALSE, FALSE, sizeof(QfsNodeSet));
   return s;
 }
@@ -105,10 +103,9 @@ void qfs_scrub_range_free(QfsScrubRange *s) {
   clear_sums(s);
   clear_places(s);
   g_array_unref(s->differing);
-  g_ptr_array_unref(s->large_files);
   g_clear_pointer(&s->rows, g_array_unref);
   g_clear_pointer(&s->records, g_ptr_array_unref);
-  g_clear_pointer(&s->children, g_hash_table_unref);
+  g_clear_pointer(&s->named, g_ptr_array_unref);
   g_free(s);
 }
 
@@ -146,25 +143,14 @@ static void shorten(QfsScrubRange *s, const QfsMessage *reply) {
   }
 }
 
-/* Remembers a record of each directory, and the large files. */
-static void note_records(QfsScrubRange *s, const QfsMessage *reply) {
-  for (guint i = 0; s->children != NULL && reply->records != NULL && i < reply->records->len; i++) {
-    QfsRecord *child = reply->records->pdata[i];
-    const guint64 dir = qfs_key_dir(child->key);
-    if (dir > QFS_ROOT_NUMBER && !g_hash_table_contains(s->children, (gpointer)(gsize)dir))
-      g_hash_table_insert(s->children, (gpointer)(gsize)dir, qfs_record_ref(child));
-    if (qfs_record_needs_all_chunks(child))
-      g_ptr_array_add(s->large_files, qfs_record_ref(child));
-  }
-}
-
 static void summed(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data) {
   QfsScrubRange *s = comparison_of_ticket(c, data);
   if (s == NULL || !comparison_accepts(c, peer, reply))
     return;
   g_clear_pointer(&s->sums[peer->index], g_ptr_array_unref);
   s->sums[peer->index] = g_ptr_array_ref(reply->digest.digests);
-  note_records(s, reply);
+  for (guint i = 0; s->named != NULL && reply->records != NULL && i < reply->records->len; i++)
+    g_ptr_array_add(s->named, qfs_record_ref(reply->records->pdata[i]));
   qfs_repair_bad_rows(c, peer, reply);
   s->n_examined[peer->index] = reply->digest.n_examined;
   if (reply->digest.has_more) {
@@ -380,7 +366,8 @@ void qfs_scrub_range_begin(QfsCoordinator *c, QfsScrubRange *s, const QfsScrubPl
                            guint rows) {
   clear_sums(s);
   clear_places(s);
-  g_ptr_array_set_size(s->large_files, 0);
+  if (s->named != NULL)
+    g_ptr_array_set_size(s->named, 0);
   s->at.key = g_strdup(at->key);
   s->at.chunk = at->chunk;
   s->nodes = c->view.in_sync;
@@ -401,15 +388,6 @@ static void orphans_searched(QfsCoordinator *c, gboolean all, gpointer data) {
     qfs_scrub_interrupt(c);
 }
 
-static void check_large_files(QfsCoordinator *c, const QfsScrubRange *s) {
-  for (guint i = 0; i < s->large_files->len; i++) {
-    const QfsRecord *record = s->large_files->pdata[i];
-    /* The range may have been shortened after a node had named the file. */
-    if (!has_end(s) || qfs_key_order(record->key, s->until.key) <= 0)
-      qfs_repair_check_chunks(c, record);
-  }
-}
-
 /* Searches for lost directories and chunks once all record repairs have finished. Before that, a row
  * may be a leftover and not a real directory entry, or an outdated version whose chunks are gone. */
 static void search_orphans(QfsCoordinator *c, gpointer data) {
@@ -420,13 +398,25 @@ static void search_orphans(QfsCoordinator *c, gpointer data) {
     qfs_waiters_add(&c->damage->waiters, search_orphans, qfs_ticket_new(s->id));
     return;
   }
-  check_large_files(c, s);
-  qfs_lost_directories_search(c, s->children, orphans_searched, qfs_ticket_new(s->id));
+  g_autoptr(GHashTable) children = g_hash_table_new(NULL, NULL);
+  for (guint i = 0; i < s->named->len; i++) {
+    QfsRecord *record = s->named->pdata[i];
+    const guint64 dir = qfs_key_dir(record->key);
+    /* The range may have been shortened after a node had named the record, which has then been
+     * neither compared nor repaired. */
+    if (has_end(s) && qfs_key_order(record->key, s->until.key) > 0)
+      continue;
+    if (dir > QFS_ROOT_NUMBER && !g_hash_table_contains(children, (gpointer)(gsize)dir))
+      g_hash_table_insert(children, (gpointer)(gsize)dir, record);
+    if (qfs_record_needs_all_chunks(record))
+      qfs_repair_check_chunks(c, record);
+  }
+  qfs_lost_directories_search(c, children, orphans_searched, qfs_ticket_new(s->id));
 }
 
 static void list_next(QfsCoordinator *c, QfsScrubRange *s) {
   clear_sums(s);
-  if (s->differing->len == 0 && s->children != NULL && s->stage != STAGE_ORPHANS) {
+  if (s->differing->len == 0 && s->named != NULL && s->stage != STAGE_ORPHANS) {
     s->stage = STAGE_ORPHANS;
     search_orphans(c, qfs_ticket_new(s->id));
     return;
@@ -483,7 +473,6 @@ static void step(QfsCoordinator *c, QfsScrubRange *s) {
     list_next(c, s);
     break;
   case STAGE_ORPHANS:
-    g_hash_table_remove_all(s->children);
     list_next(c, s);
     break;
   }

@@ -943,7 +943,41 @@ static void test_recovery_ignores_corrupt_replaced_chunk(void) {
   harness_free(harness);
 }
 
+static void test_short_page_recreates_no_directory(void) {
+  /* A purged file of a removed directory returns on one replica. That node names it in a range which
+   * nodes with more rows then shorten. The row must be removed, and must not count as an orphan. */
+  Harness *harness = harness_new(5, 3);
+  g_assert_cmpint(harness_mkdir(harness, "dir"), ==, QFS_OK);
+  g_autofree char *prefix = harness_child_key("dir", "file"),
+                  *file = harness_key(harness, prefix, NODES(1, 2, 3));
+  g_assert_cmpint(harness_put(harness, file, "value"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_node_set_all(5));
+  g_autoptr(QfsRecord) record = qfs_record_ref(harness_row(harness, 1, file));
+  g_assert_cmpint(harness_remove(harness, file), ==, QFS_OK);
+  g_assert_cmpint(harness_rmdir(harness, "dir"), ==, QFS_OK);
+  for (guint i = 0; i < 40; i++) {
+    g_autofree char *name = g_strdup_printf("key%u-", i),
+                    *key = harness_key(harness, name, NODES(3, 4, 5));
+    g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+  }
+  harness_wait_idle(harness, qfs_node_set_all(5));
+  g_assert_cmpint(harness_wait(harness, qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL)), ==,
+                  QFS_OK);
+  harness_run_until(harness, is_purged, file);
+  set_row(harness, 1, file, record);
+  harness->row_us = 8000;
+  scrub(harness);
+  g_assert_true(is_purged(harness, file));
+  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
+  qfs_coordinator_status(harness->coordinator, status);
+  g_assert_cmpuint(status->count.recreated_directories, ==, 0);
+  qfs_engine_status_free(status);
+  harness_free(harness);
+}
+
 void directed_corruption_add(void) {
+  harness_add("/corruption/short-page-recreates-no-directory",
+              test_short_page_recreates_no_directory);
   harness_add("/corruption/corrupt-recent-writes-on-two-nodes-do-not-block",
               test_corrupt_recent_writes_on_two_nodes_do_not_block);
   harness_add("/corruption/recovery-ignores-corrupt-replaced-chunk",
