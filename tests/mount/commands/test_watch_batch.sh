@@ -13,7 +13,8 @@ cd "$work" || exit 1
 
 start() { # KEY DURATION COMMAND
   rm -f loaded
-  quorumfs watch "$mnt/$1" --batch "$2" --exec "$3" 2>errors &
+  # The tests may run under nohup.
+  env --default-signal=HUP quorumfs watch "$mnt/$1" --batch "$2" --exec "$3" 2>errors &
   watcher=$!
 }
 stop() { kill "$watcher" && wait "$watcher"; }
