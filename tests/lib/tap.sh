@@ -349,7 +349,7 @@ finish() {
   ! daemon_runs || unmount_store
   local pid
   [ ! -e "$work/pids" ] || while read -r pid; do
-    if [ ! -e "/proc/$pid" ]; then reap "$pid"; fi
+    if dead "$pid"; then reap "$pid"; fi # A process stays in /proc until its last thread has exited.
   done <"$work/pids"
   [ ! -e "$work/lost-failures" ] || not_ok "no failure was lost in a subshell" "$(cat "$work/lost-failures")"
   if [ -e "$work/log" ] && grep -qE 'Sanitizer|runtime error:|CRITICAL|assertion .* failed' "$work/log"; then

@@ -11,6 +11,14 @@ script_ends() {
 script_ends 0 "a correct script passes" 'mount_store && kill_daemon && mount_store'
 script_ends 1 "a daemon that crashes fails the script" \
   'ulimit -c 0; mount_store && kill -SEGV "$daemon" && within 60 dead "$daemon"'
+# The main thread of this process exits first, as that of a crashed daemon may.
+cat >"$work/slow_crash.py" <<'END'
+import ctypes, os, threading
+threading.Timer(1, os.abort).start()
+ctypes.CDLL(None).pthread_exit(None)
+END
+script_ends 1 "so does a crashed process whose threads have not all exited" \
+  "ulimit -c 0; python3 ${work@Q}/slow_crash.py &"' echo $! >>"$work/pids"; within 60 dead $!'
 script_ends 1 "a mistyped check fails the script" 'PATH=/nonexistent pases name true'
 script_ends 1 "a failed check in a subshell fails the script" ': "$(is 1 2 lost)"'
 script_ends 1 "an early exit fails the script" 'exit 0'
