@@ -8,7 +8,9 @@ and also if the call has completed. QUORUMFS names the program, and LATENCY_FILE
 import contextlib
 import errno
 import fcntl
+import functools
 import glob
+import itertools
 import os
 import shutil
 import signal
@@ -324,6 +326,70 @@ def keep_descriptors():
             os.close(fd)
         found = result, read(f"{use}/f") or read(f"{use}/g")
         report(result != b"private" and found[1] == b"private", f"an old descriptor does not {use} it", found)
+
+
+def open_new_names():
+    """An open with O_CREAT must find a new name that the kernel still believes to be absent.
+
+    The kernel grants the lock of a directory in order. The open waits for it behind slow mkdirs, during which the name
+    appears, and ahead of the invalidation of another name, which holds up that of the new name.
+    """
+    latency_s = 2 * LATENCY_S
+
+    def add_name(call):
+        with contextlib.suppress(FileExistsError):  # On a busy machine, the open may come first.
+            call("f", "absent")
+
+    symlink, link, move = (functools.partial(add_name, call) for call in (os.symlink, os.link, os.rename))
+    put_value = functools.partial(command, "put", "-q", "absent", "put")
+    neither, both = (b"new", b"precious"), (b"preciousnew", b"preciousnew")
+    after_put = [(b"put", b"precious"), (b"putnew", b"precious")]
+    # How the name appears, the flag of the open, and the possible values of (absent, f) afterwards.
+    cases = {
+        "an overwrite follows a killed symlink": (symlink, os.O_TRUNC, [neither, (b"new", b"new")]),
+        "an append follows a killed symlink": (symlink, os.O_APPEND, [neither, both]),
+        "an append follows a killed link": (link, os.O_APPEND, [neither, both]),
+        "an append follows a killed rename": (
+            move,
+            os.O_APPEND,
+            [neither, (b"preciousnew", None), (b"precious", None)],
+        ),
+        "an append keeps the value of a put": (put_value, os.O_APPEND, after_put),
+    }
+
+    def run(name, has_mkdir):
+        operation, flag, allowed = cases[name]
+        os.chdir(directories[name, has_mkdir])
+        steps = [
+            (0.5, lambda: command("put", "-q", "other", "other")),
+            (0.1, operation),
+            (0.05, lambda: has_mkdir and os.mkdir("slow")),
+            (0.05, lambda: has_mkdir and os.mkdir("slower")),
+            (0.4, lambda: write("absent", b"new", os.O_CREAT | flag)),
+        ]
+        children = []
+        for trips, step in steps:
+            children.append(fork(step))
+            time.sleep(trips * latency_s)
+        if operation is not put_value:
+            os.kill(children[1], signal.SIGKILL)
+        statuses = [status_of(child) for child in children]
+        found = read("absent"), read("f")
+        assert set(statuses) <= {0, -signal.SIGKILL} and found in allowed, (statuses, found)
+
+    directories = {}
+    for index, run_name in enumerate(itertools.product(cases, (False, True))):
+        directories[run_name] = directory = f"{MOUNT}/new/{index}"
+        os.makedirs(directory)
+        write(f"{directory}/f", b"precious")
+        os.path.exists(f"{directory}/absent")
+        os.path.exists(f"{directory}/other")
+    set_latency(latency_s)
+    children = {run_name: fork(run, *run_name) for run_name in directories}
+    statuses = {run_name: status_of(child) for run_name, child in children.items()}
+    set_latency(0)
+    for name in cases:
+        report(statuses[name, False] == statuses[name, True] == 0, name)
 
 
 def check(top, when="after a remount"):

@@ -21,6 +21,7 @@ remount() { unmount_store && mount_store faults; }
 mount_store faults || exit 1
 python3 "$program" "$mnt" prepare warm cold unmounted late || exit 1
 relay_points python3 "$program" "$mnt" kill warm
+relay_points python3 "$program" "$mnt" open-new-names
 remount || exit 1
 relay_points python3 "$program" "$mnt" kill cold
 relay_points python3 "$program" "$mnt" kill-controls
