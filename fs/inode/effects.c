@@ -192,13 +192,6 @@ QfsDaemonChange *qfs_effects_begin_locked(QfsFs *fs, const char *key, const QfsI
   return change;
 }
 
-gboolean qfs_effects_is_changing_locked(const QfsFs *fs, const char *key) {
-  for (const GList *l = fs->running_changes.head; l != NULL; l = l->next)
-    if (strcmp(((const QfsDaemonChange *)l->data)->key, key) == 0)
-      return TRUE;
-  return FALSE;
-}
-
 /* Sets the times of the directory that contains `key`, and returns its node ID. If it is not in
  * memory, leaves that to qfs_effects_end and returns 0. */
 static fuse_ino_t touch_parent_locked(QfsFs *fs, const char *key) {

@@ -48,8 +48,6 @@ typedef struct QfsDaemonChange QfsDaemonChange;
 /* Announces a change of `key` before its request is submitted. `inode` is the file that has this
  * name, or NULL. Pass the result to qfs_effects_end, whatever the outcome. */
 QfsDaemonChange *qfs_effects_begin_locked(QfsFs *fs, const char *key, const QfsInode *inode);
-/* Returns TRUE if a change of `key` has been announced and its request has not ended. */
-gboolean qfs_effects_is_changing_locked(const QfsFs *fs, const char *key);
 /* Updates the inodes and starts the invalidations after `request`, which may be NULL, has or may have
  * changed `key`. The signature matches QfsControlChanged. */
 void qfs_effects_of_daemon(const char *key, const QfsRequest *request, gpointer fs);

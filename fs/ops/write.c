@@ -110,9 +110,10 @@ static QfsRequest *write_request_locked(QfsCall *call) {
     /* The file may have been truncated since the page was modified, so writeback must not extend it
      * (PC5 in page_cache.h). */
     request->flags.write |= QFS_WRITE_KEEP_SIZE;
-  else if (op->replaces || qfs_inode_has_deferred_change_locked(inode))
-    request->flags.write |=
-        QFS_WRITE_REPLACE; /* This write also carries out the deferred truncation. */
+  else if (op->replaces || qfs_inode_is_truncated_locked(inode))
+    /* This write also carries out the deferred truncation. A deferred creation alone must not replace
+     * anything, because a command or a call that has timed out may have created the name meanwhile. */
+    request->flags.write |= QFS_WRITE_REPLACE;
   if (inode->pending)
     qfs_write_add_creation_locked(call->fs, inode, request);
   if (op->is_writeback || call->uid == 0)

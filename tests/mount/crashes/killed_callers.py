@@ -328,6 +328,24 @@ def keep_descriptors():
         report(result != b"private" and found[1] == b"private", f"an old descriptor does not {use} it", found)
 
 
+def append_after_timeouts():
+    """An append must not replace the file that a call gives its name after a timeout."""
+    os.chdir(MOUNT)
+    for call in os.rename, os.link:
+        source, target = f"{call.__name__}-source", f"{call.__name__}-target"
+        write(source, b"precious")
+        os.path.exists(target)
+        set_latency(0.8)  # Two round trips exceed the timeout, but the nodes do not count as failed.
+        with contextlib.suppress(OSError):
+            call(source, target)
+        set_latency(0)
+        with contextlib.suppress(OSError):
+            write(target, b"new", os.O_CREAT | os.O_APPEND)
+        subprocess.run([QUORUMFS, "status", "--wait", "5m", "."], stdout=subprocess.DEVNULL, check=True)
+        found = read(source) or read(target)
+        report(found in (b"precious", b"preciousnew"), f"an append keeps the file of a late {call.__name__}", found)
+
+
 def open_new_names():
     """An open with O_CREAT must find a new name that the kernel still believes to be absent.
 

@@ -37,6 +37,7 @@ is $? 0 "it ends in an orderly way"
 echo 0 >"$LATENCY_FILE"
 
 request_timeout_ms=1000 mount_store faults || exit 1
+relay_points python3 "$program" "$mnt" append-after-timeouts
 relay_points python3 "$program" "$mnt" time-out late
 relay_points python3 "$program" "$mnt" keep-descriptors
 remount || exit 1
