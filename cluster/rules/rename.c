@@ -103,6 +103,7 @@ void qfs_rule_rename(QfsTxn *txn) {
   guint64 timestamp, whiteout = 0;
   gboolean is_used;
   if (!read_movable(txn, &from, &to) || !require_tree(txn, &from, &to) ||
+      !qfs_require_permission(txn, &from) || !qfs_require_permission(txn, &to) ||
       !read_is_used(txn, &from, &to, &is_used))
     return;
   const gboolean leaves_whiteout = flags & QFS_RENAME_WHITEOUT;

@@ -97,19 +97,24 @@ static gboolean leaves_other_names(const QfsRequest *request) {
          qfs_record_exists(request->record);
 }
 
+/* Handles a command that has overtaken a new file, which is not stored yet and so has no cached pages.
+ * Unless the command is known to have left a file there, the creation simply comes after it. */
+static void overtake_creation_locked(QfsFs *fs, QfsInode *inode, const QfsRequest *request) {
+  if (request == NULL || request->status != QFS_OK || !qfs_record_exists(request->record) ||
+      strcmp(request->record->key, inode->key) != 0)
+    return;
+  qfs_notify_attr(fs->notify, inode->ino);
+  qfs_inode_clear_deferred_locked(fs, inode);
+  if (qfs_inode_may_adopt(inode, request->record))
+    qfs_inode_end_pending_locked(fs, inode);
+  else
+    qfs_inode_unname_locked(fs, inode, NULL);
+}
+
 static GSList *rpc_changed_locked(QfsFs *fs, const char *key, const QfsRequest *request) {
   QfsInode *inode = qfs_inode_by_key_locked(fs, key);
   if (inode != NULL && inode->pending) {
-    /* `quorumfs put` has overtaken a new file that was not stored yet and so has no cached pages.
-     * The new file's inode now represents the value from the put, unless that value belongs to
-     * another user. */
-    qfs_notify_attr(fs->notify, inode->ino);
-    qfs_inode_clear_deferred_locked(fs, inode);
-    qfs_inode_end_pending_locked(fs, inode);
-    inode->known = QFS_KNOWN_NOTHING;
-    if (request == NULL || !qfs_record_exists(request->record) ||
-        request->record->attr.uid != inode->attr.uid)
-      qfs_inode_unname_locked(fs, inode, NULL);
+    overtake_creation_locked(fs, inode, request);
   } else if (inode != NULL && was_linked(inode, request)) {
     qfs_inode_become_linked_locked(fs, inode, request->record->key, request->link.key2);
     inode->known = QFS_KNOWN_NOTHING;

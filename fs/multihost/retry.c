@@ -22,14 +22,12 @@
  * handled its result.
  */
 #include "fs/multihost/retry.h"
-#include "fs/inode/access.h"
 #include "fs/multihost/coherence.h"
 #include "fs/multihost/moves.h"
 #include "fs/open_files/handle.h"
 #include "fs/open_files/orphans.h"
 
 #include <string.h>
-#include <unistd.h>
 
 /* Interval at which a GET for a file is retried while this host is changing that file's name. */
 #define RETRY_US 1000
@@ -280,19 +278,6 @@ static void answered(QfsRequest *request, gpointer user_data) {
 
 /* --- Submitting requests --- */
 
-/* Handles two hosts that create a file with the same name at the same time: checks that the
- * local creator has permission to overwrite the other host's file. The kernel believed that the
- * file was new and checked no permissions on it. */
-static QfsStatus creator_may(const GPtrArray *above, const QfsRecord *file,
-                             const QfsRequest *request) {
-  const TrackedRequest *tracked = request->user_data;
-  const QfsCaller creator = {.uid = request->write.file.attr.uid,
-                             .gid = tracked->inode->multihost.creator_gid};
-  return file == NULL || file->attr.uid == creator.uid || qfs_access_permits(file, &creator, W_OK)
-             ? QFS_OK
-             : QFS_DENIED;
-}
-
 static void address_locked(TrackedRequest *tracked, QfsInode *inode) {
   QfsRequest *request = tracked->request;
   const QfsRequestType type = request->type;
@@ -302,8 +287,6 @@ static void address_locked(TrackedRequest *tracked, QfsInode *inode) {
   tracked->inode = qfs_inode_ref_locked(inode);
   if (type != QFS_REQUEST_WRITE || !(request->flags.write & QFS_WRITE_CREATE))
     tracked->number = inode != tracked->fs->root ? inode->st_ino : 0;
-  else if (request->write.file.attr.uid != 0)
-    request->change.may = creator_may;
   if (type == QFS_REQUEST_WRITE)
     request->write.expected_number = tracked->number;
   else if (type == QFS_REQUEST_LINK)

@@ -230,7 +230,7 @@ static void run_reserve(QfsCall *call) {
   if (qfs_call_store_deferred_first_locked(call, inode, QFS_DEFERRED_NONE) == QFS_SUSPENDED ||
       qfs_setid_clear_first_locked(call) == QFS_SUSPENDED)
     return;
-  if (inode->key == NULL || inode->pending || qfs_inode_has_deferred_change_locked(inode)) {
+  if (inode->key == NULL || qfs_inode_has_deferred_change_locked(inode)) {
     qfs_call_reply_errno_locked(call, 0);
     return;
   }

@@ -115,7 +115,7 @@ static QfsRequest *write_request_locked(QfsCall *call) {
      * anything, because a command or a call that has timed out may have created the name meanwhile. */
     request->flags.write |= QFS_WRITE_REPLACE;
   if (inode->pending)
-    qfs_write_add_creation_locked(call->fs, inode, request);
+    qfs_write_add_creation_locked(inode, request);
   if (op->is_writeback || call->uid == 0)
     request->flags.write |= QFS_WRITE_KEEP_SETID;
   if (handle->flags & (O_SYNC | O_DSYNC))

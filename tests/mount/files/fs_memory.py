@@ -195,6 +195,17 @@ def test_without_quorum(mount):
     )
     mount.quorum(True)
     os.close(fd)
+    fd = os.open(p("unstored"), CREATE, 0o644)
+    mount.quorum(False)
+    results = [error(os.write, fd, b"first"), error(os.fsync, fd)]
+    mount.quorum(True)
+    os.fchmod(fd, 0o600)
+    os.close(fd)
+    check(
+        "after a failed first write, a call that needs the new file stores it",
+        results == ["EHOSTDOWN"] * 2 and os.stat(p("unstored")).st_mode & 0o777 == 0o600,
+        results,
+    )
 
 
 def test_truncation(mount):
