@@ -6,9 +6,6 @@
 
 #include <fcntl.h>
 
-/* The kernel's __FMODE_EXEC, which marks the open of execve(2). */
-#define OPEN_FOR_EXEC 0x20
-
 static QfsRequest *request_new(guint64 number, QfsProgramAction action) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_PROGRAM, NULL, NULL, NULL);
   request->program.number = number;
@@ -37,7 +34,7 @@ QfsFlow qfs_program_prepare_open_locked(QfsCall *call) {
   QfsOpenCall *op = (QfsOpenCall *)call;
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
-  const gboolean executes = (op->fi.flags & OPEN_FOR_EXEC) != 0;
+  const gboolean executes = (op->fi.flags & QFS_OPEN_EXEC) != 0;
   if (inode->key == NULL) {
     /* `quorumfs put` has replaced the file, so this version can no longer change. */
     qfs_program_end(fs, &op->program);

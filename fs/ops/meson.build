@@ -15,6 +15,7 @@ fs_sources += files(
   'read.c',
   'readdir.c',
   'reaper.c',
+  'recheck.c',
   'replica_keys.c',
   'write.c',
   'xattr.c',

@@ -13,6 +13,7 @@
 #include "fs/inode/unlinked.h"
 #include "fs/inode/xattr_cache.h"
 #include "fs/ops/control.h"
+#include "fs/ops/recheck.h"
 #include "fs/util/acl.h"
 #include "fs/util/time_xattrs.h"
 #include "fs/util/ttl.h"
@@ -20,6 +21,7 @@
 
 #include <string.h>
 #include <sys/xattr.h>
+#include <unistd.h>
 
 #define ATTEMPTS_MAX 16
 
@@ -248,6 +250,7 @@ static void run_change(QfsCall *call) {
   if (qfs_call_store_deferred_first_locked(call, inode,
                                            drops_capability ? QFS_DEFERRED_CREATION
                                                             : QFS_DEFERRED_ALL) == QFS_SUSPENDED ||
+      (!drops_capability && qfs_recheck_adopted_locked(call, W_OK) == QFS_SUSPENDED) ||
       get_whole_first_locked(call, &list) == QFS_SUSPENDED)
     return;
   if (inode->record == NULL) {

@@ -117,16 +117,46 @@ def hosts():
     for name, use in USES.items():
         report(f"a user cannot {name} the other host's file", [case for case in cases if not try_use(use, *case)])
 
-    for creator, label in (as_user, "the same user"), (contextlib.nullcontext, "root"):
-        name = next(NAMES)
+    adoptions()
+    third_users()
+    sticky_bit()
+
+
+def adoptions():
+    (HERE / "plain").mkdir(0o777)
+    overwritten, refused = (1, 1, b"12"), ("EACCES", "ESTALE", b"secret")
+    for creator, directory, expected, label in (
+        (as_user, ".", overwritten, "the same user can overwrite the other host's file"),
+        (contextlib.nullcontext, "plain", overwritten, "root can overwrite the other host's file"),
+        (contextlib.nullcontext, ".", refused, "root does not write to a file that may have been planted"),
+    ):
+        name = f"{directory}/{next(NAMES)}"
         with creator():
             fd = os.open(HERE / name, CREATE | os.O_TRUNC, 0o644)
         with as_user():
             create_secret(THERE / name, 0o600)
         found = outcome(os.write, fd, b"1"), outcome(os.write, fd, b"2"), (THERE / name).read_bytes()
         os.close(fd)
-        report(f"{label} can overwrite the other host's file", found != (1, 1, b"12") and found)
-    sticky_bit()
+        report(label, found != expected and found)
+
+
+def third_users():
+    """Root creates a public file here, and a file with the same name on the other host."""
+    for label, use in (
+        ("read", pathlib.Path.read_bytes),
+        ("append to", lambda path: os.close(os.open(path, os.O_WRONLY | os.O_APPEND))),
+        ("truncate", lambda path: os.truncate(path, 2)),
+        ("set an attribute of", lambda path: os.setxattr(path, "user.a", b"x")),
+    ):
+        found = []
+        for mode in 0o600, 0o666:
+            name = next(NAMES)
+            with open(HERE / name, "wb"):
+                create_secret(THERE / name, mode)
+                with as_user():
+                    found.append(outcome(use, HERE / name))
+        is_right = found[0] == "EACCES" and not failed(found[1])
+        report(f"a third user can {label} an adopted file only if its mode allows that", not is_right and found)
 
 
 def sticky_bit():

@@ -1,0 +1,91 @@
+/* recheck.c - repeats permission checks that the kernel may have made on another file. */
+#include "fs/ops/recheck.h"
+#include "fs/inode/access.h"
+#include "fs/open_files/handle.h"
+#include "fs/ops/control.h"
+
+#include <linux/capability.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+/* --- Adopted files --- */
+
+QfsFlow qfs_recheck_adopted_locked(QfsCall *call, int want) {
+  QfsInode *inode = call->inode;
+  if (inode->created_number == 0 || call->uid == 0 || call->uid == inode->attr.uid)
+    return QFS_PROCEED;
+  if (qfs_call_store_deferred_first_locked(call, inode, QFS_DEFERRED_CREATION) == QFS_SUSPENDED)
+    return QFS_SUSPENDED;
+  const QfsRecord *file = inode->record;
+  if (file == NULL)
+    return qfs_call_reply_errno_locked(call, ESTALE);
+  if (file->number == inode->created_number || file->attr.uid == call->uid)
+    return QFS_PROCEED;
+  QfsCaller caller = {.uid = call->uid, .gid = call->gid};
+  qfs_call_find_groups(call, &caller);
+  const gboolean is_permitted = qfs_access_permits(file, &caller, want);
+  g_free(caller.groups);
+  return is_permitted ? QFS_PROCEED : qfs_call_reply_errno_locked(call, EACCES);
+}
+
+/* --- The sticky bit --- */
+
+/* Returns TRUE if the user namespace of `thread` maps `uid`; see user_namespaces(7). */
+static gboolean maps_user(pid_t thread, uid_t uid) {
+  g_autofree char *path = g_strdup_printf("/proc/%d/uid_map", (int)thread);
+  g_autofree char *map = NULL, *own_map = NULL;
+  /* A kernel without user namespaces has no maps. */
+  if (!g_file_get_contents("/proc/self/uid_map", &own_map, NULL, NULL))
+    return TRUE;
+  if (!g_file_get_contents(path, &map, NULL, NULL))
+    return FALSE;
+  /* The second column holds the reader's IDs, unless both are in the same namespace. */
+  if (g_str_equal(map, own_map))
+    return TRUE;
+  for (char *at = map;;) {
+    g_ascii_strtoull(at, &at, 10);
+    const guint64 first = g_ascii_strtoull(at, &at, 10), count = g_ascii_strtoull(at, &at, 10);
+    if (count == 0 || (uid >= first && uid - first < count))
+      return count != 0;
+  }
+}
+
+/* Returns TRUE if `thread` has CAP_FOWNER for the files of `owner`. A thread outside the daemon's PID
+ * namespace has the ID 0 and cannot be examined, so the kernel's decision stands. */
+static gboolean may_act_as(pid_t thread, uid_t owner) {
+  struct __user_cap_header_struct header = {_LINUX_CAPABILITY_VERSION_3, thread};
+  struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {0};
+  return thread == 0 ||
+         (syscall(SYS_capget, &header, sets) == 0 &&
+          (sets[CAP_TO_INDEX(CAP_FOWNER)].effective & CAP_TO_MASK(CAP_FOWNER)) != 0 &&
+          maps_user(thread, owner));
+}
+
+static uid_t permitted_owner_locked(const QfsCall *call, const QfsInode *inode) {
+  const uid_t owner = inode != NULL && inode->record != NULL ? inode->record->attr.uid : call->uid;
+  return owner != call->uid && may_act_as(call->thread, owner) ? owner : call->uid;
+}
+
+static QfsStatus check_sticky_bit(const GPtrArray *above, const QfsRecord *file,
+                                  const QfsRequest *request) {
+  const QfsStickyOwners *owners = request->change.may_data;
+  if (file == NULL || !qfs_access_restricts_deletion(above->pdata[0], owners->caller))
+    return QFS_OK;
+  const uid_t uid = file->attr.uid;
+  return uid == owners->caller || uid == owners->source || uid == owners->target ? QFS_OK
+                                                                                 : QFS_STALE;
+}
+
+static gboolean is_restricted_locked(const QfsCall *call, const QfsInode *dir) {
+  return dir != NULL && qfs_access_restricts_deletion(dir->record, call->uid);
+}
+
+void qfs_recheck_sticky_locked(const QfsCall *call, const QfsInode *source, const QfsInode *target,
+                               QfsStickyOwners *owners, QfsRequest *request) {
+  if (!is_restricted_locked(call, call->dir) && !is_restricted_locked(call, call->dir2))
+    return;
+  *owners = (QfsStickyOwners){call->uid, permitted_owner_locked(call, source),
+                              permitted_owner_locked(call, target)};
+  request->change.may = check_sticky_bit;
+  request->change.may_data = owners;
+}
