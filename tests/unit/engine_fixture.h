@@ -191,3 +191,22 @@ G_GNUC_UNUSED static void wait_durable(Fixture *f, guint n_in_sync) {
     g_usleep(1000);
   }
 }
+
+/* Counts the entries of `dir` on all pages. A slow machine may end a page after any entry. */
+G_GNUC_UNUSED static guint count_entries(Fixture *f, const char *dir) {
+  char *after = NULL;
+  guint n = 0;
+  do {
+    QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, dir, NULL, NULL);
+    request->list.after = g_steal_pointer(&after);
+    g_assert_cmpint(run_request(f, request), ==, QFS_OK);
+    const GPtrArray *entries = request->list.entries;
+    n += entries->len;
+    if (request->list.more) {
+      g_assert_cmpuint(entries->len, >, 0);
+      after = g_strdup(qfs_key_name(((const QfsRecord *)entries->pdata[entries->len - 1])->key));
+    }
+    qfs_request_free(request);
+  } while (after != NULL);
+  return n;
+}

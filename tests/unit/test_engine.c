@@ -17,16 +17,6 @@ static QfsStatus delete(Fixture *f, const char *key) {
   return status;
 }
 
-static guint count_entries(Fixture *f, const char *dir) {
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, dir, NULL, NULL);
-  request->list.limit = 1000;
-  g_assert_cmpint(run_request(f, request), ==, QFS_OK);
-  g_assert_false(request->list.more);
-  const guint n = request->list.entries->len;
-  qfs_request_free(request);
-  return n;
-}
-
 /* Tests. */
 
 static void test_put_get_list_and_delete(Fixture *f, gconstpointer data) {

@@ -56,17 +56,8 @@ static void assert_is(Fixture *f, const char *key, const char *value, guint nlin
   g_assert_cmpuint(record != NULL ? record->attr.nlink : 0, ==, nlink);
 }
 
-static GPtrArray *list(Fixture *f, const char *dir) {
-  QfsRequest *request = qfs_request_new(QFS_REQUEST_LIST, dir, NULL, NULL);
-  g_assert_cmpint(run_request(f, request), ==, QFS_OK);
-  GPtrArray *entries = g_ptr_array_ref(request->list.entries);
-  qfs_request_free(request);
-  return entries;
-}
-
 static void assert_count(Fixture *f, const char *dir, guint n) {
-  g_autoptr(GPtrArray) entries = list(f, dir);
-  g_assert_cmpuint(entries->len, ==, n);
+  g_assert_cmpuint(count_entries(f, dir), ==, n);
 }
 
 static void test_links_share_value_and_attributes(Fixture *f, gconstpointer data) {
