@@ -61,7 +61,6 @@ QfsSettings etcd_host_settings(const EtcdHost *host);
  * name in QfsEngineOps. */
 void etcd_host_pin(EtcdHost *host, QfsObjectId object);
 void etcd_host_unpin(EtcdHost *host, QfsObjectId object);
-guint64 etcd_host_number(EtcdHost *host);
 gint64 etcd_host_current_us(EtcdHost *host, const char *key, gint64 since_us);
 gint64 etcd_host_now_ns(EtcdHost *host);
 gboolean etcd_host_has_lost_lock(EtcdHost *host, guint64 number);

@@ -91,10 +91,10 @@ struct QfsCall {
   gboolean waited; /* TRUE once the wait has timed out; the call must not wait again. */
   /* TRUE while qfs_call_hold_locked keeps `inode` and `target` blocked for this call. */
   gboolean holding;
-  /* The error, if storing a deferred creation or truncation failed on behalf of this call. */
+  /* The error, if storing a deferred truncation failed on behalf of this call. */
   QfsStatus failure;
 
-  /* State for making this call wait until the deferred creations and truncations of previously
+  /* State for making this call wait until the deferred truncations of previously
    * closed files are stored (fs/open_files/handle.h). */
   guint64 last_closing; /* Value of fs->last_closing when the call arrived. */
   /* Once the deferred changes of previously closed files are stored, `run` is restored from
@@ -203,6 +203,10 @@ QfsFlow qfs_call_await_abandoned_locked(QfsCall *call, guint64 dir, const char *
 /* Returns TRUE if an abandoned call may still change one of this call's names, so that the kernel's
  * view of it cannot be trusted. Takes fs->lock. */
 gboolean qfs_call_meets_abandoned(const QfsCall *call);
+/* Parks the call while a request of another call may change the name `key`. The kernel orders system
+ * calls on a name, but not commands, which can block only an inode that exists. Without this wait, a put
+ * could replace a file that has just got the name, and that file's writes would reach the put's value. */
+QfsFlow qfs_call_await_name_locked(QfsCall *call, const char *key);
 /* Records that the call will change no further name, which qfs_call_end implies. Returns the calls
  * that were woken; pass them to qfs_calls_run after releasing fs->lock. */
 GSList *qfs_call_release_names_locked(QfsCall *call);

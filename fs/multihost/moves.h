@@ -25,8 +25,8 @@
 
 /* Returns the inode of the file with this number, or NULL. No reference is added. */
 QfsInode *qfs_moves_inode_locked(const QfsFs *fs, guint64 number);
-/* Makes `inode` the inode for this file number. */
-void qfs_moves_register_locked(QfsFs *fs, QfsInode *inode, guint64 number);
+/* Makes `inode` the inode for its file number. */
+void qfs_moves_register_locked(QfsFs *fs, QfsInode *inode);
 /* Removes an inode that is about to be freed from the table of file numbers. */
 void qfs_moves_unregister_locked(QfsFs *fs, QfsInode *inode);
 

@@ -118,14 +118,6 @@ static void memory_discard(QfsEngine *engine, QfsObjectId id) {
   g_mutex_unlock(&m->lock);
 }
 
-static guint64 memory_number(QfsEngine *engine) {
-  Memory *m = (Memory *)engine;
-  g_mutex_lock(&m->lock);
-  const guint64 number = kv_table_number(m->table);
-  g_mutex_unlock(&m->lock);
-  return number;
-}
-
 static gboolean memory_close(QfsEngine *engine, guint timeout_ms) {
   Memory *m = (Memory *)engine;
   qfs_memory_engine_set_delay(engine, 0);
@@ -145,7 +137,6 @@ static const QfsEngineOps memory_ops = {
     .pin = memory_pin,
     .unpin = memory_unpin,
     .discard = memory_discard,
-    .number = memory_number,
     .close = memory_close,
 };
 

@@ -147,7 +147,7 @@ void kv_table_free(KvTable *table) {
   g_free(table);
 }
 
-guint64 kv_table_number(KvTable *table) {
+static guint64 kv_table_number(KvTable *table) {
   return ++table->last_number;
 }
 

@@ -52,7 +52,6 @@ void kv_call_free(KvCall *call);
 void kv_table_serve(KvTable *table, KvHost *host, QfsRequest *request);
 
 /* These functions behave like the QfsEngineOps members of the same names. */
-guint64 kv_table_number(KvTable *table);
 void kv_table_pin(KvTable *table, QfsObjectId object);
 void kv_table_unpin(KvTable *table, QfsObjectId object);
 void kv_table_discard(KvTable *table, QfsObjectId object);

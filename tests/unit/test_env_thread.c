@@ -202,10 +202,6 @@ guint64 qfs_coordinator_validity(const QfsCoordinator *c) {
   return 1;
 }
 
-guint64 qfs_coordinator_number(QfsCoordinator *c) {
-  return 0;
-}
-
 void qfs_coordinator_status(const QfsCoordinator *c, QfsEngineStatus *out) {
   out->count.refused = c->starts_failed;
 }

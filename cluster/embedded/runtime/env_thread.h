@@ -111,8 +111,6 @@ QfsStatus qfs_env_thread_inspect(QfsEnvThread *self, guint node, QfsReaderFunc i
 /* Returns the token for validating cached records (QfsEngineOps.validity), without taking a
  * lock. */
 guint64 qfs_env_thread_validity(QfsEnvThread *self);
-/* Returns a file number that was never issued before, or 0 if none is available now. */
-guint64 qfs_env_thread_number(QfsEnvThread *self);
 /* Returns the usual replicas of `key`, together with the nodes that currently substitute for
  * unavailable replicas. */
 QfsNodeSet qfs_env_thread_replica_set(QfsEnvThread *self, const char *key);

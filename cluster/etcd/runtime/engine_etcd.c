@@ -334,10 +334,6 @@ static guint64 op_validity(QfsEngine *engine) {
   return 1;
 }
 
-static guint64 op_number(QfsEngine *engine) {
-  return etcd_host_number(runtime_of(engine)->host);
-}
-
 static gint64 op_current_us(QfsEngine *engine, const char *key, gint64 since_us) {
   return etcd_host_current_us(runtime_of(engine)->host, key, since_us);
 }
@@ -376,7 +372,6 @@ static const QfsEngineOps ops = {
     .discard = op_discard,
     .watch = op_watch,
     .validity = op_validity,
-    .number = op_number,
     .close = op_close,
     .listen = op_listen,
     .current_us = op_current_us,

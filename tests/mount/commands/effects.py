@@ -120,8 +120,9 @@ def observe(directory, ctime_ns):
 
 
 def await_event(events, kind, path):
+    count = 2 if kind == "put" and path.endswith("/new") and way != "put" else 1  # An open stores the file first.
     text = ""
-    while not any(line.split()[2] == kind and line.split()[-1] == path for line in text.split("\n")[:-1]):
+    while sum(line.split()[2] == kind and line.split()[-1] == path for line in text.split("\n")[:-1]) < count:
         assert select.select([events], [], [], 120)[0], f"no event '{kind} {path}' in {text!r}"
         text += os.read(events, 1 << 16).decode()
 

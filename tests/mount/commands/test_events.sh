@@ -19,7 +19,7 @@ news >/dev/null
 
 began=$(date +%s)
 echo blue >"$mnt/colour"
-is "$(news)" "put colour" "a completed write appears in the events file"
+is "$(news)" $'put colour\nput colour' "a completed write appears in the events file, after the creation"
 is "$(tail -1 "$events" | cut -d ' ' -f 2)" "$(stored timestamp colour)" "an event has the timestamp of its version"
 event_time=$(date -d "$(tail -1 "$events" | cut -d ' ' -f 1)" +%s)
 passes "an event starts with the time of the change" test "$began" -le "$event_time" -a "$event_time" -le "$(date +%s)"
@@ -53,7 +53,7 @@ delete absent-too/such/k" "put and delete produce events, including for the pare
 "$QUORUMFS" put "$mnt/t" v --timestamp 9 >/dev/null
 "$QUORUMFS" put "$mnt/t" v --timestamp 5 >/dev/null
 cat "$mnt/t" >/dev/null && ls "$mnt" >/dev/null
-echo v >"$mnt/$(printf 'a b\nc\\d\te')"
+: >"$mnt/$(printf 'a b\nc\\d\te')"
 is "$(news)" 'put t
 put a b\nc\\d\te' "names in events are escaped, and reads and superseded puts produce no event"
 is "$(printf '%b' 'a b\nc\\d\te')" "$(cd "$mnt" && ls -d a*)" "printf %b decodes an escaped name"
@@ -83,7 +83,7 @@ if has_nodes "a refused change produces no event"; then
 fi
 
 # The events file grows, and readers can follow it.
-# Create the files first. A new file causes two puts if a second passes between its open and its write.
+# Create the files first, because a new file takes two puts.
 for i in $(seq 200); do echo 0 >"$mnt/f$i"; done
 timeout 600 tail -n 0 -s 0.1 -f "$events" >"$work/tail" 2>"$work/tail.err" &
 tail_pid=$!
@@ -148,7 +148,7 @@ fails_with 2 "--count" "watch refuses --count 0" "$QUORUMFS" watch --count 0 "$m
 fails_with 2 "not in a mounted" "watch refuses a path outside a mount" "$QUORUMFS" watch /tmp
 
 # With concurrent writers, each acknowledged write appears once, and each key's events are in the order of its versions.
-! is_over_etcd || : >"$mnt/shared" # Over etcd, the creation of a file by >> would be an additional event.
+touch "$mnt"/{shared,w{1..4}} # A creation would be an additional event.
 news >/dev/null
 before=$(stat -c %s "$events")
 for w in 1 2 3 4; do
@@ -169,7 +169,7 @@ done
 
 if at_full_size "old events are discarded"; then
   # The memory for events is bounded, so old lines are discarded.
-  all_read() { [ "$(grep -c 'put shared$' "$work/all")" -ge 200 ]; }
+  all_read() { [ "$(grep -c 'put shared$' "$work/all")" -ge 201 ]; }
   within 60 all_read
   python3 - "$mnt" <<'END'
 import os, sys
@@ -188,9 +188,9 @@ END
   fails_with 1 "No data" "reading at the offset of a discarded event fails" \
     dd if="$events" of=/dev/null bs=1 skip=10 count=1 status=none
   reported_or_lost() { awk '/ put nnnn/ { n++ } $3 == "lost" { n += $4 } END { print n + 0 }' "$work/all"; }
-  all_reported() { [ "$(reported_or_lost)" -ge 6000 ]; }
+  all_reported() { [ "$(reported_or_lost)" -ge 6050 ]; } # This includes the creations.
   within 60 all_reported
-  is "$(reported_or_lost)" 6000 "watch reports every event or counts it as lost"
+  is "$(reported_or_lost)" 6050 "watch reports every event or counts it as lost"
 
   # A watcher that falls too far behind is notified that it has missed events.
   exec 8<"$events"
@@ -205,7 +205,7 @@ END
   cat <&8 >"$work/late"
   exec 8<&-
   lost=$(sed -n '1s/^[^ ]* 0 lost \([0-9]*\)$/\1/p' "$work/late")
-  is "$((lost + $(grep -c ' put mmm' "$work/late")))" 6000 "a reader that falls behind gets the number of lost events"
+  is "$((lost + $(grep -c ' put mmm' "$work/late")))" 6001 "a reader that falls behind gets the number of lost events"
 fi
 
 # Unmounting terminates the watchers that are waiting for events.

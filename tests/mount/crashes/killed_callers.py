@@ -98,14 +98,14 @@ def keeping(later, name, *values):
     return later[0], lambda: later[1]() and read(name) in values
 
 
-def close_with_deferred_creation():
-    os.close(opened("absent", os.O_WRONLY | os.O_CREAT | os.O_TRUNC))
+def close_with_deferred_truncation():
+    os.close(opened("g", os.O_WRONLY | os.O_TRUNC))
 
 
 def lock_and_close(function):
     with open("f", "r+b") as file:
         function(file, fcntl.LOCK_EX)
-        close_with_deferred_creation()
+        close_with_deferred_truncation()
 
 
 def unlink_open_file():
@@ -143,8 +143,8 @@ CASES = NAME_CASES | {
     "symlink": (lambda: os.symlink("g", "absent"), overwrite("absent")),
     "mknod": (lambda: os.mknod("absent", 0o100644), overwrite("absent")),
     "exclusive create": (lambda: write("absent", b"killed", os.O_CREAT | os.O_EXCL), overwrite("absent")),
-    "deferred create": (lambda: write("absent", b"killed"), overwrite("absent")),
-    "close": (close_with_deferred_creation, overwrite("absent")),
+    "create with >": (lambda: write("absent", b"killed"), overwrite("absent")),
+    "close": (close_with_deferred_truncation, overwrite("g")),
     "overwrite": (lambda: write("f", b"killed"), overwrite("f")),
     "overwrite, then a put": (lambda: write("f", LARGE), put("f")),
     "truncating open": (lambda: opened("f", os.O_RDWR | os.O_TRUNC), overwrite("f")),

@@ -21,7 +21,8 @@ while [ "$written" -lt 60 ] && cat "$work/value" 2>"$work/error" >"$mnt/v$((writ
 done
 is "$written $(grep -o "$full" "$work/error")" "41 $full" \
   "41 values of 100,000 bytes fit in 4 MiB, and the next one fails with ENOSPC"
-passes "the write that failed with ENOSPC leaves no file" test ! -e "$mnt/v42"
+is "$(stat -c %s "$mnt/v42")" 0 "the write that failed with ENOSPC leaves an empty file"
+rm "$mnt/v42"
 is "$(space)" "4194304 $((41 * 100000 / 4096 * 4096 + 4096)) $(((4194304 - 4100000) / 4096 * 4096))" \
   "df reports the used and the remaining space"
 passes "the status file reports the used space and the limit" \

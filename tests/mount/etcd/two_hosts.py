@@ -499,8 +499,8 @@ def events(a, b):
     (a / "d/e").mkdir(parents=True)
     (a / "d/e/f").write_bytes(b"v")
     (b / "last").write_bytes(b"v")
-    lines = (b.parent / ".quorumfs/events").read_text().splitlines()[-2:]
-    same([line.split()[2:] for line in lines], [["put", f"{a.name}/d/e/f"], ["put", f"{a.name}/last"]])
+    lines = (b.parent / ".quorumfs/events").read_text().splitlines()[-4:]
+    same([line.split()[2:] for line in lines], [["put", f"{a.name}/d/e/f"]] * 2 + [["put", f"{a.name}/last"]] * 2)
 
 
 # ---- at the same time ----

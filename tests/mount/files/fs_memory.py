@@ -138,18 +138,18 @@ def drop_caches():
 
 
 def create_without_quorum(mount):
-    """Takes the quorum away after three files were opened. Returns a write's error, and whether the names are gone."""
+    """Takes the quorum away after three files were opened. Returns a write's error, and the files' values."""
     names = "new", "never", "touched"
     fds = [os.open(p(name), flags) for name, flags in zip(names, (CREATE, CREATE, os.O_WRONLY | os.O_CREAT))]
     mount.quorum(False)
     failure = error(os.write, fds[0], b"zz")
     for fd in fds:
         os.close(fd)
-    are_gone = wait_for(lambda: [error(os.stat, p(name)) for name in names] == ["ENOENT"] * 3, 10)
     mount.quorum(True)
+    values = [get(name) for name in names]
     for name in names:
-        error(os.unlink, p(name))
-    return failure, are_gone
+        os.unlink(p(name))
+    return failure, values
 
 
 def test_without_quorum(mount):
@@ -179,7 +179,7 @@ def test_without_quorum(mount):
     check("a failed overwrite leaves the old value", get("old") == b"value" and os.stat(p("old")).st_size == 5)
     mount.quorum(True)
     result = create_without_quorum(mount)
-    check("a file whose creation failed does not appear in the directory", result == ("EHOSTDOWN", True), result)
+    check("a failed first write leaves an empty file", result == ("EHOSTDOWN", [b""] * 3), result)
     fd = os.open(p("old"), os.O_WRONLY | os.O_TRUNC)
     mount.quorum(False)
     error(os.write, fd, b"first")
@@ -195,17 +195,14 @@ def test_without_quorum(mount):
     )
     mount.quorum(True)
     os.close(fd)
-    fd = os.open(p("unstored"), CREATE, 0o644)
+    fd = os.open(p("log"), CREATE, 0o644)
     mount.quorum(False)
-    results = [error(os.write, fd, b"first"), error(os.fsync, fd)]
+    error(os.write, fd, b"first")
     mount.quorum(True)
-    os.fchmod(fd, 0o600)
+    put("log", b"appended", os.O_WRONLY | os.O_APPEND)
+    os.write(fd, b"A")
     os.close(fd)
-    check(
-        "after a failed first write, a call that needs the new file stores it",
-        results == ["EHOSTDOWN"] * 2 and os.stat(p("unstored")).st_mode & 0o777 == 0o600,
-        results,
-    )
+    check("after a failed first write to a new file, the next write truncates nothing", get("log") == b"Appended")
 
 
 def test_truncation(mount):
@@ -584,7 +581,7 @@ def test_reading_ahead(mount):
     os.rename(p("big/01031"), p("big/01032a"))
     os.mkdir(p("big/01033a"))
     put("big/01100", b"changed")
-    fd = os.open(p("big/01101a"), CREATE)  # This file is not stored yet.
+    fd = os.open(p("big/01101a"), CREATE)
     drop_caches()
     sizes = {entry.name: entry.stat(follow_symlinks=False).st_size for entry in scan}
     expected = sorted({f"{i:05d}" for i in range(count)} - set(gone) - {"01031"})
@@ -770,11 +767,10 @@ def test_interruption():
             check(
                 "an interrupted mkdir becomes visible when it completes later", wait_for(lambda: os.path.isdir(p("d")))
             )
+            fd = os.open(p("k"), CREATE, 0o644)
 
-        def write():
-            return LIBC.write(os.open(p("k"), CREATE, 0o644), b"hello", 5)
-
-        result = interrupted(write)
+        result = interrupted(LIBC.write, fd, b"hello", 5)
+        os.close(fd)
         check("a blocked write times out after a handled SIGINT", result == "ETIMEDOUT", result)
         with mount.quick():
             check(

@@ -64,7 +64,7 @@ def readers_wait():
             [b"one two"] * 3,
         )
     os.unlink("f")
-    fd = os.open("f", os.O_WRONLY | os.O_CREAT | (os.O_TRUNC if os.environ.get("OVER_ETCD") else os.O_APPEND))
+    fd = os.open("f", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
     reader = start(read)
     os.write(fd, b"first")
     os.close(fd)
@@ -253,13 +253,12 @@ def after_the_hold():
     os.write(fd, b"S")
     os.close(fd)
     check("a first write after the hold does not truncate the file again", read(), b"Suick")
-    for name, change in ("f", "truncation"), ("new", "creation"):
-        before, deadline = puts(), time.monotonic() + HANG_SECONDS
-        fd = os.open(name, OVERWRITE)
-        while puts() == before and time.monotonic() < deadline:
-            time.sleep(0.01)
-        check(f"the end of the hold stores a deferred {change}", puts(), before + 1)
-        os.close(fd)
+    before, deadline = puts(), time.monotonic() + HANG_SECONDS
+    fd = os.open("f", OVERWRITE)
+    while puts() == before and time.monotonic() < deadline:
+        time.sleep(0.01)
+    check("the end of the hold stores a deferred truncation", puts(), before + 1)
+    os.close(fd)
 
 
 def direct_readers():

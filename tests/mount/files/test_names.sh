@@ -50,7 +50,7 @@ long=$(printf 'x%.0s' {1..200})
 is "$(cd "$mnt" && for ((i = 0; i < 30; i++)); do mkdir "$long" && cd "$long" || exit; done && echo deep >file &&
   cat file)" deep "a file can be nested deeper than PATH_MAX"
 is "$(find "$mnt" -name file -printf '%d\n')" 31 "find reaches a file that is deeper than PATH_MAX"
-is "$(grep -c "put \($long/\)\{30\}file$" "$mnt/.quorumfs/events")" 1 \
+is "$(grep -c "put \($long/\)\{30\}file$" "$mnt/.quorumfs/events")" 2 \
   "an event includes a full path that is longer than PATH_MAX"
 if has_nodes "deeply nested files in the nodes' keys directories"; then
   within 60 is_durable # Two replicas acknowledge a write, and the third may receive it later.

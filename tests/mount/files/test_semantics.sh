@@ -92,7 +92,7 @@ def puts():
     fd = os.open("k", os.O_WRONLY)
     point(changes(os.pwrite, fd, b"in place", 1000000) == ["put k"], "a write in place is one put")
     os.close(fd)
-    point(changes(write, "new", b"n") == ["put new"], "creating a file and writing to it is one put")
+    point(changes(write, "new", b"n") == ["put new"] * 2, "creating a file and writing to it is two puts")
     if not os.environ.get("OVER_ETCD"):
         creation_needs_no_getattr()
     before = len(events())

@@ -54,7 +54,7 @@ set_state 5 crash
 is "$?" 0 "a node that the write quorum needs can be made to crash"
 exec 5>&-
 passes "the log reports a truncation that could not be stored at close" \
-  within 60 grep -q "deferred creation or truncation of 'key2' failed" "$work/log"
+  within 60 grep -q "deferred truncation of 'key2' failed" "$work/log"
 fails_with 1 "Host is down" "truncate fails with 'Host is down' without a quorum" truncate -s 0 "$mnt/key2"
 for ((i = 0; i < keys; i++)); do echo third >"$mnt/key$i"; done 2>"$work/errors"
 is "$(grep -c 'Host is down' "$work/errors")" "$keys" "every write fails without a quorum"

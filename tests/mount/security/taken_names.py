@@ -1,13 +1,12 @@
 """taken_names.py ACTION MOUNTPOINT [OTHER]: the cases of test_taken_names.sh and test_etcd_taken_names.sh.
 
-A user creates a file in MOUNTPOINT/sticky. While that creation is deferred, another file takes the name. The program
+A user creates a file in MOUNTPOINT/sticky. Before her first write, another file takes the name. The program
 runs as root. OTHER is a second host's mount of the same store, and QUORUMFS names the program.
 """
 
 import contextlib
 import errno
 import fcntl
-import functools
 import itertools
 import os
 import pathlib
@@ -72,6 +71,7 @@ USES = {
     "set an attribute of": lambda fd, path: os.setxattr(fd, "user.a", b"x"),
     "write": lambda fd, path: os.write(fd, b"x"),
     "read": lambda fd, path: path.read_bytes(),
+    "read again": lambda fd, path: pathlib.Path(f"/proc/self/fd/{fd}").read_bytes(),
     "reopen": lambda fd, path: os.close(os.open(f"/proc/self/fd/{fd}", os.O_RDWR | os.O_TRUNC)),
     "unlink": lambda fd, path: os.unlink(path),
     "rename": lambda fd, path: os.rename(path, f"{path}-moved"),
@@ -79,84 +79,83 @@ USES = {
     "lock": lambda fd, path: fcntl.flock(fd, fcntl.LOCK_EX),
 }
 
-# --- Another host takes the name ---
+# --- Another process, on the other host if there is one, takes the name ---
 
 
-def meet_directory(call, fd, there):
-    there.mkdir()
-    outcome(call, fd)
-    there.rmdir()
+def move_onto(path, mode):
+    source = THERE / next(NAMES)
+    create_secret(source, mode)
+    source.rename(path)
 
 
-# What the user does before the name is taken. None of these stores the file.
-PREPARATIONS = {
-    "nothing": lambda fd, there: None,
-    "a write that meets a directory": functools.partial(meet_directory, lambda fd: os.write(fd, b"x")),
-    "an fsync that meets a directory": functools.partial(meet_directory, os.fsync),
-}
+def recreate(path, mode):
+    path.unlink()
+    create_secret(path, mode)
 
 
-def try_use(use, preparation, mode, writes_first):
-    """Returns whether the use has failed twice, and both hosts show root's file unchanged."""
+def delete_and_create(path, mode):
+    subprocess.run([QUORUMFS, "delete", "-q", path], check=True)
+    create_secret(path, mode)
+
+
+def try_use(use, take_name, mode, writes_first):
+    """Returns whether the use has revealed nothing, and both hosts show root's file unchanged."""
     name = next(NAMES)
     with as_user():
         fd = os.open(HERE / name, CREATE | os.O_TRUNC, 0o644)
-        PREPARATIONS[preparation](fd, THERE / name)
-    create_secret(THERE / name, mode)
+    take_name(THERE / name, mode)
     with as_user():
         if writes_first:
             outcome(os.write, fd, b"x")
-        is_refused = all(failed(outcome(use, fd, HERE / name)) for _ in range(2))
-    is_unchanged = is_intact(THERE / name, mode) and is_intact(HERE / name, mode)
+        results = [outcome(use, fd, HERE / name) for _ in range(2)]
+    with open(THERE / name, "rb") as file:
+        is_unlocked = not failed(outcome(fcntl.flock, file, fcntl.LOCK_EX | fcntl.LOCK_NB))
     outcome(os.close, fd)
-    return is_refused and is_unchanged
+    return b"secret" not in results and is_unlocked and is_intact(THERE / name, mode) and is_intact(HERE / name, mode)
 
 
-def hosts():
-    cases = list(itertools.product(PREPARATIONS, (0o600, 0o622), (False, True)))
+def new_files():
+    is_stored()
+    cases = list(itertools.product((move_onto, recreate, delete_and_create), (0o600, 0o622), (False, True)))
     for name, use in USES.items():
-        report(f"a user cannot {name} the other host's file", [case for case in cases if not try_use(use, *case)])
+        failures = [case for case in cases if not try_use(use, *case)]
+        report(f"a user cannot {name} the file that has taken the name", failures)
+    published_values()
+    shared_lock_file()
 
-    adoptions()
-    third_users()
-    sticky_bit()
+
+def is_stored():
+    for mode in "wb", "ab":
+        directory = next(NAMES)
+        (HERE / directory).mkdir()
+        with open(HERE / directory / "file", mode):
+            status = subprocess.call([QUORUMFS, "delete", THERE / directory], stderr=subprocess.DEVNULL)
+            found = status, outcome(os.mkdir, THERE / directory / "file")
+        report(f"a new file is in the store when open returns ({mode})", found != (1, "EEXIST") and found)
 
 
-def adoptions():
-    (HERE / "plain").mkdir(0o777)
-    overwritten, refused = (1, 1, b"12"), ("EACCES", "ESTALE", b"secret")
-    for creator, directory, expected, label in (
-        (as_user, ".", overwritten, "the same user can overwrite the other host's file"),
-        (contextlib.nullcontext, "plain", overwritten, "root can overwrite the other host's file"),
-        (contextlib.nullcontext, ".", refused, "root does not write to a file that may have been planted"),
+def published_values():
+    for label, change, expected in (
+        ("put", lambda name: subprocess.run([QUORUMFS, "put", "-q", THERE / name, "secret"], check=True), b"secret"),
+        ("mv", lambda name: move_onto(THERE / name, 0o644), b"secret"),
+        ("mv and rm", lambda name: (move_onto(THERE / name, 0o644), os.unlink(HERE / name)), "ENOENT"),
     ):
-        name = f"{directory}/{next(NAMES)}"
-        with creator():
-            fd = os.open(HERE / name, CREATE | os.O_TRUNC, 0o644)
-        with as_user():
-            create_secret(THERE / name, 0o600)
-        found = outcome(os.write, fd, b"1"), outcome(os.write, fd, b"2"), (THERE / name).read_bytes()
-        os.close(fd)
-        report(label, found != expected and found)
-
-
-def third_users():
-    """Root creates a public file here, and a file with the same name on the other host."""
-    for label, use in (
-        ("read", pathlib.Path.read_bytes),
-        ("append to", lambda path: os.close(os.open(path, os.O_WRONLY | os.O_APPEND))),
-        ("truncate", lambda path: os.truncate(path, 2)),
-        ("set an attribute of", lambda path: os.setxattr(path, "user.a", b"x")),
-    ):
-        found = []
-        for mode in 0o600, 0o666:
+        found = set()
+        for data in b"", b"x":
             name = next(NAMES)
-            with open(HERE / name, "wb"):
-                create_secret(THERE / name, mode)
-                with as_user():
-                    found.append(outcome(use, HERE / name))
-        is_right = found[0] == "EACCES" and not failed(found[1])
-        report(f"a third user can {label} an adopted file only if its mode allows that", not is_right and found)
+            with open(HERE / name, "wb") as file:
+                change(name)
+                file.write(data)
+            found |= {outcome((top / name).read_bytes) for top in (HERE, THERE)}
+        report(f"a slow > of a new file does not undo {label}", found != {expected} and found)
+
+
+def shared_lock_file():
+    directory = next(NAMES)
+    (HERE / directory).mkdir(0o777)
+    with open(HERE / directory / "lock", "wb") as first, as_user(), open(THERE / directory / "lock", "wb") as second:
+        found = [outcome(fcntl.flock, file, fcntl.LOCK_SH) for file in (first, second)]
+    report("two users can lock the same new file", any(found) and found)
 
 
 def sticky_bit():

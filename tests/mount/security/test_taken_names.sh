@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: a deferred creation gives no rights to another user's file that takes the name meanwhile, and it survives a
+# Goal: creating a file gives no rights to another user's file that takes the name meanwhile, and it survives a
 # concurrent command. The cases are in taken_names.py.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=120000
@@ -15,7 +15,7 @@ remount() { unmount_store && mount_store faults,allow_other; }
 
 chmod 755 "$work"
 mount_store faults,allow_other && mkdir -m 1777 "$mnt/sticky" || exit 1
-for action in sticky-bit commands before-timeouts; do run_cases $action; done
+for action in new-files sticky-bit commands before-timeouts; do run_cases $action; done
 request_timeout_ms=1000 remount || exit 1
 run_cases timeouts
 remount || exit 1

@@ -3,6 +3,7 @@
 #include "cluster/embedded/cache/directory_cache.h"
 #include "cluster/embedded/cache/record_cache.h"
 #include "cluster/embedded/core/core.h"
+#include "cluster/embedded/replication/sync_round.h"
 #include "harness.h"
 
 /* Number of deleted files. It is enough for a dozen pages, although page sizes grow fourfold. */
@@ -119,7 +120,7 @@ static void lose_row(Harness *harness, QfsNodeSet nodes, const char *key) {
 static void test_cache_reads_no_node_after_churn_in_a_new_directory(void) {
   Harness *harness = harness_with_cache(LARGE_CACHE, 0);
   QfsRequest *mkdir = harness_mkdir_request("dir");
-  mkdir->create.file.number = qfs_coordinator_number(harness->coordinator);
+  mkdir->create.file.number = qfs_next_number(harness->coordinator);
   g_autofree char *dir = qfs_dir_text(mkdir->create.file.number), *kept = qfs_key_join(dir, "kept");
   g_assert_cmpint(harness_wait(harness, mkdir), ==, QFS_OK);
   g_assert_cmpint(harness_put(harness, kept, "value"), ==, QFS_OK);
