@@ -50,6 +50,7 @@ void qfs_txn_fill_in(const QfsTxn *txn, QfsRequest *request) {
   request->change.replaced = ref_or_null(txn->replaced);
   request->change.superseded = txn->superseded;
   request->change.superseded_by = txn->superseded_by;
+  request->change.stale_directory = txn->stale_directory;
   if (request->type == QFS_REQUEST_WRITE)
     request->write.offset = txn->offset;
 }

@@ -2,6 +2,32 @@
  * and permissions. */
 #include "cluster/rules/rules.h"
 
+static gboolean require_identity(QfsTxn *txn, const QfsRecord *record) {
+  for (guint i = 0; qfs_is_directory(record) && i < txn->request->change.n_directories; i++) {
+    const QfsDirectoryId *expected = &txn->request->change.directories[i];
+    const guint64 own = qfs_record_own_number(record);
+    if (record->number == expected->number &&
+        (own != 0 ? own : record->number) != expected->identity) {
+      txn->stale_directory = expected->identity;
+      return qfs_txn_refuse(txn, QFS_STALE);
+    }
+  }
+  return TRUE;
+}
+
+/* The parent needs no hold. It cannot be removed while the name exists, and a rule that creates the
+ * name checks it again in qfs_require_parent. */
+gboolean qfs_require_expected_directories(QfsTxn *txn, const QfsName *name) {
+  const QfsRecord *parent = NULL;
+  for (guint i = 0; parent == NULL && i < txn->request->change.n_directories; i++) {
+    const guint64 number = txn->request->change.directories[i].number;
+    if (number == qfs_key_dir(name->key) &&
+        !txn->ops->directory(txn, number, QFS_HOLD_NOTHING, &parent))
+      return FALSE;
+  }
+  return require_identity(txn, parent) && require_identity(txn, name->entry);
+}
+
 gboolean qfs_require_parent(QfsTxn *txn, const char *key) {
   const guint64 number = qfs_key_dir(key);
   const QfsRecord *parent;
@@ -9,7 +35,7 @@ gboolean qfs_require_parent(QfsTxn *txn, const char *key) {
     return TRUE;
   if (!txn->ops->directory(txn, number, QFS_HOLD_EXISTS, &parent))
     return FALSE;
-  return parent != NULL || qfs_txn_refuse(txn, QFS_NOT_FOUND);
+  return parent != NULL ? require_identity(txn, parent) : qfs_txn_refuse(txn, QFS_NOT_FOUND);
 }
 
 gboolean qfs_read_floor(QfsTxn *txn, const char *key, guint64 *out) {

@@ -33,6 +33,8 @@ gboolean qfs_name_read(QfsTxn *txn, QfsName *out) {
   if (!qfs_txn_get(txn, txn->request->key, &entry))
     return FALSE;
   *out = (QfsName){txn->request->key, entry, entry};
+  if (!qfs_require_expected_directories(txn, out))
+    return FALSE;
   return !qfs_record_is_link(entry) || qfs_names_follow(txn, out, NULL);
 }
 
@@ -43,7 +45,8 @@ gboolean qfs_names_read(QfsTxn *txn, QfsName *out_from, QfsName *out_to) {
     return FALSE;
   *out_from = (QfsName){keys[0], entries[0], entries[0]};
   *out_to = (QfsName){keys[1], entries[1], entries[1]};
-  return TRUE;
+  return qfs_require_expected_directories(txn, out_from) &&
+         qfs_require_expected_directories(txn, out_to);
 }
 
 gboolean qfs_name_dangles(const QfsName *name) {

@@ -62,8 +62,11 @@ gboolean qfs_name_drop_imported(QfsTxn *txn, const QfsName *name);
 
 /* ---- Directories (directories.c) ---- */
 
+/* Fails the request with QFS_STALE if `name` or its parent is the successor of a directory in
+ * change.directories. qfs_name_read and qfs_names_read include this step. */
+gboolean qfs_require_expected_directories(QfsTxn *txn, const QfsName *name);
 /* Requires the parent directory of `key` to exist until the commit. Fails with QFS_NOT_FOUND
- * otherwise. */
+ * otherwise, or with QFS_STALE if it is not the expected one. */
 gboolean qfs_require_parent(QfsTxn *txn, const char *key);
 /* Sets *out to the highest floor (deletion timestamp) of the directories above `key`. A new
  * version with this timestamp or an older one counts as deleted. A result of 0 means that there

@@ -101,6 +101,39 @@ static guint64 make_any(Harness *harness, const char *key) {
   return harness_number_at(harness, key);
 }
 
+static QfsStatus run_in(Harness *harness, QfsDirectoryId directory, QfsRequest *request) {
+  request->change.directories[request->change.n_directories++] = directory;
+  return harness_wait(harness, request);
+}
+
+static void test_late_change_skips_recreated_directory(void) {
+  Harness *harness = harness_new(3, 3);
+  const guint64 number = make_any(harness, "d");
+  const QfsDirectoryId first = {number, number};
+  g_autofree char *taken = qfs_key_in(number, "taken"), *absent = qfs_key_in(number, "absent");
+  g_assert_cmpint(run_in(harness, first, harness_rmdir_request("d")), ==, QFS_OK);
+  g_assert_cmpuint(make_any(harness, "d"), ==, number);
+  g_assert_cmpint(harness_put(harness, taken, "secret"), ==, QFS_OK);
+  g_assert_cmpint(harness_put(harness, "own", "planted"), ==, QFS_OK);
+  QfsRequest *const late[] = {
+      harness_mkdir_request(absent),
+      harness_mkdir_request(taken),
+      harness_two_keys(QFS_REQUEST_LINK, "own", absent),
+      harness_two_keys(QFS_REQUEST_RENAME, "own", absent),
+      harness_two_keys(QFS_REQUEST_RENAME, "own", taken),
+      harness_two_keys(QFS_REQUEST_RENAME, taken, "own"),
+      harness_two_keys(QFS_REQUEST_RENAME, "d", "moved"),
+      qfs_request_new(QFS_REQUEST_REMOVE, taken, NULL, NULL),
+      qfs_request_new(QFS_REQUEST_SETATTR, "d", NULL, NULL),
+  };
+  for (guint i = 0; i < G_N_ELEMENTS(late); i++)
+    g_assert_cmpint(run_in(harness, first, late[i]), ==, QFS_STALE);
+  harness_assert_value(harness, taken, "secret");
+  const QfsDirectoryId second = {number, harness_row(harness, 1, "d")->attr.own_number};
+  g_assert_cmpint(run_in(harness, second, harness_mkdir_request(absent)), ==, QFS_OK);
+  harness_free(harness);
+}
+
 /* Writes the file "k" in the directory with an explicit timestamp. Returns TRUE if the write
  * became the current version. */
 static gboolean takes(Harness *harness, guint64 dir, guint64 timestamp) {
@@ -353,5 +386,7 @@ void directed_directories_add(void) {
               test_reserved_inode_lasts_as_long_as_tombstones);
   harness_add("/directories/delayed-mtime-skips-replacement-directory",
               test_delayed_mtime_skips_replacement_directory);
+  harness_add("/directories/late-change-skips-recreated-directory",
+              test_late_change_skips_recreated_directory);
   harness_add("/directories/inode-numbers-are-never-reused", test_inode_numbers_are_never_reused);
 }
