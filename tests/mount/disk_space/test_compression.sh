@@ -2,6 +2,7 @@
 # Goal: compression saves disk space and changes nothing else. Rows of both kinds survive a change of the setting, a
 # crash, a rebuild, a resize and corruption, and the trash's budget counts what they take on disk.
 . "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/mount/history/choose.sh"
 request_timeout_ms=30000
 mkdir "$work/tree"
 for i in {1..100}; do seq -f "line %g of the small file $i" $((i * 10)) >"$work/tree/small$i"; done
@@ -102,6 +103,6 @@ mount_store "nodes=3,history_size=$((2 * plain))" || exit 1
 copy packed
 rm -r "$mnt/packed"
 "$QUORUMFS" gc "$mnt" >/dev/null
-passes "the trash keeps a tree that fits its budget when compressed" "$QUORUMFS" undelete "$mnt/packed"
+passes "the trash keeps a tree that fits its budget when compressed" undelete_offered "$mnt/packed"
 passes "and restores it exactly" is_intact packed
 finish

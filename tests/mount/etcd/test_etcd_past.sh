@@ -92,7 +92,7 @@ for command in "diff 1m --" "restore --at 1m" "restore --at $revision"; do
   # shellcheck disable=SC2086
   fails_with 1 ".quorumfs/at/" "the refusal of ${command/$revision/rN} points to at/" "$QUORUMFS" $command "$a/app"
 done
-fails_with 2 ".quorumfs/at/" "so does that of get --at" "$QUORUMFS" get --at 1m "$a/app/short"
+fails_with 2 ".quorumfs/at/" "so does that of get --at" "$QUORUMFS" get --at 1m "$a/app"
 "$QUORUMFS" config -q "$a" compact=0 && rm -r "$a/app" || exit 1
 
 # ---- two hosts write, rename and link ----

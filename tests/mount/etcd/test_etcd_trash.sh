@@ -41,7 +41,7 @@ is "$("$QUORUMFS" scrub "$b")" "0 corrupt pages, records or chunks found, 0 repa
 has "$("$QUORUMFS" undelete --list "$b")" tree/sub/large "another host lists the deleted files"
 has "$("$QUORUMFS" gc --history --dry-run "$b")" "MiB by emptying" "gc --history --dry-run gives the total"
 has "$("$QUORUMFS" status "$b")" "trash      15 entries" "status counts the entries"
-passes "another host undeletes the tree" "$QUORUMFS" undelete "$b/tree"
+passes "another host undeletes the tree" undelete_offered "$b/tree"
 is "$(describe "$b/tree")" "$before" "the tree returns exactly"
 version=$("$QUORUMFS" log --json "$b/replaced" | jq -r '.versions[] | select(.source == "trash").at')
 passes "get --at prints the replaced value that log lists" \
@@ -58,7 +58,7 @@ for command in "snapshot list" "snapshot create monday" "diff 1h --" "restore --
   fails_with 1 "snapshots are not supported by the etcd engine; use its trash" \
     "$command names what works instead" "$QUORUMFS" $command "$b"
 done
-fails_with 2 "use its trash" "get --at 1h names what works instead" "$QUORUMFS" get --at 1h "$b/replaced"
+has "$("$QUORUMFS" get --at 1h "$b/replaced" 2>&1)" "choose one" "get --at 1h offers the kept versions"
 
 # ---- the entries expire ----
 rm -r "$b/tree" "$b/clock"
@@ -96,13 +96,13 @@ echo new >"$b/shrunk" && rm "$b/shrunk"
 has_no_tombstones() { "$QUORUMFS" gc "$b" >/dev/null 2>&1 && [ "$(count_keys fs/t)" = 0 ]; }
 within 120 has_no_tombstones
 is $? 0 "the tombstones are purged"
-output=$("$QUORUMFS" undelete "$b/partial" 2>&1)
+output=$(undelete_offered "$b/partial" 2>&1)
 is "$? $(ls "$b/partial")" "1 small" "undelete restores a part of a tree, and fails"
 has "$output" "partial/large: no longer in the trash" "it names the file that was not kept"
 fails_with 1 "its last version is not in the trash" "an older file is not taken for one that was not kept" \
   "$QUORUMFS" undelete "$b/reused"
 passes "--at selects the older file" "$QUORUMFS" undelete --at "$(entry_of 1 "$b/reused")" "$b/reused"
-passes "a later file that was kept returns" "$QUORUMFS" undelete "$b/shrunk"
+passes "a later file that was kept returns" undelete_offered "$b/shrunk"
 is "$(cat "$b/reused" "$b/shrunk")" $'old\nnew' "both have the right content"
 
 # ---- a write through an old descriptor ----

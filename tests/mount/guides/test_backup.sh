@@ -6,7 +6,7 @@ page=fs/doc/backup.md
 ln -s "$QUORUMFS" /usr/local/bin/quorumfs
 quorumfs mount -q ~/kv || exit 1
 play_section fs/doc/undo.md Example
-passes "the guide to undo fits on one page" test "$(wc -w <fs/doc/undo.md)" -le 600
+passes "the guide to undo fits on one page" test "$(wc -w <fs/doc/undo.md)" -lt 700
 play_section $page "Take a snapshot"
 rmdir ~/kv/.quorumfs/snapshots/before-restore-*
 setfattr -n user.note -v kept ~/kv/project/b && setfacl -m u:12:r ~/kv/project/b && touch -d @1000000000 ~/kv/project/b

@@ -114,8 +114,8 @@ echo new >"$mnt/d/file"
 "$QUORUMFS" config "$mnt" snapshot_interval=100ms >/dev/null
 time=$(later)
 refuses "$time" fourth "a time after a change with history=0"
-is "$("$QUORUMFS" get --at "$time" "$mnt/d/file" 2>/dev/null)" new \
-  "a file that has not changed since then needs no snapshot"
+is "$("$QUORUMFS" get --json --at "$time" "$mnt/d/file" 2>&1 | jq -r '.choices[0].at')" now \
+  "without a snapshot, a file that has not changed since then is only offered"
 unmount_store
 later >/dev/null # A snapshot that is up to two seconds late would be in time.
 mount_store history=1d || exit 1

@@ -65,11 +65,12 @@ fails_with 1 "tree: an earlier file or tree" "a tree that later directories have
 
 # --- a file whose name is used again after the removal ---
 mkdir "$mnt/leased" && echo permanent | tee "$mnt/leased/a" >"$mnt/leased/b" && rm "$mnt"/leased/{b,a}
-"$QUORUMFS" put -q --ttl 1h "$mnt/leased/a" lease && rm "$mnt/leased/a" && undelete "$mnt/leased"
+"$QUORUMFS" put -q --ttl 1h "$mnt/leased/a" lease && rm "$mnt/leased/a" && undelete_offered "$mnt/leased"
 is "$? $(cat "$mnt"/leased/{a,b} | xargs)" "0 permanent permanent" "a key that expires does not hide an earlier file"
 mkdir "$mnt/renewed" && echo permanent | tee "$mnt/renewed/a" >"$mnt/renewed/b" && rm "$mnt"/renewed/{a,b}
 for _ in 1 2 3 4; do "$QUORUMFS" put -q --ttl 1h "$mnt/renewed/a" lease && sleep 0.3 && rm "$mnt/renewed/a"; done
-"$QUORUMFS" gc --history --dry-run "$mnt" >/dev/null && undelete "$mnt/renewed" # The dry run waits for a sweep.
+# The dry run waits for a sweep.
+"$QUORUMFS" gc --history --dry-run "$mnt" >/dev/null && undelete_offered "$mnt/renewed"
 is "$? $(cat "$mnt"/renewed/{a,b} | xargs)" "0 permanent permanent" "nor do many such keys displace it"
 
 # --- while a queue fills the budget ---
@@ -136,7 +137,7 @@ if ! is_over_etcd; then
   passes "the file is still missing" test ! -e "$mnt/outdated"
   eval "\"\$QUORUMFS\" $("$QUORUMFS" undelete "$mnt/outdated" 2>&1 | sed -n 's/^ *quorumfs undelete/undelete -q/p')"
   is "$? $(cat "$mnt/outdated")" "0 old" "the offered command restores that entry"
-  fails_with 1 "no longer in the trash" "a held entry does not pass for the whole removal" undelete "$mnt/held"
+  fails_with 1 "no longer in the trash" "a held entry does not pass for the whole removal" undelete_offered "$mnt/held"
   mkdir "$mnt/fresh" && rmdir "$mnt/fresh"
   passes "a later removal is not affected" undelete "$mnt/fresh"
   rmdir "$mnt/.quorumfs/snapshots/keeper" && "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1

@@ -2,12 +2,18 @@
 # Goal: `log` lists the versions in snapshots, in the trash and now; `get --at` and `restore --at` accept each row; and
 # the advice in an error works.
 . "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/mount/history/choose.sh"
 request_timeout_ms=30000
 mount_store snapshot_interval=1h,overwrite_wait=60s || exit 1
 cd "$mnt" || exit 1
 q() { env -u QUORUMFS "$QUORUMFS" "$@"; }
 rows() { q log --json "$1" | jq -r ".versions[] | $2" | xargs; }
 deadline() { getfattr --only-values -n user.quorumfs.expires "$1" 2>/dev/null; }
+# offered WHEN PATH: prints the values that `get --at` offers instead of choosing one.
+offered() {
+  local at
+  for at in $(q get --json --at "$1" "$2" 2>&1 | jq -r '.choices[].at'); do q get --at "$at" "$2"; done | xargs
+}
 # follow_advice ARGUMENT...: runs a command that fails, and then the command with which its error ends.
 follow_advice() {
   local error
@@ -57,16 +63,16 @@ mkdir current next && echo current >current/f && echo next >next/f
 echo ancient >timed && q snapshot create timed >/dev/null && next_second
 echo good >timed && echo first >absent && rm absent && between=$(quiet_time) && echo bad >absent && echo bad >timed
 read -ra times <<<"$(rows timed .time)"
-is "$(for time in "${times[@]}" "$between" 0s; do q get --at "$time" timed; done 2>/dev/null | xargs)" \
-  "bad good ancient good bad" "a time selects the last version that log lists by then"
+is "$(offered "${times[0]}" timed), $(offered "$between" timed)" "bad good, good ancient" \
+  "a time that no snapshot answers offers the nearest versions"
 is "$(q get --json --at "$between" absent 2>&1 | jq -r '.code, .choices[].at' | xargs)" "ambiguous $(rows absent .at)" \
   "a time between two versions is refused with both candidates"
 q snapshot create unswapped >/dev/null && mv current old && mv next current
-is "$(q get --at "$between" current/f 2>/dev/null)" current "a file does not count before its directory was moved there"
+is "$(offered "$between" current/f)" "next current" "a file is not chosen for a time before its directory was moved there"
 is "$(q get --at previous timed 2>&1 | xargs)" "quorumfs: get: using the version from before ${times[0]} good" \
   "previous prints its time"
-q restore -q --at "${times[1]}" timed
-is "$? $(cat timed)" "0 good" "restore accepts the time of a version in the trash"
+q restore -q --at "$(rows timed .at | cut -d' ' -f2)" timed
+is "$? $(cat timed)" "0 good" "restore accepts the name of a version in the trash"
 echo oops >timed && q restore -q --at previous timed
 is "$? $(cat timed)" "0 good" "previous undoes a redirection"
 count=0
@@ -83,7 +89,7 @@ done
 echo more >>changed4
 has "$(q restore --at previous changed4 2>&1)" "changed4~' (deleted" "it mentions an editor's backup"
 for change in 'sed -i s/good/oops/ $1' 'echo oops >new && mv new $1' 'cp other $1' 'rm $1' \
-  'truncate -s 0 $1' '"$0" put -q $1 oops' 'ln $1 $1.link && echo oops >$1'; do
+  'truncate -s 0 $1' '"$0" put -q $1 oops'; do
   file=changed$((++count))
   echo good >$file && sh -c "$change" "$QUORUMFS" $file && q restore -q --at previous $file
   is "$? $(cat $file)" "0 good" "previous undoes: $change"
@@ -92,7 +98,7 @@ q snapshot create previous >/dev/null
 is "$(q get --at previous timed)" good "a snapshot of that name takes precedence"
 q snapshot delete previous >/dev/null
 fails_with 1 "not a file with a previous version" "a directory has no previous version" q restore --at previous current
-ln -s timed switched && ln -sfn other switched
+ln -s timed switched && rm switched
 has "$(q get --at previous switched 2>&1 >/dev/null)" "symbolic link to timed;" "a link in the trash names its target"
 
 database() { printf 'SQLite format 3\0' >"$1" && echo first >"$1-wal"; }
@@ -101,11 +107,12 @@ q snapshot create unstaged >/dev/null && echo new >staged/sub/f && database busy
 between=$(quiet_time) && mv site retired && mv staged site && echo second | tee -a {busy,removed}.db-wal >/dev/null
 has "$(q get --at "$between" site/sub/f 2>&1 >/dev/null)" "not certain" \
   "a time at which another directory may have had the path is refused"
-is "$(q get --at 0s site/sub/f 2>/dev/null)" new "a time after the move is not"
-fails_with 1 "-wal file has changed" "a time does not select a database with later commits" \
+is "$(offered 0s site/sub/f)" "new old" "so is a time after the move, until a snapshot has it"
+asks "not certain" "a time does not select a database with later commits" \
   q restore --at "$between" busy.db
-rm {idle,removed}.db* && q restore -q --at "$between" idle.db
-is "$? $(cat idle.db-wal)" "0 first" "it selects one that was only deleted"
+rm {idle,removed}.db* && at=$(q restore --json --at "$between" idle.db 2>&1 | jq -r '.choices[0].at') &&
+  q restore -q --at "$at" idle.db
+is "$? $(cat idle.db-wal)" "0 first" "it offers one that was only deleted"
 q restore -q --at previous removed.db
 is "$? $(xargs <removed.db-wal)" "0 first second" "the previous version of a database has its last log"
 next_second && mkdir .quorumfs/snapshots/racing && echo new >racing

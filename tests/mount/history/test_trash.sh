@@ -31,10 +31,11 @@ rm "$mnt/open" && head -c 300000 /dev/zero >&3
 exec 3>&-
 within 60 is_durable && "$QUORUMFS" gc "$mnt" >/dev/null
 if is_over_etcd; then
-  fails_with 1 "changed after the deletion" "a large file that was written after unlink is refused" undelete "$mnt/open"
+  fails_with 1 "changed after the deletion" "a large file that was written after unlink is refused" \
+    undelete --at "$(entry_of 1 "$mnt/open")" "$mnt/open"
   "$QUORUMFS" gc --history "$mnt" >/dev/null 2>&1
 else
-  undelete "$mnt/open"
+  undelete_offered "$mnt/open"
   passes "an open file returns as it was at unlink" cmp "$mnt/open" "$work/open"
 fi
 for i in 1 2 3 4 5; do echo $i >"$mnt/often" && rm "$mnt/often"; done
@@ -99,7 +100,7 @@ done
 make_tree "$mnt/first" && rm -r "$mnt/first" && mkdir "$mnt/first" && mv "$mnt/first" "$mnt/second"
 is "$(entries "$mnt/second" path)" "[]" "a new directory does not take the entries of the old one along"
 fails_with 1 "nothing is missing" "nor does it report them as lost" undelete "$mnt/second"
-undelete "$mnt/first"
+undelete_offered "$mnt/first"
 is "$(names "$mnt/first")" "$tree" "they return at the old path"
 chmod 700 "$mnt/first" && { is_over_etcd || mkdir "$mnt/.quorumfs/snapshots/private"; }
 rm "$mnt/first/a" && chmod 755 "$mnt/first"

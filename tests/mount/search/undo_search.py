@@ -346,9 +346,11 @@ def wait_for_automatic_snapshot(mount, step):
     must(QUORUMFS, "config", mount, "snapshot_interval=1h")
 
 
-def quiet_second():
+def quiet_second(mount):
     """Waits through a whole second without changes, and returns its name."""
-    margin = 0.1  # The store's clock may differ slightly from ours.
+    # The clock of a store in etcd differs from ours, and more so under load.
+    hosts = json.loads((mount / ".quorumfs/status.json").read_text()).get("hosts") or []
+    margin = 0.1 + max((abs(host.get("clock_skew_ms") or 0) for host in hosts), default=0) / 1000
     second = int(time.time() + margin) + 1
     time.sleep(max(0, second + 1 + margin - time.time()))
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(second))
@@ -362,7 +364,7 @@ def play(cases, mount):
         case.trees.append(look())
     for step, name in enumerate(cases[0].history):
         if cases[0].needs_times:
-            times.append(quiet_second())
+            times.append(quiet_second(mount))
         if name == "snapshot":
             must(QUORUMFS, "snapshot", "create", f"snapshot-{step + 1}", mount)
         elif name == "pause":

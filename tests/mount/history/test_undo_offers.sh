@@ -1,0 +1,22 @@
+#!/usr/bin/env bash
+# Goal: if several versions or files could be meant, undo changes nothing, and the commands that it offers work.
+. "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/mount/history/undo_offers.sh"
+request_timeout_ms=30000
+options=snapshot_interval=1h,overwrite_wait=60s
+mount_store $options && cd "$mnt" || exit 1
+check_renames
+check_links "$work"
+check_second_of_a_change
+
+mkdir app staged && echo good >app/conf && echo bad >staged/conf
+time=$(quiet_time) && mv app retired && mv staged app
+offer_gives app/conf bad "without a snapshot, a ctime only leads to an offer" 0 restore --at "$time" app/conf
+
+echo kept | tee remounted >purged && rm remounted purged
+cd / && unmount_store && mount_store $options && cd "$mnt" || exit 1
+passes "a tombstone vouches for its entry after a remount" q undelete remounted
+q gc "$mnt" >/dev/null
+offer_gives purged kept "without a tombstone, an entry is only offered" 0 undelete purged
+cd / && unmount_store
+finish
