@@ -439,7 +439,7 @@ static void grow_ahead(QfsRedo *redo) {
   sqlite3_int64 size = 0;
   if (redo->at <= redo->ahead)
     return;
-  if (redo->ahead == 0 && redo->file->pMethods->xFileSize(redo->file, &size) == SQLITE_OK)
+  if (redo->ahead == 0 && qfs_side_file_size(redo->file, &size))
     redo->ahead = (gsize)size;
   if (redo->at >= redo->ahead && redo->file->pMethods->xWrite(redo->file, zeros, AHEAD_BYTES,
                                                               (sqlite3_int64)redo->at) == SQLITE_OK)
@@ -513,7 +513,7 @@ static GBytes *read_file(const char *path) {
     return g_bytes_new_static("", 0);
   sqlite3_file *file = qfs_side_file_open(path, FALSE);
   sqlite3_int64 size = 0;
-  gboolean ok = file != NULL && file->pMethods->xFileSize(file, &size) == SQLITE_OK;
+  gboolean ok = file != NULL && qfs_side_file_size(file, &size);
   const gsize len = (gsize)CLAMP(size, 0, FILE_MAX_BYTES);
   g_autofree guint8 *data = g_malloc(len + 1);
   ok = ok && (len == 0 || file->pMethods->xRead(file, data, (int)len, 0) == SQLITE_OK);

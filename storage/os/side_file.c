@@ -21,6 +21,18 @@ sqlite3_file *qfs_side_file_open(const char *path, gboolean writes) {
   return NULL;
 }
 
+gboolean qfs_side_file_size(sqlite3_file *file, sqlite3_int64 *out_size) {
+  sqlite3_int64 size;
+  if (file->pMethods->xFileSize(file, &size) != SQLITE_OK)
+    return FALSE;
+  guint8 byte;
+  const int code = size == 0 ? file->pMethods->xRead(file, &byte, 1, 0) : SQLITE_OK;
+  if (code != SQLITE_OK && code != SQLITE_IOERR_SHORT_READ)
+    return FALSE;
+  *out_size = code == SQLITE_OK ? MAX(size, 1) : 0;
+  return TRUE;
+}
+
 gboolean qfs_side_file_write(sqlite3_file *file, const guint8 *bytes, gsize len, gsize offset) {
   for (gsize at = 0; at < len; at += QFS_VFS_WRITE_MAX)
     if (file->pMethods->xWrite(file, bytes + at, (int)MIN(len - at, QFS_VFS_WRITE_MAX),

@@ -15,11 +15,14 @@
 
 /* Returns TRUE if `path` exists and is a regular file. Call this before opening a file for
  * reading, because SQLite logs an error for a missing file, and opening a special file may block
- * forever. */
+ * forever. An empty file counts as missing, so the two must mean the same to the caller. */
 gboolean qfs_side_file_exists(const char *path);
 /* Opens the file through SQLite's VFS, or returns NULL on failure. With `writes`, a missing file
- * is created, and the first sync also syncs its directory. */
+ * is created, and the first sync also syncs its directory. The file gets the mode and owner of the
+ * database. If it cannot be written, the VFS opens it read-only, and each write fails. */
 sqlite3_file *qfs_side_file_open(const char *path, gboolean writes);
+/* Stores the file's size in bytes. Use this instead of xFileSize, which reports one byte as none. */
+gboolean qfs_side_file_size(sqlite3_file *file, sqlite3_int64 *out_size);
 /* SQLite's Unix VFS reports a full disk for a write of more bytes than this. */
 #define QFS_VFS_WRITE_MAX 0x1ffff
 /* Writes any number of bytes at `offset`. After a failure, some of them may have been written. */

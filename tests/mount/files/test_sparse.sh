@@ -131,4 +131,13 @@ if has_nodes "each replica reports the same block count"; then
   is "$seen" "1 1 1" "each replica reports the same block count"
 fi
 cd "$work" || exit 1
+
+if has_nodes "a chunk file of one byte survives a remount"; then
+  unmount_store && store=$work/new-store && mount_store || exit 1
+  for file in "$mnt/f" "$work/f"; do
+    echo hi >"$file" && truncate -s 1M "$file" && printf X | dd of="$file" seek=1 bs=1 conv=notrunc,fsync status=none
+  done
+  unmount_store && mount_store || exit 1
+  passes "a chunk file of one byte survives a remount" cmp "$mnt/f" "$work/f"
+fi
 finish
