@@ -138,11 +138,22 @@ gboolean qfs_watchdog_watch(QfsWatchdog *watchdog, guint minor, int listens_at) 
 
 /* --- cleaning up when the watchdog was killed too --- */
 
-static void abort_connection(guint minor) {
+static gboolean is_mount_of(guint minor, int daemon) {
+  g_autoptr(GPtrArray) mounts = qfs_mounts_list();
+  for (guint i = 0; i < mounts->len; i++) {
+    const QfsMount *mount = g_ptr_array_index(mounts, i);
+    if (mount->minor == minor && qfs_remount_daemon(mount) == daemon)
+      return TRUE;
+  }
+  return FALSE;
+}
+
+/* Device numbers are reused, so only a check after the open shows whose connection the file controls. */
+static void abort_connection(guint minor, int daemon) {
   int fd = open_abort(minor);
   if (fd < 0)
     return;
-  if (write(fd, "1", 1) != 1)
+  if (is_mount_of(minor, daemon) && write(fd, "1", 1) != 1)
     g_debug("cannot abort FUSE connection %u: %s", minor, g_strerror(errno));
   close(fd);
 }
@@ -153,6 +164,6 @@ void qfs_watchdog_abort_dead_mounts(void) {
     const QfsMount *mount = g_ptr_array_index(mounts, i);
     const int daemon = qfs_remount_daemon(mount);
     if (daemon > 0 && qfs_process_is_exiting(daemon))
-      abort_connection(mount->minor);
+      abort_connection(mount->minor, daemon);
   }
 }

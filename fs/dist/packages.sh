@@ -60,6 +60,7 @@ full         python3-xxhash       has_python_module xxhash
 full         python3-zstandard    has_python_module zstandard
 full         restic               has_command restic
 full,bench   rsync                has_command rsync
+full,bench   strace               has_command strace
 full         vim                  has_command vim
 full         zsh                  has_command zsh
 etcd,bench   etcd-server          has_command etcd
@@ -87,7 +88,6 @@ bench        glusterfs-server     has_command glusterd
 bench        gnuplot-nox          has_command gnuplot
 bench        libhiredis-dev       has_library hiredis 0
 bench        redis-server         has_command redis-server
-bench        strace               has_command strace
 coverage     gcovr                has_command gcovr"
 }
 
