@@ -122,6 +122,15 @@ static void check_same_version(Sim *sim, const SimOp *op, const SimKey *key, Sim
             maker->record->timestamp);
 }
 
+/* Returns TRUE if some row of the key was corrupted. A repair replaces a tombstone without a good
+ * copy by one with a new timestamp, which then belongs to no delete. */
+static gboolean was_corrupted(Sim *sim, const SimKey *key) {
+  for (guint i = 1; i <= sim->nodes_all; i++)
+    if (g_hash_table_contains(sim->disk[i].bad_rows, key->name))
+      return TRUE;
+  return FALSE;
+}
+
 SimOp *sim_check_seen(Sim *sim, SimOp *op, SimKey *key, const QfsRecord *record,
                       const SimFloor *floor) {
   if (record == NULL) {
@@ -136,6 +145,10 @@ SimOp *sim_check_seen(Sim *sim, SimOp *op, SimKey *key, const QfsRecord *record,
             " (kind %d), but clients had already seen @%" G_GUINT64_FORMAT " (kind %d)",
             sim_op_text(op), key->name, record->timestamp, record->kind, floor->record->timestamp,
             floor->record->kind);
+  /* The tombstone of a repair may stand only for a key that an operation has deleted. */
+  if (record->kind == QFS_KIND_TOMBSTONE && was_corrupted(sim, key) &&
+      remover_of(key, record) == NULL && sim_may_be_absent(key, floor, NULL))
+    return NULL;
   SimOp *maker = sim_check_writer(sim, op, key, record);
   check_same_version(sim, op, key, maker, record);
   SIM_CHECK(sim,
@@ -525,15 +538,6 @@ static gboolean anything_older(Sim *sim, const SimKey *key, const QfsRecord *tom
     if (is_older_left(now, tombstone) || is_older_left(durable, tombstone))
       return TRUE;
   }
-  return FALSE;
-}
-
-/* Returns TRUE if some row of the key was corrupted. A repair replaces a tombstone without a good
- * copy by one with a new timestamp, which then belongs to no delete. */
-static gboolean was_corrupted(Sim *sim, const SimKey *key) {
-  for (guint i = 1; i <= sim->nodes_all; i++)
-    if (g_hash_table_contains(sim->disk[i].bad_rows, key->name))
-      return TRUE;
   return FALSE;
 }
 
