@@ -8,7 +8,8 @@
  * To stop the command, the guard sends SIGTERM to all its descendants, and SIGKILL after a grace period
  * or at the deadline, whichever comes first. For descendants that outlive the command, the first of these
  * cases applies until the deadline:
- * - The supervisor has been asked to end by a signal. They get one SIGTERM, and are awaited.
+ * - The supervisor has been asked to end by a signal. They get one SIGTERM, and are awaited. SIGHUP
+ *   counts only if the command dies of it or ends within five seconds, because a server reloads at it.
  * - The command has succeeded. They get some time to finish, and are then left running.
  * - The command has exited otherwise. They get the same time, and are then stopped.
  * - A signal has killed the command. They are stopped at once.

@@ -25,6 +25,8 @@ input_and_output() { echo text | runs "$file" cat; }
 missing_command() { runs "$file" ./missing; echo $?; }
 free_with_n() { runs -n "$file" echo ran; }
 free_with_w() { runs -w 0.5 "$file" echo ran; }
+free_with_x_and_e() { runs -x "$file" echo ran && runs -en "$file" echo again; }
+held_with_nb() { flock "$file" "${tool[@]}" --nb "$file" echo ran; echo $?; }
 held_with_n() { flock "$file" "${tool[@]}" -n "$file" echo ran; echo $?; }
 held_with_w() { flock "$file" "${tool[@]}" -w0.1 "$file" echo ran; echo $?; }
 descriptors() { runs "$file" ls -l /proc/self/fd | grep -c "$file"; }
@@ -48,6 +50,25 @@ stopped_wrapper() { # SIGNAL
   echo "$(fate) $(availability) $(cat signals 2>/dev/null)" | xargs
   : >go
   wait $! 2>/dev/null
+}
+notices() { echo "said $(grep -c "sent SIGTERM" errors)"; }
+handled() { # SIGNAL: the command exits with 0 at the signal, and its worker is slow.
+  start sh -c "trap 'exit 0' $1; sh -c '$slow_service' & wait"
+  kill "-$1" $!
+  [ "${tool[0]}" = flock ] || within 60 test -e signals
+  sleep 3 # A successful command's processes would lose the lock after two seconds.
+  echo "$(fate) $(availability)"
+  : >go
+  wait $! 2>/dev/null
+  notices
+}
+crash_after_reload() {
+  start sh -c "trap ': >reloaded' HUP; echo \$\$ >leader; sh -c '$slow_service' & until wait; do :; done"
+  kill -HUP $! && within 60 test -e reloaded
+  sleep 5.5 # An earlier end would count as the answer to the signal.
+  kill -KILL "$(cat leader)" && within 60 dead $!
+  echo "$(fate) $(availability) $(notices)"
+  : >go
 }
 stopped_launcher() {
   start sh -c '(for i in $(seq 150); do sleep 600 & done; wait) & sleep 600 & kill -STOP $!; : >ready; wait'
@@ -114,12 +135,14 @@ exit_status           | 7 |
 input_and_output      | text |
 free_with_n           | ran |
 free_with_w           | ran |
+free_with_x_and_e     | ran again |
 ignored_signals       | alive |
 ignored_mask          | SigIgn: 0000000000000802 |
 service_after_success | 0 runs free |
 privileged_service_after_success | 0 runs free |
 missing_command       | 69 | 127 | it uses the statuses of env and timeout
 held_with_n           | 1 | 123 | the status cannot be mistaken for a failure of the command
+held_with_nb          | 1 | 123 | the status cannot be mistaken for a failure of the command
 held_with_w           | 1 | 123 | the status cannot be mistaken for a failure of the command
 descriptors           | 0 | 1 | the lock must last even if both of its own processes are killed
 service_after_failure | 3 runs free | 3 ended free | no worker may overlap with the successor
@@ -127,6 +150,9 @@ service_after_crash   | 137 runs free | 137 ended free | no worker may overlap w
 privileged_service_after_failure | runs free 3, named 0 | runs locked 3, named 1 | it waits for what it cannot stop
 stopped_wrapper TERM  | runs free | runs locked TERM | the lock covers an orderly shutdown
 stopped_wrapper HUP   | runs free | runs locked TERM | the lock covers an orderly shutdown
+handled HUP           | runs free said 0 | runs locked said 1 | the lock covers an orderly shutdown
+handled INT           | runs free said 0 | runs locked said 1 | the lock covers an orderly shutdown
+crash_after_reload    | - | ended free said 1 | a reload is no shutdown
 standby_as_init TERM  | ran | 143 | a container must stop on request
 standby_as_init INT   | ran | 130 | a container must stop on request
 stopped_launcher      | - | free | it ends all workers, even stopped or new ones
