@@ -24,9 +24,10 @@ gboolean etcd_garbage_is_used(const EtcdMirror *mirror, const char *key);
 
 /* Starts deleting the item that the garbage list names under `key`. `revision` is the
  * mod_revision of that key. *blobs is incremented for each deleted blob. The deletion is abandoned if
- * `guard` fails. Free the result with etcd_disposal_free. */
+ * `guard` fails. Free the result with etcd_disposal_free.
+ * With `hurries`, blobs that a full etcd cannot list as garbage are deleted at once. */
 EtcdDisposal *etcd_disposal_new(EtcdCommits *commits, EtcdGuard guard, const char *key,
-                                gint64 revision, guint64 *blobs);
+                                gint64 revision, gboolean hurries, guint64 *blobs);
 /* Advances the deletion of one item of garbage. Returns TRUE when the deletion has finished, or
  * has been abandoned until a later collection round. */
 gboolean etcd_disposal_step(EtcdDisposal *disposal);
@@ -34,3 +35,5 @@ gboolean etcd_disposal_step(EtcdDisposal *disposal);
  * not permitted. */
 gboolean etcd_disposal_bucket_failed(const EtcdDisposal *disposal);
 void etcd_disposal_free(gpointer disposal);
+/* Returns TRUE if blobs of an ended session were listed as garbage, which later rounds must delete. */
+gboolean etcd_disposal_has_made_garbage(const EtcdDisposal *disposal);

@@ -73,6 +73,14 @@ void etcd_blob_list_add(GByteArray *list, const EtcdRegion *region, const EtcdRe
   }
 }
 
+GBytes *etcd_blob_list_of(const char *name) {
+  GByteArray *list = g_byte_array_new();
+  etcd_write_number(list, etcd_key_number("", name, 0));
+  etcd_write_number(list, etcd_key_number("", name, 1));
+  etcd_write_number(list, etcd_key_number("", name, 4));
+  return etcd_seal(list);
+}
+
 void etcd_blob_list_read(GBytes *list, QfsObjectId object, GPtrArray *names) {
   for (EtcdReader in = etcd_reader(list); etcd_has_more(&in);) {
     QfsObjectId blob;
@@ -92,9 +100,16 @@ EtcdKey etcd_blob_name(QfsObjectId blob, QfsObjectId object, guint64 region) {
   return name;
 }
 
+static QfsObjectId object_of(const char *name) {
+  return (QfsObjectId){etcd_key_number("", name, 2), etcd_key_number("", name, 3)};
+}
+
 EtcdKey etcd_blob_region_key(const char *name) {
-  const QfsObjectId object = {etcd_key_number("", name, 2), etcd_key_number("", name, 3)};
-  return etcd_region_key(object, etcd_key_number("", name, 4));
+  return etcd_region_key(object_of(name), etcd_key_number("", name, 4));
+}
+
+EtcdKey etcd_blob_garbage_key(const char *name) {
+  return etcd_join(etcd_object_table(ETCD_GARBAGE_BLOBS, object_of(name)).text, name);
 }
 
 gboolean etcd_blob_is_in_bucket(const char *name) {

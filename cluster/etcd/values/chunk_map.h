@@ -50,6 +50,8 @@ gboolean etcd_region_has_blob(const EtcdRegion *region, const char *name);
  * (may be NULL) also refers to. The list is encoded as in codec.h, and all its blobs belong to
  * one large value. */
 void etcd_blob_list_add(GByteArray *list, const EtcdRegion *region, const EtcdRegion *kept);
+/* Returns a new encoded list that has only the named blob. */
+GBytes *etcd_blob_list_of(const char *name);
 /* Decodes a list of blobs of `object`, and appends their newly allocated names to `names`. */
 void etcd_blob_list_read(GBytes *list, QfsObjectId object, GPtrArray *names);
 
@@ -57,6 +59,8 @@ void etcd_blob_list_read(GBytes *list, QfsObjectId object, GPtrArray *names);
 EtcdKey etcd_blob_name(QfsObjectId blob, QfsObjectId object, guint64 region);
 /* Returns the etcd key of the chunk map region to which the named blob belongs. */
 EtcdKey etcd_blob_region_key(const char *name);
+/* Returns a key in ETCD_GARBAGE_BLOBS that belongs to the named blob alone. */
+EtcdKey etcd_blob_garbage_key(const char *name);
 /* Returns TRUE if the named blob is in the object store, and FALSE if it is in etcd. */
 gboolean etcd_blob_is_in_bucket(const char *name);
 /* Returns the big-endian checksum that precedes a chunk in its blob. */

@@ -2,6 +2,7 @@
 #include "operator.h"
 
 #include "cluster/etcd/requests/call.h"
+#include "cluster/etcd/values/blobs.h"
 #include "tests/sim/scenarios/harness.h"
 
 #define HOUR_S 3600
@@ -152,6 +153,52 @@ static void test_full_etcd_is_emptied_without_a_session(void) {
   g_assert_cmpuint(count_keys(site, ETCD_BLOBS), ==, 0);
 }
 
+static void test_blob_of_ended_session_gets_full_delay(void) {
+  for (guint after_s = 0; after_s <= 2 * SITE_GARBAGE_DELAY_S; after_s++) {
+    g_autoptr(Site) site = site_new();
+    Host *collector = site_mount(site, &site->live, 0), *first = site_mount(site, &site->live, 0);
+    g_assert_cmpint(site_put(site, first, "large", SITE_LARGE_BYTES), ==, QFS_OK);
+    g_autofree char *blob = site_objects(site, FALSE);
+    site_unmount(site, first);
+    site_run(site, after_s * 1000);
+    QfsRequest *in_place = qfs_request_new(QFS_REQUEST_WRITE, "large", NULL, NULL);
+    in_place->write.data = g_bytes_new_take(g_strnfill(SITE_LARGE_BYTES, 'y'), SITE_LARGE_BYTES);
+    g_assert_cmpint(site_submit(site, collector, in_place), ==, QFS_OK);
+    qfs_request_free(in_place);
+    site_run(site, SITE_GARBAGE_DELAY_S * 1000 - 100);
+    g_autofree char *kept = site_objects(site, FALSE);
+    g_assert_nonnull(strstr(kept, blob));
+    site_run(site, SITE_COLLECTED_MS);
+    g_autofree char *left = site_objects(site, FALSE);
+    g_assert_null(strstr(left, blob));
+  }
+}
+
+/* No list of garbage names the blobs of an unfinished upload, and a full etcd accepts no new list. */
+static void test_one_gc_frees_unfinished_upload(void) {
+  for (gboolean is_full = FALSE; is_full <= TRUE; is_full++) {
+    g_autoptr(Site) site = site_new();
+    Host *host = site_mount(site, &site->live, MOUNT_NO_BUCKET | MOUNT_DEFAULT_SETTINGS);
+    const EtcdKey blob =
+        etcd_blob_name((QfsObjectId){host->product->session.id, 2}, (QfsObjectId){1, 1}, 0);
+    g_autoptr(GBytes) data = g_bytes_new_static("data", 4);
+    EtcdFuture *upload = etcd_blob_put(&host->product->io, blob.text, data);
+    site_run(site, 100);
+    etcd_drop(&upload);
+    site_unmount(site, host);
+    site->live.server->is_full = is_full;
+    g_assert_cmpuint(count_keys(site, ETCD_BLOBS), >, 0);
+    host = site_mount(site, &site->live, MOUNT_NO_BUCKET | MOUNT_DEFAULT_SETTINGS);
+    QfsRequest *gc = qfs_request_new(QFS_REQUEST_GC, NULL, NULL, NULL);
+    g_assert_cmpint(site_submit(site, host, gc), ==, QFS_OK);
+    qfs_request_free(gc);
+    for (guint i = 0; i < 300 && host->product->collector.command.runs == 0; i++)
+      site_run(site, 100);
+    g_assert_cmpuint(host->product->collector.command.runs, ==, 1);
+    g_assert_cmpuint(count_keys(site, ETCD_BLOBS), ==, 0);
+  }
+}
+
 static QfsStatus trash_command(Site *site, Host *host, QfsSnapshotAction action) {
   QfsRequest *request = qfs_request_new(QFS_REQUEST_SNAPSHOTS, NULL, NULL, NULL);
   request->snapshots.action = action;
@@ -285,6 +332,9 @@ void settings_add(void) {
   harness_add("/etcd/settings/old-settings-delete-nothing", test_old_settings_delete_nothing);
   harness_add("/etcd/settings/host-without-a-session-deletes-nothing",
               test_host_without_a_session_deletes_nothing);
+  harness_add("/etcd/settings/blob-of-ended-session-gets-full-delay",
+              test_blob_of_ended_session_gets_full_delay);
+  harness_add("/etcd/settings/one-gc-frees-unfinished-upload", test_one_gc_frees_unfinished_upload);
   harness_add("/etcd/settings/full-etcd-is-emptied-without-a-session",
               test_full_etcd_is_emptied_without_a_session);
   harness_add("/etcd/settings/failed-command-does-nothing-later",
