@@ -2,6 +2,7 @@
 #include "cluster/module.h"
 
 #include "cluster/engine.h"
+#include "storage/os/process.h"
 
 #include <dlfcn.h>
 #include <stdlib.h>
@@ -16,6 +17,11 @@ static const char *find_danger(const char *path) {
     return "cannot be examined";
   if (st.st_uid != 0 && st.st_uid != geteuid() && st.st_uid != program_owner)
     return "belongs to another user";
+  /* The machine's root is unmapped in a container too, and its installation must keep working. */
+  g_autofree char *parent = g_path_get_dirname(path);
+  struct stat above;
+  if (qfs_uid_is_unmapped(st.st_uid) && (stat(parent, &above) != 0 || (above.st_mode & S_ISVTX)))
+    return "lies in a shared directory, and its owner is unknown in this user namespace";
   const gboolean is_protected =
       S_ISLNK(st.st_mode) || (S_ISDIR(st.st_mode) && (st.st_mode & S_ISVTX));
   return (st.st_mode & S_IWOTH) && !is_protected ? "can be written by all users" : NULL;

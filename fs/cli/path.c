@@ -5,6 +5,7 @@
 #include "fs/control/control.h"
 #include "fs/daemon/remount.h"
 #include "fs/util/shell.h"
+#include "storage/os/process.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -68,6 +69,15 @@ int cli_open_control(const CliStore *store, const char *name, int flags) {
   if (fd < 0 && errno == ENOENT)
     errno = EACCES;
   return fd;
+}
+
+const char *cli_explain_refused_open(const CliStore *store, int error) {
+  /* A caller who can reach the file is refused only if the daemon cannot check her rights. */
+  g_auto(CliFd) fd = error == EACCES ? cli_open_control(store, "rpc", O_PATH) : -1;
+  return fd < 0
+             ? NULL
+             : "the daemon cannot see your groups, because you or its /proc belong to another PID "
+               "namespace, or because /proc is mounted with hidepid";
 }
 
 /* ---- Walking a path ---- */
@@ -146,16 +156,6 @@ static gboolean step(Walk *walk, const char *name, gboolean is_last) {
 
 static gboolean walk_names(Walk *walk, const char *path, gboolean follows, gboolean ends_walk);
 
-/* Returns TRUE if `uid` stands for all the users that this user namespace does not map, including the
- * machine's root. */
-static gboolean is_unmapped(uid_t uid) {
-  g_autofree char *overflow = NULL, *map = NULL;
-  return g_file_get_contents("/proc/sys/kernel/overflowuid", &overflow, NULL, NULL) &&
-         uid == g_ascii_strtoull(overflow, NULL, 10) &&
-         g_file_get_contents("/proc/self/uid_map", &map, NULL, NULL) &&
-         !g_str_has_suffix(map, " 4294967295\n");
-}
-
 /* How far a link is trusted. A command that only reads follows all of them, except into /proc. */
 typedef enum {
   LINK_TRUSTED,
@@ -169,10 +169,10 @@ static LinkTrust trust_of(const Walk *walk, gboolean is_last) {
   const CliPath *at = walk->at;
   const uid_t owner = at->st.stx_uid;
   struct stat dir;
-  if (owner == 0 || owner == geteuid())
+  if (owner == 0 || qfs_is_same_user(owner, geteuid()))
     return LINK_TRUSTED;
   const gboolean is_shared = fstat(at->dir, &dir) != 0 || (dir.st_mode & (S_IWGRP | S_IWOTH)) != 0;
-  if (is_unmapped(owner)) {
+  if (qfs_uid_is_unmapped(owner)) {
     /* The links of the system, such as one for /home, must keep working in a container. */
     g_autoptr(QfsMount) mount = qfs_mounts_find_of(at->file);
     return is_shared || qfs_mount_is_ours(mount) ? LINK_OF_UNKNOWN_USER : LINK_TRUSTED;

@@ -47,6 +47,8 @@ int cli_open_below(int top, const char *path, int flags);
 /* Opens .quorumfs/NAME as cli_open_below does, or its public counterpart if the caller may not open
  * NAME. If `store` is NULL, fails with ENOTCONN. */
 int cli_open_control(const CliStore *store, const char *name, int flags);
+/* Returns why the open of `rpc` or `events` has failed with the errno value `error`, or NULL. */
+const char *cli_explain_refused_open(const CliStore *store, int error);
 
 typedef enum {
   CLI_PATH_FOLLOW = 1 << 0,  /* Follow a final symbolic link. A trailing slash always does. */

@@ -297,10 +297,12 @@ int cli_rpc(const CliChange *change) {
   if (found->file >= 0) /* The daemon would otherwise have to keep the old file for this process. */
     close(g_steal_fd(&found->file));
   g_auto(CliFd) fd = cli_open_control(found->store, "rpc", O_RDWR);
+  const int refusal = errno;
   if (fd < 0)
-    return failed(
-        path, errno,
-        errno == EBUSY ? "too many put or delete requests are in progress; try again later" : NULL);
+    return failed(path, refusal,
+                  refusal == EBUSY
+                      ? "too many put or delete requests are in progress; try again later"
+                      : cli_explain_refused_open(found->store, refusal));
   const gboolean creates = !change->deletes && (change->if_timestamp == NULL ||
                                                 strtoull(change->if_timestamp, NULL, 10) == 0);
   const int error = creates ? make_parents(found) : 0;

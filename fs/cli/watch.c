@@ -598,9 +598,14 @@ static int run(Watch *watch, int fd) {
 static int open_events(const CliStore *store, gboolean resumes, QfsEventsPosition *position) {
   const int fd = cli_open_control(store, "events", O_RDONLY);
   if (fd < 0) {
-    cli_fail(cli_code(errno), "watch: %s",
-             errno == EBUSY ? "too many processes are already watching the store"
-                            : g_strerror(errno));
+    const int error = errno;
+    const char *cause = cli_explain_refused_open(store, error);
+    if (cause != NULL)
+      cli_fail(cli_code(error), "watch: %s (%s)", g_strerror(error), cause);
+    else
+      cli_fail(cli_code(error), "watch: %s",
+               error == EBUSY ? "too many processes are already watching the store"
+                              : g_strerror(error));
     return -1;
   }
   if (ioctl(fd, QFS_IOCTL_EVENTS_START, position) == 0)

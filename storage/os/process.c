@@ -64,3 +64,38 @@ guint64 qfs_pid_namespace(void) {
   struct stat st;
   return stat("/proc/self/ns/pid", &st) == 0 ? st.st_ino : 0;
 }
+
+/* NSpid has one ID for each namespace from that of /proc down to the process's own. */
+static gpointer find_own_proc(gpointer unused) {
+  g_autofree char *status = NULL;
+  return GINT_TO_POINTER(g_file_get_contents("/proc/self/status", &status, NULL, NULL) &&
+                         !g_regex_match_simple("\nNSpid:\t\\d+\t", status, G_REGEX_RAW, 0));
+}
+
+char *qfs_thread_path(int thread, const char *name) {
+  static GOnce has_own_proc = G_ONCE_INIT;
+  return thread != 0 && g_once(&has_own_proc, find_own_proc, NULL) != NULL
+             ? g_strdup_printf("/proc/%d/%s", thread, name)
+             : NULL;
+}
+
+char *qfs_thread_read(int thread, const char *name) {
+  g_autofree char *path = qfs_thread_path(thread, name);
+  char *text = NULL;
+  return path != NULL && g_file_get_contents(path, &text, NULL, NULL) ? text : NULL;
+}
+
+/* Returns the ID of the unmapped users, or -1 if all users are mapped. */
+static gpointer find_unmapped_uid(gpointer unused) {
+  g_autofree char *overflow = NULL, *map = NULL;
+  if (!g_file_get_contents("/proc/self/uid_map", &map, NULL, NULL) ||
+      g_str_has_suffix(map, " 4294967295\n"))
+    return GINT_TO_POINTER(-1);
+  g_file_get_contents("/proc/sys/kernel/overflowuid", &overflow, NULL, NULL);
+  return GSIZE_TO_POINTER(overflow != NULL ? g_ascii_strtoull(overflow, NULL, 10) : 65534);
+}
+
+gboolean qfs_uid_is_unmapped(guint uid) {
+  static GOnce unmapped = G_ONCE_INIT;
+  return uid == GPOINTER_TO_UINT(g_once(&unmapped, find_unmapped_uid, NULL));
+}

@@ -7,6 +7,8 @@
  * identify them, each thread that accesses a node's files has a name that ends with the node's
  * number (QFS_THREAD_NAME_FORMAT).
  *
+ * The last functions tell which IDs have a meaning in this process's namespaces.
+ *
  * Any thread may call these functions. They read /proc and return FALSE or 0 if that fails.
  */
 #pragma once
@@ -28,3 +30,17 @@ gboolean qfs_process_is_exiting_at(int pid, guint64 *out_nodes);
 /* Returns an identifier of this process's PID namespace, or 0 if it is unknown. A PID from
  * another namespace is meaningless in this one. */
 guint64 qfs_pid_namespace(void);
+/* Returns the newly allocated path of `name` in the /proc directory of `thread`, an ID of this PID
+ * namespace. Returns NULL if `thread` is 0, or if /proc is missing or belongs to another namespace, in
+ * which that ID names an unrelated process. */
+char *qfs_thread_path(int thread, const char *name);
+/* Returns the newly allocated content of that file, or NULL. */
+char *qfs_thread_read(int thread, const char *name);
+
+/* Returns TRUE if `uid` stands for all the users that this user namespace does not map, including the
+ * machine's root. */
+gboolean qfs_uid_is_unmapped(guint uid);
+/* Returns TRUE if both IDs are known to name the same user. */
+static inline gboolean qfs_is_same_user(guint a, guint b) {
+  return a == b && !qfs_uid_is_unmapped(a);
+}

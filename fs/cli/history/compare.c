@@ -3,6 +3,7 @@
 #include "fs/cli/history/history.h"
 #include "fs/util/acl.h"
 #include "fs/util/time_xattrs.h"
+#include "storage/os/process.h"
 #include "storage/record/expiry.h"
 #include "storage/record/xattrs.h"
 
@@ -191,7 +192,7 @@ gboolean qfs_directory_grants_no_more(const QfsVersion *to, const QfsVersion *fr
   QfsProtection now, before;
   return read_protection(to->fd, acls, &now) &&
          read_protection(from->fd, acls + QFS_XATTR_VALUE_MAX, &before) &&
-         qfs_protection_grants_no_more(&now, &before);
+         qfs_is_same_user(now.uid, before.uid) && qfs_protection_grants_no_more(&now, &before);
 }
 
 gboolean qfs_directory_admits_no_more(const QfsVersion *to, const QfsVersion *from) {
@@ -199,7 +200,7 @@ gboolean qfs_directory_admits_no_more(const QfsVersion *to, const QfsVersion *fr
   QfsProtection now, before;
   return read_protection(to->fd, acls, &now) &&
          read_protection(from->fd, acls + QFS_XATTR_VALUE_MAX, &before) &&
-         (now.uid == before.uid || now.uid == geteuid()) &&
+         (qfs_is_same_user(now.uid, before.uid) || qfs_is_same_user(now.uid, geteuid())) &&
          qfs_protection_admits_no_more(&now, &before);
 }
 

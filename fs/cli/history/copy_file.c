@@ -4,6 +4,7 @@
 #include "fs/cli/history/history.h"
 #include "fs/util/acl.h"
 #include "fs/util/time_xattrs.h"
+#include "storage/os/process.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -59,7 +60,7 @@ static int give_owner(int to, const struct stat *st, mode_t *out_mode) {
   if (fstat(to, &now) != 0)
     return errno;
   const gboolean has_group = has_set_group || now.st_gid == st->st_gid;
-  if (has_group && now.st_uid == st->st_uid)
+  if (has_group && qfs_is_same_user(now.st_uid, st->st_uid))
     return 0;
   *out_mode &= ~(mode_t)(S_ISUID | S_ISGID);
   if (!has_group) /* The members of the new group had only the permissions of other users. */

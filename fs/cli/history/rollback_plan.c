@@ -6,6 +6,7 @@
  */
 #include "fs/cli/history/rollback.h"
 #include "fs/util/acl.h"
+#include "storage/os/process.h"
 #include "storage/record/hash.h"
 
 #include <linux/limits.h>
@@ -665,7 +666,8 @@ static gboolean may_move(const QfsRollback *rollback, const QfsStep *donor) {
                      to = qfs_rollback_find_old(rollback, target);
   const uid_t owner = from.st.st_uid;
   return from.error == 0 && to.error == 0 &&
-         (owner == 0 || owner == geteuid() || owner == to.st.st_uid) &&
+         (owner == 0 || qfs_is_same_user(owner, geteuid()) ||
+          qfs_is_same_user(owner, to.st.st_uid)) &&
          ((from.st.st_mode & (S_IWGRP | S_IWOTH)) == 0 || qfs_directory_grants_no_more(&from, &to));
 }
 
