@@ -56,12 +56,16 @@ fail() {
 quietly() {
   log=$(mktemp)
   trap 'rm -f "$log"' EXIT
+  local mask
+  mask=$(umask)
+  [ "$EUID" -ne 0 ] || umask go-w # Root loads no module that more users can write than the program.
   # Without pdeathsig the command would continue if this script were killed.
   if ! setpriv --pdeathsig TERM "$@" 2>&1 </dev/null | tee "$log" | show_progress; then
     cat "$log" >&2
     printf 'mount.sh: the build failed: %s\n' "$*" >&2
     exit 1
   fi
+  umask "$mask"
   rm -f "$log" # The trap does not run when the script ends with exec.
 }
 

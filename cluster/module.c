@@ -5,9 +5,58 @@
 #include "storage/os/process.h"
 
 #include <dlfcn.h>
+#include <linux/limits.h>
+#include <linux/posix_acl.h>
+#include <linux/posix_acl_xattr.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
+
+static gpointer writer(guint tag, guint32 id) {
+  return GSIZE_TO_POINTER((gsize)tag << 32 | id);
+}
+
+/* Appends the users and groups that may write `path` through its group or its ACL. A sticky directory
+ * has none, because they cannot replace its files. */
+static void add_writers(const char *path, GPtrArray *out) {
+  struct stat st;
+  /* With an ACL, the group's bits are its mask. */
+  if (stat(path, &st) != 0 || !(st.st_mode & S_IWGRP) ||
+      (S_ISDIR(st.st_mode) && (st.st_mode & S_ISVTX)))
+    return;
+  g_autofree struct posix_acl_xattr_header *acl = g_malloc(XATTR_SIZE_MAX);
+  const gssize len = getxattr(path, "system.posix_acl_access", acl, XATTR_SIZE_MAX);
+  const struct posix_acl_xattr_entry *entries = (gconstpointer)(acl + 1);
+  if (len <= 0)
+    g_ptr_array_add(out, writer(ACL_GROUP, st.st_gid));
+  for (gssize i = 0; i < len / (gssize)sizeof *entries; i++) {
+    const guint tag = GUINT16_FROM_LE(entries[i].e_tag);
+    if (!(GUINT16_FROM_LE(entries[i].e_perm) & ACL_WRITE))
+      continue;
+    if (tag == ACL_USER || tag == ACL_GROUP)
+      g_ptr_array_add(out, writer(tag, GUINT32_FROM_LE(entries[i].e_id)));
+    else if (tag == ACL_GROUP_OBJ)
+      g_ptr_array_add(out, writer(ACL_GROUP, st.st_gid));
+  }
+}
+
+/* Returns TRUE if a group or an ACL lets someone write `path` who can neither write nor replace the
+ * program. */
+static gboolean has_further_writer(const char *path, uid_t program_owner) {
+  g_autoptr(GPtrArray) writers = g_ptr_array_new(), trusted = g_ptr_array_new();
+  g_autofree char *program = g_file_read_link("/proc/self/exe", NULL);
+  g_autofree char *dir = g_path_get_dirname(program != NULL ? program : "/");
+  g_ptr_array_add(trusted, writer(ACL_USER, 0));
+  g_ptr_array_add(trusted, writer(ACL_USER, program_owner));
+  add_writers("/proc/self/exe", trusted);
+  add_writers(dir, trusted);
+  add_writers(path, writers);
+  for (guint i = 0; i < writers->len; i++)
+    if (!g_ptr_array_find(trusted, writers->pdata[i], NULL))
+      return TRUE;
+  return FALSE;
+}
 
 /* Returns why another user may control the file or directory `path`, or NULL if none does. */
 static const char *find_danger(const char *path) {
@@ -24,7 +73,13 @@ static const char *find_danger(const char *path) {
     return "lies in a shared directory, and its owner is unknown in this user namespace";
   const gboolean is_protected =
       S_ISLNK(st.st_mode) || (S_ISDIR(st.st_mode) && (st.st_mode & S_ISVTX));
-  return (st.st_mode & S_IWOTH) && !is_protected ? "can be written by all users" : NULL;
+  if (is_protected)
+    return NULL;
+  if (st.st_mode & S_IWOTH)
+    return "can be written by all users";
+  return geteuid() == 0 && has_further_writer(path, program_owner)
+             ? "can be written, through its group or its ACL, by users who cannot write the program"
+             : NULL;
 }
 
 /* Checks each component of the absolute `path`, except for `dir` and its ancestors, on which the
@@ -51,7 +106,8 @@ static gboolean check_components(const QfsModule *module, const char *dir, const
 
 /* Returns the newly allocated real path of `relative` in `dir`. Loading a module runs its code, and
  * `dir` may be shared, as /tmp is. Each component of both paths must therefore belong to root, to this
- * user or to the owner of the program, and must not be writable by all. */
+ * user or to the owner of the program, and must not be writable by all. Root also checks its group
+ * and its ACL. */
 static char *resolve_trusted(const QfsModule *module, const char *dir, const char *relative,
                              GError **error) {
   g_autofree char *path = g_build_filename(dir, relative, NULL), *real = realpath(path, NULL);

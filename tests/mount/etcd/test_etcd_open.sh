@@ -116,6 +116,16 @@ if [ "$(id -u)" -eq 0 ]; then
       "$QUORUMFS" mount -f -o "$good" "$mnt"
     chown root "$work/usr/$planted" && rm -f "$work/usr/bin/quorumfs-etcd.so"
   done
+  for writable in "$installed" "$work/usr/lib"; do
+    for entry in g::rwx u:4321:rwx g:4400:rwx; do
+      setfacl -m $entry "$writable"
+      fails_with 1 "by users who cannot write the program" "root loads no module if ${writable##*/} has $entry" \
+        "$QUORUMFS" mount -f -o "$good" "$mnt"
+      setfacl -b "$writable" && chmod 755 "$writable"
+    done
+  done
+  # The next mount must accept a user's files with umask 002.
+  chown -R 4321:4321 "$work/usr" && chmod -R g+w "$work/usr" && setfacl -m u:4322:rwx "$installed" "$QUORUMFS"
 else
   skip "mount loads no module of another user" "needs root"
 fi
