@@ -14,6 +14,7 @@
 #include "cluster/embedded/replication/op.h"
 #include "cluster/embedded/requests/requests.h"
 #include "cluster/layout.h"
+#include "cluster/seek.h"
 
 #include <string.h>
 
@@ -233,9 +234,6 @@ void qfs_op_read(QfsCoordinator *c, QfsRequest *request) {
 
 /* ---- SEEK ---- */
 
-/* Granularity in bytes at which SEEK distinguishes data from holes, as in other filesystems. */
-#define SEEK_GRAIN 4096
-
 /* State of a search for data or a hole in the chunks from `index` on, using one or two nodes. */
 typedef struct {
   guint64 index;
@@ -253,29 +251,6 @@ typedef struct {
 
 static QfsSeek *seek_of(const QfsOp *op) {
   return op->extra;
-}
-
-static guint64 round_up(guint64 at) {
-  return (at + SEEK_GRAIN - 1) / SEEK_GRAIN * SEEK_GRAIN;
-}
-
-/* Returns the offset of the next hole or data in the last part of the value, which is stored in
- * the record itself. Called when the search of the value's chunks has found nothing. */
-static guint64 seek_in_tail(const QfsRecord *record, guint64 offset, gboolean hole) {
-  gsize len = g_bytes_get_size(record->tail);
-  guint64 end = len > 0 ? round_up(record->tail_offset + len) : record->tail_offset;
-  guint64 at = hole ? MAX(offset, end) : MAX(offset, record->tail_offset);
-  return hole || at < end ? MIN(at, record->attr.size) : record->attr.size;
-}
-
-/* Computes the offset of the requested data or hole within the chunk at which the search
- * stopped. Returns FALSE if the chunk has no such data or hole at or after the requested offset. */
-static gboolean seek_in_chunk(const QfsRequest *request, const QfsSeek *seek, guint64 *out) {
-  guint64 start = seek->at * QFS_CHUNK_SIZE,
-          end = start + MIN(round_up(seek->length), QFS_CHUNK_SIZE);
-  gboolean hole = (request->flags.seek & QFS_SEEK_HOLE) != 0;
-  *out = MAX(request->read.offset, hole ? end : start);
-  return *out < MIN(hole ? start + QFS_CHUNK_SIZE : end, request->read.version->tail_offset);
 }
 
 static void seek_from(QfsCoordinator *c, QfsOp *op, guint64 index);
@@ -325,7 +300,7 @@ static void seek_read(QfsCoordinator *c, QfsRead *read, gpointer data) {
                        ~qfs_peers_silent_for_reads(c);
     if (seek->answers == 1 && (nodes & ~seek->not_at) != 0)
       seek_ask(c, op);
-    else if (seek->found && seek_in_chunk(request, seek, &at))
+    else if (seek->found && qfs_seek_in_chunk(request, seek->at, seek->length, &at))
       seek_done(c, op, at);
     else
       seek_from(c, op, seek->found ? seek->at + 1 : seek->at);
@@ -363,9 +338,7 @@ static void seek_from(QfsCoordinator *c, QfsOp *op, guint64 index) {
     qfs_op_note_progress(c, op);
   *seek_of(op) = (QfsSeek){.index = index, .newer = seek_of(op)->newer};
   if (index * QFS_CHUNK_SIZE >= record->tail_offset)
-    seek_done(c, op,
-              seek_in_tail(record, op->request->read.offset,
-                           (op->request->flags.seek & QFS_SEEK_HOLE) != 0));
+    seek_done(c, op, qfs_seek_in_tail(op->request));
   else
     seek_ask(c, op);
 }

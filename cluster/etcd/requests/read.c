@@ -2,6 +2,7 @@
  * of a value. */
 #include "cluster/etcd/requests/call.h"
 #include "cluster/etcd/values/download.h"
+#include "cluster/seek.h"
 
 #define SEEK_REGIONS 64
 
@@ -65,23 +66,23 @@ const EtcdCallKind etcd_call_read = {sizeof(Read), step_read, clear};
 
 /* ---- SEEK requests ---- */
 
-static guint64 seek_in_tail(const QfsRecord *record, guint64 offset, gboolean to_hole) {
-  const guint64 end = record->tail_offset + g_bytes_get_size(record->tail);
-  if (to_hole)
-    return MIN(MAX(offset, end), record->attr.size);
-  return offset < end ? offset : record->attr.size;
-}
-
 /* Advances request->offset through the loaded regions of the chunk map. Returns TRUE if it has
  * found the requested hole or data. */
 static gboolean seek_in_chunks(const EtcdDownload *download, QfsRequest *request,
                                gboolean to_hole) {
-  const guint64 index =
-      etcd_download_seek(download, request->read.offset / QFS_CHUNK_SIZE, to_hole);
-  request->read.offset =
-      CLAMP(index * QFS_CHUNK_SIZE, request->read.offset, request->read.version->tail_offset);
-  return index < download->end * ETCD_REGION_CHUNKS &&
-         request->read.offset < request->read.version->tail_offset;
+  const guint64 end = download->end * ETCD_REGION_CHUNKS;
+  for (guint64 index = request->read.offset / QFS_CHUNK_SIZE, at;; index++) {
+    if (!to_hole)
+      index = etcd_download_next_data(download, index);
+    if (index >= end)
+      break;
+    if (qfs_seek_in_chunk(request, index, etcd_download_place(download, index)->length, &at)) {
+      request->read.offset = at;
+      return TRUE;
+    }
+  }
+  request->read.offset = MIN(end * QFS_CHUNK_SIZE, request->read.version->tail_offset);
+  return FALSE;
 }
 
 static void step_seek(EtcdCall *call) {
@@ -101,7 +102,7 @@ static void step_seek(EtcdCall *call) {
     etcd_call_progress(call);
   }
   if (record->attr.holes > 0)
-    request->read.offset = seek_in_tail(record, request->read.offset, to_hole);
+    request->read.offset = qfs_seek_in_tail(request);
   else if (to_hole || request->read.offset > record->attr.size)
     request->read.offset = record->attr.size;
   etcd_call_answer(call, QFS_OK);

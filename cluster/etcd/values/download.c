@@ -188,9 +188,9 @@ static guint64 next_region(const EtcdDownload *download, guint64 after) {
   return next;
 }
 
-guint64 etcd_download_seek(const EtcdDownload *download, guint64 index, gboolean to_hole) {
+guint64 etcd_download_next_data(const EtcdDownload *download, guint64 index) {
   while (index < download->end * ETCD_REGION_CHUNKS &&
-         (etcd_download_place(download, index)->length == 0) != to_hole) {
+         etcd_download_place(download, index)->length == 0) {
     const guint64 number = index / ETCD_REGION_CHUNKS;
     index = etcd_download_region(download, number) != NULL
                 ? index + 1

@@ -49,10 +49,9 @@ const EtcdRegion *etcd_download_region(const EtcdDownload *download, guint64 num
 /* Returns the location of chunk `index` within its blob. If the part of the chunk map that
  * covers the chunk was not loaded, the chunk is reported as a hole. */
 const EtcdPlace *etcd_download_place(const EtcdDownload *download, guint64 index);
-/* Returns the index of the first chunk at or after `index` that is a hole (if `to_hole` is set)
- * or that contains data (otherwise). If the loaded part of the chunk map has no such chunk,
- * returns the first index after that part. */
-guint64 etcd_download_seek(const EtcdDownload *download, guint64 index, gboolean to_hole);
+/* Returns the index of the first chunk at or after `index` that contains data. If the loaded part of
+ * the chunk map has no such chunk, returns the first index after that part. */
+guint64 etcd_download_next_data(const EtcdDownload *download, guint64 index);
 
 /* Schedules chunk `index` for reading. The part of the chunk map that covers it must be loaded.
  * Chunks must be scheduled in ascending order, and each only once. */

@@ -146,7 +146,7 @@ static EtcdPlace pack(EtcdUpload *upload, guint64 index, GBytes *data) {
 static gboolean complete_plan(EtcdUpload *upload) {
   QfsLayout *plan = upload->plan;
   while (plan->clear_from < plan->clear_end) {
-    const guint64 index = etcd_download_seek(upload->base, plan->clear_from, FALSE);
+    const guint64 index = etcd_download_next_data(upload->base, plan->clear_from);
     if (index >= plan->clear_end)
       break;
     if (!qfs_layout_clear(plan, index))

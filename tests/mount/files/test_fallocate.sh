@@ -153,8 +153,7 @@ point(error_of(os.lseek, os.open(".quorumfs/status", os.O_RDONLY), 0, os.SEEK_DA
 sparse = os.open("sparse", os.O_RDWR | os.O_CREAT, 0o644)
 os.ftruncate(sparse, 1 << 40)
 os.pwrite(sparse, b"data", 1 << 39)
-unit = 65536 if os.environ.get("OVER_ETCD") else 4096
-point(os.lseek(sparse, 0, os.SEEK_DATA) == 1 << 39 and os.lseek(sparse, 1 << 39, os.SEEK_HOLE) == (1 << 39) + unit,
+point(os.lseek(sparse, 0, os.SEEK_DATA) == 1 << 39 and os.lseek(sparse, 1 << 39, os.SEEK_HOLE) == (1 << 39) + 4096,
       "SEEK_DATA finds four bytes in a sparse file of 1 TiB")
 fallocate(sparse, KEEP | PUNCH, 0, 1 << 40)
 point(error_of(os.lseek, sparse, 0, os.SEEK_DATA) == "ENXIO" and os.fstat(sparse).st_size == 1 << 40,
