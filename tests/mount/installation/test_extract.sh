@@ -29,6 +29,7 @@ def show(path):
                     for name in os.listxattr(path, follow_symlinks=False)
                     if not name.startswith(("user.quorumfs.", "security.selinux")))
     line = [path, stat.filemode(s.st_mode), s.st_mtime_ns, xattrs] + ([s.st_uid, s.st_gid] if os.geteuid() == 0 else [])
+    if path == b".": line = [path, s.st_mtime_ns, xattrs]  # The destination stays private.
     if not stat.S_ISDIR(s.st_mode): line += [s.st_nlink, s.st_size, s.st_rdev, first_names.setdefault(s.st_ino, path)]
     if stat.S_ISREG(s.st_mode): line.append(content(path, s.st_size))
     if stat.S_ISLNK(s.st_mode): line.append(os.readlink(path))
@@ -168,6 +169,40 @@ fails_with 2 "sudo apt install python3-xxhash python3-zstandard" "missing Python
   /usr/bin/python3 -S "$extract" "$store" "$work/unused"
 fails_with 2 "File exists" "an existing destination is refused" "$extract" "$store" "$out"
 fails_with 2 "inside the store" "a destination inside the store is refused" "$extract" "$store" "$store/out"
+
+is "$(stat -c '%a %u' "$out")" "700 $(id -u)" "the destination stays private"
+
+# after_mkdir COMMAND: extracts to $out, and runs the command just after that directory was created.
+after_mkdir() {
+  rm -rf "$out" "$work/elsewhere" && mkdir -m 700 "$work/elsewhere" || return
+  /usr/bin/python3 - "$extract" "$store" "$out" "$1" <<'END' 2>/dev/null
+import os, runpy, sys
+command, sys.argv, mkdir = sys.argv[4], sys.argv[1:4], os.mkdir
+def intercept(*arguments):
+    os.mkdir = mkdir
+    mkdir(*arguments)
+    os.system(command)
+os.mkdir = intercept
+runpy.run_path(sys.argv[0], run_name="__main__")
+END
+}
+for swap in "ln -s $work/elsewhere" "mkdir -m 777"; do
+  after_mkdir "rmdir $out && $swap $out"
+  is "$? $(ls -A "$out/")" "2 " "a destination that is replaced by ${swap%% *} is refused"
+done
+
+if needs_root "set-ID bits go only with their owner"; then
+  chmod 755 "$work" && mkdir "$work/keeper" && cp "$extract" "$work/keeper/extract" || exit 1
+  store=$work/keeper/store
+  mount_store && install -m 6755 -o 4321 -g 4321 /dev/null "$mnt/own" || exit 1
+  install -m 6755 -o 4322 -g 4321 /dev/null "$mnt/user" && install -m 6755 -o 4321 -g 4322 /dev/null "$mnt/group"
+  chown 4322 "$mnt" && setfacl -m u:4322:rwx "$mnt" && unmount_store && chown -R 4321 "$work/keeper" || exit 1
+  setpriv --reuid 4321 --regid 4321 --clear-groups "$work/keeper/extract" "$store" "$work/keeper/out"
+  is "$? $(stat -c %a "$work/keeper/out"/{.,own,user,group} | xargs)" "0 700 6755 755 755" \
+    "set-ID bits go only with their owner"
+  rm -rf "$out" && "$extract" "$store" "$out"
+  is "$(stat -c '%a:%u' "$out"/{.,user} | xargs)" "700:0 6755:4322" "root keeps them, in a directory of its own"
+fi
 
 for lost in "1 2" "3 5"; do
   use_copy "$full"
