@@ -10,3 +10,18 @@ recipe() {
     !code && sub(/^#+ /, "") { within = $0 == wanted }
     code && within' "$top/fs/doc/${guide:-scripting.md}"
 }
+
+# with_unreadable PATH COMMAND...: runs the command and its descendants so that each read of that file fails.
+with_unreadable() {
+  local calls=read,pread64,copy_file_range,sendfile
+  strace -f -o "$work/trace" -P "$1" -e trace=$calls -e inject=$calls:error=EIO "${@:2}" >"$work/said" 2>&1
+}
+# fails_at_read PATH SCRIPT: prints "failed" if the script tries to read that file, and fails when the read does.
+fails_at_read() { with_unreadable "$1" bash -c "$2" || { grep -q INJECTED "$work/trace" && echo failed; }; }
+
+# write_samples DIRECTORY TEXT: writes the files `small`, `large` and `sparse`, each of which begins with TEXT. The hole
+# is too small for SEEK_HOLE, but st_blocks shows it.
+write_samples() {
+  echo "$2" | tee "$1/small" "$1/large" >"$1/sparse" && random_bytes 2M >>"$1/large" &&
+    random_bytes 129000 >>"$1/sparse" && truncate -s 128K "$1/sparse" && random_bytes 100K >>"$1/sparse"
+}

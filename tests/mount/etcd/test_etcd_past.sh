@@ -80,7 +80,7 @@ before_mistake=$(date_of_change)
 echo two >"$b/app/short" && touch -r "$tree/short" "$b/app/short" && rm -r "$b/app/dir" && touch "$b/app/junk"
 follow_guide "Copy a tree from an earlier state" "s/-2m/$before_mistake/"
 is "$? $(describe "$a/app") $(cat "$a/app/short")" "0 $described one" "the guide rolls a tree back"
-echo six >"$a/app/short" && touch -r "$work/app-before/short" "$a/app/short"
+echo six >"$a/app/short" && touch -r "$work/before/app/short" "$a/app/short"
 "$QUORUMFS" put -q --ttl 1h "$a/app/lease" host1 && leased=$(present a) && rm "$a/app/lease"
 follow_guide "Copy a tree from an earlier state" "s/-2m/${leased##*/}/"
 is "$? $(cat "$a/app/short")" "0 six" "a second run copies a version with the same size and time"

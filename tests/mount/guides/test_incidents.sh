@@ -153,7 +153,7 @@ within 60 is_healthy
 incident "A node's directory was deleted" "replicas rebuilt"
 over "after a node's directory was deleted"
 
-eval "$(grep -m 1 -A 2 '^mountpoint -q ' fs/doc/backup.md)"
+eval "$(grep -m 1 -A 3 '^mountpoint -q ' fs/doc/backup.md)"
 rm ~/kv/colour
 play_section $page "A file was deleted by mistake"
 over "after a deleted file was restored"
