@@ -5,7 +5,6 @@
  */
 #include "storage/sqlite/disk_use.h"
 
-#include "storage/os/chunk_file.h"
 #include "storage/sqlite/page_checksum.h"
 
 #include <dirent.h>
@@ -40,8 +39,6 @@ guint64 qfs_disk_use_of_record(const QfsRecord *record) {
 
 guint64 qfs_disk_use_of_chunk(const QfsChunk *chunk) {
   const guint64 bytes = chunk->listed_bytes;
-  if (!chunk->is_patch && bytes < QFS_CHUNK_FILE_MIN_BYTES)
-    return CHUNK_INDEX_BYTES + row_disk_bytes(CHUNK_ROW_BYTES + bytes);
   return CHUNK_INDEX_BYTES + CHUNK_ROW_BYTES +
          (bytes + QFS_PAGE_BYTES - 1) / QFS_PAGE_BYTES * QFS_PAGE_BYTES;
 }

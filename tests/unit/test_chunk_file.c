@@ -144,6 +144,46 @@ static void chunk_data_is_written_only_once(Fixture *fixture, gconstpointer data
   g_assert_cmpstr(blocks, ==, "64");
 }
 
+static void put_short_chunks(QfsReplica *replica, guint64 from, guint64 to) {
+  for (guint64 i = from; i < to; i++) {
+    g_autofree char *text = g_strnfill(1 + i * 64, (char)('a' + i % 26));
+    put_chunk(replica, OBJECT, i, 1, 1, text);
+  }
+}
+
+static void assert_short_chunks(QfsReplica *replica, guint64 count) {
+  for (guint64 i = 0; i < count; i++) {
+    g_autofree char *text = g_strnfill(1 + i * 64, (char)('a' + i % 26));
+    g_autoptr(QfsChunk) chunk = chunk_of(replica, i, 1);
+    g_assert_nonnull(chunk);
+    g_assert_cmpmem(g_bytes_get_data(chunk->data, NULL), g_bytes_get_size(chunk->data), text,
+                    strlen(text));
+  }
+}
+
+/* Short chunks stay in the write buffer like long ones, share blocks and survive a crash. */
+static void short_chunks_force_no_flush(Fixture *fixture, gconstpointer data) {
+  const gsize wal_size = file_size(fixture, "replica.db-wal", FALSE);
+  put_short_chunks(fixture->replica, 0, 64);
+  g_assert_cmpuint(file_size(fixture, "replica.db-wal", FALSE), ==, wal_size);
+  g_assert_cmpuint(data_size(fixture), >, 3 * SIZE);
+  g_assert_cmpuint(data_size(fixture), <=, 4 * SIZE);
+  Fixture left = fixture_after_death(fixture);
+  fixture_open(&left);
+  assert_short_chunks(left.replica, 64);
+  end_left(&left);
+}
+
+/* On a nearly full disk, short chunks go into their rows. */
+static void short_chunks_take_no_slots_on_a_small_disk(Fixture *fixture, gconstpointer data) {
+  put_short_chunks(fixture->replica, 0, 16);
+  set_left(8u << 20);
+  g_assert_true(checkpoint(fixture->replica, NULL));
+  put_short_chunks(fixture->replica, 16, 64);
+  g_assert_cmpuint(data_size(fixture), <=, SIZE);
+  assert_short_chunks(fixture->replica, 64);
+}
+
 /* A chunk has versions in both the write buffer and the tables. A read returns the newest
  * version up to its limit, and a listing contains each version once. */
 static void buffered_and_flushed_versions_are_merged(Fixture *fixture, gconstpointer data) {
@@ -649,6 +689,9 @@ int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   fault_vfs_install();
   ADD_BLOCKS("chunk-data-is-written-only-once", chunk_data_is_written_only_once);
+  ADD_BLOCKS("short-chunks-force-no-flush", short_chunks_force_no_flush);
+  ADD_BLOCKS("short-chunks-take-no-slots-on-a-small-disk",
+             short_chunks_take_no_slots_on_a_small_disk);
   ADD_BLOCKS("buffered-and-flushed-versions-are-merged", buffered_and_flushed_versions_are_merged);
   ADD_BLOCKS("commits-survive-process-crashes", commits_survive_process_crashes);
   ADD_BLOCKS("redo-entry-without-data-is-discarded", redo_entry_without_data_is_discarded);

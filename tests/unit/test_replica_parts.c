@@ -53,6 +53,8 @@ static void chunk_get_returns_the_highest_version(Fixture *fixture, gconstpointe
 
   put_chunk(replica, object, 2, 20, 9, "again");
   assert_chunk(replica, object, 2, 20, "again");
+  flush_to_tables(
+      replica); /* Until then, a chunk that replaces another counts as an additional one. */
   g_assert_cmpuint(stats_of(replica).chunks, ==, 5);
 }
 

@@ -110,6 +110,13 @@ static QfsChunk *new_sample_chunk(guint i) {
       &(QfsChunk){.object = {5, G_MAXUINT64 - 9}, .index = i, .seq = 100 + i, .data = data});
 }
 
+/* Stores a short chunk in its row, as on a full disk. A removal moves the transaction into SQLite. */
+static void put_sample_chunk(QfsReplica *replica, const QfsChunk *chunk) {
+  if (g_bytes_get_size(chunk->data) < QFS_CHUNK_SIZE)
+    g_assert_true(replica->ops->chunk_remove(replica, (QfsObjectId){9, 9}, 0, 0, NULL));
+  g_assert_true(replica->ops->chunk_put(replica, chunk, NULL));
+}
+
 static void find_trees(Fixture *f) {
   sample.trees = g_ptr_array_new_with_free_func(g_free);
   g_ptr_array_add(sample.trees, g_strdup(""));
@@ -146,7 +153,7 @@ static void store_first_writes(Fixture *f) {
   store_meta(f->replica, &meta); /* A replica's first transaction cannot use the chunk file. */
   begin(f->replica);
   for (guint i = 0; i < CHUNKS - 2; i++)
-    g_assert_true(f->replica->ops->chunk_put(f->replica, sample.chunks->pdata[i], NULL));
+    put_sample_chunk(f->replica, sample.chunks->pdata[i]);
   for (guint i = 0; i < RECORDS - 2; i++) {
     g_autoptr(QfsRecord) record = new_sample_record(i, 1 + i);
     apply(f->replica, record, FALSE);
@@ -159,7 +166,7 @@ static void store_last_writes(Fixture *f) {
   for (guint i = 0; i < RECORDS; i++)
     apply(f->replica, sample.records->pdata[i], FALSE);
   for (guint i = CHUNKS - 2; i < CHUNKS; i++)
-    g_assert_true(f->replica->ops->chunk_put(f->replica, sample.chunks->pdata[i], NULL));
+    put_sample_chunk(f->replica, sample.chunks->pdata[i]);
   g_assert_true(f->replica->ops->intent_put(f->replica, INTENT_ID, sample.intent, NULL));
   commit(f->replica);
   store_meta(f->replica, &sample.meta);
@@ -605,7 +612,7 @@ static void outdated_index_is_not_taken_for_a_corrupt_row(Fixture *f, gconstpoin
   chunk->seq++;
   begin(f->replica);
   apply(f->replica, record, FALSE);
-  g_assert_true(f->replica->ops->chunk_put(f->replica, chunk, NULL));
+  put_sample_chunk(f->replica, chunk);
   commit(f->replica);
   flush_to_tables(f->replica);
   fixture_close(f);

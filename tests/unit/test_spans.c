@@ -87,6 +87,9 @@ static char *text_of(Fixture *fixture, guint64 index, GBytes *spans, gboolean *o
 
 static void assert_read(Fixture *fixture, GBytes *spans, const char *expected, gboolean newer) {
   gboolean found_newer = !newer;
+  g_autofree char *buffered = text_of(fixture, 0, spans, NULL);
+  g_assert_cmpstr(buffered, ==, expected);
+  flush_to_tables(fixture->replica); /* The write buffer reports newer rows in more cases. */
   g_autofree char *text = text_of(fixture, 0, spans, &found_newer);
   g_assert_cmpstr(text, ==, expected);
   g_assert_cmpint(found_newer, ==, newer);

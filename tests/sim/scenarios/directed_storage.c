@@ -478,7 +478,10 @@ static void test_ignored_read_error_fails_the_transaction(void) {
   g_autoptr(GError) error = NULL;
   g_autoptr(GBytes) data = g_bytes_new_static("x", 1);
   const QfsChunk chunk = {.object = {1, 1}, .version = 1, .seq = 9, .data = data};
-  g_assert_true(ops->begin(disk.replica, NULL) && ops->chunk_put(disk.replica, &chunk, NULL));
+  /* The removal moves the transaction from the write buffer into SQLite. */
+  g_assert_true(ops->begin(disk.replica, NULL) &&
+                ops->chunk_remove(disk.replica, chunk.object, 0, 0, NULL) &&
+                ops->chunk_put(disk.replica, &chunk, NULL));
   assert_get_fails(disk.replica, "key2", QFS_REPLICA_ERROR_CORRUPT);
   g_assert_false(ops->chunk_put(disk.replica, &chunk, &error) &&
                  ops->commit(disk.replica, TRUE, &error));
