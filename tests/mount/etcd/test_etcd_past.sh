@@ -45,7 +45,8 @@ passes "another host reads the earlier tree" diff -r "$tree" "$past/tree"
 is "$(describe "$at/$revision/tree")" "$described" "a revision has the earlier attributes"
 is "$(cd "$b/tree" && echo * && cat short)" $'empty link new short symlink\ntwo' "the live tree is not affected"
 passes "diff distinguishes two revisions of a file" not diff "$past/tree/short" "$b/.quorumfs/at/-0s/tree/short"
-for name in "r$before_store" "r$((${revision#r} + 100000))" r0 "r0${revision#r}" r r-1 r9223372036854775808 -1h junk; do
+for name in "r$before_store" "r$((${revision#r} + 100000))" r0 "r0${revision#r}" r r-1 r9223372036854775808 -1h junk \
+  2999-01-01; do
   fails_with 1 "No such file" "at/$name does not exist" stat -- "$at/$name"
 done
 

@@ -106,7 +106,7 @@ within 60 newest_has clock late
 is "$(cat "$at/$early/clock") $(cat "$at/$early_local/clock")" "early early" \
   "at/TIME resolves to the last snapshot at or before that time"
 passes "at/-0s is a symbolic link" test -L "$at/-0s"
-for name in -1000d 1999-01-01T00:00:00Z yesterday -1 -h -1x; do
+for name in -1000d 1999-01-01T00:00:00Z yesterday -1 -h -1x 2999-01-01 "$(date -ud +1hour +%FT%TZ)"; do
   fails_with 1 "No such file" "at/$name does not exist" stat "$at/$name"
 done
 sleep 3 # Directory times are stored up to a second after the change.
