@@ -39,5 +39,6 @@ endforeach
 foreach name, entry : script_tests
   test(name, bash, args: [files(entry[1]), entry[2]], suite: entry[0], protocol: 'tap', priority: 100,
     env: {'QUORUMFS_BUILD_DIR': meson.project_build_root()}, timeout: 4 * hang_seconds,
+    depends: name == 'lint' ? modules : [], # clang-tidy needs their generated headers.
     is_parallel: not name.startswith('debian'))
 endforeach

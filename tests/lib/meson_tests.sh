@@ -8,6 +8,23 @@ list_tests() {
     "$1/meson-info/intro-tests.json" --args "${@:2}"
 }
 
+# list_tests_of_file BUILD FILE TIER...: like list_tests, but prints only the tests that run FILE, which
+# is a script or the source of a test program, relative to the top of the checkout. If a script runs on both engines
+# in these tiers, only its run on the embedded engine is printed.
+list_tests_of_file() {
+  jq -r --arg file "/${2%.c}" '
+    map(select((.suite[0] | ltrimstr("quorumfs:") | IN($ARGS.positional[])) and any(.cmd[]; endswith($file))) | .name) |
+    (.[] | select(startswith("mount-"))) // .[]' "$1/meson-info/intro-tests.json" --args "${@:3}"
+}
+
+# list_targets BUILD NAME...: prints the ninja targets that these tests depend on, one per line.
+list_targets() {
+  jq -r --arg build "$1/" --slurpfile targets "$1/meson-info/intro-targets.json" '
+    [.[] | select(.name | IN($ARGS.positional[])) | .depends[]] as $ids |
+    $targets[0][] | select(.id | IN($ids[])) | .filename[] | ltrimstr($build)' \
+    "$1/meson-info/intro-tests.json" --args "${@:2}"
+}
+
 # run_tests BUILD LOG JOBS NAME...: runs these tests, JOBS at a time, and prints a line as each one
 # ends. The results go to the file LOG, which tests/lib/report.py reads; there is no exit status.
 # If results are missing, meson's own output remains in LOG.output.

@@ -1,0 +1,27 @@
+"""Goal: every test script belongs to a tier, so that none is silently left out of all runs.
+
+Usage: test_tiers.py ROOT BUILD. The output is TAP.
+"""
+
+import json
+import pathlib
+import sys
+
+TIERS = {"quorumfs:default", "quorumfs:full", "quorumfs:system", "quorumfs:soak"}
+
+
+def main():
+    root, build = (pathlib.Path(path).resolve() for path in sys.argv[1:3])
+    tests = json.loads((build / "meson-info/intro-tests.json").read_text(encoding="utf-8"))
+    run = {(build / word).resolve() for test in tests if test["suite"][0] in TIERS for word in test["cmd"]}
+    files = [path.relative_to(root) for path in root.glob("tests/**/test_*") if path.suffix in (".sh", ".py", ".c")]
+    missing = [file for file in files if root / file not in run and build / file.with_suffix("") not in run]
+    has_passed = bool(files) and not missing
+    print(f"1..1\n{'ok' if has_passed else 'not ok'} 1 - every test script belongs to a tier")
+    for file in sorted(missing):
+        print(f"# add {file} to a meson.build")
+    return 0 if has_passed else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
