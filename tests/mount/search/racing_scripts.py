@@ -184,6 +184,8 @@ def use_name(command, index, state, removals):
     creates = kind in OPEN_FLAGS or kind in ("put", "publish")
     if removals != state.removals or (file is None and not creates):
         yield state, None, None if kind == "delete" else "ENOENT"
+        if removals != state.removals:  # `delete` may fail like `rm` if it has lost its directory.
+            yield state, None, "ENOENT"
     elif kind in ("put", "publish"):
         yield state.with_name(command.name, index).with_content(index, command.data), None, None
     elif kind in ("rm", "delete"):
