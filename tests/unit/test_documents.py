@@ -1,8 +1,8 @@
 """Goal: the references in the documents are valid. Usage: test_documents.py ROOT. The output is TAP.
 
-Every statement in fs/doc/semantics.md must end with a number such as [S1], and tests/guarantees.md must cite at least
-one test case for that number. Every cited test must exist, and every link must have a target. tests/guarantees.md
-describes the form of a citation.
+Every statement in the reference of fs/doc/semantics.md must begin with a number that is a link target, and
+tests/guarantees.md must cite at least one test case for that number. Every cited test must exist, and every link must
+have a target. tests/guarantees.md describes the form of a citation.
 """
 
 import collections
@@ -17,6 +17,9 @@ SEMANTICS = f"{GUIDES}/semantics.md"
 GUARANTEES = "tests/guarantees.md"
 README_MAX_LINES = 125  # About two screens.
 README_MAX_WORDS = 1300
+PROMISES_MAX_WORDS = 600  # One page.
+STATEMENT_MAX_WORDS = 80
+NUMBER = r'<a id="s(\d+)">\[S\1\]</a>'
 points = failed = 0
 
 
@@ -86,11 +89,19 @@ def statements(text):
 
 
 def unnumbered(text):
-    return [statement for statement in statements(text) if not re.search(r"\[S\d+\]( \|)?$", statement)]
+    return [statement for statement in statements(text) if not re.match(rf"(?:[-|] )?{NUMBER} ", statement)]
+
+
+def too_long(texts, limit):
+    """Yields a message for each text that has more than `limit` words, not counting its number and its markup."""
+    for text in texts:
+        count = sum(bool(word.strip("#|-")) for word in re.sub(NUMBER, "", text).split())
+        if count > limit:
+            yield f"{text[:40]!r} has {count} words"
 
 
 def guarantee_numbers(text):
-    return re.findall(r"\[(S\d+)\]", text)
+    return [f"S{number}" for number in re.findall(NUMBER, text)]
 
 
 def table_problems(text, table):
@@ -107,8 +118,8 @@ def table_problems(text, table):
 
 
 def anchors(text):
-    """Returns the anchors that GitHub generates for the headings."""
-    titles = re.findall(r"^#+ (.*)$", without_code(text), re.M)
+    """Returns the anchors of the numbered statements, and those that GitHub generates for the headings."""
+    titles = re.findall(r"^#+ (.*)$", without_code(text), re.M) + guarantee_numbers(text)
     return {re.sub(r"[^\w\- ]", "", title.lower()).replace(" ", "-") for title in titles}
 
 
@@ -148,8 +159,9 @@ def repeated_labels(sources):
 def undetected_mistakes():
     """Runs the checks on text with deliberate mistakes, and yields each result that differs from the expected one."""
     text = without_code(
-        "    code\n\nOne. [S1]\n\nTwo.\n\n- Three. [S2]\n- Four. [S2]\n\n| head |\n|---|\n| five [S3] |\n| six [S4] |\n"
+        "    code\n\n[S1] One.\n\nTwo.\n\n- [S2] Three.\n- [S2] Four.\n\n| head |\n|---|\n| [S3] five |\n| [S4] six |\n"
     )
+    text = re.sub(r"\[S(\d)\]", r'<a id="s\1">\g<0></a>', text)
     table = (
         "| S1 | one | `semantics.sh: no such case`<br>`` semantics.sh: from `>` to nowhere `` |\n"
         "| S2 | three | `nosuchtest.c: x`<br>`semantics.sh: mkdir produces one event` |\n"
@@ -164,6 +176,7 @@ def undetected_mistakes():
     ]
     for name, got, expected in [
         ("unnumbered statements", unnumbered(text), ["Two."]),
+        ("long statements", len(list(too_long(["| one | two |", "one two three"], 2))), 1),
         ("mismatched rows", list(table_problems(text, table)), expected_mismatches),
         ("missing cases", len(list(missing_cases(table))), 3),
         ("missing files", len(list(missing_files("see test_nosuchtest.sh"))), 1),
@@ -207,7 +220,8 @@ def main():
     texts = {page: read(page) for page in ["README.md", "cluster/etcd/README.md", GUARANTEES, *linked_from_readme]}
     everything = "\n".join(map(without_code, texts.values()))
     semantics = without_code(texts[SEMANTICS])
-    details = semantics[semantics.index("\n## Guarantees\n") :]  # The introduction and the tenets only summarise these.
+    promises = semantics[: semantics.index("\n# Reference\n")]
+    details = semantics[semantics.index("\n## Guarantees\n") :]
     case_count = len(cited_cases(texts[GUARANTEES]))
     sources = [
         path
@@ -221,6 +235,9 @@ def main():
     check("every cited test case exists", missing_cases(everything))
     check("the table of guarantees cites more than 100 cases", [] if case_count > 100 else [f"it cites {case_count}"])
     check("every statement of the semantics has a number", unnumbered(details))
+    check("every statement is short", too_long(statements(details), STATEMENT_MAX_WORDS))
+    check("the promises fit on one page", too_long([promises], PROMISES_MAX_WORDS))
+    check("the promises need no labels", re.findall(r"\bS\d+\b", promises))
     check("every number has exactly one row, which cites a test case", table_problems(details, texts[GUARANTEES]))
     check("every link has a target", (problem for page, text in texts.items() for problem in broken_links(page, text)))
     check(

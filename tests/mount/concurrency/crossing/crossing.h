@@ -10,7 +10,7 @@
  * - It may return zeros only in holes.
  *
  * The first two rules have one exception. A reader that continues where it stopped may finish a
- * value that O_TRUNC has replaced, until the new value is written as a log (S38 in
+ * value that O_TRUNC has replaced, until the new value is written as a log (S127 in
  * fs/doc/semantics.md).
  *
  * For each pair of a writer and a reader, the table in ways.c states how much of one read must
