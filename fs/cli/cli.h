@@ -149,6 +149,8 @@ typedef struct {
 #define CLI_HELP_PATH                                                                              \
   "PATH is any path in the mounted store. The default is the store at $QUORUMFS,\n"                \
   "or else the one that contains the working directory, or else your only mount.\n"
+#define CLI_HELP_PATH_FIRST "PATH may also come first, if it contains '/' or is '.'.\n"
+#define CLI_HELP_PATH_LAST "PATH may also come last, if it contains '/' or is '.'.\n"
 
 /* Parses argv using the options in `entries`, which may be NULL, and the common options of
  * cli_run.traits, which it stores in `cli_run`. Then starts the progress bar. Returns the
@@ -156,6 +158,15 @@ typedef struct {
  * help, the version or an error; *out_status is then the exit status. */
 char **cli_parse(int argc, char **argv, const CliUsage *usage, const GOptionEntry *entries,
                  int *out_status);
+/* A command that acts on a store takes its path first or last. At the end that its usage line does
+ * not show, a word is a path only if it contains '/' or is "." or "..", which no other argument of
+ * these commands can. This function returns TRUE for such a word. `word` may be NULL. */
+gboolean cli_is_evident_path(const char *word);
+/* Removes the last of two or more `arguments` and returns it, if it is evidently a path. Otherwise
+ * returns NULL. The caller frees the result. */
+char *cli_take_last_path(char **arguments);
+/* Moves the first of `arguments` behind the others, if it is evidently a path. */
+void cli_move_path_to_end(char **arguments);
 /* Returns TRUE if the words after argv[0] include --json. This needs no valid arguments, so that
  * errors in them can be printed as JSON too. */
 gboolean cli_asks_for_json(char **argv);

@@ -66,6 +66,8 @@ function __quorumfs_arguments
     contains -- "$words[2] $words[3]" 'lock --wait' 'lock -w' 'lock --timeout'; and set -e arguments[1]
     # In "nodes N STATE" the path is omitted, so the state comes one position earlier.
     string match -qr '^nodes/[0-9]' -- "$words[2]/$arguments[1]"; and set -p arguments .
+    # The path of "snapshot" may come before the action.
+    string match -qr '^snapshot .*[/.]' -- "$words[2] $arguments[1]"; and set -e arguments[1]
     switch $words[2](count $arguments)
         case nodes1
             ls $arguments[1]/.quorumfs/nodes 2>/dev/null

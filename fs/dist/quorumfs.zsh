@@ -77,7 +77,10 @@ _quorumfs() {
     '*:setting:_quorumfs_settings') ;;
   partition) specs+=('1:store:_directories' '2:groups:(heal)') ;;
   put | get | delete | watch | log | restore) specs+=('1:key:_files') ;;
-  snapshot) specs+=('1:action:(create list delete)' '*:store:_directories') ;;
+  snapshot)
+    [[ $words[2] != *[/.]* ]] || specs+=(':store:_directories')
+    specs+=(':action:(create list delete)' '*:store:_directories')
+    ;;
   diff) specs+=('1:snapshot:' '*:path:_files') ;;
   undelete) specs+=('*:key:_files') ;;
   copy) specs+=('1:source:_directories' '2:target:_directories') ;;

@@ -129,7 +129,7 @@ int cli_snapshot(int argc, char **argv) {
       .summary = "Create, list or delete snapshots, which are read-only views of the whole store.\n"
                  "A named snapshot stays until you delete it. Automatic snapshots expire, and so\n"
                  "do those that 'quorumfs restore' takes.",
-      .description = CLI_HELP_PATH
+      .description = CLI_HELP_PATH CLI_HELP_PATH_FIRST
       "\n"
       "The list shows the disk space of the replaced or deleted data that each snapshot\n"
       "holds. Several snapshots may hold the same data.\n"
@@ -148,6 +148,7 @@ int cli_snapshot(int argc, char **argv) {
   g_auto(GStrv) arguments = cli_parse(argc, argv, &usage, NULL, &status);
   if (arguments == NULL)
     return status;
+  cli_move_path_to_end(arguments);
   if (!check_arguments(arguments))
     return CLI_USAGE;
   const gboolean lists = strcmp(arguments[0], "list") == 0,

@@ -26,7 +26,7 @@ offers_fish() {
     cut -f1
 }
 
-commands=$("$QUORUMFS" --help | sed -n '/^Commands:/,/^$/s/^  \([a-z]*\) .*/\1/p')
+commands=$("$QUORUMFS" --help | sed -n '/^Keys:/,/^Options:/s/^  \([a-z]*\) .*/\1/p')
 mount_options=$("$QUORUMFS" mount --help | sed -n '/^Mount options/,/^Exit status/s/^  \([a-z_0-9]*\).*/\1/p')
 passes "--help lists commands and mount options" \
   test "$(wc -w <<<"$commands")" -gt 10 -a "$(wc -w <<<"$mount_options")" -gt 10
@@ -57,6 +57,7 @@ for shell in bash zsh fish; do
   is "$(missing "$(offers_$shell quorumfs mount -o sync,)" ${mount_options/sync/})" "" \
     "$shell completes every mount option"
   has "$(offers_$shell quorumfs config "$mnt" hist)" history "$shell completes the names of settings"
+  is "$(offers_$shell quorumfs snapshot "$mnt" cr)" create "$shell completes the action after a path"
   is "$(offers_$shell quorumfs nodes "$mnt" 1 u)" up "$shell completes node states"
   is "$(offers_$shell quorumfs nodes 1 u)" up "$shell completes the states of a node without a path"
 done
