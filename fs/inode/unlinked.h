@@ -60,11 +60,14 @@ GSList *qfs_unlinked_end_locked(QfsInode *inode);
 /* Returns TRUE if the OPEN or CREATE in `call` may open its detached inode with `flags`. The
  * data must be available. An open that writes or truncates must also be the kernel's retry. */
 gboolean qfs_unlinked_may_open_locked(const QfsCall *call, int flags);
+/* Answers the OPEN or CREATE in `call` with ESTALE, so that the kernel looks the path up again, unless
+ * the call is already that retry. */
+QfsFlow qfs_unlinked_retry_open_first_locked(QfsCall *call);
 /* Records that an OPEN is about to fail with ESTALE because its inode has lost its name, and
  * prepares for the kernel's single retry (UN3). */
 void qfs_unlinked_open_failed_locked(const QfsCall *call);
-/* Records that an OPEN or CREATE has succeeded, so that the thread's next one is not a retry. */
-void qfs_unlinked_open_succeeded_locked(const QfsCall *call);
+/* Records that an OPEN or CREATE ends without ESTALE, so that the thread's next one is no retry. */
+void qfs_unlinked_open_ended_locked(const QfsCall *call);
 /* Changes, in memory only, the attributes of a detached inode (one that has lost its name). Also
  * replaces its extended attributes unless `xattrs` is NULL. See qfs_attr_change for `mask` and
  * `wish`. Returns FALSE if the inode is not detached, if it has no record, or if the request

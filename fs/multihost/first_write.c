@@ -2,6 +2,7 @@
 #include "fs/multihost/first_write.h"
 #include "cluster/hybrid_clock.h"
 #include "fs/inode/deadline.h"
+#include "fs/inode/unlinked.h"
 #include "fs/multihost/coherence.h"
 
 #include <fcntl.h>
@@ -11,8 +12,7 @@ void qfs_first_write_mark(QfsAttr *attr) {
 }
 
 static gboolean is_marked(const QfsAttr *attr) {
-  return attr->size == 0 && attr->ctime_ns == attr->btime_ns &&
-         attr->atime_ns == attr->btime_ns - 1;
+  return attr->size == 0 && attr->atime_ns == attr->btime_ns - 1;
 }
 
 static void refresh(gpointer call) {
@@ -24,8 +24,12 @@ QfsFlow qfs_first_write_await_locked(QfsOpenCall *open) {
   QfsFs *fs = call->fs;
   QfsInode *inode = call->inode;
   /* Once this host has opened the empty file, its own overwrite holds decide. */
-  if ((open->fi.flags & (O_WRONLY | O_TRUNC)) != 0 || !inode->named || inode->empty_since_us != 0 ||
+  if ((open->fi.flags & (O_WRONLY | O_TRUNC)) != 0 || inode->empty_since_us != 0 ||
       inode->record == NULL || !is_marked(&inode->record->attr))
+    return QFS_PROCEED;
+  if (!inode->named) /* The reader gets what has the name now. */
+    return qfs_unlinked_retry_open_first_locked(call);
+  if (inode->record->attr.ctime_ns != inode->record->attr.btime_ns)
     return QFS_PROCEED;
   const gint64 now_us = g_get_monotonic_time();
   const gint64 age_ms =

@@ -50,6 +50,15 @@ def ends_of_the_wait():
             os.close(pinned)
 
 
+def replaced_file():
+    (WRITER / "replacement").write_bytes(b"other")
+    with open(WRITER / "replaced", "wb"):
+        read = POOL.submit((READER / "replaced").read_bytes)
+        concurrent.futures.wait([read], 0.2)
+        (WRITER / "replacement").rename(WRITER / "replaced")
+        check("a waiting reader gets the file that takes the name", read.result(HANG_SECONDS), b"other")
+
+
 def unmarked_files():
     for number, command in enumerate(("touch", ": >>", ": <>", "set -C; : >", "cp /dev/null")):
         name = f"empty{number}"
@@ -62,4 +71,5 @@ def unmarked_files():
 WRITER.mkdir()
 racing_reads(int(sys.argv[3]))
 ends_of_the_wait()
+replaced_file()
 unmarked_files()

@@ -116,7 +116,8 @@ def act_as_user(call, name, pipe):
 
 
 def state_of(directory):
-    return directory.stat().st_mode, os.listxattr(directory), {path: path.read_bytes() for path in directory.iterdir()}
+    files = {path.name: path.read_bytes() for path in directory.iterdir()}
+    return directory.stat().st_mode, os.listxattr(directory), files
 
 
 def replace(directory):
@@ -129,6 +130,20 @@ def replace(directory):
     return state_of(directory)
 
 
+def prepare_exchange(directory):
+    """Makes root's directory under another name, which the slow host then knows."""
+    replace(directory.with_suffix(".new"))
+    (SLOW / f"{directory.name}.new").stat()
+
+
+def exchange(directory):
+    """Like replace, but renames the prepared directory."""
+    state = state_of(directory.with_suffix(".new"))
+    shutil.rmtree(directory, ignore_errors=True)
+    directory.with_suffix(".new").rename(directory)
+    return state
+
+
 def hide_changes(link):
     """Makes the slow host miss the changes since the pause."""
     etcdctl = ["etcdctl", f"--endpoints={ADDRESS}:{ETCD_PORT}", "--command-timeout=60s", "--write-out=json"]
@@ -137,7 +152,7 @@ def hide_changes(link):
     link.cut()
 
 
-def run_late(link, call, requests, misses_changes):
+def run_late(link, call, requests, misses_changes, is_renamed=False):
     """Returns whether root's directory was safe, and the results of later calls, or None if the call was not late."""
     name = next(NAMES)
     pipe, her_pipe = multiprocessing.Pipe()
@@ -145,12 +160,14 @@ def run_late(link, call, requests, misses_changes):
     user.start()
     her_pipe.close()
     pipe.recv()
+    if is_renamed:
+        prepare_exchange(FAST / name)
     link.requests_left = requests
     pipe.send("call")
     while link.is_open.is_set() and not pipe.poll(0.002):
         pass
     is_late = not link.is_open.is_set()
-    before = is_late and replace(FAST / name)
+    before = is_late and (exchange if is_renamed else replace)(FAST / name)
     if is_late and misses_changes:
         hide_changes(link)
     link.resume()
@@ -171,6 +188,9 @@ def run_cases(link):
         if name != "rename of itself":  # That can save the directory from its removal.
             unlike_ext4 += [(name, later) for _, later in results if later != ["ENOENT", "ENOENT", [], 0]]
     report("the old directory then behaves like a removed one", unlike_ext4)
+    runs = (run_late(link, CALLS["rename of itself"], requests, False, True) for requests in itertools.count())
+    unsafe = [i for i, (is_safe, _) in enumerate(itertools.takewhile(bool, runs)) if not is_safe]
+    report("a late rename does not move a directory that root has renamed onto the name", unsafe)
 
 
 def main():

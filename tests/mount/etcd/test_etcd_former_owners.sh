@@ -1,0 +1,60 @@
+#!/usr/bin/env bash
+# Goal: a user who keeps her file or directory open cannot act as its owner after another host has given it to root, or
+# after `quorumfs copy` has replaced it. The kernel would permit that, because it remembers her as the owner.
+# shellcheck source-path=SCRIPTDIR
+. "$(dirname "$0")/../../lib/tap.sh"
+. "$top/tests/lib/etcd.sh"
+needs_root "a former owner has no rights" || finish
+chmod 755 "$work"
+request_timeout_ms=60000
+mount_store allow_other && start_etcd single && mount_host a allow_other && mount_host b || exit 1
+
+# change_later PATH COMMAND...: gives PATH to a user, opens it, runs the command, and then tries her changes. Prints how
+# many of them have succeeded.
+change_later() {
+  python3 - "$@" <<'PY'
+import contextlib, os, struct, subprocess, sys
+
+USER = 65534
+ENTRIES = (1, 7, -1), (2, 7, USER), (4, 0, -1), (16, 7, -1), (32, 0, -1)
+ACL = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in ENTRIES)
+os.chown(sys.argv[1], USER, USER)
+fd = os.open(sys.argv[1], os.O_RDONLY)
+subprocess.run(sys.argv[2:], check=True)
+os.setgid(USER)
+os.setuid(USER)
+count = 0
+for change, *arguments in (
+    (os.chmod, 0o4777),
+    (os.setxattr, "system.posix_acl_access", ACL),
+    (os.utime, (1, 1)),
+    (os.chown, USER, USER),
+):
+    with contextlib.suppress(OSError):
+        change(fd, *arguments)
+        count += 1
+print(count)
+PY
+}
+protection() { stat -c '%u %a %Y' "$1"; }
+
+for make in touch mkdir; do
+  $make "$work/a/kept-$make" "$work/a/$make" || exit 1
+  is "$(change_later "$work/a/kept-$make" true)" 4 "the owner can make every change ($make)"
+  is "$(change_later "$work/a/$make" chown 0:0 "$work/b/$make")" 0 "none after a chown on another host ($make)"
+  is "$(change_later "$work/a/$make" true)" 4 "all of them once the file is hers again ($make)"
+done
+
+for old in touch mkdir; do
+  for new in touch mkdir; do
+    name=$old-$new
+    $old "$mnt/$name" || exit 1
+    change_later "$mnt/$name" sh -c 'umask 77 && "$1" "$3/$2" && "$0" copy -q "$3" "$4"' \
+      "$QUORUMFS" $new $name "$work/b" "$mnt" >/dev/null
+    is "$(protection "$mnt/$name")" "$(protection "$work/b/$name")" "a file from quorumfs copy is protected ($name)"
+  done
+done
+unmount_host a
+unmount_host b
+unmount_store
+finish
