@@ -138,6 +138,7 @@ void cli_fail_ambiguous(const char *message, JsonArray *choices, const char *lin
   g_autofree char *line =
       cli_run.json ? json_of(CLI_CODE_AMBIGUOUS, NULL, choices, message) : text_of(message);
   cli_progress_suspend();
+  cli_run.offers = json_array_get_length(choices);
   fprintf(stderr, "%s%s", line, cli_run.json ? "" : lines);
   cli_progress_resume();
 }

@@ -30,6 +30,7 @@ typedef struct {
   CliTraits traits;
   gboolean json, quiet, dry_run; /* The common options. */
   const char *mountpoint;        /* If not NULL, every JSON object gets this member. */
+  guint offers; /* The number of choices that cli_fail_ambiguous has just printed. */
 } CliRun;
 extern CliRun cli_run;
 

@@ -1,0 +1,18 @@
+/* choice.h - lets a user at a terminal run one of the commands that an undo command has offered.
+ *
+ * A command asks only in the foreground, if all three standard streams are terminals, and without
+ * --json and --quiet. Threading: only the main thread may call these functions.
+ */
+#pragma once
+
+#include "fs/cli/history/compare.h"
+#include "fs/cli/history/history.h"
+
+gboolean cli_choice_is_possible(void);
+/* Remembers the running command with `--at at` as the offer `number`. The number 1 starts a new list. */
+void cli_choice_add(const CliHistory *history, const char *at, guint number);
+/* Appends the escaped start of `version` to `text`, if it is a text file. */
+void cli_choice_append_preview(GString *text, const QfsVersion *version);
+/* If cli_fail_ambiguous has printed offers since the last call, waits for a choice, runs it and
+ * returns its exit status. Without a choice, returns `status`. No file of the store may be open. */
+int cli_choice_run(int status);
