@@ -63,5 +63,6 @@ gboolean qfs_lock_file_take(QfsLockFile *out, const char *path, QfsLockIsAbandon
 gboolean qfs_lock_file_sign(const QfsLockFile *file) {
   char text[32];
   const int len = g_snprintf(text, sizeof text, "%ld\n", (long)getpid());
-  return ftruncate(file->fd, 0) == 0 && pwrite(file->fd, text, (gsize)len, 0) == len;
+  /* The file keeps its block, which a full disk might not grant again. */
+  return pwrite(file->fd, text, (gsize)len, 0) == len && ftruncate(file->fd, len) == 0;
 }

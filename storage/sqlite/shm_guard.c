@@ -11,8 +11,6 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-/* SQLite maps the WAL index in regions of this size. */
-#define REGION_BYTES 32768
 #define HITS_KEPT 1024
 #define LOST_BIT 1u
 
@@ -133,10 +131,10 @@ guint qfs_shm_guard_hits(void) {
 
 static gboolean is_mapped_at(sqlite3_file *file, guintptr page) {
   volatile void *region = NULL;
-  for (int i = 0;
-       file->pMethods->xShmMap(file, i, REGION_BYTES, 0, &region) == SQLITE_OK && region != NULL;
+  for (int i = 0; file->pMethods->xShmMap(file, i, QFS_SHM_REGION_BYTES, 0, &region) == SQLITE_OK &&
+                  region != NULL;
        i++)
-    if (page >= (guintptr)region && page < (guintptr)region + REGION_BYTES)
+    if (page >= (guintptr)region && page < (guintptr)region + QFS_SHM_REGION_BYTES)
       return TRUE;
   return FALSE;
 }

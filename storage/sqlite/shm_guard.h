@@ -22,6 +22,9 @@
 #include <glib.h>
 #include <sqlite3.h>
 
+/* SQLite maps the WAL index in regions of this size. */
+#define QFS_SHM_REGION_BYTES 32768
+
 typedef enum {
   QFS_SHM_SHARED,  /* The WAL index is intact and shared with other processes. */
   QFS_SHM_PRIVATE, /* A page of the WAL index was replaced by a private copy. */

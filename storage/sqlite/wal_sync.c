@@ -41,6 +41,25 @@ void qfs_wal_sync_store(const char *path, sqlite3_file **file, QfsWalPosition sy
     (*file)->pMethods->xWrite(*file, bytes, sizeof bytes, 0);
 }
 
+static gboolean is_emptied(const char *path) {
+  g_autofree char *name = g_strconcat(path, "-wal", NULL);
+  guint8 header[QFS_WAL_HEADER_BYTES];
+  sqlite3_file *wal = open_existing(name);
+  const gboolean is_read = read_all(wal, header, sizeof header, 0);
+  qfs_side_file_close(wal);
+  return is_read && memcmp(header, QFS_WAL_EMPTIED, sizeof header) == 0;
+}
+
+void qfs_wal_sync_reset_if_emptied(const char *path) {
+  sqlite3_file *file = NULL;
+  if (!is_emptied(path))
+    return;
+  qfs_wal_sync_store(path, &file, (QfsWalPosition){0});
+  if (file != NULL)
+    file->pMethods->xSync(file, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY);
+  qfs_side_file_close(file);
+}
+
 static gboolean read_position(const char *path, QfsWalPosition *out) {
   g_autofree char *name = g_strconcat(path, SUFFIX, NULL);
   guint8 bytes[FILE_BYTES] = {0}, expected[FILE_BYTES];

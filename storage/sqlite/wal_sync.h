@@ -13,8 +13,8 @@
  *   bytes 8 to 11    the number of synced frames, big-endian; the last of them ends a transaction
  *   bytes 12 to 19   XXH3 of bytes 0 to 11, big-endian
  *
- * The file itself is never synced. If it is missing, outdated or corrupt, fewer frames or none
- * count as synced.
+ * The file itself is synced only when it is reset. If it is missing, outdated or corrupt, fewer
+ * frames or none count as synced.
  *
  * Threading: the functions keep no state, and they block on disk I/O.
  */
@@ -35,6 +35,11 @@ typedef struct {
 /* Stores `synced` for the database at `path`. *file caches the open side file; it is NULL at first,
  * and the caller closes it with qfs_side_file_close. A failure is ignored. */
 void qfs_wal_sync_store(const char *path, sqlite3_file **file, QfsWalPosition synced);
+
+/* Durably resets the sync point if the WAL of the database at `path` is emptied. A new writer must call
+ * this first. Its WAL header gets an unrelated salt, and would count as corrupt if the old sync point
+ * still matched one of the remaining frames. A failure is ignored. */
+void qfs_wal_sync_reset_if_emptied(const char *path);
 
 /* Returns the sync point of `wal`, which is the open WAL of the database at `path`. The result has
  * 0 frames if no sync of the WAL's current generation is known. */

@@ -489,6 +489,69 @@ static guint64 write_much(Fixture *fixture, guint rounds, QfsReplica *reader, gu
   return longest;
 }
 
+static guint64 allocated_size_of(Fixture *fixture, const char *name) {
+  g_autofree char *path = g_build_filename(fixture->dir, name, NULL);
+  struct stat st;
+  g_assert_no_errno(stat(path, &st));
+  return (guint64)st.st_blocks * 512;
+}
+
+/* Asserts that the WAL has no valid frames, and that it has its reserve of 48 frames. */
+static void assert_log_is_emptied(Fixture *fixture) {
+  g_autofree char *path = g_build_filename(fixture->dir, "replica.db-wal", NULL), *bytes = NULL;
+  g_assert_true(g_file_get_contents(path, &bytes, NULL, NULL));
+  g_assert_cmpstr(bytes, ==, QFS_WAL_EMPTIED);
+  g_assert_cmpuint(size_of(fixture, "replica.db-wal"), <=, 48 * QFS_FRAME_BYTES);
+  g_assert_cmpuint(allocated_size_of(fixture, "replica.db-wal"), >=, 48 * QFS_FRAME_BYTES);
+}
+
+/* The WAL is first unused, then shorter than its reserve, and then longer. */
+static void close_empties_the_wal_and_keeps_its_reserve(Fixture *fixture, gconstpointer data) {
+  static const guint writes[] = {0, 1, 40};
+  guint64 timestamp = 0;
+  for (guint i = 0; i < G_N_ELEMENTS(writes); i++) {
+    write_much(fixture, writes[i], NULL, &timestamp);
+    fixture_close(fixture);
+    assert_log_is_emptied(fixture);
+    fixture_open(fixture);
+  }
+}
+
+/* A start after a crash flushes the redo log. It must neither shorten the WAL first, nor extend it. */
+static void wal_has_space_for_the_flush_after_a_crash(Fixture *fixture, gconstpointer data) {
+  g_autofree char *text = g_strnfill(2100, 'x'); /* Each row leaves half of its page empty. */
+  for (guint i = 1; i <= 250; i++) {
+    g_autofree char *key = g_strdup_printf("k%u", i);
+    put_text(fixture->replica, key, i, i, text);
+  }
+  g_assert_cmpuint(size_of(fixture, "replica.db-redo"), >, 500000);
+  const guint64 reserved = size_of(fixture, "replica.db-wal");
+  g_assert_cmpuint(allocated_size_of(fixture, "replica.db-wal"), >=, reserved);
+
+  Fixture left = fixture_after_death(fixture);
+  fixture_open(&left);
+  g_assert_cmpuint(size_of(&left, "replica.db-wal"), ==, reserved);
+  assert_text(left.replica, "k250", text);
+  end_left(&left);
+}
+
+/* The frames that an earlier run has synced remain in the WAL's reserve, behind the new ones. */
+static void old_frames_are_not_taken_for_lost_writes(Fixture *fixture, gconstpointer data) {
+  g_autofree char *text = g_strnfill(80000, 'x');
+  put_text(fixture->replica, "old", 1, 1, text);
+  begin(fixture->replica);
+  g_assert_true(fixture->replica->ops->commit(fixture->replica, TRUE, NULL));
+  fixture_close(fixture);
+  fixture->replica = qfs_tables_open(fixture->dir, 3, FALSE, FALSE, NULL);
+  put_text(fixture->replica, "new", 2, 2, "unsynced");
+
+  Fixture left = fixture_after_death(fixture);
+  fixture_open(&left);
+  assert_text(left.replica, "old", text);
+  assert_text(left.replica, "new", "unsynced");
+  end_left(&left);
+}
+
 /* The WAL stays small under constant writing and reading. A checkpoint with `everything` empties
  * it. */
 static void checkpoint_bounds_log(Fixture *fixture, gconstpointer data) {
@@ -497,10 +560,10 @@ static void checkpoint_bounds_log(Fixture *fixture, gconstpointer data) {
 
   g_assert_cmpuint(write_much(fixture, 1000, reader, &timestamp), <, 8 * 1024 * 1024);
   g_assert_true(fixture->replica->ops->checkpoint(fixture->replica, TRUE, NULL));
-  g_assert_cmpuint(size_of(fixture, "replica.db-wal"), ==, 0);
+  assert_log_is_emptied(fixture);
 }
 
-/* When disk space is low, a checkpoint truncates a long WAL to its reserved size. The old frames
+/* A full checkpoint truncates a long WAL to its reserved size. The old frames
  * that remain must not restore older versions after a crash. */
 static void truncated_wal_restores_no_old_versions(Fixture *fixture, gconstpointer data) {
   guint64 timestamp = 0;
@@ -645,6 +708,12 @@ int main(int argc, char **argv) {
   ADD("/storage/replica/deadlines-are-listed-by-an-index", deadlines_are_listed_by_an_index);
   ADD("/storage/replica/commits-survive-kill", survives_kill);
   ADD("/storage/replica/checkpoint-bounds-the-log", checkpoint_bounds_log);
+  ADD("/storage/replica/close-empties-the-wal-and-keeps-its-reserve",
+      close_empties_the_wal_and_keeps_its_reserve);
+  ADD("/storage/replica/wal-has-space-for-the-flush-after-a-crash",
+      wal_has_space_for_the_flush_after_a_crash);
+  ADD("/storage/replica/old-frames-are-not-taken-for-lost-writes",
+      old_frames_are_not_taken_for_lost_writes);
   ADD("/storage/replica/truncated-wal-restores-no-old-versions",
       truncated_wal_restores_no_old_versions);
   ADD("/storage/replica/wal-is-bounded-again-after-a-long-read",

@@ -1147,6 +1147,19 @@ static void damage_file(Fixture *f, const char *name, gsize offset, gboolean zer
   write_file(f, name, bytes, len);
 }
 
+/* Counts the frames that have the salt of the WAL's header. The rest of the file is its reserve. */
+static guint count_frames(Fixture *f) {
+  g_autoptr(GBytes) file = read_file(f, "replica.db-wal");
+  gsize len;
+  const guint8 *wal = g_bytes_get_data(file, &len);
+  guint n = 0;
+  while ((gsize)qfs_frame_offset(n + 1) <= len &&
+         memcmp(wal + qfs_frame_offset(n) + QFS_FRAME_SALT_AT, wal + QFS_WAL_SALT_AT,
+                QFS_WAL_SALT_BYTES) == 0)
+    n++;
+  return n;
+}
+
 /* SQLite would silently drop the synced transactions after a corrupt frame. A flipped bit in a page
  * must cost only the rows on that page. A destroyed header may also require a rebuild. */
 static void synced_frames_are_never_dropped(Fixture *f, gconstpointer in_header) {
@@ -1155,7 +1168,7 @@ static void synced_frames_are_never_dropped(Fixture *f, gconstpointer in_header)
   store_last_writes(f);
   begin(f->replica);
   g_assert_true(f->replica->ops->commit(f->replica, TRUE, NULL));
-  const guint frames = (guint)(file_size(f, "replica.db-wal") / QFS_FRAME_BYTES);
+  const guint frames = count_frames(f);
   g_assert_cmpuint(frames, >, 10);
   for (guint i = 0; i < frames; i++) {
     g_autoptr(GError) error = NULL;

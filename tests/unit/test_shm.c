@@ -112,8 +112,9 @@ static void readers_let_the_log_go(Fixture *fixture, gconstpointer data) {
     qfs_replica_close(reader[i]);
   fixture_close(fixture);
   /* Closing the last connection checkpoints the WAL and leaves it empty. */
-  g_assert_cmpint(g_stat(log, &st), ==, 0);
-  g_assert_cmpint(st.st_size, ==, 0);
+  g_autofree char *content = NULL;
+  g_assert_true(g_file_get_contents(log, &content, NULL, NULL));
+  g_assert_cmpstr(content, ==, QFS_WAL_EMPTIED);
   fixture_open(fixture);
   assert_text(fixture->replica, "k", text);
 }

@@ -120,7 +120,8 @@ static void long_logs_are_returned(Fixture *fixture, gconstpointer data) {
   g_assert_cmpuint(size_of(fixture, "replica.db-wal"), >, 14 * MIB);
   g_assert_cmpuint(size_of(fixture, "replica.db-redo"), >, 0);
   settle(fixture->replica);
-  g_assert_cmpuint(size_of(fixture, "replica.db-wal") + size_of(fixture, "replica.db-redo"), ==, 0);
+  g_assert_cmpuint(size_of(fixture, "replica.db-wal"), <, MIB / 4); /* Its reserve remains. */
+  g_assert_cmpuint(size_of(fixture, "replica.db-redo"), ==, 0);
   put_text(fixture->replica, "later", 1, 1, "value");
   Fixture left = fixture_after_death(fixture);
   fixture_open(&left);

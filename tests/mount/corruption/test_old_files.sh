@@ -28,8 +28,20 @@ mount_store || exit 1
 passes "a copy over the copy of a crashed store has the newer files" read_all new
 unmount_store
 
-count_nodes() { sqlite3 -readonly "$1/node-1/replica.db" "select count(*) from meta where name = 'node'"; }
-count_on_read_only_disk() { mount --bind -o ro "$store" "$store" && count_nodes "$store"; }
+# The unmounted store's WALs keep their blocks, but their frames must not be applied to the restored databases.
+restore old
+mount_store || exit 1
+echo later >"$mnt/later"
+unmount_store
+tar -C "$work/old" --exclude='*-wal' --exclude='*-shm' -c . | tar -C "$store" -x
+mount_store || exit 1
+passes "a backup without WALs is restored over an unmounted store" read_all old
+passes "the later file is gone" test ! -e "$mnt/later"
+passes "the restored store is intact" "$QUORUMFS" scrub "$mnt"
+unmount_store
+
+count_nodes() { sqlite3 -readonly "file:$1/node-1/replica.db${2-}" "select count(*) from meta where name = 'node'"; }
+count_on_read_only_disk() { mount --bind -o ro "$store" "$store" && count_nodes "$store" "?immutable=1"; }
 if needs_root "sqlite3 reads a closed replica on a read-only disk"; then
   functions=$(declare -f count_nodes count_on_read_only_disk)
   is "$(store=$store unshare -m bash -c "$functions; count_on_read_only_disk")" 1 \

@@ -59,6 +59,14 @@ restart
 is "$(files remove "$disk/other")" "" "the reserve serves all kinds of removal while a node is down"
 
 new_store 96m
+files create small:400
+unmount_store
+mv "$store" "$disk/original" && cp -a --sparse=always "$disk/original" "$store" && rm -r "$disk/original"
+mount_store || exit 1
+is "$(find "$store" -name replica.db -printf '%S\n' | awk '$1 < 1')" "" "a mount allocates the reserve of a sparse copy"
+is "$(files remove "$disk/other")" "" "that reserve serves removals"
+
+new_store 96m
 files create linked:1500
 restart
 files remove "$disk/other" >/dev/null &

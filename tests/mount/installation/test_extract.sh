@@ -220,6 +220,9 @@ use_copy "$full"
 echo damage | overwrite "$store/node-1/replica.db" 9000
 text damage "$(stat -c %s "$store/node-2/replica.db-data")" | overwrite "$store/node-2/replica.db-data" 0
 matches "corrupt pages and chunks are read from other nodes"
+is "$(head -c 31 "$store/node-1/replica.db-wal")" "this write-ahead log is emptied" "an unmount leaves an emptied WAL"
+rm -rf "$out"
+has "$("$extract" "$store" "$out" 2>&1)" "node 1 is left out: page 3 is corrupt" "pages are checked despite that WAL"
 truncate -s 0 "$store"/node-*/replica.db-data
 rm -rf "$out"
 output=$("$extract" "$store" "$out" 2>&1)

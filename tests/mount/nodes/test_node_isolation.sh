@@ -86,7 +86,8 @@ while_running() { # NAME COMMAND...
   passes "$name: all keys are readable" read_all "$name"
 }
 while_running "the WAL index is truncated" truncate -s 0 "$dir/replica.db-shm"
-has_log() { write_all log && [ "$(stat -c %s "$dir/replica.db-wal")" -gt 8192 ]; }
+# An emptied WAL keeps its size, so the number of frames is read from the index (sqlite.org/walformat.html).
+has_log() { write_all log && [ "$(od -An -tu4 -j16 -N4 "$dir/replica.db-shm")" -ge 2 ]; }
 for bytes in 0 4096; do
   within 60 has_log
   while_running "the WAL is truncated to $bytes bytes" truncate -s "$bytes" "$dir/replica.db-wal"
