@@ -29,6 +29,12 @@ gboolean qfs_chunk_store_skip_empty(QfsReplica *replica, QfsObjectId object, gui
 /* Stores the row of a chunk whose data is already in the chunk file. */
 gboolean qfs_chunk_store_put_located(QfsReplica *replica, const QfsLocatedChunk *located,
                                      GError **error);
+/* Sets *out_location to the place in the chunk file where the stored row of `chunk` has the same data,
+ * or to 0 if it has not. Reads that data, and fails only if the database cannot be read. */
+gboolean qfs_chunk_store_find_copy(QfsReplica *replica, const QfsChunk *chunk,
+                                   guint64 *out_location, GError **error);
+/* Like qfs_chunk_store_put, but keeps the data in the chunk file if the stored row has it there. */
+gboolean qfs_chunk_store_put_again(QfsReplica *replica, const QfsChunk *chunk, GError **error);
 /* Reads and verifies a chunk whose data is in the chunk file. Returns a new chunk with its data.
  * On failure returns NULL and sets `error`, as chunk_get does. */
 QfsChunk *qfs_chunk_store_read_located(QfsReplica *replica, const QfsLocatedChunk *located,

@@ -41,25 +41,6 @@ void qfs_wal_sync_store(const char *path, sqlite3_file **file, QfsWalPosition sy
     (*file)->pMethods->xWrite(*file, bytes, sizeof bytes, 0);
 }
 
-static gboolean is_emptied(const char *path) {
-  g_autofree char *name = g_strconcat(path, "-wal", NULL);
-  guint8 header[QFS_WAL_HEADER_BYTES];
-  sqlite3_file *wal = open_existing(name);
-  const gboolean is_read = read_all(wal, header, sizeof header, 0);
-  qfs_side_file_close(wal);
-  return is_read && memcmp(header, QFS_WAL_EMPTIED, sizeof header) == 0;
-}
-
-void qfs_wal_sync_reset_if_emptied(const char *path) {
-  sqlite3_file *file = NULL;
-  if (!is_emptied(path))
-    return;
-  qfs_wal_sync_store(path, &file, (QfsWalPosition){0});
-  if (file != NULL)
-    file->pMethods->xSync(file, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY);
-  qfs_side_file_close(file);
-}
-
 static gboolean read_position(const char *path, QfsWalPosition *out) {
   g_autofree char *name = g_strconcat(path, SUFFIX, NULL);
   guint8 bytes[FILE_BYTES] = {0}, expected[FILE_BYTES];
@@ -72,12 +53,33 @@ static gboolean read_position(const char *path, QfsWalPosition *out) {
   return is_read && out->frames > 0 && memcmp(bytes, expected, sizeof bytes) == 0;
 }
 
+gboolean qfs_wal_sync_reset(const char *path) {
+  QfsWalPosition position;
+  sqlite3_file *file = NULL;
+  if (!read_position(path, &position))
+    return TRUE;
+  qfs_wal_sync_store(path, &file, (QfsWalPosition){0});
+  const gboolean is_synced =
+      file != NULL &&
+      file->pMethods->xSync(file, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY) == SQLITE_OK;
+  qfs_side_file_close(file);
+  return is_synced && !read_position(path, &position);
+}
+
+/* Returns TRUE if the WAL was emptied while its sync point stayed in place. */
+static gboolean is_emptied_without_reset(sqlite3_file *wal) {
+  static const char with_reset[QFS_WAL_RESET_BYTES] = QFS_WAL_EMPTIED;
+  guint8 start[QFS_WAL_RESET_BYTES];
+  return read_all(wal, start, sizeof start, 0) &&
+         memcmp(start, with_reset, QFS_WAL_HEADER_BYTES) == 0 &&
+         memcmp(start, with_reset, sizeof with_reset) != 0;
+}
+
 /* Returns TRUE if `position` is in the current generation of the WAL. If the header is corrupt, the
  * frame at that position decides. */
 static gboolean is_current(sqlite3_file *wal, QfsWalPosition position) {
   guint8 header[QFS_WAL_HEADER_BYTES], frame[QFS_FRAME_HEADER_BYTES];
-  if (!read_all(wal, header, sizeof header, 0) ||
-      memcmp(header, QFS_WAL_EMPTIED, sizeof header) == 0)
+  if (!read_all(wal, header, sizeof header, 0) || is_emptied_without_reset(wal))
     return FALSE;
   if (memcmp(header + QFS_WAL_SALT_AT, position.salt, sizeof position.salt) == 0)
     return TRUE;

@@ -25,6 +25,10 @@
 /* The writer puts this in place of the header of a WAL that it has emptied without truncating
  * it. */
 #define QFS_WAL_EMPTIED "this write-ahead log is emptied"
+/* If the writer has reset the sync point first, it pads that text with zeros to this length. A sync point
+ * that matches a frame is then a later one, and proves that the disk has lost the write of a new header.
+ * Versions up to 0.11.0 neither reset nor padded. */
+#define QFS_WAL_RESET_BYTES (QFS_WAL_HEADER_BYTES + QFS_FRAME_HEADER_BYTES)
 
 /* A position in one generation of the WAL. Each restart of the WAL changes its salt. */
 typedef struct {
@@ -36,10 +40,9 @@ typedef struct {
  * and the caller closes it with qfs_side_file_close. A failure is ignored. */
 void qfs_wal_sync_store(const char *path, sqlite3_file **file, QfsWalPosition synced);
 
-/* Durably resets the sync point if the WAL of the database at `path` is emptied. A new writer must call
- * this first. Its WAL header gets an unrelated salt, and would count as corrupt if the old sync point
- * still matched one of the remaining frames. A failure is ignored. */
-void qfs_wal_sync_reset_if_emptied(const char *path);
+/* Durably resets the sync point of the database at `path`, and returns FALSE if that fails. Call this
+ * before the WAL is emptied, or else its remaining frames could later be taken for lost writes. */
+gboolean qfs_wal_sync_reset(const char *path);
 
 /* Returns the sync point of `wal`, which is the open WAL of the database at `path`. The result has
  * 0 frames if no sync of the WAL's current generation is known. */

@@ -89,6 +89,7 @@ static gboolean f_stats(QfsReplica *self, QfsReplicaStats *out, GError **error) 
     return FALSE;
   if (disk != NULL) {
     out->disk_free = disk->disk_free;
+    out->shortage = disk->shortage;
     out->reusable = disk->reusable;
     out->pending_bytes = disk->pending_bytes;
   }
@@ -772,6 +773,36 @@ static void test_disk_reserve_is_only_for_data_that_other_nodes_have(Fixture *f,
   g_assert_cmpint(write_with_free_space(f, TOMBSTONE, 0, 0, 0), ==, QFS_OK);
 }
 
+/* Sends row number `row` as a recovery does, to a node with a full disk. Returns the reply's status. */
+static QfsStatus recover_row(Fixture *f, QfsMessageType type, guint row, gsize bytes,
+                             QfsPageShortage shortage) {
+  static guint64 seq;
+  const QfsReplicaStats full = {.shortage = shortage};
+  g_autofree char *data = g_strnfill(bytes, 'x'), *key = g_strdup_printf("k%u", row);
+  seq++;
+  QfsMessage *message = type == QFS_MESSAGE_APPLY
+                            ? add_put(f, key, 10, seq, data)
+                            : add_chunks(f, type, (QfsObjectId){1, row}, 10, 1, data);
+  message->is_recovered = TRUE;
+  message->cookie = 3000 + seq;
+  disk = &full;
+  run(f);
+  disk = NULL;
+  return reply(f, 0)->status;
+}
+
+static void test_recovery_leaves_pages_for_removals(Fixture *f, gconstpointer data) {
+  static const QfsMessageType types[] = {QFS_MESSAGE_APPLY, QFS_MESSAGE_CHUNKS};
+  for (guint i = 0; i < G_N_ELEMENTS(types); i++) {
+    g_assert_cmpint(recover_row(f, types[i], 1, 50000, QFS_PAGES_LOW), ==, QFS_NO_SPACE);
+    g_assert_cmpint(recover_row(f, types[i], 1, 50000, QFS_PAGES_ENOUGH), ==, QFS_OK);
+    /* The node now has the row, which therefore needs no pages. */
+    g_assert_cmpint(recover_row(f, types[i], 1, 50000, QFS_PAGES_LAST), ==, QFS_OK);
+    g_assert_cmpint(recover_row(f, types[i], 2, 100, QFS_PAGES_LAST), ==, QFS_NO_SPACE);
+    g_assert_cmpint(recover_row(f, types[i], 2, 100, QFS_PAGES_FEW), ==, QFS_OK);
+  }
+}
+
 /* Returns how many consecutive 1,000-byte writes with may_use_reserve the node accepts on a
  * completely full disk. */
 static guint small_copies_taken(Fixture *f) {
@@ -938,6 +969,7 @@ int main(int argc, char **argv) {
       test_disk_reserve_is_only_for_data_that_other_nodes_have);
   ADD("ample-free-space-is-checked-only-once", test_ample_free_space_is_checked_only_once);
   ADD("full-disk-accepts-a-few-small-writes", test_full_disk_accepts_a_few_small_writes);
+  ADD("recovery-leaves-pages-for-removals", test_recovery_leaves_pages_for_removals);
   ADD("corruption-error-fails-the-node", test_corruption_error_fails_the_node);
   ADD("bad-checksum-fails-only-requests-for-that-record",
       test_bad_checksum_fails_only_requests_for_that_record);

@@ -1186,6 +1186,45 @@ static void synced_frames_are_never_dropped(Fixture *f, gconstpointer in_header)
   }
 }
 
+/* If the disk loses the writes to the WAL's first block, that block still says that the WAL is emptied. */
+static void lost_wal_header_is_detected(Fixture *f, gconstpointer data) {
+  g_autoptr(GError) error = NULL;
+  store_first_writes(f);
+  g_assert_true(f->replica->ops->checkpoint(f->replica, TRUE, NULL));
+  g_autoptr(GBytes) emptied = read_file(f, "replica.db-wal");
+  store_last_writes(f);
+  begin(f->replica);
+  g_assert_true(f->replica->ops->commit(f->replica, TRUE, NULL));
+
+  Fixture left = fixture_after_death(f);
+  gsize len;
+  g_autofree guint8 *wal = g_bytes_unref_to_data(read_file(&left, "replica.db-wal"), &len);
+  g_assert_cmpuint(g_bytes_get_size(emptied), >=, PAGE);
+  memcpy(wal, g_bytes_get_data(emptied, NULL), PAGE);
+  write_file(&left, "replica.db-wal", wal, len);
+  g_assert_null(qfs_sqlite_replica_open(left.dir, 3, FALSE, FALSE, &error));
+  g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+  end_left(&left);
+}
+
+/* Version 0.11.0 emptied the WAL of a full disk without resetting the sync point. */
+static void wal_emptied_without_reset_is_intact(Fixture *f, gconstpointer data) {
+  store_first_writes(f);
+  g_assert_true(f->replica->ops->checkpoint(f->replica, TRUE, NULL));
+  store_last_writes(f);
+  begin(f->replica);
+  g_assert_true(f->replica->ops->commit(f->replica, TRUE, NULL));
+  gsize len, synced_len;
+  g_autofree guint8 *wal = g_bytes_unref_to_data(read_file(f, "replica.db-wal"), &len);
+  g_autofree guint8 *synced = g_bytes_unref_to_data(read_file(f, "replica.db-synced"), &synced_len);
+  fixture_close(f);
+  memcpy(wal, QFS_WAL_EMPTIED, QFS_WAL_HEADER_BYTES);
+  write_file(f, "replica.db-wal", wal, len);
+  write_file(f, "replica.db-synced", synced, synced_len);
+  fixture_open(f);
+  g_assert_false(f->replica->has_lost_commits);
+}
+
 static void redo_log_is_repaired_from_its_mirror(Fixture *f, gconstpointer data) {
   store_first_writes(f);
   for (guint i = 0; i < 3; i++) {
@@ -1529,6 +1568,8 @@ int main(int argc, char **argv) {
   fault_vfs_install();
   make_sample();
   /* The tests that need syncs come first, because syncs cannot be enabled again. */
+  ADD("/storage/salvage/lost-wal-header-is-detected", lost_wal_header_is_detected);
+  ADD("/storage/salvage/wal-emptied-without-reset-is-intact", wal_emptied_without_reset_is_intact);
   ADD("/storage/salvage/corrupt-page-in-a-synced-frame", synced_frames_are_never_dropped);
   g_test_add("/storage/salvage/destroyed-header-of-a-synced-frame", Fixture, "", fixture_set_up,
              synced_frames_are_never_dropped, fixture_tear_down);

@@ -19,9 +19,8 @@ as_user=(setpriv --reuid nobody --regid "$(id -g nobody)" --clear-groups)
 cp "$QUORUMFS" "$work/quorumfs"
 QUORUMFS=daemon_of_user
 daemon_of_user() { exec "${as_user[@]}" env HOME="$work" "$work/quorumfs" "$@"; }
-# These replace the functions of tap.sh, because root cannot read the user's mount.
+# This replaces the function of tap.sh, because root cannot read the user's mount.
 serves() { grep -q '^mounted' "$work/out"; }
-is_durable() { "${as_user[@]}" grep -q '^  "sync_running" : false' "$mnt/.quorumfs/status.json"; }
 
 # Root also fills the 5 % that ext4 reserves for it, so the user cannot get a block back even between two calls.
 fill_disk() { dd if=/dev/zero of="$disk/other" bs=4k oflag=append conv=notrunc status=none 2>/dev/null; }
@@ -33,7 +32,6 @@ for end in unmount_store kill_daemon; do
   cp -r "$work/original" "$work/expected"
   mount_store || exit 1
   "${as_user[@]}" cp -r "$work/expected" "$mnt/files"
-  within 60 is_durable
   for round in {0..9}; do
     $end
     fill_disk
