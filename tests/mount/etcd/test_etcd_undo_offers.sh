@@ -6,6 +6,7 @@
 request_timeout_ms=30000
 start_etcd single && mount_host a overwrite_wait=60s,read_leases && cd "$work/a" || exit 1
 check_renames
+check_replaced_directories
 check_links "$work"
 check_second_of_a_change
 

@@ -16,11 +16,11 @@ undelete_choosing() {
 undelete_most() { undelete_choosing 'reverse | max_by(.deleted)' "$@"; }
 undelete_latest() { undelete_choosing last "$@"; }
 
-# undelete_offered PATH: runs the only offer of an undelete that must ask, as it does once `gc` has purged a tombstone.
+# undelete_offered ARGUMENT...: runs the only offer of an undelete that must ask, as after `gc` has purged a tombstone.
 undelete_offered() {
   local at
-  at=$("$QUORUMFS" undelete --json "$1" 2>&1 | jq -er '.choices | select(length == 1)[0].at') &&
-    "$QUORUMFS" undelete --at "$at" "$1" >/dev/null
+  at=$("$QUORUMFS" undelete --json "$@" 2>&1 | jq -er '.choices | select(length == 1)[0].at') &&
+    "$QUORUMFS" undelete --at "$at" "$@" >/dev/null
 }
 
 # asks PART NAME COMMAND...: checks that the command exits with 1, says PART and offers a command.

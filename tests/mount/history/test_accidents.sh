@@ -96,11 +96,11 @@ rm -r swapped && mv next swapped && rm -r swapped && undelete_choosing first swa
 is "$? $(grep -r . swapped | sort | xargs)" "0 swapped/index:old swapped/old:old" \
   "a returning directory brings no file of the one that replaced it"
 
-by_tree() { rm -r tree && mv staged tree; }
-by_files() { rm files/* && mv staged/* files; }
+by_tree() { rm -r tree && mv staged tree && undelete_offered tree "$@"; }
+by_files() { rm files/* && mv staged/* files && quorumfs undelete -q files "$@"; }
 for swap in tree files; do
   mkdir $swap staged && echo old | tee $swap/{a,upload,z} >/dev/null && touch staged/{a,z} && expected=$(describe $swap)
-  by_$swap && quorumfs undelete -q $swap --into "$work/in to"
+  by_$swap --into "$work/in to"
   is "$? $(cd "$work/in to" && describe $swap)" "0 $expected" "a removal is copied whole after the new $swap moved in"
 done
 

@@ -101,6 +101,8 @@ cp "$work/large" "$mnt/refused/" && touch "$mnt/refused/small" && rm -r "$mnt/re
 cp "$work/large" "$mnt/over" && echo new >"$mnt/new" && mv "$mnt/new" "$mnt/over"
 within 120 has_entries 1 "$mnt/discarded/large"
 collect
+# From here on, only `gc` may purge a tombstone, because `undelete` asks without one.
+"$QUORUMFS" config "$mnt" tombstone_grace=1d >/dev/null 2>&1
 kill_daemon
 mount_later 0 || exit 1
 for name in refused discarded; do
@@ -164,7 +166,8 @@ for i in range(1100):
   passes "it does not affect another directory" undelete "$mnt/other"
   passes "nor a file that has an entry" undelete --into "$work/into" "$mnt/flooded/during"
   passes "nor a tree in that directory" undelete --into "$(mktemp -d -p "$work")" "$mnt/flooded/d"
-  undelete_most "$mnt/flooded" 2>"$work/errors"
+  # An offer may name a loss, which the next sweep deletes because the range covers it. An entry stays.
+  undelete --at "$(entry_of 1 "$mnt/flooded/during")" "$mnt/flooded" 2>"$work/errors"
   is "$? $(names "$mnt/flooded")" "1 after d d/sub during" "a removal in the range fails, and the rest of it returns"
   touch "$mnt/other/during" && flood "$mnt/many/%d/file" && rm "$mnt/other/during"
   passes "a range for the whole store replaces the losses of many directories" within 120 reports_range "$mnt/other"

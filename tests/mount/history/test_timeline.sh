@@ -146,7 +146,8 @@ for source in "" "--at leases"; do
   {
     has "$(q undelete $source app)" "1 expiring key skipped" "undelete $source says that it skips an expiring key"
     is "$(ls app)" conf "which stays away"
-    q undelete $source app/leader >/dev/null
+    # The restored directory has replaced the deleted one, whose entries are now only offered.
+    if [ -z "$source" ]; then undelete_offered app/leader; else q undelete $source app/leader >/dev/null; fi
   }
   is "$(cat app/leader) $(deadline app/leader)" "me $original" "a key that is named returns with its deadline"
 done

@@ -6,6 +6,7 @@ request_timeout_ms=30000
 options=snapshot_interval=1h,overwrite_wait=60s
 mount_store $options && cd "$mnt" || exit 1
 check_renames
+check_replaced_directories
 check_links "$work"
 check_second_of_a_change
 

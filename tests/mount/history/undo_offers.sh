@@ -39,6 +39,23 @@ check_renames() {
   offer_gives twice good "previous never chooses the current content" 0 restore --at previous twice
 }
 
+check_replaced_directories() {
+  mkdir -p {site,next}/sub && echo good | tee site/sub/{edited,removed,buried} >/dev/null
+  echo draft | tee next/sub/{edited,removed,buried,later} >/dev/null
+  echo draft >next/sub/dated && q delete -q --timestamp $(((EPOCHSECONDS + 86400) * 1000 << 22)) next/sub/dated
+  echo bad >next/sub/edited && rm next/sub/{removed,buried} && mv site former && mv next site
+  offer_gives site/sub/edited draft "previous only offers a value from before a swap of directories" \
+    0 restore --at previous site/sub/edited
+  offer_gives site/sub/removed draft "so does undelete" 0 undelete site/sub/removed
+  offer_gives site/sub/dated draft "a timestamp in the future does not hide the swap" 0 undelete site/sub/dated
+  echo oops >site/sub/later && q restore -q --at previous site/sub/later
+  is "$? $(cat site/sub/later)" "0 draft" "an overwrite after the swap is undone at once"
+  rm site/sub/later
+  passes "so is a removal" q undelete site/sub/later
+  rm -r site
+  offer_gives site/sub/buried draft "the swap still counts once the directory is deleted" 0 undelete site/sub/buried
+}
+
 check_links() { # OUTSIDE: a directory outside the store.
   echo one >one && echo two >two && ln -s one link && ln -sfn two link && echo oops >link
   is "$(choose 1 get --at previous link)" two "get offers the target of a link"

@@ -399,27 +399,16 @@ def run_batch(cases):
 # ---- Reporting ----
 
 
-def known_failures():
-    lines = Path(__file__).with_name("undo_known_failures.txt").read_text().splitlines()
-    return [line for line in lines if line and not line.startswith("#")]
-
-
-def report(results, known, is_verbose):
+def report(results, is_verbose):
     """Prints one test point for each kind of command."""
     outcomes = collections.defaultdict(collections.Counter)
-    matches = collections.Counter()
     for command, outcome, line, said in results:
-        if outcome == "wrong" and (patterns := [pattern for pattern in known if re.search(pattern, line)]):
-            matches.update(patterns)
-            outcome = "known to be wrong"
         outcomes[command][outcome] += 1
         if outcome == "wrong" or is_verbose:
             print("WRONG " + line if outcome == "wrong" else line)
             print(textwrap.indent(said, "    "), flush=True)
-    for pattern in known:
-        print(f"{matches[pattern]} known failures match {pattern}")
     for command, counts in sorted(outcomes.items()):
-        print("not ok" if counts["wrong"] else "ok", f"- `{command}` gives no unexpected result")
+        print("not ok" if counts["wrong"] else "ok", f"- `{command}` gives no wrong result")
         print(", ".join(f"{count} {outcome}" for outcome, count in sorted(counts.items())))
 
 
@@ -433,7 +422,6 @@ def main():
         "--random", type=int, default=os.environ.get("HISTORIES", 0), help="try this many of 3 to 5 changes"
     )
     parser.add_argument("--match", default="", metavar="REGEX", help="skip the histories that do not match")
-    parser.add_argument("--strict", action="store_true", help="accept no known failure")
     options = parser.parse_args()
     for line in options.histories:
         if not set(line.split()) <= OPERATIONS.keys() or not line.split() or not parse([line]):
@@ -453,7 +441,7 @@ def main():
 
     with multiprocessing.Pool(JOBS) as pool:
         results = (result for batch in pool.imap_unordered(run_batch, batches_for(histories)) for result in batch)
-        report(results, [] if options.strict else known_failures(), bool(options.histories))
+        report(results, bool(options.histories))
 
 
 if __name__ == "__main__":
