@@ -19,7 +19,7 @@ The mode determines which operations count as acknowledged:
     power   Operations covered by a successful fsync(2) of the file or the directory, and successful writes with O_SYNC
             or O_DSYNC. The power fails. A key may then have its last synced version or any later one.
 
-A new file is stored with its first write, so the mount's overwrite_wait must outlast any stall of the machine.
+A truncation is stored with the first write, so the mount's overwrite_wait must outlast any stall of the machine.
 
 A subject is one key, or two keys that change together. It keeps a list of its valid states, from the last acknowledged
 one to the latest attempted one. Only one thread writes each subject, except for the shared log and the names that are
@@ -178,8 +178,7 @@ class Writer(threading.Thread):
 
     def opened(self, subject, flags):
         """Opens the subject's first key for writing."""
-        # Over etcd, open(2) with O_APPEND stores a new file at once, as ext4 does.
-        if subject.latest()[0] is ABSENT and os.environ.get("OVER_ETCD") and flags & os.O_APPEND:
+        if subject.latest()[0] is ABSENT:  # open(2) stores a new file at once, as ext4 does.
             subject.states.append((EMPTY,) + subject.latest()[1:])
         return Closing(subject.names[0], os.O_WRONLY | flags)
 

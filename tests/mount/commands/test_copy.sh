@@ -221,6 +221,6 @@ echo old >"$a/x" && ln "$a/x" "$a/y" && ln "$a/x" "$a/z" && copy -q "$a" "$work/
 rm "$a/x" && copy -q "$a" "$work/one" && echo new >>"$work/one/y"
 is "$(stat -c %h "$work/one/y") $(cat "$work/two/z")" $'2 old\nnew' \
   "when copy deletes one hard link, the other links still share the file"
-rm "$a"/[yz] "$work/one"/[yz]
+rm "$work/one"/[yz] && sync "$work/one" && rm "$a"/[yz] # The source's root directory must be the newer one.
 follows "$work/one" "$work/two"
 finish
