@@ -108,6 +108,14 @@ if is_root; then
   unmount_store
 fi
 
+mount_store || exit 1
+mkfifo "$work/stalled" && exec {stalled}<>"$work/stalled"
+dd if=/dev/zero of="$work/stalled" bs=4096 oflag=nonblock 2>/dev/null
+timeout -s KILL 60 "$QUORUMFS" lock "$mnt/stalled" sh -c 'sleep 90 & exit 3' 2>&"$stalled"
+is $? 3 "a blocked standard error does not keep the lock after a failure"
+exec {stalled}>&-
+unmount_store
+
 mount_store ro || exit 1
 fails_with 125 "Read-only" "a read-only mount is refused" lock "$mnt/k" true
 finish

@@ -45,6 +45,12 @@ for make in touch mkdir; do
   is "$(change_later "$work/a/$make" true)" 4 "all of them once the file is hers again ($make)"
 done
 
+echo x >"$work/a/shared" && chown 1:1 "$work/b/shared" && chmod 6777 "$work/b/shared" || exit 1
+passes "a writer still clears the set-ID bits of a file with a new owner" \
+  setpriv --reuid 65534 fallocate -l 9999 "$work/a/shared"
+passes "CAP_CHOWN still permits a chown" \
+  setpriv --reuid 65534 --inh-caps +chown --ambient-caps +chown chown 2 "$work/a/shared"
+
 for old in touch mkdir; do
   for new in touch mkdir; do
     name=$old-$new
