@@ -2,8 +2,9 @@
 #include "fs/multihost/first_write.h"
 #include "cluster/hybrid_clock.h"
 #include "fs/inode/deadline.h"
-#include "fs/inode/unlinked.h"
+#include "fs/inode/moves.h"
 #include "fs/multihost/coherence.h"
+#include "fs/open_files/unlinked.h"
 
 #include <fcntl.h>
 

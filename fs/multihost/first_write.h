@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "fs/open_files/open_call.h"
+#include "fs/open_files/call.h"
 
 /* Marks the attributes of a file that a `>` is about to create. All four times must be equal. */
 void qfs_first_write_mark(QfsAttr *attr);
