@@ -8,6 +8,12 @@
 #define HISTORY_AT_INO (QFS_HISTORY_INO | 1)
 #define HISTORY_SNAPSHOTS_INO (QFS_HISTORY_INO | 2)
 
+struct QfsHistoryState {
+  /* Operation handlers for all inodes that are not in a snapshot. */
+  struct fuse_lowlevel_ops live_ops;
+  QfsHistoryInodes *inodes;
+};
+
 /* A file as it was in one snapshot. It never changes. */
 typedef struct {
   guint64 snapshot;  /* Sequence number of the snapshot; 0 for a symbolic link in .quorumfs/at. */

@@ -7,7 +7,7 @@
 static struct fuse_lowlevel_ops history_ops;
 
 static const struct fuse_lowlevel_ops *live_ops(fuse_req_t req) {
-  return &((const QfsFs *)fuse_req_userdata(req))->live_ops;
+  return &((const QfsFs *)fuse_req_userdata(req))->history->live_ops;
 }
 
 /* Defines the dispatcher of one FUSE operation. If the request is for a snapshot inode and
@@ -103,7 +103,7 @@ void qfs_history_route(QfsFs *fs, struct fuse_lowlevel_ops *ops) {
     history_listing_init(&history_ops);
     g_once_init_leave(&once, 1);
   }
-  fs->live_ops = *ops;
+  fs->history->live_ops = *ops;
 #define USE(operation) (ops->operation = route_##operation)
   USE(lookup), USE(getattr), USE(readlink), USE(forget), USE(forget_multi);
   USE(open), USE(read), USE(lseek), USE(release), USE(poll), USE(fsync), USE(ioctl);

@@ -1,6 +1,7 @@
 /* listing_filter.c - hides the names that are added during a listing. See listing_filter.h. */
 #include "fs/inode/listing_filter.h"
 
+#include "fs/inode/inode_private.h"
 #include "fs/inode/path.h"
 
 #include <string.h>
@@ -39,7 +40,7 @@ QfsListingFilter *qfs_listing_filter_new_locked(QfsFs *fs, QfsInode *dir) {
 
 void qfs_listing_filter_free_locked(QfsListingFilter *filter) {
   filter->dir->listings = g_slist_remove(filter->dir->listings, filter);
-  filter->fs->listing_filter_bytes -= filter->bytes;
+  filter->fs->inodes->listing_filter_bytes -= filter->bytes;
   g_tree_unref(filter->keys);
   g_free(filter->reached);
   g_free(filter->uncertain);
@@ -60,14 +61,14 @@ void qfs_listing_filters_note_locked(QfsFs *fs, const char *key, gboolean was_ab
     if (g_strcmp0(key, filter->uncertain) <= 0 || g_tree_lookup_node(filter->keys, key) != NULL)
       continue;
     const gboolean is_full =
-        filter->bytes >= LISTING_BYTES_MAX || fs->listing_filter_bytes >= MOUNT_BYTES_MAX;
+        filter->bytes >= LISTING_BYTES_MAX || fs->inodes->listing_filter_bytes >= MOUNT_BYTES_MAX;
     filter->has_overflowed |= is_full;
     /* A program that removes the names that it has read needs no memory. */
     if (!was_absent && (is_full || g_strcmp0(key, filter->reached) <= 0)) {
       doubt_up_to(filter, key);
     } else if (!is_full) {
       filter->bytes += cost_of(key);
-      fs->listing_filter_bytes += cost_of(key);
+      fs->inodes->listing_filter_bytes += cost_of(key);
       g_tree_insert(filter->keys, g_strdup(key), GINT_TO_POINTER(was_absent));
     }
   }
@@ -82,7 +83,7 @@ static void forget_before(QfsListingFilter *filter, const char *limit) {
     if (!g_tree_node_value(node))
       doubt_up_to(filter, key);
     filter->bytes -= cost_of(key);
-    filter->fs->listing_filter_bytes -= cost_of(key);
+    filter->fs->inodes->listing_filter_bytes -= cost_of(key);
     g_tree_remove(filter->keys, key);
   }
 }

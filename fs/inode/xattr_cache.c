@@ -1,5 +1,6 @@
 /* xattr_cache.c - drops large lists of extended attributes from inodes. */
 #include "fs/inode/xattr_cache.h"
+#include "fs/inode/inode_private.h"
 #include "fs/util/acl.h"
 #include "storage/record/xattrs.h"
 
@@ -70,15 +71,15 @@ static void dequeue_locked(QfsFs *fs, QfsInode *inode) {
   QfsXattrUse *use = &inode->xattr_use;
   if (use->cached_bytes == 0)
     return;
-  g_queue_unlink(&fs->xattr_cache, &use->link);
-  fs->xattr_cache_bytes -= use->cached_bytes;
+  g_queue_unlink(&fs->inodes->xattr_cache, &use->link);
+  fs->inodes->xattr_cache_bytes -= use->cached_bytes;
   use->cached_bytes = 0;
 }
 
 static void set_fixed_locked(QfsFs *fs, QfsInode *inode, gsize bytes) {
-  fs->xattr_fixed_bytes -= inode->xattr_use.fixed_bytes;
+  fs->inodes->xattr_fixed_bytes -= inode->xattr_use.fixed_bytes;
   inode->xattr_use.fixed_bytes = bytes > QFS_XATTRS_SMALL_BYTES ? bytes : 0;
-  fs->xattr_fixed_bytes += inode->xattr_use.fixed_bytes;
+  fs->inodes->xattr_fixed_bytes += inode->xattr_use.fixed_bytes;
 }
 
 void qfs_xattr_cache_remove_locked(QfsFs *fs, QfsInode *inode) {
@@ -120,10 +121,11 @@ void qfs_xattr_cache_update_locked(QfsFs *fs, QfsInode *inode) {
     return;
   inode->xattr_use.cached_bytes = bytes;
   inode->xattr_use.link.data = inode;
-  g_queue_push_tail_link(&fs->xattr_cache, &inode->xattr_use.link);
-  fs->xattr_cache_bytes += bytes;
-  while (fs->xattr_cache_bytes > QFS_XATTR_CACHE_BYTES && fs->xattr_cache.length > 1) {
-    QfsInode *oldest = g_queue_peek_head(&fs->xattr_cache);
+  g_queue_push_tail_link(&fs->inodes->xattr_cache, &inode->xattr_use.link);
+  fs->inodes->xattr_cache_bytes += bytes;
+  while (fs->inodes->xattr_cache_bytes > QFS_XATTR_CACHE_BYTES &&
+         fs->inodes->xattr_cache.length > 1) {
+    QfsInode *oldest = g_queue_peek_head(&fs->inodes->xattr_cache);
     dequeue_locked(fs, oldest);
     qfs_record_trim_xattrs(&oldest->record);
   }

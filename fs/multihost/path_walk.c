@@ -1,5 +1,6 @@
 /* path_walk.c - tracks the current system call of each client thread. */
 #include "fs/multihost/path_walk.h"
+#include "fs/multihost/multihost_private.h"
 
 #include <linux/fuse.h>
 
@@ -67,7 +68,7 @@ gint64 qfs_path_walk_note_request(QfsFs *fs, const struct fuse_buf *request) {
   if (thread == 0)
     return qfs_boottime_us();
   QFS_LOCK_SCOPE(fs);
-  Walk *walk = &fs->walks->slots[thread % SLOTS];
+  Walk *walk = &fs->multihost->walks->slots[thread % SLOTS];
   if (walk->thread != thread)
     *walk = (Walk){.thread = thread};
   if (!continues_locked(fs, walk, header))
@@ -83,7 +84,7 @@ gint64 qfs_path_walk_note_request(QfsFs *fs, const struct fuse_buf *request) {
 }
 
 void qfs_path_walk_note_answer_locked(const QfsCall *call) {
-  Walk *walk = &call->fs->walks->slots[call->thread % SLOTS];
+  Walk *walk = &call->fs->multihost->walks->slots[call->thread % SLOTS];
   if (walk->thread == call->thread) {
     walk->reported = call->inode->ino;
     walk->reported_us = g_get_monotonic_time();

@@ -1,0 +1,13 @@
+/* ops_private.h - the part of a mount's state that only fs/ops uses. fs.c creates and frees it. */
+#pragma once
+
+#include "fs/fuse/fs_private.h"
+
+/* "Under lock" refers to fs->lock. */
+struct QfsOpsState {
+  /* Tracks small writes that are stored separately from their chunks. The pointer is constant. */
+  QfsPatches *patches;
+  GQueue dir_handles;    /* Under lock: the handles of all open directories. */
+  gboolean direct_reads; /* See QfsFsConfig; constant. */
+  GQueue lock_owners; /* Under lock: the lock owners that may hold a file lock (fs/ops/lock.h). */
+};
