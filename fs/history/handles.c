@@ -25,7 +25,7 @@ static void get(QfsCall *call, const char *key, QfsCallDone done) {
 static void list_next_page(gpointer data) {
   Search *op = data;
   g_autofree char *key = g_queue_pop_head(&op->pages);
-  if (key == NULL || g_atomic_int_get(&op->call.fs->closing)) {
+  if (key == NULL || g_atomic_int_get(&op->call.fs->is_unmounting)) {
     qfs_call_reply_errno(&op->call, ESTALE);
     return;
   }

@@ -41,7 +41,7 @@ QfsFlow qfs_first_write_await_locked(QfsOpenCall *open) {
   if (now_us >= until_us)
     return QFS_PROCEED;
   if (qfs_coherence_is_marked_locked(fs, inode->key, inode->multihost.asked)) {
-    qfs_fs_defer_locked(fs, refresh, call);
+    qfs_fs_run_after_unlock_locked(fs, refresh, call);
     return QFS_SUSPENDED;
   }
   qfs_call_wake_at(call, until_us);

@@ -13,11 +13,11 @@ struct QfsOpenFilesState {
   GSList *abandoned;
   /* Under lock: the closed handles whose deferred truncation is being stored, oldest
    * first. */
-  GQueue closings;
-  /* Under lock: sequence number of the handle that was added to `closings` last. */
-  guint64 last_closing;
+  GQueue closed_handles;
+  /* Under lock: sequence number of the handle that was added to `closed_handles` last. */
+  guint64 last_close_number;
   /* Under lock: the handles that have an overwrite hold, earliest deadline first
    * (fs/open_files/overwrite_hold.h). */
-  GQueue holds;
-  gboolean holds_armed; /* Under lock: TRUE while a timer is set to expire holds. */
+  GQueue overwrite_holds;
+  gboolean overwrite_holds_armed; /* Under lock: TRUE while a timer is set to expire holds. */
 };
