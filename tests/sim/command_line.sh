@@ -26,7 +26,7 @@ check "the store's own source has no mutations" \
 
 # Newer versions of GLib print the list as TAP comments.
 list() { "$sim" "$@" --list | sed -nE 's|^(# )?/|/|p' | sort; }
-scenarios=$(list --directed)
+scenarios=$(list --scenarios)
 check "a path selects exactly the scenarios below it" \
   "$(list --scenario /listing)" "$(grep '^/listing/' <<<"$scenarios")"
 check "every scenario that a mutation names exists" \

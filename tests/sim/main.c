@@ -19,7 +19,7 @@ const char *sim_mutation;
 
 static struct {
   gint64 seeds, start, seed;
-  gboolean unlimited, history, verbose, trace, until_failure, directed, list, coarse;
+  gboolean unlimited, history, verbose, trace, until_failure, all_scenarios, list, coarse;
   char *storage;
   gint jobs, nodes, replicas, tail;
   gint timeout_s; /* CPU seconds after which a seed counts as hanging. */
@@ -247,10 +247,10 @@ int main(int argc, char **argv) {
        "Trace lines in each section of a failure report (default: 40)", "N"},
       {"verbose", 'v', 0, G_OPTION_ARG_NONE, &arguments.verbose,
        "Print a line for each seed, and the number of faults of each kind", NULL},
-      {"directed", 0, 0, G_OPTION_ARG_NONE, &arguments.directed,
+      {"scenarios", 0, 0, G_OPTION_ARG_NONE, &arguments.all_scenarios,
        "Run the scripted scenarios instead of random seeds", NULL},
       {"list", 0, 0, G_OPTION_ARG_NONE, &arguments.list,
-       "With --directed: list the scenarios instead of running them", NULL},
+       "With --scenarios: list the scenarios instead of running them", NULL},
       {"scenario", 0, 0, G_OPTION_ARG_STRING, &arguments.scenario,
        "Run only this scenario, or all scenarios below this path", "/PATH"},
       {"search", 0, 0, G_OPTION_ARG_INT, &arguments.depth,
@@ -287,8 +287,9 @@ int main(int argc, char **argv) {
                                           : "see tests/sim/mutations");
     return 2;
   }
-  if (arguments.directed || arguments.scenario != NULL)
-    return harness_run_directed(argv[0], arguments.scenario, arguments.tap != NULL, arguments.list);
+  if (arguments.all_scenarios || arguments.scenario != NULL)
+    return harness_run_scenarios(argv[0], arguments.scenario, arguments.tap != NULL,
+                                 arguments.list);
   if (arguments.depth > 0 || arguments.replay != NULL)
     return search_run(&(SearchOptions){.nodes = (guint)arguments.nodes,
                                        .replicas = (guint)arguments.replicas,

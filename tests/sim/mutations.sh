@@ -19,7 +19,7 @@ usage() {
 Usage: tests/sim/mutations.sh [--seeds N] [--jobs J] [--hints] [--tap] [NAME]...
 
 Breaks the rules of cluster/ and storage/, one at a time (tests/sim/mutations), and runs the simulator on each until
-something fails that passes with the rule: a scenario that is written out (sim --directed), or one of at most N seeds
+something fails that passes with the rule: a scenario that is written out (sim --scenarios), or one of at most N seeds
 (default $seeds) of survivable faults and as many of unlimited ones (a fifth of that on SQLite, for rules of storage/).
 Prints a line for each with what caught it; the last line is "N mutations, M caught". J of them run at a time. --hints
 notes what was found in the mutation's first line.
@@ -90,13 +90,13 @@ passes_with_all_rules() {
   } 3>>"$passed"
 }
 
-# directed NAME SCENARIO...: prints the first scenario that fails with the mutation and passes without it, and its
+# try_scenarios NAME SCENARIO...: prints the first scenario that fails with the mutation and passes without it, and its
 # failure.
-directed() {
+try_scenarios() {
   local name=$1 scenario out
   shift
   for scenario; do
-    out=$(ulimit -t 30 && "$sim" --break "$name" --scenario "$scenario" --tap directed 2>&1) && continue
+    out=$(ulimit -t 30 && "$sim" --break "$name" --scenario "$scenario" --tap scenarios 2>&1) && continue
     passes_with_all_rules "$scenario" || continue
     printf '%s: %s\n' "$scenario" "$(grep -m 1 -o -E 'assertion failed.*|ERROR:.*' <<<"$out" | cut -c 1-160)"
     return 0
@@ -110,14 +110,14 @@ catch() {
   read -ra hint < <(hint_of "$name")
   case ${hint[0]-} in
   /*)
-    if directed "$name" "${hint[0]}"; then return 0; fi
+    if try_scenarios "$name" "${hint[0]}"; then return 0; fi
     hint=()
     ;;
   ?*) if try "$name" "${hint[0]}" 1 "${hint[@]:1}"; then return 0; fi ;;
   esac
   [ -n "$hints" ] ||
     echo "# the hint for $name is missing or out of date; 'tests/sim/mutations.sh --hints $name' updates it" >&2
-  if directed "$name" "${scenarios[@]}"; then return 0; fi
+  if try_scenarios "$name" "${scenarios[@]}"; then return 0; fi
   # Mutations of the storage layer need SQLite, because the simulator's storage model does not contain them.
   case $name in storage_*) storage=(--storage sqlite) n=$((seeds / 5)) first=20 ;; esac
   [ "$first" -lt "$n" ] || first=$n
@@ -128,7 +128,7 @@ catch() {
 }
 
 # Newer versions of GLib print the list as TAP comments.
-mapfile -t scenarios < <("$sim" --directed --list | sed -nE 's|^(# )?/|/|p')
+mapfile -t scenarios < <("$sim" --scenarios --list | sed -nE 's|^(# )?/|/|p')
 [ -z "$tap" ] || echo "1..${#only[@]}"
 caught=0 reported=0
 # Reports the results that are available so far, in the order of the names.

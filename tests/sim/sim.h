@@ -13,7 +13,7 @@
  *   faults*.c, triggers.c        the choice and timing of faults
  *   history.c                   the record of operations and their results
  *   check*.c, linear.c          the checks of those results
- *   scenario.c, walk.c          the phases of one seed, and the directory rename workload
+ *   phases.c, walk.c            the phases of one seed, and the directory rename workload
  *   main.c, jobs.c, trace_summary.c     running many seeds and reporting failures
  *
  * Invariants:
@@ -240,7 +240,7 @@ void sim_node_salvage(Sim *sim, SimNode *node, const QfsMessage *hello);
 /* Ends the node's process immediately. The coordinator is notified after a short delay. */
 void sim_node_crash(Sim *sim, guint number, const char *reason);
 
-/* ---- scenario.c ---- */
+/* ---- phases.c ---- */
 
 /* Returns the kind of storage that the seed uses. */
 SimStorage sim_storage_of(const SimOptions *options, guint64 seed);

@@ -97,7 +97,7 @@
  *       (EQ) expiring.c: due_file_renewed
  * - Every request is answered by its deadline. Twice that time is allowed while nodes are being
  *   removed from the in-sync set and a majority responds.
- *       (E) client.c, directed_slow.c: deadline_ignored
+ *       (E) client.c, scenarios/slow.c: deadline_ignored
  * - With several hosts, every name has a parent directory, no directory is its own ancestor, and
  *   no inode number is issued twice.
  *       (E) hosts_model.c: parent_not_locked, ancestors_not_locked

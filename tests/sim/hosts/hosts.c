@@ -264,7 +264,7 @@ static void test_mix(gconstpointer data) {
     g_assert_true(mix->weight[action] == 0 || tally.done[action] >= seeds / 10);
 }
 
-void directed_hosts_add(void) {
+void add_hosts_scenarios(void) {
   for (guint i = 0; i < G_N_ELEMENTS(mixes); i++)
     harness_add_with_data(mixes[i].path, &mixes[i], test_mix);
 }

@@ -1,7 +1,7 @@
 /* client.h - a simulated client that runs one operation at a time.
  *
  * The client owns the requests of its current operation and the bytes read so far. workload.c
- * and scenario.c choose the operations, and history.c checks the answers.
+ * and phases.c choose the operations, and history.c checks the answers.
  *
  * A get is one GET request followed by READ requests until the value is complete. It restarts if
  * part of the value is overwritten in between. A staged write is a series of STAGE requests

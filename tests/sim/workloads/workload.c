@@ -14,7 +14,7 @@
 #define TREE_DIR "1000003"
 
 struct SimClients {
-  /* The last client runs the single operations that scenario.c requests. */
+  /* The last client runs the single operations that phases.c requests. */
   SimClient client[CLIENTS_MAX + 1];
   guint n;
   guint next_group;
@@ -356,7 +356,7 @@ gboolean sim_clients_are_idle(Sim *sim) {
   return sim->clients->left == 0;
 }
 
-/* ---- Single operations that scenario.c requests ---- */
+/* ---- Single operations that phases.c requests ---- */
 
 static SimClient *asked_client(Sim *sim) {
   SimClient *client = &sim->clients->client[CLIENTS_MAX];

@@ -16,8 +16,8 @@
  *   `b`, and the file of a paused writer appears empty or partly written.
  * - A write that consists of several requests (aio, copy) grows the file in steps, and stat(2)
  *   reports the intermediate sizes.
- * - A new file is stored with its first write. An open with O_RDWR needs the file to exist in
- *   the store, and may therefore find it empty.
+ * - A new file is stored before its first write. An open with O_RDWR may therefore find it
+ *   empty.
  */
 #include "crossing.h"
 

@@ -1,4 +1,4 @@
-/* directed_transactions.c - tests that a transaction on several keys is atomic, whichever of its
+/* transactions.c - tests that a transaction on several keys is atomic, whichever of its
  * nodes keep their data in a failure (atomic_batch.c, write.c). */
 #include "harness.h"
 
@@ -569,7 +569,7 @@ static void test_repair_does_not_precede_the_intent(void) {
   harness_free(harness);
 }
 
-void directed_transactions_add(void) {
+void add_transactions_scenarios(void) {
   harness_add("/transactions/repair-does-not-precede-the-intent",
               test_repair_does_not_precede_the_intent);
   harness_add("/transactions/intent-includes-earlier-transaction-on-same-key",

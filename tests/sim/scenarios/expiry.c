@@ -1,7 +1,7 @@
-/* directed_expiry.c - tests that the embedded engine lists every deadline and deletes only due files,
+/* expiry.c - tests that the embedded engine lists every deadline and deletes only due files,
  * through kills, power failures and lost nodes. hosts/hosts.c tests the rules in detail. */
-#include "harness.h"
 #include "storage/record/expiry.h"
+#include "harness.h"
 #include "tests/sim/random.h"
 
 #define SEEDS 20
@@ -127,7 +127,7 @@ static void test_agrees_with_a_model_through_faults(void) {
   }
 }
 
-void directed_expiry_add(void) {
+void add_expiry_scenarios(void) {
   harness_add("/expiry/agrees-with-a-model-through-faults",
               test_agrees_with_a_model_through_faults);
 }

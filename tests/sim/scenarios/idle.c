@@ -1,4 +1,4 @@
-/* directed_idle.c - tests the loss of nodes while the daemon is stopped
+/* idle.c - tests the loss of nodes while the daemon is stopped
  * (cluster/embedded/membership/idle.c). Durable data must stay available whichever minority of
  * nodes is missing. A key with a write that was not yet durable must never return an older
  * version. */
@@ -446,7 +446,7 @@ static void test_collection_does_not_wait_for_a_trickle(void) {
   harness_free(harness);
 }
 
-void directed_idle_add(void) {
+void add_idle_scenarios(void) {
   harness_add("/idle/trickle/renames-are-synced-without-storing-marks",
               test_renames_are_synced_without_storing_marks);
   harness_add("/idle/trickle/store-is-idle-soon-after-renames",

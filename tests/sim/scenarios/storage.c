@@ -1,4 +1,4 @@
-/* directed_storage.c - tests a single SQLite replica on simulated files with I/O errors, power
+/* storage.c - tests a single SQLite replica on simulated files with I/O errors, power
  * failures and damaged pages (sim_vfs.h). */
 #include "harness.h"
 #include "storage/log/write_buffer.h"
@@ -713,7 +713,7 @@ static void test_failed_openings_damage_no_page(void) {
   disk_end(&disk);
 }
 
-void directed_storage_add(void) {
+void add_storage_scenarios(void) {
   harness_add("/storage/failed-openings-damage-no-page", test_failed_openings_damage_no_page);
   harness_add("/storage/ignored-read-error-fails-the-transaction",
               test_ignored_read_error_fails_the_transaction);

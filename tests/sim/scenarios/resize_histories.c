@@ -1,4 +1,4 @@
-/* directed_resize_histories.c - random short histories in which the store is being resized.
+/* resize_histories.c - random short histories in which the store is being resized.
  *
  * The search (tests/sim/search) has a fixed layout and only small values. These histories check the
  * same contract, with the same model of two keys, while nodes are added or removed and with values
@@ -669,7 +669,7 @@ static void test_lost_writes(void) {
   play_seeds(LOST_WRITES_FROM, DEFAULT_SEEDS, 0, 0);
 }
 
-void directed_resize_histories_add(void) {
+void add_resize_histories_scenarios(void) {
   harness_add("/resize-histories/lost-writes", test_lost_writes);
   harness_add("/resize-histories/random", test_random);
   harness_add("/resize-histories/guided", test_guided);

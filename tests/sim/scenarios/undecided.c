@@ -1,4 +1,4 @@
-/* directed_undecided.c - scenarios in which a recent write is corrupt when the store starts, and
+/* undecided.c - scenarios in which a recent write is corrupt when the store starts, and
  * histories in which the search (tests/sim/search) has found a fault. */
 #include "harness.h"
 #include "tests/sim/search/play.h"
@@ -630,7 +630,7 @@ static void test_missing_replica_may_be_corrupt_too(void) {
   harness_free(harness);
 }
 
-void directed_undecided_add(void) {
+void add_undecided_scenarios(void) {
   harness_add("/undecided/missing-replica-may-be-corrupt-too",
               test_missing_replica_may_be_corrupt_too);
   harness_add("/undecided/write-does-not-block-the-catchup", test_write_does_not_block_the_catchup);

@@ -1,4 +1,4 @@
-/* directed_partial_start.c - tests partial starts, which refuse writes and serve reads of the keys
+/* partial_start.c - tests partial starts, which refuse writes and serve reads of the keys
  * that are not blocked by missing nodes. An unacknowledged write to such a key must be discarded if
  * it turns up later on a returning node (partial_starts.c). */
 #include "harness.h"
@@ -637,7 +637,7 @@ static void test_eviction_reuses_no_timestamp_or_number(void) {
   harness_free(harness);
 }
 
-void directed_partial_start_add(void) {
+void add_partial_start_scenarios(void) {
   harness_add("/partial-start/eviction-reuses-no-timestamp-or-number",
               test_eviction_reuses_no_timestamp_or_number);
   harness_add("/partial-start/resize-finds-no-discarded-row", test_resize_finds_no_discarded_row);

@@ -1,4 +1,4 @@
-/* directed_directories.c - tests directory renames, inode numbers, and deletions inside
+/* directories.c - tests directory renames, inode numbers, and deletions inside
  * directories that are moved or created again (directories.c). */
 #include "cluster/rules/files.h"
 #include "harness.h"
@@ -364,7 +364,7 @@ static void test_files_are_found_by_inode_number(void) {
   harness_free(harness);
 }
 
-void directed_directories_add(void) {
+void add_directories_scenarios(void) {
   harness_add("/directories/files-are-found-by-inode-number", test_files_are_found_by_inode_number);
   harness_add("/directories/exchange-with-an-ancestor-is-refused",
               test_exchange_with_an_ancestor_is_refused);

@@ -1,4 +1,4 @@
-/* directed_orphans.c - tests that a lost directory is created again for its surviving files, and
+/* orphans.c - tests that a lost directory is created again for its surviving files, and
  * that a deleted directory is not (lost_directories.c). Also tests that a power failure detaches no
  * synced file from the root (tree_order.c). */
 #include "harness.h"
@@ -356,7 +356,7 @@ static void test_synced_files_keep_a_path_after_random_changes(void) {
   }
 }
 
-void directed_orphans_add(void) {
+void add_orphans_scenarios(void) {
   harness_add("/orphans/tree-moved-into-new-directory-keeps-a-path",
               test_tree_moved_into_new_directory_keeps_a_path);
   harness_add("/orphans/tree-moved-out-of-removed-directory-keeps-a-path",

@@ -1,4 +1,4 @@
-/* directed_catchup.c - tests the catch-up of returning nodes, and listings while a node lags
+/* catchup.c - tests the catch-up of returning nodes, and listings while a node lags
  * (catchup.c, cluster/embedded/requests/list.c). */
 #include "harness.h"
 
@@ -418,7 +418,7 @@ static void test_only_a_failure_causes_a_comparison(void) {
   harness_free(harness);
 }
 
-void directed_catchup_add(void) {
+void add_catchup_scenarios(void) {
   harness_add("/catchup/slow-node-draws-level", test_slow_node_draws_level);
   harness_add("/catchup/only-a-failure-causes-a-comparison",
               test_only_a_failure_causes_a_comparison);

@@ -1,4 +1,4 @@
-/* directed_disk_space.c - tests full disks on nodes that no other node can replace (disk_space.c).
+/* disk_space.c - tests full disks on nodes that no other node can replace (disk_space.c).
  * Writes must fail with QFS_NO_SPACE, but deletes and restarts must still work. */
 #include "cluster/embedded/core/core.h"
 #include "harness.h"
@@ -167,7 +167,7 @@ static void test_full_node_fails_under_steady_writes(void) {
   harness_free(harness);
 }
 
-void directed_disk_space_add(void) {
+void add_disk_space_scenarios(void) {
   harness_add("/disk-space/full-node-fails-under-steady-writes",
               test_full_node_fails_under_steady_writes);
   harness_add("/disk-space/node-on-a-shared-full-disk-stays-in-sync",

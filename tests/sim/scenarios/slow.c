@@ -1,4 +1,4 @@
-/* directed_slow.c - tests when the store waits for hanging disks or unreachable nodes, and when
+/* slow.c - tests when the store waits for hanging disks or unreachable nodes, and when
  * it continues without them (liveness.c). */
 #include "harness.h"
 
@@ -623,7 +623,7 @@ static void test_purges_delay_no_write_for_long(void) {
   harness_free(harness);
 }
 
-void directed_slow_add(void) {
+void add_slow_scenarios(void) {
   harness_add("/slow/scans-drop-no-node", test_scans_drop_no_node);
   harness_add("/slow/purges-delay-no-write-for-long", test_purges_delay_no_write_for_long);
   harness_add("/slow/put-waits-while-a-slow-node-rejoins",

@@ -1,4 +1,4 @@
-/* directed_trash.c - tests what the trash keeps and discards
+/* trash.c - tests what the trash keeps and discards
  * (cluster/embedded/replication/trash.h). */
 #include "cluster/trash_losses.h"
 #include "harness.h"
@@ -716,7 +716,7 @@ static void test_full_node_outside_discards_nothing(void) {
   harness_free(harness);
 }
 
-void directed_trash_add(void) {
+void add_trash_scenarios(void) {
   harness_add("/trash/full-node-outside-discards-nothing", test_full_node_outside_discards_nothing);
   harness_add("/trash/expiry-mark-goes-with-last-snapshot",
               test_expiry_mark_goes_with_last_snapshot);

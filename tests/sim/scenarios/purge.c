@@ -1,4 +1,4 @@
-/* directed_purge.c - tests the removal of tombstones and stray rows when delayed or duplicate
+/* purge.c - tests the removal of tombstones and stray rows when delayed or duplicate
  * requests arrive afterwards (cluster/embedded/gc/tombstone_gc.c, strays.c, node_rpc.c). */
 #include "harness.h"
 
@@ -283,7 +283,7 @@ static void test_short_mount_collects_if_overdue(void) {
   }
 }
 
-void directed_purge_add(void) {
+void add_purge_scenarios(void) {
   harness_add("/purge/short-mount-collects-if-overdue", test_short_mount_collects_if_overdue);
   harness_add("/purge/intents-carry-no-durable-records", test_intents_carry_no_durable_records);
   harness_add("/purge/stalled-collection-is-reported", test_stalled_collection_is_reported);

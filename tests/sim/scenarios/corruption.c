@@ -1,4 +1,4 @@
-/* directed_corruption.c - tests how reads, writes, catch-up and garbage collection deal with corrupt
+/* corruption.c - tests how reads, writes, catch-up and garbage collection deal with corrupt
  * rows (repair.c, cluster/embedded/gc/tombstone_gc.c). */
 #include "harness.h"
 
@@ -975,7 +975,7 @@ static void test_short_page_recreates_no_directory(void) {
   harness_free(harness);
 }
 
-void directed_corruption_add(void) {
+void add_corruption_scenarios(void) {
   harness_add("/corruption/short-page-recreates-no-directory",
               test_short_page_recreates_no_directory);
   harness_add("/corruption/corrupt-recent-writes-on-two-nodes-do-not-block",

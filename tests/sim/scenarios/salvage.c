@@ -1,4 +1,4 @@
-/* directed_salvage.c - tests corrupt pages, the placeholders that a salvage leaves in their place,
+/* salvage.c - tests corrupt pages, the placeholders that a salvage leaves in their place,
  * and files of which no good copy remains (storage/sqlite/salvage.h, repair.c). */
 #include "harness.h"
 
@@ -582,7 +582,7 @@ static void test_older_version_does_not_replace_placeholder(void) {
   harness_free(harness);
 }
 
-void directed_salvage_add(void) {
+void add_salvage_scenarios(void) {
   harness_add("/salvage/recovery-uses-node-that-returns-during-its-scan",
               test_recovery_uses_node_that_returns_during_its_scan);
   static const struct {

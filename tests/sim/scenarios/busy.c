@@ -1,4 +1,4 @@
-/* directed_busy.c - tests that background jobs keep up in a store that never rests (busy_store.h).
+/* busy.c - tests that background jobs keep up in a store that never rests (busy_store.h).
  *
  * Every job must follow three rules:
  * - It waits only for work that began before it. It must therefore end within a time limit.
@@ -491,7 +491,7 @@ static gboolean applies(const Scenario *scenario, BusyPauses pauses) {
   return pauses != BUSY_NO_PAUSES || !g_str_has_suffix(scenario->name, "-source");
 }
 
-void directed_busy_add(void) {
+void add_busy_scenarios(void) {
   static const char *const pause_names[BUSY_PAUSE_KINDS] = {"no-pauses", "short-pauses",
                                                             "long-pauses"};
   g_autofree char *known_failures = NULL;

@@ -1,4 +1,4 @@
-/* directed_one_node.c - tests that a disk fault on one node affects only that node. The store
+/* one_node.c - tests that a disk fault on one node affects only that node. The store
  * must finish its current task and keep serving, and the node must return by itself when its
  * disk has recovered.
  *
@@ -270,7 +270,7 @@ static void cross(gconstpointer data) {
   harness_free(harness);
 }
 
-void directed_one_node_add(void) {
+void add_one_node_scenarios(void) {
   for (guint i = 0; i < G_N_ELEMENTS(steps) * G_N_ELEMENTS(faults); i++) {
     g_autofree char *path = g_strdup_printf("/one-node/%s/%s", steps[i / G_N_ELEMENTS(faults)].name,
                                             faults[i % G_N_ELEMENTS(faults)].name);

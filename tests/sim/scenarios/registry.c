@@ -1,4 +1,4 @@
-/* directed.c - registers and runs the scripted scenarios, which cover situations that random
+/* registry.c - registers and runs the scripted scenarios, which cover situations that random
  * faults produce too rarely (see harness.h).
  *
  * Each scenario is a separate test point. The first failure ends the process.
@@ -35,44 +35,44 @@ void harness_add_known_failure(const char *path, GTestFunc scenario) {
     harness_add(path, scenario);
 }
 
-int harness_run_directed(char *program, const char *path, gboolean tap, gboolean list) {
+int harness_run_scenarios(char *program, const char *path, gboolean tap, gboolean list) {
   char quiet[] = "-q", points[] = "--tap", names[] = "-l";
   char *arguments[] = {program, list ? names : tap ? points : quiet, NULL};
   char **argv = arguments;
   int argc = 2;
   g_test_init(&argc, &argv, NULL);
   requested_path = path;
-  directed_transactions_add();
-  directed_recovery_add();
-  directed_resize_add();
-  directed_resize_histories_add();
-  directed_directories_add();
-  directed_corruption_add();
-  directed_undecided_add();
-  directed_lost_write_add();
-  directed_salvage_add();
-  directed_purge_add();
-  directed_partial_start_add();
-  directed_catchup_add();
-  directed_chunks_add();
-  directed_one_node_add();
-  directed_slow_add();
-  directed_idle_add();
-  directed_disk_space_add();
-  directed_history_add();
-  directed_expiry_add();
-  directed_trash_add();
-  directed_orphans_add();
-  directed_listing_add();
-  directed_storage_add();
-  directed_hosts_add();
+  add_transactions_scenarios();
+  add_recovery_scenarios();
+  add_resize_scenarios();
+  add_resize_histories_scenarios();
+  add_directories_scenarios();
+  add_corruption_scenarios();
+  add_undecided_scenarios();
+  add_lost_write_scenarios();
+  add_salvage_scenarios();
+  add_purge_scenarios();
+  add_partial_start_scenarios();
+  add_catchup_scenarios();
+  add_chunks_scenarios();
+  add_one_node_scenarios();
+  add_slow_scenarios();
+  add_idle_scenarios();
+  add_disk_space_scenarios();
+  add_history_scenarios();
+  add_expiry_scenarios();
+  add_trash_scenarios();
+  add_orphans_scenarios();
+  add_listing_scenarios();
+  add_storage_scenarios();
+  add_hosts_scenarios();
   /* These simulations are slow, so they run only on request, as separate tests. */
   if (path != NULL || list) {
-    directed_busy_add();
-    directed_etcd_add();
+    add_busy_scenarios();
+    add_etcd_scenarios();
   }
   if (n_registered == 0) {
-    g_printerr("sim: no scenario matches '%s'; --directed --list shows all scenarios\n", path);
+    g_printerr("sim: no scenario matches '%s'; --scenarios --list shows all scenarios\n", path);
     return 2;
   }
   return g_test_run();

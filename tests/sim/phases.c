@@ -1,4 +1,4 @@
-/* scenario.c - contains the event loop and the phases of one simulated run.
+/* phases.c - contains the event loop and the phases of one simulated run.
  *
  * A run has these phases. After each phase with faults, the store must become idle and the
  * replicas of each key must agree.

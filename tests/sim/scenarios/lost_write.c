@@ -1,4 +1,4 @@
-/* directed_lost_write.c - tests that reads notice a write that one disk has lost
+/* lost_write.c - tests that reads notice a write that one disk has lost
  * (cluster/embedded/reads/read_record.c, cluster/embedded/requests/list.c).
  *
  * Any node may be asked first, so the scenarios let the nodes lose the write in turn.
@@ -504,7 +504,7 @@ static void test_stand_in_keeps_a_lost_write(void) {
   harness_free(harness);
 }
 
-void directed_lost_write_add(void) {
+void add_lost_write_scenarios(void) {
   harness_add("/lost-write/stand-in-keeps-a-lost-write", test_stand_in_keeps_a_lost_write);
   harness_add("/lost-write/no-change-builds-on-a-lost-directory",
               test_no_change_builds_on_a_lost_directory);

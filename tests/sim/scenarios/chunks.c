@@ -1,4 +1,4 @@
-/* directed_chunks.c - tests chunks whose record is missing, not yet written or deleted
+/* chunks.c - tests chunks whose record is missing, not yet written or deleted
  * (object.c, cluster/embedded/gc/chunk_gc.c). */
 #include "cluster/embedded/core/core.h"
 #include "cluster/embedded/membership/pending_work.h"
@@ -412,7 +412,7 @@ static void test_full_node_does_not_resurrect_renamed_value(void) {
   harness_free(harness);
 }
 
-void directed_chunks_add(void) {
+void add_chunks_scenarios(void) {
   harness_add("/chunks/gc-keeps-chunks-in-flight", test_gc_keeps_chunks_in_flight);
   harness_add("/chunks/gc-proves-nothing-after-an-outage", test_gc_proves_nothing_after_an_outage);
   harness_add_with_data("/chunks/update-of-renamed-value/settles", GUINT_TO_POINTER(UPDATE_SETTLES),

@@ -1,4 +1,4 @@
-/* directed_history.c - tests the contents of snapshots, the data that they retain, and their expiry
+/* history.c - tests the contents of snapshots, the data that they retain, and their expiry
  * (cluster/embedded/history). */
 #include "harness.h"
 #include "tests/lib/kv_table.h"
@@ -1277,7 +1277,7 @@ static void test_times_after_the_clock_goes_back(void) {
   }
 }
 
-void directed_history_add(void) {
+void add_history_scenarios(void) {
   harness_add("/history/small-puts-do-not-reread-a-large-file",
               test_small_puts_do_not_reread_a_large_file);
   harness_add("/history/times/after-the-clock-goes-back", test_times_after_the_clock_goes_back);

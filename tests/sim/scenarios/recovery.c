@@ -1,4 +1,4 @@
-/* directed_recovery.c - tests that the decisions of a recovery still hold when the next start
+/* recovery.c - tests that the decisions of a recovery still hold when the next start
  * finds different nodes (recovery.c, degraded_start.c). */
 #include "harness.h"
 
@@ -640,7 +640,7 @@ static void test_write_survives_eviction_of_only_member(gconstpointer is_interru
   harness_free(harness);
 }
 
-void directed_recovery_add(void) {
+void add_recovery_scenarios(void) {
   harness_add_with_data("/recovery/eviction-does-not-skip-a-missing-node/3", GUINT_TO_POINTER(3),
                         test_eviction_does_not_skip_a_missing_node);
   harness_add_with_data("/recovery/eviction-does-not-skip-a-missing-node/5", GUINT_TO_POINTER(5),

@@ -1,4 +1,4 @@
-/* directed_listing.c - tests the listing and removal of directories that contain many tombstones
+/* listing.c - tests the listing and removal of directories that contain many tombstones
  * (cluster/embedded/requests/list.c), and the cache of directories (directory_cache.h). */
 #include "cluster/embedded/cache/directory_cache.h"
 #include "cluster/embedded/cache/record_cache.h"
@@ -216,7 +216,7 @@ static void test_cache_follows_a_view_change(void) {
   harness_free(harness);
 }
 
-void directed_listing_add(void) {
+void add_listing_scenarios(void) {
   harness_add("/listing/cache/reads-no-node-after-churn-in-a-new-directory",
               test_cache_reads_no_node_after_churn_in_a_new_directory);
   harness_add("/listing/cache/is-filled-by-pages-without-gaps",

@@ -1,4 +1,4 @@
-/* directed_resize.c - tests changes of the number of nodes or replicas while a node is
+/* resize.c - tests changes of the number of nodes or replicas while a node is
  * unavailable or has a bad disk (resize.c, rebalance.c, recovery.c, catchup.c). */
 #include "harness.h"
 
@@ -492,7 +492,7 @@ static void test_growth_shows_progress_and_checks_no_pages(void) {
   harness_free(harness);
 }
 
-void directed_resize_add(void) {
+void add_resize_scenarios(void) {
   harness_add("/resize/growth-shows-progress-and-checks-no-pages",
               test_growth_shows_progress_and_checks_no_pages);
   harness_add("/resize/keys-spread-over-all-nodes", test_keys_spread_over_all_nodes);
