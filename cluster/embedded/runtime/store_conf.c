@@ -249,12 +249,25 @@ static gboolean write_file(const char *path, const char *text, GError **error) {
   return TRUE;
 }
 
+/* Returns TRUE if the store.conf in `dir` differs from `text` at most in the store's location. */
+static gboolean has_same_conf(const char *dir, const char *text) {
+  QfsStoreConf stored = {0};
+  gboolean found = FALSE;
+  g_autofree char *here = qfs_store_conf_read(dir, &stored, &found, NULL) && found
+                              ? qfs_store_conf_to_text(dir, &stored)
+                              : NULL;
+  qfs_store_conf_clear(&stored);
+  return g_strcmp0(here, text) == 0;
+}
+
 gboolean qfs_store_conf_write(const char *dir, const QfsStoreConf *conf, GError **error) {
   g_autofree char *path = conf_path(dir), *text = qfs_store_conf_to_text(dir, conf);
   g_autoptr(GError) failure = NULL;
   if (write_file(path, text, &failure))
     return TRUE;
   const gboolean is_full = g_error_matches(failure, G_FILE_ERROR, G_FILE_ERROR_NOSPC);
+  if (is_full && has_same_conf(dir, text))
+    return TRUE;
   g_set_error_literal(error, QFS_ENGINE_ERROR,
                       is_full ? QFS_ENGINE_ERROR_NO_SPACE : QFS_ENGINE_ERROR_FAILED,
                       failure->message);

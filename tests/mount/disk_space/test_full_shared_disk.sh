@@ -117,6 +117,12 @@ is "$(cat "$work/refused")" "" "the deletes on the full disk print no error"
 rm "$disk/other"
 find "$mnt" -name 'second*' -delete
 passes "writes succeed when disk space is available again" within 60 again
+echo last >"$mnt/last"
+unmount_store
+
+mv "$store" "$disk/renamed" && store=$disk/renamed && cat /dev/zero >"$disk/other" 2>/dev/null
+mount_store || exit 1
+is "$(cat "$mnt/last" && rm "$mnt/last" 2>&1)" last "a store starts on a full disk although its location has changed"
 unmount_store
 umount "$disk"
 finish
