@@ -54,6 +54,8 @@ check_replaced_directories() {
   passes "so is a removal" q undelete site/sub/later
   rm -r site
   offer_gives site/sub/buried draft "the swap still counts once the directory is deleted" 0 undelete site/sub/buried
+  mkdir -p pair/sub && touch pair/{a,b,sub/c,sub/d} && rm -r pair
+  passes "the parents that a command restores do not make it ask" q undelete pair/{a,b,sub/c,sub/d}
 }
 
 check_links() { # OUTSIDE: a directory outside the store.
@@ -64,6 +66,10 @@ check_links() { # OUTSIDE: a directory outside the store.
   mkdir v1 v2 && echo first >v1/f && echo second >v2/f && ln -s v1 current && ln -sfn v2 current && rm v2/f
   offer_gives v2/f second "undelete asks about a link within the path" 1 undelete current/f
   offer_gives current/f first "so does a time" 0 restore --at 0s current/f
+  mkdir linked && echo old >linked/f && rm -r linked && ln -s v1 linked && rm linked
+  offer_gives linked/f old "a link that has meanwhile replaced the directory counts too" 0 undelete linked/f
+  echo good >v1/loop && ln -sf loop v1/ && q restore -q --at previous v1/loop
+  is "$? $(cat v1/loop)" "0 good" "a link to itself is undone at once"
   ln -s "$PWD/v1" "$1/shortcut" && echo oops >v1/f && q restore -q --at previous "$1/shortcut/f"
   is "$? $(cat v1/f)" "0 first" "a link outside the store is followed"
   echo good >hard && ln hard twin && echo oops >hard
