@@ -63,8 +63,10 @@ fails_with 2 "not supported" "listing named snapshots is refused for a store in 
 for command in "snapshot list" "snapshot create x" "snapshot delete x" "diff 1h --" "restore --at 1h"; do
   # shellcheck disable=SC2086 # The command has several words.
   fails_with 1 "snapshots are not supported" "$command says that a store in etcd keeps no snapshots" \
-    "$QUORUMFS" $command "$a/colour"
+    "$QUORUMFS" $command "$a"
 done
+fails_with 1 "not certain" "a time without a revision only leads to offers" \
+  "$QUORUMFS" restore --json --at 1h "$a/colour"
 fails_with 2 "No such file" "a store in etcd has no per-node key listing" ls "$a/.quorumfs/nodes/1/keys"
 fails_with 1 "not supported" "a store in etcd has no replicas xattr" getfattr -n user.quorumfs.replicas "$a/colour"
 
