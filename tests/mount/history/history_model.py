@@ -49,6 +49,7 @@ class Writer(threading.Thread):
         self.name, self.directory, self.dice = directory, f"{MOUNT}/{directory}", random.Random(seed)
         self.files = {}  # name -> bytearray; hard links share one bytearray
         self.states = [{}]
+        self.passing = {}  # step -> the state between the creation of a file and its first write
         self.trash = {}  # name -> digest of the last file that lost this name, unless it had other names
         self.begun = self.ended = 0
         self.is_over = False
@@ -71,7 +72,7 @@ class Writer(threading.Thread):
             self.trash[name] = hashlib.md5(data).hexdigest()
 
     def step(self):
-        """Applies a random change to the model. Returns a function that applies it to the store in one transaction."""
+        """Applies a random change to the model. Returns a function that applies it to the store."""
         dice, files = self.dice, self.files
         name, other = dice.sample(NAMES, 2)
         path, other_path = f"{self.directory}/{name}", f"{self.directory}/{other}"
@@ -95,6 +96,8 @@ class Writer(threading.Thread):
             files["stamped"] = bytearray(data)
             command = [QUORUMFS, "put", "-q", "--timestamp", str(len(self.states)), f"{self.directory}/stamped", "-"]
             return lambda: subprocess.run(command, input=data, check=True)
+        if name not in files:
+            self.passing[len(self.states)] = self.states[-1] | describe({name: (None, b"")})
         files.setdefault(name, bytearray())[:] = data
         return lambda: self.put(name, data)
 
@@ -132,7 +135,8 @@ def write(saved):
     for snapshot, spans in made.items():
         saved[snapshot] = {writer.name: read(f"{SNAPSHOTS}/{snapshot}/{writer.name}") for writer in writers}
         for writer, ended, begun in spans:
-            if saved[snapshot][writer.name] not in writer.states[ended : begun + 1]:
+            passing = [state for step, state in writer.passing.items() if ended < step <= begun]
+            if saved[snapshot][writer.name] not in writer.states[ended : begun + 1] + passing:
                 print(f"{snapshot}/{writer.name} matches none of the model's states {ended} to {begun}; SEED={seed}")
                 wrong += 1
     with open(SAVED, "w", encoding="utf-8") as file:

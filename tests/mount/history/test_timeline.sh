@@ -68,7 +68,8 @@ is "$(offered "${times[0]}" timed), $(offered "$between" timed)" "bad good, good
 is "$(q get --json --at "$between" absent 2>&1 | jq -r '.code, .choices[].at' | xargs)" "ambiguous $(rows absent .at)" \
   "a time between two versions is refused with both candidates"
 q snapshot create unswapped >/dev/null && mv current old && mv next current
-is "$(offered "$between" current/f)" "next current" "a file is not chosen for a time before its directory was moved there"
+is "$(offered "$between" current/f)" "next current" \
+  "a file is not chosen for a time before its directory was moved there"
 is "$(q get --at previous timed 2>&1 | xargs)" "quorumfs: get: using the version from before ${times[0]} good" \
   "previous prints its time"
 q restore -q --at "$(rows timed .at | cut -d' ' -f2)" timed

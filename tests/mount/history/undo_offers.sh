@@ -59,7 +59,7 @@ check_replaced_directories() {
 }
 
 check_links() { # OUTSIDE: a directory outside the store.
-  echo one >one && echo two >two && ln -s one link && ln -sfn two link && echo oops >link
+  echo one >one && echo two >two && ln -s one link && ln -sfn two link && echo oops >./link
   is "$(choose 1 get --at previous link)" two "get offers the target of a link"
   offer_gives two two "restore offers the target" 1 restore --at previous link
   offer_gives link one "and the link" 0 restore --at previous link
