@@ -2,7 +2,7 @@
  *
  * A directory that is created again inherits its predecessor's number, and so the keys of its entries
  * (cluster/rules/create.c). If another host or a command replaces a directory, a late request would
- * therefore reach the successor. Only qfs_reported_ino tells the two apart.
+ * therefore reach the successor. Only qfs_reported_ino distinguishes the two.
  *
  * - A change carries the identities, and the engine compares them in its transaction.
  * - A read is checked afterwards. A removed directory never returns, so if the directory still exists

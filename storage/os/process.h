@@ -7,7 +7,7 @@
  * identify them, each thread that accesses a node's files has a name that ends with the node's
  * number (QFS_THREAD_NAME_FORMAT).
  *
- * The last functions tell which IDs have a meaning in this process's namespaces.
+ * The last functions report which IDs have a meaning in this process's namespaces.
  *
  * Any thread may call these functions. They read /proc and return FALSE or 0 if that fails.
  */

@@ -48,7 +48,7 @@ kill_member 1 && kill_host kv
 wait "$watcher"
 fusermount3 -uz ~/kv
 sh ~/copy-app 2>/dev/null
-is "$? $(cat "$current/small")" "1 third" "it survives a restart of the host while etcd is away"
+is "$? $(cat "$current/small")" "1 third" "it survives a restart of the host while etcd is down"
 restart_member 1 && echo fourth >"$app/small" && mount_host kv && start_watch || exit 1
 follows "it then catches up"
 kill "$watcher" && wait "$watcher"

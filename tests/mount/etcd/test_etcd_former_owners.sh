@@ -4,7 +4,7 @@
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
-needs_root "a former owner has no rights" || finish
+needs_root "a previous owner has no rights" || finish
 chmod 755 "$work"
 request_timeout_ms=60000
 mount_store allow_other && start_etcd single && mount_host a allow_other && mount_host b || exit 1
