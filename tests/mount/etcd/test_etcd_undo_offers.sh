@@ -10,6 +10,12 @@ check_replaced_directories
 check_links "$work"
 check_second_of_a_change
 
+echo good | tee appended >target && ln -s target pointer
+time=$(quiet_time) && echo bad | tee -a appended >>pointer && next_second && next_second
+offer_gives target good "the offers for a link include the revision before an append" 0 restore --at "$time" pointer
+time=$(q log --json appended | jq -r '.versions[0].time')
+offer_gives appended good "so do those for the second of that append" 1 restore --at "$time" appended
+
 mkdir app staged removed && echo good | tee app/conf removed/f shared >value && echo bad >staged/conf && ln shared alias
 time=$(quiet_time) && mv app retired && mv staged app && rm -r removed && echo bad >value && echo bad >>shared
 q restore -q --at "$time" app/conf
