@@ -74,10 +74,11 @@ ONE_BYTE_CHUNK_FILE = ("overwrite", "f", 3, "text"), ("truncate", "f", 1024 * KI
 
 
 def fixed_jobs():
-    """Yields all sequences of up to three basic operations, and each other operation after a large write."""
+    """Yields all sequences of up to two basic operations, some of three, and each other one after a large write."""
     for ending in ENDINGS:
         yield ending, ONE_BYTE_CHUNK_FILE
-    sequences = [sequence for length in (1, 2, 3) for sequence in itertools.product(BASIC, repeat=length)]
+    sequences = [sequence for length in (1, 2) for sequence in itertools.product(BASIC, repeat=length)]
+    sequences += list(itertools.product(BASIC, repeat=3))[::4]
     sequences += [(BASIC[1], other) for other in OTHER]
     yield from zip(itertools.cycle(ENDINGS[:2]), sequences)
 

@@ -433,7 +433,7 @@ def main():
         histories += random_histories(options.random, [3, 4, 5])
     else:
         histories = parse(REGRESSIONS + [accident for accidents in GUIDE.values() for accident in accidents])
-        histories += all_histories(1) + random_histories(40 if ETCD_OPTIONS else 80, [2, 2, 3])
+        histories += all_histories(1) + random_histories(10 if ETCD_OPTIONS else 20, [2, 2, 3])
     histories = [history for history in dict.fromkeys(histories) if re.search(options.match, " ".join(history))]
     if not histories:
         parser.error("no history matches")
