@@ -10,9 +10,13 @@ check_replaced_directories
 check_links "$work"
 check_second_of_a_change
 
-echo good | tee appended >target && ln -s target pointer
-time=$(quiet_time) && echo bad | tee -a appended >>pointer && next_second && next_second
+echo good | tee appended lost replaced >target && ln -s target pointer && ln -s lost to-lost
+ln -s replaced to-replaced
+time=$(quiet_time) && echo bad | tee -a appended lost >>pointer && rm lost && echo bad >replaced
+next_second && next_second
 offer_gives target good "the offers for a link include the revision before an append" 0 restore --at "$time" pointer
+offer_gives lost good "also if the target was then removed" 0 undelete --at "$time" to-lost
+is "$(q get --json --at "$time" to-replaced 2>&1 | jq '.choices | length')" 1 "a kept version is offered only once"
 time=$(q log --json appended | jq -r '.versions[0].time')
 offer_gives appended good "so do those for the second of that append" 1 restore --at "$time" appended
 
