@@ -587,6 +587,19 @@ static void truncated_wal_restores_no_old_versions(Fixture *fixture, gconstpoint
   g_assert_cmpuint(record->timestamp, ==, 21);
 }
 
+/* The writer notices a truncation by the size of the WAL, which a growing reserve must not restore. */
+static void reserve_does_not_hide_a_truncated_wal(Fixture *fixture, gconstpointer data) {
+  g_autofree char *path = g_build_filename(fixture->dir, "replica.db-wal", NULL);
+  g_autoptr(GError) error = NULL;
+  fixture_close(fixture);
+  fixture->replica = qfs_tables_open(fixture->dir, 3, FALSE, FALSE, NULL);
+  put_text(fixture->replica, "k", 1, 1, "x");
+  g_assert_cmpint(truncate(path, QFS_PAGE_BYTES), ==, 0);
+  qfs_connection_reserve_flush(qfs_connection(fixture->replica), 100, 1 << 20);
+  g_assert_false(qfs_connection_check_log(qfs_connection(fixture->replica), &error));
+  g_assert_error(error, QFS_REPLICA_ERROR, QFS_REPLICA_ERROR_CORRUPT);
+}
+
 /* The WAL grows while a reader keeps a transaction open. Its size is bounded again after that
  * transaction ends. */
 static void wal_is_bounded_again_after_a_long_read(Fixture *fixture, gconstpointer data) {
@@ -716,6 +729,8 @@ int main(int argc, char **argv) {
       old_frames_are_not_taken_for_lost_writes);
   ADD("/storage/replica/truncated-wal-restores-no-old-versions",
       truncated_wal_restores_no_old_versions);
+  ADD("/storage/replica/reserve-does-not-hide-a-truncated-wal",
+      reserve_does_not_hide_a_truncated_wal);
   ADD("/storage/replica/wal-is-bounded-again-after-a-long-read",
       wal_is_bounded_again_after_a_long_read);
   ADD("/storage/replica/file-can-be-queried-with-sqlite3", file_can_be_queried_with_sqlite3);
