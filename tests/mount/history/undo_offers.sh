@@ -68,6 +68,9 @@ check_links() { # OUTSIDE: a directory outside the store.
   offer_gives current/f first "so does a time" 0 restore --at 0s current/f
   mkdir linked && echo old >linked/f && rm -r linked && ln -s v1 linked && rm linked
   offer_gives linked/f old "a link that has meanwhile replaced the directory counts too" 0 undelete linked/f
+  echo moved >real && ln -s real replaced-link && mv real replaced-link
+  choose 0 restore --at previous replaced-link >/dev/null
+  is "$? $(readlink replaced-link)" "0 real" "a link that a file has replaced is only offered"
   echo good >v1/loop && ln -sf loop v1/ && q restore -q --at previous v1/loop
   is "$? $(cat v1/loop)" "0 good" "a link to itself is undone at once"
   ln -s "$PWD/v1" "$1/shortcut" && echo oops >v1/f && q restore -q --at previous "$1/shortcut/f"

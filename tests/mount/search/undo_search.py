@@ -54,6 +54,9 @@ REGRESSIONS = [
     "rm-b sed-a mv-a-away",
     "write-a same-sed-a",
     "ln-s-b-a write-a",
+    "ln-s-b-a same-sed-a",
+    "ln-s-b-a mv-b-a",
+    "pause ln-s-e-d pause swap-d-e",
     "ln-a-h write-a",
     "write-e/a ln-s-e-d",
     "write-e/a swap-d-e",
@@ -245,7 +248,7 @@ def try_offer(case, verb, path, *options):
     else:
         result, after = change(case, verb, path, *options)
         # The guide documents status 1 for a name that is in use again.
-        require(result.returncode == 0 or "another file" in result.stderr, "failed")
+        require(result.returncode == 0 or re.search("another file|name is in use", result.stderr), "failed")
         for added in oracle.check_only_added(before, after):
             oracle.check_has_existed(case.trees, after[added])
 
