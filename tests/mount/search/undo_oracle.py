@@ -37,7 +37,15 @@ class File(NamedTuple):
 
 
 class Tree(dict):
-    """Maps each path other than a directory to its File."""
+    """Maps each path other than a directory to its File. `directories` maps the other paths to their inode numbers."""
+
+    def __init__(self):
+        super().__init__()
+        self.directories = {}
+
+    def add(self, other):
+        self.update(other)
+        self.directories.update(other.directories)
 
     def __missing__(self, path):
         return File()
@@ -59,14 +67,15 @@ def look(top="", is_alias=False):
     for entry in list(os.scandir(directory)):
         path = os.path.join(top, entry.name)
         if entry.is_dir(follow_symlinks=False):
-            tree.update(look(path, is_alias))
+            tree.directories[path] = entry.inode()
+            tree.add(look(path, is_alias))
             continue
         target = os.readlink(path) if entry.is_symlink() else None
         text = cat(entry.name, directory) if target is None or os.path.isfile(path) else None
         status = entry.stat(follow_symlinks=False)
         tree[path] = File(text, target, status.st_mode, status.st_ino, is_alias)
         if target is not None and os.path.isdir(path):
-            tree.update(look(path, is_alias=True))
+            tree.add(look(path, is_alias=True))
     os.close(directory)
     return tree
 
@@ -141,10 +150,22 @@ def check_only_added(before, after):
     return sorted(path for path in added if os.path.dirname(path) not in added)  # Omit the paths through a new link.
 
 
+def took_history_along(trees, step, directory):
+    """Returns whether the directory that had this path after `step` was later renamed to a name that is new."""
+    inode, used = trees[step].directories.get(directory), set()
+    for number, tree in enumerate(trees):
+        if number > step and any(other == inode and path not in used for path, other in tree.directories.items()):
+            return True
+        used |= {*tree, *tree.directories}
+    return False
+
+
 def check_complete(trees, top, added, after):
-    """Checks that each deleted file has returned, unless it was deleted before all those that have."""
+    """Checks that each deleted file has returned, unless it was deleted before all those that have, or its history has
+    moved to another path."""
     first = min((step for path in added for step in previous(trees, path)), default=0)
     for path in missing(trees, top) - after.keys():
         [last] = previous(trees, path)
         was_renamed = trees[last][path].inode in {file.inode for file in trees[last + 1].values()}
-        require(last < first or was_renamed, "left a deleted file missing")
+        has_moved = was_renamed or took_history_along(trees, last, os.path.dirname(path))
+        require(last < first or has_moved, "left a deleted file missing")

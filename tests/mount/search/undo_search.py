@@ -47,7 +47,7 @@ GUIDE = {
     "restore d --at TIME-1": ["pause chmod-r-d"],
 }
 
-# The fixed set includes these, because each has given a wrong result.
+# The fixed set includes these, because each has given a wrong result or has been misjudged.
 REGRESSIONS = [
     "sed-a mv-a-away",
     "sed-a mv-a-b rm-r-d",
@@ -61,6 +61,7 @@ REGRESSIONS = [
     "write-e/a ln-s-e-d",
     "write-e/a swap-d-e",
     "write-e/a rm-r-d mv-e-d",
+    "rm-a mv-d-old mkdir-d rm-r-d",
 ]
 
 # To save time, only this history tries `undelete` although nothing is missing, and `restore d` without a snapshot.
