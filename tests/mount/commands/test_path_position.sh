@@ -32,9 +32,10 @@ for path in "$mnt" . ./; do
 done
 
 is "$(qfs config history tombstone_grace)" 1d "a directory that is named like a setting is still a first path"
+qfs snapshot -q create history . # The word after '--' is a path, even if a snapshot has that name.
 for line in "snapshot history list" "nodes 1 down history" "config history=1h list" "config history=1h size=1/2" \
   "nodes 1 ." "snapshot . create" "snapshot . list ." "diff . ." "nodes . 1 down ." "config . history=1h ." \
-  "partition . heal ."; do
+  "partition . heal ." "diff . -- history" "diff . history -- history"; do
   # shellcheck disable=SC2086
   fails_with 2 "${line%% *}: " "'$line' is refused" qfs $line
 done
