@@ -109,7 +109,7 @@ await_member() {
   return 1
 }
 kill_member() { kill_server "m$1"; }
-pause_member() { kill -STOP "$(server_pid "m$1")"; }
+pause_member() { pause_process "$(server_pid "m$1")"; }
 resume_member() { kill -CONT "$(server_pid "m$1")"; }
 restart_member() {
   [ ! -e "$etcd_dir/m$1.pid" ] || kill_member "$1"

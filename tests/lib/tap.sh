@@ -282,11 +282,13 @@ reap() {
   return "$status"
 }
 
-# pause_daemon: sends SIGSTOP and waits until every thread has stopped. Continue with `kill -CONT "$daemon"`.
-pause_daemon() {
-  kill -STOP "$daemon"
-  within 60 not grep -qs '^State:.[^TZ]' "/proc/$daemon"/task/*/status
+# pause_process PID: sends SIGSTOP and waits until every thread has stopped. Continue with `kill -CONT PID`. The signal
+# reaches one thread, and the others keep working until that thread is scheduled, which takes long on a busy machine.
+pause_process() {
+  kill -STOP "$1"
+  within 60 not grep -qs '^State:.[^TZ]' "/proc/$1"/task/*/status
 }
+pause_daemon() { pause_process "$daemon"; }
 
 # block_store_conf puts a directory in place of store.conf, so that the daemon cannot write the file, and
 # unblock_store_conf undoes that. The daemon is paused during the exchange, because it would recreate a missing

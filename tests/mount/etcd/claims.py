@@ -190,6 +190,7 @@ def overtake(a, b, relay, source, target, rename):
         before = count_gets()
         os.kill(relay, signal.SIGSTOP)
         try:
+            wait_until(lambda: "State:\tT" in pathlib.Path(f"/proc/{relay}/status").read_text())
             loser = pool.submit(outcome, rename, b / source, b / target)
             wait_until(lambda: count_gets() > before)
             os.rename(a / source, a / target)

@@ -60,7 +60,7 @@ touch "$work"/a/1/2/3/name{1..250} && ls -l "$work/b/1/2/3" >/dev/null && read_2
 costs b 199 read_200 "$work/b/1/2/3/f"
 passes "a default host asks etcd for every open, however busy it is" test "${cost:-0}" -ge 200
 # The session of host b lasts for an hour.
-kill -STOP "${host_pid[b]}"
+pause_process "${host_pid[b]}"
 passes "a write does not wait for a stopped host with default options" \
   dd if=<(echo changed) of="$work/a/1/2/3/f" status=none
 cat "$work/b/1/2/3/f" >"$work/read" &
@@ -109,7 +109,7 @@ coproc HOLDER {
 hear() { read -r heard <&"${HOLDER[0]}"; }
 hear
 read_20 "$work/c/1/2/3/f"
-kill -STOP "${host_pid[c]}"
+pause_process "${host_pid[c]}"
 echo newer >"$work/a/1/2/3/f"
 mv "$work/a/moved" "$work/a/1/moved"
 exec 7<"$work/a/locked"

@@ -53,7 +53,7 @@ is $? 0 "a waiter that is killed leaves the queue"
 # away COMMAND...: runs the command while host a is paused and has no session, and then compacts etcd's history.
 # The restart ends the host's watch, which would otherwise deliver that history from the socket's buffer.
 away() {
-  kill -STOP "${host_pid[a]}"
+  pause_process "${host_pid[a]}"
   expire_host a
   "$@"
   echo changed >>"$b/elsewhere"
@@ -83,7 +83,7 @@ release short
 within 120 has_keys lock 1
 is $? 0 "a lock can be released while etcd is full"
 is "$(etcd_ctl get --prefix --keys-only /quorumfs/fs/h/guard/)" "$sessions" "a full etcd ends no session"
-kill -STOP "${host_pid[a]}"
+pause_process "${host_pid[a]}"
 etcd_ctl del ballast >/dev/null && compact && etcd_ctl defrag >/dev/null && etcd_ctl alarm disarm >/dev/null
 is_held "$b/long"
 is $? 0 "a full etcd does not free a lock that is held"

@@ -33,7 +33,7 @@ is "$(TMPDIR=$work/tmp "$QUORUMFS" with -o "$options,existing" sh -c 'cd $QUORUM
   blue "'quorumfs with' mounts the store a second time"
 is "$(cat "$mnt/new" && ls -A "$work/tmp")" x "'quorumfs with' removes its mount point and keeps the files"
 
-kill -STOP "$pid"
+pause_process "$pid"
 fails_with 3 "kill -CONT $pid" "status reports a stopped daemon and how to resume it" "$QUORUMFS" status "$mnt"
 kill -KILL "$pid"
 within 60 has_ended "$pid"

@@ -44,7 +44,7 @@ for kind in "${kinds[@]}"; do
   descriptor[$kind]=$fd before[$kind]=$(puts "$kind")
 done
 
-kill -STOP "$(server_pid relay)"
+pause_process "$(server_pid relay)"
 for kind in "${kinds[@]}"; do
   python3 -c "import os; os.write(${descriptor[$kind]}, b'late\n')" 2>/dev/null &
   writer[$kind]=$!

@@ -56,7 +56,7 @@ kill -9 "$(pid)"
 incident "The daemon was killed" "is no longer running; run 'quorumfs umount' on that mount point, or mount again"
 over "after the daemon was killed"
 
-kill -STOP "$(pid)"
+pause_process "$(pid)"
 incident "The daemon is stopped" "is suspended"
 do_as_status_says
 over "after the daemon was stopped"

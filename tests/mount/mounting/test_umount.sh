@@ -5,9 +5,7 @@
 request_timeout_ms=30000
 
 mount_store || exit 1
-kill -STOP "$daemon"
-is_stopped() { grep -q '^State:.T' "/proc/$daemon/status"; }
-within 60 is_stopped
+pause_daemon
 silent="$mnt: the daemon (process $daemon) is suspended; resume it with 'kill -CONT $daemon',"
 silent+=" or terminate it with 'kill -9 $daemon'"
 fails_with 3 "$silent" "status reports that the daemon is stopped" "$QUORUMFS" status "$mnt"
@@ -144,8 +142,7 @@ wait "$reader" 2>/dev/null
 passes "the daemon of a detached mount exits when the last file is closed" within 60 dead "$daemon"
 
 mount_store || exit 1
-kill -STOP "$daemon"
-within 60 is_stopped
+pause_daemon
 "$QUORUMFS" umount --lazy "$mnt" 2>/dev/null
 fails_with 2 "(process $daemon), which is stopped; resume it with 'kill -CONT $daemon'" \
   "mounting a store that is in use reports that its daemon is stopped" \
@@ -165,7 +162,7 @@ leaves() { # SUCCESSOR NAME SIGNAL...: the signals arrive together.
   passes "$name: umount --lazy detaches a mount that is in use" "$QUORUMFS" umount --lazy "$mnt"
   "$successor" || exit 1
   echo new >"$mnt/k"
-  kill -STOP "$former"
+  pause_process "$former"
   for signal in "$@"; do kill -"$signal" "$former"; done
   kill -CONT "$former"
   passes "$name: the daemon of the detached mount exits" within 60 dead "$former"

@@ -54,6 +54,10 @@ def succeeds(command):
     return eventually(lambda: command.poll() is not None) and command.returncode == 0
 
 
+def state_of(thread):
+    return read(f"/proc/{thread}/stat").rsplit(")")[1].split()[0]
+
+
 def hold(call, path, flags):
     """Makes a child process block in `call` on `path`."""
     pid = os.fork()
@@ -61,7 +65,7 @@ def hold(call, path, flags):
         call(os.open(path, flags), buffer, 4096)
         os._exit(0)
     children.append(pid)
-    assert eventually(lambda: read(f"/proc/{pid}/stat").rsplit(")")[1].split()[0] == "D")
+    assert eventually(lambda: state_of(pid) == "D"), f"the call on {path} is in state {state_of(pid)}"
 
 
 def all_keys_have_expired():
@@ -109,6 +113,8 @@ leader.stdout.readline()
 
 os.kill(OTHER_PID, signal.SIGSTOP)
 try:
+    # The other threads would serve the page until the main thread has been scheduled and has taken the signal.
+    assert eventually(lambda: state_of(OTHER_PID) == "T")
     for directory in DIRECTORIES:
         hold(libc.getdents64, directory, os.O_RDONLY)
     for key in keys:
