@@ -6,9 +6,9 @@
 /* "Under lock" refers to fs->lock. */
 struct QfsInodeState {
   GHashTable *by_key; /* Under lock: maps a key to the QfsInode that currently has that name. */
-  /* Under lock: maps a key to the number (guint64) of its file if a removal or rename of that name had
-   * an unknown outcome. An entry is removed when another file is found under the key. */
-  GHashTable *doubted_names;
+  /* Under lock: the set of keys with a change that has timed out and that no open has waited for. An
+   * inode cannot record this, because the kernel forgets a name after a timeout. */
+  GHashTable *unsettled_keys;
   /* Under lock: the directories whose times are not stored yet. The queue holds a reference to
    * each. */
   GQueue dirty_dirs;
