@@ -227,7 +227,8 @@ truncate -s 0 "$store"/node-*/replica.db-data
 rm -rf "$out"
 output=$("$extract" "$store" "$out" 2>&1)
 is $? 1 "an unreadable file makes the script fail"
-has "$output" "put/large': chunk 0 has no intact copy" "the unreadable file is reported"
+# Chunks that reach a node during an open SQLite transaction are stored in their rows, so the first ones may be intact.
+is "$(grep -cE "put/large': chunk [0-9]+ has no intact copy$" <<<"$output")" 1 "the unreadable file is reported"
 is "$(ls "$out/put/large" 2>/dev/null)$(cat "$out/stamped")" high \
   "that file is left out, and readable files are extracted"
 
