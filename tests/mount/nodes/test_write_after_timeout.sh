@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Goal: a change of a file or its name times out, and a lookup then finds the former version. A program that keeps
+# Goal: a change of a file or its name times out, and a lookup then finds the old version. A program that keeps
 # trying to write the name succeeds when the store works again, and its write stays (S66).
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=1000
