@@ -17,6 +17,8 @@ typedef struct {
   guint waiting;         /* Number of unanswered changes. Guarded by `lock`. */
   gboolean holds_reads;  /* TRUE while READ requests are held. Guarded by `lock`. */
   GQueue held;           /* The held READ requests (QfsRequest). Guarded by `lock`. */
+  const char *held_name; /* The name whose next GET is to be held, or NULL. Guarded by `lock`. */
+  QfsRequest *held_get;  /* That GET, once it has arrived. Guarded by `lock`. */
   GAsyncQueue *queue;
   GThread *thread;
 } Memory;
@@ -68,8 +70,21 @@ static gpointer memory_main(gpointer data) {
 
 /* --- QfsEngineOps --- */
 
+static gboolean takes_get(Memory *m, QfsRequest *r) {
+  g_autoptr(GMutexLocker) locker = g_mutex_locker_new(&m->lock);
+  if (m->held_name == NULL || r->type != QFS_REQUEST_GET || r->key == NULL ||
+      !g_str_has_suffix(r->key, m->held_name))
+    return FALSE;
+  m->held_name = NULL;
+  m->held_get = r;
+  g_cond_broadcast(&m->changed);
+  return TRUE;
+}
+
 static void memory_submit(QfsEngine *engine, QfsRequest *r) {
   Memory *m = (Memory *)engine;
+  if (takes_get(m, r))
+    return;
   g_mutex_lock(&m->lock);
   const gboolean is_held = r->type == QFS_REQUEST_READ && m->holds_reads;
   const gboolean waits = is_change(r) && (m->delay_us > 0 || m->waiting > 0);
@@ -197,6 +212,30 @@ void qfs_memory_engine_await_read(QfsEngine *engine) {
   while (g_queue_is_empty(&m->held))
     g_cond_wait(&m->changed, &m->lock);
   g_mutex_unlock(&m->lock);
+}
+
+void qfs_memory_engine_hold_get(QfsEngine *engine, const char *name) {
+  Memory *m = (Memory *)engine;
+  g_mutex_lock(&m->lock);
+  m->held_name = name;
+  while (m->held_get == NULL)
+    g_cond_wait(&m->changed, &m->lock);
+  g_mutex_unlock(&m->lock);
+}
+
+void qfs_memory_engine_serve_get(QfsEngine *engine) {
+  Memory *m = (Memory *)engine;
+  g_mutex_lock(&m->lock);
+  kv_table_serve(m->table, &m->host, m->held_get);
+  g_mutex_unlock(&m->lock);
+}
+
+void qfs_memory_engine_deliver_get(QfsEngine *engine) {
+  Memory *m = (Memory *)engine;
+  g_mutex_lock(&m->lock);
+  QfsRequest *r = g_steal_pointer(&m->held_get);
+  g_mutex_unlock(&m->lock);
+  r->done(r, r->user_data);
 }
 
 void qfs_memory_engine_fail(QfsEngine *engine, QfsStatus status, guint count) {

@@ -26,6 +26,12 @@ void qfs_memory_engine_stop_after_write(QfsEngine *engine);
 void qfs_memory_engine_hold_reads(QfsEngine *engine, gboolean hold);
 /* Blocks until at least one READ request is being held. */
 void qfs_memory_engine_await_read(QfsEngine *engine);
+/* Holds the next GET of a file named `name`, and blocks until it has arrived. */
+void qfs_memory_engine_hold_get(QfsEngine *engine, const char *name);
+/* Computes the result of the held GET without delivering it. */
+void qfs_memory_engine_serve_get(QfsEngine *engine);
+/* Delivers that result, however old it is by now. */
+void qfs_memory_engine_deliver_get(QfsEngine *engine);
 /* Makes the next `count` WRITE requests fail with `status`. Other changes are not affected,
  * because the filesystem layer issues some of those on its own. */
 void qfs_memory_engine_fail(QfsEngine *engine, QfsStatus status, guint count);

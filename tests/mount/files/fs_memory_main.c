@@ -9,6 +9,8 @@
  * - SIGALRM switches the delay of changes off or on again.
  * - SIGURG starts to hold READ requests for large values, and prints "held" when one arrives.
  *   The next SIGURG releases them.
+ * - SIGWINCH takes a lookup of the name "late" through three steps, and prints a line after each.
+ *   The first signal holds the next lookup, the second computes its result, and the third delivers it.
  * - SIGINT and SIGTERM end the mount.
  */
 #include "fs/fs.h"
@@ -27,9 +29,21 @@ typedef struct {
   sigset_t signals;
 } Context;
 
+static void step_lookup(QfsEngine *engine, guint step) {
+  if (step == 0)
+    qfs_memory_engine_hold_get(engine, "late");
+  else if (step == 1)
+    qfs_memory_engine_serve_get(engine);
+  else
+    qfs_memory_engine_deliver_get(engine);
+  puts("stepped");
+  fflush(stdout);
+}
+
 static gpointer wait_for_signals(gpointer data) {
   Context *context = data;
   gboolean is_quick = FALSE, holds_reads = FALSE;
+  guint lookup_steps = 0;
   for (;;) {
     int number = 0;
     sigwait(&context->signals, &number);
@@ -68,6 +82,10 @@ static gpointer wait_for_signals(gpointer data) {
       }
       continue;
     }
+    if (number == SIGWINCH) {
+      step_lookup(context->engine, lookup_steps++ % 3);
+      continue;
+    }
     g_mutex_lock(&context->lock);
     const gboolean ends = context->fs == NULL;
     if (!ends)
@@ -100,6 +118,7 @@ int main(int argc, char **argv) {
   sigaddset(&context.signals, SIGURG);
   sigaddset(&context.signals, SIGUSR1);
   sigaddset(&context.signals, SIGUSR2);
+  sigaddset(&context.signals, SIGWINCH);
   sigprocmask(SIG_BLOCK, &context.signals, NULL);
   context.engine = qfs_memory_engine_new();
   QfsFsConfig config = {.engine = context.engine,
