@@ -22,6 +22,13 @@ def rename_onto(name):
 old = [f"m{i:04}" for i in range(page + 20)]
 for name in old:
     os.mknod(name)
+linked = old[-17:-13]
+for name in linked:
+    os.link(name, "link")
+    os.unlink("link")
+for name in linked[2:]:  # The other two no longer have a second name.
+    old.insert(0, "a" + name)
+    os.link(name, old[0])
 fd = os.open(".", os.O_RDONLY)
 with os.scandir(fd) as entries:
     seen = [next(entries).name]
@@ -29,6 +36,8 @@ with os.scandir(fd) as entries:
                              lambda name: os.link(old[-10], name), lambda name: os.symlink("x", name)]):
         add(f"z{i}")
     for name, replace in zip(old[-3:], [write, put, rename_onto]):
+        replace(name)
+    for name, replace in zip(linked, [put, rename_onto] * 2):
         replace(name)
     removals = [os.unlink, lambda name: (os.rename(name, name + "~"), os.unlink(name + "~")),
                 lambda name: subprocess.run([quorumfs, "delete", "-q", name], check=True)]
