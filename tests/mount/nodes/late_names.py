@@ -83,6 +83,24 @@ def descriptor(d, change, lookups):
     report(errors[1] or "user.a" in attributes, f"fsetxattr takes effect or fails {title}", attributes)
 
 
+def directory_times(d, what, change):
+    def timed_change():
+        began.append(time.time_ns())
+        change(d)
+
+    began = []
+    create(d / "old", "old")
+    patiently((d / "new").exists)
+    yield timed_change
+    names, status = patiently(os.listdir, d), patiently(d.stat)
+    is_dated = min(status.st_mtime_ns, status.st_ctime_ns) > began[0]
+    report(names == ["old"] or is_dated, f"a late {what} advances the times of its directory", names)
+
+
+def quorumfs(*arguments):
+    subprocess.run([QUORUMFS, *arguments], capture_output=True, check=False)
+
+
 def set_delay(value):
     for path in MOUNT.glob(".quorumfs/nodes/*/delay"):
         path.write_text(value)
@@ -105,6 +123,12 @@ def time_out(changes):
 
 CASES = [(two_removals,), (listing,), (descriptor, os.rename, ["g", "f"])]
 CASES += [(descriptor, os.link, lookups) for lookups in ([], ["f"], ["g", "f"])]
+CASES += [
+    (directory_times, "creation", lambda d: os.mknod(d / "new")),
+    (directory_times, "removal", lambda d: os.unlink(d / "old")),
+    (directory_times, "put", lambda d: quorumfs("put", d / "new", "new")),
+    (directory_times, "delete", lambda d: quorumfs("delete", d / "old")),
+]
 running = []
 for index, (case, *arguments) in enumerate(CASES):
     patiently(os.makedirs, MOUNT / str(index), 0o755, True)

@@ -76,9 +76,9 @@ static guint64 env_random(QfsEnv *env) {
 
 static gint64 travel_us(const Harness *harness, const HarnessNode *node, QfsMessageType type) {
   if (type == QFS_MESSAGE_HEARTBEAT)
-    return LATENCY_US;
+    return LATENCY_US + harness->link_us;
   const gint64 late_us = (node->late >> type & 1) != 0 ? node->late_us : 0;
-  return MAX(LATENCY_US + late_us, node->still_us - harness->now_us);
+  return MAX(LATENCY_US + harness->link_us + late_us, node->still_us - harness->now_us);
 }
 
 static void env_send(QfsEnv *env, QfsMessage *message) {

@@ -312,6 +312,27 @@ static void test_queued_renames_do_not_time_out(void) {
   harness_free(harness);
 }
 
+static void test_directory_times_have_their_own_timeout(void) {
+  /* The first creation in each second stores the directory's times and then the file. Each of these
+   * writes is in time, but together they take longer than the timeout. */
+  Harness *harness = harness_new(3, 3);
+  const gint64 timeout_us = (gint64)harness->config.timeout_ms * MS;
+  static const char *const names[] = {"a", "b", "c", "d"};
+  g_assert_cmpint(harness_mkdir(harness, "dir"), ==, QFS_OK);
+  harness->link_us = timeout_us * 4 / 5; /* Slow disks would extend the deadline anyway. */
+  harness_run(harness, 5 * HARNESS_SECOND);
+  for (gsize i = 0; i < G_N_ELEMENTS(names); i++) {
+    g_autofree char *key = harness_child_key("dir", names[i]);
+    harness_assert_value(harness, key, NULL); /* The creation then needs no read. */
+    QfsRequest *request = harness_put_request(key, "value");
+    request->dates_directories = TRUE;
+    const gint64 began_us = harness->now_us;
+    g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
+    g_assert_cmpint(harness->now_us - began_us, >, timeout_us);
+  }
+  harness_free(harness);
+}
+
 static void test_write_times_out_if_catchup_has_no_source(void) {
   /* Nodes 2 and 3 are removed from the in-sync set because their disks hang. Then nodes 1 and 4,
    * from which they would catch up, become unreachable. Waiting cannot help, so a write must
@@ -669,6 +690,8 @@ void add_slow_scenarios(void) {
   harness_add("/slow/get-waits-for-a-rename-that-timed-out",
               test_get_waits_for_a_rename_that_timed_out);
   harness_add("/slow/queued-renames-do-not-time-out", test_queued_renames_do_not_time_out);
+  harness_add("/slow/directory-times-have-their-own-timeout",
+              test_directory_times_have_their_own_timeout);
   harness_add("/slow/write-times-out-if-catchup-has-no-source",
               test_write_times_out_if_catchup_has_no_source);
   harness_add("/slow/write-outlasts-a-slow-view-change", test_write_outlasts_a_slow_view_change);
