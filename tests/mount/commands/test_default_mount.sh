@@ -75,6 +75,10 @@ done
 ln -s "$mnt" "$work/link"
 is "$(QUORUMFS=$work/link "$program" status --json | jq -r .store)" "$store" \
   "\$QUORUMFS may be a symbolic link to the mount point"
+ln -s "$mnt/dir" "$other/link"
+is "$(env -u QUORUMFS -C "$other/link" PWD="$other/link" "$program" status --json | jq -r .store)" "$store" \
+  "a working directory that was entered through a link in another store selects its own store"
+rm "$other/link"
 
 for command in "gc --history typo" "config typo history=0" "nodes typo 2 down" "partition typo heal" \
   "scrub typo" "scrub --quick typo" "top -n 1 typo" "status typo"; do

@@ -24,6 +24,13 @@ refused engine=none "none"
 refused ephemeral "cannot be used together"
 fails_with 2 "store $store does not exist" "-o existing does not create a store" \
   "$QUORUMFS" mount -o "store=$store,existing" "$mnt/x"
+mkdir -p "$work/disk/app" && ln -s disk/app "$work/app" || exit 1
+fails_with 2 "'..' is ambiguous" "mount rejects store=../data in a directory that was entered through a link" \
+  env -C "$work/app" PWD="$work/app" "$(realpath "$QUORUMFS")" mount -o store=../data "$mnt"
+refused "node1=$work/app/../data" "'..' is ambiguous"
+fails_with 2 "store $work/disk/data does not exist" "mount accepts a '..' that follows no link" \
+  "$QUORUMFS" mount -o "store=$work/disk/app/../data,existing" "$mnt"
+rm "$work/app" && rmdir "$work/disk/app" "$work/disk"
 fails_with 2 "needs a value" "mount rejects -o store without a value" "$QUORUMFS" mount -o store "$mnt"
 fails_with 2 "overlap; neither may be inside the other" "mount rejects a mount point inside the store" \
   "$QUORUMFS" mount -o "store=$store" "$store/mnt"
