@@ -1,4 +1,5 @@
-/* test_snapshots.c - tests the parsing of snapshot times and the keys of historical versions. */
+/* test_snapshots.c - tests the selection of snapshots by time, and the keys of historical versions. */
+#include "cluster/retention.h"
 #include "fs/util/snapshot_name.h"
 #include "storage/record/history_key.h"
 #include "storage/record/record.h"
@@ -33,6 +34,30 @@ static void test_times_are_parsed(void) {
     g_assert_false(qfs_snapshot_time_parse(bad[i], NOON, &time_s));
 }
 
+/* Returns the index of the snapshot that `time_s` selects, or -1. `times_s` ends with 0. */
+static int selected(const gint64 *times_s, gint64 time_s) {
+  g_autoptr(GArray) snapshots = qfs_snapshot_list_new();
+  for (guint i = 0; times_s[i] != 0; i++)
+    qfs_snapshot_list_add(snapshots, &(QfsSnapshot){.position = i, .time_s = times_s[i]});
+  const QfsSnapshot *found = qfs_snapshot_list_find_by_time(snapshots, time_s);
+  return found != NULL ? (int)found->position : -1;
+}
+
+static void test_unset_clock_answers_no_earlier_time(void) {
+  static const gint64 times_s[] = {NOON, NOON + 100, 30, NOON + 300, 0};
+  g_assert_cmpint(selected(times_s, NOON - 50), ==, -1);
+  g_assert_cmpint(selected(times_s, NOON + 50), ==, 0);
+  g_assert_cmpint(selected(times_s, NOON + 200), ==, -1); /* Either 1 or 2 could be right. */
+  g_assert_cmpint(selected(times_s, NOON + 300), ==, 3);
+  g_assert_cmpint(selected(times_s, 40), ==, 2); /* The clock is still unset. */
+}
+
+static void test_fast_clock_hides_no_later_snapshot(void) {
+  static const gint64 times_s[] = {NOON + 1000, NOON, 0};
+  g_assert_cmpint(selected(times_s, NOON + 500), ==, 1);
+  g_assert_cmpint(selected(times_s, NOON + 2000), ==, 1);
+}
+
 /* The keys of historical versions sort by the original key and then by time, whatever bytes the
  * name contains. */
 static void test_historical_keys_sort_by_key_and_time(void) {
@@ -58,6 +83,10 @@ int main(int argc, char **argv) {
   g_setenv("TZ", "CET-1", TRUE);
   g_test_init(&argc, &argv, NULL);
   g_test_add_func("/snapshots/times-are-parsed", test_times_are_parsed);
+  g_test_add_func("/snapshots/unset-clock-answers-no-earlier-time",
+                  test_unset_clock_answers_no_earlier_time);
+  g_test_add_func("/snapshots/fast-clock-hides-no-later-snapshot",
+                  test_fast_clock_hides_no_later_snapshot);
   g_test_add_func("/snapshots/historical-keys-sort-by-key-and-time",
                   test_historical_keys_sort_by_key_and_time);
   return g_test_run();
