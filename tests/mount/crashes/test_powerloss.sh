@@ -73,6 +73,20 @@ for ((i = 0; i < moves; i++)); do
 done
 is "$bad" 0 "a store starts after a power failure during the move of a node to another directory"
 
+# The power fails straight after the write, long before the periodic sync.
+fresh_disk
+for flag in RWF_SYNC RWF_DSYNC; do
+  mount_store timeout=60000ms || exit 1
+  dd of="$mnt/$flag" conv=fsync status=none <<<old
+  python3 -c "import os, sys
+os.pwritev(os.open(sys.argv[1], os.O_WRONLY), [b'new'], 0, os.$flag)
+os.kill($daemon, 9)" "$mnt/$flag"
+  power_fails drop
+  mount_store timeout=60000ms || exit 1
+  is "$(cat "$mnt/$flag")" new "a write with $flag survives a power failure"
+  unmount_store
+done
+
 # Cuts the power under traffic, either after a number of operations or at a disk operation, and also during the restart.
 # The timeout is long, so that no operation fails on a busy machine.
 traffic_rounds() { # MODE OPTIONS

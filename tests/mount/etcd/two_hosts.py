@@ -2,8 +2,8 @@
 
 The program prints "ok - TEXT" or "not ok - TEXT" for each case, where TEXT is the docstring of the case. Each case gets
 a new directory, as a path in A and as a path in B. For users other than root, a case that needs root prints "root -
-TEXT". Random choices derive from $SEED. TIMED=1 adds the cases that excuse a wrong result on a slow machine, for the
-soak tier.
+TEXT". A case that cannot run for another reason returns a SKIP directive. Random choices derive from $SEED. TIMED=1
+adds the cases that excuse a wrong result on a slow machine, for the soak tier.
 """
 
 import concurrent.futures
@@ -25,6 +25,7 @@ import threading
 import time
 import traceback
 
+import io_uring
 from timed import TIMED
 
 CASES = []
@@ -765,6 +766,32 @@ def databases(a, b):
     same(run(b, "pragma integrity_check", "select count(distinct n) from t"), [[("ok",)], [(10,)]])
 
 
+BEYOND_THE_LARGEST_FILE = 1 << 62
+
+
+@case
+def rollback_of_a_failed_write(a, b):
+    """an ordinary program can truncate a file after a failed write"""
+    with raw(a / "f", "wb") as file:
+        file.write(b"whole, half")
+        same(outcome(os.pwrite, file.fileno(), b"x", BEYOND_THE_LARGEST_FILE), "EFBIG")
+        file.truncate(5)
+    same((b / "f").read_bytes(), b"whole")
+
+
+@case
+def failed_asynchronous_write(a, b):
+    """a failed write through io_uring does not erase what another host has appended"""
+    if not io_uring.is_available():
+        return io_uring.SKIP
+    for flags in 0, os.O_DIRECT:
+        (a / "f").write_bytes(b"first\n")
+        with open(os.open(a / "f", os.O_WRONLY | flags), "wb") as file, io_uring.Ring() as ring:
+            append(b / "f", b"second\n")
+            same(outcome(ring.write, file.fileno(), b"x", BEYOND_THE_LARGEST_FILE), "EFBIG")
+        same((b / "f").read_bytes(), b"first\nsecond\n")
+
+
 def main():
     for check in CASES:
         if sys.argv[3:] and check.__name__ not in sys.argv[3:]:
@@ -775,8 +802,8 @@ def main():
         a, b = (pathlib.Path(top, f"{check.__name__}-{os.getpid()}") for top in sys.argv[1:3])
         try:
             a.mkdir()
-            check(a, b)
-            print("ok -", check.__doc__, flush=True)
+            skip = check(a, b)
+            print("ok -", check.__doc__ + (f" {skip}" if skip else ""), flush=True)
         except Exception:
             print("not ok -", check.__doc__, "\n" + traceback.format_exc(), flush=True)
     print("finished")
