@@ -143,4 +143,14 @@ for options in redirect_dir=off redirect_dir=on,metacopy=on; do
   umount "$merged"
   at_full_size "an overlay with redirect_dir=on and metacopy=on" || break
 done
+
+# The whiteouts belong to root, but overlayfs replaces them under the ID of the user.
+mkdir -m 1777 "$low/tmp" && mkdir "$low/tmp/cache" && touch "$low/tmp/pid" && chown 1234 "$low"/tmp/* || exit 1
+overlay "$options" || exit 1
+in_tmp_as_user=(env -C "$merged/tmp" setpriv --reuid 1234 sh -c)
+passes "a user creates her removed file again in a sticky directory" "${in_tmp_as_user[@]}" "rm pid && echo 1 >pid"
+passes "she does the same with a directory" "${in_tmp_as_user[@]}" "rmdir cache && mkdir cache"
+touch "$merged/tmp/foreign"
+fails_with 1 "not permitted" "she cannot remove another user's file there" "${in_tmp_as_user[@]}" "rm -f foreign"
+umount "$merged"
 finish

@@ -105,6 +105,12 @@ exec 3<&-
 
 is "$(python3 "$top/tests/mount/security/revoked_rights.py" acl busy busy)" granted: \
   "an ACL takes effect on a file that is being written"
+if setpriv --reuid 65534 unshare --user true 2>/dev/null; then
+  is "$(python3 "$top/tests/mount/security/revoked_rights.py" service busy-too busy-too)" granted: \
+    "it also does for a service whose user namespace maps the file's owner"
+else
+  skip "an ACL takes effect in a user namespace" "no user namespaces here"
+fi
 passes "CAP_DAC_READ_SEARCH still reads that file" \
   as 1001 --inh-caps +dac_read_search --ambient-caps +dac_read_search head -c 1 busy
 chgrp 1003 busy && setfacl -m g::r busy
