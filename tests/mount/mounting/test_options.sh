@@ -230,9 +230,14 @@ fi
 
 # Try each flag that is passed on to the kernel. The output goes to a pipe, which no background process may keep open.
 mkdir "$work/flags"
-for flag in auto_unmount nodiratime noatime nostrictatime dirsync nosuid nodev noexec exec rw; do
+for flag in auto_unmount nodiratime noatime nostrictatime nosuid nodev noexec exec rw; do
   passes "mount accepts -o $flag" \
     limited 60 bash -o pipefail -c '"$0" mount -o "ephemeral,$1" "$2" 2>&1 | cat' "$QUORUMFS" "$flag" "$work/flags"
   limited 60 "$QUORUMFS" umount "$work/flags" >/dev/null
+done
+
+fails_with 2 "use sync" "dirsync is refused" "$QUORUMFS" mount -o ephemeral,dirsync "$work/flags"
+for flag in strictatime norelatime nolazytime iversion subtype=other; do
+  has "$("$QUORUMFS" with -o "$flag" true 2>&1)" "option ${flag%=*} is not supported" "$flag causes a warning"
 done
 finish
