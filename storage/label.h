@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include <glib.h>
+#include "storage/os/plain_file.h"
 
 typedef struct {
   guint32 node;    /* Node number, starting at 1. */
@@ -21,8 +21,10 @@ typedef struct {
 } QfsReplicaLabel;
 
 /* Reads the node number, store UUID and record count from the database file `name` in `dir`, as
- * of the file's last WAL checkpoint. Returns FALSE if the file is missing, unreadable or not a
- * replica. */
+ * of the file's last WAL checkpoint. Returns QFS_ABSENT if the file is missing or its bytes are no
+ * replica, and QFS_UNDETERMINED if it cannot be opened or read. *out_label is then unchanged. */
+QfsPresence qfs_replica_find_label(const char *dir, const char *name, QfsReplicaLabel *out_label);
+/* The same, for a caller that destroys nothing for lack of a label. Returns TRUE if there is one. */
 gboolean qfs_replica_label(const char *dir, const char *name, QfsReplicaLabel *out_label);
 
 /* Returns the schema version of the replica in `dir`, even if its WAL was never checkpointed.

@@ -56,7 +56,7 @@ static gboolean clear_mounts(const char *dir) {
   for (guint i = 0; i < mounts->len; i++)
     if (g_str_has_prefix(((const QfsMount *)g_ptr_array_index(mounts, i))->path, prefix))
       return FALSE;
-  return TRUE;
+  return mounts->len > 0; /* An empty table could not be read. */
 }
 
 static int remove_unless_marker(const char *path, const struct stat *st, int type,

@@ -509,7 +509,7 @@ gboolean qfs_redo_sync(QfsRedo *redo, QfsChunkFile *blocks) {
 /* Reads a log or its mirror up to the maximum valid size. A missing file is empty. Returns NULL on
  * a read error. */
 static GBytes *read_file(const char *path) {
-  if (!qfs_side_file_exists(path))
+  if (!qfs_side_file_may_exist(path))
     return g_bytes_new_static("", 0);
   sqlite3_file *file = qfs_side_file_open(path, FALSE);
   sqlite3_int64 size = 0;

@@ -13,10 +13,12 @@
 
 #include <sqlite3.h>
 
-/* Returns TRUE if `path` exists and is a regular file. Call this before opening a file for
- * reading, because SQLite logs an error for a missing file, and opening a special file may block
- * forever. An empty file counts as missing, so the two must mean the same to the caller. */
-gboolean qfs_side_file_exists(const char *path);
+/* Works like qfs_presence, but a special file counts as absent, because opening it may block
+ * forever. So does an empty file, so the two must mean the same to the caller. */
+QfsPresence qfs_side_file_presence(const char *path);
+/* Returns FALSE only if the file is absent in that sense. Call this before opening a file for
+ * reading, because SQLite logs an error for a missing file. After an error, the open decides. */
+gboolean qfs_side_file_may_exist(const char *path);
 /* Opens the file through SQLite's VFS, or returns NULL on failure. With `writes`, a missing file
  * is created, and the first sync also syncs its directory. The file gets the mode and owner of the
  * database. If it cannot be written, the VFS opens it read-only, and each write fails. */

@@ -3,7 +3,8 @@
  * ignoring its WAL and its locks. */
 #include "storage/label.h"
 
-#include "storage/os/plain_file.h"
+#include "storage/os/activity.h"
+#include "storage/os/side_file.h"
 #include "storage/sqlite/connection.h"
 #include "storage/sqlite/page_checksum.h"
 #include "storage/sqlite/schema.h"
@@ -32,8 +33,8 @@ static void take_row(QfsReplicaLabel *label, sqlite3_stmt *row) {
 }
 
 /* Reads the label through the VFS that verifies pages, or through the default VFS. */
-static gboolean read_label(const char *dir, const char *name, gboolean verifies,
-                           QfsReplicaLabel *out_label) {
+static QfsPresence read_label(const char *dir, const char *name, gboolean verifies,
+                              QfsReplicaLabel *out_label) {
   static const char sql[] =
       "SELECT name, value FROM meta WHERE name IN ('node', 'count_records', 'view_store')";
   g_autofree char *path = g_build_filename(dir, name, NULL),
@@ -42,26 +43,37 @@ static gboolean read_label(const char *dir, const char *name, gboolean verifies,
   QfsReplicaLabel label = {.is_intact = verifies};
   sqlite3 *db = NULL;
   sqlite3_stmt *rows = NULL;
-  int code = SQLITE_ERROR;
+  const guint failed_reads = qfs_failed_reads();
   qfs_connection_configure();
-  if (file != NULL && sqlite3_open_v2(uri, &db, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI,
-                                      verifies ? qfs_page_checksum_vfs() : NULL) == SQLITE_OK) {
+  int code = file == NULL ? SQLITE_ERROR
+                          : sqlite3_open_v2(uri, &db, SQLITE_OPEN_READONLY | SQLITE_OPEN_URI,
+                                            verifies ? qfs_page_checksum_vfs() : NULL);
+  if (code == SQLITE_OK) {
     sqlite3_db_config(db, SQLITE_DBCONFIG_ENABLE_VIEW, 0, NULL);
     sqlite3_progress_handler(db, WORK_MAX, abort_statement, NULL);
-    if (sqlite3_prepare_v2(db, sql, -1, &rows, NULL) == SQLITE_OK)
+    if ((code = sqlite3_prepare_v2(db, sql, -1, &rows, NULL)) == SQLITE_OK)
       while ((code = sqlite3_step(rows)) == SQLITE_ROW)
         take_row(&label, rows);
   }
+  const int cause = sqlite3_extended_errcode(db);
   sqlite3_finalize(rows);
   sqlite3_close(db);
-  if (code != SQLITE_DONE || label.node == 0)
-    return FALSE;
-  *out_label = label;
-  return TRUE;
+  if (code == SQLITE_DONE && label.node != 0) {
+    *out_label = label;
+    return QFS_PRESENT;
+  }
+  const gboolean has_failed = qfs_failed_reads() != failed_reads || code == SQLITE_CANTOPEN ||
+                              code == SQLITE_NOMEM || cause == SQLITE_IOERR_FSTAT;
+  return has_failed && qfs_side_file_may_exist(path) ? QFS_UNDETERMINED : QFS_ABSENT;
+}
+
+QfsPresence qfs_replica_find_label(const char *dir, const char *name, QfsReplicaLabel *out_label) {
+  const QfsPresence verified = read_label(dir, name, TRUE, out_label);
+  return verified == QFS_ABSENT ? read_label(dir, name, FALSE, out_label) : verified;
 }
 
 gboolean qfs_replica_label(const char *dir, const char *name, QfsReplicaLabel *out_label) {
-  return read_label(dir, name, TRUE, out_label) || read_label(dir, name, FALSE, out_label);
+  return qfs_replica_find_label(dir, name, out_label) == QFS_PRESENT;
 }
 
 /* ---- reading the schema version from the raw file (sqlite.org/fileformat2.html) ---- */

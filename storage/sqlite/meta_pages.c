@@ -16,7 +16,7 @@ static void read_or_clear(sqlite3_file *file, guint8 *page, guint index) {
 QfsMetaPages *qfs_meta_pages_load(const char *path) {
   g_autofree char *name = g_strconcat(path, SUFFIX, NULL);
   QfsMetaPages *copy = g_new0(QfsMetaPages, 1);
-  sqlite3_file *file = qfs_side_file_exists(name) ? qfs_side_file_open(name, FALSE) : NULL;
+  sqlite3_file *file = qfs_side_file_may_exist(name) ? qfs_side_file_open(name, FALSE) : NULL;
   for (guint slot = 0; file != NULL && slot < QFS_META_PAGES; slot++)
     read_or_clear(file, copy->page[slot], slot);
   qfs_side_file_close(file);
@@ -36,7 +36,7 @@ static int store(const char *path, const QfsMetaPages *copy) {
   /* After a failed sync, the page cache would make the copy look up to date. */
   sqlite3_vfs *vfs = sqlite3_vfs_find(NULL);
   const gboolean is_gone =
-      !qfs_side_file_exists(name) || vfs->xDelete(vfs, name, TRUE) == SQLITE_OK;
+      !qfs_side_file_may_exist(name) || vfs->xDelete(vfs, name, TRUE) == SQLITE_OK;
   return code == SQLITE_FULL && is_gone ? SQLITE_OK : code;
 }
 

@@ -22,7 +22,7 @@ static void encode(QfsWalPosition position, guint8 *out) {
 }
 
 static sqlite3_file *open_existing(const char *name) {
-  return qfs_side_file_exists(name) ? qfs_side_file_open(name, FALSE) : NULL;
+  return qfs_side_file_may_exist(name) ? qfs_side_file_open(name, FALSE) : NULL;
 }
 
 static gboolean read_all(sqlite3_file *file, guint8 *bytes, int len, gint64 offset) {

@@ -1,15 +1,19 @@
 /* diskfault.c - an LD_PRELOAD library that makes file operations fail according to the rule in
  * the file $QFS_FAULTS.
  *
- * The file contains "CALLS ERRNO PREFIX\n", padded to LENGTH bytes. A test changes the rule by
- * replacing the content with one write(2). The calls selected by CALLS fail with ERRNO on every
- * file whose path begins with PREFIX. CALLS is "-" for none, or any of these letters:
+ * The file contains "CALLS ERRNO PREFIX [SKIPPED COUNT]\n", padded to LENGTH bytes. A test changes the
+ * rule by replacing the content with one write(2). The calls selected by CALLS fail with ERRNO on every
+ * file whose path begins with PREFIX. A PREFIX with a * is a pattern for the whole path. With the last
+ * two numbers, the first SKIPPED such calls of the process succeed, and only the next COUNT fail.
+ * CALLS is "-" for none, or any of these letters:
  *
  *   w  write, truncate, allocate, remove, rename, and open for writing
  *   s  sync
  *   r  read
  *   o  open
  *   m  rename
+ *   t  stat, lstat and access
+ *   b  read of data that contains the text "<bad sector>"
  *
  * If ERRNO is 0, the calls instead block for as long as the rule selects them.
  *
@@ -21,15 +25,18 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <limits.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define LENGTH 512
+#define BAD_SECTOR "<bad sector>"
 
 static const char *rule;
 
@@ -50,12 +57,18 @@ __attribute__((constructor)) static void begin(void) {
 /* Returns nonzero and sets errno if the current rule selects `call` on `path`. */
 static int is_selected(char call, const char *path) {
   char copy[LENGTH + 1] = "", calls[16] = "", prefix[LENGTH] = "";
-  int code = 0;
+  static int seen;
+  int code = 0, skipped = 0, count = 0;
   if (rule == NULL || rule[0] == '-')
     return 0;
   memcpy(copy, rule, LENGTH);
-  if (sscanf(copy, "%15s %d %511s", calls, &code, prefix) != 3 || strchr(calls, call) == NULL ||
-      strncmp(path, prefix, strlen(prefix)) != 0)
+  if (sscanf(copy, "%15s %d %511s %d %d", calls, &code, prefix, &skipped, &count) < 3 ||
+      strchr(calls, call) == NULL ||
+      (strchr(prefix, '*') != NULL ? fnmatch(prefix, path, 0)
+                                   : strncmp(path, prefix, strlen(prefix))) != 0)
+    return 0;
+  const int n = count > 0 ? __atomic_fetch_add(&seen, 1, __ATOMIC_SEQ_CST) - skipped : 0;
+  if (count > 0 && (n < 0 || n >= count))
     return 0;
   errno = code;
   return 1;
@@ -99,7 +112,12 @@ ssize_t write(int fd, const void *data, size_t len) {
 
 ssize_t pread(int fd, void *data, size_t len, off_t offset) {
   REAL(pread, ssize_t, int, void *, size_t, off_t);
-  return fails('r', fd) ? -1 : real_pread(fd, data, len, offset);
+  const ssize_t n = fails('r', fd) ? -1 : real_pread(fd, data, len, offset);
+  if (n <= 0 || rule == NULL || rule[0] == '-' ||
+      memmem(data, (size_t)n, BAD_SECTOR, strlen(BAD_SECTOR)) == NULL || !fails('b', fd))
+    return n;
+  memset(data, 0, (size_t)n);
+  return -1;
 }
 ssize_t pread64(int fd, void *data, size_t len, off64_t offset) {
   return pread(fd, data, len, offset);
@@ -139,6 +157,17 @@ int fdatasync(int fd) {
   REAL(fdatasync, int, int);
   return fails('s', fd) ? -1 : real_fdatasync(fd);
 }
+
+#define TEST_OF_EXISTENCE(name, type)                                                              \
+  int name(const char *path, type argument) {                                                      \
+    REAL(name, int, const char *, type);                                                           \
+    return fails_path('t', path) ? -1 : real_##name(path, argument);                               \
+  }
+TEST_OF_EXISTENCE(stat, struct stat *)
+TEST_OF_EXISTENCE(stat64, struct stat64 *)
+TEST_OF_EXISTENCE(lstat, struct stat *)
+TEST_OF_EXISTENCE(lstat64, struct stat64 *)
+TEST_OF_EXISTENCE(access, int)
 
 int unlink(const char *path) {
   REAL(unlink, int, const char *);

@@ -8,7 +8,7 @@
  * pages if there is one. Returns FALSE if the database cannot be written. */
 static inline gboolean reseal(const char *path) {
   g_autoptr(QfsPageMap) map = qfs_page_map_get(NULL);
-  sqlite3_file *file = qfs_side_file_exists(path) ? qfs_side_file_open(path, TRUE) : NULL;
+  sqlite3_file *file = qfs_side_file_may_exist(path) ? qfs_side_file_open(path, TRUE) : NULL;
   guint8 page[QFS_PAGE_BYTES];
   guint32 file_id = 0, n = 0;
   gboolean ok = file != NULL;

@@ -49,6 +49,8 @@ gboolean qfs_store_is_new(const QfsStore *store);
 /* Returns TRUE if this mount requests a different number of nodes or replicas than the previous
  * mount did. The result is FALSE once qfs_store_ready has saved the new numbers. */
 gboolean qfs_store_is_resized(const QfsStore *store);
+/* Gets the numbers of nodes and replicas that this mount requests. */
+void qfs_store_layout(const QfsStore *store, guint *out_nodes, guint *out_replicas);
 /* Returns the number of nodes that may already hold data according to store.conf. The
  * coordinator opens these nodes when it starts. */
 guint qfs_store_known(const QfsStore *store);

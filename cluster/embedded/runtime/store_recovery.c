@@ -12,9 +12,13 @@ char *qfs_default_node_dir(const char *dir, guint node) {
   return g_build_filename(dir, name, NULL);
 }
 
-gboolean qfs_holds_replica(const char *node_dir) {
+QfsPresence qfs_find_replica(const char *node_dir) {
   g_autofree char *path = g_build_filename(node_dir, "replica.db", NULL);
-  return g_file_test(path, G_FILE_TEST_EXISTS);
+  return qfs_presence(path, NULL);
+}
+
+gboolean qfs_holds_replica(const char *node_dir) {
+  return qfs_find_replica(node_dir) == QFS_PRESENT;
 }
 
 /* Reads the copy of store.conf in node_dir. Returns FALSE if there is no intact copy, or if the

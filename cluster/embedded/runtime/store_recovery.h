@@ -15,6 +15,7 @@
 #pragma once
 
 #include "cluster/embedded/runtime/store_conf.h"
+#include "storage/os/plain_file.h"
 
 /* Works like qfs_store_conf_read, but treats a store.conf that is damaged, or was copied here from
  * another store, as missing. In that case sets *out_damage to the newly allocated reason, and
@@ -43,5 +44,7 @@ char *qfs_store_foreign_advice(const char *dir, const char *node_dir);
 
 /* Returns the default directory of `node` in the store `dir`, newly allocated. */
 char *qfs_default_node_dir(const char *dir, guint node);
-/* Returns TRUE if node_dir contains a replica.db. */
+/* Tests whether node_dir contains a replica.db. */
+QfsPresence qfs_find_replica(const char *node_dir);
+/* The same, for a caller that destroys nothing if an error hides the replica. */
 gboolean qfs_holds_replica(const char *node_dir);

@@ -228,5 +228,7 @@ int qfs_draft_publish(int dir, const char *draft, const char *name) {
   const int error = error_of(renameat2(dir, draft, dir, name, RENAME_NOREPLACE));
   if (error != EINVAL) /* EINVAL means that the file system, such as NFS, lacks RENAME_NOREPLACE. */
     return error;
-  return qfs_name_is_taken(dir, name) ? EEXIST : error_of(renameat(dir, draft, dir, name));
+  if (qfs_name_is_taken(dir, name))
+    return EEXIST;
+  return errno == ENOENT ? error_of(renameat(dir, draft, dir, name)) : errno;
 }

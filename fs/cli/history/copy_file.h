@@ -43,5 +43,5 @@ int qfs_copy_times(const QfsVersion *from, int to);
 char *qfs_draft_name(void);
 /* Renames the entry `draft` of the directory `dir` to `name`. Fails with EEXIST if that is taken. */
 int qfs_draft_publish(int dir, const char *draft, const char *name);
-/* Returns TRUE if the directory `dir` has an entry `name`. */
+/* Returns TRUE if the directory `dir` has an entry `name`. Otherwise errno says why none was found. */
 gboolean qfs_name_is_taken(int dir, const char *name);

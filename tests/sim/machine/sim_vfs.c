@@ -2,6 +2,8 @@
  * unsynced writes. */
 #include "sim_vfs.h"
 
+#include "storage/os/plain_file.h"
+
 #include "storage/sqlite/connection.h"
 
 #include <sqlite3.h>
@@ -807,6 +809,8 @@ int __real_remove(const char *path), __wrap_remove(const char *path);
 int __real_g_unlink(const char *path), __wrap_g_unlink(const char *path);
 gboolean __real_g_file_test(const char *path, GFileTest test),
     __wrap_g_file_test(const char *path, GFileTest test);
+QfsPresence __real_qfs_presence(const char *path, struct stat *out_stat),
+    __wrap_qfs_presence(const char *path, struct stat *out_stat);
 
 static File *existing_file(const char *path) {
   SimVolume *volume = vfs.volumes != NULL ? volume_of(path) : NULL;
@@ -861,5 +865,14 @@ int __wrap_g_unlink(const char *path) {
 gboolean __wrap_g_file_test(const char *path, GFileTest test) {
   return existing_file(path) != NULL ? (test & (G_FILE_TEST_EXISTS | G_FILE_TEST_IS_REGULAR)) != 0
                                      : __real_g_file_test(path, test);
+}
+
+QfsPresence __wrap_qfs_presence(const char *path, struct stat *out_stat) {
+  const File *file = existing_file(path);
+  if (file == NULL)
+    return __real_qfs_presence(path, out_stat);
+  if (out_stat != NULL)
+    *out_stat = (struct stat){.st_mode = S_IFREG, .st_size = file->now->len};
+  return QFS_PRESENT;
 }
 /* NOLINTEND(bugprone-reserved-identifier) */
