@@ -56,6 +56,12 @@ typedef struct {
   /* The same for a collection of tombstones. Without it, collected_ms is ignored. */
   void (*collected)(gint64 at_ms, gpointer data);
   gpointer collected_data;
+  /* Optional callback that saves the chunk rows (QfsChunk, without data) that no disk can read. It
+   * must not call back into the coordinator. */
+  void (*unreadable)(GArray *rows, gpointer data);
+  gpointer unreadable_data;
+  /* The rows that were saved last, or NULL. The array must outlive the coordinator. */
+  const GArray *unreadable_rows;
   /* Optional callback, called when data may have been lost with `nodes`, which were evicted or
    * had corrupt rows. It is called before an eviction request is answered and must not call back
    * into the coordinator. */

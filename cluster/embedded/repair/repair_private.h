@@ -15,6 +15,8 @@ typedef struct QfsRepairs {
   /* Maps the number of each directory that a power failure may have lost to one recovered
    * QfsRecord in it. NULL if there is nothing to check. */
   GHashTable *recovered_children;
+  gboolean has_queued_saved_rows; /* See QfsCoordinatorConfig.unreadable_rows. */
+  guint64 saved_digest;           /* The sum of the digests of the rows in the saved list. */
 } QfsRepairs;
 
 /* The index in QfsDamagedRow.chunk that stands for qfs_repair_check_chunks. No chunk has it. */

@@ -96,6 +96,10 @@ void qfs_store_note_scrub(QfsStore *store, gint64 at_ms);
  * store.conf alone and ignore failures. */
 gint64 qfs_store_collected_ms(const QfsStore *store);
 void qfs_store_note_collection(QfsStore *store, gint64 at_ms);
+/* These functions read and replace the list of the chunk rows (QfsChunk) that no disk could read. The
+ * caller frees the result. Errors are ignored, because the next scrub finds such rows again. */
+GArray *qfs_store_unreadable_rows(const QfsStore *store);
+void qfs_store_note_unreadable_rows(QfsStore *store, const GArray *rows);
 
 /* Records in store.conf that the eviction of `nodes` may have lost data permanently. The entry
  * stays until the operator dismisses it. A failure to write store.conf is only logged. Any
