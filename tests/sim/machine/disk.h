@@ -124,6 +124,8 @@ gboolean sim_disk_plant(SimDisk *disk, const char *key, const QfsRecord *record)
 gboolean sim_disk_lose_chunk(SimDisk *disk);
 /* Returns TRUE if the disk still has a corrupted record or chunk row that was not repaired. */
 gboolean sim_disk_has_bad_rows(SimDisk *disk);
+/* Returns the number of placeholders and lost files in SQLite storage. */
+guint sim_disk_count_placeholders(SimDisk *disk);
 /* Saves a copy of the current files, which SIM_DAMAGE_OLD_COPY restores later. */
 void sim_disk_keep_copy(SimDisk *disk);
 /* Returns TRUE if the saved copy has the node's current generation. If its durable mark is the

@@ -2,8 +2,8 @@
  * unsynced writes. */
 #include "sim_vfs.h"
 
+#include "storage/os/activity.h"
 #include "storage/os/plain_file.h"
-
 #include "storage/sqlite/connection.h"
 
 #include <sqlite3.h>
@@ -49,6 +49,9 @@ static struct {
   GPtrArray *volumes;
   gboolean quiet;
   SimRandom salts; /* Source of the random salts for SQLite's write-ahead logs. */
+  SimOutage outage;
+  gint64 slept_us; /* How long the current event has slept, during which the clock stands still. */
+  gint64 slept_at_us;
 } vfs;
 
 /* ---- files ---- */
@@ -229,14 +232,39 @@ static int on_close(sqlite3_file *base) {
   return SQLITE_OK;
 }
 
+/* Returns the simulated time, including the sleeps of the storage code since the clock last moved. */
+static gint64 outage_time_us(void) {
+  if (vfs.slept_at_us != *vfs.outage.now_us)
+    vfs.slept_us = 0;
+  vfs.slept_at_us = *vfs.outage.now_us;
+  return vfs.slept_at_us + vfs.slept_us;
+}
+
+/* The same places fail on all volumes, which is the worst case. */
+static gboolean meets_outage(const File *file, int n, sqlite3_int64 at) {
+  if (vfs.outage.now_us == NULL || outage_time_us() >= vfs.outage.until_us || at >= file->now->len)
+    return FALSE;
+  const gboolean is_chunk_file = g_str_has_suffix(file->path, "-data");
+  const guint percent = is_chunk_file ? vfs.outage.chunk_percent : vfs.outage.page_percent;
+  const guint64 salt = vfs.outage.seed + g_str_hash(strchr(file->path, '/'));
+  for (sqlite3_int64 page = at / PAGE; page <= (at + n - 1) / PAGE; page++)
+    if (sim_mix(salt + (guint64)page) % 100 < percent)
+      return TRUE;
+  return FALSE;
+}
+
 static int on_read(sqlite3_file *base, void *to, int n, sqlite3_int64 at) {
   Handle *handle = (Handle *)base;
   const GByteArray *now = handle->file->now;
   SimVolume *volume = handle->volume;
-  if (volume != NULL && !vfs.quiet && volume->read_fail_in > 0 && --volume->read_fail_in == 0) {
+  if (volume != NULL && !vfs.quiet &&
+      ((volume->read_fail_in > 0 && --volume->read_fail_in == 0) ||
+       meets_outage(handle->file, n, at))) {
     volume->had_read_error = TRUE;
     volume->n_failed++;
-    return SQLITE_IOERR_READ;
+    /* SQLite's Unix VFS returns this code for EIO, and SQLite then reports a malformed database. */
+    qfs_note_failed_read();
+    return SQLITE_IOERR_CORRUPTFS;
   }
   gsize have = at < now->len ? MIN((gsize)n, now->len - (gsize)at) : 0;
   if (have > 0)
@@ -575,6 +603,10 @@ void sim_vfs_init(void) {
   sqlite3_randomness(0, NULL);
 }
 
+void sim_vfs_set_outage(SimOutage outage) {
+  vfs.outage = outage;
+}
+
 void sim_vfs_set_quiet(gboolean quiet) {
   vfs.quiet = quiet;
 }
@@ -809,6 +841,7 @@ int __real_remove(const char *path), __wrap_remove(const char *path);
 int __real_g_unlink(const char *path), __wrap_g_unlink(const char *path);
 gboolean __real_g_file_test(const char *path, GFileTest test),
     __wrap_g_file_test(const char *path, GFileTest test);
+void __real_g_usleep(gulong us), __wrap_g_usleep(gulong us);
 QfsPresence __real_qfs_presence(const char *path, struct stat *out_stat),
     __wrap_qfs_presence(const char *path, struct stat *out_stat);
 
@@ -865,6 +898,13 @@ int __wrap_g_unlink(const char *path) {
 gboolean __wrap_g_file_test(const char *path, GFileTest test) {
   return existing_file(path) != NULL ? (test & (G_FILE_TEST_EXISTS | G_FILE_TEST_IS_REGULAR)) != 0
                                      : __real_g_file_test(path, test);
+}
+
+void __wrap_g_usleep(gulong us) {
+  if (vfs.outage.now_us != NULL)
+    vfs.slept_us += (gint64)us;
+  else
+    __real_g_usleep(us);
 }
 
 QfsPresence __wrap_qfs_presence(const char *path, struct stat *out_stat) {

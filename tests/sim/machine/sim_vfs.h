@@ -63,6 +63,17 @@ typedef enum {
   SIM_PAGE_OUTDATED,       /* The page reverts to what sim_volume_keep_copy has saved. */
 } SimPageDamage;
 
+/* A time during which reads fail on all volumes, although their data is intact. */
+typedef struct {
+  const gint64 *now_us; /* The simulator's clock, or NULL for no outage. */
+  gint64 until_us;
+  guint chunk_percent,
+      page_percent; /* The unreadable share of the chunk files, and of the others. */
+  guint64 seed;     /* Selects those places. */
+} SimOutage;
+
+/* Replaces the current outage. While there is one, the storage code's sleeps count towards its end. */
+void sim_vfs_set_outage(SimOutage outage);
 /* Registers the simulated VFS as SQLite's default. May be called repeatedly. */
 void sim_vfs_init(void);
 /* Suspends fault injection while `quiet` is TRUE, so that the checks can read the files. */
