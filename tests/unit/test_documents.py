@@ -15,6 +15,8 @@ ROOT = sys.argv[1]
 GUIDES = "fs/doc"
 SEMANTICS = f"{GUIDES}/semantics.md"
 GUARANTEES = "tests/guarantees.md"
+KERNEL_CONTRACT = "fs/fuse/README.md"
+KERNEL_CONTRACT_MAX_WORDS = 900
 README_MAX_LINES = 125  # About two screens.
 README_MAX_WORDS = 950
 PROMISES_MAX_WORDS = 600  # One page.
@@ -210,7 +212,8 @@ def main():
         "tests/bench/README.md",
         *guides,
     ]
-    texts = {page: read(page) for page in ["README.md", "cluster/etcd/README.md", GUARANTEES, *linked_from_readme]}
+    pages = ["README.md", "cluster/etcd/README.md", KERNEL_CONTRACT, GUARANTEES, *linked_from_readme]
+    texts = {page: read(page) for page in pages}
     everything = "\n".join(map(without_code, texts.values()))
     semantics = without_code(texts[SEMANTICS])
     promises = semantics[: semantics.index("\n# Reference\n")]
@@ -249,6 +252,7 @@ def main():
         "the README fits on two screens", [] if readme_lines <= README_MAX_LINES else [f"it has {readme_lines} lines"]
     )
     check("the README is short", [] if readme_words <= README_MAX_WORDS else [f"it has {readme_words} words"])
+    check("the contract with the kernel is short", too_long([texts[KERNEL_CONTRACT]], KERNEL_CONTRACT_MAX_WORDS))
     check("rules have names instead of labels", labelled_rules({path: read(path) for path in sources}))
     check("these checks detect deliberate mistakes", undetected_mistakes())
     print(f"1..{points}")
