@@ -47,9 +47,13 @@ class Ring:
     def write(self, fd, data, offset=POSITION):
         return self._call(_WRITE, fd, ctypes.create_string_buffer(data, len(data)), offset)
 
-    def _call(self, operation, fd, buffer, offset):
-        fields = operation, self.flags, 0, fd, offset, ctypes.addressof(buffer), len(buffer)
-        self.request[:] = struct.pack("BBHiqQI36x", *fields)  # struct io_uring_sqe
+    def transfer(self, writes, fd, buffer, offset, flags=0):
+        """Writes from or reads into a ctypes array, with the RWF_* `flags`. Returns the number of bytes."""
+        return self._call(_WRITE if writes else _READ, fd, buffer, offset, flags)
+
+    def _call(self, operation, fd, buffer, offset, flags=0):
+        fields = operation, self.flags, 0, fd, offset, ctypes.addressof(buffer), len(buffer), flags
+        self.request[:] = struct.pack("BBHiqQII32x", *fields)  # struct io_uring_sqe
         struct.pack_into("I", self.rings, self.request_tail, self.count + 1)
         while struct.unpack_from("I", self.rings, self.result_tail)[0] == self.count:
             if _libc.syscall(_ENTER, self.fd, 1, 1, _WAIT, None, None) < 0 and ctypes.get_errno() != errno.EINTR:
