@@ -418,7 +418,29 @@ static void test_only_a_failure_causes_a_comparison(void) {
   harness_free(harness);
 }
 
+static void test_waits_for_no_quorum_that_needs_the_node(void) {
+  /* Node 2 returns with a write that is not durable. Node 1 answers no direct read, so the catch-up
+   * looks the key up by a majority read. That read cannot write its result back without node 2. */
+  Harness *harness = harness_new(2, 2);
+  harness_drop_requests(harness, 2, HARNESS_TYPE(SYNC));
+  g_assert_cmpint(harness_put(harness, "a", "value"), ==, QFS_OK);
+  g_assert_cmpint(harness_put(harness, "b", "value"), ==, QFS_OK);
+  harness_set_down(harness, NODES(2));
+  harness_run(harness, HARNESS_SECOND);
+  harness_drop_requests(harness, 2, 0);
+  harness->drops_reads = NODES(1);
+  harness_set_down(harness, 0);
+  harness_run(harness, 20 * HARNESS_SECOND);
+  harness->drops_reads = 0;
+  harness_wait_idle(harness, qfs_node_set_all(2));
+  g_assert_cmpint(harness_put(harness, "a", "new"), ==, QFS_OK);
+  harness_assert_value(harness, "b", "value");
+  harness_free(harness);
+}
+
 void add_catchup_scenarios(void) {
+  harness_add("/catchup/waits-for-no-quorum-that-needs-the-node",
+              test_waits_for_no_quorum_that_needs_the_node);
   harness_add("/catchup/slow-node-draws-level", test_slow_node_draws_level);
   harness_add("/catchup/only-a-failure-causes-a-comparison",
               test_only_a_failure_causes_a_comparison);
