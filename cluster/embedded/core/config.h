@@ -22,6 +22,9 @@ typedef struct {
   guint tombstone_gc_period_s; /* Seconds between scheduled garbage collections of tombstones. */
   /* Size in bytes of the cache of recently used records. 0 disables the cache. */
   gsize record_cache_bytes;
+  /* Value at which the counter of sequence numbers starts again in a new epoch. 0 selects half of
+   * the counter's range. Only the simulator sets another value. */
+  guint64 counter_max;
   /* TRUE if the coordinator loads and takes snapshots. Only the simulator sets this to FALSE. */
   gboolean has_history;
   /* Retention of automatic snapshots in seconds (0 disables them), and the interval between them

@@ -640,7 +640,26 @@ static void test_write_survives_eviction_of_only_member(gconstpointer is_interru
   harness_free(harness);
 }
 
+static void test_counter_starts_again_in_a_new_epoch(void) {
+  Harness *harness = harness_new(3, 3);
+  harness_kill(harness);
+  harness->config.counter_max = 20;
+  g_assert_true(harness_start(harness));
+  guint64 previous = 0;
+  for (guint i = 0; i < 100; i++) {
+    g_assert_cmpint(harness_put(harness, "key", "value"), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_node_set_all(3));
+    const guint64 seq = harness_row(harness, 1, "key")->seq;
+    g_assert_cmpuint(seq, >, previous);
+    g_assert_cmpuint(QFS_SEQ_COUNTER(seq), <, 2 * harness->config.counter_max);
+    previous = seq;
+  }
+  harness_free(harness);
+}
+
 void add_recovery_scenarios(void) {
+  harness_add("/recovery/counter-starts-again-in-a-new-epoch",
+              test_counter_starts_again_in_a_new_epoch);
   harness_add_with_data("/recovery/eviction-does-not-skip-a-missing-node/3", GUINT_TO_POINTER(3),
                         test_eviction_does_not_skip_a_missing_node);
   harness_add_with_data("/recovery/eviction-does-not-skip-a-missing-node/5", GUINT_TO_POINTER(5),
