@@ -59,6 +59,7 @@ typedef struct {
    * replica is reopened. */
   gboolean failed;
   gboolean crashed;
+  gint64 read_failed_us;      /* Time at which `read_fail_in` last failed a read, or 0. */
   gboolean rolled_back;       /* TRUE if the disk may ever have lost committed data. */
   gboolean had_outdated_page; /* TRUE if a page has ever lost a write, and with it unknown rows. */
   gboolean was_damaged;       /* TRUE if a fault may ever have changed data that was synced. */

@@ -49,8 +49,10 @@ static gboolean step(QfsReplica *self, const char *what, GError **error) {
     return FALSE;
   }
   if (fault(self)->reader) {
-    if (disk->read_fail_in > 0 && --disk->read_fail_in == 0)
+    if (disk->read_fail_in > 0 && --disk->read_fail_in == 0) {
+      disk->read_failed_us = disk->sim->now_us;
       return io_error(error, what);
+    }
     return TRUE;
   }
   if (disk->fail_in > 0 && --disk->fail_in == 0) {
