@@ -548,6 +548,12 @@ static void test_overdue_scrub_starts_after_a_restart(void) {
   g_assert_true(harness_start(harness));
   harness_run(harness, 1200 * HARNESS_SECOND);
   g_assert_cmpuint(scrubs(harness), ==, 0);
+  /* The last scrub ended while the clock was a year ahead. */
+  harness->config.scrubbed_ms += G_GINT64_CONSTANT(365) * 86400 * 1000;
+  harness_kill(harness);
+  g_assert_true(harness_start(harness));
+  harness_run(harness, 1200 * HARNESS_SECOND);
+  g_assert_cmpuint(scrubs(harness), ==, 1);
   harness_free(harness);
 }
 

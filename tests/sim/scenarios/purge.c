@@ -283,7 +283,35 @@ static void test_short_mount_collects_if_overdue(void) {
   }
 }
 
+static void put_and_remove(Harness *harness, const char *key) {
+  g_assert_cmpint(harness_put(harness, key, "value"), ==, QFS_OK);
+  QfsRequest *request = qfs_request_new(QFS_REQUEST_REMOVE, key, NULL, NULL);
+  request->now_ns = harness->env.wall_ms(&harness->env) * 1000000;
+  g_assert_cmpint(harness_wait(harness, request), ==, QFS_OK);
+}
+
+static void test_future_tombstone_holds_up_no_other(void) {
+  /* One key is deleted while the clock is a year ahead. Several collections see the next tombstone
+   * during its grace period. */
+  Harness *harness = harness_new(3, 3);
+  harness_kill(harness);
+  harness->config.tombstone_grace_s = 200;
+  harness->config.tombstone_gc_period_s = 60;
+  g_assert_true(harness_start(harness));
+  harness->wall_offset_ms = G_GINT64_CONSTANT(365) * 86400 * 1000;
+  put_and_remove(harness, "early");
+  harness->wall_offset_ms = 0;
+  put_and_remove(harness, "late");
+  harness_run(harness, 150 * HARNESS_SECOND);
+  g_assert_false(is_purged(harness, "late"));
+  harness_run(harness, 150 * HARNESS_SECOND);
+  g_assert_true(is_purged(harness, "late"));
+  g_assert_false(is_purged(harness, "early"));
+  harness_free(harness);
+}
+
 void add_purge_scenarios(void) {
+  harness_add("/purge/future-tombstone-holds-up-no-other", test_future_tombstone_holds_up_no_other);
   harness_add("/purge/short-mount-collects-if-overdue", test_short_mount_collects_if_overdue);
   harness_add("/purge/intents-carry-no-durable-records", test_intents_carry_no_durable_records);
   harness_add("/purge/stalled-collection-is-reported", test_stalled_collection_is_reported);
