@@ -12,6 +12,7 @@
  *   r  read
  *   o  open
  *   m  rename
+ *   p  start a thread, as if its path were "/"
  *   t  stat, lstat and access
  *   b  read of data that contains the text "<bad sector>"
  *
@@ -27,6 +28,7 @@
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <limits.h>
+#include <pthread.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -95,6 +97,12 @@ static int fails(char call, int fd) {
     return 0;
   path[len] = '\0';
   return fails_path(call, path);
+}
+
+int pthread_create(pthread_t *thread, const pthread_attr_t *attr, void *(*run)(void *),
+                   void *data) {
+  REAL(pthread_create, int, pthread_t *, const pthread_attr_t *, void *(*)(void *), void *);
+  return fails_path('p', "/") ? errno : real_pthread_create(thread, attr, run, data);
 }
 
 ssize_t pwrite(int fd, const void *data, size_t len, off_t offset) {

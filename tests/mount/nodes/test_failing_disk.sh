@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Goal: a disk that is full, failing or read-only affects only its own node. The store keeps working, and the node
-# returns automatically when its disk works again.
+# returns automatically when its disk works again. The daemon also outlasts a hanging store directory and a limit on
+# processes.
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=10000
 keys=30
@@ -136,8 +137,38 @@ disk_fails "one disk is read-only" w 30 1
 disk_fails "one disk fails all calls" wsro 5 2
 
 passes "all keys can be read after the disk faults" bash -c "cat '$mnt'/key* >/dev/null"
-# A file size limit is treated like a full disk. It terminates neither the daemon nor a node.
 unmount_store
+
+# At a limit on processes, the daemon cannot start a thread.
+has_scrubbed_since() { [ "$(status_number scrubbed_ms)" -gt "$1" ]; }
+scrubs_end() { # COUNT
+  local i
+  for ((i = 0; i < $1; i++)); do within 30 has_scrubbed_since "$(status_number scrubbed_ms)" || return 1; done
+}
+store=$work/store3
+mount_store faults || exit 1
+faults p 11 /
+echo 1ms >"$mnt/.quorumfs/nodes/1/delay"
+passes "a slow link works at a limit on processes" write_all "no threads"
+echo 0 >"$mnt/.quorumfs/nodes/1/delay"
+"$QUORUMFS" config -q "$mnt" scrub_interval=1s
+passes "a scrub ends at a limit on processes" scrubs_end 1
+passes "reads succeed at a limit on processes" read_all "no threads"
+faults -
+unmount_store
+
+# The end of each scrub is recorded in the store's directory.
+mount_store || exit 1
+faults w 0 "$store/scrubbed"
+passes "scrubs continue while the store's directory hangs" scrubs_end 3
+passes "writes succeed while the store's directory hangs" write_all "hanging directory"
+passes "writes become durable while the store's directory hangs" within 30 is_durable
+rm -f "$store/scrubbed"
+faults -
+passes "the last scrub is recorded when the directory responds" within 30 test -s "$store/scrubbed"
+unmount_store
+
+# A file size limit is treated like a full disk. It terminates neither the daemon nor a node.
 store=$work/limited
 printf '#!/bin/bash\nulimit -f 2000 && exec %q "$@"\n' "$QUORUMFS" >"$work/with-limit"
 chmod +x "$work/with-limit"
