@@ -22,7 +22,7 @@ typedef struct {
   /* The lock was taken over from an exiting process, which still holds its other locks. */
   gboolean was_abandoned;
   gboolean is_new; /* The lock file did not exist before. */
-  int holder;      /* If the lock was not acquired, the PID of its holder, or 0 if unknown. */
+  int holder;      /* If the lock was not acquired, the result of qfs_lock_file_holder. */
 } QfsLockFile;
 
 /* Acquires the lock file at `path`, creating it if necessary. Does not wait for the holder. On
@@ -31,3 +31,6 @@ gboolean qfs_lock_file_take(QfsLockFile *out, const char *path, QfsLockIsAbandon
                             gconstpointer data);
 /* Writes this process's PID into the lock file. On failure returns FALSE and sets errno. */
 gboolean qfs_lock_file_sign(const QfsLockFile *file);
+/* Returns the PID of the process that holds the lock file at `path`. Returns 0 if there is none, or if
+ * the recorded PID belongs to another PID namespace or machine, and so means nothing here. */
+int qfs_lock_file_holder(const char *path);

@@ -4,7 +4,9 @@
 #include "fault_vfs.h"
 #include "replica_fixture.h"
 
+#include "storage/log/write_buffer.h"
 #include "storage/os/chunk_file.h"
+#include "storage/sqlite/chunk.h"
 #include "storage/sqlite/quarantine.h"
 #include "storage/sqlite/salvage.h"
 
@@ -685,6 +687,38 @@ static void full_disk_fails_the_whole_write(Fixture *fixture, gconstpointer data
 #define ADD_BLOCKS(name, function)                                                                 \
   g_test_add("/storage/blocks/" name, Fixture, NULL, set_up, function, tear_down)
 
+/* Counts the most instructions that one run of a statement has executed. */
+static int note_statement(unsigned type, void *out_most, void *statement, void *unused) {
+  const int steps = sqlite3_stmt_status(statement, SQLITE_STMTSTATUS_VM_STEP, TRUE);
+  *(int *)out_most = MAX(*(int *)out_most, steps);
+  return 0;
+}
+
+/* Returns that number for the search for unused blocks in a replica with this many chunks. */
+static int work_of_search(Fixture *fixture, guint chunks) {
+  g_autoptr(QfsReplica) tables = qfs_tables_open(fixture->dir, 1, FALSE, FALSE, NULL);
+  QfsConnection *connection = qfs_connection(tables);
+  g_autofree char *fill = g_strdup_printf(
+      "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %u) "
+      "INSERT OR IGNORE INTO chunk SELECT 1, 1, i, 1, i, NULL, 1, 1, x'00' FROM n",
+      chunks);
+  int most = 0;
+  g_assert_true(qfs_connection_exec(connection, fill, NULL));
+  sqlite3_trace_v2(connection->db, SQLITE_TRACE_PROFILE, note_statement, &most);
+  g_assert_true(qfs_chunk_store_search(connection, TRUE, NULL));
+  sqlite3_trace_v2(connection->db, 0, NULL, NULL);
+  g_assert_false(qfs_chunk_file_is_searching(connection->blocks));
+  return most;
+}
+
+/* A statement that exceeds the limit on its work counts as corruption. */
+static void search_works_in_bounded_statements(Fixture *fixture, gconstpointer data) {
+  put_filled(fixture->replica, 0, 2, 'a');
+  g_clear_pointer(&fixture->replica, qfs_replica_close);
+  const int work = work_of_search(fixture, 20000);
+  g_assert_cmpint(work_of_search(fixture, 60000), <, 2 * work);
+}
+
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   fault_vfs_install();
@@ -709,6 +743,7 @@ int main(int argc, char **argv) {
   ADD_BLOCKS("blocks-are-reused-without-hole-punching", blocks_are_reused_without_hole_punching);
   ADD_BLOCKS("failed-commit-keeps-its-blocks", failed_commit_keeps_its_blocks);
   ADD_BLOCKS("blocks-leaked-by-a-crash-are-reclaimed", blocks_leaked_by_a_crash_are_reclaimed);
+  ADD_BLOCKS("search-works-in-bounded-statements", search_works_in_bounded_statements);
   ADD_BLOCKS("wipe-frees-all-blocks", wipe_frees_all_blocks);
   ADD_BLOCKS("block-of-another-chunk-is-not-freed", block_of_another_chunk_is_not_freed);
   ADD_BLOCKS("reader-retries-if-its-block-is-reused", reader_retries_if_its_block_is_reused);

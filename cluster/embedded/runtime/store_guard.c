@@ -46,8 +46,7 @@ static char *take_lock(QfsStoreGuard *self, const char *path) {
   struct stat st;
   if (!qfs_lock_file_take(&file, path, never_take_over_lock, NULL))
     return errno == EWOULDBLOCK
-               ? g_strdup_printf("process %d has created another store in the same directory",
-                                 file.holder)
+               ? g_strdup("another process has created a store in the same directory")
                : g_strdup_printf("cannot lock %s: %s", path, g_strerror(errno));
   if (!qfs_lock_file_sign(&file) || fstat(file.fd, &st) != 0) {
     const int code = errno;

@@ -49,4 +49,13 @@ for uncached in replica.db-data 'replica.db*'; do
   passes "$uncached is not cached: a scrub finds no loss" "$QUORUMFS" scrub "$mnt"
   unmount_store
 done
+
+# A copy of the image is what a power failure would leave. The journal has the names of the copied files by then, but
+# the kernel writes their data only after 30 seconds.
+cp -a "$store" "$disk/copy"
+store=$disk/copy mount_store && touch "$disk/other" && sync "$disk/other" && cp "$image" "$work/after" || exit 1
+unmount_store
+umount "$disk" && mount -o loop "$work/after" "$disk"
+store=$disk/copy mount_store
+passes "a copied store survives a power failure after its first mount" cmp "$work/data" "$mnt/file"
 finish
