@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Goal: every request to the object store has a valid signature, and a store always uses the same bucket.
+# Goal: every request to the object store has a valid signature, a store always uses the same bucket, and a
+# write succeeds only if that bucket has the data.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
@@ -39,6 +40,20 @@ is "$(grep -c ' 503$' "$etcd_dir/s3.log")" 3 "exactly three S3 requests failed w
 passes "a host that uses an S3 session token reads the large value" cmp "$work/long" "$work/b/long"
 passes "blobs are stored in a folder named after the store ID" \
   test -d "$work/s3/bucket/a/folder/$(host_status a .store_id)"
+
+echo 2 200 Maintenance >"$work/fault"
+cp "$work/long" "$work/a/long"
+passes "an upload that is answered with a page of text is repeated" cmp "$work/long" "$work/b/long"
+
+mv "$work/s3/bucket" "$work/s3/real" && mkdir "$work/s3/bucket"
+within 60 host_shows b '.bucket_error | tostring | contains("was replaced")'
+is $? 0 "a host notices that the bucket is an empty replacement"
+passes "it refuses to write a large file" not cp "$work/long" "$work/b/more"
+echo small >"$work/b/small"
+is "$(cat "$work/a/small")" small "small files still work"
+is "$(find "$work/s3/bucket" -type f)" "" "nothing was uploaded to the replacement"
+mv -T "$work/s3/real" "$work/s3/bucket"
+passes "large files can be written again once the objects are back" within 60 cp "$work/long" "$work/b/more"
 
 echo 1000 403 QuotaExceeded >"$work/fault"
 has "$(cp "$work/long" "$work/b/more" 2>&1)" "No space left" "a full bucket gives ENOSPC"
