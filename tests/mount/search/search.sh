@@ -18,6 +18,9 @@ use_etcd() {
 # use_powerloss: prepares for VolatileMount. It needs a copy of the library, because LD_PRELOAD cannot hold spaces.
 use_powerloss() { cp "${QUORUMFS%/*}/tests/lib/powerloss.so" "$work" || exit 1; }
 
+# use_failed_calls: the same for the searches of disk_errors.py.
+use_failed_calls() { cp "${QUORUMFS%/*}/tests/lib/failedcalls.so" "$work" || exit 1; }
+
 # use_io_uring: lets a search import io_uring.py, and reports a skip if the kernel refuses its calls.
 use_io_uring() {
   export PYTHONPATH=$top/tests/lib${PYTHONPATH:+:$PYTHONPATH}
