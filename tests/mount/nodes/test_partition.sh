@@ -128,6 +128,13 @@ minority_fails '3 | 1 2 4 5'
 minority_fails '1>2 1>3 1>4'
 minority_fails '2>1 3>1 4>1 5>1'
 
+# No request reveals this partition to the coordinator before the jobs begin.
+part '1 2 | 3 4 5'
+for job in gc scrub; do
+  fails_with 1 "waiting for a quorum" "$job ends in a minority partition" timeout 60 "$QUORUMFS" $job "$mnt"
+done
+heal "gc and scrub"
+
 # Creates a random combination of groups, one-way cuts, and slow or lossy links. The coordinator is located with the
 # lowest node of the first group. A node counts towards the quorum if the coordinator can reach it in both directions.
 random_partition() {
