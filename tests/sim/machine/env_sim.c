@@ -130,6 +130,11 @@ static void on_request_arrives(Sim *sim, gpointer data) {
     delivery_drop(delivery);
     return;
   }
+  const QfsMessage *message = delivery->message;
+  if (message->type == QFS_MESSAGE_PROMISE)
+    node->promise_epoch = MAX(node->promise_epoch, message->promise.epoch);
+  else if (message->type == QFS_MESSAGE_DISCARD && message->cookie == 0)
+    sim->has_overtaken_discard |= sim->reorder && message->epoch < node->promise_epoch;
   g_ptr_array_add(node->inbox, delivery->message);
   g_free(delivery);
   sim_env_poke(sim, node);
