@@ -21,23 +21,21 @@ import time
 import pyte
 
 COLUMNS, ROWS = 88, 23
-STORE = "~/.local/share/quorumfs/default"
-# Each step is the command that is shown, and a command that must succeed before it is run.
+VERDICT = "head -1 ~/kv/.quorumfs/status"
+# Each step is the command that is shown, and the exit status that it must have.
 STEPS = [
-    ("mkdir ~/kv/app; echo blue > ~/kv/app/colour", "true"),
-    ("rm -rf ~/kv/app  # a mistake", "true"),
-    ("quorumfs undelete ~/kv/app", "true"),
-    (f"rm -r {STORE}/node-{{1,2}}  # two of the five nodes are lost", "sync ~/kv"),
-    ("cat ~/kv/app/colour", "true"),
-    (
-        "quorumfs top ~/kv  # seconds later, under load: both have been rebuilt",
-        (
-            "jq -e '.health == \"healthy\"' ~/kv/.quorumfs/status.json &&"
-            f"test -e {STORE}/node-1/replica.db -a -e {STORE}/node-2/replica.db"
-        ),
-    ),
+    ("echo blue > ~/kv/colour  # a put: 3 of the 5 nodes get a copy", 0),
+    ("quorumfs nodes -q ~/kv 1 2 crash", 0),
+    (VERDICT, 0),
+    ("cat ~/kv/colour  # reads and writes go on", 0),
+    ("echo green > ~/kv/colour", 0),
+    ("quorumfs nodes -q ~/kv 3 crash", 0),
+    ("echo red > ~/kv/colour  # without a majority, a write is refused", 1),
+    ("quorumfs nodes -q ~/kv 1 2 3 up  # the nodes catch up by themselves", 0),
+    (VERDICT, 0),
+    ("cat ~/kv/colour", 0),
 ]
-LOAD = "while :; do echo green > ~/kv/app/state; for i in {1..9}; do read < ~/kv/app/colour; done; done"
+STEP_SECONDS = 1.3  # The commands are run at the pace at which they are shown.
 COLOURS = {
     "default": "#e6edf3",
     "red": "#ff7b72",
@@ -46,31 +44,24 @@ COLOURS = {
     "cyan": "#76e3ea",
     "comment": "#8b949e",
 }
+HIGHLIGHTS = {"HEALTHY": "green", "DEGRADED": "brown", "(warning": "brown", "bash:": "red"}
 CELL_WIDTH, LINE_HEIGHT, MARGIN = 8.4, 18, 14
 
 
-def run_in_terminal(command):
+def run_in_terminal(command, status):
     """Returns the lines that the command leaves on the screen, each as a list of (text, colour, is bold)."""
     screen = pyte.Screen(COLUMNS, ROWS)
     stream = pyte.ByteStream(screen)
     master, slave = pty.openpty()
     fcntl.ioctl(slave, termios.TIOCSWINSZ, struct.pack("4H", ROWS, COLUMNS, 0, 0))
-    is_top = command.startswith("quorumfs top")
-    load = subprocess.Popen(["bash", "-c", LOAD]) if is_top else None
     process = subprocess.Popen(["bash", "-c", command], stdin=slave, stdout=slave, stderr=slave)
-    end = time.monotonic() + (3.5 if is_top else 60)
-    while time.monotonic() < end:
-        has_ended = process.poll() is not None
+    while process.poll() is None or select.select([master], [], [], 0)[0]:
         if select.select([master], [], [], 0.1)[0]:
-            stream.feed(os.read(master, 65536).replace(os.environb[b"HOME"], b"/home/me"))
-        elif has_ended:
-            break
-    if load:
-        os.write(master, b"q")
-        load.terminate()
-        load.wait()
-    if process.wait(10) != 0:
-        sys.exit(f"demo.py: '{command}' failed: {' '.join(screen.display).strip()}")
+            output = os.read(master, 65536).replace(os.environb[b"HOME"], b"/home/me")
+            output = output.replace(b"bash: line 1:", b"bash:")  # As an interactive shell prints it.
+            stream.feed(output.replace(b"failure (warning", b"failure\r\n(warning"))  # The terminal would split a word.
+    if process.returncode != status:
+        sys.exit(f"demo.py: '{command}' ended with {process.returncode}: {' '.join(screen.display).strip()}")
     shown = [
         row
         for row, text in enumerate(screen.display)
@@ -90,19 +81,22 @@ def run_in_terminal(command):
     ]
 
 
+def highlight(line):
+    """Colours a line that has a verdict or an error."""
+    text = "".join(span[0] for span in line)
+    colour = next((colour for start, colour in HIGHLIGHTS.items() if text.startswith(start)), None)
+    return [(text, colour, False)] if colour else line
+
+
 def record():
     """Yields (seconds after which the line appears, line)."""
     at = 0
-    for command, condition in STEPS:
-        subprocess.run(
-            ["timeout", "60", "bash", "-c", f"until {condition}; do sleep 0.1; done"],
-            check=True,
-            stdout=subprocess.DEVNULL,
-        )
+    for command, status in STEPS:
+        time.sleep(STEP_SECONDS)
         code, mark, comment = command.partition("#")
         yield at, [("$ ", "green", True), (code, "default", True), (mark + comment, "comment", False)]
-        yield from ((at + 0.5, line) for line in run_in_terminal(command))
-        at += 1.3
+        yield from ((at + 0.5, highlight(line)) for line in run_in_terminal(command, status))
+        at += STEP_SECONDS
 
 
 def draw(lines):

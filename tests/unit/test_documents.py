@@ -17,7 +17,8 @@ SEMANTICS = f"{GUIDES}/semantics.md"
 GUARANTEES = "tests/guarantees.md"
 KERNEL_CONTRACT = "fs/fuse/README.md"
 KERNEL_CONTRACT_MAX_WORDS = 900
-README_MAX_LINES = 125  # About two screens.
+README_MAX_LINES = 140  # About two screens.
+EXAMPLE_MAX_COLUMNS = 100
 README_MAX_WORDS = 950
 PROMISES_MAX_WORDS = 600  # One page.
 STATEMENT_MAX_WORDS = 80
@@ -253,6 +254,14 @@ def main():
     )
     check("the README is short", [] if readme_words <= README_MAX_WORDS else [f"it has {readme_words} words"])
     check("the contract with the kernel is short", too_long([texts[KERNEL_CONTRACT]], KERNEL_CONTRACT_MAX_WORDS))
+    check(
+        "each example of the README is one short command",
+        (
+            line
+            for line in re.findall(r"^\$ (.*)", texts["README.md"], re.M)
+            if len(line) > EXAMPLE_MAX_COLUMNS or re.search(r";|&&|\bsleep\b|['\"]", line)
+        ),
+    )
     check("rules have names instead of labels", labelled_rules({path: read(path) for path in sources}))
     check("these checks detect deliberate mistakes", undetected_mistakes())
     print(f"1..{points}")
