@@ -2,7 +2,7 @@
 # choose.sh - answers the question of `undelete DIR` for a test.
 
 # undelete_choosing FILTER ARGUMENT...: runs undelete. If that asks, runs the command of the choice that the jq filter
-# picks.
+# picks from the choices, oldest first. The name of a trash entry ends with its sequence number.
 undelete_choosing() {
   local errors status=0 command
   errors=$("$QUORUMFS" undelete "${@:2}" 2>&1 >/dev/null) || status=$?
@@ -10,7 +10,8 @@ undelete_choosing() {
     [ -z "$errors" ] || echo "$errors" >&2
     return $status
   fi
-  command=$("$QUORUMFS" undelete --json "${@:2}" 2>&1 | jq -r ".choices | $1 | .command")
+  command=$("$QUORUMFS" undelete --json "${@:2}" 2>&1 |
+    jq -r '.choices | sort_by(.at | split("-") | last | tonumber) | '"$1 | .command")
   eval "\"\$QUORUMFS\" ${command#quorumfs }" >/dev/null
 }
 undelete_most() { undelete_choosing 'reverse | max_by(.deletions)' "$@"; }

@@ -14,6 +14,10 @@ mkdir app staged && echo good >app/conf && echo bad >staged/conf
 time=$(quiet_time) && mv app retired && mv staged app
 offer_gives app/conf bad "without a snapshot, a ctime only leads to an offer" 0 restore --at "$time" app/conf
 
+mkdir papers && touch papers/{1..5} papers/lock && rm papers/lock && sleep 2.1 && rm -r papers
+is "$(q undelete --json papers 2>&1 | jq -c '[.choices[].deletions] | . == (sort | reverse) and length > 1')" true \
+  "the offers begin with the largest removal"
+
 echo kept | tee remounted >purged && rm remounted purged
 cd / && unmount_store && mount_store $options && cd "$mnt" || exit 1
 passes "a tombstone vouches for its entry after a remount" q undelete remounted
