@@ -58,5 +58,6 @@ jobs:
         run: |
           mv debian-12/*.tar.gz debian-*/*.deb .
           sha256sum quorumfs* >SHA256SUMS
-          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "quorumfs ${GITHUB_REF_NAME#v}" \
+          case $GITHUB_REF_NAME in *-rc*) is_candidate=true ;; *) is_candidate=false ;; esac
+          gh release create "$GITHUB_REF_NAME" --draft --prerelease=$is_candidate --verify-tag --title "quorumfs ${GITHUB_REF_NAME#v}" \
             --notes 'See fs/doc/CHANGELOG.md before you upgrade.' quorumfs* SHA256SUMS

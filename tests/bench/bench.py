@@ -148,6 +148,7 @@ def main():
             # Report the failure and continue, because the other results are still useful.
             except (OSError, subprocess.CalledProcessError, peers.Unavailable) as error:
                 problems.append(f"{name}: {error}")
+        wait_until_idle(running.values())
         idle = idle_percent(running["quorumfs"].pid)
         data = {
             "date": time.strftime("%Y-%m-%d"),
