@@ -23,6 +23,14 @@ README_MAX_WORDS = 950
 PROMISES_MAX_WORDS = 600  # One page.
 STATEMENT_MAX_WORDS = 80
 NUMBER = r'<a id="s(\d+)">\[S\1\]</a>'
+# No version 1.x may remove a name from this list.
+STABLE_METRICS = """
+    bucket_failing build_info catchup_copied_total corrupt_pages_total corrupt_rows_total data_loss_timestamp_seconds
+    etcd_database_used_bytes etcd_member_up etcd_quota_bytes health lost_files lost_locks node_behind_keys node_bytes
+    node_disk_free_bytes node_disk_total_bytes node_in_sync node_response_seconds operation_seconds_bucket
+    operations_total refused_total repaired_rows_total scrub_interval_seconds scrub_last_timestamp_seconds
+    sessions_total size_max_bytes timeouts_total value_bytes
+""".split()
 points = failed = 0
 
 
@@ -202,6 +210,14 @@ def unsupported_ratios(readme, benchmarks):
             yield f"{task}: {ratio}"
 
 
+def unpinned_metrics(guide):
+    """Yields each metric that is not in all of STABLE_METRICS, the guide's table, and the alerts and dashboard."""
+    table = guide[guide.index("| stable metrics |") :].split("\n\n")[0]
+    shipped = "".join(read(f"fs/dist/monitoring/{name}") for name in ("alerts.yml", "grafana.json"))
+    sets = set(STABLE_METRICS), set(re.findall(r"`(\w+)`", table)), set(re.findall(r"\bquorumfs_(\w+)", shipped))
+    yield from sorted(set.union(*sets) - set.intersection(*sets))
+
+
 def main():
     guides = [f"{GUIDES}/{name}" for name in sorted(os.listdir(os.path.join(ROOT, GUIDES))) if name.endswith(".md")]
     linked_from_readme = [
@@ -262,6 +278,7 @@ def main():
             if len(line) > EXAMPLE_MAX_COLUMNS or re.search(r";|&&|\bsleep\b|['\"]", line)
         ),
     )
+    check("the stable metrics are pinned", unpinned_metrics(texts[f"{GUIDES}/operations.md"]))
     check("rules have names instead of labels", labelled_rules({path: read(path) for path in sources}))
     check("these checks detect deliberate mistakes", undetected_mistakes())
     print(f"1..{points}")

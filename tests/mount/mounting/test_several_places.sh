@@ -55,4 +55,24 @@ as_owner() { "$top/tests/lib/as_user.sh" nobody sh -c \
 has "$(as_owner)" "run: chown -R $(id -u nobody):" "the mount explains a root directory that its user cannot write to"
 mount_store && chown -R nobody: "$mnt" && unmount_store
 is "$(as_owner; echo $?)" 0 "the remedy works"
+
+# The recipe of operations.md. A process in a mount namespace of its own stands for the container.
+mkdir -p "$work/shared/kv" "$work/data"
+mount --bind "$work/shared" "$work/shared" && mount --make-shared "$work/shared" # systemd shares all mounts.
+mnt=$work/shared/kv
+mount_store && echo before >"$mnt/key" || exit 1
+unshare -m --propagation slave sh -c 'mount --rbind "$0/shared" "$0/data" && mount --make-rslave "$0/data" &&
+  mount -o remount,bind,ro "$0/data" && mount -o remount,bind,ro "$0/data/kv" && exec sleep 600' "$work" &
+container=$!
+echo $container >>"$work/pids"
+within 60 grep -qx sleep /proc/$container/comm
+in_container() { nsenter -m -t $container "$@"; }
+is "$(in_container cat "$work/data/kv/key")" before "a container sees the store below a bound parent"
+has "$(in_container touch "$work/data/kv/new" 2>&1)" "Read-only" "the bind is read-only"
+unmount_store
+mount_store && echo after >"$mnt/key"
+is "$(in_container cat "$work/data/kv/key")" after "with rslave, the container sees the next mount"
+in_container touch "$work/data/kv/new"
+is $? 0 "that mount is writable, as the guide warns"
+kill $container
 finish
