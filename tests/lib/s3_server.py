@@ -46,7 +46,8 @@ def parse_arguments():
     parser.add_argument(
         "--faults",
         type=pathlib.Path,
-        help='while this file holds "COUNT STATUS ' 'CODE", the next COUNT uploads fail with that error',
+        help='while this file holds "COUNT STATUS CODE [KIND]", the next COUNT uploads fail with that error; '
+        'the KIND "data" spares empty uploads, and "downloads" selects downloads instead',
     )
     return parser.parse_args()
 
@@ -75,15 +76,15 @@ def error(status, code):
     return int(status), f"<Error><Code>{code}</Code></Error>".encode()
 
 
-def take_fault():
+def take_fault(*kinds):
     if not options.faults:
         return None
     with lock:
         count, *fault = options.faults.read_text().split() or [0]
-        if int(count) == 0:
+        if int(count) == 0 or (fault[2:] or ["uploads"])[0] not in kinds:
             return None
         options.faults.write_text(" ".join([str(int(count) - 1), *fault]))
-    return error(*fault)
+    return error(*fault[:2])
 
 
 def put_object(file, body):
@@ -144,12 +145,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.command == "GET" and not key:
             return list_objects(bucket, prefix, query.get("marker", ""))
         if self.command == "GET":
-            return get_object(bucket / key, self.headers["Range"])
+            return take_fault("downloads") or get_object(bucket / key, self.headers["Range"])
         if self.command == "DELETE":
             return delete_object(bucket / key)
         if base64.b64decode(self.headers["Content-MD5"]) != hashlib.md5(body).digest():
             return error(400, "BadDigest")
-        return take_fault() or put_object(bucket / key, body)
+        return take_fault("uploads", "data" if body else None) or put_object(bucket / key, body)
 
     def serve(self):
         status, body = self.answer(self.rfile.read(int(self.headers.get("Content-Length", 0))))

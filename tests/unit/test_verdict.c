@@ -44,6 +44,14 @@ static void test_healthy_store_reports_its_fault_tolerance(void) {
                  "the only node is up; the store cannot tolerate a node failure", "");
 }
 
+static void test_hung_disk_stops_writes(void) {
+  QfsEngineStatus *status = healthy();
+  status->node[1].blocks_writes = TRUE;
+  assert_verdict(status, CONTROL_CANNOT_WRITE,
+                 "writes and syncs are waiting, because the storage of node 2 is not responding",
+                 "check the disks and the kernel's log; the store resumes when they respond");
+}
+
 /* Asserts the description of a disk layout. `disks` has one digit per node, which identifies
  * that node's disk. */
 static void assert_disks(const char *disks, guint replicas, const char *expected) {
@@ -693,5 +701,6 @@ int main(int argc, char **argv) {
                   test_remaining_time_is_human_readable);
   g_test_add_func("/verdict/growth-is-not-a-rebuild", test_growth_is_not_a_rebuild);
   g_test_add_func("/fs/verdict/etcd-store", test_etcd_store);
+  g_test_add_func("/verdict/hung-disk-stops-writes", test_hung_disk_stops_writes);
   return g_test_run();
 }

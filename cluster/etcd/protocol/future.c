@@ -13,6 +13,21 @@ void etcd_note_fault(EtcdIo *io, const char *format, ...) {
   va_end(args);
 }
 
+static void report_corruption(EtcdIo *io) {
+  io->report_corruption_until_us = etcd_now_us(io) + G_TIME_SPAN_HOUR;
+}
+
+void etcd_note_corrupt_key(EtcdIo *io, const char *key) {
+  etcd_note_fault(io, "the etcd key %s is corrupt", key);
+  io->bad_records++;
+  report_corruption(io);
+}
+
+void etcd_note_corrupt_chunk(EtcdIo *io) {
+  io->bad_chunks++;
+  report_corruption(io);
+}
+
 void etcd_note_loss(EtcdIo *io, const char *reason) {
   if (io->loss == NULL)
     io->loss = g_strdup(reason);

@@ -119,7 +119,8 @@ has "$(cat "$b/.quorumfs/last-error")" "is corrupt" "last-error reports the corr
 remove_object "$piece"
 fails_with 1 "Input/output error" "reading a missing blob fails with EIO" cp "$b/corrupt" /dev/null
 has "$(cat "$b/.quorumfs/last-error")" "is missing" "last-error reports the missing blob"
-has "$("$QUORUMFS" status "$b")" "DEGRADED: parts of large files were found missing" "status reports the missing blob"
+has "$("$QUORUMFS" status "$b")" "DEGRADED: records or parts of large files were found missing" \
+  "status reports the missing blob"
 echo fine >"$b/corrupt"
 is "$(cat "$a/corrupt")" fine "a value with a missing blob can be overwritten"
 unmount_host a

@@ -106,6 +106,7 @@ is "$(python3 "$work/used.py" "$work/metrics" "$work/wrong.yml" "$examples/grafa
   grep -c '^there is no')" 2 "the check of the alerts detects an unknown metric and an unknown label value"
 if command -v promtool >/dev/null; then
   passes "promtool accepts the example alerts" promtool check rules "$examples/alerts.yml"
+  passes "the alerts fire when they should" promtool test rules "$top/tests/mount/monitoring/alert_cases.yml"
 else
   skip "promtool accepts the example alerts" "no promtool here"
 fi
