@@ -38,3 +38,5 @@ void bucket_get(Bucket *bucket, const char *name, gsize offset, gsize length, Et
 void bucket_delete(Bucket *bucket, const char *name, EtcdDone done, gpointer user_data);
 void bucket_list(Bucket *bucket, const char *prefix, const char *after, EtcdDone done,
                  gpointer user_data);
+/* Like bucket_list, for the first page of the folder in the s3= option. */
+void bucket_list_top(Bucket *bucket, const char *prefix, EtcdDone done, gpointer user_data);

@@ -73,7 +73,8 @@ struct EtcdEnv {
   void (*blob_delete)(EtcdEnv *env, const char *name, EtcdDone done, gpointer user_data);
   /* Lists one page of the blob names that begin with `prefix`, in order, starting after `after`
    * (from the beginning if NULL). An empty `names` array in the reply marks the end of the
-   * listing. ETCD_NOT_FOUND means that the bucket is not the store's. */
+   * listing. ETCD_NOT_FOUND means that the bucket is not the store's. The first page of the
+   * claims is refused while the bucket lacks the store's marker. */
   void (*blob_list)(EtcdEnv *env, const char *prefix, const char *after, EtcdDone done,
                     gpointer user_data);
 };

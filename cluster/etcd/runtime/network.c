@@ -1,5 +1,6 @@
 /* network.c - implements the host's environment (env.h) with the etcd and S3 clients in client/. */
 #include "cluster/etcd/runtime/network.h"
+#include "cluster/etcd/protocol/owner.h"
 #include "storage/record/record.h"
 
 #include "cluster/etcd/host.h"
@@ -98,16 +99,34 @@ static void on_marker(const EtcdReply *reply, gpointer data) {
   bucket_list(network->bucket, prefix, after, listing->done, listing->user_data);
 }
 
+/* Another host may have put a claim into an empty replacement of the bucket, but none puts the marker. */
+static void on_marker_listed(const EtcdReply *reply, gpointer data) {
+  g_autofree Listing *listing = data;
+  g_autofree char *prefix = listing->prefix;
+  if (reply->outcome != ETCD_OK)
+    listing->done(reply, listing->user_data);
+  else if (reply->names->len == 0)
+    listing->done(&(EtcdReply){.outcome = ETCD_REFUSED, .reason = "the bucket lacks the marker"},
+                  listing->user_data);
+  else
+    bucket_list(listing->network->bucket, prefix, NULL, listing->done, listing->user_data);
+}
+
 static void env_blob_list(EtcdEnv *env, const char *prefix, const char *after, EtcdDone done,
                           gpointer user_data) {
   Network *network = network_of(env);
-  if (network->unchecked_marker == NULL) {
+  const gboolean begins_check =
+      network->marker != NULL && after == NULL && g_str_equal(prefix, ETCD_CLAIMS);
+  if (network->unchecked_marker == NULL && !begins_check) {
     bucket_list(network->bucket, prefix, after, done, user_data);
     return;
   }
-  const Listing listing = {network, g_strdup(prefix), g_strdup(after), done, user_data};
-  bucket_get(network->bucket, network->unchecked_marker, 0, 1, on_marker,
-             g_memdup2(&listing, sizeof listing));
+  Listing *listing = g_new(Listing, 1);
+  *listing = (Listing){network, g_strdup(prefix), g_strdup(after), done, user_data};
+  if (network->unchecked_marker != NULL)
+    bucket_get(network->bucket, network->unchecked_marker, 0, 1, on_marker, listing);
+  else
+    bucket_list_top(network->bucket, network->marker, on_marker_listed, listing);
 }
 
 static gboolean add_bucket(Network *network, const QfsEngineConfig *config, GError **error) {
@@ -151,6 +170,7 @@ void network_free(Network *network) {
   g_clear_pointer(&network->members, members_free);
   http_free(network->http);
   g_free(network->unchecked_marker);
+  g_free(network->marker);
   g_free(network->subfolder);
   g_free(network);
   dialer_drain();

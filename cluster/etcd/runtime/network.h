@@ -20,6 +20,7 @@ typedef struct {
   /* If the store was opened during an outage of the bucket, the object that identifies the bucket
    * (open_store.h), and otherwise NULL. A listing first looks for it, and then enters `subfolder`. */
   char *unchecked_marker, *subfolder;
+  char *marker; /* That object in any case, or NULL if the store has not adopted the bucket. */
 } Network;
 
 /* Reads the certificates and secrets, and starts connecting to etcd. `config` is borrowed.

@@ -45,14 +45,16 @@ echo 2 200 Maintenance >"$work/fault"
 cp "$work/long" "$work/a/long"
 passes "an upload that is answered with a page of text is repeated" cmp "$work/long" "$work/b/long"
 
-mv "$work/s3/bucket" "$work/s3/real" && mkdir "$work/s3/bucket"
+# The replacement has only claims, as after another host has unmounted.
+mkdir "$work/s3/empty" && (cd "$work/s3/bucket" && cp -r --parents a/folder/*/owner ../empty 2>/dev/null)
+mv "$work/s3/bucket" "$work/s3/real" && mv "$work/s3/empty" "$work/s3/bucket"
 within 60 host_shows b '.bucket_error | tostring | contains("was replaced")'
 is $? 0 "a host notices that the bucket is an empty replacement"
 passes "it refuses to write a large file" not cp "$work/long" "$work/b/more"
 echo small >"$work/b/small"
 is "$(cat "$work/a/small")" small "small files still work"
-is "$(find "$work/s3/bucket" -type f)" "" "nothing was uploaded to the replacement"
-mv -T "$work/s3/real" "$work/s3/bucket"
+is "$(find "$work/s3/bucket" -type f -size +0)" "" "nothing was uploaded to the replacement"
+rm -r "$work/s3/bucket" && mv "$work/s3/real" "$work/s3/bucket"
 passes "large files can be written again once the objects are back" within 60 cp "$work/long" "$work/b/more"
 
 echo 1000 403 QuotaExceeded >"$work/fault"
