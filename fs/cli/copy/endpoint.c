@@ -5,6 +5,7 @@
 #include "fs/cli/copy/channel.h"
 #include "fs/daemon/ephemeral.h"
 #include "fs/daemon/remount.h"
+#include "storage/os/plain_file.h"
 
 #include <signal.h>
 #include <sys/wait.h>
@@ -99,12 +100,17 @@ int copy_endpoint_examine(CopyEndpoint *endpoint, const char *argument) {
   return CLI_USAGE;
 }
 
-void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *source) {
+/* A store whose store.conf cannot be read at the moment must keep its settings too. */
+static gboolean may_be_store(const char *dir) {
   guint nodes, replicas;
+  g_autofree char *conf = g_build_filename(dir, "store.conf", NULL);
+  return qfs_presence(conf, NULL) != QFS_ABSENT || qfs_store_probe(dir, NULL, &nodes, &replicas);
+}
+
+void copy_endpoint_inherit_settings(CopyEndpoint *target, const CopyEndpoint *source) {
   QfsSettings settings = {0};
   const gboolean is_etcd = target->store == NULL;
-  if (target->options == NULL ||
-      (!is_etcd && qfs_store_probe(target->store, NULL, &nodes, &replicas)) ||
+  if (target->options == NULL || (!is_etcd && may_be_store(target->store)) ||
       !cli_read_settings(source->mounted, &settings, NULL))
     return;
   for (QfsSetting i = 0; i < QFS_N_SETTINGS; i++)

@@ -9,16 +9,26 @@ mount_store && echo value >"$mnt/file" && unmount_store && save_store intact || 
 
 # ---- the wrong disk ----
 
-fingerprint() { find "$store/node-1" -type f -printf '%p %T@\n' -exec cksum {} \; | sort; }
+fingerprint() { find "$store/node-$1" -type f -printf '%p %T@\n' -exec cksum {} \; | sort; }
 mv "$store/node-1" "$work/own" && mv "$work/other/node-1" "$store/node-1"
-before=$(fingerprint)
+before=$(fingerprint 1)
 mount_store
 has "$(failure_of 1)" "another store" "a node that finds another store's replica fails"
 advises() { "$QUORUMFS" status "$mnt" | grep -q "mount the right disk"; }
 passes "status says what to do" within 60 advises
 passes "the store works without that node" cp "$mnt/file" "$mnt/copy"
 unmount_store
-is "$(fingerprint)" "$before" "the other store's files are untouched"
+is "$(fingerprint 1)" "$before" "the other store's files are untouched"
+
+# The label of a young replica is still in its WAL.
+rm -r "$store/node-1" "$work/other" && mv "$work/own" "$store/node-1"
+store=$work/other mount_store nodes=1 && echo precious >"$mnt/file" && sync "$mnt" && crash_store || exit 1
+rm -r "$store/node-5" && mv "$work/other/node-1" "$store/node-5"
+before=$(fingerprint 5)
+mount_store nodes=4
+passes "a shrink ends without that node" within 60 not grep -q ^places "$store/store.conf"
+unmount_store
+is "$(fingerprint 5)" "$before" "it neither opens nor deletes the young replica of another store"
 
 # ---- a copy that is only in the page cache ----
 

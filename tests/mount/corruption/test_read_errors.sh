@@ -5,8 +5,8 @@
 . "$top/tests/lib/disk_faults.sh"
 request_timeout_ms=30000
 export keys=40
-random_bytes 300000 >"$work/data"
-random_bytes 300000 >"$work/newer"
+random_bytes 6M >"$work/data" # One check of each chunk a second would take minutes.
+{ random_bytes 300000 | tee "$work/change" && tail -c +300001 "$work/data"; } >"$work/newer"
 
 is_intact() { read_all value && cmp "${1:-$work/data}" "$mnt/file"; }
 survives() { # NAME [OPTIONS [FILE]]
@@ -26,9 +26,10 @@ mount_store
 fault r $EIO "*/replica.db-data"
 fails_with 1 "Input/output error" "a file cannot be read while the disk fails" cat "$mnt/file"
 passes "status reports it" within 60 has_lost_files 1
+"$QUORUMFS" scrub "$mnt" >/dev/null 2>&1
 fault -
-passes "it can be read as soon as the disk is back" cmp "$work/data" "$mnt/file"
-passes "the report ends by itself" within 60 has_lost_files 0
+passes "the report ends soon after the disk is back" within 60 has_lost_files 0
+passes "the file can be read again" cmp "$work/data" "$mnt/file"
 unmount_store
 survives "a read"
 
@@ -51,7 +52,7 @@ mount_store
 # The daemon is killed before the write is durable.
 python3 -c 'import os, sys
 os.write(os.open(sys.argv[1], os.O_WRONLY), open(sys.argv[2], "rb").read())
-os.kill(int(sys.argv[3]), 9)' "$mnt/file" "$work/newer" "$daemon"
+os.kill(int(sys.argv[3]), 9)' "$mnt/file" "$work/change" "$daemon"
 crash_store
 mount_during_fault "" r $EIO "*/replica.db-data"
 survives "a recovery" "" "$work/newer"
@@ -61,7 +62,13 @@ moves=$(printf "node%d=$work/moved-%d," 1 1 2 2 3 3 4 4 5 5)
 fault r $EIO "*/replica.db-data"
 has "$("$QUORUMFS" mount -q -o "${moves}store=$store" "$mnt" 2>&1)" "may hold the last copy" \
   "a move of all nodes is refused"
+fault r $EIO "*/*-[12]/replica.db*"
+has "$("$QUORUMFS" mount -q -o "${moves}store=$store" "$mnt" 2>&1)" "may hold the last copy" \
+  "so is a move that cannot read a write quorum"
+fault r $EIO "*/*-[45]/replica.db*" 12 100000 # The outage begins on the way, and hits the copies too.
+"$QUORUMFS" mount -q -o "${moves}store=$store" "$mnt" 2>/dev/null && "$QUORUMFS" umount -q "$mnt"
 fault -
+is "$(find "$work" -path '*/moved-*/replica.db')" "" "a refused move leaves no copy that a later one could adopt"
 survives "a move" "${moves%,}"
 
 start
@@ -74,6 +81,12 @@ fault -
 passes "a shrink ends once the disk is back" within 60 has_shrunk
 unmount_store
 survives "a shrink"
+
+# This mount waits 20 seconds for the errors to pass.
+fault r $EIO "*/replica.db-data"
+has "$("$QUORUMFS" mount -q -o "node1=$work/only,store=$store" "$mnt" 2>&1)" "may hold the last copy" \
+  "the move of an only copy is refused if a whole file cannot be read"
+fault -
 
 # With one node, nothing else could restore a replica that was set aside.
 corrupt_index 1
