@@ -72,6 +72,24 @@ blocks() {
     !code { previous = $0 }' "$top/$1"
 }
 
+# manual_example HEADING: extracts the example below this heading of the man page into $work/blocks/example.sh.
+manual_example() {
+  sed 's/\\-/-/g; s/\\(ti/~/g; s/\\(aq/'\''/g; s/\\e/\\/g' "$top/fs/doc/quorumfs.1" | awk -v wanted="$1" '
+    /^\.S[HS] / { within = substr($0, 5) == wanted }
+    /^\.EE/ { code = 0 }
+    code && within
+    /^\.EX/ { code = 1 }' >"$work/blocks/example.sh"
+  [ -s "$work/blocks/example.sh" ] || not_ok "the man page has an example below '$1'"
+}
+
+play_manual() { # HEADING...
+  local heading
+  for heading; do
+    manual_example "$heading"
+    play "$work/blocks/example.sh"
+  done
+}
+
 # Normalises the output that differs between runs: the times of events, timestamps, process IDs and the prefix of bash's
 # error messages.
 alike() {

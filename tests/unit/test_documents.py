@@ -20,6 +20,7 @@ KERNEL_CONTRACT_MAX_WORDS = 900
 README_MAX_LINES = 140  # About two screens.
 EXAMPLE_MAX_COLUMNS = 100
 README_MAX_WORDS = 950
+MANUAL_MAX_WORDS = 11500  # Of its source, as `wc -w` counts them.
 PROMISES_MAX_WORDS = 600  # One page.
 STATEMENT_MAX_WORDS = 80
 NUMBER = r'<a id="s(\d+)">\[S\1\]</a>'
@@ -218,6 +219,14 @@ def unpinned_metrics(guide):
     yield from sorted(set.union(*sets) - set.intersection(*sets))
 
 
+def commands_without_example(manual):
+    """Yields each command of the synopsis whose section does not begin with one sentence and then an example."""
+    for name in re.findall(r"^\.B quorumfs (\w+)$", manual.split("\n.SH DESCRIPTION")[0], re.M):
+        purpose = re.search(rf"^\.SS {name}\n(.*?\n)\.IP\n\.EX\n", manual, re.M | re.S)
+        if not purpose or purpose[1].count(".\n") != 1:
+            yield name
+
+
 def main():
     guides = [f"{GUIDES}/{name}" for name in sorted(os.listdir(os.path.join(ROOT, GUIDES))) if name.endswith(".md")]
     linked_from_readme = [
@@ -243,6 +252,8 @@ def main():
     ]
     readme_lines = texts["README.md"].count("\n")
     readme_words = len(texts["README.md"].split())
+    manual = read(f"{GUIDES}/quorumfs.1")
+    manual_words = len(manual.split())
 
     check("every test file that a document names exists", missing_files(everything))
     check("every cited test case exists", missing_cases(everything))
@@ -269,6 +280,8 @@ def main():
         "the README fits on two screens", [] if readme_lines <= README_MAX_LINES else [f"it has {readme_lines} lines"]
     )
     check("the README is short", [] if readme_words <= README_MAX_WORDS else [f"it has {readme_words} words"])
+    check("the manual is short", [] if manual_words <= MANUAL_MAX_WORDS else [f"it has {manual_words} words"])
+    check("each command in the manual begins with its purpose and an example", commands_without_example(manual))
     check("the contract with the kernel is short", too_long([texts[KERNEL_CONTRACT]], KERNEL_CONTRACT_MAX_WORDS))
     check(
         "each example of the README is one short command",

@@ -23,6 +23,7 @@ etcd --data-dir "$work/single" 2>"$work/single.log" &
 single=$!
 within 120 etcdctl get health
 play_section $guide "Try it on one machine"
+play_manual takeover
 kill $single
 
 cat >"$work/bin/ssh" <<END

@@ -254,7 +254,7 @@ class Trial(harness.Trial):
             expect("ln", outcome(os.link, self.at(old), self.at(new)), "EMLINK" if file.deadline else None)
             if not file.deadline:
                 self.model.tree[new] = file
-                # The man page, under `watch`: a change is reported as lost for names that were not looked up.
+                # scripting.md, "What a watch reports": names that were not looked up count as a loss.
                 file.was_linked = self.model.has_linked = self.follower.may_lose_events = True
 
     def cp(self, old, new):

@@ -1,0 +1,76 @@
+#!/usr/bin/env bash
+# Goal: every example of the man page works as written. The one for takeover needs etcd, so test_etcd_guide.sh runs it.
+. "$(dirname "$0")/../../lib/documents.sh"
+mkdir ~/bin
+ln -s "$QUORUMFS" ~/bin/quorumfs
+PATH=~/bin:$PATH
+cd ~ || exit 1
+
+played=0
+try() { # HEADING...
+  play_manual "$@"
+  played=$((played + $#))
+}
+start() { # HEADING: starts an example that runs until it is stopped.
+  manual_example "$1"
+  setsid bash -c "$(cat "$work/blocks/example.sh")" >"$work/watched" 2>&1 &
+  watcher=$!
+  played=$((played + 1))
+}
+stop() {
+  kill -- "-$watcher"
+  wait "$watcher"
+}
+
+try mount put get
+is "$(cat "$work/said")" blue "get prints the value that put has stored"
+try delete status config top
+
+mkdir ~/kv/notes ~/kv/nginx
+echo milk >~/kv/notes/todo
+try "Undo an rm -r" "Undo an overwrite"
+is "$(cat ~/kv/notes/todo)" milk "the file is back after the removal and the overwrite"
+echo text >~/kv/draft
+try undelete snapshot
+echo eggs >>~/kv/notes/todo
+try log diff restore
+is "$(cat ~/kv/draft ~/kv/notes/todo)" $'text\nmilk' "undelete and restore bring back the old content"
+
+printf '#!/bin/sh\nflock -n ~/kv/job.lock true || echo locked\n' >job
+chmod +x job
+for heading in "Run a job under a lock" lock; do
+  try "$heading"
+  is "$(cat "$work/said")" locked "the job runs while the lock is held"
+done
+
+start watch
+change_is_printed() { touch ~/kv/notes/todo && grep -q notes/todo "$work/watched"; }
+passes "watch prints a change" within 60 change_is_printed
+stop
+try copy with gc scrub partition nodes
+quorumfs umount -q ~/lab
+quorumfs status --wait 1m ~/kv >/dev/null
+
+# Like the real nginx, this one succeeds even if it cannot read its configuration. On request, it begins an outage.
+cat >~/bin/nginx <<'END'
+#!/bin/sh
+if rm ~/begin-outage 2>/dev/null; then quorumfs nodes -q ~/kv 1 2 3 4 5 crash; fi
+cat ~/kv/nginx/* >~/loaded
+exit 0
+END
+chmod +x ~/bin/nginx
+echo first >~/kv/nginx/site
+start "Reload a service on a change"
+passes "the service is reloaded at the start" within 60 grep -qs first ~/loaded
+echo second >~/kv/nginx/site
+passes "the service is reloaded after a change" within 60 grep -q second ~/loaded
+touch ~/begin-outage
+quorumfs put -q ~/kv/nginx/site third
+passes "a reload during an outage counts as failed" within 60 grep -q '^ls: .*Host is down' "$work/watched"
+quorumfs nodes -q ~/kv 1 2 3 4 5 up
+passes "the reload is repeated after the outage" within 60 grep -q third ~/loaded
+stop
+
+try umount
+is "$((played + 1))" "$(grep -c '^\.EX' "$top/fs/doc/quorumfs.1")" "every example but that of takeover has run"
+finish
