@@ -9,7 +9,7 @@ prefix=$(find "$root" -name quorumfs -path '*/bin/*' -printf '%h')/..
 passes "the program is installed" test -x "$prefix/bin/quorumfs"
 has "$("$prefix/bin/quorumfs-extract" --help)" "STORE DESTINATION" "quorumfs-extract is installed"
 is "$(find "$root" -name 'quorumfs.1*' | wc -l)" 1 "the man page is installed"
-pages_named() { sed -n 's/^\.I \(.*\.md\)$/\1/p' "$1/share/man/man1/quorumfs.1" | sort -u; } # PREFIX
+pages_named() { sed -n 's/^\.I \(\/.*\.md\)$/\1/p' "$1/share/man/man1/quorumfs.1" | sort -u; } # PREFIX
 is "$(pages_named "$prefix")" "$(cd "$root" && find . -name '*.md' | sed 's/^\.//' | sort)" \
   "the man page gives the installed path of every guide"
 for page in "$top"/fs/doc/*.md; do
