@@ -27,6 +27,8 @@ fails_with 2 "store $store does not exist" "-o existing does not create a store"
 mkdir -p "$work/disk/app" && ln -s disk/app "$work/app" || exit 1
 fails_with 2 "'..' is ambiguous" "mount rejects store=../data in a directory that was entered through a link" \
   env -C "$work/app" PWD="$work/app" "$(realpath "$QUORUMFS")" mount -o store=../data "$mnt"
+fails_with 2 "'..' is ambiguous" "a missing directory does not hide such a '..'" \
+  env -C "$work/app" PWD="$work/app" "$(realpath "$QUORUMFS")" mount -o store=new/../../data,existing "$mnt"
 refused "node1=$work/app/../data" "'..' is ambiguous"
 fails_with 2 "store $work/disk/data does not exist" "mount accepts a '..' that follows no link" \
   "$QUORUMFS" mount -o "store=$work/disk/app/../data,existing" "$mnt"
