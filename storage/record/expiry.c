@@ -1,5 +1,5 @@
 /* expiry.c - encodes deadlines and the entries of their index. QFS_SCHEMA_EXPIRY_NAME in
- * storage/sqlite/schema.h computes the same names in SQL. */
+ * storage/sqlite/connection/schema.h computes the same names in SQL. */
 #include "storage/record/expiry.h"
 
 #include <string.h>

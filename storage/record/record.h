@@ -112,7 +112,7 @@ typedef struct {
  * object can be read, and the file can only be deleted or replaced as a whole. */
 #define QFS_LOST_OBJECT ((QfsObjectId){G_MAXUINT64, G_MAXUINT64})
 /* If corruption has destroyed even the names of some files, a lost file with this name is created
- * in the affected directories to make the loss visible (storage/sqlite/salvage.h). */
+ * in the affected directories to make the loss visible (storage/sqlite/salvage/salvage.h). */
 #define QFS_LOST_FILES_NAME "quorumfs-lost-files"
 /* The key of the placeholder with which a salvage reports that any file may be missing or outdated. The
  * coordinator records the loss, and a repair then removes the placeholder. */

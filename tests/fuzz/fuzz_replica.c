@@ -8,15 +8,15 @@
  */
 #include "cluster/layout.h"
 #include "fuzz.h"
+#include "storage/buffer/write_buffer.h"
 #include "storage/log/redo.h"
-#include "storage/log/write_buffer.h"
 #include "storage/record/checksum.h"
 #include "storage/record/spans.h"
 #include "storage/record/xattrs.h"
-#include "storage/sqlite/connection.h"
-#include "storage/sqlite/page_checksum.h"
-#include "storage/sqlite/row.h"
-#include "storage/sqlite/salvage.h"
+#include "storage/sqlite/connection/connection.h"
+#include "storage/sqlite/pages/page_checksum.h"
+#include "storage/sqlite/salvage/salvage.h"
+#include "storage/sqlite/tables/row.h"
 #include "tests/unit/remove_tree.h"
 
 #include <stdlib.h>

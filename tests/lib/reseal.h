@@ -2,7 +2,7 @@
 #pragma once
 
 #include "storage/os/side_file.h"
-#include "storage/sqlite/page_map.h"
+#include "storage/sqlite/pages/page_map.h"
 
 /* Gives every page of the database at `path` a valid checksum, and enters it into the saved map of the
  * pages if there is one. Returns FALSE if the database cannot be written. */

@@ -412,7 +412,7 @@ read_all() { # TEXT
 }
 
 # Waits until recent writes are in the replicas' SQLite tables. A write stays in the write buffer
-# (storage/log/write_buffer.h) until it is durable.
+# (storage/buffer/write_buffer.h) until it is durable.
 wait_for_tables() {
   [ ! -e "$mnt/.quorumfs/status.json" ] || within 20 is_durable || true
 }

@@ -7,7 +7,7 @@
 #pragma once
 
 #include "storage/replica.h"
-#include "storage/sqlite/connection.h"
+#include "storage/sqlite/connection/connection.h"
 #include "tests/lib/reseal.h"
 #include "tests/unit/remove_tree.h"
 
@@ -71,7 +71,7 @@ static inline QfsReplica *fixture_reader(Fixture *fixture) {
   return reader;
 }
 
-/* Flushes the write buffer (storage/log/write_buffer.h) into the SQLite tables. */
+/* Flushes the write buffer (storage/buffer/write_buffer.h) into the SQLite tables. */
 static inline void flush_to_tables(QfsReplica *replica) {
   g_autoptr(GPtrArray) rows = g_ptr_array_new_with_free_func((GDestroyNotify)qfs_record_unref);
   gboolean more;

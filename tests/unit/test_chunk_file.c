@@ -4,11 +4,11 @@
 #include "fault_vfs.h"
 #include "replica_fixture.h"
 
-#include "storage/log/write_buffer.h"
+#include "storage/buffer/write_buffer.h"
 #include "storage/os/chunk_file.h"
-#include "storage/sqlite/chunk.h"
-#include "storage/sqlite/quarantine.h"
-#include "storage/sqlite/salvage.h"
+#include "storage/sqlite/salvage/salvage.h"
+#include "storage/sqlite/tables/chunk.h"
+#include "storage/sqlite/tables/quarantine.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -2,7 +2,7 @@
  * node and the replica. */
 #include "cluster/embedded/node/node.h"
 #include "cluster/embedded/protocol/placement.h"
-#include "storage/sqlite/page_checksum.h"
+#include "storage/sqlite/pages/page_checksum.h"
 
 #include <glib/gstdio.h>
 #include <sqlite3.h>

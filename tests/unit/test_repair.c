@@ -1,7 +1,7 @@
 /* Tests the corruption of replicas in a running store. Requests must be answered from a good
  * copy, and the corrupt data must be repaired. */
 #include "engine_fixture.h"
-#include "storage/sqlite/page_checksum.h"
+#include "storage/sqlite/pages/page_checksum.h"
 
 #include <sqlite3.h>
 

@@ -2,9 +2,9 @@
  * and bounding the size of the WAL. */
 #include "replica_fixture.h"
 
-#include "storage/log/write_buffer.h"
+#include "storage/buffer/write_buffer.h"
 #include "storage/record/expiry.h"
-#include "storage/sqlite/connection.h"
+#include "storage/sqlite/connection/connection.h"
 
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -696,7 +696,7 @@ static void readers_run_concurrently_with_the_writer(Fixture *fixture, gconstpoi
 
   put_text(fixture->replica, "other", 1, 1, "x");
   put_text(fixture->replica, "k", 1, 1, "x");
-  /* Flush, because a reader's scans do not see the write buffer (storage/log/write_buffer.h). */
+  /* Flush, because a reader's scans do not see the write buffer (storage/buffer/write_buffer.h). */
   flush_to_tables(fixture->replica);
   for (guint i = 0; i < 3; i++)
     threads[i] = g_thread_new("reader", read_until_stopped, &readings[i]);

@@ -6,10 +6,10 @@
 #include "fault_vfs.h"
 #include "replica_fixture.h"
 
-#include "storage/log/write_buffer.h"
-#include "storage/sqlite/quarantine.h"
-#include "storage/sqlite/salvage.h"
-#include "storage/sqlite/schema.h"
+#include "storage/buffer/write_buffer.h"
+#include "storage/sqlite/connection/schema.h"
+#include "storage/sqlite/salvage/salvage.h"
+#include "storage/sqlite/tables/quarantine.h"
 
 #include <unistd.h>
 

@@ -1,8 +1,8 @@
 /* test_shm.c - tests the shared-memory index of a replica's WAL.
  *
  * Other programs must be able to use the database safely. Truncation of the index must neither
- * kill the process nor make deleted keys reappear (storage/sqlite/shm_guard.h). The file also
- * tests the read cache, which uses the index to detect commits (storage/sqlite/read_cache.h).
+ * kill the process nor make deleted keys reappear (storage/sqlite/pages/shm_guard.h). The file also
+ * tests the read cache, which uses the index to detect commits (storage/sqlite/connection/read_cache.h).
  */
 #include "fault_vfs.h"
 #include "replica_fixture.h"
@@ -119,7 +119,7 @@ static void readers_let_the_log_go(Fixture *fixture, gconstpointer data) {
   assert_text(fixture->replica, "k", text);
 }
 
-/* A reader returns cached records until any connection commits (storage/sqlite/read_cache.h). */
+/* A reader returns cached records until any connection commits (storage/sqlite/connection/read_cache.h). */
 static void recalled_until_a_commit(Fixture *fixture, gconstpointer data) {
   put_number(fixture->replica, 1);
   flush_to_tables(fixture->replica);

@@ -45,7 +45,9 @@ def main():
     versions = [version for version, _ in entries]
     schemas = schemas_in(changelog)
     said = subprocess.run([PROGRAM, "--version"], capture_output=True, text=True, check=True).stdout
-    schema = int(re.search(r"^#define QFS_SCHEMA_VERSION (\d+)$", read("storage/sqlite/schema.h"), re.M).group(1))
+    schema = int(
+        re.search(r"^#define QFS_SCHEMA_VERSION (\d+)$", read("storage/sqlite/connection/schema.h"), re.M).group(1)
+    )
     check("--version prints the version and the store schema", said, f"quorumfs {VERSION}\nstore schema {schema}\n")
     check("the newest release in the changelog is this version", versions[0], VERSION)
     check("the newest schema in the changelog is the current one", schemas[0], schema)

@@ -3,9 +3,9 @@
 #include "fault_vfs.h"
 #include "replica_fixture.h"
 
-#include "storage/log/write_buffer_private.h"
+#include "storage/buffer/write_buffer_private.h"
 #include "storage/os/page_time.h"
-#include "storage/sqlite/quarantine.h"
+#include "storage/sqlite/tables/quarantine.h"
 #include <sys/stat.h>
 
 #define ROWS_IN_TABLES                                                                             \

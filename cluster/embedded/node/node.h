@@ -38,7 +38,7 @@ void qfs_node_free(QfsNode *node); /* Closes the replica and frees the node. Acc
  * happened since the node was asked to start. */
 void qfs_node_note_quarantine(QfsNode *node, const char *reason, gboolean is_new);
 /* Records the number of corrupt pages that were found while the node's database was rewritten
- * (storage/sqlite/salvage.h). The next reply to HELLO reports them in salvaged_pages. */
+ * (storage/sqlite/salvage/salvage.h). The next reply to HELLO reports them in salvaged_pages. */
 void qfs_node_note_salvage(QfsNode *node, guint pages);
 /* Returns the watch that detects outside changes to the replica's file, or NULL if there is
  * none. */

@@ -19,7 +19,7 @@
 
 #include "mem_replica.h"
 #include "sim_vfs.h"
-#include "storage/sqlite/salvage.h"
+#include "storage/sqlite/salvage/salvage.h"
 #include "tests/sim/random.h"
 
 typedef struct Sim Sim;

@@ -3,7 +3,7 @@
 #include "disk_private.h"
 
 #include "cluster/embedded/membership/undecided.h"
-#include "storage/sqlite/page_checksum.h"
+#include "storage/sqlite/pages/page_checksum.h"
 #include "tests/sim/sim.h"
 
 #include <sqlite3.h>

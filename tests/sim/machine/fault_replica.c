@@ -114,7 +114,7 @@ static gboolean commit_inner(FaultReplica *replica, gboolean durable, GError **e
   if (!replica->inner->ops->commit(replica->inner, durable, error))
     return FALSE;
   replica->in_transaction = FALSE;
-  /* A wipe also verifies the database (storage/sqlite/tables.c), so no corruption remains. */
+  /* A wipe also verifies the database (storage/sqlite/tables/tables.c), so no corruption remains. */
   if (replica->wiped) {
     replica->disk->wiped_incarnation = replica->disk->wipe_incarnation;
     replica->disk->corrupt = replica->disk->evicted = FALSE;

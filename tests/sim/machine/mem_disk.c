@@ -2,7 +2,7 @@
 #include "mem_disk.h"
 #include "cluster/embedded/protocol/placement.h"
 #include "storage/record/expiry.h"
-#include "storage/sqlite/salvage.h"
+#include "storage/sqlite/salvage/salvage.h"
 
 #include <string.h>
 
@@ -518,7 +518,7 @@ static void remove_rows_on_corrupt_pages(MemDisk *disk) {
   }
 }
 
-/* Follows add_rows_of_peer in storage/sqlite/salvage_census.c. `added` is the set of the keys so far. */
+/* Follows add_rows_of_peer in storage/sqlite/salvage/salvage_census.c. `added` is the set of the keys so far. */
 static void add_names(MemDisk *disk, const MemDisk *peer, const QfsView *view, GHashTable *added) {
   const guint node = peer->meta.node;
   const guint64 valid_up_to = qfs_node_set_has(view->in_sync, node) ||

@@ -4,7 +4,7 @@
 
 #include "storage/os/activity.h"
 #include "storage/os/plain_file.h"
-#include "storage/sqlite/connection.h"
+#include "storage/sqlite/connection/connection.h"
 
 #include <sqlite3.h>
 #include <string.h>

@@ -14,7 +14,7 @@
  *   written a prefix of its data.
  * - While `dead` is set because the process was killed, no file can be changed.
  *
- * SQLite's VFS cannot rename a file, so storage/sqlite/quarantine.c calls the operating system
+ * SQLite's VFS cannot rename a file, so storage/sqlite/tables/quarantine.c calls the operating system
  * directly. The simulator is linked with wrappers for those calls (meson.build), which also apply
  * them to the simulated files. Their effect is stable at once, and they never fail.
  *

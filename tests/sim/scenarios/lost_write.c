@@ -170,7 +170,7 @@ static void test_cache_serves_gets_until_the_key_changes(void) {
   }
 }
 
-/* ---- Lost writes that the map of the pages shows (storage/sqlite/page_map.h) ---- */
+/* ---- Lost writes that the map of the pages shows (storage/sqlite/pages/page_map.h) ---- */
 
 static gboolean is_repaired(Harness *harness, gconstpointer disk) {
   return mem_disk_corrupt_pages(disk) == 0 && qfs_coordinator_is_quiet(harness->coordinator) &&

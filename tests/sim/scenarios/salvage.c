@@ -1,5 +1,5 @@
 /* salvage.c - tests corrupt pages, the placeholders that a salvage leaves in their place,
- * and files of which no good copy remains (storage/sqlite/salvage.h, repair.c). */
+ * and files of which no good copy remains (storage/sqlite/salvage/salvage.h, repair.c). */
 #include "harness.h"
 
 #include <string.h>

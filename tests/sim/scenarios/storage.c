@@ -1,10 +1,10 @@
 /* storage.c - tests a single SQLite replica on simulated files with I/O errors, power
  * failures and damaged pages (sim_vfs.h). */
 #include "harness.h"
-#include "storage/log/write_buffer.h"
+#include "storage/buffer/write_buffer.h"
 #include "storage/os/side_file.h"
-#include "storage/sqlite/page_checksum.h"
-#include "storage/sqlite/salvage.h"
+#include "storage/sqlite/pages/page_checksum.h"
+#include "storage/sqlite/salvage/salvage.h"
 #include "tests/lib/reseal.h"
 #include "tests/sim/machine/sim_vfs.h"
 
