@@ -19,6 +19,7 @@ import socketserver
 import ssl
 import tempfile
 import threading
+import time
 import urllib.parse
 from xml.sax.saxutils import escape
 
@@ -47,7 +48,8 @@ def parse_arguments():
         "--faults",
         type=pathlib.Path,
         help='while this file holds "COUNT STATUS CODE [KIND]", the next COUNT uploads fail with that error; '
-        'the KIND "data" spares empty uploads, and "downloads" selects downloads instead',
+        'the KIND "data" spares empty uploads, and "downloads" selects downloads instead; '
+        "with the STATUS 200, they succeed after CODE seconds",
     )
     return parser.parse_args()
 
@@ -84,6 +86,9 @@ def take_fault(*kinds):
         if int(count) == 0 or (fault[2:] or ["uploads"])[0] not in kinds:
             return None
         options.faults.write_text(" ".join([str(int(count) - 1), *fault]))
+    if fault[0] == "200":
+        time.sleep(float(fault[1]))
+        return None
     return error(*fault[:2])
 
 

@@ -18,6 +18,10 @@
 
 #include "cluster/etcd/protocol/txn.h"
 
+/* An idle host cannot tell whether an upload or a download would succeed again. It reports a failed
+ * one for less time than the example alerts wait, so that a single failure raises no alert. */
+#define ETCD_BUCKET_FAULT_US (45 * G_USEC_PER_SEC)
+
 /* Receives the output of a watch. With ETCD_OK, `events` is a borrowed array of EtcdRow with all
  * events of the next revision that has any. Every other outcome ends the watch. ETCD_COMPACTED
  * means that events or their previous values were lost to compaction. */

@@ -28,8 +28,22 @@ passes "a large write fails while the object store is full" not write_synced oth
 passes "the objects can still be read" within 60 "$QUORUMFS" scrub "$mnt"
 health_is 2 "S3 object store" "failing uploads are reported although other requests succeed"
 is "$(metric bucket_failing)" 1 "the metric of the object store agrees"
+passes "the write counts as refused" test "$(metric refused_total)" -gt 0
 : >"$work/fault"
 recovers "when the object store has space"
+
+s3_log=$etcd_dir/s3.log
+uploads() { grep -v /owner/ "$1" | grep -c '^PUT .* 200$'; } # LOG
+has_more_uploads() { [ "$(uploads "$1")" -gt "$2" ]; } # LOG COUNT
+refused=$(metric refused_total) uploaded=$(uploads "$s3_log")
+echo 1000000 200 4 data >"$work/fault"
+passes "a large write fails while uploads take longer than the timeout" not write_synced other "$work/large"
+passes "its upload succeeds late" within 60 has_more_uploads "$s3_log" "$uploaded"
+passes "a small write succeeds" write_synced file
+health_is 2 "S3 object store" "slow uploads are reported although they succeed"
+passes "that write counts as refused too" test "$(metric refused_total)" -gt "$refused"
+: >"$work/fault"
+recovers "when uploads are fast again"
 
 remount || exit 1
 echo 1000000 403 AccessDenied downloads >"$work/fault"
