@@ -499,7 +499,7 @@ gboolean qfs_redo_sync(QfsRedo *redo, QfsChunkFile *blocks) {
   if (redo->is_synced || redo->file == NULL)
     return redo->is_synced;
   grow_ahead(redo);
-  if (redo->file->pMethods->xSync(redo->file, flags) != SQLITE_OK)
+  if (qfs_side_file_sync(redo->file, flags) != SQLITE_OK)
     return FALSE;
   update_mirror(redo);
   append_marker(redo);
@@ -691,5 +691,5 @@ gboolean qfs_redo_repair(QfsRedo *redo, guint64 salt) {
     return FALSE;
   const guint8 *entries = (const guint8 *)g_bytes_get_data(mirror, NULL) + from;
   return open_file(redo) && qfs_side_file_write(redo->file, entries, to - from, from) &&
-         redo->file->pMethods->xSync(redo->file, SQLITE_SYNC_NORMAL) == SQLITE_OK;
+         qfs_side_file_sync(redo->file, SQLITE_SYNC_NORMAL) == SQLITE_OK;
 }

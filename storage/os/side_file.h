@@ -29,4 +29,7 @@ gboolean qfs_side_file_size(sqlite3_file *file, sqlite3_int64 *out_size);
 #define QFS_VFS_WRITE_MAX 0x1ffff
 /* Writes any number of bytes at `offset`. After a failure, some of them may have been written. */
 gboolean qfs_side_file_write(sqlite3_file *file, const guint8 *bytes, gsize len, gsize offset);
+/* Calls xSync of any file of the default VFS, and returns its code. A successful sync counts as
+ * progress (activity.h), so that a series of slow ones is not taken for a disk that hangs. */
+int qfs_side_file_sync(sqlite3_file *file, int flags);
 void qfs_side_file_close(sqlite3_file *file); /* Closes and frees the file. Accepts NULL. */

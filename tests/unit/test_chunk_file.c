@@ -5,7 +5,9 @@
 #include "replica_fixture.h"
 
 #include "storage/buffer/write_buffer.h"
+#include "storage/os/activity.h"
 #include "storage/os/chunk_file.h"
+#include "storage/os/side_file.h"
 #include "storage/sqlite/salvage/salvage.h"
 #include "storage/sqlite/tables/chunk.h"
 #include "storage/sqlite/tables/quarantine.h"
@@ -719,6 +721,24 @@ static void search_works_in_bounded_statements(Fixture *fixture, gconstpointer d
   g_assert_cmpint(work_of_search(fixture, 60000), <, 2 * work);
 }
 
+/* Several slow syncs in a row must not add up to a disk that appears to hang. */
+static void sync_counts_as_progress(Fixture *fixture, gconstpointer data) {
+  static QfsActivity activity;
+  g_autofree char *path = g_build_filename(fixture->dir, "replica.db-side", NULL);
+  qfs_activity_attach(&activity);
+  now_us += QFS_STALLED_US;
+  sqlite3_file *file = qfs_side_file_open(path, TRUE);
+  g_assert_nonnull(file);
+  g_assert_cmpint(qfs_activity_idle_us(&activity), ==, 0);
+  /* Only the first sync opens the directory. */
+  g_assert_cmpint(qfs_side_file_sync(file, SQLITE_SYNC_NORMAL), ==, SQLITE_OK);
+  now_us += QFS_STALLED_US;
+  g_assert_cmpint(qfs_side_file_sync(file, SQLITE_SYNC_NORMAL), ==, SQLITE_OK);
+  g_assert_cmpint(qfs_activity_idle_us(&activity), ==, 0);
+  qfs_activity_attach(NULL);
+  qfs_side_file_close(file);
+}
+
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   fault_vfs_install();
@@ -750,5 +770,6 @@ int main(int argc, char **argv) {
   ADD_BLOCKS("missing-chunk-file-is-detected", missing_chunk_file_is_detected);
   ADD_BLOCKS("open-error-is-not-corruption", open_error_is_not_corruption);
   ADD_BLOCKS("full-disk-fails-the-whole-write", full_disk_fails_the_whole_write);
+  ADD_BLOCKS("sync-counts-as-progress", sync_counts_as_progress);
   return g_test_run();
 }

@@ -29,7 +29,7 @@ static int store(const char *path, const QfsMetaPages *copy) {
   /* A disk without free inodes cannot create the file. */
   int code = file != NULL ? file->pMethods->xWrite(file, copy, sizeof *copy, 0) : SQLITE_FULL;
   if (code == SQLITE_OK)
-    code = file->pMethods->xSync(file, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY);
+    code = qfs_side_file_sync(file, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY);
   qfs_side_file_close(file);
   if (code == SQLITE_OK)
     return code;

@@ -247,7 +247,7 @@ static int file_write(sqlite3_file *base, const void *bytes, int len, sqlite3_in
 
 static int file_sync(sqlite3_file *base, int flags) {
   File *file = (File *)base;
-  int code = INNER(file, xSync, flags);
+  int code = qfs_side_file_sync(file->inner, flags);
   if (code == SQLITE_OK && file->kind == FILE_DATABASE)
     code = qfs_meta_pages_update(file->path, file->inner, file->id, file->written);
   if (code == SQLITE_OK)

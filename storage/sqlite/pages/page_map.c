@@ -146,8 +146,7 @@ static void save(QfsPageMap *map) {
       ok = qfs_side_file_write(map->file, block, sizeof block, at);
     }
   if (ok && qfs_sqlite_replica_syncs())
-    ok = map->file->pMethods->xSync(map->file, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY) ==
-         SQLITE_OK;
+    ok = qfs_side_file_sync(map->file, SQLITE_SYNC_NORMAL | SQLITE_SYNC_DATAONLY) == SQLITE_OK;
   memset(map->is_saved->data, ok, map->is_saved->len);
 }
 
