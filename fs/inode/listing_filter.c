@@ -47,7 +47,7 @@ void qfs_listing_filter_free_locked(QfsListingFilter *filter) {
   g_free(filter);
 }
 
-static void doubt_up_to(QfsListingFilter *filter, const char *key) {
+static void mark_uncertain_up_to(QfsListingFilter *filter, const char *key) {
   if (g_strcmp0(key, filter->uncertain) > 0) {
     g_free(filter->uncertain);
     filter->uncertain = g_strdup(key);
@@ -65,7 +65,7 @@ void qfs_listing_filters_note_locked(QfsFs *fs, const char *key, gboolean was_ab
     filter->has_overflowed |= is_full;
     /* A program that removes the names that it has read needs no memory. */
     if (!was_absent && (is_full || g_strcmp0(key, filter->reached) <= 0)) {
-      doubt_up_to(filter, key);
+      mark_uncertain_up_to(filter, key);
     } else if (!is_full) {
       filter->bytes += cost_of(key);
       fs->inodes->listing_filter_bytes += cost_of(key);
@@ -81,7 +81,7 @@ static void forget_before(QfsListingFilter *filter, const char *limit) {
     if (strcmp(key, limit) >= 0)
       return;
     if (!g_tree_node_value(node))
-      doubt_up_to(filter, key);
+      mark_uncertain_up_to(filter, key);
     filter->bytes -= cost_of(key);
     filter->fs->inodes->listing_filter_bytes -= cost_of(key);
     g_tree_remove(filter->keys, key);

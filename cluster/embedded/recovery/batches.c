@@ -326,7 +326,7 @@ static gboolean take_non_member_rows(QfsCoordinator *c, GPtrArray *abandoned) {
   /* The order does not matter, because the newest version of each key wins. */
   while (g_hash_table_iter_next(&iter, &key, &value)) {
     const GPtrArray *rows = value;
-    if (qfs_recovery_doubts(r, key))
+    if (qfs_recovery_is_undecided(r, key))
       continue;
     const gboolean may_be_last = are_discarded_needed(r, rows, abandoned);
     const gboolean keep_discarded = may_be_last && r->lacks == 0;
@@ -394,7 +394,7 @@ static void intent_compared(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply,
     roll_forward(c, peer->index, reply->bad->placeholder, record);
   }
   if (--c->recovery->left == 0)
-    qfs_recovery_decide_doubts(c);
+    qfs_recovery_decide_keys(c);
 }
 
 static void compare_at(QfsCoordinator *c, QfsRecord *record, QfsNodeSet nodes) {
@@ -416,7 +416,7 @@ static void compare_intent(QfsCoordinator *c, QfsRecord *record) {
   QfsNodeSet replicas = all & r->members;
   if (replicas == 0)
     replicas = all & r->scanned;
-  if (qfs_recovery_doubts(r, record->key))
+  if (qfs_recovery_is_undecided(r, record->key))
     qfs_recovery_note_intended(c->recovery, record);
   else if (replicas == 0)
     qfs_recovery_take_record(c->recovery, record);
@@ -427,14 +427,14 @@ static void compare_intent(QfsCoordinator *c, QfsRecord *record) {
 void qfs_recovery_choose_versions(QfsCoordinator *c) {
   QfsRecovery *r = c->recovery;
   g_autoptr(GList) ids = g_list_sort(g_hash_table_get_keys(r->intents), by_id);
-  r->has_new_doubts = FALSE;
+  r->has_new_undecided = FALSE;
   for (GList *link = ids; link != NULL; link = link->next) {
     const QfsFoundIntent *found = g_hash_table_lookup(r->intents, link->data);
     for (guint i = 0; !found->abandoned && i < found->records->len; i++)
       compare_intent(c, found->records->pdata[i]);
   }
   if (r->left == 0)
-    qfs_recovery_decide_doubts(c);
+    qfs_recovery_decide_keys(c);
 }
 
 static void intents_reply(QfsCoordinator *c, QfsPeer *peer, QfsMessage *reply, gpointer data);

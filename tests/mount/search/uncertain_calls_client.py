@@ -201,7 +201,7 @@ class Client:
                 self.healed.wait()
             call, limit = self.random_call(may_read=number != 1), time.monotonic() + 10
             if number == 0:
-                # A listing can give the kernel a name that is in doubt, and S66 advises to write the file again.
+                # A listing can give the kernel a name that is uncertain, and S66 advises to write the file again.
                 rewrite = Call(chance.choice([">", ">", ">>"]), self.pick_path(FILES), self.new_data())
                 call = chance.choice([call, Call("ls", "."), rewrite, rewrite])
             repeats = style == "repeat" or self.healed.is_set()

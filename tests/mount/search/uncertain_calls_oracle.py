@@ -89,8 +89,8 @@ class State:
 
     def may_lose_name(self, file):
         """Returns whether an uncertain call has taken a name from the file, or may still do so."""
-        doubtful = (entry for late in self.pending for entry in entries_in(late.effect))
-        return self.files[file].lost_name_late or file in map(self.names.get, doubtful)
+        uncertain = (entry for late in self.pending for entry in entries_in(late.effect))
+        return self.files[file].lost_name_late or file in map(self.names.get, uncertain)
 
     def update(self, file, **fields):
         self.files[file] = self.files[file]._replace(**fields)
