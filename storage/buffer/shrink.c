@@ -11,7 +11,7 @@
  * for each kind. Its spare space is kept if it is below a fixed allowance, or for as long as writes
  * consume it fast enough to use it up within REUSE_US, provided that the disk has plenty of other
  * space. A workload that keeps overwriting or replacing files thus leaves the files at their size,
- * whereas space comes back within PATIENCE_US after the writes have stopped or slowed down.
+ * whereas space comes back within DELAY_US_MAX after the writes have stopped or slowed down.
  *
  * No step changes the content of the replica, and each is either a SQLite transaction or affects
  * only space that nothing on stable storage refers to. A crash can therefore happen at any time.
@@ -24,7 +24,7 @@
 #define REUSE_US (60 * G_USEC_PER_SEC)
 /* Longest pause in the writes during which spare space is kept, and the delay before a step that
  * could not be done is tried again. */
-#define PATIENCE_US (3 * G_USEC_PER_SEC)
+#define DELAY_US_MAX (3 * G_USEC_PER_SEC)
 /* Spare space is kept for reuse only while the disk has this many times as much free. */
 #define DISK_FREE_FACTOR 16
 /* Maximum number of blocks (64 MiB) that one step returns. */
@@ -88,7 +88,7 @@ static void note_demand(QfsDemand *demand, QfsSpace space, guint64 allowance, gi
   const gint64 earned_us = (gint64)(MIN(fraction, 1.0) * REUSE_US);
   demand->consumed = space.consumed;
   const gint64 from_us = MAX(demand->until_us, now_us - G_USEC_PER_SEC);
-  demand->until_us = MIN(from_us + earned_us, now_us + PATIENCE_US);
+  demand->until_us = MIN(from_us + earned_us, now_us + DELAY_US_MAX);
 }
 
 gboolean qfs_buffer_shrink(QfsReplica *replica, gint64 *out_wait_us, GError **error) {
@@ -118,7 +118,7 @@ gboolean qfs_buffer_shrink(QfsReplica *replica, gint64 *out_wait_us, GError **er
     }
     /* A full disk or a long read transaction can prevent progress. */
     if (kinds[i].measure(self).spare >= space.spare)
-      demand->retry_us = now_us + PATIENCE_US;
+      demand->retry_us = now_us + DELAY_US_MAX;
     wait_us = 0;
   }
   *out_wait_us = wait_us;

@@ -117,7 +117,7 @@ static QfsStatus run(QfsEngine *engine, QfsRequest *request) {
   return request->status;
 }
 
-gint patience_s = 60;
+gint wait_timeout_s = 60;
 
 /* Runs a request that changes something. It must succeed. */
 static void change(QfsEngine *engine, QfsRequest *request) {
@@ -140,7 +140,7 @@ void wait_until(QfsEngine *engine, gboolean (*condition)(const QfsEngineStatus *
     const gint64 waited_us = g_get_monotonic_time() - start_us;
     QfsEngineStatus *status = qfs_engine_status(engine);
     holds = condition(status);
-    if (!holds && waited_us > (gint64)patience_s * G_USEC_PER_SEC)
+    if (!holds && waited_us > (gint64)wait_timeout_s * G_USEC_PER_SEC)
       fail("waited in vain until %s: the store waits for %s, and the scrub for %s", what,
            status->waits_for != NULL ? status->waits_for : "nothing",
            status->scrub_waits_for != NULL ? status->scrub_waits_for : "nothing");

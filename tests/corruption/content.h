@@ -20,7 +20,7 @@ G_GNUC_NORETURN G_GNUC_PRINTF(1, 2) void fail(const char *format, ...);
 /* Submits a request without a key or other inputs than `flags`, and requires that it succeeds. */
 void request_simply(QfsEngine *engine, QfsRequestType type, guint flags);
 /* The seconds after which wait_until fails. */
-extern gint patience_s;
+extern gint wait_timeout_s;
 /* Waits until `condition` holds for the engine's status. `what` describes it in a failure. */
 void wait_until(QfsEngine *engine, gboolean (*condition)(const QfsEngineStatus *status),
                 const char *what);

@@ -397,7 +397,8 @@ int main(int argc, char **argv) {
       {"jobs", 0, 0, G_OPTION_ARG_INT, &n_jobs, "Cases that run at once (default: 4)", "N"},
       {"one-node", 0, 0, G_OPTION_ARG_NONE, &only_one_node, "Always damage one node", NULL},
       {"all-nodes", 0, 0, G_OPTION_ARG_NONE, &only_all_nodes, "Always damage all nodes", NULL},
-      {"patience", 0, 0, G_OPTION_ARG_INT, &patience_s, "Longest wait (default: 60)", "SECONDS"},
+      {"wait-timeout", 0, 0, G_OPTION_ARG_INT, &wait_timeout_s, "Longest wait (default: 60)",
+       "SECONDS"},
       {"keep", 0, 0, G_OPTION_ARG_FILENAME, &kept, "Build the stores in DIR, or reuse them", "DIR"},
       {"verbose", 'v', 0, G_OPTION_ARG_NONE, &is_verbose, "Print the log of every case", NULL},
       {NULL}};

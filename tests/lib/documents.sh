@@ -110,10 +110,10 @@ run_and_compare() { # COMMAND EXPECTED
 }
 
 step() { # COMMAND EXPECTED
-  local patience=0
+  local wait_s=0
   [ -n "$1" ] || return
-  [[ $1 != *"# "*" seconds later"* ]] || patience=60
-  if within $patience run_and_compare "$1" "$2"; then
+  [[ $1 != *"# "*" seconds later"* ]] || wait_s=60
+  if within $wait_s run_and_compare "$1" "$2"; then
     ok "\$ ${1//$'\n'/; }"
   else
     not_ok "\$ ${1//$'\n'/; }" "said     $(cat "$work/said")

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#define PATIENCE_US (60 * G_USEC_PER_SEC)
+#define WAIT_TIMEOUT_US (60 * G_USEC_PER_SEC)
 
 typedef struct {
   char *dir, *path, *other;
@@ -41,7 +41,7 @@ static void open_file(Fixture *fixture) {
 
 static void add(Fixture *fixture, const char *line) {
   qfs_log_file_add(fixture->file, line);
-  qfs_log_file_flush(fixture->file, PATIENCE_US);
+  qfs_log_file_flush(fixture->file, WAIT_TIMEOUT_US);
 }
 
 static char *read_file(const char *path) {
@@ -101,7 +101,7 @@ static void test_queued_messages_keep_their_order(Fixture *fixture, gconstpointe
       g_string_append_printf(expected, "%s\n", line);
   }
   qfs_log_file_start(fixture->file);
-  qfs_log_file_flush(fixture->file, PATIENCE_US);
+  qfs_log_file_flush(fixture->file, WAIT_TIMEOUT_US);
   g_string_append(expected, "(7 log messages were dropped here)\n");
   assert_holds(fixture->path, expected->str);
   add(fixture, "after");
@@ -122,7 +122,7 @@ static void test_failed_assertion_is_logged(Fixture *fixture, gconstpointer data
     g_assert_cmpint(1 + 1, ==, 3);
   }
   g_setenv("QFS_TEST_LOG", fixture->path, TRUE);
-  g_test_trap_subprocess(NULL, PATIENCE_US, G_TEST_SUBPROCESS_DEFAULT);
+  g_test_trap_subprocess(NULL, WAIT_TIMEOUT_US, G_TEST_SUBPROCESS_DEFAULT);
   g_test_trap_assert_failed();
   g_autofree char *text = read_file(fixture->path);
   g_assert_nonnull(strstr(text, " error: "));

@@ -272,15 +272,15 @@ gboolean qfs_peer_is_opening(const QfsCoordinator *c, const QfsPeer *peer) {
 /* ---- Nodes that are reachable, even if slow ---- */
 
 /* Returns TRUE if the node has responded recently, or has had no reply outstanding for
- * `patience_us`. */
-static gboolean is_present(const QfsCoordinator *c, const QfsPeer *peer, gint64 patience_us,
+ * `answer_timeout_us`. */
+static gboolean is_present(const QfsCoordinator *c, const QfsPeer *peer, gint64 answer_timeout_us,
                            gint64 now_us) {
   if (peer->state == PEER_CLOSED || (peer->state == PEER_SUSPECT && !peer->is_slow))
     return FALSE;
   if (now_us - peer->alive_us <= 2 * beat_us(c) + usual_us(c))
     return TRUE;
   return !is_slow_suspect(peer) && peer->state != PEER_OPENING &&
-         oldest_pending_us(c, peer, now_us) < patience_us;
+         oldest_pending_us(c, peer, now_us) < answer_timeout_us;
 }
 
 /* Returns TRUE if the nodes in `present` suffice to write every key. Being a valid in-sync set
@@ -307,12 +307,12 @@ static gboolean needs_missing_nodes(const QfsCoordinator *c, QfsNodeSet present)
          !c->listeners->can_recover_with(c, present);
 }
 
-static Presence survey_presence(const QfsCoordinator *c, gint64 patience_us, gint64 now_us) {
+static Presence survey_presence(const QfsCoordinator *c, gint64 answer_timeout_us, gint64 now_us) {
   Presence seen = {0};
   for (guint i = 1; i <= c->n_peers; i++) {
     const QfsPeer *peer = &c->peer[i];
     const QfsNodeSet bit = QFS_NODE_BIT(i);
-    if (!is_present(c, peer, patience_us, now_us))
+    if (!is_present(c, peer, answer_timeout_us, now_us))
       continue;
     seen.present |= bit;
     if (is_slow_suspect(peer) && !qfs_peer_needs_rebuild(peer))

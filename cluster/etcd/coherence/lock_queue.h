@@ -17,7 +17,7 @@
 
 typedef struct {
   EtcdLocks *locks;
-  gint64 patience_us;
+  gint64 claim_timeout_us;
   guint64 last_serial;
   GHashTable *serials; /* The serial numbers of this host's waiters. */
 } EtcdLockQueue;
@@ -37,8 +37,8 @@ typedef struct {
 } EtcdLockWaiter;
 
 /* Initializes an empty queue, which borrows `locks`. A waiter that does not take an available lock
- * within `patience_us` loses its place, because its host may have died. */
-void etcd_lock_queue_init(EtcdLockQueue *queue, EtcdLocks *locks, gint64 patience_us);
+ * within `claim_timeout_us` loses its place, because its host may have died. */
+void etcd_lock_queue_init(EtcdLockQueue *queue, EtcdLocks *locks, gint64 claim_timeout_us);
 void etcd_lock_queue_clear(EtcdLockQueue *queue);
 /* Deletes the keys of this host's waiters that have left the queue. */
 void etcd_lock_queue_step(EtcdLockQueue *queue);
@@ -47,7 +47,7 @@ void etcd_lock_queue_step(EtcdLockQueue *queue);
  * waits, because the waiter's key is deleted when the host's session ends. */
 void etcd_lock_queue_join(EtcdLockQueue *queue, EtcdLockWaiter *waiter);
 /* Returns TRUE if no earlier waiter could take its lock now. A waiter without a key in etcd comes
- * after all others. Also deletes the key of an earlier waiter that has exceeded `patience_us`. */
+ * after all others. Also deletes the key of an earlier waiter that has exceeded `claim_timeout_us`. */
 gboolean etcd_lock_queue_is_first(EtcdLockQueue *queue, EtcdLockWaiter *waiter);
 /* Extends `txn`, which acquires the waiter's lock, so that it also dequeues the waiter. */
 void etcd_lock_queue_add_to(const EtcdLockQueue *queue, const EtcdLockWaiter *waiter, EtcdTxn *txn);

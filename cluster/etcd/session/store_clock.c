@@ -5,7 +5,7 @@
 /* Every session writes a sample at least this often, which corrects the drift. */
 #define PERIOD_US (G_GINT64_CONSTANT(30) * G_USEC_PER_SEC)
 /* A new session waits this long for an answer. */
-#define PATIENCE_US (500 * 1000)
+#define ANSWER_TIMEOUT_US (500 * 1000)
 /* A session reports the skew of its wall clock again when that has changed by this much. */
 #define SKEW_CHANGE_US (500 * 1000)
 #define LOOK_US (50 * 1000)
@@ -269,7 +269,7 @@ static gboolean find_time(EtcdStoreClock *clock, const Others *others, EtcdTxn *
   if (others->answer.is_set && others->answer.seen_us - clock->asked_us <= PERIOD_US) {
     basis = &others->answer;
     *out_offset_us = adjusted_us(clock, *out_offset_us, basis);
-  } else if (monotonic_us(clock) - clock->joined_us >= PATIENCE_US) {
+  } else if (monotonic_us(clock) - clock->joined_us >= ANSWER_TIMEOUT_US) {
     basis = estimate(clock, others, out_offset_us);
     if (basis == NULL)
       clock->awaited = others->older != 0 ? others->older : others->source.session;
@@ -296,7 +296,7 @@ static void acquire(EtcdStoreClock *clock, const Others *others) {
     return;
   }
   /* Only the watch can end the wait, so it is restarted if it stays silent. */
-  if (monotonic_us(clock) - clock->joined_us >= PATIENCE_US)
+  if (monotonic_us(clock) - clock->joined_us >= ANSWER_TIMEOUT_US)
     etcd_mirror_reach(mirror_of(clock), G_MAXINT64);
   g_autoptr(EtcdTxn) txn = etcd_txn_new();
   gint64 offset_us;

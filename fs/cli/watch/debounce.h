@@ -2,7 +2,7 @@
  * --debounce`.
  *
  * An event is due when its path has been quiet for the chosen time, or has been pending for
- * CLI_DEBOUNCE_PATIENCE times as long. Times are in microseconds of any monotonic clock. Every
+ * CLI_DEBOUNCE_OVERDUE_FACTOR times as long. Times are in microseconds of any monotonic clock. Every
  * operation takes constant time.
  *
  * Threading: only one thread at a time may use an instance. No function blocks or fails.
@@ -11,7 +11,7 @@
 
 #include <glib.h>
 
-#define CLI_DEBOUNCE_PATIENCE 10
+#define CLI_DEBOUNCE_OVERDUE_FACTOR 10
 /* While more paths than this are pending, the oldest is due at once. This bounds the memory use. */
 #define CLI_DEBOUNCE_PATHS_MAX 100000
 

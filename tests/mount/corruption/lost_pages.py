@@ -19,7 +19,7 @@ import time
 
 BLOCK = 4096
 FILES = ("replica.db", "replica.db-meta", "replica.db-pages", "replica.db-wal")
-PATIENCE = 120
+WAIT_TIMEOUT_S = 120
 
 
 class Store:
@@ -127,7 +127,7 @@ class Store:
 
     def settle(self):
         """Replaces the nodes that `status` names, until all are up. Returns False if the store gives up."""
-        deadline = time.monotonic() + PATIENCE
+        deadline = time.monotonic() + WAIT_TIMEOUT_S
         while time.monotonic() < deadline:
             status = self.command("status", self.mnt).stdout
             if re.search(r"nodes are up|node is up|all nodes have lost", status):

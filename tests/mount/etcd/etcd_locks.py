@@ -13,11 +13,11 @@ import sys
 import threading
 import time
 
-PATIENCE_S = 120
+WAIT_TIMEOUT_S = 120
 
 
 def wait_until(condition):
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + WAIT_TIMEOUT_S
     while not condition():
         assert time.monotonic() < deadline, "the condition was not reached"
         time.sleep(0.01)

@@ -5,7 +5,7 @@
 . "$(dirname "$0")/../../lib/tap.sh"
 request_timeout_ms=30000
 keys=${QFS_RESIZE_KEYS:-1200}
-patience=$((180 + keys / 200))
+wait_s=$((180 + keys / 200))
 
 # keys.py COMMAND DIRECTORY N: creates the keys, checks them, or writes continuously and records the acknowledged
 # writes.
@@ -93,13 +93,13 @@ chunks="select c.object_placement, c.object_unique, c.idx, c.version from chunk 
 has_copies() { found=$(copies "$1") && [ "$found" = "$2" ]; } # QUERY COUNT
 reaches_copies() { # QUERY COUNT NAME
   local found
-  within "$patience" has_copies "$1" "$2"
+  within "$wait_s" has_copies "$1" "$2"
   is "$found" "$2" "$3"
 }
 
 moved() { # NODES REPLICAS
   local name="the rebalance to $1 nodes and $2 replicas finishes"
-  if within "$patience" at_rest; then ok "$name"; else not_ok "$name" "$(cat "$mnt/.quorumfs/status")"; fi
+  if within "$wait_s" at_rest; then ok "$name"; else not_ok "$name" "$(cat "$mnt/.quorumfs/status")"; fi
   is "$(status_number current_nodes) $(status_number replicas)" "$1 $2" "status.json reports $1 nodes and $2 replicas"
   is "$("${python[@]}" check "$mnt" "$keys")" "0 wrong" "every key is intact after the rebalance"
   is "$("${python[@]}" journal "$mnt" "$keys" "$work/journal")" "0 wrong" \
@@ -129,7 +129,7 @@ kill_daemon
 stop_traffic
 mount_store || exit 1
 traffic 200000
-within "$patience" at_rest
+within "$wait_s" at_rest
 stop_traffic
 is $? 0 "no read or write failed while the data moved"
 diag "$keys keys moved from 5 nodes and 3 replicas to 7 and 5, killed twice, in $(($(now_ms) - begin)) ms"
@@ -143,7 +143,7 @@ unmount_store
 begin=$(now_ms)
 mount_store nodes=3,replicas=2 || exit 1
 traffic 300000
-within "$patience" at_rest
+within "$wait_s" at_rest
 stop_traffic
 is $? 0 "no read or write failed while the data moved"
 diag "from 7 and 5 to 3 and 2 in $(($(now_ms) - begin)) ms"

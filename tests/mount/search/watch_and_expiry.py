@@ -25,7 +25,7 @@ from watch_and_expiry_oracle import give, is_within, scan, take
 SHORT, LONG = 3, 3600  # The times to live. All durations are in seconds.
 GUARD = 1  # No step starts this close to a deadline.
 CLOCK_ERROR = 0.7 if ETCD_OPTIONS else 0.05  # etcd.md, "The store's clock": a store in etcd does not use ours.
-PATIENCE = 60  # An event must arrive within this time.
+WAIT_TIMEOUT_S = 60  # An event must arrive within this time.
 DIRECTORIES = ["w/d", "w/e", "w/d/s", "o/d"]
 FILES = ["w/a", "w/b", "w/d/a", "w/d/b", "w/e/a", "w/d/s/a", "o/a", "o/d/a"]
 AT_FDCWD, RENAME_EXCHANGE = -100, 2
@@ -50,7 +50,7 @@ class Follower:
         return select.select([self.process.stdout], [], [], seconds)[0]
 
     def next_event(self):
-        require(self.has_event(PATIENCE), "the watch stalls")
+        require(self.has_event(WAIT_TIMEOUT_S), "the watch stalls")
         line = self.process.stdout.readline()
         require(line.startswith(b"{"), "the watch ends without an error in JSON", line)
         return json.loads(line)
@@ -75,7 +75,7 @@ class Follower:
     def catch_up(self):
         """Makes a change, and handles the events up to that one."""
         self.start()
-        mark, limit = f"{WATCHED}/{MARK}{next(self.marks)}", time.monotonic() + PATIENCE
+        mark, limit = f"{WATCHED}/{MARK}{next(self.marks)}", time.monotonic() + WAIT_TIMEOUT_S
         os.symlink("nowhere", self.root / mark)
         while "code" not in (event := self.next_event()):
             self.handle(event)
@@ -358,7 +358,7 @@ class Trial(harness.Trial):
     def check(self):
         """Waits until the due keys are reported although nothing asks for them, and then compares the trees."""
         self.release()
-        follower, limit = self.follower, time.monotonic() + PATIENCE
+        follower, limit = self.follower, time.monotonic() + WAIT_TIMEOUT_S
         follower.catch_up()
         while late := (follower.mirror.tree.keys() & self.model.expired) - self.model.tree.keys():
             require(time.monotonic() < limit, "an expiry is not reported", late)

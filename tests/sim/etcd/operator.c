@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#define PATIENCE_MS 60000
+#define WAIT_TIMEOUT_MS 60000
 
 static int compare_names(gconstpointer a, gconstpointer b, gpointer data) {
   return strcmp(a, b);
@@ -48,7 +48,7 @@ void site_free(Site *site) {
     site_unmount(site, site->live.machines[0]);
   while (site->copy.n_machines > 0)
     site_unmount(site, site->copy.machines[0]);
-  site_run(site, PATIENCE_MS);
+  site_run(site, WAIT_TIMEOUT_MS);
   world_clear(&site->live);
   world_clear(&site->copy);
   g_log_remove_handler(G_LOG_DOMAIN, site->log_handler);
@@ -132,7 +132,7 @@ Host *site_begin_mount(World *world, MountFlags flags, gint64 skew_ms) {
 Host *site_mount(Site *site, World *world, MountFlags flags) {
   Host *host = site_begin_mount(world, flags, 0);
   for (guint i = 0; !etcd_host_is_ready(host->product); i++, site_run(site, 1))
-    g_assert_cmpuint(i, <, PATIENCE_MS);
+    g_assert_cmpuint(i, <, WAIT_TIMEOUT_MS);
   site_run(site, 100);
   return host;
 }
@@ -160,7 +160,7 @@ QfsStatus site_submit(Site *site, Host *host, QfsRequest *request) {
   etcd_host_submit(host->product, request);
   guint waited_ms = 0;
   while (!is_answered) {
-    g_assert_cmpuint(waited_ms, <, PATIENCE_MS);
+    g_assert_cmpuint(waited_ms, <, WAIT_TIMEOUT_MS);
     site_run(site, 1);
     waited_ms++;
   }

@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 
 #define LATENCY_US 100
-#define PATIENCE_US (60 * HARNESS_SECOND)
+#define WAIT_TIMEOUT_US (60 * HARNESS_SECOND)
 #define WALL_START_MS G_GINT64_CONSTANT(1700000000000)
 
 /* ---- events ---- */
@@ -379,7 +379,7 @@ gboolean harness_run_at_most(Harness *harness, gint64 time_us, HarnessCondition 
 }
 
 void harness_run_until(Harness *harness, HarnessCondition condition, gconstpointer data) {
-  g_assert_true(harness_run_at_most(harness, PATIENCE_US, condition, data));
+  g_assert_true(harness_run_at_most(harness, WAIT_TIMEOUT_US, condition, data));
 }
 
 static gboolean is_idle_with(Harness *harness, gconstpointer in_sync) {

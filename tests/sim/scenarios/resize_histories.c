@@ -29,7 +29,7 @@
 /* Longer than the timeout of requests and the first retry of a failed node. */
 #define REST_US (4 * HARNESS_SECOND)
 /* Longer than the longest pause between two retries of a failed node. */
-#define PATIENCE_US (40 * HARNESS_SECOND)
+#define WAIT_TIMEOUT_US (40 * HARNESS_SECOND)
 
 typedef struct {
   guint nodes, replicas;
@@ -430,16 +430,17 @@ static void scrub(History *h) {
   harness_wait(h->harness, request);
   harness_run(h->harness, REST_US);
   require(h,
-          rest(h, PATIENCE_US) && (h->victim > h->target.nodes ||
-                                   mem_disk_corrupt_pages(h->harness->node[h->victim].disk) == 0),
+          rest(h, WAIT_TIMEOUT_US) &&
+              (h->victim > h->target.nodes ||
+               mem_disk_corrupt_pages(h->harness->node[h->victim].disk) == 0),
           "a scrub leaves a disk with lost writes");
 }
 
 static void finish(History *h) {
   set_down(h, 0);
-  if (!rest(h, PATIENCE_US) && h->is_damaged)
+  if (!rest(h, WAIT_TIMEOUT_US) && h->is_damaged)
     replace_victim(h);
-  require(h, rest(h, PATIENCE_US), "the resize does not end with all nodes");
+  require(h, rest(h, WAIT_TIMEOUT_US), "the resize does not end with all nodes");
   if (h->violation == NULL && h->loses_writes)
     scrub(h);
   for (guint key = 0; key < SEARCH_KEYS; key++)

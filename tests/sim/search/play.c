@@ -16,7 +16,7 @@
 /* Longer than the timeout of requests and the first retry of a failed node. */
 #define REST_US (4 * HARNESS_SECOND)
 /* Longer than the longest pause between two retries of a failed node. */
-#define PATIENCE_US (40 * HARNESS_SECOND)
+#define WAIT_TIMEOUT_US (40 * HARNESS_SECOND)
 
 static char *key_names[SEARCH_KEYS];
 static guint64 first_timestamp;
@@ -218,7 +218,7 @@ static gboolean needs_node(const Harness *harness, QfsNodeSet node) {
 /* Checks that the store does without the one node that does not answer. */
 static void check_serves_without(SearchPlay *play, QfsNodeSet node) {
   if (play->victim == 0 && !needs_node(play->harness, node) &&
-      !run_unwatched(play, PATIENCE_US, accepts_writes) && !needs_node(play->harness, node))
+      !run_unwatched(play, WAIT_TIMEOUT_US, accepts_writes) && !needs_node(play->harness, node))
     violate(play, "the store accepts no writes although only one node is missing");
 }
 
@@ -259,7 +259,7 @@ void search_play_finish(SearchPlay *play) {
   for (guint i = 1; i <= harness->nodes; i++)
     harness_drop_requests(harness, i, 0);
   harness_set_down(harness, 0);
-  run_unwatched(play, PATIENCE_US, is_resting_or_waits_for_victim);
+  run_unwatched(play, WAIT_TIMEOUT_US, is_resting_or_waits_for_victim);
   if (play->victim != 0 && !is_resting(harness, play)) {
     note(play, "== the operator replaces node %u", play->victim);
     harness_set_down(harness, QFS_NODE_BIT(play->victim));
@@ -267,13 +267,13 @@ void search_play_finish(SearchPlay *play) {
     run_unwatched(play, SOON_US, NULL);
     harness_set_down(harness, 0);
   }
-  if (!run_unwatched(play, PATIENCE_US, is_resting))
+  if (!run_unwatched(play, WAIT_TIMEOUT_US, is_resting))
     violate(play, "the store does not become idle with all nodes");
   int values[SEARCH_KEYS];
   for (guint key = 0; key < SEARCH_KEYS && play->violation == NULL; key++)
     if ((values[key] = read_key(play, key)) < 0)
       violate(play, "a key cannot be read although all nodes are back");
-  if (play->violation == NULL && !run_unwatched(play, PATIENCE_US, is_resting))
+  if (play->violation == NULL && !run_unwatched(play, WAIT_TIMEOUT_US, is_resting))
     violate(play, "the store does not become idle after the final reads");
   for (guint key = 0; key < SEARCH_KEYS && play->violation == NULL; key++)
     check_replicas(play, key, values[key]);
