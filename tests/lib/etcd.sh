@@ -238,7 +238,7 @@ mount_host() {
 unmount_host() { mnt=$work/$1 daemon=${host_pid[$1]} unmount_store; }
 kill_host() { daemon=${host_pid[$1]} kill_daemon; }
 # expire_host NAME: revokes the lease of a killed host, as etcd does when the lease expires. The key
-# of the host's seat ends with the ID of that lease, and its value ends with the mountpoint.
+# of the host's reservation ends with the ID of that lease, and its value ends with the mountpoint.
 expire_host() {
   local lease
   lease=$(etcd_ctl get --prefix /quorumfs/fs/h/seat/ | grep -B1 ":$work/$1\$" | sed -n '1s,.*/,,p')

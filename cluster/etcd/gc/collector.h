@@ -1,6 +1,6 @@
 /* collector.h - decides when unused data, old tombstones and etcd's history are removed.
  *
- * The host with the lowest clock ID (its seat, see schema.h) collects periodically, and any host
+ * The host with the lowest clock ID (see schema.h) collects periodically, and any host
  * collects on command. It is safe for two hosts to collect concurrently. Work that fails is
  * retried in a later round. Every deletion is guarded (guard.h).
  *

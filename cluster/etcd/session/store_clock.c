@@ -140,19 +140,19 @@ static gboolean is_answer(const EtcdStoreClock *clock, const Sample *sample) {
   return sample->is_set && clock->asked_revision != 0 && sample->revision >= clock->asked_revision;
 }
 
-/* Unless the sample says so, the seat shows whether a session is read-only, because read-only
+/* Unless the sample says so, the reservation shows whether a session is read-only, because read-only
  * mounts take their clock IDs from the top (session.h). */
-static gboolean is_writable(const EtcdSlot *seat, const Sample *sample) {
+static gboolean is_writable(const EtcdSlot *reservation, const Sample *sample) {
   if (sample->written != 0 && !sample->is_legacy)
     return !sample->is_read_only;
-  return etcd_seat_is_writable(seat->key);
+  return etcd_reservation_is_writable(reservation->key);
 }
 
-/* A seat is written only once, so its revision orders the sessions by age. */
+/* A reservation is written only once, so its revision orders the sessions by age. */
 static gint64 own_age(const EtcdStoreClock *clock) {
-  ETCD_FOR_EACH_SEAT (seat, mirror_of(clock))
-    if (etcd_session_of(seat->key) == clock->session->id)
-      return seat->revision;
+  ETCD_FOR_EACH_RESERVATION (reservation, mirror_of(clock))
+    if (etcd_session_of(reservation->key) == clock->session->id)
+      return reservation->revision;
   return G_MAXINT64;
 }
 
@@ -174,24 +174,24 @@ static Others look_at_others(const EtcdStoreClock *clock) {
   Others others = {0};
   const gint64 age = own_age(clock);
   gint64 oldest = age;
-  ETCD_FOR_EACH_SEAT (seat, mirror_of(clock)) {
-    const guint64 session = etcd_session_of(seat->key);
+  ETCD_FOR_EACH_RESERVATION (reservation, mirror_of(clock)) {
+    const guint64 session = etcd_session_of(reservation->key);
     if (session == clock->session->id)
       continue;
     const Sample sample = sample_of(clock, session);
-    const gboolean may_write = is_writable(seat, &sample);
+    const gboolean may_write = is_writable(reservation, &sample);
     /* An older read-only mount of version 0.8 answers this session. If its answers counted as
      * questions, the two would never stop. */
-    if (!may_write && sample.is_legacy && sample.is_set && seat->revision < age)
+    if (!may_write && sample.is_legacy && sample.is_set && reservation->revision < age)
       continue;
     gint64 *last = sample.is_set ? &others.last_question : &others.last_newcomer;
     *last = MAX(*last, sample.written);
-    if (may_write && seat->revision < oldest) {
-      oldest = seat->revision;
+    if (may_write && reservation->revision < oldest) {
+      oldest = reservation->revision;
       others.older = session;
     }
     if (may_write && sample.is_set)
-      note_source(clock, &others, &sample, seat->revision);
+      note_source(clock, &others, &sample, reservation->revision);
   }
   const gboolean follows_any = clock->session->is_read_only;
   others.follows_source = others.source.is_set && (others.source_age < age || follows_any);

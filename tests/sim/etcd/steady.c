@@ -174,7 +174,7 @@ static void work_with_visitors(Site *site, Host *host, guint first, guint end) {
   }
 }
 
-/* Mounts a host that has a free seat below its own. */
+/* Mounts a host that has a free clock ID below its own. */
 static Host *mount_successor(Site *site, guint history_s) {
   Host *first = site_mount(site, &site->live, 0),
        *host = site_mount(site, &site->live, MOUNT_LONG_LEASE);
@@ -265,7 +265,7 @@ static void test_held_objects_are_not_reread(void) {
   g_assert_cmpuint(count_keys(site, ETCD_OBJECTS), ==, 1);
 }
 
-/* Each new host takes a higher seat, until the seats of the writable hosts are used up. */
+/* Each new host takes a higher clock ID, until the clock IDs of the writable hosts are used up. */
 static void test_rolling_restarts_leave_a_collector(void) {
   g_autoptr(Site) site = site_new();
   Host *top = site_mount(site, &site->live, MOUNT_READ_ONLY);
