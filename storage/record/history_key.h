@@ -20,7 +20,7 @@
 /* A key that sorts directly after all keys of historical versions in qfs_key_order. It is the
  * upper bound for iterating over those keys. */
 #define QFS_AFTER_ALL_HISTORY "/past0/x"
-/* The internal directory that holds one record for each snapshot. */
+/* The internal directory that holds one record for each snapshot. Its name is part of the format. */
 #define QFS_SNAPSHOTS_DIR "/past/moments"
 
 /* Returns TRUE if `key` belongs to a historical version or to the record of a snapshot. */
