@@ -17,9 +17,9 @@ typedef struct {
 typedef struct {
   guint64 cookie; /* First, because it is the hash table key. */
   GList link;     /* Link in User.names of `uid`. */
-  /* The user who is charged for the name. If `heir` differs, that user has listed it too, and takes it
+  /* The user who is charged for the name. If `next_uid` differs, that user has listed it too, and takes it
    * over when the first one loses it. */
-  uid_t uid, heir;
+  uid_t uid, next_uid;
   char text[];
 } Name;
 
@@ -61,7 +61,7 @@ static void charge_locked(QfsCookies *cookies, Name *name, uid_t uid) {
   User *user = g_hash_table_lookup(cookies->users, GUINT_TO_POINTER(uid));
   if (user == NULL)
     g_hash_table_insert(cookies->users, GUINT_TO_POINTER(uid), user = g_new0(User, 1));
-  name->uid = name->heir = uid;
+  name->uid = name->next_uid = uid;
   g_queue_push_tail_link(&user->names, &name->link);
   user->bytes += bytes_of(name);
   cookies->bytes += bytes_of(name);
@@ -79,8 +79,8 @@ static void forget_one_locked(QfsCookies *cookies) {
   cookies->bytes -= bytes_of(name);
   if ((largest->bytes -= bytes_of(name)) == 0)
     g_hash_table_remove(cookies->users, GUINT_TO_POINTER(name->uid));
-  if (name->heir != name->uid)
-    charge_locked(cookies, name, name->heir);
+  if (name->next_uid != name->uid)
+    charge_locked(cookies, name, name->next_uid);
   else
     g_hash_table_remove(cookies->names, name);
 }
@@ -88,7 +88,7 @@ static void forget_one_locked(QfsCookies *cookies) {
 static void remember_locked(QfsCookies *cookies, guint64 cookie, const char *text, uid_t uid) {
   Name *name = g_hash_table_lookup(cookies->names, &cookie);
   if (name != NULL && name->uid != uid) {
-    name->heir = uid;
+    name->next_uid = uid;
   } else if (name != NULL) {
     User *user = g_hash_table_lookup(cookies->users, GUINT_TO_POINTER(uid));
     g_queue_unlink(&user->names, &name->link);

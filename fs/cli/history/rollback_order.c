@@ -2,7 +2,7 @@
  * rollback.h.
  *
  * The steps are taken phase by phase, and each one is preceded by those that it needs. This is a
- * topological sort by depth-first search. Every cycle contains a step that waits for its heir, and is
+ * topological sort by depth-first search. Every cycle contains a step that waits for its rename_out, and is
  * broken by parking that step's file.
  */
 #include "fs/cli/history/copy_file.h"
@@ -55,7 +55,7 @@ static QfsStep *leader_of(QfsStep *step) {
 static QfsStep *next_needed(const QfsRollback *rollback, QfsStep *step) {
   g_assert(step != NULL);
   for (const QfsStep *member = step; member != NULL; member = member->follower) {
-    QfsStep *const needed[] = {member->parent, member->blocker, member->heir};
+    QfsStep *const needed[] = {member->parent, member->blocker, member->rename_out};
     for (gsize i = 0; i < G_N_ELEMENTS(needed); i++)
       if (is_pending(needed[i]))
         return needed[i];
@@ -75,7 +75,7 @@ static void append(QfsRollback *rollback, QfsStep *step) {
 }
 
 /* Moves the live file of `step` to a temporary name in the nearest directory that stays, so that the
- * step need not wait for its heir. */
+ * step need not wait for its rename_out. */
 static void park(QfsRollback *rollback, QfsStep *step) {
   g_autofree char *sibling = g_strndup(step->key,
                                        step->contested != 0 ? step->contested : strlen(step->key)),
@@ -86,17 +86,17 @@ static void park(QfsRollback *rollback, QfsStep *step) {
   parking->parent = step->parent;
   parking->live = step->live;
   append(rollback, parking);
-  if (step->heir->donor == step) {
-    g_free(step->heir->from);
-    step->heir->from = g_strdup(key);
-    step->heir->parking = parking;
+  if (step->rename_out->rename_source == step) {
+    g_free(step->rename_out->from);
+    step->rename_out->from = g_strdup(key);
+    step->rename_out->parking = parking;
   } else {
     QfsStep *drop = qfs_rollback_add_step(rollback, QFS_STEP_DROP, key, step->live_key);
-    drop->heir = step->heir;
+    drop->rename_out = step->rename_out;
     drop->parking = parking;
     drop->live = step->live;
   }
-  step->heir = parking;
+  step->rename_out = parking;
 }
 
 /* Breaks the cycle at the top of `stack`, and removes the steps that no longer have to wait there. */
@@ -105,9 +105,9 @@ static void break_cycle(QfsRollback *rollback, GPtrArray *stack) {
     QfsStep *step = stack->pdata[stack->len - 1];
     const QfsStep *needed = next_needed(rollback, step);
     QfsStep *member = step;
-    while (member->heir != needed && member->follower != NULL)
+    while (member->rename_out != needed && member->follower != NULL)
       member = member->follower;
-    if (member->heir != NULL && member->heir == needed) {
+    if (member->rename_out != NULL && member->rename_out == needed) {
       park(rollback, member);
       return;
     }
@@ -135,10 +135,11 @@ static void put_in_order(QfsRollback *rollback, QfsStep *first) {
 
 /* If two files have changed places, the first step exchanges them, and the second has no `from`. */
 static void find_swap(QfsStep *step) {
-  QfsStep *other = step->heir;
-  if (other == NULL || other->heir != step || step->donor != other || other->donor != step)
+  QfsStep *other = step->rename_out;
+  if (other == NULL || other->rename_out != step || step->rename_source != other ||
+      other->rename_source != step)
     return;
-  step->heir = NULL;
+  step->rename_out = NULL;
   g_clear_pointer(&other->from, g_free);
 }
 
@@ -164,8 +165,8 @@ QfsRollbackSpace qfs_rollback_space(const QfsRollback *rollback) {
     if (!step->reuses && (!step->old.is_linked || g_hash_table_add(linked, &step->old.ino)))
       space.written += step->old.bytes;
     space.growth = MAX(space.growth, space.written - MIN(space.written, freed));
-    /* A file with an heir is renamed, or may stay until the end under a temporary name. */
-    if (step->heir == NULL && !step->live.is_linked && step->donor == NULL)
+    /* A file with a rename_out is renamed, or may stay until the end under a temporary name. */
+    if (step->rename_out == NULL && !step->live.is_linked && step->rename_source == NULL)
       replaced += step->live.bytes;
     if (step->follower == NULL) /* All files of a database are copied before any is replaced. */
       freed = replaced;
