@@ -45,8 +45,9 @@ static void loss_confirmed(QfsCoordinator *c, QfsStatus status, QfsRecord *newes
   Check *check = data;
   if (is_needed(c, check, status, newest))
     end_check(c, check,
-              qfs_repair_hope(c, check->repair->row.hash) == QFS_HOPE_SOON ? QFS_NO_QUORUM
-                                                                           : QFS_IO);
+              qfs_repair_source_availability(c, check->repair->row.hash) == QFS_SOURCE_RECOVERING
+                  ? QFS_NO_QUORUM
+                  : QFS_IO);
 }
 
 static void search(QfsCoordinator *c, Check *check);

@@ -45,13 +45,13 @@ typedef struct {
 /* Indicates whether a repair that found no good copy of a row may still get one from a replica that
  * is currently unreadable. */
 typedef enum {
-  QFS_HOPE_NONE,  /* Every replica can be read or has been evicted. */
-  QFS_HOPE_LATER, /* Some replica, or a node that may have stood in for one, is unavailable. */
-  QFS_HOPE_SOON,  /* Some replica is being salvaged or is catching up. */
-} QfsHope;
+  QFS_SOURCE_NONE,        /* Every replica can be read or has been evicted. */
+  QFS_SOURCE_UNAVAILABLE, /* Some replica, or a node that may have stood in for one, is unavailable. */
+  QFS_SOURCE_RECOVERING, /* Some replica is being salvaged or is catching up. */
+} QfsSourceAvailability;
 
-/* Returns the QfsHope for the rows with this placement hash. */
-QfsHope qfs_repair_hope(const QfsCoordinator *c, guint64 hash);
+/* Returns the QfsSourceAvailability for the rows with this placement hash. */
+QfsSourceAvailability qfs_repair_source_availability(const QfsCoordinator *c, guint64 hash);
 /* Notes that no available node has an intact copy of such a row. If a missing node may have one,
  * neither a resize nor the removal of stray rows discards it before it has been looked for. */
 void qfs_repair_note_no_copy(QfsCoordinator *c, guint64 hash);
