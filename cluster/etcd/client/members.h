@@ -27,9 +27,9 @@ typedef struct {
 Members *members_new(const QfsEngineConfig *config, Http *http, GError **error);
 /* Closes all connections and frees the members. */
 void members_free(Members *members);
-/* Runs the timers of all etcd members. `hurry` means that a reply is overdue, so health probes
+/* Runs the timers of all etcd members. `is_urgent` means that a reply is overdue, so health probes
  * are sent more often. */
-void members_tick(Members *members, guint tick_ms, gboolean hurry);
+void members_tick(Members *members, guint tick_ms, gboolean is_urgent);
 
 /* Returns the member that should receive the next request, or NULL if none is usable. */
 Member *members_choose(Members *members);

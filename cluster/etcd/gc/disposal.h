@@ -25,9 +25,9 @@ gboolean etcd_garbage_is_used(const EtcdMirror *mirror, const char *key);
 /* Starts deleting the item that the garbage list names under `key`. `revision` is the
  * mod_revision of that key. *blobs is incremented for each deleted blob. The deletion is abandoned if
  * `guard` fails. Free the result with etcd_disposal_free.
- * With `hurries`, blobs that a full etcd cannot list as garbage are deleted at once. */
+ * With `is_urgent`, blobs that a full etcd cannot list as garbage are deleted at once. */
 EtcdDisposal *etcd_disposal_new(EtcdCommits *commits, EtcdGuard guard, const char *key,
-                                gint64 revision, gboolean hurries, guint64 *blobs);
+                                gint64 revision, gboolean is_urgent, guint64 *blobs);
 /* Advances the deletion of one item of garbage. Returns TRUE when the deletion has finished, or
  * has been abandoned until a later collection round. */
 gboolean etcd_disposal_step(EtcdDisposal *disposal);
