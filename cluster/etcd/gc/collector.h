@@ -89,7 +89,7 @@ void etcd_collector_init(EtcdCollector *collector, EtcdCommits *commits,
 void etcd_collector_clear(EtcdCollector *collector);
 /* Returns TRUE if this host should collect garbage, because it has the lowest clock ID or
  * received a command. If no host has a session because etcd is full, every host collects. */
-gboolean etcd_collector_is_on_duty(const EtcdCollector *collector);
+gboolean etcd_collector_is_responsible(const EtcdCollector *collector);
 /* Advances garbage collection. If `space` is low, compacts etcd's history early, purges the oldest
  * tombstones if they take much of it and, unless there is an object store, deletes garbage early. */
 void etcd_collector_step(EtcdCollector *collector, const EtcdSpace *space);

@@ -273,7 +273,7 @@ static void test_rolling_restarts_leave_a_collector(void) {
   site_unmount(site, top);
   Host *host = site_mount(site, &site->live, 0);
   for (guint i = 0; i <= 1u << QFS_CLOCK_ID_BITS; i++) {
-    g_assert_true(etcd_collector_is_on_duty(&host->product->collector));
+    g_assert_true(etcd_collector_is_responsible(&host->product->collector));
     Host *next = site_mount(site, &site->live, 0);
     site_unmount(site, host);
     host = next;
