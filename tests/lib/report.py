@@ -18,7 +18,7 @@ PROGRAM_SKIPPED = re.compile(r"1\.\.0\s*#\s*(?i:SKIP)\S*\s*(.*)")
 PLAN = re.compile(r"1\.\.[0-9]+")
 PROGRESS = re.compile(r" *[0-9]+/[0-9]+ ")
 MESON = "meson"
-EXCUSED = "# excused: "
+TOLERATED = "# tolerated: "
 UNAVOIDABLE_SKIPS = os.path.join(os.path.dirname(__file__), "unavoidable_skips.txt")
 OUTPUT_LINES_MAX = 200
 NAMES_MAX = 6
@@ -36,7 +36,7 @@ class Result:
         self.passed = 0
         self.failures = []  # descriptions
         self.skips = []  # reasons
-        self.excuses = []
+        self.tolerated = []
         self.expected_failures = 0
         for line in self.stdout:
             self.read_line(line, may_skip)
@@ -47,12 +47,12 @@ class Result:
             self.failures.append("the program reported no test point")
         elif not self.failures and not any(map(PLAN.match, self.stdout)):
             self.failures.append("the program did not print its plan, 1..N")
-        if (self.excuses or self.expected_failures) and tier != "soak":
-            self.failures.append("only a test of the soak tier may excuse samples or expect failures")
+        if (self.tolerated or self.expected_failures) and tier != "soak":
+            self.failures.append("only a test of the soak tier may tolerate samples or expect failures")
 
     def read_line(self, line, may_skip):
-        if line.startswith(EXCUSED):
-            self.excuses.append(line[len(EXCUSED) :])
+        if line.startswith(TOLERATED):
+            self.tolerated.append(line[len(TOLERATED) :])
         elif match := PROGRAM_SKIPPED.match(line):
             self.skip("the whole program", match[1], may_skip)
         elif match := POINT.match(line):
@@ -147,8 +147,8 @@ def print_summary(results, arguments):
         print(f"\noutput of {result.name}:", *(f"  {line}" for line in result.output()), sep="\n")
     print()
     for result in results:
-        for excuse in result.excuses:
-            print(f"excused by {result.name}: {excuse}")
+        for sample in result.tolerated:
+            print(f"tolerated by {result.name}: {sample}")
     skips = print_skips(results, arguments.not_started)
     option = "" if arguments.tier == "default" else f" --{arguments.tier}"
     option += " --strict" if arguments.strict else ""

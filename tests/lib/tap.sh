@@ -98,8 +98,8 @@ allow_other=
 
 # Succeeds if the checks that depend on the speed of the machine are to run; see tests/lib/timed.py.
 is_timed() { [ -n "${TIMED-}" ]; }
-# excused COUNT TOTAL DESCRIPTION: reports how many wrong samples such a check discarded as too slow.
-excused() { echo "# excused: $1 of $2 $3"; }
+# tolerated COUNT TOTAL DESCRIPTION: reports how many wrong samples such a check discarded as too slow.
+tolerated() { echo "# tolerated: $1 of $2 $3"; }
 
 is_over_etcd() { [ -n "${OVER_ETCD-}" ]; }
 # has_nodes NAME: succeeds if the store has nodes. Over etcd it reports NAME as skipped and fails.
@@ -132,7 +132,7 @@ passes() {
   local name=$1 output status=0
   shift
   output=$(limited "$HANG_SECONDS" "$@" 2>&1) || status=$?
-  [[ $output != *"# excused: "* ]] || grep '^# excused: ' <<<"$output"
+  [[ $output != *"# tolerated: "* ]] || grep '^# tolerated: ' <<<"$output"
   if [ "$status" -eq 0 ]; then ok "$name"; else not_ok "$name" "$* -> $status: ${output:0:2000}"; fi
 }
 

@@ -9,7 +9,7 @@ Source: Gibbons and Korach, "Testing Shared Memories", 1997.
 
 An overwrite with `>` waits only 0.5 s for a reader of the kernel's cache, and a slower reader may get parts of two
 values (fs/doc/etcd.md). Mounts with read permits therefore read only the keys that are replaced by a rename. With
-TIMED=1 they read all keys, and slow mixed reads are excused. Each worker draws its operations from $SEED.
+TIMED=1 they read all keys, and slow mixed reads are tolerated. Each worker draws its operations from $SEED.
 """
 
 import bisect
@@ -130,16 +130,16 @@ def value_violations(ops):
             yield f"stale: {forward[at][1]} after {first}"
 
 
-def excuse_slow_mixtures(by_key, caching):
+def tolerate_slow_mixtures(by_key, caching):
     """Removes the slow cached reads of overwritten keys whose value nobody wrote, and counts them."""
-    reads = excused = 0
+    reads = tolerated = 0
     for key in (key for key in by_key if key.endswith("written")):
         values = {op.value for op in by_key[key] if op.kind == "put"}
         cached = [op for op in by_key[key] if op.kind == "get" and op.mount in caching and op.end < math.inf]
         mixed = {op for op in cached if op.value not in values and op.end - op.start >= 0.5}
         by_key[key] = [op for op in by_key[key] if op not in mixed]
-        reads, excused = reads + len(cached), excused + len(mixed)
-    print(f"excused: {excused} of {reads} cached reads of overwritten keys were slow and mixed two values")
+        reads, tolerated = reads + len(cached), tolerated + len(mixed)
+    print(f"tolerated: {tolerated} of {reads} cached reads of overwritten keys were slow and mixed two values")
 
 
 def log_violations(ops, text):
@@ -198,7 +198,7 @@ def main():
             for op in history:
                 by_key[op.key].append(op)
     if TIMED:
-        excuse_slow_mixtures(by_key, caching)
+        tolerate_slow_mixtures(by_key, caching)
     for key, ops in by_key.items():
         path = f"{mounts[0]}/{key}"
         if key in BUSY + CALM:

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Goal: several mounts of one store in etcd are coherent with the default options, with read permits, and after a pause.
-# TIMED=1 adds the cases of two_hosts.py that excuse a wrong result on a slow machine.
+# TIMED=1 adds the cases of two_hosts.py that tolerate a wrong result on a slow machine.
 # shellcheck source-path=SCRIPTDIR
 . "$(dirname "$0")/../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"

@@ -3,7 +3,7 @@
 The program prints "ok - TEXT" or "not ok - TEXT" for each case, where TEXT is the docstring of the case. Each case gets
 a new directory, as a path in A and as a path in B. For users other than root, a case that needs root prints "root -
 TEXT". A case that cannot run for another reason returns a SKIP directive. Random choices derive from $SEED. TIMED=1
-adds the cases that excuse a wrong result on a slow machine, for the soak tier.
+adds the cases that tolerate a wrong result on a slow machine, for the soak tier.
 """
 
 import concurrent.futures
@@ -185,7 +185,7 @@ def moved_back_without_stat(a, b):
         for source, target in (b / "todo/job", b / "done/job"), (a / "done/job", a / "todo/job"):
             wait_until(lambda: is_not_stale(source, target))  # The daemon notifies the kernel in the background.
             same(results[-1], None)
-    print(f"excused: {results.count('ESTALE')} of {len(results)} renames of a moved directory failed with ESTALE")
+    print(f"tolerated: {results.count('ESTALE')} of {len(results)} renames of a moved directory failed with ESTALE")
 
 
 @case
@@ -544,7 +544,7 @@ def whole_cached_values(a, b):
     slow = [
         (got, seconds) for got, seconds in wrong if has_read_permits(b) and isinstance(got, bytes) and seconds >= 0.5
     ]
-    print(f"excused: {len(slow)} of {reads} reads were slow and mixed two values")
+    print(f"tolerated: {len(slow)} of {reads} reads were slow and mixed two values")
     same(wrong, slow)
 
 

@@ -301,4 +301,4 @@ def search(trial_class, promise, histories, jobs=1):
     print("not ok" if total["faults"] or total["unjudged"] == total["histories"] else "ok", "-", promise)
     print("; ".join(f"{count} {what}" for what, count in sorted(total.items())))
     if total["unjudged"]:
-        print(f"# excused: {total['unjudged']} of {total['histories']} histories were too slow to be judged")
+        print(f"# tolerated: {total['unjudged']} of {total['histories']} histories were too slow to be judged")

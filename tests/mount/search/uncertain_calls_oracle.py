@@ -304,7 +304,7 @@ def after_success(state, number, call):
     elif call.kind == "mv" and state.find(call.target) == state.find(call.argument):
         subjects.clear()  # A rename between two links of a file does nothing.
     overtaken = {late for late in later.pending if late.subjects & subjects}
-    if call.kind == "truncate":  # Only this call gets the excuse, because S66 also advises to write the file again.
+    if call.kind == "truncate":  # Only this call gets the exception, because S66 also advises to write the file again.
         overtaken = {late for late in overtaken if not late.name_lingers}
     yield later.copy(pending=later.pending - overtaken)
 

@@ -50,8 +50,8 @@ is "$(summary 'ok 1\n1..1' t)" "1 passed, 1 failed, 0 skipped" "a run without a 
 is "$(summary 'not ok 1 # TODO why\n1..1' --tier soak)" "0 passed, 0 failed, 1 skipped" \
   "the soak tier accepts a TODO failure"
 is "$(summary 'not ok 1 # TODO why\n1..1')" "0 passed, 1 failed, 1 skipped" "other tiers refuse a TODO failure"
-is "$(summary 'ok 1\n# excused: 1 of 2 reads\n1..1')" "1 passed, 1 failed, 0 skipped" \
-  "other tiers refuse excused samples"
+is "$(summary 'ok 1\n# tolerated: 1 of 2 reads\n1..1')" "1 passed, 1 failed, 0 skipped" \
+  "other tiers refuse tolerated samples"
 
 # This meson fails while it writes the second of three results.
 mkdir "$work/bin" "$work/meson-logs"

@@ -605,7 +605,7 @@ static void search(guint32 seed, guint n_histories) {
   harness_log = NULL;
   g_test_message("%u histories have reached %u kinds of state", n_histories, all->len);
   if (allowed_losses > 0)
-    g_test_message("excused: %u of %u histories lose a file that had two copies (S110)",
+    g_test_message("tolerated: %u of %u histories lose a file that had two copies (S110)",
                    allowed_losses, n_histories);
 }
 
