@@ -36,7 +36,7 @@ static void list_next_page(gpointer data) {
   qfs_call_submit(&op->call, request, listed);
 }
 
-static void got(QfsCall *call, QfsRequest *request) {
+static void get_done(QfsCall *call, QfsRequest *request) {
   Search *op = (Search *)call;
   if (request->status != QFS_OK || request->record->number != op->number)
     list_next_page(call);
@@ -54,7 +54,7 @@ static void listed(QfsCall *call, QfsRequest *request) {
   for (guint i = 0; request->status == QFS_OK && i < request->list.entries->len; i++) {
     entry = request->list.entries->pdata[i];
     if (entry->number == op->number) {
-      get(call, entry->key, got);
+      get(call, entry->key, get_done);
       return;
     }
     if (entry->kind == QFS_KIND_DIRECTORY)
@@ -68,7 +68,7 @@ static void listed(QfsCall *call, QfsRequest *request) {
 
 static void got_live(QfsCall *call, QfsRequest *request) {
   if (request->status == QFS_OK)
-    get(call, request->record->key, got);
+    get(call, request->record->key, get_done);
   else
     list_next_page(call);
 }

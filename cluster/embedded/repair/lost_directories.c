@@ -51,7 +51,7 @@ static void answered(QfsCoordinator *c, Search *search) {
   g_free(search);
 }
 
-static void over(QfsCoordinator *c, Lost *lost, QfsStatus status) {
+static void finish_directory(QfsCoordinator *c, Lost *lost, QfsStatus status) {
   Search *search = lost->search;
   search->failed = search->failed || status == QFS_NO_QUORUM || status == QFS_UNKNOWN;
   g_free(lost);
@@ -88,7 +88,7 @@ static void directory_made(QfsCoordinator *c, const QfsRequest *request, gpointe
             lost->number);
     qfs_invalidate_caches(c, request->key);
   }
-  over(c, lost, status);
+  finish_directory(c, lost, status);
 }
 
 static void place_made(QfsCoordinator *c, const QfsRequest *request, gpointer data) {
@@ -96,7 +96,7 @@ static void place_made(QfsCoordinator *c, const QfsRequest *request, gpointer da
   const QfsStatus status = request->status;
   const QfsRecord *place = request->record;
   if (place == NULL || place->kind != QFS_KIND_DIRECTORY) {
-    over(c, lost, status);
+    finish_directory(c, lost, status);
     return;
   }
   if (status == QFS_OK)
@@ -110,7 +110,7 @@ static void fetched(QfsCoordinator *c, QfsStatus status, QfsRecord *record, gpoi
   if (status == QFS_OK && record == NULL)
     make(c, data, g_strdup(LOST_AND_FOUND), 0, 0, place_made);
   else
-    over(c, data, status);
+    finish_directory(c, data, status);
 }
 
 void qfs_lost_directories_search(QfsCoordinator *c, GHashTable *children, QfsOrphansDone done,

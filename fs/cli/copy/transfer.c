@@ -46,7 +46,7 @@ static gboolean revive_parents(CopyWorker *worker, const CopyEntry *entry, GErro
 }
 
 /* Updates `entry` as if the target had accepted `version`. */
-static void pretend(CopyEntry *entry, const QfsRecord *version, QfsCopyCount *out_count) {
+static void simulate_transfer(CopyEntry *entry, const QfsRecord *version, QfsCopyCount *out_count) {
   g_autoptr(QfsRecord) stored = qfs_record_copy(version);
   /* The target keeps the number of its directory, under which the walk lists the entries. */
   if (qfs_has_entries(entry->target) && qfs_has_entries(version))
@@ -59,7 +59,7 @@ static void pretend(CopyEntry *entry, const QfsRecord *version, QfsCopyCount *ou
 static gboolean change(CopyWorker *worker, CopyEntry *entry, QfsCopyMessage request,
                        QfsRecord *version, QfsCopyCount *out_count, GError **error) {
   if (worker->copy->config->is_dry_run) {
-    pretend(entry, version, out_count);
+    simulate_transfer(entry, version, out_count);
     return TRUE;
   }
   if (qfs_record_exists(version) && !revive_parents(worker, entry, error))
