@@ -134,7 +134,7 @@ gboolean qfs_chunk_gc_is_due(const QfsCoordinator *c) {
 /* ---- Requests to the nodes ---- */
 
 static QfsChunkGc *chunk_gc_of_ticket(QfsCoordinator *c, gpointer data) {
-  const guint64 id = qfs_ticket_redeem(data);
+  const guint64 id = qfs_ticket_take_id(data);
   return c->chunk_gc->run != NULL && c->chunk_gc->run->id == id ? c->chunk_gc->run : NULL;
 }
 
@@ -441,7 +441,7 @@ void qfs_chunk_gc_note_spans(QfsCoordinator *c, GBytes *spans) {
     qfs_chunk_gc_want(c);
 }
 
-void qfs_chunk_gc_unprove(QfsCoordinator *c) {
+void qfs_chunk_gc_invalidate(QfsCoordinator *c) {
   c->work->chunk_gc.proven = 0;
   c->chunk_gc->proving = FALSE;
   if (c->chunk_gc->run != NULL)

@@ -24,7 +24,7 @@ void qfs_chunk_gc_status(const QfsCoordinator *c, QfsEngineStatus *out);
 /* Called when nodes may have unknown chunk rows, for example from an abandoned write. Makes the
  * chunk collector forget its finding that all rows below a certain write number belong to
  * records. */
-void qfs_chunk_gc_unprove(QfsCoordinator *c);
+void qfs_chunk_gc_invalidate(QfsCoordinator *c);
 /* Requests a run of the chunk collector if a version has many spans (ranges of write numbers).
  * The run proves that the gaps between the ranges contain no chunk rows, so that the ranges can
  * be merged. */

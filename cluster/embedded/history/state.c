@@ -11,7 +11,7 @@
 #define IN_USE_US (60 * G_USEC_PER_SEC)
 
 gboolean qfs_history_may_work(const QfsCoordinator *c) {
-  return qfs_is_settled(c) && qfs_accepts_writes(c) &&
+  return qfs_is_view_stable(c) && qfs_accepts_writes(c) &&
          (c->view.in_sync & ~qfs_peers_in(c, PEER_TRUSTED)) == 0 &&
          qfs_node_set_count(c->view.in_sync) >= qfs_write_quorum(qfs_replicas(c));
 }

@@ -51,6 +51,6 @@ gboolean qfs_can_replicate(const QfsCoordinator *c) {
   return qfs_has_quorum(c) && c->view_state->is_stable;
 }
 
-gboolean qfs_is_settled(const QfsCoordinator *c) {
+gboolean qfs_is_view_stable(const QfsCoordinator *c) {
   return qfs_can_replicate(c) && !c->recheck.view;
 }

@@ -61,4 +61,4 @@ gboolean qfs_view_may_change(const QfsCoordinator *c);
  * Repairs and write-backs need no more than this. New versions also need qfs_accepts_writes. */
 gboolean qfs_can_replicate(const QfsCoordinator *c);
 /* Like qfs_can_replicate, and no view change is about to begin. */
-gboolean qfs_is_settled(const QfsCoordinator *c);
+gboolean qfs_is_view_stable(const QfsCoordinator *c);

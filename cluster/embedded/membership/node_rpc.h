@@ -58,7 +58,7 @@ static inline gpointer qfs_ticket_new(guint64 id) {
 }
 
 /* Frees a ticket from qfs_ticket_new and returns the job ID that it held. */
-static inline guint64 qfs_ticket_redeem(gpointer ticket) {
+static inline guint64 qfs_ticket_take_id(gpointer ticket) {
   g_autofree guint64 *id = ticket;
   return *id;
 }

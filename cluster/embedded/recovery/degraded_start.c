@@ -189,7 +189,7 @@ QfsNodeSet qfs_degraded_start_begin(QfsCoordinator *c, QfsNodeSet members) {
 
 /* ---- Reporting the nodes that the store is waiting for ---- */
 
-static gboolean somebody_opens(const QfsCoordinator *c) {
+static gboolean is_any_node_opening(const QfsCoordinator *c) {
   gint64 since_us = qfs_now_us(c) - (gint64)c->config.timeout_ms * 1000;
   for (guint i = 1; i <= c->n_peers; i++)
     if (c->peer[i].state == PEER_OPENING && c->peer[i].opening_since_us > since_us)
@@ -217,7 +217,7 @@ QfsNodeSet qfs_awaited_nodes(const QfsCoordinator *c) {
   wanted |= c->undecided->awaited & qfs_peers_alive(c) & ~qfs_peers_intact(c) & ~qfs_evicted(c);
   for (guint i = 1; i <= c->n_peers; i++)
     wanted |= qfs_catchup_waits_for(c, &c->peer[i]);
-  if (wanted != 0 || somebody_opens(c))
+  if (wanted != 0 || is_any_node_opening(c))
     return wanted;
   if (!c->view_state->is_known)
     wanted = silent_about_view(c);

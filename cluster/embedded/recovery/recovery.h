@@ -12,7 +12,7 @@
 void qfs_recovery_consider(QfsCoordinator *c);
 /* Takes a node's stored metadata into account if the metadata arrives after recovery has chosen
  * the cluster view to start from. */
-void qfs_recovery_meet_latecomer(QfsCoordinator *c, QfsPeer *peer);
+void qfs_recovery_add_late_node(QfsCoordinator *c, QfsPeer *peer);
 /* Aborts the running recovery if it depends on this node. */
 void qfs_recovery_peer_changed(QfsCoordinator *c, QfsPeer *peer);
 /* Continues the running recovery after a new cluster view has taken effect. */

@@ -112,7 +112,7 @@ void qfs_scrub_range_free(QfsScrubRange *s) {
 /* ---- Requests to the nodes ---- */
 
 static QfsScrubRange *comparison_of_ticket(QfsCoordinator *c, gpointer data) {
-  const guint64 id = qfs_ticket_redeem(data);
+  const guint64 id = qfs_ticket_take_id(data);
   return c->scrub->range != NULL && c->scrub->range->id == id ? c->scrub->range : NULL;
 }
 
