@@ -7,6 +7,7 @@ import os
 import shutil
 import resource
 import signal
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -80,15 +81,21 @@ def start_all(chosen):
 
 
 def idle_percent(pid, seconds=5):
+    """Returns the daemon's share of one processor, as the median of three periods. The collection of tombstones
+    begins only some time after the deletes, so waiting until the daemon is idle cannot exclude it."""
+
     def used():
         with open(f"/proc/{pid}/stat") as file:
             fields = file.read().rsplit(")", 1)[1].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
+    def percent():
+        before = used()
+        time.sleep(seconds)
+        return 100 * (used() - before) / seconds
+
     time.sleep(2)  # Let the writes of the earlier measurements become durable.
-    before = used()
-    time.sleep(seconds)
-    return 100 * (used() - before) / seconds
+    return statistics.median(percent() for _ in range(3))
 
 
 def arguments():
