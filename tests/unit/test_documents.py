@@ -191,7 +191,7 @@ def undetected_mistakes():
         ("missing files", len(list(missing_files("see test_nosuchtest.sh"))), 1),
         (
             "wrong ratios",
-            list(unsupported_ratios("`a` takes about 2 times, `b` 3 times", " a, x 9 2.1 \n b, x 3 4 ")),
+            list(unsupported_ratios("`a` takes about 2 times, `b` 3 times", " a, x 9 µs 2.1×\n b, x 3 µs 4×")),
             ["b: 3"],
         ),
         ("labelled rules", list(labelled_rules({"a": " * - AB1. x", "b": " * - Name: y"})), ["a: AB1"]),
@@ -206,7 +206,7 @@ def unsupported_ratios(readme, benchmarks):
     """Yields each "`TASK` takes N times" or "TASK N times" of the README whose figure is more than a tenth, which is
     the noise of the benchmarks, away from the ratio to ext4 in the row of that task."""
     for task, ratio in re.findall(r"(?:`([^`]+)`|in place)(?: takes)?(?: about)? ([\d.]+) times", readme):
-        row = re.search(rf"^ .*{re.escape(task or 'in place')}, [a-z ]+[\d,]+ +([\d.]+) ", benchmarks, re.M)
+        row = re.search(rf"^ .*{re.escape(task or 'in place')}, [a-z ]+[\d,]+ µs +([\d.]+)×", benchmarks, re.M)
         if not row or abs(float(ratio) / float(row[1]) - 1) > 0.1:
             yield f"{task}: {ratio}"
 
