@@ -70,6 +70,7 @@ in_container() { nsenter -m -t $container "$@"; }
 is "$(in_container cat "$work/data/kv/key")" before "a container sees the store below a bound parent"
 has "$(in_container touch "$work/data/kv/new" 2>&1)" "Read-only" "the bind is read-only"
 unmount_store
+has "$(in_container rmdir "$work/data/kv" 2>&1)" "Read-only" "the container cannot replace the mount point meanwhile"
 mount_store && echo after >"$mnt/key"
 is "$(in_container cat "$work/data/kv/key")" after "with rslave, the container sees the next mount"
 in_container touch "$work/data/kv/new"
