@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
 # make_etcd.sh - adds a sample of the store that $QUORUMFS writes in etcd, for test_etcd_format.sh. Never replace one.
-# The archive holds a snapshot of etcd and a description of the files. Its trash and its deadline last for decades.
+# The archive holds a snapshot of etcd and a description of the files. Its trash, tombstones and deadline last for
+# decades.
 . "$(dirname "$0")/../../../lib/tap.sh"
 . "$top/tests/lib/etcd.sh"
 samples=$top/tests/mount/installation/stores
 . "$samples/describe.sh"
-start_etcd single && mount_host a history=36500d || exit 1
+start_etcd single && mount_host a history=36500d,tombstone_grace=36500d || exit 1
 archive=$samples/etcd-format-$(etcd_ctl get /quorumfs/format --print-value-only | cut -d' ' -f2).tar.gz
 [ ! -e "$archive" ] || { echo "$archive already exists" >&2 && exit 2; }
 bash -ec 'cd "$1"; umask 0; chmod 777 .; mkdir a
