@@ -39,9 +39,11 @@ for sample in $(seq 15 "$current") $(cd "$samples" && basename -s .tar.gz schema
     skip "schema $sample: the store can be copied" "qemu-user does not pass on the ioctl that copy uses"
     continue
   fi
-  # The sample's tombstone must outlast the mount, however old it is by now.
+  # The sample's tombstone must outlast the mount, however old it is by now. A mount option would race with the
+  # collection that begins the mount.
   unpack "$sample" killed
-  mount_store tombstone_grace=36500d && unmount_store || exit 1
+  sed -i -e '/^# checksum/d' -e '$a [settings]\ntombstone_grace=36500d' "$store/store.conf"
+  mount_store && unmount_store || exit 1
   store=$work/sample/target mount_store nodes=1 && "$QUORUMFS" put -q --timestamp 1 "$mnt/deleted" old || exit 1
   passes "schema $sample: the store can be copied" \
     "$QUORUMFS" copy "store=$store,timeout=${request_timeout_ms}ms" "$mnt"
