@@ -84,31 +84,33 @@ unmount_store && mount_store || exit 1
 shown >"$work/fresh"
 is "$(diff "$work/known" "$work/fresh")" "" "a listing with a warm kernel cache equals one after a remount"
 
-# After the first 512 names, the daemon reads the next names ahead, here from 1024 on. The listing must still show later
+# After the first page of names, the daemon reads the next page ahead, here the third. The listing must still show later
 # changes to those files, even though the kernel has not looked them up. A new name appears only in the next listing.
 at_full_size "read-ahead of directory entries" || finish
+if is_over_etcd; then page=2048; else page=512; fi
 mkdir "$mnt/ahead"
-(cd "$mnt/ahead" && for ((i = 10000; i < 13000; i++)); do echo "$i" >"$i"; done)
+(cd "$mnt/ahead" && for ((i = 10000; i < 10000 + 6 * page; i++)); do echo "$i" >"$i"; done)
 unmount_store && mount_store || exit 1
 cat >"$work/ahead.py" <<'END'
 import os, subprocess, sys, time
-program, top = sys.argv[1:]
+program, top, page = sys.argv[1], sys.argv[2], int(sys.argv[3])
+changed, deleted, new = (f"{10076 + 2 * page + i}{suffix}" for i, suffix in enumerate(("", "", "a")))
 scan = os.scandir(top)
-names = [next(scan).name for _ in range(600)]
+names = [next(scan).name for _ in range(page + 88)]
 time.sleep(0.2)
-for arguments in (["put", "11100", "changed meanwhile"], ["delete", "11101"], ["put", "11102a", "new"]):
+for arguments in (["put", changed, "changed meanwhile"], ["delete", deleted], ["put", new, "new"]):
     subprocess.run([program, arguments[0], os.path.join(top, arguments[1])] + arguments[2:], check=True, stdout=2)
 sizes = {entry.name: entry.stat(follow_symlinks=False).st_size for entry in scan}
 names += sizes
-print(len(names), names == sorted(set(names)), sizes["11100"], "11101" in sizes, sizes.get("11102a"))
+print(len(names), names == sorted(set(names)), sizes[changed], deleted in sizes, sizes.get(new))
 scan = os.scandir(top)
-begun = [next(scan).name for _ in range(600)]
+begun = [next(scan).name for _ in range(page + 88)]
 time.sleep(0.2)
 os.rename(top, top + "-moved")
-print(begun + [entry.name for entry in scan] == sorted(names + ["11102a"]))
+print(begun + [entry.name for entry in scan] == sorted(names + [new]))
 END
-python3 "$work/ahead.py" "$QUORUMFS" "$mnt/ahead" >"$work/ahead"
-is "$(sed -n 1p "$work/ahead")" "2999 True 17 False None" \
+python3 "$work/ahead.py" "$QUORUMFS" "$mnt/ahead" $page >"$work/ahead"
+is "$(sed -n 1p "$work/ahead")" "$((6 * page - 1)) True 17 False None" \
   "a listing shows changes to entries that the daemon had read ahead"
 is "$(sed -n 2p "$work/ahead")" "True" "a directory that is renamed during a listing is listed completely"
 finish
