@@ -803,6 +803,13 @@ static void test_recovery_leaves_pages_for_removals(Fixture *f, gconstpointer da
   }
 }
 
+static void test_full_node_accepts_a_superseded_row(Fixture *f, gconstpointer data) {
+  /* A recovery sends all unsynced versions of a key again. The node has only the newest one. */
+  add_put(f, "k1", 20, 100, "newer");
+  run(f);
+  g_assert_cmpint(recover_row(f, QFS_MESSAGE_APPLY, 1, 50000, QFS_PAGES_LAST), ==, QFS_OK);
+}
+
 /* Returns how many consecutive 1,000-byte writes with may_use_reserve the node accepts on a
  * completely full disk. */
 static guint small_copies_taken(Fixture *f) {
@@ -970,6 +977,7 @@ int main(int argc, char **argv) {
   ADD("ample-free-space-is-checked-only-once", test_ample_free_space_is_checked_only_once);
   ADD("full-disk-accepts-a-few-small-writes", test_full_disk_accepts_a_few_small_writes);
   ADD("recovery-leaves-pages-for-removals", test_recovery_leaves_pages_for_removals);
+  ADD("full-node-accepts-a-superseded-row", test_full_node_accepts_a_superseded_row);
   ADD("corruption-error-fails-the-node", test_corruption_error_fails_the_node);
   ADD("bad-checksum-fails-only-requests-for-that-record",
       test_bad_checksum_fails_only_requests_for_that_record);
