@@ -34,6 +34,8 @@ static struct {
   /* Opening fails for files whose names end in this suffix, unless it is NULL. */
   const char *unopenable;
   guint syncs, reads, writes;
+  guint database_writes; /* The writes to replica.db itself, as by a checkpoint. */
+  gsize early_wal_bytes; /* The bytes that were written to the WAL before the first of those. */
   const char *image_dir;
   /* A callback that runs once, before the next read of a file whose name ends in
    * `before_read_of`. */
@@ -61,7 +63,8 @@ static inline void fault_vfs_reset(void) {
   fault.syncs_only = fault.lies = fault.once = fault.fails_commit = FALSE;
   fault.unreadable = fault.unopenable = NULL;
   fault.space = -1;
-  fault.syncs = fault.reads = fault.writes = 0;
+  fault.syncs = fault.reads = fault.writes = fault.database_writes = 0;
+  fault.early_wal_bytes = 0;
   fault.image_dir = NULL;
   fault.before_read = NULL;
 }
@@ -139,6 +142,10 @@ static int fault_write(sqlite3_file *file, const void *from, int n, sqlite3_int6
   if (!fault_has_space(file, (gssize)at + n))
     return SQLITE_FULL;
   fault.writes++;
+  const char *name = ((FaultFile *)file)->name;
+  fault.database_writes += g_str_has_suffix(name, "/replica.db");
+  if (fault.database_writes == 0 && g_str_has_suffix(name, "-wal"))
+    fault.early_wal_bytes += (gsize)n;
   return fault_real(file)->pMethods->xWrite(fault_real(file), from, n, at);
 }
 static int fault_truncate(sqlite3_file *file, sqlite3_int64 size) {

@@ -137,6 +137,34 @@ static void failed_sync_disables_the_replica(Fixture *fixture, gconstpointer dat
   }
 }
 
+/* After a failed sync, Linux marks the pages as clean, so a later sync stores only what is written
+ * again. A checkpoint of the other frames would put the database ahead of the WAL on the disk. */
+static void no_checkpoint_of_frames_whose_sync_failed(Fixture *fixture, gconstpointer data) {
+  QfsReplica *replica = fixture->replica;
+  put_text(replica, "synced", 1, 1, "x");
+  flush_to_tables(replica);
+  begin(replica);
+  g_assert_true(replica->ops->commit(replica, TRUE, NULL));
+  fault_vfs_reset();
+  put_text(replica, "unsynced", 2, 2, "y");
+  flush_to_tables(replica);
+  const gsize unsynced_bytes = fault.early_wal_bytes;
+  g_assert_cmpuint(unsynced_bytes, >, 0);
+  begin(replica);
+  fault.syncs_only = TRUE;
+  fault.countdown = 0;
+  g_assert_false(replica->ops->commit(replica, TRUE, NULL));
+  replica->ops->rollback(replica);
+
+  fault_vfs_reset();
+  fixture_close(fixture);
+  g_assert_cmpuint(fault.database_writes, ==, 0);
+  fixture_open(fixture);
+  g_assert_cmpuint(fault.database_writes, >, 0);
+  g_assert_cmpuint(fault.early_wal_bytes, >=, unsynced_bytes);
+  assert_text(fixture->replica, "synced", "x");
+}
+
 /* Writes two keys in one durable transaction. If any step fails, it rolls back, sets `error` and
  * returns FALSE. */
 static gboolean try_pair(QfsReplica *replica, guint64 timestamp, const char *text, GError **error) {
@@ -234,6 +262,8 @@ int main(int argc, char **argv) {
   ADD_FAULTY("/storage/replica/checkpoints-lose-nothing-in-a-power-cut", checkpoints_lose_nothing);
   ADD_FAULTY("/storage/replica/commit-syncs-only-when-asked", commit_syncs_when_asked);
   ADD_FAULTY("/storage/replica/failed-sync-disables-the-replica", failed_sync_disables_the_replica);
+  ADD_FAULTY("/storage/replica/no-checkpoint-of-frames-whose-sync-failed",
+             no_checkpoint_of_frames_whose_sync_failed);
   ADD_FAULTY("/storage/replica/transactions-are-atomic-at-every-failure",
              transactions_are_atomic_at_every_failure);
   ADD_FAULTY("/storage/replica/full-disk-fails-only-one-transaction",

@@ -52,3 +52,9 @@ QfsWalPosition qfs_wal_sync_load(const char *path, sqlite3_file *wal);
  * point. A read error does not count, because SQLite reports it. No writer may have the database
  * open. */
 gboolean qfs_wal_has_lost_frames(const char *path);
+
+/* Writes the frames after the sync point again. A failed sync may have left them only in the kernel's
+ * cache, marked as clean, so that no later sync would store them. Errors are ignored, because a full
+ * copy-on-write disk refuses the writes, and the store must open there. No writer may have the database
+ * open. */
+void qfs_wal_rewrite_unsynced(const char *path);
