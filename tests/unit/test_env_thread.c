@@ -186,6 +186,9 @@ void qfs_coordinator_node_gone(QfsCoordinator *c, guint node, guint64 incarnatio
   }
 }
 
+gboolean qfs_coordinator_can_spare(const QfsCoordinator *c, guint node) {
+  return TRUE;
+}
 void qfs_coordinator_shutdown(QfsCoordinator *c) {}
 void qfs_coordinator_resize(QfsCoordinator *c, guint nodes, guint replicas) {}
 void qfs_coordinator_configure(QfsCoordinator *c, const QfsSettings *settings) {}

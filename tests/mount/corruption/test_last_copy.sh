@@ -1,0 +1,147 @@
+#!/usr/bin/env bash
+# Goal: a node sets an unusable replica aside only if the store can spare it (storage/README.md). If all nodes are
+# unusable at once, their files keep their names, and the store serves again once the damage is undone. The remedies of
+# `status` work, and a single unusable node needs none.
+. "$(dirname "$0")/../../lib/tap.sh"
+request_timeout_ms=30000
+export keys=10
+random_bytes 300K >"$work/large"
+
+fill() { write_all synced && cp "$work/large" "$mnt/large" && sync "$mnt"/*; }
+has_all_files() { read_all synced && cmp "$work/large" "$mnt/large"; }
+save() { cp -a "$store" "$work/$1"; }
+restore() { rm -r "$store" && cp -a "$work/$1" "$store" && : >"$work/log"; }
+names() { (cd "$store" && find node-* | sort); }
+set_aside() { find "$store" -name 'replica.damaged*' -printf '%h\n' | sed 's/.*-//' | sort -u | xargs; }
+are_up() { for node; do is_up "$node" || return; done; }
+
+# are_kept NODE...: succeeds if status reports these nodes as unusable, and saves that report. A later report could
+# show a node as starting, because the daemon keeps retrying.
+are_kept() {
+  "$QUORUMFS" status --json "$mnt" >"$work/status"
+  for node; do grep -q "node $node failed: its files are unusable" "$work/status" || return; done
+}
+remedies() { jq -r '.remedies[]' "$work/status"; }
+follow_remedy() { bash -c "$(remedies | sed -n "s/.*$1.* with: //p" | grep . || echo false)"; } # WORDS
+
+# Each kind of damage has a function that causes it in a node's directory, and one that undoes it. The second also gets
+# a copy of the directory from before the damage.
+damages=(corrupt_redo_log lost_metadata symbolic_link)
+
+cause_corrupt_redo_log() {
+  for log in "$1"/replica.db-{redo,mirror}; do printf XXXX | dd of="$log" bs=1 seek=20 conv=notrunc status=none; done
+}
+undo_corrupt_redo_log() { cp "$2"/replica.db-{redo,mirror} "$1"; }
+
+cause_lost_metadata() { sqlite3 "$1/replica.db" "delete from meta" && rm -f "$1/replica.db-meta"; }
+undo_lost_metadata() { cp "$2"/replica.db{,-wal,-meta} "$1"; }
+
+cause_symbolic_link() { mv "$1/replica.db" "$work/${1##*/}.db" && ln -s "$work/${1##*/}.db" "$1/replica.db"; }
+undo_symbolic_link() { rm "$1/replica.db" && mv "$work/${1##*/}.db" "$1/replica.db"; }
+
+cause() { for node in "${@:2}"; do "cause_$1" "$store/node-$node" || exit 1; done; } # DAMAGE NODE...
+undo() { for node in "${@:2}"; do "undo_$1" "$store/node-$node" "$work/crashed/node-$node" || exit 1; done; }
+
+# The redo logs matter only if they hold a synced write that the databases lack. A node may move that write into its
+# database just before the kill, and the store is then prepared again.
+is_only_in_logs() { # NAME
+  for node in 1 2 3 4 5; do
+    grep -q "$1" "$store/node-$node/replica.db-mirror" &&
+      [ "$(sql "$node" "select count(*) from main.record where name = '$1'")" = 0 ] || return
+  done
+}
+prepare_crashed_store() {
+  rm -rf "$store"
+  mount_store replicas=5,history=0 && fill || exit 1
+  python3 -c 'import os, sys
+file = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT)
+os.write(file, b"last")
+os.fsync(file)
+os.kill(int(sys.argv[2]), 9)' "$mnt/last-write" "$daemon"
+  reap "$daemon"
+  fusermount3 -u -z "$mnt"
+  is_only_in_logs last-write
+}
+within 120 prepare_crashed_store || exit 1
+save crashed
+
+for damage in "${damages[@]}"; do
+  what="${damage//_/ } on all nodes"
+  restore crashed
+  cause "$damage" 1 2 3 4 5
+  before=$(names)
+  mount_store || exit 1
+  passes "$what: the nodes fail" within 60 are_kept 1 2 3 4 5
+  has "$(remedies)" "keep the files of nodes 1, 2, 3, 4 and 5" "$what: status says to keep their files"
+  is "$(remedies | grep -c 'nodes .* replace')" 0 "$what: status does not offer to replace them"
+  unmount_store
+  is "$(comm -23 <(echo "$before") <(names))" "" "$what: every file keeps its name"
+  is "$(set_aside)" "" "$what: no replica is set aside"
+  undo "$damage" 1 2 3 4 5
+  mount_store || exit 1
+  passes "$what: all files are served once the damage is undone" has_all_files
+  is "$(cat "$mnt/last-write")" last "$what: so is the last synced write"
+  unmount_store
+done
+
+# A salvage creates and removes replica.new, which changes the time of the node's directory.
+restore crashed
+cause lost_metadata 1 2 3 4 5
+mount_store || exit 1
+within 60 are_kept 1 2 3 4 5
+touch -d @1000000000 "$store/node-1"
+set_state 1 down
+set_state 1 up 2>/dev/null
+passes "a node that is started again fails again" within 60 are_kept 1 2 3 4 5
+is "$(stat -c %Y "$store/node-1")" 1000000000 "it does not repeat the salvage"
+
+before=$(names)
+passes "the remedy for a store without a usable node creates a new one" follow_remedy "restore your backup"
+passes "the new store starts" within 60 are_up 1 2 3 4 5
+is "$(comm -23 <(echo "$before") <(store=$store.lost names))" "" "the files of the old store are kept"
+"$QUORUMFS" umount "$mnt" >/dev/null
+reap "$daemon"
+
+restore crashed
+cause corrupt_redo_log 1 2 3
+mount_store || exit 1
+passes "a majority of unusable nodes fails" within 60 are_kept 1 2 3
+is "$(set_aside)" "" "their replicas stay in place"
+passes "the remedy replaces them" follow_remedy "permanently lost"
+passes "all nodes are up after the remedy" within 60 are_up 1 2 3 4 5
+is "$(set_aside)" "1 2 3" "the replaced replicas are set aside"
+passes "the files of the other nodes are served" has_all_files
+passes "the store accepts writes" write_all later
+unmount_store
+
+restore crashed
+cause lost_metadata 1
+mount_store || exit 1
+passes "a single unusable node heals without a command" within 60 are_up 1 2 3 4 5
+is "$(set_aside)" 1 "its replica is set aside"
+unmount_store
+
+# The node is needed for a majority here, but the only node that is up has every key.
+rm -r "$store"
+mount_store nodes=3,replicas=3 && fill || exit 1
+set_state 3 down
+set_state 2 crash
+cause symbolic_link 2
+set_state 2 up
+passes "an unusable node heals while another is down" within 60 is_up 2
+passes "all files are served after that" has_all_files
+unmount_store
+
+# A majority is not enough: with one replica, the other nodes do not serve every key.
+rm -r "$store"
+mount_store nodes=3,replicas=1 && fill || exit 1
+set_state 2 crash
+cause symbolic_link 2
+set_state 2 up 2>/dev/null
+passes "a node with the only copy of some keys fails in a running store" within 60 are_kept 2
+has "$(remedies)" "put the originals back" "status says to undo the damage"
+unmount_store
+undo symbolic_link 2
+mount_store || exit 1
+passes "that remedy brings all files back" has_all_files
+finish
