@@ -6,15 +6,18 @@
  */
 #include "storage/os/file_watch.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
+#define CANNOT_EXAMINE "cannot examine the database file"
+
 typedef struct {
   guint64 device, inode;
-  gint64 size;
+  gint64 size; /* -1 if the writer could not examine the file after its last change. */
   gint64 changed_s, changed_ns;
 } Stamp;
 
@@ -98,14 +101,15 @@ void qfs_file_watch_begin(QfsFileWatch *watch) {
 
 void qfs_file_watch_end(QfsFileWatch *watch) {
   Stamp stamp;
-  if (watch->is_there && take_stamp(watch->path, &stamp)) {
-    pthread_mutex_lock(&watch->lock);
-    /* If another file has taken over the path, keep the old state so that the replacement is
-     * detected. */
-    if (stamp.device == watch->stamp.device && stamp.inode == watch->stamp.inode)
-      watch->stamp = stamp;
-    pthread_mutex_unlock(&watch->lock);
-  }
+  const gboolean is_known = watch->is_there && take_stamp(watch->path, &stamp);
+  pthread_mutex_lock(&watch->lock);
+  /* If another file has taken over the path, keep the old state so that the replacement is
+   * detected. */
+  if (!is_known)
+    watch->stamp.size = -1;
+  else if (stamp.device == watch->stamp.device && stamp.inode == watch->stamp.inode)
+    watch->stamp = stamp;
+  pthread_mutex_unlock(&watch->lock);
   __atomic_add_fetch(&watch->turn, 1, __ATOMIC_SEQ_CST);
 }
 
@@ -118,6 +122,8 @@ static const char *compare(QfsFileWatch *watch, guint turn, const Stamp *found) 
   pthread_mutex_unlock(&watch->lock);
   if (found->device != known.device || found->inode != known.inode)
     return "the database file was replaced by another file";
+  if (known.size < 0)
+    return CANNOT_EXAMINE " after a change";
   const gboolean moving = turn % 2 != 0 || turn != __atomic_load_n(&watch->turn, __ATOMIC_SEQ_CST);
   if (!moving && (found->size != known.size || found->changed_s != known.changed_s ||
                   found->changed_ns != known.changed_ns))
@@ -153,8 +159,12 @@ const char *qfs_file_watch_check(QfsFileWatch *watch) {
   __atomic_store_n(&watch->path_us, coarse_us(), __ATOMIC_RELAXED);
   const guint turn = __atomic_load_n(&watch->turn, __ATOMIC_SEQ_CST);
   Stamp now;
-  return take_stamp(watch->path, &now) ? compare(watch, turn, &now)
-                                       : "the database file was deleted";
+  if (take_stamp(watch->path, &now))
+    return compare(watch, turn, &now);
+  if (errno == ENOENT)
+    return "the database file was deleted";
+  g_autofree char *problem = g_strconcat(CANNOT_EXAMINE ": ", g_strerror(errno), NULL);
+  return g_intern_string(problem);
 }
 
 gboolean qfs_file_is_at(const QfsFileId *file, const char *path) {
@@ -172,6 +182,14 @@ gboolean qfs_file_watch_is_moved(const QfsFileWatch *watch, QfsFileId *out_file)
   if (out_file != NULL)
     *out_file = file;
   return TRUE;
+}
+
+gboolean qfs_file_watch_is_damage(const QfsFileWatch *watch, const char *problem) {
+  struct stat st;
+  /* A disk that has failed and was unmounted leaves neither a path nor a usable descriptor. */
+  if (g_str_has_prefix(problem, CANNOT_EXAMINE) || (watch->fd >= 0 && fstat(watch->fd, &st) != 0))
+    return FALSE;
+  return !qfs_file_watch_is_moved(watch, NULL);
 }
 
 static const char *quick_check(QfsFileWatch *watch, gboolean at_index) {

@@ -43,7 +43,7 @@ gboolean qfs_file_watch_is_index_truncated(QfsFileWatch *watch);
 gboolean qfs_file_watch_is_log_truncated(const QfsFileWatch *watch, gint64 bytes);
 
 /* Checks whether another program has changed the database file or the WAL index, using two
- * system calls. Returns a description of the change, or NULL if there was none. */
+ * system calls. Returns a description of the change or of a failed call, or NULL if there was none. */
 const char *qfs_file_watch_check(QfsFileWatch *watch);
 /* qfs_file_watch_quick_check is a cheaper form of qfs_file_watch_check for a caller that has read
  * through an already open connection. It resolves the path at most once in this many
@@ -66,5 +66,8 @@ typedef struct {
  * Such a file was moved and is not corrupt. Only in that case is *out_file (may be NULL) set to
  * its identity. `watch` may be NULL. */
 gboolean qfs_file_watch_is_moved(const QfsFileWatch *watch, QfsFileId *out_file);
+/* Returns TRUE if `problem`, which a check has returned, means that the replica is damaged. A file
+ * that was moved, or that cannot be examined, may well be intact. */
+gboolean qfs_file_watch_is_damage(const QfsFileWatch *watch, const char *problem);
 /* Returns TRUE if `path` currently leads to `file`. */
 gboolean qfs_file_is_at(const QfsFileId *file, const char *path);

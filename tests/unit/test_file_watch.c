@@ -87,6 +87,32 @@ static void rename_is_detected_by_the_path_check(Fixture *f, gconstpointer unuse
                   "the database file was replaced by another file");
 }
 
+/* A loop of symbolic links makes stat fail with an error other than ENOENT. */
+static void make_unreachable(Fixture *f) {
+  g_assert_cmpint(g_rename(f->path, f->other), ==, 0);
+  g_assert_cmpint(symlink(f->path, f->path), ==, 0);
+}
+
+static void failed_stat_is_no_damage(Fixture *f, gconstpointer unused) {
+  make_unreachable(f);
+  const char *problem = qfs_file_watch_check(f->watch);
+  g_assert_true(g_str_has_prefix(problem, "cannot examine the database file: "));
+  g_assert_cmpint(g_rename(f->other, f->path), ==, 0);
+  g_assert_false(qfs_file_watch_is_damage(f->watch, problem));
+  assert_noticed(f, NULL);
+  write_file(f->path, "more");
+  g_assert_true(qfs_file_watch_is_damage(f->watch, qfs_file_watch_check(f->watch)));
+}
+
+static void own_write_before_a_failed_stat_is_no_damage(Fixture *f, gconstpointer unused) {
+  qfs_file_watch_begin(f->watch);
+  write_file(f->path, "more");
+  make_unreachable(f);
+  qfs_file_watch_end(f->watch);
+  g_assert_cmpint(g_rename(f->other, f->path), ==, 0);
+  g_assert_false(qfs_file_watch_is_damage(f->watch, qfs_file_watch_check(f->watch)));
+}
+
 /* SQLite only ever grows the WAL index, so any truncation of the index must be reported. */
 static void truncated_wal_index_is_detected_immediately(Fixture *f, gconstpointer unused) {
   g_autofree char *index = g_strconcat(f->path, "-shm", NULL);
@@ -119,6 +145,8 @@ int main(int argc, char **argv) {
   ADD("deletion-is-detected-immediately", deletion_is_detected_immediately);
   ADD("replacement-is-detected-immediately", replacement_is_detected_immediately);
   ADD("rename-is-detected-by-the-path-check", rename_is_detected_by_the_path_check);
+  ADD("failed-stat-is-no-damage", failed_stat_is_no_damage);
+  ADD("own-write-before-a-failed-stat-is-no-damage", own_write_before_a_failed_stat_is_no_damage);
   ADD("truncated-wal-index-is-detected-immediately", truncated_wal_index_is_detected_immediately);
   ADD("file-that-never-existed-is-not-reported", file_that_never_existed_is_not_reported);
   return g_test_run();

@@ -290,6 +290,13 @@ static void test_unmounted_disk_remedy_is_to_mount_it(void) {
                  "3 then restarts automatically");
 }
 
+static void test_failed_creation_is_no_missing_directory(void) {
+  const char *reason = "/disk3/qfs/replica.db: cannot open: unable to open database file "
+                       "(SQLite 14, No such file or directory)";
+  g_assert_cmpstr(control_plain_reason(reason, "/disk3/qfs"), ==,
+                  "its files cannot be created; its disk may be full");
+}
+
 /* A missing store directory produces only one remedy, even if a node's directory was inside it. */
 static void test_missing_store_directory_is_reported_once(void) {
   QfsEngineStatus *status = healthy();
@@ -672,6 +679,8 @@ int main(int argc, char **argv) {
                   test_newer_file_format_remedy_is_to_upgrade);
   g_test_add_func("/verdict/unmounted-disk-remedy-is-to-mount-it",
                   test_unmounted_disk_remedy_is_to_mount_it);
+  g_test_add_func("/verdict/failed-creation-is-no-missing-directory",
+                  test_failed_creation_is_no_missing_directory);
   g_test_add_func("/verdict/missing-store-directory-is-reported-once",
                   test_missing_store_directory_is_reported_once);
   g_test_add_func("/verdict/size-limit-remedy-is-to-delete-or-raise-it",

@@ -115,7 +115,7 @@ void qfs_reader_pool_run(QfsReaderPool *pool, QfsRead *read) {
                                                  : qfs_file_watch_quick_check(pool->watch);
   if (file_problem != NULL) {
     qfs_read_fail(read, QFS_IO, file_problem);
-    read->corrupt = !qfs_file_watch_is_moved(pool->watch, NULL);
+    read->corrupt = qfs_file_watch_is_damage(pool->watch, file_problem);
     usable = FALSE;
   }
   return_reader(pool, reader, usable);

@@ -4,6 +4,7 @@
 
 #include "cluster/embedded/runtime/thread_exit.h"
 #include "storage/os/lock_file.h"
+#include "storage/os/plain_file.h"
 
 #include <errno.h>
 #include <sys/stat.h>
@@ -84,9 +85,9 @@ static char *restore_files(QfsStoreGuard *self) {
   struct stat st;
   if (is_locked && lstat(conf, &st) == 0)
     return NULL;
-  if (!g_file_test(self->dir, G_FILE_TEST_IS_DIR))
-    return g_strdup_printf("directory %s is missing", self->dir);
-  char *fault = is_locked ? NULL : take_lock(self, lock);
+  char *fault = qfs_directory_problem(self->dir);
+  if (fault == NULL && !is_locked)
+    fault = take_lock(self, lock);
   g_autoptr(GError) error = NULL;
   if (fault == NULL && !write_conf(self, &error))
     fault = g_strdup(error->message);
@@ -102,7 +103,8 @@ static void set_fault(QfsStoreGuard *self, char *fault) {
   self->fault = fault;
   g_mutex_unlock(&self->lock);
   if (is_new)
-    g_warning("the files in the store's directory were deleted and cannot be recreated: %s", fault);
+    g_warning("the files in the store's directory are unavailable and cannot be recreated: %s",
+              fault);
 }
 
 static gboolean sleep_until_due(QfsStoreGuard *self) {

@@ -34,6 +34,19 @@ unmount_store
 survives "a read"
 
 start
+mount_store
+fault t $EIO "$store*"
+says() { echo x >"$mnt/other"; "$QUORUMFS" status "$mnt" >"$work/status"; grep -q "$1" "$work/status"; }
+passes "status reports failed stat calls as I/O errors" within 60 says "store's directory returns I/O errors"
+within 60 says "CANNOT WRITE"
+passes "it calls nothing missing or deleted" not grep "missing\|deleted" "$work/status"
+fault -
+passes "the nodes return" within 60 says ^HEALTHY
+passes "without a rewrite of their databases" not logs "rewrote its database"
+unmount_store
+survives "a stat"
+
+start
 mount_during_fault "" r $EIO "*/replica.db"
 survives "a start"
 
