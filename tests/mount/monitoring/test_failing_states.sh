@@ -47,6 +47,35 @@ hang() {
 hang ws "all writes hang"
 hang s "only syncs hang"
 
+# After a mount, neither the daemon nor the kernel has the names in its cache.
+mkdir "$mnt/dir" && for i in {1..300}; do random_bytes 1000 >"$mnt/dir/$i"; done
+unmount_store && mount_store metrics=0 && within 60 reports 0 HEALTHY && within 60 is_durable || exit 1
+stat "$mnt/dir" >/dev/null
+fault r 0 "$store/node-"
+write_synced dir/150 &
+writer=$!
+expect_health 2 "is not responding" "a disk on which only reads hang is reported"
+passes "the writer is still waiting for its lookup" alive $writer
+fault -
+wait $writer
+recovers "when reads return"
+
+# mount_store would put .quorumfs into the kernel's cache.
+unmount_store
+"$QUORUMFS" mount -f -o "store=$store,metrics=0" "$mnt" >"$work/out" 2>>"$work/log" &
+daemon=$!
+echo $daemon >>"$work/pids"
+within 60 grep -q ^mounted "$work/out" && write_synced file || exit 1
+fault ws 0 "$store/node-"
+mkdir "$mnt/new" &
+writer=$!
+within 60 grep -q '^request_wait_answer' /proc/$writer/wchan
+HANG_SECONDS=60 fails_with 3 "a call in the top directory has not returned" \
+  "status does not hang behind a creation in the top directory" "$QUORUMFS" status "$mnt"
+fault -
+wait $writer
+recovers "when the creation has ended"
+
 fault ws 0 "$store/node-2/"
 write_synced file
 sleep 16
