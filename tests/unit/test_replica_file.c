@@ -712,6 +712,17 @@ static void readers_run_concurrently_with_the_writer(Fixture *fixture, gconstpoi
   }
 }
 
+/* If SQLite cannot read /dev/urandom, it seeds its generator with the time and the PID, and leaves the
+ * rest of the seed zero. A user could then predict the salts, and plant markers in the redo log. */
+static void salts_are_seeded_by_the_kernel(Fixture *fixture, gconstpointer data) {
+  enum { HALF = 32 };
+  static const char zeros[HALF];
+  char seed[2 * HALF];
+  sqlite3_vfs *vfs = sqlite3_vfs_find("unix");
+  vfs->xRandomness(vfs, sizeof seed, seed);
+  g_assert_cmpint(memcmp(seed + HALF, zeros, HALF), !=, 0);
+}
+
 int main(int argc, char **argv) {
   g_test_init(&argc, &argv, NULL);
   ADD("/storage/replica/missing-replica-is-reported-not-created",
@@ -751,5 +762,6 @@ int main(int argc, char **argv) {
   ADD("/storage/replica/file-can-be-queried-with-sqlite3", file_can_be_queried_with_sqlite3);
   ADD("/storage/replica/readers-run-concurrently-with-the-writer",
       readers_run_concurrently_with_the_writer);
+  ADD("/storage/replica/salts-are-seeded-by-the-kernel", salts_are_seeded_by_the_kernel);
   return g_test_run();
 }
