@@ -1085,6 +1085,59 @@ static void crafted_overflow_chain_is_read_once(Fixture *f, gconstpointer data) 
   open_sample(f);
 }
 
+/* Returns the table cell of a record, as a user could compute it from the description of the format. */
+static GBytes *forge_cell(const char *key, guint64 seq, const char *text) {
+  Fixture forger;
+  fixture_set_up(&forger, NULL);
+  put_text(forger.replica, key, 1000, seq, text);
+  fixture_close(&forger);
+  g_autofree guint8 *bytes = read_image(&forger).bytes;
+  const guint8 *page = page_of(bytes, root_of("record")), *cell = page + (page[8] << 8 | page[9]);
+  const guint8 *end = page + PAGE - bytes[20]; /* The header gives the size of a page's trailer. */
+  fixture_tear_down(&forger, NULL);
+  return g_bytes_new(cell, (gsize)(end - cell));
+}
+
+static void file_content_replaces_no_intact_row(Fixture *f, gconstpointer data) {
+  g_autoptr(GBytes) forged = forge_cell("victim", 3, "forged");
+  gsize cell_bytes;
+  gconstpointer cell = g_bytes_get_data(forged, &cell_bytes);
+  guint8 content[PAGE * 7 / 8]; /* Two such rows do not share a page. */
+  for (guint i = 0; i < 2; i++) {
+    g_autoptr(QfsRecord) record = value_of(i == 0 ? "decoy" : "filler", 1, 1 + i, "");
+    for (gsize at = 0; at < sizeof content; at++)
+      content[at] = (guint8)g_test_rand_int();
+    if (i == 0)
+      memcpy(content + 100, cell, cell_bytes);
+    set_tail(record, content, sizeof content);
+    record->attr.size = sizeof content;
+    record->digest = qfs_digest(content, sizeof content);
+    put(f->replica, record);
+    flush_to_tables(f->replica);
+  }
+  put_text(f->replica, "victim", 1, 3, "genuine");
+  store_meta(f->replica, &sample.meta);
+  fixture_close(f);
+
+  /* The damage gives the first page a second cell, which lies in the content of its file. */
+  const Image image = read_image(f);
+  g_autofree guint8 *bytes = image.bytes;
+  guint8 *found = NULL, *page = NULL;
+  for (guint number = root_of("record") + 1; found == NULL; number++) {
+    g_assert_cmpuint(number, <=, image.pages);
+    page = page_of(bytes, number);
+    found = memmem(page, PAGE, cell, cell_bytes);
+  }
+  g_assert_cmpuint(page[4], ==, 1);
+  page[4] = 2;
+  page[10] = (guint8)((found - page) >> 8);
+  page[11] = (guint8)(found - page);
+  write_file(f, "replica.db", bytes, (gsize)image.pages * PAGE);
+  g_assert_cmpuint(salvage(f, NULL), >, 0);
+  fixture_open(f);
+  assert_text(f->replica, "victim", "genuine");
+}
+
 /* ---- the WAL ---- */
 
 /* Flips a bit in each copy of record 0's latest value in the WAL. */
@@ -1629,6 +1682,7 @@ int main(int argc, char **argv) {
   add("lost-names-are-reported", 0, lost_names_are_reported);
   add("salvaged-replica-can-be-salvaged-again", 0, salvaged_replica_can_be_salvaged_again);
   add("crafted-overflow-chain-is-read-once", 0, crafted_overflow_chain_is_read_once);
+  add("file-content-replaces-no-intact-row", 0, file_content_replaces_no_intact_row);
   add("corrupt-frame-is-found-when-it-is-read", TRUE, corrupt_frame_is_found);
   add("corrupt-frame-stays-corrupt-in-a-checkpoint", FALSE, corrupt_frame_is_found);
   add("logs-are-salvaged-too", 0, logs_are_salvaged_too);
