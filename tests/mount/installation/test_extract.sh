@@ -297,6 +297,23 @@ for node in 1 2 3; do edit_replica $node "update meta set value = 0 where name =
 for node in 1 2; do edit_replica $node "delete from record where name = 'created'" || exit 1; done
 matches "a row that is not known to have reached all replicas is kept"
 
+for ending in ' ' à Å; do
+  store=$work/ending-$ending
+  mount_store "node1=$work/node$ending,nodes=1,replicas=1" && echo value >"$mnt/file" || exit 1
+  close_store
+  matches "a node whose path ends in '$ending' is found"
+done
+
+# A test switch of SQLite moves the page that it never writes from 1 GiB to 1 MiB.
+store=$work/large
+sed 's/(1 << 30)/(1 << 20)/' "$extract" >"$work/extract-1m" && chmod +x "$work/extract-1m"
+shim=$work/lockbyte.so # LD_PRELOAD cannot hold a path with spaces.
+ln -s "${QUORUMFS%/*}/tests/lib/lockbyte.so" "$shim"
+LD_PRELOAD=$shim mount_store nodes=1,replicas=1 || exit 1
+for i in {1..30}; do random_bytes 60000 >"$mnt/$i"; done
+close_store
+LD_PRELOAD=$shim extract=$work/extract-1m matches "a database that extends beyond its lock-byte page is extracted"
+
 store=$work/apart
 mount_store "nodes=1,replicas=1,node1=$work/ own é\\s"$'\xff' || exit 1
 random_bytes 200000 >"$mnt/file"
