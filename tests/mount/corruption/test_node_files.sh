@@ -43,4 +43,14 @@ is "$(find "$store" -name replica.db-wal.foreign | wc -l)" 3 "the foreign write-
 restore killed
 cp "$store/node-2/replica.db-wal" "$store/node-1"
 survives "a foreign write-ahead log has replaced a node's own"
+
+# A deduplicator joins the lock files, because all of them hold the last daemon's PID.
+restore closed
+for node in 1 2 3; do ln -f "$store/lock" "$store/node-$node/replica.lock"; done
+mount_store
+advises_a_copy() { "$QUORUMFS" status "$mnt" | grep -q 'cp -a --no-preserve=links'; }
+passes "status says how to separate joined lock files" within 60 advises_a_copy
+unmount_store
+mv "$store" "$work/joined" && cp -a --no-preserve=links "$work/joined" "$store"
+survives "the joined files were separated"
 finish
