@@ -42,25 +42,37 @@ undo_symbolic_link() { rm "$1/replica.db" && mv "$work/${1##*/}.db" "$1/replica.
 cause() { for node in "${@:2}"; do "cause_$1" "$store/node-$node" || exit 1; done; } # DAMAGE NODE...
 undo() { for node in "${@:2}"; do "undo_$1" "$store/node-$node" "$work/crashed/node-$node" || exit 1; done; }
 
-# The redo logs matter only if they hold a synced write that the databases lack. A node may move that write into its
-# database just before the kill, and the store is then prepared again.
-is_only_in_logs() { # NAME
-  for node in 1 2 3 4 5; do
-    grep -q "$1" "$store/node-$node/replica.db-mirror" &&
-      [ "$(sql "$node" "select count(*) from main.record where name = '$1'")" = 0 ] || return
-  done
+# A redo log counts as corrupt only if it has lost a synced write that the database lacks. The node proves the sync with
+# a marker, which it appends after it has updated the mirror, and before it logs the next write.
+kill_after_logged_sync() {
+  python3 - "$mnt" "$store" "$daemon" <<'END'
+import os, pathlib, signal, sys
+
+mnt, store, daemon = sys.argv[1:]
+
+
+def reaches_all(suffix, name):
+    with open(f"{mnt}/{name}", "w") as file:
+        os.fsync(file.fileno())
+    logs = [pathlib.Path(f"{store}/node-{node}/replica.db-{suffix}") for node in range(1, 6)]
+    return any(all(log.exists() and name.encode() in log.read_bytes() for log in logs) for _ in range(200))
+
+
+for n in range(1000):
+    if reaches_all("mirror", f"synced-{n}.") and reaches_all("redo", f"next-{n}."):
+        os.kill(int(daemon), signal.SIGKILL)
+        print(f"synced-{n}.")
+        sys.exit()
+sys.exit("no synced write has reached all logs")
+END
 }
+# A node may move that write into its database just before the kill, and the store is then prepared again.
 prepare_crashed_store() {
   rm -rf "$store"
-  mount_store replicas=5,history=0 && fill || exit 1
-  python3 -c 'import os, sys
-file = os.open(sys.argv[1], os.O_WRONLY | os.O_CREAT)
-os.write(file, b"last")
-os.fsync(file)
-os.kill(int(sys.argv[2]), 9)' "$mnt/last-write" "$daemon"
+  mount_store replicas=5,history=0 && fill && last=$(kill_after_logged_sync) || exit 1
   reap "$daemon"
   fusermount3 -u -z "$mnt"
-  is_only_in_logs last-write
+  for node in 1 2 3 4 5; do [ "$(sql "$node" "select count(*) from record where name = '$last'")" = 0 ] || return; done
 }
 within 120 prepare_crashed_store || exit 1
 save crashed
@@ -80,7 +92,7 @@ for damage in "${damages[@]}"; do
   undo "$damage" 1 2 3 4 5
   mount_store || exit 1
   passes "$what: all files are served once the damage is undone" has_all_files
-  is "$(cat "$mnt/last-write")" last "$what: so is the last synced write"
+  passes "$what: so is the file that was only in the logs" test -e "$mnt/$last"
   unmount_store
 done
 
