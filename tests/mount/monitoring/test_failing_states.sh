@@ -62,6 +62,7 @@ recovers "when reads return"
 
 # mount_store would put .quorumfs into the kernel's cache.
 unmount_store
+: >"$work/out"
 "$QUORUMFS" mount -f -o "store=$store,metrics=0" "$mnt" >"$work/out" 2>>"$work/log" &
 daemon=$!
 echo $daemon >>"$work/pids"
