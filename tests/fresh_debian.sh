@@ -12,25 +12,12 @@ set -u
 top=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/.." && pwd)
 # shellcheck source=tests/lib/copy_checkout.sh
 . "$top/tests/lib/copy_checkout.sh"
+# shellcheck source=tests/lib/debian_mirror.sh
+. "$top/tests/lib/debian_mirror.sh"
 
 skip_all() {
   echo "1..0 # SKIP $1"
   exit 0
-}
-
-# Prints the first of apt's mirrors that has the release. apt's own downloader makes the request,
-# so that its proxy settings apply.
-find_mirror() {
-  local uri
-  # shellcheck disable=SC2016 # apt expands the variable.
-  while read -r uri; do
-    if /usr/lib/apt/apt-helper download-file "${uri%/}/dists/$release/InRelease" "$work/InRelease" >/dev/null 2>&1 &&
-      grep -qx 'Origin: Debian' "$work/InRelease"; then
-      echo "$uri"
-      return
-    fi
-  done < <(apt-get indextargets --format '$(REPO_URI)' 'Created-By: Packages' | awk '!seen[$0]++')
-  return 1
 }
 
 make_system() {
@@ -122,7 +109,7 @@ clean_up() {
 trap clean_up EXIT
 trap 'exit 1' HUP INT TERM
 
-mirror=$(find_mirror) || skip_all "none of apt's mirrors has Debian $release"
+mirror=$(find_mirror "$release" "$work") || skip_all "none of apt's mirrors has Debian $release"
 env -u TMPDIR setpriv --pdeathsig KILL unshare --mount --propagation slave --pid --fork --kill-child \
   "$0" --in-namespace "$work" "$mirror" "$@" &
 namespace=$!

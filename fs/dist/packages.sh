@@ -18,6 +18,7 @@ llvm_version=19
 #   etcd      the tests that start etcd and an S3 server
 #   llvm      the linters, the sanitizers and the fuzzers
 #   system    tests/run.sh --system
+#   kernel    tests/in_kernel.sh
 #   bench     tests/bench/run.sh
 #   release   fs/dist/release.sh
 #   coverage  tests/coverage.sh
@@ -48,7 +49,7 @@ default      jq                   has_command jq
 default      procps               has_command ps
 default      sqlite3              has_command sqlite3
 full         bats                 has_command bats
-full         cpio                 has_command cpio
+full,kernel  cpio                 has_command cpio
 full         fish                 has_command fish
 full,bench,release git            has_command git
 full         gocryptfs            has_command gocryptfs
@@ -76,7 +77,7 @@ llvm         black                has_command black
 llvm         shellcheck           has_command shellcheck
 system       bindfs               has_command bindfs
 system       btrfs-progs          has_command mkfs.btrfs
-system       e2fsprogs            has_command mkfs.ext4
+system,kernel e2fsprogs           has_command mkfs.ext4
 system       debootstrap          has_command debootstrap
 system,release dpkg-dev           has_command dpkg-shlibdeps
 system       nfs-ganesha          has_command ganesha.nfsd
@@ -84,6 +85,11 @@ system       nfs-ganesha-vfs      has_ganesha_vfs
 system       nodejs               has_command node
 system       npm                  has_command npm
 system,bench postgresql           has_command pg_createcluster
+kernel       busybox-static       has_static_busybox
+kernel       debian-archive-keyring test -e /usr/share/keyrings/debian-archive-keyring.gpg
+kernel       kmod                 has_command depmod
+kernel       qemu-system-x86      has_command qemu-system-x86_64
+kernel       xz-utils             has_command xz
 bench        glusterfs-server     has_command glusterd
 bench        gnuplot-nox          has_command gnuplot
 bench        libhiredis-dev       has_library hiredis 0
@@ -98,6 +104,7 @@ has_header() { cc -E - <<<"#include <$1>"; }
 has_library() { pkg-config --atleast-version "$2" "$1"; }
 has_python_module() { /usr/bin/python3 -c "import $1"; }
 has_sanitizer_runtime() { [ -d "$("clang-$llvm_version" -print-resource-dir)/lib/linux" ]; }
+has_static_busybox() { has_command busybox && ! ldd "$(has_command busybox)"; }
 # GIO loads its TLS implementation at run time.
 has_gio_tls() {
   local modules
