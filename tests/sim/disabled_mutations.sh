@@ -4,7 +4,7 @@
 set -u -o pipefail
 
 points=0 status=0
-for mode in --storage=memory --storage=sqlite --history --unlimited; do
+for mode in --storage=memory --storage=sqlite --history --unlimited --shared-disk; do
   for seed in 1 2 3; do
     result=ok points=$((points + 1))
     original=$("$1" "$mode" --seed $seed --trace | cksum) && mutated=$("$2" "$mode" --seed $seed --trace | cksum) &&

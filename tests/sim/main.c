@@ -19,7 +19,8 @@ const char *sim_mutation;
 
 static struct {
   gint64 seeds, start, seed;
-  gboolean unlimited, history, verbose, trace, until_failure, all_scenarios, list, coarse;
+  gboolean unlimited, history, shared_disk, verbose, trace, until_failure, all_scenarios, list,
+      coarse;
   char *storage;
   gint jobs, nodes, replicas, tail;
   gint timeout_s; /* CPU seconds after which a seed counts as hanging. */
@@ -47,6 +48,7 @@ static SimStorage storage_wanted(void) {
 static SimJobsConfig jobs_config(void) {
   return (SimJobsConfig){.options = {.unlimited = arguments.unlimited,
                                      .history = arguments.history,
+                                     .shared_disk = arguments.shared_disk,
                                      .storage = storage_wanted(),
                                      .nodes = (guint)arguments.nodes,
                                      .replicas = (guint)arguments.replicas},
@@ -57,7 +59,8 @@ static SimJobsConfig jobs_config(void) {
 
 static const char *replay_options(void) {
   static char text[128];
-  g_snprintf(text, sizeof text, "%s%s%s%s", arguments.unlimited ? " --unlimited" : "",
+  g_snprintf(text, sizeof text, "%s%s%s%s%s", arguments.unlimited ? " --unlimited" : "",
+             arguments.shared_disk ? " --shared-disk" : "",
              arguments.history ? " --history" : "", arguments.storage != NULL ? " --storage " : "",
              arguments.storage != NULL ? arguments.storage : "");
   if (arguments.nodes != 0)
@@ -230,6 +233,8 @@ int main(int argc, char **argv) {
       {"trace", 0, 0, G_OPTION_ARG_NONE, &arguments.trace, "With --seed: print every event", NULL},
       {"history", 0, 0, G_OPTION_ARG_NONE, &arguments.history,
        "Enable snapshots and add a client that checks them", NULL},
+      {"shared-disk", 0, 0, G_OPTION_ARG_NONE, &arguments.shared_disk,
+       "Add faults of a disk that the nodes share", NULL},
       {"unlimited", 0, 0, G_OPTION_ARG_NONE, &arguments.unlimited,
        "Let more nodes fail at once than the store tolerates", NULL},
       {"storage", 0, 0, G_OPTION_ARG_STRING, &arguments.storage,

@@ -35,20 +35,32 @@ int sim_record_order(const QfsRecord *a, const QfsRecord *b) {
 
 /* ---- Finding the operation that wrote a version ---- */
 
+/* Returns TRUE if `op` may have taken effect after the version in `floor`. A change that ended
+ * before that version's write began is older, unless the key uses explicit timestamps, which
+ * need not follow real time. */
+static gboolean may_follow(const SimOp *op, const SimKey *key, const SimFloor *floor) {
+  return sim_op_possible(op) && (key->class == SIM_KEY_STAMPED || op->end_us > floor->invoke_us);
+}
+
 /* Returns an operation that may have written the tombstone `record`, or NULL. A tombstone does
- * not carry its operation's number, so it is matched by timestamp. */
+ * not carry its operation's number, so it is matched by timestamp. A rename gives its tombstone the
+ * timestamp of the moved record.
+ *
+ * Of several candidates whose timestamps are unknown, this function returns the first that may follow
+ * the key's floor. The checks rule out all changes that ended before the writer of a floor began, so
+ * a later candidate, such as a pending rename, could rule out a change that is still possible. */
 static SimOp *remover_of(const SimKey *key, const QfsRecord *record) {
+  const SimFloor floor = {.record = key->floor, .invoke_us = key->floor_invoke_us};
   SimOp *possible = NULL;
   for (guint i = 0; i < key->ops->len; i++) {
     SimOp *op = g_ptr_array_index(key->ops, i);
     if (!sim_op_removes(op, key) || !sim_op_possible(op))
       continue;
-    gboolean timestamp_known = op->kind != SIM_OP_RENAME && op->record != NULL;
-    if (timestamp_known ? op->record->timestamp == record->timestamp
-                        : !op->has_timestamp || op->timestamp == record->timestamp)
+    if (op->record != NULL && op->record->timestamp == record->timestamp)
+      return op;
+    if (op->record == NULL && (!op->has_timestamp || op->timestamp == record->timestamp) &&
+        (possible == NULL || !may_follow(possible, key, &floor)))
       possible = op;
-    if (timestamp_known && possible == op)
-      break;
   }
   return possible;
 }
@@ -186,13 +198,6 @@ SimOp *sim_check_seen(Sim *sim, SimOp *op, SimKey *key, const QfsRecord *record,
   return maker;
 }
 
-/* Returns TRUE if `op` may have taken effect after the version in `floor`. A change that ended
- * before that version's write began is older, unless the key uses explicit timestamps, which
- * need not follow real time. */
-static gboolean may_follow(const SimOp *op, const SimKey *key, const SimFloor *floor) {
-  return sim_op_possible(op) && (key->class == SIM_KEY_STAMPED || op->end_us > floor->invoke_us);
-}
-
 gboolean sim_may_be_absent(const SimKey *key, const SimFloor *floor, const SimOp *except) {
   if (!qfs_record_exists(sim_floor_record(key, floor)))
     return TRUE;
@@ -221,6 +226,8 @@ typedef QfsRecord *(*Look)(SimDisk *disk, const char *key);
 
 static gboolean holds(Sim *sim, guint node, const char *key, const QfsRecord *record, Look look) {
   if (sim->disk[node].lost)
+    return TRUE;
+  if (look == sim_disk_record && qfs_node_set_has(sim_daemon_owed_nodes(sim), node))
     return TRUE;
   g_autoptr(QfsRecord) held = look(&sim->disk[node], key);
   return sim_record_order(held, record) >= 0;

@@ -26,6 +26,9 @@
  *       (NP) sim_check_still_on_quorum: rebalance_copies_nothing
  * - An acknowledged version is on stable storage on a write quorum if the client requested that.
  *       (E) sim_check_durable: sync_not_durable, durable_flag_not_sent
+ * - A running daemon loses no acknowledged version when a shared disk drops its unsynced data.
+ *       (EQ) sim_check_seen, sim_check_durable, scenarios/shared_disk.c: recovery_does_not_resend,
+ *       recovery_does_not_await_resent_writes
  * - A get never returns a version older than one that was acknowledged or read before it began.
  *       (E) sim_check_seen: read_joining, read_stand_in, read_unacknowledged, blocked_keys_served
  * - A get returns one complete version that some operation wrote.

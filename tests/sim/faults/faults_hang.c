@@ -43,7 +43,7 @@ void sim_faults_hang_start(Sim *sim) {
   if (mixed % SEEDS_PER_HANG != 0 || sim->faults->hang_rng.state != 0)
     return;
   sim->faults->hang_rng.state = mixed;
-  sim->faults->only_hangs = mixed / SEEDS_PER_HANG % 2 == 0;
+  sim->faults->only_hangs = !sim->options.shared_disk && mixed / SEEDS_PER_HANG % 2 == 0;
   sim_after(sim, sim_random_spread(&sim->faults->hang_rng, 10 * SIM_MS, 1 * SIM_SECOND), on_hang,
             NULL);
 }

@@ -52,6 +52,7 @@ static void check_recovered_nodes(Sim *sim, guint node, gboolean is_in_sync) {
 void sim_faults_restart_nodes(Sim *sim, gpointer unused) {
   SimFaults *faults = sim->faults;
   sim_faults_check_idle_restart(sim);
+  sim->lost_cache = sim_daemon_owed_nodes(sim) & qfs_node_set_all(sim->config.nodes);
   if (sim->coordinator != NULL && !sim->closing) {
     const QfsNodeSet in_sync = qfs_coordinator_in_sync(sim->coordinator),
                      closed = closed_nodes(sim);

@@ -36,7 +36,14 @@ static void on_end(Sim *sim, gpointer unavailable) {
     sim_faults_end_daemon(sim, GPOINTER_TO_UINT(unavailable));
 }
 
+static void on_shared_disk(Sim *sim, gpointer unused) {
+  if (sim_faults_are_active(sim))
+    sim_faults_fail_shared_disk(sim);
+}
+
 void sim_triggers_handled(Sim *sim, guint node, guint types) {
+  if (trigger_fires(sim, SIM_TRIGGER_SHARED_DISK, types))
+    sim_after(sim, 0, on_shared_disk, NULL);
   if (trigger_fires(sim, SIM_TRIGGER_KILL, types))
     sim_after(sim, 0, on_end, NULL);
   if (trigger_fires(sim, SIM_TRIGGER_KILL_AND_NODE_DOWN, types))

@@ -20,6 +20,7 @@ typedef enum {
   SIM_TRIGGER_LATE_COPY,   /* Delivers a duplicate of the message much later. */
   /* Saves the node's files after it handles the message, and restores them later. */
   SIM_TRIGGER_KEEP_COPY,
+  SIM_TRIGGER_SHARED_DISK, /* Makes the shared disk fail after a node handles the message. */
   SIM_TRIGGERS,
 } SimTrigger;
 

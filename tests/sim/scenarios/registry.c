@@ -63,6 +63,7 @@ int harness_run_scenarios(char *program, const char *path, gboolean tap, gboolea
   add_expiry_scenarios();
   add_trash_scenarios();
   add_orphans_scenarios();
+  add_shared_disk_scenarios();
   add_listing_scenarios();
   add_storage_scenarios();
   add_hosts_scenarios();

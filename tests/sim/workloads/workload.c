@@ -3,6 +3,7 @@
 #include "workload.h"
 
 #include "content.h"
+#include "tests/sim/faults/faults.h"
 
 #include <string.h>
 
@@ -320,7 +321,9 @@ static void on_think_over(Sim *sim, gpointer data) {
   if (sim->clients->left == 0 || client->op != NULL ||
       client >= &sim->clients->client[sim->clients->n])
     return;
-  if (!sim_daemon_is_up(sim)) {
+  /* Requests that fail at once would use up the operations during the first outage of a shared disk. */
+  if (!sim_daemon_is_up(sim) ||
+      (sim->options.shared_disk && !sim_has_quorum(sim) && sim_random_percent(rng(sim), 95))) {
     sim_after(sim, 5 * SIM_MS, on_think_over, client);
     return;
   }

@@ -1,0 +1,79 @@
+/* shared_disk.c - tests a running daemon whose nodes all return without their unsynced writes. */
+#include "harness.h"
+
+#define SIZE (3 * QFS_CHUNK_SIZE)
+#define HISTORY_S 200
+#define ROUNDS_MAX 12
+
+static Harness *harness_with_trash(void) {
+  Harness *harness = harness_new(5, 3);
+  harness_kill(harness);
+  harness->config.has_history = TRUE;
+  harness->config.history_s = HISTORY_S;
+  harness->config.snapshot_interval_ms = QFS_SNAPSHOT_INTERVAL_S * 1000;
+  g_assert_true(harness_start(harness));
+  harness_wait_idle(harness, qfs_node_set_all(5));
+  return harness;
+}
+
+static gboolean accepts_writes(Harness *harness, gconstpointer unused) {
+  QfsEngineStatus *status = g_new0(QfsEngineStatus, 1);
+  qfs_coordinator_status(harness->coordinator, status);
+  const gboolean accepts = status->quorum && !status->recovering;
+  qfs_engine_status_free(status);
+  return accepts;
+}
+
+/* Returns at the moment at which the store has recovered. */
+static void remount_disk(Harness *harness) {
+  harness_run(harness, HARNESS_SECOND / 100);
+  harness_set_down(harness, qfs_node_set_all(harness->nodes));
+  for (guint i = 1; i <= harness->nodes; i++)
+    mem_disk_lose_power(harness->node[i].disk, 0);
+  harness_run(harness, HARNESS_SECOND);
+  harness_set_down(harness, 0);
+  harness_run_until(harness, accepts_writes, NULL);
+}
+
+/* Deletes and creates the file `rounds` times, and returns its last value. Each trash entry is a
+ * prerequisite of the later versions, so these writes are sent again one after another. */
+static char *recreate(Harness *harness, guint rounds, gsize size) {
+  g_assert_cmpint(harness_put(harness, "f", "synced"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_node_set_all(5));
+  char *value = NULL;
+  for (guint i = 0; i < rounds; i++) {
+    g_free(value);
+    value = g_strnfill(size, (char)('a' + i));
+    g_assert_cmpint(harness_remove(harness, "f"), ==, QFS_OK);
+    g_assert_cmpint(harness_put(harness, "f", value), ==, QFS_OK);
+  }
+  return value;
+}
+
+static void test_first_read_is_not_stale(void) {
+  for (guint rounds = 1; rounds <= ROUNDS_MAX; rounds++) {
+    Harness *harness = harness_with_trash();
+    g_autofree char *value = recreate(harness, rounds, 1);
+    remount_disk(harness);
+    harness_assert_value(harness, "f", value);
+    harness_free(harness);
+  }
+}
+
+static void test_first_append_extends_newest(void) {
+  for (guint rounds = 1; rounds <= ROUNDS_MAX; rounds++) {
+    Harness *harness = harness_with_trash();
+    g_autofree char *value = recreate(harness, rounds, SIZE);
+    remount_disk(harness);
+    g_assert_cmpint(harness_wait(harness, harness_append_request("f", "!")), ==, QFS_OK);
+    harness_wait_idle(harness, qfs_node_set_all(5));
+    g_autofree char *wanted = g_strconcat(value, "!", NULL), *got = harness_get(harness, "f");
+    g_assert_true(g_str_equal(got, wanted));
+    harness_free(harness);
+  }
+}
+
+void add_shared_disk_scenarios(void) {
+  harness_add("/shared-disk/first-read-is-not-stale", test_first_read_is_not_stale);
+  harness_add("/shared-disk/first-append-extends-newest", test_first_append_extends_newest);
+}
