@@ -60,8 +60,8 @@ static SimJobsConfig jobs_config(void) {
 static const char *replay_options(void) {
   static char text[128];
   g_snprintf(text, sizeof text, "%s%s%s%s%s", arguments.unlimited ? " --unlimited" : "",
-             arguments.shared_disk ? " --shared-disk" : "",
-             arguments.history ? " --history" : "", arguments.storage != NULL ? " --storage " : "",
+             arguments.shared_disk ? " --shared-disk" : "", arguments.history ? " --history" : "",
+             arguments.storage != NULL ? " --storage " : "",
              arguments.storage != NULL ? arguments.storage : "");
   if (arguments.nodes != 0)
     g_snprintf(text + strlen(text), sizeof text - strlen(text), " --nodes %d --replicas %d",

@@ -227,9 +227,12 @@ typedef QfsRecord *(*Look)(SimDisk *disk, const char *key);
 static gboolean holds(Sim *sim, guint node, const char *key, const QfsRecord *record, Look look) {
   if (sim->disk[node].lost)
     return TRUE;
+  /* The coordinator still has to send this node the unsynced writes that its disk has lost. */
   if (look == sim_disk_record && qfs_node_set_has(sim_daemon_owed_nodes(sim), node))
     return TRUE;
   g_autoptr(QfsRecord) held = look(&sim->disk[node], key);
+  if (held == NULL && look == sim_disk_record && sim_disk_has_dropped(&sim->disk[node]))
+    held = sim_disk_durable_record(&sim->disk[node], key);
   return sim_record_order(held, record) >= 0;
 }
 

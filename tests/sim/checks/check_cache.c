@@ -27,6 +27,8 @@ static gboolean read_stored(Sim *sim, const char *key, QfsRecord **out_record) {
         g_hash_table_contains(disk->planted, key) || g_hash_table_contains(disk->bad_rows, key))
       continue;
     g_autoptr(QfsRecord) row = sim_disk_record(disk, key);
+    if (row == NULL && sim_disk_has_dropped(disk))
+      continue;
     if (copies++ == 0)
       stored = g_steal_pointer(&row);
     else if (qfs_record_compare(row, stored) != 0)

@@ -75,9 +75,8 @@ void sim_faults_fail_shared_disk(Sim *sim) {
   if (sim->faults->on_failed_disk != 0 || sim->coordinator == NULL ||
       !qfs_coordinator_is_serving(sim->coordinator))
     return;
-  const SharedKind kind = sim_random_percent(rng(sim), 40)
-                              ? SHARED_VANISHES
-                              : sim_random_below(rng(sim), SHARED_KINDS);
+  const SharedKind kind =
+      sim_random_percent(rng(sim), 40) ? SHARED_VANISHES : sim_random_below(rng(sim), SHARED_KINDS);
   const guint share = sim_random_percent(rng(sim), 65) ? 100 : 50;
   const gint64 lead_us =
       kind == SHARED_VANISHES ? 0 : sim_random_spread(rng(sim), SIM_MS, 3 * SIM_SECOND);

@@ -148,6 +148,9 @@ GPtrArray *sim_disk_historical_records(SimDisk *disk);
 /* Returns a new reference to the record of `key` that would certainly survive a power failure,
  * or NULL if there is none. */
 QfsRecord *sim_disk_durable_record(SimDisk *disk, const char *key);
+/* Returns TRUE if a failed sync of a shared disk has dropped data. sim_disk_record may then find no
+ * row although one is on stable storage, because its reader still expects the dropped pages. */
+gboolean sim_disk_has_dropped(const SimDisk *disk);
 /* Returns the number of intents stored on the disk. */
 guint sim_disk_intents(SimDisk *disk);
 /* Reads the node's committed metadata. Returns FALSE if the metadata is unreadable. */
