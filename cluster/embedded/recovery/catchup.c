@@ -103,6 +103,9 @@ struct QfsCatchup {
   /* The nodes that were in sync when this node joined. Each of them is scanned for chunks and
    * then for records to copy. */
   QfsNodeSet all;
+  /* TRUE if those nodes do not have all keys. The node may have returned without unsynced writes
+   * that none of them has, so it must receive these from the coordinator before it is in sync. */
+  gboolean awaits_writes;
   QfsNodeSet sources; /* Source nodes that still have to be scanned in the current stage. */
   guint source;
   QfsScanCursor at;
@@ -215,7 +218,8 @@ void qfs_catchup_restart_all(QfsCoordinator *c) {
  * like an outdated copy at the next start. */
 gboolean qfs_catchup_ready(const QfsCoordinator *c, const QfsPeer *peer) {
   return peer->catchup != NULL && peer->catchup->stage == STAGE_READY &&
-         peer->catchup->mark >= c->durable_mark;
+         peer->catchup->mark >= c->durable_mark &&
+         !(peer->catchup->awaits_writes && qfs_writes_are_resent_to(c, peer->index));
 }
 
 guint qfs_catchup_progress(const QfsPeer *peer) {
@@ -879,7 +883,8 @@ static void catchup_step(QfsCoordinator *c, QfsCatchup *u) {
       /* Choose the nodes to copy from only now. A node that came into sync after this catch-up
        * began may have writes made since then. */
       u->all = qfs_peers_in(c, PEER_TRUSTED);
-      qfs_writes_join(c);
+      u->awaits_writes = !qfs_view_allows(c, u->all);
+      qfs_writes_join(c, u->awaits_writes);
       if (peer->catchup != u)
         return;
     }

@@ -1,4 +1,4 @@
-/* shared_disk.c - tests a running daemon whose nodes all return without their unsynced writes. */
+/* shared_disk.c - tests a running daemon whose nodes return without their unsynced writes. */
 #include "harness.h"
 
 #define SIZE (3 * QFS_CHUNK_SIZE)
@@ -22,6 +22,10 @@ static gboolean accepts_writes(Harness *harness, gconstpointer unused) {
   const gboolean accepts = status->quorum && !status->recovering;
   qfs_engine_status_free(status);
   return accepts;
+}
+
+static gboolean refuses_writes(Harness *harness, gconstpointer unused) {
+  return !accepts_writes(harness, NULL);
 }
 
 /* Returns at the moment at which the store has recovered. */
@@ -73,7 +77,37 @@ static void test_first_append_extends_newest(void) {
   }
 }
 
+/* All replicas of the key share a disk. No recovery begins while nodes 2 and 3 are opening, so node 1
+ * catches up from the two other nodes, which never had the key. */
+static void test_catchup_receives_lost_write(void) {
+  Harness *harness = harness_new(5, 3);
+  g_autofree char *key = harness_key(harness, "f", NODES(1, 2, 3));
+  g_assert_cmpint(harness_put(harness, key, "synced"), ==, QFS_OK);
+  harness_wait_idle(harness, qfs_node_set_all(5));
+  g_autofree char *value = g_strnfill(SIZE, 'u');
+  g_assert_cmpint(harness_put(harness, key, value), ==, QFS_OK);
+  harness_run(harness, HARNESS_SECOND / 100);
+  const guint64 timestamp = harness_row(harness, 1, key)->timestamp;
+  for (guint i = 1; i <= 3; i++) {
+    harness_crash(harness, i);
+    mem_disk_lose_power(harness->node[i].disk, 0);
+    /* On node 1 the record waits for its chunks, so it arrives after all copies of the catch-up. */
+    if (i == 1)
+      harness_slow_down(harness, i, HARNESS_TYPE(CHUNKS), HARNESS_SECOND / 20);
+    else
+      harness_drop_replies(harness, i, HARNESS_TYPE(HELLO));
+  }
+  g_assert_cmpuint(harness_row(harness, 1, key)->timestamp, <, timestamp);
+  harness_run_until(harness, refuses_writes, NULL);
+  harness_run_until(harness, accepts_writes, NULL);
+  g_assert_cmpuint(harness_row(harness, 1, key)->timestamp, ==, timestamp);
+  g_autofree char *got = harness_get(harness, key);
+  g_assert_true(g_strcmp0(got, value) == 0);
+  harness_free(harness);
+}
+
 void add_shared_disk_scenarios(void) {
+  harness_add("/shared-disk/catchup-receives-lost-write", test_catchup_receives_lost_write);
   harness_add("/shared-disk/first-read-is-not-stale", test_first_read_is_not_stale);
   harness_add("/shared-disk/first-append-extends-newest", test_first_append_extends_newest);
 }
